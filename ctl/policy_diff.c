@@ -151,9 +151,9 @@ static json_t *change_json(const struct policy_world *world, const struct diff_c
 	_cleanup_free_ char *sources = WRITTEN(diff_ranges_write, &change->sources, 0);
 	json_t *vports = json_array();
 
-	for (size_t i = 0; i < change->ports.nr; i++)
+	for (size_t i = 0; i < change->vports.nr; i++)
 		json_array_append_new(vports,
-				      json_string(world->ports[change->ports.items[i]].name));
+				      json_string(world->ports[change->vports.items[i]].name));
 	return json_pack("{s:o, s:s, s:s, s:s, s:b, s:s, s:s, s:o, s:o}", "vports", vports,
 			 "direction", direction_name(change->direction), "remote", remote, "local",
 			 local, "own", change->own, "service", services, "source_ports", sources,
@@ -176,22 +176,23 @@ static enum exit_status print_all_json(const struct policy_world *world,
 
 static void print_names(const struct policy_world *world, const struct diff_change *change)
 {
-	size_t nr = change->ports.nr, most = nr > MOST_NAMES + 1 ? MOST_NAMES : nr;
+	size_t nr = change->vports.nr, most = nr > MOST_NAMES + 1 ? MOST_NAMES : nr;
 
 	if (nr == world->nr && nr > 1) {
 		printf("all %zu vports", nr);
 		return;
 	}
 	for (size_t i = 0; i < most; i++)
-		printf("%s%s", i ? ", " : "", world->ports[change->ports.items[i]].name);
+		printf("%s%s", i ? ", " : "", world->ports[change->vports.items[i]].name);
 	if (most < nr)
 		printf(" and %zu more", nr - most);
 }
 
 static bool same_ports(const struct diff_change *a, const struct diff_change *b)
 {
-	return a->direction == b->direction && a->ports.nr == b->ports.nr &&
-	       memcmp(a->ports.items, b->ports.items, a->ports.nr * sizeof(*a->ports.items)) == 0;
+	return a->direction == b->direction && a->vports.nr == b->vports.nr &&
+	       memcmp(a->vports.items, b->vports.items, a->vports.nr * sizeof(*a->vports.items)) ==
+		       0;
 }
 
 static const char *past(uint8_t action)

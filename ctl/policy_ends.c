@@ -73,7 +73,7 @@ static int first_packet(const json_t *flow, const struct policy_vport *port,
 static const struct compiled_ruleset *ruleset_of(const struct compiled *compiled, size_t port,
 						 enum dfw_direction direction)
 {
-	return &compiled->rulesets[compiled->ports[port].ruleset[direction]];
+	return &compiled->rulesets[compiled->vports[port].ruleset[direction]];
 }
 
 /* What the flow's rule says of changes. A rule that is gone has decided nothing since. */

@@ -211,7 +211,8 @@ static int compare_vports(const void *a, const void *b)
 	return strcmp(left->name, right->name);
 }
 
-static int sort_vports(struct differences *differences, const struct policy_vport *ports, size_t nr)
+static int sort_vports(struct differences *differences, const struct policy_vport *vports,
+		       size_t nr)
 {
 	bool sorted = true;
 
@@ -220,8 +221,8 @@ static int sort_vports(struct differences *differences, const struct policy_vpor
 	if (!differences->sorted || !differences->was)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++) {
-		differences->sorted[i] = &ports[i];
-		sorted &= i == 0 || strcmp(ports[i - 1].name, ports[i].name) < 0;
+		differences->sorted[i] = &vports[i];
+		sorted &= i == 0 || strcmp(vports[i - 1].name, vports[i].name) < 0;
 	}
 	if (!sorted)
 		qsort(differences->sorted, nr, sizeof(*differences->sorted), compare_vports);
@@ -235,31 +236,31 @@ static int sort_vports(struct differences *differences, const struct policy_vpor
 static int note_difference(struct differences *differences, struct vport_copy *was,
 			   const struct policy_vport *now)
 {
-	if (was && now && same_vport(&was->port, now))
+	if (was && now && same_vport(&was->vport, now))
 		return 0;
 	/* What a prefix means for the addresses in it is the compiler's business. */
-	if (differences->nr == MOST_VPORTS || (was && was->port.nr_prefixes) ||
+	if (differences->nr == MOST_VPORTS || (was && was->vport.nr_prefixes) ||
 	    (now && now->nr_prefixes))
 		return -ENOTSUP;
 	differences->items[differences->nr++] = (struct difference){.was = was, .now = now};
 	return 0;
 }
 
-static int find_differences(const struct compiler *compiler, const struct policy_vport *ports,
+static int find_differences(const struct compiler *compiler, const struct policy_vport *vports,
 			    size_t nr, struct differences *differences)
 {
 	size_t was = 0, now = 0;
-	int r = sort_vports(differences, ports, nr);
+	int r = sort_vports(differences, vports, nr);
 
 	while (r == 0 && (was < compiler->nr_copies || now < nr)) {
 		struct vport_copy *copy = was < compiler->nr_copies ? compiler->copies[was] : NULL;
-		const struct policy_vport *port = now < nr ? differences->sorted[now] : NULL;
-		int order = !copy ? 1 : !port ? -1 : strcmp(copy->port.name, port->name);
+		const struct policy_vport *vport = now < nr ? differences->sorted[now] : NULL;
+		int order = !copy ? 1 : !vport ? -1 : strcmp(copy->vport.name, vport->name);
 
 		if (order == 0)
 			differences->was[now] = copy;
 		r = note_difference(differences, order <= 0 ? copy : NULL,
-				    order >= 0 ? port : NULL);
+				    order >= 0 ? vport : NULL);
 		was += order <= 0;
 		now += order >= 0;
 	}
@@ -302,7 +303,7 @@ static struct vport_match match_vport(const struct compiler *compiler,
 static bool rule_entry(const struct compiler *compiler, const struct vport_question *question,
 		       const struct rule *rule, enum dfw_direction direction, uint32_t *entry)
 {
-	bool has_addresses = vport_has_addresses(question->port);
+	bool has_addresses = vport_has_addresses(question->vport);
 	struct vport_match match;
 
 	if (rule->direction == (direction == DFW_IN ? RULE_OUT : RULE_IN))
@@ -330,7 +331,7 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_ques
 	for (size_t i = 0; i < compiler->nr_rules; i++)
 		if (rule_entry(compiler, question, compiler->rules[i], direction, &entry))
 			entries[nr++] = (uint32_t)i << ENTRY_SHIFT | entry;
-	list = find_list(compiler, entries, nr, direction, !vport_has_addresses(question->port));
+	list = find_list(compiler, entries, nr, direction, !vport_has_addresses(question->vport));
 	if (!list)
 		return -ENOTSUP;
 	*ruleset = list->index;
@@ -340,7 +341,7 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_ques
 static int find_rulesets(const struct compiler *compiler, struct difference *difference)
 {
 	_cleanup_free_ unsigned char *known = calloc(compiler->policy->groups.nr + 1, 1);
-	const struct vport_question question = {.port = difference->now, .known = known};
+	const struct vport_question question = {.vport = difference->now, .known = known};
 	int r = known ? 0 : -ENOMEM;
 
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
@@ -351,10 +352,10 @@ static int find_rulesets(const struct compiler *compiler, struct difference *dif
 
 /* ---- Ports: whether they fit ----------------------------------------------------------------- */
 
-static bool has_address(const struct policy_vport *port, const struct dfw_addr *address)
+static bool has_address(const struct policy_vport *vport, const struct dfw_addr *address)
 {
-	for (size_t i = 0; port && i < port->nr_addresses; i++)
-		if (memcmp(&port->addresses[i], address, sizeof(*address)) == 0)
+	for (size_t i = 0; vport && i < vport->nr_addresses; i++)
+		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
 			return true;
 	return false;
 }
@@ -363,7 +364,7 @@ static bool has_address(const struct policy_vport *port, const struct dfw_addr *
 static bool addresses_fit(const struct compiler *compiler, const struct differences *differences,
 			  const struct difference *difference)
 {
-	const struct policy_vport *was = difference->was ? &difference->was->port : NULL;
+	const struct policy_vport *was = difference->was ? &difference->was->vport : NULL;
 
 	for (size_t i = 0; difference->now && i < difference->now->nr_addresses; i++) {
 		const struct dfw_addr *address = &difference->now->addresses[i];
@@ -396,10 +397,10 @@ static int fit_differences(const struct compiler *compiler, struct differences *
 }
 
 static const struct difference *difference_of(const struct differences *differences,
-					      const struct policy_vport *port)
+					      const struct policy_vport *vport)
 {
 	for (size_t i = 0; i < differences->nr; i++)
-		if (differences->items[i].now == port)
+		if (differences->items[i].now == vport)
 			return &differences->items[i];
 	return NULL;
 }
@@ -408,12 +409,12 @@ static int compare_compiled_vports(const void *a, const void *b)
 {
 	const struct compiled_vport *left = a, *right = b;
 
-	return (left->port > right->port) - (left->port < right->port);
+	return (left->vport > right->vport) - (left->vport < right->vport);
 }
 
 /* What the compiler would have said of each vport that is here. */
 static int list_fit(const struct compiler *compiler, const struct differences *differences,
-		    const struct policy_vport *ports, size_t nr, struct compiled_vport **fit,
+		    const struct policy_vport *vports, size_t nr, struct compiled_vport **fit,
 		    size_t *nr_fit)
 {
 	_cleanup_free_ struct compiled_vport *list = calloc(nr + 1, sizeof(*list));
@@ -422,17 +423,17 @@ static int list_fit(const struct compiler *compiler, const struct differences *d
 	if (!list)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++) {
-		const struct policy_vport *port = differences->sorted[i];
+		const struct policy_vport *vport = differences->sorted[i];
 		const struct difference *difference;
 		const size_t *ruleset;
 
-		if (!port->here)
+		if (!vport->here)
 			continue;
-		difference = difference_of(differences, port);
+		difference = difference_of(differences, vport);
 		ruleset = difference ? difference->ruleset : differences->was[i]->ruleset;
-		list[used].port = (size_t)(port - ports);
+		list[used].vport = (size_t)(vport - vports);
 		memcpy(list[used].ruleset, ruleset, sizeof(list[used].ruleset));
-		if (profile_complete(compiler->policy, port->profile, &list[used].profile) < 0)
+		if (profile_complete(compiler->policy, vport->profile, &list[used].profile) < 0)
 			return -ENOTSUP;
 		used++;
 	}
@@ -442,17 +443,17 @@ static int list_fit(const struct compiler *compiler, const struct differences *d
 	return 0;
 }
 
-int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *ports,
+int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
 			size_t nr, struct compiled_vport **fit, size_t *nr_fit)
 {
 	_cleanup_(differences_cleanup) struct differences *differences =
 		calloc(1, sizeof(*differences));
-	int r = differences ? find_differences(compiled->compiler, ports, nr, differences)
+	int r = differences ? find_differences(compiled->compiler, vports, nr, differences)
 			    : -ENOMEM;
 
 	if (r == 0)
 		r = fit_differences(compiled->compiler, differences);
-	return r < 0 ? r : list_fit(compiled->compiler, differences, ports, nr, fit, nr_fit);
+	return r < 0 ? r : list_fit(compiled->compiler, differences, vports, nr, fit, nr_fit);
 }
 
 /* ---- Ports: changing ------------------------------------------------------------------------- */
@@ -474,16 +475,16 @@ static void vport_sets_free(struct vport_sets *sets)
 	free(sets->leave);
 }
 
-static int find_sets(const struct compiler *compiler, const struct policy_vport *port,
+static int find_sets(const struct compiler *compiler, const struct policy_vport *vport,
 		     uint32_t **sets, size_t *nr)
 {
 	_cleanup_free_ unsigned char *known = calloc(compiler->policy->groups.nr + 1, 1);
-	const struct vport_question question = {.port = port, .known = known};
+	const struct vport_question question = {.vport = vport, .known = known};
 
 	*sets = calloc(compiler->address_sets.nr + 1, sizeof(**sets));
 	if (!known || !*sets)
 		return -ENOMEM;
-	for (size_t i = 0; port && i < compiler->address_sets.nr; i++) {
+	for (size_t i = 0; vport && i < compiler->address_sets.nr; i++) {
 		const struct address_set *set = compiler->address_sets.items[i];
 
 		if (set->with_vports && vport_meant(&question, set->operand))
@@ -547,7 +548,7 @@ static int change_vport(struct compiled *compiled, const struct difference *diff
 			struct compiled_changes *changes)
 {
 	const struct compiler *compiler = compiled->compiler;
-	const struct policy_vport *was = difference->was ? &difference->was->port : NULL;
+	const struct policy_vport *was = difference->was ? &difference->was->vport : NULL;
 	_cleanup_(vport_sets_free) struct vport_sets sets = {
 		.join = calloc(compiler->address_sets.nr + 1, sizeof(*sets.join)),
 		.leave = calloc(compiler->address_sets.nr + 1, sizeof(*sets.leave)),
@@ -589,14 +590,14 @@ static int renew_copies(struct compiler *compiler, const struct differences *dif
 	return 0;
 }
 
-int compiled_change_vports(struct compiled *compiled, const struct policy_vport *ports, size_t nr,
+int compiled_change_vports(struct compiled *compiled, const struct policy_vport *vports, size_t nr,
 			   struct compiled_changes *changes)
 {
 	struct compiler *compiler = compiled->compiler;
 	size_t nr_classes = compiler->addresses.classes.nr;
 	_cleanup_(differences_cleanup) struct differences *differences =
 		calloc(1, sizeof(*differences));
-	int r = differences ? find_differences(compiler, ports, nr, differences) : -ENOMEM;
+	int r = differences ? find_differences(compiler, vports, nr, differences) : -ENOMEM;
 
 	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
 	for (size_t i = 0; r == 0 && i < differences->nr; i++) {

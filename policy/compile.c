@@ -23,15 +23,15 @@ struct entry_list {
 	size_t room;
 };
 
-static void vport_error(struct compiler *compiler, const char *port, const char *format, ...)
+static void vport_error(struct compiler *compiler, const char *vport, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-static void vport_error(struct compiler *compiler, const char *port, const char *format, ...)
+static void vport_error(struct compiler *compiler, const char *vport, const char *format, ...)
 {
 	va_list arguments;
 
 	va_start(arguments, format);
-	errors_add(compiler->errors, port, 0, 0, format, arguments);
+	errors_add(compiler->errors, vport, 0, 0, format, arguments);
 	va_end(arguments);
 }
 
@@ -41,20 +41,20 @@ static int check_vports(struct compiler *compiler)
 {
 	struct table by_address = {0};
 
-	for (size_t i = 0; i < compiler->nr_ports; i++) {
-		const struct policy_vport *port = &compiler->ports[i], *first;
+	for (size_t i = 0; i < compiler->nr_vports; i++) {
+		const struct policy_vport *vport = &compiler->vports[i], *first;
 
-		for (size_t j = 0; j < port->nr_addresses; j++) {
+		for (size_t j = 0; j < vport->nr_addresses; j++) {
 			char text[ADDR_TEXT_LEN];
 
-			first = table_add(&compiler->scratch, &by_address, &port->addresses[j],
-					  sizeof(port->addresses[j]), (void *)port);
+			first = table_add(&compiler->scratch, &by_address, &vport->addresses[j],
+					  sizeof(vport->addresses[j]), (void *)vport);
 			if (!first)
 				return -ENOMEM;
-			if (first != port)
-				vport_error(compiler, port->name,
+			if (first != vport)
+				vport_error(compiler, vport->name,
 					    "address %s belongs to vport '%s' already",
-					    addr_format(&port->addresses[j], text), first->name);
+					    addr_format(&vport->addresses[j], text), first->name);
 		}
 	}
 	return 0;
@@ -64,21 +64,21 @@ static int list_vports(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
 
-	out->ports = calloc(compiler->nr_ports + 1, sizeof(*out->ports));
-	if (!out->ports)
+	out->vports = calloc(compiler->nr_vports + 1, sizeof(*out->vports));
+	if (!out->vports)
 		return -ENOMEM;
-	for (size_t i = 0; i < compiler->nr_ports; i++) {
-		const struct policy_vport *port = &compiler->ports[i];
-		struct compiled_vport *compiled = &out->ports[out->nr_ports];
+	for (size_t i = 0; i < compiler->nr_vports; i++) {
+		const struct policy_vport *vport = &compiler->vports[i];
+		struct compiled_vport *compiled = &out->vports[out->nr_vports];
 
-		if (!port->here)
+		if (!vport->here)
 			continue;
-		compiled->port = i;
-		out->nr_ports++;
-		if (profile_complete(compiler->policy, port->profile, &compiled->profile) < 0)
-			vport_error(compiler, port->name,
+		compiled->vport = i;
+		out->nr_vports++;
+		if (profile_complete(compiler->policy, vport->profile, &compiled->profile) < 0)
+			vport_error(compiler, vport->name,
 				    "unknown profile '%s', the policy would define it",
-				    port->profile);
+				    vport->profile);
 	}
 	return 0;
 }
@@ -107,7 +107,7 @@ struct vports_match {
 static int match_vports(struct compiler *compiler, const struct operand_list *list,
 			struct vports_match *match)
 {
-	size_t words = compiler->vports.words;
+	size_t words = compiler->vport_index.words;
 	bool all = true;
 
 	memset(match->in, 0, words * sizeof(uint64_t));
@@ -127,7 +127,7 @@ static int match_vports(struct compiler *compiler, const struct operand_list *li
 		}
 		if (operand->kind == OPERAND_PREFIX)
 			continue;
-		more = vports_of(&compiler->vports, operand);
+		more = vports_of(&compiler->vport_index, operand);
 		if (!more)
 			return -ENOMEM;
 		for (size_t word = 0; word < words; word++)
@@ -154,15 +154,15 @@ static int add_entries(struct lists_builder *builder, size_t index, const struct
 	int r = match_vports(compiler, operands_of(rule, direction == DFW_IN ? END_TO : END_FROM),
 			     &builder->local);
 
-	for (size_t i = 0; r == 0 && i < out->nr_ports; i++) {
-		size_t port = out->ports[i].port;
-		bool in = bitmap_test(builder->local.in, port);
-		bool excluded = bitmap_test(builder->local.out, port);
-		bool has_addresses = vport_has_addresses(&compiler->ports[port]);
+	for (size_t i = 0; r == 0 && i < out->nr_vports; i++) {
+		size_t vport = out->vports[i].vport;
+		bool in = bitmap_test(builder->local.in, vport);
+		bool excluded = bitmap_test(builder->local.out, vport);
+		bool has_addresses = vport_has_addresses(&compiler->vports[vport]);
 		uint32_t *slot;
 
-		if (!bitmap_test(builder->applied.in, port) ||
-		    bitmap_test(builder->applied.out, port))
+		if (!bitmap_test(builder->applied.in, vport) ||
+		    bitmap_test(builder->applied.out, vport))
 			continue;
 		/* Addresses that a rule names may be any vport's local ones: multicast, or behind a
 		 * router. Of a vport without addresses each local one counts as its own. */
@@ -217,16 +217,16 @@ static int add_list(struct compiler *compiler, const uint32_t *entries, size_t n
 }
 
 /* Gives a vport its list: a new one, or one that another vport has already. */
-static int assign_list(struct compiler *compiler, struct compiled_vport *port,
+static int assign_list(struct compiler *compiler, struct compiled_vport *vport,
 		       enum dfw_direction direction, struct entry_list *entries)
 {
-	bool no_addresses = !vport_has_addresses(&compiler->ports[port->port]);
+	bool no_addresses = !vport_has_addresses(&compiler->vports[vport->vport]);
 	size_t nr = entries->nr;
 	struct list *list;
 	int r = 0;
 
 	if (nr > DFW_MAX_RULES) {
-		vport_error(compiler, compiler->ports[port->port].name,
+		vport_error(compiler, compiler->vports[vport->vport].name,
 			    "%zu rules apply to this vport %s, a vport has at most %d a direction",
 			    nr, direction == DFW_IN ? "in" : "out", DFW_MAX_RULES);
 		return 0;
@@ -237,16 +237,16 @@ static int assign_list(struct compiler *compiler, struct compiled_vport *port,
 	if (!list)
 		r = add_list(compiler, entries->items, nr, direction, no_addresses, &list);
 	if (r == 0)
-		port->ruleset[direction] = list->index;
+		vport->ruleset[direction] = list->index;
 	return r;
 }
 
 static int build_lists(struct compiler *compiler)
 {
-	size_t bytes = (compiler->vports.words + 1) * sizeof(uint64_t);
+	size_t bytes = (compiler->vport_index.words + 1) * sizeof(uint64_t);
 	struct lists_builder builder = {
 		.compiler = compiler,
-		.lists = arena_alloc(&compiler->scratch, (compiler->out->nr_ports + 1) *
+		.lists = arena_alloc(&compiler->scratch, (compiler->out->nr_vports + 1) *
 								 DFW_DIRECTIONS *
 								 sizeof(*builder.lists)),
 		.local = {.in = arena_alloc(&compiler->scratch, bytes),
@@ -268,9 +268,9 @@ static int build_lists(struct compiler *compiler)
 		if (r == 0 && rule->direction != RULE_IN)
 			r = add_entries(&builder, i, rule, DFW_OUT);
 	}
-	for (size_t i = 0; i < compiler->out->nr_ports; i++)
+	for (size_t i = 0; i < compiler->out->nr_vports; i++)
 		for (int direction = 0; r == 0 && direction < DFW_DIRECTIONS; direction++)
-			r = assign_list(compiler, &compiler->out->ports[i],
+			r = assign_list(compiler, &compiler->out->vports[i],
 					(enum dfw_direction)direction,
 					&builder.lists[i * DFW_DIRECTIONS + (size_t)direction]);
 	return r;
@@ -536,22 +536,22 @@ static int add_group(struct compiler *compiler, const struct group *group)
 
 static int add_vports(struct compiler *compiler, const struct address_set *set)
 {
-	const uint64_t *ports = vports_of(&compiler->vports, set->operand);
+	const uint64_t *vports = vports_of(&compiler->vport_index, set->operand);
 	int r = 0;
 
-	if (!ports)
+	if (!vports)
 		return -ENOMEM;
-	for (size_t i = 0; i < compiler->nr_ports; i++) {
-		const struct policy_vport *port = &compiler->ports[i];
+	for (size_t i = 0; i < compiler->nr_vports; i++) {
+		const struct policy_vport *vport = &compiler->vports[i];
 
-		if (!bitmap_test(ports, i))
+		if (!bitmap_test(vports, i))
 			continue;
-		for (size_t j = 0; r == 0 && j < port->nr_addresses; j++)
-			r = address_space_add(&compiler->addresses, &port->addresses[j],
+		for (size_t j = 0; r == 0 && j < vport->nr_addresses; j++)
+			r = address_space_add(&compiler->addresses, &vport->addresses[j],
 					      DFW_ADDR_BITS, set->id);
-		for (size_t j = 0; r == 0 && j < port->nr_prefixes; j++)
-			r = address_space_add(&compiler->addresses, &port->prefixes[j].address,
-					      port->prefixes[j].bits, set->id);
+		for (size_t j = 0; r == 0 && j < vport->nr_prefixes; j++)
+			r = address_space_add(&compiler->addresses, &vport->prefixes[j].address,
+					      vport->prefixes[j].bits, set->id);
 	}
 	return r;
 }
@@ -836,11 +836,11 @@ bool compiled_knows(const struct compiled *compiled, const struct group *group)
 static int compile(struct compiler *compiler)
 {
 	size_t again = 0;
-	int r = vports_init(&compiler->vports, &compiler->scratch, compiler->policy,
-			    compiler->ports, compiler->nr_ports, &again);
+	int r = vports_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
+			    compiler->vports, compiler->nr_vports, &again);
 
 	if (r == -EEXIST) {
-		vport_error(compiler, compiler->ports[again].name,
+		vport_error(compiler, compiler->vports[again].name,
 			    "there are two vports of this name");
 		return -EINVAL;
 	}
@@ -901,7 +901,7 @@ static int make_compiler(struct compiled *out)
 /* What belongs to the caller, or is made again if ever it is needed again. */
 static void forget(struct compiler *compiler)
 {
-	compiler->ports = NULL;
+	compiler->vports = NULL;
 	compiler->members = NULL;
 	compiler->errors = NULL;
 	compiler->matches = NULL;
@@ -909,14 +909,14 @@ static void forget(struct compiler *compiler)
 	compiler->values_by_content = compiler->sources_by_content = (struct table){};
 	compiler->values = compiler->sources = (struct value_sets){};
 	compiler->classes = (struct classes){};
-	compiler->vports = (struct vports){};
+	compiler->vport_index = (struct vports){};
 	for (size_t i = 0; i < compiler->policy->groups.nr; i++)
 		compiler->groups[i].present = (struct set_list){};
 	arena_free(&compiler->scratch);
 }
 
-int policy_compile_with(const struct policy *policy, const struct policy_vport *ports,
-			size_t nr_ports, const struct policy_member *members, size_t nr_members,
+int policy_compile_with(const struct policy *policy, const struct policy_vport *vports,
+			size_t nr_vports, const struct policy_member *members, size_t nr_members,
 			struct compiled **compiled, struct policy_errors *errors)
 {
 	_cleanup_(cleanup_compiled) struct compiled *out = calloc(1, sizeof(*out));
@@ -927,8 +927,8 @@ int policy_compile_with(const struct policy *policy, const struct policy_vport *
 	if (r < 0)
 		return r;
 	out->compiler->policy = policy;
-	out->compiler->ports = ports;
-	out->compiler->nr_ports = nr_ports;
+	out->compiler->vports = vports;
+	out->compiler->nr_vports = nr_vports;
 	out->compiler->members = members;
 	out->compiler->nr_members = nr_members;
 	out->compiler->errors = errors;
@@ -954,7 +954,7 @@ void compiled_free(struct compiled *compiled)
 	free(compiled->prefixes);
 	free(compiled->prefixes4);
 	free(compiled->l4);
-	free(compiled->ports);
+	free(compiled->vports);
 	compiler_free(compiled->compiler);
 	free(compiled);
 }

@@ -144,26 +144,26 @@ struct list {
 };
 
 struct vport_copy {
-	struct policy_vport port;
+	struct policy_vport vport;
 	size_t ruleset[DFW_DIRECTIONS];
 };
 
 /* Are the vport's addresses known? */
-static inline bool vport_has_addresses(const struct policy_vport *port)
+static inline bool vport_has_addresses(const struct policy_vport *vport)
 {
-	return port->nr_addresses + port->nr_prefixes > 0;
+	return vport->nr_addresses + vport->nr_prefixes > 0;
 }
 
 struct compiler {
 	const struct policy *policy;
-	const struct policy_vport *ports;
-	size_t nr_ports;
+	const struct policy_vport *vports;
+	size_t nr_vports;
 	const struct policy_member *members;
 	size_t nr_members;
 	struct policy_errors *errors;
 	struct arena arena;   /* as long as the tables live */
 	struct arena scratch; /* while they are compiled */
-	struct vports vports;
+	struct vports vport_index;
 	struct rule_match *matches; /* of all rules that are asked, in order */
 	const struct rule **rules;  /* the same */
 	size_t nr_rules;
@@ -206,8 +206,8 @@ void show_v4_tree(struct compiler *compiler);
 /* Keeps copies of the vports, for compiled_change_vports(). */
 int copy_vports(struct compiler *compiler);
 /* In one piece, to be freed as such. NULL: no memory. */
-struct vport_copy *copy_vport(const struct policy_vport *port);
+struct vport_copy *copy_vport(const struct policy_vport *vport);
 /* The vport's addresses have one vport more, or less, that is in the address space. */
-int own_addresses(struct address_space *space, const struct policy_vport *port, bool owned);
+int own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned);
 
 #endif

@@ -24,44 +24,44 @@ static const char *copy_text(char **at, const char *text)
 	return copy;
 }
 
-struct vport_copy *copy_vport(const struct policy_vport *port)
+struct vport_copy *copy_vport(const struct policy_vport *vport)
 {
-	size_t bytes = sizeof(struct vport_copy) + port->nr_tags * sizeof(*port->tags) +
-		       port->nr_addresses * sizeof(*port->addresses) +
-		       port->nr_prefixes * sizeof(*port->prefixes) + text_bytes(port->name) +
-		       text_bytes(port->profile);
+	size_t bytes = sizeof(struct vport_copy) + vport->nr_tags * sizeof(*vport->tags) +
+		       vport->nr_addresses * sizeof(*vport->addresses) +
+		       vport->nr_prefixes * sizeof(*vport->prefixes) + text_bytes(vport->name) +
+		       text_bytes(vport->profile);
 	struct policy_prefix *prefixes;
 	struct dfw_addr *addresses;
 	struct policy_tag *tags;
 	struct vport_copy *copy;
 	char *at;
 
-	for (size_t i = 0; i < port->nr_tags; i++)
-		bytes += text_bytes(port->tags[i].key) + text_bytes(port->tags[i].value);
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		bytes += text_bytes(vport->tags[i].key) + text_bytes(vport->tags[i].value);
 	copy = calloc(1, bytes);
 	if (!copy)
 		return NULL;
 	tags = (struct policy_tag *)(copy + 1);
-	addresses = (struct dfw_addr *)(tags + port->nr_tags);
-	prefixes = (struct policy_prefix *)(addresses + port->nr_addresses);
-	at = (char *)(prefixes + port->nr_prefixes);
-	for (size_t i = 0; i < port->nr_tags; i++)
-		tags[i] = (struct policy_tag){copy_text(&at, port->tags[i].key),
-					      copy_text(&at, port->tags[i].value)};
-	if (port->nr_addresses)
-		memcpy(addresses, port->addresses, port->nr_addresses * sizeof(*addresses));
-	if (port->nr_prefixes)
-		memcpy(prefixes, port->prefixes, port->nr_prefixes * sizeof(*prefixes));
-	copy->port = (struct policy_vport){
-		.name = copy_text(&at, port->name),
+	addresses = (struct dfw_addr *)(tags + vport->nr_tags);
+	prefixes = (struct policy_prefix *)(addresses + vport->nr_addresses);
+	at = (char *)(prefixes + vport->nr_prefixes);
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		tags[i] = (struct policy_tag){copy_text(&at, vport->tags[i].key),
+					      copy_text(&at, vport->tags[i].value)};
+	if (vport->nr_addresses)
+		memcpy(addresses, vport->addresses, vport->nr_addresses * sizeof(*addresses));
+	if (vport->nr_prefixes)
+		memcpy(prefixes, vport->prefixes, vport->nr_prefixes * sizeof(*prefixes));
+	copy->vport = (struct policy_vport){
+		.name = copy_text(&at, vport->name),
 		.tags = tags,
-		.nr_tags = port->nr_tags,
+		.nr_tags = vport->nr_tags,
 		.addresses = addresses,
-		.nr_addresses = port->nr_addresses,
+		.nr_addresses = vport->nr_addresses,
 		.prefixes = prefixes,
-		.nr_prefixes = port->nr_prefixes,
-		.profile = copy_text(&at, port->profile),
-		.here = port->here,
+		.nr_prefixes = vport->nr_prefixes,
+		.profile = copy_text(&at, vport->profile),
+		.here = vport->here,
 	};
 	return copy;
 }
@@ -71,15 +71,15 @@ static int compare_copies(const void *a, const void *b)
 	const struct vport_copy *left = *(struct vport_copy *const *)a;
 	const struct vport_copy *right = *(struct vport_copy *const *)b;
 
-	return strcmp(left->port.name, right->port.name);
+	return strcmp(left->vport.name, right->vport.name);
 }
 
-int own_addresses(struct address_space *space, const struct policy_vport *port, bool owned)
+int own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned)
 {
 	int r = 0;
 
-	for (size_t i = 0; i < port->nr_addresses && r == 0; i++)
-		r = address_space_own(space, &port->addresses[i], owned);
+	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
+		r = address_space_own(space, &vport->addresses[i], owned);
 	return r;
 }
 
@@ -88,19 +88,19 @@ int copy_vports(struct compiler *compiler)
 	size_t here = 0;
 	int r = 0;
 
-	compiler->copies = calloc(compiler->nr_ports + 1, sizeof(*compiler->copies));
+	compiler->copies = calloc(compiler->nr_vports + 1, sizeof(*compiler->copies));
 	if (!compiler->copies)
 		return -ENOMEM;
-	for (size_t i = 0; i < compiler->nr_ports && r == 0; i++) {
-		struct vport_copy *copy = copy_vport(&compiler->ports[i]);
+	for (size_t i = 0; i < compiler->nr_vports && r == 0; i++) {
+		struct vport_copy *copy = copy_vport(&compiler->vports[i]);
 
 		if (!copy)
 			return -ENOMEM;
 		compiler->copies[compiler->nr_copies++] = copy;
-		if (copy->port.here)
-			memcpy(copy->ruleset, compiler->out->ports[here++].ruleset,
+		if (copy->vport.here)
+			memcpy(copy->ruleset, compiler->out->vports[here++].ruleset,
 			       sizeof(copy->ruleset));
-		r = own_addresses(&compiler->addresses, &copy->port, true);
+		r = own_addresses(&compiler->addresses, &copy->vport, true);
 	}
 	qsort(compiler->copies, compiler->nr_copies, sizeof(*compiler->copies), compare_copies);
 	return r;

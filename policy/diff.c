@@ -16,15 +16,15 @@ struct pair {
 	size_t rulesets[2];
 	enum dfw_direction direction;
 	struct {
-		uint32_t *items; /* index in compiled.ports */
+		uint32_t *items; /* index in compiled.vports */
 		size_t nr;
 		size_t room;
-	} ports;
+	} vports;
 };
 
 struct differ {
 	const struct compiled *compiled[2];
-	const struct policy_vport *ports;
+	const struct policy_vport *vports;
 	struct policy_diff *out;
 	struct regions regions;
 	struct arena arena;
@@ -40,7 +40,7 @@ struct differ {
 
 static const struct policy_vport *vport_of(const struct differ *differ, uint32_t index)
 {
-	return &differ->ports[differ->compiled[0]->ports[index].port];
+	return &differ->vports[differ->compiled[0]->vports[index].vport];
 }
 
 /* ---- Sets in words --------------------------------------------------------------------------- */
@@ -134,22 +134,22 @@ static int list_services(struct differ *differ, const struct boxes *boxes,
 
 static int add_vport(struct differ *differ, struct diff_change *change, uint32_t index)
 {
-	uint32_t *slot = list_push(&differ->out->arena, &change->ports);
+	uint32_t *slot = list_push(&differ->out->arena, &change->vports);
 
 	if (!slot)
 		return -ENOMEM;
-	*slot = (uint32_t)differ->compiled[0]->ports[index].port;
+	*slot = (uint32_t)differ->compiled[0]->vports[index].vport;
 	return 0;
 }
 
 /* Which of the vport's own addresses are in the set: `some` gets them, *whole says whether they are
  * all. */
 static int list_own(struct differ *differ, const struct box_dimension *local, const bool *rows,
-		    const struct policy_vport *port, struct diff_prefixes *some, bool *whole)
+		    const struct policy_vport *vport, struct diff_prefixes *some, bool *whole)
 {
 	*whole = true;
-	for (size_t i = 0; i < port->nr_addresses; i++) {
-		uint32_t class = regions_class(&differ->regions, &port->addresses[i]);
+	for (size_t i = 0; i < vport->nr_addresses; i++) {
+		uint32_t class = regions_class(&differ->regions, &vport->addresses[i]);
 		struct diff_prefix *prefix;
 
 		if (!rows[local->row_of[class]]) {
@@ -160,7 +160,7 @@ static int list_own(struct differ *differ, const struct box_dimension *local, co
 		if (!prefix)
 			return -ENOMEM;
 		*prefix =
-			(struct diff_prefix){.address = port->addresses[i], .bits = DFW_ADDR_BITS};
+			(struct diff_prefix){.address = vport->addresses[i], .bits = DFW_ADDR_BITS};
 	}
 	return 0;
 }
@@ -180,12 +180,12 @@ static unsigned __int128 count_addresses(const struct differ *differ,
 }
 
 static size_t count_own(const struct differ *differ, const struct box_dimension *local,
-			const bool *rows, const struct policy_vport *port)
+			const bool *rows, const struct policy_vport *vport)
 {
 	size_t nr = 0;
 
-	for (size_t i = 0; i < port->nr_addresses; i++)
-		nr += rows[local->row_of[regions_class(&differ->regions, &port->addresses[i])]];
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		nr += rows[local->row_of[regions_class(&differ->regions, &vport->addresses[i])]];
 	return nr;
 }
 
@@ -198,7 +198,7 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 	FILE *out;
 	int r = 0;
 
-	if (!change->ports.nr)
+	if (!change->vports.nr)
 		return 0;
 	out = open_memstream(&text, &bytes);
 	if (!out)
@@ -218,12 +218,12 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 	}
 	known = table_find(&differ->change_by_text, text, bytes);
 	if (known) {
-		for (size_t i = 0; i < change->ports.nr && r == 0; i++) {
-			uint32_t *port = list_push(&differ->out->arena, &known->ports);
+		for (size_t i = 0; i < change->vports.nr && r == 0; i++) {
+			uint32_t *vport = list_push(&differ->out->arena, &known->vports);
 
-			r = port ? 0 : -ENOMEM;
-			if (port)
-				*port = change->ports.items[i];
+			r = vport ? 0 : -ENOMEM;
+			if (vport)
+				*vport = change->vports.items[i];
 		}
 	} else {
 		char *key = arena_copy(&differ->arena, text, bytes);
@@ -256,25 +256,25 @@ static int share_out(struct differ *differ, const struct boxes *boxes, const str
 		return -ENOMEM;
 	row_set_spread(box->local, boxes->local.nr_rows, rows);
 	addresses = count_addresses(differ, &boxes->local, rows);
-	for (size_t i = 0; i < pair->ports.nr && r == 0; i++) {
-		const struct policy_vport *port = vport_of(differ, pair->ports.items[i]);
+	for (size_t i = 0; i < pair->vports.nr && r == 0; i++) {
+		const struct policy_vport *vport = vport_of(differ, pair->vports.items[i]);
 		struct diff_prefixes some = {};
 		bool whole = true;
 
 		if (!change->own) {
-			if (addresses > count_own(differ, &boxes->local, rows, port))
-				r = add_vport(differ, change, pair->ports.items[i]);
+			if (addresses > count_own(differ, &boxes->local, rows, vport))
+				r = add_vport(differ, change, pair->vports.items[i]);
 			continue;
 		}
-		if (port->nr_addresses)
-			r = list_own(differ, &boxes->local, rows, port, &some, &whole);
+		if (vport->nr_addresses)
+			r = list_own(differ, &boxes->local, rows, vport, &some, &whole);
 		if (r == 0 && whole) {
-			r = add_vport(differ, change, pair->ports.items[i]);
+			r = add_vport(differ, change, pair->vports.items[i]);
 		} else if (r == 0 && some.nr) {
 			part.local = some;
-			part.ports.nr = part.ports.room = 0;
-			part.ports.items = NULL;
-			r = add_vport(differ, &part, pair->ports.items[i]);
+			part.vports.nr = part.vports.room = 0;
+			part.vports.items = NULL;
+			r = add_vport(differ, &part, pair->vports.items[i]);
 			if (r == 0)
 				r = keep_change(differ, &part);
 		}
@@ -285,7 +285,7 @@ static int share_out(struct differ *differ, const struct boxes *boxes, const str
 static int add_change(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
 		      const struct diff_box *box, bool own)
 {
-	bool any_address = vport_of(differ, pair->ports.items[0])->nr_addresses == 0;
+	bool any_address = vport_of(differ, pair->vports.items[0])->nr_addresses == 0;
 	struct diff_change change = {
 		.direction = pair->direction,
 		.own = own,
@@ -328,9 +328,9 @@ static bool guarded(const struct differ *differ, const struct pair *pair)
 {
 	if (pair->direction == DFW_IN)
 		return false;
-	for (size_t i = 0; i < pair->ports.nr; i++)
+	for (size_t i = 0; i < pair->vports.nr; i++)
 		for (size_t j = 0; j < 2; j++)
-			if (!(differ->compiled[j]->ports[pair->ports.items[i]].profile.flags &
+			if (!(differ->compiled[j]->vports[pair->vports.items[i]].profile.flags &
 			      DFW_PROFILE_GUARD_ADDRESS))
 				return false;
 	return true;
@@ -345,12 +345,12 @@ static int compare_pair(struct differ *differ, const struct pair *pair)
 
 	if (!wanted)
 		return -ENOMEM;
-	for (size_t i = 0; i < pair->ports.nr; i++) {
-		const struct policy_vport *port = vport_of(differ, pair->ports.items[i]);
+	for (size_t i = 0; i < pair->vports.nr; i++) {
+		const struct policy_vport *vport = vport_of(differ, pair->vports.items[i]);
 
-		addresses |= port->nr_addresses > 0;
-		for (size_t j = 0; j < port->nr_addresses; j++)
-			wanted[regions_class(&differ->regions, &port->addresses[j])] = true;
+		addresses |= vport->nr_addresses > 0;
+		for (size_t j = 0; j < vport->nr_addresses; j++)
+			wanted[regions_class(&differ->regions, &vport->addresses[j])] = true;
 	}
 	for (size_t i = 0; !addresses && i < classes->nr; i++)
 		wanted[i] = classes->items[i].size != 0;
@@ -367,15 +367,16 @@ static int find_pairs(struct differ *differ)
 {
 	int r = 0;
 
-	for (uint32_t i = 0; i < differ->compiled[0]->nr_ports; i++)
+	for (uint32_t i = 0; i < differ->compiled[0]->nr_vports; i++)
 		for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
 			struct pair *new = arena_alloc(&differ->arena, sizeof(*new)), **slot, *pair;
-			uint32_t *port;
+			uint32_t *vport;
 
 			if (!new)
 				return -ENOMEM;
 			for (size_t j = 0; j < 2; j++)
-				new->rulesets[j] = differ->compiled[j]->ports[i].ruleset[direction];
+				new->rulesets[j] =
+					differ->compiled[j]->vports[i].ruleset[direction];
 			pair = table_add(&differ->arena, &differ->pair_by_rulesets, new->rulesets,
 					 sizeof(new->rulesets), new);
 			if (pair == new) {
@@ -385,20 +386,20 @@ static int find_pairs(struct differ *differ)
 				*slot = new;
 				new->direction = (enum dfw_direction)direction;
 			}
-			port = pair ? list_push(&differ->arena, &pair->ports) : NULL;
-			if (!port)
+			vport = pair ? list_push(&differ->arena, &pair->vports) : NULL;
+			if (!vport)
 				return -ENOMEM;
-			*port = i;
+			*vport = i;
 		}
 	return r;
 }
 
 int policy_diff(const struct compiled *before, const struct compiled *after,
-		const struct policy_vport *ports, struct policy_diff **diff)
+		const struct policy_vport *vports, struct policy_diff **diff)
 {
 	struct differ differ = {
 		.compiled = {before, after},
-		.ports = ports,
+		.vports = vports,
 		.out = calloc(1, sizeof(*differ.out)),
 		.work = MOST_WORK,
 	};

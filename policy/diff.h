@@ -47,7 +47,7 @@ struct diff_change {
 		uint32_t *items; /* index in the list of vports given */
 		size_t nr;
 		size_t room;
-	} ports;
+	} vports;
 	bool own; /* the local address is the vport's own; otherwise it is not */
 	struct diff_prefixes local;
 	struct diff_prefixes remote;
@@ -72,7 +72,7 @@ struct policy_diff {
 /* Both were compiled with the same vports. The rules of the changes lie in them. Returns 0 or
  * -ENOMEM. */
 int policy_diff(const struct compiled *before, const struct compiled *after,
-		const struct policy_vport *ports, struct policy_diff **diff);
+		const struct policy_vport *vports, struct policy_diff **diff);
 void policy_diff_free(struct policy_diff *diff);
 /* Gives the addresses that stand for names of hosts the names that one of both policies has for
  * them. The policies must live as long as the changes. Returns 0 or -ENOMEM. */

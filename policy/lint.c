@@ -43,7 +43,7 @@ struct users {
 struct linter {
 	const struct policy *policy;
 	const struct compiled *compiled;
-	const struct policy_vport *ports;
+	const struct policy_vport *vports;
 	struct policy_lint *out;
 	struct arena arena;
 	struct regions regions;
@@ -636,16 +636,16 @@ static int find_users(struct linter *linter)
 		if (!linter->users[i].own)
 			return -ENOMEM;
 	}
-	for (size_t i = 0; i < compiled->nr_ports; i++)
+	for (size_t i = 0; i < compiled->nr_vports; i++)
 		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-			const struct compiled_vport *port = &compiled->ports[i];
-			const struct policy_vport *given = &linter->ports[port->port];
-			struct users *users = &linter->users[port->ruleset[direction]];
+			const struct compiled_vport *vport = &compiled->vports[i];
+			const struct policy_vport *given = &linter->vports[vport->vport];
+			struct users *users = &linter->users[vport->ruleset[direction]];
 
 			users->direction = (enum dfw_direction)direction;
 			users->addresses |= given->nr_addresses > 0;
 			users->guarded &= direction == DFW_OUT &&
-					  port->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
+					  vport->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
 			for (size_t j = 0; j < given->nr_addresses; j++)
 				users->own[regions_class(&linter->regions, &given->addresses[j])] =
 					true;
@@ -734,13 +734,13 @@ static bool has_address(const struct group *group, const struct policy_member *m
 	return false;
 }
 
-static int lint_groups(struct linter *linter, size_t nr_ports, const struct policy_member *members,
+static int lint_groups(struct linter *linter, size_t nr_vports, const struct policy_member *members,
 		       size_t nr_members)
 {
 	const struct policy *policy = linter->policy;
 	struct vports vports;
 	size_t again;
-	int r = vports_init(&vports, &linter->arena, policy, linter->ports, nr_ports, &again);
+	int r = vports_init(&vports, &linter->arena, policy, linter->vports, nr_vports, &again);
 
 	for (size_t i = 0; i < policy->groups.nr && r == 0; i++) {
 		const struct group *group = policy->groups.items[i];
@@ -792,13 +792,13 @@ static int list_records(struct linter *linter)
 }
 
 int policy_lint(const struct policy *policy, const struct compiled *compiled,
-		const struct policy_vport *ports, size_t nr_ports,
+		const struct policy_vport *vports, size_t nr_vports,
 		const struct policy_member *members, size_t nr_members, struct policy_lint **lint)
 {
 	struct linter linter = {
 		.policy = policy,
 		.compiled = compiled,
-		.ports = ports,
+		.vports = vports,
 		.out = calloc(1, sizeof(*linter.out)),
 		.work = MOST_WORK,
 	};
@@ -813,7 +813,7 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 	if (r == 0)
 		r = lint_rulesets(&linter, QUESTION_NEEDED);
 	if (r == 0)
-		r = lint_groups(&linter, nr_ports, members, nr_members);
+		r = lint_groups(&linter, nr_vports, members, nr_members);
 	for (size_t i = 0; i < policy->nr_rules && r == 0; i++)
 		r = tell_rule(&linter, &linter.records[i]);
 	regions_free(&linter.regions);

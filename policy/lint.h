@@ -44,7 +44,7 @@ struct policy_lint {
 
 /* `compiled` is of these vports and members, all of them `here`. Returns 0 or -ENOMEM. */
 int policy_lint(const struct policy *policy, const struct compiled *compiled,
-		const struct policy_vport *ports, size_t nr_ports,
+		const struct policy_vport *vports, size_t nr_vports,
 		const struct policy_member *members, size_t nr_members, struct policy_lint **lint);
 void policy_lint_free(struct policy_lint *lint);
 

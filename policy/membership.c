@@ -15,21 +15,21 @@ static bool within(const struct dfw_addr *address, const struct operand *prefix)
 }
 
 bool policy_group_has(const struct group *group, const struct dfw_addr *address,
-		      const struct policy_vport *port)
+		      const struct policy_vport *vport)
 {
-	const struct vport_question question = {.port = port};
+	const struct vport_question question = {.vport = vport};
 
 	for (size_t i = 0; i < group->members.nr; i++) {
 		const struct operand *member = &group->members.items[i];
 		bool meant;
 
 		if (member->kind == OPERAND_GROUP)
-			meant = policy_group_has(member->group, address, port);
+			meant = policy_group_has(member->group, address, vport);
 		else if (member->kind == OPERAND_PREFIX)
 			meant = within(address, member);
 		else
 			meant = member->kind == OPERAND_ANY ||
-				(port && vport_meant(&question, member));
+				(vport && vport_meant(&question, member));
 		if (meant)
 			return true;
 	}

@@ -67,8 +67,8 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 	if (table_find_name(&notes->vports.by_tag, text))
 		return;
 	for (size_t i = 0; i < notes->vports.nr; i++)
-		for (size_t j = 0; j < notes->vports.ports[i].nr_tags; j++) {
-			const struct policy_tag *other = &notes->vports.ports[i].tags[j];
+		for (size_t j = 0; j < notes->vports.items[i].nr_tags; j++) {
+			const struct policy_tag *other = &notes->vports.items[i].tags[j];
 			const char *both =
 				arena_printf(&notes->arena, "%s=%s", other->key, other->value);
 
@@ -153,7 +153,7 @@ static void look_at_defaults(struct notes *notes)
 		     "dropped without a log line");
 }
 
-int policy_notes(const struct policy *policy, const struct policy_vport *ports, size_t nr,
+int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,
 		 struct policy_errors *errors)
 {
 	struct notes notes = {.policy = policy, .errors = errors};
@@ -161,11 +161,11 @@ int policy_notes(const struct policy *policy, const struct policy_vport *ports, 
 	int r = 0;
 
 	look_at_defaults(&notes);
-	if (ports)
-		r = vports_init(&notes.vports, &notes.arena, policy, ports, nr, &again);
-	for (size_t i = 0; ports && r == 0 && i < policy->groups.nr; i++)
+	if (vports)
+		r = vports_init(&notes.vports, &notes.arena, policy, vports, nr, &again);
+	for (size_t i = 0; vports && r == 0 && i < policy->groups.nr; i++)
 		look_at_members(&notes, &policy->groups.items[i]->members);
-	for (size_t i = 0; ports && r == 0 && i < policy->tiers.nr; i++)
+	for (size_t i = 0; vports && r == 0 && i < policy->tiers.nr; i++)
 		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++)
 			look_at_rule(&notes, policy->tiers.items[i]->rules.items[j]);
 	arena_free(&notes.arena);

@@ -76,7 +76,7 @@ struct policy_vport;
 /* Adds to *notes what is valid and probably not meant: a tag that no vport has, a rule that matches
  * nobody, a missing default. Without vports (NULL) only what can be said without them. Returns 0,
  * -ENOMEM or -EEXIST (two vports of a name). */
-int policy_notes(const struct policy *policy, const struct policy_vport *ports, size_t nr,
+int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,
 		 struct policy_errors *notes);
 
 /* Time zones, for whoever knows them: this library does not. */
@@ -164,7 +164,7 @@ int group_member_text(const struct group *group, size_t n, char **text);
  * it is nobody's). */
 struct policy_vport;
 bool policy_group_has(const struct group *group, const struct dfw_addr *address,
-		      const struct policy_vport *port);
+		      const struct policy_vport *vport);
 
 /* An address or prefix that is in a group at run time, beside the members that the policy gives
  * it. */
@@ -212,7 +212,7 @@ struct compiled_ruleset {
 };
 
 struct compiled_vport {
-	size_t port;			/* index in the list of vports given */
+	size_t vport;			/* index in the list of vports given */
 	size_t ruleset[DFW_DIRECTIONS]; /* index in compiled.rulesets */
 	struct dfw_profile profile;
 };
@@ -244,8 +244,8 @@ struct compiled {
 	uint32_t nr_source_classes;
 	struct compiled_ruleset *rulesets;
 	size_t nr_rulesets;
-	struct compiled_vport *ports; /* those with `here`, in the order given */
-	size_t nr_ports;
+	struct compiled_vport *vports; /* those with `here`, in the order given */
+	size_t nr_vports;
 	uint8_t hash[16];	   /* of the tables, as header.hash is of a rule set */
 	struct compiler *compiler; /* what it takes to change it; refers to the policy */
 };
@@ -253,14 +253,14 @@ struct compiled {
 /* Errors (a vport with an unknown profile, an address of two vports, more than DFW_MAX_RULES rules
  * on a vport) have no place in a file: line 0, `file` names the vport. Returns 0, -EINVAL with
  * *errors filled, -ENOMEM. */
-int policy_compile_with(const struct policy *policy, const struct policy_vport *ports,
-			size_t nr_ports, const struct policy_member *members, size_t nr_members,
+int policy_compile_with(const struct policy *policy, const struct policy_vport *vports,
+			size_t nr_vports, const struct policy_member *members, size_t nr_members,
 			struct compiled **compiled, struct policy_errors *errors);
-static inline int policy_compile(const struct policy *policy, const struct policy_vport *ports,
-				 size_t nr_ports, struct compiled **compiled,
+static inline int policy_compile(const struct policy *policy, const struct policy_vport *vports,
+				 size_t nr_vports, struct compiled **compiled,
 				 struct policy_errors *errors)
 {
-	return policy_compile_with(policy, ports, nr_ports, NULL, 0, compiled, errors);
+	return policy_compile_with(policy, vports, nr_vports, NULL, 0, compiled, errors);
 }
 void compiled_free(struct compiled *compiled);
 
@@ -343,11 +343,11 @@ bool compiled_knows(const struct compiled *compiled, const struct group *group);
 
 /* Whether these vports can take the place of those compiled: names, tags and addresses may differ
  * as far as each vport has rules that some vport had before. Changes nothing. Returns 0 with what
- * compiled->ports would be (malloc'd), -ENOTSUP, or -ENOMEM. */
-int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *ports,
+ * compiled->vports would be (malloc'd), -ENOTSUP, or -ENOMEM. */
+int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
 			size_t nr, struct compiled_vport **fit, size_t *nr_fit);
 /* After it has said 0. */
-int compiled_change_vports(struct compiled *compiled, const struct policy_vport *ports, size_t nr,
+int compiled_change_vports(struct compiled *compiled, const struct policy_vport *vports, size_t nr,
 			   struct compiled_changes *changes);
 
 /* Takes away elements of addresses that are in no group any more: `most` at most;

@@ -10,7 +10,7 @@ struct vport_indices {
 	size_t room;
 };
 
-static int index_tag(struct vports *vports, const char *key, size_t port)
+static int index_tag(struct vports *vports, const char *key, size_t vport)
 {
 	struct vport_indices *list = table_find_name(&vports->by_tag, key);
 	size_t *slot;
@@ -23,16 +23,16 @@ static int index_tag(struct vports *vports, const char *key, size_t port)
 	slot = list_push(vports->arena, list);
 	if (!slot)
 		return -ENOMEM;
-	*slot = port;
+	*slot = vport;
 	return 0;
 }
 
 int vports_init(struct vports *vports, struct arena *arena, const struct policy *policy,
-		const struct policy_vport *ports, size_t nr, size_t *again)
+		const struct policy_vport *items, size_t nr, size_t *again)
 {
 	*vports = (struct vports){
 		.arena = arena,
-		.ports = ports,
+		.items = items,
 		.nr = nr,
 		.words = (nr + 63) / 64,
 	};
@@ -40,19 +40,19 @@ int vports_init(struct vports *vports, struct arena *arena, const struct policy 
 	if (!vports->groups)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++) {
-		const struct policy_vport *port = &ports[i], *first;
+		const struct policy_vport *vport = &items[i], *first;
 
-		first = table_add_name(arena, &vports->by_name, port->name, (void *)port);
+		first = table_add_name(arena, &vports->by_name, vport->name, (void *)vport);
 		if (!first)
 			return -ENOMEM;
-		if (first != port) {
+		if (first != vport) {
 			*again = i;
 			return -EEXIST;
 		}
-		for (size_t j = 0; j < port->nr_tags; j++) {
-			char *both = arena_printf(arena, "%s=%s", port->tags[j].key,
-						  port->tags[j].value);
-			char *key = arena_printf(arena, "%s", port->tags[j].key);
+		for (size_t j = 0; j < vport->nr_tags; j++) {
+			char *both = arena_printf(arena, "%s=%s", vport->tags[j].key,
+						  vport->tags[j].value);
+			char *key = arena_printf(arena, "%s", vport->tags[j].key);
 
 			if (!both || !key || index_tag(vports, both, i) < 0 ||
 			    index_tag(vports, key, i) < 0)
@@ -95,7 +95,7 @@ static bool glob_match(const char *pattern, const char *name)
 static uint64_t *vports_of_pattern(struct vports *vports, const char *pattern)
 {
 	uint64_t *bits = table_find_name(&vports->patterns, pattern);
-	const struct policy_vport *port;
+	const struct policy_vport *vport;
 
 	if (bits)
 		return bits;
@@ -103,12 +103,12 @@ static uint64_t *vports_of_pattern(struct vports *vports, const char *pattern)
 	if (!bits)
 		return NULL;
 	if (!strpbrk(pattern, "*?")) {
-		port = table_find_name(&vports->by_name, pattern);
-		if (port)
-			bitmap_set(bits, (size_t)(port - vports->ports));
+		vport = table_find_name(&vports->by_name, pattern);
+		if (vport)
+			bitmap_set(bits, (size_t)(vport - vports->items));
 	} else {
 		for (size_t i = 0; i < vports->nr; i++)
-			if (glob_match(pattern, vports->ports[i].name))
+			if (glob_match(pattern, vports->items[i].name))
 				bitmap_set(bits, i);
 	}
 	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
@@ -217,30 +217,30 @@ const uint64_t *vports_of(struct vports *vports, const struct operand *operand)
 /* ---- One vport ------------------------------------------------------------------------------- */
 
 /* `value` NULL: any. */
-static bool has_tag(const struct policy_vport *port, const char *key, const char *value)
+static bool has_tag(const struct policy_vport *vport, const char *key, const char *value)
 {
-	for (size_t i = 0; i < port->nr_tags; i++)
-		if (strcmp(port->tags[i].key, key) == 0 &&
-		    (!value || strcmp(port->tags[i].value, value) == 0))
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		if (strcmp(vport->tags[i].key, key) == 0 &&
+		    (!value || strcmp(vport->tags[i].value, value) == 0))
 			return true;
 	return false;
 }
 
-static bool tag_holds(const struct policy_vport *port, const struct tag_expr *expr)
+static bool tag_holds(const struct policy_vport *vport, const struct tag_expr *expr)
 {
 	switch (expr->kind) {
 	case TAG_PRESENT:
-		return has_tag(port, expr->key, NULL);
+		return has_tag(vport, expr->key, NULL);
 	case TAG_EQUALS:
-		return has_tag(port, expr->key, expr->value);
+		return has_tag(vport, expr->key, expr->value);
 	case TAG_NOT:
-		return !tag_holds(port, expr->children.items[0]);
+		return !tag_holds(vport, expr->children.items[0]);
 	case TAG_AND:
 	case TAG_OR:
 		break;
 	}
 	for (size_t i = 0; i < expr->children.nr; i++)
-		if (tag_holds(port, expr->children.items[i]) == (expr->kind == TAG_OR))
+		if (tag_holds(vport, expr->children.items[i]) == (expr->kind == TAG_OR))
 			return expr->kind == TAG_OR;
 	return expr->kind == TAG_AND;
 }
@@ -267,9 +267,9 @@ bool vport_meant(const struct vport_question *question, const struct operand *op
 	case OPERAND_ANY_VPORT:
 		return true;
 	case OPERAND_VPORT:
-		return glob_match(operand->pattern, question->port->name);
+		return glob_match(operand->pattern, question->vport->name);
 	case OPERAND_TAG:
-		return tag_holds(question->port, operand->tag);
+		return tag_holds(question->vport, operand->tag);
 	case OPERAND_GROUP:
 		return group_meant(question, operand->group);
 	case OPERAND_PREFIX:

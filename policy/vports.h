@@ -11,7 +11,7 @@
 
 struct vports {
 	struct arena *arena;
-	const struct policy_vport *ports;
+	const struct policy_vport *items;
 	size_t nr;
 	size_t words;	       /* of a bitmap */
 	struct table by_name;  /* name -> policy_vport */
@@ -22,7 +22,7 @@ struct vports {
 
 /* Returns 0, -ENOMEM, or -EEXIST with *again: the index of a vport whose name another has. */
 int vports_init(struct vports *vports, struct arena *arena, const struct policy *policy,
-		const struct policy_vport *ports, size_t nr, size_t *again);
+		const struct policy_vport *items, size_t nr, size_t *again);
 
 /* The vports an operand of kind any-vport, vport, tag or group means. NULL: no memory. */
 const uint64_t *vports_of(struct vports *vports, const struct operand *operand);
@@ -30,7 +30,7 @@ const uint64_t *vports_of(struct vports *vports, const struct operand *operand);
 /* Whether an operand of kind any-vport, vport, tag or group means one vport, without a list of
  * vports. Groups are asked once: `known` is 0 for each at first. */
 struct vport_question {
-	const struct policy_vport *port;
+	const struct policy_vport *vport;
 	unsigned char *known; /* by group index */
 };
 

@@ -202,11 +202,11 @@ static int realise(struct dfwd *d, const struct policy *policy, struct policy_er
 		r = policy_compile_with(policy, ports, nr, members, nr_members, &compiled, errors);
 	if (r < 0)
 		return r;
-	for (size_t i = 0; i < compiled->nr_ports; i++) {
-		const struct port *port = ports_find(d, ports[compiled->ports[i].port].name);
+	for (size_t i = 0; i < compiled->nr_vports; i++) {
+		const struct port *port = ports_find(d, ports[compiled->vports[i].vport].name);
 
 		if (port)
-			of_slot[port->slot] = &compiled->ports[i];
+			of_slot[port->slot] = &compiled->vports[i];
 	}
 	r = beside_put(d, compiled, of_slot);
 	if (r < 0) {

@@ -81,7 +81,7 @@ int beside_put(struct dfwd *d, const struct compiled *compiled,
 	_cleanup_free_ uint32_t *rulesets = calloc(compiled->nr_rulesets + 1, sizeof(*rulesets));
 	int r = rulesets ? realise_tidy(d) : -ENOMEM;
 
-	if (r == 0 && compiled->nr_ports)
+	if (r == 0 && compiled->nr_vports)
 		r = make_tables(d, compiled, rulesets);
 	leave_former(d);
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++)

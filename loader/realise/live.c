@@ -38,7 +38,7 @@ void live_take(struct live *live, struct revision *revision)
 	uint64_t services;
 
 	live_forget(live);
-	if (!compiled || compiled->nr_ports == 0)
+	if (!compiled || compiled->nr_vports == 0)
 		return;
 	services = services_hash(compiled->l4);
 	/* The kernel has them. */

@@ -169,7 +169,7 @@ int realised_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr)
 static void note_ports(struct revision *revision, const struct compiled_vport *ports, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
-		revision->of_port[revision->wanted_of[ports[i].port]] = &ports[i];
+		revision->of_port[revision->wanted_of[ports[i].vport]] = &ports[i];
 }
 
 static int compile(struct revision *revision, struct policy_errors *errors)
@@ -183,7 +183,7 @@ static int compile(struct revision *revision, struct policy_errors *errors)
 		r = policy_compile_with(revision->policy, revision->ports, revision->nr_ports,
 					members, nr_members, &revision->compiled, errors);
 	if (r == 0)
-		note_ports(revision, revision->compiled->ports, revision->compiled->nr_ports);
+		note_ports(revision, revision->compiled->vports, revision->compiled->nr_vports);
 	took(&revision->took.compile_us, &since);
 	return r;
 }

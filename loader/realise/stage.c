@@ -183,7 +183,7 @@ int stage_compiled(struct revision *revision)
 {
 	int shared;
 
-	if (!revision->compiled || revision->compiled->nr_ports == 0)
+	if (!revision->compiled || revision->compiled->nr_vports == 0)
 		return 0;
 	shared = stage_tables(revision);
 	return shared < 0 ? shared : stage_rulesets(revision, shared);

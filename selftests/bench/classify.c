@@ -56,7 +56,7 @@ static void subject_free(struct subject *subject)
 
 static const struct compiled_ruleset *ruleset_of(const struct subject *subject)
 {
-	return &subject->compiled->rulesets[subject->compiled->ports[0].ruleset[DFW_IN]];
+	return &subject->compiled->rulesets[subject->compiled->vports[0].ruleset[DFW_IN]];
 }
 
 static int compile(struct subject *subject)
@@ -223,7 +223,7 @@ static int check_verdicts(struct classifier *classifier, const struct subject *s
 {
 	_cleanup_free_ uint32_t *verdicts = calloc(nr + 1, sizeof(*verdicts));
 	int r = verdicts ? classifier_decide(classifier,
-					     subject->compiled->ports[0].ruleset[DFW_IN], verdicts)
+					     subject->compiled->vports[0].ruleset[DFW_IN], verdicts)
 			 : -ENOMEM;
 
 	for (size_t i = 0; i < nr && r == 0 && subject->rules; i++)
@@ -285,7 +285,7 @@ static int measure(const char *path, const struct options *options)
 	if (r == 0)
 		r = compile(&subject);
 	if (r == 0)
-		ruleset = subject.compiled->ports[0].ruleset[DFW_IN];
+		ruleset = subject.compiled->vports[0].ruleset[DFW_IN];
 	if (r == 0)
 		r = make_headers(&subject, nr, wanted);
 	if (r == 0)

@@ -78,7 +78,8 @@ static bool compare(const struct compiled *compiled, const struct rulegen_rule *
 	 * out. */
 	for (int round = 0; round < 3; round++) {
 		if ((round == 1 && classifier_remember(classifier, true) < 0) ||
-		    classifier_decide(classifier, compiled->ports[0].ruleset[DFW_IN], verdicts) < 0)
+		    classifier_decide(classifier, compiled->vports[0].ruleset[DFW_IN], verdicts) <
+			    0)
 			return false;
 		for (size_t i = 0; i < HEADERS; i++) {
 			if (verdicts[i] == wanted[i])

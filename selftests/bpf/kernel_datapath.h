@@ -140,7 +140,7 @@ static inline void load_tables(const struct compiled *compiled)
 static inline void load_port(const struct compiled *compiled, uint32_t port,
 			     struct dfw_port_config config)
 {
-	const struct compiled_vport *made = &compiled->ports[port];
+	const struct compiled_vport *made = &compiled->vports[port];
 
 	config.slot = port;
 	config.profile = made->profile;

@@ -241,9 +241,9 @@ static inline struct compiled *host_policy(uint32_t bank, const struct policy *p
 	host_load_tables(bank, compiled);
 	for (uint32_t i = 0; i < compiled->nr_rulesets; i++)
 		host_load_ruleset(bank, bank * HOST_RULESETS + i, &compiled->rulesets[i]);
-	for (uint32_t i = 0; i < compiled->nr_ports; i++)
-		host_load_port(bank, (uint32_t)compiled->ports[i].port,
-			       &ports[compiled->ports[i].port], compiled, &compiled->ports[i]);
+	for (uint32_t i = 0; i < compiled->nr_vports; i++)
+		host_load_port(bank, (uint32_t)compiled->vports[i].vport,
+			       &ports[compiled->vports[i].vport], compiled, &compiled->vports[i]);
 	return compiled;
 }
 

@@ -673,7 +673,7 @@ static bool compare(const struct compiled *compiled, struct packet *p, uint32_t 
 {
 	static const uint8_t protocols[] = {6, 17, 132, 1, 58, 47, 94};
 	static const uint16_t numbers[] = {0, 9, 22, 53, 79, 80, 81, 1023, 1024, 65535};
-	const size_t index = compiled->ports[0].ruleset[direction];
+	const size_t index = compiled->vports[0].ruleset[direction];
 	struct policy_packet asked = {.local_is_own = own};
 	bool v6 = below(2);
 

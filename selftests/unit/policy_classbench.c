@@ -36,7 +36,7 @@ static bool compare(const struct compiled *compiled, const struct rulegen_rule *
 		    struct rulegen *generator, size_t nr_packets)
 {
 	const struct compiled_ruleset *ruleset =
-		&compiled->rulesets[compiled->ports[0].ruleset[DFW_IN]];
+		&compiled->rulesets[compiled->vports[0].ruleset[DFW_IN]];
 
 	for (size_t i = 0; i < nr_packets; i++) {
 		struct rulegen_packet made;

@@ -275,8 +275,8 @@ static bool change_holds(const struct diff_change *change, uint32_t port,
 	uint32_t type = (uint32_t)packet->icmp_type << 8 | packet->icmp_code, value, source = 0;
 	bool concerned = false;
 
-	for (size_t i = 0; i < change->ports.nr; i++)
-		concerned |= change->ports.items[i] == port;
+	for (size_t i = 0; i < change->vports.nr; i++)
+		concerned |= change->vports.items[i] == port;
 	switch (packet->protocol) {
 	case IPPROTO_TCP:
 		value = DFW_L4_TCP + packet->destination_port;
@@ -332,7 +332,7 @@ static void show_changes(const struct policy_diff *diff)
 		printf(" from-port ");
 		diff_ranges_write(&change->sources, 0, stdout);
 		printf(": %s -> %s on %zu vports\n", change->before->name, change->after->name,
-		       change->ports.nr);
+		       change->vports.nr);
 	}
 }
 
@@ -347,7 +347,7 @@ static bool right(const struct compiled *const *compiled, const struct policy_vp
 
 	for (size_t i = 0; i < 2; i++) {
 		const struct compiled_ruleset *ruleset =
-			&compiled[i]->rulesets[compiled[i]->ports[port].ruleset[direction]];
+			&compiled[i]->rulesets[compiled[i]->vports[port].ruleset[direction]];
 
 		rules[i] = &ruleset->rules[compiled_lookup(compiled[i], ruleset, packet)];
 	}
@@ -383,7 +383,7 @@ static bool all_right(const struct compiled *const *compiled, const struct polic
 	struct policy_packet packets[64];
 	size_t nr = make_services(packets);
 
-	for (uint32_t port = 0; port < compiled[0]->nr_ports; port++)
+	for (uint32_t port = 0; port < compiled[0]->nr_vports; port++)
 		for (size_t i = 0; i < DFW_DIRECTIONS * nr_space * nr_space; i++) {
 			enum dfw_direction direction = i & 1 ? DFW_OUT : DFW_IN;
 			const struct dfw_addr *local = &space[i / 2 % nr_space];
@@ -502,7 +502,7 @@ static void find_used(const struct compiled *compiled, const struct policy_vport
 		size_t port = i % NR_PORTS, rest = i / NR_PORTS;
 		enum dfw_direction direction = rest & 1 ? DFW_OUT : DFW_IN;
 		const struct compiled_ruleset *ruleset =
-			&compiled->rulesets[compiled->ports[port].ruleset[direction]];
+			&compiled->rulesets[compiled->vports[port].ruleset[direction]];
 		const struct dfw_addr *local = &space[rest / 2 % nr_space];
 		bool own = is_own(&ports[port], local);
 

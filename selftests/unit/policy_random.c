@@ -732,14 +732,14 @@ static void print_failure(const char *text, const struct port *port, enum dfw_di
 
 static bool compare(const char *text, const struct compiled *compiled, int nr_packets)
 {
-	for (size_t i = 0; i < compiled->nr_ports; i++) {
-		const struct port *port = &ports[compiled->ports[i].port];
+	for (size_t i = 0; i < compiled->nr_vports; i++) {
+		const struct port *port = &ports[compiled->vports[i].vport];
 
 		for (int n = 0; n < nr_packets; n++) {
 			enum dfw_direction direction = (enum dfw_direction)below(2);
 			const struct policy_packet packet = random_packet(port);
 			const struct compiled_ruleset *ruleset =
-				&compiled->rulesets[compiled->ports[i].ruleset[direction]];
+				&compiled->rulesets[compiled->vports[i].ruleset[direction]];
 			uint32_t rule = compiled_lookup(compiled, ruleset, &packet);
 			char wanted[32];
 
@@ -895,13 +895,13 @@ static void begin_watch(struct watch *watch, const struct compiled *compiled,
 			const struct elements *elements)
 {
 	watch->nr = 0;
-	for (int i = 0; i < WATCHED && compiled->nr_ports; i++) {
-		size_t at = below((uint32_t)compiled->nr_ports);
-		const struct port *port = &ports[compiled->ports[at].port];
+	for (int i = 0; i < WATCHED && compiled->nr_vports; i++) {
+		size_t at = below((uint32_t)compiled->nr_vports);
+		const struct port *port = &ports[compiled->vports[at].vport];
 
 		watch->packets[i] = random_packet(port);
 		watch->rulesets[i] =
-			&compiled->rulesets[compiled->ports[at].ruleset[below(DFW_DIRECTIONS)]];
+			&compiled->rulesets[compiled->vports[at].ruleset[below(DFW_DIRECTIONS)]];
 		watch->before[i] = verdict(watch, i, compiled, elements);
 		watch->nr++;
 	}
@@ -967,13 +967,13 @@ static bool write_changes(struct elements *elements, const struct compiled *comp
 
 static bool elements_fit(const struct elements *elements, const struct compiled *compiled)
 {
-	for (size_t i = 0; i < compiled->nr_ports; i++) {
-		const struct port *port = &ports[compiled->ports[i].port];
+	for (size_t i = 0; i < compiled->nr_vports; i++) {
+		const struct port *port = &ports[compiled->vports[i].vport];
 
 		for (int n = 0; n < 20; n++) {
 			const struct policy_packet packet = random_packet(port);
 			const struct compiled_ruleset *ruleset =
-				&compiled->rulesets[compiled->ports[i].ruleset[DFW_IN]];
+				&compiled->rulesets[compiled->vports[i].ruleset[DFW_IN]];
 
 			if (lookup_classes(compiled, ruleset, &packet,
 					   element_class(elements, &packet.remote),
@@ -1081,9 +1081,9 @@ static int change_ports(struct compiled *compiled, struct compiled_changes *chan
 	list_ports();
 	r = compiled_fit_vports(compiled, list, (size_t)nr_ports, &fit, &nr_fit);
 	if (r == 0) {
-		free(compiled->ports);
-		compiled->ports = fit;
-		compiled->nr_ports = nr_fit;
+		free(compiled->vports);
+		compiled->vports = fit;
+		compiled->nr_vports = nr_fit;
 		r = compiled_change_vports(compiled, list, (size_t)nr_ports, changes);
 	}
 	return r;

@@ -48,7 +48,7 @@ static void world_free(struct world *world)
 static const struct compiled_ruleset *ruleset(const struct world *world, size_t port,
 					      enum dfw_direction direction)
 {
-	return &world->compiled->rulesets[world->compiled->ports[port].ruleset[direction]];
+	return &world->compiled->rulesets[world->compiled->vports[port].ruleset[direction]];
 }
 
 /* The name of the rule that decides about a TCP packet to port 80. */
@@ -119,7 +119,7 @@ static void test_addresses(void)
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "2001:db8::1", "10.0.0.1", true),
 			   "default/r");
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.9.9.8", "10.0.0.1", true), "default in");
-		CHECK(world.compiled->nr_ports == 2);
+		CHECK(world.compiled->nr_vports == 2);
 	}
 	TEST("a rule from a tag that nobody has stays in the list, matches nothing, and waits")
 	{
@@ -419,8 +419,8 @@ static void test_profiles(void)
 			"profile default { max-flows 10; strict off; timeout udp-new 7s }\n"
 			"profile slow { max-flows 20; learn-addresses on; resync 5s }\n",
 			ports, 2);
-		const struct dfw_profile *a = &world.compiled->ports[0].profile;
-		const struct dfw_profile *b = &world.compiled->ports[1].profile;
+		const struct dfw_profile *a = &world.compiled->vports[0].profile;
+		const struct dfw_profile *b = &world.compiled->vports[1].profile;
 
 		CHECK(a->max_flows == 10 && b->max_flows == 20);
 		CHECK(!(a->flags & DFW_PROFILE_STRICT_TCP) && !(b->flags & DFW_PROFILE_STRICT_TCP));

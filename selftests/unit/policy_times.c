@@ -29,7 +29,8 @@ static bool holds_since(const char *clauses, const char *begin, const char *now)
 		return false;
 	policy_set_time(policy, &host_zones, utc(begin), utc(now));
 	if (CHECK(policy_compile(policy, &port, 1, &compiled, &errors) == 0))
-		holds = compiled->rulesets[compiled->ports[0].ruleset[DFW_IN]].header.nr_rules == 1;
+		holds = compiled->rulesets[compiled->vports[0].ruleset[DFW_IN]].header.nr_rules ==
+			1;
 	compiled_free(compiled);
 	policy_free(policy);
 	return holds;
