@@ -34,7 +34,7 @@ static void plans_free(struct plans *plans)
 }
 #define _cleanup_plans_ _cleanup_(plans_free)
 
-/* ---- What there is to do --------------------------------------------------------------------- */
+/* ---- Planning -------------------------------------------------------------------------------- */
 
 static bool specs_equal(const struct vport_spec *a, const struct vport_spec *b)
 {
@@ -194,7 +194,7 @@ static json_t *tell_plans(const struct plans *plans)
 			 "removed", removed, "opened", "unchanged", (json_int_t)plans->unchanged);
 }
 
-/* ---- Doing it -------------------------------------------------------------------------------- */
+/* ---- Applying the plans ---------------------------------------------------------------------- */
 
 static int add_new(struct dfwd *d, struct plans *plans, struct policy_errors *errors)
 {

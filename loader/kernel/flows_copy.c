@@ -23,7 +23,7 @@ static int copy_one(const struct dfw_flow_entry *entry, void *data)
 	if (entry->flow.state == DFW_FLOW_DEAD)
 		return 0;
 	copy.flow.lock = 0;
-	/* Half-open flows: one whose bucket is full gives way, as it does to packets. */
+	/* A full bucket costs a half-open flow, as it does in the datapath. */
 	if (copying->more < 0) {
 		flow_table_put_half_open(copying->pages, copying->nr, secret, &copy);
 		return 0;

@@ -4,14 +4,14 @@
 
 #include "object.h"
 
-/* Maps of flows: a table, and what found no room there (-1: such flows are left behind, as
- * half-open ones may be). */
+/* A flow table and its overflow map. If `more` is -1, flows that do not fit are dropped, which is
+ * acceptable for half-open flows. */
 struct flow_maps {
 	int table;
 	int more;
 };
 
-/* Copies the flows of some maps into new ones of other sizes. -E2BIG: there is no room for them. */
+/* Copies flows into new maps of other sizes. -E2BIG: they do not fit. */
 int flows_copy(const struct object *object, struct flow_maps from, struct flow_maps to);
 
 #endif

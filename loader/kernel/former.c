@@ -37,7 +37,7 @@ int former_mark_led(const char *instance)
 	return 0;
 }
 
-/* What joined goes; what decides has been there all the time. */
+/* Removes the joining datapath. The former one has never stopped deciding. */
 static int undo_joining(const char *instance, const char *run_dir)
 {
 	int r = attach_end_front(instance);
@@ -84,7 +84,7 @@ int former_end(const char *instance, const char *run_dir)
 
 /* ---- Reading by names ------------------------------------------------------------------------ */
 
-/* The struct that the map's values are, as the build that made it described it. */
+/* Returns the struct type of the map's values, from the BTF of the build that made the map. */
 static const struct btf_type *value_type(struct former *former, int map)
 {
 	const struct btf_type *type;
@@ -101,7 +101,7 @@ static const struct btf_type *value_type(struct former *former, int map)
 	return type && btf_is_struct(type) ? type : NULL;
 }
 
-/* Where a value has a member, and how long it is; NULL: it has none of that name. */
+/* Returns the address of a member of `value`, and its size in *bytes. NULL: no such member. */
 static char *find_member(const struct former *former, const struct btf_type *type, const char *name,
 			 char *value, size_t *bytes)
 {
@@ -119,7 +119,7 @@ static char *find_member(const struct former *former, const struct btf_type *typ
 	return NULL;
 }
 
-/* Copies a member of the value, as far as both know it. */
+/* Copies a member of `value`, up to the smaller of the two builds' sizes. */
 static void take_member(const struct former *former, const struct btf_type *type, const char *name,
 			char *value, void *to, size_t bytes)
 {
@@ -176,7 +176,7 @@ int former_counters(struct former *former, const struct port *port, uint32_t dir
 	return r;
 }
 
-/* ---- Ports ----------------------------------------------------------------------------------- */
+/* ---- Vports ---------------------------------------------------------------------------------- */
 
 static int list_port(struct former *former, const char *name)
 {
@@ -283,7 +283,7 @@ struct port *former_find_device(const struct former *former, uint32_t ifindex)
 
 /* ---- The fast path, and the end -------------------------------------------------------------- */
 
-/* One store, as by dfwd itself. Its place is that of every layout so far. */
+/* One store, as the former dfwd would do it. `on` has the same offset in all layouts so far. */
 static int switch_off(const char *instance)
 {
 	char path[PATH_MAX];
@@ -314,9 +314,9 @@ int former_remove(struct former *former)
 	return object_unpin(former->instance);
 }
 
-/* ---- What yet another build has begun -------------------------------------------------------- */
+/* ---- Another build's interrupted upgrade ----------------------------------------------------- */
 
-/* `lead`: a port that joins leads from now on. Else there is no other datapath beside it. */
+/* With `lead`, a joining vport starts to lead. Without it, the vport is marked as running alone. */
 static int switch_port(struct former *led, const struct port *port, bool lead)
 {
 	char path[PATH_MAX];
@@ -354,7 +354,7 @@ static int succeed(struct former *led, const struct former *former, const struct
 	return r < 0 ? r : switch_port(led, port, false);
 }
 
-/* As takeover.c does with ports of our own. */
+/* The steps that takeover.c takes for our own vports. */
 static int lead_on(const struct object *object, struct former *led, const struct former *former)
 {
 	int r = 0;

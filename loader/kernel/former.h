@@ -16,79 +16,75 @@
 /*
  * Upgrade from a build whose maps ours cannot use.
  *
- * The pins of that build are set aside, as INSTANCE%former, and go on enforcing. Ours are made
- * beside them, as at a first start, and ours come first on each device:
+ * That build's pins are set aside as INSTANCE%former and keep enforcing. Ours are created as at a
+ * first start, and our programs run first on each device. The phases:
  *
- *	joining		Their datapath decides. Ours follows every packet, without a verdict, from
- *			its flow's first on. Flows that began before are copied. What it misses,
- *			while another CPU holds a flow's lock, it allows for until the profile's
- *			`resync` is over.
- *	leading		By one store for each port, ours decides. What it lets pass it marks; the
- *			former datapath lets marked packets through unseen, and the program
- *			`dfw_unmark` behind both takes the mark off.
- *	done		The former programs are taken away; then the marks end, and the former pins
- *			go.
+ *   - joining: The former datapath decides. Ours tracks each new flow without a verdict; older
+ *     flows are copied. Ours misses a packet while another CPU holds the flow's lock, and tolerates
+ *     such gaps until the profile's `resync` is over.
+ *   - leading: One store per vport makes ours decide. Ours marks the packets that it passes. The
+ *     former datapath lets marked packets through, and `dfw_unmark` then clears the mark.
+ *   - done: The former programs are detached, marking stops, and the former pins are removed.
  *
- * No packet is decided by a datapath that does not know its flow. Until ours leads, an error or a
- * crash ends our part and nothing has changed; after that, the next start brings the rest to its
- * end. The folder `joining` among our pins tells which.
+ * No packet is decided by a datapath that does not know its flow. Before ours leads, an error or a
+ * crash rolls the upgrade back. Afterwards, the next start completes it. The folder `joining` among
+ * our pins distinguishes the two cases.
  */
 
 struct btf;
 
 struct former {
-	struct object object; /* its instance, INSTANCE%former, and port_slots */
+	struct object object; /* only instance (INSTANCE%former) and port_slots are set */
 	struct hooks hooks;
 	char instance[FORMER_NAME_LEN];
-	struct btf *btf; /* of the map that was read last */
+	struct btf *btf; /* from the map that was read last */
 	uint32_t btf_id;
-	struct port **ports; /* spec->name, slot, ifindex, and of `config` what their build knew */
+	struct port **ports; /* only spec->name, slot, ifindex and part of `config` are set */
 	size_t nr_ports;
 };
 
 /* Can we read flows of that layout? */
 bool former_readable(const struct dfw_layout *layout);
 
-/* At a start, before the instance is opened: undoes a joining that did not come to its end. Errors
- * are logged. */
+/* Rolls back an upgrade that was interrupted while joining. Call it before the instance is opened.
+ * Errors are logged. */
 int former_settle(const char *instance, const char *run_dir);
 
-/* The same, and ends another build's datapath if ours leads. */
+/* Like former_settle, but also removes the former datapath if ours leads. */
 int former_end(const char *instance, const char *run_dir);
 
-/* Reads which ports the former datapath has. -ENOENT: there is none beside ours. */
+/* Reads the vports of the former datapath. -ENOENT: there is no former datapath. */
 int former_open(struct former *former, const struct hooks *hooks);
 void former_close(struct former *former);
 
-/* Programs that come before another build's are attached as those are. */
+/* Chooses the former build's kind of hook, so that our programs can run before its programs. */
 void former_choose_hook(const struct former *former, struct hooks *hooks);
 
-/* Switches off the former fast path, by which packets would miss our hooks, and ends it at the
- * uplinks. */
+/* Switches off the former fast path, which bypasses our hooks, and detaches it from the uplinks. */
 int former_end_fast_path(struct former *former);
 
-/* NULL: it does not have the port, or no port on that device. */
+/* NULL: the former datapath has no vport of that name, or on that device. */
 struct port *former_find(const struct former *former, const char *name);
 struct port *former_find_device(const struct former *former, uint32_t ifindex);
 
-/* Our datapath leads from now on, whatever happens. */
+/* Records that our datapath leads. The upgrade cannot be rolled back after this. */
 int former_mark_led(const char *instance);
-/* Ends what is left of the former datapath, and removes its pins. */
+/* Removes the rest of the former datapath, with its pins. */
 int former_remove(struct former *former);
 
-/* The pins of the instance are of a build whose maps ours cannot use, and that led already when it
- * was interrupted while it took over from yet another one, perhaps from ours: brings that to its
- * end. `object` is ours, loaded. Errors are logged. */
+/* Completes another build's interrupted upgrade. That build made the instance's pins, which we
+ * cannot use, and was already leading when it stopped. Its predecessor may be our build. `object`
+ * is ours, and loaded. Errors are logged. */
 int former_finish(const struct object *object);
 
-/* Calls `each` for the flows of a port, half-open ones first. What changes meanwhile may be torn,
- * or told of twice. */
+/* Calls `each` for the flows of a vport, half-open ones first. A flow that changes meanwhile may be
+ * torn or reported twice. */
 int former_flows(const struct former *former, const struct port *port,
 		 int (*each)(const struct dfw_flow_key *key, const struct dfw_flow *flow,
 			     bool half_open, void *data),
 		 void *data);
 
-/* A port's counters of one direction: of `cpus` CPUs. -ENOENT: its build had none. */
+/* Reads a vport's counters of one direction, for `cpus` CPUs. -ENOENT: its build had none. */
 int former_counters(struct former *former, const struct port *port, uint32_t direction,
 		    struct dfw_direction_counters *counters, int cpus);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* How flows lay in the pins of former layouts. What is written here never changes: builds that made
- * such pins are in use. A layout whose flows lie in another way gets a reader of its own, below,
- * when the next one replaces it. */
+/* How former layouts stored their flows. Never change these definitions: builds that made such pins
+ * are in use. A layout that stores flows differently gets its own reader here when the next layout
+ * replaces it. */
 #include <errno.h>
 #include <limits.h>
 
@@ -11,7 +11,7 @@
 #include "view.h"
 #include "view_pins.h"
 
-/* ---- Layouts 9 to 11: pages of four buckets; what finds no room there is in more_flows ------- */
+/* ---- Layouts 9 to 11: pages of four buckets, which overflow into more_flows ------------------ */
 
 struct leg9 {
 	uint64_t packets;
@@ -114,7 +114,7 @@ static int read_port9(const char *instance, const char *name, struct reading *re
 		int (*read)(const void *key, const void *value, void *data);
 		bool half_open;
 	} maps[] = {
-		/* In this order: what is confirmed meanwhile is seen twice, and not missed. */
+		/* In this order, a flow confirmed meanwhile is seen twice and never missed. */
 		{"half_open", sizeof(struct page9), read_page9, true},
 		{"flows", sizeof(struct page9), read_page9, false},
 		{"more_flows", sizeof(struct entry9), read_more9, false},
@@ -141,7 +141,7 @@ static const struct {
 	{9, 11, read_port9},
 };
 
-/* A later layout than ours says which one its flows are like. */
+/* A layout newer than ours names the version whose flow format it uses. */
 static size_t find_reader(const struct dfw_layout *layout)
 {
 	const uint32_t version = layout->flows ? layout->flows : layout->version;

@@ -63,7 +63,7 @@ int object_check_bpffs(void)
 	return 0;
 }
 
-/* Of INSTANCE and of INSTANCE%former alike. */
+/* INSTANCE and INSTANCE%former share this path. */
 static const char *gone_path(const char *instance, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/%.*s%%gone", DFW_PIN_ROOT, (int)strcspn(instance, "%"),
@@ -90,7 +90,7 @@ int object_unpin(const char *instance)
 	    errno != ENOENT)
 		return fail_errno(-errno, "cannot remove the pins under %s", path);
 	r = object_unpin_rest(instance);
-	rmdir(DFW_PIN_ROOT); /* stays when another instance lives there */
+	rmdir(DFW_PIN_ROOT); /* fails while another instance exists */
 	return r;
 }
 
@@ -147,7 +147,7 @@ static bool has_our_shape(const struct bpf_map *map, const struct bpf_map_info *
 	       info->map_flags == bpf_map__map_flags(map);
 }
 
-/* Whether our programs can use the maps of the instance, as far as those are there. */
+/* Whether our programs can use the instance's pinned maps. Missing maps are ignored. */
 static bool instance_maps_fit(const struct object *object)
 {
 	const struct bpf_map *map;
@@ -167,8 +167,7 @@ static bool instance_maps_fit(const struct object *object)
 	return true;
 }
 
-/* Finds out whether we go on with the maps that are there, or join beside them: another build made
- * them. */
+/* Decides whether to reuse the pinned maps, or to create new ones beside another build's. */
 static int choose_maps(struct object *object, bool (*fits)(const struct object *object))
 {
 	struct dfw_layout layout;
@@ -350,8 +349,8 @@ static int pin_first(struct object *object, int (*finish_former)(const struct ob
 
 /* ---- Loading --------------------------------------------------------------------------------- */
 
-/* libbpf tells of its troubles while it loads, the verifier's log among them; later it complains of
- * what we expect. */
+/* Collects libbpf's warnings during the load, with the verifier's log. Its later warnings are about
+ * errors that we expect. */
 static FILE *load_log;
 
 static int print_libbpf(enum libbpf_print_level level, const char *format, va_list arguments)
@@ -389,7 +388,7 @@ static int read_shape(struct outer_map *outer, const struct bpf_map *map)
 	return 0;
 }
 
-/* Only user space has these maps, so the object has no template of them, but for the types. */
+/* Only user space uses these maps, so the object has their types but no template. */
 static int shape_rule_totals(struct object *object)
 {
 	const struct btf *btf = bpf_object__btf(object->skeleton->obj);
@@ -465,7 +464,7 @@ static int load(struct object *object)
 	size_t bytes;
 	int r, loaded;
 
-	/* Tests want to see what a refused datapath leaves. */
+	/* Lets tests check the state after the kernel has refused the datapath. */
 	if (getenv("DFW_TEST_REFUSED"))
 		bpf_program__set_autoload(object->skeleton->progs.dfw_refused, true);
 	load_log = open_memstream(&object->load_log, &bytes);
@@ -498,7 +497,7 @@ void object_keep_secret(const struct object *object, __u64 words[DFW_HASH_WORDS]
 		words[i] = object->secret_words.flows[i];
 }
 
-/* Those of the instance: of its pins, or new ones. Some are a part of the programs. */
+/* Reads the instance's secrets from its pins, or generates them. Some become program constants. */
 static int find_secrets(struct object *object)
 {
 	struct dfw_secrets *secrets = &object->secret_words;
@@ -628,7 +627,7 @@ int object_open_twin(const struct object *object, struct bpf_object **twin)
 
 /* ---- In use ---------------------------------------------------------------------------------- */
 
-/* An update by bpf(2) copies the value, and does not say in how many stores. */
+/* Stores through the mapping, since an update by bpf(2) need not be a single store. */
 void object_activate(const struct object *object, struct dfw_revision revision)
 {
 	__u64 word;
@@ -659,9 +658,8 @@ bool map_has_shape(int map, const struct map_shape *shape)
 	       info.map_flags == shape->flags;
 }
 
-/* A write into a map of maps from user space returns after an RCU grace period, just for that
- * purpose. membarrier(2) would do the same, but not on hosts with nohz_full CPUs, and those are
- * hosts of VMs. */
+/* An update of a map of maps from user space waits for an RCU grace period by design. membarrier(2)
+ * does too, but not with nohz_full CPUs, which are common on hosts of VMs. */
 int object_grace_period(const struct object *object)
 {
 	const uint32_t zero = 0;

@@ -55,7 +55,7 @@
 	X(addr_prefix)       \
 	X(l4_classes)
 
-/* What an inner map looks like, from the template in bpf/maps.h. */
+/* The shape of an inner map, from its template in bpf/maps.h. */
 struct map_shape {
 	uint32_t type;
 	uint32_t key_bytes;
@@ -85,13 +85,13 @@ struct programs {
 struct object {
 	struct dfw_tc *skeleton;
 	const char *instance;
-	bool adopted; /* the pins were there: flows and rules of a daemon before us */
-	int lock;     /* see <pins_lock.h> */
-	bool joins; /* another build's datapath decides until ours has all that it knows, see <former.h> */
-	int former_lock; /* of that one's pins */
-	bool unfinished; /* a first start has not pinned all yet */
+	bool adopted;	 /* the pins existed, with the flows and rules of a previous dfwd */
+	int lock;	 /* see <pins_lock.h> */
+	bool joins;	 /* another build's datapath decides until ours has its flows: <former.h> */
+	int former_lock; /* the lock on that build's pins */
+	bool unfinished; /* a first start has not pinned everything yet */
 	uint64_t netns;	 /* cookie of our network namespace */
-	char *load_log;	 /* of libbpf and the verifier; NULL: the programs were not refused */
+	char *load_log;	 /* from libbpf and the verifier; NULL unless the load failed */
 	int btf;
 	int unmark; /* the program dfw_unmark */
 #define OBJECT_MAP_FD(name) int name;
@@ -100,32 +100,35 @@ struct object {
 #define OBJECT_OUTER_MAP(name) struct outer_map name;
 	OBJECT_OUTER_MAPS(OBJECT_OUTER_MAP)
 #undef OBJECT_OUTER_MAP
-	__u64 *in_force;		 /* the value of `active` itself, a struct dfw_revision */
-	struct map_shape rule_totals;	 /* of each port; no program reads them */
-	struct dfw_secrets secret_words; /* what the map `secrets` holds */
+	__u64 *in_force;		 /* the mapped value of `active`, a struct dfw_revision */
+	struct map_shape rule_totals;	 /* one map per vport; no program reads it */
+	struct dfw_secrets secret_words; /* the contents of the map `secrets` */
 	struct programs programs;	 /* ours; the skeleton owns the fds */
-	struct programs former;		 /* those that were pinned when we came, -1 without */
+	struct programs former;		 /* the programs found pinned at the start, or -1 */
 	int grace;			 /* see object_grace_period */
 	int grace_inner;
 };
 
-/* What libbpf says goes to our log from now on. */
+/* Redirects libbpf's messages to our log. */
 void object_hear_libbpf(void);
 
-/* 0; -ENODEV: there is no bpffs to pin in, which is logged. */
+/* Returns 0, or -ENODEV (logged) if no bpffs is mounted. */
 int object_check_bpffs(void);
 
-/* Loads the programs: on the pinned maps of the instance when there are any, else on new maps,
- * which are pinned; in the bpffs that has been checked for. Pins that our programs cannot use stay
- * as they are, beside new maps: object->joins; `finish_former`, see former_finish, is called before
- * they are set aside. Attaches nothing, and changes nothing else that packets see. Errors are
- * logged. */
+/*
+ * Loads the programs. Reuses the instance's pinned maps if they exist; otherwise creates and pins
+ * new ones. Call object_check_bpffs first.
+ *
+ * Pins that our programs cannot use are set aside and keep enforcing, and object->joins is set.
+ * `finish_former` (see former_finish) is called before they are set aside. Attaches nothing, and
+ * changes nothing else that packets see. Errors are logged.
+ */
 int object_open(struct object *object, const char *instance,
 		bool (*maps_fit)(const struct object *object),
 		int (*finish_former)(const struct object *object));
 void object_close(struct object *object);
 
-/* Puts the secret of the hash of flows into a program's constants, before it is loaded. */
+/* Copies the flow hash secret into a program's constants. Call it before the load. */
 void object_keep_secret(const struct object *object, __u64 words[DFW_HASH_WORDS]);
 
 struct bpf_object;
@@ -134,37 +137,38 @@ struct bpf_object;
  * caller closes *twin, also after an error. 0 or a negative errno. */
 int object_open_twin(const struct object *object, struct bpf_object **twin);
 
-/* Pins our programs, in the place of those before us, and signs the layout. */
+/* Pins our programs in place of the previous ones, and signs the layout. */
 int object_pin_programs(struct object *object);
 
-/* Brings a revision into force: all that its bank holds has to be there. */
+/* Activates a revision. Its bank must be complete. */
 void object_activate(const struct object *object, struct dfw_revision revision);
 
-/* An inner map; `entries` 0: as the template says. `name` is cut to what the kernel takes. */
+/* Creates an inner map. `entries` 0: the template's size. `name` is cut to the kernel's limit. */
 int object_make_map(const struct object *object, const struct map_shape *shape, const char *name,
 		    uint32_t entries);
 /* Whether a map is of that shape; its size may differ. */
 bool map_has_shape(int map, const struct map_shape *shape);
 
-/* Returns when no program runs any more that began before the call. */
+/* Waits until all programs that were running at the call have ended. */
 int object_grace_period(const struct object *object);
-/* Returns when no packet is handled any more that was when it was called; sooner than a grace
- * period. Programs that user space runs are not waited for. */
+/* Waits until all packets that were being handled at the call are done. Faster than a grace period,
+ * but does not wait for programs that user space runs. */
 int object_packets_end(const struct object *object);
 
-/* Runs the sweep for a port. Returns the number of flows removed. */
+/* Sweeps a vport. Returns the number of flows removed. */
 int object_sweep(const struct object *object, uint32_t slot, enum dfw_sweep_op op);
-/* Ends one flow of a port. Returns how many there were of that key: 0 or 1. -EBUSY: another CPU
- * holds it, ask again. */
+/* Kills one flow of a vport. Returns 1, or 0 if no flow has that key. -EBUSY: another CPU holds the
+ * flow; retry. */
 int object_kill_flow(const struct object *object, uint32_t slot, const struct dfw_flow_key *key);
 
 /* Changes classes of addresses. -ENOENT: one of them has no element; those before it are
  * changed. */
 int object_reclass(const struct object *object, const struct dfw_reclass_request *request);
 
-/* Removes every pin of the instance: from its first step on there is no instance, should we die. */
+/* Removes every pin of the instance. The first step is a rename, so a crash leaves no partial
+ * instance. */
 int object_unpin(const char *instance);
-/* What is left of one whose removal was interrupted. */
+/* Removes the pins that an interrupted object_unpin has left. */
 int object_unpin_rest(const char *instance);
 
 #endif

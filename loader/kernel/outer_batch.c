@@ -17,7 +17,7 @@ void outer_batch_clear(struct outer_batch *batch)
 	batch->nr = 0;
 }
 
-/* There is no batch of that: each waits. */
+/* The kernel cannot batch removals: each one waits for a grace period. */
 static int remove_queue(const struct outer_queue *queue)
 {
 	int r = 0;
@@ -59,7 +59,8 @@ int outer_batch_put(struct outer_batch *batch)
 	return r;
 }
 
-/* The queue for it, with a place; a full batch is put first, with *r as the result. */
+/* Returns a queue for `outer` with a free entry. A full batch is written first; *r gets the
+ * result. */
 static struct outer_queue *open_queue(struct outer_batch *batch, int outer, bool removes, int *r)
 {
 	struct outer_queue *queue = batch->queues;

@@ -7,11 +7,11 @@
 #include <stdint.h>
 
 /*
- * Inner maps on their way into maps of maps. A write there from user space waits for a grace
- * period, some 10 ms: writes of a batch, for however many outer maps, wait for one together.
+ * Batched updates of maps of maps. Each update from user space waits for a grace period, about 10
+ * ms. All updates of a batch share one grace period, even in different outer maps.
  */
 
-#define OUTER_BATCH_OUTERS 9   /* all that a revision writes: with one fewer it would wait twice */
+#define OUTER_BATCH_OUTERS 9   /* as many as a revision writes, or it would wait twice */
 #define OUTER_BATCH_MAPS   128 /* for each outer map: a bound on open fds */
 
 struct outer_queue {
@@ -28,14 +28,14 @@ struct outer_batch {
 	size_t nr;
 };
 
-/* Takes the fd `map` over, to be put at outer[key]; a full batch is put first. A negative `map` is
- * returned. */
+/* Queues outer[key] = map, and takes ownership of the fd. A full batch is written first. A negative
+ * `map` is returned as the error. */
 int outer_batch_add(struct outer_batch *batch, int outer, uint32_t key, int map);
-/* The same for what shall be removed there: few, since the kernel removes one a grace period. */
+/* Queues the removal of outer[key]. Use it sparingly: each removal takes a grace period. */
 int outer_batch_remove(struct outer_batch *batch, int outer, uint32_t key);
-/* Puts all that was added. What was put when an error comes stays put. */
+/* Writes the batch. After an error, the updates that succeeded remain. */
 int outer_batch_put(struct outer_batch *batch);
-/* Closes what was not put. */
+/* Closes the maps that are still queued. */
 void outer_batch_clear(struct outer_batch *batch);
 #define _cleanup_outer_batch_ _cleanup_(outer_batch_clear)
 

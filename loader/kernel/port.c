@@ -21,14 +21,14 @@
 #include "view_pins.h"
 
 #define RULE_TOTALS 1024
-#define UNLISTED    "unlisted" /* a folder in that of a port, see port_set_listed */
+#define UNLISTED    "unlisted" /* a subfolder of a vport, see port_set_listed */
 
-/* The maps of a port, by the names of their pins. */
+/* The maps of a vport, by the names of their pins. */
 struct part {
 	const char *pin;
 	size_t outer; /* offset of the outer map in struct object */
 	bool banked;  /* at slot * DFW_BANKS + bank, else at slot */
-	uint32_t (*entries)(const struct dfw_profile *profile); /* NULL: as the template has it */
+	uint32_t (*entries)(const struct dfw_profile *profile); /* NULL: the template's size */
 };
 
 static uint32_t flows_entries(const struct dfw_profile *profile)
@@ -59,7 +59,7 @@ static const struct part parts[] = {
 	{PART("state", states)},
 };
 
-/* Tells the maps of a port from those of one that had its name before. */
+/* Distinguishes a vport's maps from those of an earlier vport with the same name. */
 static uint32_t last_maps;
 
 static const struct outer_map *part_outer(const struct object *object, const struct part *part)
@@ -95,7 +95,7 @@ int port_make_hits(const struct object *object, const char *name, uint32_t hits_
 
 	if (cpus < 0)
 		return cpus;
-	/* An array has one element at least: that of a port without rules is never used. */
+	/* An array needs at least one element. A vport without rules never uses it. */
 	return object_make_map(object, &object->hits.inner, name,
 			       hits_count ? (uint32_t)cpus * hits_count : 1);
 }
@@ -112,9 +112,9 @@ int port_make_config(const struct object *object, const struct dfw_port_config *
 	return r < 0 ? r : TAKE_FD(map);
 }
 
-/* ---- Making a port --------------------------------------------------------------------------- */
+/* ---- Creating a vport ------------------------------------------------------------------------ */
 
-/* While its maps are made, the folder has a name that no port has. */
+/* While its maps are created, the folder has a name that no vport can have. */
 static const char *unfinished_path(const struct object *object, const char *name, const char *pin,
 				   char *path)
 {
@@ -159,7 +159,7 @@ static int make_parts(const struct object *object, const struct port *port,
 		if (r < 0)
 			return r;
 	}
-	/* The datapath knows nothing of it. */
+	/* The datapath does not use this map. */
 	totals = object_make_map(object, &object->rule_totals, "rule_totals", RULE_TOTALS);
 	return pin_part(object, port, "rule_totals", totals);
 }
@@ -268,7 +268,7 @@ bool port_is_listed(const char *instance, const char *name)
 	return access(pin_vport_path(instance, name, UNLISTED, path), F_OK) < 0;
 }
 
-/* ---- Where the datapath finds them ----------------------------------------------------------- */
+/* ---- Installing the maps --------------------------------------------------------------------- */
 
 static int install_part(const struct object *object, const struct part *part,
 			const struct port *port, struct outer_batch *batch)
@@ -383,7 +383,7 @@ bool ports_fit(const struct object *object)
 	return fit;
 }
 
-/* ---- Taking away ----------------------------------------------------------------------------- */
+/* ---- Removal --------------------------------------------------------------------------------- */
 
 int port_destroy(const struct object *object, const char *name, uint32_t slot)
 {
@@ -435,7 +435,7 @@ static const struct part *find_part(const char *pin)
 	return part;
 }
 
-/* A map of a port in another size, on its way to take the old one's place. */
+/* A map of a vport, and its replacement in another size. */
 struct resized {
 	const struct part *part;
 	int old;
@@ -474,8 +474,7 @@ static int resize_end(const struct object *object, struct port *port, const stru
 			   pin_vport_path(object->instance, port->spec->name, pin, path));
 }
 
-/* Where a flow lies depends on the size of its table: both maps of confirmed flows are made
- * anew. */
+/* A flow's position depends on the table's size, so both maps of confirmed flows are rebuilt. */
 static int resize_flows(const struct object *object, struct port *port,
 			const struct dfw_profile *profile)
 {
@@ -505,7 +504,7 @@ static int resize_half_open(const struct object *object, struct port *port,
 	return r < 0 ? r : resize_end(object, port, &table);
 }
 
-/* Fragments live for seconds and their map forgets the oldest anyway. */
+/* Fragments are not copied: they live for seconds, and their map evicts the oldest anyway. */
 static int resize_fragments(const struct object *object, struct port *port,
 			    const struct dfw_profile *profile)
 {
@@ -515,8 +514,8 @@ static int resize_fragments(const struct object *object, struct port *port,
 	return r < 0 ? r : resize_end(object, port, &map);
 }
 
-/* Has the map the size that the profile gives it? 1: it has; 2: it has not, and keeps its own; 0:
- * it can get it. */
+/* Compares the map's size with the profile. Returns 1: equal; 2: different, but it cannot be
+ * resized now; 0: different, and it can be resized. */
 static int has_size(const struct object *object, const struct port *port, const char *pin,
 		    const struct dfw_profile *profile)
 {
@@ -539,7 +538,7 @@ static int has_size(const struct object *object, const struct port *port, const 
 }
 
 static const struct {
-	const char *pins[2]; /* what is resized together */
+	const char *pins[2]; /* maps that are resized together */
 	int (*resize)(const struct object *object, struct port *port,
 		      const struct dfw_profile *profile);
 } sized[] = {

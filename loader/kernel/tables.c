@@ -579,7 +579,7 @@ int row_write(const struct row_maps *maps, const struct compiled_ruleset *rulese
 	return r < 0 ? r : map_put(maps->refs, &change->ref, &ruleset->refs[change->ref]);
 }
 
-/* ---- Taking away ----------------------------------------------------------------------------- */
+/* ---- Removal --------------------------------------------------------------------------------- */
 
 /* The rule sets that are there but of no use, by their headers: before Linux 6.8 each look at an
  * element of a map of maps waits for a grace period. */

@@ -94,7 +94,7 @@ static int adopt_port(struct dfwd *d, struct port *port)
 	return port_pin_bank(&d->object, port, d->revision.bank);
 }
 
-/* ---- The list of ports ----------------------------------------------------------------------- */
+/* ---- The list of vports ---------------------------------------------------------------------- */
 
 /* The slot of a port's folder; -ENOENT: half made. */
 static int folder_slot(const struct dfwd *d, const char *name, uint32_t *slot)

@@ -52,7 +52,7 @@ static int make_tables(struct dfwd *d, const struct compiled *compiled, uint32_t
 	return r == 0 ? outer_batch_put(&batch) : r;
 }
 
-/* ---- Ports ----------------------------------------------------------------------------------- */
+/* ---- Vports ---------------------------------------------------------------------------------- */
 
 static int ask(struct dfwd *d, struct port *port, const struct compiled_vport *compiled,
 	       const uint32_t *rulesets)

@@ -15,7 +15,7 @@
 #define MANY_GRAVES  4096
 #define MOST_REMOVED 16384 /* at once */
 
-/* ---- What is in force ------------------------------------------------------------------------ */
+/* ---- The active tables ----------------------------------------------------------------------- */
 
 void live_forget(struct live *live)
 {
@@ -311,7 +311,7 @@ int live_change_ports(struct dfwd *d, const struct policy_vport *ports, size_t n
 	return finish(d, &changes, r, changed);
 }
 
-/* ---- Giving back ----------------------------------------------------------------------------- */
+/* ---- Freeing memory -------------------------------------------------------------------------- */
 
 void live_tidy(struct dfwd *d)
 {

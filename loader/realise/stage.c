@@ -189,7 +189,7 @@ int stage_compiled(struct revision *revision)
 	return shared < 0 ? shared : stage_rulesets(revision, shared);
 }
 
-/* ---- Ports ----------------------------------------------------------------------------------- */
+/* ---- Vports ---------------------------------------------------------------------------------- */
 
 static void fill_identity(struct dfw_port_config *config, const struct vport_spec *spec)
 {
