@@ -26,8 +26,7 @@ static void *user(uint64_t address)
 
 /* ---- Elements of maps ------------------------------------------------------------------------ */
 
-/* What user space gets and gives: a map of maps has ids and takes fds, a map per CPU has a value
- * for each. */
+/* The size of a value in user space. A per-CPU map has one value for each CPU. */
 static size_t user_bytes(const struct handle *map)
 {
 	const size_t stride = map_value_stride(map->object), value = map->object->map.value_bytes;
@@ -98,7 +97,7 @@ static bool has_slots(const struct handle *map)
 	       map->object->map.type == BPF_MAP_TYPE_LPM_TRIE;
 }
 
-/* A key that is gone begins anew. */
+/* If `key` was deleted, the walk starts again from the first key. */
 static long next_key(struct handle *map, const void *key, void *next)
 {
 	void *found, *value;
@@ -198,7 +197,7 @@ static int id_of(int fd)
 	return map ? (int)map->object->id : -EBADF;
 }
 
-/* Names maps by their ids, since the fds end with the process. */
+/* Replaces the fds of maps by their ids, since fds end with the process. */
 static int keep_maps(struct bpf_insn *insns, uint32_t nr, const int *fds)
 {
 	for (uint32_t i = 0; i + 1 < nr; i++) {
@@ -424,7 +423,7 @@ static long query_programs(union bpf_attr *attr)
 	return ids && nr > room ? -ENOSPC : 0;
 }
 
-/* ---- What objects are ------------------------------------------------------------------------ */
+/* ---- Information about objects --------------------------------------------------------------- */
 
 static void tell(union bpf_attr *attr, const void *info, size_t bytes)
 {
@@ -450,7 +449,7 @@ static void tell_map(union bpf_attr *attr, const struct object *map)
 	tell(attr, &info, sizeof(info));
 }
 
-/* Which maps it uses; as many as there is room for. */
+/* Lists the maps that the program uses, at most `room` of them. */
 static uint32_t program_maps(const struct handle *program, uint32_t *ids, uint32_t room)
 {
 	const struct bpf_insn *insns = (const struct bpf_insn *)program->data;
@@ -544,7 +543,7 @@ static long get_pin(const union bpf_attr *attr)
 	return object_open(pin_of(attr, path));
 }
 
-/* ---- All of them ----------------------------------------------------------------------------- */
+/* ---- The system call ------------------------------------------------------------------------- */
 
 static long bpf(int command, union bpf_attr *attr)
 {
@@ -609,8 +608,7 @@ static long call_bpf(int command, void *attr, size_t bytes)
 	return r;
 }
 
-/* Whether a process that dies behind the call leaves anything else than before it: what it has
- * not pinned ends with it. */
+/* Does the command's effect outlive the process? Unpinned objects end with the process. */
 static bool changes(int command)
 {
 	switch (command) {
@@ -632,7 +630,7 @@ static long have_all_capabilities(struct __user_cap_data_struct *data)
 	return 0;
 }
 
-/* By it libbpf comes to the kernel. */
+/* libbpf reaches the kernel through this function. */
 long syscall(long number, ...)
 {
 	long a[6], r;

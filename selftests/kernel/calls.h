@@ -6,18 +6,18 @@
 #include <fcntl.h>
 #include <stdint.h>
 
-/* The function of the library that comes after us. */
+/* The function that this library overrides. */
 #define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
-/* Before each call that changes something in the kernel or on the disk: a mortal process dies as it
- * begins the one that was chosen. Between two of them it does not matter where it dies. */
+/* Call this before each change of the kernel or the disk. It kills the process when the counter of
+ * DIE_AT runs out. */
 void count_call(void);
 
-/* NULL: there is none. */
+/* Returns NULL if there is no such device. */
 struct device *device_of(uint32_t ifindex);
 void filters_end(uint32_t ifindex);
 
-/* Ends the links of a device, or one link; 0: none. */
+/* Ends all links of a device, or one link. Pass 0 for the other argument. */
 void links_end(uint32_t ifindex, uint32_t link);
 
 #endif

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Network devices, as rtnetlink tells of them: what libmnl does for dfwd, see <kernel.h>. */
+/* Network devices as rtnetlink reports them. This file replaces libmnl's sockets, see
+ * <kernel.h>. */
 #include <dirent.h>
 #include <errno.h>
 #include <net/if.h>
@@ -29,8 +30,8 @@
 
 #define MESSAGE_BYTES 1024
 
-/* A pair of sockets: what the kernel says is written to one end. Whoever watches devices has a
- * name in the folder instead, where each process finds it. */
+/* A pair of sockets. The kernel writes its answers to one end. A socket that watches devices has a
+ * name in the kernel's folder instead, so that every process can notify it. */
 struct mnl_socket {
 	int fd;
 	int kernel;
@@ -113,7 +114,7 @@ static void answer_links(const struct mnl_socket *mnl, const struct nlmsghdr *re
 		}
 }
 
-/* That there is one is all that dfwd asks. */
+/* dfwd only asks whether a filter exists, so the answers have no attributes. */
 static void answer_filters(const struct mnl_socket *mnl, const struct nlmsghdr *request)
 {
 	const struct tcmsg *asked = mnl_nlmsg_get_payload(request);
@@ -148,7 +149,7 @@ static int answer_link(const struct mnl_socket *mnl, const struct nlmsghdr *requ
 	return 0;
 }
 
-/* Of all else there is nothing: no bridges, neighbours or families. */
+/* Ends an answer. Dumps of VLANs and neighbours consist of this end alone. */
 static void answer_end(const struct mnl_socket *mnl, const struct nlmsghdr *request, int error)
 {
 	char buffer[MESSAGE_BYTES] = {};
@@ -194,8 +195,8 @@ int mnl_socket_bind(struct mnl_socket *mnl, unsigned int groups, pid_t pid)
 	snprintf(mnl->path, sizeof(mnl->path), "%s/watch-%d-%u", getenv(KERNEL_FOLDER), getpid(),
 		 ++last);
 	strcpy(address.sun_path, mnl->path);
-	NEXT(unlink)(mnl->path); /* of a dead process that had our number */
-	/* One of a pair hears the other only. */
+	NEXT(unlink)(mnl->path); /* left by a dead process with our pid */
+	/* A socket of a pair hears only its peer, so replace it. */
 	open_to_all = NEXT(socket)(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (open_to_all < 0 || dup3(open_to_all, mnl->fd, O_CLOEXEC) < 0)
 		return -1;
@@ -274,7 +275,7 @@ ssize_t mnl_socket_recvfrom(const struct mnl_socket *mnl, void *buffer, size_t b
 
 /* ---- Other ways to the host's own network ---------------------------------------------------- */
 
-/* What libbpf would do by them, filters.c does. */
+/* Refuses netlink and packet sockets. filters.c replaces the functions of libbpf that need them. */
 int socket(int domain, int type, int protocol)
 {
 	if (!world || (domain != AF_NETLINK && domain != AF_PACKET))
@@ -283,7 +284,7 @@ int socket(int domain, int type, int protocol)
 	return -1;
 }
 
-/* No device tells of its driver, or takes tags out of frames. */
+/* No device reports its driver or strips VLAN tags. */
 int ioctl(int fd, unsigned long request, ...)
 {
 	va_list list;
@@ -298,8 +299,7 @@ int ioctl(int fd, unsigned long request, ...)
 	return -1;
 }
 
-/* A ring tells by its fd that it has something; a file cannot, so dfwd reads it at its next
- * tick. */
+/* epoll cannot watch the file behind a ring, so dfwd reads the ring at its next tick. */
 int epoll_ctl(int epoll, int op, int fd, struct epoll_event *event)
 {
 	struct stat stat;

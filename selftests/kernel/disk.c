@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The folders of a kernel and of an instance lie in the folder DFW_KERNEL, see <kernel.h>; and a
- * mortal process dies at the call that was chosen. */
+/* Redirects the folders of the kernel and of an instance into DFW_KERNEL, and kills the process at
+ * the chosen call. See <kernel.h>. */
 #include <dirent.h>
 #include <errno.h>
 #include <ftw.h>
@@ -79,12 +79,11 @@ void count_call(void)
 	if (calls_left && __atomic_load_n(calls_left, __ATOMIC_SEQ_CST) > 0 &&
 	    __atomic_sub_fetch(calls_left, 1, __ATOMIC_SEQ_CST) == 0) {
 		raise(SIGKILL);
-		pause(); /* should another thread have been asked to take it */
+		pause(); /* another thread may get the signal first */
 	}
 }
 
-/* Whoever had it may have been killed by a test; what it was writing is whole, as far as anybody
- * reads on. */
+/* A test may have killed the lock's last holder. The data that others still read is complete. */
 void kernel_lock(void)
 {
 	if (pthread_mutex_lock(&world->lock) == EOWNERDEAD)
@@ -166,7 +165,7 @@ int kernel_make(const char *folder, const char *object)
 OPENS(open)
 OPENS(open64)
 
-/* What the C library makes of open() where it cannot see that no file is made. */
+/* The fortified C library calls this for an open() whose flags are not constant. */
 int __open_2(const char *path, int flags);
 int __open_2(const char *path, int flags)
 {
@@ -234,7 +233,7 @@ int rename(const char *from, const char *to)
 	count_call();
 	from = kernel_path(from, old);
 	to = kernel_path(to, new);
-	/* Two pins of one object are two names of one file, of which rename(2) would leave both. */
+	/* Two pins of one object are hard links to one file, and rename(2) would keep both. */
 	if (from == old && NEXT(stat)(from, &a) == 0 && NEXT(stat)(to, &b) == 0 &&
 	    a.st_ino == b.st_ino)
 		return NEXT(unlink)(from);
@@ -253,7 +252,7 @@ int ftruncate(int fd, off_t bytes)
 	return NEXT(ftruncate)(fd, bytes);
 }
 
-/* Sockets are written to, too, and descriptors that wake a thread. */
+/* Only writes to files count. Sockets and wake-up descriptors do not. */
 ssize_t write(int fd, const void *data, size_t bytes)
 {
 	struct stat stat;

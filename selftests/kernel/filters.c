@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Filters of clsact qdiscs, and XDP programs: what libbpf does for dfwd by rtnetlink, see
- * <kernel.h>. */
+/* Filters of clsact qdiscs, and XDP programs. This file replaces the functions of libbpf that use
+ * rtnetlink, see <kernel.h>. */
 #include <errno.h>
 #include <string.h>
 
@@ -49,7 +49,7 @@ static struct filter *find_filter(const struct bpf_tc_hook *hook, const struct b
 	return NULL;
 }
 
-/* -EINVAL: as the kernel says it of a device without the qdisc. */
+/* Returns -EINVAL for a device without the qdisc, as Linux does. */
 static int check_qdisc(const struct bpf_tc_hook *hook)
 {
 	const struct device *device = device_of((uint32_t)hook->ifindex);

@@ -3,27 +3,24 @@
 #define SELFTESTS_KERNEL_H
 
 /*
- * A kernel in user space, as far as dfw asks for one: bpf(2) with maps, programs, links and pins;
- * network devices with clsact and XDP; nft(8), as far as bridges are guarded; the folders under
- * /sys, /run, /var and /etc. It is loaded before a program's libraries (LD_PRELOAD), so that the
- * real dfwd, dfwctl and dfwsyncd run on it, without root and unchanged. The datapath is the
- * compiled one: its instructions are interpreted.
+ * A kernel in user space, with the parts that dfw needs: bpf(2) with maps, programs, links and
+ * pins; network devices with clsact and XDP; nft(8) for guarded bridges; the folders under /sys,
+ * /run, /var and /etc. LD_PRELOAD loads it, so the real dfwd, dfwctl and dfwsyncd run on it
+ * unchanged and without root. It interprets the instructions of the compiled datapath.
  *
- * All that it knows lies in the folder that DFW_KERNEL names, in files that every process maps. So
- * it outlives dfwd, as a kernel does, and whoever looks at a packet's way may do so in another
- * process.
+ * The state is stored in the folder that DFW_KERNEL names, in files that every process maps. So the
+ * state outlives dfwd, and a test can send packets from another process.
  *
  *	objects/ID	a map, a program, a link: its data, then a page with a `struct object`
  *	sys/fs/bpf	the bpffs: a pin is one more name of the object's file
  *	state		`struct world`
  *
- * DIE_AT names a file with a number of 8 bytes, which counts down: the process is killed as it
- * begins its n-th call that changes something in the kernel or on the disk. Between two of them it
- * does not matter where it dies. 0: it lives. Without DFW_KERNEL that is all that the library does,
- * and the kernel is the real one.
+ * DIE_AT names a file with an 8-byte counter n. The process is killed as it begins its n-th call
+ * that changes the kernel or the disk. With 0 it lives. Without DFW_KERNEL the library only counts
+ * and kills, and the kernel is the real one.
  *
- * What it does not know it says: an unknown command of bpf(2) fails, and an unknown helper function
- * ends the process, both with a message.
+ * An unknown command of bpf(2) fails, and an unknown helper function ends the process. Both print a
+ * message.
  */
 
 #include <pthread.h>
@@ -39,28 +36,28 @@
 #define PAGE	     4096UL
 #define MOST_DEVICES 16
 #define MOST_LINKS   128
-#define CPUS	     1 /* that run programs; a map of values per CPU has room for all */
+#define CPUS	     1 /* CPUs that run programs; per-CPU maps have room for all CPUs */
 
 struct device {
 	uint32_t ifindex; /* 0: none */
 	char name[16];
 	uint8_t mac[6];
 	char kind[12];
-	uint32_t bridge; /* whose port it is */
+	uint32_t bridge; /* the bridge that it is a port of */
 	uint64_t received;
 	bool clsact;
 	uint32_t xdp; /* its program */
-	bool generic; /* that one sees skbs */
+	bool generic; /* the program sees skbs */
 };
 
-/* In the order in which they see a packet. */
+/* A TCX link. Links are listed in the order in which they see a packet. */
 struct attached {
 	uint32_t ifindex;
 	uint32_t type; /* TCX_INGRESS, TCX_EGRESS */
 	uint32_t link;
 };
 
-/* Of a clsact qdisc. */
+/* A filter of a clsact qdisc. */
 struct filter {
 	uint32_t ifindex; /* 0: none */
 	uint32_t point;	  /* BPF_TC_INGRESS, BPF_TC_EGRESS */
@@ -91,9 +88,9 @@ struct object {
 			struct {
 				uint32_t type, key_bytes, value_bytes, entries, flags;
 			} inner;	  /* of a map of maps */
-			uint32_t count;	  /* of a hash: its elements */
+			uint32_t count;	  /* elements in a hash */
 			uint32_t highest; /* slots that have been in use */
-			uint32_t free;	  /* the first free one below that, plus 1 */
+			uint32_t free;	  /* the first free slot below `highest`, plus 1 */
 			uint64_t clock;	  /* counts uses */
 		} map;
 		struct {
@@ -117,25 +114,24 @@ struct handle {
 
 extern struct world *world;
 
-/* Where the folder DFW_KERNEL has that path; `path` itself if it is none of a kernel's or an
- * instance's. */
+/* Redirects a path of the kernel or of an instance into DFW_KERNEL. Returns others unchanged. */
 const char *kernel_path(const char *path, char *buffer);
 void kernel_lock(void);
 void kernel_unlock(void);
 
 /* ---- Objects: negative errnos ---------------------------------------------------------------- */
 
-/* Does it load a map, or a value in one? Its `imm` is the map's id. */
+/* Does the instruction load a map, or a value in a map? Then its `imm` is the map's id. */
 bool insn_names_map(const struct bpf_insn *insn);
-/* Makes the file; an fd of it. */
+/* Makes the object's file and returns an fd. */
 int object_make(const struct object *object, uint64_t data_bytes);
-int object_open(const char *path); /* of a pin */
+int object_open(const char *path); /* opens a pin */
 int object_open_id(uint32_t id, enum object_kind kind);
 struct handle *object_of(int fd, enum object_kind kind);
 struct handle *object_by_id(uint32_t id);
-/* This process goes on in another kernel. */
+/* Unmaps all objects, before this process enters another kernel. */
 void objects_forget(void);
-/* Is it pinned, or has a process an fd of it? */
+/* Is the object pinned, or open in some process? */
 bool object_is_held(uint32_t id);
 
 /* ---- Maps ------------------------------------------------------------------------------------ */
@@ -145,7 +141,7 @@ void *map_find(struct handle *map, const void *key);
 long map_write(struct handle *map, const void *key, const void *value, uint64_t flags);
 long map_erase(struct handle *map, const void *key);
 size_t map_value_stride(const struct object *map);
-/* The slot behind `*slot` that is in use; begins with 0, and is 0 behind the last. */
+/* Returns the next used slot after `slot`, or 0 after the last. Start with 0. */
 uint32_t map_next(struct handle *map, uint32_t slot, void **key, void **value);
 /* The slot of a key, or 0. */
 uint32_t map_slot(struct handle *map, const void *key);
@@ -158,7 +154,7 @@ uint64_t ring_query(struct handle *map, uint64_t what);
 
 struct skb {
 	struct __sk_buff shown;
-	uint8_t summed; /* what a program reads of the kernel's struct sk_buff */
+	uint8_t summed; /* the only field of the kernel's struct sk_buff that programs read */
 	uint8_t *data;
 	uint32_t bytes, room;
 };
@@ -167,16 +163,15 @@ uint32_t program_run(struct handle *program, struct skb *skb);
 
 /* ---- For tests ------------------------------------------------------------------------------- */
 
-/* Makes a kernel in the folder and lives in it. `object`: a file of BPF, whose types are the
- * kernel's. */
+/* Makes a kernel in the folder and enters it. The BPF file `object` supplies the kernel's BTF. */
 int kernel_make(const char *folder, const char *object);
-/* Goes on in another one. */
+/* Switches this process to the kernel in `folder`. */
 void kernel_enter(const char *folder);
 uint32_t kernel_add_device(const char *name);
-/* `kind`: the kernel's name of it, as "bridge"; `bridge`: 0 if it is no port of one. */
+/* `kind` is the kernel's name, such as "bridge". `bridge` is 0 for a device outside bridges. */
 uint32_t kernel_add_device_of(const char *name, const char *kind, uint32_t bridge);
 void kernel_remove_device(uint32_t ifindex);
-/* Of bridges that dfwd guards: is there a table, and does it let a device speak? */
+/* Does the nft table of guarded bridges exist, and does it let a device send? */
 bool kernel_has_table(void);
 bool kernel_lets_speak(uint32_t ifindex);
 /* Removes the objects that nobody holds. */

@@ -10,7 +10,7 @@
 
 /* An element of a hash or of a trie. */
 struct slot {
-	uint32_t next; /* of the bucket, or the next free one; plus 1 */
+	uint32_t next; /* the next slot of the bucket or of the free list, plus 1 */
 	uint32_t used;
 	uint64_t last_use;
 };
@@ -41,7 +41,7 @@ size_t map_value_stride(const struct object *map)
 	return round8(map->map.value_bytes) * (is_percpu(map->map.type) ? (size_t)cpus : 1);
 }
 
-/* ---- Making one ------------------------------------------------------------------------------ */
+/* ---- Making a map ---------------------------------------------------------------------------- */
 
 static uint64_t nr_buckets(const struct object *map)
 {
@@ -280,7 +280,7 @@ void *map_find(struct handle *map, const void *key)
 	return value_of(map, slot_at(map, number));
 }
 
-/* Of a program, or of user space: then `value` has one for each CPU if the map has. */
+/* In a per-CPU map this writes only the first CPU's value. */
 long map_write(struct handle *map, const void *key, const void *value, uint64_t flags)
 {
 	const struct object *object = map->object;
@@ -312,8 +312,8 @@ long map_erase(struct handle *map, const void *key)
 
 /* ---- Rings ----------------------------------------------------------------------------------- */
 
-/* A page says how far the reader is, one how far the writer is; the data follows twice, as if it
- * never ended. */
+/* A ring has a page for the reader's position and a page for the writer's. The data follows twice,
+ * so that no record wraps around. */
 
 struct record {
 	struct handle *ring;

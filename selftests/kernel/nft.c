@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What nft(8) does for dfwd: the table of guarded bridges, see loader/change/bridge_guard.h. Its
- * text lies in the folder of the kernel; what changes its set is written behind it. */
+/* Replaces nft(8) for the table of guarded bridges, see loader/change/bridge_guard.h. The table's
+ * text is a file in the kernel's folder. Commands that change its set are appended. */
 #include <errno.h>
 #include <limits.h>
 #include <spawn.h>

@@ -24,7 +24,7 @@ static const char *object_path(uint32_t id, char *path)
 	return path;
 }
 
-/* Each fd has a shared lock, which the process's end takes off: see object_is_held. */
+/* Each fd holds a shared lock, which ends with the process. See object_is_held. */
 int object_open(const char *path)
 {
 	int fd = open(path, O_RDWR | O_CLOEXEC);
@@ -65,7 +65,7 @@ static bool read_object(int fd, struct object *object)
 	       object->kind >= OBJECT_MAP && object->kind <= OBJECT_BTF;
 }
 
-/* Through an fd of its own, without a lock: what is mapped is not held. */
+/* Maps the object through a separate fd without a lock, so the mapping does not hold the object. */
 static struct handle *map_object(const struct object *object, const char *path)
 {
 	struct handle *new = calloc(1, sizeof(*new));
@@ -152,7 +152,7 @@ bool object_is_held(uint32_t id)
 	return held;
 }
 
-/* ---- What nobody holds ----------------------------------------------------------------------- */
+/* ---- Garbage collection ---------------------------------------------------------------------- */
 
 static void mark(uint32_t id, uint8_t *marked);
 

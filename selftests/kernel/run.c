@@ -17,7 +17,7 @@ static __thread struct skb *current;
 
 static uint64_t run(const struct bpf_insn *insn, const uint64_t arguments[5]);
 
-/* ---- What programs call ---------------------------------------------------------------------- */
+/* ---- Helper functions ------------------------------------------------------------------------ */
 
 static uint64_t now_ns(void)
 {
@@ -162,8 +162,7 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 
 /* ---- Instructions ---------------------------------------------------------------------------- */
 
-/* The verifier turns loads of a packet's bounds, which are 4 bytes in struct __sk_buff, into those
- * of pointers. */
+/* A packet's bounds have 4 bytes in the context. The verifier widens their loads to pointers. */
 static bool load_bound(uint64_t address, uint64_t *to)
 {
 	uint64_t offset = address - (uintptr_t)&current->shown;
@@ -185,7 +184,7 @@ static size_t size_of(uint8_t code)
 	return sizes[BPF_SIZE(code) >> 3];
 }
 
-/* As a little-endian machine has numbers: all that dfw is built for. */
+/* Assumes a little-endian machine, as all of dfw does. */
 static uint64_t load(uint8_t code, uint64_t address)
 {
 	uint64_t value = 0;
@@ -238,7 +237,7 @@ static void run_atomic(const struct bpf_insn *insn, uint64_t *r)
 
 static uint64_t swap(const struct bpf_insn *insn, uint64_t value)
 {
-	/* To big endian, on a machine that is little endian; or the other way, which only cuts. */
+	/* A conversion to big endian swaps the bytes. A conversion to little endian truncates. */
 	bool swaps = BPF_SRC(insn->code) == BPF_TO_BE;
 
 	switch (insn->imm) {
@@ -344,7 +343,7 @@ static uint64_t run_call(const struct bpf_insn *insn, const uint64_t *r)
 {
 	if (insn->src_reg == BPF_PSEUDO_CALL)
 		return run(insn + insn->imm + 1, r + 1);
-	/* The datapath has one function of the kernel's own: bpf_cast_to_kern_ctx. */
+	/* The datapath calls only one kfunc: bpf_cast_to_kern_ctx. */
 	if (insn->src_reg == BPF_PSEUDO_KFUNC_CALL)
 		return (uintptr_t)&current->summed;
 	return call(insn->imm, r + 1);
@@ -395,7 +394,7 @@ static uint64_t run(const struct bpf_insn *insn, const uint64_t arguments[5])
 
 /* ---- Programs -------------------------------------------------------------------------------- */
 
-/* What an instruction names by a number, as an address in this process. */
+/* Returns this process's address of the map, value or function that an instruction names. */
 static uint64_t address_of(const struct bpf_insn *insn, struct bpf_insn *copy)
 {
 	struct handle *map;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Whoever runs the simulated kernel is its root, and stays that: dfwsyncd gives up what it does
- * not have. */
+/* Every user is root in the simulated kernel. Calls that drop privileges succeed and do nothing. */
 #include <grp.h>
 #include <stdarg.h>
 #include <sys/prctl.h>

@@ -3,8 +3,8 @@
 #define SELFTESTS_DFWD_CLUSTER_H
 
 /*
- * A cluster of hosts, each with a simulated kernel, dfwd and dfwsyncd: the real ones. A VM runs on
- * one of them, and has a connection.
+ * A cluster of hosts, each with the real dfwd and dfwsyncd on a simulated kernel. A VM with a
+ * connection runs on one host.
  */
 #define HOSTS 3
 #include "dfwd_host.h"
@@ -24,7 +24,7 @@ static void on(int number)
 	kernel_enter(host->folder);
 }
 
-/* As systemd does: whichever dfwd has died starts again. */
+/* Restarts every dead dfwd, as systemd does. */
 static bool rise(void)
 {
 	const int asked = (int)(host - hosts);
@@ -42,8 +42,7 @@ static bool rise(void)
 	return all;
 }
 
-/* Runs `dfwctl -i t` with these words; `file` gets what it says. True: done. Takes the text of
- * `words`. */
+/* Runs `dfwctl -i t WORDS` with its output in `file`. Frees `words`. Returns true on success. */
 static bool ctl_to(const char *file, char *words)
 {
 	char *arguments[16] = {(char[]){"dfwctl"}, (char[]){"-i"}, (char[]){"t"}}, *save = NULL;
@@ -85,7 +84,7 @@ static void syncd_end(int number, int signal)
 		judge_end("dfwsyncd", status);
 }
 
-/* ---- What must hold -------------------------------------------------------------------------- */
+/* ---- Invariants ------------------------------------------------------------------------------ */
 
 static bool is_closed(void)
 {
@@ -99,7 +98,7 @@ static bool goes_on_at_home(void)
 	return connection_goes_on();
 }
 
-/* The policy of the last word is in force at home: 7001 or 7002, never both. */
+/* The port that the latest policy allows: 7001 or 7002, never both. */
 static uint16_t allowed = 7001;
 
 static bool has_policy(void)
@@ -123,7 +122,7 @@ static bool sees_all(void)
 	return i == HOSTS;
 }
 
-/* ---- What happens ---------------------------------------------------------------------------- */
+/* ---- Actions --------------------------------------------------------------------------------- */
 
 static bool ready_to_leave(void)
 {
@@ -155,7 +154,7 @@ static void unplug(void)
 	host->taps[VM] = 0;
 }
 
-/* As a hypervisor does: the VM's device is on one host at a time. */
+/* Moves the VM as a hypervisor does: its device is on one host at a time. */
 static bool move(void)
 {
 	if (!until(ready_to_leave))
@@ -187,7 +186,7 @@ static bool apply_policy(void)
 
 /* ---- Beginning and end ----------------------------------------------------------------------- */
 
-/* On the loopback device, at addresses where no other test is. */
+/* Returns a loopback address that no other test uses. */
 static const char *address(int number)
 {
 	static char text[32];

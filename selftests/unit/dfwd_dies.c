@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * dfwd dies at each call to the kernel or the disk that changes something, and starts again. At no
- * time anything forbidden passes, a connection goes on, and what was asked for has happened as a
- * whole or not at all. DFW_KILL_STEP=7: it dies at every seventh call only, from the first on, or
- * from that of number DFW_SEED. `dfwd_dies NAME`: only in the scenarios of that name.
+ * dfwd dies at each call that changes the kernel or the disk, and starts again. No forbidden packet
+ * ever passes, a connection survives, and each request takes effect fully or not at all.
+ *
+ * With DFW_KILL_STEP=7 dfwd dies only at every seventh call. DFW_SEED shifts the first of these
+ * calls. `dfwd_dies NAME` runs only the scenarios whose names contain NAME.
  */
 #include "dfwd_host.h"
 
-/* Which policy is in force is seen by ports 7001 and 7002, at every vport. */
+/* Ports 7001 and 7002 show which policy is in force at a vport. */
 #define POLICY(port)                                                 \
 	"default in drop\ndefault out allow\n"                       \
 	"group web { tag role=web }\n"                               \
@@ -19,11 +20,11 @@
 	"}\n"
 #define FORBIDDEN 7009
 
-static const char *only; /* these scenarios */
-/* An upgrade is long. */
+static const char *only; /* selects scenarios by name */
+/* An upgrade makes many calls, so its step is larger. */
 static unsigned int kill_step = 1, upgrade_step = 9, first_call = 1;
 
-/* ---- What is in force, as packets and dfwd's own files see it -------------------------------- */
+/* ---- The state, as packets and dfwd's own files show it -------------------------------------- */
 
 enum state { BEFORE, AFTER, WRONG };
 
@@ -66,7 +67,7 @@ static bool del(void)
 	return host_asks("vport-del", json_pack("{s:s}", "name", "vm3"));
 }
 
-/* Without a vport the device is nobody's, and passes all. */
+/* A device without a vport passes everything. */
 static enum state added_by_packets(void)
 {
 	return opens(3, FORBIDDEN) ? BEFORE : AFTER;
@@ -112,7 +113,7 @@ static enum state tagged_by_files(void)
 	return json_object_size(json_object_get(vport, "tags")) ? AFTER : BEFORE;
 }
 
-/* Another address of VM 2. */
+/* Gives VM 2 a second address. */
 static bool readdress(void)
 {
 	return host_asks("vport-set", json_pack("{s:s,s:[s,s]}", "name", "vm2", "ips", "10.77.0.2",
@@ -201,7 +202,7 @@ static enum state uplink_by_programs(void)
 
 	if (bpf_xdp_query_id(up0, 0, &xdp) < 0)
 		host_fail("cannot ask for the XDP program of a device");
-	/* Until the next start brings it to an end, half of it does no harm. */
+	/* A half-attached uplink is harmless, but the next start must complete it. */
 	return in == 1 && out == 1 && xdp	  ? AFTER
 	       : host->dfwd && (in || out || xdp) ? WRONG
 						  : BEFORE;
@@ -247,7 +248,7 @@ static bool bridge_lets_speak(int vm)
 	return host->real ? system(command) == 0 : kernel_lets_speak(host->taps[vm]);
 }
 
-/* Device 3 is no vport's. */
+/* Device 3 has no vport. */
 static enum state guarded_by_packets(void)
 {
 	return !bridge_lets_speak(1) || !bridge_lets_speak(2) ? WRONG
@@ -273,7 +274,7 @@ static bool complain(const char *name, unsigned int call, const char *what)
 	return false;
 }
 
-/* Whatever happens to others. */
+/* Checks the conditions that hold in every scenario. Returns the violation, or NULL. */
 static const char *harm(void)
 {
 	if (opens(1, FORBIDDEN) || opens(2, FORBIDDEN))
@@ -281,7 +282,7 @@ static const char *harm(void)
 	return connection_goes_on() ? NULL : "a connection is dead";
 }
 
-/* Has it been through the call that it was to die at? */
+/* Has dfwd reached the call at which it was to die? */
 static bool dfwd_died(void)
 {
 	if (__atomic_exchange_n(host->calls_left, 0, __ATOMIC_SEQ_CST) > 0)
@@ -289,7 +290,7 @@ static bool dfwd_died(void)
 	return dfwd_reap(0);
 }
 
-/* What was answered has happened; what was not may have. */
+/* An answered request must be in force. An unanswered request may be. */
 static bool settled(const struct scenario *scenario, bool answered)
 {
 	enum state state = scenario->by_packets();
@@ -298,7 +299,7 @@ static bool settled(const struct scenario *scenario, bool answered)
 	       (!scenario->by_files || scenario->by_files() == state);
 }
 
-/* So does the next start. */
+/* Kills the next start, too. */
 static void dies_again(unsigned int call)
 {
 	*host->calls_left = call;
@@ -352,7 +353,7 @@ static bool each_call(const struct scenario *scenario)
 	return true;
 }
 
-/* A start that dies: the next one finds all. */
+/* dfwd dies while it starts. The next start must find everything. */
 static bool each_call_of_a_start(void)
 {
 	const struct scenario start = {.name = "a start", .by_packets = policy_by_packets};
@@ -375,8 +376,8 @@ static bool each_call_of_a_start(void)
 	return true;
 }
 
-/* dfwd starts on what another build's has in force, whose maps are of no use to it, and dies. It
- * starts again, or `back`: the former one does. */
+/* dfwd starts on the pins of another build, whose maps it cannot reuse, and dies. Then the same
+ * build starts again, or with `back` the former build. */
 static bool dies_in_upgrade(unsigned int call, const char *to, bool back, bool *died)
 {
 	const struct scenario upgrade = {.name = "an upgrade", .by_packets = policy_by_packets};
@@ -401,7 +402,7 @@ static bool dies_in_upgrade(unsigned int call, const char *to, bool back, bool *
 	return true;
 }
 
-/* To a later build and back to ours: vports and flows go over into maps of its own. */
+/* Alternates between a later build and ours. Each build copies vports and flows into new maps. */
 static bool each_call_of_an_upgrade(bool back)
 {
 	static char later[PATH_MAX];
@@ -432,17 +433,17 @@ static const struct scenario *const all = scenarios, *const end = scenarios +
 								  sizeof(scenarios) /
 									  sizeof(scenarios[0]);
 
-/* As it was before, or anew. */
-static void prepare(bool anew)
+/* Sets up two vports, a policy and a connection. With `afresh` it deletes existing vports first. */
+static void prepare(bool afresh)
 {
 	CHECK(dfwd_start());
 	for (uint8_t vm = 1; vm <= 2; vm++) {
 		_cleanup_json_ json_t *there = listed(vm);
 
-		if (there && anew)
+		if (there && afresh)
 			CHECK(host_asks("vport-del",
 					json_pack("{s:s}", "name", vm == 1 ? "vm1" : "vm2")));
-		CHECK((there && !anew) || host_asks("vport-add", host_vport(vm)));
+		CHECK((there && !afresh) || host_asks("vport-add", host_vport(vm)));
 	}
 	CHECK(address());
 	if (!CHECK(policy_a()))
@@ -453,7 +454,7 @@ static void prepare(bool anew)
 
 static void die(const struct scenario *scenario)
 {
-	/* Something is there to be deleted. */
+	/* A scenario that deletes something must create it first. */
 	const bool deletes = scenario->by_packets() == AFTER;
 
 	if (only && !strstr(scenario->name, only))
@@ -494,12 +495,12 @@ int main(int argc, char **argv)
 		die(one);
 	if (only)
 		return host_end();
-	TEST("an upgrade, that the next start goes on with")
+	TEST("an upgrade, which the next start completes")
 	{
 		CHECK(each_call_of_an_upgrade(false));
 	}
 	die_in_starts();
-	/* There somebody knocks at the VMs all the time, who must have vports. */
+	/* On the real kernel a forbidden stream runs all the time, so the vports must stay. */
 	if (host->real)
 		return host_end();
 	TEST("the same with filters instead of links, as before Linux 6.6")

@@ -3,9 +3,9 @@
 #define SELFTESTS_DFWD_HOST_H
 
 /*
- * A host for unit tests: the real dfwd in a simulated kernel, see selftests/kernel/kernel.h, with
- * a bridge br0 with the ports tap1 to tap3, and up0 to the wire. DFW_INSTANCE=NAME: in the real
- * one, on devices of these names that somebody else has made, as selftests/long/killed.sh does.
+ * A host for unit tests: the real dfwd in a simulated kernel, see selftests/kernel/kernel.h. The
+ * bridge br0 has the ports tap1 to tap3, and up0 to the wire. With DFW_INSTANCE=NAME the kernel is
+ * the real one, and the caller makes these devices, as selftests/long/killed.sh does.
  */
 
 #include <errno.h>
@@ -38,7 +38,7 @@
 #define HOSTS 1
 #endif
 #define TAPS	    3
-#define PATIENCE_MS 60000 /* for what a slow machine does in a second */
+#define PATIENCE_MS 60000 /* for steps that take a second on a slow machine */
 
 static struct host {
 	const char *instance;
@@ -46,13 +46,13 @@ static struct host {
 	char *folder, *log, *config;
 	char *counter; /* see DIE_AT */
 	int64_t *calls_left;
-	const char *build; /* whose dfwd runs: a folder, or NULL for our own */
+	const char *build; /* the folder of the dfwd to run; NULL: our build */
 	pid_t dfwd;
 	uint32_t taps[TAPS + 1]; /* from 1 on */
 	char said[512];		 /* why the last request was refused */
 } hosts[HOSTS], *host = hosts;
 
-/* malloc'd, as asprintf. */
+/* Formats a malloc'd string. */
 __attribute__((format(printf, 1, 2))) static inline char *host_text(const char *format, ...)
 {
 	va_list list;
@@ -79,7 +79,7 @@ static inline void host_fail(const char *what)
 	exit(EXIT_FAILURE);
 }
 
-/* Whatever ends the test. */
+/* Runs at every exit. */
 static inline void host_clean(void)
 {
 	for (int i = 0; i < HOSTS; i++)
@@ -101,9 +101,9 @@ static inline void host_make_kernel(void)
 	}
 }
 
-/* What dfwd reads at its next start. In the real kernel the file lies beside the log: should the
- * library be missing, a dfwd for the simulated one finds no such file, and leaves the real one
- * alone. */
+/* Writes the configuration for dfwd's next start. A simulated host's file exists only in the
+ * simulated kernel. So a dfwd that lacks the preloaded library fails before it touches the real
+ * kernel. */
 static inline void host_configure(const char *text)
 {
 	free(host->config);
@@ -148,8 +148,8 @@ static inline void host_begin(void)
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-/* A connection as nanomsg's, without its threads: it ends at once when dfwd does. -1: there is
- * no dfwd. */
+/* Connects by nanomsg's protocol but without its threads, so that dfwd's death shows at once.
+ * Returns -1 if no dfwd runs. */
 static inline int host_connect(void)
 {
 	static const uint8_t hello[8] = {0, 'S', 'P', 0, 0, 0x30};
@@ -167,7 +167,7 @@ static inline int host_connect(void)
 	return -1;
 }
 
-/* What stands before a message: that it is one, its length, and the request's number. */
+/* nanomsg's header of a request or reply. */
 struct message_head {
 	uint8_t kind;
 	uint64_t bytes;
@@ -189,7 +189,7 @@ static inline json_t *host_receive(int fd)
 		       : NULL;
 }
 
-/* The reply; NULL: dfwd died, or is not there. Takes `arguments`. */
+/* Returns the reply, or NULL if dfwd is dead. Takes ownership of `arguments`. */
 static inline json_t *host_request(const char *command, json_t *arguments)
 {
 	_cleanup_json_ json_t *request = json_pack("{s:s,s:o}", "command", command, "arguments",
@@ -209,7 +209,7 @@ static inline json_t *host_request(const char *command, json_t *arguments)
 	return reply;
 }
 
-/* True: done. */
+/* Returns true if the command succeeded. */
 static inline bool host_asks(const char *command, json_t *arguments)
 {
 	_cleanup_json_ json_t *reply = host_request(command, arguments);
@@ -241,7 +241,7 @@ static inline pid_t host_spawn(const char *name, const char *output, char *const
 	_cleanup_free_ char *preload = host_text("LD_PRELOAD=%s", library),
 			    *kernel = host_text(KERNEL_FOLDER "=%s", host->folder),
 			    *counter = host_text(DIE_AT "=%s", host->counter);
-	/* Others than dfwd do not die. */
+	/* Only dfwd gets the counter that kills. */
 	char *environment[] = {preload, (char[]){"PATH=/usr/sbin:/usr/bin:/sbin:/bin"},
 			       is_dfwd ? counter : (char[]){"LANG=C"}, host->real ? NULL : kernel,
 			       NULL};
@@ -283,8 +283,7 @@ static inline bool until(bool (*holds)(void))
 	return false;
 }
 
-/* Of a daemon that has ended, by its status of waitpid: it ends when it is killed or asked to. If
- * by itself, the test has failed. */
+/* Fails the test if a daemon has crashed or exited with an error. `status` is from waitpid. */
 static inline void judge_end(const char *daemon, int status)
 {
 	if (status == 0 || status == SIGKILL || status == SIGTERM)
@@ -295,7 +294,7 @@ static inline void judge_end(const char *daemon, int status)
 	check_state.failed++;
 }
 
-/* Has it ended? `options`: of waitpid. */
+/* Has dfwd ended? `options` go to waitpid. */
 static inline bool dfwd_reap(int options)
 {
 	int status;
@@ -312,7 +311,7 @@ static inline bool dfwd_gone(void)
 	return dfwd_reap(WNOHANG);
 }
 
-/* Until it is ready; false: it ended. */
+/* Waits until dfwd is ready. Returns false if it ends first. */
 static inline bool dfwd_wait(void)
 {
 	for (int i = 0; i < PATIENCE_MS && !dfwd_gone(); i += 5) {
@@ -337,7 +336,7 @@ static inline void dfwd_end(int signal)
 	dfwd_reap(0);
 }
 
-/* Shows dfwd's last words if a test has failed. */
+/* Stops dfwd, and shows the end of its log if a test has failed. */
 static inline void host_remove(void)
 {
 	_cleanup_free_ char *command = host_text("tail -n 20 %s | sed 's/^/# /'", host->log);
@@ -374,7 +373,8 @@ static inline json_t *host_vport(uint8_t vm)
 	return json_pack("{s:s,s:s,s:[s],s:[s]}", "name", name, "dev", dev, "macs", mac, "ips", ip);
 }
 
-/* Behind links come the filters of a clsact qdisc, of which dfwd has four places. */
+/* Lists a device's programs in order: the links, then the clsact filters at dfwd's four
+ * priorities. */
 static inline uint32_t device_programs(uint32_t ifindex, bool egress, uint32_t *ids, uint32_t room)
 {
 	uint32_t nr = room;
@@ -392,8 +392,7 @@ static inline uint32_t device_programs(uint32_t ifindex, bool egress, uint32_t *
 	return nr;
 }
 
-/* What the programs at a device make of a frame, in their order. `egress`: it goes to the VM.
- * Without one it passes. */
+/* Runs a frame through the device's tc programs. With `egress` the frame goes to the VM. */
 static inline bool device_passes(uint32_t ifindex, bool egress, const struct frame *frame)
 {
 	uint32_t ids[16], nr = device_programs(ifindex, egress, ids, 16), verdict = PASSES_ON;
@@ -445,7 +444,7 @@ static struct {
 	uint32_t ours, theirs;
 } host_seq;
 
-/* A connection to port 7000 that has begun with connects(). */
+/* Sends a segment each way on the connection that connects() has opened. */
 static inline bool connection_goes_on(void)
 {
 	struct tcp_fields in = {.source = 9000,

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A cluster of hosts, each with a simulated kernel, dfwd and dfwsyncd: the real ones. VMs move
- * between them, policies change, and daemons die, in an order that a seed gives. Usage: dfwd_hosts
- * [SEED [STEPS]]
+ * A cluster of hosts, each with the real dfwd and dfwsyncd on a simulated kernel. A VM moves,
+ * policies change and daemons die, in an order that a seed gives. Usage: dfwd_hosts [SEED [STEPS]]
  */
 #include "dfwd_cluster.h"
 
@@ -16,7 +15,7 @@ static uint32_t below(uint32_t limit)
 	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
 }
 
-/* In what comes, the dfwd of one host will die, if it does that much. 0: of none. */
+/* Makes the dfwd of a random host die after `calls` more calls. With 0 no dfwd dies. */
 static void arm(int64_t calls)
 {
 	for (int i = 0; i < HOSTS; i++)

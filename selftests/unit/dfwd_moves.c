@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A VM moves, and the dfwd of its old host or of its new one dies at each call to the kernel or the
- * disk that changes something, and starts again. The VM is shut but for what its policy allows, and
- * its connection goes on. Most calls come at the end and are alike, so without DFW_KILL_STEP=1 it
- * dies at ever longer distances.
+ * A VM moves. The dfwd of its old or its new host dies at each call that changes the kernel or the
+ * disk, and starts again. The VM gets only allowed packets, and its connection survives. Most calls
+ * come at the end and are alike, so the steps grow unless DFW_KILL_STEP is set.
  */
 #include "dfwd_cluster.h"
 
@@ -12,7 +11,7 @@ static bool holds_at_home(void)
 	return goes_on_at_home() && has_policy() && is_closed();
 }
 
-/* `where`: 0 is the host that the VM leaves, 1 the next. *died: it had so many calls to do. */
+/* `where` is 0 for the VM's old host and 1 for its new host. *died: dfwd reached that call. */
 static bool dies_in_move(int where, unsigned int call, bool *died)
 {
 	struct host *victim = &hosts[(home + where) % HOSTS];

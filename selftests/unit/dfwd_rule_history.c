@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What dfwd remembers of rules, when policies of many rules come and go. */
+/* Checks dfwd's history of rules while large policies come and go. */
 #include "dfwd_host.h"
 
 #define RULES 45000 /* three policies have more than dfwd remembers */
 
-/* Rules whose names begin with that letter. malloc'd. */
+/* Returns a malloc'd policy whose rules have names that begin with `letter`. */
 static char *many_rules(char letter)
 {
 	char *text = NULL;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What dfwd does on a host with VMs, as packets see it: without root, in a simulated kernel. */
+/* Checks dfwd's commands by their effect on packets, in a simulated kernel and without root. */
 #include "dfwd_host.h"
 
 #define POLICY                                      \
@@ -35,7 +35,7 @@ int main(void)
 		CHECK(!opens(1, 7000));
 		CHECK(opens(2, 7000));
 	}
-	TEST("a policy lets in what it allows, and nothing else")
+	TEST("a policy lets in the allowed packets, and nothing else")
 	{
 		if (!CHECK(applies(POLICY)))
 			printf("# %s\n", host->said);
