@@ -15,7 +15,7 @@
 #include <dfw/ruleset.h>
 
 /* The maps of an instance; <dfw/maps.h> says where they are pinned. The inner maps declared here
- * are templates: dfwd makes one for each port, rule set or set of tables, with the same type, key,
+ * are templates: dfwd makes one for each vport, rule set or set of tables, with the same type, key,
  * value and flags. */
 
 #define DFW_INNER_ARRAY(name, value_type, entries, flags) \
@@ -70,14 +70,14 @@ DFW_INNER_ARRAY(config_map, struct dfw_port_config, 1, 0);
 DFW_INNER_ARRAY(state_map, struct dfw_port_state, 1, 0);
 DFW_INNER_ARRAY(rules_map, struct dfw_rule_hits, 1, BPF_F_INNER_MAP);
 DFW_INNER_ARRAY(rule_info_map, struct dfw_rule_info, 1, BPF_F_INNER_MAP);
-/* dfwd maps what is large, to fill it: ten thousand rules have 100,000 chunks. */
+/* dfwd fills the large maps through mmap: ten thousand rules have 100,000 chunks. */
 DFW_INNER_ARRAY(row_ref_map, struct dfw_row_ref, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 DFW_INNER_ARRAY(row_chunk_map, struct dfw_row_chunk, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 DFW_INNER_ARRAY(l4_class_map, struct dfw_l4_block, DFW_L4_BLOCKS, BPF_F_MMAPABLE);
 /* dfwd changes single entries of it, by plain stores. */
 DFW_INNER_ARRAY(addr_prefix4_map, struct dfw_v4_node, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 
-/* Mappable, so that their values are pages. */
+/* Mappable, so that each value is aligned to a memory page. */
 DFW_INNER_ARRAY(flow_table, struct dfw_flow_page, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 
 struct more_flows_map {
@@ -236,7 +236,7 @@ struct {
 	__type(value, __u64);
 } change_losses SEC(".maps");
 
-/* dfwd takes away what is old. */
+/* dfwd removes old graves. */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, DFW_MAX_GRAVES);
@@ -313,7 +313,7 @@ struct {
 	__type(value, struct event_ration);
 } event_rations SEC(".maps");
 
-/* Room for what is too large for the stack of 512 bytes. Programs of a CPU do not nest. */
+/* Space for data too large for the stack of 512 bytes. Programs do not nest on a CPU. */
 #define SCRATCH_BYTES 512
 struct scratch {
 	__u8 bytes[SCRATCH_BYTES + 8];

@@ -5,8 +5,8 @@
 #include "challenge.h"
 #include "flow.h"
 
-/* A packet and its flow: the tracker of its protocol under the flow's lock, a new flow, a flow
- * decided anew. */
+/* Connection tracking: runs the protocol's tracker under the flow's lock, creates flows, and
+ * revalidates them. */
 
 /* UDP flows that live longer than this after an answer are streams (RFC 4787 REQ-5 wants at least 2
  * min for all). */
@@ -17,7 +17,7 @@ static __always_inline __u32 flow_age_cs(const struct dfw_flow *flow, __u64 now_
 	return (__u32)(now_ns / DFW_NS_PER_CS) - flow->created_cs;
 }
 
-/* May other segments of its connection have passed unseen? */
+/* Could this datapath have missed other segments of the connection? */
 static __always_inline bool packet_has_unseen(const struct packet *p)
 {
 	return p->flags & (PACKET_SHARED | PACKET_BEHIND);
@@ -34,14 +34,13 @@ static __always_inline void packet_segment(const struct packet *p, struct tcp_se
 	segment->shared = packet_has_unseen(p);
 }
 
-/* Does it ask for a connection? */
 static __always_inline bool packet_is_syn(const struct packet *p)
 {
 	return p->key.protocol == PROTOCOL_TCP &&
 	       (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) == TCP_SYN;
 }
 
-/* May it be what such a one is answered? */
+/* Could the packet be the answer to a SYN? */
 static __always_inline bool packet_answers_syn(const struct packet *p)
 {
 	return p->key.protocol == PROTOCOL_TCP && p->tcp_flags & TCP_ACK &&
@@ -60,13 +59,13 @@ static __always_inline void udp_track(struct dfw_flow *flow, __u32 from, __u64 n
 	track_answered(flow, from, DFW_FLOW_UDP_NEW, DFW_FLOW_UDP_REPLIED);
 	if (flow->state != DFW_FLOW_UDP_REPLIED)
 		return;
-	barrier_var(now_ns); /* or it is divided for every packet */
+	barrier_var(now_ns); /* or the compiler divides for every packet */
 	if (flow_age_cs(flow, now_ns) > UDP_STREAM_CS)
 		flow->state = DFW_FLOW_UDP_STREAM;
 }
 
-/* Has the flow's initiator shown that it hears the answers? The VM is behind SpoofGuard, so an
- * answer to it is enough; anybody else must answer the answer. */
+/* Has the initiator shown that it receives the answers? The VM is behind SpoofGuard, so one answer
+ * to it is enough. A remote initiator must respond to the answer. */
 static __always_inline bool flow_confirmed(const struct dfw_flow *flow, __u32 from)
 {
 	bool by_vm = flow->initiator == DFW_OUT;
@@ -104,7 +103,7 @@ static __always_inline void bound_resync(const struct packet *p, struct dfw_flow
 	flow->leg_flags[DFW_REPLY] &= ~DFW_LEG_RESYNC;
 }
 
-/* The flow, whose lock is held, lets the packet pass: counts it. */
+/* Counts a packet that its locked flow passes. */
 static __always_inline void track_count(struct packet *p, struct dfw_flow *flow, __u32 from)
 {
 	struct dfw_leg *leg = &flow->legs[from & 1];
@@ -116,7 +115,7 @@ static __always_inline void track_count(struct packet *p, struct dfw_flow *flow,
 	p->rule_direction = flow->initiator;
 }
 
-/* Unlocks the flow, which was in the state `before`, and tells of it what is news. */
+/* Unlocks the flow and reports its change, if that is news. `before` is its previous state. */
 static __always_inline int track_done(struct packet *p, struct dfw_flow_entry *entry, __u32 before)
 {
 	__u32 kind = entry->flow.state == before ? DFW_CHANGE_TOUCHED : DFW_CHANGE_STATE;
@@ -131,8 +130,8 @@ static __always_inline int track_done(struct packet *p, struct dfw_flow_entry *e
 	return STAGE_PASS;
 }
 
-/* The segment of a whole packet or a first fragment. Where the latter's FIN is, the last fragment
- * will tell. */
+/* Fills in the segment of a whole packet or a first fragment. A first fragment's FIN is ignored:
+ * its position is known only with the last fragment. */
 static __always_inline void track_segment(const struct packet *p, struct tcp_segment *segment)
 {
 	packet_segment(p, segment);
@@ -181,7 +180,7 @@ DFW_STAGE int track(struct packet *p, struct dfw_flow_entry *entry)
 		track_answered(flow, from, DFW_FLOW_OTHER_NEW, DFW_FLOW_OTHER_REPLIED);
 	}
 
-	/* What is not believed may not move the flow by what follows it, either. */
+	/* The later fragments of an untrusted segment must not update the flow either. */
 	if (verdict == TCP_PASS_QUIET && p->flags & PACKET_FRAGMENT_FIRST)
 		verdict = DFW_REASON_FRAGMENT;
 	if (verdict > 0 || verdict == TCP_RESTART) {
@@ -205,7 +204,7 @@ DFW_STAGE int track(struct packet *p, struct dfw_flow_entry *entry)
 	return track_done(p, entry, before);
 }
 
-/* A flow on its way into a table. */
+/* Returns per-CPU space in which to build a flow before its insert. */
 static __always_inline struct dfw_flow_entry *scratch_entry(void)
 {
 	__u32 zero = 0;
@@ -214,7 +213,7 @@ static __always_inline struct dfw_flow_entry *scratch_entry(void)
 	return scratch ? (struct dfw_flow_entry *)scratch->bytes : NULL;
 }
 
-/* Copies a half-open flow, whose lock is held, among the confirmed. 0, or a negative errno. */
+/* Copies a locked half-open flow into the confirmed flows. Returns 0 or a negative errno. */
 static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_entry *entry)
 {
 	const struct dfw_port_config *config = port_config(p->slot, p->bank);
@@ -246,9 +245,8 @@ static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_ent
 	return r;
 }
 
-/* Moves a half-open flow, whose lock is held and which the packet confirms, to the confirmed ones,
- * and unlocks it. Returns PASSED, a reason to drop, or enum track_result. (A stage beside `track`,
- * not below it: their frames do not add up.) */
+/* Moves a locked half-open flow to the confirmed flows and unlocks it. Returns PASSED, a reason to
+ * drop, or enum track_result. It runs after `track`, not inside it, to save stack. */
 DFW_STAGE int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct dfw_flow *flow;
@@ -266,8 +264,8 @@ DFW_STAGE int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
 		flow_vanish(p->slot, entry, p->hash, true);
 		return r == 0 ? STAGE_PASS : TRACK_RETRY;
 	}
-	/* Not let through, so that the peers do not take for open what has no place here. The
-	 * tracker has seen the packet, and takes it once more when it is sent again. */
+	/* Drop the packet, so that the peers do not believe in a connection that has no entry. The
+	 * tracker has seen the packet and will accept its retransmission. */
 	leg = &flow->legs[p->direction == flow->initiator ? DFW_ORIG : DFW_REPLY];
 	leg->counted -= p->segments;
 	leg->bytes -= p->bytes;
@@ -277,8 +275,7 @@ DFW_STAGE int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
 				 : DFW_REASON_FLOW_MEMORY;
 }
 
-/* Puts a new flow into its bucket of the half-open ones, where one gives way if there is no
- * room. */
+/* Inserts a new flow into `half_open`. A full bucket evicts another flow. */
 static __always_inline bool half_open_put(struct packet *p, const struct dfw_flow *flow)
 {
 	struct bucket bucket = flow_bucket(p->slot, p->hash, true);
@@ -361,17 +358,16 @@ DFW_STAGE int flow_begin(struct packet *p, const struct dfw_port_config *config)
 }
 
 /*
- * Both ends of a connection may lose it: then a SYN is answered by SYN,ACK, or refused by RST,ACK,
- * though the flow is live (RFC 9293 3.5.1). That flow lets the SYN pass but does not believe it, so
- * it begins a half-open one beside. An answer that the live flow has no use for, but acknowledges
- * that SYN, shows that its sender has the connection no more: whoever has it answers with an ACK of
- * the live flow's numbers (RFC 5961 4.2). So the live flow ends when the end that the SYN went to
- * says so, and knows a number that only the SYN has told: nobody who sends SYNs blindly can end
- * one.
+ * Both ends may lose a connection while its flow is live. A new SYN is then answered by SYN,ACK or
+ * refused by RST,ACK (RFC 9293 3.5.1). The live flow passes the SYN without trusting it, and the
+ * SYN begins a half-open flow with the same key. An end that still has the connection answers with
+ * an ACK of the live flow's numbers (RFC 5961 4.2). So an answer that acknowledges the SYN and does
+ * not fit the live flow proves that the connection is gone, and ends the live flow. The answer must
+ * come from the SYN's receiver and repeat the SYN's number, so blind SYNs cannot end a flow.
  */
 
-/* The live flow of p->key has no use for what may be such an answer. If a half-open one has, it
- * ends. True: look again. */
+/* Handles such an answer that does not fit the live flow of p->key. If it fits the half-open flow,
+ * the live flow ends. Returns true if the caller must look the key up again. */
 DFW_STAGE bool flow_give_way(struct packet *p)
 {
 	struct dfw_port_config *config;
@@ -388,8 +384,7 @@ DFW_STAGE bool flow_give_way(struct packet *p)
 	track_segment(p, &segment);
 	if (flow_hold(entry, &p->key) != STAGE_PASS)
 		return false;
-	/* While its lock is held it is not confirmed, so what is found among the confirmed is the
-	 * other. */
+	/* A locked half-open flow cannot be confirmed, so flow_remove finds the old flow. */
 	if (tcp_answers_syn(&entry->flow, &segment,
 			    p->direction == entry->flow.initiator ? DFW_ORIG : DFW_REPLY))
 		gone = flow_remove(p, false, DFW_REASON_PASSED) >= 0;
@@ -397,7 +392,7 @@ DFW_STAGE bool flow_give_way(struct packet *p)
 	return gone;
 }
 
-/* The time between two new flows that the rule's limit allows, 0: it has none. */
+/* Returns the interval between new flows that the rule's limit allows; 0: no limit. */
 static __always_inline __u64 rule_step_ns(const struct dfw_rule_info *info)
 {
 	__u64 seconds = info->limit_seconds ? info->limit_seconds : 1;
@@ -405,8 +400,8 @@ static __always_inline __u64 rule_step_ns(const struct dfw_rule_info *info)
 	return info->new_flows ? seconds * NS_PER_SECOND / info->new_flows : 0;
 }
 
-/* Limits on new flows: of the port, of the rule, of the rule and the packet's source. `step_ns`:
- * between two of the rule, 0: it has no such limit. */
+/* Checks the limits on new flows: per vport, per rule, and per rule and source. `step_ns` comes
+ * from rule_step_ns. */
 DFW_STAGE int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max_flows,
 			  bool per_source)
 {
@@ -440,7 +435,7 @@ DFW_STAGE int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 ma
 	return STAGE_PASS;
 }
 
-/* What a packet must be to open a flow, before any rule is asked. STAGE_GO_ON: ask the rules. */
+/* Checks whether a packet may open a flow at all. STAGE_GO_ON: ask the rules. */
 DFW_STAGE int flow_may_begin(context_t *ctx, struct packet *p)
 {
 	struct dfw_port_config *config;
@@ -459,8 +454,7 @@ DFW_STAGE int flow_may_begin(context_t *ctx, struct packet *p)
 	if (p->key.protocol == PROTOCOL_TCP || p->key.protocol == PROTOCOL_SCTP) {
 		const struct dfw_addr *destination = packet_destination(p);
 
-		/* RFC 9293 3.9.2.3, RFC 9260 8.4: no connection, and no association, with a
-		 * group. */
+		/* RFC 9293 3.9.2.3, RFC 9260 8.4: no connection to multicast or broadcast. */
 		if (addr_multicast(destination) || addr_broadcast(destination) ||
 		    p->flags & PACKET_LINK_CAST)
 			return DFW_REASON_MARTIAN;
@@ -472,13 +466,11 @@ DFW_STAGE int flow_may_begin(context_t *ctx, struct packet *p)
 }
 
 /*
- * A flow of an older generation is decided anew, as its first packet would be now:
- * revalidate_begin, classify, revalidate_end (three steps of the caller, so that their frames do
- * not add up on the stack).
+ * A flow of an older generation is decided again, as its first packet would be now. The caller runs
+ * revalidate_begin, classify and revalidate_end in turn, so that their stack frames do not add up.
  */
 
-/* Puts the packet's view to what the flow's initiator sent first; packet_restore_view undoes
- * that. */
+/* Makes the packet look like the initiator's first packet. packet_restore_view undoes that. */
 static __always_inline void packet_view_from(struct packet *p, __u8 initiator)
 {
 	p->view.direction = p->direction;
@@ -502,8 +494,8 @@ static __always_inline void packet_view_flow(struct packet *p, const struct dfw_
 	packet_view_from(p, flow->initiator);
 }
 
-/* Puts the packet's view to what the flow's initiator sent first. STAGE_GO_ON: ask the rules;
- * PASSED: the flow lives on; else it is gone, and this is why. */
+/* Returns STAGE_GO_ON if the rules must be asked; the packet then looks like the flow's first one.
+ * Returns PASSED if the flow stays, or else the reason why it is gone. */
 DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct dfw_flow *flow;
@@ -532,7 +524,7 @@ DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	}
 
 	packet_view_from(p, flow_asker(flow));
-	/* It was expected, perhaps, by a flow to that port, and lives as long as that might. */
+	/* An expected flow stays as long as the rules allow its control flow. */
 	if (flow_helper(flow)) {
 		p->destination_port = dfw_asked_port(flow);
 		p->key.protocol = dfw_asked_protocol(&p->key, flow);
@@ -545,7 +537,7 @@ DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	return reason;
 }
 
-/* A confirmed flow keeps living under another rule, or under one that has a limit now. */
+/* Updates the counts when a confirmed flow gets another rule, or its rule gets a limit. */
 static __always_inline void flow_changes_rule(struct packet *p, struct dfw_flow *flow, __u32 rule,
 					      __u32 max_flows)
 {
@@ -558,8 +550,8 @@ static __always_inline void flow_changes_rule(struct packet *p, struct dfw_flow 
 	count_flow(p, flow);
 }
 
-/* The flow lives on under the rule at `slot`. Both its directions may be here at once: the first to
- * hold the lock decides, or the flow would be counted twice. */
+/* Assigns the flow to the rule at `slot`. Packets of both directions may race here. Only the first
+ * to get the lock acts, or the flow would be counted twice. */
 static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entry *entry,
 					  const struct dfw_rule_info *info, __u32 slot, __u8 helper,
 					  __u16 asked_port)
@@ -585,8 +577,8 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 	return STAGE_PASS;
 }
 
-/* Does what the rule at `slot` says. PASSED: the flow lives on, stamped; TRACK_RETRY: it is gone,
- * but packets pass by a stateless rule; else it is gone, and this is why. */
+/* Applies the rule at `slot`. Returns PASSED if the flow stays, stamped; TRACK_RETRY if it is gone
+ * but a stateless rule passes its packets; or else the reason why it is gone. */
 DFW_STAGE int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int slot)
 {
 	struct dfw_flow *flow;

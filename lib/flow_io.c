@@ -25,7 +25,7 @@
 
 /* ---- Records --------------------------------------------------------------------------------- */
 
-/* The datapath's clock is coarse: it may lie a little ahead. */
+/* The datapath's clock is coarse and may be slightly ahead. */
 static uint64_t idle_ms(const struct dfw_flow *flow, uint64_t now_ns)
 {
 	int64_t ns = (int64_t)(now_ns - flow->last_seen_ns);
@@ -33,8 +33,8 @@ static uint64_t idle_ms(const struct dfw_flow *flow, uint64_t now_ns)
 	return ns > 0 ? (uint64_t)ns / NS_PER_MS : 0;
 }
 
-/* Is it read for ports or names that it tells of? The rules say so anew at the next host, which
- * reads on from there. */
+/* Is the flow's payload parsed for ports or names? The next host decides that again by its rules,
+ * and resumes the parsing. */
 static bool is_control(const struct dfw_flow_key *key, const struct dfw_flow *flow)
 {
 	uint16_t port = flow->initiator == DFW_OUT ? key->remote_port : key->local_port;
@@ -48,9 +48,8 @@ static bool is_control(const struct dfw_flow_key *key, const struct dfw_flow *fl
 	return false;
 }
 
-/* What a VM knows of an address by DNS (bpf/dns.h) was last used in the future, for as long as it
- * is to live. A record has no such time: it has the seconds, in place of packets, that there are
- * none of. */
+/* An address learned from DNS (bpf/dns.h) has last_seen_ns in the future, by its time to live. A
+ * record cannot hold such a time, so it carries the seconds in the unused packet counter. */
 static bool is_known_address(const struct dfw_flow_key *key)
 {
 	return key->protocol == PROTOCOL_RESERVED && key->vlan & DFW_KEY_EXPECTED;
@@ -108,8 +107,7 @@ static bool state_fits(uint8_t state, uint8_t protocol)
 	return false;
 }
 
-/* What the other end sent since the copy was made lies ahead of it, by the window of a pickup at
- * most. */
+/* The ends may have sent more since the copy was made: allow up to DFW_RESYNC_WINDOW. */
 static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 {
 	for (int leg = 0; leg < DFW_LEGS; leg++) {
@@ -194,7 +192,7 @@ static int run(const struct flow_exchange *exchange)
 	return r;
 }
 
-/* Keeps those that may succeed when they are tried once more; counts the others that failed. */
+/* Keeps the requests that are worth a retry, and counts the other failures. */
 static void keep_unfinished(struct flow_exchange *exchange)
 {
 	size_t kept = 0;
@@ -295,14 +293,14 @@ int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 	return r;
 }
 
-/* ---- What was killed ------------------------------------------------------------------------- */
+/* ---- Graves ---------------------------------------------------------------------------------- */
 
-#define GRAVES_PART 1024 /* more than lie in one bucket */
+#define GRAVES_PART 1024 /* more than one hash bucket holds */
 
 struct grave_part {
 	struct dfw_grave_key keys[GRAVES_PART];
 	struct dfw_grave graves[GRAVES_PART];
-	uint8_t place[sizeof(struct dfw_grave_key)]; /* of the kernel's, between two parts */
+	uint8_t place[sizeof(struct dfw_grave_key)]; /* the kernel's batch cursor */
 };
 
 int graves_read(int map, uint64_t now_ns,
@@ -343,7 +341,7 @@ int change_ring_open(struct change_ring *ring, int fd, int losses)
 	if (at == MAP_FAILED)
 		return -errno;
 	ring->consumer = at;
-	/* The data lie there twice, so that a record that wraps is in one piece. */
+	/* The data is mapped twice, so that a record that wraps is contiguous. */
 	at = mmap(NULL, page + 2 * ring->bytes, PROT_READ, MAP_SHARED, fd, (off_t)page);
 	if (at == MAP_FAILED)
 		return -errno;

@@ -17,8 +17,8 @@ uint32_t flow_table_pages(uint32_t flows)
 	return flows > FLOW_PAGE_ENTRIES ? (flows + FLOW_PAGE_ENTRIES - 1) / FLOW_PAGE_ENTRIES : 1;
 }
 
-/* Of the flows that a table has room for, chance finds a place for three quarters and nearly all of
- * the rest; an eighth of the quota is much more than the others. */
+/* Hashing fills three quarters of a table for sure, and nearly all of the rest. An eighth of the
+ * quota is ample for the flows that overflow by chance. */
 uint32_t flow_table_more(const struct dfw_profile *profile)
 {
 	uint32_t sure = profile->flow_table / 4 * 3;
@@ -51,7 +51,7 @@ bool flow_page_used(const struct dfw_flow_page *page)
 struct table_walk {
 	int (*each)(const struct dfw_flow_entry *entry, void *data);
 	void *data;
-	bool elsewhere; /* a page has flows that lie in `more_flows` */
+	bool elsewhere; /* some page has flows in `more_flows` */
 };
 
 static int walk_page(const void *key, const void *value, void *data)
@@ -75,7 +75,7 @@ static int walk_more(const void *key, const void *value, void *data)
 	return walk->each(value, walk->data);
 }
 
-/* Most of a large table is empty, and of an empty page only the line in front is read. */
+/* Most of a large table is empty. An empty page costs only the read of its first cache line. */
 static int walk_pages(int map, uint32_t nr, struct table_walk *walk)
 {
 	const size_t bytes = nr * sizeof(struct dfw_flow_page);
@@ -112,7 +112,7 @@ int flow_table_each(int table, int more,
 	return r || more < 0 || !walk.elsewhere ? r : map_each(more, walk_more, &walk);
 }
 
-/* The free place nearest to that one, or -1. */
+/* Returns the next free place from `place` on, or -1. */
 static int free_place(const struct dfw_flow_page *page, uint32_t bucket, uint32_t place)
 {
 	for (uint32_t i = 0; i < DFW_BUCKET_ENTRIES; i++, place++)

@@ -19,7 +19,7 @@ static int walk_grow(void *array, uint32_t room, size_t bytes)
 	return 0;
 }
 
-/* Room for so many keys and values of the map where the walk is. */
+/* Allocates space for `room` keys and values of the current map. */
 static int walk_room(struct flow_walk *walk, uint32_t room)
 {
 	bool table = walk->at == 0;
@@ -53,7 +53,7 @@ void flow_walk_end(struct flow_walk *walk)
 	*walk = (struct flow_walk){.maps = {-1, -1}};
 }
 
-/* Makes a list of the entries in what was read. */
+/* Lists the entries of the batch just read. */
 static void walk_list(struct flow_walk *walk, uint32_t nr)
 {
 	const struct dfw_flow_page *pages = walk->values;
@@ -67,7 +67,7 @@ static void walk_list(struct flow_walk *walk, uint32_t nr)
 			walk->entries[walk->nr++] = &entries[i];
 }
 
-/* The next map. 1: there is one. */
+/* Moves to the next map. Returns 1 if there is one. */
 static int walk_on(struct flow_walk *walk)
 {
 	if (walk->at == 1 || walk->maps[1] < 0)
@@ -91,7 +91,7 @@ int flow_walk_next(struct flow_walk *walk)
 		nr = walk->room;
 		r = bpf_map_lookup_batch(walk->maps[walk->at], walk->begun ? walk->place : NULL,
 					 walk->place, walk->keys, walk->values, &nr, NULL);
-		/* One bucket of the hash has more than there is room for. */
+		/* One bucket of the hash map is larger than the buffer. */
 		if (r == -ENOSPC && walk_room(walk, 2 * walk->room) < 0)
 			return -ENOMEM;
 	} while (r == -ENOSPC || r == -EINTR);

@@ -35,36 +35,39 @@ enum dfw_flow_state {
 		DFW_FLOW_STATES
 };
 
-/* How many a profile has timeouts for. */
+/* The number of timeouts that a profile has room for. */
 #define DFW_FLOW_STATE_ROOM 32
 DFW_ASSERT_ROOM(DFW_FLOW_STATES, DFW_FLOW_STATE_ROOM);
 
-/* A flow's name within its port. `local` is the VM's side, `remote` the other, whoever began: a
- * packet to the VM has local = destination, one from it local = source, so no sorting is needed and
- * a packet that a router VM sends out where it came in is a flow of its own. ICMP queries:
- * local_port is the identifier, remote_port the request's type, + 256 when the other end asks (both
- * may ask with the same identifier). Protocols without ports: both 0. */
+/*
+ * Identifies a flow within its vport. `local` is the VM's side and `remote` the other, regardless
+ * of the initiator: local is the destination of a packet to the VM, and the source of one from it.
+ * So no sorting is needed, and a packet that a router VM sends back out is a flow of its own.
+ *
+ * ICMP queries: local_port is the identifier. remote_port is the request's type, plus 256 if the
+ * remote end asks (both may use the same identifier). Protocols without ports: both are 0.
+ */
 struct dfw_flow_key {
 	struct dfw_addr local;
 	struct dfw_addr remote;
 	__u16 local_port;  /* host byte order, so that bpftool prints it as people write it */
 	__u16 remote_port; /* host byte order */
-	__u16 vlan;	   /* VLAN id of a trunk port's frame, 0 for untagged */
+	__u16 vlan;	   /* VLAN id on a trunk, 0 for untagged */
 	__u8 protocol;	   /* IP protocol number */
 	__u8 zero;
 };
 DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 
-/* In `vlan`: no packet has this key. It is of an entry among the half-open flows that lets another
- * flow begin, bpf/expect.h. */
+/* A flag in `vlan` that no packet's key has. It marks an entry in `half_open` that lets another
+ * flow begin, see bpf/expect.h. */
 #define DFW_KEY_EXPECTED 0x8000
 
-/* What one end has sent. TCP names follow van Rooij, "Real Stateful TCP Packet Filtering in IP
- * Filter" (2001). All sequence numbers in host byte order, modulo 2^32. SCTP keeps its verification
- * tags in the same place. */
+/* The state of one end of a flow. TCP names follow van Rooij, "Real Stateful TCP Packet Filtering
+ * in IP Filter" (2001). Sequence numbers are in host byte order, modulo 2^32. SCTP keeps its
+ * verification tags in the same place. */
 struct dfw_leg {
 	union {
-		__u64 counted; /* `packets`, for who adds to them: they never fill their bits */
+		__u64 counted; /* for adding to `packets`, which never overflows */
 		struct {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
 			__u64 packets : 48;
@@ -78,14 +81,14 @@ struct dfw_leg {
 	__u64 bytes; /* IP bytes */
 	union {
 		struct {
-			__u32 end; /* highest seq + len this end has sent */
-			__u32 max_end; /* highest seq + len the other end lets it send: its max(ack + window) */
+			__u32 end;	  /* highest seq + len this end has sent */
+			__u32 max_end;	  /* highest seq + len it may send: max(ack + window) */
 			__u32 max_window; /* largest window this end has offered, scaled */
 			__u32 ack; /* highest acknowledgement this end has sent: its RCV.NXT */
 		};
 		struct {
-			__u32 tag; /* verification tag that packets of this end must carry (SCTP, RFC 9260 8.5) */
-			__u32 init_tag; /* tag that this end's INIT proposed and nothing confirmed yet */
+			__u32 tag;	/* SCTP: the tag that this end must send (RFC 9260 8.5) */
+			__u32 init_tag; /* proposed by this end's INIT, not yet confirmed */
 			__u32 sctp_zero[2];
 		};
 		struct dfw_addr address; /* of an association's flow, bpf/association.h */
@@ -99,41 +102,38 @@ enum dfw_leg_flag {
 	DFW_LEG_FIN = 1 << 2,	    /* has sent its FIN: `end` includes it */
 	DFW_LEG_FIN_ACKED = 1 << 3, /* its FIN was acknowledged */
 	DFW_LEG_SCALE = 1 << 4,	    /* its SYN carried a window scale option (RFC 7323 2.2) */
-	/* picked up without a SYN, or handed over by a host that may not know all: segments may
-	 * anchor the window */
+	/* Segments may anchor the window: the flow was picked up without a SYN, or its copy from
+	 * another host may be out of date. */
 	DFW_LEG_RESYNC = 1 << 5,
 	/* has answered a SYN by a challenge ACK (RFC 5961 4) */
 	DFW_LEG_CHALLENGED = 1 << 6,
-	/* of a connection whose text is read, see bpf/named.h: what this end says next begins a
-	 * line. Of this host only */
+	/* The payload is parsed (bpf/named.h), and this end's next byte begins a line. This flag
+	 * never leaves the host. */
 	DFW_LEG_LINE = 1 << 7,
-	/* By UDP, of the first leg of a stream that a call has announced: the call is by TCP */
+	/* UDP only, on the first leg of an announced stream: the SIP call uses TCP. */
 	DFW_LEG_CALL_BY_TCP = 1 << 0,
 };
 
 enum dfw_flow_flag {
-	DFW_FLOW_COUNTED =
-		1 << 0, /* in the number of live flows of its rule, which has a limit on them */
-	/* Of a watched port, see <dfw/change.h>: since the flow was collected last it was told that
-	 * ... */
-	DFW_FLOW_TOUCHED = 1 << 1, /* ... packets have passed */
-	DFW_FLOW_CHANGED = 1 << 2, /* ... and that its state has changed */
-	DFW_FLOW_OVER = 1 << 3,	   /* counts for no limit, and gives way: see flow_is_over */
+	DFW_FLOW_COUNTED = 1 << 0, /* counts towards its rule's limit on live flows */
+	/* On a watched vport (<dfw/change.h>), reported since the flow was last collected: */
+	DFW_FLOW_TOUCHED = 1 << 1, /* packets have passed */
+	DFW_FLOW_CHANGED = 1 << 2, /* the state has changed */
+	DFW_FLOW_OVER = 1 << 3,	   /* counts towards no limit, may be evicted: flow_is_over */
 };
 
-/* What a rule knows of a protocol whose answers come from elsewhere, in the highest bits of a
- * flow's `flags`. Stored and on the wire: append, never renumber; at most 7. */
+/* Helpers for protocols whose answers use another flow. The highest bits of a flow's `flags` hold
+ * the value. It is stored and sent: append, never renumber; at most 7. */
 enum dfw_helper {
 	DFW_HELPER_NONE = 0,
 	DFW_HELPER_TFTP = 1, /* data come from a new port of the server (RFC 1350 4) */
 	DFW_HELPER_FTP =
-		2, /* data go to a port that the server has named (RFC 959 PASV, RFC 2428 EPSV) */
-	DFW_HELPER_FTP_BACK =
-		3, /* the server brings data to a port that the client has named (PORT, EPRT) */
-	DFW_HELPER_SIP = 4,	   /* its messages say where streams shall go (RFC 8866) */
-	DFW_HELPER_SIP_STREAM = 5, /* such a stream, begun by the end that has called the other */
-	DFW_HELPER_SIP_BACK = 6,   /* and by the other */
-	DFW_HELPER_DNS = 7,	   /* which addresses a name has is read, see bpf/dns.h */
+		2, /* data go to a port that the server named (RFC 959 PASV, RFC 2428 EPSV) */
+	DFW_HELPER_FTP_BACK = 3,   /* the server connects to a port of the client (PORT, EPRT) */
+	DFW_HELPER_SIP = 4,	   /* the messages announce media streams (RFC 8866) */
+	DFW_HELPER_SIP_STREAM = 5, /* such a stream, begun by the caller */
+	DFW_HELPER_SIP_BACK = 6,   /* such a stream, begun by the callee */
+	DFW_HELPER_DNS = 7,	   /* answers give the addresses of names, see bpf/dns.h */
 };
 #define DFW_FLOW_HELPER_SHIFT 5
 #define DFW_FLOW_HELPER	      (7 << DFW_FLOW_HELPER_SHIFT)
@@ -154,7 +154,7 @@ enum dfw_leg_index {
  * never leave it. */
 struct dfw_flow {
 	__u32 lock;
-	__u32 generation; /* policy generation that decided it ... */
+	__u32 generation; /* the policy generation that decided it */
 	__u64 last_seen_ns;
 	__u32 life;	 /* in a share group: counts the flows of its key, see <dfw/grave.h> */
 	__u32 rule;	 /* stable id of the rule that decided it */
@@ -167,20 +167,20 @@ struct dfw_flow {
 	__u8 flags;		  /* enum dfw_flow_flag */
 	__u32 created_cs;	  /* hundredths of a second, modulo 2^32: right for 497 days */
 	__u16 rule_slot;	  /* index of the rule in its rule set, for its counters */
-	__u16 revision; /* ... and the revision of what that generation means on this host */
+	__u16 revision;		  /* this host's revision of `generation` */
 	struct dfw_leg legs[DFW_LEGS];
 };
 DFW_ASSERT_SIZE(struct dfw_flow, 104);
 
-/* The port that was asked for what the flow's helper reads: the flow's own, or that of the flow
- * which it was expected by. */
+/* Returns the service port of the flow's helper. For an expected flow this is the port of its
+ * control flow. */
 static inline __attribute__((always_inline)) __u16 dfw_asked_port(const struct dfw_flow *flow)
 {
 	const __u16 port = flow->legs[DFW_ORIG].asked_port;
 
 	if (port)
 		return port;
-	/* A former build has begun it, when each helper had one port. */
+	/* An older build made the flow, when each helper had one fixed port. */
 	switch (flow->flags >> DFW_FLOW_HELPER_SHIFT) {
 	case DFW_HELPER_NONE:
 		return 0;
@@ -195,7 +195,7 @@ static inline __attribute__((always_inline)) __u16 dfw_asked_port(const struct d
 	return 5060;
 }
 
-/* And by which protocol: the streams of a call by TCP go by UDP. */
+/* Returns the protocol of that port. A SIP call over TCP has its streams over UDP. */
 static inline __attribute__((always_inline)) __u8 dfw_asked_protocol(const struct dfw_flow_key *key,
 								     const struct dfw_flow *flow)
 {
@@ -205,8 +205,7 @@ static inline __attribute__((always_inline)) __u8 dfw_asked_protocol(const struc
 		       : key->protocol;
 }
 
-/* A flow where it lies, with its key: whoever has found it and then taken its lock sees whether it
- * is still that flow. */
+/* A stored flow with its key. After locking, the key shows whether the entry was reused. */
 struct dfw_flow_entry {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
@@ -216,20 +215,18 @@ DFW_ASSERT_SIZE(struct dfw_flow_entry, 144);
 #define DFW_BUCKET_ENTRIES 7
 #define DFW_PAGE_BUCKETS   4
 
-/* What a table of flows is made of (bpf/table.h): a page of four buckets. A packet reads the line
- * in front and those of its flow. */
+/* A page of a flow table (bpf/table.h): four buckets. A packet reads the first cache line and the
+ * lines of its flow. */
 struct dfw_flow_page {
-	/* Of each bucket, byte i: 0 if entry i is free, else 8 bits of its key's hash; byte 7
-	 * counts who gave way. */
+	/* Per bucket. Byte i is 0 if entry i is free, or else 8 bits of its key's hash. Byte 7 is
+	 * the clock hand for evictions. */
 	__u64 tags[DFW_PAGE_BUCKETS];
 	union {
-		__u32 strays
-			[DFW_PAGE_BUCKETS]; /* flows of the bucket that lie in another, or elsewhere */
-		__u32 kinds
-			[DFW_PAGE_BUCKETS]; /* in `half_open`: 4 bits for each entry, enum dfw_flow_kind */
+		__u32 strays[DFW_PAGE_BUCKETS]; /* the bucket's flows stored outside it */
+		__u32 kinds[DFW_PAGE_BUCKETS];	/* `half_open`: 4 bits of dfw_flow_kind per entry */
 	};
-	__u32 lock;	 /* held by whoever takes an entry */
-	__u32 elsewhere; /* flows that found the page full: they lie in `more_flows` */
+	__u32 lock;	 /* held while an entry is allocated */
+	__u32 elsewhere; /* flows in `more_flows` because this page was full */
 	__u64 zero;
 	struct dfw_flow_entry entries[DFW_PAGE_BUCKETS][DFW_BUCKET_ENTRIES];
 };

@@ -7,15 +7,15 @@
 #include <dfw/types.h>
 
 /*
- * Where things are pinned. INSTANCE is what -i says.
+ * Where things are pinned. The option -i sets INSTANCE.
  *
  * /sys/fs/bpf/dfw/INSTANCE/
- *   layout            ARRAY[1] struct dfw_layout: what made these pins, and where; another
- *                     version's or another network namespace's are refused, not guessed at
- *   active            ARRAY[1] struct dfw_revision: what is in force
+ *   layout            ARRAY[1] struct dfw_layout: the build that made these pins; pins of another
+ *                     version or network namespace are refused
+ *   active            ARRAY[1] struct dfw_revision: the active configuration
  *   port_slots        HASH ifindex -> slot
- *   near_slots        ARRAY[ifindex] slot + 1, of interface indices below DFW_NEAR_SLOTS: the same,
- *                     found faster
+ *   near_slots        ARRAY[ifindex] slot + 1: a faster port_slots for interface indices below
+ *                     DFW_NEAR_SLOTS
  *   configs, hits     ARRAY_OF_MAPS [slot * 2 + bank]
  *   flows, more_flows, half_open, fragments, counters, states
  *                     ARRAY_OF_MAPS [slot]
@@ -33,8 +33,8 @@
  *   proven            ARRAY struct dfw_proven
  *   events            RINGBUF struct dfw_event
  *   event_losses      PERCPU_ARRAY[1] u64
- *   listeners         ARRAY[1] u32: bits by enum dfw_event_type, of the events about flows that are
- *                     heard
+ *   listeners         ARRAY[1] u32: a bit for each flow event (enum dfw_event_type) that has a
+ *                     listener
  *   changes           RINGBUF struct dfw_change
  *   change_losses     ARRAY[1] u64
  *   graves            HASH struct dfw_grave_key -> struct dfw_grave
@@ -51,22 +51,22 @@
  *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
  *                     `unlisted`
  *
- * A revision (rules, groups, profiles, ports' identities) is staged in the bank that is not active
+ * A revision (rules, groups, profiles, vports' identities) is staged in the bank that is not active
  * and comes into force by one store into `active`.
  */
 #define DFW_BPFFS	     "/sys/fs/bpf"
 #define DFW_PIN_ROOT	     DFW_BPFFS "/dfw"
 #define DFW_DEFAULT_INSTANCE "default"
-/* Behind an instance's name: the folder of what keeps devices shut as long as there is no datapath
- * (loader/kernel/shut.h). */
+/* Appended to an instance's name: the folder of the pins that keep devices shut while there is no
+ * datapath (loader/kernel/shut.h). */
 #define DFW_SHUT_SUFFIX "%shut"
 
-/* Raised by whatever makes maps of another shape or meaning. What is put into `room` (see
- * <dfw/types.h>) does not. */
-#ifndef DFW_LAYOUT_VERSION /* the test of upgrades makes a build of a later one */
+/* Raise this when a map changes its shape or meaning. A new member in `room` (see <dfw/types.h>)
+ * needs no new version. */
+#ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
 #define DFW_LAYOUT_VERSION 11
 #endif
-/* The first layout in which flows lie as they do in this one. */
+/* The oldest layout that stores flows as this one does. */
 #define DFW_FLOWS_SINCE 9
 
 #define DFW_MAX_PORTS	 10000
@@ -78,16 +78,16 @@
 
 struct dfw_layout {
 	__u32 version;	/* DFW_LAYOUT_VERSION */
-	__u32 maps;	/* pinned for the whole instance: another build may have more */
+	__u32 maps;	/* number of instance-wide pins: another build may have more */
 	char build[44]; /* version of dfwd that loaded the programs */
-	__u32 flows; /* DFW_FLOWS_SINCE: by it an older build takes over from a newer one; 0: not said */
-	__u64 netns; /* SO_NETNS_COOKIE of the namespace that has the devices of the pins; 0: not known */
+	__u32 flows;	/* DFW_FLOWS_SINCE, which allows a downgrade; 0: unknown */
+	__u64 netns;	/* SO_NETNS_COOKIE of the devices' namespace; 0: unknown */
 };
 DFW_ASSERT_SIZE(struct dfw_layout, 64);
 
-/* What is in force. `revision` grows with each flip; a flow of another (generation, revision) is
- * decided anew. Read and written as a whole, so that no packet sees the bank of one and the
- * revision of another. */
+/* The active configuration. `revision` grows with each flip. A flow with another (generation,
+ * revision) is decided again. The struct is read and written as one word, so that no packet mixes
+ * two configurations. */
 struct dfw_revision {
 	__u32 generation; /* of the policy */
 	__u16 revision;
@@ -95,16 +95,14 @@ struct dfw_revision {
 } __attribute__((aligned(8)));
 DFW_ASSERT_SIZE(struct dfw_revision, 8);
 
-/* What the `sweep` program is run for, by BPF_PROG_RUN with this struct as the packet's first
- * bytes. */
+/* Requests to the `sweep` program. BPF_PROG_RUN passes the struct as the packet's first bytes. */
 enum dfw_sweep_op {
-	DFW_SWEEP_EXPIRED = 0, /* remove what has expired, with its event */
-	DFW_SWEEP_STALE = 1,   /* forget every flow's generation: when the revision wraps */
-	DFW_SWEEP_KILL = 2,    /* end the flow named by `key`; -EBUSY: ask again */
-	DFW_SWEEP_OVER = 3,    /* as EXPIRED, and what is over and has been silent for a second */
-	DFW_SWEEP_CROWDED =
-		4, /* the same after four minutes: EXPIRED becomes it where many are over */
-	DFW_SWEEP_ALL_OVER = 5, /* as EXPIRED, and whatever is over */
+	DFW_SWEEP_EXPIRED = 0,	/* remove expired flows and send their events */
+	DFW_SWEEP_STALE = 1,	/* forget every flow's generation: when the revision wraps */
+	DFW_SWEEP_KILL = 2,	/* end the flow named by `key`; -EBUSY: ask again */
+	DFW_SWEEP_OVER = 3,	/* also remove flows that are over and idle for a second */
+	DFW_SWEEP_CROWDED = 4,	/* like OVER, after 4 min; replaces EXPIRED if many are over */
+	DFW_SWEEP_ALL_OVER = 5, /* like EXPIRED, and remove all flows that are over */
 };
 
 struct dfw_sweep_request {
@@ -114,9 +112,9 @@ struct dfw_sweep_request {
 };
 DFW_ASSERT_SIZE(struct dfw_sweep_request, 48);
 
-/* What the `reclass` program is run for: elements of addr_exact, which are there, get another class
- * by one store each. (An update from user space would put a new element in the old one's place,
- * whose memory the kernel may use for another address at once, while a packet still reads it.) */
+/* A request to the `reclass` program, which changes the class of existing elements of addr_exact by
+ * one store each. An update from user space would replace the element. The kernel could then reuse
+ * the old memory for another address while a packet still reads it. */
 #define DFW_RECLASS_MOST 64
 
 struct dfw_reclass_entry {
@@ -133,7 +131,7 @@ struct dfw_reclass_request {
 };
 DFW_ASSERT_SIZE(struct dfw_reclass_request, 8 + 64 * 24);
 
-/* Per-port fragments map: what the first fragment of a datagram decided. */
+/* The key of a vport's `fragments` map, which remembers the verdict on each first fragment. */
 struct dfw_fragment_key {
 	struct dfw_addr source;
 	struct dfw_addr destination;
@@ -144,11 +142,10 @@ struct dfw_fragment_key {
 };
 DFW_ASSERT_SIZE(struct dfw_fragment_key, 40);
 
-/* What a rule with a limit on new flows a second has used: a token bucket, see struct
- * dfw_port_state. */
+/* The token bucket of a rule that limits the rate of new flows, see struct dfw_port_state. */
 struct dfw_limit_key {
-	struct dfw_addr source; /* zero unless the limit is meant for each source */
-	__u32 slot;		/* of the port */
+	struct dfw_addr source; /* zero unless the limit is per source */
+	__u32 slot;		/* of the vport */
 	__u32 rule;
 };
 DFW_ASSERT_SIZE(struct dfw_limit_key, 24);
@@ -159,16 +156,16 @@ struct dfw_limit {
 
 DFW_ASSERT_SIZE(struct dfw_limit, 8);
 
-/* The same map holds questions about addresses, see bpf/claim.h: `source` is the address, and no
- * rule has these numbers. What has become of the question is in bucket_ns. */
+/* The same map holds questions about addresses, see bpf/claim.h. `source` is the address, and
+ * `rule` is one of two numbers that no rule has. bucket_ns holds the state of the question. */
 #define DFW_QUESTION_OF_VM 0U /* the VM asks others whether the address is free */
 #define DFW_QUESTION_TO_VM 1U /* dfwd asks the VM whether it has the address */
 #define DFW_QUESTION_OPEN  1ULL
 #define DFW_QUESTION_TAKEN 2ULL /* somebody has answered */
-#define DFW_QUESTION_FREE  3ULL /* nobody has, says dfwd, and no other port has the address */
+#define DFW_QUESTION_FREE  3ULL /* set by dfwd: no answer, and no other vport has the address */
 
-/* Live confirmed flows of a port's rule that has a limit on them. Not in the LRU map of the
- * buckets, out of which a flood could push it. */
+/* Counts a vport's live confirmed flows for a rule that limits them. It is not in the LRU map of
+ * the token buckets, where a flood could evict it. */
 struct dfw_rule_flows_key {
 	__u32 slot;
 	__u32 rule;
@@ -180,15 +177,15 @@ DFW_ASSERT_SIZE(struct dfw_rule_flows_key, 8);
 /* Random numbers of this instance. They never leave the host. */
 struct dfw_secrets {
 	__u64 syn[2];		     /* key of the numbers that challenge SYNs, bpf/challenge.h */
-	__u64 flows[DFW_HASH_WORDS]; /* of the hash of flows' keys; a part of the programs, too */
+	__u64 flows[DFW_HASH_WORDS]; /* key of the flow hash; also loaded into the programs */
 };
 DFW_ASSERT_SIZE(struct dfw_secrets, 56);
 
-/* Who has answered a challenge. Its place is a part of the hash of its address and the port's slot;
- * who comes to the same place pushes it out, and it is asked again. */
+/* A sender that has answered a challenge. The index is part of the hash of its address and the
+ * vport's slot. A collision evicts the sender, which is then challenged again. */
 struct dfw_proven {
 	__u32 sender; /* the rest of that hash */
-	__u32 until;  /* CLOCK_MONOTONIC in 2^30 ns: so long it counts */
+	__u32 until;  /* expiry: CLOCK_MONOTONIC in units of 2^30 ns */
 };
 DFW_ASSERT_SIZE(struct dfw_proven, 8);
 
@@ -196,7 +193,7 @@ DFW_ASSERT_SIZE(struct dfw_proven, 8);
 
 #define DFW_FRAGMENT_RANGES 16
 #define DFW_FRAGMENT_SECONDS \
-	30 /* RFC 791 suggests 15, RFC 8200 4.5 says 60; nf_conntrack_frag: 30 */
+	30 /* RFC 791 suggests 15, RFC 8200 4.5 says 60; nf_conntrack_frag uses 30. */
 
 struct dfw_fragment {
 	__u32 lock;
@@ -204,12 +201,12 @@ struct dfw_fragment {
 	__u8 poisoned;	/* fragments overlapped: nothing more of this datagram passes (RFC 5722) */
 	__u16 last_end; /* in units of 8 bytes, rounded up; 0 until the last fragment was seen */
 	__u64 first_seen_ns;
-	struct dfw_flow_key flow; /* what the first fragment named */
-	__u32 generation;	  /* a change of policy ends what it allowed */
+	struct dfw_flow_key flow; /* the flow of the first fragment */
+	__u32 generation;	  /* a new policy invalidates the entry */
 	__u16 revision;
 	__u8 stateless; /* a stateless rule allowed it: there is no flow */
 	__u8 fin;	/* its segment has FIN, which takes effect with the last fragment */
-	__u32 tcp_base; /* sequence number of the datagram's byte 0, were it data */
+	__u32 tcp_base; /* sequence number that the datagram's byte 0 would have */
 	__u32 rule_slot;
 	struct {
 		__u16 begin; /* in units of 8 bytes */
