@@ -249,7 +249,7 @@ static int free_number(const struct dfwd *d, uint32_t *number)
 	for (*number = 0; *number < DFW_MAX_UPLINKS; (*number)++)
 		if (!d->uplinks[*number])
 			return 0;
-	return fail(-ENOSPC, "there are %d uplinks already, which is the most a host has",
+	return fail(-ENOSPC, "there are %d uplinks already, which is the limit for a host",
 		    DFW_MAX_UPLINKS);
 }
 

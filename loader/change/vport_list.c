@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Many vports at once, as a file has them. */
+/* Applies a whole list of vports. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,10 +14,10 @@
 #include "vport_list.h"
 #include "vports.h"
 
-/* What becomes of one vport. */
+/* The planned change of one vport. */
 struct plan {
-	struct vport_spec *spec; /* NULL: the port goes */
-	struct port *port;	 /* NULL: a new one */
+	struct vport_spec *spec; /* NULL: remove the vport */
+	struct port *port;	 /* NULL: add a vport */
 };
 
 struct plans {
@@ -43,7 +43,7 @@ static bool specs_equal(const struct vport_spec *a, const struct vport_spec *b)
 	return left && right && json_equal(left, right);
 }
 
-/* What no list says stays with the port: who it is, and what it has learned. */
+/* Keeps the fields that a list cannot set: the vport's identity and its learned addresses. */
 static void inherit(struct vport_spec *spec, const struct vport_spec *from)
 {
 	memcpy(spec->uuid, from->uuid, sizeof(spec->uuid));
@@ -116,8 +116,8 @@ static int plan_entry(struct dfwd *d, const struct vport_list *list, const json_
 	plan.port = ports_find(d, plan.spec->name);
 	if (plan.port) {
 		inherit(plan.spec, plan.port->spec);
-		/* It keeps its device all the time. New ones find theirs at once, when all have
-		 * been made. */
+		/* An existing vport must keep its device throughout. New vports find theirs in one
+		 * scan, after all are created. */
 		r = device_find(plan.spec);
 	}
 	if (r == 0)
@@ -209,7 +209,7 @@ static int add_new(struct dfwd *d, struct plans *plans, struct policy_errors *er
 		if (!plans->list[i].port)
 			specs[nr++] = TAKE_PTR(plans->list[i].spec);
 	r = vports_add(d, specs, nr, errors);
-	/* Those that no port has taken over. */
+	/* Free the specs that no vport has taken over. */
 	for (size_t i = 0; i < nr; i++)
 		spec_free(specs[i]);
 	return r;

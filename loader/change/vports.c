@@ -16,7 +16,7 @@
 #include "view.h"
 #include "vports.h"
 
-/* What the operator says outweighs what a VM says. */
+/* An address that the operator assigns overrides one learned from a VM. */
 static int unlearn(struct wanted_port *wanted, size_t nr, const struct vport_spec *claims)
 {
 	for (size_t i = 0; i < nr; i++) {
@@ -54,7 +54,7 @@ static int prepare(struct dfwd *d, const struct port *changed, const struct vpor
 	return revision_prepare(d, d->policy, d->revision.generation, wanted, nr, revision, errors);
 }
 
-/* Without a policy nobody can say what other profiles are. */
+/* Without a policy, only the default profile is defined. */
 static int check_profile(const struct dfwd *d, const struct vport_spec *spec)
 {
 	if (d->policy || strcmp(spec->profile, DEFAULT_PROFILE) == 0)
@@ -68,8 +68,7 @@ static int commit_file(struct staged_file *file)
 {
 	int r = file_commit(file);
 
-	/* The kernel has it already, and the space was there: this is no full disk, but a broken
-	 * one. */
+	/* The kernel already has the change. The file is written, so only a broken disk fails. */
 	return r < 0 ? fail_errno(r, "cannot rename %s into its place", file->temporary) : 0;
 }
 
@@ -84,7 +83,7 @@ static void tell(struct dfwd *d, const char *what, const struct port *port)
 
 /* ---- Add ------------------------------------------------------------------------------------- */
 
-/* A vport on its way: `spec` until it has a port, which takes it over. */
+/* A vport that is being added. `port` takes ownership of `spec` once it exists. */
 struct new_port {
 	struct vport_spec **spec;
 	struct port *port;
@@ -108,7 +107,7 @@ static size_t find_wanted(const struct wanted_port *wanted, size_t nr,
 	return (size_t)(found - wanted);
 }
 
-/* The list as it will be with the new ones. NULL: no memory. */
+/* Returns the list with the new vports added. NULL: no memory. */
 static struct wanted_port *wanted_with(const struct dfwd *d, struct new_port *new, size_t nr_new,
 				       size_t *nr)
 {
@@ -148,7 +147,7 @@ static int prepare_new(struct dfwd *d, struct new_port *new, size_t nr_new,
 	return revision_prepare(d, d->policy, d->revision.generation, wanted, nr, revision, errors);
 }
 
-/* Each denies from here on, and its device is enforced. */
+/* Creates the vports and enforces their devices. They still deny everything. */
 static int make_ports(struct dfwd *d, struct new_port *new, size_t nr,
 		      const struct revision *revision)
 {
@@ -169,7 +168,7 @@ static int make_ports(struct dfwd *d, struct new_port *new, size_t nr,
 			r = ports_insert(d, new[i].port);
 		ports[i] = new[i].port;
 	}
-	/* At once: each change of a map of maps waits for a grace period. */
+	/* One batch, since each update of a map of maps waits for a grace period. */
 	if (r == 0)
 		r = ports_install(&d->object, ports, nr);
 	for (size_t i = 0; i < nr && r == 0; i++)
@@ -313,7 +312,7 @@ int vport_del(struct dfwd *d, struct port *port, struct policy_errors *errors)
 
 /* ---- By pattern ------------------------------------------------------------------------------ */
 
-/* It denies until a policy takes it. */
+/* The vport denies until a policy accepts it. */
 static int make_denying(struct dfwd *d, struct vport_spec **spec, struct port **port)
 {
 	struct new_port new = {.spec = spec};
@@ -326,7 +325,7 @@ static int make_denying(struct dfwd *d, struct vport_spec **spec, struct port **
 	return r;
 }
 
-/* It stays, denying, and every port else goes on; the next policy may take it. */
+/* Adds a vport that denies and does not affect the others. The next policy may accept it. */
 static int add_left_out(struct dfwd *d, struct vport_spec **spec)
 {
 	struct port *port = NULL;
@@ -335,14 +334,14 @@ static int add_left_out(struct dfwd *d, struct vport_spec **spec)
 	if (r < 0)
 		return r;
 	port->left_out = true;
-	/* A restart must know the port, or it would take it for one that a crash left behind. */
+	/* Save the vport, or a restart would remove it as the leftover of a crash. */
 	ports_save(d);
 	log_warning("vport %s: %s; it denies everything", port->spec->name,
 		    d->policy ? "the policy does not take it" : "there is no policy yet");
 	return 0;
 }
 
-/* The device's name as far as a vport's may be so, and not another vport's. */
+/* Derives a valid, unused vport name from the device's name. */
 static int name_after(const struct dfwd *d, const char *device, struct vport_spec *spec)
 {
 	char name[DFW_PORT_NAME_LEN];
@@ -448,8 +447,7 @@ static bool may_leave_out(const struct port *port)
 	return port->spec->pattern[0] && !(port->config.flags & DFW_PORT_READY);
 }
 
-/* Finds the ports made by patterns that the policy does not take. Those in force already are not
- * among them. */
+/* Marks the vports made by patterns that the policy refuses, unless they are already in force. */
 static void leave_out(struct dfwd *d)
 {
 	for (size_t i = 0; i < d->nr_ports; i++)

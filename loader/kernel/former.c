@@ -381,7 +381,7 @@ int former_finish(const struct object *object)
 
 	if (r == -ENOENT)
 		return 0;
-	log_notice("an upgrade to another build was interrupted: it is brought to its end first");
+	log_notice("an upgrade to another build was interrupted: completing it first");
 	snprintf(led.instance, sizeof(led.instance), "%s", object->instance);
 	former_choose_hook(&former, &hooks);
 	former.hooks.hook = hooks.hook;

@@ -98,12 +98,10 @@ int object_unpin(const char *instance)
 
 static int refuse(const char *pin, const char *why, const char *instance)
 {
-	return fail(
-		-ESTALE,
-		"%s: %s; enforcement goes on as it is. To start anew: "
-		"`dfwctl -i %s shutdown --detach` with the version that made it, or `dfwd -i %s "
-		"--detach`",
-		pin, why, instance, instance);
+	return fail(-ESTALE,
+		    "%s: %s; enforcement goes on as it is. To start over, run `dfwctl -i %s "
+		    "shutdown --detach` with the version that made it, or `dfwd -i %s --detach`",
+		    pin, why, instance, instance);
 }
 
 static int read_layout(const char *instance, struct dfw_layout *layout)
@@ -116,7 +114,7 @@ static int read_layout(const char *instance, struct dfw_layout *layout)
 
 	fd = pin_open(pin_path(instance, "layout", path));
 	if (fd == -ENOENT)
-		return refuse(path, "is missing, so that nothing says what made these pins",
+		return refuse(path, "is missing, so the build that made these pins is unknown",
 			      instance);
 	if (fd < 0)
 		return fail_errno(fd, "%s", path);
@@ -124,7 +122,7 @@ static int read_layout(const char *instance, struct dfw_layout *layout)
 	if (r < 0)
 		return fail_errno(r, "%s", path);
 	if (info.value_size != sizeof(*layout))
-		return refuse(path, "is not the layout of any dfw that this one knows", instance);
+		return refuse(path, "has a layout that this build does not know", instance);
 	r = map_get(fd, &zero, layout);
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
@@ -486,7 +484,7 @@ static int load(struct object *object)
 		return r;
 	r = map_in_force(object);
 	if (r < 0)
-		return fail_errno(r, "cannot map what is in force");
+		return fail_errno(r, "cannot mmap the active revision");
 	r = make_grace_maps(object);
 	return r < 0 ? fail_errno(r, "cannot make a map") : 0;
 }

@@ -309,21 +309,18 @@ static int check_part(const struct object *object, const struct port *port,
 
 	pin_vport_path(object->instance, port->spec->name, pin, path);
 	if (map == -ENOENT) {
-		return fail(
-			-ESTALE,
-			"%s is missing: somebody removed it; enforcement goes on as it is. `dfwd "
-			"-i %s --detach` "
-			"takes it away, to start anew",
-			path, object->instance);
+		return fail(-ESTALE,
+			    "%s is missing: somebody removed it; enforcement goes on as it is. "
+			    "`dfwd -i %s --detach` ends it, so that you can start over",
+			    path, object->instance);
 	}
 	if (map < 0)
 		return fail_errno(map, "%s", path);
 	if (!map_has_shape(map, shape)) {
 		return fail(-ESTALE,
 			    "%s has another shape than this build's; enforcement goes on as it is. "
-			    "`dfwctl -i %s "
-			    "shutdown --detach` with the version that made it, or `dfwd -i %s "
-			    "--detach`, to start anew",
+			    "To start over, run `dfwctl -i %s shutdown --detach` with the version "
+			    "that made it, or `dfwd -i %s --detach`",
 			    path, object->instance, object->instance);
 	}
 	return 0;

@@ -38,10 +38,9 @@ struct port {
 	bool listed;	 /* see port_set_listed */
 	bool same_banks; /* both banks have the same config and rules */
 	bool sized;	 /* its maps have the sizes that its profile gives them */
-	struct dfw_port_config config; /* the active bank's */
-	struct dfw_rule_total_key
-		*rules; /* config.hits_count entries, in the order of the `rules` map. */
-	int state;	/* fd of its `state` map */
+	struct dfw_port_config config;	  /* the active bank's */
+	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `rules` map */
+	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: adopted. Earlier, the slot was another vport's. */
 	uint64_t made_ns;
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What a daemon before us left in force. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -96,7 +95,7 @@ static int adopt_port(struct dfwd *d, struct port *port)
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
 
-/* The slot of a port's folder; -ENOENT: half made. */
+/* Reads the slot from a vport's folder. -ENOENT: the folder is incomplete. */
 static int folder_slot(const struct dfwd *d, const char *name, uint32_t *slot)
 {
 	struct dfw_port_config config;
@@ -112,8 +111,8 @@ static int folder_slot(const struct dfwd *d, const char *name, uint32_t *slot)
 	return r;
 }
 
-/* Reads the configs in force, by slot. Slots are found by the ports' folders: before Linux 6.8 each
- * look at an element of a map of maps waits for a grace period. */
+/* Reads the active configs, indexed by slot. Finds the slots through the vports' folders: before
+ * Linux 6.8, each lookup in a map of maps waits for a grace period. */
 static int read_kernel(const struct dfwd *d, struct dfw_port_config **configs)
 {
 	_cleanup_free_ struct dfw_port_config *read = calloc(DFW_MAX_PORTS, sizeof(*read));
@@ -167,7 +166,7 @@ static int restore_adopted(struct dfwd *d, struct vport_spec **spec,
 {
 	int r;
 
-	/* Who asks later what became of a move asks the kernel: the file comes second. */
+	/* The kernel is authoritative for the outcome of a move; the file is written later. */
 	(*spec)->epoch = config->epoch;
 	(*spec)->arriving &= (config->flags & DFW_PORT_HELD) != 0;
 	r = port_adopt(&d->object, spec, config, port);
@@ -175,7 +174,7 @@ static int restore_adopted(struct dfwd *d, struct vport_spec **spec,
 		r = adopt_port(d, *port);
 	if (r == 0)
 		r = attach_find(&d->hooks, *port);
-	/* Of one that waits for its VM nobody knows any more since when it is enforced. */
+	/* We no longer know since when a vport that waits for its VM has been enforced. */
 	if (r == 0 && (*port)->ifindex && (*port)->config.flags & DFW_PORT_HELD)
 		(*port)->late = attach_is_late((*port)->ifindex);
 	return r;
@@ -208,8 +207,8 @@ static int restore_one(struct dfwd *d, const json_t *entry, const struct dfw_por
 		if (slot == DFW_MAX_PORTS)
 			return fail_errno(-ENOSPC, "vport %s: no slot is free", spec->name);
 		profile = *profile_default();
-		/* Without another build's datapath, it was in force in none: its flows are gone,
-		 * and perhaps the port went elsewhere since. */
+		/* Unless a former datapath has it, the vport was not in force: its flows are lost,
+		 * and another host may own it by now. */
 		spec->epoch = former ? former->config.epoch : 1;
 		r = port_create(&d->object, &spec, slot, &profile, &port);
 		if (r == 0 && !former)
@@ -248,8 +247,8 @@ static int restore_all(struct dfwd *d, const json_t *list, const struct dfw_port
 	return ports_install(&d->object, made, nr);
 }
 
-/* How many ports the kernel has that the list lacks, but for those whose adding or removing was
- * interrupted; *name is one of them. `list` NULL: no list. */
+/* Counts the vports that the kernel has and `list` (may be NULL) lacks, except those whose addition
+ * or removal was interrupted. *name gets one of them. */
 static size_t count_missing(const char *instance, const json_t *list,
 			    const struct dfw_port_config *configs, const char **name)
 {
@@ -272,7 +271,7 @@ static size_t count_missing(const char *instance, const json_t *list,
 
 #define WHAT_TO_DO "Restore the file, or end enforcement by `dfwd -i %s --detach`"
 
-/* The file is there and whole, or NULL. */
+/* `json` is the parsed file, or NULL if the file is missing. */
 static int check_list(const struct dfwd *d, const json_t *json,
 		      const struct dfw_port_config *configs)
 {
@@ -289,13 +288,13 @@ static int check_list(const struct dfwd *d, const json_t *json,
 				&name);
 	if (missing && !json)
 		fail(-ESTALE,
-		     "%s is missing, but the kernel enforces %zu vports, and goes on "
-		     "to. " WHAT_TO_DO,
+		     "%s is missing, but the kernel enforces %zu vports. They stay "
+		     "enforced. " WHAT_TO_DO,
 		     path, missing, d->instance);
 	else if (missing)
 		fail(-ESTALE,
-		     "%s lacks %zu of the vports that the kernel enforces, and goes on to: "
-		     "%s is one. " WHAT_TO_DO,
+		     "%s lacks %zu of the vports that the kernel enforces: %s is one. They stay "
+		     "enforced. " WHAT_TO_DO,
 		     path, missing, name, d->instance);
 	return missing ? -ESTALE : 0;
 }
@@ -337,7 +336,7 @@ static void remove_stranger(struct dfwd *d, const struct dfw_port_config *config
 	port_remove(d, port);
 }
 
-/* Folders of vports that were half made. */
+/* Removes the folders of incomplete vports. */
 static void remove_folders(struct dfwd *d)
 {
 	char path[PATH_MAX];

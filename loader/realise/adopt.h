@@ -2,20 +2,19 @@
 #ifndef DFW_LOADER_ADOPT_H
 #define DFW_LOADER_ADOPT_H
 
-/* A start: what a daemon before us left in force, and the ports that the kernel and vports.json
- * have. */
+/* At a start, adopts the previous dfwd's revision, and the vports of the kernel and vports.json. */
 
 struct dfwd;
 
-/* Reads from the kernel what is in force: d->revision. */
+/* Reads the active revision from the kernel into d->revision. */
 int realised_read(struct dfwd *d);
 
-/* Reads vports.json; takes over what the kernel has of its ports and makes the others, denying.
- * -ESTALE, logged: it lacks some that the kernel has. */
+/* Reads vports.json. Adopts the vports that the kernel has, and creates the others, which deny
+ * everything. -ESTALE (logged): the file lacks vports that the kernel has. */
 int ports_restore(struct dfwd *d);
 
-/* Removes ports from the kernel that vports.json does not know: those that were added or removed
- * when a daemon before us ended. Before any other is made, which could get the slot of one. */
+/* Removes from the kernel the vports that vports.json lacks: the previous dfwd ended while adding
+ * or removing them. Call it before adding a vport, which could get one of their slots. */
 void ports_remove_strangers(struct dfwd *d);
 
 #endif

@@ -35,7 +35,7 @@ static int make_ruleset(struct dfwd *d, const struct compiled_ruleset *ruleset,
 	return r;
 }
 
-/* `rulesets`: where each of the compiled ones is then. */
+/* `rulesets` gets the kernel's index of each compiled rule set. */
 static int make_tables(struct dfwd *d, const struct compiled *compiled, uint32_t *rulesets)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
@@ -68,7 +68,7 @@ static int ask(struct dfwd *d, struct port *port, const struct compiled_vport *c
 	return r < 0 ? r : switches_set(d, port, DFW_PORT_CANDIDATE, 0);
 }
 
-/* What nobody refers to any more is freed with what the next revision leaves, or soon. */
+/* Makes the next realise_tidy free the tables that are now unused. */
 static void leave_former(struct dfwd *d)
 {
 	d->untidy = true;
@@ -110,7 +110,7 @@ static inline void destroy_living(struct dfw_living **living)
 }
 #define _cleanup_living_ _cleanup_(destroy_living)
 
-/* What the program writes while it asks the rules is its own. */
+/* The program has private copies of the maps that it writes while it classifies. */
 static bool is_shared(const struct bpf_map *map)
 {
 	const char *name = bpf_map__name(map);
@@ -159,7 +159,8 @@ int beside_sweep(struct dfwd *d, void (*told)(struct dfwd *d))
 		r = sweep_port(living, d->ports[i]);
 		told(d);
 	}
-	return r < 0 ? fail_errno(r, "cannot hold the living flows against the staged policy") : 0;
+	return r < 0 ? fail_errno(r, "cannot check the existing flows against the staged policy")
+		     : 0;
 }
 
 /* ---- Differences ----------------------------------------------------------------------------- */

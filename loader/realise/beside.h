@@ -10,30 +10,30 @@
 #include "policy/policy.h"
 
 /*
- * A policy in the kernel that decides nothing: packets that may begin a flow are held against it,
- * too (<dfw/candidate.h>). It has tables and rule sets of its own, under indices that no revision
- * takes. Nothing of what is in force changes, so no flow is decided anew.
+ * A candidate policy in the kernel. It decides nothing, but packets that may begin a flow are also
+ * checked against it (<dfw/candidate.h>). It has its own tables and rule sets, at indices that no
+ * revision takes. The active policy does not change, so no flow is decided again.
  */
 
 struct dfwd;
 
-/* Makes it, and has packets asked by it from now on; a former one goes. `of_slot`: what each port
- * has of it, by its slot; NULL: it has none. A negative errno, logged: the former one stays. */
+/* Installs the candidate in place of any former one. `of_slot` has each vport's compiled rules, or
+ * NULL. After an error, which is logged, the former candidate stays. */
 int beside_put(struct dfwd *d, const struct compiled *compiled,
 	       const struct compiled_vport *const of_slot[DFW_MAX_PORTS]);
-/* Packets are asked no more. */
+/* Stops checking packets against the candidate. */
 int beside_end(struct dfwd *d);
 
-/* Has the kernel hold the living flows of all ports against it. `told` is called when those of a
- * port are counted, and some told of. */
+/* Checks the existing flows of all vports against the candidate. Calls `told` after each vport,
+ * when its flows are counted and some are reported as events. */
 int beside_sweep(struct dfwd *d, void (*told)(struct dfwd *d));
 
-/* Calls `each` for two rules that disagree, with the sum over all CPUs. */
+/* Calls `each` for every pair of rules that disagree, with the sum over all CPUs. */
 int beside_differences(const struct dfwd *d,
 		       void (*each)(void *data, const struct dfw_difference_key *key,
 				    const struct dfw_difference *sum),
 		       void *data);
-/* All of them, or those of a port. */
+/* Forgets the differences of one vport, or all if `slot` is NULL. */
 int beside_forget(const struct dfwd *d, const uint32_t *slot);
 
 #endif

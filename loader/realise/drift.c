@@ -28,7 +28,7 @@ static void add(const struct drift *drift, const struct port *port, const char *
 			      json_pack("{s:s, s:s}", "vport", port->spec->name, "what", what));
 }
 
-/* From the map, not from our memory of it. */
+/* Reads the kernel's map, not our copy. */
 static int read_config(const struct drift *drift, const struct port *port,
 		       struct dfw_port_config *config)
 {
@@ -40,7 +40,7 @@ static int read_config(const struct drift *drift, const struct port *port,
 	return map < 0 ? map : map_get(map, &zero, config);
 }
 
-/* `r` is what reading said: what is not there differs. */
+/* `r` is the result of the read. A missing map counts as a difference. */
 static int compare_hashes(struct drift *drift, int r, uint64_t found, uint64_t wanted, bool *differ)
 {
 	if (r < 0 && r != -ENOENT)
@@ -68,11 +68,11 @@ static int compare_rules(struct drift *drift, const struct port *port,
 			&differ);
 	}
 	if (differ)
-		add(drift, port, "the rules are others");
+		add(drift, port, "the rules differ");
 	return r;
 }
 
-/* What a packet is really looked up in. Where it lies is known only of the tables in force. */
+/* Packets are really looked up in the rows. Their layout is known only for the live tables. */
 static int compare_rows(struct drift *drift, const struct port *port,
 			const struct dfw_port_config *config, const struct compiled_vport *wanted)
 {
@@ -90,13 +90,13 @@ static int compare_rows(struct drift *drift, const struct port *port,
 				   &differ);
 	}
 	if (differ)
-		add(drift, port, "the rows of its rules are others");
+		add(drift, port, "the rows of its rules differ");
 	if (drift->tables_differ)
-		add(drift, port, "the classes of addresses or services are others");
+		add(drift, port, "the classes of addresses or services differ");
 	return r;
 }
 
-/* All vports share them. */
+/* All vports share these tables. */
 static int compare_tables(struct drift *drift)
 {
 	const struct live *live = drift->d->live;

@@ -6,12 +6,15 @@
 
 struct dfwd;
 
-/* Compares what the kernel enforces, read back, with what the policy in force says: each vport's
- * rules and their rows, the classes of addresses and services. {"generation", "object", "vports":
- * how many, "hash" of all that was read back, "wanted" by the policy, "drifted": [{"vport",
- * "what"}]}. Equal hashes of two hosts mean nothing: they have other vports. Rows and classes count
- * as long as the tables in force are known (<live.h>), which is until writing to them has failed. 0
- * or a negative errno: logged. */
+/*
+ * Reads the kernel's tables back and compares them with the active policy: each vport's rules and
+ * rows, and the classes of addresses and services.
+ *
+ * *result has "generation", "object", "vports" (a count), "hash" (of the kernel's tables), "wanted"
+ * (the expected hash) and "drifted" (a vport and a text for each difference). Hashes of two hosts
+ * are not comparable, since their vports differ. Rows and classes are compared only while dfwd
+ * knows the active tables (<live.h>), that is, until a write to them fails. Errors are logged.
+ */
 int drift_check(struct dfwd *d, json_t **result);
 
 #endif

@@ -22,8 +22,8 @@ static void add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
 		sum->last_hit_ns = part->last_hit_ns;
 }
 
-/* A larger rule_totals with the totals of the rules that the port still has, or had until now.
- * Those of rules gone for longer are forgotten: somewhere the list must end. */
+/* Builds a larger rule_totals with the totals of the vport's current and previous rules. Totals of
+ * older rules are dropped, so that the map stays bounded. */
 static int remake_totals(const struct object *object, const struct port *port, int former,
 			 const struct dfw_rule_total_key *rules, uint32_t hits_count)
 {

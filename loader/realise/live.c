@@ -13,7 +13,7 @@
 
 #define SECOND_NS    1000000000ULL
 #define MANY_GRAVES  4096
-#define MOST_REMOVED 16384 /* at once */
+#define MOST_REMOVED 16384 /* per call of live_tidy */
 
 /* ---- The active tables ----------------------------------------------------------------------- */
 
@@ -41,7 +41,7 @@ void live_take(struct live *live, struct revision *revision)
 	if (!compiled || compiled->nr_vports == 0)
 		return;
 	services = services_hash(compiled->l4);
-	/* The kernel has them. */
+	/* The kernel has these tables now. */
 	free(compiled->exact);
 	free(compiled->prefixes);
 	free(compiled->prefixes4);
@@ -151,7 +151,7 @@ static int write_rows(struct dfwd *d, const struct row_changes *changes)
 
 static void store_v4(const struct live *live, const struct v4_change *change, uint32_t value)
 {
-	/* What it leads to must be seen with it. */
+	/* Release: a packet that sees the entry must also see the node that it points to. */
 	__atomic_store_n(&live->v4[change->node].entries[change->entry], value, __ATOMIC_RELEASE);
 }
 
@@ -185,13 +185,13 @@ static int write_prefix(const struct live *live, const struct address_change *ch
 			      : map_remove(live->prefix, &key);
 }
 
-/* An element that is there is not replaced: see <dfw/maps.h>, struct dfw_reclass_request. */
+/* An existing element is never replaced: see struct dfw_reclass_request in <dfw/maps.h>. */
 static bool is_reclassed(const struct address_change *change)
 {
 	return change->prefix_bits == DFW_ADDR_BITS && change->listed && change->was_listed;
 }
 
-/* The changes from `first` on that can be made at once; how many, or an error. */
+/* Writes as many changes from `first` on as one request takes. Returns their number or an errno. */
 static int write_classes(struct dfwd *d, const struct address_change *first, size_t nr)
 {
 	struct dfw_reclass_request request = {.tables = d->live->tables};
@@ -215,7 +215,7 @@ static int write_one(const struct live *live, const struct address_change *chang
 			      : map_remove(live->exact, &change->address);
 }
 
-/* *done: how many were written, also on an error (perhaps more, of which some are). */
+/* *done counts the changes written. After an error, some later ones may be written too. */
 static int write_addresses(struct dfwd *d, const struct address_changes *changes, size_t *done)
 {
 	int r = open_tables(d);
@@ -235,8 +235,7 @@ static int write_addresses(struct dfwd *d, const struct address_changes *changes
 
 static void undo_addresses(struct dfwd *d, const struct address_changes *changes, size_t done)
 {
-	/* One more, of which part may be written: to write the former class where it still is does
-	 * no harm. */
+	/* Include the request that may be partly written. Rewriting a former class is harmless. */
 	size_t nr = done + DFW_RECLASS_MOST < changes->nr ? done + DFW_RECLASS_MOST : changes->nr;
 
 	while (nr > 0) {
@@ -254,11 +253,11 @@ static void undo_addresses(struct dfwd *d, const struct address_changes *changes
 		else if (nr < done)
 			write_one(d->live, &back);
 	}
-	/* Memory of what was removed may be used again only when no packet reads it any more. */
+	/* A removed element must not be reused while a packet may still read it. */
 	object_grace_period(&d->object);
 }
 
-/* Rows first: at no time an element names a class that a rule set does not know. */
+/* Writes the rows first, so that no element ever names a class that a rule set lacks. */
 static int write_changes(struct dfwd *d, const struct compiled_changes *changes)
 {
 	size_t done = 0;
@@ -278,7 +277,7 @@ static int write_changes(struct dfwd *d, const struct compiled_changes *changes)
 	return 0;
 }
 
-/* `r` is what the compiler said of the changes, which are freed. */
+/* Writes the changes if `r`, the compiler's result, is 0. Always frees them. */
 static int finish(struct dfwd *d, struct compiled_changes *changes, int r, bool *changed)
 {
 	if (r == 0)
@@ -333,8 +332,7 @@ void live_tidy(struct dfwd *d)
 		live_forget(live);
 		return;
 	}
-	/* The kernel uses the memory of an element for the next one at once, and a packet may still
-	 * read it. */
+	/* The kernel reuses a removed element at once, but a packet may still be reading it. */
 	object_grace_period(&d->object);
 	live->touched = true;
 }

@@ -5,11 +5,11 @@
 #include "loader/kernel/tables.h"
 
 /*
- * The tables in force, and how they change in place: an address joins or leaves groups, a port its
- * addresses and tags. docs/design.md, Rules, says why no packet sees half of such a change.
+ * The active tables, and their changes in place: an address joins or leaves groups, or a vport's
+ * addresses and tags change. docs/design.md, Rules, explains why no packet sees half a change.
  *
- * After an error the tables are as they were in the kernel, but not known here any more: whatever
- * comes next is compiled and staged.
+ * After an error the kernel's tables are unchanged, but dfwd forgets its copy. The next change is
+ * then compiled and staged.
  */
 
 struct dfwd;
@@ -22,33 +22,32 @@ struct live {
 	struct row_maps *maps; /* ... and its maps */
 	int exact;	       /* fds, -1: not open */
 	int prefix;
-	uint64_t services;	/* hash of what they say of services */
+	uint64_t services;	/* hash of the service classes */
 	struct dfw_v4_node *v4; /* mapped; NULL: not open */
 	bool touched;		/* changed in place since they were staged */
-	uint64_t changed_ns;	/* last */
+	uint64_t changed_ns;	/* time of the last change */
 };
 
-/* Takes over what the revision has brought into force. */
+/* Takes ownership of the tables that the revision has activated. */
 void live_take(struct live *live, struct revision *revision);
 void live_forget(struct live *live);
 
 void live_find_use(const struct live *live, struct index_use *use);
 bool live_same_tables(const struct live *live, const struct compiled *compiled);
-/* 1: an equal rule set is in force, at *index, with *maps; 0: there is none; `near` is where it was
- * probably. */
+/* Looks for an equal active rule set, starting at position `near`. Returns 1 and sets *index and
+ * *maps, or returns 0. */
 int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ruleset, size_t near,
 		      uint32_t *index, struct row_maps *maps);
 /* A copy of the indices, malloc'd. */
 uint32_t *live_rulesets(const struct live *live);
 
-/* -ENOSPC, -ENOTSUP: compile and stage. *changed: elements of addresses were written, so flows must
- * be decided anew. */
+/* After -ENOSPC or -ENOTSUP, the caller must compile and stage. *changed: address entries were
+ * written, so flows must be decided again. */
 int live_change_members(struct dfwd *d, const struct policy_member *members, size_t nr, bool in,
 			bool *changed);
 int live_change_ports(struct dfwd *d, const struct policy_vport *ports, size_t nr, bool *changed);
 
-/* Gives back the memory of addresses that are in no group any more; when there are many, or nothing
- * else is going on. */
+/* Frees the entries of addresses that are in no group, once there are many or changes pause. */
 void live_tidy(struct dfwd *d);
 
 #endif

@@ -14,7 +14,7 @@
 #include "revision.h"
 #include "view_pins.h"
 
-/* Adds the time since *since, and goes on from now. */
+/* Adds the time elapsed since *since to *us, and restarts *since. */
 static void took(uint64_t *us, uint64_t *since)
 {
 	uint64_t now = monotonic_ns();
@@ -38,7 +38,7 @@ static bool within(const struct policy_prefix *prefix, const struct dfw_addr *ad
 	return memcmp(&masked, &prefix->address, sizeof(masked)) == 0;
 }
 
-/* Has the port an address, or another prefix, in this one? */
+/* Whether an address or a prefix of the vport overlaps this prefix. */
 static bool reaches_into(const struct policy_vport *port, const struct policy_prefix *prefix)
 {
 	for (size_t i = 0; i < port->nr_addresses; i++)
@@ -65,8 +65,8 @@ static bool is_reserved(const struct dfw_addr *address)
 	return addr_is_v4(address) && address->bytes[12] >= 240;
 }
 
-/* A prefix is a port's if nobody else has anything in it. Else it says nothing of whose an address
- * is, and goes from the port's list. `kept` has room for all of them. */
+/* A prefix identifies a vport only if no other vport overlaps it. Removes all other prefixes from
+ * the vports' lists. `kept` must have space for all prefixes. */
 static void settle_prefixes(struct revision *revision, struct policy_prefix *kept)
 {
 	_cleanup_free_ size_t *nr = calloc(revision->nr_ports + 1, sizeof(*nr));
@@ -111,7 +111,7 @@ static size_t count_prefixes(const struct revision *revision)
 	return nr;
 }
 
-/* Those of other hosts stand behind ours, and behind all of them, in one piece, their prefixes. */
+/* One allocation holds the local vports, then other hosts' vports, then all prefixes. */
 static int list_ports(struct revision *revision)
 {
 	size_t room = revision->nr + revision->d->remote.nr + 1;
@@ -188,7 +188,7 @@ static int compile(struct revision *revision, struct policy_errors *errors)
 	return r;
 }
 
-/* Whether the tables in force need only be changed. */
+/* Returns 0 if the active tables can be changed in place, -ENOTSUP if not. */
 static int fit(struct revision *revision)
 {
 	const struct dfwd *d = revision->d;
@@ -251,8 +251,8 @@ int revision_prepare(struct dfwd *d, const struct policy *policy, uint32_t gener
 
 /* ---- Flip ------------------------------------------------------------------------------------ */
 
-/* Numbers of revisions come back after 65535. A flow that slept for so long must not take an old
- * verdict for a new one: all flows forget theirs. */
+/* Revision numbers wrap after 65535. A flow that was idle for so long must not mistake its old
+ * verdict for a current one, so all flows forget their verdicts. */
 static int forget_verdicts(const struct dfwd *d)
 {
 	for (size_t i = 0; i < d->nr_ports; i++) {
@@ -373,7 +373,7 @@ static int resize_ports(struct revision *revision)
 	return 0;
 }
 
-/* What was made so far is freed at once, or, should that fail too, by the next revision. */
+/* Frees the staged tables. If that fails too, the next revision frees them. */
 static void undo(struct revision *revision)
 {
 	outer_batch_clear(&revision->batch);
@@ -398,7 +398,7 @@ static int stage(struct revision *revision)
 	return r;
 }
 
-/* Everything new is made beside the old. */
+/* Builds the new tables beside the active ones, then flips. */
 static int commit_beside(struct revision *revision)
 {
 	struct dfwd *d = revision->d;
@@ -431,9 +431,9 @@ static int commit_beside(struct revision *revision)
 	return 0;
 }
 
-/* The tables in force are changed; what is beside them is only the configs of the ports that
- * differ. Those do not count before the flip, and no packet looks at a port's config and at what
- * other ports' rules say of its addresses. */
+/* Changes the active tables in place, and stages only the vport configs that differ. The configs
+ * take effect later, at the flip. That is safe: no decision reads both a vport's config and other
+ * vports' rules about its addresses. */
 static int commit_in_place(struct revision *revision)
 {
 	struct dfwd *d = revision->d;
@@ -459,7 +459,7 @@ static int commit_in_place(struct revision *revision)
 	return 0;
 }
 
-/* There was no room after all, or packets could see half of it. */
+/* The fallback when a change in place does not fit, or would not be atomic for packets. */
 static int compile_after_all(struct revision *revision)
 {
 	struct policy_errors errors;
@@ -506,7 +506,7 @@ int realise_tidy(struct dfwd *d)
 
 	if (!d->untidy)
 		return 0;
-	/* Packets that began before the flip may still look at what goes. */
+	/* Packets from before the flip may still read the former tables. */
 	if (!d->unwatched)
 		object_grace_period(&d->object);
 	r = stage_find_use(d, &use);

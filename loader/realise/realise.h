@@ -11,22 +11,22 @@
 #include "util.h"
 
 /*
- * From a policy and the list of ports to what packets see: a revision.
+ * A revision brings a policy and the list of vports into the kernel, in two steps:
  *
- *   prepare   compiles; pure, says all that is wrong with the input
- *   commit    stages everything in the bank that is not in force, then one store into `active`
- *             flips; afterwards hits of rules that went are added to rule_totals, and the pins of
- *             the ports follow
+ *   - prepare compiles. It has no side effects, and reports all errors in the input.
+ *   - commit stages everything in the inactive bank, and flips the banks by one store into
+ *     `active`. Then it adds the hits of replaced rules to rule_totals and updates the vports'
+ *     pins.
  *
- * Any error before the flip leaves what is in force as it was. Nothing fails behind it: what cannot
- * be tidied up is logged, and tidied up by the next start or the next revision.
+ * An error before the flip leaves the active revision unchanged. Nothing fails after the flip: a
+ * failed cleanup is logged, and the next start or revision repeats it.
  *
- * Of what changes membership only (a port's addresses or tags, where its rules are some that are
- * there already) nothing is staged but configs: the tables in force are changed, see live.h. When
- * that cannot be, commit compiles and stages.
+ * Some changes affect only membership: a vport's addresses or tags change, and its rule sets exist
+ * already. Then only configs are staged, and the active tables change in place; see live.h. If that
+ * is impossible, commit compiles and stages.
  *
- * What the former bank refers to is freed soon after the flip, by realise_tidy(): memory holds one
- * revision, and two from staging until then.
+ * realise_tidy() frees the former bank's tables soon after the flip. Memory holds two revisions
+ * only from staging until then.
  */
 
 struct dfwd;
@@ -35,9 +35,9 @@ struct revision;
 /* Where the time of a revision went, microseconds. */
 struct took {
 	uint64_t compile_us;
-	uint64_t make_us;   /* maps, and what is in them */
-	uint64_t put_us;    /* into maps of maps, with a grace period */
-	uint64_t settle_us; /* behind the flip: another one, counters, pins */
+	uint64_t make_us;   /* creating and filling maps */
+	uint64_t put_us;    /* updating maps of maps, with a grace period */
+	uint64_t settle_us; /* after the flip: another grace period, counters, pins */
 };
 
 void revision_free(struct revision *revision);
@@ -47,30 +47,30 @@ static inline void revision_cleanup(struct revision **revision)
 }
 #define _cleanup_revision_ _cleanup_(revision_cleanup)
 
-/* `policy` NULL: every port denies. `wanted` is sorted by name, and taken over (malloc'd). -EINVAL:
- * *errors is filled. */
+/* If `policy` is NULL, every vport denies. `wanted` is malloc'd and sorted by name; the call takes
+ * ownership. -EINVAL: *errors is filled. */
 int revision_prepare(struct dfwd *d, const struct policy *policy, uint32_t generation,
 		     struct wanted_port *wanted, size_t nr, struct revision **revision,
 		     struct policy_errors *errors);
 
 /* The profile of wanted[index]. */
 const struct dfw_profile *revision_profile(const struct revision *revision, size_t index);
-/* Gives wanted[index] its port, made since. */
+/* Sets the vport of wanted[index], if it was created after revision_prepare. */
 void revision_set_port(struct revision *revision, size_t index, struct port *port);
 const struct took *revision_took(const struct revision *revision);
-/* Rules of all ports and both directions, defaults not counted. */
+/* Counts the rules of all vports in both directions, without the defaults. */
 size_t revision_rules(const struct revision *revision);
 
-/* Does nothing to the kernel when that says just the same already. Errors are logged. */
+/* Leaves the kernel untouched if nothing differs. Errors are logged. */
 int revision_commit(struct revision *revision);
 
-/* Has all flows decided anew on their next packet, after a change in place. */
+/* After a change in place, makes the rules decide each flow again on its next packet. */
 int revision_bump(struct dfwd *d);
-/* Frees what the former revision alone needed; waits for grace periods. */
+/* Frees the tables that only the former revision used. Waits for grace periods. */
 int realise_tidy(struct dfwd *d);
 
-/* All vports that the policy is for, those of other hosts behind ours; the list is malloc'd, the
- * names and tags in it are not. */
+/* Lists the policy's vports, local ones first. The caller frees the list, but not the names and
+ * tags in it. */
 int realised_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Staging of a revision: nothing here is seen by a packet before the bank flips. */
+/* Stages a revision. No packet sees these changes before the bank flips. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -66,7 +66,7 @@ int free_index(const bool *used, uint32_t nr, uint32_t *index)
 	return -ENOSPC;
 }
 
-/* The tables in force that say the same. 1: there are; 0: there are none. */
+/* Looks for active tables that equal the compiled ones. Returns 1 if found, 0 if not. */
 static int find_tables(struct revision *revision)
 {
 	const struct live *live = revision->d->live;
@@ -75,7 +75,7 @@ static int find_tables(struct revision *revision)
 		revision->tables = live->tables;
 		return live_same_tables(live, revision->compiled);
 	}
-	/* After a start nobody knows but the kernel. */
+	/* After a start, only the kernel has the tables. */
 	for (uint32_t i = 0; i < DFW_MAX_TABLES; i++) {
 		int r = revision->use.tables[i]
 				? tables_equal(&revision->d->object, i, revision->compiled)
@@ -88,7 +88,8 @@ static int find_tables(struct revision *revision)
 	return 0;
 }
 
-/* Sets revision->tables; 1: they are shared with the bank in force, and rule sets can be too. */
+/* Sets revision->tables. Returns 1 if the active bank shares them; rule sets can then be shared
+ * too. */
 static int stage_tables(struct revision *revision)
 {
 	int r = find_tables(revision);
@@ -108,8 +109,8 @@ uint32_t next_serial(struct dfwd *d)
 	return d->serial < UINT32_MAX ? ++d->serial : 0;
 }
 
-/* Of a rule set that we know from the kernel alone. Classes may have been added to it that are
- * gone, and their numbers will come again. */
+/* Gives a new serial to a rule set that we know only from the kernel. Its cached decisions may name
+ * classes that are gone, and whose numbers will be reused. */
 static int renew_ruleset(struct revision *revision, uint32_t index)
 {
 	int r = ruleset_renew(&revision->d->object, index, next_serial(revision->d));
@@ -118,7 +119,7 @@ static int renew_ruleset(struct revision *revision, uint32_t index)
 	return r < 0 ? fail_errno(r, "cannot renew rule set %u", index) : 1;
 }
 
-/* The rule set in force that equals. 1: there is one; 0: there is none. */
+/* Looks for an active rule set that equals rule set i. Returns 1 if found, 0 if not. */
 static int find_ruleset(struct revision *revision, const struct index_use *in_force, size_t i)
 {
 	const struct compiled_ruleset *ruleset = &revision->compiled->rulesets[i];
@@ -301,8 +302,7 @@ int stage_fill(struct revision *revision)
 	return 0;
 }
 
-/* The map of a port that the new bank shall have: that of the bank in force, or a new one. An
- * fd. */
+/* Returns an fd of the vport's map for the new bank: the active bank's map, or a new one. */
 static int open_config(const struct revision *revision, size_t i)
 {
 	const struct dfwd *d = revision->d;

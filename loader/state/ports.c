@@ -98,7 +98,7 @@ int ports_free_slot(const struct dfwd *d, uint32_t *slot)
 	for (*slot = 0; *slot < DFW_MAX_PORTS; (*slot)++)
 		if (!d->slots[*slot])
 			return 0;
-	return fail(-ENOSPC, "there are %d vports already, which is the most a host has",
+	return fail(-ENOSPC, "there are %d vports already, which is the limit for a host",
 		    DFW_MAX_PORTS);
 }
 
