@@ -3,22 +3,21 @@
 #include "sync/hash.h"
 
 /*
- * COMPARE carries one hash of all that the sender knows; equal: the receiver says so. Otherwise it
- * answers with its digest, in chunks of host ids; for each chunk the first host sends what it knows
- * better and asks, by lines of its own, for what the other knows better. Every message stands
- * alone: any of them may be lost.
+ * COMPARE carries one hash of the sender's state. If the receiver has the same hash, it says so.
+ * Otherwise it answers with its digest, in chunks of host ids. For each chunk the first host sends
+ * its newer records, and asks with digest lines for the records that it lacks. Every message stands
+ * alone, so any of them may be lost.
  */
 
 #define COMPARE_MIN_MS	 10000
 #define COMPARE_MAX_MS	 30000
-#define COMPARE_AGAIN_MS 1000 /* until somebody says "equal"; more where digests are long */
-#define AGREE_NEWS	 2    /* so many after news: two may have missed the same */
+#define COMPARE_AGAIN_MS 1000 /* until a host says "equal"; longer in large clusters */
+#define AGREE_NEWS	 2    /* "equal" answers after news: two hosts may both lack it */
 #define ANSWER_FRAMES	 16   /* per digest chunk; the rest comes next time */
-#define JOIN_PATIENCE_MS 3000 /* after which a host that meets nobody takes itself for the first */
-#define LEARN_MS	 1000 /* from the first digest until what it announced is here */
+#define JOIN_PATIENCE_MS 3000 /* then a host that meets no other assumes it is the first */
+#define LEARN_MS	 1000 /* from the first digest until its entries have arrived */
 
-/* What goes to one host in one go: packets as full as they can be. What fits a datagram goes as
- * one. */
+/* Packs the records for one host into few packets. A small packet is sent as a datagram. */
 struct packer {
 	struct sync *sync;
 	uint32_t to;
@@ -71,8 +70,7 @@ static void pack_entries(struct packer *packer, const struct origin *origin, uin
 {
 	while (known < origin->known && packer_open(packer))
 		if (!registry_put_delta(origin, &known, &packer->writer)) {
-			/* Not even an empty packet takes it: nothing of that size is ever
-			 * accepted. */
+			/* The entry exceeds an empty packet. No such entry is ever accepted. */
 			if (writer_used(&packer->writer) <= WIRE_HEADER)
 				return;
 			packer_flush(packer);
@@ -86,7 +84,7 @@ static struct digest_line line_of(const struct sync *sync, const struct origin *
 
 	if (member) {
 		line.incarnation = member->incarnation;
-		/* A suspicion is a rumour with a clock of its own, not something to reconcile. */
+		/* Suspicions time out by themselves and are not reconciled. */
 		line.state = member->state == MEMBER_SUSPECT ? MEMBER_ALIVE : member->state;
 	}
 	return line;
@@ -99,8 +97,8 @@ uint64_t sync_hash(const struct sync *sync)
 	for (size_t i = 0; i < sync->registry.origins.nr; i++) {
 		struct digest_line line = line_of(sync, sync->registry.origins.things[i]);
 
-		/* Not the incarnation: where packets are lost somebody refutes all the time, and
-		 * rumours carry that. */
+		/* Leave out the incarnation. Under packet loss it changes all the time, and rumours
+		 * carry it. */
 		hash = hash_mix(hash ^ line.host ^ (uint64_t)line.state << 62);
 		hash = hash_mix(hash ^ line.known);
 	}
@@ -125,7 +123,7 @@ static void put_compare_packet(struct sync *sync, struct writer *packet, const s
 	struct member_record self = member_to_record(&sync->members.self);
 
 	put_member_record(packet, &self);
-	/* Who is taken for dead, and is not, refutes at once. */
+	/* A host that is wrongly thought dead can then refute at once. */
 	if (about && about->state != MEMBER_ALIVE) {
 		struct member_record record = member_to_record(about);
 
@@ -150,8 +148,7 @@ void antientropy_contact(void *data, uint32_t host, const char *address)
 	}
 }
 
-/* Not the same again: two that know the same, and less than the others, would tell each other so
- * for long. */
+/* Avoids the previous host. Two hosts that lack the same news would keep confirming each other. */
 static uint32_t next_host(const struct sync *sync)
 {
 	uint32_t host = members_random(&sync->members);
@@ -230,7 +227,7 @@ static bool line_is_newer(const struct digest_line *a, const struct digest_line 
 						: a->state > b->state;
 }
 
-/* Sends what we know better than the line; true when it knows something better. */
+/* Sends our records that are newer than `theirs`. Returns true if the peer has newer ones. */
 static bool reconcile(struct sync *sync, struct packer *packer, const struct digest_line *theirs,
 		      struct digest_line *ours)
 {
@@ -267,7 +264,7 @@ int antientropy_on_digest(struct sync *sync, uint32_t from, struct reader reader
 			    (i == theirs.nr || origins->hosts[at] < theirs.lines[i].host);
 
 		if (mine) {
-			/* They know nothing of it. */
+			/* The peer does not know this host. */
 			struct digest_line none = {.host = origins->hosts[at]};
 
 			reconcile(sync, &packer, &none, &ours);

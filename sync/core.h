@@ -2,7 +2,7 @@
 #ifndef SYNC_CORE_H
 #define SYNC_CORE_H
 
-/* What the parts of the core share with each other, and with nobody else. */
+/* Types and functions that are private to the core. */
 
 #include "sync/flows.h"
 #include "sync/members.h"
@@ -29,18 +29,18 @@ static inline int64_t higher_ms(int64_t a, int64_t b)
 
 /* ---- Ports ----------------------------------------------------------------------------------- */
 
-#define SHARE_MEMBERS 8 /* of a share group */
-/* 2 buddies, 2 former ones on their way out of a move, 1 destination, and who shares the flows */
+#define SHARE_MEMBERS 8 /* per share group */
+/* 2 buddies, 2 former buddies during a move, 1 destination, and the rest of the share group */
 #define PEERS_MAX     (5 + SHARE_MEMBERS - 1)
 #define FRAMES_IN_WAY 32
-#define RELEASED_MS   120000 /* what a port left behind is kept */
+#define RELEASED_MS   120000 /* how long the state of a released vport is kept */
 
-/* Somebody who reads this host's log of a port. */
+/* A host that reads this host's log of a vport. */
 struct peer {
 	uint32_t host;
 	bool answered; /* has acknowledged something of this stream */
-	bool pinned;   /* destination of a move or a pull: stays, whoever the buddies are */
-	bool shares;   /* has a member of the port's share group: nothing waits */
+	bool pinned;   /* destination of a move or a pull: kept when the buddies change */
+	bool shares;   /* has a member of the vport's share group: gets changes at once */
 	uint8_t status;
 	uint32_t stream;
 	uint32_t credit;
@@ -48,14 +48,14 @@ struct peer {
 	uint64_t acked;
 	uint64_t in_way[FRAMES_IN_WAY]; /* `to` of the frames sent and not acknowledged */
 	uint32_t nr_in_way;
-	int64_t progress_ms; /* last sent into silence, or acknowledged */
+	int64_t progress_ms; /* last acknowledgement, or last send with no frame in flight */
 	int64_t timeout_ms;
 	int64_t idle_ms; /* when a heartbeat is due */
-	uint64_t gap;	 /* what it asked for again, last */
+	uint64_t gap;	 /* position of its last request to retransmit */
 	int64_t gap_ms;
 };
 
-/* What this host reads of somebody else's log. */
+/* This host's progress in reading another host's log. */
 struct reading {
 	uint32_t source; /* 0: nothing */
 	uint32_t starts;
@@ -63,9 +63,9 @@ struct reading {
 	uint32_t pass; /* counts the streams read; entries carry the one that named them last */
 	uint64_t position;
 	bool complete; /* has caught up once in this stream */
-	bool ever;     /* or in an earlier one */
-	uint64_t kept; /* flows that a buddy told older than they are here */
-	bool closed;   /* what it brought was thrown away: late frames of it are no beginning */
+	bool ever;     /* has caught up in any stream */
+	uint64_t kept; /* a buddy's records that were ignored as outdated */
+	bool closed;   /* its flows were discarded: late frames must not reopen the stream */
 	int64_t heard_ms;
 };
 
@@ -76,10 +76,10 @@ enum move_state {
 	MOVE_PRECOPY,
 	MOVE_PAUSING, /* the datapath is about to deny, and to report the last changes */
 	MOVE_OFFERED, /* FINAL is on its way; role HANDOVER, or a buddy that answers a pull */
-	MOVE_ROLLING, /* takes back what was offered, for itself or for another that has the VM */
+	MOVE_ROLLING, /* takes the offer back, for itself or for a third host that has the VM */
 	/* destination: role PREPARED, STAGED or PULLING */
 	MOVE_ARRIVING,
-	MOVE_CLAIMING, /* role ACTIVE; the datapath has not confirmed it, and nobody knows of it (V2) */
+	MOVE_CLAIMING,	 /* role ACTIVE, not yet confirmed by the datapath or announced (V2) */
 	MOVE_ANNOUNCING, /* has claimed, tells the source */
 };
 
@@ -95,7 +95,7 @@ enum move_step {
 
 struct move {
 	uint8_t state; /* enum move_state */
-	uint8_t told;  /* result last told by move_event, + 1 */
+	uint8_t told;  /* last result passed to move_event, + 1 */
 	bool strict;
 	bool wanted; /* destination: the VM is here */
 	bool unannounced;
@@ -107,7 +107,7 @@ struct move {
 	uint32_t attempts;
 	uint64_t id;
 	uint64_t claimed; /* epoch */
-	uint32_t heir;	  /* ROLLING: who gets the offer next, 0: it is a rollback */
+	uint32_t heir;	  /* ROLLING: the host that gets the offer next; 0: a rollback */
 	uint64_t heir_move;
 	struct move_final final;
 	int64_t send_ms;
@@ -125,34 +125,34 @@ struct port {
 	uint64_t fence; /* highest seen; never below epoch */
 	uint8_t *description;
 	uint16_t description_nr;
-	/* its share group, of another host's port by the registry; "": none */
+	/* its share group, from the registry if another host owns the vport; "": none */
 	char share[WIRE_TEXT_LEN];
 	struct flow_table flows;
 	struct flow_table graves; /* share group: flows that were killed, for GRAVE_MS */
-	uint32_t half_open;	  /* share group: of `flows`, those that nobody has answered */
-	/* share group: highest of what was reported, or given to what others saw */
+	uint32_t half_open;	  /* share group: number of half-open entries in `flows` */
+	/* share group: highest version that was reported, or assigned to an imported flow */
 	uint64_t version;
-	uint64_t fed;	/* share group: the member of this host that has got what is here */
-	uint32_t renew; /* share group: the stream that shall give way to a new one, 0: none */
+	uint64_t fed;	/* share group: identifies the local member that was fed these flows */
+	uint32_t renew; /* share group: the stream that must be restarted; 0: none */
 	int64_t prune_ms;
 	struct peer peers[PEERS_MAX];
 	size_t nr_peers;
 	struct reading reading;
 	struct move move;
-	struct ledger disk; /* what the ledger says of it */
-	bool owes;	    /* it shall say something else, when no VM stands still */
+	struct ledger disk; /* its record in the ledger */
+	bool owes;	    /* the record must be rewritten once no VM is paused */
 	int64_t owes_ms;    /* since when */
-	int64_t still_ms;   /* since when the VM stands still, if it does */
-	bool doubtful;	    /* HANDOVER: started again, FINAL may never have left (V1a) */
-	uint64_t aborted;   /* the source took this move back: it never begins again */
+	int64_t still_ms;   /* when the VM was paused, if it is */
+	bool doubtful;	    /* HANDOVER after a restart: FINAL may never have left (V1a) */
+	uint64_t aborted;   /* id of a move that was aborted and must not begin again */
 	uint32_t scan;	    /* counts the scans; entries carry the one that saw them last */
 	bool scanning;
-	int64_t expires_ms; /* RELEASED and NONE: forget then */
-	int64_t withdraw_ms; /* what the registry says of it by our word goes then (R8), 0: it stays */
-	int64_t next_ms;     /* when it wants to be looked at */
+	int64_t expires_ms;  /* RELEASED and NONE: when to forget the vport */
+	int64_t withdraw_ms; /* when to delete our registry entry (R8); 0: never */
+	int64_t next_ms;     /* when its next tick is due */
 };
 
-/* Is it somebody else's log that is read here, for whatever purpose? */
+/* Are the flows here a copy of another host's log? */
 static inline bool is_copy(const struct port *port)
 {
 	return port->role >= PORT_REPLICA && port->role <= PORT_PULLING;
@@ -161,34 +161,34 @@ static inline bool is_copy(const struct port *port)
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
 struct policy {
-	struct manifest manifest; /* the one that is followed */
-	uint32_t writer;	  /* who wrote it */
+	struct manifest manifest; /* the manifest that this host follows */
+	uint32_t writer;	  /* the host that wrote it */
 	bool is_writer;		  /* in the local store */
 	uint32_t staged;	  /* generations here */
 	uint32_t active;
 	/* the object that is being fetched */
 	struct digest fetching;
 	bool is_fetching;
-	bool asked_store; /* last, and not a host */
+	bool asked_store; /* the last request went to the store, not to a host */
 	uint32_t fetch_from;
-	uint32_t fetch_tries; /* without an answer, as far as they count */
+	uint32_t fetch_tries; /* unanswered requests, capped; sets the backoff */
 	uint8_t *bytes;
 	uint32_t nr;
 	uint32_t total;
 	int64_t fetch_ms;
-	int64_t retry_ms;     /* staging failed: again then */
-	int64_t flip_ms;      /* the patience of who staged a generation ends */
-	int64_t orphan_ms;    /* shared store: that of the others */
-	int64_t remind_ms;    /* contact then who has not reported, */
-	int64_t reminding_ms; /* and again so much later */
-	int64_t stuck_ms;     /* then a generation that is still staged gives way */
-	int64_t write_ms;     /* a write failed: no other before */
+	int64_t retry_ms;     /* when to retry staging */
+	int64_t flip_ms;      /* when the writer stops waiting for other hosts */
+	int64_t orphan_ms;    /* shared store: when any other host may flip */
+	int64_t remind_ms;    /* when to contact the hosts that have not reported */
+	int64_t reminding_ms; /* interval until the reminder after that */
+	int64_t stuck_ms;     /* when a generation that is still staged may be replaced */
+	int64_t write_ms;     /* earliest next write after a failed one */
 	/* shared store */
 	bool read;	   /* once at least */
-	bool behind;	   /* it has less than is followed here */
+	bool behind;	   /* the store's manifest is older than ours */
 	bool committing;   /* a write is under way */
-	uint64_t revision; /* where the manifest was read last */
-	int64_t mend_ms;   /* if it is behind then */
+	uint64_t revision; /* at which the manifest was last read */
+	int64_t mend_ms;   /* when to repair a store that is behind */
 	void (*done)(void *caller, int result);
 	void *caller;
 	void (*watcher)(void *data);
@@ -209,16 +209,17 @@ struct sync {
 	struct members members;
 	struct registry registry;
 	int64_t compare_ms;
-	uint32_t compared; /* with whom last */
-	uint32_t agree;	   /* so many shall say "equal" before that is believed for long */
-	int64_t ready_ms; /* from then on the registry is believed when it knows no owner of a port */
+	uint32_t compared; /* the host of the last comparison */
+	uint32_t agree;	   /* "equal" answers still needed before the long interval */
+	/* From this time on, a vport without an owner in the registry counts as new. */
+	int64_t ready_ms;
 	struct port **ports; /* by id */
 	size_t nr_ports;
 	size_t ports_room;
 	uint32_t last_stream;
 	uint64_t replica_flows;
-	bool shares;	      /* a port of this host is, or was, in a share group */
-	bool members_changed; /* buddies must be chosen anew */
+	bool shares;	      /* a vport of this host is, or was, in a share group */
+	bool members_changed; /* buddies must be chosen again */
 	int64_t choose_ms;
 	struct policy policy;
 	struct host_info info;
@@ -243,9 +244,9 @@ struct port *port_get(struct sync *sync, struct uuid id); /* NULL: no memory */
 void port_forget(struct sync *sync, struct port *port);	  /* frees it */
 int port_describe(struct port *port, struct slice description);
 void port_clear_flows(struct sync *sync, struct port *port);
-/* The port's move is over, whatever came of it. */
+/* Ends the vport's move, successful or not. */
 void port_move_end(struct port *port);
-/* Destination: the move came to nothing. */
+/* Destination: gives up the vport after a failed move. */
 void port_leave(struct sync *sync, struct port *port);
 
 /* known.c */
@@ -264,16 +265,16 @@ struct peer *peer_find(struct port *port, uint32_t host);
 struct peer *peer_add(struct sync *sync, struct port *port, uint32_t host, bool pinned);
 void peer_drop(struct sync *sync, struct port *port, struct peer *peer);
 void peer_restart(struct sync *sync, struct port *port, struct peer *peer);
-/* A move to it could pause now. */
+/* Has the peer caught up far enough for a move to pause now? */
 bool peer_is_close(const struct sync *sync, const struct port *port, const struct peer *peer);
 int64_t peer_lag_ms(const struct sync *sync, const struct port *port, const struct peer *peer);
-/* The datapath of a port that becomes its destination learns what is here already. */
+/* Destination: passes the flows that are already here to the datapath. */
 void port_feed(struct sync *sync, struct port *port);
 uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without, uint32_t *hosts,
 		    uint32_t room);
 void replication_tick(struct sync *sync, struct port *port);
 void replication_choose(struct sync *sync);
-/* *applied: the port to which a frame was applied; else it stays as it is. */
+/* Sets *applied to the vport if the frame was applied; otherwise leaves it unchanged. */
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 			 struct port **applied);
 void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack *ack);
@@ -287,21 +288,20 @@ struct share_member {
 /* The share-group members on all other living hosts: *nr of them, malloc'd. Without memory some are
  * missing, which is counted. */
 struct share_member *share_members(struct sync *sync, size_t *nr);
-/* Those of the port's group; returns how many, at most SHARE_MEMBERS - 1. */
+/* Fills `hosts` with the other hosts of the vport's share group. Returns their number. */
 uint32_t share_hosts(struct sync *sync, const struct port *port, const struct share_member *members,
 		     size_t nr, uint32_t hosts[SHARE_MEMBERS - 1]);
-/* By the registry, which group another host's port is in. */
+/* Looks up the share group of another host's vport in the registry. */
 void share_learn(struct sync *sync, struct port *port);
-/* The port of this host in the group of another host's, NULL: none. */
+/* Returns the local vport in the same share group as the remote `port`, or NULL. */
 struct port *share_mate(const struct sync *sync, const struct port *port);
-/* A member of this host's port's group tells of a flow: it becomes the port's too, or ends
- * (H1-H6). */
+/* Applies another member's record to the local `port`: creates, joins or ends the flow (H1-H6). */
 void share_take(struct sync *sync, struct port *port, const struct flow_record *record);
-/* What is known of other members' flows and was not taken yet. */
+/* Gives local members the flows of other members that they have not received yet. */
 void share_feed(struct sync *sync);
-/* A member begins to listen: it hears of what was killed, too. */
+/* Puts all graves into the log, for a member that begins to listen. */
 void share_mourn(struct sync *sync, struct port *port);
-/* What the port's own datapath reports, as its group shall hear it. False: nobody shall. */
+/* Adapts a report of the local datapath for the share group. False: do not log it. */
 bool share_report(struct sync *sync, struct port *port, const struct flow_entry *old,
 		  struct flow_record *record);
 int share_put(struct sync *sync, struct port *port, const struct flow_record *record,
@@ -311,7 +311,7 @@ void share_tick(struct sync *sync, struct port *port);
 /* move.c */
 void become_owner(struct sync *sync, struct port *port, uint64_t epoch, bool resync);
 void move_tick(struct sync *sync, struct port *port);
-/* What became of the intent that was written down before this start (V1a). */
+/* Finds the outcome of an intent that was written before this start (V1a). */
 void move_restore(struct sync *sync, struct port *port);
 void move_resume(struct sync *sync, struct port *port); /* an offer from before this start */
 void move_pull(struct sync *sync, struct port *port, bool strict);

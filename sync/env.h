@@ -7,8 +7,8 @@
 
 #include "sync/messages.h"
 
-/* An epoch is a counter and, in its low bits, the host that owns the port in it: no two hosts can
- * take the same. */
+/* An epoch is a counter with the id of the vport's owner in the low bits. So no two hosts can take
+ * the same epoch. */
 #define EPOCH_HOST_BITS 24
 
 static inline uint32_t epoch_host(uint64_t epoch)
@@ -25,22 +25,21 @@ static inline uint64_t epoch_next(uint64_t epoch, uint32_t steps, uint32_t host)
 /* Versions of flows count a host's reports below this bit, and its starts above. */
 #define VERSION_STARTS_BIT 33
 
-/* What a port of this host is to it. Values are on disk: append, never renumber. */
+/* This host's role for a vport. Values are on disk: append, never renumber. */
 enum port_role {
 	PORT_NONE = 0,
-	PORT_ACTIVE = 1, /* owner; its datapath decides */
-	PORT_HANDOVER =
-		2, /* was owner, has offered the port to `peer`: denies until it is claimed or rolled back */
-	PORT_RELEASED = 3, /* somebody else owns it: lower epochs than `epoch` are refused */
+	PORT_ACTIVE = 1,   /* owner; its datapath decides */
+	PORT_HANDOVER = 2, /* has offered it to `peer`: denies until a claim or a rollback */
+	PORT_RELEASED = 3, /* another host owns it: epochs below `epoch` are refused */
 	PORT_REPLICA = 4,  /* a buddy's copy of the flows, not in the datapath */
 	PORT_PREPARED = 5, /* destination of a move: attached, denies */
-	PORT_STAGED = 6,   /* destination, holds exactly what FINAL described */
+	PORT_STAGED = 6,   /* destination, holds exactly the flows that FINAL described */
 	PORT_PULLING = 7,  /* destination of an unannounced move */
-	PORT_OFFERING = 8, /* in the ledger only: owner, and may have offered the port to `peer` */
+	PORT_OFFERING = 8, /* in the ledger only: owner, may have offered it to `peer` */
 };
 
-/* What a host has on disk of a port: ACTIVE, HANDOVER, RELEASED, or what it may have done since
- * (V1): OFFERING, and PREPARED for a destination, with the epoch of the source. */
+/* A vport's record on disk. The role is a state (ACTIVE, HANDOVER, RELEASED) or an intent (V1):
+ * OFFERING on the source, PREPARED on the destination. An intent has the source's epoch. */
 struct ledger {
 	struct uuid port;
 	uint64_t epoch;
@@ -49,16 +48,16 @@ struct ledger {
 	uint32_t role; /* enum port_role */
 };
 
-/* Why a move ended, or stands still. Values are on the wire. */
+/* Why a move ended or stalled. Values are on the wire. */
 enum move_result {
 	MOVE_OK = 0,
-	MOVE_NOT_YET = 1, /* `position` of what FINAL asks for is applied: go on */
+	MOVE_NOT_YET = 1, /* the log is applied only up to `position`: keep sending */
 	MOVE_NO_ROOM = 2,
-	MOVE_REFUSED = 3,  /* the datapath, or the VM is still here */
+	MOVE_REFUSED = 3,  /* the datapath refuses, or the VM is still here */
 	MOVE_UNKNOWN = 4,  /* no such move here (restarted, or aborted) */
 	MOVE_FENCED = 5,   /* a higher epoch is known */
 	MOVE_MISMATCH = 6, /* count or hash differ */
-	MOVE_CLAIMED = 7,  /* too late: the destination owns the port */
+	MOVE_CLAIMED = 7,  /* too late: the destination owns the vport */
 	MOVE_DISK = 8,	   /* the ledger could not be written */
 	MOVE_TIMEOUT = 9,
 	MOVE_PEER_DEAD = 10,
@@ -67,115 +66,111 @@ enum move_result {
 	MOVE_RESULTS
 };
 
-/* What a datapath does with what another member of a share group knows of a flow. */
+/* How the datapath imports a flow from another member of a share group. */
 enum share_how {
 	SHARE_MAKE,    /* makes the flow; if the member has it already, the lives decide */
 	SHARE_JOIN,    /* merges it into the member's flow (<dfw/merge.h>), unless that has ended */
-	SHARE_REPLACE, /* puts it in the place of what it has, which is another flow of that key */
+	SHARE_REPLACE, /* replaces the member's flow, which is an earlier flow of that key */
 };
 
 /*
- * The world of one host. All functions get `data`; none may call back into the core, except that
- * `port_pause` may report the last changes by sync_flow_update and sync_flow_remove.
+ * The callbacks through which the core acts. All get `data`. None may call back into the core,
+ * except that `port_pause` may report the last changes by sync_flow_update and sync_flow_remove.
  */
 struct sync_env {
 	void *data;
 
 	uint64_t (*random)(void *data);
 
-	/* A datagram of at most WIRE_DATAGRAM bytes: may be lost, doubled, reordered; never blocks.
-	 * The session layer below seals it; what comes in is opened there and its sender known. */
+	/* Sends a datagram of at most WIRE_DATAGRAM bytes without blocking. It may be lost,
+	 * duplicated or reordered. The session layer encrypts and authenticates it. */
 	void (*send)(void *data, uint32_t to, const void *bytes, size_t nr);
-	/* The same, to whoever listens at a seed's address. */
+	/* Like `send`, to the host at a seed's address. */
 	void (*send_seed)(void *data, const char *address, const void *bytes, size_t nr);
-	/* A frame of at most WIRE_FRAME bytes, in order. 0, or -EAGAIN when the peer's credit is
-	 * used up: sync_bulk_ready tells when it is not. What was accepted for a peer that then
-	 * dies is lost. */
+	/* Sends a frame of at most WIRE_FRAME bytes, in order. Returns 0, or -EAGAIN until
+	 * sync_bulk_ready reports new credit. Accepted frames are lost if the peer dies. */
 	int (*bulk)(void *data, uint32_t to, const void *bytes, size_t nr);
 
 	/* Durable before it returns; 0 or a negative errno. */
 	int (*ledger_write)(void *data, const struct ledger *ledger);
 	void (*ledger_drop)(void *data, struct uuid port);
 
-	/* The datapath of a port. */
-	/* Destination: is there room and a policy? Attach, deny. 0 or a negative errno; -ENOSPC: no
-	 * room; -EINPROGRESS: not known yet, it will be asked again. */
+	/* The datapath of a vport. */
+	/* Destination: checks for room and a policy, then attaches the vport and holds it. Returns
+	 * 0 or a negative errno. -ENOSPC: no room. -EINPROGRESS: the core must ask again. */
 	int (*port_prepare)(void *data, struct uuid port, struct slice description, uint64_t flows);
-	/* Source: deny, then report what has not been reported, which after a restart is all. 0:
-	 * done, or a negative errno; -EINPROGRESS: sync_port_paused tells the end. */
+	/* Source: holds the vport, then reports all pending changes (after a restart, all flows).
+	 * Returns 0 or a negative errno. -EINPROGRESS: sync_port_paused follows. */
 	int (*port_pause)(void *data, struct uuid port);
-	/* Enforce with the flows reported by flow_apply. resync: legs may be behind what the ends
-	 * have sent. 0: it is in force; -EINPROGRESS: sync_port_activated tells when. Another
-	 * negative errno: it denies. */
+	/* Brings the vport into force with the flows from flow_apply. `resync`: the legs may lag
+	 * behind the endpoints. Returns 0 if it is in force, or -EINPROGRESS if sync_port_activated
+	 * follows. After any other error the vport denies. */
 	int (*port_activate)(void *data, struct uuid port, uint64_t epoch, bool resync);
-	/* Deny and detach: the port lives elsewhere, or the move came to nothing. */
+	/* Denies and detaches: another host has the vport, or the move failed. */
 	void (*port_release)(void *data, struct uuid port);
 	/* How many flows the datapath has. */
 	uint64_t (*port_flows)(void *data, struct uuid port);
-	/* Destination: may packets have passed between the VM here and others that the datapath has
-	 * not seen? */
+	/* Destination: may the VM have exchanged packets here that the datapath has not seen? */
 	bool (*port_late)(void *data, struct uuid port);
-	/* The ledger may be behind: does the datapath hold the port, and has its VM sent what
-	 * passed unseen? */
+	/* Is the vport held, and has its VM sent unseen packets? Then the ledger may be stale. */
 	bool (*port_stranded)(void *data, struct uuid port);
-	/* In which epoch was the port in force last, since it was made here? Another number: in
-	 * none. */
+	/* Returns the last epoch in which the vport was in force since it was created here. If
+	 * there is none, the value matches no epoch. */
 	uint64_t (*port_epoch)(void *data, struct uuid port);
-	/* Is it still? */
+	/* Is the vport in force now? */
 	bool (*port_in_force)(void *data, struct uuid port);
-	/* Somebody asks for the port without a PREPARE: has the VM gone? */
+	/* Has the VM left this host? Decides whether a pull is granted. */
 	bool (*port_gone)(void *data, struct uuid port);
-	/* A prepared or pulled port: one flow is new or changed, or gone (FLOW_GONE). */
+	/* Adds, changes or removes (FLOW_GONE) one flow of a prepared or pulled vport. */
 	void (*flow_apply)(void *data, struct uuid port, const struct flow_record *record);
-	/* An active port of a share group: another member knows more of a flow than this one.
-	 * FLOW_GONE: it ends, if its life is not higher. FLOW_KILLED: the datapath remembers that,
-	 * longer than this core lives, and refuses from then on what is not above it. SHARE_JOIN
-	 * may raise a flow's life, which reports name from then on. It may be called while the port
-	 * reports. The next report's version is above the record's. */
+	/* Imports another member's news of a flow into an active vport of a share group.
+	 *   - FLOW_GONE ends the flow, unless its life is higher than the record's.
+	 *   - FLOW_KILLED leaves a grave that outlasts this core and refuses lives up to this one.
+	 *   - SHARE_JOIN may raise the flow's life. Later reports carry the new life.
+	 * The core may call this during a report. The next report's version must be above the
+	 * record's. */
 	void (*flow_share)(void *data, struct uuid port, const struct flow_record *record,
 			   enum share_how how);
-	/* Destination: does the datapath hold what flow_apply was given? 0; -ENOSPC: there was no
-	 * room for all of it; another negative errno: some of it was refused, or failed. */
+	/* Destination: does the datapath hold all flows from flow_apply? Returns 0, -ENOSPC if they
+	 * did not fit, or another negative errno if some were refused or failed. */
 	int (*flows_held)(void *data, struct uuid port);
-	/* A move of this host's port came to its end or to a stand: for logs, hooks and `migrate
-	 * status`. */
+	/* A move has ended or stalled. For logs, hooks and `migrate status`. */
 	void (*move_event)(void *data, struct uuid port, enum move_result result);
 
-	/* Policy objects, found by hash. get: NULL when not here. put: 0; -EBADMSG: the hash is
-	 * another; -ENOSPC. */
+	/* Policy objects, by hash. object_get returns NULL if the object is not here. object_put
+	 * returns 0, -EBADMSG for a wrong hash, or -ENOSPC. */
 	const uint8_t *(*object_get)(void *data, const struct digest *name, uint32_t *nr);
 	int (*object_put)(void *data, const struct digest *name, const uint8_t *bytes, uint32_t nr);
-	/* Compile and keep ready; 0 or a negative errno. Then one flip makes it the one that
-	 * decides. -EINPROGRESS: sync_policy_continue tells when to ask again. */
+	/* policy_stage compiles a generation; policy_flip makes it active. Both return 0 or a
+	 * negative errno. After -EINPROGRESS the core asks again at sync_policy_continue. */
 	int (*policy_stage)(void *data, const struct generation *generation);
 	int (*policy_flip)(void *data, uint32_t generation);
-	/* Durable before it returns: what sync_policy_restore wants to know after the next start. 0
-	 * or a negative errno. */
+	/* Saves the arguments for the next start's sync_policy_restore. They are durable on return.
+	 * Returns 0 or a negative errno. */
 	int (*policy_keep)(void *data, const struct manifest *manifest, uint32_t writer);
 
-	/* Entries of the registry are signed by their origin; both NULL: they are not. `bytes` are
-	 * what is signed. verify: 0; -ENOKEY: the origin's certificate is not known here yet;
-	 * -EKEYREJECTED: it may not say that, or has not. */
+	/* Sign and verify the `bytes` of a registry entry. If both are NULL, entries are unsigned.
+	 * entry_verify returns 0, -ENOKEY if the origin's certificate is not known yet, or
+	 * -EKEYREJECTED if the entry is forged or not allowed. */
 	int (*entry_sign)(void *data, const void *bytes, size_t nr,
 			  uint8_t signature[ENTRY_SIGNATURE]);
 	int (*entry_verify)(void *data, uint32_t origin, const struct entry_record *record,
 			    const void *bytes, size_t nr);
-	/* Has the host's certificate been seen here, so that there is such a host? NULL: all are
-	 * taken for true. */
+	/* Has a certificate proven that the host exists? NULL: all hosts count as proven. */
 	bool (*host_proven)(void *data, uint32_t host);
 	/* Local store: may the host write the policy? NULL: any may. */
 	bool (*policy_writer)(void *data, uint32_t host);
 
-	/* A host is new, or its state or address changed; this host never. May be NULL. */
+	/* Another host is new, or its state or address changed. May be NULL. */
 	void (*member_changed)(void *data, const struct member_record *member);
-	/* A port in the registry is new, changed or gone. May be NULL. */
+	/* A vport in the registry is new, changed or gone. May be NULL. */
 	void (*vport_changed)(void *data, uint32_t host, struct uuid port);
 
-	/* With a shared store only. Begins to replace the manifest that was read at `revision`, 0:
-	 * none is there; the end is told by sync_policy_committed, after this has returned. 0 or a
-	 * negative errno: nothing was begun. */
+	/* Shared store only. Begins to replace the manifest that was read at `revision` (0: none).
+	 * Returns 0, and sync_policy_committed follows later; or a negative errno, and nothing has
+	 * begun. */
 	int (*policy_commit)(void *data, uint64_t revision, const struct manifest *next);
-	/* Asks the store for an object; sync_policy_object tells when it was put. */
+	/* Asks the store for an object. sync_policy_object reports its arrival. */
 	void (*object_want)(void *data, const struct digest *name);
 };
 

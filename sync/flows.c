@@ -73,7 +73,7 @@ static int grow_buckets(struct flow_table *table)
 	struct flow_entry **buckets = calloc(nr, sizeof(struct flow_entry *));
 
 	if (!buckets)
-		return nr_old ? 0 : -ENOMEM; /* longer chains, no more */
+		return nr_old ? 0 : -ENOMEM; /* the chains only get longer */
 	table->buckets = buckets;
 	table->nr_buckets = nr;
 	for (size_t i = 0; i < nr_old; i++) {
@@ -92,7 +92,7 @@ static int grow_buckets(struct flow_table *table)
 /* ---- Memory ---------------------------------------------------------------------------------- */
 
 #define CHUNK_FIRST 8
-#define CHUNK_BYTES (2U << 20) /* a huge page: the processor's memory of addresses is short */
+#define CHUNK_BYTES (2U << 20) /* a huge page, to save TLB misses */
 
 struct flow_chunk {
 	struct flow_chunk *next;
@@ -193,7 +193,7 @@ struct flow_entry *flows_find(const struct flow_table *table, const struct dfw_f
 
 /* ---- The log --------------------------------------------------------------------------------- */
 
-/* Index of the first item behind `sequence`. */
+/* Index of the first item after `sequence`. */
 static size_t log_upper(const struct flow_table *table, uint64_t sequence)
 {
 	size_t low = table->log_begin, high = table->log_end;
@@ -209,8 +209,7 @@ static size_t log_upper(const struct flow_table *table, uint64_t sequence)
 	return low;
 }
 
-/* Room for one item more: by throwing out what has moved on, when that is half, otherwise by
- * growing. */
+/* Makes room for one more item: compacts the log if half of it is stale, else grows it. */
 static int log_reserve(struct flow_table *table)
 {
 	size_t entries = (size_t)(table->count - table->young + table->dead), nr = 0;
@@ -238,8 +237,7 @@ static int log_reserve(struct flow_table *table)
 	return 0;
 }
 
-/* An entry that goes, or moves on, must not be reached from its old place: its memory may be
- * another flow's soon. */
+/* Clears the entry's old place in the log, since another flow may soon reuse the entry. */
 static void log_leave(struct flow_table *table, struct flow_entry *entry)
 {
 	table->log[entry->place].entry = NULL;

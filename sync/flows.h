@@ -5,33 +5,33 @@
 #include "sync/env.h"
 
 /*
- * The flows of one port, and the log of their changes: compacted, so each flow has one place in it,
- * at its last change (F1). The same table serves the owner, its buddies and the destination of a
- * move.
+ * The flows of one vport and the log of their changes. The log is compacted: each flow appears
+ * once, at its last change (F1). The owner, its buddies and the destination of a move all use this
+ * table.
  */
 
 struct flow_entry {
-	/* in its bucket; with the key beside it, which is what is looked at most */
+	/* in its bucket; placed near the key, since a lookup reads both */
 	struct flow_entry *next;
-	uint32_t spread; /* of the key's hash: what tells the bucket */
-	uint32_t stream; /* that named it last (replicas), or the scan that saw it (owner) */
+	uint32_t spread;	   /* low bits of the key's hash: they select the bucket */
+	uint32_t stream;	   /* last stream (replicas) or scan (owner) that saw it */
 	struct flow_record record; /* idle_ms and age_ms as of changed_ms */
 	uint64_t hash;		   /* of a live record */
 	uint64_t sequence;	   /* in the log, 0: too young to be there */
 	size_t place;		   /* index in the log */
 	int64_t changed_ms;
 	int64_t logged_ms;	  /* when it got that place */
-	struct flow_entry *older; /* among the young, by birth */
+	struct flow_entry *older; /* list of young flows, by birth */
 	struct flow_entry *younger;
 };
 
 struct flow_log_item {
 	uint64_t sequence;
-	struct flow_entry *entry; /* NULL, or with another sequence: has moved on */
+	struct flow_entry *entry; /* NULL: the flow is gone, or has a later place */
 };
 
 struct flow_table {
-	struct flow_chunk *chunks; /* the entries' memory: it goes with the table */
+	struct flow_chunk *chunks; /* the entries' memory, freed with the table */
 	struct flow_entry *free;
 	struct flow_entry **buckets;
 	size_t nr_buckets;	   /* a power of two, or 0 */
@@ -42,54 +42,51 @@ struct flow_table {
 	struct flow_entry *young_first;
 	struct flow_entry *young_last;
 	uint64_t head;	/* last sequence given */
-	uint64_t floor; /* tombstones up to here are gone: who is below must begin at 0 */
+	uint64_t floor; /* tombstones up to here are gone: a peer below must restart at 0 */
 	uint64_t count; /* live flows, the young ones too */
 	uint64_t young;
 	uint64_t dead; /* tombstones */
-	/* The newest of the tombstones that are gone. What is not here and is no newer may have
-	 * been one of them. */
+	/* The newest dropped tombstone. A missing flow that is no newer may have been deleted. */
 	uint64_t buried_epoch, buried_version;
-	uint64_t hash; /* of the live flows, in no order */
+	uint64_t hash; /* of the live flows, independent of their order */
 };
 
-/* What two hosts compare: all of a record but its ages and what one host alone says about it. */
+/* The hash that two hosts compare. It leaves out the ages, the flags and the life. */
 uint64_t flow_record_hash(const struct flow_record *record);
-/* The same flow by the same words: equal hashes, but for its order if `order` is false. */
+/* Compares all but the ages and flags. Epoch and version count only if `order` is set. */
 bool flow_record_same(const struct flow_record *a, const struct flow_record *b, bool order);
 
-/* Of a key, for what follows: it is needed at each step to a flow, and takes as long as the
- * step. */
+/* Hashing a key costs as much as a lookup, so the functions below reuse one hash. */
 uint64_t flow_key_hash(const struct dfw_flow_key *key);
 
 void flows_free(struct flow_table *table);
 struct flow_entry *flows_find(const struct flow_table *table, const struct dfw_flow_key *key);
 struct flow_entry *flows_find_hashed(const struct flow_table *table, const struct dfw_flow_key *key,
 				     uint64_t key_hash);
-/* Begins to load what flows_find will look at: a table of many flows lies far from the processor,
- * and there is something else to do until it is there. First `far` for a number of keys, then
- * `near` for them, then they are looked for. */
+/* Prefetch for flows_find, since a large table misses the cache. Call `far` (the buckets) for a
+ * batch of keys, then `near` (the entries), then look the keys up. */
 void flows_prefetch_far(const struct flow_table *table, uint64_t key_hash);
 void flows_prefetch_near(const struct flow_table *table, uint64_t key_hash);
 
-/* Puts a record (or a tombstone, FLOW_GONE) in the table. `young`: it gets no place in the log yet;
- * a young flow that dies leaves no tombstone. *entry (may be NULL) is where it lies, NULL when
- * nothing remained. 0 or -ENOMEM. */
+/* Stores a record or a tombstone (FLOW_GONE). A `young` flow stays out of the log for now, and
+ * leaves no tombstone if it dies. `entry` is optional and receives the stored entry, or NULL if
+ * nothing remains. Returns 0 or -ENOMEM. */
 int flows_put(struct flow_table *table, int64_t now, const struct flow_record *record, bool young,
 	      struct flow_entry **entry);
-/* The same, by who has looked for the flow already: *entry is what flows_find said. */
+/* Like flows_put, but the caller passes the result of flows_find in *entry. */
 int flows_put_found(struct flow_table *table, int64_t now, const struct flow_record *record,
 		    uint64_t key_hash, bool young, struct flow_entry **entry);
-/* The same flow, said differently: it keeps its place. */
+/* Replaces an entry's record. The entry keeps its place in the log. */
 void flows_rewrite(struct flow_table *table, struct flow_entry *entry,
 		   const struct flow_record *record);
 void flows_remove(struct flow_table *table, struct flow_entry *entry);
 
-/* The first entry behind `sequence`, NULL at the end. */
+/* Returns the first entry after `sequence`, or NULL. */
 struct flow_entry *flows_after(const struct flow_table *table, uint64_t sequence);
-/* The one behind an entry that is in the log. */
+/* Returns the entry after `entry`, which must be in the log, or NULL. */
 struct flow_entry *flows_next(const struct flow_table *table, const struct flow_entry *entry);
 
-/* Gives the young flows of at least that age their places. 0 or -ENOMEM. */
+/* Moves young flows of at least that age into the log. Returns 0 or -ENOMEM. */
 int flows_admit(struct flow_table *table, int64_t now, int64_t min_age_ms);
 /* When the next young flow will have that age, INT64_MAX when there is none. */
 int64_t flows_admit_ms(const struct flow_table *table, int64_t min_age_ms);
@@ -98,7 +95,7 @@ int64_t flows_admit_ms(const struct flow_table *table, int64_t min_age_ms);
 void flows_trim(struct flow_table *table, uint64_t sequence);
 /* Drops the oldest tombstones until `left` are left. */
 void flows_trim_oldest(struct flow_table *table, uint64_t left);
-/* Not here, and possibly because its tombstone was dropped? */
+/* Is the record so old that a dropped tombstone may have deleted its flow? */
 bool flows_buried(const struct flow_table *table, const struct flow_record *record);
 
 #endif

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "sync/gossip.h"
 
-/* Rumours that did not fit before the packet counts as full: the next one may be shorter. */
+/* A packet counts as full after this many rumours did not fit: the next one may be shorter. */
 #define MISFITS 3
 
 void gossip_init(struct gossip *gossip, const struct sync_env *env)
@@ -48,8 +48,8 @@ void gossip_forget(struct gossip *gossip, struct rumour *rumour)
 	gossip->nr--;
 }
 
-/* In a storm (a thousand hosts start at once) what was told most goes first: anti-entropy brings
- * the rest. */
+/* In a storm (a thousand hosts start at once) the most often sent rumour is evicted first.
+ * Anti-entropy makes up for it. */
 static void forget_oldest(struct gossip *gossip)
 {
 	for (size_t level = GOSSIP_TOLD_MAX; level-- > 0;) {
@@ -89,7 +89,7 @@ static void fill(struct gossip *gossip, struct writer *packet)
 		}
 	}
 
-	/* Only now, or the next level would tell them again in the same packet. */
+	/* Requeue them only now, or the next level would put them into the same packet again. */
 	for (size_t i = 0; i < nr; i++) {
 		uint8_t level = (uint8_t)(told[i]->told + 1);
 

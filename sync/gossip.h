@@ -7,9 +7,9 @@
 #include "sync/env.h"
 
 /*
- * Rumours: what is worth telling, told least often first, a bounded number of times. A rumour holds
- * no bytes: it is a node inside the thing it is about, which is encoded as it is at the time of
- * sending, so newer news replaces older by itself.
+ * The queue of rumours. Each is sent a bounded number of times, the least often sent first. A
+ * rumour holds no bytes: it is a list node inside a member or an entry. That object is encoded when
+ * it is sent, so a rumour always carries the latest state.
  */
 
 enum rumour_kind { RUMOUR_MEMBER = 0, RUMOUR_ENTRY = 1, RUMOUR_KINDS };
@@ -29,7 +29,7 @@ struct gossip {
 	struct rumour heads[GOSSIP_TOLD_MAX]; /* by how often it was told */
 	size_t nr;
 	uint32_t limit; /* a rumour is told this often */
-	bool fresh;	/* an entry that nobody was told yet: do not wait for the round */
+	bool fresh;	/* an entry has never been sent: do not wait for the round */
 	/* Writes a rumour as one TLV; false: no room. */
 	bool (*put[RUMOUR_KINDS])(struct writer *writer, const struct rumour *rumour);
 };
@@ -40,11 +40,10 @@ void gossip_set_members(struct gossip *gossip, size_t nr);
 void gossip_tell(struct gossip *gossip, struct rumour *rumour);
 void gossip_forget(struct gossip *gossip, struct rumour *rumour);
 
-/* Fills what room the packet has with rumours and sends it. */
+/* Fills the rest of the packet with rumours and sends it. */
 void gossip_send(struct gossip *gossip, uint32_t to, struct writer *packet);
 void gossip_send_seed(struct gossip *gossip, const char *address, struct writer *packet);
 
-/* The part of every millisecond clock in here: the earlier of two deadlines. */
 static inline int64_t earlier(int64_t a, int64_t b)
 {
 	return a < b ? a : b;

@@ -6,8 +6,8 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Hashes for tables, rendezvous and set comparison. They find accidents, not forgeries: who may
- * speak at all is decided by the session layer. */
+/* Hashes for tables, rendezvous and set comparison. They detect accidents, not forgeries. The
+ * session layer authenticates senders. */
 
 /* Finalizer of splitmix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number generators",
  * 2014). */

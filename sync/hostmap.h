@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A sorted list of (host id, thing): walks in order, finds by halving. The ids lie together, so a
- * search in a thousand hosts touches few cache lines. */
+/* A sorted array that maps host ids to pointers. The ids are stored together, so a binary search
+ * among a thousand hosts touches few cache lines. */
 struct hostmap {
 	uint32_t *hosts;
 	void **things;

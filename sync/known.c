@@ -3,7 +3,7 @@
 
 #include "sync/core.h"
 
-/* What this host knows of the others: members, their hosts' entries, and whose a port is. */
+/* Queries about other hosts: members, host entries, and the owners of vports. */
 
 int host_info_publish(struct sync *sync)
 {
@@ -57,7 +57,7 @@ int sync_port_find(const struct sync *sync, struct uuid id, struct sync_vport *v
 				     .epoch = owner->epoch,
 				     .description = entry_value(owner),
 				     .ended = registry_ended(&sync->registry, id) > owner->epoch};
-	/* R8: given away, and the new owner's word has not come yet. */
+	/* R8: we gave the vport away, and the new owner's entry has not arrived yet. */
 	if (owner->origin == sync->registry.own && port && port->withdraw_ms) {
 		vport->host = epoch_host(port->fence);
 		vport->epoch = port->fence;

@@ -83,8 +83,8 @@ static bool proven(const struct members *members, uint32_t host)
 	return !env->host_proven || env->host_proven(env->data, host);
 }
 
-/* A random member for which `wanted` holds, NULL when a few tries find none. What may be invented
- * is not told anything: a few real hosts among many would hear nothing. */
+/* Returns a random member for which `wanted` holds, or NULL if a few tries find none. Skips
+ * unproven members: many invented hosts would crowd out the real ones. */
 static struct member *pick(const struct members *members, int64_t now,
 			   bool (*wanted)(const struct member *, int64_t))
 {
@@ -113,7 +113,7 @@ static bool is_dead(const struct member *member, int64_t now)
 	return member->state == MEMBER_DEAD;
 }
 
-/* The dead are told for a while, so that one who is not hears of it. */
+/* Dead members get gossip for a while, so that a wrongly declared one can refute. */
 static bool hears_gossip(const struct member *member, int64_t now)
 {
 	return living(member) ||
@@ -136,8 +136,8 @@ static void worse_health(struct members *members, uint32_t by)
 		members->health = LOCAL_HEALTH_MAX;
 }
 
-/* Lifeguard IV-B: from SUSPICION_MAX times the least down to the least with the logarithm of the
- * accusers. */
+/* Lifeguard IV-B: the timeout falls from SUSPICION_MAX times the minimum to the minimum, with the
+ * logarithm of the number of accusers. */
 static int64_t suspicion_ms(const struct members *members, const struct member *member)
 {
 	double least =
@@ -145,7 +145,7 @@ static int64_t suspicion_ms(const struct members *members, const struct member *
 	double most = SUSPICION_MAX * least;
 	double confirmations = member->nr_accusers ? member->nr_accusers - 1 : 0;
 
-	/* Who could confirm? Neither this host nor the suspect. */
+	/* Too few hosts could confirm: this host and the suspect do not count. */
 	if (members->nr_alive < SUSPICION_ACCUSERS + 2)
 		return (int64_t)least;
 	return (int64_t)fmax(least, most - (most - least) * log(confirmations + 1) /
@@ -159,7 +159,7 @@ static void accuse(struct members *members, struct member *member, uint32_t by)
 			return;
 	if (member->nr_accusers < SUSPICION_ACCUSERS + 1)
 		member->accusers[member->nr_accusers++] = by;
-	members->suspects_ms = 0; /* its end has moved */
+	members->suspects_ms = 0; /* the suspicion's deadline has changed */
 }
 
 static void set_state(struct members *members, int64_t now, struct member *member, uint8_t state)
@@ -204,8 +204,7 @@ static struct member *add(struct members *members, int64_t now, uint32_t host)
 	return member;
 }
 
-/* A newcomer is told of before its certificate is; once a second we look who has been proven
- * since. */
+/* A newcomer's record arrives before its certificate, so recount the unproven once a second. */
 static bool room_for(struct members *members, int64_t now, uint32_t host)
 {
 	if (members->map.nr >= MEMBERS_MOST)
@@ -295,7 +294,7 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 	return 0;
 }
 
-/* This host's own judgement goes the way that others' takes. */
+/* Applies this host's own judgement like a record from another host. */
 static void judge(struct members *members, int64_t now, const struct member *member, uint8_t state)
 {
 	struct member_record record = member_to_record(member);
@@ -390,7 +389,7 @@ void members_on_ping_request(struct members *members, int64_t now, uint32_t from
 
 	if (members->leaving || !hostmap_find(&members->map, request->target))
 		return;
-	/* When all are in use the oldest goes: its asker then misses a NACK, no more. */
+	/* If all relays are in use, evict the oldest. Its asker only misses a NACK. */
 	for (size_t i = 1; i < RELAYS; i++)
 		if (members->relays[i].nack_ms < relay->nack_ms)
 			relay = &members->relays[i];
@@ -461,8 +460,7 @@ static void probe_end(struct members *members, int64_t now)
 	if (probe->acked) {
 		members->health -= members->health > 0;
 	} else if (target && living(target)) {
-		/* A helper that says neither yes nor no: perhaps it is this host that hears
-		 * nothing. */
+		/* If a helper sends neither ACK nor NACK, this host may be the deaf one. */
 		if (!probe->helpers)
 			worse_health(members, 1);
 		else if (probe->nacks < probe->helpers)

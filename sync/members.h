@@ -6,10 +6,10 @@
 #include "sync/hostmap.h"
 
 /*
- * Who is alive. SWIM (Das, Gupta, Motivala 2002) with suspicion, piggybacked rumours and refutation
- * by incarnation, and Lifeguard (Dadgar, Phillips, Currey 2017): local health, suspicion that
- * shrinks with independent accusers, and telling a suspect first. Figures are memberlist's for a
- * LAN.
+ * Tracks which hosts are alive. SWIM (Das, Gupta, Motivala 2002) gives suspicion, piggybacked
+ * rumours and refutation by incarnation. Lifeguard (Dadgar, Phillips, Currey 2017) adds local
+ * health, suspicion that shrinks with independent accusers, and telling a suspect first. The
+ * constants are memberlist's for a LAN.
  */
 
 #define PROBE_INTERVAL_MS  1000
@@ -19,15 +19,15 @@
 #define GOSSIP_FANOUT	   3
 #define GOSSIP_TO_DEAD_MS  30000
 #define SUSPICION_MULTIPLE 4
-#define SUSPICION_MAX	   6 /* times the least, when nobody else suspects */
+#define SUSPICION_MAX	   6 /* times the minimum, if no other host suspects */
 #define SUSPICION_ACCUSERS (SUSPICION_MULTIPLE - 2)
 #define LOCAL_HEALTH_MAX   8
 #define HEAL_INTERVAL_MS   10000
 #define JOIN_INTERVAL_MS   1000
-#define MEMBERS_MOST	   16384 /* that are remembered, those that left too */
-/* of whom no certificate was seen: newcomers, or inventions of a stolen host */
+#define MEMBERS_MOST	   16384 /* including members that have left */
+/* members without a known certificate: newcomers, or inventions of a stolen host */
 #define UNPROVEN_MOST	16
-#define GOSSIP_EARLY_MS 20 /* news of the registry do not wait for the round */
+#define GOSSIP_EARLY_MS 20 /* registry changes do not wait for the round */
 
 enum member_state {
 	MEMBER_ALIVE = 0,
@@ -47,7 +47,7 @@ struct member {
 	char address[WIRE_TEXT_LEN];
 };
 
-/* Somebody asked us to probe for it. */
+/* A probe on behalf of another host. */
 struct relay {
 	uint32_t asker;
 	uint32_t asker_sequence;
@@ -80,22 +80,22 @@ struct members {
 
 	size_t nr_alive; /* alive or suspect, with this host */
 	size_t nr_suspects;
-	int64_t suspects_ms; /* when the first suspicion ends; 0: look anew */
+	int64_t suspects_ms; /* when the first suspicion ends; 0: recompute */
 	uint32_t sequence;
 	uint32_t health; /* 0 is best (Lifeguard IV-A) */
 	struct probe probe;
 	struct relay relays[RELAYS];
-	int64_t probe_ms, gossip_ms, heal_ms; /* when next */
+	int64_t probe_ms, gossip_ms, heal_ms; /* when each is due */
 	int64_t last_gossip_ms;
 
-	/* A member is new, or its state changed; `self` never. */
+	/* A member other than `self` is new, or its state changed. */
 	void (*changed)(void *data, const struct member *member);
-	/* Time to compare notes with somebody: to heal a partition, or to join. host 0: the seed at
+	/* Starts a comparison with a host, to heal a partition or to join. Host 0 means the seed at
 	 * `address`. */
 	void (*contact)(void *data, uint32_t host, const char *address);
 	void *data;
 
-	size_t nr_unproven; /* at unproven_ms, and those added since */
+	size_t nr_unproven; /* counted at unproven_ms, plus those added since */
 	int64_t unproven_ms;
 	uint64_t refutations;
 	uint64_t address_conflicts;
@@ -112,7 +112,7 @@ int64_t members_tick(struct members *members, int64_t now);
 /* When the next round of gossip is due, INT64_MAX when there is nothing to tell. */
 int64_t members_gossip_ms(const struct members *members);
 
-/* Tells that this host leaves; keep ticking for a second so that the rumour gets out. */
+/* Announces that this host leaves. Keep ticking for a second so that the rumour gets out. */
 void members_leave(struct members *members);
 
 void members_on_ping(struct members *members, uint32_t from, const struct ping *ping);
@@ -120,13 +120,13 @@ void members_on_ack(struct members *members, uint32_t from, const struct ack *ac
 void members_on_nack(struct members *members, uint32_t from, const struct nack *nack);
 void members_on_ping_request(struct members *members, int64_t now, uint32_t from,
 			     const struct ping_request *request);
-/* Returns -ENOMEM when a new member could not be remembered. */
+/* Returns 0, or -ENOMEM or -ENOSPC if a new member could not be stored. */
 int members_learn(struct members *members, int64_t now, const struct member_record *record);
 
 /* NULL when unknown. This host is a member too. */
 const struct member *members_find(const struct members *members, uint32_t host);
 bool members_living(const struct members *members, uint32_t host);
-/* A random living host but this, 0 when there is none. */
+/* Returns a random other living host, or 0. */
 uint32_t members_random(const struct members *members);
 struct member_record member_to_record(const struct member *member);
 

@@ -75,7 +75,7 @@ int get_digest_message(struct reader reader, struct digest_message *message)
 		get_u8(&reader, &line->state);
 		get_u64(&reader, &line->incarnation);
 		get_u64(&reader, &line->known);
-		/* Whoever merges two sorted lists relies on the order. */
+		/* antientropy_on_digest merges two lists and relies on this order. */
 		if (reader.bad || line->host < least || line->host > message->last ||
 		    line->host == UINT32_MAX)
 			return -EBADMSG;
@@ -166,8 +166,8 @@ void get_flows_head(struct reader *reader, struct flows_head *head)
 		reader->bad = true;
 }
 
-/* A record is u16 length and attributes (u8 type, u8 length). What an older host did not send stays
- * zero. */
+/* A record is a u16 length and attributes (u8 type, u8 length). Attributes that an older host did
+ * not send stay zero. */
 enum flow_attribute {
 	FLOW_ATTRIBUTE_ORDER = 1, /* sequence, epoch, version */
 	FLOW_ATTRIBUTE_KEY4 = 2,
@@ -457,7 +457,7 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_u32(&reader, &info->staged);
 	get_u32(&reader, &info->active);
 	info->store = 0;
-	if (reader_left(&reader)) /* 0.1.0 said no more */
+	if (reader_left(&reader)) /* version 0.1.0 ends here */
 		get_u64(&reader, &info->store);
 	return reader.bad ? -EBADMSG : 0;
 }

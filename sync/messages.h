@@ -8,10 +8,9 @@
 #include "sync/wire.h"
 
 /*
- * Every message, once: its type on the wire, its struct and its fields in order. The struct, its
- * encoder and its decoder are made from this list. Types are never reused; a field is only ever
- * added at the end of a list, together with what a reader assumes when an older host did not send
- * it.
+ * Each message is listed once, with its wire type, its struct and its fields in order. The struct,
+ * the encoder and the decoder are generated from this list. Never reuse a type. Add a field only at
+ * the end of a list, with a default for messages from older hosts.
  */
 
 struct digest {
@@ -26,15 +25,15 @@ struct digest {
 #define FIELDS_PING_REQUEST(F) \
 	F(u32, sequence)       \
 	F(u32, target)
-#define FIELDS_MEMBER(F)                                                       \
-	F(u32, host)                                                           \
-	F(u8, state)                                                           \
-	F(u64, incarnation)                                                    \
-	F(u32, by) /* who says so: independent accusers shorten a suspicion */ \
+#define FIELDS_MEMBER(F)                                                  \
+	F(u32, host)                                                      \
+	F(u8, state)                                                      \
+	F(u64, incarnation)                                               \
+	F(u32, by) /* the accuser: several of them shorten a suspicion */ \
 	F(text, address)
 #define FIELDS_COMPARE(F) \
 	F(u64, hash)      \
-	F(u8, answer) /* to one that had the same hash */
+	F(u8, answer) /* replies to a COMPARE with the same hash */
 
 #define FIELDS_FLOWS_ACK(F)                                           \
 	F(uuid, port)                                                 \
@@ -95,9 +94,9 @@ struct digest {
 	F(slice, data)
 
 /* Between daemons, beside the core: see <sync/daemon/queries.h>. */
-#define FIELDS_QUERY(F)                                     \
-	F(u64, id)                                          \
-	F(u32, offset) /* what of the answer is here yet */ \
+#define FIELDS_QUERY(F)                                          \
+	F(u64, id)                                               \
+	F(u32, offset) /* bytes of the answer received so far */ \
 	F(slice, text)
 #define FIELDS_ANSWER(F)                    \
 	F(u64, id)                          \
@@ -131,7 +130,7 @@ enum message_type {
 #define MESSAGE_ENUM(number, symbol, name) MESSAGE_##symbol = number,
 	MESSAGES(MESSAGE_ENUM)
 #undef MESSAGE_ENUM
-	/* Those with a body that is no plain list of fields, see below. */
+	/* Messages whose body is not a plain list of fields; see below. */
 	MESSAGE_DIGEST = 7,
 	MESSAGE_ENTRIES = 8,
 	MESSAGE_FLOWS = 16,
@@ -146,8 +145,8 @@ enum message_type {
 #define FIELD_text(field)	   char field[WIRE_TEXT_LEN];
 #define FIELD_DECLARE(kind, field) FIELD_##kind(field)
 
-/* put_NAME writes a whole TLV, false: no room, nothing written. get_NAME reads a TLV's value: 0 or
- * -EBADMSG. */
+/* put_NAME writes a whole TLV, or nothing and returns false if it does not fit. get_NAME reads a
+ * TLV's value and returns 0 or -EBADMSG. */
 #define MESSAGE_DECLARE(number, symbol, name)                               \
 	struct name {                                                       \
 		FIELDS_##symbol(FIELD_DECLARE)                              \
@@ -170,7 +169,7 @@ struct digest_line {
 #define DIGEST_LINES	  ((WIRE_DATAGRAM - WIRE_HEADER - WIRE_TLV_HEADER - 11) / DIGEST_LINE_BYTES)
 
 struct digest_message {
-	uint8_t answer; /* only lines the sender lags in; otherwise all it knows of first..last */
+	uint8_t answer;	      /* 1: only lines where the sender lags; 0: all lines of first..last */
 	uint32_t first, last; /* host ids */
 	uint16_t nr;
 	struct digest_line lines[DIGEST_LINES]; /* ascending by host */
@@ -183,9 +182,9 @@ int get_digest_message(struct reader reader, struct digest_message *message);
 
 enum entry_kind {
 	ENTRY_HOST = 1,	       /* one per host; `epoch` holds the floor of a rebase */
-	ENTRY_VPORT = 2,       /* id is the port's uuid, `epoch` the epoch */
+	ENTRY_VPORT = 2,       /* `id` and `epoch` are the vport's */
 	ENTRY_POLICY = 3,      /* the writer's manifest */
-	ENTRY_CERTIFICATE = 4, /* by which the signatures of the origin's entries are verified */
+	ENTRY_CERTIFICATE = 4, /* verifies the signatures of the origin's entries */
 };
 
 #define ENTRY_SIGNATURE 64
@@ -205,14 +204,15 @@ struct entry_record {
 struct entries_head {
 	uint32_t origin;
 	uint64_t from;	/* "all live entries of the origin in (from, version of the last]" */
-	uint8_t rumour; /* news, to be told on; not the answer to a digest */
+	uint8_t rumour; /* news to pass on, not the answer to a digest */
 };
 
 /* A TLV is: head, then records until its end. */
 void put_entries_head(struct writer *writer, const struct entries_head *head);
 void get_entries_head(struct reader *reader, struct entries_head *head);
 void put_entry_record(struct writer *writer, const struct entry_record *record);
-/* What a signature covers: the record without it, behind its origin. Returns the length. */
+/* Writes the bytes that a signature covers: the origin, then the record without its signature.
+ * Returns the length. */
 #define ENTRY_SIGNED_MAX (ENTRY_VALUE_MAX + 64)
 size_t entry_signed(uint32_t origin, const struct entry_record *record,
 		    uint8_t bytes[ENTRY_SIGNED_MAX]);
@@ -223,11 +223,10 @@ bool get_entry_record(struct reader *reader,
 
 enum flow_record_flag {
 	FLOW_GONE = 1 << 0,	 /* a tombstone: key, order, and nothing else */
-	FLOW_RESYNC = 1 << 1,	 /* the legs may be behind what the ends have sent */
+	FLOW_RESYNC = 1 << 1,	 /* the legs may lag behind the endpoints */
 	FLOW_HALF_OPEN = 1 << 2, /* nobody has answered yet */
-	FLOW_KILLED =
-		1 << 3, /* of a tombstone: by command, so it ends on all members of a share group */
-	FLOW_HELPER = DFW_FLOW_HELPER, /* of dfw_flow.flags, as they are there */
+	FLOW_KILLED = 1 << 3,	 /* with FLOW_GONE: by command, so the whole share group ends it */
+	FLOW_HELPER = DFW_FLOW_HELPER, /* the same bits as in dfw_flow.flags */
 };
 
 #define FLOW_LIFE_MOST UINT32_MAX
@@ -246,8 +245,7 @@ struct flow_record {
 	uint8_t leg_flags[DFW_LEGS];
 	uint8_t flags; /* enum flow_record_flag */
 	uint8_t zero;
-	/* of a share group's flow: counts how often one of its key was killed, or began anew; up to
-	 * FLOW_LIFE_MOST */
+	/* share group: counts the flows that had this key; at most FLOW_LIFE_MOST */
 	uint64_t life;
 	struct dfw_leg legs[DFW_LEGS];
 };
@@ -255,7 +253,7 @@ struct flow_record {
 struct flows_head {
 	struct uuid port;
 	uint64_t epoch;
-	uint32_t starts; /* of the host whose log it is */
+	uint32_t starts; /* of the host that sends the log */
 	uint32_t stream; /* counts the streams since that start */
 	uint64_t from;	 /* "all changes in (from, to]" */
 	uint64_t to;
@@ -265,7 +263,7 @@ struct flows_head {
 enum flows_status {
 	FLOWS_OK = 0,
 	FLOWS_GAP = 1,	   /* send again from `position` */
-	FLOWS_NO_ROOM = 2, /* not here */
+	FLOWS_NO_ROOM = 2, /* the receiver cannot store more flows */
 	FLOWS_FENCED = 3,  /* a higher epoch is known here */
 };
 
@@ -284,17 +282,17 @@ bool get_flow_record(struct reader *reader, struct flow_record *record, uint64_t
  * know. */
 void put_value(struct writer *writer, uint8_t number, const void *bytes, size_t nr);
 void put_text_value(struct writer *writer, uint8_t number, const char *text);
-/* -EMSGSIZE when it did not fit; else *nr bytes were written. */
+/* Sets *nr to the bytes written. Returns -EMSGSIZE if they did not fit. */
 int value_end(const struct writer *writer, uint16_t *nr);
 /* False at the end, or reader->bad. */
 bool next_value(struct reader *reader, uint8_t *number, struct reader *value);
 
-/* A vport's value has all that another host needs to make the port. <vport.h> has the numbers of
- * its fields, but for these. */
+/* A vport's value has all that another host needs to create the vport. <vport.h> numbers the fields
+ * that are not listed here. */
 enum vport_number {
 	VPORT_NAME = 1,
 	VPORT_STATE = 6,  /* one byte, enum vport_state_bit */
-	VPORT_SHARE = 10, /* as there: members of a share group find each other by it */
+	VPORT_SHARE = 10, /* as in <vport.h>: members of a share group find each other by it */
 };
 
 enum vport_state_bit {
@@ -304,7 +302,7 @@ enum vport_state_bit {
 	VPORT_BY_PATTERN = 1 << 3, /* a [vports] section made it: it ends with its device */
 };
 
-/* The text with that number alone, "": none. -EBADMSG. */
+/* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
 struct host_info {

@@ -5,20 +5,20 @@
 
 /* A move is the promotion of a replica; see "Move" and V1-V10 in docs/sync-design.md. */
 
-#define SEND_MS		   100	/* a message without an answer goes again */
-#define SEND_SLOW_MS	   1000 /* an answered FINAL, to show that the source lives */
+#define SEND_MS		   100	/* retransmits an unanswered message */
+#define SEND_SLOW_MS	   1000 /* repeats an answered FINAL, as a keepalive */
 #define PREPARE_TIMEOUT_MS 5000
 #define PAUSE_TIMEOUT_MS   5000
 #define ROLLBACK_ASK_MS	   1000
-/* a prepared port is given up: nothing is heard of it, or its VM has no device here */
+/* A prepared vport is given up after this long without messages, or without its VM's device. */
 #define SILENCE_MS   120000
-#define CANDIDATE_MS 1500 /* a pull waits this long for a sign of life */
+#define CANDIDATE_MS 1500 /* a pull waits this long for a candidate to respond */
 #define CYCLE_MS     1000 /* before all candidates are asked again */
 #define ANNOUNCE_MS  30000
 #define MISMATCHES   3
-#define OWED_MS	     1000 /* what has come of an intent is written then: the VM runs again */
+#define OWED_MS	     1000 /* delays writing an intent's outcome until the VM runs again */
 #define OWED_MOST_MS 5000
-#define STILL_MS     2000 /* nothing waits longer for a VM that stands still */
+#define STILL_MS     2000 /* longest time that a paused VM delays ledger writes */
 
 static const struct sync_env *env_of(const struct sync *sync)
 {
@@ -58,8 +58,8 @@ static int write_ledger(struct sync *sync, struct port *port, enum port_role rol
 					     .role = role});
 }
 
-/* The ledger says what might have become of the port; what has become of it is written later, and
- * as soon as a full disk takes it. */
+/* Schedules writing the vport's real state over the intent in the ledger. The write is retried
+ * while the disk is full. */
 static void owe_ledger(struct sync *sync, struct port *port)
 {
 	port->owes = true;
@@ -75,8 +75,7 @@ static bool stands_still(const struct sync *sync, const struct port *port)
 	return paused && sync->now < port->still_ms + STILL_MS;
 }
 
-/* Does the VM of a port other than `self` wait for this host? The disk would make it wait
- * longer. */
+/* Does the VM of a vport other than `self` wait for this host? A disk write would delay it. */
 static bool others_stand_still(const struct sync *sync, const struct port *self)
 {
 	for (size_t i = 0; i < sync->nr_ports; i++)
@@ -99,8 +98,7 @@ static void pay_ledger(struct sync *sync, struct port *port)
 		port_wake(sync, port, higher_ms(port->owes_ms + OWED_MS, sync->now + SEND_MS));
 }
 
-/* V1. 0: the ledger says that the source may offer the port; -EINPROGRESS: not while another VM
- * stands still. */
+/* V1: records that the source may offer the vport. -EINPROGRESS: another VM is paused. */
 static int intend_offer(struct sync *sync, struct port *port)
 {
 	if (port->disk.role == PORT_OFFERING && port->disk.move == port->move.id)
@@ -116,7 +114,7 @@ static bool offer_is_intended(const struct port *port)
 	       port->disk.peer == port->move.peer && port->disk.epoch == port->epoch;
 }
 
-/* The same for the destination, which may claim the epoch behind that of the source. */
+/* Like intend_offer: records that the destination may claim the epoch after the source's. */
 static int intend_claim(struct sync *sync, struct port *port, uint32_t from,
 			const struct move_prepare *message)
 {
@@ -194,9 +192,8 @@ static struct slice description_of(const struct port *port)
 	return (struct slice){port->description, port->description_nr};
 }
 
-/* What is not known to be the last owner's very state is this owner's word from now on: written in
- * its epoch, so that no older change of a flow, or delete, that somebody else has seen stands
- * against it. */
+/* Rewrites all flows in the new owner's epoch, when they may differ from the last owner's state.
+ * Then no older change or delete on another host can override them. */
 static void write_anew(struct port *port, uint64_t epoch, bool resync)
 {
 	struct flow_entry *entry;
@@ -210,7 +207,7 @@ static void write_anew(struct port *port, uint64_t epoch, bool resync)
 	}
 }
 
-/* Returns as port_activate does. Nobody has been told yet. */
+/* Takes ownership without announcing it. Returns the result of port_activate. */
 static int take(struct sync *sync, struct port *port, uint64_t epoch, bool resync)
 {
 	if (port->role == PORT_REPLICA)
@@ -224,8 +221,7 @@ static int take(struct sync *sync, struct port *port, uint64_t epoch, bool resyn
 	 * the start. */
 	port->nr_peers = 0;
 	flows_trim(&port->flows, port->flows.head);
-	/* What was killed under a former owner, or here before it went, is not known to be what is
-	 * here now. */
+	/* Graves from an earlier epoch may not refer to the flows that are here now. */
 	flows_free(&port->graves);
 	port->prune_ms = sync->now;
 	return env_of(sync)->port_activate(env_of(sync)->data, port->id, epoch, resync);
@@ -300,7 +296,7 @@ static void send_abort(struct sync *sync, struct port *port)
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
-/* Before the commit point: the port stays here as if nothing had been. */
+/* Stops a move before the commit point. The vport stays here unchanged. */
 static void stop_move(struct sync *sync, struct port *port, enum move_result result)
 {
 	struct peer *peer = peer_find(port, port->move.peer);
@@ -315,7 +311,7 @@ static void stop_move(struct sync *sync, struct port *port, enum move_result res
 	sync->members_changed = true;
 }
 
-/* 0, or what the ledger said. */
+/* Returns 0 or the ledger's error. */
 static int prepare(struct sync *sync, struct port *port)
 {
 	int r = intend_offer(sync, port);
@@ -352,7 +348,7 @@ int sync_move_begin(struct sync *sync, struct uuid id, uint32_t to, bool strict)
 	return r;
 }
 
-/* It goes on here, as if nothing had been. */
+/* Resumes the vport here, in the same epoch. */
 static void unpause(struct sync *sync, struct port *port)
 {
 	env_of(sync)->port_activate(env_of(sync)->data, port->id, port->epoch, false);
@@ -362,7 +358,7 @@ static void unpause(struct sync *sync, struct port *port)
 		port->move.state = MOVE_PRECOPY;
 }
 
-/* The datapath has paused, and has reported all. FINAL is the commit point (V1). */
+/* The datapath has paused and reported all changes. FINAL is the commit point (V1). */
 static int paused(struct sync *sync, struct port *port)
 {
 	int r = flows_admit(&port->flows, sync->now, INT32_MIN);
@@ -375,7 +371,7 @@ static int paused(struct sync *sync, struct port *port)
 	}
 	port->role = PORT_HANDOVER;
 	port->move.state = MOVE_OFFERED;
-	/* The last frames first: FINAL then finds its sequence there. */
+	/* Send the last frames first, so that they are applied when FINAL arrives. */
 	replication_tick(sync, port);
 	send_final(sync, port);
 	port_wake(sync, port, port->move.send_ms);
@@ -400,7 +396,7 @@ static int offer(struct sync *sync, struct port *port)
 	return r;
 }
 
-/* What was offered before this start is offered anew. */
+/* Repeats an offer from before this start. */
 static void resume_offer(struct sync *sync, struct port *port)
 {
 	port->move.state = MOVE_OFFERED;
@@ -419,7 +415,7 @@ void sync_port_paused(struct sync *sync, int64_t now_ms, struct uuid id, int res
 	if (!port || port->move.state != MOVE_PAUSING)
 		return;
 	if (port->role == PORT_HANDOVER) {
-		/* Passive in any case: whoever failed to report tries again. */
+		/* The vport stays passive either way. After a failure the caller retries. */
 		if (result == 0)
 			resume_offer(sync, port);
 	} else if (result < 0) {
@@ -443,7 +439,7 @@ int sync_move_pause(struct sync *sync, struct uuid id)
 	return offer(sync, port);
 }
 
-/* Nothing of it is known any more: the log begins anew with what the datapath reports. */
+/* The log was lost in the restart. The datapath's reports rebuild it. */
 void move_resume(struct sync *sync, struct port *port)
 {
 	port->move.state = MOVE_PAUSING;
@@ -451,15 +447,14 @@ void move_resume(struct sync *sync, struct port *port)
 		resume_offer(sync, port);
 }
 
-/* Somebody else owns the port now. What is here is kept for a while, for whoever asks. */
+/* Another host owns the vport now. Its state is kept here for a while. */
 static void release(struct sync *sync, struct port *port, uint64_t epoch)
 {
 	port->fence = higher(port->fence, epoch);
-	/* What the ledger says of an offer does no harm for a while; that the port is active here
-	 * would. */
+	/* A stale offer in the ledger is harmless for a while. A stale ACTIVE is not. */
 	if (port->role == PORT_HANDOVER || write_ledger(sync, port, PORT_RELEASED, port->fence) < 0)
 		owe_ledger(sync, port);
-	/* A copy has no young flows: all lie in the log, where a new owner's stream finds them. */
+	/* A copy has no young flows. All must be in the log, where a new stream finds them. */
 	if (flows_admit(&port->flows, sync->now, INT32_MIN))
 		port_clear_flows(sync, port);
 	port->role = PORT_RELEASED;
@@ -471,12 +466,12 @@ static void release(struct sync *sync, struct port *port, uint64_t epoch)
 	port_wake(sync, port, port->expires_ms);
 }
 
-/* V4. A failing disk leaves the port passive, and is tried again. */
+/* V4. If the disk fails, the vport stays passive and the rollback is retried. */
 static void roll_back(struct sync *sync, struct port *port)
 {
 	uint64_t epoch = epoch_next(port->epoch, 2, sync->config.host);
-	/* V10: another host may have had it, and a full disk could not say so here. What the
-	 * datapath has is what that one told then, as far as it came. */
+	/* V10: another host may have owned the vport, and a full disk failed to record that. Then
+	 * the datapath has only the flows that this other host had sent so far. */
 	bool behind = env_of(sync)->port_stranded(env_of(sync)->data, port->id) ||
 		      env_of(sync)->port_epoch(env_of(sync)->data, port->id) != port->epoch;
 
@@ -493,7 +488,7 @@ static void roll_back(struct sync *sync, struct port *port)
 	become_owner(sync, port, epoch, behind);
 }
 
-/* Asks the destination first. In doubt nothing but an answer leads on. */
+/* Asks the destination first. With a deadline of INT64_MAX only an answer ends the wait. */
 static void begin_rollback(struct sync *sync, struct port *port, int64_t deadline_ms)
 {
 	port->move.state = MOVE_ROLLING;
@@ -527,7 +522,7 @@ int sync_move_rollback(struct sync *sync, struct uuid id)
 	case MOVE_ROLLING:
 		if (!port->move.heir && port->move.deadline_ms != INT64_MAX)
 			return -EALREADY;
-		/* Who waits for what is taken back asks again, and hears that the VM is here. */
+		/* The heir will ask again, and hear that the VM is here. */
 		port->move.heir = 0;
 		port->move.deadline_ms = sync->now + ROLLBACK_ASK_MS;
 		return 0;
@@ -613,8 +608,8 @@ static void on_final_answer(struct sync *sync, struct port *port, enum move_resu
 		port->nr_peers = 0;
 	} else if (result != MOVE_OK) {
 		tell(sync, port, result);
-		/* Does it know no such move, or none any more? If the VM has gone, where it is will
-		 * ask. */
+		/* The destination does not know the move. If the VM has left, its host will
+		 * pull. */
 		if (result == MOVE_UNKNOWN && port->doubtful &&
 		    !env_of(sync)->port_gone(env_of(sync)->data, port->id))
 			begin_rollback(sync, port, INT64_MAX);
@@ -643,7 +638,7 @@ static void on_abort_answer(struct sync *sync, struct port *port, enum move_resu
 	port->move.state = MOVE_OFFERED;
 }
 
-/* Who has it offered lives, and says nothing: nobody else gets it until he does, or is dead. */
+/* The host that has the offer is alive but silent. It keeps the offer until it answers or dies. */
 static void keep_offer(struct sync *sync, struct port *port)
 {
 	struct move *move = &port->move;
@@ -675,8 +670,7 @@ static void tick_source(struct sync *sync, struct port *port)
 			stop_move(sync, port, MOVE_PEER_DEAD);
 			return;
 		}
-		/* Shows that the move is still wanted; a destination that restarted prepares
-		 * anew. */
+		/* Shows that the move is still wanted. A restarted destination prepares again. */
 		if (due) {
 			send_prepare(sync, port);
 			move->send_ms = sync->now + SEND_SLOW_MS;
@@ -737,8 +731,7 @@ static void send_claimed(struct sync *sync, struct port *port)
 
 static enum move_result check_final(const struct port *port);
 
-/* The owner itself has handed over what is here, also if it was asked to: that continues like any
- * move. */
+/* Has the owner itself handed over these flows? Then a pull continues like any other move. */
 static bool has_owners_word(const struct port *port)
 {
 	return port->move.have_final && !port->reading.kept &&
@@ -746,7 +739,7 @@ static bool has_owners_word(const struct port *port)
 	       check_final(port) == MOVE_OK;
 }
 
-/* V10: may the ends of the connections be further than what is here? */
+/* V10: may the endpoints be ahead of the flows that are here? */
 static bool is_behind(const struct sync *sync, const struct port *port)
 {
 	if (!port->move.peer)
@@ -758,7 +751,7 @@ static bool is_behind(const struct sync *sync, const struct port *port)
 static void announce(struct sync *sync, struct port *port)
 {
 	publish(sync, port);
-	/* A port that is new in the cluster did not move. */
+	/* A vport that is new in the cluster did not move. */
 	if (!port->move.peer) {
 		port_move_end(port);
 		return;
@@ -805,7 +798,7 @@ void sync_port_activated(struct sync *sync, int64_t now_ms, struct uuid id, uint
 		announce(sync, port);
 }
 
-/* A copy of the last epoch is a good beginning; an older one may hold what was deleted since. */
+/* A copy from the last epoch is a good start. An older copy may hold flows deleted since. */
 static void begin_with_copy(struct sync *sync, struct port *port)
 {
 	if (port->epoch < port->fence)
@@ -814,7 +807,7 @@ static void begin_with_copy(struct sync *sync, struct port *port)
 		port_feed(sync, port);
 }
 
-/* Attached, and denies. 0; -EINPROGRESS: asked again; else it is as it was before. */
+/* Attaches the vport and holds it. An error leaves the role unchanged; -EINPROGRESS: call again. */
 static int arrive(struct sync *sync, struct port *port, const struct move_prepare *message)
 {
 	int r = port_describe(port, message->description);
@@ -854,7 +847,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 		result = MOVE_REFUSED;
 	else if (message->epoch < port->fence)
 		result = MOVE_FENCED;
-	else if (message->move == port->aborted) /* a late copy of what began it */
+	else if (message->move == port->aborted) /* a late duplicate of its PREPARE */
 		result = MOVE_ABORTED;
 	else if (port->role == PORT_PREPARED || port->role == PORT_STAGED)
 		result = port->move.peer == from ? MOVE_OK : MOVE_REFUSED;
@@ -888,7 +881,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 		port->epoch = higher(port->epoch, message->epoch);
 		port->fence = higher(port->fence, message->epoch);
 	}
-	/* A VM that is under way has its device here already. One that was only announced may never
+	/* A migrating VM already has its device here. A VM that was only announced may never
 	 * come. */
 	if (fresh || !env_of(sync)->port_gone(env_of(sync)->data, port->id))
 		port->move.deadline_ms = sync->now + SILENCE_MS;
@@ -899,7 +892,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 static void begin_cycle(struct sync *sync, struct port *port);
 static void next_candidate(struct sync *sync, struct port *port);
 
-/* V2: exactly what FINAL describes, or not at all. */
+/* V2: checks that the flows are exactly those that FINAL describes. */
 static enum move_result check_final(const struct port *port)
 {
 	const struct move_final *final = &port->move.final;
@@ -909,8 +902,8 @@ static enum move_result check_final(const struct port *port)
 	    reading->starts != final->starts || reading->stream != final->stream ||
 	    reading->position < final->sequence || !reading->complete)
 		return MOVE_NOT_YET;
-	/* A buddy that is behind what the owner began to tell: its set with the newer flows kept,
-	 * RESYNC all of them. */
+	/* The buddy lags behind the owner's last records, so the sets differ. Accept its set plus
+	 * the newer flows; all are marked RESYNC. */
 	if (reading->kept)
 		return MOVE_OK;
 	if (port->flows.count != final->count || port->flows.hash != final->hash)
@@ -918,8 +911,8 @@ static enum move_result check_final(const struct port *port)
 	return MOVE_OK;
 }
 
-/* What the core holds the datapath shall hold too. Who pulls has the VM already: he goes on with
- * what there is, unless flows must not be lost. */
+/* Checks that the datapath holds all flows of the core. In a pull the VM is already here, so
+ * missing flows are accepted unless the move is strict. */
 static enum move_result check_datapath(struct sync *sync, struct port *port)
 {
 	int r = env_of(sync)->flows_held(env_of(sync)->data, port->id);
@@ -991,7 +984,7 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 	on_checked(sync, port);
 }
 
-/* All that the owner has, and it is a buddy that was asked. */
+/* Has the owner's whole set arrived while a buddy is being asked? */
 static bool owner_is_back(const struct port *port)
 {
 	return port->role == PORT_PULLING && port->move.candidate > 0 &&
@@ -1005,16 +998,15 @@ void move_progress(struct sync *sync, struct port *port)
 
 	if (move->state != MOVE_ARRIVING)
 		return;
-	/* The buddy's older set shall not take the place of that (V6): the owner is asked once
-	 * more. */
+	/* The buddy's older set must not replace the owner's (V6): ask the owner again. */
 	if (owner_is_back(port)) {
 		begin_cycle(sync, port);
 		return;
 	}
-	/* Frames alone do not keep a prepared port: a buddy gets them too. */
+	/* Frames alone do not keep a prepared vport alive, since a buddy gets them too. */
 	if (port->role == PORT_PULLING && port->reading.source == move->peer)
 		move->deadline_ms = sync->now + CANDIDATE_MS;
-	/* The last frame may come behind FINAL: do not wait for the next one to say so. */
+	/* The last frame may arrive after FINAL. Answer now, without waiting for the next FINAL. */
 	if (move->have_final && port->role != PORT_STAGED &&
 	    port->reading.position >= move->final.sequence)
 		on_checked(sync, port);
@@ -1048,8 +1040,8 @@ static void ask_candidate(struct sync *sync, struct port *port)
 	port_wake(sync, port, move->send_ms);
 }
 
-/* The owner first; then, unless flows must not be lost, the buddies it may have had. Nobody: the
- * port is new. */
+/* Asks the owner first, then its likely buddies unless the move is strict. A vport without an owner
+ * is new. */
 static void begin_cycle(struct sync *sync, struct port *port)
 {
 	const struct entry *entry = registry_owner(&sync->registry, port->id);
@@ -1066,7 +1058,7 @@ static void begin_cycle(struct sync *sync, struct port *port)
 		return;
 	}
 	if (!owner || owner == sync->config.host) {
-		/* A new port. A copy of a port that is gone is no beginning for it. */
+		/* A new vport must not inherit the flows of a removed one. */
 		port_clear_flows(sync, port);
 		move->unannounced = false;
 		claim(sync, port);
@@ -1095,8 +1087,8 @@ void move_pull(struct sync *sync, struct port *port, bool strict)
 	begin_cycle(sync, port);
 }
 
-/* Nobody gave the flows. While the owner says that the VM is still there it is right to wait;
- * strict waits for ever. */
+/* No candidate gave the flows. Waits while the owner says that the VM is still there. A strict move
+ * waits for ever. */
 static void end_cycle(struct sync *sync, struct port *port)
 {
 	struct move *move = &port->move;
@@ -1121,7 +1113,7 @@ static void next_candidate(struct sync *sync, struct port *port)
 	struct move *move = &port->move;
 	bool owner_was_asked = move->candidate == 0;
 
-	/* A buddy's own copy is as good as another buddy's. */
+	/* This host's own complete copy is as good as another buddy's. */
 	if (!move->strict && owner_was_asked && !move->refused && port->reading.complete) {
 		claim(sync, port);
 		return;
@@ -1176,7 +1168,7 @@ static void tick_destination(struct sync *sync, struct port *port)
 		if (move->wanted && due)
 			send_pull(sync, port);
 		if (!move->wanted && late) {
-			/* Else the source would prepare it anew. */
+			/* Otherwise the source would prepare the vport again. */
 			port->aborted = move->id;
 			tell(sync, port, MOVE_TIMEOUT);
 			port_leave(sync, port);
@@ -1185,7 +1177,7 @@ static void tick_destination(struct sync *sync, struct port *port)
 		port_wake(sync, port, move->wanted ? move->send_ms : move->deadline_ms);
 		return;
 	case PORT_STAGED:
-		/* Wanted, and still here: the ledger could not be written. */
+		/* The vport is wanted but still staged, so the ledger write failed. Retry. */
 		if (move->wanted && due) {
 			claim(sync, port);
 			return;
@@ -1215,7 +1207,7 @@ static void tick_destination(struct sync *sync, struct port *port)
 	}
 }
 
-/* Passive, and offered to nobody or to another: now to him. */
+/* Redirects the offer of a passive vport to the host `to`. */
 static enum move_result offer_to(struct sync *sync, struct port *port, uint32_t to, uint64_t id)
 {
 	struct move former = port->move;
@@ -1233,9 +1225,9 @@ static enum move_result offer_to(struct sync *sync, struct port *port, uint32_t 
 	return MOVE_NOT_YET;
 }
 
-/* It was offered to somebody. If he forgot it (restarted) or died it goes to whoever has the VM. If
- * he lives he may claim it any time: he is asked first, as for a rollback, and not before the VM
- * has gone from here. */
+/* Handles a pull of a vport that is already offered. If the destination has forgotten the offer or
+ * died, the puller gets it. A living destination may claim at any time. It is asked first, as for a
+ * rollback, but only after the VM has left this host. */
 static enum move_result pull_offered(struct sync *sync, struct port *port, uint32_t from,
 				     uint64_t id)
 {
@@ -1269,7 +1261,7 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 		send_answer(sync, from, message->port, message->move, STEP_PULL, result, NULL);
 		return;
 	}
-	/* Asked again for what is under way. */
+	/* A retransmission of the pull that is under way. */
 	if ((port->move.state == MOVE_OFFERED || port->move.state == MOVE_PAUSING) &&
 	    port->move.peer == from && port->move.id == message->move)
 		return;
@@ -1373,12 +1365,10 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 	struct port *port = port_find(sync, message->port);
 	enum move_result result = MOVE_OK;
 
-	/* It will be claimed, or the daemon dies before anybody could know: the source asks
-	 * again. */
+	/* The claim will complete, or die unannounced with the daemon. The source asks again. */
 	if (port && port->move.state == MOVE_CLAIMING)
 		return;
-	/* Whatever became of the move, and after a restart too: an epoch above the source's was
-	 * taken. */
+	/* An epoch above the source's was taken. This test also works after a restart. */
 	if (port && port->fence > message->epoch &&
 	    (port->role != PORT_NONE || port->disk.epoch > message->epoch)) {
 		result = MOVE_CLAIMED;
@@ -1389,8 +1379,7 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 		tell(sync, port, MOVE_ABORTED);
 		port_leave(sync, port);
 	} else {
-		/* What was pulled is taken back before it could be claimed: not this move, another
-		 * one then. */
+		/* The source took the vport back before the claim. Pull again in a new move. */
 		if (port->role == PORT_PULLING) {
 			port->move.refused = true;
 			end_cycle(sync, port);

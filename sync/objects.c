@@ -3,12 +3,12 @@
 
 #include "sync/core.h"
 
-/* Policy objects: fetched from who has them, one at a time, and taken only if their hash is the
- * name (P2). */
+/* Fetches policy objects, one at a time. An object is accepted only if its hash is its name
+ * (P2). */
 
 #define RETRY_MS	 1000
-#define FETCH_FIRST_MS	 250  /* an answer has so long, the next one twice as long, */
-#define FETCH_LAST_MS	 1000 /* up to this: where all hosts fetch at once some must wait */
+#define FETCH_FIRST_MS	 250  /* first timeout for an answer; it doubles */
+#define FETCH_LAST_MS	 1000 /* up to this, since all hosts may fetch at once */
 #define STORE_TIMEOUT_MS 2000
 #define CHUNK_BYTES	 32768
 #define OBJECT_MAX	 (16U << 20)
@@ -62,7 +62,7 @@ void objects_fetch(struct sync *sync, const struct digest *name, uint32_t genera
 		fetch_end(policy);
 	if (policy->is_fetching && sync->now < policy->fetch_ms)
 		return;
-	/* What has come so far is kept: all holders have the same bytes. */
+	/* Keep the bytes received so far: all holders have the same object. */
 	policy->fetch_tries +=
 		policy->is_fetching && FETCH_FIRST_MS << policy->fetch_tries < FETCH_LAST_MS;
 	policy->is_fetching = true;
@@ -104,7 +104,7 @@ void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_
 					     .offset = message->offset,
 					     .total = total,
 					     .data = {object + message->offset, (uint16_t)nr}});
-	/* No credit: it will be asked for again. */
+	/* Without credit the chunk is lost, and the peer asks again. */
 	if (writer_used(&packet) <= WIRE_DATAGRAM)
 		sync->env->send(sync->env->data, from, bytes, writer_used(&packet));
 	else

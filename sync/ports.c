@@ -4,11 +4,11 @@
 
 #include "sync/core.h"
 
-/* The ports that this host knows, and its time. */
+/* The vports that this host knows, and the core's clock. */
 
 #define STEP_MAX_MS 1000 /* own time advances by at most this in one call */
 
-/* Own time: never backwards, never a leap (see "Time" in the design). */
+/* The core's clock never runs backwards and never leaps (see "Time" in the design). */
 void advance(struct sync *sync, int64_t wall)
 {
 	int64_t step = wall - sync->wall;
@@ -111,7 +111,7 @@ int port_describe(struct port *port, struct slice description)
 	free(port->description);
 	port->description = copy;
 	port->description_nr = description.nr;
-	/* What the caller cannot say in our words is in no group. */
+	/* A description that cannot be decoded means no share group. */
 	vport_text(description, VPORT_SHARE, port->share);
 	return 0;
 }

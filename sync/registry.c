@@ -6,7 +6,7 @@
 #include "sync/hash.h"
 #include "sync/registry.h"
 
-/* A rebase costs one message per live entry and host: only when it is earned. */
+/* A rebase costs one message per live entry and host, so a few tombstones do not trigger it. */
 #define REBASE_SLACK 16
 #define OVERTAKE_BY  (1U << 20)
 
@@ -48,7 +48,7 @@ static void grow_buckets(struct registry *registry)
 	struct entry **buckets = calloc(2 * nr_old, sizeof(struct entry *));
 
 	if (!buckets)
-		return; /* longer chains, no more */
+		return; /* the chains only get longer */
 	registry->buckets = buckets;
 	registry->nr_buckets = 2 * nr_old;
 	for (size_t i = 0; i < nr_old; i++) {
@@ -140,7 +140,7 @@ const struct origin *registry_origin(const struct registry *registry, uint32_t h
 	return hostmap_find(&registry->origins, host);
 }
 
-/* Index of the first entry with a version above. */
+/* Index of the first entry above `version`. */
 static size_t upper(const struct origin *origin, uint64_t version)
 {
 	size_t low = 0, high = origin->nr;
@@ -229,7 +229,7 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	return entry;
 }
 
-/* Law R3: what the origin had before its floor and did not write anew is gone. */
+/* Law R3: drops the entries up to the floor, which the origin has not rewritten. */
 static void drop_below(struct registry *registry, struct origin *origin, uint64_t floor)
 {
 	size_t nr = upper(origin, floor);
@@ -280,7 +280,7 @@ static int verify(const struct registry *registry, const struct origin *origin,
 				 entry_signed(origin->host, record, bytes));
 }
 
-/* Returns 0, -ENOMEM, -ENOSPC, or what verify says. */
+/* Returns 0, -ENOMEM, -ENOSPC, or the error of verify. */
 static int apply(struct registry *registry, struct origin *origin,
 		 const struct entry_record *record, uint64_t previous, bool rumour)
 {
@@ -288,7 +288,7 @@ static int apply(struct registry *registry, struct origin *origin,
 	int r;
 
 	if (old && old->version == record->version) {
-		/* Known, but perhaps not how far back it reaches. */
+		/* The entry is known, but this message may cover a longer range before it. */
 		if (previous < old->previous)
 			old->previous = previous;
 		return 0;
@@ -318,7 +318,7 @@ int registry_overtake(struct registry *registry, uint64_t version)
 		return 0;
 	if (version > UINT64_MAX / 2)
 		return -EBADMSG;
-	/* What is told of us may be but a part of it: leave a distance. */
+	/* Other hosts may have still higher versions of ours, so leave a margin. */
 	registry->last_version = version + OVERTAKE_BY;
 	return registry_rebase(registry);
 }
@@ -350,8 +350,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 			r = registry_overtake(registry, record.version);
 		else
 			r = apply(registry, origin, &record, previous, head.rumour);
-		/* What we have under a newer version does not break the chain: the record stood in
-		 * this range. */
+		/* The record covers its range even if we already have a newer version of it. */
 		if (!r && origin != registry->own && previous <= origin->known &&
 		    origin->known < record.version) {
 			origin->known = record.version;
@@ -465,8 +464,8 @@ int registry_rebase(struct registry *registry)
 	if (!before)
 		return -ENOMEM;
 	memcpy(before, own->entries, nr * sizeof(*before));
-	/* The certificate goes first: whatever comes behind it can be verified. The host entry goes
-	 * last: who has applied it has applied all. An entry that is written anew is gone. */
+	/* The certificate goes first, so that the rest can be verified. The host entry goes last: a
+	 * host that has applied it has applied all. Rewriting frees the old entry. */
 	for (size_t i = 0; i < nr && !r; i++) {
 		if (before[i]->kind != ENTRY_CERTIFICATE)
 			continue;

@@ -6,10 +6,10 @@
 #include "sync/hostmap.h"
 
 /*
- * What every host knows: entries, each written by its origin only, ordered by the origin's
- * versions. After Scuttlebutt (van Renesse, Dumitriu, Gough, Thomas, "Efficient Reconciliation and
- * Flow Control for Anti-Entropy Protocols", 2008), with deltas that say which range of versions
- * they cover, so that fresh ones may come in any order. See docs/sync-design.md R1-R5.
+ * The entries that all hosts share. Only its origin writes an entry, and the origin's versions
+ * order the entries. This follows Scuttlebutt (van Renesse, Dumitriu, Gough, Thomas, "Efficient
+ * Reconciliation and Flow Control for Anti-Entropy Protocols", 2008). In addition each delta names
+ * its range of versions, so deltas may arrive in any order. See docs/sync-design.md R1-R5.
  */
 
 struct origin;
@@ -17,7 +17,7 @@ struct origin;
 struct entry {
 	struct rumour rumour;
 	struct origin *origin;
-	struct entry *next_in_bucket; /* ENTRY_VPORT: same bucket of the table of ports */
+	struct entry *next_in_bucket; /* ENTRY_VPORT: hash chain in the table of vports */
 	uint64_t version;
 	uint64_t previous; /* no live entry lies between this and `version` */
 	uint64_t epoch;
@@ -26,7 +26,7 @@ struct entry {
 	bool deleted;
 	bool has_signature;
 	uint16_t nr;
-	uint8_t value[]; /* and the signature behind it */
+	uint8_t value[]; /* followed by the signature */
 };
 
 struct origin {
@@ -38,10 +38,10 @@ struct origin {
 	size_t room;
 };
 
-/* What is kept of others, whoever says so. A host with 10,000 vports has twice as many entries with
- * tombstones. */
+/* Limits on the data kept for other hosts. With tombstones, a host with 10,000 vports has 20,000
+ * entries. */
 #define ORIGINS_MOST 16384
-#define ENTRIES_MOST 32768 /* of one origin */
+#define ENTRIES_MOST 32768 /* per origin */
 
 struct registry {
 	struct gossip *gossip;
@@ -51,7 +51,7 @@ struct registry {
 	struct entry **buckets;
 	size_t nr_buckets; /* a power of two */
 	size_t nr_vports;
-	bool news; /* something was written or learnt; whoever acts on it clears it */
+	bool news; /* an entry was written or received; anti-entropy clears it */
 
 	/* An entry of another host is new, changed or deleted. */
 	void (*changed)(void *data, const struct entry *entry);
@@ -62,41 +62,41 @@ struct registry {
 int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host, uint32_t starts);
 void registry_free(struct registry *registry);
 
-/* Writes an entry of this host, or deletes it. 0, -EMSGSIZE, -ENOMEM. Deleting what is not there is
- * no error. */
+/* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing
+ * entry is no error. */
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
 		 struct slice value);
 int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id);
 
-/* Writes all entries of this host anew and lets everybody forget what was before (R3). Needs a host
- * entry. Happens by itself when tombstones outnumber the rest; at a start the caller
- * asks for it, when all ports are put. */
+/* Rewrites all entries of this host, so that all hosts drop the older ones (R3). Needs a host
+ * entry. Runs automatically when tombstones outnumber the rest. At a start, call it after all
+ * vports are put. */
 int registry_rebase(struct registry *registry);
 
-/* All ports of this host go, at once and for everybody. */
+/* Removes all vports of this host from the registry in one step. */
 int registry_retire(struct registry *registry);
 
-/* Somebody has entries of ours up to `version`. If we never wrote them our number of starts was
- * given twice: be above them. */
+/* Another host has entries of ours up to `version`. If we never wrote them, our number of starts
+ * was used twice: continues above that version. */
 int registry_overtake(struct registry *registry, uint64_t version);
 
-/* A TLV of entries from anybody. 0, -EBADMSG, -ENOMEM; -ENOKEY and -EKEYREJECTED as in
- * <sync/env.h>: what stands before the one that was refused is taken. */
+/* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG, -ENOMEM,
+ * -ENOSPC, or an error of entry_verify (<sync/env.h>). */
 int registry_on_entries(struct registry *registry, struct reader reader);
 
-/* Writes entries of `origin` behind version *known as one TLV as far as they fit, and moves *known
- * on. False when not even one fits. */
+/* Writes as many entries of `origin` after version *known as fit into one TLV, and advances *known.
+ * Returns false if none fits. */
 bool registry_put_delta(const struct origin *origin, uint64_t *known, struct writer *writer);
 
-/* Makes an origin of a host that has told nothing yet. 0 or -ENOMEM. */
+/* Creates the origin of a host that has sent no entry yet. Returns 0 or -ENOMEM. */
 int registry_know(struct registry *registry, uint32_t host);
 const struct origin *registry_origin(const struct registry *registry, uint32_t host);
 /* The live entry of one host, NULL when there is none. */
 const struct entry *registry_get(const struct registry *registry, uint32_t host,
 				 enum entry_kind kind, struct uuid id);
-/* Who owns a port: the live entry with the highest epoch, NULL when nobody says so. */
+/* Returns the owner's entry: the vport's live entry with the highest epoch, or NULL. */
 const struct entry *registry_owner(const struct registry *registry, struct uuid port);
-/* The highest epoch in which an owner has removed the port, 0: none has. */
+/* Returns the highest epoch in which an owner has removed the vport, or 0. */
 uint64_t registry_ended(const struct registry *registry, struct uuid port);
 
 static inline struct slice entry_value(const struct entry *entry)

@@ -5,19 +5,19 @@
 #include "sync/core.h"
 #include "sync/hash.h"
 
-/* Each port's log goes to its peers in frames; see F1-F7 in docs/sync-design.md. */
+/* Each vport's log goes to its peers in frames; see F1-F7 in docs/sync-design.md. */
 
-#define COALESCE_MS	20   /* changes wait this long for company */
-#define TIMEOUT_MS	300  /* nothing acknowledged: send again; doubles ... */
+#define COALESCE_MS	20   /* changes wait this long to be batched */
+#define TIMEOUT_MS	300  /* retransmission timeout; it doubles ... */
 #define TIMEOUT_MAX_MS	5000 /* ... up to this */
 #define HEARTBEAT_MS	10000
-#define NO_ROOM_MS	10000 /* a peer without room is asked again then */
-#define PULL_TOMBSTONES 8192  /* of a pulled port, beyond as many as there are flows */
+#define NO_ROOM_MS	10000 /* until a peer without room is asked again */
+#define PULL_TOMBSTONES 8192  /* a pulled vport keeps this many more than it has flows */
 #define SAFE_LAG_MS	50
-#define REPLICA_KEPT_MS 120000 /* a copy of which nothing was heard */
+#define REPLICA_KEPT_MS 120000 /* how long a copy is kept without frames */
 #define REPLICA_LOOK_MS 10000
 #define RENEW_MS	1000
-#define READ_AHEAD	16 /* records of a frame, whose flows are loaded together */
+#define READ_AHEAD	16 /* records of a frame whose flows are prefetched together */
 
 /* ---- Writing: the owner, or a buddy that answers a pull -------------------------------------- */
 
@@ -39,8 +39,7 @@ void peer_restart(struct sync *sync, struct port *port, struct peer *peer)
 	peer->answered = false;
 	peer->timeout_ms = TIMEOUT_MS;
 	peer->progress_ms = sync->now;
-	peer->idle_ms =
-		sync->now; /* even an empty log is told, so that the peer knows that it is */
+	peer->idle_ms = sync->now; /* send even an empty log, so that the peer catches up */
 	sync->counters.resyncs++;
 	if (peer->shares)
 		share_mourn(sync, port);
@@ -88,7 +87,7 @@ int64_t peer_lag_ms(const struct sync *sync, const struct port *port, const stru
 	return oldest ? sync->now - oldest->logged_ms : 0;
 }
 
-/* Writes as many changes behind `from` as fit one frame; *to is what it covers. */
+/* Writes as many unsent changes as fit one frame. *to is the last sequence that it covers. */
 static void put_frame(const struct sync *sync, const struct port *port, const struct peer *peer,
 		      struct writer *packet, uint64_t *to)
 {
@@ -162,12 +161,12 @@ static void peer_tick(struct sync *sync, struct port *port, struct peer *peer)
 		peer->timeout_ms = earlier(2 * peer->timeout_ms, TIMEOUT_MAX_MS);
 		peer->idle_ms = sync->now;
 	}
-	/* Too far behind for what is left of the tombstones: everything anew (F4). */
+	/* The peer has missed tombstones that are gone: send the whole set again (F4). */
 	if (peer->sent && peer->sent < flows->floor)
 		peer_restart(sync, port, peer);
 
-	/* While nothing is under way a first change waits a little for others; a move does not
-	 * wait, nor does a share group, whose next packet may be there already. */
+	/* A change waits briefly to be batched with others. A move does not wait. Nor does a share
+	 * group, since the next packet may already be at another member. */
 	if (peer->sent < flows->head && !peer->pinned && !peer->shares && peer->sent) {
 		const struct flow_entry *first = flows_after(flows, peer->sent);
 
@@ -197,18 +196,17 @@ static void trim(struct port *port)
 	for (size_t i = 0; i < port->nr_peers; i++)
 		if (port->peers[i].acked < least)
 			least = port->peers[i].acked;
-	/* Nobody may hold back more tombstones than there are flows: he gets the whole set
-	 * later. */
+	/* A slow peer may not hold back more tombstones than flows. It gets the whole set later. */
 	if (flows->dead > flows->count + 1024)
 		least = flows->head;
 	flows_trim(flows, least);
 }
 
 /*
- * Who pulls keeps the tombstones that he hears of: he may yet ask a buddy that has not heard of a
- * delete. He may wait for as long as the owner says that the VM is still there, so they are bounded
- * like a writer's. Of the oldest that go only the order of the newest is kept: enough to tell which
- * flow of a buddy may be one of them.
+ * A pulling host keeps tombstones, since it may yet ask a buddy that has missed a delete. A pull
+ * can wait indefinitely, so the tombstones are bounded like a writer's. The oldest are dropped, and
+ * the table remembers the highest dropped (epoch, version). That shows which of a buddy's flows may
+ * have been deleted.
  */
 static void trim_reader(struct sync *sync, struct port *port)
 {
@@ -244,7 +242,7 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 		if (!ack->position || ack->position < peer->acked) {
 			peer_restart(sync, port, peer);
 		} else if (ack->position != peer->gap || sync->now >= peer->gap_ms + TIMEOUT_MS) {
-			/* Each frame behind a lost one asks for it: listen to the first. */
+			/* Each frame after a lost one reports the gap. React to the first only. */
 			peer->gap = ack->position;
 			peer->gap_ms = sync->now;
 			peer->sent = peer->acked = ack->position;
@@ -254,7 +252,7 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 		port_wake(sync, port, sync->now);
 		return;
 	case FLOWS_FENCED:
-		/* Only the registry can say that somebody else is the owner: ask for it. */
+		/* Only the registry can name another owner, so bring it up to date. */
 		antientropy_contact(sync, from, NULL);
 		port_wake(sync, port, sync->now + TIMEOUT_MS);
 		return;
@@ -308,7 +306,8 @@ static void rank_insert(struct rank *ranks, uint32_t room, uint32_t *nr, struct 
 	ranks[at] = rank;
 }
 
-/* Highest random weight (Thaler, Ravishankar 1998): when a host dies only its own ports move on. */
+/* Highest random weight (Thaler, Ravishankar 1998): when a host dies, only the vports that had it
+ * as a buddy choose another. */
 uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without, uint32_t *hosts,
 		    uint32_t room)
 {
@@ -398,8 +397,8 @@ static void apply_gone(struct sync *sync, const struct port *port, const struct 
 		sync->env->flow_apply(sync->env->data, port->id, &gone);
 }
 
-/* The stream has named all there is: what it did not name was deleted while we were not told (F2).
- * Who pulls keeps the tombstones: he may yet ask a buddy that has not heard of them. */
+/* The stream has caught up, so the flows that it did not name were deleted (F2). A pulling host
+ * keeps its tombstones, since it may yet ask a buddy that has missed them. */
 static void sweep(struct sync *sync, struct port *port)
 {
 	struct flow_entry *entry, *next;
@@ -421,9 +420,9 @@ static bool is_older(const struct flow_record *a, const struct flow_record *b)
 	return a->epoch != b->epoch ? a->epoch < b->epoch : a->version < b->version;
 }
 
-/* One change. The stream is the writer's newest and the place in the log is new: so is what it
- * says, and it replaces what is here (F2). Only a buddy that answers a pull may be behind what the
- * owner itself began to tell. 0, -ENOMEM, -EBADMSG. */
+/* Applies one change. It is new in the writer's newest stream, so it replaces the local record
+ * (F2). Only a buddy that answers a pull may send older records than the owner did. Returns 0,
+ * -ENOMEM or -EBADMSG. */
 static int apply(struct sync *sync, struct port *port, struct port *mate,
 		 const struct flow_record *record, uint64_t key_hash)
 {
@@ -432,7 +431,7 @@ static int apply(struct sync *sync, struct port *port, struct port *mate,
 
 	if (record->epoch > port->epoch)
 		return -EBADMSG;
-	/* A new stream tells again what is known already. */
+	/* A new stream repeats known records. */
 	if (entry && entry->record.flags == record->flags &&
 	    flow_record_same(&entry->record, record, true)) {
 		entry->stream = port->reading.pass;
@@ -446,7 +445,7 @@ static int apply(struct sync *sync, struct port *port, struct port *mate,
 		port->reading.kept++;
 		return 0;
 	}
-	/* The same, of one that is not here any more. */
+	/* A buddy's record may also be older than a tombstone that was dropped. */
 	if (!entry && port->reading.source != epoch_host(port->epoch) &&
 	    flows_buried(&port->flows, record)) {
 		if (!(record->flags & FLOW_GONE)) {
@@ -517,8 +516,7 @@ static bool may_write(struct sync *sync, struct port *port, uint32_t from,
 	}
 	if (owner)
 		port->fence = higher(port->fence, owner->epoch);
-	/* What a pull brings is below the fence when the one who was asked has not heard of the
-	 * last claim. */
+	/* This also stops a pull from a host that has missed the last claim. */
 	if (head->epoch < port->fence) {
 		sync->counters.fenced++;
 		send_ack(sync, port, from, head, FLOWS_FENCED);
@@ -527,15 +525,14 @@ static bool may_write(struct sync *sync, struct port *port, uint32_t from,
 	switch (port->role) {
 	case PORT_ACTIVE:
 	case PORT_HANDOVER:
-		/* The registry says who owns a port, not the one who sends. */
+		/* The registry decides which host owns a vport; the sender does not. */
 		sync->counters.fenced++;
 		return false;
 	case PORT_PREPARED:
 	case PORT_STAGED:
 		if (head->epoch > port->epoch)
 			port_leave(sync, port);
-		/* What was compared with FINAL stays as it is: the source is passive, and has
-		 * nothing new to say. */
+		/* A set that matched FINAL must not change. The passive source has no news. */
 		return port->role != PORT_STAGED;
 	}
 	return true;
@@ -681,7 +678,7 @@ void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_dr
 	replica_drop(sync, port);
 }
 
-/* A copy is kept while its owner is dead: it may be all that is left. */
+/* A copy is kept while its owner is dead: it may be the only one left. */
 static bool replica_is_useless(const struct sync *sync, const struct port *port)
 {
 	const struct entry *owner = registry_owner(&sync->registry, port->id);
@@ -692,7 +689,7 @@ static bool replica_is_useless(const struct sync *sync, const struct port *port)
 	       members_living(&sync->members, owner->origin->host);
 }
 
-/* Another of a share group has to be told all of it: asks until a new stream begins. */
+/* A new local member of a share group needs the whole log. Asks until a new stream begins. */
 static void renew(struct sync *sync, struct port *port)
 {
 	if (!port->renew)

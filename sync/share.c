@@ -10,11 +10,11 @@
 
 /* Share groups; see H1-H8 in docs/sync-design.md. */
 
-/* What was killed does not come back for so long, unless there is more of it. */
+/* A grave lasts this long, unless there are more than GRAVES_MOST. */
 #define GRAVE_MS    (DFW_GRAVE_SECONDS * 1000)
 #define GRAVES_MOST 65536
 
-#define HALF_OPEN_MOST 8192 /* a flood of first packets is not worth more */
+#define HALF_OPEN_MOST 8192 /* bounds the cost of a flood of first packets */
 #define HALF_OPEN_MS   60000
 #define PRUNE_MS       30000
 #define REBORN_MS      1000 /* clocks of kernel and core differ by less */
@@ -87,7 +87,7 @@ void share_learn(struct sync *sync, struct port *port)
 
 	if (!owner || owner->origin->host == sync->config.host)
 		return;
-	/* What cannot be read is in no group. */
+	/* A value that cannot be decoded means no share group. */
 	vport_text(entry_value(owner), VPORT_SHARE, port->share);
 }
 
@@ -158,7 +158,7 @@ int share_put(struct sync *sync, struct port *port, const struct flow_record *re
 	return r;
 }
 
-/* What was so long ago when it was told is so much longer ago now. */
+/* Copies the entry's record, with its ages advanced to the present. */
 static void bring_up_to_date(const struct sync *sync, const struct flow_entry *entry,
 			     struct flow_record *record)
 {
@@ -198,15 +198,14 @@ static void merge(struct flow_record *record, const struct flow_record *with)
 	memcpy(record->legs, flow.legs, sizeof(record->legs));
 	if (with->idle_ms < record->idle_ms)
 		record->idle_ms = with->idle_ms;
-	/* Once answered, answered. */
+	/* A flow that any member has confirmed is confirmed. */
 	if (!(with->flags & FLOW_HALF_OPEN))
 		record->flags &= (uint8_t)~FLOW_HALF_OPEN;
 }
 
 /* ---- Telling --------------------------------------------------------------------------------- */
 
-/* The owner's word, like what its datapath reports, and like that above all from before this
- * start. */
+/* Stamps the record like a report of the datapath, above all versions of earlier starts. */
 static void take_version(const struct sync *sync, struct port *port, struct flow_record *record)
 {
 	record->epoch = port->epoch;
@@ -249,7 +248,7 @@ static bool is_reborn(const struct sync *sync, const struct flow_entry *old,
 
 	if (!is_alive(old))
 		return true;
-	/* A SYN where a connection is over, or another try. */
+	/* A SYN after the connection has closed, or a SYN with a new sequence number. */
 	if (begins && old->record.state >= DFW_FLOW_TCP_TIME_WAIT)
 		return true;
 	if (begins && old->record.state == DFW_FLOW_TCP_SYN_SENT &&
@@ -259,7 +258,7 @@ static bool is_reborn(const struct sync *sync, const struct flow_entry *old,
 	return before.age_ms > record->age_ms + REBORN_MS;
 }
 
-/* The datapath counts what was killed, but not what was over. */
+/* The datapath raises the life after a kill. The core raises it after a natural end. */
 static uint64_t life_of(const struct sync *sync, const struct flow_entry *old,
 			const struct flow_record *record)
 {
@@ -272,7 +271,7 @@ static uint64_t life_of(const struct sync *sync, const struct flow_entry *old,
 	return life + 1;
 }
 
-/* Its end was not carried out before the last core ended. */
+/* Ends a buried flow that the datapath still has, because the previous core stopped too soon. */
 static void end_buried(struct sync *sync, struct port *port, const struct flow_entry *grave)
 {
 	struct flow_record end = grave->record;
@@ -293,14 +292,14 @@ bool share_report(struct sync *sync, struct port *port, const struct flow_entry 
 		return false;
 	}
 	record->life = life_of(sync, old, record);
-	/* The datapath outlives this core, and shall know then which life it is that it kills. */
+	/* The datapath outlives this core, and needs the right life for a later kill. */
 	if (record->life > life && (record->flags & FLOW_KILLED || !(record->flags & FLOW_GONE)))
 		tell_datapath(sync, port, record);
 	if (record->flags & FLOW_KILLED)
 		bury(sync, port, record);
 	if (record->flags & FLOW_GONE)
 		return is_alive(old) || record->flags & FLOW_KILLED;
-	/* What others have seen of it stays known, even if the kernel was not told of it yet. */
+	/* Keep the state from other members, which may not have reached the kernel yet. */
 	if (is_alive(old) && old->record.life == record->life) {
 		uint64_t idle_ms = record->idle_ms;
 
@@ -349,8 +348,8 @@ int sync_flow_buried(struct sync *sync, struct uuid id, const struct dfw_flow_ke
 	return 0;
 }
 
-/* Who still tells of a flow that was killed was away then, and what told of its end is gone from
- * the log: once more, or what began after it. */
+/* A member that still reports a killed flow has missed the tombstone, which has left the log. Logs
+ * the tombstone again, or the flow that has reused the key. */
 static void remind(struct sync *sync, struct port *port, const struct flow_entry *grave,
 		   struct flow_entry *here)
 {
@@ -364,7 +363,7 @@ static void remind(struct sync *sync, struct port *port, const struct flow_entry
 
 void share_mourn(struct sync *sync, struct port *port)
 {
-	/* What was offered to another host stays as it is. */
+	/* A set that was offered to another host must not change. */
 	if (port->role != PORT_ACTIVE)
 		return;
 	for (struct flow_entry *grave = flows_after(&port->graves, 0); grave;
@@ -406,7 +405,7 @@ void share_take(struct sync *sync, struct port *port, const struct flow_record *
 		sync->counters.share_full++;
 		return;
 	}
-	/* A flow that was confirmed elsewhere may have been pushed out from among the half-open
+	/* A flow that was confirmed elsewhere may have been evicted from the half-open table
 	 * here. */
 	if (known && record->life > here->record.life)
 		how = SHARE_REPLACE;
@@ -437,8 +436,8 @@ void share_feed(struct sync *sync)
 		if (fed == port->fed)
 			continue;
 		port->fed = fed;
-		/* Its owner may be dead, so what is here comes first; ends of flows only the owner
-		 * knows. */
+		/* Feed the local copy now, since its owner may be dead. Ask for a new stream too,
+		 * since only the owner knows which flows have ended. */
 		port->renew = mate ? port->reading.stream : 0;
 		port_wake(sync, port, sync->now);
 		for (struct flow_entry *entry = flows_after(&port->flows, 0); mate && entry;
@@ -453,8 +452,8 @@ void share_feed(struct sync *sync)
 
 /* ---- Time ------------------------------------------------------------------------------------ */
 
-/* Half-open flows end in silence: pushed out, or by age. Their ends go to the log's end, so the
- * walk ends where that was. */
+/* Half-open flows are evicted or expire without a report, so they are aged out here. Their
+ * tombstones are appended to the log, so the walk stops at the old head. */
 static void prune(struct sync *sync, struct port *port)
 {
 	uint64_t head = port->flows.head;

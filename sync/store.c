@@ -6,13 +6,13 @@
 /* Policy generations: staged everywhere, then flipped; see P1-P5 and S1-S5 in
  * docs/sync-design.md. */
 
-#define PATIENCE_MS 5000  /* who staged a generation waits this long for hosts that have not */
-#define ORPHAN_MS   15000 /* shared store: then any host flips it, */
-#define STUCK_MS    20000 /* and then the next one may take its place */
+#define PATIENCE_MS 5000  /* the writer waits this long for all hosts to stage */
+#define ORPHAN_MS   15000 /* shared store: after this any host flips a staged generation */
+#define STUCK_MS    20000 /* after this the next generation may replace it */
 #define RETRY_MS    1000
-#define JITTER_MS   2000 /* among hosts that want to do the same */
-/* The writer contacts who has not said that it is done: after that, each time after twice as long,
- * so many hosts at once. */
+#define JITTER_MS   2000 /* spreads hosts that would write at the same time */
+/* The writer contacts hosts that have not reported: first after REMIND_MS, then at doubling
+ * intervals up to REMIND_LAST, and REMIND_MOST hosts at a time. */
 #define REMIND_MS   150
 #define REMIND_LAST 8000
 #define REMIND_MOST 8
@@ -68,8 +68,8 @@ static bool manifest_equal(const struct manifest *a, const struct manifest *b)
 	       generation_equal(&a->staged, &b->staged);
 }
 
-/* The same in the local store, where a term has one writer; if two took over at once, the
- * higher. */
+/* Local store: is the manifest newer than ours? If two writers took the same term, the higher host
+ * id wins. */
 static bool follows(const struct policy *policy, const struct manifest *manifest, uint32_t writer)
 {
 	if (manifest->term == policy->manifest.term && writer != policy->writer)
@@ -77,8 +77,8 @@ static bool follows(const struct policy *policy, const struct manifest *manifest
 	return manifest_order(manifest, &policy->manifest) > 0;
 }
 
-/* 0 or a negative errno when it could not be kept on disk; it is followed all the same, unless
- * `kept`. */
+/* Follows the manifest. Returns a negative errno if it could not be saved. In that case it is still
+ * followed, unless `kept` is set. */
 static int adopt(struct sync *sync, const struct manifest *manifest, uint32_t writer, bool kept)
 {
 	struct policy *policy = &sync->policy;
@@ -118,8 +118,8 @@ static int publish(struct sync *sync)
 			    (struct slice){value, nr});
 }
 
-/* Local: done when it returns. It is kept on disk first: what the writer forgot nobody could put
- * right. Shared: begun when it returns. */
+/* The local store is written on return. It saves to disk first, since no host could repair a
+ * manifest that the writer forgot. For a shared store the write has only begun. */
 static int write_manifest(struct sync *sync, const struct manifest *manifest)
 {
 	struct policy *policy = &sync->policy;
@@ -228,7 +228,7 @@ static void follow(struct sync *sync)
 		sync->counters.no_memory++;
 }
 
-/* Whom nobody has proven to be there is not waited for. */
+/* The writer does not wait for unproven hosts. */
 static bool waited_for(const struct sync *sync, uint32_t host)
 {
 	const struct sync_env *env = sync->env;
@@ -237,7 +237,7 @@ static bool waited_for(const struct sync *sync, uint32_t host)
 	       (!env->host_proven || env->host_proven(env->data, host));
 }
 
-/* Is the host, by its own report, where the manifest wants it to be? */
+/* Has the host reported the generation that the manifest asks for? */
 static bool reported(const struct sync *sync, uint32_t host)
 {
 	const struct manifest *manifest = &sync->policy.manifest;
@@ -253,7 +253,7 @@ static bool all_reported(const struct sync *sync)
 {
 	const struct hostmap *map = &sync->members.map;
 
-	/* Who has just started does not know yet who is alive. */
+	/* A host that has just started does not know the living members yet. */
 	if (sync->now < sync->ready_ms)
 		return false;
 	for (size_t i = 0; i < map->nr; i++)
@@ -262,8 +262,8 @@ static bool all_reported(const struct sync *sync)
 	return true;
 }
 
-/* Law P5: a rumour reaches nearly every host at once; the last one gets it, or is heard, by a
- * comparison with the writer. */
+/* Law P5: a rumour may miss a host. A comparison with the writer then delivers the manifest, or the
+ * host's report. */
 static void remind_tick(struct sync *sync)
 {
 	struct policy *policy = &sync->policy;
@@ -449,7 +449,7 @@ void sync_policy_learn(struct sync *sync, int64_t wall, uint64_t revision,
 	advance(sync, wall);
 	policy->revision = revision;
 	policy->read = true;
-	/* A host that knows nothing has nothing to put right. */
+	/* An empty store is not behind a host that has no manifest either. */
 	order = manifest_order(manifest ? manifest : &(struct manifest){0}, &policy->manifest);
 	if (order > 0) {
 		adopt(sync, manifest, writer, false);

@@ -6,7 +6,7 @@
 #include "sync/core.h"
 #include "sync/hash.h"
 
-#define CHOOSE_MS 1000 /* buddies are chosen anew at most that often */
+#define CHOOSE_MS 1000 /* least interval between two choices of buddies */
 
 /* ---- Ports ----------------------------------------------------------------------------------- */
 
@@ -30,8 +30,8 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 	return 0;
 }
 
-/* A full disk may not have taken that the port went to another host. Its VM has come back then, to
- * a device that is not in force: of a port that the ledger is right about it is. */
+/* Can the ledger's ACTIVE be trusted? A full disk may have failed to record that the vport left. If
+ * the VM has returned since, its vport is not in force, as a really active one would be. */
 static bool ledger_stands(const struct sync *sync, const struct port *port)
 {
 	return port->attached || !sync->env->port_stranded(sync->env->data, port->id);
@@ -62,7 +62,7 @@ int sync_port_add(struct sync *sync, struct uuid id, struct slice description, b
 
 	switch (port->role) {
 	case PORT_ACTIVE:
-		sync->members_changed = true; /* its group may be another */
+		sync->members_changed = true; /* its share group may have changed */
 		wake(sync, sync->now);
 		if (port->move.state == MOVE_CLAIMING)
 			return 0;
@@ -79,7 +79,7 @@ int sync_port_add(struct sync *sync, struct uuid id, struct slice description, b
 	case PORT_PULLING:
 		return sync_move_activate(sync, id);
 	default:
-		/* Denies until it is known whose it is and its flows are here. */
+		/* The vport denies until its owner is known and its flows are here. */
 		r = sync->env->port_prepare(sync->env->data, id, description, port->flows.count);
 		if (r < 0)
 			return r;
@@ -143,8 +143,8 @@ bool sync_port_followed(const struct sync *sync, struct uuid id)
 	       (port->move.state >= MOVE_PREPARING && port->move.state <= MOVE_PAUSING);
 }
 
-/* The owner's datapath reports until the port is offered; a restarted one tells again what is in
- * its maps. */
+/* The owner's datapath reports until the vport is offered. After a restart it reports the flows of
+ * an offered vport once more. */
 static bool takes_reports(const struct port *port)
 {
 	return port && (port->role == PORT_ACTIVE ||
@@ -162,7 +162,7 @@ static int put_report(struct sync *sync, struct port *port, const struct flow_re
 {
 	bool young = port->move.state == MOVE_IDLE && record->age_ms < sync->config.min_age_ms;
 
-	/* Who shares the flow may see its next packet. */
+	/* No flow waits in a share group: another member may see its next packet. */
 	if (port->share[0])
 		return share_put(sync, port, record, entry);
 	return flows_put_found(&port->flows, sync->now, record, key_hash, young, entry);
@@ -240,8 +240,8 @@ int sync_flow_kill(struct sync *sync, struct uuid id, const struct dfw_flow_key 
 	return flow_end(sync, id, key, life, version, FLOW_GONE | FLOW_KILLED);
 }
 
-/* What the scan did not find. A tombstone goes to the log's end, so the walk ends where the log
- * ended. */
+/* Removes the flows that the scan did not find. Tombstones are appended to the log, so the walk
+ * stops at the old head. */
 static int bury_unseen(struct sync *sync, struct port *port, uint64_t version)
 {
 	uint64_t head = port->flows.head;
@@ -256,7 +256,7 @@ static int bury_unseen(struct sync *sync, struct port *port, uint64_t version)
 	for (entry = flows_after(&port->flows, 0); entry && entry->sequence <= head && r == 0;
 	     entry = next) {
 		next = flows_next(&port->flows, entry);
-		/* Those that nobody has answered lie where no scan looks. */
+		/* A scan does not cover the half-open table. */
 		if (entry->stream != port->scan &&
 		    !(entry->record.flags & (FLOW_GONE | FLOW_HALF_OPEN)))
 			r = sync_flow_remove(sync, port->id, &entry->record.key, version);
@@ -332,7 +332,7 @@ static bool port_expired(struct sync *sync, struct port *port)
 		return false;
 	if (sync->now < port->expires_ms)
 		port_wake(sync, port, port->expires_ms);
-	else if (port->owes) /* or nobody would be left to write it */
+	else if (port->owes) /* the ledger must be written first */
 		return false;
 	else if (owner && owner->epoch < port->fence)
 		port->expires_ms = sync->now + RELEASED_MS;
@@ -341,7 +341,7 @@ static bool port_expired(struct sync *sync, struct port *port)
 	return false;
 }
 
-/* R8: of a port that this host gave away the registry says nothing by its word any more. */
+/* R8: deletes our registry entry of a vport that we gave away. */
 static void withdraw(struct sync *sync, struct port *port)
 {
 	port->withdraw_ms = 0;
@@ -412,10 +412,10 @@ static void entry_changed(void *data, const struct entry *entry)
 		port = port_find(sync, entry->id);
 		if (port && !entry->deleted)
 			move_higher_epoch(sync, port, entry->epoch, entry->origin->host);
-		/* Whoever took it over has removed it. */
+		/* The new owner has removed the vport. */
 		else if (port && port->withdraw_ms && entry->epoch >= port->fence)
 			withdraw(sync, port);
-		/* It may have joined a group, or left it. */
+		/* The vport may have joined or left a share group. */
 		if (sync->shares) {
 			sync->members_changed = true;
 			wake(sync, sync->now);
@@ -432,7 +432,7 @@ static void entry_changed(void *data, const struct entry *entry)
 
 /* ---- Messages -------------------------------------------------------------------------------- */
 
-/* The plain messages, by what handles them. H(ENUMERATOR, struct, call) */
+/* The plain messages and their handlers. H(ENUMERATOR, struct, call) */
 #define HANDLERS(H)                                                                      \
 	H(PING, ping, members_on_ping(&sync->members, from, &message))                   \
 	H(ACK, ack, members_on_ack(&sync->members, from, &message))                      \
@@ -465,8 +465,7 @@ static void entry_changed(void *data, const struct entry *entry)
 	}
 HANDLERS(HANDLER_FUNCTION)
 
-/* What is refused here may come again by somebody else, or behind the certificate that it waits
- * for. */
+/* A refused entry is no error. It may come again from another host, or after its certificate. */
 static int on_entries(struct sync *sync, struct reader reader)
 {
 	int r = registry_on_entries(&sync->registry, reader);
@@ -517,7 +516,7 @@ void sync_on_message(struct sync *sync, int64_t wall, uint32_t from, const void 
 	while (r == 0 && tlv_next(&reader, &type, &value)) {
 		r = handle(sync, from, type, value);
 		sync->counters.no_memory += r == -ENOMEM;
-		/* What comes behind it may be of hosts that are known. */
+		/* Read on: the next TLVs may be about known hosts. */
 		sync->counters.crowded += r == -ENOSPC;
 		r = r == -ENOSPC ? 0 : r;
 	}
@@ -544,7 +543,7 @@ void sync_tick(struct sync *sync, int64_t wall)
 
 int64_t sync_next(const struct sync *sync)
 {
-	/* Messages and reports tell the time too: what was due then is due still. */
+	/* Messages and reports also advance the clock, but leave the due work to the next tick. */
 	return higher_ms(sync->wall + sync->next - sync->now, sync->ticked + 1);
 }
 
@@ -616,7 +615,7 @@ int sync_certificate(struct sync *sync, struct slice certificate)
 {
 	int r = registry_put(&sync->registry, ENTRY_CERTIFICATE, (struct uuid){0}, 0, certificate);
 
-	/* What was signed with the former key is signed anew. */
+	/* Sign all entries again with the new key. */
 	return r == 0 && sync->started ? registry_rebase(&sync->registry) : r;
 }
 

@@ -5,11 +5,11 @@
 #include "sync/env.h"
 
 /*
- * One host of the distributed firewall as a state machine. What must hold is in
- * docs/sync-design.md.
+ * One host of the distributed firewall as a state machine. docs/sync-design.md lists the
+ * invariants. The order of calls is:
  *
- *	sync_new; sync_restore for each record on disk; sync_port_add for each port that is here;
- *	sync_start; then for ever: sync_on_message when something comes, sync_tick at sync_next.
+ *	sync_new; sync_restore for each record on disk; sync_port_add for each local vport;
+ *	sync_start; then sync_on_message for each message, and sync_tick at sync_next.
  *
  * Functions return 0 or a negative errno. Times are milliseconds of any clock of the caller.
  */
@@ -24,13 +24,13 @@ struct sync_config {
 	const char *const *seeds; /* addresses; must outlive sync */
 	size_t nr_seeds;
 	uint32_t replicas;     /* 0..2 */
-	uint32_t min_age_ms;   /* of flows that buddies get */
-	uint64_t replica_room; /* flows that this host keeps for others */
+	uint32_t min_age_ms;   /* buddies get only flows of at least this age */
+	uint64_t replica_room; /* most flows that this host keeps for others */
 	bool writer;	       /* of the policy, in the local store */
-	bool shared_store; /* the manifest lies where every host may write it (S1-S5), not with a writer */
+	bool shared_store;     /* the manifest is in a store that all hosts share (S1-S5) */
 };
 
-/* All are counted from the start; what is dropped or refused shows here. */
+/* Counters since the start. Every drop and refusal shows here. */
 #define SYNC_COUNTERS(X)                                                                         \
 	X(malformed, "messages that could not be decoded")                                       \
 	X(too_new, "messages of a version that this host cannot read")                           \
@@ -67,14 +67,13 @@ struct sync_counters {
 struct sync *sync_new(const struct sync_config *config, const struct sync_env *env, int64_t now_ms);
 void sync_free(struct sync *sync);
 
-/* What was written down before this start. A port that was active stays so, in the same epoch, once
- * it is added. */
+/* Restores one ledger record. A vport that was active stays active in the same epoch once it is
+ * added. */
 int sync_restore(struct sync *sync, const struct ledger *ledger);
-/* The certificate that this host's entries are verified by; before sync_start, and again with each
- * new key. */
+/* Publishes the certificate that verifies this host's entries. Call it before sync_start and with
+ * each new key. */
 int sync_certificate(struct sync *sync, struct slice certificate);
-/* All ports are added: tells the cluster, and that what it knew of this host before this start is
- * over. */
+/* Call it after all vports are added. Publishes them, and voids the entries of earlier starts. */
 int sync_start(struct sync *sync);
 
 void sync_tick(struct sync *sync, int64_t now_ms);
@@ -83,7 +82,7 @@ int64_t sync_next(const struct sync *sync);
 void sync_on_message(struct sync *sync, int64_t now_ms, uint32_t from, const void *bytes,
 		     size_t nr);
 
-/* Leaves the cluster, and takes its ports out of the registry; tick for a second more. */
+/* Leaves the cluster and removes this host's vports from the registry. Tick for a second more. */
 void sync_leave(struct sync *sync);
 
 const struct sync_counters *sync_counters(const struct sync *sync);
@@ -93,10 +92,10 @@ const struct sync_counters *sync_counters(const struct sync *sync);
 /* Calls `each` for every known host but this one. */
 void sync_each_member(const struct sync *sync,
 		      void (*each)(void *data, const struct member_record *member), void *data);
-/* What is known of one host. -ENOENT. */
+/* Looks up one host. -ENOENT: unknown. */
 int sync_member(const struct sync *sync, uint32_t host, struct member_record *member);
-size_t sync_living(const struct sync *sync); /* with this host */
-/* One number over membership and registry: equal on two hosts when they know the same. */
+size_t sync_living(const struct sync *sync); /* including this host */
+/* A hash of membership and registry. It is equal on two hosts that are in sync. */
 uint64_t sync_hash(const struct sync *sync);
 
 struct sync_vport {
@@ -104,115 +103,116 @@ struct sync_vport {
 	uint32_t host;
 	uint64_t epoch;
 	struct slice description;
-	bool ended; /* a later owner has removed it: this host's word is about to go (R8) */
+	bool ended; /* a later owner has removed the vport: this entry will go soon (R8) */
 };
-/* The port's owner by the registry; of a port that this host gave away, until that has heard of it,
- * who claimed it. -ENOENT. */
+/* Looks up a vport's owner in the registry. If this host gave the vport away and the registry is
+ * behind, names the host that claimed it. -ENOENT: no owner. */
 int sync_port_find(const struct sync *sync, struct uuid port, struct sync_vport *vport);
-/* Calls `each` for every port in the registry, by its owner's word; this host's too. */
+/* Calls `each` with the owner's entry of every vport in the registry, local ones too. */
 void sync_each_vport(const struct sync *sync,
 		     void (*each)(void *data, const struct sync_vport *vport), void *data);
-/* All that the host has told up to its last host entry is here: what is missing it does not
- * have. */
+/* Have all entries of the host arrived, up to its last host entry? Then a vport that is missing
+ * here does not exist there. */
 bool sync_host_complete(const struct sync *sync, uint32_t host);
-/* -ENOENT when the host has not told. */
+/* -ENOENT: the host's entry has not arrived. */
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
 
 /* ---- Ports and flows ---- */
 
-/* A port is here. `description` is a vport, encoded. New in the cluster, or restored: it is active
- * at once. If another host owns it this is an unannounced move: the port denies (port_prepare)
- * until its flows were pulled; strict: not without them. If it was prepared by a move, this
- * activates it. -ENOSPC and others from port_prepare. */
+/* Adds a local vport. `description` is the encoded vport.
+ *   - A vport that is restored, or new in the cluster, is active at once.
+ *   - If another host owns it, this is an unannounced move. The vport denies until its flows are
+ *     pulled. With `strict` it never becomes active without them.
+ *   - If a move has prepared the vport, this call activates it.
+ * Passes on the errors of port_prepare, such as -ENOSPC. */
 int sync_port_add(struct sync *sync, struct uuid port, struct slice description, bool strict);
 /* The VM is gone for good. */
 int sync_port_remove(struct sync *sync, struct uuid port);
 
 enum port_role sync_port_role(const struct sync *sync, struct uuid port, uint64_t *epoch);
 
-/* Flows that will be reported at once, up to SYNC_PREFETCH: their memory is loaded meanwhile. */
+/* Prefetches up to SYNC_PREFETCH flows that the caller is about to report. */
 #define SYNC_PREFETCH 16
 void sync_flow_prefetch(const struct sync *sync, struct uuid port,
 			const struct dfw_flow_key *const *keys, size_t nr);
 
-/* What time it is: before a batch of reports. */
+/* Sets the time. Call it before a batch of reports. */
 void sync_clock(struct sync *sync, int64_t now_ms);
 
-/* Does anybody read the port's log, or is about to? While nobody does, its flows need not be
- * reported; when somebody begins to, all have to be (sync_scan_begin). */
+/* Does a peer read the vport's log, or is one about to? Without one, flows need not be reported.
+ * When the first appears, all flows must be reported (sync_scan_begin). */
 bool sync_port_followed(const struct sync *sync, struct uuid port);
 
-/* A flow of an active port is new or changed. -ESTALE: version not above the known one; -ENOENT:
- * not active here. */
+/* Reports a new or changed flow. -ESTALE: the version is not above the known one. -ENOENT: the
+ * vport is not active here. */
 int sync_flow_update(struct sync *sync, struct uuid port, const struct flow_record *record);
 int sync_flow_remove(struct sync *sync, struct uuid port, const struct dfw_flow_key *key,
 		     uint64_t version);
 
-/* Is a confirmed flow of that key known? A half-open one may lie beside it, which is not to be
- * reported then. */
+/* Is a confirmed flow of that key known? Then do not report a half-open flow of the same key. */
 bool sync_flow_confirmed(const struct sync *sync, struct uuid port, const struct dfw_flow_key *key);
 
-/* It was killed by command: in a share group it ends on all members, and does not come back. `life`
- * as the datapath knows it. */
+/* Reports a flow that a command killed. In a share group it ends on all members for good. `life` is
+ * the datapath's value. */
 int sync_flow_kill(struct sync *sync, struct uuid port, const struct dfw_flow_key *key,
 		   uint64_t life, uint64_t version);
 
-/* The datapath remembers that flows of the key were killed, up to `life`: while nobody listened, or
- * before this start of the host. To be told before the port's flows are reported; again is no harm.
- * -ENOENT: it is not active here, or in no group. */
+/* Reports a grave of the datapath: flows of the key were killed up to `life`, while no daemon
+ * listened. Call it before the vport's flows are reported; repeats are harmless. -ENOENT: the vport
+ * is not active here, or in no share group. */
 int sync_flow_buried(struct sync *sync, struct uuid port, const struct dfw_flow_key *key,
 		     uint64_t life);
 
-/* The reporter looks at all flows of an active port, since changes were lost: between begin and end
- * it reports each one that it finds. One that is known as it is stays as it is; those that were not
- * reported are gone, as of `version`, when it ends. */
+/* A scan recovers from lost changes. Between these two calls the caller reports every flow of an
+ * active vport. Unchanged flows stay as they are. sync_scan_end removes the flows that were not
+ * reported, with `version`. */
 int sync_scan_begin(struct sync *sync, struct uuid port);
 int sync_scan_end(struct sync *sync, struct uuid port, uint64_t version);
 
-/* The share group of a port of this host, "": none. */
+/* Returns the share group of a local vport, or "". */
 const char *sync_port_share(const struct sync *sync, struct uuid port);
 
-/* What is held of a port, as owner or copy. -ENOENT. */
+/* Sums up a vport's flows on this host, owned or copied. -ENOENT: unknown vport. */
 struct sync_flows {
 	uint64_t count;
 	uint64_t hash;
-	/* of them, those that a share group knows before anybody has answered */
+	/* share group: how many of `count` are half-open */
 	uint64_t half_open;
 };
 int sync_flows(const struct sync *sync, struct uuid port, struct sync_flows *flows);
 
-/* How far a peer of a port is behind. */
+/* How far a peer of a vport is behind. */
 struct sync_lag {
 	uint32_t peer;
 	uint64_t changes;
 	int64_t ms;	/* age of the oldest change it has not acknowledged */
 	bool safe;	/* a move to it could pause now: caught up, and at most 50 ms behind */
-	bool shares;	/* has a member of the port's share group */
+	bool shares;	/* has a member of the vport's share group */
 	uint8_t status; /* enum flows_status of its last answer */
 };
-/* Returns how many there are; fills up to `room`. */
+/* Fills up to `room` elements. Returns the number of peers. */
 size_t sync_lag(const struct sync *sync, struct uuid port, struct sync_lag *lag, size_t room);
 
-/* `bulk` takes frames for the host again. It is asked again now and then in any case. */
+/* Reports that `bulk` accepts frames for the host again. The core also retries by itself. */
 void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host);
 
 /* ---- Moves ---- */
 
-/* Source: 0 when under way; -ENOENT: not active here; -EALREADY: a move is under way;
- * -EHOSTUNREACH: not alive; errno of the ledger: it did not take the intent. */
+/* Source: begins a move. -ENOENT: not active here. -EALREADY: a move is under way. -EHOSTUNREACH:
+ * `to` is not alive. Other errors come from writing the intent to the ledger. */
 int sync_move_begin(struct sync *sync, struct uuid port, uint32_t to, bool strict);
-/* Source: the VM is paused. Pauses the port, drains, offers it. -EAGAIN: the destination is not
- * prepared yet; errno of the datapath: nothing happened. 0: offered, or as soon as the datapath has
- * paused; should it fail, the port goes on here and move_event tells. */
+/* Source: the VM is paused. Holds the vport, collects the last changes and offers it. -EAGAIN: the
+ * destination is not prepared yet. After an error of the datapath nothing has changed. After 0 the
+ * datapath may still fail to pause: then the vport continues here, and move_event reports it. */
 int sync_move_pause(struct sync *sync, struct uuid port);
-/* What port_pause could not say at once. Reports are complete. */
+/* Completes a port_pause that returned -EINPROGRESS. All changes must have been reported. */
 void sync_port_paused(struct sync *sync, int64_t now_ms, struct uuid port, int result);
-/* What port_activate could not say at once. */
+/* Completes a port_activate that returned -EINPROGRESS. */
 void sync_port_activated(struct sync *sync, int64_t now_ms, struct uuid port, uint64_t epoch);
-/* Source: the VM goes on here. -ENOENT: no move. The end is told by move_event. */
+/* Source: the VM continues here. move_event reports the outcome. -ENOENT: no move. */
 int sync_move_rollback(struct sync *sync, struct uuid port);
-/* Destination: the VM runs here, by command or by its first RARP, GARP or NA. 0: active, or as soon
- * as the flows are here. -ENOENT: neither prepared nor known. */
+/* Destination: the VM runs here, as a command or its first RARP, GARP or NA shows. The vport
+ * becomes active as soon as its flows are here. -ENOENT: neither prepared nor known. */
 int sync_move_activate(struct sync *sync, struct uuid port);
 
 /* Where a move stands. M(enumerator, name) */
@@ -221,11 +221,11 @@ int sync_move_activate(struct sync *sync, struct uuid port);
 	M(PREPARING, "preparing")	/* source: the destination is asked */                    \
 	M(PRECOPY, "precopy")		/* source: flows are copied; "safe" says when to go on */ \
 	M(PAUSING, "pausing")		/* source: denies; the last changes are collected */      \
-	M(OFFERED, "offered")		/* source: passive; the destination has not all yet */    \
-	M(HANDED_OVER, "handed-over")	/* source: passive; the destination has all */            \
+	M(OFFERED, "offered")		/* source: passive; the destination lacks flows */        \
+	M(HANDED_OVER, "handed-over")	/* source: passive; the destination has all flows */      \
 	M(ROLLING_BACK, "rolling-back") /* source */                                              \
 	M(ARRIVING, "arriving")		/* destination: attached, denies */                       \
-	M(STAGED, "staged")		/* destination: has all, may be activated */              \
+	M(STAGED, "staged")		/* destination: has all flows, may be activated */        \
 	M(PULLING, "pulling")		/* destination: the VM is here, its flows are not */
 
 enum move_phase {
@@ -240,9 +240,9 @@ struct sync_move {
 	bool strict;
 	bool wanted;   /* destination: the VM is here already */
 	bool copied;   /* destination: has all flows of the source, as they were a moment ago */
-	bool doubtful; /* source: was started again, and may never have offered the port */
+	bool doubtful; /* source: has restarted, and may never have offered the vport */
 };
-/* -ENOENT: the port is not known here. */
+/* -ENOENT: the vport is not known here. */
 int sync_move_status(const struct sync *sync, struct uuid port, struct sync_move *status);
 
 /* ---- Policy ---- */
@@ -254,15 +254,18 @@ struct policy_store {
 	void *data;
 	/* The generation in force in the cluster, number 0 when there is none. */
 	int (*get)(void *data, struct generation *active);
-	/* Makes `next` the generation if `expected` is active and nothing is staged. 0: under way,
-	 * `done` (may be NULL) is told how it ended, perhaps before cas returns. Else refused at
-	 * once: -EAGAIN: another is active, or one is staged; -EPERM: not the writer; -EINVAL: its
-	 * number is not above all that are known; -ENOENT: an object is not here; shared: -EBUSY: a
-	 * write is under way; -ENOTCONN: the store was not read yet. done: 0; -EAGAIN: somebody
-	 * else was first; -ETIMEDOUT: not known, it may yet come into force. */
+	/* Makes `next` the generation if `expected` is active and nothing is staged. Returns 0 if
+	 * the write has begun, or:
+	 *   - -EAGAIN: another generation is active, or one is staged.
+	 *   - -EPERM: this host is not the writer.
+	 *   - -EINVAL: the number is not above all known ones.
+	 *   - -ENOENT: an object is not here.
+	 *   - -EBUSY, -ENOTCONN: the shared store is being written, or was not read yet.
+	 * `done` (may be NULL) gets the result, perhaps before cas returns: 0, -EAGAIN if another
+	 * writer was first, or -ETIMEDOUT if the write may yet take effect. */
 	int (*cas)(void *data, uint32_t expected, const struct generation *next,
 		   void (*done)(void *caller, int result), void *caller);
-	/* Called when what `get` says has changed. One watcher; NULL ends it. */
+	/* Sets the one callback for changes of the active generation. NULL removes it. */
 	void (*watch)(void *data, void (*changed)(void *watcher), void *watcher);
 	/* All generations that are known: active and staged ones of all terms. */
 	void (*list)(void *data, void (*each)(void *each_data, const struct generation *generation),
@@ -270,24 +273,23 @@ struct policy_store {
 };
 struct policy_store sync_policy_store(struct sync *sync);
 
-/* Before sync_start: what policy_keep was given last. */
+/* Restores the last arguments of policy_keep. Call it before sync_start. */
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);
-/* What is in force here already, from before this start or a restarted datapath; nothing is staged
- * but that. 0: nothing. */
+/* Reports the generation that is already in force (0: none), after a start of the core or the
+ * datapath. No other generation is staged. */
 void sync_policy_realised(struct sync *sync, int64_t now_ms, uint32_t generation);
-/* policy_stage or policy_flip had said -EINPROGRESS: now it is known. */
+/* Reports that a policy_stage or policy_flip that returned -EINPROGRESS has finished. */
 void sync_policy_continue(struct sync *sync, int64_t now_ms);
 /* The manifest that is followed, and its writer. */
 void sync_policy_manifest(const struct sync *sync, struct manifest *manifest, uint32_t *writer);
 /* Makes this host the writer, by command: a new term. -EOPNOTSUPP: the store is shared. */
 int sync_policy_take_over(struct sync *sync);
 
-/* Shared store. What it holds, read at `revision`; manifest NULL: nothing that could be
- * followed. */
+/* Reports the shared store's manifest, read at `revision`. NULL: it has no usable manifest. */
 void sync_policy_learn(struct sync *sync, int64_t now_ms, uint64_t revision,
 		       const struct manifest *manifest, uint32_t writer);
-/* How the write that policy_commit began has ended: 0 (sync_policy_learn was called with it
- * before), -EAGAIN: the revision was another; other errors: not known. */
+/* Completes policy_commit. With `result` 0, sync_policy_learn must have got the new manifest
+ * before. -EAGAIN: the revision had changed. Other errors: the outcome is unknown. */
 void sync_policy_committed(struct sync *sync, int64_t now_ms, int result);
 /* An object that object_want asked for is here now. */
 void sync_policy_object(struct sync *sync, int64_t now_ms);
@@ -295,7 +297,7 @@ void sync_policy_object(struct sync *sync, int64_t now_ms);
 /* Tells the other hosts which shared store this one reads, by its identity; 0: none. */
 void sync_policy_reads(struct sync *sync, uint64_t store);
 
-/* What this host has realised, and what it could flip to at once. */
+/* The generation that this host has realised, and the one that it could flip to at once. */
 uint32_t sync_policy_active(const struct sync *sync);
 uint32_t sync_policy_staged(const struct sync *sync);
 

@@ -5,8 +5,8 @@
 
 /* ---- Texts ----------------------------------------------------------------------------------- */
 
-/* How long the UTF-8 character is that begins with `byte`, and the least that it may mean: a longer
- * form of less is none. */
+/* Returns the length of the UTF-8 character that begins with `byte`, or 0. *least is the lowest
+ * code point allowed at that length, which rules out overlong forms. */
 static size_t character_length(uint8_t byte, uint32_t *least)
 {
 	if (byte < 0x80) {

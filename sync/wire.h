@@ -14,7 +14,7 @@
  */
 
 #define WIRE_VERSION	1
-#define WIRE_OLDEST	1 /* oldest version that can read what we write */
+#define WIRE_OLDEST	1 /* oldest version that can read our packets */
 #define WIRE_DATAGRAM	1200
 #define WIRE_FRAME	60000
 #define WIRE_TEXT_LEN	64 /* with the NUL */
@@ -64,7 +64,7 @@ static inline void put_bytes(struct writer *writer, const void *bytes, size_t nr
 	writer->at += nr;
 }
 
-/* An empty slice may have no address, and that plus 0 is not defined. */
+/* An empty slice may be NULL, and NULL + 0 is undefined. */
 static inline void reader_init(struct reader *reader, const void *bytes, size_t nr)
 {
 	*reader = (struct reader){.at = bytes, .end = nr ? (const uint8_t *)bytes + nr : bytes};
@@ -109,16 +109,16 @@ WIRE_INTEGER(uuid, struct uuid)
 /* UTF-8 without control characters: texts of other hosts end up in JSON, on terminals and in
  * logs. */
 bool text_valid(const void *text, size_t nr);
-/* At most WIRE_TEXT_LEN - 1 bytes that are valid. `text` of get_text has room for WIRE_TEXT_LEN. */
+/* A valid text of at most WIRE_TEXT_LEN - 1 bytes. get_text needs room for WIRE_TEXT_LEN. */
 void put_text(struct writer *writer, const char *text);
 void get_text(struct reader *reader, char *text);
 
-/* u16 length and bytes; the slice points into what is read. */
+/* u16 length and bytes. The slice points into the reader's buffer. */
 void put_slice(struct writer *writer, struct slice slice);
 void get_slice(struct reader *reader, struct slice *slice);
 
-/* A TLV is written between begin and end. end() returns false, and takes the whole TLV back, if it
- * did not fit; what was written before stays. */
+/* Write a TLV between these two calls. If it did not fit, tlv_end removes it and returns false.
+ * Earlier TLVs stay. */
 uint8_t *tlv_begin(struct writer *writer, uint16_t type);
 bool tlv_end(struct writer *writer, uint8_t *begin);
 
