@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * churn GROUP: addresses that join and leave a group, one change a request, as dfwctl asks dfwd for
- * it. Prints what came of it as JSON.
+ * churn GROUP: makes addresses join and leave a group, one change a request, as dfwctl would.
+ * Prints the results as JSON.
  *
  *   --instance NAME   (default)
- *   --base ADDRESS    the first of the addresses, IPv4 (198.18.0.0)
- *   --addresses N     how many there are; which one changes next is by chance (10000)
+ *   --base ADDRESS    the first address, IPv4 (198.18.0.0)
+ *   --addresses N     how many addresses; each change picks one at random (10000)
  *   --rate N          changes a second; 0: as fast as answers come (1000)
  *   --seconds N       how long (5)
- *   --clear           in the end all of them leave, in one request
+ *   --clear           remove all addresses at the end, in one request
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -77,7 +77,7 @@ static uint32_t below(struct churn *churn, uint32_t limit)
 	return (uint32_t)((churn->random * 0x2545f4914f6cdd1dULL) >> 32) % limit;
 }
 
-/* Takes the list over. */
+/* Takes ownership of `members`. */
 static void ask(struct churn *churn, bool add, json_t *members)
 {
 	json_t *request =

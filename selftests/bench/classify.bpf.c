@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The datapath's own classifier, run over an array of headers instead of traffic: to compare its
- * verdicts, and to tell what one costs. `touch` does all but the classifying, so that the
- * difference of both is the classifier alone.
+ * Runs the datapath's classifier over an array of headers, to check its verdicts and measure its
+ * cost. `touch` does everything except classify, so the difference between the two is the cost of
+ * the classifier alone.
  */
 #include "../../bpf/classify.h"
 #include "classify.h"

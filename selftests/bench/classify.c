@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * classify FILE...: what the classifier costs in the kernel, in nanoseconds a decision, for each
- * policy or ClassBench rule set: where each is made, and where those that were made before are
- * remembered, as they are in traffic. Prints a table, or with --json an object for each file, one a
- * line.
+ * classify FILE...: measures the classifier in the kernel, in nanoseconds a decision, for each
+ * policy or ClassBench rule set. It measures without the cache of decisions, and with it, as in
+ * real traffic. Prints a table, or with --json an object for each file, one a line.
  *
  *   --headers N   different headers, decided in turn (65536)
- *   --rounds N    the best of so many (5)
- *   --rules N     of a ClassBench rule set the first N rules only
+ *   --rounds N    the best of N rounds (5)
+ *   --rules N     only the first N rules of a ClassBench rule set
  *   --json
  *
  * A file *.rules is ClassBench's, see selftests/lib/rulegen.h: its headers lie on the edges of its
@@ -159,7 +158,7 @@ static void rule_header(struct rulegen *generator, const struct subject *subject
 	};
 }
 
-/* One that the policy names, or one near it. */
+/* Returns an address that the policy names, or one near it. */
 static struct dfw_addr near_address(struct rulegen *generator, const struct compiled *compiled)
 {
 	size_t nr = compiled->nr_exact + compiled->nr_prefixes4, at;
@@ -194,7 +193,7 @@ static void policy_header(struct rulegen *generator, const struct compiled *comp
 	addr_parse("192.0.2.1", &header->local);
 }
 
-/* Fills in the headers, and for rules what a scan says of each. */
+/* Fills in the headers. For a ClassBench set, `wanted` gets the verdicts of a linear scan. */
 static int make_headers(struct subject *subject, size_t nr, uint32_t *wanted)
 {
 	struct rulegen generator;
@@ -242,8 +241,8 @@ static size_t row_bytes(const struct compiled_ruleset *ruleset)
 }
 
 struct cost {
-	double made;	   /* each decision */
-	double remembered; /* where it was made before, and not forgotten since */
+	double made;	   /* without the cache of decisions */
+	double remembered; /* with the cache */
 };
 
 static void print(const struct subject *subject, const struct options *options,

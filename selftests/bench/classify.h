@@ -4,19 +4,19 @@
 
 #include <dfw/types.h>
 
-/* What classify.bpf.c and who runs it agree on. */
+/* Definitions that classify.bpf.c shares with user space. */
 
 #define CLASSIFY_HEADERS 262144
 #define CLASSIFY_NOTHING 0xffffffffU /* no rule was asked for */
 
-/* What of a packet decides about its rule. Host byte order. */
+/* The fields of a packet that rules match. Host byte order. */
 struct classify_header {
 	struct dfw_addr local;
 	struct dfw_addr remote;
 	__u16 source_port;
 	__u16 destination_port;
 	__u8 protocol;
-	__u8 own; /* the local address is the port's */
+	__u8 own; /* the local address is the vport's */
 	__u8 icmp_type;
 	__u8 icmp_code;
 };

@@ -9,15 +9,15 @@ FLOWS = {"1": 1, "1k": 1 << 10, "100k": 1 << 17, "1M": 1 << 20}   # powers of tw
 RULES = {"1": 1, "10": 10, "100": 100, "1k": 1000, "10k": 10000}
 NEW_SOURCE = "10.160.0.1"
 DENIED = 9   # a port that no rule opens
-DRAWS = 3    # hosts of one kind, see Row; on those of dfw are ports with these flows
+DRAWS = 3    # hosts of each kind, see Row; dfw's hosts have vports with these flows
 SEVERAL = ["1", "1k", "100k"]
 
 
 class Row:
-    """What is measured once a round. `frames` is how many at a time; `engine`, `load` and `size`
-    name it in JSON. The cost of writing such frames and dropping them at once (engine injector) is
-    not in it. Where the kernel has laid the devices, programs and tables of a host is worth 20 ns:
-    so there may be several `hosts`, which take turns."""
+    """A measurement that is taken once a round. `frames` sets how many frames it sends; `engine`,
+    `load` and `size` name it in JSON. The injector's own cost (engine injector) is subtracted. The
+    placement of a host's devices, programs and tables in kernel memory changes the result by 20 ns,
+    so several `hosts` may take turns."""
 
     def __init__(
         self, name, hosts, port, engine, load, size=None, frames=1.0, after=None, **options
@@ -141,7 +141,7 @@ class Frames:
     # ---- nftables ----
 
     def nftables(self):
-        """A namespace for each set of rules: those of one must not slow another."""
+        """Each rule set gets its own namespace, so that it does not slow the others."""
         for label, count in self.flows.items():
             host = Host("ne" + label, ["a"])
             nft(host, rules_of(1))
@@ -171,7 +171,7 @@ class Frames:
     # ---- dfw ----
 
     def dfw(self, way, mode):
-        """One host with all ports. way: tc (no uplink), fp (fast path in tc), xdp (XDP on the
+        """One host with all vports. way: tc (no uplink), fp (fast path in tc), xdp (XDP on the
         uplink and the fast path)."""
         deep = {"e" + label: count for label, count in self.flows.items()}
         new = ["n" + label for label in self.rules] if way == "tc" else []
@@ -269,8 +269,8 @@ class Frames:
         for i in range(self.options.rounds + 1):   # the first round warms up
             progress(f"round {i} of {self.options.rounds}")
             for row in list(self.rows):
-                # Machines have slow minutes: each row of a firewall is compared with the bridge of
-                # that very moment.
+                # A machine's speed drifts, so each firewall row is compared with the bridge
+                # measured at the same moment.
                 bridge = (
                     bridges.get("in" if row.load == "new" else row.load)
                     if row.engine not in ("injector", "bridge")

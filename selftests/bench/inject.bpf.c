@@ -38,7 +38,7 @@ struct {
 	__type(value, __u32);
 } hook SEC(".maps");
 
-/* How many frames have come to their end. */
+/* The number of frames that have arrived. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);
@@ -58,7 +58,7 @@ struct frame {
 
 _Static_assert(sizeof(struct frame) == INJECT_FRAME_BYTES, "the frame is full");
 
-/* Who speaks to whom. Host byte order. */
+/* The two ends of a frame. Host byte order. */
 struct talk {
 	__u32 source;
 	__u32 destination;
@@ -68,7 +68,7 @@ struct talk {
 
 /* ---- Sums ------------------------------------------------------------------------------------ */
 
-/* Of numbers in host byte order, so that nothing that was just written need be read again. */
+/* Checksums are computed from values in host byte order, to avoid reading the frame back. */
 
 static __always_inline __u32 halves(__u32 word)
 {
@@ -117,7 +117,7 @@ static __always_inline void write_udp(struct frame *frame, const struct talk *ta
 	frame->udp.len = bpf_htons(sizeof(frame->bytes));
 }
 
-/* Its checksum is right, or the firewall would drop it for that. */
+/* The SYN needs a correct checksum, or the firewall would drop it. */
 static __always_inline void write_syn(struct frame *frame, const struct talk *talk, __u32 seq)
 {
 	const __u16 window = 64240, offset_flags = sizeof(frame->tcp) / 4 << 12 | 0x02;
@@ -134,7 +134,7 @@ static __always_inline void write_syn(struct frame *frame, const struct talk *ta
 				    talk->destination_port + halves(seq) + offset_flags + window);
 }
 
-/* splitmix64 (Vigna): every number looks like chance, and the same flood comes again. */
+/* splitmix64 (Vigna): the numbers look random, and the flood is repeatable. */
 static __always_inline __u64 scramble(__u64 n)
 {
 	n += 0x9e3779b97f4a7c15ULL;
@@ -150,7 +150,8 @@ static __always_inline void write_flow(struct frame *frame, __u64 number)
 	__u16 port;
 
 	if (config.scattered)
-		flow *= 2654435761U; /* Knuth: an odd multiplier visits every flow of a power of two */
+		/* Knuth: an odd multiplier visits every flow if their number is a power of two. */
+		flow *= 2654435761U;
 	if (config.flows)
 		flow %= config.flows;
 	outside = config.first_address + flow / INJECT_PORTS;
@@ -232,8 +233,7 @@ int inject(struct xdp_md *ctx)
 	}
 }
 
-/* What the last frame has become is still under way: the kernel gives the program a copy to write
- * to. */
+/* The previous clone is still in flight, so the kernel gives the program a copy to write to. */
 SEC("tc")
 int inject_clones(struct __sk_buff *skb)
 {
@@ -261,8 +261,7 @@ int sink(struct xdp_md *ctx)
 	return XDP_DROP;
 }
 
-/* Loses what a flood from 11.0.0.0/8 sends, behind the firewall: the stack of a VM would be slower
- * than that ... */
+/* Discards a flood from 11.0.0.0/8 behind the firewall. A VM's stack would be the bottleneck. */
 SEC("tc")
 int swallow(struct __sk_buff *skb)
 {
@@ -274,7 +273,7 @@ int swallow(struct __sk_buff *skb)
 	return octet == 11 ? TC_ACT_SHOT : TC_ACT_OK;
 }
 
-/* ... and what it is answered, before it. */
+/* Discards the answers to that flood, in front of the firewall. */
 SEC("xdp")
 int swallow_answers(struct xdp_md *ctx)
 {
@@ -286,14 +285,14 @@ int swallow_answers(struct xdp_md *ctx)
 	return bpf_ntohl(frame->ip.daddr) >> 24 == 11 ? XDP_DROP : XDP_PASS;
 }
 
-/* A firewall that does nothing: what any program on this hook costs. */
+/* A firewall that does nothing: the base cost of any program on this hook. */
 SEC("tc")
 int nothing(struct __sk_buff *skb)
 {
 	return TC_ACT_OK;
 }
 
-/* Past the bridge, without a look. */
+/* Redirects past the bridge without reading the frame. */
 SEC("tc")
 int forward(struct __sk_buff *skb)
 {

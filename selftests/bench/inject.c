@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * inject OBJECT COMMAND [options]: frames as if a device of this network namespace had received
- * them.
+ * inject OBJECT COMMAND [options]: injects frames as if a device of this network namespace had
+ * received them.
  *
  *   measure     sends frames; prints nanoseconds a frame, how many were sent, and how many have
  *               arrived at --arrived
@@ -9,16 +9,16 @@
  *               second; prints how many flows
  *   flood       sends TCP SYNs from all over the /8 of --from, for --seconds; prints how many a
  *               second
- *   sink        pins what counts and drops frames in the folder --pin: `sink`, an XDP program, and
- *               `arrived`
- *   forward     from now on sends what comes in on --dev straight to --target, in tc
+ *   sink        pins `sink`, an XDP program that counts and drops frames, and its map `arrived` in
+ *               the folder --pin
+ *   forward     from now on redirects frames from --dev straight to --target, in tc
  *   way         prints how this kernel lets frames be injected: "live frames", or "clones"
  *
  *   --dev IF          frames from outside come in here
  *   --port IF         the VM's device on the host: its answers come in here (establish)
  *   --outside MAC     --mac MAC --ip ADDRESS --udp PORT    the two ends, outside and VM
  *   --from ADDRESS    first address outside
- *   --flows N         that many flows in turn; 0: each frame is of a new one
+ *   --flows N         that many flows in turn; 0: each frame starts a new flow
  *   --begin N         number of the first flow (so that new flows are new)
  *   --from-vm         the VM's frames: they come in on --dev, too (measure)
  *   --listed FILE     frames as an array of struct inject_header says, in turn
@@ -27,15 +27,14 @@
  *   --seconds N --rate N    how long, and how many a second; 0: as fast as it goes
  *   --arrived FILE    the pinned map of a sink
  *
- * Where frames go, without one of these into the stack:
+ * Frames go into the stack, unless one of these options is given:
  *   --hook            to the XDP program of --dev, as its driver would call it
- *   --target IF       to this device. One of a veth pair hands them to the other: its driver's hook
- *                     meets them.
+ *   --target IF       to this device; a veth hands them to the XDP hook of its peer
  *   --drop            nowhere
  *
- * --clones: as clones of a packet that are sent out of --dev (and --port), each the other end of a
- * cable to a device that is to receive them. That works on every kernel; --hook then says nothing
- * new, and --target is refused.
+ * --clones sends clones of a packet out of --dev (and --port), which then name the peers of the
+ * receiving devices. This works on every kernel; --hook then has no effect, and --target is
+ * refused.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -56,8 +55,8 @@
 #include "inject.h"
 
 #define BATCH	     64
-#define FLOOD_FRAMES 2048	/* between two looks at the clock ... */
-#define FLOOD_MOST   (1U << 18) /* ... and as fast as it goes: to begin a run takes 20 ms */
+#define FLOOD_FRAMES 2048	/* frames between two reads of the clock */
+#define FLOOD_MOST   (1U << 18) /* without a rate limit: starting a run takes 20 ms */
 #define SECOND_NS    1000000000ULL
 #define SETTLE_MS    200   /* for frames that are under way */
 #define CHUNK	     16384 /* questions before their answers: they fit a table of half-open flows */
@@ -171,7 +170,7 @@ static void injector_open(struct injector *injector, const struct options *optio
 	bpf_object__for_each_program(program, injector->object)
 	{
 		bpf_program__set_autoload(program, strcmp(bpf_program__name(program), name) == 0);
-		/* dfw's takes large frames in pieces; who calls it must, too. */
+		/* dfw's XDP program accepts multi-buffer frames, so its caller must too. */
 		if (options->config.fate == INJECT_HOOK && !options->clones)
 			bpf_program__set_flags(program, BPF_F_XDP_HAS_FRAGS);
 	}
@@ -189,7 +188,7 @@ static void configure(const struct injector *injector, const struct inject_confi
 	__u32 key = 0;
 
 	if (bpf_map_update_elem(injector->config, &key, config, 0) < 0)
-		fail("cannot tell the program what to send");
+		fail("cannot configure the program");
 }
 
 static void find_hook(const struct injector *injector, unsigned int device)
@@ -237,7 +236,7 @@ static int send_live(const struct injector *injector, unsigned int device, unsig
 	return bpf_prog_test_run_opts(injector->program, &options);
 }
 
-/* The stack has its turn when a run ends: so a run is a batch. */
+/* The stack processes frames only when a run ends, so each run is one batch. */
 static int send_clones(const struct injector *injector, unsigned int frames)
 {
 	unsigned char frame[INJECT_FRAME_BYTES] = {[12] = ETH_P_IP >> 8, [14] = 0x45};
@@ -254,9 +253,9 @@ static int send_clones(const struct injector *injector, unsigned int frames)
 	return r;
 }
 
-/* Sends frames from config->next on. Returns the nanoseconds until frame config->timed, if that is
- * among them: to begin and to end a run of live frames takes the kernel 20 ms, which are no
- * frame's. */
+/* Sends frames from config->next on. Returns the nanoseconds until frame config->timed, if the run
+ * includes it. This leaves out the 20 ms that the kernel takes to start and end a run of live
+ * frames. */
 static unsigned long long run(struct injector *injector, struct inject_config *config,
 			      unsigned int device, unsigned int frames)
 {
@@ -270,7 +269,7 @@ static unsigned long long run(struct injector *injector, struct inject_config *c
 			      : send_live(injector, device, frames)) < 0)
 		fail(injector->clones ? "BPF_PROG_RUN" : "BPF_PROG_RUN with live frames");
 	if (bpf_map_lookup_elem(injector->config, &key, &after) < 0)
-		fail("cannot ask the program what it sent");
+		fail("cannot read the program's results");
 	if (after.next - config->next < frames) {
 		fprintf(stderr, "inject: %u frames asked for, %llu sent\n", frames,
 			(unsigned long long)(after.next - config->next));
@@ -317,7 +316,7 @@ static void measure(struct injector *injector, const struct options *options)
 	printf("%.1f %u %llu\n", (double)took / timed, frames, count);
 }
 
-/* Sleeps until then, but for the last of it, for which a sleep is too coarse. */
+/* Sleeps until shortly before `then` and spins for the rest, because a sleep is too coarse. */
 static void wait_until(unsigned long long then)
 {
 	unsigned long long now = now_ns();
@@ -363,7 +362,7 @@ static void flood(struct injector *injector, const struct options *options)
 	struct inject_config config = options->config;
 	sigset_t signals;
 
-	/* Not within a run, which it would cut short. */
+	/* The signal would cut a run short, so block it. */
 	sigemptyset(&signals);
 	sigaddset(&signals, SIGTERM);
 	sigprocmask(SIG_BLOCK, &signals, NULL);

@@ -4,9 +4,9 @@
 
 #include <linux/types.h>
 
-/* What inject.c and its BPF programs agree on. */
+/* Definitions that inject.c shares with its BPF programs. */
 
-/* What a network card gets of a smallest frame, without its checksum. */
+/* The smallest Ethernet frame, without its checksum. */
 #define INJECT_FRAME_BYTES 60
 
 /* Flow i is between address first_address + i / INJECT_PORTS, port INJECT_FIRST_PORT + i %
@@ -26,19 +26,18 @@ struct inject_header {
 	__u8 zero[3];
 };
 
-/* What the frames are. */
 enum inject_kind {
-	INJECT_FLOWS, /* UDP without a checksum: nobody has one to verify (a card would have done it) */
-	INJECT_SYNS,   /* TCP SYNs to vm_port, from random ports and addresses of first_address/8 */
+	INJECT_FLOWS,  /* UDP without a checksum, which a real card would have verified */
+	INJECT_SYNS,   /* TCP SYNs to vm_port, from random sources in first_address/8 */
 	INJECT_LISTED, /* as the list says */
 };
 
-/* What becomes of them. */
+/* Where the frames go. */
 enum inject_fate {
 	INJECT_PASS,	 /* into the stack, as if the device had received them */
 	INJECT_HOOK,	 /* to the device's XDP program, as its driver would call it */
 	INJECT_REDIRECT, /* to device `target`, as an XDP program does */
-	INJECT_DROP,	 /* nothing: what the injector itself costs */
+	INJECT_DROP,	 /* nowhere: measures the injector itself */
 };
 
 struct inject_config {
@@ -51,13 +50,14 @@ struct inject_config {
 	__u8 kind;	     /* enum inject_kind */
 	__u8 fate;	     /* enum inject_fate */
 	__u8 from_vm;	     /* the answer instead of the question */
-	__u8 scattered;	     /* flows in an order that caches do not like */
+	__u8 scattered;	     /* visit the flows in an order that defeats caches */
 	__u8 zero[2];
-	__u32 flows;	/* in turn; 0: each frame is of a new one */
+	__u32 flows;	/* used in turn; 0: each frame starts a new flow */
 	__u64 next;	/* number of the next frame */
-	__u64 timed;	/* number of the first frame whose time is not taken any more */
-	__u64 first_ns; /* when the frame `next` was written: CLOCK_MONOTONIC ... */
-	__u64 timed_ns; /* ... and when `timed` was: all before has arrived, where that is on this CPU */
+	__u64 timed;	/* number of the first frame that is not timed */
+	__u64 first_ns; /* when frame `next` was written, CLOCK_MONOTONIC */
+	/* when frame `timed` was written; earlier frames on this CPU have arrived by then */
+	__u64 timed_ns;
 };
 
 #endif

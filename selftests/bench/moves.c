@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * moves RUNS FLOWS DELTA VPORT HOST... : moves a vport with FLOWS established flows of strict TCP
- * between two hosts of a cluster, RUNS times, there and back, and compares what both kernels have
- * each time.
+ * between two hosts of a cluster, RUNS times, there and back, and compares the flows of both
+ * kernels after each move.
  *
- * A HOST is NAME:INSTANCE:NAMESPACE:DEVICE:PID, the PID that of its dfwsyncd. Before each start
- * DELTA flows get a segment, while the source's dfwsyncd stands still: all of them are left for the
- * final delta. selftests/bench/moves.sh calls this.
+ * A HOST is NAME:INSTANCE:NAMESPACE:DEVICE:PID, with the PID of its dfwsyncd. Before each start
+ * DELTA flows get a segment, while the source's dfwsyncd is stopped, so all of them are left for
+ * the final delta. selftests/bench/moves.sh calls this.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -89,7 +89,7 @@ static struct host read_host(char *text)
 	return host;
 }
 
-/* Of all threads of its dfwsyncd, in seconds. */
+/* The CPU time of all threads of the host's dfwsyncd. */
 static double cpu_seconds(const struct host *host)
 {
 	char path[64], text[1024];
@@ -155,7 +155,7 @@ static struct dfw_flow_key key_of(uint32_t i)
 	return key;
 }
 
-/* As the datapath would have it after SYN, SYN,ACK and ACK. */
+/* Returns a flow in the state after SYN, SYN,ACK and ACK. */
 static struct dfw_flow established(uint64_t now_ns)
 {
 	const struct dfw_leg leg = {
@@ -226,7 +226,7 @@ static void put_flows(const struct host *host, const char *vport, uint32_t flows
 	close(state_map);
 }
 
-/* A segment of each of `nr` flows from `first` on, through the datapath. */
+/* Sends a segment through the datapath for each of `nr` flows, starting at `first`. */
 static void touch(const struct host *host, uint32_t *seqs, uint32_t flows, uint32_t first,
 		  uint32_t nr)
 {
@@ -310,7 +310,7 @@ static bool same_flow(const struct dfw_flow *a, const struct dfw_flow *b)
 	       memcmp(a->legs, b->legs, sizeof(a->legs)) == 0;
 }
 
-/* How many of the source's flows the destination does not have, or has otherwise. */
+/* Counts the source's flows that are missing or different at the destination. */
 static size_t lost(const struct element *source, size_t nr_source, const struct element *there,
 		   size_t nr_there)
 {
@@ -344,7 +344,7 @@ static int compare_ms(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* By the nearest rank: the least that so many hundredths of them do not exceed. */
+/* Uses the nearest-rank method. */
 static double percentile(struct samples *samples, size_t hundredths)
 {
 	size_t rank = (samples->nr * hundredths + 99) / 100;
@@ -362,7 +362,7 @@ static void must(int r, const char *step, const struct dfw_move *move)
 }
 
 struct measured {
-	/* As whoever calls sees it, and what of it passed in dfwsyncd. */
+	/* Times as the caller sees them; *_inside is the part spent in dfwsyncd. */
 	struct samples prepare, start, start_inside, activate, activate_inside, both, both_inside;
 	size_t lost, flows;
 	double cpu_from, cpu_to; /* seconds, while preparing */
@@ -452,7 +452,7 @@ int main(int argc, char **argv)
 	snprintf(what, sizeof(what), "start, with %u flows left to tell", delta);
 	print_samples(what, &measured.start_inside);
 	print_samples("activate", &measured.activate_inside);
-	print_samples("both: what the firewall adds", &measured.both_inside);
+	print_samples("both: added by the firewall", &measured.both_inside);
 	print_samples("both, with the calls of a hook", &measured.both);
 	print_samples("prepare, until it is safe", &measured.prepare);
 	printf("%.0f flows/s while preparing (median); a core: %.0f/s told, %.0f/s taken\n",

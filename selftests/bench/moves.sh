@@ -44,7 +44,7 @@ vport() {
     until_true 10 grep -q '"active"' <(ctl_on a -j migrate status vm1)
 }
 must "a vport" vport
-# Hosts share no processors: else both ends may wait for one of two while the other idles.
+# Give each host its own processor. Otherwise both may wait for the same one while the other idles.
 apart() {
     local cpu=0 host
     (($(nproc) > 1)) || return 0

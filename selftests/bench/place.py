@@ -59,8 +59,8 @@ def clean_up():
 
 
 class Host:
-    """A host: a bridge with an uplink and the devices of its ports. Behind the cables lies another
-    namespace, where frames end."""
+    """A bridge with an uplink and the devices of its vports. The veth peers are in another
+    namespace, where the frames end."""
 
     def __init__(self, name, ports):
         self.name, self.space, self.far = name, f"{ID}{name}", f"{ID}{name}f"
@@ -86,7 +86,7 @@ class Host:
         )
 
     def cable(self, near, far, mac):
-        """What comes out of `far` is counted and dropped; a program there also lets XDP send to
+        """Counts and drops the frames that reach `far`. Its program also lets XDP send to
         `near`."""
         self.veth(near, self.far, far, mac)
         sh(f"ip -n {self.far} link set {far} up")
@@ -110,7 +110,7 @@ class Host:
         return f"10.98.0.{self.ports[port] + 1}"
 
     def inject(self, command, port, **options):
-        """Calls the injector for a port; options as inject.c says. Returns the numbers that it
+        """Calls the injector for a vport; options as inject.c says. Returns the numbers that it
         prints."""
         words = dict(
             dev="up0",
@@ -124,8 +124,7 @@ class Host:
         words.update({key.replace("_", "-").rstrip("-"): value for key, value in options.items()})
         space = self.space
         if CLONES and command != "forward":
-            # From the other ends of the cables: what a device gets from there its driver's hook
-            # meets, too.
+            # Send from the veth peers, so that the frames also pass the driver's hook.
             space = self.far
             words |= {
                 "dev": self.far_end(words["dev"]),
@@ -189,7 +188,7 @@ class RealHost(Host):
 
 
 def rules_of(nr, proto="udp", port=UDP):
-    """nr rules, of which the last one allows what is sent: (prefix or None, protocol, port)."""
+    """Returns nr rules as (prefix or None, protocol, port). The last allows the test traffic."""
     rules = [
         (f"10.{i // 250 % 250 + 1}.{i % 250}.0/24", "tcp" if i % 3 else "udp", 1000 + i % 60000)
         for i in range(nr - 1)
@@ -240,9 +239,8 @@ class Dfw:
             )
         DAEMONS.append(self)
         self.ctl("status", "--wait", "30")
-        self.policy(
-            {}
-        )  # the profiles: a table has the size of the profile with which its port comes
+        # Profiles come first: a vport's table is sized by its profile when the vport is added.
+        self.policy({})
         for port in host.ports:
             self.ctl(
                 "vport",

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
 """Rows with real ends: TCP connections a second, a TCP stream, request and response; and the costs
-of a flow, a port, a rule and a change."""
+of a flow, a vport, a rule and a change."""
 import glob
 import json
 import os
@@ -77,25 +77,24 @@ class Real:
         ]
 
     def streams(self):
-        """Gbit/s of each round, by host. One connection makes 10 Gbit/s and the next 30, whatever
-        is in between: the scheduler's choice of a place for its ends decides; and all drift within
-        a minute. So rounds are many and short. In each round all hosts have a connection of their
-        own, of cubic, which keeps to no pace, and the ratios within a round are compared. Two hosts
-        have no firewall: the figure cannot tell less than their distance from each other."""
+        """Returns the Gbit/s of each round, by host.
+
+        One connection reaches 10 Gbit/s and the next 30, depending on where the scheduler places
+        its ends, and all rates drift within a minute. So rounds are many and short, and only ratios
+        within a round are compared. Each host gets a new connection each round, with cubic, which
+        does not pace. Two hosts have no firewall: their difference shows the noise."""
         hosts = self.hosts | {"bridge, once more": self.again}
         got = {name: [] for name in STREAM_HOSTS}
         for i in range(STREAM_ROUNDS):
             progress(f"streams, round {i + 1}")
-            # Each in each place of the round as often as in the others: the first finds a colder
-            # machine.
+            # Rotate the order, because the first host of a round finds a colder machine.
             for name in STREAM_HOSTS[i % len(STREAM_HOSTS):] + STREAM_HOSTS[:i % len(STREAM_HOSTS)]:
                 got[name].append(self.stream(hosts[name]))
         return got
 
     def share(self):
-        """The part of a stream's time in which dfw's programs in tc run, their own clock included.
-        Other than a rate it does not depend on where the scheduler puts the ends: what a stream
-        loses beyond it, no program has taken."""
+        """Returns the share of a stream's time spent in dfw's tc programs, including the cost of
+        timing them. Unlike a rate, it does not depend on where the scheduler places the ends."""
         def run_ns():
             programs = json.loads(sh("bpftool -j prog show"))
             return sum(
@@ -159,20 +158,20 @@ def memlock(folder):
 
 
 def of_flows(folder):
-    """The same of the confirmed flows: their table, and what has found no room there."""
+    """Bytes of kernel memory for confirmed flows: their table and its overflow map."""
     maps = memlock(folder)
     return maps["flows"] + maps["more_flows"]
 
 
 def slab():
-    """Bytes of the kernel's slabs: what maps and the rest have taken."""
+    """Bytes in the kernel's slabs and per-CPU areas."""
     with open("/proc/meminfo", encoding="ascii") as file:
         info = {line.split(":")[0]: int(line.split()[1]) * 1024 for line in file}
     return info["Slab"] + info.get("Percpu", 0)
 
 
 def costs(options):
-    """Memory of a flow, a port and a rule, and the time of a policy change."""
+    """Memory of a flow, a vport and a rule, and the time of a policy change."""
     progress("memory, changes")
     flows = FLOWS["100k"] if options.quick else 2 * FLOWS["1M"]
     host = Host("mm", ["m", "n"])
@@ -183,7 +182,7 @@ def costs(options):
     host.inject("establish", "m", flows=flows)
     after, after_slab = of_flows(folder + "m"), slab()
     alive = json.loads(daemon.ctl("-j", "vport", "show", "m"))["flows"]
-    # What the map has taken beforehand is the flows' too: its pages.
+    # The map's preallocated pages count as memory of the flows, too.
     out = {"flows": alive, "bytes_a_flow_maps": round(after / alive, 1),
            "bytes_a_flow_slab": round((after_slab - before_slab + before) / alive, 1),
            "bytes_a_port": sum(memlock(folder + "n").values())}
@@ -199,7 +198,7 @@ def costs(options):
 
 
 def classifier(options):
-    """ns a decision in the kernel, for the ClassBench sets where they are."""
+    """Nanoseconds a decision in the kernel, for the ClassBench sets if they are present."""
     sets = sorted(
         glob.glob(
             os.path.join(os.environ.get("CLASSBENCH", ROOT + "/../shared/classbench"), "*.rules")

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What it costs the owner of a port to let its buddy have the flows, and how far behind that is:
-# replicate.sh [FLOWS A SECOND [SECONDS]]
+# replicate.sh [FLOWS A SECOND [SECONDS]]: measures the cost to a vport's owner of copying its flows
+# to the buddy, and the buddy's lag.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -54,7 +54,7 @@ while kill -0 "$injector" 2>/dev/null; do
     sleep 0.1
 done
 took=$(($(date +%s%N) - began))
-sleep 3 # flows younger than two seconds are not copied; what they take counts
+sleep 3 # flows are copied only after two seconds, and their cost counts too
 after=$(cpu_ns "${SYNCD_PIDS[a]}")
 after_other=$(cpu_ns "${SYNCD_PIDS[b]}")
 flows=$(ctl_on a -j vport show vm1 | jq .flows)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-"""What the bench says: the table, the targets, the comparison with a baseline."""
+"""The bench's output: the table, the targets, the comparison with a baseline."""
 
 
 def number(value, width, digits=2):
@@ -54,7 +54,7 @@ def table(out):
 # ---- targets -------------------------------------------------------------------------------------
 
 def figures(out):
-    """(what, figure, limit, True when less is better) for all that was measured."""
+    """Yields (name, figure, limit, True when less is better) for each measured target."""
     by = {(r["engine"], r["load"], r["size"]): r for r in out["frames"]}
 
     def ratio(engine, load, size=None):
@@ -103,7 +103,7 @@ def figures(out):
     new = by.get(("dfw", "new", "10")) or by.get(("dfw", "new", "1"))
     for name, ns in sets.items():
         if new and len(ns) == 2 and "10k" in name:
-            # The rest of what a new flow costs is the same.
+            # The other costs of a new flow stay the same.
             yield f"new flow, {name}: all rules / the first 10", (
                 new["ns"] - ns[True] + ns[False]
             ) / new["ns"], 1.5, True
@@ -132,8 +132,7 @@ def ratios(name, before, after):
 
 
 def compare(old, new):
-    """Ratios of now to then, in units of that run's own bridge: another machine, or another day, is
-    no difference."""
+    """Compares two runs, each in units of its own bridge, so that machine and day cancel out."""
     then = {row["name"]: row for row in old["frames"]}
     print(f"{'now / then, each in units of its own bridge':46} {'then':>8} {'now':>8} {'ratio':>8}")
     for row in new["frames"]:

@@ -31,7 +31,7 @@ default out allow
 talk: allow in service tcp 7000"
 }
 
-# Its vport goes, and the hooks do nothing; or both are there.
+# `without` removes the guest's vport and empties the hooks. `with` restores both.
 without() {
     local host
     ctl_on "$WHERE" vport del web >/dev/null 2>&1

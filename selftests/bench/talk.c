@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * talk serve PORT                       accepts connections, answers each line or byte string with
- *                                       itself, closes when the client does
- * talk connect ADDRESS PORT SECONDS     opens a connection, sends a byte, hears it, closes, again
- *                                       and again: connections a second
- * talk ask ADDRESS PORT SECONDS         one connection, a byte there and back again and again:
- *                                       median and 99th percentile in us
+ * Real clients and servers for the bench, so that the figures include the network stacks.
  *
- * Real ends for the bench: what a user's clients and servers feel, stacks included.
+ * talk serve PORT                     an echo server; closes when the client does
+ * talk connect ADDRESS PORT SECONDS   connects, exchanges a byte and closes, in a loop; prints
+ *                                     connections a second
+ * talk ask ADDRESS PORT SECONDS       exchanges a byte in a loop on one connection; prints the
+ *                                     median and the 99th percentile in us
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -53,7 +52,7 @@ static void watch(int epoll, int fd)
 		fail("epoll");
 }
 
-/* One client's turn. The client closes first, so that the times to wait are on its side. */
+/* Serves one client. The client closes first, so that TIME_WAIT is on its side. */
 static void answer(int fd)
 {
 	char bytes[256];
@@ -115,7 +114,7 @@ static void there_and_back(int fd)
 		fail("the connection broke");
 }
 
-/* Closed by a reset: ports would be used up by connections that wait otherwise. */
+/* Closes with a reset. Otherwise connections in TIME_WAIT would use up the ports. */
 static void hang_up(int fd)
 {
 	const struct linger linger = {.l_onoff = 1};

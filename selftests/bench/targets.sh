@@ -1,14 +1,14 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Sourced by benches that have targets: prints what was asked for, what came out, and whether that
-# is it. MISSED counts.
+# Sourced by benches that have targets. Prints each target, the measured figure, and whether the
+# target is reached. MISSED counts the misses.
 MISSED=0
 
 targets_begin() {
     printf '\n%-58s %12s %12s\n' "target" "figure" "reached"
 }
 
-# at_most WHAT LIMIT FIGURE UNIT, at_least the same
+# at_most NAME LIMIT FIGURE UNIT; at_least takes the same arguments
 at_most() {
     target "$1, at most $2 $4" "$3" "$4" \
         "$(awk -v f="$3" -v l="$2" 'BEGIN { print (f <= l ? "yes" : "no") }')"

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * What the transport between two hosts does a second: two processes on the loopback device,
+ * Measures the throughput of the transport between two hosts: two processes on the loopback device,
  * everything sealed.
  *
  *	xport [SECONDS]
  *
  * Frames of 60,000 bytes hold flow records, encoded by the sender and decoded by the receiver, as
- * in a move. The CPU time is that of each process with nanomsg's thread in it.
+ * in a move. The CPU time is that of each process including nanomsg's thread.
  */
 #include <poll.h>
 #include <sys/resource.h>
@@ -43,7 +43,7 @@ struct host {
 	bool answered;
 };
 
-/* What a process has measured, for the other one to print. */
+/* The results of one process, which another process prints. */
 struct figures {
 	uint64_t messages;
 	uint64_t records;
@@ -118,8 +118,7 @@ static size_t encode(uint8_t *bytes, uint64_t *next)
 	begin = tlv_begin(&writer, MESSAGE_FLOWS);
 	put_flows_head(&writer, &head);
 	do {
-		/* Nothing in it is small or zero by chance: the encoding is as long as it gets in
-		 * earnest. */
+		/* Avoid small and zero values, so that the encoding is as long as in real use. */
 		for (size_t i = 0; i < sizeof(record.key); i++)
 			((uint8_t *)&record.key)[i] = (uint8_t)(*next >> i % 4 * 8 | 0x11);
 		memset(record.legs, (int)(*next | 0x21), sizeof(record.legs));
@@ -175,7 +174,7 @@ static void send_some(struct host *host)
 			serve(host, 10);
 		break;
 	case DATAGRAMS:
-		/* Full connections drop: the receiver counts. */
+		/* A full connection drops messages, so the receiver does the counting. */
 		for (int i = 0; i < 50; i++)
 			xport_send(host->xport, 2, bytes, WIRE_DATAGRAM);
 		break;
@@ -236,7 +235,7 @@ static struct figures run_host(uint32_t id, struct identity *identity, enum load
 	return figures;
 }
 
-/* nanomsg does not live through a fork: each host is a child that has never seen it. */
+/* nanomsg does not survive a fork, so each host is a child of a process that never used it. */
 static pid_t start_host(uint32_t id, const struct identity *identity, enum load load, int64_t ms,
 			int *result)
 {
@@ -289,8 +288,8 @@ static void print_handshakes(struct test_cluster *cluster)
 
 	crypto_scalarmult_base(point, a->secret.bytes);
 	for (; now_ms() < begin + 500; nr++) {
-		/* What the one that answers does: two signatures looked at, one made, two
-		 * multiplications. */
+		/* The responder's work: it verifies two signatures, signs once and multiplies
+		 * twice. */
 		certificate_open(&certificate, a->certificate.bytes, a->certificate.nr);
 		certificate_open(&certificate, a->certificate.bytes, a->certificate.nr);
 		crypto_sign_detached(signature, NULL, point, sizeof(point), a->secret.bytes);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The datapath's classifier, as the kernel runs it, against a scan over the rules: on rule sets of
- * ClassBench's shape that are made here, and on those of ClassBench itself where they are at hand.
+ * Compares the classifier in the kernel with a linear scan of the rules. It uses generated rule
+ * sets of ClassBench's shape, and ClassBench's own if they are present.
  *
  * DFW_CLASSBENCH is the folder of ClassBench's *.rules (../shared/classbench).
  */
@@ -38,7 +38,7 @@ static struct compiled *compile(const struct rulegen_rule *rules, size_t nr, str
 	return compiled;
 }
 
-/* Headers on the edges of the rules, and what a scan says of each. */
+/* Makes headers on the edges of the rules. `wanted` gets the verdicts of a linear scan. */
 static void make_headers(const struct rulegen_rule *rules, size_t nr,
 			 struct classify_header *headers, uint32_t *wanted)
 {
@@ -74,8 +74,7 @@ static bool compare(const struct compiled *compiled, const struct rulegen_rule *
 	if (classifier_open(compiled, &classifier) < 0 ||
 	    classifier_headers(classifier, headers, HEADERS) < 0)
 		return false;
-	/* Each decided, then decided and remembered, then remembered where it was not pushed
-	 * out. */
+	/* Three rounds: without the cache, with an empty cache, and with a filled one. */
 	for (int round = 0; round < 3; round++) {
 		if ((round == 1 && classifier_remember(classifier, true) < 0) ||
 		    classifier_decide(classifier, compiled->vports[0].ruleset[DFW_IN], verdicts) <

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The tables of flows (bpf/table.h) under the kernel's own concurrency: a thread on each CPU sends
- * packets of few flows through the datapath by BPF_PROG_RUN, while another sweeps and kills; then a
- * checker looks at what is left. The tables are so small that flows give way to each other and lie
- * elsewhere.
+ * Tests the flow tables (bpf/table.h) under real concurrency. A thread on each CPU sends packets of
+ * a few flows through the datapath by BPF_PROG_RUN, while another thread sweeps and kills. Then the
+ * tables are checked. They are so small that flows are evicted and become strays.
  *
  * Usage: hammer [OBJECT [SECONDS]]
  */
@@ -27,8 +26,8 @@
 #define CROWD	    9
 #define MAX_THREADS 16
 
-/* In the first, flows come and go; in the second, half-open ones push each other out of one bucket;
- * in the third they stay, and so does all that is counted of them. */
+/* RESTLESS: flows come and go. CROWDED: half-open flows evict each other from one bucket. STEADY:
+ * flows stay, and so do their counters. */
 enum { PORT_RESTLESS, PORT_CROWDED, PORT_STEADY, NR_PORTS };
 
 static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
@@ -63,7 +62,7 @@ static uint32_t below(uint64_t *state, uint32_t limit)
 	return (uint32_t)((*state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
 }
 
-/* Packets of a flow are all of one length, which no other flow's have. */
+/* Each flow has a packet length of its own. */
 static struct frame packet(bool out, uint32_t flow)
 {
 	struct frame f = frame_ip(out ? &vm : &peer, out ? &peer : &vm, flow & 1, 17);
@@ -93,7 +92,7 @@ static struct dfw_flow_key key_of(uint32_t flow)
 
 static const __u64 secret[DFW_HASH_WORDS] = {1, 2, 3, 4, 5}; /* as in bpf/table.h */
 
-/* All flows; and some whose place is the first bucket of a table of one page. */
+/* `crowd` holds flows that hash to the first bucket of a table of one page. */
 static uint32_t everyone[NR_FLOWS], crowd[CROWD];
 
 static void choose_flows(void)
@@ -128,14 +127,14 @@ static void *hammer(void *data)
 			self->failed = true;
 			break;
 		}
-		/* Of a run of equal packets all have the verdict of the last, but for the first
-		 * perhaps. */
+		/* In a run of equal packets, only the first may get another verdict than the
+		 * last. */
 		self->passed += options.retval == (uint32_t)TC_ACT_UNSPEC;
 	}
 	return NULL;
 }
 
-/* How many flows it ended, or a negative errno. */
+/* Returns the number of flows ended, or a negative errno. */
 static int run_sweep(uint32_t port, uint32_t op, struct dfw_flow_key key)
 {
 	struct dfw_sweep_request request = {.slot = port, .op = op, .key = key};
@@ -165,9 +164,9 @@ static uint64_t length_of(const volatile struct dfw_flow_key *key)
 	return (flow & 1 ? 48 : 28) + flow;
 }
 
-/* Does the entry count packets of another length than its own? Of one that changes meanwhile
- * nothing is said: who had the lock while the numbers were read has given it back, and changed one
- * of them, when they are read again. */
+/* Returns true if the entry has counted packets of another flow's length. An entry that changes
+ * meanwhile is ignored: its writer either still holds the lock, or has changed a counter by the
+ * second read. */
 static bool is_mixed(const volatile struct dfw_flow_entry *entry)
 {
 	uint64_t packets = entry->flow.legs[0].packets, bytes = entry->flow.legs[0].bytes;
@@ -187,9 +186,9 @@ static uint64_t now_ns(void)
 	return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
-/* Looks at the first bucket while it is hammered. Its tags change with each flow that comes or
- * gives way (256 of them later they may be the same), so what was read between two equal looks at
- * them, soon enough, was there at one time. */
+/* Checks the first bucket while it is hammered. Its tags change with each insertion or eviction,
+ * and may repeat after 256 of them. So entries read between two equal reads of the tags, close
+ * together in time, are a consistent snapshot. */
 static unsigned int wrongs(const volatile struct dfw_flow_page *page)
 {
 	const volatile struct dfw_flow_entry *entries = page->entries[0];
@@ -227,7 +226,7 @@ static bool have_begun(const volatile struct hammerer *hammerers, int nr)
 	return true;
 }
 
-/* Packets of those flows from every CPU, and sweeps of the restless port, for a while. */
+/* Sends packets of `flows` from every CPU for a while, and sweeps the restless vport. */
 static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uint32_t nr_flows,
 		       bool answers)
 {
@@ -251,7 +250,7 @@ static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uin
 		must(pthread_create(&hammerers[i].thread, NULL, hammer, &hammerers[i]) == 0,
 		     "a thread");
 	}
-	/* On a busy machine a CPU may come to it late. */
+	/* On a busy machine a thread may start late. */
 	for (int i = 0; i < (int)(seconds * 500) || !have_begun(hammerers, nr); i++) {
 		for (int look = 0; look < 20000 && port == PORT_CROWDED; look++)
 			wrong += wrongs(page);
@@ -276,7 +275,7 @@ static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uin
 	return !failed;
 }
 
-/* Both ends of that many flows say something, one after the other. */
+/* Sends a packet from each end of each flow, one flow after the other. */
 static bool begin_flows(uint32_t port, uint32_t nr_flows)
 {
 	uint32_t ifindex = LOOPBACK;
@@ -343,7 +342,7 @@ static void check_entry(const struct dfw_flow_entry *entry, uint8_t tag, uint32_
 	note(entry, half_open);
 }
 
-/* Does the page say what kind of half-open flow lies there? */
+/* Checks that the page records the kind of the half-open flow at this place. */
 static bool kind_is_noted(const struct dfw_flow_page *page, uint32_t bucket, uint32_t place)
 {
 	const struct dfw_flow_entry *entry = &page->entries[bucket][place];
@@ -404,7 +403,7 @@ static void check_more(uint32_t port)
 	close(fd);
 }
 
-/* Looks at all of a port's flows. Returns how many are confirmed. */
+/* Checks all flows of a vport. Returns how many are confirmed. */
 static size_t check_port(uint32_t port)
 {
 	struct dfw_port_state state;
@@ -472,7 +471,7 @@ int main(int argc, char **argv)
 		load_port(compiled, port, config);
 	flip(2);
 
-	TEST("flows that come, go and give way on all CPUs are each there once, and found")
+	TEST("flows that start, end and are evicted on all CPUs are stored once, and found")
 	{
 		CHECK(hammer_for(seconds, PORT_RESTLESS, everyone, NR_FLOWS, true));
 		check_port(PORT_RESTLESS);
@@ -485,7 +484,7 @@ int main(int argc, char **argv)
 		       (unsigned long long)COUNTED(PORT_RESTLESS, flow_limit),
 		       (unsigned long long)COUNTED(PORT_RESTLESS, flow_busy), seen.nr);
 	}
-	TEST("half-open flows that push each other out are each there once")
+	TEST("half-open flows that evict each other are stored once")
 	{
 		for (int round = 0; round < 20; round++) {
 			CHECK(hammer_for(seconds / 20, PORT_CROWDED, crowd, CROWD, false));
@@ -495,11 +494,11 @@ int main(int argc, char **argv)
 		       (unsigned long long)COUNTED(PORT_CROWDED, passed), CROWD,
 		       DFW_BUCKET_ENTRIES);
 	}
-	TEST("flows that stay lose no packet's count")
+	TEST("flows that stay count every packet")
 	{
-		/* Who begins a flow that another CPU begins at the same time replaces it. */
+		/* If two CPUs start the same flow at once, one replaces the other's entry. */
 		CHECK(begin_flows(PORT_STEADY, 6));
-		/* Few enough that none gives way before it is confirmed. */
+		/* Few enough that none is evicted before it is confirmed. */
 		CHECK(hammer_for(seconds, PORT_STEADY, everyone, 6, true));
 		CHECK(check_port(PORT_STEADY) == 6);
 		CHECK(seen.packets == COUNTED(PORT_STEADY, passed));

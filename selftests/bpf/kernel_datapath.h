@@ -3,9 +3,9 @@
 #define SELFTESTS_KERNEL_DATAPATH_H
 
 /*
- * The datapath's object in the kernel, without dfwd: its maps filled as loader/realise/stage.c and
- * loader/kernel/tables.c do. The frames of BPF_PROG_RUN come from the loopback device, which is the
- * port's that port_slots says.
+ * Loads the datapath into the kernel without dfwd, and fills its maps as loader/realise/stage.c and
+ * loader/kernel/tables.c do. The frames of BPF_PROG_RUN come from the loopback device, which
+ * port_slots maps to a vport.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -136,7 +136,7 @@ static inline void load_tables(const struct compiled *compiled)
 	}
 }
 
-/* Makes the maps of a port, of which `config` says all but its rules and its profile. */
+/* Makes the maps of a vport. `config` gives everything except its rules and its profile. */
 static inline void load_port(const struct compiled *compiled, uint32_t port,
 			     struct dfw_port_config config)
 {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The datapath's objects in the kernel, by BPF_PROG_RUN: a crafted frame for each reason that a
- * frame can cause, judged by the counter of that name, and what XDP takes or leaves. (A tag in the
- * skb cannot be given to BPF_PROG_RUN; selftests/netns has those.)
+ * Runs the datapath in the kernel by BPF_PROG_RUN. For each drop reason that a frame can cause, a
+ * crafted frame must raise that counter. Other tests check which frames XDP handles. BPF_PROG_RUN
+ * cannot put a VLAN tag in the skb; selftests/netns covers that.
  *
- * Usage: prog_run [OBJECT]; without it, that of DFW_BUILD (build)
+ * Usage: prog_run [OBJECT]; the default is the object in DFW_BUILD (build)
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -119,7 +119,7 @@ static int run(uint32_t direction, const struct frame *f, uint32_t gso_segs)
 	return r < 0 ? r : (int)options.retval;
 }
 
-/* The one reason that grew, by the segments of the frame. */
+/* Checks that only the counter of `reason` grows, and that it grows by `segments`. */
 static void expect_segments(uint32_t direction, const struct frame *f, const char *reason,
 			    uint32_t segments)
 {
@@ -482,7 +482,7 @@ static void test_rules(void)
 		expect(DFW_IN, &f, "passed");
 		use_port(PORT_VM);
 	}
-	TEST("flow-killed, not-ready; a device of no port is dropped")
+	TEST("flow-killed, not-ready; a device without a vport is dropped")
 	{
 		uint32_t ifindex = LOOPBACK;
 
@@ -553,7 +553,7 @@ static void read_ring(const char *name, ring_buffer_sample_fn each)
 	ring_buffer__free(ring);
 }
 
-/* Has the first `nr` places of `exchange` done; as nobody, who has the descriptors and no
+/* Runs the first `nr` entries of `exchange` as user nobody, with the descriptors but no
  * capability. */
 static int run_exchange(uint32_t port, uint32_t nr)
 {
@@ -618,7 +618,7 @@ static void hold_flow(const struct dfw_flow_key *key, uint32_t lock)
 	close(fd);
 }
 
-/* As dfwd does. */
+/* Kills a flow as dfwd does. */
 static int kill_flow(const struct dfw_flow_key *key)
 {
 	const struct dfw_sweep_request kill = {.slot = PORT_VM, .op = DFW_SWEEP_KILL, .key = *key};
@@ -648,14 +648,14 @@ static void test_put(struct dfw_exchange *places)
 	int64_t before = flows_of(PORT_VM);
 	struct frame f = udp(&peer, &vm, 7000, 7200);
 
-	TEST("nobody writes to a port that is not held")
+	TEST("a vport that is not held refuses writes")
 	{
 		places[0] = put;
 		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
 		expect(DFW_IN, &f, "default");
 	}
 	set_switches(PORT_VM, DFW_PORT_HELD);
-	TEST("a held port takes flows that contain an address of it, and no others")
+	TEST("a held vport accepts only flows that contain one of its addresses")
 	{
 		places[0] = places[1] = places[2] = put;
 		places[1].key.local.bytes[15] = 9;
@@ -668,7 +668,7 @@ static void test_put(struct dfw_exchange *places)
 		CHECK(run_exchange(PORT_VM, 1) == 1 && flows_of(PORT_VM) == before + 1);
 	}
 	set_switches(PORT_VM, 0);
-	TEST("what was put lets its packets pass, decided by the policy in force")
+	TEST("a flow that was put passes packets, decided by the active policy")
 	{
 		expect(DFW_IN, &f, "passed");
 		places[0] = (struct dfw_exchange){.key = put.key};
@@ -676,7 +676,7 @@ static void test_put(struct dfw_exchange *places)
 		CHECK(places[0].flow.generation == 1 && places[0].flow.rule != 0);
 		CHECK(places[0].flow.on_change == DFW_ON_CHANGE_REVALIDATE);
 	}
-	TEST("what the policy forbids is not let through for having been put")
+	TEST("a flow that was put passes nothing that the policy forbids")
 	{
 		struct frame g = udp(&peer, &vm, 23, 7201);
 
@@ -691,7 +691,7 @@ static void test_put(struct dfw_exchange *places)
 		expect(DFW_IN, &g, "default");
 		CHECK(flows_of(PORT_VM) == before + 1);
 	}
-	TEST("a held port's flows can be taken away, a live one's not")
+	TEST("flows can be removed from a held vport, but not from a live one")
 	{
 		places[0] = (struct dfw_exchange){.key = put.key, .op = DFW_EXCHANGE_REMOVE};
 		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
@@ -702,8 +702,8 @@ static void test_put(struct dfw_exchange *places)
 	}
 }
 
-/* What another member of the port's share group knows, while packets pass. */
-/* The life of the port's flow of that key, -1: there is none. */
+/* Updates from another member of the vport's share group, while packets pass. */
+/* Returns the life of the vport's flow with this key, or -1 if there is none. */
 static int64_t life_of(struct dfw_exchange *places, const struct dfw_flow_key *key)
 {
 	places[0] = (struct dfw_exchange){.key = *key};
@@ -717,7 +717,7 @@ static bool takes(struct dfw_exchange *places, struct dfw_exchange what, uint32_
 	return run_exchange(PORT_VM, 1) == 1;
 }
 
-/* `put` is a flow of the port that is not there now. */
+/* `put` is a flow of the vport that does not exist now. */
 static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
 {
 	struct frame f = udp(&vm, &peer, 7302, 7000), g = udp(&peer, &vm, 7000, 7302);
@@ -728,8 +728,8 @@ static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
 
 	killed.killed = 1;
 	put.key.local_port = killed.key.local_port = 7302;
-	TEST("what was killed has a grave, even if nobody hears of it: what is told of it makes "
-	     "nothing any more, what begins later does")
+	TEST("a killed flow gets a grave even if unwatched: copies of it are refused, a later "
+	     "flow is not")
 	{
 		expect(DFW_OUT, &f, "passed");
 		expect(DFW_IN, &g, "passed");
@@ -747,8 +747,8 @@ static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
 		expect(DFW_OUT, &f, "passed");
 		CHECK(life_of(places, &put.key) == 2);
 	}
-	TEST("...what ends elsewhere does not end what has begun since, and has a grave, be it "
-	     "here or not")
+	TEST("...an end elsewhere spares a newer flow, and leaves a grave even for an unknown "
+	     "flow")
 	{
 		CHECK(!takes(places, killed, 1) && life_of(places, &put.key) == 2);
 		killed.half_open = 1;
@@ -767,7 +767,7 @@ static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
 		CHECK(!takes(places, end, 2) && takes(places, end, 3) && takes(places, put, 3));
 		CHECK(takes(places, end, 3));
 	}
-	TEST("...in another epoch the port knows none of them")
+	TEST("...in another epoch the vport has none of these graves")
 	{
 		put.key = killed.key;
 		change_config(PORT_VM, DFW_PORT_WATCHED | DFW_PORT_SHARED, 9);
@@ -784,7 +784,7 @@ static void test_shared(struct dfw_exchange *places)
 
 	set_switches(PORT_VM, DFW_PORT_WATCHED | DFW_PORT_SHARED);
 	read_ring("changes", on_change);
-	TEST("of a share group: a flow is told from its first packet on, and collected")
+	TEST("in a share group a flow is reported from its first packet on, and collected")
 	{
 		expect(DFW_OUT, &f, "passed");
 		read_ring("changes", on_change);
@@ -808,7 +808,7 @@ static void test_shared(struct dfw_exchange *places)
 		      places[0].flow.legs[DFW_REPLY].packets == 9);
 		expect(DFW_IN, &g, "passed");
 	}
-	TEST("...what is known less of changes nothing")
+	TEST("...an update that knows less changes nothing")
 	{
 		known.flow.state = DFW_FLOW_UDP_NEW;
 		known.flow.legs[DFW_REPLY].packets = 0;
@@ -836,13 +836,13 @@ static void test_shared(struct dfw_exchange *places)
 		places[0] = (struct dfw_exchange){.key = other.key};
 		CHECK(run_exchange(PORT_VM, 1) == 1 && places[0].flow.generation != 0);
 	}
-	TEST("...nothing comes in with an address that is not the port's")
+	TEST("...a flow without an address of the vport is refused")
 	{
 		places[0] = other;
 		places[0].key.local.bytes[15] = 9;
 		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
 	}
-	TEST("...and what ends elsewhere ends here")
+	TEST("...and a flow that ends elsewhere ends here")
 	{
 		places[0] = (struct dfw_exchange){.key = known.key, .op = DFW_EXCHANGE_REMOVE};
 		places[1] = (struct dfw_exchange){.key = other.key, .op = DFW_EXCHANGE_REMOVE};
@@ -865,14 +865,14 @@ static void test_watched(void)
 
 	must(places != MAP_FAILED, "exchange");
 	read_ring("changes", on_change);
-	TEST("nobody hears of the flows of a port that is not watched")
+	TEST("an unwatched vport reports no flows")
 	{
 		CHECK(nr_changes == 0);
 	}
 	set_switches(PORT_VM, DFW_PORT_WATCHED);
 	f = udp(&vm, &peer, 7100, 7000);
 	g = udp(&peer, &vm, 7000, 7100);
-	TEST("a flow is told when it is confirmed, and once until it is collected")
+	TEST("a flow is reported when it is confirmed, and only once until it is collected")
 	{
 		expect(DFW_OUT, &f, "passed");
 		read_ring("changes", on_change);
@@ -884,7 +884,7 @@ static void test_watched(void)
 		CHECK(nr_changes == 1 && changes[0].slot == PORT_VM &&
 		      changes[0].kind == DFW_CHANGE_STATE && changes[0].key.local_port == 7100);
 	}
-	TEST("who has no capability, but the descriptors, collects it; then it is told again")
+	TEST("collecting a flow needs only the descriptors; then it is reported again")
 	{
 		places[0] = (struct dfw_exchange){.key = changes[0].key};
 		places[1] = (struct dfw_exchange){.key = changes[0].key, .result = 9};
@@ -898,7 +898,8 @@ static void test_watched(void)
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_TOUCHED);
 	}
-	TEST("its end is told, and it is not found any more; if another CPU holds it, that is said")
+	TEST("an ended flow is reported and gone; a flow that another CPU holds is reported as "
+	     "busy")
 	{
 		const struct dfw_flow_key key = changes[0].key;
 
@@ -914,7 +915,7 @@ static void test_watched(void)
 		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
 	}
 	test_shared(places);
-	TEST("a held port drops everything, and tells once that its VM sends")
+	TEST("a held vport drops everything, and reports once that its VM sends")
 	{
 		set_switches(PORT_VM, DFW_PORT_HELD);
 		read_ring("events", on_event);
@@ -939,7 +940,7 @@ static void test_watched(void)
 
 static struct dfw_xdp *xdp;
 
-/* On the maps of the other object. */
+/* Loads the XDP program with the maps of the tc object. */
 static void load_xdp(void)
 {
 	struct bpf_map *map;
@@ -1005,7 +1006,8 @@ static uint64_t way_count(enum dfw_way way)
 	return sum;
 }
 
-/* The verdict, the way that was counted, and no trace of the frame but, for a verdict, `reason`. */
+/* Checks the verdict and the counted way. No reason may be counted, except `reason` if XDP
+ * decides. */
 static void expect_way(const struct frame *f, uint32_t verdict, enum dfw_way way,
 		       const char *reason)
 {
@@ -1027,7 +1029,7 @@ static void test_xdp_kinds(void)
 {
 	struct frame f, plain = udp(&peer, &vm, 7400, 5000);
 
-	TEST("XDP: what has no path, or one that does not hold, passes")
+	TEST("XDP: a frame without a valid path passes")
 	{
 		switch_paths(false);
 		CHECK(run_xdp(&plain) == XDP_PASS);
@@ -1043,7 +1045,7 @@ static void test_xdp_kinds(void)
 		f = udp(&stranger, &vm, 7400, 5000);
 		expect_way(&f, XDP_PASS, DFW_WAY_UNLEARNT, NULL);
 	}
-	TEST("XDP: what is special in any way passes, untouched")
+	TEST("XDP: any unusual frame passes untouched")
 	{
 		f = icmp(&peer, &vm, false, 8, NULL);
 		expect_way(&f, XDP_PASS, DFW_WAY_NOT_PLAIN, NULL);
@@ -1059,13 +1061,13 @@ static void test_xdp_kinds(void)
 		f = tcp(false, 7400, 7401, TH_ACK, 1, 1, 0);
 		expect_way(&f, XDP_PASS, DFW_WAY_UNDECIDED, NULL);
 	}
-	TEST("XDP: what a rule may allow, log, reject or limit passes, untouched")
+	TEST("XDP: a frame that a rule may allow, log, reject or limit passes untouched")
 	{
 		expect_way(&plain, XDP_PASS, DFW_WAY_UNDECIDED, NULL);
 		f = udp(&peer, &vm, 7400, 6000);
 		expect_way(&f, XDP_PASS, DFW_WAY_UNDECIDED, NULL);
 	}
-	TEST("XDP: what a rule denies is dropped, and counted")
+	TEST("XDP: a frame that a rule denies is dropped and counted")
 	{
 		f = udp(&peer, &vm, 7400, 7400);
 		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
@@ -1087,8 +1089,8 @@ static void test_xdp_flows(void)
 	TEST("XDP: an established flow's packets go straight on, if they may")
 	{
 		expect(DFW_OUT, &f, "passed");
-		/* A question is over with an answer or two; that it goes on, the full path has to
-		 * see. */
+		/* A question ends after one or two answers. The full path must see that this flow
+		 * goes on. */
 		for (int i = 0; i < 3; i++)
 			expect(DFW_IN, &g, "passed");
 		put_path(0, 0, 1500);

@@ -29,7 +29,7 @@ struct answers {
 	} all[MOST];
 };
 
-/* An fd is as good as another. */
+/* All valid fds compare equal. */
 #define FD(call)   ((call) >= 0 ? 0 : -errno)
 #define NOTE(call) (answers->all[answers->nr++] = (__typeof__(answers->all[0])){#call, (call)})
 
@@ -214,7 +214,7 @@ static void ask_pins(struct answers *answers)
 	close(map);
 }
 
-static bool has_tcx; /* since Linux 6.6; the simulated kernel has */
+static bool has_tcx; /* since Linux 6.6; always in the simulated kernel */
 
 static void ask(struct answers *answers)
 {

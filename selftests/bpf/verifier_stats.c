@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * What the datapath costs the verifier: processed instructions, states and stack of each program.
+ * Measures the verifier's work for each program: processed instructions, states and stack.
  *
  * verifier_stats [OBJECT EXPECTED]
- *	compares with the file that is kept beside this one. No program may take more than the
- *	budget. On the kernel release that the file names, growth of more than a tenth fails, too;
- *	on another, whose verifier counts otherwise, it is only told. Without arguments: the objects
- *	of DFW_BUILD (build), the file of the sources.
+ *	compares with the file EXPECTED. No program may exceed the budget. Growth of more than a
+ *	tenth fails on the kernel release that the file names. Other releases count differently, so
+ *	growth is only reported there. Defaults: the objects in DFW_BUILD (build), and
+ *	verifier.expected beside this source.
  * verifier_stats --write [OBJECT EXPECTED]
  *	writes that file.
  * verifier_stats --table OBJECT..
  *	prints a line for each program: name, processed instructions, peak states, milliseconds; or
- *	"refused" and the reason. Each program is loaded alone, so that one that is refused hides no
- *	other. Exit status 1 when one is above the budget.
+ *	"refused" and the reason. Each program is loaded alone, so that one refusal hides no other.
+ *	Exit status 1 if a program exceeds the budget.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -41,7 +41,7 @@ struct stats {
 	unsigned long insns;
 	unsigned long states; /* most that were kept at once */
 	unsigned long microseconds;
-	unsigned long stack; /* of all functions, added: what the verifier prints as a+b+c */
+	unsigned long stack; /* sum over all functions; the verifier prints a+b+c */
 };
 
 static int quiet(enum libbpf_print_level level, const char *format, va_list list)
@@ -92,7 +92,7 @@ static struct bpf_object *open_object(const char *path)
 	return object;
 }
 
-/* Gives an object the maps of one that is loaded, but for those of its own variables. */
+/* Makes an object reuse the maps of `loaded`, except those of its own variables. */
 static int borrow_maps(struct bpf_object *object, const struct bpf_object *loaded)
 {
 	struct bpf_map *map;
@@ -153,7 +153,7 @@ static int measure(const char *path, struct stats *list, size_t *nr)
 		return -errno;
 	bpf_object__for_each_program(program, maps)
 	{
-		/* One that is not loaded by itself is there for a test. */
+		/* A program without autoload exists only for a test. */
 		if (bpf_program__autoload(program) && *nr < MAX_PROGRAMS)
 			snprintf(list[(*nr)++].name, sizeof(list->name), "%s",
 				 bpf_program__name(program));
@@ -177,8 +177,8 @@ static int write_expected(const char *path, const struct utsname *host, const st
 		fprintf(stderr, "%s: %s\n", path, strerror(errno));
 		return -errno;
 	}
-	fprintf(file,
-		"# What the verifier says of the datapath: `verifier_stats --write` writes it.\n");
+	fprintf(file, "# The verifier's figures for the datapath, written by `verifier_stats "
+		      "--write`.\n");
 	fprintf(file, "kernel %s\n", host->release);
 	fprintf(file, "# program instructions stack\n");
 	for (size_t i = 0; i < nr; i++)
@@ -204,7 +204,7 @@ static size_t read_expected(const char *path, char *release, size_t room, struct
 	return nr;
 }
 
-/* Compares with what is kept; prints TAP lines. Returns how many fail. */
+/* Compares with the recorded figures and prints TAP lines. Returns how many fail. */
 static int compare(const char *expected, const struct utsname *host, const struct stats *list,
 		   size_t nr)
 {
@@ -228,8 +228,8 @@ static int compare(const char *expected, const struct utsname *host, const struc
 		       now->stack, then ? then->insns : 0, then ? then->stack : 0, release);
 		printf("%sok %zu - %s loads and takes at most %d processed instructions\n",
 		       within ? "" : "not ", 2 * i + 1, now->name, BUDGET);
-		printf("%sok %zu - %s costs the verifier no more than a tenth above what is "
-		       "kept%s\n",
+		printf("%sok %zu - %s costs the verifier no more than a tenth above the "
+		       "record%s\n",
 		       same && more ? "not " : "", 2 * i + 2, now->name,
 		       same ? "" : " # SKIP another kernel, whose verifier counts otherwise");
 		failures += !within + (same && more);
@@ -291,7 +291,7 @@ int main(int argc, char **argv)
 		return 0;
 	}
 	uname(&host);
-	host.release[strcspn(host.release, "-")] = '\0'; /* what follows is a build's own */
+	host.release[strcspn(host.release, "-")] = '\0'; /* the suffix differs between builds */
 	if (argc == 3)
 		r = measure(argv[1], now, &nr);
 	for (size_t i = 0; argc == 1 && i < sizeof(objects) / sizeof(objects[0]) && r == 0; i++) {

@@ -60,7 +60,7 @@ static inline uint32_t crc32c(const uint8_t *bytes, size_t nr)
 
 /* ---- A strict reader ------------------------------------------------------------------------- */
 
-/* What it finds; `wrong` is NULL or says what a receiver would object to. */
+/* The result of strict_look. `wrong` is NULL, or says why a receiver would refuse the frame. */
 struct strict {
 	const char *wrong;
 	bool v6;
@@ -78,7 +78,7 @@ struct strict {
 };
 
 struct strict_options {
-	bool gso;	     /* lengths are those of a frame still to be cut */
+	bool gso;	     /* the frame is not segmented yet */
 	bool trust_checksum; /* of the transport */
 };
 
@@ -102,7 +102,7 @@ static inline const char *strict_sctp(const uint8_t *b, size_t n, bool trust)
 		return "SCTP without a chunk";
 	if (!get16(b) || !get16(b + 2))
 		return "SCTP port 0";
-	/* The datapath says so itself: longer ones are not summed. */
+	/* The datapath does not sum longer packets either. */
 	if (!trust && n < 512) {
 		uint8_t copy[512];
 		uint32_t found = (uint32_t)b[8] | (uint32_t)b[9] << 8 | (uint32_t)b[10] << 16 |
@@ -363,8 +363,8 @@ static inline struct strict strict_look(const uint8_t *b, size_t n,
 
 /* ---- Repair ---------------------------------------------------------------------------------- */
 
-/* Gives a frame right checksums, as far as it can be read; with `lengths`, right IP and UDP lengths
- * before. */
+/* Corrects a frame's checksums, as far as the frame can be parsed. With `lengths`, corrects the IP
+ * and UDP lengths first. */
 static inline void frame_repair(uint8_t *b, size_t n, bool lengths)
 {
 	const struct strict_options how = {.gso = true, .trust_checksum = true};
@@ -441,7 +441,7 @@ struct frame {
 	uint8_t bytes[4096];
 	size_t len;
 	size_t l3;
-	size_t next; /* where the number of what follows belongs; 0: nowhere */
+	size_t next; /* offset of the last next-header field; 0: none */
 };
 
 enum { TH_FIN = 1, TH_SYN = 2, TH_RST = 4, TH_PSH = 8, TH_ACK = 16 };
@@ -495,7 +495,7 @@ static inline struct frame frame_ip(const struct side *from, const struct side *
 	return f;
 }
 
-/* An IPv6 extension header of 8 * words bytes between what is there and the protocol. */
+/* Appends an IPv6 extension header of 8 * words bytes, before the transport header. */
 static inline uint8_t *frame_extension(struct frame *f, uint8_t kind, size_t words)
 {
 	uint8_t protocol = f->bytes[f->next], *header = frame_add(f, NULL, 8 * words);
@@ -606,7 +606,7 @@ static inline void frame_done(struct frame *f)
 	frame_repair(f->bytes, f->len, true);
 }
 
-/* A tag behind the addresses. */
+/* Inserts a VLAN tag after the MACs. */
 static inline void frame_tag(struct frame *f, uint16_t tpid, uint16_t tci)
 {
 	memmove(f->bytes + 16, f->bytes + 12, f->len - 12);

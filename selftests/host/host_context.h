@@ -3,12 +3,12 @@
 #define SELFTESTS_HOST_CONTEXT_H
 
 /*
- * What bpf/context.h is when DFW_HOST is defined: the kernel as the datapath sees it, in plain C,
- * so that its headers compile unchanged and run under the sanitizers.
+ * Replaces bpf/context.h when DFW_HOST is defined. It provides the kernel's interface in plain C,
+ * so that the datapath's headers compile unchanged and run under the sanitizers.
  *
- * A map is declared as for libbpf: a struct of pointers whose types say its shape. The first of
- * them, `type`, points to nothing in an object file; here it points to the map (host_maps.h). So
- * the helpers need no list of maps, and bpf/maps.h no hook.
+ * A map is declared as for libbpf: a struct of pointers whose types give its shape. The first
+ * pointer, `type`, is unused in an object file; here it points to the map (host_maps.h). So the
+ * helpers need no list of maps, and bpf/maps.h needs no special case.
  */
 
 #include <stdbool.h>
@@ -18,7 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The datapath names its argument so; the kernel's has 32-bit pointers. */
+/* The kernel's struct __sk_buff has 32-bit pointers, so this file defines its own. */
 #define __sk_buff kernel_sk_buff
 #include <linux/bpf.h>
 #undef __sk_buff
@@ -55,9 +55,9 @@ enum ip_summed {
 	CHECKSUM_PARTIAL = 3,
 };
 
-/* A frame, with what the kernel's skb knows of it. */
+/* A frame with its skb metadata. */
 struct __sk_buff {
-	__u8 *bytes; /* of host_skb_put: exactly `len`, so that the sanitizer sees what reads beyond */
+	__u8 *bytes; /* exactly `len` bytes, so that the sanitizer catches overreads */
 	__u32 len;
 	__u32 mark;
 	__u32 ifindex;
@@ -71,7 +71,7 @@ struct __sk_buff {
 	__u32 gso_segs;
 	__u32 gso_size;
 	enum ip_summed ip_summed;
-	__u32 redirect_ifindex; /* what bpf_redirect was asked for, if it was */
+	__u32 redirect_ifindex; /* the argument of bpf_redirect, if it was called */
 	__u64 redirect_flags;
 	bool redirected;
 };
@@ -103,7 +103,7 @@ static inline void host_skb_put(context_t *ctx, const void *bytes, __u32 nr, __u
 	ctx->len = room;
 }
 
-/* ---- What the programs may call -------------------------------------------------------------- */
+/* ---- BPF helpers ----------------------------------------------------------------------------- */
 
 extern __u64 host_now_ns; /* the clock */
 /* the frame whose program runs: bpf_redirect has no argument for it */
@@ -198,7 +198,7 @@ static inline long bpf_skb_store_bytes(context_t *ctx, __u32 offset, const void 
 	return 0;
 }
 
-/* Like the kernel's it drops what the hardware was to do with a frame of many segments. */
+/* Like the kernel's helper, this clears the segmentation offload. */
 static inline long bpf_skb_change_tail(context_t *ctx, __u32 bytes, __u64 flags)
 {
 	if (flags || bytes < 14 || bytes > 65535)
@@ -231,7 +231,7 @@ static inline long bpf_skb_vlan_pop(context_t *ctx)
 	return 0;
 }
 
-/* As far as the datapath asks: what the MTU is. */
+/* Only reports the MTU. The datapath needs no more. */
 static inline long bpf_check_mtu(context_t *ctx, __u32 ifindex, __u32 *mtu, __s32 change,
 				 __u64 flags)
 {
@@ -278,7 +278,7 @@ static __always_inline const void *context_data(context_t *ctx)
 	return ctx->bytes;
 }
 
-/* The whole frame lies in one piece. */
+/* The whole frame is linear. */
 static __always_inline const void *context_data_end(context_t *ctx)
 {
 	return ctx->bytes + ctx->len;

@@ -3,15 +3,14 @@
 #define SELFTESTS_HOST_DATAPATH_H
 
 /*
- * The whole datapath, compiled for this machine: included by one file of a test, with -DDFW_HOST.
+ * The whole datapath, compiled for user space. One file of a test includes it, with -DDFW_HOST.
  *
- *	host_begin();                                makes the maps
- *	host_port(slot, &port);                      a port, and its device: ifindex HOST_IFINDEX +
- *              slot
- *	host_policy(bank, policy, ports, nr);        compiles and loads, as loader/realise/stage.c
- *              and loader/kernel/tables.c do
- *	host_flip(bank);                             brings it into force
- *	host_run(slot, direction, &skb);             a frame; the tc action
+ *	host_begin();                           makes the maps
+ *	host_port(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
+ *	host_policy(bank, policy, ports, nr);   compiles and loads, as loader/realise/stage.c and
+ *	                                        loader/kernel/tables.c do
+ *	host_flip(bank);                        activates the bank
+ *	host_run(slot, direction, &skb);        runs a frame and returns the tc action
  */
 
 #include "bpf/dfw_tc.bpf.c"
@@ -105,15 +104,14 @@ static inline void host_array(void *outer, uint32_t index, struct host_map *inne
 
 #define HOST_BUCKETS 3
 
-/* The maps that a port keeps whatever its policy; the sizes are those of its profile (0: the
- * template's). */
+/* Makes the maps that a vport keeps across policies. A size of 0 means the template's size. */
 static inline void host_port(uint32_t slot, uint32_t max_flows, uint32_t max_half_open,
 			     uint32_t max_fragments)
 {
 	uint32_t ifindex = HOST_IFINDEX + slot;
 
 	host_map_update(&port_slots, &ifindex, &slot, BPF_ANY);
-	/* So small that flows lie elsewhere, too. */
+	/* The table is so small that some flows become strays. */
 	host_replace(&flows, slot, HOST_INNER(flow_table, HOST_BUCKETS));
 	host_replace(&more_flows, slot, HOST_INNER(more_flows_map, max_flows));
 	host_replace(&half_open, slot,
@@ -201,7 +199,7 @@ static inline void host_load_port(uint32_t bank, uint32_t slot, const struct hos
 	host_replace(&hits, slot * DFW_BANKS + bank, HOST_INNER(rules_map, config.hits_count));
 }
 
-/* Gives another slot the configuration of a port, after host_policy. */
+/* Copies a vport's configuration to another slot. Call it after host_policy. */
 static inline void host_twin(uint32_t bank, uint32_t slot, uint32_t twin)
 {
 	uint32_t zero = 0;
@@ -214,8 +212,8 @@ static inline void host_twin(uint32_t bank, uint32_t slot, uint32_t twin)
 	host_replace(&hits, twin * DFW_BANKS + bank, HOST_INNER(rules_map, config.hits_count));
 }
 
-/* Compiles a policy for the ports of slots 0 .. nr - 1 and loads it into the bank. The compiled
- * form is the caller's; NULL, with the errors on stderr, when it cannot be. */
+/* Compiles a policy for the vports in slots 0 .. nr - 1 and loads it into the bank. The caller owns
+ * the result. On failure, prints the errors to stderr and returns NULL. */
 static inline struct compiled *host_policy(uint32_t bank, const struct policy *policy,
 					   const struct host_port *ports, size_t nr)
 {
@@ -256,7 +254,7 @@ static inline void host_flip(uint32_t bank, uint32_t generation, uint16_t revisi
 	host_map_update(&active, &zero, &next, BPF_ANY);
 }
 
-/* The frame stays the caller's, to be dropped by host_skb_drop. */
+/* The caller still owns the frame, and frees it with host_skb_drop. */
 static inline int host_run(uint32_t slot, enum dfw_direction direction, context_t *skb)
 {
 	int action;
@@ -269,7 +267,7 @@ static inline int host_run(uint32_t slot, enum dfw_direction direction, context_
 	return action;
 }
 
-/* The same by the full path alone, never by the lane. */
+/* Like host_run, but always takes the full path, never the lane. */
 static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, context_t *skb)
 {
 	struct packet *p = packet_enter(PACKET_PLACE_TRAFFIC, direction, slot);
@@ -279,8 +277,8 @@ static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, co
 	return handle_fully(skb, p, port_config(slot, p->bank), false);
 }
 
-/* The name of the first map in which two ports differ, or NULL. Those of a direction's hits belong
- * to a bank. */
+/* Returns the name of the first map in which two vports differ, or NULL. The maps of hits belong to
+ * a bank. */
 static inline const char *host_difference(uint32_t one, uint32_t other)
 {
 	const struct {
@@ -352,7 +350,7 @@ static long host_more_each(void *map, const void *key, void *value, void *data)
 	return 0;
 }
 
-/* Calls `each`, which may be NULL, for the port's confirmed flows, or its half-open ones. Returns
+/* Calls `each`, which may be NULL, for the vport's confirmed flows, or its half-open ones. Returns
  * how many there are. */
 static inline size_t host_flows_each(uint32_t slot, bool half_opened,
 				     void (*each)(struct dfw_flow_entry *entry, void *data),

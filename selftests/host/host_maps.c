@@ -26,7 +26,7 @@ struct element {
 };
 
 struct host_map {
-	struct host_map *self; /* what the datapath's pointers lead to; first */
+	struct host_map *self; /* must be first: the datapath's pointers lead here */
 	uint32_t type;
 	size_t key_bytes;
 	size_t value_bytes;
@@ -248,7 +248,7 @@ long host_map_update(void *declared, const void *key, const void *value, __u64 f
 			return FAILED_FULL;
 		remove_element(map, map->oldest);
 	}
-	add_element(map, key, value); /* before the former one goes: `value` may lie in it */
+	add_element(map, key, value); /* add first: `value` may point into the old element */
 	if (former)
 		remove_element(map, former);
 	return 0;
@@ -287,7 +287,7 @@ long host_map_each(void *declared,
 			break;
 	}
 	for (struct element *element = map->oldest; element; element = newer) {
-		newer = element->newer; /* the callback may delete the element in hand */
+		newer = element->newer; /* the callback may delete this element */
 		calls++;
 		if (callback(map, element->key, element->value, data))
 			break;

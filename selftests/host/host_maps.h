@@ -3,10 +3,10 @@
 #define SELFTESTS_HOST_MAPS_H
 
 /*
- * BPF maps in plain C, with the kernel's semantics where the datapath could tell: a hash that is
- * full says -E2BIG, an LRU hash evicts, an update replaces the element rather than its bytes, and
- * what was deleted may be another element at once (the kernel recycles it within the same program
- * run), so that the sanitizer reports whoever still holds it. One CPU.
+ * BPF maps in plain C, for one CPU. They follow the kernel wherever the datapath could notice. A
+ * full hash returns -E2BIG, an LRU hash evicts, and an update replaces the whole element. The
+ * kernel may reuse a deleted element within the same program run, so here the sanitizer reports any
+ * later use of it.
  */
 
 #include <stdbool.h>
@@ -34,12 +34,12 @@ struct host_map;
 /* `type` is enum bpf_map_type. Ends the program when there is no memory. */
 struct host_map *host_map_make(uint32_t type, size_t key_bytes, size_t value_bytes, size_t entries);
 void host_map_free(struct host_map *map);
-/* A hash loses its elements, an array's become zero, an outer array's stay. */
+/* Empties a hash and zeroes an array. An outer array is left unchanged. */
 void host_map_clear(void *map);
 size_t host_map_count(void *map); /* elements of a hash */
-/* Of one shape and with the same bytes; hashes in the same order of last use, too. */
+/* True if shape and bytes are equal. Hashes must also have the same order of last use. */
 bool host_map_equal(void *one, void *other);
-/* The inner map of an outer one; NULL takes it away. The outer map does not own it. */
+/* Sets an inner map; NULL removes it. The outer map does not own it. */
 void host_map_put_inner(void *outer, uint32_t index, struct host_map *inner);
 
 #define HOST_SIZE(map, member)	 (sizeof(*(map)->member))

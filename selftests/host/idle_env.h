@@ -7,8 +7,8 @@
 
 #include "sync/sync.h"
 
-/* Callbacks for a core without a datapath, a disk or policies: they do nothing, and say that it
- * went well. See sync/env.h. */
+/* Callbacks for a core without a datapath, a disk or policies: they do nothing and report success.
+ * See sync/env.h. */
 
 #define IDLE __attribute__((unused)) static
 
@@ -50,7 +50,7 @@ IDLE int idle_port_activate(void *data, struct uuid port, uint64_t epoch, bool r
 	return 0;
 }
 
-/* A number of the port's: no flows, no epoch. */
+/* For callbacks that return a vport's number of flows, or its epoch. */
 IDLE uint64_t idle_none(void *data, struct uuid port)
 {
 	(void)data;
@@ -58,7 +58,7 @@ IDLE uint64_t idle_none(void *data, struct uuid port)
 	return 0;
 }
 
-/* Whether something is so with the port. */
+/* For callbacks that answer yes or no about a vport. */
 IDLE bool idle_no(void *data, struct uuid port)
 {
 	(void)data;

@@ -3,17 +3,18 @@
 #define SELFTESTS_NAMED_TWIN_H
 
 /*
- * What payloads name, ports and addresses of hosts, read slowly and a line or record at a time, and
- * compared with what the datapath then lets begin. Included behind talks.h.
+ * A slow twin of the payload readers. It finds the ports and addresses that a payload names, a line
+ * or record at a time, and compares them with the datapath's expectations. Include it after
+ * talks.h.
  *
- *	named_begin();                    a policy with all helpers
- *	named_wrong(kind, data, bytes);   what the datapath has read otherwise, or NULL
+ *	named_begin();                    loads a policy with all helpers
+ *	named_wrong(kind, data, bytes);   describes a difference, or returns NULL
  */
 
 #include <arpa/nameser.h>
 
 enum named_kind {
-	NAMED_FTP_COMMAND, /* the client says it, a VM */
+	NAMED_FTP_COMMAND, /* sent by the client, which is the VM */
 	NAMED_FTP_ANSWER,
 	NAMED_SIP_REQUEST,
 	NAMED_SIP_ANSWER,
@@ -22,7 +23,7 @@ enum named_kind {
 };
 
 #define NAMED_MOST	320
-#define NAMED_TCP_BYTES 900 /* what fits into the window */
+#define NAMED_TCP_BYTES 900 /* fits into the window */
 #define NAMED_UDP_BYTES 4000
 
 static struct {
@@ -30,8 +31,8 @@ static struct {
 	bool found[NAMED_MOST];
 	size_t nr;
 	uint64_t ttl_ns;
-	bool vague;	   /* a malformed message: nobody can say what it names */
-	const char *wrong; /* what the datapath expects, and should not */
+	bool vague;	   /* the message is malformed, so its meaning is undefined */
+	const char *wrong; /* describes a wrong expectation of the datapath */
 } named;
 
 static void named_want(struct dfw_flow_key key)
@@ -63,7 +64,7 @@ static bool is_digit(char c)
 	return c >= '0' && c <= '9';
 }
 
-/* The number that `text` begins with, at most 100,000, and what is behind it. */
+/* Returns the number at the start of `text`, at most 100,000. *behind gets the rest. */
 static uint32_t text_number(const char *text, const char **behind)
 {
 	uint32_t number = 0;
@@ -74,8 +75,8 @@ static uint32_t text_number(const char *text, const char **behind)
 	return number;
 }
 
-/* h1,h2,h3,h4,p1,p2 with something behind them. 0: there are none, or a number that is none of a
- * byte comes before. */
+/* Finds h1,h2,h3,h4,p1,p2 followed by more text. Returns the port, or 0 if there is none or a
+ * number above 255 comes first. */
 static uint32_t ftp_numbers(const char *line)
 {
 	for (const char *at = line; *at; at++) {
@@ -98,7 +99,7 @@ static uint32_t ftp_numbers(const char *line)
 	return 0;
 }
 
-/* <d>protocol<d>address<d>port<d>, a server's behind a bracket. */
+/* Parses <d>protocol<d>address<d>port<d>. A server puts it after a bracket. */
 static uint32_t ftp_fields(const char *line, bool client)
 {
 	const char *at = client ? line : strchr(line, '('), *end;
@@ -144,7 +145,7 @@ static uint32_t sip_line(const char *line)
 	return at && *at ? port : 0;
 }
 
-/* Reads each line of what comes first in a text. */
+/* Reads each line in the first parts of a text. */
 static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 {
 	bool sip = kind == NAMED_SIP_REQUEST || kind == NAMED_SIP_ANSWER;
@@ -171,7 +172,7 @@ static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 		if (port >= 1024 && port + sip <= 65535)
 			named_ports[nr++] = port;
 	}
-	/* Of more than there is room for, the last ones. */
+	/* If there are too many ports, the last ones count. */
 	for (size_t i = nr; i-- && nr - i <= (sip ? SIP_STREAMS : 1);)
 		for (uint32_t more = 0; more <= sip; more++)
 			named_want_port(named_ports[i] + more, of_vm, sip ? 17 : 6);
@@ -181,7 +182,7 @@ static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 
 #define NAMED_HOSTS "fqdn \"*.example.org\", fqdn \"example.net\""
 
-/* Does the policy ask for the one name that the message asks for? */
+/* True if the message asks for exactly one name, and the policy uses that name. */
 static bool asks_for_host(const uint8_t *data, size_t bytes)
 {
 	char name[300] = "";
@@ -297,7 +298,7 @@ static inline void named_begin(void)
 		"ftp, sip, dns\n named: allow out to hosts\n}\n");
 }
 
-/* The VM and its peer talk until the payload is due, and say it. False: it did not pass. */
+/* Runs a conversation up to the payload, and sends that. Returns false if it did not pass. */
 static bool named_say(enum named_kind kind, const uint8_t *data, size_t bytes)
 {
 	static uint8_t copy[NAMED_UDP_BYTES];
@@ -345,7 +346,7 @@ static inline const char *named_wrong(enum named_kind kind, const uint8_t *data,
 	host_flows_each(0, true, named_compare, NULL);
 	for (size_t i = 0; i < named.nr && !named.vague; i++)
 		if (!named.found[i])
-			return "what was named is not expected";
+			return "a named port or address is not expected";
 	return named.wrong;
 }
 

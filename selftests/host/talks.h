@@ -3,7 +3,7 @@
 #define SELFTESTS_TALKS_H
 
 /*
- * A VM behind the port of slot 0 and its peers, which say any bytes to one another by TCP and UDP.
+ * A VM on the vport in slot 0, and its peers. They exchange arbitrary bytes over TCP and UDP.
  */
 
 #include "frames.h"
@@ -28,7 +28,7 @@ static inline void enforce(const char *text)
 	enforce_for(ports, text);
 }
 
-/* Puts the payload of a frame, which has room for it at its end, there. Does the frame pass? */
+/* Copies the payload into the room at the frame's end. Returns whether the frame passes. */
 static inline bool frame_passes(struct frame *f, const struct side *from, const void *payload,
 				size_t bytes)
 {
@@ -43,9 +43,9 @@ static inline bool frame_passes(struct frame *f, const struct side *from, const 
 	return action == TC_ACT_UNSPEC;
 }
 
-/* A TCP connection, whose ends say lines. */
+/* A TCP connection. */
 struct connection {
-	const struct side *ends[2]; /* who calls, who is called */
+	const struct side *ends[2]; /* client, server */
 	uint16_t ports[2];
 	uint32_t seq[2];
 	bool v6;
@@ -73,7 +73,7 @@ static inline bool passes(const struct connection *c, int from, uint32_t seq, ui
 	return passes_bytes(c, from, seq, flags, text, strlen(text));
 }
 
-/* Says so many bytes, or a text, as one segment. */
+/* Sends bytes, or a text, as one segment. */
 static inline bool says_bytes(struct connection *c, int from, const void *payload, size_t bytes)
 {
 	bool passed = passes_bytes(c, from, c->seq[from], TH_ACK | TH_PSH, payload, bytes);
@@ -87,7 +87,7 @@ static inline bool says(struct connection *c, int from, const char *text)
 	return says_bytes(c, from, text, strlen(text));
 }
 
-/* Do they shake hands? */
+/* Returns whether the handshake passes. */
 static inline bool opens(struct connection *c)
 {
 	c->seq[0] = 1000;

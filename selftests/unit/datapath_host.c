@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The datapath on this machine's CPU, under the sanitizers: its parts against plain ones, and the
- * classifier against the compiler's own lookup on random policies. Usage: datapath_host [SEED]
+ * Runs the datapath in user space, under the sanitizers. Compares its parts with simple twins, and
+ * the classifier with the compiler's own lookup on random policies. Usage: datapath_host [SEED]
  */
 #include "check.h"
 #include "selftests/host/host_datapath.h"
@@ -49,9 +49,9 @@ static uint32_t below(uint32_t limit)
 
 /* ---- Sending a frame ------------------------------------------------------------------------- */
 
-static context_t answer; /* what a reject has made of the frame */
+static context_t answer; /* the frame after a reject has rewritten it */
 
-/* The reason that is counted for a frame, exactly one. */
+/* Sends a frame and returns the one reason that is counted for it. */
 static enum dfw_reason send_skb(uint32_t slot, enum dfw_direction direction, const struct frame *f,
 				const context_t *how)
 {
@@ -158,7 +158,7 @@ static void test_checksums(void)
 		CHECK_TEXT(out(&f), "passed");
 		CHECK_TEXT(out(&g), "l4-checksum");
 	}
-	TEST("what the hardware or the own stack vouches for is not summed")
+	TEST("a checksum that the hardware or the local stack vouches for is not verified")
 	{
 		static const struct {
 			enum ip_summed summed;
@@ -180,7 +180,7 @@ static void test_checksums(void)
 
 /* ---- Options and extension headers ----------------------------------------------------------- */
 
-/* RFC 791 3.1: how a list of options reads. */
+/* The expected verdict for a list of options (RFC 791 3.1). */
 static enum dfw_reason options_verdict(const uint8_t *list, size_t bytes)
 {
 	for (size_t at = 0; at < bytes && list[at] != 0;) {
@@ -235,7 +235,7 @@ static void test_options(void)
 			CHECK_TEXT(out(&f), cases[i].verdict);
 		}
 	}
-	TEST("the window scale is found wherever it stands, once the options are sound")
+	TEST("the window scale is found at any position in well-formed options")
 	{
 		static const uint8_t last[] = {1, 1, 2, 4, 5, 0xb4, 1, 3, 3, 7, 0, 0},
 				     cut[] = {1, 1, 1, 1, 1, 3, 3, 9};
@@ -334,7 +334,7 @@ static void test_options(void)
 
 			f.len = len;
 			CHECK(strcmp(out(&f), "passed") != 0);
-			if (len > 54) { /* and so it does when the length says the same */
+			if (len > 54) { /* it also drops when the length field matches the cut */
 				put16(f.bytes + 18, (uint32_t)(len - 54));
 				CHECK(strcmp(out(&f), "passed") != 0);
 			}
@@ -372,7 +372,7 @@ static void test_fragments(void)
 			}
 		}
 	}
-	TEST("what overlaps ends the datagram")
+	TEST("an overlapping fragment ends the datagram")
 	{
 		struct frame whole = udp_frame(&vm, &peer, false, 4101, 5000, 1192);
 		struct frame first = frame_fragment(&whole, 0, 200, true, 7),
@@ -385,7 +385,7 @@ static void test_fragments(void)
 		CHECK_TEXT(out(&across), "fragment-overlap");
 		CHECK_TEXT(out(&third), "fragment-overlap");
 	}
-	TEST("nothing lies behind the last fragment, and no two are last")
+	TEST("no data may follow the last fragment, and only one fragment is last")
 	{
 		struct frame whole = udp_frame(&vm, &peer, false, 4102, 5000, 1192);
 		struct frame first = frame_fragment(&whole, 0, 200, true, 8),
@@ -396,7 +396,7 @@ static void test_fragments(void)
 		CHECK_TEXT(out(&last), "passed");
 		CHECK_TEXT(out(&behind), "fragment-overlap");
 	}
-	TEST("random fragments never overlap in what passes")
+	TEST("random fragments that pass never overlap")
 	{
 		for (uint32_t round = 0; round < 500; round++) {
 			struct frame whole = udp_frame(&vm, &peer, round & 1, 4103, 5000, 1192), f;
@@ -430,7 +430,8 @@ static void test_fragments(void)
 			CHECK_TEXT(out(&first), "fragment-overlap");
 			f = frame_fragment(&whole, 200, 200, true, 10);
 			CHECK_TEXT(out(&f), "passed");
-			/* Ahead of its first it is nobody's, and does no harm. */
+			/* A fragment that arrives before its first belongs to no datagram, and does
+			 * no harm. */
 			f = frame_fragment(&whole, 392, 200, true, 10);
 			CHECK_TEXT(out(&f), "fragment-overlap");
 		}
@@ -468,8 +469,7 @@ static void test_fragments(void)
 
 static void test_tags(void)
 {
-	TEST("a tag that the device has taken out counts if it is 802.1Q's, and then VLAN 0 is "
-	     "none")
+	TEST("an offloaded tag counts if it is 802.1Q, and VLAN 0 then means untagged")
 	{
 		struct frame f = udp_frame(&vm, &peer, false, 4107, 5000, 8);
 		context_t how = {.vlan_present = 1, .vlan_proto = bpf_htons(ETH_P_8021Q)};
@@ -565,7 +565,7 @@ static void test_neighbours(void)
 
 static void test_reject(void)
 {
-	TEST("an answer of reject is sound, of every length and family")
+	TEST("the answer of a reject is well-formed, for every length and family")
 	{
 		const struct strict_options how = {};
 
@@ -763,7 +763,7 @@ static int64_t flows_counted(void)
 
 static void test_lost_connections(void)
 {
-	TEST("a connection that both ends have lost begins anew, and is counted once")
+	TEST("a connection that both ends have lost starts again, and is counted once")
 	{
 		int64_t before = flows_counted();
 
@@ -781,14 +781,14 @@ static void test_lost_connections(void)
 		CHECK(flows_counted() == before + 1);
 		CHECK_TEXT(segment(false, 80, TH_ACK, 1001, 5001), "tcp-window");
 	}
-	TEST("it is over as well when the SYN is refused")
+	TEST("the old connection also ends when the SYN is refused")
 	{
 		CHECK_TEXT(segment(false, 80, TH_SYN, 100000, 0), "passed");
 		CHECK_TEXT(segment(true, 80, TH_RST | TH_ACK, 0, 100001), "passed");
 		CHECK(!connection(80, false));
 		CHECK(connection(80, true)->flow.state == DFW_FLOW_TCP_CLOSED);
 	}
-	TEST("neither the SYN itself, nor who sent it, nor a wrong number ends a live connection")
+	TEST("neither the SYN itself, nor its sender, nor a wrong number ends a live connection")
 	{
 		open_connection(80, 2000);
 		CHECK_TEXT(segment(false, 80, TH_SYN, 900000, 0), "passed");
@@ -799,19 +799,19 @@ static void test_lost_connections(void)
 		CHECK_TEXT(segment(true, 80, TH_RST | TH_ACK, 0, 900002), "tcp-rst");
 		CHECK_TEXT(segment(true, 80, TH_ACK, 70001, 900001), "tcp-window");
 		CHECK_TEXT(segment(true, 80, TH_ACK, 5001, 2001), "passed");
-		/* What answers an older SYN does not, either. */
+		/* Nor does an answer to an older SYN. */
 		CHECK_TEXT(segment(false, 80, TH_SYN, 950000, 0), "passed");
 		CHECK_TEXT(segment(true, 80, TH_SYN | TH_ACK, 70000, 900001), "tcp-window");
 		CHECK(connection(80, false)->flow.state == DFW_FLOW_TCP_ESTABLISHED);
 	}
-	TEST("the one that comes takes the place of the one that goes in its rule's max-flows")
+	TEST("the new connection replaces the old one in its rule's max-flows")
 	{
 		open_connection(81, 1000);
 		CHECK_TEXT(segment(false, 81, TH_SYN, 900000, 0), "passed");
 		CHECK_TEXT(segment(true, 81, TH_SYN | TH_ACK, 70000, 900001), "passed");
 		CHECK_TEXT(segment(false, 81, TH_ACK, 900001, 70001), "passed");
 	}
-	TEST("a flow that outlives its rule has none beside it")
+	TEST("a SYN starts no new flow beside a flow that has outlived its rule")
 	{
 		static const char denies[] = "default in drop\ndefault out drop\n";
 		struct policy *policy = must_parse(denies);
@@ -833,8 +833,7 @@ static void test_lost_connections(void)
 
 static void test_flows(void)
 {
-	TEST("a change of policy stops an established flow on its next packet, and keeps what it "
-	     "allows")
+	TEST("a new policy stops a denied flow on its next packet, and keeps allowed flows")
 	{
 		static const char denies[] =
 			"default in drop\ndefault out drop\nudp: allow out service udp 6000\n";
@@ -868,7 +867,7 @@ static void test_flows(void)
 		host_now_ns += 119 * NS_PER_SECOND;
 		CHECK_TEXT(in(&answered), "passed");
 	}
-	TEST("an expired flow goes with the sweep, and its number with it")
+	TEST("the sweep removes an expired flow and lowers the count")
 	{
 		const struct dfw_port_state *state;
 		uint32_t zero = 0;
@@ -890,7 +889,7 @@ static void test_flows(void)
 
 /* ---- After another build's datapath ---------------------------------------------------------- */
 
-/* A segment of a connection to the VM's port 80; `bytes` of what its end has said before it. */
+/* A segment of a connection to the VM's port 80. Its sender has already sent `said` bytes. */
 static struct frame web_frame(bool by_vm, uint16_t port, uint32_t said, uint32_t heard,
 			      uint8_t flags, size_t bytes)
 {
@@ -921,14 +920,14 @@ static void test_takeover(void)
 	uint32_t zero = 0;
 	struct dfw_port_config *config = host_map_lookup(host_inner(&configs, 0), &zero);
 
-	TEST("an answer to what has passed unseen drops")
+	TEST("an answer to data that has passed unseen drops")
 	{
 		struct frame f = web_frame(true, 5100, 1, 101, TH_ACK, 50);
 
 		web_connect(5100);
 		CHECK_TEXT(out(&f), "tcp-ack");
 	}
-	TEST("...while another build's datapath decides, it tells what that was")
+	TEST("...but while another build's datapath decides, the flow catches up from it")
 	{
 		struct frame answered = web_frame(true, 5101, 1, 101, TH_ACK, 50),
 			     next = web_frame(false, 5101, 101, 51, TH_ACK, 100);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The lane (bpf/lane.h) against the full path: each frame of random conversations goes through
- * both, each at a port of its own, and after each frame both ports must hold the same flows,
+ * Compares the lane (bpf/lane.h) with the full path. Each frame of random conversations goes
+ * through both, each at its own vport. After each frame both vports must hold the same flows,
  * fragments and counters. Usage: datapath_lane [SEED]
  */
 #include "check.h"
@@ -14,7 +14,7 @@
 
 enum { PORT_STRICT, PORT_OPEN, PORT_TRUNK, NR_PORTS };
 
-/* The port's twin, which never sees the lane. */
+/* The vport's twin, which never sees the lane. */
 #define TWIN(port) ((port) + NR_PORTS)
 
 #define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
@@ -141,7 +141,7 @@ static bool send_both(uint32_t port, bool out, const struct frame *f, const cont
 	return action == TC_ACT_UNSPEC;
 }
 
-/* ---- What is done to a good frame ------------------------------------------------------------ */
+/* ---- Mutations of a good frame --------------------------------------------------------------- */
 
 static void damage(struct frame *f)
 {
@@ -149,7 +149,7 @@ static void damage(struct frame *f)
 
 	switch (below(10)) {
 	case 0:
-	case 1: /* any bit, sums put right or not */
+	case 1: /* any bit, with or without corrected checksums */
 		f->bytes[below((uint32_t)f->len)] ^= (uint8_t)(1 << below(8));
 		if (one_in(2))
 			frame_repair(f->bytes, f->len, false);
@@ -195,7 +195,7 @@ static void damage(struct frame *f)
 	}
 }
 
-/* The tag that the port's frames carry, in the frame or beside it. */
+/* The tag that the vport's frames carry, in the frame or beside it. */
 static void tag(uint32_t port, struct frame *f, context_t *how)
 {
 	static const uint16_t tags[] = {0, 10, 20, 30, 40, 0x600a};
@@ -236,7 +236,7 @@ struct talk {
 	bool v6;
 	bool vm_asks;
 	uint16_t asking, asked;
-	uint32_t next[2]; /* of the asking end and the asked: behind what it has sent */
+	uint32_t next[2]; /* next sequence number of client and server */
 	uint32_t got[2];
 };
 
@@ -328,7 +328,7 @@ static void forget_news(struct dfw_flow_entry *entry, void *data)
 	entry->flow.flags &= (uint8_t)~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
 }
 
-/* Somebody begins to read the changes of the port's flows, has read them, or reads no more. */
+/* Simulates a reader of the vport's flow changes: it starts, collects, or stops. */
 static void watch(uint32_t port, bool watched)
 {
 	const uint32_t slots[] = {port, TWIN(port)};
@@ -346,7 +346,7 @@ static void watch(uint32_t port, bool watched)
 	}
 }
 
-/* What the machine does between packets. */
+/* Makes random events happen between packets. */
 static void happen(uint32_t port)
 {
 	static const uint64_t pauses[] = {1000,	       1000000,	     100000000,	   2100000000,
@@ -424,12 +424,12 @@ int main(int argc, char **argv)
 	}
 	host_flip(0, 1, 1);
 
-	TEST("the lane does to flows and counters what the full path does")
+	TEST("the lane changes flows and counters exactly as the full path does")
 	{
 		for (uint32_t i = 0; i < CONVERSATIONS; i++)
 			converse(i % NR_PORTS);
 	}
-	TEST("and takes a good part of what passes")
+	TEST("the lane handles a good part of the passed frames")
 	{
 		CHECK(by_lane * 2 > passed);
 		printf("# %llu frames, %llu passed, %llu of them by the lane\n",

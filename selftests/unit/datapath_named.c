@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Protocols that name in their text where the data will go: what the datapath reads of it, and what
- * it then lets begin.
+ * Tests protocols whose payload names the ports or addresses of later flows: how the datapath reads
+ * the payload, and which flows it then allows.
  */
 #include "check.h"
 #include "selftests/host/host_datapath.h"
@@ -25,7 +25,7 @@ static bool connects(const struct side *from, uint16_t source, const struct side
 
 static uint16_t client_port = 30000;
 
-/* A control connection on which both have said something. No other flow is left. */
+/* Returns a control connection on which both ends have sent data. Removes all other flows. */
 static struct connection session_at(const struct side *client, const struct side *server,
 				    uint16_t port, bool v6)
 {
@@ -122,7 +122,7 @@ static void test_active(void)
 	}
 }
 
-/* What an end says must not open a port: `before` comes first, in a segment of its own. */
+/* Checks that `text` opens no port. `before` is sent first, in its own segment. */
 static void opens_nothing(const char *before, const char *text, uint16_t port, int from)
 {
 	struct connection c = session(&vm, &peer, false);
@@ -139,7 +139,7 @@ static void opens_nothing(const char *before, const char *text, uint16_t port, i
 static void test_forgery(void)
 {
 	enforce(CLIENT);
-	TEST("no port below 1024 is expected, nor one that is none")
+	TEST("an invalid port, or one below 1024, is not expected")
 	{
 		opens_nothing(NULL, "227 Passive (10,1,0,1,0,80)\r\n", 80, 1);
 		opens_nothing(NULL, "PORT 10,0,0,2,0,22\r\n", 22, 0);
@@ -148,18 +148,18 @@ static void test_forgery(void)
 		opens_nothing(NULL, "227 Passive (10,1,0,1,456,10)\r\n", 51210, 1);
 		opens_nothing(NULL, "227 Passive (10,1,0,1,200)\r\n", 51210, 1);
 	}
-	TEST("an answer is the server's to give, a command the client's")
+	TEST("only the server's answers and the client's commands count")
 	{
 		opens_nothing(NULL, "PORT 10,1,0,1,200,10\r\n", 51210, 1);
 		opens_nothing(NULL, PASSIVE, 51210, 0);
 	}
-	TEST("what a segment begins within a line names no port")
+	TEST("a segment that starts within a line names no port")
 	{
 		opens_nothing("550 No such file: ", PASSIVE, 51210, 1);
 		opens_nothing("RETR ", "PORT 10,0,0,2,200,10\r\n", 51210, 0);
 		opens_nothing(NULL, "550 " PASSIVE, 51210, 1);
 	}
-	TEST("what is said again from within a line names no port")
+	TEST("a retransmission that starts within a line names no port")
 	{
 		struct connection c = session(&vm, &peer, false);
 
@@ -180,7 +180,7 @@ static void test_forgery(void)
 		CHECK(says(&c, 1, PASSIVE));
 		CHECK(!connects(&vm, 2000, &peer, 51210, false));
 	}
-	TEST("only the built-in service reads along")
+	TEST("only the built-in service reads the payload")
 	{
 		enforce("files: allow out service tcp 21\n");
 		opens_nothing(NULL, PASSIVE, 51210, 1);
@@ -213,7 +213,7 @@ static void test_policies(void)
 			CHECK(says(&data, 0, "data") == (i / 2 == 0));
 		}
 	}
-	TEST("a policy that names the service reads connections that there are")
+	TEST("a policy that names the service also reads existing connections")
 	{
 		struct connection c;
 
@@ -238,7 +238,7 @@ static void test_policies(void)
 			CHECK(passes(&data, 1, data.seq[1], TH_ACK, ""));
 		}
 	}
-	TEST("what is expected ends after half a minute")
+	TEST("an expectation ends after half a minute")
 	{
 		struct connection c = session(&vm, &peer, false);
 
@@ -265,7 +265,7 @@ static void test_policies(void)
 static void test_sip(void)
 {
 	for (int v6 = 0; v6 < 2; v6++) {
-		TEST("the streams of a SIP call pass, with what controls them")
+		TEST("the streams of a SIP call pass, with their control streams")
 		{
 			enforce(PHONE);
 			host_forget(0);
@@ -285,7 +285,7 @@ static void test_sip(void)
 			CHECK(sends(&peer, 7010, &vm, 6100, v6, "video"));
 		}
 	}
-	TEST("...of one by TCP, too, if it begins a line where a segment does")
+	TEST("...also for a call over TCP, if the segment starts with a new line")
 	{
 		for (int within = 0; within < 2; within++) {
 			struct connection c = call(&vm, 40000, &peer, 5060, false);
@@ -303,7 +303,7 @@ static void test_sip(void)
 			CHECK(!sends(&vm, 6001, &peer, 7002, false, "data"));
 		}
 	}
-	TEST("a stream lives as long as the call might, whoever began it")
+	TEST("a stream lives as long as the call might, whichever end began it")
 	{
 		for (int i = 0; i < 2; i++) {
 			enforce(PHONE);
@@ -455,7 +455,7 @@ static void put_name(struct message *m, const char *name)
 	put_number(m, 0, 1);
 }
 
-/* A question for a name, or the begin of what answers it. */
+/* A question for a name, or the start of its answer. */
 static struct message dns(uint16_t id, const char *name, uint16_t answers)
 {
 	struct message m = {};
@@ -471,7 +471,7 @@ static struct message dns(uint16_t id, const char *name, uint16_t answers)
 	return m;
 }
 
-/* A record of that owner, NULL: who was asked for. */
+/* Appends a record. If `owner` is NULL, the owner is the name in the question. */
 static void put_record(struct message *m, const char *owner, uint16_t type, const void *data,
 		       size_t nr)
 {
@@ -492,7 +492,7 @@ static bool tells(const struct side *from, uint16_t source, const struct side *t
 	return sends_bytes(from, source, to, destination, false, m->bytes, m->nr);
 }
 
-/* Puts a message as TCP has it, behind its length. Returns the bytes that there are then. */
+/* Appends a message with its length prefix, as over TCP. Returns the new size of the stream. */
 static size_t put_stream(uint8_t *stream, size_t nr, const struct message *m)
 {
 	put16(stream + nr, (uint32_t)m->nr);
@@ -502,7 +502,7 @@ static size_t put_stream(uint8_t *stream, size_t nr, const struct message *m)
 
 static const struct side server = {GW_MAC, {192, 0, 2, 7}, {0x20, 1, 0xd, 0xb8, [15] = 7}};
 
-/* Asks for a name, and is told the server's addresses. */
+/* Asks for a name, and receives the server's addresses. */
 static void resolve(const char *name, const char *answered, uint16_t id)
 {
 	struct message question = dns(5, name, 0), answer = dns(id, answered, 2);
@@ -519,7 +519,7 @@ static bool reaches(bool v6)
 }
 
 #define MESSAGE_ADDITIONS 11	/* the lower byte of ARCOUNT (RFC 1035 4.1.1) */
-#define MANY_NAMES	  20000 /* more than a port has half-open flows */
+#define MANY_NAMES	  20000 /* more than a vport has half-open flows */
 
 #define BY_NAME                                                                                  \
 	"group repo { fqdn \"*.example.org\", fqdn \"example.net\" }\n"                          \
@@ -534,7 +534,7 @@ static void begin_names(const char *policy)
 
 static void test_names(void)
 {
-	TEST("what a VM has asked DNS for, it may reach by a group of that name")
+	TEST("a VM that has resolved a name may reach it through a group with that name")
 	{
 		begin_names(BY_NAME);
 		CHECK(!reaches(false));
@@ -548,7 +548,7 @@ static void test_names(void)
 		resolve("example.net", "example.net", 5);
 		CHECK(reaches(false));
 	}
-	TEST("another name, a longer or a shorter one, is not meant")
+	TEST("a different, longer or shorter name does not match")
 	{
 		static const char *const names[] = {
 			"example.org", "www.example.net",	   "xexample.org",
@@ -560,7 +560,7 @@ static void test_names(void)
 			CHECK(!reaches(false));
 		}
 	}
-	TEST("an answer to what was not asked teaches nothing")
+	TEST("an unsolicited answer teaches nothing")
 	{
 		begin_names(BY_NAME);
 		resolve("www.example.org", "www.example.org", 6);
@@ -592,7 +592,7 @@ static void test_names(void)
 		CHECK(tells(&peer, 53, &vm, 4000, &answer));
 		CHECK(reaches(false));
 	}
-	TEST("what EDNS adds to a question and its answer is no name and no address")
+	TEST("EDNS records count as neither names nor addresses")
 	{
 		/* RFC 6891 6.1.2, with a cookie (RFC 7873 4) */
 		static const uint8_t edns[] = {0,  0, 41, 4, 208, 0, 0, 0, 0, 0, 12, 0,
@@ -610,7 +610,7 @@ static void test_names(void)
 		CHECK(reaches(false));
 		CHECK(!reaches(true));
 	}
-	TEST("a VM that asks for very many names has those that it has asked for last")
+	TEST("a VM that resolves very many names keeps the latest")
 	{
 		struct side host = server;
 
@@ -640,7 +640,7 @@ static void test_names(void)
 		host_now_ns += 610 * NS_PER_SECOND;
 		CHECK(!connects(&vm, 2002, &server, 443, false));
 	}
-	TEST("a rule before that one decides, be it by the address")
+	TEST("an earlier rule decides, even if it matches by address")
 	{
 		begin_names(
 			"group repo { fqdn \"*.example.org\" }\ntier t {\n not: drop out to "
@@ -740,7 +740,7 @@ static uint32_t any(uint32_t below)
 	return random_state % below;
 }
 
-/* A text of pieces that mean something, rarely in a row that does. */
+/* Returns meaningful pieces in a random order, which is rarely valid. */
 static struct message any_text(void)
 {
 	static const char *const pieces[] = {
@@ -810,7 +810,7 @@ static struct message any_answer(void)
 static void test_slowly(void)
 {
 	static const char *const titles[NAMED_KINDS] = {
-		"random commands of FTP name what a slow reader finds in them",
+		"the datapath reads random FTP commands as a slow reader does",
 		"...answers of FTP",
 		"...requests of SIP",
 		"...answers of SIP",

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The fast path (bpf/path.h) against a bridge that is one table and a loop: random frames, stations
- * that move, VLANs, MTUs and bridges that change. What leaves the normal way must leave it as the
- * bridge would send it now; with dfwd dead, as the bridge has sent such a frame within the last
- * second. Usage: datapath_path [SEED]
+ * Compares the fast path (bpf/path.h) with a model bridge of one table and a loop. Frames are
+ * random, stations move, and VLANs, MTUs and bridges change. A frame on the fast path must leave as
+ * the bridge would send it now. If dfwd is dead, it must leave as the bridge has sent such a frame
+ * within the last second. Usage: datapath_path [SEED]
  */
 #include "check.h"
 #include "selftests/host/host_datapath.h"
@@ -54,10 +54,10 @@ static struct entry {
 	uint64_t heard_ns;
 } table[3][VLANS][STATIONS]; /* bridge, VLAN (0 where none are filtered), station */
 
-static bool filters[3]; /* VLANs, by bridge */
-static bool alive;	/* dfwd is */
+static bool filters[3]; /* by bridge: it filters VLANs */
+static bool alive;	/* dfwd is running */
 
-/* A frame, and what the bridge does with it. */
+/* A frame, and the bridge's decision about it. */
 struct wire_frame {
 	uint32_t device;
 	uint16_t tag; /* 0: none */
@@ -174,7 +174,7 @@ static void dfwd_hears_of(uint32_t bridge, uint16_t vlan, uint8_t station, uint3
 
 /* ---- Frames through both --------------------------------------------------------------------- */
 
-/* When a frame of these MACs came out at which device, with which tag, by the frame's way in. */
+/* When, and with which tag, a frame last came out: by its way in, its MACs and its way out. */
 static struct shown {
 	uint64_t at_ns;
 	uint16_t tag;
@@ -282,8 +282,7 @@ static void send_frame(const struct wire_frame *f)
 	host_skb_drop(&skb);
 }
 
-/* The host takes a frame from the bridge and routes it into the same or the other: it comes out
- * with MACs that did not come in. */
+/* The host routes a frame from the bridge into either bridge, so it comes out with other MACs. */
 static void route_frame(const struct wire_frame *f)
 {
 	uint32_t bridge = 1 + below(2);
@@ -377,7 +376,7 @@ static void live(void)
 	for (int step = 0; step < STEPS && check_state.ok; step++) {
 		struct wire_frame f = {.bytes = one_in(8) ? 600 : 64};
 
-		/* Mostly two talk with each other. */
+		/* Most frames belong to one pair of stations. */
 		if (one_in(12)) {
 			talker = (uint8_t)below(STATIONS);
 			hearer = (uint8_t)below(STATIONS);
@@ -410,12 +409,12 @@ int main(int argc, char **argv)
 	if (argc > 1)
 		random_state = strtoull(argv[1], NULL, 0) | 1;
 	host_begin();
-	TEST("what leaves the normal way leaves it as the bridge would send it")
+	TEST("a frame on the fast path leaves as the bridge would send it")
 	for (int round = 0; round < ROUNDS && check_state.ok; round++)
 		live();
 	printf("# %llu frames, %llu past the bridge\n", (unsigned long long)frames,
 	       (unsigned long long)direct);
-	TEST("a fair part of the frames does")
+	TEST("a fair part of the frames takes the fast path")
 	CHECK(direct > frames / 20);
 	return check_done();
 }

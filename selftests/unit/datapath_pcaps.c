@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Hostile captures through the datapath on this machine's CPU: each packet as the VM's and as the
- * wire's, alone and behind a packet that opened a flow of the same addresses and ports; on a port
- * that guards everything and on one that guards nothing. What a strict reader calls malformed does
- * not pass; each frame is counted once; the control captures are read.
+ * Replays hostile captures through the datapath in user space. Each packet is sent in both
+ * directions, alone and after a packet that opens its flow, on a vport that guards everything and
+ * on one that guards nothing. A packet that the strict reader calls malformed must not pass. Each
+ * frame must be counted once, and the control captures must parse.
  *
- * The captures: DFW_PCAPS, or shared/pcaps beside the checkout.
+ * The captures are in DFW_PCAPS, or in shared/pcaps beside the checkout.
  */
 #include <dirent.h>
 
@@ -33,7 +33,7 @@ static const char policy_text[] =
 	"default in drop\ndefault out drop\n"
 	"everything-in: allow in to 0.0.0.0/0, ::/0\neverything-out: allow out\n";
 
-/* Sound packets: whatever becomes of them, they are not to be called malformed. */
+/* Well-formed packets. They may drop, but not as malformed. */
 static const char *const control[] = {"tcp_rst_data.pcap",     "mptcp-fclose.pcap",
 				      "gso-ipv4.pcap",	       "gso-ipv6.pcap",
 				      "accecn_handshake.pcap", "icmpv6-ns-nonce.pcap"};
@@ -61,7 +61,7 @@ static void complain(bool *ok, const char *capture, size_t packet, const char *s
 	printf("# %s packet %zu %s: %s %s\n", capture, packet, side, what, more);
 }
 
-/* Sends a frame, with the sums that it has or, `partial`, that the hardware is to write. */
+/* Sends a frame. With `partial`, its checksums are left to the hardware. */
 static enum dfw_reason replay(uint32_t slot, enum dfw_direction direction, const uint8_t *frame,
 			      size_t bytes, bool partial, unsigned int *times)
 {

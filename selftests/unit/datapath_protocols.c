@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * What rules and profiles make of the protocols beside plain TCP and UDP, on this machine's CPU:
- * stateless rules and their ICMP errors, members of groups, UDP without a checksum, SCTP.
+ * Tests rules and profiles on protocols other than plain TCP and UDP, in user space: stateless
+ * rules and their ICMP errors, multicast membership, UDP without a checksum, SCTP.
  */
 #include "check.h"
 #include "selftests/host/host_datapath.h"
@@ -31,7 +31,7 @@ static void enforce(const char *text)
 	enforce_for(ports, text);
 }
 
-/* The reason that is counted for a frame, exactly one. */
+/* Sends a frame and returns the one reason that is counted for it. */
 static const char *send(enum dfw_direction direction, const struct frame *f)
 {
 	struct dfw_direction_counters before = *host_counters(0, direction);
@@ -97,7 +97,7 @@ static struct frame echo(const struct side *from, const struct side *to, bool v6
 	return f;
 }
 
-/* "Packet too big", which says so to `to` of what it sent. */
+/* A "packet too big" for `to` that quotes `about`. */
 static struct frame too_big(const struct side *to, struct frame about, bool v6)
 {
 	return frame_error(&router, to, v6 ? 2 : 3, v6 ? 0 : 4, 1400, &about);
@@ -155,14 +155,14 @@ static void test_stateless(void)
 			CHECK_TEXT(in(too_big(&vm, answer, v6)), "icmp-error");
 			snprintf(both, sizeof(both), "%s%s", carried, told);
 			enforce(both);
-			/* The server answers past this VM, which sees the way there only. */
+			/* The server's answers bypass this VM, which sees one direction only. */
 			CHECK_TEXT(in(too_big(&vm, answer, v6)), "passed");
 			CHECK_TEXT(in(too_big(&vm, question, v6)), "passed");
 			CHECK_TEXT(in(too_big(&vm, udp(&vm, &peer, v6, 4001, 54), v6)),
 				   "icmp-error");
 			CHECK_TEXT(in(too_big(&vm, tcp(&vm, &peer, v6, 81, 4000, TH_ACK), v6)),
 				   "icmp-error");
-			/* Not to the sender of what it quotes. */
+			/* This error is not addressed to the sender of the quoted packet. */
 			CHECK_TEXT(in(too_big(&vm, tcp(&peer, &vm, v6, 4000, 80, TH_ACK), v6)),
 				   "icmp-error");
 			/* Only that kind of error. */
@@ -171,8 +171,7 @@ static void test_stateless(void)
 			CHECK(host_flows_each(0, true, NULL, NULL) == 0);
 		}
 	}
-	TEST("a VM's own errors about stateless traffic pass by a rule outwards, from whom it "
-	     "names")
+	TEST("a VM's own errors about stateless traffic pass only by a matching outbound rule")
 	{
 		struct frame question = udp(&peer, &vm, false, 4001, 53);
 		struct frame refusal = frame_error(&vm, &peer, 3, 3, 0, &question);
@@ -215,7 +214,7 @@ static struct frame igmp(const struct side *from, const uint8_t *source, const u
 
 static void test_groups(void)
 {
-	TEST("IGMP of a member passes without a rule: queries to it, also from nobody, and its "
+	TEST("IGMP of a member passes without a rule: queries to it, also from 0.0.0.0, and its "
 	     "reports")
 	{
 		enforce("default in drop\ndefault out drop\n");
@@ -229,7 +228,7 @@ static void test_groups(void)
 		CHECK_TEXT(out(igmp(&vm, vm.ip4, all_systems, 0x17, 1)), "passed");
 		CHECK(host_flows_each(0, true, NULL, NULL) == 0);
 	}
-	TEST("IGMP from afar, from another's address, or of a router asks the rules")
+	TEST("IGMP from afar, from a foreign address, or from a router is left to the rules")
 	{
 		CHECK_TEXT(in(igmp(&peer, peer.ip4, all_systems, 0x11, 64)), "default");
 		CHECK_TEXT(in(igmp(&peer, vm.ip4, all_systems, 0x11, 1)), "own-address");
@@ -250,8 +249,7 @@ static void test_groups(void)
 		CHECK_TEXT(out(igmp(&vm, nobody, all_systems, 0x11, 1)), "passed");
 		CHECK_TEXT(in(igmp(&peer, peer.ip4, igmp3, 0x22, 1)), "passed");
 	}
-	TEST("with `arp-nd off` rules decide IGMP, also that from nobody, and again when they "
-	     "change")
+	TEST("with `arp-nd off` rules decide IGMP, also from 0.0.0.0, and again when they change")
 	{
 		enforce("profile default { arp-nd off }\n");
 		CHECK_TEXT(in(igmp(&peer, nobody, all_systems, 0x11, 1)), "default");
@@ -488,7 +486,7 @@ static void test_tftp(void)
 				CHECK_TEXT(out(udp(&vm, &peer, v6, 2000, 40000)), "passed");
 			}
 			CHECK_TEXT(in(udp(&peer, &vm, v6, 40001, 2000)), "default");
-			/* The request is said again, and another process answers. */
+			/* The request is repeated, and another process answers. */
 			CHECK_TEXT(out(udp(&vm, &peer, v6, 2000, 69)), "passed");
 			CHECK_TEXT(in(udp(&peer, &vm, v6, 40001, 2000)), "passed");
 			CHECK_TEXT(in(udp(&peer, &vm, v6, 40000, 2000)), "passed");
@@ -591,7 +589,7 @@ static void test_ethertypes(void)
 	}
 }
 
-/* ---- Fragments and errors of what has no flow yet -------------------------------------------- */
+/* ---- Fragments and errors without a flow ----------------------------------------------------- */
 
 static struct frame big(const struct side *from, const struct side *to, bool v6, uint16_t source,
 			uint16_t destination)
@@ -664,10 +662,10 @@ static void test_without_flow(void)
 					   "passed");
 				host_now_ns += NS_PER_SECOND;
 			}
-			/* The server takes a port again that it had. */
+			/* The server reuses a port. */
 			CHECK_TEXT(out(udp(&vm, &peer, v6, 2800, 69)), "passed");
 			CHECK_TEXT(in(udp(&peer, &vm, v6, 40001, 2800)), "passed");
-			/* One that answers from the port asked. */
+			/* A server that answers from the port of the request. */
 			CHECK_TEXT(out(udp(&vm, &peer, v6, 2801, 69)), "passed");
 			CHECK_TEXT(in(udp(&peer, &vm, v6, 69, 2801)), "passed");
 			CHECK_TEXT(out(udp(&vm, &peer, v6, 2801, 69)), "passed");

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Two members of a share group see halves of one TCP connection: the tracker with what lies ahead,
- * and the join of what each knows. */
+/* Two members of a share group each see half of one TCP connection. Tests how the tracker treats
+ * segments that are ahead of its state, and how the members' states are joined. */
 #include "bpf/context.h"
 
 #include "bpf/tcp.h"
@@ -13,7 +13,7 @@
 #define IRS 77U
 
 static struct dfw_flow a,
-	b; /* what the two members hold: the initiator's segments pass a, the answers b */
+	b; /* the members' states: the initiator's segments pass a, the answers b */
 
 static int pass(struct dfw_flow *flow, __u32 from, __u8 flags, __u32 seq, __u32 ack, __u32 bytes,
 		bool shared)
@@ -55,8 +55,7 @@ static bool same(const struct dfw_flow *left, const struct dfw_flow *right)
 	return memcmp(left, right, sizeof(*left)) == 0;
 }
 
-/* Each segment passes one member, and they tell each other now and then: what they hold at any
- * moment. */
+/* Each segment passes one member. The members exchange their states now and then. */
 static void connect_halves(void)
 {
 	begin();
@@ -74,8 +73,7 @@ static __u32 draw(__u32 below)
 	return (seed >> 8) % below;
 }
 
-/* What a member may hold of a connection that has come to some point, of which it has seen some
- * of. */
+/* Returns a random state of a member that has seen a part of a connection. */
 static struct dfw_flow some_view(void)
 {
 	struct dfw_flow view;
@@ -109,7 +107,7 @@ static struct dfw_flow some_view(void)
 
 static void join_in_any_order(void)
 {
-	TEST("the join of what members know is the same in any order, and however often")
+	TEST("the join of members' states is the same in any order, and however often")
 	{
 		for (int i = 0; i < 200000; i++) {
 			struct dfw_flow x = some_view(), y = some_view(), z = some_view();
@@ -136,7 +134,7 @@ static void join_in_any_order(void)
 
 static void answer_after_the_news(void)
 {
-	TEST("the answer passes the member that was told of the SYN, and no other")
+	TEST("the answer passes only a member that has learned of the SYN")
 	{
 		struct dfw_flow none = {.state = DFW_FLOW_TCP_SYN_SENT};
 
@@ -148,8 +146,8 @@ static void answer_after_the_news(void)
 
 static void initiator_before_the_answer(void)
 {
-	TEST("what its initiator says before the answer is known here passes and moves nothing; of "
-	     "a port alone it drops")
+	TEST("the initiator's segments pass and change nothing before the answer is known here; "
+	     "outside a share group they drop")
 	{
 		struct dfw_flow before;
 
@@ -166,7 +164,7 @@ static void initiator_before_the_answer(void)
 
 static void both_established(void)
 {
-	TEST("both have it established, with scales, when they have told each other")
+	TEST("after an exchange both members have the flow established, with scales")
 	{
 		connect_halves();
 		CHECK(a.state == DFW_FLOW_TCP_ESTABLISHED && b.state == DFW_FLOW_TCP_ESTABLISHED);
@@ -188,7 +186,7 @@ static void one_sided_scale(void)
 
 static void stream_within_bounds(void)
 {
-	TEST("a stream of megabytes passes while nobody tells, within bounds")
+	TEST("a stream of megabytes passes without an exchange, within bounds")
 	{
 		const __u32 step = 1U << 20;
 		__u32 sent = ISS + 1;
@@ -206,7 +204,7 @@ static void stream_within_bounds(void)
 
 static void port_alone(void)
 {
-	TEST("of a port alone neither passes")
+	TEST("outside a share group neither passes")
 	{
 		connect_halves();
 		CHECK(pass(&a, DFW_ORIG, TCP_ACK, ISS + 1 + (15U << 20), IRS + 1, 1, false) ==

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A day of valid traffic through the datapath and, side by side, past it: the same ends say the
- * same at the same times and lose the same packets. An end that is told later, or never, where the
- * datapath stands between, is a fault of the datapath.
+ * Runs a day of valid traffic with and without the datapath. In both runs the ends send the same
+ * data at the same times and lose the same packets. If an end gets its result later or never with
+ * the datapath, the datapath is at fault.
  *
- * Time is simulated. Clients and servers on both sides of the port open, close, half-close, abort,
- * crash and fall silent, with losses, reordering and doubles, and use their ports again; questions
- * have answers; tunnels and streams go on beside them.
+ * Time is simulated. Clients and servers on both sides of the vport open, close, half-close, abort,
+ * crash and fall silent, with losses, reordering and duplicates, and reuse their ports. Questions
+ * and answers, tunnels and streams run beside them.
  *
  * Usage: datapath_soak [HOURS [SEED [TALK]]]; default 24 hours; DFW_SOAK_HOURS in the environment
  * does the same. Prints each packet of that TALK.
@@ -34,7 +34,7 @@ static const char policy_text[] = "default in drop\ndefault out allow\n"
 				  "tunnel: allow in service protocol gre, protocol esp\n"
 				  "ping: allow in service icmp-echo, icmp6-echo\n";
 
-/* ---- Random numbers, which do not depend on what came before --------------------------------- */
+/* ---- Random numbers that do not depend on earlier ones --------------------------------------- */
 
 static uint64_t seed = 1;
 
@@ -60,7 +60,7 @@ struct segment {
 
 struct event {
 	uint64_t at_us;
-	uint64_t order; /* of two at the same time */
+	uint64_t order; /* breaks ties between events at the same time */
 	uint32_t talk;
 	uint32_t number; /* ACT: which conversation of the talk; TIMER: which timer */
 	uint8_t kind;
@@ -128,7 +128,7 @@ enum outcome { NOTHING, CONNECTED, FINISHED, RESET, GAVE_UP };
 struct end {
 	uint8_t phase;
 	bool fin_wanted, fin_sent, fin_acked, fin_heard;
-	uint32_t una, next, expected; /* una: the first that nobody has acknowledged */
+	uint32_t una, next, expected; /* una: the first unacknowledged sequence number */
 	uint32_t wanted;	      /* how far it will send, FIN not counted */
 	uint32_t tries, timer;
 };
@@ -143,7 +143,7 @@ struct talk {
 	uint16_t port;
 };
 
-/* What became of a conversation, as either end sees it, by its number in the talk. */
+/* The outcome of a conversation, as one end sees it. */
 struct report {
 	uint64_t at_us;
 	uint8_t outcome;
@@ -152,9 +152,9 @@ struct report {
 static struct talk *talks;
 static struct report *reports; /* [talk][conversation][end] */
 static uint32_t nr_talks, most_conversations;
-static bool guarded; /* the datapath stands between */
+static bool guarded; /* this run uses the datapath */
 static uint64_t nr_frames, nr_refused;
-static uint32_t loud = UINT32_MAX; /* a talk */
+static uint32_t loud = UINT32_MAX; /* the talk whose packets are printed */
 
 static struct report *report_of(const struct talk *t, uint32_t number, int end)
 {
@@ -171,7 +171,7 @@ static void tell(const struct talk *t, int end, enum outcome outcome)
 
 /* ---- The wire -------------------------------------------------------------------------------- */
 
-/* What a protocol without numbers of its own says, `answers` or not. */
+/* Builds a question or an answer of a protocol without sequence numbers. */
 static void datagram(struct frame *f, const struct talk *t, const struct segment *s, bool answers)
 {
 	uint16_t port = (uint16_t)(t->port + s->seq);
@@ -209,7 +209,6 @@ static struct frame frame_of(const struct talk *t, int from, const struct segmen
 	return f;
 }
 
-/* Does the port let it pass? */
 static bool datapath_passes(const struct talk *t, int from, const struct segment *s)
 {
 	struct frame f = frame_of(t, from, s);
@@ -234,13 +233,13 @@ static void print_packet(const struct talk *t, int from, const struct segment *s
 	       s->ack, passed ? "" : ": dropped");
 }
 
-/* A packet's fate is drawn by its number, so that it is the same on both sides. */
+/* A packet's fate is drawn by its number, so that it is the same in both runs. */
 static void transmit(struct talk *t, int from, struct segment s)
 {
 	uint32_t talk = (uint32_t)(t - talks), sent = t->sent[from]++;
 	uint32_t fate = draw(talk, sent, 100 + (uint32_t)from);
 	struct event arrival = {.kind = ARRIVE, .talk = talk, .to = !from, .segment = s};
-	bool passed = fate % 100 != 0; /* or it is lost before the port */
+	bool passed = fate % 100 != 0; /* or it is lost before the vport */
 
 	passed = passed && (!guarded || datapath_passes(t, from, &s));
 	if (talk == loud)
@@ -249,7 +248,7 @@ static void transmit(struct talk *t, int from, struct segment s)
 		return;
 	if (fate % 100 == 1) /* lost behind it */
 		return;
-	/* A way of 1 to 100 ms; one packet in fifty falls behind others. */
+	/* The delay is 1 to 100 ms. One packet in fifty is reordered. */
 	arrival.at_us = now_us + 1000 + 400 * (talk % 250) + (fate / 100 % 50 ? 0 : 30000);
 	event_add(arrival);
 	if (fate / 5000 % 200 == 0) { /* doubled */
@@ -299,7 +298,7 @@ static void ends_as(struct talk *t, int me, enum outcome outcome)
 	tell(t, me, outcome);
 }
 
-/* Sends what the window has room for, and the FIN behind the last byte. */
+/* Sends as much as the window allows, and the FIN after the last byte. */
 static void pump(struct talk *t, int me)
 {
 	struct end *e = &t->ends[me];
@@ -474,9 +473,9 @@ static void hear_tcp(struct talk *t, int me, const struct segment *s)
 		hear_data(t, me, s);
 }
 
-/* ---- What the ends want ---------------------------------------------------------------------- */
+/* ---- The applications ------------------------------------------------------------------------ */
 
-enum { STEPS = 4 }; /* of a conversation: begin, two exchanges, its end */
+enum { STEPS = 4 }; /* of a conversation: start, two exchanges, end */
 
 /* When the next step comes: soon, mostly; now and then after minutes or hours. */
 static uint64_t pause_us(const struct talk *t, uint32_t step)
@@ -508,7 +507,7 @@ static void act_tcp(struct talk *t, uint32_t step)
 	} else if (how / 2 % 10 == 0) { /* an abort */
 		say(t, who, e->next, 0, TH_RST | TH_ACK);
 		ends_as(t, who, FINISHED);
-	} else if (how / 2 % 10 == 1) { /* a crash: nobody is told, until somebody asks */
+	} else if (how / 2 % 10 == 1) { /* a crash: the peer notices only when it sends */
 		ends_as(t, who, FINISHED);
 		if (t->ends[!who].phase == OPEN)
 			t->ends[!who].wanted += 100;
@@ -554,7 +553,7 @@ static void act(struct talk *t, uint32_t number)
 	uint32_t step = number % STEPS;
 
 	if (step == 0) {
-		/* The port is in use still: no system would take it. */
+		/* The port is still in use, so no system would pick it. */
 		if (t->protocol == 6 && t->ends[0].phase != CLOSED)
 			return;
 		t->number = number / STEPS;
@@ -579,7 +578,7 @@ static const struct {
 	uint8_t protocol;
 	bool v6, by_vm, one_way;
 	uint32_t pairs;	 /* of ends */
-	uint32_t each_s; /* a conversation begins */
+	uint32_t each_s; /* seconds between conversations */
 } traffic[] = {
 	{6, false, true, false, 60, 40},  {6, true, true, false, 20, 70},
 	{6, false, false, false, 60, 40}, {6, true, false, false, 20, 70},
@@ -636,7 +635,7 @@ static void run_day(uint32_t hours, struct report *into)
 	}
 }
 
-/* What the datapath has refused, by reason. */
+/* Prints the datapath's drops, by reason. */
 static void print_refused(void)
 {
 	for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
@@ -652,7 +651,7 @@ static void print_refused(void)
 
 static const char *const outcome_names[] = {"nothing", "connected", "finished", "reset", "gave up"};
 
-/* How often an end has fared otherwise with the datapath than without. */
+/* Counts the outcomes that differ between the runs with and without the datapath. */
 static size_t compare(const struct report *with, const struct report *without, size_t *compared)
 {
 	size_t differ = 0;

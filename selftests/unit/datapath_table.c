@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The tables of flows: their tags against a plain loop, and what a flow that is gone may leave
- * behind. */
+/* Tests the flow tables: tag matching against a plain loop, and leftovers of removed flows. */
 #include "check.h"
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/frames.h"
@@ -20,7 +19,7 @@ static const struct host_port ports[] = {
 static const char policy_text[] =
 	"one: allow in service tcp 81 max-flows 1\ndefault in allow\ndefault out allow\n";
 
-/* The tops of the bytes that equal `tag`, one after the other. */
+/* Returns the top bit of each byte that equals `tag`. */
 static uint64_t match_slowly(uint64_t tags, uint8_t tag)
 {
 	uint64_t tops = 0;
@@ -33,7 +32,7 @@ static uint64_t match_slowly(uint64_t tags, uint8_t tag)
 
 static void test_tags(void)
 {
-	TEST("a tag is found where it is, whatever tag lies beside it")
+	TEST("a tag is found at its place, beside any other tag")
 	{
 		size_t wrong = 0;
 
@@ -101,7 +100,7 @@ static bool connects(const struct dfw_flow_key *key, uint32_t seq)
 	       say(key, true, TH_ACK, seq + 1, 7001) == DFW_REASON_PASSED;
 }
 
-/* The place of a key at home, counted through the table; -1: its tag is another. */
+/* Returns the index of a key's home in the whole table, or -1 if the key has another tag. */
 static int home_of(const struct dfw_flow_key *key, uint8_t tag)
 {
 	uint64_t hash = flow_hash(key);
@@ -132,7 +131,8 @@ static void test_reuse(void)
 			struct dfw_flow_key key = connection(port, 80), below;
 			uint8_t tag = dfw_flow_tag(flow_hash(&key));
 
-			/* Above a hit of tag 1 a free place, which is 0, differs by 1. */
+			/* A free place (0) above a match of tag 1 differs from that tag by only
+			 * 1. */
 			if (tag > 2 || home_of(&key, tag) % 8 == 0 ||
 			    !find_below(&key, tag, &below))
 				continue;
@@ -151,8 +151,7 @@ static void test_reuse(void)
 
 static void test_beside(void)
 {
-	TEST("a connection that expires is in nobody's way: neither a SYN's that came while it "
-	     "lived")
+	TEST("an expired connection blocks nothing, not even a SYN that came while it lived")
 	{
 		const struct dfw_flow_key key = connection(5000, 80);
 
@@ -177,7 +176,7 @@ struct asked {
 	bool by_vm;
 };
 
-/* What somebody begins, and waits for an answer to. */
+/* First packets that wait for an answer. */
 static const struct asked asked[] = {
 	{"TCP by the VM", 6, false, true},     {"TCP to the VM", 6, true, false},
 	{"UDP by the VM", 17, true, true},     {"UDP to the VM", 17, false, false},
@@ -233,7 +232,7 @@ static bool passes(const struct asked *what, uint16_t port, bool answers)
 
 static void test_floods(void)
 {
-	TEST("a flood of one protocol pushes out nothing that another waits for")
+	TEST("a flood of one protocol evicts no half-open flow of another")
 	{
 		const size_t nr = sizeof(asked) / sizeof(asked[0]);
 
@@ -244,7 +243,7 @@ static void test_floods(void)
 			host_forget(0);
 			for (size_t i = 0; i < nr; i++)
 				CHECK(passes(&asked[i], 999, false));
-			/* A second's worth, where there is room for the fifth part. */
+			/* One second of flood. The table has room for a fifth of it. */
 			for (uint16_t port = 1024; port < 21024; port++)
 				passes(&asked[flood], port, false);
 			for (size_t i = 0; i < nr; i++)
@@ -265,7 +264,7 @@ static void test_floods(void)
 	}
 }
 
-/* ---- What is over ---------------------------------------------------------------------------- */
+/* ---- Flows that have ended ------------------------------------------------------------------- */
 
 enum ends { BY_FIN, BY_RST };
 
@@ -297,7 +296,7 @@ static struct dfw_port_state *port_numbers(void)
 	return host_map_lookup(host_inner(&states, 0), &zero);
 }
 
-/* A table and its rest as dfwd makes them for a profile without any limit of its own. */
+/* Makes the table and its overflow map as dfwd does for a profile with default limits. */
 static void make_usual_port(void)
 {
 	const struct dfw_profile usual = {.max_flows = DFW_DEFAULT_MAX_FLOWS,
@@ -315,7 +314,7 @@ static void make_usual_port(void)
 static void test_over(void)
 {
 	make_usual_port();
-	TEST("90,000 connections in a row pass, however they end, and none that lives gives way")
+	TEST("90,000 connections in a row pass, however they end, and no live one is evicted")
 	{
 		unsigned int lost = 0;
 
@@ -372,7 +371,7 @@ static void test_over(void)
 			CHECK(port_numbers()->flows == 1 && port_numbers()->over == (i <= 2));
 		}
 	}
-	TEST("what is over counts for no rule's max-flows; what lives does")
+	TEST("only live flows count towards a rule's max-flows")
 	{
 		struct dfw_flow_key key;
 
@@ -388,7 +387,7 @@ static void test_over(void)
 		key = connection(81, 3001);
 		CHECK(say(&key, false, TH_SYN, 100, 0) == DFW_REASON_RULE_LIMIT);
 	}
-	TEST("the sweep takes each flow out of the numbers that it is in")
+	TEST("the sweep subtracts each flow from all counts that include it")
 	{
 		host_now_ns += 1000000 * NS_PER_SECOND;
 		host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
