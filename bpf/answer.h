@@ -5,8 +5,8 @@
 #include "parse.h"
 
 /*
- * Answers that a packet's own frame becomes: what is the same for rejections (reject.h) and
- * challenges (challenge.h), in tc and in XDP.
+ * Turns a packet's own frame into an answer. Rejections (reject.h) and challenges (challenge.h)
+ * share this code, in tc and in XDP.
  */
 
 #define ANSWER_HOP_LIMIT 64
@@ -44,7 +44,7 @@ static __always_inline bool answerable(struct packet *p)
 	return p->key.protocol != PROTOCOL_TCP || !(p->tcp_flags & TCP_RST);
 }
 
-/* Pseudo-header sum of an answer whose addresses are the packet's, swapped: the same sum. */
+/* Returns the answer's pseudo-header sum. Swapping the addresses does not change it. */
 static __always_inline __u64 answer_pseudo(const struct packet *p, __u32 protocol, __u32 bytes)
 {
 	const __u32 *a = (const __u32 *)p->key.local.bytes, *b = (const __u32 *)p->key.remote.bytes;
@@ -55,7 +55,7 @@ static __always_inline __u64 answer_pseudo(const struct packet *p, __u32 protoco
 	return sum;
 }
 
-/* A RST; or, when the SYN is challenged, the ACK of what was never sent (challenge.h). */
+/* Builds a RST or, for a challenge, an ACK of data that was never sent (challenge.h). */
 static __always_inline void answer_fill_tcp(const struct packet *p, struct tcp *tcp, bool partial)
 {
 	__u32 bytes = p->l4_bytes - p->tcp_header_bytes;
@@ -76,15 +76,14 @@ static __always_inline void answer_fill_tcp(const struct packet *p, struct tcp *
 		tcp->ack = bpf_htonl(p->tcp_seq + bytes + !!(p->tcp_flags & TCP_SYN) +
 				     !!(p->tcp_flags & TCP_FIN));
 	}
-	/* A frame whose checksum is left to the hardware stays one: then only the pseudo-header is
-	 * summed here. */
+	/* A frame with checksum offload keeps it, and needs only the pseudo-header's sum. */
 	if (!partial)
 		for (int i = 0; i < (int)sizeof(*tcp) / 4; i++)
 			sum += ((__u32 *)tcp)[i];
 	tcp->checksum = partial ? checksum_fold(sum) : ~checksum_fold(sum);
 }
 
-/* Back to where it came from. */
+/* Swaps the MAC addresses. */
 static __always_inline void answer_turn(struct answer_frame *frame)
 {
 	__u8 mac[6];
@@ -99,7 +98,7 @@ static __always_inline __u32 answer_ip_bytes(const struct packet *p)
 	return p->flags & PACKET_V6 ? sizeof(struct ip6) : sizeof(struct ip4);
 }
 
-/* The IP header of an answer with so many bytes behind it. */
+/* Builds the IP header of an answer with `l4_bytes` of payload. */
 static __always_inline void answer_fill_ip(struct packet *p, struct answer_frame *frame, bool tcp,
 					   __u32 l4_bytes)
 {
@@ -126,7 +125,7 @@ static __always_inline void answer_fill_ip(struct packet *p, struct answer_frame
 	}
 }
 
-/* Its TCP header. The packed frame gives no aligned place to sum it in. */
+/* Builds the TCP header on the stack, because the sum needs alignment and the frame is packed. */
 static __always_inline void answer_place_tcp(const struct packet *p, struct answer_frame *frame,
 					     bool partial)
 {

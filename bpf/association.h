@@ -6,15 +6,14 @@
 #include "stateless.h"
 
 /*
- * An SCTP association whose ends have several addresses (RFC 9260 5.1.2, 5.4) is one flow: that of
- * the two addresses between which it began, or was heard of last. A packet between others belongs
- * to it if it carries the association's verification tag between the same ports, and if the rules
- * would let the association's initiator speak with that address.
+ * A multihomed SCTP association (RFC 9260 5.1.2, 5.4) is one flow. Its key has the two addresses
+ * between which the association began or was last seen. A packet between other addresses belongs to
+ * it if it has the same ports and verification tag, and if the rules allow the initiator to use
+ * those addresses.
  *
- * By which tag a flow is found stands among the half-open flows, as expectations do: an entry for
- * each direction, whose key has the tag and the direction in place of the addresses, and whose legs
- * hold those of the flow. It is written again by each handshake and heartbeat, so it comes back if
- * it had to give way.
+ * The index from tags to flows is stored in `half_open`, like expectations. Each direction has an
+ * entry: the key holds tag and direction in place of the addresses, and the legs hold the flow's
+ * addresses. Each handshake and heartbeat rewrites the entry, so an evicted one returns.
  */
 
 static __always_inline bool association_told(const struct packet *p)
@@ -40,7 +39,7 @@ static __always_inline void association_key(struct dfw_flow_key *key, __u32 tag,
 	key->vlan |= DFW_KEY_EXPECTED;
 }
 
-/* Notes where packets with that tag belong that go in that direction. */
+/* Records that packets with this tag and direction belong to the flow of p->key. */
 DFW_STAGE int association_note(struct packet *p, __u32 tag, __u32 direction)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
@@ -63,12 +62,11 @@ DFW_STAGE int association_note(struct packet *p, __u32 tag, __u32 direction)
 	return 0;
 }
 
-/* Three steps of the caller, beside one another, as their frames would add up to more than Linux
- * 6.1 allows. */
+/* The caller runs the next three stages in turn. Nested, they exceed the stack of Linux 6.1. */
 
-/* Looks for the flow that has the packet's tag, and puts its key into p->association and the
- * packet's view to what that flow's initiator would send between the packet's addresses. False:
- * there is none, or none but the packet's own, or the addresses are no one's who may have them. */
+/* Looks up the flow of the packet's tag and stores its key in p->association. Sets the packet's
+ * view to that of the flow's initiator, with the packet's own addresses. Returns false if there is
+ * no such flow besides the packet's own, or if the addresses are not allowed. */
 DFW_STAGE bool association_find(struct packet *p)
 {
 	const struct dfw_port_config *config;
@@ -103,7 +101,7 @@ DFW_STAGE bool association_find(struct packet *p)
 	return false;
 }
 
-/* Do the rules let that pass? */
+/* Do the rules allow the packet in that view? */
 DFW_STAGE bool association_allowed(struct packet *p)
 {
 	const struct dfw_port_config *config;
@@ -119,7 +117,7 @@ DFW_STAGE bool association_allowed(struct packet *p)
 	return info && info->action == DFW_ACTION_ALLOW && !(info->flags & DFW_RULE_STATELESS);
 }
 
-/* Then the packet is the association's. */
+/* Restores the view. If `allowed`, the packet gets the association's key. */
 DFW_STAGE bool association_take(struct packet *p, bool allowed)
 {
 	if (!p)
@@ -130,14 +128,14 @@ DFW_STAGE bool association_take(struct packet *p, bool allowed)
 	return allowed;
 }
 
-/* The packet, or what it quotes, has no flow of its own, or one that refuses it. True: its key is
- * that of its association now. */
+/* Tries the association for a packet, or a quoted one, whose own flow is missing or refuses it.
+ * Returns true if p->key is now the association's key. */
 static __always_inline bool association_join(struct packet *p)
 {
 	return association_find(p) && association_take(p, association_allowed(p));
 }
 
-/* The same for a packet that has no flow, whose chunks are yet to be read. */
+/* Like association_join, for a packet whose chunks are not parsed yet. */
 static __always_inline bool association_search(context_t *ctx, struct packet *p)
 {
 	return (p->flags & PACKET_ERROR || sctp_parse(ctx, p) == STAGE_PASS) && association_join(p);

@@ -5,12 +5,12 @@
 #include "dns.h"
 
 /*
- * What a staged policy would decide otherwise than the one in force, see <dfw/candidate.h>. It
- * changes no verdict. A port without one does not come here: whether it has one is asked together
- * with what was asked before, in words that were read before.
+ * Counts where a staged policy would decide differently from the active one, see <dfw/candidate.h>.
+ * No verdict changes. A vport without a staged policy pays nothing: its flag is tested together
+ * with another one.
  */
 
-/* The counts of two rules on this CPU. NULL: there is no room for another pair. */
+/* Returns this CPU's counters for a pair of rules, or NULL if the map is full. */
 static __always_inline struct dfw_difference *difference_of(const struct dfw_difference_key *key)
 {
 	struct dfw_difference *found = bpf_map_lookup_elem(&disagreements, key), none = {};
@@ -21,8 +21,8 @@ static __always_inline struct dfw_difference *difference_of(const struct dfw_dif
 	return bpf_map_lookup_elem(&disagreements, key);
 }
 
-/* Counts what the rules at two slots, one of each policy, say of the packet. Every now and then one
- * of which they disagree is told, too. */
+/* Compares the active rule at slot `before` with the staged rule at `after`, and counts the result.
+ * A sample of the disagreements is also reported as events. */
 DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_port_config *config, int before,
 				__u32 ruleset, int after)
 {
@@ -60,8 +60,8 @@ DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_port_config *
 	return 0;
 }
 
-/* The slot of a staged policy's rule that decides the packet. Of names of hosts it knows those that
- * the policy in force asks for, too. */
+/* Returns the slot of the staged rule that decides the packet. Host names match only if the active
+ * policy uses them, too. */
 static __always_inline int classify_staged(struct packet *p, const struct dfw_port_config *config,
 					   __u32 ruleset, __u32 own)
 {
@@ -70,7 +70,7 @@ static __always_inline int classify_staged(struct packet *p, const struct dfw_po
 	return config->flags & DFW_PORT_NAMES ? classify_names(p, ruleset, own, slot) : slot;
 }
 
-/* As classify_named, of a packet that may begin a flow: a staged policy is asked, too. */
+/* Like classify_named, for a packet that may begin a flow. Also asks a staged policy. */
 static __always_inline int classify_new(struct packet *p, const struct dfw_port_config *config,
 					__u32 own)
 {

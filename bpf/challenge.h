@@ -6,25 +6,26 @@
 #include "verdict.h"
 
 /*
- * A flood of SYNs must not turn the half-open flows over faster than a handshake lasts. While it
- * does, a SYN that its rule allows is not let through: its sender is asked whether it exists. The
- * answer to it is an ACK of what was never sent; who has really sent that SYN resets it (RFC 9293
- * 3.10.7.3), with the number we chose, and sends the SYN again. That number is a keyed hash of the
- * connection's ends and the time, so nothing is kept of what is asked; only who has answered is
- * remembered, for a while. Linux repeats the SYN at once (a reset in SYN-SENT before any
- * retransmission shortens the timer), others after their first timeout. A plain ACK is what a
- * half-open server's stack would send (RFC 9293 3.5.1, figure 9; RFC 5961 4), so NATs and firewalls
- * on the way know it; and no number has to be translated afterwards, as a proxy must.
+ * A SYN flood must not evict half-open flows faster than a handshake takes. During a flood, an
+ * allowed SYN does not pass until its sender has shown that it exists. The challenge is an ACK of
+ * data that was never sent. A real sender answers with a RST that carries our number (RFC 9293
+ * 3.10.7.3), and repeats its SYN. Linux repeats it at once (a reset in SYN-SENT before any
+ * retransmission shortens the timer), other systems after their first timeout.
+ *
+ * The number is a keyed hash of the connection's ends and the time, so a challenge needs no state.
+ * Only proven senders are remembered, for a while. A half-open server would send the same plain ACK
+ * (RFC 9293 3.5.1, figure 9; RFC 5961 4), so NATs and firewalls accept it. Unlike a SYN proxy, this
+ * needs no translation of sequence numbers.
  *
  * Invariants:
  *   - A forged source cannot become proven: it would have to guess 32 bits of a keyed hash.
- *   - `max-half-open` / CHALLENGE_SECONDS unproven SYNs a second begin half-open flows, and
- *     CHALLENGE_BURST of it at once. So a handshake has seconds to finish before newer ones push it
- *     out. One that finishes gives its turn back: a busy server challenges nobody.
- *   - What the rules drop is dropped, not asked.
+ *   - At most `max-half-open` / CHALLENGE_SECONDS unproven SYNs a second begin half-open flows,
+ *     with a burst of CHALLENGE_BURST. So a handshake has seconds to finish before it is evicted. A
+ *     finished handshake returns its token, so a busy server challenges nobody.
+ *   - A SYN that the rules deny is dropped, not challenged.
  */
 
-#define CHALLENGE_SECONDS     4 /* in which a flood could turn the half-open flows over */
+#define CHALLENGE_SECONDS     4 /* a flood needs this long to replace all half-open flows */
 #define CHALLENGE_BURST(most) ((most) / 2)
 #define CHALLENGE_SLOT_SHIFT  33 /* a number is good for 8.6 to 17.2 s */
 #define PROVEN_SECONDS	      60
@@ -36,7 +37,7 @@ struct {
 	__type(value, struct dfw_secrets);
 } secrets SEC(".maps");
 
-/* Only who proves itself gets in, so a flood of forged sources evicts nobody. */
+/* Only proven senders are inserted, so a flood of forged sources evicts nobody. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_PROVEN);
@@ -98,7 +99,7 @@ static __always_inline struct dfw_secrets *challenge_secret(void)
 
 #define PROVEN_TIME(ns) ((__u32)((ns) >> 30))
 
-/* The place of the packet's sender, and in `sender` what tells it from others there. */
+/* Returns the sender's entry in `proven`, and its fingerprint in `sender`. */
 static __always_inline struct dfw_proven *proven_place(const struct packet *p, __u32 *sender)
 {
 	struct dfw_flow_key name = {.remote = p->key.remote, .local_port = (__u16)p->slot};
@@ -118,9 +119,8 @@ static __always_inline bool challenge_proven(const struct packet *p)
 	       (__s32)(place->until - PROVEN_TIME(p->now_ns)) > 0;
 }
 
-/* Must the sender of this SYN, which a rule allows, show first that it exists? Then p->challenge is
- * what it is asked. If not, one more SYN has had its turn, unless `ahead`: then the full path comes
- * to that. */
+/* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, takes a
+ * token, unless `ahead` says that the full path will take it later. */
 DFW_STAGE bool challenge_due(struct packet *p, const struct dfw_port_config *config, bool ahead)
 {
 	struct dfw_port_state *state;
@@ -151,7 +151,7 @@ DFW_STAGE bool challenge_due(struct packet *p, const struct dfw_port_config *con
 	return true;
 }
 
-/* A handshake that a packet to the VM began has finished: its turn is given back. */
+/* Returns the token of an inbound handshake that has finished. */
 static __always_inline void challenge_finished(const struct packet *p)
 {
 	const struct dfw_port_config *config = port_config(p->slot, p->bank);

@@ -4,12 +4,10 @@
 
 #include "packet.h"
 
-/* The log of changes, see <dfw/change.h>. Only for ports that somebody watches: others pay one test
- * of a flag. */
+/* The log of changes, see <dfw/change.h>. A vport that is not watched pays one flag test. */
 
-/* Tells that something happened to the flow of that key. After the flow's lock is given up, where
- * that can be: whoever collects the flow before it hears of the change, hears of it once too often
- * and not once too seldom. */
+/* Reports a change of the flow with this key. Call it after unlocking the flow, where possible. A
+ * reader that collects the flow in between gets a needless report, but never misses one. */
 DFW_STAGE int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind, __u32 life)
 {
 	struct dfw_change *change;
@@ -34,7 +32,7 @@ DFW_STAGE int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind
 	return 0;
 }
 
-/* Marks a flow, whose lock is held, as changed. True: that is news, to be told. */
+/* Marks a locked flow as changed. Returns true if the mark is new and must be reported. */
 static __always_inline bool change_note(struct dfw_flow *flow, __u32 kind)
 {
 	__u8 news = DFW_FLOW_TOUCHED | (kind == DFW_CHANGE_STATE ? DFW_FLOW_CHANGED : 0);

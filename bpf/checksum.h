@@ -4,9 +4,9 @@
 
 #include "packet.h"
 
-/* A segment with a wrong checksum is thrown away by its receiver; believed by the firewall, it
- * would be a way to move the firewall's state alone (Ptacek and Newsham 1998, "insertion"). What
- * the hardware or the sender's own stack vouch for is not summed again. */
+/* A receiver discards a segment with a wrong checksum. If the firewall accepted it, an attacker
+ * could change the firewall's state alone (Ptacek and Newsham 1998, "insertion"). A packet is not
+ * summed again if the hardware or the sender's own stack vouches for it. */
 
 static __always_inline __u16 checksum_fold(__u64 sum)
 {
@@ -19,9 +19,9 @@ static __always_inline __u16 checksum_fold(__u64 sum)
 
 #define CHECKSUM_EACH 0x0001000100010001ULL
 
-/* Is that what words with a right checksum sum up to, a multiple of 0xffff, and not 0 (RFC 1071)?
- * -CHECKSUM_EACH is the inverse of 0xffff modulo 2^64: it makes a multiple its quotient, and
- * anything else more than any quotient (Granlund and Montgomery 1994, section 9). */
+/* A checksum is right if the sum is a nonzero multiple of 0xffff (RFC 1071). -CHECKSUM_EACH is the
+ * inverse of 0xffff modulo 2^64. It maps a multiple to its quotient, and any other number above all
+ * quotients (Granlund and Montgomery 1994, section 9). */
 static __always_inline bool checksum_right(__u64 sum)
 {
 	return sum * -CHECKSUM_EACH - 1 < CHECKSUM_EACH;
@@ -65,14 +65,14 @@ static long checksum_part(__u64 index __attribute__((unused)), void *data)
 
 	if (part > SCRATCH_BYTES)
 		part = SCRATCH_BYTES;
-	/* Bounded by its last byte: from `part == 0` the verifier of 6.1 does not learn that it is
-	 * 1 at least. */
+	/* Bound the last byte: the verifier of Linux 6.1 does not infer part >= 1 from part !=
+	 * 0. */
 	last = part - 1;
 	barrier_var(last);
 	if (last >= SCRATCH_BYTES)
 		return 1;
 	part = last + 1;
-	/* The sum goes by 32-bit words: clear what the last one would take from an older packet. */
+	/* The sum reads whole 32-bit words: clear an older packet's bytes from the last one. */
 	*(__u32 *)(walk->scratch->bytes + (last & (SCRATCH_BYTES - 4))) = 0;
 	if (context_load_bytes(walk->ctx, walk->offset, walk->scratch->bytes, part) < 0) {
 		walk->sum = -1;
@@ -88,7 +88,7 @@ static long checksum_part(__u64 index __attribute__((unused)), void *data)
 	return walk->sum < 0;
 }
 
-/* Sum over `bytes` of the frame from `offset`, begun with `seed`; -1 when the frame is shorter. */
+/* Adds `bytes` of the frame at `offset` to `seed`. Returns -1 if the frame is too short. */
 DFW_STAGE __s64 checksum_frame(context_t *ctx, __u32 offset, __u32 bytes, __u32 seed)
 {
 	struct checksum_walk walk = {.ctx = ctx, .sum = seed, .offset = offset, .bytes = bytes};
@@ -118,8 +118,8 @@ static __always_inline __u32 crc32c_byte(__u32 crc, __u8 byte)
 
 #define CRC32C_PART 16
 
-/* Goes on with a CRC over `bytes`, or CRC32C_PART if that is less, at `at` of the scratch. A stage:
- * the verifier follows its steps once, not for each part of a packet. */
+/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch. It is a stage, so
+ * that the verifier checks it once and not for each part of a packet. */
 DFW_STAGE __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes, __u32 crc)
 {
 	if (!scratch)
@@ -130,9 +130,8 @@ DFW_STAGE __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes
 	return crc;
 }
 
-/* Is the checksum of the SCTP packet right? Packets above SCRATCH_BYTES are taken to be: those that
- * move state are smaller, but for COOKIE ECHO, whose forged form cannot carry a right verification
- * tag. */
+/* Checks the CRC of an SCTP packet. Packets of SCRATCH_BYTES or more pass unchecked. Packets that
+ * change state are smaller, except COOKIE ECHO, and a forged one lacks the verification tag. */
 DFW_STAGE bool checksum_sctp_ok(context_t *ctx, struct packet *p)
 {
 	__u32 zero = 0, crc = 0xffffffff, found;
@@ -146,7 +145,7 @@ DFW_STAGE bool checksum_sctp_ok(context_t *ctx, struct packet *p)
 		return bytes >= 12;
 	if (context_load_bytes(ctx, p->l4_offset, scratch->bytes, bytes) < 0)
 		return false;
-	/* It lies in the packet with its least significant byte first. */
+	/* The CRC is stored little-endian. */
 	found = scratch->bytes[8] | scratch->bytes[9] << 8 | scratch->bytes[10] << 16 |
 		(__u32)scratch->bytes[11] << 24;
 	*(__u32 *)(scratch->bytes + 8) = 0;
@@ -168,8 +167,7 @@ static __always_inline bool readable(const void *at, __u32 bytes, const void *en
 	return behind <= end;
 }
 
-/* Is the checksum right of `bytes`, at most CHECKSUM_DIRECT_BYTES, that lie in one piece? `sum`: of
- * the pseudo-header. */
+/* Checks at most CHECKSUM_DIRECT_BYTES contiguous bytes. `sum` is the pseudo-header's sum. */
 static __always_inline bool checksum_direct_ok(const void *at, const void *end, __u32 bytes,
 					       __u64 sum)
 {
@@ -215,16 +213,15 @@ static __always_inline bool checksum_direct_ok(const void *at, const void *end, 
 	return checksum_right(sum);
 }
 
-/* The same of at most CHECKSUM_LINEAR_BYTES at `offset`: a stage, so that its steps are the
- * verifier's once. */
+/* Checks at most CHECKSUM_LINEAR_BYTES at `offset`. It is a stage, to be verified only once. */
 DFW_STAGE bool checksum_linear_ok(context_t *ctx, __u32 offset, __u32 bytes, __u64 sum)
 {
 	const void *at = context_data(ctx), *end = context_data_end(ctx);
 	__u32 rest = bytes % 64, rest_offset = (offset + bytes - rest) & MAX_FRAME_OFFSET;
 
 	barrier_var(offset);
-	/* Where the rest lies is known before the steps: or the verifier goes through it anew for
-	 * each number of them. */
+	/* Compute the offset before the loop, or the verifier checks the rest for each loop
+	 * count. */
 	barrier_var(rest_offset);
 	if (offset > MAX_FRAME_OFFSET - CHECKSUM_LINEAR_BYTES || bytes > CHECKSUM_LINEAR_BYTES)
 		return false;
@@ -241,14 +238,14 @@ DFW_STAGE bool checksum_linear_ok(context_t *ctx, __u32 offset, __u32 bytes, __u
 	return checksum_direct_ok(context_data(ctx) + rest_offset, end, rest, sum);
 }
 
-/* Does it lie in one piece, and is it short enough for checksum_linear_ok? */
+/* Is the range contiguous, and short enough for checksum_linear_ok? */
 static __always_inline bool checksum_linear(context_t *ctx, __u32 offset, __u32 bytes)
 {
 	return bytes <= CHECKSUM_LINEAR_BYTES &&
 	       offset + bytes <= (__u32)(context_data_end(ctx) - context_data(ctx));
 }
 
-/* The same for any packet, where neither hardware nor the sender's stack vouch for it. */
+/* Checks a packet of any size and layout, unless hardware or the sender's stack vouch for it. */
 DFW_STAGE bool checksum_ok_anywhere(context_t *ctx, struct packet *p, __u64 seed)
 {
 	__s64 sum;
@@ -265,14 +262,13 @@ DFW_STAGE bool checksum_ok_anywhere(context_t *ctx, struct packet *p, __u64 seed
 	return sum >= 0 && checksum_right((__u64)sum);
 }
 
-/* Is the transport checksum right? For whole packets only: a fragment cannot be checked without its
- * others. A short packet is summed faster than its skb can be asked who has checked it. */
+/* Checks the transport checksum of a whole packet; a fragment cannot be checked alone. Summing a
+ * short packet is faster than asking the skb whether it was checked. */
 static __always_inline bool checksum_ok(context_t *ctx, struct packet *p)
 {
 	__u32 offset = p->l4_offset;
-	/* The other zero, for ICMP has no pseudo-header: a message of zeros, its checksum included,
-	 * adds up to 0, which is right, too (RFC 1071 2: in one's complement both are the same
-	 * number). */
+	/* ICMP has no pseudo-header. Start from 0xffff, the other zero of one's complement (RFC
+	 * 1071 2), so that a message of all zeros is accepted, too. */
 	__u64 seed = 0xffff;
 
 	if (p->key.protocol != PROTOCOL_ICMP)

@@ -6,18 +6,18 @@
 #include "verdict.h"
 
 /*
- * How an address becomes a port's without the operator's word. docs/design.md, "Whose address is
- * it?", has the invariants.
+ * A vport can gain an address that the operator has not configured. docs/design.md, "Whose address
+ * is it?", has the invariants.
  *
  *	question_ask	the VM asks whether an address is free: an ARP probe (RFC 5227 2.1.1), or
  *			duplicate address detection (RFC 4862 5.4.2)
- *	question_hear	somebody else says that an address is his
+ *	question_hear	another station says that it has the address
  *	claim		the VM uses an address that is not its own yet. It may, if it has asked,
- *			nobody has answered, and dfwd knows of no other port that has it. Else the
- *			packet drops, and dfwd asks in the VM's place.
- *	claim_keep	the VM says that it has an address of its own
+ *			nobody has answered, and dfwd knows no other vport with the address.
+ *			Otherwise the packet drops, and dfwd asks on the VM's behalf.
+ *	claim_keep	the VM confirms that it still has one of its addresses
  *
- * Questions lie in the LRU map `limits`. If one is pushed out, dfwd asks again.
+ * Questions are stored in the LRU map `limits`. If one is evicted, dfwd asks again.
  */
 
 #define CLAIMS_PER_SECOND 20
@@ -28,7 +28,6 @@ static __always_inline bool port_learns(const struct dfw_port_config *config)
 	return config->profile.flags & DFW_PROFILE_LEARN;
 }
 
-/* May the address become the port's? */
 static __always_inline bool port_may_claim(const struct dfw_port_config *config,
 					   const struct dfw_addr *addr)
 {
@@ -39,7 +38,7 @@ static __always_inline bool port_may_claim(const struct dfw_port_config *config,
 	       port_owned(config, addr) & (OWNED_ONCE_USED | OWNED_WITHIN);
 }
 
-/* Tells dfwd of the address; a VM can say so much only as its own port has events for. */
+/* Reports the address to dfwd. These events have a rate limit per vport. */
 static __always_inline void claim_tell(struct packet *p, const struct dfw_addr *addr, __u32 claim)
 {
 	struct dfw_port_state *state = port_state(p->slot);
@@ -96,7 +95,8 @@ static __always_inline bool question_is_free(const struct packet *p, const struc
 	return question && question->bucket_ns == DFW_QUESTION_FREE;
 }
 
-/* The VM uses an address that is not the port's. May it? `as`: what is told if not. */
+/* May the VM use an address that its vport does not have yet? If not, the claim `as` is
+ * reported. */
 DFW_STAGE bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 {
 	const struct dfw_port_config *config;
@@ -112,8 +112,8 @@ DFW_STAGE bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 	return is_free;
 }
 
-/* The packet to the VM drops. Others may know an address of the VM's that the port does not know
- * yet: dfwd asks the VM. */
+/* Handles a dropped packet to the VM. Its destination may be an address that the vport has not
+ * learned yet, so dfwd asks the VM. */
 DFW_STAGE int claim_called(struct packet *p)
 {
 	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;

@@ -2,14 +2,14 @@
 #ifndef DFW_BPF_CONTEXT_H
 #define DFW_BPF_CONTEXT_H
 
-/* How the datapath reads a frame. Only this file knows whether the frame is an skb or, with
- * DFW_XDP, what a driver hands to XDP; the selftests bring a context of their own, so that the same
- * headers run in user space under a fuzzer. */
+/* Access to a frame. Only this file knows whether the frame is an skb or, with DFW_XDP, an XDP
+ * buffer. The selftests supply their own context, so that the same headers run in user space under
+ * a fuzzer. */
 
 #define ETHERNET_BYTES 14
 #define VLAN_BYTES     4
 #define VLAN_VID_MASK  0x0fff
-/* no VLAN: what a tag that is not 802.1Q's is judged as, so that no port has it */
+/* Stands for a tag that is not 802.1Q. No vport has this VLAN. */
 #define VLAN_FOREIGN 0xffff
 
 #ifndef ETH_P_IP
@@ -23,7 +23,7 @@
 #define ETH_P_802_3_MIN 0x0600
 #endif
 
-/* Which way nearly all packets go: the code of that way shall lie in one piece. */
+/* Branch hints keep the code for the common packets contiguous. */
 #define likely(condition)   __builtin_expect(!!(condition), 1)
 #define unlikely(condition) __builtin_expect(!!(condition), 0)
 
@@ -55,12 +55,12 @@ typedef struct xdp_md context_t;
 typedef struct __sk_buff context_t;
 #endif
 
-/* No header begins beyond: the verifier wants a bound that leaves room for the header itself. */
+/* The largest offset of a header. The verifier needs a bound that leaves space for the header. */
 #define MAX_FRAME_OFFSET	      0x7fff
 
-/* CLOCK_MONOTONIC as of the last tick, which is what bpf_ktime_get_coarse_ns tells; asked once a
- * tick, as a call costs more than two words that all CPUs share. Written in the order in which they
- * are not read, so that a tick never comes with the time of one before it. */
+/* Caches bpf_ktime_get_coarse_ns (CLOCK_MONOTONIC at the last tick), because the call costs more
+ * than reading two shared words. They are read in the reverse order of writing, so that a tick is
+ * never paired with an older time. */
 static volatile struct {
 	__u64 now_ns;
 	__u64 tick;
@@ -87,10 +87,10 @@ static __always_inline __u32 context_map_entries(void *map)
 	return ((struct bpf_map *)map)->max_entries;
 }
 
-/* Copies a constant number of bytes out of a frame, which may lie at any address. */
+/* Copies a constant number of bytes out of a frame, at any alignment. */
 #define context_copy(to, from, bytes) __builtin_memcpy(to, __builtin_assume_aligned(from, 8), bytes)
 
-/* The part of the frame that lies in one piece. */
+/* The linear part of the frame. */
 static __always_inline const void *context_data(context_t *ctx)
 {
 	return (const void *)(long)ctx->data;
@@ -113,7 +113,7 @@ static __always_inline __u32 context_bytes(context_t *ctx)
 	return bpf_xdp_get_buff_len(ctx);
 }
 
-/* What the card has checked, it tells the skb only. */
+/* The card reports its checksum result only in an skb. */
 static __always_inline enum ip_summed context_ip_summed(context_t *ctx __attribute__((unused)))
 {
 	return CHECKSUM_NONE;
@@ -140,7 +140,7 @@ static __always_inline __u32 context_gso_segs(context_t *ctx __attribute__((unus
 	return 0;
 }
 
-/* Tags lie in the frame. */
+/* VLAN tags stay in the frame. */
 static __always_inline bool context_tag(context_t *ctx __attribute__((unused)), __u16 *vlan)
 {
 	*vlan = 0;
@@ -166,7 +166,7 @@ static __always_inline __u32 context_bytes(context_t *ctx)
 
 void *bpf_cast_to_kern_ctx(void *ctx) __ksym __weak;
 
-/* Can the skb be read without a call? From Linux 6.2 on. */
+/* Can the skb be read without a helper call? True since Linux 6.2. */
 static __always_inline bool context_shows(void)
 {
 	return bpf_cast_to_kern_ctx != NULL;
@@ -201,7 +201,7 @@ static __always_inline __u32 context_gso_segs(context_t *ctx)
 	return ctx->gso_segs;
 }
 
-/* Was a tag taken out of the frame? Of which VLAN? */
+/* Returns whether a tag was stripped from the frame, and its VLAN in `vlan`. */
 static __always_inline bool context_tag(context_t *ctx, __u16 *vlan)
 {
 	*vlan = 0;
@@ -233,8 +233,7 @@ static __always_inline bool context_load(context_t *ctx, __u32 offset, void *to,
 
 #endif
 
-/* Segments that a frame with this much transport payload will be on the wire. A tap does not say
- * how many. */
+/* Returns the number of segments that a frame becomes on the wire. A tap sets no gso_segs. */
 static __always_inline __u32 segments_of(__u32 gso_segs, __u32 gso_size, __u32 payload)
 {
 	if (gso_segs)
@@ -280,7 +279,7 @@ enum tcp_flag {
 	TCP_PSH = 1 << 3,
 	TCP_ACK = 1 << 4,
 	TCP_URG = 1 << 5,
-	/* ECE, CWR and AE may stand anywhere (RFC 3168, RFC 9768). */
+	/* ECE, CWR and AE are allowed in any segment (RFC 3168, RFC 9768). */
 };
 
 #endif

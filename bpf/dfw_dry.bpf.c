@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Gives a frame of any length to a program that BPF_PROG_RUN cannot give it to: Linux takes only
- * what fits a page, and no IP frame without its header. dfwd runs it for `dfwctl trace`, see
- * loader/kernel/dry_run.h; no packet ever comes here. */
+/* Passes a frame of any length to a program. BPF_PROG_RUN alone cannot: it refuses frames larger
+ * than a page, and IP frames without a header. dfwd runs this for `dfwctl trace`, see
+ * loader/kernel/dry_run.h. Real packets never come here. */
 #include <linux/bpf.h>
 #include <linux/pkt_cls.h>
 #include <bpf/bpf_helpers.h>
@@ -32,7 +32,7 @@ int dfw_dry(struct __sk_buff *skb)
 
 	if (!frame)
 		return DFW_DRY_FAILED;
-	/* Linux 6.1 learns nothing of a number that is compared with 0 alone, but it counts up. */
+	/* Bound the last byte: Linux 6.1 infers no lower bound from a comparison with 0. */
 	last = frame->bytes - 1;
 	barrier_var(last);
 	if (last >= sizeof(frame->frame))

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * What a staged policy would do to the flows that live. dfwd runs it for each port when it is asked
- * for a report. A packet may interrupt it, and both ask the rules. So it is an object of its own:
- * what lies in `packets`, `questions` and `decisions` is not the datapath's. It shares all other
- * maps, and changes no flow.
+ * Finds the live flows that a staged policy would end. dfwd runs this for each vport to make a
+ * report. A packet may interrupt the program, and both classify. So it is a separate object with
+ * its own `packets`, `questions` and `decisions`. It shares all other maps and changes no flow.
  */
 #include "context.h"
 #include "maps.h"
@@ -11,8 +10,8 @@
 #include "candidate.h"
 #include "track.h"
 
-/* Would the flow be decided anew if a policy changed? Then the packet is what its initiator sent
- * first, see revalidate_begin. */
+/* Would a new policy revalidate the flow? If so, makes `p` look like the flow's first packet, see
+ * revalidate_begin. */
 DFW_STAGE int living_begin(struct packet *p, const struct dfw_port_config *config,
 			   const struct dfw_flow_entry *entry)
 {
@@ -33,8 +32,7 @@ DFW_STAGE int living_begin(struct packet *p, const struct dfw_port_config *confi
 	return true;
 }
 
-/* Counts the flow, and tells of it, if the staged policy's rule at `slot` would end it, see
- * revalidate_end. */
+/* Counts and reports the flow if the staged rule at `slot` would end it, see revalidate_end. */
 DFW_STAGE int living_end(struct packet *p, const struct dfw_port_config *config,
 			 struct dfw_flow_entry *entry, __u32 ruleset, int slot)
 {
@@ -74,7 +72,7 @@ DFW_STAGE int living_end(struct packet *p, const struct dfw_port_config *config,
 	return 0;
 }
 
-/* Not a stage: Linux 6.1 takes 8 functions that call one another. */
+/* Not a stage: Linux 6.1 limits the call depth to 8. */
 static __always_inline void living_look(struct packet *p, const struct dfw_port_config *config,
 					struct dfw_flow_entry *entry,
 					const struct dfw_candidate *candidate)
@@ -135,8 +133,8 @@ static long each_stray(void *map __attribute__((unused)), const void *key __attr
 	return 0;
 }
 
-/* By BPF_PROG_RUN; the packet's first bytes are the slot of the port. Returns how many of its flows
- * would end. */
+/* Run through BPF_PROG_RUN; the packet begins with the vport's slot. Returns how many flows would
+ * end. */
 SEC("tc")
 int dfw_living(struct __sk_buff *skb)
 {

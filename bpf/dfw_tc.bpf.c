@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The datapath at a port's device: dfw_out sees what the VM sends (ingress of the device), dfw_in
- * what goes to it (egress). The path of a packet: frame -> parse.h -> (guard.h: ARP, ND) -> flow.h,
- * track.h -> classify.h -> verdict.h. At an uplink, dfw_wire_in and dfw_wire_out decide nothing:
- * they know the fast path (path.h), as the others do.
+ * The datapath at a vport's device. dfw_out sees packets from the VM (the device's ingress), dfw_in
+ * packets to the VM (egress). A packet goes through parse.h, guard.h (ARP, ND), flow.h and track.h,
+ * classify.h, verdict.h. At an uplink, dfw_wire_in and dfw_wire_out decide nothing; they only serve
+ * the fast path (path.h).
  */
 #include "context.h"
 #include "maps.h"
@@ -42,7 +42,7 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 	p->l3_offset = ETHERNET_BYTES;
 	p->ethertype = bpf_ntohs(ethernet.type);
 	p->bytes = context_bytes(ctx) - ETHERNET_BYTES;
-	/* A cluster's MAC is a group's, and each member's own. */
+	/* Clustered servers may share a multicast MAC as their own address. */
 	if (ethernet.destination[0] & 1 && !port_owns_mac(config, ethernet.destination))
 		p->flags |= PACKET_LINK_CAST;
 	tagged = context_tag(ctx, &vlan);
@@ -79,7 +79,7 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 	return STAGE_PASS;
 }
 
-/* Puts ports, or what stands for them, into the flow's key. */
+/* Puts the transport ports into the flow's key. */
 static __always_inline void key_ports(struct packet *p)
 {
 	switch (p->key.protocol) {
@@ -96,8 +96,7 @@ static __always_inline void key_ports(struct packet *p)
 	}
 }
 
-/* ICMP: what is not a flow's is decided here, a query gets its key. STAGE_GO_ON: look for its
- * flow. */
+/* Decides ICMP that has no flow, and builds the key of a query. STAGE_GO_ON: look up the flow. */
 static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
 {
 	enum icmp_kind kind;
@@ -127,12 +126,12 @@ static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
 	}
 }
 
-/* There is no room for one more flow: looks for what has expired or is over, everywhere at most
- * once in a while. True: look again. */
+/* Frees space in a full table by removing flows that have expired or are over. Sweeps the whole
+ * table at most once a second. Returns true if the caller should try again. */
 DFW_STAGE int reclaim(struct packet *p)
 {
 	struct dfw_port_config *config;
-	struct dfw_flow_entry *kept; /* on the stack there is no room */
+	struct dfw_flow_entry *kept; /* the stack has no space for it */
 	struct dfw_port_state *state;
 	int removed = 0;
 
@@ -192,7 +191,7 @@ DFW_STAGE int decide_new(struct packet *p, const struct dfw_port_config *config)
 		return DFW_REASON_SYN_CHALLENGE;
 	most = info->max_flows;
 	if (most && p->flags & PACKET_QUIET)
-		most++; /* it would take the place of a flow that counts */
+		most++; /* the new flow would replace a counted one */
 	if (most || info->new_flows || config->profile.new_per_second) {
 		reason = flow_limits(p, rule_step_ns(info), info->burst, most,
 				     info->flags & DFW_RULE_LIMIT_SOURCE);
@@ -208,16 +207,16 @@ DFW_STAGE int decide_new(struct packet *p, const struct dfw_port_config *config)
 }
 
 /*
- * A VM that runs when its port is made has connections, which shall live on. Until the time that
- * dfwd has noted a TCP segment without a flow begins one, if the rules allow that connection. Which
- * end has called is not to be seen any more: the one whose port number is a caller's. If both are,
- * or none, the one that sends; if the rules do not let it, the other may have more luck.
+ * A VM may already have connections when its vport is made, and they must survive. Until a deadline
+ * set by dfwd, a TCP segment without a flow begins one, if the rules allow the connection. The
+ * initiator must be guessed: it is the end with an ephemeral port. If both ends or neither have
+ * one, it is the sender. If the rules deny that, a segment of the other end may succeed.
  */
 
-#define CALLER_PORTS 32768 /* Linux' and above; others begin at 49152 (RFC 6335 6) */
+#define CALLER_PORTS 32768 /* Linux starts here; others start at 49152 (RFC 6335 6) */
 
-/* Puts the packet's view to that of the connection's first one. STAGE_GO_ON: ask the rules; else
- * why not. */
+/* Makes the packet look like the connection's first one. Returns STAGE_GO_ON or a reason to
+ * drop. */
 DFW_STAGE int adopt(struct packet *p)
 {
 	bool by_vm, by_other;
@@ -234,7 +233,7 @@ DFW_STAGE int adopt(struct packet *p)
 	return STAGE_GO_ON;
 }
 
-/* The rules have said `result` of a packet without a flow: begins one if they let it. */
+/* Begins the flow if `result`, the answer of the rules, allows it. */
 DFW_STAGE int end_new(context_t *ctx, struct packet *p, const struct dfw_port_config *config,
 		      int result)
 {
@@ -268,8 +267,8 @@ static __always_inline int begin_new(context_t *ctx, struct packet *p,
 	return result;
 }
 
-/* Begins a half-open flow beside the live one, for a SYN that this has let pass: if the rules still
- * allow it; the same SYN said again has one. The verdict stays that of the live flow. */
+/* Begins a half-open flow for a SYN that a live flow has passed, if the rules still allow it. A
+ * retransmitted SYN has one already. The live flow's verdict stands. */
 static __always_inline void begin_beside(context_t *ctx, struct packet *p,
 					 const struct dfw_port_config *config)
 {
@@ -290,7 +289,7 @@ static __always_inline void begin_beside(context_t *ctx, struct packet *p,
 	p->log = log;
 }
 
-/* Remembers a datagram in fragments; others give way if need be, the oldest first. */
+/* Tracks a fragmented datagram. A full map evicts the oldest ones. */
 static __always_inline int remember_fragments(struct packet *p)
 {
 	int result = fragment_begin(p);
@@ -302,7 +301,7 @@ static __always_inline int remember_fragments(struct packet *p)
 	return result == TRACK_FULL ? DFW_REASON_FLOW_MEMORY : result;
 }
 
-/* What is decided before the packet's flow is looked for: a result, or STAGE_GO_ON. */
+/* Runs the checks that precede the flow lookup. Returns a result or STAGE_GO_ON. */
 DFW_STAGE int decide_before_flow(context_t *ctx, struct packet *p,
 				 const struct dfw_port_config *config)
 {
@@ -323,11 +322,11 @@ DFW_STAGE int decide_before_flow(context_t *ctx, struct packet *p,
 		       : STAGE_GO_ON;
 }
 
-/* What is to become of a packet after one look for its flow, beside a result: the lower 16 bits. */
+/* The next step after a flow lookup. The lower 16 bits carry a result. */
 enum decide_step {
 	DECIDE_GO_ON = 0,
 	DECIDE_AGAIN = 1 << 16, /* look again: something has changed */
-	DECIDE_OVER = 1 << 17,	/* that is what the packet gets */
+	DECIDE_OVER = 1 << 17,	/* the result is final */
 };
 
 static __always_inline int decide_step(enum decide_step step, int result)
@@ -335,8 +334,8 @@ static __always_inline int decide_step(enum decide_step step, int result)
 	return (int)step | (__u16)result;
 }
 
-/* Asks the packet's flow, if it has one. Returns a step with a result. A stage: the verifier
- * follows it once, not for each look. */
+/* Decides the packet by its flow, if it has one. Returns a step with a result. It is a stage, so
+ * that the verifier checks it once and not for each retry. */
 DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_port_config *config)
 {
 	struct dfw_flow_entry *entry;
@@ -406,7 +405,7 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 	return decide_step(result == TRACK_RETRY ? DECIDE_AGAIN : DECIDE_GO_ON, result);
 }
 
-/* The rest, with the flow's result. */
+/* Finishes the decision, given the result of decide_by_flow. */
 DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 				const struct dfw_port_config *config, int result)
 {
@@ -445,14 +444,14 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 	return result;
 }
 
-/* Decides an IP packet whose headers are read. Its steps lie beside one another: Linux 6.1 takes 8
- * functions that call one another, and 512 bytes for their frames. */
+/* Decides a parsed IP packet. The stages run in turn, not nested: Linux 6.1 allows a call depth of
+ * 8 and 512 bytes of stack in all. */
 static __always_inline int decide_packet(context_t *ctx, struct packet *p,
 					 const struct dfw_port_config *config, bool read)
 {
 	int result = STAGE_GO_ON, step = DECIDE_GO_ON;
 
-	/* The lane reads no fragments and no ICMP, and the whole key. */
+	/* A packet parsed by the lane has its whole key, and is neither a fragment nor ICMP. */
 	if (!read || dhcp_server_speaks(p))
 		result = decide_before_flow(ctx, p, config);
 	if (result != STAGE_GO_ON)
@@ -465,8 +464,7 @@ static __always_inline int decide_packet(context_t *ctx, struct packet *p,
 	return step & DECIDE_OVER ? (__s16)step : decide_after_flow(ctx, p, config, (__s16)step);
 }
 
-/* A port without a policy denies, but for what configures its own addresses, if its profile says
- * so. */
+/* A vport without a policy passes only address configuration, if its profile allows that. */
 static __always_inline int decide_unready(context_t *ctx, struct packet *p)
 {
 	int result = STAGE_GO_ON;
@@ -478,8 +476,7 @@ static __always_inline int decide_unready(context_t *ctx, struct packet *p)
 	return result == STAGE_GO_ON ? DFW_REASON_NOT_READY : result;
 }
 
-/* May packets of a held port pass? Its VM has come before the host that it left has handed over
- * what has changed last. */
+/* May a held vport pass packets? Its VM may arrive before the old host's last changes do. */
 static __always_inline bool vm_has_come(struct packet *p, const struct dfw_port_config *config)
 {
 	if (p->direction == DFW_OUT)
@@ -487,7 +484,7 @@ static __always_inline bool vm_has_come(struct packet *p, const struct dfw_port_
 	return config->flags & DFW_PORT_COPIED && port_was_seen(p->slot);
 }
 
-/* Reads the packet's headers. STAGE_GO_ON: it is to be decided; else it has been. */
+/* Parses the packet's headers. Returns STAGE_GO_ON or a final result. */
 DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 {
 	struct dfw_port_config *config;
@@ -532,7 +529,7 @@ DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 	return p->key.protocol == PROTOCOL_IGMP ? guard_igmp(ctx, p) : STAGE_GO_ON;
 }
 
-/* The slot of the device's port, or DFW_MAX_PORTS. */
+/* Returns the slot of the device's vport, or DFW_MAX_PORTS. */
 static __always_inline __u32 port_slot(__u32 ifindex)
 {
 	__u32 *slot = bpf_map_lookup_elem(&near_slots, &ifindex);
@@ -543,16 +540,16 @@ static __always_inline __u32 port_slot(__u32 ifindex)
 	return slot ? *slot : DFW_MAX_PORTS;
 }
 
-/* Another build's datapath decides, or did until just now. A packet that met a flow's lock held for
- * too long has passed it, and not us; without allowing for that, the connection would stand still
- * for good. */
+/* Does another build's datapath decide, or did it until recently? It may have passed a packet that
+ * this one missed because the flow's lock was busy. The tracker must allow for that, or the
+ * connection would stall forever. */
 static __always_inline bool port_is_behind(const struct dfw_port_config *config, __u64 now_ns)
 {
 	if (config->flags & DFW_PORT_BESIDE)
 		return true;
 	if (likely(!config->led_since_cs))
 		return false;
-	barrier_var(now_ns); /* or it is divided for every packet */
+	barrier_var(now_ns); /* or the compiler divides for every packet */
 	return (__u32)(now_ns / DFW_NS_PER_CS) - config->led_since_cs <=
 	       config->profile.resync_seconds * 100;
 }
@@ -562,14 +559,14 @@ static __always_inline void packet_take_switches(struct packet *p,
 {
 	if (config->flags & DFW_PORT_WATCHED)
 		p->flags |= PACKET_WATCHED;
-	/* Of a copied port other packets have passed, or still come in, where its VM was. */
+	/* The old host of a copied vport has passed packets, and may still receive some. */
 	if (config->flags & (DFW_PORT_SHARED | DFW_PORT_COPIED))
 		p->flags |= PACKET_SHARED;
 	if (unlikely(port_is_behind(config, p->now_ns)))
 		p->flags |= PACKET_BEHIND;
 }
 
-/* What the full path says of the packet. `read`: lane_parse has read its headers. */
+/* Returns the result of the full path. `read`: lane_parse has parsed the headers. */
 static __always_inline int decide(context_t *ctx, struct packet *p,
 				  const struct dfw_port_config *config, bool read)
 {
@@ -590,7 +587,7 @@ static __always_inline int decide(context_t *ctx, struct packet *p,
 					      : decide_unready(ctx, p);
 }
 
-/* The full path: decides the packet, counts it, tells of it. */
+/* The full path: decides, counts and reports the packet. */
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 					const struct dfw_port_config *config, bool read)
 {
@@ -613,14 +610,14 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	return action;
 }
 
-/* What the VM sends and may send goes on by the fast path, if there is one. */
+/* Sends an allowed packet from the VM along the fast path, if there is one. */
 static __always_inline int go_on(context_t *ctx, const struct packet *p, int action)
 {
 	return p->direction == DFW_OUT && action == TC_ACT_UNSPEC ? path_take(ctx, p->now_ns)
 								  : action;
 }
 
-/* What the full path says, where the datapath of another build may be attached behind this one. */
+/* Runs the full path, allowing for another build's datapath behind this one. */
 static __always_inline int handle_beside(context_t *ctx, struct packet *p,
 					 const struct dfw_port_config *config, bool read)
 {
@@ -633,8 +630,7 @@ static __always_inline int handle_beside(context_t *ctx, struct packet *p,
 	return action;
 }
 
-/* An answer of the firewall's own has come to its hook. The datapath of another build behind this
- * one wants to see the mark. */
+/* Passes one of dfw's own answers. The mark stays if another build's datapath follows. */
 static __always_inline int let_through(context_t *ctx)
 {
 	__u32 slot = port_slot(ctx->ifindex);
@@ -648,7 +644,7 @@ static __always_inline int let_through(context_t *ctx)
 	return TC_ACT_UNSPEC;
 }
 
-/* A frame of dfw's own: an answer, which passes, or a question that dfwd asks in the VM's place. */
+/* Handles a frame made by dfw: an answer, or a question that dfwd asks on the VM's behalf. */
 static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 {
 	if (ctx->mark == DFW_MARK_PASS)
@@ -708,8 +704,7 @@ int dfw_in(struct __sk_buff *skb)
 	return handle(skb, DFW_IN);
 }
 
-/* Behind a port's hooks while one build's datapath follows another's: nobody else shall see the
- * mark. */
+/* Runs after a vport's hooks during an upgrade, so that other software never sees the mark. */
 SEC("tc")
 int dfw_unmark(struct __sk_buff *skb)
 {
@@ -718,7 +713,7 @@ int dfw_unmark(struct __sk_buff *skb)
 	return TC_ACT_UNSPEC;
 }
 
-/* No verifier takes it. Not loaded, but by tests of what a refused datapath leaves. */
+/* Every verifier refuses this program. Only the tests of a refused datapath load it. */
 SEC("?tc")
 int dfw_refused(struct __sk_buff *skb)
 {
@@ -743,7 +738,7 @@ int dfw_wire_out(struct __sk_buff *skb)
 }
 
 /* Run by dfwd through BPF_PROG_RUN; the packet's bytes are a struct dfw_sweep_request. Returns the
- * flows removed, or ERRNO_BUSY: what was to be killed could not be. */
+ * number of flows removed, or ERRNO_BUSY if the flow to kill was locked. */
 SEC("tc")
 int dfw_sweep(struct __sk_buff *skb)
 {
@@ -764,7 +759,7 @@ int dfw_sweep(struct __sk_buff *skb)
 		int ended;
 
 		p->key = request.key;
-		/* In this order, or one that is being confirmed is seen nowhere. */
+		/* The other order could miss a flow that is being confirmed. */
 		ended = flow_remove(p, true, DFW_REASON_FLOW_KILLED);
 		if (ended < 0)
 			return ended;

@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The datapath at an uplink's driver: for frames from the wire, what their port would decide, where
- * that is simple.
+ * The datapath in an uplink's driver. It decides and counts simple frames from the wire as their
+ * vport would.
  *
- *	established, and nothing special	tracked and counted as the port would; straight to
- *						its device
- *	no flow, and a rule says drop		counted as the port would; dropped
- *	no flow, a SYN of a flood		counted as the port would; its sender is asked
- *						whether it exists
- *	all else				as if this program were not there: the port's own
- *						hook decides
+ *	established, and nothing special	tracked, and sent straight to the vport's device
+ *	no flow, and a rule says drop		dropped
+ *	no flow, a SYN of a flood		challenged
+ *	all other frames			left to the vport's own hook
  *
- * Which port it is, a path says (path.h), so one packet a second shows that the bridge still sends
- * such frames there.
+ * A path (path.h) names the vport. One packet a second goes through the bridge to confirm it.
  */
 #define DFW_XDP
 #include "context.h"
@@ -22,14 +18,12 @@
 #include "lane.h"
 #include "path.h"
 
-/* Each uplink has a program of its own. The device is not always that of the frame: below a bond it
- * is one of its slaves. */
+/* Each uplink has its own program. On a bond, the frame's device is a slave and not the uplink. */
 const volatile __u32 uplink_ifindex;
 const volatile __u32 uplink_place;
 
-/* A leg whose packets are this large on average is a stream, whose segments GRO merges: one large
- * packet through tc costs less than the many it is made of would here, and those would overtake
- * it. */
+/* A leg with packets this large on average is a bulk stream, which is left to GRO. One merged
+ * packet through tc costs less than its segments would here, and segments would overtake it. */
 #define BULK_BYTES   512
 #define BULK_PACKETS 16
 
@@ -41,7 +35,7 @@ static __always_inline bool is_bulk(const struct packet *p, const struct dfw_flo
 	       leg->bytes > leg->packets * BULK_BYTES;
 }
 
-/* Does the device take frames from XDP? A veth device does while its other end wants them. */
+/* Does the device accept frames from XDP? A veth device does only while its peer is ready. */
 static __always_inline bool may_answer(const struct packet *p)
 {
 	__u32 ifindex = uplink_ifindex;
@@ -50,7 +44,7 @@ static __always_inline bool may_answer(const struct packet *p)
 	return device && device->xmit_until_ns > p->now_ns;
 }
 
-/* Makes the SYN the question to its sender. False: nothing has changed. */
+/* Turns the SYN into a challenge. On false the frame is unchanged. */
 static __always_inline bool ask(struct xdp_md *ctx, struct packet *p)
 {
 	__u32 bytes = ETHERNET_BYTES + answer_ip_bytes(p) + sizeof(struct tcp);
@@ -63,12 +57,12 @@ static __always_inline bool ask(struct xdp_md *ctx, struct packet *p)
 	answer_place_tcp(p, &frame, false);
 	if (bpf_xdp_store_bytes(ctx, 0, &frame, bytes))
 		return false;
-	/* Should that fail, options of the SYN pad the frame. */
+	/* If this fails, the SYN's options remain as padding. */
 	bpf_xdp_adjust_tail(ctx, (int)bytes - (int)context_bytes(ctx));
 	return true;
 }
 
-/* What has no flow. `whole`: the frame lies here as the wire knows it. */
+/* Decides a frame without a flow. `whole`: no tag was stripped from the frame. */
 static __always_inline enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p,
 					       const struct dfw_port_config *config, bool whole)
 {
@@ -81,8 +75,8 @@ static __always_inline enum dfw_way decide_new(struct xdp_md *ctx, struct packet
 	return asks && answerable(p) && ask(ctx, p) ? DFW_WAY_ASKED : DFW_WAY_DROPPED;
 }
 
-/* Decides a frame for the path's port. DIRECT, DROPPED and ASKED are verdicts; else nothing has
- * changed. */
+/* Decides a frame for the path's vport. DIRECT, DROPPED and ASKED are verdicts. Any other result
+ * means that nothing has changed. */
 static __always_inline enum dfw_way decide(struct xdp_md *ctx, struct packet *p,
 					   const struct dfw_path *path, bool whole)
 {
@@ -111,8 +105,7 @@ static __always_inline enum dfw_way decide(struct xdp_md *ctx, struct packet *p,
 	return lane_pass(&lane, p, entry, config, DFW_IN) ? DFW_WAY_DIRECT : DFW_WAY_UNDECIDED;
 }
 
-/* The same for a tagged frame that the bridge takes the tag from: it is judged, and sent on,
- * without. */
+/* Like decide, for a frame whose tag the bridge would strip. Strips the tag first. */
 static __always_inline enum dfw_way decide_untagged(struct xdp_md *ctx, struct packet *p,
 						    const struct ethernet *ethernet,
 						    struct vlan_tag tag,
@@ -132,7 +125,7 @@ static __always_inline enum dfw_way decide_untagged(struct xdp_md *ctx, struct p
 	way = decide(ctx, p, path, false);
 	if (way == DFW_WAY_DIRECT || way == DFW_WAY_DROPPED)
 		return way;
-	/* As it was. There is room: it lay there. */
+	/* Restore the tag. The headroom exists, because the frame was there before. */
 	bpf_xdp_adjust_head(ctx, -VLAN_BYTES);
 	data = (void *)(long)ctx->data;
 	end = (void *)(long)ctx->data_end;
@@ -201,8 +194,7 @@ int dfw_xdp(struct xdp_md *ctx)
 	case DFW_WAY_DIRECT:
 		return bpf_redirect(path.ifindex, 0);
 	case DFW_WAY_ASKED:
-		/* Not XDP_TX: veth leaves what that sends in its ring, unless its other end has a
-		 * program, too. */
+		/* Not XDP_TX: veth leaves such frames in its ring unless its peer has a program. */
 		return bpf_redirect(ctx->ingress_ifindex, 0);
 	case DFW_WAY_DROPPED:
 		return XDP_DROP;

@@ -8,34 +8,32 @@
 #include "named.h"
 
 /*
- * Groups by name (`fqdn "*.example.org"`). What a VM asks DNS for, and is told, decides which
- * addresses have that name for this VM alone. Both stand among its half-open flows, as expectations
- * do, so they are bounded, give way and move with the VM:
+ * Groups by name (`fqdn "*.example.org"`). A VM's own DNS questions and answers decide which
+ * addresses have a name, for this VM alone. Two kinds of entries are stored in `half_open`, like
+ * expectations, so they are bounded, can be evicted, and move with the VM:
  *
- *	a question	its key has the name's address (see <dfw/name.h>), the VM's port and the
- *			question's id
- *	an address	its key has the address; its legs have up to two names that the policy asks
- *			for
+ *	a question	the key has the name's address (see <dfw/name.h>), the VM's source port
+ *			and the question's id
+ *	an address	the key has the address; the legs have up to two names of the policy
  *
  * Invariants:
- *   - An answer counts if it is of a flow that the VM has begun to a resolver, and if the VM has
- *     asked for that name, from that port and with that id. Only the section of answers counts.
- *     Whatever aliases it goes through, the name asked for is what the addresses have.
- *   - The addresses are known before the answer passes.
- *   - By TCP (RFC 7766 8) only messages are read that begin where a segment does, or behind another
- *     one in it, and where the stream has a new message: as lines are in named.h. What an answer
- *     has in its next segments is not read.
- *   - An address is forgotten ten minutes (`other-replied`) after its time to live, or after dfwd
- *     has met a living flow to it when it swept last.
- *   - A packet is decided by the first rule that accepts its address, or one of the address's
- *     names.
+ *   - An answer counts only on a flow that the VM began to a resolver, and only if the VM asked for
+ *     that name from that port with that id. Only the answer section counts. The addresses get the
+ *     name of the question, regardless of aliases.
+ *   - The addresses are stored before the answer passes.
+ *   - Over TCP (RFC 7766 8), a message is parsed only if it starts a segment or follows another
+ *     message in it, at a true message boundary of the stream (like lines in named.h). The part of
+ *     an answer in later segments is not parsed.
+ *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
+ *     sweep that found a live flow to it.
+ *   - A packet is decided by the first rule that accepts its address or one of its names.
  */
 
 #define DNS_HEADER_BYTES 12
 #define DNS_PART	 128 /* a power of two */
 #define DNS_PARTS	 32
-#define DNS_ADDRESSES	 64 /* of an answer; a power of two */
-#define DNS_MESSAGES	 4  /* of a segment: a client asks for both families at once */
+#define DNS_ADDRESSES	 64 /* per answer; a power of two */
+#define DNS_MESSAGES	 4  /* per segment: a client asks for both families at once */
 #define DNS_NAME_ROOM	 256
 #define DNS_TTL_MOST	 86400
 #define DNS_NAMES	 2
@@ -53,8 +51,8 @@ enum dns_hint { /* RFC 9460 14.3.2 */
 };
 
 enum dns_state {
-	DNS_OWNER = 0, /* the record's name comes */
-	DNS_POINTER,   /* its last byte does */
+	DNS_OWNER = 0, /* in the record's name */
+	DNS_POINTER,   /* at the second byte of a compression pointer */
 	DNS_FIXED,     /* type, class, time to live, length: ten bytes */
 	DNS_DATA,
 	DNS_PRIORITY, /* of a service binding, then its target, then its parameters */
@@ -73,22 +71,22 @@ struct dns_header {
 struct dns {
 	struct dfw_name hash;
 	struct dfw_addr whole;		  /* the name that is asked for */
-	struct dfw_addr names[DNS_NAMES]; /* that the policy asks for: the longest */
+	struct dfw_addr names[DNS_NAMES]; /* the longest matches in the policy */
 	__u64 high, low;		  /* the last 16 bytes of data */
 	__u32 slot;
 	__u32 tables;
 	__u32 nr_names;
 	__u32 nr_addresses;
 	__u32 name_bytes;
-	__u32 left;    /* of a label, or of data */
-	__u32 value;   /* left of a parameter's value */
+	__u32 left;    /* bytes left of a label or of data */
+	__u32 value;   /* bytes left of a parameter's value */
 	__u32 got;     /* bytes of a field */
 	__u32 want;    /* bytes of an address, 0: there is none */
 	__u32 ttl;     /* the longest */
 	__u32 answers; /* still to come */
 	__u16 type;
 	__u8 state; /* enum dns_state */
-	__u8 ended; /* the question's name has */
+	__u8 ended; /* the question's name is complete */
 	__u8 name[DNS_NAME_ROOM];
 	__u8 bytes[DNS_PART];
 	struct dfw_addr addresses[DNS_ADDRESSES];
@@ -114,8 +112,8 @@ static __always_inline struct dns *dns_message(void)
 
 /* ---- The question ---------------------------------------------------------------------------- */
 
-/* Makes text of the name's byte number `at`: small letters, a dot before each label. 1: that was
- * all. */
+/* Converts byte `at` of the name to text: lower case, a dot before each label. Returns 1 to
+ * stop. */
 DFW_STAGE int dns_letter(struct dns *dns, __u32 at)
 {
 	__u8 byte;
@@ -150,7 +148,7 @@ static long dns_each_letter(__u64 at, void *data)
 	return over & 1;
 }
 
-/* Does the policy ask for that? Then it is kept. */
+/* Keeps the name hashed so far, if the policy uses it. */
 DFW_STAGE int dns_wanted(struct dns *dns, __u32 kind)
 {
 	struct dfw_addr address;
@@ -172,7 +170,7 @@ DFW_STAGE int dns_wanted(struct dns *dns, __u32 kind)
 	return 0;
 }
 
-/* Takes the name's byte number `i` from its end. */
+/* Hashes byte `i` of the name, counted from its end. */
 DFW_STAGE int dns_hash(struct dns *dns, __u32 i)
 {
 	__u32 at;
@@ -196,7 +194,7 @@ static long dns_each_byte_back(__u64 i, void *data)
 	return 0;
 }
 
-/* Reads the name that a message asks for. Its bytes, with the zero behind it; 0: that is none. */
+/* Parses the question's name. Returns its length with the final zero, or 0 if it is invalid. */
 DFW_STAGE int dns_read_name(context_t *ctx, const struct packet *p, __u32 offset, __u32 bytes)
 {
 	struct dns_walk walk = {.dns = dns_message()};
@@ -248,7 +246,7 @@ static __always_inline void dns_take_address(struct dns *dns)
 	}
 }
 
-/* The ten bytes behind a record's name are in `high` and `low`. */
+/* Parses the ten bytes after a record's name, which are in `high` and `low`. */
 static __always_inline void dns_record(struct dns *dns)
 {
 	__u32 ttl = dns->low >> 16;
@@ -267,8 +265,7 @@ static __always_inline void dns_record(struct dns *dns)
 		dns->ttl = ttl > dns->ttl ? ttl : dns->ttl;
 }
 
-/* What a service binding says (RFC 9460 2.2): priority, target, then parameters: key, length,
- * value. */
+/* Parses a service binding (RFC 9460 2.2): priority, target, parameters (key, length, value). */
 static __always_inline void dns_binding(struct dns *dns, __u32 byte)
 {
 	switch (dns->state) {
@@ -309,7 +306,7 @@ static __always_inline void dns_binding(struct dns *dns, __u32 byte)
 	}
 }
 
-/* Reads a byte of the answers. 1: that was all. */
+/* Parses one byte of the answers. Returns 1 at their end. */
 DFW_STAGE int dns_byte(struct dns *dns, __u32 at)
 {
 	__u32 byte;
