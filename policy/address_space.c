@@ -9,14 +9,15 @@
 #include "address_space.h"
 #include "util.h"
 
-/* Whole words compare in the order of addresses. */
+/* A prefix in host byte order, so that its words compare in the order of addresses. */
 struct prefix {
 	uint64_t high;
 	uint64_t low;
-	uint32_t bits; /* of 128; those behind are 0 */
+	uint32_t bits; /* of 128; the remaining bits are 0 */
 };
 
-/* A set that names a prefix, and how often: by two groups in it, by the policy and at run time. */
+/* A set that names a prefix, with a reference count. A set can name it several times: through two
+ * groups, or in the policy and at run time. */
 struct own_set {
 	uint32_t set;
 	uint32_t times;
@@ -25,14 +26,14 @@ struct own_set {
 struct address_node {
 	struct prefix prefix;
 	bool listed; /* has an element */
-	bool owned;  /* is somebody's own address */
+	bool owned;  /* is a vport's own address */
 	uint32_t nr_own;
-	uint32_t room_own; /* 0: `one` */
+	uint32_t room_own; /* capacity of `many`; 0: `one` is in use */
 	union {
 		struct own_set one;
 		struct own_set *many; /* malloc'd, sorted */
 	};
-	const struct address_class *class; /* of a listed one */
+	const struct address_class *class; /* valid if `listed` */
 	struct address_node *children[2];
 };
 
@@ -151,7 +152,7 @@ static struct address_node *node_find(const struct address_space *space,
 											    : NULL;
 }
 
-/* The node of the prefix, made when it is not there. *around is the innermost listed one around it,
+/* Finds or creates the node of the prefix. *around is the innermost listed node that encloses it,
  * or NULL. */
 static struct address_node *node_make(struct address_space *space, const struct prefix *prefix,
 				      const struct address_node **around)
@@ -187,7 +188,7 @@ static struct address_node *node_make(struct address_space *space, const struct 
 	return new;
 }
 
-/* Takes the node out, and the fork above it that has lost its sense. */
+/* Removes the node, and the fork above it if that is no longer needed. */
 static void node_remove(struct address_space *space, const struct prefix *prefix)
 {
 	struct address_node **above = NULL, **place = &space->families[family_of(prefix)], *gone;
@@ -203,7 +204,7 @@ static void node_remove(struct address_space *space, const struct prefix *prefix
 			continue;
 		}
 		if (node->children[0] && node->children[1])
-			return; /* it goes on as a fork */
+			return; /* the node stays as a fork */
 		*place = child;
 		node_free(node);
 		break;
@@ -216,13 +217,14 @@ static void node_remove(struct address_space *space, const struct prefix *prefix
 	node_free(gone);
 }
 
-/* Changes how often a set names the prefix. *changed: from or to never. */
+/* Raises or lowers a set's reference count on the prefix. Sets *changed if the count leaves or
+ * reaches 0. */
 static int node_count(struct address_node *node, uint32_t set, bool more, bool *changed)
 {
 	struct own_set *sets = own_sets(node), *moved;
 	uint32_t place = node->nr_own, room;
 
-	/* Mostly a new one goes to the end: sets are entered in their order. */
+	/* Search from the end: sets are usually added in ascending order. */
 	while (place > 0 && sets[place - 1].set >= set)
 		place--;
 	if (place < node->nr_own && sets[place].set == set) {
@@ -280,7 +282,7 @@ static int intern(struct address_space *space, const uint32_t *sets, uint32_t nr
 	return *class ? 0 : -ENOMEM;
 }
 
-/* The sets of `outer` and the node's own, both sorted, as one list. */
+/* Merges the sorted sets of `outer` and of the node into `sets`. Returns their number. */
 static uint32_t merge(const struct address_class *outer, struct address_node *node, uint32_t *sets)
 {
 	const struct own_set *own = own_sets(node);
@@ -311,8 +313,8 @@ static int reserve_step(struct address_space *space, size_t room)
 	return 0;
 }
 
-/* The class of the node within `outer`. A group of 100,000 hosts asks the same again and again, so
- * answers are kept. */
+/* Finds the class of the node within `outer`. Results are cached, because a group of 100,000 hosts
+ * repeats the same lookup. */
 static int class_within(struct address_space *space, const struct address_class *outer,
 			struct address_node *node, const struct address_class **class)
 {
@@ -363,7 +365,7 @@ static int note_change(struct address_changes *changes, const struct address_cha
 	return 0;
 }
 
-/* Lists the node with that class, or not any more (NULL). `changes` may be NULL. */
+/* Lists the node with `class`, or unlists it if `class` is NULL. `changes` may be NULL. */
 static int node_list(struct address_space *space, struct address_node *node,
 		     const struct address_class *class, struct address_changes *changes)
 {
@@ -401,7 +403,7 @@ static int bury_later(struct address_space *space, const struct dfw_addr *addres
 	return 0;
 }
 
-/* Brings the elements of the node and of those in it to what they must be within `outer`. */
+/* Updates the elements of the node and its subtree for the enclosing class `outer`. */
 static int relist(struct address_space *space, struct address_node *node,
 		  const struct address_class *outer, struct address_changes *changes)
 {
@@ -431,7 +433,7 @@ int address_space_init(struct address_space *space)
 		.most_exact = SIZE_MAX,
 		.most_prefixes = SIZE_MAX,
 	};
-	/* Class 0 is that of addresses in no set. */
+	/* Class 0 holds the addresses that are in no set. */
 	return intern(space, NULL, 0, &nothing);
 }
 

@@ -3,18 +3,17 @@
 #define POLICY_ADDRESS_SPACE_H
 
 /*
- * Which prefixes are in which sets, and the classes that follow: one for each combination of sets
- * that some address is in. Two binary tries, one for each family (0.0.0.0/0 is all of IPv4 and ::/0
- * all of IPv6, though v4-mapped addresses lie within ::/0), whose class of a prefix is that of its
- * own sets and of those of all prefixes around it.
+ * Tracks which prefixes are in which sets, and derives the classes: one for each combination of
+ * sets that some address is in. IPv6, IPv4 and names have a binary trie each, so ::/0 does not
+ * include the v4-mapped addresses. The class of a prefix combines its own sets with the sets of all
+ * enclosing prefixes.
  *
- * A prefix that a set names has an element in the tables, also when that says no more than the one
- * around it: so an outer one can leave a set without its inner ones having to appear. Classes are
- * numbered as they come and never renumbered, so what an element says stays true while others come
- * and go.
+ * An element is a table entry that the datapath looks up: a whole address, an IPv6 prefix, or an
+ * IPv4 prefix (through v4_tree.h).
  *
- * An element is what the datapath looks up: of a whole address, of an IPv6 prefix, or, by way of
- * v4_tree.h, of an IPv4 prefix.
+ * Every prefix that a set names has an element, even if the enclosing prefix has the same class. So
+ * an outer prefix can leave a set without new elements for its inner prefixes. Classes are numbered
+ * as they appear and never renumbered, so an element stays valid while others come and go.
  */
 
 #include <stdbool.h>
@@ -36,7 +35,7 @@ struct address_class {
 struct address_node;
 
 struct address_space {
-	struct arena arena; /* of the classes */
+	struct arena arena; /* holds the classes */
 	struct table by_sets;
 	struct table by_step; /* class of the enclosing prefix, own sets -> class */
 	struct {
@@ -46,12 +45,12 @@ struct address_space {
 	} classes;
 	size_t most_classes;
 	struct address_node *families[3]; /* IPv6, IPv4, names */
-	size_t nr_exact;		  /* elements of whole addresses ... */
-	size_t nr_prefixes;		  /* ... and of others */
+	size_t nr_exact;		  /* elements for whole addresses */
+	size_t nr_prefixes;		  /* elements for shorter prefixes */
 	size_t most_exact;
 	size_t most_prefixes;
-	/* Addresses whose last set went: their element stays until address_space_bury(). May name
-	 * one that came back. */
+	/* Addresses that have left their last set. Their elements stay until address_space_bury().
+	 * An address in this list may have joined a set again. */
 	struct {
 		struct dfw_addr *items;
 		size_t nr;
@@ -69,27 +68,27 @@ struct set_changes {
 	size_t nr_leave;
 };
 
-/* All below return 0, -ENOMEM, or -ENOSPC when one of the most_* is reached; then the space is good
- * for nothing more. */
+/* The functions below return 0, -ENOMEM, or -ENOSPC when a most_* limit is reached. After an error
+ * the space can only be freed. */
 
 int address_space_init(struct address_space *space);
 void address_space_free(struct address_space *space);
 
-/* Before address_space_classify(): enters a prefix; twice in a set counts twice. */
+/* Adds a prefix to a set, before address_space_classify(). Adding it twice counts twice. */
 int address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
 		      uint32_t set);
 /* Gives every prefix its class. */
 int address_space_classify(struct address_space *space);
 
-/* Behind it: one prefix joins and leaves sets; *changes gets what that means for the elements of
- * addresses and of IPv6 prefixes. */
+/* Lets one prefix join and leave sets, after address_space_classify(). *changes receives the
+ * changed elements of addresses and IPv6 prefixes. */
 int address_space_change(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes);
 
-/* Takes away the elements of up to `most` addresses that are in no set. */
+/* Removes the elements of up to `most` addresses that are in no set. */
 int address_space_bury(struct address_space *space, size_t most, struct address_changes *changes);
 
-/* Notes that the address is somebody's own, or not any more. */
+/* Marks or unmarks the address as a vport's own. */
 int address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned);
 bool address_space_owned(const struct address_space *space, const struct dfw_addr *address);
 
@@ -106,8 +105,8 @@ typedef int address_space_visit(void *data, const struct dfw_addr *address, uint
 /* Calls `each` for every element until it returns an error: IPv6 first, each family sorted, outer
  * prefixes first. */
 int address_space_each(const struct address_space *space, address_space_visit *each, void *data);
-/* The same for those in the prefix, itself left out; *class is that of the innermost one around it,
- * or its own. */
+/* Like address_space_each(), for the elements strictly inside the prefix. *class receives the class
+ * of the prefix itself, or else of the innermost enclosing prefix. */
 int address_space_within(const struct address_space *space, const struct dfw_addr *address,
 			 uint32_t bits, address_space_visit *each, void *data, uint32_t *class);
 

@@ -46,7 +46,7 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 			return NULL;
 		block->room = room;
 		if (room == bytes && arena->blocks) {
-			/* Full at once: keep filling the block before it. */
+			/* The new block is already full: keep filling the previous block. */
 			block->next = arena->blocks->next;
 			arena->blocks->next = block;
 		} else {
@@ -94,7 +94,7 @@ void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *roo
 	void *moved, *last;
 
 	if (*nr == *room) {
-		/* Most lists of a policy have one item: what a rule is from, and to, and for. */
+		/* Most lists of a policy have one item, such as a rule's `from` and `to`. */
 		more = *room ? 2 * *room : 1;
 		moved = arena ? arena_alloc(arena, more * bytes) : realloc(*items, more * bytes);
 		if (!moved)

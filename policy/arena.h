@@ -5,9 +5,9 @@
 #include <stddef.h>
 
 /*
- * Memory of one owner, given back all at once. A policy is built of many small things that live and
- * die together, and a parser that gives up in the middle of a rule must not have to know which of
- * them it holds.
+ * An arena is memory that is freed all at once. A policy consists of many small objects with the
+ * same lifetime. A parser that gives up in the middle of a rule need not know which of them it
+ * holds.
  */
 struct arena {
 	struct arena_block *blocks;

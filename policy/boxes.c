@@ -9,14 +9,14 @@
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
 
-/* How both rule sets look at the classes of a dimension. */
+/* The input for building one dimension: its joint classes, and which of them are wanted. */
 struct box_source {
 	const struct joint_classes *classes;
 	const bool *wanted; /* by joint class */
 	enum dfw_dimension dimension;
 };
 
-/* A row by the places of its bits in both rule sets: equal rows of a set share one. */
+/* Identifies a row by its references in both rule sets. Equal rows of a set share a reference. */
 struct row_key {
 	struct dfw_row_ref refs[2];
 };
@@ -37,7 +37,7 @@ static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
 	return ruleset->refs[base + class];
 }
 
-/* Writes the row's bits, that of the default among them. */
+/* Expands the row into `bits`, including the bit of the default rule. */
 static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
 		     uint64_t *bits)
 {
@@ -108,7 +108,7 @@ static int find_rows(struct boxes *boxes, const struct box_source *source, struc
 
 /* ---- Columns --------------------------------------------------------------------------------- */
 
-/* Turns 64 rows of 64 bits by their diagonal (Warren, Hacker's Delight, 7-3). */
+/* Transposes a matrix of 64 x 64 bits (Warren, Hacker's Delight, 7-3). */
 static void transpose(uint64_t *square)
 {
 	uint64_t mask = 0x00000000ffffffffULL;
@@ -240,7 +240,7 @@ static int build_dimension(struct boxes *boxes, const struct box_source *source,
 	return r < 0 ? r : fill_accepts(boxes, dimension);
 }
 
-/* Numbers what rules ask of this level and those below it. */
+/* Gives the same number to rules that have the same conditions on this level and below. */
 static int build_rests(struct boxes *boxes, struct box_dimension *dimension,
 		       const struct box_dimension *below)
 {
@@ -329,7 +329,7 @@ static int build_remote(struct boxes *boxes)
 
 struct box_shade {
 	uint32_t round;
-	uint32_t until[2]; /* the two that reach furthest, that one first */
+	uint32_t until[2]; /* the two furthest ends of a hidden range, the larger first */
 };
 
 struct box_list *boxes_new_list(struct boxes *boxes)
@@ -357,8 +357,8 @@ static struct box_shade *shade_of(struct boxes *boxes, uint32_t rest)
 	return shade;
 }
 
-/* Takes the rule unless earlier ones hide it. Returns the rule to go on with: those before it are
- * hidden. */
+/* Appends the rule to `to` unless earlier rules hide it. Returns the rule to continue with; the
+ * rules before that one are hidden. */
 static uint32_t take_rule(struct boxes *boxes, const uint32_t *rests, uint32_t rule,
 			  unsigned int keep, struct box_list *to)
 {
@@ -369,7 +369,7 @@ static uint32_t take_rule(struct boxes *boxes, const uint32_t *rests, uint32_t r
 	if (shade->until[keep - 1] > rule)
 		return rule;
 	to->rules[to->nr++] = rule;
-	/* What follows the tier is not hidden from packets that an earlier rule passes on. */
+	/* An earlier `pass` rule lets packets reach later tiers, so those are not hidden. */
 	if (info->action == DFW_ACTION_PASS)
 		boxes->passed = boxes_next_tier(boxes, rule);
 	until = boxes->passed > rule ? boxes->passed : UINT32_MAX;
@@ -427,10 +427,10 @@ void boxes_narrow(struct boxes *boxes, enum box_protocol protocol, enum box_leve
 
 struct box_splits {
 	uint32_t *size;	     /* by part */
-	uint32_t *column_by; /* that split it last, and one */
-	uint32_t *new_part;  /* what it gave that column */
+	uint32_t *column_by; /* by part: the column that split it last, plus 1 */
+	uint32_t *new_part;  /* by part: the part that this split created */
 	uint32_t *free;	     /* numbers of parts that are empty again */
-	uint32_t *number;    /* the part's in the end */
+	uint32_t *number;    /* by part: its final number */
 	uint64_t *named;     /* bitmap of rows */
 	uint32_t *seen;	     /* by column: the round */
 	uint32_t round;

@@ -3,14 +3,16 @@
 #define POLICY_BOXES_H
 
 /*
- * The rules of one or two rule sets as boxes in the space of packets, to be asked about all packets
- * at once.
+ * Represents the rules of one or two rule sets as boxes in the space of packets, for queries about
+ * all packets at once.
  *
- * The space is walked level by level: service, source port, remote address, local address. A level
- * has rows (joint classes that no rule of the two sets tells apart) and columns (which rows a rule
- * accepts; equal ones are one). A list of living rules goes in at the top; to choose a row leaves
- * those that accept it. Rules that an earlier one hides in all that is still open are left out, so
- * that lists stay short and equal ones meet.
+ * A walk goes through the space level by level: service, source port, remote address, local
+ * address. A level has rows and columns. A row holds joint classes that no rule of the two sets
+ * tells apart. A column lists the rows that a rule accepts; equal columns are shared.
+ *
+ * The walk carries a list of live rules. Choosing a row keeps the rules that accept it. A rule is
+ * left out if an earlier rule hides it on all remaining levels. So lists stay short, and equal
+ * lists recur.
  */
 
 #include "arena.h"
@@ -25,8 +27,8 @@ enum box_level {
 	BOX_LEVELS,
 };
 
-/* Destination and source ports belong together by protocol, so those two levels are there once for
- * each. */
+/* Destination and source ports belong to a protocol, so each protocol has its own copy of these two
+ * levels. */
 enum box_protocol {
 	BOX_TCP,
 	BOX_UDP,
@@ -48,11 +50,12 @@ struct box_dimension {
 	uint32_t *row_of; /* by joint class, REGION_NONE: no packet is in it */
 	struct box_column *columns;
 	uint32_t *column_of; /* by rule */
-	/* By row, a bit for each column. The row behind the last is that of the rows that no living
-	 * column names. */
+	/* By row: a bit for each column. An extra last row stands for all rows that no live column
+	 * names. */
 	uint64_t *accepts;
-	size_t accept_words; /* of a row */
-	uint32_t *rest; /* by rule: equal for those that ask the same here and below; 0: nothing */
+	size_t accept_words; /* words per row */
+	/* By rule: a number for its conditions on this level and below; 0: no conditions. */
+	uint32_t *rest;
 	uint32_t nr_rests;
 };
 
@@ -67,20 +70,21 @@ struct boxes {
 	struct box_dimension remote;
 	struct box_dimension local;
 	struct arena arena;
-	/* Scratch of boxes_narrow(): until which rule those with an equal rest are hidden. */
+	/* Scratch for boxes_narrow(), by rest: up to which rule the rules with that rest are
+	 * hidden. */
 	struct box_shade *shades;
 	uint32_t round;
-	uint32_t passed; /* the end of the tier that a living rule passes over */
+	uint32_t passed; /* the end of the tier that a live `pass` rule skips */
 };
 
-/* Which local addresses there are: `classes` (by joint class) is true for them. `own`: they count
- * as the port's own. */
+/* The possible local addresses: `classes` is true for their joint classes. With `own` they count as
+ * the vport's own. */
 struct box_locals {
 	const bool *classes;
 	bool own;
 };
 
-/* Returns 0 or -ENOMEM; boxes_free() is wanted in both cases. */
+/* Returns 0 or -ENOMEM. Call boxes_free() in both cases. */
 int boxes_init(struct boxes *boxes, const struct regions *regions,
 	       const struct compiled_ruleset *first, const struct compiled_ruleset *second,
 	       const struct box_locals *locals);
@@ -93,7 +97,7 @@ static inline const struct dfw_rule_info *boxes_rule(const struct boxes *boxes, 
 	return &boxes->rulesets[set]->rules[rule - boxes->first[set]];
 }
 
-/* Of a rule that passes: where the next tier begins. */
+/* Returns the first rule of the next tier, for a `pass` rule. */
 static inline uint32_t boxes_next_tier(const struct boxes *boxes, uint32_t rule)
 {
 	size_t set = boxes->rulesets[1] && rule >= boxes->first[1];
@@ -115,7 +119,7 @@ static inline const struct box_dimension *boxes_dimension(const struct boxes *bo
 	return dimensions[level];
 }
 
-/* The row accepts the rule. */
+/* Whether the rule accepts the row. */
 static inline bool box_accepts(const struct box_dimension *dimension, uint32_t row, uint32_t rule)
 {
 	uint32_t column = dimension->column_of[rule];
@@ -123,11 +127,11 @@ static inline bool box_accepts(const struct box_dimension *dimension, uint32_t r
 	return dimension->accepts[row * dimension->accept_words + column / 64] >> (column % 64) & 1;
 }
 
-/* Living rules, in order; also the key under which a walk remembers them. */
+/* The live rules, in order. A walk also uses the list as its cache key. */
 struct box_list {
-	uint32_t level; /* and protocol, where it matters */
+	uint32_t level; /* includes the protocol where that matters */
 	uint32_t nr;
-	uint32_t nr_first; /* of the first set */
+	uint32_t nr_first; /* how many belong to the first set */
 	uint32_t rules[];
 };
 
@@ -139,38 +143,38 @@ static inline size_t box_list_bytes(const struct box_list *list)
 /* A list with room for all rules; NULL: no memory. */
 struct box_list *boxes_new_list(struct boxes *boxes);
 
-/* All rules, before the first level. `keep`, here and below: how many of those that hide each other
- * stay, 1 or 2. */
+/* Lists all rules, before the first level. `keep`, here and below, is 1 or 2: a rule is left out
+ * once so many earlier rules hide it. */
 void boxes_all(struct boxes *boxes, enum box_protocol protocol, unsigned int keep,
 	       struct box_list *to);
 
-/* Those of `from`, at `level`, that accept the row. */
+/* Copies to `to` the rules of `from` that accept `row` at `level`. */
 void boxes_narrow(struct boxes *boxes, enum box_protocol protocol, enum box_level level,
 		  const struct box_list *from, uint32_t row, unsigned int keep,
 		  struct box_list *to);
 
 /* ---- Parts ----------------------------------------------------------------------------------- */
 
-/* The rows of a level in parts, none of which a living rule tells apart. Part 0 has the rows that
- * are not `named`. */
+/* A partition of a level's rows: no live rule tells the rows of one part apart. Part 0 holds the
+ * rows that are not `named`. */
 struct box_parts {
-	uint32_t nr;		/* parts, the first included, which may be empty */
-	uint32_t rows_of_first; /* how many rows it has */
+	uint32_t nr;		/* parts, including part 0, which may be empty */
+	uint32_t rows_of_first; /* rows in part 0 */
 	uint32_t *row;		/* by part: one of its rows, as boxes_narrow() takes it */
 	uint32_t *part_of;	/* by row */
 	uint32_t *named;	/* sorted */
 	uint32_t nr_named;
-	uint32_t *child;	   /* by part: the caller's */
+	uint32_t *child;	   /* by part: for the caller's use */
 	struct box_splits *splits; /* scratch */
 };
 
 /* The most rows that a level has. */
 uint32_t boxes_most_rows(const struct boxes *boxes);
 
-/* Room for the parts of any level. Returns 0 or -ENOMEM. */
+/* Allocates `parts` large enough for any level. Returns 0 or -ENOMEM. */
 int boxes_init_parts(struct boxes *boxes, struct box_parts *parts);
-/* `parts` is as boxes_init_parts() or boxes_part() left it. Returns how many rows were looked
- * at. */
+/* Partitions the rows by the rules of `list`. `parts` must be as boxes_init_parts() or boxes_part()
+ * left it. Returns the number of rows visited. */
 size_t boxes_part(const struct box_dimension *dimension, const struct box_list *list,
 		  struct box_parts *parts);
 

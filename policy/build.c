@@ -16,7 +16,7 @@
 #define LONGEST_TIMEOUT_NS (366ULL * 86400 * NS_PER_SECOND)
 #define LONGEST_RESYNC_NS  (3600 * NS_PER_SECOND)
 
-/* Room in a message for a word of the input, which may be as long as a file. */
+/* Truncates an input word in a message: the word may be as long as a file. */
 #define SHORT_WORD "%.80s"
 
 static bool build_name(struct parser *parser, const struct place *place, const char *what,
@@ -55,8 +55,8 @@ BUILD_DEFINITION(service, services)
 BUILD_DEFINITION(tier, tiers)
 BUILD_DEFINITION(profile, profiles)
 
-/* The length of a prefix of IPv4 in IPv6 form, which stands behind the slash; NULL: it is an
- * address. False: no length, or one for more than IPv4. */
+/* Parses the length of an IPv4 prefix in IPv6 form. `slash` is NULL for a plain address. Returns
+ * false if the length is invalid or covers more than IPv4. */
 static bool length_in_v6(const char *slash, uint32_t *bits)
 {
 	uint64_t length = DFW_ADDR_BITS;
@@ -67,7 +67,7 @@ static bool length_in_v6(const char *slash, uint32_t *bits)
 	return length >= DFW_V4_PREFIX_BITS;
 }
 
-/* Says what is wrong with a text that prefix_parse refused, and what the writer may have meant. */
+/* Reports why prefix_parse() refused the text, and suggests a correction. */
 static void prefix_error(struct parser *parser, const struct place *place, const char *text,
 			 int error)
 {
@@ -124,8 +124,8 @@ bool build_prefix(struct parser *parser, const struct place *place, const char *
 	return r == 0;
 }
 
-/* Is it a host's name, of labels as they stand in DNS (RFC 1035 2.3.4, RFC 2181 11)? Underscores
- * lead to services. */
+/* Whether `name` is a valid DNS name (RFC 1035 2.3.4, RFC 2181 11). Underscores are allowed, since
+ * service names have them. */
 static bool is_fqdn(const char *name)
 {
 	size_t label = 0, bytes = 0;
@@ -219,7 +219,7 @@ static bool tag_adopt(struct parser *parser, const struct place *place, struct t
 	if (parent->depth == MODEL_MAX_DEPTH + 1) {
 		parser_error(parser, place, "a tag expression nests at most %d deep",
 			     MODEL_MAX_DEPTH);
-		/* Said once; the policy is lost, what follows must only not go deeper. */
+		/* Report this once. The parse has failed, but the depth must stay bounded. */
 		parent->depth = 1;
 		parent->children.nr = 0;
 	}
@@ -235,7 +235,7 @@ struct tag_expr *build_tag(struct parser *parser, const struct place *place, con
 		return NULL;
 	if (!*key)
 		parser_error(parser, place, "a tag has a key of at least one letter");
-	/* It would mean what a shorter key with a longer value means. */
+	/* A key with '=' would be confused with a shorter key that has a longer value. */
 	if (strchr(key, '='))
 		parser_error(parser, place,
 			     "the key '" SHORT_WORD
@@ -332,7 +332,7 @@ bool build_ports(struct parser *parser, const struct place *place, const char *t
 		return build_number(parser, place, "port", text, 0, 65535, &low) &&
 		       add_range(parser, ports, low, low);
 
-	/* Of half a range the message would name the other half, which may be nothing. */
+	/* Check both halves here: build_number() would quote only one, which may be empty. */
 	behind = strspn(dash + 1, digits);
 	if (!before || text + before != dash || !behind || dash[1 + behind]) {
 		parser_error(parser, place,
@@ -534,7 +534,7 @@ static bool build_duration(struct parser *parser, const struct place *place, con
 	return false;
 }
 
-/* Of those that have rules, or that belong to VLANs, none can pass by its number. */
+/* Whether rules or VLANs decide this EtherType. A profile cannot let such a type pass. */
 static bool ethertype_decided(uint32_t number)
 {
 	static const uint16_t decided[] = {0x0800, 0x0806, 0x8035, 0x8100, 0x86dd, 0x88a8, 0x9100};

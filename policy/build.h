@@ -3,9 +3,9 @@
 #define POLICY_BUILD_H
 
 /*
- * The checks and steps that both forms share: from the words of a policy to parts of the model.
- * Each notes its own error at `place`. Those that return bool return whether it went well; those
- * that return a pointer, NULL for no memory.
+ * Builds parts of the model from the words of a policy, for both the text and the JSON form. Each
+ * function reports its own error at `place`. A bool result is true on success. A pointer result is
+ * NULL if memory ran out.
  */
 
 #include "parser.h"
@@ -19,7 +19,7 @@ struct profile *build_profile(struct parser *parser, const struct place *place, 
 /* An address or a prefix. */
 bool build_prefix(struct parser *parser, const struct place *place, const char *text,
 		  struct operand *operand);
-/* The pattern of `vport PATTERN`. */
+/* The operands `fqdn NAME` and `vport PATTERN`. */
 bool build_fqdn(struct parser *parser, const struct place *place, const char *text,
 		struct operand *operand);
 bool build_pattern(struct parser *parser, const struct place *place, const char *pattern,
@@ -42,7 +42,7 @@ bool build_icmp(struct parser *parser, const struct place *place, uint8_t protoc
 /* A name or a number. */
 bool build_protocol(struct parser *parser, const struct place *place, const char *text,
 		    uint8_t *protocol);
-/* What reads along where the item's data will go. */
+/* The helper that follows the item's control connections to find their data connections. */
 void build_helper(struct parser *parser, const struct place *place, const char *text,
 		  struct service_item *item);
 bool protocol_has_ports(uint8_t protocol);
@@ -54,7 +54,7 @@ bool build_number(struct parser *parser, const struct place *place, const char *
 int build_word(struct parser *parser, const struct place *place, const char *what,
 	       const struct word *words, const char *text);
 
-/* When a rule holds. "2026-12-24 18:00", with or without seconds, and a zone, else UTC. */
+/* A rule's times. `until` is "2026-12-24 18:00", with optional seconds and zone (default UTC). */
 bool build_until(struct parser *parser, const struct place *place, const char *text,
 		 struct rule *rule);
 bool build_for(struct parser *parser, const struct place *place, const char *text,
@@ -63,7 +63,7 @@ bool build_for(struct parser *parser, const struct place *place, const char *tex
 bool build_schedule(struct parser *parser, const struct place *place, const char *text,
 		    struct rule *rule);
 
-/* Adds a finished rule to its tier; without one, to the tier of rules outside of tiers. */
+/* Adds a finished rule to `tier`, or to the implicit tier if `tier` is NULL. */
 bool build_rule(struct parser *parser, struct tier *tier, struct rule *rule);
 bool build_default(struct parser *parser, const struct place *place, enum dfw_direction direction,
 		   int action, bool log);
@@ -80,7 +80,7 @@ bool build_resync(struct parser *parser, const struct place *place, struct profi
 		  const char *text);
 bool build_timeout(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *state, const char *text);
-/* What stands before the value decides which of flag, limit and resync it is. */
+/* Sets a flag, a limit or resync, depending on `name`. */
 bool build_setting(struct parser *parser, const struct place *place, struct profile *profile,
 		   const char *name, const struct place *value_place, const char *value);
 

@@ -8,12 +8,12 @@
 #include "util.h"
 
 /*
- * Changes of membership, in tables that are compiled already: an address joins and leaves sets,
- * which gives it another class; when there was none of that combination, each rule set gets a row
- * for it. docs/design.md says why no packet sees half of it.
+ * Changes memberships in tables that are already compiled. An address joins and leaves sets, and so
+ * gets another class. If that class is new, each rule set gets a row for it. docs/design.md
+ * explains why no packet sees half of a change.
  */
 
-/* A list of changes that pays: a longer one is better compiled. */
+/* If more vports change, a full compile is cheaper. */
 #define MOST_VPORTS 256
 
 void compiled_changes_free(struct compiled_changes *changes)
@@ -39,7 +39,7 @@ static size_t longest_row(const struct compiled *compiled)
 	return words;
 }
 
-/* Makes the rows of the classes that have come since there were `first`. */
+/* Builds the rows of the new classes, from class `first` on. */
 static int add_classes(struct compiled *compiled, size_t first, struct row_changes *changes)
 {
 	const struct address_space *space = &compiled->compiler->addresses;
@@ -81,9 +81,9 @@ static bool is_v4_prefix(const struct dfw_addr *address, uint32_t bits)
 	return bits >= DFW_V4_PREFIX_BITS && bits < DFW_ADDR_BITS && addr_is_v4(address);
 }
 
-/* A packet looks up two addresses, one after the other: where several elements change with one
- * membership, it could see one of them as it was and the other as it will be. That does no harm as
- * long as no rule asks about both ends. */
+/* A packet looks up two addresses, one after the other. If one membership changes several elements,
+ * the packet could see one old and one new element. That is harmless unless rules test both
+ * ends. */
 static int change_sets(struct compiled *compiled, const struct dfw_addr *address, uint32_t bits,
 		       const struct set_changes *sets, struct compiled_changes *changes)
 {
@@ -122,7 +122,7 @@ int compiled_change_members(struct compiled *compiled, const struct policy_membe
 			.nr_leave = in ? 0 : sets->nr,
 		};
 
-		/* Its first address: rules that name it are for other vports now. */
+		/* A group's first address changes which vports its rules apply to. */
 		if (!group->has_addresses)
 			return -ENOTSUP;
 		if (sets->nr)
@@ -175,7 +175,7 @@ static bool same_vport(const struct policy_vport *a, const struct policy_vport *
 	       memcmp(a->addresses, b->addresses, a->nr_addresses * sizeof(*a->addresses)) == 0;
 }
 
-/* A vport that is new, gone (`now` is NULL) or other than it was. */
+/* A vport that is new, changed or gone (`now` is NULL). */
 struct difference {
 	struct vport_copy *was;
 	const struct policy_vport *now;
@@ -185,8 +185,8 @@ struct difference {
 struct differences {
 	struct difference items[MOST_VPORTS];
 	size_t nr;
-	const struct policy_vport **sorted; /* the vports of now */
-	struct vport_copy **was;	    /* of each of them: its copy, NULL for a new one */
+	const struct policy_vport **sorted; /* the new list of vports, by name */
+	struct vport_copy **was;	    /* for each: its old copy, NULL if it is new */
 };
 
 static void differences_free(struct differences *differences)
@@ -226,7 +226,7 @@ static int sort_vports(struct differences *differences, const struct policy_vpor
 	}
 	if (!sorted)
 		qsort(differences->sorted, nr, sizeof(*differences->sorted), compare_vports);
-	/* Two of one name are an error, which the compiler tells. */
+	/* Duplicate names are an error; let the compiler report it. */
 	for (size_t i = 1; i < nr && !sorted; i++)
 		if (strcmp(differences->sorted[i - 1]->name, differences->sorted[i]->name) == 0)
 			return -ENOTSUP;
@@ -238,7 +238,7 @@ static int note_difference(struct differences *differences, struct vport_copy *w
 {
 	if (was && now && same_vport(&was->vport, now))
 		return 0;
-	/* What a prefix means for the addresses in it is the compiler's business. */
+	/* A vport's prefix affects the addresses inside it, which needs a full compile. */
 	if (differences->nr == MOST_VPORTS || (was && was->vport.nr_prefixes) ||
 	    (now && now->nr_prefixes))
 		return -ENOTSUP;
@@ -298,8 +298,8 @@ static struct vport_match match_vport(const struct compiler *compiler,
 	return match;
 }
 
-/* As add_entries() in compile.c. *entry is what the rule is to the vport, but for its index; false:
- * nothing. */
+/* Like add_entries() in compile.c. Returns whether the rule applies to the vport. *entry receives
+ * the ENTRY_* flags. */
 static bool rule_entry(const struct compiler *compiler, const struct vport_question *question,
 		       const struct rule *rule, enum dfw_direction direction, uint32_t *entry)
 {
@@ -317,7 +317,7 @@ static bool rule_entry(const struct compiler *compiler, const struct vport_quest
 	return (match.in && !match.out) || (match.has_addresses && (has_addresses || !match.out));
 }
 
-/* The rule set that the vport's rules of one direction make. -ENOTSUP: none of those there are. */
+/* Finds the existing rule set with the vport's rules of one direction, or returns -ENOTSUP. */
 static int find_ruleset(const struct compiler *compiler, const struct vport_question *question,
 			enum dfw_direction direction, size_t *ruleset)
 {
@@ -360,7 +360,7 @@ static bool has_address(const struct policy_vport *vport, const struct dfw_addr 
 	return false;
 }
 
-/* An address that goes from one vport to another, or that two want, is the compiler's business. */
+/* An address that moves between vports, or that two vports claim, needs a full compile. */
 static bool addresses_fit(const struct compiler *compiler, const struct differences *differences,
 			  const struct difference *difference)
 {
@@ -412,7 +412,7 @@ static int compare_compiled_vports(const void *a, const void *b)
 	return (left->vport > right->vport) - (left->vport < right->vport);
 }
 
-/* What the compiler would have said of each vport that is here. */
+/* Builds the compiled_vport of each local vport, as a full compile would. */
 static int list_fit(const struct compiler *compiler, const struct differences *differences,
 		    const struct policy_vport *vports, size_t nr, struct compiled_vport **fit,
 		    size_t *nr_fit)
@@ -459,9 +459,9 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 /* ---- Ports: changing ------------------------------------------------------------------------- */
 
 struct vport_sets {
-	uint32_t *were; /* sets that mean the vport as it was ... */
+	uint32_t *were; /* the vport's old sets, sorted */
 	size_t nr_were;
-	uint32_t *are; /* ... and as it is, both sorted */
+	uint32_t *are; /* its new sets, sorted */
 	size_t nr_are;
 	uint32_t *join; /* scratch */
 	uint32_t *leave;
@@ -493,7 +493,7 @@ static int find_sets(const struct compiler *compiler, const struct policy_vport 
 	return 0;
 }
 
-/* What is in `a` and not in `b`, both sorted. */
+/* Stores in `rest` the items of `a` that are not in `b`. Both lists are sorted. */
 static size_t subtract(const uint32_t *a, size_t nr_a, const uint32_t *b, size_t nr_b,
 		       uint32_t *rest)
 {
@@ -562,7 +562,7 @@ static int change_vport(struct compiled *compiled, const struct difference *diff
 	return r < 0 ? r : change_addresses(compiled, was, difference->now, &sets, changes);
 }
 
-/* The copies are from now on of the vports as they are. */
+/* Replaces the copies of the vports that have changed. */
 static int renew_copies(struct compiler *compiler, const struct differences *differences, size_t nr)
 {
 	_cleanup_free_ struct vport_copy **copies = calloc(nr + 1, sizeof(*copies));

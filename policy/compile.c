@@ -11,10 +11,12 @@
 #include "util.h"
 
 /*
- * In order: which vports each rule means (vports.c), each vport's list of rules, equal lists made
- * one; the sets that the rules of those lists use; the classes of addresses and values that the
- * sets cut (address_space.c, value_classes.c); the rows of each list (ruleset.c). Sets are made
- * only for rules that are in some list of this host.
+ * The compiler's steps, in order:
+ *   - Find the vports that each rule selects (vports.c).
+ *   - Build each vport's list of rules; equal lists are shared.
+ *   - Collect the sets that these rules use. A rule in no list of this host gets no sets.
+ *   - Derive the classes of addresses and values (address_space.c, value_classes.c).
+ *   - Build the rows of each list (ruleset.c).
  */
 
 struct entry_list {
@@ -101,7 +103,7 @@ bool operand_has_addresses(const struct compiler *compiler, const struct operand
 struct vports_match {
 	uint64_t *in;
 	uint64_t *out;
-	bool has_addresses; /* addresses that count as local ones by themselves */
+	bool has_addresses; /* the list also names addresses, which may be local on any vport */
 };
 
 static int match_vports(struct compiler *compiler, const struct operand_list *list,
@@ -133,7 +135,7 @@ static int match_vports(struct compiler *compiler, const struct operand_list *li
 		for (size_t word = 0; word < words; word++)
 			bits[word] |= more[word];
 	}
-	/* Nothing said, or only what not. */
+	/* The list is empty or has only negated operands. */
 	if (all)
 		memset(match->in, 0xff, words * sizeof(uint64_t));
 	return 0;
@@ -164,8 +166,9 @@ static int add_entries(struct lists_builder *builder, size_t index, const struct
 		if (!bitmap_test(builder->applied.in, vport) ||
 		    bitmap_test(builder->applied.out, vport))
 			continue;
-		/* Addresses that a rule names may be any vport's local ones: multicast, or behind a
-		 * router. Of a vport without addresses each local one counts as its own. */
+		/* An address that a rule names may be local on any vport: it may be multicast, or
+		 * behind a router. If a vport has no addresses, every local address counts as its
+		 * own. */
 		if (!(in && !excluded) &&
 		    !(builder->local.has_addresses && (has_addresses || !excluded)))
 			continue;
@@ -182,12 +185,12 @@ static int add_entries(struct lists_builder *builder, size_t index, const struct
 struct list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
 		       enum dfw_direction direction, bool no_addresses)
 {
-	/* The key ends with what makes equal entries mean something else. */
+	/* The key's last word holds the flags that change the meaning of the entries. */
 	entries[nr] = (uint32_t)direction << 1 | no_addresses;
 	return table_find(&compiler->list_by_entries, entries, (nr + 1) * sizeof(*entries));
 }
 
-/* `entries` as find_list() has left them. */
+/* Adds a list. `entries` must end with the word that find_list() appended. */
 static int add_list(struct compiler *compiler, const uint32_t *entries, size_t nr,
 		    enum dfw_direction direction, bool no_addresses, struct list **added)
 {
@@ -278,8 +281,7 @@ static int build_lists(struct compiler *compiler)
 
 /* ---- Sets ------------------------------------------------------------------------------------ */
 
-/* What makes two address sets equal. Made in zeroed memory, since the bytes are compared, padding
- * too. */
+/* The identity of an address set. Build it in zeroed memory: its padding is compared too. */
 struct address_set_key {
 	enum operand_kind kind;
 	bool with_vports;
@@ -288,7 +290,7 @@ struct address_set_key {
 	const struct group *group;
 };
 
-/* Unambiguous, whatever letters keys and values have. */
+/* Encodes a tag expression as text that is unambiguous for any keys and values. */
 static const char *tag_text(struct compiler *compiler, const struct tag_expr *expr)
 {
 	static const char *const marks[] = {[TAG_NOT] = "!", [TAG_AND] = "&", [TAG_OR] = "|"};
@@ -308,7 +310,7 @@ static const char *tag_text(struct compiler *compiler, const struct tag_expr *ex
 	return text ? arena_printf(&compiler->scratch, "%s)", text) : NULL;
 }
 
-/* The set under a key of one of the tables; made if it is not there yet. NULL: no memory. */
+/* Finds or creates the set for `key` in `table`. Returns NULL if memory ran out. */
 static struct address_set *keyed_set(struct compiler *compiler, struct table *table,
 				     const void *key, size_t bytes, const struct operand *operand,
 				     bool with_vports)
@@ -330,8 +332,9 @@ static struct address_set *keyed_set(struct compiler *compiler, struct table *ta
 	return table_add(&compiler->scratch, table, key, bytes, set);
 }
 
-/* The set of an operand. Two that say the same in other words are two sets: what they mean may part
- * when vports change. *set is NULL when no address can be in it. */
+/* Finds or creates the set of an operand. Different operands get different sets even if their
+ * addresses are equal now, since vports may change. *set is NULL if the set can never hold an
+ * address. */
 static int address_set(struct compiler *compiler, const struct operand *operand, bool with_vports,
 		       struct address_set **set)
 {
@@ -370,7 +373,8 @@ static int address_set(struct compiler *compiler, const struct operand *operand,
 	return *set ? 0 : -ENOMEM;
 }
 
-/* `remote`: the addresses of vports count, and `any` is any address. */
+/* Builds the sets of one end of a rule. With `remote`, the addresses of vports count, and `any`
+ * matches every address. */
 static int match_addresses(struct compiler *compiler, const struct operand_list *list, bool remote,
 			   struct address_match *match)
 {
@@ -409,7 +413,7 @@ static int match_addresses(struct compiler *compiler, const struct operand_list 
 static int value_set(struct compiler *compiler, struct value_sets *sets, struct table *by_content,
 		     const struct range_list *ranges, uint32_t *id)
 {
-	/* Ids are kept as pointers, and one, so that none is NULL. */
+	/* The table stores id + 1 as a pointer, so that no value is NULL. */
 	size_t next = sets->nr + 1;
 	struct value_set *set;
 	void *found;
@@ -450,8 +454,8 @@ static int match_values(struct compiler *compiler, struct rule_match *match)
 
 static int build_sets(struct compiler *compiler)
 {
-	/* Each port is in this one, so that source class 0 is left for protocols without ports: a
-	 * rule may mean icmp, and tcp from port 53 only. */
+	/* This set holds every port, so that source class 0 is left for protocols without ports.
+	 * One rule may match icmp, and tcp from port 53 only. */
 	static struct range every_port[] = {
 		{DFW_L4_SOURCE_TCP, DFW_L4_VALUES - 1},
 	};
@@ -485,8 +489,8 @@ static int build_sets(struct compiler *compiler)
 
 /* ---- Classes --------------------------------------------------------------------------------- */
 
-/* Notes for each group with addresses which sets it is in. `visited` is by group index: a group
- * that is reached by several ways is entered once. */
+/* Records that the group and its nested groups with addresses are in `set`. `visited`, by group
+ * index, keeps a group from being recorded twice. */
 static int enter_group(struct compiler *compiler, const struct group *group, uint32_t set,
 		       uint32_t *visited)
 {
@@ -507,8 +511,7 @@ static int enter_group(struct compiler *compiler, const struct group *group, uin
 	return r;
 }
 
-/* Enters the addresses that the group itself names, the policy's and those at run time, in the sets
- * it is in. */
+/* Adds the group's direct addresses, from the policy and from run time, to the group's sets. */
 static int add_group(struct compiler *compiler, const struct group *group)
 {
 	const struct compiled_group *compiled = &compiler->groups[group->index];
@@ -556,7 +559,7 @@ static int add_vports(struct compiler *compiler, const struct address_set *set)
 	return r;
 }
 
-/* Room for what changes of membership may bring, before all has to be compiled anew. */
+/* Spare capacity for changes of membership. When it runs out, a full compile is needed. */
 #define SPARE_CLASSES	64
 #define SPARE_ADDRESSES 4096
 #define SPARE_V4_NODES	1024
@@ -640,8 +643,8 @@ static int list_classes(struct compiler *compiler)
 	for (size_t i = 0; i < space->classes.nr; i++)
 		for (uint32_t j = 0; j < space->classes.items[i]->nr; j++)
 			classes_of->begin[space->classes.items[i]->sets[j] + 2]++;
-	/* begin[set + 1] first moves along as the end of the list, and so ends up as the beginning
-	 * of the next. */
+	/* begin[set + 1] is the write cursor of its list, and ends as the start of the next
+	 * list. */
 	for (uint32_t i = 0; i < nr_sets; i++)
 		classes_of->begin[i + 2] += classes_of->begin[i + 1];
 	for (uint32_t i = 0; i < space->classes.nr; i++)
@@ -800,7 +803,7 @@ static void list_tier(struct compiler *compiler, const struct tier *tier)
 	}
 }
 
-/* What is built in costs nothing as long as nobody uses it. */
+/* The built-in tier is compiled only while one of its groups has members. */
 static bool asks_first(const struct compiler *compiler)
 {
 	for (size_t i = 0; i < compiler->nr_members; i++)
@@ -898,7 +901,7 @@ static int make_compiler(struct compiled *out)
 	return address_space_init(&compiler->addresses);
 }
 
-/* What belongs to the caller, or is made again if ever it is needed again. */
+/* Drops the pointers to the caller's data, and frees the scratch memory. */
 static void forget(struct compiler *compiler)
 {
 	compiler->vports = NULL;

@@ -2,8 +2,8 @@
 #ifndef POLICY_COMPILE_H
 #define POLICY_COMPILE_H
 
-/* What compile.c tells ruleset.c: the rules of one list, in terms of sets; and what it leaves
- * behind for change.c. */
+/* The compiler's internal state. compile.c passes the rules of a list to ruleset.c in terms of
+ * sets, and keeps the state that change.c needs later. */
 
 #include "address_space.h"
 #include "model.h"
@@ -39,8 +39,8 @@ enum rule_end {
 
 struct rule_match {
 	const struct rule *rule;
-	struct address_match remote[RULE_ENDS]; /* this end is the remote one */
-	/* this end is the local one: addresses only, ports are in the entry */
+	struct address_match remote[RULE_ENDS]; /* used when this end is remote */
+	/* Used when this end is local. Addresses only: the ENTRY_* flags cover vports. */
 	struct address_match local[RULE_ENDS];
 	bool values_known;
 	uint32_t values; /* set of l4 values, or ANY_SET */
@@ -60,7 +60,7 @@ struct rule_list {
 	size_t nr;
 };
 
-/* Lists of numbers, one behind the other: list i is items[begin[i]] to items[begin[i + 1]]. */
+/* Lists of numbers in one array: list i runs from items[begin[i]] up to items[begin[i + 1]]. */
 struct number_lists {
 	uint32_t *begin;
 	uint32_t *items;
@@ -69,7 +69,7 @@ struct number_lists {
 struct classes {
 	const struct address_space *addresses;
 	struct number_lists classes_of; /* by address set */
-	uint32_t room_addresses;	/* classes that there may be */
+	uint32_t room_addresses;	/* the maximum number of address classes */
 	uint32_t nr_address_sets;
 	struct value_classes values;
 	uint32_t nr_value_sets;
@@ -88,7 +88,7 @@ struct rule_uses {
 	size_t nr;
 };
 
-/* What it takes to make the row of one more class, in a dimension of addresses. */
+/* The data needed to build the row of a new class in an address dimension. */
 struct address_rows {
 	bool kept; /* rows depend on the class */
 	struct rule_uses in;
@@ -99,29 +99,29 @@ struct address_rows {
 struct ruleset_rows {
 	struct arena arena;
 	struct rows rows;
-	size_t nr_chunks; /* of a row */
+	size_t nr_chunks; /* chunks per row */
 	struct address_rows dimensions[DFW_DIM_L4];
 };
 
 void ruleset_rows_free(struct ruleset_rows *rows);
 
-/* Returns 0 or -ENOMEM; what is in *ruleset is the caller's then, too. */
+/* Returns 0 or -ENOMEM. The caller owns the contents of *ruleset in both cases. */
 int ruleset_build(const struct policy *policy, const struct rule_match *matches,
 		  const struct classes *classes, const struct rule_list *list,
 		  struct compiled_ruleset *ruleset);
 
-/* Makes the rows of a new class, and notes what is new in *changes. `bits` has room for a row.
- * Returns 0, -ENOMEM, or -ENOSPC: its chunks do not fit. */
+/* Builds the rows of a new class and records them in *changes. `bits` is scratch for one row.
+ * Returns 0, -ENOMEM, or -ENOSPC if the chunks do not fit. */
 int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_class *class,
 		      uint64_t *bits, struct row_changes *changes);
 
-/* What an address must be in. */
+/* The set of addresses that one operand selects. */
 struct address_set {
 	uint32_t id;
 	const struct operand *operand;
 	bool with_vports; /* the addresses of its vports count too */
-	bool remote;	  /* rules ask about the remote address ... */
-	bool local;	  /* ... or the local one */
+	bool remote;	  /* some rule tests the remote address against it */
+	bool local;	  /* some rule tests the local address against it */
 };
 
 struct address_sets {
@@ -130,14 +130,14 @@ struct address_sets {
 	size_t room;
 };
 
-/* A group, as far as addresses go. */
+/* The addresses of a group. */
 struct compiled_group {
 	bool has_addresses;	 /* of the policy, or at run time */
-	struct set_list sets;	 /* those that all of its addresses are in */
+	struct set_list sets;	 /* the sets that contain all its addresses */
 	struct set_list present; /* its members at run time, by index in compiler.members */
 };
 
-/* The rules of some vports. */
+/* A list of rules, shared by one or more vports. */
 struct list {
 	struct rule_list rules;
 	size_t index; /* in compiled.rulesets */
@@ -161,11 +161,11 @@ struct compiler {
 	const struct policy_member *members;
 	size_t nr_members;
 	struct policy_errors *errors;
-	struct arena arena;   /* as long as the tables live */
-	struct arena scratch; /* while they are compiled */
+	struct arena arena;   /* lasts as long as the tables */
+	struct arena scratch; /* freed after the compile */
 	struct vports vport_index;
-	struct rule_match *matches; /* of all rules that are asked, in order */
-	const struct rule **rules;  /* the same */
+	struct rule_match *matches; /* one for each rule in force, in order */
+	const struct rule **rules;  /* parallel to `matches` */
 	size_t nr_rules;
 	struct {
 		struct list **items;
@@ -185,7 +185,7 @@ struct compiler {
 	struct v4_tree v4;
 	struct classes classes;
 	struct compiled *out;
-	/* Behind the compiling: who was compiled, sorted by name. */
+	/* Copies of the compiled vports, sorted by name. They outlast the compile. */
 	struct vport_copy **copies;
 	size_t nr_copies;
 };
@@ -193,21 +193,21 @@ struct compiler {
 void compiler_free(struct compiler *compiler);
 
 const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
-/* Whether addresses of the operand count as local ones by themselves. */
+/* Whether the operand names addresses directly, rather than through vports. */
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
-/* The list that has these entries; room for one behind them is needed. NULL: none has. */
+/* Returns the list with these entries, or NULL. `entries` needs space for one more word. */
 struct list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
 		       enum dfw_direction direction, bool no_addresses);
 /* compiled_lookup() where the classes of the packet's addresses are known. */
 uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			const struct policy_packet *packet, uint32_t remote, uint32_t local);
-/* Brings the tree of IPv4 prefixes to what is compiled. */
+/* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
 /* Keeps copies of the vports, for compiled_change_vports(). */
 int copy_vports(struct compiler *compiler);
-/* In one piece, to be freed as such. NULL: no memory. */
+/* Returns a deep copy in one malloc'd block, or NULL if memory ran out. */
 struct vport_copy *copy_vport(const struct policy_vport *vport);
-/* The vport's addresses have one vport more, or less, that is in the address space. */
+/* Marks or unmarks the vport's addresses as owned in the address space. */
 int own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "compile.h"
 
-/* Copies of the vports that a policy was compiled for: a later change is told by what differs from
+/* Copies of the vports that a policy was compiled for. Later changes are found by comparing with
  * them. */
 
 static size_t text_bytes(const char *text)

@@ -8,7 +8,7 @@
 #include "diff_walk.h"
 #include "util.h"
 
-/* Steps of the walk over all rule sets: a few seconds. */
+/* The budget of steps for the walk over all rule sets: a few seconds. */
 #define MOST_WORK 2000000000UL
 
 /* The vports that have the same two rule sets. */
@@ -64,7 +64,7 @@ static int list_prefixes(struct differ *differ, const struct box_dimension *dime
 		uint32_t row = dimension->row_of[region->class];
 		struct diff_prefix *prefix;
 
-		/* Where no packet is, nothing is said. */
+		/* A region that no packet can be in is not listed. */
 		in[i] = region->real && row != REGION_NONE ? rows[row] : around;
 		if (in[i] == around)
 			continue;
@@ -142,8 +142,7 @@ static int add_vport(struct differ *differ, struct diff_change *change, uint32_t
 	return 0;
 }
 
-/* Which of the vport's own addresses are in the set: `some` gets them, *whole says whether they are
- * all. */
+/* Lists in `some` the vport's own addresses that are in `rows`. *whole: all of them are. */
 static int list_own(struct differ *differ, const struct box_dimension *local, const bool *rows,
 		    const struct policy_vport *vport, struct diff_prefixes *some, bool *whole)
 {
@@ -165,7 +164,7 @@ static int list_own(struct differ *differ, const struct box_dimension *local, co
 	return 0;
 }
 
-/* How many local addresses are in the set; of all 2^128 one is missing. */
+/* Counts the local addresses in `rows`. The count saturates at 2^128 - 1. */
 static unsigned __int128 count_addresses(const struct differ *differ,
 					 const struct box_dimension *local, const bool *rows)
 {
@@ -189,7 +188,7 @@ static size_t count_own(const struct differ *differ, const struct box_dimension 
 	return nr;
 }
 
-/* Changes that differ in nothing but their vports are one. */
+/* Stores a change. Changes that differ only in their vports are merged. */
 static int keep_change(struct differ *differ, const struct diff_change *change)
 {
 	struct diff_change *known, *new, **slot;
@@ -242,8 +241,8 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 	return r;
 }
 
-/* The vports whose local addresses are in the box: those of which all own ones are, and those of
- * which some are. */
+/* Assigns the box to the vports whose local addresses it holds. A vport with only some of its own
+ * addresses in the box gets a separate change. */
 static int share_out(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
 		     const struct diff_box *box, struct diff_change *change)
 {
@@ -362,7 +361,7 @@ static int compare_pair(struct differ *differ, const struct pair *pair)
 	return compare_locals(differ, pair, &(struct box_locals){wanted, false});
 }
 
-/* Ports without addresses never share a rule set with others, see compile.c. */
+/* A vport without addresses never shares a rule set with a vport that has some, see compile.c. */
 static int find_pairs(struct differ *differ)
 {
 	int r = 0;

@@ -3,31 +3,30 @@
 #define POLICY_DIFF_H
 
 /*
- * Which packets two policies decide differently. Exact: a packet is in one of the changes if and
- * only if its verdict (allow, drop, reject) changes. What a rule logs, limits or counts is no
- * verdict.
+ * Finds the packets that two policies decide differently. The result is exact: a packet is in one
+ * of the changes if and only if its verdict (allow, drop, reject) changes. Logging, limits and
+ * counters are not part of the verdict.
  */
 
 #include "arena.h"
 #include "policy.h"
 
-/* Of the prefixes of an address's family that hold it, the innermost decides. */
+/* The innermost prefix of the same family that holds an address decides about it. */
 struct diff_prefix {
 	struct dfw_addr address;
-	uint32_t bits; /* of 128 */
-	bool out;      /* its addresses are not meant */
-	const char *
-		fqdn; /* what the address stands for, once policy_diff_name has said it; NULL: itself */
+	uint32_t bits;	  /* of 128 */
+	bool out;	  /* its addresses are excluded */
+	const char *fqdn; /* the host name from policy_diff_name(); NULL: a plain address */
 };
 
 struct diff_prefixes {
 	struct diff_prefix *items;
 	size_t nr;
 	size_t room;
-	bool all; /* every address; then there are none */
+	bool all; /* every address; `items` is then empty */
 };
 
-/* Values of l4_classes, both included. */
+/* An inclusive range of l4_classes values. */
 struct diff_range {
 	uint32_t low;
 	uint32_t high;
@@ -40,7 +39,7 @@ struct diff_ranges {
 	bool all;
 };
 
-/* Packets: every combination of what the parts say. */
+/* A set of packets: every combination of these vports, addresses and services. */
 struct diff_change {
 	enum dfw_direction direction;
 	struct {
@@ -64,23 +63,22 @@ struct policy_diff {
 		size_t nr;
 		size_t room;
 	} changes;
-	/* There is more than is worth listing, or than can be found in a few seconds; what is
-	 * listed is true. */
+	/* The list is correct but incomplete: the rest is too long, or too slow to find. */
 	bool cut;
 };
 
-/* Both were compiled with the same vports. The rules of the changes lie in them. Returns 0 or
- * -ENOMEM. */
+/* Compares two policies that were compiled with the same vports. The changes point to rules inside
+ * `before` and `after`. Returns 0 or -ENOMEM. */
 int policy_diff(const struct compiled *before, const struct compiled *after,
 		const struct policy_vport *vports, struct policy_diff **diff);
 void policy_diff_free(struct policy_diff *diff);
-/* Gives the addresses that stand for names of hosts the names that one of both policies has for
- * them. The policies must live as long as the changes. Returns 0 or -ENOMEM. */
+/* Sets `fqdn` of the addresses that stand for host names in either policy. The policies must
+ * outlive the changes. Returns 0 or -ENOMEM. */
 int policy_diff_name(struct policy_diff *diff, const struct policy *before,
 		     const struct policy *after);
 
-/* In words: "any, not 10.20.0.0/16", "fqdn www.example.org", "tcp 80, 443, udp 53"; "any". At most
- * so many items, and how many more there are; 0: all. */
+/* These write text such as "any, not 10.20.0.0/16", "fqdn www.example.org" or "tcp 80, 443, udp
+ * 53". After `most` items they only count the rest; 0: no limit. */
 void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t most, FILE *out);
 void diff_ranges_write(const struct diff_ranges *ranges, size_t most, FILE *out);
 

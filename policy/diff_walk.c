@@ -8,11 +8,12 @@
 #include "table.h"
 #include "util.h"
 
-/* More than this is memory that a diff is not worth. */
+/* The memory limit of a diff. */
 #define MOST_BYTES (512U << 20)
 
-/* Where living rules lead: for rows of this level a node of the next one. Behind the last level:
- * the two rules that decide. Equal ones are one node; 0 stands for "no difference". */
+/* An edge of the decision diagram leads from rows of one level to a node of the next. The edge of a
+ * leaf holds the two deciding rules instead. Equal nodes are shared; node 0 means "no
+ * difference". */
 struct edge {
 	uint32_t rows; /* index of a row set */
 	uint32_t node;
@@ -26,8 +27,8 @@ struct node {
 struct diagram {
 	struct boxes *boxes;
 	struct diff_boxes *found;
-	struct arena arena; /* of the diagram */
-	bool *changed;	    /* by rule: the other set has none like it in the same order */
+	struct arena arena; /* holds the diagram */
+	bool *changed;	    /* by rule: the other set has no equal rule in the same order */
 	struct table nodes_by_list;
 	struct table nodes_by_edges;
 	struct {
@@ -42,10 +43,10 @@ struct diagram {
 		size_t room;
 	} sets;
 	struct box_list *lists[BOX_LEVELS + 1];
-	struct box_list *news[BOX_LEVELS]; /* those of a list that are changed */
+	struct box_list *news[BOX_LEVELS]; /* the changed rules of each list */
 	struct box_parts parts[BOX_LEVELS];
 	struct row_set *set; /* scratch, with room for all rows */
-	struct node *node;   /* the same */
+	struct node *node;   /* scratch, likewise */
 	size_t *work;
 	size_t bytes;
 	enum box_protocol protocol;
@@ -53,7 +54,7 @@ struct diagram {
 
 /* ---- Which rules are new --------------------------------------------------------------------- */
 
-/* What makes two rules the same one: the packets, the action, and how far a `pass` leads. */
+/* Two rules are equal if their packets, their actions and the reach of a `pass` are equal. */
 struct likeness {
 	uint32_t rests[BOX_PROTOCOLS];
 	uint32_t action;
@@ -61,7 +62,7 @@ struct likeness {
 };
 
 struct twins {
-	uint32_t first; /* not taken yet, of the second set; REGION_NONE: none */
+	uint32_t first; /* the second set's first unpaired rule; REGION_NONE: none */
 	uint32_t last;
 };
 
@@ -74,7 +75,7 @@ static bool has_pass(const struct boxes *boxes)
 	return false;
 }
 
-/* Tiers are of one kind when they have one name: it is what stands before the '/'. */
+/* Identifies a tier by its name, the part of the rule's name before the '/'. */
 static uint32_t tier_of(const struct dfw_rule_info *info)
 {
 	size_t length = info->flags & DFW_RULE_DEFAULT ? 0 : strcspn(info->name, "/");
@@ -96,8 +97,8 @@ static struct likeness *likeness(struct diagram *diagram, struct arena *arena, u
 	return like;
 }
 
-/* Pairs equal rules, and leaves those unchanged that make the longest row of pairs in the order of
- * both sets. */
+/* Pairs equal rules. The longest sequence of pairs that is in order in both sets counts as
+ * unchanged. */
 static int find_changed(struct diagram *diagram)
 {
 	_cleanup_(arena_free) struct arena arena = {0};
@@ -127,7 +128,8 @@ static int find_changed(struct diagram *diagram)
 			next[twins->last] = rule;
 		twins->last = rule;
 	}
-	/* ends[n]: the rule that ends a row of n + 1 pairs, the one whose twin stands first. */
+	/* ends[n]: among the rules that end a sequence of n + 1 pairs, the one with the earliest
+	 * twin. */
 	for (uint32_t rule = boxes->first[0]; rule < boxes->end[0]; rule++) {
 		struct likeness *like = likeness(diagram, &arena, rule, tiers);
 		struct twins *twins;
@@ -160,7 +162,7 @@ static int find_changed(struct diagram *diagram)
 
 /* ---- The diagram ----------------------------------------------------------------------------- */
 
-/* The set of these rows, of `nr_rows`; `set` is the caller's scratch. */
+/* Finds or stores a copy of `set`, which is the caller's scratch. *id receives its index. */
 static int intern_set(struct diagram *diagram, const struct row_set *set, uint32_t *id)
 {
 	size_t bytes = sizeof(*set) + set->nr * sizeof(*set->rows);
@@ -195,7 +197,7 @@ static void collect_rows(const struct box_parts *parts, uint32_t nr_rows, uint32
 		size += parts->child[parts->part_of[parts->named[i]]] == node;
 	set->inverted = size > nr_rows / 2;
 	set->nr = 0;
-	/* Rows without a name are on one side all together. */
+	/* The unnamed rows are either all in the set or all outside it. */
 	for (uint32_t i = 0; i < (set->inverted == unnamed ? parts->nr_named : nr_rows); i++) {
 		uint32_t row = set->inverted == unnamed ? parts->named[i] : i;
 
@@ -274,7 +276,7 @@ static int make_node(struct diagram *diagram, enum box_level level, uint32_t *id
 	return r < 0 ? r : intern_node(diagram, node, id);
 }
 
-/* Whatever packet comes, both sets do the same with it. */
+/* Whether it is already certain that both sets decide every packet alike. */
 static bool no_difference(const struct diagram *diagram, const struct box_list *list)
 {
 	enum dfw_action only = DFW_ACTION_PASS;
@@ -292,7 +294,7 @@ static bool no_difference(const struct diagram *diagram, const struct box_list *
 	return !changed || !several;
 }
 
-/* Behind the last level each set has one rule left that does not pass: its last. */
+/* After the last level, each set's last rule is its only rule that is not a `pass`. */
 static int make_leaf(struct diagram *diagram, const struct box_list *list, uint32_t *id)
 {
 	uint32_t rules[2] = {list->rules[list->nr_first - 1], list->rules[list->nr - 1]};
@@ -345,8 +347,7 @@ static int visit_parts(struct diagram *diagram, enum box_level level, const stru
 	return r;
 }
 
-/* A list under which a node is remembered: two hashes of 64 bits, since the lists themselves would
- * fill the memory. */
+/* The cache key of a list: two 64-bit hashes, since the lists themselves would fill the memory. */
 static uint64_t *list_key(struct diagram *diagram, enum box_level level, struct box_list *list)
 {
 	uint64_t *key = arena_alloc(&diagram->arena, 2 * sizeof(*key));
@@ -394,12 +395,12 @@ static int visit(struct diagram *diagram, enum box_level level, struct box_list 
 
 /* ---- Boxes ----------------------------------------------------------------------------------- */
 
-/* What two boxes must have in common to be one, whatever their services. */
+/* Boxes with the same key differ only in their services, and are merged. */
 struct box_key {
 	const struct row_set *sources;
 	const struct row_set *remote;
 	const struct row_set *local;
-	uint32_t protocol; /* where there are sources */
+	uint32_t protocol; /* only if source ports are restricted */
 	uint32_t rules[2];
 	uint32_t zero;
 };
@@ -410,7 +411,7 @@ struct unfolding {
 	const struct row_set *path[BOX_LEVELS];
 };
 
-/* Services of one protocol that lead to the same are disjoint, for they are of one node. */
+/* Adds the services `more` to *place. Both are disjoint, because they come from one node. */
 static int join_services(struct unfolding *unfolding, const struct row_set **place,
 			 const struct row_set *more)
 {

@@ -3,10 +3,10 @@
 #define POLICY_DIFF_WALK_H
 
 /*
- * Where two rule sets decide differently, as products of rows of their boxes. The walk makes a
- * decision diagram (Gouda, Liu, "Structured Firewall Design", 2007) of the differences alone. Rules
- * that both sets have in the same order decide nothing new, so only what one of the others accepts
- * is followed.
+ * Finds where two rule sets decide differently, as products of rows of their boxes. The walk builds
+ * a decision diagram (Gouda, Liu, "Structured Firewall Design", 2007) of the differences alone.
+ * Rules that both sets have in the same order cause no difference, so the walk follows only rows
+ * that a changed rule accepts.
  */
 
 #include "boxes.h"
@@ -24,7 +24,7 @@ struct diff_box {
 	const struct row_set *sources;
 	const struct row_set *remote;
 	const struct row_set *local;
-	uint32_t rules[2]; /* that decide, as boxes_rule() takes them */
+	uint32_t rules[2]; /* the deciding rules, as indices for boxes_rule() */
 };
 
 struct diff_boxes {
@@ -34,13 +34,13 @@ struct diff_boxes {
 		size_t nr;
 		size_t room;
 	} boxes;
-	bool cut; /* by `work` or DIFF_MOST_BOXES */
+	bool cut; /* incomplete: `work` or DIFF_MOST_BOXES ran out */
 };
 
 #define DIFF_MOST_BOXES 10000
 
-/* *work: how many steps may be made, less those that were. Returns 0 or -ENOMEM; diff_boxes_free()
- * is wanted in both cases. */
+/* *work is the budget of steps; the walk subtracts the steps that it takes. Returns 0 or -ENOMEM.
+ * Call diff_boxes_free() in both cases. */
 int diff_walk(struct boxes *boxes, size_t *work, struct diff_boxes *found);
 void diff_boxes_free(struct diff_boxes *found);
 
@@ -48,7 +48,7 @@ static inline bool row_set_all(const struct row_set *set)
 {
 	return set->inverted && set->nr == 0;
 }
-/* Sets a byte for each row that is in it, and clears the others. */
+/* Expands the set into one bool per row. */
 void row_set_spread(const struct row_set *set, uint32_t nr_rows, bool *rows);
 
 #endif

@@ -7,9 +7,9 @@
 #include "util.h"
 #include "words.h"
 
-/* Messages quote what was given, cut to a length that knows no characters. A terminal must not be
- * told what to do by it, and what is no UTF-8 could not be told in JSON: each such character
- * becomes a '?'. */
+/* Replaces control characters and invalid UTF-8 with '?'. Messages quote the input and may cut it
+ * inside a character. Control characters could command a terminal, and JSON cannot carry invalid
+ * UTF-8. */
 static void make_printable(char *text)
 {
 	unsigned char *from = (unsigned char *)text, *to = from;
@@ -17,7 +17,7 @@ static void make_printable(char *text)
 
 	while (bytes) {
 		size_t length = character_length(from, bytes);
-		/* The controls of C1, U+0080 to U+009F, are two bytes. */
+		/* The C1 controls, U+0080 to U+009F, take two bytes. */
 		bool control = *from < ' ' || *from == 0x7f || (*from == 0xc2 && from[1] < 0xa0);
 
 		if (length && !control) {
@@ -25,7 +25,7 @@ static void make_printable(char *text)
 			to += length;
 		} else {
 			*to++ = '?';
-			/* One for all that is there of a character. */
+			/* One '?' also covers the continuation bytes. */
 			length = 1;
 			while ((from[length] & 0xc0) == 0x80)
 				length++;

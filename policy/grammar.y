@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-/* The text form of a policy; docs/man/dfw-policy.5 tells it to people. */
+/* The text form of a policy. docs/man/dfw-policy.5 documents it. */
 
 %code requires {
 #include "policy/build.h"
@@ -737,7 +737,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 
 /* ---- Errors */
 
-/* Words are told as they stand; the end of a line and of the file need no quotes. */
+/* Describes a token for a message. Literal words get quotes; kinds of tokens do not. */
 static void describe(yysymbol_kind_t kind, char *text, size_t room)
 {
 	switch (kind) {
@@ -763,8 +763,8 @@ static void describe(yysymbol_kind_t kind, char *text, size_t room)
 
 #define MAX_EXPECTED 24
 
-/* Ports as other firewalls write them: what was found where something else may stand, both by the
- * names of the grammar, and how it is written here. */
+/* Advice for ports that are written in another firewall's syntax. `found` and `expected` are token
+ * names of the grammar. */
 static const struct habit {
 	const char *found;
 	const char *expected;
@@ -807,8 +807,7 @@ static int yyreport_syntax_error(const yypcontext_t *context, struct source *sou
 	size_t used = 0;
 
 	for (int i = 0; i < nr; i++) {
-		/* That a line or a list may also end helps nobody who is told what may stand
-		 * here. */
+		/* Leave the ends of lines and lists out of a longer list of alternatives. */
 		if (nr > 2 && (expected[i] == YYSYMBOL_SEPARATOR || expected[i] == YYSYMBOL_PORT_COMMA ||
 			       expected[i] == YYSYMBOL_YYEOF))
 			continue;

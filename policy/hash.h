@@ -38,8 +38,8 @@ static inline uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t nr)
 	return hash_mix(hash_word(hash, word));
 }
 
-/* hash_bytes() of two hashes at once: neither waits for the other's multiplications, and memory is
- * read once. */
+/* Computes hash_bytes() for two seeds at once. The multiplications overlap, and memory is read
+ * once. */
 static inline void hash_bytes_both(uint64_t hashes[2], const void *bytes, size_t nr)
 {
 	size_t whole = nr / sizeof(uint64_t) * sizeof(uint64_t);

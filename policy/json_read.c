@@ -7,7 +7,7 @@
 #include "parser.h"
 #include "util.h"
 
-/* jansson keeps no places of values, so errors of meaning name the path:
+/* jansson does not record the positions of values, so semantic errors name the path:
  * "tiers[0].rules[3].from[1]". */
 
 struct reader {
@@ -25,8 +25,8 @@ static struct arena *arena(struct reader *reader)
 	return &reader->parser->policy->arena;
 }
 
-/* Paths of values within a value. No memory: the parent's path, so that an error still says roughly
- * where. */
+/* Returns the place of a nested value. Without memory it returns the parent's place, which is still
+ * roughly right. */
 static struct place member(struct reader *reader, const struct place *place, const char *key)
 {
 	struct place inner = *place;
@@ -68,7 +68,7 @@ static bool is_a(struct reader *reader, const struct place *place, const json_t 
 	return false;
 }
 
-/* Says which of `keys` (ended by NULL) is meant by one that is none of them. */
+/* Reports each key that is not in the NULL-terminated `keys`, and suggests the nearest. */
 static void check_keys(struct reader *reader, const struct place *place, json_t *object,
 		       const char *const *keys)
 {
@@ -93,7 +93,7 @@ static void check_keys(struct reader *reader, const struct place *place, json_t 
 #define CHECK_KEYS(reader, place, object, ...) \
 	check_keys(reader, place, object, (const char *const[]){__VA_ARGS__, NULL})
 
-/* The string at `key`, copied; NULL: there is none, or it is no string, which is noted. */
+/* Returns a copy of the string at `key`, or NULL. A value of another type is reported. */
 static const char *string_at(struct reader *reader, const struct place *place, json_t *object,
 			     const char *key)
 {
@@ -109,7 +109,7 @@ static const char *string_at(struct reader *reader, const struct place *place, j
 	copy = arena_copy(arena(reader), json_string_value(value), json_string_length(value));
 	if (!copy)
 		return parser_no_memory(reader->parser);
-	/* The text form could not say it either. */
+	/* The text form cannot hold control characters either. */
 	for (const char *c = copy; *c; c++) {
 		if ((unsigned char)*c >= ' ' && *c != 0x7f)
 			continue;
@@ -142,7 +142,7 @@ static bool true_at(struct reader *reader, const struct place *place, json_t *ob
 	return json_is_true(value);
 }
 
-/* As decimal digits, so that one check serves both forms. NULL: none. */
+/* Returns an integer as decimal text, so that one check serves both forms. NULL on an error. */
 static const char *number_text(struct reader *reader, const struct place *place,
 			       const json_t *value)
 {
@@ -169,7 +169,7 @@ static void number_at(struct reader *reader, const struct place *place, json_t *
 		build_number(reader->parser, &inner, key, text, 1, RULE_MAX_LIMIT, number);
 }
 
-/* The array at `key`; NULL: none, or no array, which is noted. *inner is its place. */
+/* Returns the array at `key` and its place *inner, or NULL. A value of another type is reported. */
 static json_t *array_at(struct reader *reader, const struct place *place, json_t *object,
 			const char *key, struct place *inner)
 {
@@ -429,7 +429,7 @@ static void read_protocol(struct reader *reader, const struct place *place, json
 		build_helper(reader->parser, &inner, text, item);
 }
 
-/* What an item says must not be passed over: who writes ports expects that no others are opened. */
+/* No key of an item may be ignored: an author that writes ports expects no others to be opened. */
 static void read_item(struct reader *reader, const struct place *place, json_t *json,
 		      struct service_item *item)
 {
@@ -496,7 +496,7 @@ static void read_service(struct reader *reader, const struct place *place, json_
 
 /* ---- Tiers, rules, defaults ------------------------------------------------------------------ */
 
-/* A word at `key` out of a table, or -1. */
+/* Looks up the string at `key` in `words`. Returns its value, or -1. */
 static int word_at(struct reader *reader, const struct place *place, json_t *object,
 		   const char *key, const struct word *words)
 {
@@ -732,13 +732,13 @@ static void read_each(struct reader *reader, const struct place *place, json_t *
 	}
 }
 
-/* Where the last letter stands that was read; some errors have no place. jansson's own column
- * counts letters. */
+/* Sets `place` to the last character read; some errors have no position. The column counts bytes,
+ * while jansson's counts characters. */
 static void place_syntax_error(struct place *place, const char *text, const json_error_t *error)
 {
 	size_t end = error->position > 0 ? (size_t)error->position : 0, begin = end;
 
-	/* Behind its first byte. */
+	/* Step back to just after the character's first byte. */
 	while (end && ((unsigned char)text[end - 1] & 0xc0) == 0x80)
 		end--;
 	while (begin && text[begin - 1] != '\n')

@@ -12,8 +12,8 @@
 #include "util.h"
 #include "words.h"
 
-/* jansson's functions that take a NULL value fail and keep their failure to themselves: a missing
- * part would be a policy with a rule less. So each step tells, through this. */
+/* jansson's functions fail quietly on a NULL value, and the output would lack a part such as a
+ * rule. So each step records its failure here. */
 struct writer {
 	bool no_memory;
 };

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-/* The words of the text form. What needs to know more than the letters - where a statement ends,
- * which comma belongs to a list of ports - is done in text_read.c. */
+/* The tokens of the text form. text_read.c handles the cases that need context: where a statement
+ * ends, and which comma belongs to a list of ports. */
 
 %option reentrant prefix="policy_scan_" extra-type="struct source *"
 %option noyywrap nounput noinput nodefault never-interactive 8bit warn
-  /* Tables that are not packed, a class for letters that are alike: half the time of the packed
-   * ones. */
+  /* Full tables with equivalence classes take half the time of compressed tables. */
 %option full ecs
 
-/* After `vport` and after '=' any word is meant as it stands: keywords, numbers and wildcards
- * too. */
+/* After `vport` and after '=' every word is literal, even a keyword, a number or a wildcard. */
 %x LITERAL
 
 %{
@@ -78,8 +76,7 @@ BLANK   [ \t\r]
 	BEGIN(INITIAL);
 	return string_token(yyextra, yytext, (size_t)yyleng);
 }
-  /* A string without its end is taken to end where its block does, or the rest of the file would be
-   * in that block. */
+  /* An unterminated string ends at '}', or its block would swallow the rest of the file. */
 <*>\"([^"\\\n}]|\\["\\])*\\?    {
 	BEGIN(INITIAL);
 	return wrong_token(yyextra,

@@ -10,8 +10,8 @@
 #include "util.h"
 #include "words.h"
 
-/* Steps of the searches over all rule sets: a few seconds. A rule that
- * thousands of others cut to pieces gets only a share of what is left. */
+/* The budget of steps for all searches: a few seconds. One rule gets only a share of the remaining
+ * budget, since thousands of other rules may cut it to pieces. */
 #define MOST_WORK  1000000000UL
 #define RULE_SHARE 64
 
@@ -20,15 +20,15 @@ const char *const lint_kind_names[LINT_KINDS] = {
 	[LINT_CONFLICT] = "conflict", [LINT_WIDE] = "wide",	    [LINT_EMPTY] = "empty",
 };
 
-/* What is known of a rule, over all vports. */
+/* The results for one rule, over all vports. */
 struct record {
 	const struct rule *rule; /* NULL: a default */
-	bool matches;		 /* some packet */
-	bool used;		 /* and decides some */
-	bool needed;		 /* some of them would be decided differently without it */
+	bool matches;		 /* it matches some packet */
+	bool used;		 /* it decides some packet */
+	bool needed;		 /* some packet would be decided differently without it */
 	bool wide;
-	bool unsure;			       /* whether it is used, or needed: it took too long */
-	const struct dfw_rule_info *hidden_by; /* alone */
+	bool unsure;			       /* the search for `used` or `needed` gave up */
+	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
 	const struct dfw_rule_info *conflict;
 };
 
@@ -36,7 +36,7 @@ struct record {
 struct users {
 	enum dfw_direction direction;
 	bool addresses;
-	bool guarded; /* all of them are */
+	bool guarded; /* SpoofGuard checks the addresses of all of them */
 	bool *own;    /* by joint class */
 };
 
@@ -55,7 +55,7 @@ struct linter {
 
 /* ---- Searches -------------------------------------------------------------------------------- */
 
-/* First it is asked which rules decide anything, then which of these make a
+/* The first pass finds the rules that decide a packet. The second finds which of them make a
  * difference. */
 enum question {
 	QUESTION_USED,
@@ -77,8 +77,8 @@ struct known_meeting {
 	struct meeting meeting;
 };
 
-/* Looks for a packet that shows that a rule is used, or needed: level by level,
- * among the rows that it accepts. */
+/* Searches for a packet that proves a rule used or needed. It goes level by level through the rows
+ * that the rule accepts. */
 struct seeker {
 	struct linter *linter;
 	struct boxes *boxes;
@@ -87,16 +87,16 @@ struct seeker {
 	enum box_protocol protocol;
 	uint32_t rule;
 	struct arena arena;
-	struct arena seen_arena; /* for the time of one rule */
+	struct arena seen_arena; /* freed after each rule */
 	struct table seen;	 /* lists that have no such packet */
 	struct box_list *all[BOX_PROTOCOLS];
-	struct box_list **of_service[BOX_PROTOCOLS]; /* by row; NULL: not asked for yet */
+	struct box_list **of_service[BOX_PROTOCOLS]; /* by row; NULL: not computed yet */
 	struct box_list *lists[BOX_LEVELS + 1];
 	struct box_list *filtered[BOX_LEVELS + 1];
 	struct box_parts parts[BOX_LEVELS];
 	bool *on_way;
 	struct known_meeting *meetings;
-	size_t left; /* steps for the rule */
+	size_t left; /* steps left for this rule */
 	bool gave_up;
 };
 
@@ -105,7 +105,7 @@ static unsigned int keep(const struct seeker *seeker)
 	return seeker->question == QUESTION_NEEDED ? 2 : 1;
 }
 
-/* False: there is nothing left, for this rule or for all. */
+/* Charges `work` steps. Returns false if this rule's budget or the total is used up. */
 static bool spend(struct seeker *seeker, size_t work)
 {
 	size_t *left = &seeker->linter->work;
@@ -115,8 +115,8 @@ static bool spend(struct seeker *seeker, size_t work)
 	return *left > 0 && seeker->left > 0;
 }
 
-/* Where a packet ends that all rules of the list accept, with one of them left
- * out. Marks those on its way. */
+/* Returns the deciding rule for a packet that all rules of the list accept, ignoring `left_out`.
+ * Marks in `on_way` the rules that the packet visits. */
 static uint32_t follow(const struct seeker *seeker, const struct box_list *list, uint32_t left_out,
 		       bool *on_way)
 {
@@ -136,21 +136,21 @@ static uint32_t follow(const struct seeker *seeker, const struct box_list *list,
 	return list->rules[list->nr - 1];
 }
 
-/* All that a packet, or its flow, feels of the rule. */
+/* Whether two rules treat a packet and its flow alike. */
 static bool same_effect(const struct dfw_rule_info *a, const struct dfw_rule_info *b)
 {
 	const uint8_t felt =
 		DFW_RULE_LOG | DFW_RULE_STATELESS | DFW_RULE_LIMIT_SOURCE | DFW_RULE_HELPERS;
 
-	/* Rules with a limit count apart. */
+	/* Rules with limits always differ: each has its own counter. */
 	return a->action == b->action && a->on_change == b->on_change &&
 	       !((a->flags ^ b->flags) & felt) &&
 	       !memcmp(a->helpers, b->helpers, sizeof(a->helpers)) && !a->max_flows &&
 	       !b->max_flows && !a->new_flows && !b->new_flows;
 }
 
-/* How the rows that two rules accept lie: whether they meet, and whether one
- * has rows that the other has not. */
+/* Compares the rows that two rules accept: whether they overlap, and whether each has rows that the
+ * other lacks. */
 static struct meeting meet_columns(const struct box_dimension *dimension,
 				   const struct box_column *a, const struct box_column *b)
 {
@@ -200,7 +200,7 @@ static const struct box_column *column_of(const struct box_dimension *dimension,
 	return &dimension->columns[dimension->column_of[rule]];
 }
 
-/* Whether they share a row; true also where that would take long to say. */
+/* Whether two rules share a row. Also returns true if the check would be slow. */
 static bool may_meet(const struct box_dimension *dimension, uint32_t before, uint32_t rule)
 {
 	const struct box_column *column = column_of(dimension, rule);
@@ -211,9 +211,8 @@ static bool may_meet(const struct box_dimension *dimension, uint32_t before, uin
 	return column->inverted || column->nr > 8;
 }
 
-/* Leaves in the list what may matter to the rule: rules that meet it in what is
- * still open. When one before it decides all that is left of it, nothing is
- * left in the list. */
+/* Keeps the rules that overlap the examined rule on the remaining levels. The result is empty if an
+ * earlier rule decides all of its remaining packets. */
 static void filter_list(struct seeker *seeker, enum box_level level, const struct box_list *from,
 			struct box_list *to)
 {
@@ -226,7 +225,7 @@ static void filter_list(struct seeker *seeker, enum box_level level, const struc
 
 		if (rule > seeker->rule && seeker->question == QUESTION_USED)
 			break;
-		/* Addresses part most rules, and this is soon said. */
+		/* A quick test first: most rules differ in their addresses. */
 		if (!may_meet(&seeker->boxes->local, rule, seeker->rule) ||
 		    (level <= BOX_REMOTE && !may_meet(&seeker->boxes->remote, rule, seeker->rule)))
 			continue;
@@ -251,7 +250,8 @@ static void filter_list(struct seeker *seeker, enum box_level level, const struc
 	to->nr_first = to->nr;
 }
 
-/* All rows are chosen: the list is what one packet meets. */
+/* Answers the question after the last level, where the list holds the rules that match one
+ * packet. */
 static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, uint32_t place)
 {
 	uint32_t decides, instead;
@@ -272,7 +272,7 @@ static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, 
 	       !same_effect(boxes_rule(seeker->boxes, decides), boxes_rule(seeker->boxes, instead));
 }
 
-/* Where the rule stands in the list; list->nr: it does not. */
+/* Returns the rule's index in the list, or list->nr if it is absent. */
 static uint32_t place_of(const struct box_list *list, uint32_t rule)
 {
 	uint32_t low = 0, high = list->nr;
@@ -288,7 +288,7 @@ static uint32_t place_of(const struct box_list *list, uint32_t rule)
 	return low < list->nr && list->rules[low] == rule ? low : list->nr;
 }
 
-/* Whatever packet comes, those behind the rule would do the same. */
+/* Whether the later rules would treat every packet as the examined rule does. */
 static bool all_alike(const struct seeker *seeker, const struct box_list *list, uint32_t place)
 {
 	const struct dfw_rule_info *info = boxes_rule(seeker->boxes, seeker->rule);
@@ -307,7 +307,8 @@ static bool all_alike(const struct seeker *seeker, const struct box_list *list, 
 static int seek(struct seeker *seeker, enum box_level level, const struct box_list *all,
 		bool *shown);
 
-/* The list behind a row of the first level is the same for all rules. */
+/* Narrows the list to a row. The first level's results are the same for all rules, and are
+ * cached. */
 static int narrow(struct seeker *seeker, enum box_level level, const struct box_list *list,
 		  uint32_t row, struct box_list **next)
 {
@@ -431,7 +432,7 @@ static bool matches(const struct boxes *boxes, uint32_t rule)
 	return false;
 }
 
-/* Everybody, to every service. */
+/* Whether the rule matches every remote address and every service. */
 static bool is_wide(const struct boxes *boxes, uint32_t rule)
 {
 	bool wide = accepts_all(&boxes->remote, rule);
@@ -465,8 +466,7 @@ static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uin
 	return all;
 }
 
-/* Looks among the rules before this one for one that hides all of it, or that
- * it is at odds with. */
+/* Looks for an earlier rule that hides this rule completely or conflicts with it. */
 static void look_back(struct seeker *seeker, uint32_t rule)
 {
 	const struct dfw_rule_info *info = boxes_rule(seeker->boxes, rule);
@@ -499,7 +499,7 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 	}
 }
 
-/* Asks the question of one rule, unless another rule set has answered it. */
+/* Answers the question for one rule, unless another rule set has answered it. */
 static int ask_rule(struct seeker *seeker, uint32_t rule)
 {
 	struct record *record = seeker->records[rule];
@@ -718,7 +718,7 @@ static int tell_rule(struct linter *linter, const struct record *record)
 	return r;
 }
 
-/* An address, of the policy or at run time. */
+/* Whether the group has an address, from the policy or from run time. */
 static bool has_address(const struct group *group, const struct policy_member *members, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
@@ -779,7 +779,7 @@ static int list_records(struct linter *linter)
 				       sizeof(record->rule->id), record))
 				return -ENOMEM;
 		}
-	/* Behind all others: nobody is told of what is built in. */
+	/* The built-in rules come last and are never reported. */
 	for (size_t i = 0; i < policy->first->rules.nr; i++) {
 		struct record *record = &linter->records[++nr];
 

@@ -3,8 +3,8 @@
 #define POLICY_LINT_H
 
 /*
- * Rules that do nothing, or probably not what was meant. Exact: each rule is held against the
- * packets that reach it, on every vport that was compiled, and not against other rules' texts.
+ * Finds rules that do nothing or are probably mistakes. The result is exact: each rule is checked
+ * against the packets that reach it on every compiled vport, not against the text of other rules.
  */
 
 #include "arena.h"
@@ -14,11 +14,11 @@ struct place;
 
 enum lint_kind {
 	LINT_NEVER,	/* no packet matches the rule */
-	LINT_SHADOWED,	/* rules before it decide all that it matches */
-	LINT_REDUNDANT, /* without it those behind would decide the same */
-	LINT_CONFLICT, /* it meets a rule of another action, and neither is an exception of the other */
-	LINT_WIDE,     /* it lets everybody in to everything */
-	LINT_EMPTY, /* a group without members */
+	LINT_SHADOWED,	/* earlier rules decide all its packets */
+	LINT_REDUNDANT, /* later rules would decide the same without it */
+	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
+	LINT_WIDE,	/* it lets every address in to every service */
+	LINT_EMPTY,	/* a group without members */
 	LINT_KINDS,
 };
 
@@ -28,7 +28,7 @@ extern const char *const lint_kind_names[LINT_KINDS];
 struct lint_finding {
 	enum lint_kind kind;
 	const struct place *place;
-	const char *name; /* "tier/rule", or the group's */
+	const char *name; /* "tier/rule", or the group's name */
 	const char *text;
 };
 
@@ -42,13 +42,14 @@ struct policy_lint {
 	size_t nr_unsure; /* rules that others cut into too many pieces to be judged */
 };
 
-/* `compiled` is of these vports and members, all of them `here`. Returns 0 or -ENOMEM. */
+/* `compiled` must be built from these vports and members, with every vport `here`. Returns 0 or
+ * -ENOMEM. */
 int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		const struct policy_vport *vports, size_t nr_vports,
 		const struct policy_member *members, size_t nr_members, struct policy_lint **lint);
 void policy_lint_free(struct policy_lint *lint);
 
-/* Of a finding, for messages; 0: no place in a text. */
+/* Returns the file of a finding, and sets its line and column; 0: it has no place in a text. */
 const char *lint_place(const struct lint_finding *finding, unsigned int *line,
 		       unsigned int *column);
 

@@ -49,7 +49,7 @@ static uint32_t source_class(const struct compiled *compiled, const struct polic
 struct row_set {
 	const struct dfw_row_ref *refs[DFW_DIMENSIONS];
 	size_t nr;
-	uint64_t chunks; /* that all have */
+	uint64_t chunks; /* the chunks that all rows have */
 };
 
 static uint64_t row_word(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
@@ -60,7 +60,7 @@ static uint64_t row_word(const struct compiled_ruleset *ruleset, const struct df
 	return ruleset->chunks[ref->chunk + (uint32_t)__builtin_popcountll(before)].words[word];
 }
 
-/* The first rule, `first` or behind it, whose bit all rows have. */
+/* Returns the first rule from `first` on whose bit is set in all rows. */
 static uint32_t first_match(const struct compiled_ruleset *ruleset, const struct row_set *rows,
 			    uint32_t first)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Which groups an address is in, asked one by one: for people. The datapath asks the tables, which
- * know all answers. */
+/* Tests whether an address is in a group, one group at a time, for output to people. The datapath
+ * uses the compiled tables instead. */
 #include <string.h>
 
 #include "lib/addr.h"

@@ -3,9 +3,9 @@
 #define POLICY_MODEL_H
 
 /*
- * What a policy says, whichever form said it. The readers (grammar.y, json_read.c) fill it,
- * resolve.c links the names and checks it, the writers and the compiler only read it. Everything
- * lies in the policy's arena.
+ * The model of a policy, the same for the text and the JSON form. The readers (grammar.y,
+ * json_read.c) fill it. resolve.c links its names and checks it. The writers and the compiler only
+ * read it. The policy's arena holds all of it.
  */
 
 #include <stdbool.h>
@@ -25,7 +25,7 @@
 #define MODEL_MAX_NESTING 32 /* groups in groups, services in services */
 #define MODEL_MAX_DEPTH	  64 /* of a tag expression */
 
-/* Where something stands, for errors: a line and column of a text, or a path of a JSON document. */
+/* A position for errors: a line and column in a text, or a path in a JSON document. */
 struct place {
 	const char *file;
 	const char *path; /* "tiers[0].rules[3].from", NULL in a text */
@@ -73,7 +73,7 @@ enum operand_kind {
 	OPERAND_GROUP,
 };
 
-/* A member of a group, or of what stands behind from, to and applied-to. */
+/* A member of a group, or an item after `from`, `to` or `applied-to`. */
 struct operand {
 	enum operand_kind kind;
 	bool negated;
@@ -86,7 +86,7 @@ struct operand {
 		const struct tag_expr *tag; /* OPERAND_TAG */
 		struct {		    /* OPERAND_GROUP */
 			const char *name;
-			struct group *group; /* resolve.c */
+			struct group *group; /* set by resolve.c */
 		};
 	};
 	struct place place;
@@ -131,7 +131,7 @@ struct service_item {
 	struct range_list sources;	/* ports; empty: all */
 	uint8_t helper;			/* enum dfw_helper */
 	const char *name;		/* ITEM_SERVICE */
-	struct service *service;	/* resolve.c */
+	struct service *service;	/* set by resolve.c */
 	struct place place;
 };
 
@@ -157,10 +157,10 @@ enum port_protocol {
 	PORT_PROTOCOLS,
 };
 
-/* What a service means. The first part is put together from its items; traffic_finish makes the
- * second part, in the values of the datapath's l4_classes (DFW_L4_*): sorted, neither overlapping
- * nor touching. A packet is meant when its destination value is in `values` and its source value in
- * `sources`. */
+/* The packets that a service matches. traffic_add() collects the first part from the items.
+ * traffic_finish() builds the second part in the values of the datapath's l4_classes (DFW_L4_*):
+ * ranges that are sorted and neither overlap nor touch. A packet matches if its destination value
+ * is in `values` and its source value in `sources`. */
 struct traffic {
 	bool any;
 	struct port_pairs ports[PORT_PROTOCOLS];
@@ -168,7 +168,7 @@ struct traffic {
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS]; /* sorted; those in use first */
 
 	bool any_source;
-	bool portless; /* protocols without ports are meant as well */
+	bool portless; /* protocols without ports match as well */
 	struct range_list values;
 	struct range_list sources;
 };
@@ -187,14 +187,14 @@ struct service {
 struct hours {
 	uint8_t days;  /* bit 0: Sunday */
 	uint16_t from; /* minutes since midnight */
-	uint16_t to;   /* excluded; not behind `from`: of the next day */
+	uint16_t to;   /* exclusive; on the next day unless it is after `from` */
 };
 
-/* When a rule holds: all of it that is given. Texts are as they stand in the policy. */
+/* The times of a rule. All given conditions must hold. The texts are verbatim from the policy. */
 struct rule_times {
 	const char *until_text;
 	const char *until_zone; /* "Europe/Berlin" */
-	struct tm until;	/* there */
+	struct tm until;	/* local time in that zone */
 	const char *for_text;
 	uint64_t for_ns; /* since the policy was applied */
 	const char *schedule_text;
@@ -235,8 +235,8 @@ struct rule {
 	const struct traffic *traffic;
 	struct rule_times *times; /* NULL: it always holds */
 	const char *comment;
-	bool off;   /* not asked now, see policy_set_time() */
-	bool names; /* it asks for names of hosts */
+	bool off;   /* not in force now, see policy_set_time() */
+	bool names; /* it uses host names */
 };
 
 #define RULE_MAX_LIMIT 1000000000 /* of limit, burst and max-flows */
@@ -280,12 +280,12 @@ enum profile_limit {
 struct profile {
 	const char *name;
 	struct place place;
-	uint32_t flags; /* of `flags_given` */
+	uint32_t flags; /* only the bits of `flags_given` count */
 	uint32_t flags_given;
 	uint32_t limits[PROFILE_NR_LIMITS];
 	uint32_t limits_given; /* bit of enum profile_limit */
 	bool ethertypes_given;
-	uint16_t ethertypes[DFW_PROFILE_ETHERTYPES]; /* 0: no more */
+	uint16_t ethertypes[DFW_PROFILE_ETHERTYPES]; /* 0 ends the list */
 	bool resync_given;
 	uint32_t resync_seconds;
 	uint32_t timeouts_given; /* bit of enum dfw_flow_state */
@@ -318,13 +318,13 @@ struct policy {
 	struct default_rule defaults[DFW_DIRECTIONS];
 	struct rule **rules_by_id; /* sorted */
 	size_t nr_rules;
-	struct tier *first; /* built in: asked before all others, where its groups have members */
+	struct tier *first; /* built in; comes before all others while its groups have members */
 	bool timed;	    /* some rules hold only at times, see policy_set_time() */
 	int64_t begin;
 	int64_t next;
 };
 
-/* The profile of that name (NULL: "default") with all that it leaves out filled in. Returns 0 or
+/* Fills *complete with the named profile (NULL: "default") and its defaults. Returns 0 or
  * -ENOENT. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete);
 

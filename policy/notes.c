@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What is valid in a policy, and probably not meant. */
+/* Notes on parts of a policy that are valid but probably mistakes. */
 #include <errno.h>
 #include <stdarg.h>
 #include <string.h>
@@ -37,7 +37,8 @@ static bool has_bit(const struct notes *notes, const uint64_t *bits)
 	return false;
 }
 
-/* The group has no vport, and no address either, which `group add` could have given it. */
+/* Whether the operand selects no vport and no address. An empty group does not count, since `group
+ * add` can fill it. */
 static bool means_nobody(struct notes *notes, const struct operand *operand)
 {
 	const uint64_t *bits;
@@ -52,7 +53,7 @@ static bool means_nobody(struct notes *notes, const struct operand *operand)
 	return bits && !has_bit(notes, bits);
 }
 
-/* A tag that no vport has, where each other part of the expression may hold. */
+/* Notes each tag that no vport has, even if the rest of the expression matches. */
 static void look_at_tag(struct notes *notes, const struct place *place, const struct tag_expr *tag)
 {
 	char text[2 * MODEL_MAX_NAME + 2], mean[SUGGESTION_TEXT_LEN];

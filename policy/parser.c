@@ -20,7 +20,7 @@ void policy_free(struct policy *policy)
 	free(policy);
 }
 
-/* Reads what `name` stands for; NULL: there was an error, which is noted. */
+/* Reads the file `name`. On failure, reports the error and returns NULL. */
 static char *read_text(struct parser *parser, const char *from, const char *name,
 		       const struct place *place, size_t *bytes, const char **resolved)
 {
@@ -66,7 +66,7 @@ static bool open_file(struct parser *parser, const char *name, const struct plac
 	return true;
 }
 
-/* Editors of Windows begin files with a byte order mark, which nobody sees. */
+/* Windows editors begin files with an invisible byte order mark. */
 static size_t mark_length(const char *text, size_t bytes)
 {
 	static const char mark[] = "\xef\xbb\xbf";

@@ -3,9 +3,9 @@
 #define DFW_POLICY_H
 
 /*
- * The policy language: text or JSON -> struct policy -> the tables of the datapath. A pure library:
- * no I/O, no clock, no global state; who calls it brings the texts (struct policy_reader) and the
- * list of vports (struct policy_vport).
+ * The policy language: text or JSON -> struct policy -> the tables of the datapath. This is a pure
+ * library without I/O, clock or global state. The caller supplies the texts (struct policy_reader)
+ * and the list of vports (struct policy_vport).
  */
 
 #include <stdbool.h>
@@ -29,13 +29,13 @@ struct policy_error {
 	char *file;
 	unsigned int line;   /* from 1; 0: no place */
 	unsigned int column; /* from 1, in bytes */
-	char *text;	     /* what is wrong, what would be right */
+	char *text;	     /* the problem, and how to fix it */
 };
 
 struct policy_errors {
 	struct policy_error *list;
 	size_t nr;
-	size_t nr_unreported; /* behind POLICY_MAX_ERRORS */
+	size_t nr_unreported; /* beyond POLICY_MAX_ERRORS */
 };
 
 void policy_errors_free(struct policy_errors *errors);
@@ -45,10 +45,10 @@ void policy_errors_print(const struct policy_errors *errors, FILE *out);
 
 /* ---- Source -> model ------------------------------------------------------------------------- */
 
-/* Brings the text of a file. `name` is the name as it stands after `include`, `from` the name of
- * the file that says so (NULL for the main file). On success *text is malloc'd (not NUL-terminated,
- * may hold any bytes), *resolved is the malloc'd name to show in errors and to detect double and
- * circular includes by. Returns 0 or a negative errno. */
+/* The callback that reads a file. `name` is the name after `include`. `from` is the including file,
+ * or NULL for the main file. On success *text is malloc'd; it is not NUL-terminated and may hold
+ * any bytes. *resolved is a malloc'd name, used in errors and to detect double and circular
+ * includes. Returns 0 or a negative errno. */
 struct policy_reader {
 	int (*read)(void *data, const char *from, const char *name, char **text, size_t *bytes,
 		    char **resolved);
@@ -64,8 +64,8 @@ int policy_parse(const struct policy_reader *reader, const char *name, struct po
 		 struct policy_errors *errors);
 void policy_free(struct policy *policy);
 
-/* There is neither a rule nor a default: an empty file, or one that was cut. It would drop
- * everything. */
+/* Whether the policy has neither a rule nor a default, as with an empty or truncated file. It would
+ * drop everything. */
 bool policy_is_void(const struct policy *policy);
 #define POLICY_VOID_TEXT                                                                        \
 	"there is no rule and no default in it, so it would drop every packet of every vport; " \
@@ -73,30 +73,30 @@ bool policy_is_void(const struct policy *policy);
 
 struct policy_vport;
 
-/* Adds to *notes what is valid and probably not meant: a tag that no vport has, a rule that matches
- * nobody, a missing default. Without vports (NULL) only what can be said without them. Returns 0,
- * -ENOMEM or -EEXIST (two vports of a name). */
+/* Adds probable mistakes to *notes: a tag that no vport has, a rule that matches no vport, a
+ * missing default. If `vports` is NULL, the checks that need them are skipped. Returns 0, -ENOMEM
+ * or -EEXIST (two vports have the same name). */
 int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,
 		 struct policy_errors *notes);
 
-/* Time zones, for whoever knows them: this library does not. */
+/* The caller's callbacks for time zones. This library knows no zones. */
 struct policy_zones {
 	bool (*known)(const char *zone);
-	/* The time of day there, with the day of the week. */
+	/* Converts to the zone's local time, including the day of the week. */
 	void (*local)(const char *zone, int64_t time, struct tm *local);
-	/* Seconds since 1970 of a time of day there. */
+	/* Converts the zone's local time to seconds since 1970. */
 	int64_t (*time)(const char *zone, const struct tm *local);
 };
 
-/* Adds an error for each zone that is not known. -EINVAL then. */
+/* Adds an error for each unknown zone, and returns -EINVAL if there is one. */
 int policy_check_zones(const struct policy *policy, const struct policy_zones *zones,
 		       struct policy_errors *errors);
-/* Rules with `until`, `for` and `schedule` are in what is compiled from now on if they hold at the
- * time `now`, in seconds since 1970; `begin` is when the policy was applied, 0: as said before.
- * Returns whether other rules hold than before; of a new policy all do. */
+/* Selects for later compiles the rules whose `until`, `for` and `schedule` hold at `now`, in
+ * seconds since 1970. `begin` is the time when the policy was applied; 0 keeps the previous value.
+ * Returns whether the selection changed. In a new policy all rules are selected. */
 bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t begin,
 		     int64_t now);
-/* When to ask again; INT64_MAX: never. */
+/* Returns when to call policy_set_time() again; INT64_MAX: never. */
 int64_t policy_next_time(const struct policy *policy);
 
 /* The JSON form, indented, with a final newline; reading it back gives an equal model. *json is
@@ -113,13 +113,13 @@ int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
 
 struct policy_packet;
 
-/* A packet of the services that the rule names: its protocol and ports, or ICMP type and code. A
- * source port that the rule does not name stays as it is. False: there is no such rule, or it means
- * every service. */
+/* Fills in a sample packet for the rule's services: protocol and ports, or ICMP type and code. The
+ * source port stays unchanged unless the rule names one. Returns false if the rule does not exist
+ * or matches every service. */
 bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 			 struct policy_packet *packet);
 
-/* What stands where in the policy. Texts belong to it. */
+/* A rule and its position in the policy. The policy owns the strings. */
 struct policy_rule {
 	const char *tier;
 	const char *name;
@@ -127,12 +127,12 @@ struct policy_rule {
 	unsigned int line; /* from 1; 0: the JSON form has none */
 	uint32_t id;
 	enum dfw_action action;
-	bool asked[DFW_DIRECTIONS]; /* for which directions */
+	bool asked[DFW_DIRECTIONS]; /* the directions that it applies to */
 };
 
-/* The n-th rule (from 0) in the order in which they are asked. False: there are not so many. */
+/* Gets the n-th rule (from 0) in the order of evaluation. Returns false after the last rule. */
 bool policy_nth_rule(const struct policy *policy, size_t n, struct policy_rule *rule);
-/* The rule of that id, also one of the tier that every policy has. False: there is none. */
+/* Finds a rule by id, including the built-in rules. Returns false if there is none. */
 bool policy_find_rule(const struct policy *policy, uint32_t id, struct policy_rule *rule);
 
 /* Stable id of a rule: FNV-1a (32 bit) over "tier/name"; 0 is never given. Collisions are an error
@@ -143,25 +143,25 @@ uint32_t policy_rule_id(const char *tier, const char *name);
 
 struct group;
 
-/* The group of that name, or NULL; the groups in the order of the policy, NULL behind the last. */
+/* These find a group by name, or by its position in the policy. NULL: no such group. */
 const struct group *policy_group(const struct policy *policy, const char *name);
 const struct group *policy_nth_group(const struct policy *policy, size_t n);
 const char *group_name(const struct group *group);
 /*
- * Every policy has these two groups, whose members come at run time, and a tier before all of its
- * own that asks about them: management addresses reach every vport and are reached, blocked ones do
- * neither.
+ * Every policy has these two groups, which get their members at run time. A built-in tier before
+ * all others allows traffic from management addresses, and drops traffic from and to blocked
+ * addresses.
  */
 #define POLICY_MANAGEMENT "dfw-management"
 #define POLICY_BLOCKED	  "dfw-blocked"
 #define POLICY_FIRST_TIER "dfw"
 bool group_built_in(const struct group *group);
-/* How many members the policy gives the group, and one of them in the language, malloc'd. */
+/* The number of members that the policy gives the group, and the malloc'd text of member n. */
 size_t group_size(const struct group *group);
 int group_member_text(const struct group *group, size_t n, char **text);
 
-/* Whether the policy puts the address into the group: by itself, or as one of that vport's (NULL:
- * it is nobody's). */
+/* Whether the policy puts the address into the group, directly or through `vport`, which owns the
+ * address. `vport` may be NULL. */
 struct policy_vport;
 bool policy_group_has(const struct group *group, const struct dfw_addr *address,
 		      const struct policy_vport *vport);
@@ -179,19 +179,19 @@ struct policy_tag {
 	const char *value;
 };
 
-/* A vport of the firewall, on whatever host it is. */
-/* Addresses of a vport that others may have, too. */
+/* A prefix of a vport. Other vports may have the same addresses. */
 struct policy_prefix {
 	struct dfw_addr address;
 	uint8_t bits; /* of 128 */
 	uint8_t zero[7];
 };
 
+/* A vport on any host. */
 struct policy_vport {
 	const char *name;
 	const struct policy_tag *tags;
 	size_t nr_tags;
-	const struct dfw_addr *addresses; /* its own alone */
+	const struct dfw_addr *addresses; /* no other vport has them */
 	size_t nr_addresses;
 	const struct policy_prefix *prefixes;
 	size_t nr_prefixes;
@@ -207,7 +207,7 @@ struct compiled_ruleset {
 	size_t nr_refs;
 	struct dfw_row_chunk *chunks;
 	size_t nr_chunks;
-	size_t room_chunks; /* with those to come, zeroed: the map's size */
+	size_t room_chunks; /* the map's size, including zeroed spare chunks */
 	struct ruleset_rows *rows;
 };
 
@@ -225,15 +225,15 @@ struct compiled_address {
 
 struct compiler;
 
-/* The tables, with room for what changes of membership may add, see compiled_change_members(). */
+/* The tables, with spare capacity for changes of membership, see compiled_change_members(). */
 struct compiled {
 	struct compiled_address *exact; /* prefix_bits 128; as they were when compiled */
 	size_t nr_exact;
 	struct compiled_address *prefixes; /* IPv6 */
 	size_t nr_prefixes;
-	struct compiled_address *prefixes4; /* IPv4, which v4_nodes has for the datapath */
+	struct compiled_address *prefixes4; /* IPv4; the datapath uses v4_nodes instead */
 	size_t nr_prefixes4;
-	size_t room_exact; /* how many there may be */
+	size_t room_exact; /* capacity */
 	size_t room_prefixes;
 	const struct dfw_v4_node *v4_nodes;
 	size_t nr_v4_nodes;
@@ -247,7 +247,7 @@ struct compiled {
 	struct compiled_vport *vports; /* those with `here`, in the order given */
 	size_t nr_vports;
 	uint8_t hash[16];	   /* of the tables, as header.hash is of a rule set */
-	struct compiler *compiler; /* what it takes to change it; refers to the policy */
+	struct compiler *compiler; /* state for later changes; points into the policy */
 };
 
 /* Errors (a vport with an unknown profile, an address of two vports, more than DFW_MAX_RULES rules
@@ -266,7 +266,7 @@ void compiled_free(struct compiled *compiled);
 
 /* ---- Changes of membership ------------------------------------------------------------------- */
 
-/* What is new in a rule set: a reference, and the chunks it refers to, if they were not there. */
+/* An addition to a rule set: a reference, and its chunks if they are new. */
 struct row_change {
 	size_t ruleset;
 	uint32_t ref;
@@ -278,16 +278,15 @@ struct row_changes {
 	struct row_change *items; /* malloc'd */
 	size_t nr;
 	size_t room;
-	size_t ruleset; /* of the changes to come */
+	size_t ruleset; /* the rule set that the next changes belong to */
 };
 
-/* An element of the tables (of an address or an IPv6 prefix) that is to be written, or taken away
- * when not `listed`. */
+/* An element (an address or an IPv6 prefix) to write, or to delete if it is not `listed`. */
 struct address_change {
 	struct dfw_addr address;
 	uint32_t prefix_bits; /* of 128 */
 	uint32_t class;
-	uint32_t former; /* class, where it was listed */
+	uint32_t former; /* the old class, if `was_listed` */
 	bool listed;
 	bool was_listed;
 };
@@ -310,12 +309,11 @@ struct v4_changes {
 	struct v4_change *items; /* malloc'd */
 	size_t nr;
 	size_t room;
-	size_t first_new; /* the nodes from here on were not there before, and are to be written first */
+	size_t first_new; /* nodes from here on are new and must be written first */
 };
 
-/* What changes in the tables, in the order in which it must be written: chunks, references, nodes
- * and entries of IPv4 prefixes, elements of addresses. The values of rows and nodes lie in the
- * tables. */
+/* Changes to the tables. They must be written in this order: chunks, references, nodes and entries
+ * of IPv4 prefixes, elements of addresses. The values of rows and nodes are in struct compiled. */
 struct compiled_changes {
 	struct row_changes rows;
 	struct v4_changes v4;
@@ -325,35 +323,34 @@ struct compiled_changes {
 void compiled_changes_free(struct compiled_changes *changes);
 
 /*
- * These change the tables without compiling. They return 0 with *changes filled, or
- *   -ENOSPC   there is no room left in the tables
- *   -ENOTSUP  it is more than a change of membership, or a packet could see half of it
+ * These functions change the tables without compiling. They return 0 with *changes filled, or
+ *   -ENOSPC   the tables are full
+ *   -ENOTSUP  more than membership changes, or a packet could see half of the change
  *   -ENOMEM
- * After an error the tables are good for nothing but being freed: compile anew.
+ * After an error the tables can only be freed: compile again.
  */
 
-/* Puts members in, or takes them out. Each is a change of its own; who is not in a group cannot
- * leave it. */
+/* Adds or removes members. Each is a separate change. Remove only members that are in the group. */
 int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
 			    size_t nr, bool in, struct compiled_changes *changes);
 
-/* Whether members of the group count in the tables: not those of a built-in one that was empty when
- * they were compiled. */
+/* Whether the tables track the group's members. They do not for a built-in group that was empty at
+ * compile time. */
 bool compiled_knows(const struct compiled *compiled, const struct group *group);
 
-/* Whether these vports can take the place of those compiled: names, tags and addresses may differ
- * as far as each vport has rules that some vport had before. Changes nothing. Returns 0 with what
- * compiled->vports would be (malloc'd), -ENOTSUP, or -ENOMEM. */
+/* Checks whether these vports can replace the compiled vports, and changes nothing. Names, tags and
+ * addresses may differ, as long as each vport fits existing rule sets. Returns 0 with the would-be
+ * compiled->vports in *fit (malloc'd), -ENOTSUP, or -ENOMEM. */
 int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
 			size_t nr, struct compiled_vport **fit, size_t *nr_fit);
-/* After it has said 0. */
+/* Replaces the vports. Call it only after compiled_fit_vports() has returned 0. */
 int compiled_change_vports(struct compiled *compiled, const struct policy_vport *vports, size_t nr,
 			   struct compiled_changes *changes);
 
-/* Takes away elements of addresses that are in no group any more: `most` at most;
- * *changes->addresses has them. They say nothing that their surroundings do not say. */
+/* Removes up to `most` elements of addresses that are no longer in any group, and lists them in
+ * changes->addresses. No lookup changes: they have the class of their enclosing prefix. */
 int compiled_bury(struct compiled *compiled, size_t most, struct compiled_changes *changes);
-/* How many there are, or less. */
+/* Returns an upper bound on the number of such elements. */
 size_t compiled_graves(const struct compiled *compiled);
 
 /* Calls `each` for every element of the tables as they are now, until it returns an error. */
@@ -362,8 +359,8 @@ int compiled_each_address(const struct compiled *compiled,
 				      uint32_t prefix_bits, uint32_t class),
 			  void *data);
 
-/* What the tables say, by the datapath's own steps in plain C (for tests and `policy check
- * --packet`). */
+/* A packet for compiled_lookup(), which repeats the datapath's steps in plain C (for tests and
+ * `policy check --packet`). */
 struct policy_packet {
 	struct dfw_addr local;
 	struct dfw_addr remote;

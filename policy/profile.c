@@ -53,8 +53,7 @@ static void overlay(struct dfw_profile *complete, const struct profile *profile)
 			complete->timeouts_ns[i] = profile->timeouts_ns[i];
 }
 
-/* What a profile leaves out is as in the policy's profile "default", what that leaves out as in
- * <dfw/port.h>. */
+/* A missing setting comes from the policy's profile "default", or else from <dfw/port.h>. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete)
 {
 	const struct profile *base = find(policy, "default"), *profile;

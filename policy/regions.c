@@ -89,7 +89,7 @@ static bool region_holds(const struct region *outer, const struct dfw_addr *addr
 	return memcmp(&masked, &outer->address, sizeof(masked)) == 0;
 }
 
-/* 0 for all 2^128: sums of parts wrap likewise. */
+/* Counts the addresses of a prefix. 2^128 wraps to 0, as does the sum of its parts. */
 static unsigned __int128 prefix_size(uint32_t bits)
 {
 	return bits ? (unsigned __int128)1 << (DFW_ADDR_BITS - bits) : 0;
@@ -164,8 +164,8 @@ static int add_region(struct regions *regions, const struct compiled_address *pr
 	return joint_class(&regions->arena, &regions->address_classes, classes, &region->class);
 }
 
-/* The tables look up IPv4 in a tree of its own: those addresses are missing in the IPv6 prefix
- * around them. */
+/* Subtracts IPv4 from the IPv6 prefix that encloses it: the tables look up IPv4 in a separate
+ * tree. */
 static void leave_out_v4(const struct regions *regions, unsigned __int128 *left)
 {
 	struct dfw_addr v4 = {};

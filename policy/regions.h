@@ -3,9 +3,8 @@
 #define POLICY_REGIONS_H
 
 /*
- * What two compiled policies say of an address or a value together: their joint classes. Two
- * addresses are of one joint class when neither policy tells them apart. The second policy may be
- * missing (NULL).
+ * The joint classes of addresses and values in two compiled policies. Two addresses are in the same
+ * joint class if neither policy tells them apart. The second policy may be NULL.
  */
 
 #include <stdbool.h>
@@ -19,23 +18,23 @@
 
 struct joint_class {
 	uint32_t classes[2];
-	unsigned __int128 size; /* how many addresses are in it; of all 2^128 one is missing */
+	unsigned __int128 size; /* number of addresses; saturates at 2^128 - 1 */
 };
 
 struct joint_classes {
 	struct joint_class *items;
 	size_t nr;
 	size_t room;
-	struct table by_classes; /* -> index, and one */
+	struct table by_classes; /* classes -> index + 1 */
 };
 
-/* A prefix that one of the policies knows: what is said of it holds where no inner one is. */
+/* A prefix from either policy. Its class holds for the addresses that are in no inner region. */
 struct region {
 	struct dfw_addr address;
 	uint32_t bits;	 /* of 128 */
 	uint32_t around; /* index of the innermost region around it, REGION_NONE: none */
 	uint32_t class;
-	bool real; /* some address is in no inner one */
+	bool real; /* inner regions do not cover it completely */
 };
 
 /* Values of l4_classes from `low` to `high`, both included. */
@@ -54,7 +53,7 @@ struct regions {
 		size_t room;
 	} addresses;
 	struct {
-		struct value_region *items; /* sorted, none reaches over protocols */
+		struct value_region *items; /* sorted; none spans two protocols */
 		size_t nr;
 		size_t room;
 	} values;
@@ -62,7 +61,7 @@ struct regions {
 	struct joint_classes value_classes;
 };
 
-/* Returns 0 or -ENOMEM; regions_free() is wanted in both cases. */
+/* Returns 0 or -ENOMEM. Call regions_free() in both cases. */
 int regions_init(struct regions *regions, const struct compiled *first,
 		 const struct compiled *second);
 void regions_free(struct regions *regions);

@@ -15,10 +15,10 @@ struct resolver {
 	struct parser *parser;
 	struct policy *policy;
 	struct table services;
-	/* The definitions being walked, to tell a cycle by its names. */
+	/* The definitions being walked, for the message about a cycle. */
 	const char *path[MODEL_MAX_NESTING + 1];
 	size_t path_len;
-	bool too_deep; /* was reported: whoever refers to it would be too */
+	bool too_deep; /* already reported; do not repeat it for each enclosing definition */
 };
 
 /* ---- Names ----------------------------------------------------------------------------------- */
@@ -60,8 +60,8 @@ static void add_names(struct resolver *resolver)
 		policy->tiers.items[i]->index = i;
 }
 
-/* Read like a file of the user's, but later, so that a definition of the policy hides the one of
- * the same name. */
+/* Parses the built-in services after the user's files, so that a user's service hides the built-in
+ * service of the same name. */
 static void add_built_in_services(struct resolver *resolver)
 {
 	struct policy *policy = resolver->policy;
@@ -89,8 +89,8 @@ static void add_built_in_services(struct resolver *resolver)
 	}
 }
 
-/* What no policy can say otherwise. Read like a file of the user's; a tier and groups of these
- * names may not be his. */
+/* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
+ * or reuse their names. */
 static void add_first_tier(struct resolver *resolver)
 {
 	static const char text[] = "group " POLICY_MANAGEMENT " { }\n"
@@ -135,8 +135,8 @@ size_t group_size(const struct group *group)
 	return group->members.nr;
 }
 
-/* "web1" where there is a group "web": more likely the name of a vport, and the group would mean
- * more than was meant. */
+/* Whether `wanted` is `name` plus a number. "web1" is more likely a vport than a typo for the group
+ * "web", which would match too much. */
 static bool is_numbered(const char *wanted, const char *name)
 {
 	size_t len = strlen(name);
@@ -229,7 +229,7 @@ static bool enter(struct resolver *resolver, const char *what, enum walk *walk, 
 	return true;
 }
 
-/* Steps out. The walk meets a definition once only, so depth is also counted from below. */
+/* Leaves a definition. The walk visits each only once, so depth is also counted from below. */
 static void leave(struct resolver *resolver, const char *what, enum walk *walk,
 		  const struct place *place, unsigned int nesting)
 {
@@ -246,7 +246,7 @@ static void walk_group(struct resolver *resolver, struct group *group, const str
 {
 	if (!enter(resolver, "group", &group->walk, group->name, place))
 		return;
-	/* An empty one waits for addresses that come at run time. */
+	/* An empty group gets its addresses at run time. */
 	group->has_addresses = group->members.nr == 0;
 	for (size_t i = 0; i < group->members.nr; i++) {
 		struct operand *member = &group->members.items[i];
@@ -348,9 +348,8 @@ static void resolve_operands(struct resolver *resolver, struct operand_list *lis
 			find_group(resolver, &list->items[i]);
 }
 
-/* The datapath asks the rules about an address and about each of its names, and takes the first
- * rule that accepts one. That is right only for rules that accept more the more an address is, and
- * for those that decide. */
+/* The datapath looks up an address and each of its names separately, and takes the first rule that
+ * matches any of them. That would be wrong for a negated name and for a `pass` rule. */
 static void check_names(struct resolver *resolver, struct rule *rule,
 			const struct operand_list *list)
 {
@@ -400,7 +399,7 @@ static void resolve_services(struct resolver *resolver, struct rule *rule)
 	}
 	if (!known)
 		return;
-	/* The most frequent case shares what the service has; it may be large. */
+	/* The usual case is one named service. Share its traffic, which may be large. */
 	if (rule->services.nr == 1 && rule->services.items[0].kind == ITEM_SERVICE) {
 		rule->traffic = &rule->services.items[0].service->traffic;
 		return;
@@ -439,7 +438,7 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 			     rule->name);
 }
 
-/* By id, those of one id in their order. */
+/* Sorts the rules by id. The sort is stable. */
 static int sort_rules(struct arena *arena, struct rule **rules, size_t nr)
 {
 	uint64_t *keys = arena_alloc(arena, (2 * nr + 1) * sizeof(*keys));
@@ -473,7 +472,7 @@ static void check_ids(struct resolver *resolver, struct rule *const *rules, size
 				rule->tier->name, rule->name);
 		if (!other || other->id != rule->id)
 			continue;
-		/* A tier that stands twice is told once, not again for its rules. */
+		/* A duplicate tier is reported once, not again for each of its rules. */
 		if (strcmp(rule->name, other->name) == 0 && rule->tier == other->tier)
 			twice(resolver, &rule->place, "rule", rule->name, &other->place);
 		else if (strcmp(rule->name, other->name) != 0 ||

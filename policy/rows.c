@@ -14,8 +14,8 @@ void rows_free(struct rows *rows)
 	free(rows->chunks);
 }
 
-/* To one of eight sizes up to twice as large: policies that are much alike have arrays of one size,
- * and the next can use the memory of the last. */
+/* Rounds up to one of eight sizes per power of two. Similar policies then have arrays of the same
+ * size, and the next policy can reuse the memory. */
 static size_t round_up(size_t room)
 {
 	size_t step = (size_t)1 << (sizeof(long) * 8 - 4 - (size_t)__builtin_clzl(room));
@@ -87,7 +87,7 @@ static int store(struct rows *rows, uint64_t chunks, const uint64_t *bits, struc
 		return -ENOSPC;
 	if (needed > rows->room) {
 		while (room < needed)
-			room *= 4; /* rows_close() gives back what is too much */
+			room *= 4; /* rows_close() frees the excess */
 		moved = realloc(rows->chunks, room * sizeof(*moved));
 		if (!moved)
 			return -ENOMEM;
@@ -146,7 +146,7 @@ int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct d
 		if (words_zero(words))
 			continue;
 		chunks |= 1ULL << chunk;
-		/* Two that do not wait for each other's multiplications. */
+		/* Two hashes, so that their multiplications overlap. */
 		for (size_t word = 0; word < DFW_CHUNK_WORDS; word += 2) {
 			hash = hash_word(hash, words[word]);
 			other = hash_word(other, words[word + 1]);

@@ -2,7 +2,7 @@
 #ifndef POLICY_ROWS_H
 #define POLICY_ROWS_H
 
-/* The rows of one rule set as they lie in its row_chunks: rows with equal bits share one place. */
+/* The rows of one rule set, as stored in its row_chunks. Rows with equal bits are stored once. */
 
 #include <stdbool.h>
 
@@ -13,8 +13,9 @@ struct rows {
 	struct dfw_row_chunk *chunks; /* malloc'd */
 	size_t nr_chunks;
 	size_t room;
-	bool closed; /* `room` is all there is */
-	/* Finds rows by their bits: index of `known`, and one; 0 is free. */
+	bool closed; /* `room` cannot grow any more */
+	/* A hash table of rows by their bits. A slot holds an index of `known` plus 1; 0 is
+	 * free. */
 	uint32_t *slots;
 	size_t nr_slots;
 	struct {
@@ -30,7 +31,7 @@ struct rows {
 
 void rows_free(struct rows *rows);
 
-/* Leaves room for `spare` chunks more, zeroed, and no others. Returns 0 or -ENOMEM. */
+/* Fixes the capacity, with at least `spare` zeroed chunks to spare. Returns 0 or -ENOMEM. */
 int rows_close(struct rows *rows, size_t spare);
 
 /* `bits` holds nr_chunks * DFW_CHUNK_WORDS words, rule 0 first. Returns 0, -ENOMEM, or

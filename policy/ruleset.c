@@ -17,7 +17,7 @@ struct use {
 	uint32_t next;
 };
 
-/* By set of values. */
+/* The chains of uses, by set of values. */
 struct uses {
 	struct use *items;
 	size_t nr;
@@ -26,11 +26,11 @@ struct uses {
 };
 
 struct builder {
-	struct arena *arena; /* for the time of the building */
+	struct arena *arena; /* freed after the build */
 	const struct rule_match *matches;
 	const struct classes *classes;
 	const struct rule_list *list;
-	struct ruleset_rows *rows; /* what stays */
+	struct ruleset_rows *rows; /* kept after the build */
 	uint64_t *base;		   /* the rules that accept every class of the dimension */
 	uint64_t *bits;		   /* the row being made */
 	struct compiled_ruleset *out;
@@ -78,7 +78,7 @@ static int uses_add(struct builder *builder, struct uses *uses, uint32_t set, si
 
 /* ---- Dimensions ------------------------------------------------------------------------------ */
 
-/* Room for the rows of `nr` classes, of which the dimension's are from now on. NULL: no memory. */
+/* Reserves the dimension's references for `nr` classes. Returns NULL if memory ran out. */
 static struct dfw_row_ref *open_dimension(struct builder *builder, enum dfw_dimension dimension,
 					  size_t nr)
 {
@@ -101,7 +101,7 @@ static struct dfw_row_ref *open_dimension(struct builder *builder, enum dfw_dime
 	return &out->refs[out->header.base[dimension]];
 }
 
-/* What a rule says of addresses in this dimension. */
+/* A rule's condition on the addresses of one dimension. */
 struct address_term {
 	const struct address_match *match;
 	bool all;
@@ -135,8 +135,8 @@ struct rule_range {
 	const struct rule_use *end;
 };
 
-/* The rules that use the set. `begin` is where each set's begin; without it they are searched
- * for. */
+/* Returns the rules that use the set. `begin` is an index by set; if it is NULL, a binary search is
+ * used. */
 static struct rule_range rules_using(const struct rule_uses *uses, const uint32_t *begin,
 				     uint32_t set)
 {
@@ -157,12 +157,12 @@ static struct rule_range rules_using(const struct rule_uses *uses, const uint32_
 	return (struct rule_range){&uses->items[low], &uses->items[end]};
 }
 
-/* What speeds up the making of many rows at once. */
+/* An index that speeds up building many rows. */
 struct uses_index {
 	uint32_t *begin; /* by set: where its uses begin */
-	/* A set that thousands of rules use (0.0.0.0/0 mostly) is in most classes: walking its uses
-	 * for each of them would cost more than all the rest. NULL: too few to be worth a
-	 * bitmap. */
+	/* By set: its rules as a bitmap, or NULL if they are few. A set that thousands of rules use
+	 * (usually 0.0.0.0/0) is in most classes. Walking its uses for each class would dominate
+	 * the build. */
 	uint64_t **bitmaps;
 };
 
@@ -192,7 +192,7 @@ static void keep_out(const struct ruleset_rows *rows, const struct rule_uses *us
 			bitmap_clear(bits, use->rule);
 }
 
-/* The row of a class: `in` and `out` are NULL when only one row is made. */
+/* Builds the row of a class. The indexes `in` and `out` are NULL when only one row is built. */
 static void make_row(const struct ruleset_rows *rows, const struct address_rows *dimension,
 		     const struct uses_index *in, const struct uses_index *out,
 		     const struct address_class *class, uint64_t *bits)
@@ -215,8 +215,8 @@ static int index_uses(struct builder *builder, struct rule_uses *uses, struct us
 	index->bitmaps = arena_alloc(builder->arena, (nr_sets + 1) * sizeof(*index->bitmaps));
 	if (!sorted || !begin || !index->bitmaps)
 		return -ENOMEM;
-	/* begin[set + 1] first moves along as the end of the list, and so ends up as the beginning
-	 * of the next. */
+	/* begin[set + 1] is the write cursor of its list, and ends as the start of the next
+	 * list. */
 	for (size_t i = 0; i < uses->nr; i++)
 		begin[uses->items[i].set + 1]++;
 	for (uint32_t set = 0, before = 0, nr; set < nr_sets + 1; set++) {
@@ -242,7 +242,7 @@ static int index_uses(struct builder *builder, struct rule_uses *uses, struct us
 	return 0;
 }
 
-/* Both ways in which the rules of a dimension use sets, on their way to being sorted. */
+/* The `in` or `out` uses of a dimension, before they are sorted. */
 struct uses_list {
 	struct rule_use *items;
 	size_t nr;
@@ -262,8 +262,8 @@ static int push_uses(struct builder *builder, struct uses_list *uses, const stru
 	return 0;
 }
 
-/* Enters what the rules use, and in `base` those that accept every class. *unused: all of them
- * do. */
+/* Records the sets that the rules use, and marks in `base` the rules that accept every class.
+ * *unused is true if all rules do. */
 static int address_terms(struct builder *builder, enum dfw_dimension dimension,
 			 struct uses_index *in, struct uses_index *out, bool *unused)
 {
@@ -346,7 +346,7 @@ static int build_addresses(struct builder *builder, enum dfw_dimension dimension
 	r = rows_add(&builder->rows->rows, rows->base, builder->rows->nr_chunks, &rest);
 	if (r < 0)
 		return r;
-	/* Whatever class there is or comes, no rule accepts it. */
+	/* No rule accepts any class, present or future. */
 	if (rest.chunks == 0 && rows->in.nr == 0) {
 		builder->out->header.base[dimension] = DFW_DIM_NOTHING;
 		return 0;
@@ -356,8 +356,8 @@ static int build_addresses(struct builder *builder, enum dfw_dimension dimension
 	if (!refs || !done)
 		return -ENOMEM;
 	rows->kept = true;
-	/* Most classes of a large policy are in none of the sets that this list uses; so are those
-	 * to come, until ruleset_add_class() says otherwise. */
+	/* Most classes of a large policy are in none of this list's sets. Future classes start with
+	 * the same row, until ruleset_add_class() changes it. */
 	for (uint32_t i = 0; i < nr; i++)
 		refs[i] = rest;
 	r = address_rows(builder, rows, &rows->in, &in, &out, refs, done);
@@ -505,7 +505,7 @@ static int build_infos(struct builder *builder, const struct policy *policy)
 		const struct rule *rule = match_of(builder, i)->rule;
 		struct dfw_rule_info *info = &infos[i];
 
-		/* `next` is where the tier behind this rule's begins. */
+		/* `next` is the first rule of the following tier. */
 		if (i + 1 < nr && match_of(builder, i + 1)->rule->tier != rule->tier)
 			next = i + 1;
 		info->id = rule->id;
@@ -545,7 +545,7 @@ static void build_hash(struct compiled_ruleset *ruleset)
 	memcpy(ruleset->header.hash, halves, sizeof(ruleset->header.hash));
 }
 
-/* Own and foreign local addresses differ only where a rule means the port as such. */
+/* Own and foreign local addresses differ only if a rule selects or excludes the vport itself. */
 static bool same_local_rows(const struct rule_list *list)
 {
 	uint32_t flags = 0;

@@ -14,7 +14,7 @@
 #include "words.h"
 
 const struct built_in_service built_in_services[] = {
-	/* ICMP, and what hosts need to be on a network */
+	/* ICMP and basic network services */
 	{"icmp-echo", "icmp echo"},
 	{"icmp6-echo", "icmp6 echo"},
 	{"ping", "icmp echo, icmp6 echo"},
@@ -155,7 +155,7 @@ const struct built_in_service built_in_services[] = {
 	{"gearman", "tcp 4730"},
 	{"beanstalkd", "tcp 11300"},
 
-	/* Directories and who one is */
+	/* Directories and authentication */
 	{"ldap", "tcp 389"},
 	{"ldaps", "tcp 636"},
 	{"cldap", "udp 389"},

@@ -5,8 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Sorts by the upper 32 bits, without comparisons; keys equal in those stay in their order. `spare`
- * has room for as many. */
+/* A stable radix sort by the upper 32 bits. `spare` is scratch for `nr` keys. */
 void sort_keys(uint64_t *keys, uint64_t *spare, size_t nr);
 
 #endif

@@ -20,7 +20,7 @@ struct source {
 	struct parser *parser;
 	const char *file;
 	void *scanner;
-	struct token token; /* what the lexer read last */
+	struct token token; /* the lexer's last token */
 	struct token ahead; /* read but not given to the grammar yet */
 	bool has_ahead;
 	int given;		/* the kind the grammar got last, */
@@ -32,7 +32,7 @@ struct source {
 	unsigned int parentheses;
 	unsigned int rule_column; /* of the name of the rule being read, 0: none */
 	bool bad_statement;	  /* the rest of it is skipped, with its block */
-	struct tier *tier;	  /* what the grammar is inside of */
+	struct tier *tier;	  /* the tier, profile and rule being parsed */
 	struct profile *profile;
 	struct rule *rule;
 	uint8_t icmp;	      /* the protocol whose types are being read */
@@ -58,12 +58,10 @@ enum clause {
 	CLAUSE_COMMENT,
 };
 
-/* Of a word of the lexer that is a keyword of the grammar: its value is the token. NULL: it is
- * none. */
+/* Looks up a keyword; its value is the grammar's token. Returns NULL for other words. */
 const struct word *source_keyword(const char *word);
 
-/* After an error: passes over the rest of the statement and, if one is open or follows, its
- * block. */
+/* After an error, skips the rest of the statement and its block, if it has one. */
 void source_skip_statement(struct source *source);
 
 #endif

@@ -2,8 +2,8 @@
 #ifndef POLICY_TABLE_H
 #define POLICY_TABLE_H
 
-/* A hash table from bytes to things. Zeroed when empty; it and its keys lie in an arena, keys are
- * not copied. */
+/* A hash table from bytes to pointers, stored in an arena. A zeroed table is empty. Keys are not
+ * copied. */
 
 #include <string.h>
 
@@ -15,9 +15,9 @@ struct table {
 	size_t room;
 };
 
-/* Returns what has the key, or NULL. */
+/* Returns the key's value, or NULL. */
 void *table_find(const struct table *table, const void *key, size_t bytes);
-/* Returns `thing`, or what has the key already, or NULL for no memory. */
+/* Adds `thing` unless the key exists. Returns the key's value, or NULL if memory ran out. */
 void *table_add(struct arena *arena, struct table *table, const void *key, size_t bytes,
 		void *thing);
 

@@ -52,7 +52,7 @@ static const struct word keywords[] = {
 	{"vport", T_VPORT},
 };
 
-/* Words that are names wherever a name may stand, since policies have groups of these names. */
+/* These are keywords only where no name is expected, since policies have groups of these names. */
 static const struct word clause_words[] = {
 	{"comment", T_COMMENT}, {"for", T_FOR}, {"schedule", T_SCHEDULE},
 	{"until", T_UNTIL},	{NULL, 0},
@@ -100,8 +100,7 @@ static void skip_lines(struct source *source)
 		source->has_ahead = false;
 }
 
-/* The statement that just got its '{' is lost: the block goes with it, or each of its lines would
- * be another error. */
+/* Skips the block of a failed statement, or each of its lines would cause another error. */
 static void skip_block(struct source *source)
 {
 	unsigned int outside = source->braces ? source->braces - 1 : 0;
@@ -120,19 +119,19 @@ void source_skip_statement(struct source *source)
 	source->parentheses = 0;
 	if (source->given == '{')
 		skip_block(source);
-	/* What ends a statement is itself the word that was wrong: nothing is left to skip. */
+	/* If the wrong token ended the statement, nothing is left to skip. */
 	source->bad_statement = source->given != T_SEPARATOR && source->given != '}';
 }
 
-/* What was given calls for more, so the line's end ends nothing. */
+/* Whether the token needs a continuation, so that a newline after it ends nothing. */
 static bool wants_more(int kind)
 {
 	return kind == ',' || kind == T_PORT_COMMA || kind == T_AND || kind == T_OR ||
 	       kind == T_NOT;
 }
 
-/* A line's end ends a statement, a member, a rule. Not so inside of parentheses, behind a comma or
- * an operator, and where the next line of a rule is indented deeper than the rule's name. */
+/* A newline ends a statement, a member or a rule. The exceptions: inside parentheses, after a comma
+ * or an operator, and before a line that is indented deeper than the rule's name. */
 static bool line_ends_something(struct source *source)
 {
 	const struct token *next;
@@ -147,8 +146,8 @@ static bool line_ends_something(struct source *source)
 	       next->place.column <= source->rule_column;
 }
 
-/* Inside of a rule a word begins a clause unless what stands before it wants a name. Behind ports
- * there is no name. */
+/* Inside a rule, a word begins a clause unless the previous token expects a name. No name can
+ * follow a port. */
 static int clause_or_name(const struct source *source, const struct token *token)
 {
 	static const int before_names[] = {
@@ -235,14 +234,13 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 		}
 	}
 
-	/* A comma before a port goes on with the list of ports, any other with the list of
-	 * services. */
+	/* A comma before a port continues the list of ports; any other, the list of services. */
 	if (kind == ',') {
 		skip_lines(source);
 		if (peek(source)->kind == T_NUMBER || source->ahead.kind == T_RANGE)
 			kind = T_PORT_COMMA;
 	}
-	/* So that the last statement ends like all others. */
+	/* Insert a separator, so that the last statement ends like all others. */
 	if (kind == T_END && source->given != T_SEPARATOR) {
 		source->ahead = token;
 		source->has_ahead = true;
@@ -258,13 +256,13 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 	return give(source, &token, kind);
 }
 
-/* Whether what begins with this byte, which is part of UTF-8, has a place in a text. */
+/* Whether a text may contain the UTF-8 character that begins with this byte. */
 static bool of_text(unsigned char byte)
 {
 	return (byte >= ' ' && byte != 0x7f) || byte == '\t' || byte == '\n' || byte == '\r';
 }
 
-/* One error for a file that is no text at all, instead of one for each of its bytes. */
+/* Reports a binary file with one error, instead of one for each byte. */
 static bool check_text(struct parser *parser, const char *file, const char *text, size_t bytes)
 {
 	struct place place = {.file = file, .line = 1, .column = 1};

@@ -30,7 +30,7 @@ static void write_name(FILE *out, const char *name)
 		write_quoted(out, name);
 }
 
-/* What the lexer reads as one word behind '=' or `vport`. */
+/* Writes text so that the lexer reads it as one word after '=' or `vport`. */
 static void write_literal(FILE *out, const char *text)
 {
 	if (*text && text[strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -156,7 +156,7 @@ static void write_types(FILE *out, uint8_t protocol, const struct range_list *ty
 		const struct range *range = &types->items[i];
 		const char *name = word_name(words, (int)(range->low >> 8));
 
-		/* Only a number goes on with a list; a name would be taken for a service. */
+		/* Only a number can continue a list; a name would be read as a service. */
 		if (name && types->nr == 1)
 			fprintf(out, " %s", name);
 		else

@@ -27,7 +27,7 @@ static struct rule_times *times_of(struct parser *parser, struct rule *rule)
 	return rule->times;
 }
 
-/* It becomes the name of a file where zones are known. */
+/* The caller uses a zone's name as a file name, so the name must be safe. */
 static bool zone_valid(const char *zone)
 {
 	return zone[0] && zone[0] != '/' && !strstr(zone, "..") &&
@@ -143,7 +143,7 @@ static bool read_days(char *text, struct hours *hours)
 	}
 }
 
-/* Days of an earlier part that had no hours have those of this one: "sat, sun 10:00-12:00". */
+/* Gives these hours to the preceding days that have none: "sat, sun 10:00-12:00". */
 static void share_hours(struct rule_times *times, const struct hours *hours)
 {
 	for (size_t i = times->schedule.nr - 1; i > 0; i--) {
@@ -237,8 +237,7 @@ static bool in_schedule(const struct rule_times *times, const struct policy_zone
 
 	if (!times->schedule.nr)
 		return true;
-	/* Clocks are put forward and back by whole minutes: to look at each of them is always
-	 * right. */
+	/* Clocks shift by whole minutes, so a check every minute is always right. */
 	sooner(next, now - now % 60 + 60);
 	zones->local(times->schedule_zone, now, &local);
 	for (size_t i = 0; i < times->schedule.nr; i++)

@@ -97,7 +97,7 @@ static int add_ports(struct arena *arena, struct port_pairs *pairs,
 	return -EDOM;
 }
 
-/* Ports of one helper stand once, whichever protocols it is for. */
+/* Adds a helper's port range. Protocols with the same helper and range share one entry. */
 static int add_helper(struct traffic *traffic, struct dfw_helper_ports ports)
 {
 	struct dfw_helper_ports *helpers = traffic->helpers;

@@ -23,7 +23,7 @@ struct items {
 	size_t room;
 };
 
-/* Where entries are written, and noted if they were there before. */
+/* Writes entries into the tree, and records the changes to existing nodes. */
 struct painter {
 	struct v4_tree *tree;
 	struct v4_changes *changes; /* NULL: nothing is noted */
@@ -49,7 +49,7 @@ static int set_entry(struct painter *painter, uint32_t node, uint32_t entry, uin
 	if (former == value)
 		return 0;
 	*place = value;
-	/* Nodes that nobody sees yet are written as they are in the end. */
+	/* New nodes are not visible yet. They are written whole, in their final state. */
 	if (!painter->changes || node >= painter->changes->first_new)
 		return 0;
 	return note(painter->changes, node, entry, former, value);
@@ -70,7 +70,7 @@ static int grow(struct v4_tree *tree)
 	return 0;
 }
 
-/* A node that says the same as the entry it is to take the place of. */
+/* Creates a node whose entries all have `class`, the class of the entry that it replaces. */
 static int make_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
 {
 	int r = tree->nr == tree->room ? grow(tree) : 0;
@@ -85,26 +85,27 @@ static int make_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
 
 /* ---- Painting -------------------------------------------------------------------------------- */
 
-/* What an entry is to say: a class, and which prefixes lie deeper. */
+/* The target state of each entry of a node: its class, and the longer prefixes below it. */
 struct plan {
 	uint32_t class[DFW_V4_ENTRIES];
 	const struct item *deeper[DFW_V4_ENTRIES];
 	size_t nr_deeper[DFW_V4_ENTRIES];
 };
 
-/* `bits` are those that lead to the node. */
+/* Returns the address's entry in a node at a depth of `bits`. */
 static uint32_t entry_of(uint32_t address, uint32_t bits)
 {
 	return address >> (V4_BITS - bits - DFW_V4_NODE_BITS) & (DFW_V4_ENTRIES - 1);
 }
 
-/* How many entries of a node behind `bits` the prefix covers. */
+/* Returns how many entries the prefix covers in a node at a depth of `bits`. */
 static uint32_t span_of(uint32_t prefix_bits, uint32_t bits)
 {
 	return prefix_bits <= bits ? DFW_V4_ENTRIES : 1U << (bits + DFW_V4_NODE_BITS - prefix_bits);
 }
 
-/* All prefixes lie in the node. An outer one stands before those in it, which say the more. */
+/* Plans a node. All `items` are inside it. Outer prefixes come first, so inner prefixes override
+ * them. */
 static void make_plan(struct plan *plan, uint32_t bits, const struct item *items, size_t nr,
 		      uint32_t class)
 {
@@ -126,8 +127,8 @@ static void make_plan(struct plan *plan, uint32_t bits, const struct item *items
 static int paint(struct painter *painter, uint32_t node, uint32_t bits, uint32_t first, uint32_t nr,
 		 const struct plan *plan);
 
-/* Brings an entry, and what is below it, to what it is to say. A new node is made as it must be
- * before it is seen. */
+/* Updates an entry and its subtree to match the plan. A new node is complete before it is
+ * linked. */
 static int paint_entry(struct painter *painter, uint32_t node, uint32_t bits, uint32_t entry,
 		       const struct plan *plan)
 {
@@ -159,7 +160,7 @@ static int paint(struct painter *painter, uint32_t node, uint32_t bits, uint32_t
 	return r;
 }
 
-/* Those of the prefixes that lie in the root, or around it. */
+/* Counts the prefixes, starting at `from`, that are inside the root or enclose it. */
 static size_t in_root(const struct items *items, size_t from, uint32_t root)
 {
 	size_t to = from;
@@ -169,8 +170,7 @@ static size_t in_root(const struct items *items, size_t from, uint32_t root)
 	return to - from;
 }
 
-/* A prefix of at most as many bits as lead to a root. `items` may begin with some that are around
- * several roots. */
+/* Paints a prefix of at most DFW_V4_ROOT_BITS. Some `items` may span several roots. */
 static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 		       const struct items *items, uint32_t class)
 {
@@ -210,7 +210,7 @@ static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 	return r;
 }
 
-/* A longer one: down to the node that it has entries in. */
+/* Paints a longer prefix: descends to the node that holds its entries. */
 static int paint_prefix(struct painter *painter, uint32_t address, uint32_t prefix_bits,
 			const struct items *items, uint32_t class)
 {
@@ -231,7 +231,7 @@ static int paint_prefix(struct painter *painter, uint32_t address, uint32_t pref
 		r = make_node(painter->tree, value, &child);
 		if (r < 0)
 			return r;
-		/* The first of the new nodes is shown when all below it is done. */
+		/* Link the first new node only when its subtree is complete. */
 		if (hooked) {
 			hooked = false;
 			hook_node = node;

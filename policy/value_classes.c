@@ -6,9 +6,9 @@
 #include "table.h"
 #include "value_classes.h"
 
-/* Name of a combination of sets: the XOR of a random number for each (Zobrist 1970), so that a step
- * costs what changes and not what holds. Of 131,072 combinations two share one by a chance below
- * 2^-94. */
+/* Identifies a combination of sets by the XOR of a random number for each set (Zobrist 1970). A
+ * step then costs time only for the sets that change. The chance of a collision among 131,072
+ * combinations is below 2^-94. */
 struct combination {
 	uint64_t halves[2];
 };
@@ -59,7 +59,7 @@ static struct class *find_class(struct arena *arena, struct table *table,
 	return table_add(arena, table, &class->combination, sizeof(class->combination), class);
 }
 
-/* Class 0 is there already; what is not touched costs no page of memory. */
+/* Skips class 0: the table is zeroed, and untouched pages cost no memory. */
 static void enter_classes(const struct value_classes *classes, struct dfw_l4_block *l4)
 {
 	for (size_t i = 0; i + 1 < classes->nr_steps; i++) {
@@ -104,7 +104,7 @@ int value_classes_build(struct arena *arena, const struct value_sets *sets, stru
 		     nr++)
 			toggle(&combination, classes->events[i + nr].set);
 		step->nr_events = nr;
-		/* Class 0 is that of the values in no set. */
+		/* Class 0 holds the values that are in no set. */
 		nothing = combination.halves[0] == 0 && combination.halves[1] == 0;
 		if (nothing)
 			continue;

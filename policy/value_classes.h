@@ -3,9 +3,10 @@
 #define POLICY_VALUE_CLASSES_H
 
 /*
- * From sets of values of l4_classes to their classes. Sets are lists of ranges; where one begins or
- * ends, the class changes. The sets of each class are not listed, since long ranges that overlap
- * would make that quadratic: whoever wants to know them walks the steps in order and keeps count.
+ * Derives classes from sets of l4_classes values. A set is a list of ranges; the class changes
+ * where a range begins or ends. The sets of each class are not listed, since long overlapping
+ * ranges would make that quadratic. A caller that needs them walks the steps in order and keeps
+ * count.
  */
 
 #include "model.h"
@@ -31,8 +32,8 @@ struct value_event {
 struct value_step {
 	uint32_t value;
 	uint32_t class;
-	bool first;	    /* of this class */
-	size_t first_event; /* what changes here */
+	bool first;	    /* the first step with this class */
+	size_t first_event; /* the events at this value */
 	size_t nr_events;
 };
 
@@ -43,12 +44,12 @@ struct value_classes {
 	size_t nr_steps;
 };
 
-/* Lies in the arena; enters the classes in `l4`, which is all zeroes where these sets have values.
- * Returns 0 or -ENOMEM. */
+/* Builds *classes in the arena and writes the classes into `l4`, which must be zero for the values
+ * of these sets. Returns 0 or -ENOMEM. */
 int value_classes_build(struct arena *arena, const struct value_sets *sets, struct dfw_l4_block *l4,
 			struct value_classes *classes);
 
-/* Goes on with `hash`: the same for the same classes of the same values. */
+/* Extends `hash` with the mapping from values to classes. */
 uint64_t value_classes_hash(const struct value_classes *classes, uint64_t hash);
 
 #endif

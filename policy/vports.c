@@ -67,8 +67,8 @@ static uint64_t *new_bitmap(struct vports *vports)
 	return arena_alloc(vports->arena, vports->words * sizeof(uint64_t));
 }
 
-/* `*` any letters, `?` one. Goes back to the last star only, so at most pattern times name
- * steps. */
+/* `*` matches any characters, `?` one. Only the last star is retried, so the cost is at most the
+ * product of both lengths. */
 static bool glob_match(const char *pattern, const char *name)
 {
 	const char *star = NULL, *resume = NULL;
@@ -123,7 +123,7 @@ static uint64_t *all_vports(struct vports *vports)
 	return bits;
 }
 
-/* Sets in the caller's bitmap the vports that the expression means; algebra on whole words. */
+/* Sets in `bits` the vports that the expression selects, a whole word at a time. */
 static int vports_of_tag(struct vports *vports, const struct tag_expr *expr, uint64_t *bits)
 {
 	const struct vport_indices *list = NULL;
@@ -216,7 +216,7 @@ const uint64_t *vports_of(struct vports *vports, const struct operand *operand)
 
 /* ---- One vport ------------------------------------------------------------------------------- */
 
-/* `value` NULL: any. */
+/* A NULL `value` matches any value. */
 static bool has_tag(const struct policy_vport *vport, const char *key, const char *value)
 {
 	for (size_t i = 0; i < vport->nr_tags; i++)

@@ -20,15 +20,15 @@ struct vports {
 	uint64_t **groups;     /* by group index: bitmap, NULL: not asked for yet */
 };
 
-/* Returns 0, -ENOMEM, or -EEXIST with *again: the index of a vport whose name another has. */
+/* Returns 0, -ENOMEM, or -EEXIST with *again set to the index of a vport with a duplicate name. */
 int vports_init(struct vports *vports, struct arena *arena, const struct policy *policy,
 		const struct policy_vport *items, size_t nr, size_t *again);
 
 /* The vports an operand of kind any-vport, vport, tag or group means. NULL: no memory. */
 const uint64_t *vports_of(struct vports *vports, const struct operand *operand);
 
-/* Whether an operand of kind any-vport, vport, tag or group means one vport, without a list of
- * vports. Groups are asked once: `known` is 0 for each at first. */
+/* Asks whether an operand of kind any-vport, vport, tag or group selects one vport, without a list
+ * of vports. `known` caches the answers for groups and must start zeroed. */
 struct vport_question {
 	const struct policy_vport *vport;
 	unsigned char *known; /* by group index */

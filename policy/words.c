@@ -140,8 +140,8 @@ const char *word_name(const struct word *words, int value)
 	return NULL;
 }
 
-/* Letters to put in, take out, change, or swap with the next one (Damerau 1964). Longer words are
- * no slips of the pen. */
+/* The edit distance counts insertions, deletions, substitutions and swaps of neighbours (Damerau
+ * 1964). Words longer than this get no suggestion. */
 #define SUGGESTION_MAX 32
 
 static size_t least(size_t a, size_t b)
@@ -181,7 +181,7 @@ void suggestion_offer(struct suggestion *suggestion, const char *name)
 	/* At most a third of the letters may be wrong: 'wbe' is 'web', 'db' is not 'nfs'. */
 	if (distance > (length + 2) / 3 || distance >= strlen(name))
 		return;
-	/* Of several slips none is in the first letter: 'pgsql' is not 'mysql'. */
+	/* With several typos the first letter must be right: 'pgsql' is not 'mysql'. */
 	if (distance > 1 && suggestion->wanted[0] != name[0])
 		return;
 	if (suggestion->best && distance >= suggestion->distance)

@@ -14,7 +14,7 @@ struct word {
 	int value;
 };
 
-/* Ended by a NULL name. Of several names for one value the first is the one that is written. */
+/* A NULL name ends each table. If a value has several names, output uses the first. */
 extern const struct word action_words[];
 extern const struct word on_change_words[];
 extern const struct word protocol_words[];
@@ -32,7 +32,7 @@ int word_value(const struct word *words, const char *name);
 /* Returns the name, or NULL. */
 const char *word_name(const struct word *words, int value);
 
-/* Of frames that are neither IP nor ARP. */
+/* The EtherTypes of frames that are neither IP nor ARP. */
 extern const struct word ethertype_words[];
 
 struct built_in_service {
@@ -41,7 +41,7 @@ struct built_in_service {
 };
 extern const struct built_in_service built_in_services[];
 
-/* Picks from the names it is shown the one that `wanted` is most likely a slip of the pen for. */
+/* Picks, among the offered names, the most likely correction of the typo `wanted`. */
 struct suggestion {
 	const char *wanted;
 	const char *best; /* NULL: none is near enough */
@@ -63,12 +63,12 @@ const char *duration_format(uint64_t ns, char *text);
 /* Decimal digits and nothing else. Returns 0, -EINVAL, or -ERANGE when it is above `highest`. */
 int number_parse(const char *text, uint64_t highest, uint64_t *number);
 
-/* Bytes of the UTF-8 character at `text`; 0: it is none (RFC 3629). */
+/* Returns the length of the UTF-8 character at `text`, or 0 if it is invalid (RFC 3629). */
 size_t character_length(const unsigned char *text, size_t bytes);
 
-/* What names of groups, services, tiers, rules and profiles may be. */
+/* Whether `name` is valid for a group, service, tier, rule or profile. */
 bool name_valid(const char *name);
-/* The word needs no quotes where a name stands. */
+/* Whether `name` can be written without quotes. */
 bool name_plain(const char *name);
 
 #endif
