@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Who hears of what happens, in this order. */
+/* The table of listeners, in the order in which they get events. */
 #include "listeners.h"
 #include "loader/change/candidate.h"
 #include "loader/change/learn.h"

@@ -4,7 +4,7 @@
 
 struct listener;
 
-/* All who hear the stream of events, and NULL. See <loader/state/listener.h>. */
+/* All listeners, NULL-terminated. See <loader/state/listener.h>. */
 extern const struct listener *const listeners[];
 
 #endif

@@ -144,8 +144,7 @@ static int check_privileges(void)
 		{CAP_BPF, "CAP_BPF"},
 		{CAP_NET_ADMIN, "CAP_NET_ADMIN"},
 		{CAP_PERFMON, "CAP_PERFMON"},
-		{CAP_SYS_ADMIN,
-		 "CAP_SYS_ADMIN"}, /* to open maps by id, which is how a restart finds its own */
+		{CAP_SYS_ADMIN, "CAP_SYS_ADMIN"}, /* a restart opens its maps by id */
 	};
 	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
 	struct __user_cap_data_struct data[2] = {};
@@ -161,7 +160,7 @@ static int check_privileges(void)
 	return 0;
 }
 
-/* Each port is some maps, and while many are made they are open. */
+/* Each vport has several maps, and creating many vports keeps many of them open. */
 static void raise_limits(void)
 {
 	struct rlimit limit = {RLIM_INFINITY, RLIM_INFINITY};
@@ -173,15 +172,13 @@ static void raise_limits(void)
 	}
 }
 
-/* A device that appears is unguarded until it is attached to: on a busy host, nothing ordinary
- * comes before that. */
+/* A new device is unguarded until we attach to it, so dfwd must preempt ordinary processes. */
 static void come_first(void)
 {
 	setpriority(PRIO_PROCESS, 0, -20);
 }
 
-/* A configuration that is wrong and a bpffs that is missing leave no folder of the instance
- * behind. */
+/* Runs early, so that a wrong configuration or a missing bpffs leaves no folders behind. */
 static int check_surroundings(struct dfwd *d)
 {
 	int r = config_read(d->config_path, d->config_wanted, &d->config);
@@ -221,7 +218,7 @@ static int serve(struct dfwd *d)
 	return r;
 }
 
-/* For when no daemon can do it, since none starts on these pins. */
+/* Ends enforcement without a daemon, for pins on which no daemon can start. */
 static int detach(const struct dfwd *d)
 {
 	_cleanup_close_ int pins = -1;

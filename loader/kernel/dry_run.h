@@ -14,18 +14,18 @@
 #include "port.h"
 
 /*
- * What the datapath would do with a frame, without doing it. The programs in force are loaded a
- * second time: on the instance's maps as far as packets only read them (the policy), and on copies
- * of those that packets change (flows, counters, limits). So the answer is the datapath's own, and
- * the packet path pays nothing for it.
+ * Runs a frame through the datapath without side effects. The programs are loaded a second time.
+ * They share the maps that packets only read (the policy), and use copies of the maps that packets
+ * change (flows, counters, limits). So the answer is the datapath's own, and real packets pay
+ * nothing for it.
  *
- * The copies are taken by dry_run_begin(); each dry_run_frame() goes on with what the one before it
- * has left, as packets do.
+ * dry_run_begin() takes the copies. Each dry_run_frame() sees the state that the previous frame
+ * left.
  */
 
 struct dry_run;
 
-/* The flow of a frame, before and behind it. */
+/* The state of a frame's flow, before or after the frame. */
 struct dry_flow {
 	bool known;
 	bool half_open;
@@ -34,22 +34,21 @@ struct dry_flow {
 
 struct dry_result {
 	uint32_t reason;		/* enum dfw_reason */
-	struct dfw_rule_total_key rule; /* that has decided it, or its flow; 0: none was asked */
+	struct dfw_rule_total_key rule; /* decided the frame or its flow; 0: no rule was asked */
 	struct dfw_flow_key key;	/* protocol 0: the frame has none */
 	struct dry_flow before;
 	struct dry_flow after;
 };
 
-/* Copies what the port has. 0; 1: the programs are being loaded, ask again in a moment; or a
- * negative errno, told by fail(): -ESTALE: the datapath in force is another build's. */
+/* Copies the vport's state. Returns 0, or 1 while the programs are loading (retry shortly), or an
+ * error from fail(). -ESTALE: the active datapath is another build's. */
 int dry_run_begin(const struct object *object, const struct port *port, struct dry_run **dry);
 
-/* Instead of that: goes on with the copies of the last time. False: they were another port's, or
- * there are none. */
+/* Replaces dry_run_begin, to continue with the previous copies. False: this vport has none. */
 bool dry_run_go_on(struct dry_run *dry, const struct port *port);
 
-/* Runs the port's program for frames of that direction; the port must be there still. At most
- * DFW_DRY_FRAME_BYTES. */
+/* Runs a frame of at most DFW_DRY_FRAME_BYTES through the vport's program. The vport must still
+ * exist. */
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
 		  size_t bytes, struct dry_result *result);
 

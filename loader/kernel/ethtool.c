@@ -17,7 +17,7 @@ _Static_assert(DRIVER_NAME_LEN == sizeof(((struct ethtool_drvinfo *)NULL)->drive
 
 static int ask(const char *device, void *command)
 {
-	/* Any family will do, and this one the unit file allows. */
+	/* Any family will do, and the unit file allows this one. */
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	struct ifreq request = {.ifr_data = command};
 

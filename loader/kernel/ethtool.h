@@ -4,14 +4,13 @@
 
 #include <stdbool.h>
 
-/* What a driver tells of itself. All return 0 or a negative errno; -EOPNOTSUPP: this driver does
- * not tell. */
+/* Driver queries. All return 0 or a negative errno; -EOPNOTSUPP: the driver lacks the query. */
 
 #define DRIVER_NAME_LEN 32
 
 int ethtool_driver(const char *device, char driver[DRIVER_NAME_LEN]);
 
-/* Does the device take the VLAN tag out of what it receives, so that XDP cannot see it? */
+/* Whether the device strips VLAN tags from received frames, which hides them from XDP. */
 int ethtool_strips_tags(const char *device, bool *strips);
 int ethtool_strip_tags(const char *device, bool strip);
 

@@ -26,9 +26,9 @@
 /* The most that the kernel lets attach to one side of a device (BPF_MPROG_MAX). */
 #define TCX_MAX_PROGRAMS 64
 
-/* What bpf(2) takes for a link on a tcx hook since Linux 6.6. */
+/* Flags and attributes of bpf(2) for a tcx link, since Linux 6.6. */
 #define TCX_BEFORE   (1U << 3)
-#define TCX_RELATIVE (1U << 13) /* the other is a link */
+#define TCX_RELATIVE (1U << 13) /* `other` is a link */
 struct tcx_create {
 	uint32_t program;
 	uint32_t ifindex;
@@ -38,13 +38,12 @@ struct tcx_create {
 	uint32_t zero[7];
 };
 
-/* Our filters on a clsact qdisc. Priorities of one's own, so that an operator's filters before and
- * after them have room. */
+/* Priorities of our clsact filters. They leave space for an operator's filters before and after. */
 enum clsact_priority {
 	CLSACT_FRONT = 0xdef, /* before another build's filter */
 	CLSACT_MAIN = 0xdf0,
 	CLSACT_BEHIND = 0xdf1,
-	CLSACT_SHUT = 0xdf2, /* where no datapath is */
+	CLSACT_SHUT = 0xdf2, /* while no datapath is attached */
 };
 #define CLSACT_HANDLE 0xdf0
 
@@ -82,7 +81,7 @@ static const char *side_path(const struct hooks *hooks, const struct hook_owner 
 
 /* ---- tcx ------------------------------------------------------------------------------------- */
 
-/* The link of another build's that ours has to come before; -1: it has none. */
+/* Opens the former build's link, which ours must precede. Negative: it has none. */
 static int former_link(const struct hooks *hooks, const struct hook_owner *owner,
 		       const struct hook_side *side)
 {
@@ -110,8 +109,8 @@ static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
 	return link < 0 ? -errno : link;
 }
 
-/* Both links first, then the pins: each link waits for the kernel's lock on devices, and between
- * them whoever made the device might get that lock, to bring it up. */
+/* Creates both links before pinning either. Each link waits for the kernel's lock on devices, and
+ * in a gap between them the device's creator could take the lock and bring it up. */
 static int tcx_begin(const struct hooks *hooks, const struct hook_owner *owner,
 		     struct hooked *hooked)
 {
@@ -125,8 +124,7 @@ static int tcx_begin(const struct hooks *hooks, const struct hook_owner *owner,
 	return 0;
 }
 
-/* The former link is detached, not only left without its pin: its last reference may be given up
- * some time later. */
+/* Detaches the former link explicitly, since its last reference may outlive its pin. */
 static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *owner,
 			 const struct hook_side *side, int link)
 {
@@ -142,7 +140,7 @@ static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *own
 	return r;
 }
 
-/* Detached first: the last reference to a link may be given up some time after its pin is gone. */
+/* Detaches before unpinning, since a link's last reference may outlive its pin. */
 static int tcx_detach_side(const struct hooks *hooks, const struct hook_owner *owner,
 			   const struct hook_side *side)
 {
@@ -233,7 +231,7 @@ static int clsact_make(const struct hooks *hooks, uint32_t ifindex)
 	return 0;
 }
 
-/* Takes the qdisc away when it is ours and nobody else has come to use it. */
+/* Removes the qdisc if we created it and it has no filters left. */
 static int clsact_remove(const char *run_dir, uint32_t ifindex)
 {
 	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)ifindex,
@@ -310,7 +308,7 @@ static int clsact_end(const char *run_dir, uint32_t ifindex, enum clsact_priorit
 {
 	int ingress = clsact_detach_side(false, ifindex, priority);
 	int egress = clsact_detach_side(true, ifindex, priority);
-	/* Beside our filters in front and behind there are others. */
+	/* The front and behind filters are never the qdisc's last ones. */
 	int r = priority == CLSACT_MAIN ? clsact_remove(run_dir, ifindex) : 0;
 
 	return ingress < 0 ? ingress : egress < 0 ? egress : r;
@@ -363,7 +361,7 @@ int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct
 		return r;
 	}
 	if (former && former != hooked->ifindex)
-		hooks_end_filters(hooks->run_dir, former); /* logs what stays */
+		hooks_end_filters(hooks->run_dir, former); /* logs its errors */
 	for (size_t i = 0; i < HOOK_SIDES; i++)
 		cleanup_close(&hooked->links[i]);
 	hooked->ifindex = 0;
@@ -391,7 +389,7 @@ int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 				? -errno
 				: 0;
 
-		/* A filter on a clsact qdisc has no pin, and is nobody's. */
+		/* A clsact filter has neither a pin nor an owner. */
 		if (r == 0 || r == -ENOENT)
 			continue;
 		for (; i > 0; i--)
@@ -425,7 +423,7 @@ int hooks_find(const struct hooks *hooks, const struct hook_owner *owner, uint32
 		    clsact_has_side(owner->sides[i].egress, known, clsact_priority(owner)))
 			found[i] = known;
 	}
-	/* Half of a hook is none: it is made anew, over what is there. */
+	/* One attached side counts as none; the caller attaches both again. */
 	if (found[0] == found[1] && (!known || found[0] == known))
 		*ifindex = found[0];
 	return 0;
@@ -507,7 +505,7 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 {
 	int r = 0;
 
-	/* A filter has a place by number: ours takes theirs. A link stays where it is. */
+	/* Our filter takes over the priority of theirs. A link keeps its position. */
 	for (size_t i = 0; hooks->hook == HOOK_CLSACT && i < HOOK_SIDES && r == 0; i++)
 		r = clsact_set_side(owner->sides[i].egress, ifindex,
 				    side_program(&hooks->object->programs, &owner->sides[i]),
@@ -587,7 +585,7 @@ int hooks_shut_end(const char *run_dir, const char *folder, const struct hook_si
 
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
 		r = clsact_detach_side(sides[i].egress, ifindex, CLSACT_SHUT);
-	/* Beside the datapath's filters the qdisc stays, and ours. */
+	/* While the datapath's filters use the qdisc, it stays, and stays marked as ours. */
 	return r < 0 || clsact_has_side(true, ifindex, CLSACT_MAIN)
 		       ? r
 		       : clsact_remove(run_dir, ifindex);

@@ -8,8 +8,7 @@
 
 #include "object.h"
 
-/* The hooks at a device's two sides: tcx, pinned links, where the kernel has it (Linux 6.6); else
- * filters on the clsact qdisc. */
+/* The hooks at a device's two sides: pinned tcx links since Linux 6.6, otherwise clsact filters. */
 
 enum hook {
 	HOOK_TCX,
@@ -30,62 +29,57 @@ struct hook_side {
 	bool egress;
 };
 
-/* Whose hooks: "vports/NAME", "uplinks/NAME", below the pins of the instance. */
+/* The owner of hooks. `folder` is "vports/NAME" or "uplinks/NAME", below the instance's pins. */
 struct hook_owner {
 	char folder[96];
 	const struct hook_side *sides; /* HOOK_SIDES of them */
 	bool front;		       /* another build's hooks are there: ours come before them */
 };
 
-/* Asks the kernel once, on the loopback device, without attaching anything. `clsact`: do not even
- * ask. */
+/* Probes for tcx on the loopback device, without attaching. `clsact` skips the probe and tcx. */
 int hooks_init(struct hooks *hooks, const struct object *object, const char *run_dir, bool clsact);
 
-/* A device that is hooked, but not yet for good. */
+/* A device between hooks_begin and hooks_keep. */
 struct hooked {
 	uint32_t ifindex; /* 0: none */
 	int links[HOOK_SIDES];
 };
 
-/* Both sides, or none; whatever else the owner is attached to stays. */
+/* Attaches to both sides, or to none. The owner's current device stays attached. */
 int hooks_begin(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex,
 		struct hooked *hooked);
-/* Makes it the owner's, in the place of `former`, the device that it had until now (0: none). */
+/* Makes the attachment permanent, and detaches the owner's previous device `former` (0: none). */
 int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct hooked *hooked,
 	       uint32_t former);
-/* Goes back, unless it was kept. */
+/* Undoes hooks_begin, unless hooks_keep was called. */
 void hooks_drop(const struct hooks *hooks, const struct hook_owner *owner, struct hooked *hooked);
 
 int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 /* The device may have gone. */
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
-/* What is attached for one owner becomes the other's, who has nothing; the programs are the
- * same. */
+/* Transfers the hooks of `from` to `to`, which must have none and use the same programs. */
 int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 	       const struct hook_owner *to);
-/* Forgets links that are not the owner's any more: a daemon died between what it did. */
+/* Unpins stale links that a crashed daemon has left with the owner. */
 void hooks_unpin(const struct hooks *hooks, const struct hook_owner *owner);
 
-/* The device that a daemon before us left the owner attached to, at both sides: *ifindex, 0: none.
- * `known`: the device that the maps name, since a filter, unlike a link, does not tell whose it is;
- * 0: look at links only. */
+/* Sets *ifindex to the device on which the previous dfwd attached both sides for the owner, or to
+ * 0. `known` is the device that the maps name: unlike a link, a filter does not identify its owner.
+ * If `known` is 0, only links are checked. */
 int hooks_find(const struct hooks *hooks, const struct hook_owner *owner, uint32_t known,
 	       uint32_t *ifindex);
 
-/* Puts other programs in the place of those that run there. A device that has gone meanwhile is no
- * error. */
+/* Replaces the attached programs. A device that has gone meanwhile is no error. */
 int hooks_update(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex,
 		 const struct programs *programs);
 
 /*
- * Another build's datapath is attached behind ours, see former.h.
+ * For an upgrade, while another build's datapath runs after ours; see former.h.
  *
- *	hooks_unmark	adds, behind both, what takes the mark off by which ours tells theirs what
- *			to let through
- *	hooks_unmark_end takes it away
- *	hooks_succeed	takes their programs away; ours are where theirs were. What has been done
- *			already is done again without harm
+ *   - hooks_unmark attaches, after both, the program that clears our mark on passed packets.
+ *   - hooks_unmark_end detaches that program.
+ *   - hooks_succeed replaces the other build's programs with ours. It is safe to repeat.
  */
 int hooks_unmark(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
@@ -94,19 +88,20 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 
 #define SHUT_PROGRAM "dfw_shut"
 
-/* For shut.h. Whether a datapath of ours is at both sides of the device; the program SHUT_PROGRAM
- * at both sides, whose links are pinned in `folder` (an absolute path); its end. */
+/* For shut.h. hooks_enforced checks that a dfw datapath runs on both sides of the device.
+ * hooks_shut attaches SHUT_PROGRAM to both sides and pins the links in `folder`, an absolute path.
+ * hooks_shut_end detaches it. */
 bool hooks_enforced(uint32_t ifindex);
 int hooks_shut(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
 	       uint32_t ifindex, int program);
 int hooks_shut_end(const char *run_dir, const char *folder, const struct hook_side *sides,
 		   uint32_t ifindex);
 
-/* What is left when no daemon runs, whatever its version: detaches the links pinned in `folder` (an
- * absolute path), and takes our filters from a device. Errors are logged. */
+/* Clean up after a dead daemon of any version: detach the links pinned in `folder` (an absolute
+ * path), and remove our filters from a device. Errors are logged. */
 int hooks_end_links(const char *folder, const struct hook_side *sides);
 int hooks_end_filters(const char *run_dir, uint32_t ifindex);
-/* Only the filters in front of another build's. */
+/* Removes only the filters in front of another build's. */
 int hooks_end_front(uint32_t ifindex);
 
 #endif

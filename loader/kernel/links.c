@@ -48,7 +48,7 @@ static const struct nlattr *find(const struct nlmsghdr *header, uint16_t type)
 	return NULL;
 }
 
-/* The kernel's name for the kind of a virtual device; NULL: it is none. */
+/* The kernel's name for the kind of a virtual device; NULL: the device is not virtual. */
 static const char *kind_of(const struct nlmsghdr *header)
 {
 	const struct nlattr *info = find(header, IFLA_LINKINFO);
@@ -62,8 +62,7 @@ static const char *kind_of(const struct nlmsghdr *header)
 	return kind;
 }
 
-/* Devices that receive what their guest is sent, and send what it sends: the other way round than a
- * port. */
+/* On these devices, ingress goes to the guest and egress comes from it: the reverse of a tap. */
 static bool is_reversed(const char *kind)
 {
 	static const char *const kinds[] = {"macvlan", "macvtap", "ipvlan", "ipvtap"};
@@ -99,8 +98,8 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	const struct nlattr *name = find(header, IFLA_IFNAME), *mac = find(header, IFLA_ADDRESS);
 	const char *kind = kind_of(header);
 
-	/* A bridge tells of its ports by messages of its own family; its RTM_DELLINK is a device
-	 * that left the bridge. */
+	/* Skip messages about bridge ports. They have their own family, and their RTM_DELLINK only
+	 * means that a device left the bridge. */
 	if (info->ifi_family != AF_UNSPEC || !name)
 		return false;
 	*event = (struct link_event){.ifindex = (uint32_t)info->ifi_index,
@@ -244,7 +243,7 @@ static int read_received(const struct nlmsghdr *header, void *data)
 	const struct nlattr *attribute = find(header, IFLA_STATS64);
 	size_t bytes = attribute ? mnl_attr_get_payload_len(attribute) : 0;
 
-	/* Other kernels count more, or less. */
+	/* The struct's size varies between kernels. */
 	if (bytes)
 		memcpy(&stats, mnl_attr_get_payload(attribute),
 		       bytes < sizeof(stats) ? bytes : sizeof(stats));

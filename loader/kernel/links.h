@@ -12,10 +12,10 @@ struct link_event {
 	uint32_t ifindex;
 	char name[IF_NAMESIZE];
 	uint8_t mac[6];
-	bool tap;	   /* a program is behind it, as QEMU */
+	bool tap;	   /* a program such as QEMU is behind it */
 	const char *unfit; /* why it cannot be a vport's; NULL: it can */
-	const char *host;  /* why it carries the host's own frames, as of links_host() */
-	uint32_t bridge;   /* whose port it is, or 0 */
+	const char *host;  /* why it carries the host's own frames, see links_host() */
+	uint32_t bridge;   /* ifindex of its bridge, or 0 */
 	bool gone;
 };
 
@@ -26,18 +26,18 @@ struct links {
 	int fd;
 };
 
-/* Subscribes to changes; read what is there only afterwards, so that nothing happens in between. */
+/* Subscribes to changes. Call it before links_list, so that no change is missed. */
 int links_open(struct links *links);
 void links_close(struct links *links);
 
-/* Hands on the changes that wait. -ENOBUFS: the kernel dropped some, ask links_list again. */
+/* Passes pending changes to the handler. -ENOBUFS: some were lost; call links_list again. */
 int links_read(struct links *links, link_handler handler, void *data);
 
-/* Hands on every device there is. */
+/* Passes every device to the handler. */
 int links_list(link_handler handler, void *data);
 
-/* The index of the device of this name, 0: there is none. The kernel takes altnames for names; this
- * does not, since what it tells of a device later goes by its name. */
+/* Returns the index of the named device, or 0. Unlike the kernel, it ignores altnames, since later
+ * events carry only the primary name. */
 uint32_t links_index(const char *name);
 
 /* -EINVAL, logged: the name is an altname. */
@@ -50,8 +50,7 @@ int links_get(uint32_t ifindex, struct link_event *link);
  * or a negative errno. */
 int links_host(uint32_t ifindex, const char **why);
 
-/* How many packets the device has received so far, which is what a VM behind it has sent. 0 or a
- * negative errno. */
+/* Reads how many packets the device has received, that is, how many its VM has sent. */
 int links_received(uint32_t ifindex, uint64_t *packets);
 
 /* 1: the clsact qdisc of the device has filters; 0: none. */

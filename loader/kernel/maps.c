@@ -16,8 +16,7 @@
 #define TRIES	     10
 #define TRY_AGAIN_US 5000 /* doubled each time: 5 s in all */
 
-/* What libbpf does not know: the kernel's "not supported" of file operations, which user space
- * should never see. */
+/* The kernel's internal "not supported". It leaks to user space, but no header defines it. */
 #define KERNEL_ENOTSUPP 524
 
 static bool again(int r, int *try)
@@ -119,7 +118,7 @@ int map_read_array(int map, uint32_t count, size_t value_bytes, void **values)
 	if (!read || !keys)
 		return -ENOMEM;
 	r = bpf_map_lookup_batch(map, NULL, &last, keys, read, &got, &options);
-	/* -ENOENT: the end of the map was reached, which is what was asked for. */
+	/* -ENOENT only means that the end of the map was reached. */
 	if (r < 0 && r != -ENOENT)
 		return r;
 	if (got != count)

@@ -7,19 +7,19 @@
 
 #include <linux/bpf.h>
 
-/* The map calls of bpf(2) as dfwd wants them: 0, an fd or a negative errno; -EBUSY, -EAGAIN and
- * -EINTR are transient and tried again for a while before they are returned. */
+/* Wrappers for the map calls of bpf(2). They return 0, an fd or a negative errno. They retry for a
+ * while after -EBUSY, -EAGAIN and -EINTR. */
 
 int map_get(int map, const void *key, void *value);
 int map_put(int map, const void *key, const void *value);
-/* A key that is not there is removed already. */
+/* A missing key is no error. */
 int map_remove(int map, const void *key);
 
 /* Sets the value of a per-CPU map to zero, on each CPU. */
 int map_clear_percpu(int map, const void *key, size_t value_bytes);
 
-/* Many at once. For a map of maps that is one grace period instead of one for each element. Kernels
- * that cannot do it get one after the other. What was written when an error comes stays written. */
+/* Writes many elements in one call, or one by one if the kernel cannot. For a map of maps, a batch
+ * takes only one grace period. After an error, the elements already written remain. */
 int map_put_batch(int map, const uint32_t *keys, const void *values, size_t value_bytes, size_t nr);
 
 /* The first `count` values of an array, malloc'd. */
@@ -33,10 +33,9 @@ int map_open_inner(int outer, uint32_t index);
 uint32_t map_inner_id(int outer, uint32_t index); /* 0: none */
 
 int pin_open(const char *path);
-/* Pins `fd` at `path`, in the place of what may be there; whoever opens the path finds the one or
- * the other. */
+/* Pins `fd` at `path`, atomically replacing any pin there. */
 int pin_replace(int fd, const char *path);
-/* Not being there is success. */
+/* A missing pin is no error. */
 int pin_remove(const char *path);
 
 #endif

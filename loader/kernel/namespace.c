@@ -28,7 +28,7 @@ int namespace_cookie(uint64_t *cookie)
 	return 0;
 }
 
-/* A pinned map, whatever version made it; -1: there is none with such values. */
+/* Opens a pinned map of any version. -1: it is missing, or its values have another size. */
 static int open_map(const char *instance, const char *part, size_t value_bytes)
 {
 	char path[PATH_MAX];
@@ -40,7 +40,7 @@ static int open_map(const char *instance, const char *part, size_t value_bytes)
 		       : -1;
 }
 
-/* 0: the pins do not tell, or there are none. */
+/* 0: there are no pins, or they have no cookie. */
 static uint64_t pinned_cookie(const char *instance)
 {
 	struct dfw_layout layout;
@@ -54,7 +54,7 @@ static uint64_t pinned_cookie(const char *instance)
 
 enum attached {
 	ATTACHED_NOTHING,
-	ATTACHED_FILTER, /* perhaps: a filter goes with its device, and nothing pinned tells */
+	ATTACHED_FILTER, /* possibly: no pin shows whether a filter still exists */
 	ATTACHED_LINK,
 };
 
@@ -78,7 +78,7 @@ static enum attached link_attached(const char *instance, const char *folder, con
 		       : ATTACHED_LINK;
 }
 
-/* `known`: the maps name a device for it. */
+/* `known`: the maps name a device for this folder. */
 static enum attached folder_attached(const char *instance, const char *folder, bool known)
 {
 	bool pinned = false;
@@ -90,8 +90,7 @@ static enum attached folder_attached(const char *instance, const char *folder, b
 	return known && !pinned ? ATTACHED_FILTER : ATTACHED_NOTHING;
 }
 
-/* Whether port_slots knows a device of the port; of one whose slot cannot be read, whether it knows
- * any. */
+/* Whether port_slots has a device for the vport. If its slot is unreadable, any device counts. */
 static bool has_slot(const char *instance, const char *folder, int port_slots)
 {
 	char part[NAME_MAX + 32];

@@ -33,7 +33,7 @@ int netlink_watch(unsigned int groups, struct mnl_socket **socket)
 	const int bytes = RECEIVE_BYTES;
 	int r = open_socket(NETLINK_ROUTE, groups, socket);
 
-	/* Without the privilege it stays at its default, and -ENOBUFS comes earlier. */
+	/* Without the privilege the buffer keeps its default size, and -ENOBUFS comes earlier. */
 	if (r == 0)
 		setsockopt(mnl_socket_get_fd(*socket), SOL_SOCKET, SO_RCVBUFFORCE, &bytes,
 			   sizeof(bytes));
@@ -86,7 +86,7 @@ int netlink_dump(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *dat
 	return request_all(bus, request, callback, data);
 }
 
-/* The acknowledgement ends it. */
+/* The acknowledgement ends the receive loop. */
 int netlink_ask(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data)
 {
 	request->nlmsg_flags |= NLM_F_ACK;

@@ -15,7 +15,7 @@
 #include "util.h"
 #include "view.h"
 
-/* Each time round somebody else has made, renamed or removed a folder between two of our steps. */
+/* We retry when another process creates, renames or removes a folder between two of our steps. */
 #define TRIES 100
 
 const char *pins_unfinished_path(const char *instance, const char *part, char *path)
@@ -67,7 +67,7 @@ int pins_lock(const char *instance, int *lock)
 	return r < 0 && r != -ENOENT ? complain(instance, path, r) : r;
 }
 
-/* -ESTALE: there was another, of a start that died. */
+/* -ESTALE: a crashed start had left the folder; retry. */
 static int make_unfinished(const char *path, int *lock)
 {
 	_cleanup_close_ int folder = -1;

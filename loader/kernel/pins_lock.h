@@ -2,34 +2,32 @@
 #ifndef DFW_LOADER_PINS_LOCK_H
 #define DFW_LOADER_PINS_LOCK_H
 
-/* One dfwd for an instance's pins. The lock in the run directory keeps apart those of one run
- * directory; with another, or when it was removed meanwhile, two would give one slot to two vports.
- * So the folder of the pins itself is locked. */
+/* Locks the folder of an instance's pins, so that only one dfwd uses them. The lock in the run
+ * directory is not enough: a second dfwd may have another run directory, or the directory may have
+ * been removed. Two daemons would give one slot to two vports. */
 
-/* The folder under which the pins of a first start are made, to be renamed then: a daemon that dies
- * half way leaves nothing that looks like an instance. No instance is called so: '%' is not allowed
- * in names. */
+/* A first start creates its pins in this folder and then renames it, so a crash leaves no partial
+ * instance. The name contains '%', which no instance name may. */
 const char *pins_unfinished_path(const char *instance, const char *part, char *path);
 
-/* Where pins of another build lie while ours take their place, see <former.h>: as an instance of
- * its own. */
+/* The instance name under which another build's pins are kept during an upgrade; see <former.h>. */
 #define FORMER_NAME_LEN 80
 const char *pins_former(const char *instance, char name[FORMER_NAME_LEN]);
-#define PINS_JOINING "joining" /* a folder among ours until they lead */
+#define PINS_JOINING "joining" /* a folder among our pins until our datapath leads */
 
-/* The pins of one instance become those of another, which has none. Errors are logged, as below. */
+/* Renames the pins of instance `from` to `to`, which must have none. Errors are logged. */
 int pins_move(const char *from, const char *to);
-/* Moves the pins of the instance there; ours, which are unfinished, are marked as joining. */
+/* Renames the instance's pins to INSTANCE%former, and marks our unfinished pins as joining. */
 int pins_set_aside(const char *instance);
 
-/* *lock is to be kept open as long as the pins are ours. -ENOENT: the instance has none. -EBUSY,
- * and other errors: logged. */
+/* Keep *lock open while using the pins. -ENOENT: there are no pins. -EBUSY and other errors are
+ * logged. */
 int pins_lock(const char *instance, int *lock);
 
-/* The same; when there are none, that of an unfinished start is made, empty, and locked: it stays
- * so when it is renamed. */
+/* Like pins_lock, but without pins it creates and locks an empty unfinished folder. The lock
+ * survives the rename. */
 int pins_lock_or_make(const char *instance, int *lock);
-/* Only the latter, beside pins that are there. */
+/* Creates and locks the unfinished folder beside existing pins. */
 int pins_lock_unfinished(const char *instance, int *lock);
 
 #endif

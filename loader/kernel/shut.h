@@ -8,10 +8,10 @@
 #include "hooks.h"
 
 /*
- * A device that is shut lets nothing through, in no direction. The program for that has six
- * instructions, which every kernel takes: it is attached before the datapath is loaded, and stays
- * if the kernel refuses that one. Its pins lie in a folder of their own, INSTANCE%shut: for each
- * device a folder, named after its index, and the map `drops`, which counts packets.
+ * A shut device drops everything in both directions. The program has six instructions, so every
+ * kernel accepts it. It is attached before the datapath is loaded, and stays if the kernel refuses
+ * the datapath. Its pins are in INSTANCE%shut: a folder per device, named after its index, and the
+ * packet counter `drops`.
  */
 
 /* Loads the program; its descriptor, or a negative errno. */

@@ -17,7 +17,7 @@
 #include "util.h"
 
 #define MOST_PROGRAMS 16
-/* the end says why; a kernel of 6.4 and later keeps that when there is more */
+/* The log's end has the cause. Since Linux 6.4, a longer log keeps its end. */
 #define LOG_BYTES (16U << 20)
 
 struct side_load {
@@ -29,7 +29,7 @@ struct side_load {
 	int fd; /* or a negative errno */
 };
 
-/* Of each thread: dfwd may load a program while another thread of it loads the twin for a trace. */
+/* Per thread: dfwd may load a program while another thread loads the twin for a trace. */
 static _Thread_local struct side_load loads[MOST_PROGRAMS];
 static _Thread_local size_t nr_loads;
 
@@ -40,8 +40,8 @@ static void *copy(const void *from, size_t bytes)
 	return to ? memcpy(to, from, bytes) : NULL;
 }
 
-/* A libbpf of another version has longer or shorter options than the one that we were built with,
- * and writes to what the size says is there. */
+/* The libbpf at run time may have longer or shorter options than our headers. It trusts `sz` when
+ * it writes to them. */
 static void copy_options(struct bpf_prog_load_opts *to, const struct bpf_prog_load_opts *from)
 {
 	size_t size = from->sz < sizeof(*to) ? from->sz : sizeof(*to);
@@ -74,8 +74,8 @@ static void release(struct side_load *load)
 	*load = (struct side_load){};
 }
 
-/* libbpf is about to load the program. What it has made of it is freed before our thread may be
- * done. */
+/* libbpf calls this just before the load. We copy its buffers, since it may free them before our
+ * thread is done. */
 static int divert(struct bpf_program *program, struct bpf_prog_load_opts *options,
 		  long cookie __attribute__((unused)))
 {
@@ -118,7 +118,7 @@ int side_load_prepare(void)
 	return r < 0 ? r : 0;
 }
 
-/* As libbpf tells of a program that it loads itself. */
+/* Reports through libbpf's print function, like a load by libbpf itself. */
 static void tell(const char *format, ...)
 {
 	libbpf_print_fn_t print = libbpf_set_print(NULL);
@@ -131,7 +131,7 @@ static void tell(const char *format, ...)
 	va_end(arguments);
 }
 
-/* Once more, since a log costs the verifier time. */
+/* Repeats the load with a log. The first try has none, since logging slows the verifier. */
 static int load_with_log(struct side_load *load_again, char *log)
 {
 	load_again->options.log_buf = log;

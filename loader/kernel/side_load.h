@@ -3,16 +3,16 @@
 #define DFW_LOADER_SIDE_LOAD_H
 
 /*
- * The verifier works on one CPU for each program, and its work is most of a start. libbpf loads
- * programs one after the other, so each is loaded by a thread of its own: libbpf gets a program of
- * two instructions, whose descriptor then becomes the real one's.
+ * Loads programs in parallel. Verification takes most of a start and uses one CPU per program, but
+ * libbpf loads programs one after the other. So a thread loads each program while libbpf loads a
+ * two-instruction stub. The real program then takes over the stub's descriptor.
  */
 
-/* Before the object is opened. 0 or a negative errno. */
+/* Call it before the object is opened. Returns 0 or a negative errno. */
 int side_load_prepare(void);
 
-/* After the object was loaded: waits for the threads. 0, or the negative errno of a program that
- * the kernel refuses, whose verifier has told libbpf's print function why. */
+/* Waits for the threads; call it after the object is loaded. If the kernel refuses a program,
+ * returns the negative errno and sends the verifier's log to libbpf's print function. */
 int side_load_end(void);
 
 #endif

@@ -47,14 +47,14 @@ static int fill_array(int map, const struct map_shape *shape, const void *values
 {
 	_cleanup_free_ uint32_t *keys = NULL;
 
-	/* Elements lie at multiples of 8, which is what values of mapped arrays are. */
+	/* Elements are 8-byte aligned, and values of mapped arrays are multiples of 8 bytes. */
 	if (shape->flags & BPF_F_MMAPABLE)
 		return fill_mapped(map, values, nr * shape->value_bytes);
 	keys = count_keys(nr);
 	return keys ? map_put_batch(map, keys, values, shape->value_bytes, nr) : -ENOMEM;
 }
 
-/* An array that holds `nr` values and has room for more; an fd. */
+/* Creates an array of `room` elements that begins with the `nr` values. Returns its fd. */
 static int make_array(const struct object *object, const struct outer_map *outer, const char *name,
 		      uint32_t index, const void *values, size_t nr, size_t room)
 {
@@ -70,7 +70,7 @@ static int make_array(const struct object *object, const struct outer_map *outer
 	return r < 0 ? r : TAKE_FD(map);
 }
 
-/* 1: the array at `index` holds these values, and has that room. */
+/* Returns 1 if the array at `index` has `room` elements and begins with these values. */
 static int array_equal(const struct outer_map *outer, uint32_t index, const void *values, size_t nr,
 		       size_t room)
 {
@@ -102,8 +102,7 @@ static void prefix_key(const struct compiled_address *address, struct dfw_prefix
 	memcpy(key->bytes, address->address.bytes, sizeof(key->bytes));
 }
 
-/* A hash has no dense keys, so it gets a batch of its own; one LPM insert after the other is what
- * there is. */
+/* The keys are addresses, so map_put_batch does not fit. An LPM trie has no batch at all. */
 static int fill_exact(int map, const struct compiled *compiled)
 {
 	_cleanup_free_ struct dfw_addr *keys = calloc(compiled->nr_exact + 1, sizeof(*keys));
@@ -192,7 +191,7 @@ static int compare_addresses(const void *a, const void *b)
 	return (left->prefix_bits > right->prefix_bits) - (left->prefix_bits < right->prefix_bits);
 }
 
-/* Sorted, to search in. malloc'd. */
+/* Returns a sorted copy, malloc'd. */
 static struct compiled_address *sort_addresses(const struct compiled_address *list, size_t nr)
 {
 	struct compiled_address *sorted = calloc(nr ? nr : 1, sizeof(*sorted));
@@ -282,7 +281,7 @@ int tables_equal(const struct object *object, uint32_t index, const struct compi
 #define HEADERS_BYTES	  (DFW_MAX_RULESETS * sizeof(struct dfw_ruleset))
 #define _cleanup_headers_ _cleanup_(headers_unmap)
 
-/* Those of all rule sets, as packets see them. NULL: errno says why. */
+/* Maps the headers of all rule sets. On an error, returns NULL and sets errno. */
 static struct dfw_ruleset *headers_map(const struct object *object)
 {
 	void *headers =
@@ -423,7 +422,7 @@ static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, siz
 	return hash_bytes(hash_word(hash, room ? room : 1), values, bytes);
 }
 
-/* What is behind the first `nr` nobody looks at. */
+/* Hashes only the first `nr` elements; packets never read the others. */
 static int hash_array(const struct outer_map *outer, uint32_t index, size_t nr, uint64_t *hash)
 {
 	_cleanup_close_ int map = map_open_inner(outer->fd, index);
@@ -449,7 +448,7 @@ int rows_hash(const struct object *object, uint32_t index, const struct compiled
 
 	if (r < 0)
 		return r;
-	header.serial = like->header.serial; /* it is the kernel's alone */
+	header.serial = like->header.serial; /* the compiler does not set it */
 	*hash = hash_bytes(0, &header, sizeof(header));
 	r = hash_array(&object->row_refs, index, like->nr_refs, hash);
 	return r < 0 ? r : hash_array(&object->row_chunks, index, like->nr_chunks, hash);
@@ -468,7 +467,7 @@ uint64_t compiled_rows_hash(const struct compiled_ruleset *ruleset, uint32_t tab
 			   ruleset->room_chunks);
 }
 
-/* A sum: the kernel's elements come in no order. */
+/* Sums the hashes, since the kernel returns elements in any order. */
 static int sum_address(void *sum, const struct dfw_addr *address, uint32_t prefix_bits,
 		       uint32_t class)
 {
@@ -499,7 +498,7 @@ static int sum_map(const struct outer_map *outer, uint32_t index,
 	return map < 0 ? map : map_each(map, sum_one, sum);
 }
 
-/* IPv4 prefixes have no elements but nodes. */
+/* IPv4 prefixes are stored as nodes, not as elements. */
 static int sum_element(void *sum, const struct dfw_addr *address, uint32_t prefix_bits,
 		       uint32_t class)
 {
@@ -581,8 +580,8 @@ int row_write(const struct row_maps *maps, const struct compiled_ruleset *rulese
 
 /* ---- Removal --------------------------------------------------------------------------------- */
 
-/* The rule sets that are there but of no use, by their headers: before Linux 6.8 each look at an
- * element of a map of maps waits for a grace period. */
+/* Finds the unused rule sets by their headers: before Linux 6.8, each lookup in a map of maps waits
+ * for a grace period. */
 static int find_unused(const struct object *object, const bool *used, uint32_t *keys, size_t *nr)
 {
 	static const struct dfw_ruleset none;
@@ -597,8 +596,8 @@ static int find_unused(const struct object *object, const bool *used, uint32_t *
 	return 0;
 }
 
-/* Elements of a map of maps can be replaced in a batch, but only removed one grace period after the
- * other: an empty map takes the place of what goes. */
+/* A map of maps can replace elements in a batch, but each removal takes a grace period. So an empty
+ * map replaces each unused one. */
 #define EMPTY "unused"
 
 static int replace_unused(const struct object *object, const struct outer_map *outer,
@@ -626,7 +625,7 @@ static int collect_rulesets(const struct object *object, const uint32_t *keys, s
 	return r;
 }
 
-/* Whether there are tables at `index` that are worth being taken away, or a part of some. */
+/* Whether `index` holds tables, or a part of them, that can be freed. */
 static bool holds_tables(const struct object *object, uint32_t index)
 {
 	_cleanup_close_ int map = map_open_inner(object->addr_exact.fd, index);
@@ -643,7 +642,7 @@ static int collect_tables(const struct object *object, const bool *used, struct 
 	for (uint32_t i = 0; i < DFW_MAX_TABLES && r == 0; i++) {
 		if (used[i] || !holds_tables(object, i))
 			continue;
-		/* The size of these is fixed, so there is no smaller one to take their place. */
+		/* This map has a fixed size, so no smaller one can replace it. */
 		r = outer_batch_remove(batch, object->l4_classes.fd, i);
 		if (r == 0)
 			r = replace_unused(object, &object->addr_prefix4, &i, 1, batch);
@@ -675,7 +674,7 @@ int tables_collect(const struct object *object, const struct index_use *use)
 		pool_collect(&object->addr_prefix4, use->tables);
 		pool_collect(&object->l4_classes, use->tables);
 	}
-	/* The headers go last: a collection that was cut short is taken up again. */
+	/* Clear the headers last, so that an interrupted collection is repeated. */
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = map_put(object->rulesets, &keys[i], &none);
 	return r < 0 ? fail_errno(r, "cannot free the former revision's rule sets") : 0;
@@ -729,7 +728,7 @@ int ruleset_renew(const struct object *object, uint32_t index, uint32_t serial)
 
 	if (!headers)
 		return -errno;
-	/* Packets read it meanwhile: no half of it must be seen. */
+	/* Packets read the serial concurrently, so the store must be atomic. */
 	__atomic_store_n(&headers[index].serial, serial, __ATOMIC_RELAXED);
 	return 0;
 }

@@ -69,9 +69,9 @@ static const char *pin_of(const struct hooks *hooks, const struct uplink *uplink
 
 /* ---- Native, or not -------------------------------------------------------------------------- */
 
-/* Drivers on which an XDP program costs more than it gains: segments that were never cut (on a veth
- * pair, between a VM and its host) would have to be, or what lies below is not seen. `auto` leaves
- * these to tc. */
+/* Drivers on which XDP costs more than it gains. Either it forces large packets to be segmented (on
+ * a veth pair, between a VM and its host), or the lower devices are hidden. `auto` uses tc for
+ * these. */
 static const struct {
 	const char *driver;
 	enum dfw_uplink_cause cause;
@@ -115,8 +115,7 @@ static enum dfw_uplink_cause error_cause(int r)
 	return DFW_UPLINK_CAUSE_NONE;
 }
 
-/* A tag that the device has taken out of the frame is one that XDP does not see: it would judge the
- * frame as untagged. */
+/* XDP cannot see a tag that the device has stripped, and would treat the frame as untagged. */
 static int show_tags(struct uplink *uplink)
 {
 	bool strips = false;
@@ -172,7 +171,7 @@ static int attach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t
 
 static int complain(const struct uplink *uplink, int r)
 {
-	if (uplink->attach_failed) /* said before */
+	if (uplink->attach_failed) /* already logged */
 		return r;
 	if (r == -ENOENT) {
 		return fail(
@@ -306,7 +305,7 @@ int uplink_find(const struct hooks *hooks, struct uplink *uplink)
 	uplink->hook = !state.attached ? DFW_UPLINK_TC
 		       : state.generic ? DFW_UPLINK_GENERIC
 				       : DFW_UPLINK_NATIVE;
-	/* Who died when half of it was taken away: it is attached anew. */
+	/* The previous dfwd died halfway through a detach: attach again. */
 	if (uplink->hook != known.hook)
 		has_no_device(hooks, uplink);
 	return 0;

@@ -10,9 +10,8 @@
 
 #include "hooks.h"
 
-/* An uplink: the device behind which the wire is. Nothing is enforced there that the ports would
- * not enforce; it is where frames meet what their ports would decide as early as can be, and from
- * where they go straight to their ports. */
+/* An uplink is the device that leads to the wire. It enforces nothing that the vports would not. It
+ * applies their decisions as early as possible, and sends frames straight to them. */
 
 enum uplink_mode {
 	UPLINK_AUTO,	/* in XDP where that costs nothing, else in tc alone */
@@ -21,7 +20,7 @@ enum uplink_mode {
 	UPLINK_MODES,
 };
 
-/* What a command or the configuration says of an uplink. */
+/* An uplink's settings, from a command or the configuration. */
 struct uplink_wish {
 	char name[IF_NAMESIZE];
 	enum uplink_mode mode;
@@ -33,17 +32,17 @@ struct uplink {
 	enum uplink_mode mode;
 	bool fast;	 /* the fast path, from here and to here */
 	bool configured; /* by dfwd's configuration, not by a command */
-	bool strips; /* the device stripped VLAN tags until we came, and shall again when we go */
+	bool strips;	 /* we turned VLAN tag stripping off, and restore it when we detach */
 	uint32_t number; /* index in `uplink_list`, and place of its counters */
 
-	uint32_t ifindex; /* 0: the device is not there */
-	bool attach_failed; /* the device is there, and attaching has failed: tried again each second */
+	uint32_t ifindex;   /* 0: the device is not there */
+	bool attach_failed; /* the device exists, but attaching failed; retried each second */
 	enum dfw_uplink_hook hook;
 	enum dfw_uplink_cause cause;
 	uint32_t dispatcher; /* see struct xdp_state */
 };
 
-/* What the kernel's dev_valid_name() takes. */
+/* Accepts the same names as the kernel's dev_valid_name(). */
 bool device_name_valid(const char *name);
 
 /* The name of a mode; NULL: there is none of this number. */
@@ -51,24 +50,24 @@ const char *uplink_mode_name(enum uplink_mode mode);
 /* -EINVAL: no such mode. */
 int uplink_mode_parse(const char *text, enum uplink_mode *mode);
 
-/* Attaches to the device of that index. Errors are logged, but for those that were when it last
- * failed; then nothing is attached. */
+/* Attaches to the device. After an error nothing is attached. Errors are logged, unless the
+ * previous attempt failed too. */
 int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex);
 int uplink_detach(const struct hooks *hooks, struct uplink *uplink);
-/* The device has gone. */
+/* Cleans up after the device has gone. */
 void uplink_forget(const struct hooks *hooks, struct uplink *uplink);
 
-/* Sets `ifindex` and `hook` to what a daemon before us has left attached, if anything. */
+/* Sets `ifindex` and `hook` if the previous dfwd left the uplink attached. */
 int uplink_find(const struct hooks *hooks, struct uplink *uplink);
 /* Puts our programs in the place of those that were found. Errors are logged. */
 int uplink_upgrade(const struct hooks *hooks, struct uplink *uplink);
 void uplink_go_back(const struct hooks *hooks, const struct uplink *uplink);
 
-/* Tells those who read the pins what the uplink is like. */
+/* Writes the uplink's state to `uplink_list`, for readers of the pins. */
 int uplink_publish(const struct object *object, const struct uplink *uplink);
 int uplink_unpublish(const struct object *object, const struct uplink *uplink);
 
-/* Ends what a daemon before us left at uplinks, whatever its version. */
+/* Detaches all uplinks of a previous dfwd of any version. */
 int uplinks_end_all(const char *instance, const char *run_dir);
 
 #endif

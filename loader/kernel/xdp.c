@@ -40,7 +40,7 @@ static void cleanup_skeleton(struct dfw_xdp **skeleton)
 }
 #define _cleanup_skeleton_ _cleanup_(cleanup_skeleton)
 
-/* It tells of what it tries and cannot do here; we tell what has become of it. */
+/* libxdp reports each failed attempt. That is debug output: we report the outcome. */
 static int print_libxdp(enum libxdp_print_level level, const char *format, va_list arguments)
 {
 	_cleanup_free_ char *text = NULL;
@@ -135,7 +135,7 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
 
 /* ---- Attaching ------------------------------------------------------------------------------- */
 
-/* Our program, not loaded: libxdp loads it as what it has to be. */
+/* Opens our program without loading it: libxdp chooses the program type and loads it. */
 static int open_skeleton(const struct object *object, const struct xdp_hook *hook,
 			 struct dfw_xdp **skeleton)
 {
@@ -144,9 +144,8 @@ static int open_skeleton(const struct object *object, const struct xdp_hook *hoo
 
 	if (!new)
 		return -errno;
-	/* Large frames come in pieces. Not so in generic XDP: for a program that takes pieces it
-	 * rebuilds skbs and (seen on 6.18) forgets the length of their MAC header, which tc goes
-	 * by. */
+	/* Large frames come in fragments. Do not accept those in generic XDP: it would rebuild skbs
+	 * and lose the length of their MAC header (seen on 6.18), which tc relies on. */
 	if (!hook->generic)
 		bpf_program__set_flags(new->progs.dfw_xdp, BPF_F_XDP_HAS_FRAGS);
 	new->rodata->uplink_ifindex = hook->ifindex;
@@ -172,7 +171,7 @@ static enum xdp_attach_mode mode_of(const struct xdp_hook *hook)
 	return hook->generic ? XDP_MODE_SKB : XDP_MODE_NATIVE;
 }
 
-/* Alone there is one step for old and new. `former`: NULL if there is none. */
+/* Without a dispatcher, one call replaces the old program. `former` may be NULL. */
 static int attach_alone(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
 			const struct xdp_program *former)
 {
@@ -187,8 +186,8 @@ static int attach_alone(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
 	return r < 0 ? r : pin_replace(bpf_program__fd(skeleton->progs.dfw_xdp), hook->pin);
 }
 
-/* Beside others the new one joins, then the former leaves. What both see in between the second
- * leaves as it is. */
+/* With a dispatcher, the new program joins before the former one leaves. If both see a packet, the
+ * second leaves it unchanged. */
 static int join(struct dfw_xdp *skeleton, const struct xdp_hook *hook, struct xdp_program *former)
 {
 	DECLARE_LIBXDP_OPTS(xdp_program_opts, options, .obj = skeleton->obj,
@@ -228,8 +227,7 @@ static int attach(const struct object *object, const struct xdp_hook *hook)
 		return r;
 	r = former && is_alone(programs) ? attach_alone(skeleton, hook, former)
 					 : join(skeleton, hook, former);
-	/* Linux 6.12 and later take a program that changes packets for none of the places in libxdp
-	 * 1.3's dispatcher. */
+	/* Since Linux 6.12, libxdp 1.3's dispatcher cannot hold a program that changes packets. */
 	if (r == -EINVAL && !programs) {
 		dfw_xdp__destroy(skeleton);
 		skeleton = NULL;
@@ -244,7 +242,7 @@ int xdp_attach(const struct object *object, const struct xdp_hook *hook)
 {
 	int r = attach(object, hook);
 
-	/* What drivers say of an MTU, a ring, an offload that does not go together with XDP. */
+	/* Drivers return these if an MTU, a ring or an offload is incompatible with XDP. */
 	if (r == -EINVAL || r == -ERANGE || r == -EMSGSIZE || r == -E2BIG)
 		return -EOPNOTSUPP;
 	return r == -EEXIST ? -EBUSY : r;

@@ -8,9 +8,9 @@
 #include "object.h"
 
 /*
- * Our program at an uplink's XDP hook, by way of libxdp: where the kernel has freplace programs, it
- * runs beside those of others, after all of them, since what it takes none of them sees any more;
- * else it runs alone. The kernel keeps it, with us or without.
+ * Our program at an uplink's XDP hook, attached by libxdp. If the kernel has freplace programs,
+ * ours shares the hook and runs last, since later programs would miss the packets that it takes.
+ * Otherwise it runs alone. It stays attached when dfwd ends.
  */
 
 struct xdp_hook {
@@ -26,24 +26,21 @@ struct xdp_state {
 	uint32_t dispatcher; /* id of libxdp's dispatcher, 0: our program is alone */
 };
 
-/* How our program is there. It is ours when it uses our maps. */
+/* Finds out how our program is attached. A program is ours if it uses our maps. */
 int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *state);
 
-/* Loads our program and puts it there, in the place of one that is ours already, without a packet
- * in between that meets none; pins it. -EBUSY: another program is there and does not share;
- * -EOPNOTSUPP: the driver, or the device as it is set up, does not take XDP. Nothing has changed
- * then, and nothing is logged. */
+/* Loads, attaches and pins our program. It replaces our previous one without a gap. -EBUSY: another
+ * program does not share the hook. -EOPNOTSUPP: the driver or the device's setup rules out XDP.
+ * These errors change nothing and are not logged. */
 int xdp_attach(const struct object *object, const struct xdp_hook *hook);
 
-/* Takes it away, and its pin. Its not being there is success. */
+/* Detaches and unpins our program. A missing program is no error. */
 int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin);
 
-/* The device has gone, and with it what ran there: removes our pin, and what libxdp had pinned for
- * it. */
+/* Removes our pin and libxdp's pins after the device has gone. */
 void xdp_forget(uint32_t ifindex, uint32_t dispatcher, const char *pin);
 
-/* After a daemon that is dead, of whatever version: takes the program pinned at `pin` away from the
- * device. */
+/* Detaches the program pinned at `pin`. Works after a dead daemon of any version. */
 int xdp_end(uint32_t ifindex, const char *pin);
 
 #endif

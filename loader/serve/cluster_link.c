@@ -124,9 +124,9 @@ static bool any_is_held(const struct dfwd *d)
 	return false;
 }
 
-/* A start after us asks the kernel before it believes the list of vports, and dfwsyncd tells of
- * other hosts' anew. The disk can take long, and a VM whose port is held may stand still until the
- * next request is answered. */
+/* Saving waits while a vport is held: the disk can be slow, and that VM may stall until the next
+ * request is answered. The delay is safe, since a start trusts the kernel over vports.json, and
+ * dfwsyncd resends the remote vports. */
 static void save_lists(struct dfwd *d)
 {
 	struct cluster_link *cluster = d->cluster;

@@ -8,26 +8,26 @@
 
 struct dfwd;
 
-/* dfwd's end of the link to dfwsyncd: <sync_link.h> has the protocol. Nothing here is waited for:
- * without dfwsyncd dfwd works as it always does. */
+/* dfwd's end of the link to dfwsyncd; <sync_link.h> has the protocol. Nothing here blocks, and dfwd
+ * works normally without dfwsyncd. */
 struct cluster_link {
 	struct sync_link link;
 	uint64_t retry_ns; /* when to try to connect again */
 	/* when the lists are written at the latest; 0: nothing is to be written */
 	uint64_t save_ns;
 	bool watches_room; /* packets wait until the socket takes more */
-	bool refused;	   /* the log was told that there is no way to connect */
+	bool refused;	   /* a failure to connect has been logged */
 };
 
 void cluster_link_init(struct dfwd *d);
 void cluster_link_close(struct dfwd *d);
 
-/* Once in each turn of the loop: connects when it is time to, and tells what has changed. */
+/* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);
-/* What came on the link's descriptor. */
+/* Serves the packets that have arrived on the link. */
 void cluster_link_serve(struct dfwd *d);
 
-/* A notice. Takes the reference; nothing happens without a link. */
+/* Sends a notice, and takes the reference. Does nothing without a link. */
 void cluster_link_tell(struct dfwd *d, json_t *notice, const int *fds, size_t nr_fds);
 
 #endif

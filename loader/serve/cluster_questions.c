@@ -22,7 +22,7 @@
 #include "view_survey.h"
 
 #define MOST_DROPS 5000 /* in one answer */
-#define MOST_FLOWS 5000 /* in one answer; whoever looks for more narrows the filter */
+#define MOST_FLOWS 5000 /* in one answer; a narrower filter finds the others */
 
 /* ---- Rules of a vport ------------------------------------------------------------------------ */
 
@@ -72,7 +72,7 @@ static void name_rule(const struct port_rules *rules, uint32_t id, char *name, s
 struct search {
 	const struct dfwd *d;
 	struct port_rules rules;
-	bool rules_read; /* those of a port without flows are not asked for */
+	bool rules_read; /* rules are read only when the vport has a matching flow */
 	const char *vport;
 	json_t *flows;
 	size_t most;
@@ -248,7 +248,7 @@ static int add_rules(const struct dfwd *d, const struct port *port, json_t *list
 	return r < 0 ? fail_errno(r, "vport %s: cannot read its rules", port->spec->name) : 0;
 }
 
-/* The text of a rule takes longer than its numbers: it is written once. */
+/* Formatting a rule is slow, so it is done once per sum, not once per vport. */
 static void add_texts(const struct dfwd *d, json_t *sums)
 {
 	const char *key;
@@ -282,7 +282,7 @@ static int sum_port(const struct dfwd *d, const struct port *port, json_t *sums)
 	return r < 0 ? fail_errno(r, "vport %s: cannot read its rules", port->spec->name) : 0;
 }
 
-/* As if one vport had all rules. */
+/* Adds the sums in the form of one vport that has all rules. */
 static int add_sums(const struct dfwd *d, const char *vport, json_t *list)
 {
 	_cleanup_json_ json_t *sums = json_object();

@@ -4,19 +4,19 @@
 
 #include "cluster_requests.h"
 
-/* What dfwsyncd asks for other hosts: they see flows and rules of this one's vports, and may end
+/* Requests that dfwsyncd relays from other hosts, to see this host's flows and rules or kill
  * flows. */
 
-/* What each vport has passed and dropped. */
+/* Each vport's counts of passed and dropped packets. */
 int cluster_counters(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
-/* What was blocked here. */
+/* The packets that this host has dropped. */
 int cluster_drops(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 int cluster_flow_find(struct dfwd *d, const struct link_packet *packet,
 		      struct cluster_reply *reply);
 int cluster_flow_kill(struct dfwd *d, const struct link_packet *packet,
 		      struct cluster_reply *reply);
 int cluster_rules(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
-/* What would happen to frames at a vport. Without that vport here: nothing. */
+/* Traces frames at a vport. The answer is empty if this host lacks the vport. */
 int cluster_trace(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 int cluster_drift(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 

@@ -63,7 +63,7 @@ static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-/* What dfwctl may ask here, another host asks. dfwsyncd knows who may. */
+/* Runs a dfwctl command for another host. dfwsyncd has checked the permission. */
 static int run_command(struct dfwd *d, const struct link_packet *packet,
 		       struct cluster_reply *reply)
 {

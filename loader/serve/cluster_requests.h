@@ -8,7 +8,7 @@
 
 struct dfwd;
 
-/* What dfwsyncd asks of dfwd: a table, as commands.c has one for dfwctl. */
+/* The table of dfwsyncd's requests. commands.c has the table for dfwctl. */
 
 /* Runs the request of a packet; returns the answer, without its id. */
 json_t *cluster_request_run(struct dfwd *d, const struct link_packet *packet,

@@ -52,7 +52,7 @@ static int64_t ago_ms(uint64_t then_ns)
 	return then_ns ? (int64_t)(monotonic_ns() - then_ns) / MS_NS : 0;
 }
 
-/* Sums over the ports: attached devices, flows. */
+/* Sums the attached devices and the flows of all vports. */
 static void count_ports(const struct dfwd *d, json_int_t *attached, json_int_t *flows)
 {
 	*attached = *flows = 0;
@@ -121,7 +121,7 @@ static json_t *changed_json(const struct port *port, bool changed)
 	return json;
 }
 
-/* Of a device and MACs that are named; the operator may know better. */
+/* Checks that the given device and MACs are a guest's, unless the operator says "force". */
 static int check_guest(const struct dfwd *d, const struct vport_spec *spec, const json_t *arguments)
 {
 	const char *dev = json_text(arguments, "dev");
@@ -280,7 +280,7 @@ static int find_uplink(struct dfwd *d, const json_t *arguments, struct uplink **
 	return fail(-EINVAL, "there is no uplink \"%s\"", name ? name : "");
 }
 
-/* Changes what the arguments name. */
+/* Changes only the fields that the arguments name. */
 static int read_wish(const json_t *arguments, struct uplink_wish *wish)
 {
 	const json_t *fast = json_object_get(arguments, "fast_path");
@@ -431,7 +431,7 @@ static int run_group_del(struct dfwd *d, const json_t *arguments, struct reply *
 
 /* ---- policy-* -------------------------------------------------------------------------------- */
 
-/* The policy of a cluster's host is the cluster's. */
+/* A host in a cluster gets its policy only from the cluster. */
 static int refuse_in_cluster(const struct dfwd *d)
 {
 	char path[PATH_MAX];
@@ -463,8 +463,8 @@ static int check_confirmed(const struct dfwd *d, const json_t *arguments)
 		    (long long)confirms);
 }
 
-/* What is valid and probably not meant: it is told with the answer, since to ask for it costs as
- * much as all the rest of it. */
+/* Notes warn of valid but probably unintended rules. They go with the answer, since a separate
+ * request would cost as much as the whole apply. */
 static void add_notes(struct dfwd *d, json_t *result)
 {
 	struct policy_errors notes = {};

@@ -22,7 +22,7 @@ struct control {
 	int fd; /* readable when a request waits */
 };
 
-/* Named .sock in the run directory, which is 0700: who gets there is root. */
+/* The socket is in the run directory, which has mode 0700, so only root can connect. */
 int control_open(struct dfwd *d)
 {
 	const int longest = CONTROL_MAX_BYTES, timeout = SEND_TIMEOUT_MS;

@@ -10,7 +10,7 @@ int control_open(struct dfwd *d);
 void control_close(struct dfwd *d);
 int control_fd(const struct dfwd *d);
 
-/* Serves what waits. */
+/* Serves the pending requests. */
 void control_serve(struct dfwd *d);
 
 #endif

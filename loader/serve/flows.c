@@ -38,16 +38,16 @@ static int list_one(const struct view_flow *flow, void *data)
 }
 
 #define KILL_TRIES	  5
-#define KILL_TRY_AGAIN_US 200 /* doubled each time: whoever holds the flow has one packet in hand */
+#define KILL_TRY_AGAIN_US 200 /* doubled each time; a CPU holds a flow for one packet */
 
-/* Ends what is listed; what another CPU holds stays in the list. */
+/* Kills the listed flows. Flows that another CPU holds stay in the list. */
 static int kill_listed(const struct object *object, const struct port *port, struct kill_list *list,
 		       size_t *killed)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->nr; i++) {
-		/* By the datapath itself, which counts its flows and tells of their end. */
+		/* The datapath does it, since it counts its flows and reports their end. */
 		int r = object_kill_flow(object, port->slot, &list->keys[i]);
 
 		if (r < 0 && r != -EBUSY)

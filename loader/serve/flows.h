@@ -14,17 +14,17 @@ struct dfwd;
 
 struct kills {
 	size_t killed;
-	size_t busy; /* other CPUs have held them all the time: they go on */
+	size_t busy; /* not killed: other CPUs held them at every try */
 };
 
-/* Ends the flows of a port that match; their next packet is decided as if there had been none. Adds
- * to *kills, also before an error. */
+/* Kills the matching flows of a vport; their next packet counts as a first packet. Adds to *kills,
+ * even on an error. */
 int flows_kill(const struct object *object, const struct port *port,
 	       const struct flow_filter *filter, struct kills *kills);
 
 /* {"proto", "addr", "port"}, each optional. -EINVAL: logged. */
 int flows_read_filter(const json_t *arguments, struct flow_filter *filter);
-/* The same and "vport": whose flows, all without it. *result: {"killed", "busy"}. */
+/* Kills the flows that match such a filter, of "vport" or of all. *result: {"killed", "busy"}. */
 int flows_kill_matching(struct dfwd *d, const json_t *arguments, json_t **result);
 
 #endif

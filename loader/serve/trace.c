@@ -16,8 +16,8 @@
 #include "view.h"
 #include "view_pins.h"
 
-#define MOST_FRAMES 200		    /* at once: dfwd has other things to do */
-#define IDLE_NS	    600000000000ULL /* so long the programs stay loaded */
+#define MOST_FRAMES 200		    /* per request, so that dfwd stays responsive */
+#define IDLE_NS	    600000000000ULL /* how long unused programs stay loaded */
 
 /* Loaded by the first trace. */
 static struct dry_run *dry;
@@ -53,7 +53,7 @@ static int read_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYTES], si
 	return 0;
 }
 
-/* Gives a frame that somebody has thought out what the vport's own have: its MAC, and its VLAN. */
+/* Gives a crafted frame the vport's MAC and VLAN. */
 static void address_frame(const struct port *port, enum dfw_direction direction, uint8_t *frame,
 			  size_t *bytes)
 {
@@ -97,7 +97,7 @@ static json_t *flow_json(const struct dry_flow *flow)
 		"packets", (json_int_t)(flow->flow.legs[0].packets + flow->flow.legs[1].packets));
 }
 
-/* What the policy says of the rule, and where. */
+/* Adds the rule's name, text and position in the policy. */
 static void add_rule(const struct dfwd *d, const struct dry_result *result, json_t *json)
 {
 	struct policy_rule rule = {};

@@ -6,13 +6,12 @@
 
 struct dfwd;
 
-/* What the datapath would do with frames, without doing it: `trace` of <control.h>. 0 or a negative
- * errno, with its text: see fail(). */
+/* Serves `trace` of <control.h>: a dry run of frames through the datapath. Errors go to fail(). */
 int trace_run(struct dfwd *d, const json_t *arguments, json_t **result);
 
-/* Each second: gives the programs back when nobody has asked for a while. */
+/* Called each second. Unloads the programs after a while without a trace. */
 void trace_tick(void);
-/* Gives back the programs that it has loaded. */
+/* Unloads the trace programs. */
 void trace_close(void);
 
 #endif

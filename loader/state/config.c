@@ -26,7 +26,7 @@ struct reader {
 	unsigned int line;
 	const char *line_start; /* to count columns from */
 	struct config *config;
-	enum section section;	       /* that we are in */
+	enum section section;	       /* the current one */
 	struct vport_pattern *pattern; /* of SECTION_VPORTS */
 	struct uplink_wish *uplink;    /* of SECTION_UPLINKS */
 	json_t *trusted;	       /* of SECTION_BRIDGES */
@@ -238,7 +238,7 @@ static int read_setting(struct reader *reader, char *line)
 	return setting->set(reader, value);
 }
 
-/* Sections of one kind are each for itself; [daemon] may come in pieces, which are one. */
+/* Each named section has its own settings. Several [daemon] sections count as one. */
 static void begin_section(struct reader *reader)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(settings); i++)
@@ -246,8 +246,7 @@ static void begin_section(struct reader *reader)
 			reader->given &= ~(1U << i);
 }
 
-/* The end of what stands for one character in a shell pattern: itself, `?`, one behind a backslash,
- * or [...]. */
+/* Returns the end of a pattern element: a character, `?`, an escaped character, or [...]. */
 static const char *element_end(const char *element)
 {
 	const char *end = element + 1;
@@ -268,11 +267,11 @@ static const char *element_end(const char *element)
 
 		end = inner ? inner + 2 : *end == '\\' && end[1] ? end + 2 : end + 1;
 	}
-	/* What is not closed is a bracket and no more. */
+	/* An unclosed bracket is a literal. */
 	return *end ? end + 1 : element + 1;
 }
 
-/* Whether a character that names of devices may have matches what stands for one. */
+/* Whether the pattern element matches any character that a device name may have. */
 static bool matches_some(const char *element, size_t length)
 {
 	char pattern[IF_NAMESIZE], name[] = "xx", *character = name + 1;
@@ -286,7 +285,7 @@ static bool matches_some(const char *element, size_t length)
 	return false;
 }
 
-/* It has no more characters than a name may, so that what counts is which ones. */
+/* The pattern is no longer than a device name, so only its characters need a check. */
 static bool pattern_matches_some(const char *pattern)
 {
 	while (*pattern) {
@@ -361,7 +360,7 @@ static int add_bridge(struct reader *reader, const char *name, const char *at)
 		       : 0;
 }
 
-/* [KIND "NAME"], of which `begin` is all until the name; `name` has room for 64. */
+/* Matches [KIND "NAME"]. `begin` is the text before NAME; `name` has 64 bytes. */
 static bool section_is(const char *line, const char *begin, char *name)
 {
 	size_t length = strlen(line), skip = strlen(begin);
@@ -378,7 +377,7 @@ static int read_section(struct reader *reader, char *line)
 	char name[64];
 	int r = 0;
 
-	/* What follows a section with an error belongs to none: one error is enough. */
+	/* Settings after a faulty section header belong to no section. */
 	reader->section = SECTION_NONE;
 	begin_section(reader);
 	if (strcmp(line, "[daemon]") == 0) {

@@ -14,16 +14,16 @@
 
 #define CONFIG_PATTERNS 64
 
-/* Ports for devices that come and go: each device whose name matches gets a port of that name. */
+/* Each device whose name matches the pattern gets a vport of that name. */
 struct vport_pattern {
 	char pattern[IF_NAMESIZE];
-	struct vport_spec *template; /* its profile and tags count */
+	struct vport_spec *template; /* only its profile and tags are used */
 };
 
 struct config {
-	unsigned int sweep_interval; /* seconds in which each port is swept once */
+	unsigned int sweep_interval; /* seconds in which each vport is swept once */
 	unsigned int log_limit;	     /* logged verdicts a second; 0: none are logged */
-	/* seconds between two events of a flow that lives on; 0: none */
+	/* seconds between two events of a long-lived flow; 0: none */
 	unsigned int flow_interval;
 	bool clsact;	/* do not use tcx */
 	bool fast_path; /* packets may leave the normal way, where uplinks say so */
@@ -32,10 +32,10 @@ struct config {
 	struct vport_pattern patterns[CONFIG_PATTERNS];
 	size_t nr_patterns;
 	json_t *management; /* addresses and prefixes that no policy shuts out; NULL: none */
-	json_t *bridges; /* that are guarded: {"br0": ["eth0"]}, bridge and what is trusted there */
+	json_t *bridges;    /* guarded bridges and their trusted devices: {"br0": ["eth0"]} */
 };
 
-/* Reads the file; without it and unless it is `wanted`, the defaults hold. Errors are logged as
+/* Reads the file. A missing file means defaults, unless it is `wanted`. Errors are logged as
  * file:line:column. */
 int config_read(const char *path, bool wanted, struct config *config);
 void config_free(struct config *config);
@@ -43,7 +43,7 @@ void config_free(struct config *config);
 /* The first pattern that the device's name matches, NULL: none. */
 const struct vport_pattern *config_match(const struct config *config, const char *device);
 
-/* What it says of an uplink, NULL: nothing. */
+/* Returns the uplink's section, or NULL. */
 const struct uplink_wish *config_uplink(const struct config *config, const char *name);
 
 #endif

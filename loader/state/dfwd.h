@@ -22,8 +22,7 @@
 #include "policy_store.h"
 #include "remote_list.h"
 
-/* Parts that belong to rooms above this one: only those, and rooms above them, see what is in
- * them. */
+/* These types belong to higher rooms, and are opaque here. */
 struct bridges;
 struct cluster_link;
 struct control;
@@ -51,29 +50,28 @@ struct dfwd {
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 	struct news news;
 
-	struct port **ports; /* sorted by name: what compiles equally lies equally */
+	struct port **ports; /* sorted by name, so that equal input compiles to equal tables */
 	size_t nr_ports;
 	struct port *slots[DFW_MAX_PORTS];
 	struct uplink *uplinks[DFW_MAX_UPLINKS]; /* by their numbers */
 	struct bridges *bridges;
 
-	/* What is in force in the kernel. */
+	/* The active revision in the kernel. */
 	struct dfw_revision revision;
 	uint64_t active_since_ns;
-	struct policy *policy; /* NULL: none, every port denies */
+	struct policy *policy; /* NULL: none, every vport denies */
 	struct live *live;
-	uint32_t serial; /* of the rule set that was made last */
-	bool untidy;	 /* the kernel holds what only the former revision needed */
-	bool unwatched;	 /* and a grace period has passed since it was in force */
+	uint32_t serial; /* the newest rule set's */
+	bool untidy;	 /* the kernel still holds the former revision's tables */
+	bool unwatched;	 /* a grace period has passed since that revision was active */
 	/* Changes of groups and vports since the start. */
 	struct {
 		uint64_t in_place;
 		uint64_t staged;
-		uint64_t no_room; /* of those staged */
+		uint64_t no_room; /* staged for lack of space */
 	} changes;
-	struct group_members members; /* of groups, at run time */
-	char policy_object
-		[POLICY_OBJECT_LEN]; /* what the cluster calls it; "": no policy of a cluster */
+	struct group_members members;	       /* added to groups at run time */
+	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
 
 	/* The cluster's next generation, ready to be flipped to. */
 	struct {
@@ -95,13 +93,13 @@ struct dfwd {
 	bool ready;
 	bool detached; /* enforcement was taken away: nothing is left to be done */
 	bool stop;
-	bool once; /* start, which brings into force what is due, and leave: see <keeper.h> */
-	uint64_t stop_ns; /* when to leave, after a last reply has had its time */
+	bool once;	  /* start, apply due changes, and exit: see <keeper.h> */
+	uint64_t stop_ns; /* when to exit; leaves time for the last reply */
 
 	size_t sweep_next;  /* index in `ports` */
-	uint64_t sweep_ns;  /* when it is due */
+	uint64_t sweep_ns;  /* when the next sweep is due */
 	uint64_t graves_ns; /* when `graves` was swept last */
-	uint64_t slow_ns;   /* when the things of each second are due */
+	uint64_t slow_ns;   /* when the once-a-second tasks are due */
 	int epoll;
 	int signals;
 	int timer;

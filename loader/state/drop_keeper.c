@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Keeps what was blocked, with its past, for those who look later: `dfwctl drops`. */
+/* Keeps a history of dropped packets for `dfwctl drops`. */
 #include <limits.h>
 #include <stdio.h>
 
@@ -10,7 +10,7 @@
 
 static struct drop_log *drops;
 
-/* Enforcement does not depend on it. */
+/* A failure is not fatal: enforcement does not depend on this log. */
 static int open_drops(struct dfwd *d)
 {
 	char path[PATH_MAX];

@@ -85,7 +85,7 @@ const char *events_rule_name(const struct events *events, uint32_t id)
 	(HEARS(DFW_EVENT_FLOW_NEW) | HEARS(DFW_EVENT_FLOW_CONFIRMED) | \
 	 HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED))
 
-/* Before events_open() there is none. */
+/* There are no listeners before events_open(). */
 #define EACH_LISTENER(d, listener)                                                \
 	for (const struct listener *const *at = (d)->events.listeners, *listener; \
 	     at && (listener = *at); at++)
@@ -131,7 +131,7 @@ void events_publish(struct dfwd *d, char topic, const char *name, json_t *json)
 static struct consumer {
 	struct dfwd *d;
 	unsigned int left;
-} consumer; /* libbpf gives the callback's context once and for all */
+} consumer; /* libbpf fixes the callback's context when the ring is opened */
 
 static int consume_one(void *data, void *record, size_t bytes)
 {
@@ -155,8 +155,7 @@ static uint32_t heard_of_flows(const struct dfwd *d)
 	return types;
 }
 
-/* Tells the datapath which events about flows are heard: each costs it more than the flow
- * itself. */
+/* Tells the datapath which flow events are wanted: each costs more than the flow itself. */
 static void tell_datapath(struct dfwd *d)
 {
 	const uint32_t zero = 0, heard = heard_of_flows(d);

@@ -10,14 +10,13 @@
 
 #include "policy/policy.h"
 
-/* One stream of all that happens, from the datapath and from dfwd itself, to the listeners of
- * listener.h. */
+/* Delivers the events of the datapath and of dfwd itself to the listeners of listener.h. */
 
 struct dfw_event;
 struct dfwd;
 struct listener;
 
-/* Topics of what dfwd itself tells. */
+/* Topics of dfwd's own events. */
 #define EVENT_TOPIC_ADDRESS 'a'
 #define EVENT_TOPIC_DAEMON  's'
 
@@ -28,34 +27,33 @@ struct rule_name {
 
 struct events {
 	struct ring_buffer *ring;
-	const struct listener *const *listeners; /* all of them, and NULL */
-	struct rule_name *rules;		 /* sorted by id; of the revision in force */
+	const struct listener *const *listeners; /* NULL-terminated */
+	struct rule_name *rules;		 /* the active revision's, sorted by id */
 	size_t nr_rules;
-	uint64_t losses;       /* that the datapath had counted when we last looked */
-	uint64_t losses_first; /* ... and when we began */
-	uint32_t heard;	       /* events about flows that somebody hears: HEARS(..) | .. */
-	bool heard_told;       /* ... and the datapath knows */
+	uint64_t losses;       /* the datapath's count of lost events at the last tick */
+	uint64_t losses_first; /* ... and at our start */
+	uint32_t heard;	       /* flow events that a listener wants: HEARS(..) | .. */
+	bool heard_told;       /* the datapath has the current `heard` */
 };
 
 int events_open(struct dfwd *d, const struct listener *const *listeners);
 void events_close(struct dfwd *d);
 int events_fd(const struct dfwd *d);
 
-/* Takes what waits in the ring buffer, up to a bound; the rest comes with the next call. */
+/* Delivers a bounded number of events from the ring buffer. The next call continues. */
 void events_consume(struct dfwd *d);
-/* Each second: tells of what was lost. */
+/* Called each second. Reports lost events and ticks the listeners. */
 void events_tick(struct dfwd *d);
-/* Tells all listeners that hear such events. `bytes`: of the record; one with a frame is a struct
- * dfw_packet_event. */
+/* Delivers an event to the listeners of its type. `bytes` is the record's size; a record with a
+ * frame is a struct dfw_packet_event. */
 void events_tell(struct dfwd *d, const struct dfw_event *event, size_t bytes);
 
 /* Names for the ids of rules. */
 void events_set_rules(struct events *events, const struct compiled *compiled);
-/* "": it is not of the policy in force. */
+/* Returns "" if the active policy has no such rule. */
 const char *events_rule_name(const struct events *events, uint32_t id);
 
-/* Tells of what dfwd itself does, {"time", "event": name, ...}, under a topic of one letter; takes
- * `json` over. */
+/* Publishes one of dfwd's own events, {"time", "event": name, ...}. Takes ownership of `json`. */
 void events_publish(struct dfwd *d, char topic, const char *name, json_t *json);
 
 #endif

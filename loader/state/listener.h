@@ -10,29 +10,29 @@
 #include "lib/event_text.h"
 
 /*
- * A listener hears the stream of events. To add one, such as an exporter of flows: write a file
- * with a struct listener, and name it in the table of loader/listeners.c.
+ * A listener receives the stream of events. To add one, write a file with a struct listener, and
+ * name it in the table of loader/listeners.c.
  *
- * Listeners run in dfwd's only thread: they must not wait. What needs the network, or time, belongs
- * into a process of its own, which subscribes to events.sock.
+ * Listeners run in dfwd's main thread and must not block. Slow work and network I/O belong in a
+ * separate process that subscribes to events.sock.
  */
 
 struct dfwd;
 
 #define HEARS(type) (1U << (type)) /* enum dfw_event_type */
 
-/* What is NULL is not called. */
+/* Callbacks that are NULL are skipped. */
 struct listener {
 	const char *name;
 	uint32_t types;		     /* which events it hears: HEARS(..) | .. */
-	int (*open)(struct dfwd *d); /* at the start. A negative errno, by fail(), ends dfwd */
-	/* Whether somebody is there to be told. The datapath tells of a flow's begin or end only
-	 * while somebody is there who hears it; NULL: always. */
+	int (*open)(struct dfwd *d); /* at the start; an error from fail() ends dfwd */
+	/* Whether the listener wants events now; NULL: always. The datapath reports the start and
+	 * end of flows only while a listener wants them. */
 	bool (*is_there)(const struct dfwd *d);
 	void (*take)(struct dfwd *d,
-		     const struct event_view *view); /* which is valid during the call */
-	/* What dfwd itself does: `event` has "time", "event" and more; `topic` is its letter in
-	 * events.h. */
+		     const struct event_view *view); /* `view` is valid only during the call. */
+	/* Takes dfwd's own events. `event` has "time", "event" and more; events.h has the
+	 * topics. */
 	void (*take_own)(struct dfwd *d, char topic, const json_t *event);
 	void (*tick)(struct dfwd *d); /* each second */
 	void (*close)(struct dfwd *d);

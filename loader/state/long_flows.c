@@ -9,15 +9,14 @@
 #include "long_flows.h"
 #include "view_pins.h"
 
-#define PARTS_AT_ONCE 64 /* of FLOW_WALK_PART flows: dfwd has other things to do */
+#define PARTS_AT_ONCE 64 /* parts of FLOW_WALK_PART flows per call */
 #define SECOND_NS     1000000000ULL
 
-/* A round goes through the ports by their slots, and tells of flows that were an interval old when
- * it began. */
+/* A round visits the vports by slot, and reports flows that were an interval old when it began. */
 static struct {
 	uint64_t begin_ns; /* 0: there was none yet */
 	uint32_t slot;	   /* DFW_MAX_PORTS: the round is over */
-	bool walks;	   /* in the middle of that port */
+	bool walks;	   /* the walk of that vport has begun */
 	struct flow_walk walk;
 } tour = {.slot = DFW_MAX_PORTS};
 
@@ -37,7 +36,7 @@ void long_flows_close(void)
 	tour.slot = DFW_MAX_PORTS;
 }
 
-/* Descriptors of our own: the port may go while we are in the middle of it. */
+/* Opens its own descriptors, since the vport may be removed during the walk. */
 static int enter_port(const struct dfwd *d, const struct port *port)
 {
 	int table = port_open_map(&d->object, port, "flows");
@@ -100,7 +99,7 @@ static bool find_port(const struct dfwd *d)
 	return tour.slot < DFW_MAX_PORTS;
 }
 
-/* A part of the port's flows. */
+/* Reports the next part of the vport's flows. */
 static void step(struct dfwd *d)
 {
 	int r = tour.walks ? 0 : enter_port(d, d->slots[tour.slot]);

@@ -4,8 +4,8 @@
 
 struct dfwd;
 
-/* Tells the listeners of flows that live on, DFW_EVENT_FLOW_ACTIVE: each once in `flow-interval`,
- * so that whoever counts traffic need not wait for days. Each second, a part of them. */
+/* Reports each long-lived flow once per `flow-interval` as DFW_EVENT_FLOW_ACTIVE, so that
+ * accounting need not wait for days. Called each second; each call handles some of the flows. */
 void long_flows_tell(struct dfwd *d);
 void long_flows_close(void);
 

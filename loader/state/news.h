@@ -4,10 +4,10 @@
 
 #include <stdbool.h>
 
-/* What is to be told and written when the answer to a request is out: whoever changes it says so
- * here, and cluster_link.c sees to it at the end of each turn of the loop. */
+/* Work that is deferred until a request has been answered. Code that changes state sets a flag;
+ * cluster_link.c acts on it at the end of each turn of the loop. */
 struct news {
-	bool vports; /* something that other hosts know of a vport is different: dfwsyncd hears of it */
+	bool vports;		       /* a vport has changed: tell dfwsyncd, for the other hosts */
 	bool save_vports, save_remote; /* vports.json, remote-vports.json */
 };
 

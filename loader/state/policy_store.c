@@ -70,7 +70,7 @@ static void find_last(const struct policy_store *store, uint32_t generation, voi
 		*last = generation;
 }
 
-/* -EBADMSG: there is no number in it. */
+/* -EBADMSG: the file holds no number. */
 static int read_number(const char *path, uint32_t *generation)
 {
 	_cleanup_free_ char *text = NULL;
@@ -187,7 +187,7 @@ static int place(struct new_generation *new)
 	return r;
 }
 
-/* Touches nothing else, and does not log: the daemon's thread does both meanwhile. */
+/* Runs beside the main thread, so it must touch only *new and must not log. */
 static void *write_generation(void *data)
 {
 	struct new_generation *new = data;
@@ -254,7 +254,7 @@ int store_place(struct policy_store *store, struct new_generation *new)
 void store_abort(const struct policy_store *store, struct new_generation *new)
 {
 	wait_for_writer(new);
-	/* While `active` is staged, a start knows what to do. */
+	/* Discard the staged `active` last: after a crash, it tells the next start to clean up. */
 	if (new->placed &&new->number != store->active)
 		unlink(new->bundle.path);
 	file_discard(&new->bundle);
@@ -284,8 +284,7 @@ static int newest_first(const void *a, const void *b)
 	return left < right ? 1 : left > right ? -1 : 0;
 }
 
-/* One file more than there should be comes with each generation, so that a bounded list holds
- * all. */
+/* Each generation adds only one surplus file, so a fixed list holds them all. */
 static void trim_history(const struct policy_store *store)
 {
 	uint32_t generations[4 * CONTROL_POLICY_HISTORY];
@@ -303,7 +302,7 @@ int store_commit(struct policy_store *store, struct new_generation *new)
 {
 	int r = file_commit(&new->active);
 
-	/* The kernel has it in force already: it stays, and the next start follows the kernel. */
+	/* The kernel already enforces it, so it stays active even after an error. */
 	store->active = new->number;
 	store->trial_ms = new->trial_ms;
 	*new = (struct new_generation){};
@@ -345,8 +344,8 @@ void store_end_interrupted(struct policy_store *store)
 		return;
 	if (generation > store->last)
 		store->last = generation;
-	/* Not placed yet, it has replaced nobody: a file of that number is of a former life in
-	 * another cluster. */
+	/* If the staged file still exists, it has replaced nothing. A file of that number then
+	 * stems from an earlier cluster, and stays. */
 	snprintf(staged, sizeof(staged), "%s.new", generation_path(store, generation, path));
 	if (unlink(staged) < 0 && generation != store->active)
 		unlink(path);
@@ -385,7 +384,7 @@ uint32_t store_former(const struct policy_store *store)
 		former.before = origin;
 	origin = 0;
 	each_generation(store, find_former, &former);
-	/* After a trial that nobody confirmed it is the texts before it that were in force. */
+	/* After an unconfirmed trial, the generation before the trial was in force. */
 	if (former.found && store_load(store, former.found, &found) == 0)
 		origin = bundle_went_back_to(found);
 	return origin ? origin : former.found;

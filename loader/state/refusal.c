@@ -15,7 +15,7 @@
 #include "refusal.h"
 
 #define VERIFIER_LOG	 "verifier.log"
-#define LOG_BYTES_MOST	 (1U << 20) /* its end tells why */
+#define LOG_BYTES_MOST	 (1U << 20) /* we keep the end, which has the cause */
 #define PROGRAM_NAME_LEN 32
 
 static const char *path_of(const struct dfwd *d, const char *file, char *path)

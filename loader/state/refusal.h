@@ -6,15 +6,14 @@
 
 struct dfwd;
 
-/* A kernel that refuses the datapath: told in one sentence, in the log and in the file
- * CONTROL_REFUSAL_FILE of the state directory, which `dfwctl status` reads. What the verifier said
- * lies beside it. */
+/* Reports that the kernel refuses the datapath: in the log, and in CONTROL_REFUSAL_FILE in the
+ * state directory, which `dfwctl status` reads. The verifier's log is stored next to it. */
 
-/* object_open() has failed with `error`. Without a word of the verifier nothing is done. */
+/* Call it after object_open() has failed with `error`. Does nothing without a load log. */
 void refusal_tell(const struct dfwd *d, int error);
-/* Whether a start that failed with `error` failed by such a refusal, and the next one will, too. */
+/* Whether the start failed by a refusal that will also stop the next start. */
 bool refusal_lasts(const struct dfwd *d, int error);
-/* The datapath is loaded: the files go. */
+/* Removes the files, once the datapath is loaded. */
 void refusal_forget(const struct dfwd *d);
 
 #endif

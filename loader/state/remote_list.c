@@ -23,7 +23,7 @@ static void clear_port(struct remote_port *port)
 	free(port->own);
 }
 
-/* The texts of the tags go from the spec to the port. */
+/* Moves ownership of the tags' strings from the spec to the vport. */
 static int take_spec(struct remote_port *port, struct vport_spec *spec)
 {
 	port->tags = calloc(spec->nr_tags + 1, sizeof(*port->tags));
@@ -75,9 +75,8 @@ void remote_ports_free(struct remote_ports *remote)
 	*remote = (struct remote_ports){};
 }
 
-/* What no dfwd would say of a port comes from a host that is not what it should be. It is left out,
- * and holds up nobody else's: else one such host would keep all others from hearing of each
- * other. */
+/* An invalid entry comes from a faulty host. Only that entry is skipped: otherwise one such host
+ * would keep all others from learning each other's vports. */
 int remote_ports_read(json_t *json, struct remote_ports *remote)
 {
 	const json_t *entry;
@@ -110,7 +109,7 @@ static const char *file_path(const struct dfwd *d, char *path)
 	return path;
 }
 
-/* A failure costs the next start: it would begin without what is new. */
+/* A failure affects only the next start, which would use an outdated list. */
 void remote_ports_save(const struct dfwd *d)
 {
 	_cleanup_json_ json_t *json = json_pack("{s:O}", "vports", d->remote.json);
@@ -199,10 +198,10 @@ static bool has_given(const struct remote_port *port, const struct dfw_addr *add
 	return false;
 }
 
-/* Members of a share group may have the same address, and so have for a moment two VMs between
- * which a learned one moves. To a policy it is the first one's, of this host before others. The
- * rest stays the port's: without it keepalived's VMs would not hear each other, and neither would
- * give the address up. */
+/* Members of a share group may have the same address. So may two VMs, briefly, while a learned
+ * address moves between them. The policy assigns it to the first vport, local ones first. The other
+ * vport keeps its other addresses. Without them, keepalived's VMs could not hear each other, and
+ * neither would give up the address. */
 static void leave_claimed(struct remote_ports *remote, size_t index, const struct claims *claims)
 {
 	struct remote_port *port = &remote->list[index];

@@ -17,55 +17,54 @@ struct vport_spec;
 
 #define REMOTE_HOST_LEN 64
 
-/* A port of another host: what groups of the policy want to know of it. */
+/* Another host's vport, with the fields that the policy's groups need. */
 struct remote_port {
 	char name[DFW_PORT_NAME_LEN];
 	char host[REMOTE_HOST_LEN];
 	uint8_t uuid[16];
 	char share[DFW_PORT_NAME_LEN];
-	bool ended; /* its last owner has removed it, and `host` is about to hear of that */
-	struct policy_tag *tags; /* owned, and their texts */
+	bool ended;		 /* its last owner has removed it; `host` does not know yet */
+	struct policy_tag *tags; /* owned, with their strings */
 	size_t nr_tags;
 	struct dfw_addr *addresses; /* owned; the learned ones last */
 	size_t nr_addresses;
 	size_t nr_learned;
 	struct policy_prefix *prefixes; /* owned */
 	size_t nr_prefixes;
-	struct dfw_addr *own; /* owned: those that no other port has, see remote_ports_append */
+	struct dfw_addr *own; /* owned; addresses unique to it, see remote_ports_append */
 	size_t nr_own;
 };
 
-/* All of them, as dfwsyncd told last; kept in remote-vports.json, so that groups mean the same
- * while it is away. */
+/* The last list from dfwsyncd. It is saved in remote-vports.json, so that groups keep their meaning
+ * while dfwsyncd is down. */
 struct remote_ports {
 	struct remote_port *list;
 	size_t nr;
-	json_t *json; /* what the list was made from */
+	json_t *json; /* the source of the list */
 };
 
 /* Reads the file. Errors are logged. */
 int remote_ports_restore(struct dfwd *d);
 void remote_ports_free(struct remote_ports *remote);
-/* Writes it. */
+/* Writes the file. */
 void remote_ports_save(const struct dfwd *d);
-/* Makes the list from what dfwsyncd tells. Errors are logged. */
+/* Builds the list from dfwsyncd's JSON. Errors are logged. */
 int remote_ports_read(json_t *json, struct remote_ports *remote);
 
-/* Adds them to the ports that a policy is compiled for, of which there are *nr and room for
- * remote.nr more. A port whose name or given address a port of this host has is left out. An
- * address that it has learned, or has with a share group, is left out alone. */
+/* Appends the remote vports to the *nr local ones; `ports` needs space for remote.nr more. Omits a
+ * vport whose name or given address a local vport has. If the conflicting address is learned or
+ * shared, omits only that address. */
 int remote_ports_append(struct dfwd *d, struct policy_vport *ports, size_t *nr);
 
-/* The port of another host that was given the address, or NULL. `uuid`: not this one, which may be
- * on its way to us. */
+/* Returns the remote vport that was given the address, or NULL. Skips the vport `uuid`, which may
+ * be moving here. */
 const struct remote_port *remote_ports_owner(const struct dfwd *d, const struct dfw_addr *address,
 					     const uint8_t uuid[16]);
 
-/* Logs and returns -EEXIST when a port of another host has the name. */
+/* Returns -EEXIST (logged) if a remote vport has the name. */
 int remote_ports_conflict(const struct dfwd *d, const struct vport_spec *spec);
 
-/* The spec is to be the port of its name of another host. Logs and returns -EINVAL when there is
- * none. */
+/* Gives the spec the uuid of the remote vport of that name. -EINVAL (logged): there is none. */
 int remote_ports_adopt(const struct dfwd *d, struct vport_spec *spec);
 
 #endif

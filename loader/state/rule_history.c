@@ -17,10 +17,10 @@
 #include "view.h"
 #include "view_pins.h"
 
-#define ROUND_SECONDS 300 /* for a look at all vports */
+#define ROUND_SECONDS 300 /* to read all vports once */
 #define MOST_ENTRIES  (2 * (DFW_MAX_RULES + 1))
 
-/* What is known of a rule in one direction. Times are of 1970, in ms; 0: never. */
+/* The counts of a rule in one direction. Times are ms since 1970; 0: never. */
 struct counts {
 	uint64_t packets;
 	uint64_t bytes;
@@ -30,20 +30,20 @@ struct counts {
 
 struct entry {
 	struct dfw_rule_total_key rule;
-	int64_t since;	    /* the rule is there */
-	struct counts gone; /* what the kernel does not know any more */
-	struct counts now;  /* what it knew in the last round: lost when the machine starts again */
-	struct counts coming; /* of the round that goes on */
+	int64_t since;	      /* when the rule appeared */
+	struct counts gone;   /* counts that the kernel no longer has */
+	struct counts now;    /* the kernel's counts in the last round; a reboot clears them */
+	struct counts coming; /* sum of the current round */
 	bool wanted;	      /* see forget_former() */
 };
 
 static struct {
 	bool open;
 	struct entry *entries;
-	uint32_t *places; /* a hash table of their numbers, from 1; twice as large as `room` */
+	uint32_t *places; /* hash table of entry numbers, from 1; twice as large as `room` */
 	size_t nr;
 	size_t room;
-	size_t next;	    /* index of the port to look at */
+	size_t next;	    /* index of the next vport to read */
 	unsigned int pause; /* seconds until the next round */
 	bool unsaved;
 } history;
@@ -56,7 +56,7 @@ static int64_t now_ms(void)
 	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* Where the rule's number is in `places`, or would be: 0 is a free one. */
+/* Returns the rule's cell in `places`, or the free cell (0) where it belongs. */
 static uint32_t *place_of(const struct dfw_rule_total_key *rule)
 {
 	size_t i = (rule->rule * 0x9e3779b1U) ^ rule->direction;
@@ -209,7 +209,7 @@ static int look_at_total(const void *key, const void *value, void *data)
 	return 0;
 }
 
-/* By its own maps: a port that is about to go is in force no more. */
+/* Uses the vport's pins, since a vport that is being removed is not in the active revision. */
 static void look_at(const struct dfwd *d, const struct port *port, take_counts *take)
 {
 	struct look look = {.take = take, .now_ns = monotonic_ns(), .now_ms = now_ms()};
@@ -249,7 +249,7 @@ static void begin_round(void)
 	history.next = 0;
 }
 
-/* Rules that no vport has are there, too. */
+/* Keeps an entry for each rule of the policy, even if no vport has the rule. */
 static void want_rules(struct dfwd *d)
 {
 	struct policy_rule rule;
@@ -264,8 +264,8 @@ static void want_rules(struct dfwd *d)
 		}
 }
 
-/* Rules of former policies are kept for a policy that has them again, until they take the room of
- * the present one's. */
+/* Rules of former policies are kept in case they return, until the current policy needs the
+ * space. */
 static void forget_former(void)
 {
 	size_t kept = 0;
@@ -346,7 +346,7 @@ void rule_history_open(struct dfwd *d)
 		entry->since = json_number(rule, "since");
 		entry->gone = read_counts(json_object_get(rule, "gone"));
 		entry->now = read_counts(json_object_get(rule, "now"));
-		/* The kernel has begun to count anew. */
+		/* The kernel's counts have restarted from zero. */
 		if (!d->object.adopted) {
 			add(&entry->gone, &entry->now);
 			entry->now = (struct counts){};

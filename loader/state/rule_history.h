@@ -3,22 +3,22 @@
 #define DFW_LOADER_RULE_HISTORY_H
 
 /*
- * Hits of rules that the kernel does not know any more: of vports that have gone, and from before
- * the machine was started. The file lib/control.h names has them, and since when each rule is
- * there. It is at most some minutes behind; what a crash of the machine loses is no more than that.
+ * Rule hits that the kernel no longer has: those of removed vports, and those from before a reboot.
+ * CONTROL_RULE_HITS_FILE stores them, and the time when each rule appeared. The file lags by a few
+ * minutes at most, so a crash of the machine loses no more than that.
  */
 
 struct dfwd;
 struct port;
 
-/* Reads the file, once the policy and the vports are there. Errors are logged, and begin a new
- * one. */
+/* Reads the file. Call it once the policy and vports exist. After an error, which is logged, the
+ * history starts empty. */
 void rule_history_open(struct dfwd *d);
-/* Each second: looks at some vports, and writes the file when it has seen them all. */
+/* Called each second. Reads some vports, and writes the file after a full round. */
 void rule_history_tick(struct dfwd *d);
-/* The port's maps are about to go. */
+/* Saves a vport's hits before its maps are removed. */
 void rule_history_take(struct dfwd *d, const struct port *port);
-/* Looks at all vports once more, and writes the file: the kernel may forget. */
+/* Reads all vports and writes the file now, before the kernel may lose the counts. */
 void rule_history_settle(struct dfwd *d);
 void rule_history_close(struct dfwd *d);
 

@@ -4,8 +4,8 @@
 
 #include <jansson.h>
 
-/* Reads a list that dfwd keeps as JSON. -ENOENT: there is none; -EBADMSG: it is no JSON. All but
- * the first are logged, with the place. */
+/* Reads a JSON state file. -ENOENT: it is missing; -EBADMSG: it is not JSON. All errors but -ENOENT
+ * are logged. */
 int state_file_read(const char *path, json_t **json);
 
 #endif

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What happens, as JSON, for whoever subscribes to events.sock or exports.sock: see dfwd(8),
- * EVENTS. */
+/* Publishes events as JSON on events.sock and exports.sock: see dfwd(8), EVENTS. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,17 +14,17 @@
 #include "listener.h"
 #include "log.h"
 
-#define QUEUE_BYTES (4 << 20) /* of each subscriber */
+#define QUEUE_BYTES (4 << 20) /* per subscriber */
 
 struct publisher {
 	const char *file; /* in the run directory */
 	int socket;	  /* nanomsg's */
-	/* of what was published: a subscriber sees by gaps what he was too slow for */
+	/* Numbers the events, so that a slow subscriber sees its losses as gaps. */
 	uint64_t sequence;
 };
 
-/* Exporters want to know how flows ended. They have a socket of their own, since the begin of each
- * flow costs the datapath more than the flow. */
+/* Exporters need only the ends of flows. They have their own socket, since an event for a new flow
+ * costs the datapath more than the flow itself. */
 static struct publisher all = {"events.sock", -1, 0}, ends = {"exports.sock", -1, 0};
 
 static bool is_subscribed(const struct publisher *publisher)
@@ -33,8 +32,7 @@ static bool is_subscribed(const struct publisher *publisher)
 	return nn_get_statistic(publisher->socket, NN_STAT_CURRENT_CONNECTIONS) > 0;
 }
 
-/* `text` begins with the topic. A slow subscriber's queue does not hold anybody up: what does not
- * fit is not sent to him. */
+/* `text` begins with the topic. Never blocks: a subscriber whose queue is full misses the event. */
 static void publish(const struct publisher *publisher, const char *text, size_t bytes)
 {
 	if (nn_send(publisher->socket, text, bytes, NN_DONTWAIT) < 0 && errno != EAGAIN)

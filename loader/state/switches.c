@@ -7,10 +7,9 @@
 #include "switches.h"
 #include "view_pins.h"
 
-#define ANSWER_NS 3000000000ULL /* what dfwsyncd has to say whether a new port is the cluster's */
+#define ANSWER_NS 3000000000ULL /* time for dfwsyncd to name a new vport's owner */
 
-/* In place, and at once: one word changes. Only the bank in force is asked; what comes into force
- * after it takes the switches over (stage.c). */
+/* Changes the active bank's config in place. The next revision inherits the switches (stage.c). */
 int switches_write(struct dfwd *d, struct port *port, const struct dfw_port_config *next)
 {
 	_cleanup_close_ int map = port_open_map(&d->object, port, "config");

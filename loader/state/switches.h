@@ -6,8 +6,8 @@
 
 #include <dfw/port.h>
 
-/* Switches of a port in force (DFW_PORT_HELD, ...): one word of its config changes, at once, and no
- * revision is made. */
+/* Switches of an active vport (DFW_PORT_HELD, ...). A switch changes one word of the config
+ * immediately, without a revision. */
 
 struct dfwd;
 struct port;
@@ -16,11 +16,11 @@ struct port;
 int switches_set(struct dfwd *d, struct port *port, uint32_t on, uint32_t off);
 int switches_write(struct dfwd *d, struct port *port, const struct dfw_port_config *next);
 
-/* In a cluster a port that is new here may be one that runs elsewhere: it is held until dfwsyncd
- * has looked, but not for long. */
+/* In a cluster, a new vport may still run on another host. Holds it until dfwsyncd has checked,
+ * with a short timeout. */
 void switches_hold_new(struct dfwd *d, struct port *port);
 
-/* Whether other packets of its flows pass elsewhere, as its spec says. */
+/* Sets DFW_PORT_SHARED if the spec names a share group, and clears it otherwise. */
 int switches_share(struct dfwd *d, struct port *port);
 
 #endif

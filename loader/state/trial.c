@@ -9,7 +9,7 @@
 
 #define BOOT_ID	     "/proc/sys/kernel/random/boot_id"
 #define MOST_SECONDS 86400
-/* Clocks of hosts may differ by so much before one of them takes a trial for over. */
+/* Seconds of clock skew between hosts that do not end a trial. */
 #define CLOCKS_DIFFER 30
 
 uint64_t boot_ms(void)
@@ -40,7 +40,7 @@ static char *boot_name(void)
 	return text;
 }
 
-/* Seconds since it was applied somewhere in the cluster; 0 where that was here. */
+/* Seconds since the bundle was applied elsewhere in the cluster; 0 if it was applied here. */
 static json_int_t age(const json_t *bundle)
 {
 	const char *text = json_text(bundle, "applied_at");
@@ -82,7 +82,7 @@ uint64_t trial_until_ms(const json_t *bundle)
 		       : 0;
 }
 
-/* A clock that was set back to before the trial began tells nothing: it is over. */
+/* A clock that was set back to before the trial began is useless, so the trial counts as over. */
 static uint64_t resume_by_day(const json_t *trial)
 {
 	json_int_t left = json_number(trial, "until") - time(NULL);

@@ -9,23 +9,23 @@
 #include <jansson.h>
 
 /*
- * The end of a policy on trial, in the "confirm" of its bundle. Each host keeps its own: {"boot",
- * "boot_ms"}, the boot and its clock (CLOCK_BOOTTIME), which nobody sets, and {"until"}, the time
- * of day, which holds after another boot.
+ * The deadline of a policy on trial, stored under "confirm" in its bundle. Each host keeps its own.
+ * "boot" and "boot_ms" give it by the boot id and CLOCK_BOOTTIME, which cannot be set. "until"
+ * gives the time of day, for use after a reboot.
  */
 
-/* Milliseconds since the boot, also those that the host slept. */
+/* Milliseconds since boot, including time in suspend. */
 uint64_t boot_ms(void);
 /* "2026-12-21T08:00:00Z" */
 const char *time_text(time_t time, char text[32]);
 
-/* The bundle of a generation that comes to this host now: the same one, or a copy that says when
- * its trial ends here. One that comes long after it was applied, since the host was away, has
- * ended. A new reference; NULL: no memory, or "confirm" is no trial. */
+/* Returns a copy of a newly arrived bundle, with the local deadline if it is on trial. If the
+ * bundle arrives long after it was applied, because this host was away, the trial is marked as
+ * ended. NULL: no memory, or "confirm" is invalid. */
 json_t *trial_begin(const json_t *bundle);
-/* When the trial of such a bundle ends, by boot_ms(); 0: it is on no trial (any more). */
+/* Returns the deadline of such a bundle, by boot_ms(); 0: it is not on trial. */
 uint64_t trial_until_ms(const json_t *bundle);
-/* The same after a start of dfwd, perhaps after another boot; 1 when it is over. */
+/* Like trial_until_ms, after a restart or a reboot. Returns 1 if the deadline has passed. */
 uint64_t trial_resume_ms(const json_t *saved);
 static inline uint64_t trial_seconds_left(uint64_t until_ms)
 {
@@ -33,7 +33,7 @@ static inline uint64_t trial_seconds_left(uint64_t until_ms)
 
 	return until_ms > now ? (until_ms - now + 999) / 1000 : 0;
 }
-/* Notes that nobody has confirmed it. */
+/* Records that the trial ended unconfirmed. */
 void trial_end(json_t *saved);
 
 #endif

@@ -6,29 +6,30 @@
 
 #include "loader/kernel/port.h"
 
-/* The ports as they shall be: what a change is compiled from, and what vports.json will say. */
+/* The vports as they will be after a change: the input of the compiler and of vports.json. */
 
 struct dfwd;
 
 struct wanted_port {
-	struct port *port; /* may be NULL until commit, for a port that is being made */
+	struct port *port; /* for a new vport, may be NULL until the commit */
 	const struct vport_spec *spec;
-	/* owned: the port's own from the commit on; `spec` is the same then */
+	/* Owned until the commit gives it to the vport. If set, `spec` points to it. */
 	struct vport_spec *next;
 };
 
 void wanted_free(struct wanted_port *wanted, size_t nr);
 
-/* The ports as they are, for revision_prepare: with `spec` in the place of the port's when
- * `changed` is not NULL, added when `changed` is NULL and `spec` is not, and without `changed` when
- * `spec` is NULL. *index is that of `spec`. Returns NULL without memory. */
+/* Lists the current vports for revision_prepare, with at most one change:
+ *   - `changed` and `spec` are set: `spec` replaces the spec of `changed`
+ *   - only `spec` is set: it is added
+ *   - only `changed` is set: it is omitted
+ * *index gets the position of `spec`. Returns NULL without memory. */
 struct wanted_port *wanted_list(const struct dfwd *d, const struct port *changed,
 				const struct vport_spec *spec, size_t *nr, size_t *index);
-/* The spec that the port of wanted[] shall have, to be changed: a copy of its own. NULL: no
- * memory. */
+/* Returns a private copy of the entry's spec, for the caller to change. NULL: no memory. */
 struct vport_spec *wanted_change(struct wanted_port *wanted);
 
-/* What holds for a port without a policy. */
+/* The profile of a vport without a policy. */
 const struct dfw_profile *profile_default(void);
 
 #endif
