@@ -377,9 +377,9 @@ DFW_STAGE int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
 	return 0;
 }
 
-/* ---- What is known --------------------------------------------------------------------------- */
+/* ---- Stored questions and addresses ---------------------------------------------------------- */
 
-/* Puts what is known of `about`: of a question its port and id, of an address its names. */
+/* Stores an entry for `about`: a question with its port and id, or an address with its names. */
 DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
@@ -412,7 +412,7 @@ DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 por
 	return 0;
 }
 
-/* Has the VM asked that from that port? */
+/* Has the VM asked for this name, from this port and with this id? */
 DFW_STAGE bool dns_asked(const struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
 {
 	const struct dfw_port_config *config;
@@ -429,8 +429,7 @@ DFW_STAGE bool dns_asked(const struct packet *p, const struct dfw_addr *about, _
 	return entry && !flow_expired(config, &entry->flow, p->now_ns);
 }
 
-/* Looks whether a segment, which its tracker has yet to see, begins with a message: then
- * p->named_port is 1. */
+/* Sets p->named_port to 1 if the segment begins with a message. Call it before the tracker. */
 DFW_STAGE int dns_begins(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
 {
 	__u32 offset, bytes, end = 0;
@@ -450,8 +449,8 @@ DFW_STAGE int dns_begins(context_t *ctx, struct packet *p, struct dfw_flow_entry
 	return 0;
 }
 
-/* Where the next message of a segment is, of which p->named_port - 1 bytes are read: its offset in
- * the frame, and its bytes. 0: there is none. */
+/* Returns the frame offset of the segment's next message and its length in `bytes`, or 0 if there
+ * is none. p->named_port - 1 bytes of the segment are parsed already. */
 static __always_inline __u32 dns_next(context_t *ctx, struct packet *p, __u32 *bytes)
 {
 	__u32 at = p->named_port, offset = p->l4_offset + p->tcp_header_bytes + at - 1;
@@ -514,7 +513,7 @@ DFW_STAGE int dns_look(context_t *ctx, struct packet *p)
 	return 0;
 }
 
-/* The same of all messages in the packet, which passes. */
+/* Calls dns_look for each message of a packet that passes. */
 static __always_inline void dns_look_all(context_t *ctx, struct packet *p)
 {
 	if (p->rule_direction != DFW_OUT || p->flags & PACKET_QUIET)
@@ -526,8 +525,8 @@ static __always_inline void dns_look_all(context_t *ctx, struct packet *p)
 
 /* ---- Deciding by names ----------------------------------------------------------------------- */
 
-/* Puts name number `i` of the packet's remote address into its place, which dns_unname undoes.
- * False: it has none that the policy asks for. */
+/* Replaces the packet's remote address by its name number `i`, and saves the address in p->named.
+ * Returns false if the address has no such name in the policy. */
 DFW_STAGE bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
 {
 	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
@@ -557,8 +556,8 @@ DFW_STAGE bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
 	return true;
 }
 
-/* The slot of the first rule of all that decide the packet by a name of its remote address, or
- * `slot`, which decides it by the address itself. */
+/* Classifies the packet by each name of its remote address. Returns the lowest slot among those
+ * results and `slot`, the result for the address itself. */
 static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32 own, int slot)
 {
 	for (__u32 i = 0; i < DNS_NAMES; i++) {
@@ -574,7 +573,7 @@ static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32
 	return slot;
 }
 
-/* As classify, with what the VM has learnt of names. */
+/* Like classify, but also uses the names that the VM has resolved. */
 static __always_inline int classify_named(struct packet *p, const struct dfw_port_config *config,
 					  __u32 own)
 {

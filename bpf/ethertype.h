@@ -22,7 +22,7 @@ DFW_STAGE int decide_ethertype(context_t *ctx, struct packet *p)
 	wanted = p->ethertype;
 	reason = DFW_REASON_ETHERTYPE;
 	if (wanted < ETH_P_802_3_MIN) {
-		__u8 access[2]; /* points: of the destination, of the source */
+		__u8 access[2]; /* service access points: destination, source */
 
 		reason = DFW_REASON_LLC;
 		wanted = DFW_ETHERTYPE_LLC;

@@ -5,24 +5,21 @@
 #include "track.h"
 
 /*
- * Expected flows. Some protocols go on between the same two ends in a flow that nobody has opened:
- * a TFTP server answers a request from a port of its own (RFC 1350 4). Where the rule that allowed
- * the request names the protocol (`service tftp`: enum dfw_helper), the request leaves an
- * expectation: an entry among the half-open flows whose key is that of the flow to come, but for
- * the port that is not known yet, which is 0, and with DFW_KEY_EXPECTED in its VLAN.
+ * Expected flows. Some protocols continue in a second flow between the same two hosts: a TFTP
+ * server answers from a new port (RFC 1350 4). If the rule that allowed the request names the
+ * protocol (`service tftp`: enum dfw_helper), the request leaves an expectation in `half_open`. Its
+ * key is that of the expected flow, with 0 for the unknown port and DFW_KEY_EXPECTED in the VLAN.
  *
  * Invariants:
- *   - An expectation lets one flow begin, between the two addresses of the request and to the port
- *     that asked. It gives way and expires as a half-open flow does.
- *   - Its initiator is that of the flow to come: who asked a TFTP server, so that the first packet
- *     is an answer; who connects, of FTP.
- *   - It is allowed as long as the request is: whenever it is decided anew, the port that the
- *     request has asked stands for the one that was taken. The flow knows that port and its helper,
- *     on other hosts, too.
+ *   - An expectation admits one flow, between the request's two addresses and to the port that
+ *     asked. It is evicted and expires like a half-open flow.
+ *   - It has the initiator of the expected flow. For TFTP that is the client, so the first packet
+ *     is an answer. For FTP it is the end that connects.
+ *   - The expected flow is allowed as long as the request is: revalidation uses the request's port
+ *     in place of the flow's own. The flow carries that port and its helper, also to other hosts.
  */
 
-/* Puts what stands for the port of the responder, who is to send the first packet, into the key of
- * an expectation. */
+/* Turns a flow's key into an expectation's. `responder` is the end that will send first. */
 static __always_inline void expectation_key(struct dfw_flow_key *key, __u32 responder)
 {
 	if (responder == DFW_OUT)
@@ -32,7 +29,7 @@ static __always_inline void expectation_key(struct dfw_flow_key *key, __u32 resp
 	key->vlan |= DFW_KEY_EXPECTED;
 }
 
-/* The half-open flow of a helper, to be put. */
+/* Initializes a helper's entry for `half_open`. */
 static __always_inline void expect_fill(const struct packet *p, struct dfw_flow *flow,
 					__u32 initiator, __u32 rule, __u32 helper, __u32 asked_port)
 {
@@ -47,8 +44,8 @@ static __always_inline void expect_fill(const struct packet *p, struct dfw_flow 
 	flow->legs[DFW_ORIG].asked_port = asked_port;
 }
 
-/* The packet, which passes, goes to the port of a TFTP server: its answer may come from another.
- * Without room there is no expectation, and the request will be said again. */
+/* Expects the answer to a TFTP request from any port of the server. If the insert fails, the client
+ * will repeat its request. */
 DFW_STAGE int expect_answer(struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
@@ -68,8 +65,8 @@ DFW_STAGE int expect_answer(struct packet *p)
 	return 0;
 }
 
-/* Does an expectation wait for a packet of that key, sent in that direction? Its entry, or NULL.
- * `key` becomes its key. */
+/* Returns the expectation for `key` in the packet's direction, or NULL. `key` becomes the
+ * expectation's key. */
 static __always_inline struct dfw_flow_entry *expectation_find(const struct packet *p,
 							       const struct dfw_port_config *config,
 							       struct dfw_flow_key *key,
@@ -83,7 +80,7 @@ static __always_inline struct dfw_flow_entry *expectation_find(const struct pack
 	return entry && !flow_expired(config, &entry->flow, p->now_ns) ? entry : NULL;
 }
 
-/* Is the packet, which has no flow, one that an expectation waits for? */
+/* Does an expectation match this packet, which has no flow? */
 DFW_STAGE bool expected(const struct packet *p)
 {
 	const struct dfw_port_config *config;
@@ -97,7 +94,7 @@ DFW_STAGE bool expected(const struct packet *p)
 	return config && expectation_find(p, config, &key, &hash);
 }
 
-/* The same; then its flow has begun, and is yet to be decided. */
+/* Like `expected`, and begins the flow on a match. The rules have yet to decide the flow. */
 DFW_STAGE bool expected_begin(struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry(), *entry;

@@ -6,18 +6,17 @@
 
 /*
  * Fragments, without reassembly. The first fragment holds the transport header (RFC 1858, RFC 7112)
- * and is decided like a whole packet; what it was allowed, its datagram's other fragments are. One
- * that comes before it, that overlaps (RFC 5722; read for IPv4 alike) or does not fit, drops.
+ * and is decided like a whole packet. The datagram's other fragments share its verdict. A fragment
+ * drops if it arrives before the first, overlaps another (RFC 5722, applied to IPv4 too) or does
+ * not fit.
  *
- * Invariant of a record: its ranges are disjoint; what overlaps poisons it, and nothing of the
- * datagram passes any more. An exact copy of a fragment drops alone: the network may have doubled
- * it (RFC 8200 4.5).
+ * Invariant: a record's ranges are disjoint. An overlap poisons the record, and the rest of the
+ * datagram drops. An exact duplicate drops alone: the network may have made it (RFC 8200 4.5).
  *
- * Once all of a datagram has passed, its identification is free for the next (RFC 791 2.3). That
- * lets nothing in that no rule allows: the next begins with a first fragment of its own, which is
- * decided anew, and what follows belongs to that. Each first fragment holds a whole transport
- * header, so whatever a receiver that lacks a part of the former datagram puts together of both
- * (RFC 4963), its ports are some that were allowed.
+ * Once a whole datagram has passed, its identification may be reused (RFC 791 2.3). This is safe:
+ * the next datagram has its own first fragment, which is decided again. A receiver may mix
+ * fragments of the two datagrams (RFC 4963). But each first fragment holds a whole transport
+ * header, so the mixture has allowed ports.
  */
 
 static __always_inline void fragment_key(struct packet *p, struct dfw_fragment_key *key)
@@ -26,14 +25,12 @@ static __always_inline void fragment_key(struct packet *p, struct dfw_fragment_k
 	key->destination = *packet_destination(p);
 	key->id = p->fragment_id;
 	key->vlan = p->key.vlan;
-	/* RFC 8200 4.5: it is no part of IPv6's key, and what later fragments say of it does not
-	 * count. */
+	/* RFC 8200 4.5: IPv6's key has no protocol, and that of later fragments is ignored. */
 	key->protocol = p->flags & PACKET_V6 ? 0 : p->key.protocol;
 	key->direction = p->direction;
 }
 
-/* Of a later fragment's headers, what its datagram's length does not count: the IPv6 header and the
- * fragment's. */
+/* The IPv6 header and the fragment header, which the datagram's length does not include. */
 #define IP6_LATER_BYTES 48
 
 /* Checks that need no memory: lengths (RFC 791 3.2, RFC 8200 4.5) and the end of the datagram. */
@@ -45,8 +42,8 @@ static __always_inline int fragment_sane(const struct packet *p)
 		return DFW_REASON_FRAGMENT;
 	if (p->flags & PACKET_MORE_FRAGMENTS && p->l4_bytes & 7)
 		return DFW_REASON_FRAGMENT;
-	/* No datagram is longer than its field can say: IPv4's tells of the header, too, and IPv6's
-	 * of what lies between the IPv6 header and the fragment's. */
+	/* The datagram must fit its length field. IPv4's field includes the header. IPv6's includes
+	 * the extension headers before the fragment header. */
 	if (p->flags & PACKET_V6)
 		headers -= IP6_LATER_BYTES;
 	if (p->flags & PACKET_FRAGMENT_LATER && headers + p->fragment_offset + p->l4_bytes > 65535)
@@ -70,8 +67,7 @@ static __always_inline __u16 fragment_first_end(const struct packet *p)
 	return (p->fragment_offset + p->l4_bytes) / 8;
 }
 
-/* Has all of the datagram passed? Asked without its lock, too: ranges only grow, so it is never
- * true too early. */
+/* Has the whole datagram passed? Safe without the lock: ranges only grow. */
 DFW_STAGE bool fragment_whole(const struct dfw_fragment *record)
 {
 	__u32 seen = 0;
@@ -83,7 +79,7 @@ DFW_STAGE bool fragment_whole(const struct dfw_fragment *record)
 	return seen == record->last_end;
 }
 
-/* Is the first fragment a copy of one that was seen? Asked before it is decided. */
+/* Refuses a second first fragment of a datagram. Runs before the fragment is decided. */
 DFW_STAGE int fragment_first_seen(struct packet *p)
 {
 	struct dfw_fragment_key key = {};
@@ -99,15 +95,15 @@ DFW_STAGE int fragment_first_seen(struct packet *p)
 	record = fragment_find(p, inner, &key);
 	if (!record || fragment_whole(record))
 		return STAGE_PASS;
-	/* Another first fragment could name other ports for what follows. */
+	/* A different first fragment could give the later ones other ports. */
 	if (record->ranges[0].end != fragment_first_end(p))
 		record->poisoned = 1;
 	return DFW_REASON_FRAGMENT_OVERLAP;
 }
 
-/* What is older than that is forgotten, first the oldest, until there is room: 30 s, 0.9 s, 29 ms,
- * all. So a flood of first fragments pushes out the oldest, and each of them pays for a small part
- * of a look at all. */
+/* A full map evicts records by age, in steps, until it has space: 30 s, 0.9 s, 29 ms, all. So a
+ * flood of first fragments evicts the oldest records, and many fragments share the cost of one
+ * scan. */
 #define FRAGMENT_AGES 4
 #define FRAGMENT_AGE(step) \
 	((step) + 1 < FRAGMENT_AGES ? DFW_FRAGMENT_SECONDS * NS_PER_SECOND >> 5 * (step) : 0)
@@ -135,7 +131,7 @@ DFW_STAGE int fragments_forget(struct packet *p, __u64 before_ns)
 	return 0;
 }
 
-/* Remembers what the first fragment, which passed, allows. TRACK_FULL: there is no room. */
+/* Records a first fragment that has passed. Returns TRACK_FULL if the map is full. */
 DFW_STAGE int fragment_begin(struct packet *p)
 {
 	struct dfw_fragment_key key = {};
@@ -172,8 +168,8 @@ enum fragment_fit {
 	FRAGMENT_OVERLAPS,
 };
 
-/* How does a range lie beside those that have passed? `last`: the datagram ends with it. A stage:
- * its caller goes on the same way from each of its steps. */
+/* Compares a range with those that have passed. `last`: the datagram ends with it. It is a stage,
+ * so that the verifier does not check the caller again for each loop count. */
 DFW_STAGE int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32 end, bool last)
 {
 	__u32 most = last ? end : 65535;
@@ -183,8 +179,7 @@ DFW_STAGE int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32
 	for (int i = 0; i < DFW_FRAGMENT_RANGES && i < record->nr_ranges; i++) {
 		__u32 its_begin = record->ranges[i].begin, its_end = record->ranges[i].end;
 
-		/* One branch for each of the three. Offsets are 16 bits, so a difference has its
-		 * top bit if it is below 0. */
+		/* One branch per test. Offsets have 16 bits: a negative difference sets bit 31. */
 		if (!((begin ^ its_begin) | (end ^ its_end)))
 			return FRAGMENT_COPY;
 		if ((begin - its_end) & (its_begin - end) & 1U << 31)
@@ -196,7 +191,7 @@ DFW_STAGE int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32
 								    : FRAGMENT_FITS;
 }
 
-/* Takes the range of a later fragment into the record, whose lock is held. */
+/* Adds the range of a later fragment to the locked record. */
 DFW_STAGE int fragment_take(struct dfw_fragment *record, const struct packet *p)
 {
 	__u32 begin, end, place;
@@ -208,7 +203,7 @@ DFW_STAGE int fragment_take(struct dfw_fragment *record, const struct packet *p)
 	begin = p->fragment_offset / 8;
 	end = (p->fragment_offset + p->l4_bytes + 7) / 8;
 	last = !(p->flags & PACKET_MORE_FRAGMENTS);
-	/* What comes when all is there is a copy, or the next datagram's and ahead of its first. */
+	/* A fragment of a complete datagram is a duplicate, or an early part of the next one. */
 	if (record->poisoned || fragment_whole(record))
 		return DFW_REASON_FRAGMENT_OVERLAP;
 	fit = fragment_fit(record, begin, end, last);
@@ -217,8 +212,7 @@ DFW_STAGE int fragment_take(struct dfw_fragment *record, const struct packet *p)
 	if (fit != FRAGMENT_FITS)
 		goto poison;
 	for (int i = 0; i < DFW_FRAGMENT_RANGES && i < record->nr_ranges; i++) {
-		/* Neighbours melt into one range, so that datagrams in order, or in the reverse,
-		 * need only one. */
+		/* Merge adjacent ranges: fragments in order or in reverse order need only one. */
 		if (record->ranges[i].end == begin && i != 0) {
 			record->ranges[i].end = end;
 			goto taken;
@@ -244,8 +238,7 @@ poison:
 	return DFW_REASON_FRAGMENT_OVERLAP;
 }
 
-/* The segment that the fragment goes on with: its part of the numbers, and the FIN, if the datagram
- * has one and ends here. */
+/* Describes the fragment's part of its TCP segment. Only the last fragment gets the FIN. */
 static __always_inline void fragment_segment(const struct packet *p,
 					     const struct dfw_fragment *record,
 					     struct tcp_segment *segment)
@@ -256,8 +249,8 @@ static __always_inline void fragment_segment(const struct packet *p,
 	segment->shared = packet_has_unseen(p);
 }
 
-/* A later fragment. PASSED or a reason to drop; sets p->key and the rule to those of its
- * datagram. */
+/* Decides a later fragment. Returns PASSED or a reason to drop. Sets p->key and the rule from the
+ * datagram's record. */
 DFW_STAGE int fragment_follow(struct packet *p)
 {
 	struct dfw_port_config *config;

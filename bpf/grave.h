@@ -4,12 +4,12 @@
 
 #include "packet.h"
 
-/* What was killed in ports of share groups, see <dfw/grave.h>, and what has ended in ports that
- * adopt connections. Other ports never come here. */
+/* Graves remember flows that were killed in a share group (<dfw/grave.h>), and flows that ended
+ * while their vport adopts connections. Other vports never use them. */
 
 #define LIFE_MOST 0xffffffff
 
-/* The stack is short where flows begin and end. */
+/* Holds the key, because the stack is nearly full where flows begin and end. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, 1);
@@ -36,8 +36,7 @@ static __always_inline bool grave_is_old(const struct dfw_grave *grave, __u64 no
 	return now_ns >= grave->dug_ns + DFW_GRAVE_SECONDS * 1000000000ULL;
 }
 
-/* Buries the flows of that key up to `life`. What is buried already keeps its time, however often
- * it is told. */
+/* Buries the flows of this key up to `life`. A repeated report does not renew the grave. */
 DFW_STAGE int grave_dig(const struct dfw_port_config *config, const struct dfw_flow_key *key,
 			__u32 life, __u64 now_ns)
 {
@@ -52,8 +51,7 @@ DFW_STAGE int grave_dig(const struct dfw_port_config *config, const struct dfw_f
 	return bpf_map_update_elem(&graves, name, &grave, BPF_ANY);
 }
 
-/* The same of a port without a share group, whose flows have one life: it takes less of the
- * stack. */
+/* Like grave_dig, with less stack, for a vport without a share group: `life` is always 0 there. */
 DFW_STAGE int grave_dig_first(const struct dfw_port_config *config, const struct dfw_flow_key *key,
 			      __u64 now_ns)
 {

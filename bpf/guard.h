@@ -6,8 +6,7 @@
 #include "parse.h"
 #include "verdict.h"
 
-/* SpoofGuard: who may say what about addresses. Nothing here makes a flow; what passes, passes by
- * itself. */
+/* SpoofGuard: checks which addresses a packet may use or announce. Nothing here makes a flow. */
 
 enum icmp6_type {
 	ICMP6_MLD_QUERY = 130,
@@ -26,7 +25,7 @@ static __always_inline bool icmp6_is_mld(__u8 type)
 	return (type >= ICMP6_MLD_QUERY && type <= ICMP6_MLD_DONE) || type == ICMP6_MLD2_REPORT;
 }
 
-/* 240.0.0.0/4 is reserved (RFC 1112 4). Some networks use it all the same, and say so. */
+/* 240.0.0.0/4 is reserved (RFC 1112 4). Networks that use it anyway set DFW_PORT_RESERVED. */
 static __always_inline bool address_reserved(const struct dfw_port_config *config,
 					     const struct dfw_addr *addr)
 {
@@ -66,14 +65,14 @@ static __always_inline bool address_never_destination(const struct packet *p,
 	       (!addr_broadcast(addr) && address_reserved(config, addr));
 }
 
-/* Are the port's addresses all that its VM may use? A port that learns begins with none. */
+/* Is the VM restricted to its vport's addresses? A learning vport begins with none. */
 static __always_inline bool guards_addresses(const struct dfw_port_config *config)
 {
 	return (config->nr_addresses || config->profile.flags & DFW_PROFILE_LEARN) &&
 	       config->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
 }
 
-/* RFC 1122 3.3.6: a unicast packet does not come in a frame for a group. */
+/* RFC 1122 3.3.6: a unicast packet must not come in a multicast or broadcast frame. */
 static __always_inline bool cast_to_many(const struct packet *p,
 					 const struct dfw_port_config *config)
 {
@@ -81,9 +80,9 @@ static __always_inline bool cast_to_many(const struct packet *p,
 	       !addr_multicast(&p->key.local) && port_owns(config, &p->key.local);
 }
 
-/* What not even a flow vouches for: such frames, and answers from a group to which the VM has sent
- * (RFC 1122 3.2.1.3). The lane need not ask: it takes no frames for groups, and a flow with a group
- * is never confirmed, as none answers. */
+/* Drops such frames, and packets with a multicast or broadcast source (RFC 1122 3.2.1.3), even if
+ * they match a flow. The lane can skip this check: it takes no multicast frames, and a flow to a
+ * multicast address is never answered, so never confirmed. */
 static __always_inline int guard_groups(const struct packet *p,
 					const struct dfw_port_config *config)
 {
@@ -95,8 +94,8 @@ static __always_inline int guard_groups(const struct packet *p,
 	return STAGE_PASS;
 }
 
-/* Does it speak of a group's members from no address? A bridge that asks has none, and a VM that
- * answers may have none yet (RFC 4541 2.1.1, RFC 3376 4.2.13; RFC 3810 5.2.13). */
+/* Is this IGMP or MLD from the unspecified address? A querying bridge has no address, and a VM may
+ * have none yet (RFC 4541 2.1.1, RFC 3376 4.2.13, RFC 3810 5.2.13). */
 static __always_inline bool membership_from_nobody(struct packet *p)
 {
 	if (!addr_unspecified(packet_source(p)) || !addr_multicast(packet_destination(p)))
@@ -106,8 +105,7 @@ static __always_inline bool membership_from_nobody(struct packet *p)
 		       : p->key.protocol == PROTOCOL_IGMP;
 }
 
-/* Are the packet's addresses such as this port may have? Asked for packets that no flow vouches
- * for. */
+/* Checks the addresses of a packet that has no flow. */
 static __always_inline int guard_addresses(struct packet *p, const struct dfw_port_config *config)
 {
 	const struct dfw_addr *source = packet_source(p), *destination = packet_destination(p);
@@ -130,8 +128,7 @@ static __always_inline int guard_addresses(struct packet *p, const struct dfw_po
 	return STAGE_PASS;
 }
 
-/* The same for a packet that may begin a flow: the VM may be about to take the address that it
- * speaks from. */
+/* Like guard_addresses, for a packet that may begin a flow: the VM may be claiming its source. */
 static __always_inline int guard_new_addresses(struct packet *p,
 					       const struct dfw_port_config *config)
 {
@@ -143,7 +140,7 @@ static __always_inline int guard_new_addresses(struct packet *p,
 	return STAGE_PASS;
 }
 
-/* The same for a flow: what the frame in hand is like does not matter. */
+/* Like guard_addresses, for a flow: ignores the current frame's destination MAC. */
 static __always_inline int guard_flow_addresses(struct packet *p,
 						const struct dfw_port_config *config)
 {
@@ -156,7 +153,7 @@ static __always_inline int guard_flow_addresses(struct packet *p,
 	return reason;
 }
 
-/* Is the packet's local address the port's own, in the sense of rules that name none? */
+/* Does the local address count as the vport's own, for rules that name no local address? */
 static __always_inline bool local_is_own(const struct packet *p,
 					 const struct dfw_port_config *config)
 {
@@ -168,7 +165,7 @@ static __always_inline bool local_is_own(const struct packet *p,
 	return p->flags & PACKET_CLAIMS || port_owns(config, &p->key.local);
 }
 
-/* The VM says by ARP or ND that it has the address. Has it? */
+/* May the VM announce this address by ARP or ND? */
 static __always_inline bool guard_use(struct packet *p, const struct dfw_port_config *config,
 				      const struct dfw_addr *addr)
 {
@@ -180,8 +177,7 @@ static __always_inline bool guard_use(struct packet *p, const struct dfw_port_co
 	if (owned & (OWNED_ALONE | OWNED_TOO))
 		claim_keep(p, addr);
 	else if (!claim(p, addr, DFW_CLAIM_USED))
-		/* Of its own prefix dfwd hears all the same: another port may be given that,
-		 * too. */
+		/* dfwd also hears of addresses in the vport's prefix: it may become shared. */
 		return owned & OWNED_WITHIN;
 	return true;
 }
@@ -240,7 +236,7 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 		if (guard && (!port_owns_mac(config, arp.sender_mac) ||
 			      !port_owns_mac(config, arp.target_mac)))
 			return DFW_REASON_ARP_SPOOF;
-		/* QEMU's names no address; one that does, names the VM's. */
+		/* QEMU's announcement has no address. Any other must name the VM's own. */
 		if (guards_addresses(config) &&
 		    ((!addr_unspecified(&sender) && !port_owns(config, &sender)) ||
 		     (!addr_unspecified(&target) && !port_owns(config, &target))))
@@ -250,7 +246,7 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 
 	if (arp.operation != bpf_htons(ARP_REQUEST) && arp.operation != bpf_htons(ARP_REPLY))
 		return DFW_REASON_ARP;
-	/* The sender cannot be a group, nor can its card, but for a cluster's. */
+	/* The sender's address and MAC must be unicast, except for a server cluster's MAC. */
 	if (!mac_of_station(arp.sender_mac) || (arp.sender_ip[0] & 0xf0) == 224 ||
 	    arp.sender_ip[0] == 127 || address_reserved(config, &sender))
 		return DFW_REASON_ARP;
@@ -259,9 +255,8 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 			return DFW_REASON_ARP;
 		if (guard && !port_owns_mac(config, arp.sender_mac))
 			return DFW_REASON_ARP_SPOOF;
-		/* A probe (RFC 5227 2.1.1) comes from nobody and asks whether the target address is
-		 * free. It claims nothing: the VM that asks may learn that another host has the
-		 * address. */
+		/* A probe (RFC 5227 2.1.1) has no sender address and asks whether the target is
+		 * free. It claims nothing: the VM may learn that another host has the address. */
 		if (addr_unspecified(&sender) ||
 		    arp_ip(arp.sender_ip) == bpf_htonl(DFW_NEUTRAL_IP4)) {
 			if (!guards_addresses(config))
@@ -279,8 +274,7 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 	}
 	if (port_learns(config))
 		question_hear(p, &sender);
-	/* An address that was learned may be another host's, too: the VM must hear of that (RFC
-	 * 5227 2.4). */
+	/* The VM must see conflicts over a learned address (RFC 5227 2.4). */
 	if ((guard && port_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
 	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS && port_owns_alone(config, &sender)))
 		return DFW_REASON_ARP_SPOOF;
@@ -308,7 +302,7 @@ struct nd_walk {
 	__u32 end;
 	int reason;
 	__u8 direction;
-	__u8 unspecified; /* the source address is */
+	__u8 unspecified; /* the source address is :: */
 };
 
 static long nd_option(__u64 index __attribute__((unused)), void *data)
@@ -344,7 +338,7 @@ static long nd_option(__u64 index __attribute__((unused)), void *data)
 	return 0;
 }
 
-/* Are the options well formed, and do they name the right cards? */
+/* Checks the format of the options and the MACs that they name. */
 static __always_inline int nd_options(context_t *ctx, struct packet *p,
 				      const struct dfw_port_config *config, __u32 header,
 				      bool unspecified)
@@ -363,8 +357,8 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 	return walk.reason;
 }
 
-/* Neighbour discovery and MLD. RFC 4861 6.1, 7.1: hop limit 255, code 0, options of length above 0;
- * RFC 6980: never in fragments. STAGE_GO_ON: not of this family, rules decide. */
+/* Checks neighbour discovery and MLD. RFC 4861 6.1 and 7.1 require hop limit 255, code 0 and no
+ * empty option. RFC 6980 forbids fragments. STAGE_GO_ON: the rules decide. */
 DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 {
 	const struct dfw_addr *source, *destination;
@@ -395,7 +389,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND))
 			return STAGE_GO_ON;
 		if (p->direction == DFW_IN) {
-			/* Only routers want to hear reports, which may come from nobody. */
+			/* Only routers need reports, whose source may be unspecified. */
 			if (p->icmp_type != ICMP6_MLD_QUERY &&
 			    config->profile.flags & DFW_PROFILE_GUARD_RA)
 				return DFW_REASON_ND;
@@ -440,8 +434,8 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		if (target.bytes[0] == 0xff)
 			return DFW_REASON_ND;
 	}
-	/* Duplicate detection and router solicitation may come from nobody (RFC 4862 5.4); then
-	 * nobody's card is named. */
+	/* Only duplicate detection and router solicitation may have an unspecified source (RFC 4862
+	 * 5.4). They must then name no MAC. */
 	if (unspecified && p->icmp_type != ICMP6_NEIGHBOUR_SOLICITATION &&
 	    p->icmp_type != ICMP6_ROUTER_SOLICITATION)
 		return DFW_REASON_ND;
@@ -451,8 +445,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 
 	if (p->direction == DFW_OUT && !unspecified && !guard_use(p, config, source))
 		return DFW_REASON_ND_SPOOF;
-	/* Of an address that was learned the VM must hear when others have it, too (RFC 4862
-	 * 5.4.4). */
+	/* The VM must see conflicts over a learned address (RFC 4862 5.4.4). */
 	if (guard && p->direction == DFW_IN && port_owns_alone(config, source))
 		return DFW_REASON_ND_SPOOF;
 
@@ -464,15 +457,15 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 			return DFW_REASON_ND;
 		break;
 	case ICMP6_ROUTER_SOLICITATION:
-		/* Only routers want to hear it. */
+		/* Only routers need solicitations. */
 		if (p->direction == DFW_IN && config->profile.flags & DFW_PROFILE_GUARD_RA)
 			return DFW_REASON_ND;
 		break;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
 		if (!guard)
 			break;
-		/* RFC 4861 7.2.3: what is not for this node is discarded. A VM that looks for an
-		 * address must hear of others that look for the same (RFC 4862 5.4.3). */
+		/* RFC 4861 7.2.3: discard solicitations for other nodes. But a VM that probes an
+		 * address must see others probing the same one (RFC 4862 5.4.3). */
 		if (port_owns(config, &target))
 			break;
 		if (p->direction == DFW_IN && !port_may_claim(config, &target))
@@ -485,7 +478,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		question_ask(p, &target);
 		break;
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
-		/* RFC 4861 7.1.2: what was asked for is answered to the one who asked. */
+		/* RFC 4861 7.1.2: a solicited advertisement must be unicast. */
 		if (addr_multicast(destination) && nd_solicited(ctx, p))
 			return DFW_REASON_ND;
 		if (p->direction == DFW_OUT) {
@@ -509,8 +502,8 @@ enum dhcp_port {
 	DHCP6_SERVER = 547,
 };
 
-/* A VM does not play the DHCP server, whatever its rules say (CVE-2016-5362; RFC 7610). Clients
- * look at the port that an answer comes to, not at the one that it comes from. */
+/* A VM must not act as a DHCP server, regardless of its rules (CVE-2016-5362, RFC 7610). Clients
+ * check only an answer's destination port, not its source port. */
 static __always_inline bool dhcp_server_speaks(const struct packet *p)
 {
 	const bool v6 = p->flags & PACKET_V6;
@@ -542,8 +535,8 @@ struct bootp {
 #define DHCP_OPTION_MESSAGE 53
 #define DHCP_ACK	    5
 
-/* Is this an answer to the VM's client? Of a port whose MACs nobody has given, the frame's
- * destination tells. */
+/* Is this an answer to the VM's client? Without configured MACs, the frame's destination
+ * decides. */
 static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p,
 					  const struct dfw_port_config *config,
 					  const struct bootp *bootp)
@@ -572,7 +565,7 @@ static __always_inline bool dhcp_acknowledges(context_t *ctx, __u32 offset)
 	       options.option[2] == DHCP_ACK;
 }
 
-/* Of a lease a port that learns tells dfwd (RFC 2131 4.3.1). */
+/* A learning vport also reports the lease to dfwd (RFC 2131 4.3.1). */
 static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
 					    const struct dfw_port_config *config)
 {
@@ -597,8 +590,8 @@ enum dhcp6_message {
 	DHCP6_RECONFIGURE = 10,
 };
 
-/* DHCPv6 names the port that a client hears at, not the one that a server answers from (RFC 8415
- * 7.2); a server that may be asked directly answers from a global address (21.12). */
+/* DHCPv6 fixes the client's port, but not the server's source port (RFC 8415 7.2). A server that
+ * accepts unicast answers from a global address (21.12). */
 static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p,
 					  const struct dfw_port_config *config)
 {

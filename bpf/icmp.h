@@ -39,7 +39,7 @@ static __always_inline enum icmp_kind icmp_kind(bool v6, __u8 type, __u8 *reques
 		case ICMP6_REDIRECT:
 			return ICMP_KIND_NEVER;
 		}
-		/* RFC 4443 2.1: below 128 are errors, none of which is known here. */
+		/* RFC 4443 2.1: types below 128 are errors, and this one is unknown. */
 		return type < 128 ? ICMP_KIND_NEVER : ICMP_KIND_OTHER;
 	}
 	switch (type) {
@@ -83,7 +83,7 @@ static __always_inline void icmp_key(struct dfw_flow_key *key, __u8 direction, e
 #define ICMP4_MIN_MTU 68   /* RFC 791; RFC 1191 3 */
 #define ICMP6_MIN_MTU 1280 /* RFC 8200 5 */
 
-/* Is the error of a kind that exists, and does it ask for nothing that no link needs? */
+/* Checks that the error's code exists and that its MTU is not below the minimum. */
 static __always_inline bool icmp_error_sane(context_t *ctx, const struct packet *p)
 {
 	struct icmp icmp;
@@ -115,8 +115,8 @@ static __always_inline bool icmp_error_sane(context_t *ctx, const struct packet 
 	return p->icmp_code <= 2;
 }
 
-/* Reads the quoted IP header at `at`: addresses into p->key, as the quoted packet's way (the
- * error's reversed) has them. Returns the offset of the quoted transport header, or 0. */
+/* Parses the quoted IP header at `at` into `key`. The quoted packet went in the opposite direction
+ * to the error. Returns the offset of the quoted transport header, or 0. */
 static __always_inline __u32 icmp_quoted_ip(context_t *ctx, struct packet *p, __u32 at, __u32 end,
 					    struct dfw_flow_key *key)
 {
@@ -161,8 +161,8 @@ static __always_inline __u32 icmp_quoted_ip(context_t *ctx, struct packet *p, __
 	return at;
 }
 
-/* Had what is quoted, and gives p->key, gone to a group? About that there is no error (RFC 1122
- * 3.2.2), but IPv6's "packet too big" and "unrecognised option" (RFC 4443 2.4, e.3). */
+/* Did the quoted packet (p->key) go to multicast or broadcast? Such packets cause no errors (RFC
+ * 1122 3.2.2), except IPv6's "packet too big" and "unrecognised option" (RFC 4443 2.4, e.3). */
 static __always_inline bool icmp_error_of_group(const struct packet *p)
 {
 	const struct dfw_addr *destination =
@@ -218,8 +218,8 @@ DFW_STAGE int icmp_error(context_t *ctx, struct packet *p)
 	at = icmp_quoted_ip(ctx, p, p->l4_offset + sizeof(struct icmp), end, &key);
 	if (!at || at + 8 > end)
 		return DFW_REASON_ICMP_ERROR;
-	/* An error goes to the sender of what it quotes (CVE-2019-5598); its own sender may be any
-	 * router. */
+	/* An error must go to the quoted packet's sender (CVE-2019-5598). Any router may send
+	 * it. */
 	if (p->direction == DFW_IN ? !addr_equal(&key.local, &p->key.local)
 				   : !addr_equal(&key.remote, &p->key.remote))
 		return DFW_REASON_ICMP_ERROR;
@@ -272,8 +272,8 @@ DFW_STAGE int icmp_error(context_t *ctx, struct packet *p)
 	return icmp_error_of_group(p) ? DFW_REASON_ICMP_ERROR : STAGE_PASS;
 }
 
-/* RFC 9260 10, ICMP6: the tag must be the right one; an INIT has none, but proposes one. `from`:
- * who sent what is quoted. */
+/* RFC 9260 10, ICMP6: the quoted tag must match. For an INIT, the proposed tag must. `from` is the
+ * sender of the quoted packet. */
 static __always_inline bool icmp_quotes_sctp(const struct sctp_packet *sctp,
 					     const struct dfw_flow *flow, __u32 from)
 {
@@ -284,9 +284,8 @@ static __always_inline bool icmp_quotes_sctp(const struct sctp_packet *sctp,
 	return sctp->init_tag && sctp->init_tag == r->init_tag;
 }
 
-/* Does the error fit the flow that it quotes? RFC 5927 4.1: TCP's number must be one that may be on
- * its way. An error changes nothing: a hard one does not close (RFC 5382 REQ-10, RFC 6092
- * REC-37). */
+/* Does the error fit the flow that it quotes? A TCP sequence number must be in flight (RFC 5927
+ * 4.1). No error changes the flow, not even a hard one (RFC 5382 REQ-10, RFC 6092 REC-37). */
 static __always_inline int icmp_error_fits(struct packet *p, const struct dfw_flow *flow)
 {
 	__u32 from = p->direction != flow->initiator ? DFW_ORIG : DFW_REPLY, lag;

@@ -5,10 +5,10 @@
 #include "guard.h"
 
 /*
- * IGMP, IPv4's MLD. A bridge that snoops sends a group's packets only to the ports whose members
- * answer its queries, for 260 s after the last answer (RFC 2236 8.4). So the messages of a member
- * pass without a rule, as those of MLD do: queries to the VM, reports from it. A VM may speak as a
- * multicast router if the profile says `guard-ra off`; else rules decide.
+ * IGMP, the IPv4 counterpart of MLD. A snooping bridge forwards multicast only to bridge ports that
+ * have answered a query within 260 s (RFC 2236 8.4). So queries to the VM and reports from it pass
+ * without a rule, as with MLD. A VM may act as a multicast router if the profile says `guard-ra
+ * off`; otherwise the rules decide.
  */
 
 enum igmp_type {
@@ -46,7 +46,7 @@ DFW_STAGE int guard_igmp(context_t *ctx, struct packet *p)
 	case IGMP_V2_REPORT:
 	case IGMP_LEAVE:
 	case IGMP_V3_REPORT:
-		/* Only routers want to hear it. */
+		/* Only routers need these messages. */
 		if (p->direction == DFW_IN && config->profile.flags & DFW_PROFILE_GUARD_RA)
 			return STAGE_GO_ON;
 		break;

@@ -7,44 +7,40 @@
 #include "track.h"
 
 /*
- * The lane of the packet that is nothing special: whole and in one piece, at most one tag, IPv4
- * without options or IPv6 without extension headers, TCP or UDP, of a flow that is established,
- * decided by what is in force, and alive. Nearly all packets are such. No function is called on
- * this way but array lookups, and the stage that sums what nobody vouches for; nothing is cleared
- * or copied that is not needed.
+ * The lane handles ordinary packets, which nearly all are. Such a packet is unfragmented and
+ * linear, and has at most one tag. It is TCP or UDP, without IPv4 options or IPv6 extension
+ * headers. Its flow is established, alive, and decided by the active revision. The lane calls only
+ * array lookups and, if necessary, the checksum stage. It clears and copies as little as possible.
  *
- * There is no second truth. What the lane does not know it leaves, with nothing changed, to the
- * full path; what it passes the full path would pass, with the same words of the flow and the same
- * counters. selftests/unit/datapath_lane.c holds the two against each other.
+ * The lane never disagrees with the full path. It leaves any other packet to the full path, with
+ * nothing changed. For a packet that it passes, it updates the flow and the counters exactly as the
+ * full path would. selftests/unit/datapath_lane.c compares the two.
  *
- *	lane_parse	are link, network and transport header of that kind?
- *	lane_sum_ok	is the transport checksum right?
- *	lane_find	has it a flow? Reads only.
- *	lane_pass	does the flow let it pass? Then it is tracked and counted; else nothing has
- *			changed.
- *	lane_leave	hands on what lane_parse has read, so that the full path need not read it
- *			again
+ *	lane_parse	parses the headers, if they are ordinary
+ *	lane_sum_ok	checks the transport checksum
+ *	lane_find	looks up the flow, and changes nothing
+ *	lane_pass	tracks and counts the packet if its flow passes it, or changes nothing
+ *	lane_leave	hands the parsed headers to the full path
  *
- * A flow lies farther away than anything else that is read here. So its place is asked for as soon
- * as the key is known, and what the headers are worth is looked at while it comes.
+ * The flow is the most likely cache miss. So it is prefetched as soon as the key is known, and the
+ * headers are validated while it loads.
  *
- * Of use where the full path is not at hand (XDP), of a packet that has no flow:
+ * XDP has no full path, and uses two more functions for a packet without a flow:
  *
- *	lane_judge	do the rules say drop without any more ado, or that its sender may be asked,
- *			in a flood, whether it exists?
- *	lane_refuse	does so, and counts it; or nothing has changed
+ *	lane_judge	asks whether the rules simply drop it, or allow a challenge in a flood
+ *	lane_refuse	drops or challenges it and counts it, or changes nothing
  *
- * `p` is of packet_enter.
+ * `p` comes from packet_enter.
  */
 
-/* What the lane finds on its way. */
+/* Pointers and values that the lane's steps share. */
 struct lane {
-	/* Of the port: where its flows lie, and its packets are counted. */
+	/* The vport's flow table and counters. */
 	void *flows;
 	void *hits;
 	struct dfw_direction_counters *of_direction;
 
-	/* Of the frame. */
+	/* The frame. */
 	const void *ip;
 	const void *transport;
 	const void *end;
@@ -55,7 +51,7 @@ struct lane {
 	struct bucket bucket; /* of the flow's key */
 };
 
-/* Before the frame is looked at, whose bytes may be far away, too. False: a map is missing. */
+/* Looks up the vport's maps first, as the frame may miss the cache. False: a map is missing. */
 static __always_inline bool lane_enter(struct lane *lane, const struct packet *p,
 				       const __u32 direction)
 {
@@ -74,8 +70,7 @@ static __always_inline __u64 lane_mac(const __u8 *mac)
 	return number;
 }
 
-/* May the frame come from and go to these MACs? As parse_frame, but for groups, which have no
- * connections. */
+/* Checks the MACs like parse_frame, but refuses multicast, which has no connections. */
 static __always_inline bool lane_macs(const struct ethernet *ethernet,
 				      const struct dfw_port_config *config, const __u32 direction)
 {
@@ -89,7 +84,7 @@ static __always_inline bool lane_macs(const struct ethernet *ethernet,
 	       !port_owns_number(config, lane_mac(ethernet->source));
 }
 
-/* The link header. False here and below: not of the kind that the lane knows. */
+/* Parses the link header. Here and below, false means that the packet is not for the lane. */
 static __always_inline bool lane_read_link(context_t *ctx, struct lane *lane, struct packet *p,
 					   const struct dfw_port_config *config,
 					   const __u32 direction)
@@ -122,7 +117,7 @@ static __always_inline bool lane_read_link(context_t *ctx, struct lane *lane, st
 	return likely(type == bpf_htons(ETH_P_IP)) || lane->v6;
 }
 
-/* What of the headers makes the flow's key. */
+/* Reads only the fields of the flow's key. */
 static __always_inline bool lane_read_ip4(struct lane *lane, struct packet *p,
 					  const __u32 direction)
 {
@@ -157,7 +152,7 @@ static __always_inline bool lane_read_ip6(struct lane *lane, struct packet *p,
 	return true;
 }
 
-/* Reads the key, and asks for the place of its flow. */
+/* Reads the key and prefetches its flow. */
 static __always_inline bool lane_read(context_t *ctx, struct lane *lane, struct packet *p,
 				      const struct dfw_port_config *config, const __u32 direction)
 {
@@ -240,7 +235,7 @@ static __always_inline bool lane_check_udp(context_t *ctx, const struct lane *la
 	return true;
 }
 
-/* What lane_read has not looked at. */
+/* Validates the fields that lane_read has skipped. */
 static __always_inline bool lane_check(context_t *ctx, const struct lane *lane, struct packet *p,
 				       const struct dfw_port_config *config)
 {
@@ -252,7 +247,7 @@ static __always_inline bool lane_check(context_t *ctx, const struct lane *lane, 
 					      : lane_check_udp(ctx, lane, p, config);
 }
 
-/* Reads the frame's headers. False: then what stands in `p` means nothing. */
+/* Parses the frame's headers. On false, the header fields of `p` are undefined. */
 static __always_inline bool lane_parse(context_t *ctx, struct lane *lane, struct packet *p,
 				       const struct dfw_port_config *config, const __u32 direction)
 {
@@ -260,8 +255,8 @@ static __always_inline bool lane_parse(context_t *ctx, struct lane *lane, struct
 	       lane_check(ctx, lane, p, config);
 }
 
-/* Is the transport checksum right, or is that of no interest? The skb is asked first, but where a
- * short packet is summed faster than that. */
+/* Is the transport checksum right, or not required? Asks the skb first, unless summing a short
+ * packet is faster. */
 static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 					const struct packet *p,
 					const struct dfw_port_config *config)
@@ -270,7 +265,7 @@ static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 
 	if (!(config->profile.flags & DFW_PROFILE_CHECKSUM))
 		return true;
-	/* RFC 768: none was wanted. Where there must be one, lane_check_udp has seen it. */
+	/* RFC 768: 0 means no checksum. lane_check_udp has checked whether one is required. */
 	if (lane->protocol == PROTOCOL_UDP && !udp->checksum)
 		return true;
 	if ((context_shows() || p->l4_bytes > CHECKSUM_DIRECT_BYTES) && context_vouched(ctx))
@@ -278,8 +273,7 @@ static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 	return checksum_linear_ok(ctx, p->l4_offset, p->l4_bytes, checksum_pseudo(p, p->l4_bytes));
 }
 
-/* The packet's confirmed flow, or what may be it, if the packet could belong to one as a matter of
- * course. Changes nothing. */
+/* Returns a guess at the confirmed flow of an ordinary packet (see flow_guess). Changes nothing. */
 static __always_inline struct dfw_flow_entry *lane_find(const struct lane *lane, struct packet *p)
 {
 	if (p->key.protocol == PROTOCOL_TCP ? p->tcp_flags & (TCP_SYN | TCP_FIN | TCP_RST)
@@ -288,7 +282,7 @@ static __always_inline struct dfw_flow_entry *lane_find(const struct lane *lane,
 	return flow_guess(lane->bucket, p->slot, &p->key, p->hash);
 }
 
-/* The flow's lock is held: does it let the packet pass? Then it has been tracked. */
+/* Tracks the packet and returns true if the locked flow passes it. */
 static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *flow,
 				       const struct dfw_port_config *config, const __u32 from)
 {
@@ -296,7 +290,7 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 
 	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
 		return false;
-	/* That something happens to the flow would be news. */
+	/* The first change of a watched flow must be reported. */
 	if (watched && !(flow->flags & DFW_FLOW_TOUCHED))
 		return false;
 	if (p->key.protocol == PROTOCOL_TCP) {
@@ -307,7 +301,7 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 	}
 	if (flow->state != DFW_FLOW_UDP_STREAM && (watched || flow->state != DFW_FLOW_UDP_REPLIED))
 		return false;
-	/* One that was over goes on: see flow_turn. Or its text is read, see named.h. */
+	/* The full path revives a flow that was over (flow_turn) and parses payload (named.h). */
 	if (flow->flags & (DFW_FLOW_OVER | DFW_FLOW_HELPER) &&
 	    (flow_helper(flow) == DFW_HELPER_SIP || flow_helper(flow) == DFW_HELPER_DNS ||
 	     (flow->flags & DFW_FLOW_OVER &&
@@ -347,7 +341,7 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 	return true;
 }
 
-/* Makes `p`, of which lane_parse has said true, what the stages of the full path want. */
+/* Prepares `p` for the full path after a successful lane_parse. */
 static __always_inline void lane_leave(context_t *ctx, struct packet *p)
 {
 	packet_clear_decision(p);
@@ -357,12 +351,11 @@ static __always_inline void lane_leave(context_t *ctx, struct packet *p)
 		p->tcp_scale = p->tcp_flags & TCP_SYN ? tcp_syn_scale(ctx, p) : TCP_NO_SCALE;
 }
 
-/* What the rules say of a packet that has no flow, as far as the rule alone decides it. */
+/* The rules' answer for a packet without a flow. */
 struct lane_ruling {
 	const struct dfw_rule_info *info;
 	__u16 slot;
-	/* Why to drop it; SYN_CHALLENGE: ask its sender, if that is due; PASSED: that takes more
-	 * than the rule. */
+	/* The reason to drop. SYN_CHALLENGE: challenge if due. PASSED: needs the full path. */
 	__u16 reason;
 };
 
@@ -387,15 +380,14 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
 	bool own;
 	int slot;
 
-	/* What configures addresses may teach one; what is no SYN may be told otherwise. */
+	/* DHCP may teach an address, and TCP other than a SYN may get another reason. */
 	if (p->key.protocol == PROTOCOL_UDP
 		    ? dhcp_ports(p)
 		    : (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) != TCP_SYN)
 		return ruling;
 	if (config->flags & (DFW_PORT_NAMES | DFW_PORT_CANDIDATE))
 		return ruling;
-	/* In a flood each packet has another bucket, far away: it shall come while the rules are
-	 * looked at. */
+	/* In a flood each packet's bucket misses the cache: prefetch it while classifying. */
 	flow_approach(p->slot, p->hash);
 	own = local_is_own(p, config);
 	/* See claim_called. */
@@ -410,14 +402,14 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
 	return ruling;
 }
 
-/* Refuses the packet for the ruling's reason, which is not PASSED, if the full path would do so and
- * leave no trace but in counters and rationed events; SYN_CHALLENGE: the question is in
- * p->challenge. False: nothing has changed. */
+/* Refuses the packet for the ruling's reason, which must not be PASSED. It does so only if the full
+ * path would, with no other effect than counters and rationed events. For SYN_CHALLENGE it sets
+ * p->challenge. On false nothing has changed. */
 static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
 					const struct dfw_port_config *config,
 					const struct lane_ruling *ruling)
 {
-	/* In this order: a flow that is being confirmed is seen there or here. */
+	/* The other order could miss a flow that is being confirmed. */
 	if (flow_search(p->slot, &p->key, p->hash, true) ||
 	    flow_search(p->slot, &p->key, p->hash, false) ||
 	    (config->flags & DFW_PORT_EXPECTS && expected(p)) ||

@@ -5,65 +5,63 @@
 #include "expect.h"
 
 /*
- * Ports that are named in a text. FTP tells on its control connection to which port the data will
- * go: the client by PORT (RFC 959 4.1.2) and EPRT (RFC 2428 2), the server by its answers 227 and
- * 229. Where the rule that allowed the connection has the helper `ftp`, that port is expected to be
- * connected to once, by the other end of the control connection. An address that the text names
- * counts for nothing.
+ * Ports that a payload announces. FTP names the data port on its control connection: the client by
+ * PORT (RFC 959 4.1.2) and EPRT (RFC 2428 2), the server by the replies 227 and 229. If the
+ * connection's rule has the helper `ftp`, the other end may connect to that port once. An address
+ * in the text is ignored.
  *
  * Invariants:
- *   - Only whole lines are believed that begin where a segment does, and where the stream has a new
- *     line. Who makes an end repeat his own words, or send them in pieces, cannot make it name a
- *     port.
- *   - Each leg of such a connection has DFW_LEG_LINE while its next byte begins a line. The lane
- *     leaves flows that have one to the full path. If both ends are within a line, that is no FTP
- *     (but TLS, perhaps), and nobody reads on.
+ *   - Only whole lines count, in a segment that begins at a line boundary of the stream. So an
+ *     attacker cannot announce a port by making an end echo text or split it.
+ *   - A leg has DFW_LEG_LINE while its next byte begins a line. The lane leaves such flows to the
+ *     full path. If both ends are in the middle of a line, the stream is not FTP (perhaps TLS), and
+ *     parsing stops.
  *   - Ports below 1024 are never expected: servers listen there.
  *
- * SIP describes in its messages (SDP, RFC 8866 5.14) on which port each end wants to hear a stream.
- * Where the rule has the helper `sip`, the other end may send there, and to the port behind it
- * (RTCP, RFC 3550 11). Each datagram is a text of its own; by TCP, each segment that begins a line.
+ * SIP messages name the port on which each end receives a stream (SDP, RFC 8866 5.14). If the rule
+ * has the helper `sip`, the other end may send to that port and the next (RTCP, RFC 3550 11). Each
+ * datagram is parsed on its own, as is each TCP segment that begins a line.
  */
 
 #define LOWEST_PORT 1024
 #define TEXT_PART   128 /* a power of two */
-#define FTP_PARTS   4	/* what lies behind them in a segment is not read */
+#define FTP_PARTS   4	/* the rest of a segment is not parsed */
 #define SIP_PARTS   16
-#define SIP_STREAMS 4 /* of a message */
+#define SIP_STREAMS 4 /* per message */
 
 enum text_line {
-	LINE_BEGINS = 0, /* its first four letters come */
+	LINE_BEGINS = 0, /* in the first four letters */
 	LINE_NUMBERS,	 /* h1,h2,h3,h4,p1,p2 are somewhere in it */
 	LINE_FIELDS,	 /* |protocol|address|port| are somewhere in it */
 	LINE_STREAM,	 /* SDP: m=audio port ... */
 	LINE_OTHER,
 };
 
-/* A reader of text, a byte at a time. It lies in the scratch. */
+/* The state of a parser that reads one byte at a time. It is stored in the scratch. */
 struct text {
 	__u32 word;		  /* the line's first letters */
-	__u32 value;		  /* of the number in hand */
-	__u32 before;		  /* and of the one before it */
-	__u16 ports[SIP_STREAMS]; /* that were named; FTP: the last one */
+	__u32 value;		  /* the current number */
+	__u32 before;		  /* the previous number */
+	__u16 ports[SIP_STREAMS]; /* the announced ports; FTP: only the last */
 	__u8 streams;		  /* how many */
 	__u8 sip;
-	__u8 client;	/* FTP: it is the client that speaks */
+	__u8 client;	/* FTP: the client sent this text */
 	__u8 line;	/* enum text_line */
-	__u8 letters;	/* of `word` */
-	__u8 numbers;	/* that have begun */
-	__u8 digits;	/* the byte before was one */
-	__u8 delimiter; /* 0: is yet to come */
-	__u8 fields;	/* delimiters that there were */
+	__u8 letters;	/* letters in `word` so far */
+	__u8 numbers;	/* numbers begun so far */
+	__u8 digits;	/* the previous byte was a digit */
+	__u8 delimiter; /* 0: not seen yet */
+	__u8 fields;	/* delimiters seen so far */
 	__u8 bytes[TEXT_PART];
 };
-_Static_assert(sizeof(struct text) <= SCRATCH_BYTES, "it lies there");
+_Static_assert(sizeof(struct text) <= SCRATCH_BYTES, "must fit the scratch");
 
 #define TEXT_WORD(a, b, c, d) ((__u32)(a) << 24 | (b) << 16 | (c) << 8 | (d))
 
-/* What kind of line begins so? */
+/* Classifies a line by its first four letters. */
 static __always_inline void text_begins(struct text *text)
 {
-	__u32 letters = text->word & ~0x20202020U; /* capital ones; also what is none */
+	__u32 letters = text->word & ~0x20202020U; /* upper case; mangles other characters */
 
 	text->line = LINE_OTHER;
 	text->numbers = text->digits = text->fields = text->delimiter = 0;
@@ -85,7 +83,7 @@ static __always_inline void text_names(struct text *text, __u32 port)
 	__u32 place = text->streams;
 
 	text->line = LINE_OTHER;
-	/* Behind a stream's port is that of its RTCP. */
+	/* A stream also needs the next port, for RTCP. */
 	if (port < LOWEST_PORT || port + text->sip > 65535)
 		return;
 	barrier_var(place);
@@ -106,7 +104,7 @@ static __always_inline void text_stream(struct text *text, __u32 byte)
 	}
 }
 
-/* RFC 1123 4.1.2.6: what stands around the numbers is not agreed on. */
+/* RFC 1123 4.1.2.6: the text around the numbers is not standardized. */
 static __always_inline void text_numbers(struct text *text, __u32 byte)
 {
 	bool digit = byte >= '0' && byte <= '9';
@@ -128,7 +126,7 @@ static __always_inline void text_numbers(struct text *text, __u32 byte)
 	text->digits = digit;
 }
 
-/* RFC 2428: the server's fields stand in brackets. The first two may be empty. */
+/* RFC 2428: the server puts its fields in parentheses. The first two may be empty. */
 static __always_inline void text_fields(struct text *text, __u32 byte)
 {
 	if (!text->delimiter) {
@@ -209,8 +207,8 @@ DFW_STAGE int text_part(context_t *ctx, __u32 offset, __u32 bytes)
 	return 0;
 }
 
-/* Does the segment, which its tracker has yet to see, begin a line or message? Notes whether the
- * next one will, since this one ends one. */
+/* Does the segment begin a line or message? `ends`: it ends one, which is recorded for the next
+ * segment. Call this before the tracker. */
 static __always_inline bool stream_begins(const struct packet *p, struct dfw_flow_entry *entry,
 					  bool ends)
 {
@@ -224,7 +222,7 @@ static __always_inline bool stream_begins(const struct packet *p, struct dfw_flo
 	end = flow->legs[from & 1].end;
 	begins = p->tcp_seq == end && flow->leg_flags[from & 1] & DFW_LEG_LINE;
 	if (!seq_before(p->tcp_seq, end)) {
-		/* A line can be found again; where a message of DNS ends only its begin says. */
+		/* Lines resynchronize. A DNS message's end is known only from its start. */
 		if (ends && (begins || flow_helper(flow) != DFW_HELPER_DNS))
 			flow->leg_flags[from & 1] |= DFW_LEG_LINE;
 		else
@@ -234,8 +232,8 @@ static __always_inline bool stream_begins(const struct packet *p, struct dfw_flo
 	return begins;
 }
 
-/* Looks in a segment of a control connection of FTP for a port that it names, and puts that into
- * p->named_port. Of SIP: 1 if it is to be read, once it passes. */
+/* Sets p->named_port to the port that an FTP control segment announces. For SIP, sets it to 1 if
+ * the segment must be parsed after it passes. */
 DFW_STAGE int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct text *text;
@@ -267,8 +265,8 @@ DFW_STAGE int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry 
 	return 0;
 }
 
-/* The packet, which passes and is of a flow of that helper, has named a port: expects the other end
- * to begin a flow to it, once. `state` says for how long. */
+/* Expects one flow from the other end to the `port` that this packet has announced. `state` selects
+ * the timeout. */
 DFW_STAGE int named_expect(struct packet *p, __u32 port, __u32 helper, __u32 state)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
@@ -305,8 +303,8 @@ static __always_inline void ftp_expect(struct packet *p)
 		     DFW_FLOW_TCP_SYN_SENT);
 }
 
-/* Looks in a SIP message, which passes, for the ports of streams. It may ring for minutes before
- * they begin. */
+/* Expects the streams that a SIP message announces. A call may ring for minutes before they
+ * begin. */
 DFW_STAGE int sip_expect(context_t *ctx, struct packet *p)
 {
 	__u16 ports[SIP_STREAMS];
@@ -328,7 +326,7 @@ DFW_STAGE int sip_expect(context_t *ctx, struct packet *p)
 		offset += TEXT_PART;
 		bytes -= TEXT_PART;
 	}
-	/* This end has called the other, or was called. */
+	/* The helper depends on whether the sender is the caller or the callee. */
 	helper = p->direction == p->rule_direction ? DFW_HELPER_SIP_BACK : DFW_HELPER_SIP_STREAM;
 	__builtin_memcpy(ports, text->ports, sizeof(ports));
 	for (int i = 0; i < SIP_STREAMS; i++)

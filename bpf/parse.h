@@ -27,7 +27,7 @@ struct ip4 {
 
 struct vlan_tag {
 	__be16 tci;
-	__be16 type; /* of what follows */
+	__be16 type; /* of the payload */
 };
 
 #define IP4_MORE		0x2000
@@ -46,7 +46,7 @@ struct ip6 {
 	struct dfw_addr destination;
 };
 
-/* The same where it lies in a frame: a tag before it leaves the addresses at a multiple of 4. */
+/* struct ip6 for access in the frame: after a tag, the addresses are only 4-byte aligned. */
 struct ip6_words {
 	__be32 version_class_flow;
 	__be16 payload_bytes;
@@ -85,7 +85,7 @@ struct icmp {
 
 #define MAX_OPTIONS_BYTES 40
 
-/* What the options of an IPv4 or TCP header, which are built alike, amount to. */
+/* A summary of IPv4 or TCP options, which have the same format. */
 struct options {
 	__u8 list[MAX_OPTIONS_BYTES];
 	__u32 bytes;
@@ -144,8 +144,7 @@ static __always_inline bool options_walk(context_t *ctx, __u32 offset, __u32 byt
 
 	__builtin_memset(options, 0, sizeof(*options));
 	options->scale = TCP_NO_SCALE;
-	/* Bounded by its last byte: from `bytes == 0` the verifier of 6.1 does not learn that it is
-	 * 1 at least. */
+	/* Bound the last byte: the verifier of Linux 6.1 does not infer bytes >= 1 from != 0. */
 	barrier_var(last);
 	if (last >= MAX_OPTIONS_BYTES)
 		return false;
@@ -157,9 +156,9 @@ static __always_inline bool options_walk(context_t *ctx, __u32 offset, __u32 byt
 	return true;
 }
 
-/* Options of an IPv4 header: source routes and record route never pass (RFC 7126 4.3-4.5), the
- * others if the profile says so, and Router Alert with IGMP, which has it in each message (RFC 2236
- * 2, RFC 3376 4), as MLD has. */
+/* Checks IPv4 options. Source routes and record route never pass (RFC 7126 4.3-4.5). Router Alert
+ * passes with IGMP, which requires it (RFC 2236 2, RFC 3376 4). Other options pass if the profile
+ * allows them. */
 DFW_STAGE int parse_ip4_options(context_t *ctx, __u32 offset, __u32 bytes, __u32 allowed,
 				__u32 protocol)
 {
@@ -189,7 +188,7 @@ static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 pro
 		return DFW_REASON_IP_HEADER;
 	p->bytes = bpf_ntohs(ip.total_bytes);
 	if (p->bytes == 0 && context_is_gso(ctx))
-		p->bytes = frame_bytes; /* BIG TCP: more than the field can say */
+		p->bytes = frame_bytes; /* BIG TCP: too large for the length field */
 	if (p->bytes < header_bytes || p->bytes > frame_bytes)
 		return DFW_REASON_IP_LENGTH;
 
@@ -252,15 +251,15 @@ struct ip6_chain {
 	__u32 offset; /* of the upper-layer header, in the frame */
 	__u32 fragment_id;
 	__u16 fragment_offset; /* of that header in its datagram, bytes */
-	__u16 flags;	       /* enum packet_flag: what was met */
+	__u16 flags;	       /* enum packet_flag */
 	__u8 protocol;
-	__u8 routing_headers; /* how many were met; here, where the verifier forgets the number */
+	__u8 routing_headers; /* a count; the verifier does not track it here */
 	__u8 destination_options;
 	__u8 zero;
 };
 
-/* Is a Router Alert of MLD (RFC 2711 2.1: value 0) among the options that fill a hop-by-hop header
- * of 8 bytes? That is four bytes long, so padding of two is before or behind it. */
+/* Does an 8-byte hop-by-hop header hold MLD's Router Alert (RFC 2711 2.1: value 0)? The option has
+ * four bytes, so two bytes of padding come before or after it. */
 static __always_inline bool ip6_router_alert(const __u8 *options)
 {
 	const __u8 *alert = options[0] == 5 ? options : options + 2;
@@ -268,11 +267,10 @@ static __always_inline bool ip6_router_alert(const __u8 *options)
 	return alert[0] == 5 && alert[1] == 2 && alert[2] == 0 && alert[3] == 0;
 }
 
-/* Walks from `offset`, whose header is of kind `next`, to the upper layer or `end`. `chain` is all
- * zero before. RFC 8200 4.1: hop-by-hop only first, the others once, destination options twice at
- * most; RFC 8504 5.3 allows the bound on their number; RFC 5095: no type 0 routing header. A
- * routing header that would still send the packet elsewhere (segments left) is refused like it: the
- * firewall would judge an address that is not the last. */
+/* Walks from the header of type `next` at `offset` to the upper layer or `end`. `chain` must be
+ * zeroed. Hop-by-hop must be first, destination options may occur twice, and other headers once
+ * (RFC 8200 4.1). RFC 8504 5.3 allows the limit on their number. A routing header is refused if it
+ * has type 0 (RFC 5095) or segments left: the firewall would not see the final destination. */
 DFW_STAGE int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 next,
 			      struct ip6_chain *chain)
 {
@@ -307,7 +305,7 @@ DFW_STAGE int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 nex
 		case PROTOCOL_RESERVED:
 			return DFW_REASON_PROTOCOL;
 		default:
-			/* A fragment header has left there where its datagram begins. */
+			/* A fragment header has set chain->offset to the datagram's start. */
 			if (chain->offset)
 				chain->fragment_offset = offset - chain->offset;
 			chain->offset = offset;
@@ -334,7 +332,7 @@ DFW_STAGE int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 nex
 			offset += 8;
 			chain->offset = offset;
 			if (chain->flags & PACKET_FRAGMENT_LATER) {
-				/* What follows is not a header: RFC 8200 4.5 names it. */
+				/* Data follows, not a header (RFC 8200 4.5). */
 				chain->protocol = header.next;
 				return STAGE_PASS;
 			}
@@ -380,7 +378,7 @@ DFW_STAGE int parse_ip6(context_t *ctx, struct packet *p)
 		p->key.local = ip.destination;
 		p->key.remote = ip.source;
 	}
-	/* It would be taken for IPv4. */
+	/* An IPv4-mapped address would be mistaken for IPv4. */
 	if (addr_v4(&p->key.local) || addr_v4(&p->key.remote))
 		return DFW_REASON_MARTIAN;
 	p->hop_limit = ip.hop_limit;
@@ -405,8 +403,7 @@ DFW_STAGE int parse_ip6(context_t *ctx, struct packet *p)
 	return STAGE_PASS;
 }
 
-/* The window scale option of a SYN, or TCP_NO_SCALE. What stands behind a malformed option is not
- * believed. */
+/* Returns a SYN's window scale, or TCP_NO_SCALE. Options after a malformed one are ignored. */
 DFW_STAGE int tcp_syn_scale(context_t *ctx, struct packet *p)
 {
 	struct options options;
@@ -482,7 +479,7 @@ static __always_inline int parse_udp(context_t *ctx, struct packet *p, __u32 pro
 	if (!(p->flags & PACKET_FRAGMENT_FIRST) && !context_is_gso(ctx)) {
 		if (bytes > p->l4_bytes)
 			return DFW_REASON_L4_HEADER;
-		p->l4_bytes = bytes; /* what the checksum covers */
+		p->l4_bytes = bytes; /* the checksum covers only these */
 	}
 	p->segments = context_segments(ctx, context_gso_size(ctx), p->l4_bytes - sizeof(udp));
 	/* RFC 8200 8.1: IPv6 has no checksum of its own, so UDP must have one, but for tunnels. */

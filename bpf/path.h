@@ -7,26 +7,22 @@
 #include "verdict.h"
 
 /*
- * The fast path: past the bridge, where it would do nothing but send the frame out of a device that
- * is known by now. <dfw/path.h> has the tables.
+ * The fast path bypasses the bridge if the bridge would only forward the frame to a known device.
+ * <dfw/path.h> has the tables.
  *
- *	path_take	where a frame comes in: takes the path, or marks the frame and lets it go
- *			the normal way
- *	path_learn	where a marked frame goes out: the bridge has sent it there, so that is
- *			where its path leads
+ *	path_take	at ingress: takes the path, or marks the frame and leaves it to the bridge
+ *	path_learn	at egress: records the device to which the bridge sent a marked frame
  *
  * Invariants:
  *   - Only the bridge makes paths. A frame that took one carries no mark, so no path renews itself.
- *   - The frame that comes out has the MACs with which the path is looked up, and went through one
- *     bridge and one of its VLANs (a routed frame's MACs are the router's).
- *   - What the bridge floods makes no path: its destination must have been heard at that device, by
- *     this bridge, and since then nowhere else.
- *   - A frame that took a path meets the same hook at the end as one that did not, unless XDP has
- *     decided it.
+ *   - The learning frame leaves with the MACs of the path's key, and went through one bridge and
+ *     one of its VLANs (a routed frame has the router's MACs).
+ *   - A flooded frame makes no path: this bridge must have last heard the destination at that
+ *     device.
+ *   - A frame meets the same egress hook with or without a path, unless XDP has decided it.
  */
 
-/* skb->tc_index, which nothing else reads in this century, carries the tag with which a frame came
- * in. */
+/* The otherwise unused skb->tc_index carries this mark and the frame's ingress VLAN. */
 #define PATH_MARK 0x8000
 
 static __always_inline struct dfw_path_state *path_state_on(void)
@@ -82,19 +78,19 @@ static __always_inline bool path_find(const struct dfw_path_key *key, struct dfw
 	return false;
 }
 
-/* Why the path does not hold any more; DIRECT: it does. */
+/* Returns DIRECT if the path is valid, or else the reason why not. */
 static __always_inline enum dfw_way path_judge(const struct dfw_path *path,
 					       const struct dfw_path_state *state, __u64 now_ns)
 {
 	if (path->epoch != state->epoch)
 		return DFW_WAY_ENDED;
-	/* The clock is coarse: what another CPU has just learnt may lie ahead. */
+	/* The clock is coarse: another CPU's timestamp may be ahead of now_ns. */
 	if ((__s64)(now_ns - path->learnt_ns) > (__s64)DFW_PATH_LIFE_NS)
 		return DFW_WAY_EXPIRED;
 	return DFW_WAY_DIRECT;
 }
 
-/* May a frame of `bytes` leave where the path ends? As the bridge has it (is_skb_forwardable). */
+/* Checks the egress MTU as the bridge does (is_skb_forwardable). */
 static __always_inline bool path_fits(const struct dfw_path *path, __u32 bytes)
 {
 	return bytes <= path->mtu + ETHERNET_BYTES + VLAN_BYTES;
@@ -102,11 +98,10 @@ static __always_inline bool path_fits(const struct dfw_path *path, __u32 bytes)
 
 #ifndef DFW_XDP
 
-#define RENEWED_NS	 250000000LL /* what was written down so lately is not written again */
+#define RENEWED_NS	 250000000LL /* a younger entry is not rewritten */
 #define MOVES_PER_SECOND 10
 
-/* The tag of a frame, which the kernel has taken out of it. False: one that bridges treat
- * specially. */
+/* Reads the tag that the kernel has stripped. Returns false if bridges treat that tag specially. */
 static __always_inline bool path_tag(const struct __sk_buff *skb, __u16 *vlan)
 {
 	*vlan = 0;
@@ -116,7 +111,7 @@ static __always_inline bool path_tag(const struct __sk_buff *skb, __u16 *vlan)
 	return *vlan && skb->vlan_proto == bpf_htons(ETH_P_8021Q);
 }
 
-/* The VLAN in the device's bridge; where that filters none, its table knows none either. */
+/* Returns the frame's VLAN in the device's bridge; 0 if the bridge does not filter VLANs. */
 static __always_inline __u16 device_vlan(const struct dfw_device *device, __u16 vlan)
 {
 	if (!(device->flags & DFW_DEVICE_VLAN_AWARE))
@@ -133,9 +128,8 @@ static __always_inline struct dfw_station_key station_key(const struct dfw_devic
 	return key;
 }
 
-/* Notes where the frame's sender is, as the bridge does. If it was elsewhere, paths to it end, and
- * all others with them: rationed, since anybody on the wire may claim to have moved. Without that a
- * path still ends by its age. */
+/* Learns the sender's device, as the bridge does. If the sender has moved, all paths end. That is
+ * rate-limited, because any station can fake a move. Beyond the limit, paths still end by age. */
 static __always_inline void station_heard(const struct __sk_buff *skb, struct dfw_path_state *state,
 					  const struct dfw_device *device, __u16 vlan,
 					  const struct ethernet *ethernet, __u64 now_ns)
@@ -173,7 +167,7 @@ static __always_inline bool station_is_there(const struct __sk_buff *skb,
 	       (__s64)(now_ns - station->heard_ns) < (__s64)device->heard_ns;
 }
 
-/* What bridges do more with than forward it, they shall see. DIRECT: it is none of that. */
+/* Returns DIRECT unless a bridge may do more with the frame than forward it. */
 static __always_inline enum dfw_way path_suits(struct __sk_buff *skb,
 					       const struct ethernet *ethernet)
 {
@@ -200,7 +194,7 @@ static __always_inline bool path_retag(struct __sk_buff *skb, __u16 from, __u16 
 		  : bpf_skb_vlan_pop(skb) == 0;
 }
 
-/* Looks for a path for a frame that has just come in. DIRECT: it is in *path, and holds. */
+/* Looks up the path of an incoming frame. DIRECT: *path is valid. */
 static __always_inline enum dfw_way path_choose(struct __sk_buff *skb,
 						const struct dfw_path_state *state, __u16 vlan,
 						const struct ethernet *ethernet, __u64 now_ns,
@@ -254,7 +248,7 @@ DFW_STAGE int path_take(struct __sk_buff *skb, __u64 now_ns)
 	return TC_ACT_UNSPEC;
 }
 
-/* The frame has gone through one bridge, within one VLAN. */
+/* Did the frame stay in one bridge and one VLAN? */
 static __always_inline bool path_bridged(const struct dfw_device *in, __u16 vlan_in,
 					 const struct dfw_device *out, __u16 vlan_out)
 {
@@ -265,7 +259,7 @@ static __always_inline bool path_bridged(const struct dfw_device *in, __u16 vlan
 		       : vlan_in == vlan_out;
 }
 
-/* Does the map say already what it would be told? */
+/* Does the map have a recent copy of this path already? */
 static __always_inline bool path_known(const struct dfw_path *path)
 {
 	struct dfw_path known;
@@ -276,8 +270,7 @@ static __always_inline bool path_known(const struct dfw_path *path)
 	       (__s64)(path->learnt_ns - known.learnt_ns) < RENEWED_NS;
 }
 
-/* Puts a path in its set: in the place of what it was, of one that does not hold any more, or of
- * the oldest. */
+/* Stores a path in its set. It replaces its old version, an invalid path, or the oldest one. */
 static __always_inline void path_keep(struct dfw_path *path, const struct dfw_path_state *state)
 {
 	__u32 first = dfw_path_set(&path->key);
@@ -302,7 +295,7 @@ static __always_inline void path_keep(struct dfw_path *path, const struct dfw_pa
 		*place = *path;
 }
 
-/* Notes where a marked frame goes out, and takes the mark off. `slot`: of the port there, or
+/* Learns the path of a marked frame and clears the mark. `slot`: the vport at this device, or
  * DFW_MAX_PORTS. */
 DFW_STAGE int path_learn(struct __sk_buff *skb, __u32 slot)
 {

@@ -6,22 +6,20 @@
 #include "verdict.h"
 
 /*
- * `reject`: the frame itself becomes the answer and goes back where it came from: to the VM through
- * its device, to the other side as if the VM had sent it. REJECT_MARK tells the hook that it meets
- * on that way.
+ * `reject` turns the frame into its answer and sends it back: to the VM through its device, or to
+ * the other side as if the VM had sent it. REJECT_MARK lets the answer through the next hook.
  *
- * TCP gets a RST (RFC 9293 3.10.7.1), all else ICMP 3/13 (RFC 1812 5.2.7.1) or ICMPv6 1/1 (RFC 4443
- * 3.1). Never an answer to a RST, an ICMP error, a later fragment, a group or to nobody (RFC 1122
- * 3.2.2, RFC 4443 2.4).
+ * TCP gets a RST (RFC 9293 3.10.7.1). Other protocols get ICMP 3/13 (RFC 1812 5.2.7.1) or ICMPv6
+ * 1/1 (RFC 4443 3.1). A RST, an ICMP error, a later fragment, multicast and an unspecified source
+ * get no answer (RFC 1122 3.2.2, RFC 4443 2.4).
  */
 
-/* The datapath of another build knows this number, too, and lets through what has it: it never
- * changes. */
+/* Never change this value: other builds' datapaths also pass frames with this mark. */
 #define REJECT_MARK	   DFW_MARK_PASS
 #define REJECT_QUOTE_BYTES 512 /* the answer stays below 576 and 1280 bytes */
 #define REJECT_QUOTE_LEAST 28  /* an IPv4 header and 8 bytes (RFC 792) */
 
-/* Turns the frame into its answer. 0, or below when that cannot be done. */
+/* Turns the frame into its answer. Returns 0, or a negative number on failure. */
 DFW_STAGE int reject_write(context_t *ctx, struct packet *p)
 {
 	bool v6, rst, partial;
@@ -36,8 +34,8 @@ DFW_STAGE int reject_write(context_t *ctx, struct packet *p)
 	rst = p->key.protocol == PROTOCOL_TCP;
 	partial = context_ip_summed(ctx) == CHECKSUM_PARTIAL;
 	ip_bytes = v6 ? sizeof(struct ip6) : sizeof(struct ip4);
-	/* The hardware writes its sum where the frame's own transport header has it: that must be
-	 * the answer's too, and a sum that this path knows. */
+	/* Checksum offload writes at the original transport header's offset. So the answer must
+	 * have the same offset, and the original must be TCP or UDP. */
 	if (partial && (p->l4_offset != ETHERNET_BYTES + ip_bytes ||
 			(!rst && p->key.protocol != PROTOCOL_UDP)))
 		return -1;
@@ -57,7 +55,7 @@ DFW_STAGE int reject_write(context_t *ctx, struct packet *p)
 			return -1;
 	}
 	l4_bytes = rst ? sizeof(struct tcp) : sizeof(struct icmp) + quote;
-	/* Linearizes, and drops what the hardware was to do with a frame of many segments. */
+	/* This linearizes the frame and cancels its segmentation offload. */
 	if (bpf_skb_change_tail(ctx, ETHERNET_BYTES + ip_bytes + l4_bytes, 0) < 0)
 		return -1;
 
@@ -87,8 +85,8 @@ DFW_STAGE int reject_write(context_t *ctx, struct packet *p)
 		if (v6)
 			sum += checksum_fold(answer_pseudo(p, PROTOCOL_ICMP6, l4_bytes));
 		icmp.checksum = ~checksum_fold(sum);
-		/* A partial checksum (RFC 768's place, bytes 6 and 7, which are unused here) comes
-		 * out as 0 when it is begun with the complement of the rest. */
+		/* Offload writes to UDP's checksum field (RFC 768), bytes 6 and 7, which are unused
+		 * here. Seeding them with the complement of the rest makes the result 0. */
 		if (partial)
 			icmp.sequence = ~checksum_fold(checksum_fold(quoted) +
 						       (__u64) * (__u16 *)&icmp + icmp.checksum);
@@ -113,8 +111,8 @@ static __always_inline int send_back(context_t *ctx, __u8 direction)
 	return bpf_redirect(ctx->ifindex, direction == DFW_IN ? BPF_F_INGRESS : 0);
 }
 
-/* Asks the sender of a SYN whether it exists. The same way back, and no rate: one short answer for
- * each SYN, where the VM's own would be a SYN,ACK that is repeated. */
+/* Challenges the sender of a SYN. There is no rate limit: each SYN gets one short answer, whereas
+ * the VM would send and repeat a SYN,ACK. */
 static __always_inline int challenge(context_t *ctx, struct packet *p)
 {
 	__u8 direction = p->direction;
@@ -124,7 +122,7 @@ static __always_inline int challenge(context_t *ctx, struct packet *p)
 	return send_back(ctx, direction);
 }
 
-/* Answers the packet, if it may be. Returns the tc action; *reason becomes what is counted. */
+/* Answers the packet if that is allowed. Returns the tc action, and sets the *reason to count. */
 static __always_inline int reject(context_t *ctx, struct packet *p,
 				  const struct dfw_port_config *config, __u32 *reason)
 {

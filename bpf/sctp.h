@@ -8,11 +8,11 @@
 #include "packet.h"
 
 /*
- * The SCTP tracker (RFC 9260). What guards an association is its pair of verification tags: each
- * end picks one in its INIT or INIT ACK, and every packet to it must carry it (8.5). A leg's `tag`
- * is what packets OF that end must carry, its `init_tag` a newer one that is proposed but not
- * confirmed (a collision, 5.2.1, or a restart, 5.2.2); the cookie exchange confirms it. So a stale
- * or forged INIT ACK can propose, but never displace.
+ * The SCTP tracker (RFC 9260). Two verification tags protect an association. Each end picks one in
+ * its INIT or INIT ACK, and every packet to that end must carry it (8.5). A leg's `tag` is the tag
+ * in packets FROM that end. Its `init_tag` is a newer, proposed tag (a collision, 5.2.1, or a
+ * restart, 5.2.2), which the cookie exchange confirms. So a stale or forged INIT ACK can propose a
+ * tag, but never replace one.
  */
 
 enum sctp_chunk {
@@ -28,7 +28,7 @@ enum sctp_chunk {
 	SCTP_COOKIE_ECHO = 10,
 	SCTP_COOKIE_ACK = 11,
 	SCTP_SHUTDOWN_COMPLETE = 14,
-	SCTP_AUTH = 15, /* RFC 4895: stands before what it vouches for */
+	SCTP_AUTH = 15, /* RFC 4895: precedes the chunks that it authenticates */
 };
 
 #define SCTP_HEADER_BYTES  12
@@ -53,7 +53,7 @@ struct sctp_chunk_header {
 	__be16 bytes;
 };
 
-/* Bytes of an AUTH that stands before all other chunks, to vouch for them; 0: there is none. */
+/* Returns the length of a leading AUTH chunk, or 0. */
 static __always_inline __u32 sctp_auth_bytes(context_t *ctx, __u32 offset)
 {
 	struct sctp_chunk_header chunk;
@@ -63,9 +63,8 @@ static __always_inline __u32 sctp_auth_bytes(context_t *ctx, __u32 offset)
 	return (bpf_ntohs(chunk.bytes) + 3) & ~3U;
 }
 
-/* Reads the chunk at `at` of the packet. `end`: where the last one ends at the latest. Returns
- * where the next one begins, or 0 if it is none. A stage: the verifier follows it once, not for
- * each chunk. */
+/* Parses the chunk at `at`, which must end by `end`. Returns the next chunk's offset, or 0 if this
+ * one is invalid. It is a stage, so that the verifier checks it once. */
 DFW_STAGE __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end)
 {
 	struct sctp_chunk_header chunk;
@@ -102,11 +101,10 @@ DFW_STAGE __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end
 	return at + ((length + 3) & ~3U);
 }
 
-/* Reads the chunks; 0 or a reason to drop. INIT, INIT ACK and SHUTDOWN COMPLETE stand alone (6.10),
- * without an AUTH, too (RFC 4895 3.2), which else stands before what it vouches for and does not
- * lead. Behind the first 16, or in later fragments, nothing is looked for: what would be missed
- * there is an ABORT, and a flow that misses it lives until it expires, or until an INIT begins
- * anew. */
+/* Parses the chunks. Returns 0 or a reason to drop. INIT, INIT ACK and SHUTDOWN COMPLETE must be
+ * alone (6.10), even without an AUTH (RFC 4895 3.2). Otherwise a leading AUTH is skipped. Chunks
+ * after the first 16 and in later fragments are not parsed. At worst that misses an ABORT, and the
+ * flow stays until it expires or an INIT restarts it. */
 DFW_STAGE int sctp_parse(context_t *ctx, struct packet *p)
 {
 	__u32 at = SCTP_HEADER_BYTES, bytes, end, auth;
@@ -149,10 +147,9 @@ static __always_inline int sctp_begin(struct dfw_flow *flow, const struct sctp_p
 	return SCTP_PASS;
 }
 
-#define SCTP_AGAIN_NS 1000000000ULL /* RTO.Min (16): nothing is said again any sooner */
+#define SCTP_AGAIN_NS 1000000000ULL /* RTO.Min (16): the earliest retransmission */
 
-/* A packet of an existing flow, sent by the end `from`; `again`: so long after the last one that it
- * may be a repeat. */
+/* Tracks a packet from the end `from`. `again`: it is late enough to be a retransmission. */
 static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_packet *sctp,
 				      __u32 from, bool again)
 {
@@ -166,7 +163,7 @@ static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_p
 		r->init_tag = sctp->init_tag;
 		return flow->state == DFW_FLOW_SCTP_INIT ? SCTP_PASS : SCTP_PASS_QUIET;
 	}
-	/* Answers to what has no association carry the sender's own tag (8.5.1 B, C). */
+	/* Answers to out-of-the-blue packets reflect the tag (8.5.1 B, C). */
 	if ((sctp->lead == SCTP_ABORT || sctp->lead == SCTP_SHUTDOWN_COMPLETE) &&
 	    sctp->lead_flags & SCTP_REFLECTED_TAG)
 		right = r->tag ? sctp->tag == r->tag : r->init_tag && sctp->tag == r->init_tag;
@@ -214,8 +211,8 @@ static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_p
 	case DFW_FLOW_SCTP_COOKIE:
 		return sctp->lead == SCTP_ERROR ? SCTP_PASS : DFW_REASON_SCTP_NO_FLOW;
 	case DFW_FLOW_SCTP_CLOSED:
-		/* The ABORT or SHUTDOWN COMPLETE may be lost: what the other end then says again is
-		 * answered by the end that has forgotten the association (8.4, rules 5 and 8). */
+		/* The ABORT or SHUTDOWN COMPLETE may be lost. Pass retransmissions, so that the end
+		 * that has closed can answer them (8.4, rules 5 and 8). */
 		return sctp->lead == SCTP_SHUTDOWN_ACK || sctp->lead == SCTP_SHUTDOWN_COMPLETE ||
 				       again
 			       ? SCTP_PASS_QUIET

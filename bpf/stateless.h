@@ -5,13 +5,12 @@
 #include "icmp.h"
 
 /*
- * Rules without state. Each packet is asked for by itself, in its own direction, so no packet must
- * open anything: a TCP segment in the middle of a connection and an answer to a ping pass like any
- * other. So a VM may be on half of a connection's way only, as a load balancer is whose servers
- * answer directly.
+ * Stateless rules decide each packet alone, in its own direction. A TCP segment from the middle of
+ * a connection or an echo reply passes like any other packet. So a VM may see only one direction of
+ * a connection, like a load balancer with direct server return.
  */
 
-/* The rule that decides the packet as it is; NULL: none can be asked. */
+/* Returns the rule that decides the packet, or NULL if the rule set is missing. */
 static __always_inline struct dfw_rule_info *rule_of_packet(struct packet *p,
 							    const struct dfw_port_config *config,
 							    int *slot)
@@ -33,7 +32,7 @@ static __always_inline void pass_without_flow(struct packet *p, const struct dfw
 	p->stateless = 1;
 }
 
-/* Does a stateless rule let the packet pass, which opens nothing? If not, nothing has changed. */
+/* Does a stateless rule allow this packet, which cannot open a flow? If not, nothing changes. */
 DFW_STAGE bool stateless_allows(struct packet *p)
 {
 	const struct dfw_port_config *config;
@@ -65,8 +64,8 @@ static __always_inline bool stateless_carries(struct packet *p,
 	return info && info->action == DFW_ACTION_ALLOW && info->flags & DFW_RULE_STATELESS;
 }
 
-/* Is what the error quotes, and stands in p->key, of a conversation that a stateless rule carries,
- * on one of its ways at least? Of ICMP the key has the type of the request. */
+/* Does a stateless rule allow the quoted packet (p->key) in at least one direction? For ICMP, the
+ * key has the request's type. */
 DFW_STAGE bool stateless_carries_quoted(struct packet *p)
 {
 	const struct dfw_port_config *config;
@@ -91,8 +90,8 @@ DFW_STAGE bool stateless_carries_quoted(struct packet *p)
 	return carries;
 }
 
-/* Does a rule let the error itself pass? Asked after stateless_carries_quoted, and beside it, since
- * calls nest eight deep at most. */
+/* Does a rule allow the error itself? It runs after stateless_carries_quoted, not inside it,
+ * because the call depth is limited to 8. */
 DFW_STAGE bool error_allowed(struct packet *p)
 {
 	const struct dfw_port_config *config;
@@ -106,8 +105,7 @@ DFW_STAGE bool error_allowed(struct packet *p)
 	config = port_config(p->slot, p->bank);
 	if (!config)
 		return false;
-	/* The error goes to the sender of what it quotes, so one address is the same; the other is
-	 * that of whoever tells it. */
+	/* The key has the error's destination already. Put the reporter in as its source. */
 	protocol = p->key.protocol;
 	p->key.protocol = p->flags & PACKET_V6 ? PROTOCOL_ICMP6 : PROTOCOL_ICMP;
 	quoted = *packet_source(p);
@@ -121,8 +119,8 @@ DFW_STAGE bool error_allowed(struct packet *p)
 	return true;
 }
 
-/* An ICMP error that quotes no live flow, but what stateless rules carry: a rule for the error
- * itself decides, since replies need a rule of their own. PASSED, or a reason to drop. */
+/* Decides an ICMP error that quotes no live flow. It must quote stateless traffic and, like any
+ * stateless reply, have a rule of its own. Returns PASSED or a reason to drop. */
 static __always_inline int icmp_error_without_flow(struct packet *p)
 {
 	return stateless_carries_quoted(p) && error_allowed(p) ? STAGE_PASS : DFW_REASON_ICMP_ERROR;

@@ -8,19 +8,16 @@
 #include "context.h"
 
 /*
- * The TCP tracker: what a flow's two ends may send now. Windows follow Guido van Rooij, "Real
- * Stateful TCP Packet Filtering in IP Filter" (2001); RST and SYN on live connections RFC 5961;
- * states RFC 9293 3.3.2 as seen from between. Touches nothing but the flow, which the caller has
- * locked.
+ * The TCP tracker decides which segments a flow's ends may send. Windows follow Guido van Rooij,
+ * "Real Stateful TCP Packet Filtering in IP Filter" (2001). RST and SYN on live connections follow
+ * RFC 5961. The states are those of RFC 9293 3.3.2, as seen from the middle. The tracker changes
+ * only the flow, which the caller has locked.
  *
- * Invariants, for the leg `s` of an end and the leg `r` of the other:
- *   s->end         only grows: highest seq + length that s has sent (SYN and FIN count one each)
- *   s->max_end     only grows: highest ack + window that r has sent; s sends nothing that begins
- *                  beyond it
- *   s->ack         only grows: highest acknowledgement that s has sent; begins as r's initial
- *                  sequence number
- *   s->max_window  only grows: what bounds how far behind r->end an r's segment or an
- *                  acknowledgement may lie
+ * Invariants, for the sender's leg `s` and the receiver's leg `r`. These values only grow:
+ *   s->end         highest seq + length that s has sent (SYN and FIN count one each)
+ *   s->max_end     highest ack + window that r has sent; no segment of s begins beyond it
+ *   s->ack         highest acknowledgement that s has sent; at first r's initial sequence number
+ *   s->max_window  bounds how far a segment of r, or an acknowledgement, may lag behind r->end
  */
 
 struct tcp_segment {
@@ -30,7 +27,7 @@ struct tcp_segment {
 	__u32 bytes;  /* payload */
 	__u8 flags;   /* enum tcp_flag */
 	__u8 scale;  /* of a SYN: the window scale option, at most TCP_MAX_SCALE, or TCP_NO_SCALE */
-	__u8 shared; /* a share group's other member, or another build, passes segments unseen */
+	__u8 shared; /* another share group member or build passes segments, too */
 };
 
 #define TCP_MAX_SCALE 14 /* RFC 7323 2.3: more counts as this */
@@ -42,16 +39,16 @@ struct tcp_segment {
 
 #define TCP_LOOSE_WINDOW DFW_RESYNC_WINDOW
 
-/* What has passed elsewhere since the members told each other last: by so much a segment may lie
- * ahead of what is known. */
+/* Returns how far a segment may be ahead, because others have passed elsewhere since the last
+ * sync. */
 static __always_inline __u32 tcp_ahead(const struct tcp_segment *segment)
 {
 	return segment->shared ? TCP_LOOSE_WINDOW : 0;
 }
 
-/* Above 0: drop, enum dfw_reason. QUIET: pass, but change and refresh nothing, as its receiver may
- * well refuse it. RESTART: a SYN where the old connection is over, a new flow to be decided
- * anew. */
+/* Above 0: drop, enum dfw_reason. QUIET: pass without changing or refreshing the flow, because the
+ * receiver may refuse the segment. RESTART: a SYN after the old connection's end; decide it as a
+ * new flow. */
 enum tcp_verdict {
 	TCP_PASS = 0,
 	TCP_PASS_QUIET = -1,
@@ -69,8 +66,8 @@ static __always_inline bool seq_after(__u32 a, __u32 b)
 	return seq_before(b, a);
 }
 
-/* The later one. Without a branch: the verifier would follow all that comes behind it twice. Also
- * the larger of two windows, which are below 2^31. */
+/* Returns the later sequence number, or the larger of two windows (below 2^31). It has no branch,
+ * which would make the verifier check all later code twice. */
 static __always_inline __u32 seq_max(__u32 a, __u32 b)
 {
 	__u32 before = (__u32)((__s32)(a - b) >> 31); /* all ones, or 0 */
@@ -94,8 +91,8 @@ static __always_inline void tcp_settle_scale(struct dfw_flow *flow)
 	}
 }
 
-/* The window scale option of a SYN. A repeat may have it where the first had none (RFC 7323 2.2: in
- * the SYN that is answered). */
+/* Records a SYN's window scale. A retransmission may add the option; the answered SYN counts (RFC
+ * 7323 2.2). */
 static __always_inline void tcp_take_scale(struct dfw_flow *flow, const struct tcp_segment *segment,
 					   __u32 from)
 {
@@ -115,14 +112,14 @@ static __always_inline void tcp_take_syn(struct dfw_flow *flow, const struct tcp
 
 	leg->end = segment->seq + 1 + segment->bytes;
 	leg->max_end = leg->end;
-	flow->legs[!from].ack = segment->seq; /* of which nothing is acknowledged yet */
+	flow->legs[!from].ack = segment->seq; /* nothing is acknowledged yet */
 	leg->max_window = segment->window ? segment->window : 1;
 	flow->leg_flags[from & 1] = DFW_LEG_SYN | (flow->leg_flags[from & 1] & DFW_LEG_LINE);
 	tcp_take_scale(flow, segment, from);
 }
 
-/* Picks a connection up in the middle: what this segment of the end `from` says bounds what both
- * ends may send next. Returns TCP_PASS or a reason to drop. */
+/* Picks up a connection in the middle. This segment from the end `from` sets the windows of both
+ * ends. Returns TCP_PASS or a reason to drop. */
 static __always_inline int tcp_pick_up(struct dfw_flow *flow, const struct tcp_segment *segment,
 				       __u32 from)
 {
@@ -135,7 +132,7 @@ static __always_inline int tcp_pick_up(struct dfw_flow *flow, const struct tcp_s
 		DFW_LEG_SYN | DFW_LEG_SYN_ACKED | (segment->flags & TCP_FIN ? DFW_LEG_FIN : 0);
 	flow->leg_flags[!from] = DFW_LEG_SYN | DFW_LEG_SYN_ACKED | DFW_LEG_RESYNC;
 	s->end = segment->seq + segment->bytes + !!(segment->flags & TCP_FIN);
-	/* It may be a keep-alive, which lies one below (RFC 9293 3.8.4). */
+	/* The segment may be a keep-alive, whose number is one too low (RFC 9293 3.8.4). */
 	if (s->end == segment->seq)
 		s->end++;
 	s->max_end = s->end + TCP_LOOSE_WINDOW;
@@ -159,14 +156,14 @@ static __always_inline int tcp_begin(struct dfw_flow *flow, const struct tcp_seg
 	return TCP_PASS;
 }
 
-/* Does it acknowledge the SYN that began the flow, and no more than that carried? */
+/* Does `ack` cover the flow's first SYN, and at most the SYN's data? */
 static __always_inline bool tcp_acknowledges_syn(const struct dfw_flow *flow, __u32 ack)
 {
 	return seq_after(ack, flow->legs[DFW_REPLY].ack) &&
 	       !seq_after(ack, flow->legs[DFW_ORIG].end);
 }
 
-/* Is it what the other end says to the SYN of a flow that nobody has answered yet, be it no? */
+/* Does the segment accept or refuse the flow's unanswered SYN? */
 static __always_inline bool tcp_answers_syn(const struct dfw_flow *flow,
 					    const struct tcp_segment *segment, __u32 from)
 {
@@ -175,7 +172,7 @@ static __always_inline bool tcp_answers_syn(const struct dfw_flow *flow,
 	       tcp_acknowledges_syn(flow, segment->ack);
 }
 
-/* Does the RST lie in its receiver's window, as far as one can see from between? */
+/* Is the RST in its receiver's window, as far as the firewall can see? */
 static __always_inline bool tcp_reset_in_window(const struct dfw_flow *flow,
 						const struct tcp_segment *segment, __u32 from)
 {
@@ -186,11 +183,11 @@ static __always_inline bool tcp_reset_in_window(const struct dfw_flow *flow,
 	       seq_before(segment->seq, s->max_end + tcp_ahead(segment));
 }
 
-/* RFC 5961 3.2: a RST counts only when its number is exact. Two numbers are: what the receiver has
- * acknowledged, and what the sender has sent last (the receiver's acknowledgement of it may be on
- * its way). Any other in the window is for the receiver to judge: data before it may be lost, and
- * the challenge ACK that it sends brings the exact one. Once a FIN has passed, either end may
- * already have dropped its state, and a RST within the window is believed. */
+/* RFC 5961 3.2: a RST closes the flow only if its number is exact. Two numbers count as exact: the
+ * receiver's last acknowledgement, and the end of the sender's data (its acknowledgement may be in
+ * flight). Any other RST in the window is left to the receiver: earlier data may be lost, and the
+ * challenge ACK triggers an exact RST. After a FIN either end may have dropped its state, so any
+ * RST in the window counts. */
 static __always_inline int tcp_reset(struct dfw_flow *flow, const struct tcp_segment *segment,
 				     __u32 from)
 {
@@ -206,17 +203,15 @@ static __always_inline int tcp_reset(struct dfw_flow *flow, const struct tcp_seg
 				return DFW_REASON_TCP_RST;
 			break;
 		}
-		/* The answer to a challenge ACK, aimed at what the other end still holds (RFC 5961
-		 * 4). */
+		/* This answers a challenge ACK and resets the peer's old state (RFC 5961 4). */
 		if (r_flags & DFW_LEG_CHALLENGED && segment->seq == r->end)
 			return TCP_PASS_QUIET;
-		/* What the other end may expect: the byte behind the SYN, or behind what the SYN
-		 * carried. */
+		/* The peer may expect the byte after the SYN, or after the SYN's data. */
 		if (segment->seq != s->end && segment->seq != r->ack + 1)
 			return DFW_REASON_TCP_RST;
 		break;
 	case DFW_FLOW_TCP_CLOSED:
-		/* Said again, or the answer to what the other end has sent since. */
+		/* The RST is a retransmission, or answers a later segment of the peer. */
 		if (!(s_flags & DFW_LEG_SYN) || (!acknowledged && segment->seq != s->end &&
 						 !tcp_reset_in_window(flow, segment, from)))
 			return DFW_REASON_TCP_RST;
@@ -234,9 +229,9 @@ static __always_inline int tcp_reset(struct dfw_flow *flow, const struct tcp_seg
 	return TCP_PASS;
 }
 
-/* Is this the SYN that the end has sent before? Until it is acknowledged its number is known; then
- * that of what it carried or of the acknowledgement is. Data may lie behind it already, and a
- * repeat may leave its own out (RFC 7413 4.2). */
+/* Is this a retransmission of the end's SYN? The SYN's number is known until it is acknowledged.
+ * After that, it is derived from the acknowledgement or from the end of its data. More data may
+ * have followed, and a retransmission may omit the SYN's data (RFC 7413 4.2). */
 static __always_inline bool tcp_repeats_syn(const struct dfw_flow *flow,
 					    const struct tcp_segment *segment, __u32 from)
 {
@@ -249,7 +244,7 @@ static __always_inline bool tcp_repeats_syn(const struct dfw_flow *flow,
 	return flags & DFW_LEG_SYN && segment->seq == acknowledged;
 }
 
-/* A SYN without ACK on a flow that is there. */
+/* Tracks a SYN without ACK on an existing flow. */
 static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segment *segment,
 				   __u32 from)
 {
@@ -270,8 +265,7 @@ static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segme
 			flow->state = DFW_FLOW_TCP_SYN_RECEIVED;
 			return TCP_PASS;
 		}
-		/* Sent again; with another number it is another try, and the answer must be to the
-		 * last one. */
+		/* A SYN with another number is a new attempt, and the answer must match it. */
 		if (segment->seq != flow->legs[DFW_REPLY].ack)
 			return TCP_RESTART;
 		tcp_take_scale(flow, segment, DFW_ORIG);
@@ -281,10 +275,9 @@ static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segme
 			return TCP_PASS;
 		break;
 	}
-	/* The end that began the flow may have lost its state. It gets a challenge ACK, answers
-	 * with an exact RST, and its next SYN starts anew (RFC 5961 4); or the other has lost its
-	 * own, too, and answers: see flow_give_way. A SYN of the other end would be a flow of
-	 * another direction. */
+	/* The initiator may have lost its state. It gets a challenge ACK, answers with an exact
+	 * RST, and its next SYN restarts the flow (RFC 5961 4). If both ends have lost their state,
+	 * see flow_give_way. A SYN from the responder would be a flow in the other direction. */
 	return from == DFW_REPLY ? DFW_REASON_TCP_STATE : TCP_PASS_QUIET;
 }
 
@@ -294,13 +287,11 @@ static __always_inline int tcp_syn_answer(struct dfw_flow *flow, const struct tc
 	struct dfw_leg *orig = &flow->legs[DFW_ORIG], *reply = &flow->legs[DFW_REPLY];
 
 	if (!(segment->flags & TCP_SYN)) {
-		/* RFC 5961 4: the window of an old connection may still be there. Its challenge ACK
-		 * passes, so that the initiator resets it; what carries data, or closes, belongs to
-		 * nothing. */
+		/* RFC 5961 4: the peer may still have an old connection. Its challenge ACK passes,
+		 * so that the initiator can reset it. Data and FIN do not pass. */
 		if (segment->bytes || segment->flags & TCP_FIN)
 			return DFW_REASON_TCP_STATE;
-		reply->end =
-			segment->ack; /* unused until its SYN: the number that the reset must have */
+		reply->end = segment->ack; /* until its SYN: the number that the RST must have */
 		flow->leg_flags[DFW_REPLY] |= DFW_LEG_CHALLENGED;
 		return TCP_PASS_QUIET;
 	}
@@ -316,8 +307,8 @@ static __always_inline int tcp_syn_answer(struct dfw_flow *flow, const struct tc
 	return TCP_PASS;
 }
 
-/* What the initiator sends when the answer to its SYN came back through another member of the share
- * group, which has not told yet. It moves nothing here. */
+/* Passes a segment of the initiator, without changing the flow, if the SYN's answer may have come
+ * through another member of the share group that has not reported it yet. */
 static __always_inline int tcp_early(const struct dfw_flow *flow, const struct tcp_segment *segment)
 {
 	__u32 end = flow->legs[DFW_ORIG].end;
@@ -337,18 +328,16 @@ static __always_inline int tcp_in_window(const struct dfw_flow *flow,
 	__u32 r_end = flow->leg_flags[!from] & DFW_LEG_RESYNC ? r->max_end : r->end;
 	__u32 ahead = tcp_ahead(segment);
 
-	/* I: begins no further than the other end lets it; at the edge for a probe of a closed
-	 * window. */
+	/* I: begins within the peer's window, or at its edge for a zero-window probe. */
 	if (seq_after(segment->seq, s->max_end + ahead))
 		return DFW_REASON_TCP_WINDOW;
-	/* II: ends no further back than a window: what is sent again was in it. */
+	/* II: ends at most one window back, as any retransmission does. */
 	if (seq_before(end, s->end - seq_max(r->max_window, 1)))
 		return DFW_REASON_TCP_WINDOW;
-	/* III and IV: acknowledges what was sent, not too long ago. */
+	/* III and IV: acknowledges data that was sent, and not too long ago. */
 	if (seq_after(segment->ack, r_end + ahead) || seq_before(segment->ack, r->end - lag))
 		return DFW_REASON_TCP_ACK;
-	/* The other end's SYN must be acknowledged by whoever says more than a SYN: that proves who
-	 * can see it. */
+	/* The sender must acknowledge the peer's SYN, which proves that it has seen it. */
 	if (!(flow->leg_flags[!from] & DFW_LEG_SYN_ACKED) && !seq_after(segment->ack, s->ack))
 		return DFW_REASON_TCP_ACK;
 	/* After its FIN an end sends nothing new (RFC 9293 3.10.4). */
@@ -372,15 +361,14 @@ static __always_inline void tcp_advance(struct dfw_flow *flow, const struct tcp_
 	s->ack = seq_max(s->ack, segment->ack);
 	*r_flags |= DFW_LEG_SYN_ACKED;
 	r->max_end = seq_max(r->max_end, segment->ack + seq_max(window, 1));
-	/* Of a flow that was handed over both legs may be behind: what an end sends once more,
-	 * after it was not heard for a while, does not say how far it had come. How long that may
-	 * go on, bound_resync knows. */
+	/* After a handover both legs may be out of date, and a retransmission does not show how far
+	 * its sender had come. So both keep RESYNC until bound_resync ends it. */
 	if (!(*r_flags & DFW_LEG_RESYNC))
 		*s_flags &= ~DFW_LEG_RESYNC;
 	if (*r_flags & DFW_LEG_RESYNC || segment->shared)
 		r->end = seq_max(r->end, segment->ack);
 
-	/* A FIN is the last of all: one before what its end has sent already is none of its. */
+	/* A FIN counts only at the end of the sender's data. */
 	if (segment->flags & TCP_FIN && end == s->end)
 		*s_flags |= DFW_LEG_FIN;
 	if (*r_flags & DFW_LEG_FIN && segment->ack == r->end)
@@ -404,9 +392,8 @@ static __always_inline __u8 tcp_state(const struct dfw_flow *flow)
 	return DFW_FLOW_TCP_ESTABLISHED;
 }
 
-/* The segment that nearly all are, without SYN, FIN and RST, on a connection where both ends are as
- * sure of each other as they will be. False, with nothing changed: tcp_track must see it. True:
- * what tcp_track would have done is done. */
+/* Tracks the common segment: no SYN, FIN or RST, on a fully established connection. On true the
+ * effect is that of tcp_track. On false nothing has changed, and tcp_track must run. */
 static __always_inline bool tcp_track_plain(struct dfw_flow *flow,
 					    const struct tcp_segment *segment, __u32 from)
 {
@@ -422,10 +409,10 @@ static __always_inline bool tcp_track_plain(struct dfw_flow *flow,
 	return true;
 }
 
-/* More of a segment that came in fragments, of which tcp_track has seen the first: `segment` is
- * this part of it, with FIN if the whole has it and ends here. It is bounded as if it had been sent
- * alone, or by its offset it would reach beyond what the other end lets its sender say. Returns
- * TCP_PASS or a reason to drop, with nothing changed. */
+/* Tracks a later fragment of a segment whose first fragment tcp_track has seen. `segment` describes
+ * this fragment, with the FIN only on the last. It is checked like a segment of its own, because
+ * its offset could reach beyond the window. Returns TCP_PASS, or a reason to drop with nothing
+ * changed. */
 static __always_inline int tcp_track_rest(struct dfw_flow *flow, const struct tcp_segment *segment,
 					  __u32 from)
 {
@@ -435,7 +422,7 @@ static __always_inline int tcp_track_rest(struct dfw_flow *flow, const struct tc
 
 	if (flow->state == DFW_FLOW_TCP_CLOSED)
 		return seq_after(segment->seq, most) ? DFW_REASON_TCP_WINDOW : TCP_PASS;
-	/* Of a SYN with data (RFC 7413): nothing is offered yet, but a datagram has its length. */
+	/* A SYN with data (RFC 7413) has no window yet: allow the largest datagram. */
 	if (flow->state == DFW_FLOW_TCP_SYN_SENT) {
 		if (segment->flags & TCP_FIN)
 			return DFW_REASON_TCP_STATE;
@@ -455,9 +442,9 @@ static __always_inline int tcp_track_rest(struct dfw_flow *flow, const struct tc
 	return TCP_PASS;
 }
 
-/* After a RST nothing moves any more, but what either end says goes on, within the windows as they
- * are: the RST may be lost, or its receiver may ask for an exact one, and only its sender can say
- * it again (RFC 7857 2.2, RFC 5961 3.2). */
+/* After a RST the windows are frozen, but segments within them still pass. The RST may be lost, or
+ * its receiver may ask for an exact one, and only its sender can repeat it (RFC 7857 2.2, RFC 5961
+ * 3.2). */
 static __always_inline int tcp_after_reset(const struct dfw_flow *flow,
 					   const struct tcp_segment *segment, __u32 from, __u32 end)
 {
@@ -471,8 +458,8 @@ static __always_inline int tcp_after_reset(const struct dfw_flow *flow,
 	return tcp_in_window(flow, segment, from, end);
 }
 
-/* A segment of an existing flow, sent by the end `from` (enum dfw_leg_index), with possible flags.
- * Returns enum tcp_verdict; changes the flow only for TCP_PASS (and notes a challenge). */
+/* Tracks a segment with valid flags from the end `from` (enum dfw_leg_index). Returns enum
+ * tcp_verdict. Changes the flow only for TCP_PASS, or to note a challenge ACK. */
 static __always_inline int tcp_track(struct dfw_flow *flow, const struct tcp_segment *segment,
 				     __u32 from)
 {
@@ -489,7 +476,7 @@ static __always_inline int tcp_track(struct dfw_flow *flow, const struct tcp_seg
 	case DFW_FLOW_TCP_SYN_SENT:
 		return from == DFW_REPLY ? tcp_syn_answer(flow, segment) : tcp_early(flow, segment);
 	case DFW_FLOW_TCP_SYN_RECEIVED:
-		/* In a simultaneous open a SYN,ACK repeats the SYN, whatever was sent behind it. */
+		/* In a simultaneous open a SYN,ACK repeats the SYN, even after later data. */
 		if (segment->flags & TCP_SYN) {
 			if (!tcp_repeats_syn(flow, segment, from))
 				return DFW_REASON_TCP_STATE;
@@ -503,8 +490,8 @@ static __always_inline int tcp_track(struct dfw_flow *flow, const struct tcp_seg
 	verdict = tcp_in_window(flow, segment, from, end);
 	if (verdict != TCP_PASS)
 		return verdict;
-	/* A SYN,ACK on a live connection: its ACK was lost, or it is forged. Its receiver answers
-	 * with an ACK and takes nothing of it (RFC 5961 4.2). */
+	/* A SYN,ACK on a live connection is forged, or its ACK was lost. The receiver discards it
+	 * and sends an ACK (RFC 5961 4.2). */
 	if (segment->flags & TCP_SYN && flow->state != DFW_FLOW_TCP_SYN_RECEIVED)
 		return TCP_PASS_QUIET;
 	tcp_advance(flow, segment, from, end);

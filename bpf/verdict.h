@@ -5,22 +5,22 @@
 #include "classify.h"
 #include "packet.h"
 
-/* Counting, and telling user space. Whatever happens to a packet ends here. */
+/* Counters and events. Every verdict ends here. */
 
 #define NS_PER_SECOND 1000000000ULL
 
-/* A token bucket by virtual scheduling (GCRA, ITU-T I.371 annex A): *bucket is the time at which
- * the next packet is due at `per_second`; up to `burst` may come before that. Races let a packet
- * more pass, never fewer.
+/*
+ * A token bucket by virtual scheduling (GCRA, ITU-T I.371 annex A). *bucket is the time at which
+ * the next packet is due; up to `burst` packets may come early. A race may pass an extra packet,
+ * never one fewer.
  *
- *	bucket_next	what the bucket becomes if a packet passes now, where one is due each `step`
- *			ns; 0: none may
- *	bucket_due	the same, at `per_second`
- *	bucket_take	may a packet pass? Then it has.
+ *	bucket_next	returns the bucket after one more packet, at one per `step` ns; 0: no token
+ *	bucket_due	does the same for a rate of `per_second`
+ *	bucket_take	takes a token if there is one
  */
 static __always_inline __u64 bucket_next(__u64 bucket, __u64 now, __u64 step, __u64 burst)
 {
-	/* Rested; or the rate was another one when this was written. */
+	/* The bucket was idle, or was written at another rate. */
 	if (bucket < now || bucket > now + (burst + 1) * step)
 		bucket = now;
 	return bucket > now + burst * step ? 0 : bucket + step;
@@ -41,7 +41,7 @@ static __always_inline bool bucket_take(__u64 *bucket, __u64 now, __u64 per_seco
 	return true;
 }
 
-/* Where the packets of a port and a direction are counted, by what became of them. */
+/* Returns the vport's counters by reason for one direction. */
 static __always_inline struct dfw_direction_counters *port_counters(__u32 slot, __u32 direction)
 {
 	void *inner = bpf_map_lookup_elem(&counters, &slot);
@@ -68,7 +68,7 @@ static __always_inline void count_reason(struct packet *p, __u32 reason)
 	count_packets(port_counters(p->slot, p->direction), reason, p->segments, p->bytes);
 }
 
-/* Where packets are counted by the rule that let them pass or not. */
+/* Returns the vport's map of hits by rule. */
 static __always_inline void *port_hits(const struct packet *p)
 {
 	__u32 index = p->slot * DFW_BANKS + (p->bank & 1);
@@ -76,8 +76,7 @@ static __always_inline void *port_hits(const struct packet *p)
 	return bpf_map_lookup_elem(&hits, &index);
 }
 
-/* Adds the packet to the rule in that place of that direction's rule set. `new_flows`: how many
- * were begun for it. */
+/* Counts a hit of the rule at `rule_slot`. `new_flows`: how many flows the packet has begun. */
 static __always_inline void count_hit(void *hits_of_port, const struct packet *p,
 				      const struct dfw_port_config *config, __u32 direction,
 				      __u32 rule_slot, __u32 new_flows)
@@ -103,7 +102,7 @@ static __always_inline void count_rule(const struct packet *p, const struct dfw_
 	count_hit(port_hits(p), p, config, p->rule_direction, p->rule_slot, p->new_flows);
 }
 
-/* An event was to be written and the ring had no room. */
+/* Counts an event that was lost to a full ring. */
 static __always_inline void event_lost(void)
 {
 	__u32 zero = 0;
@@ -113,8 +112,8 @@ static __always_inline void event_lost(void)
 		++*losses;
 }
 
-/* Waking the reader costs more than writing the record, so that happens only when the ring begins
- * to fill; dfwd looks by itself often enough for people. */
+/* Waking the reader costs more than writing the record, so it happens only when the ring begins to
+ * fill. Otherwise dfwd polls, often enough for a human reader. */
 static __always_inline void event_submit(struct dfw_event *event)
 {
 	__u64 waiting = bpf_ringbuf_query(&events, BPF_RB_AVAIL_DATA);
@@ -127,9 +126,9 @@ static __always_inline void event_submit(struct dfw_event *event)
 #define RATIONED_EVENTS_PER_SECOND 250
 #define RATIONED_EVENTS_BURST	   200
 
-/* Events that packets cause without a flow of their own are rationed: by groups of ports, so that a
- * flood at one hides little of what happens at the others. How many were left out before, or -1:
- * this one is. */
+/* Limits the rate of per-packet events. Each group of vports has its own limit, so a flood at one
+ * vport hides few events of the others. Returns how many events were suppressed before this one, or
+ * -1 to suppress it. */
 static __always_inline __s64 event_ration(const struct packet *p)
 {
 	__u32 group = p->slot % DFW_EVENT_RATIONS, suppressed;
@@ -202,7 +201,7 @@ DFW_STAGE int event_packet(struct packet *p, __u32 type, __u32 reason, struct df
 	return 0;
 }
 
-/* The begin of the frame, as far as there is room for it. */
+/* Copies as much of the frame's start as fits. */
 static __always_inline void event_capture(struct dfw_packet_event *record, context_t *ctx)
 {
 	__u32 bytes = context_bytes(ctx), captured = bytes;
@@ -210,7 +209,7 @@ static __always_inline void event_capture(struct dfw_packet_event *record, conte
 	record->frame_bytes = bytes;
 	if (captured > DFW_EVENT_FRAME_BYTES)
 		captured = DFW_EVENT_FRAME_BYTES;
-	/* Linux 6.1 wants to see both bounds, one by one, of the register that is handed over. */
+	/* Linux 6.1 must see each bound separately, on the register that is passed. */
 	barrier_var(captured);
 	if (captured < ETHERNET_BYTES)
 		return;
@@ -220,7 +219,7 @@ static __always_inline void event_capture(struct dfw_packet_event *record, conte
 		record->captured = captured;
 }
 
-/* Writes an event about the packet with the begin of its frame. */
+/* Writes an event with the start of the packet's frame. */
 static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 type, __u32 reason,
 				       __u32 suppressed)
 {
@@ -241,7 +240,7 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 	return 0;
 }
 
-/* Tells what was decided of a packet: DFW_EVENT_VERDICT or DFW_EVENT_DROP. */
+/* Reports a decision as DFW_EVENT_VERDICT or DFW_EVENT_DROP. */
 DFW_STAGE int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32 reason)
 {
 	__s64 suppressed = p ? event_ration(p) : -1;
@@ -249,13 +248,13 @@ DFW_STAGE int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32
 	return !p || suppressed < 0 ? 0 : event_frame(ctx, p, type, reason, suppressed);
 }
 
-/* Tells of a packet that a staged policy decides otherwise. Each pair of rules has few. */
+/* Reports a packet that a staged policy decides differently. Each pair of rules samples a few. */
 DFW_STAGE int event_differs(context_t *ctx, struct packet *p, __u32 reason)
 {
 	return p ? event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0) : 0;
 }
 
-/* Tells of a packet that is `wanted`, whatever was decided. */
+/* Reports a `wanted` packet, regardless of its verdict. */
 static __always_inline void event_wanted(context_t *ctx, struct packet *p, __u32 reason)
 {
 	if (p->differs)
@@ -279,7 +278,7 @@ static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reaso
 
 #define SEEN_EVENT_NS (NS_PER_SECOND / 10)
 
-/* The VM of a held port sends: it runs here, and whoever moves it wants to know. */
+/* Reports that the VM of a held vport sends. A move waits for this sign that the VM runs here. */
 static __always_inline void event_seen(struct packet *p)
 {
 	struct dfw_port_state *state = port_state(p->slot);
