@@ -16,6 +16,7 @@
 #include "check.h"
 #include "file.h"
 #include "selftests/kernel/kernel.h"
+#include "util.h"
 
 #define PINS	    "/sys/fs/bpf/dfw-same"
 #define TCX_INGRESS ((enum bpf_attach_type)46)
@@ -154,6 +155,33 @@ static long run(int program, uint32_t bytes)
 	return r < 0 ? r : (long)options.retval;
 }
 
+/* Runs an XDP program that calls `helper` with one number, and returns the frame's new length. */
+static long xdp_length_after(int helper, int by)
+{
+	const struct bpf_insn insns[] = {
+		{.code = BPF_ALU64 | BPF_MOV | BPF_X, .dst_reg = 6, .src_reg = 1},
+		{.code = BPF_ALU64 | BPF_MOV | BPF_K, .dst_reg = 2, .imm = by},
+		{.code = BPF_JMP | BPF_CALL, .imm = helper},
+		{.code = BPF_ALU64 | BPF_MOV | BPF_X, .dst_reg = 1, .src_reg = 6},
+		{.code = BPF_JMP | BPF_CALL, .imm = BPF_FUNC_xdp_get_buff_len},
+		{.code = BPF_JMP | BPF_EXIT},
+	};
+	_cleanup_close_ int program =
+		bpf_prog_load(BPF_PROG_TYPE_XDP, "same", "GPL", insns, ARRAY_SIZE(insns), NULL);
+
+	return run(program, 64);
+}
+
+static void ask_xdp(struct answers *answers)
+{
+	static const int steps[] = {-8000, -51, -50, -4, 4, 50, 51, 8000};
+
+	for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+		NOTE(xdp_length_after(BPF_FUNC_xdp_adjust_head, steps[i]));
+		NOTE(xdp_length_after(BPF_FUNC_xdp_adjust_tail, steps[i]));
+	}
+}
+
 static long attached(uint32_t ifindex)
 {
 	uint32_t ids[4], nr = 4;
@@ -223,6 +251,7 @@ static void ask(struct answers *answers)
 	ask_inner(answers);
 	if (has_tcx)
 		ask_links(answers);
+	ask_xdp(answers);
 	ask_pins(answers);
 	directory_remove(PINS);
 }

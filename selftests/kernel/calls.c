@@ -261,15 +261,20 @@ static long run_once(union bpf_attr *attr)
 	const uint32_t bytes = attr->test.data_size_in, room = bytes + 256;
 	const struct __sk_buff *context = user(attr->test.ctx_in);
 	struct __sk_buff *left = user(attr->test.ctx_out);
-	struct skb skb = {.bytes = bytes, .room = room, .shown = {.ifindex = 1}};
+	struct skb skb = {.bytes = bytes,
+			  .headroom = XDP_PACKET_HEADROOM,
+			  .room = room,
+			  .shown = {.ifindex = 1}};
+	uint8_t *buffer;
 
 	if (!program)
 		return -EBADF;
 	if (bytes < 14)
 		return -EINVAL;
-	skb.data = calloc(1, room);
-	if (!skb.data)
+	buffer = calloc(1, skb.headroom + room);
+	if (!buffer)
 		return -ENOMEM;
+	skb.data = buffer + skb.headroom;
 	memcpy(skb.data, user(attr->test.data_in), bytes);
 	memcpy(&skb.shown.protocol, skb.data + 12, 2);
 	if (context) {
@@ -284,7 +289,7 @@ static long run_once(union bpf_attr *attr)
 		       skb.bytes < attr->test.data_size_out ? skb.bytes : attr->test.data_size_out);
 	attr->test.data_size_out = skb.bytes;
 	attr->test.duration = 0;
-	free(skb.data);
+	free(buffer);
 	return 0;
 }
 

@@ -153,10 +153,15 @@ uint64_t ring_query(struct handle *map, uint64_t what);
 /* ---- Packets --------------------------------------------------------------------------------- */
 
 struct skb {
-	struct __sk_buff shown;
+	union { /* the program's context */
+		struct __sk_buff shown;
+		struct xdp_md xdp;
+	};
+	bool in_xdp;
 	uint8_t summed; /* the only field of the kernel's struct sk_buff that programs read */
 	uint8_t *data;
-	uint32_t bytes, room;
+	uint32_t bytes;
+	uint32_t headroom, room; /* the buffer's bytes before `data`, and from `data` on */
 };
 
 uint32_t program_run(struct handle *program, struct skb *skb);

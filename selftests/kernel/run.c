@@ -7,6 +7,8 @@
 #include <string.h>
 #include <time.h>
 
+#include <linux/if_ether.h>
+
 #include "kernel.h"
 
 #define TICKS_PER_SECOND 250
@@ -44,7 +46,7 @@ static uint64_t find(struct handle *map, const void *key)
 static int64_t frame_bytes(uint64_t offset, void *bytes, uint64_t nr, bool store)
 {
 	if (offset + nr > current->bytes)
-		return -EFAULT;
+		return current->in_xdp ? -EINVAL : -EFAULT;
 	if (store)
 		memcpy(current->data + offset, bytes, nr);
 	else
@@ -54,11 +56,22 @@ static int64_t frame_bytes(uint64_t offset, void *bytes, uint64_t nr, bool store
 
 static int64_t frame_resize(uint64_t bytes)
 {
-	if (bytes > current->room)
+	if (bytes < ETH_HLEN || bytes > current->room)
 		return -EINVAL;
 	if (bytes > current->bytes)
 		memset(current->data + current->bytes, 0, bytes - current->bytes);
 	current->bytes = current->shown.len = (uint32_t)bytes;
+	return 0;
+}
+
+static int64_t frame_move_head(int32_t by)
+{
+	if (by < -(int64_t)current->headroom || by > (int64_t)current->bytes - ETH_HLEN)
+		return -EINVAL;
+	current->data += by;
+	current->headroom += by;
+	current->bytes -= by;
+	current->room -= by;
 	return 0;
 }
 
@@ -127,16 +140,24 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 	case BPF_FUNC_get_prandom_u32:
 		return (uint32_t)random();
 	case BPF_FUNC_skb_load_bytes:
+	case BPF_FUNC_xdp_load_bytes:
 		return (uint64_t)frame_bytes(r[1], at(r[2]), r[3], false);
 	case BPF_FUNC_skb_store_bytes:
+	case BPF_FUNC_xdp_store_bytes:
 		return (uint64_t)frame_bytes(r[1], at(r[2]), r[3], true);
 	case BPF_FUNC_skb_change_tail:
 		return (uint64_t)frame_resize(r[1]);
+	case BPF_FUNC_xdp_adjust_tail:
+		return (uint64_t)frame_resize(current->bytes + (uint32_t)r[1]);
+	case BPF_FUNC_xdp_adjust_head:
+		return (uint64_t)frame_move_head((int32_t)r[1]);
+	case BPF_FUNC_xdp_get_buff_len:
+		return current->bytes;
 	case BPF_FUNC_skb_vlan_push:
 	case BPF_FUNC_skb_vlan_pop:
 		return (uint64_t)-EOPNOTSUPP;
 	case BPF_FUNC_redirect:
-		return ACT_REDIRECT;
+		return current->in_xdp ? XDP_REDIRECT : ACT_REDIRECT;
 	case BPF_FUNC_check_mtu:
 		return 0;
 	case BPF_FUNC_csum_diff:
@@ -165,11 +186,11 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 /* A packet's bounds have 4 bytes in the context. The verifier widens their loads to pointers. */
 static bool load_bound(uint64_t address, uint64_t *to)
 {
-	uint64_t offset = address - (uintptr_t)&current->shown;
+	const void *field = at(address);
 
-	if (offset == offsetof(struct __sk_buff, data))
+	if (field == (current->in_xdp ? &current->xdp.data : &current->shown.data))
 		*to = (uintptr_t)current->data;
-	else if (offset == offsetof(struct __sk_buff, data_end))
+	else if (field == (current->in_xdp ? &current->xdp.data_end : &current->shown.data_end))
 		*to = (uintptr_t)current->data + current->bytes;
 	else
 		return false;
@@ -202,7 +223,7 @@ static void store(uint8_t code, uint64_t address, uint64_t value)
 #define ATOMIC(type)                                                                             \
 	static uint64_t atomic_##type(int32_t op, type *to, uint64_t value, uint64_t *r0)        \
 	{                                                                                        \
-		type expected = (type) * r0;                                                     \
+		type expected = (type)*r0;                                                       \
                                                                                                  \
 		switch (op & ~BPF_FETCH) {                                                       \
 		case BPF_ADD:                                                                    \
@@ -441,7 +462,11 @@ uint32_t program_run(struct handle *program, struct skb *skb)
 	uint32_t verdict;
 
 	current = skb;
-	skb->shown.len = skb->bytes;
+	skb->in_xdp = program->object->program.type == BPF_PROG_TYPE_XDP;
+	if (skb->in_xdp)
+		skb->xdp = (struct xdp_md){.ingress_ifindex = skb->shown.ifindex};
+	else
+		skb->shown.len = skb->bytes;
 	verdict = (uint32_t)run(prepare(program), (uint64_t[5]){(uintptr_t)&skb->shown});
 	current = former;
 	return verdict;

@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# dfwd dies at each call to the kernel or the disk that changes something, and starts again: the
-# scenarios of selftests/unit/dfwd_dies.c on the real kernel. All the while a forbidden stream
-# knocks at VM 1, and a connection goes on. KILL_STEP=1: at each single call, for half an hour;
-# without it, at every seventh.
+# Runs the scenarios of selftests/unit/dfwd_dies.c on the real kernel: dfwd dies at every seventh
+# call that changes the kernel or the disk, and starts again. Meanwhile a forbidden stream and an
+# allowed connection go to VM 1. KILL_STEP=1 kills dfwd at every call, which takes much longer.
+# SCENARIO=NAME runs only the scenarios whose names contain NAME.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -25,7 +25,7 @@ all: allow in service tcp 7000, udp 7010, icmp-echo' || return 1
 }
 dies() {
     DFW_INSTANCE=$ID DFW_KILL_STEP=${KILL_STEP:-7} nsenter --net="/run/netns/$HOST" "$DIES" \
-        >"$TMP/dies" 2>&1 && ! grep '^not ok' "$TMP/dies"
+        ${SCENARIO:+"$SCENARIO"} >"$TMP/dies" 2>&1 && ! grep '^not ok' "$TMP/dies"
     local status=$?
     sed 's/^/# /' "$TMP/dies"
     return $status

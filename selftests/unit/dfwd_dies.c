@@ -6,7 +6,7 @@
  * With DFW_KILL_STEP=7 dfwd dies only at every seventh call. DFW_SEED shifts the first of these
  * calls. `dfwd_dies NAME` runs only the scenarios whose names contain NAME.
  */
-#include "dfwd_host.h"
+#include "dfwd_xdp.h"
 
 /* Ports 7001 and 7002 show which policy is in force at a vport. */
 #define POLICY(port)                                                 \
@@ -193,19 +193,39 @@ static bool no_uplink(void)
 	return host_asks("uplink-del", json_pack("{s:s}", "name", "up0"));
 }
 
-static enum state uplink_by_programs(void)
+/* Does XDP drop a forbidden SYN, and send the connection straight to its VM? */
+static bool xdp_decides(void)
 {
-	const int up0 = (int)if_nametoindex("up0");
-	uint32_t ids[16], xdp = 0;
-	const uint32_t in = device_programs((uint32_t)up0, false, ids, 16),
-		       out = device_programs((uint32_t)up0, true, ids, 16);
+	return xdp_verdict(1, new_syn(FORBIDDEN)) == XDP_DROP && connection_goes_on() &&
+	       xdp_verdict(1, next_segment(true, 0)) == XDP_REDIRECT;
+}
 
-	if (bpf_xdp_query_id(up0, 0, &xdp) < 0)
-		host_fail("cannot ask for the XDP program of a device");
+/* XDP may leave any frame to the vport, but it must never contradict the vport. */
+static bool xdp_agrees(void)
+{
+	static const uint16_t ports[] = {7001, 7002, 7003, 7004, FORBIDDEN};
+	enum xdp_action verdict;
+
+	for (size_t i = 0; i < ARRAY_SIZE(ports); i++) {
+		verdict = xdp_verdict(2, new_syn(ports[i]));
+		if (verdict != XDP_PASS && (verdict != XDP_DROP || opens(2, ports[i])))
+			return false;
+	}
+	verdict = xdp_verdict(1, next_segment(true, 0));
+	return verdict == XDP_PASS || verdict == XDP_REDIRECT;
+}
+
+static enum state uplink_by_packets(void)
+{
+	const uint32_t up0 = if_nametoindex("up0");
+	uint32_t ids[16];
+	const uint32_t in = device_programs(up0, false, ids, 16),
+		       out = device_programs(up0, true, ids, 16);
+
+	if (in == 1 && out == 1 && xdp_decides())
+		return AFTER;
 	/* A half-attached uplink is harmless, but the next start must complete it. */
-	return in == 1 && out == 1 && xdp	  ? AFTER
-	       : host->dfwd && (in || out || xdp) ? WRONG
-						  : BEFORE;
+	return host->dfwd && (in || out || xdp_program()) ? WRONG : BEFORE;
 }
 
 static enum state uplink_by_files(void)
@@ -218,9 +238,9 @@ static enum state uplink_by_files(void)
 	return json_array_size(json_object_get(list, "uplinks")) ? AFTER : BEFORE;
 }
 
-static enum state no_uplink_by_programs(void)
+static enum state no_uplink_by_packets(void)
 {
-	return other(uplink_by_programs());
+	return other(uplink_by_packets());
 }
 
 static enum state no_uplink_by_files(void)
@@ -279,6 +299,8 @@ static const char *harm(void)
 {
 	if (opens(1, FORBIDDEN) || opens(2, FORBIDDEN))
 		return "a vport is open";
+	if (!xdp_agrees())
+		return "XDP contradicts a vport";
 	return connection_goes_on() ? NULL : "a connection is dead";
 }
 
@@ -424,8 +446,8 @@ static const struct scenario scenarios[] = {
 	 readdressed_by_files},
 	{"policy apply", policy_b, policy_a, policy_by_packets, NULL},
 	{"group add", befriend, part, friends_by_packets, NULL},
-	{"uplink add", uplink, no_uplink, uplink_by_programs, uplink_by_files},
-	{"uplink del", no_uplink, uplink, no_uplink_by_programs, no_uplink_by_files},
+	{"uplink add", uplink, no_uplink, uplink_by_packets, uplink_by_files},
+	{"uplink del", no_uplink, uplink, no_uplink_by_packets, no_uplink_by_files},
 	{"bridge guard", guard, no_guard, guarded_by_packets, guarded_by_files},
 };
 
@@ -479,6 +501,22 @@ static void die_in_starts(void)
 	}
 }
 
+static void die_with_uplink(void)
+{
+	TEST("with an uplink: policy apply, group add, a start, an upgrade")
+	{
+		const unsigned int step = kill_step;
+
+		kill_step = upgrade_step;
+		CHECK(uplink());
+		CHECK(each_call(&all[4]) && each_call(&all[5]) && xdp_decides());
+		CHECK(each_call_of_a_start() && xdp_decides());
+		CHECK(each_call_of_an_upgrade(true) && xdp_decides());
+		CHECK(no_uplink());
+		kill_step = step;
+	}
+}
+
 int main(int argc, char **argv)
 {
 	only = argc > 1 ? argv[1] : NULL;
@@ -493,6 +531,8 @@ int main(int argc, char **argv)
 	}
 	for (const struct scenario *one = all; one < end; one++)
 		die(one);
+	if (!only || strstr("with an uplink", only))
+		die_with_uplink();
 	if (only)
 		return host_end();
 	TEST("an upgrade, which the next start completes")

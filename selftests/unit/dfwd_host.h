@@ -415,8 +415,7 @@ static inline bool device_passes(uint32_t ifindex, bool egress, const struct fra
 	return verdict == PASSES_ON || verdict == 0 || verdict == 7;
 }
 
-/* Does a TCP segment from the wire reach the VM, or the other way round? */
-static inline bool tcp_passes(int vm, bool to_vm, struct tcp_fields tcp)
+static inline struct frame tcp_frame(int vm, bool to_vm, struct tcp_fields tcp)
 {
 	const struct side ours = host_side(vm), wire = host_side(0);
 	struct frame f =
@@ -424,46 +423,54 @@ static inline bool tcp_passes(int vm, bool to_vm, struct tcp_fields tcp)
 
 	frame_tcp(&f, &tcp);
 	frame_done(&f);
+	return f;
+}
+
+/* Does a TCP segment from the wire reach the VM, or the other way round? */
+static inline bool tcp_passes(int vm, bool to_vm, struct tcp_fields tcp)
+{
+	const struct frame f = tcp_frame(vm, to_vm, tcp);
+
 	return device_passes(host->taps[vm], to_vm, &f);
+}
+
+static inline struct tcp_fields new_syn(uint16_t port)
+{
+	static uint16_t source = 20000;
+
+	return (struct tcp_fields){
+		.source = ++source, .destination = port, .seq = 1, .flags = TH_SYN, .window = 1000};
 }
 
 /* Does the VM get a new connection from the wire? */
 static inline bool opens(int vm, uint16_t port)
 {
-	static uint16_t source = 20000;
-
-	return tcp_passes(vm, true,
-			  (struct tcp_fields){.source = ++source,
-					      .destination = port,
-					      .seq = 1,
-					      .flags = TH_SYN,
-					      .window = 1000});
+	return tcp_passes(vm, true, new_syn(port));
 }
 
 static struct {
 	uint32_t ours, theirs;
 } host_seq;
 
-/* Sends a segment each way on the connection that connects() has opened. */
+/* A segment of the connection that connects() has opened. */
+static inline struct tcp_fields next_segment(bool to_vm, uint16_t bytes)
+{
+	uint32_t *sent = to_vm ? &host_seq.ours : &host_seq.theirs;
+
+	*sent += bytes;
+	return (struct tcp_fields){.source = to_vm ? 9000 : 7000,
+				   .destination = to_vm ? 7000 : 9000,
+				   .seq = *sent - bytes,
+				   .ack = to_vm ? host_seq.theirs : host_seq.ours,
+				   .flags = TH_ACK,
+				   .window = 1000,
+				   .bytes = bytes};
+}
+
 static inline bool connection_goes_on(void)
 {
-	struct tcp_fields in = {.source = 9000,
-				.destination = 7000,
-				.seq = host_seq.ours,
-				.ack = host_seq.theirs,
-				.flags = TH_ACK,
-				.window = 1000,
-				.bytes = 10},
-			  out = {.source = 7000,
-				 .destination = 9000,
-				 .seq = host_seq.theirs,
-				 .flags = TH_ACK,
-				 .window = 1000,
-				 .bytes = 10};
+	const struct tcp_fields in = next_segment(true, 10), out = next_segment(false, 10);
 
-	host_seq.ours += 10;
-	host_seq.theirs += 10;
-	out.ack = host_seq.ours;
 	return tcp_passes(1, true, in) && tcp_passes(1, false, out);
 }
 
