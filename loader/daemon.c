@@ -43,7 +43,7 @@
 
 /* ---- Start ----------------------------------------------------------------------------------- */
 
-/* The pins of our programs follow the links: at no time a pin names what is not attached. */
+/* Updates the links before the program pins, so that a new program is pinned only once attached. */
 static int upgrade(struct dfwd *d)
 {
 	int r;
@@ -83,8 +83,8 @@ static int start_kernel(struct dfwd *d)
 	return r < 0 ? r : events_open(d, listeners);
 }
 
-/* Every device that we know of is enforced, denying if it is new, before anything of the policy is
- * read: a start that ends there, since a file is damaged, leaves nothing open. */
+/* Enforces every known device before the policy is read; new vports deny. So a start that fails on
+ * a damaged file leaves no device open. */
 static int start_ports(struct dfwd *d)
 {
 	int r = ports_restore(d);
@@ -151,7 +151,7 @@ static int open_signals(struct dfwd *d)
 	sigaddset(&set, SIGTERM);
 	sigaddset(&set, SIGINT);
 	sigaddset(&set, SIGHUP);
-	/* Before nanomsg makes its threads, which inherit it. */
+	/* Block them before nanomsg starts its threads, which inherit the mask. */
 	sigprocmask(SIG_BLOCK, &set, NULL);
 	d->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	return d->signals < 0 ? -errno : 0;
@@ -205,7 +205,7 @@ int daemon_start(struct dfwd *d)
 	if (r < 0)
 		return fail_errno(r, "cannot block signals");
 	d->started_ns = d->active_since_ns = monotonic_ns();
-	d->untidy = true; /* a daemon before us may have had no time for it */
+	d->untidy = true; /* the previous dfwd may not have tidied up */
 	cluster_link_init(d);
 	r = directory_make(d->state_dir, 0711);
 	if (r < 0)
@@ -242,15 +242,15 @@ static void reload(struct dfwd *d)
 		others = !json_equal(config.management, d->config.management);
 		config_free(&d->config);
 		d->config = config;
-		/* What is compiled has the former addresses. */
+		/* The compiled tables have the former management addresses. */
 		if (others && (config.management || d->policy)) {
 			live_forget(d->live);
 			vports_realise(d);
 		}
 		uplinks_configure(d);
 		bridges_changed(d);
-		/* Patterns may name devices that are there; a port whose pattern is gone stays
-		 * until its device goes. */
+		/* New patterns may match existing devices. A vport whose pattern was removed stays
+		 * as long as its device. */
 		devices_scan(d);
 		bridge_guard_configure(d);
 		log_notice("configuration read again");

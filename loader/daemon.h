@@ -4,12 +4,12 @@
 
 #include "loader/state/dfwd.h"
 
-/* Loads or adopts, enforces every port whose device is there, opens the control socket. Errors are
- * logged. */
+/* Loads or adopts the datapath, enforces every vport whose device exists, and opens the control
+ * socket. Errors are logged. */
 int daemon_start(struct dfwd *d);
 /* Serves until a signal or a request ends it. */
 int daemon_run(struct dfwd *d);
-/* Frees what the process has; enforcement stays. */
+/* Frees the process's resources. Enforcement continues. */
 void daemon_stop(struct dfwd *d);
 
 #endif

@@ -59,9 +59,8 @@ static const char usage_text[] =
 	"      --run-dir DIR     default: " CONTROL_RUN_DIR "/INSTANCE\n"
 	"      --state-dir DIR   default: " CONTROL_STATE_DIR "/INSTANCE\n"
 	"  -d, --debug           log more\n"
-	"      --check           say whether the configuration is right, and exit\n"
-	"      --detach          end the enforcement that a dead daemon left, whatever its "
-	"version, and exit\n"
+	"      --check           check the configuration and exit\n"
+	"      --detach          end the enforcement of a dead dfwd of any version, and exit\n"
 	"  -V, --version\n"
 	"  -h, --help\n";
 
@@ -116,7 +115,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *arguments)
 			fputs(usage_text, stdout);
 			exit(EXIT_SUCCESS);
 		default:
-			fputs("dfwd --help tells what there is\n", stderr);
+			fputs("dfwd --help lists the options\n", stderr);
 			return -EINVAL;
 		}
 	}

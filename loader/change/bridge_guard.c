@@ -24,7 +24,7 @@
 #include "log.h"
 #include "view_pins.h"
 
-#define LOOK_NS 1000000000ULL /* others may flush all rules */
+#define LOOK_NS 1000000000ULL /* check the table so often: other tools may flush it */
 
 static const char *list_path(const struct dfwd *d, char *path)
 {
@@ -38,9 +38,9 @@ static const char *boot_path(const struct dfwd *d, char *path)
 	return path;
 }
 
-/* ---- Which ----------------------------------------------------------------------------------- */
+/* ---- Guarded bridges and open devices -------------------------------------------------------- */
 
-/* {"br0": ["eth0"]}, of commands and of the configuration. */
+/* Merges the bridges from commands and from the configuration: {"br0": ["eth0"]}. */
 static json_t *wanted_bridges(const struct dfwd *d)
 {
 	json_t *all = json_deep_copy(d->bridges->guarded), *known;
@@ -80,7 +80,7 @@ static int compare_index(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* The indices of all devices that may speak, in order. malloc'd; NULL without memory. */
+/* Returns the sorted indices of all open devices, malloc'd. NULL: no memory. */
 static uint32_t *list_open(const struct dfwd *d, const json_t *bridges, size_t *nr)
 {
 	uint32_t *list;
@@ -136,7 +136,7 @@ static void write_indices(FILE *file, const uint32_t *list, size_t nr)
 			fprintf(file, "%s %u", i ? "," : "", list[i]);
 }
 
-/* One rule decides what goes between two devices that are known, before a name is looked at. %s:
+/* The first rule accepts frames between two open devices without comparing names. Each %s tests
  * whether the bridge is guarded. */
 #define CHAINS                                                         \
 	"\tchain forward {\n"                                          \
@@ -188,7 +188,7 @@ static char *table_text(const struct dfwd *d, const json_t *bridges, const uint3
 	return fclose(file) == 0 ? text : NULL;
 }
 
-/* `quiet`: what nft says of an error is not for the log. */
+/* `quiet` discards nft's error output. */
 static int spawn_nft(char *path, bool quiet)
 {
 	char *arguments[] = {"nft", "-f", path, NULL};
@@ -254,7 +254,7 @@ int bridge_guard_end(const char *instance, const char *run_dir)
 	return run_nft(run_dir, text, false);
 }
 
-/* ---- Into force ------------------------------------------------------------------------------ */
+/* ---- Applying -------------------------------------------------------------------------------- */
 
 static int write_boot_file(const struct dfwd *d, const json_t *bridges)
 {
@@ -390,7 +390,7 @@ void bridge_guard_close(struct dfwd *d)
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-/* In force first: what nft refuses is not written down. */
+/* Loads the table first, so that a change that nft refuses is not saved. */
 static int change(struct dfwd *d, json_t *guarded)
 {
 	json_t *former = d->bridges->guarded;
@@ -421,7 +421,7 @@ struct own_device {
 	char name[IF_NAMESIZE];
 };
 
-/* To shut the host's network card is hardly ever meant. */
+/* Finds a network card of the host that the guard would shut. That is hardly ever intended. */
 static void find_own(const struct link_event *event, void *data)
 {
 	struct own_device *own = data;
@@ -438,10 +438,10 @@ static int check_own(const struct dfwd *d, const char *bridge, const json_t *bri
 
 	if (r < 0 || !own.name[0])
 		return r;
-	return fail(
-		-EINVAL,
-		"%s, a port of %s, carries the host's own frames, which would end: add --trust %s",
-		own.name, bridge, own.name);
+	return fail(-EINVAL,
+		    "%s, a port of %s, carries the host's own frames, which would be dropped: add "
+		    "--trust %s",
+		    own.name, bridge, own.name);
 }
 
 int bridge_guard(struct dfwd *d, const char *bridge, const json_t *trusted)
@@ -481,7 +481,7 @@ int bridge_open(struct dfwd *d, const char *bridge)
 	return change(d, guarded);
 }
 
-/* ---- Who is missing -------------------------------------------------------------------------- */
+/* ---- Unguarded bridge ports ------------------------------------------------------------------ */
 
 struct missing {
 	struct dfwd *d;
@@ -519,7 +519,7 @@ bool device_is_open(struct dfwd *d, const char *device)
 	const json_t *entry;
 	size_t i;
 
-	/* Its bridge lets it through as long as it had a vport: not a moment longer. */
+	/* The bridge must stop forwarding for the device as soon as its vport is gone. */
 	d->bridges->guard_dirty = true;
 	bridge_guard_tick(d);
 	missing = bridge_guard_missing(d);

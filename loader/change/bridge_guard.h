@@ -5,10 +5,10 @@
 #include "loader/state/dfwd.h"
 
 /*
- * A bridge that is guarded forwards nothing from and to a port that no vport enforces and nobody
- * has named as trusted. An nftables table of the bridge family, dfw-INSTANCE, holds that, also with
- * dfwd dead: it goes by the index of a device, so one that comes later under a known name is shut.
- * The file guard.nft of the state directory brings the table back at a boot, before dfwd.
+ * A guarded bridge forwards frames only on bridge ports that a vport enforces or that are trusted.
+ * The nftables table dfw-INSTANCE of the bridge family ensures that, even while dfwd is dead. It
+ * matches devices by index, so a new device with a known name is shut. At boot, guard.nft in the
+ * state directory restores the table before dfwd starts.
  */
 
 /* Reads bridges.json and brings the table into force. 0 or a negative errno, logged. */
@@ -16,19 +16,19 @@ int bridge_guard_open(struct dfwd *d);
 void bridge_guard_close(struct dfwd *d);
 /* Many times a second: tells the table which devices are enforced, if that has changed. */
 void bridge_guard_tick(struct dfwd *d);
-/* The configuration was read again. */
+/* Rebuilds the table after the configuration or the uplinks have changed. */
 void bridge_guard_configure(struct dfwd *d);
 
 /* Guards the bridge, which need not be there yet. `trusted`: an array of names of devices. -EINVAL:
  * wrong input. */
 int bridge_guard(struct dfwd *d, const char *bridge, const json_t *trusted);
-/* Ends that. */
+/* Stops guarding the bridge. */
 int bridge_open(struct dfwd *d, const char *bridge);
 
-/* The ports of all bridges that nobody guards: [{"device","bridge","shut"}]. */
+/* Lists the bridge ports that are neither enforced nor trusted: [{"device","bridge","shut"}]. */
 json_t *bridge_guard_missing(struct dfwd *d);
-/* Whether nothing filters or shuts the device, now that its vport is gone; false: it is not there,
- * either. A guarded bridge shuts it first. */
+/* Whether the device exists and is neither filtered nor shut, now that its vport is gone. Updates
+ * the table first, so that a guarded bridge shuts the device. */
 bool device_is_open(struct dfwd *d, const char *device);
 
 /* Takes the table away until the next start, whether a daemon runs or not. 0 or a negative errno,

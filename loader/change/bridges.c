@@ -27,26 +27,26 @@
 /* Stations are forgotten a little before the bridge does it. */
 #define HEARD_MARGIN_NS (2 * SECOND_NS)
 
-/* What netlink tells of a device. */
+/* A device's properties, from netlink. */
 struct facts {
 	uint32_t ifindex;
 	uint32_t master;
-	uint64_t ageing_ns;    /* of a bridge: how long it knows a station */
+	uint64_t ageing_ns;    /* how long a bridge remembers a station */
 	uint64_t xdp_features; /* of the driver */
 	uint16_t pvid;
 	bool up;
 	bool is_bridge;
 	bool filters_vlans; /* a bridge */
-	bool forwards;	    /* a port of a bridge, which forwards and learns there as usual */
+	bool forwards;	    /* a bridge port that forwards and learns as usual */
 	bool is_tap;
-	bool queues; /* its queueing discipline delays or limits what it sends */
+	bool queues; /* its queueing discipline delays or limits frames */
 };
 
 struct survey {
 	struct facts *facts;
 	size_t nr;
 	size_t room;
-	bool has_features; /* the kernel tells of xdp_features */
+	bool has_features; /* the kernel reports xdp_features */
 };
 
 static struct facts *facts_of(const struct survey *survey, uint32_t ifindex)
@@ -63,7 +63,7 @@ static bool text_is(const struct nlattr *attribute, const char *text)
 	return strcmp(mnl_attr_get_str(attribute), text) == 0;
 }
 
-/* Those that send each frame as soon as the device takes it. */
+/* The plain disciplines send each frame as soon as the device takes it. */
 static bool discipline_queues(const char *kind)
 {
 	static const char *const plain[] = {"noqueue", "mq",	"pfifo_fast", "fq_codel",
@@ -92,8 +92,7 @@ static void read_bridge(const struct nlattr *data, struct facts *facts)
 	}
 }
 
-/* Whatever a bridge may do at a port beyond forwarding and learning keeps its frames on the normal
- * way. */
+/* A bridge port that does more than forward and learn is excluded from the fast path. */
 static void read_port(const struct nlattr *data, struct facts *facts)
 {
 	bool forwarding = false, learning = false, special = false;
@@ -240,7 +239,7 @@ static int survey_vlans(struct survey *survey)
 	return netlink_dump(NETLINK_ROUTE, request, take_vlans, survey);
 }
 
-/* ---- What drivers can ------------------------------------------------------------------------ */
+/* ---- Driver features ------------------------------------------------------------------------- */
 
 /* linux/netdev.h, of Linux 6.3. */
 #define NETDEV_FAMILY		"netdev"
@@ -294,7 +293,7 @@ static int take_features(const struct nlmsghdr *header, void *data)
 	return MNL_CB_OK;
 }
 
-/* Kernels before 6.3 cannot say; then taps take frames from XDP, and of others nobody knows. */
+/* Kernels before 6.3 do not report features. We then assume that only taps take XDP frames. */
 static int survey_features(struct survey *survey)
 {
 	char buffer[256] = {};
@@ -319,7 +318,7 @@ static int survey_features(struct survey *survey)
 
 static bool takes_xdp_frames(const struct survey *survey, const struct facts *facts)
 {
-	if (facts->queues) /* which XDP would go past */
+	if (facts->queues) /* XDP would bypass the queue */
 		return false;
 	return survey->has_features ? facts->xdp_features & NETDEV_XDP_NDO_XMIT : facts->is_tap;
 }
@@ -358,7 +357,7 @@ static struct dfw_device describe(const struct dfwd *d, const struct survey *sur
 	return device;
 }
 
-/* Leases come and go without a word; that there is none any more is a change. */
+/* A renewed lease is no change, but gaining or losing the lease is. */
 static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 {
 	return a->heard_ns == b->heard_ns && a->bridge == b->bridge && a->pvid == b->pvid &&
@@ -393,7 +392,7 @@ static struct bridged_device *list_devices(const struct dfwd *d, const struct su
 	return list;
 }
 
-/* Paths end before a device is more than it was, and after it is less. */
+/* Paths end before a device gains a capability, and after it loses one. */
 static int write_devices(struct dfwd *d, struct bridged_device *list, size_t nr, bool *changed)
 {
 	int r = 0;
@@ -420,8 +419,8 @@ static int write_devices(struct dfwd *d, struct bridged_device *list, size_t nr,
 
 /* ---- All of it ------------------------------------------------------------------------------- */
 
-/* What the datapath has heard may not be what the bridge has taken: of a VLAN that a port was no
- * member of, say. */
+/* Also forgets the stations: the datapath may have learned some that the bridge refused, for
+ * example in a VLAN that the bridge port lacked. */
 static void end_all(struct dfwd *d)
 {
 	if (d->bridges->state)
@@ -434,7 +433,7 @@ static void switch_paths(const struct dfwd *d, bool any)
 	__atomic_store_n(&d->bridges->state->on, any, __ATOMIC_SEQ_CST);
 }
 
-/* *changed: the devices are not what they were. */
+/* Scans all devices and updates `devices`. Sets *changed if any differ. */
 static int look(struct dfwd *d, bool *changed)
 {
 	struct survey survey = {};
@@ -488,13 +487,12 @@ void bridges_tick(struct dfwd *d)
 	bridges->dirty = look(d, &changed) < 0;
 	if (!changed)
 		return;
-	/* Once more: a packet that was under way when the change came may have shown its path
-	 * behind our first word. */
+	/* End the paths again: a packet in flight during the change may have added one. */
 	end_all(d);
 	stations_survey(d);
 }
 
-/* ---- What the kernel tells ------------------------------------------------------------------- */
+/* ---- Netlink messages ------------------------------------------------------------------------ */
 
 static bool concerns_us(const struct bridges *bridges, uint32_t ifindex)
 {
@@ -561,7 +559,7 @@ static int map_state(struct dfwd *d)
 	return 0;
 }
 
-/* What a daemon before us has written there. */
+/* Reads the entries that the previous dfwd left in `devices`. */
 static int read_known(struct dfwd *d)
 {
 	uint32_t ifindex, *from = NULL;

@@ -27,35 +27,35 @@
 #include "zones.h"
 
 #define MOST_SAMPLES 3
-#define LOOK_SECONDS 5 /* between two looks whether vports or groups have changed */
+#define LOOK_SECONDS 5 /* between checks for changed vports or groups */
 
-/* Two rules that say otherwise of the same packets. */
+/* Two rules that give different verdicts for the same packets. */
 struct difference {
 	struct dfw_difference_key key;
-	bool settled; /* its vport has gone, and another may have the slot: it counts no more */
+	bool settled; /* frozen: its vport has gone, and another may have the slot */
 	char vport[DFW_PORT_NAME_LEN];
 	char before[DFW_RULE_NAME_LEN];
 	char after[DFW_RULE_NAME_LEN];
 	uint64_t packets;
 	uint64_t flows;	       /* that would end, added up over all sweeps */
-	uint64_t flows_before; /* the last one */
-	json_t *samples;       /* the last ones */
+	uint64_t flows_before; /* `flows` before the last sweep */
+	json_t *samples;       /* the latest packets */
 };
 
 static struct candidate {
 	struct policy *policy; /* NULL: there is none */
 	struct compiled *compiled;
 	const struct compiled_vport **of_slot;
-	struct dfw_revision revision; /* that it was compiled beside */
+	struct dfw_revision revision; /* the active revision when it was compiled */
 	int64_t looked;
 	char staged_at[32];
-	struct dfw_difference sum; /* of all packets that both have decided */
-	json_t *flows;		   /* some that the last sweep has found */
+	struct dfw_difference sum; /* over all packets checked against both */
+	json_t *flows;		   /* sample flows from the last sweep */
 	struct difference differences[DFW_MAX_DIFFERENCES];
 	size_t nr_differences;
 } candidate;
 
-/* ---- What the datapath has counted ----------------------------------------------------------- */
+/* ---- The datapath's counts ------------------------------------------------------------------- */
 
 static const char *name_after(const struct dfw_difference_key *key)
 {
@@ -112,10 +112,10 @@ static void look(struct dfwd *d)
 	int r = beside_differences(d, take_difference, d);
 
 	if (r < 0)
-		log_errno(r, "cannot read what the staged policy decides otherwise");
+		log_errno(r, "cannot read the differences of the staged policy");
 }
 
-/* A vport that comes gets a slot whose counts are another's. */
+/* Freezes the differences of removed vports, so that a new vport does not inherit their counts. */
 static void settle_gone(struct dfwd *d)
 {
 	for (size_t i = 0; i < candidate.nr_differences; i++) {
@@ -138,7 +138,7 @@ static json_t *event_object(const struct event_view *view)
 	return json_loads(text + EVENT_TOPIC_BYTES, 0, NULL);
 }
 
-/* A flow that lives and would end, as a report lists it. */
+/* Adds to the report an existing flow that the candidate would end. */
 static void take_flow(const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
@@ -185,7 +185,7 @@ static void take(struct dfwd *d, const struct event_view *view)
 
 /* ---- Compiling ------------------------------------------------------------------------------- */
 
-/* For the vports and members of now, and into the kernel. */
+/* Compiles the policy for the current vports and members, and installs it. */
 static int realise(struct dfwd *d, const struct policy *policy, struct policy_errors *errors)
 {
 	_cleanup_free_ const struct compiled_vport **of_slot =
@@ -279,8 +279,8 @@ int candidate_stage(struct dfwd *d, const json_t *bundle, struct policy_errors *
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
-/* A policy that is on its way here, in parts. All hosts have the whole of it before the first one
- * stages it. Meanwhile they refuse any other, so hosts never try different ones. */
+/* A policy that arrives in parts. All hosts have all of it before any host stages it. Meanwhile
+ * they refuse other policies, so hosts never try different ones. */
 static struct {
 	json_int_t id; /* of the dfwctl that sends it */
 	char *bundle;  /* NULL: there is none */
@@ -289,7 +289,7 @@ static struct {
 	uint64_t touched_ns;
 } coming;
 
-#define COMING_NS 30000000000ULL /* a dfwctl that is silent for so long has ended */
+#define COMING_NS 30000000000ULL /* a sender times out after this silence */
 
 static void coming_end(void)
 {
@@ -364,7 +364,7 @@ int candidate_discard(struct dfwd *d)
 								 : 1;
 }
 
-/* After a start the one on disk goes on, with its counts. */
+/* Resumes the saved candidate after a start, with its counts. */
 static int go_on(struct dfwd *d, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *bundle = NULL;
@@ -376,7 +376,7 @@ static int go_on(struct dfwd *d, struct policy_errors *errors)
 	return beside_end(d);
 }
 
-/* With others as vports or members it is compiled again. */
+/* Recompiles the candidate when vports, members or timed rules have changed. */
 static void tick(struct dfwd *d)
 {
 	static bool begun;
@@ -402,7 +402,7 @@ static void tick(struct dfwd *d)
 	policy_errors_free(&errors);
 }
 
-/* ---- Telling --------------------------------------------------------------------------------- */
+/* ---- Reporting ------------------------------------------------------------------------------- */
 
 static int by_packets(const void *a, const void *b)
 {
@@ -470,7 +470,7 @@ static void close_candidate(struct dfwd *d)
 	forget();
 }
 
-/* tick() is called without anybody there, too. */
+/* tick() is called even while is_there() is false. */
 const struct listener listener_candidate = {
 	.name = "candidate",
 	.types = HEARS(DFW_EVENT_DIFFERS),

@@ -10,10 +10,10 @@
 struct dfwd;
 
 /*
- * A policy that is tried beside the one in force: it decides nothing. The datapath asks it, too,
- * about each packet that may begin a flow, and counts by the rules of both where they disagree, see
- * <dfw/candidate.h>; the names of these rules, and some of the packets, are kept here. It lies in
- * policy/candidate.json, and goes on after a start.
+ * A candidate policy runs beside the active one and decides nothing. The datapath checks each
+ * packet that may begin a flow against both, and counts disagreements per pair of rules; see
+ * <dfw/candidate.h>. This module keeps the rules' names and some sample packets. The candidate is
+ * saved in policy/candidate.json and survives a restart.
  */
 
 /* in the state directory: a bundle, see <bundle.h> */
@@ -21,16 +21,17 @@ struct dfwd;
 
 extern const struct listener listener_candidate;
 
-/* Takes the place of a former one. -EINVAL with *errors filled. */
+/* Stages the candidate, replacing any former one. Policy errors return -EINVAL and fill *errors. */
 int candidate_stage(struct dfwd *d, const json_t *bundle, struct policy_errors *errors);
-/* Like candidate_stage, for a bundle in parts, since questions of other hosts are short. Each part
- * is {"sender": a number of the sender, "offset", "bytes": of the whole, "text"}, in order. Then
- * {"sender", "stage": true} stages it, and false forgets it. -EBUSY: another sender's is coming. */
+/* Like candidate_stage, but takes the bundle in parts, since requests from other hosts are short.
+ * The parts come in order, each as {"sender": an id, "offset", "bytes": total size, "text"}. Then
+ * {"sender", "stage": true} stages the bundle; false discards it. -EBUSY: another sender's bundle
+ * is arriving. */
 int candidate_part(struct dfwd *d, const json_t *part, struct policy_errors *errors);
 /* {"staged_at", "decided", "missed", "differences": [{"vport", "direction", "before": {"rule",
  * "allowed"}, "after": the same, "packets", "samples": [as events]}]}. -EINVAL: there is none. */
 int candidate_report(struct dfwd *d, json_t **report);
-/* 1; 0: there was none. */
+/* Returns 1, or 0 if there was no candidate. */
 int candidate_discard(struct dfwd *d);
 
 #endif

@@ -8,7 +8,7 @@
 /* The answer to a request of dfwsyncd, beside its status. */
 struct cluster_reply {
 	json_t *result;		     /* members of the answer; NULL: none */
-	json_t *text;		     /* beside it, of any length; NULL: none */
+	json_t *text;		     /* sent as a memfd, of any length; NULL: none */
 	struct policy_errors errors; /* of the policy */
 	int fds[SYNC_LINK_FDS];	     /* owned: closed when they are sent */
 	size_t nr_fds;

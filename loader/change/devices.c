@@ -16,8 +16,7 @@
 #include "uplinks.h"
 #include "vports.h"
 
-/* A port that a pattern made has no reason to be without its device, unless it comes from another
- * host before its device. */
+/* A pattern's vport ends with its device, unless it is arriving ahead of its device in a move. */
 static void end_pattern(struct dfwd *d, struct port *port)
 {
 	struct policy_errors errors = {};
@@ -38,9 +37,8 @@ static void let_go(struct dfwd *d, struct port *port, const char *why)
 }
 
 /*
- * A message may tell of what has been, behind a look at what is: a command that finds its device by
- * name, or all of them after messages were lost. To follow it would let go of the device that has
- * the name now.
+ * Whether a message is outdated. A command or a full scan may already have seen a newer state.
+ * Acting on the message would then detach the device that has the name now.
  */
 static bool is_over(uint32_t ifindex, const char *name)
 {
@@ -49,8 +47,7 @@ static bool is_over(uint32_t ifindex, const char *name)
 	return !if_indextoname(ifindex, now) || strcmp(now, name) != 0;
 }
 
-/* What is the port's by its name, and cannot be enforced, stays unguarded: that is told, and tried
- * again. */
+/* A device that cannot be enforced stays unguarded. That is logged and retried. */
 static void belongs(struct dfwd *d, struct port *owner, const struct link_event *event)
 {
 	int r;
@@ -61,8 +58,7 @@ static void belongs(struct dfwd *d, struct port *owner, const struct link_event 
 	owner->attach_failed = r < 0;
 }
 
-/* The policy takes its time to take one more vport: what comes in meanwhile would wait for the VM
- * in its tap. */
+/* Adding a vport takes time. Shut the device meanwhile, or unfiltered packets would queue in it. */
 static void add_by_pattern(struct dfwd *d, const struct link_event *event)
 {
 	guard_shut_new(d, event);
@@ -98,7 +94,7 @@ static void seen(struct dfwd *d, const struct link_event *event)
 		belongs(d, owner, event);
 	else if (!event->unfit)
 		add_by_pattern(d, event);
-	/* Renamed: whom it belongs to now, if to anybody, has taken it over. */
+	/* The device was renamed. Its new vport, if any, has already taken it over. */
 	if (holder && holder->ifindex)
 		let_go(d, holder, "has another name now");
 	else if (holder)
@@ -164,7 +160,7 @@ static bool has_lost(const struct dfwd *d, const struct port *port, const struct
 	return port->ifindex && (!is_there(scan, port->ifindex) || !attach_lives(&d->hooks, port));
 }
 
-/* A snapshot first, since handling one device may change the list of ports under our feet. */
+/* Takes a snapshot first, since handling a device may change the list of vports. */
 int devices_scan(struct dfwd *d)
 {
 	struct scan scan = {};
@@ -206,7 +202,7 @@ void devices_forget_former(const struct dfwd *d)
 			attach_forget(&d->hooks, d->ports[i]);
 }
 
-/* Its device went while no daemon ran, or has become another port's. */
+/* Whether a pattern vport's device went while no daemon ran, or now belongs to another vport. */
 static bool is_left_over(const struct dfwd *d, const struct port *port)
 {
 	uint32_t ifindex = links_index(port->spec->dev);
@@ -215,8 +211,7 @@ static bool is_left_over(const struct dfwd *d, const struct port *port)
 	       (!ifindex || ports_find_ifindex(d, ifindex));
 }
 
-/* Devices that a pattern wants and that could not be had: rarer and rarer, since what hinders it
- * may stay, and is logged. */
+/* Retries devices whose pattern vport failed. Backs off, since the cause may last and is logged. */
 static void retry_patterns(struct dfwd *d)
 {
 	if (!d->unmade.any || d->unmade.wait-- > 0)

@@ -4,18 +4,18 @@
 
 #include "loader/state/dfwd.h"
 
-/* Devices that come, go and are renamed, and the ports that they belong to. */
+/* Tracks the vports' devices as they appear, disappear and are renamed. */
 
-/* Looks at all devices; enforces those that belong to a port, forgets those that have gone. */
+/* Scans all devices. Enforces those that belong to a vport, and forgets those that have gone. */
 int devices_scan(struct dfwd *d);
-/* Handles what netlink has to tell. */
+/* Handles the pending netlink messages. */
 void devices_read(struct dfwd *d);
-/* Tries again what failed, and removes ports made by patterns whose devices went unseen. */
+/* Retries failed attachments, and removes pattern vports whose devices have gone unnoticed. */
 void devices_retry(struct dfwd *d);
-/* Whether every device that is there and belongs to a port is enforced. */
+/* Whether every existing device of a vport is enforced. */
 bool devices_enforced(const struct dfwd *d);
 
-/* At a start, when all devices have been looked at: forgets links of ports that have none. */
+/* Unpins the links of vports without a device. Call it at a start, after devices_scan. */
 void devices_forget_former(const struct dfwd *d);
 
 #endif

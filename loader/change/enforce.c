@@ -20,7 +20,7 @@ void device_tell(struct dfwd *d, const struct port *port, const char *change)
 				 "dev", port->spec->dev));
 }
 
-/* Its name may have been another port's a moment ago: then programs and all go over to this one. */
+/* A renamed device may still be attached to another vport. Its hooks are then transferred. */
 int device_attach(struct dfwd *d, struct port *port, uint32_t ifindex)
 {
 	struct port *holder = ports_find_ifindex(d, ifindex);
@@ -61,7 +61,7 @@ int device_enforce(struct dfwd *d, struct port *port)
 	return link.unfit ? device_refuse(port, link.unfit) : device_attach(d, port, ifindex);
 }
 
-/* ---- Whose it is ----------------------------------------------------------------------------- */
+/* ---- Finding the device ---------------------------------------------------------------------- */
 
 void device_note_name(struct dfwd *d, struct port *port, const char *name)
 {
@@ -108,8 +108,8 @@ static void check_mac(const struct link_event *link, void *data)
 	for (size_t i = 0; i < spec->nr_macs && check->r == 0; i++)
 		if (memcmp(spec->macs[i].bytes, link->mac, sizeof(link->mac)) == 0) {
 			check->r = fail(-EINVAL,
-					"mac %s: device %s of this host has it. The VM's own is "
-					"another: that of its network card, as the VM sees it",
+					"mac %s: device %s of this host has it. Give the MAC of "
+					"the VM's network card, as the VM sees it",
 					mac_format(link->mac, text), link->name);
 		}
 	if (check->r == 0 && !spec->found && !spec_names_device(spec) && link->tap &&
@@ -131,7 +131,7 @@ int device_check_macs(const struct vport_spec *spec)
 	return r < 0 ? fail_errno(r, "cannot list the devices") : check.r;
 }
 
-/* ---- What it is ------------------------------------------------------------------------------ */
+/* ---- Checking the device --------------------------------------------------------------------- */
 
 int device_check(const char *name)
 {
@@ -151,7 +151,7 @@ const char *device_of_host(const struct dfwd *d, const char *name)
 	const char *why = NULL;
 
 	if (uplinks_find(d, name))
-		return "is an uplink, behind which all others are";
+		return "is an uplink, which leads to the other hosts";
 	return ifindex && links_host(ifindex, &why) == 0 ? why : NULL;
 }
 

@@ -5,37 +5,35 @@
 #include "loader/kernel/attach.h"
 #include "loader/state/dfwd.h"
 
-/* A vport and its device: enforcing one on the other. */
+/* Finds, checks and enforces the device of a vport. */
 
-/* Enforces the port when its device is there. */
+/* Enforces the vport if its device exists. */
 int device_enforce(struct dfwd *d, struct port *port);
-/* Looks for the tap that has the MAC of the port's guest, unless there is a device of the name that
- * an operator gave; see ports_find_owner. Where none is there `dev` stays. 0 or a negative
- * errno. */
+/* Finds the tap by the guest's MAC, unless the device that the operator named exists; see
+ * ports_find_owner. Without such a tap, `dev` stays unchanged. Returns 0 or a negative errno. */
 int device_find(struct vport_spec *spec);
-/* -EINVAL, logged: the spec's device is the tap of another guest, or one of its MACs is that of a
- * device of this host. */
+/* Returns -EINVAL (logged) if the spec has another guest's tap, or the MAC of a host device. */
 int device_check_macs(const struct vport_spec *spec);
-/* What the device of the port is called now. */
+/* Records the current name of the vport's device. */
 void device_note_name(struct dfwd *d, struct port *port, const char *name);
-/* -EINVAL, logged: the device is there and cannot be a vport's, or the name is another name of a
- * device. */
+/* Returns -EINVAL (logged) if the device exists but is unfit for a vport, or the name is an
+ * altname. */
 int device_check(const char *name);
-/* Why the device carries the host's own frames (it is a bridge, a network card, an uplink), so that
- * a vport on it would shut the host out. NULL: it does not, or is not there yet. */
+/* Says why a vport on this device would lock out the host: it is a bridge, a network card or an
+ * uplink. NULL: the device is none of these, or does not exist. */
 const char *device_of_host(const struct dfwd *d, const char *name);
-/* -EINVAL, logged: it does. */
+/* Returns -EINVAL (logged) if device_of_host gives a reason. */
 int device_check_guest(const struct dfwd *d, const char *name);
-/* Enforces the port on the device of this name too, if it is there; see attach_begin. Errors are
+/* Also enforces the vport on the named device, if it exists; see attach_begin. Errors are
  * logged. */
 int device_begin(struct dfwd *d, const struct port *port, const char *name,
 		 struct attaching *attaching);
 
-/* The same, where the index is known. */
+/* Enforces the vport on the device with this index. */
 int device_attach(struct dfwd *d, struct port *port, uint32_t ifindex);
-/* Logs, once, why the port's device cannot be a vport's; -EINVAL. */
+/* Logs once why the device is unfit for a vport. Returns -EINVAL. */
 int device_refuse(const struct port *port, const char *unfit);
-/* The log, subscribers and dfwsyncd hear what became of the port's device. */
+/* Reports a change of the vport's device to the log, subscribers and dfwsyncd. */
 void device_tell(struct dfwd *d, const struct port *port, const char *change);
 
 #endif

@@ -14,7 +14,7 @@
 #include "log.h"
 #include "vports.h"
 
-/* ---- Those there are ------------------------------------------------------------------------- */
+/* ---- Existing members ------------------------------------------------------------------------ */
 
 void groups_settle(struct dfwd *d)
 {
@@ -48,7 +48,7 @@ int groups_restore(struct dfwd *d)
 	return r;
 }
 
-/* Those whose time has come leave. */
+/* Removes the expired members. */
 static void end_members(struct dfwd *d)
 {
 	for (;;) {
@@ -76,7 +76,7 @@ void groups_tick(struct dfwd *d)
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-/* What changes something, each once. */
+/* The prefixes that really change the group, without duplicates. */
 struct selection {
 	struct group_prefix *prefixes;
 	struct policy_member *members;
@@ -131,7 +131,7 @@ static int select_prefixes(const struct dfwd *d, const char *group,
 		    (selection->nr &&
 		     compare_prefixes(&selection->prefixes[selection->nr - 1], &prefix) == 0))
 			continue;
-		/* Should its removal fail, it comes back with its time. */
+		/* Keep the expiry time, to restore the member if its removal fails. */
 		if (there)
 			prefix.until = there->until;
 		selection->prefixes[selection->nr] = prefix;
@@ -141,7 +141,7 @@ static int select_prefixes(const struct dfwd *d, const char *group,
 	return 0;
 }
 
-/* Enforced when it returns 0. */
+/* Returns 0 once the change is in force. */
 static int enforce(struct dfwd *d, const struct selection *selection, bool in)
 {
 	bool changed;
@@ -158,7 +158,7 @@ static int enforce(struct dfwd *d, const struct selection *selection, bool in)
 		return changed ? revision_bump(d) : 0;
 	}
 	d->changes.no_room += r == -ENOSPC;
-	/* The tables are not known any more: they are compiled. */
+	/* The live tables are forgotten now, so this compiles them. */
 	return vports_realise(d);
 }
 
@@ -183,7 +183,7 @@ int groups_change(struct dfwd *d, const char *group, const struct group_prefix *
 	r = select_prefixes(d, group, prefixes, nr, in, &selection);
 	if (r < 0 || (selection.nr == 0 && !in))
 		return r;
-	/* Who is there already may get another end. */
+	/* Existing members may get a new expiry time. */
 	r = members_change(&d->members, group, in ? prefixes : selection.prefixes,
 			   in ? nr : selection.nr, in);
 	if (r == -ENOSPC && d->members.nr + selection.nr > GROUP_MEMBERS_MOST) {

@@ -18,9 +18,8 @@ void groups_settle(struct dfwd *d);
 /* Once a second. */
 void groups_tick(struct dfwd *d);
 
-/* Puts prefixes in the group, or takes them out; all or nothing. *changed: how many were not there,
- * or were, before. -EINVAL: there is no such group, or no such member to be taken out. Errors are
- * logged. */
+/* Adds prefixes to the group (`in`) or removes them, all or nothing. *changed counts those really
+ * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. */
 int groups_change(struct dfwd *d, const char *group, const struct group_prefix *prefixes, size_t nr,
 		  bool in, size_t *changed);
 

@@ -25,13 +25,13 @@
 struct shutting {
 	struct dfwd *d;
 	json_t *devices; /* of the vports, by name */
-	json_t *taps;	 /* their MACs, but for the first byte */
+	json_t *taps;	 /* their MACs, without the first byte */
 	json_t *uplinks; /* NULL: not known, so a pattern might shut one */
 	int program;	 /* of shut_program(), -1: not loaded yet */
 };
 
-/* The set of what `key` is in the entries of a list. A name that was found by a MAC may be another
- * guest's now. NULL: the file is damaged. */
+/* Returns the set of `key` values in a list's entries. Skips names that were found by MAC: they may
+ * be another guest's now. NULL: the file is damaged. */
 static json_t *read_names(const char *path, const char *list, const char *key)
 {
 	_cleanup_json_ json_t *json = NULL;
@@ -92,7 +92,7 @@ static void shutting_end(struct shutting *shutting)
 	json_decref(shutting->uplinks);
 }
 
-/* As vport_guard_by_pattern() would. */
+/* Whether vport_guard_by_pattern() would take the device. */
 static bool matches(const struct shutting *shutting, const struct link_event *event)
 {
 	const struct config *config = &shutting->d->config;
@@ -159,7 +159,7 @@ int guard_stay(struct dfwd *d)
 		return r;
 	shutting_begin(d, &shutting);
 	shut_all(&shutting);
-	/* Whoever waits for us need wait no longer. */
+	/* Units that wait for dfwd may start now. */
 	notify("READY=1\nSTATUS=The kernel refuses the datapath; vports without one are kept shut");
 	while (!asked_to_end(d->signals)) {
 		struct pollfd ready[] = {{.fd = d->signals, .events = POLLIN},
@@ -174,7 +174,7 @@ int guard_stay(struct dfwd *d)
 	return 0;
 }
 
-/* ---- When there is one ----------------------------------------------------------------------- */
+/* ---- With a datapath ------------------------------------------------------------------------- */
 
 static bool waits(uint32_t ifindex, void *data)
 {
@@ -211,7 +211,7 @@ static void guard_owned(const struct link_event *link, void *data)
 	struct dfwd *d = data;
 	struct port *port = ports_find_owner(d, link);
 
-	/* One that was renamed is still guarded by whose it was. */
+	/* A renamed device is still guarded by its former vport. */
 	if (!port || port->ifindex || ports_find_ifindex(d, link->ifindex))
 		return;
 	device_note_name(d, port, link->name);
@@ -242,7 +242,7 @@ void guard_matching(struct dfwd *d)
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");
-	/* A restart must know the ports, or it would take them for such as a crash left behind. */
+	/* Save the vports, or a restart would remove them as leftovers of a crash. */
 	if (d->nr_ports != before)
 		ports_save(d);
 }

@@ -4,27 +4,25 @@
 
 #include "loader/state/dfwd.h"
 
-/* What a start attaches before it reads anything that may be damaged: should it end there, devices
- * do not stay open. New ports deny; those that were taken over go on by what is in force. All else
- * of devices is devices_scan()'s, later. */
+/* Guards devices early in a start, before any possibly damaged file is read, so that a failed start
+ * leaves no device open. New vports deny; adopted ones keep the active policy. devices_scan() does
+ * the rest later. */
 
-/* Shuts each device that vports.json or a pattern of the configuration names, and that no datapath
- * enforces: before the object is opened, which a kernel may refuse. */
+/* Shuts each unenforced device that vports.json or a pattern names. Call it before opening the
+ * object, which the kernel may refuse. */
 void guard_shut(struct dfwd *d);
-/* For a kernel that refuses the datapath: shuts such devices as they appear, until a signal ends
- * that. 0 or a negative errno. */
+/* After the kernel has refused the datapath, shuts such devices as they appear, until a signal
+ * arrives. Returns 0 or a negative errno. */
 int guard_stay(struct dfwd *d);
-/* The same for a new device, until guard_open(): its vport takes as long as the policy. `event`
- * tells of it. */
+/* Shuts a new device until guard_open(), since adding its vport may take as long as an apply. */
 void guard_shut_new(struct dfwd *d, const struct link_event *event);
-/* Opens what the datapath enforces by now, or what is no vport's any more. Cheap when nothing is
+/* Opens shut devices that are enforced by now, or belong to no vport. Cheap when nothing is
  * shut. */
 void guard_open(struct dfwd *d);
 
-/* Enforces ports whose devices are there and which are attached to none. */
+/* Enforces the unattached vports whose devices exist. */
 void guard_ports(struct dfwd *d);
-/* Makes ports for devices that are nobody's yet and match a pattern of the configuration. The list
- * of uplinks is known. */
+/* Creates vports for unowned devices that match a pattern. The uplinks must be known. */
 void guard_matching(struct dfwd *d);
 
 #endif

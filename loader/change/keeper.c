@@ -15,8 +15,8 @@
 #include "log.h"
 #include "view.h"
 
-#define LOOK_MS	    1000 /* how often it is looked whether the trial still runs */
-#define PATIENCE_MS 2000 /* for a dfwd that does it itself, or that something starts again */
+#define LOOK_MS	    1000 /* between checks that the trial still runs */
+#define PATIENCE_MS 2000 /* time for a running or restarting dfwd to revert */
 #define MOST_WORDS  32
 
 static struct {
@@ -58,7 +58,7 @@ void keeper_start(uint32_t generation, uint64_t until_ms)
 	argv[nr] = option;
 	argv[nr + 1] = value;
 	r = spawn(argv, &pid);
-	/* It goes on in a child of its own at once. */
+	/* The keeper forks at once, so this wait is short. */
 	if (r == 0 && waitpid(pid, NULL, 0) < 0)
 		r = -errno;
 	if (r < 0)

@@ -8,22 +8,22 @@
 struct dfwd;
 
 /*
- * A policy on trial goes back also when dfwd dies. For that a process of its own waits, dfwd with
- * one more option. When the time has come and no dfwd serves the instance, it becomes dfwd for the
- * moment that it takes to bring the former policy into force. It ends early when another generation
- * is active, or enforcement has ended.
+ * The keeper reverts a policy on trial even if dfwd dies. It is a separate process: dfwd with one
+ * more option. If no dfwd serves the instance at the deadline, the keeper runs as dfwd just long
+ * enough to restore the former policy. It exits early if another generation is active or
+ * enforcement has ended.
  */
 #define KEEPER_OPTION "keep-trial"
 
-/* The command line of this process: the keeper's is the same, with the option. Both must stay where
- * they are. */
+/* Saves the command line, which the keeper gets with its option added. `argv` must stay valid. */
 void keeper_arguments(int argc, char **argv);
 
-/* Starts it. `until_ms`: as boot_ms(). What fails is logged: dfwd itself keeps the time, too. */
+/* Starts the keeper. `until_ms` is by boot_ms(). Errors are only logged, since dfwd also watches
+ * the deadline. */
 void keeper_start(uint32_t generation, uint64_t until_ms);
 
-/* In the keeper: waits as the option's value says. True when there is something to do. Needs only
- * the directories of *d. */
+/* In the keeper, waits for the deadline in the option's value. Returns true if the keeper must
+ * revert the policy. Uses only the instance name and directories of *d. */
 bool keeper_wait(const struct dfwd *d, const char *value);
 
 #endif

@@ -19,24 +19,24 @@
 
 #define SECOND_NS   1000000000ULL
 #define WAIT_NS	    (10 * SECOND_NS) /* after a failure: each try compiles the policy */
-#define ANSWER_NS   (SECOND_NS / 4)  /* who has not answered until then has not got the address */
-#define CLAIMS_EACH 64		     /* of one port at once: no VM takes the others' room */
-/* RFC 5227 1.1: as long as that a client may look for others that have its new address */
+#define ANSWER_NS   (SECOND_NS / 4)  /* time for an address's owner to answer */
+#define CLAIMS_EACH 64		     /* per vport, so that no VM crowds out the others */
+/* How long a client may probe for duplicates of its new address (RFC 5227 1.1). */
 #define PROBING_NS (15 * SECOND_NS)
-/* how long a VM has to say that it still has an address, when somebody wants it */
+/* Time for a VM to confirm an address that is in doubt. */
 #define DOUBT_NS (2 * SECOND_NS)
-/* how long it may be silent about an address that another host's port has, too */
+/* How long a VM may be silent about an address that another host's vport has, too. */
 #define CONTESTED_NS (8 * SECOND_NS)
-#define MOVES_MOST   5 /* as RFC 7432 15.1 has it of MACs: within 180 s ... */
+#define MOVES_MOST   5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
 #define MOVES_NS     (180 * SECOND_NS)
 
 enum outcome {
-	OUTCOME_NONE, /* nothing to be told: it has the address already, or does not learn */
+	OUTCOME_NONE, /* the vport already has the address, or does not learn */
 	OUTCOME_LEARNED,
-	OUTCOME_MOVED, /* learned, and another port has lost it */
+	OUTCOME_MOVED, /* learned, and another vport has lost it */
 	OUTCOME_LIMIT,
-	OUTCOME_TAKEN,	/* another port has it */
-	OUTCOME_IN_USE, /* a host that is no port has it */
+	OUTCOME_TAKEN,	/* another vport has it */
+	OUTCOME_IN_USE, /* a host without a vport has it */
 	OUTCOME_UNSTEADY,
 	OUTCOME_ENDED,
 };
@@ -76,7 +76,7 @@ static void set_question(const struct dfwd *d, uint32_t slot, const struct dfw_a
 		log_errno(r, "cannot record a question about an address");
 }
 
-/* What has become of the VM's question; 0: nobody was asked. */
+/* Returns the state of the VM's question; 0: there is no question. */
 static uint64_t read_question(const struct dfwd *d, const struct claim *claim)
 {
 	const struct dfw_limit_key key =
@@ -86,8 +86,7 @@ static uint64_t read_question(const struct dfwd *d, const struct claim *claim)
 	return map_get(d->object.limits, &key, &question) == 0 ? question.bucket_ns : 0;
 }
 
-/* The place may be another address's; it becomes ours when that one is old enough. NULL: it is
- * not. */
+/* Returns the address's entry, evicting an old one. NULL: another address has used it recently. */
 static struct asked_address *find_asked(struct learn *learn, const struct dfw_addr *address)
 {
 	struct asked_address *asked =
@@ -114,7 +113,7 @@ static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 	return true;
 }
 
-/* A host that answers to probes only is not asked so again at once; what it said still holds. */
+/* Some hosts answer only probes, which we must not repeat soon. So a recent answer still counts. */
 static bool was_taken(struct learn *learn, const struct dfw_addr *address)
 {
 	const struct asked_address *asked = find_asked(learn, address);
@@ -131,7 +130,7 @@ static struct question question_of(const struct port *port, const struct claim *
 	return question;
 }
 
-/* Asks a port's VM for one of its addresses, or for one that it sends from. */
+/* Asks a vport's VM about one of its addresses, or about an address that it sends from. */
 static void ask_port(struct dfwd *d, const struct port *port, const struct dfw_addr *address,
 		     uint16_t vlan)
 {
@@ -151,9 +150,9 @@ void learn_ask(struct dfwd *d, const struct port *port, const struct dfw_addr *a
 		ask_port(d, port, address, port->spec->nr_vlans ? port->spec->vlans[0] : 0);
 }
 
-/* ---- What is kept ---------------------------------------------------------------------------- */
+/* ---- Learned addresses ----------------------------------------------------------------------- */
 
-/* When the port's VM last said that it has the learned address. */
+/* Finds or creates the state of a learned address. */
 static struct kept_address *find_kept(struct port *port, const struct dfw_addr *address)
 {
 	struct kept_address *unused = NULL;
@@ -166,7 +165,7 @@ static struct kept_address *find_kept(struct port *port, const struct dfw_addr *
 		if (!unused && !spec_has_learned(port->spec, &kept->address))
 			unused = kept;
 	}
-	/* There is one: as many may be learned as there are places. */
+	/* A free entry exists: the array is as large as the limit of learned addresses. */
 	*unused = (struct kept_address){.address = *address, .kept_ns = monotonic_ns()};
 	return unused;
 }
@@ -179,8 +178,8 @@ static struct port *find_learner(const struct dfwd *d, const struct dfw_addr *ad
 	return NULL;
 }
 
-/* May the VM still be looking whether its new address is free? To ask for it now would say that it
- * is not (RFC 5227 2.1.1). */
+/* Whether the VM may still be probing its new address. A question now would look like a conflict
+ * (RFC 5227 2.1.1). */
 static bool is_probing(const struct kept_address *kept)
 {
 	return kept->given_ns && monotonic_ns() - kept->given_ns < PROBING_NS;
@@ -196,7 +195,7 @@ static void doubt(struct kept_address *kept)
 struct learned_here {
 	struct dfw_addr address;
 	struct port *port;
-	bool contested; /* until now */
+	bool contested; /* before this comparison */
 };
 
 static int compare_learned(const void *a, const void *b)
@@ -204,7 +203,7 @@ static int compare_learned(const void *a, const void *b)
 	return memcmp(a, b, sizeof(struct dfw_addr));
 }
 
-/* All of them, sorted. NULL: there are none, or no memory. */
+/* Lists all learned addresses, sorted. NULL: there are none, or no memory. */
 static struct learned_here *list_learned(const struct dfwd *d, size_t *nr)
 {
 	struct learned_here *list;
@@ -229,7 +228,7 @@ static struct learned_here *list_learned(const struct dfwd *d, size_t *nr)
 	return list;
 }
 
-/* A port that moves is one of another host, too, and keeps what it has. */
+/* A moving vport is also in the remote list, but does not conflict with itself. */
 static void compare_port(const struct remote_port *remote, struct learned_here *list, size_t nr)
 {
 	for (size_t i = 0; i < remote->nr_addresses; i++) {
@@ -294,8 +293,8 @@ static void note_kept(struct dfwd *d, struct port *port, const struct dfw_addr *
 			d->learn->claims[i].kept = true;
 }
 
-/* Asks whoever may have the address: the network, unless the VM has done so itself, and the port
- * that has learned it, which the network may not reach. */
+/* Asks the possible owners of the address. Asks the network unless the VM has done so. Asks the
+ * vport that has learned the address directly, since the network may not reach it. */
 static void ask_others(struct dfwd *d, const struct port *port, struct claim *claim)
 {
 	struct question question = question_of(port, claim);
@@ -310,7 +309,7 @@ static void ask_others(struct dfwd *d, const struct port *port, struct claim *cl
 		return;
 	question.probes = may_probe(d->learn, &claim->address);
 	if (ask_network(&question) < 0)
-		log_debug("vport %s: cannot ask for an address in its place", port->spec->name);
+		log_debug("vport %s: cannot ask the network for an address", port->spec->name);
 }
 
 static void note_claim(struct dfwd *d, const struct port *port, const struct dfw_event *event)
@@ -320,7 +319,7 @@ static void note_claim(struct dfwd *d, const struct port *port, const struct dfw
 	uint64_t now = monotonic_ns();
 
 	if (claim) {
-		/* It has been asked for already, and is wanted now. */
+		/* The VM had only asked about the address, and now wants it. */
 		if (claim->what == DFW_CLAIM_ASKED)
 			claim->what = event->reason;
 		return;
@@ -355,7 +354,7 @@ void learn_note(struct dfwd *d, const struct dfw_event *event)
 {
 	struct port *port = d->slots[event->slot];
 
-	/* Of a port that had this slot before? */
+	/* Ignore events of an earlier vport in this slot. */
 	if (!port || event->time_ns < port->made_ns)
 		return;
 	switch (event->reason) {
@@ -363,7 +362,7 @@ void learn_note(struct dfwd *d, const struct dfw_event *event)
 		note_kept(d, port, &event->key.local);
 		break;
 	case DFW_CLAIM_SENT:
-		/* A router sends from many: only what the VM answers for is its own. */
+		/* A router sends from many addresses, but answers only for its own. */
 		ask_port(d, port, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_TAKEN:
@@ -376,8 +375,7 @@ void learn_note(struct dfwd *d, const struct dfw_event *event)
 
 /* ---- Moves ----------------------------------------------------------------------------------- */
 
-/* Two that want the same address shall not push it to and fro for ever: each time costs both their
- * connections. */
+/* Stops an address from flapping between two VMs: each move costs both their connections. */
 static bool moves_too_often(struct learn *learn, const struct dfw_addr *address)
 {
 	uint64_t now = monotonic_ns();
@@ -401,7 +399,7 @@ static bool moves_too_often(struct learn *learn, const struct dfw_addr *address)
 
 /* ---- Deciding -------------------------------------------------------------------------------- */
 
-/* Was the port given the address with a prefix that is nobody else's, or to share it? */
+/* Whether the vport was given the address through an exclusive prefix, or as a shared address. */
 static bool has_by_prefix(const struct port *port, const struct dfw_addr *address)
 {
 	for (uint32_t i = 0; port && i < port->config.nr_addresses; i++) {
@@ -416,7 +414,7 @@ static bool has_by_prefix(const struct port *port, const struct dfw_addr *addres
 	return false;
 }
 
-/* Who has the address, beside the claimant? */
+/* Finds a vport other than the claimant that has the address. */
 static struct wanted_port *find_owner(struct wanted_port *wanted, size_t nr,
 				      const struct wanted_port *claimant,
 				      const struct dfw_addr *address)
@@ -437,7 +435,7 @@ static struct wanted_port *find_wanted(struct wanted_port *wanted, size_t nr,
 	return NULL;
 }
 
-/* May the port have learned addresses at all, and this one? */
+/* Whether the vport may learn this address. */
 static bool may_learn(const struct port *port, const struct dfw_addr *address)
 {
 	return port->config.profile.flags & DFW_PROFILE_LEARN ||
@@ -445,7 +443,7 @@ static bool may_learn(const struct port *port, const struct dfw_addr *address)
 	       spec_has_within(port->spec, address);
 }
 
-/* Another port has the address. Does it go over? `taken`: somebody has answered for it. */
+/* Decides whether the address moves from `owner`. `taken`: a host has answered for it. */
 static int take_over(struct dfwd *d, const struct claim *claim, bool taken,
 		     struct wanted_port *owner, struct decision *decision)
 {
@@ -466,8 +464,7 @@ static int take_over(struct dfwd *d, const struct claim *claim, bool taken,
 	return 0;
 }
 
-/* The learned addresses whose VMs nobody has heard of for longest may give way, once their VM does
- * not answer. */
+/* Doubts all learned addresses of the vport, so that unanswered ones free their entries. */
 static void doubt_all(struct port *port)
 {
 	for (size_t i = 0; i < port->spec->nr_learned; i++)
@@ -520,9 +517,9 @@ static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const s
 	return 0;
 }
 
-/* ---- Telling --------------------------------------------------------------------------------- */
+/* ---- Reporting ------------------------------------------------------------------------------- */
 
-/* A VM may claim what it likes as fast as it can: a line a second of each port is enough. */
+/* A VM can make claims at any rate, so log at most one line per second and vport. */
 static void log_refusal(struct port *port, const char *address, const char *why)
 {
 	uint64_t now = monotonic_ns();
@@ -597,7 +594,7 @@ static void tell(struct dfwd *d, const struct claim *claim, const struct decisio
 	events_publish(d, EVENT_TOPIC_ADDRESS, "address", json);
 }
 
-/* ---- Into force ------------------------------------------------------------------------------ */
+/* ---- Applying -------------------------------------------------------------------------------- */
 
 /* Takes `wanted` over. */
 static int realise(struct dfwd *d, struct wanted_port *wanted, size_t nr)
@@ -634,8 +631,8 @@ static void wait_after(struct learn *learn, int r)
 
 /* ---- Claims that are due --------------------------------------------------------------------- */
 
-/* Nobody has answered the VM's own question: it may use the address from its first packet on,
- * unless an operator has given it to somebody else. */
+/* No host has answered the VM's own question. So the VM may use the address from its first packet
+ * on, unless an operator has given it to another vport. */
 static void set_free(struct dfwd *d, const struct claim *claim)
 {
 	const struct port *port = d->slots[claim->slot];
@@ -653,8 +650,7 @@ static void set_free(struct dfwd *d, const struct claim *claim)
 	set_question(d, claim->slot, &claim->address, DFW_QUESTION_OF_VM, DFW_QUESTION_FREE);
 }
 
-/* What a refused VM asked may no longer be taken for free; one that has the address now tells the
- * network. */
+/* Marks a refused address as taken, or announces a learned one to the network. */
 static void settle(struct dfwd *d, const struct claim *claim, const struct decision *decision)
 {
 	struct port *port = d->slots[claim->slot];
@@ -696,7 +692,7 @@ static int decide_all(struct dfwd *d, const struct claim *claims, size_t nr_clai
 	return r;
 }
 
-/* Takes those that are due out of the list, into `due`. */
+/* Moves the due claims from the list to `due`. */
 static size_t take_due(struct dfwd *d, struct claim *due)
 {
 	struct learn *learn = d->learn;
@@ -737,7 +733,7 @@ static void decide_due(struct dfwd *d)
 		learn_compare(d);
 }
 
-/* ---- What ends ------------------------------------------------------------------------------- */
+/* ---- Expiry ---------------------------------------------------------------------------------- */
 
 /* Asks the VM when it is time to. True: it has not answered for too long. */
 static bool has_ended(struct dfwd *d, struct port *port, const struct dfw_addr *address)
@@ -778,7 +774,7 @@ static void tell_end(struct dfwd *d, const struct port *port, const struct dfw_a
 				 "outcome", outcome_names[OUTCOME_ENDED]));
 }
 
-/* Notes what has ended of the port's addresses, and asks for the others. */
+/* Marks the vport's addresses that have ended, and asks about the others when due. */
 static bool any_ended(struct dfwd *d, struct port *port)
 {
 	bool any = false;

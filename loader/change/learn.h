@@ -9,12 +9,11 @@
 #include <dfw/event.h>
 
 /*
- * Addresses that a port has by use and not by the operator's word. docs/design.md, "Whose address
- * is it?", has the invariants; bpf/claim.h is the datapath's part.
+ * Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
+ * invariants; bpf/claim.h is the datapath's part.
  *
- * What the datapath tells becomes a claim, which waits until those who may have the address have
- * had time to answer. Then the address is the port's, or the claim ends; all that are due are
- * decided in one revision.
+ * Each report of the datapath becomes a claim, which waits until possible owners have had time to
+ * answer. Then the vport gets the address, or the claim ends. One revision decides all due claims.
  */
 
 struct dfwd;
@@ -29,12 +28,12 @@ struct claim {
 	uint8_t mac[6]; /* the VM's */
 	struct dfw_addr address;
 	uint8_t what;	     /* enum dfw_claim */
-	bool kept;	     /* the port that has learned the address says that it still has it */
-	uint8_t taken_by[6]; /* a stranger who has answered; zero: none that we know of */
+	bool kept;	     /* the vport that has learned the address still answers for it */
+	uint8_t taken_by[6]; /* MAC of another host that answered; zero: none known */
 	uint64_t due_ns;
 };
 
-/* An address that went from one port to another. */
+/* An address that moved from one vport to another. */
 struct address_move {
 	struct dfw_addr address;
 	uint64_t first_ns;
@@ -43,36 +42,34 @@ struct address_move {
 
 #define LEARN_ASKED 1024
 
-/* An IPv4 address that was asked for, in the place that its last bytes tell. */
+/* An IPv4 address that we asked for. Its last two bytes index the table. */
 struct asked_address {
 	struct dfw_addr address;
 	uint64_t probed_ns; /* when a probe was last sent */
-	uint64_t taken_ns;  /* when a host that is no port last said that it has the address */
+	uint64_t taken_ns;  /* when a host without a vport last answered for it */
 };
 
 struct learn {
 	struct asked_address asked[LEARN_ASKED];
-	struct claim claims[LEARN_CLAIMS]; /* each address of a port once */
+	struct claim claims[LEARN_CLAIMS]; /* one per vport and address */
 	size_t nr;
 	struct address_move moves[LEARN_MOVES];
-	uint64_t wait_ns; /* until then nothing is learned: realising failed */
+	uint64_t wait_ns; /* after a failed revision, learning pauses until then */
 	uint64_t tick_ns;
 };
 
-/* Notes a DFW_EVENT_ADDRESS. When there are too many at once it is forgotten: a VM says it
- * again. */
+/* Records a DFW_EVENT_ADDRESS. Drops it if there are too many claims; the VM will repeat it. */
 void learn_note(struct dfwd *d, const struct dfw_event *event);
 
-/* Decides the claims that are due, and tells subscribers and the log what came of each. Each second
- * it also asks VMs whether they still have their learned addresses, and ends those that nobody
- * answers for: true then. */
+/* Decides the due claims, and reports each outcome to subscribers and the log. Once a second it
+ * also asks VMs about their learned addresses, ends unanswered ones, and returns true. */
 bool learn_tick(struct dfwd *d);
 
-/* Asks the port's VM whether it has the address, which it then learns. */
+/* Asks the vport's VM whether it has the address. If so, the vport learns it. */
 void learn_ask(struct dfwd *d, const struct port *port, const struct dfw_addr *address);
 
-/* The ports of other hosts have changed: what one of them was given ours forget, and for what one
- * has learned our VMs must show that they still have it. */
+/* Called when remote vports change. Our vports forget addresses that a remote vport was given. Our
+ * VMs must confirm addresses that a remote vport has learned. */
 void learn_compare(struct dfwd *d);
 
 #endif

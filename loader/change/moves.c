@@ -60,8 +60,7 @@ int run_port_copied(struct dfwd *d, const struct link_packet *packet, struct clu
 	(void)reply;
 	if (r < 0)
 		return r;
-	/* Only what was made for a move: the kernel has not seen a VM there before this one
-	 * comes. */
+	/* Only a vport created for a move qualifies: it has seen no VM before this one. */
 	if (!port->spec->arriving || !(port->config.flags & DFW_PORT_HELD))
 		return fail(-EINVAL, "vport %s: no move brings it to this host", port->spec->name);
 	return switches_set(d, port, DFW_PORT_COPIED, 0);
@@ -71,7 +70,7 @@ int run_port_quiet(struct dfwd *d, const struct link_packet *packet, struct clus
 {
 	(void)packet;
 	(void)reply;
-	/* A VM stands still meanwhile. */
+	/* A VM is paused meanwhile, so use the faster wait. */
 	return object_packets_end(&d->object);
 }
 
@@ -96,7 +95,7 @@ int run_port_activate(struct dfwd *d, const struct link_packet *packet, struct c
 	r = switches_write(d, port, &next);
 	if (r < 0)
 		return r;
-	/* The packets flow; that a restart knows it too can come second. */
+	/* Packets flow again. Saving that to disk can wait. */
 	port->answer_ns = 0;
 	port->seen = port->late = false;
 	if (port->spec->arriving || port->spec->epoch != (uint64_t)epoch) {
@@ -144,7 +143,7 @@ static int check_room(const struct port *port, json_int_t flows)
 		    port->spec->name, room, flows);
 }
 
-/* One that a pattern made ends with its device here, too, whatever this host's patterns are. */
+/* A pattern's vport ends with its device here too, even if no local pattern matches. */
 static void take_pattern(const struct dfwd *d, struct vport_spec *spec, bool by_pattern)
 {
 	const struct vport_pattern *pattern = config_match(&d->config, spec->dev);
@@ -161,7 +160,7 @@ static int make_held(struct dfwd *d, struct vport_spec **spec, bool by_pattern,
 	strcpy(name, (*spec)->name);
 	(*spec)->arriving = true;
 	take_pattern(d, *spec, by_pattern);
-	/* What the tap is called at the other host says nothing here. */
+	/* The tap's name on the other host means nothing here. */
 	if (!spec_names_device(*spec))
 		(*spec)->dev[0] = '\0';
 	device_find(*spec);
@@ -215,7 +214,7 @@ int run_port_release(struct dfwd *d, const struct link_packet *packet, struct cl
 
 	if (r < 0)
 		return r;
-	/* Should it fail to go, it denies at least. */
+	/* Hold the vport first, so that it denies even if its removal fails. */
 	r = switches_set(d, port, DFW_PORT_HELD, 0);
 	if (r < 0)
 		return r;
@@ -225,7 +224,7 @@ int run_port_release(struct dfwd *d, const struct link_packet *packet, struct cl
 
 /* ---- Descriptors ----------------------------------------------------------------------------- */
 
-/* Whoever has it can read, and nothing else. */
+/* The receiver of this fd cannot write to the map. */
 static int open_read_only(const struct dfwd *d, const struct port *port, const char *pin)
 {
 	LIBBPF_OPTS(bpf_obj_get_opts, options, .file_flags = BPF_F_RDONLY);
@@ -264,7 +263,7 @@ int moves_hello_fds(const struct dfwd *d, int fds[HELLO_FDS])
 	return HELLO_FDS;
 }
 
-/* ---- New ports of a cluster's host ----------------------------------------------------------- */
+/* ---- New vports in a cluster ----------------------------------------------------------------- */
 
 int run_member(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
 {
@@ -335,7 +334,7 @@ json_t *moves_held_json(const struct dfwd *d)
 	return list;
 }
 
-/* It may be the last that a silent VM says for long: whoever asks later hears of it too. */
+/* A silent VM may not send again for long, so the vport remembers the packet. */
 void moves_seen(struct dfwd *d, struct port *port)
 {
 	if (port->seen || !(port->config.flags & DFW_PORT_HELD))

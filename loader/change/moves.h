@@ -6,8 +6,7 @@
 
 struct port;
 
-/* What dfwsyncd asks for a port that moves between hosts, or that it copies the flows of. The
- * protocol is in <sync_link.h>. */
+/* Requests of dfwsyncd to move a vport or copy its flows. <sync_link.h> has the protocol. */
 
 int run_port_prepare(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 int run_port_hold(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
@@ -20,20 +19,21 @@ int run_port_watch(struct dfwd *d, const struct link_packet *packet, struct clus
 int run_port_maps(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 int run_member(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 
-/* The descriptors that go beside `hello`: changes, change_losses, the program exchange, its array,
+/* The descriptors sent with `hello`: changes, change_losses, the program exchange, its map,
  * graves. */
 #define HELLO_FDS 5
 int moves_hello_fds(const struct dfwd *d, int fds[HELLO_FDS]);
 
 void moves_tick(struct dfwd *d);
-/* dfwsyncd has gone: nobody reads changes any more, and nobody answers for new ports. */
+/* Called when dfwsyncd has gone. Stops recording changes, and releases new vports that wait for
+ * it. */
 void moves_link_lost(struct dfwd *d);
 
-/* The ports that deny everything until a move has ended: [{"vport", "ms": for how long, null: since
- * before dfwd began, "why"}]. */
+/* Lists the held vports as [{"vport", "ms", "why"}]. "ms" is the time held, or null if the hold
+ * began before dfwd started. */
 json_t *moves_held_json(const struct dfwd *d);
 
-/* The VM of a held port sends. */
+/* Records that the VM of a held vport has sent a packet. */
 void moves_seen(struct dfwd *d, struct port *port);
 
 #endif

@@ -23,7 +23,7 @@ struct bridged_device *bridged_device_find(struct bridged_device *list, size_t n
 
 /* Ends all paths. */
 void paths_end(struct dfwd *d);
-/* Whether the device takes part, as a port or an uplink. */
+/* Whether the device takes part in the fast path, as a vport or an uplink. */
 bool paths_have_device(const struct dfwd *d, uint32_t ifindex);
 
 #endif

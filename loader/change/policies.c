@@ -19,14 +19,14 @@
 
 #define AGAIN_MS 1000
 
-/* Ports by pattern that the former policy did not take get another chance. */
+/* Gives another chance to the pattern vports that the former policy refused. */
 static void include_all(struct dfwd *d)
 {
 	for (size_t i = 0; i < d->nr_ports; i++)
 		d->ports[i]->left_out = false;
 }
 
-/* The policy in force stays, and with it whom it does not take. */
+/* The active policy stays, so the vports that it refused stay left out. */
 static void leave_out_again(struct dfwd *d)
 {
 	for (size_t i = 0; i < d->nr_ports; i++)
@@ -39,15 +39,14 @@ static void tell(struct dfwd *d, const char *cause, const struct applied *applie
 	log_notice("policy generation %u is in force (%s): %zu rules on %zu vports",
 		   applied->generation, cause, applied->rules, applied->vports);
 	if (d->store.trial_ms)
-		log_notice("it goes back in %llu s unless `dfwctl policy confirm` comes",
+		log_notice("it goes back in %llu s unless you run `dfwctl policy confirm`",
 			   (unsigned long long)trial_seconds_left(d->store.trial_ms));
 	events_publish(d, EVENT_TOPIC_DAEMON, "policy",
 		       json_pack("{s:I, s:s}", "generation", (json_int_t)applied->generation,
 				 "cause", cause));
 }
 
-/* Written on disk, flipped in the kernel, committed on disk: <policy_store.h> says why in that
- * order. */
+/* Writes to disk, flips the kernel, commits on disk. <policy_store.h> explains the order. */
 static int bring_into_force(struct dfwd *d, struct new_generation *new, struct revision *revision,
 			    struct applied *applied)
 {
@@ -66,7 +65,7 @@ static int bring_into_force(struct dfwd *d, struct new_generation *new, struct r
 	return store_commit(&d->store, new);
 }
 
-/* Also when only the last step on disk has failed: the kernel has it. */
+/* Adopts the policy once the kernel has it, even if the last step on disk has failed. */
 static void settle(struct dfwd *d, struct policy **policy, const char *cause, const char *object,
 		   const struct applied *applied)
 {
@@ -187,10 +186,10 @@ bool policies_in_force(const struct dfwd *d, const json_t *bundle, struct applie
 	for (size_t i = 0; i < d->nr_ports; i++)
 		if (!(d->ports[i]->config.flags & DFW_PORT_READY))
 			return false;
-	/* To read the texts in force takes a tenth of the time of applying others. */
+	/* The hash spares reading the active texts, which takes a tenth of an apply. */
 	if (d->store.texts && d->store.texts != texts_hash(bundle))
 		return false;
-	/* To apply it once more confirms it. */
+	/* A policy on trial does not count, since applying it again confirms it. */
 	return !d->store.trial_ms && store_load(&d->store, d->store.active, &active) == 0 &&
 	       bundle_meant(active) == active &&
 	       json_equal(json_object_get(active, "main"), json_object_get(bundle, "main")) &&
@@ -265,7 +264,7 @@ int policies_flip(struct dfwd *d, uint32_t generation, struct applied *applied,
 	return r;
 }
 
-/* ---- Former ones ----------------------------------------------------------------------------- */
+/* ---- Rollback -------------------------------------------------------------------------------- */
 
 int policies_rollback(struct dfwd *d, uint32_t generation, const json_t *notes,
 		      struct applied *applied, uint32_t *from, struct policy_errors *errors)
@@ -293,8 +292,8 @@ int policies_rollback(struct dfwd *d, uint32_t generation, const json_t *notes,
 
 /* ---- On trial -------------------------------------------------------------------------------- */
 
-/* The generation stays, and from now on means the former texts: so each host of a cluster goes back
- * alone. */
+/* The generation keeps its number but now means the former texts, so each host reverts on its
+ * own. */
 static int go_back(struct dfwd *d)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
@@ -356,15 +355,14 @@ void policies_follow_time(struct dfwd *d)
 	if (!d->policy || now < policy_next_time(d->policy) ||
 	    !policy_set_time(d->policy, &host_zones, 0, now))
 		return;
-	log_notice("the policy changes by its times: those of some rules have begun or ended");
-	/* What is compiled has other rules. */
+	log_notice("the policy changes: the times of some rules have begun or ended");
+	/* The compiled tables have the former rules. */
 	live_forget(d->live);
 	if (vports_realise(d) < 0)
-		log_error("the rules that hold by the time now cannot be brought into force");
+		log_error("the rules for the current time cannot be brought into force");
 }
 
-/* Before its texts are read for the first time. A trial that has ended meanwhile was never
- * confirmed. */
+/* Call it before the texts are parsed. A trial that has expired meanwhile counts as unconfirmed. */
 static int resume_trial(struct dfwd *d, json_t *saved)
 {
 	d->store.trial_ms = trial_resume_ms(saved);
@@ -394,15 +392,14 @@ int policies_restore(struct dfwd *d)
 			r = 0;
 		else if (r == -ENOENT)
 			fail(r,
-			     "the kernel enforces policy generation %u, and goes on to, but "
-			     "%s has no such "
-			     "generation. Restore the directory, or end enforcement by `dfwd "
-			     "-i %s --detach`",
+			     "the kernel enforces policy generation %u, but %s has no such "
+			     "generation. Enforcement goes on. Restore the directory, or end "
+			     "enforcement by `dfwd -i %s --detach`",
 			     d->revision.generation, d->store.dir, d->instance);
 		if (r < 0)
 			return r;
-		log_notice("policy generation %u is in force in the kernel: a crash had kept the "
-			   "disk behind",
+		log_notice("policy generation %u is in force in the kernel: the disk was out of "
+			   "date after a crash",
 			   d->store.active);
 	}
 	store_end_interrupted(&d->store);

@@ -55,8 +55,8 @@ static bool is_claimed(const json_t *claims, const json_t *port)
 	return false;
 }
 
-/* What is known of hosts that dfwsyncd has not heard of yet in this life is kept: it knows less
- * than we do, not more. But who has taken its name or address since has them. */
+/* Keeps the vports of hosts that dfwsyncd has not heard from since its start, unless another vport
+ * has taken their name or address. */
 static int keep_others(const struct dfwd *d, const json_t *told, json_t *list)
 {
 	const json_t *hosts = json_object_get(told, "hosts");
@@ -73,8 +73,8 @@ static int keep_others(const struct dfwd *d, const json_t *told, json_t *list)
 	return 0;
 }
 
-/* `r` says whether the kernel has taken what d->remote is now. Else all is as it was. Returns
- * it. */
+/* Keeps the new d->remote if `r` says that the kernel took it; else restores `former`. Returns
+ * r. */
 static int keep_or_restore(struct dfwd *d, struct remote_ports *former, int r)
 {
 	if (r < 0) {
@@ -114,7 +114,7 @@ int remote_ports_set(struct dfwd *d, const struct link_packet *packet, struct cl
 	return r;
 }
 
-/* ---- A port goes to another host ------------------------------------------------------------- */
+/* ---- A vport moves to another host ----------------------------------------------------------- */
 
 static bool is_known(const struct dfwd *d, const struct vport_spec *spec)
 {
@@ -124,7 +124,7 @@ static bool is_known(const struct dfwd *d, const struct vport_spec *spec)
 	return false;
 }
 
-/* The list with `spec` as a port of `host`. */
+/* Builds the list with `spec` as a vport of `host`. */
 static int read_with(const struct dfwd *d, const struct vport_spec *spec, const char *host,
 		     struct remote_ports *next)
 {
@@ -155,7 +155,7 @@ int remote_ports_give(struct dfwd *d, struct port *port, const char *host,
 	return keep_or_restore(d, &former, vport_del(d, port, errors));
 }
 
-/* The list without what is said of the port. */
+/* Builds the list without this vport. */
 static int read_without(const struct dfwd *d, const struct vport_spec *spec,
 			struct remote_ports *next)
 {
@@ -180,7 +180,7 @@ int remote_ports_end(struct dfwd *d, struct port *port, struct policy_errors *er
 	struct remote_ports former = d->remote, next;
 	int r;
 
-	/* One that is held is another host's still. */
+	/* A held vport still belongs to another host. */
 	if (!is_known(d, port->spec) || port->config.flags & DFW_PORT_HELD)
 		return vport_del(d, port, errors);
 	r = read_without(d, port->spec, &next);

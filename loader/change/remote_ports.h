@@ -17,17 +17,17 @@ struct policy_errors;
 struct port;
 struct vport_spec;
 
-/* The request remote-vports: takes the list over and realises the policy anew, or changes
+/* Serves the request remote-vports: replaces the list and realises the policy, or changes
  * nothing. */
 int remote_ports_set(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 
-/* A port of this host goes to `host`: it is removed here, and in the groups as that host's in the
- * same moment, not when dfwsyncd tells of it. 0, or as vport_del. */
+/* Hands a local vport over to `host`. One revision removes it here and makes it a remote vport, so
+ * it stays in its groups without waiting for dfwsyncd. Returns as vport_del does. */
 int remote_ports_give(struct dfwd *d, struct port *port, const char *host,
 		      struct policy_errors *errors);
 
-/* A port of this host ends. If it came from another host a moment ago, that one may still be said
- * to have it: that ends, too, or its name would be taken. 0, or as vport_del. */
+/* Removes a local vport. If it has just arrived, the remote list may still have it; that entry is
+ * removed too, to free the name. Returns as vport_del does. */
 int remote_ports_end(struct dfwd *d, struct port *port, struct policy_errors *errors);
 
 #endif

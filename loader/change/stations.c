@@ -102,7 +102,7 @@ void stations_survey(struct dfwd *d)
 		log_errno(r, "cannot read the bridges' tables");
 }
 
-/* Does the table say anything else now than the datapath has heard? */
+/* Corrects the datapath's station if the bridge's table now disagrees with it. */
 void stations_news(struct dfwd *d, const struct nlmsghdr *header)
 {
 	bool gone = header->nlmsg_type == RTM_DELNEIGH, known, there;

@@ -4,15 +4,15 @@
 
 #include <libmnl/libmnl.h>
 
-/* What the tables of bridges (FDB) say of where stations are. The datapath hears them itself; this
- * is for what it has not heard: before it listened, of static entries, of ports where it has no
+/* Copies stations from the bridges' tables (FDB) to the datapath. The datapath learns stations
+ * itself, but misses those from before its start, static entries, and bridge ports without its
  * hooks. */
 
 struct dfwd;
 
-/* Tells the datapath all that the tables say. Errors are logged: then it hears for itself. */
+/* Copies all entries. Errors are only logged, since the datapath also learns by itself. */
 void stations_survey(struct dfwd *d);
-/* A message of rtnetlink about an entry. */
+/* Handles an rtnetlink message about an entry. */
 void stations_news(struct dfwd *d, const struct nlmsghdr *header);
 
 #endif

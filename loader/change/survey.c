@@ -37,7 +37,7 @@ static void add_station(struct stations *stations, struct port *port, const uint
 	stations->nr++;
 }
 
-/* An entry of any table: a bridge's has a MAC, the host's an address, too. */
+/* An entry of a bridge's table (a MAC) or of a neighbour table (a MAC and an address). */
 struct neighbour {
 	uint8_t family;
 	uint32_t ifindex;
@@ -79,7 +79,7 @@ static struct neighbour read_neighbour(const struct nlmsghdr *header)
 			neighbour.has_mac = true;
 		}
 	}
-	/* Of a bridge's table, its devices' own MACs. */
+	/* A bridge's permanent entries are its devices' own MACs. */
 	if (neighbour.family == AF_BRIDGE && message->ndm_state & NUD_PERMANENT)
 		neighbour.has_mac = false;
 	return neighbour;
@@ -126,7 +126,7 @@ static void dump(uint8_t family, mnl_cb_t take, struct stations *stations)
 			  family == AF_BRIDGE ? "the bridges" : "neighbours");
 }
 
-/* Notes which ports are to be surveyed. False: none is. */
+/* Marks the vports to be surveyed. Returns false if there are none. */
 static bool choose(struct dfwd *d)
 {
 	bool any = false;

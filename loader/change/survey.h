@@ -4,9 +4,9 @@
 
 struct dfwd;
 
-/* A VM that runs when its vport is made may be silent for long. So the host's and the bridges'
- * tables are asked once which addresses a vport that learns may have, and the VM whether it has
- * them. */
+/* A VM that already runs when its vport is created may stay silent for long. So for each learning
+ * vport, this looks up likely addresses once in the neighbour and bridge tables, and asks the VM
+ * about them. */
 void survey(struct dfwd *d);
 
 #endif

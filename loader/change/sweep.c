@@ -11,7 +11,7 @@
 #define SECOND_NS      1000000000ULL
 #define MAX_DEBT_PORTS 64 /* at once, however late we are */
 
-/* An empty table costs a look at its count. */
+/* Checking the count spares the sweep of an empty table. */
 static bool has_flows(const struct port *port)
 {
 	struct dfw_port_state state;
@@ -33,7 +33,7 @@ static void sweep_port(const struct dfwd *d, const struct port *port)
 
 #define GRAVES_NS (DFW_GRAVE_SECONDS * SECOND_NS / 10)
 
-/* Takes away what is buried for longer than anybody tells of it: a tenth too long at most. */
+/* Removes graves older than DFW_GRAVE_SECONDS, at most a tenth of that time late. */
 static void sweep_graves(const struct dfwd *d, uint64_t now)
 {
 	struct dfw_grave_key key, next;
@@ -62,7 +62,7 @@ void sweep_some(struct dfwd *d)
 		sweep_graves(d, now);
 		d->graves_ns = now;
 	}
-	/* Time in which we slept is not made up for. */
+	/* Do not catch up after a long pause. */
 	if (d->sweep_ns + SECOND_NS < now || d->nr_ports == 0)
 		d->sweep_ns = now;
 }

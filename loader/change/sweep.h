@@ -4,9 +4,9 @@
 
 #include "loader/state/dfwd.h"
 
-/* Takes expired flows away, a few ports at each call, so that every port has its turn once in
- * config.sweep_interval. Expired flows match no packet whether swept or not; this is for memory,
- * and for the events that tell of their end. */
+/* Removes expired flows, from a few vports per call, so that each vport is swept once per
+ * config.sweep_interval. Expired flows match no packet anyway: the sweep frees their memory and
+ * reports their end. */
 void sweep_some(struct dfwd *d);
 
 #endif

@@ -40,8 +40,7 @@ static int copy_element(const void *key, const void *value, void *data)
 	return is_zero(value, copy->zeros) ? 0 : map_put(copy->to, key, value);
 }
 
-/* What is remembered of flows that are not there. A build that remembers something else begins
- * anew. */
+/* Copies a map of graves or proven senders. If its format has changed, the new map stays empty. */
 static void copy_memory(struct dfwd *d, const char *pin, int to)
 {
 	char path[PATH_MAX];
@@ -70,7 +69,7 @@ int takeover_begin(struct dfwd *d)
 		return 0;
 	if (r < 0 || !d->object.joins)
 		return r;
-	/* The next start may take another. */
+	/* The next start may choose another kind of hook. */
 	former_choose_hook(&d->former, &d->hooks);
 	d->former.hooks.hook = d->hooks.hook;
 	copy_memory(d, "graves", d->object.graves);
@@ -103,7 +102,7 @@ int takeover_meet(struct dfwd *d, struct port *port, uint32_t ifindex)
 		     : switches_set(d, port, 0, DFW_PORT_JOINING);
 }
 
-/* As created_cs of struct dfw_flow. */
+/* The time in the unit of struct dfw_flow's created_cs. */
 static uint32_t now_cs(void)
 {
 	return (uint32_t)(monotonic_ns() / DFW_NS_PER_CS);
@@ -122,10 +121,10 @@ struct flow_list {
 	struct known *flows;
 	size_t nr;
 	size_t room;
-	uint32_t before_cs; /* what began later is ours, too */
+	uint32_t before_cs; /* our datapath has tracked all flows since then */
 };
 
-/* Places of the map `exchange`, to be done by the program of that name. */
+/* A batch of entries in the map `exchange`, for the program of that name. */
 struct carrying {
 	const struct object *object;
 	struct dfw_exchange *places;
@@ -166,7 +165,7 @@ static int compare_known(const void *a, const void *b)
 
 #define CARRY_TRIES 10
 
-/* What another CPU held all the time is tried again. */
+/* Keeps for a retry the entries whose flow was locked or that lacked memory. */
 static uint32_t keep_busy(struct carrying *carrying)
 {
 	uint32_t kept = 0;
@@ -176,7 +175,7 @@ static uint32_t keep_busy(struct carrying *carrying)
 
 		if (place.result == DFW_EXCHANGE_BUSY || place.result == DFW_EXCHANGE_NO_MEMORY)
 			carrying->places[kept++] = place;
-		/* The oldest of the half-open ones give way anyway. */
+		/* Half-open flows do not count: a full table evicts them anyway. */
 		carrying->lost += place.result == DFW_EXCHANGE_FULL && !place.half_open;
 	}
 	return kept;
@@ -215,7 +214,7 @@ static int add_place(struct carrying *carrying, enum dfw_exchange_op op, const s
 	return carrying->nr == DFW_EXCHANGE_MAX ? carry(carrying) : 0;
 }
 
-/* What a packet in its middle has made of the flow gives way to what the former datapath knows. */
+/* The former datapath's flow replaces any flow that ours made from a mid-stream packet. */
 static int put_flow(struct carrying *carrying, const struct known *flow)
 {
 	int r = flow->half_open ? 0 : add_place(carrying, DFW_EXCHANGE_REMOVE, flow, true);
@@ -223,9 +222,9 @@ static int put_flow(struct carrying *carrying, const struct known *flow)
 	return r < 0 ? r : add_place(carrying, DFW_EXCHANGE_PUT, flow, flow->half_open);
 }
 
-/* Makes ours of what is new since `old`, puts together what both have, and ends what has gone.
- * *put: how many were new. We may have missed a packet of what we have, where another CPU held the
- * flow for too long. */
+/* Copies the flows that are new since `old`, merges those that both datapaths have, and removes
+ * those that have gone. *put counts the new ones. The merge is needed since ours may have missed a
+ * packet while another CPU held the flow. */
 static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 			 const struct flow_list *new, size_t *put)
 {
@@ -258,9 +257,9 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 #define PASSES_MOST 10
 
 /*
- * The first pass copies the flows, while packets change them. When all that were under way then
- * have passed, ours sees each flow as theirs does, and a second pass brings what the first came too
- * early for. Passes end when one finds nothing that is new.
+ * The first pass copies the flows while packets change them. Once those packets are done, both
+ * datapaths track each flow alike, and a second pass adds the updates that the first missed. The
+ * passes end when one finds no new flow.
  */
 static int carry_passes(struct dfwd *d, struct carrying *carrying, const struct port *theirs,
 			struct flow_list *old, struct flow_list *new)
@@ -307,7 +306,7 @@ static int carry_port(struct dfwd *d, struct carrying *carrying, const struct po
 		port->spec->name, carrying->lost);
 }
 
-/* Datagrams of which the first fragment has passed before we knew its flow. */
+/* Time for the rest of datagrams whose first fragment passed before we knew their flow. */
 #define FRAGMENTS_UNDER_WAY_US 20000
 
 static int carry_all(struct dfwd *d)
@@ -337,7 +336,7 @@ static int carry_all(struct dfwd *d)
 
 /* ---- Lead ------------------------------------------------------------------------------------ */
 
-/* What is counted goes on from where the former datapath was. */
+/* The counters continue from the former datapath's values. */
 static void take_counters(struct dfwd *d, const struct port *port, const struct port *theirs)
 {
 	int cpus = libbpf_num_possible_cpus(), r = cpus;
@@ -397,7 +396,7 @@ static int succeed(struct dfwd *d, struct port *port)
 		     : 0;
 }
 
-/* Each step can be done again by the next start, should this one end in between. */
+/* The next start can repeat each step if this start is interrupted. */
 static int lead(struct dfwd *d)
 {
 	int r = unmark(d);
@@ -409,7 +408,7 @@ static int lead(struct dfwd *d)
 	d->object.joins = false;
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
 		r = lead_port(d, d->ports[i]);
-	/* Packets that the former datapath has begun to decide. */
+	/* Wait for the packets that the former datapath has begun to decide. */
 	if (r == 0)
 		r = object_packets_end(&d->object);
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++)

@@ -7,17 +7,15 @@
 /* An upgrade from a build whose maps ours cannot use: the steps of loader/kernel/former.h. Errors
  * are logged. Without such a build beside ours these functions do nothing. */
 
-/* When the object is open, before any port is made. */
+/* Call it after the object is opened, before any vport is created. */
 int takeover_begin(struct dfwd *d);
-/* When the ports are made: one that was held, since it may be in force on another host, is held
- * here, too. */
+/* Call it after the vports are created. Keeps held vports held: another host may have them. */
 int takeover_hold(struct dfwd *d);
-/* Before a port is attached to a device: it joins where the former datapath decides, and nowhere
- * else. */
+/* Call it before attaching a vport. The vport joins only if the former datapath has the device. */
 int takeover_meet(struct dfwd *d, struct port *port, uint32_t ifindex);
-/* When the policy is realised: ours takes over. */
+/* Call it after the policy is realised. Our datapath takes over. */
 int takeover_finish(struct dfwd *d);
-/* At the end, after object_close(): what joined and does not lead is undone. */
+/* Call it after object_close(). Rolls the upgrade back if our datapath does not lead yet. */
 void takeover_end(struct dfwd *d);
 
 #endif

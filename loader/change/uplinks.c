@@ -23,7 +23,7 @@ const char *uplinks_file(const struct dfwd *d, char *path)
 	return path;
 }
 
-/* The list, in which `changed` stands as `as` says, or not at all: NULL. */
+/* Returns the list with `changed` replaced by `as`, or omitted if `as` is NULL. */
 static json_t *list_json(const struct dfwd *d, const struct uplink *changed,
 			 const struct uplink *as)
 {
@@ -46,7 +46,7 @@ static json_t *list_json(const struct dfwd *d, const struct uplink *changed,
 	return json_pack("{s:O}", "uplinks", list);
 }
 
-/* So that commit_file() only has to rename it. */
+/* Writes a temporary file, which commit_file() renames. */
 static int stage_file(const struct dfwd *d, const struct uplink *changed, const struct uplink *as,
 		      struct staged_file *file)
 {
@@ -170,7 +170,7 @@ static int attach(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
 	return r;
 }
 
-/* A device that stripped tags until now shall again when we go. */
+/* Saves whether the device stripped tags, so that a later dfwd can restore that. */
 static void attach_and_note(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
 {
 	bool strips = uplink->strips;
@@ -266,7 +266,7 @@ static int check_wish(const struct dfwd *d, const struct uplink_wish *wish)
 	return links_check_name(wish->name);
 }
 
-/* The counters of an uplink that had this number before are not this one's. */
+/* Clears the counts of an earlier uplink with this number. */
 static int clear_counters(const struct dfwd *d, uint32_t number)
 {
 	const uint32_t places[] = {DFW_WAY_PLACE_UPLINK(number), DFW_WAY_PLACE_XDP(number)};
@@ -292,14 +292,14 @@ static void remove_uplink(struct dfwd *d, struct uplink *uplink)
 	bridges_changed(d);
 }
 
-/* A command's answer means that it holds. */
+/* Updates the fast path now, since a change must be in force when its command returns. */
 static void settle(struct dfwd *d)
 {
 	bridges_changed(d);
 	bridges_tick(d);
 }
 
-/* Listed first, so that a start after our death finds what is attached. */
+/* Writes the list first, so that a start after a crash finds the attached uplink. */
 static int list_and_attach(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
 {
 	int r = write_file(d), attached;
@@ -309,7 +309,7 @@ static int list_and_attach(struct dfwd *d, struct uplink *uplink, uint32_t ifind
 	attached = ifindex ? attach(d, uplink, ifindex) : uplink_publish(&d->object, uplink);
 	if (uplink->strips)
 		r = write_file(d);
-	/* The configuration is what shall be, also when a device is not as it should be yet. */
+	/* A configured uplink stays in the list even if it cannot be attached yet. */
 	return attached < 0 && !uplink->configured ? attached : r;
 }
 
@@ -363,7 +363,7 @@ static int change_mode(struct dfwd *d, struct uplink *uplink, enum uplink_mode m
 	return r;
 }
 
-/* What is left to fail is a broken disk. */
+/* Applies the change and commits the staged file, which only a broken disk prevents. */
 static int enforce(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *wish,
 		   struct staged_file *file)
 {
@@ -374,7 +374,7 @@ static int enforce(struct dfwd *d, struct uplink *uplink, const struct uplink_wi
 		return r;
 	uplink->fast = wish->fast;
 	r = uplink_publish(&d->object, uplink);
-	/* Whether it strips tags the device tells only now. */
+	/* Only now do we know whether the device strips tags. */
 	if (r == 0 && strips != uplink->strips)
 		r = stage_file(d, NULL, NULL, file);
 	return r < 0 ? r : commit_file(file);

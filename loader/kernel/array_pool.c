@@ -39,7 +39,7 @@ static bool fits(const struct pooled *array, const struct map_shape *shape, uint
 	       array->value_bytes == shape->value_bytes;
 }
 
-/* One that fits, or the place for a new one. NULL: all are in use. */
+/* Returns a free array that fits, or an empty entry. NULL: all are in use. */
 static struct pooled *find(const struct map_shape *shape, uint32_t room)
 {
 	struct pooled *place = NULL;

@@ -5,18 +5,18 @@
 #include "object.h"
 
 /*
- * Large arrays that no revision uses any more, kept for the next one: to make and to map a new one
- * costs far more than to fill it. A few, and not the largest.
+ * Keeps a few large unused arrays for the next revision: creating and mapping an array costs far
+ * more than filling it. The very largest are not kept.
  */
 
-/* An array of that shape and room that begins with these values and has zeroes behind them; an fd.
- * -ENOENT: it is too small or too large for this, or cannot be mapped. `index` is where it will lie
- * in the outer map. */
+/* Returns the fd of an array of `room` elements: these values, then zeroes. `index` is its future
+ * index in the outer map. -ENOENT: the array is too small, too large or not mappable, or the pool
+ * is full. */
 int pool_array(const struct object *object, const struct outer_map *outer, const char *name,
 	       uint32_t index, const void *values, size_t bytes, uint32_t room);
 
-/* Those of the outer map whose index is not `used` are free from now on: they have gone from it,
- * and no packet looks at them any more. */
+/* Releases for reuse the outer map's arrays whose index is not `used`. They must have left the
+ * outer map, and no packet may still read them. */
 void pool_collect(const struct outer_map *outer, const bool *used);
 
 #endif

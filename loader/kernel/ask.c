@@ -20,7 +20,7 @@
 #define ARP_REQUEST	   1
 #define ICMP6_SOLICITATION 135
 #define ICMP6_ADVERT	   136
-#define ICMP6_OVERRIDE	   0x20000000 /* of an advertisement: what was known before is wrong */
+#define ICMP6_OVERRIDE	   0x20000000 /* advertisement flag: replace the cached entry */
 #define OPTION_SOURCE_LINK 1
 #define OPTION_TARGET_LINK 2
 

@@ -8,30 +8,30 @@
 #include <dfw/types.h>
 
 /*
- * Frames of ARP (RFC 826, RFC 5227) and neighbour discovery (RFC 4861) by which dfwd finds out
- * whose an address is.
+ * Sends ARP (RFC 826, RFC 5227) and neighbour discovery (RFC 4861) frames to find an address's
+ * owner.
  *
- * An IPv4 address is asked for from DFW_NEUTRAL_IP4. Hosts that have no way to that do not answer,
- * but to a probe (from 0.0.0.0) every host does. dhcpcd 9 takes a second probe within ten seconds
- * for a conflict, and gives its address up.
+ * IPv4 requests come from DFW_NEUTRAL_IP4. Hosts without a route to it do not answer, but every
+ * host answers a probe (from 0.0.0.0). dhcpcd 9 treats a second probe within ten seconds as a
+ * conflict, and gives up its address.
  */
 
 struct question {
-	uint32_t ifindex; /* of the port's device */
+	uint32_t ifindex; /* the vport's device */
 	uint16_t vlan;	  /* 0: untagged */
 	uint8_t mac[6];	  /* the VM's */
 	struct dfw_addr address;
 	bool probes; /* send a probe, too */
 };
 
-/* All return 0 or a negative errno. The frame is on its way then; nothing says that it arrives. */
+/* All return 0 or a negative errno. 0 means that the frame was sent, not that it arrived. */
 
-/* Asks the network, in the VM's place, whether anybody has the address. The answer goes to the VM,
- * and the datapath notes it. */
+/* Asks the network, on the VM's behalf, whether the address is in use. The answer goes to the VM,
+ * and the datapath records it. */
 int ask_network(const struct question *question);
 /* Asks the VM whether it has the address. */
 int ask_vm(const struct question *question);
-/* Tells the network, in the VM's place, that the address is the VM's. */
+/* Announces the address on the VM's behalf. */
 int ask_announce(const struct question *question);
 
 #endif

@@ -16,7 +16,7 @@
 #include "view.h"
 #include "view_pins.h"
 
-/* The two sides of a port. The VM sends on the device's ingress. */
+/* The two sides of a vport. The VM's packets arrive on the device's ingress. */
 static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_in", offsetof(struct programs, in), .egress = true},
 	{"link_out", offsetof(struct programs, out), .egress = false},
@@ -55,7 +55,7 @@ bool attach_is_late(uint32_t ifindex)
 {
 	uint64_t packets;
 
-	/* What cannot be known may be. */
+	/* If the count is unreadable, assume that the VM has sent. */
 	return links_received(ifindex, &packets) < 0 || packets;
 }
 
@@ -69,8 +69,8 @@ int attach_adopts(const struct port *port)
 		seconds = ifindex && !spec->arriving && attach_is_late(ifindex) ? ADOPT_SECONDS : 0;
 	if (!seconds)
 		return 0;
-	log_notice("vport %s: device %s is in use: for %u s connections go on that are older than "
-		   "the vport, if the policy allows them",
+	log_notice("vport %s: device %s is in use: for %u s the vport adopts existing connections "
+		   "if the policy allows them",
 		   spec->name, spec->dev, seconds);
 	state.adopts_until_ns = monotonic_ns() + seconds * 1000000000ULL;
 	return map_put(port->state, &zero, &state);
@@ -192,7 +192,7 @@ int detach_device(const struct hooks *hooks, struct port *port)
 	return 0;
 }
 
-/* The index under which port_slots knows the port; 0: none. */
+/* Returns the ifindex that port_slots maps to the vport, or 0. */
 static uint32_t find_slot(const struct hooks *hooks, const struct port *port)
 {
 	uint32_t ifindex, *from = NULL, slot;
@@ -205,7 +205,7 @@ static uint32_t find_slot(const struct hooks *hooks, const struct port *port)
 	return 0;
 }
 
-/* Who has a device is said by port_slots: a daemon may have died before it moved the links. */
+/* port_slots decides which vport has a device: a daemon may have died before it moved the links. */
 int attach_find(const struct hooks *hooks, struct port *port)
 {
 	const struct hook_owner owner = owner_of(port);
@@ -341,7 +341,7 @@ int attach_end_all(const char *instance, const char *run_dir)
 	uint32_t ifindex, *from = NULL;
 	int r = end_vports(instance);
 
-	libbpf_set_print(NULL); /* it complains where there is no clsact */
+	libbpf_set_print(NULL); /* libbpf complains if there is no clsact qdisc */
 	while (r == 0 && port_slots >= 0 && bpf_map_get_next_key(port_slots, from, &ifindex) == 0) {
 		r = hooks_end_filters(run_dir, ifindex);
 		from = &ifindex;

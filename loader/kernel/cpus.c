@@ -13,7 +13,7 @@
 #define ONLINE_BYTES 4096
 #define MOST_CPUS    128
 
-/* What the kernel writes: "0-3,6". */
+/* Parses a CPU list such as "0-3,6". */
 static int read_list(const char *text, cpu_set_t *cpus)
 {
 	char *end;
@@ -60,7 +60,7 @@ static int visit(const cpu_set_t *cpus)
 			continue;
 		CPU_ZERO(&one);
 		CPU_SET(cpu, &one);
-		/* It returns there. */
+		/* The call returns on that CPU. */
 		if (sched_setaffinity(0, sizeof(one), &one) < 0)
 			return -errno;
 	}
@@ -82,7 +82,7 @@ int cpus_visit(void)
 	if (policy < 0 || sched_getparam(0, &usual) < 0 ||
 	    sched_getaffinity(0, sizeof(allowed), &allowed) < 0)
 		return -errno;
-	/* So that it does not wait in a queue on each. Where that is not allowed it waits. */
+	/* Avoids waiting in each CPU's run queue. A failure only makes the visit slower. */
 	sched_setscheduler(0, SCHED_FIFO, &first);
 	r = visit(&cpus);
 	sched_setaffinity(0, sizeof(allowed), &allowed);

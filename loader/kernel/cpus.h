@@ -3,12 +3,13 @@
 #define DFW_CPUS_H
 
 /*
- * Runs on each processor that is online, one after the other. Where packets are handled without
- * being put aside, none is in the middle of it when this returns that was when it was called: what
- * ran there before has ended, and what runs there after us sees all that we wrote before. Some 50
- * us a processor, while a grace period of RCU takes 10 ms, and 60 on a busy host. 0; -EOPNOTSUPP:
- * this kernel (PREEMPT_RT) puts handlers of packets aside for others; -E2BIG: so many processors
- * that RCU is as fast; another negative errno: one of them may not be used.
+ * Runs on each online CPU in turn, as a fast substitute for a grace period. Packet handlers are not
+ * preempted, so on return all handlers that ran at the call have ended, and later ones see our
+ * earlier writes. It takes about 50 us per CPU; an RCU grace period takes 10 ms, or 60 on a busy
+ * host.
+ *
+ * -EOPNOTSUPP: this kernel (PREEMPT_RT) preempts packet handlers. -E2BIG: with so many CPUs, RCU is
+ * as fast. Another negative errno: we may not run on one of the CPUs.
  */
 int cpus_visit(void);
 

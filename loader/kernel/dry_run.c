@@ -27,7 +27,7 @@
 
 #define LOOPBACK 1 /* the device that BPF_PROG_RUN gives a frame */
 
-/* Maps that packets only read: the second programs have the instance's own. */
+/* Maps that packets only read. The twin shares them with the instance. */
 #define READ_MAPS(X) X(active) X(secrets) X(rulesets) X(staged_rulesets)
 #define READ_OUTER_MAPS(X) \
 	X(configs)         \
@@ -39,7 +39,7 @@
 	X(addr_prefix)     \
 	X(l4_classes)
 
-/* Maps of a port that packets change. `pin`: in the port's folder. */
+/* Maps of a vport that packets change. `pin` is the name in the vport's folder. */
 enum part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, COUNTERS, STATE, HITS, PARTS };
 static const struct {
 	const char *pin;
@@ -66,10 +66,10 @@ struct dry_run {
 	pthread_t loader;
 	bool loading; /* `loader` is to be joined */
 	atomic_bool loaded;
-	int error; /* of it */
+	int error; /* the loader's result */
 	struct bpf_object *twin;
 	struct dfw_dry *shaper; /* gives the twin's programs their frames */
-	int packets;		/* what the programs know of a packet, on each CPU */
+	int packets;		/* the per-CPU map of struct packet */
 	uint32_t packet_bytes;
 	uint32_t key_offset;
 	uint32_t now_offset;
@@ -77,7 +77,7 @@ struct dry_run {
 
 	const struct port *port; /* of dry_run_begin() */
 	uint32_t port_maps;	 /* its `maps` then */
-	uint32_t slot;		 /* whose maps there are; DFW_MAX_PORTS: no port's */
+	uint32_t slot;		 /* the vport that the copies are for; DFW_MAX_PORTS: none */
 	int maps[PARTS];
 	uint32_t entries[PARTS];
 	struct table tables[HALF_OPEN + 1];
@@ -113,8 +113,7 @@ static int share_map(const struct dry_run *dry, const char *name, int fd)
 	return map ? bpf_map__reuse_fd(map, fd) : -ENOENT;
 }
 
-/* The programs shall have what they need, and no more: these are for the other programs, or for
- * those who listen. */
+/* Shrinks the maps that only other programs or listeners need. */
 static int shrink_maps(const struct dry_run *dry)
 {
 	static const struct {
@@ -171,7 +170,7 @@ static int find_packets(struct dry_run *dry)
 	return r < 0 ? r : member_offset(btf, "packet", "now_ns", &dry->now_offset);
 }
 
-/* A program's tag is a hash of its instructions: with the same one it does the same. */
+/* A program's tag is a hash of its instructions, so equal tags mean equal behaviour. */
 static int check_program(int ours, int in_force)
 {
 	struct bpf_prog_info mine = {}, theirs = {};
@@ -216,7 +215,7 @@ static int load_twin(struct dry_run *dry)
 	return r < 0 ? r : enter_program(dry, "dfw_out", DFW_OUT, dry->object->programs.out);
 }
 
-/* ---- The port's maps ------------------------------------------------------------------------- */
+/* ---- The vport's maps ------------------------------------------------------------------------ */
 
 static void drop_maps(struct dry_run *dry)
 {
@@ -261,7 +260,7 @@ static const struct map_shape *part_shape(const struct object *object, size_t pa
 	return &outers[part]->inner;
 }
 
-/* Has the programs find the map, of which dry->maps keeps another descriptor. */
+/* Puts the map into the twin's outer map. dry->maps keeps its own descriptor. */
 static int install(struct dry_run *dry, struct outer_batch *batch, const struct port *port,
 		   size_t part)
 {
@@ -300,8 +299,7 @@ static int make_maps(struct dry_run *dry, const struct port *port)
 
 /* ---- Copies ---------------------------------------------------------------------------------- */
 
-/* Packets go on meanwhile: a flow of which one is in hand may be torn, as it is to whoever looks at
- * it. */
+/* Packets keep flowing, so the copy of a flow may be torn, as for any other reader. */
 static int copy_table(struct table *table, int from)
 {
 	_cleanup_free_ void *pages = NULL;
@@ -336,7 +334,7 @@ static int copy_one(const void *key, const void *value, void *data)
 		       : map_put(copying->to, key, value);
 }
 
-/* Makes a hash table hold what another has, as far as it is wanted. */
+/* Replaces the contents of the hash map `to` with the wanted elements of `from`. */
 static int copy_hash(int to, int from, const struct port *port,
 		     bool (*wanted)(const struct port *port, const void *key))
 {
@@ -366,7 +364,7 @@ static bool is_grave_of(const struct port *port, const void *key)
 	return memcmp(grave->port, port->config.uuid, sizeof(grave->port)) == 0;
 }
 
-/* Who has shown in a flood that he exists. Without one nobody is asked. */
+/* Copies the senders that have answered a challenge. They matter only during a flood. */
 static int copy_proven(const struct dry_run *dry, const struct dfw_port_state *state)
 {
 	_cleanup_free_ struct dfw_proven *proven = NULL;
@@ -392,7 +390,7 @@ static int copy_maps(struct dry_run *dry, const struct port *port, const int fro
 	struct dfw_port_state state;
 	int r = 0;
 
-	/* In this order: what is confirmed meanwhile is there twice, and not missed. */
+	/* In this order, a flow confirmed meanwhile is copied twice and never missed. */
 	r = copy_table(&dry->tables[HALF_OPEN], from[HALF_OPEN]);
 	if (r == 0)
 		r = copy_table(&dry->tables[FLOWS], from[FLOWS]);
@@ -432,7 +430,8 @@ static int take_copies(struct dry_run *dry, const struct port *port)
 		r = copy_maps(dry, port, from);
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&from[i]);
-	return r < 0 ? fail_errno(r, "vport %s: cannot copy what packets change", port->spec->name)
+	return r < 0 ? fail_errno(r, "vport %s: cannot copy its maps for the trace",
+				  port->spec->name)
 		     : 0;
 }
 
@@ -445,7 +444,7 @@ static void *load(void *data)
 	return NULL;
 }
 
-/* The verifier takes its time, and dfwd has other things to do. */
+/* Loads in a thread, since the verifier is slow and dfwd must stay responsive. */
 static int begin_loading(const struct object *object, struct dry_run **dry)
 {
 	struct dry_run *new = calloc(1, sizeof(*new));
@@ -520,7 +519,7 @@ void dry_run_free(struct dry_run *dry)
 
 /* ---- A frame --------------------------------------------------------------------------------- */
 
-/* What the programs have counted since the last time, which is this frame. */
+/* The counters are cleared after each frame, so the nonzero one is this frame's reason. */
 static int read_reason(const struct dry_run *dry, uint32_t direction, uint32_t *reason)
 {
 	_cleanup_free_ struct dfw_direction_counters *each =
@@ -551,7 +550,7 @@ static int read_rule(const struct dry_run *dry, struct dry_result *result)
 	return r;
 }
 
-/* The key by which the flow was looked for, on the CPU that has run the program. */
+/* Reads the flow key from the CPU that ran the program. */
 static int read_key(const struct dry_run *dry, struct dfw_flow_key *key)
 {
 	_cleanup_free_ uint8_t *packets = calloc((size_t)dry->cpus, dry->packet_bytes);

@@ -517,7 +517,7 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 	return r == -ENOLINK || r == -ENODEV ? 0 : r;
 }
 
-/* ---- Where no datapath is -------------------------------------------------------------------- */
+/* ---- Shut devices ---------------------------------------------------------------------------- */
 
 static bool has_name(uint32_t id, const char *name)
 {

@@ -109,7 +109,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	if (info->ifi_type != ARPHRD_ETHER)
 		event->unfit = "has no Ethernet frames";
 	else if (is_reversed(kind))
-		event->unfit = "is a macvlan or ipvlan, which sends what a port receives";
+		event->unfit = "is a macvlan or ipvlan, which has ingress and egress reversed";
 	if (mac && mnl_attr_get_payload_len(mac) == sizeof(event->mac))
 		memcpy(event->mac, mnl_attr_get_payload(mac), sizeof(event->mac));
 	event->host = why_host(header);
@@ -195,10 +195,10 @@ static const struct {
 	const char *kind;
 	const char *why;
 } host_kinds[] = {
-	{"bridge", "is a bridge, over which the host and all VMs speak"},
+	{"bridge", "is a bridge, which carries the traffic of the host and all VMs"},
 	{"bond", "is a bond of network cards"},
 	{"team", "is a team of network cards"},
-	{"openvswitch", "is a switch, over which the host and all VMs speak"},
+	{"openvswitch", "is a switch, which carries the traffic of the host and all VMs"},
 	{"vrf", "is a routing domain of the host"},
 	{"vxlan", "is a tunnel between hosts"},
 	{"geneve", "is a tunnel between hosts"},

@@ -50,7 +50,7 @@ static uint64_t pinned_cookie(const char *instance)
 	return map_get(map, &zero, &layout) < 0 ? 0 : layout.netns;
 }
 
-/* ---- What is attached ------------------------------------------------------------------------ */
+/* ---- Finding attachments --------------------------------------------------------------------- */
 
 enum attached {
 	ATTACHED_NOTHING,
@@ -192,14 +192,14 @@ static int refuse(const char *instance, enum attached attached)
 	pin_path(instance, NULL, path);
 	if (attached == ATTACHED_LINK)
 		fail(-ESTALE,
-		     "the pins of instance %s, %s, are of another network namespace, where "
+		     "the pins of instance %s, %s, are part of another network namespace, where "
 		     "they enforce: start dfwd there, by `nsenter --net=FILE dfwd -i %s`",
 		     instance, path, instance);
 	else
 		fail(-ESTALE,
-		     "the pins of instance %s, %s, are of another network namespace, where "
-		     "filters of its devices may enforce: start dfwd there, by `nsenter "
-		     "--net=FILE dfwd -i %s`, or if that namespace has gone, `rm -r %s`",
+		     "the pins of instance %s, %s, are part of another network namespace, where "
+		     "filters of its devices may enforce: start dfwd there, by `nsenter --net=FILE "
+		     "dfwd -i %s`, or if that namespace has gone, `rm -r %s`",
 		     instance, path, instance, path);
 	return -ESTALE;
 }
@@ -220,8 +220,8 @@ int namespace_check(const char *instance)
 	uplinks = uplinks_attached(instance, uplink_list);
 	if (vports || uplinks)
 		return refuse(instance, vports > uplinks ? vports : uplinks);
-	log_notice("the network namespace that the pins of instance %s are of has gone with its "
-		   "devices: they are taken over here",
+	log_notice("the network namespace of instance %s has gone with its devices: its pins are "
+		   "taken over here",
 		   instance);
 	r = forget_vports(port_slots, near_slots);
 	if (r == 0)

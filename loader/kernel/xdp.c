@@ -54,7 +54,7 @@ static int print_libxdp(enum libxdp_print_level level, const char *format, va_li
 	return length;
 }
 
-/* ---- What is there --------------------------------------------------------------------------- */
+/* ---- Attached programs ----------------------------------------------------------------------- */
 
 /* The programs of a device; *programs NULL: there are none. */
 static int programs_of(uint32_t ifindex, struct xdp_multiprog **programs)

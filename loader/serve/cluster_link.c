@@ -29,13 +29,14 @@ static void disconnect(struct dfwd *d, const char *why)
 {
 	if (d->cluster->link.fd < 0)
 		return;
-	log_notice("dfwsyncd: %s; enforcement goes on with what is known of other hosts", why);
+	log_notice("dfwsyncd: %s; enforcement goes on with the last known state of other hosts",
+		   why);
 	sync_link_close(&d->cluster->link);
 	moves_link_lost(d);
 	d->cluster->retry_ns = monotonic_ns() + RETRY_NS;
 }
 
-/* ---- Telling --------------------------------------------------------------------------------- */
+/* ---- Reporting ------------------------------------------------------------------------------- */
 
 static void check_sent(struct dfwd *d, int r)
 {
@@ -202,5 +203,5 @@ void cluster_link_serve(struct dfwd *d)
 	if (r == -ECONNRESET)
 		disconnect(d, "has gone");
 	else if (r < 0 && r != -EAGAIN && r != -ENOTCONN)
-		disconnect(d, r == -EBADMSG ? "sent what is not understood" : "the link broke");
+		disconnect(d, r == -EBADMSG ? "sent an invalid message" : "the link broke");
 }

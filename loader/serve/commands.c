@@ -439,7 +439,8 @@ static int refuse_in_cluster(const struct dfwd *d)
 	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, d->state_dir);
 	if (access(path, F_OK) < 0)
 		return 0;
-	return fail(-EINVAL, "this host is in a cluster: its policy comes from there, by dfwsyncd");
+	return fail(-EINVAL,
+		    "this host is in a cluster: its policy comes from there, through dfwsyncd");
 }
 
 static json_t *took_json(const struct applied *applied, uint64_t begin_ns)

@@ -71,7 +71,7 @@ static void address_frame(const struct port *port, enum dfw_direction direction,
 	*bytes += 4;
 }
 
-/* ---- What has become of one ------------------------------------------------------------------ */
+/* ---- Results --------------------------------------------------------------------------------- */
 
 static const char *verdict_name(uint32_t reason)
 {

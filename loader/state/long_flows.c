@@ -111,7 +111,7 @@ static void step(struct dfwd *d)
 	if (r > 0)
 		return;
 	if (r < 0)
-		log_errno(r, "cannot report the flows that go on");
+		log_errno(r, "cannot report the long-lived flows");
 	leave_port();
 	tour.slot++;
 }

@@ -27,7 +27,7 @@ static const char *active_path(const struct policy_store *store, char *path)
 	return path;
 }
 
-/* ---- What is on disk ------------------------------------------------------------------------- */
+/* ---- Reading the disk ------------------------------------------------------------------------ */
 
 /* "17.json" -> 17; 0: another file. */
 static uint32_t generation_of(const char *file)

@@ -79,8 +79,7 @@ void refusal_tell(const struct dfwd *d, int error)
 	uname(&kernel);
 	snprintf(sentence, sizeof(sentence),
 		 "kernel %s refuses %s, since %s; %s: boot the kernel that worked before, or "
-		 "install a "
-		 "dfw that is made for this one, and send %s to those who made it",
+		 "install a dfw that is made for this one, and send %s to its developers",
 		 kernel.release, program, meaning(error),
 		 shut ? "the devices of all vports are shut" : "the former datapath goes on", log);
 	log_error("%s", sentence);

@@ -322,7 +322,7 @@ void rule_history_tick(struct dfwd *d)
 	history.pause = d->nr_ports < ROUND_SECONDS ? ROUND_SECONDS - (unsigned int)d->nr_ports : 0;
 }
 
-/* ---- Begin and end --------------------------------------------------------------------------- */
+/* ---- Start and stop -------------------------------------------------------------------------- */
 
 void rule_history_open(struct dfwd *d)
 {

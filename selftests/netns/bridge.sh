@@ -68,7 +68,8 @@ boots() {
     rm -rf "$PINS" "/run/dfw/$ID"
     in_host nft flush ruleset && ip -n "$HOST" link del other3 && vm_plug 3 && replug 1 &&
         replug 2 && speaks 1 || because "${FAIL_REASON:-nothing passes}" || return 1
-    line=$(sed -n "s/^ExecStart=.*sh -c '\(.*\)'$/\1/p" "$ROOT/loader/dfw-guard.service.in" |
+    line=$(sed -z 's/\\\n/ /g' "$ROOT/loader/dfw-guard.service.in" |
+        sed -n "s/^ExecStart=.*sh -c '\(.*\)'$/\1/p" |
         sed 's/\$\$/$/g; s/%%/%/g')
     (mkdir "$TMP/state" && ln -s "$STATE" "$TMP/state/$ID" && cd "$TMP/state" &&
             in_host sh -c "$line") ||
