@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * etcd_host [--password FILE] [--ca FILE] [--key N] HOST PREFIX DIRECTORY URL...: the core of one
- * host, alone in its cluster but for the store that it shares with others of its kind. DIRECTORY is
- * its disk. It does what standard input says, a command a line, and tells what happens, a line
- * each:
+ * etcd_host [--password FILE] [--ca FILE] [--key N] HOST PREFIX DIRECTORY URL...: runs the core of
+ * one host, which shares only the store with other hosts. DIRECTORY is its disk. It reads one
+ * command a line from standard input, and prints one line an event:
  *
  *	apply SIZE TEXT		the next generation, of one object: TEXT, over and over
  *	list			the generations in the store
- *	counters		what the client has counted
+ *	counters		the client's counters
  *
  * --key N: signs as host N would.
  */
@@ -198,7 +197,7 @@ static void object_want(void *data, const struct digest *name)
 
 /* ---- The world of the client ----------------------------------------------------------------- */
 
-/* Everybody's key follows from his number: this is no place for secrets. */
+/* A host's key is derived from its number. The test needs no secrecy. */
 static void key_pair(uint32_t host, uint8_t public[crypto_sign_PUBLICKEYBYTES],
 		     uint8_t secret[crypto_sign_SECRETKEYBYTES])
 {

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # shellcheck shell=bash disable=SC2015,SC2034,SC2119,SC2120,SC2153
 #
-# Debian's etcd-server, or the one that DFW_ETCD names, in a namespace of ours, and cores of hosts
-# (build/selftests/etcd_host) that share nothing but it. To be sourced behind selftests/lib.sh.
+# Runs Debian's etcd-server, or DFW_ETCD, in the test's namespace, with cores of hosts
+# (build/selftests/etcd_host) that share only etcd. Source it after selftests/lib.sh.
 
 CORE=$BUILD/selftests/etcd_host
 ETCD=${DFW_ETCD:-etcd}
@@ -27,7 +27,7 @@ etcd_member() {
         --initial-advertise-peer-urls "$3" \
         --initial-cluster "$4" "${@:5}"
 }
-# etcd_start [options]: one alone
+# etcd_start [options]: starts a single etcd
 etcd_start() {
     etcd_member etcd "$URL" http://127.0.0.1:2380 etcd=http://127.0.0.1:2380 "$@"
     ETCD_PID=$LAST
@@ -40,7 +40,7 @@ etcd_end() {
 }
 etcdctl() { in_host env ETCDCTL_API=3 etcdctl --endpoints "$URL" "$@"; }
 
-# host N [options] -- URL...: one is here from now on; what it says is in $TMP/hN
+# host N [options] -- URL...: starts host N; its output goes to $TMP/hN
 host() {
     local n=$1 options=() fd
     shift
@@ -86,7 +86,7 @@ counter() {
     grep '^counters' "$TMP/h$1" | tail -n 1 | cut -d' ' -f2- | jq -r ".$2"
 }
 counts() { (($(counter "$1" "$2") > ${3:-0})); }
-# apply_on N RESULT [SIZE [TEXT]]: and GENERATION is its number
+# apply_on N RESULT [SIZE [TEXT]]: sets GENERATION to the new number
 apply_on() {
     local n=$1 result=$2 before
     before=$(grep -c '^applied' "$TMP/h$n")

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * libFuzzer against the whole datapath: sequences of frames, with direction, time, offloads and
- * changes of policy.
+ * Fuzzes the whole datapath with sequences of frames, with direction, time, offloads and changes of
+ * policy.
  *
- * An input is a byte that picks the port, then steps:
- *	op    bits 0-1 enum step_kind; 2 direction (1: the VM sends); 3 a tag in the skb; 4-5
- *            ip_summed; 6 GSO; 7 (STEP_REPAIRED) lengths are repaired, too
- *	arg   low nibble: time that passes before, index in `pauses`; high nibble: of what kind
- *	...   STEP_RAW, STEP_REPAIRED: 16-bit length, frame. STEP_TCP: see tcp_step. STEP_CONTROL:
- *            nothing
+ * An input is a byte that picks the vport, then steps:
+ *	op    bits 0-1 enum step_kind; 2 direction (1: the VM sends); 3 a tag in the skb;
+ *	      4-5 ip_summed; 6 GSO; 7 (STEP_REPAIRED) lengths are repaired, too
+ *	arg   low nibble: the pause before the step, an index in `pauses`; high nibble: variant
+ *	...   STEP_RAW, STEP_REPAIRED: 16-bit length, frame. STEP_TCP: see tcp_step.
+ *	      STEP_CONTROL: nothing
  *
  * The corpus begins with valid conversations of every protocol, written into the first directory
- * named on the command line; the mutator works on steps. What must hold after every frame is in
- * `check`.
+ * named on the command line. The mutator works on steps. send_frame checks the invariants after
+ * every frame.
  */
 #include <stdarg.h>
 #include <sys/stat.h>
@@ -141,7 +141,7 @@ static const char *const policies[DFW_BANKS] = {
 	"}\n",
 };
 
-/* What the profiles say, again, for the checks. */
+/* The profiles' settings, repeated for the checks. */
 static const struct {
 	size_t max_flows, max_half_open, max_fragments;
 	bool strict, checksum;
@@ -195,7 +195,7 @@ static void load_policies(void)
 	}
 }
 
-/* ---- What must hold -------------------------------------------------------------------------- */
+/* ---- Invariants ------------------------------------------------------------------------------ */
 
 static struct dfw_flow_key syns[4 * MAX_STEPS]; /* keys that a SYN has passed for */
 static size_t nr_syns;
@@ -275,7 +275,7 @@ static void check_flow(struct dfw_flow_entry *entry, void *data)
 		      "established, and a SYN not acknowledged");
 	if (key->protocol == 132 && flow->state == DFW_FLOW_SCTP_ESTABLISHED)
 		HOLDS(flow->legs[0].tag && flow->legs[1].tag, "an association without its tags");
-	/* But a SYN on a live connection begins one beside. */
+	/* The exception: a SYN on a live connection starts a half-open flow beside it. */
 	if (census->half_open && !(key->protocol == 6 && flow->state == DFW_FLOW_TCP_SYN_SENT))
 		HOLDS(!host_flow(slot, key, false), "a flow lies in both maps");
 }
@@ -337,7 +337,7 @@ static struct dfw_flow_key key_of(const struct strict *s, uint32_t direction, ui
 	return key;
 }
 
-/* The answer of `reject`: sound in itself, and the hook lets it go. */
+/* The answer of `reject` must be well-formed, and must pass the hook. */
 static void check_answer(context_t *skb, uint32_t direction)
 {
 	const struct strict_options how = {.trust_checksum = skb->ip_summed == CHECKSUM_PARTIAL};
@@ -360,7 +360,7 @@ static void check_answer(context_t *skb, uint32_t direction)
 	      "an answer is counted");
 }
 
-/* Sends a frame and checks what comes of it. Returns whether it passed. */
+/* Sends a frame and checks the outcome. Returns whether it passed. */
 static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 {
 	uint32_t direction = op & OP_OUT ? DFW_OUT : DFW_IN, reason = DFW_REASON_COUNT;
@@ -383,14 +383,15 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 	host_skb_put(&skb, bytes, (uint32_t)nr, (uint32_t)nr);
 	segments = skb.gso_segs ? skb.gso_segs : 1;
 	most = segments;
-	/* A tap does not say how many: as many as the payload makes. */
+	/* A tap gives no segment count, so derive it from the payload. */
 	if (skb.gso_size && !skb.gso_segs)
 		most = 1 + (uint32_t)nr / skb.gso_size;
 	how.trust_checksum = skb.ip_summed == CHECKSUM_UNNECESSARY ||
 			     skb.ip_summed == CHECKSUM_PARTIAL || !limits_of[slot].checksum;
 	s = strict_look(bytes, nr, &how);
 
-	/* The SYN counts before it is sent: an own parser says that it is one, not the datapath. */
+	/* Record the SYN before sending it. The test's own parser recognises it, not the
+	 * datapath. */
 	if (s.protocol == 6 && s.l4 && (s.tcp_flags & (TH_SYN | TH_ACK)) == TH_SYN &&
 	    nr_syns < 4 * MAX_STEPS)
 		syns[nr_syns++] = key_of(&s, direction, s.tagged ? s.vlan : skb.vlan_tci & 0xfff);
@@ -430,7 +431,7 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 
 /* ---- TCP by relative numbers ----------------------------------------------------------------- */
 
-/* What the two ends have said, of what passed: a mutated step stays near the window. */
+/* The sequence numbers that have passed. They keep a mutated step near the window. */
 static struct {
 	uint32_t next; /* behind the highest number sent */
 	uint32_t got;  /* behind the highest number the other end sent */
@@ -567,7 +568,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		step(data + at, bytes);
 		at += bytes;
 	}
-	host_forget(slot); /* behind the input, so that nothing looks like a leak */
+	host_forget(slot); /* after each input, so that nothing looks like a leak */
 	return 0;
 }
 
@@ -954,7 +955,7 @@ static void write_seeds(const char *directory)
 		FILE *file;
 
 		snprintf(path, sizeof(path), "%s/seed-%02zu", directory, i);
-		file = fopen(path, "wx"); /* what is there stays */
+		file = fopen(path, "wx"); /* keeps an existing file */
 		if (!file)
 			continue;
 		fwrite(seeds[i].bytes, 1, seeds[i].len, file);

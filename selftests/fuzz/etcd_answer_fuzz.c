@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Whatever etcd, or who stands in its place, may answer: every decoder fails or gives something
- * within its bounds. The first byte says which one reads the rest.
+ * Fuzzes the decoders of etcd's answers. Each must fail, or return a result within its bounds. The
+ * first byte selects the decoder.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -49,7 +49,7 @@ static void read_event(const char *bytes, size_t nr)
 	etcd_event_parse(bytes, nr, &event, &error);
 }
 
-/* What can be read can be written, and is the same when it is read again. */
+/* A record that parses must survive writing and parsing again. */
 static void read_record(const char *bytes, size_t nr)
 {
 	uint8_t covered[RECORD_SIGNED_MAX], copy[RECORD_MAX];

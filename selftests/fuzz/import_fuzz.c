@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Any bytes as files of another firewall. The first letter says which; whatever is understood of
- * the rest must be a valid policy: 'i' iptables-save, 'n' nft's JSON, 'o' OpenStack's, 'p'
- * cluster.fw and, behind a line "---", the file of a VM.
+ * Fuzzes the importers. Each import must give a valid policy. The first letter selects the format:
+ * 'i' iptables-save, 'n' nft's JSON, 'o' OpenStack's, 'p' cluster.fw and, after a line "---", the
+ * file of a VM.
  */
 #include <stdint.h>
 #include <stdlib.h>

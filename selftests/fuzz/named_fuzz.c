@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Payloads in which ports and hosts are named, through the whole datapath: texts of FTP and SIP,
- * answers of DNS. The first byte is their kind, enum named_kind; what the datapath reads must be
- * what a slow reader does.
+ * Fuzzes the datapath with payloads that name ports and hosts: FTP, SIP and DNS answers. The first
+ * byte is an enum named_kind. The datapath must agree with a slow reader.
  */
 #include "selftests/host/host_datapath.h"
 

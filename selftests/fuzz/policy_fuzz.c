@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Any bytes as a policy, text or JSON: an error or a policy, which must then survive both forms and
- * compile.
+ * Fuzzes the policy parsers, text and JSON. The result is an error or a policy, which must then
+ * survive both forms and compile.
  *
  *	clang-19 -fsanitize=fuzzer,address,undefined ... && ./policy_fuzz
  *	selftests/fuzz/corpus/policy
@@ -52,7 +52,7 @@ static struct policy *parse(const char *text, size_t bytes, bool must)
 	return policy;
 }
 
-/* `text` is a form of the policy: it must mean what `json` says. */
+/* `text` is a form of the policy, and must mean the same as `json`. */
 static void check_form(const char *text, const char *json)
 {
 	_cleanup_free_ char *again = NULL;

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A host, and what a stranger, a member and a member with a session may send to it. The input is a
- * row of steps: u8 what, u16 length, bytes. Signatures count as right when their first byte is
- * even.
+ * Fuzzes a host with messages from a stranger, a member, and a member with a session. The input is
+ * a series of steps: u8 enum step, u16 length, bytes. A signature counts as valid if its first byte
+ * is even.
  *
- * What must hold: nobody who has no session is heard; messages are no longer than they may be; a
- * host that is not revoked can still make a session afterwards.
+ * Invariants: no message is delivered without a session, no message exceeds its limit, and a host
+ * that is not revoked can still make a session afterwards.
  */
 #include "secure_world.h"
 #include "sync/secure/signature.h"
@@ -27,16 +27,16 @@ bool __wrap_signature_right(enum signed_thing thing, const void *bytes, size_t n
 		       : __real_signature_right(thing, bytes, nr, key, signature);
 }
 
-/* What the input may be as. */
+/* How a step's bytes are used. */
 enum step {
 	RAW,	       /* bytes of the datagram plane */
 	RAW_FRAME,     /* of the bulk plane */
 	HANDSHAKE,     /* inside the gate */
-	ANSWER,	       /* the same */
+	ANSWER,	       /* inside the gate */
 	SEALED,	       /* in the session of host 1 */
-	SEALED_FRAME,  /* the same */
+	SEALED_FRAME,  /* in the session of host 1 */
 	CHANGED,       /* a true message with a byte changed: u16 where, u8 how */
-	CHANGED_FRAME, /* the same */
+	CHANGED_FRAME, /* like CHANGED, for a frame */
 	TIME,	       /* u16 milliseconds */
 	SPEAK,	       /* the host itself says something */
 	STEPS,
@@ -172,8 +172,8 @@ static void step(uint8_t what, const uint8_t *bytes, size_t nr)
 	}
 }
 
-/* A host that was never heard of gets through, whatever happened: unless the input has made a
- * charter or a certificate of that host, which the even signatures allow. */
+/* A new host must get through after any input. The exception is an input that has forged a charter
+ * or that host's certificate, which the fake signatures allow. */
 static void still_works(void)
 {
 	struct channel_info info;
@@ -198,7 +198,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 {
 	static struct test_cluster cluster;
 
-	/* The same keys for all inputs; making them costs. */
+	/* All inputs use the same keys, because making keys is slow. */
 	if (!cluster.serials) {
 		test_cluster_make(&cluster, 1);
 		cluster.serials = 1;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Certificates, charters, requests and invitations, whatever their bytes. Signatures count as right
- * when their first byte is even, so that what lies behind them is reached too; what is taken must
- * come out again as it went in.
+ * Fuzzes certificates, charters, requests and invitations. A signature counts as valid if its first
+ * byte is even, so that the fuzzer reaches the code behind the check. An accepted input must come
+ * out again unchanged.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Any bytes from a stranger, and from the owner of a port that is moving here: every decoder and
- * every state machine must refuse or take it, and still work.
+ * Fuzzes the core with messages from a stranger, and from the owner of a vport that is moving here.
+ * Every decoder and every state machine must refuse or accept them, and still work.
  *
  *	clang -fsanitize=fuzzer,address,undefined -Iinclude -I. -Ilib
  *	selftests/fuzz/sync_message_fuzz.c sync/\*.c -lm
@@ -124,7 +124,7 @@ static int policy_stage(void *data, const struct generation *generation)
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr);
 
-/* The input is a row of messages: u8 sender, u16 length, bytes. Time goes on between them. */
+/* The input is a series of messages: u8 sender, u16 length, bytes. Time passes between them. */
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 {
 	uint64_t random = 1;

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * What the core carries and dfwsyncd reads: values of registry entries, manifests, questions and
- * answers. The input is u8 which, bytes.
+ * Fuzzes the data that the core carries for dfwsyncd: values of registry entries, manifests,
+ * questions and answers. The input is u8 enum value, then bytes.
  *
- * What must hold: a value is refused, or it can be told to dfwd as JSON, and reads back the same
- * when it is written anew.
+ * A value must either be refused, or convert to JSON for dfwd and survive a round trip.
  */
 #include <jansson.h>
 #include <stdlib.h>
@@ -32,7 +31,7 @@ static void read_vport(struct slice value)
 		return;
 	must(vport_text(value, VPORT_SHARE, share) == 0 &&
 	     strcmp(share, json_string_value(json_object_get(json, "share"))) == 0);
-	/* What dfwd would not say is not written. */
+	/* JSON that dfwd would never send is refused here. */
 	if (vport_from_json(json, again, &nr) == 0) {
 		must(vport_to_json(id, 1, (struct slice){.bytes = again, .nr = nr}, &same) == 0);
 		must(json_equal(json, same));

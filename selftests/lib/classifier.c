@@ -76,7 +76,7 @@ static void note_shapes(struct classifier *classifier)
 	}
 }
 
-/* Makes the inner map of `outer` at `index`; an fd. */
+/* Makes the inner map of `outer` at `index`, and returns its fd. */
 static int make_inner(const struct classifier *classifier, const char *outer, uint32_t index,
 		      size_t entries)
 {

@@ -51,7 +51,7 @@ static uint32_t get_v4(const struct dfw_addr *addr)
 	return ntohl(word);
 }
 
-/* How often, in percent, each kind of field is what. */
+/* The frequency of each kind of field, in percent. */
 static const struct shape {
 	uint32_t any_source; /* 0.0.0.0/0 */
 	uint32_t any_destination;
@@ -238,7 +238,7 @@ size_t rulegen_scan(const struct rulegen_rule *rules, size_t nr,
 	return nr;
 }
 
-/* A line of a ClassBench file. The flags at its end are no business of a stateful firewall. */
+/* Parses a line of a ClassBench file. A stateful firewall has no use for the flags at its end. */
 static int read_line(const char *line, struct rulegen_rule *rule)
 {
 	unsigned int source[5], destination[5], ports[4], protocol, mask;

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Handshakes as somebody makes them who knows a cluster's secret name, and a member's certificate,
- * but has no key: all of them have to be looked at closely to be refused.
+ * Forges handshakes like an attacker that knows a cluster's secret name and a member's certificate,
+ * but has no key. The receiver can refuse them only after a full check.
  *
- *	handshakes FOLDER N	FOLDER: of the member in whose name every other one is; the rest are
- *				of hosts that nobody knows
+ *	handshakes FOLDER N	half claim to be from the member in FOLDER,
+ *				the rest from unknown hosts
  *
- * Each goes to standard output behind its length (u16, little-endian). selftests/netns/stranger.py
+ * Each goes to standard output after its length (u16, little-endian). selftests/netns/stranger.py
  * sends them.
  */
 #include <sodium.h>
@@ -16,7 +16,7 @@
 
 #include "sync/secure/handshake.h"
 
-#define NEWCOMERS 100000 /* ids from here on are of nobody */
+#define NEWCOMERS 100000 /* no host has an id from here on */
 
 static void fill(void *data, void *bytes, size_t nr)
 {
@@ -24,7 +24,7 @@ static void fill(void *data, void *bytes, size_t nr)
 	randombytes_buf(bytes, nr);
 }
 
-/* One that is well formed and names a CA key that is trusted, which never saw it. */
+/* Makes a well-formed certificate that names a trusted CA key, but is signed by another. */
 static void make_up(struct certificate *certificate, const struct certificate *member,
 		    uint32_t host)
 {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A stolen host: a member, by its true key, that tells the others what no dfwd says: vports whose
- * names are no text or no names, more members than there can be.
+ * A stolen host. It joins with a member's real key, and sends data that no dfwd would: vports with
+ * invalid names, and more members than the limit.
  *
- *	liar FOLDER ADDRESS SEED	FOLDER: the host's, from whose dfwsyncd it was taken; says
- *					"member" when it is one
+ *	liar FOLDER ADDRESS SEED	FOLDER: taken from the host's dfwsyncd. Prints "member"
+ *					when it has joined.
  */
 #include <poll.h>
 #include <sodium.h>
@@ -114,7 +114,7 @@ static void on_message(void *data, uint32_t from, const void *bytes, size_t nr)
 
 /* ---- Lies ------------------------------------------------------------------------------------ */
 
-/* As if it had been this host's in an earlier life: nobody is asked. */
+/* Announces a vport as if this host had owned it before a restart, so no other host is asked. */
 static void tell_vport(uint8_t number, const char *name, const char *tag, size_t nr_tag)
 {
 	enum { TAG = 2, DEVICE = 4, MAC = 7 }; /* as <vport.h> numbers them */
@@ -146,7 +146,7 @@ static void tell_vports(void)
 	tell_vport(6, "escape\x1b[2J", "app\0web", 7);
 }
 
-/* Some in each turn: what does not fit the network is lost. */
+/* Sends a few each turn, because a full network drops the rest. */
 static void invent_members(void)
 {
 	static uint32_t told;

@@ -14,8 +14,8 @@ static void usage(FILE *out)
 	fputs("sim [--seeds A..B | --seed S [--verbose]] [--hosts N] [--ports M] [--loss P] "
 	      "[--scenario X]\n"
 	      "\n"
-	      "Runs clusters of the distribution core in simulated time and checks what "
-	      "docs/sync-design.md says.\n"
+	      "Runs clusters of the distribution core in simulated time and checks the\n"
+	      "invariants of docs/sync-design.md.\n"
 	      "P is a percentage. Scenarios: all (default: each in turn)",
 	      out);
 	for (size_t i = 0; i < SCENARIOS; i++)

@@ -35,7 +35,7 @@ static uint32_t nr_alike(const struct world *world, uint64_t hash)
 	return nr;
 }
 
-/* Boots everything at once; returns when all hosts know the same, in ms, or -1. */
+/* Boots all hosts at once. Returns the ms until they all agree, or -1. */
 static int64_t come_together(struct world *world)
 {
 	world_boot(world);
@@ -171,8 +171,8 @@ static uint32_t nr_late(const struct world *world)
 	return nr;
 }
 
-/* Each line of `took` gets how long it was until every host had realised the generation, of `alike`
- * until all knew of it. */
+/* For each apply, `took` gets the time until every host has realised the generation, and `alike`
+ * the time until all know of it. */
 static bool apply_often(struct world *world, int64_t *took, int64_t *alike, uint32_t nr)
 {
 	for (uint32_t i = 0; i < nr; i++) {

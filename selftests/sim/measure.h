@@ -10,9 +10,9 @@ struct measure {
 	double loss;
 };
 
-/* A large cluster: how fast it comes together, how fast a rumour spreads, what it sends when
- * nothing happens, how soon every host has realised a policy. All print, and return EXIT_FAILURE
- * when a target of docs/sync-design.md is missed. */
+/* Measures a large cluster: how fast it converges, how fast a rumour spreads, its idle traffic, and
+ * how soon every host has realised a policy. Each function prints its results, and returns
+ * EXIT_FAILURE if a target of docs/sync-design.md is missed. */
 int measure_spread(const struct measure *measure);
 int measure_idle(const struct measure *measure);
 int measure_apply(const struct measure *measure);

@@ -31,7 +31,7 @@ static void appear(struct world *world, uint32_t index)
 	enum port_role role = sync_port_role(host->sync, port->id, NULL);
 	struct twin *twin = host_twin(host, index);
 
-	/* It may have been faster than who enforces its device. */
+	/* The VM may have sent packets before its device was enforced. */
 	if (!twin->active && !twin->paused && !twin->activating)
 		twin->late |= world_chance(world, 0.3);
 	switch (role) {
@@ -192,7 +192,7 @@ static void do_crash(struct world *world, struct trouble *trouble)
 	trouble->restart_ms[host] = some_time(world, 6000);
 }
 
-/* Somebody dies at a certain step of whatever move comes next. */
+/* Makes a host die at a chosen step of the next move. */
 static void do_trap(struct world *world, struct trouble *trouble)
 {
 	static const uint16_t types[] = {
@@ -240,9 +240,9 @@ static void do_clock(struct world *world, struct trouble *trouble)
 	struct sim_host *host = &world->hosts[any_host(world)];
 
 	(void)trouble;
-	/* A datapath tells the age of a flow by the clock of the core (D6), but not here: the core
-	 * takes it for another, later flow of the key, which outlives a kill of the former one
-	 * (H4). */
+	/* A real datapath reports a flow's age by the core's clock (D6), but this twin does not.
+	 * After the leap the core sees a later flow of the same key, which outlives a kill of the
+	 * earlier one (H4). */
 	world->forgetful = true;
 	host->skew += (int64_t)world_below(world, 20000) - 10000;
 	world_log(world, "the clock of host %u leaps", host->id);
@@ -312,8 +312,8 @@ struct action {
 	unsigned int weight[SCENARIOS]; /* of 1000 */
 };
 
-/* 				      calm move crash partition pause disk unannounced store share
- * 				      all */
+/* Weights by scenario: calm, move, crash, partition, pause, disk, unannounced, store, share,
+ * all. */
 static const struct action actions[] = {
 	{do_flow, {950, 850, 850, 850, 850, 850, 900, 835, 880, 850}},
 	{do_move, {40, 140, 60, 70, 70, 90, 0, 20, 0, 50}},
@@ -415,8 +415,8 @@ static const char *port_unsettled(const struct world *world, uint32_t index)
 	return NULL;
 }
 
-/* The port that represents its share group on its host: more than one there do not share with each
- * other. */
+/* True if the vport represents its share group on its host. Vports of one host do not share with
+ * each other. */
 static bool represents(const struct world *world, uint32_t index)
 {
 	for (uint32_t i = 0; i < index; i++)

@@ -20,18 +20,18 @@ enum scenario {
 
 extern const char *const scenario_names[SCENARIOS];
 
-/* Starts all hosts and adds all ports where their VMs are. */
+/* Starts all hosts and adds all vports where their VMs are. */
 void world_boot(struct world *world);
 
-/* A policy generation more, at the writer, or in the shared store at any host; nothing when they
- * cannot take it. */
+/* Applies the next generation: at the writer, or at any host if the store is shared. Does nothing
+ * if that host cannot accept it. */
 void apply_next(struct world *world);
 
-/* Trouble, then peace; world->failure says what went wrong. At most 64 hosts. */
+/* Injects faults, then lets the cluster settle. Sets world->failure on error. At most 64 hosts. */
 void scenario_run(struct world *world, enum scenario scenario);
 
-/* NULL when every host agrees on everything and every port is where it should be; else what is not
- * so, in `text`. */
+/* Returns NULL if all hosts agree and every vport is where it should be. Otherwise describes the
+ * difference in `text`. */
 const char *world_unsettled(const struct world *world, char text[128]);
 
 #endif

@@ -26,7 +26,7 @@ static uint32_t object_generation(const struct digest *name)
 	return generation;
 }
 
-/* ---- What hosts ask for ---------------------------------------------------------------------- */
+/* ---- Requests of hosts ----------------------------------------------------------------------- */
 
 int store_env_commit(void *data, uint64_t revision, const struct manifest *next)
 {
@@ -51,7 +51,7 @@ void store_env_want(void *data, const struct digest *name)
 
 /* ---- The register ---------------------------------------------------------------------------- */
 
-/* Most hear of it by their watch, the others when they look again. */
+/* Most hosts learn of the change by their watch, the others by their next read. */
 static void store_changed(struct world *world)
 {
 	world->store.revision++;
@@ -186,13 +186,13 @@ void store_started(struct sim_host *host)
 
 void store_crashed(struct sim_host *host)
 {
-	/* What was on its way may have left the machine. */
+	/* A commit in flight may already have left the machine. */
 	if (host->client.commit_at && connected(host) && world_chance(host->world, 0.5))
 		store_swap(host);
 	host->client.commit_at = host->client.answer_at = host->client.want_at = 0;
 }
 
-/* ---- What the operators do ------------------------------------------------------------------- */
+/* ---- Actions of operators -------------------------------------------------------------------- */
 
 static void applied(void *caller, int result)
 {
@@ -255,7 +255,7 @@ const char *store_unsettled(const struct world *world)
 		if (sync_policy_active(world->hosts[i].sync) != manifest->active.number)
 			return "a host is at another generation than the store";
 	}
-	/* Only what was in the store alone could be lost with it. */
+	/* A generation may be lost only if the rewound store had the only copy. */
 	if (!(lost && world->store.rewound) && manifest->active.number < world->store.acknowledged)
 		return "a generation that was acknowledged is lost";
 	return NULL;

@@ -4,7 +4,7 @@
 
 /*
  * The shared store of a simulated cluster: a register with compare-and-swap and the objects, and
- * what lies between it and the hosts. Answers come late or never, events get lost, the store goes
+ * the network between it and the hosts. Answers come late or never, events get lost, the store goes
  * away, and may come back older.
  */
 
@@ -31,14 +31,14 @@ struct sim_store {
 	uint64_t revision;
 	struct store_content now;
 	struct store_content backup;
-	uint32_t acknowledged; /* highest generation whose `apply` was told that it succeeded */
+	uint32_t acknowledged; /* highest generation whose `apply` reported success */
 };
 
-/* A host's side of it. What is under way goes with the daemon, or arrives all the same. */
+/* A host's client of the store. If the daemon dies, a request in flight may still arrive. */
 struct store_client {
 	int64_t learn_at;
 	int64_t commit_at; /* 0: nothing under way */
-	int64_t answer_at; /* 0: the same */
+	int64_t answer_at; /* 0: nothing under way */
 	int64_t want_at;   /* 0: no object is wanted */
 	uint64_t revision; /* compared with */
 	struct manifest next;
@@ -53,14 +53,14 @@ void store_env_want(void *data, const struct digest *name);
 
 void store_started(struct sim_host *host);
 void store_crashed(struct sim_host *host);
-/* What is due of the host's traffic with the store. */
+/* Handles the host's store traffic that is due. */
 void store_tick(struct sim_host *host);
 int64_t store_next(const struct sim_host *host);
 
 /* Applies the next generation on that host. */
 void store_apply(struct sim_host *host);
 void store_back_up(struct world *world);
-/* The store is what it was at its last backup, perhaps empty. */
+/* Restores the last backup, which may be empty. */
 void store_rewind(struct world *world);
 /* NULL when all hosts agree with it and nothing that was acknowledged is lost. */
 const char *store_unsettled(const struct world *world);

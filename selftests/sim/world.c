@@ -192,7 +192,7 @@ static void trap(struct world *world, uint16_t type, uint32_t victim)
 		world->trapped = victim;
 }
 
-/* Law V2: nobody hears of a claim before it holds, whatever becomes of the daemon. */
+/* Law V2: no host hears of a claim before the claim would survive a crash of the daemon. */
 static void inspect_claimed(struct world *world, struct sim_host *host, struct reader reader)
 {
 	struct move_claimed claimed;
@@ -266,8 +266,7 @@ static void transmit(struct sim_host *from, uint32_t to_id, const void *bytes, s
 	from->packets_out++;
 	if (!reachable(world, from, to))
 		return;
-	/* Bulk is TCP below: what the network loses is sent again there, unless the connection
-	 * breaks. */
+	/* Bulk runs over TCP, so data is lost only if the connection breaks. */
 	if (world_chance(world, bulk ? world->loss / 20 : world->loss))
 		return;
 	deliver_later(world, from, to, bytes, nr, bulk);
@@ -352,7 +351,7 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 	uint32_t index = port_index(world, ledger->port);
 	const struct sim_port *port = &world->ports[index];
 
-	/* Law V1: not while the VM stands still, if all goes by the book. */
+	/* Law V1: an orderly move writes nothing to disk while the VM is paused. */
 	if (port->state == VM_PAUSED && port->orderly && !port->failed && !world->crashed &&
 	    (host->id == port->vm || host->id == port->to))
 		world_fail(world,
@@ -509,7 +508,7 @@ static struct flow_record record_of(uint32_t key, const struct twin_flow *flow)
 	return record;
 }
 
-/* What the members of a share group tell of a flow says since when it is. */
+/* In a share group, a flow's record also says when the flow began. */
 static struct flow_record shared_record(const struct world *world, uint32_t key,
 					const struct twin_flow *flow)
 {
@@ -532,8 +531,8 @@ static void begin_flow(struct world *world, struct twin_flow *flow)
 	flow->birth = world->births < WORLD_BIRTHS - 1 ? ++world->births : 0;
 }
 
-/* Does a daemon read what the datapath of the port reports? A share group's one begins to some time
- * after it has started; until then it may hear of other members. */
+/* True if a daemon reads the vport's reports. For a share group the daemon begins some time after
+ * its start, and may hear from other members before that. */
 static bool is_read(const struct world *world, const struct sim_host *host, uint32_t port)
 {
 	const struct twin *twin = host->twins[port];
@@ -541,8 +540,7 @@ static bool is_read(const struct world *world, const struct sim_host *host, uint
 	return host->sync && !(world->shares && twin && twin->unreported);
 }
 
-/* The daemon reads of kills in the order in which they were, before any other report of the
- * port. */
+/* The daemon reads kills in order, before any other report of the vport. */
 static void tell_killed(struct world *world, struct sim_host *host, uint32_t port)
 {
 	struct twin *twin = host->twins[port];
@@ -566,8 +564,7 @@ static void tell_killed(struct world *world, struct sim_host *host, uint32_t por
 	}
 }
 
-/* The kernel keeps what was killed, and tells of it when the daemon reads the ring, if it lives so
- * long. */
+/* The kernel keeps a grave. The daemon learns of the kill if it lives to read the ring. */
 static void kill_flow(struct world *world, struct sim_host *host, uint32_t port, uint32_t key)
 {
 	struct twin_flow *flow = &host_twin(host, port)->flows[key];
@@ -609,7 +606,7 @@ void flow_change(struct world *world, struct sim_host *host, uint32_t port)
 	if (!twin->active)
 		return;
 	tell_killed(world, host, port);
-	/* Of a share group's: flows end by command, others by age. */
+	/* Flows of a share group end by command, other flows by age. */
 	if (remove && world->shares) {
 		kill_flow(world, host, port, key);
 		return;
@@ -643,15 +640,14 @@ static int env_port_prepare(void *data, struct uuid id, struct slice description
 			   port);
 	if (host->world->refuse_room && world_chance(host->world, 0.1))
 		return -ENOSPC;
-	/* A datapath may take its time over what a move asks for. */
+	/* A datapath may answer a move's request later. */
 	if (host->world->ports[port].vm != host->id && world_chance(host->world, 0.3))
 		return -EINPROGRESS;
 	host_twin(host, port)->attached = true;
 	return 0;
 }
 
-/* The kernel knows versions, but not in which epoch they were given: they are this epoch's from now
- * on. */
+/* The kernel knows versions, but not their epoch. From now on they belong to this epoch. */
 static void report_all(struct world *world, struct sim_host *host, uint32_t port)
 {
 	struct twin *twin = host_twin(host, port);
@@ -672,13 +668,14 @@ static void report_all(struct world *world, struct sim_host *host, uint32_t port
 		if (!flow->present)
 			continue;
 		flow->epoch = twin->epoch;
-		/* Above what the core has just told of graves. */
+		/* Stay above the versions that the core has just used for graves. */
 		if (world->shares && twin->active)
 			flow->version = ++twin->version;
 		if (flow->version > twin->version)
 			twin->version = flow->version;
 		record = shared_record(world, key, flow);
-		/* Between offering and rolling back nobody listens: again when it is active. */
+		/* The core does not listen between offer and rollback. Report again when the vport
+		 * is active. */
 		if (sync_flow_update(host->sync, world->ports[port].id, &record) == -ENOENT)
 			twin->unreported = true;
 	}
@@ -691,11 +688,11 @@ static void pause_port(struct world *world, struct sim_host *host, uint32_t port
 	twin->pausing = false;
 	if (!twin->active || twin->unreported)
 		report_all(world, host, port);
-	/* What happened since the last report. */
+	/* Changes since the last report. */
 	for (size_t i = 0; i < 3; i++)
 		flow_change(world, host, port);
 	tell_killed(world, host, port);
-	/* One that was started again may not know that the port is elsewhere by now. */
+	/* A restarted host may not know that the vport has moved. */
 	if (twin->active || twin->epoch == world->ports[port].final_epoch) {
 		memcpy(world->ports[port].final, twin->flows, sizeof(twin->flows));
 		world->ports[port].final_epoch = twin->epoch;
@@ -723,7 +720,7 @@ static int env_port_pause(void *data, struct uuid id)
 	return 0;
 }
 
-/* Datapaths that have taken their time. Some fail; then the port is as it was. */
+/* Completes delayed requests to the datapath. Some fail, and leave the vport unchanged. */
 static void end_pauses(struct world *world, struct sim_host *host)
 {
 	for (uint32_t i = 0; i < world->nr_ports; i++) {
@@ -755,7 +752,7 @@ static bool holds_flows(const struct twin *twin)
 	return false;
 }
 
-/* Does it hold what the source had when it paused? */
+/* True if the twin has the flows that the source had when it paused. */
 static bool is_final(const struct sim_port *port, const struct twin *twin)
 {
 	for (size_t i = 0; i < WORLD_KEYS; i++) {
@@ -787,8 +784,8 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 									     : twin->accepted));
 	if (twin->late && !resync && holds_flows(twin))
 		world_fail(world,
-			   "host %u goes on with the windows of port %u, whose VM has sent what it "
-			   "did not see",
+			   "host %u keeps the windows of vport %u, although it missed packets of "
+			   "the VM",
 			   host->id, index);
 	if (resync && !(twin->late && is_final(port, twin)))
 		port->orderly = false;
@@ -801,7 +798,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 			world_fail(world, "port %u is active on hosts %u and %u", index, host->id,
 				   world->hosts[i].id);
 	}
-	/* A move by the book: what is activated is what the source had when it paused. */
+	/* An orderly move activates exactly the flows that the source had when it paused. */
 	if (!resync && port->orderly && epoch > twin->epoch && port->final_epoch &&
 	    epoch_host(port->final_epoch) != host->id) {
 		for (size_t i = 0; i < WORLD_KEYS; i++) {
@@ -817,8 +814,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 					   (unsigned long long)there->version);
 		}
 	}
-	/* Versions begin anew with an epoch, but not those of flows that are written anew in it
-	 * (V7). */
+	/* Versions restart with each epoch, except those of flows that are rewritten in it (V7). */
 	rewritten = resync || (twin->paused && epoch > twin->epoch);
 	if (epoch > twin->epoch)
 		twin->version = 0;
@@ -833,7 +829,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 	}
 	if (epoch > port->top_epoch)
 		port->top_epoch = epoch;
-	/* It goes on where it paused: nobody has what it had then. */
+	/* The vport resumes where it paused, so the final snapshot is void. */
 	if (epoch == port->final_epoch)
 		port->final_epoch = 0;
 	twin->attached = twin->active = true;
@@ -841,7 +837,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 	twin->epoch = twin->accepted = twin->was_in_force = epoch;
 }
 
-/* What it was asked for is done. */
+/* Completes a pending activation. */
 static bool end_activation(struct world *world, struct sim_host *host, uint32_t port)
 {
 	struct twin *twin = host_twin(host, port);
@@ -853,7 +849,7 @@ static bool end_activation(struct world *world, struct sim_host *host, uint32_t 
 	return epoch;
 }
 
-/* A datapath may take its time; or it is fast, and only its answer is not. */
+/* A datapath may be slow to activate, or only slow to answer. */
 static int env_port_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 {
 	struct sim_host *host = data;
@@ -878,7 +874,7 @@ static void env_port_release(void *data, struct uuid id)
 	struct twin *twin = host_twin(host, port);
 
 	world_log(host->world, "host %u releases port %u", host->id, port);
-	/* A destination that gives a move up throws its copy away, and forgets with it (V8). */
+	/* A destination that aborts a move discards its copy, and forgets the deletes too (V8). */
 	for (uint32_t key = 0; key < WORLD_KEYS && !twin->active && !twin->paused; key++)
 		twin->flows[key].gone_owner = 0;
 	twin_clear(twin);
@@ -941,7 +937,7 @@ static void env_flow_apply(void *data, struct uuid id, const struct flow_record 
 		world_fail(host->world, "host %u: flows applied to port %u that is %s", host->id,
 			   port, twin->active ? "active" : "not attached");
 	if (record->flags & FLOW_GONE) {
-		/* What a sweep drops is no delete: it has the version of the flow. */
+		/* A removal by the sweep is not a delete: it carries the flow's own version. */
 		if (record->epoch > flow->epoch || record->version > flow->version) {
 			flow->gone_epoch = record->epoch;
 			flow->gone_version = record->version;
@@ -962,7 +958,7 @@ static void env_flow_apply(void *data, struct uuid id, const struct flow_record 
 	flow->life = record->life;
 }
 
-/* Law H4 seen from outside: what a host has seen the end of does not come back to it. */
+/* Law H4 seen from outside: a flow never returns to a host that has seen its end. */
 static void env_flow_share(void *data, struct uuid id, const struct flow_record *record,
 			   enum share_how how)
 {
@@ -975,10 +971,12 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 	if (!twin->active)
 		world_fail(world, "host %u: a flow is shared with port %u, which is not active",
 			   host->id, port);
-	/* Who starts again is above its own former lives, but not above what other hosts have told
-	 * it. */
+	/* A restarted host is above its own earlier versions, but not above those from other
+	 * hosts. */
 	if (record->epoch != twin->epoch || (record->version <= twin->version && !world->forgetful))
-		world_fail(world, "host %u: what is shared with port %u is not its next word",
+		world_fail(world,
+			   "host %u: a flow shared with vport %u has the wrong epoch or "
+			   "an old version",
 			   host->id, port);
 	if (record->version > twin->version)
 		twin->version = record->version;
@@ -994,8 +992,7 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 		flow->present = false;
 		return;
 	}
-	/* The kernel lets nothing in that is buried, nor anything take the place of what began
-	 * later. */
+	/* The kernel refuses buried flows, and never replaces a flow by an older one. */
 	if (record->life < flow->buried || (how == SHARE_JOIN && !flow->present) ||
 	    (flow->present && flow->life > record->life))
 		return;
@@ -1012,7 +1009,7 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 			   key, port);
 }
 
-/* What it holds is checked when it is activated. */
+/* The flows are checked at activation. */
 static int env_flows_held(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
@@ -1064,7 +1061,7 @@ static const struct sync_env env_template = {
 
 /* ---- Hosts ----------------------------------------------------------------------------------- */
 
-/* The daemon starts: from its disk, and from what the kernel still holds. */
+/* Restores a vport at the daemon's start, from the disk and the kernel. */
 static void restore_port(struct world *world, struct sim_host *host, uint32_t index)
 {
 	struct sim_port *port = &world->ports[index];
@@ -1079,8 +1076,8 @@ static void restore_port(struct world *world, struct sim_host *host, uint32_t in
 		return;
 	role = sync_port_role(host->sync, port->id, &epoch);
 	twin->accepted = role == PORT_ACTIVE || role == PORT_HANDOVER ? epoch : 0;
-	/* What it had been told of other hosts' flows went with its memory. So did what a later
-	 * owner had said, if a full disk left an earlier epoch in the ledger. */
+	/* The daemon has forgotten other hosts' flows. It has also forgotten a later owner's
+	 * deletes, if a full disk left an earlier epoch in the ledger. */
 	for (uint32_t key = 0; key < WORLD_KEYS; key++)
 		if (twin->flows[key].gone_owner > twin->accepted)
 			twin->flows[key].gone_owner = 0;
@@ -1147,8 +1144,8 @@ void host_crash(struct world *world, struct sim_host *host)
 {
 	world_log(world, "host %u: the daemon dies", host->id);
 	world->crashed = true;
-	/* What it has asked the datapath for is done yet; if both die at once it is not: a claim
-	 * that is not in the ledger can stand that. */
+	/* The datapath still completes pending requests, unless it dies too. A claim that is not in
+	 * the ledger tolerates that. */
 	for (uint32_t i = 0; i < world->nr_ports; i++) {
 		if (!host->twins[i])
 			continue;
@@ -1161,8 +1158,8 @@ void host_crash(struct world *world, struct sim_host *host)
 	host->sync = NULL;
 }
 
-/* R8: nobody removes a port here, so whoever has heard of it goes on knowing it, wherever it moves.
- * A daemon that was started again tells nothing of what it gave away before. */
+/* R8: no vport is removed here, so a host that knows one must keep knowing it across moves. A
+ * restarted daemon, however, does not announce vports that it gave away before. */
 static void check_known(struct world *world, struct sim_host *host)
 {
 	struct sync_vport vport;

@@ -4,9 +4,8 @@
 
 /*
  * A cluster in one process: hosts, their disks and datapaths, the network between them, and time.
- * All that happens follows from the seed. The datapath is a plain twin of what a kernel would hold;
- * the invariants are checked on it and on what goes over the wire, not on the core's own idea of
- * itself.
+ * All that happens follows from the seed. The datapath is a plain twin of the kernel's state. The
+ * invariants are checked on it and on the messages, not on the core's own idea of itself.
  */
 
 #include <stdbool.h>
@@ -15,25 +14,25 @@
 #include "selftests/sim/store.h"
 #include "sync/sync.h"
 
-#define WORLD_KEYS     16 /* flows a port can have */
+#define WORLD_KEYS     16 /* flows a vport can have */
 #define WORLD_BIRTHS   4096
 #define WORLD_OVERHEAD 120 /* bytes around a message: nanomsg, AEAD, TCP, IP, Ethernet */
 
 struct twin_flow {
 	bool present;
 	uint64_t epoch, version;
-	/* the last delete that this host has seen, and the epoch of the owner who said so */
+	/* the last delete that this host has seen, and the epoch of the owner that sent it */
 	uint64_t gone_epoch, gone_version, gone_owner;
 	/* In a share group. */
 	int64_t born;	 /* world's time */
 	uint32_t birth;	 /* which flow of that key this is: the first packet that any member saw */
 	uint32_t killed; /* the newest birth whose end this host has seen */
 	uint64_t life;
-	uint64_t buried; /* lives below are: its grave, which outlives the daemon */
-	bool untold;	 /* the last of them was killed, which the daemon has not read yet */
+	uint64_t buried; /* the grave, which outlives the daemon: lower lives are buried */
+	bool untold;	 /* the daemon has not read the last kill yet */
 };
 
-/* What the kernel of a host holds of a port. Survives the daemon. */
+/* A vport's state in a host's kernel. It survives the daemon. */
 struct twin {
 	bool attached;
 	bool active;
@@ -51,10 +50,10 @@ struct twin {
 	struct twin_flow flows[WORLD_KEYS];
 };
 
-/* Steps at which no message leaves; behind all types of messages. */
+/* Steps that send no message. They are numbered after all message types. */
 enum trap {
 	TRAP_PAUSE = 0x8000, /* the datapath was asked to deny */
-	TRAP_ACTIVATE,	     /* to bring a port into force */
+	TRAP_ACTIVATE,	     /* the datapath was asked to activate a vport */
 	TRAP_LEDGER,	     /* a record is on disk */
 };
 
@@ -98,19 +97,19 @@ struct sim_host {
 	bool disk_full;
 	bool disk_lost;			    /* something of the policy was not kept */
 	bool certified[WORLD_SIGNED_HOSTS]; /* by host id: its certificate is known */
-	bool *known;			    /* by port: since it was started it has heard of it */
+	bool *known;			    /* by vport: heard of since the last start */
 	/* disk */
-	struct ledger *ledgers; /* by port, role 0: none */
+	struct ledger *ledgers; /* by vport, role 0: none */
 	struct manifest manifest;
 	uint32_t manifest_writer;
 	bool objects[WORLD_GENERATIONS];
 	/* kernel */
-	struct twin **twins; /* by port, NULL: never touched */
+	struct twin **twins; /* by vport, NULL: never touched */
 	uint32_t staged, flipped;
-	/* was asked for once: staging takes its time, the second answer is ready */
+	/* the generation being staged; the second request for it succeeds */
 	uint32_t staging;
 	struct store_client client;
-	uint32_t bulk_refused; /* this host's frames, last; 0: nobody's */
+	uint32_t bulk_refused; /* the last host whose frames were refused; 0: none */
 	uint64_t bytes_out, bytes_in, packets_out;
 };
 
@@ -125,7 +124,7 @@ struct packet {
 struct event {
 	int64_t at;
 	uint64_t order;
-	uint32_t host; /* tick of this one, when packet is NULL */
+	uint32_t host; /* the host to tick, if packet is NULL */
 	struct packet *packet;
 };
 
@@ -151,16 +150,16 @@ struct world {
 	uint32_t one_way_from, one_way_to; /* 0: none */
 	bool refuse_room;		   /* port_prepare refuses now and then */
 
-	/* A trap: when a message of this type leaves, the source or the destination of it dies; or
-	 * who has come to one of enum trap. 0: none */
+	/* A trap. When a message of this type is sent, its sender or receiver dies. For an enum
+	 * trap, the host that reaches that step dies. 0: none */
 	uint16_t trap_type;
 	uint8_t trap_skip;
 	bool trap_receiver;
 	uint32_t trapped; /* host that must die after this step */
 
 	bool crashed;	/* a daemon has died */
-	bool shares;	/* all ports are members of one share group */
-	bool forgetful; /* a port lost its host, or a clock leapt: what was killed may be back */
+	bool shares;	/* all vports are members of one share group */
+	bool forgetful; /* a vport lost its host, or a clock leapt: killed flows may return */
 	uint32_t births;
 	bool ended[WORLD_BIRTHS]; /* births that were killed */
 
@@ -172,7 +171,7 @@ struct world {
 
 struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_ports);
 void world_free(struct world *world);
-/* Before it boots: makes all ports members of one share group. */
+/* Makes all vports members of one share group. Call it before world_boot. */
 void world_share(struct world *world);
 
 uint64_t world_random(struct world *world);
@@ -192,7 +191,7 @@ void host_crash(struct world *world, struct sim_host *host);
 void host_schedule(struct world *world, struct sim_host *host);
 struct twin *host_twin(struct sim_host *host, uint32_t port);
 struct dfw_flow_key flow_key(uint32_t key);
-/* A random change of a flow of the port in the kernel of the host that runs it. */
+/* Changes a random flow of the vport, in the kernel of the host that runs it. */
 void flow_change(struct world *world, struct sim_host *host, uint32_t port);
 struct digest object_name(uint32_t generation);
 const uint8_t *object_bytes(uint32_t generation, uint32_t *nr);

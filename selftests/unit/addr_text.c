@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What must hold of lib/addr.h and lib/names.c. */
+/* Tests lib/addr.h and lib/names.c. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -120,7 +120,7 @@ static void test_prefix_text(void)
 		      "a prefix comes back as it was written", texts[i]);
 }
 
-/* Against the obvious: bit by bit. */
+/* Compares with masking bit by bit. */
 static void test_mask(void)
 {
 	struct dfw_addr addr, expected;
@@ -134,7 +134,7 @@ static void test_mask(void)
 		addr_mask(&addr, bits);
 		same = same && memcmp(&addr, &expected, sizeof(addr)) == 0;
 	}
-	check(same, "a mask clears what is behind its length", "0..128");
+	check(same, "a mask clears the bits beyond its length", "0..128");
 }
 
 static void test_macs(void)
@@ -197,7 +197,7 @@ static void test_names(void)
 	check(strcmp(flow_state_name(255), "unknown") == 0 &&
 		      strcmp(reason_name(255), "unknown") == 0 &&
 		      strcmp(action_name(255), "unknown") == 0,
-	      "what is not in the enum is unknown", "255");
+	      "a value outside the enum is unknown", "255");
 }
 
 int main(void)

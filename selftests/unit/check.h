@@ -3,7 +3,7 @@
 #define SELFTESTS_CHECK_H
 
 /*
- * Unit tests, one line each (TAP). The name says what must hold:
+ * Unit tests, one line each (TAP). The name states the expected behaviour:
  *
  *	int main(void)
  *	{

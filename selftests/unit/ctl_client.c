@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What must hold of dfwctl's side of the control protocol, against a server that behaves badly. */
+/* Tests dfwctl's side of the control protocol, against a server that behaves badly. */
 #include "ctl/client.h"
 
-/* The same code with less patience. */
+/* Compile the client with shorter timeouts. */
 #undef CLIENT_CONNECT_MS
 #undef CLIENT_REPLY_MS
 #define CLIENT_CONNECT_MS 1000
@@ -26,7 +26,7 @@ static void check(bool holds, const char *what)
 	}
 }
 
-/* Was that said since the last call? */
+/* True if an error since the last call contains `words`. */
 static bool complained_of(const char *words)
 {
 	_cleanup_json_ json_t *said = complaints_json(0);
@@ -50,7 +50,7 @@ struct server {
 	int nn;
 	int lock;
 	bool ends;  /* once it has the request */
-	bool works; /* for longer than a client waits for one that does not */
+	bool works; /* stays busy for longer than a client waits for an idle server */
 	char request[256];
 };
 
@@ -142,7 +142,7 @@ static void test_absent(void)
 	      "no run folder: dfwd is not there");
 	close(lock_take(getpid()));
 	check(client_request(instance, "status", NULL, &reply) == -ECONNREFUSED,
-	      "a lock file that nobody has locked: dfwd is not there, whoever has its pid now");
+	      "an unlocked lock file means no dfwd, even if its pid is in use");
 	lock = lock_take(0);
 	check(dfwd_running(instance) == 0, "a lock without a pid: dfwd is only just starting");
 	close(lock);

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What must hold of the names of rules that `flow list` shows: whose they are, and how often texts
- * are read for them. */
+/* Tests the rule names that `flow list` shows: their generation, and how often policy texts are
+ * read for them. */
 #include "ctl/rule_names.c"
 
 #include <errno.h>
 
 #include "check.h"
 
-#define INSTANCE "unit-rule-names" /* that nobody has: the kernel knows none of its rules */
+#define INSTANCE "unit-rule-names" /* does not exist, so the kernel knows no rules */
 
 enum {
 	GENERATION_MISSING = 3,
@@ -22,7 +22,7 @@ static const char *const texts[GENERATIONS] = {
 };
 static unsigned int times_read[GENERATIONS];
 
-/* In dfwctl it reads what dfwd has saved. */
+/* Replaces the function that reads dfwd's saved policies. */
 int bundle_saved(const char *instance, unsigned int generation, json_t **bundle)
 {
 	(void)instance;
@@ -61,9 +61,9 @@ int main(void)
 	struct rule_names *names = rule_names_new(INSTANCE);
 
 	rule_names_of(names, "web1");
-	TEST("a rule has the name it had in its flow's generation; what nothing knows, its id")
+	TEST("a rule has the name it had in its flow's generation; an unknown rule shows its id")
 	ask_all(names);
-	TEST("flows of several generations, by turns and of several ports, read each text once")
+	TEST("flows of several generations, by turns and of several vports, read each text once")
 	{
 		for (int port = 0; port < 3; port++) {
 			rule_names_of(names, port % 2 ? "web1" : "web2");
@@ -78,7 +78,7 @@ int main(void)
 		CHECK(times_read[GENERATION_MISSING] == 1);
 		CHECK(times_read[GENERATION_DAMAGED] == 1);
 	}
-	TEST("what two generations have in common is kept once")
+	TEST("names that two generations share are stored once")
 	CHECK(names->former.nr == 3);
 	rule_names_free(names);
 	return check_done();

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The etcd client against a server in this process that says what a test wants it to say, mostly
- * nonsense. */
+/* Tests the etcd client against a scripted server in this process, which mostly sends nonsense. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -35,9 +34,9 @@ struct server {
 	int listener;
 	char url[64];
 	struct connection connections[CONNECTIONS];
-	/* What is said to each kind of request: whole HTTP answers; NULL: nothing at all. */
+	/* The whole HTTP answer to each kind of request; NULL: no answer. */
 	const char *range, *txn, *watch, *login;
-	bool close; /* behind the answer */
+	bool close; /* after the answer */
 	unsigned int ranges, txns, watches, logins;
 	char last[65536]; /* the last request that was no watch */
 };
@@ -99,7 +98,7 @@ static void send_all(int fd, const char *bytes, size_t nr)
 		ssize_t sent = send(fd, bytes, nr, MSG_NOSIGNAL | MSG_DONTWAIT);
 
 		if (sent < 0)
-			return; /* what is too much for the client is cut */
+			return; /* the client has cut off an oversized answer */
 		bytes += sent;
 		nr -= (size_t)sent;
 	}
@@ -175,7 +174,7 @@ static uint64_t host_random(void *data)
 	return 4; /* backoff draws the least */
 }
 
-/* The signature is a hash: what matters here is what is signed. */
+/* The signature is only a hash, because these tests care about the signed bytes. */
 static int host_sign(void *data, const void *bytes, size_t nr, uint8_t *signature,
 		     uint16_t *signature_nr)
 {
@@ -300,8 +299,8 @@ static int host_open(struct host *host, const char *const *urls, size_t nr,
 	return etcd_open(&config, now_of(host), &host->etcd);
 }
 
-/* Serves both until `condition`, for `ms` of real time at most: it says whether it came. The
- * client's clock leaps over its own pauses, so nothing is waited for but the network. */
+/* Serves both until `condition` holds, for at most `ms` of real time, and returns whether it holds.
+ * The client's clock skips its own pauses, so only the network takes time. */
 #define UNTIL(ms, here, there, condition)                \
 	({                                               \
 		int64_t end_ = real_ms() + (ms);         \
@@ -316,7 +315,7 @@ static void turn(struct server *server, struct host *host)
 
 	server_serve(server);
 	poll(&ready, 1, 1);
-	/* A pause of the client, and nothing under way: leap. curl's own times are real. */
+	/* Skip a pause of the client if no request is in flight. curl's timers run in real time. */
 	if (!host->etcd->call && etcd_next(host->etcd) > now_of(host) &&
 	    etcd_next(host->etcd) != INT64_MAX && http_next(host->etcd->http) == INT64_MAX)
 		host->leap += etcd_next(host->etcd) - now_of(host);
@@ -344,7 +343,7 @@ static const char *http(const char *body)
 	return text;
 }
 
-static bool is_3_4; /* says an error twice */
+static bool is_3_4; /* etcd 3.4 states an error twice */
 
 static const char *refusal_of(int code, const char *error)
 {
@@ -415,7 +414,7 @@ static const char *manifest_answer(int revision, const struct manifest *manifest
 	return range_of(revision, pair_of(PREFIX "manifest", revision, bytes, nr));
 }
 
-/* The same of a store that has an identity. */
+/* An answer with a manifest, from a store that has an identity. */
 static const char *store_answer(const char *identity, int revision, const struct manifest *manifest)
 {
 	uint8_t bytes[RECORD_MAX];
@@ -486,7 +485,7 @@ static void reading(void)
 		CHECK(etcd_counters(host.etcd)->reads >= 2);
 		close_both(&server, &host);
 	}
-	TEST("a store without a manifest is told as such")
+	TEST("a store without a manifest is reported as such")
 	{
 		open_both(&server, &host);
 		server.range = range_of(3, NULL);
@@ -494,7 +493,7 @@ static void reading(void)
 		CHECK(host.revision == 0 && !host.learned);
 		close_both(&server, &host);
 	}
-	TEST("a manifest with a wrong signature is none, at its revision")
+	TEST("a manifest with a wrong signature counts as missing, at its revision")
 	{
 		open_both(&server, &host);
 		nr = record_of(&five, 3, bytes);
@@ -505,7 +504,7 @@ static void reading(void)
 		CHECK(etcd_counters(host.etcd)->bad_signatures == 1);
 		close_both(&server, &host);
 	}
-	TEST("a manifest signed for another cluster is none")
+	TEST("a manifest signed for another cluster counts as missing")
 	{
 		uint8_t covered[RECORD_SIGNED_MAX], signature[32];
 		uint16_t signature_nr;
@@ -542,7 +541,7 @@ static void reading(void)
 		CHECK(!host.learned && !host.empty);
 		close_both(&server, &host);
 	}
-	TEST("a value that is no record is none")
+	TEST("a value that is not a record counts as missing")
 	{
 		open_both(&server, &host);
 		server.range = range_of(9, pair_of(PREFIX "manifest", 8, "\1\1garbage", 9));
@@ -697,7 +696,7 @@ static void endpoints(void)
 		}
 		CHECK(etcd_counters(host.etcd)->foreign >= 1);
 		CHECK(!host.empty && host.revision == 12);
-		/* Still not when the first one is away for long. */
+		/* It is not read even if the first endpoint stays away for long. */
 		for (unsigned int i = 0; i < 200 && etcd_counters(host.etcd)->foreign < 5; i++) {
 			server_serve(&other);
 			turn(&server, &host);
@@ -706,7 +705,7 @@ static void endpoints(void)
 		server_close(&other);
 		close_both(&server, &host);
 	}
-	TEST("a store that all endpoints hold is read, whatever was there before")
+	TEST("a store that all endpoints hold is read, even if it replaces another")
 	{
 		open_both(&server, &host);
 		server.range = store_answer("6774a00000000001", 12, &five);
@@ -754,7 +753,7 @@ static void writing(void)
 	uint8_t bytes[RECORD_MAX];
 	uint16_t nr;
 
-	TEST("a swap that succeeds is learned, then told")
+	TEST("a swap that succeeds is learned, then reported")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -767,7 +766,7 @@ static void writing(void)
 		CHECK(server.txns == 1);
 		close_both(&server, &host);
 	}
-	TEST("a swap that finds another manifest says so, and who was first is learned")
+	TEST("a swap that finds another manifest says so, and that manifest is learned")
 	{
 		struct manifest theirs = six;
 
@@ -784,7 +783,7 @@ static void writing(void)
 		CHECK(etcd_counters(host.etcd)->conflicts == 1);
 		close_both(&server, &host);
 	}
-	TEST("a swap whose answer was lost has happened if its record lies there")
+	TEST("a swap whose answer was lost has happened if its record is in the store")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -800,7 +799,7 @@ static void writing(void)
 		CHECK(host.result == 0 && host.revision == 13 && host.manifest.staged.number == 6);
 		close_both(&server, &host);
 	}
-	TEST("a swap that is never answered is not known")
+	TEST("the outcome of an unanswered swap is unknown")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -909,7 +908,7 @@ static void objects(void)
 		CHECK(host.object_nr == 8 && !memcmp(host.object, bytes, 8));
 		close_both(&server, &host);
 	}
-	TEST("a size beyond all bounds is none")
+	TEST("a size beyond all bounds is refused")
 	{
 		open_both(&server, &host);
 		server.range = range_of(12, pair_of(key, 3, "99999999", 8));
@@ -936,7 +935,7 @@ static void watching(void)
 	static struct server server;
 	static struct host host;
 
-	TEST("a change that a watch tells of is read at once")
+	TEST("a change that a watch reports is read at once")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -950,7 +949,7 @@ static void watching(void)
 		CHECK(!etcd_counters(host.etcd)->lost_events);
 		close_both(&server, &host);
 	}
-	TEST("a change that no watch told of is counted as a lost event")
+	TEST("a change that no watch reported is counted as a lost event")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -962,7 +961,7 @@ static void watching(void)
 		CHECK(etcd_counters(host.etcd)->lost_events == 1);
 		close_both(&server, &host);
 	}
-	TEST("a watch whose revision was compacted is counted, and begun anew behind a read")
+	TEST("a watch whose revision was compacted is counted, and restarted after a read")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -973,7 +972,7 @@ static void watching(void)
 		CHECK(server.watches >= 2 && host.learned >= 2);
 		close_both(&server, &host);
 	}
-	TEST("a watch that tells nonsense is begun anew, with pauses")
+	TEST("a watch that sends nonsense is restarted, with pauses")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -1013,7 +1012,7 @@ static void passwords(void)
 		fchmod(fd, 0644);
 		CHECK(host_open(&host, urls, 1, path) == -EPERM);
 	}
-	TEST("who has a user logs in first, and again when the token is over")
+	TEST("a client with a user logs in first, and again when the token expires")
 	{
 		fchmod(fd, 0600);
 		CHECK(!host_open(&host, urls, 1, path));
@@ -1027,7 +1026,7 @@ static void passwords(void)
 		UNTIL(30000, &server, &host, host.revision == 13);
 		etcd_close(host.etcd);
 	}
-	TEST("a token that is no header's text is not taken")
+	TEST("a token that is not valid in a header is refused")
 	{
 		CHECK(!host_open(&host, urls, 1, path));
 		server.login =
@@ -1046,7 +1045,7 @@ static void passwords(void)
 		      strstr(etcd_status(host.etcd).error, "authentication failed"));
 		etcd_close(host.etcd);
 	}
-	TEST("a certificate with a CommonName, of which etcd's gateway wants nothing, is named")
+	TEST("a certificate with a CommonName, which etcd's gateway refuses, is reported")
 	{
 		CHECK(!host_open(&host, urls, 1, path));
 		server.login = "HTTP/1.1 400 Bad Request\r\nContent-Length: 95\r\n\r\nCommonName "

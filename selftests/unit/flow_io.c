@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Flows as records and back: what a host tells of its flows, and what it takes from another one. */
+/* Tests the conversion of flows to the records that hosts exchange, and back. */
 #include <errno.h>
 
 #include "check.h"
@@ -64,7 +64,7 @@ static void test_there_and_back(void)
 		CHECK(!memcmp(back.legs, flow.legs, sizeof(back.legs)));
 		CHECK(!memcmp(back.leg_flags, flow.leg_flags, sizeof(back.leg_flags)));
 	}
-	TEST("but not its verdict, nor what counts on this host alone")
+	TEST("but it has neither the verdict nor the state that is local to this host")
 	{
 		CHECK(back.lock == 0 && back.generation == 0 && back.revision == 0);
 		CHECK(back.flags == 0 && back.on_change == DFW_ON_CHANGE_REVALIDATE);
@@ -92,7 +92,7 @@ static void test_known_address(void)
 			back;
 	struct flow_record record = {};
 
-	TEST("what an address is known by lives on for as long as DNS has said")
+	TEST("an address keeps its name for as long as DNS has said")
 	{
 		flow_to_record(&name, &known, true, NOW_NS, &record);
 		record.idle_ms += 2000; /* on the way */
@@ -163,7 +163,7 @@ int main(void)
 {
 	test_there_and_back();
 	test_known_address();
-	TEST("what no datapath would have written is refused")
+	TEST("a record that no datapath would write is refused")
 	{
 		CHECK(taken(spoil_nothing));
 		CHECK(!taken(spoil_state));

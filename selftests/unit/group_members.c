@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Members of groups at run time: the table against a plain list, and what the journal remembers. */
+/* Tests group members at run time: the table against a plain list, and the journal. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -94,7 +94,7 @@ static void test_random(void)
 	static bool list[GROUPS][MOST];
 	struct group_members members, again;
 
-	TEST("the table holds what a list would, and the journal remembers it")
+	TEST("the table agrees with a list, and the journal restores it")
 	{
 		unlink(path);
 		if (!CHECK(members_open(&members, path) == 0))
@@ -169,7 +169,7 @@ static void test_journal(void)
 			members_close(&members);
 		}
 	}
-	TEST("a journal of which most is over is written anew, and holds the same")
+	TEST("a mostly obsolete journal is rewritten with the same members")
 	{
 		unlink(path);
 		CHECK(members_open(&members, path) == 0);

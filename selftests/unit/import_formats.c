@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What `dfwctl import` makes of the rules of other firewalls. Packets are sent by
+/* Tests how `dfwctl import` translates the rules of other firewalls. Packets are sent by
  * selftests/netns/import.sh. */
 #include "check.h"
 #include "ctl/import/firewall.h"
@@ -12,7 +12,7 @@ static void begin(const char *vport)
 	firewall = (struct firewall){.vport = vport};
 }
 
-/* Whether the policy has the text; ends the firewall. */
+/* Returns whether the policy contains `text`, and frees the firewall. */
 static bool gives(const char *text)
 {
 	_cleanup_free_ char *error = NULL;
@@ -51,13 +51,13 @@ static void read_v4(const char *rules)
 
 static void test_limits(void)
 {
-	TEST("a limit of what is accepted stays with the rule")
+	TEST("a limit on accepted packets stays with the rule")
 	{
 		read_v4(CLOSED FOLLOWS "-A INPUT -p tcp --dport 22 -m limit --limit 10/min "
 				       "--limit-burst 7 -j ACCEPT\n");
 		CHECK(gives("service tcp 22 limit 10/minute burst 7"));
 	}
-	TEST("what is dropped beyond a limit limits the rules behind it")
+	TEST("a rule that drops above a limit limits the later rules")
 	{
 		read_v4(CLOSED FOLLOWS
 			"-A INPUT -p tcp --dport 22 -m hashlimit --hashlimit-above 5/sec "
@@ -73,7 +73,7 @@ static void test_limits(void)
 			       "-A INPUT -p tcp --dport 22 -j ACCEPT\n-A stop -j REJECT\n");
 		CHECK(gives("service tcp 22 limit 6/minute burst 2 per source"));
 	}
-	TEST("a chain that returns within a limit limits what its callers allow")
+	TEST("a chain that returns within a limit limits its callers' allow rules")
 	{
 		read_v4(CLOSED ":flood -\n" FOLLOWS "-A INPUT -p tcp --syn -j flood\n"
 			       "-A INPUT -p tcp --dport 80 -j ACCEPT\n"
@@ -99,7 +99,7 @@ static void test_states(void)
 
 static void test_unsaid(void)
 {
-	TEST("what cannot be said is left out where it allows, and drops more where it drops")
+	TEST("an untranslatable rule is left out if it allows, and widened if it drops")
 	{
 		_cleanup_free_ char *error = NULL;
 		_cleanup_free_ char *policy = NULL;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* lib/json_text.c against jansson, which says what is right: random values, and their texts with
- * some bytes changed. */
+/* Compares lib/json_text.c with jansson, on random values and on texts with some bytes changed. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,7 +59,7 @@ static bool same(const json_t *a, const json_t *b)
 	return a && b ? json_equal(a, b) : a == b;
 }
 
-/* Read by both, after some bytes of it changed. */
+/* Changes some bytes, and checks that both parsers agree. */
 static bool read_alike(const char *text, size_t bytes, unsigned int changes)
 {
 	static const char marks[] = "\"\\{}[],: \n0-.etu\0\xc3";
@@ -106,7 +105,7 @@ int main(void)
 				break;
 		}
 	}
-	TEST("what is nested deeper than anything of ours is read, too")
+	TEST("nesting deeper than dfw ever uses is read, too")
 	{
 		char text[400];
 

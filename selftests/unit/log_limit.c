@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What a daemon writes to its log when others make it say things. */
+/* Tests a daemon's log when others provoke its messages. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -23,7 +23,7 @@ static void catch_log(void)
 	dup2(caught, STDERR_FILENO);
 }
 
-/* What was written since; to be freed. */
+/* Returns the output since catch_log. The caller frees it. */
 static char *let_go(void)
 {
 	off_t nr = lseek(caught, 0, SEEK_END);
@@ -74,7 +74,7 @@ int main(void)
 		nr = count(text, "makes no sense");
 		CHECK(nr >= LOG_BURST && nr < LOG_BURST + 5 * LOG_A_SECOND);
 	}
-	TEST("...which keeps no other kind out, nor from who is to be answered")
+	TEST("...which suppresses neither other kinds nor the reply to the caller")
 	{
 		_cleanup_free_ char *text = NULL;
 
@@ -86,7 +86,7 @@ int main(void)
 		CHECK_TEXT(failure_text(-EINVAL), "vport y makes no sense either");
 		CHECK(count(text, "something else") == 1);
 	}
-	TEST("a failure says what failed, whatever is logged on its way up")
+	TEST("a failure keeps its first cause when more is logged on its way up")
 	{
 		_cleanup_free_ char *text = NULL;
 
@@ -94,13 +94,13 @@ int main(void)
 		failure_forget();
 		log_error("something that was dealt with");
 		fail(-EEXIST, "ip 10.0.0.1 belongs to vport a already");
-		log_error("what is cleared away then makes trouble, too");
+		log_error("the cleanup fails, too");
 		fail_errno(-EEXIST, "cannot add vport b");
 		text = let_go();
 		CHECK_TEXT(failure_text(-EEXIST), "ip 10.0.0.1 belongs to vport a already");
 		CHECK_TEXT(failure_text(-ENOSPC), strerror(ENOSPC));
 	}
-	TEST("...and one that ended on the way is no later one's")
+	TEST("...and a handled failure is not the cause of a later one")
 	{
 		_cleanup_free_ char *text = NULL;
 
@@ -111,7 +111,7 @@ int main(void)
 		text = let_go();
 		CHECK_TEXT(failure_text(-EINVAL), "cannot attach: Invalid argument");
 	}
-	TEST("how many were left out is told, once")
+	TEST("the number of suppressed lines is logged once")
 	{
 		_cleanup_free_ char *text = NULL;
 		catch_log();

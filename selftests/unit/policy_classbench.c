@@ -13,7 +13,7 @@
 #include "rulegen.h"
 #include "util.h"
 
-/* Of this process alone, so that a busy machine does not count. */
+/* CPU time of this process, so that other load does not count. */
 static double cpu_ms(void)
 {
 	struct timespec now;

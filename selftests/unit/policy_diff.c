@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Pairs of random policies: what policy_diff() says against every packet of a small space, decided
- * by both tables; and what policy_lint() says of rules against the same packets, and against the
- * policy without the rule. Usage: policy_diff [SEED [PAIRS]], or policy_diff FILE FILE [N]: two
- * rule sets of ClassBench, the second with one rule of N changed, and how long it takes.
+ * Tests pairs of random policies. policy_diff() is checked against every packet of a small space,
+ * decided by both tables. policy_lint() is checked against the same packets, and against the policy
+ * without the rule.
+ *
+ * Usage: policy_diff [SEED [PAIRS]], or policy_diff FILE FILE [N], which times two ClassBench rule
+ * sets, the second with one rule in N changed.
  */
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -121,7 +123,7 @@ static void make_text(struct text *text)
 	text->defaults[1] = actions[below(3)];
 }
 
-/* As an operator would, who changes a line or two. */
+/* Changes a line or two, as an operator would. */
 static void edit_text(struct text *text)
 {
 	char saved[200];
@@ -389,7 +391,7 @@ static bool all_right(const struct compiled *const *compiled, const struct polic
 			const struct dfw_addr *local = &space[i / 2 % nr_space];
 			bool own = is_own(&ports[port], local);
 
-			/* SpoofGuard has it before the rules do. */
+			/* SpoofGuard drops it before the rules see it. */
 			if (direction == DFW_OUT && !own && !ports[port].profile)
 				continue;
 			for (size_t j = 0; j < nr; j++) {
@@ -418,7 +420,7 @@ static struct compiled *compile(const struct policy *policy, const struct policy
 	return compiled;
 }
 
-/* Ports with and without addresses, one of them a router. */
+/* Vports with and without addresses, one of them a router. */
 #define NR_PORTS 4
 
 static const struct policy_vport *make_ports(void)

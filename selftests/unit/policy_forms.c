@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The JSON form: that it means the same as the text, and what is refused in it. */
+/* Tests that the JSON form means the same as the text, and that bad JSON is refused. */
 #include "check.h"
 #include "policy_files.h"
 #include "util.h"
@@ -111,7 +111,7 @@ static const struct {
 	 "a.dfw:1:21: duplicate object key near '\"tiers\"'\n"},
 	{"an unknown field is told", "{\"group\": []}",
 	 "a.dfw: unknown field 'group', did you mean 'groups'?\n"},
-	{"what is wrong is told by its path",
+	{"an error is reported with its path",
 	 "{\"groups\": [{\"name\": \"a\", \"members\": [{\"address\": \"10.0.0.1/8\"}, {\"vport\": "
 	 "5},"
 	 " {\"group\": \"b\"}, {\"any\": true}, {}]}],"
@@ -174,7 +174,7 @@ static const struct {
 	 "a.dfw: services[0].items[0].ports[5]: port 99999 is above 65535\n"
 	 "a.dfw: services[0].items[1].types[0]: '3/' is no type and code, write for example 3/4\n"
 	 "a.dfw: services[0].items[1].types[1]: '/3' is no type and code, write for example 3/4\n"},
-	{"a control character of a word does not go to the terminal, whatever it stands for",
+	{"no control character of a word reaches the terminal",
 	 "{\"a\\u001b[2J\\u009b\\u007f\\u0085b\": 1, \"services\": [{\"name\": \"s\", \"items\": ["
 	 "{\"protocol\": \"x\\u001b\"}, {\"protocol\": \"tcp\", \"ports\": [\"\\u001b\"]},"
 	 " {\"protocol\": \"icmp\", \"types\": [\"\\u001b\"]}]}],"
@@ -190,7 +190,7 @@ static const struct {
 	 "a.dfw: profiles[0].limits: unknown limit '?'\n"
 	 "a.dfw: profiles[0].limits.?: this is a number, not a fraction\n"
 	 "a.dfw: profiles[0].timeouts.?: unknown flow state '?'\n"},
-	{"a word is cut where no character is, and a '?' stands for what is left of one",
+	{"a word is cut between characters, and a '?' replaces a partial one",
 	 "{\"groups\": [{\"name\": \"g\", \"members\": [{\"vport\": \"x"
 	 "\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9"
 	 "\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9"
@@ -263,7 +263,7 @@ static void test_defaults(void)
 	struct policy_errors errors;
 	struct policy *policy;
 
-	TEST("a default that a JSON file has given is told by its path")
+	TEST("a default that a JSON file has given is reported with its path")
 	{
 		CHECK(parse_files(files, &policy, &errors) == -EINVAL);
 		CHECK(errors.nr == 1);

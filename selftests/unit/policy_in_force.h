@@ -7,15 +7,15 @@
 #include "policy_files.h"
 #include "selftests/host/host_datapath.h"
 
-/* The policy that the datapath on this machine's CPU decides by. */
+/* The active policy of the datapath in user space. */
 static struct {
 	struct compiled *compiled;
 	struct policy *policy;
 	uint32_t generation;
 } in_force;
 
-/* Brings a policy into force for the port of slot 0, in the bank that is not. Ends the test program
- * if it cannot be compiled. */
+/* Brings a policy into force for the vport in slot 0, using the inactive bank. Ends the test
+ * program if it cannot be compiled. */
 static inline void enforce_for(const struct host_port *port, const char *text)
 {
 	struct policy *policy = must_parse(text);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What a policy says that is valid and probably not meant. */
+/* Tests the notes about policies that are valid but probably mistaken. */
 #include "check.h"
 #include "policy_files.h"
 
@@ -9,7 +9,7 @@ static const struct policy_vport ports[] = {
 	{.name = "db1", .here = true},
 };
 
-/* Whether a note has the text; NULL: whether there is none. */
+/* True if a note contains `text`. If `text` is NULL, true if there are no notes. */
 static bool notes(const char *source, const char *text)
 {
 	struct policy *policy = must_parse(source);
@@ -40,7 +40,7 @@ static bool is_void(const char *source)
 
 int main(void)
 {
-	TEST("a policy that means what it says has no notes")
+	TEST("a sound policy has no notes")
 	{
 		CHECK(notes(DEFAULTS
 			    "group web { tag app=web }\ngroup later { }\n"
@@ -49,19 +49,19 @@ int main(void)
 		CHECK(notes(DEFAULTS "tier t { a: drop in from 10.0.0.0/8 to vport \"db*\" }",
 			    NULL));
 	}
-	TEST("a tag that no vport has is told, with the one that was probably meant")
+	TEST("a tag that no vport has is reported, with the one that was probably meant")
 	{
 		CHECK(notes(DEFAULTS "group web { tag app=wbe }",
 			    "app=wbe, did you mean 'app=web'"));
 		CHECK(notes(DEFAULTS "group web { tag ap }", "no vport has the tag ap"));
 		CHECK(notes(DEFAULTS "tier t { a: allow in to vport web2 }", "called 'web2'"));
 	}
-	TEST("a drop rule that matches nobody is told")
+	TEST("a drop rule that matches nobody is reported")
 	{
 		CHECK(notes(DEFAULTS "tier t { a: drop in from any to tag app=db }",
 			    "rule 'a' drops nothing"));
 	}
-	TEST("a missing default is told")
+	TEST("a missing default is reported")
 	{
 		CHECK(notes("default in drop", "default out"));
 		CHECK(notes("default out drop", "default in"));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The text form: what is refused, and with which words at which place. */
+/* Tests the errors of the text form: their words and their positions. */
 #include "bundle.h"
 #include "check.h"
 #include "json.h"
@@ -13,7 +13,7 @@ struct bad {
 };
 
 static const struct bad bads[] = {
-	{"an unknown group is told, with what may be meant",
+	{"an unknown group is reported, with a suggestion",
 	 "group web { tag app=web }\n\n  r: allow in from wbe\n",
 	 "a.dfw:3:20: unknown group 'wbe', did you mean 'web'?\n"},
 	{"an unknown group that is like none gets no advice",
@@ -39,7 +39,7 @@ static const struct bad bads[] = {
 	{"a prefix longer than its family is refused", "group a { 10.0.0.0/33, ::/129 }\n",
 	 "a.dfw:1:11: '10.0.0.0/33' is too long a prefix, an IPv4 prefix has at most 32 bits\n"
 	 "a.dfw:1:24: '::/129' is too long a prefix, an IPv6 prefix has at most 128 bits\n"},
-	{"what is no address is refused", "group a { 10.0.0.300 }\n",
+	{"an invalid address is refused", "group a { 10.0.0.300 }\n",
 	 "a.dfw:1:11: '10.0.0.300' is no address or prefix, write for example 10.0.0.1, 10.0.0.0/8 "
 	 "or "
 	 "2001:db8::/32\n"},
@@ -50,7 +50,7 @@ static const struct bad bads[] = {
 	 "a.dfw:1:11: '::ffff:10.0.0.0/104' is an IPv4 prefix in an IPv6 one, write 10.0.0.0/8\n"
 	 "a.dfw:1:32: '::ffff:10.1.2.3/112' is an IPv4 prefix in an IPv6 one, write 10.1.0.0/16\n"
 	 "a.dfw:1:53: '::ffff:10.0.0.1/128' is an IPv4 prefix in an IPv6 one, write 10.0.0.1\n"},
-	{"what is more than all of IPv4, in IPv6 form, is no prefix of IPv4",
+	{"a prefix in IPv6 form that exceeds all of IPv4 is not an IPv4 prefix",
 	 "group a { ::ffff:0:0/80, ::ffff:0:0/999 }\n",
 	 "a.dfw:1:11: '::ffff:0:0/80' is no address or prefix, write for example 10.0.0.1, "
 	 "10.0.0.0/8 or 2001:db8::/32\n"
@@ -108,7 +108,7 @@ static const struct bad bads[] = {
 	 "a.dfw:1:17: a string ends with '\"' on its own line; in it write \\\" and \\\\\n"
 	 "a.dfw:2:11: 10.0.0.1/8 has bits behind the prefix length, write 10.0.0.0/8, or 10.0.0.1 "
 	 "alone\n"},
-	{"a word is cut between its characters, or a '?' stands for what is left of one",
+	{"a word is cut between its characters, or a '?' replaces a partial one",
 	 "r: allow in "
 	 "\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac"
 	 "\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\n",
@@ -169,7 +169,7 @@ static const struct bad bads[] = {
 	 "a.dfw:1:1: rule 'r': limit counts flows, so it goes with 'allow' only\n"
 	 "a.dfw:2:1: rule 's': max-flows counts flows, so it goes with 'allow' only\n"},
 	{"a limit is per second and per source", "r: allow limit 5/minute per port\n", NULL},
-	{"what belongs to a limit stands once",
+	{"each option of a limit may appear only once",
 	 "r: allow limit 5/second burst 3 burst 4 per source per source\n",
 	 "a.dfw:1:33: 'burst' stands twice in rule 'r'\n"
 	 "a.dfw:1:52: 'per' stands twice in rule 'r'\n"},
@@ -449,7 +449,7 @@ static void test_bundles(void)
 	struct policy *policy;
 	char text[512] = "";
 
-	TEST("a file has one name, whatever './' and '//' are in it")
+	TEST("'./' and '//' do not change a file's name")
 	{
 		for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
 			_cleanup_free_ char *resolved =
@@ -458,7 +458,7 @@ static void test_bundles(void)
 			CHECK_TEXT(resolved, names[i].resolved);
 		}
 	}
-	TEST("a file is included once, whatever it is called")
+	TEST("a file is included once, under any name")
 	{
 		CHECK(parse_bundle("{\"main\": \"a.dfw\", \"files\": ["
 				   "{\"name\": \"a.dfw\", \"text\": \"include \\\"b\\\"\\n"

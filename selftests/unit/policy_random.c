@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Random policies, ports and packets: what the compiled tables say against a loop over the rules,
- * written down straight from the definition of the language and sharing nothing with policy/. The
- * same once more after each of some random changes: members of groups that come and go at run time,
- * ports that come, go, and change their tags and addresses. Usage: policy_random [SEED [POLICIES]]
+ * Compares the compiled tables with a loop over the rules, on random policies, vports and packets.
+ * The loop follows the definition of the language and shares no code with policy/. The comparison
+ * repeats after random changes: group members come and go at run time, and vports come, go, and
+ * change their tags and addresses. Usage: policy_random [SEED [POLICIES]]
  */
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -13,7 +13,7 @@
 #include "policy_files.h"
 #include "util.h"
 
-/* Of policy/compile.h, whose names are not ours. */
+/* From policy/compile.h, whose names clash with those of this file. */
 uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			const struct policy_packet *packet, uint32_t remote, uint32_t local);
 
@@ -105,7 +105,7 @@ static struct {
 struct port {
 	const char *name;
 	struct policy_tag tags[2];
-	int tag_values[2]; /* -1: the port has no such tag */
+	int tag_values[2]; /* -1: the vport has no such tag */
 	struct dfw_addr addresses[3];
 	int nr_addresses;
 	bool here;
@@ -168,7 +168,7 @@ static struct tag *random_tag(int depth)
 	return tag;
 }
 
-/* `groups` may be named: in a group only those defined before, so that there is no cycle. */
+/* `groups` groups may be named. A group names only earlier groups, to avoid cycles. */
 static struct what random_what(int groups, bool in_group, bool vports_only)
 {
 	struct what what = {0};
@@ -463,7 +463,7 @@ static void write_model(FILE *out)
 		}
 		fprintf(out, "}\n");
 	}
-	/* Behind their use, since the order of definitions is free. */
+	/* Define groups after their use, since the order of definitions is free. */
 	for (int i = 0; i < model.nr_groups; i++) {
 		fprintf(out, "group g%d { ", i);
 		write_whats(out, &model.groups[i]);
@@ -543,7 +543,7 @@ static bool means_port(const struct what *what, const struct port *port)
 	return false;
 }
 
-/* By its addresses and prefixes, not by its ports. */
+/* By its addresses and prefixes, not by its vports. */
 static bool names_address(const struct what *what, const struct dfw_addr *addr)
 {
 	if (what->kind == PREFIX)
@@ -584,7 +584,7 @@ static bool means_local(const struct what *what, const struct port *port,
 	return (own && means_port(what, port)) || names_address(what, addr);
 }
 
-/* `what` is NULL for a list that says nothing, or only what not. */
+/* A list that is empty, or has only exclusions, starts from `any`. */
 static bool side_matches(const struct whats *whats, const struct port *port,
 			 const struct dfw_addr *addr, bool local)
 {
@@ -814,7 +814,7 @@ static void take_elements(struct elements *elements, const struct compiled *comp
 	       compiled->nr_v4_nodes * sizeof(elements->nodes[0]));
 }
 
-/* Does one change; false when it does not fit what is there. */
+/* Applies one change. Returns false if it does not fit the current elements. */
 static bool write_element(struct elements *elements, const struct address_change *change)
 {
 	size_t at = 0;
@@ -907,7 +907,7 @@ static void begin_watch(struct watch *watch, const struct compiled *compiled,
 	}
 }
 
-/* Does the n-th of the changes, of nodes first. */
+/* Applies the n-th change. Changes of nodes come first. */
 static bool write_nth(struct elements *elements, const struct compiled_changes *changes, size_t n)
 {
 	const struct v4_change *change = &changes->v4.items[n];
@@ -922,8 +922,7 @@ static bool write_nth(struct elements *elements, const struct compiled_changes *
 	return true;
 }
 
-/* Writes the changes; each packet must see, at any moment, what held before or what holds
- * behind. */
+/* Writes the changes. At every moment each packet must get either its old or its new verdict. */
 static bool write_changes(struct elements *elements, const struct compiled *compiled,
 			  const struct compiled_changes *changes, const struct watch *watch)
 {
@@ -932,7 +931,7 @@ static bool write_changes(struct elements *elements, const struct compiled *comp
 
 	if (compiled->nr_v4_nodes > MAX_NODES)
 		abort();
-	/* What nobody sees yet. */
+	/* New nodes are not reachable yet. */
 	if (changes->v4.nr)
 		memcpy(&elements->nodes[changes->v4.first_new],
 		       &compiled->v4_nodes[changes->v4.first_new],
@@ -948,7 +947,7 @@ static bool write_changes(struct elements *elements, const struct compiled *comp
 	copy_elements(&after, elements);
 	for (size_t i = 0; i < nr; i++) {
 		write_nth(&former, changes, i);
-		/* Of the thousands of 0.0.0.0/0 some are enough. */
+		/* 0.0.0.0/0 causes thousands of changes. A sample is enough. */
 		if (nr > 64 && i % (nr / 32))
 			continue;
 		for (int k = 0; k < watch->nr; k++) {
@@ -1136,7 +1135,7 @@ static bool change(const char *text, const struct policy *policy, struct compile
 
 /* ---- Running --------------------------------------------------------------------------------- */
 
-/* By turns the policy itself, or what is left of it after a way through its JSON or text form. */
+/* Returns the policy itself, or its round trip through JSON or text, depending on the seed. */
 static struct policy *reformed(struct policy *policy, uint64_t seed)
 {
 	struct policy *again;

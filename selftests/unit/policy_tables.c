@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The compiled tables: what lies where, what is shared, what is refused, and that size does not
- * hurt. */
+/* Tests the compiled tables: their layout, sharing, limits and scaling. */
 #include <netinet/in.h>
 #include <time.h>
 
@@ -18,7 +17,7 @@ static struct dfw_addr addr(const char *text)
 	return parsed;
 }
 
-/* A policy compiled for some ports. */
+/* A policy compiled for some vports. */
 struct world {
 	struct policy *policy;
 	struct compiled *compiled;
@@ -84,7 +83,7 @@ static void test_addresses(void)
 		{.name = "far", .addresses = there, .nr_addresses = 1, .tags = tags, .nr_tags = 1},
 	};
 
-	TEST("a rule that says nothing of the local side is for the port's own addresses")
+	TEST("a rule that says nothing of the local side is for the vport's own addresses")
 	{
 		_cleanup_world_ struct world world = world_make("r: allow", ports, 3);
 
@@ -92,7 +91,7 @@ static void test_addresses(void)
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "224.0.0.1", false), "default in");
 		CHECK_TEXT(decides(&world, 0, DFW_OUT, "1.2.3.4", "10.0.0.1", true), "default/r");
 	}
-	TEST("a rule that names a local address is for that address, whosever it is")
+	TEST("a rule that names a local address is for that address, regardless of its owner")
 	{
 		_cleanup_world_ struct world world =
 			world_make("r: allow in to 224.0.0.0/8, 10.0.0.1", ports, 3);
@@ -101,7 +100,7 @@ static void test_addresses(void)
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true), "default/r");
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "225.0.0.1", false), "default in");
 	}
-	TEST("of a port without addresses every local address counts as its own")
+	TEST("a vport without addresses counts every local address as its own")
 	{
 		_cleanup_world_ struct world world =
 			world_make("r: allow in to vport bare", ports, 3);
@@ -110,7 +109,7 @@ static void test_addresses(void)
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true), "default in");
 		CHECK(ruleset(&world, 0, DFW_IN)->header.nr_rules == 0);
 	}
-	TEST("the addresses of a group's vports count as remote ones, of ports on other hosts too")
+	TEST("the addresses of a group's vports count as remote ones, also on other hosts")
 	{
 		_cleanup_world_ struct world world =
 			world_make("r: allow in from tag app=web", ports, 3);
@@ -143,7 +142,7 @@ static void test_addresses(void)
 		CHECK(six.compiled->nr_prefixes == 1 && six.compiled->nr_prefixes4 == 0);
 		CHECK(four.compiled->nr_prefixes == 0 && four.compiled->nr_prefixes4 == 1);
 	}
-	TEST("hosts are looked up as such, with what their prefixes are in")
+	TEST("hosts are looked up as such, and inherit the groups of their prefixes")
 	{
 		_cleanup_world_ struct world world = world_make(
 			"a: allow in from 10.0.0.5 service udp\nb: allow in from 10.0.0.0/24",
@@ -153,7 +152,7 @@ static void test_addresses(void)
 		CHECK(world.compiled->exact[0].prefix_bits == 128);
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.0.0.5", "10.0.0.1", true), "default/b");
 	}
-	TEST("a prefix that says no more than the one around it has an entry, so that that may go")
+	TEST("a redundant inner prefix has an entry, so that the outer one may be removed")
 	{
 		_cleanup_world_ struct world world = world_make(
 			"group g { 10.0.0.0/8, 10.1.0.0/16, 10.1.1.1 }\nr: allow in from g", ports,
@@ -173,7 +172,7 @@ static void test_rules(void)
 		{.name = "b", .addresses = two, .nr_addresses = 1, .here = true},
 	};
 
-	TEST("ports with equal rules share them")
+	TEST("vports with equal rules share them")
 	{
 		_cleanup_world_ struct world world =
 			world_make("r: allow in to vport a, vport b\ns: drop out", ports, 2);
@@ -182,7 +181,7 @@ static void test_rules(void)
 		CHECK(ruleset(&world, 0, DFW_IN) == ruleset(&world, 1, DFW_IN));
 		CHECK(ruleset(&world, 0, DFW_OUT) == ruleset(&world, 1, DFW_OUT));
 	}
-	TEST("ports with other rules do not")
+	TEST("vports with other rules do not")
 	{
 		_cleanup_world_ struct world world = world_make(
 			"r: allow in to vport a\ns: drop out applied-to vport b", ports, 2);
@@ -216,8 +215,7 @@ static void test_rules(void)
 			"r: allow in service tcp 80-65535",
 			"r: allow in service protocol 80",
 			"r: allow in service icmp 0/80",
-			/* Which values belong together, not how many there are, is what these two
-			 * differ in. */
+			/* These two differ in the grouping of their values, not in their number. */
 			"r: allow in service tcp 1, tcp 2\ns: allow in service tcp 3",
 			"r: allow in service tcp 1, tcp 3\ns: allow in service tcp 2",
 		};
@@ -235,7 +233,7 @@ static void test_rules(void)
 		for (size_t i = 0; i < ARRAY_SIZE(policies); i++)
 			world_free(&worlds[i]);
 	}
-	TEST("a rule's info says what the rule says")
+	TEST("a rule's info matches the rule")
 	{
 		_cleanup_world_ struct world world = world_make(
 			"tier t { r: allow in limit 10/second per source max-flows 5 log\n"
@@ -296,7 +294,7 @@ static void test_rules(void)
 
 		CHECK(ruleset(&world, 0, DFW_IN)->nr_chunks == 1);
 	}
-	TEST("without ports there is nothing to compile")
+	TEST("without vports there is nothing to compile")
 	{
 		_cleanup_world_ struct world world =
 			world_make("r: allow in to vport a from any-vport", NULL, 0);
@@ -346,7 +344,7 @@ static void test_changes(void)
 
 		CHECK(change(&world, "g", "10.1.1.1", true) == -ENOTSUP);
 	}
-	TEST("what is in the policy and was added goes when it is nowhere any more")
+	TEST("a member of both the policy and the run-time list stays until it is in neither")
 	{
 		_cleanup_world_ struct world world = world_make(
 			"group g { 10.1.1.1 }\ngroup h { g }\nr: allow in from h", ports, 1);
@@ -447,7 +445,7 @@ static void test_errors(void)
 	size_t bytes;
 	FILE *out;
 
-	TEST("an address belongs to one port, and a profile must be there")
+	TEST("an address belongs to one vport, and a profile must be there")
 	{
 		_cleanup_world_ struct world world = world_make("", ports, 3);
 
@@ -458,13 +456,13 @@ static void test_errors(void)
 		CHECK_TEXT(world.errors.list[1].file, "c");
 		CHECK(world.errors.list[0].line == 0);
 	}
-	TEST("a port's name belongs to one port")
+	TEST("a vport's name is unique")
 	{
 		_cleanup_world_ struct world world = world_make("", twins, 2);
 
 		CHECK(world.result == -EINVAL && world.errors.nr == 1);
 	}
-	TEST("a port has at most DFW_MAX_RULES rules a direction")
+	TEST("a vport has at most DFW_MAX_RULES rules a direction")
 	{
 		out = open_memstream(&text, &bytes);
 		for (int i = 0; i < DFW_MAX_RULES + 1; i++)
@@ -488,7 +486,7 @@ static double cpu_ms(void)
 	return (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6;
 }
 
-/* The bounds leave room for sanitizers; what they must catch is work that grows with the square. */
+/* The bounds leave room for sanitizers. They must only catch quadratic work. */
 #define BOUND_MS 10000
 
 static void test_size(const char *name, const char *text, const struct policy_vport *ports,

@@ -65,7 +65,7 @@ int main(void)
 		CHECK(!holds(BERLIN, "2026-03-27 06:59") && holds(BERLIN, "2026-03-27 07:00"));
 		CHECK(!holds(BERLIN, "2026-03-30 05:59") && holds(BERLIN, "2026-03-30 06:00"));
 		CHECK(holds(BERLIN, "2026-03-30 15:59") && !holds(BERLIN, "2026-03-30 16:00"));
-		/* That night: what is left out is in no hour, what comes twice is in both. */
+		/* The skipped hour never matches. The repeated hour matches twice. */
 		CHECK(!holds("schedule \"sun 02:00-03:00 Europe/Berlin\"", "2026-03-29 01:00"));
 		CHECK(holds("schedule \"sun 02:00-03:00 Europe/Berlin\"", "2026-10-25 00:30") &&
 		      holds("schedule \"sun 02:00-03:00 Europe/Berlin\"", "2026-10-25 01:30"));

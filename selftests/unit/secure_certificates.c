@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Certificates, charters, requests, invitations, and how they lie on disk. */
+/* Certificates, charters, requests, invitations, and how they are stored on disk. */
 #include <errno.h>
 #include <limits.h>
 #include <sys/stat.h>
@@ -55,7 +55,7 @@ static void test_certificates(void)
 	struct identity *identity = test_identity(&cluster, 7);
 	struct certificate read;
 
-	TEST("a certificate says what was signed")
+	TEST("a certificate reads back as it was signed")
 	{
 		CHECK(certificate_open(&read, identity->certificate.bytes,
 				       identity->certificate.nr) == 0);
@@ -69,7 +69,7 @@ static void test_certificates(void)
 		CHECK(withstands(identity->certificate.bytes, identity->certificate.nr,
 				 open_certificate));
 	}
-	TEST("none is signed that no host would take")
+	TEST("a certificate that no host would accept is not signed")
 	{
 		struct certificate bad = identity->certificate;
 
@@ -84,7 +84,7 @@ static void test_certificates(void)
 		strcpy(bad.name, "a/b");
 		CHECK(certificate_sign(&bad, &cluster.ca) == -EINVAL);
 	}
-	TEST("names are what can stand in files' names and on terminals")
+	TEST("names must be safe in file names and on terminals")
 	{
 		CHECK(host_name_valid("h1") && host_name_valid("rack-3.node_4"));
 		CHECK(!host_name_valid("") && !host_name_valid(".") && !host_name_valid("-a"));
@@ -161,7 +161,8 @@ static void test_charters(void)
 		CHECK(charter_sign(&next, &cluster.ca, 1) == 0);
 		CHECK(charter_follows(&cluster.charter, &next) == -EXDEV);
 	}
-	TEST("who slept through a change of the CA's key follows the charter that both keys sign")
+	TEST("a host that slept through a change of the CA's key follows the charter that both "
+	     "keys sign")
 	{
 		secret_key_make(&keys[0]);
 		keys[1] = cluster.ca;
@@ -215,7 +216,7 @@ static void test_texts(void)
 	strcpy(invitation->seeds[0], "10.0.0.1:7472");
 	strcpy(invitation->seeds[1], "[2001:db8::1]:7472");
 
-	TEST("a request says who asks, and that he has the key")
+	TEST("a request names its host and proves that the host has the key")
 	{
 		CHECK(request_write("new", &identity->secret, &text) == 0);
 		CHECK(request_read(&request, text, strlen(text)) == 0);
@@ -226,7 +227,7 @@ static void test_texts(void)
 		CHECK(request_read(&request, text, strlen(text) / 2) == -EBADMSG);
 		CHECK(request_read(&request, "{}", 2) == -EBADMSG);
 	}
-	TEST("an invitation brings what was put in, and no secret that was not")
+	TEST("an invitation reads back as it was made, without any added secret")
 	{
 		CHECK(invitation_write(invitation, &plain) == 0);
 		CHECK(!strstr(plain, "secret"));
@@ -248,7 +249,7 @@ static void test_texts(void)
 		CHECK(invitation_read(read, text, strlen(text)) == -EKEYREJECTED);
 		invitation->has_secret = false;
 	}
-	TEST("of a revoked host, of another cluster, or with an address that is none it is refused")
+	TEST("it is refused for a revoked host, another cluster, or an invalid address")
 	{
 		struct test_cluster stranger;
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Sealed channels: what gets through, and everything that must not. */
+/* Tests which messages get through sealed channels, and which must not. */
 #include <errno.h>
 #include <time.h>
 
@@ -100,7 +100,7 @@ static void test_sessions(void)
 		channels_send(A->channels, 2, secret, sizeof(secret));
 		while ((letter = take_letter())) {
 			seen |= memmem(letter->bytes, letter->nr, secret, sizeof(secret)) != NULL;
-			/* Of its name, two letters, chance would make some. */
+			/* The name is not searched for: its two letters would appear by chance. */
 			seen |= memmem(letter->bytes, letter->nr, A->identity->certificate.bytes,
 				       A->identity->certificate.nr) != NULL;
 			seen |= memmem(letter->bytes, letter->nr, &A->identity->certificate.key,
@@ -165,7 +165,7 @@ static void test_replays(void)
 		free(old);
 		world_end();
 	}
-	TEST("a handshake that is said again makes no session and changes none")
+	TEST("a handshake that is replayed makes no session and changes none")
 	{
 		struct letter *handshake, *reply;
 		uint64_t sessions;
@@ -184,7 +184,7 @@ static void test_replays(void)
 		CHECK(COUNTER(2, stale_handshakes) == 1);
 		CHECK(COUNTER(1, unasked) == 1);
 		CHECK(world.nr == 0);
-		/* One that has lost its memory answers, but the answer is of no use to anybody. */
+		/* A restarted host answers the replay, but nobody can use the answer. */
 		host_stop(2);
 		host_start(2);
 		hand_over(handshake);
@@ -382,7 +382,7 @@ static void test_strangers(void)
 		CHECK(COUNTER(1, handshakes_begun) == 0);
 		world_end();
 	}
-	TEST("of a host's certificates the former one is no good any more")
+	TEST("a host's new certificate invalidates its former one")
 	{
 		struct identity *old;
 
@@ -597,7 +597,7 @@ static void test_charter(void)
 
 static void test_rekey(void)
 {
-	TEST("keys are made anew by time and by count, and nothing is lost")
+	TEST("keys are renewed by time and by count, and nothing is lost")
 	{
 		uint64_t sent = 0, pushed = 0;
 
@@ -767,7 +767,7 @@ static void drop_letters(size_t nr)
 
 static void test_frames(void)
 {
-	TEST("the window holds back who sends too much, and opens again")
+	TEST("the window holds back a fast sender, and opens again")
 	{
 		int sent = 0, r;
 
@@ -784,7 +784,7 @@ static void test_frames(void)
 		CHECK(B->frames == CHANNEL_WINDOW + 1 && B->disorder == 0);
 		world_end();
 	}
-	TEST("before there is a session frames wait, and who waits is told")
+	TEST("frames wait for a session, and the waiting sender is notified")
 	{
 		world_begin(71, 2);
 		CHECK(push_number(1, 2, 0) == -EHOSTUNREACH);
@@ -888,7 +888,7 @@ static void test_frames(void)
 
 static void test_floods(void)
 {
-	TEST("who is not invited costs one MAC a message")
+	TEST("a stranger costs one MAC a message")
 	{
 		uint8_t packet[HANDSHAKE_MAX] = {SECURE_HANDSHAKE, SESSION_VERSION};
 		double begin;

@@ -2,8 +2,8 @@
 #ifndef SELFTESTS_SECURE_WORLD_H
 #define SELFTESTS_SECURE_WORLD_H
 
-/* Hosts with sealed channels and a network between them that is a list: what is under way can be
- * looked at, lost, doubled, changed and kept. Time is a number, random numbers come from a seed. */
+/* Hosts with sealed channels. The network is a list, so messages in flight can be inspected, lost,
+ * duplicated, changed and kept. Time is simulated, and random numbers come from a seed. */
 
 #include "secure_cluster.h"
 #include "sync/hash.h"
@@ -41,7 +41,7 @@ static struct {
 	size_t nr;
 	int64_t now;
 	uint64_t random;
-	uint32_t lose, twice; /* of a hundred */
+	uint32_t lose, twice; /* in percent */
 	bool no_way;	      /* nothing can be sent */
 	bool no_lanes;	      /* no frames are taken */
 	int64_t rekey_ms;
@@ -96,7 +96,7 @@ static inline struct world_host *host_at(const char *address)
 	return NULL;
 }
 
-/* Opened in place, so it is a copy that is given. */
+/* The receiver decrypts in place, so it gets a copy. */
 static inline void hand_over(const struct letter *letter)
 {
 	struct world_host *host = host_at(letter->to);
@@ -145,7 +145,7 @@ static inline void run_world(int64_t ms)
 	}
 }
 
-/* ---- What a host sees ------------------------------------------------------------------------ */
+/* ---- A host's environment -------------------------------------------------------------------- */
 
 static inline void world_random(void *data, void *bytes, size_t nr)
 {
@@ -349,7 +349,7 @@ static inline void world_end(void)
 		free(letter);
 }
 
-/* Its clock goes with what it is told: it is told often, by whoever owns it. */
+/* The channels' clock advances only by ticks, so tick first, as a real caller often does. */
 static inline void send_number(uint32_t from, uint32_t to, uint64_t number)
 {
 	channels_tick(world.hosts[from].channels, world.now);
@@ -381,7 +381,7 @@ static inline void meet(uint32_t a, uint32_t b)
 
 #define COUNTER(id, name) (channels_counters(world.hosts[id].channels)->name)
 
-/* All that was ever refused or dropped, whatever the reason. */
+/* Counts all refused or dropped messages. */
 static inline uint64_t refusals(uint32_t id)
 {
 	const struct channel_counters *c = channels_counters(world.hosts[id].channels);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* A host that pulls a port: what it is told by the owner, and then by a buddy that is behind. And
- * one whose disk is full when its port has gone to another. The test is the other hosts. */
+/* Tests a host that pulls a vport, first from the owner and then from a buddy that lags. Also tests
+ * a host whose disk is full when its vport has moved away. The test plays the other hosts. */
 #include <errno.h>
 
 #include "check.h"
@@ -11,7 +11,7 @@ enum { OWNER = 1, HOST = 2, BUDDY = 3 };
 
 #define KEYS  2000
 #define WAVES 100   /* times that all of them begin and end */
-#define MOST  65536 /* tombstones; how many fewer is the core's matter */
+#define MOST  65536 /* tombstones; the core may keep fewer */
 
 static struct sync *sync;
 static const struct uuid id = {.bytes = {7}};
@@ -21,7 +21,7 @@ static bool active;
 static uint64_t version, sequence;
 static bool disk_full;
 static struct ledger written;
-static uint32_t asked; /* whom the last pull went to */
+static uint32_t asked; /* the target of the last pull */
 
 static uint64_t env_random(void *data)
 {
@@ -104,7 +104,7 @@ static void run(int64_t ms)
 		sync_tick(sync, now);
 }
 
-/* It is alive, whatever was thought of it. */
+/* Announces the host as alive, overriding its former state. */
 static void meet(uint32_t host)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
@@ -220,7 +220,7 @@ int main(void)
 	uint64_t most = 0;
 
 	begin(&released);
-	TEST("who finds a VM whose port is another host's asks that")
+	TEST("a host that finds a VM with another host's vport asks that host")
 	{
 		run(200);
 		for (int i = 0; i < 200 && !asked; i++)
@@ -228,7 +228,7 @@ int main(void)
 		CHECK(asked == OWNER && !active);
 		CHECK(port_find(sync, id)->role == PORT_PULLING);
 	}
-	TEST("...and remembers few ends of flows, however long it has to wait and whatever ends")
+	TEST("...and keeps a bounded number of tombstones, however long it waits")
 	{
 		owner_tells(1, 100, false);
 		old[0] = flow(1, false);
@@ -245,12 +245,12 @@ int main(void)
 		CHECK(most < MOST);
 		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MOST);
 	}
-	TEST("a buddy that has not heard of the ends brings nothing back; what it knows last is "
+	TEST("a buddy that has not heard of the ends brings nothing back; its newer flows are "
 	     "taken")
 	{
 		struct flow_record newer[1], again[1];
 
-		/* The owner begins anew, and falls silent. */
+		/* The owner starts over, and falls silent. */
 		again[0] = flow(60, false);
 		tell(OWNER, 2, 0, again, 1, 50);
 		for (int i = 0; i < 400 && asked != BUDDY; i++) {
@@ -267,8 +267,8 @@ int main(void)
 	}
 	sync_free(sync);
 
-	TEST("a port that has gone is written down as soon as the disk takes it, however late that "
-	     "is")
+	TEST("a vport that has gone is written down as soon as the disk takes it, however late "
+	     "that is")
 	{
 		begin(&offered);
 		written = offered;

@@ -60,7 +60,7 @@ static void put(struct host *host, uint8_t number, uint64_t counter, uint32_t id
 		     (struct slice){(const uint8_t *)"x", 1});
 }
 
-/* One TLV of `origin` from one registry to another, whatever comes behind version `known`. */
+/* Passes one TLV of `origin`, with the entries after version `known`, to another registry. */
 static bool pass(const struct host *from, struct host *to, uint32_t origin, uint64_t known)
 {
 	uint8_t bytes[WIRE_FRAME];
@@ -86,7 +86,7 @@ static struct host a, b, c;
 
 static void delta_once(void)
 {
-	TEST("a delta brings what the other lacks, once")
+	TEST("a delta brings the missing entries, once")
 	{
 		host_init(&a, 1);
 		host_init(&b, 2);
@@ -119,7 +119,7 @@ static void early_entries(void)
 
 static void deletes(void)
 {
-	TEST("a delete reaches those who have the entry and those who never had it")
+	TEST("a delete reaches hosts that have the entry and hosts that never had it")
 	{
 		registry_delete(&a.registry, ENTRY_VPORT, port(1));
 		host_init(&c, 3);
@@ -132,7 +132,7 @@ static void deletes(void)
 
 static void rebase_forgets(void)
 {
-	TEST("after a rebase nothing is left of what was before, however long one was away")
+	TEST("a rebase removes all earlier entries, however long the host was away")
 	{
 		registry_put(&a.registry, ENTRY_HOST, (struct uuid){0}, 0, (struct slice){0});
 		CHECK(pass(&a, &b, 1, known(&b, 1)));
@@ -152,7 +152,7 @@ static void rebase_forgets(void)
 
 static void higher_epoch(void)
 {
-	TEST("the higher epoch owns the port, whoever told first")
+	TEST("the higher epoch owns the vport, in any order of arrival")
 	{
 		registry_free(&c.registry);
 		host_init(&c, 3);
@@ -165,7 +165,7 @@ static void higher_epoch(void)
 
 static void foreign_epoch(void)
 {
-	TEST("an epoch that names another host than the one who says so counts for nothing")
+	TEST("an epoch that names a host other than its origin is ignored")
 	{
 		registry_put(&c.registry, ENTRY_VPORT, port(9), epoch_next(100ULL << 24, 0, 1),
 			     (struct slice){0});
@@ -217,8 +217,7 @@ static void rebase_order(void)
 
 static void most_entries(void)
 {
-	TEST("of one origin no more entries are taken than a host can have, of origins no more "
-	     "than there may be")
+	TEST("the number of origins and the entries of each are bounded")
 	{
 		static struct host many, other;
 
@@ -245,7 +244,7 @@ static void most_entries(void)
 
 static void removed_later(void)
 {
-	TEST("who had it later has removed it: that is known beside the word of the one before")
+	TEST("a later owner's removal is known beside the earlier owner's entry")
 	{
 		static struct host first, second;
 
@@ -265,7 +264,7 @@ static void removed_later(void)
 
 static void most_members(void)
 {
-	TEST("no more members are remembered than there may be, however many are told of")
+	TEST("the number of members is bounded, however many are announced")
 	{
 		static struct members members;
 		static struct gossip gossip;
@@ -287,8 +286,7 @@ static void most_members(void)
 
 static void unproven_members(void)
 {
-	TEST("of members whom no certificate proves only a few are remembered, until they are "
-	     "proven")
+	TEST("only a few members without a certificate are remembered, until they are proven")
 	{
 		static const struct sync_env doubting = {.random = no_random,
 							 .host_proven = is_proven};

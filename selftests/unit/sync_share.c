@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Two members of a share group, each a core, and the wire between them: what comes into one's
- * datapath of the other's flows. */
+/* Tests two cores that are members of a share group: which of one member's flows reach the other's
+ * datapath. */
 #include <errno.h>
 
 #include "check.h"
@@ -24,9 +24,9 @@ struct host {
 	uint32_t id;
 	struct uuid port;
 	uint64_t version;
-	/* of the flow in its datapath, or of the next one: above what is buried there */
+	/* of the datapath's flow, or of the next one; above the buried lives */
 	uint64_t life;
-	uint64_t buried; /* lives below are */
+	uint64_t buried; /* lower lives are buried */
 	struct ledger ledger;
 	struct told told[64]; /* to its datapath */
 	size_t nr_told;
@@ -114,7 +114,7 @@ static void run(int64_t ms)
 	for (int64_t until = now + ms; now < until; now += 5) {
 		for (int i = 0; i < 2; i++)
 			sync_tick(hosts[i].sync, now);
-		/* What is answered goes with the next turn. */
+		/* Answers are delivered in the next turn. */
 		for (int i = 0; i < 4 && nr_wire; i++) {
 			struct message batch[WIRE_ROOM];
 			size_t nr = nr_wire;
@@ -265,7 +265,7 @@ static void members_are_peers(void)
 
 static void told_at_once(void)
 {
-	TEST("a flow is told at once, whatever its age, and made on the other member")
+	TEST("a flow of any age is sent at once, and made on the other member")
 	{
 		born = now;
 		report(a, DFW_FLOW_TCP_SYN_SENT, 100);
@@ -277,7 +277,7 @@ static void told_at_once(void)
 
 static void no_echo(void)
 {
-	TEST("what goes on here goes into what is there; an echo dies out")
+	TEST("an update here is joined into the flow there; an echo dies out")
 	{
 		run(1000);
 		CHECK(a->nr_told == 0);
@@ -291,7 +291,7 @@ static void no_echo(void)
 
 static void better_knowledge_stays(void)
 {
-	TEST("what is known better is not taken back by who knows less")
+	TEST("a member that knows less does not undo newer state")
 	{
 		report(a, DFW_FLOW_TCP_ESTABLISHED, 500);
 		run(100);
@@ -304,7 +304,7 @@ static void better_knowledge_stays(void)
 
 static void confirmed_until_gone(void)
 {
-	TEST("a flow is known as confirmed from when it is told as such until it is gone")
+	TEST("a flow is known as confirmed from when it is reported as such until it is gone")
 	{
 		struct flow_record record = record_of(DFW_FLOW_TCP_SYN_SENT, 500);
 
@@ -329,7 +329,7 @@ static void confirmed_until_gone(void)
 
 static void expires_on_one(void)
 {
-	TEST("what expires here goes on there")
+	TEST("a flow that expires here lives on there")
 	{
 		CHECK(sync_flow_remove(a->sync, a->port, &key, ++a->version) == 0);
 		run(100);
@@ -343,7 +343,7 @@ static void expires_on_one(void)
 
 static void killed_on_all(void)
 {
-	TEST("what is killed here ends there, and what was under way does not bring it back")
+	TEST("a flow killed here ends there, and messages in flight do not bring it back")
 	{
 		const uint64_t buried = sync_counters(a->sync)->buried;
 
@@ -392,7 +392,7 @@ static void datapath_hears_the_life(void)
 
 static void killed_while_cut_off(void)
 {
-	TEST("who was cut off when it was killed hears of it, and brings nothing back")
+	TEST("a member that was cut off during a kill learns of it, and brings nothing back")
 	{
 		cut = true;
 		kill(a);
@@ -409,7 +409,7 @@ static void killed_while_cut_off(void)
 
 static void killed_unheard(void)
 {
-	TEST("what was killed while nobody listened ends there too, when its datapath has told of "
+	TEST("a flow killed while no daemon listened ends there too, once the datapath reports "
 	     "the grave")
 	{
 		born = now;
@@ -429,8 +429,7 @@ static void killed_unheard(void)
 
 static void buried_and_reported(void)
 {
-	TEST("a flow that its datapath has still, although it is buried, is told to nobody and "
-	     "ends")
+	TEST("a buried flow that is still in the datapath is not sent, and ends")
 	{
 		const uint64_t told = b->nr_told;
 
@@ -461,7 +460,7 @@ static void new_flow_lives_on_all(void)
 
 static void leaves_the_group(void)
 {
-	TEST("who leaves the group is told nothing more")
+	TEST("a member that leaves the group gets no more updates")
 	{
 		size_t told = b->nr_told;
 

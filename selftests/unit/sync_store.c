@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* A host on a shared store: what it writes there and when, see S1-S5 in docs/sync-design.md. */
+/* Tests a host's writes to a shared store. See S1-S5 in docs/sync-design.md. */
 #include <errno.h>
 
 #include "check.h"
@@ -154,7 +154,7 @@ static void writing(void)
 		CHECK(host.next.staged.number == 1 && host.next.term == 1);
 		end();
 	}
-	TEST("one write at a time, and its end is told once")
+	TEST("one write at a time, and its end is reported once")
 	{
 		begin();
 		learn(7, manifest_of(5, 0), 1);
@@ -185,7 +185,7 @@ static void writing(void)
 
 static void flipping(void)
 {
-	TEST("who staged a generation flips it when all living hosts have staged it")
+	TEST("the host that staged a generation flips it when all living hosts have staged it")
 	{
 		begin();
 		learn(7, manifest_of(5, 0), 1);
@@ -203,7 +203,7 @@ static void flipping(void)
 		CHECK(sync_policy_active(host.sync) == 6);
 		end();
 	}
-	TEST("another's generation is flipped when he has not for 15 to 17 s")
+	TEST("another host's generation is flipped after waiting 15 to 17 s for that host")
 	{
 		begin();
 		learn(7, manifest_of(5, 6), 1);
@@ -226,7 +226,8 @@ static void flipping(void)
 		CHECK(host.commits == 2);
 		end();
 	}
-	TEST("what could not be staged here is not flipped here, and gives way after 20 s")
+	TEST("a generation that could not be staged here is not flipped here, and gives way "
+	     "after 20 s")
 	{
 		begin();
 		host.no_stage = true;
@@ -241,7 +242,7 @@ static void flipping(void)
 
 static void mending(void)
 {
-	TEST("a store that has less gets back what is known here, within 3 s")
+	TEST("a store that is behind gets this host's manifest back within 3 s")
 	{
 		begin();
 		learn(7, manifest_of(5, 0), 1);
@@ -272,7 +273,7 @@ static void mending(void)
 		CHECK(!host.commits);
 		end();
 	}
-	TEST("who knows nothing puts nothing right")
+	TEST("a host without a manifest repairs nothing")
 	{
 		begin();
 		sync_policy_learn(host.sync, host.now, 0, NULL, 0);
@@ -280,7 +281,7 @@ static void mending(void)
 		CHECK(!host.commits);
 		end();
 	}
-	TEST("of two that contradict each other each host keeps its own, until the next")
+	TEST("if two manifests conflict, each host keeps its own until the next")
 	{
 		struct manifest other = manifest_of(5, 0);
 

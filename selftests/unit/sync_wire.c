@@ -40,7 +40,7 @@ static struct flow_record some_flow(bool v6)
 	return record;
 }
 
-/* What is written, and how. */
+/* Tests the wire format. */
 static uint8_t bytes[WIRE_DATAGRAM];
 static struct writer writer;
 static uint16_t type;
@@ -97,7 +97,7 @@ static void newer_messages(void)
 		begin = tlv_begin(&writer, MESSAGE_PING);
 		put_u32(&writer, 1);
 		put_u32(&writer, 2);
-		put_u64(&writer, 3); /* what we do not know */
+		put_u64(&writer, 3); /* an unknown field */
 		tlv_end(&writer, begin);
 		CHECK(get_ping(first_tlv(bytes, writer_used(&writer), &type), &in) == 0);
 		CHECK(in.sequence == 1 && in.target == 2);
@@ -119,7 +119,7 @@ static void newer_packets(void)
 
 static void no_room(void)
 {
-	TEST("what does not fit is not written at all")
+	TEST("a message that does not fit is not written at all")
 	{
 		struct ping ping = {1, 2};
 		size_t before;

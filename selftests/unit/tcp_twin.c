@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * The TCP tracker of bpf/tcp.h against a slow twin, on conversations of two simulated ends: loss,
- * reordering, repeats, window scale, zero windows, keep-alive, half close, simultaneous open and
- * close, data in SYNs, RSTs exact and not, challenge ACKs, reuse of ports, wraparound; half of them
- * with segments that somebody has tampered with.
+ * Compares the TCP tracker of bpf/tcp.h with a slow twin, on conversations of two simulated ends:
+ * loss, reordering, repeats, window scale, zero windows, keep-alive, half close, simultaneous open
+ * and close, data in SYNs, RSTs exact and not, challenge ACKs, reuse of ports, wraparound. Half of
+ * them include tampered segments.
  *
  * Two things must hold. The two trackers decide every segment alike and are in the same state after
- * it; and what two faithful ends say to one another is never dropped. A failure prints the seed of
- * its conversation, which `tcp_twin SEED` plays again, segment by segment.
+ * it. No segment between two faithful ends is dropped. A failure prints the seed of its
+ * conversation, which `tcp_twin SEED` plays again, segment by segment.
  *
  * Usage: tcp_twin [SEED]; TCP_TWIN_CONVERSATIONS in the environment: how many (default 240000)
  */
@@ -17,15 +17,15 @@
 #include "bpf/context.h"
 #include "bpf/tcp.h"
 
-/* ==== The twin ===================================================================================
+/*
+ * ==== The twin ===================================================================================
  *
  * It keeps facts about each end, in numbers of 64 bits that do not wrap, and derives the phase of
- * the connection from them. What happens to a segment is a table of phase, kind of segment and
- * sender.
+ * the connection from them. A table by phase, kind of segment and sender decides each segment.
  *
  * The facts, and the sources of the rules:
  *
- *   isn, high   the end's SYN is at isn (RFC 9293 3.4); what it has sent ends below high, SYN and
+ *   isn, high   the end's SYN is at isn (RFC 9293 3.4); its sent data ends below high, SYN and
  *               FIN counting one each
  *   edge        the other end lets it send below this: the highest SEG.ACK + window that the other
  *               has said (RFC 9293 3.8.6: never to be taken back; a window of 0 lets one byte
@@ -39,7 +39,7 @@
  * at `end`:
  *   I    it begins at most at A.edge (RFC 9293 3.10.7.4: a segment is acceptable if it begins in
  *        the window)
- *   II   end >= A.high - B.window: older than a window it cannot be
+ *   II   end >= A.high - B.window: it cannot be older than a window
  *   III  ack <= B.high: nothing is acknowledged that was not sent
  *   IV   ack >= B.high - max(A.window, 66000), his MAXACKWINDOW
  */
@@ -50,13 +50,13 @@ struct fact {
 	bool syn, syn_acked, fin, fin_acked;
 	bool unheard;	 /* picked up in the middle, and this end has not spoken yet */
 	bool challenged; /* its next empty ACK is a challenge ACK (RFC 5961) */
-	int scale;	 /* what its SYN offered, -1: nothing */
+	int scale;	 /* offered in its SYN; -1: none */
 	int64_t isn, syn_end, high, edge, window, got;
 	int64_t reset_at; /* where a RST that answers its challenge ACK must lie */
 };
 
 struct twin {
-	struct fact ends[2]; /* the one that began, the other */
+	struct fact ends[2]; /* initiator, responder */
 	bool both_scale;
 	bool reset;
 };
@@ -76,12 +76,13 @@ enum rule {
 	SIMULTANEOUS, /* RFC 9293 3.5, figure 8 */
 	ANSWER,	      /* RFC 9293 3.10.7.3: to the SYN */
 	CHALLENGE,    /* the other end is in an old connection, and says so (RFC 5961 4.2) */
-	LATE, /* after a RST, which may be lost: passes in the window, moves nothing (RFC 7857 2.2) */
+	/* after a RST, which may be lost: passes in the window, changes no state (RFC 7857 2.2) */
+	LATE,
 	REPEAT,	      /* SYN,ACK before both SYNs are acknowledged: a SYN and an ordinary ACK */
 	REPEAT_QUIET, /* SYN,ACK later on: the last ACK of the handshake was lost. Moves nothing */
 	ORDINARY,
 	REFUSE, /* RST in answer to the SYN */
-	ABORT,	/* RST of the one whose SYN is not answered yet */
+	ABORT,	/* RST from the end whose SYN is not answered yet */
 	EXACT,	/* RFC 5961 3.2; in the window its receiver asks for an exact one */
 	AGAIN,	/* a RST after the RST */
 };
@@ -135,7 +136,7 @@ static enum phase phase_of(const struct twin *t)
 	return a->fin_acked && b->fin_acked ? TIME_WAIT : OPEN;
 }
 
-/* The same in the words of <dfw/flow.h>. */
+/* Returns the phase as a state of <dfw/flow.h>. */
 static uint8_t state_of(const struct twin *t)
 {
 	switch (phase_of(t)) {
@@ -182,7 +183,7 @@ static enum verdict twin_begin(struct twin *t, const struct tcp_segment *segment
 			   .fin = segment->flags & TCP_FIN,
 			   .window = LOOSE_WINDOW};
 	*b = (struct fact){.syn = true, .syn_acked = true, .unheard = true, .window = LOOSE_WINDOW};
-	/* An empty segment may be a keep-alive, which lies one below what was sent (RFC 9293
+	/* An empty segment may be a keep-alive, which lies one below the next byte (RFC 9293
 	 * 3.8.4). */
 	a->high = (1LL << 40) + segment->seq +
 		  (segment->bytes || a->fin ? segment->bytes + a->fin : 1);
@@ -203,11 +204,10 @@ static bool in_window(const struct fact *s, const struct fact *r, int64_t seq, i
 	if (ack > (r->unheard ? r->edge : r->high) ||
 	    ack < r->high - largest(s->window, MAX_ACK_LAG))
 		return false;
-	/* RFC 9293 3.10.7.4: whose SYN is not acknowledged, hears an acknowledgement of it before
-	 * all else. */
+	/* RFC 9293 3.10.7.4: the first ACK that an end gets must cover its SYN. */
 	if (!r->syn_acked && ack <= r->isn)
 		return false;
-	/* RFC 9293 3.10.4: behind the FIN there is nothing. */
+	/* RFC 9293 3.10.4: no data follows the FIN. */
 	return !(s->fin && end > s->high);
 }
 
@@ -226,15 +226,15 @@ static void advance(struct twin *t, struct fact *s, struct fact *r,
 	r->edge = largest(r->edge, ack + largest(window, 1));
 	if (r->unheard)
 		r->high = largest(r->high, ack);
-	/* A FIN is the last of all: one before what was sent already is none. */
+	/* A FIN counts only at the end of all data sent. */
 	if (segment->flags & TCP_FIN && end == s->high)
 		s->fin = true;
 	if (r->fin && ack == r->high)
 		r->fin_acked = true;
 }
 
-/* RFC 9293 3.10.7.4: what begins outside of the window is dropped. An end expects at least the byte
- * behind the other's SYN. */
+/* RFC 9293 3.10.7.4: a segment that begins outside of the window is dropped. An end expects at
+ * least the byte after the other's SYN. */
 static bool reset_in_window(const struct fact *s, const struct fact *r, int64_t seq)
 {
 	return seq >= (s->syn_acked ? r->got : s->isn + 1) && seq < s->edge;
@@ -244,9 +244,9 @@ static enum verdict twin_reset(struct twin *t, struct fact *s, struct fact *r, i
 {
 	bool acknowledged = s->syn_acked && seq == r->got;
 
-	/* The receiver's RCV.NXT is what it has acknowledged, or what was sent last, should that
-	 * acknowledgement be on its way. Behind a FIN an end may have dropped its state: then the
-	 * window is enough. */
+	/* The receiver's RCV.NXT is its last acknowledgement, or the end of the data sent if that
+	 * acknowledgement is in flight. After a FIN an end may have dropped its state, so any
+	 * number in the window is enough. */
 	if (!acknowledged && seq != s->high &&
 	    !((s->fin || r->fin) && seq >= r->got && seq <= s->edge))
 		return reset_in_window(s, r, seq) ? QUIET : DROP;
@@ -265,8 +265,8 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 	int64_t ack = r->syn ? unwrap(segment->ack, r->high) : (1LL << 40) + segment->ack;
 	int64_t end =
 		seq + segment->bytes + !!(segment->flags & TCP_SYN) + !!(segment->flags & TCP_FIN);
-	/* Once it is acknowledged, a middle box may have forgotten where the SYN was: it knows the
-	 * end of what it carried and what was acknowledged. */
+	/* Once the SYN is acknowledged, a middlebox may forget its number. It knows only the end of
+	 * the data sent and the last acknowledgement. */
 	bool same_syn =
 		s->syn && (s->syn_acked ? end == s->high || seq + 1 == r->got : seq == s->isn);
 
@@ -317,7 +317,7 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 			return kind == KIND_SYN_ACK && ack > a->isn && ack <= a->high ? PASS : DROP;
 		return r->syn && in_window(s, r, seq, end, ack) ? PASS : DROP;
 	case REPEAT:
-		/* However long ago it was, and whatever was sent behind it since (RFC 7413 4.2). */
+		/* The SYN may be old, and data may have followed it (RFC 7413 4.2). */
 		end = s->high;
 		if (!same_syn || !in_window(s, r, seq, end, ack))
 			return DROP;
@@ -338,8 +338,7 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 	case ABORT:
 		if (b->challenged && segment->seq == (uint32_t)b->reset_at)
 			return QUIET;
-		/* What the other end may expect: the byte behind the SYN, or behind what the SYN
-		 * carried. */
+		/* The other end may expect the byte after the SYN, or after the SYN's data. */
 		if (seq != a->isn + 1 && seq != a->high)
 			return DROP;
 		t->reset = true;
@@ -355,8 +354,8 @@ static enum verdict twin_track(struct twin *t, const struct tcp_segment *segment
 	return DROP;
 }
 
-/* A later fragment of a segment whose first has passed: as a segment of its own would be, but that
- * its acknowledgement and window were those of the first. */
+/* Tracks a later fragment of a segment whose first fragment has passed. It counts as a segment of
+ * its own, with the acknowledgement and window of the first. */
 static enum verdict twin_rest(struct twin *t, const struct tcp_segment *segment, int from)
 {
 	struct fact *s = &t->ends[from];
@@ -402,10 +401,11 @@ static bool chance(uint32_t percent)
 	return below(100) < percent;
 }
 
-/* ==== Two ends ===================================================================================
+/*
+ * ==== Two ends ===================================================================================
  *
- * Go-back-N: what comes out of order is acknowledged and forgotten. They obey the other's window,
- * and their own never shrinks.
+ * Go-back-N: data that comes out of order is acknowledged and forgotten. The ends obey the other's
+ * window, and their own never shrinks.
  */
 
 struct end {
@@ -464,11 +464,11 @@ static uint16_t offer(struct end *e, bool syn)
 	int shift = !syn && e->scale >= 0 && e->other_scale >= 0 ? e->scale : 0;
 	uint32_t buffer = chance(15) ? 0 : 1 + below(e->largest_buffer), room;
 
-	/* Whoever takes data in a SYN has room for it. */
+	/* An end that accepts data in a SYN has room for it. */
 	if (syn && fast_open)
 		buffer = e->largest_buffer;
 
-	/* Never taken back. */
+	/* The window never shrinks. */
 	if (later(e->offered, e->expected + buffer) && e->heard)
 		buffer = e->offered - e->expected;
 	room = buffer >> shift;
@@ -479,7 +479,7 @@ static uint16_t offer(struct end *e, bool syn)
 	return (uint16_t)room;
 }
 
-/* What an end says next. False: nothing. */
+/* Makes an end's next segment. Returns false if it has none. */
 static bool speak(struct end *e, struct tcp_segment *out)
 {
 	uint32_t room;
@@ -546,7 +546,7 @@ static bool speak(struct end *e, struct tcp_segment *out)
 		out->bytes = 1 + below(room < 2000 ? room : 2000);
 		e->next += out->bytes;
 		break;
-	case 3: /* again, cut otherwise */
+	case 3: /* a retransmission with other boundaries */
 		if (e->una == e->next)
 			break;
 		out->seq = e->una;
@@ -598,7 +598,7 @@ static void owe(struct end *e, struct tcp_segment answer)
 	e->owed = answer;
 }
 
-/* RFC 9293 3.10.7.1: what an end says that knows of no connection. */
+/* RFC 9293 3.10.7.1: the answer of an end without a connection. */
 static void refuse(struct end *e, const struct tcp_segment *in)
 {
 	if (in->flags & TCP_RST)
@@ -645,7 +645,7 @@ static void hear(struct end *e, const struct tcp_segment *in)
 			e->una = in->ack;
 			e->next = chance(50) && e->fast_open
 					  ? e->next
-					  : in->ack; /* what was not taken is sent anew */
+					  : in->ack; /* refused data is sent again */
 			if (later(in->ack, e->next))
 				e->next = in->ack;
 		}
@@ -677,7 +677,7 @@ static void hear(struct end *e, const struct tcp_segment *in)
 	    later(e->offered + 1, in->seq)) {
 		uint32_t taken = end;
 
-		/* What lies behind the window is not taken. */
+		/* Data beyond the window is not accepted. */
 		if (later(taken, e->offered) && !(in->flags & TCP_FIN))
 			taken = later(e->offered, e->expected) ? e->offered : e->expected;
 		e->expected = taken;
@@ -741,8 +741,7 @@ static enum verdict show_part(const struct tcp_segment *segment, int from, bool 
 	return theirs;
 }
 
-/* The same; a segment of some bytes may have been cut into two fragments, of which the last has the
- * FIN. */
+/* Like show_part, but may cut the segment into two fragments. The last one has the FIN. */
 static enum verdict show(const struct tcp_segment *segment, int from, bool strict)
 {
 	struct tcp_segment first = *segment, rest = *segment;
@@ -847,8 +846,8 @@ static void tamper(struct tcp_segment *segment, int from)
 		segment->flags |= TCP_ACK;
 }
 
-/* Would its receiver do anything about the segment? A RST outside of its window it does not take;
- * one that refuses an old SYN has the number 0, which may lie there by chance. */
+/* True if the receiver would react to the segment. It ignores a RST outside its window. A RST that
+ * refuses an old SYN has the number 0, which may be in the window by chance. */
 static bool matters(const struct end *to, const struct tcp_segment *segment)
 {
 	if (!(segment->flags & TCP_RST))
@@ -861,8 +860,8 @@ static uint64_t nr_segments, nr_dropped, nr_states[DFW_FLOW_STATES];
 
 static uint64_t nr_settled;
 
-/* An end is gone, and its RST may be lost. ends[alive] goes on: it learns of the end from whatever
- * answers it, as it would if nothing stood between, though a part of all is lost on either side. */
+/* One end is gone, and its RST may be lost. ends[alive] keeps sending. It must learn of the close
+ * from the answers, as it would without a firewall, despite losses on both sides. */
 static void settle(int alive, bool strict)
 {
 	if (!is_open(&ends[alive]))
@@ -965,7 +964,7 @@ static bool converse(uint64_t seed)
 	return !complaint;
 }
 
-/* A flow as its next host gets it: both ends have come further than was told. */
+/* Returns a flow as its next host gets it: both ends are ahead of the recorded state. */
 static struct dfw_flow handed_over(void)
 {
 	struct dfw_flow f = {.state = DFW_FLOW_TCP_ESTABLISHED};
@@ -1011,8 +1010,8 @@ int main(int argc, char **argv)
 		for (int state = DFW_FLOW_TCP_SYN_SENT; state <= DFW_FLOW_TCP_CLOSED; state++)
 			CHECK(nr < 1000 || nr_states[state] > nr / 1000);
 	}
-	TEST("a flow that was handed over: an end that sends again may be answered with what "
-	     "nobody has seen it send")
+	TEST("a flow that was handed over: the answer to a retransmission may acknowledge unseen "
+	     "data")
 	{
 		/* 1000 to 9000 were sent unseen, and all that acknowledged them was lost. */
 		const struct tcp_segment again = {

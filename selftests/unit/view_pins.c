@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * What must hold of lib/view.h, on an instance made of maps alone: no programs, no dfwd.
+ * Tests lib/view.h, on an instance made of maps alone: no programs, no dfwd.
  *
  *   view_pins                     the tests; they need root and a bpffs, and skip otherwise
  *   view_pins make INSTANCE       leaves such an instance behind, to try dfwctl by hand
@@ -114,7 +114,7 @@ static struct dfw_port_config config_of(uint32_t max_flows)
 	return config;
 }
 
-/* The pin is of the other bank: what counts is the bank in force. */
+/* The pin belongs to the other bank. The view must use the active bank. */
 static int make_config(void)
 {
 	struct dfw_port_config old = config_of(1000), active = config_of(2000);
@@ -165,7 +165,7 @@ static int make_hits(void)
 {
 	uint32_t cpus = (uint32_t)libbpf_num_possible_cpus();
 	struct dfw_rule_hits total = {.packets = 1000, .flows = 10, .last_hit_ns = 1};
-	/* Of another direction: what this one must not count. */
+	/* Hits of the other direction, which must not be counted. */
 	struct dfw_rule_hits other = {.packets = 50000, .flows = 500, .last_hit_ns = UINT64_MAX};
 	struct dfw_rule_total_key key = {.rule = RULE_WEB, .direction = DFW_IN};
 	int outer, totals, r = 0;
@@ -212,9 +212,9 @@ static struct dfw_flow_key key_of(const char *remote, uint8_t protocol, uint16_t
 	return key;
 }
 
-#define PAGES (ESTABLISHED / 16) /* too few for some */
+#define PAGES (ESTABLISHED / 16) /* so that some flows overflow */
 
-/* A table of flows on its way into a pin, and what it has no room for. */
+/* A flow table that will be pinned, and its overflow map. */
 struct flow_pins {
 	struct dfw_flow_page *pages;
 	int more;

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * A vport's forms: an entry of vports.json, and the value by which other hosts know it. What the
- * samples hold was written before there was a table of fields, so that hosts and files of any
- * version go on to understand each other.
+ * Tests a vport's two forms: an entry of vports.json, and the value that hosts exchange. The
+ * samples are older than the table of fields. They keep hosts and files of all versions compatible.
  */
 #include <errno.h>
 
@@ -53,7 +52,7 @@ static uint16_t read_hex(const char *text, uint8_t *bytes)
 	return nr;
 }
 
-/* The attributes of one number, in their order: between numbers there is none. */
+/* Collects the attributes of one number, in order. Different numbers have no defined order. */
 static size_t collect(const uint8_t *value, size_t nr, uint8_t number, uint8_t *found)
 {
 	size_t used = 0;
@@ -79,20 +78,20 @@ static bool same_attributes(const uint8_t *a, size_t nr_a, const uint8_t *b, siz
 	return nr_a == nr_b;
 }
 
-/* Fields that former versions did not know: a vport of theirs has nothing there. */
+/* Adds the fields that former versions did not know, with empty values. */
 static void add_later_fields(json_t *vport)
 {
 	json_object_set_new(vport, "shared_ips", json_array());
 }
 
-/* The same of what hosts tell each other beside them. */
+/* Also adds the newer states that hosts exchange with the fields. */
 static void add_later_states(json_t *told)
 {
 	add_later_fields(told);
 	json_object_set_new(told, "by_pattern", json_false());
 }
 
-/* What later versions keep in vports.json and tell nobody. */
+/* Also adds the newer members that exist only in vports.json. */
 static void add_later_members(json_t *vport)
 {
 	add_later_fields(vport);
@@ -137,12 +136,12 @@ int main(void)
 		CHECK(json_equal(former, again));
 		CHECK(spec->nr_addresses == 5); /* two of its MACs, and the learned one */
 	}
-	TEST("former hosts understand what is told of a vport, and are understood")
+	TEST("this version and former hosts understand each other's vports")
 	{
 		for (size_t i = 0; i < ARRAY_SIZE(samples); i++)
 			check_sample(&samples[i]);
 	}
-	TEST("what later hosts say of a vport beside it is left out")
+	TEST("unknown attributes from later hosts are skipped")
 	{
 		_cleanup_json_ json_t *read = NULL;
 		uint8_t value[] = {1, 3, 2, 'v', 'm', 200, 2, 1, 2};
@@ -150,7 +149,7 @@ int main(void)
 		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
 		CHECK(strcmp(json_text(read, "name"), "vm") == 0);
 	}
-	TEST("a prefix is told under a number of its own, which former hosts leave out")
+	TEST("a prefix is sent under a number of its own, which former hosts leave out")
 	{
 		_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
 		uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX];
@@ -182,7 +181,7 @@ int main(void)
 			      (at == cut ? 0 : -EBADMSG));
 		}
 	}
-	TEST("more of a list than fits, the same twice and what is no such value are refused")
+	TEST("overlong lists, duplicates and invalid values are refused")
 	{
 		json_t *many = json_array();
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Who may stay at a host's two ports: with connections from many addresses of the loopback
- * device. */
+/* Tests which connections may stay at a host's two ports, from many loopback addresses. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <poll.h>
@@ -149,7 +148,8 @@ int main(void)
 		CHECK(counters->connections_refused == 30 - DOOR_HOST);
 		all_leave(door, now);
 	}
-	TEST("of strangers from many addresses few stay, and any of them may; of a host all")
+	TEST("few strangers from many addresses stay, chosen at random; all of a host's "
+	     "connections do")
 	{
 		size_t late = 0, nr;
 
@@ -170,7 +170,7 @@ int main(void)
 		all_leave(door, now);
 		CHECK(!door_crowded(door));
 	}
-	TEST("who turns out to be a host stays")
+	TEST("a stranger that turns out to be a host stays")
 	{
 		now = LASTS + 300000;
 		come(0, "127.0.8.8");
@@ -185,7 +185,7 @@ int main(void)
 		CHECK(staying(NULL) == 0);
 		all_leave(door, now);
 	}
-	TEST("other descriptors are nobody's")
+	TEST("other descriptors are left alone")
 	{
 		int pair[2];
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Hosts on the loopback device, in one process: what the transport promises over real sockets. */
+/* Tests the transport over real sockets, with several hosts in one process on the loopback
+ * device. */
 #include <errno.h>
 #include <poll.h>
 #include <time.h>
@@ -151,7 +152,7 @@ static void say(struct host *from, const struct host *to, const char *text)
 	xport_send(from->xport, to->id, text, strlen(text));
 }
 
-/* Says it until it is heard, as all that matters does. */
+/* Repeats a message until it arrives, as the core does with important ones. */
 static bool reaches(struct host *from, struct host *to, const char *text, int64_t ms)
 {
 	int64_t end = now_ms() + ms, again = 0;
@@ -267,7 +268,7 @@ static void frames_in_order(void)
 
 static void restart_of_one(void)
 {
-	TEST("a host that restarts is reached again, and its frames begin anew")
+	TEST("a host that restarts is reached again, and its frames start over")
 	{
 		host_close(b);
 		b->frames = b->disorder = 0;
@@ -313,7 +314,7 @@ static void another_cluster(void)
 
 static void charter_reaches_all(void)
 {
-	TEST("a charter made at one host reaches all, and cuts off who is revoked")
+	TEST("a charter made at one host reaches all, and cuts off revoked hosts")
 	{
 		charter_revoke(&cluster.charter, c->id, REVOKED_FOR_GOOD);
 		test_cluster_sign(&cluster);
