@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Whose address is it? Guests that configure themselves, as their own software does it: DHCP
-# clients, duplicate address detection, temporary addresses, keepalived.
+# Tests address ownership with guests that configure themselves by real software: DHCP clients,
+# duplicate address detection, temporary addresses, keepalived.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -49,7 +49,8 @@ begin() {
     guest 2
     guest 3
     dfwd_start -c "$TMP/dfwd.conf" && policy "learned-seconds 8" || return 1
-    # The server offers to the address that the client will have, unless that asks for a broadcast.
+    # The server sends its offer to the client's future address, unless the client asks for a
+    # broadcast.
     background dnsmasq in_wire dnsmasq --no-daemon --conf-file=/dev/null --port=0 --interface=w0 \
         --bind-interfaces --no-ping \
         --dhcp-leasefile="$TMP/leases" --dhcp-authoritative \
@@ -61,7 +62,7 @@ must "taps that are vports by the configuration, learning, and a DHCP server" be
 
 # ---- DHCP ----------------------------------------------------------------------------------------
 
-# The script does what dhclient's own does with an address, and leaves the machine's files alone.
+# This script sets the address as dhclient's own does, but leaves the machine's files alone.
 cat >"$TMP/dhclient-script" <<'EOS'
 #!/bin/sh
 case $reason in
@@ -97,7 +98,7 @@ pings_once() {
     ip netns exec "$1" ping -n -q -c 1 -W 1 "$2" >/dev/null 2>&1 || because "$1 cannot ping $2"
 }
 it "a guest gets its lease at boot by dhclient, speaks and is reached" boots 1
-# Its leases and sockets lie in the machine's folders: here in folders that only it sees.
+# dhcpcd keeps leases and sockets in system folders, so it gets private mounts there.
 client_dhcpcd() {
     # shellcheck disable=SC2016
     in_vm "$1" sh -c '
@@ -183,7 +184,7 @@ given() {
     ip -n "${VM[3]}" link set eth0 down
     in_vm 3 sysctl -qw net.ipv6.conf.eth0.addr_gen_mode=3 net.ipv6.conf.eth0.router_solicitations=5
     ip -n "${VM[3]}" addr add fd77::3/64 dev eth0
-    # What it has sent before belongs to another configuration.
+    # Skip earlier events: they belong to another configuration.
     before=$(wc -l <"$TMP/watch")
     ip -n "${VM[3]}" link set eth0 up
     until_true 30 ready6 3 1 || because "not ready" || return 1
@@ -199,7 +200,7 @@ it "a guest with given addresses has its own link-local one (RFC 7217), and noth
 router() {
     LL=$(ip -n "$WIRE" -6 -o addr show dev w0 scope link |
         awk '{ sub("/.*", "", $4); print $4; exit }')
-    # The router's: a VM that had it would get what others send out.
+    # This is the router's address. A VM that had it would get the others' outbound traffic.
     in_vm 3 "$HERE/netns/neighbour.py" announce eth0 "$LL"
     sleep 1
     has tap3 "$(link_local 3)" && lacks tap3 "$LL"
@@ -219,15 +220,15 @@ stranger() {
     ip -n "${VM[2]}" addr del 10.77.0.90/24 dev eth0
     pings_once "${VM[2]}" 10.77.0.90
 }
-it "what another host of the network has, a VM does not get by using it" stranger
+it "a VM does not get the address of another host on the network by using it" stranger
 second() {
-    # The neighbours are known: nothing but the packets themselves tells of the address.
+    # The neighbours are already known, so only the packets themselves reveal the address.
     until_true 5 pings_once "${VM[2]}" "$WIRE_IP" &&
         ip -n "${VM[2]}" addr add 10.77.0.61/24 dev eth0 &&
         until_true 10 in_vm 2 ping -n -q -c 1 -W 1 -I 10.77.0.61 "$WIRE_IP" >/dev/null ||
         because "it stays mute"
 }
-it "an address that a VM takes without a word is learned from its packets" second
+it "an address that a VM takes without announcing it is learned from its packets" second
 forwarded() {
     in_vm 2 /usr/bin/python3 - <<'EOS' || because "it sends nothing" || return 1
 import socket
@@ -239,7 +240,7 @@ EOS
     sleep 1.5
     not grep -q 8.8.8 <<<"$(learned tap2)" || because "$(learned tap2)"
 }
-it "...but not those of others, for whom it forwards" forwarded
+it "...but not the addresses of packets that it forwards" forwarded
 ends() {
     ip -n "${VM[2]}" addr del 10.77.0.61/24 dev eth0
     told 10.77.0.61 ended && lacks tap2 10.77.0.61 && has tap2 "$(address4 2)"
@@ -260,4 +261,4 @@ failover() {
     until_true 20 master 2 && until_true 10 pings_once "$WIRE" 10.77.0.200 &&
         has tap2 10.77.0.200 && lacks tap1 10.77.0.200 && told 10.77.0.200 moved
 }
-it "keepalived: the address goes over to the port of the new master, with an event" failover
+it "keepalived: the address goes over to the vport of the new master, with an event" failover

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A VM that runs is guarded: what the policy allows goes on.
+# Tests adding a vport for a running VM: connections that the policy allows go on.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -22,9 +22,9 @@ asked() {
         grep -q "once there is one" "$TMP/out" && ctl vport del vm1 >/dev/null && dfwd_end TERM ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
-it "without a policy it would be cut off: at a terminal that is asked first" asked
+it "at a terminal, dfwctl asks first if the lack of a policy would cut the VM off" asked
 
-# In what way a VM of its own accord says nothing: no neighbour discovery, no timers.
+# Keep the VM from sending anything by itself: no neighbour discovery, no timers.
 talks_already() {
     dfwd_start && apply <<EOP || return 1
 profile learns { learn-addresses on }
@@ -39,23 +39,23 @@ EOP
         talk in "$WIRE" "${VM_IP[1]}" 2222 &&
         talk out "${VM[1]}" "$WIRE_IP" 8080 && talk closed "$WIRE" "${VM_IP[1]}" 2223
 }
-must "connections of a VM that no vport has yet" talks_already
+must "connections of a VM that has no vport yet" talks_already
 goes_on() {
     vport_add 1 && grep -q "600 s" "$TMP/out" && talks in && talks out ||
         because "${FAIL_REASON:-$(cat "$TMP/out")} $(ctl stats vm1)" || return 1
     [[ $(ctl -j vport show vm1 | jq .adopts) == true ]] &&
         grep -q "vm1: device tap1 is in use" "$LOG"
 }
-it "they go on when it becomes one, which says so" goes_on
+it "they go on when the vport is added, and dfwctl says so" goes_on
 by_policy() {
     silent closed &&
         [[ $(ctl -j flow list --vport vm1 --port 2222 | jq -r '.[0].initiator') == in ]] &&
         [[ $(ctl -j flow list --vport vm1 --port 8080 | jq -r '.[0].initiator') == out ]] ||
         because "${FAIL_REASON:-$(ctl flow list)}"
 }
-it "...by the rules for whoever has called: what they forbid does not" by_policy
+it "...under the rules for their initiator: forbidden ones stop" by_policy
 killed() { ctl flow kill --vport vm1 --port 2222 >/dev/null && silent in && talks out; }
-it "what is killed does not begin anew" killed
+it "a killed connection is not picked up again" killed
 cut() {
     ctl vport del vm1 >/dev/null && vport_add 1 --adopt 0 && silent out &&
         (($(dropped vm1 tcp-no-flow) > 0)) || because "${FAIL_REASON:-$(ctl stats vm1)}"
@@ -70,12 +70,12 @@ refuses_to() {
     ! "${@:2}" >"$TMP/out" 2>&1 && grep -q "$1" "$TMP/out" || because "$(cat "$TMP/out")"
 }
 survey() {
-    # The host knows it; nobody sends it anything.
+    # The host knows the address, and nobody sends anything to it.
     ip -n "$HOST" neigh replace "${VM_IP[2]}" lladdr "${VM_MAC[2]}" dev br0 nud permanent
     ctl vport add vm2 --dev tap2 --mac "${VM_MAC[2]}" --profile learns >/dev/null &&
         until_true 20 has "${VM_IP[2]}"
 }
-it "its VM is asked for what the host's tables know, and need not speak first" survey
+it "the VM is probed for the addresses in the host's tables, and need not speak first" survey
 called() {
     ctl vport del vm2 >/dev/null && ip -n "$HOST" neigh flush dev br0 nud permanent &&
         ip -n "$WIRE" neigh replace "${VM_IP6[2]}" lladdr "${VM_MAC[2]}" dev w0 nud permanent &&

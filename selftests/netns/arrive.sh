@@ -27,7 +27,7 @@ owned_by() {
         jq -r --arg name "$2" '.[] | select(.name == $name).host') == "$1" ]]
 }
 safe() { [[ $(ctl_on a -j migrate status "$1" | jq .safe) == true ]]; }
-# What the VM had at the old host stays there, as a tap does until its QEMU has ended.
+# The VM's device at the old host stays there, as a tap does until its QEMU has ended.
 resumed_at_b() {
     local space=${HOST_SPACE[b]}
     ip -n "${VM[1]}" link set eth0 down && ip -n "${VM[1]}" link set eth0 name old0 &&
@@ -45,7 +45,7 @@ handed_over() {
     ip -n "${VM[1]}" link del old0 && until_true 60 owned_by b vm1 && talks tcp &&
         opens "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[1]}" 7001
 }
-it "...and it is the new host's when that has gone" handed_over
+it "...and the new host owns the vport when that device has gone" handed_over
 
 # ---- by pattern ----------------------------------------------------------------------------------
 

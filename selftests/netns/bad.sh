@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Law 8: bad input and bad surroundings get a clear error and change nothing of what is enforced.
+# Law 8: bad input and bad surroundings get a clear error and change nothing in the enforcement.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -69,7 +69,8 @@ included() {
     echo 'include "nosuch.dfw"' >"$TMP/main.dfw" &&
         unchanged refuses 2 "main.dfw:1:[0-9]+:.*nosuch" ctl policy apply "$TMP/main.dfw"
 }
-it "policy: an error in an included file is told by that file; circles and missing files" included
+it "policy: an error in an included file is reported in that file; cycles and missing files" \
+    included
 garbage() {
     head -c 100000 /dev/urandom >"$TMP/wrong.dfw" &&
         unchanged refuses 2 "wrong.dfw:[0-9]+:" ctl policy apply "$TMP/wrong.dfw" || return 1
@@ -81,7 +82,7 @@ garbage() {
         because "control characters of the file are printed"
 }
 it "policy: binary garbage, zeros, half a JSON" garbage
-# told FILE: check with -j tells of the only error there is, as text that goes through a terminal
+# told FILE: check -j reports exactly one error, in text that is safe for a terminal
 told() {
     ctl -j policy check "$1" >"$TMP/told" 2>"$TMP/err"
     [[ $? == 2 ]] && jq -e '(.errors | length) == 1 and .valid == false' "$TMP/told" >/dev/null &&
@@ -97,8 +98,7 @@ cut() {
         told "$TMP/wrong.dfw" &&
         printf '{"a\\u001b[2J": 1}' >"$TMP/wrong.dfw" && told "$TMP/wrong.dfw"
 }
-it "policy: an error that quotes a control character or part of a letter is told, in JSON too" \
-    cut
+it "policy: an error that quotes a control character or part of a letter shows, in JSON too" cut
 by_place() {
     (cd "$TMP" && apply_open 7000 && unchanged refuses 2 "wrong.dfw" ctl policy apply ./wrong.dfw &&
             cp policy.dfw marked.dfw && sed -i $'1s/^/\xef\xbb\xbf/' marked.dfw &&
@@ -176,7 +176,7 @@ no_bpffs() {
         still && [[ ! -e /run/dfw/${ID}b && ! -e /var/lib/dfw/${ID}b ]] ||
         because "${FAIL_REASON:-a folder is left}"
 }
-it "a bpffs that is not mounted: dfwd names it and what to do, and leaves no folder behind" no_bpffs
+it "a bpffs that is not mounted: dfwd names it and the remedy, and leaves no folder behind" no_bpffs
 older() {
     local pins=/sys/fs/bpf/dfw/${ID}o
     # shellcheck disable=SC2046
@@ -222,7 +222,7 @@ same_uplinks() {
     "$@" || return 1
     [[ $(uplinks) == "$before" ]] || because "$before, then $(uplinks)"
 }
-it "a full disk: a policy, a vport, an uplink are refused, what is enforced stays" full
+it "a full disk: a policy, a vport, an uplink are refused, enforcement stays" full
 room() {
     ctl uplink set up0 --mode generic >/dev/null && hooked up0 generic &&
         ctl uplink del up0 >/dev/null && [[ $(ctl -j uplink list) == "[]" ]] &&
@@ -255,7 +255,7 @@ incomplete() {
     cp "$TMP/vports.json" "$STATE/vports.json" && dfwd_start && still &&
         ctl vport del vm2 >/dev/null
 }
-it "a vports.json that lacks vports: the same" incomplete
+it "dfwd also refuses a vports.json that lacks vports" incomplete
 socket_junk() {
     local url=/run/dfw/$ID/control.sock
     [[ -S $url ]] || because "no $url" || return 1
@@ -271,8 +271,7 @@ for junk in (b"", b"\0" * 100, b"\xff" * 100000, b"GET / HTTP/1.1\r\n\r\n", b"\0
 EOP
     ctl status >/dev/null && still
 }
-# (What follows a right handshake is nanomsg's own framing, which it asserts; only root comes so
-# far.)
+# After a valid handshake nanomsg asserts on its own framing. Only root can get that far.
 it "junk on the control socket does not hurt dfwd" socket_junk
 pin_missing() {
     dfwd_end TERM && mv "$PINS/row_refs" "$PINS/away" || return 1

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The packages on a machine of this Debian, or of DFW_SUITE, that systemd boots: what they bring
-# along, that the units start, also at the second boot, and what happens to VMs meanwhile.
+# Tests the packages on a machine of this Debian, or of DFW_SUITE, that systemd boots: their
+# dependencies, the start of the units at the first and second boot, and the VMs' traffic meanwhile.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -39,7 +39,7 @@ installed() {
     others=$(sed -n 's/^Setting up \([^ :]*\).*/\1/p' "$TMP/out" | grep -v '^dfw' | grep -v '^lib')
     [[ -z $others ]] || because "more than libraries came along: $others"
 }
-# What else the README's reader has: its hooks need python3.
+# Other packages that the README assumes: its hooks need python3.
 READER=${DFW_READER:-python3}
 must "the packages install, and bring nothing but libraries" installed
 echo "# $came packages with those of dfw"
@@ -78,7 +78,7 @@ must "two VMs, a router and an office" readme_network
 readme "First rule"
 must "they talk" readme_traffic
 readme "See it work"
-must "people who try what they may not" operating_network
+must "clients that try forbidden connections" operating_network
 typed --loosely "$ROOT/docs/operating.md" "Day by day"
 it "dfwd starts again after the enforcement was ended" starts_again
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A guarded bridge: no port speaks that is neither enforced nor trusted. The kernel holds that,
-# whatever becomes of dfwd.
+# Tests a guarded bridge: a bridge port passes traffic only if it is enforced or trusted. The kernel
+# ensures that, with or without dfwd.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -52,7 +52,7 @@ it "with a vport it speaks" enforced_then
 deleted() {
     [[ $(ctl vport del vm3) == *"shut now"*"tap3 is guarded" ]] && silent_vm 3 && vport_add 3
 }
-it "...and when that is deleted it is shut again, which is said" deleted
+it "...and when that is deleted it is shut again, and dfwctl says so" deleted
 
 replug() { ip -n "$HOST" link del "tap$1" && vm_plug "$1"; }
 without_dfwd() { dfwd_end KILL && replug 3 && silent_vm 3 && speaks 1; }
@@ -62,7 +62,7 @@ other_name() {
 }
 it "...also under another name" other_name
 
-# What a boot leaves, and what dfw-guard.service does then.
+# Recreates the state after a boot, then acts as dfw-guard.service.
 boots() {
     local line
     rm -rf "$PINS" "/run/dfw/$ID"
@@ -86,7 +86,7 @@ flushed() {
         silent_vm 4
 }
 it "somebody flushes all rules of nftables: the guard comes back" flushed
-# A question for its MAC may still be under way that was asked when it was shut: then a ping fails.
+# An ARP request from the time when the VM was shut may still be pending, and make a ping fail.
 opened() {
     ctl bridge open br0 >"$TMP/out" 2>&1 && until_true 30 pings "$WIRE" "${VM_IP[4]}" &&
         [[ -z $(in_host nft list tables) ]] || because "$(cat "$TMP/out")"

@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
-"""browser.py FOLDER: a headless Chromium that obeys the lines on its input, and answers each.
+"""browser.py FOLDER: runs a headless Chromium. It reads one command a line, and answers each.
 
 open URL            "ok"
-until EXPRESSION    waits, at most 200 seconds, until this JavaScript is true: its value as JSON, or
-                    "not yet"
-size WIDTH HEIGHT   of the window
-dark                as for people who like it so
-picture FILE        a PNG of the page
-FOLDER keeps its profile. It speaks with the browser through pipes, so that no port is open.
+until EXPRESSION    waits up to 200 seconds until this JavaScript is true; prints its value as JSON,
+                    or "not yet"
+size WIDTH HEIGHT   resizes the window
+dark                prefers the dark colour scheme
+picture FILE        saves a PNG of the page
+
+FOLDER keeps the profile. The browser is controlled through pipes, so that no port is open.
 """
 import base64
 import json
@@ -27,7 +28,7 @@ class Browser:
     def __init__(self, folder):
         theirs, self.out = os.pipe()
         self.inn, answers = os.pipe()
-        # The shell cannot give numbers above 9 another place.
+        # sh cannot redirect descriptors above 9, so use bash.
         command = COMMAND % (theirs, answers)
         self.process = subprocess.Popen(["bash", "-c", command, "browser", folder],
                                         pass_fds=(theirs, answers), start_new_session=True,
@@ -96,6 +97,6 @@ try:
         word, _, rest = line.rstrip("\n").partition(" ")
         print(browser.obey(word, rest), flush=True)
 finally:
-    # All of its processes, or one would still write to the folder while that is removed.
+    # Kill all its processes, or one would still write to the folder while that is removed.
     os.killpg(browser.process.pid, signal.SIGKILL)
     browser.process.wait()

@@ -28,7 +28,7 @@ begin() {
     dfwd_start && vport_add 1 && vport_add 2 && policy on && listen "${VM[1]}" 7000 &&
         talk live "$WIRE" "${VM_IP[1]}" 7000
 }
-# Of 16 half-open flows, 8 may begin at once and 4 a second.
+# With room for 16 half-open flows, 8 may begin at once and 4 a second.
 policy() {
     apply <<EOP
 profile default { max-half-open 16; syn-challenge $1 }
@@ -82,7 +82,7 @@ many() {
     until_true 30 challenged 1000 || challenged 1000
 }
 it "a flood is challenged" many
-# It goes on all the while: no client gets in because the bucket has rested.
+# The flood must keep running, or a client could get in only because the bucket has refilled.
 under_flood() {
     kill -0 "$FLOOD" 2>/dev/null && "$@" ||
         because "${FAIL_REASON:-the flood has ended: $(tail -n 1 "$TMP/flood")}"
@@ -94,8 +94,8 @@ real() {
     (($(dropped vm1 syn-proven) > before)) || because "it opened, but not by proving itself"
 }
 it "a real client resets the challenge, is proven, and its next SYN opens" real
-it "who is proven is not asked again" under_flood opens "$WIRE" "${VM_IP[1]}" 7000
-it "so does a client behind a NAT" under_flood opens "$HIDDEN" "${VM_IP[1]}" 7000
+it "a proven client is not challenged again" under_flood opens "$WIRE" "${VM_IP[1]}" 7000
+it "a client behind a NAT gets in, too" under_flood opens "$HIDDEN" "${VM_IP[1]}" 7000
 it "and one behind a vport of this firewall" under_flood opens "${VM[2]}" "${VM_IP[1]}" 7000
 six() {
     local before
@@ -104,7 +104,7 @@ six() {
     (($(dropped vm1 syn-proven) > before)) || because "it opened, but not by proving itself"
 }
 it "IPv6 alike" under_flood six
-it "connections that are open feel nothing" under_flood talks live
+it "open connections are unaffected" under_flood talks live
 forged() {
     local before
     before=$(dropped vm1 syn-proven)
@@ -126,7 +126,7 @@ refusal() {
     in_wire nc -z -w 1 "${VM_IP[1]}" 7001 >/dev/null 2>&1 && because "7001 is open" && return 1
     (($(dropped vm1 default) > before)) || because "what the rules drop was asked"
 }
-it "what the rules drop is dropped, not asked" under_flood refusal
+it "a SYN that the rules drop is not challenged" under_flood refusal
 off() {
     local before
     policy off || return 1
@@ -151,7 +151,7 @@ driver() {
 }
 it "XDP on the uplink" under_flood driver
 it "a flood is challenged at the driver" under_flood grows up0 xdp asked sleep 1
-# proven_from FAMILY SOURCE DESTINATION: who has not been asked yet
+# proven_from FAMILY SOURCE DESTINATION: SOURCE has not been challenged yet
 proven_from() {
     local before
     before=$(dropped vm1 syn-proven)
@@ -160,7 +160,8 @@ proven_from() {
 }
 it "a real client proves itself all the same" under_flood proven_from -4 10.77.0.99 "${VM_IP[1]}"
 it "IPv6 alike" under_flood proven_from -6 fd77::99 "${VM_IP6[1]}"
-it "what the rules drop is dropped, not asked, at the driver" under_flood grows up0 xdp dropped \
+it "a SYN that the rules drop is not challenged at the driver either" \
+    under_flood grows up0 xdp dropped \
     refusal
 deaf() {
     in_wire ethtool -K w0 gro off

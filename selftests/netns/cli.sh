@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # The command line: every error path has its exit status (1 failed, 2 wrong usage or input, 3 dfwd
-# not reachable), says what is wrong, and changes nothing.
+# not reachable), names the problem, and changes nothing.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -26,7 +26,7 @@ absent() {
         refuses 3 "dfwd|running|reach" ctl policy rollback &&
         refuses 3 "dfwd|running|reach" ctl flow kill && refuses 3 "dfwd|running|reach" ctl shutdown
 }
-it "no dfwd: what needs it exits 3 and says so" absent
+it "no dfwd: commands that need it exit 3 and say so" absent
 absent_wrong() {
     printf 'tier t {\n    a: alow in\n}\n' >"$TMP/wrong.dfw"
     refuses 2 "wrong.dfw:2:8: .*alow" ctl policy apply "$TMP/wrong.dfw" &&
@@ -146,7 +146,7 @@ refused() {
         ctl -j policy apply "$TMP/good.dfw" |
             jq -se 'length == 1 and (.[0] | has("generation") and (has("valid") | not))' >/dev/null
 }
-it "-j policy apply: what is wrong for the vports there are is the object of policy check" refused
+it "-j policy apply reports conflicts with existing vports in the format of policy check" refused
 generation_999() { unchanged refuses "1,2" "999" ctl policy rollback 999; }
 it "rollback to a generation that never was" generation_999
 missing() {
@@ -168,7 +168,7 @@ sets() {
             jq -e '.tags == {"app": "db", "zone": "a"} and (.ips | length) == 1' >/dev/null ||
         because "$(ctl -j vport show vm1)"
 }
-it "vport set replaces what it is given and keeps the rest" sets
+it "vport set replaces the given fields and keeps the rest" sets
 single_values() {
     local mac=02:00:00:00:77:99
     ctl -j vport show vm1 >"$TMP/before"
@@ -241,7 +241,7 @@ opened() {
         ctl "${vm1[@]}" --ip "${VM_IP6[1]}" --tag app=web >/dev/null ||
         because "$(ctl vport list)"
 }
-it "a device that has no vport any more is open: whoever took it away is told" opened
+it "a device that has no vport any more is open: dfwctl warns of that" opened
 hosts_own() {
     unchanged refuses 2 "br0 is a bridge.*--force" ctl vport add vm9 --dev br0 \
             --mac 02:00:00:00:77:09 --ip 10.77.0.9 ||
@@ -271,7 +271,7 @@ noted() {
         grep -q "rule 'a' drops nothing" "$TMP/err" && grep -q "'default out'" "$TMP/err" &&
         ctl policy apply "$TMP/good.dfw" >/dev/null || because "$(cat "$TMP/err")"
 }
-it "a tag that no vport has, a drop rule that matches nobody, a missing default are told" noted
+it "a tag that no vport has, a drop rule that matches nobody, a missing default are reported" noted
 kill_everything() {
     unchanged refuses 2 "every connection of every VM.*--force" ctl flow kill &&
         ctl flow kill --force >/dev/null
@@ -323,14 +323,14 @@ whole_policy() {
         because "${names[*]}"
     ctl policy apply "$TMP/good.dfw" >/dev/null
 }
-it "rules without a vport: the whole policy in its order, with what no vport has" whole_policy
+it "rules without a vport: the whole policy in its order, including rules of no vport" whole_policy
 plain() { not grep -q $'\033' <(ctl vport list; ctl rules vm1; ctl status); }
 it "no colour where there is no terminal" plain
 helps() {
     "$DFWCTL" --help | grep -q "vport add" && "$DFWD" --help | grep -q -- "-i" &&
         "$DFWCTL" vport add --help | grep -q -- "--mac"
 }
-it "--help tells the commands and their options" helps
+it "--help lists the commands and their options" helps
 closed_pipe() {
     local status
     mkfifo "$TMP/pipe"
@@ -339,7 +339,7 @@ closed_pipe() {
     ctl policy show >&8
     status=$?
     exec 8>&-
-    # By SIGPIPE, or by saying so where that is ignored.
+    # It ends by SIGPIPE, or with an error if SIGPIPE is ignored.
     ((status == 141 || status == 1)) || because "exit status $status"
 }
 it "a reader that goes away is no crash" closed_pipe
@@ -358,7 +358,7 @@ full_out_done() {
         (($(generation) == before + 1)) ||
         because "${FAIL_REASON:-generation $(generation) after $before}"
 }
-it "...of a change that is made all the same" full_out_done
+it "...but the change is made all the same" full_out_done
 full_out_cause() {
     local command
     {
@@ -374,11 +374,11 @@ full_out_cause() {
         not grep -q memory "$TMP/err" || because "$command: $(grep memory "$TMP/err")" || return 1
     done
 }
-it "...with -j, where it is long: for that cause and no other" full_out_cause
+it "...and long -j output names that cause and no other" full_out_cause
 no_bpffs() {
     local command
     for command in "vport list" "vport show vm1" "-j vport list" "rules vm1" "stats" "flow list"; do
-        # $1 is the shell's that unshare begins.
+        # $1 is expanded by the shell that unshare starts.
         # shellcheck disable=SC2016
         refuses 1 "no bpf file system is mounted" unshare -m sh \
                 -c 'while umount /sys/fs/bpf 2>/dev/null; do :; done; exec $1' sh \
@@ -386,11 +386,11 @@ no_bpffs() {
             return 1
     done
 }
-it "no bpffs: what reads the kernel says so; it does not take vports for not realised" no_bpffs
+it "no bpffs: commands that read the kernel say so, and do not call vports unrealised" no_bpffs
 
 # ---- completion ----------------------------------------------------------------------------------
 
-# completes LINE WORDS: what bash offers behind it, sorted. bash parts --name=value in three.
+# completes LINE WORDS: WORDS are the sorted completions. bash splits --name=value in three.
 completes() {
     local got
     # shellcheck disable=SC2016
@@ -418,12 +418,12 @@ files() {
         completes "dfwctl policy apply --wait $TMP/files/b" "$TMP/files/base.dfw" &&
         completes "dfwctl policy apply --wait 5 $TMP/files/o" "$TMP/files/other.dfw"
 }
-it "completion: a file, behind a --wait without a value too" files
+it "completion: a file, after a --wait without a value too" files
 needed() {
     completes "dfwctl status --wait " "" && completes "dfwctl policy apply --wait=" "" &&
         completes "dfwctl policy rollback --wait --n" "--no-color"
 }
-it "completion: nothing for a number, options behind one that is left out" needed
+it "completion: nothing for a number, options after one that is left out" needed
 of_instance() {
     local way
     for way in "-i $ID" "-i$ID" "-ji $ID" "-ji$ID" "--instance $ID" "--instance=$ID"; do
@@ -434,7 +434,7 @@ of_instance() {
         completes "dfwctl --instance=${ID%?}" "$ID" &&
         completes "dfwctl -i $ID vport set vm1 --de" "--dev"
 }
-it "completion: what is the instance's, however that is given" of_instance
+it "completion: names come from the right instance, however that is given" of_instance
 values() {
     printf '%s\n' 'profile vm { strict off }' 'group web { tag app=web }' \
         'group west { 10.1.0.0/16 }' 'group db { 10.2.0.1 }' |

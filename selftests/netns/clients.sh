@@ -158,7 +158,7 @@ it "frames of 9000 bytes" jumbo
 
 watched() {
     watch_events
-    # Again and again: what comes before it listens it does not hear.
+    # Retry, because watch misses events from before it has subscribed.
     told() { opens "$WIRE" "${VM_IP[1]}" 80 && sleep 0.2 && grep -q web-in "$TMP/watch"; }
     until_true 30 told || because "no event of rule web-in: $(head -n 3 "$TMP/watch")" || return 1
     while read -r line; do

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Three hosts, one firewall: joining, one policy for all, groups over hosts, and what happens when
-# hosts, daemons and the network between them fail: no packet is decided differently.
+# Tests three hosts as one firewall: joining, one policy for all, and groups across hosts. No
+# verdict may change when hosts, daemons or the network fail.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -138,7 +138,7 @@ second_writer() {
     refuses 2 "written on host a" ctl_on b policy apply "$TMP/policy-a.dfw" &&
         [[ $(generation_of b) == 1 ]]
 }
-it "another host than the writer is refused, and told who it is" second_writer
+it "a host other than the writer is refused, and the error names the writer" second_writer
 bad_policy() {
     echo "default in maybe" >"$TMP/bad.dfw"
     refuses 2 "bad.dfw:1:12" ctl_on a policy apply "$TMP/bad.dfw" && [[ $(generation_of a) == 1 ]]
@@ -215,7 +215,7 @@ no_drift() {
             jq -e 'length == 3 and all(.[]; .hash == .wanted and .drifted == [])' >/dev/null ||
         because "$(ctl_on b status --drift 2>&1)"
 }
-it "status --drift finds that all kernels enforce what the policy says" no_drift
+it "status --drift finds that all kernels enforce the policy" no_drift
 # element_of OUTER: sets MAP, KEY and VALUE to the first element of the largest of the maps in it on
 # host c; others may be out of use
 element_of() {
@@ -229,8 +229,8 @@ element_of() {
     done
     ((most)) || because "no element in $1"
 }
-# drifts_by OUTER WORDS: an element that another hand has changed in the kernel of host c is found,
-# there alone, until it is back
+# drifts_by OUTER WORDS: changes an element in the kernel of host c. Drift must be reported there
+# alone, until the element is restored.
 drifts_by() {
     element_of "$1" || return 1
     # shellcheck disable=SC2086 # lists of bytes
@@ -251,7 +251,7 @@ drift() {
         drifts_by l4_classes "the classes of addresses" && drifts_by row_refs "the rows" &&
         drifts_by row_chunks "the rows" && drifts_by rule_infos "the rules"
 }
-it "and finds the host on which another hand has changed addresses, services, rows or rules" drift
+it "and finds the host on which another tool has changed addresses, services, rows or rules" drift
 not_operator() {
     refuses 1 "only hosts that are operators" ctl_on b flow kill --everywhere --port 5432 &&
         talks web
@@ -270,7 +270,7 @@ kill_there() {
     silent web && ctl_on a -j flow list --port 5432 | jq -e 'length > 0' >/dev/null ||
         because "host a: $(ctl_on a flow list)"
 }
-it "or on one that is not his own" kill_there
+it "or on one other host" kill_there
 blocked_on() { ctl_on "$1" -j group show dfw-blocked | jq -e 'length == 1' >/dev/null; }
 block_all() {
     refuses 1 "only hosts that are operators" ctl_on b block --everywhere "${VM_IP[2]}" &&
@@ -296,7 +296,7 @@ staged() {
         refuses 1 "no policy is staged" ctl_on c stage report &&
         [[ $(ctl_on a stage discard | grep -c "^[abc]: no policy was staged$") == 3 ]]
 }
-# Whoever wins, wins on all hosts; of two that meet, both may be refused.
+# The winner wins on all hosts. If the two collide, both may be refused.
 staged_twice() {
     local first host
     sed 's/192\.0\.2/198.51.100/' "$TMP/staged.dfw" >"$TMP/other.dfw"
@@ -313,15 +313,15 @@ differs() {
     ctl_on c -j stage report >"$TMP/report" &&
         jq -e '.differences | any(.vport == "vm2" and .before.rule == "infra/ping")' "$TMP/report"
 }
-it "a policy is staged on all hosts, and any of them tells what all have seen" staged
-it "two that are staged at once never lie on different hosts" staged_twice
+it "a policy is staged on all hosts, and any of them reports the results of all" staged
+it "two policies staged at once never end up on different hosts" staged_twice
 
 # ---- failures ------------------------------------------------------------------------------------
 
 must "a connection that lives" talk lives "${VM[1]}" "${VM_IP[2]}" 5432
 must "datagrams between hosts b and c, of which the policy lets one kind through" leak_watch \
     "${VM[2]}" "${VM[3]}" "${VM_IP[3]}" 7002 7003 trickle
-# Decides as ever: what lived lives, what is new is judged the same.
+# Checks that verdicts are unchanged, for existing and for new connections.
 decides() {
     talks lives && opens "${VM[1]}" "${VM_IP[2]}" 5432 && closed "${VM[3]}" "${VM_IP[2]}" 5432 &&
         opens "${VM[3]}" "${VM_IP[1]}" 9000
@@ -335,7 +335,7 @@ no_syncd() {
     decides && ctl_on b vport set vm4 --tag app=none >/dev/null && decides &&
         ctl_on b vport set vm4 --tag app=web >/dev/null && decides
 }
-it "every dfwsyncd killed: no packet is decided differently, also when a host realises anew" \
+it "every dfwsyncd killed: no packet is decided differently, also when a host realises again" \
     no_syncd
 dfwd_restarts() { dfwd_end_on b TERM && dfwd_on b && decides; }
 it "nor when a dfwd restarts meanwhile" dfwd_restarts
@@ -345,13 +345,13 @@ without_b() {
     sleep 5
     decides
 }
-it "two of them come back, and forget nothing of what the third had told" without_b
+it "two of them come back, and forget nothing that the third had sent" without_b
 syncd_back() {
     syncd_on b || return 1
     cluster_whole && decides && [[ $(generation_of b) == 3 ]]
 }
 it "they come back as members, without touching a packet" syncd_back
-# Nobody waits longer for it than the last time: nanomsg would, twice as long each time.
+# The reconnect delay must not grow. nanomsg by itself would double it each time.
 answers() {
     [[ $(ctl_on a -j cluster status |
         jq -c --arg h "$1" \
@@ -421,7 +421,7 @@ frozen() {
     cluster_whole && decides
 }
 it "a daemon that stood still for ten seconds is a member again" frozen
-# A clock is the machine's, unless a daemon lives in a time of its own.
+# Only a time namespace gives a daemon a clock of its own.
 leapt() {
     [[ $(<"/proc/$1/comm") == sleep && ! "/proc/$1/ns/time_for_children" -ef /proc/self/ns/time ]]
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Three hosts whose policy lies in etcd: the operators' hosts, a and b, may write; without etcd all
-# goes on.
+# Tests three hosts that store their policy in etcd. The operators' hosts, a and b, may write.
+# Enforcement goes on without etcd.
 # shellcheck disable=SC2015,SC2317
 
 # shellcheck source=selftests/cluster_lib.sh
@@ -132,7 +132,7 @@ at_once() {
     GENERATION=$((GENERATION + 2))
     everywhere "$GENERATION"
 }
-it "of two at once each gets a generation of its own, one after the other" at_once
+it "two applies at once get a generation each, one after the other" at_once
 
 invalid() {
     local before=$GENERATION
@@ -228,4 +228,4 @@ local_again() {
 all_local() {
     [[ $(store_of a .store)$(store_of b .store)$(store_of c .store) == locallocallocal ]]
 }
-it "the way back to the local store: takeover says who writes" local_again
+it "the way back to the local store: takeover names the writer" local_again

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Who is a member: keys, certificates, revocation, new keys for old ones, strangers, and that
-# nothing crosses in plain text.
+# Tests membership: keys, certificates, revocation, key rotation, strangers, and that nothing
+# crosses in plain text.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -94,7 +94,7 @@ bad_join() {
     [[ ! -e $(folder d)/cluster.json && ! -e $(folder d)/host.cert ]] ||
         because "something was made: $(ls "$(folder d)")"
 }
-it "what is no invitation, or was changed, or is for another host, changes nothing" bad_join
+it "an invalid or altered invitation, or one for another host, changes nothing" bad_join
 
 # ---- strangers -----------------------------------------------------------------------------------
 
@@ -141,7 +141,7 @@ it "nothing crosses in plain text" plain
 
 # ---- new keys for old ones -----------------------------------------------------------------------
 
-# What a host shows of another one's certificate
+# Prints a field of a host's certificate, as another host shows it.
 shown() {
     status_of "$1" |
         jq -r --arg h "$2" --arg f "$3" '.hosts[] | select(.host == $h) | .certificate[$f]'
@@ -248,7 +248,7 @@ revoked_again() {
     [[ $(state_of a c) == dead && $(state_of b c) == dead ]] ||
         because "it came back: $(state_of a c)"
 }
-it "and stays out when it starts anew" revoked_again
+it "and stays out when it restarts" revoked_again
 back() {
     local before
     before=$(status_of a | jq '.hosts | map(.id) | max')

@@ -71,7 +71,7 @@ goes() {
     ip -n "$HOST" link del tap2 && until_true 30 not listed tap2 || because "$(ctl vport list)"
 }
 it "a device that goes takes its vport with it" goes
-# Its vport is made when the policy has taken it, and dfwd dies before that.
+# The vport is made only after the policy has accepted it. Here dfwd dies before that.
 shut_first() {
     local dfwd=$DFWD shut=
     command -v strace >/dev/null || return 0
@@ -98,7 +98,7 @@ wrong() {
             timeout 60 "$DFWD" -i "${ID}c" -c "$TMP/wrong.conf" &&
         grep -q "wrong.conf:4:" "$TMP/err" || because "$FAIL_REASON $(cat "$TMP/err")"
 }
-it "errors of the configuration are told as file:line:column, all of them" wrong
+it "errors of the configuration are reported as file:line:column, all of them" wrong
 # wrong_line NUMBER PATTERN: the configuration on stdin has this error and no other
 wrong_line() {
     cat >"$TMP/wrong.conf"
@@ -166,4 +166,4 @@ detach() {
     dfwd_end KILL && nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --detach >"$TMP/out" 2>&1 &&
         opens "$WIRE" "${VM_IP[1]}" 7001 && [[ ! -e $PINS ]] || because "$(cat "$TMP/out")"
 }
-it "dfwd --detach ends what a dead daemon left" detach
+it "dfwd --detach ends the enforcement that a dead daemon left" detach

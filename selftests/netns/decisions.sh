@@ -1,8 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What the datapath remembers of decisions: it is used, and nothing that changes what is right
-# leaves a decision behind. Each ping here is a new flow of a combination that was decided before,
-# by the same CPU.
+# Tests the datapath's cache of decisions: it is used, and no change leaves a stale decision. Each
+# ping is a new flow of a combination that the same CPU has decided before.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -12,7 +11,7 @@ for address in 201 248; do ip -n "$WIRE" addr add "10.77.0.$address/24" dev w0; 
 # An address of VM 1 that its vport has only at times.
 ip -n "${VM[1]}" addr add 10.77.0.101/24 dev eth0
 
-# policy ACTION: what happens to who is in no group
+# policy ACTION: the action for addresses in no group
 policy() {
     apply <<EOP
 default in drop
@@ -67,7 +66,7 @@ generations() {
             return 1
     done
 }
-it "a new generation decides anew, also where a rule set has the place of one that is gone" \
+it "a new generation decides again, also where a rule set has the place of one that is gone" \
     generations
 rolled_back() {
     policy allow && pings_from 10.77.0.201 && ctl policy rollback >/dev/null &&
@@ -82,7 +81,7 @@ members() {
             ctl group del guests 10.77.0.200/30 >/dev/null && no_ping_from 10.77.0.201 || return 1
     done
 }
-it "an address that joins and leaves a group is decided by what it is now" members
+it "an address that joins and leaves a group is decided by its current groups" members
 knocks() { in_vm 2 taskset -c "$cpu" nc -z -w "$1" "${VM_IP[1]}" 7001; }
 tags() {
     for _ in 1 2 3; do
@@ -103,7 +102,7 @@ addresses() {
     done
 }
 it "so is an address that becomes the vport's own, and ceases to be" addresses
-# A new dfwd counts rule sets on from those in the kernel.
+# A new dfwd continues the numbering of the rule sets in the kernel.
 restarted() {
     for signal in TERM KILL; do
         policy allow && pings_from 10.77.0.201 && dfwd_end "$signal" && pings_from 10.77.0.201 &&
@@ -111,11 +110,10 @@ restarted() {
             policy drop && no_ping_from 10.77.0.201 || return 1
     done
 }
-it "and nothing that a former dfwd's rule sets decided is taken for a decision of new ones" \
-    restarted
-# A class that was added in place, whose number comes again in a rule set that a new dfwd goes on
-# with. It has no row there at first. The addresses share a node of the tree with members of the
-# groups, so the tables are again what they were.
+it "decisions of a former dfwd's rule sets do not count for new rule sets" restarted
+# A class is added in place. A new dfwd keeps the rule set, which has no row for the class at first,
+# and reuses the class's number. The addresses share a tree node with members of the groups, so the
+# tables return to their former content.
 numbers() {
     apply <<EOP || return 1
 default in drop
@@ -137,5 +135,4 @@ EOP
         ctl group add c 10.77.0.248/31 >/dev/null &&
         pings_from 10.77.0.248
 }
-it "nor what was decided of a class for that of another, of the same number, behind a restart" \
-    numbers
+it "nor does a class inherit decisions when it reuses a number after a restart" numbers

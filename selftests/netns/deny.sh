@@ -52,8 +52,8 @@ replug() {
     watch_2 && plug_2 && until_true 30 attached vm2 && no_leak
 }
 it "a device that goes and comes again is enforced again, from the first packet" replug
-# dfwd looks at all devices when the kernel could not tell it of some; what was told before that
-# comes behind it.
+# dfwd rescans all devices when netlink messages were lost. Older queued messages arrive after that
+# scan.
 overrun() {
     local before r
     before=$(wc -l <"$LOG")
@@ -65,13 +65,13 @@ overrun() {
     ((r == 0)) || because "cannot plug" || return 1
     until_true 30 told "$before" "looking at all of them" && until_true 30 attached vm2 ||
         because "it does not look" || return 1
-    # An answer comes behind what was read of the kernel before.
+    # dfwd answers only after it has handled the earlier netlink messages.
     ctl vport show vm2 >/dev/null && sleep 0.5
     (($(tail -n +$((before + 1)) "$LOG" | grep -c "vm2: device tap2 is enforced") == 1)) &&
         not told "$before" "cannot attach" ||
         because "$(tail -n +$((before + 1)) "$LOG" | tr '\n' ' ')"
 }
-it "messages about devices that have been do not end what is enforced now" overrun
+it "stale messages about former devices do not end the current enforcement" overrun
 absent() {
     dfwd_end TERM && ip -n "$HOST" link del tap2
     plug_2 && dfwd_start && attached vm2 || because "not attached once status says ready" ||
@@ -87,8 +87,8 @@ last_good() {
 it "a boot (pins gone, state on disk): vports and policy are realised before dfwd is ready" \
     last_good
 
-# A boot with a file that is damaged: dfwd ends, and what it knows of is not open. Devices by the
-# names that the configuration has are known as soon as those of the uplinks are.
+# A boot with a damaged file: dfwd exits, but leaves no known device open. It knows the devices that
+# the configuration names as soon as it knows the uplinks.
 printf '[vports "tap3"]\n' >"$TMP/dfwd.conf"
 dfwd_refuses() {
     refuses 1 "$1" nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" -c "$TMP/dfwd.conf"

@@ -1,8 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Which device is whose: devices with other names, renamed, moved away, replaced, of kinds that
-# cannot be a port's. Whatever happens to names and indices, a device that is a vport's by its name
-# is guarded, and by that vport's rules.
+# Tests devices that have altnames, are renamed, moved or replaced, or are of an unsuitable kind.
+# However names and indices change, a device that a vport names is guarded by that vport's rules.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -107,8 +106,7 @@ moved() {
         ip -n "${VM[1]}" addr flush dev old0 && plug_as "$index" && dfwd_start && attached vm1 &&
         guarded || because "$FAIL_REASON $(ctl vport list)"
 }
-it "a device that took the index of one in another namespace now is none that was guarded before" \
-    moved
+it "a new device that reuses the index of a moved one is not taken as already guarded" moved
 unseen() {
     local before index
     before=$(wc -l <"$LOG")
@@ -119,7 +117,7 @@ unseen() {
     until_true 30 told "$before" "looking at all of them" && until_true 30 attached vm1 &&
         guarded || because "$FAIL_REASON $(tail -n 3 "$LOG")"
 }
-it "nor is one that came with its index while the kernel could not tell" unseen
+it "nor is one that reused the index while netlink messages were lost" unseen
 
 # ---- kinds ---------------------------------------------------------------------------------------
 
@@ -153,8 +151,7 @@ by_pattern() {
         until_true 30 attached pat1_5 && until_true 30 attached pat2-2 && not attached pat2 ||
         because "$(ctl vport list)"
 }
-it "a device that a pattern matches has a vport, whatever its name holds, and whose name it is" \
-    by_pattern
+it "a device that a pattern matches has a vport, even if its name is odd or taken" by_pattern
 stays() {
     unchanged refuses 2 \
         'pat1_5 is made by \[vports "pat\*"\] of .*pattern.conf while there is a device pat1.5' \
@@ -203,7 +200,7 @@ again_same() {
             $(ctl -j vport show lib1) == "$before" ]] ||
         because "$(ctl vport list)"
 }
-it "to add it once more changes nothing" again_same
+it "adding it again changes nothing" again_same
 wrong_mac() {
     unchanged refuses 2 "mac fe:54:00:00:77:44: device vnet3 of this host has it" ctl vport add \
         lib4 --mac fe:54:00:00:77:44 --ip 10.88.0.4 &&

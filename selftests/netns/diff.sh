@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What `policy diff` and `policy apply --dry-run` foretell, and what then happens to real
-# connections.
+# Compares the predictions of `policy diff` and `policy apply --dry-run` with real connections.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -76,7 +75,7 @@ rollback_told() {
         ctl policy rollback --dry-run 2 >"$TMP/words" && grep -q "^no packet" "$TMP/words" &&
         [[ $(generation) == 2 ]] || because "${FAIL_REASON:-$(cat "$TMP/words")}"
 }
-it "rollback --dry-run tells the same of a former policy, and changes nothing" rollback_told
+it "rollback --dry-run does the same for a former policy, and changes nothing" rollback_told
 back() {
     ctl -j policy diff 1 active >"$TMP/one" && ctl -j policy diff active 1 >"$TMP/other" &&
         [[ $(jq '.changes | length' "$TMP/one") -gt 0 &&
@@ -94,7 +93,7 @@ hosts() {
             -e 'to fqdn \*.example.net, fqdn a.example.org,' \
             "$TMP/words" || because "$(cat "$TMP/words")"
 }
-it "names of hosts are told as the policy writes them" hosts
+it "names of hosts are shown as the policy writes them" hosts
 same() {
     printf '%s\n' "tier test {" \
         "web: allow in from 10.77.0.0/25, 10.77.0.128/25 to vport vm1 service tcp 7000" \
@@ -103,7 +102,7 @@ same() {
     [[ $(ctl policy diff "$THEN" "$TMP/same.dfw") == "no packet gets another verdict" ]] ||
         because "$(ctl policy diff "$THEN" "$TMP/same.dfw")"
 }
-it "what is only written differently is no change" same
+it "a policy that is only written differently shows no change" same
 lint() {
     printf '%s\n' "group nobody { }" "tier test {" "all: drop in from 10.0.0.0/8 to vport vm1" \
         "late: allow in from $WIRE_IP to vport vm1 service tcp 7000" \

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What was blocked can be seen afterwards: by whom, why, and what to do about it.
+# Tests that dropped packets can be listed afterwards, with the rule, the reason and a remedy.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -25,7 +25,7 @@ must "two VMs behind a policy" up
 # knock PORT: a SYN from the wire to the first VM
 knock() { closed "$WIRE" "${VM_IP[1]}" "$1"; }
 drops() { ctl -j drops "$@"; }
-# found FILTER JQ: the newest drop that the options choose is as the expression says
+# found JQ OPTIONS...: the newest drop that the options select satisfies the expression
 found() {
     local expression=$1
     shift
@@ -40,11 +40,11 @@ by_rule() {
         .reason == \"rule\" and .rule == \"app/no-ssh\"" \
         --port 22
 }
-it "what a rule drops is told, with the rule" by_rule
+it "a packet that a rule drops is listed, with the rule" by_rule
 by_default() { knock 81 && found '.reason == "default" and .rule == "default in"' --port 81; }
-it "...what no rule allows" by_default
+it "...and one that no rule allows" by_default
 by_log() { knock 23 && found '.reason == "rule" and .rule == "app/logged"' --port 23; }
-it "...and what a rule with log drops" by_log
+it "...and one that a rule with log drops" by_log
 spoofed() {
     in_vm 1 ip addr add 10.99.99.99/32 dev lo
     in_vm 1 ping -c 1 -W 0.2 -I 10.99.99.99 "$WIRE_IP" >/dev/null
@@ -52,7 +52,7 @@ spoofed() {
         .rule == ""' \
         --reason source-address
 }
-it "...and what no rule was asked for" spoofed
+it "...and one that drops before the rules" spoofed
 
 chosen() {
     [[ $(drops --port 22 | jq 'map(.dport) | unique == [22]') == true ]] || because "--port" ||
@@ -69,7 +69,7 @@ chosen() {
         because "--since"
 }
 it "options choose by vport, address, port, rule, reason, time and number" chosen
-# advised REASON: types the command that -v gives for what was dropped last
+# advised REASON: runs the command that -v advises for the last drop
 advised() {
     local words
     # shellcheck disable=SC2016
@@ -86,12 +86,12 @@ words() {
         no_ping "${VM[2]}" "$WIRE_IP" && found ".mac == \"$mac\"" --reason source-mac &&
         advised source-mac && pings "${VM[2]}" "$WIRE_IP"
 }
-it "-v says what was seen and which command allows it, which is true" words
+it "-v describes the packet and gives a command that really allows it" words
 wrong() {
     not ctl drops --reason whatever 2>"$TMP/said" &&
         grep -q "is no reason for a drop" "$TMP/said" || because "$(cat "$TMP/said")"
 }
-it "a reason that there is not is an error" wrong
+it "an unknown reason is an error" wrong
 
 pcap() {
     ctl drops --port 22 --pcap "$TMP/drops.pcapng" || return 1
@@ -108,10 +108,8 @@ again() {
     dfwd_start && [[ $(drops --last 1000 | jq length) -ge $before ]] && knock 24 &&
         found '.dport == 24' --port 24
 }
-it "it is kept while dfwd is away, and goes on when dfwd is back" again
+it "the record is kept while dfwd is away, and goes on when dfwd is back" again
 
-# A flood at one VM: what happens at the other is still written down, and what was left out is
-# counted.
 flood() {
     local r
     background flood in_wire python3 -c "
@@ -129,7 +127,7 @@ while time.time() < end:
     ((r == 0)) && (($(drops --port 999 --since 1m | jq 'map(.suppressed) | add') > 0)) ||
         because "nothing is said to be left out"
 }
-it "a flood at one vport does not hide what another drops, and what it left out is counted" flood
+it "a flood at one vport does not hide another's drops, and omitted drops are counted" flood
 
 watched() {
     watch_events --drops --seconds 5
@@ -139,4 +137,4 @@ watched() {
     until_true 20 grep -q '"dport":23' "$TMP/watch" && grep -q '"dport":22' "$TMP/watch" ||
         because "$(cat "$TMP/watch")"
 }
-it "watch --drops shows what rules drop, with and without log" watched
+it "watch --drops shows the drops of rules, with and without log" watched

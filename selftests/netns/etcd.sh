@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The policy store on etcd: what happens to one etcd, and to what lies in it.
+# Tests the policy store on a single etcd, with failures of etcd and damage to its data.
 # shellcheck disable=SC2015,SC2016
 
 # shellcheck source=selftests/lib.sh
@@ -40,7 +40,7 @@ two_at_once() {
         kill -STOP "$ETCD_PID"
         say 1 "apply 100 one$round"
         say 2 "apply 100 two$round"
-        # An answer to what was said later: both are writing by now.
+        # Both hosts answer a later command, so both are writing by now.
         counter 1 reachable >/dev/null && counter 2 reachable >/dev/null || because "no counters" ||
             return 1
         kill -CONT "$ETCD_PID"
@@ -79,7 +79,7 @@ eaten_events() {
     counts 3 lost_events || because "not counted" || return 1
     host_end 3
 }
-it "a host that hears no events reads by itself, and counts what it did not hear" eaten_events
+it "a host that hears no events reads by itself, and counts the lost events" eaten_events
 
 hanging() {
     local before=$GENERATION
@@ -92,7 +92,7 @@ hanging() {
     until_true 20 reachable 1 && until_true 20 reachable 2 || because "they do not come back" ||
         return 1
     GENERATION=$(active 1)
-    # What was sent before it hung may have come into force.
+    # A write sent before etcd hung may have come into force.
     until_true 20 settled
 }
 settled() {
@@ -212,7 +212,7 @@ bad_object() {
     [[ -z $(active 6) ]] || because "host 6 has taken it" || return 1
     host_end 6
 }
-it "an object whose hash is another than its name is counted and not taken" bad_object
+it "an object whose hash differs from its name is counted and not taken" bad_object
 
 pruned() {
     for _ in {1..20}; do
@@ -255,7 +255,7 @@ users() {
     host 8 --password "$TMP/password" -- "$URL"
     all_active "$GENERATION" 8 && apply_on 8 0 && all_active "$GENERATION" 8 || return 1
     counts 8 watches || because "no watch" || return 1
-    # It forgets who has logged in.
+    # A restarted etcd forgets its logins.
     etcd_end KILL && etcd_start && until_true 20 reachable 8 ||
         because "locked out by a restart of etcd: $(counter 8 error)" || return 1
     apply_on 8 0 && all_active "$GENERATION" 8 || return 1
@@ -277,4 +277,4 @@ tls() {
     until_true 30 counts 9 bad_answers || because "any CA will do" || return 1
     ! reachable 9 || because "any CA will do"
 }
-it "TLS: who is not certified by the CA is not spoken to" tls
+it "TLS: a server that the CA has not certified is refused" tls

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
-"""etcd_proxy.py PORT URL: passes everything on to etcd, but of a watch only its first line: all
-events get lost."""
+"""etcd_proxy.py PORT URL: a proxy for etcd that passes only the first line of a watch, so that all
+events are lost."""
 
 import http.client
 import http.server

@@ -84,7 +84,7 @@ hangs() {
     ((r == 0)) || return 1
     counts 2 timeouts || because "not counted"
 }
-it "the etcd that a host speaks to hangs: the same" hangs
+it "the etcd that a host speaks to hangs: the host goes to the next one" hangs
 
 leader_dies() {
     local gone

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# fail2ban itself shuts out who guesses passwords, by the action that dfw brings, and lets him in
-# again: from lines that sshd writes.
+# A real fail2ban reads sshd's log lines, and bans and unbans addresses by dfw's action.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -29,7 +28,7 @@ begin() {
 }
 must "a VM that is reached by SSH, and fail2ban" begin
 
-# guesses PID ADDRESS: to fail2ban an sshd with a number of its own is a client of its own
+# guesses PID ADDRESS: fail2ban treats each sshd PID as a separate client
 guesses() {
     local i time
     time=$(LC_ALL=C date '+%b %d %T')

@@ -107,7 +107,7 @@ given_elsewhere() {
         grep -q "10.77.0.201 is not learned: it belongs to vport vm1" "${HOST_LOG[b]}" ||
         because "vm3 has it: $(tail -n 3 "${HOST_LOG[b]}")"
 }
-it "a VM that learns does not get what a vport of another host was given" given_elsewhere
+it "a learning VM does not get an address that was given to another host's vport" given_elsewhere
 given_later() {
     uses 10.77.0.202 && until_true 30 speaks 10.77.0.202 && give 10.77.0.202 &&
         until_true 30 not speaks 10.77.0.202 || because "$(told b 3)"

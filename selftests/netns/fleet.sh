@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# One host tells of all: top, flow list, drops and the hits of rules, which outlive moves and
+# One host reports for all: top, flow list, drops and the hits of rules, which outlive moves and
 # reboots. Hosts that do not answer are named.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
@@ -25,7 +25,7 @@ ask() {
 }
 must "they ping each other" ask
 
-# said COMMAND..: what dfwctl of host a prints, and what it complains of
+# said COMMAND..: saves the output and the errors of dfwctl on host a
 said() { ctl_on a "$@" >"$TMP/said" 2>&1; }
 says() { grep -Eq -- "$1" "$TMP/said" || because "no $1: $(cat "$TMP/said")"; }
 listed() {
@@ -39,7 +39,7 @@ dropped_there() {
     said drops && grep -Eq '^b .* vm2 +in +tcp .*81 +default' "$TMP/said"
 }
 blocked() { until_true 30 dropped_there || because "$(cat "$TMP/said")"; }
-it "drops has what the other host has blocked" blocked
+it "drops lists the other host's drops" blocked
 
 top() {
     mux_runs 120 "nsenter --net=/run/netns/${HOST_SPACE[a]} $DFWCTL -i ${HOST_INSTANCE[a]} \
@@ -68,7 +68,7 @@ hits() {
     ctl_on a -j rules |
         jq '[.[] | select(.name == "app/ping" and .direction == "in") | .packets] | add'
 }
-# What pings it to know that it has arrived counts, too.
+# The pings that check the VM's arrival count, too.
 hits_from() {
     HITS=$(hits)
     ((HITS >= $1 && HITS <= $1 + ${2:-0}))
@@ -90,7 +90,7 @@ moved() {
     move a b && until_true 30 hits_from "$before" 40 || because "$before, back again $HITS"
 }
 it "a rule's hits are those of all hosts that its VM has been on" moved
-# The kernel of b has forgotten all, as when the machine starts again.
+# Host b loses its kernel state, as in a reboot.
 started_again() {
     local before
     before=$(hits)

@@ -12,13 +12,12 @@ vm_up 2
 vm_up 3
 # The VM answers each SYN, and the answers leave.
 for n in 1 2 3; do ip -n "${VM[n]}" route add default via "$WIRE_IP"; done
-# Nobody asks the flood's frames who they are.
+# The wire discards answers to the flood's sources.
 ip -n "$WIRE" route add blackhole 11.0.0.0/8
 
 arrived() { ctl -j stats vm1 | jq '[.[0].in.passed.packets, .[0].in.dropped.packets] | add'; }
 HOOK=
-# As if the uplink had received them; where the kernel refuses that, sent by the other end of its
-# cable.
+# Inject the frames at the uplink. If the kernel refuses that, send them from its veth peer.
 FROM=("$HOST" up0)
 [[ $("$TOOLS/inject" "$TOOLS/inject.bpf.o" way) == "live frames" ]] || FROM=("$WIRE" w0 --clones)
 flood_begin() {
@@ -46,7 +45,7 @@ begin() {
         listen "${VM[1]}" 7000 && listen "${VM[2]}" 7000 && listen "$WIRE" 7000 &&
         talk in "$WIRE" "${VM_IP[1]}" 7000 && talk out "${VM[1]}" "$WIRE_IP" 7000 &&
         talk vms "${VM[3]}" "${VM_IP[1]}" 7000 && talk other "$WIRE" "${VM_IP[2]}" 7000 || return 1
-    # One that says nothing for as long as the flood lasts.
+    # This connection stays silent during the whole flood.
     background idle in_wire /usr/bin/python3 -c "
 import os, socket, time
 s = socket.create_connection(('${VM_IP[1]}', 7000)); s.sendall(b'before')
@@ -74,7 +73,7 @@ bounded() {
         because "half_open was $HALF_OPEN, is $(map_of half_open ", .bytes_memlock")" || return 1
     [[ $(map_of flows "") == "$FLOWS" ]] || because "flows was $FLOWS, is $(map_of flows "")" ||
         return 1
-    # What is confirmed are the connections of this test, whatever the flood sends.
+    # Only this test's own connections may be confirmed.
     (($(ctl -j vport show vm1 | jq .flows) <= CONFIRMED + 20)) ||
         because "$CONFIRMED confirmed flows before, $(ctl -j vport show vm1 | jq .flows) now"
 }
@@ -93,7 +92,7 @@ lasted() {
 holds() {
     must "$1: a flood of SYNs begins" flood_begin 120
     it "$1: its established connections go on: in, out, and between VMs" established
-    it "$1: other vports feel nothing: connections go on, new ones open" others
+    it "$1: other vports are unaffected: connections go on, new ones open" others
     it "$1: new connections of the flooded VM open" new_out
     it "$1: new connections to the flooded port open, within TCP's own retransmissions" new_in
     it "$1: memory is bounded: the tables keep their size, no flow of the flood is confirmed" \
@@ -102,13 +101,12 @@ holds() {
     it "$1: after 10 seconds and more of it they still run" lasted "$1"
 }
 holds "the VM answers each"
-# Faster than the stack of a VM: its card loses the flood, behind the firewall.
+# The flood is faster than a VM's stack, so the VM's card discards it, behind the firewall.
 in_vm 1 tc qdisc add dev eth0 clsact
 in_vm 1 tc filter add dev eth0 ingress bpf direct-action object-file "$TOOLS/inject.bpf.o" program \
     swallow
 holds "the VM answers none"
-# At the driver of the uplink, as fast as it can: there a flood's senders are asked whether they
-# exist.
+# Flood the uplink's driver at full speed. XDP challenges the senders there.
 HOOK=--hook
 in_vm 1 ethtool -K eth0 gro on
 in_wire ethtool -K w0 tx off >/dev/null

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# Groups by name: a VM reaches what a real resolver tells it of the names that its policy asks for,
-# at once and alone, also on another host and under another policy.
+# Tests groups by name with a real resolver. A VM reaches the addresses that it has resolved for the
+# policy's names, at once, also on another host and under another policy. Other VMs do not.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -36,7 +36,7 @@ begin() {
 }
 must "a vport that may ask for names, and reach those of a group" begin
 
-# What the VM's own resolver asks: glibc reads this file.
+# glibc in the VM finds its name server in this folder.
 mkdir -p "/etc/netns/${VM[1]}" && MADE=/etc/netns/${VM[1]}
 trap 'status=$?; rm -rf "$MADE"; (exit "$status"); cleanup' EXIT
 resolver() { printf 'nameserver %s\noptions timeout:5 %s\n' "$1" "${2:-}" >"$MADE/resolv.conf"; }
@@ -74,7 +74,7 @@ others() {
     ! ip netns exec "${VM[2]}" curl -sS -m 1 -o /dev/null http://10.77.0.201:8000/ 2>/dev/null ||
         because "vm2 reaches what vm1 has asked for"
 }
-it "what one VM is told opens nothing to another" others
+it "one VM's answers open nothing for another" others
 
 # 40 addresses, each of which is this machine: more than an answer by UDP has room for.
 MANY=()

@@ -71,7 +71,7 @@ on_link() {
         speaks 2 fd77::a2 "$WIRE_IP6" && speaks 1 fd77::a1 "$WIRE_IP6" || return 1
     has6 2 fd77::a1 && mute 2 fd77::a1 "$WIRE_IP6" && speaks 1 fd77::a1 "$WIRE_IP6"
 }
-it "of a prefix that two have, each address is the port's whose VM uses it" on_link
+it "in a prefix that two vports have, each address belongs to the VM that uses it" on_link
 
 # ---- Shared --------------------------------------------------------------------------------------
 

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Groups whose members come and go at run time: what is enforced at once, what no packet may see,
-# what stays.
+# Tests groups whose members change at run time. Changes must be immediate, atomic and persistent.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -45,7 +44,7 @@ pings_from() {
 no_ping_from() {
     ! in_wire ping -n -q -c 1 -W 1 -I "$1" "${VM_IP[1]}" >/dev/null 2>&1 || because "$1 can ping"
 }
-# What the wire says to VM 1 comes from ADDRESS from now on.
+# The wire uses ADDRESS as its source towards VM 1 from now on.
 speak_from() { ip -n "$WIRE" route replace "${VM_IP[1]}/32" dev w0 src "$1"; }
 group() { ctl group "$@" >"$TMP/out" 2>&1 || because "group $*: $(cat "$TMP/out")"; }
 # quietly COMMAND...: without anything being staged
@@ -60,7 +59,7 @@ quietly() {
 # ---- at once -------------------------------------------------------------------------------------
 
 outside() { no_ping_from 10.77.0.201; }
-it "who is in no group does not get in" outside
+it "an address in no group does not get in" outside
 joins() { quietly group add guests 10.77.0.201 && pings_from 10.77.0.201 && (($(in_place) > 0)); }
 it "an added address gets in at once, without a rule set being made" joins
 talking() {
@@ -77,13 +76,13 @@ wide() {
     quietly group add guests 10.77.0.202/31 && pings_from 10.77.0.202 && pings_from 10.77.0.203 &&
         no_ping_from 10.77.0.204
 }
-it "a prefix brings in what lies in it, and nothing more" wide
+it "a prefix brings in its addresses, and nothing more" wide
 nested() {
     group add guests 10.77.0.200/29 && pings_from 10.77.0.204 && group del guests 10.77.0.202/31 &&
         pings_from 10.77.0.202 && group del guests 10.77.0.200/29 && no_ping_from 10.77.0.204 &&
         no_ping_from 10.77.0.202 && pings_from 10.77.0.201 && talks guest2
 }
-it "prefixes in each other: each counts for itself" nested
+it "nested prefixes each count separately" nested
 both_ends() {
     local before
     before=$(staged)
@@ -129,7 +128,7 @@ it "a vport that comes and goes, with rules that others have, too" third
 
 # ---- no mixture ----------------------------------------------------------------------------------
 
-# A stream of each kind while other addresses of the same group change: 1,000 a second, by chance.
+# A stream of each kind while other addresses of the same group change: 1,000 a second, at random.
 undisturbed() {
     local lost opened=0 churn
     speak_from "$WIRE_IP" && talk other "$WIRE" "${VM_IP[1]}" 7002 && talks other || return 1
@@ -161,7 +160,7 @@ leak_free() {
         return 1
     no_leak
 }
-it "...and nothing of those who are not gets in" leak_free
+it "...and no packet of a non-member gets in" leak_free
 elements() {
     local id
     id=$(for fd in /proc/"$DFWD_PID"/fdinfo/*; do
@@ -186,13 +185,13 @@ many() {
     (($(status changes_no_room) == before + 1)) ||
         because "changes_no_room is $(status changes_no_room), not $((before + 1))"
 }
-it "10,001 addresses of a file; what does not fit the tables is staged, and counted" many
+it "10,001 addresses of a file; a change that does not fit the tables is staged, and counted" many
 more() {
     quietly group add guests 10.67.0.1 10.67.0.2 &&
         [[ $(ctl -j group show guests | jq length) == 10005 ]] ||
         because "${FAIL_REASON:-$(ctl -j group show guests | jq length) members}"
 }
-it "...behind that there is room again" more
+it "...after that there is room again" more
 
 # ---- what stays ----------------------------------------------------------------------------------
 
@@ -202,7 +201,7 @@ shown() {
         "guests 0 10005, nets 1 0, all 2 0, web 1 0" ]] ||
         because "$(ctl -j group list)"
 }
-it "group list counts what the policy names and what was added" shown
+it "group list counts the policy's members and the added ones" shown
 survives() {
     policy "group new { 10.98.0.0/16 }" && pings_from 10.77.0.201 && talks guest2 &&
         [[ $(ctl -j group show guests | jq length) == 10005 ]]
@@ -228,29 +227,30 @@ short() {
             jq length) members"
 }
 is_short() { (($(wc -l <"$STATE/groups.journal") < 100)); }
-it "a journal of which most is over is written anew" short
+it "a mostly obsolete journal is rewritten" short
 gone() {
     apply <<<"group nets { 10.99.0.0/16 }
 web: allow in from nets" && policy "" && [[ $(ctl -j group show guests | jq length) == 0 ]] &&
         no_ping_from 10.77.0.201
 }
-it "who was in a group that is gone is not in one that comes with its name" gone
+it "members of a removed group are not in a new group of the same name" gone
 
 # ---- errors --------------------------------------------------------------------------------------
 
 it "an unknown group is wrong input" unchanged refuses 2 "no group.*nosuch" ctl group add nosuch \
     10.1.1.1
 it "...in show, too" refuses 2 "no group.*nosuch" ctl group show nosuch
-it "so is what is no address" unchanged refuses 2 "10.1.1.300" ctl group add guests 10.1.1.1 \
+it "so is an invalid address" unchanged refuses 2 "10.1.1.300" ctl group add guests 10.1.1.1 \
     10.1.1.300
 it "...in a file, by its line" unchanged refuses 2 ":2: '10.1.1.0/33'" ctl group add guests \
     --file <(printf '10.1.1.1\n10.1.1.0/33\n')
-it "...and bits behind the length" unchanged refuses 2 "behind its prefix length" ctl group add \
+it "...and bits beyond the length" unchanged refuses 2 "behind its prefix length" ctl group add \
     guests 10.1.1.1/24
 it "no address at all" unchanged refuses 2 "no address is given" ctl group add guests
-it "who is not in cannot be taken out, and nobody else is" unchanged refuses 2 \
+it "removing a non-member fails, and removes no other member" unchanged refuses 2 \
     "no member 10.9.9.9" ctl group del nets 10.9.9.9
-it "what the policy names cannot be taken out" unchanged refuses 2 "no member 10.99.0.0/16" ctl \
+it "a member that the policy names cannot be removed" \
+    unchanged refuses 2 "no member 10.99.0.0/16" ctl \
     group del nets 10.99.0.0/16
 twice() {
     group add guests 10.5.5.5 10.5.5.5 &&
@@ -260,4 +260,4 @@ twice() {
         [[ $(cat "$TMP/out") == *"0 members added, 1 at run time now"* ]] ||
         because "$(cat "$TMP/out")"
 }
-it "what is in already is no error" twice
+it "adding an existing member is not an error" twice

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# SpoofGuard, VLAN tags, and what else a VM may not send.
+# Tests SpoofGuard, VLAN tags, and other limits on a VM's frames.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -71,7 +71,7 @@ second_mac() {
 }
 it "...but with a second --mac it is the vport's own, too" second_mac
 ip -n "${VM[2]}" link set eth0 address "${VM_MAC[2]}"
-# vlans LIST: what vport show tells, without spaces
+# vlans LIST: vport show has these VLANs; LIST has no spaces
 vlans() {
     [[ $(ctl -j vport show vm1 | jq -c .vlans) == "$1" ]] ||
         because "vlans: $(ctl -j vport show vm1 | jq -c .vlans), not $1"
@@ -116,7 +116,7 @@ tagged() {
 }
 it "tagged frames from and to an access port do not pass, counted as vlan" tagged
 access() {
-    # The VM is on an access port of VLAN 100: what the VM sends untagged leaves tagged.
+    # The VM is on an access port of VLAN 100, so its untagged frames leave tagged.
     ip -n "${VM[1]}" link del eth0.100
     ip -n "$HOST" link set br0 type bridge vlan_filtering 1
     bridge -n "$HOST" vlan add dev tap1 vid 100 pvid untagged

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# contrib/qemu/dfw-migrate, which drives the migration of two real QEMUs. dfwctl is played by a
-# script that writes down how it was called, and what the source's QEMU was doing then.
+# Tests contrib/qemu/dfw-migrate with two real QEMUs. A script stands in for dfwctl, and records
+# each call with the state of the source's QEMU.
 # shellcheck disable=SC2015,SC2317
 
 # shellcheck source=selftests/lib.sh
@@ -59,7 +59,7 @@ qemus() {
     rm -f "$TMP"/*.qmp "$TMP"/*.qmp2
     qemu source && qemu destination -incoming defer -S && until_true 30 is source running
 }
-# What the source does at each step shows in the list of calls.
+# Prints the source's state, for the list of calls.
 cat >"$TMP/state" <<END
 #!/bin/bash
 printf '%s\n' '{"execute":"qmp_capabilities"}' '{"execute":"query-status"}' |
@@ -96,9 +96,9 @@ keeps() {
     until_true 30 is source running || because "the source is $(status_of source)" || return 1
     calls "$expected"
 }
-it "QEMU: what cannot be prepared does not migrate" keeps prepare \
+it "QEMU: a guest that cannot be prepared does not migrate" keeps prepare \
     "migrate prepare web-1 --to h2 running|"
-it "QEMU: what cannot be handed over stays, and runs on" keeps start \
+it "QEMU: a guest that cannot be handed over stays, and runs on" keeps start \
     "migrate prepare web-1 --to h2 running|$(
 )migrate prepare web-1b --to h2 running|migrate start web-1 finish-migrate|$(
 )migrate rollback web-1 running|migrate rollback web-1b running|"
@@ -124,4 +124,5 @@ not_activated() {
     is source postmigrate || because "the source is $(status_of source)" || return 1
     ! is destination running || because "the guest runs"
 }
-it "QEMU: a guest that has gone is not taken back; that its vports deny is told" not_activated
+it "QEMU: a guest that has gone is not taken back; the script warns that its vports deny" \
+    not_activated

@@ -1,17 +1,17 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
-"""Random packets for selftests/netns/import.sh, the same from the same seed.
+"""Random packets for selftests/netns/import.sh. The same seed gives the same packets.
 
 import.py send RULES SEED N DEVICE MAC ADDRESS4 ADDRESS6   frames to a machine, onto its wire
 import.py local RULES SEED N ADDRESS4 ADDRESS6             packets that the machine itself sends
 import.py answer RULES SEED N ADDRESS4 ADDRESS6            its answers to those on stdin
-import.py list RULES SEED N ADDRESS4 ADDRESS6              what `send` sends, a line each
-import.py list-local ...                                   what `local` sends
+import.py list RULES SEED N ADDRESS4 ADDRESS6              the packets of `send`, a line each
+import.py list-local ...                                   the packets of `local`
 import.py judge RULES SEED N FORMAT FILE ADDRESS4 ADDRESS6 which of `send` import_twin.py lets in
 import.py judge-local ...                                  which of `local` it lets out
 
-Addresses and ports are those of the file RULES, and what lies beside them. A packet's number is in
-its identification field (IPv4) or its flow label (IPv6).
+Addresses and ports are those of the file RULES, and their neighbours. A packet's number is in its
+identification field (IPv4) or its flow label (IPv6).
 """
 import ipaddress
 import random
@@ -53,7 +53,7 @@ def checksum(data):
 
 
 def transport(chance, ports, pseudo, v6):
-    """Returns protocol, bytes and words for people."""
+    """Returns protocol, bytes and a description."""
     kind = chance.choice(["tcp", "tcp", "tcp", "udp", "udp", "icmp", "gre"])
     source = chance.choice([*(chance.randrange(1024, 65536) for _ in "ab"), chance.choice(ports)])
     destination = chance.choice(ports)
@@ -143,7 +143,7 @@ def send_local(found):
                 six.sendto(data, (socket.inet_ntop(family, data[24:40]), 0))
             else:
                 four.sendto(data, (socket.inet_ntop(family, data[16:20]), 0))
-        except PermissionError:  # the firewall says so
+        except PermissionError:  # the local firewall has dropped it
             pass
 
 

@@ -8,7 +8,7 @@ PACKETS=400 # of each kind
 SEED=${DFW_SEED:-1}
 OWN=("${VM_IP[1]}" "${VM_IP6[1]}")
 
-# packets SPACE WHAT argument..: import.py with these packets
+# packets SPACE COMMAND argument..: import.py with these packets
 packets() {
     ip netns exec "$1" /usr/bin/python3 "$HERE/netns/import.py" "$2" "$RULES" "$SEED" "$PACKETS" \
         "${@:3}" "${OWN[@]}"
@@ -42,7 +42,7 @@ send_from_it() {
     for space in "$WIRE" "$WIRE2"; do forget "$space"; done
     for space in "$ORIGINAL" "${VM[1]}"; do packets "$space" "local" || return 1; done
 }
-# What came in with both is answered by both.
+# Both machines answer the packets that both firewalls let in.
 answers() {
     for space in "$WIRE" "$WIRE2"; do forget "$space"; done
     comm -12 <(seen "$ORIGINAL") <(seen "${VM[1]}") >"$TMP/came"
@@ -91,9 +91,9 @@ table inet filter {
 EOF
 nft_text() { in_original nft -f "$RULES" && import nft --vport '*' "$RULES"; }
 it "a policy is made of an nftables ruleset" nft_text
-it "what nftables lets in, and nothing else, comes in" to_it
-it "and is answered" answers
-it "the same holds for what the machine sends" from_it
+it "dfw lets in exactly the same packets as nftables" to_it
+it "and their answers pass" answers
+it "the same holds for outbound packets" from_it
 nft_json() {
     in_original nft -j list ruleset >"$TMP/all.json"
     jq '.nftables |= map(select(([.[]] | .[0].table? // .[0].name?) != "seen"))' "$TMP/all.json" \
@@ -161,9 +161,9 @@ iptables_rules() {
         in_original iptables-save >"$TMP/saved.v4" && in_original ip6tables-save >"$TMP/saved.v6" &&
         import iptables --vport '*' "$TMP/sets" "$TMP/saved.v4" "$TMP/saved.v6"
 }
-it "a policy is made of what iptables-save, ip6tables-save and ipset say" iptables_rules
-it "what iptables lets in, and nothing else, comes in" to_it
-it "the same holds for what the machine sends" from_it
+it "a policy is made of the output of iptables-save, ip6tables-save and ipset" iptables_rules
+it "dfw lets in exactly the same packets as iptables" to_it
+it "the same holds for outbound packets" from_it
 
 # ---- ufw -----------------------------------------------------------------------------------------
 
@@ -182,11 +182,11 @@ ufw_rules() {
         ufw_imported
 }
 it "a policy is made of the folder of ufw" ufw_rules
-it "what ufw lets in, and nothing else, comes in" to_it
-it "the same holds for what the machine sends" from_it
+it "dfw lets in exactly the same packets as ufw" to_it
+it "the same holds for outbound packets" from_it
 
 # ---- Proxmox VE and OpenStack --------------------------------------------------------------------
-# They do not run here: import_twin.py says what they let pass.
+# These firewalls do not run here. import_twin.py gives their verdicts.
 
 judged() { # FORMAT FILE SPACE judge|judge-local
     packets "$3" "$4" "$1" "$2" | sort >"$TMP/judged"
@@ -244,8 +244,8 @@ proxmox() {
     import proxmox "$TMP/pve"
 }
 it "a policy is made of the files of Proxmox VE" proxmox
-it "what they let in, and nothing else, comes in" judged_in proxmox "$TMP/pve"
-it "the same holds for what the machine sends" judged_out proxmox "$TMP/pve"
+it "dfw lets in exactly the same packets as Proxmox VE" judged_in proxmox "$TMP/pve"
+it "the same holds for outbound packets" judged_out proxmox "$TMP/pve"
 
 # sg GROUP DIRECTION FAMILY PROTOCOL RANGE PORTS REMOTE-GROUP: as the client of OpenStack lists it
 sg() {
@@ -270,8 +270,8 @@ openstack() {
         ctl vport add vm2 --mac "${VM_MAC[2]}" --ip 10.6.0.9 --tag sg-web=yes >/dev/null
 }
 it "a policy is made of OpenStack's security groups" openstack
-it "what they let in, and nothing else, comes in" judged_in openstack "$TMP/groups.json"
-it "the same holds for what the machine sends" judged_out openstack "$TMP/groups.json"
+it "dfw lets in exactly the same packets as OpenStack" judged_in openstack "$TMP/groups.json"
+it "the same holds for outbound packets" judged_out openstack "$TMP/groups.json"
 
 # ---- other kinds of firewalls --------------------------------------------------------------------
 
@@ -295,7 +295,7 @@ stateless() {
 it "a policy is made of rules that follow no connections" stateless
 it "the same packets come in" to_it
 it "the same answers go out, and no others" answers
-it "the same holds for what the machine sends" from_it
+it "the same holds for outbound packets" from_it
 
 # A router's rules see each packet once, whichever way it goes. Here they stand at both hooks of the
 # machine.
@@ -323,9 +323,9 @@ router() {
     import nft "$RULES"
 }
 it "a policy is made of a router's rules" router
-it "what they let through to a VM, and nothing else, comes in" to_it
-it "and is answered" answers
-it "the same holds for what the VM sends" from_it
+it "dfw lets in exactly the same packets as the router" to_it
+it "and their answers pass" answers
+it "the same holds for outbound packets" from_it
 
 # ---- what no policy can say ----------------------------------------------------------------------
 

@@ -6,8 +6,8 @@
 # shellcheck source=selftests/import_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../import_lib.sh"
 
-# begin_flows PORT N PAUSE [SOURCE]: prints how long it took, in ms. It makes up for no pause that
-# was too long.
+# begin_flows PORT N PAUSE [SOURCE]: prints how long it took, in ms. It does not catch up after an
+# overlong pause.
 FLOWS='
 import socket, sys, time
 to, port, source = sys.argv[1], int(sys.argv[2]), sys.argv[5]
@@ -30,8 +30,8 @@ through() {
         "${6:-$WIRE_IP}")
     echo "$(came "$1") $ms"
 }
-# limited PORT: 20 a second, 10 at once. Below that all come. Of 200 within a second about so
-# many as the limit lets through meanwhile: at least half of them, and at most twice as many.
+# limited PORT: the limit is 20 a second, with a burst of 10. Below it all flows pass. When 200
+# start within a second, between half and twice the limit's number must pass.
 limited() {
     local side space wire nr ms right
     for side in "$ORIGINAL $WIRE2" "${VM[1]} $WIRE"; do
@@ -84,7 +84,7 @@ limits_of_iptables() {
 }
 it "a policy is made of limits of iptables" limits_of_iptables
 it "-m limit: as many flows begin" limited 7001
-# One source has used up its own.
+# One source has used up its limit, which must not affect another.
 by_source() {
     local side space wire nr
     limited 7002 || return 1
@@ -133,7 +133,7 @@ EOF
 it "a policy is made of limits of nftables" limits_of_nft
 it "limit rate: as many flows begin" limited 7004
 it "limit rate over: as many flows begin" limited 7005
-# It counts six within thirty seconds, which no rate does: fewer begin then.
+# ufw counts six in thirty seconds. No rate expresses that, so dfw lets fewer flows begin.
 limits_of_ufw() {
     echo "limit 7006/udp" >"$RULES"
     in_original nft delete table inet filter && ufw_imported

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
-"""What the firewalls of Proxmox VE and OpenStack let pass, as their manuals say: slow, obvious, for
-few rules. selftests/netns/import.sh holds imported policies against it.
+"""A slow, obvious twin of the firewalls of Proxmox VE and OpenStack, written from their manuals.
+selftests/netns/import.sh compares imported policies with it.
 
 proxmox(FOLDER, local) and openstack(FILE, local) return a function that judges a Packet: to VM 100,
 or to a port in the security group db; with `local` from them.

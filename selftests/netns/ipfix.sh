@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Collectors of others store what passed, and what was denied: as a capture in the VM has it.
+# Third-party collectors store passed and denied flows. They must agree with a capture in the VM.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -11,7 +11,7 @@ done
 host_up
 vm_up 1
 
-# Flows that live on are told each second here.
+# Flows that live on are reported each second here.
 up() {
     printf '[daemon]\nflow-interval = 1\n' >"$TMP/dfwd.conf"
     dfwd_start -c "$TMP/dfwd.conf" && vport_add 1 && apply_open 80 7000
@@ -22,7 +22,7 @@ in_space() { exec ip netns exec "$HOST" "$@"; }
 exporter() {
     background "$1" exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" -i "$ID" ipfix "$2"
 }
-# heard NAME: dfwd tells somebody, and the collector has the templates
+# listening PORT: a collector listens on this UDP port
 listening() { [[ $(in_host ss -Hlun "sport = :$1") ]]; }
 nfcapd_up() {
     mkdir "$TMP/nfcapd.d"
@@ -47,14 +47,14 @@ EOC
     until_true 30 listening 4740 || because "$(tail -n 5 "$TMP/pmacct")"
 }
 must "nfcapd listens" nfcapd_up
-# Over TCP what comes is a file for libfixbuf's tools.
+# The TCP stream is saved as a file for libfixbuf's tools.
 file_up() {
     background file in_space nc -dl 127.0.0.1 4741
     until_true 30 in_host ss -Hltn "sport = :4741" || because "no nc"
 }
 must "a file listens" file_up
 must "nfacctd listens" pmacct_up
-# Both ends of a subscription know of it when a denied packet has come through.
+# A subscription is complete once the record of a denied packet has arrived.
 begins() {
     exporter to-nfcapd 127.0.0.1:4739
     exporter to-pmacct 127.0.0.1:4740
@@ -90,7 +90,7 @@ traffic() {
 no_connection() { [[ -z $(in_wire ss -Htn; in_vm 1 ss -Htn state connected) ]]; }
 it "connections, pings, and a packet that no rule allows" traffic
 
-# The end of a flow is its last packet, not when that was found out.
+# A flow ends with its last packet, not when its end is noticed.
 rests() { ctl -j flow list | jq -e 'all(.[]; .idle_ms > 4000)' >/dev/null; }
 ended() {
     until_true 30 rests || because "flows go on" || return 1
@@ -103,7 +103,7 @@ ended() {
 no_flows() { (($(flows) == 0)); }
 it "all flows end" ended
 
-# What the collector has of flows that passed: protocol, ends, packets, bytes.
+# Prints the collector's passed flows: protocol, ends, packets, bytes.
 pmacct_sums() {
     jq -rs 'map(select(.port_dst != 81 and .port_dst != 9) |
             .key = [.ip_proto, .ip_src, .port_src, .ip_dst, .port_dst]) | group_by(.key)[] |
@@ -112,7 +112,7 @@ pmacct_sums() {
 }
 pmacct_same() { diff "$TMP/passed" <(pmacct_sums) >"$TMP/diff"; }
 stored_by_pmacct() { until_true 60 pmacct_same || because "$(cat "$TMP/diff")"; }
-it "pmacct has stored what the VM has seen, to the byte" stored_by_pmacct
+it "pmacct's sums match the VM's capture, to the byte" stored_by_pmacct
 
 nfdump_sums() {
     nfdump -q -N -6 -R "$TMP/nfcapd.d" -o 'fmt:%pr %sa %sp %da %dp %pkt %byt' \
@@ -123,7 +123,7 @@ nfdump_sums() {
 }
 nfdump_same() { diff "$TMP/passed" <(nfdump_sums) >"$TMP/diff"; }
 stored_by_nfdump() {
-    # It writes when it ends.
+    # nfcapd writes its file when it exits.
     kill "$NFCAPD" && until_true 30 not kill -0 "$NFCAPD"
     nfdump_same || because "$(cat "$TMP/diff")"
 }
@@ -146,7 +146,7 @@ EOP
 }
 it "...and the times of the first and the last packet" times
 
-# Of each record: port, rule, reason, vport.
+# Prints port, rule, reason and vport of each record.
 names() {
     ipfixDump -d --in="$TMP/file" | sed 's/(len: [0-9]*) //' |
         awk -F ' : ' '/destinationTransportPort/ { port = $2 }
@@ -158,9 +158,9 @@ named() {
     grep -qx "7000|test/tcp-7000|passed|vm1" "$TMP/names" &&
         grep -qx "81|default in|default|vm1" "$TMP/names" || because "$(sort -u "$TMP/names")"
 }
-it "libfixbuf reads rule, reason and vport, also of what was denied" named
+it "libfixbuf reads rule, reason and vport, also for denied packets" named
 
-# Nobody takes what is sent there any more. That is nobody's trouble but the exporter's.
+# The collectors stop reading. That may affect only the exporter.
 alone() {
     closed "$WIRE" "${VM_IP[1]}" 82
     kill -STOP "$PMACCT"

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The kernels on which the datapath is most likely to be refused: the oldest, the one whose
-# verifier counts highest, and the newest. What this machine's own says is told by the unit test
-# bpf_verifier_stats; `make kernels` asks them all, about each compiler.
+# The kernels on which the datapath is most likely to be refused: the oldest, the one whose verifier
+# counts highest, and the newest. The unit test bpf_verifier_stats covers the running kernel. `make
+# kernels` tests all kernels with each compiler.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 [[ -x $BUILD/selftests/verifier && -x $BUILD/selftests/unit/bpf_prog_run ]] ||

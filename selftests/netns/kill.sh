@@ -39,14 +39,14 @@ read_only() {
     done
     (($(flows --vport vm1) >= 3)) || because "flow list shows $(flows --vport vm1) flows"
 }
-it "kill -9 of dfwd: what only reads works from the pinned maps" read_only
+it "kill -9 of dfwd: reading commands work from the pinned maps" read_only
 no_writing() {
     refuses 3 "dfwd|running|reach" ctl flow kill &&
         refuses 3 "dfwd|running|reach" ctl policy rollback &&
         refuses 3 "dfwd|running|reach" ctl vport del vm1 &&
         refuses 3 "dfwd|running|reach" ctl policy apply "$TMP/policy.dfw"
 }
-it "kill -9 of dfwd: what writes says that dfwd is not reachable (exit 3)" no_writing
+it "kill -9 of dfwd: writing commands say that dfwd is not reachable (exit 3)" no_writing
 again() { dfwd_start && go_on && decided; }
 it "started again after kill -9: the same connections run, new ones are decided" again
 names() { ctl -j vport list | jq -r '[.[].name] | join(" ")'; }

@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# What a VM has learnt of its peers moves with it: the addresses of names that it has asked DNS for,
-# the port that its FTP server has named and nobody has connected to yet, and the one where a call
-# by SIP is to be heard. So does a file that is on its way. The servers have ports of their own.
+# A VM's expectations move with it: the addresses that it has resolved by DNS, an unused data port
+# that its FTP server has named, and the stream port of a SIP call. A running file transfer moves,
+# too. The servers use non-standard ports.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 # shellcheck source=selftests/sip_lib.sh
@@ -77,7 +77,7 @@ asks() {
 it "it learns an address, and an FTP server names it a port" asks
 
 rings() { ! stream "$WIRE_IP" 2>/dev/null && calls "$WIRE_IP" 5080 "${VM_IP[1]}"; }
-it "it calls somebody, who names a port for the stream" rings
+it "it makes a call, and the callee names a port for the stream" rings
 
 active_on_b() { [[ $(ctl_on b -j vport list | jq -r '.[] | "\(.host) \(.held)"') == "b false" ]]; }
 moves() {
@@ -87,7 +87,7 @@ moves() {
         until_true 60 active_on_b || because "$(cat "$TMP/out")"
 }
 it "it moves to the other host" moves
-# Nobody answers it any more.
+# The name server is stopped, so the VM cannot ask again.
 still_known() { kill "$DNS" && gets 20 10.77.0.201; }
 it "...where the address still has its name, without a question" still_known
 still_expected() {

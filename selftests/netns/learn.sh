@@ -8,13 +8,13 @@ host_up
 vm_up 1
 vm_up 2
 vm_up 3
-# VM 1 shows an address only when a test has it do so: without it, its link-local one would ask for
+# VM 1 must show an address only when a test wants it. With a link-local address it would solicit
 # routers at any time.
 ip -n "${VM[1]}" addr flush dev eth0 scope link
 
 # addresses VPORT FIELD: in one line, sorted
 addresses() { ctl -j vport show "$1" | jq -r ".$2 | sort | join(\" \")"; }
-# are VPORT FIELD "a b": what vport show tells
+# are VPORT FIELD "a b": vport show has exactly these values
 are() {
     [[ $(addresses "$1" "$2") == "$3" ]] ||
         because "$1 has $2 \"$(addresses "$1" "$2")\", not \"$3\": $(tail -n 3 "$LOG")"
@@ -24,8 +24,8 @@ has() {
         because "$1 has $2 \"$(addresses "$1" "$2")\", not $3"
 }
 lacks() { [[ " $(addresses "$1" "$2") " != *" $3 "* ]] || because "$1 has $2 $3"; }
-# own_address N ADDRESS: of VM n, besides its first; the VM asks for its neighbours anew, as one
-# does that has booted
+# own_address N ADDRESS: adds an address to VM N. The VM then resolves its neighbours again, as
+# after a boot.
 own_address() {
     ip -n "${VM[$1]}" addr add "$2/24" dev eth0
     ip -n "${VM[$1]}" neigh flush dev eth0
@@ -76,8 +76,7 @@ begin() {
     until_true 30 watches || because "watch hears nothing" || return 1
     speaks 1 "${VM_IP[1]}" "$WIRE_IP"
 }
-# It tells of a vport that is set, once it listens.
-# What changes nothing tells nothing.
+# Once watch listens, it reports a changed vport. Only a real change causes an event.
 watches() {
     ctl vport set vm2 --tag app=no >/dev/null && ctl vport set vm2 --tag app=yes >/dev/null &&
         sleep 0.2 && test -s "$TMP/watch"
@@ -141,7 +140,7 @@ taken() {
 it "an address of another vport is not learned, the event names its owner, and the owner keeps it" \
     taken
 also_learned() {
-    # What one has learned another cannot learn.
+    # A vport cannot learn an address that another has learned.
     ctl vport set vm2 --profile learns >/dev/null && own_address 2 10.77.0.101
     in_vm 2 ping -n -q -c 2 -i 0.3 -W 1 -I 10.77.0.101 "$WIRE_IP" >/dev/null 2>&1
     lose_address 2 10.77.0.101
@@ -174,7 +173,7 @@ set_ip() {
         ctl vport set vm1 --ip "${VM_IP[1]}" >/dev/null &&
         are vm1 learned_ips "$learned" && lacks vm1 ips 10.77.0.150
 }
-it "vport set --ip replaces what was given, not what was learned" set_ip
+it "vport set --ip replaces given addresses, not learned ones" set_ip
 listed_in_table() {
     ctl vport show vm1 | grep -E "^learned" | grep -q 10.77.0.101 || because "$(ctl vport show vm1)"
 }
@@ -186,7 +185,7 @@ restart() {
         are vm1 learned_ips "$learned" &&
         speaks 1 10.77.0.101 "$WIRE_IP" && pings "$WIRE" 10.77.0.101
 }
-it "what was learned outlives a kill -9 of dfwd and its restart" restart
+it "learned addresses outlive a kill -9 of dfwd and its restart" restart
 claimed() {
     add vm3 --dev tap3 --mac "${VM_MAC[3]}" --ip "${VM_IP[3]}" --ip 10.77.0.111 --tag app=yes &&
         lacks vm1 learned_ips 10.77.0.111 && has vm3 ips 10.77.0.111 &&
@@ -206,7 +205,7 @@ it "a deleted vport has learned nothing" deleted
 
 # ---- DAD and DHCP --------------------------------------------------------------------------------
 
-# asks N ADDRESS: what VM n hears when it asks from nobody whether the address is free
+# asks N ADDRESS: VM N probes whether the address is free; prints the answers
 asks() { in_vm "$1" "$HERE/netns/neighbour.py" probe eth0 "$2"; }
 probe() {
     local said address
@@ -224,14 +223,14 @@ probe() {
     done
     pings "${VM[2]}" 10.77.0.90 && pings "${VM[2]}" fd77::90 && pings "$WIRE" "${VM_IP[2]}"
 }
-it "a VM that asks whether an address is free hears who has it, and has claimed nothing" probe
+it "a VM that asks whether an address is free hears from its owner, and has claimed nothing" probe
 of_the_other() {
     local said
     said=$(asks 2 "${VM_IP[3]}")
     [[ $said == "${VM_MAC[3]}" ]] && lacks vm2 learned_ips "${VM_IP[3]}" &&
         pings "${VM[2]}" "${VM_IP[3]}" || because "${FAIL_REASON:-$said}"
 }
-it "...likewise of another vport's address" of_the_other
+it "...likewise for another vport's address" of_the_other
 dad() {
     in_vm 2 sysctl -qw net.ipv6.conf.eth0.accept_dad=1 &&
         ip -n "${VM[2]}" addr add fd77::222/64 dev eth0 || return 1
@@ -240,7 +239,7 @@ dad() {
         speaks 2 fd77::222 "$WIRE_IP6" && until_true 30 has vm2 learned_ips fd77::222
 }
 it "an address is learned when the VM uses it, not while it looks for duplicates" dad
-# An address that two want goes to and fro five times within three minutes, then stays where it is.
+# A contested address changes its owner five times within three minutes, then stays.
 unsteady() {
     local turn
     ctl vport set vm1 --profile learns >/dev/null && ctl vport set vm2 --forget all >/dev/null ||

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Real libvirtd with dfw's hook, on two hosts: a guest runs only when its taps are enforced,
-# whatever libvirt calls them, and a guest that stops, moves or fails to move has its vport where it
-# runs. The guests run their BIOS and nothing else.
+# Real libvirtd with dfw's hook, on two hosts: a guest runs only when its taps are enforced, under
+# any name. A guest that stops, moves or fails to move has its vport where it runs. The guests run
+# their BIOS and nothing else.
 # shellcheck source=selftests/libvirt_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "${BASH_SOURCE[0]}")/../libvirt_lib.sh"
 
@@ -25,7 +25,7 @@ first() {
             jq -c '[.macs[], .ips[], .tags.app]') == '["52:54:00:00:77:01","10.77.0.1","web"]' ]] ||
         because "$(ctl_on a vport list)"
 }
-it "a guest that starts gets a vport, with what its XML says" first
+it "a guest that starts gets a vport, with the settings in its XML" first
 proposed() {
     local dir=$TMP/libvirt-a
     ctl_on a vport del web >/dev/null &&

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Lists of flows, chosen and sorted; and hits of rules, which outlive vports and the machine's next
-# start.
+# Tests filtering and sorting of flows, and that hits of rules outlive vports and reboots.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -21,7 +20,7 @@ EOP
 }
 must "two VMs behind a policy" up
 
-# list JQ OPTIONS...: what `flow list` tells is as the expression says
+# list JQ OPTIONS...: the output of `flow list` satisfies the expression
 list() {
     local expression=$1
     shift
@@ -47,14 +46,14 @@ sorted() {
             --sort bytes &&
         list 'map(.state) | . == sort' --sort state
 }
-it "sorted by what is asked for" sorted
+it "sorted by the requested key" sorted
 shown() {
     [[ $(ctl flow list --sort rate) == VPORT*BIT/S*app/ping* ]] ||
         because "$(ctl flow list --sort rate)"
 }
-it "for people, too" shown
+it "as a table, too" shown
 
-# hits RULE: packets and, of the history, the rule's age
+# hits RULE: the rule's inbound packets
 hits() { ctl -j rules | jq ".[] | select(.name == \"$1\" and .direction == \"in\") | .packets"; }
 vport_gone() {
     local before
@@ -64,7 +63,7 @@ vport_gone() {
 }
 has_hits() { [[ $(hits app/ping) == "$1" ]]; }
 it "hits of a vport that is deleted stay" vport_gone
-# The kernel has forgotten all, as when the machine starts again.
+# The kernel loses all state, as in a reboot.
 started_again() {
     local before
     before=$(hits app/ping)
@@ -77,4 +76,4 @@ unused() {
     until_true 30 unused_is 1s never && ! unused_is 1h never || because "$(ctl rules --unused 1s)"
 }
 unused_is() { ctl -j rules --unused "$1" | jq -e "any(.name == \"app/$2\")" >/dev/null; }
-it "rules that nobody has hit for a while, of those that are there so long" unused
+it "rules without recent hits are listed, if they are old enough" unused

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What was denied goes to a syslog server and to systemd's journal, in lines that readers of logs
-# know.
+# Denied packets are logged to a syslog server and to systemd's journal, in familiar formats.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -10,7 +9,7 @@ vm_up 1
 up() { dfwd_start && vport_add 1 && apply_open 80; }
 must "a VM behind a policy" up
 
-# Both ends of what is told, a datagram a line; lines of the journal's have a | for each line end.
+# Both receivers print one line a datagram. In the journal's, a | replaces each line end.
 receivers() {
     background syslog-lines exec ip netns exec "$HOST" /usr/bin/python3 -uc "
 import socket
@@ -35,7 +34,7 @@ exporter() {
 exporter syslog 127.0.0.1:5514
 exporter journal "$TMP/journal.sock"
 
-# told FILE PATTERN: a packet that is denied is told there so
+# told_in FILE PATTERN: a denied packet causes a matching line in FILE
 told_in() { closed "$WIRE" "${VM_IP[1]}" 81 && grep -Eq -- "$2" "$TMP/$1"; }
 in_syslog() {
     local time="[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:]{8}\.[0-9]{6}Z" words

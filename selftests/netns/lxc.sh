@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Real LXC with dfw's hook: a container runs only when its device is enforced, whatever LXC calls
-# it, and `vport adopt` finds those that run without a vport.
+# Real LXC with dfw's hook: a container runs only when its device is enforced, under any name, and
+# `vport adopt` finds those that run without a vport.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -84,7 +84,7 @@ no_policy() {
     [[ $? == 2 ]] && grep -q "there is no policy yet" "$TMP/out" && opens "$HOST" 10.77.0.1 7001 ||
         because "$(cat "$TMP/out")"
 }
-it "without a policy, vport adopt does not cut off what runs" no_policy
+it "without a policy, vport adopt does not cut off running containers" no_policy
 proposed() {
     apply_open 7000 && adopt || because "$(cat "$TMP/err")" || return 1
     [[ $(cat "$TMP/out") == "${C}1 --mac 02:00:00:00:77:01 --ip 10.77.0.1 --dev veth"* &&

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Prometheus reads what the firewall does, from a process that can do nothing else.
+# Prometheus reads the firewall's metrics from an unprivileged process.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -29,7 +29,7 @@ begins() {
 }
 must "metrics are served" begins
 
-# value DIRECTION REASON: of dfwctl
+# value DIRECTION REASON: as dfwctl reports it
 value() {
     ctl -j stats vm1 |
         jq --arg d "$1" --arg r "$2" \
@@ -45,7 +45,7 @@ counts() {
             "$(value in passed)" &&
         metric "dfw_policy_generation $(generation)"
 }
-it "they are what dfwctl counts" counts
+it "they match dfwctl's counters" counts
 states() {
     metric 'dfw_vport_attached{vport="vm1"} 1' && metric 'dfw_vport_enforced{vport="vm1"} 1' &&
         metric 'dfw_vport_attached{vport="off"} 0' && metric 'dfw_vport_enforced{vport="off"} 0'
@@ -91,9 +91,9 @@ if command -v promtool >/dev/null; then
 else
     skip "promtool has nothing to say about them" "needs promtool (package prometheus)"
 fi
-it "alerts and the dashboard use metrics that there are" known
+it "alerts and the dashboard use only metrics that exist" known
 
-# What Prometheus has stored answers every question of the dashboard and of the alerts.
+# Prometheus must have data for every query of the dashboard and of the alerts.
 PROMETHEUS=127.0.0.1:9490
 prometheus_up() {
     cat >"$TMP/prometheus.yml" <<EOR
@@ -115,7 +115,7 @@ answers() {
     in_host curl -sG --data-urlencode "query=$1" "http://$PROMETHEUS/api/v1/query" >"$TMP/answer" &&
         jq -e '.status == "success" and (.data.result | length > 0)' "$TMP/answer"
 }
-# Drops are there as long as there are new ones.
+# Queries about drops have results only while new drops happen.
 answers_meanwhile() { closed "$WIRE" "${VM_IP[1]}" 81 && answers "$1"; }
 dashboard() {
     local question
@@ -129,7 +129,7 @@ dashboard() {
 }
 if command -v prometheus >/dev/null; then
     must "Prometheus reads them" prometheus_up
-    it "what it stores answers each panel of the dashboard and each alert" dashboard
+    it "its data answers each panel of the dashboard and each alert" dashboard
     kill "$LAST"
 else
     skip "Prometheus reads them" "needs prometheus"
@@ -149,7 +149,7 @@ powerless() {
 }
 it "the process that listens is nobody, and has no capability" powerless
 
-# Whoever connects and says nothing holds up nobody else.
+# A client that connects and stays silent must not block others.
 crowd() {
     background crowd in_host python3 -c "
 import socket, time
@@ -182,4 +182,4 @@ without_dfwd() {
     begins && dfwd_end KILL && metric "dfw_daemon_running 0" &&
         metric 'dfw_vport_enforced{vport="vm1"} 1'
 }
-it "metrics go on while dfwd is away, and tell of it" without_dfwd
+it "metrics go on while dfwd is away, and report that" without_dfwd

@@ -60,7 +60,7 @@ image() {
             -p "$(readlink -f "$(command -v nc)")" ||
         because "no image"
 }
-# Its address comes before its servers, and the last of them is this one.
+# The guest sets its address before it starts its servers. This server starts last.
 serves() { in_space "$WIRE" nc -z -w 1 "${VM_IP[1]}" 7001; }
 boots() {
     image && machine_on a || return 1
@@ -88,7 +88,7 @@ END
 # ---- moving --------------------------------------------------------------------------------------
 
 dfwctl_of() { echo "nsenter --net=/run/netns/${HOST_SPACE[$1]} $DFWCTL -i ${HOST_INSTANCE[$1]}"; }
-# migrate FROM TO [options]: what it says is in $TMP/moved
+# migrate FROM TO [options]: the output goes to $TMP/moved
 migrate() {
     local from=$1 to=$2
     shift 2
@@ -149,15 +149,15 @@ refused_move() {
     machine_end c
     syncd_on c && cluster_whole
 }
-it "what cannot be prepared does not move, and goes on" refused_move
+it "a guest that cannot be prepared does not move, and goes on" refused_move
 
 lost_memory() {
     machine_on c -incoming defer -S || return 1
-    # Nobody may come in where the memory should go.
+    # Block the port that would receive the guest's memory.
     on c nft -f - \
         <<<'table ip gate { chain in { type filter hook input priority 0; tcp dport 4444 drop; }; }'
-    # QEMU has no other migration until the kernel gives the connection up: then soon after the
-    # timeout.
+    # QEMU cannot migrate again until the kernel gives up the connection. Make that happen soon
+    # after the timeout.
     on b sysctl -qw net.ipv4.tcp_syn_retries=3
     ! migrate b c --strict --timeout 3 || because "it moves without its memory" || return 1
     until_true 30 runs_on b || because "the guest is $(status_of b)" || return 1
@@ -188,7 +188,7 @@ hook() {
         <"$TMP/guest.xml" >"$TMP/hook.out" 2>"$TMP/hook.err"
 }
 uri() { printf '{"execute":"%s","arguments":{"uri":"tcp:%s:4444"}}' "$1" "${HOST_ADDRESS[b]}"; }
-# The destination's QEMU ends before the guest ran there. libvirt 9 tells no reason.
+# The destination's QEMU ends before the guest ran there. libvirt 9 gives no reason.
 comes_to_nothing() {
     machine_on b -incoming defer || return 1
     talk_all second && hook b migrate begin - && until_true 10 prepared_on b ||

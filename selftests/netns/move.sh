@@ -87,11 +87,10 @@ begin_udp() {
         "$WIRE_IP" 7100
     until_true 30 grep -q . "$TMP/talk-udp" || because "nothing is heard"
 }
-# Not by connecting: iperf3 takes who does for its client.
+# Do not probe by connecting: iperf3 would take the probe for its client.
 listens() { [[ -n $(in_vm 1 ss -Hltn "sport = :$1") ]]; }
-# Slow enough that windows that are anchored anew still reach what was sent without a vport
-# (DFW_RESYNC_WINDOW), on a busy machine: the stream makes up at once for the seconds in which it
-# stood still.
+# The stream must be slow enough that DFW_RESYNC_WINDOW covers the data sent without a vport, even
+# on a busy machine. After a stall, iperf3 catches up in one burst.
 begin_iperf() {
     background iperf-server exec ip netns exec "${VM[1]}" iperf3 -s -p 5201
     until_true 30 listens 5201 || because "no iperf3 server" || return 1
@@ -131,9 +130,9 @@ prepared() {
             jq '.vports[0].peers[] | select(.host == "b") | .safe') == true ]] ||
         because "${FAIL_REASON:-$(ctl_on a sync status)}"
 }
-it "migrate prepare, said on the destination: it denies there, runs on here, and says it is safe" \
+it "migrate prepare, run on the destination: it denies there, runs on here, and says it is safe" \
     prepared
-# It denies there.
+# The vport still denies on host b.
 not_by_others() {
     ! migrate b start vm1 && grep -q "operators' hosts" "$TMP/out" || because "$(cat "$TMP/out")" ||
         return 1
@@ -154,8 +153,8 @@ gone() {
 it "...host a has it no more" gone
 again() { move b c 1 && all_alive_on c && move c a 1 && all_alive_on a; }
 it "...and on to c, and back to a" again
-# For the group of a rule the VM is always somewhere: its neighbours on the host that it leaves, and
-# on a third one, ring it 1,000 times a second, and not one datagram is refused.
+# The VM must stay in its groups throughout. Its neighbours on the source and on a third host send
+# it 1,000 datagrams a second, and none may be refused.
 RINGING=()
 bells() { local port; for port in {7200..7209}; do echo "${VM_IP[1]}/$port"; done; }
 ring() {
@@ -214,13 +213,13 @@ it "activated by command" by_itself
 
 # ---- without a command ---------------------------------------------------------------------------
 
-# add_moved HOST: it says that vm1 is there now
+# add_moved HOST: declares that vm1 has moved to HOST
 add_moved() {
     ctl_on "$1" vport add vm1 --moved --dev tap1 --mac "${VM_MAC[1]}" --ip "${VM_IP[1]}" \
         --ip "${VM_IP6[1]}" --ip "${VM_LL[1]}" \
         --tag app=web >"$TMP/out" 2>&1 || because "vport add --moved: $(cat "$TMP/out")"
 }
-# It may hear later of who has the VM now than of who has it no more.
+# The host may hear from the former owner before it hears from the current one, so retry.
 arrives() {
     unplug 1 && vm_cable "$1" 1 && until_true 30 add_moved "$1" && becomes_active "$1" 1
 }
@@ -229,8 +228,8 @@ unannounced() {
     arrives b && in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && all_alive_on b &&
         until_true 30 gone
 }
-it "moved without a word: the destination pulls the flows from the host that had it" unannounced
-# Each host tells what passed while it had the VM, not what it was given.
+it "moved unannounced: the destination pulls the flows from the host that had it" unannounced
+# Each host reports only the traffic that passed while it had the VM, not inherited counts.
 on_and_back() {
     local host
     for host in c b; do
@@ -239,7 +238,7 @@ on_and_back() {
     done
 }
 it "...on to host c, and back" on_and_back
-# Nobody looks at what passes until its vport is there: the ends are further then than what the
+# Packets pass untracked until the vport exists. By then the ends are ahead of the state that the
 # source has handed over.
 runs_ahead() {
     unplug 1 && vm_cable c 1 && in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 &&
@@ -259,7 +258,7 @@ stays_held() {
         ip -n "${HOST_SPACE[c]}" link del tap1 && all_alive_on b
 }
 it "said to have moved while it runs where it was: it denies there, and runs on here" stays_held
-# Nobody is there who could end it: that is to be seen, and there is a way out of it.
+# No daemon is left to release the vport. The operator must see that, and have a way out.
 held_alone() {
     local why="it has come from another host, which has not given it up yet"
     ip -n "${HOST_SPACE[c]}" link add tap1 type veth peer name pat1 && until_true 10 add_moved c &&
@@ -281,7 +280,7 @@ held_alone() {
         [[ $(ctl_on c -j status | jq -c '.held | map([.vport, .ms])') == '[["vm1",null]]' ]] ||
         because "$(ctl_on c -j status)"
 }
-it "...and if its dfwsyncd dies meanwhile: status says what denies, for how long, and why" \
+it "...and if its dfwsyncd dies meanwhile: status names the held vport, since when, and why" \
     held_alone
 way_out() {
     ctl_on c vport del vm1 && add_moved c || return 1
@@ -304,7 +303,7 @@ it "the name of another host's vport is taken, unless it is said to have moved" 
 
 # ---- who dies ------------------------------------------------------------------------------------
 
-# Nobody decides otherwise because a dfwsyncd is dead.
+# A dead dfwsyncd changes no verdict.
 source_dies_preparing() {
     migrate b prepare vm1 --to a && syncd_end_on b KILL && talks tcp && iperf_runs && syncd_on b &&
         cluster_whole &&
@@ -329,8 +328,8 @@ both_die_handed_over() {
 # The pause was long: TCP tries again after a dozen seconds only.
 it "...source and destination, when it was handed over: offered again from the kernel's flows" \
     both_die_handed_over
-# Nobody knows any more whether it was offered, and the VM has not gone: the destination is asked,
-# and has nothing.
+# Neither daemon remembers the offer, and the VM has not left. The source asks the destination,
+# which has nothing.
 both_die_and_it_stays() {
     migrate a prepare vm1 --to b && migrate a start vm1 && syncd_end_on a KILL &&
         syncd_end_on b KILL &&
@@ -345,7 +344,7 @@ destination_dies_preparing() {
         until_true 30 not phase_is a 1 preparing && { migrate a rollback vm1 || true; } &&
         role_is a 1 active && move a b 1 && all_alive_on b
 }
-it "the destination's dfwsyncd is killed while it prepares: the move can be begun anew" \
+it "the destination's dfwsyncd is killed while it prepares: the move can be started again" \
     destination_dies_preparing
 dfwd_dies() {
     migrate b prepare vm1 --to a && dfwd_end_on b KILL && talks tcp && dfwd_on b && unplug 1 &&
@@ -367,7 +366,7 @@ it "...refuses at prepare, and the VM runs on where it is" no_room
 
 # ---- and gone ------------------------------------------------------------------------------------
 
-# Who had it before keeps its word in the registry until it hears of the end, which here it cannot.
+# The former owner keeps its registry entry until it hears of the removal. Here it is cut off.
 name_is_free() {
     local host
     vm_on b 4 && move b a 4 && silence a b && silence c b || return 1

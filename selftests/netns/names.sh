@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Law 3: a port is one folder of pinned maps, and its names explain themselves.
+# Law 3: a vport is one folder of pinned maps, and its names explain themselves.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -72,8 +72,8 @@ it "flow list filters by vport, protocol, address, prefix and port; IPv4 has no 
     filters
 small() {
     local entry page
-    # of a table, and of what found no room there: key and value, the kernel's part of an element,
-    # its size class
+    # The size of a flow in the table, and in the overflow map: key, value, the kernel's part of an
+    # element, and its size class.
     page=$(bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq '.bytes_value / 28')
     entry=$(bpftool -j map show pinned "$PINS/vports/vm1/more_flows" |
         jq '.bytes_key + .bytes_value + 48 + 8')

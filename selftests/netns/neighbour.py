@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
-"""Frames of ARP and neighbour discovery, as a host sends them that takes or gives up an address.
+"""Sends the ARP and neighbour discovery frames of a host that takes an address.
 
 neighbour.py probe DEVICE ADDRESS
-    asks from nobody whether the address is free (RFC 5227 2.1.1, RFC 4862 5.4.2), three times;
-    prints the MAC of each host that answers, or "free"
+    asks three times, from the unspecified address, whether ADDRESS is free (RFC 5227 2.1.1,
+    RFC 4862 5.4.2); prints the MAC of each host that answers, or "free"
 neighbour.py announce DEVICE ADDRESS
     says that the address is the device's own (RFC 5227 2.3, RFC 4861 7.2.6)"""
 import ipaddress, socket, struct, sys, time
@@ -53,7 +53,7 @@ def announcement(mac, address):
     body = struct.pack("!BBHI", 136, 0, 0, 0x20000000) + address.packed + b"\2\1" + mac
     return frame(b"\x33\x33" + group[12:], mac, ETH_IP6, icmp6(address.packed, group, body))
 def answers(data, address):
-    """Whose MAC says that it has the address? None: the frame says nothing of that."""
+    """Returns the MAC that claims the address in this frame, or None."""
     ethertype = int.from_bytes(data[12:14], "big")
     if address.version == 4:
         return data[22:28] if ethertype == ETH_ARP and data[28:32] == address.packed else None

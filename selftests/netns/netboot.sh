@@ -20,7 +20,7 @@ LEASES=fd77::b:0/112 # EDK2 wants an address for its card, and another for each 
 files() {
     local file
     mkdir "$TMP/boot" && chmod 755 "$TMP" "$TMP/boot"
-    # What EDK2 loads is no program: it takes all of it, then goes on to its next way to boot.
+    # These files are not programs. EDK2 loads each completely, then tries its next way to boot.
     for file in edk2-tftp4 edk2-tftp6 edk2-http4.efi edk2-http6.efi; do head -c 200000 \
         /dev/urandom >"$TMP/boot/$file"
     done
@@ -91,7 +91,7 @@ machine() {
         -no-reboot -netdev tap,id=net,ifname=tap1,script=no,downscript=no "$@"
 }
 enforced_() { ctl vport show vm1 | grep -q enforcing; }
-# served FILE: the whole of it
+# served FILE: the whole file was sent
 served() {
     grep -q "sent .*/$1 to" "$TMP/dnsmasq" || grep -q "GET /$1 HTTP.* 200" "$TMP/web"
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Three hosts on a network that loses, delays and reorders, where the kernel has what many build
-# machines lack: netem. qemu/netem61.guest says how.
+# Tests three hosts on a network that loses, delays and reorders. It runs in a guest, because many
+# build machines lack netem. See qemu/netem61.guest.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 GUEST=$HERE/qemu/guest.sh

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What ipfix.sh shows of this machine's nfdump, pmacct and libfixbuf holds for those of Debian 13.
+# Runs ipfix.sh with the nfdump, pmacct and libfixbuf of Debian 13.
 # shellcheck disable=SC2317
 HERE=$(cd "$(dirname "$0")" && pwd)
 if [[ $(id -u) != 0 ]]; then

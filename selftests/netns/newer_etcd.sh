@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The policy store on the etcds of later Debians, each version once: 3.5 of Debian 13, and what
-# comes behind it.
+# The policy store on the etcds of later Debians, each version once: 3.5 of Debian 13, and newer
+# ones.
 # shellcheck disable=SC2317
 HERE=$(cd "$(dirname "$0")" && pwd)
 version() { "$1" --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9]*\.[0-9]*\).*/\1/p'; }

@@ -1,14 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What a change does to live flows: on-change of the rule, membership of groups, flow kill; and to
-# what rules have counted.
+# Tests how changes affect live flows and hits: a rule's on-change, group membership, flow kill.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
 host_up
 for n in 1 2 3; do vm_up "$n"; done
 
-# choices TAIL: one rule for each choice, and what else is in the tier
+# choices TAIL: one rule for each choice, followed by TAIL
 choices() {
     apply <<EOP
 default in drop
@@ -28,7 +27,7 @@ hits() {
     ctl -j rules vm1 |
         jq "[.[] | select(.direction == \"$1\" and .name == \"test/$2\") | .packets] | add // 0"
 }
-# closed_event REASON PORT: the event that told of a flow's end
+# closed_event REASON PORT: the event that reported a flow's end
 closed_event() {
     until_true 30 jq \
         -ne "[inputs | select(.event == \"flow-closed\" and .reason == \"$1\" and .dport == $2 and
@@ -55,7 +54,7 @@ told_again() {
         "$TMP/watch" ||
         because "$(tail -n 3 "$TMP/watch")"
 }
-it "...and an event tells of each again while it lives" told_again
+it "...and an event reports each again while it lives" told_again
 
 # ---- on-change -----------------------------------------------------------------------------------
 
@@ -65,12 +64,12 @@ counted() {
     (($(dropped vm1 flow-killed) > 0)) && closed_event flow-killed 7003 ||
         because "${FAIL_REASON:-$(ctl stats vm1)}"
 }
-it "...counted as flow-killed, and told by an event" counted
+it "...counted as flow-killed, and reported by an event" counted
 stamped() {
     [[ $(flow_of 7002 generation) == "$(generation)" ]] ||
         because "generation $(flow_of 7002 generation), not $(generation)"
 }
-it "...what was decided anew carries the new generation" stamped
+it "...a revalidated flow carries the new generation" stamped
 anew() { opens "$WIRE" "${VM_IP[1]}" 7003 && talk again "$WIRE" "${VM_IP[1]}" 7003 && talks again; }
 it "...and a new connection of the rule with kill opens" anew
 unchanged_apply() { choices "other: allow in service tcp 9" && talks 7001 && talks 7002; }
@@ -189,8 +188,7 @@ kill_one() {
         because "${FAIL_REASON:-killed $KILLED of $before, $(ctl -j vport show vm1 |
             jq .flows) left}"
 }
-it "flow kill ends what matches and nothing else; the number of flows follows, an event tells" \
-    kill_one
+it "flow kill ends only matching flows, lowers the count, and sends an event" kill_one
 kill_families() {
     ctl -j flow list --addr ::/0 >"$TMP/before" && ctl -j flow kill --addr ::/0 >"$TMP/out" &&
         ctl flow kill --addr ::/1 >/dev/null && talks k2 ||
@@ -216,8 +214,7 @@ kill_held() {
         [[ $(ctl -j flow kill --vport vm1 --port 7001 | jq -c .) == '{"killed":1,"busy":0}' ]] &&
         silent k3
 }
-it "flow kill of one that another CPU holds: tried again, and what is left is counted (exit 1)" \
-    kill_held
+it "flow kill retries a flow that another CPU holds, and counts the flows left (exit 1)" kill_held
 
 # ---- hits ----------------------------------------------------------------------------------------
 

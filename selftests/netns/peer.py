@@ -17,7 +17,7 @@ peer.py count ADDRESS/PORT...   counts datagrams that come to these; says "first
 peer.py fresh ADDRESS PORT      begins one flow after the other, UDP and TCP in turn, each with a
                                 question and its answer; on SIGTERM a line
                                 "udp N lost N tcp N resent N failed N". Only TCP repeats itself
-peer.py sink PORT               TCP stream; both print the sha256 of what they saw
+peer.py sink PORT               TCP stream; both print the sha256 of the data
 peer.py pour ADDRESS PORT MIB   its other end"""
 import hashlib, os, random, selectors, signal, socket, sys, time
 
@@ -161,7 +161,7 @@ def count(*words):
         last = bool(ended)
         found = sel.select(0 if last else 0.05)
         if last and not found:
-            break  # not before: what lies in the sockets by then is counted
+            break  # only now, so that datagrams still in the sockets are counted
         for k, _ in found:
             try:
                 for _ in range(1000):

@@ -9,9 +9,8 @@ vm_up 1
 ip -n "$WIRE" addr add 10.77.0.201/24 dev w0
 ip -n "$WIRE" addr add 10.77.0.202/24 dev w0
 
-# Two policies with the same names for other things: of the four pairs of address and port each
-# allows one, and half of the one with half of the other would allow one of the two that neither
-# does.
+# Two policies use the same names for different things. Each allows one of the four pairs of address
+# and port. A mix of both would allow a pair that neither does.
 swap() {
     apply <<EOP
 group peer { $1 }
@@ -62,7 +61,7 @@ illegal() { apply_open 7001 && silent in && talks out; }
 it "a policy that makes an established flow illegal stops it on its next packet, and only it" \
     illegal
 legal() { apply_open 7000 && opens "$WIRE" "${VM_IP[1]}" 7000 && silent in && talks out; }
-it "the old policy again: new connections open, what was ended stays ended" legal
+it "the old policy again: new connections open, ended flows stay ended" legal
 udp() {
     [[ $(in_wire /usr/bin/python3 "$HERE/netns/peer.py" udp "${VM_IP[1]}" 7000 3) == 3 ]] ||
         { because "no UDP before"; return 1; }

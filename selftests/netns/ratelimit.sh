@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# How much a rule and a profile let through, how long they remember, and what `strict off` picks up.
+# Tests the limits and timeouts of rules and profiles, and the pickup by `strict off`.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -22,7 +22,7 @@ tier test {
 EOP
 }
 # burst FROM PORT N: N datagrams to vm1, each a flow of its own; prints how many were answered, and
-# the seconds it took to send them. Two seconds without an answer, and no more come.
+# the seconds it took to send them. It stops after two seconds without an answer.
 burst() {
     in_wire /usr/bin/python3 -c "
 import select, socket, time
@@ -48,8 +48,7 @@ must "without limits every flow passes" begin
 
 # ---- rules ---------------------------------------------------------------------------------------
 
-# What a bucket of that rate and burst lets through at once: within LEAST..MOST for each second that
-# sending took.
+# let_through GOT SECONDS RATE BURST: GOT fits a token bucket of that rate and burst
 let_through() {
     local got=$1 seconds=$2 rate=$3 burst=$4
     ((got >= burst && got <= burst + 1 + rate * seconds)) ||
@@ -74,7 +73,7 @@ it "limit 60/hour burst 5: five pass, and no more for a minute" slow_rate
 other_rule() {
     [[ $(burst 10.77.0.201 7002 60) == "60 "* ]] || because "other rules are limited too"
 }
-it "...what other rules decide is not limited" other_rule
+it "...flows of other rules are not limited" other_rule
 live_flow() {
     policy "" "live: allow in service tcp 7001, udp 7001 limit 1/second burst 1" &&
         talk live "$WIRE" "${VM_IP[1]}" 7001 && burst 10.77.0.201 7001 20 >/dev/null && talks live
@@ -90,7 +89,7 @@ per_source() {
         (($(dropped vm1 source-limit) == 120 - first - second)) ||
         because "${FAIL_REASON:-$first and $second passed, $(dropped vm1 source-limit) counted}"
 }
-it "limit per source: each source has its own; what is above it drops for source-limit" per_source
+it "limit per source: each source has its own; the excess drops for source-limit" per_source
 
 SHORT="timeout tcp-closed 1s; timeout tcp-time-wait 1s"
 SHORT+="; timeout tcp-closing 1s; timeout tcp-fin-wait 1s"
@@ -163,9 +162,9 @@ for p in range(1, 3001): s.sendto(b'x', ('10.77.0.199', p))"
         because "${FAIL_REASON:-$listed half-open flows}"
 }
 listen "$WIRE" 7005
-it "profile max-half-open 64: 3000 questions without answer push out one another only" half_open
+it "profile max-half-open 64: 3000 questions without answer evict one another only" half_open
 
-# answers AFTER: a question of the VM, its answer so many seconds later: does it arrive?
+# answered AFTER: true if an answer that is sent AFTER seconds after the VM's question arrives
 answered() {
     background answerer in_wire /usr/bin/python3 -c "
 import socket, time
@@ -190,7 +189,7 @@ timeouts() {
 it "timeout udp-new 2s: an answer at once arrives, one after 4 seconds does not" timeouts
 shown() {
     local longest
-    # It may have ended before it is asked about.
+    # The flow may expire before it is listed.
     lives() {
         [[ $(in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" udp "$WIRE_IP" 7005 1) == 1 ]] ||
             because "no UDP" || return 1
@@ -236,8 +235,8 @@ loose() {
         because "${FAIL_REASON:-$(ctl flow list --vport vm1)}"
 }
 it "strict off: it is picked up, both ways" loose
-# forge FLAGS SEQ-OFFSET ACK-OFFSET COUNT: segments to vm1 within the connection of `talk loose`,
-# off by so much from what it sends
+# forge FLAGS SEQ-OFFSET ACK-OFFSET COUNT: segments to vm1 within the connection of `talk loose`, at
+# these offsets from its real numbers
 forge() {
     in_wire timeout 30 /usr/bin/python3 - "${VM_IP[1]}" "$@" <<'PY'
 import sys
@@ -274,8 +273,7 @@ if /usr/bin/python3 -c 'import scapy' 2>/dev/null; then
     resets() {
         local before
         before=$(dropped vm1 tcp-rst)
-        # One within the window is for the VM to judge (RFC 5961 3.2), which asks whether it is
-        # meant.
+        # The VM judges a RST within the window, and sends a challenge ACK (RFC 5961 3.2).
         forge R 0x40000000 0 10 && (($(dropped vm1 tcp-rst) - before == 10)) &&
             forge R 100000 0 10 && talks loose ||
             because "${FAIL_REASON:-$before tcp-rst before; $(ctl stats vm1)}"
@@ -295,4 +293,4 @@ tier test {
 EOP
         vport_add 1 --profile tested && silent denied
 }
-it "strict off picks up what a rule allows, and nothing else" not_allowed
+it "strict off picks up only connections that a rule allows" not_allowed

@@ -15,8 +15,7 @@ begin() {
 works() { opens "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[1]}" 7001; }
 must "two vports and a policy" begin
 
-# What a reboot leaves: the state directory. Nothing is in the kernel, and the VMs' devices are
-# others.
+# A reboot leaves only the state directory. The kernel is empty, and the VMs have new devices.
 reboot() {
     dfwd_end TERM && rm -rf "$PINS" "/run/dfw/$ID" || return 1
     for n in 1 2; do ip -n "$HOST" link del "tap$n" && vm_plug "$n" || return 1; done
@@ -53,7 +52,7 @@ after_reboot() {
 }
 counts() { [[ $(ctl status 2>&1) =~ have\ dropped\ [1-9] ]] || because "$(ctl status 2>&1)"; }
 it "refused after a reboot: every vport denies, status and log say why" after_reboot
-it "what is dropped is counted" counts
+it "dropped packets are counted" counts
 # A VM that starts now: its device appears, goes and comes again.
 later() {
     local index

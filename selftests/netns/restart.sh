@@ -24,7 +24,7 @@ stream() {
     CLIENT=$LAST
     streams "$before"
 }
-# What its connections have carried, and that it grows: one that is cut never does again.
+# The bytes that iperf3's connections have carried. The number stops growing if they are cut.
 carried() { ctl -j flow list --vport vm1 --port 5201 | jq '[.[].bytes.orig] | add // 0'; }
 streams() {
     more() { (($(carried) > $1 + 1000000)); }
@@ -54,7 +54,7 @@ layout_version() {
     printf '%02x' \
         "$(bpftool map dump pinned "$PINS/layout" | sed -n 's/.*"version": \([0-9]*\).*/\1/p')"
 }
-# Another build of the same version: the programs are loaded anew and exchanged under the pinned
+# Another build of the same version: the programs are loaded again and exchanged under the pinned
 # links.
 upgrade() {
     local old new program
@@ -62,7 +62,7 @@ upgrade() {
     program=$PINS/programs/in
     old=$(bpftool prog show pinned "$program" 2>/dev/null | sed -n 1p)
     dfwd_end TERM || return 1
-    # What a build leaves in the pins is its version; pins of an older build are upgraded at start.
+    # A build records its version in the pins. Pins of an older build are upgraded at start.
     # shellcheck disable=SC2046
     bpftool map update pinned "$PINS/layout" key hex 00 00 00 00 value hex $(layout_version) 00 00 \
         00 00 00 00 00 30 2e 30 2e 30 $(printf '00 %.0s' $(seq 51)) 2>"$TMP/bpftool" ||
@@ -87,7 +87,7 @@ leak() {
 }
 it "four restarts under a flood to a closed port: nothing comes through" leak
 
-# Names and indices of devices mean others in another namespace; here they are the same on purpose.
+# Device names and indices are local to a namespace. Here they are equal on purpose.
 OTHER=${ID}o
 space_add "$OTHER"
 ip -n "$OTHER" link add tap2 index "$(in_host cat /sys/class/net/tap2/ifindex)" type veth peer \
@@ -113,7 +113,7 @@ filters() {
         detach_here && opens "$WIRE" "${VM_IP[2]}" 7001
 }
 it "...also with the filters of the older hook" filters
-# Of the host nothing is left but pins and state; what was the other namespace is the host then.
+# Only the host's pins and state are left. The other namespace becomes the host.
 moved_in() {
     dfwd_start && dfwd_end KILL && ip netns del "$HOST" && until_true 30 no_device vm1 &&
         until_true 30 no_device vm2 || because "the devices stay" || return 1

@@ -12,7 +12,7 @@ makes() {
         because "$(tail -n 4 "$TMP/out" | tr '\n' ' ')"
 }
 must "rpmbuild makes them" makes
-# Manuals are compressed or not, and each has its own papers about itself.
+# The two formats differ in the compression of manuals, and in their own documents.
 files() {
     sed 's|^\.||; s|^/lib/|/usr/lib/|; s|\.gz$||' | grep -v '/$\|/doc/\|/doc-base/\|/lintian/' |
         sort
@@ -21,7 +21,7 @@ same() {
     local rpm deb
     for rpm in "$BUILD"/rpm/*.rpm; do
         deb=$(rpm -qp --qf '%{NAME}' "$rpm" | sed 's/^dfw-devel$/libdfw-dev/')
-        # Of RPM's folders only what is in them counts.
+        # Compare the RPM's files, not its folders.
         rpm -qp --qf '[%{FILEMODES:perms} %{FILENAMES}\n]' "$rpm" | sed -n 's/^-[^ ]* //p' |
             files >"$TMP/rpm"
         dpkg-deb -c "$BUILD/deb/${deb}"_*.deb | awk '{ print $6 }' | files >"$TMP/deb"
@@ -30,9 +30,9 @@ same() {
     done
 }
 it "they have the files of the Debian packages" same
-# rpm expands percent signs in what it runs.
+# rpm expands percent signs in its scripts.
 removal() {
     rpm -qp --scripts "$BUILD"/rpm/dfw-[0-9]*.rpm | grep -q -F "\${instance%%%*}" ||
         because "rpm has changed the script"
 }
-it "a removal leaves what ends the enforcement, as written for Debian" removal
+it "a removal leaves the means to end the enforcement, as written for Debian" removal

@@ -1,11 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Two routers on two hosts are a pair: what a client behind them sends leaves through the one, and
-# the answers come back through the other. Strict TCP; each host sees half of each connection.
+# Two routers on two hosts are a pair. A client's packets leave through one, and the answers come
+# back through the other. Strict TCP; each host sees half of each connection.
 #
 #     client 10.88.0.1 ---+--- VM 1 (host a) --->  wire 10.77.0.254      towards the wire
 #                         +--- VM 2 (host b) <---                       and back
-#
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -24,7 +23,7 @@ router() {
             net.ipv4.conf.all.send_redirects=0 \
             net.ipv4.conf.eth0.send_redirects=0 net.ipv4.conf.in0.send_redirects=0
 }
-# The client sends through router N; what is sent to it comes through router M.
+# ways N M: the client sends through router N, and receives through router M.
 ways() {
     ip -n "$CLIENT" route replace default via "10.88.0.1$1" &&
         ip -n "$WIRE" route replace 10.88.0.0/24 via "${VM_IP[$2]}"
@@ -83,14 +82,13 @@ alone() {
     closed "$CLIENT" "$WIRE_IP" 7000 || return 1
     (($(drops_of b vm2 tcp-no-flow) > 0)) || because "$(ctl_on b stats vm2)"
 }
-it "without a share group the answer that comes back through the other host drops, as of no flow" \
-    alone
+it "without a share group, an answer through the other host has no flow and drops" alone
 
 refuses_names() {
     refuses 2 "share group" ctl_on a vport set vm1 --share 'two words' &&
         [[ $(ctl_on a -j vport show vm1 | jq -r .share) == "" ]]
 }
-it "a name that is none is refused" refuses_names
+it "an invalid name is refused" refuses_names
 joined() {
     share edge && until_true 30 shares a && until_true 30 shares b ||
         because "$(ctl_on a sync status; ctl_on b sync status)"
@@ -154,15 +152,15 @@ it "UDP" udp
 listens() { [[ -n $(in_wire ss -Hltn "sport = :$1") ]]; }
 stream() {
     background iperf-server in_wire iperf3 -s -p 5201
-    # Not by connecting: iperf3 takes who does for its client.
+    # Do not probe by connecting: iperf3 would take the probe for its client.
     until_true 30 listens 5201 || because "no iperf3 server" || return 1
     in_space "$CLIENT" iperf3 -c "$WIRE_IP" -p 5201 -t 3 -J >"$TMP/iperf.json" 2>&1 ||
         because "$(tail -n 3 "$TMP/iperf.json")" || return 1
     echo "# $(jq -r '.end | (.sum_received.bits_per_second / 1e6 | floor | tostring) +
             " Mbit/s, " + (.sum_sent.retransmits | tostring) + " sent again"' \
         "$TMP/iperf.json")"
-    # What waits for the other host's news gets a window each time, some Mbit/s; what does not, some
-    # thousand.
+    # A stream that waits for the other host's update each window reaches a few Mbit/s. Otherwise it
+    # reaches thousands.
     (($(jq '.end.sum_received.bits_per_second | floor' "$TMP/iperf.json") > 20000000)) ||
         because "it is throttled"
 }
@@ -171,7 +169,7 @@ it "a stream whose acknowledgements come through the other host is not throttled
 
 # ---- ends ----------------------------------------------------------------------------------------
 
-# More than one, since what is killed may be in the middle of anything.
+# Use several connections, so that the kill meets them in different states.
 crowd() {
     local n
     for n in 1 2 3 4 5 6 7 8 9 10; do
@@ -191,7 +189,7 @@ killed() {
         because "a: $(flows_of a); b: $(flows_of b)"
 }
 it "flows killed on one member are gone on the other, and do not come back" killed
-# Nobody else uses the locks of flows that no packet comes for.
+# Nothing else takes the lock of an idle flow.
 killed_late() {
     local pins talker
     pins=/sys/fs/bpf/dfw/${HOST_INSTANCE[b]}/vports/vm2
@@ -226,7 +224,7 @@ talks_on_both() {
     talk "$1" "$CLIENT" "$WIRE_IP" 7000 && until_true 10 has_flow a "tcp tcp-established" &&
         until_true 10 has_flow b "tcp tcp-established"
 }
-# Only the kernel knows of it.
+# Only the kernel knows of the kill.
 killed_alone() {
     talks_on_both alone && syncd_end_on a KILL && kill_on_a && sleep 1 &&
         [[ -z $(flows_of a --proto tcp) ]] && has_flow b "tcp tcp-established" ||
@@ -252,16 +250,15 @@ killed_again() {
         return 1
     syncd_end_on b KILL && syncd_end_on a KILL && syncd_on b && syncd_on a && stays_dead again
 }
-it "...or before both were started again: each kernel remembers what the other has killed, too" \
-    killed_again
-# b is cut off when a kills it, and a is started again before b is heard of.
+it "...or before both were started again: each kernel remembers the other's kills, too" killed_again
+# Host b is cut off when a kills the flow, and a restarts before b is back.
 killed_apart() {
     whole && talks_on_both apart && ways 2 2 && part a b && talks apart && kill_on_a && sleep 1 &&
         syncd_end_on a KILL && syncd_on a && talks apart ||
         because "$FAIL_REASON; b: $(flows_of b)" || return 1
     heal && until_true 30 all_alive a b && stays_dead apart && ways 1 2
 }
-it "...and those that a member tells of which was cut off when they were killed" killed_apart
+it "...and those still reported by a member that was cut off during the kill" killed_apart
 anew() {
     whole && opens "$CLIENT" "$WIRE_IP" 7000 && talk again "$CLIENT" "$WIRE_IP" 7000 && talks again
 }
@@ -269,7 +266,7 @@ it "new connections of the same ends open" anew
 revalidated() {
     policy "web: allow out service udp 7000" || return 1
     until_true 20 not has_flow a "tcp tcp-established" || because "a: $(flows_of a)" || return 1
-    # Packets of it pass host a still, host b none.
+    # The flow's packets still reach host a, but not host b.
     local left
     left=$(flows_of a --proto tcp)
     policy || return 1

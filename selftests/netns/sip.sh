@@ -1,8 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# `helper sip`: a real caller in a VM calls a real server, which sends back what it hears on the
-# stream's port.
+# `helper sip`: a real caller in a VM calls a real server, which echoes the stream.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=selftests/sip_lib.sh
@@ -19,7 +18,7 @@ begin() {
         ip -n "$WIRE" addr add "$BY_TCP/24" dev w0 &&
         answers "$WIRE_IP" 5060 && answers "$WIRE_IP6" 5080 && answers "$BY_TCP" 5090 -t t1
 }
-must "a vport that may call, and who answers" begin
+must "a vport that may call, and a server that answers" begin
 
 silent() { ! stream "$1" 2>/dev/null; }
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A staged policy decides nothing, and tells what it would decide otherwise.
+# A staged policy decides nothing, but reports where its verdicts would differ.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -52,7 +52,7 @@ sweep() {
         ctl stage report | grep -q "allowed by test/p7000"
 }
 it "and the living flow that would end" sweep
-# More than dfwd is told of: 250 a second, and a burst of 200.
+# Send more than the limit of events to dfwd: 250 a second, with a burst of 200.
 flood() {
     in_wire /usr/bin/python3 -c '
 import socket

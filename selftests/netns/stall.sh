@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A certified host whose dfwsyncd stands still, or is slow, while flows come and go: what waits for
-# it on the others is bounded.
+# A member's dfwsyncd stops or is slow while flows come and go. The other hosts' queues for it must
+# stay bounded.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -22,7 +22,7 @@ must "a server" listen "${VM[2]}" 7000
 
 in_kb() { awk '$1 == "VmRSS:" { print $2 }' "/proc/${SYNCD_PIDS[$1]}/status"; }
 counted() { ctl_on "$1" -j sync counters | jq -r --arg c "$2" '.network[$c]'; }
-# Connections that are made, live for three seconds and end, without end
+# Keeps opening connections that live for three seconds.
 churn() {
     # shellcheck disable=SC2016
     background churn in_vm 1 bash \
@@ -35,9 +35,9 @@ replicates() {
         jq -e '[.vports[].peers[] | select(.changes >= 0)] | length > 0' >/dev/null
 }
 loaded() { churn && until_true 30 replicates && sleep 10; }
-it "flows come and go, and are told to the other host" loaded
+it "flows come and go, and are sent to the other host" loaded
 
-# watch SECONDS: how much host a's dfwsyncd takes at most
+# watch_kb SECONDS: the peak memory of host a's dfwsyncd
 watch_kb() {
     local i kb most=0
     for ((i = 0; i < $1; i++)); do
@@ -70,9 +70,9 @@ stands_still() {
         jq -c '.network | {frames_unsent, frames_lost, no_room}')"
     ((most < before + GREW)) || because "it grew from $before to $most KiB"
 }
-it "the other one stands still for 30 s: what waits for it is bounded" stands_still
+it "the other host stops for 30 s: the queues for it are bounded" stands_still
 it "...and when it goes on it is a member" until_true 60 all_alive a b
-# Ten milliseconds of each hundred, for as long as 20 s
+# Lets the process run for 10 ms in every 100, for 20 s.
 crawl() {
     local i
     for ((i = 0; i < 200; i++)); do
@@ -93,7 +93,7 @@ is_slow() {
     echo "# dfwsyncd of host a: $before KiB before, $most at most in 20 s"
     ((most < before + GREW)) || because "it grew from $before to $most KiB"
 }
-it "the other one is slow: the same" is_slow
+it "the other host is slow: the queues are bounded, too" is_slow
 caught_up() {
     ctl_on a -j sync status | jq -e '[.vports[].peers[] | .safe] | all and length > 0' >/dev/null
 }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# dfwctl cluster store, and --store of cluster init and join: what they write for dfwsyncd, and what
-# they refuse.
+# Tests dfwctl cluster store, and --store of cluster init and join: the files that they write for
+# dfwsyncd, and their errors.
 # shellcheck disable=SC2015
 
 # shellcheck source=selftests/lib.sh
@@ -19,7 +19,7 @@ store() { ctl cluster store "$@" >"$TMP/out" 2>"$TMP/err"; }
 shows() {
     store && [[ $(cat "$TMP/out") == "$1" ]] || because "shows $(cat "$TMP/out" "$TMP/err")"
 }
-it "a cluster without a word about it has the local store" shows local
+it "a cluster has the local store by default" shows local
 
 sets() {
     store etcd=http://10.0.0.7:2379,http://etcd.example:2379/ || because "$(cat "$TMP/err")" ||
@@ -50,7 +50,7 @@ bad_urls() {
         no 2 "is neither local nor etcd=URL" "$url" || return 1
     done
 }
-it "an URL that is none is wrong input, and changes nothing" bad_urls
+it "an invalid URL is wrong input, and changes nothing" bad_urls
 
 files() {
     echo pem >"$TMP/pem"
@@ -69,7 +69,7 @@ files() {
             tr '\n' ' ') == "etcd-ca.pem:nobody:600 etcd-cert.pem:nobody:600 $(
     )etcd-key.pem:nobody:600 etcd-password:nobody:600 " ]] || because "there is $(ls -l "$FOLDER")"
 }
-it "files are copied for dfwsyncd's user alone; what is missing or wrong is wrong input" files
+it "files are copied for dfwsyncd's user alone; a missing or bad file is wrong input" files
 
 back() {
     store local && shows local || return 1
@@ -106,8 +106,7 @@ inits() {
             -f /var/lib/dfw/${ID}a/cluster/etcd-ca.pem ]] ||
         because "$(config_of a .)"
 }
-it "cluster init --store: what cannot be is refused before anything is made, else it is written" \
-    inits
+it "cluster init --store writes a valid store, and refuses a bad one before making anything" inits
 
 joins() {
     ctl_of a cluster invite b --out "$TMP/invitation" >/dev/null 2>&1 || because "no invitation" ||
@@ -129,11 +128,11 @@ joins_elsewhere() {
         because "$(cat "$TMP/out")" || return 1
     [[ $(config_of c .store) == '"local"' ]] || because "$(config_of c .)"
 }
-it "unless it is told another one" joins_elsewhere
+it "unless the host is given another store" joins_elsewhere
 
 forged() {
     jq '.invitation.store = "etcd=ftp://e"' "$TMP/invitation-c" >"$TMP/invitation-d"
     refuses 2 "the store of the invitation is neither" ctl_of d cluster join "$TMP/invitation-d" \
         --address 10.0.0.4
 }
-it "a store that is none is refused" forged
+it "an invalid store is refused" forged

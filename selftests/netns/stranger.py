@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
-"""What a stranger may do to dfwsyncd's ports, as fast as he can, until he is killed. nanomsg's wire
+"""Floods dfwsyncd's ports as a stranger would, as fast as possible, until killed. nanomsg's wire
 is spoken by hand: eight bytes of greeting, then messages behind their length.
 
 stranger.py bytes ADDRESS PORT               random bytes, no greeting
@@ -10,7 +10,7 @@ stranger.py lengths ADDRESS PORT             greeting, then a message said to be
 stranger.py handshakes ADDRESS PORT FILE     greeting, then the handshakes of
                                              build/selftests/handshakes
 stranger.py hold ADDRESS PORT N [NETWORK]    N connections with their greeting, and nothing more,
-                                             made anew when they are closed; from addresses of
+                                             reopened when they are closed; from addresses of
                                              NETWORK, which must all be local ("10.99.4.0/22")"""
 import errno, ipaddress, random, resource, select, socket, struct, sys, time
 
@@ -24,12 +24,12 @@ def connection(address, port, greets=True):
     if greets: s.sendall(greeting(port))
     return s
 def framed(port, message):
-    # A RESPONDENT's answer begins with the number of the question: the high bit ends the row of
-    # them.
+    # A RESPONDENT's answer begins with the number of the question: the high bit ends the list of
+    # such numbers.
     head = struct.pack(">I", 1 << 31 | random.getrandbits(31)) if port % 2 == 0 else b""
     return struct.pack(">Q", len(head) + len(message)) + head + message
 def pour(address, port, make, greets=True):
-    """Whatever the other end does, it goes on."""
+    """Keeps sending, and reconnects after any error."""
     while True:
         try:
             with connection(address, port, greets) as s:

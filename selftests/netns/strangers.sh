@@ -58,8 +58,8 @@ load() {
     echo $((($(ticks "$1") - before) * 100 / $2 / $(getconf CLK_TCK)))
 }
 counted() { ctl_on "$1" -j sync counters | jq -r --arg c "$2" '.network[$c]'; }
-# floods HOW PLANE [more]: at hosts a and b; ends with flood_ends. A stranger's machine is his own:
-# he takes what ours have left.
+# floods HOW PLANE [more]: at hosts a and b; ends with flood_ends. A real stranger has its own
+# machine, so the flood gets only spare CPU time.
 FLOODS=()
 floods() {
     local how=$1 plane=$2 host
@@ -75,8 +75,7 @@ flood_ends() {
     for pid in "${FLOODS[@]}"; do pid_end "$pid" KILL || return 1; done
     FLOODS=()
 }
-# What must hold at any time: packets are decided as ever, a policy is realised, the members see
-# each other.
+# The invariants: packets are decided as ever, a policy is realised, the members see each other.
 decides() {
     talks lives && opens "${VM[1]}" "${VM_IP[3]}" 7000 && closed "${VM[1]}" "${VM_IP[3]}" 7001
 }
@@ -129,10 +128,10 @@ looked_at() {
     "$HANDSHAKES" "${HOST_STATE[b]}/cluster" 2000 >"$TMP/handshakes" &&
         floods handshakes 0 "$TMP/handshakes"
 }
-it "handshakes as of members, and of hosts that nobody knows: few are looked at" flooded \
+it "forged handshakes of members and of unknown hosts: few are verified" flooded \
     "flooded bad_certificate bad_signature" looked_at
 held() { floods hold 0 "$HELD" && floods hold 1 "$HELD"; }
-it "$HELD connections to each port from one address, made anew when they are closed" flooded \
+it "$HELD connections to each port from one address, reopened when they are closed" flooded \
     "strangers_refused" held
 few() { (($(files a) < 100)); }
 let_go() { until_true 30 few || because "host a has $(files a) files"; }
@@ -151,7 +150,7 @@ scattered() {
 }
 refuses() { (($(counted a strangers_refused) > refused + HELD)); }
 refused=$(counted a strangers_refused)
-must "$HELD to each port from a thousand addresses, made anew when they are closed" scattered
+must "$HELD to each port from a thousand addresses, reopened when they are closed" scattered
 comes_back() {
     syncd_end_on c KILL && until_true 60 sees a c dead && syncd_on c &&
         until_true 30 all_alive a b c ||
@@ -168,8 +167,7 @@ joins() {
         jq -c '.network | {strangers_refused, strangers_expired, connections_refused}')"
 }
 it "...one that nobody knows yet joins" joins
-# More may have come for a moment, when the machine had no time for the door. Without one it were
-# thousands, all the time.
+# The number may peak briefly on a busy machine. Without the door it would stay in the thousands.
 few_taken() { (($(files a) < 600 && $(files b) < 600)); }
 spared() {
     until_true 30 few_taken || because "hosts a and b have $(files a) and $(files b) files" ||
@@ -190,7 +188,7 @@ exhausted() {
 }
 refused=0
 must "a dfwsyncd that may have 300 files" few_files
-it "...takes in who they know, and answers, with more connections than that at its door" exhausted
+it "...admits known hosts, and answers, with more connections than that at its door" exhausted
 
 # ---- and afterwards ------------------------------------------------------------------------------
 
@@ -198,7 +196,7 @@ it "afterwards all is as before" goes_on
 
 # ---- a stolen host -------------------------------------------------------------------------------
 
-# Its dfwd and its VM go on.
+# Host c's dfwd and VM keep running.
 stolen() {
     syncd_end_on c KILL || return 1
     background liar on c "$BUILD/selftests/liar" "${HOST_STATE[c]}/cluster" \
@@ -215,8 +213,7 @@ stolen() {
     until_true 30 crowded a && until_true 30 crowded b ||
         because "nothing is refused: $(ctl_on a -j sync counters | jq -c .core)"
 }
-must "a member that was stolen says what no host says: vports of no name, members without end" \
-    stolen
+must "a stolen member sends nonsense: vports with invalid names, and endless members" stolen
 unharmed() {
     local host
     for host in a b; do
@@ -241,7 +238,7 @@ unharmed() {
 it "...the others live, remember no more than there can be, and decide as ever" unharmed
 hears() {
     vm_on b 4 --tag app=late && listen "${VM[1]}" 7001 || return 1
-    # The stolen one follows nothing, and is named alone.
+    # The stolen host realises no policy. The error must name only that host.
     ! policy 'late: allow from tag app=late to any-vport service tcp 7001' &&
         [[ $(<"$TMP/out") == *"host c has not realised"* && $(wc -l <"$TMP/out") == 1 ]] ||
         because "apply says: $(head -n 3 "$TMP/out")" || return 1

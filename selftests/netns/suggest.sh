@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A policy made of what was seen allows that, and nothing else.
+# A policy suggested from observed flows allows those flows and nothing else.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -36,11 +36,11 @@ holds() {
         opens "${VM[2]}" "${VM_IP[3]}" 5432 &&
         closed "${VM[1]}" "${VM_IP[3]}" 5433 && closed "$WIRE" "${VM_IP[3]}" 5432
 }
-it "applied, what was seen goes on, also for others of a group; all else is dropped" holds
+it "applied, the observed flows go on, also for others of a group; all else is dropped" holds
 later() {
     printf 'default in allow\ndefault out allow\n' | apply &&
         background suggest ctl policy suggest --for 4s && until_true 30 again &&
         grep -q "tcp 5433" "$TMP/suggest" || because "$(cat "$TMP/suggest")"
 }
 again() { opens "${VM[2]}" "${VM_IP[3]}" 5433; not kill -0 "$LAST"; }
-it "--for also sees what comes and goes" later
+it "--for also sees short-lived flows" later

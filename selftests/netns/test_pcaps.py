@@ -5,8 +5,8 @@ same five-tuple.
 
 The vport guards nothing and its policy allows everything, so that only the parser and the trackers
 stand between a frame and the other side.  `malformed` below is a strict parser of its own, written
-from the RFCs: what it calls malformed must not come out, and what the control captures hold must
-not be called malformed.  Frames in = passed + dropped.
+from the RFCs. A frame that it calls malformed must not come out, and the control captures must not
+be called malformed.  Frames in = passed + dropped.
 
 The captures are those of DFW_PCAPS, or of shared/pcaps beside the checkout."""
 import glob, os, struct, sys
@@ -110,7 +110,7 @@ def ethernet(link, d, side):
 
 def ip_sum(b): return harness.ocsum(b) == 0xffff
 def transport(p, b, first=True):
-    """What is wrong with the transport header, or None."""
+    """Returns the fault of the transport header, or None."""
     if not first: return None
     n = len(b)
     if p == 6:
@@ -124,7 +124,7 @@ def transport(p, b, first=True):
     elif p in (1, 58) and n < 8: return "ICMP header cut"
     return None
 def malformed(f):
-    """What a strict parser says of a frame: a text, or None."""
+    """Returns the fault that a strict parser finds in a frame, or None."""
     if len(f) < 14: return "no Ethernet header"
     t, d = struct.unpack_from("!H", f, 12)[0], f[14:]
     if t < 0x600: return "802.3 length"
@@ -257,7 +257,7 @@ def main():
     open(path, "w").write(POLICY)
     dfw.ctl_run("policy", "apply", path)
     dfw.ctl_run("vport", "set", dfw.VPORT, "--profile", "open")
-    # control: what is sound passes, both ways; so the replay reaches what it is meant to reach
+    # Control: sound frames pass both ways, so the replay does reach the datapath.
     pings = [harness.frame(frames.echo(s, 8), [], 0.2) for s in "vw"]
     say(
         pings == ["F", "F"],

@@ -37,7 +37,7 @@ still() {
     dfwd_end KILL && dfwd_start && closed "$WIRE" "${VM_IP[1]}" 7000 &&
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
-it "dfwd starts again: what has ended does not begin anew" still
+it "dfwd starts again: a rule that has ended stays ended" still
 days() {
     local today tomorrow
     today=$(date -u +%a | tr '[:upper:]' '[:lower:]') \
@@ -68,7 +68,7 @@ whatever() {
     policy "b: allow" && not_from "$OTHER" 7000 && from "$WIRE_IP" 7000 &&
         ctl rules vm1 | grep -q "dfw/blocked-in.*drop in from dfw-blocked"
 }
-it "whatever policy comes" whatever
+it "a block holds under any new policy" whatever
 # advises TEXT command...
 advises() {
     "${@:2}" >"$TMP/out" 2>&1
@@ -89,7 +89,7 @@ followed() {
         printf '%s\n' "$OTHER" "$WIRE_IP" | ctl unblock --follow && from "$OTHER" 7000 &&
         from "$WIRE_IP" 7000 || because "$(cat "$TMP/err")"
 }
-it "block --follow blocks what a pipe says, at once" followed
+it "block --follow blocks addresses from a pipe at once" followed
 for_a_time() {
     ctl block "$OTHER" --for 1h &&
         ctl -j group show dfw-blocked | jq -e '.[0].left_s > 3000' >/dev/null &&
@@ -111,14 +111,14 @@ managed() {
         policy "none: drop" && ctl block "$WIRE_IP" && from "$WIRE_IP" 7000 &&
         not_from "$OTHER" 7000
 }
-it "a management address gets through whatever is said" managed
+it "a management address gets through despite rules and blocks" managed
 other() {
     printf '[daemon]\nmanagement = 10.9.9.9\n' >"$TMP/dfwd.conf" && kill -HUP "$DFWD_PID" &&
         until_true 30 not_from "$WIRE_IP" 7000
 }
 it "until the configuration says otherwise" other
 
-# What fail2ban does, by its own action.
+# Blocks many addresses, as fail2ban's action does.
 many() {
     printf '%s\n' 10.9.{0..7}.{0..249} >"$TMP/many" &&
         ctl block --file "$TMP/many" && (($(ctl -j group show dfw-blocked | jq length) >= 2000)) &&

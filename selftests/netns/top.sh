@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# `top` in a terminal, which tmux is: what it shows, how it sorts and filters, and what it does when
-# the window changes.
+# Tests `top` in tmux: its views, sorting, filters, and a change of the window's size.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -24,7 +23,7 @@ must "two VMs behind a policy" up
 keys() { mux send-keys "$@"; }
 not_shown() { screen && ! grep -Eq "$1" "$TMP/screen"; }
 
-# Pings all the while; its end comes with this script's.
+# Pings until this script ends.
 background ping in_vm 1 ping -i 0.1 "${VM_IP[2]}"
 background knock in_wire bash -c "while :; do nc -z -w 1 ${VM_IP[1]} 81; done"
 
@@ -69,4 +68,4 @@ piped() {
     not ctl top 2>"$TMP/said" && grep -q "needs a terminal" "$TMP/said" ||
         because "$(cat "$TMP/said")"
 }
-it "without a terminal it says what there is instead" piped
+it "without a terminal it names the alternatives" piped

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What would happen to a packet: the answer is the datapath's own, and nothing changes by the
-# question.
+# Tests `trace`: the verdict comes from the datapath itself, and tracing changes no state.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -23,7 +22,7 @@ EOP
 }
 must "two VMs behind a policy" up
 
-# traced JQ ARGUMENTS...: what a trace finds is as the expression says
+# traced JQ ARGUMENTS...: the trace's result satisfies the expression
 traced() {
     local expression=$1
     shift
@@ -47,7 +46,7 @@ refused() {
             .rule == "default in"' \
         --from 10.9.9.9 --to vm2 23
 }
-it "what is refused says by which rule; a number alone is a TCP port" refused
+it "a refusal names its rule; a number alone is a TCP port" refused
 spoofed() { traced '.[0].frames[0] | .reason == "martian"' --from 127.0.0.1 --to vm2 tcp 23; }
 it "SpoofGuard is asked, too" spoofed
 six() {
@@ -70,7 +69,7 @@ untouched() {
     [[ $before == "$after" ]] ||
         because "maps have changed: $(diff <(echo "$before") <(echo "$after"))"
 }
-it "no flow, counter or limit changes by it" untouched
+it "a trace changes no flow, counter or limit" untouched
 limited() {
     traced '.[1].frames[0].verdict == "pass"' --from vm1 --to vm2 tcp 99 || return 1
     for _ in 1 2 3; do closed "${VM[1]}" "${VM_IP[2]}" 99; done
@@ -96,7 +95,7 @@ seen() {
     closed "${VM[1]}" "${VM_IP[2]}" 5432 &&
         [[ $(tcpdump -nr "$TMP/seen.pcap" 2>/dev/null | wc -l) -ge 2 ]]
 }
-it "--pcap follows the packets of a capture, each on what the one before it has left" captured
+it "--pcap follows the packets of a capture, and keeps state between them" captured
 # More than dfwd takes at once: the limit is used up by the first ones, and stays so.
 long_capture() {
     /usr/bin/python3 -c "
@@ -115,11 +114,11 @@ words() {
         $said == *":6: reject in service"*"verdict"*"refused with an answer"* ]] ||
         because "$said"
 }
-it "people read it step by step" words
+it "the text form shows each step" words
 wrong() {
     not ctl trace --from vm1 --to vm2 sssh 2>"$TMP/said" &&
         grep -q "did you mean 'ssh'" "$TMP/said" || because "$(cat "$TMP/said")" || return 1
     not ctl trace --from 10.1.1.1 --to 10.1.1.2 ssh 2>"$TMP/said" &&
         grep -q "neither end is a vport" "$TMP/said" || because "$(cat "$TMP/said")"
 }
-it "what makes no sense is told" wrong
+it "senseless input is reported" wrong

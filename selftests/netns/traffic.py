@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 """Ends of connections that end, for traffic.sh. Each runs in the namespace it is started in.
 
-traffic.py serve PORT             TCP: sends back what comes, and closes after its client; UDP:
+traffic.py serve PORT             TCP: echoes, and closes after its client; UDP:
                                   answers; says "ready"
 traffic.py row ADDRESS PORT N     N connections in a row, each with a question and its answer; every
                                   tenth is aborted. A line "done N failed N"
@@ -10,7 +10,7 @@ traffic.py ask ADDRESS PORT N     N questions over UDP in a row, each from a por
                                   "done N failed N"
 traffic.py late DEVICE ADDRESS    answers for ADDRESS, which no system has: a SYN only after a
                                   datagram to port 9 came
-traffic.py crowd ADDRESS PORT N   a connection to what `late` is. Before it is answered, N datagrams
+traffic.py crowd ADDRESS PORT N   a connection to a `late` server. Before it is answered, N datagrams
                                   to as many ports of that address, which nobody answers. A line
                                   "connected" or why not, and how many SYNs it took
 traffic.py hold PORT N            accepts N connections, says "held". At SIGUSR1 it aborts every
@@ -35,7 +35,7 @@ def serve(port):
                 udp.sendto(data, sender)
                 continue
             end = tcp.accept()[0]
-            end.settimeout(5)  # its reset may be lost, and who says nothing never hears of it
+            end.settimeout(5)  # the peer's reset may be lost, and a silent end never notices
             try:
                 while data := end.recv(100):
                     end.sendall(data)
@@ -166,7 +166,7 @@ def block():
 
 
 def number(end):
-    """Who called says which one it is: the ends agree on the order."""
+    """The client sends the connection's number, so that both ends agree on the order."""
     return struct.unpack("!I", end.recv(4, socket.MSG_WAITALL))[0]
 
 

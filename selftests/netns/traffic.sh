@@ -9,7 +9,7 @@ host_up
 vm_up 1
 
 PEER=("/usr/bin/python3" "$HERE/netns/traffic.py")
-NOBODY=10.77.0.200 # whom no system answers for
+NOBODY=10.77.0.200 # no system answers for this address
 policy() {
     apply <<EOP
 profile small { max-flows 200; flow-table 112; max-half-open 280 }
@@ -24,7 +24,7 @@ EOP
 begin() { dfwd_start && policy && vport_add 1 --profile small; }
 must "a vport that may have 200 flows at once" begin
 
-# serve SPACE: and who is there already goes on
+# serve SPACE: starts a server; one that already runs is left alone
 serve() {
     background "serve-$1" exec ip netns exec "$1" "${PEER[@]}" serve 7000
     until_true 30 grep -q ready "$TMP/serve-$1" || because "no server in $1"
@@ -58,7 +58,7 @@ beside() {
 }
 it "a handshake outlives 5000 datagrams that nobody answers, each of another flow" beside
 
-# lose SPACE WHAT: of what arrives there, behind the firewall; find SPACE: no more
+# lose SPACE MATCH: drops matching packets that arrive in SPACE, behind the firewall
 lose() {
     ip netns exec "$1" nft \
         "table ip lossy { chain arrive {
@@ -83,7 +83,7 @@ resets() {
             tr '\n' ' '); $(ctl stats vm1)"
 }
 if lossy "tcp flags & rst == rst"; then
-    it "a reset that was lost behind the firewall is said again, when the other end asks" resets
+    it "a reset that was lost behind the firewall is sent again, when the other end asks" resets
 else
     skip "a lost reset" "no nftables here: $(head -n 1 "$TMP/nft")"
 fi

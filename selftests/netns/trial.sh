@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A policy on trial goes back by itself unless it is confirmed, also when dfwd dies. What history
-# tells of policies.
+# A policy on trial goes back by itself unless it is confirmed, also when dfwd dies. Also tests the
+# history of policies.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -39,7 +39,7 @@ told() {
         ctl policy show | cmp -s - "$TMP/7000.dfw" &&
         ctl policy show 2 | cmp -s - "$TMP/7001.dfw" && refuses 2 "not on trial" ctl policy confirm
 }
-it "history says so, with who and why; the texts of both can be read" told
+it "history says so, with author and reason; the texts of both can be read" told
 
 stays() {
     try 1h && of_active '.trial_s > 3000' && (($(ctl -j status | jq .trial_s) > 3000)) &&
@@ -53,7 +53,7 @@ it "confirmed, it stays" stays
 what() {
     ctl policy history 3 >"$TMP/out" && grep -q "tcp 7001" "$TMP/out" || because "$(cat "$TMP/out")"
 }
-it "history GENERATION says what it changed" what
+it "history GENERATION shows its changes" what
 any_text() {
     ctl policy show 1 | ctl policy apply - >/dev/null && opens "$WIRE" "${VM_IP[1]}" 7000
 }
@@ -64,7 +64,7 @@ dies() {
         of_active '.went_back != null' && old_again
 }
 it "dfwd dies meanwhile: the former policy comes back without it, and stays at its next start" dies
-# Nothing waits for the end of that: only dfwd, at a start, can know that it has passed.
+# Kills the trial's timer process. Then only dfwd's next start can notice that the trial is over.
 alone() { for pid in $(pgrep -f -- "-i $ID --keep-trial"); do kill "$pid"; done; }
 slept() {
     try 3s && alone && dfwd_end KILL && sleep 3 && opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start &&
@@ -76,7 +76,7 @@ rollback() {
         opens "$WIRE" "${VM_IP[1]}" 7000 &&
         until_true 60 opens "$WIRE" "${VM_IP[1]}" 7001
 }
-it "a rollback on trial goes forth again" rollback
+it "an unconfirmed rollback on trial is undone" rollback
 no_keeper() { ! pgrep -f -- "-i $ID --keep-trial" >/dev/null; }
 leaves() { try 1h && ctl shutdown --detach >/dev/null && until_true 30 no_keeper; }
-it "what keeps the time ends with enforcement" leaves
+it "the timer process ends with enforcement" leaves

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * An SCTP association between ends of two IPv4 addresses each, by usrsctp, as browsers and
- * telephone exchanges have it.
+ * An SCTP association between ends with two IPv4 addresses each. It uses usrsctp, as browsers and
+ * telephone exchanges do.
  *
- * two_paths serve ADDRESS ADDRESS sends back what comes; says "ready" two_paths talk ADDRESS
- * ADDRESS OF-THE-SERVER a line for each round trip, 20 a second; "closed" when it ends
+ * two_paths serve ADDRESS ADDRESS                an echo server; prints "ready"
+ * two_paths talk ADDRESS ADDRESS OF-THE-SERVER   prints a line for each round trip, 20 a second,
+ *                                                and "closed" at the end
  */
 #include <arpa/inet.h>
 #include <stdbool.h>

@@ -36,7 +36,7 @@ out() {
         calls "${VM[1]}" "${VM_IP[1]}" "$VM_SECOND" "$WIRE_IP"
 }
 it "an association comes up" out
-# cut SPACE ADDRESS: nothing arrives there for it any more
+# cut_ SPACE ADDRESS: drops all packets to ADDRESS in SPACE
 cut_() {
     ip netns exec "$1" nft \
         "table ip dead { chain arrive { type filter hook input priority 0; ip daddr $2 drop; }; }"

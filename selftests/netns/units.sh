@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# What systemd's units leave the daemons is enough for them: two hosts whose daemons run with those
-# capabilities, limits and folders, and with no others. systemd itself is not needed.
+# Tests that the systemd units grant the daemons enough. The daemons of two hosts run with exactly
+# the units' capabilities, limits and folders. systemd itself is not needed.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -12,7 +12,7 @@ command -v setpriv >/dev/null || skip_all "needs setpriv (package util-linux)"
 
 # setting UNIT NAME
 setting() { sed -n "s/^$2=//p" "$ROOT/$1"; }
-# Of a unit's settings those that can be had without systemd.
+# Applies those settings of a unit that work without systemd.
 confine() { # confine UNIT PROGRAM: a program that runs it so
     local unit=$1 program=$2 capabilities folder without places="/ /run /tmp"
     capabilities=$(setting "$unit" CapabilityBoundingSet | tr 'A-Z ' 'a-z,' | sed 's/cap_/+/g')
@@ -48,7 +48,7 @@ confined() {
         return 1
     DFWD=$TMP/dfwd DFWSYNCD=$TMP/dfwsyncd
 }
-must "what the units leave is known" confined
+must "the units' restrictions are known" confined
 same() {
     local unit
     for unit in loader/dfwd sync/dfwsyncd; do

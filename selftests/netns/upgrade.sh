@@ -9,14 +9,13 @@ need_root
 command -v iperf3 >/dev/null || skip_all "needs iperf3"
 OURS=$DFWD
 
-# The tree itself, with a later number for the layout of its maps: what the next release may be.
+# Builds this tree with a later layout number, to stand for the next release.
 later_build() {
     make -s -C "$ROOT" build/selftests/later/{dfwd,dfwctl} >"$TMP/make" 2>&1 ||
         { tail -n 5 "$TMP/make" >&2; return 1; }
     echo "$ROOT/build/selftests/later"
 }
-# The oldest build of which upgrades are promised, and the last release: a clone of the last commit
-# alone has neither.
+# The oldest build that can be upgraded, and the last release. A shallow clone has neither.
 oldest=$(oldest_commit)
 release=$(git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null)
 
@@ -53,7 +52,7 @@ traffic() {
 }
 flows_go_on() { talks old && talks wire && streams; }
 
-# changes_to DFWD: another dfwd goes on, while flows are begun all the time.
+# changes_to DFWD: switches to another dfwd while new flows keep starting.
 changes_to() {
     local fresh before
     before=$(drops)
@@ -82,7 +81,7 @@ changes_to() {
 
 TREE=$(dirname "$OURS")
 begin() { dfwd_start && vport_add 1 && vport_add 2 && apply_open 5201 7000 7002 7020 && traffic; }
-# The oldest builds know no way back: they refuse, and what is in force goes on.
+# The oldest builds cannot downgrade the maps. They refuse to start, and enforcement goes on.
 refuses_to_go_back() {
     dfwd_end TERM &&
         refuses 1 "layout version" nsenter --net="/run/netns/$HOST" timeout 60 "$OLDEST/dfwd" \

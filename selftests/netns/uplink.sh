@@ -7,7 +7,7 @@ need_root
 host_up
 vm_up 1
 vm_up 2
-# A second cable to the same bridge, for what moves.
+# A second cable to the same bridge, for a station that moves.
 ip link add w1 netns "$WIRE" type veth peer name up1 netns "$HOST"
 in_host sysctl -qw net.ipv6.conf.up1.disable_ipv6=1
 ip -n "$HOST" link set up1 master br0 up
@@ -29,7 +29,7 @@ it "an uplink that is not there cannot be changed" refuses 2 "no uplink" ctl upl
 it "...nor removed" refuses 2 "no uplink" ctl uplink del up0
 it "a vport's device is no uplink" unchanged refuses 2 "that of vport vm1" ctl uplink add tap1
 it "uplink add" ctl uplink add up0
-it "twice is once too often" refuses 2 "already" ctl uplink add up0
+it "adding it twice is refused" refuses 2 "already" ctl uplink add up0
 it "an uplink is no vport's device" unchanged refuses 2 "is an uplink" ctl vport add vm9 --dev up0 \
     --mac 02:00:00:00:77:99 --ip 10.77.0.99
 it "on a veth pair auto does without XDP, and says why" test \
@@ -51,7 +51,7 @@ talk in "$WIRE" "${VM_IP[1]}" 7000 && talk out "${VM[1]}" "$WIRE_IP" 7000 &&
     talk across "${VM[2]}" "${VM_IP6[1]}" 7000 || exit 1
 both_talk() { talks in && talks out; }
 all_talk() { talks in && talks out && talks across; }
-it "established packets from the wire go straight to their port" grows up0 tc direct talks in
+it "established packets from the wire go straight to their vport" grows up0 tc direct talks in
 it "...those of a VM straight to the wire, or to another VM" grows vports tc direct talks across
 both_count() {
     local before after
@@ -61,7 +61,7 @@ both_count() {
     ((after > before)) || because "in: $before, then $after"
 }
 it "...and their vport counts them" both_count
-it "what no rule allows stays out" closed "$WIRE" "${VM_IP[1]}" 7001
+it "a packet that no rule allows stays out" closed "$WIRE" "${VM_IP[1]}" 7001
 it "a path is a second old at most: then one packet takes the bridge" grows up0 tc expired sleep 1.5
 quiet() { ctl uplink set up0 --fast-path off >/dev/null && stays up0 tc direct all_talk; }
 it "--fast-path off: all take the bridge" quiet
@@ -86,7 +86,7 @@ moves() {
     move_to w0
     talks out && talks in
 }
-it "a station that moves to a port without dfw is followed" moves
+it "a station that moves to a bridge port without dfw is followed" moves
 mtu() {
     ip -n "$HOST" link set tap1 mtu 1400 || return 1
     talks in && grows up0 tc mtu no_big_ping && talks in || return 1
@@ -105,7 +105,7 @@ down() {
     ip -n "$HOST" link set tap2 down && silent across || return 1
     ip -n "$HOST" link set tap2 up && talks across && talks in
 }
-it "a port's device that goes down and comes up again" down
+it "a vport's device that goes down and comes up again" down
 gone() {
     ip -n "$HOST" link del tap2 && talks in && talks out || return 1
     vm_plug 2 && pings "${VM[2]}" "${VM_IP[1]}" && talks in
@@ -152,10 +152,10 @@ native() {
     [[ $(strips) == off ]] || because "rx-vlan-offload: $(strips): tags that XDP does not see"
 }
 must "--mode native: a program at the driver, which sees VLAN tags" native
-it "established packets go from the driver straight to the port" grows up0 xdp direct talks in
+it "established packets go from the driver straight to the vport" grows up0 xdp direct talks in
 it "...and connections of all kinds go on" both_talk
 to_the_other() { talk wire2 "$WIRE" "${VM_IP[2]}" 7000 && talks wire2; }
-it "a port whose device takes no frames from XDP gets them from tc" grows up0 xdp no-xmit \
+it "a vport whose device takes no frames from XDP gets them from tc" grows up0 xdp no-xmit \
     to_the_other
 flood() {
     in_wire /usr/bin/python3 -c '
@@ -170,21 +170,21 @@ denied() {
     after=$(dropped vm1 default)
     ((after == before + 500)) || because "500 datagrams, $((after - before)) counted as dropped"
 }
-it "what a rule denies is dropped at the driver, and counted by its vport" denied
+it "a packet that a rule denies is dropped at the driver, and counted by its vport" denied
 partial() {
     in_wire ethtool -K w0 tx on >/dev/null
     grows up0 xdp not-plain talks in && talks out || return 1
     in_wire ethtool -K w0 tx off >/dev/null
     grows up0 xdp direct talks in
 }
-it "a sum that is not made yet is left to tc" partial
+it "a frame with a partial checksum is left to tc" partial
 lost_gro() {
     in_vm 1 ethtool -K eth0 gro off
     talks in && grows up0 xdp no-xmit talks in || return 1
     in_vm 1 ethtool -K eth0 gro on
     until_true 20 grows up0 xdp direct talks in
 }
-it "a device that stops to take frames from XDP is noticed" lost_gro
+it "a device that stops taking frames from XDP is noticed" lost_gro
 moves_native() {
     move_to w1
     talks out && talks in || return 1

@@ -1,15 +1,16 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Uplinks where the kernel has what many build machines lack: freplace programs, so that libxdp lets
-# XDP programs share a device, and bridges that filter VLANs. qemu/uplink61.guest says how.
+# Tests uplinks in a guest, because many build machines lack two features: freplace programs, by
+# which libxdp lets XDP programs share a device, and bridges that filter VLANs. See
+# qemu/uplink61.guest.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 GUEST=$HERE/qemu/guest.sh
 DISPATCHER=$(ldconfig -p | awk '/libxdp\.so\.1 / { print $NF; exit }')
 LIBXDP=$(readlink -f "${DISPATCHER:-/}")
 DISPATCHER=$(dirname "$LIBXDP")/bpf/xdp-dispatcher.o
-# Since Linux 6.12 a program that changes packets may only stand in for one that does, too: no place
-# in the dispatcher of libxdp 1.3 is such.
+# Since Linux 6.12 a program that changes packets may only stand in for one that does, too. The
+# dispatcher of libxdp 1.3 has no such slot.
 [[ ${DFW_GUEST_KERNEL:-6.1} == 6.1 ]] || printf '%s\n' 1.5 "${LIBXDP##*.so.}" | sort -VC ||
     skip_all "Linux $DFW_GUEST_KERNEL lets dfw not share a device by libxdp ${LIBXDP##*.so.}"
 reason=$(DFW_BUILD=$BUILD "$GUEST" need) || skip_all "$reason"

@@ -32,7 +32,7 @@ boot() {
     answer 600 0 >/dev/null ||
         because "the VM does not come up: $(tail -n 2 "$TMP/console" | tr -d '\r')"
 }
-# answer SECONDS N: prints what the VM says up to the end of command N, whose status is returned
+# answer SECONDS N: prints the VM's output up to the end of command N, whose status is returned
 answer() {
     local line
     while IFS= read -r -t "$1" -u 9 line; do
@@ -130,8 +130,7 @@ it "a closed port is refused at once, to the VM and from it, both families" reje
 
 # ---- offloads ------------------------------------------------------------------------------------
 
-# The tap counts what crosses it, frames of many segments as one; the flow counts what these will be
-# on the wire.
+# The tap counts a GSO frame once. The flow counts its segments.
 counter() { in_host cat "/sys/class/net/tap1/statistics/$1"; }
 MTU_FRAME=1514
 # sized NAME BYTES PACKETS: were those frames larger than the wire's?

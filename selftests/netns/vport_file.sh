@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Vports kept in a file: made so in one go, again and again, and nothing changes when the file is
-# wrong.
+# Tests vports kept in a file: applying it is one repeatable step, and a wrong file changes nothing.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -16,7 +15,7 @@ file() { cat >"$TMP/vports"; }
 applied() {
     ctl -j vport apply "$TMP/vports" "$@" >"$TMP/out" 2>"$TMP/err" || because "$(cat "$TMP/err")"
 }
-# became JQ: what the last one told
+# became JQ: the output of the last apply satisfies the expression
 became() { jq -e "$1" "$TMP/out" >/dev/null || because "$(tr -d '\n ' <"$TMP/out")"; }
 
 dry() {
@@ -24,13 +23,13 @@ dry() {
     applied --dry-run && became '.added == ["vm1", "vm2"]' &&
         [[ $(ctl -j vport list | jq length) == 0 ]] || because "${FAIL_REASON:-something was added}"
 }
-it "--dry-run tells and changes nothing" dry
+it "--dry-run lists the changes and makes none" dry
 made() {
     applied && became '.added == ["vm1", "vm2"] and .unchanged == 0' &&
         [[ $(ctl -j vport show vm1 | jq -r .tags.app) == "web one" ]] &&
         opens "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[1]}" 7001
 }
-it "all of the file are made and decide by the policy" made
+it "all vports of the file are made and decide by the policy" made
 again() { applied && became '.added + .changed + .removed == [] and .unchanged == 2'; }
 it "the same file again changes nothing" again
 changed() {
@@ -38,7 +37,7 @@ changed() {
     applied && became '.changed == ["vm1"] and .unchanged == 1' &&
         [[ $(ctl -j vport show vm1 | jq -r .tags.app) == db ]]
 }
-it "one that is otherwise now is changed, the other is not" changed
+it "a vport whose line differs is changed, the other is not" changed
 wrong() {
     local before
     before=$(ctl -j vport list)
@@ -56,18 +55,18 @@ wrong() {
                 <<<"$before")" ]] ||
         because "something has changed"
 }
-it "a mistake is told with its line, and nothing changes" wrong
+it "a mistake is reported with its line, and nothing changes" wrong
 pruned() {
     ctl -j vport list >"$TMP/list.json" && line 2 | file
     applied && became '.removed == []' && applied --prune && became '.removed == ["vm1"]' &&
         [[ $(ctl -j vport list | jq -r '.[].name') == vm2 ]]
 }
-it "those that are not in the file go with --prune alone" pruned
+it "vports that are not in the file go only with --prune" pruned
 back() {
     ctl -j vport apply "$TMP/list.json" >"$TMP/out" &&
         became '.added == ["vm1"] and .unchanged == 1' && opens "$WIRE" "${VM_IP[1]}" 7000
 }
-it "what vport list -j has printed is a file, too" back
+it "the output of vport list -j is a valid file, too" back
 many() {
     for ((i = 0; i < 300; i++)); do
         printf 'many%d --dev many%d --mac 02:00:00:01:%02x:%02x --ip 10.1.%d.%d\n' "$i" "$i" \

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The page shows in a browser what passes and what is blocked between the vports of two hosts.
+# The page shows in a browser the passed and blocked traffic between the vports of two hosts.
 # DFW_PICTURES=FOLDER: keeps pictures of it there.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
@@ -99,12 +99,12 @@ moves() {
 }
 if command -v chromium >/dev/null; then
     must "a browser opens the page" browser_up "${HOST_SPACE[a]}" "http://$AT/"
-    it "it shows hosts, groups and vports, who talks to whom, and what is blocked" picture
+    it "it shows hosts, groups and vports, their connections, and blocked traffic" picture
     it "a line leads to its flows and their rule" edge
-    it "...or to what was blocked, and by which rule" blocked
+    it "...or to blocked packets and their rule" blocked
     it "the form traces a packet over both hosts" traced
     [[ -z ${DFW_PICTURES:-} ]] || it "pictures are kept" pictures
-    it "a VM moves to the other host while one looks on" moves
+    it "a VM moves to the other host while the page is open" moves
 else
     skip "a browser shows the firewall" "needs chromium"
 fi

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The page with 10,000 vports. All but two are of VMs that are off, and lie on disk only: maps for
+# The page with 10,000 vports. All but two are of VMs that are off, and exist on disk only: maps for
 # so many would take some GB. dfwd is away meanwhile, which the page need not care about.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
@@ -34,7 +34,7 @@ served() {
 }
 must "a browser opens the page" served
 
-# Figures for people: nothing depends on them.
+# These figures are only printed, not checked.
 figure() { browse until "$2" && echo "# $1: $SAID"; }
 grouped() {
     figure "first picture, ms" \
@@ -46,7 +46,7 @@ grouped() {
 }
 it "it groups 10,000 vports by the tag that many share" grouped
 talk_shown() { sees_all 'data-edge="/web\|/db\|pass"' 'data-edge="outside\|/db\|drop"'; }
-it "...with who talks to whom, and what is blocked" talk_shown
+it "...with their connections and blocked traffic" talk_shown
 found() {
     browse until "(document.getElementById('find').value = 'off-777') && !draw()" &&
         sees_all '>off-7777<'
@@ -57,7 +57,7 @@ named() {
     browse until "document.querySelectorAll('.card').length"
     ((SAID > 10 && SAID < 100)) || because "$SAID cards"
 }
-it "a tag that each has for itself makes no thousands of groups" named
+it "a tag that is unique to each vport does not make thousands of groups" named
 still() {
     local tag
     figure "heap, MB" "Math.round(performance.memory.usedJSHeapSize / 1e6)"
@@ -69,4 +69,4 @@ still() {
         -H "If-None-Match: $tag" "http://$AT/api/vports") == "304 0" ]] ||
         because "$(cat "$TMP/head")"
 }
-it "what has not changed is not sent again" still
+it "unchanged data is not sent again" still
