@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# `make help` explains what there is.
+# `make help` lists the targets.
 
 # The packages that a goal needs, by the lists of tools/deps.sh. They are installed before anything
 # else is read or run, also with -j: a second make does the rest.
@@ -21,7 +21,7 @@ packages:
 	@$(MAKE) --no-print-directory LISTS= $(MAKECMDGOALS)
 else
 
-# Written once: the packages have it there.
+# The version is written only in the packages' changelog.
 CHANGELOG := packaging/debian/changelog
 VERSION := $(shell sed -n '1s/.*(\(.*\)).*/\1/p' $(CHANGELOG))
 PREFIX ?= /usr/local
@@ -34,14 +34,14 @@ DATADIR := $(PREFIX)/share/dfw
 COMPLETIONDIR := $(PREFIX)/share/bash-completion/completions
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 
-# Elsewhere than in Debian its name has no number.
+# Outside Debian, clang's name has no version number.
 CLANG ?= $(if $(shell command -v clang-19),clang-19,clang)
 BPFTOOL ?= bpftool
 BISON ?= bison
 FLEX ?= flex
 B := build
 
-# Debian has bpftool where an ordinary user does not look.
+# Debian installs bpftool outside an ordinary user's PATH.
 export PATH := $(PATH):/usr/sbin:/sbin
 
 # V=1 shows the commands.
@@ -55,16 +55,16 @@ CPPFLAGS += -Iinclude -I. -Ilib -Iselftests/unit -Iselftests/lib -I$(B) -I$(B)/b
 	-D_GNU_SOURCE -DDFW_VERSION='"$(VERSION)"'
 CFLAGS ?= -O2 -g
 LDFLAGS ?= -Wl,-z,relro -Wl,-z,now
-# Not for what has sanitizers: they would not see through it.
+# Not for builds with sanitizers, which cannot see through fortified calls.
 FORTIFY := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
 CFLAGS += -std=gnu17 -fstack-protector-strong -Wshadow $(WARNINGS) -MMD -MP
 SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -O1
-# As libbpf's headers name it.
+# The architecture, as libbpf's headers name it.
 MACHINE = $(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
 BPF_ARCH = $(patsubst aarch64,arm64,$(patsubst x86_64,x86,$(MACHINE)))
 BPF_CFLAGS = -g -O2 -target bpf -mcpu=v3 -fno-strict-aliasing $(WARNINGS) -Iinclude \
 	-I/usr/include/$(shell $(CC) -print-multiarch) -D__TARGET_ARCH_$(BPF_ARCH) -MMD -MP
-# What flex and bison write has warnings of its own.
+# The output of flex and bison causes warnings.
 GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-parameter \
 	-Wno-sign-compare
 
@@ -169,9 +169,9 @@ $(B)/dfwctl: $(call obj,$(CTL) $(SECURE) sync/wire.c $(COMMON)) $(B)/libdfw.a
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWCTL_LIBS)
 
-# It has the page in it.
+# web.c embeds the page.
 $(call obj,export/web.c): $(wildcard export/page/*)
-# GLib is libfixbuf's.
+# libfixbuf needs GLib.
 $(call obj,export/told_flow.c export/ipfix.c): CPPFLAGS += $(GLIB)
 $(B)/dfw-export: $(call obj,$(EXPORT) $(COMMON)) $(B)/libdfw.a
 	$(call say,LINK,$@)
@@ -195,7 +195,7 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 		sed 's|@SBINDIR@|$(SBINDIR)|g' $$unit > $(DESTDIR)$(UNITDIR)/$$(basename $$unit .in); \
 	done
 
-uninstall: ## remove what install has put there
+uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(SBINDIR)/,$(PROGRAMS)) $(DESTDIR)$(COMPLETIONDIR)/dfwctl
 	rm -f $(DESTDIR)$(LIBDIR)/libdfw.a $(DESTDIR)$(INCLUDEDIR)/dfw/migrate.h
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man5/,$(notdir $(wildcard docs/man/*.5)))
@@ -204,8 +204,8 @@ uninstall: ## remove what install has put there
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man8/,$(notdir $(wildcard docs/man/*.8)))
 	rm -f $(addprefix $(DESTDIR)$(UNITDIR)/,$(notdir $(patsubst %.in,%,$(UNITS))))
 
-# debhelper takes what `make install` puts into its folder. -d: the packages that building needs are
-# those of tools/deps.sh, without a compiler for C++.
+# debhelper packages the result of `make install`. -d skips the check of build dependencies:
+# tools/deps.sh installs them, without a C++ compiler.
 DEB := $(B)/deb
 deb: all ## make Debian packages in build/deb
 	@rm -rf $(DEB) && mkdir -p $(DEB)/dfw && cp -r packaging/debian README.md docs $(DEB)/dfw/
@@ -233,14 +233,14 @@ demo: all ## show the main job on real packets (root)
 
 bench: all ## ns per packet, against no firewall and against nftables (root; ARGS=--quick)
 	@selftests/bench/run $(ARGS)
-bench-compare: all ## the same, and what has changed since docs/bench/baseline.json
+bench-compare: all ## like bench, compared with docs/bench/baseline.json
 	@selftests/bench/run --compare $(ARGS)
 
 bench-groups: all ## changes of large groups and policies, against their targets (root)
 	@selftests/bench/groups
 	@selftests/bench/policy
 
-bench-light: all ## what an idle vport and dfwd cost, now and in the oldest build (root)
+bench-light: all ## the cost of an idle vport and dfwd, now and in the oldest build (root)
 	@selftests/bench/light
 
 # The classifier alone, in the kernel: ns a decision of a policy or a ClassBench rule set.
@@ -260,8 +260,7 @@ $(B)/selftests/bench/moves: $(call obj,selftests/bench/moves.c $(COMMON)) $(B)/l
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(TEST_LIBS)
 
-# Members that come and go, at a rate.
-# selftests/bench/xport.c says what it measures.
+# selftests/bench/xport.c describes this benchmark.
 $(B)/selftests/bench/xport: $(call obj,selftests/bench/xport.c $(XPORT) $(SECURE) $(SYNC) $(COMMON))
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
@@ -273,12 +272,12 @@ $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 
 ##@ Test
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
-# Those that are quick, and need neither root nor a package beyond those of the build.
+# Tests that are quick, and need neither root nor a package beyond those of the build.
 QUICK_TESTS := addr_text ctl_rule_names datapath_share dfwd_dies dfwd_hosts dfwd_starts \
 	etcd_client flow_io group_members import_formats log_limit policy_forms \
 	policy_notes secure_certificates secure_channels sync_flows sync_pull \
 	sync_share sync_store sync_wire tcp_twin vport_forms xport_loopback
-test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## what needs no root, in less than a minute
+test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## tests without root, in under a minute
 	@DFW_KILL_STEP=61 selftests/run -j 2 unit $(QUICK_TESTS)
 	@$(B)/sim --seeds 1..200
 
@@ -292,15 +291,15 @@ check-long: all $(LONG_TESTS) ## twenty hosts, bare machines, days of traffic (r
 unit-tests: $(UNIT_TESTS) ## build the unit tests (with ASan and UBSan)
 unit-tests: $(addprefix $(B)/selftests/,etcd_host handshakes liar verifier)
 
-# For other kernels in qemu: alone, and without what slows an emulated machine.
+# For other kernels in qemu: standalone, and without sanitizers, which slow an emulated machine.
 $(B)/selftests/verifier: $(call obj,selftests/bpf/verifier_stats.c)
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lbpf -lelf -lz
-kernels: all $(B)/selftests/verifier ## what other kernels' verifiers say (ARGS="-k 7.0 -c 19")
+kernels: all $(B)/selftests/verifier ## run the verifiers of other kernels (ARGS="-k 7.0 -c 19")
 	@selftests/kernels $(ARGS)
 
-# A unit test links what it tests; those that include a .c file of ctl/ bring it themselves.
+# A unit test links the code that it tests, unless it includes a .c file of ctl/ directly.
 tests = $(filter $(B)/selftests/unit/$(1)_%,$(UNIT_TESTS))
 $(call tests,sync): $(B)/selftests/unit/%: $(B)/san/selftests/unit/%.o $(call san,$(SYNC))
 	$(call say,LINK,$@)
@@ -316,7 +315,7 @@ $(B)/selftests/etcd_host: $(B)/san/selftests/etcd/host.o $(call san,$(ETCD) $(SY
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS) $(SANITIZE) -o $@ $^ $(TEST_LIBS) -lcurl -lsodium
-# A stranger's and a stolen host's words, for selftests/netns/strangers.sh.
+# These play a stranger and a stolen host for selftests/netns/strangers.sh.
 $(B)/selftests/handshakes $(B)/selftests/liar: $(B)/selftests/%: $(B)/san/selftests/secure/%.o \
 		$(call san,$(XPORT) $(SECURE) $(SYNC) $(COMMON))
 	$(call say,LINK,$@)
@@ -336,7 +335,7 @@ HOST_TESTS := $(patsubst selftests/unit/%.c,%,$(wildcard selftests/unit/datapath
 $(addprefix $(B)/selftests/unit/,$(HOST_TESTS)): $(B)/san/selftests/host/host_maps.o
 $(HOST_TESTS:%=$(B)/san/selftests/unit/%.o): CPPFLAGS += $(HOST_FLAGS)
 $(B)/san/selftests/host/host_maps.o: CPPFLAGS += $(HOST_FLAGS)
-# What the next release may be: the tree itself, with a later number for the layout of its maps.
+# A stand-in for the next release: this tree with a higher layout version for its maps.
 LATER := loader/kernel/object.c lib/view_pins.c ctl/instance.c
 later = $(call obj,$(filter-out $(LATER),$(1))) \
 	$(patsubst %.c,$(B)/selftests/later/%.o,$(filter $(LATER),$(1)))
@@ -388,8 +387,8 @@ $(B)/sim: $(call obj,$(SIM) $(SYNC))
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lm -ljansson
 
-# A fuzzer is one program of selftests/fuzz/, clang's, with all that it tests compiled in; its seeds
-# lie in selftests/fuzz/corpus/NAME, what it finds in build/fuzz/NAME.
+# A fuzzer is one program of selftests/fuzz/, built by clang together with the code that it tests.
+# Its seeds are in selftests/fuzz/corpus/NAME, and its findings go to build/fuzz/found-NAME.
 FUZZ_SECONDS ?= 60
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all \
@@ -399,8 +398,7 @@ FUZZ_named := $(HOST_FLAGS) selftests/host/host_maps.c -lresolv
 FUZZ_sync_values := sync/daemon/vport_text.c $(COMMON) -lnanomsg
 FUZZ_import := $(IMPORT) -lnanomsg
 FUZZ_etcd_answer := sync/etcd/message.c sync/etcd/record.c -lsodium
-# Behind a signature that must be right nothing would ever be reached: these say themselves which
-# ones are.
+# A fuzzer would never get past a real signature check, so these fuzzers replace the check.
 FUZZ_secure_texts := -Wl,--wrap=signature_right -lsodium
 FUZZ_secure_channels := -Wl,--wrap=signature_right -lsodium
 FUZZ_COMMON = $(if $(filter sync% etcd%,$*),$(SYNC),\
@@ -420,7 +418,7 @@ fuzz: $(addprefix $(B)/fuzz/,$(FUZZERS)) ## run every fuzzer for FUZZ_SECONDS
 			$(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name 2>&1 | tail -n 12 || exit 1; \
 	done
 
-lint: ## formatting, static analysis, shellcheck, man pages
+lint: ## formatting, prose, static analysis, shellcheck, man pages
 	@tools/lint.sh
 
 ##@ Other

@@ -4,7 +4,7 @@
 # conntrack 1.4.7 (Debian 12): `conntrack -I --mark 77 --status ASSURED` makes an entry with mark 4.
 #
 # conntrack(8) describes --mark and --status as two independent options, and names no order. Yet
-# --status behind --mark puts the number of its own flags where the mark is kept (SEEN_REPLY is 2,
+# --status after --mark puts the number of its own flags where the mark is kept (SEEN_REPLY is 2,
 # ASSURED is 4, both are 6). With --status first the mark is right. There is no message, and the
 # exit status is 0. A script that copies marked connections to another machine sends them to the
 # wrong uplink or queue.
@@ -15,7 +15,7 @@
 #   --status ASSURED --mark 77: mark=77
 #
 # Needs Debian 12, root and a kernel with nf_conntrack_netlink. Exit status 1: conntrack behaves
-# otherwise now. 77: it cannot run here.
+# differently now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(conntrack=1:1.4.7-1+b2)
 [[ $(id -u) == 0 ]] || { echo "needs root"; exit 77; }
@@ -23,7 +23,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -18,7 +18,7 @@
 #   SHUTDOWN_RECD LAST_ACK
 #   SHUTDOWN_ACK_SENT TIME_WAIT
 #
-# Needs Debian 12, root and a kernel that tracks SCTP. Exit status 1: conntrack behaves otherwise
+# Needs Debian 12, root and a kernel that tracks SCTP. Exit status 1: conntrack behaves differently
 # now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(conntrack=1:1.4.7-1+b2 libnetfilter-conntrack3=1.0.9-3)
@@ -27,7 +27,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

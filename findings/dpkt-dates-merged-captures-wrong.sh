@@ -1,26 +1,26 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# dpkt 1.9.8 (Debian 12): in a pcapng file with two interfaces, packets are of the year 57972.
+# dpkt 1.9.8 (Debian 12): in a pcapng file with two interfaces, packets are dated to the year 57972.
 #
 # Each interface of a pcapng file says in which unit its times are. mergecap keeps the unit of each
 # file that it merges, so a capture in microseconds (tcpdump) with one in nanoseconds (tcpdump
 # --nano) has both. dpkt.pcapng.Reader divides all times by the unit of the first interface. With
-# the other order the packets in microseconds are of January 1970. tcpdump and tshark show both
+# the other order the packets in microseconds are dated January 1970. tcpdump and tshark show both
 # right.
 #
 # Output seen, seconds since 1970 of two packets, 1767268801.5 and 1767268802.5:
 #   microseconds first: [1767268801.5, 1767268802500.0]
 #   nanoseconds first: [1767268802.5, 1767268.8015]
 #
-# Needs Debian 12 with python3. Exit status 1: dpkt behaves otherwise now. 77: it cannot run here.
+# Needs Debian 12 with python3. Exit status 1: dpkt behaves differently now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(python3-dpkt=1.9.8-1 wireshark-common=4.0.17-0+deb12u3)
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -17,7 +17,7 @@
 #   as JSON, `not`: null
 #
 # Needs Debian 12 with jq, root and a kernel with lightweight tunnels. Exit status 1: ip behaves
-# otherwise now. 77: it cannot run here.
+# differently now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(iproute2=6.1.0-3)
 [[ $(id -u) == 0 ]] || { echo "needs root"; exit 77; }
@@ -25,7 +25,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -13,7 +13,7 @@
 #   nft: no entry
 #
 # Needs Debian 12, root and a kernel with ip_set and nf_tables. Exit status 1: ipset-translate or
-# nft behaves otherwise now. 77: it cannot run here.
+# nft behaves differently now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(ipset=7.17-1 libipset13=7.17-1 nftables=1.0.6-2+deb12u2 libnftables1=1.0.6-2+deb12u2)
 [[ $(id -u) == 0 ]] || { echo "needs root"; exit 77; }
@@ -21,7 +21,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -8,17 +8,17 @@
 # each boot with netfilter-persistent. Then the command that made the rule does not find it, and the
 # script adds it again. A client is counted twice per packet, and banned at half the limit. The
 # saved rule names the mask that was meant anyway, 255.255.255.255, and iptables stores a mask that
-# was named otherwise than the default. For the same reason -D does not find a new rule in the words
-# of -S. With --mask (--connlimit-mask) in the script both always work.
+# was named differently from the default. For the same reason -D does not find a new rule as -S
+# prints it. With --mask (--connlimit-mask) in the script both always work.
 #
-# Output seen, what -C says of one rule:
+# Output seen, the result of -C for one rule:
 #   new, as typed: found
 #   new, as -S prints it: not found
 #   restored, as typed: not found
 #   restored, as -S prints it: found
 #
 # Needs Debian 12, root and a kernel with nf_tables and xt_recent. Exit status 1: iptables behaves
-# otherwise now. 77: it cannot run here.
+# differently now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(iptables=1.8.9-2 libxtables12=1.8.9-2)
 [[ $(id -u) == 0 ]] || { echo "needs root"; exit 77; }
@@ -26,7 +26,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -3,8 +3,8 @@
 #
 # iptables 1.8.9 (Debian 12): iptables-translate writes rules for nft that do something else.
 #
-# Where it knows no translation, iptables-translate prints the rule behind a `#`, so one trusts what
-# it does translate. These four load without a message:
+# Where it knows no translation, iptables-translate prints the rule behind a `#`, so users trust its
+# other output. These four load without a message:
 #
 #   CONNMARK --set-mark 5/0xff becomes `ct mark xor 0x5 and 0xffffff00`. nft binds `and` closer than
 #   `xor`, so no bit changes: the connection has no mark. For MARK the same option comes out right.
@@ -16,7 +16,8 @@
 #
 #   ! --ports 53,123 loses its `!`. With --dports it is kept.
 #
-# Needs Debian 12. Exit status 1: iptables-translate behaves otherwise now. 77: it cannot run here.
+# Needs Debian 12. Exit status 1: iptables-translate behaves differently now. 77: it cannot run
+# here.
 set -euo pipefail
 [[ -e /etc/protocols ]] || { echo "needs the package netbase"; exit 77; }
 PACKAGES=(iptables=1.8.9-2 libxtables12=1.8.9-2)
@@ -24,7 +25,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -5,7 +5,7 @@
 # reconnect.
 #
 # nn_setsockopt(3) says of NN_RECONNECT_IVL_MAX that the pause doubles "on each reconnect attempt".
-# One expects that a successful connection begins anew at NN_RECONNECT_IVL, as in libzmq. It does
+# One expects that a successful connection starts again at NN_RECONNECT_IVL, as in libzmq. It does
 # not: the pause doubles at each loss of the connection for the life of the socket. A peer that is
 # restarted for the sixth time in a month is waited for some 60 times as long as the first time,
 # though every attempt has succeeded at once. NN_RECONNECT_IVL_MAX is the only bound.
@@ -14,7 +14,7 @@
 #   restart 0: 51   restart 1: 153   restart 2: 352
 #   restart 3: 753  restart 4: 1552  restart 5: 3153
 #
-# Needs Debian with gcc, apt-get and dpkg-deb. Exit status 1: nanomsg behaves otherwise now.
+# Needs Debian with gcc, apt-get and dpkg-deb. Exit status 1: nanomsg behaves differently now.
 set -euo pipefail
 VERSION=1.1.5+dfsg-1.1+b1
 folder=$(mktemp -d)

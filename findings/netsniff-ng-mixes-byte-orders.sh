@@ -8,11 +8,11 @@
 # number, the link type. Ethernet, 1, becomes 16777216. From the usual little-endian capture the
 # same command writes a good file.
 #
-# Output seen, what tcpdump says of the copies:
+# Output seen, tcpdump's view of the copies:
 #   little-endian: link-type EN10MB (Ethernet)
 #   big-endian: link-type 16777216
 #
-# Needs Debian 12 with python3 and root. Exit status 1: netsniff-ng behaves otherwise now. 77: it
+# Needs Debian 12 with python3 and root. Exit status 1: netsniff-ng behaves differently now. 77: it
 # cannot run here.
 set -euo pipefail
 PACKAGES=(netsniff-ng=0.6.8-3 tcpdump=4.99.3-1 libpcap0.8=1.10.3-1)
@@ -21,7 +21,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

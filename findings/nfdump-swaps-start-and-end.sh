@@ -6,9 +6,9 @@
 #
 # RFC 7012 has a flow's start and end in seconds, milli-, micro- and nanoseconds, and relative to
 # the exporter's start. nfcapd takes a template with any of them and warns of nothing. It knows
-# milliseconds. Of the relative times (elements 22 and 21, with the start in 160) it takes the end
-# for the start and the start for the end, so that a flow lasts less than nothing. With the others
-# each flow begins and ends in 1970, and no filter on time finds it.
+# milliseconds. With relative times (elements 22 and 21, with the start in 160) it swaps start and
+# end, so that a flow has a negative duration. With the others each flow begins and ends in 1970,
+# and no filter on time finds it.
 #
 # Output seen, start and end of a flow from 12:00:01 to 12:00:07 on 2026-01-01:
 #   milliseconds: 2026-01-01 12:00:01.000 - 2026-01-01 12:00:07.000
@@ -16,7 +16,7 @@
 #   seconds: 1970-01-01 00:00:00.000 - 1970-01-01 00:00:00.000
 #   microseconds: 1970-01-01 00:00:00.000 - 1970-01-01 00:00:00.000
 #
-# Needs Debian 12 with python3 and root. Exit status 1: nfdump behaves otherwise now. 77: it
+# Needs Debian 12 with python3 and root. Exit status 1: nfdump behaves differently now. 77: it
 # cannot run here.
 set -euo pipefail
 PACKAGES=(nfdump=1.7.1-2+deb12u1)
@@ -25,7 +25,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -5,15 +5,15 @@
 #
 # nft turns the hours of a rule into UTC with the time zone of the shell that loads it, and back
 # when it lists them. It hands the day to the kernel as it is, and the kernel counts days in UTC.
-# nft(8) says of neither which zone it means. In New York `meta day "Monday" meta hour
-# "20:00"-"23:00"` matches on Sunday evening, and `nft list` shows the rule as it was written.
+# nft(8) names the zone for neither. In New York `meta day "Monday" meta hour "20:00"-"23:00"`
+# matches on Sunday evening, and `nft list` shows the rule as it was written.
 #
 # Output seen, packets (a datagram and its ICMP error) within the hour and on the day of each rule:
 #   this hour, local time: 2
 #   this day, local time: 0
 #   this day, UTC: 2
 #
-# Needs Debian 12, root and a kernel with nf_tables. Exit status 1: nft behaves otherwise now. 77:
+# Needs Debian 12, root and a kernel with nf_tables. Exit status 1: nft behaves differently now. 77:
 # it cannot run here.
 set -euo pipefail
 PACKAGES=(nftables=1.0.6-2+deb12u2 libnftables1=1.0.6-2+deb12u2)
@@ -22,7 +22,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

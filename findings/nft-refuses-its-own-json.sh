@@ -15,7 +15,7 @@
 #   chain at ingress: same, refused
 #   ct timeout: same, changed
 #
-# Needs Debian 12, root and a kernel with nf_tables. Exit status 1: nft behaves otherwise now. 77:
+# Needs Debian 12, root and a kernel with nf_tables. Exit status 1: nft behaves differently now. 77:
 # it cannot run here.
 set -euo pipefail
 [[ -e /etc/protocols ]] || { echo "needs the package netbase"; exit 77; }
@@ -25,7 +25,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }
@@ -59,7 +59,7 @@ table ip t {
 }
 END
 cat >again.sh <<'END'
-# again.sh NAME OPTION..: loads what nft lists with these options
+# again.sh NAME OPTION..: loads nft's listing with these options
 nft flush ruleset && nft -f "$1" || exit 77
 nft list ruleset >before
 nft "${@:2}" list ruleset >listed

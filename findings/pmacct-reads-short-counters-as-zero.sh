@@ -18,7 +18,7 @@
 #   2 bytes of destinationTransportPort: 80
 #   1 bytes of destinationTransportPort: 20480
 #
-# Needs Debian 12 with python3, jq and root. Exit status 1: nfacctd behaves otherwise now. 77: it
+# Needs Debian 12 with python3, jq and root. Exit status 1: nfacctd behaves differently now. 77: it
 # cannot run here.
 set -euo pipefail
 PACKAGES=(pmacct=1.7.7-1+b1)
@@ -27,7 +27,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

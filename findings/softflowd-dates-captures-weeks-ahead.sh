@@ -15,7 +15,7 @@
 #   NetFlow 9, captured an hour ago: 49.7
 #   NetFlow 5, captured 60 days ago: 49.7
 #
-# Needs Debian 12 with python3 and root. Exit status 1: softflowd or nfdump behaves otherwise now.
+# Needs Debian 12 with python3 and root. Exit status 1: softflowd or nfdump behaves differently now.
 # 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(softflowd=1.1.0-1+b1 nfdump=1.7.1-2+deb12u1)
@@ -24,7 +24,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }
@@ -43,7 +43,7 @@ sys.stdout.buffer.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 1
 sys.stdout.buffer.write(struct.pack("<IIII", int(sys.argv[1]), 0, 32, 32) + packet)
 END
 cat >try.sh <<'END'
-# try.sh VERSION SECONDS TEXT: what becomes of a packet that was captured so long ago
+# try.sh VERSION SECONDS TEXT: shows the date given to a packet captured SECONDS ago
 captured=$(($(date +%s) - $2))
 python3 write.py "$captured" >capture
 rm -rf flows && mkdir flows

@@ -3,25 +3,25 @@
 #
 # syslog-ng 3.38.1 (Debian 12): a relay changes the structured data of RFC 5424 that it passes on.
 #
-# A dot in the name of a parameter splits its element in two: what stands before the dot goes to the
-# name of the element, with which a receiver finds who has defined it. Of parameters with the same
-# name only the last is left, though the RFC has an element of its own, `origin`, that repeats `ip`
-# for each address of the sender. rsyslog passes both on as they came.
+# A dot in the name of a parameter splits its element in two: the part before the dot moves into the
+# element's name, by which a receiver finds its definition. If parameters have the same name, only
+# the last is left, though the RFC has an element of its own, `origin`, that repeats `ip` for each
+# address of the sender. rsyslog passes both on as they came.
 #
-# Output seen, below each element what becomes of it:
+# Output seen, each element followed by its relayed form:
 #   [flow@32473 src.port="53" proto="udp"]
 #   [flow@32473.src port="53"][flow@32473 proto="udp"]
 #   [origin ip="192.0.2.1" ip="192.0.2.129"]
 #   [origin ip="192.0.2.129"]
 #
-# Needs Debian 12. Exit status 1: syslog-ng behaves otherwise now. 77: it cannot run here.
+# Needs Debian 12. Exit status 1: syslog-ng behaves differently now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(syslog-ng-core=3.38.1-5+deb12u1)
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# libpcap 1.10.3 (Debian 12): tcpdump stops in the middle of what mergecap 4.0.17 has merged.
+# libpcap 1.10.3 (Debian 12): tcpdump stops in the middle of a file from mergecap 4.0.17.
 #
 # mergecap keeps an interface for each of its files when they differ, for instance in the snapshot
 # length (tcpdump -s). libpcap reads on only if the interfaces have the same snapshot length and
@@ -14,7 +14,7 @@
 #   Ethernet: an interface has a snapshot length 200 different from the snapshot length [..]
 #   raw IP: an interface has a type 101 different from the type of the first interface
 #
-# Needs Debian 12 with python3. Exit status 1: libpcap behaves otherwise now. 77: it cannot run
+# Needs Debian 12 with python3. Exit status 1: libpcap behaves differently now. 77: it cannot run
 # here.
 set -euo pipefail
 PACKAGES=(tcpdump=4.99.3-1 libpcap0.8=1.10.3-1 wireshark-common=4.0.17-0+deb12u3)
@@ -22,7 +22,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -6,8 +6,8 @@
 # It does so with any option, and with none: both addresses begin with 33:33 then. As a source that
 # is a group address, which no station may have, so switches drop the frame. IPv4 packets keep their
 # addresses. tcprewrite(1) says of some options that they change addresses that are multicast, and
-# of none that it makes unicast ones multicast. Whoever changes a port in a capture and replays it
-# sees IPv4 arrive and IPv6 vanish.
+# of none that it makes unicast ones multicast. If you change a port in a capture and replay it,
+# IPv4 arrives and IPv6 vanishes.
 #
 # Output seen, before and after `tcprewrite --infile=FILE --outfile=COPY`:
 #   IPv4 02:00:00:00:00:01 > 02:00:00:00:00:02
@@ -15,7 +15,7 @@
 #   IPv4 02:00:00:00:00:01 > 02:00:00:00:00:02
 #   IPv6 33:33:00:00:00:01 > 33:33:00:00:00:02
 #
-# Needs Debian 12 with python3. Exit status 1: tcprewrite behaves otherwise now. 77: it cannot run
+# Needs Debian 12 with python3. Exit status 1: tcprewrite behaves differently now. 77: it cannot run
 # here.
 set -euo pipefail
 PACKAGES=(tcpreplay=4.4.3-1 tcpdump=4.99.3-1)
@@ -23,7 +23,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

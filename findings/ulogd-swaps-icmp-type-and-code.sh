@@ -13,7 +13,7 @@
 #   JSON: "icmp.code": 0, "icmp.type": 8
 #
 # Needs Debian 12, root and a kernel with nf_tables and nf_conntrack_netlink. Exit status 1: ulogd
-# behaves otherwise now. 77: it cannot run here.
+# behaves differently now. 77: it cannot run here.
 set -euo pipefail
 PACKAGES=(ulogd2=2.0.8-1 ulogd2-json=2.0.8-1 conntrack=1:1.4.7-1+b2 nftables=1.0.6-2+deb12u2
     iputils-ping=3:20221126-1+deb12u1)
@@ -22,7 +22,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 mkdir partial
-# The packages, and those that this machine lacks for them. Nothing is installed.
+# Download the packages and their missing dependencies. Nothing is installed.
 apt-get install -qq -y --download-only --reinstall --allow-downgrades --no-install-recommends \
     -o Debug::NoLocking=1 -o APT::Sandbox::User=root -o "Dir::Cache::archives=$folder" \
     "${PACKAGES[@]}" >apt.log 2>&1 || { tail -n 1 apt.log; exit 77; }

@@ -153,7 +153,7 @@ int compiled_each_address(const struct compiled *compiled,
 	return address_space_each(&compiled->compiler->addresses, each, data);
 }
 
-/* ---- Ports: what differs --------------------------------------------------------------------- */
+/* ---- Vports: differences --------------------------------------------------------------------- */
 
 static bool same_text(const char *a, const char *b)
 {

@@ -1,9 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# deps.sh [LIST]...: installs the Debian packages of these lists, without an argument those of all.
-# Quick and silent when all are there. apt never removes a package for them: one that conflicts with
-# what the machine has, as Debian's QEMU with that of Proxmox VE, is left out and named.
+# deps.sh [LIST]...: installs the Debian packages of these lists, by default of all. It is quick and
+# silent if all are installed. It never removes a package. It skips and names a package that
+# conflicts with an installed one, as Debian's QEMU does on Proxmox VE.
 #
 # build   compile dfw
 # deb     make Debian packages of it
@@ -46,9 +46,9 @@ for list; do
     wanted+=("${packages[@]}")
 done
 command -v apt-get >/dev/null ||
-    die "installs with apt-get only. Install by hand what Debian calls: ${wanted[*]}"
+    die "installs with apt-get only. Install the equivalents of these by hand: ${wanted[*]}"
 
-# What is there, by its own name or since another package provides it.
+# Lists the installed packages, and the names that they provide.
 there() {
     dpkg-query -W -f '${db:Status-Status} ${Package}, ${Provides}\n' |
         sed -n 's/^installed //; T; s/([^)]*)//g; s/[, ][, ]*/\n/g; p' | sort -u
@@ -57,7 +57,7 @@ missing() { comm -23 <(printf '%s\n' "${wanted[@]}" | sort -u) <(there); }
 export LC_ALL=C
 mapfile -t missing < <(missing)
 ((${#missing[@]})) || exit 0
-[[ $(id -u) == 0 ]] || die "only root can install what is missing: ${missing[*]}"
+[[ $(id -u) == 0 ]] || die "only root can install the missing packages: ${missing[*]}"
 
 export DEBIAN_FRONTEND=noninteractive
 # A machine that has just been set up may be installing updates by itself: wait for that.
@@ -105,9 +105,9 @@ if ((${#missing[@]})); then
     command=(install "${missing[@]}")
     services='etcd-server|fail2ban|knot-resolver|prometheus|unbound|vsftpd'
     [[ " ${missing[*]} " != *" "@($services)" "* ]] || command=(without_service "${command[@]}")
-    # What the lists name may have been replaced by a newer version meanwhile.
+    # apt's lists may name versions that have been replaced since.
     "${command[@]}" >/dev/null 2>&1 || { apt-get update -qq && "${command[@]}" >/dev/null; } ||
-        die "apt-get cannot install them; what it says is above"
+        die "apt-get cannot install them; see its output above"
 fi
 
 status=0

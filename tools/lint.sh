@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
-# with 1 if any fails. Without an argument it runs all: format columns rooms tidy sparse shell man
-# packages first-line leftovers.
+# with 1 if any fails. Without an argument it runs all: format columns prose rooms tidy sparse shell
+# man packages first-line leftovers.
 # shellcheck disable=SC2317
 
 set -u -o pipefail
@@ -17,14 +17,13 @@ FAILED=0
 OUT=$(mktemp /tmp/dfw-lint.XXXXXX)
 trap 'rm -f "$OUT"' EXIT
 
-# What people have written: everything but what is built, data for tests, and the licence's own
-# text.
+# The hand-written files: everything except build results, test data and the licence.
 mapfile -t FILES \
     < <(find . \( -path ./$BUILD -o -path ./.git -o -name __pycache__ -o -path '*/corpus' \) \
         -prune \
     -o -type f ! -name LICENSE -print | sed 's|^\./||' | sort)
 
-# named PATTERN...: those whose name matches one of the shell patterns
+# named PATTERN...: lists the files whose names match one of the shell patterns
 named() {
     local file pattern
     for file in "${FILES[@]}"; do
@@ -36,11 +35,10 @@ named() {
     return 0
 }
 
-# Compiled as the Makefile does. Headers that tools have written are a system's: their warnings are
-# nobody's.
+# The Makefile's flags. Generated headers count as system headers, which hides their warnings.
 INCLUDES=(-Iinclude -I. -Ilib -Ipolicy -Iselftests/unit -Iselftests/lib -Iselftests/host -isystem
     "$BUILD" -isystem "$BUILD/bpf")
-# GLib is libfixbuf's.
+# libfixbuf needs GLib.
 read -r -a glib < <(pkg-config --cflags glib-2.0)
 INCLUDES+=("${glib[@]/#-I/-isystem}")
 DEFINES=(-D_GNU_SOURCE '-DDFW_VERSION="lint"')
@@ -72,10 +70,10 @@ check_rooms() {
     tools/rooms.py
 }
 
-# Which checks, and why not the others, stands in .clang-tidy.
+# .clang-tidy selects the checks and gives the reasons.
 check_tidy() {
     local status=0
-    # What runs the datapath on the host sees it as the host does, see
+    # -DDFW_HOST is for the tests that run the datapath on the host, see
     # selftests/host/host_context.h.
     named 'lib/*.c' 'ctl/*.c' 'export/*.c' 'loader/*.c' 'policy/*.c' 'sync/*.c' \
         'selftests/unit/*.c' 'selftests/lib/*.c' \
@@ -87,7 +85,7 @@ check_tidy() {
 }
 tidy() {
     local found
-    # The compiler's flags come behind the files, where xargs puts nothing.
+    # clang-tidy wants the compiler's flags after the files, but xargs appends the files last.
     # shellcheck disable=SC2016
     found=$(xargs -P "$JOBS" -n 6 bash -c '
         while [[ $1 != -- ]]; do flags+=("$1"); shift; done
@@ -112,7 +110,7 @@ check_shell() {
     } | sort -u | xargs -P "$JOBS" -n 8 shellcheck -x
 }
 
-# dfwctl.8 is written by dfwctl: it has to be what the program of this tree says.
+# dfwctl generates dfwctl.8, so the page must match this tree's dfwctl.
 check_man() {
     local status=0
     named 'docs/man/*' | xargs mandoc -Tlint -W warning || status=1
@@ -128,8 +126,8 @@ check_man() {
     return $status
 }
 
-# Debian's lintian has nothing to say against the packages. Their version is written in
-# packaging/debian/changelog, which an RPM's spec cannot read; CHANGELOG.md says what is new in it.
+# The packages pass Debian's lintian. The RPM's spec and CHANGELOG.md must repeat the version of
+# packaging/debian/changelog.
 check_packages() {
     local version status=0
     make -s deb >/dev/null &&
@@ -143,7 +141,7 @@ check_packages() {
     return $status
 }
 
-# Line 1, or 2 behind the line that names an interpreter.
+# The SPDX tag is on line 1, or on line 2 after a #! line.
 check_first_line() {
     local files
     mapfile -t files \
@@ -161,7 +159,7 @@ check_first_line() {
         END { exit failed }' "${files[@]}"
 }
 
-# What is left to do stands in the tracker, not in the code.
+# Open tasks belong in the tracker, not in the code.
 check_leftovers() {
     ! grep -nwE 'TO[D]O|FIX[M]E|XX[X]' "${FILES[@]}"
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
-"""Holds the order of the rooms: which folder may use which, by the calls that the linker sees and
+"""Checks the order of the rooms: which folder may use which, by the calls that the linker sees and
 by includes.
 
 Needs the objects of `make all`. Prints a line for each use that breaks a rule, and exits with 1 if
@@ -13,7 +13,7 @@ import sys
 
 OBJECTS = "build/obj"
 
-# From top to bottom; each uses only those below it. docs/ARCHITECTURE.md says what lies where.
+# From top to bottom; each uses only those below it. docs/ARCHITECTURE.md describes them.
 ROOMS = [
     "loader",
     "loader/serve",
@@ -35,7 +35,7 @@ def sources(folder):
 
 
 def symbols():
-    """What each object defines and what it wants, by its source."""
+    """Returns the defined and the undefined symbols, by source file."""
     defined, wanted = {}, []
     output = subprocess.run(
         ["find", OBJECTS, "-name", "*.o", "-exec", "nm", "-A", "-g", "{}", "+"],
@@ -45,7 +45,7 @@ def symbols():
         source = os.path.relpath(path, OBJECTS)[:-2] + ".c"
         kind, name = rest.split()[-2:]
         if not os.path.exists(source):
-            continue  # an object of former days
+            continue  # a stale object
         if kind == "U":
             wanted.append((source, name))
         else:

@@ -14,7 +14,7 @@ const asked = new URLSearchParams(location.search);
 const end = Number(asked.get("end"));
 const begin = end - 60 * Number(asked.get("minutes"));
 const [WIDTH, ROW, GAP, POINTS] = [1264, 30, 8, 600];
-const SCRAPE = 15; // seconds, what Grafana takes for granted
+const SCRAPE = 15; // seconds, Grafana's default
 const common = {
   theme: createTheme({ colors: { mode: "light" } }),
   timeZone: "utc",
