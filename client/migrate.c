@@ -9,7 +9,7 @@
 #include "client/request.h"
 #include "json.h"
 
-/* dfwsyncd answers at the latest then, so that one that hangs is noticed */
+/* The longest wait for one answer, so that a hanging dfwsyncd is noticed. */
 #define WAIT_SLICE_MS 10000
 
 static void take_text(char text[DFW_MOVE_TEXT_LEN], const char *from)

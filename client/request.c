@@ -20,8 +20,8 @@
 
 #define POLL_MS	       10  /* while connecting */
 #define RECONNECT_MS   500 /* at most, while dfwd is away */
-#define REPLY_SLICE_MS 200 /* how soon we see that dfwd has gone while it owes us an answer */
-#define BUSY_MS	       4   /* of processor time in a slice: more than an idle dfwd takes */
+#define REPLY_SLICE_MS 200 /* the interval of checks that dfwd still runs */
+#define BUSY_MS	       4   /* CPU time per slice above which dfwd counts as busy */
 
 #define _cleanup_socket_ _cleanup_(cleanup_socket)
 
@@ -43,7 +43,7 @@ static const char *run_path(const char *instance, const char *file, char *path)
 	return path;
 }
 
-/* The process that the lock file names; 0: it names none. */
+/* Returns the pid in the lock file, or 0. */
 static pid_t owner(int lock_fd)
 {
 	char text[32] = "";
@@ -75,8 +75,7 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 
 	if (fd < 0)
 		return errno == ENOENT || errno == ENOTDIR ? 0 : errno == EACCES ? -EPERM : -errno;
-	/* The pid is asked first: to try the lock of a daemon that is just starting could make it
-	 * give up. */
+	/* Check the pid first: probing the lock could make a starting daemon give up. */
 	if (owner_gone(fd))
 		return 0;
 	if (flock(fd, LOCK_SH | LOCK_NB) < 0)
@@ -84,7 +83,7 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	return 0;
 }
 
-/* The processor time that the daemon has had, in ms; 0: that cannot be told. */
+/* Returns the daemon's CPU time in ms, or 0 if it is unknown. */
 static long daemon_worked_ms(const char *instance, enum daemon_id daemon)
 {
 	char path[PATH_MAX];
@@ -118,7 +117,7 @@ static int set_option(int nn, int level, int option, int value)
 
 static int wait_connected(int nn, const char *instance, enum daemon_id daemon)
 {
-	/* Mostly it takes a fraction of a millisecond, and hooks count them. */
+	/* Poll quickly at first: connecting mostly takes under 1 ms, and hooks wait for it. */
 	for (long waited = 0, wait; waited < CLIENT_CONNECT_MS * 1000L; waited += wait) {
 		if (nn_get_statistic(nn, NN_STAT_CURRENT_CONNECTIONS) > 0)
 			return 0;
@@ -171,7 +170,7 @@ static int receive_reply(int nn, const char *instance, enum daemon_id daemon, js
 			return -ECONNRESET;
 		before = worked;
 		worked = daemon_worked_ms(instance, daemon);
-		/* To apply ten thousand vports takes longer than that. */
+		/* Busy time does not count: applying ten thousand vports exceeds the timeout. */
 		if (daemon == DFWD && worked - before >= BUSY_MS)
 			waited -= REPLY_SLICE_MS;
 	}
@@ -215,7 +214,7 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 	nn = daemon_socket(instance, daemon, NN_REQ, daemons[daemon].socket);
 	if (nn < 0)
 		return nn;
-	/* nanomsg would send again what was not answered: a request must not be done twice. */
+	/* Stop nanomsg from resending: a request must not run twice. */
 	r = set_option(nn, NN_REQ, NN_REQ_RESEND_IVL, INT_MAX);
 	if (r == 0)
 		r = set_option(nn, NN_SOL_SOCKET, NN_SNDTIMEO, CLIENT_CONNECT_MS);

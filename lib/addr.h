@@ -17,8 +17,8 @@
 
 int addr_parse(const char *text, struct dfw_addr *addr);
 
-/* "10.0.0.0/8", "2001:db8::/32", or an address alone (then the whole length). *bits counts of 128.
- * -ERANGE: the length does not fit the family; -EDOM: bits are set behind the length. */
+/* Parses "10.0.0.0/8", "2001:db8::/32", or a single address. *bits is out of 128. -ERANGE: the
+ * length does not fit the family; -EDOM: host bits are set. */
 int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits);
 int mac_parse(const char *text, uint8_t mac[6]);
 

@@ -10,8 +10,8 @@
 #include "util.h"
 #include "zones.h"
 
-/* Steps over what means nothing in a path, "//" and "./", to its next part. Returns the part's
- * length. ".." stays: what is before it may be a link. */
+/* Skips "//" and "./" up to the path's next component and returns its length. ".." stays, because
+ * the component before it may be a link. */
 static size_t next_part(const char **path)
 {
 	for (;;) {
@@ -22,7 +22,7 @@ static size_t next_part(const char **path)
 	}
 }
 
-/* In place. */
+/* Removes "//" and "./" in place. */
 static void shorten(char *path)
 {
 	const char *from = path;
@@ -107,7 +107,7 @@ static int read_bundled(void *data, const char *from, const char *name, char **t
 	return 0;
 }
 
-/* Seconds since 1970; now when nothing is said. */
+/* Returns seconds since 1970, or the current time if the bundle has none. */
 static int64_t applied_at(const json_t *bundle)
 {
 	const char *text = json_text(bundle, "applied_at");

@@ -3,47 +3,47 @@
 #define DFW_BUNDLE_H
 
 /*
- * A policy's texts: the main file and all it includes, as they were read. They travel to dfwd and
- * lie in its state folder in this form: {"main", "files": [{"name", "text"}]}.
+ * A bundle holds a policy's texts: the main file and all its includes. It is sent to dfwd and saved
+ * in this form: {"main", "files": [{"name", "text"}]}.
  */
 
 #include <jansson.h>
 
 #include "policy/policy.h"
 
-/* The error for what is none. */
+/* The error message for a malformed bundle. */
 #define BUNDLE_FORM_TEXT "a policy must be {\"main\": NAME, \"files\": [{\"name\", \"text\"}]}"
 
-/* Parses the texts of a bundle. As policy_parse(); -EBADMSG when it is none. Rules that hold only
- * at times are as they hold now, if the policy was applied at "applied_at" or, without it, now. */
+/* Parses a bundle like policy_parse(); -EBADMSG: the bundle is malformed. Timed rules are evaluated
+ * for the current time. The policy counts as applied at "applied_at", by default now. */
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
 
-/* The last step of that, for a policy that was parsed in another way: -EINVAL, and it is freed, for
- * an unknown zone. */
+/* Evaluates the timed rules of a policy that was parsed in another way. For an unknown time zone,
+ * frees the policy and returns -EINVAL. */
 int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
 
-/* The name by which a file of a bundle is known: beside the file `from` (NULL: the main file) that
- * includes it, unless it is absolute, and without "./" and "//", so that it is one name. malloc'd,
- * NULL without memory. */
+/* Returns the canonical name of an included file, without "./" and "//". A relative name starts at
+ * the folder of the including file `from` (NULL: the main file). The result is malloc'd, or NULL
+ * without memory. */
 char *bundle_resolve(const char *from, const char *name);
 
-/* The text of that name, as bundle_resolve() makes it, or NULL. The bundle's own names may be
- * longer. */
+/* Returns the text with this canonical name, or NULL. The names in `files` need not be
+ * canonical. */
 const json_t *bundle_text(const json_t *files, const char *name);
 
 /*
- * A policy on trial holds until somebody confirms it. Then "confirm" is in the bundle:
- * {"seconds", "former": {"generation", "main", "files"}}, and on disk also when the trial ends, see
- * loader/state/trial.h, or {"ended": TIME}: since then the former texts hold as this generation.
+ * A policy on trial must be confirmed to stay. Its bundle has "confirm": {"seconds", "former":
+ * {"generation", "main", "files"}}. On disk this also has the deadline (loader/state/trial.h), or
+ * {"ended": TIME} once the former texts have taken over this generation.
  */
 
-/* Whether nobody has confirmed it, and it still holds. */
+/* Is the trial still running, unconfirmed? */
 bool bundle_on_trial(const json_t *saved);
-/* What holds as the generation of this bundle, an object with "main" and "files": the bundle
- * itself, or, after a trial that nobody has confirmed, the former texts. */
+/* Returns the effective texts, as an object with "main" and "files": the bundle itself, or the
+ * former texts after an unconfirmed trial. */
 const json_t *bundle_meant(const json_t *saved);
 
-/* The generation whose texts hold since its trial ended; 0: it was confirmed, or on no trial. */
+/* Returns the generation whose texts an unconfirmed trial has restored, or 0. */
 unsigned int bundle_went_back_to(const json_t *saved);
 
 /* The generation that a saved bundle went back to, by its "cause" or the end of a trial; 0: it is

@@ -84,10 +84,10 @@
  * kernel has forgotten ("gone"). Times are milliseconds since 1970; 0: never.
  * {"rules":[{"id","direction","since","gone":{"packets","bytes","flows","last_hit"},"now"}]} */
 #define CONTROL_RULE_HITS_FILE "rule-hits.json"
-/* In the state directory, while the kernel refuses the datapath: {"why": text, "shut": whether the
- * vports' devices are}. */
+/* In the state directory while the kernel refuses the datapath: {"why": text, "shut": whether the
+ * vports' devices are shut}. */
 #define CONTROL_REFUSAL_FILE "refusal.json"
-/* in the state directory: there is one on a host of a cluster */
+/* In the state directory of a host that is in a cluster. */
 #define CONTROL_CLUSTER_FILE   "cluster/cluster.json"
 #define CONTROL_MAX_BYTES      (64 << 20) /* of a request or reply */
 #define CONTROL_POLICY_HISTORY 100	  /* generations kept on disk */

@@ -12,7 +12,7 @@
 #include "event_text.h"
 #include "util.h"
 
-/* "dfwdrop" and the version of what follows. */
+/* "dfwdrop" and the version of the file format. */
 #define MAGIC 0x01706f7264776664ULL
 
 struct drop_file {
@@ -35,7 +35,7 @@ static bool is_ours(const struct drop_file *file)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* Another layout: the file begins anew. Readers of the old one keep what they have mapped. */
+/* Replaces the file by an empty one. Readers of the old file keep their mapping. */
 static int make_file(const char *path)
 {
 	const struct {
@@ -50,7 +50,7 @@ static int make_file(const char *path)
 	fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
 	if (fd < 0)
 		return -errno;
-	/* Without it a full disk would show when a record is written: by a signal. */
+	/* Without preallocation, a full disk would raise a signal when a record is written. */
 	r = -posix_fallocate(fd, 0, sizeof(struct drop_file));
 	if (r == 0 && pwrite(fd, &head, sizeof(head), 0) < 0)
 		r = -errno;
@@ -114,8 +114,7 @@ void drop_log_close(struct drop_log *log)
 	free(log);
 }
 
-/* A reader sees by the number, which is 0 meanwhile, whether the record that it has copied is
- * whole. */
+/* `sequence` is 0 during the write, so a reader can detect a torn copy. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const struct dfw_packet_event *packet)
 {
@@ -134,7 +133,7 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-/* False: it has been written over. */
+/* Returns false if the record was overwritten. */
 static bool copy_record(const struct drop_file *file, uint64_t sequence, struct drop_record *copy)
 {
 	const struct drop_record *record = &file->records[sequence % DROP_LOG_RECORDS];
@@ -168,13 +167,12 @@ static bool matches(const struct drop_record *record, const struct drop_filter *
 		return false;
 	if (filter->reason && strcmp(filter->reason, reason_name(event->reason)) != 0)
 		return false;
-	/* What is no IP has no addresses. */
+	/* A frame that is not IP has no addresses. */
 	return !flow_wanted(&filter->flow) ||
 	       (event->key.protocol && view_flow_matches(&event->key, &filter->flow));
 }
 
-/* The number of the oldest record that is wanted: the newest are looked at first, until there are
- * enough. */
+/* Returns the number of the oldest wanted record. Searches backwards until it has enough. */
 static uint64_t find_first(const struct drop_file *file, const struct drop_filter *filter,
 			   uint64_t last, uint64_t *left_out)
 {

@@ -106,7 +106,7 @@ static bool is_icmp(uint8_t protocol)
 	return protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
 }
 
-/* The rest of the key's remote_port says who asks; see struct dfw_flow_key. */
+/* The high byte of remote_port names the asking end; see struct dfw_flow_key. */
 static unsigned int icmp_type(const struct dfw_flow_key *key)
 {
 	return key->remote_port & 0xff;
@@ -141,7 +141,7 @@ static void event_ends(const struct dfw_event *event, struct ends *ends)
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-/* Names of rules are of the policy's making, but no reason to publish broken JSON. */
+/* Rule names come from the policy and may need escaping. */
 static void append_quoted(struct text *text, const char *value)
 {
 	append(text, "\"");
@@ -183,7 +183,7 @@ static void append_verdict(struct text *text, const struct event_view *view)
 		append(text, ",\"suppressed\":%u", event->suppressed);
 }
 
-/* From a time of the flow to that of the event. */
+/* Returns how long before the event `time_cs` was. */
 static unsigned long long ms_before(const struct dfw_event *event, uint32_t time_cs)
 {
 	uint32_t ago_cs = (uint32_t)(event->time_ns / DFW_NS_PER_CS) - time_cs;
@@ -204,7 +204,7 @@ static void append_flow(struct text *text, const struct dfw_event *event)
 	       (unsigned long long)event->bytes[DFW_REPLY]);
 }
 
-/* As its header says: short frames are padded on the wire. */
+/* Reads the length from the IP header, because short frames are padded on the wire. */
 static uint32_t ip_bytes(const struct dfw_packet_event *packet)
 {
 	const uint8_t *frame = packet->frame;

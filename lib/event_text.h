@@ -14,17 +14,16 @@
 /* An event with the names that go with its numbers. */
 struct event_view {
 	const struct dfw_event *event;
-	const struct dfw_packet_event *packet; /* the same, with its frame; NULL: it has none */
+	const struct dfw_packet_event *packet; /* the event with its frame, or NULL */
 	int64_t time_us;		       /* since 1970, UTC */
 	const char *vport;
 	const char *rule; /* "": none, or unknown */
 	uint64_t sequence;
 };
 
-/* When it was by the clock on the wall, in microseconds since 1970, that CLOCK_MONOTONIC said
- * `time_ns`. */
+/* Converts CLOCK_MONOTONIC to wall-clock time in microseconds since 1970. */
 int64_t event_time_us(uint64_t time_ns);
-/* As RFC 3339 has it, with microseconds, UTC. */
+/* Formats a time by RFC 3339, in UTC with microseconds. */
 const char *event_time(int64_t time_us, char text[EVENT_TIME_LEN]);
 
 /* Topic and JSON object, as it is published; returns its length. dfwd(8) documents the members. */

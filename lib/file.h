@@ -8,11 +8,9 @@
 
 #include "util.h"
 
-/* Files that are whole or not there, whenever the power goes. All functions return 0 or a negative
- * errno. */
+/* Atomic file updates that survive a power failure. All functions return 0 or a negative errno. */
 
-/* A new content, safe on disk under another name: what is left to do cannot fail for want of
- * space. */
+/* New content, synced under a temporary name, so that the commit cannot run out of space. */
 struct staged_file {
 	char path[PATH_MAX];
 	char temporary[PATH_MAX]; /* "": nothing is staged */
@@ -22,25 +20,23 @@ struct staged_file {
 
 /* Writes `bytes` of `data` beside `path`, mode 0600, and syncs them. */
 int file_stage(const char *path, const void *data, size_t bytes, struct staged_file *staged);
-/* Puts it in the place of what was at `path`. */
+/* Renames the staged file to its `path`. */
 int file_commit(struct staged_file *staged);
-/* Removes what was staged and not committed. */
+/* Removes the staged file unless it was committed. */
 void file_discard(struct staged_file *staged);
 
 /* file_stage and file_commit. */
 int file_replace(const char *path, const void *data, size_t bytes);
 
-/* The whole file; *data is malloc'd and has a NUL behind its end. -EFBIG: longer than `longest`. */
+/* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`. */
 int file_read(const char *path, size_t longest, char **data, size_t *bytes);
 
-/* Makes a directory and what is missing above it. The last one gets exactly `mode`, also if it was
- * there. */
+/* Makes a directory and its missing parents. The directory gets `mode`, even if it existed. */
 int directory_make(const char *path, mode_t mode);
-/* Removes what is in a directory but for names that begin with `but`, and the directory if nothing
- * is left. Folders in it stay. Not being there is success. */
+/* Removes a directory's files, except names that begin with `but`, and then the directory if it is
+ * empty. Subdirectories stay. A missing directory is no error. */
 int directory_clear(const char *path, const char *but);
-/* Removes a directory, what is in it, and so on down. Not being there is success. Follows no
- * symbolic link. */
+/* Removes a directory tree without following symbolic links. A missing directory is no error. */
 int directory_remove(const char *path);
 
 #endif

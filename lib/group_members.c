@@ -19,7 +19,7 @@
 
 struct member_slot {
 	struct group_prefix prefix;
-	uint32_t group; /* index, and one; 0: free */
+	uint32_t group; /* index + 1; 0: free */
 };
 
 /* ---- The table ------------------------------------------------------------------------------- */
@@ -73,7 +73,7 @@ static int reserve(struct group_members *members, size_t more)
 	return 0;
 }
 
-/* Those behind it that would not be found over a gap move up. */
+/* Deletes by backward shift, so that the gap hides no later member. */
 static void empty_slot(struct group_members *members, struct member_slot *slot)
 {
 	size_t mask = members->room - 1, gap = (size_t)(slot - members->slots);
@@ -117,7 +117,7 @@ static int make_group(struct group_members *members, const char *name, uint32_t 
 	return 0;
 }
 
-/* Room was reserved. */
+/* The caller has reserved space. */
 static void change(struct group_members *members, uint32_t group, const struct group_prefix *prefix,
 		   bool in)
 {
@@ -277,7 +277,7 @@ void members_close(struct group_members *members)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* What a crash cut, or a failure left, behind the last whole line goes. */
+/* Truncates any partial line that a crash or failure has left. */
 static int open_journal(struct group_members *members)
 {
 	int fd = open(members->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -342,7 +342,7 @@ static int write_end(FILE *out, uint32_t until)
 	return until ? fprintf(out, "\t%u\n", until) : fputc('\n', out);
 }
 
-/* *lines: those of prefixes that change something. */
+/* Writes a line for each prefix that changes something, and counts them in *lines. */
 static char *journal_text(const struct group_members *members, uint32_t group,
 			  const struct group_prefix *prefixes, size_t nr, bool in, size_t *bytes,
 			  size_t *lines)
@@ -434,7 +434,7 @@ static int write_member(void *data, const char *group, const struct group_prefix
 	return write_end(data, prefix->until) < 0 ? -ENOMEM : 0;
 }
 
-/* The journal anew: what is there, and nothing of how it came. */
+/* Rewrites the journal with only the current members. */
 static int compact(struct group_members *members)
 {
 	_cleanup_free_ char *text = NULL;

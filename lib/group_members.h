@@ -3,13 +3,12 @@
 #define DFW_GROUP_MEMBERS_H
 
 /*
- * Addresses and prefixes that are in groups at run time, beside the members that the policy gives
- * them, and the file that remembers them: a journal, one change a line, "+ 10.0.0.1 web" or "-
- * 10.0.0.1 web". A tab and a time behind the group's name say when the member leaves by itself. A
- * last line without its end is one that a crash has cut: it does not count.
+ * Addresses and prefixes that were added to groups at run time. A journal stores them, one change
+ * per line: "+ 10.0.0.1 web" or "- 10.0.0.1 web". An optional tab and time after the group's name
+ * give the expiry. An unterminated last line was cut by a crash and is ignored.
  *
- * A change is in the file, and so survives this process, when members_change() returns;
- * members_sync() makes it survive a crash of the machine.
+ * A change survives this process once members_change() returns. members_sync() makes it survive a
+ * crash of the machine.
  */
 
 #include <stdbool.h>
@@ -24,7 +23,7 @@
 struct group_prefix {
 	struct dfw_addr address;
 	uint32_t bits;	/* of 128 */
-	uint32_t until; /* seconds since 1970, when it leaves the group by itself; 0: it stays */
+	uint32_t until; /* expiry in seconds since 1970; 0: never */
 };
 
 struct group_members {
@@ -36,7 +35,7 @@ struct group_members {
 	struct member_slot *slots; /* a hash table */
 	size_t room;
 	size_t nr;
-	char *path; /* NULL: was only read */
+	char *path; /* NULL: read-only */
 	int journal;
 	size_t journal_bytes;
 	size_t journal_lines;
@@ -46,7 +45,7 @@ struct group_members {
 
 /* Reads the file, if it is there. Errors are logged; -EBADMSG: a line cannot be understood. */
 int members_read(struct group_members *members, const char *path);
-/* The same, and makes ready for changes. */
+/* Like members_read, and prepares for changes. */
 int members_open(struct group_members *members, const char *path);
 void members_close(struct group_members *members);
 
@@ -56,18 +55,18 @@ const struct group_prefix *members_lookup(const struct group_members *members, c
 					  const struct group_prefix *prefix);
 size_t members_count(const struct group_members *members, const char *group);
 
-/* Those whose time has come by `now`, of one group, *name, at a time: to be removed. malloc'd.
- * Returns 0 or -ENOMEM. */
+/* Lists the members of one group, *name, that have expired by `now`, for the caller to remove.
+ * *prefixes is malloc'd. Returns 0 or -ENOMEM. */
 int members_ended(struct group_members *members, uint32_t now, const char **name,
 		  struct group_prefix **prefixes, size_t *nr);
 
-/* Adds what is not there yet, or removes what is there; what is there already gets a new `until`.
- * All of it or, on an error, nothing. -ENOSPC: too many. */
+/* Adds (`in`) or removes members. Adding an existing member updates its `until`. An error changes
+ * nothing. -ENOSPC: too many members. */
 int members_change(struct group_members *members, const char *group,
 		   const struct group_prefix *prefixes, size_t nr, bool in);
 int members_remove_group(struct group_members *members, const char *group);
 
-/* Writes to the disk what is not there yet, and shortens a journal of which most is over. */
+/* Syncs the journal, and compacts it if most of its lines are obsolete. */
 int members_sync(struct group_members *members);
 
 /* The group's members, in no order: *nr of them, malloc'd; NULL without memory. */

@@ -13,19 +13,19 @@ static inline void cleanup_json(json_t **json)
 	json_decref(*json);
 }
 
-/* The text of a member; NULL when there is none or it is no text. */
+/* Returns a string member, or NULL if it is missing or not a string. */
 static inline const char *json_text(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
 }
 
-/* The number of a member; 0 when there is none. */
+/* Returns an integer member, or 0 if it is missing. */
 static inline json_int_t json_number(const json_t *object, const char *key)
 {
 	return json_integer_value(json_object_get(object, key));
 }
 
-/* Adds the number of one object to that of another, where it may be missing. */
+/* Adds object[key] to sum[key], which may be missing. */
 static inline void json_add_number(json_t *sum, const json_t *object, const char *key)
 {
 	json_object_set_new(sum, key,

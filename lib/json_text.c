@@ -11,7 +11,7 @@
 #define MAX_KEY	     63
 #define MAX_DIGITS   18 /* more may be too large for a json_int_t */
 
-/* Not 0: one of the eight bytes is 0. */
+/* Returns nonzero if any of the eight bytes is 0. */
 static uint64_t zero_byte(uint64_t word)
 {
 	return (word - BYTES(0x01)) & ~word & BYTES(0x80);
@@ -39,7 +39,7 @@ static size_t plain_run(const char *text, size_t bytes)
 	return run;
 }
 
-/* What stands behind the backslash, and what it means. */
+/* The character after the backslash, and its meaning. */
 static const char escapes[][2] = {{'"', '"'},  {'\\', '\\'}, {'b', '\b'}, {'f', '\f'},
 				  {'n', '\n'}, {'r', '\r'},  {'t', '\t'}, {'/', '/'}};
 #define NR_ESCAPES (sizeof(escapes) / sizeof(escapes[0]))
@@ -150,7 +150,7 @@ char *json_text_new(const json_t *value, size_t *bytes)
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-/* What is rare or wrong is left to jansson: then a function returns NULL or false. */
+/* These functions return NULL or false for rare or invalid input, which is left to jansson. */
 struct input {
 	const char *at;
 	const char *end;
@@ -159,7 +159,7 @@ struct input {
 
 static json_t *read_value(struct input *input);
 
-/* The next letter that means something; 0: there is none. */
+/* Skips white space and returns the next character, or 0 at the end. */
 static char peek(struct input *input)
 {
 	while (input->at < input->end && strchr(" \t\r\n", *input->at) && *input->at)
@@ -185,8 +185,7 @@ static bool unescape(char letter, char *meant)
 	return false;
 }
 
-/* Behind its first quote, into `text`, which has room for all up to the end of the input or `room`
- * bytes. */
+/* Reads a string, after its opening quote, into `text`, which holds `room` bytes. */
 static bool read_string(struct input *input, char *text, size_t room, size_t *bytes)
 {
 	for (*bytes = 0; input->at < input->end;) {
@@ -291,7 +290,7 @@ static bool read_item(struct input *input, json_t *array)
 	return json_array_append_new(array, read_value(input)) == 0;
 }
 
-/* Behind its first letter. Takes the reference of `list`. */
+/* Reads an array or object after its opening bracket. Takes the reference of `list`. */
 static json_t *read_list(struct input *input, json_t *list, char end,
 			 bool (*read_one)(struct input *input, json_t *list))
 {

@@ -3,8 +3,8 @@
 #define DFW_JSON_TEXT_H
 
 /*
- * Jansson takes each letter of a text by itself: for a policy of 10,000 rules that is a fifth of
- * the time until it is in force. These two take whole runs of letters, and mean the same.
+ * A faster JSON reader and writer with jansson's results. Jansson handles strings one character at
+ * a time, which takes a fifth of the time to apply 10,000 rules. These functions copy whole runs.
  */
 
 #include <jansson.h>
@@ -14,7 +14,7 @@
  * number of bytes; with NULL for `text` it only counts them. */
 size_t json_text_put(const json_t *value, char *text);
 
-/* The same, malloc'd, with a NUL behind the *bytes. NULL: no memory. */
+/* Like json_text_put, into a malloc'd, NUL-terminated text of *bytes. NULL: no memory. */
 char *json_text_new(const json_t *value, size_t *bytes);
 
 /* Reads a text as json_loadb() does with JSON_ALLOW_NUL. Where that fails, its *error says why. */

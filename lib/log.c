@@ -24,7 +24,7 @@ static struct kind {
 	const char *format; /* NULL: free */
 	struct rate rate;
 	uint64_t left_out;
-} *log_kinds; /* by a hash of the format's place; NULL: there is no limit */
+} *log_kinds; /* hashed by the format's address; NULL: no limit */
 static uint64_t log_left_out;
 static uint64_t log_told_ns;
 
@@ -56,7 +56,7 @@ void log_limit(void)
 	log_kinds = calloc(KINDS, sizeof(*log_kinds));
 }
 
-/* A program has fewer formats than there are places; were all taken, the rest would be one kind. */
+/* A program has fewer formats than KINDS. In a full table, formats would share a limit. */
 static struct kind *kind_of(const char *format)
 {
 	size_t first = ((uintptr_t)format >> 3) % KINDS, at = first;
@@ -116,7 +116,7 @@ void log_tell_left_out(void)
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
-/* Names come from other hosts: none of them begins a line of its own, or does things to a
+/* Replaces control characters: a name from another host must not forge a line or drive a
  * terminal. */
 static void tame(char *line)
 {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What the numbers of maps are called: in tables, in JSON, in filters. */
+/* The names of the numbers in maps, for tables, JSON and filters. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -24,7 +24,7 @@ static const struct {
 	{115, "l2tp"}, {124, "isis"},	{132, "sctp"}, {136, "udplite"}, {137, "mpls"},
 };
 
-/* NULL for what the enum does not have: a newer datapath's value must not read behind the table. */
+/* Returns "unknown" for a value outside the table, such as one from a newer datapath. */
 static const char *name_at(const char *const *names, size_t nr, uint8_t value)
 {
 	return value < nr && names[value] ? names[value] : "unknown";

@@ -11,8 +11,7 @@ struct rate {
 	uint64_t filled_ns;
 };
 
-/* May it happen once more? It holds `burst` and fills with `a_second`; times are of
- * CLOCK_MONOTONIC. */
+/* Takes a token. The bucket holds `burst` and gains `a_second`. Times are CLOCK_MONOTONIC. */
 static inline bool rate_take(struct rate *rate, uint64_t now_ns, double a_second, double burst)
 {
 	rate->tokens += (double)(now_ns - rate->filled_ns) / 1e9 * a_second;

@@ -7,14 +7,14 @@
 
 #include <jansson.h>
 
-/* Adds a rule as rule_to_json() makes it, or such a sum of another host, to `sums`: an object that
- * has them by rule_sum_key(), in the order in which they came. A sum says of how many vports. */
+/* Adds a rule from rule_to_json(), or another host's sum, to `sums`. That object is keyed by
+ * rule_sum_key(), in insertion order. Each sum also counts its vports. */
 void rule_sums_add(json_t *sums, json_t *rule);
 
 #define RULE_SUM_KEY_LEN 32
 const char *rule_sum_key(const char *direction, json_int_t id, char key[RULE_SUM_KEY_LEN]);
 
-/* A part of that, for what is known of a rule otherwise. */
+/* Merges only "last_hit_ms". */
 void rule_sum_add_last_hit(json_t *sum, json_t *rule);
 
 #endif

@@ -33,7 +33,7 @@ int sync_link_listen(const char *run_dir, int *fd)
 
 	if (r < 0)
 		return r;
-	/* The caller holds the instance's lock: what lies there is of a daemon that died. */
+	/* The caller holds the instance's lock, so an existing socket is stale. */
 	unlink(address.sun_path);
 	if (bind(new, (struct sockaddr *)&address, sizeof(address)) < 0 ||
 	    chmod(address.sun_path, 0600) < 0 || listen(new, 4) < 0)
@@ -259,7 +259,7 @@ int json_memfd(const json_t *json, int *fd)
 		return -errno;
 	if (json_dump_callback(json, write_fd, &new, JSON_COMPACT) < 0)
 		return -ENOMEM;
-	/* So that the reader can rely on its length. */
+	/* The seals let the reader rely on the length. */
 	if (fcntl(new, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL) < 0)
 		return -errno;
 	*fd = TAKE_FD(new);

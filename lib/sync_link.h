@@ -71,10 +71,9 @@
 
 #define SYNC_LINK_SOCKET   "sync.sock"
 #define SYNC_LINK_BYTES	   60000      /* of a packet's JSON */
-#define SYNC_LINK_FDS	   8	      /* beside it */
+#define SYNC_LINK_FDS	   8	      /* descriptors per packet */
 #define SYNC_LINK_TEXT_MAX (64 << 20) /* of a text in a memfd */
-#define SYNC_LINK_WAITING \
-	4096 /* packets that wait for the other end; more: it hangs, the link is given up */
+#define SYNC_LINK_WAITING  4096	      /* queued packets; with more, the link is given up */
 
 /* A packet that came, or waits to be sent; owns its descriptors. */
 struct link_packet {
@@ -97,13 +96,13 @@ int sync_link_listen(const char *run_dir, int *fd);
 int sync_link_connect(const char *run_dir, int *fd);
 void sync_link_close(struct sync_link *link);
 
-/* Takes the reference of `json`; the descriptors stay the caller's. Never blocks: what does not go
- * now waits. -ENOTCONN; -ENOBUFS: the other end takes nothing any more; -EMSGSIZE: more than a
- * packet holds. */
+/* Sends or queues a packet without blocking. Takes the reference of `json`; the caller keeps the
+ * descriptors. -ENOTCONN; -ENOBUFS: the peer has stopped reading; -EMSGSIZE: too long for a
+ * packet. */
 int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds);
-/* The same, with `text` in a memfd as the only descriptor. */
+/* Like sync_link_send, with `text` in a memfd as the only descriptor. */
 int sync_link_send_text(struct sync_link *link, json_t *json, const json_t *text);
-/* Sends what waits. */
+/* Sends the queued packets. */
 int sync_link_flush(struct sync_link *link);
 static inline bool sync_link_waits(const struct sync_link *link)
 {

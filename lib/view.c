@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Ports and their counters; view_rule.c and view_flow.c have the rest, view_pins.c what they
- * share. */
+/* Vports and their counters. view_rule.c and view_flow.c have the rest, view_pins.c shared code. */
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
@@ -44,7 +43,7 @@ static int names_add(char ***names, size_t *nr, const char *name)
 	return 0;
 }
 
-/* -ENOENT of the folder itself is an instance without ports. */
+/* A missing folder means an instance without vports. */
 static int read_names(const char *path, char ***names, size_t *nr)
 {
 	_cleanup_(cleanup_closedir) DIR *dir = opendir(path);
@@ -54,7 +53,7 @@ static int read_names(const char *path, char ***names, size_t *nr)
 	if (!dir)
 		return errno == ENOENT ? 0 : errno == EACCES ? -EPERM : -errno;
 	while ((entry = readdir(dir))) {
-		/* dfwd makes a port's folder under a name that begins with '.' and renames it. */
+		/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
 		if (!port_name_valid(entry->d_name))
 			continue;
 		r = names_add(names, nr, entry->d_name);
@@ -103,8 +102,7 @@ static int link_side(const char *instance, const char *vport, const char *part)
 
 	if (fd < 0)
 		return fd == -ENOENT ? SIDE_NO_LINK : fd == -EACCES ? -EPERM : fd;
-	/* Headers of 6.1 do not know a tcx link's part of the union; its ifindex lies where xdp's
-	 * does. */
+	/* The headers of Linux 6.1 lack the tcx member. Its ifindex has the offset of xdp's. */
 	if (bpf_obj_get_info_by_fd(fd, &info, &len) == 0 && info.xdp.ifindex == 0)
 		return SIDE_DETACHED;
 	return SIDE_ATTACHED;
@@ -116,8 +114,7 @@ static int same_slot(const void *key, const void *value, void *data)
 	return memcmp(value, data, sizeof(uint32_t)) == 0;
 }
 
-/* Filters on a clsact qdisc (kernels before 6.6) are no links; what tells is that a device leads to
- * the port. */
+/* Filters on a clsact qdisc (before Linux 6.6) have no links, so look for the vport's device. */
 static int has_device(const char *instance, uint32_t slot)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
@@ -170,7 +167,7 @@ static int find_slot(const char *instance, uint32_t slot, char name[DFW_PORT_NAM
 		struct dfw_port_config config;
 		uint32_t bank;
 
-		/* One that goes just now is none. */
+		/* Skip a vport that is being removed. */
 		if (vport_config(instance, names[i], &config, &bank) < 0 || config.slot != slot)
 			continue;
 		r = is_enforcing(instance, names[i], slot);

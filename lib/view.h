@@ -4,7 +4,7 @@
 
 /*
  * The firewall as the kernel has it, read from the pinned maps and nothing else: works with every
- * daemon dead. Functions return 0 or a negative errno; -ENOENT: there is no such instance, port,
+ * daemon dead. Functions return 0 or a negative errno; -ENOENT: there is no such instance, vport,
  * ...; -EPERM: not allowed to look; -ESTALE: the pins are of another layout version.
  */
 
@@ -21,7 +21,7 @@
 
 #define INSTANCE_NAME_LEN 32
 
-/* Letters, digits, '_' and '-'; what a -i may say. */
+/* Checks the argument of -i: letters, digits, '_' and '-'. */
 bool instance_name_valid(const char *name);
 /* See DFW_PORT_NAME_LEN. */
 bool port_name_valid(const char *name);
@@ -38,28 +38,28 @@ struct view_vport {
 	bool enforcing; /* both links are pinned */
 };
 
-/* Checks the layout and reads what is in force. */
+/* Checks the layout and reads the active revision. */
 int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revision *revision);
 
-/* Names of the ports, sorted; *names is malloc'd, free with names_free. */
+/* Names of the vports, sorted; *names is malloc'd, free with names_free. */
 int view_vports(const char *instance, char ***names, size_t *nr);
 void names_free(char **names, size_t nr);
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
-/* The port that is enforced on the device of this index. -ENOENT: none is, and *name is empty. */
+/* The vport that is enforced on the device of this index. -ENOENT: none is, and *name is empty. */
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_PORT_NAME_LEN]);
 
 /* Sums over CPUs. */
 int view_counters(const char *instance, const char *vport,
 		  struct dfw_direction_counters counters[DFW_DIRECTIONS]);
 
-/* Uplinks that dfwd knows, by their numbers; those that are none have no name. */
+/* Reads the uplinks by number. An unused entry has an empty name. */
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS]);
 /* A place of `path_ways`, summed over CPUs. */
 int view_ways(const char *instance, uint32_t place, struct dfw_way_counters *counters);
 
 struct view_rule {
 	struct dfw_rule_info info;
-	struct dfw_rule_hits hits; /* of now and of former generations */
+	struct dfw_rule_hits hits; /* including earlier generations */
 };
 
 /* The realised rules of one direction, in order, the default last; *rules is malloc'd. */
@@ -78,18 +78,17 @@ struct flow_filter {
 struct view_flow {
 	struct dfw_flow_key key;
 	struct dfw_flow flow;
-	bool half_open; /* lies in the map of half-open flows */
+	bool half_open; /* stored in `half_open` */
 	int64_t age_ms;
 	int64_t idle_ms;
 	int64_t expires_ms; /* below 0: expired, never matches again */
 };
 
-/* Calls `each` for the live flows that match, half-open ones too, until it returns other than 0;
- * that is returned. */
+/* Calls `each` for the matching live flows, half-open ones too. Stops at a nonzero result and
+ * returns it. */
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,
 	       int (*each)(const struct view_flow *flow, void *data), void *data);
 
-/* Whether the flow or packet of that key is one that the filter wants. */
 bool view_flow_matches(const struct dfw_flow_key *key, const struct flow_filter *filter);
 
 const char *direction_name(unsigned int direction);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The flows of a port. */
+/* The flows of a vport. */
 #include <errno.h>
 #include <string.h>
 
@@ -21,14 +21,14 @@ static bool in_prefix(const struct dfw_addr *addr, const struct flow_filter *fil
 {
 	struct dfw_addr masked = *addr;
 
-	/* IPv4 is held v4-mapped: a short prefix of IPv6, as ::/0 is one, would hold it all. */
+	/* IPv4 is stored v4-mapped, so a short IPv6 prefix such as ::/0 would match it. */
 	if (addr_is_v4(addr) && filter->prefix_bits < DFW_V4_PREFIX_BITS)
 		return false;
 	addr_mask(&masked, filter->prefix_bits);
 	return memcmp(&masked, &filter->address, sizeof(masked)) == 0;
 }
 
-/* Where a key's ports are ports: an ICMP identifier of 22 is not SSH. */
+/* Only some keys have real ports: an ICMP identifier of 22 is not SSH. */
 static bool protocol_has_ports(uint8_t protocol)
 {
 	static const uint8_t with_ports[] = {6, 17, 33, 132, 136}; /* TCP UDP DCCP SCTP UDP-Lite */
@@ -71,7 +71,7 @@ static int visit(const struct dfw_flow_entry *entry, void *data)
 	if (walk->filter && !view_flow_matches(&flow.key, walk->filter))
 		return 0;
 	expires_ns = flow.flow.last_seen_ns + walk->profile->timeouts_ns[flow.flow.state];
-	/* Expired ones lie there until the next sweep and never match a packet again. */
+	/* An expired flow stays until the next sweep, but matches no packet. */
 	if (expires_ns <= walk->now_ns)
 		return 0;
 	flow.age_ms =

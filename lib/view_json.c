@@ -6,7 +6,7 @@
 #include "util.h"
 #include "view_json.h"
 
-/* The rest of the key's remote_port says who asks; see struct dfw_flow_key. */
+/* The high byte of remote_port names the asking end; see struct dfw_flow_key. */
 unsigned int flow_icmp_type(const struct dfw_flow_key *key)
 {
 	return key->remote_port & 0xff;
@@ -40,7 +40,7 @@ static const char *const helper_names[] = {
 	[DFW_HELPER_SIP_BACK] = "sip-answer",
 };
 
-/* And what was asked for it: that is what the rules decide. */
+/* Adds the helper and its service, by which the rules decide the flow. */
 static void add_helper(json_t *json, const struct view_flow *flow, const char *name)
 {
 	const uint8_t protocol = dfw_asked_protocol(&flow->key, &flow->flow);
@@ -102,7 +102,7 @@ int64_t rule_last_hit_ms(const struct view_rule *rule, uint64_t now_ns)
 	return then < now_ns ? (int64_t)((now_ns - then) / 1000000) : 0;
 }
 
-/* A whole number where the limit is one a second. */
+/* Returns an integer if the limit is given per second. */
 static json_t *new_per_second(const struct dfw_rule_info *info)
 {
 	return info->limit_seconds > 1 ? json_real((double)info->new_flows / info->limit_seconds)

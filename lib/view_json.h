@@ -2,14 +2,13 @@
 #ifndef DFW_VIEW_JSON_H
 #define DFW_VIEW_JSON_H
 
-/* Flows and rules as `dfwctl -j` prints them, and as hosts tell each other of them. The fields are
- * in dfwctl(8). */
+/* Flows and rules as `dfwctl -j` prints them and hosts exchange them. dfwctl(8) has the fields. */
 
 #include <jansson.h>
 
 #include "view.h"
 
-/* A flow as people think of it: from who began it to the other end. */
+/* A flow's ends, with the initiator as the source. */
 struct flow_ends {
 	const struct dfw_addr *source;
 	const struct dfw_addr *destination;

@@ -45,7 +45,7 @@ static int check_value_size(int fd, size_t value_size)
 
 	if (r < 0)
 		return r;
-	/* Something else than a map fills another struct here: the sizes differ as well. */
+	/* An object that is not a map fills in another struct, so its size differs, too. */
 	return info.value_size == value_size ? 0 : -ESTALE;
 }
 
@@ -103,8 +103,8 @@ struct elements {
 	void *data;
 };
 
-/* The slow way, for map types without batches. An element that goes away while it is our place
- * makes the kernel begin again, so the walk is bounded. */
+/* The slow walk, for map types without batches. The kernel restarts if the current key is deleted,
+ * so the number of steps is bounded. */
 static int each_by_key(const struct elements *map)
 {
 	_cleanup_free_ uint8_t *key = malloc(map->key_size);
@@ -168,7 +168,7 @@ static bool batch_unsupported(int error)
 static int each_by_batch(const struct elements *map)
 {
 	_cleanup_free_ uint8_t *keys = NULL, *values = NULL;
-	/* The place between two batches: a bucket of a hash, a key of an array. */
+	/* The batch cursor: a bucket of a hash, or a key of an array. */
 	uint64_t place[8];
 	void *from = NULL;
 	uint32_t room = BATCH_ELEMENTS, nr;
@@ -234,8 +234,7 @@ static int revision_in_force(const char *instance, struct dfw_revision *revision
 	return r == 0 && revision->bank >= DFW_BANKS ? -ESTALE : r;
 }
 
-/* The map at [slot * DFW_BANKS + bank] is what the datapath reads; the pin of the same name may lag
- * behind a flip. */
+/* Reads the map that the datapath uses. The vport's own pin may lag behind a flip. */
 static int config_in_force(const char *instance, uint32_t slot, uint32_t bank,
 			   struct dfw_port_config *config)
 {
@@ -271,7 +270,7 @@ int vport_config(const char *instance, const char *vport, struct dfw_port_config
 	r = config_in_force(instance, config->slot, *bank, &active);
 	if (r == 0 && strncmp(active.name, vport, sizeof(active.name)) == 0)
 		*config = active;
-	/* -ENOENT: the port is being added or removed, what the pin says is the latest. */
+	/* -ENOENT: the vport is being added or removed, and its pin is the latest. */
 	return r == -ENOENT ? 0 : r;
 }
 

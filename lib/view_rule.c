@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The realised rules of a port, and how often they decided. */
+/* The realised rules of a vport, and how often they decided. */
 #include <errno.h>
 #include <string.h>
 
@@ -62,7 +62,7 @@ static int read_infos(const char *instance, uint32_t ruleset, struct rules_reade
 	return fd < 0 ? fd : map_each(fd, take_info, reader);
 }
 
-/* Each CPU has its own part of the port's `rules` map; see <dfw/ruleset.h>. */
+/* Each CPU has its own part of the vport's `rules` map; see <dfw/ruleset.h>. */
 static int read_hits(const char *instance, uint32_t slot, uint32_t bank,
 		     struct rules_reader *reader)
 {
@@ -77,7 +77,7 @@ static int read_hits(const char *instance, uint32_t slot, uint32_t bank,
 	return fd < 0 ? fd : map_each(fd, take_hits, reader);
 }
 
-/* What the rules of the same ids and direction had counted when former revisions went. */
+/* Adds the hits that rules with the same id and direction had in earlier revisions. */
 static int add_totals(const char *instance, const char *vport, enum dfw_direction direction,
 		      struct rules_reader *reader)
 {

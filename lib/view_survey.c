@@ -13,7 +13,7 @@
 struct inner_ids {
 	uint32_t *ids;
 	uint32_t places;
-	uint32_t first; /* of them, that is one */
+	uint32_t first; /* the first nonzero id */
 };
 
 struct survey {
@@ -23,7 +23,7 @@ struct survey {
 	bool *devices;		   /* [slot] */
 	uint32_t bank;
 	int cpus;
-	struct dfw_direction_counters *parts; /* of CPUs */
+	struct dfw_direction_counters *parts; /* one per CPU */
 };
 
 static void survey_free(struct survey *survey)

@@ -13,7 +13,7 @@
 #include "view.h"
 #include "vport.h"
 
-/* Wrong input: the message is what the operator gets. */
+/* Fails with a message for the operator about wrong input. */
 #define wrong(...) fail(-EINVAL, __VA_ARGS__)
 
 static void free_tags(struct vport_spec *spec)
@@ -458,7 +458,7 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 {
 	_cleanup_free_ char *own_key = NULL, *own_value = NULL;
 
-	/* As text it would be another tag, of a shorter key. */
+	/* Written as KEY=VALUE, the tag would be read back with a shorter key. */
 	if (key && strchr(key, '='))
 		return wrong("tag \"%s\": a key has no '=' in it", key);
 	if (!tag_text_valid(key) || !tag_text_valid(value))

@@ -15,13 +15,12 @@
 #include "util.h"
 
 /*
- * A vport is described here and nowhere else: a record, and a table of its fields. The table gives
- * the JSON of vports.json, of the control protocol and of the link between dfwd and dfwsyncd, the
- * form in which hosts tell each other of it (<vport_wire.h>), and the options of `vport add` and
- * `vport set` with their checks, help and man page.
+ * The only description of a vport: a struct and a table of its fields. The table generates the JSON
+ * (vports.json, the control protocol, the link to dfwsyncd), the wire form (<vport_wire.h>), and
+ * the options of `vport add` and `vport set` with their checks, help and man page.
  *
- * To add a field: a line in VPORT_FIELDS, a member of struct vport_spec, and whatever it means to
- * the datapath, see fill_identity() in loader/realise/stage.c.
+ * A new field needs a line in VPORT_FIELDS, a member of struct vport_spec, and its effect on the
+ * datapath, see fill_identity() in loader/realise/stage.c.
  */
 
 #define SPEC_TAGS	 64
@@ -30,15 +29,14 @@
 #define DEFAULT_PROFILE	 "default"
 
 /*
- * What an operator gives a vport. TEXT: one value, a char array; LIST: an array, with its length in
- * nr_MEMBER; TAGS: a JSON object.
+ * The fields that an operator sets. TEXT: a char array. LIST: an array, with its length in
+ * nr_MEMBER. TAGS: a JSON object.
  *
- *	(kind of value, member, JSON key, number on the wire, option, its argument, what completes
- *	it, needed by `vport add`, help)
+ *	(kind of value, member, JSON key, number on the wire, option, its argument, its shell
+ *	completion, needed by `vport add`, help)
  *
- * dfwctl checks a value by check_KIND, see ctl/value.h; lib/vport.c has what dfwd and dfwsyncd make
- * of it. A number on the wire is never used again for something else: hosts that do not know it
- * leave the field out.
+ * dfwctl checks a value by check_KIND (ctl/value.h); dfwd and dfwsyncd parse it in lib/vport.c.
+ * Never reuse a wire number. Hosts skip a field whose number they do not know.
  */
 #define VPORT_FIELDS(TEXT, LIST, TAGS)                                                       \
 	TEXT(device, dev, "dev", 4, "--dev", "IF", DEVICE, false,                            \
@@ -69,16 +67,16 @@ struct vport_spec {
 	char dev[IF_NAMESIZE];
 	struct dfw_port_mac macs[DFW_PORT_MACS];
 	size_t nr_macs;
-	struct vport_address ips[DFW_PORT_ADDRESSES]; /* that the operator gave */
+	struct vport_address ips[DFW_PORT_ADDRESSES]; /* set by the operator */
 	size_t nr_ips;
-	struct vport_address shared_ips[DFW_PORT_ADDRESSES]; /* ... and to other ports as well */
+	struct vport_address shared_ips[DFW_PORT_ADDRESSES]; /* other vports have them, too */
 	size_t nr_shared_ips;
 	struct dfw_addr learned[DFW_PORT_ADDRESSES]; /* in the order in which they came */
 	size_t nr_learned;
-	/* All that are the port's alone: of `ips`, what spec_settle derives, `learned`. */
+	/* The exclusive addresses: those of `ips`, those that spec_settle derives, `learned`. */
 	struct dfw_addr addresses[DFW_PORT_ADDRESSES];
 	size_t nr_addresses;
-	/* What others may have, too: the prefixes of `ips`, `shared_ips`. */
+	/* The addresses that others may share: the prefixes of `ips`, and `shared_ips`. */
 	struct policy_prefix prefixes[DFW_PORT_ADDRESSES];
 	size_t nr_prefixes;
 	uint16_t vlans[DFW_PORT_VLANS];
@@ -89,10 +87,9 @@ struct vport_spec {
 	char share[DFW_PORT_NAME_LEN]; /* its share group, "": none */
 	uint8_t uuid[16];
 	uint64_t epoch;
-	bool arriving; /* made for a move that has not come to its end: it denies until then */
-	bool found; /* `dev` is what the tap of its guest was called last, not what an operator said */
-	/* How long connections go on that are older than the port; ADOPT_IF_BUSY. Only a new
-	 * port's, and not in JSON. */
+	bool arriving; /* made for an unfinished move; denies until the move ends */
+	bool found;    /* `dev` is the last name of the guest's tap, not configured */
+	/* How long a new vport adopts older connections, or ADOPT_IF_BUSY. Not in JSON. */
 	uint32_t adopt_seconds;
 	/* of the configuration's section that made it; "": made by vport-add */
 	char pattern[IF_NAMESIZE];
@@ -109,70 +106,66 @@ static inline void spec_cleanup(struct vport_spec **spec)
 	spec_free(*spec);
 }
 
-/* A new port's, with a uuid of its own, the default profile and epoch 1. NULL: no memory. */
+/* Returns a spec with a new uuid, the default profile and epoch 1. NULL: no memory. */
 struct vport_spec *spec_new(void);
 struct vport_spec *spec_copy(const struct vport_spec *spec);
 
-/* Takes over what `json` (the arguments of vport-add and vport-set, or an entry of vports.json) has
- * of VPORT_FIELDS; lists are replaced whole, unless their entries are "+VALUE" and "-VALUE", which
- * add and take away single ones. "tag_changes" sets and removes single tags. -EINVAL:
- * logged, with the member's name and value. */
+/* Copies the VPORT_FIELDS present in `json`: the arguments of vport-add or vport-set, or an entry
+ * of vports.json. A list is replaced whole, unless its entries are "+VALUE" and "-VALUE", which add
+ * and remove single values. "tag_changes" sets and removes single tags. -EINVAL is logged with the
+ * member's name and value. */
 int spec_read(struct vport_spec *spec, const json_t *json);
 int spec_set_name(struct vport_spec *spec, const char *name);
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 
-/* Whether a tap that has this MAC is the guest's: libvirt gives it the guest's own, but with fe as
- * the first byte. */
+/* Is a tap with this MAC the guest's? libvirt uses the guest's MAC with fe as the first byte. */
 bool spec_is_tap(const struct vport_spec *spec, const uint8_t mac[6]);
-/* Whether `dev` is a name that stays. libvirt gives the names "vnet0", "vnet1".. anew at each start
- * of a guest. */
+/* Is `dev` a stable name? libvirt reassigns "vnet0", "vnet1".. at each start of a guest. */
 bool spec_names_device(const struct vport_spec *spec);
 
-/* Works out `addresses`, after a change. An IPv6 station also speaks from a link-local address,
- * which operators seldom list: when `ips` has an IPv6 address, but none of that kind, those that
- * its MACs make are the port's too. Learned ones that are listed by now, or that find no room any
- * more, are forgotten. */
+/* Recomputes `addresses` after a change. An IPv6 station also uses a link-local address, which
+ * operators seldom list. So if `ips` has IPv6 but no link-local address, the vport gets those
+ * derived from its MACs. Learned addresses are forgotten if they are now listed or no longer
+ * fit. */
 void spec_settle(struct vport_spec *spec);
-/* May the VM take link-local addresses by itself (RFC 7217, RFC 8981)? Not when the operator has
- * said which it has. */
+/* May the VM choose link-local addresses (RFC 7217, RFC 8981)? Not if the operator has listed
+ * any. */
 bool spec_takes_link_local(const struct vport_spec *spec);
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr);
-/* Is it in one of the port's prefixes, or shared? */
+/* Is the address shared, or in one of the vport's prefixes? */
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr);
 
-/* Has it the address by learning it? */
 bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr);
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr);
-/* Adds a learned address that the port does not have yet. -EINVAL: none that a VM can have;
- * -ENOSPC: no room. */
+/* Adds a new learned address. -EINVAL: no VM can have that address; -ENOSPC: the list is full. */
 int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr);
-/* What it has only learned, and `other` has a better claim to: the operator's word, or its MAC. */
+/* These find and remove learned addresses that `other` has by configuration or from its MAC. */
 bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other);
 void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other);
 
-/* A field as code sees it that goes through all of them. */
+/* Describes a field, for code that iterates over all fields. */
 struct vport_field {
 	const char *key;    /* in JSON */
-	const char *option; /* of dfwctl; NULL: not the operator's to say */
+	const char *option; /* of dfwctl; NULL: the operator cannot set it */
 	const struct vport_kind *kind;
-	uint8_t wire;	 /* its number there */
-	uint32_t most;	 /* elements of a list; 0: it is none */
-	size_t at;	 /* in struct vport_spec */
-	size_t count_at; /* of a list: where its length is */
+	uint8_t wire;	 /* the field's number on the wire */
+	uint32_t most;	 /* the capacity of a list; 0: not a list */
+	size_t at;	 /* offset in struct vport_spec */
+	size_t count_at; /* offset of a list's length */
 };
 
-/* What a kind of value is. */
+/* Describes a kind of value. */
 struct vport_kind {
-	const char *noun; /* of one, and of several */
+	const char *noun; /* singular */
 	const char *plural;
 	size_t bytes;	   /* of an element of a list, in memory */
-	size_t wire_bytes; /* ... and on the wire, if only zeros follow */
-	size_t wire_most;  /* ... and if not; 0: that cannot be */
-	/* From JSON into an element, and back (a new reference). -EINVAL, logged: no such value. */
+	size_t wire_bytes; /* on the wire, if the remaining bytes are zero */
+	size_t wire_most;  /* on the wire otherwise; 0: they are always zero */
+	/* Convert from JSON (logs -EINVAL for a bad value) and to JSON (a new reference). */
 	int (*read)(const json_t *json, void *element);
 	json_t *(*json)(const void *element);
-	bool number; /* in JSON; else it is a text */
+	bool number; /* a number in JSON, not a string */
 };
 
 /* An element of any list. */
@@ -185,12 +178,12 @@ union vport_element {
 extern const struct vport_field vport_fields[];
 extern const size_t nr_vport_fields;
 
-/* Both ways, with "name", "uuid", "epoch" and "pattern", for vports.json. NULL: no memory. */
+/* Convert to and from vports.json, with "name", "uuid", "epoch" and "pattern". NULL: no memory. */
 json_t *spec_to_json(const struct vport_spec *spec);
 int spec_from_json(const json_t *json, struct vport_spec **spec);
 
-/* Logs and returns -EEXIST when both claim the same name, device, MAC or address. What was only
- * learned is no claim. */
+/* Logs and returns -EEXIST if both have the same name, device, MAC or address. Learned addresses do
+ * not conflict. */
 int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other);
 
 #endif

@@ -16,7 +16,7 @@ static bool known(const char *zone)
 	return strcmp(zone, "UTC") == 0 || access(path, R_OK) == 0;
 }
 
-/* The zone of the process, which is put back. */
+/* Switches the process to `zone`. Returns the previous zone, for leave(). */
 static char *enter(const char *zone)
 {
 	const char *now = getenv("TZ");

@@ -4,7 +4,7 @@
 
 #include "policy/policy.h"
 
-/* The time zones of this host (tzdata). For one thread: the C library has one zone at a time. */
+/* This host's time zones (tzdata). Not thread-safe: the C library has one zone at a time. */
 extern const struct policy_zones host_zones;
 
 #endif

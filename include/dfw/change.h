@@ -6,15 +6,14 @@
 #include <dfw/types.h>
 
 /*
- * How user space learns of a port's flows, for whoever keeps a copy of them.
+ * The log of changes lets user space keep a copy of a vport's flows.
  *
- * While a port is watched (DFW_PORT_WATCHED) the first change of a flow since it was last collected
- * sets a flag in the flow and puts its key into the ring buffer `changes`; further changes find the
- * flag and cost nothing. The reader gathers keys and has them collected (see <dfw/exchange.h>),
- * which copies each flow as it is and takes the flags away. So whatever changes later comes again,
- * and at any moment what the reader lacks are the keys that it has not collected. A key says that
- * something happened to it, not what: a flow that is gone is not found. Half-open flows are told of
- * by ports of a share group only.
+ * On a watched vport (DFW_PORT_WATCHED), a flow's first change sets a flag in the flow and puts its
+ * key into the ring buffer `changes`. Further changes find the flag and cost nothing. The reader
+ * collects the flows of these keys (<dfw/exchange.h>), which copies them and clears their flags. So
+ * any later change is reported again, and the reader lacks only the keys that it has not collected.
+ * A record does not describe the change: a removed flow is simply not found. Only vports of a share
+ * group report half-open flows.
  */
 
 enum dfw_change_kind {
@@ -23,10 +22,10 @@ enum dfw_change_kind {
 	DFW_CHANGE_KILLED = 2,	/* it was ended by command */
 };
 
-/* One record of `changes`. What does not fit there is counted in `change_losses`: look at every
- * flow then. */
+/* One record of `changes`. `change_losses` counts overflows; the reader must then scan all
+ * flows. */
 struct dfw_change {
-	__u32 slot; /* of the port */
+	__u32 slot; /* of the vport */
 	__u32 kind; /* enum dfw_change_kind */
 	struct dfw_flow_key key;
 	__u32 life; /* the flow's, when it was ended */

@@ -4,7 +4,7 @@
 
 #include <dfw/types.h>
 
-/* What bpf/dfw_dry.bpf.c is run for: the frame for the programs behind it. */
+/* The input of bpf/dfw_dry.bpf.c: the frame that it passes to the datapath. */
 #define DFW_DRY_FRAME_BYTES 9216 /* a jumbo frame */
 
 struct dfw_dry_frame {
@@ -14,6 +14,6 @@ struct dfw_dry_frame {
 };
 DFW_ASSERT_SIZE(struct dfw_dry_frame, 8 + DFW_DRY_FRAME_BYTES);
 
-#define DFW_DRY_FAILED 1000 /* no program was run; no action of tc */
+#define DFW_DRY_FAILED 1000 /* no program ran; differs from all tc actions */
 
 #endif

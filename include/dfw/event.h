@@ -12,30 +12,27 @@ enum dfw_event_type {
 	DFW_EVENT_FLOW_CLOSED = 3,    /* closed, expired or killed: `reason`, counters are valid */
 	DFW_EVENT_VERDICT = 4,	      /* a rule with `log` decided */
 	DFW_EVENT_DROP = 5,	      /* any other drop; rate limited */
-	DFW_EVENT_ADDRESS = 6,	      /* whose is key.local? `reason` is an enum dfw_claim */
-	DFW_EVENT_SEEN = 7, /* the VM of a held port sends: it runs here; at most ten a second */
-	DFW_EVENT_FLOW_ACTIVE =
-		8, /* it lives on: told by dfwd every now and then, not by the datapath */
-	DFW_EVENT_DIFFERS = 9, /* a staged policy would decide otherwise; rationed */
+	DFW_EVENT_ADDRESS = 6,	      /* a claim to key.local; `reason` is an enum dfw_claim */
+	DFW_EVENT_SEEN = 7,	      /* the VM of a held vport sends; at most ten a second */
+	DFW_EVENT_FLOW_ACTIVE = 8,    /* still alive; sent periodically by dfwd */
+	DFW_EVENT_DIFFERS = 9,	      /* a staged policy would decide otherwise; rationed */
 };
 
-/* What DFW_EVENT_ADDRESS tells, in `reason`. */
+/* The `reason` of DFW_EVENT_ADDRESS. */
 enum dfw_claim {
 	DFW_CLAIM_ASKED = 1, /* the VM asks others whether the address is free */
-	DFW_CLAIM_TAKEN = 2, /* somebody has answered; `mac` is his */
+	DFW_CLAIM_TAKEN = 2, /* the station `mac` has answered */
 	DFW_CLAIM_FREE = 3,  /* the VM uses an address that it may take; passed */
-	DFW_CLAIM_USED =
-		4, /* ARP or ND of the VM says that it has an address, which nobody was asked for; dropped */
-	DFW_CLAIM_SENT =
-		5, /* an IP packet came from the address, or goes to it: that may be a router's, too */
+	DFW_CLAIM_USED = 4,  /* the VM announces an unprobed address by ARP or ND; dropped */
+	DFW_CLAIM_SENT = 5,  /* an IP packet from or to the address, perhaps only routed */
 	DFW_CLAIM_GIVEN = 6, /* a DHCP server has leased it to `mac`, the VM */
 	DFW_CLAIM_KEPT = 7,  /* the VM answers dfwd: it has the address */
 };
 
-/* One record of the ring buffer `events`. What does not fit there is counted in `event_losses`. */
+/* One record of the ring buffer `events`. `event_losses` counts overflows. */
 struct dfw_event {
 	__u64 time_ns; /* CLOCK_MONOTONIC */
-	__u32 slot;    /* of the port */
+	__u32 slot;    /* of the vport */
 	__u32 rule;    /* stable id, 0 when no rule was asked */
 	__u32 generation;
 	__u32 suppressed; /* rate limited events before this one that were left out */
@@ -45,7 +42,7 @@ struct dfw_event {
 	__u8 action;	  /* enum dfw_action: the verdict */
 	__u8 reason;	  /* enum dfw_reason */
 	__u8 state;	  /* enum dfw_flow_state */
-	__u8 initiator;	  /* enum dfw_direction of who began the flow */
+	__u8 initiator;	  /* enum dfw_direction of the flow's first packet */
 	__u8 mac[6];	  /* source MAC of the packet */
 	__u8 tcp_flags;
 	__u8 zero;
@@ -53,7 +50,7 @@ struct dfw_event {
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];
 	__u32 created_cs;     /* of a flow, as in struct dfw_flow */
-	__u32 last_seen_cs;   /* of a flow: its last packet, by the same clock; 0: not said */
+	__u32 last_seen_cs;   /* the flow's last packet, by the same clock; 0: unknown */
 	__u32 candidate_rule; /* DFW_EVENT_DIFFERS: stable id of the staged policy's rule */
 	__u32 room;
 };
@@ -62,7 +59,7 @@ DFW_ASSERT_SIZE(struct dfw_event, 128);
 /* Room for Ethernet, a VLAN tag, IPv6 and a TCP header with all its options. */
 #define DFW_EVENT_FRAME_BYTES 120
 
-/* The record of DFW_EVENT_VERDICT, _DROP and _DIFFERS: it has the begin of the frame, too. */
+/* The record of DFW_EVENT_VERDICT, _DROP and _DIFFERS, which includes the frame's start. */
 struct dfw_packet_event {
 	struct dfw_event event;
 	__u32 frame_bytes; /* of the whole frame; GSO: before it is cut */

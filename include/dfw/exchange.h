@@ -6,24 +6,21 @@
 #include <dfw/types.h>
 
 /*
- * Flows on their way between a port's maps and whoever keeps copies of them. User space has mapped
- * the array `exchange`, fills in places and has the program of that name run, which does them in
- * order. The holder of the two descriptors needs no capability, and can do no more than this:
+ * Moves flows between a vport's maps and a process that keeps copies. The process fills in the
+ * mapped array `exchange` and runs the program of that name, which executes the requests in order.
+ * The holder of the two descriptors needs no capability, and can do only this:
  *
- *	collect	copies a flow as it is at one moment, under its lock, and takes its marks away (see
- *		<dfw/change.h>)
- *	put	makes a flow, or replaces it; only in a port that is held, only one that contains an
- *		address of the port, and without a verdict: the policy in force decides it anew with
- *		its next packet. In a port of a share group that is not held, what is put is put
- *		together with what is there (see <dfw/merge.h>), unless its life is buried (see
- *		<dfw/grave.h>)
- *	join	the same in a port of a share group, but only with what is there: a flow that has
- *		ended stays so. What is there takes over the life, if that is higher
- *	remove	takes a flow out of a port that is held, or of a share group, where a flow of a
- *		higher life stays. `killed`: it is buried, whether it is there or not
+ *	collect	copies a flow under its lock and clears its marks (see <dfw/change.h>).
+ *	put	creates or replaces a flow in a held vport. The flow must have an address of the
+ *		vport. It has no verdict: the active policy decides its next packet. In a share
+ *		group's vport that is not held, the flow is merged with an existing one
+ *		(<dfw/merge.h>), and ignored if its life is buried (<dfw/grave.h>).
+ *	join	is like put in a share group, but only merges: an ended flow stays ended. The
+ *		existing flow takes the higher life.
+ *	remove	removes a flow from a held vport, or from a share group's, where a flow with a
+ *		higher life stays. `killed` buries the flow, even if it is absent.
  *
- * A port that joins (DFW_PORT_JOINING) takes flows as one that is held does, and joins as in a
- * share group.
+ * With DFW_PORT_JOINING, put works as in a held vport and join as in a share group.
  */
 
 enum dfw_exchange_op {
@@ -36,18 +33,18 @@ enum dfw_exchange_op {
 enum dfw_exchange_result {
 	DFW_EXCHANGE_NONE = 0, /* there is no such flow, or it has ended */
 	DFW_EXCHANGE_DONE = 1,
-	DFW_EXCHANGE_BUSY = 2,	    /* another CPU holds it all the time: ask again */
-	DFW_EXCHANGE_FULL = 3,	    /* the port's quota */
-	DFW_EXCHANGE_NO_MEMORY = 4, /* now; ask again */
-	DFW_EXCHANGE_REFUSED = 5,   /* the port may not be written to, or the flow is none of it */
+	DFW_EXCHANGE_BUSY = 2,	    /* another CPU keeps the flow locked: try again */
+	DFW_EXCHANGE_FULL = 3,	    /* the vport's quota is full */
+	DFW_EXCHANGE_NO_MEMORY = 4, /* temporary: try again */
+	DFW_EXCHANGE_REFUSED = 5,   /* the vport is not writable, or the flow is foreign */
 };
 
 struct dfw_exchange {
 	struct dfw_flow_key key;
 	__u8 op;	/* enum dfw_exchange_op */
-	__u8 half_open; /* among the half-open flows; collect looks there too, and says where it was */
+	__u8 half_open; /* the flow is in `half_open`; collect sets this */
 	__u8 result;	/* enum dfw_exchange_result */
-	__u8 killed;	/* of what is to be removed: by command, on any member */
+	__u8 killed;	/* for remove: a command on some member killed the flow */
 	__u8 zero[4];
 	struct dfw_flow flow;
 };
@@ -55,11 +52,11 @@ DFW_ASSERT_SIZE(struct dfw_exchange, 48 + sizeof(struct dfw_flow));
 
 #define DFW_EXCHANGE_MAX 1024
 
-/* What the program is run for, by BPF_PROG_RUN with this struct as the packet's first bytes. It
- * returns how many were done. One user at a time. */
+/* BPF_PROG_RUN passes this struct as the packet's first bytes. The program returns how many
+ * requests were done. Only one user may run it at a time. */
 struct dfw_exchange_request {
-	__u32 slot; /* of the port */
-	__u32 nr;   /* of `exchange`, from the first on */
+	__u32 slot; /* of the vport */
+	__u32 nr;   /* requests at the start of `exchange` */
 };
 DFW_ASSERT_SIZE(struct dfw_exchange_request, 8);
 

@@ -6,15 +6,15 @@
 #include <dfw/types.h>
 
 /*
- * What was ended by command in ports of share groups, whether or not anybody hears of it: another
- * member may tell of it for long yet, and would bring it back (law H4 in docs/sync-design.md). The
- * map `graves` outlives every process. It says up to which life the flows of a key are buried; a
- * flow that begins there gets the next one, in its `life`, and what is put into the port from
- * outside has to be above it. The oldest gives way.
+ * A grave remembers a flow that a command killed in a share group, even if no process was
+ * listening. Otherwise another member's late report would bring the flow back (law H4 in
+ * docs/sync-design.md). The map `graves` outlives every process. It holds the highest buried life
+ * of a key. A new flow with that key gets the next life, and a flow from outside must have a higher
+ * one. dfwd removes old graves.
  */
 struct dfw_grave_key {
-	__u8 port[16]; /* its uuid */
-	__u64 epoch;   /* in which it was in force there */
+	__u8 port[16]; /* the vport's uuid */
+	__u64 epoch;   /* the vport's epoch at that time */
 	struct dfw_flow_key flow;
 };
 DFW_ASSERT_SIZE(struct dfw_grave_key, 64);
@@ -26,9 +26,9 @@ struct dfw_grave {
 };
 DFW_ASSERT_SIZE(struct dfw_grave, 16);
 
-#define DFW_MAX_GRAVES 65536 /* as many as a port of the default profile has flows */
+#define DFW_MAX_GRAVES 65536 /* as many as a vport of the default profile has flows */
 
-/* By then no member tells of it any more. */
+/* After this time no member reports the flow any more. */
 #define DFW_GRAVE_SECONDS 600
 
 #endif

@@ -4,12 +4,11 @@
 
 #include <linux/types.h>
 
-/* What the datapath and dfwd say of MAC addresses. */
+/* Tests of MAC addresses that the datapath and dfwd share. */
 #define DFW_OF_MAC static inline __attribute__((always_inline))
 
-/* May a station answer by this MAC? A cluster whose members all hear its frames answers by a
- * group's MAC (Pacemaker's cloned addresses, Microsoft's NLB), but by none that belongs to a group
- * of IP or of bridges. */
+/* May a station answer with this MAC? Server clusters use multicast MACs (Pacemaker's cloned
+ * addresses, Microsoft's NLB), but not those reserved for IP multicast or for bridges. */
 DFW_OF_MAC _Bool mac_of_station(const __u8 *mac)
 {
 	if (!(mac[0] & 1))
@@ -20,7 +19,7 @@ DFW_OF_MAC _Bool mac_of_station(const __u8 *mac)
 	       !(mac[0] == 0x01 && mac[1] == 0x80 && mac[2] == 0xc2);
 }
 
-/* May several ports have the MAC? A virtual router's (RFC 9568 7.3), and a cluster's. */
+/* May several vports have the MAC? True for virtual routers (RFC 9568 7.3) and server clusters. */
 DFW_OF_MAC _Bool mac_shared(const __u8 *mac)
 {
 	return mac[0] & 1 || (mac[0] == 0 && mac[1] == 0 && mac[2] == 0x5e && mac[3] == 0 &&

@@ -6,23 +6,20 @@
 #include <dfw/types.h>
 
 /*
- * What two members of a share group know of one flow, put together: of each end what is most
- * advanced. The kernel does it to a flow that packets use meanwhile, dfwsyncd to its copy, both by
- * this code.
+ * Merges two share group members' copies of a flow, keeping the most advanced state of each end.
+ * The kernel uses this code on live flows, and dfwsyncd on its copies.
  *
- * It is a join: in whatever order, and however often, the same things are put together, the result
- * is the same. (Sequence numbers have an order while they lie within half of their space, as those
- * of one connection do.) So members need not agree on an order of what they have seen: when each
- * has heard of all, all have the same. What only one host can say (its verdict, its times) is not
- * touched.
+ * The merge is commutative, associative and idempotent. (Sequence numbers are ordered while they
+ * are within half of their space, as those of one connection are.) So members need not agree on an
+ * order: once each has heard all the others, they have the same state. The host-local fields,
+ * verdict and times, are not touched.
  */
 
 #define DFW_MERGE static inline __attribute__((always_inline))
 
 #define DFW_MERGE_TCP 6
 
-/* In which both ends have said what they are: from then on the legs' flags say which state it
- * is. */
+/* Derives the state from the legs' flags. Returns DEAD until both SYNs were seen. */
 DFW_MERGE __u8 merge_tcp_state(__u8 orig, __u8 reply)
 {
 	__u8 both = orig & reply, any = orig | reply;
@@ -47,7 +44,7 @@ DFW_MERGE __u32 merge_sequence(__u32 a, __u32 b)
 	return ahead < 1U << 31 ? a : b;
 }
 
-/* Who has not seen the SYN of the end that the number is about has no such number. */
+/* A copy's sequence number is valid only if the copy has seen that end's SYN. */
 DFW_MERGE __u32 merge_number(__u32 a, __u8 a_flags, __u32 b, __u8 b_flags)
 {
 	if ((a_flags ^ b_flags) & DFW_LEG_SYN)
@@ -57,7 +54,7 @@ DFW_MERGE __u32 merge_number(__u32 a, __u8 a_flags, __u32 b, __u8 b_flags)
 	return a > b ? a : b;
 }
 
-/* `flags` say what is known of the leg, `other` of the leg whose numbers `ack` is about. */
+/* `flags` belong to this leg, `other` to the leg that `ack` refers to. */
 DFW_MERGE void merge_tcp_leg(struct dfw_leg *leg, __u8 flags, __u8 other,
 			     const struct dfw_leg *with, __u8 with_flags, __u8 with_other)
 {
@@ -70,7 +67,7 @@ DFW_MERGE void merge_tcp_leg(struct dfw_leg *leg, __u8 flags, __u8 other,
 
 DFW_MERGE __u8 merge_leg_flags(__u8 a, __u8 b)
 {
-	/* A window is anchored as soon as one member has seen where. */
+	/* A window is anchored as soon as one member has anchored it. */
 	return ((a | b) & (__u8)~DFW_LEG_RESYNC) | (a & b & DFW_LEG_RESYNC);
 }
 
@@ -103,7 +100,7 @@ DFW_MERGE void merge_tcp(struct dfw_flow *flow, const struct dfw_flow *with)
 		flow->state = state;
 }
 
-/* SCTP's tags: those of who knows more of the association. */
+/* Takes SCTP's tags from the copy with the more advanced state. */
 DFW_MERGE void merge_tags(struct dfw_leg *leg, const struct dfw_leg *with, int more)
 {
 	if (more > 0 || (more == 0 && with->tag > leg->tag))
@@ -120,12 +117,12 @@ DFW_MERGE void merge_counts(struct dfw_leg *leg, const struct dfw_leg *with)
 		leg->bytes = with->bytes;
 }
 
-/* Puts into `flow` what `with` knows more. Neither is DEAD. */
+/* Merges `with` into `flow`. Neither may be DEAD. */
 DFW_MERGE void dfw_flow_merge(struct dfw_flow *flow, const struct dfw_flow *with, __u8 protocol)
 {
 	int more = (int)with->state - (int)flow->state;
 
-	/* Both ends have begun at once, and each member has seen another one first. */
+	/* Both ends began at once, and the members saw different initiators. */
 	if (with->initiator != flow->initiator) {
 		if (with->initiator < flow->initiator)
 			return;

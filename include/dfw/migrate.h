@@ -6,44 +6,43 @@
 #include <stdint.h>
 
 /*
- * Moving a vport with its VM from host to host, for the hooks of hypervisors: what `dfwctl migrate`
- * does, in C. Link with -ldfw -lnanomsg -ljansson. The calls ask dfwsyncd of the instance (NULL:
- * "default") and block until it is so or has failed.
+ * Moves a vport with its VM between hosts: `dfwctl migrate` as a C library for hypervisor hooks.
+ * Link with -ldfw -lnanomsg -ljansson. Each call asks the instance's dfwsyncd (NULL: "default") and
+ * blocks until it has succeeded or failed.
  *
- *	dfw_move_prepare	on the source or the destination, while the VM runs: the destination
- *				makes the port and denies, flows are copied. Returns when what is
- *				left to copy takes no time
- *	dfw_move_start		on the source, when the VM is paused: the port denies here, the rest
- *				is copied and compared
- *	dfw_move_activate	on the destination, when the VM runs there. Not needed when the VM
- *				announces itself
- *	dfw_move_rollback	on the source or the destination: the port goes on at the source.
- *				After dfw_move_start too, unless the destination has taken it
- *	dfw_move_status		where it stands
+ *	dfw_move_prepare	on either host, while the VM runs. The destination makes a held
+ *				vport, and flows are copied. Returns when little is left to copy.
+ *	dfw_move_start		on the source, when the VM is paused. The vport denies here, and
+ *				the remaining flows are copied and compared.
+ *	dfw_move_activate	on the destination, when the VM runs there. Not needed if the VM
+ *				announces itself.
+ *	dfw_move_rollback	on either host. The vport stays at the source. This also works
+ *				after dfw_move_start, unless the destination has taken the vport.
+ *	dfw_move_status		reports the state of the move.
  *
- * 0; -EINVAL: wrong names, or not what the move's state allows; -EAGAIN: not in time, it goes on;
- * -EIO: it failed; -ECONNREFUSED, -ENOTCONN, -ECONNRESET, -ETIMEDOUT: no word from dfwsyncd;
- * -EPERM. `move` (may be NULL) is filled as far as anything is known, and `error` says in words
- * what is wrong.
+ * The calls return 0 or a negative errno. -EINVAL: a wrong name, or the move's state forbids the
+ * call; -EAGAIN: the wait timed out and the move continues; -EIO: the move failed; -ECONNREFUSED,
+ * -ENOTCONN, -ECONNRESET, -ETIMEDOUT: dfwsyncd did not answer; -EPERM. `move` (may be NULL) gets
+ * all known fields, and its `error` describes the failure.
  */
 
 #define DFW_MOVE_TEXT_LEN 64
 
 enum dfw_move_flag {
-	DFW_MOVE_STRICT = 1 << 0, /* rather refuse than lose a flow */
+	DFW_MOVE_STRICT = 1 << 0, /* refuse the move rather than lose a flow */
 };
 
 struct dfw_move {
-	/* what the port is to the host: "active", "handover", "prepared", ... */
+	/* the vport's role on this host: "active", "handover", "prepared", ... */
 	char role[DFW_MOVE_TEXT_LEN];
 	/* "none", "preparing", "precopy", "handed-over", "arriving", ... */
 	char phase[DFW_MOVE_TEXT_LEN];
 	char peer[DFW_MOVE_TEXT_LEN]; /* the other host; "": none */
 	bool safe;		      /* the VM could be paused now */
 	uint64_t flows;		      /* on the host that was asked */
-	uint64_t behind;	      /* changes that the other host has not */
+	uint64_t behind;	      /* changes that the other host lacks */
 	int64_t behind_ms;	      /* age of the oldest of them */
-	int64_t took_us;	      /* the command, in dfwsyncd */
+	int64_t took_us;	      /* the command's duration in dfwsyncd */
 	char error[256];
 };
 

@@ -5,23 +5,23 @@
 #include <dfw/types.h>
 
 /*
- * A name that a policy asks for (`fqdn "*.example.org"`) is an address to its tables: one that no
- * packet has, made of a hash of the name. The datapath makes the same ones of the names that a VM
- * asks for, and finds them there or not.
+ * The tables store a policy's host name (`fqdn "*.example.org"`) as a pseudo-address: a hash of the
+ * name, in a range that no packet uses. The datapath hashes the names that a VM resolves in the
+ * same way and looks them up.
  *
- * A name is read from its last letter to its first, a dot before each label, so that what it has in
- * common with others comes first: `www.example.org` as "gro.elpmaxe.www.". The hash is SipHash's
- * permutation, a byte a round (Aumasson, Bernstein, "SipHash: a fast short-input PRF", 2012), with
- * 112 bits of its state as the result.
+ * A name is hashed backwards, with a dot before each label, so that common suffixes come first:
+ * `www.example.org` as "gro.elpmaxe.www.". The hash is SipHash's permutation, one byte per round
+ * (Aumasson, Bernstein, "SipHash: a fast short-input PRF", 2012). The result is 112 bits of its
+ * state.
  */
 
-#define DFW_NAME_FIRST 0x0001 /* the address's first 16 bits: 1::/16 is nobody's (RFC 4291 2.4) */
+#define DFW_NAME_FIRST 0x0001 /* the first 16 bits: 1::/16 is unassigned (RFC 4291 2.4) */
 #define DFW_NAME_BITS  16
 #define DFW_NAME_MOST  254 /* bytes, with the dot before the first label (RFC 1035 2.3.4) */
 
 enum dfw_name_kind {
 	DFW_NAME_WHOLE = 1, /* the name itself */
-	DFW_NAME_BELOW = 2, /* each name that ends so and has more labels */
+	DFW_NAME_BELOW = 2, /* any subdomain of the name */
 };
 
 struct dfw_name {
@@ -56,7 +56,7 @@ DFW_NAME_INLINE void dfw_name_begin(struct dfw_name *name)
 	name->d = 0x7465646279746573ULL;
 }
 
-/* The next letter, a small one, or dot, from the end on. */
+/* Hashes the next byte from the end: a lower-case letter or a dot. */
 DFW_NAME_INLINE void dfw_name_take(struct dfw_name *name, __u8 byte)
 {
 	name->d ^= byte;
@@ -64,7 +64,7 @@ DFW_NAME_INLINE void dfw_name_take(struct dfw_name *name, __u8 byte)
 	name->a ^= byte;
 }
 
-/* The address of what was taken so far; `name` stays as it is. */
+/* Computes the address of the bytes hashed so far, without changing `name`. */
 DFW_NAME_INLINE void dfw_name_address(const struct dfw_name *name, enum dfw_name_kind kind,
 				      struct dfw_addr *address)
 {

@@ -5,46 +5,44 @@
 #include <dfw/types.h>
 
 /*
- * Paths: where the bridge sends what comes in on a device, learnt from packets that took the normal
- * way through it. A packet whose path is known may go straight to the device at its end. Nobody but
- * the bridge decides where that is: a path lives DFW_PATH_LIFE_NS, then one packet must take the
- * normal way again and show it anew.
+ * A path records where the bridge sends frames from a device. It is learnt from packets that went
+ * through the bridge. A packet with a known path may go straight to the path's device. Only the
+ * bridge chooses that device: after DFW_PATH_LIFE_NS, one packet must go through the bridge again.
  */
 #define DFW_PATH_LIFE_NS 1000000000ULL
 
 #define DFW_MAX_STATIONS 16384
 #define DFW_MAX_UPLINKS	 16
 
-/* Both MACs, so that the bridge hears each station once a second, too, and does not forget it. */
+/* The key has both MACs, so that the bridge hears each station once a second and keeps it. */
 struct dfw_path_key {
 	__u8 destination[6];
-	__u16 vlan; /* VLAN id of its tag where it came in, 0 for untagged */
+	__u16 vlan; /* VLAN id at ingress, 0 for untagged */
 	__u8 source[6];
 	__u16 zero;
-	__u32 ifindex; /* of the device where it came in */
+	__u32 ifindex; /* of the ingress device */
 	__u32 zero_too;
 } __attribute__((aligned(8)));
 DFW_ASSERT_SIZE(struct dfw_path_key, 24);
 
 enum dfw_path_flag {
-	DFW_PATH_FAST = 1 << 0, /* packets may take it; else it only tells XDP whose rules hold */
+	DFW_PATH_FAST = 1 << 0, /* packets may take it; otherwise it only names the vport for XDP */
 	DFW_PATH_XMIT = 1 << 1, /* the device at its end takes frames from XDP */
 };
 
-/* Element of `paths`, a table of sets: the path of a key lies in the set that its hash names, if it
- * was not pushed out by newer ones. An array, since a lookup there costs a third of one in a hash;
- * and nothing but speed is lost with a path. Whoever reads it copies it and then looks whether
- * `check` fits: another CPU may be writing. */
+/* An element of `paths`, a set-associative cache. An array lookup costs a third of a hash lookup,
+ * and an eviction costs only speed. Another CPU may be writing, so a reader copies the element and
+ * then verifies `check`. */
 struct dfw_path {
 	struct dfw_path_key key;
 	__u64 learnt_ns; /* CLOCK_MONOTONIC */
 	__u32 epoch;	 /* of struct dfw_path_state when it was learnt */
 	__u32 ifindex;	 /* of the device where the bridge sends the frame out */
-	__u32 slot;	 /* of that device's port; DFW_MAX_PORTS: it is an uplink */
+	__u32 slot;	 /* of that device's vport; DFW_MAX_PORTS: it is an uplink */
 	__u32 mtu;	 /* of that device */
 	__u16 vlan;	 /* VLAN id of the frame's tag there, 0 for untagged */
 	__u8 flags;	 /* enum dfw_path_flag */
-	__u8 place;	 /* index in `path_ways` for what comes in on key.ifindex */
+	__u8 place;	 /* index in `path_ways` for frames from key.ifindex */
 	__u32 zero;
 	__u64 check; /* sum of all words before */
 };
@@ -54,8 +52,7 @@ DFW_ASSERT_SIZE(struct dfw_path, 64);
 #define DFW_PATH_WAYS 2 /* of a set */
 #define DFW_MAX_PATHS (DFW_PATH_SETS * DFW_PATH_WAYS)
 
-/* Index of the first element of a key's set. Multiplication spreads what is alike in MACs to the
- * upper bits. */
+/* Returns the index of the key's set. Multiplication spreads similar MACs over the upper bits. */
 static inline __u32 dfw_path_set(const struct dfw_path_key *key)
 {
 	const __u64 *words = (const __u64 *)key;
@@ -65,11 +62,11 @@ static inline __u32 dfw_path_set(const struct dfw_path_key *key)
 	return (hash >> 40) % DFW_PATH_SETS * DFW_PATH_WAYS;
 }
 
-/* What `check` has to be. */
+/* Computes `check`. */
 static inline __u64 dfw_path_sum(const struct dfw_path *path)
 {
 	const __u64 *words = (const __u64 *)path;
-	__u64 sum = 0x9e3779b97f4a7c15; /* so that nothing is not something */
+	__u64 sum = 0x9e3779b97f4a7c15; /* an all-zero path must be invalid */
 
 	for (__u32 i = 0; i < __builtin_offsetof(struct dfw_path, check) / 8; i++)
 		sum = (sum ^ words[i]) * 3;
@@ -79,8 +76,8 @@ static inline __u64 dfw_path_sum(const struct dfw_path *path)
 /* The one value of `path_state`, which dfwd has mapped: its words are changed by atomic operations
  * only. */
 struct dfw_path_state {
-	__u32 epoch;	       /* grows when the paths known until now shall end */
-	__u32 stations_epoch;  /* grows when what was heard until now shall be forgotten */
+	__u32 epoch;	       /* incremented to invalidate all paths */
+	__u32 stations_epoch;  /* incremented to forget all stations */
 	__u64 moves_bucket_ns; /* token bucket of the datapath's own steps of `epoch` */
 	__u32 on;	       /* 0: nothing is learnt, and nothing looked up */
 	__u32 zero;
@@ -121,8 +118,7 @@ enum dfw_uplink_cause {
 
 #define DFW_DEVICE_NAME_LEN 16
 
-/* Element n of `uplink_list`: uplink n as it is now. The datapath does not read it; what reads the
- * pins does. */
+/* Element n of `uplink_list`: the state of uplink n, for tools that read the pins. */
 struct dfw_uplink {
 	char name[DFW_DEVICE_NAME_LEN]; /* "": there is none */
 	__u32 ifindex;			/* 0: the device is not there */
@@ -134,23 +130,23 @@ struct dfw_uplink {
 };
 DFW_ASSERT_SIZE(struct dfw_uplink, 64);
 
-/* What dfwd knows of a device that is a port's or an uplink, by its ifindex in `devices`. */
+/* The device of a vport or uplink. dfwd stores it in `devices`, by ifindex. */
 struct dfw_device {
-	__u64 heard_ns;	     /* for how long its bridge knows a station that it has heard */
+	__u64 heard_ns;	     /* the bridge's ageing time */
 	__u64 xmit_until_ns; /* it takes frames from XDP until then; dfwd renews that */
 	__u32 bridge;	     /* ifindex of its bridge, 0: none */
 	__u16 pvid;	     /* VLAN id that untagged frames belong to there, 0: none */
 	__u8 flags;	     /* enum dfw_device_flag */
-	__u8 place;	     /* index in `path_ways`: 0 for ports, 1 + n for uplink n */
+	__u8 place;	     /* index in `path_ways`: 0 for vports, 1 + n for uplink n */
 	__u64 room[2];
 };
 DFW_ASSERT_SIZE(struct dfw_device, 40);
 
-/* Stations as their bridge knows them: where a MAC was heard last. What was never heard the bridge
- * floods, and no path leads there. */
+/* A station records where its bridge last heard a MAC. The bridge floods frames to unknown MACs, so
+ * those get no path. */
 struct dfw_station_key {
 	__u32 bridge;
-	__u16 vlan; /* that it belongs to in the bridge; 0 where the bridge does not filter VLANs */
+	__u16 vlan; /* in the bridge; 0 if the bridge does not filter VLANs */
 	__u8 mac[6];
 };
 DFW_ASSERT_SIZE(struct dfw_station_key, 12);
@@ -165,11 +161,11 @@ DFW_ASSERT_SIZE(struct dfw_station, 16);
 enum dfw_way_kind {
 	DFW_WAY_KIND_TAKEN,  /* the packet did not need the bridge */
 	DFW_WAY_KIND_NORMAL, /* it took the normal way, and this is why */
-	DFW_WAY_KIND_LEARNT, /* what its coming out at the other end told */
+	DFW_WAY_KIND_LEARNT, /* the result of learning at the egress device */
 };
 
-/* What became of the frames that came in on a device, as far as ways are concerned. X(enumerator,
- * field, name, kind, meaning). Append only: the order is the layout of the counters. */
+/* The ways that a device's incoming frames can take. X(enumerator, field, name, kind, meaning).
+ * Append only: the order is the layout of the counters. */
 #define DFW_WAYS(X)                                                                                \
 	X(DIRECT, direct, "direct", TAKEN, "sent straight to the device where the bridge would")   \
 	X(DROPPED, dropped, "dropped", TAKEN, "denied by a rule of the vport, at the driver")      \
@@ -218,7 +214,7 @@ struct dfw_way_counters {
 };
 DFW_ASSERT_SIZE(struct dfw_way_counters, DFW_WAY_ROOM * 8);
 
-/* Places in `path_ways`: what VMs send; what comes in on uplink n, in tc; the same, in XDP. */
+/* Indices in `path_ways`: frames from VMs, from uplink n in tc, and from uplink n in XDP. */
 #define DFW_WAY_PLACE_PORTS	0
 #define DFW_WAY_PLACE_UPLINK(n) (1 + (n))
 #define DFW_WAY_PLACE_XDP(n)	(1 + DFW_MAX_UPLINKS + (n))

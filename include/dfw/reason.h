@@ -4,11 +4,11 @@
 
 #include <dfw/types.h>
 
-/* Every verdict of the datapath, once: enumerator, field of the counters (hence the name that
- * bpftool shows), name in the command line and in JSON, what it tells an operator, and what the
- * operator does about it. Within `..`, VPORT, MAC, ADDR, VLAN, TYPE (the EtherType) and RULE (one
- * that allows the packet) stand for those of a packet, see ctl/advice.c. `passed` is the first; all
- * others are drops. Append only: the order is the layout of the counters' map. */
+/* Every verdict of the datapath: X(enumerator, counter field as bpftool shows it, name on the
+ * command line and in JSON, meaning, advice for the operator). Within `..`, ctl/advice.c replaces
+ * VPORT, MAC, ADDR, VLAN, TYPE (the EtherType) and RULE (one that would allow the packet) by a
+ * packet's values. `passed` is first; all others are drops. Append only: the order is the layout of
+ * the counters' map. */
 #define DFW_REASONS(X)                                                                             \
 	X(PASSED, passed, "passed", "forwarded", "nothing: the packet went on")                    \
 	X(NO_PORT, no_port, "no-port", "the device belongs to no port",                            \
@@ -168,7 +168,7 @@ struct dfw_reason_counter {
 	__u64 bytes;   /* IP bytes, link-layer headers not counted */
 };
 
-/* One per direction and CPU in a port's `counters` map; in = [DFW_IN], out = [DFW_OUT]. */
+/* One per direction and CPU in a vport's `counters` map; in = [DFW_IN], out = [DFW_OUT]. */
 struct dfw_direction_counters {
 #define DFW_REASON_FIELD(symbol, field, name, help, advice) struct dfw_reason_counter field;
 	DFW_REASONS(DFW_REASON_FIELD)

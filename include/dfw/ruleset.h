@@ -5,25 +5,26 @@
 #include <dfw/types.h>
 
 /*
- * How rules lie in the kernel.
+ * The layout of rules in the kernel.
  *
- * A packet that needs a decision is looked at along four dimensions: remote address, local address,
- * (protocol, destination port or ICMP type), source port. In each, the policy's values fall into
- * classes: two values are of one class when no rule of the policy tells them apart. Classes belong
- * to a generation ("tables"); a rule set (the ordered rules of one direction of a port; ports with
- * equal rules share it) has for each class of each dimension a row: a bitmap of the rules that
- * accept that class. The AND of the rows, first set bit, is the first rule that matches.
+ * A packet is classified in four dimensions: remote address, local address, protocol with
+ * destination port or ICMP type, and source port. Two values of a dimension are in the same class
+ * if no rule of the policy tells them apart. Classes belong to a generation ("tables"). A rule set
+ * is the ordered rules of one direction of a vport; vports with equal rules share it. It has a row
+ * for each class of each dimension: a bitmap of the rules that accept the class. The first set bit
+ * in the AND of a packet's rows is the first matching rule.
  *
- * A row is cut into chunks of DFW_CHUNK_RULES rules. Only chunks with a bit set are stored;
- * `chunks` of the row's reference has a bit for each, so the AND of the references' `chunks` tells
- * which are worth looking at.
+ * A row is cut into chunks of DFW_CHUNK_RULES rules. Only chunks with a set bit are stored, and
+ * `chunks` in the row's reference has a bit for each. So the AND of `chunks` selects the chunks to
+ * search.
  *
  * tables (one index, two maps and two arrays, for all rule sets of the host):
  *   addr_exact   dfw_addr          -> class    (hosts)
  *   addr_prefix4 see dfw_v4_node   -> class    (IPv4 prefixes)
  *   addr_prefix  dfw_prefix_key    -> class    (IPv6 prefixes; the longest)
- *   l4_classes see DFW_L4_* -> class The class of a prefix includes what every one around it is
- *   member of. An address found in none is of class 0, which is a member of nothing.
+ *   l4_classes   see DFW_L4_*      -> class
+ * A prefix's class includes the memberships of all enclosing prefixes. An address that is not found
+ * has class 0, which is a member of nothing.
  *
  * rule set (one index, three arrays):
  *   rule_info    [rule]            struct dfw_rule_info; [nr_rules] is the default
@@ -32,10 +33,10 @@
  */
 #define DFW_CHUNK_WORDS 16
 #define DFW_CHUNK_RULES (DFW_CHUNK_WORDS * 64)
-/* Of a summary, for each word. */
+/* The summary bits for each word. */
 #define DFW_SUMMARY_BITS (64 / DFW_CHUNK_WORDS)
 #define DFW_MAX_CHUNKS	 64
-/* Of one rule set; the slot behind them is the default. */
+/* Per rule set. The slot after the last rule is the default. */
 #define DFW_MAX_RULES (DFW_CHUNK_RULES * DFW_MAX_CHUNKS - 1)
 #define DFW_MAX_TIERS 16
 
@@ -54,7 +55,7 @@ DFW_ASSERT_SIZE(struct dfw_row_ref, 16);
 
 enum dfw_dimension {
 	DFW_DIM_REMOTE = 0,
-	DFW_DIM_LOCAL_OWN = 1, /* the local address is one of the port's own */
+	DFW_DIM_LOCAL_OWN = 1, /* the local address is one of the vport's own */
 	/* it is not (multicast, broadcast, routed): only rules that name it match */
 	DFW_DIM_LOCAL_FOREIGN = 2,
 	DFW_DIM_L4 = 3,
@@ -62,8 +63,8 @@ enum dfw_dimension {
 	DFW_DIMENSIONS = 5,
 };
 
-/* Instead of a base: every rule accepts every value, the dimension is skipped; or no rule accepts
- * any, the default decides (LOCAL_FOREIGN mostly). */
+/* Special bases. UNUSED: every rule accepts every value, so the dimension is skipped. NOTHING: no
+ * rule accepts any value, so the default decides (common for LOCAL_FOREIGN). */
 #define DFW_DIM_UNUSED	0xffffffffU
 #define DFW_DIM_NOTHING 0xfffffffeU
 
@@ -74,15 +75,14 @@ struct dfw_ruleset {
 	__u32 base[DFW_DIMENSIONS];
 	__u32 nr_classes[DFW_DIMENSIONS]; /* a class beyond it has an empty row */
 	__u32 nr_tiers;
-	__u32 serial; /* no two that were ever made have the same; 0: decisions are not remembered */
+	__u32 serial;  /* unique among all rule sets ever made; 0: cache no decisions */
 	__u8 hash[16]; /* of the rules: equal rule sets are shared; also for drift checks */
 	__u64 room[3];
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 
-/* What a rule set has decided about a combination of classes. Each CPU remembers some: of those
- * that hash to a place, the last two. A class never means anything else while its rule set has this
- * serial, so this stays true. */
+/* A cached decision for a combination of classes. Each CPU keeps the last two that hash to a place.
+ * A class keeps its meaning while the rule set keeps its serial, so no entry goes stale. */
 struct dfw_decision {
 	__u32 serial; /* of the rule set; 0: free */
 	__u32 remote; /* classes */
@@ -105,15 +105,15 @@ DFW_ASSERT_SIZE(struct dfw_decision_place, 48);
 enum dfw_rule_flag {
 	DFW_RULE_LOG = 1 << 0,
 	DFW_RULE_STATELESS = 1 << 1,	/* no flow is made; replies need a rule of their own */
-	DFW_RULE_DEFAULT = 1 << 2,	/* what holds when no rule matched */
-	DFW_RULE_LIMIT_SOURCE = 1 << 3, /* new_flows is meant for each remote address */
+	DFW_RULE_DEFAULT = 1 << 2,	/* applies when no rule matches */
+	DFW_RULE_LIMIT_SOURCE = 1 << 3, /* new_flows applies per remote address */
 	DFW_RULE_HELPERS = 1 << 4,	/* its flows to some ports have a helper: `helpers` */
 	DFW_RULE_NAMES = 1 << 7,	/* it asks for names of hosts, see <dfw/name.h> */
 };
 
 #define DFW_RULE_NAME_LEN 64
 
-/* Flows of a rule to ports from `first` on, and `more` behind it, have that helper. */
+/* The helper for a rule's flows to the ports `first` to `first` + `more`. */
 struct dfw_helper_ports {
 	__u16 first;
 	__u8 more;
@@ -137,13 +137,13 @@ struct dfw_rule_info {
 	__u32 new_flows; /* limit on new flows in `limit_seconds`, 0: none */
 	__u32 burst;
 	char name[DFW_RULE_NAME_LEN]; /* "tier/name", "default in"; NUL-terminated, cut if longer */
-	__u32 limit_seconds;	      /* 0, of rule sets before it was there: 1 */
+	__u32 limit_seconds;	      /* 0, in rule sets of older builds, means 1 */
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 112);
 
-/* In a port's `rules` map, at cpu * hits_count + hits_base[direction] + rule slot: each CPU writes
- * its own part. (A PERCPU_ARRAY inside an outer map cannot differ in size from port to port.) */
+/* In a vport's `rules` map, at cpu * hits_count + hits_base[direction] + rule slot: each CPU writes
+ * its own part. (A PERCPU_ARRAY inside an outer map cannot differ in size from vport to vport.) */
 struct dfw_rule_hits {
 	__u64 packets;
 	__u64 bytes;
@@ -152,8 +152,8 @@ struct dfw_rule_hits {
 };
 DFW_ASSERT_SIZE(struct dfw_rule_hits, 32);
 
-/* Key of a port's rule_totals: what a rule had counted, as struct dfw_rule_hits, when revisions
- * before this one went. A rule may stand in both directions. */
+/* The key of a vport's rule_totals, which holds a rule's struct dfw_rule_hits from earlier
+ * revisions. A rule may be in both directions. */
 struct dfw_rule_total_key {
 	__u32 rule;	 /* stable id */
 	__u32 direction; /* enum dfw_direction */
@@ -167,10 +167,9 @@ struct dfw_prefix_key {
 DFW_ASSERT_SIZE(struct dfw_prefix_key, 20);
 
 /*
- * addr_prefix4: a tree of the bits of an IPv4 address, four in a node, a cache line. An entry is a
- * class, or, with DFW_V4_CHILD, the node for the next four bits. The first 12 bits are the number
- * of the node to begin with, so the first DFW_V4_ROOTS nodes are always there, and the fifth entry
- * of a walk is the last.
+ * addr_prefix4 is a trie of IPv4 addresses. A node covers four bits and fills a cache line. An
+ * entry is a class or, with DFW_V4_CHILD, the next node. The first 12 bits select the root, so the
+ * first DFW_V4_ROOTS nodes always exist, and a walk reads at most five entries.
  */
 #define DFW_V4_ROOT_BITS 12
 #define DFW_V4_ROOTS	 (1 << DFW_V4_ROOT_BITS)

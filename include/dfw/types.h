@@ -11,11 +11,10 @@
 	_Static_assert(sizeof(type) == (bytes), #type " changed its size")
 
 /*
- * Room to grow. Shared structs that lie in pinned maps end in `room`: zeros that nothing reads. A
- * new member is put in front of `room`, which shrinks by as much, so that the size stays, and a new
- * dfwd takes the maps of the one before it. The new member must mean "as before" where it is 0. A
- * table of reasons, ways or states grows into its room by itself. What does not fit raises
- * DFW_LAYOUT_VERSION.
+ * Room to grow. Shared structs in pinned maps end in `room`: zeros that nothing reads. A new member
+ * goes in front of `room`, which shrinks by as much. So the size stays, and a new dfwd can reuse
+ * the old maps. In the new member, 0 must mean "as before". A table of reasons, ways or states
+ * grows into its room by itself. A change that does not fit must raise DFW_LAYOUT_VERSION.
  */
 #define DFW_ASSERT_ROOM(used, room) _Static_assert((used) <= (room), #used " exceeds " #room)
 
@@ -36,7 +35,7 @@ enum dfw_direction {
 	DFW_DIRECTIONS = 2,
 };
 
-/* What a rule does. Values are stored in kernel maps and on the wire: append, never renumber. */
+/* A rule's action. Values are stored in kernel maps and on the wire: append, never renumber. */
 enum dfw_action {
 	DFW_ACTION_NONE = 0,
 	DFW_ACTION_ALLOW = 1,
@@ -45,9 +44,9 @@ enum dfw_action {
 	DFW_ACTION_PASS = 4, /* leave this tier, go on with the first rule of the next */
 };
 
-/* What happens to a flow of this rule when its generation is no longer the active one. */
+/* The fate of a rule's flows when their generation is no longer active. */
 enum dfw_on_change {
-	DFW_ON_CHANGE_REVALIDATE = 0, /* the next packet is decided anew */
+	DFW_ON_CHANGE_REVALIDATE = 0, /* the rules decide the next packet again */
 	DFW_ON_CHANGE_KEEP = 1,	      /* the flow lives on under its old verdict */
 	DFW_ON_CHANGE_KILL = 2,	      /* the flow ends, its next packet is dropped */
 };
