@@ -55,7 +55,7 @@ static int ask(const char *instance, const char *command, json_t *arguments, str
 
 	if (r == 0)
 		return take_reply(move, reply);
-	snprintf(move->error, sizeof(move->error), "no word from dfwsyncd: %s", strerror(-r));
+	snprintf(move->error, sizeof(move->error), "no answer from dfwsyncd: %s", strerror(-r));
 	return r;
 }
 

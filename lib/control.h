@@ -7,7 +7,7 @@
  *
  *   request  {"command": "vport-add", "arguments": {...}}
  *   reply    {"status": 0, "result": {...}}                         done
- *            {"status": 1, "error": "what failed"}                  failed, nothing changed
+ *            {"status": 1, "error": "the reason"}                   failed, nothing changed
  *            {"status": 2, "error": "...", "errors": ["f:1:2: ..."]} wrong input, nothing changed
  *
  * The commands, their arguments, and the result behind "->":
@@ -17,15 +17,15 @@
  *                   "changes_in_place","changes_staged","changes_no_room",
  *                   "unguarded":[{"device","bridge","shut"}]}
  * vport-add         {"name","dev","macs":[..],"ips":[..],"tags":{k:v},"profile","share"}
- *                   -> the vport. "moved": true: the port of that name comes from another host.
- * vport-set         "name" and what is to change; lists are replaced as a whole. -> the vport
+ *                   -> the vport. "moved": true: the vport of that name comes from another host.
+ * vport-set         "name" and the new values; lists are replaced as a whole. -> the vport
  * vport-apply       {"vports": as vport-add has them,"prune","dry_run","force"}
  *                   -> {"added","changed","removed","unchanged"}, and "opened": the devices
  *                   that nothing filters any more
  * vport-del         {"name"} -> {"device": or null,"open": nothing filters it any more}
  * uplink-add        {"name","mode": "auto","native","generic","fast_path": true} -> the uplink.
  *                   Only "name" is required.
- * uplink-set        "name" and what is to change -> the uplink
+ * uplink-set        "name" and the new values -> the uplink
  * uplink-del        {"name"}
  * bridge-guard      {"name","trust":["eth0"]}
  * bridge-open       {"name"}
@@ -40,8 +40,8 @@
  *                   "changed": false in the result: these texts are in force already.
  *                   "who", "comment", "cause", and "confirm" for a trial: see <bundle.h>.
  *                   "confirms": the generation on trial that becomes permanent by this one.
- * policy-notes      -> {"notes": ["FILE:LINE:COLUMN: .."]}: what is valid in the policy in force,
- *                   and probably not meant
+ * policy-notes      -> {"notes": ["FILE:LINE:COLUMN: .."]}: parts of the active policy that are
+ *                   valid but probably unintended
  * policy-stage      as policy-apply: a candidate, which decides nothing. stage-report and
  *                   stage-discard: see loader/change/candidate.h. stage-part: for other hosts.
  * policy-rollback   {"generation": 5}, or {}: the one before -> {"generation","from"}
@@ -49,8 +49,8 @@
  *                   -> {"vports": [{"name","tags","ips","profile"}], "management": [..]}, see
  *                   POLICY_MANAGEMENT
  * flow-kill         {"vport","proto","addr","port"}, each optional -> {"killed": 12}
- * trace             {"vport","direction": "in" or "out","frames": ["hex"],"crafted"}: what would
- *                   happen to these frames, one after the other -> {"vport","generation","frames"},
+ * trace             {"vport","direction": "in" or "out","frames": ["hex"],"crafted"}: simulates
+ *                   these frames, one after the other -> {"vport","generation","frames"},
  *                   or {"loading": true}: ask again in a moment.
  *                   Without "direction" a frame from the vport's own MAC goes out.
  *                   "crafted": the frames get the vport's MAC and VLAN.
@@ -72,8 +72,8 @@
  *   policy/active                 the number of the generation in force
  *   uplinks.json                  {"uplinks":[{"name","mode","fast_path","configured",
  *                                 "strips_tags","number"}]}
- *   bridges.json                  {"br0":["eth0"]}: bridges that are guarded, and what is trusted
- *                                 there; guard.nft, see loader/change/bridge_guard.h
+ *   bridges.json                  {"br0":["eth0"]}: guarded bridges and their trusted bridge
+ *                                 ports; guard.nft, see loader/change/bridge_guard.h
  *   groups.journal                members of groups at run time, see <group_members.h>
  *   vports.json                   {"vports":[{"name","dev","macs","ips","learned","vlans","tags",
  *                                 "profile","share","uuid","epoch","pattern"}]}

@@ -74,7 +74,7 @@ const char *event_time(int64_t time_us, char text[EVENT_TIME_LEN])
 	return text;
 }
 
-/* ---- What an event says ---------------------------------------------------------------------- */
+/* ---- The fields of an event ------------------------------------------------------------------ */
 
 static bool is_flow(const struct dfw_event *event)
 {

@@ -107,7 +107,7 @@ void log_tell_left_out(void)
 
 		if (!kind->left_out)
 			continue;
-		snprintf(line, sizeof(line), "%llu lines were left out that are as \"%s\"",
+		snprintf(line, sizeof(line), "%llu lines were left out that look like \"%s\"",
 			 (unsigned long long)kind->left_out, kind->format);
 		kind->left_out = 0;
 		log_unlimited(LOG_WARNING, line);

@@ -4,58 +4,57 @@
 
 /*
  * The link between dfwd and dfwsyncd of one instance: a SOCK_SEQPACKET socket in the run directory.
- * dfwsyncd listens, dfwd connects, and tries again each second for ever: it needs nothing from
- * there. A packet is one JSON object; what is large, and the file descriptors of maps, go beside it
- * (SCM_RIGHTS, text in a sealed memfd).
+ * dfwsyncd listens, dfwd connects and retries each second; dfwd works without the link. A packet
+ * is one JSON object. SCM_RIGHTS carries map descriptors and large texts (in a sealed memfd).
  *
  *   dfwsyncd -> dfwd   {"id": 7, "request": "policy-flip", ...}
- *   dfwd -> dfwsyncd   {"id": 7, "status": 0 or -errno, "error": "what failed", ...} in the order
+ *   dfwd -> dfwsyncd   {"id": 7, "status": 0 or -errno, "error": "the reason", ...} in the order
  *                      of the requests
- *   both               {"notice": "...", ...} nobody answers
+ *   both               {"notice": "...", ...} gets no answer
  *
  * Notices of dfwd:
  *   hello          {"instance", "version", "generation", "last", "object"}: the generation in
- *                  force, the highest number ever, and what the cluster calls the policy (its
+ *                  force, the highest number ever, and the policy's name in the cluster (its
  *                  hash). Descriptors: the maps changes and change_losses, the program exchange,
  *                  the maps exchange and graves (see <dfw/change.h>, <dfw/exchange.h>,
- *                  <dfw/grave.h>)          first of all
+ *                  <dfw/grave.h>). This is the first packet.
  *   vports         memfd: [{"name", "uuid", "epoch", "dev", "macs", "ips", "learned", "vlans",
  *                  "tags", "profile", "share", "slot", "maps", "attached", "ready", "held", "seen",
  *                  "late", "asks", "arriving"}], all of them, at hello and after each change.
- *                  "maps" is another number when the port has other maps than before; "seen": held,
+ *                  "maps" changes when the vport's maps are replaced; "seen": held,
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
  *                  "arriving": made by port-prepare
  * Requests of dfwsyncd:
  *   remote-vports  memfd: {"vports": [{"name", "uuid", "host", "macs", "ips", "learned", "tags"}],
- *                  "hosts": ["b", ..], "whole": bool}. Ports of other hosts, for groups. What dfwd
- *                  knows of a host that is not in "hosts" stays, unless it is whole.
+ *                  "hosts": ["b", ..], "whole": bool}. Vports of other hosts, for groups. dfwd
+ *                  keeps the vports of hosts that are not in "hosts", unless "whole" is true.
  *   policy-check   memfd: the bundle. -EINVAL: "errors", lines
  *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as
  *                  above
- *   policy-flip    {"generation"} -> {"vports", "rules", "ago_us"}: since when
- *   member         {"member"}: in a cluster. A vport that is added is held then until
- *                  port-activate, or for 3 s if nothing is said of it
- *   port-watch     {"uuid", "on"}: its changes go to the ring. Ends when the link does
+ *   policy-flip    {"generation"} -> {"vports", "rules", "ago_us": the time since the flip}
+ *   member         {"member"}: the host is in a cluster. A new vport is then held until
+ *                  port-activate, or for 3 s if no request names it
+ *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes
  *   port-maps      {"uuid"} -> {"slot"}, descriptors to read: flows, more_flows, half_open, state
- *   port-prepare   {"vport": as in vports, "flows"}: makes it, held, unless it is there; held then.
+ *   port-prepare   {"vport": as in vports, "flows"}: makes the vport if necessary, and holds it.
  *                  -> {"slot"}; -ENOSPC: its profile has no room for so many flows; -EEXIST,
  *                  -EINVAL
  *   port-hold      {"uuid", "pull"}: denies everything from now on; packets that are under way may
- *                  still end. "pull": until the host that had it has given it up
- *   port-quiet     none is any more
- *   port-copied    {"uuid"}: all flows of a port that port-prepare has made are here. Once its VM
- *                  sends here packets pass, though the port is held: the VM need not wait until the
- *                  host that it left has seen it go
- *   port-activate  {"uuid", "epoch"}: in force; not held any more
- *   port-release   {"uuid", "host"}: removes the port. "host": whose it is now; it stays in the
- *                  groups, as that host's
+ *                  still pass. "pull": until the previous owner has given the vport up
+ *   port-quiet     answers when no such packet is under way any more
+ *   port-copied    {"uuid"}: all flows of a vport that port-prepare has made are here. Once its VM
+ *                  sends here packets pass, though the vport is held: the VM need not wait until the
+ *                  old host has noticed the move
+ *   port-activate  {"uuid", "epoch"}: puts the vport in force and ends the hold
+ *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
+ *                  in its groups as a vport of that host
  * Questions of other hosts, handed on; answers come in a memfd:
  *   trace          {"vport", "direction", "frames", "crafted"} -> as the `trace` of <control.h>;
- *                  {}: it is not here
+ *                  {}: the vport is not here
  *   flow-find      {"proto", "addr", "port", "most"}, each optional -> {"flows": [..], "more":
  *                  there were more}
- *   flow-kill      the same and "vport"                             -> {"killed"}
+ *   flow-kill      as flow-find, and "vport"                         -> {"killed"}
  *   counters       -> [{"vport", "flows", "packets", "bytes", "drops": [{"direction", "reason",
  *                  "packets"}]}]
  *   rules          {"vport", "sum"}, each optional -> [{"vport", "rules": [..]}]; "sum": one such

@@ -137,7 +137,7 @@ static int read_mac(const json_t *json, void *place)
 		return wrong("mac \"%s\": not a MAC address, which would be like 52:54:00:12:34:56",
 			     text ? text : "");
 	if (!mac_of_station(mac->bytes))
-		return wrong("mac \"%s\": a multicast address is no station's own", text);
+		return wrong("mac \"%s\": a VM cannot have this multicast address", text);
 	if (memcmp(mac->bytes, none, sizeof(none)) == 0)
 		return wrong("mac \"%s\": no station has the address zero", text);
 	return 0;
@@ -170,7 +170,7 @@ static int read_address(const json_t *json, void *place)
 	int r = text ? prefix_parse(text, &address.address, &bits) : -EINVAL;
 
 	if (r == -EDOM)
-		return wrong("ip \"%s\": an address of that prefix, not the prefix", text);
+		return wrong("ip \"%s\": the prefix has host bits set", text);
 	if (r < 0)
 		return wrong("ip \"%s\": not an IPv4 or IPv6 address, or prefix", text ? text : "");
 	if (!addr_is_unicast(&address.address) || bits == 0 || bits == DFW_V4_PREFIX_BITS)
@@ -551,8 +551,8 @@ static int change_list(const struct vport_field *field, const json_t *entry, jso
 	size_t at = 0;
 
 	if (!text)
-		return wrong("%s: +VALUE and -VALUE change single ones, a VALUE alone is one of "
-			     "all: use one of the two",
+		return wrong("%s: +VALUE and -VALUE change single entries, plain values replace "
+			     "the list: use one of the two",
 			     field->key);
 	value = field->kind->number ? json_integer(atoi(text + 1)) : json_string(text + 1);
 	if (field->kind->read(value, &element) < 0)
@@ -643,7 +643,7 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	if (r == 0 && changes)
 		r = change_tags(spec, changes);
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
-		r = wrong("macs: that of a cluster is given beside the VM's own");
+		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
 	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_PORT_ADDRESSES)
 		r = wrong("ips: a vport has at most %d addresses", DFW_PORT_ADDRESSES);
 	if (r == 0)
@@ -718,7 +718,7 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 	if (!read->dev[0] && !read->nr_macs)
 		return wrong("vport %s: has neither \"dev\" nor \"macs\"", read->name);
 	if (uuid_parse(json_text(json, "uuid"), read->uuid) < 0)
-		return wrong("vport %s: \"uuid\" is missing or no uuid", read->name);
+		return wrong("vport %s: \"uuid\" is missing or invalid", read->name);
 	if (json_number(json, "epoch") < 1)
 		return wrong("vport %s: \"epoch\" is missing or below 1", read->name);
 	read->epoch = (uint64_t)json_number(json, "epoch");
@@ -763,7 +763,7 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 		if (list_has(other->addresses, nr_claimed(other), &spec->addresses[i]))
 			return taken("ip %s belongs to vport %s already", text, other->name);
 		if (shares(other, &spec->addresses[i]))
-			return taken("ip %s is vport %s's, as shared: give it to both so", text,
+			return taken("ip %s is shared by vport %s: give it to both as shared", text,
 				     other->name);
 	}
 	for (size_t i = 0; i < spec->nr_shared_ips; i++)

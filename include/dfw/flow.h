@@ -126,9 +126,8 @@ enum dfw_flow_flag {
  * the value. It is stored and sent: append, never renumber; at most 7. */
 enum dfw_helper {
 	DFW_HELPER_NONE = 0,
-	DFW_HELPER_TFTP = 1, /* data come from a new port of the server (RFC 1350 4) */
-	DFW_HELPER_FTP =
-		2, /* data go to a port that the server named (RFC 959 PASV, RFC 2428 EPSV) */
+	DFW_HELPER_TFTP = 1,	   /* data come from a new port of the server (RFC 1350 4) */
+	DFW_HELPER_FTP = 2,	   /* the server names a data port (RFC 959 PASV, RFC 2428 EPSV) */
 	DFW_HELPER_FTP_BACK = 3,   /* the server connects to a port of the client (PORT, EPRT) */
 	DFW_HELPER_SIP = 4,	   /* the messages announce media streams (RFC 8866) */
 	DFW_HELPER_SIP_STREAM = 5, /* such a stream, begun by the caller */

@@ -7,9 +7,8 @@
 
 #define DFW_HASH_WORDS (sizeof(struct dfw_flow_key) / sizeof(__u64))
 
-/* In which bucket of a table a flow lies, and by which tag. The sum is NH (Black et al. 1999,
- * "UMAC"): two keys that somebody chooses have the same with a chance of 2^-32, as long as he does
- * not know the secret. */
+/* The hash selects a flow's bucket and tag. It is NH (Black et al. 1999, "UMAC"): without the
+ * secret, an attacker's two keys collide with a probability of 2^-32. */
 static inline __attribute__((always_inline)) __u64 dfw_flow_hash(const volatile __u64 *secret,
 								 const struct dfw_flow_key *key)
 {
@@ -23,12 +22,12 @@ static inline __attribute__((always_inline)) __u64 dfw_flow_hash(const volatile 
 
 		hash += (__u64)low * high;
 	}
-	/* Bucket and tag are some of its bits: all shall count there. */
+	/* Mix, so that every bit of the sum affects the bucket and the tag. */
 	hash ^= hash >> 32;
 	return hash * 0x9e3779b97f4a7c15ULL;
 }
 
-/* The bucket's number in a table of so many pages, counted through all of them. */
+/* Returns the bucket's index among all buckets of a table with `pages` pages. */
 static inline __attribute__((always_inline)) __u32 dfw_flow_bucket_index(__u64 hash, __u32 pages)
 {
 	return (__u32)((hash >> 32) * (DFW_PAGE_BUCKETS * (__u64)pages) >> 32);
@@ -47,8 +46,8 @@ static inline __attribute__((always_inline)) __u8 dfw_flow_tag(__u64 hash)
 	return tag ? tag : 1;
 }
 
-/* The kinds of half-open flows, which share each bucket of `half_open`: a protocol, and who
- * began. */
+/* The kinds of half-open flows, by protocol and initiator. They share each bucket of
+ * `half_open`. */
 enum dfw_flow_kind {
 	DFW_KIND_TCP,
 	DFW_KIND_UDP,

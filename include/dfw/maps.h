@@ -191,9 +191,8 @@ DFW_ASSERT_SIZE(struct dfw_proven, 8);
 
 #define DFW_MAX_PROVEN 65536
 
-#define DFW_FRAGMENT_RANGES 16
-#define DFW_FRAGMENT_SECONDS \
-	30 /* RFC 791 suggests 15, RFC 8200 4.5 says 60; nf_conntrack_frag uses 30. */
+#define DFW_FRAGMENT_RANGES  16
+#define DFW_FRAGMENT_SECONDS 30 /* RFC 791: 15; RFC 8200 4.5: 60; nf_conntrack_frag: 30 */
 
 struct dfw_fragment {
 	__u32 lock;

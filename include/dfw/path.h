@@ -101,9 +101,10 @@ enum dfw_uplink_hook {
 /* Why `auto` did without XDP. X(enumerator, name, meaning) */
 #define DFW_UPLINK_CAUSES(X)                                                                   \
 	X(NONE, "", "")                                                                        \
-	X(VETH, "veth", "XDP on a veth pair takes segmentation offload from its peer")         \
-	X(VIRTUAL, "virtual", "XDP takes the offloads of this driver's virtual device away")   \
-	X(STACKED, "stacked", "the device lies on others, whose frames it may drop or change") \
+	X(VETH, "veth", "XDP on a veth pair disables its peer's segmentation offload")         \
+	X(VIRTUAL, "virtual", "XDP disables the offloads of this driver's virtual device")     \
+	X(STACKED, "stacked",                                                                  \
+	  "the device is stacked on others, whose frames it may drop or change")               \
 	X(UNSUPPORTED, "unsupported",                                                          \
 	  "the driver has no native XDP, or not as the device is set up")                      \
 	X(HIDDEN_TAGS, "hidden-tags", "the device strips VLAN tags and cannot be told not to") \
@@ -167,33 +168,34 @@ enum dfw_way_kind {
 /* The ways that a device's incoming frames can take. X(enumerator, field, name, kind, meaning).
  * Append only: the order is the layout of the counters. */
 #define DFW_WAYS(X)                                                                                \
-	X(DIRECT, direct, "direct", TAKEN, "sent straight to the device where the bridge would")   \
+	X(DIRECT, direct, "direct", TAKEN,                                                         \
+	  "sent straight to the device that the bridge would choose")                              \
 	X(DROPPED, dropped, "dropped", TAKEN, "denied by a rule of the vport, at the driver")      \
 	X(ASKED, asked, "asked", TAKEN,                                                            \
 	  "a SYN of a flood: its sender is asked whether it exists, at the driver")                \
-	X(GROUP, group, "group", NORMAL, "to a group or to all")                                   \
+	X(GROUP, group, "group", NORMAL, "multicast or broadcast")                                 \
 	X(ETHERTYPE, ethertype, "ethertype", NORMAL, "neither IPv4 nor IPv6")                      \
 	X(TAGS, tags, "tags", NORMAL, "a priority tag, or more than one tag")                      \
 	X(CONTROL, control, "control", NORMAL,                                                     \
 	  "ICMPv6, or a hop-by-hop header: bridges look at both")                                  \
 	X(UNLEARNT, unlearnt, "unlearnt", NORMAL, "no path is known")                              \
 	X(EXPIRED, expired, "expired", NORMAL,                                                     \
-	  "the path is a second old: one packet shows it anew")                                    \
+	  "the path is a second old: one packet renews it through the bridge")                     \
 	X(ENDED, ended, "ended", NORMAL, "a device, a station or a bridge has changed since")      \
 	X(OFF, off, "off", NORMAL, "the fast path is switched off")                                \
 	X(MTU, mtu, "mtu", NORMAL, "longer than the MTU at the path's end")                        \
-	X(NO_XMIT, no_xmit, "no-xmit", NORMAL, "the device takes no frames from XDP; tc sends on") \
-	X(PIECES, pieces, "pieces", NORMAL, "the frame does not lie in one piece")                 \
+	X(NO_XMIT, no_xmit, "no-xmit", NORMAL, "the device takes no frames from XDP; tc forwards") \
+	X(PIECES, pieces, "pieces", NORMAL, "the frame spans several buffers")                     \
 	X(NOT_READY, not_ready, "not-ready", NORMAL, "the vport has no realised policy yet")       \
 	X(NOT_PLAIN, not_plain, "not-plain", NORMAL,                                               \
 	  "options, fragments, neither TCP nor UDP, an unchecked sum, ...: tc decides")            \
 	X(UNDECIDED, undecided, "undecided", NORMAL,                                               \
 	  "begins, ends or changes a flow, or a rule does more than drop: tc decides")             \
 	X(BULK, bulk, "bulk", NORMAL,                                                              \
-	  "of a TCP stream: GRO merges its segments, then tc sends on")                            \
-	X(LEARNT, learnt, "learnt", LEARNT, "showed a path, or showed it anew")                    \
+	  "a bulk TCP stream: GRO merges its segments, then tc forwards")                          \
+	X(LEARNT, learnt, "learnt", LEARNT, "created or renewed a path")                           \
 	X(UNBRIDGED, unbridged, "unbridged", LEARNT, "did not go through one bridge and VLAN")     \
-	X(UNHEARD, unheard, "unheard", LEARNT, "nothing has come from the station there: flooded")
+	X(UNHEARD, unheard, "unheard", LEARNT, "flooded: the destination was not heard there")
 
 enum dfw_way {
 #define DFW_WAY_ENUM(symbol, field, name, kind, help) DFW_WAY_##symbol,

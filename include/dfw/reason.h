@@ -11,15 +11,16 @@
  * the counters' map. */
 #define DFW_REASONS(X)                                                                             \
 	X(PASSED, passed, "passed", "forwarded", "nothing: the packet went on")                    \
-	X(NO_PORT, no_port, "no-port", "the device belongs to no port",                            \
+	X(NO_PORT, no_port, "no-port", "the device belongs to no vport",                           \
 	  "add a vport for the device, or leave it alone: a vport's device was just taken away")   \
-	X(NOT_READY, not_ready, "not-ready", "the port has no realised policy yet",                \
+	X(NOT_READY, not_ready, "not-ready", "the vport has no realised policy yet",               \
 	  "apply a policy; `dfwctl status` tells why none is in force")                            \
 	X(RULE, rule, "rule", "a rule says drop",                                                  \
 	  "look at the rule in `dfwctl rules VPORT`; put an allow rule before it if the packet "   \
 	  "is wanted")                                                                             \
 	X(DEFAULT, default_, "default", "no rule allows it",                                       \
-	  "if it is wanted, let a rule allow it, such as `RULE`, or look why the one that should " \
+	  "if it is wanted, let a rule allow it, such as `RULE`, or find out why the intended "    \
+	  "rule "                                                                                  \
 	  "has not matched: `dfwctl rules VPORT`")                                                 \
 	X(REJECTED, rejected, "rejected", "refused with an answer",                                \
 	  "look at the rule in `dfwctl rules VPORT`; its sender was told")                         \
@@ -35,7 +36,7 @@
 	  "if the guest needs it, put `ethertype TYPE` into the vport's profile")                  \
 	X(LLC, llc, "llc", "802.3 length instead of an EtherType (LLC, SNAP)",                     \
 	  "nothing for spanning tree; a profile with `ethertype llc` lets such frames pass")       \
-	X(VLAN, vlan, "vlan", "a VLAN tag that the port does not own",                             \
+	X(VLAN, vlan, "vlan", "a VLAN tag that the vport does not own",                            \
 	  "if the guest may use the VLAN: `dfwctl vport set VPORT --vlan +VLAN`")                  \
 	X(SOURCE_MAC, source_mac, "source-mac", "the VM sends from a MAC that is not its own",     \
 	  "if the guest may use the MAC: `dfwctl vport set VPORT --mac +MAC`")                     \
@@ -64,9 +65,9 @@
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
 	X(ROUTER_ADVERTISEMENT, router_advertisement, "router-advertisement",                      \
 	  "a router's message from a VM",                                                          \
-	  "a profile with `guard-ra off` if this guest is a router")                               \
+	  "use a profile with `guard-ra off` if this guest is a router")                           \
 	X(DHCP_SERVER, dhcp_server, "dhcp-server", "a DHCP server's message from a VM",            \
-	  "a profile with `guard-dhcp off` if this guest is a DHCP server")                        \
+	  "use a profile with `guard-dhcp off` if this guest is a DHCP server")                    \
 	X(IP_HEADER, ip_header, "ip-header", "version or header length is wrong",                  \
 	  "look at the sender: no working stack sends this")                                       \
 	X(IP_LENGTH, ip_length, "ip-length", "the IP length does not fit the frame",               \
@@ -74,12 +75,12 @@
 	X(IP_CHECKSUM, ip_checksum, "ip-checksum", "wrong IPv4 header checksum",                   \
 	  "look for a broken driver or offload at the sender")                                     \
 	X(IP_OPTION, ip_option, "ip-option", "IPv4 options that the profile forbids",              \
-	  "a profile with `ip-options on` if the guest needs them")                                \
+	  "use a profile with `ip-options on` if the guest needs them")                            \
 	X(EXTENSION, extension, "extension",                                                       \
 	  "IPv6 extension headers out of order, too many, or forbidden",                           \
 	  "look at the sender: few programs send such headers, and routers drop them, too")        \
 	X(PROTOCOL, protocol, "protocol", "an IP protocol that cannot be decided",                 \
-	  "look at the sender: nothing that can be decided")                                       \
+	  "look at the sender: no rule can allow this protocol")                                   \
 	X(FRAGMENT, fragment, "fragment",                                                          \
 	  "a malformed fragment: tiny first, wrong length, beyond 64 kB, a SYN on a live flow",    \
 	  "look at the sender; lower its MTU so that it need not fragment")                        \
@@ -91,7 +92,7 @@
 	X(L4_HEADER, l4_header, "l4-header", "the transport header is cut or its length is wrong", \
 	  "look at the sender: no working stack sends this")                                       \
 	X(L4_CHECKSUM, l4_checksum, "l4-checksum", "wrong transport checksum",                     \
-	  "look for a broken driver or offload at the sender: `ethtool -K DEVICE tx off` tells")   \
+	  "look for a broken driver or offload at the sender: try `ethtool -K DEVICE tx off`")     \
 	X(PORT_ZERO, port_zero, "port-zero", "port 0 where it is reserved",                        \
 	  "look at the sender: scanners send this")                                                \
 	X(TCP_FLAGS, tcp_flags, "tcp-flags", "an impossible combination of TCP flags",             \
@@ -103,7 +104,7 @@
 	X(TCP_WINDOW, tcp_window, "tcp-window", "a TCP segment outside the window",                \
 	  "look for packets of the connection that take another way around the vport")             \
 	X(TCP_ACK, tcp_ack, "tcp-ack",                                                             \
-	  "a TCP acknowledgement of what was never sent, or far too old",                          \
+	  "a TCP acknowledgement of data that was never sent, or far too old",                     \
 	  "look for packets of the connection that take another way around the vport")             \
 	X(TCP_RST, tcp_rst, "tcp-rst", "a RST outside of its receiver's window",                   \
 	  "nothing if it is rare; many are an attack on the connection")                           \
@@ -118,7 +119,7 @@
 	  "nothing if it is rare; many are an attack on the association")                          \
 	X(ICMP_TYPE, icmp_type, "icmp-type", "an ICMP message that is never forwarded",            \
 	  "nothing: no network of today needs such messages")                                      \
-	X(ICMP_NO_FLOW, icmp_no_flow, "icmp-no-flow", "an ICMP answer to nothing",                 \
+	X(ICMP_NO_FLOW, icmp_no_flow, "icmp-no-flow", "an ICMP reply without a request",           \
 	  "nothing if it is rare: the answer came late")                                           \
 	X(ICMP_ERROR, icmp_error, "icmp-error",                                                    \
 	  "an ICMP error that quotes no live flow, or quotes it wrongly",                          \
@@ -126,14 +127,14 @@
 	X(FLOW_KILLED, flow_killed, "flow-killed",                                                 \
 	  "the flow was ended by a policy change or by the operator",                              \
 	  "nothing: its ends begin a new flow if the policy allows one")                           \
-	X(FLOW_LIMIT, flow_limit, "flow-limit", "the port's quota of flows is full",               \
+	X(FLOW_LIMIT, flow_limit, "flow-limit", "the vport's quota of flows is full",              \
 	  "look at the vport's flows for a scan; raise `max-flows` in its profile if the load is " \
 	  "wanted")                                                                                \
 	X(FLOW_MEMORY, flow_memory, "flow-memory", "the kernel had no memory for a flow",          \
 	  "look at the host's memory")                                                             \
 	X(FLOW_BUSY, flow_busy, "flow-busy", "another CPU held the flow for too long",             \
 	  "report it if it is not rare: the host's processors are overloaded")                     \
-	X(RATE_LIMIT, rate_limit, "rate-limit", "the port's limit of new flows a second",          \
+	X(RATE_LIMIT, rate_limit, "rate-limit", "the vport's limit of new flows a second",         \
 	  "look at the vport's flows for a scan; raise `new-per-second` in its profile if the "    \
 	  "load is wanted")                                                                        \
 	X(RULE_LIMIT, rule_limit, "rule-limit", "the rule's limit of flows",                       \
@@ -144,13 +145,13 @@
 	  "a SYN of a flood: its sender was asked whether it exists",                              \
 	  "nothing: real senders answer and get through")                                          \
 	X(SYN_PROVEN, syn_proven, "syn-proven",                                                    \
-	  "the answer to such a question: its sender's next SYN passes",                           \
+	  "the answer to a SYN challenge: its sender's next SYN passes",                           \
 	  "nothing: the sender's next SYN passes")                                                 \
 	X(INTERNAL, internal, "internal",                                                          \
 	  "a map of the datapath is missing: a bug, or somebody removed it",                       \
 	  "start dfwd again and report it")                                                        \
-	X(MOVING, moving, "moving", "the port moves between hosts and is not in force here",       \
-	  "nothing: the port comes into force when the move ends; `dfwctl status` names moves "    \
+	X(MOVING, moving, "moving", "the vport moves between hosts and is not in force here",      \
+	  "nothing: the vport comes into force when the move ends; `dfwctl status` names moves "   \
 	  "that hang")
 
 enum dfw_reason {

@@ -119,7 +119,7 @@ int main(void)
 		log_tell_left_out();
 		text = let_go();
 		CHECK(count(text, "left out") == 1);
-		CHECK(strstr(text, "lines were left out that are as \"vport %s makes no sense"));
+		CHECK(strstr(text, "lines were left out that look like \"vport %s makes no sense"));
 		CHECK(strtoul(strchr(text, ' '), NULL, 10) > LINES - LOG_BURST - 5 * LOG_A_SECOND);
 	}
 	TEST("a name from elsewhere neither begins a line nor speaks to the terminal")
