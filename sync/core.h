@@ -27,7 +27,7 @@ static inline int64_t higher_ms(int64_t a, int64_t b)
 	return a > b ? a : b;
 }
 
-/* ---- Ports ----------------------------------------------------------------------------------- */
+/* ---- Vports ---------------------------------------------------------------------------------- */
 
 #define SHARE_MEMBERS 8 /* per share group */
 /* 2 buddies, 2 former buddies during a move, 1 destination, and the rest of the share group */

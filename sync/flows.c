@@ -268,7 +268,7 @@ struct flow_entry *flows_next(const struct flow_table *table, const struct flow_
 	return NULL;
 }
 
-/* ---- The young ------------------------------------------------------------------------------- */
+/* ---- Young flows ----------------------------------------------------------------------------- */
 
 static void young_enter(struct flow_table *table, struct flow_entry *entry)
 {

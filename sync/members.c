@@ -127,7 +127,7 @@ uint32_t members_random(const struct members *members)
 	return member ? member->host : 0;
 }
 
-/* ---- What is known of whom ------------------------------------------------------------------- */
+/* ---- Member states --------------------------------------------------------------------------- */
 
 static void worse_health(struct members *members, uint32_t by)
 {

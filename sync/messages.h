@@ -156,7 +156,7 @@ enum message_type {
 MESSAGES(MESSAGE_DECLARE)
 #undef MESSAGE_DECLARE
 
-/* ---- Digests: what a host knows of each host ------------------------------------------------- */
+/* ---- Digests: one line for each known host --------------------------------------------------- */
 
 struct digest_line {
 	uint32_t host;

@@ -633,7 +633,7 @@ static void on_abort_answer(struct sync *sync, struct port *port, enum move_resu
 		roll_back(sync, port);
 		return;
 	}
-	/* Too late. The destination's CLAIMED, or the registry, releases the port. */
+	/* Too late. The destination's CLAIMED, or the registry, releases the vport. */
 	tell(sync, port, MOVE_CLAIMED);
 	port->move.state = MOVE_OFFERED;
 }

@@ -34,7 +34,7 @@ static bool put_rumour(struct writer *writer, const struct rumour *rumour)
 	return tlv_end(writer, begin);
 }
 
-/* ---- Entries by port ------------------------------------------------------------------------- */
+/* ---- Entries by vport ------------------------------------------------------------------------ */
 
 static struct entry **bucket_of(const struct registry *registry, struct uuid id)
 {

@@ -285,7 +285,7 @@ void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host)
 	}
 }
 
-/* ---- Who the buddies are --------------------------------------------------------------------- */
+/* ---- Choosing buddies ------------------------------------------------------------------------ */
 
 struct rank {
 	uint64_t weight;

@@ -19,7 +19,7 @@
 #define PRUNE_MS       30000
 #define REBORN_MS      1000 /* clocks of kernel and core differ by less */
 
-/* ---- Who is in it ---------------------------------------------------------------------------- */
+/* ---- Members --------------------------------------------------------------------------------- */
 
 static uint64_t group_hash(const char *share)
 {
@@ -203,7 +203,7 @@ static void merge(struct flow_record *record, const struct flow_record *with)
 		record->flags &= (uint8_t)~FLOW_HALF_OPEN;
 }
 
-/* ---- Telling --------------------------------------------------------------------------------- */
+/* ---- Reporting ------------------------------------------------------------------------------- */
 
 /* Stamps the record like a report of the datapath, above all versions of earlier starts. */
 static void take_version(const struct sync *sync, struct port *port, struct flow_record *record)
@@ -237,7 +237,7 @@ static void put_and_tell(struct sync *sync, struct port *port, struct flow_recor
 	sync->env->flow_share(sync->env->data, port->id, record, how);
 }
 
-/* ---- The port's own reports ------------------------------------------------------------------ */
+/* ---- The vport's own reports ----------------------------------------------------------------- */
 
 /* Is this another flow than the one that had the key before? */
 static bool is_reborn(const struct sync *sync, const struct flow_entry *old,
@@ -312,7 +312,7 @@ bool share_report(struct sync *sync, struct port *port, const struct flow_entry 
 	return false;
 }
 
-/* ---- What others report ---------------------------------------------------------------------- */
+/* ---- Other members' reports ------------------------------------------------------------------ */
 
 static void take_end(struct sync *sync, struct port *port, const struct flow_record *record,
 		     struct flow_entry *here)

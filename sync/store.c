@@ -199,7 +199,7 @@ static bool stage(struct sync *sync, const struct generation *generation)
 	return true;
 }
 
-/* A flip that fails begins again with staging: the datapath may have been started anew. */
+/* A flip that fails begins again with staging: the datapath may have restarted. */
 static void flip(struct sync *sync, uint32_t generation)
 {
 	struct policy *policy = &sync->policy;

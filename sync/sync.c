@@ -8,7 +8,7 @@
 
 #define CHOOSE_MS 1000 /* least interval between two choices of buddies */
 
-/* ---- Ports ----------------------------------------------------------------------------------- */
+/* ---- Vports ---------------------------------------------------------------------------------- */
 
 int sync_restore(struct sync *sync, const struct ledger *ledger)
 {
@@ -547,7 +547,7 @@ int64_t sync_next(const struct sync *sync)
 	return higher_ms(sync->wall + sync->next - sync->now, sync->ticked + 1);
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 struct sync *sync_new(const struct sync_config *config, const struct sync_env *env, int64_t now)
 {

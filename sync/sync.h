@@ -36,26 +36,26 @@ struct sync_config {
 	X(too_new, "messages of a version that this host cannot read")                           \
 	X(unknown, "TLVs of unknown types, skipped")                                             \
 	X(no_memory, "messages not applied for want of memory")                                  \
-	X(crowded, "hosts and entries beyond what is remembered of others, refused")             \
+	X(crowded, "hosts and registry entries beyond the limits, refused")                      \
 	X(fenced, "writes below the epoch, refused")                                             \
-	X(not_owner, "flows from a host that does not own the port, refused")                    \
+	X(not_owner, "flows from a host that does not own the vport, refused")                   \
 	X(no_room, "frames refused for want of room")                                            \
 	X(gaps, "frames that came too early")                                                    \
-	X(resyncs, "streams begun anew")                                                         \
-	X(stale_flows, "changes of flows older than what is known, refused")                     \
-	X(shared, "flows made or changed by what another member of a share group has seen")      \
-	X(tombstones_dropped, "ends of flows that who pulls a port had no more room for")        \
-	X(flows_doubted, "flows that a buddy told, and that may have ended before, not taken")   \
-	X(buried, "flows that a member of a share group still told of after their end, refused") \
-	X(share_full, "members of a share group, or half-open flows, beyond what is shared")     \
+	X(resyncs, "streams started or restarted")                                               \
+	X(stale_flows, "outdated changes of flows, refused")                                     \
+	X(shared, "flows made or changed by another member of a share group")                    \
+	X(tombstones_dropped, "tombstones dropped for want of room during a pull")               \
+	X(flows_doubted, "flows from a buddy that may have ended already, not taken")            \
+	X(buried, "killed flows that a member of a share group still reported, refused")         \
+	X(share_full, "members of a share group, or half-open flows, beyond the limits")         \
 	X(ledger_errors, "records that could not be written to disk")                            \
-	X(stood_down, "ports given up because a higher epoch exists")                            \
+	X(stood_down, "vports given up because a higher epoch exists")                           \
 	X(flows_lost, "unannounced moves that found no state")                                   \
 	X(bad_objects, "policy objects that could not be kept, or of a wrong hash")              \
 	X(foreign_writers, "manifests of a host that is not the writer, not followed")           \
 	X(forged_entries, "entries that their origin has not signed, or may not write, refused") \
 	X(unknown_origins, "entries of hosts whose certificate is not known yet, put off")       \
-	X(store_behind, "times that the shared store held less than this host knows")            \
+	X(store_behind, "times that the shared store's manifest was older than this host's")     \
 	X(forks, "manifests of the shared store that contradict the one that is followed")
 
 struct sync_counters {
@@ -117,7 +117,7 @@ bool sync_host_complete(const struct sync *sync, uint32_t host);
 /* -ENOENT: the host's entry has not arrived. */
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
 
-/* ---- Ports and flows ---- */
+/* ---- Vports and flows ---- */
 
 /* Adds a local vport. `description` is the encoded vport.
  *   - A vport that is restored, or new in the cluster, is active at once.

@@ -17,7 +17,7 @@ static size_t character_length(uint8_t byte, uint32_t *least)
 	return byte < 0xc2 ? 0 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : byte < 0xf5 ? 4 : 0;
 }
 
-/* RFC 3629, section 4. Returns the length of the character, 0: it is none, or not for texts. */
+/* RFC 3629, section 4. Returns the character's length; 0 if it is invalid or a control. */
 static size_t valid_character(const uint8_t *text, size_t nr)
 {
 	uint32_t least, meaning = text[0];

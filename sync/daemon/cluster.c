@@ -23,7 +23,7 @@ static const char *folder_file(const struct cluster *cluster, const char *file, 
 	return path;
 }
 
-/* Another number: another file, or another content. 0: no file. */
+/* Returns a number that changes when the file is replaced or modified. 0: no file. */
 static uint64_t stamp_of(const char *path)
 {
 	struct stat stat;
@@ -34,7 +34,7 @@ static uint64_t stamp_of(const char *path)
 	       stat.st_ino;
 }
 
-/* ---- What the network brings ----------------------------------------------------------------- */
+/* ---- Callbacks of the network ---------------------------------------------------------------- */
 
 static void on_message(void *data, uint32_t from, const void *bytes, size_t nr)
 {
@@ -70,7 +70,7 @@ static void on_charter(void *data, const struct charter *charter)
 		log_errno(r, "cannot keep the cluster's new charter");
 	d->cluster.identity->charter = *charter;
 	log_notice("charter %llu holds", (unsigned long long)charter->version);
-	/* Who is revoked now has no vports any more. */
+	/* The vports of newly revoked hosts must leave their groups. */
 	remote_changed(d);
 	d->cluster.identity_stamp = identity_stamp(d->cluster.dir);
 }
@@ -97,7 +97,7 @@ static void on_renewal(void *data, const struct certificate *certificate)
 		log_errno(r, "the new certificate of host %s is not handed out", certificate->name);
 }
 
-/* Certificates that the CA here has made for others. */
+/* Hands out the certificates that the CA on this host has made for other hosts. */
 static void hand_out_renewals(struct syncd *d)
 {
 	int r = identity_each_renewal(d->cluster.dir, on_renewal, d);
@@ -133,7 +133,7 @@ static int open_xport(struct syncd *d, struct identity *identity)
 	int r = xport_open(&config, d->loop.now_ms, &cluster->xport);
 
 	if (r < 0)
-		return fail_errno(r, "cannot listen on %s and the port behind it", config.address);
+		return fail_errno(r, "cannot listen on %s and the next port", config.address);
 	r = loop_add(&d->loop, xport_fd(cluster->xport), EPOLLIN, on_xport, d);
 	return r < 0 ? fail_errno(r, "cannot watch the network") : 0;
 }
@@ -182,7 +182,7 @@ static int start_core(struct syncd *d)
 	cluster->sync = sync_new(&config, &cluster->env, d->loop.now_ms);
 	if (!cluster->sync)
 		return fail_errno(-ENOMEM, "cannot start the cluster's state machine");
-	/* What the ledger leaves open the datapath knows. */
+	/* The datapath comes first, since it resolves the intents in the ledger. */
 	datapath_start(d);
 	ledger_each(&d->disk.ledger, restore_record, d);
 	r = signatures_publish(d);
@@ -241,7 +241,7 @@ static void stop(struct syncd *d)
 	cluster->leave_ms = 0;
 }
 
-/* Two copies: the transport takes one. */
+/* Loads two copies, since the transport takes one. */
 static int load_identity(struct syncd *d, struct identity **one, struct identity **other)
 {
 	int r = identity_load(d->cluster.dir, one);
@@ -294,9 +294,9 @@ static void try_start(struct syncd *d)
 		wait_for(d, "%s", "");
 		return;
 	}
-	/* A host that tells of no ports would be taken for one that has none any more. */
+	/* Other hosts would conclude from an empty list that this host has lost its vports. */
 	if (!vports_known(d)) {
-		wait_for(d, "dfwd has not told of its vports");
+		wait_for(d, "dfwd has not reported its vports");
 		return;
 	}
 	failure_forget();
@@ -352,7 +352,7 @@ static void look(struct syncd *d)
 		return;
 	}
 	if (stamp_of(folder_file(cluster, "cluster.json", path)) != cluster->config_stamp) {
-		log_notice("%s has changed: beginning anew", path);
+		log_notice("%s has changed: restarting", path);
 		stop(d);
 		try_start(d);
 		return;
@@ -382,8 +382,8 @@ int cluster_leave(struct syncd *d, struct control_call *call)
 	return 0;
 }
 
-/* What must not be found when this host joins another cluster. The count of starts stays: it may be
- * this cluster again. */
+/* Removes the files that must not survive into another cluster. The number of starts stays, since
+ * the host may join this cluster again. */
 static void finish_leaving(struct syncd *d)
 {
 	static const char *const files[] = {"cluster.json", "host.key",	    "host.cert",

@@ -12,21 +12,21 @@
 struct control_call;
 struct syncd;
 
-/* This host as a member: from the files of the cluster folder to a running core, and back. */
+/* This host as a member. Starts and stops the core as the files of the cluster folder change. */
 struct cluster {
 	struct sync *sync;   /* NULL: in no cluster, or not ready yet */
-	struct xport *xport; /* with sync */
+	struct xport *xport; /* exists while `sync` does */
 	struct etcd *etcd;   /* the policy store, if it is not the local one */
 	struct cluster_config config;
 	struct sync_env env;
-	struct identity *identity; /* a copy, to sign by */
+	struct identity *identity; /* a copy, for signing */
 	uint32_t host;
 	uint32_t starts;
 	char dir[PATH_MAX / 2];
 	char waits_for[128]; /* why there is no core; "" when there is, or no cluster */
 	uint64_t config_stamp, identity_stamp;
 	int64_t look_ms;  /* when to look at the files again */
-	int64_t leave_ms; /* leaving: when to have left. 0: not leaving */
+	int64_t leave_ms; /* when leaving is complete; 0: not leaving */
 	struct control_call *leave_call;
 };
 
@@ -35,22 +35,22 @@ void cluster_close(struct syncd *d);
 /* Once in each turn of the loop. */
 void cluster_turn(struct syncd *d);
 
-/* Looks at the files of the cluster folder now, and not in the course of the next second. */
+/* Checks the files of the cluster folder now, instead of within the next second. */
 void cluster_reload(struct syncd *d);
-/* Tells the others that this host leaves; a second later the files of the cluster folder go, and
+/* Announces that this host leaves. A second later the files of the cluster folder are removed and
  * the call is answered. */
 int cluster_leave(struct syncd *d, struct control_call *call);
 
 /* ---- cluster_hosts.c ---- */
 
-/* -ENOTCONN: this host is in no cluster, or not ready: logged, with the reason. */
+/* Returns -ENOTCONN, and logs the reason, if this host is in no cluster or not ready. */
 int cluster_ready(const struct syncd *d);
-/* What a host is called; its id when it has not told. `text` has room for WIRE_TEXT_LEN. */
+/* Returns a host's name, or its id if the name is unknown. `text` has room for WIRE_TEXT_LEN. */
 const char *cluster_host_name(const struct syncd *d, uint32_t host, char *text);
-/* 0: nobody is called that. */
+/* Returns 0 if no host has that name. */
 uint32_t cluster_host_find(const struct syncd *d, const char *name);
 
-/* The world of the core, env.c. */
+/* The core's callbacks, in env.c. */
 extern const struct sync_env cluster_env;
 
 #endif

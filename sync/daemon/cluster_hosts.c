@@ -6,7 +6,7 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-/* Whether this host is in a cluster, and what its hosts are called. */
+/* Whether this host is in a cluster, and the names of the hosts. */
 
 int cluster_ready(const struct syncd *d)
 {

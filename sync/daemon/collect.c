@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* From the kernel to the core: the ring of changes, and scans of whole ports. */
+/* From the kernel to the core: the ring of changes, and scans of whole vports. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,21 +9,21 @@
 #include "sync/daemon/datapath.h"
 #include "view_pins.h"
 
-#define RING_MS		10   /* changes wait this long for company */
+#define RING_MS		10   /* changes wait this long to be batched */
 #define RING_AT_ONCE	8192 /* records, before other things have their turn */
 #define COLLECT_AT_ONCE 4096
 #define SCAN_AT_ONCE	4    /* parts of FLOW_WALK_PART */
-#define TOUCHED_MS	1000 /* mere traffic is told once a second ... */
-/* ... but to a share group, whose windows lie ahead by so much traffic at most; a little ... */
+#define TOUCHED_MS	1000 /* delay for reporting traffic that changes no state */
+/* The delay in a share group, whose windows allow only for a little unreported traffic. */
 #define SHARED_MS	10
-#define SHARED_MANY_MS	100 /* ... less often if these are many */
+#define SHARED_MANY_MS	100 /* with more than SHARED_MANY busy flows */
 #define SHARED_MANY	256
-#define TOUCHED_AT_ONCE 1024 /* ... and so many flows in each turn */
+#define TOUCHED_AT_ONCE 1024 /* flows per turn */
 
 struct queued_key {
 	struct dfw_flow_key key;
 	int64_t at_ms;
-	uint32_t life; /* of what was killed, or is to end */
+	uint32_t life; /* of the flow that was killed, or must end */
 	bool killed;
 };
 
@@ -87,10 +87,10 @@ void collect_forget(struct datapath_port *port)
 	port->scanning = port->scan_wanted = false;
 }
 
-/* ---- What is on its way into the kernel ------------------------------------------------------ */
+/* ---- Writes to the kernel -------------------------------------------------------------------- */
 
-/* Flows of a share group that are to end, while other CPUs hold them: they would be told of as
- * alive. */
+/* Queues a share group's flows that could not be ended because other CPUs held them. Otherwise they
+ * would be reported as alive. */
 static void keep_unended(struct syncd *d, struct datapath_port *port)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
@@ -106,7 +106,7 @@ static void keep_unended(struct syncd *d, struct datapath_port *port)
 	}
 }
 
-/* What the last run could not do belongs to the port that it was for. */
+/* Charges the failures of the last exchange to its vport. */
 static void settle(struct syncd *d)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
@@ -136,8 +136,7 @@ void datapath_flush(struct syncd *d)
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
-/* Above every version that was given before, also before this start, or by a former owner whose
- * flows were taken over. */
+/* Returns a version above all earlier ones, including those of earlier starts and former owners. */
 static uint64_t next_version(struct syncd *d, struct datapath_port *port)
 {
 	uint64_t version =
@@ -185,8 +184,8 @@ static void report_place(const struct report *report, const struct dfw_exchange 
 		report->port->scan_wanted = true;
 }
 
-/* What was killed is told as that, whatever has the key now. The core may tell of flows meanwhile,
- * which takes the exchange's places: what they held is a copy. */
+/* A kill is reported even if a new flow has the key by now. The core may reuse the exchange's
+ * places during a report, so this works on a copy. */
 static void report_places(const struct report *report, const struct queued_key *queued, size_t nr)
 {
 	struct dfw_exchange *places = report->d->datapath.collected;
@@ -227,7 +226,7 @@ static void on_change(void *data, const struct dfw_change *change)
 		port->scan_wanted = d->datapath.graves_wanted = true;
 }
 
-/* What was lost is marked in the flow, but nobody was told: looking at all of them finds it. */
+/* A change that the ring lost is still marked in its flow, so a scan finds it. */
 static void check_losses(struct syncd *d)
 {
 	struct datapath *datapath = &d->datapath;
@@ -292,7 +291,7 @@ static size_t collect_keys(struct syncd *d, struct datapath_port *port, struct k
 	if (queue->begin == queue->end)
 		return 0;
 	report = report_begin(d, port);
-	/* What is busy is queued again, behind: this round ends before it. */
+	/* Busy flows are queued again at the end. This round stops before them. */
 	most = most < queue->end - queue->begin ? most : queue->end - queue->begin;
 	while (done < most && queue->keys[queue->begin].at_ms <= before_ms) {
 		size_t nr = 0;
@@ -314,7 +313,7 @@ static size_t collect_keys(struct syncd *d, struct datapath_port *port, struct k
 		}
 		report_places(&report, queued, nr);
 		done += nr;
-		/* While a VM stands still: what is known goes while the rest is collected. */
+		/* While a VM is paused, send the collected flows without waiting for the rest. */
 		if (port->pause != PAUSE_NONE)
 			sync_tick(d->cluster.sync, d->loop.now_ms);
 	}
@@ -326,7 +325,7 @@ static bool is_ending(const struct datapath_port *port)
 	return port->unended.begin < port->unended.end;
 }
 
-/* A move wants every change at once; a buddy has enough of mere traffic once in a while. */
+/* A move needs every change at once. A buddy needs mere traffic only now and then. */
 static bool in_a_hurry(const struct syncd *d, const struct datapath_port *port)
 {
 	struct sync_move move;
@@ -379,12 +378,12 @@ int64_t collect_next(const struct syncd *d, const struct datapath_port *port)
 
 /* ---- Scans ----------------------------------------------------------------------------------- */
 
-/* What is marked was told, or the telling was lost: it is collected, which takes the mark away. */
+/* The ring may have lost the record of a marked flow. Collecting the flow clears the mark. */
 static void report_walked(const struct report *report, const struct dfw_flow_entry *entry)
 {
 	if (entry->flow.state == DFW_FLOW_DEAD)
 		return;
-	/* A SYN on a live connection, which might be forged: the connection is what counts. */
+	/* A SYN on a live connection may be forged. Report only the connection. */
 	if (report->half_open &&
 	    sync_flow_confirmed(report->d->cluster.sync, report->port->id, &entry->key))
 		return;
@@ -395,7 +394,7 @@ static void report_walked(const struct report *report, const struct dfw_flow_ent
 		report->port->scan_wanted = true;
 }
 
-/* The next part of a walk, as flow_walk_next. */
+/* Reports the next part of a walk. Returns the result of flow_walk_next. */
 static int report_part(const struct report *report, struct flow_walk *walk)
 {
 	const struct dfw_flow_key *keys[SYNC_PREFETCH];
@@ -414,7 +413,7 @@ static int report_part(const struct report *report, struct flow_walk *walk)
 	return r;
 }
 
-/* A move wants to know all before it goes on. */
+/* A move needs all flows, so it does not wait for scan_ms. */
 bool collect_scans(const struct syncd *d, const struct datapath_port *port)
 {
 	return !is_ending(port) &&

@@ -101,7 +101,7 @@ struct asking {
 	bool all;
 };
 
-/* Nobody waits for a host that is down, but what it knows is missing. */
+/* A dead host is not asked, but the result shows that its answer is missing. */
 static void add_down(void *data, const struct member_record *member)
 {
 	const struct asking *asking = data;
@@ -125,8 +125,8 @@ static void on_answers(void *data, json_t *answers)
 	control_done(asking->call, json_pack("{s:o}", "answers", answers));
 }
 
-/* {"what": a question between hosts, "host": NAME or null: all living ones, ...}: what they answer,
- * see queries.h; of those that are down, it says so. */
+/* The arguments are a question (queries.h), plus "host": a name, or null for all living hosts.
+ * Replies with their answers, and lists the hosts that are down. */
 static int run_ask(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const char *host = json_text(arguments, "host");
@@ -153,13 +153,13 @@ static int run_ask(struct syncd *d, struct control_call *call, const json_t *arg
 	return fail_errno(r, "cannot ask the hosts");
 }
 
-/* ---- All of them ----------------------------------------------------------------------------- */
+/* ---- The table ------------------------------------------------------------------------------- */
 
 static const struct command {
 	const char *name;
 	int (*run)(struct syncd *d, struct control_call *call, const json_t *arguments);
-	bool at_owner;	 /* of the vport, see forward.h ... */
-	bool here_first; /* ... unless it is here too */
+	bool at_owner;	 /* runs at the vport's owner, see forward.h ... */
+	bool here_first; /* ... unless the vport is here too */
 } commands[] = {
 	{.name = "status", .run = run_status},
 	{.name = "cluster-status", .run = status_cluster},
@@ -180,7 +180,7 @@ static const struct command {
 	{.name = "sync-counters", .run = counters_run},
 };
 
-/* NULL: logged. */
+/* Logs an error and returns NULL if there is no such command. */
 static const struct command *find_command(const json_t *request)
 {
 	const char *name = json_text(request, "command");
@@ -216,7 +216,7 @@ int command_run_here(struct syncd *d, struct control_call *call, const json_t *r
 	if (!command)
 		return -EINVAL;
 	if (!command->at_owner) {
-		return fail(-EPERM, "\"%s\" is no command for another host", command->name);
+		return fail(-EPERM, "\"%s\" cannot be run for another host", command->name);
 	}
 	return command->run(d, call, json_object_get(request, "arguments"));
 }

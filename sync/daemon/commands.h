@@ -4,11 +4,11 @@
 
 #include "sync/daemon/control.h"
 
-/* Runs a request of the control protocol. 0: the call is answered, or will be; a negative errno: it
- * is not and will not be, the error was logged. */
+/* Runs a request of the control protocol. Returns 0 if the call is or will be answered. Otherwise
+ * logs and returns a negative errno, and the caller must answer. */
 int command_run(struct syncd *d, struct control_call *call, const json_t *request);
-/* The same for another host: only commands that a vport's owner carries out for others, and never
- * further on. */
+/* Like command_run, for a request from another host. Accepts only the commands that run at a
+ * vport's owner, and never forwards them. */
 int command_run_here(struct syncd *d, struct control_call *call, const json_t *request);
 
 #endif

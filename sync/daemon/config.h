@@ -16,25 +16,24 @@
  * cluster.json, which dfwctl writes when a host becomes a member:
  *
  *	{"name": "a", "address": "10.0.0.1:7472", "seeds": ["10.0.0.2:7472"], "replicas": 1,
- *	"writer": true,
- *	 "store": "local" or {"etcd": ["http://10.0.0.9:2379"]}}
+ *	 "writer": true, "store": "local" or {"etcd": ["http://10.0.0.9:2379"]}}
  *
- * "seeds", "replicas" (1), "writer" (false) and "store" ("local") may be missing. "writer" is said
- * of the first host only, and only until there is a manifest: that names its writer.
+ * "seeds", "replicas" (1), "writer" (false) and "store" ("local") are optional. Only the first host
+ * has "writer", and it counts only until a manifest names the writer.
  */
 struct cluster_config {
-	json_t *json; /* what the texts lie in */
+	json_t *json; /* owns the strings */
 	const char *name;
 	const char *address;
-	const char *
-		seeds[CLUSTER_SEEDS + PEERS_KEPT]; /* and those that were known before this start */
+	/* the configured seeds, and the peers from before this start */
+	const char *seeds[CLUSTER_SEEDS + PEERS_KEPT];
 	size_t nr_seeds;
 	uint32_t replicas;
 	bool writer;
 	const json_t *etcd; /* NULL: the local store */
 };
 
-/* -ENOENT: there is none, not logged; -EBADMSG and others: logged. */
+/* Errors are logged, except -ENOENT for a missing file. */
 int config_read(const char *path, struct cluster_config *config);
 void config_free(struct cluster_config *config);
 

@@ -21,7 +21,7 @@ struct control {
 	int fd; /* readable when a request waits */
 };
 
-/* A raw socket tells us whom an answer is for, and leaves it to us when it is given. */
+/* A raw socket gives us the asker's header, so that we can answer at any later time. */
 struct asker {
 	int socket;
 	void *header; /* of nanomsg */
@@ -60,7 +60,7 @@ static void send_reply(void *data, json_t *reply)
 				    .msg_control = &asker->header,
 				    .msg_controllen = NN_MSG};
 
-	/* Who asked may have gone. */
+	/* The asker may have gone. */
 	if (nn_sendmsg(asker->socket, &message, NN_DONTWAIT) < 0) {
 		log_debug("cannot send a reply: %s", nn_strerror(errno));
 		nn_freemsg(asker->header);
@@ -105,7 +105,7 @@ static bool receive(struct syncd *d)
 			log_warning("cannot receive a request: %s", nn_strerror(errno));
 		return false;
 	}
-	asker = NULL; /* the call's */
+	asker = NULL; /* the call owns it now */
 	serve(d, TAKE_PTR(call), bytes, (size_t)nr);
 	nn_freemsg(bytes);
 	return true;

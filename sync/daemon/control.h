@@ -7,9 +7,9 @@
 struct syncd;
 
 /*
- * The control socket, sync-control.sock in the run directory: requests and replies in the form of
- * <control.h>. Unlike dfwd's it serves many at a time, since what is asked may need other hosts: a
- * call is answered whenever it can be.
+ * The control socket, sync-control.sock in the run directory. Requests and replies have the form of
+ * <control.h>. Unlike dfwd's socket it serves many calls at a time, since a call may wait for other
+ * hosts.
  */
 
 struct control_call;
@@ -21,19 +21,19 @@ enum control_status {
 	CONTROL_INPUT = 2,
 };
 
-/* Before privileges are dropped. */
+/* Call it before privileges are dropped. */
 int control_open(struct syncd *d);
 void control_close(struct syncd *d);
 
 /* ---- control_reply.c ---- */
 
-/* Each ends the call. `result` (NULL: {}) and `errors` (NULL: none) are taken over. */
+/* Each ends the call, and takes the reference of `result` (NULL: {}) or `errors` (NULL: none). */
 void control_done(struct control_call *call, json_t *result);
 void control_failed(struct control_call *call, enum control_status status, const char *error,
 		    json_t *errors);
-/* With a reply as it goes to dfwctl, which is taken over. */
+/* Ends the call with a complete reply, and takes its reference. */
 void control_reply(struct control_call *call, json_t *reply);
-/* By a negative errno: what is input and what failure. Its text is failure_text(). */
+/* Ends the call with failure_text(). The negative errno `r` selects the status. */
 void control_failed_errno(struct control_call *call, int r);
 
 /* `replied` gets the reply, and its reference. NULL: no memory. */

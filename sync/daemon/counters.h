@@ -4,16 +4,15 @@
 
 #include <jansson.h>
 
-/* What dfwsyncd has dropped, refused or done, by name: of the network (XPORT_COUNTERS), of the core
- * (SYNC_COUNTERS) and of what is around it. dfwctl shows them with the same tables' texts. */
+/* The daemon's own counters, beside the network's (XPORT_COUNTERS) and the core's (SYNC_COUNTERS).
+ * dfwctl takes its descriptions from these tables. */
 
 #define SYNCD_COUNTERS(X)                                                                   \
 	X(changes_lost, datapath.losses,                                                    \
 	  "changes of flows that the kernel's ring had no room for")                        \
-	X(ended_late, datapath.ended_late,                                                  \
-	  "times that another CPU held a flow which was to end: tried again")               \
+	X(ended_late, datapath.ended_late, "retries to end a flow that another CPU held")   \
 	X(not_shared, datapath.not_shared,                                                  \
-	  "what other members of share groups know, and the kernel did not take")           \
+	  "flows from other members of share groups that the kernel did not take")          \
 	X(questions_unanswered, queries.timeouts, "questions to hosts that did not answer") \
 	X(questions_refused, queries.refused,                                               \
 	  "questions of hosts that may not ask them, or too many, refused")

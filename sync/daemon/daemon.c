@@ -31,7 +31,7 @@ static int open_signals(struct syncd *d)
 	sigemptyset(&set);
 	sigaddset(&set, SIGTERM);
 	sigaddset(&set, SIGINT);
-	/* Before nanomsg makes its threads, which inherit it. */
+	/* Block them before nanomsg makes its threads, which inherit the mask. */
 	sigprocmask(SIG_BLOCK, &set, NULL);
 	d->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	if (d->signals < 0)

@@ -22,12 +22,12 @@
 
 struct control;
 
-/* dfwsyncd of one instance: what is around the core of sync/. One thread runs it all. */
+/* The state of one instance's dfwsyncd, around the core of sync/. One thread runs it all. */
 struct syncd {
 	const char *instance;
 	char run_dir[256];
 	char state_dir[256];
-	uid_t uid; /* who we are, once privileges are dropped */
+	uid_t uid; /* our user after privileges are dropped */
 	gid_t gid;
 	struct loop loop;
 	struct dfwd_link dfwd;
@@ -44,10 +44,10 @@ struct syncd {
 	struct moves moves;
 	int signals;
 	int64_t started_ms;
-	unsigned int files; /* that may be open */
+	unsigned int files; /* limit of open files */
 };
 
-/* Opens what needs privileges, and drops them. Errors are logged. */
+/* Opens the folders and sockets as root, then drops privileges. Errors are logged. */
 int daemon_start(struct syncd *d);
 /* Serves until a signal ends it. */
 int daemon_run(struct syncd *d);

@@ -13,10 +13,10 @@
 #include "view_pins.h"
 #include "uuid.h"
 
-#define RING_MS	     10	    /* changes wait this long for company */
-#define PREPARED_MS  10000  /* a prepared port that the core has not taken by then goes again */
+#define RING_MS	     10	    /* changes wait this long to be batched */
+#define PREPARED_MS  10000  /* until a prepared vport that the core has not taken is removed */
 #define SETTLE_MS    1000   /* between activating and comparing */
-#define LEFT_OVER_MS 120000 /* one from before this start that nobody asks for goes then */
+#define LEFT_OVER_MS 120000 /* until an unwanted prepared vport of an earlier start is removed */
 
 static const char *name_of(const struct syncd *d, struct uuid id)
 {
@@ -117,7 +117,7 @@ static void forget(struct syncd *d, struct datapath_port *port)
 
 /* ---- Asking dfwd ----------------------------------------------------------------------------- */
 
-/* A port may have gone when dfwd answers. */
+/* Names the vport by id, since it may be gone when dfwd answers. */
 struct asked {
 	struct syncd *d;
 	struct uuid id;
@@ -143,7 +143,7 @@ static int ask(struct syncd *d, const struct datapath_port *port, json_t *reques
 	return r;
 }
 
-/* The port that the answer is for, NULL: it has gone. Frees `data`. */
+/* Returns the vport that the answer is for, or NULL if it has gone. Frees `data`. */
 static struct datapath_port *answered(void *data, struct syncd **d)
 {
 	struct asked asked = *(struct asked *)data;
@@ -204,7 +204,7 @@ static void on_watched(void *data, int status, const struct link_packet *packet)
 		tell_failure(d, port, "watch it", status, packet);
 	port->watch = status < 0 ? WATCH_OFF : WATCH_ON;
 	port->scan_wanted = status == 0;
-	/* What was killed before is in no ring. */
+	/* Kills from before the watch are not in the ring. */
 	if (status == 0 && sync_port_share(d->cluster.sync, port->id)[0])
 		d->datapath.graves_wanted = true;
 }
@@ -240,8 +240,7 @@ static void follow_watch(struct syncd *d, struct datapath_port *port)
 
 static void pause_fails(struct syncd *d, struct datapath_port *port, int status)
 {
-	/* A port that was offered before this start is passive whatever happens: tried again when
-	 * dfwd is back. */
+	/* A vport that was offered before this start stays passive. Retry when dfwd is back. */
 	bool again = sync_port_role(d->cluster.sync, port->id, NULL) == PORT_HANDOVER;
 
 	port->pause = again ? PAUSE_WANTED : PAUSE_NONE;
@@ -261,7 +260,7 @@ static void on_held(void *data, int status, const struct link_packet *packet)
 		pause_fails(d, port, status);
 		return;
 	}
-	/* Nearly all that there is to tell goes while the last packets end. */
+	/* Send nearly all changes now, while the last packets drain. */
 	port->held = true;
 	port->pause = PAUSE_HELD;
 	collect_ring(d);
@@ -293,8 +292,8 @@ static void begin_pause(struct syncd *d, struct datapath_port *port)
 		port->pause = PAUSE_WANTED;
 }
 
-/* What the destination is compared with is what the core knows: it has to be what the kernel has.
- * False: all flows are looked at once more. */
+/* FINAL describes the core's flows, so their number must match the kernel's. Returns false if a
+ * scan must run first. */
 static bool compare_with_kernel(struct syncd *d, struct datapath_port *port)
 {
 	uint64_t kernel = datapath_flows(d, port->id);
@@ -312,8 +311,7 @@ static bool compare_with_kernel(struct syncd *d, struct datapath_port *port)
 	return true;
 }
 
-/* Nothing changes any more: the rest of a scan, the last changes, and those that nobody has
- * answered yet. */
+/* The vport is quiet. Finishes the scan, then collects the last changes and the half-open flows. */
 static void end_pause(struct syncd *d, struct datapath_port *port)
 {
 	int r;
@@ -325,7 +323,7 @@ static void end_pause(struct syncd *d, struct datapath_port *port)
 	if (port->scan_wanted || port->scanning)
 		return;
 	collect_due(d, port, true);
-	/* Not all of it could be read: once more. */
+	/* Some flows are still missing: try again in the next turn. */
 	if (port->scan_wanted || collect_queued(port) || !compare_with_kernel(d, port))
 		return;
 	r = collect_half_open(d, port);
@@ -356,7 +354,7 @@ int datapath_pause(void *data, struct uuid id)
 	if (sync_port_role(d->cluster.sync, id, NULL) == PORT_ACTIVE &&
 	    (!dfwd_connected(d) || !port->here))
 		return -ENOTCONN;
-	/* What was not watched, or is reported anew after a restart, wants all flows. */
+	/* Scan all flows if the vport was not watched, or is offered again after a restart. */
 	if (port->watch != WATCH_ON || sync_port_role(d->cluster.sync, id, NULL) != PORT_ACTIVE)
 		port->scan_wanted = true;
 	port->pause = PAUSE_WANTED;
@@ -376,7 +374,7 @@ static void on_activated(void *data, int status, const struct link_packet *packe
 		return;
 	port->activate_asked = false;
 	if (status == -ECONNRESET)
-		return; /* again when dfwd is back */
+		return; /* retried when dfwd is back */
 	if (status < 0) {
 		tell_failure(d, port, "bring it into force", status, packet);
 		return;
@@ -393,8 +391,7 @@ static void follow_activate(struct syncd *d, struct datapath_port *port)
 
 	if (!port->epoch || port->activate_asked || !dfwd_connected(d) || !port->here)
 		return;
-	/* A port that was held is watched since then; one that is followed is watched before
-	 * anything can change. */
+	/* A held vport is already watched. A followed one must be, before its flows change. */
 	if (followed && port->watch == WATCH_OFF)
 		follow_watch(d, port);
 	port->activate_asked = ask(d, port,
@@ -417,15 +414,14 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	port->left_over_ms = 0;
 	port->epoch = epoch;
 	datapath_flush(d);
-	/* What the core believes and what the kernel holds are compared once; a VM that has just
-	 * moved comes first. */
+	/* Compare the core's flows with the kernel's once, after a moved VM has settled. */
 	port->scan_wanted = true;
 	port->scan_ms = d->loop.now_ms + SETTLE_MS;
 	follow_activate(d, port);
 	if (port->held)
 		log_notice("vport %s: active here, epoch %llu%s", name_of(d, id),
 			   (unsigned long long)epoch,
-			   resync ? "; its flows may anchor their windows anew" : "");
+			   resync ? "; its flows may anchor their windows again" : "");
 	return -EINPROGRESS;
 }
 
@@ -443,10 +439,10 @@ static void on_released(void *data, int status, const struct link_packet *packet
 	if (status < 0 && status != -ENOENT)
 		tell_failure(d, port, "remove it", status, packet);
 	else
-		port->here = false; /* the list that says so is behind this answer */
+		port->here = false; /* dfwd's new list follows this answer */
 }
 
-/* If another host owns the port now, the request names that host, so that the port stays in its
+/* If another host owns the vport now, the request names that host, so that the vport stays in its
  * groups meanwhile. */
 static json_t *release_request(const struct syncd *d, struct uuid id)
 {
@@ -473,7 +469,7 @@ void datapath_release(void *data, struct uuid id)
 
 	if (!port)
 		return;
-	/* dfwd does things in their order: what it is still preparing it removes behind that. */
+	/* dfwd works in order, so it finishes a pending prepare before it removes the vport. */
 	port->release_wanted = port->here || port->prepare != PREPARE_NONE;
 	port->pause = PAUSE_NONE;
 	port->epoch = 0;
@@ -526,12 +522,11 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 
 	if (!port)
 		return -ENOMEM;
-	/* New to the cluster, not to its host; dfwd holds it already if it was added just now. */
+	/* The vport is new to the cluster, but not to dfwd, which holds it if it was just added. */
 	if (port->here && !port->release_wanted && port->prepare == PREPARE_NONE &&
 	    (!port->arriving || d->datapath.adding)) {
 		port->full = port->refused = port->failed = 0;
-		/* However long it takes to find out whose it is. After the machine has begun anew
-		 * it is in force. */
+		/* Hold it until its owner is known. After a reboot it starts out in force. */
 		if (port->asks || !port->held)
 			ask(d, port, json_pack("{s:s, s:b}", "request", "port-hold", "pull", 1),
 			    ignore_answer);
@@ -549,7 +544,7 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 	return port->prepared;
 }
 
-/* The source has given up before the core heard that all is ready. */
+/* Removes a prepared vport whose source has given up. */
 static void follow_prepare(struct syncd *d, struct datapath_port *port)
 {
 	enum port_role role = sync_port_role(d->cluster.sync, port->id, NULL);
@@ -570,8 +565,8 @@ static void follow_prepare(struct syncd *d, struct datapath_port *port)
 	}
 }
 
-/* The VM shall not wait until the source has seen that it has gone: with libvirt that takes longer
- * than the rest of the move. */
+/* Lets the VM's packets pass before the source has seen the VM go (V11). With libvirt that takes
+ * longer than the rest of the move. */
 static void follow_copy(struct syncd *d, struct datapath_port *port)
 {
 	struct sync_move move = {};
@@ -584,19 +579,19 @@ static void follow_copy(struct syncd *d, struct datapath_port *port)
 		ask(d, port, json_pack("{s:s}", "request", "port-copied"), ignore_answer) == 0;
 }
 
-/* A port that a move has made here: that dfwd has it is no sign that the VM runs, that it sends
- * is. */
+/* Must the vport stay out of the core for now? If a move created it, only traffic shows that its VM
+ * runs here. */
 static bool keeps_off(struct syncd *d, struct datapath_port *port, enum port_role role)
 {
 	if (!port->held || port->seen || port->asks)
 		return false;
 	if (!port->arriving) {
-		/* Given to another host, and dfwd was not there to be told. */
+		/* It was given to another host while dfwd was away. */
 		if (role == PORT_RELEASED)
 			datapath_release(d, port->id);
 		return role == PORT_RELEASED;
 	}
-	/* In the middle of a PREPARE, or left from before this start: the source asks again. */
+	/* A PREPARE is under way, or was before this start. The source will ask again. */
 	if (port->prepare == PREPARE_NONE && !port->left_over_ms)
 		port->left_over_ms = d->loop.now_ms + LEFT_OVER_MS;
 	return true;
@@ -637,7 +632,7 @@ void datapath_add(struct syncd *d, const struct local_vport *vport)
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
-/* Wherever it lies. */
+/* Removes the flow from both tables, confirmed and half-open. */
 static void end_flow(struct syncd *d, uint32_t slot, const struct dfw_flow_key *key, uint32_t life)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
@@ -650,7 +645,7 @@ static void end_flow(struct syncd *d, uint32_t slot, const struct dfw_flow_key *
 	flow_exchange_put(exchange, slot, &end, 0);
 }
 
-/* What other CPUs held in the last turn. */
+/* Retries ending the flows that other CPUs held in the last turn. */
 static void end_unended(struct syncd *d, struct datapath_port *port)
 {
 	size_t nr = port->unended.end - port->unended.begin;
@@ -700,8 +695,8 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 	struct flow_record end = *record;
 	bool gone = record->flags & FLOW_GONE;
 
-	/* Wherever it lies: it may be confirmed here, and not where its end comes from. What has a
-	 * lower life is another flow, be it that the core has not heard of it yet. */
+	/* Remove the flow from both tables: it may be confirmed here and half-open at the sender. A
+	 * new flow also removes any with a lower life, even one that the core does not know yet. */
 	if (gone || (how != SHARE_JOIN && record->life)) {
 		end.life -= !gone;
 		end.flags = FLOW_GONE | (record->flags & FLOW_KILLED);
@@ -794,7 +789,7 @@ static void on_ring(void *data, uint32_t events)
 	struct syncd *d = data;
 
 	(void)events;
-	/* Each change would wake us: not again before these have been read. */
+	/* Stop polling the ring until it is read, or each change would wake us. */
 	d->datapath.ring_ms = d->loop.now_ms + RING_MS;
 	loop_change(&d->loop, d->datapath.ring.fd, 0);
 }
@@ -856,7 +851,7 @@ void datapath_on_link_lost(struct syncd *d)
 	d->datapath.member_told = false;
 }
 
-/* It has other maps than before, or is another port of that id. */
+/* Resets a vport whose maps were replaced, or that was created again with the same id. */
 static void begin_anew(struct datapath_port *port)
 {
 	collect_forget(port);
@@ -933,7 +928,7 @@ static void read_ring(struct syncd *d)
 	loop_change(&d->loop, datapath->ring.fd, EPOLLIN);
 }
 
-/* The VM runs here, and whether the port was ever offered is not known: it is taken back (V1a). */
+/* Takes the vport back if its VM runs here and the offer may never have left (V1a). */
 static void follow_doubt(struct syncd *d, const struct datapath_port *port)
 {
 	struct sync_move move;
@@ -943,7 +938,7 @@ static void follow_doubt(struct syncd *d, const struct datapath_port *port)
 		log_notice("vport %s: its VM sends here: it is taken back", name_of(d, port->id));
 }
 
-/* Handed over, and its VM has been started here again: it did not move after all. */
+/* Takes an offered vport back if its VM has been started here again. */
 static void follow_return(struct syncd *d, struct datapath_port *port)
 {
 	bool offered = sync_port_role(d->cluster.sync, port->id, NULL) == PORT_HANDOVER;
@@ -987,7 +982,7 @@ void datapath_turn(struct syncd *d)
 	datapath_flush(d);
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 void datapath_init(struct syncd *d)
 {

@@ -12,12 +12,12 @@ struct local_vport;
 struct syncd;
 
 /*
- * The datapath of this host's ports as the core wants it. What only dfwd may do it is asked for
- * over the link; flows go the short way, by the descriptors that dfwd hands over at hello.
+ * The core's interface to the datapath of this host's vports. Privileged operations are requests to
+ * dfwd over the link. Flows are read and written directly, through the descriptors that dfwd hands
+ * over at hello. The invariants:
  *
- * What must hold: a port that the core does not call active is held in the kernel, or dfwd was
- * asked to hold it; changes are watched before they may happen unseen: first watched, then
- * activated, then scanned.
+ *   - If the core does not call a vport active, the kernel holds it or dfwd was asked to.
+ *   - No change goes unseen: a vport is first watched, then activated, then scanned.
  */
 
 enum watch_state {
@@ -37,7 +37,7 @@ enum pause_state {
 enum prepare_state {
 	PREPARE_NONE = 0,
 	PREPARE_ASKED = 1,
-	PREPARE_DONE = 2, /* by `prepared`, the answer */
+	PREPARE_DONE = 2, /* `prepared` has the answer */
 };
 
 /* Keys to be collected, in the order in which they came. */
@@ -46,12 +46,12 @@ struct key_queue {
 	size_t begin, end, room;
 };
 
-/* A port of this host, or one that is about to be. */
+/* A vport of this host, or one that is about to arrive. */
 struct datapath_port {
 	struct uuid id;
 	uint32_t slot; /* DFW_MAX_PORTS: not known */
-	uint32_t maps; /* as dfwd counts them */
-	bool here;     /* dfwd has told of it */
+	uint32_t maps; /* dfwd changes this number when it replaces the maps */
+	bool here;     /* dfwd has reported it */
 	bool attached;
 	bool went; /* handed over, and its device has gone since */
 	bool held;
@@ -61,7 +61,7 @@ struct datapath_port {
 	bool arriving; /* made by port-prepare */
 	bool copied;   /* dfwd was told that all its flows are here */
 
-	uint64_t was_in_force; /* in this epoch last, as dfwd knows; 1: in none */
+	uint64_t was_in_force; /* last epoch in force, according to dfwd; 1: none */
 
 	/* Activation that dfwd has not confirmed; epoch 0: none. */
 	uint64_t epoch;
@@ -71,26 +71,26 @@ struct datapath_port {
 	uint8_t prepare; /* enum prepare_state */
 	int prepared;
 	int64_t prepared_ms;
-	int64_t left_over_ms; /* when one that nobody knows about is released; 0: not so */
+	int64_t left_over_ms; /* when to release it as left over from a move; 0: never */
 
 	uint8_t pause; /* enum pause_state */
 	uint8_t watch; /* enum watch_state */
-	bool compared; /* with the kernel's number of flows, and all were looked at */
+	bool compared; /* the kernel's flow count differed, and a scan was requested */
 	bool maps_asked;
 	int flows_map, more_flows_map, half_open_map, state_map; /* to read; -1: not here */
 
 	uint64_t version; /* highest that was given to a change, or came with a flow */
 	bool scan_wanted, scanning;
-	int64_t scan_ms; /* not before */
+	int64_t scan_ms; /* earliest start of the scan */
 	struct flow_walk walk;
 	struct key_queue urgent;  /* state changes */
 	struct key_queue touched; /* packets have passed */
-	/* flows that other CPUs held when they should end: collecting waits for them */
+	/* Flows that could not be ended because another CPU held them. Collecting waits. */
 	struct key_queue unended;
 
 	int8_t result; /* enum move_result of the last event of a move, -1: none */
 
-	/* What could not be put into the kernel, since it was prepared. */
+	/* Flows that could not be put into the kernel since the vport was prepared. */
 	uint64_t full, refused, failed;
 };
 
@@ -103,16 +103,16 @@ struct datapath {
 	struct change_ring ring;
 	int graves;	      /* the map */
 	bool open;	      /* exchange, ring and graves */
-	bool graves_wanted;   /* something may have been killed that the ring has not told */
-	bool adding;	      /* the core asks for a port that dfwd has */
+	bool graves_wanted;   /* the ring may have missed a kill */
+	bool adding;	      /* the core is adding a vport that dfwd already has */
 	bool member_told;     /* dfwd knows that this host is a member */
-	uint64_t losses;      /* of the ring, seen */
+	uint64_t losses;      /* the ring's count of losses, as last read */
 	uint64_t losses_told; /* rescans that they led to */
 	int64_t ring_ms;      /* when to read the ring next; 0: when it is readable */
 	uint64_t reports;     /* versions given */
-	/* times that another CPU held a flow which was to end: it was tried again */
+	/* retries to end a flow that another CPU held */
 	uint64_t ended_late;
-	/* what other members of share groups know, and the kernel did not take */
+	/* flows from other members of share groups that the kernel did not take */
 	uint64_t not_shared;
 };
 
@@ -121,43 +121,43 @@ void datapath_close(struct syncd *d);
 /* Once in each turn of the loop, before the core's. */
 void datapath_turn(struct syncd *d);
 
-/* The core begins, or ends: nothing is known of any port. */
+/* Called when the core starts and stops. */
 void datapath_start(struct syncd *d);
 void datapath_stop(struct syncd *d);
 
-/* dfwd's notices, and its end. */
+/* dfwd has connected, or has gone. */
 void datapath_on_hello(struct syncd *d, const struct link_packet *packet);
 void datapath_on_link_lost(struct syncd *d);
-/* Its list of vports was read. */
+/* dfwd's list of vports was read. */
 void datapath_on_vports(struct syncd *d);
 
 /* Tells the core that the VM of one of dfwd's vports runs here, if it does. */
 void datapath_add(struct syncd *d, const struct local_vport *vport);
-/* It does, somebody says so. */
+/* Tells the core that the VM runs here, without checking. */
 int datapath_here(struct syncd *d, const struct local_vport *vport, bool strict);
 
 struct datapath_port *datapath_find(const struct syncd *d, struct uuid id);
 
 /* ---- collect.c: from the kernel to the core -------------------------------------------------- */
 
-/* Everything that the core has said of flows is in the kernel then. */
+/* Writes all pending flow changes from the core into the kernel. */
 void datapath_flush(struct syncd *d);
 /* Reads the ring into the queues. */
 void collect_ring(struct syncd *d);
-/* Tells the core what was killed in share groups' ports, if that is wanted. */
+/* Reports the kernel's graves to the core, if `graves_wanted` is set. */
 void collect_graves(struct syncd *d);
-/* A flow that is to end, if its life is not above `life`. */
+/* Queues a flow that must end unless its life is above `life`. */
 int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t life);
 struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *life);
 /* Takes the first keys out. */
 void key_queue_drop(struct key_queue *queue, size_t nr);
-/* Collects what is due; `all`: whatever is queued. */
+/* Collects the changed flows that are due, or with `all` every queued one. */
 void collect_due(struct syncd *d, struct datapath_port *port, bool all);
 /* Is a scan under way, or due? */
 bool collect_scans(const struct syncd *d, const struct datapath_port *port);
-/* A part of a scan, which the port wants. */
+/* Runs the next part of the vport's scan. */
 void collect_scan(struct syncd *d, struct datapath_port *port);
-/* The half-open flows of a port that is quiet. */
+/* Reports the half-open flows of a quiet vport. */
 int collect_half_open(struct syncd *d, struct datapath_port *port);
 static inline size_t collect_queued(const struct datapath_port *port)
 {
@@ -168,7 +168,7 @@ void collect_forget(struct datapath_port *port); /* empties the queues, ends the
 /* When the next keys are due. */
 int64_t collect_next(const struct syncd *d, const struct datapath_port *port);
 
-/* ---- The core's, see <sync/env.h>; `data` is the daemon -------------------------------------- */
+/* ---- The core's callbacks, see <sync/env.h>; `data` is the daemon ---------------------------- */
 
 int datapath_prepare(void *data, struct uuid port, struct slice description, uint64_t flows);
 int datapath_pause(void *data, struct uuid port);

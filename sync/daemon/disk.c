@@ -26,7 +26,7 @@ static const char *disk_path(const struct disk *disk, const char *file, char *pa
 
 /* ---- Folders --------------------------------------------------------------------------------- */
 
-/* Whoever runs us later owns what is there, whatever user ran us before or wrote it for us. */
+/* Gives the folder and its files to the daemon's user. Another user may have written them. */
 static int give(const struct syncd *d, int dir_fd)
 {
 	DIR *dir = fdopendir(dup(dir_fd));
@@ -61,8 +61,8 @@ static int make_folder(const struct syncd *d, const char *name)
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
-/* We shall have to pass through; what lies beside is root's alone by its own mode. systemd has seen
- * to it, and lets us write in the folder behind it only. */
+/* Lets the daemon's user traverse the folder. Root's files in it are protected by their own modes.
+ * Under systemd the mode is already right, and only our subfolder is writable. */
 static int open_way(const char *path)
 {
 	struct stat stat;
@@ -111,7 +111,7 @@ void disk_close(struct syncd *d)
 		free(d->disk.objects[--d->disk.nr_objects].bytes);
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Starts ---------------------------------------------------------------------------------- */
 
 int disk_next_start(struct disk *disk, uint32_t *starts)
 {
@@ -217,7 +217,7 @@ static bool digest_equal(const struct digest *a, const struct digest *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
-/* Takes the bytes over; the one that was not asked for the longest goes. */
+/* Takes ownership of the bytes. A full cache evicts the least recently used object. */
 static void remember(struct disk *disk, const struct digest *name, uint8_t *bytes, uint32_t nr)
 {
 	if (disk->nr_objects == DISK_OBJECTS)
@@ -227,7 +227,7 @@ static void remember(struct disk *disk, const struct digest *name, uint8_t *byte
 	disk->nr_objects++;
 }
 
-/* What a disk has damaged is not here. */
+/* A damaged object counts as missing. */
 static int read_object(struct disk *disk, const struct digest *name)
 {
 	_cleanup_free_ char *bytes = NULL;
@@ -282,7 +282,7 @@ static int newest_first(const void *a, const void *b)
 	return (left->tv_nsec < right->tv_nsec) - (left->tv_nsec > right->tv_nsec);
 }
 
-/* One more than there should be comes with each put, so that a bounded list holds all. */
+/* Deletes the oldest objects. It runs after each put, so a bounded list holds them all. */
 static void trim(const struct disk *disk)
 {
 	struct old_object objects[4 * DISK_OBJECTS];

@@ -10,17 +10,16 @@
 struct syncd;
 
 /*
- * What dfwsyncd keeps, in STATE_DIR/sync/: each file is whole or not there, and durable when a
- * function returns.
+ * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
  *
- *	life		counts the starts
- *	ledger		what this host is to its ports, see ledger.h
- *	manifest	writer and manifest that was followed last
+ *	life		the number of starts
+ *	ledger		this host's role for each vport, see ledger.h
+ *	manifest	the last manifest that was followed, and its writer
  *	objects/HASH	policy objects: the bundle of each generation
- *	peers		where other hosts were, see peers.h
+ *	peers		addresses of other hosts, see peers.h
  */
 
-#define DISK_OBJECTS 16 /* kept; what the manifest names always is among the newest */
+#define DISK_OBJECTS 16 /* the newest are kept, which include the manifest's */
 
 struct disk_object {
 	struct digest name;
@@ -35,17 +34,17 @@ struct disk {
 	size_t nr_objects;
 };
 
-/* As root: the folders `cluster` and `sync`, which belong to the daemon's user, with what is in
- * them. */
+/* As root: makes the folders `cluster` and `sync`, and gives them and their files to the daemon's
+ * user. */
 int disk_make(struct syncd *d);
-/* As that user. Errors are logged. */
+/* As the daemon's user. Errors are logged. */
 int disk_open(struct syncd *d);
 void disk_close(struct syncd *d);
 
-/* The number of this start, written down. */
+/* Counts this start on disk and sets *starts. */
 int disk_next_start(struct disk *disk, uint32_t *starts);
 
-/* The cluster was left: ledger, manifest and peers go. */
+/* Removes ledger records, manifest and peers after the host has left its cluster. */
 void disk_forget(struct disk *disk);
 
 /* -ENOENT: none was followed yet. */
@@ -55,7 +54,7 @@ int disk_manifest_write(const struct disk *disk, const struct manifest *manifest
 struct digest object_digest(const void *bytes, size_t nr);
 /* NULL: not here. The bytes stay until DISK_OBJECTS others were asked for. */
 const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uint32_t *nr);
-/* -EBADMSG: its hash is another. */
+/* -EBADMSG: the hash is not `name`. */
 int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t *bytes,
 		    uint32_t nr);
 

@@ -12,17 +12,17 @@
 
 #include "sync/daemon/door.h"
 
-#define HOSTS_MAX 8192 /* addresses that are told; the rest are strangers' */
+#define HOSTS_MAX 8192 /* further addresses count as strangers' */
 #define CHUNK	  1024 /* descriptors that are looked at together */
 
-/* A peer that has gone without a word is found after IDLE_S + NR * INTERVAL_S. Nothing is ever sent
- * on the bulk plane's side that receives, so only the kernel can ask. */
+/* TCP keepalive finds a vanished peer after IDLE_S + NR * INTERVAL_S. The receiving side of the
+ * bulk plane never sends, so it has no other way to notice. */
 #define IDLE_S	   30
 #define INTERVAL_S 10
 #define NR	   3
 
-/* Strangers at the ports: a quarter of the files and a sixteenth, but not more than these. On the
- * bulk plane a host that nobody knows has no business: who sends there has a session. */
+/* Strangers get a quarter of the descriptors on the datagram plane and a sixteenth on the bulk
+ * plane, up to these limits. A legitimate sender on the bulk plane already has a session. */
 static const unsigned int strangers_max[DOOR_PLANES] = {256, 64};
 static const unsigned int strangers_share[DOOR_PLANES] = {4, 16};
 
@@ -40,7 +40,7 @@ struct door {
 	unsigned int most[DOOR_PLANES]; /* strangers */
 	unsigned int strangers[DOOR_PLANES];
 	struct door_counters counters;
-	int nothing, hand; /* a spare descriptor, to accept a connection by when no other is left */
+	int nothing, hand;    /* `hand` is reserved for shut(); it duplicates `nothing` when idle */
 	struct visit *visits; /* by descriptor */
 	int *guests;	      /* descriptors of connections, for one look */
 	size_t nr_guests;
@@ -83,7 +83,7 @@ static bool identify(const struct door *door, int fd, struct visit *visit)
 	if (getsockname(fd, (struct sockaddr *)&ours, &nr_ours) < 0 || !is_internet(&ours))
 		return false;
 	plane = port_of(&ours) - door->port;
-	/* One that listens, or is over, has no other end. */
+	/* A listening or closed socket has no peer. */
 	if (plane >= DOOR_PLANES || getpeername(fd, (struct sockaddr *)&theirs, &nr_theirs) < 0 ||
 	    !is_internet(&theirs))
 		return false;
@@ -108,8 +108,8 @@ static void keep_alive(int fd)
 	setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &nr, sizeof(nr));
 }
 
-/* The descriptor is nanomsg's, which may close it at any time and get another one of its number. So
- * it is doubled first: what the double turns out to be it stays. */
+/* nanomsg may close the descriptor and reuse its number at any time. So this checks and shuts down
+ * a duplicate, which cannot change. */
 static bool shut(const struct door *door, int fd)
 {
 	static const struct linger at_once = {.l_onoff = 1};
@@ -119,7 +119,7 @@ static bool shut(const struct door *door, int fd)
 	if (dup3(fd, door->hand, O_CLOEXEC) < 0)
 		return false;
 	if (identify(door, door->hand, &visit) && same_visit(&visit, &door->visits[fd])) {
-		/* The kernel shall keep nothing of it. */
+		/* Leave no state of the connection in the kernel. */
 		setsockopt(door->hand, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
 		done = shutdown(door->hand, SHUT_RDWR) == 0;
 	}
@@ -148,8 +148,7 @@ static void look_at(struct door *door, int fd, int64_t now)
 		door->guests[door->nr_guests++] = fd;
 }
 
-/* All descriptors that are open. To ask /proc for them would take privileges that we have
- * dropped. */
+/* Finds all open descriptors by poll. Reading /proc would need privileges that we have dropped. */
 static void look_at_all(struct door *door, int64_t now)
 {
 	struct pollfd fds[CHUNK];
@@ -192,7 +191,7 @@ void door_host(struct door *door, const struct in6_addr *address)
 	door->sorted = false;
 }
 
-/* How many listen there. */
+/* Returns the number of hosts at the address. */
 static unsigned int hosts_at(const struct door *door, const struct in6_addr *address)
 {
 	size_t low = 0, high = door->nr_hosts;
@@ -211,7 +210,7 @@ static unsigned int hosts_at(const struct door *door, const struct in6_addr *add
 	return nr;
 }
 
-/* ---- Who may stay ---------------------------------------------------------------------------- */
+/* ---- Limits ---------------------------------------------------------------------------------- */
 
 static int by_address(const void *left, const void *right, void *data)
 {
@@ -222,14 +221,14 @@ static int by_address(const void *left, const void *right, void *data)
 
 	if (order == 0)
 		order = by_bytes(&a->address, &b->address);
-	/* The youngest are the last: who works is not driven out by who comes. */
+	/* Oldest first, so that a new connection does not evict a working one. */
 	if (order == 0)
 		order = (a->since_ms > b->since_ms) - (a->since_ms < b->since_ms);
 	return order;
 }
 
-/* Connections to one port from one address, oldest first. Those of strangers that may stay are
- * moved to `strangers`. */
+/* Judges the connections from one address to one port, oldest first. Copies the strangers that may
+ * stay to `strangers`, and returns their number. */
 static size_t judge(struct door *door, const int *guests, size_t nr, int64_t now, int *strangers)
 {
 	unsigned int hosts = hosts_at(door, &door->visits[guests[0]].address);
@@ -279,7 +278,7 @@ int64_t door_look(struct door *door, int64_t now)
 	if (door->nr_guests)
 		qsort_r(door->guests, door->nr_guests, sizeof(*door->guests), by_address, door);
 	for (unsigned int plane = 0; plane < DOOR_PLANES; plane++) {
-		int *strangers = door->guests + at; /* they are never ahead of what is read */
+		int *strangers = door->guests + at; /* in place: writes never overtake reads */
 		size_t nr_strangers = 0;
 
 		for (; at < door->nr_guests && door->visits[door->guests[at]].plane == plane;
@@ -312,7 +311,7 @@ const struct door_counters *door_counters(const struct door *door)
 	return &door->counters;
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 struct door *door_new(unsigned int port, unsigned int files)
 {

@@ -8,32 +8,30 @@
 #include <stdint.h>
 
 /*
- * Who may hold a connection to the two ports of this host.
+ * Limits the connections to this host's two TCP ports.
  *
- * nanomsg takes every connection, keeps it for as long as the other end likes, and tells neither
- * whose it is nor which one a message came by. So this looks from outside: at the process' own
- * descriptors, for those that are connected to the ports, and shuts down what is too much; nanomsg
- * then finds the connection broken and closes it. Hosts dial from the address that they listen at,
- * so an address tells who may be at the other end:
+ * nanomsg accepts every connection and keeps it as long as the other end likes. It reveals neither
+ * a connection's peer nor a message's connection. So the door scans the process's descriptors for
+ * connections to the ports and shuts down the excess. nanomsg then finds them broken and closes
+ * them. Hosts dial from their listening address, so the source address sets the limit:
  *
- * - where a host of the cluster is known to listen, as many connections are let be as it could ever
- *   need;
- * - anywhere else is a stranger, or a host of which nothing was heard yet. That one needs a
- *   fraction of a second to prove who it is. So strangers may have few connections from one
- *   address, few in all, and none for long. Of too many in all those that go are drawn: who comes
- *   again and again stays long enough sooner or later, however many others come.
+ *   - The address of a known host may have as many connections as a host could need.
+ *   - Any other address belongs to a stranger or a new host. A new host authenticates within a
+ *     fraction of a second. So strangers get few connections per address, few in total, and none
+ *     for long. Above the total, random ones are closed. A host that keeps trying thus gets in,
+ *     however many strangers come.
  *
  * One thread. Times are milliseconds of CLOCK_MONOTONIC.
  */
 
 #define DOOR_PLANES	 2
-#define DOOR_HOST	 8 /* connections to a port from where a host listens, for each host there */
+#define DOOR_HOST	 8    /* connections per port from an address, for each host there */
 #define DOOR_STRANGER	 2    /* ... from any other address */
-#define DOOR_STRANGER_MS 5000 /* which are closed then */
+#define DOOR_STRANGER_MS 5000 /* lifetime of a stranger's connection */
 
-#define DOOR_COUNTERS(X)                                                                 \
-	X(strangers_refused, "connections from where no host listens, too many, closed") \
-	X(strangers_expired, "connections from where no host listens, too old, closed")  \
+#define DOOR_COUNTERS(X)                                                             \
+	X(strangers_refused, "connections from unknown addresses, too many, closed") \
+	X(strangers_expired, "connections from unknown addresses, too old, closed")  \
 	X(connections_refused, "connections from a host's address, more than it needs, closed")
 
 struct door_counters {
@@ -44,18 +42,17 @@ struct door_counters {
 
 struct door;
 
-/* `port` and the one behind it; `files`: how many the process may have open, at least. NULL: no
- * memory, or no descriptor. */
+/* Guards `port` and `port` + 1. `files` is the process's limit of open files. Returns NULL without
+ * memory or descriptors. */
 struct door *door_new(unsigned int port, unsigned int files);
 void door_free(struct door *door);
 
-/* Addresses where hosts listen, told anew before each look; IPv4 as IPv6 that is mapped. A host
- * that is told twice counts as two. */
+/* Set the hosts' addresses before each door_look, with IPv4 mapped into IPv6. An address that is
+ * given twice counts as two hosts. */
 void door_forget_hosts(struct door *door);
 void door_host(struct door *door, const struct in6_addr *address);
 
-/* Looks at all connections. Returns when to look again if nobody new comes, INT64_MAX: there is no
- * need. */
+/* Checks all connections. Returns when to check again if no new one arrives, or INT64_MAX. */
 int64_t door_look(struct door *door, int64_t now_ms);
 /* Are strangers about to be too many? Then look again soon. */
 bool door_crowded(const struct door *door);

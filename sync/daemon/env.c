@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The world of the core: each callback is a line that leads to the file which does it. */
+/* The core's callbacks. Each forwards to the file that does the work. */
 #include <errno.h>
 
 #include <sodium.h>

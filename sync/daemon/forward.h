@@ -6,15 +6,15 @@
 #include "sync/daemon/queries.h"
 
 /*
- * Commands about a vport that its owner carries out, whichever host they are given to: `migrate
- * prepare` on the destination is one. The owner does what operators' hosts ask for, and what
- * concerns the other host of a move (moves.h).
+ * Some commands run at the vport's owner, whichever host receives them. An example is `migrate
+ * prepare` on the destination. The owner accepts all of them from operators' hosts, and some from
+ * the other host of a move (moves.h).
  */
 
 /* The owner of the vport that the arguments name, by the registry; 0: nobody, or this host. */
 uint32_t forward_owner(const struct syncd *d, const json_t *arguments);
-/* Lets that host run the command; the call gets its reply. 0 or a negative errno: logged, and the
- * call is not answered. */
+/* Runs the command on `host`; the call gets its reply. An error is logged and returned, and leaves
+ * the call unanswered. */
 int forward_command(struct syncd *d, uint32_t host, struct control_call *call, const char *command,
 		    const json_t *arguments);
 

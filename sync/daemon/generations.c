@@ -11,10 +11,10 @@
 #include "sync/daemon/shared_store.h"
 #include "view_pins.h"
 
-#define OBJECT_MAX  (16 << 20) /* what the core carries */
-#define PATIENCE_MS 10000      /* an apply waits so long for the one before it, and for this host */
+#define OBJECT_MAX  (16 << 20) /* the largest object that the core transfers */
+#define PATIENCE_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
 #define AGAIN_MS    50
-#define LONGEST_MS  20000 /* of a wait; who waits longer asks again */
+#define LONGEST_MS  20000 /* of one wait; a caller may ask again */
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
 
@@ -34,7 +34,7 @@ static void remember_error(struct syncd *d, uint32_t generation, const struct li
 	if (!error)
 		error = packet ? json_incref(json_object_get(packet->json, "error"))
 			       : json_string("dfwd has gone");
-	/* It is tried again each second. */
+	/* The step is retried each second, so log only a new error. */
 	if (generations->failed != generation || !json_equal(generations->error, error))
 		log_error("policy generation %u: %s", generation,
 			  json_is_string(error) ? json_string_value(error)
@@ -84,8 +84,8 @@ static void on_flipped(void *data, int status, const struct link_packet *packet)
 	step_end(d, &generations->flip, status);
 }
 
-/* What is known of a step; -EBADR: it has to be asked for. A failure is told once, then it is tried
- * again. */
+/* Returns a step's result, or -EBADR if dfwd must be asked. A failure is returned once; then the
+ * step is retried. */
 static int step_result(struct policy_step *step, uint32_t generation)
 {
 	if (step->generation != generation || step->state == STEP_NONE)
@@ -147,10 +147,9 @@ int generations_flip(struct syncd *d, uint32_t generation)
 	return step_begin(step, generation, r);
 }
 
-/* ---- What dfwd has --------------------------------------------------------------------------- */
+/* ---- dfwd's generation ----------------------------------------------------------------------- */
 
-/* The number alone would not do: before it came into the cluster the host had generations of its
- * own. */
+/* Compares the object too, since the host numbered its own generations before it joined. */
 static bool in_force(const struct syncd *d, const struct generation *generation)
 {
 	char object[DIGEST_TEXT_LEN];
@@ -378,7 +377,7 @@ static uint32_t next_number(struct syncd *d)
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	number = manifest.active.number > manifest.staged.number ? manifest.active.number
 								 : manifest.staged.number;
-	/* The first one of a cluster: above what the host had when it stood alone. */
+	/* A cluster's first generation is above those that the host had on its own. */
 	return (number > d->generations.dfwd_last || number ? number : d->generations.dfwd_last) +
 	       1;
 }
@@ -454,7 +453,7 @@ static void on_checked(void *data, int status, const struct link_packet *packet)
 	apply->state = APPLY_ENDED;
 }
 
-/* The object: what all hosts have the same of a generation. */
+/* Builds the object: the part of a generation that is the same on all hosts. */
 static json_t *object_json(const json_t *arguments)
 {
 	const char *cause = json_text(arguments, "cause");
@@ -487,7 +486,7 @@ static int keep_object(struct syncd *d, const json_t *object, struct digest *nam
 	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
 }
 
-/* Before dfwd is bothered. */
+/* Refuses early, before dfwd compiles the policy. */
 static int may_write(struct syncd *d)
 {
 	struct manifest manifest;

@@ -11,8 +11,8 @@ struct control_call;
 struct link_packet;
 struct syncd;
 
-/* Generations of the cluster's policy on this host: staged and flipped in dfwd as the core wants
- * it; and those that are applied here, waited for until other hosts have them. */
+/* Stages and flips the cluster's policy generations in dfwd, as the core asks. Also applies new
+ * generations from this host, and waits until other hosts have them. */
 
 enum step_state {
 	STEP_NONE,
@@ -28,18 +28,18 @@ struct policy_step {
 
 struct generations {
 	struct policy_step stage, flip;
-	uint32_t failed; /* the generation that dfwd did not take last, and why */
+	uint32_t failed; /* the last generation that dfwd refused, and why */
 	json_t *error;
-	uint32_t flipped; /* the one that came into force last since this start, and when */
+	uint32_t flipped; /* the last generation flipped since this start, and when */
 	int64_t flipped_us;
-	/* What dfwd said at its hello: what it has in force, and the highest number it has seen. */
+	/* From dfwd's hello: its generation in force, and the highest that it has seen. */
 	uint32_t dfwd_generation, dfwd_last;
 	char dfwd_object[DIGEST_TEXT_LEN];
 	struct apply *applies;
 	struct wait *waits;
 };
 
-/* A core has started, or dfwd. */
+/* Called when the core or dfwd has started. */
 void generations_start(struct syncd *d);
 void generations_on_hello(struct syncd *d, const struct link_packet *packet);
 /* Once in each turn of the loop. */
@@ -50,16 +50,17 @@ void generations_free(struct syncd *d);
 int generations_stage(struct syncd *d, const struct generation *generation);
 int generations_flip(struct syncd *d, uint32_t generation);
 
-/* The command policy-apply: {"main", "files", "cause"} becomes a generation of all hosts; answered
- * when it is in force on this one. 0, or a negative errno: logged, and the call is not answered. */
+/* The command policy-apply: {"main", "files", "cause"} becomes a generation of all hosts. The call
+ * is answered when that is in force here. An error is logged and returned, and leaves the call
+ * unanswered. */
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The command policy-wait: {"generation", "ms"}; answered when all living hosts have realised it,
  * or the time is over. */
 int generations_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
 
-/* Why this host does not follow, or NULL. */
+/* Returns why this host cannot realise the cluster's generation, or NULL. */
 const char *generations_error(const struct syncd *d);
-/* Since the last flip; -1: none since this start. */
+/* Time since the last flip; -1: none since this start. */
 int64_t generations_flipped_ago_us(const struct syncd *d);
 
 #endif

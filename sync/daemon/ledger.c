@@ -14,17 +14,17 @@
 #define LEDGER_MAGIC   0x31726764656c7764ULL /* "dwledgr1" */
 #define LEDGER_GROW    64		     /* pairs at once */
 #define PAIR_BYTES     (2 * sizeof(struct ledger_record))
-#define LEDGER_LARGEST (1U << 16) /* pairs; a host has 10,000 ports at most */
+#define LEDGER_LARGEST (1U << 16) /* pairs; a host has 10,000 vports at most */
 
-/* In the file. Fields are appended in `zero`, never moved. */
+/* The file's format. New fields take their room from `zero`; no field ever moves. */
 struct ledger_record {
 	uint64_t magic;
-	uint64_t sequence; /* of the two of a port the higher one holds */
+	uint64_t sequence; /* the higher one of a pair is current */
 	struct uuid port;
 	uint64_t epoch;
 	uint64_t move;
 	uint32_t peer;
-	uint32_t role; /* PORT_NONE: the port has gone */
+	uint32_t role; /* PORT_NONE: the vport has gone */
 	uint8_t zero[56];
 	uint8_t checksum[16];
 };
@@ -58,7 +58,7 @@ static int write_at(int fd, const void *bytes, size_t nr, off_t at)
 	return (size_t)written == nr ? 0 : -EIO;
 }
 
-/* Zeros, not a hole: what is written later then changes no metadata. */
+/* Writes zeros instead of leaving a hole, so that later writes change no metadata. */
 static int grow(struct ledger_file *file)
 {
 	size_t nr = file->nr + LEDGER_GROW;

@@ -7,9 +7,9 @@
 #include "sync/env.h"
 
 /*
- * The ledger on disk: one file, two places of 128 bytes for each port, written in turns. A record
- * goes where the older one lies, with a checksum, and one fdatasync makes it durable: no file is
- * made or renamed. A crash in the middle of a write leaves the record before.
+ * The ledger is one file with two places of 128 bytes for each vport. A new record, with a
+ * checksum, overwrites the older of the two. One fdatasync makes it durable, since no file is
+ * created or renamed. A crash during a write leaves the previous record intact.
  */
 struct ledger_file {
 	int fd;
@@ -17,15 +17,15 @@ struct ledger_file {
 	size_t nr; /* pairs in the file */
 };
 
-/* Makes the file or reads it. 0; -EBADMSG: it is no ledger; another negative errno. */
+/* Creates or reads the file. Returns 0 or a negative errno; -EBADMSG: not a ledger. */
 int ledger_open(const char *path, struct ledger_file *file);
 void ledger_close(struct ledger_file *file);
 
 /* Durable when it returns. */
 int ledger_write(struct ledger_file *file, const struct ledger *record);
-/* The port needs no record any more. Durable some time: an old one does no harm. */
+/* Removes the vport's record. It does not sync, since a stale record is harmless. */
 int ledger_drop(struct ledger_file *file, struct uuid port);
-/* Calls `each` for every port's record. */
+/* Calls `each` for every vport's record. */
 void ledger_each(const struct ledger_file *file,
 		 void (*each)(void *data, const struct ledger *record), void *data);
 

@@ -47,7 +47,7 @@ static void disconnect(struct syncd *d, const char *why)
 	}
 }
 
-/* A dfwd that connects takes the place of the one before: it has been started again. */
+/* A new connection replaces the old one, since dfwd has restarted. */
 static void on_connection(void *data, uint32_t events)
 {
 	struct syncd *d = data;
@@ -136,7 +136,7 @@ int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd
 	return r < 0 ? r : dfwd_request(d, json_incref(owned), &fd, 1, answer, data);
 }
 
-/* Answers come in the order of the requests. One that could not be remembered has none. */
+/* Answers come in the order of the requests. The answer to an unrecorded request is ignored. */
 static void on_answer(struct syncd *d, uint64_t id, const struct link_packet *packet)
 {
 	struct dfwd_request *request = d->dfwd.first;
@@ -194,5 +194,5 @@ static void on_ready(void *data, uint32_t events)
 	if (r == -ECONNRESET)
 		disconnect(d, "has gone; enforcement goes on");
 	else if (r < 0 && r != -EAGAIN && r != -ENOTCONN)
-		disconnect(d, r == -EBADMSG ? "sent what is not understood" : "the link broke");
+		disconnect(d, r == -EBADMSG ? "sent a malformed message" : "the link broke");
 }

@@ -9,11 +9,11 @@ struct syncd;
 /* dfwsyncd's end of the link to dfwd: <sync_link.h> has the protocol. dfwd may be away at any time;
  * requests under way then end with -ECONNRESET. */
 
-/* What became of a request: status is 0 or a negative errno; `packet` is dfwd's answer, NULL when
+/* The result of a request. `status` is 0 or a negative errno. `packet` is dfwd's answer, or NULL if
  * the link broke. */
 typedef void dfwd_answer(void *data, int status, const struct link_packet *packet);
 
-/* What dfwd tells unasked, and who hears it. */
+/* An unsolicited message from dfwd, and its handler. */
 struct dfwd_notice {
 	const char *name; /* NULL: the end of the list */
 	void (*run)(struct syncd *d, const struct link_packet *packet);
@@ -26,10 +26,10 @@ struct dfwd_link {
 	struct sync_link link;
 	bool watches_room;
 	uint64_t last_id;
-	struct dfwd_request *first, *last; /* without an answer, in their order */
+	struct dfwd_request *first, *last; /* unanswered, in order */
 };
 
-/* Before privileges are dropped. `lost` is called when dfwd has gone. */
+/* Call it before privileges are dropped. `lost` is called when dfwd has gone. */
 int dfwd_link_open(struct syncd *d, const struct dfwd_notice *notices,
 		   void (*lost)(struct syncd *d));
 void dfwd_link_close(struct syncd *d);
@@ -38,12 +38,12 @@ void dfwd_link_turn(struct syncd *d);
 
 bool dfwd_connected(const struct syncd *d);
 
-/* Takes the reference of `request`, {"request": NAME, ...}; descriptors stay the caller's. `answer`
- * is called later, and once: not when this returns an error. NULL: the answer does not matter.
- * -ENOTCONN: dfwd is not there. */
+/* Sends `request`, {"request": NAME, ...}, and takes its reference. The caller keeps the
+ * descriptors. Unless this returns an error, `answer` (may be NULL) is called once, later.
+ * -ENOTCONN: dfwd is not connected. */
 int dfwd_request(struct syncd *d, json_t *request, const int *fds, size_t nr_fds,
 		 dfwd_answer *answer, void *data);
-/* The same, with a text beside it. */
+/* Like dfwd_request, with `text` attached as a memfd. */
 int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd_answer *answer,
 		      void *data);
 

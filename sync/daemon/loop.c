@@ -96,7 +96,7 @@ int loop_run(struct loop *loop, void (*turn)(void *data), void *data)
 		loop->now_ms = (int64_t)(monotonic_ns() / MS_NS);
 		loop->next_ms = loop->now_ms + LONGEST_MS;
 		for (int i = 0; i < nr; i++) {
-			/* One that an earlier one has removed is skipped. */
+			/* Skip a source that an earlier callback has removed. */
 			const struct loop_source source = loop->sources[events[i].data.fd];
 
 			if (source.ready)

@@ -16,7 +16,7 @@ struct loop {
 	struct loop_source *sources; /* by descriptor */
 	int nr_sources;
 	int64_t now_ms;	 /* of this turn */
-	int64_t next_ms; /* the next turn comes at the latest then */
+	int64_t next_ms; /* deadline of the next turn */
 	bool stop;
 };
 
@@ -26,18 +26,17 @@ void loop_close(struct loop *loop);
 /* Calls `ready` when the descriptor has one of `events` (EPOLLIN, ...). 0 or a negative errno. */
 int loop_add(struct loop *loop, int fd, uint32_t events, loop_ready *ready, void *data);
 int loop_change(struct loop *loop, int fd, uint32_t events);
-/* Before the descriptor is closed. */
+/* Call it before closing the descriptor. */
 void loop_remove(struct loop *loop, int fd);
 
-/* There is something to be done at that time. */
+/* Requests a turn no later than `at_ms`. */
 static inline void loop_wake(struct loop *loop, int64_t at_ms)
 {
 	if (at_ms < loop->next_ms)
 		loop->next_ms = at_ms;
 }
 
-/* Serves; `turn` is called behind what came, and says by loop_wake when it wants to be called
- * again. */
+/* Runs the loop. `turn` is called after each batch of events, and schedules itself by loop_wake. */
 int loop_run(struct loop *loop, void (*turn)(void *data), void *data);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfwsyncd: makes the firewalls of many hosts one. */
+/* dfwsyncd: joins the firewalls of many hosts into one. */
 #include <errno.h>
 #include <getopt.h>
 #include <stdlib.h>
@@ -29,13 +29,13 @@ struct arguments {
 static const char usage_text[] =
 	"usage: dfwsyncd [-i INSTANCE] [--user USER] [-d]\n"
 	"\n"
-	"Makes the firewalls of many hosts one: members, vports, policy, flows that follow their\n"
+	"Joins many hosts into one firewall: members, vports, policy, flows that follow their\n"
 	"VM. Idle until `dfwctl cluster init` or `join` was run. Starts as root and drops all\n"
 	"privileges. Runs in the foreground.\n"
 	"\n"
 	"  -i, --instance NAME   which firewall, if there are several "
 	"(default: " DFW_DEFAULT_INSTANCE ")\n"
-	"      --user USER       whom to run as (default: " SYNCD_USER ", or " SYNCD_USER_ELSE
+	"      --user USER       the user to run as (default: " SYNCD_USER ", or " SYNCD_USER_ELSE
 	" without one)\n"
 	"  -d, --debug           log more\n"
 	"  -V, --version\n"
@@ -69,7 +69,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *arguments)
 			fputs(usage_text, stdout);
 			exit(EXIT_SUCCESS);
 		default:
-			fputs("dfwsyncd --help tells what there is\n", stderr);
+			fputs("dfwsyncd --help lists the options\n", stderr);
 			return -EINVAL;
 		}
 	}
@@ -96,15 +96,15 @@ static int serve(struct syncd *d)
 	return r;
 }
 
-/* While a move hands over, a VM stands still: its neighbours may wait for that. Not the foremost of
- * all, since this speaks with the network. */
+/* Raises the priority, since a paused VM waits for this daemon during a move. It stays below the
+ * highest, since the daemon faces the network. */
 static void come_early(void)
 {
 	setpriority(PRIO_PROCESS, 0, -10);
 }
 
-/* A connection or two to and from each host. Returns how many files may be open; 0: unknown, as
- * before. */
+/* Raises the limit of open files, since each host needs a connection or two each way. Returns the
+ * new limit, or 0 if it could not be set. */
 static unsigned int set_files(void)
 {
 	struct rlimit limit;

@@ -11,22 +11,22 @@
 #include "view_pins.h"
 
 #define WAIT_MS	     10000
-#define WAIT_MOST_MS 20000 /* who asks notices then that nobody answers */
+#define WAIT_MOST_MS 20000 /* so that the caller notices a daemon that does not answer */
 #define POLL_MS	     1
-#define LAG_ROOM     16	   /* peers of a port */
-#define SAFE_BEHIND  10000 /* flows that a final delta may have: they go in some 10 ms */
+#define LAG_ROOM     16	   /* peers of a vport */
+#define SAFE_BEHIND  10000 /* most flows in a final delta; sending them takes about 10 ms */
 
 static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_OK] = "done",
 	[MOVE_NOT_YET] = "not yet",
 	[MOVE_NO_ROOM] = "the destination has no room for its flows",
-	[MOVE_REFUSED] = "refused: the datapath could not, or the VM is still there",
+	[MOVE_REFUSED] = "refused: the datapath failed, or the VM is still there",
 	[MOVE_UNKNOWN] = "the destination knows of no such move any more",
-	[MOVE_FENCED] = "another host has taken the port over",
+	[MOVE_FENCED] = "another host has taken the vport over",
 	[MOVE_MISMATCH] = "the destination's flows are not those of the source",
-	[MOVE_CLAIMED] = "too late: the destination has the port",
+	[MOVE_CLAIMED] = "too late: the destination has the vport",
 	[MOVE_DISK] = "the ledger on disk could not be written",
-	[MOVE_TIMEOUT] = "nothing was heard of the other host in time",
+	[MOVE_TIMEOUT] = "the other host did not answer in time",
 	[MOVE_PEER_DEAD] = "the other host is not alive",
 	[MOVE_NO_STATE] = "nobody has the flows",
 	[MOVE_ABORTED] = "taken back",
@@ -44,7 +44,7 @@ static const char *const role_names[] = {
 	[PORT_STAGED] = "staged",     [PORT_PULLING] = "pulling", [PORT_OFFERING] = "offering",
 };
 
-/* ---- How replication is ---------------------------------------------------------------------- */
+/* ---- Status of replication ------------------------------------------------------------------- */
 
 static json_t *lag_json(const struct syncd *d, const struct datapath_port *port,
 			const struct sync_lag *lag)
@@ -184,7 +184,7 @@ void moves_on_event(struct syncd *d, struct uuid id, enum move_result result)
 			call->result = (int)result;
 }
 
-/* Is it so? 1: yes; 0: not yet; below 0: it will not be. */
+/* Has the awaited state been reached? 1: yes; 0: not yet; negative: it never will be. */
 static int arrived(struct syncd *d, const struct move_call *call)
 {
 	enum port_role role = sync_port_role(d->cluster.sync, call->id, NULL);
@@ -258,7 +258,7 @@ void moves_turn(struct syncd *d)
 			continue;
 		}
 		*at = call->next;
-		/* Whoever waits until it is safe looks at how far it is, and asks again. */
+		/* A wait for "safe" that times out reports the progress. The caller asks again. */
 		if (r > 0 || (r == 0 && call->wait == WAIT_SAFE))
 			complete(d, call);
 		else
@@ -280,7 +280,7 @@ void moves_stop(struct syncd *d)
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-/* Of this host: what is another one's went there. */
+/* Finds a local vport. Commands for other hosts' vports were forwarded before. */
 static int find_vport(struct syncd *d, const json_t *arguments, const struct local_vport **vport)
 {
 	const char *name = json_text(arguments, "vport");
@@ -423,9 +423,9 @@ int moves_status(struct syncd *d, struct control_call *call, const json_t *argum
 	return r;
 }
 
-/* Whose command is another host to carry out for this one? A host may have flows brought to itself,
- * and end a move to itself. Nothing else: `start` denies here, so a stolen host that is no
- * operator's would take what it likes. */
+/* Any host may read a move's status, prepare a move to itself, and roll back a move to itself. It
+ * may not run `start`, which holds the vport here. Otherwise any stolen host could take any
+ * vport. */
 bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 		   const json_t *arguments)
 {

@@ -7,8 +7,8 @@
 
 struct syncd;
 
-/* The commands of moves, for `dfwctl migrate` and for hooks; and what replication is like. A
- * command is answered when what it asks for is so, or has failed, or takes too long. */
+/* The commands of moves, for `dfwctl migrate` and for hooks, and the status of replication. A
+ * command is answered when it has succeeded, failed or timed out. */
 
 struct moves {
 	struct move_call *waiting;
@@ -22,16 +22,16 @@ int moves_rollback(struct syncd *d, struct control_call *call, const json_t *arg
 int moves_status(struct syncd *d, struct control_call *call, const json_t *arguments);
 int moves_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments);
 
-/* May that host have this one carry out the command, without being an operator's? */
+/* May `host` run the command here, even if it is not an operator's host? */
 bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 		   const json_t *arguments);
 
 /* Once in each turn of the loop. */
 void moves_turn(struct syncd *d);
-/* The core ends: so does whatever waits. */
+/* Fails all waiting calls, since the core stops. */
 void moves_stop(struct syncd *d);
 
-/* The core tells of a move's end, or of its stand. */
+/* The core reports that a move has ended or stalled. */
 void moves_on_event(struct syncd *d, struct uuid port, enum move_result result);
 
 #endif

@@ -8,7 +8,7 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 
-#define WRITE_MS    10000 /* members come and go together */
+#define WRITE_MS    10000 /* batches changes of the membership */
 #define PEERS_BYTES 65536
 
 static const char *peers_path(const struct syncd *d, char path[PATH_MAX])

@@ -12,19 +12,19 @@ struct syncd;
 #define PEERS_KEPT 16
 
 /*
- * Where other hosts were last: kept in STATE_DIR/sync/peers, an array of addresses, and seeds of
- * the next start. Without it the first host of a cluster, which was given no seeds, would wait
- * until it is found.
+ * The last known addresses of other hosts, an array in STATE_DIR/sync/peers. They are seeds at the
+ * next start. Otherwise the first host of a cluster, which has no seeds, would have to wait until
+ * it is found.
  */
 struct peers {
-	json_t *list; /* what was known at this start; its texts are seeds */
-	json_t *kept; /* what was written since */
+	json_t *list; /* read at this start; owns the seeds' strings */
+	json_t *kept; /* the list that was written last */
 	bool changed;
-	int64_t write_ms; /* not before that */
+	int64_t write_ms; /* earliest next write */
 };
 
-/* Adds what was kept before this start to `seeds`, which has *nr of `room`; the texts live until
- * the next read. */
+/* Appends the saved addresses to `seeds`, which has *nr of `room` elements in use. The strings are
+ * valid until the next read. */
 void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t room);
 void peers_changed(struct syncd *d);
 /* Once in each turn of the loop. */

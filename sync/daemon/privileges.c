@@ -45,7 +45,7 @@ static int drop_capabilities(void)
 	return 0;
 }
 
-/* Both are a matter of each thread, and inherited. */
+/* Both settings are per thread, and new threads inherit them. */
 int privileges_bound(void)
 {
 	int r = drop_bounding_set();
@@ -55,8 +55,7 @@ int privileges_bound(void)
 	return r < 0 ? fail_errno(r, "cannot bound privileges") : 0;
 }
 
-/* The C library changes the user of all threads; the kernel takes the capabilities of each with
- * it. */
+/* The C library changes the user of all threads. The kernel then clears their capabilities. */
 int privileges_drop(const struct syncd *d)
 {
 	int r = 0;

@@ -7,15 +7,13 @@ struct syncd;
 #define SYNCD_USER	"dfwsync"
 #define SYNCD_USER_ELSE "nobody"
 
-/* Finds who we shall be; NULL: SYNCD_USER if there is such a user, else SYNCD_USER_ELSE. Errors are
+/* Looks up the user to run as. NULL means SYNCD_USER if it exists, else SYNCD_USER_ELSE. Errors are
  * logged. */
 int privileges_find_user(struct syncd *d, const char *user);
 
-/* First of all, before there are threads: no capability can be had again that is given up, by
- * nobody of us. */
+/* Makes sure that no dropped capability can be regained. Call it before there are threads. */
 int privileges_bound(void);
-/* From here on: another user, no groups, no capability, none to be had again, and only the system
- * calls of a list. */
+/* Changes the user, drops all groups and capabilities, and installs the seccomp filter. */
 int privileges_drop(const struct syncd *d);
 
 #endif

@@ -10,16 +10,16 @@
 #include "sync/daemon/daemon.h"
 #include "view_pins.h"
 
-#define AGAIN_MS    1000  /* a question without news is asked again */
-#define REMEMBER_MS 15000 /* answers, for those who ask again */
+#define AGAIN_MS    1000  /* a question is repeated after this long without progress */
+#define REMEMBER_MS 15000 /* answers are kept this long for repeated questions */
 #define ASKED_MOST  4096
 #define SERVED_MOST 256
-#define SERVED_EACH 128 /* of one host: none keeps the others from asking */
-/* answers that are remembered: who asks may have stopped to listen */
+#define SERVED_EACH 128 /* per host, so that no host locks out the others */
+/* bounds the kept answers, since an asker may stop reading */
 #define KEPT_BYTES  (64U << 20)
 #define CHUNK_BYTES 32768
 
-/* ---- What was asked -------------------------------------------------------------------------- */
+/* ---- Asking ---------------------------------------------------------------------------------- */
 
 struct query {
 	uint64_t id;
@@ -201,7 +201,7 @@ static void turn_asked(struct syncd *d)
 			at = &query->next;
 			continue;
 		}
-		/* What is called may ask more: the list is whole by then. */
+		/* Unlink the query first, since its callback may ask new questions. */
 		*at = query->next;
 		d->queries.nr_asked--;
 		deliver(query);
@@ -210,7 +210,7 @@ static void turn_asked(struct syncd *d)
 	}
 }
 
-/* ---- What is answered ------------------------------------------------------------------------ */
+/* ---- Answering ------------------------------------------------------------------------------- */
 
 struct question {
 	struct syncd *d;
@@ -222,7 +222,7 @@ struct question {
 	char *answer;
 	uint32_t nr;
 	uint32_t sent;
-	uint32_t kept; /* of kept_bytes */
+	uint32_t kept; /* its share of kept_bytes */
 	int64_t forget_ms;
 	struct question *next;
 };
@@ -284,7 +284,7 @@ static void forget_answer(struct syncd *d, struct question *question)
 	question->nr = 0;
 }
 
-/* It is remembered until the asker has had the time to ask for all of it again. */
+/* Keeps the answer until the asker has had time to ask for all of it again. */
 static void keep(struct syncd *d, struct question *question)
 {
 	if (question->nr > KEPT_BYTES - d->queries.kept_bytes) {
@@ -407,7 +407,7 @@ static void question_free(struct question *question)
 	free(question);
 }
 
-/* One that is not answered yet stays: somebody holds it. */
+/* An unanswered question stays, since its handler still points to it. */
 static void turn_served(struct syncd *d)
 {
 	struct question **at = &d->queries.served;

@@ -10,10 +10,10 @@
 struct syncd;
 
 /*
- * Questions between hosts: JSON in, JSON out. A question is {"what": NAME, ...}, a few kilobytes;
- * an answer comes in chunks over bulk. Both carry an id that the asker draws; a question without an
- * answer is asked again until its time is over, and answered from memory when it was answered
- * before, so that nothing is done twice. What may be asked is a table in query_answers.c.
+ * Questions between hosts: JSON in, JSON out. A question is an object of a few kilobytes that names
+ * a row of the table in query_answers.c. The answer comes in chunks over the bulk plane. Both carry
+ * a random id from the asker. The asker repeats a question until it times out. A repeated question
+ * is answered from memory, so nothing is done twice.
  */
 
 #define QUERY_BYTES   32768	 /* of a question */
@@ -24,7 +24,7 @@ struct question;
 struct queries {
 	void (*answer)(struct syncd *d, struct question *question); /* now or later */
 	struct query *asked;					    /* by this host */
-	struct question *served; /* of other hosts, those under way and those answered lately */
+	struct question *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
 	size_t kept_bytes; /* of answers that are remembered */
 	/* questions that were too many, or that the asker's certificate does not allow */
@@ -32,37 +32,37 @@ struct queries {
 	uint64_t timeouts; /* questions that nobody answered */
 };
 
-/* What became of a question. Its status is 0, and the answer stays the caller's; or a negative
- * errno, and the answer is what the host says (NULL: nothing). -ETIMEDOUT, -EHOSTUNREACH. */
+/* The result of a question. The callback only borrows `answer`. If the status is a negative errno,
+ * such as -ETIMEDOUT or -EHOSTUNREACH, `answer` is the host's error text or NULL. */
 struct query;
 typedef void query_done(void *data, const struct query *query, json_t *answer);
 uint32_t query_host(const struct query *query);
 int query_status(const struct query *query);
 
-/* Takes the reference of `question`. `done` is called later, once; not when this returns an error.
- * This host may be asked too. */
+/* Asks a host, which may be this one. Takes the reference of `question`. Unless this returns an
+ * error, `done` is called once, later. */
 int query_ask(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_ms,
 	      query_done *done, void *data);
 
-/* Asks every living host, or `host` if it is not 0, and gathers: an array of {"host": name, "id",
- * "answer": ..} or {"host", "id", "error": text}, sorted by id, whose reference is the callee's.
- * "took_us": how long it took, and "at_us": when it was there (CLOCK_MONOTONIC). */
+/* Asks `host`, or every living host if it is 0. The callback owns the result: an array of {"host":
+ * name, "id", "answer": ..} or {"host", "id", "error": text}, sorted by id. "took_us" is an
+ * answer's round-trip time, and "at_us" its arrival (CLOCK_MONOTONIC). */
 typedef void query_gathered(void *data, json_t *answers);
 int query_gather(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_ms,
 		 query_gathered *gathered, void *data);
 
-/* A question that this host is to answer, at any time later. */
+/* This host may answer or refuse a question at any later time. */
 void question_answer(struct question *question, json_t *answer); /* takes the reference */
 void question_refuse(struct question *question, int status, const char *text);
 uint32_t question_asker(const struct question *question); /* proven by its certificate */
 const json_t *question_text(const struct question *question);
 
-/* True when the message was one of ours. */
+/* Handles a question or an answer. Returns false for any other message. */
 bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr);
 void queries_bulk_ready(struct syncd *d, uint32_t to);
 /* Once in each turn of the loop. */
 void queries_turn(struct syncd *d);
-/* The network goes: everything asked ends. */
+/* Cancels all of this host's questions, since the network stops. */
 void queries_stop(struct syncd *d);
 
 #endif

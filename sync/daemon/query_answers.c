@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What hosts may ask each other. */
+/* The questions that hosts may ask each other. */
 #include <errno.h>
 #include <string.h>
 
@@ -9,7 +9,7 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/query_answers.h"
 
-/* ---- host: how it is ------------------------------------------------------------------------- */
+/* ---- host: its status ------------------------------------------------------------------------ */
 
 static void answer_host(struct syncd *d, struct question *question)
 {
@@ -22,7 +22,7 @@ static void answer_host(struct syncd *d, struct question *question)
 			  generations_error(d), "flipped", (json_int_t)d->generations.flipped));
 }
 
-/* ---- What dfwd answers ----------------------------------------------------------------------- */
+/* ---- Questions for dfwd ---------------------------------------------------------------------- */
 
 static void on_dfwd(void *data, int status, const struct link_packet *packet)
 {
@@ -38,7 +38,7 @@ static void on_dfwd(void *data, int status, const struct link_packet *packet)
 		question_refuse(question, status, error ? error : "its dfwd has gone");
 }
 
-/* What a host asks goes to dfwd member by member: nothing else of its text does. */
+/* Only the listed JSON members of another host's question reach dfwd. */
 static void answer_by_dfwd(struct syncd *d, struct question *question)
 {
 	static const char *const members[] = {"vport",	 "proto",   "addr", "port",	 "rule",
@@ -92,7 +92,7 @@ static void answer_command(struct syncd *d, struct question *question)
 		control_failed_errno(call, r);
 }
 
-/* ---- All of them ----------------------------------------------------------------------------- */
+/* ---- The table ------------------------------------------------------------------------------- */
 
 static const struct answer {
 	const char *what;
@@ -102,7 +102,7 @@ static const struct answer {
 	{.what = "host", .run = answer_host},
 	{.what = "flow-find", .run = answer_by_dfwd},
 	{.what = "flow-kill", .run = answer_by_dfwd, .operators_only = true},
-	{.what = "command", .run = answer_command}, /* which looks who asks */
+	{.what = "command", .run = answer_command}, /* checks the asker itself */
 	{.what = "rules", .run = answer_by_dfwd},
 	{.what = "drops", .run = answer_by_dfwd},
 	{.what = "counters", .run = answer_by_dfwd},

@@ -8,13 +8,13 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
 
-#define QUIET_MS   20	/* news seldom come alone */
-#define SHARE	   10	/* of our time and dfwd's, the part that news may take: one in so many */
-#define LONGEST_MS 5000 /* between two of them, whatever they cost */
+#define QUIET_MS   20	/* changes wait this long to be batched */
+#define SHARE	   10	/* updates take at most 1/SHARE of our time and dfwd's */
+#define LONGEST_MS 5000 /* longest pause between two updates */
 #define RETRY_MS   1000
-#define SETTLED_MS 3000 /* from a host's first complete list until what is missing there is gone */
+#define SETTLED_MS 3000 /* from a host's first complete list until it counts as whole */
 
-/* ---- All ports of the cluster ---------------------------------------------------------------- */
+/* ---- All vports of the cluster --------------------------------------------------------------- */
 
 struct found {
 	uint32_t host;
@@ -66,7 +66,8 @@ static const char *name_of(const struct found *found)
 	return json_text(found->json, "name");
 }
 
-/* Who was certified first has the better right; a port that its last owner has removed has none. */
+/* The host that was certified first has the better right. A vport that its last owner has removed
+ * comes last. */
 static int by_right(const void *a, const void *b)
 {
 	const struct found *left = a, *right = b;
@@ -85,8 +86,8 @@ static int by_name(const void *a, const void *b)
 	return order ? order : by_right(a, b);
 }
 
-/* The host that holds `what` already, or NULL: then it is ours from here on. Members of a share
- * group may have the same addresses. */
+/* Claims a name or an address for the vport. Returns NULL, or the host that already holds it.
+ * Members of a share group may have the same addresses. */
 static const char *claim(json_t *claims, const char *what, json_t *port, bool may_share)
 {
 	const json_t *holder = json_object_get(claims, what);
@@ -108,7 +109,7 @@ static const char *claim_all(json_t *claims, json_t *port)
 	json_array_foreach (json_object_get(port, "ips"), i, address) {
 		const char *text = json_string_value(address), *other;
 
-		/* Several may be given the same prefix. */
+		/* Several vports may be given the same prefix. */
 		other = holder || strchr(text, '/') ? NULL : claim(claims, text, port, true);
 
 		holder = other ? other : holder;
@@ -158,10 +159,10 @@ struct settling {
 struct settled {
 	struct syncd *d;
 	json_t *hosts;
-	int64_t next_ms; /* when another one will be */
+	int64_t next_ms; /* when the next host settles */
 };
 
-/* When its list was complete for the first time; -ENOENT: not yet. */
+/* Returns when the host's list was first complete, or -ENOENT. */
 static int64_t complete_since(struct syncd *d, uint32_t host)
 {
 	struct remote *remote = &d->remote;
@@ -226,7 +227,7 @@ static void tell_conflicts(struct syncd *d, uint64_t conflicts)
 	d->remote.conflicts = conflicts;
 }
 
-/* The more it costs the less often it is told. */
+/* The longer an update takes, the longer the pause before the next. */
 static void on_answer(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d = data;
@@ -255,8 +256,7 @@ static json_t *message(struct syncd *d, struct settled *settled)
 	list = others(d, &conflicts);
 	tell_conflicts(d, conflicts);
 	sync_each_member(d->cluster.sync, add_settled, settled);
-	/* Never all: of a host that nobody has heard of since we started nobody knows that it is
-	 * gone. */
+	/* The list is never "whole": a host that we have not heard of since our start may exist. */
 	return json_pack("{s:o, s:O, s:b}", "vports", list, "hosts", settled->hosts, "whole",
 			 false);
 }
@@ -296,7 +296,7 @@ void remote_left(struct syncd *d)
 	remote_changed(d);
 }
 
-/* Time alone makes a difference: what was not heard of yet is not there at all. */
+/* Has a host's list become whole? Then dfwd must drop the vports that are not in it. */
 static bool has_settled(const struct syncd *d)
 {
 	return d->cluster.sync && d->loop.now_ms >= d->remote.settle_ms;

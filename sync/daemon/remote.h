@@ -8,29 +8,30 @@
 
 struct syncd;
 
-/* The ports of other hosts, for dfwd: groups of its policy resolve over them. */
+/* Sends the vports of other hosts to dfwd, which needs them for the policy's groups. */
 struct remote {
 	bool changed;	   /* since dfwd was told */
 	bool under_way;	   /* dfwd has not answered yet */
-	bool left;	   /* the cluster was left: nobody else has ports */
-	int64_t due_ms;	   /* when to tell what has changed */
-	int64_t pause_ms;  /* not before that */
-	int64_t settle_ms; /* when the list of another host counts as whole; INT64_MAX */
+	bool left;	   /* the cluster was left: there are no remote vports */
+	int64_t due_ms;	   /* when to send the changes */
+	int64_t pause_ms;  /* earliest next send */
+	int64_t settle_ms; /* when the next host's list counts as whole, or INT64_MAX */
 	int64_t sent_ms;
-	uint64_t conflicts; /* names and addresses that two ports of the cluster claim, now */
+	uint64_t conflicts; /* vports that claim another vport's name or address */
 	struct settling *settling;
 	size_t nr_settling;
 };
 
-/* The registry or the membership is not what it was. */
+/* The registry or the membership has changed. */
 void remote_changed(struct syncd *d);
 void remote_left(struct syncd *d);
 /* Once in each turn of the loop. */
 void remote_turn(struct syncd *d);
 void remote_free(struct remote *remote);
 
-/* All ports of the cluster, this host's too: as vport_to_json, with "host" and "conflict" (null, or
- * the host that has the name or an address by the better right). Sorted by name. */
+/* Returns all vports of the cluster, local ones too, sorted by name. Each is as from vport_to_json,
+ * plus "host" and "conflict". "conflict" is null, or the host with the better right to the name or
+ * an address. */
 json_t *remote_all(const struct syncd *d);
 
 #endif

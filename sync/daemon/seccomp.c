@@ -34,8 +34,8 @@
 #define ALLOW_VALUE(value)  UNLESS((value), 1), ANSWER(SECCOMP_RET_ALLOW)
 #define FAIL(call, with)    UNLESS(__NR_##call, 1), ANSWER(SECCOMP_RET_ERRNO | (with))
 
-/* The low half of an argument decides: the high one is 0 in all that is asked for here. How long
- * such a check is: the load, two instructions for each value, the refusal. */
+/* The length of an argument check: the load, two instructions for each value, the refusal. It tests
+ * only the argument's low half, since the high half of all allowed values is 0. */
 #define CHECK_OF(values) (1 + 2 * (values) + 1)
 
 static const struct sock_filter filter[] = {
@@ -45,7 +45,7 @@ static const struct sock_filter filter[] = {
 	ANSWER(SECCOMP_RET_KILL_PROCESS),
 	LOAD(nr),
 
-	/* Talking. */
+	/* Sockets and events. */
 	ALLOW(read),
 	ALLOW(write),
 	ALLOW(readv),
@@ -81,7 +81,7 @@ static const struct sock_filter filter[] = {
 	ALLOW(dup3),
 	ALLOW(memfd_create),
 
-	/* Files of our own: what we may open is what the user may. */
+	/* Files. The user's permissions limit which ones. */
 	ALLOW(openat),
 	ALLOW(newfstatat),
 	ALLOW(fstat),
@@ -145,8 +145,8 @@ static const struct sock_filter filter[] = {
 	ALLOW(time),
 #endif
 
-	/* Its flags lie in memory, where a filter does not look: the C library takes clone instead,
-	 * for threads. */
+	/* A filter cannot read clone3's flags, which are in memory. ENOSYS makes the C library fall
+	 * back to clone, which is allowed for threads. */
 	FAIL(clone3, ENOSYS),
 	UNLESS(__NR_clone, CHECK_OF(1) + 1),
 	LOAD_LOW(0),
@@ -154,7 +154,7 @@ static const struct sock_filter filter[] = {
 	ALLOW_VALUE(CLONE_THREAD | CLONE_VM),
 	REFUSE,
 
-	/* Between our own threads, and how much has come. */
+	/* Socket pairs between our threads, and the number of readable bytes. */
 	UNLESS(__NR_socketpair, CHECK_OF(1)),
 	LOAD_LOW(0),
 	ALLOW_VALUE(AF_UNIX),
@@ -171,8 +171,7 @@ static const struct sock_filter filter[] = {
 	ALLOW_VALUE(AF_INET6),
 	REFUSE,
 
-	/* Elements of maps that were handed to us, and the programs beside them; nothing is
-	 * made. */
+	/* Use of the maps and programs that dfwd has handed over. Nothing can be created. */
 	UNLESS(__NR_bpf, CHECK_OF(11)),
 	LOAD_LOW(0),
 	ALLOW_VALUE(BPF_MAP_LOOKUP_ELEM),

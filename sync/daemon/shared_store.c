@@ -13,9 +13,8 @@
 
 /* ---- Signatures ------------------------------------------------------------------------------ */
 
-/* The writer's certificate comes with its signature: whoever reads the manifest may never have
- * spoken to the writer. It is an operator's: a stolen host that is none must not give others a
- * policy. */
+/* The signature includes the writer's certificate, since a reader may never have met the writer. It
+ * must be an operator's, so that no other stolen host can set the policy. */
 static int sign(void *data, const void *bytes, size_t nr, uint8_t *signature,
 		uint16_t *signature_nr)
 {
@@ -57,7 +56,7 @@ static int verify(void *data, uint32_t author, const void *bytes, size_t nr, str
 										   : -EKEYREJECTED;
 }
 
-/* ---- What etcd says -------------------------------------------------------------------------- */
+/* ---- Callbacks of the etcd client ------------------------------------------------------------ */
 
 static void learned(void *data, uint64_t revision, const struct manifest *manifest, uint32_t writer)
 {
@@ -119,7 +118,7 @@ static void on_ready(void *data, uint32_t events)
 	etcd_serve(d->cluster.etcd, d->loop.now_ms);
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 /* The file of the cluster folder, if it is there. */
 static const char *file_of(const struct syncd *d, const char *name, char path[PATH_MAX])
@@ -225,7 +224,7 @@ void shared_store_want(void *data, const struct digest *name)
 		etcd_want(d->cluster.etcd, name);
 }
 
-/* ---- Telling --------------------------------------------------------------------------------- */
+/* ---- Reporting ------------------------------------------------------------------------------- */
 
 void shared_store_explain(const struct syncd *d, int result)
 {

@@ -78,8 +78,8 @@ static int open_certificate(const struct syncd *d, uint32_t origin, struct slice
 		r = -EKEYREJECTED;
 	if (r == 0)
 		r = charter_admits(&identity_of(d)->charter, certificate);
-	/* It is kept: what some have and others refuse would be told for ever. Nothing that it says
-	 * is used. */
+	/* Keep a revoked host's entries, but never use them. If only some hosts refused them,
+	 * anti-entropy would resend them for ever. */
 	return r == -EKEYREVOKED ? 0 : r;
 }
 
@@ -101,8 +101,8 @@ static int verify_certificate(struct syncd *d, uint32_t origin, const struct ent
 	return remember(d, &certificate);
 }
 
-/* By the certificate of its entry first: what lies in the registry was signed with that key,
- * whatever the session's is by now. */
+/* Uses the certificate from the registry, whose key signed the entries. The session may have a
+ * newer key by now. */
 static int verify_entry(const struct syncd *d, uint32_t origin, const struct entry_record *record,
 			const void *bytes, size_t nr)
 {

@@ -9,7 +9,7 @@
 #include "sync/daemon/shared_store.h"
 #include "sync/daemon/status.h"
 
-#define ASK_MS 1500 /* what a living host has to answer; the status does not wait for longer */
+#define ASK_MS 1500 /* how long the status waits for a living host's answer */
 
 /* ---- A host ---------------------------------------------------------------------------------- */
 
@@ -97,7 +97,7 @@ static void add_self(struct status *status)
 	json_object_set_new(json_array_get(status->hosts, 0), "heard_ms", json_integer(0));
 }
 
-/* ---- What they say --------------------------------------------------------------------------- */
+/* ---- The hosts' answers ---------------------------------------------------------------------- */
 
 static json_t *find_host(const json_t *hosts, json_int_t id)
 {
@@ -110,8 +110,8 @@ static json_t *find_host(const json_t *hosts, json_int_t id)
 	return NULL;
 }
 
-/* When each host flipped, on our clock: its "so long ago" counts from the middle of question and
- * answer. */
+/* When the hosts flipped, on our clock. A host's "flipped_ago_us" counts back from the middle of
+ * the round trip. */
 struct flips {
 	json_int_t first, last, error;
 	size_t nr;

@@ -7,8 +7,8 @@
 struct control_call;
 struct syncd;
 
-/* The command cluster-status: all hosts as this one sees them, and what those that live say of
- * themselves. */
+/* The command cluster-status: all hosts as this one sees them, plus each living host's own
+ * report. */
 int status_cluster(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 #endif

@@ -61,8 +61,8 @@ static int read_vport(json_t *json, struct local_vport *vport)
 	vport->seen = json_is_true(json_object_get(json, "seen"));
 	r = vport_from_json(json, vport->value, &vport->nr);
 	if (r == -EMSGSIZE) {
-		log_error("vport %s: addresses and tags are more than other hosts can be told "
-			  "of: its name, tags and addresses are known on this host only",
+		log_error("vport %s: addresses and tags are too large to send to other "
+			  "hosts: its name, tags and addresses are known on this host only",
 			  name);
 		vport->nr = 0;
 		r = 0;

@@ -26,7 +26,7 @@ static int put_text_field(struct writer *writer, uint8_t number, const char *tex
 	return 0;
 }
 
-/* Of an element that has more than former hosts know of: they leave it out. */
+/* Marks an element that is longer than older hosts know, so that they skip it. */
 #define NUMBER_WHOLE 0x80
 
 static void put_element(struct writer *writer, const struct vport_field *field,
@@ -175,7 +175,7 @@ static void get_state(struct reader *value, json_t *json)
 		json_object_set_new(json, states[i].key, json_boolean(state & states[i].bit));
 }
 
-/* What the value does not have. */
+/* Returns the defaults for the fields that a value leaves out. */
 static json_t *empty_json(struct uuid port, uint64_t epoch)
 {
 	char uuid[UUID_TEXT_LEN];

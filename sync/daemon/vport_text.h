@@ -6,12 +6,12 @@
 
 #include "sync/messages.h"
 
-/* A vport as the registry has it, and as dfwd speaks of it: "name", the fields of <vport.h>,
+/* Converts a vport between the registry's form and dfwd's JSON: "name", the fields of <vport.h>,
  * "attached", "ready", "held". */
 
-/* -EINVAL: not what dfwd would say; -EMSGSIZE: more than the registry takes. */
+/* -EINVAL: malformed. -EMSGSIZE: too large for the registry. */
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);
-/* With "uuid" and "epoch", so that dfwd can make the port. -EBADMSG; -ENOMEM. */
+/* Adds "uuid" and "epoch", so that dfwd can create the vport. Errors: -EBADMSG, -ENOMEM. */
 int vport_to_json(struct uuid port, uint64_t epoch, struct slice value, json_t **json);
 
 #endif

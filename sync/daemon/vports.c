@@ -8,7 +8,7 @@
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
 
-/* What was released to another host is not removed: its fence and its flows have their time. */
+/* A vport that was released to another host stays until its fence and flows expire. */
 static void drop(struct syncd *d, struct uuid id)
 {
 	enum port_role role = sync_port_role(d->cluster.sync, id, NULL);
@@ -35,7 +35,7 @@ static void tell_differences(struct syncd *d, const struct vports *former)
 	}
 }
 
-/* A port that went while we were away has a record, but nothing else. */
+/* Removes the ledger record of a vport that was deleted while dfwsyncd was down. */
 static void drop_missing(void *data, const struct ledger *record)
 {
 	struct syncd *d = data;

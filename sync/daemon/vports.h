@@ -9,12 +9,12 @@
 struct link_packet;
 struct syncd;
 
-/* The vports of this host, as dfwd tells of them, and what the core hears of them. */
+/* The vports of this host. dfwd reports them, and the changes are passed on to the core. */
 
 struct local_vport {
 	struct uuid id;
 	char name[DFW_PORT_NAME_LEN];
-	json_t *json; /* as dfwd told */
+	json_t *json; /* as dfwd reported it */
 	bool seen;    /* held, and its VM sends */
 	uint8_t value[ENTRY_VALUE_MAX];
 	uint16_t nr; /* 0: it does not fit into the registry */
@@ -23,25 +23,25 @@ struct local_vport {
 struct vports {
 	struct local_vport *list; /* sorted by id */
 	size_t nr;
-	bool known; /* dfwd has told, since this start */
+	bool known; /* dfwd has sent the list since this start */
 };
 
-/* The notice of dfwd. */
+/* Handles dfwd's notice "vports". */
 void vports_on_notice(struct syncd *d, const struct link_packet *packet);
-/* The core is new, and its ledger restored: it hears of all. */
+/* Adds all vports to a new core, after its ledger is restored. */
 void vports_start(struct syncd *d);
 
 /* ---- vport_list.c ---- */
 
-/* dfwd has told. */
+/* Has dfwd sent the list? */
 bool vports_known(const struct syncd *d);
-/* What dfwd tells, an array. *vports is overwritten. -EBADMSG, -ENOMEM. */
+/* Parses dfwd's array and overwrites *vports. Errors: -EBADMSG, -ENOMEM. */
 int vports_read(json_t *json, struct vports *vports);
 void vports_free(struct vports *vports);
 
 /* NULL: there is none. */
 const struct local_vport *vports_find_in(const struct vports *vports, struct uuid id);
-/* The same, on this host. */
+/* Like vports_find_in, in this host's current list. */
 const struct local_vport *vports_find(const struct syncd *d, struct uuid id);
 const struct local_vport *vports_find_name(const struct syncd *d, const char *name);
 

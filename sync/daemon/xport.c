@@ -2,13 +2,13 @@
 /*
  * The network under the channels, by nanomsg 1.1.5.
  *
- * Datagram plane: each host binds a raw SURVEYOR and has one raw RESPONDENT that dials the SURVEYOR
- * of every other. A RESPONDENT can address one of its connections: by a key that stands before what
- * came from there. So the SURVEYOR's only message is a hello, to all that are connected, and
- * everything else goes from RESPONDENT to SURVEYOR. A connection that is full drops.
+ * Datagram plane: each host binds a raw SURVEYOR, and has one raw RESPONDENT that dials the
+ * SURVEYOR of every other host. A RESPONDENT can address a single connection, by the key in the
+ * header of a message from there. So the SURVEYOR only broadcasts hellos, and all other messages go
+ * from RESPONDENT to SURVEYOR. A full connection drops messages.
  *
- * Bulk plane: each host binds a PULL and has a PUSH for each of those it sends to, 128 at most
- * since a process has 512 nanomsg sockets at most.
+ * Bulk plane: each host binds a PULL and has a PUSH for each host that it sends to. There are at
+ * most 128, since a process can have only 512 nanomsg sockets.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -29,14 +29,14 @@
 
 #define WAYS_MAX      (CHANNELS_MAX + 64)
 #define PUSHERS_MAX   128
-#define SOCKET_BYTES  (1 << 20)	 /* at most, of what is under way: the kernel may allow less */
-#define PUSHER_BYTES  (64 << 20) /* that wait for all pushers together */
+#define SOCKET_BYTES  (1 << 20)	 /* socket buffers; the kernel may allow less */
+#define PUSHER_BYTES  (64 << 20) /* queued for all pushers together */
 #define RECONNECT_MS  1000
 #define RECONNECT_MAX 2000 /* nanomsg doubles its pause at each loss, and no success shortens it */
 #define DATAGRAM_SIZE 8192 /* longer ones are not even read: the connection is closed */
 #define FRAME_SIZE    (128 << 10)
-#define LOOK_MS	      50     /* how often we look whether somebody has connected */
-#define CROWDED_MS    10     /* and if many have */
+#define LOOK_MS	      50     /* interval of checks for new connections */
+#define CROWDED_MS    10     /* the interval while the door is crowded */
 #define HELLO_MS      10000  /* hello to all, if nothing happens */
 #define IDLE_MS	      600000 /* a way that nobody uses is given up */
 #define STUCK_MS      10000
@@ -48,22 +48,21 @@
 #define ADDRESS_LEN WIRE_TEXT_LEN
 #define URL_LEN	    (2 * ADDRESS_LEN + 8)
 
-/* What nanomsg puts before a message that came to a raw RESPONDENT, and wants before one that goes
- * back. */
+/* The header by which a raw RESPONDENT identifies a connection, when it receives and sends. */
 struct pipe_key {
 	uint8_t bytes[8];
 };
 
-/* A connection that we dial: how messages get to who listens at an address. */
+/* A connection that we dial, to send to the host at an address. */
 struct way {
 	char address[ADDRESS_LEN];
 	int endpoint;
 	bool open;    /* key is known */
-	bool doubted; /* nothing that went there was answered: another connection is welcome */
+	bool doubted; /* it brings no answers: another connection may replace it */
 	bool has_spare;
 	struct pipe_key key;
 	struct pipe_key spare;	/* of another connection whose hello names the same address */
-	struct pipe_key banned; /* of one that led nowhere */
+	struct pipe_key banned; /* of a connection that brought no answers */
 	uint32_t host;
 	uint32_t starts;
 	int64_t used_ms;
@@ -75,7 +74,7 @@ struct frame {
 	size_t nr;
 };
 
-/* A PUSH socket and what it has not taken yet. */
+/* A PUSH socket and its queue of frames. */
 struct pusher {
 	char address[ADDRESS_LEN];
 	int nn;
@@ -83,7 +82,7 @@ struct pusher {
 	struct frame *first, *last;
 	size_t nr;
 	int64_t used_ms;
-	int64_t moved_ms; /* the socket took something last, or the queue was empty */
+	int64_t moved_ms; /* when the socket last took a frame, or the queue was empty */
 };
 
 struct xport {
@@ -101,7 +100,7 @@ struct xport {
 	struct door *door;
 	int64_t door_ms;
 	uint64_t accepted[DOOR_PLANES];
-	unsigned int hellos; /* of the burst, done */
+	unsigned int hellos; /* sent in this burst */
 	int64_t hello_ms;
 	int64_t look_ms;
 	int64_t sweep_ms;
@@ -122,8 +121,7 @@ static int own_url(const struct xport *xport, unsigned int plane, char url[URL_L
 	return snprintf(url, URL_LEN, "tcp://%s:%u", host, port + plane) < URL_LEN ? 0 : -EINVAL;
 }
 
-/* Where to dial, and from where: the address that this host listens at, by which others know it at
- * their door. */
+/* Builds the URL to dial. Its source is our listening address, which the peer's door knows. */
 static int make_url(const struct xport *xport, const char *address, unsigned int plane,
 		    char url[URL_LEN])
 {
@@ -181,8 +179,7 @@ static int open_socket(const struct xport *xport, int domain, int protocol, int 
 		r = set_option(nn, NN_RCVBUF, SOCKET_BYTES);
 	if (r == 0)
 		r = set_option(nn, NN_SNDBUF, SOCKET_BYTES);
-	/* Else a small message waits until the peer acknowledges the one before, for which that
-	 * takes up to 40 ms. */
+	/* Otherwise a small message waits up to 40 ms for the ACK of the previous one. */
 	if (r == 0 && nn_setsockopt(nn, NN_TCP, NN_TCP_NODELAY, &(int){1}, sizeof(int)) < 0)
 		r = -nn_errno();
 	if (r < 0) {
@@ -241,8 +238,8 @@ static int send_raw(int nn, const void *header_bytes, size_t nr_header, const vo
 	return nn_sendmsg(nn, &message, NN_DONTWAIT) < 0 ? -nn_errno() : 0;
 }
 
-/* *message is to be freed. Returns its length, or a negative errno; -EAGAIN: nothing there, or
- * something that even nanomsg does not understand. */
+/* Returns the length of *message, which the caller frees, or a negative errno. -EAGAIN: there is no
+ * message, or nanomsg dropped a malformed one. */
 static int receive_raw(int nn, void **message, struct pipe_key *key)
 {
 	struct nn_iovec vector = {.iov_base = message, .iov_len = NN_MSG};
@@ -257,7 +254,7 @@ static int receive_raw(int nn, void **message, struct pipe_key *key)
 
 	if (nr < 0)
 		return -nn_errno();
-	/* A longer header has gone through devices, which we have none of. */
+	/* A longer header has passed nanomsg devices, and we use none. */
 	if (header.head.cmsg_level != PROTO_SP || header.nr != sizeof(key->bytes)) {
 		nn_freemsg(*message);
 		return -EBADMSG;
@@ -350,9 +347,8 @@ static void way_use(struct xport *xport, struct way *way, const struct pipe_key 
 }
 
 /*
- * Anybody who is connected can say that he is at this address, and by repeating what he heard even
- * convincingly. So a connection that works is not given up for another one, and one where nothing
- * is answered is.
+ * Any connected peer can claim this address by replaying a hello. So a new connection replaces only
+ * one that brings no answers, or one to a host that has restarted.
  */
 static void way_learn(struct xport *xport, struct way *way, const struct pipe_key *key,
 		      uint32_t host, uint32_t starts)
@@ -471,7 +467,7 @@ static void look_at_door(struct xport *xport)
 	xport->door_ms = door_look(xport->door, xport->now);
 }
 
-/* Somebody who has just connected may not hear the first one yet. */
+/* Sends a burst of hellos, since a peer that has just connected may miss the first. */
 static void look_for_connections(struct xport *xport)
 {
 	static const int burst_ms[] = {50, 150, 500, 1500};
@@ -522,7 +518,7 @@ static void pusher_pop(struct xport *xport, struct pusher *pusher)
 	free(frame);
 }
 
-/* The last one takes its place. */
+/* The last pusher moves into the freed place. */
 static void pusher_close(struct xport *xport, struct pusher *pusher)
 {
 	pusher_unwatch(xport, pusher);
@@ -535,7 +531,7 @@ static void pusher_close(struct xport *xport, struct pusher *pusher)
 	*pusher = xport->pushers[--xport->nr_pushers];
 }
 
-/* The one that was not used for the longest time makes room, if it is not busy. */
+/* Evicts the least recently used idle pusher, if the table is full. */
 static bool pusher_make_room(struct xport *xport)
 {
 	struct pusher *oldest = NULL;
@@ -548,7 +544,7 @@ static bool pusher_make_room(struct xport *xport)
 		if (!pusher->first && (!oldest || pusher->used_ms < oldest->used_ms))
 			oldest = pusher;
 	}
-	/* What nanomsg took it may still be sending. */
+	/* nanomsg may still be sending the frames that it took. */
 	if (!oldest || xport->now - oldest->used_ms < RECONNECT_MS)
 		return false;
 	pusher_close(xport, oldest);
@@ -576,7 +572,7 @@ static struct pusher *pusher_open(struct xport *xport, const char *address)
 	return pusher;
 }
 
-/* Gives nanomsg what it takes; it says when it takes more. */
+/* Sends as many frames as nanomsg takes, then waits until the socket is writable. */
 static void pusher_flush(struct xport *xport, struct pusher *pusher)
 {
 	while (pusher->first) {
@@ -604,7 +600,7 @@ static void pushers_flush(struct xport *xport)
 			pusher_flush(xport, &xport->pushers[i]);
 }
 
-/* ---- What the channels want ------------------------------------------------------------------ */
+/* ---- Callbacks of the channels --------------------------------------------------------------- */
 
 static void env_random(void *data, void *bytes, size_t nr)
 {
@@ -817,7 +813,7 @@ void xport_serve(struct xport *xport, int64_t now)
 	serve_hellos(xport);
 	serve_plane(xport, xport->surveyor, BATCH, channels_receive);
 	serve_plane(xport, xport->pull, FRAME_BATCH, channels_receive_frame);
-	/* After what has come: it may say who stands at the door. */
+	/* Check the door after receiving, since a message may have identified a stranger. */
 	if (xport->now >= xport->look_ms)
 		look_for_connections(xport);
 	pushers_flush(xport);
@@ -923,7 +919,7 @@ const struct certificate *xport_certificate(const struct xport *xport, uint32_t 
 	return channels_info(xport->channels, host, &info) ? info.certificate : NULL;
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 static int bind_plane(struct xport *xport, int *nn, int domain, int protocol, int longest,
 		      unsigned int plane)

@@ -2,15 +2,15 @@
 #ifndef SYNC_ETCD_CLIENT_H
 #define SYNC_ETCD_CLIENT_H
 
-/* What the parts of the etcd client share with each other, and with nobody else. */
+/* Types and functions that are private to the etcd client. */
 
 #include "sync/etcd/etcd.h"
 #include "sync/etcd/message.h"
 #include "sync/etcd/record.h"
 
 /*
- * One job at a time, each a chain of requests. A job whose request failed begins again, at the next
- * endpoint; so each must do no harm when it is done twice.
+ * One job runs at a time, as a chain of requests. After a failed request the job restarts at the
+ * next endpoint, so each job must be idempotent.
  */
 enum job { JOB_NONE, JOB_LOGIN, JOB_COMMIT, JOB_READ, JOB_WANT, JOB_HISTORY, JOB_PRUNE, JOBS };
 
@@ -33,7 +33,7 @@ struct watch {
 };
 
 struct commit {
-	bool wanted;   /* until `committed` is told */
+	bool wanted;   /* until `committed` is called */
 	bool prepared; /* the record is made */
 	bool sent;     /* the swap may have reached etcd */
 	uint64_t revision;
@@ -42,16 +42,16 @@ struct commit {
 	uint16_t nr;
 	uint32_t rounds; /* of looking for the objects */
 	size_t tries;	 /* without having sent the swap */
-	size_t object;	 /* the one at hand */
-	uint32_t put;	 /* bits of those that were not there before */
-	uint32_t offset; /* in it */
+	size_t object;	 /* index of the current object */
+	uint32_t put;	 /* a bit for each object that this commit uploaded */
+	uint32_t offset; /* in the current object */
 	int64_t deadline_ms;
 };
 
 struct want {
 	bool wanted;
 	struct digest next; /* asked for last */
-	struct digest name; /* at hand */
+	struct digest name; /* being fetched */
 	uint8_t *bytes;
 	uint32_t nr, total;
 	size_t tries;
@@ -73,11 +73,11 @@ struct etcd {
 
 	/* the endpoint */
 	size_t endpoint;
-	uint64_t store;	  /* identity of the one that is read, 0: not known */
-	bool reads_store; /* the answer that is awaited has the identity, or there is none */
+	uint64_t store;	  /* identity of the store that is read; 0: not known */
+	bool reads_store; /* the pending request reads the store's identity */
 	bool naming;
-	size_t strangers; /* answers in a row that were of another store */
-	bool told;	  /* whether it is reachable was logged */
+	size_t strangers; /* consecutive answers from another store */
+	bool told;	  /* reachability has been logged */
 	bool reachable;
 	int64_t since_ms;
 	unsigned int failures; /* in a row */
@@ -86,18 +86,18 @@ struct etcd {
 
 	/* the job */
 	enum job job;
-	unsigned int due; /* JOB_BIT of those that are to be done */
+	unsigned int due; /* JOB_BIT of each pending job */
 	struct http_call *call;
 	etcd_answered *answered;
 	bool swapping; /* the request that is under way is the swap */
 
-	/* what the store holds */
-	uint64_t store_revision; /* of all of it */
+	/* the store's content */
+	uint64_t store_revision; /* of the whole store */
 	uint64_t revision;	 /* of the manifest */
 	uint8_t record[RECORD_MAX];
 	uint16_t record_nr;	  /* 0: none, or too long to be one */
-	struct manifest manifest; /* the one that was told last */
-	bool periodic;		  /* why it is being read */
+	struct manifest manifest; /* last reported to the core */
+	bool periodic;		  /* the timer, not the watch, caused this read */
 	int64_t read_ms;
 
 	struct watch watch;
@@ -106,7 +106,7 @@ struct etcd {
 	struct history history[HISTORY_MAX];
 	size_t nr_history;
 	bool prune;
-	struct digest unnamed[UNNAMED_MAX]; /* objects put for writes that came second */
+	struct digest unnamed[UNNAMED_MAX]; /* objects uploaded for writes that lost a race */
 	size_t nr_unnamed;
 	struct etcd_counters counters;
 };
@@ -118,17 +118,17 @@ void jobs_serve(struct etcd *etcd);
 void job_post(struct etcd *etcd, const char *path, json_t *request, etcd_answered *answered);
 /* The job is done. */
 void job_end(struct etcd *etcd);
-/* An answer that is none: the job begins again, elsewhere. */
+/* Fails the request. The job restarts at the next endpoint. */
 void job_fail(struct etcd *etcd, uint64_t *counter, const char *text);
 void want_job(struct etcd *etcd, enum job job);
-/* The pause behind the n-th failure in a row. */
+/* Returns the pause in ms after that many failures in a row. */
 int64_t backoff(struct etcd *etcd, unsigned int failures);
 
 /* etcd.c */
 void key_of(const struct etcd *etcd, char key[KEY_LEN], const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 void read_begin(struct etcd *etcd);
-/* Law E6: whether the answer is of a store that is not to be read. NULL: it is not; else why. */
+/* Law E6: returns why the answering store must not be read, or NULL if it may. */
 const char *store_foreign(struct etcd *etcd, const struct etcd_answer *answer);
 /* Gives the store an identity if it has none, and reads on. */
 void store_name(struct etcd *etcd);
@@ -144,13 +144,11 @@ void watch_end(struct etcd *etcd);
 /* objects.c */
 void object_keys(const struct etcd *etcd, const struct digest *name, char key[KEY_LEN],
 		 char end[KEY_LEN]);
-/* Puts the objects of the commit into the store, as far as they are not there; then calls
- * swap_begin. */
+/* Uploads the commit's objects that the store lacks, then calls swap_begin. */
 void upload_begin(struct etcd *etcd);
 void swap_begin(struct etcd *etcd);
 void download_begin(struct etcd *etcd);
-/* A write came to nothing: the objects that it alone would have named go when the others are
- * known. */
+/* After a failed write: schedules deleting its objects, unless a generation names them. */
 void upload_void(struct etcd *etcd);
 void history_begin(struct etcd *etcd);
 void prune_begin(struct etcd *etcd);

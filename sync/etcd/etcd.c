@@ -11,7 +11,7 @@
 #include "log.h"
 #include "sync/etcd/client.h"
 
-#define READ_MS		  10000 /* the manifest is read again, whatever the watch says */
+#define READ_MS		  10000 /* the manifest is read this often, even if the watch is silent */
 #define COMMIT_TIMEOUT_MS 10000
 #define COMMIT_ROUNDS	  3 /* objects that vanish between upload and swap: twice is bad luck */
 #define PASSWORD_FILE_MAX 1024
@@ -29,7 +29,7 @@ void key_of(const struct etcd *etcd, char key[KEY_LEN], const char *format, ...)
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-/* Who wrote a record, and that it is what was written: 0; -ENOKEY: it cannot be said yet. */
+/* Verifies the record's signature. -ENOKEY: the writer is not known yet. */
 static int verify(struct etcd *etcd, const struct record *record)
 {
 	uint8_t bytes[RECORD_SIGNED_MAX];
@@ -110,7 +110,7 @@ static void on_read(struct etcd *etcd, const struct etcd_answer *answer)
 	learn(etcd, pair);
 }
 
-/* The identity of the store, and the manifest: nothing of ours lies between them. */
+/* Reads identity and manifest as one range. No other key of ours sorts between them. */
 static void read_post(struct etcd *etcd)
 {
 	char key[KEY_LEN], last[KEY_LEN];
@@ -127,7 +127,7 @@ void read_begin(struct etcd *etcd)
 	read_post(etcd);
 }
 
-/* ---- Which store it is ----------------------------------------------------------------------- */
+/* ---- The store's identity -------------------------------------------------------------------- */
 
 static const char *identity_text(uint64_t store, char text[IDENTITY_LEN])
 {
@@ -175,7 +175,7 @@ const char *store_foreign(struct etcd *etcd, const struct etcd_answer *answer)
 
 	if (store && others && others < store)
 		return "holds another policy store than the one that other hosts read";
-	/* When all endpoints say so, it has lost its data, or was exchanged. */
+	/* If all endpoints agree, the store has lost its data or was replaced. */
 	if (etcd->store && store != etcd->store && ++etcd->strangers < http_endpoints(etcd->http))
 		return "holds another policy store than before";
 	etcd->strangers = 0;
@@ -258,7 +258,7 @@ static void on_swap(struct etcd *etcd, const struct etcd_answer *answer)
 		commit_done(etcd, pair->revision);
 	} else if ((pair ? pair->revision : 0) == commit->revision &&
 		   etcd->revision == commit->revision && ++commit->rounds < COMMIT_ROUNDS) {
-		/* Then it was an object that was not there. */
+		/* The revision matched, so an object was missing. */
 		want_job(etcd, JOB_COMMIT);
 	} else {
 		etcd->counters.conflicts++;
@@ -335,7 +335,7 @@ void login_begin(struct etcd *etcd)
 		 on_login);
 }
 
-/* USER:PASSWORD, readable for nobody else. */
+/* Reads USER:PASSWORD from a file that only its owner may access. */
 static int read_password(struct etcd *etcd, const char *path)
 {
 	_cleanup_free_ char *text = NULL;
@@ -369,7 +369,7 @@ static int read_password(struct etcd *etcd, const char *path)
 	return r;
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 int etcd_open(const struct etcd_config *config, int64_t now_ms, struct etcd **out)
 {

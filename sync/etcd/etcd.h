@@ -6,9 +6,9 @@
 #include "sync/messages.h"
 
 /*
- * The shared policy store on etcd v3: see "etcd" in docs/sync-design.md. It carries out what the
- * core asks for by policy_commit and object_want, and tells it what the store holds. Functions
- * return 0 or a negative errno; none waits.
+ * The shared policy store on etcd v3; see "etcd" in docs/sync-design.md. It implements the core's
+ * policy_commit and object_want, and reports the store's manifest. Functions return 0 or a negative
+ * errno, and never block.
  */
 
 struct etcd;
@@ -19,20 +19,18 @@ struct etcd;
 
 struct etcd_config {
 	struct http_config http;
-	/* Of all keys of the cluster; ends in '/'. At most RECORD_PREFIX_MAX bytes. */
+	/* Prefix of the cluster's keys. It ends in '/', and has at most RECORD_PREFIX_MAX bytes. */
 	const char *prefix;
 	/* A file of mode 0600 that holds USER:PASSWORD, or NULL. Read once. */
 	const char *password_file;
 	uint32_t host;
 	uint64_t (*random)(void *data);
-	void *data; /* of all the functions */
+	void *data; /* passed to all callbacks */
 
-	/* Signs what this host writes: at most RECORD_SIGNATURE_MAX bytes, in any form that verify
-	 * knows. */
+	/* Signs a record: at most RECORD_SIGNATURE_MAX bytes, in any form that `verify` knows. */
 	int (*sign)(void *data, const void *bytes, size_t nr, uint8_t *signature,
 		    uint16_t *signature_nr);
-	/* 0; -ENOKEY: the writer is not known here yet; others: it is not what the writer has
-	 * signed. */
+	/* Returns 0, -ENOKEY if the writer is not known yet, or another error for a forgery. */
 	int (*verify)(void *data, uint32_t writer, const void *bytes, size_t nr,
 		      struct slice signature);
 
@@ -46,10 +44,10 @@ struct etcd_config {
 	void (*committed)(void *data, int result);
 	void (*object_came)(void *data);
 
-	/* A store has an identity: a number, of which the one that was given earlier is lower.
-	 * `names`: this host gives one to a store without. `reads` is told which store is read from
-	 * now on, 0: none. `others_read` says which one the other hosts read, the lowest of them,
-	 * 0: none. Both may be NULL. */
+	/* A store's identity is a number; an older store has a lower one.
+	 *   - `names`: this host assigns an identity to a store that has none.
+	 *   - `reads` (may be NULL) gets the store that this host reads now, or 0.
+	 *   - `others_read` (may be NULL) returns the lowest store that other hosts read, or 0. */
 	bool names;
 	void (*reads)(void *data, uint64_t store);
 	uint64_t (*others_read)(void *data);
@@ -61,22 +59,22 @@ struct etcd_config {
 	X(unreachable, "requests that found no connection, or lost it")              \
 	X(timeouts, "requests that were not answered in time")                       \
 	X(refused, "requests that etcd answered with an error")                      \
-	X(denied, "requests for which the user or password was not good enough")     \
-	X(bad_answers, "answers that are not what was asked for, or cut short")      \
+	X(denied, "requests refused for a wrong password or missing rights")         \
+	X(bad_answers, "answers that are unexpected or cut short")                   \
 	X(oversized, "answers longer than allowed")                                  \
 	X(foreign, "answers of an etcd that holds another store")                    \
 	X(failovers, "times that another endpoint was taken")                        \
 	X(reads, "times that the manifest was read")                                 \
 	X(watches, "watches that came into force")                                   \
 	X(compacted, "watches that ended because their revision was compacted")      \
-	X(lost_events, "changes of the manifest that no watch told of")              \
+	X(lost_events, "changes of the manifest that no watch reported")             \
 	X(rewinds, "times that the store's revision was lower than before")          \
 	X(bad_records, "records of a manifest that could not be decoded")            \
 	X(too_new, "records that only a newer version can read")                     \
 	X(bad_signatures, "records whose signature is wrong")                        \
 	X(unknown_writers, "records of a writer that is not known here")             \
-	X(conflicts, "writes that found another manifest than they were to replace") \
-	X(unknown_writes, "writes of which it is not known whether they took place") \
+	X(conflicts, "writes that failed because the manifest had changed")          \
+	X(unknown_writes, "writes whose outcome is unknown")                         \
 	X(bad_objects, "objects of a wrong hash or size, or that could not be kept") \
 	X(objects_put, "objects written")                                            \
 	X(objects_got, "objects read")                                               \
@@ -89,10 +87,10 @@ struct etcd_counters {
 };
 
 struct etcd_status {
-	const char *endpoint; /* spoken to now */
-	bool reachable;	      /* its last answer was one */
+	const char *endpoint; /* in use now */
+	bool reachable;	      /* its last answer was valid */
 	bool watching;
-	int64_t since_ms;  /* it is so */
+	int64_t since_ms;  /* when `reachable` last changed */
 	uint64_t revision; /* of the manifest, 0: there is none */
 	const char *error; /* the last one, "" when there was none since it is reachable */
 };
@@ -106,14 +104,17 @@ int etcd_fd(const struct etcd *etcd);
 void etcd_serve(struct etcd *etcd, int64_t now_ms);
 int64_t etcd_next(const struct etcd *etcd);
 
-/* -EBUSY: a write is under way. `committed` is told: 0; -EAGAIN: the revision was another; -ENOENT:
- * an object of it is not here; -EHOSTUNREACH: nothing was sent; -ENOSPC, -EACCES, -EINVAL: etcd
- * does not take it; -ETIMEDOUT: it is not known. */
+/* Begins a write, or returns -EBUSY if one is under way. `committed` gets 0, or:
+ *   - -EAGAIN: the revision had changed.
+ *   - -ENOENT: an object is not on this host.
+ *   - -EHOSTUNREACH: nothing was sent.
+ *   - -ENOSPC, -EACCES, -EINVAL: etcd refused the write.
+ *   - -ETIMEDOUT: the outcome is unknown. */
 int etcd_commit(struct etcd *etcd, uint64_t revision, const struct manifest *next);
-/* Gets an object, puts it here and tells `object_came`; silence when that fails. One at a time: the
- * last one named. */
+/* Fetches and stores an object, then calls `object_came`. A failure is silent. Only the latest
+ * request is remembered. */
 void etcd_want(struct etcd *etcd, const struct digest *name);
-/* The generations in the store, newest first, as they were read last; and has them read again. */
+/* Lists the store's generations as last read, newest first, and schedules a new read. */
 void etcd_list(struct etcd *etcd,
 	       void (*each)(void *data, const struct generation *generation, uint32_t writer),
 	       void *data);

@@ -39,7 +39,7 @@ struct http_call {
 	CURL *easy;
 	char *url, *request;
 	struct curl_slist *headers;
-	char *body; /* of the answer, or of the line that is not at its end yet */
+	char *body; /* the answer, or a stream's incomplete line */
 	size_t nr, room;
 	bool too_long;
 	char error[CURL_ERROR_SIZE];
@@ -199,7 +199,7 @@ static void call_end(struct http_call *call, CURLcode code)
 	result.sent = sent_us > 0;
 	if (call->too_long)
 		result.text = "the answer is too long";
-	/* Whoever is told may begin the next call, but not cancel this one any more. */
+	/* The callback may begin the next call, but must not cancel this one. */
 	curl_multi_remove_handle(call->http->multi, call->easy);
 	done(data, &result);
 	call_free(call);
@@ -332,7 +332,7 @@ static int prepare(struct http_call *call, size_t endpoint, const char *path, lo
 		return -ENOMEM;
 	if (http->token && asprintf(&line, "Authorization: %s", http->token) < 0)
 		return -ENOMEM;
-	/* libcurl would ask first whether it may send much. */
+	/* The empty Expect stops libcurl from asking before it sends a large body. */
 	ok = add_header(call, "Content-Type: application/json") && add_header(call, "Expect:") &&
 	     (!line || add_header(call, line));
 	wipe(line);

@@ -7,9 +7,9 @@
 #include <stdint.h>
 
 /*
- * HTTP to a few endpoints, without ever waiting: libcurl's sockets sit in one epoll descriptor,
- * which is served when it is readable and when http_next says. TLS files are read once, at the
- * beginning, so that they need not be readable for whom a daemon becomes afterwards.
+ * Non-blocking HTTP to a few endpoints. libcurl's sockets sit in one epoll descriptor; serve it
+ * when it is readable and at http_next. TLS files are read once, in http_open, so the process may
+ * lose access to them later.
  */
 
 #define HTTP_URLS_MAX	8
@@ -19,7 +19,7 @@
 struct http_config {
 	const char *const *urls; /* http://HOST:PORT or https://HOST:PORT, no path */
 	size_t nr_urls;
-	/* For https. NULL: none; without the CA's file no https. */
+	/* For https, which needs at least the CA's file. NULL: none. */
 	const char *ca_file;
 	const char *certificate_file;
 	const char *key_file;
@@ -29,23 +29,23 @@ struct http;
 struct http_call;
 
 struct http_result {
-	/* 0: there is an answer, whatever its status. -ECONNREFUSED: no connection; -ECONNRESET: it
-	 * broke, or the answer was cut short; -ETIMEDOUT; -EMSGSIZE: the answer is too long;
-	 * -EPROTO: no HTTP, or TLS failed. */
+	/* 0: there is an answer, of any status. -ECONNREFUSED: no connection. -ECONNRESET: it
+	 * broke, or the answer was cut short. -ETIMEDOUT. -EMSGSIZE: the answer is too long.
+	 * -EPROTO: not HTTP, or TLS failed. */
 	int error;
 	bool sent; /* the other end may have acted on it */
 	long status;
 	const char *body;
 	size_t nr;
-	const char *text; /* what went wrong, for people */
+	const char *text; /* error message */
 };
 
 /* Called by http_serve, once for each call that was begun and not cancelled. */
 typedef void http_done(void *data, const struct http_result *result);
-/* A line of a stream, without its end. Must not begin or cancel calls. */
+/* Gets a line of a stream, without the newline. Must not begin or cancel calls. */
 typedef void http_line(void *data, const char *line, size_t nr);
 
-/* What is wrong with an endpoint's URL, or NULL. */
+/* Returns why an endpoint's URL is invalid, or NULL. */
 const char *http_url_error(const char *url);
 
 /* Errors are logged. */
@@ -58,17 +58,17 @@ int64_t http_next(const struct http *http);
 
 size_t http_endpoints(const struct http *http);
 const char *http_url(const struct http *http, size_t endpoint);
-/* The header of all calls from now on; NULL: none. -ENOMEM. */
+/* Sets the Authorization header of all later calls; NULL: none. Returns 0 or -ENOMEM. */
 int http_authorize(struct http *http, const char *token);
 
-/* Posts `body` (JSON, malloc'd, taken in any case) to an endpoint. 0 or a negative errno: nothing
- * was begun. */
+/* Posts `body` (JSON, malloc'd) to an endpoint, and always takes ownership of it. After a negative
+ * errno nothing has begun. */
 int http_post(struct http *http, size_t endpoint, const char *path, char *body, long timeout_ms,
 	      http_done *done, void *data, struct http_call **call);
-/* The same for an answer that comes line by line and has no end. */
+/* Like http_post, for an endless answer that comes line by line. */
 int http_stream(struct http *http, size_t endpoint, const char *path, char *body, http_line *line,
 		http_done *done, void *data, struct http_call **call);
-/* NULL is no call. `done` is not called. */
+/* `call` may be NULL. `done` is not called. */
 void http_cancel(struct http_call *call);
 
 #endif

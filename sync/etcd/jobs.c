@@ -9,7 +9,7 @@
 #define BACKOFF_MS	250
 #define BACKOFF_MAX_MS	10000
 /* Rounds of the endpoints. */
-#define COMMIT_TRIES 3 /* for what was certainly not done: who asked for it may look for himself */
+#define COMMIT_TRIES 3 /* for a write that was never sent; the caller may retry */
 #define WANT_TRIES   2 /* the core asks again, or elsewhere */
 
 /* ---- Jobs ------------------------------------------------------------------------------------ */
@@ -25,7 +25,8 @@ void job_end(struct etcd *etcd)
 	etcd->swapping = false;
 }
 
-/* By rank: who is logged in may write, and what is written is not read for nothing. */
+/* Runs jobs in the order of enum job. A write needs the login, and would outdate an earlier
+ * read. */
 void jobs_serve(struct etcd *etcd)
 {
 	static void (*const begin[JOBS])(struct etcd *etcd) = {
@@ -109,8 +110,8 @@ static bool commit_gives_up(struct etcd *etcd)
 	return true;
 }
 
-/* A write ends when its time is over, a wish for an object when everybody was asked; all else stays
- * to be done. */
+/* A write ends at its deadline, and a download after WANT_TRIES rounds. Other jobs never give
+ * up. */
 static bool gives_up(struct etcd *etcd)
 {
 	switch (etcd->job) {
@@ -166,7 +167,7 @@ static void on_http_error(struct etcd *etcd, const struct http_result *result)
 	job_fail(etcd, counter, result->text);
 }
 
-/* A token ends with its time, or when users or roles change. */
+/* A token ends when it expires, or when users or roles change. */
 static bool token_is_over(const struct etcd *etcd, const struct etcd_error *error)
 {
 	if (!etcd->logged_in || etcd->unproven || etcd->job == JOB_LOGIN)
@@ -175,7 +176,7 @@ static bool token_is_over(const struct etcd *etcd, const struct etcd_error *erro
 	       (error->code == ETCD_INVALID_ARGUMENT && strstr(error->text, "auth"));
 }
 
-/* etcd has understood a write and does not take it: 0 when that is not what it says. */
+/* Returns a negative errno if etcd has understood a write and refuses it, else 0. */
 static int refusal(const struct etcd_error *error)
 {
 	switch (error->code) {
@@ -199,7 +200,7 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 		char text[64];
 
 		snprintf(text, sizeof(text), "HTTP status %ld", result->status);
-		/* What etcd's gateway says of such certificates once there are users. */
+		/* With users enabled, etcd's gateway refuses a CommonName in plain text. */
 		job_fail(etcd, &etcd->counters.bad_answers,
 			 result->nr && memmem(result->body, result->nr, "CommonName", 10)
 				 ? "this host's certificate for etcd has a CommonName, which etcd "

@@ -36,7 +36,7 @@ static json_t *number(uint64_t value)
 	return json_string(text);
 }
 
-/* json_pack() steals what `o` is given, also when that is NULL: then it fails. */
+/* json_pack() steals the argument of `o`, and fails if it is NULL. */
 json_t *etcd_range(const char *key, const char *end)
 {
 	if (!end)
@@ -159,7 +159,7 @@ static int get_truth(const json_t *object, const char *name, bool *value)
 	return !member || json_is_boolean(member) ? 0 : -EBADMSG;
 }
 
-/* At most `room` bytes, malloc'd with a NUL behind them; a member that is left out is empty. */
+/* Decodes at most `room` bytes, malloc'd and NUL-terminated. A missing member is empty. */
 static int get_base64(const json_t *object, const char *name, size_t room, uint8_t **bytes,
 		      size_t *nr)
 {
@@ -259,7 +259,7 @@ static int get_token(const json_t *root, char **token)
 		return 0;
 	if (!json_is_string(member))
 		return -EBADMSG;
-	/* It becomes the line of a header. */
+	/* The token goes into an HTTP header. */
 	for (const char *at = json_string_value(member); *at; at++)
 		if (!isgraph((unsigned char)*at))
 			return -EBADMSG;

@@ -3,9 +3,9 @@
 #define SYNC_ETCD_MESSAGE_H
 
 /*
- * What is said to etcd's JSON gateway (/v3/...) and what it answers. Bytes travel as base64, 64 bit
- * numbers as text, and a member that is zero or empty is left out. Answers are a stranger's:
- * decoding is total and bounded.
+ * Requests and answers of etcd's JSON gateway (/v3/...). Bytes travel as base64 and 64 bit numbers
+ * as text. A member that is zero or empty is left out. Answers are untrusted, so decoding is total
+ * and bounded.
  */
 
 #include <stdbool.h>
@@ -24,14 +24,14 @@
 /* All return a new object, NULL without memory. `end` NULL: that key alone; else all keys in [key,
  * end). */
 json_t *etcd_range(const char *key, const char *end);
-/* Of [key, end): at most `limit` of the last ones. */
+/* The last `limit` keys in [key, end). */
 json_t *etcd_range_last(const char *key, const char *end, unsigned int limit);
 /* Changes of the key from `revision` on. */
 json_t *etcd_watch(const char *key, uint64_t revision);
 json_t *etcd_authenticate(const char *user, const char *password);
 
-/* A transaction: if all that txn_if_* say holds, the puts and deletes are done; else the ranges are
- * answered. The functions do nothing once `object` is NULL, which is how want of memory shows. */
+/* A transaction. If all txn_if_* conditions hold, etcd does the puts and deletes; else it returns
+ * the ranges. Without memory `object` becomes NULL, and the functions do nothing. */
 struct etcd_txn {
 	json_t *object;
 };
@@ -53,7 +53,7 @@ struct etcd_pair {
 	size_t nr;
 };
 
-/* To a range, a transaction or an authentication. */
+/* The answer to a range, a transaction or an authentication. */
 struct etcd_answer {
 	uint64_t cluster;
 	uint64_t revision; /* of the whole store */
@@ -63,7 +63,7 @@ struct etcd_answer {
 	size_t nr_pairs;
 };
 
-/* What etcd says instead of an answer: gRPC's code and a text made printable. */
+/* An error from etcd: gRPC's code, and a text made printable. */
 enum etcd_code {
 	ETCD_INVALID_ARGUMENT = 3,
 	ETCD_DENIED = 7,
@@ -84,12 +84,12 @@ struct etcd_event {
 	bool created;	   /* the watch is in force from now on */
 	bool changed;	   /* something happened to the key */
 	bool canceled;
-	uint64_t compacted; /* canceled since this is the first revision that is left, or 0 */
+	uint64_t compacted; /* if compaction canceled it: the oldest revision left; else 0 */
 };
 
 #define _cleanup_answer_ _cleanup_(etcd_answer_free)
 
-/* 0, -EBADMSG or -ENOMEM; etcd_answer_free in any case. */
+/* Returns 0, -EBADMSG or -ENOMEM. Call etcd_answer_free in any case. */
 int etcd_answer_parse(const char *body, size_t nr, struct etcd_answer *answer);
 void etcd_answer_free(struct etcd_answer *answer);
 /* The pair of that key, or NULL. */
@@ -97,7 +97,7 @@ const struct etcd_pair *etcd_answer_find(const struct etcd_answer *answer, const
 
 /* 0 or -EBADMSG. */
 int etcd_error_parse(const char *body, size_t nr, struct etcd_error *error);
-/* 0; -EBADMSG; -EREMOTEIO: it is an error, which is in `error`. */
+/* Returns 0, -EBADMSG, or -EREMOTEIO if the line is an error; then it fills `error`. */
 int etcd_event_parse(const char *line, size_t nr, struct etcd_event *event,
 		     struct etcd_error *error);
 

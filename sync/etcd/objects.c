@@ -10,7 +10,7 @@
 
 #define SIZE_LEN 16
 
-/* All of an object lies in [key, end): its size at the first key, its chunks behind "key/". */
+/* An object occupies [key, end): its size is at `key`, its chunks are under "key/". */
 void object_keys(const struct etcd *etcd, const struct digest *name, char key[KEY_LEN],
 		 char end[KEY_LEN])
 {
@@ -37,7 +37,7 @@ static uint32_t chunk_at(uint32_t offset, uint32_t total)
 	return total - offset < ETCD_CHUNK ? total - offset : ETCD_CHUNK;
 }
 
-/* The size that stands at an object's key; 0: none. */
+/* Returns the size that is stored at an object's key, or 0. */
 static uint32_t size_of(const struct etcd_pair *pair)
 {
 	const char *text = pair ? (const char *)pair->value : "";
@@ -49,7 +49,7 @@ static uint32_t size_of(const struct etcd_pair *pair)
 	return size <= ETCD_OBJECT_MAX ? (uint32_t)size : 0;
 }
 
-/* ---- Up -------------------------------------------------------------------------------------- */
+/* ---- Upload ---------------------------------------------------------------------------------- */
 
 static const struct digest *object_at(const struct commit *commit, size_t at)
 {
@@ -108,7 +108,7 @@ static void upload(struct etcd *etcd, const struct etcd_answer *answer)
 		put(etcd, key, bytes + commit->offset - nr, nr, upload);
 		return;
 	}
-	/* Last: who sees it may rely on the chunks. */
+	/* The size is written last, so a reader that sees it can rely on the chunks. */
 	object_keys(etcd, name, key, end);
 	snprintf(size, sizeof(size), "%" PRIu32, total);
 	put(etcd, key, size, strlen(size), next_object);
@@ -120,7 +120,7 @@ static void on_looked(struct etcd *etcd, const struct etcd_answer *answer)
 	struct commit *commit = &etcd->commit;
 	uint32_t total;
 
-	/* One that is not here cannot be said to be wrong there. */
+	/* The stored size can be checked only if this host has the object. */
 	if (!pair || (etcd->config.object_get(etcd->config.data, commit_object(commit), &total) &&
 		      size_of(pair) != total)) {
 		commit->offset = 0;
@@ -162,7 +162,7 @@ void upload_begin(struct etcd *etcd)
 	look_for_object(etcd);
 }
 
-/* ---- Down ------------------------------------------------------------------------------------ */
+/* ---- Download -------------------------------------------------------------------------------- */
 
 static void download_end(struct etcd *etcd)
 {
@@ -257,8 +257,7 @@ void etcd_want(struct etcd *etcd, const struct digest *name)
 
 /* ---- Generations ----------------------------------------------------------------------------- */
 
-/* The record of when it was staged, or of when it was flipped: it names the generation of its
- * key. */
+/* The record dates from staging or from the flip. It must name the generation of its key. */
 static bool history_add(struct etcd *etcd, const struct etcd_pair *pair)
 {
 	struct history *history = &etcd->history[etcd->nr_history];
@@ -307,7 +306,7 @@ static bool names(const struct generation *generation, const struct digest *obje
 	return false;
 }
 
-/* By the manifest, or one of the `nr` newest generations. */
+/* Does the manifest, or one of the `nr` newest generations, name the object? */
 static bool is_named(const struct etcd *etcd, size_t nr, const struct digest *object)
 {
 	for (size_t i = 0; i < nr; i++)
@@ -337,7 +336,7 @@ static void on_pruned(struct etcd *etcd, const struct etcd_answer *answer)
 	job_end(etcd);
 }
 
-/* Law E5: the oldest generation that is known, and what only it names; and what none names. */
+/* Law E5: deletes the oldest known generation, and the objects that no other generation names. */
 void prune_begin(struct etcd *etcd)
 {
 	size_t nr = etcd->nr_history;

@@ -4,9 +4,9 @@
 #include "sync/etcd/record.h"
 
 #define RECORD_VERSION 1
-#define RECORD_OLDEST  1 /* version that can read what we write */
+#define RECORD_OLDEST  1 /* oldest version that can read our records */
 
-/* So that no signature made for another purpose is one of a record. */
+/* Keeps a signature made for another purpose from being valid for a record. */
 static const char purpose[] = "dfw policy manifest";
 
 int record_begin(const struct manifest *manifest, uint32_t writer, uint8_t bytes[RECORD_MAX],

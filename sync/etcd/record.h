@@ -5,9 +5,9 @@
 #include "sync/messages.h"
 
 /*
- * A manifest as it lies in the store: `version, oldest reader`, writer, manifest, and the writer's
- * signature, whose form is its maker's matter. What is signed are all bytes before the signature,
- * behind the prefix of the cluster's keys, so that a record of another cluster is none here.
+ * A manifest as it is stored: `version, oldest reader`, writer, manifest, and the writer's opaque
+ * signature. The signature covers the prefix of the cluster's keys and all bytes before the
+ * signature. So another cluster's record is invalid here.
  */
 
 #define RECORD_SIGNATURE_MAX 512
@@ -26,13 +26,14 @@ struct record {
 /* The record without its signature. 0 or -EMSGSIZE. */
 int record_begin(const struct manifest *manifest, uint32_t writer, uint8_t bytes[RECORD_MAX],
 		 uint16_t *nr);
-/* Puts the signature behind it. 0 or -EMSGSIZE. */
+/* Appends the signature. 0 or -EMSGSIZE. */
 int record_end(struct slice signature, uint8_t bytes[RECORD_MAX], uint16_t *nr);
 
 /* 0; -EBADMSG; -EPROTO: only newer readers can read it. The slices point into `bytes`. */
 int record_parse(struct slice bytes, struct record *record);
 
-/* What a signature covers; returns its length. `prefix` has at most RECORD_PREFIX_MAX bytes. */
+/* Writes the bytes that a signature covers, and returns their length. `prefix` has at most
+ * RECORD_PREFIX_MAX bytes. */
 size_t record_signed(const char *prefix, struct slice body, uint8_t bytes[RECORD_SIGNED_MAX]);
 
 #endif

@@ -5,8 +5,8 @@
 
 /* A watch of the manifest: a hint that it is time to read. It may be late, lie or be silent. */
 
-#define CREATE_MS 5000	/* it comes into force within that, or is begun anew */
-#define SOUND_MS  10000 /* one that lived this long was none of the failing ones */
+#define CREATE_MS 5000	/* a watch that is not created by then is restarted */
+#define SOUND_MS  10000 /* a watch that lasted this long resets the backoff */
 
 static void on_line(void *data, const char *line, size_t nr)
 {
@@ -66,7 +66,7 @@ static void begin(struct etcd *etcd)
 		watch->over = true;
 }
 
-/* Looks at what the lines said: within them nothing can be begun. */
+/* Acts on the received lines, since on_line must not begin calls. */
 void watch_serve(struct etcd *etcd)
 {
 	struct watch *watch = &etcd->watch;
@@ -79,7 +79,7 @@ void watch_serve(struct etcd *etcd)
 	if (watch->call && !watch->created && etcd->now_ms - watch->begun_ms >= CREATE_MS)
 		watch->over = true;
 	if (watch->over && watch->begun_ms) {
-		/* What happened meanwhile is read; behind that the next one begins. */
+		/* The next watch comes with a read, which finds the changes in between. */
 		watch_end(etcd);
 		watch->failures =
 			etcd->now_ms - watch->begun_ms < SOUND_MS ? watch->failures + 1 : 1;

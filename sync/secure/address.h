@@ -7,12 +7,12 @@
 #define ADDRESS_PORT_DEFAULT 7472
 
 /*
- * Where a host listens: "10.0.0.1:7472", "[2001:db8::1]:7472". Numeric, since a name would have to
- * be asked of somebody; in the one form that all hosts write, since texts are compared. The port
- * behind it must exist too.
+ * A host's listening address: "10.0.0.1:7472", "[2001:db8::1]:7472". It is numeric, so it needs no
+ * resolver. It has one canonical form, since hosts compare addresses as text. The next port must be
+ * valid too.
  */
 
-/* `host` has the brackets. Both have room for WIRE_TEXT_LEN. -EINVAL. */
+/* `host` keeps the brackets. Both outputs need room for WIRE_TEXT_LEN. Error: -EINVAL. */
 int address_split(const char *text, char *host, unsigned int *port);
 int address_canonical(const char *text, char *canonical);
 

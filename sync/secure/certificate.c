@@ -45,7 +45,7 @@ bool public_key_equal(const struct public_key *a, const struct public_key *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
-/* Names stand in files' names, on terminals and in policies. */
+/* Host names appear in file names, on terminals and in policies. */
 bool host_name_valid(const char *name)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyz"

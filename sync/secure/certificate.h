@@ -5,9 +5,9 @@
 #include "sync/wire.h"
 
 /*
- * Who is who. A cluster has a CA, an Ed25519 key pair whose secret half lies on operators' hosts
- * only. A certificate is the CA's word that a key is host `host`. It does not expire, since no host
- * trusts another's clock: it ends by the charter, see charter.h.
+ * Host certificates. A cluster's CA is an Ed25519 key pair whose secret half is on operators' hosts
+ * only. By a certificate the CA binds a key to a host id. A certificate does not expire, since no
+ * host trusts another's clock. Only the charter revokes it; see charter.h.
  *
  * Functions return 0 or a negative errno, and need sodium_init().
  */
@@ -29,7 +29,7 @@ struct secret_key {
 
 /* Bits on the wire: append, never renumber. */
 enum certificate_role {
-	ROLE_OPERATOR = 1 << 0, /* may ask for what changes other hosts */
+	ROLE_OPERATOR = 1 << 0, /* may ask other hosts for changes */
 };
 
 #define CERTIFICATE_MAX 320
@@ -38,7 +38,7 @@ struct certificate {
 	struct uuid cluster;
 	uint32_t host; /* 1 .. HOST_ID_MAX, never given twice */
 	uint32_t roles;
-	uint64_t serial; /* of two certificates of a host the higher one holds */
+	uint64_t serial; /* a higher serial supersedes a host's older certificates */
 	struct public_key key;
 	struct public_key issuer; /* the CA key that signed */
 	char name[WIRE_TEXT_LEN];
@@ -50,7 +50,7 @@ struct certificate {
 void secret_key_make(struct secret_key *secret);
 void secret_key_wipe(struct secret_key *secret);
 struct public_key secret_key_public(const struct secret_key *secret);
-/* Both halves belong together. */
+/* Do both halves belong together? */
 bool secret_key_whole(const struct secret_key *secret);
 bool public_key_equal(const struct public_key *a, const struct public_key *b);
 
@@ -60,10 +60,10 @@ bool host_name_valid(const char *name);
 /* Fills issuer, bytes and nr; everything else is given. -EINVAL: a field that no host would
  * accept. */
 int certificate_sign(struct certificate *certificate, const struct secret_key *ca);
-/* Well formed? Nothing is verified: for a look at who it is about. -EBADMSG. */
+/* Parses a certificate without verifying it. -EBADMSG: malformed. */
 int certificate_read(struct certificate *certificate, const void *bytes, size_t nr);
-/* Whether it is well formed and signed by its issuer; whether that one is trusted is the charter's
- * to say. -EBADMSG: malformed; -EKEYREJECTED: the signature is wrong. */
+/* Parses a certificate and verifies its issuer's signature. The charter decides whether that issuer
+ * is trusted. -EBADMSG: malformed. -EKEYREJECTED: the signature is wrong. */
 int certificate_open(struct certificate *certificate, const void *bytes, size_t nr);
 
 #endif

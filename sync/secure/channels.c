@@ -8,7 +8,7 @@
 #include "sync/hostmap.h"
 #include "sync/secure/channels.h"
 
-#define SLOT_BITS 14 /* sessions and handshakes that are under way: three of each host, and room */
+#define SLOT_BITS 14 /* for sessions and handshakes: three per host, and spares */
 #define SLOTS	  (1U << SLOT_BITS)
 #define SEEDS_MAX 64
 
@@ -16,22 +16,22 @@
 #define QUEUE_MS      2000
 #define RETRY_MS      300 /* of a handshake, doubled from the third time on */
 #define RETRY_MAX_MS  3000
-#define WANTED_MS     10000 /* a handshake is tried as long as somebody wants to send */
-#define ACK_MS	      500 /* what was received is acknowledged then, by what is sent or by itself */
-#define SILENT_MS     2500 /* not acknowledged: the peer is gone, or has forgotten the session */
+#define WANTED_MS     10000 /* a handshake is retried this long after the last attempt to send */
+#define ACK_MS	      500   /* longest delay of an acknowledgement */
+#define SILENT_MS     2500  /* not acknowledged: the peer is gone, or has forgotten the session */
 #define FRAME_ACK_MS  20
 #define FRAME_ACK_NR  8 /* frames after which they are acknowledged at once */
 #define FRAME_POLL_MS 1000
 #define FRAME_LOST_MS 5000
-#define GAP_MS	      50 /* a gap is told at most that often */
-#define PUSH_MS	      20 /* the network takes no frames: asked again then */
+#define GAP_MS	      50 /* least interval between reports of a gap */
+#define PUSH_MS	      20 /* retry interval while the network takes no frames */
 #define SWEEP_MS      10000
-#define SPREAD_MS     200 /* the version of a charter is told to SPREAD_NR hosts that often */
+#define SPREAD_MS     200 /* a charter is sent to SPREAD_NR hosts this often */
 #define SPREAD_NR     8
 #define TELL_AGAIN_MS 2000 /* to one host */
 
-/* Handshakes that cost signatures: of hosts that are known each has its own share, all strangers
- * have one. */
+/* Rate limits for handshakes that need signature checks. Each known host has its own bucket; all
+ * strangers share one. */
 #define STRANGER_RATE  100 /* a second */
 #define STRANGER_BURST 1000
 #define HOST_RATE      2
@@ -45,12 +45,11 @@
 /* A datagram is: u8 kind, u32 low bits of the highest counter received, the rest. A frame is: u8
  * kind, u64 stream, u32 sequence, the rest. Never renumber. */
 enum kind {
-	KIND_EMPTY = 0, /* only the acknowledgement */
-	KIND_DATA = 1,	/* of the layer above */
-	KIND_ASK = 2,	/* acknowledge at once */
-	KIND_FRAMES_ACK =
-		3, /* u64 stream, u32 sequence that is expected next, u8 whether one is missing */
-	KIND_FRAMES_POLL = 4, /* u64 stream: tell what you expect */
+	KIND_EMPTY = 0,	      /* only the acknowledgement */
+	KIND_DATA = 1,	      /* of the layer above */
+	KIND_ASK = 2,	      /* acknowledge at once */
+	KIND_FRAMES_ACK = 3,  /* u64 stream, u32 next expected sequence, u8 gap */
+	KIND_FRAMES_POLL = 4, /* u64 stream: asks for KIND_FRAMES_ACK */
 	KIND_VERSION = 5,     /* u64 version of the charter */
 	KIND_CHARTER = 6,
 	KIND_CERTIFICATE = 7, /* of the receiver, renewed */
@@ -87,23 +86,23 @@ struct channel {
 	uint32_t starts;
 	uint64_t stamp;			 /* of its last handshake */
 	uint64_t charter;		 /* version that it has */
-	int64_t charter_told_ms;	 /* it was sent ours */
+	int64_t charter_told_ms;	 /* when we last sent it our charter */
 	struct certificate *certificate; /* NULL: never met */
 	struct certificate *renewed;	 /* to be handed to it */
 	struct bucket bucket;
 
-	/* `next` is one that we answered and in which nothing came yet; we do not send in it. */
+	/* We have answered the handshake of `next`, but send in it only after the peer has. */
 	struct session *current, *previous, *next;
-	uint32_t next_life;
-	/* as its handshake says: believed once the peer proves to be there */
+	uint32_t next_starts;
+	/* from its handshake; used once the peer sends in `next` */
 	char next_address[WIRE_TEXT_LEN];
 
 	/* The handshake that we began. */
 	struct handshake *handshake;
 	uint32_t attempts;
 	int64_t retry_ms;
-	int64_t wanted_ms; /* somebody wanted to send, last */
-	/* What we have said and could not send. */
+	int64_t wanted_ms; /* last attempt to send */
+	/* Our ANSWER, while it cannot be sent. */
 	uint8_t *answer;
 	size_t answer_nr;
 	int64_t answer_ms;
@@ -111,8 +110,8 @@ struct channel {
 	size_t nr_queue;
 
 	uint32_t to_answer;    /* low bits of the last counter in `current` that wants an answer */
-	uint32_t acked;	       /* and of the one that the peer has acknowledged */
-	int64_t unanswered_ms; /* what is not acknowledged was sent then; INT64_MAX: all is */
+	uint32_t acked;	       /* low bits of the last counter that the peer acknowledged */
+	int64_t unanswered_ms; /* since when we await an acknowledgement, or INT64_MAX */
 	int64_t ask_ms;
 	int64_t ack_ms; /* when to acknowledge */
 	int64_t heard_ms;
@@ -123,7 +122,7 @@ struct channel {
 	uint32_t frames_acked;
 	int64_t progress_ms;
 	int64_t poll_ms;
-	bool bulk_wanted; /* somebody was told -EAGAIN */
+	bool bulk_wanted; /* a caller got -EAGAIN */
 	bool charter_due;
 	/* Frames from the peer. */
 	uint64_t reading;
@@ -154,11 +153,11 @@ struct channels {
 	struct channel_counters counters;
 	struct hostmap map;
 	struct channel *seeds[SEEDS_MAX];
-	uint32_t seed_hosts[SEEDS_MAX]; /* who was there */
+	uint32_t seed_hosts[SEEDS_MAX]; /* the host that last answered at each seed */
 	size_t nr_seeds;
 	struct slot *slots;
 	struct bucket strangers;
-	size_t spread; /* whom to tell the charter's version next */
+	size_t spread; /* index of the next host to get the charter */
 	int64_t spread_ms;
 	int64_t sweep_ms;
 	int64_t now;
@@ -191,7 +190,7 @@ static struct handshake_self self_of(const struct channels *channels)
 	return (struct handshake_self){channels->identity, channels->starts, channels->address};
 }
 
-/* Takes one out of a bucket that fills with `rate` a second up to `burst`. */
+/* Takes a token from a bucket that fills with `rate` a second up to `burst`. */
 static bool bucket_take(struct bucket *bucket, int64_t now, uint32_t rate, uint32_t burst)
 {
 	int64_t more = (now - bucket->filled_ms) * rate;
@@ -208,9 +207,10 @@ static bool bucket_take(struct bucket *bucket, int64_t now, uint32_t rate, uint3
 	return true;
 }
 
-/* ---- Slots: who an index stands for ---------------------------------------------------------- */
+/* ---- Slots: from an index to its session ----------------------------------------------------- */
 
-/* The high bits are random: an old index of the slot means nothing. 0: all are taken. */
+/* Returns an index, or 0 if all slots are taken. Its high bits are random, so an old index of the
+ * slot does not match. */
 static uint32_t slot_take(struct channels *channels, struct channel *channel,
 			  struct session *session)
 {
@@ -284,8 +284,7 @@ static void drop_answer(struct channel *channel)
 	channel->answer = NULL;
 }
 
-/* All that another host could use. What we know of it (stamp, certificate) stays: a replay is told
- * by that. */
+/* Drops all keys and queues. The peer's stamp and certificate stay, to detect replays. */
 static void close_channel(struct channels *channels, struct channel *channel)
 {
 	drop_session(channels, &channel->current);
@@ -355,7 +354,7 @@ static bool outlived(const struct channels *channels, const struct session *sess
 	       session->sent[PLANE_BULK] >= EXPIRE_MESSAGES;
 }
 
-/* The side that began a session makes it anew; the other one only if that does not happen. */
+/* The initiator of a session rekeys it. The responder does so only if the initiator is late. */
 static bool wants_new_keys(const struct channels *channels, const struct session *session)
 {
 	int64_t late_ms = session->begun_here ? 0 : channels->rekey_ms / 10;
@@ -401,7 +400,7 @@ static void send_in(struct channels *channels, struct channel *channel, struct s
 	length = session_seal(session, PLANE_DATAGRAM, packet, writer_used(&writer));
 	channels->counters.datagrams_sent++;
 	channel->ack_ms = NEVER;
-	/* An acknowledgement alone is not worth one. */
+	/* A bare acknowledgement is not acknowledged. */
 	if (kind != KIND_EMPTY) {
 		channel->to_answer = (uint32_t)session->sent[PLANE_DATAGRAM];
 		if (channel->unanswered_ms == NEVER)
@@ -415,7 +414,7 @@ static void queue(struct channels *channels, struct channel *channel, const void
 	struct waiting **at = &channel->queue, *waiting;
 
 	if (channel->nr_queue >= QUEUE_MAX) {
-		/* The oldest goes: what comes now says what is true now. */
+		/* Drop the oldest datagram, which is the most outdated. */
 		waiting = channel->queue;
 		channel->queue = waiting->next;
 		channel->nr_queue--;
@@ -489,7 +488,7 @@ static uint32_t under_way(const struct channel *channel)
 	return channel->sequence - channel->frames_acked;
 }
 
-/* The stream is over: what the peer did not acknowledge is lost, and it will know. */
+/* Abandons the stream and its unacknowledged frames. The peer sees the new stream's number. */
 static void new_stream(struct channels *channels, struct channel *channel)
 {
 	channels->counters.frames_lost += under_way(channel);
@@ -595,11 +594,11 @@ static void on_frames_ack(struct channels *channels, struct channel *channel, st
 		channels->counters.malformed++;
 		return;
 	}
-	/* What the peer missed of a stream that is over already is no news. */
+	/* Ignore acknowledgements of other streams, unless an older one reports a gap. */
 	if (!channel->stream || (stream != channel->stream && !(gap && stream < channel->stream)))
 		return;
 	if (stream != channel->stream) {
-		/* It never saw this one begin. */
+		/* The peer missed the first frame of the current stream. */
 		if (under_way(channel))
 			new_stream(channels, channel);
 	} else if (expected - channel->frames_acked <= under_way(channel)) {
@@ -694,7 +693,7 @@ static void send_version(struct channels *channels, struct channel *channel)
 	send_in(channels, channel, channel->current, KIND_VERSION, &version, sizeof(version));
 }
 
-/* The session is new, or new keys: tells what the peer is behind in. */
+/* Sends the peer a newer charter or its renewed certificate, if it lacks them. */
 static void catch_up(struct channels *channels, struct channel *channel)
 {
 	send_charter(channels, channel);
@@ -715,7 +714,7 @@ static bool admitted(const struct channels *channels, const struct channel *chan
 	       charter_admits(&channels->identity->charter, channel->certificate) == 0;
 }
 
-/* Who is not a member any more is cut off at once; the others are told. */
+/* Cuts off the hosts that the charter no longer admits, and spreads it to the others. */
 static void follow_charter(struct channels *channels)
 {
 	for (size_t i = 0; i < channels->map.nr; i++) {
@@ -728,7 +727,7 @@ static void follow_charter(struct channels *channels)
 	channels->next_ms = sooner(channels->next_ms, channels->spread_ms);
 }
 
-/* `charter` is opened and is freed. */
+/* Adopts a copy of `charter`, which charter_open has verified, if it follows ours. */
 static int take_charter(struct channels *channels, const struct charter *charter)
 {
 	int r = charter_follows(&channels->identity->charter, charter);
@@ -762,7 +761,7 @@ static void on_charter(struct channels *channels, struct channel *channel, struc
 		channel->charter = charter->version;
 	if (r == 0)
 		channels->env.on_charter(channels->env.data, charter);
-	/* Says that it came. It may have cut off the one who brought it. */
+	/* Acknowledge the charter, unless it has just cut off its sender. */
 	if (channel->current)
 		send_version(channels, channel);
 }
@@ -783,7 +782,7 @@ static void on_version(struct channels *channels, struct channel *channel, struc
 		send_version(channels, channel);
 }
 
-/* A rumour: told to a few at a time, until everybody is known to know it. */
+/* Sends the charter to a few hosts at a time, until all have confirmed it. */
 static void spread_charter(struct channels *channels)
 {
 	uint64_t version = channels->identity->charter.version;
@@ -807,7 +806,7 @@ static void spread_charter(struct channels *channels)
 	channels->spread_ms = left ? channels->now + SPREAD_MS : NEVER;
 }
 
-/* By new handshakes the others learn of a new certificate. */
+/* New handshakes bring our new certificate to the other hosts. */
 static void renew_sessions(struct channels *channels)
 {
 	for (size_t i = 0; i < channels->map.nr; i++) {
@@ -820,7 +819,7 @@ static void renew_sessions(struct channels *channels)
 	}
 }
 
-/* Ours, by a CA key that we trust, for the key that we have. */
+/* Accepts a renewed certificate if a trusted CA key issued it for our host id and key. */
 static void on_certificate(struct channels *channels, struct reader *reader)
 {
 	struct certificate *own = &channels->identity->certificate, renewed;
@@ -838,8 +837,8 @@ static void on_certificate(struct channels *channels, struct reader *reader)
 	renew_sessions(channels);
 }
 
-/* Who has proven to be a member, but follows an old charter, might not know the CA key by which we
- * have proven it. The charter proves itself. */
+/* A member with an old charter may not know the CA key that certified us. The charter needs no
+ * session, since it is signed. */
 static void offer_charter(struct channels *channels, const char *address)
 {
 	const struct charter *charter = &channels->identity->charter;
@@ -862,7 +861,7 @@ static void offer_charter(struct channels *channels, const char *address)
 		channels->env.transmit(channels->env.data, address, packet, nr);
 }
 
-/* The gate is no proof of anything: what it costs is bounded. */
+/* The gate does not authenticate the sender, so the signature checks are rate limited. */
 static void on_offered_charter(struct channels *channels, struct reader *plain)
 {
 	_cleanup_free_ struct charter *charter = NULL;
@@ -890,8 +889,7 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 	uint8_t packet[HANDSHAKE_MAX];
 	size_t nr;
 
-	/* Each attempt is a handshake of its own: an answer to a former one finds nobody who
-	 * asked. */
+	/* Each attempt is a new handshake, so answers to earlier attempts are dropped. */
 	slot_free(channels, channel->handshake->index);
 	channel->handshake->index = slot_take(channels, channel, NULL);
 	if (!channel->handshake->index) {
@@ -909,7 +907,7 @@ static void try_handshake(struct channels *channels, struct channel *channel)
 	uint32_t doubled = channel->attempts > 2 ? channel->attempts - 2 : 0;
 	int64_t pause = RETRY_MS << (doubled < 8 ? doubled : 8);
 
-	/* Somebody else may listen there by now, or tell that he does. */
+	/* Another peer may listen at the address by now, or pretend to. */
 	if (channel->attempts >= 2)
 		channels->env.silent(channels->env.data, channel->address);
 	channel->attempts++;
@@ -965,7 +963,7 @@ static void learn_address(struct channel *channel, const char *address)
 	channel->address_told = true;
 }
 
-/* A session is in use from now on; the former one only receives. */
+/* Makes the session current. The previous session only receives from now on. */
 static void use_session(struct channels *channels, struct channel *channel, struct session *session,
 			uint32_t starts)
 {
@@ -975,7 +973,7 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	channel->previous = channel->current;
 	channel->current = session;
 	if (restarted) {
-		/* It has forgotten the sessions and streams from before that start. */
+		/* The peer has lost its sessions and streams. */
 		drop_session(channels, &channel->previous);
 		if (under_way(channel) || channel->stream)
 			new_stream(channels, channel);
@@ -988,8 +986,7 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	channel->heard_ms = channels->now;
 	flush_queue(channels, channel);
 	catch_up(channels, channel);
-	/* Those who wait to send a frame are told from the tick: here a message is still being
-	 * taken apart. */
+	/* Leave on_bulk_ready to the tick, since a message is still being parsed here. */
 	wake(channels, channel, channels->now);
 }
 
@@ -1016,7 +1013,7 @@ static void refuse(struct channels *channels, int r)
 	}
 }
 
-/* Of a host's certificates the one with the higher serial holds. */
+/* The charter must admit the certificate, and no higher serial of the host may be known. */
 static int check_certificate(const struct channels *channels, const struct channel *channel,
 			     const struct certificate *certificate)
 {
@@ -1028,7 +1025,7 @@ static int check_certificate(const struct channels *channels, const struct chann
 	return r;
 }
 
-/* What can be told without a signature, and how many of them are looked at. */
+/* Runs the cheap checks and the rate limit that come before any signature check. */
 static bool worth_verifying(struct channels *channels, struct channel *channel,
 			    const struct handshake_offer *offer)
 {
@@ -1044,7 +1041,7 @@ static bool worth_verifying(struct channels *channels, struct channel *channel,
 		channels->counters.misdirected++;
 		return false;
 	}
-	/* A host that lost its disk begins to count anew, with a new certificate. */
+	/* A host that lost its disk restarts its stamps, with a new certificate. */
 	if (channel && offer->stamp <= channel->stamp &&
 	    !(channel->certificate && offer->certificate.serial > channel->certificate->serial)) {
 		channels->counters.stale_handshakes++;
@@ -1091,7 +1088,7 @@ static void answer(struct channels *channels, struct channel *channel,
 	}
 	session->made_ms = channels->now;
 	channel->next = session;
-	channel->next_life = (uint32_t)(offer->stamp >> 32);
+	channel->next_starts = (uint32_t)(offer->stamp >> 32);
 	channel->answer_nr = (size_t)r;
 	channel->answer_ms = channels->now;
 	channels->env.wanted(channels->env.data, channel->next_address);
@@ -1130,7 +1127,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 	answer(channels, channel, &offer);
 }
 
-/* The channel of the host that answered; a seed is known by its address only until then. */
+/* Returns the channel of the host that answered. Until now a seed was known only by its address. */
 static struct channel *who_answered(struct channels *channels, struct channel *asked,
 				    const struct certificate *certificate)
 {
@@ -1190,7 +1187,8 @@ static void on_answer(struct channels *channels, struct reader *plain)
 				      &said.certificate);
 	channel = r == 0 ? who_answered(channels, asked, &said.certificate) : NULL;
 	if (!channel) {
-		/* Of no use, and perhaps not of whom we asked: the true answer may still come. */
+		/* Keep the handshake: this answer may be forged, and the real one may still
+		 * come. */
 		if (r == -EBADMSG)
 			channels->counters.forged++;
 		else
@@ -1198,7 +1196,7 @@ static void on_answer(struct channels *channels, struct reader *plain)
 		free(session);
 		return;
 	}
-	/* The peer writes that index on what it sends. */
+	/* The peer writes that index in its messages. */
 	*slot = (struct slot){channel, session, session->ours};
 	asked->handshake->index = 0;
 	drop_handshake(channels, asked);
@@ -1214,7 +1212,7 @@ static void on_answer(struct channels *channels, struct reader *plain)
 
 /* ---- Receiving ------------------------------------------------------------------------------- */
 
-/* The peer has what we sent up to there. */
+/* The peer has received our datagrams up to `seen`. */
 static void on_acked(struct channels *channels, struct channel *channel,
 		     const struct session *session, uint32_t seen)
 {
@@ -1277,7 +1275,7 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 	}
 }
 
-/* Opens a message of a session; the peer's first one in a new session is what puts it to use. */
+/* Decrypts a message. The peer's first message in a new session makes that session current. */
 static struct session *open_message(struct channels *channels, enum plane plane, uint8_t *packet,
 				    size_t nr, struct channel **channel, struct reader *reader)
 {
@@ -1315,7 +1313,7 @@ static struct session *open_message(struct channels *channels, enum plane plane,
 	if (session == (*channel)->next) {
 		(*channel)->next = NULL;
 		learn_address(*channel, (*channel)->next_address);
-		use_session(channels, *channel, session, (*channel)->next_life);
+		use_session(channels, *channel, session, (*channel)->next_starts);
 	}
 	return session;
 }
@@ -1359,7 +1357,7 @@ static void receive_gated(struct channels *channels, uint8_t *packet, size_t nr)
 	}
 }
 
-/* 0: of no type that is known. */
+/* Returns the packet's type, or 0 if its length or version is wrong. */
 static uint8_t type_of(struct channels *channels, const uint8_t *packet, size_t nr, size_t longest)
 {
 	if (nr < 2) {
@@ -1453,7 +1451,7 @@ void channels_receive_frame(struct channels *channels, int64_t now, void *frame,
 
 static void way_open(struct channels *channels, struct channel *channel, uint32_t starts)
 {
-	/* It was restarted, so the session is of no use. */
+	/* The peer has restarted, so the session is useless. */
 	if (starts && channel->current && channel->starts && starts > channel->starts) {
 		channel->wanted_ms = channels->now;
 		begin(channels, channel);
@@ -1510,7 +1508,7 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 		channels->seed_hosts[i] = 0;
 		channels->nr_seeds++;
 	}
-	/* As long as who was there answers, it is he. */
+	/* Use the channel of the host that was last at this address, as long as it answers. */
 	channel = hostmap_find(&channels->map, channels->seed_hosts[i]);
 	if (!channel || !channel->current || channel->attempts >= 2 ||
 	    strcmp(channel->address, address) != 0)
@@ -1531,7 +1529,7 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 		return -ENOSPC;
 	if (strcmp(channel->address, address) == 0)
 		return 0;
-	/* What it said itself counts more, unless it is not there any more. */
+	/* The address from the host's own handshake wins while the host answers there. */
 	if (channel->address_told && channel->current && channel->attempts < 2)
 		return 0;
 	strcpy(channel->address, address);
@@ -1543,8 +1541,7 @@ void channels_forget(struct channels *channels, uint32_t host)
 {
 	struct channel *channel = hostmap_find(&channels->map, host);
 
-	/* The channel itself stays, and with it the stamp: what the host said once must not be said
-	 * again by others. */
+	/* The channel stays for its stamp, so that the host's handshakes cannot be replayed. */
 	if (channel)
 		close_channel(channels, channel);
 }
@@ -1563,7 +1560,7 @@ int channels_identity(struct channels *channels, struct identity *identity)
 		identity_free(identity);
 		return r;
 	}
-	/* The files may be older than what the cluster told meanwhile. */
+	/* The charter on disk may be older than one that has arrived since. */
 	if (charter_follows(&identity->charter, &old->charter) == 0)
 		identity->charter = old->charter;
 	channels->identity = identity;
@@ -1695,7 +1692,7 @@ int64_t channels_next(const struct channels *channels)
 	return channels->next_ms;
 }
 
-/* ---- Life ------------------------------------------------------------------------------------ */
+/* ---- Setup and teardown ---------------------------------------------------------------------- */
 
 struct channels *channels_new(const struct channels_config *config, const struct channels_env *env,
 			      int64_t now)
@@ -1786,7 +1783,7 @@ static void tell_addresses(const struct channels *channels, const struct channel
 		return;
 	if (channel->address[0])
 		each(data, channel->address);
-	/* It has proven that it is a member, and is about to speak. */
+	/* The peer has proven its membership, and is about to send from there. */
 	if (channel->next && strcmp(channel->next_address, channel->address) != 0)
 		each(data, channel->next_address);
 }

@@ -5,37 +5,36 @@
 #include "sync/secure/handshake.h"
 
 /*
- * The sealed channels of a host to all others: handshakes, sessions, new keys for old ones, limits,
- * the bulk plane's window, and the spread of the charter. Bytes in, bytes out: the network, the
- * clock and the random numbers are the caller's, so all of it runs in tests and under the fuzzer.
+ * A host's encrypted channels to all others: handshakes, sessions, rekeying, limits, the bulk
+ * plane's window, and the spread of the charter. The caller supplies the network, the clock and the
+ * random numbers, so all of this runs in tests and under the fuzzer.
  *
- * Addresses name the ways to send by: texts of at most WIRE_TEXT_LEN - 1 bytes, as the host at that
- * place tells them.
+ * An address is a text of at most WIRE_TEXT_LEN - 1 bytes, in the form that its host announces.
  */
 
 struct channels;
 
-#define CHANNELS_MAX	   4096 /* hosts that are spoken to */
+#define CHANNELS_MAX	   4096 /* peer hosts */
 #define CHANNEL_PACKET_MAX 1280 /* of the datagram plane, sealed */
 #define CHANNEL_FRAME_MAX  (WIRE_FRAME + 64)
 #define CHANNEL_WINDOW	   32	  /* bulk frames under way to one host */
-#define CHANNEL_REKEY_MS   600000 /* keys in use are made anew */
-#define CHANNEL_EXPIRE_MS  900000 /* and refused */
+#define CHANNEL_REKEY_MS   600000 /* keys of this age are replaced */
+#define CHANNEL_EXPIRE_MS  900000 /* keys of this age are refused */
 
-/* What is dropped or refused shows here, by name. */
+/* Every drop and refusal shows here, by name. */
 #define CHANNEL_COUNTERS(X)                                                                      \
 	X(datagrams_sent, "datagrams sent")                                                      \
 	X(datagrams_received, "datagrams received and taken")                                    \
 	X(frames_sent, "bulk frames sent")                                                       \
 	X(frames_received, "bulk frames received and taken")                                     \
 	X(handshakes_begun, "handshakes that this host began")                                   \
-	X(sessions, "sessions made, with new keys for old ones")                                 \
-	X(truncated, "messages shorter than what they say they are, dropped")                    \
-	X(oversized, "messages longer than any may be, dropped")                                 \
+	X(sessions, "sessions made, including those that replace old keys")                      \
+	X(truncated, "messages too short for their type, dropped")                               \
+	X(oversized, "messages above the size limit, dropped")                                   \
 	X(unknown_type, "messages of unknown types or versions, dropped")                        \
 	X(wrong_cluster, "messages of another cluster, dropped")                                 \
 	X(forged, "messages whose seal is wrong, dropped")                                       \
-	X(malformed, "messages that make no sense inside a right seal, dropped")                 \
+	X(malformed, "authentic messages that cannot be decoded, dropped")                       \
 	X(replayed, "messages that were here before, or are too old to tell, dropped")           \
 	X(no_session, "messages of a session that is not here, dropped")                         \
 	X(expired, "messages of a session that is over, dropped")                                \
@@ -62,23 +61,22 @@ struct channel_counters {
 #undef CHANNEL_COUNTER
 };
 
-/* None of the functions may call back into the channels, but those that begin with `on_` may send
- * and, the one for datagrams and frames, forget a host. */
+/* No callback may call back into the channels, with two exceptions. The `on_` callbacks may send.
+ * on_datagram and on_frame may also forget a host. */
 struct channels_env {
 	void *data;
 	void (*random)(void *data, void *bytes, size_t nr);
 
-	/* A message of the datagram plane. false: there is no way yet; channels_way_open will
-	 * come. */
+	/* Sends a datagram. False: there is no connection yet; channels_way_open will follow. */
 	bool (*transmit)(void *data, const char *address, const void *packet, size_t nr);
-	/* A frame of the bulk plane, in memory of frame_new, which push takes. false: no room,
-	 * nothing is sent. */
+	/* `push` sends a bulk frame from frame_new, and takes ownership of it. It returns false if
+	 * there is no room; then nothing is sent. */
 	void *(*frame_new)(void *data, size_t nr);
 	void (*frame_free)(void *data, void *frame);
 	bool (*push)(void *data, const char *address, void *frame, size_t nr);
-	/* Nothing that was sent there was answered: is it still the right one? */
+	/* The address has not answered, so its connection may lead to the wrong peer. */
 	void (*silent)(void *data, const char *address);
-	/* This host shall be reached by that address soon: make a way. */
+	/* The channels will send to the address soon: connect to it. */
 	void (*wanted)(void *data, const char *address);
 
 	void (*on_datagram)(void *data, uint32_t from, const void *bytes, size_t nr);
@@ -90,7 +88,7 @@ struct channels_env {
 };
 
 struct channels_config {
-	struct identity *identity; /* taken, also when channels_new fails */
+	struct identity *identity; /* channels_new takes ownership, even if it fails */
 	uint32_t starts;
 	const char *address;
 	int64_t rekey_ms;	 /* 0: CHANNEL_REKEY_MS */
@@ -102,15 +100,15 @@ struct channels *channels_new(const struct channels_config *config, const struct
 			      int64_t now_ms);
 void channels_free(struct channels *channels);
 
-/* At channels_next, and often enough that what is sent meanwhile finds the clock about right. */
+/* Call it at channels_next, and often enough to keep the clock roughly right for sends. */
 void channels_tick(struct channels *channels, int64_t now_ms);
 int64_t channels_next(const struct channels *channels);
 
-/* What came; opened in place. */
+/* Decrypt a received message in place and handle it. */
 void channels_receive(struct channels *channels, int64_t now_ms, void *packet, size_t nr);
 void channels_receive_frame(struct channels *channels, int64_t now_ms, void *frame, size_t nr);
-/* There is a way to the host that listens at the address: what waits for it goes. `starts` of that
- * host, 0: unknown. */
+/* Reports a connection to the host at `address`, and sends the messages that waited for it.
+ * `starts` is that host's number of starts, or 0 if unknown. */
 void channels_way_open(struct channels *channels, const char *address, uint32_t host,
 		       uint32_t starts);
 
@@ -143,8 +141,8 @@ struct channel_info {
 };
 bool channels_info(const struct channels *channels, uint32_t host, struct channel_info *info);
 
-/* Calls `each` with every address at which, as far as is known, a host listens that is not revoked;
- * one of two hosts twice. */
+/* Calls `each` with every known address of a host that is not revoked. An address of two hosts
+ * comes twice. */
 void channels_each_address(const struct channels *channels,
 			   void (*each)(void *data, const char *address), void *data);
 

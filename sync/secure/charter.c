@@ -78,7 +78,7 @@ int charter_open(struct charter *charter, const void *bytes, size_t nr)
 	size_t nr_signed;
 	int r;
 
-	/* Signers stand behind what is signed, their number last. */
+	/* The signers follow the signed part. The last byte is their number. */
 	if (nr < 1 || nr > CHARTER_MAX)
 		return -EBADMSG;
 	charter->nr_signers = ((const uint8_t *)bytes)[nr - 1];

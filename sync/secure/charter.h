@@ -5,11 +5,10 @@
 #include "sync/secure/certificate.h"
 
 /*
- * What holds in a cluster, in one signed list with a version: which CA keys are trusted, and which
- * certificates are revoked. Whoever has a newer one gives it to those with an older one, so a
- * revocation and a new CA key reach every host without a server. Several CA keys may sign it. One
- * of them that the charter before it trusts is enough, so a host that slept while the CA's key was
- * changed still follows.
+ * The charter is a signed, versioned list of the cluster's trusted CA keys and revoked
+ * certificates. A host passes its charter to hosts with an older one, so changes reach every host
+ * without a server. Several CA keys may sign it, and the previous charter must trust one of them.
+ * So a host that was down while the CA's key changed still follows.
  */
 
 #define CHARTER_KEYS	8
@@ -39,7 +38,7 @@ struct charter {
 
 /* Fills signers, bytes and nr. -EINVAL: no keys, or something is out of order. */
 int charter_sign(struct charter *charter, const struct secret_key *cas, size_t nr_cas);
-/* Well formed, and every signature is right. -EBADMSG, -EKEYREJECTED. */
+/* Parses a charter and verifies every signature. Errors: -EBADMSG, -EKEYREJECTED. */
 int charter_open(struct charter *charter, const void *bytes, size_t nr);
 /* Whether `next` may take the place of `charter`: 0; -ESTALE: not newer; -EXDEV: of another
  * cluster; -EKEYREJECTED: signed by no key that `charter` trusts. */
@@ -50,12 +49,12 @@ bool charter_trusts(const struct charter *charter, const struct public_key *key)
  * -EKEYREVOKED. */
 int charter_admits(const struct charter *charter, const struct certificate *certificate);
 
-/* Every certificate of the host is revoked, for good. */
+/* Is every certificate of the host revoked, for good? */
 bool charter_bans(const struct charter *charter, uint32_t host);
 
-/* Before signing. -ENOSPC. */
+/* Adds a CA key; sign the charter afterwards. -ENOSPC: too many keys. */
 int charter_trust(struct charter *charter, const struct public_key *key);
-/* -ENOENT. */
+/* Removes a CA key. -ENOENT: it was not trusted. */
 int charter_distrust(struct charter *charter, const struct public_key *key);
 /* Adds an entry or raises the one that is there. -ENOSPC. */
 int charter_revoke(struct charter *charter, uint32_t host, uint64_t below);

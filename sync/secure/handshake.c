@@ -9,7 +9,7 @@
 #define HASH_BYTES  64
 #define GATE_HEAD   4 /* type, version, tag */
 
-_Static_assert(GATE_BYTES == GATE_HEAD + NONCE_BYTES + SESSION_MAC, "what the gate adds");
+_Static_assert(GATE_BYTES == GATE_HEAD + NONCE_BYTES + SESSION_MAC, "the gate's overhead");
 
 /* ---- The gate -------------------------------------------------------------------------------- */
 
@@ -80,7 +80,7 @@ int gate_open(const struct gate *gate, uint8_t *packet, size_t nr, struct reader
 
 /* ---- Keys ------------------------------------------------------------------------------------ */
 
-/* What both sides know when HANDSHAKE and the ephemeral key of the answer are known. */
+/* Derives the shared root key from HANDSHAKE and the answer's ephemeral key. */
 static int root_of(const uint8_t secret[32], const uint8_t theirs[32],
 		   const uint8_t hash[HASH_BYTES], const uint8_t answerer[32],
 		   const struct gate *gate, uint8_t root[64])
@@ -124,8 +124,7 @@ static void session_key_of(const uint8_t root[64], const uint8_t answer[HASH_BYT
 	sodium_memzero(bytes, sizeof(bytes));
 }
 
-/* `answer` is the hash of all that the answer says, so the keys are those of these two messages and
- * no others. */
+/* `answer` is the hash of the whole answer, which binds the keys to these two messages. */
 static void session_keys(struct session *session, const uint8_t root[64],
 			 const uint8_t answer[HASH_BYTES])
 {
@@ -142,7 +141,7 @@ static void session_keys(struct session *session, const uint8_t root[64],
 
 /* ---- HANDSHAKE ------------------------------------------------------------------------------- */
 
-/* The cluster is part of what is signed and hashed, although the message does not spell it out. */
+/* The signed hash covers the cluster's id, although the message does not carry it. */
 static void transcript(const char *about, const struct gate *gate, const uint8_t *before,
 		       const uint8_t *bytes, size_t nr, uint8_t hash[HASH_BYTES])
 {

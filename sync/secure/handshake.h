@@ -8,25 +8,23 @@
 /*
  * How two hosts make a session: a signed X25519 exchange in one round trip.
  *
- *	A -> B  HANDSHAKE {index, ephemeral key of A, whom it is for, stamp, charter version,
- *              address, certificate of A, signature of A over all of it}
- *	B -> A  ANSWER {index of A, ephemeral key of B, sealed with a key that both make of the
- *		ephemeral ones: {index, starts, charter version, address, certificate of B,
+ *	A -> B  HANDSHAKE {index, ephemeral key of A, target host, stamp, charter version,
+ *		address, certificate of A, signature of A over all of it}
+ *	B -> A  CHARTER, only if A's is older: A may not know the CA key that certified B
+ *	B -> A  ANSWER {index of A, ephemeral key of B, sealed with a key derived from both
+ *		ephemeral keys: {index, starts, charter version, address, certificate of B,
  *		signature of B over both messages}}
  *
- *	B -> A  CHARTER, before the answer, if A's is older: A may not know yet the CA key that has
- *              certified B
+ * A's first message in the session shows B that HANDSHAKE was no replay. B reveals its identity
+ * only to a proven member. All these messages are inside the gate: a seal under a key derived from
+ * the cluster's id, which only members know. The gate proves nothing. But an outsider costs only
+ * one MAC, sees no names, and never causes a signature check.
  *
- * A's first message in the session tells B that A is there now and HANDSHAKE is no replay. B says
- * who it is only to a host that has proven to be a member. Everything is inside the gate: a seal
- * under a key made of the cluster's id, which every member knows and nobody else. It is no proof,
- * but who is not even invited costs one MAC, sees no names, and never gets to the signatures.
- *
- * Pure functions of their arguments. Those that return int: 0 or a negative errno.
+ * The functions are pure. Those that return int return 0 or a negative errno.
  */
 
 #define HANDSHAKE_MAX 700
-#define GATE_BYTES    44 /* what the gate adds: head, nonce, MAC */
+#define GATE_BYTES    44 /* the gate's overhead: head, nonce, MAC */
 
 struct gate {
 	struct uuid cluster;
@@ -46,28 +44,28 @@ void gate_init(struct gate *gate, const struct uuid *cluster);
  * length. */
 size_t gate_seal(const struct gate *gate, enum secure_type type, const struct randomness *random,
 		 uint8_t *packet, size_t nr);
-/* Opens in place: *plain. -EMSGSIZE: too short; -EPROTO: another version; -EXDEV: of another
- * cluster; -EBADMSG: forged. */
+/* Decrypts in place and sets *plain. -EMSGSIZE: too short. -EPROTO: another version. -EXDEV:
+ * another cluster. -EBADMSG: forged. */
 int gate_open(const struct gate *gate, uint8_t *packet, size_t nr, struct reader *plain);
 
-/* The side that begins, until the answer comes. */
+/* The initiator's state, until the answer comes. */
 struct handshake {
 	uint32_t index;
 	uint8_t secret[32];
 	uint8_t hash[64]; /* of HANDSHAKE */
 };
 
-/* What a host says of itself. */
+/* The data that a host sends about itself. */
 struct handshake_self {
 	const struct identity *identity;
 	uint32_t starts;
 	const char *address;
 };
 
-/* HANDSHAKE, read. */
+/* A parsed HANDSHAKE. */
 struct handshake_offer {
 	uint32_t index;
-	uint32_t target; /* 0: whoever listens there */
+	uint32_t target; /* 0: any host at that address */
 	uint64_t stamp;	 /* grows with each handshake of that host: starts, then a count */
 	uint64_t charter;
 	uint8_t ephemeral[32];
@@ -77,7 +75,7 @@ struct handshake_offer {
 	struct certificate certificate; /* read, not verified */
 };
 
-/* ANSWER, read. */
+/* A parsed ANSWER. */
 struct handshake_answer {
 	uint32_t starts;
 	uint64_t charter;
@@ -90,13 +88,13 @@ size_t handshake_begin(struct handshake *handshake, const struct gate *gate,
 		       const struct randomness *random, const struct handshake_self *self,
 		       uint32_t target, uint64_t stamp, uint8_t packet[HANDSHAKE_MAX]);
 
-/* Cheap: no signature is looked at. -EBADMSG. */
+/* Parses HANDSHAKE cheaply, without checking a signature. Error: -EBADMSG. */
 int handshake_read(struct handshake_offer *offer, const struct gate *gate, struct reader *plain);
-/* The certificate's signature, unless it is the one that was verified before (`known`, may be
- * NULL), and the offer's. -EKEYREJECTED: of the certificate; -EBADE: of the offer. */
+/* Verifies the signatures of the certificate (-EKEYREJECTED) and of the offer (-EBADE). Skips the
+ * certificate if it equals `known`, which may be NULL. */
 int handshake_verify(const struct handshake_offer *offer, const struct certificate *known);
-/* Writes ANSWER and fills the session, whose `ours` is given. Returns the length; -EBADMSG: a key
- * that makes no secret. */
+/* Writes ANSWER and fills the session; the caller sets `ours`. Returns the length, or -EBADMSG for
+ * a weak ephemeral key. */
 int handshake_reply(const struct handshake_offer *offer, const struct gate *gate,
 		    const struct randomness *random, const struct handshake_self *self,
 		    struct session *session, uint8_t packet[HANDSHAKE_MAX]);

@@ -80,8 +80,7 @@ static int load_secret(const char *directory, const char *file, struct secret_ke
 	return r < 0 ? r : identity_read_secret(path, secret);
 }
 
-/* A new certificate is what brings a new key into use: until the files have changed their names
- * both keys are there. */
+/* The certificate selects the key. Both keys exist until the new one is renamed. */
 static int load_secret_of(const char *directory, const struct certificate *certificate,
 			  struct secret_key *secret)
 {

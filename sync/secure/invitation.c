@@ -48,8 +48,7 @@ static int write_text(json_t *json, char **text)
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-/* Who asks must have the secret half: else somebody could have another one's key certified for
- * himself. */
+/* A request is signed, so that nobody can have another host's key certified under a new name. */
 static size_t signed_part(const char *name, const struct public_key *key,
 			  uint8_t bytes[KEY_BYTES + WIRE_TEXT_LEN])
 {

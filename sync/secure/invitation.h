@@ -5,16 +5,17 @@
 #include "sync/secure/identity.h"
 
 /*
- * What goes by hand between an operator's host and one that becomes a member, or changes its key.
- * Texts, JSON:
+ * The JSON texts that a person carries between an operator's host and a host that joins or changes
+ * its key:
  *
  *	request		{"request": {"name", "key", "signature"}}: this key asks for a certificate
  *			of that name
  *	invitation	{"invitation": {"certificate", "charter", "seeds": ["10.0.0.1:7472"],
  *			"store", "secret"}}
  *
- * Bytes are in base64. "store" is where the policy lies, as people type it; without it that is
- * "local". "secret" is there only if the key was made for the host: then the text is a secret too.
+ * Bytes are in base64. "store" names the policy store as on the command line; the default is
+ * "local". "secret" is present only if the key was made for the host. Then the text is a secret
+ * too.
  */
 
 #define INVITATION_MAX	 131072
@@ -44,6 +45,6 @@ int request_read(struct request *request, const char *text, size_t nr);
 int invitation_write(const struct invitation *invitation, char **text);
 /* -EBADMSG: no invitation; -EKEYREJECTED: parts of it do not belong together. */
 int invitation_read(struct invitation *invitation, const char *text, size_t nr);
-void invitation_free(struct invitation *invitation); /* wipes */
+void invitation_free(struct invitation *invitation); /* wipes the key */
 
 #endif

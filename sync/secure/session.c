@@ -67,7 +67,7 @@ static void remember(struct session *session, enum plane plane, uint64_t counter
 	if (plane == PLANE_DATAGRAM) {
 		uint64_t from = session->highest[plane] / 64, to = counter / 64;
 
-		/* Words that the window moves into hold bits of long ago. */
+		/* Clear the stale words that the window moves into. */
 		for (uint64_t word = from + 1; word <= to && word <= from + REPLAY_WORDS; word++)
 			session->window[word % REPLAY_WORDS] = 0;
 		session->window[to % REPLAY_WORDS] |= 1ULL << counter % 64;
@@ -85,8 +85,8 @@ int session_open(struct session *session, enum plane plane, uint8_t *packet, siz
 
 	if (session_head_read(&head, packet, nr) < 0)
 		return -EBADMSG;
-	/* Asked before the seal is looked at: a replay costs nothing. Remembered after it: a
-	 * forgery changes nothing. */
+	/* Check before decrypting, so that a replay costs nothing. Record the counter only
+	 * afterwards, so that a forgery changes nothing. */
 	if (seen_before(session, plane, head.counter))
 		return -EALREADY;
 	nonce_of(key, head.counter, nonce);

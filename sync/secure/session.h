@@ -5,13 +5,13 @@
 #include "sync/wire.h"
 
 /*
- * What two hosts share once they have proven who they are: a key for each direction and plane, and
- * counters. A message is a head in plain text, which says no more than which session, and the
- * sealed rest (XChaCha20-Poly1305; the nonce is the session's salt and the counter, so no nonce is
- * used twice under a key).
+ * A session between two authenticated hosts has a key and a counter for each direction and plane. A
+ * message has a head in plain text, which only names the session. The rest is sealed with
+ * XChaCha20-Poly1305. The nonce is the session's salt and the counter, so it never repeats under a
+ * key.
  *
- *	u8 type, u8 version, u16 tag of the cluster, u32 index of the session at the receiver, u64
- *	counter, sealed bytes
+ *	u8 type, u8 version, u16 tag of the cluster, u32 index of the session at the receiver,
+ *	u64 counter, sealed bytes
  */
 
 #define SESSION_HEAD	16
@@ -37,7 +37,7 @@ struct session_key {
 };
 
 struct session {
-	uint32_t ours;	 /* index that the peer writes on what it sends */
+	uint32_t ours;	 /* index that the peer writes in its messages */
 	uint32_t theirs; /* index that we write */
 	uint16_t tag;
 	bool begun_here;
@@ -52,11 +52,11 @@ struct session {
 /* `packet` has SESSION_HEAD bytes of room, then `nr` bytes to seal, then room for SESSION_MAC.
  * Returns its length. */
 size_t session_seal(struct session *session, enum plane plane, uint8_t *packet, size_t nr);
-/* Opens in place. Returns how many bytes lie behind the head; -EBADMSG: forged; -EALREADY:
- * replayed, or too old. On the bulk plane counters only rise. */
+/* Decrypts in place. Returns the length of the plain text after the head. -EBADMSG: forged.
+ * -EALREADY: replayed, or too old. On the bulk plane counters must rise. */
 int session_open(struct session *session, enum plane plane, uint8_t *packet, size_t nr);
 
-/* What the head says. -EMSGSIZE: too short. */
+/* A parsed head. session_head_read returns -EMSGSIZE if the packet is too short. */
 struct session_head {
 	uint8_t type;
 	uint8_t version;

@@ -9,8 +9,7 @@ _Static_assert(SIGNATURE_BYTES == crypto_sign_BYTES, "a signature is Ed25519's")
 
 #define DIGEST_BYTES 64
 
-/* The digest is signed, not the bytes: what they are about comes first and needs no copy of
- * them. */
+/* Signing a digest puts the purpose before the bytes without copying them. */
 static void digest_of(enum signed_thing thing, const void *bytes, size_t nr,
 		      uint8_t digest[DIGEST_BYTES])
 {

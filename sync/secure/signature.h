@@ -4,8 +4,8 @@
 
 #include "sync/secure/certificate.h"
 
-/* What a signature is about, so that none can be taken for another. Values are in what is signed:
- * never renumber. */
+/* The purpose of a signature, so that it cannot be reused for another. The values are signed: never
+ * renumber. */
 enum signed_thing {
 	SIGNED_CERTIFICATE = 1,
 	SIGNED_CHARTER = 2,
