@@ -44,7 +44,7 @@
  *                  still pass. "pull": until the previous owner has given the vport up
  *   port-quiet     answers when no such packet is under way any more
  *   port-copied    {"uuid"}: all flows of a vport that port-prepare has made are here. Once its VM
- *                  sends here packets pass, though the vport is held: the VM need not wait until the
+ *                  sends here, the held vport passes packets: the VM need not wait until the
  *                  old host has noticed the move
  *   port-activate  {"uuid", "epoch"}: puts the vport in force and ends the hold
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
