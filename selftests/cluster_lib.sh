@@ -3,16 +3,15 @@
 #
 # Helpers of the tests with many hosts, on top of lib.sh: hosts named a, b, c ... are namespaces
 # with a dfwd and a dfwsyncd each, of an instance of their own. Two switches in a namespace of their
-# own join them: one for what the daemons say to each other, one for the VMs, which all are in one
-# subnet and may move from host to host.
+# own join them: one for the daemons' traffic, one for the VMs, which all are in one subnet and may
+# move from host to host.
 #
 #       10.99.0.1 [m0]--[mgmt]--[m0] 10.99.0.2           VM n: 10.77.0.n, as in lib.sh
 #       host a  br0[up0]--[fabric]--[up0]br0  host b     wire: 10.77.0.254, outside of all hosts
 #              [tap1]
 #       VM 1    [eth0]
 #
-# What is made here goes with lib.sh's cleanup: namespaces, processes, and the instances by their
-# names.
+# lib.sh's cleanup removes the namespaces, processes and instances made here.
 
 # shellcheck source=selftests/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -24,7 +23,7 @@ declare -A DFWD_PIDS=() SYNCD_PIDS=()
 
 # ---- names ---------------------------------------------------------------------------------------
 
-# Of host a, b, ...: ready made, as those of the VMs.
+# The names of hosts a, b, ..., precomputed like those of the VMs.
 declare -A HOST_NUMBER=() HOST_SPACE=() HOST_INSTANCE=() HOST_ADDRESS=() HOST_STATE=() HOST_LOG=() \
     SYNCD_LOG=()
 # shellcheck disable=SC2034
@@ -101,8 +100,7 @@ cluster_hosts() {
     done
 }
 
-# silence FROM TO: what host FROM sends to host TO does not arrive. Both ways, and it is a
-# partition.
+# silence FROM TO: drops the packets from host FROM to host TO. Both ways make a partition.
 silence() {
     on "$2" nft -f - <<EOF
 table ip silence {
@@ -132,13 +130,12 @@ heal() {
 
 # ---- daemons -------------------------------------------------------------------------------------
 
-# dfwd_on HOST [options]: started and ready. DFWD_WAIT: seconds for that, where the kernel takes its
-# time
+# dfwd_on HOST [options]: starts dfwd and waits until it is ready, at most DFWD_WAIT seconds
 dfwd_on() {
     local host=$1 log
     shift
     log=${HOST_LOG[$host]}
-    # Not by `on`: the number must be the daemon's own.
+    # Avoid `on` here: $! must be the daemon's own PID.
     nsenter --net="/run/netns/${HOST_SPACE[$host]}" "$DFWD" -i "${HOST_INSTANCE[$host]}" "$@" \
         >>"$log" 2>&1 </dev/null &
     DFWD_PIDS[$host]=$!
@@ -162,7 +159,7 @@ syncd_on() {
 
 # pid_end PID SIGNAL: and wait until it is gone
 pid_end() {
-    disown "$1" 2>/dev/null # or the shell would tell of its death
+    disown "$1" 2>/dev/null # or the shell would report its death
     kill "-$2" "$1" || because "process $1 is not there" || return 1
     until_true 30 not kill -0 "$1" || because "process $1 does not end by SIG$2"
 }

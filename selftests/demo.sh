@@ -20,7 +20,7 @@ words() {
     local line
     for line in "$@"; do echo "${line:+   $line}"; done
 }
-# What a person would type, then what it prints.
+# Shows a command as a person would type it, then its output.
 run() {
     printf '   %s%s%s\n' "$DIM" "$1" "$NORMAL"
     shift
@@ -32,7 +32,7 @@ on_host() {
     shift
     run "$host\$ dfwctl $*" ctl_on "$host" "$@"
 }
-# expect YES|NO "in words" command...: runs it and says what came of it
+# expect YES|NO "in words" command...: runs it and prints the outcome
 expect() {
     local want=$1 text=$2 got=NO
     shift 2
@@ -46,7 +46,7 @@ expect() {
     fi
 }
 fetch() { ip netns exec "$1" curl -sf -m 2 "http://$2/"; }
-# talks, for what should not: it does not wait for long
+# Like talks, but with a short wait, for connections that should be dead.
 talks_shortly() { not silent "$1"; }
 reach() { ip netns exec "$1" nc -z -w 1 "$2" "$3"; }
 end_demo() {
@@ -67,9 +67,9 @@ echo "${BOLD}dfw: one stateful firewall for many hosts, one port per VM, decided
     "$NORMAL"
 words "Three hosts, a, b and c, are network namespaces, each with a bridge, dfwd and dfwsyncd;" \
     "so are their six VMs, and \"outside\", at $WIRE_IP." \
-    "What you would type on a host is shown behind its name." \
+    "Each command is shown after the name of its host." \
     "The hosts' instances of dfw are called ${ID}a, ${ID}b and ${ID}c:" \
-    "their \"-i\" is left out in what follows."
+    "their \"-i\" is left out below."
 
 step "Three hosts become one firewall"
 cluster_hosts a b c
@@ -83,7 +83,7 @@ done
 cluster_whole || end_demo
 on_host c cluster status
 
-step "Six VMs become its ports; any host knows them all"
+step "Six VMs get vports; any host knows them all"
 vport a 1 web1 web
 vport b 2 web2 web
 vport b 3 db1 db
@@ -131,14 +131,14 @@ expect NO "outside opens the database db1" reach "$OUT" 10.77.0.3 5432
 words "" "'reject' answers at once, so that a client need not wait:"
 run "outside\$ nc -vz 10.77.0.3 22" ip netns exec "$OUT" nc -vz -w 2 10.77.0.3 22
 
-step "Nobody lies about who he is: dev2 takes the address of web1"
+step "No VM can pose as another: dev2 takes the address of web1"
 ip -n "$DEV2" addr add 10.77.0.1/24 dev eth0
 expect NO "dev2 talks to outside from web1's address" ip netns exec "$DEV2" ping -q -c 1 -W 1 \
     -I 10.77.0.1 "$WIRE_IP"
 ip -n "$DEV2" addr del 10.77.0.1/24 dev eth0
 on_host a stats dev2
 
-step "Who talks to whom, asked on any host; and which rule let it"
+step "Any host lists the connections, and the rule that allowed each"
 talk session "$WEB1" 10.77.0.3 5432 && talks session || end_demo
 on_host c flow find --port 5432
 on_host b rules db1
@@ -178,7 +178,7 @@ until_true 30 not sees b a alive
 until_true 30 not sees b a suspect
 on_host b cluster status
 
-step "It comes back and takes over what is there"
+step "Host a comes back and takes over the state in its kernel"
 host_rise a && until_true 30 sees b a alive || end_demo
 on_host a status
 expect YES "the open connection of web1 to db1 goes on" talks session2
@@ -186,7 +186,7 @@ for host in a b c; do ctl_on $host shutdown --detach >/dev/null; done
 words "${DIM}a\$ dfwctl shutdown --detach    (and so on b and c: enforcement ends)$NORMAL"
 expect YES "outside opens the database db1, as before" reach "$OUT" 10.77.0.3 5432
 
-step "What is left of all this"
+step "Cleaning up"
 # shellcheck disable=SC2119
 (cleanup)
 trap - EXIT

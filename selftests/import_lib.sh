@@ -13,8 +13,8 @@ RULES=$TMP/rules
 
 in_original() { ip netns exec "$ORIGINAL" "$@"; }
 
-# Which packets came through, by their numbers. A packet that is dropped begins no connection, so a
-# machine takes them, and says nothing by itself.
+# Records the numbers of the packets that get through. A dropped packet would start no connection,
+# so a machine accepts them, but sends no answers by itself.
 watch_packets() { # SPACE HOOK PRIORITY accept|drop
     ip netns exec "$1" nft -f - <<EOF
 table inet seen {
@@ -72,8 +72,8 @@ machines() {
 }
 must "a machine with another firewall, and one like it behind dfw" machines
 
-# import FORMAT [option..] FILE..: the policy made of it comes into force. Floods are none here, and
-# a slow machine may take its time to answer.
+# import FORMAT [option..] FILE..: imports and applies a policy. Its profile tolerates the test's
+# bursts, and late answers of a slow machine.
 import() {
     ctl import "$@" --output "$TMP/imported" 2>"$TMP/remarks" ||
         because "$(cat "$TMP/remarks")" || return 1
@@ -88,9 +88,9 @@ profile default {
 EOF
 }
 
-# What the last packets left would let others pass, those without ports above all.
+# Flows left by earlier packets would let others pass, especially packets without ports.
 forget_flows() { ctl flow kill --vport vm1 >/dev/null && in_original conntrack -F 2>/dev/null; }
-# ufw knows one folder: here it is another one, which nobody else sees.
+# ufw's folder is fixed, so mount a private one over it.
 ufw_session() {
     mount --bind "$1/ufw" /etc/ufw && mount --bind "$1/default" /etc/default || return 1
     while read -r -a words; do ufw "${words[@]}" || return 1; done <"$2"

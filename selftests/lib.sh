@@ -2,8 +2,8 @@
 # shellcheck shell=bash disable=SC2015,SC2119
 #
 # Helpers of the end-to-end tests: one host (a namespace with a bridge), VMs and a wire around it
-# (namespaces too), a dfwd of an instance of its own. Whatever is made here goes when the script
-# ends, however it ends; processes are killed by their number and by nothing else.
+# (namespaces too), a dfwd of an instance of its own. Everything made here is removed when the
+# script ends, however it ends. Processes are killed only by PID.
 #
 #       wire 10.77.0.254, fd77::fe        VM n: 10.77.0.n, fd77::n, 02:00:00:00:77:0n
 #       [w0]---[up0  br0  tap1]---[eth0]
@@ -33,8 +33,8 @@ EXEC=
 
 # ---- telling -------------------------------------------------------------------------------------
 
-# it "what must hold" command...: runs the command, prints one line. The command tells why it fails
-# by `because`.
+# it NAME command...: runs the command and prints one line. The command explains a failure with
+# `because`.
 it() {
     local name=$1
     shift
@@ -50,7 +50,7 @@ it() {
     return 0
 }
 
-# What the rest cannot do without.
+# Like `it`, but a failure ends the script.
 must() {
     local before=$FAILED
     it "$@"
@@ -73,13 +73,13 @@ skip_all() {
 
 # ---- waiting -------------------------------------------------------------------------------------
 
-# nap SECONDS: a sleep that makes no process, since nobody writes to what it reads.
+# nap SECONDS: sleeps without starting a process, by reading a FIFO that stays empty.
 mkfifo "$TMP/nap" && exec {NAP}<>"$TMP/nap" || exit 1
 nap() { read -r -t "$1" -u "$NAP" || :; }
 
-# until_true SECONDS command...: the limit is for what hangs; nothing is measured by it. While the
-# machine has more to do than it has processors, all takes longer: three times the limit then. Each
-# question costs some processes, so after the first ones there is more time between them.
+# until_true SECONDS command...: retries the command until it succeeds. The limit only catches
+# hangs; it measures nothing. It is tripled while the machine is overloaded. Each try starts
+# processes, so the pause grows after the first tries.
 until_true() {
     local since=$SECONDS limit=$1 asked=0
     shift
@@ -97,7 +97,7 @@ overloaded() {
 
 # ---- cleaning ------------------------------------------------------------------------------------
 
-# A number may belong to somebody else by now.
+# The PID may have been reused.
 is_child() {
     grep -q "^PPid:[[:space:]]*$$\$" "/proc/$1/status" 2>/dev/null
 }
@@ -127,7 +127,7 @@ cleanup() {
         rm -rf "$TMP"
     fi
     rm -rf "$PINS" "$PINS%"* "$STATE" "/run/dfw/$ID"
-    # What tests of a second instance left: its name is ours with a letter behind it.
+    # Remove further instances. Their names are $ID and a letter.
     rm -rf "/sys/fs/bpf/dfw/$ID"[a-z] "/var/lib/dfw/$ID"[a-z] "/run/dfw/$ID"[a-z]
     ((status)) && exit "$status"
     exit $((FAILED > 0))
@@ -140,8 +140,8 @@ not() {
     ! "$@"
 }
 
-# `grep -q` ends at the first hit, and so does who still writes to it, by SIGPIPE: then the pipe has
-# failed though the word was there. This one reads all.
+# `grep -q` exits at the first match, and its writer then dies of SIGPIPE. With pipefail, the pipe
+# would fail despite the match. This wrapper reads all input.
 grep() {
     if [[ $1 =~ ^-[a-zA-Z]*q[a-zA-Z]*$ ]]; then
         local options=${1/q/}
@@ -170,8 +170,8 @@ space_add() {
         net.ipv6.conf.default.router_solicitations=0 2>/dev/null
 }
 
-# VM n: its namespace and addresses, ready made: to ask a function for them would be a process each
-# time. VM_LL is the link-local address that the kernel derives from the MAC (RFC 4291, Appendix A).
+# VM n: its namespace and addresses, precomputed because a function would cost a process each time.
+# VM_LL is the link-local address that the kernel derives from the MAC (RFC 4291, Appendix A).
 VM=() VM_MAC=() VM_IP=() VM_IP6=() VM_LL=()
 for ((i = 0; i < 256; i++)); do
     VM[i]=${ID}v$i
@@ -244,7 +244,7 @@ dfwd_start() {
     nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" "$@" >>"$LOG" 2>&1 </dev/null &
     DFWD_PID=$!
     PIDS+=("$DFWD_PID")
-    # Two hands: one for a dfwd that dies, one for one that hangs.
+    # The wait ends early if dfwd dies, and times out if it hangs.
     until_true 120 dfwd_up_or_dead && ctl status --wait 5 >/dev/null 2>&1 ||
         because "dfwd does not come up: $(tail -n 3 "$LOG")"
 }
@@ -257,14 +257,13 @@ dfwd_end() {
     local pid=$DFWD_PID
     DFWD_PID=
     [[ -n $pid ]] || because "dfwd does not run" || return 1
-    disown "$pid" 2>/dev/null # or the shell would tell of its death
+    disown "$pid" 2>/dev/null # or the shell would report its death
     kill "-$1" "$pid" || return 1
     until_true 30 not kill -0 "$pid" || because "dfwd does not end by SIG$1"
 }
 
-# killed_at CALL PATH command...: dfwd is killed when it begins that system call on that path, by
-# what the command wants of it, and started again. Needs strace, which looks at the first path of a
-# call only.
+# killed_at CALL PATH command...: runs the command, kills dfwd when it enters that system call on
+# that path, and starts it again. Needs strace, which checks only the first path of a call.
 killed_at() {
     local call=$1 path=$2 dfwd=$DFWD
     shift 2
@@ -364,7 +363,7 @@ build_of() {
     fi
     echo "$folder/build"
 }
-# The oldest build of which upgrades are promised; nothing without the repository's history.
+# Prints the oldest commit that can be upgraded, or nothing without the repository's history.
 oldest_commit() {
     git -C "$ROOT" log --format=%h --abbrev=12 --grep='^Let the datapath load again' 2>/dev/null |
         tail -n 1
@@ -372,14 +371,12 @@ oldest_commit() {
 
 # ---- clients -------------------------------------------------------------------------------------
 
-# background NAME command...: its output in $TMP/NAME; the number in $LAST. The number must be the
-# command's own, so that to kill it leaves nothing behind: in_vm and its sisters become the command
-# then.
+# background NAME command...: the output goes to $TMP/NAME, the PID to $LAST. The PID must be the
+# command's own, so that a kill leaves nothing behind. So in_vm and its like exec the command.
 background() {
     local name=$1
     shift
-    # Now, not when the new process gets to it: who waits for a word must not find the one of the
-    # last time.
+    # Truncate the file now, or a waiting caller could find the output of the last run.
     : >"$TMP/$name"
     {
         EXEC="exec"
@@ -390,8 +387,8 @@ background() {
     PIDS+=("$LAST")
 }
 
-# watch_events [options of watch]: the events in $TMP/watch, a JSON object a line. What it says
-# beside them (that dfwd has ended) goes elsewhere: jq would read no further.
+# watch_events [options of watch]: the events in $TMP/watch, a JSON object a line. Other messages,
+# such as dfwd's end, go to another file, because they would stop jq.
 watch_events() { background watch events_only "$@"; }
 events_only() { ctl -j watch "$@" 2>"$TMP/watch.said"; }
 
@@ -446,7 +443,7 @@ talks() {
     until_true 30 more_than "$1" "$before" ||
         because "connection $1 stands still: $(tail -n 1 "$TMP/talk-$1")"
 }
-# run_guest IMAGE [option of guest.sh boot..]: boots it; what it prints, TAP lines too, is ours.
+# run_guest IMAGE [option of guest.sh boot..]: boots it and passes on its output, TAP lines too.
 guest_over() { ! kill -0 "$LAST" || grep -q '^guest: exit' "$TMP/console"; }
 # A guest whose tests fail says which.
 guest_ended() {
@@ -464,8 +461,8 @@ run_guest() {
 
 # ---- other people's software ---------------------------------------------------------------------
 
-# A terminal of 24 lines in which a program runs: a server of its own, which is no daemon and ends
-# with the test. TERM is what tmux is.
+# Runs programs in a terminal of 24 lines. The private tmux server stays in the foreground, so it
+# ends with the test. tmux sets TERM.
 mux() { env -u TMUX tmux -f /dev/null -S "$TMP/tmux" "$@"; }
 # mux_runs COLUMNS COMMAND
 mux_runs() {
@@ -503,9 +500,9 @@ keepalived_end() {
     kill "${KEEPALIVED[$1]}" && until_true 30 not is_child "${KEEPALIVED[$1]}"
 }
 
-# lock_flows PINS-OF-VPORT WORD: into the lock of each flow, as another CPU would (struct
-# dfw_flow_page: 28 entries, each a key, then the flow, whose lock comes first). The flows stand as
-# they were a moment ago then.
+# lock_flows PINS-OF-VPORT WORD: writes WORD into the lock of each flow, as another CPU would
+# (struct dfw_flow_page: 28 entries, each a key, then the flow, whose lock comes first). This also
+# writes back the rest of each flow as it was just read.
 lock_flows() {
     local key value
     while read -r key value; do
@@ -528,7 +525,8 @@ silent() {
 }
 
 # Datagrams from one end to two ports of the other, of which a policy lets only one through:
-# leak_watch FROM TO ADDRESS GOOD BAD [trickle] begins, no_leak ends it and says what came.
+# leak_watch FROM TO ADDRESS GOOD BAD [trickle] begins, no_leak ends it and checks which datagrams
+# arrived.
 leak_watch() {
     LEAK_GOOD=$3/$4
     LEAK_BAD=$3/$5
@@ -542,8 +540,8 @@ leak_watch() {
 }
 no_leak() {
     local good bad
-    # A cable that is new carries nothing at first: the bridge's port is not forwarding yet, and
-    # whoever asked for a neighbour then asks again a second later.
+    # A cable that is new carries nothing at first: the bridge's port is not forwarding yet, and a
+    # neighbour request sent then is repeated only a second later.
     until_true 30 grep -q "^first $LEAK_GOOD\$" "$TMP/leak-count" ||
         because "nothing arrived at all" || return 1
     sleep 0.5
@@ -558,14 +556,14 @@ no_leak() {
 
 # ---- dfwd and devices ----------------------------------------------------------------------------
 
-# More about devices than the socket of dfwd's messages takes.
+# Causes enough device events to overflow dfwd's netlink socket.
 much_to_tell() {
     for _ in {1..4000}; do
         echo "link set up0 mtu 1400"
         echo "link set up0 mtu 1500"
     done | ip -n "$HOST" -batch -
 }
-# told LINES TEXT: dfwd's log has it behind that many lines
+# told LINES TEXT: dfwd's log has TEXT after its first LINES lines
 told() { grep -q "$2" <(tail -n +$(($1 + 1)) "$LOG"); }
 
 # ---- refusals ------------------------------------------------------------------------------------
@@ -583,7 +581,7 @@ refuses() {
         because "says \"$(head -c 300 "$TMP/err")\", nothing like \"$pattern\""
 }
 
-# All that is enforced, in one text: what an error must not change.
+# Prints the whole enforced state. An error must not change it.
 enforced() {
     ctl -j vport list | jq 'map(del(.flows, .half_open_evictions))'
     ctl -j policy show
@@ -614,12 +612,12 @@ browser_up() {
     PIDS+=("$BROWSER_PID")
     read -r -u "${BROWSER[0]}" SAID && browse open "$2"
 }
-# browse WORDS: what the browser says to a line, in SAID
+# browse WORDS: sends a line to the browser, and puts the answer in SAID
 browse() {
     echo "$*" >&"${BROWSER[1]}" && read -r -u "${BROWSER[0]}" SAID ||
         because "no browser: $(tail -n 3 "$TMP/browser")"
 }
-# sees_all PATTERN..: the page comes to have them all
+# sees_all PATTERN..: waits until the page matches all patterns
 sees_all() {
     local pattern
     for pattern; do

@@ -14,8 +14,8 @@ command -v libvirtd virsh qemu-system-x86_64 >/dev/null ||
 # ---- libvirtd ------------------------------------------------------------------------------------
 
 declare -A LIBVIRTD=()
-# The folders that libvirtd wants of the machine. Mode 1711 marks those that a test has made: the
-# last one removes them, as what disappears is unmounted for the others, too.
+# libvirtd needs these system folders. Mode 1711 marks those that a test has made. Only the last
+# test removes them, because removing a mount point unmounts it for the other tests, too.
 FOLDERS=(/run/libvirt /var/{lib,log,cache}/libvirt /etc/libvirt)
 exec {LIBVIRT_TESTS}<"${BASH_SOURCE[0]}"
 flock -s "$LIBVIRT_TESTS"
@@ -28,8 +28,8 @@ settings_on() {
     printf '%s\n' "INSTANCE=${HOST_INSTANCE[$host]}" "DFWCTL=$DFWCTL" "LOG=$TMP/log" "$@" \
         >"$TMP/libvirt-$host/settings"
 }
-# Its folders are its own, in a mount namespace of its own; so is the user that it wants, which
-# Debian's package of the service makes.
+# Each libvirtd gets private folders in its own mount namespace. It also gets the user that Debian's
+# service package would create.
 libvirtd_on() {
     local host=$1 dir=$TMP/libvirt-$1
     mkdir -p "$dir"/{run,lib,etc/hooks,log,cache}
@@ -86,8 +86,8 @@ leave() {
 }
 trap leave EXIT
 
-# guest HOST NAME LAST [XML]: defined; its MAC ends in LAST. GUEST_BOOT: XML of what it boots, other
-# than its BIOS
+# guest HOST NAME LAST [XML]: defined; its MAC ends in LAST. GUEST_BOOT: the XML to boot from,
+# instead of its BIOS
 guest() {
     cat >"$TMP/$2.xml" <<END
 <domain type='qemu'>

@@ -21,7 +21,7 @@ calls() {
         -i "$3" -mi "$3" -p 5070 -mp 8000 -m 1 -nostdin "${@:4}" >"$TMP/uac" 2>&1) ||
         because "$(tail -c 600 "$TMP/uac")"
 }
-# stream ADDRESS: what a VM sends to the port that the answer has named comes back
+# stream ADDRESS: a datagram from the VM to the port that the answer has named comes back
 stream() {
     ip netns exec "${VM[1]}" /usr/bin/python3 - "$1" <<'EOS' ||
 import socket, sys

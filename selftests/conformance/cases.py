@@ -7,9 +7,9 @@ import os, re
 from frames import *
 
 POLICY = """
-# neutral text of the reference policy; the first rule that matches counts, what none allows is
-# dropped, both ways profile: TCP strict; addresses guarded; IPv4 options, VLAN tags and EtherTypes
-# other than IPv4, IPv6, ARP, RARP dropped; a live flow is judged anew when the policy changes
+# neutral text of the reference policy; the first match counts; the default is drop, both ways
+# profile: TCP strict; addresses guarded; IPv4 options, VLAN tags and EtherTypes
+# other than IPv4, IPv6, ARP, RARP dropped; a live flow is judged again when the policy changes
 mac 02:00:00:00:02:02
 ip  10.2.0.2
 ip  fd02::2
@@ -62,11 +62,11 @@ def C(*a, **k):
     CASES.append(Case(*a, **k)); N[0] += 1
 
 def value(text, names):
-    """What a line means: a frame, or a list of them."""
+    """Evaluates a line to a list of frames."""
     got = eval(text, names)
     return got if isinstance(got, list) and not isinstance(got, Grp) else [got]
 def load(name, names):
-    """The cases of a text file, whose form README.md explains. `names`: what its lines may use."""
+    """The cases of a text file, whose form README.md explains. The lines may use `names`."""
     with open(
         os.path.join(os.path.dirname(os.path.abspath(__file__)), name), encoding="utf-8"
     ) as file:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-"""What the lines of cases_more.txt use beside the names of cases.py."""
+"""Names for the lines of cases_more.txt, in addition to those of cases.py."""
 from scapy.all import ICMPv6MLReport, ICMPv6MLDone, ICMPv6NIQueryNOOP, Jumbo
 from cases import *
 from frames import tell

@@ -8,8 +8,8 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from harness import alternatives
 
 def judge(case, got):
-    """'' when the verdicts are accepted, else what is wrong: leak (more got through than may),
-    break (less), form (not as it should be)"""
+    """Returns '' if the verdicts are accepted. Otherwise returns the fault: leak (too much passed),
+    break (too little passed), or form (another difference)."""
     alts = alternatives(case.exp, len(got))
     if any(len(a) == len(got) and all(g in s for g, s in zip(got, a)) for a in alts): return ""
     best = None

@@ -93,7 +93,7 @@ class Step:
         return self.frame[14:]
 
 
-class Grp(list):  # steps told in one phrase
+class Grp(list):  # steps described in one phrase
     def __init__(self, steps, say):
         super().__init__(steps)
         self.say = say
@@ -105,7 +105,7 @@ class Grp(list):  # steps told in one phrase
         return list(o) + [self]
 
 
-def X(side, frame, say):  # any frame, told in words
+def X(side, frame, say):  # any frame, described in words
     return Step(side, frame, f"{side}: {say}")
 
 

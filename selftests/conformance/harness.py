@@ -78,8 +78,7 @@ def canon(d):                                      # the frame without its paddi
     return d
 
 def datagram(frames):
-    """What the fragments (or the whole packet) in frames carry: (src, dst, proto, payload), or
-    None."""
+    """Returns (src, dst, proto, payload) of the packet or the fragments in `frames`, or None."""
     parts, key = {}, None
     for d in frames:
         d = canon(d)
@@ -147,9 +146,9 @@ def rejects(sent, got, partial):
 
 PATIENCE = 2                                       # seconds, of which a busy machine may need some
 def frame(step, known, wait, wanted=()):
-    """Send one frame; the verdict: F forwarded whole (Fn: n frames came; fragments may be cut
-    anew), M something else came out, R refused, D nothing. What comes later than usual is waited
-    for while the verdict is none of those wanted (if there are such)."""
+    """Sends one frame and returns the verdict: F forwarded whole (Fn: n frames came; fragments may
+    be cut differently), M something else came out, R refused, D nothing. If the verdict is not a
+    wanted one, waits longer for late frames."""
     tx, rx = SOCK[step.side], SOCK["v" if step.side == "w" else "w"]
     recv(tx, 0); recv(rx, 0)
     if not step.forged: known.append(canon(step.frame))
@@ -195,7 +194,7 @@ def stream(opener, port, v, mb, mtu):
     def pump(s):
         def push():
             try: s.sendall(blob); s.shutdown(socket.SHUT_WR)
-            except OSError: pass                    # the other end tells
+            except OSError: pass                    # the other end reports it
         h, n, th = hashlib.sha256(), 0, threading.Thread(target=push, daemon=True)
         th.start()
         while True:

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
 """record.py FILE [SEED [CASES]]: runs the conformance cases, and then as many random ones, through
-the adapter dfw_uplink (DFW_UPLINK says how); writes their verdicts and what each changed in the
-vport's counters to FILE, as JSON."""
+the adapter dfw_uplink (DFW_UPLINK says how); writes their verdicts and their changes to the vport's
+counters to FILE, as JSON."""
 import json, os, random, signal, sys
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import harness
@@ -159,8 +159,7 @@ def main():
         before = counters()
         for c in todo:
             got = harness.run(c, ad)
-            # A vport that was made anew begins at zero; of streams only the verdict is always the
-            # same.
+            # A recreated vport counts from zero. For streams, only the verdict is repeatable.
             after = counters()
             again = any(s.ctl and s.ctl[0] == "reattach" for s in c.steps)
             vague = any(s.ctl and s.ctl[0] == "stream" for s in c.steps)

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # DHCP clients behind strict vports get an address, renew it with the server that gave it, and
 # rebind it with anybody when that one is silent. Takes three minutes, since the shortest lease of
-# dnsmasq is one of two.
+# dnsmasq lasts two.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -34,16 +34,16 @@ begin() {
     dfwd_start && apply <<<"default in drop
 default out drop" && vm 1 && vm 2 && vm 3 && vm 4 && server
 }
-must "four VMs whose vports let nothing through but what configures them" begin
+must "four VMs whose vports let only address configuration through" begin
 
-# What dhclient and udhcpc run when they have an address.
+# The script that dhclient and udhcpc run when they have an address.
 cat >"$TMP/bound" <<'EOS'
 #!/bin/sh
 address=${new_ip_address:-$ip}
 [ -z "$address" ] || ip addr replace "$address/24" dev eth0
 EOS
 chmod +x "$TMP/bound"
-# client N command...: with folders of its own for what it writes
+# client N command...: runs it with a private /run and /var/lib
 client() {
     local n=$1
     shift
@@ -70,7 +70,7 @@ clients() {
     client 3 busybox udhcpc -f -i eth0 -s "$TMP/bound"
     client 4 "$TMP/networkd"
 }
-# acknowledged N TIMES: so often has the server given VM n its address
+# acknowledged N TIMES: the server has given VM N its address at least TIMES times
 acknowledged() { (($(grep -c "DHCPACK(w0) ${VM_IP[$1]} " "$TMP/dnsmasq") >= $2)); }
 all_acknowledged() {
     local n
@@ -88,4 +88,4 @@ deaf() {
              type filter hook input priority 0; ip daddr $WIRE_IP udp dport 67 drop; }; }" &&
         all_acknowledged 3 150
 }
-it "...and rebind them when the server does not hear what is said to it alone" deaf
+it "...and rebind them when the server does not hear unicast requests" deaf

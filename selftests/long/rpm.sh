@@ -1,9 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# rpm installs, upgrades and removes the RPM packages on a machine that systemd has booted. It is
-# one of Debian, for want of another: rpm knows nothing of its libraries, so a package tells it what
-# they provide, found by rpm's own tools. What only Fedora and its like have, as SELinux, is not
-# tried.
+# rpm installs, upgrades and removes the RPM packages on a machine that systemd has booted. The
+# machine runs Debian, for lack of another. rpm does not know its libraries, so a dummy package
+# declares them, as found by rpm's own tools. Features of Fedora, such as SELinux, are not tested.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -16,7 +15,7 @@ reason=$("$HERE/machine/machine.sh" need "$SUITE") || skip_all "$reason"
 # shellcheck source=selftests/machine/tests.sh
 . "$HERE/machine/tests.sh"
 
-# packages NUMBER: those of this release of them
+# packages NUMBER: builds the packages with this release number
 packages() {
     sed "s/^Release: .*/Release: $1/" "$ROOT/packaging/rpm/dfw.spec" >"$TMP/dfw.spec"
     saying make -s -C "$BUILD/.." rpm RPM="$TMP/rpm$1" SPEC="$TMP/dfw.spec" &&
@@ -71,9 +70,9 @@ it "rpm -U: the new dfwd runs, the connection goes on" upgrades_by_rpm
 erased() {
     saying on rpm -e dfw-sync dfw &&
         grep -q 'goes on enforcing the policy on 1 vports' "$TMP/out" ||
-        because "${FAIL_REASON:-it does not say what stays: $(tail -n 3 "$TMP/out")}" || return 1
+        because "${FAIL_REASON:-it does not say that enforcement stays: $(tail -n 3 "$TMP/out")}" || return 1
     ! on sh -c 'command -v dfwd || command -v dfwctl' >/dev/null && talks_there && shut 22
 }
 it "rpm -e: the programs are gone, the policy stays in force, and it says so" erased
 ended() { saying on /var/lib/dfw/.removed/end-enforcement && on nc -z -w 5 10.0.0.11 22; }
-it "what it names ends the enforcement" ended
+it "the command that it names ends the enforcement" ended

@@ -1,8 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Days of mixed traffic through the datapath and past it, each day another: unit/datapath_soak.c,
-# which `make check` runs for one day. DFW_SOAK_MINUTES: for how long, if not ten; the day that has
-# begun is ended.
+# Runs unit/datapath_soak.c for many different days; `make check` runs one. DFW_SOAK_MINUTES sets
+# the duration (default 10). The last day runs to its end.
 set -u
 BUILD=${DFW_BUILD:-$(dirname "$0")/../../build}
 SOAK=$BUILD/selftests/unit/datapath_soak

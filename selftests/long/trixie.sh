@@ -34,12 +34,12 @@ lintian() {
 it "lintian of $SUITE has nothing against the packages" lintian
 "$MACHINE" rm "$M"
 
-# Another one, which lacks what the first command has installed. Nothing is compiled twice.
+# A second machine, without the packages that the first command installed. It reuses the build.
 must "a bare machine again" bare cat "$TMP/built.tar"
 rm "$TMP/built.tar"
 it "sudo make demo" types "sudo make demo"
 mkdir "$TMP/deb" && cp "$M"/root/root/dfw/build/deb/*.deb "$TMP/deb/"
-# Whoever reads the README there has libvirt.
+# The README's reader has libvirt on this machine.
 DFW_READER="python3 libvirt-daemon-system libvirt-clients qemu-system-x86" \
     DFW_SUITE=$SUITE DFW_PACKAGES=$TMP/deb bash "$HERE/netns/boot.sh" || ((++FAILED))
 it "sudo make check, as far as its first tests" types "sudo make check ARGS='unit forms text'"

@@ -1,19 +1,18 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# A Debian machine of its own with systemd as its first process: a container of systemd-nspawn, with
-# this machine's kernel.
+# Runs a Debian machine with systemd as its first process: a container of systemd-nspawn, with this
+# machine's kernel.
 #
-# machine.sh need SUITE checks that it can be made: exit status 77 and a reason if not. What
-#                                 Debian's packages made of the suite (bookworm, trixie) is kept in
-#                                 build/machines and used again
-# machine.sh new DIR SUITE        a bare machine of the suite; its own changes lie in DIR
+# machine.sh need SUITE           checks that it can be made; if not, exits 77 with a reason. The
+#                                 suite's tree (bookworm, trixie) is cached in build/machines
+# machine.sh new DIR SUITE        makes a bare machine of the suite; DIR stores its changes
 # machine.sh run DIR command...   runs a command in it while it is switched off, with this machine's
 #                                 network
 # machine.sh boot DIR             boots it, with a network of its own; returns when systemd has
 #                                 started everything
 # machine.sh in DIR command...    runs a command in the booted machine
-# machine.sh off DIR              switches it off. Its kernel's state, bpffs, ends as on a real one
+# machine.sh off DIR              switches it off. Its bpffs is lost, as on a real machine
 # machine.sh rm DIR               removes it, booted or not
 #
 # Packages: mmdebstrap, systemd-container. The mirror is the one that this machine's apt uses.
@@ -21,7 +20,7 @@
 set -u -o pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 CACHE=${DFW_BUILD:-$HERE/../../build}/machines
-# What a hypervisor has beside dfw, as far as the tests and systemd use it.
+# The other packages of a hypervisor that the tests and systemd use.
 INCLUDE=systemd-sysv,kmod,iproute2,iputils-ping,netcat-openbsd,procps
 
 die() {
@@ -50,8 +49,8 @@ need() {
     from=$(mirror)
     [[ -n $from ]] || { echo "apt knows no mirror of Debian (apt-get update?)"; exit 77; }
     mkdir -p "$CACHE" && work=$(mktemp -d "$CACHE/make.XXXXXX") || exit 1
-    # Two tests may want it at once: what is there under its name is complete.
-    # An old snapshot of a suite is as good. Nobody needs the files on disk when the power fails.
+    # Two tests may build the tree at once, so it gets its final name only when complete. An old
+    # snapshot of a suite is good enough. The files need not survive a power failure.
     if mmdebstrap --quiet --variant=minbase --include=$INCLUDE \
         --aptopt='Acquire::Check-Valid-Until "false"' \
         --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
@@ -73,8 +72,8 @@ new() {
         overlay "$dir/root"
 }
 
-# A container has what it is given: all that root may do in a machine of his own, /sys to write to,
-# and a bpffs, since systemd mounts one only where it is no container's guest.
+# The container gets all capabilities, a writable /sys, and a bpffs. systemd does not mount a bpffs
+# inside a container.
 container() {
     local dir=$1
     shift
@@ -86,7 +85,7 @@ container() {
 }
 name() { basename "$(dirname "$1")" | tr -cd 'a-zA-Z0-9-' | tail -c 40; }
 
-# Groups of its own for its processes, beside those of other machines.
+# Each machine gets its own cgroups.
 groups() {
     local mount
     for mount in /sys/fs/cgroup/unified /sys/fs/cgroup/systemd /sys/fs/cgroup; do

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0
 # shellcheck shell=bash disable=SC2015,SC2317
 #
-# Tests on a machine that systemd has booted (machine.sh); what sources this has sourced lib.sh. On
-# the machine there is a VM, web1, a namespace behind the device tap1 on a bridge: 10.0.0.11 with
-# servers on ports 80 and 22. A service of the machine makes it as soon as the network may come up.
+# Tests on a machine that systemd has booted (machine.sh). Source lib.sh first. On the machine there
+# is a VM, web1, a namespace behind the device tap1 on a bridge: 10.0.0.11 with servers on ports 80
+# and 22. A service of the machine makes it as soon as the network may come up.
 
 MACHINE=$HERE/machine/machine.sh
 M=$TMP/machine
 
-# Ours first: nothing of it may be mounted when lib.sh removes the folder.
+# Remove the machine first: nothing may be mounted when lib.sh removes the folder.
 leave() {
     local status=$?
     trap - EXIT
@@ -22,7 +22,7 @@ trap leave EXIT
 on() { "$MACHINE" in "$M" "$@"; }
 # saying: its output in $TMP/out, which is the reason when it fails
 saying() { "$@" >"$TMP/out" 2>&1 || because "$*: $(tail -n 4 "$TMP/out" | tr '\n' ' ')"; }
-# sudo_on ROOT: root himself types the commands
+# sudo_on ROOT: installs a sudo that only runs its command, since the user is root already
 sudo_on() {
     printf '#!/bin/sh\nexec "$@"\n' >"$1/usr/local/bin/sudo" && chmod +x "$1/usr/local/bin/sudo"
 }
@@ -34,7 +34,7 @@ vm_install() {
         because "needs busybox (package busybox-static)" || return 1
     cat >"$M/root/usr/local/sbin/vm" <<'END'
 #!/bin/bash
-# The VM, and what is open of it in the first second of its life.
+# Makes the VM, and records whether port 22 is open in its first seconds.
 ip link add br0 type bridge && ip link set br0 up && ip addr add 10.0.0.254/24 dev br0
 ip netns add web1
 ip link add eth0 netns web1 address 52:54:00:12:00:0b type veth peer name tap1
@@ -66,17 +66,17 @@ END
     ln -s ../vm.service "$M/root/etc/systemd/system/multi-user.target.wants/"
 }
 
-# typed [--loosely] FILE SECTION: what it tells its reader to type, on the machine
+# typed [--loosely] FILE SECTION: runs that section's commands on the machine
 typed() { /usr/bin/python3 "$HERE/machine/typed.py" "$@" "$MACHINE" in "$M" || ((++FAILED)); }
 readme() { typed "$ROOT/README.md" "$1"; }
-# What the README's examples have around them: a second VM, db1, a router, and behind it an office
-# and a stranger. The file with mistakes is site.dfw with two.
+# The network of the README's examples: a second VM, db1, a router, and behind it an office and a
+# stranger. The file with mistakes is site.dfw with two.
 readme_network() {
     awk '/`site.dfw`:$/ { getline; here = 1; next }
         here { if (/^[^ ]/) exit; print substr($0, 5) }' "$ROOT/README.md" |
         sed 's/service http.*/service tcp 70000/; s/from web to/from wbe to/' |
         on sh -c 'cat >/root/wrong.dfw' || return 1
-    # Nobody there speaks but by IPv4, unless asked.
+    # Turn IPv6 off, so that nothing sends unasked.
     # shellcheck disable=SC2016
     on bash -c 'exec 2>&1; set -e
         sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.disable_ipv6=1
@@ -119,7 +119,7 @@ libvirt_guards() {
 # not its own.
 readme_traffic() {
     on bash -c 'exec >/run/readme 2>&1
-        # So that db1 has no need to know who else is there.
+        # Spare db1 the ARP exchange.
         ip neigh replace 10.0.0.12 lladdr 52:54:00:12:00:0c dev br0 nud permanent
         (while sleep 0.1; do echo x; done | ip netns exec web1 nc 10.0.0.12 5432) &
         ip netns exec office nc -z -w 5 10.0.0.12 22
@@ -131,8 +131,8 @@ readme_traffic() {
     answered() { on ip netns exec db1 sh -c 'ss -tn | grep -q :5432'; }
     until_true 30 answered || because "web1 does not reach db1: $(on cat /run/readme)"
 }
-# Of the operating guide's examples some are about a policy that is not in force yet, and people who
-# try what they may not.
+# Some examples of the operating guide need a policy that is not in force yet, and clients that try
+# forbidden connections.
 operating_network() {
     # shellcheck disable=SC2016
     on bash -c 'cd /root &&
@@ -176,7 +176,7 @@ talks_there() {
 ready() { on dfwctl status --wait 60 >/dev/null; }
 first_process() { on systemctl show -P MainPID dfwd; }
 
-# ---- what must hold on each machine that has dfw -------------------------------------------------
+# ---- checks for each machine that has dfw --------------------------------------------------------
 
 units_start() {
     local unit
@@ -185,7 +185,7 @@ units_start() {
             because "$unit: $(on journalctl -q -n 3 -o cat -u "$unit" | tr '\n' ' ')" || return 1
     done
 }
-# The level is a sum of what a service could do, from 0 to 10; below 4 it is "OK" or better.
+# The level rates a service's exposure from 0 to 10. Below 4 it is "OK" or better.
 confined_there() {
     local unit level
     for unit in "$@"; do
@@ -203,7 +203,7 @@ reloads() {
         because "${FAIL_REASON:-it is another process}" || return 1
     talks_there && enforced_there
 }
-# A mistake is told to those who type the command, not only to the log.
+# The command itself must report the mistake, not only the log.
 refuses_reload() {
     on sh \
         -c 'cp /etc/dfw/default.conf /tmp/right.conf 2>/dev/null || : >/tmp/right.conf
@@ -223,7 +223,7 @@ fails() {
     talks_there && enforced_there
 }
 
-# The same packages with a higher number, made of what is installed.
+# Repacks the installed packages with a higher version.
 upgrades() {
     local file tree=$M/root/root/newer before
     before=$(first_process)
@@ -244,11 +244,11 @@ upgrades() {
 removed() {
     saying on apt-get remove -y -qq dfw || return 1
     grep -q 'goes on enforcing the policy on [1-9][0-9]* vports' "$TMP/out" ||
-        because "it does not say what stays: $(tail -n 3 "$TMP/out")" || return 1
+        because "it does not say that enforcement stays: $(tail -n 3 "$TMP/out")" || return 1
     ! on sh -c 'command -v dfwd || command -v dfwctl' >/dev/null ||
         because "the programs are still there" || return 1
     talks_there && on nc -z -w 5 10.0.0.11 80 && ! on nc -z -w 1 10.0.0.11 22 ||
-        because "what was enforced is not any more"
+        because "enforcement has ended"
 }
 purged() {
     saying on apt-get purge -y -qq --autoremove dfw && on nc -z -w 5 10.0.0.11 22 ||

@@ -1,22 +1,22 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
 """
-typed.py [--loosely] FILE SECTION COMMAND...: types what a section tells its reader to type.
+typed.py [--loosely] FILE SECTION COMMAND...: runs the commands that a document shows.
 
-FILE is in Markdown, SECTION the text of a heading. The rest is a command that runs what is put
-behind it on a machine. A line of TAP for each; exits with 1 if one failed. What the indented blocks
-are is read from the text:
+FILE is in Markdown, SECTION the text of a heading. COMMAND runs its further arguments on a machine.
+The script prints a TAP line for each command, and exits with 1 if one fails. It knows three kinds
+of indented blocks:
 
-    # dfwctl status                 a command behind root's prompt, and what it says
+    # dfwctl status                 a command after root's prompt, and its output
     sudo make demo                  a command, in a block without prompts: it must succeed
     group web { tag app=web }       a file: the text before the block ends with `NAME`: or begins a
                                     path in /etc. The latter is tried, and taken away again
 
-Output has to be what the document shows, but for what time and traffic make different: the spaces
-and the counters of a table. Zero is no counter: it stays zero.
+Output must match the document, except for the spaces and counters of a table, which depend on time
+and traffic. A zero must stay zero.
 
 --loosely is for examples that were not made one after the other: a command has to succeed, or to
-fail as shown, and each table to have the columns of one in FILE. What has no prompt is not typed.
+fail as shown, and each table to have the columns of one in FILE. Only prompted commands are run.
 """
 
 import re
@@ -25,7 +25,7 @@ import sys
 
 # The name of another host may stand before it.
 PROMPT = re.compile(r"(\w*)# (.*)")
-# What not every machine can do: a word of the block, and the program that it needs.
+# Optional features: a word in the block, and the program that the block then needs.
 NEEDS = {"libvirt": "virsh", "virsh": "virsh", "fail2ban": "fail2ban-client", "bpftool": "bpftool"}
 
 
@@ -70,7 +70,7 @@ def headers(lines):
 
 
 def shape(lines):
-    """Output without what time and traffic make of it."""
+    """Masks the parts of the output that depend on time and traffic."""
     table = headers(lines[:1])
 
     def cell(text):

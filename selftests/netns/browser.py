@@ -85,7 +85,7 @@ class Browser:
             with open(rest, "wb") as file:
                 file.write(base64.b64decode(self.call("Page.captureScreenshot")["data"]))
         else:
-            return f"what is {word}?"
+            return f"unknown command {word}"
         return "ok"
 
 

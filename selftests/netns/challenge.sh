@@ -124,7 +124,7 @@ refusal() {
     local before
     before=$(dropped vm1 default)
     in_wire nc -z -w 1 "${VM_IP[1]}" 7001 >/dev/null 2>&1 && because "7001 is open" && return 1
-    (($(dropped vm1 default) > before)) || because "what the rules drop was asked"
+    (($(dropped vm1 default) > before)) || because "a denied SYN was challenged"
 }
 it "a SYN that the rules drop is not challenged" under_flood refusal
 off() {

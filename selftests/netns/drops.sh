@@ -88,7 +88,7 @@ words() {
 }
 it "-v describes the packet and gives a command that really allows it" words
 wrong() {
-    not ctl drops --reason whatever 2>"$TMP/said" &&
+    not ctl drops --reason nonsense 2>"$TMP/said" &&
         grep -q "is no reason for a drop" "$TMP/said" || because "$(cat "$TMP/said")"
 }
 it "an unknown reason is an error" wrong

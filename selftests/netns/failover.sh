@@ -86,7 +86,7 @@ it "with the virtual router's MAC: the master has the address" virtual_mac
 it "...the other host's VM when the master has ended" over
 OPTION=use_vmac it "...and the first one again when it is back" back
 
-# ---- What an operator gives outweighs what another host's VM uses --------------------------------
+# ---- A given address outweighs one that another host has learned ---------------------------------
 
 uses() { ip -n "${VM[3]}" addr add "$1/24" dev eth0 && ip -n "${VM[3]}" neigh flush dev eth0; }
 speaks() { in_vm 3 ping -n -q -c 1 -W 1 -I "$1" "$WIRE_IP"; }

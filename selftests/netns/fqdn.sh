@@ -72,7 +72,7 @@ it "a resolver is asked by IPv6" gets a.repo.test -4
 
 others() {
     ! ip netns exec "${VM[2]}" curl -sS -m 1 -o /dev/null http://10.77.0.201:8000/ 2>/dev/null ||
-        because "vm2 reaches what vm1 has asked for"
+        because "vm2 reaches an address that vm1 has resolved"
 }
 it "one VM's answers open nothing for another" others
 
@@ -145,10 +145,10 @@ kresd_answers() {
 answers() { until_true 30 listens "$1"; }
 listens() { ip netns exec "$WIRE" ss -Hltn "src $1:53" | grep -q .; }
 for server in unbound kresd; do
-    what="...and so from $server"
+    title="...and so from $server"
     if command -v "$server" >/dev/null; then
-        it "$what" "${server}_answers"
+        it "$title" "${server}_answers"
     else
-        skip "$what" "no $server"
+        skip "$title" "no $server"
     fi
 done

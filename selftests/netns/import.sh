@@ -327,7 +327,7 @@ it "dfw lets in exactly the same packets as the router" to_it
 it "and their answers pass" answers
 it "the same holds for outbound packets" from_it
 
-# ---- what no policy can say ----------------------------------------------------------------------
+# ---- rules that no policy can express ------------------------------------------------------------
 
 cat >"$TMP/rules.v4" <<'EOF'
 *filter

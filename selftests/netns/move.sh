@@ -301,7 +301,7 @@ refused_name() {
 }
 it "the name of another host's vport is taken, unless it is said to have moved" refused_name
 
-# ---- who dies ------------------------------------------------------------------------------------
+# ---- daemons die ---------------------------------------------------------------------------------
 
 # A dead dfwsyncd changes no verdict.
 source_dies_preparing() {

@@ -226,7 +226,7 @@ unharmed() {
     done
     for host in a b; do
         ! LC_ALL=C grep -q '[[:cntrl:]]' "${HOST_LOG[$host]}" "${SYNCD_LOG[$host]}" ||
-            because "a name acts on who reads the log of host $host" || return 1
+            because "a name got unescaped into the log of host $host" || return 1
         (($(cat "${HOST_LOG[$host]}" "${SYNCD_LOG[$host]}" | wc -l) < 3000)) ||
             because "the logs of host $host have no end" || return 1
     done

@@ -64,11 +64,11 @@ blocks() {
         ctl unblock "$WIRE_IP" 192.0.2.1 && from "$WIRE_IP" 7000 && not_from "$OTHER" 7000
 }
 it "block and unblock: new and living connections, both ways" blocks
-whatever() {
+any_policy() {
     policy "b: allow" && not_from "$OTHER" 7000 && from "$WIRE_IP" 7000 &&
         ctl rules vm1 | grep -q "dfw/blocked-in.*drop in from dfw-blocked"
 }
-it "a block holds under any new policy" whatever
+it "a block holds under any new policy" any_policy
 # advises TEXT command...
 advises() {
     "${@:2}" >"$TMP/out" 2>&1

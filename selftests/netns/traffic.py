@@ -10,7 +10,7 @@ traffic.py ask ADDRESS PORT N     N questions over UDP in a row, each from a por
                                   "done N failed N"
 traffic.py late DEVICE ADDRESS    answers for ADDRESS, which no system has: a SYN only after a
                                   datagram to port 9 came
-traffic.py crowd ADDRESS PORT N   a connection to a `late` server. Before it is answered, N datagrams
+traffic.py crowd ADDRESS PORT N   a connection to a `late` server. Before the answer, N datagrams
                                   to as many ports of that address, which nobody answers. A line
                                   "connected" or why not, and how many SYNs it took
 traffic.py hold PORT N            accepts N connections, says "held". At SIGUSR1 it aborts every

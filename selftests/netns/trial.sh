@@ -50,10 +50,10 @@ stays() {
         ctl policy history 4 >"$TMP/out" && grep -q "confirm 3" "$TMP/out"
 }
 it "confirmed, it stays" stays
-what() {
+shows_changes() {
     ctl policy history 3 >"$TMP/out" && grep -q "tcp 7001" "$TMP/out" || because "$(cat "$TMP/out")"
 }
-it "history GENERATION shows its changes" what
+it "history GENERATION shows its changes" shows_changes
 any_text() {
     ctl policy show 1 | ctl policy apply - >/dev/null && opens "$WIRE" "${VM_IP[1]}" 7000
 }

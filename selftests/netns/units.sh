@@ -67,7 +67,7 @@ stays_down() {
 }
 it "systemd starts a dfwd that failed or was killed, and none that was shut down" stays_down
 
-# ---- what they do with it ------------------------------------------------------------------------
+# ---- the daemons at work -------------------------------------------------------------------------
 
 must "two hosts become one cluster" cluster_up a b
 bounded() {

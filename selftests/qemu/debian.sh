@@ -1,21 +1,20 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 #
-# Kernels and compilers of any of Debian's suites, beside those of this machine. apt works with
-# sources, lists and a cache of its own, in build/debian: nothing is installed, and nothing of
-# /etc/apt or /var/lib changes.
+# Fetches kernels and compilers from any Debian suite. apt uses its own sources, lists and cache in
+# build/debian. Nothing is installed, and nothing in /etc/apt or /var/lib changes.
 #
 # debian.sh kernel SERIES     the newest cloud kernel of that series (6.1, 7.0, ..). Prints a folder
 #                             with the image `vmlinuz`, its name in `release` and, where Debian
 #                             lists them, lib/modules
 # debian.sh clangs            prints the versions of clang that are newer than 19, one a line
-# debian.sh clang VERSION     prints a program that is that clang
+# debian.sh clang VERSION     prints the path of that clang
 # debian.sh programs SUITE PACKAGE..
 #                             the programs of these packages of that suite, with its own libraries.
 #                             Prints a folder for PATH
 #
-# What is there is not fetched again. Exit status 77 and a reason when something cannot be had.
-# DFW_DEBIAN: the address of Debian's packages, if not the one that this machine's apt uses.
+# Downloads are cached. If something is unavailable, the script exits 77 with a reason. DFW_DEBIAN
+# overrides the mirror that this machine's apt uses.
 
 set -u -o pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -29,13 +28,13 @@ unavailable() {
 
 # ---- apt -----------------------------------------------------------------------------------------
 
-# What this machine's apt has for packages with that label.
+# Prints the mirror that this machine's apt uses for that label.
 mirror_of() {
     apt-get indextargets --format "\$(REPO_URI)" 'Created-By: Packages' "Label: $1" 2>/dev/null |
         head -n 1
 }
 
-# suites NAME SUITE..: from now on `own` asks these. The lists are as old as a day.
+# suites NAME SUITE..: from now on `own` asks these. The lists are at most a day old.
 suites() {
     local suite main security
     STATE=$CACHE/apt/$1
@@ -55,7 +54,7 @@ suites() {
             echo "deb [arch=amd64 signed-by=$KEYS] $security $suite main"
         fi
     done >"$STATE/etc/sources.list"
-    # Old lists will do: it is old kernels that are wanted.
+    # Expired lists will do, because the tests want old kernels.
     cat >"$STATE/apt.conf" <<END
 Dir::Etc "$STATE/etc/";
 Dir::State::Lists "$STATE/lists/";
@@ -106,8 +105,8 @@ kernel() {
     [[ -n $image ]] || unavailable "Debian has no cloud kernel $series"
     release=${image#linux-image-}
     unpack_into "$tree" "$image" || return 1
-    # The modules are a package of their own since 6.19, and Debian lists old ones for less
-    # long than the kernel.
+    # The modules are a package of their own since 6.19, and Debian drops old ones sooner than the
+    # kernel.
     if [[ $(own apt-cache depends "$image") == *linux-binary-* ]]; then
         unpack_into "$tree" "linux-binary-$release" || return 1
         [[ -z $(own apt-cache pkgnames "linux-modules-$release") ]] ||
@@ -119,7 +118,7 @@ kernel() {
     [[ -f $tree/vmlinuz ]] || unavailable "package $image has no kernel where one is looked for"
     echo "$release" >"$tree/release"
     [[ -d $tree/lib/modules/$release/kernel ]] || return 0
-    # It warns of lists that the packages of some kernels lack.
+    # depmod warns of lists that the packages of some kernels lack.
     depmod -b "$tree" "$release" 2>"$WORK/depmod.log" || { cat "$WORK/depmod.log" >&2; return 1; }
 }
 
@@ -165,7 +164,7 @@ programs() {
     local tree=$WORK/tree suite=${1%%,*} packages wanted program
     IFS=, read -r -a packages <<<"${1#*,}"
     suites "$suite" "$suite"
-    # Other packages than libraries are for those who install them.
+    # Only the libraries among the dependencies are needed.
     mapfile -t wanted \
         < <({ printf '%s\n' "${packages[@]}" && needed_by "${packages[@]}" | grep '^lib'; } |
             sort -u)
@@ -186,9 +185,8 @@ END
 
 # ---- the cache -----------------------------------------------------------------------------------
 
-# kept KIND NAME: the folder of what that function makes, made if it is not there. Another may
-# make it at the same time, and one may be killed on the way: what is there under its name is
-# complete.
+# kept KIND NAME: prints the cached folder, and runs the function KIND to make it if it is missing.
+# The folder gets its name only when complete, so parallel or killed runs do no harm.
 kept() {
     local folder=$CACHE/$1/$2
     if [[ ! -d $folder ]]; then
@@ -205,7 +203,7 @@ mkdir -p "$CACHE" && CACHE=$(cd "$CACHE" && pwd) && exec 9>"$CACHE/lock" && floc
 WORK=$(mktemp -d "$CACHE/work.XXXXXX") || exit 1
 trap 'rm -rf "$WORK"' EXIT
 trap 'exit 143' INT TERM HUP
-# A reason goes to the caller's output also out of a substitution.
+# Descriptor 3 carries a reason to the caller, even from a command substitution.
 exec 3>&1
 case "${1:-} $#" in
 "kernel 2") kept kernel "$2" ;;

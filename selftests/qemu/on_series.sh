@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# on_series.sh SERIES..: what netns/kernel61.sh and netns/uplink61.sh do in their guests, on these
-# series of Linux. Exit status 1 when one fails.
+# on_series.sh SERIES..: runs netns/kernel61.sh and netns/uplink61.sh on these series of Linux. Exit
+# status 1 when one fails.
 set -u -o pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 status=0

@@ -344,7 +344,7 @@ static void test_changes(void)
 
 		CHECK(change(&world, "g", "10.1.1.1", true) == -ENOTSUP);
 	}
-	TEST("a member of both the policy and the run-time list stays until it is in neither")
+	TEST("a member that the policy names stays when it is added and removed at run time")
 	{
 		_cleanup_world_ struct world world = world_make(
 			"group g { 10.1.1.1 }\ngroup h { g }\nr: allow in from h", ports, 1);

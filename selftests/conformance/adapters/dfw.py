@@ -96,7 +96,7 @@ def ctl(op, *arg):
     elif op == "reattach": ctl_run("vport", "del", VPORT); add()
     else: return False
 def stats():
-    """The counters of the vport, for whoever adds them up."""
+    """The counters of the vport."""
     return json.loads(ctl_run("-j", "stats", VPORT).stdout)
 def teardown():
     if INSTANCE is None: return

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0
-"""dfw, asked about each frame before it comes: what `trace` says must be what happens then, down to
-reason and rule, and the question must change nothing, or the cases would come out otherwise.
-(Requests go to dfwd and maps are read without a process each: there are thousands of frames.)"""
+"""dfw, with a `trace` of each frame before it is sent. The trace must match the real outcome,
+including reason and rule. It must change no state, or the cases would fail. There are thousands of
+frames, so this adapter talks to dfwd and reads maps without starting processes."""
 import ctypes, json, os, re, struct, time
 from adapters import dfw
 
@@ -44,7 +44,7 @@ def close():
         if fd is not None: os.close(fd)
     SOCKET = COUNTERS = HITS = None
 def look():
-    """Opens what a policy, a restart or a new vport has made anew."""
+    """Reopens the socket and the maps after a new policy, a restart or a new vport."""
     global SOCKET, COUNTERS, HITS, RULES
     close()
     SOCKET = NN.nn_socket(AF_SP, NN_REQ)
@@ -88,8 +88,8 @@ def before(step):
 
 
 def after(step, verdict):
-    """The verdict, or T and what differs. Stacks at the ends may speak, too, after a stream: then
-    what was said must be among it all."""
+    """Returns the verdict, or T and the difference from the trace. After a stream the ends' stacks
+    may send frames, too. Then the traced outcome must be among the counted ones."""
     if SAID is None: return verdict
     now = counted()
     grown = {k: n - BEFORE.get(k, 0) for k, n in now.items() if n != BEFORE.get(k, 0)}

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0
 """The Linux host's own means: bridge, br_netfilter, nf_conntrack (strict: tcp_loose 0) and nft.
-Link-layer rules as libvirt's clean-traffic filter has them, and what nft can say beyond it; flows
-in the inet table."""
+Link-layer rules as libvirt's clean-traffic filter has them, and stricter where nft allows; flows in
+the inet table."""
 from harness import sh, parse_policy, VM
 from adapters.none import bridge
 NS = None
