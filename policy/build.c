@@ -25,9 +25,8 @@ static bool build_name(struct parser *parser, const struct place *place, const c
 	if (name_valid(name))
 		return true;
 	parser_error(parser, place,
-		     "'" SHORT_WORD
-		     "' is no name for a %s, it would be 1 to %d letters, digits, '_', "
-		     "'.' and '-', the last two not first",
+		     "'" SHORT_WORD "' is no name for a %s, it must be 1 to %d letters, digits, "
+		     "'_', '.' and '-', the last two not first",
 		     name, what, MODEL_MAX_NAME);
 	return false;
 }
@@ -179,9 +178,8 @@ bool build_pattern(struct parser *parser, const struct place *place, const char 
 		    (*c >= '0' && *c <= '9') || strchr("._-:*?", *c))
 			continue;
 		parser_error(parser, place,
-			     "'" SHORT_WORD
-			     "' names no vport, it would be letters, digits and . _ - : "
-			     "with * for any letters and ? for one",
+			     "'" SHORT_WORD "' names no vport, it must be letters, digits and . _ "
+			     "- : with * for any letters and ? for one",
 			     pattern);
 		return false;
 	}
@@ -234,7 +232,7 @@ struct tag_expr *build_tag(struct parser *parser, const struct place *place, con
 	if (!expr)
 		return NULL;
 	if (!*key)
-		parser_error(parser, place, "a tag has a key of at least one letter");
+		parser_error(parser, place, "a tag needs a key of at least one letter");
 	/* A key with '=' would be confused with a shorter key that has a longer value. */
 	if (strchr(key, '='))
 		parser_error(parser, place,
@@ -458,7 +456,7 @@ bool build_default(struct parser *parser, const struct place *place, enum dfw_di
 			     direction == DFW_IN ? "in" : "out",
 			     parser_place_text(parser, &rule->place));
 	else if (action == DFW_ACTION_PASS)
-		parser_error(parser, place, "a default cannot pass, there is nothing behind it");
+		parser_error(parser, place, "a default cannot pass, no tier follows it");
 	else
 		*rule = (struct default_rule){
 			.given = true,
@@ -473,7 +471,7 @@ static bool setting_twice(struct parser *parser, const struct place *place, cons
 			  bool twice)
 {
 	if (twice)
-		parser_error(parser, place, "'%s' stands twice in this profile", name);
+		parser_error(parser, place, "'%s' appears twice in this profile", name);
 	return twice;
 }
 
@@ -555,7 +553,8 @@ static int ethertype_number(struct parser *parser, const struct place *place, co
 	number = strtoul(text, &end, 0);
 	if (*end || number < 0x600 || number > 0xffff) {
 		parser_error(parser, place,
-			     "'" SHORT_WORD "' is no EtherType, one is 0x0600 to 0xffff", text);
+			     "'" SHORT_WORD "' is no EtherType, the range is 0x0600 to 0xffff",
+			     text);
 		return -1;
 	}
 	if (ethertype_decided((uint32_t)number)) {

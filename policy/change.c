@@ -267,7 +267,7 @@ static int find_differences(const struct compiler *compiler, const struct policy
 	return r;
 }
 
-/* ---- Ports: their rules ---------------------------------------------------------------------- */
+/* ---- Vports: their rules --------------------------------------------------------------------- */
 
 /* As match_vports() in compile.c, for one vport. */
 struct vport_match {
@@ -350,7 +350,7 @@ static int find_rulesets(const struct compiler *compiler, struct difference *dif
 	return r;
 }
 
-/* ---- Ports: whether they fit ----------------------------------------------------------------- */
+/* ---- Vports: whether they fit ---------------------------------------------------------------- */
 
 static bool has_address(const struct policy_vport *vport, const struct dfw_addr *address)
 {
@@ -456,7 +456,7 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 	return r < 0 ? r : list_fit(compiled->compiler, differences, vports, nr, fit, nr_fit);
 }
 
-/* ---- Ports: changing ------------------------------------------------------------------------- */
+/* ---- Vports: changing ------------------------------------------------------------------------ */
 
 struct vport_sets {
 	uint32_t *were; /* the vport's old sets, sorted */

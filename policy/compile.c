@@ -37,7 +37,7 @@ static void vport_error(struct compiler *compiler, const char *vport, const char
 	va_end(arguments);
 }
 
-/* ---- Ports ----------------------------------------------------------------------------------- */
+/* ---- Vports ---------------------------------------------------------------------------------- */
 
 static int check_vports(struct compiler *compiler)
 {
@@ -79,7 +79,7 @@ static int list_vports(struct compiler *compiler)
 		out->nr_vports++;
 		if (profile_complete(compiler->policy, vport->profile, &compiled->profile) < 0)
 			vport_error(compiler, vport->name,
-				    "unknown profile '%s', the policy would define it",
+				    "unknown profile '%s', the policy must define it",
 				    vport->profile);
 	}
 	return 0;

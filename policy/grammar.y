@@ -329,7 +329,8 @@ item:
 	}
 | protocol_with_types
 	{
-		$$ = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = (uint8_t)$1, .place = @1};
+		$$ = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = (uint8_t)$1,
+					   .place = @1};
 	}
 | protocol_with_types types
 	{
@@ -343,11 +344,13 @@ item:
 	}
 | PROTOCOL protocol_with_ports
 	{
-		$$ = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = (uint8_t)$2, .place = @1};
+		$$ = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = (uint8_t)$2,
+					   .place = @1};
 	}
 | PROTOCOL protocol_with_types
 	{
-		$$ = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = (uint8_t)$2, .place = @1};
+		$$ = (struct service_item){.kind = ITEM_PROTOCOL, .protocol = (uint8_t)$2,
+					   .place = @1};
 	}
 ;
 
@@ -649,7 +652,8 @@ setting_list:
 
 setting:
   WORD setting_value		{ build_setting(PARSER, &@1, source->profile, $1, &@2, $2); }
-| MAX_FLOWS setting_value	{ build_setting(PARSER, &@1, source->profile, "max-flows", &@2, $2); }
+| MAX_FLOWS setting_value
+	{ build_setting(PARSER, &@1, source->profile, "max-flows", &@2, $2); }
 | TIMEOUT WORD setting_value	{ build_timeout(PARSER, &@2, source->profile, $2, $3); }
 | error				{ yyerrok; }
 ;
@@ -720,7 +724,7 @@ static void once(struct source *source, const struct place *place, enum clause c
 		 const char *word)
 {
 	if (source->clauses & 1U << clause)
-		parser_error(PARSER, place, "%s stands twice in rule '%s'", word,
+		parser_error(PARSER, place, "%s appears twice in rule '%s'", word,
 			     source->rule->name);
 	source->clauses |= 1U << clause;
 }
@@ -731,7 +735,8 @@ static void read_unit(struct source *source, const struct place *place, const ch
 
 	if (seconds < 0)
 		parser_error(PARSER, place,
-			     "a limit is counted per second, minute or hour, not per '%.40s'", unit);
+			     "a limit is counted per second, minute or hour, not per '%.40s'",
+			     unit);
 	source->rule->limit_seconds = (uint32_t)seconds;
 }
 
@@ -778,10 +783,10 @@ static const struct habit {
 	 "a port does not follow its address: write 'service tcp 80'"},
 	{"/", "a number", "a port follows its protocol without '/', as in 'tcp 80'"},
 	{"a number", ", ", "ports have commas between them, as in 'tcp 80, 443'"},
-	{"a number", "service", "ports stand behind 'service', as in 'service tcp 80'"},
+	{"a number", "service", "ports come after 'service', as in 'service tcp 80'"},
 	{"a name", "a port range", "numbers of ports follow a protocol, as in 'tcp 80'"},
-	{"tcp", "service", "a protocol stands behind 'service', as in 'service tcp 80'"},
-	{"udp", "service", "a protocol stands behind 'service', as in 'service udp 53'"},
+	{"tcp", "service", "a protocol comes after 'service', as in 'service tcp 80'"},
+	{"udp", "service", "a protocol comes after 'service', as in 'service udp 53'"},
 };
 
 static const char *habit_advice(yysymbol_kind_t found, const yysymbol_kind_t *expected, int nr)
@@ -808,8 +813,9 @@ static int yyreport_syntax_error(const yypcontext_t *context, struct source *sou
 
 	for (int i = 0; i < nr; i++) {
 		/* Leave the ends of lines and lists out of a longer list of alternatives. */
-		if (nr > 2 && (expected[i] == YYSYMBOL_SEPARATOR || expected[i] == YYSYMBOL_PORT_COMMA ||
-			       expected[i] == YYSYMBOL_YYEOF))
+		if (nr > 2 &&
+		    (expected[i] == YYSYMBOL_SEPARATOR || expected[i] == YYSYMBOL_PORT_COMMA ||
+		     expected[i] == YYSYMBOL_YYEOF))
 			continue;
 		describe(expected[i], part, sizeof(part));
 		if (*part == '\'')
@@ -831,6 +837,7 @@ static int yyreport_syntax_error(const yypcontext_t *context, struct source *sou
 			     advice);
 	else
 		parser_error(PARSER, yypcontext_location(context), "unexpected %s%s%s", what,
-			     word ? suggestion_text(&suggestion, mean) : "", suggestion.best && word ? "" : list);
+			     word ? suggestion_text(&suggestion, mean) : "",
+			     suggestion.best && word ? "" : list);
 	return 0;
 }

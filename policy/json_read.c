@@ -137,7 +137,7 @@ static bool true_at(struct reader *reader, const struct place *place, json_t *ob
 
 	if (value && !json_is_boolean(value)) {
 		inner = member(reader, place, key);
-		parser_error(reader->parser, &inner, "this is true or false");
+		parser_error(reader->parser, &inner, "this must be true or false");
 	}
 	return json_is_true(value);
 }
@@ -195,7 +195,7 @@ static struct tag_expr *read_tags(struct reader *reader, const struct place *pla
 	if (!is_a(reader, place, array, JSON_ARRAY))
 		return NULL;
 	if (json_array_size(array) < 2)
-		parser_error(reader->parser, place, "this joins two expressions or more");
+		parser_error(reader->parser, place, "this must join two expressions or more");
 	for (size_t i = 0; i < json_array_size(array); i++) {
 		inner = element(reader, place, i);
 		child = read_tag(reader, &inner, json_array_get(array, i), depth);
@@ -234,7 +234,7 @@ static struct tag_expr *read_tag(struct reader *reader, const struct place *plac
 			continue;
 		inner = member(reader, place, operators[i].key);
 		if (json_object_size(json) > 1)
-			parser_error(reader->parser, place, "'%s' stands alone in its object",
+			parser_error(reader->parser, place, "'%s' must be alone in its object",
 				     operators[i].key);
 		if (operators[i].kind != TAG_NOT)
 			return read_tags(reader, &inner, operators[i].kind, operand, depth + 1);
@@ -269,7 +269,8 @@ static void read_operand(struct reader *reader, const struct place *place, json_
 		   "any_vport", "not");
 	if (!gives_one(json, kinds, ARRAY_SIZE(kinds))) {
 		parser_error(reader->parser, place,
-			     "this has one of address, fqdn, vport, group, tag, any and any_vport");
+			     "this needs exactly one of address, fqdn, vport, group, tag, any and "
+			     "any_vport");
 		return;
 	}
 
@@ -301,12 +302,12 @@ static void read_operand(struct reader *reader, const struct place *place, json_
 		if (in_group || operand->negated ||
 		    !true_at(reader, place, json,
 			     operand->kind == OPERAND_ANY ? "any" : "any_vport"))
-			parser_error(reader->parser, place,
-				     "any and any_vport are true, stand in rules only, and without "
-				     "'not'");
+			parser_error(
+				reader->parser, place,
+				"any and any_vport must be true, in a rule, and without 'not'");
 	}
 	if (in_group && operand->negated)
-		parser_error(reader->parser, place, "a group has no members with 'not'");
+		parser_error(reader->parser, place, "a group cannot have members with 'not'");
 }
 
 static void read_operands(struct reader *reader, const struct place *place, json_t *object,
@@ -317,7 +318,8 @@ static void read_operands(struct reader *reader, const struct place *place, json
 
 	/* In a rule an empty list would read as any. */
 	if (array && json_array_size(array) == 0 && !in_group)
-		parser_error(reader->parser, &inner, "this names at least one, or is left out");
+		parser_error(reader->parser, &inner,
+			     "this list is empty, add an item or leave it out");
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		struct operand *operand = list_push(arena(reader), list);
 
@@ -350,7 +352,8 @@ static void read_ports(struct reader *reader, const struct place *place, json_t 
 	json_t *array = array_at(reader, place, object, key, &inner);
 
 	if (array && json_array_size(array) == 0)
-		parser_error(reader->parser, &inner, "this names at least one, or is left out");
+		parser_error(reader->parser, &inner,
+			     "this list is empty, add an item or leave it out");
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		json_t *value = json_array_get(array, i);
 		const char *text;
@@ -370,7 +373,8 @@ static void read_types(struct reader *reader, const struct place *place, json_t 
 	json_t *array = array_at(reader, place, object, "types", &inner);
 
 	if (array && json_array_size(array) == 0)
-		parser_error(reader->parser, &inner, "this names at least one, or is left out");
+		parser_error(reader->parser, &inner,
+			     "this list is empty, add an item or leave it out");
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		json_t *value = json_array_get(array, i);
 		const char *text, *slash;
@@ -443,7 +447,7 @@ static void read_item(struct reader *reader, const struct place *place, json_t *
 		   "types", "helper");
 	if (!gives_one(json, kinds, ARRAY_SIZE(kinds))) {
 		parser_error(reader->parser, place,
-			     "this has one of 'protocol', 'service' and 'any': true");
+			     "this needs exactly one of 'protocol', 'service' and 'any': true");
 		return;
 	}
 	if (json_object_get(json, "protocol")) {
@@ -459,7 +463,7 @@ static void read_item(struct reader *reader, const struct place *place, json_t *
 		item->kind = item->name ? ITEM_SERVICE : ITEM_ANY;
 	} else if (!true_at(reader, place, json, "any")) {
 		parser_error(reader->parser, place,
-			     "this has one of 'protocol', 'service' and 'any': true");
+			     "this needs exactly one of 'protocol', 'service' and 'any': true");
 	}
 }
 
@@ -470,7 +474,8 @@ static void read_items(struct reader *reader, const struct place *place, json_t 
 	json_t *array = array_at(reader, place, object, key, &inner);
 
 	if (array && json_array_size(array) == 0)
-		parser_error(reader->parser, &inner, "this names at least one, or is left out");
+		parser_error(reader->parser, &inner,
+			     "this list is empty, add an item or leave it out");
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		struct service_item *item = list_push(arena(reader), list);
 

@@ -80,7 +80,8 @@ BLANK   [ \t\r]
 <*>\"([^"\\\n}]|\\["\\])*\\?    {
 	BEGIN(INITIAL);
 	return wrong_token(yyextra,
-			   "a string ends with '\"' on its own line; in it write \\\" and \\\\%s", "");
+			   "a string ends with '\"' on its own line; in it write \\\" and \\\\%s",
+			   "");
 }
 
 <LITERAL>[^ \t\r\n(){},;"#=]+   {

@@ -703,7 +703,7 @@ static int tell_rule(struct linter *linter, const struct record *record)
 				    : "rules before it together decide all of it");
 	if (!record->needed && !record->unsure)
 		r = find(linter, LINT_REDUNDANT, &rule->place, name,
-			 "without it, what follows would decide the same");
+			 "without it, later rules would decide the same");
 	if (r == 0 && record->conflict)
 		r = find(
 			linter, LINT_CONFLICT, &rule->place, name,

@@ -146,12 +146,12 @@ static void look_at_defaults(struct notes *notes)
 	place.line = place.column = 0;
 	if (!notes->policy->defaults[DFW_OUT].given)
 		note(notes, &place,
-		     "there is no line 'default out': what VMs send and no rule allows is dropped "
-		     "without a log line");
+		     "there is no line 'default out': traffic from VMs that no rule allows is "
+		     "dropped without a log line");
 	if (!notes->policy->defaults[DFW_IN].given)
 		note(notes, &place,
-		     "there is no line 'default in': what is sent to VMs and no rule allows is "
-		     "dropped without a log line");
+		     "there is no line 'default in': traffic to VMs that no rule allows is dropped "
+		     "without a log line");
 }
 
 int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,

@@ -287,10 +287,9 @@ static void add_traffic(struct resolver *resolver, struct traffic *traffic,
 			     "most, of 256 ports each",
 			     DFW_HELPER_PORTS);
 	else if (r < 0)
-		parser_error(
-			resolver->parser, &item->place,
-			"this pairs destination and source ports of its protocol otherwise than "
-			"what stands before it; write a rule for each");
+		parser_error(resolver->parser, &item->place,
+			     "this pairs destination and source ports of its protocol differently "
+			     "from the earlier items; write a rule for each");
 }
 
 static void finish_traffic(struct resolver *resolver, struct traffic *traffic)
@@ -306,7 +305,7 @@ static void walk_service(struct resolver *resolver, struct service *service,
 		return;
 	if (service->items.nr == 0)
 		parser_error(resolver->parser, &service->place,
-			     "service '%s' is empty, a service has at least one item",
+			     "service '%s' is empty, a service needs at least one item",
 			     service->name);
 	for (size_t i = 0; i < service->items.nr; i++) {
 		struct service_item *item = &service->items.items[i];

@@ -75,8 +75,8 @@ bool build_until(struct parser *parser, const struct place *place, const char *t
 	    at.tm_hour < 24 && at.tm_min < 60 && at.tm_sec < 60 && zone_valid(times->until_zone))
 		return true;
 	parser_error(parser, place,
-		     "'%.80s' is no time; \"2026-12-24 18:00\", which is UTC, and \"2026-12-24 "
-		     "18:00 Europe/Berlin\" are",
+		     "'%.80s' is no time; write \"2026-12-24 18:00\" (UTC) or \"2026-12-24 18:00 "
+		     "Europe/Berlin\"",
 		     text - end);
 	return false;
 }
@@ -94,7 +94,8 @@ bool build_for(struct parser *parser, const struct place *place, const char *tex
 	if (duration_parse(text, &times->for_ns) == 0 && times->for_ns >= NS_PER_SECOND)
 		return true;
 	parser_error(parser, place,
-		     "'%.80s' is no time for a rule to hold; 90s, 10m, 2h and 3d are", text);
+		     "'%.80s' is no time for a rule to hold; write for example 90s, 10m, 2h or 3d",
+		     text);
 	return false;
 }
 
@@ -204,8 +205,8 @@ bool build_schedule(struct parser *parser, const struct place *place, const char
 		times->schedule_zone = "UTC";
 	if (!good)
 		parser_error(parser, place,
-			     "'%.80s' is no schedule; \"mon-fri 08:00-18:00 Europe/Berlin\" and "
-			     "\"sat, sun\", which is in UTC, are",
+			     "'%.80s' is no schedule; write \"mon-fri 08:00-18:00 Europe/Berlin\" "
+			     "or \"sat, sun\" (UTC)",
 			     text);
 	return good;
 }

@@ -125,18 +125,19 @@ static const struct {
 	 "10.0.0.0/8, or "
 	 "10.0.0.1 alone\n"
 	 "a.dfw: groups[0].members[1].vport: this is a string, not a number\n"
-	 "a.dfw: groups[0].members[3]: any and any_vport are true, stand in rules only, and "
-	 "without 'not'\n"
-	 "a.dfw: groups[0].members[4]: this has one of address, fqdn, vport, group, tag, any and "
-	 "any_vport\n"
+	 "a.dfw: groups[0].members[3]: any and any_vport must be true, in a rule, and without "
+	 "'not'\n"
+	 "a.dfw: groups[0].members[4]: this needs exactly one of address, fqdn, vport, group, tag, "
+	 "any and any_vport\n"
 	 "a.dfw: services[0].items[0].ports[0]: port 70000 is above 65535\n"
 	 "a.dfw: services[0].items[0].ports[1]: port range 5-1 runs backwards, write 1-5\n"
 	 "a.dfw: services[0].items[0].ports[2]: this is a number, not true\n"
 	 "a.dfw: services[0].items[1]: tcp, udp and sctp have ports, not 'gre'\n"
-	 "a.dfw: services[0].items[2]: this has one of 'protocol', 'service' and 'any': true\n"
+	 "a.dfw: services[0].items[2]: this needs exactly one of 'protocol', 'service' and 'any': "
+	 "true\n"
 	 "a.dfw: tiers[0].rules[0]: 'action' is missing\n"
 	 "a.dfw: tiers[0].rules[1].action: unknown action 'alow', did you mean 'allow'?\n"
-	 "a.dfw: tiers[0].rules[1].from: this names at least one, or is left out\n"
+	 "a.dfw: tiers[0].rules[1].from: this list is empty, add an item or leave it out\n"
 	 "a.dfw: tiers[0].rules[1].limit: 'per_second', 'per_minute' or 'per_hour' is missing\n"
 	 "a.dfw: tiers[0].rules[2]: this is an object, not a number\n"
 	 "a.dfw: groups[0].members[2]: unknown group 'b'\n"},
@@ -150,9 +151,12 @@ static const struct {
 	 " {\"protocol\": \"icmp\", \"source_ports\": [5]}]}]}",
 	 "a.dfw: services[0].items[0]: 'ports' goes with 'protocol' only\n"
 	 "a.dfw: services[0].items[1]: 'types' goes with 'protocol' only\n"
-	 "a.dfw: services[0].items[2]: this has one of 'protocol', 'service' and 'any': true\n"
-	 "a.dfw: services[0].items[3]: this has one of 'protocol', 'service' and 'any': true\n"
-	 "a.dfw: services[0].items[4]: this has one of 'protocol', 'service' and 'any': true\n"
+	 "a.dfw: services[0].items[2]: this needs exactly one of 'protocol', 'service' and 'any': "
+	 "true\n"
+	 "a.dfw: services[0].items[3]: this needs exactly one of 'protocol', 'service' and 'any': "
+	 "true\n"
+	 "a.dfw: services[0].items[4]: this needs exactly one of 'protocol', 'service' and 'any': "
+	 "true\n"
 	 "a.dfw: services[0].items[5]: 'source_ports' goes with 'protocol' only\n"
 	 "a.dfw: services[0].items[6]: icmp and icmp6 have types, not 'udp'\n"
 	 "a.dfw: services[0].items[7]: tcp, udp and sctp have ports, not 'icmp'\n"
@@ -185,7 +189,7 @@ static const struct {
 	 "a.dfw: services[0].items[0].protocol: unknown protocol 'x?'\n"
 	 "a.dfw: services[0].items[1].ports[0]: '?' is no number, port is 0 to 65535\n"
 	 "a.dfw: services[0].items[2].types[0]: unknown ICMP type '?'\n"
-	 "a.dfw: profiles[0].flags.?: this is true or false\n"
+	 "a.dfw: profiles[0].flags.?: this must be true or false\n"
 	 "a.dfw: profiles[0].flags: unknown profile setting '?'\n"
 	 "a.dfw: profiles[0].limits: unknown limit '?'\n"
 	 "a.dfw: profiles[0].limits.?: this is a number, not a fraction\n"
@@ -202,8 +206,8 @@ static const struct {
 	 "\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9"
 	 "\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9"
 	 "\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9\xc3\xa9"
-	 "?' names no vport, it would be letters, digits and . _ - : with * for any letters and "
-	 "? for one\n"},
+	 "?' names no vport, it must be letters, digits and . _ - : with * for any letters and ? "
+	 "for one\n"},
 	{"the key of a tag has no '='",
 	 "{\"groups\": [{\"name\": \"a\", \"members\": [{\"tag\": {\"key\": \"k=x\", \"value\": "
 	 "\"y=z\"}}]}]}",
@@ -215,7 +219,7 @@ static const struct {
 	{"a tag expression has its own errors",
 	 "{\"groups\": [{\"name\": \"a\", \"members\": [{\"tag\": {\"and\": [{\"key\": \"a\"}]}},"
 	 " {\"tag\": {\"value\": \"x\"}}, {\"tag\": {\"not\": {\"key\": \"a\\nb\"}}}]}]}",
-	 "a.dfw: groups[0].members[0].tag.and: this joins two expressions or more\n"
+	 "a.dfw: groups[0].members[0].tag.and: this must join two expressions or more\n"
 	 "a.dfw: groups[0].members[1].tag: 'key' is missing\n"
 	 "a.dfw: groups[0].members[2].tag.not.key: this has a control character in it\n"},
 	{"profiles have flags, limits, timeouts",
@@ -224,7 +228,7 @@ static const struct {
 	 "{\"max-flows\": 0},"
 	 " \"resync\": \"1\", \"timeouts\": {\"udp\": \"5s\"}}]}",
 	 "a.dfw: profiles[0].flags: unknown profile setting 'strickt', did you mean 'strict'?\n"
-	 "a.dfw: profiles[0].flags.dhcp: this is true or false\n"
+	 "a.dfw: profiles[0].flags.dhcp: this must be true or false\n"
 	 "a.dfw: profiles[0].limits.max-flows: max-flows 0 is below 1\n"
 	 "a.dfw: profiles[0].resync: '1' is no duration, write a number with its unit: 500ms, 30s, "
 	 "5m, 2h or "

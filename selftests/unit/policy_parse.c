@@ -95,11 +95,11 @@ static const struct bad bads[] = {
 	 "a.dfw:1:22: unexpected '10.0.0.2', expected '}' or ','\n"
 	 "a.dfw:4:5: unexpected 'alow', did you mean 'allow'?\n"
 	 "a.dfw:5:11: unexpected 'form', did you mean 'from'?\n"
-	 "a.dfw:6:14: a direction stands twice in rule 'c'\n"
+	 "a.dfw:6:14: a direction appears twice in rule 'c'\n"
 	 "a.dfw:7:15: unexpected end of line, expected a name, a name in quotes, an address, "
 	 "'group', "
 	 "'any', 'any-vport', 'vport', 'tag', 'fqdn' or 'not'\n"
-	 "a.dfw:9:1: a default cannot pass, there is nothing behind it\n"},
+	 "a.dfw:9:1: a default cannot pass, no tier follows it\n"},
 	{"a brace that stays open is told with its line", "group a {\n 10.0.0.1\n",
 	 "a.dfw:3:1: unexpected end of file, the '{' of line 1 is not closed\n"},
 	{"a brace too much is refused", "group a { 10.0.0.1 }}\nr: allow\n",
@@ -127,15 +127,14 @@ static const struct bad bads[] = {
 	 "a.dfw:2:21: unexpected '80': a port needs its protocol, as in 'tcp 80'\n"
 	 "a.dfw:3:24: unexpected '/': a port follows its protocol without '/', as in 'tcp 80'\n"
 	 "a.dfw:4:25: unexpected 'port': numbers of ports follow a protocol, as in 'tcp 80'\n"
-	 "a.dfw:5:13: unexpected 'tcp': a protocol stands behind 'service', as in 'service tcp "
-	 "80'\n"
+	 "a.dfw:5:13: unexpected 'tcp': a protocol comes after 'service', as in 'service tcp 80'\n"
 	 "a.dfw:6:21: unexpected 'tcp': a port follows its protocol without ':', as in 'tcp 80'\n"
 	 "a.dfw:7:15: unexpected '10.0.0.1': a port does not follow its address: write 'service "
 	 "tcp "
 	 "80'\n"
 	 "a.dfw:8:28: unexpected '443': ports have commas between them, as in 'tcp 80, 443'\n"
 	 "a.dfw:9:25: unexpected '80': a range of ports has a '-', as in 'tcp 80-90'\n"
-	 "a.dfw:10:22: unexpected '80': ports stand behind 'service', as in 'service tcp 80'\n"},
+	 "a.dfw:10:22: unexpected '80': ports come after 'service', as in 'service tcp 80'\n"},
 	{"a letter of no word is told", "r: allow from @web\n", "a.dfw:1:15: unexpected '@'\n"},
 	{"binary garbage is one error", "r: allow\n\001\002\003 group a { x }\n\005\n",
 	 "a.dfw:2:1: byte 0x01: this is no text, a policy is UTF-8 without control characters\n"},
@@ -149,8 +148,8 @@ static const struct bad bads[] = {
 	 "a.dfw:4:12: max-flows 0 is below 1\n"
 	 "a.dfw:5:10: unknown flow state 'tcp-estblished', did you mean 'tcp-established'?\n"
 	 "a.dfw:6:10: '5x' is no duration, write a number with its unit: 500ms, 30s, 5m, 2h or 1d\n"
-	 "a.dfw:7:10: 'udp-new' stands twice in this profile\n"
-	 "a.dfw:9:2: 'strict' stands twice in this profile\n"
+	 "a.dfw:7:10: 'udp-new' appears twice in this profile\n"
+	 "a.dfw:9:2: 'strict' appears twice in this profile\n"
 	 "a.dfw:10:9: resync is counted in whole seconds\n"},
 	{"an EtherType is one that no rule decides",
 	 "profile p {\n ethertype 0x88cc\n ethertype 35020\n ethertype ldp\n ethertype 0x86dd\n"
@@ -158,8 +157,8 @@ static const struct bad bads[] = {
 	 "a.dfw:4:12: unknown EtherType 'ldp', did you mean 'lldp'?\n"
 	 "a.dfw:5:12: EtherType 0x86dd is not for a profile: rules decide IP and ARP, and the "
 	 "vport's VLANs decide tags\n"
-	 "a.dfw:6:12: '0x5ff' is no EtherType, one is 0x0600 to 0xffff\n"
-	 "a.dfw:7:12: '0x88cg' is no EtherType, one is 0x0600 to 0xffff\n"},
+	 "a.dfw:6:12: '0x5ff' is no EtherType, the range is 0x0600 to 0xffff\n"
+	 "a.dfw:7:12: '0x88cg' is no EtherType, the range is 0x0600 to 0xffff\n"},
 	{"a profile names eight EtherTypes at most",
 	 "profile p {\n ethertype lldp; ethertype llc; ethertype mpls; ethertype ptp; ethertype "
 	 "aoe\n"
@@ -171,8 +170,8 @@ static const struct bad bads[] = {
 	{"a limit is per second and per source", "r: allow limit 5/minute per port\n", NULL},
 	{"each option of a limit may appear only once",
 	 "r: allow limit 5/second burst 3 burst 4 per source per source\n",
-	 "a.dfw:1:33: 'burst' stands twice in rule 'r'\n"
-	 "a.dfw:1:52: 'per' stands twice in rule 'r'\n"},
+	 "a.dfw:1:33: 'burst' appears twice in rule 'r'\n"
+	 "a.dfw:1:52: 'per' appears twice in rule 'r'\n"},
 	{"the key of a tag has no '='", "r: allow in applied-to tag \"app=web\" or \"a=b\"=c\n",
 	 "a.dfw:1:28: the key 'app=web' has a '=' in it, which ends the key of a tag: the value is "
 	 "given apart from it\n"
@@ -186,8 +185,8 @@ static const struct bad bads[] = {
 	 "a.dfw:2:31: applied-to names vports, and group 'a' has none in it\n"},
 	{"a rule's ports of a protocol are all pairs of two lists",
 	 "r: allow service tcp 80, tcp 443 from-port 53\n",
-	 "a.dfw:1:26: this pairs destination and source ports of its protocol otherwise than what "
-	 "stands before it; write a rule for each\n"},
+	 "a.dfw:1:26: this pairs destination and source ports of its protocol differently from the "
+	 "earlier items; write a rule for each\n"},
 	{"a helper speaks the protocol of its ports, which are not too many",
 	 "r: allow service tcp 80 helper fpt, udp 21 helper ftp, tcp 1-2000 helper ftp\n",
 	 "a.dfw:1:32: unknown helper 'fpt', did you mean 'ftp'?\n"
@@ -200,10 +199,10 @@ static const struct bad bads[] = {
 	 "a.dfw:1:34: ICMP type 300 is above 255\n"
 	 "a.dfw:1:45: ICMP code 256 is above 255\n"},
 	{"a vport's pattern has letters of vports' names", "r: allow from vport \"a b\"\n",
-	 "a.dfw:1:21: 'a b' names no vport, it would be letters, digits and . _ - : with * for any "
+	 "a.dfw:1:21: 'a b' names no vport, it must be letters, digits and . _ - : with * for any "
 	 "letters and ? for one\n"},
 	{"an empty service is refused", "service s { }\n",
-	 "a.dfw:1:9: service 's' is empty, a service has at least one item\n"},
+	 "a.dfw:1:9: service 's' is empty, a service needs at least one item\n"},
 	{"a missing include is told where it stands", "\n include \"b.dfw\"\n",
 	 "a.dfw:2:10: cannot read 'b.dfw': No such file or directory\n"},
 };
