@@ -192,7 +192,8 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 	install -d $(DESTDIR)$(COMPLETIONDIR) $(DESTDIR)$(UNITDIR)
 	$(B)/dfwctl --bash-completion > $(DESTDIR)$(COMPLETIONDIR)/dfwctl
 	for unit in $(UNITS); do \
-		sed 's|@SBINDIR@|$(SBINDIR)|g' $$unit > $(DESTDIR)$(UNITDIR)/$$(basename $$unit .in); \
+		sed 's|@SBINDIR@|$(SBINDIR)|g' $$unit \
+			> $(DESTDIR)$(UNITDIR)/$$(basename $$unit .in); \
 	done
 
 uninstall: ## remove the installed files
@@ -210,7 +211,8 @@ DEB := $(B)/deb
 deb: all ## make Debian packages in build/deb
 	@rm -rf $(DEB) && mkdir -p $(DEB)/dfw && cp -r packaging/debian README.md docs $(DEB)/dfw/
 	$(call say,DEB,$(DEB))
-	$(Q)cd $(DEB)/dfw && env -u MAKEFLAGS -u MAKELEVEL TREE=$(CURDIR) DEB_BUILD_OPTIONS=noautodbgsym \
+	$(Q)cd $(DEB)/dfw && env -u MAKEFLAGS -u MAKELEVEL TREE=$(CURDIR) \
+		DEB_BUILD_OPTIONS=noautodbgsym \
 		dpkg-buildpackage -b -d -us -uc >../log 2>&1 || { tail -n 30 ../log; exit 1; }
 	@ls $(DEB)/*.deb
 
@@ -379,7 +381,8 @@ $(B)/selftests/unit/%: $(B)/san/selftests/unit/%.o $(call san,$(COMMON) $(TESTLI
 	$(Q)$(CC) $(CFLAGS) $(SANITIZE) -o $@ $^ $(TEST_LIBS)
 
 conformance: all ## the catalogue of packet sequences, a TAP line a case (root; ONLY=T01,icmp)
-	@cd selftests/conformance && /usr/bin/python3 conform.py --adapter dfw $(if $(ONLY),--only $(ONLY))
+	@cd selftests/conformance && \
+		/usr/bin/python3 conform.py --adapter dfw $(if $(ONLY),--only $(ONLY))
 
 sim: $(B)/sim ## the distribution layer, a thousand hosts in one process (ARGS=...)
 	@$(B)/sim $(ARGS)
@@ -415,7 +418,8 @@ fuzz: $(addprefix $(B)/fuzz/,$(FUZZERS)) ## run every fuzzer for FUZZ_SECONDS
 		mkdir -p $(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name; \
 		$(B)/fuzz/$$name -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 \
 			-artifact_prefix=$(B)/fuzz/found-$$name/ \
-			$(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name 2>&1 | tail -n 12 || exit 1; \
+			$(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name 2>&1 | \
+			tail -n 12 || exit 1; \
 	done
 
 lint: ## formatting, prose, static analysis, shellcheck, man pages

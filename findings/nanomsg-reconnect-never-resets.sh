@@ -49,7 +49,8 @@ static long serve_once(const char *address)
 
 	if (nn_bind(server, address) < 0)
 		return -1;
-	while (nn_get_statistic(server, NN_STAT_CURRENT_CONNECTIONS) < 1 && now_ms() - begin < 20000)
+	while (nn_get_statistic(server, NN_STAT_CURRENT_CONNECTIONS) < 1 &&
+	       now_ms() - begin < 20000)
 		usleep(2000);
 	took = now_ms() - begin;
 	usleep(50000);

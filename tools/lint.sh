@@ -10,7 +10,7 @@ set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-CHECKS=(format columns rooms tidy sparse shell man packages first-line leftovers)
+CHECKS=(format columns prose rooms tidy sparse shell man packages first-line leftovers)
 JOBS=$(nproc)
 BUILD=build
 FAILED=0
@@ -55,14 +55,14 @@ check_format() {
         exit $status' format
 }
 
-# Lines have at most 100 columns, but for tables and output in documents.
+# Lines have at most 100 columns, except tables and output in documents.
 check_columns() {
-    named '*.c' '*.h' '*.y' '*.l' '*.sh' '*.py' '*.md' '*Makefile' | xargs awk '
-        length > 100 && !(FILENAME ~ /\.md$/ && /^(\||    )/) {
-            print FILENAME ":" FNR ": has " length " columns"
-            failed = 1
-        }
-        END { exit failed }'
+    tools/prose.py columns "${FILES[@]}"
+}
+
+# Comments, messages and documents name their nouns, and put the subject first.
+check_prose() {
+    tools/prose.py words "${FILES[@]}"
 }
 
 # A folder uses only those below it.
@@ -170,8 +170,10 @@ for check in "${@:-${CHECKS[@]}}"; do
         exit 2
     }
 done
-# clang-tidy and sparse read headers that are built, and the man page is compared with the program.
-make -s all >/dev/null || exit 1
+# These checks need generated headers, objects or programs.
+if [[ ${*:-${CHECKS[*]}} =~ rooms|tidy|sparse|man|packages ]]; then
+    make -s all >/dev/null || exit 1
+fi
 
 for check in "${@:-${CHECKS[@]}}"; do
     begin=$SECONDS

@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: GPL-2.0
+"""prose.py words|columns FILE...: checks the rules of "Prose" in CONTRIBUTING.md.
+
+`words` reads documents, comments, and strings that contain a space. `columns` measures lines.
+Both print FILE:LINE and the rule for each violation, and exit with 1 if there is any.
+"""
+import os
+import re
+import sys
+
+MOST_COLUMNS = 100
+GENERATED = "docs/man/dfwctl.8"
+
+# A word is code if it is part of a variable, member, option, path, call or assignment.
+PRONOUN = r"(?i)(?<![\w$./-])(?<!->)(?:who|what)(?:ever)?(?![\w=(\[/-]|\.\w)"
+RULES = [
+    (PRONOUN, 'name the noun instead of "{}"'),
+    (r"\bOf(?=\s)", 'begin the sentence with its subject, not with "{}"'),
+]
+# Code inside prose: `code`, a {field}, a single quoted word, an escape, a man page's literal.
+CODE = r"""`[^`\n]*`|\{[^{}\s]*\}|(\\?["'])\w+\1|\\[nt]|\b(?:Li|Ic|Cm|Fl) \w+|\\fB\w+"""
+
+DOUBLE = r'"(?:\\[\s\S]|[^"\\\n])*"'
+SINGLE = r"'(?:\\.|[^'\\\n])*'"
+SLASHES = r"/\*[\s\S]*?\*/|//.*"
+HASH = r"(?<!\S)#.*"
+# The parts of a file that may hold prose, by language.
+TEXTS = {
+    "c": [SLASHES, DOUBLE, SINGLE],
+    "javascript": [SLASHES, DOUBLE, SINGLE, r"`(?P<inner>[^`]*)`"],
+    "python": [HASH, r'"""[\s\S]*?"""', r"'''[\s\S]*?'''", DOUBLE, SINGLE],
+    "shell": [HASH, DOUBLE, SINGLE],  # unquoted text in a here-document is not read
+    "document": [r".*\n?"],
+}
+SUFFIXES = {
+    "c": ".c .h .y .l .css",
+    "javascript": ".js .jsx",
+    "python": ".py",
+    "shell": ".sh .guest Makefile",
+    "document": ".md .5 .7 .8 .html .in",
+}
+
+
+def language_of(path, text):
+    """Returns None for a file that is not checked, such as data."""
+    for language, suffixes in SUFFIXES.items():
+        if path.endswith(tuple(suffixes.split())):
+            return language
+    if text.startswith("#!"):
+        return "python" if "python" in text.partition("\n")[0] else "shell"
+    return None
+
+
+def check_words(path, text):
+    for part in re.finditer("|".join(TEXTS[language_of(path, text)]), text):
+        if not re.search(r"\s", part[0]):
+            continue
+        group = part.lastgroup or 0
+        prose = re.sub(CODE, lambda code: " " * len(code[0]), part[group])
+        for pattern, rule in RULES:
+            for word in re.finditer(pattern, prose):
+                line = text.count("\n", 0, part.start(group) + word.start()) + 1
+                yield line, rule.format(word[0])
+
+
+def check_columns(path, text):
+    for number, line in enumerate(text.split("\n"), 1):
+        columns = len(line.expandtabs(8))
+        table_or_output = path.endswith(".md") and line.startswith(("|", "    "))
+        if columns > MOST_COLUMNS and not table_or_output:
+            yield number, f"has {columns} columns, the limit is {MOST_COLUMNS} (a tab counts as 8)"
+
+
+def main():
+    checks = {"words": check_words, "columns": check_columns}
+    if len(sys.argv) < 3 or sys.argv[1] not in checks:
+        print(__doc__, end="", file=sys.stderr)
+        return 2
+    status = 0
+    for path in sys.argv[2:]:
+        with open(path, encoding="utf-8", errors="replace") as file:
+            text = file.read()
+        if os.path.normpath(path) == GENERATED or not language_of(path, text):
+            continue
+        for line, rule in sorted(checks[sys.argv[1]](path, text)):
+            print(f"{path}:{line}: {rule}")
+            status = 1
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())
