@@ -70,7 +70,8 @@ it "rpm -U: the new dfwd runs, the connection goes on" upgrades_by_rpm
 erased() {
     saying on rpm -e dfw-sync dfw &&
         grep -q 'goes on enforcing the policy on 1 vports' "$TMP/out" ||
-        because "${FAIL_REASON:-it does not say that enforcement stays: $(tail -n 3 "$TMP/out")}" || return 1
+        because "${FAIL_REASON:-it does not say that enforcement stays: $(tail -n 3 "$TMP/out")}" ||
+        return 1
     ! on sh -c 'command -v dfwd || command -v dfwctl' >/dev/null && talks_there && shut 22
 }
 it "rpm -e: the programs are gone, the policy stays in force, and it says so" erased

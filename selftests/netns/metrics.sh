@@ -87,7 +87,7 @@ known() {
 }
 if command -v promtool >/dev/null; then
     it "promtool has nothing to say about them" silent_promtool
-    it "an attached vport without a policy is an alert, a VM that is off is none" rules
+    it "an attached vport without a policy is an alert, a VM that is off is not" rules
 else
     skip "promtool has nothing to say about them" "needs promtool (package prometheus)"
 fi

@@ -137,7 +137,7 @@ few() { (($(files a) < 100)); }
 let_go() { until_true 30 few || because "host a has $(files a) files"; }
 it "...of which it keeps a few, and none in the end" let_go
 
-# An attacker with a network of his own: each connection from another address.
+# An attacker with a whole network: each connection comes from another address.
 NETWORK=10.99.4.0/22
 scattered() {
     local host
