@@ -13,7 +13,7 @@
 
 #define TEXT_LEN 64
 
-/* Words within `..` that stand for something of the packet. Empty: it is not known. */
+/* Values from the packet for the placeholders within `..`. Empty: unknown. */
 struct seen {
 	char vport[TEXT_LEN];
 	char mac[TEXT_LEN];
@@ -25,18 +25,18 @@ struct seen {
 
 static const struct {
 	const char *word;
-	size_t at; /* in struct seen */
+	size_t at; /* offset in struct seen */
 } words[] = {
 	{"VPORT", offsetof(struct seen, vport)},    {"MAC", offsetof(struct seen, mac)},
 	{"ADDR", offsetof(struct seen, address)},   {"VLAN", offsetof(struct seen, vlan)},
 	{"TYPE", offsetof(struct seen, ethertype)}, {"RULE", offsetof(struct seen, rule)},
 };
 
-/* ---- What the packet says -------------------------------------------------------------------- */
+/* ---- Reading the packet ---------------------------------------------------------------------- */
 
-#define HEAD_BYTES 80 /* Ethernet with a tag, IPv6, and a message of neighbour discovery */
+#define HEAD_BYTES 80 /* tagged Ethernet, IPv6 and a neighbour discovery message */
 
-/* The first bytes of the frame; zeros where it ends before. */
+/* Reads the first bytes of the frame. A shorter frame is padded with zeros. */
 static void read_head(const json_t *drop, uint8_t head[HEAD_BYTES])
 {
 	const char *hex = json_text(drop, "frame");
@@ -51,7 +51,7 @@ static void set(char *to, const char *text)
 	snprintf(to, TEXT_LEN, "%s", text ? text : "");
 }
 
-/* Whom an ARP message claims to be: the sender's address, or his MAC if it is not the frame's. */
+/* Reads the sender's address from an ARP message, and its MAC if that differs from the frame's. */
 static uint32_t read_arp(const uint8_t *head, const uint8_t *arp, uint32_t reason,
 			 struct seen *seen)
 {
@@ -64,8 +64,9 @@ static uint32_t read_arp(const uint8_t *head, const uint8_t *arp, uint32_t reaso
 	return DFW_REASON_SOURCE_MAC;
 }
 
-/* Whom a message of neighbour discovery claims to be: its target in an advertisement, and where the
- * sender has no address yet (RFC 4861 4.3, 4.4; RFC 4862 5.4.2); else its sender. */
+/* Reads the address that a neighbour discovery message claims. That is the target in an
+ * advertisement, or if the sender has no address yet (RFC 4861 4.3, 4.4; RFC 4862 5.4.2). Otherwise
+ * it is the source. */
 static void read_nd(const json_t *drop, const uint8_t *ipv6, struct seen *seen)
 {
 	const char *source = json_text(drop, "src");
@@ -95,7 +96,7 @@ static void write_rule(const json_t *drop, bool in, struct seen *seen)
 		 number);
 }
 
-/* Returns the reason whose advice fits what was seen. */
+/* Fills in `seen`. Returns the reason whose advice fits the packet. */
 static uint32_t look(const json_t *drop, uint32_t reason, struct seen *seen)
 {
 	const char *direction = json_text(drop, "direction");
@@ -124,7 +125,7 @@ static uint32_t look(const json_t *drop, uint32_t reason, struct seen *seen)
 
 /* ---- The advice ------------------------------------------------------------------------------ */
 
-/* What stands for the word at `text`, of *length letters; NULL: it stands for itself. */
+/* Returns the value for the word at `text`, or NULL if it has none. Sets the word's *length. */
 static const char *meaning(const struct seen *seen, const char *text, size_t *length)
 {
 	while (isupper((unsigned char)text[*length]))
@@ -178,7 +179,7 @@ char *drop_advice(const json_t *drop)
 	struct seen seen = {};
 	uint32_t reason = look(drop, reason_of(drop), &seen);
 
-	/* Of the tier that every policy has, only what `block` fills drops anything. */
+	/* In the built-in first tier, only the group of `block` drops packets. */
 	if (rule && strncmp(rule, POLICY_FIRST_TIER "/", strlen(POLICY_FIRST_TIER "/")) == 0)
 		return fill_in("the address is blocked: `dfwctl unblock ADDR` ends that", &seen);
 	return fill_in(reason_texts[reason].advice, &seen);

@@ -4,9 +4,9 @@
 
 #include <jansson.h>
 
-/* What to do about a packet that was dropped, malloc'd: the advice of <dfw/reason.h>, with what was
- * seen in the packet in place of the words that stand for it. `drop` has the fields of `drops -j`,
- * of which only "reason" must be there. NULL: no memory. */
+/* Returns the advice of <dfw/reason.h> for a dropped packet, with the placeholders filled in from
+ * the packet. `drop` has the fields of `drops -j`; only "reason" is required. The result is
+ * malloc'd; NULL: no memory. */
 char *drop_advice(const json_t *drop);
 
 #endif

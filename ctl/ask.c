@@ -4,7 +4,7 @@
 #include "json.h"
 #include "output.h"
 
-/* Keeps those that have answered. */
+/* Keeps the hosts that answered, and complains about the others. */
 static enum exit_status sort_out(const struct invocation *call, const json_t *told, json_t *answers)
 {
 	enum exit_status status = EXIT_DONE;
@@ -18,7 +18,7 @@ static enum exit_status sort_out(const struct invocation *call, const json_t *to
 		}
 		complain("%s: host %s: %s", call->command->name, json_text(entry, "host"),
 			 json_text(entry, "error"));
-		/* Not even the living can wait for a host that is down. */
+		/* A host that is down does not make the command fail. */
 		if (!json_is_true(json_object_get(entry, "down")))
 			status = EXIT_FAILED;
 	}

@@ -117,7 +117,7 @@ static int read_hosts(struct authority *authority)
 		       : -EBADMSG;
 }
 
-/* ---- Made and opened ------------------------------------------------------------------------- */
+/* ---- Creating and opening -------------------------------------------------------------------- */
 
 static enum exit_status new_authority(const struct invocation *call, struct authority **authority)
 {
@@ -141,7 +141,7 @@ enum exit_status authority_open(const struct invocation *call, struct authority 
 		return status;
 	r = read_keys(new);
 	if (r == -ENOENT) {
-		complain("the cluster's CA is not on this host: this is for the host where "
+		complain("the cluster's CA is not on this host: run this on the host where "
 			 "`cluster init` was run");
 		return EXIT_FAILED;
 	}
@@ -163,7 +163,7 @@ static enum exit_status check_absent(const struct authority *authority)
 
 	if (access(file_path(authority, KEY_FILE, path), F_OK) < 0 && errno == ENOENT)
 		return EXIT_DONE;
-	complain("there is a CA in %s already; if its cluster is over, remove that folder",
+	complain("there is a CA in %s already; if its cluster no longer exists, remove that folder",
 		 authority->directory);
 	return EXIT_FAILED;
 }
@@ -193,7 +193,7 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 			       "hosts");
 	if (!new->hosts)
 		return no_memory();
-	/* The key comes last: a CA without it is none, and is made anew. */
+	/* Write the key last: a CA without a key does not count, and is created again. */
 	status = keep_hosts(new);
 	if (status == EXIT_DONE)
 		status = authority_sign_charter(new);
@@ -224,7 +224,7 @@ static int next_number(const struct authority *authority, const char *key, json_
 	return json_object_set_new(authority->hosts, key, json_integer(*number + 1));
 }
 
-/* The entry of a new host; the reference stays with the list. */
+/* Adds an entry for a new host. The list keeps the reference. */
 static json_t *add_host(struct authority *authority, const char *name)
 {
 	json_t *hosts = json_object_get(authority->hosts, "hosts"), *host;
@@ -318,7 +318,7 @@ enum exit_status authority_sign_charter(struct authority *authority)
 
 enum exit_status authority_add_key(struct authority *authority)
 {
-	/* The oldest key has served its time: no host sleeps for that long. */
+	/* Drop the oldest key: no host stays offline long enough to need it. */
 	if (authority->nr_keys == CHARTER_KEYS)
 		authority->nr_keys--;
 	memmove(authority->keys + 1, authority->keys,

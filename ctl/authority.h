@@ -8,16 +8,15 @@
 #include "sync/secure/identity.h"
 
 /*
- * The cluster's CA, in the folder ca/ of an instance, of root alone:
+ * The cluster's CA. It is stored in the instance's folder ca/, which only root can read:
  *
- *	ca.key		its secret keys, the one that signs certificates first; former ones sign the
- *			charter with it
+ *	ca.key		the secret keys; the first signs certificates, all sign the charter
  *	hosts.json	{"cluster": "hex", "next": 4, "serial": 7, "hosts": [{"id", "name",
- *			"serial", "roles", "certificate", "revoked"}]}: who was ever certified, so
- *			that no id and no serial is given twice
- *	charter		the newest one
+ *			"serial", "roles", "certificate", "revoked"}]}: every host ever certified,
+ *			so that no id or serial is given twice
+ *	charter		the newest charter
  *
- * Functions complain and return the status that dfwctl ends with.
+ * The functions complain, and return dfwctl's exit status.
  */
 struct authority {
 	const struct invocation *call;
@@ -28,7 +27,7 @@ struct authority {
 	struct charter charter;
 };
 
-/* A new CA, with a charter that trusts its key. Nothing may be there. */
+/* Creates a CA, with a charter that trusts its key. Fails if a CA exists. */
 enum exit_status authority_make(const struct invocation *call, struct authority **authority);
 enum exit_status authority_open(const struct invocation *call, struct authority **authority);
 void authority_free(struct authority *authority); /* wipes the keys */
@@ -37,19 +36,19 @@ void authority_free(struct authority *authority); /* wipes the keys */
 json_t *authority_find(const struct authority *authority, const char *name);
 const json_t *authority_hosts(const struct authority *authority);
 
-/* A certificate for `key`: of a new host, or a newer one of `host`, which came from authority_find.
- * It is written down before it is there. */
+/* Issues a certificate for `key`. `host` comes from authority_find(), or is NULL for a new host.
+ * The certificate is recorded on disk before it is returned. */
 enum exit_status authority_certify(struct authority *authority, json_t *host, const char *name,
 				   const struct public_key *key, uint32_t roles,
 				   struct certificate *certificate);
-/* Its newest certificate. */
+/* Returns the host's newest certificate. */
 enum exit_status authority_certificate(const struct authority *authority, const json_t *host,
 				       struct certificate *certificate);
-/* Signs the charter anew, after it was changed, and keeps it. */
+/* Signs and saves the charter after a change. */
 enum exit_status authority_sign_charter(struct authority *authority);
 /* Marks a host as revoked, for good. */
 enum exit_status authority_mark_revoked(struct authority *authority, json_t *host);
-/* A new key that signs from now on; not in the charter yet. */
+/* Adds a key that signs from now on. Does not put it into the charter. */
 enum exit_status authority_add_key(struct authority *authority);
 
 #endif

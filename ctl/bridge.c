@@ -28,7 +28,7 @@ enum exit_status run_bridge_guard(const struct invocation *call)
 	return change_bridge(
 		call, "bridge-guard",
 		json_pack("{s:s, s:o}", "name", given_argument(call), "trust", trusted),
-		"forwards only what is enforced or trusted");
+		"forwards only for devices that are enforced or trusted");
 }
 
 enum exit_status run_bridge_open(const struct invocation *call)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* pcapng: draft-ietf-opsawg-pcapng, sections 3 and 4. Numbers are in the byte order of this
- * machine, which the first block tells. libpcap cannot write comments. */
+/* Writes pcapng (draft-ietf-opsawg-pcapng, sections 3 and 4), because libpcap cannot write
+ * comments. Numbers are in host byte order, which the first block declares. */
 #include <errno.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -22,7 +22,7 @@
 
 #define BLOCK_BYTES 1024
 
-/* A block before it is written: its type and two lengths go around the body. */
+/* The body of a block. write_block() adds the type and the two lengths. */
 struct block {
 	size_t bytes;
 	uint8_t body[BLOCK_BYTES];

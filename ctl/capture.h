@@ -15,9 +15,9 @@
  * when it fails. */
 enum exit_status capture_write(const char *path, const json_t *drops);
 
-/* Calls `each` for the packets of a capture of an Ethernet device (pcap or pcapng, "-": stdin),
- * until it returns other than 0. `cut`: the file has only the first bytes of the packet. Complains
- * when the file is none. */
+/* Calls `each` for every packet of an Ethernet capture (pcap or pcapng, "-": stdin), until it
+ * returns nonzero. `cut` says that the packet is truncated. Complains if the file is not a
+ * capture. */
 typedef int capture_each(const uint8_t *frame, size_t bytes, bool cut, void *data);
 enum exit_status capture_read(const char *path, capture_each *each, void *data);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Captures of tcpdump and Wireshark: pcap (draft-ietf-opsawg-pcap) and pcapng
- * (draft-ietf-opsawg-pcapng), of Ethernet. */
+/* Reads Ethernet captures in pcap (draft-ietf-opsawg-pcap) and pcapng
+ * (draft-ietf-opsawg-pcapng). */
 #include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -12,7 +12,7 @@
 #include "input.h"
 #include "util.h"
 
-#define LONGEST (256U << 20) /* of a file */
+#define LONGEST (256U << 20) /* file size in bytes */
 
 #define PCAP_MAGIC	  0xa1b2c3d4
 #define PCAP_NS_MAGIC	  0xa1b23c4d
@@ -135,7 +135,7 @@ enum exit_status capture_read(const char *path, capture_each *each, void *data)
 	if (r >= 0)
 		return EXIT_DONE;
 	complain("%s: %s", path,
-		 r == -EBADMSG	 ? "is no capture of tcpdump or Wireshark, or is cut"
+		 r == -EBADMSG	 ? "is not a capture of tcpdump or Wireshark, or is truncated"
 		 : r == -ENOTSUP ? "was not captured on an Ethernet device"
 				 : strerror(-r));
 	return r == -EBADMSG || r == -ENOTSUP ? EXIT_INPUT : EXIT_FAILED;

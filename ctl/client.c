@@ -103,7 +103,7 @@ enum exit_status client_failed(const char *instance, const char *command, int er
 	return daemon_failed(instance, DFWD, command, error);
 }
 
-/* "errors" are whole lines, with their place in a file; "error" sums up. */
+/* "errors" holds whole lines, each with its position in a file. "error" is the summary. */
 static enum exit_status reply_failed(enum daemon_id daemon, const char *command,
 				     const json_t *reply)
 {

@@ -9,41 +9,44 @@
 #include "client/request.h"
 #include "command.h"
 
-/* 1: dfwd of the instance runs, 0: it does not; -EPERM: not allowed to look. Takes no time. */
+/* Returns 1 if the instance's dfwd is running, 0 if not, or -EPERM. Does not block. */
 int dfwd_running(const char *instance);
 
-/* If the kernel has refused the datapath, says so, and what to do. */
+/* If the kernel has refused the datapath, complains with advice and returns true. */
 bool complain_refused(const char *instance);
 
-/* Sends a request and waits for its reply. Takes the reference of `arguments` (NULL: none). *reply
- * is the whole reply. -ECONNREFUSED: dfwd is not there; -ENOTCONN: it takes no connection in time;
- * -ETIMEDOUT: it does not answer in time; -ECONNRESET: it ended before it answered; -EPERM;
- * -EBADMSG: the answer is no reply; -EMSGSIZE: the request is too long. */
+/* Sends a request and waits for the whole *reply. Takes the reference of `arguments`, which may be
+ * NULL. Errors besides -EPERM:
+ *	-ECONNREFUSED	dfwd is not running
+ *	-ENOTCONN	dfwd did not accept the connection in time
+ *	-ETIMEDOUT	dfwd did not answer in time
+ *	-ECONNRESET	dfwd ended before it answered
+ *	-EBADMSG	the reply is malformed
+ *	-EMSGSIZE	the request is too long */
 int client_request(const char *instance, const char *command, json_t *arguments, json_t **reply);
 
-/* Turns a negative errno of client_request() into words on stderr. */
+/* Explains a negative errno of client_request() on stderr. */
 enum exit_status client_failed(const char *instance, const char *command, int error);
 
-/* Request and reply in one; on EXIT_DONE, *result is the reply's result. Complains when it
- * fails. */
+/* Sends a request. On EXIT_DONE, *result is the reply's result. Complains on failure. */
 enum exit_status client_call(const struct invocation *call, const char *command, json_t *arguments,
 			     json_t **result);
-/* The second half of that: `r` and `reply` are client_request()'s. */
+/* The second half of client_call(): `r` and `reply` come from client_request(). */
 enum exit_status client_answer(const struct invocation *call, int r, const json_t *reply,
 			       json_t **result);
-/* The same with dfwsyncd, which answers on a control socket of its own. */
+/* Like client_call(), for dfwsyncd, which has its own control socket. */
 enum exit_status sync_call(const struct invocation *call, const char *command, json_t *arguments,
 			   json_t **result);
 
-/* As client_request and client_answer, with dfwsyncd. */
+/* Like client_request() and client_answer(), for dfwsyncd. */
 int sync_request(const char *instance, const char *command, json_t *arguments, json_t **reply);
 enum exit_status sync_answer(const struct invocation *call, int r, const json_t *reply,
 			     json_t **result);
-/* What went wrong between us and a daemon, in words on stderr. */
+/* Like client_failed(), for either daemon. */
 enum exit_status daemon_failed(const char *instance, enum daemon_id daemon, const char *command,
 			       int error);
 
-/* A socket that hears the events of the topics ("f ", "v ", ...), or a negative errno as above. */
+/* Returns a socket subscribed to `topics` ("f ", "v ", ...), or a negative errno as above. */
 int client_subscribe(const char *instance, const char *const *topics, size_t nr);
 
 #endif

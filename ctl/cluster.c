@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster status, takeover, leave: what dfwsyncd is asked for. */
+/* cluster status, takeover, leave: requests to dfwsyncd. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster init, invite, revoke, rotate: what an operator does on the host of the CA. */
+/* cluster init, invite, revoke, rotate: the commands for the CA's host. */
 #include <errno.h>
 #include <limits.h>
 #include <sodium.h>
@@ -50,7 +50,8 @@ static enum exit_status own_name(const struct invocation *call, char name[WIRE_T
 		chosen = host;
 	}
 	if (!host_name_valid(chosen)) {
-		complain("this machine's name, \"%s\", is no name of a host: give one with --name",
+		complain("this machine's name, \"%s\", is not a valid host name: give one with "
+			 "--name",
 			 chosen);
 		return EXIT_INPUT;
 	}
@@ -120,8 +121,8 @@ enum exit_status run_cluster_init(const struct invocation *call)
 
 /* ---- invite ---------------------------------------------------------------------------------- */
 
-/* Hosts that live, as far as dfwsyncd knows them: this one may be away when the new one looks for
- * the cluster. */
+/* Adds the living hosts that dfwsyncd knows as seeds. This host may be down when the new host looks
+ * for the cluster. */
 static void add_living(const struct invocation *call, struct invitation *invitation)
 {
 	_cleanup_json_ json_t *reply = NULL;
@@ -152,7 +153,7 @@ static enum exit_status read_request(const struct invocation *call, const char *
 		return status;
 	r = request_read(&request, text, nr);
 	if (r < 0) {
-		complain("%s: is no request of `cluster request`%s", file,
+		complain("%s: is not a request of `cluster request`%s", file,
 			 r == -EKEYREJECTED ? ": its signature is wrong" : "");
 		return EXIT_INPUT;
 	}
@@ -181,8 +182,8 @@ static enum exit_status present_key(const struct invocation *call,
 	enum exit_status status;
 
 	if (!given(call, "--operator")) {
-		complain("there is a host %s already; for a new key of it run `cluster request %s` "
-			 "there and give that with --request",
+		complain("there is a host %s already; to give it a new key, run `cluster request "
+			 "%s` there and pass the output with --request",
 			 name, name);
 		return EXIT_INPUT;
 	}
@@ -262,7 +263,7 @@ enum exit_status run_cluster_invite(const struct invocation *call)
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
 
-/* From there dfwsyncd takes it within a second, and tells it to all. */
+/* Saves the charter in the cluster folder. dfwsyncd reads it within a second and distributes it. */
 static enum exit_status publish_charter(const struct invocation *call,
 					const struct authority *authority)
 {
@@ -306,7 +307,7 @@ enum exit_status run_cluster_revoke(const struct invocation *call)
 	}
 	id = (uint32_t)json_number(host, "id");
 	if (!old && id == self->certificate.host) {
-		complain("%s is this host, with the cluster's CA: `cluster leave` lets it go",
+		complain("%s is this host, with the cluster's CA: use `cluster leave` to remove it",
 			 name);
 		return EXIT_INPUT;
 	}
@@ -358,13 +359,13 @@ static enum exit_status rotate_host(const struct invocation *call)
 	cluster_folder_changed(call);
 	if (call->json)
 		return print_json(json_pack("{s:s}", "host", self->certificate.name));
-	printf("this host has a new key; `cluster revoke %s --old` ends the former one\n",
+	printf("this host has a new key; `cluster revoke %s --old` revokes the former one\n",
 	       self->certificate.name);
 	return EXIT_DONE;
 }
 
-/* Everybody's certificate, by the new key. They lie in the cluster folder until dfwsyncd has handed
- * them out. */
+/* Certifies every host with the new key. The certificates stay in the cluster folder until dfwsyncd
+ * has handed them out. */
 static enum exit_status renew_all(const struct invocation *call, struct authority *authority,
 				  const struct identity *self)
 {
@@ -424,11 +425,12 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 		status = renew_all(call, authority, self);
 	if (status != EXIT_DONE)
 		return status;
-	return print_charter(call, authority,
-			     "the CA has a new key, and every host gets a certificate of it");
+	return print_charter(
+		call, authority,
+		"the CA has a new key, and every host gets a certificate signed by it");
 }
 
-/* Hosts that still show a certificate of an old key would be out. */
+/* A host whose certificate is still signed by an old key would be locked out. */
 static enum exit_status check_renewed(const struct invocation *call,
 				      const struct public_key *newest)
 {
@@ -452,8 +454,8 @@ static enum exit_status check_renewed(const struct invocation *call,
 			continue;
 		if (shown && strcmp(shown, issuer) == 0)
 			continue;
-		complain("host %s has no certificate of the new key yet; without it it is out "
-			 "(--force: all the same)",
+		complain("host %s has no certificate of the new key yet and would be locked out; "
+			 "--force goes on anyway",
 			 json_text(host, "host"));
 		status = EXIT_FAILED;
 	}

@@ -35,15 +35,14 @@ const char *check_cluster_address(const char *value)
 
 	return own_address(value, canonical) == 0
 		       ? NULL
-		       : "is no address such as 10.0.0.1, 10.0.0.1:7472 or [2001:db8::1]:7472";
+		       : "is not an address such as 10.0.0.1, 10.0.0.1:7472 or [2001:db8::1]:7472";
 }
 
 const char *check_host_name(const char *value)
 {
 	return host_name_valid(value)
 		       ? NULL
-		       : "is no name of a host: letters, digits, '_', '-' and '.', at "
-			 "most 63";
+		       : "is not a valid host name: letters, digits, '_', '-' and '.', at most 63";
 }
 
 const char *check_replicas(const char *value)
@@ -61,7 +60,7 @@ static json_t *seeds_json(const struct invitation *invitation, const char *self)
 	return seeds;
 }
 
-/* By command, or the one of who invites; NULL: it is none, or no memory. */
+/* Returns the store of --store, or else of the invitation. NULL: invalid, or no memory. */
 static json_t *own_store(const struct invocation *call, const struct invitation *invitation)
 {
 	const char *value = given_value(call, "--store");

@@ -30,7 +30,7 @@ enum exit_status cluster_folder_failed(const char *directory, int r)
 	return EXIT_FAILED;
 }
 
-/* What is there has its mode and owner already: they are dfwsyncd's. */
+/* An existing folder keeps its mode and owner, which are set for dfwsyncd. */
 enum exit_status cluster_folder_make(const char *directory)
 {
 	int r;
@@ -74,7 +74,7 @@ static int keep_charter(const char *directory, const struct charter *charter)
 	return identity_keep_charter(directory, charter);
 }
 
-/* With the certificate its key is in use, whatever the file is called; now it gets its name. */
+/* Gives the key file its final name. The key has been in use since its certificate was written. */
 static int name_key(const char *directory, const struct certificate *certificate)
 {
 	struct secret_key secret;
@@ -105,6 +105,6 @@ void cluster_folder_changed(const struct invocation *call)
 {
 	_cleanup_json_ json_t *reply = NULL;
 
-	/* Without an answer it sees it by itself, a second later. */
+	/* If the request fails, dfwsyncd notices the change within a second. */
 	(void)sync_request(call->instance, "cluster-reload", NULL, &reply);
 }

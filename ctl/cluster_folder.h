@@ -8,26 +8,27 @@
 /* The folder cluster/ of an instance, which makes this host a member; dfwsyncd looks at it once a
  * second. */
 
-/* "/var/lib/dfw/INSTANCE/cluster"; has room for PATH_MAX. */
+/* Writes "/var/lib/dfw/INSTANCE/cluster" to `path`, which has PATH_MAX bytes. */
 const char *cluster_folder(const char *instance, char *path);
-/* Made if it is not there. Complains. */
+/* Creates the folder if it is missing. Complains. */
 enum exit_status cluster_folder_make(const char *directory);
 
-/* What this host is; EXIT_FAILED and a complaint when it is no member, or the files are damaged. */
+/* Loads this host's identity. Complains and returns EXIT_FAILED if the host is not a member or the
+ * files are damaged. */
 enum exit_status cluster_folder_identity(const struct invocation *call, struct identity **identity);
 bool cluster_folder_is_member(const char *directory);
 
-/* Charter and certificate, in an order that leaves a member a member whenever the power goes. Its
- * key is there already: the one in use, or host.key.new. A charter that is older than the one here
- * is left out. */
+/* Writes charter and certificate, in an order that keeps the membership through a power failure.
+ * The key must exist already, as the key in use or as host.key.new. A charter older than the stored
+ * one is ignored. */
 enum exit_status cluster_folder_certify(const char *directory,
 					const struct certificate *certificate,
 					const struct charter *charter);
 
-/* Something has changed: dfwsyncd, if it runs, has seen it when this returns. */
+/* Reports a change. A running dfwsyncd has seen it when this returns. */
 void cluster_folder_changed(const struct invocation *call);
 
-/* Turns a negative errno into words. */
+/* Explains a negative errno on stderr. */
 enum exit_status cluster_folder_failed(const char *directory, int r);
 
 #endif

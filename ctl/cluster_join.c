@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster request, join: what is done on the host that becomes a member, or gets a new key. */
+/* cluster request, join: the commands for a host that becomes a member or gets a new key. */
 #include <errno.h>
 #include <limits.h>
 #include <sodium.h>
@@ -86,8 +86,8 @@ static enum exit_status read_invitation(const char *file, struct invitation *inv
 	if (r == -ENOMEM)
 		return no_memory();
 	if (r < 0) {
-		complain("%s: is no invitation of `cluster invite`%s", file,
-			 r == -EKEYREJECTED ? ": it was changed, or is of a revoked host" : "");
+		complain("%s: is not an invitation of `cluster invite`%s", file,
+			 r == -EKEYREJECTED ? ": it was changed, or is for a revoked host" : "");
 		return EXIT_INPUT;
 	}
 	return EXIT_DONE;
@@ -104,8 +104,7 @@ static bool fits(int r, struct secret_key *secret, const struct certificate *cer
 	return public_key_equal(&key, &certificate->key);
 }
 
-/* What the invitation brings, what `cluster request` has made, or the key that is in use
- * already. */
+/* Finds the certificate's key: in the invitation, from `cluster request`, or already in use. */
 static enum exit_status take_key(const char *directory, const struct invitation *invitation)
 {
 	const struct certificate *certificate = &invitation->certificate;
@@ -183,7 +182,7 @@ enum exit_status run_cluster_join(const struct invocation *call)
 		return status;
 	member = cluster_folder_is_member(cluster_folder(call->instance, directory));
 	if (!member && !given(call, "--address")) {
-		complain("--address is needed: where this host shall listen for the others");
+		complain("--address is needed: the address where this host listens for the others");
 		return EXIT_INPUT;
 	}
 	status = member ? check_member(directory, invitation)

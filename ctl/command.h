@@ -17,7 +17,7 @@ enum exit_status {
 	EXIT_UNREACHABLE = 3, /* the daemon is not there, or does not answer */
 };
 
-/* What the bash completion offers for a value. */
+/* The kind of word that the bash completion offers for a value. */
 enum completion {
 	COMPLETE_NOTHING,
 	COMPLETE_FILE,
@@ -34,7 +34,7 @@ enum completion {
 	COMPLETE_FORMAT,
 };
 
-/* Returns NULL, or what is wrong with the value and what would be right, to follow "'VALUE' ". */
+/* Returns NULL if the value is valid, or else an error text that follows "'VALUE' ". */
 typedef const char *value_check(const char *value);
 
 struct option_spec {
@@ -46,11 +46,11 @@ struct option_spec {
 	char letter; /* 'i' for -i */
 	bool repeats;
 	bool required;
-	bool open; /* its value, a number, may be left out: the next word is it if it passes the check */
+	bool open; /* the number may be omitted; the next word is taken if it passes the check */
 	bool rare; /* in the man page only */
 };
 
-/* An argument of a command that is no option. */
+/* A positional argument. */
 struct argument_spec {
 	const char *name; /* NULL: the command takes none */
 	const char *help;
@@ -71,12 +71,12 @@ struct invocation;
 struct command {
 	const char *name; /* "vport add" */
 	struct argument_spec argument;
-	struct argument_spec more; /* what follows it; name NULL: nothing */
+	struct argument_spec more; /* further arguments; name NULL: none */
 	const struct option_spec *options;
 	size_t nr_options;
 	const char *help;    /* one line */
-	const char *details; /* for the man page; paragraphs are parted by a newline */
-	const char *json;    /* what -j prints, in one line; NULL: nothing but the fields */
+	const char *details; /* for the man page; a newline separates paragraphs */
+	const char *json;    /* describes the output of -j; NULL: only the fields do */
 	const struct field_spec *fields;
 	size_t nr_fields;
 	enum exit_status (*run)(const struct invocation *call); /* NULL: `help` */
@@ -108,20 +108,20 @@ struct invocation {
 	enum exit_status (*parse)(int argc, char **argv, struct invocation *call);
 };
 
-/* Complains on stderr about what is wrong. */
+/* Reports errors on stderr. */
 enum exit_status parse_command_line(int argc, char **argv, struct invocation *call);
 void invocation_free(struct invocation *call);
 
 /* The first argument, or NULL. */
 const char *given_argument(const struct invocation *call);
 bool given(const struct invocation *call, const char *option);
-/* The value of an option, or NULL when it was not given; of the n-th (from 0) of a repeated one. */
+/* Return an option's value, or the n-th (from 0) of a repeated option. NULL: not given. */
 const char *given_value(const struct invocation *call, const char *option);
 const char *given_nth(const struct invocation *call, const char *option, size_t n);
 
-/* NULL when there is none of this name. */
+/* Returns NULL if no command has this name. */
 const struct command *command_find(const char *name);
-/* Whether it is the first word of commands of two words. */
+/* Whether `word` is the first word of a two-word command. */
 bool is_command_group(const char *word);
 
 /* "dfwctl: ...\n" on stderr. */

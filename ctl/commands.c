@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What dfwctl can do, once: see command.h. */
+/* The table of dfwctl's commands: see command.h. */
 #include <string.h>
 
 #include "cluster_config.h"
@@ -13,12 +13,12 @@ const struct option_spec global_options[] = {
 	{.name = "--instance",
 	 .letter = 'i',
 	 .argument = "INSTANCE",
-	 .help = "the firewall to talk about, when a machine has several (\"default\")",
+	 .help = "the instance to use, if the machine has several (\"default\")",
 	 .check = check_instance,
 	 .completion = COMPLETE_INSTANCE},
 	{.name = "--json", .letter = 'j', .help = "print JSON; the names of its fields are stable"},
-	{.name = "--no-color", .help = "no colours, whatever the terminal can"},
-	{.name = "--help", .letter = 'h', .help = "usage, of the command if there is one"},
+	{.name = "--no-color", .help = "never use colours"},
+	{.name = "--help", .letter = 'h', .help = "show the usage of dfwctl, or of the command"},
 	{.name = "--version", .help = "the version of dfwctl"},
 	{.name = "--man", .help = "print this man page, in roff", .rare = true},
 	{.name = "--bash-completion", .help = "print the completion script of bash", .rare = true},
@@ -54,20 +54,18 @@ static const struct option_spec vport_add_options[] = {
 					     "that still has the vport"},
 	{.name = "--adopt",
 	 .argument = "SECONDS",
-	 .help = "how long connections go on that are older than the vport, if the policy allows "
-		 "them; 0: none does (600 if the device is in use already, else 0)",
+	 .help = "how long to pick up existing connections that the policy allows; 0: never (600 "
+		 "if the device is in use already, else 0)",
 	 .check = check_seconds},
 	FORCE_DEVICE,
 };
 static const struct option_spec vport_set_options[] = {
-	VPORT_FIELDS(VPORT_TEXT_SET, VPORT_LIST_SET,
-		     VPORT_TAGS_SET){.name = "--forget",
-				     .argument = "ADDR",
-				     .help = "an address that it has learned, or \"all\"; if its "
-					     "VM uses it, it learns it "
-					     "again",
-				     .check = check_forgotten,
-				     .repeats = true},
+	VPORT_FIELDS(VPORT_TEXT_SET, VPORT_LIST_SET, VPORT_TAGS_SET){
+		.name = "--forget",
+		.argument = "ADDR",
+		.help = "forget a learned address, or \"all\"; an address in use is learned again",
+		.check = check_forgotten,
+		.repeats = true},
 	FORCE_DEVICE};
 
 static const struct option_spec vport_on_options[] = {
@@ -101,7 +99,7 @@ static const struct option_spec uplink_options[] = {
 	 .completion = COMPLETE_MODE},
 	{.name = "--fast-path",
 	 .argument = "on|off",
-	 .help = "whether packets to and from this uplink may go past the bridge (\"on\")",
+	 .help = "whether packets to and from this uplink may bypass the bridge (\"on\")",
 	 .check = check_switch,
 	 .completion = COMPLETE_SWITCH},
 };
@@ -109,7 +107,7 @@ static const struct option_spec uplink_options[] = {
 static const struct option_spec bridge_options[] = {
 	{.name = "--trust",
 	 .argument = "IF",
-	 .help = "a port that may speak without a vport: a network card, a tunnel",
+	 .help = "a bridge port that needs no vport: a network card, a tunnel",
 	 .check = check_device,
 	 .completion = COMPLETE_DEVICE,
 	 .repeats = true},
@@ -138,11 +136,12 @@ static const struct option_spec group_add_options[] = {
 	MEMBER_OPTIONS,
 	{.name = "--for",
 	 .argument = "DURATION",
-	 .help = "they leave after this time (10m, 2h); given again, it starts anew",
+	 .help = "remove the addresses after this time (10m, 2h); adding them again restarts the "
+		 "time",
 	 .check = check_duration},
 };
 
-/* Typed by habit: addresses and ports are always numbers. */
+/* Accepted because people type it by habit. Addresses and ports are always numeric. */
 #define NUMERIC_OPTION                                   \
 	{.name = "--numeric",                            \
 	 .letter = 'n',                                  \
@@ -159,7 +158,7 @@ static const struct option_spec flow_options[] = {
 	FLOW_FILTER_OPTIONS,
 	{.name = "--state",
 	 .argument = "STATE",
-	 .help = "only in this state: tcp-established, or tcp for all of them",
+	 .help = "only in this state: tcp-established, or tcp for all TCP states",
 	 .check = check_flow_state},
 	{.name = "--rule",
 	 .argument = "RULE",
@@ -174,11 +173,12 @@ static const struct option_spec flow_options[] = {
 	 .check = check_duration},
 	{.name = "--min-rate",
 	 .argument = "BITS",
-	 .help = "only flows with at least so many bits a second, both ways, since they began",
+	 .help = "only flows that average at least this many bits a second, both directions "
+		 "together",
 	 .check = check_count},
 	{.name = "--host",
 	 .argument = "HOST",
-	 .help = "in a cluster: those of another host, or of all"},
+	 .help = "in a cluster: the flows of another host, or of all"},
 	{.name = "--sort",
 	 .argument = "KEY",
 	 .help = "by rate, bytes, age, idle, state, rule, vport, host, src or dst",
@@ -210,7 +210,7 @@ static const struct option_spec drops_options[] = {
 	 .help = "only for this reason",
 	 .check = check_reason,
 	 .completion = COMPLETE_REASON},
-	{.name = "--verbose", .letter = 'v', .help = "say what each reason means, and what to do"},
+	{.name = "--verbose", .letter = 'v', .help = "explain each reason, and give advice"},
 	{.name = "--pcap",
 	 .argument = "FILE",
 	 .help = "write the start of each packet to a file for Wireshark and tcpdump",
@@ -229,7 +229,7 @@ static const struct option_spec top_options[] = {
 	{.name = "--filter", .argument = "TEXT", .help = "only lines that contain this text"},
 	{.name = "--interval",
 	 .argument = "S",
-	 .help = "seconds between two looks (2)",
+	 .help = "seconds between updates (2)",
 	 .check = check_seconds},
 };
 
@@ -271,7 +271,7 @@ static const struct option_spec flow_kill_options[] = {
 	 .check = check_vport},
 	{.name = "--everywhere", .help = "in a cluster: on all living hosts"},
 	{.name = "--force",
-	 .help = "end every flow of every vport, when no other option says which"},
+	 .help = "end every flow of every vport, if no other option selects flows"},
 };
 
 static const struct option_spec flow_find_options[] = {
@@ -371,13 +371,13 @@ static const struct option_spec vport_list_options[] = {
 	 .check = check_seconds,                                                                \
 	 .open = true}
 
-#define TRIAL_OPTIONS                                                                         \
-	{.name = "--confirm",                                                                 \
-	 .argument = "DURATION",                                                              \
-	 .help = "go back by itself after this time (60s, 5m) unless `policy confirm` comes", \
-	 .check = check_duration},                                                            \
-		{.name = "--comment",                                                         \
-		 .argument = "TEXT",                                                          \
+#define TRIAL_OPTIONS                                                                  \
+	{.name = "--confirm",                                                          \
+	 .argument = "DURATION",                                                       \
+	 .help = "roll back after this time (60s, 5m) unless `policy confirm` is run", \
+	 .check = check_duration},                                                     \
+		{.name = "--comment",                                                  \
+		 .argument = "TEXT",                                                   \
 		 .help = "the reason, shown by `policy history`"}
 
 #define DRY_RUN                                                                         \
@@ -418,13 +418,14 @@ static const struct option_spec policy_show_options[] = {
 static const struct option_spec import_options[] = {
 	{.name = "--vport",
 	 .argument = "NAME",
-	 .help = "the file is the firewall inside this VM; *: inside every VM (without: it stands "
+	 .help = "the file is the firewall inside this VM; *: inside every VM (default: a firewall "
 		 "between VMs)",
 	 .check = check_file,
 	 .completion = COMPLETE_VPORT},
 	{.name = "--interface",
 	 .argument = "IF[=ADDRESS,..]",
-	 .help = "what an interface of the file is: the VM's own, or the one to these addresses",
+	 .help = "declare an interface of the file as the VM's own, or as leading to these "
+		 "addresses",
 	 .check = check_file,
 	 .repeats = true},
 	{.name = "--output",
@@ -501,9 +502,10 @@ static const struct field_spec status_fields[] = {
 	{"ready", "true: the policy is in force, and every existing device of a vport is filtered"},
 	{"uptime_ms", "time since dfwd started"},
 	{"generation", "the policy generation in force, 0: none"},
-	{"trial_s", "seconds until that policy goes back, unless it is confirmed; 0: it stays"},
+	{"trial_s",
+	 "seconds until that policy is rolled back, unless it is confirmed; 0: it stays"},
 	{"revision", "number of changes that came into force on this host: policies and vports"},
-	{"active_since_ms", "time since that came into force"},
+	{"active_since_ms", "time since the last of these changes"},
 	{"vports", "number of vports"},
 	{"attached", "number of vports whose device exists and is filtered"},
 	{"flows", "number of confirmed flows, of all vports"},
@@ -511,16 +513,15 @@ static const struct field_spec status_fields[] = {
 	{"log_suppressed", "number of log lines that the rate limit left out"},
 	{"changes_in_place", "number of changes of groups and vports, since dfwd's start, that "
 			     "changed the tables in force"},
-	{"changes_staged", "number of those that needed new tables"},
-	{"changes_no_room", "number of these that found no room in the tables in force"},
+	{"changes_staged", "number of such changes that needed new tables"},
+	{"changes_no_room", "number of staged changes that did not fit into the tables in force"},
 	{"dfwsyncd", "true: dfwsyncd is running and connected"},
 	{"held", "array of the vports that deny everything until a move has ended"},
 	{"held[].vport", "name of the vport"},
-	{"held[].ms", "time since then; null: it was held before dfwd started"},
+	{"held[].ms", "how long it has been held; null: it was held before dfwd started"},
 	{"held[].why", "the reason, in words"},
-	{"unguarded",
-	 "array of the ports of bridges that are neither a vport's nor trusted, but for "
-	 "devices of the host's own"},
+	{"unguarded", "array of the bridge ports that have no vport and are not trusted, except "
+		      "the host's own devices"},
 	{"unguarded[].device", "name of the device"},
 	{"unguarded[].bridge", "name of the bridge"},
 	{"unguarded[].shut", "true: the bridge is guarded, and forwards nothing from and to it"},
@@ -536,8 +537,8 @@ static const struct field_spec vport_show_fields[] = {
 	{"dev", "its network device; null when dfwd's file does not know the vport"},
 	{"macs", "array of its MAC addresses"},
 	{"ips", "array of its IP addresses, as given"},
-	{"shared_ips", "array of those that other vports may have, too"},
-	{"derived_ips", "array of its link-local addresses that its MAC addresses make"},
+	{"shared_ips", "array of the addresses that other vports may have, too"},
+	{"derived_ips", "array of the link-local addresses derived from its MAC addresses"},
 	{"learned_ips", "array of the addresses that it has learned, see learn-addresses in "
 			"dfw-policy(5)"},
 	{"vlans", "array of the VLAN ids of a trunk port; empty: an access port"},
@@ -553,10 +554,10 @@ static const struct field_spec vport_show_fields[] = {
 	{"held", "true: everything is dropped until it has moved, see "
 		 "Vports that are held in dfwsyncd(8)"},
 	{"adopts", "true: TCP connections that are older than the vport may still go on"},
-	{"held_ms", "time since it is held; null: not held, held before dfwd started, or dfwd is "
-		    "not running (only in `vport show`, like the next)"},
+	{"held_ms", "how long it has been held; null: not held, held before dfwd started, or dfwd "
+		    "is not running (only in `vport show`, like the next)"},
 	{"held_why", "the reason, in words; null as above"},
-	{"slot", "its index in the kernel's maps; null: nothing of it is in the kernel"},
+	{"slot", "its index in the kernel's maps; null: it is not in the kernel"},
 	{"flows", "confirmed flows; null as above"},
 	{"max_flows", "the limit of its flows; null as above"},
 };
@@ -568,16 +569,13 @@ static const struct field_spec cluster_status_fields[] = {
 		   "none has yet"},
 	{"store", "where the policy is kept: \"local\" or \"etcd\""},
 	{"etcd", "null with the local store; else an object: endpoint, reachable, watching, "
-		 "since_ms (since "
-		 "when it is reachable, or not), revision (of the manifest), error (the last one), "
-		 "and what "
-		 "was counted since dfwsyncd started; see dfw-etcd(7)"},
+		 "since_ms (time since reachable last changed), revision (of the manifest), error "
+		 "(the last one), and counters since dfwsyncd started; see dfw-etcd(7)"},
 	{"term", "number of writers so far"},
 	{"generation", "the policy generation in force in the cluster, 0: none"},
 	{"staged", "the generation that is on its way to all hosts, 0: none"},
-	{"skew_ms",
-	 "between the first and the last host that brought the generation into force; null: fewer "
-	 "than two hosts know"},
+	{"skew_ms", "time between the first and the last host that brought the generation into "
+		    "force; null: fewer than two hosts know"},
 	{"skew_error_ms", "the error of skew_ms"},
 	{"conflicts", "vports that claim a name or an address of another one"},
 	{"hosts", "array, this host first"},
@@ -612,7 +610,7 @@ static const struct field_spec cluster_join_fields[] = {
 };
 
 static const struct field_spec charter_fields[] = {
-	{"charter", "version of the charter that says so; with rotate without --ca instead host, "
+	{"charter", "version of the new charter; rotate without --ca has the field host instead, "
 		    "the name of this host"},
 };
 
@@ -638,10 +636,10 @@ static const struct field_spec migrate_fields[] = {
 static const struct field_spec sync_status_fields[] = {
 	{"vports", "array, the vports of this host"},
 	{"vports[].vport", "its name"},
-	{"vports[].role", "as of `migrate status`; so are phase, flows, peer, safe, behind"},
+	{"vports[].role", "as in `migrate status`; so are phase, flows, peer, safe, behind"},
 	{"vports[].epoch", "counts its owners: grows with each move"},
 	{"vports[].share", "its share group; \"\": none"},
-	{"vports[].strict", "true: its move refuses rather than loses"},
+	{"vports[].strict", "true: the move is refused if a flow would be lost"},
 	{"vports[].held", "true: it denies everything"},
 	{"vports[].peers", "array, the hosts that get its flows"},
 	{"vports[].peers[].host", "its name"},
@@ -651,7 +649,7 @@ static const struct field_spec sync_status_fields[] = {
 	{"vports[].peers[].room", "false: it has no room for more flows"},
 	{"vports[].peers[].shares", "true: a member of the vport's share group is there"},
 	{"vports[].result", "how its last move ended, or why it waits, in words"},
-	{"counters", "object: what was dropped, refused or begun anew, by name"},
+	{"counters", "object: counters of drops, refusals and restarts, by name"},
 };
 
 static const struct field_spec sync_counters_fields[] = {
@@ -667,26 +665,26 @@ static const struct field_spec takeover_fields[] = {
 
 static const struct option_spec vport_apply_options[] = {
 	{.name = "--prune", .help = "delete vports that are not in the file"},
-	{.name = "--dry-run", .help = "only say what would change"},
-	{.name = "--force", .help = "take devices of the host's own, too"},
+	{.name = "--dry-run", .help = "only show the changes"},
+	{.name = "--force", .help = "also accept devices that carry the host's own traffic"},
 };
 
 static const struct field_spec vport_apply_fields[] = {
-	{"added", "names of those that are new"},
-	{"changed", "names of those that were different"},
-	{"removed", "names of those that are gone, with --prune"},
-	{"opened", "their devices, as far as nothing filters them any more"},
-	{"unchanged", "number of those that matched already"},
+	{"added", "names of the new vports"},
+	{"changed", "names of the changed vports"},
+	{"removed", "names of the vports that --prune deleted"},
+	{"opened", "their devices, if they are no longer filtered"},
+	{"unchanged", "number of vports that matched already"},
 };
 
 static const struct option_spec vport_adopt_options[] = {
-	{.name = "--yes", .letter = 'y', .help = "add them without a question"},
-	{.name = "--force", .help = "also without a policy, which cuts them off"},
+	{.name = "--yes", .letter = 'y', .help = "add the vports without asking"},
+	{.name = "--force", .help = "add them even without a policy, which cuts the machines off"},
 };
 
 static const struct field_spec vport_adopt_fields[] = {
 	{"proposed", "array of the vports, each with name, macs, ips, tags and dev as given"},
-	{"added", "names of those that were added; empty without --yes"},
+	{"added", "names of the vports that were added; empty without --yes"},
 };
 
 static const struct field_spec vport_del_fields[] = {
@@ -697,8 +695,8 @@ static const struct field_spec vport_del_fields[] = {
 
 static const struct field_spec uplink_change_fields[] = {
 	{"name", "its network device"},
-	{"mode", "auto, native or generic: what was asked for"},
-	{"fast_path", "true: packets may go past the bridge"},
+	{"mode", "the requested mode: auto, native or generic"},
+	{"fast_path", "true: packets may bypass the bridge"},
 	{"configured", "true: dfwd's configuration made it"},
 	{"ifindex", "index of the device; 0: it is not there"},
 };
@@ -710,8 +708,8 @@ static const struct field_spec uplink_fields[] = {
 	 "native (XDP at the driver, and tc), generic (XDP on skbs, and tc), tc (alone), or "
 	 "none: no device"},
 	{"cause", "why auto does not use XDP, see UPLINKS; with hook tc only"},
-	{"shared", "true: XDP programs of others run there, too, or can"},
-	{"fast_path", "true: packets may go past the bridge"},
+	{"shared", "true: other XDP programs can share the device"},
+	{"fast_path", "true: packets may bypass the bridge"},
 	{"direct", "frames that came in here and went straight to a vport's device"},
 	{"dropped", "frames that XDP dropped for their vport"},
 	{"normal", "frames that came in here and took the bridge"},
@@ -719,12 +717,13 @@ static const struct field_spec uplink_fields[] = {
 
 static const struct field_spec uplink_stats_fields[] = {
 	{"uplink", "name of the uplink where the frames came in; none: they came from vports"},
-	{"hook", "xdp or tc: who counted. What XDP lets go the normal way comes to tc"},
-	{"ways", "array of the ways that there were"},
+	{"hook", "the hook that counted: xdp or tc. Frames that XDP passes on also reach tc"},
+	{"ways", "array of the ways that frames took"},
 	{"ways[].way", "name of the way, see UPLINKS"},
-	{"ways[].kind", "taken: the frame did not need the bridge; normal: it took the bridge, and "
-			"this is why; learnt: what was learnt where it came out"},
-	{"ways[].frames", "their number; merged ones count once"},
+	{"ways[].kind",
+	 "taken: the frame bypassed the bridge; normal: it took the bridge, for this reason; "
+	 "learnt: the result of learning its path where it left the bridge"},
+	{"ways[].frames", "number of frames; merged frames count once"},
 };
 
 static const struct field_spec uplink_del_fields[] = {
@@ -740,19 +739,19 @@ static const struct field_spec group_fields[] = {
 static const struct field_spec member_fields[] = {
 	{"member", "an address, a prefix, or another member in the policy's language"},
 	{"added", "true: by group add; false: the policy names it"},
-	{"left_s", "seconds until it leaves by itself; null: it stays"},
+	{"left_s", "seconds until it expires; null: it stays"},
 };
 
 static const struct field_spec group_add_fields[] = {
 	{"group", "name of the group"},
 	{"added", "members that were not there before"},
-	{"members", "members added at run time that it has now"},
+	{"members", "current number of members added at run time"},
 };
 
 static const struct field_spec group_del_fields[] = {
 	{"group", "name of the group"},
 	{"removed", "members that are gone"},
-	{"members", "members added at run time that it has now"},
+	{"members", "current number of members added at run time"},
 };
 
 static const struct field_spec check_fields[] = {
@@ -761,7 +760,7 @@ static const struct field_spec check_fields[] = {
 	{"errors[].file", "name of the file"},
 	{"errors[].line", "from 1; 0: no place"},
 	{"errors[].column", "from 1, in bytes"},
-	{"errors[].text", "the error, and what would be right"},
+	{"errors[].text", "the error, and how to correct it"},
 	{"unreported", "number of further errors"},
 };
 
@@ -771,19 +770,18 @@ static const struct field_spec apply_fields[] = {
 	 "false: this policy is in force already, as that generation; the rest is missing"},
 	{"vports", "number of vports that follow it"},
 	{"rules", "number of rules, of all rule sets"},
-	{"took_us.all", "time that dfwd needed, in microseconds; of that, in order:"},
+	{"took_us.all", "time that dfwd needed, in microseconds; its parts, in order:"},
 	{"took_us.parse", "reading the texts"},
-	{"took_us.compile", "working out tables and rule sets"},
-	{"took_us.make", "making maps of them"},
-	{"took_us.put", "putting those in their place, with a wait for packets on their way"},
-	{"took_us.settle", "behind the moment at which all holds: another wait, counters, pins"},
-	{"realised", "in a cluster, instead of both: true: this host, or with --wait every living "
-		     "host, has it in "
-		     "force"},
-	{"hosts", "in a cluster: array of the hosts that were looked at"},
+	{"took_us.compile", "compiling tables and rule sets"},
+	{"took_us.make", "creating their maps"},
+	{"took_us.put", "installing the maps, with a wait for packets in flight"},
+	{"took_us.settle", "after the switch: another wait, counters, pins"},
+	{"realised",
+	 "in a cluster only; true: this host, or with --wait every living host, has it in force"},
+	{"hosts", "in a cluster: array of the hosts that were checked"},
 	{"hosts[].host", "its name"},
 	{"hosts[].active", "the generation it has in force"},
-	{"hosts[].realised", "true: that one, or a later one"},
+	{"hosts[].realised", "true: it has the new generation, or a later one"},
 	{"hosts[].error", "the reason if not, as far as it is known"},
 };
 
@@ -792,55 +790,55 @@ static const struct field_spec diff_fields[] = {
 	{"changes[].vports", "names of the vports"},
 	{"changes[].direction", "\"in\": to the VM, \"out\": from it"},
 	{"changes[].remote",
-	 "addresses of the other end; of prefixes that hold an address, the innermost decides"},
+	 "addresses of the other end; if several prefixes contain an address, the longest decides"},
 	{"changes[].local", "addresses of the vport's end, likewise"},
-	{"changes[].own", "true: only those that are the vport's own, false: only others"},
+	{"changes[].own", "true: only the vport's own addresses, false: only other addresses"},
 	{"changes[].service", "destination ports, ICMP types or protocols"},
 	{"changes[].source_ports", "source ports"},
 	{"changes[].before.rule", "name of the rule that decides them in A"},
-	{"changes[].before.action", "what it does"},
-	{"changes[].after", "the same in B"},
+	{"changes[].before.action", "action of that rule"},
+	{"changes[].after", "rule and action in B"},
 	{"complete", "false: there is more than is listed"},
 	{"flows", "living flows that would end: objects of `flow list`, in a cluster with host; "
 		  "missing unless A is in force"},
 	{"flows[].after.rule", "name of the rule that would decide it"},
-	{"flows[].after.action", "what that does"},
+	{"flows[].after.action", "action of that rule"},
 	{"flows[].after.killed", "true: it ends at any change, since its rule says on-change kill"},
-	{"flows_complete", "false: a vport has more flows than its host tells of"},
+	{"flows_complete", "false: a vport has more flows than its host reports"},
 };
 
 static const struct field_spec import_fields[] = {
 	{"policy", "the policy as text"},
-	{"remarks", "array of what the policy cannot say exactly"},
+	{"remarks", "array of the rules that could not be translated exactly"},
 	{"remarks[].place", "the file and line, or the chain and the rule's handle"},
-	{"remarks[].text", "what became of it"},
+	{"remarks[].text", "how the rule was treated"},
 };
 
 static const struct field_spec lint_fields[] = {
 	{"findings", "array, in the order of the policy, groups first"},
 	{"findings[].kind", "never, shadowed, redundant, conflict, wide or empty"},
 	{"findings[].name", "\"tier/name\" of the rule, or the name of the group"},
-	{"findings[].file", "where it stands"},
+	{"findings[].file", "the file that defines it"},
 	{"findings[].line", "line in the file, from 1"},
 	{"findings[].column", "byte in the line, from 1"},
 	{"findings[].text", "the problem"},
-	{"unsure", "number of rules that too many others cut into pieces: nothing is said of them"},
+	{"unsure", "number of rules that were not checked, because too many others overlap them"},
 };
 
 static const struct field_spec report_fields[] = {
 	{"staged_at", "time when it was staged"},
 	{"decided", "packets without a flow that were decided by both policies"},
-	{"missed", "those on which more rules disagree than are counted (4096 pairs)"},
+	{"missed", "packets that were not counted, because more than 4096 pairs of rules disagree"},
 	{"differences", "array, those with most packets first"},
 	{"differences[].vport", "name of the vport"},
 	{"differences[].direction", "\"in\": to the VM, \"out\": from it"},
 	{"differences[].before", "object: rule, and allowed: whether it passes now"},
-	{"differences[].after", "the same of the staged policy"},
-	{"differences[].packets", "their number"},
-	{"differences[].samples", "the last three that were told of, as `watch` has them"},
+	{"differences[].after", "likewise, for the staged policy"},
+	{"differences[].packets", "number of packets"},
+	{"differences[].samples", "the last three reported packets, as in `watch`"},
 	{"differences[].flows", "living flows that would end"},
 	{"ends", "number of all living flows that would end"},
-	{"flows", "up to 50 of them for each host, as of `policy diff`"},
+	{"flows", "up to 50 of them for each host, as in `policy diff`"},
 };
 
 static const struct field_spec history_fields[] = {
@@ -852,8 +850,8 @@ static const struct field_spec history_fields[] = {
 	{"main", "name of the main file"},
 	{"active", "true: this one is in force"},
 	{"trial_s",
-	 "seconds after which it goes back unless it is confirmed; null: it is on no trial"},
-	{"went_back", "time when it ended, since nobody had confirmed it; null: it did not"},
+	 "seconds after which it is rolled back unless it is confirmed; null: it is not on trial"},
+	{"went_back", "time when it was rolled back for lack of confirmation; null: it was not"},
 };
 
 static const struct field_spec rollback_fields[] = {
@@ -873,18 +871,18 @@ static const struct field_spec rules_fields[] = {
 	{"name", "\"tier/name\", or \"default in\", \"default out\""},
 	{"action", "allow, drop, reject or pass"},
 	{"text", "the rule in the language; null when dfwd's copy of the policy is not there"},
-	{"packets", "packets it decided: all of its flows"},
+	{"packets", "packets that it decided, including all packets of its flows"},
 	{"bytes", "their IP bytes"},
 	{"flows", "flows it allowed"},
-	{"last_hit_ms", "since the last of these packets; null: never"},
+	{"last_hit_ms", "time since the last of these packets; null: never"},
 	{"on_change", "revalidate, keep or kill"},
 	{"log", "true: verdicts are logged"},
 	{"stateless", "true: it makes no flows"},
-	{"default", "true: what holds when no rule matched"},
+	{"default", "true: it applies when no rule matches"},
 	{"max_flows", "limit on its live flows, 0: none"},
 	{"new_per_second", "limit on its new flows, 0: none"},
 	{"vports", "with --hits: how many vports have it"},
-	{"since_ms", "time since the rule came, at most; without VPORT only"},
+	{"since_ms", "upper bound of the rule's age; without VPORT only"},
 };
 
 static const struct field_spec drop_fields[] = {
@@ -893,7 +891,7 @@ static const struct field_spec drop_fields[] = {
 	{"vport", "name of the vport"},
 	{"direction", "\"in\": to the VM, \"out\": from it"},
 	{"mac", "source MAC of the packet"},
-	{"ethertype", "its EtherType; what follows up to dport is there for IPv4 and IPv6"},
+	{"ethertype", "its EtherType; the fields from proto to dport exist only for IPv4 and IPv6"},
 	{"proto", "tcp, udp, icmp, icmp6, sctp, ... or the number of the protocol"},
 	{"src", "source address"},
 	{"sport", "source port; ICMP has icmp_type and icmp_id instead"},
@@ -920,12 +918,12 @@ static const struct field_spec trace_fields[] = {
 	{"frames[].line", "its line there"},
 	{"frames[].text", "the rule in the language"},
 	{"frames[].proto", "its protocol"},
-	{"frames[].source", "the sender: address, port, vport (null: nobody's), groups"},
+	{"frames[].source", "the sender: address, port, vport (null: none), groups"},
 	{"frames[].destination", "the receiver, likewise"},
 	{"frames[].flow_before", "the packet's flow as it is: state, initiator, half_open, age_ms, "
 				 "packets; null: it has none"},
-	{"frames[].flow_after", "the same, as it would be"},
-	{"frames[].steps", "what is found step by step: step, said"},
+	{"frames[].flow_after", "the flow as it would be after the packet"},
+	{"frames[].steps", "array of the steps of the decision: step, said"},
 };
 
 static const struct field_spec flow_fields[] = {
@@ -949,8 +947,8 @@ static const struct field_spec flow_fields[] = {
 	{"idle_ms", "time since its last packet"},
 	{"expires_ms", "time until it ends without further packets"},
 	{"rate_bps",
-	 "bits a second since it began, both ways; where it is chosen or sorted by state, "
-	 "rule, age, rate or host, or is another host's"},
+	 "average bits a second, both directions together; only with --state, --rule, --older, "
+	 "--younger, --min-rate, --host or --sort, or for another host's flow"},
 	{"host", "its host, with --host"},
 	{"icmp_id", "identifier of an ICMP query; with ICMP and ICMPv6 only"},
 	{"icmp_type", "type of the request; with ICMP and ICMPv6 only"},
@@ -958,12 +956,13 @@ static const struct field_spec flow_fields[] = {
 	{"helper",
 	 "\"tftp\", \"ftp\", \"ftp-active\", \"sip\", \"sip-stream\", \"sip-answer\": the protocol "
 	 "that the flow belongs to, whose data come on another port; with such flows only"},
-	{"asked_proto", "of a flow with a helper: the protocol by which it was asked for"},
-	{"asked_port", "and the port: its own, or that of the flow that has announced it"},
+	{"asked_proto", "for a flow with a helper: the protocol of the request"},
+	{"asked_port",
+	 "the port of the request: the flow's own, or that of the flow that announced it"},
 };
 
 static const struct field_spec find_fields[] = {
-	{"proto", "protocol, as of `flow list`"},
+	{"proto", "protocol, as in `flow list`"},
 	{"src", "address of the end that began it"},
 	{"sport", "its port"},
 	{"dst", "address of the other end"},
@@ -987,9 +986,9 @@ static const struct field_spec stats_fields[] = {
 	{"in.passed.bytes", "their IP bytes"},
 	{"in.dropped.packets", "dropped, for all reasons"},
 	{"in.dropped.bytes", "their IP bytes"},
-	{"in.reasons", "array of the reasons that there were"},
+	{"in.reasons", "array of the reasons that occurred"},
 	{"in.reasons[].reason", "name of the reason, see REASONS"},
-	{"in.reasons[].packets", "dropped for it"},
+	{"in.reasons[].packets", "packets dropped for this reason"},
 	{"in.reasons[].bytes", "their IP bytes"},
 	{"out", "packets from the VM, with the same members"},
 };
@@ -1004,40 +1003,38 @@ static const struct field_spec shutdown_fields[] = {
 const struct command commands[] = {
 	{.name = "status",
 	 OPTIONS(status_options),
-	 .help = "whether dfwd is running, and what is in force",
+	 .help = "whether dfwd is running, and which policy is in force",
 	 .details = "Without --wait the exit status is 3 if dfwd is not running. With --wait the "
 		    "command waits until dfwd is ready. When the time is over, the exit status is "
 		    "3 (not running) or 1 (not ready).",
-	 .json = "An object; with --drift an array of objects, one a host, with host, generation, "
-		 "object (the policy's "
-		 "hash), vports, hash (of rules and tables, read back from the kernel), wanted (of "
-		 "those of the policy) and drifted (an array of vport, what):",
+	 .json = "An object with the fields below. With --drift, an array with one object per "
+		 "host: host, generation, object (the policy's hash), vports, hash (of the rules "
+		 "and tables in the kernel), wanted (the hash that the policy requires) and "
+		 "drifted (an array of objects with the keys \"vport\" and \"what\").",
 	 FIELDS(status_fields),
 	 .run = run_status},
 	{.name = "vport add",
 	 .argument = {.name = "NAME", .help = "name of the new vport", .check = check_vport},
 	 OPTIONS(vport_add_options),
-	 .help = "add the port of a VM",
-	 .details =
-		 "Without --dev the vport finds the tap that libvirt makes for the VM. The tap has "
-		 "the MAC of the VM, but with fe as its first byte. So its name, such as vnet3, "
-		 "may "
-		 "change at each start of the VM. Other devices need --dev.\n"
-		 "The device need not exist yet. dfwd filters it from the first packet after it "
-		 "appears. Without a policy everything is dropped; at a terminal, dfwctl asks "
-		 "before "
-		 "it cuts off a VM that runs. A vport with an IPv6 address "
-		 "also owns the link-local address that its MAC makes, unless --ip names one.\nIn "
-		 "a cluster, names are unique on all hosts. --moved is for a VM that moved here "
-		 "without `migrate`. The vport then denies everything until its flows have "
-		 "arrived. They come from the host that had the vport, once the device is gone "
-		 "there, or from a copy if that host is gone.\nVports on different hosts with the "
-		 "same --share stand for the same addresses, such as two routers or next hops of "
-		 "equal cost. Give these addresses to each by --ip. Up to eight vports tell each "
-		 "other of every flow at once. So a connection may leave through one host and "
-		 "return through another, and it survives when a host dies. `flow kill` on one "
-		 "ends the flow on all. Each vport follows its own policy. TCP sequence numbers "
-		 "may lie 16 MiB ahead of those that a host has seen.",
+	 .help = "add the vport of a VM",
+	 .details = "Without --dev the vport finds the tap that libvirt makes for the VM. The tap "
+		    "has the MAC of the VM, but with fe as its first byte. So its name, such as "
+		    "vnet3, may change at each start of the VM. Other devices need --dev.\n"
+		    "The device need not exist yet. dfwd filters it from the first packet after it "
+		    "appears. Without a policy everything is dropped; at a terminal, dfwctl asks "
+		    "before it cuts off a VM that runs. A vport with an IPv6 address also owns the "
+		    "link-local address derived from its MAC, unless --ip names one.\n"
+		    "In a cluster, names are unique on all hosts. --moved is for a VM that moved "
+		    "here without `migrate`. The vport then denies everything until its flows have "
+		    "arrived. They come from the host that had the vport, once the device is gone "
+		    "there, or from a copy if that host is gone.\n"
+		    "Vports on different hosts with the same --share stand for the same addresses, "
+		    "such as two routers or next hops of equal cost. Give these addresses to each "
+		    "by --ip. Up to eight vports report every flow to each other at once. So a "
+		    "connection may leave through one host and return through another, and it "
+		    "survives when a host dies. `flow kill` on one ends the flow on all. Each "
+		    "vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
+		    "those that a host has seen.",
 	 .json = "The object of `vport show`, with changed: false if the same vport existed "
 		 "already.",
 	 .run = run_vport_add},
@@ -1058,23 +1055,22 @@ const struct command commands[] = {
 		      .completion = COMPLETE_FILE},
 	 OPTIONS(vport_apply_options),
 	 .help = "make the vports of this host match a file",
-	 .details = "Each line has one, written as for `vport add`: \"web1 --dev tap1 --mac "
-		    "52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". What is left out is as a "
-		    "new vport has it; a # begins a comment. The array that `vport list -j` prints "
-		    "is a file, too. The whole file is checked before anything changes. Vports "
+	 .details = "Each line describes one vport, written as for `vport add`: \"web1 --dev tap1 "
+		    "--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get "
+		    "their defaults. A # begins a comment. The array that `vport list -j` prints "
+		    "is accepted, too. The whole file is checked before anything changes. Vports "
 		    "that [vports] sections make are left alone.",
 	 .json = "An object:",
 	 FIELDS(vport_apply_fields),
 	 .run = run_vport_apply},
 	{.name = "vport adopt",
 	 OPTIONS(vport_adopt_options),
-	 .help = "find the VMs and containers that run without a vport, and add theirs",
-	 .details = "Asks libvirt, Proxmox VE, LXC and Incus, as far as they are here. Names, tags "
-		    "and addresses are those of the machine's configuration; an address that is "
-		    "not written there is taken from what this host has heard. On a terminal the "
-		    "command shows the vports and asks. Elsewhere, without --yes, it only prints "
-		    "them, as a file for `vport apply`. Connections of the machines go on, see "
-		    "`vport add --adopt`.",
+	 .help = "add vports for running VMs and containers that have none",
+	 .details = "Asks libvirt, Proxmox VE, LXC and Incus, if they are installed. Names, tags "
+		    "and addresses come from the machine's configuration. A missing address is "
+		    "taken from this host's neighbour table. On a terminal the command shows the "
+		    "vports and asks. Elsewhere, without --yes, it only prints them, as a file for "
+		    "`vport apply`. Connections of the machines go on, see `vport add --adopt`.",
 	 .json = "An object:",
 	 FIELDS(vport_adopt_fields),
 	 .run = run_vport_adopt},
@@ -1089,20 +1085,17 @@ const struct command commands[] = {
 	{.name = "vport list",
 	 OPTIONS(vport_list_options),
 	 .help = "all vports, of all hosts",
-	 .details =
-		 "In a cluster the vports of all hosts, as the cluster knows them, with the host "
-		 "that each is on. STATE is \"enforcing\"; \"no policy\" (everything is dropped); "
-		 "\"no device\" (it "
-		 "waits for its device); \"not realised\" (known on disk, not in the kernel); "
-		 "\"moving\" (everything is dropped until it has moved); \"conflict\" (another "
-		 "vport has "
-		 "the name or an address by the better right: groups of other hosts do not mean "
-		 "this one).",
-	 .json = "An array of objects as of `vport show`, sorted by name; in a cluster with host, "
-		 "held (true: it is "
-		 "moving), conflict (the host of the vport that it is in conflict with, or null), "
-		 "ended (true: removed where it was last, and that host has not heard of it yet) "
-		 "and learned, but without what only the host itself knows.",
+	 .details = "In a cluster, lists the vports of all hosts, each with its host. STATE is "
+		    "\"enforcing\"; \"no policy\" (everything is dropped); \"no device\" (it waits "
+		    "for its device); \"not realised\" (known on disk, not in the kernel); "
+		    "\"moving\" (everything is dropped until it has moved); \"conflict\" (another "
+		    "vport has a better claim to the name or an address, so groups on other hosts "
+		    "ignore this vport).",
+	 .json = "An array of objects as in `vport show`, sorted by name. In a cluster each also "
+		 "has host, held (true: it is moving), conflict (the host of the vport that it is "
+		 "in conflict with, or null), ended (true: removed where it was last, and that "
+		 "host has not heard of it yet) and learned, but lacks the fields that only its "
+		 "own host knows.",
 	 .run = run_vport_list},
 	{.name = "vport show",
 	 .argument = VPORT_ARGUMENT("name of the vport"),
@@ -1119,19 +1112,17 @@ const struct command commands[] = {
 	 OPTIONS(vport_on_options),
 	 .help = "which vport is enforced on a device",
 	 .details = "The kernel is asked, so this works without dfwd. Exits with 1 when a device "
-		    "has no "
-		    "vport: its traffic is not filtered. What starts VMs can ask with --wait "
-		    "before it "
-		    "lets one run; the hooks in share/dfw do.",
+		    "has no vport: its traffic is not filtered. A program that starts VMs can use "
+		    "--wait before it lets a VM run, as the hooks in share/dfw do.",
 	 .json = "An array of objects, in the order of the arguments:",
 	 FIELDS(vport_on_fields),
 	 .run = run_vport_on},
 	{.name = "uplink add",
-	 .argument = UPLINK_ARGUMENT("the device behind which the wire is"),
+	 .argument = UPLINK_ARGUMENT("the device that leads to the wire"),
 	 OPTIONS(uplink_options),
-	 .help = "meet frames at the wire, and let packets go past the bridge",
-	 .details = "The device may come later. Nothing is enforced here that the vports would not "
-		    "enforce, and no verdict becomes another: see UPLINKS.",
+	 .help = "filter frames at the wire, and let packets bypass the bridge",
+	 .details = "The device need not exist yet. An uplink enforces only the policy of the "
+		    "vports, and never changes a verdict: see UPLINKS.",
 	 .json = "An object:",
 	 FIELDS(uplink_change_fields),
 	 .run = run_uplink_add},
@@ -1139,8 +1130,8 @@ const struct command commands[] = {
 	 .argument = UPLINK_ARGUMENT("the uplink"),
 	 OPTIONS(uplink_options),
 	 .help = "change an uplink",
-	 .details = "Options that are not given keep their values. Change an uplink of dfwd's "
-		    "configuration there.",
+	 .details = "Options that are not given keep their values. If dfwd's configuration defines "
+		    "the uplink, change it there.",
 	 .json = "The object of `uplink add`.",
 	 .run = run_uplink_set},
 	{.name = "uplink del",
@@ -1150,13 +1141,13 @@ const struct command commands[] = {
 	 FIELDS(uplink_del_fields),
 	 .run = run_uplink_del},
 	{.name = "uplink list",
-	 .help = "uplinks, and how much goes past the bridge",
+	 .help = "uplinks, and how much traffic bypasses the bridge",
 	 .json = "An array of objects:",
 	 FIELDS(uplink_fields),
 	 .run = run_uplink_list},
 	{.name = "uplink stats",
 	 .argument = {.name = "IF",
-		      .help = "the uplink (all, and what vports send)",
+		      .help = "the uplink (all uplinks, and the frames from vports)",
 		      .check = check_device,
 		      .completion = COMPLETE_DEVICE,
 		      .optional = true},
@@ -1167,19 +1158,19 @@ const struct command commands[] = {
 	{.name = "bridge guard",
 	 .argument = BRIDGE_ARGUMENT,
 	 OPTIONS(bridge_options),
-	 .help = "let no port speak that is neither enforced nor trusted",
+	 .help = "block bridge ports that are neither enforced nor trusted",
 	 .details =
-		 "The bridge, which may come later, forwards no frame from or to a port until a "
-		 "vport enforces it. Uplinks and the host itself are trusted, and so is what "
-		 "--trust names; given again, the command replaces these.\n"
-		 "The kernel holds that without dfwd, by a table dfw-INSTANCE of nftables, which "
-		 "dfw-guard.service brings back at a boot. Where something flushes all rules of "
-		 "nftables, dfwd brings it back within a second. Packets on the fast path do not "
-		 "meet it. `status` names ports that nobody guards.",
+		 "The bridge forwards no frame from or to a bridge port until a vport enforces it. "
+		 "The bridge need not exist yet. Uplinks, the host itself and the devices of "
+		 "--trust are trusted. Running the command again replaces the list of --trust.\n"
+		 "The guard is the nftables table dfw-INSTANCE, so it works without dfwd. "
+		 "dfw-guard.service restores the table at boot. After a flush of all nftables "
+		 "rules, dfwd restores it within a second. Packets on the fast path bypass the "
+		 "table. `status` names unguarded bridge ports.",
 	 .run = run_bridge_guard},
 	{.name = "bridge open",
 	 .argument = BRIDGE_ARGUMENT,
-	 .help = "let all ports speak again",
+	 .help = "stop guarding a bridge",
 	 .run = run_bridge_open},
 	{.name = "group list",
 	 .help = "the groups of the policy in force",
@@ -1219,18 +1210,17 @@ const struct command commands[] = {
 	{.name = "block",
 	 .argument = MEMBER_ARGUMENTS("an address or a prefix"),
 	 OPTIONS(group_add_options),
-	 .help = "drop all that comes from or goes to an address",
-	 .details =
-		 "Before any rule of the policy, and whatever policy comes. Living connections "
-		 "end, too. Addresses in `management` of dfwd's configuration still reach "
-		 "vports. `group show dfw-blocked` lists who is blocked. For fail2ban there is "
-		 "an action in /usr/share/dfw/fail2ban.\n"
-		 "In a cluster each host has its own list: a host that was broken into must not "
-		 "block anybody for the others. --everywhere blocks on all hosts that live now, "
-		 "and only operators' hosts may ask for it. To block an address on all hosts for "
-		 "good, name it in the policy.\n"
-		 "Each run takes some milliseconds. Who blocks hundreds of addresses a second "
-		 "writes them to one `block --follow`.",
+	 .help = "drop all packets from or to an address",
+	 .details = "A block comes before all rules, and stays when the policy changes. Living "
+		    "connections end, too. Addresses in `management` of dfwd's configuration still "
+		    "reach vports. `group show dfw-blocked` lists the blocked addresses. For "
+		    "fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
+		    "In a cluster each host has its own list: a host that was broken into must not "
+		    "block addresses for the others. --everywhere blocks on all hosts that live "
+		    "now, and only operators' hosts may ask for it. To block an address on all "
+		    "hosts for good, name it in the policy.\n"
+		    "Each run takes some milliseconds. To block hundreds of addresses a second, "
+		    "write them to one `block --follow`.",
 	 .json = "An object:",
 	 FIELDS(group_add_fields),
 	 .run = run_block},
@@ -1238,7 +1228,7 @@ const struct command commands[] = {
 	 .argument = MEMBER_ARGUMENTS("an address or a prefix, as it was blocked"),
 	 OPTIONS(group_options),
 	 .help = "undo `block`",
-	 .details = "Who is not blocked stays so: that is no error.",
+	 .details = "It is not an error if the address is not blocked.",
 	 .json = "An object:",
 	 FIELDS(group_del_fields),
 	 .run = run_unblock},
@@ -1247,10 +1237,9 @@ const struct command commands[] = {
 	 OPTIONS(policy_check_options),
 	 .help = "check a policy",
 	 .details = "Needs neither dfwd nor privileges. Errors are printed on stderr as "
-		    "file:line:column: what is wrong, what would be right. Notes say what is valid "
-		    "and "
-		    "probably not meant; `policy apply` also knows tags and names that no vport "
-		    "has.",
+		    "file:line:column: followed by the error and how to correct it. Notes point "
+		    "out text that is valid but probably unintended. `policy apply` also notes "
+		    "tags and names that no vport has.",
 	 .json = "An object:",
 	 FIELDS(check_fields),
 	 .run = run_policy_check},
@@ -1258,13 +1247,12 @@ const struct command commands[] = {
 	 .argument = POLICY_FILE,
 	 OPTIONS(policy_new_options),
 	 .help = "bring a policy into force",
-	 .details =
-		 "The file and all that it includes are checked here, then sent to dfwd, which "
-		 "realises them as a new generation. Every packet sees either the old policy or "
-		 "the new one. After an error nothing has changed.\n"
-		 "In a cluster this is done on the writer, and on it alone, or on any operator if "
-		 "the policy lies in etcd: it becomes a generation of all hosts, which stage it "
-		 "first and bring it into force together.",
+	 .details = "The file and all that it includes are checked here, then sent to dfwd, which "
+		    "realises them as a new generation. Every packet sees either the old policy or "
+		    "the new one. After an error nothing has changed.\n"
+		    "In a cluster run the command on the writer. If the policy is stored in etcd, "
+		    "any operator's host will do. All hosts stage the new generation first, and "
+		    "then bring it into force together.",
 	 .json = "An object; for an invalid policy that of `policy check`:",
 	 FIELDS(apply_fields),
 	 .run = run_policy_apply},
@@ -1274,15 +1262,11 @@ const struct command commands[] = {
 	 .help = "which packets, and which living flows, another policy decides differently",
 	 .details =
 		 "A and B are each a file, the number of a generation, or \"active\", the policy "
-		 "in "
-		 "force. Both are compared by what they do to packets, not by their lines: what is "
-		 "only written differently is no change. The vports are those of all hosts; "
-		 "members "
-		 "that groups have at run time count.\n"
+		 "in force. The command compares verdicts, so a difference in wording is not a "
+		 "change. It covers the vports of all hosts, and group members added at run time.\n"
 		 "When A is \"active\", all hosts are asked for living flows, and those that would "
-		 "end "
-		 "are listed with the rule that allows them and the one that would not.\n"
-		 "What a rule logs or limits is no verdict. What SpoofGuard drops is left out.",
+		 "end are listed with the rule that allows them and the one that would not.\n"
+		 "Logging and limits are not compared. Packets that SpoofGuard drops are left out.",
 	 .json = "An object:",
 	 FIELDS(diff_fields),
 	 .run = run_policy_diff},
@@ -1293,16 +1277,14 @@ const struct command commands[] = {
 		      .check = check_policy,
 		      .completion = COMPLETE_FILE,
 		      .optional = true},
-	 .help = "rules that do nothing, or probably not what was meant",
-	 .details = "Each rule is held against the packets that reach it on any vport of any host. "
-		    "never: no packet matches it. shadowed: rules before it decide all that it "
-		    "matches. "
-		    "redundant: without it, what follows would decide the same; that is said of "
-		    "each rule "
-		    "by itself, so look again when one is gone. conflict: a rule of another action "
-		    "decides a part of it, and neither is an exception of the other. wide: it lets "
-		    "every "
-		    "address in to every service. empty: a group without address or vport.",
+	 .help = "rules that have no effect, or are probably mistakes",
+	 .details = "Each rule is checked against the packets that reach it on any vport of any "
+		    "host. never: no packet matches it. shadowed: rules before it decide all "
+		    "packets that it matches. redundant: without it, later rules or the default "
+		    "would decide the same; each rule is judged alone, so run the command again "
+		    "after you remove one. conflict: a rule with another action decides a part of "
+		    "it, and neither is an exception of the other. wide: it lets every address in "
+		    "to every service. empty: a group without address or vport.",
 	 .json = "An object:",
 	 FIELDS(lint_fields),
 	 .run = run_policy_lint},
@@ -1314,36 +1296,34 @@ const struct command commands[] = {
 		  .optional = true},
 	 OPTIONS(policy_show_options),
 	 .help = "the policy in force, or a former one",
-	 .details = "The text as it was applied; of a policy in several files the text with all "
-		    "includes resolved. Both can be applied again.",
+	 .details = "Prints the text as it was applied. A policy in several files is printed with "
+		    "all includes resolved. The output can be applied again.",
 	 .json = "The JSON form of the policy, see dfw-policy(5), which can be applied like a "
 		 "text.",
 	 .run = run_policy_show},
 	{.name = "policy suggest",
 	 OPTIONS(policy_suggest_options),
-	 .help = "a policy that allows what was seen",
-	 .details =
-		 "Prints groups of vports, by the letters that their names begin with, and a rule "
-		 "for each service that was used between them or with others, with its evidence in "
-		 "comments. Only flows with an answer count. All else is dropped, so `policy "
-		 "stage` should come before `policy apply`.",
+	 .help = "a policy that allows the observed flows",
+	 .details = "Groups the vports by the first letters of their names. Prints a rule for each "
+		    "service that the groups used or offered, with the evidence in comments. Only "
+		    "flows with an answer count. All else is dropped, so `policy stage` should "
+		    "come before `policy apply`.",
 	 .run = run_policy_suggest},
 	{.name = "policy stage",
 	 .argument = POLICY_FILE,
 	 OPTIONS(policy_check_options),
 	 .help = "try a policy beside the one in force",
-	 .details = "It decides nothing. The kernel holds each packet that may begin a flow "
-		    "against both policies from now on, also after a restart. `stage "
-		    "report` tells where it would say otherwise, `stage promote` brings it into "
-		    "force, `stage discard` ends the trial. Without a staged policy this costs "
-		    "packets nothing. In a cluster all living hosts try it, if an operator's "
-		    "host asks.",
+	 .details =
+		 "The staged policy decides nothing. The kernel checks each packet that may begin "
+		 "a flow against both policies, also after a restart. `stage report` shows the "
+		 "differences, `stage promote` brings the policy into force, and `stage discard` "
+		 "ends the trial. Without a staged policy, packets pay nothing for this. In a "
+		 "cluster, an operator's host stages the policy on all living hosts.",
 	 .run = run_policy_stage},
 	{.name = "stage report",
 	 .help = "packets that the staged policy decides differently",
-	 .details =
-		 "Rules of both policies that disagreed, with the packets, and the living flows of "
-		 "all hosts that would end.",
+	 .details = "Lists the pairs of rules that disagreed, with their packets. Also lists the "
+		    "living flows of all hosts that would end.",
 	 .json = "An object:",
 	 FIELDS(report_fields),
 	 .run = run_stage_report},
@@ -1355,32 +1335,31 @@ const struct command commands[] = {
 	 .run = run_stage_promote},
 	{.name = "stage discard",
 	 .help = "forget the staged policy",
-	 .details = "In a cluster each host says what it did. Where no policy was staged, that is "
-		    "no error.",
+	 .details = "In a cluster each host reports its result. It is not an error if no policy "
+		    "was staged.",
 	 .run = run_stage_discard},
 	{.name = "policy confirm",
 	 OPTIONS(policy_confirm_options),
 	 .help = "keep the policy that was applied with --confirm",
-	 .details = "Its texts become a new generation, which stays.",
+	 .details = "The policy becomes a new generation, which is not rolled back.",
 	 .json = "An object:",
 	 FIELDS(apply_fields),
 	 .run = run_policy_confirm},
 	{.name = "policy history",
 	 .argument = {.name = "GENERATION",
-		      .help = "one of them, with what it changed (all, in a table)",
+		      .help = "show this generation and its changes (all, in a table)",
 		      .check = check_generation,
 		      .optional = true},
 	 .help = "the generations that can be rolled back to",
-	 .details =
-		 "The newest first; * marks the one in force. With GENERATION what it changed is "
-		 "shown as `policy diff` does. `policy show GENERATION` prints its text, which can "
-		 "be applied again.",
+	 .details = "The newest comes first; * marks the one in force. With GENERATION, its "
+		    "changes are shown as by `policy diff`. `policy show GENERATION` prints its "
+		    "text, which can be applied again.",
 	 .json = "An array of objects:",
 	 FIELDS(history_fields),
 	 .run = run_policy_history},
 	{.name = "policy rollback",
 	 .argument = {.name = "GENERATION",
-		      .help = "whose policy shall hold again (the one before)",
+		      .help = "the generation to return to (the previous one)",
 		      .check = check_generation,
 		      .optional = true},
 	 OPTIONS(policy_rollback_options),
@@ -1401,30 +1380,25 @@ const struct command commands[] = {
 		  .completion = COMPLETE_FILE,
 		  .repeats = true},
 	 OPTIONS(import_options),
-	 .help = "make a policy of another firewall's rules",
-	 .details =
-		 "Needs neither dfwd nor privileges. nft: what `nft -j list ruleset` writes, or a "
-		 "ruleset as text, which needs nft. iptables: what iptables-save, ip6tables-save "
-		 "and `ipset save` write, several files at once. ufw: its folder, /etc/ufw. "
-		 "proxmox: the folder /etc/pve; its VMs' vports are those that the hook for "
-		 "Proxmox "
-		 "VE makes. openstack: `openstack security group rule list --long -f json`; the "
-		 "vports "
-		 "of a security group have a tag of its name.\n"
-		 "Without --vport a file of the first three stands between VMs, as on a hypervisor "
-		 "or router: rules "
-		 "for forwarded packets are taken, and those for the host itself are left out. "
-		 "With "
-		 "--vport it is the reverse.\n"
-		 "The order of rules and what becomes of all other packets stay. What no policy "
-		 "can say is left out where it allows, and drops more where it drops. Each such "
-		 "place is named on stderr and at the head of the policy. Packets that dfw drops "
-		 "or "
-		 "lets pass without a rule, see dfw-policy(5), are not named: an ICMP error about "
-		 "an allowed flow always passes. Two conditions let more pass than before: a rate "
-		 "above which packets drop is counted for each later rule and vport alone, and "
-		 "`--dst-type BROADCAST` means 255.255.255.255 only.\n"
-		 "Look at the policy, then try it: `dfwctl policy apply --dry-run`.",
+	 .help = "translate another firewall's rules into a policy",
+	 .details = "Needs neither dfwd nor privileges. FILE depends on FORMAT. nft: the output of "
+		    "`nft -j list ruleset`, or a ruleset as text, which needs nft. iptables: the "
+		    "output of iptables-save, ip6tables-save and `ipset save`, several files at "
+		    "once. ufw: the folder /etc/ufw. proxmox: the folder /etc/pve; the policy uses "
+		    "the vports that the hook for Proxmox VE makes. openstack: the output of "
+		    "`openstack security group rule list --long -f json`; vports need a tag with "
+		    "the name of their security group.\n"
+		    "Without --vport, the first three formats describe a firewall between VMs, as "
+		    "on a hypervisor or router. Rules for forwarded packets are imported, and "
+		    "rules for the host itself are left out. With --vport it is the reverse.\n"
+		    "The order of rules and the defaults are kept. If a rule cannot be translated, "
+		    "it is left out if it allows, and widened if it drops. Each such rule is named "
+		    "on stderr and at the head of the policy. Packets that dfw decides without a "
+		    "rule are not named, see dfw-policy(5): for example, an ICMP error about an "
+		    "allowed flow always passes. Two conditions let more packets pass than before. "
+		    "A rate above which packets are dropped is counted separately for each later "
+		    "rule and vport. `--dst-type BROADCAST` means 255.255.255.255 only.\n"
+		    "Read the policy, then try it: `dfwctl policy apply --dry-run`.",
 	 .json = "An object:",
 	 FIELDS(import_fields),
 	 .run = run_import},
@@ -1446,17 +1420,14 @@ const struct command commands[] = {
 		      .optional = true},
 	 OPTIONS(rules_options),
 	 .help = "the rules in force, read back from the kernel, with hits",
-	 .details =
-		 "Rules come in the order in which they are asked, the default last. Hits of "
-		 "former generations of the same rule are included. A vport without a policy has "
-		 "none. A vport of another host is asked for there.\n"
-		 "Without VPORT each rule of the policy is shown once, with its hits on all "
-		 "vports, in a cluster those of all hosts. VPORTS 0 says that no vport has it. "
-		 "These "
-		 "hits outlive vports that go or move, and the machine's next start.",
-	 .json = "An array of objects; without VPORT, and with --hits, without slot, on_change, "
-		 "log, stateless and "
-		 "limits, but with vports:",
+	 .details = "Rules are listed in the order of evaluation, the default last. Hits of former "
+		    "generations of the same rule are included. A vport without a policy has no "
+		    "rules. For a vport of another host, that host is asked.\n"
+		    "Without VPORT each rule of the policy is shown once, with its hits on all "
+		    "vports, in a cluster those of all hosts. VPORTS 0 says that no vport has it. "
+		    "These hits are kept when vports are deleted or move, and across a reboot.",
+	 .json = "An array of objects. Without VPORT, or with --hits, they have the field vports, "
+		 "and lack slot, on_change, log, stateless and the limits:",
 	 FIELDS(rules_fields),
 	 .run = run_rules},
 	{.name = "flow list",
@@ -1469,10 +1440,9 @@ const struct command commands[] = {
 	{.name = "flow find",
 	 OPTIONS(flow_find_options),
 	 .help = "flows of the whole cluster, both ends in one line",
-	 .details =
-		 "A flow between two vports is known to both: FROM is the vport and host that "
-		 "began it, TO the other "
-		 "end. An end that is no vport of the cluster, or that has no such flow, is \"-\".",
+	 .details = "A flow between two vports is known to both: FROM is the vport and host that "
+		    "began it, TO the other end. An end that is not a vport of the cluster, or "
+		    "that has no such flow, is \"-\".",
 	 .json = "An array of objects:",
 	 FIELDS(find_fields),
 	 .run = run_flow_find},
@@ -1480,10 +1450,10 @@ const struct command commands[] = {
 	 OPTIONS(flow_kill_options),
 	 .help = "end flows",
 	 .details = "The rules decide the next packet of such a flow. A TCP connection ends, "
-		    "because that packet is no SYN (unless the profile says `strict off`). Without "
-		    "--vport, --proto, --addr and --port every connection of every VM would end: "
-		    "that needs --force. --host and --everywhere end flows on other hosts. They "
-		    "need a certificate with the operator's role.",
+		    "because that packet is not a SYN (unless the profile says `strict off`). "
+		    "Without --vport, --proto, --addr and --port every connection of every VM "
+		    "would end: that needs --force. --host and --everywhere end flows on other "
+		    "hosts. They need a certificate with the operator's role.",
 	 .json = "An object:",
 	 FIELDS(kill_fields),
 	 .run = run_flow_kill},
@@ -1494,39 +1464,38 @@ const struct command commands[] = {
 		      .completion = COMPLETE_VPORT,
 		      .optional = true},
 	 .help = "packets passed, and dropped by reason",
-	 .json = "An array of objects, with one vport too:",
+	 .json = "An array of objects, even for one vport:",
 	 FIELDS(stats_fields),
 	 .run = run_stats},
 	{.name = "drops",
 	 OPTIONS(drops_options),
 	 .help = "packets that were blocked, and why",
-	 .details = "In a cluster all hosts are asked. A host keeps the last 16384, also when dfwd "
-		    "starts again; of a flood it keeps some, and counts the others.",
+	 .details =
+		 "In a cluster all hosts are asked. A host keeps the last 16384 drops, also across "
+		 "a restart of dfwd. In a flood it keeps some drops and counts the others.",
 	 .json = "An array of objects, the oldest first:",
 	 FIELDS(drop_fields),
 	 .run = run_drops},
 	{.name = "top",
 	 OPTIONS(top_options),
 	 .help = "vports, flows, rules and drops by their rates, live",
-	 .details =
-		 "Reads the kernel's maps, and needs no dfwd. In a cluster h shows all hosts, and "
-		 "this one again; the last line names those that do not answer. Keys: 1 to 4 "
-		 "choose the view, < and > "
-		 "(or left and right) the column to sort by, r reverses the order, / filters by "
-		 "text and Escape ends that, p pauses, arrows and pages scroll, q quits.",
+	 .details = "Reads the kernel's maps, and needs no dfwd. In a cluster the key h switches "
+		    "between this host and all hosts. The last line names hosts that do not "
+		    "answer. Keys: 1 to 4 choose the view, < and > (or left and right) the column "
+		    "to sort by, r reverses the order, / filters by text and Escape ends that, p "
+		    "pauses, arrows and pages scroll, q quits.",
 	 .run = run_top},
 	{.name = "trace",
-	 .argument =
-		 {.name = "SERVICE",
-		  .help = "what the packet is for, as a rule says it: http, \"tcp 5432\", ping; a "
-			  "number alone is a TCP port",
-		  .optional = true,
-		  .repeats = true},
+	 .argument = {.name = "SERVICE",
+		      .help = "the packet's service, as in a rule: http, \"tcp 5432\", ping; a "
+			      "number alone is a TCP port",
+		      .optional = true,
+		      .repeats = true},
 	 OPTIONS(trace_options),
-	 .help = "what would happen to a packet, and why",
-	 .details = "Runs the programs in force, on what is known at this moment, and changes "
-		    "nothing: no flow begins, nothing is counted. Where the other end is a vport, "
-		    "too, its side is asked as well, on its host.",
+	 .help = "how a packet would be decided, and why",
+	 .details = "Runs the programs in force on the current state. Nothing changes: no flow "
+		    "begins and nothing is counted. If the other end is a vport too, its host "
+		    "traces the packet as well.",
 	 .json = "An array of objects, one for each vport on the way:",
 	 FIELDS(trace_fields),
 	 .run = run_trace},
@@ -1570,19 +1539,20 @@ const struct command commands[] = {
 	 .argument = {.name = "NAME", .help = "name of the host", .check = check_host_name},
 	 OPTIONS(cluster_revoke_options),
 	 .help = "on the CA's host: remove a host from the cluster",
-	 .details = "The charter says so, and goes from host to host. Each host ends its sessions "
-		    "with the revoked one at once. The revoked host's own vports stay as they are.",
+	 .details = "The charter records the revocation, and spreads from host to host. Each host "
+		    "ends its sessions with the revoked one at once. The revoked host's own vports "
+		    "stay as they are.",
 	 .json = "An object:",
 	 FIELDS(charter_fields),
 	 .run = run_cluster_revoke},
 	{.name = "cluster rotate",
 	 OPTIONS(cluster_rotate_options),
 	 .help = "new keys, without downtime",
-	 .details =
-		 "Without --ca this host gets a new key; where the CA is not on it, the steps are "
-		 "shown. With --ca, on the CA's host, there is a new key of the CA beside the old "
-		 "one, and every host gets a certificate of it as soon as it is met. When "
-		 "`cluster status` shows them all, --ca --retire ends the trust in the old key.",
+	 .details = "Without --ca this host gets a new key. If the CA is on another host, the "
+		    "command prints the steps instead. With --ca, on the CA's host, the CA gets a "
+		    "new key beside the old one. Each host gets a new certificate as soon as it is "
+		    "reachable. When `cluster status` shows all new certificates, use --ca "
+		    "--retire to stop trusting the old key.",
 	 .json = "An object:",
 	 FIELDS(charter_fields),
 	 .run = run_cluster_rotate},
@@ -1595,18 +1565,17 @@ const struct command commands[] = {
 	 .run = run_cluster_status},
 	{.name = "sync status",
 	 .help = "state of the copies of this host's flows",
-	 .details =
-		 "TO MOVE is \"safe\" when the vport could be paused for a move to PEER now: what "
-		 "is left to copy takes some milliseconds. SHARE is the vport's share group, where "
-		 "PEER has another member of it.",
+	 .details = "TO MOVE is \"safe\" when the vport could be paused for a move to PEER now: "
+		    "copying the rest takes some milliseconds. SHARE is the vport's share group, "
+		    "if PEER has another member of it.",
 	 .json = "An object:",
 	 FIELDS(sync_status_fields),
 	 .run = run_sync_status},
 	{.name = "sync counters",
 	 .help = "counters of dfwsyncd",
-	 .details = "Counters that are not 0, since dfwsyncd became a member; with -j all of them. "
-		    "What "
-		    "strangers send is dropped and shows here: see dfwsyncd(8).",
+	 .details = "Shows the counters that are not 0, or all with -j. They count since dfwsyncd "
+		    "became a member. Messages from outside the cluster are dropped and counted "
+		    "here: see dfwsyncd(8).",
 	 .json = "An object:",
 	 FIELDS(sync_counters_fields),
 	 .run = run_sync_counters},
@@ -1625,21 +1594,22 @@ const struct command commands[] = {
 	 .help = "hand the vport over, while its VM is paused",
 	 .details = "From now on the source denies everything. It copies the last changes. Both "
 		    "hosts then compare number and hash of all flows.",
-	 .json = "An object, as of `migrate prepare`.",
+	 .json = "An object, as in `migrate prepare`.",
 	 .run = run_migrate_start},
 	{.name = "migrate activate",
 	 .argument = VPORT_ARGUMENT("name of the vport"),
 	 .help = "bring the vport into force on this host, where its VM runs",
 	 .details = "Not needed when the VM announces itself (RARP, gratuitous ARP, neighbour "
-		    "advertisement) or sends anything else: that activates it. Of a vport that was "
-		    "not prepared the flows are pulled from the host that had it, or from a copy.",
-	 .json = "An object, as of `migrate prepare`.",
+		    "advertisement) or sends anything else: that activates it. If the vport was "
+		    "not prepared, its flows are pulled from the host that had it, or from a copy.",
+	 .json = "An object, as in `migrate prepare`.",
 	 .run = run_migrate_activate},
 	{.name = "migrate rollback",
 	 .argument = VPORT_ARGUMENT("name of the vport"),
 	 .help = "end a move: the vport stays where it was",
-	 .details = "After `migrate start` too, until the destination has activated it.",
-	 .json = "An object, as of `migrate prepare`.",
+	 .details =
+		 "Works after `migrate start` too, until the destination has activated the vport.",
+	 .json = "An object, as in `migrate prepare`.",
 	 .run = run_migrate_rollback},
 	{.name = "migrate status",
 	 .argument = VPORT_ARGUMENT("name of the vport"),
@@ -1649,7 +1619,7 @@ const struct command commands[] = {
 	{.name = "cluster takeover",
 	 .help = "make this host the writer of the policy",
 	 .details = "Use it when the writer is lost, or when this host shall write the policy from "
-		    "now on. Changes that the former writer has told nobody are lost.",
+		    "now on. Changes that the former writer has not sent to any host are lost.",
 	 .json = "An object:",
 	 FIELDS(takeover_fields),
 	 .run = run_cluster_takeover},
@@ -1660,11 +1630,10 @@ const struct command commands[] = {
 		      .optional = true},
 	 OPTIONS(cluster_store_options),
 	 .help = "show or change where the policy is kept",
-	 .details = "dfwsyncd goes there within a second, and takes the policy along. Every host "
-		    "of the cluster has "
-		    "to be told the same. The files are copied into the cluster folder, and go "
-		    "with the local "
-		    "store; those that are not named stay. See dfw-etcd(7).",
+	 .details = "dfwsyncd switches to the new store within a second, and takes the policy "
+		    "along. Run the same command on every host of the cluster. The given files are "
+		    "copied into the cluster folder, and files that are not given stay. A switch "
+		    "to the local store deletes them. See dfw-etcd(7).",
 	 .json = "An object:",
 	 FIELDS(store_fields),
 	 .run = run_cluster_store},
@@ -1677,9 +1646,9 @@ const struct command commands[] = {
 	{.name = "watch",
 	 OPTIONS(watch_options),
 	 .help = "events as they come, until interrupted",
-	 .details =
-		 "Without --flows, --verdicts and --drops all events are shown, among them learned "
-		 "addresses and those of dfwd itself. When dfwd ends, watch waits for the next.",
+	 .details = "Without --flows, --verdicts and --drops all events are shown, among them "
+		    "learned addresses and those of dfwd itself. When dfwd ends, watch waits until "
+		    "it starts again.",
 	 .json = "One object a line; see EVENTS.",
 	 .run = run_watch},
 	{.name = "web",

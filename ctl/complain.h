@@ -6,16 +6,15 @@
 
 #include <jansson.h>
 
-/* A line that names its place itself, as "FILE:LINE:COLUMN: ..." does: on stderr without
- * "dfwctl:". */
+/* Prints a line such as "FILE:LINE:COLUMN: ..." on stderr, without the prefix "dfwctl:". */
 void complain_line(const char *text);
 
-/* Nothing goes to stderr meanwhile: a picture is on the terminal. */
+/* Keeps complaints off stderr while a full-screen view is on the terminal. */
 void complain_quietly(bool yes);
-/* All that was said, one a line, is the caller's now; NULL: nothing was. */
+/* Returns all complaints, one a line, or NULL. The caller frees them. */
 char *complaints_take(void);
 
-/* {"error": all that complain() has said, "status": the exit status}; a new reference. */
+/* Returns a new reference to {"error": all complaints, "status": the exit status}. */
 json_t *complaints_json(int status);
 void complaints_free(void);
 

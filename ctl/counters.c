@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* sync counters: what dfwsyncd has dropped, refused or done. */
+/* sync counters: the counters of dfwsyncd. */
 #include "client.h"
 #include "json.h"
 #include "output.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* status --drift: is what the kernels enforce what the policy says? */
+/* status --drift: compares each host's kernel with the policy. */
 #include <stdio.h>
 #include <string.h>
 
@@ -39,7 +39,7 @@ static enum exit_status print_hosts(const struct invocation *call, const json_t 
 	return finish_table(table);
 }
 
-/* The number of vports that drifted; each is named. */
+/* Names each vport that drifted. Returns their number. */
 static size_t complain_drifted(const struct invocation *call, const json_t *answers)
 {
 	const json_t *answer, *vport;
@@ -57,7 +57,7 @@ static size_t complain_drifted(const struct invocation *call, const json_t *answ
 	return nr;
 }
 
-/* The host of each answer beside what it says. */
+/* Returns the answers as an array, each with a member "host". */
 static json_t *flat(const json_t *answers)
 {
 	json_t *list = json_array(), *answer;

@@ -4,8 +4,7 @@
 
 #include "command.h"
 
-/* What each host finds when it compares its kernel with its policy; EXIT_FAILED when something
- * differs. */
+/* Has each host compare its kernel with its policy. Returns EXIT_FAILED on a difference. */
 enum exit_status print_drift(const struct invocation *call);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* drops: what was blocked, on this host or on all of the cluster. */
+/* drops: the blocked packets of this host, or of the whole cluster. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -26,11 +26,11 @@
 
 #define USUAL_LAST 20
 
-/* What was found, the oldest first: objects as drop_json() makes them, with "host" in a cluster. */
+/* Objects of drop_json(), the oldest first. In a cluster they have "host". */
 struct findings {
 	json_t *drops;
 	json_int_t left_out;
-	size_t last; /* so many are wanted */
+	size_t last; /* number of drops wanted */
 };
 
 static size_t wanted_last(const struct invocation *call)
@@ -77,7 +77,7 @@ static enum exit_status look_here(const struct invocation *call, struct findings
 		return EXIT_UNREACHABLE;
 	}
 	if (r == -EBADMSG) {
-		complain("drops: %s is of another version of dfwd", path);
+		complain("drops: %s is from another version of dfwd", path);
 		return EXIT_FAILED;
 	}
 	return view_failed(call, NULL, r);
@@ -109,7 +109,7 @@ static int compare_times(const void *a, const void *b)
 	return strcmp(json_text(*left, "time"), json_text(*right, "time"));
 }
 
-/* The drops of all hosts in the order in which they were, the newest only. */
+/* Sorts the drops of all hosts by time, and keeps the newest. */
 static int sort_drops(struct findings *findings)
 {
 	size_t nr = json_array_size(findings->drops);
@@ -188,7 +188,7 @@ static bool is_unread(const json_t *drop)
 	       strcmp(json_text(drop, "dst"), "::") == 0;
 }
 
-/* What is no IP, or not known as such, has an EtherType and a MAC. */
+/* A packet without known IP addresses is shown by its EtherType and MAC. */
 static void packet_cells(struct table *table, const json_t *drop)
 {
 	if (json_text(drop, "src") && !is_unread(drop)) {
@@ -232,9 +232,9 @@ static enum exit_status print_drops(const struct invocation *call, const json_t 
 	return finish_table(table);
 }
 
-#define MOST_ADVICES 5 /* of one reason */
+#define MOST_ADVICES 5 /* per reason */
 
-/* What to do about the drops of one reason, each advice once. */
+/* Prints the advice for the drops of one reason, without repeats. */
 static void advise(const json_t *drops, const char *reason)
 {
 	_cleanup_json_ json_t *said = json_object();
@@ -249,14 +249,14 @@ static void advise(const json_t *drops, const char *reason)
 			continue;
 		json_object_set_new(said, advice, json_true());
 		if (json_object_size(said) <= MOST_ADVICES)
-			printf("  What to do: %s.\n", advice);
+			printf("  Advice: %s.\n", advice);
 	}
 	nr = json_object_size(said);
 	if (nr > MOST_ADVICES)
 		printf("  ... and the same for %zu more.\n", nr - MOST_ADVICES);
 }
 
-/* Each reason that was there, what it means and what to do. */
+/* Prints the meaning and the advice for each reason that occurred. */
 static void explain(const json_t *drops)
 {
 	bool seen[DFW_REASON_COUNT] = {};

@@ -23,7 +23,7 @@ struct flow_listing {
 	struct json_stream stream;
 	struct table *table; /* NULL: JSON is wanted */
 	json_t *flows;	     /* NULL: they are printed as they come */
-	size_t left;	     /* so many more are wanted */
+	size_t left;	     /* number of flows still wanted */
 };
 
 static void legs_cell(struct table *table, uint64_t orig, uint64_t reply)
@@ -89,7 +89,7 @@ static int collect_flow(const struct view_flow *flow, void *data)
 		       : 0;
 }
 
-/* A flow whose rule has no name is still a flow: errors of the names are none of the list. */
+/* Ignores errors in looking up rule names: the flows are listed anyway. */
 static int list_vport(const struct invocation *call, const char *vport,
 		      struct flow_listing *listing)
 {
@@ -252,7 +252,7 @@ static void add_kills(struct kills *kills, const json_t *answer)
 	kills->busy += json_number(answer, "busy");
 }
 
-/* On other hosts: they do it if our certificate allows us to ask. */
+/* The other hosts obey only if our certificate allows the request. */
 static enum exit_status kill_on_hosts(const struct invocation *call, struct kills *kills)
 {
 	_cleanup_json_ json_t *answers = NULL;

@@ -7,7 +7,7 @@
 #include "value.h"
 #include "view.h"
 
-/* By what flows are sorted. Numbers: the largest first. */
+/* Sort keys. Numbers sort in descending order. */
 static const struct {
 	const char *name;
 	const char *field;
@@ -35,13 +35,13 @@ const char *check_flow_order(const char *value)
 		       : "is none of rate, bytes, age, idle, state, rule, vport, host, src and dst";
 }
 
-/* States that begin so: "tcp", "tcp-established". */
+/* Accepts any prefix of a state: "tcp", "tcp-established". */
 const char *check_flow_state(const char *value)
 {
 	for (unsigned int state = 0; state < DFW_FLOW_STATES; state++)
 		if (strncmp(flow_state_name((uint8_t)state), value, strlen(value)) == 0)
 			return NULL;
-	return "is no state of a flow: tcp-established, udp-new, or the begin of some";
+	return "is not a flow state, such as tcp-established or udp-new, nor a prefix of one";
 }
 
 bool flow_choice_given(const struct invocation *call)
@@ -76,7 +76,7 @@ static bool chosen(const struct invocation *call, const json_t *flow)
 	       (!rate || json_number(flow, "rate_bps") >= (json_int_t)number_value(rate));
 }
 
-static size_t order_by; /* qsort() hands nothing on */
+static size_t order_by; /* qsort() passes no context */
 
 static int compare_flows(const void *a, const void *b)
 {

@@ -2,8 +2,8 @@
 #ifndef DFWCTL_FLOW_CHOICE_H
 #define DFWCTL_FLOW_CHOICE_H
 
-/* What `flow list` is asked for beyond the filter of lib/view.h: flows are JSON objects, as
- * flow_to_json() makes them. */
+/* The options of `flow list` beyond the filter of lib/view.h. Flows are objects of
+ * flow_to_json(). */
 
 #include <stdbool.h>
 
@@ -11,11 +11,11 @@
 
 #include "command.h"
 
-/* Whether there is such an option. */
+/* Whether one of these options was given. */
 bool flow_choice_given(const struct invocation *call);
 
-/* Adds "rate_bps" to each, and keeps those that the options choose, in the order that they want.
- * NULL: no memory. Takes the reference. */
+/* Adds "rate_bps" to each flow, then filters and sorts by the options. Takes the reference of
+ * `flows`. NULL: no memory. */
 json_t *flow_choose(const struct invocation *call, json_t *flows);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* flow find: a flow lives where its ends are; both in one line. */
+/* flow find: joins the two ends of a flow, which may be on different hosts, in one line. */
 #include <stdio.h>
 #include <string.h>
 
@@ -10,7 +10,7 @@
 #include "output.h"
 #include "value.h"
 
-/* One key for both ends: they tell the same of who began it. malloc'd. */
+/* Returns a malloc'd key. It is the same at both ends, because they agree on the initiator. */
 static char *flow_key(const json_t *flow)
 {
 	char *key;
@@ -42,7 +42,7 @@ static bool is_source(const json_t *flow)
 	return initiator && strcmp(initiator, "out") == 0;
 }
 
-/* `pairs` is in the order in which they were found, `by_key` finds them. */
+/* `pairs` is in the order of discovery; `by_key` is its index. */
 static void add_flow(json_t *pairs, json_t *by_key, const char *host, json_t *flow)
 {
 	_cleanup_free_ char *key = flow_key(flow);

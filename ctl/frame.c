@@ -39,10 +39,10 @@ static uint32_t crc32c(const uint8_t *bytes, size_t nr)
 	return ~crc;
 }
 
-/* Transport headers, without their sums. Each returns how many bytes it needs. */
+/* These write transport headers without checksums. Each returns the header's length. */
 static size_t write_tcp(uint8_t *l4, const struct frame_spec *spec)
 {
-	static const uint8_t options[] = {2, 4, 5, 0xb4}; /* of a SYN: segments of 1460 bytes */
+	static const uint8_t options[] = {2, 4, 5, 0xb4}; /* for a SYN: MSS 1460 */
 	bool syn = spec->tcp_flags & 2;
 
 	l4[7] = 1;
@@ -81,7 +81,7 @@ static size_t write_transport(uint8_t *l4, const struct frame_spec *spec)
 	case IPPROTO_ICMPV6:
 		l4[0] = service->icmp_type;
 		l4[1] = service->icmp_code;
-		put16(l4 + 4, 1); /* identifier and number */
+		put16(l4 + 4, 1); /* identifier and sequence number */
 		put16(l4 + 6, 1);
 		return 8;
 	}
@@ -137,7 +137,7 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MOST])
 	} else {
 		ip[0] = 4 << 4 | IP4_BYTES / 4;
 		put16(ip + 2, (uint32_t)(IP4_BYTES + bytes));
-		ip[6] = 0x40; /* not to be cut into fragments */
+		ip[6] = 0x40; /* Don't Fragment */
 		ip[8] = 64;
 		ip[9] = spec->service.protocol;
 		memcpy(ip + 12, spec->source.bytes + 12, 4);
@@ -167,6 +167,6 @@ void frame_finish_sum(uint8_t *frame, size_t bytes)
 	sum = add_words((uint32_t)(end - l4) + protocol, ip + (v6 ? 8 : 12), v6 ? 32 : 8);
 	if (sum != ((uint32_t)l4[place] << 8 | l4[place + 1]))
 		return;
-	/* The sum of the addresses is there already. */
+	/* The field holds the sum of the pseudo-header already. */
 	put16(l4 + place, ~add_words(0, l4, (size_t)(end - l4)) & 0xffff);
 }

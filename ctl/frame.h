@@ -16,19 +16,17 @@
 struct frame_spec {
 	struct dfw_addr source;
 	struct dfw_addr destination;
-	struct policy_packet
-		service;   /* protocol, ports, ICMP type and code; the rest is not looked at */
+	struct policy_packet service; /* only protocol, ports, ICMP type and code are used */
 	uint8_t tcp_flags; /* as in the header: 1 FIN, 2 SYN, 4 RST, 8 PSH, 16 ACK, 32 URG */
-	size_t bytes;	   /* of the IP packet; less than its headers need: just those */
+	size_t bytes;	   /* length of the IP packet; raised to fit the headers */
 };
 
-/* Writes the frame, with right checksums, and MACs that are nobody's. Returns its length; 0: it
- * would be longer than FRAME_MOST. */
+/* Writes the frame with correct checksums and dummy MACs. Returns its length, or 0 if it would
+ * exceed FRAME_MOST. */
 size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MOST]);
 
-/* Hardware writes the checksum of what a host sends itself, so captures there have only the sum of
- * the addresses in its place (TCP and UDP). Puts the whole one there; one that is wrong stays
- * wrong. */
+/* Completes an offloaded TCP or UDP checksum. A capture on the sending host has only the sum of the
+ * pseudo-header in that field. A wrong checksum stays wrong. */
 void frame_finish_sum(uint8_t *frame, size_t bytes);
 
 #endif

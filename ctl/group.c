@@ -20,7 +20,7 @@
 
 /* ---- list, show ------------------------------------------------------------------------------ */
 
-/* What the policy in force says of groups, and who is in them at run time. */
+/* The groups of the policy in force, and the members added at run time. */
 struct groups {
 	struct policy *policy;
 	struct group_members members;
@@ -98,7 +98,7 @@ static int compare_prefixes(const void *a, const void *b)
 	return (left->bits > right->bits) - (left->bits < right->bits);
 }
 
-/* `until`: as of struct group_prefix. */
+/* `until` is as in struct group_prefix. */
 static void show_member(const struct invocation *call, struct table *table,
 			struct json_stream *stream, const char *member, bool added, uint32_t until)
 {
@@ -179,7 +179,7 @@ static enum exit_status add_member(json_t *list, const char *where, const char *
 	return EXIT_DONE;
 }
 
-/* One a line; what stands behind a '#' is a remark. */
+/* A line holds one address. '#' begins a comment. */
 static enum exit_status add_line(json_t *list, const char *file, unsigned int number, char *line)
 {
 	char where[PATH_MAX + 16], *word;
@@ -214,7 +214,7 @@ static enum exit_status add_file(json_t *list, const char *file)
 	return status;
 }
 
-/* Those from the n-th argument on. */
+/* Collects the members of --file, and the arguments from the n-th on. */
 static enum exit_status collect_members(const struct invocation *call, size_t n, json_t *list)
 {
 	const char *file = given_value(call, "--file");
@@ -233,8 +233,8 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 /* A change of a group that `group add`, `block` and their opposites ask for. */
 struct change {
 	const char *group;
-	const char *command; /* of dfwd */
-	const char *done;    /* the member of its answer that counts */
+	const char *command; /* the request to dfwd */
+	const char *done;    /* the key of the count in dfwd's answer */
 };
 
 #define ASKED_AT_ONCE 500 /* addresses: a question to other hosts holds 32 KiB */
@@ -248,7 +248,7 @@ static json_t *change_arguments(const struct invocation *call, const struct chan
 			 seconds ? json_integer(duration_value_ms(seconds) / 1000) : NULL);
 }
 
-/* Sums of all hosts. They do it if our certificate allows us to ask. */
+/* *result sums up all hosts. They obey only if our certificate allows the request. */
 static enum exit_status change_on_hosts(const struct invocation *call, const struct change *change,
 					const json_t *list, json_t **result)
 {
@@ -307,8 +307,8 @@ static enum exit_status change_members(const struct invocation *call, const stru
 	return EXIT_DONE;
 }
 
-/* All whole lines of `text` make one change. Returns how many bytes they take. A wrong line is
- * told, and the others count. */
+/* Applies all complete lines of `text` as one change, and returns their length in bytes. An invalid
+ * line is reported and skipped. */
 static size_t change_lines(const struct invocation *call, const struct change *change, char *text,
 			   unsigned int *number, enum exit_status *status)
 {
@@ -326,7 +326,7 @@ static size_t change_lines(const struct invocation *call, const struct change *c
 	return (size_t)(line - text);
 }
 
-/* What comes while dfwd works waits in the pipe, and makes the next change. */
+/* Lines that arrive while dfwd works wait in the pipe, and form the next change. */
 static enum exit_status follow_input(const struct invocation *call, const struct change *change)
 {
 	static char text[1 << 16];
@@ -341,12 +341,12 @@ static enum exit_status follow_input(const struct invocation *call, const struct
 			complain("<stdin>: %s", strerror(errno));
 			status = EXIT_INPUT;
 		}
-		/* A NUL would hide what stands behind it. */
+		/* A NUL would hide the text after it. */
 		for (ssize_t i = 0; i < got; i++)
 			if (!text[used + (size_t)i])
 				text[used + (size_t)i] = '?';
 		used += got > 0 ? (size_t)got : 0;
-		/* The last line, or one without an end, which is no address. */
+		/* Terminate the last line, or a line too long to be an address. */
 		if (got <= 0 && used > 0)
 			text[used++] = '\n';
 		text[used] = '\0';
@@ -357,7 +357,7 @@ static enum exit_status follow_input(const struct invocation *call, const struct
 	return status;
 }
 
-/* `name`: NULL: the first argument names the group. */
+/* If `name` is NULL, the first argument names the group. */
 static enum exit_status change_group(const struct invocation *call, const char *name,
 				     const char *command, const char *done)
 {

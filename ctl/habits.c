@@ -8,7 +8,7 @@
 
 #define COMMAND_LEN 64
 
-/* Another name of a word that commands end with. */
+/* Synonyms for the second word of a command. */
 static const struct {
 	const char *typed;
 	const char *word;

@@ -4,12 +4,11 @@
 
 /* Words that operators type out of habit with other tools. */
 
-/* The command that has another name here: "vport", "rm" -> that of `vport del`. `group`: "" for a
- * first word. NULL: there is none. */
+/* Returns the command that a synonym stands for, or NULL: "vport", "rm" gives `vport del`. `group`
+ * is "" for a first word. */
 const struct command *habit_command(const char *group, const char *word);
 
-/* For a first word that is no command: which command of dfwctl does what the word asks for; or
- * NULL. */
+/* Returns advice for a first word that is not a command of dfwctl, or NULL. */
 const char *habit_advice(const char *word);
 
 #endif

@@ -4,11 +4,10 @@
 
 #include "command.h"
 
-/* A whole file, or the standard input for "-". *text is malloc'd and has a NUL behind its end.
- * Complains. */
+/* Reads a file ("-": the standard input) into a malloc'd, NUL-terminated *text. Complains. */
 enum exit_status input_read(const char *file, size_t longest, char **text, size_t *nr);
 
-/* Whether a person is there to answer a question, and what he types next begins with y. */
+/* Whether a person can answer a question; and whether the answer begins with y. */
 bool input_person(void);
 bool input_yes(void);
 

@@ -23,7 +23,7 @@ const char *state_path(const char *instance, const char *file, char *path)
 	return path;
 }
 
-/* What we may not even ask for is taken to be there: the error about privileges comes then. */
+/* A path that we may not access counts as existing, so that the permission error is reported. */
 static bool path_exists(const char *path)
 {
 	return access(path, F_OK) == 0 || errno == EACCES;
@@ -58,7 +58,7 @@ bool bpffs_mounted(void)
 					  : (unsigned long)fs.f_type == BPF_FS_MAGIC;
 }
 
-/* A vport that is not there is a wrong argument; whatever else is missing is a failure. */
+/* A missing vport is wrong input. Anything else that is missing is a failure. */
 static enum exit_status complain_not_found(const struct invocation *call, const char *vport)
 {
 	if (!bpffs_mounted()) {
@@ -124,7 +124,7 @@ enum exit_status state_json_or_complain(const struct invocation *call, const cha
 	else if (r == -EPERM)
 		complain("not allowed to read %s: run this as root", path);
 	else if (r == -EBADMSG)
-		complain("%s is damaged: it is no JSON", path);
+		complain("%s is damaged: it is not JSON", path);
 	else
 		complain("cannot read %s: %s", path, strerror(-r));
 	return EXIT_FAILED;

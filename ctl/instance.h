@@ -2,23 +2,22 @@
 #ifndef DFWCTL_INSTANCE_H
 #define DFWCTL_INSTANCE_H
 
-/* What is known of an instance without its daemon: its pins, and the files of its state folder. */
+/* Reads an instance without its daemon: from its pins and its state folder. */
 
 #include <jansson.h>
 
 #include "command.h"
 
-/* Turns a negative errno of lib/view.h into words on stderr; `vport` may be NULL. */
+/* Explains a negative errno of lib/view.h on stderr. `vport` may be NULL. */
 enum exit_status view_failed(const struct invocation *call, const char *vport, int error);
 
-/* "/var/lib/dfw/INSTANCE/FILE"; has room for PATH_MAX. */
+/* Writes "/var/lib/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes. */
 const char *state_path(const char *instance, const char *file, char *path);
 
 /* Whether there is a state folder or a folder of pins. */
 bool instance_exists(const char *instance);
 
-/* Whether pins can be seen at all: without a bpffs that there are none says nothing of the
- * kernel. */
+/* Whether a bpffs is mounted. Without one, missing pins say nothing about the kernel. */
 bool bpffs_mounted(void);
 
 /* Whether the host of this instance is in a cluster: its policy comes from there, and there are
@@ -29,8 +28,7 @@ bool in_cluster(const char *instance);
  * negative errno. */
 int state_json(const char *instance, const char *file, json_t **json);
 
-/* The same, with words on stderr for every error. `missing` says what -ENOENT means ("no policy was
- * applied yet"). */
+/* Like state_json(), but complains. `missing` is the message for -ENOENT. */
 enum exit_status state_json_or_complain(const struct invocation *call, const char *file,
 					const char *missing, json_t **json);
 
@@ -39,8 +37,7 @@ enum exit_status state_json_or_complain(const struct invocation *call, const cha
 enum exit_status select_vports(const struct invocation *call, const char *vport, char ***names,
 			       size_t *nr);
 
-/* A port was deleted between the list of names and the look at it: no error where all were asked
- * for. */
+/* Whether a vport was deleted while all vports were being listed. That is not an error. */
 bool vport_vanished(const char *asked_for, int error);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What commands ask of their command line. */
+/* Accessors for the parsed command line. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -9,7 +9,7 @@
 #include "complain.h"
 #include "output.h"
 
-/* What was printed must have arrived: a full disk is an error. */
+/* Fails if the output could not be written, for example to a full disk. */
 static enum exit_status flush_output(enum exit_status status)
 {
 	if (fflush(stdout) == 0 && !ferror(stdout))
@@ -45,7 +45,7 @@ int main(int argc, char **argv)
 		complain("libsodium does not work on this machine");
 		return EXIT_FAILED;
 	}
-	/* Errors of pins and maps are told in our words. */
+	/* dfwctl reports errors of pins and maps itself. */
 	libbpf_set_print(NULL);
 	if (status == EXIT_DONE)
 		status = run(&call);

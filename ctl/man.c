@@ -38,7 +38,7 @@ static void print_text(const char *text)
 		print_character(*text);
 }
 
-/* Text for roff, lines of its own. */
+/* Text for roff, on lines of its own. */
 static void print_line(const char *text)
 {
 	size_t width = 0;
@@ -155,7 +155,9 @@ static void print_reasons(void)
 	puts(".SH REASONS\nWhy a packet was dropped, in\n.BR stats ,\nevents and dfwd's log.");
 	for (size_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
 		print_tagged(".B", reason_texts[i].name);
-		printf("%s.\nWhat to do: ", reason_texts[i].help);
+		printf("%s.\n"
+		       "Advice: ",
+		       reason_texts[i].help);
 		print_line(reason_texts[i].advice);
 	}
 }
@@ -199,7 +201,8 @@ enum exit_status print_man_page(void)
 	     "edit.\n"
 	     ".TH DFWCTL 8 \"" MAN_DATE "\" \"dfw " DFW_VERSION "\" \"System Administration\"");
 	fputs(man_introduction, stdout);
-	puts(".SH OPTIONS\nThey stand before or after the command.");
+	puts(".SH OPTIONS\n"
+	     "They may come before or after the command.");
 	for (size_t i = 0; i < nr_global_options; i++)
 		print_option(&global_options[i]);
 	puts(".SH COMMANDS");

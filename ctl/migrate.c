@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* migrate and sync status: what of a vport's flows is on which host. */
+/* migrate and sync status: move a vport, and show which hosts have its flows. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

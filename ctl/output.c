@@ -90,7 +90,7 @@ enum exit_status no_memory(void)
 	return EXIT_FAILED;
 }
 
-/* What could not be written is no want of memory: flush_output() tells of it, with the cause. */
+/* A write error is not a lack of memory: flush_output() reports it, with its cause. */
 static enum exit_status unprinted(void)
 {
 	return ferror(stdout) ? EXIT_FAILED : no_memory();

@@ -23,7 +23,7 @@
 const char *quantity_text(uint64_t value, char *text);
 /* "350ms", "12s", "3m07s", "2h05m", "4d03h"; below 0: "-". */
 const char *duration_text(int64_t ms, char *text);
-/* For how long a vport is held, of its entry in dfwd's status; `text` as above. */
+/* How long a vport has been held, from its entry in dfwd's status. Returns `text`. */
 const char *held_for(const json_t *held, char *text);
 /* "10.0.0.1:80", "[2001:db8::1]:80", the address alone for port 0. */
 const char *endpoint_text(const struct dfw_addr *addr, uint16_t port, char *text);
@@ -33,8 +33,7 @@ const char *plural(int64_t number);
 
 enum color action_color(const char *action);
 
-/* Indented, with a newline, on stdout. Takes the reference; NULL complains that there is no
- * memory. */
+/* Prints indented JSON on stdout. Takes the reference. For NULL, complains about memory. */
 enum exit_status print_json(json_t *json);
 
 /* Prints {"error", "status"} for a command that failed, unless the command has printed JSON

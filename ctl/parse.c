@@ -81,8 +81,7 @@ static enum exit_status unknown_command(const char *word, const char *group)
 	return complain_unknown("command", &guess);
 }
 
-/* Options of a command are known from its name on: those before it may be right, but in the wrong
- * place. */
+/* A command's options are known only after its name. Recognises one that is given too early. */
 static bool complain_too_early(const char *word)
 {
 	size_t len = strcspn(word, "=");
@@ -92,7 +91,7 @@ static bool complain_too_early(const char *word)
 			const char *name = commands[i].options[j].name;
 
 			if (strlen(name) == len && strncmp(name, word, len) == 0) {
-				complain("%s belongs behind its command: dfwctl %s %s ..", name,
+				complain("%s belongs after its command: dfwctl %s %s ..", name,
 					 commands[i].name, name);
 				return true;
 			}
@@ -210,7 +209,7 @@ static enum exit_status take_short(struct parser *parser, const char *word)
 
 /* ---- Words ----------------------------------------------------------------------------------- */
 
-/* "flow list web1": of whom or what is typed by habit without its option. */
+/* Suggests the missing option for a line such as "flow list web1". */
 static enum exit_status unexpected_argument(const struct command *command, const char *word)
 {
 	static const char *const usual[] = {"--port", "--addr", "--vport"};
@@ -349,7 +348,7 @@ static bool wants_no_command(const struct invocation *call)
 	       given(call, "--bash-completion");
 }
 
-/* -j behind the mistake: the complaint is JSON all the same. */
+/* A -j after the mistake still makes the complaint JSON. */
 static bool json_follows(const struct parser *parser)
 {
 	for (int i = parser->next; i < parser->argc; i++)

@@ -33,7 +33,7 @@ static void show_errors(const struct invocation *call, const struct policy_error
 		print_json(refusal_json(errors));
 }
 
-/* On stderr: what is valid, and probably not meant. */
+/* Prints notes on stderr: text that is valid, but probably unintended. */
 static void show_notes(const struct policy_errors *notes)
 {
 	for (size_t i = 0; i < notes->nr; i++) {
@@ -47,8 +47,7 @@ static void show_notes(const struct policy_errors *notes)
 	}
 }
 
-/* Those that need the list of vports, from dfwd, which has them all. They are taken
- * out of `result`. */
+/* Prints dfwd's notes, which need the list of vports, and removes them from `result`. */
 static void show_notes_of(json_t *result)
 {
 	const json_t *line;
@@ -59,7 +58,7 @@ static void show_notes_of(json_t *result)
 	json_object_del(result, "notes");
 }
 
-/* In a cluster it is dfwsyncd that has applied the policy. */
+/* In a cluster dfwsyncd applies the policy, so the notes take a separate request to dfwd. */
 static void show_notes_in_force(const struct invocation *call)
 {
 	_cleanup_json_ json_t *reply = NULL;
@@ -68,8 +67,8 @@ static void show_notes_in_force(const struct invocation *call)
 		show_notes_of(json_object_get(reply, "result"));
 }
 
-/* Reads, parses and shows the errors. `notes`: also what is probably not meant, which dfwd tells of
- * a policy that it applies. */
+/* Reads and parses the policy, and shows its errors. `notes` shows the notes, too; for an applied
+ * policy they come from dfwd instead. */
 static enum exit_status read_policy(const struct invocation *call, json_t **bundle, bool notes)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
@@ -100,7 +99,7 @@ enum exit_status run_policy_check(const struct invocation *call)
 	return EXIT_DONE;
 }
 
-/* Whether it is a policy, with the errors shown. */
+/* Whether the policy is valid. Shows its errors. */
 static bool good_policy(const struct invocation *call, const json_t *bundle)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
@@ -111,9 +110,8 @@ static bool good_policy(const struct invocation *call, const json_t *bundle)
 	return r == 0;
 }
 
-/* dfwd parses what it gets, whoever sends it. To do so here before it does would be half of the
- * time that the operator waits; so a file that was read `unparsed` is parsed when it was not well,
- * for it may be that the policy is to blame. */
+/* dfwd always parses the policy, so parsing it here first would double the wait. An `unparsed`
+ * bundle is parsed here only after a failure, to show any errors in it. */
 static enum exit_status apply_bundle(const struct invocation *call, json_t *bundle, bool unparsed,
 				     json_t **result)
 {
@@ -202,7 +200,7 @@ enum exit_status run_policy_apply(const struct invocation *call)
 
 #define PART_BYTES 15000 /* a question to other hosts holds 32 KiB, and escapes quotes once more */
 
-/* Either all hosts try what they have got from us, or all forget it. */
+/* Tells all hosts either to stage the parts that we sent, or to forget them. */
 static enum exit_status end_parts(const struct invocation *call, json_int_t id, bool stage)
 {
 	_cleanup_json_ json_t *answers = NULL;
@@ -211,7 +209,8 @@ static enum exit_status end_parts(const struct invocation *call, json_int_t id, 
 			 json_pack("{s:I, s:b}", "sender", id, "stage", stage), &answers);
 }
 
-/* On all hosts, this one too. None begins before each has all of it, and has refused others. */
+/* Stages on all hosts, including this one. No host begins until every host has all parts, and has
+ * refused other senders. */
 static enum exit_status stage_on_hosts(const struct invocation *call, const json_t *bundle)
 {
 	enum exit_status status = EXIT_DONE;
@@ -226,7 +225,7 @@ static enum exit_status stage_on_hosts(const struct invocation *call, const json
 		_cleanup_json_ json_t *answers = NULL;
 
 		part = bytes - at < PART_BYTES ? bytes - at : PART_BYTES;
-		/* Not within a letter. */
+		/* Do not split a UTF-8 character. */
 		while (at + part < bytes && (text[at + part] & 0xc0) == 0x80)
 			part--;
 		status = ask_hosts(call, NULL, "stage-part",
@@ -253,7 +252,7 @@ enum exit_status run_policy_stage(const struct invocation *call)
 	else if (status == EXIT_DONE)
 		status = client_call(call, "policy-stage", json_incref(bundle), &result);
 	if (status == EXIT_DONE && !call->json)
-		printf("staged: `dfwctl stage report` tells what it would decide otherwise\n");
+		printf("staged: `dfwctl stage report` shows where it would decide differently\n");
 	return status;
 }
 
@@ -313,14 +312,14 @@ enum exit_status run_stage_promote(const struct invocation *call)
 		status = trial_notes(call, bundle);
 	if (status == EXIT_DONE)
 		status = promote(call, bundle);
-	/* A host that has none staged, since it was down then, has what it should have. */
+	/* It is no error if a host has nothing staged because it was down at the time. */
 	return status == EXIT_DONE ? discard(call, &hosts) : status;
 }
 
 /* ---- show ------------------------------------------------------------------------------------ */
 
-/* One file is shown as it was written. Of several, the text with all includes resolved is what can
- * be applied again. */
+/* Prints a single file as it was written. Several files are printed with all includes resolved, so
+ * that the output can be applied again. */
 static enum exit_status print_text(const json_t *bundle, const struct policy *policy)
 {
 	const json_t *files = json_object_get(bundle, "files"), *file;
@@ -387,7 +386,7 @@ enum exit_status run_policy_show(const struct invocation *call)
 
 /* ---- confirm --------------------------------------------------------------------------------- */
 
-/* The same texts, now to stay: a generation as any other, so that it reaches all hosts. */
+/* Applies the same texts without a trial. They become a new generation, which reaches all hosts. */
 enum exit_status run_policy_confirm(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL, *result = NULL;
@@ -479,7 +478,7 @@ static int list_generations(const char *instance, struct generations *generation
 	return r;
 }
 
-/* Seconds until it goes back, at least 0; -1: it is on no trial. */
+/* Returns the seconds until the rollback, at least 0; -1: not on trial. */
 static json_int_t seconds_left(const json_t *saved, bool active)
 {
 	json_int_t left = json_number(json_object_get(saved, "confirm"), "until") - time(NULL);
@@ -501,7 +500,7 @@ static json_t *history_json(const json_t *saved, bool active)
 			 json_object_get(json_object_get(saved, "confirm"), "ended"));
 }
 
-/* What became of its trial, or what was said of it. */
+/* The state of the generation's trial, or else its comment. */
 static void remark_cell(struct table *table, const json_t *saved, bool active)
 {
 	const json_t *trial = json_object_get(saved, "confirm");
@@ -549,7 +548,7 @@ static enum exit_status print_history(const struct invocation *call,
 		_cleanup_json_ json_t *saved = NULL;
 		int r;
 
-		/* Numbers grow: what is above was written and never came into force. */
+		/* A generation above the active one was saved but never came into force. */
 		if (generation > active)
 			continue;
 		r = bundle_saved(call->instance, generation, &saved);
@@ -566,8 +565,8 @@ static enum exit_status print_history(const struct invocation *call,
 	return call->json ? json_stream_end(&stream) : finish_table(table);
 }
 
-/* The youngest before `generation`, or, after a trial that nobody confirmed, the one whose texts it
- * went back to; 0: none. */
+/* Returns the newest generation before `generation`, or 0. If that was an unconfirmed trial,
+ * returns the generation that it rolled back to. */
 static unsigned int generation_before(const struct invocation *call,
 				      const struct generations *generations,
 				      unsigned int generation)
@@ -583,7 +582,7 @@ static unsigned int generation_before(const struct invocation *call,
 	return origin ? origin : found;
 }
 
-/* Its line, and how it differs from the one before it. */
+/* Prints one generation's line, and its differences from the previous generation. */
 static enum exit_status print_one(const struct invocation *call,
 				  const struct generations *generations, unsigned int wanted,
 				  unsigned int active)
@@ -632,8 +631,7 @@ static unsigned int rolled_back_to(const struct invocation *call, unsigned int g
 								     : 0;
 }
 
-/* A generation that went back counts as the one that it went back to, so that a second rollback
- * goes further. */
+/* A rollback counts as the generation that it restored, so a second rollback goes further. */
 static enum exit_status find_former(const struct invocation *call, unsigned int *generation)
 {
 	_cleanup_(free_generations) struct generations generations = {};
@@ -653,8 +651,7 @@ static enum exit_status find_former(const struct invocation *call, unsigned int 
 	return EXIT_INPUT;
 }
 
-/* All hosts have the same generations, and so the texts of former ones: it is applied like a new
- * one. */
+/* Every host has the texts of former generations, so they are applied like a new policy. */
 static enum exit_status rollback_in_cluster(const struct invocation *call, const char *wanted)
 {
 	unsigned int generation = wanted ? (unsigned int)number_value(wanted) : 0;

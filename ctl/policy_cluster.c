@@ -24,7 +24,7 @@ static double wait_seconds(const struct invocation *call)
 	return value ? seconds_value(value) : WAIT_SECONDS;
 }
 
-/* Replaces *result, which is about this host, by what is known of all. */
+/* Replaces *result, which covers this host, by the result for all hosts. */
 static enum exit_status wait_for_hosts(const struct invocation *call, json_t **result)
 {
 	uint64_t end = monotonic_ns() + (uint64_t)(wait_seconds(call) * 1e9);

@@ -8,9 +8,8 @@
 
 /* Policies in a cluster: given to dfwsyncd, and waited for on all hosts. */
 
-/* Makes the texts of a bundle the next generation; `cause` is what history shows. With --wait also
- * waits for the hosts, and fails when one has not realised it in time. `from`, if not 0, is the
- * generation that is rolled back to. */
+/* Makes a bundle the next generation. `cause` appears in the history. With --wait, fails if a host
+ * has not realised it in time. `from` is the generation that a rollback restores, or 0. */
 enum exit_status cluster_apply(const struct invocation *call, const json_t *bundle,
 			       const char *cause, json_int_t from);
 

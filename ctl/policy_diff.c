@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* policy diff, policy apply --dry-run: what another policy would change, in packets and in living
- * flows. */
+/* policy diff, policy apply --dry-run: the effect of another policy on packets and living flows. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,7 +18,7 @@
 
 #define _cleanup_errors_ _cleanup_(policy_errors_free)
 
-/* Of a set, in plain text; -j lists all. */
+/* Limits for a set in text output; -j lists all. */
 #define MOST_ITEMS 12
 #define MOST_NAMES 8
 
@@ -59,8 +58,7 @@ static enum exit_status parse_saved(const json_t *bundle, struct policy **policy
 	return EXIT_FAILED;
 }
 
-/* The policy in force. Before the first one there is none, which is as good as an empty one:
- * everything is dropped. */
+/* Reads the policy in force. If there is none, uses an empty one: both drop everything. */
 static enum exit_status read_active(const struct invocation *call, struct policy **policy)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
@@ -125,7 +123,7 @@ static enum exit_status read_side(const struct invocation *call, const char *nam
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-/* What a writer of <policy/diff.h> writes; malloc'd, NULL: no memory. */
+/* The output of a writer of <policy/diff.h> as a malloc'd string; NULL: no memory. */
 #define WRITTEN(write, ...)                                   \
 	({                                                    \
 		char *_text = NULL;                           \
@@ -273,7 +271,7 @@ enum exit_status diff_policies(const struct invocation *call, const char *before
 	if (policy_diff(now.compiled, then.compiled, world.ports, &diff) < 0 ||
 	    policy_diff_name(diff, now.policy, then.policy) < 0)
 		return no_memory();
-	/* What lives was allowed by the policy in force. */
+	/* Living flows were allowed by the policy in force. */
 	if (now.in_force)
 		status = ends_find(call, &world, now.compiled, then.compiled, &ends);
 	if (call->json)

@@ -9,9 +9,9 @@
 enum exit_status policy_named(const struct invocation *call, const char *name,
 			      struct policy **policy);
 
-/* Prints what changes from one policy to another. Each is a file, a generation's number, or
- * "active"; `after` is a file whatever its name when `file` says so. With "active" before also the
- * living flows, on all hosts, that would end. */
+/* Prints the differences between two policies. Each is a file, a generation's number, or "active";
+ * `file` forces `after` to be a file. If `before` is "active", also prints the living flows of all
+ * hosts that would end. */
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
 			       bool file);
 

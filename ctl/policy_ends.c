@@ -13,7 +13,7 @@
 #include "view.h"
 #include "view_json.h"
 
-/* Has the other end asked for the flow, as flow_asker of the datapath has it? */
+/* Whether the responder asked for the flow. Mirrors the datapath's flow_asker. */
 static bool asked_by_other(const json_t *flow)
 {
 	const char *helper = json_text(flow, "helper");
@@ -29,7 +29,7 @@ struct search {
 	struct ends *ends; /* NULL: `each` gets all flows */
 	void (*each)(void *data, const json_t *flow);
 	void *data;
-	/* Of this host. */
+	/* For the search on this host. */
 	const char *vport;
 	struct rule_names *names;
 };
@@ -44,9 +44,8 @@ static bool is_own(const struct policy_vport *port, const struct dfw_addr *addre
 	return port->nr_addresses == 0;
 }
 
-/* The packet that the flow is decided by, as the datapath does when the generation is another: the
- * first one that its initiator sent, or that the end sent which asked for it, in this
- * direction. */
+/* Builds the packet by which the datapath revalidates the flow under a new generation: the first
+ * packet of the initiator, or of the end that asked for the flow. */
 static int first_packet(const json_t *flow, const struct policy_vport *port,
 			enum dfw_direction direction, struct policy_packet *packet)
 {
@@ -76,7 +75,7 @@ static const struct compiled_ruleset *ruleset_of(const struct compiled *compiled
 	return &compiled->rulesets[compiled->vports[port].ruleset[direction]];
 }
 
-/* What the flow's rule says of changes. A rule that is gone has decided nothing since. */
+/* Returns the on-change setting of the flow's rule; revalidate if the rule is gone. */
 static enum dfw_on_change on_change(const struct compiled_ruleset *ruleset, const char *rule)
 {
 	for (uint32_t i = 0; rule && i < ruleset->header.nr_rules; i++)
@@ -181,7 +180,7 @@ static void take_answer(struct search *search, const json_t *answer)
 		search->ends->more |= json_is_true(json_object_get(found, "more"));
 }
 
-/* A host tells of so many flows at once. One that has more is asked for each of its vports. */
+/* A host's answer holds a limited number of flows. If it has more, ask vport by vport. */
 static enum exit_status search_vports(struct search *search, const json_t *answer)
 {
 	const char *host = json_text(answer, "host");
@@ -267,7 +266,7 @@ enum exit_status ends_print(const struct invocation *call, const struct ends *en
 		return EXIT_DONE;
 	}
 	printf("\n%zu living flow%s would end%s\n", nr, plural((int64_t)nr),
-	       ends->more ? ", and perhaps more: a vport has more flows than its host tells of"
+	       ends->more ? ", and perhaps more: a vport has more flows than its host reports"
 			  : ":");
 	json_array_foreach (ends->flows, i, flow) {
 		const json_t *after = json_object_get(flow, "after");

@@ -10,12 +10,12 @@
 #include "policy_world.h"
 
 struct ends {
-	json_t *flows; /* as of `flow list`, with host (in a cluster) and after; NULL: not looked for */
-	bool more;     /* a host has more flows than it tells of */
+	/* as in `flow list`, plus "after" and in a cluster "host"; NULL: no search */
+	json_t *flows;
+	bool more; /* a host has more flows than it reports */
 };
 
-/* Asks all hosts of the cluster. Complains about those that do not answer; *ends has what the
- * others say. */
+/* Asks all hosts. Complains about hosts that do not answer; *ends covers the others. */
 enum exit_status ends_find(const struct invocation *call, const struct policy_world *world,
 			   const struct compiled *before, const struct compiled *after,
 			   struct ends *ends);

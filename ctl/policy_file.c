@@ -13,7 +13,7 @@
 #define STDIN_NAME  "<stdin>"
 #define FIRST_BYTES 65536
 
-/* Reads to the end, but not more than a policy may have: what is given could be /dev/zero. */
+/* Reads to the end, but at most the maximum size of a policy: the file could be /dev/zero. */
 static int read_all(int fd, char **text, size_t *bytes)
 {
 	_cleanup_free_ char *buffer = NULL;
@@ -42,7 +42,7 @@ static int read_all(int fd, char **text, size_t *bytes)
 	return 0;
 }
 
-/* What is no UTF-8 is no JSON text either: it stays out, and the parser says where it is wrong. */
+/* JSON cannot hold invalid UTF-8. Such a text is left out, and the parser reports the position. */
 static int add_text(json_t *files, const char *name, const char *text, size_t bytes)
 {
 	json_t *file;
@@ -89,7 +89,7 @@ enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **
 	*bundle = json_pack("{s:s, s:o}", "main", strcmp(file, "-") == 0 ? STDIN_NAME : file,
 			    "files", files);
 	if (!*bundle) {
-		complain("FILE: '%s' is no UTF-8 text", file);
+		complain("FILE: '%s' is not UTF-8 text", file);
 		return EXIT_INPUT;
 	}
 	r = policy_parse(&reader, file, policy, errors);
@@ -103,7 +103,7 @@ enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **
 	return EXIT_FAILED;
 }
 
-/* Of regular files only: what comes from a pipe could not be read again. */
+/* Accepts only regular files: a pipe could not be read again. */
 int bundle_read_alone(const char *file, json_t **bundle)
 {
 	_cleanup_free_ char *text = NULL;

@@ -9,16 +9,16 @@
 #include "bundle.h"
 #include "command.h"
 
-#define CANDIDATE_FILE "policy/candidate.json" /* what is staged, see loader/change/candidate.h */
+/* the staged policy, see loader/change/candidate.h */
+#define CANDIDATE_FILE "policy/candidate.json"
 
-/* Reads `file` ("-": the standard input) and what it includes, and parses them. EXIT_INPUT when
- * they cannot be read or are no policy: *errors has the reasons then (the caller prints and frees
- * them). */
+/* Reads and parses `file` ("-": the standard input) with its includes. Returns EXIT_INPUT if they
+ * are unreadable or invalid. The caller prints and frees *errors. */
 enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **policy,
 			     struct policy_errors *errors);
 
-/* The same of a file that includes no other, without parsing it. A negative errno: it may include
- * some, or cannot be read; bundle_read() can tell. */
+/* Reads a file without includes, and does not parse it. Returns a negative errno if the file may
+ * have includes or cannot be read: use bundle_read() then. */
 int bundle_read_alone(const char *file, json_t **bundle);
 
 /* "policy/GENERATION.json", in the state folder. Returns `file`. */
@@ -28,8 +28,8 @@ const char *generation_file(unsigned int generation, char *file);
 /* The saved generation. 0 or a negative errno, as state_json(). */
 int bundle_saved(const char *instance, unsigned int generation, json_t **bundle);
 
-/* What the kernel enforces; it may be ahead of the disk by a moment, and behind it after boot. 0:
- * nothing. */
+/* The generation that the kernel enforces; 0: none. It may briefly be ahead of the disk, and is
+ * behind it after boot. */
 enum exit_status generation_active(const struct invocation *call, unsigned int *generation);
 /* The texts of the policy in force. Both complain. */
 enum exit_status bundle_active(const struct invocation *call, json_t **bundle);

@@ -46,7 +46,7 @@ static enum exit_status print_findings(const struct policy_lint *lint)
 	if (!lint->findings.nr && !lint->nr_unsure)
 		printf("nothing found\n");
 	if (lint->nr_unsure)
-		printf("%zu rule%s could not be judged: too many others cut into %s\n",
+		printf("%zu rule%s could not be judged: too many others overlap %s\n",
 		       lint->nr_unsure, plural((int64_t)lint->nr_unsure),
 		       lint->nr_unsure == 1 ? "it" : "them");
 	return EXIT_DONE;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* policy suggest: a policy that allows what was seen, with the evidence. */
+/* policy suggest: a policy that allows the observed flows, with the evidence. */
 #include <ctype.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -22,10 +22,10 @@
 #define FIRST_HIGH     1024 /* of that range */
 
 /*
- * Everything is an object of JSON by name, so that each is there once and in the order in which it
- * was seen: groups {"web": {"web1": true, ..}} vports by the letters that their names begin with
- * rules   {"web > db": {"from", "to", "services": {"tcp 5432": {"flows", "ends": {"web1 > db1":
- *         n}}}, "outside": {"198.51.100.7": true}}}
+ * JSON objects serve as maps that keep the order of insertion:
+ *	groups	{"web": {"web1": true, ..}}: vports by the first letters of their names
+ *	rules	{"web > db": {"from", "to", "outside": {"198.51.100.7": true},
+ *		 "services": {"tcp 5432": {"flows", "ends": {"web1 > db1": n}}}}}
  */
 struct suggestion_of_policy {
 	const struct policy_world *world;
@@ -83,7 +83,7 @@ static void list_vports(struct suggestion_of_policy *made)
 	}
 }
 
-/* ---- What was seen --------------------------------------------------------------------------- */
+/* ---- Observed flows -------------------------------------------------------------------------- */
 
 static void service_text(const json_t *flow, char text[48])
 {
@@ -99,7 +99,7 @@ static void service_text(const json_t *flow, char text[48])
 		snprintf(text, 48, "protocol %s", protocol);
 }
 
-/* Flows of both ends count once for each end; what nobody has answered is no evidence. */
+/* A flow between two vports counts once for each end. Unanswered flows do not count. */
 static void look_at(void *data, const json_t *flow)
 {
 	struct suggestion_of_policy *made = data;
@@ -207,8 +207,7 @@ static char *outside_text(const json_t *addresses)
 	return text;
 }
 
-/* Many high ports of one protocol are no services of their own, but what a protocol has agreed on
- * meanwhile. */
+/* Merges many high ports into a range: they are negotiated ports, not separate services. */
 static void join_high_ports(json_t *services)
 {
 	static const char *const protocols[] = {"tcp", "udp", "sctp"};
@@ -271,7 +270,7 @@ static enum exit_status print_policy(const struct suggestion_of_policy *made)
 	size_t number = 0;
 	json_t *rule;
 
-	printf("# Made of %zu answered flows. What was not seen is dropped: try it by\n"
+	printf("# Made of %zu answered flows. All other traffic is dropped: try it with\n"
 	       "# `dfwctl policy stage` first, and give groups and rules the names that you "
 	       "know.\n",
 	       made->nr);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Who applies a policy and why, and policies that hold only if they are confirmed. */
+/* The author and comment of a policy, and trials, which roll back unless they are confirmed. */
 #include <pwd.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,7 +13,7 @@
 
 #define LOGIN_UID "/proc/self/loginuid"
 
-/* Whoever has logged in, whatever he has become by sudo or su. */
+/* Returns the name of the login user, even after sudo or su. */
 static const char *user_name(void)
 {
 	const char *sudo = getenv("SUDO_USER");
@@ -21,7 +21,7 @@ static const char *user_name(void)
 	const struct passwd *entry = NULL;
 	size_t bytes;
 
-	/* Without a login it is the highest number. */
+	/* Without a login the id is (uid_t)-1. */
 	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && strcmp(text, "4294967295") != 0)
 		entry = getpwuid((uid_t)strtoul(text, NULL, 10));
 	if (!entry && sudo && sudo[0])
@@ -47,7 +47,7 @@ static enum exit_status add_former(const struct invocation *call, json_t *trial)
 	status = bundle_active(call, &active);
 	if (status != EXIT_DONE)
 		return status;
-	/* What is on trial itself is nothing to go back to. */
+	/* Never roll back to a policy that is itself on trial. */
 	if (bundle_on_trial(active))
 		json_object_set(trial, "former",
 				json_object_get(json_object_get(active, "confirm"), "former"));

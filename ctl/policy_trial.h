@@ -6,11 +6,11 @@
 
 #include "command.h"
 
-/* Adds to what dfwd or dfwsyncd gets with a new policy: who applies it, --comment, and with
- * --confirm the texts that hold again when nobody confirms it. Complains. */
+/* Adds the user's name and --comment to a bundle. With --confirm, also adds the texts to roll back
+ * to. Complains. */
 enum exit_status trial_notes(const struct invocation *call, json_t *bundle);
 
-/* Says that it goes back, if it does. */
+/* With --confirm, prints when the policy will be rolled back. */
 void trial_print(const struct invocation *call);
 
 #endif

@@ -2,8 +2,7 @@
 #ifndef DFWCTL_POLICY_WORLD_H
 #define DFWCTL_POLICY_WORLD_H
 
-/* What a policy is compiled with: the vports of all hosts, and the members that groups have at run
- * time. */
+/* The compiler's context: the vports of all hosts, and the group members added at run time. */
 
 #include <jansson.h>
 
@@ -12,14 +11,14 @@
 #include "policy/policy.h"
 
 struct policy_world {
-	json_t *told; /* by dfwd; has the names and tags */
+	json_t *told; /* dfwd's answer; owns the names and tags */
 	struct policy_vport *ports;
 	size_t nr;
 	json_t *by_name; /* name -> index */
 	struct group_members members;
 };
 
-/* Asks dfwd. Complains. world_free() is wanted in any case. */
+/* Asks dfwd. Complains. Call world_free() even after a failure. */
 enum exit_status world_read(const struct invocation *call, struct policy_world *world);
 void world_free(struct policy_world *world);
 #define _cleanup_world_ _cleanup_(world_free)

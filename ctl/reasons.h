@@ -4,11 +4,11 @@
 
 #include <dfw/reason.h>
 
-/* What <dfw/reason.h> tells people of each reason, by its number. */
+/* The texts of <dfw/reason.h>, indexed by reason. */
 struct reason_text {
 	const char *name;
-	const char *help;   /* what it means */
-	const char *advice; /* what to do about it */
+	const char *help;   /* its meaning */
+	const char *advice; /* the remedy */
 };
 
 extern const struct reason_text reason_texts[DFW_REASON_COUNT];

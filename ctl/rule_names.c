@@ -21,14 +21,13 @@ struct name_list {
 	size_t room;
 };
 
-/* An id is a hash of the name: it means the same in every generation, so that one list has the
- * names of all. */
+/* An id is a hash of the name, so one list serves all generations. */
 struct rule_names {
 	char *instance;
-	const char *vport; /* whose names are to be read, once one is asked for; NULL: they are */
-	struct name_list kernel; /* of one port */
+	const char *vport;	 /* its names are read at the first lookup; NULL: already read */
+	struct name_list kernel; /* of one vport */
 	struct name_list former; /* of the generations that were read */
-	uint32_t *read;		 /* which ones, sorted; those of which nothing is left too */
+	uint32_t *read;		 /* those generations, sorted, including missing ones */
 	size_t nr_read;
 	char id_text[ID_TEXT_LEN];
 };
@@ -122,7 +121,7 @@ static int compare_generations(const void *a, const void *b)
 	return left < right ? -1 : left > right;
 }
 
-/* Whether the generation is to be read; it is not a second time, whatever comes of it. */
+/* Returns true only the first time for a generation, even if reading it then fails. */
 static bool read_first(struct rule_names *names, uint32_t generation)
 {
 	uint32_t *more;

@@ -2,9 +2,9 @@
 #ifndef DFWCTL_RULE_NAMES_H
 #define DFWCTL_RULE_NAMES_H
 
-/* Names of rules by stable id: those of a port in the kernel first, then those of the policy that a
- * flow's generation names, as long as dfwd keeps its text. Each such policy is read once, whatever
- * the number of ports and flows: one with thousands of groups takes a moment. */
+/* Looks up rule names by stable id: first in the vport's rules in the kernel, then in the saved
+ * policy of the flow's generation. Each saved policy is read only once, because one with thousands
+ * of groups is slow to parse. */
 
 #include <stdint.h>
 
@@ -14,7 +14,7 @@ struct rule_names;
 struct rule_names *rule_names_new(const char *instance);
 void rule_names_free(struct rule_names *names);
 
-/* The port that is asked about from now on; `vport` must stay until the next one. */
+/* Selects the vport for later lookups. `vport` must stay valid until the next call. */
 void rule_names_of(struct rule_names *names, const char *vport);
 
 /* "tier/name", or "#" and the id in hex when nothing knows it. Valid until the next call. */

@@ -19,8 +19,7 @@ struct rule_listing {
 	uint64_t now_ns;
 };
 
-/* The policy that the kernel enforces, if dfwd has its text: not what may have been stored
- * since. */
+/* Returns the policy that the kernel enforces, not a newer saved one. NULL: its text is missing. */
 static struct policy *read_policy(const struct invocation *call)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
@@ -115,7 +114,7 @@ static void json_row(struct table *table, const json_t *rule)
 	table_cell(table, COLOR_NONE, "%s", text ? text : "-");
 }
 
-/* Of a vport of another host. */
+/* Lists the rules of a vport on another host. */
 static enum exit_status list_elsewhere(const struct invocation *call, const char *vport,
 				       struct table *table)
 {

@@ -15,13 +15,13 @@
 #include "view_json.h"
 #include "view_pins.h"
 
-/* `sum`: each host adds up those of its vports first, since an answer has its limits. */
+/* With `sum`, each host adds up the hits of its vports, because an answer's size is limited. */
 static json_t *question(const char *vport, bool sum)
 {
 	return json_pack("{s:s*, s:b}", "vport", vport, "sum", sum);
 }
 
-/* ---- Of one vport ---------------------------------------------------------------------------- */
+/* ---- One vport ------------------------------------------------------------------------------- */
 
 enum exit_status rules_elsewhere(const struct invocation *call, const char *vport, json_t **rules)
 {
@@ -115,8 +115,8 @@ static json_t *idle_sum(const struct policy *policy, const struct policy_rule *r
 			 "bytes", 0, "flows", 0, "last_hit_ms", "vports", 0);
 }
 
-/* Takes the sums out of `sums` as the policy has its rules; what is left comes last: the defaults,
- * and rules of another generation. */
+/* Takes the entries out of `sums` in the policy's order. The defaults and the rules of other
+ * generations come last. */
 static json_t *in_order(json_t *sums, const struct policy *policy)
 {
 	json_t *list = json_array(), *sum;
@@ -140,7 +140,7 @@ static json_t *in_order(json_t *sums, const struct policy *policy)
 	return list;
 }
 
-/* ---- What kernels have forgotten ------------------------------------------------------------- */
+/* ---- Hits that are no longer in a kernel ----------------------------------------------------- */
 
 static int64_t ago_ms(int64_t then)
 {
@@ -206,7 +206,7 @@ static void add_histories(const struct invocation *call, const json_t *answers, 
 		add_history(list, json_object_get(ours, "rules"));
 }
 
-/* The rules that nobody has hit for so long, and that are there so long. Takes the reference. */
+/* Keeps the rules that are at least `ms` old and had no hit in that time. Takes the reference. */
 static json_t *unused(json_t *list, int64_t ms)
 {
 	json_t *kept = json_array(), *sum;

@@ -10,8 +10,8 @@
 
 #include "policy/policy.h"
 
-/* The rules of a vport that is on another host, as its host tells; an array. EXIT_INPUT: nobody has
- * it, complained. */
+/* Fetches the array of a vport's rules from its host. Complains and returns EXIT_INPUT if no host
+ * has the vport. */
 enum exit_status rules_elsewhere(const struct invocation *call, const char *vport, json_t **rules);
 
 /* Prints each rule once, with its hits on all vports (or on `vport`) of this host, in a cluster of

@@ -32,7 +32,7 @@ static enum exit_status wait_gone(const char *instance, bool detach)
 	return EXIT_DONE;
 }
 
-#define REAPED_MS 5000 /* who has started dfwd may never ask how it ended */
+#define REAPED_MS 5000 /* dfwd's parent may never reap it */
 
 /* 0: dfwd does not answer. */
 static pid_t ask_pid(const char *instance)
@@ -44,8 +44,7 @@ static pid_t ask_pid(const char *instance)
 	return (pid_t)json_number(json_object_get(reply, "result"), "pid");
 }
 
-/* Until systemd knows that the process has ended, it takes `systemctl start dfwd` for done, and
- * dfwd would stay away. */
+/* Until systemd has reaped the process, `systemctl start dfwd` would do nothing. */
 static void wait_reaped(pid_t pid)
 {
 	for (long waited = 0; pid > 0 && kill(pid, 0) == 0 && waited < REAPED_MS; waited += 10)
@@ -61,7 +60,7 @@ enum exit_status run_shutdown(const struct invocation *call)
 	int r = client_request(call->instance, "shutdown", json_pack("{s:b}", "detach", detach),
 			       &reply);
 
-	/* An answer that dfwd's end has overtaken is no failure: what counts is looked at below. */
+	/* dfwd may exit before its answer arrives. wait_gone() checks the outcome. */
 	if (r < 0 && r != -ECONNRESET)
 		return client_failed(call->instance, "shutdown", r);
 	if (reply && json_number(reply, "status") != EXIT_DONE) {

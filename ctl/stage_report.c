@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* stage report: what the staged policy decides otherwise than the one in force. */
+/* stage report: where the staged policy disagrees with the one in force. */
 #include <stdio.h>
 
 #include "ask.h"
@@ -64,7 +64,7 @@ static enum exit_status print_differences(const struct invocation *call, const j
 	return json_array_size(differences) ? finish_table(table) : EXIT_DONE;
 }
 
-/* A vport is on one host, so no two hosts tell of one difference. Those of each host are sorted. */
+/* Merges one host's sorted report. A vport is on one host, so there are no duplicates. */
 static void add_report(json_t *sum, const char *host, const json_t *report)
 {
 	json_t *all = json_object_get(sum, "differences"), *difference, *flow;
@@ -98,7 +98,7 @@ static enum exit_status report_of_hosts(const struct invocation *call, json_t **
 	*report = json_pack("{s:[], s:[]}", "differences", "flows");
 	json_array_foreach (answers, i, answer)
 		add_report(*report, json_text(answer, "host"), json_object_get(answer, "answer"));
-	/* Who did not answer was told. */
+	/* Hosts that did not answer have been reported already. */
 	return json_array_size(answers) ? EXIT_DONE : status;
 }
 

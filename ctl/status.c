@@ -102,7 +102,7 @@ static enum exit_status show_status(const struct invocation *call, const json_t 
 	return call->json ? print_json(json_incref((json_t *)status)) : print_status(call, status);
 }
 
-/* The daemon is dead, but what it has built is not: say so. */
+/* Also says whether the kernel still enforces a policy without the daemon. */
 static void complain_not_running(const char *instance)
 {
 	struct dfw_layout layout;

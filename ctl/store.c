@@ -167,7 +167,7 @@ enum exit_status store_check(const struct invocation *call, const json_t *store,
 		}
 	}
 	if (wants_tls(store) && !has(call, directory, CA)) {
-		complain("https needs --etcd-ca: who certifies etcd's endpoints");
+		complain("https needs --etcd-ca: the CA that certifies etcd's endpoints");
 		return EXIT_INPUT;
 	}
 	if (has(call, directory, CERTIFICATE) != has(call, directory, KEY)) {

@@ -13,12 +13,12 @@
 #define STORE_OPTIONS                                                                      \
 	{.name = "--etcd-ca",                                                              \
 	 .argument = "FILE",                                                               \
-	 .help = "with etcd: who certifies its endpoints, PEM; needed for https",          \
+	 .help = "with etcd: the CA that certifies its endpoints, PEM; needed for https",  \
 	 .check = check_file,                                                              \
 	 .completion = COMPLETE_FILE},                                                     \
 		{.name = "--etcd-cert",                                                    \
 		 .argument = "FILE",                                                       \
-		 .help = "with etcd: what this host shows to it, PEM",                     \
+		 .help = "with etcd: this host's client certificate, PEM",                 \
 		 .check = check_file,                                                      \
 		 .completion = COMPLETE_FILE},                                             \
 		{.name = "--etcd-key",                                                     \
@@ -34,18 +34,17 @@
 
 const char *check_store(const char *value);
 
-/* Of a value that check_store has passed: the member "store" of cluster.json, or NULL without
- * memory. */
+/* Converts a value that passed check_store() to "store" of cluster.json. NULL: no memory. */
 json_t *store_json(const char *value);
 
-/* The other way round; malloc'd, NULL without memory. */
+/* The inverse of store_json(); malloc'd. NULL: no memory. */
 char *store_text(const json_t *store);
 
-/* What is missing for this store, or makes no sense with it, is wrong input. Complains. */
+/* Complains and returns EXIT_INPUT if options are missing or do not fit this store. */
 enum exit_status store_check(const struct invocation *call, const json_t *store,
 			     const char *directory);
-/* Copies the files that the options name into the cluster folder, and with the local store removes
- * those that are there. What is missing for this store is wrong input. Complains. */
+/* Runs store_check(), then copies the files of the options into the cluster folder. For the local
+ * store, removes those files. Complains. */
 enum exit_status store_files_copy(const struct invocation *call, const json_t *store,
 				  const char *directory);
 

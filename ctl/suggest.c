@@ -41,7 +41,7 @@ void guess_try(struct guess *guess, const char *candidate)
 {
 	size_t len = strlen(guess->word);
 	size_t distance = edit_distance(guess->word, candidate);
-	/* What is begun but not finished is near as well: "--prof". */
+	/* A prefix such as "--prof" counts as near, too. */
 	bool begun = len >= 2 && strncmp(candidate, guess->word, len) == 0;
 
 	if (begun)

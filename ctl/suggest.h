@@ -8,7 +8,7 @@
 
 /* Begin with {.word = word, .distance = SIZE_MAX}. */
 struct guess {
-	const char *word; /* what was typed */
+	const char *word; /* as typed */
 	const char *best;
 	size_t distance;
 };

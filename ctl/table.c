@@ -31,7 +31,7 @@ static const char *const color_codes[] = {
 	[COLOR_YELLOW] = "\033[33m", [COLOR_BOLD] = "\033[1m",
 };
 
-/* Characters on the screen: bytes of UTF-8 that begin one. */
+/* Counts UTF-8 characters. */
 static size_t screen_width(const char *text)
 {
 	size_t width = 0;

@@ -2,8 +2,8 @@
 #ifndef DFWCTL_TABLE_H
 #define DFWCTL_TABLE_H
 
-/* Aligned tables for people, on stdout. Widths come from what is in the cells; a long table is
- * printed in parts, so that a million flows need no memory, and its columns may then widen once. */
+/* Aligned tables on stdout. The cells determine the column widths. A long table is printed in parts
+ * to save memory, so its columns may widen on the way. */
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -30,12 +30,12 @@ struct table;
 /* NULL: no memory. `columns` must outlive the table. */
 struct table *table_new(const struct column *columns, size_t nr, bool color);
 
-/* The next cell; the row ends with its last column. Control characters become '?': names and tags
- * come from others, and a terminal obeys escapes. */
+/* Adds the next cell; a row ends with its last column. Control characters become '?', because names
+ * and tags are untrusted and could hold terminal escapes. */
 void table_cell(struct table *table, enum color color, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* Prints what is left. 0, or -ENOMEM when a cell was lost. */
+/* Prints the remaining rows. Returns 0, or -ENOMEM if a cell was lost. */
 int table_end(struct table *table);
 
 void table_free(struct table *table);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* top: what is going on, live. */
+/* top: a live view of vports, flows, rules and drops. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 #include "value.h"
 #include "view_pins.h"
 
-/* Behind table.h, as it has macros with names that are there. */
+/* Must come after table.h: its macros clash with names there. */
 #include <curses.h>
 
 #define ESCAPE	     27
@@ -21,11 +21,11 @@
 #define HEAD_LINES   2
 #define NUMBER_WIDTH 7
 #define FIRST_MS     300
-#define REST	     5 /* of the time, at most a part is spent with reading */
+#define REST	     5 /* reading takes at most 1/REST of the time */
 
 struct top {
 	const struct invocation *call;
-	const char *host; /* of whom; NULL: this one, or all if it is not `local` */
+	const char *host; /* NULL: this host if `local`, else all */
 	bool local;
 	size_t view;
 	unsigned int column;
@@ -37,7 +37,7 @@ struct top {
 	int widths[TOP_TEXTS];
 	struct top_sample sample;
 	int error;     /* of the last reading */
-	char *missing; /* what it complained of: hosts that do not answer */
+	char *missing; /* complaints about hosts that do not answer */
 	int wait_ms;
 };
 
@@ -79,8 +79,8 @@ static void number_text(const struct top_row *row, const struct top_view *view, 
 	snprintf(text, room, "%s", quantity);
 }
 
-/* As wide as what is shown, as long as there is room: the numbers are there in any case, and the
- * widest text is cut first. The first one takes the room that is left. */
+/* Fits the text columns to their content. Numbers always get their room, and the widest text is cut
+ * first. The first column takes any spare room. */
 static void choose_widths(struct top *top, size_t first, size_t nr)
 {
 	const struct top_view *view = view_of(top);
@@ -185,7 +185,7 @@ static void draw(struct top *top)
 
 /* ---- Keys ------------------------------------------------------------------------------------ */
 
-/* The numbers say what is going on, and the first of them says most. */
+/* A view starts sorted by its main number. */
 static void choose_view(struct top *top, size_t view)
 {
 	top->view = view;
@@ -214,7 +214,7 @@ static void scroll_by(struct top *top, int rows)
 	top->first = rows < 0 && top->first < (size_t)-rows ? 0 : top->first + (size_t)rows;
 }
 
-/* False: it is the end. */
+/* Returns false to quit. */
 static bool take_key(struct top *top, int key)
 {
 	unsigned int columns = count_columns(view_of(top));
@@ -300,8 +300,8 @@ static void watch(struct top *top)
 	do {
 		now = monotonic_ns() / 1000000;
 		if (!top->sample.time_ns || (!top->paused && now >= due)) {
-			/* A view that is new has no rates yet: they come soon. Where many hosts
-			 * take long to tell, it is not all that they do. */
+			/* A new view has no rates yet, so read it again soon. Slow reads are spaced
+			 * out, to limit the load on the hosts. */
 			due = (uint64_t)(top->sample.time_ns ? top->wait_ms : FIRST_MS);
 			read_again(top);
 			took = monotonic_ns() / 1000000 - now;
@@ -325,7 +325,7 @@ static size_t find_view(const char *name)
 const char *check_view(const char *value)
 {
 	return find_view(value) < TOP_VIEWS ? NULL
-					    : "is no view: vports, flows, rules and drops are";
+					    : "is not a view: use vports, flows, rules or drops";
 }
 
 enum exit_status run_top(const struct invocation *call)
@@ -341,8 +341,8 @@ enum exit_status run_top(const struct invocation *call)
 	int error;
 
 	if (call->json || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO)) {
-		complain("top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` "
-			 "tell programs the same");
+		complain("top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
+			 "programs the same data");
 		return EXIT_INPUT;
 	}
 	choose_view(&top, view ? find_view(view) : 0);

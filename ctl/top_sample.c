@@ -49,7 +49,7 @@ static struct top_row *new_row(struct top_sample *sample)
 	return &sample->rows[sample->nr++];
 }
 
-/* Names come from others, and a terminal obeys escapes. */
+/* Names are untrusted, and could hold terminal escapes. */
 static __attribute__((format(printf, 3, 4))) void set_text(struct top_row *row, size_t place,
 							   const char *format, ...)
 {
@@ -66,7 +66,7 @@ static __attribute__((format(printf, 3, 4))) void set_text(struct top_row *row, 
 	row->texts[place] = text;
 }
 
-/* ---- What is read ---------------------------------------------------------------------------- */
+/* ---- Reading this host ----------------------------------------------------------------------- */
 
 typedef int read_vport(const char *instance, const char *vport, struct top_sample *sample);
 
@@ -229,7 +229,7 @@ static int read_flows(const char *instance, struct top_sample *sample)
 	return r < 0 ? r : 0;
 }
 
-/* ---- What other hosts tell ------------------------------------------------------------------- */
+/* ---- Answers of other hosts ------------------------------------------------------------------ */
 
 static void take_vports(const json_t *answer, const char *host, struct top_sample *sample)
 {
@@ -432,9 +432,9 @@ static struct {
 	unsigned int texts;
 	unsigned int column;
 	int sign;
-} order; /* qsort() and bsearch() hand nothing on */
+} order; /* qsort() and bsearch() pass no context */
 
-/* ---- How fast -------------------------------------------------------------------------------- */
+/* ---- Rates ----------------------------------------------------------------------------------- */
 
 static int compare_names(const void *a, const void *b)
 {
@@ -461,7 +461,7 @@ static void rate_row(const struct top_view *view, struct top_row *row, const str
 		switch (view->numbers[i].unit) {
 		case TOP_PER_S:
 		case TOP_BITS:
-			/* What began meanwhile has counted only since then. */
+			/* A row that is new in this sample counts from 0. */
 			row->values[i] = seconds > 0 && now > then ? (now - then) / seconds : 0;
 			if (view->numbers[i].unit == TOP_BITS)
 				row->values[i] *= 8;
@@ -496,7 +496,7 @@ int top_read(const struct top_view *view, const struct invocation *call, const c
 	return r;
 }
 
-/* ---- In which order -------------------------------------------------------------------------- */
+/* ---- Sorting --------------------------------------------------------------------------------- */
 
 static bool holds(const struct top_row *row)
 {

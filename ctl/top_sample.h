@@ -2,8 +2,8 @@
 #ifndef DFWCTL_TOP_SAMPLE_H
 #define DFWCTL_TOP_SAMPLE_H
 
-/* What `top` shows: lists of things that count, and how fast they do. Those of this host are read
- * from the pinned maps: dfwd need not run. Others are asked. */
+/* The counters and rates that `top` shows. This host's come from the pinned maps, so dfwd need not
+ * run. Other hosts are asked for theirs. */
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -19,8 +19,8 @@
 enum top_unit {
 	TOP_NONE,
 	TOP_COUNT,  /* as it is */
-	TOP_PER_S,  /* grows: shown is by how much in a second */
-	TOP_BITS,   /* bytes that grow, shown in bits a second */
+	TOP_PER_S,  /* a counter, shown per second */
+	TOP_BITS,   /* a byte counter, shown in bits a second */
 	TOP_AGO_MS, /* a time; the smallest first */
 };
 
@@ -29,13 +29,13 @@ struct top_sample;
 struct top_view {
 	const char *name;
 	const char *texts[TOP_TEXTS]; /* titles; NULL: no more */
-	unsigned int names;	      /* so many of them, together, name the row */
+	unsigned int names;	      /* number of leading texts that identify a row */
 	struct {
 		const char *title;
 		enum top_unit unit;
 	} numbers[TOP_NUMBERS];
 	int (*read)(const char *instance, struct top_sample *sample);
-	const char *question; /* between hosts, whose answers take() reads, where read() is NULL */
+	const char *question; /* sent to the hosts if read() is NULL; take() reads the answers */
 	void (*take)(const json_t *answer, const char *host, struct top_sample *sample);
 };
 
@@ -58,17 +58,17 @@ struct top_sample {
 #define TOP_VIEWS 4
 extern const struct top_view top_views[TOP_VIEWS]; /* of this host */
 extern const struct top_view
-	top_hosts_views[TOP_VIEWS]; /* of others, with a column that names them */
+	top_hosts_views[TOP_VIEWS]; /* of other hosts, with a column for the host */
 
-/* Reads what the view shows now, and how fast it has grown since *before (may be empty). `host`:
- * whom a view of other hosts asks; NULL: all. 0 or a negative errno; complains of hosts that do not
- * answer. */
+/* Reads a sample of the view, with rates since *before, which may be empty. A view of other hosts
+ * asks `host`, or all if it is NULL. Returns 0 or a negative errno. Complains about hosts that do
+ * not answer. */
 int top_read(const struct top_view *view, const struct invocation *call, const char *host,
 	     const struct top_sample *before, struct top_sample *sample);
 void top_sample_free(struct top_sample *sample);
 
-/* Puts rows that hold `filter` (in any text; NULL: all) first, in the order of that column, texts
- * before numbers. Returns how many hold it. */
+/* Moves rows with `filter` in any text (NULL: all rows) to the front, sorted by `column`. Text
+ * columns are counted before number columns. Returns the number of matching rows. */
 size_t top_arrange(const struct top_view *view, struct top_sample *sample, const char *filter,
 		   unsigned int column, bool reverse);
 

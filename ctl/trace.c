@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* trace: what the datapath would do with a packet, at both ends. */
+/* trace: how the datapath would decide a packet, at both ends. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,9 +20,9 @@
 #include "trace_steps.h"
 #include "value.h"
 
-#define USUAL_PORT 50000 /* of who begins a connection */
+#define USUAL_PORT 50000 /* default source port */
 
-/* An end of the packet's way: a vport, or an address that is nobody's. */
+/* One end of the packet: a vport, or an address that no vport has. */
 struct end {
 	const char *given;
 	const json_t *vport; /* as `policy-vports` has it; NULL: none */
@@ -36,8 +36,8 @@ struct trace {
 	struct end to;
 	json_t *frames; /* in hex */
 	bool crafted;
-	bool goes_on; /* behind frames that were asked about before */
-	json_t *hops; /* what the ends have answered */
+	bool goes_on; /* these frames continue an earlier request */
+	json_t *hops; /* the answers of the ends */
 };
 
 /* ---- The two ends ---------------------------------------------------------------------------- */
@@ -71,12 +71,12 @@ static enum exit_status find_end(const struct trace *trace, const char *option, 
 			end->vport = vport;
 	if (end->vport || is_address)
 		return EXIT_DONE;
-	complain("trace: %s: there is no vport \"%s\", and it is no address", option, end->given);
+	complain("trace: %s: there is no vport \"%s\", and it is not an address", option,
+		 end->given);
 	return EXIT_INPUT;
 }
 
-/* The address that a vport speaks from: of that family, and one of a single link only if there is
- * no other. */
+/* Chooses the end's address of that family. Link-local addresses are the last choice. */
 static bool choose_address(struct end *end, bool v4)
 {
 	struct dfw_addr own;
@@ -128,7 +128,7 @@ static char *policy_in_force(const struct invocation *call)
 	return text ? text : strdup("");
 }
 
-/* The service becomes a rule behind the policy's, so it may be all that rules name. */
+/* Parses the service in a rule appended to the policy, so the policy's service names work. */
 static enum exit_status read_service(const struct invocation *call, const char *service,
 				     struct policy_packet *packet)
 {
@@ -146,7 +146,7 @@ static enum exit_status read_service(const struct invocation *call, const char *
 			   "text", text);
 	r = bundle ? bundle_parse(bundle, &policy, &errors) : -ENOMEM;
 	if (r < 0)
-		complain("trace: \"%s\" is no service: %s", service,
+		complain("trace: \"%s\" is not a service: %s", service,
 			 errors.nr ? errors.list[0].text : strerror(-r));
 	else if (!policy_rule_example(policy, policy_rule_id(ASKED_TIER, "it"), packet))
 		complain("trace: \"%s\" means every service; name one", service);
@@ -160,7 +160,7 @@ const char *check_tcp_flags(const char *value)
 {
 	return value[0] && value[strspn(value, flag_letters)] == '\0'
 		       ? NULL
-		       : "is none of the flags S, A, F, R, P, U, E, W, or some of them: SA";
+		       : "is not a combination of the flags S, A, F, R, P, U, E, W, such as SA";
 }
 
 static uint8_t flags_given(const struct invocation *call)
@@ -173,7 +173,7 @@ static uint8_t flags_given(const struct invocation *call)
 	return flags;
 }
 
-/* The words of the command line behind the options; a number alone is a TCP port. malloc'd. */
+/* Joins the arguments into a malloc'd text. A number alone is a TCP port. */
 static char *service_given(const struct invocation *call)
 {
 	const char *first = call->nr_arguments == 1 ? call->arguments[0] : "";
@@ -247,7 +247,7 @@ static json_t *question(const struct trace *trace, const json_t *vport, const ch
 			 trace->goes_on, "frames", trace->frames);
 }
 
-/* Of the hosts the one that has the vport answers. */
+/* In a cluster, the host that has the vport answers. */
 static enum exit_status ask_once(const struct trace *trace, const json_t *vport,
 				 const char *direction, json_t **hop)
 {
@@ -325,7 +325,7 @@ static enum exit_status follow(struct trace *trace)
 /* ---- The packets of a capture ---------------------------------------------------------------- */
 
 #define MOST_PACKETS 10000
-/* What dfwd takes at once, and a question to another host. */
+/* Limits of one request to dfwd or to another host. */
 #define PART_PACKETS 200
 #define PART_BYTES   12000
 
@@ -397,7 +397,7 @@ static enum exit_status ask_in_parts(struct trace *trace, const json_t *vport, j
 	return status;
 }
 
-/* What goes which way at the vport, its MAC tells. */
+/* The vport's MAC determines each packet's direction. */
 static enum exit_status trace_capture(struct trace *trace, const char *file)
 {
 	const json_t *vport = trace->from.vport ? trace->from.vport : trace->to.vport;
@@ -416,7 +416,7 @@ static enum exit_status trace_capture(struct trace *trace, const char *file)
 	if (status == EXIT_DONE && capture.left_out)
 		complain("trace: %" JSON_INTEGER_FORMAT
 			 " packets are left out: cut by the capture, longer than %d bytes, or "
-			 "behind the first %d",
+			 "after the first %d",
 			 capture.left_out, FRAME_MOST, MOST_PACKETS);
 	if (status == EXIT_DONE)
 		status = ask_in_parts(trace, vport, &hop);

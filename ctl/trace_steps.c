@@ -13,7 +13,7 @@
 #include "reasons.h"
 #include "trace_steps.h"
 
-/* Where the datapath decides. What comes behind such a place has not been asked. */
+/* The stages of the datapath. Stages after the deciding one have not run. */
 enum stage {
 	STAGE_VPORT,
 	STAGE_HEADERS,
@@ -181,7 +181,7 @@ static json_t *explain(const json_t *hop, const json_t *frame)
 	const struct {
 		enum stage stage;
 		const char *name;
-		json_t *said; /* when it went on from there */
+		json_t *said; /* the text if the packet passed this stage */
 	} table[] = {
 		{STAGE_VPORT, "vport",
 		 json_sprintf("policy generation %" JSON_INTEGER_FORMAT " is in force",

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_TRACE_STEPS_H
 #define DFWCTL_TRACE_STEPS_H
 
-/* What a trace has found, step by step. */
+/* The result of a trace, step by step. */
 
 #include <stdbool.h>
 

@@ -102,7 +102,7 @@ enum exit_status run_uplink_del(const struct invocation *call)
 
 /* ---- Looking --------------------------------------------------------------------------------- */
 
-/* Of one uplink, in tc and in XDP. */
+/* The counters of one uplink, summed over tc and XDP. */
 struct sums {
 	uint64_t direct;
 	uint64_t dropped;
@@ -119,7 +119,7 @@ static int read_sums(const char *instance, uint32_t number, struct sums *sums)
 	if (r < 0)
 		return r;
 	*sums = (struct sums){.direct = tc.direct + xdp.direct, .dropped = xdp.dropped};
-	/* What leaves XDP the normal way is counted where it ends: in tc. */
+	/* Frames that XDP passes on are counted in tc. */
 	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
 		if (ways[i].kind == DFW_WAY_KIND_NORMAL)
 			sums->normal += count_of(&tc, i);

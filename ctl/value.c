@@ -22,17 +22,17 @@ const char *check_instance(const char *value)
 {
 	if (instance_name_valid(value))
 		return NULL;
-	return "is no name of an instance: letters, digits, '_' and '-', at most 31";
+	return "is not a valid instance name: letters, digits, '_' and '-', at most 31";
 }
 
 const char *check_vport(const char *value)
 {
 	if (port_name_valid(value))
 		return NULL;
-	return "is no name of a vport: letters, digits, '_', '-' and ':', at most 63";
+	return "is not a valid vport name: letters, digits, '_', '-' and ':', at most 63";
 }
 
-/* What the kernel's dev_valid_name() takes. */
+/* Mirrors the kernel's dev_valid_name(). */
 const char *check_device(const char *value)
 {
 	bool valid = value[0] && strlen(value) < IF_NAMESIZE && strcmp(value, ".") != 0 &&
@@ -41,7 +41,7 @@ const char *check_device(const char *value)
 	for (const char *c = value; valid && *c; c++)
 		valid = *c != '/' && *c != ':' && !isspace((unsigned char)*c);
 	return valid ? NULL
-		     : "is no name of a network device: 1 to 15 characters, no '/', ':' or space";
+		     : "is not a valid device name: 1 to 15 characters, no '/', ':' or space";
 }
 
 const char *check_uplink_mode(const char *value)
@@ -49,7 +49,7 @@ const char *check_uplink_mode(const char *value)
 	if (strcmp(value, "auto") == 0 || strcmp(value, "native") == 0 ||
 	    strcmp(value, "generic") == 0)
 		return NULL;
-	return "is no mode: native, generic or auto";
+	return "is not a mode: native, generic or auto";
 }
 
 const char *check_switch(const char *value)
@@ -64,7 +64,7 @@ const char *check_mac(const char *value)
 	uint8_t mac[6];
 
 	if (mac_parse(value, mac) < 0)
-		return "is no MAC address such as 52:54:00:12:34:56";
+		return "is not a MAC address such as 52:54:00:12:34:56";
 	if (!mac_of_station(mac))
 		return "is a multicast MAC address that no VM can have";
 	if (memcmp(mac, zero, sizeof(mac)) == 0)
@@ -95,7 +95,7 @@ const char *check_prefix(const char *value)
 		return "has a prefix length that is too long: at most 32 for IPv4, 128 for IPv6";
 	if (r == -EDOM)
 		return "has bits set behind its prefix length";
-	return r < 0 ? "is no IP address or prefix such as 10.0.0.0/8 or 2001:db8::1" : NULL;
+	return r < 0 ? "is not an IP address or prefix such as 10.0.0.0/8 or 2001:db8::1" : NULL;
 }
 
 const char *check_address(const char *value)
@@ -134,9 +134,9 @@ static const char *check_one_tag(const char *tag, size_t len)
 	const char *key = tag + (tag[0] == '+'), *equals = memchr(tag, '=', len);
 
 	if (tag[0] == '-')
-		return len > 1 && !equals ? NULL : "is no tag to remove: write -KEY";
+		return len > 1 && !equals ? NULL : "is not a tag to remove: write -KEY";
 	if (!equals || equals == key || equals + 1 == tag + len)
-		return "is no tag: write KEY=VALUE, several with a comma between them";
+		return "is not a tag: write KEY=VALUE, several with a comma between them";
 	if (equals - key >= MAX_TAG || tag + len - (equals + 1) >= MAX_TAG)
 		return "is too long for a tag: key and value have at most 255 bytes each";
 	return NULL;
@@ -144,7 +144,7 @@ static const char *check_one_tag(const char *tag, size_t len)
 
 const char *check_tag(const char *value)
 {
-	const char *wrong = is_printable(value) ? NULL : "is no tag: it has a control character";
+	const char *wrong = is_printable(value) ? NULL : "is not a tag: it has a control character";
 
 	for (const char *tag = value; !wrong; tag++) {
 		size_t len = strcspn(tag, ",");
@@ -161,30 +161,29 @@ const char *check_group(const char *value)
 {
 	return value[0] && strlen(value) < MAX_NAME && is_printable(value)
 		       ? NULL
-		       : "is no name of a group: 1 to 63 characters";
+		       : "is not a valid group name: 1 to 63 characters";
 }
 
 const char *check_profile(const char *value)
 {
 	if (value[0] && strlen(value) < MAX_NAME && is_printable(value) && !strchr(value, ' '))
 		return NULL;
-	return "is no name of a profile: 1 to 63 characters, no spaces";
+	return "is not a valid profile name: 1 to 63 characters, no spaces";
 }
 
 const char *check_share(const char *value)
 {
 	if (!value[0] || port_name_valid(value))
 		return NULL;
-	return "is no name of a share group: letters, digits, '_', '-' and ':', at most 63";
+	return "is not a valid share group name: letters, digits, '_', '-' and ':', at most 63";
 }
 
 const char *check_protocol(const char *value)
 {
 	if (protocol_parse(value) > 0)
 		return NULL;
-	return "is no IP protocol: a name such as tcp, udp, icmp, icmp6, sctp, or a number from 1 "
-	       "to "
-	       "255";
+	return "is not an IP protocol: a name such as tcp, udp, icmp, icmp6, sctp, or a number "
+	       "from 1 to 255";
 }
 
 /* Digits only: strtoul alone would take "+1", " 1", "-1" and "0x1". */
@@ -213,7 +212,7 @@ const char *check_vlan(const char *value)
 
 	return !value[0] || (parse_number(value, 4094, &vlan) && vlan > 0)
 		       ? NULL
-		       : "is no VLAN id: a number from 1 to 4094";
+		       : "is not a VLAN id: a number from 1 to 4094";
 }
 
 const char *check_port(const char *value)
@@ -222,7 +221,7 @@ const char *check_port(const char *value)
 
 	return parse_number(value, UINT16_MAX, &port) && port > 0
 		       ? NULL
-		       : "is no port: a number from 1 to 65535";
+		       : "is not a port: a number from 1 to 65535";
 }
 
 const char *check_count(const char *value)
@@ -231,7 +230,7 @@ const char *check_count(const char *value)
 
 	return parse_number(value, UINT32_MAX, &count) && count > 0
 		       ? NULL
-		       : "is no count: a number from 1 to 4294967295";
+		       : "is not a count: a number from 1 to 4294967295";
 }
 
 const char *check_generation(const char *value)
@@ -240,7 +239,7 @@ const char *check_generation(const char *value)
 
 	return parse_number(value, UINT32_MAX, &generation) && generation > 0
 		       ? NULL
-		       : "is no generation: a number, as `dfwctl policy history` shows";
+		       : "is not a generation: a number, as `dfwctl policy history` shows";
 }
 
 double seconds_value(const char *value)
@@ -254,7 +253,7 @@ const char *check_seconds(const char *value)
 	if (!value[0] || value[strspn(value, "0123456789.")] ||
 	    strspn(value, ".") == strlen(value) || strchr(value, '.') != strrchr(value, '.') ||
 	    strtod(value, NULL) > MAX_SECONDS)
-		return "is no number of seconds such as 10 or 0.5";
+		return "is not a number of seconds such as 10 or 0.5";
 	return NULL;
 }
 
@@ -289,7 +288,7 @@ const char *check_duration(const char *value)
 
 	if (digits == 0 || digits > 6 || (value[digits] && value[digits + 1]) ||
 	    !unit_ms(value[digits]))
-		return "is no duration: 90s, 10m, 2h and 3d are";
+		return "is not a duration such as 90s, 10m, 2h or 3d";
 	return NULL;
 }
 
@@ -298,17 +297,18 @@ const char *check_reason(const char *value)
 	for (int reason = 1; reason < DFW_REASON_COUNT; reason++)
 		if (strcmp(reason_name((uint8_t)reason), value) == 0)
 			return NULL;
-	return "is no reason for a drop: `dfwctl stats` and the man page name them";
+	return "is not a reason for a drop: `dfwctl stats` and the man page name them";
 }
 
 const char *check_policy(const char *value)
 {
-	return value[0] ? NULL : "is no policy; a file, a generation's number or \"active\" is";
+	return value[0] ? NULL
+			: "is not a policy: give a file, a generation's number or \"active\"";
 }
 
 const char *check_file(const char *value)
 {
-	return value[0] ? NULL : "is no file name; - is the standard input";
+	return value[0] ? NULL : "is not a file name; - is the standard input";
 }
 
 bool is_change(const char *value)

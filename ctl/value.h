@@ -2,7 +2,7 @@
 #ifndef DFWCTL_VALUE_H
 #define DFWCTL_VALUE_H
 
-/* Checks of what people type; see value_check in command.h. */
+/* Checks of command line values; see value_check in command.h. */
 
 #include <stdint.h>
 
@@ -40,7 +40,7 @@ const char *check_file(const char *value);
 const char *check_policy(const char *value);
 const char *check_format(const char *value); /* of another firewall's files */
 
-/* Of a value that check_seconds, or one of the other three, has passed. */
+/* These convert a value that has passed its check. */
 double seconds_value(const char *value);
 int64_t duration_value_ms(const char *value);
 unsigned long number_value(const char *value);

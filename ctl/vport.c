@@ -12,7 +12,7 @@
 #include "view_pins.h"
 #include "vport.h"
 
-/* {name: vport}, since who looks for one looks for thousands. */
+/* Returns {name: vport}, because callers look up thousands of vports. */
 static json_t *by_name(const json_t *list)
 {
 	json_t *named = json_object(), *entry;
@@ -81,11 +81,11 @@ static json_t *macs_json(const struct vport *vport)
 	return list;
 }
 
-/* How the vport came to an address. The kernel makes no difference, dfwd's file does. */
+/* The origin of a vport's address. Only dfwd's file records it, not the kernel. */
 enum source {
 	SOURCE_GIVEN,
 	SOURCE_SHARED,	/* given, and to other vports as well */
-	SOURCE_DERIVED, /* of its MAC */
+	SOURCE_DERIVED, /* from its MAC */
 	SOURCE_LEARNED,
 };
 
@@ -202,7 +202,7 @@ json_int_t vport_adopts_seconds(const struct vport *vport)
 					      : 0;
 }
 
-/* What only dfwd's file knows: null without it. */
+/* Adds the fields from dfwd's file; null if the vport is not in it. */
 static void add_stored(json_t *json, const struct vport *vport)
 {
 	static const char *const keys[] = {"dev", "profile", "share", "pattern"};
@@ -234,7 +234,7 @@ static void add_identity(json_t *json, const struct vport *vport)
 	json_object_set_new(json, "epoch", json_integer(vport_epoch(vport)));
 }
 
-/* What only the kernel knows: null without it. */
+/* Adds the fields from the kernel; null if the vport is not in it. */
 static void add_kernel(json_t *json, const struct vport *vport)
 {
 	const struct view_vport *view = &vport->view;

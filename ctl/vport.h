@@ -21,8 +21,8 @@ struct vport {
 /* The vports of vports.json by their names; none when there is no such file. Complains. */
 enum exit_status vports_stored(const struct invocation *call, json_t **stored);
 
-/* Looks a vport up in those, which must outlive it, and in the kernel. -ENOENT: it is in neither,
- * or there is no bpffs to look into. */
+/* Looks up a vport in the kernel and in `stored`, which must outlive *vport. -ENOENT: it is in
+ * neither, or no bpffs is mounted. */
 int vport_read(const char *instance, const char *name, const json_t *stored, struct vport *vport);
 
 /* A policy is realised for it. */
@@ -30,7 +30,7 @@ bool vport_ready(const struct vport *vport);
 
 /* It denies everything until a move has ended. */
 bool vport_held(const struct vport *vport);
-/* For how long connections may still begin that are older than the vport. */
+/* Seconds for which the vport still picks up connections older than itself. */
 json_int_t vport_adopts_seconds(const struct vport *vport);
 
 /* "enforcing", "no policy", ... and the colour to say it in. */
@@ -39,14 +39,14 @@ const char *vport_state(const struct vport *vport, enum color *color);
 /* The arguments of the request vport-add from the options of `vport add`. Complains. */
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments);
 
-/* Appends what request vport-apply takes for each line of `text`, written as for `vport add`; cuts
- * the text. `file` is its name in complaints. */
+/* Parses each line of `text` like `vport add`, and appends it to `vports` for the request
+ * vport-apply. Modifies `text`. Complaints name `file`. */
 enum exit_status vport_lines(const struct invocation *call, const char *file, char *text,
 			     json_t *vports);
-/* What the reply to that request says, for people. */
+/* Prints the reply to vport-apply as text. */
 void vports_tell_applied(const struct invocation *call, const json_t *result);
 
-/* What `vport show -j` prints. */
+/* Returns the object that `vport show -j` prints. */
 json_t *vport_json(const struct vport *vport);
 
 #endif

@@ -16,7 +16,7 @@
 
 static const char *const managers[] = {"libvirt", "proxmox", "lxc", "incus"};
 
-/* Where the hooks are, seen from dfwctl: installed, and in the tree that it was built in. */
+/* The hooks' folder relative to dfwctl: when installed, and in the build tree. */
 static const char *const places[] = {"../share/dfw/hooks", "../contrib/hooks"};
 
 /* -ENOENT: the hooks are not installed. */
@@ -38,9 +38,9 @@ static int hooks_folder(char path[PATH_MAX])
 	return -ENOENT;
 }
 
-/* ---- What the managers say ------------------------------------------------------------------- */
+/* ---- Asking the managers --------------------------------------------------------------------- */
 
-/* Its lines, which the caller frees; NULL when it fails, which it has said on stderr. */
+/* Returns the hook's output, malloc'd. NULL: the hook failed, and has said why on stderr. */
 static char *ask_manager(const char *folder, const char *manager)
 {
 	char command[PATH_MAX + 32];
@@ -78,7 +78,7 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 		return EXIT_FAILED;
 	}
 	if (access("/usr/bin/python3", X_OK) < 0) {
-		complain("vport adopt: what finds them is written in Python: install python3");
+		complain("vport adopt: the hooks are written in Python: install python3");
 		return EXIT_FAILED;
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
@@ -87,7 +87,7 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 		if (text)
 			fputs(text, copy);
 		if (!text || vport_lines(call, managers[i], text, vports) != EXIT_DONE) {
-			complain("vport adopt: %s cannot say what runs", managers[i]);
+			complain("vport adopt: %s cannot list its running machines", managers[i]);
 			all = EXIT_FAILED;
 		}
 	}
@@ -96,7 +96,7 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 
 /* ---- Adding them ----------------------------------------------------------------------------- */
 
-/* Without a policy a vport denies, and these machines run. */
+/* Without a policy, the new vports would cut off running machines. */
 static enum exit_status check_policy(const struct invocation *call)
 {
 	_cleanup_json_ json_t *status = NULL;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* vport apply: vports as a file has them. */
+/* vport apply: makes the vports match a file. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,8 +16,8 @@
 
 /* ---- Lines as `vport add` has them ----------------------------------------------------------- */
 
-/* The next word of *rest, as a shell would take it: 'a b', "a b", a\ b. Cuts it in its place. NULL:
- * the line ends, at '#' too. */
+/* Cuts the next word out of *rest in place, with shell quoting: 'a b', "a b", a\ b. Returns NULL at
+ * the end of the line or at '#'. */
 static char *next_word(char **rest)
 {
 	char *from = *rest + strspn(*rest, " \t\r"), *word = from, *to = from;
@@ -74,7 +74,7 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 		enum exit_status status = read_line(call, line, &vport);
 
 		if (status != EXIT_DONE)
-			complain("%s:%u: this line is not what `vport add` takes", file, number);
+			complain("%s:%u: this line is not valid for `vport add`", file, number);
 		if (status != EXIT_DONE || !vport)
 			json_decref(vport);
 		else
@@ -118,7 +118,7 @@ static enum exit_status read_file(const struct invocation *call, const char *fil
 	return *vports ? vport_lines(call, file, text, *vports) : no_memory();
 }
 
-/* ---- Telling --------------------------------------------------------------------------------- */
+/* ---- Output ---------------------------------------------------------------------------------- */
 
 static size_t tell_names(const json_t *result, const char *key, const char *sign)
 {

@@ -23,7 +23,7 @@ static bool has(const json_t *list, const json_t *value)
 	return false;
 }
 
-/* A value as dfwd writes it, so that what is the same looks the same. NULL: it is no UTF-8 text. */
+/* Returns the value in dfwd's canonical form, so that values can be compared. NULL: not UTF-8. */
 static json_t *value_json(const struct vport_field *field, const char *text)
 {
 	const bool number = field->kind->number && !is_change(text);
@@ -60,7 +60,7 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 }
 
 enum tag_kind {
-	TAG_PLAIN,  /* "k=v": one of all tags that the vport shall have */
+	TAG_PLAIN,  /* "k=v": these tags replace all others */
 	TAG_CHANGE, /* "+k=v", "-k": the others stay */
 };
 
@@ -79,7 +79,7 @@ static enum exit_status take_tag(const char *text, json_t *tags)
 	}
 	if (json_object_set_new(tags, name, equals ? json_string(equals + 1) : json_null()) == 0)
 		return EXIT_DONE;
-	complain("--tag: '%s' is no UTF-8 text", text);
+	complain("--tag: '%s' is not UTF-8 text", text);
 	return EXIT_INPUT;
 }
 
@@ -128,7 +128,7 @@ static enum exit_status take_text(const struct invocation *call, const struct vp
 
 	if (json_object_set_new(arguments, field->key, value_json(field, text)) == 0)
 		return EXIT_DONE;
-	complain("%s: '%s' is no UTF-8 text", field->option, text);
+	complain("%s: '%s' is not UTF-8 text", field->option, text);
 	return EXIT_INPUT;
 }
 
@@ -177,7 +177,7 @@ static json_t *with_changed(json_t *json, bool changed)
 	return json;
 }
 
-/* What became of it, read back: the fields are those of `vport show`. */
+/* Reads the vport back and prints it. The fields are those of `vport show`. */
 static enum exit_status print_changed(const struct invocation *call, const char *what,
 				      const json_t *result)
 {
@@ -210,7 +210,7 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 		printf("nothing filters %s any more, the device that it had\n", opened);
 	if (vport.realised && !vport.view.config.nr_addresses)
 		fprintf(stderr,
-			"note: %s has no IP address, so it may speak from any, unless its profile "
+			"note: %s has no IP address, so it may send from any, unless its profile "
 			"has learn-addresses on\n",
 			name);
 	return EXIT_DONE;
@@ -245,7 +245,7 @@ static bool is_used(const char *device)
 	return false;
 }
 
-/* Without a policy a vport denies: a person who guards a VM that runs is asked first. */
+/* Without a policy a vport drops everything, so ask before cutting off a running VM. */
 static bool may_cut_off(const struct invocation *call)
 {
 	const char *device = given_value(call, "--dev");

@@ -14,8 +14,8 @@
 
 #define POLL_MS 10
 
-/* What is enforced on the devices; with `wait_ns` (CLOCK_MONOTONIC) asked again until there is
- * something on each. The names are empty where there is nothing. 0 or a negative errno. */
+/* Finds the vport of each device; a name is empty if there is none. Retries until each device has
+ * one, or until `wait_ns` (CLOCK_MONOTONIC). Returns 0 or a negative errno. */
 static int find_all(const struct invocation *call, uint64_t wait_ns,
 		    char (*names)[DFW_PORT_NAME_LEN], size_t *missing)
 {

@@ -80,7 +80,7 @@ static void print_line(struct table *table, const char *label, const char *value
 	table_cell(table, color, "%s", value ? value : "?");
 }
 
-/* What dfwd's status says of a held vport; NULL: nothing, or it does not run. */
+/* Returns a held vport's entry in dfwd's status. NULL: it has none, or dfwd is not running. */
 static json_t *held_told(const struct invocation *call, const struct vport *vport)
 {
 	_cleanup_json_ json_t *reply = NULL;
@@ -166,7 +166,7 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* Names of the kernel's and the stored ones, sorted, each once; `all` has room for both. */
+/* Merges the kernel's and the stored names, sorted and unique. `all` has room for both. */
 static size_t merge_names(char **kernel, size_t nr_kernel, const json_t *stored, const char **all)
 {
 	size_t nr = 0, unique = 0;
@@ -224,7 +224,7 @@ static enum exit_status list_table(const struct invocation *call, const char **n
 	return finish_table(table);
 }
 
-/* ---- Of the cluster -------------------------------------------------------------------------- */
+/* ---- Vports of the cluster ------------------------------------------------------------------- */
 
 static const char *remote_state(const json_t *vport, enum color *color)
 {
@@ -312,7 +312,7 @@ static enum exit_status list_host(const struct invocation *call)
 	return status;
 }
 
-/* Without dfwsyncd the vports of this host are what can be known. */
+/* Outside a cluster only this host's vports are known. */
 enum exit_status run_vport_list(const struct invocation *call)
 {
 	if (given(call, "--local") || !in_cluster(call->instance))

@@ -13,7 +13,7 @@
 #include "value.h"
 #include "view_pins.h"
 
-#define LOOK_AFTER_DFWD 5 /* silent slices between two looks whether it still runs */
+#define LOOK_AFTER_DFWD 5 /* idle slices between checks that dfwd still runs */
 
 static volatile sig_atomic_t interrupted;
 
@@ -23,7 +23,7 @@ static void interrupt(int signal)
 	interrupted = 1;
 }
 
-/* What an option wants to hear. Without any, everything is heard. */
+/* The topics of each option. Without options, all topics are subscribed. */
 static const struct {
 	const char *option;
 	const char *topic;
@@ -31,7 +31,7 @@ static const struct {
 	{"--flows", "f "},
 	{"--verdicts", "v "},
 	{"--drops", "d "},
-	{"--drops", "v "}, /* those that were let through are not shown */
+	{"--drops", "v "}, /* verdicts that pass are not shown */
 };
 
 struct listener {
@@ -39,7 +39,7 @@ struct listener {
 	int nn;
 	bool everything;     /* no topic was chosen */
 	json_int_t sequence; /* of the last event, 0: none yet */
-	bool running;	     /* dfwd, when last looked */
+	bool running;	     /* dfwd was running at the last check */
 };
 
 static int subscribe(const struct invocation *call, bool *everything)
@@ -81,8 +81,7 @@ static const char *ends_text(const json_t *event, const char *address_key, const
 	return text;
 }
 
-/* What a line for people leaves out of the rest: it has a column, or it says little beside
- * `with`. */
+/* Whether print_rest() omits `key`: it has a column, or adds little if the event has `with`. */
 static bool left_out(const json_t *event, const char *key)
 {
 	static const struct {
@@ -114,7 +113,7 @@ static void print_value(const char *prefix, const char *key, const json_t *value
 		printf(" %s%s=%s", prefix, key, text);
 }
 
-/* What has no column: "action=drop rule=app/web-in packets.orig=3". */
+/* Prints the members that have no column: "action=drop rule=app/web-in packets.orig=3". */
 static void print_rest(const json_t *event)
 {
 	const char *key, *inner_key;
@@ -157,7 +156,7 @@ static void print_event(const struct invocation *call, const json_t *event)
 
 /* ---- Listening ------------------------------------------------------------------------------- */
 
-/* Who hears everything sees by gaps in the numbering that he was too slow. */
+/* If all topics are subscribed, a gap in the sequence numbers means that events were missed. */
 static void look_for_gap(struct listener *listener, const json_t *event)
 {
 	json_int_t sequence = json_number(event, "seq");
@@ -170,7 +169,7 @@ static void look_for_gap(struct listener *listener, const json_t *event)
 	listener->sequence = sequence;
 }
 
-/* A verdict, where only drops were asked for, that let the packet pass. */
+/* Whether the event is a passing verdict, although verdicts were not asked for. */
 static bool is_unwanted(const struct listener *listener, const json_t *event)
 {
 	return !listener->everything && !given(listener->call, "--verdicts") &&
@@ -218,7 +217,7 @@ static int hear(struct listener *listener)
 	return shown;
 }
 
-/* Says it once when dfwd ends, and once when it is back; a new one numbers its events anew. */
+/* Reports once when dfwd ends, and once when it is back. A new dfwd restarts the numbering. */
 static void look_after_dfwd(struct listener *listener)
 {
 	bool now = dfwd_running(listener->call->instance) != 0;

@@ -7,7 +7,7 @@
 
 #include "client.h"
 
-/* The page is served by dfw-export, which lies beside this program if its package is installed. */
+/* dfw-export serves the page. Its package installs it in the same folder as dfwctl. */
 enum exit_status run_web(const struct invocation *call)
 {
 	const char *address = given_argument(call);

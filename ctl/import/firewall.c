@@ -145,7 +145,7 @@ static const enum match_field sides[2][2] = {
 	{MATCH_DESTINATION4, MATCH_DESTINATION6},
 };
 
-/* A set whose members are not known now: it has no addresses, and cannot meet another one. */
+/* Whether the group's members are unknown now. Such a group cannot be intersected with a set. */
 static bool opaque(const struct import_group *group)
 {
 	return group && (group->tag || group->changes);
@@ -217,7 +217,7 @@ bool match_rest(struct firewall *firewall, const struct match *all, const struct
 		if (!rest->fields[field]->nr)
 			rest->families &= family ? ~family : 0;
 	}
-	/* All of the other family is in the part, or nothing of it. */
+	/* The other family is either wholly in `part`, or not at all. */
 	if (!differ || family)
 		rest->families &= ~(part->families & ~family);
 	else if (part->families != all->families)
@@ -355,7 +355,7 @@ void rule_states(struct import_rule *rule, uint8_t states)
 #define FLAGS_SYN 0x02
 #define FLAGS_ACK 0x10
 
-/* Of what is neither, dfw lets pass only what belongs to a connection. */
+/* Only SYN and ACK matter here: dfw passes other segments only as part of a connection. */
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint8_t mask,
 		    uint8_t value, bool negated)
 {
@@ -389,7 +389,8 @@ void rule_interface(struct firewall *firewall, struct import_rule *rule, bool ou
 		if (name_fits(name, interface->name))
 			known = interface;
 	}
-	/* No packet of a VM passes the loopback device, nor, if its own is known, another one. */
+	/* A VM's packets never use the loopback device. If the VM's own interface is known, they
+	 * use no other. */
 	if (strcmp(name, "lo") == 0 || (have_own && (!known || !known->own))) {
 		if (!negated)
 			rule_never(rule);

@@ -3,15 +3,15 @@
 #define IMPORT_FIREWALL_H
 
 /*
- * What another firewall's files say, in one form for all of them: chains of rules, as nftables and
- * iptables have them. A reader (nft.c, iptables.c ...) fills a struct firewall, flatten.c makes
- * plain lists of its chains, and write.c makes a policy of those.
+ * One model for the files of all other firewalls: chains of rules, as in nftables and iptables. A
+ * reader (nft.c, iptables.c ...) fills a struct firewall, flatten.c turns its chains into plain
+ * lists, and write.c turns those into a policy.
  *
  *	file -> reader -> struct firewall -> flatten() -> struct decisions -> write_policy() -> text
  *
- * Nothing should become wider on the way; what does all the same, dfwctl(8) names. A condition that
- * a policy cannot express is `unsaid`: what is allowed under it is left out, what is dropped under
- * it is dropped without it. Both are reported.
+ * The policy must not allow more than the original; dfwctl(8) names the exceptions. A condition
+ * that a policy cannot express is `unsaid`. An allowing rule with such a condition is left out, and
+ * a dropping rule loses the condition. Both cases are reported.
  */
 
 #include <jansson.h>
@@ -24,7 +24,7 @@ enum {
 	FAMILIES = 3,
 };
 
-/* What a packet is asked for. A field of one family says nothing about packets of the other. */
+/* Packet fields that a rule can match. A field of one family does not restrict the other. */
 enum match_field {
 	MATCH_SOURCE4,
 	MATCH_SOURCE6,
@@ -38,26 +38,25 @@ enum match_field {
 	MATCH_FIELDS,
 };
 
-/* A set of addresses that has a name. Its members are known, or found by vports' tags, or come at
- * run time. */
+/* A named set of addresses. Its members are listed, chosen by a tag, or added at run time. */
 struct import_group {
 	const char *name;
 	struct ranges addresses[2]; /* IPv4, IPv6 */
-	json_t *tag;		    /* NULL: it has addresses. In the form of a policy's JSON */
-	bool changes;		    /* the firewall itself puts members in */
+	json_t *tag;		    /* as in a policy's JSON; NULL: the group has addresses */
+	bool changes;		    /* the firewall adds members at run time */
 	bool used;
 };
 
 struct match {
 	const struct ranges *fields[MATCH_FIELDS]; /* NULL: any */
-	/* By side (0: source): the set that its addresses are, as long as they are just that. */
+	/* Per side (0: source): the group, as long as the side matches exactly that group. */
 	struct import_group *groups[2];
 	bool not_group[2];
 	uint8_t families;
 	const char *unsaid; /* a condition that no policy can express, as the file has it */
 };
 
-/* States of connections, as a mask. A rule is asked for packets of these. */
+/* A mask of the connection states that a rule applies to. */
 enum {
 	STATE_NEW = 1,
 	STATE_ESTABLISHED = 2,
@@ -67,7 +66,7 @@ enum {
 };
 
 enum verdict {
-	VERDICT_NONE, /* the next rule is asked */
+	VERDICT_NONE, /* go on with the next rule */
 	VERDICT_ACCEPT,
 	VERDICT_DROP,
 	VERDICT_REJECT,
@@ -81,7 +80,7 @@ struct limit {
 	uint32_t seconds;
 	uint32_t burst;
 	bool per_source;
-	bool over; /* the rule is for what is beyond the limit */
+	bool over; /* the rule matches packets above the limit */
 };
 
 struct import_rule {
@@ -108,8 +107,7 @@ enum hook {
 	HOOK_FORWARD,
 };
 
-/* The vports that a chain is for, where one file speaks of several: by name, or by a group that
- * they are in. */
+/* The vports that a chain applies to, by name or by group, if a file covers several. */
 struct subject {
 	const char *kind; /* "vport" or "group" */
 	const char *name;
@@ -117,13 +115,13 @@ struct subject {
 
 struct import_chain {
 	const struct subject
-		*subject;  /* NULL: as the operator says; equal for all chains of a subject */
-	const char *table; /* with the family, where names are by family */
+		*subject;  /* shared by the subject's chains; NULL: as the command line says */
+	const char *table; /* includes the family if names are per family */
 	const char *name;
 	uint8_t families;
 	enum hook hook;
 	int priority;
-	bool drops; /* its policy */
+	bool drops; /* the chain's policy is to drop */
 	const char *place;
 	struct {
 		struct import_rule *items;
@@ -132,22 +130,22 @@ struct import_chain {
 	} rules;
 };
 
-/* What is not as it was, or only about. */
+/* A note about a rule that was not translated exactly. */
 struct remark {
 	const char *place;
 	const char *text;
 };
 
-/* An interface of the file, and what it means for the vports. */
+/* An interface of the file, as --interface declares it. */
 struct import_interface {
 	const char *name;
-	bool own; /* the vport's own; else what is behind it: */
+	bool own; /* the vport's own interface; otherwise it leads to `addresses` */
 	struct ranges addresses[2];
 };
 
 struct firewall {
 	struct arena arena;
-	/* the file is the firewall of these vports themselves; NULL: it stands between them */
+	/* the file is the firewall inside this VM; NULL: a firewall between VMs */
 	const char *vport;
 	bool families_alone; /* a family that has no chain is not filtered, rather than unknown */
 	struct {
@@ -176,7 +174,7 @@ void firewall_free(struct firewall *firewall);
 
 const char *import_text(struct firewall *firewall, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Each remark is said once, however often the rule is met. */
+/* Adds a remark, unless the same remark exists already. */
 void remark(struct firewall *firewall, const char *place, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
@@ -189,25 +187,25 @@ struct import_group *group_find(const struct firewall *firewall, const char *nam
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
 
-/* Packets that both are for. False: there are none. */
+/* Intersects two matches. Returns false if the result is empty. */
 bool match_both(struct firewall *firewall, const struct match *a, const struct match *b,
 		struct match *both);
-/* Packets of `all` that are not of `part`, which is within it; *rest has no families when there are
- * none. False: they are no single match. */
+/* Subtracts `part` from `all`, which contains it. An empty *rest has no families. Returns false if
+ * the result is not a single match. */
 bool match_rest(struct firewall *firewall, const struct match *all, const struct match *part,
 		struct match *rest);
 bool match_equal(const struct match *a, const struct match *b);
-/* The same packets on their way back: source and destination change places. */
+/* Returns the match for the replies: source and destination are swapped. */
 struct match match_back(const struct match *match);
 number field_highest(enum match_field field);
 
 /* These narrow all matches of a rule. `set` is tidy and in the arena. */
 void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const struct ranges *set, bool negated);
-/* Addresses of either side, by family: `sets` for those in `families`, others do not match. */
+/* Matches one side against `sets`, one set per family. Only `families` can match. */
 void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool destination,
 		    uint8_t families, const struct ranges *sets, bool negated);
-/* One range of a field, with all that it implies about the protocol left to the caller. */
+/* Matches one range of a field. The caller must match the protocol that the field implies. */
 void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		number low, number high, bool negated);
 /* "80", "80,443", "1000:2000", ":1023" */
@@ -218,12 +216,12 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 		struct import_group *group, bool negated);
 void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition);
 void rule_states(struct import_rule *rule, uint8_t states);
-/* TCP flags: of `mask` those in `value` are set. dfw begins a flow with a SYN alone. */
+/* Matches (TCP flags & mask) == value. dfw begins a flow only with a plain SYN. */
 void rule_tcp_flags(struct firewall *firewall, struct import_rule *rule, uint8_t mask,
 		    uint8_t value, bool negated);
 void rule_interface(struct firewall *firewall, struct import_rule *rule, bool out, const char *name,
 		    bool negated);
-/* No packet is like that. */
+/* Makes the rule match no packet. */
 void rule_never(struct import_rule *rule);
 
 /* "10.0.0.1", "10.0.0.0/8", "10.0.0.1-10.0.0.9"; *family is FAMILY_V4 or FAMILY_V6. 0 or
@@ -244,7 +242,7 @@ struct decision {
 	struct limit limit;
 	uint32_t max_flows;
 	const struct import_rule *rule; /* NULL: the chain's policy */
-	bool absent;			/* no file speaks of this family */
+	bool absent;			/* no file covers this family */
 };
 
 /* The first that matches decides. The last one matches everything. */
@@ -254,13 +252,13 @@ struct decisions {
 	size_t room;
 };
 
-/* What a chain decides about packets of that state. Returns 0, or -E2BIG with a remark: its jumps
- * and returns make more than can be written down. */
+/* Lists a chain's decisions for packets in `state`. Returns 0, or -E2BIG with a remark if jumps and
+ * returns produce too many. */
 int flatten(struct firewall *firewall, const struct import_chain *chain, uint8_t state,
 	    struct decisions *list);
 
-/* The policy as text, malloc'd; NULL with *error (malloc'd) when there is nothing in it, or it
- * cannot be said. */
+/* Returns the policy as malloc'd text, or NULL if it is empty or cannot be expressed. *error may
+ * then hold a malloc'd reason. */
 char *write_policy(struct firewall *firewall, char **error);
 
 /* ---- Readers --------------------------------------------------------------------------------- */
@@ -275,8 +273,8 @@ int read_openstack(struct firewall *firewall, const char *file);
 /* The items of a macro of Proxmox VE, see proxmox_macros.c; NULL: there is none. */
 const char *proxmox_macro(const char *name);
 
-/* The same of what has been read. `file` is its name, `text` is written to; `from_text`: no handle
- * is the user's. */
+/* These read from memory. `file` is the name for remarks, and `text` is modified. `from_text` says
+ * that the handles do not come from the user's file. */
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool from_text);
 int read_iptables_text(struct firewall *firewall, const char *file, uint8_t family, char *text);
 /* Texts of cluster.fw, of the VM's file, and of its configuration (NULL: not known). */

@@ -9,7 +9,7 @@
 #define MOST_STEPS     1000000
 #define MOST_JUMPS     32
 
-/* Where a chain goes on when the one that it has called returns. */
+/* The position where a chain resumes after the called chain returns. */
 struct frame {
 	const struct import_chain *chain;
 	size_t next;
@@ -17,8 +17,7 @@ struct frame {
 	unsigned int depth;
 };
 
-/* Something that holds for later decisions, too: a rule that only logs, or drops what is beyond a
- * limit. */
+/* A rule that affects later decisions: it only logs, or drops packets above a limit. */
 struct pending {
 	struct match match;
 	const struct import_rule *rule;
@@ -94,7 +93,7 @@ static void add_decision(struct walk *walk, struct decision decision)
 static enum outcome walk_chain(struct walk *walk, const struct frame *frame,
 			       const struct match *under);
 
-/* What callers say about packets that return, down to the policy. */
+/* Follows returning packets through the calling chains, down to the base chain's policy. */
 static void finish(struct walk *walk, const struct frame *frame, const struct match *under)
 {
 	for (; frame; frame = frame->parent)
@@ -126,8 +125,8 @@ static void jump(struct walk *walk, const struct frame *frame, const struct impo
 	}
 }
 
-/* It may return or not: what may is dropped, since the rest of the chain and the callers could each
- * allow it. */
+/* Handles a return. If its condition is unsaid, the packets are dropped: it is unknown whether the
+ * rest of the chain or a caller decides them. */
 static void give_back(struct walk *walk, const struct frame *frame, const struct import_rule *rule,
 		      const struct match *match)
 {
@@ -166,8 +165,8 @@ static enum outcome walk_rule(struct walk *walk, const struct frame *frame,
 	bool accepts = rule->verdict == VERDICT_ACCEPT;
 	bool drops = (rule->limit.over || rule->max_flows || !rule->target) &&
 		     drops_all(walk, frame, rule);
-	/* Either what is beyond a limit is dropped, or what is within it goes another way; there,
-	 * what is beyond it is dropped, too. */
+	/* A limiting rule either drops packets above the limit, or diverts those within it. In the
+	 * second case the policy drops the excess, too. */
 	bool limits = rule->max_flows || (rule->limit.rate && (rule->limit.over || !drops));
 	enum outcome outcome = DECIDED;
 
@@ -202,7 +201,7 @@ static enum outcome walk_chain(struct walk *walk, const struct frame *frame,
 			       const struct match *under)
 {
 	static const struct match everything = {.families = FAMILIES};
-	struct match left = *under, rest; /* without what has returned */
+	struct match left = *under, rest; /* without the packets that have returned */
 	enum outcome end = DECIDED;
 
 	for (size_t i = frame->next; i < frame->chain->rules.nr; i++) {
@@ -250,7 +249,7 @@ int flatten(struct firewall *firewall, const struct import_chain *chain, uint8_t
 	for (size_t i = 0; i < walk.pending.nr && state == STATE_NEW; i++)
 		if (!walk.pending.items[i].said)
 			remark(firewall, walk.pending.items[i].rule->place,
-			       "left out: no rule behind it is for the same packets, so that %s",
+			       "left out: no later rule matches the same packets, so %s",
 			       walk.pending.items[i].rule->log ? "nothing is logged"
 							       : "nothing is limited");
 	if (walk.too_much)

@@ -22,10 +22,10 @@ const char *check_format(const char *value)
 	for (size_t i = 0; i < ARRAY_SIZE(formats); i++)
 		if (strcmp(formats[i].name, value) == 0)
 			return NULL;
-	return "is no format; there are nft, iptables, ufw, proxmox and openstack";
+	return "is not a format; the formats are nft, iptables, ufw, proxmox and openstack";
 }
 
-/* "eth0" is the vport's own, "virbr1=10.0.0.0/8,fd00::/8" has these behind it. */
+/* "eth0" is the vport's own interface; "virbr1=10.0.0.0/8,fd00::/8" leads to these addresses. */
 static int add_interface(struct firewall *firewall, const char *value)
 {
 	_cleanup_free_ char *text = must_have(strdup(value));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What iptables-save, ip6tables-save and `ipset save` write; iptables-save(8),
+/* Reads the output of iptables-save, ip6tables-save and `ipset save`. See iptables-save(8),
  * iptables-extensions(8), ipset(8). */
 #include <errno.h>
 #include <string.h>
@@ -17,11 +17,11 @@ struct reader {
 	const char *file;
 	unsigned int line;
 	uint8_t family;
-	const char *table; /* "4 filter"; NULL: one that is left out */
+	const char *table; /* "4" or "6" for the table filter; NULL: a table that is skipped */
 	char *words[MOST_WORDS];
 	size_t nr;
 	size_t next;
-	/* Of the rule that is read: */
+	/* State of the current rule: */
 	struct import_rule *rule;
 	bool negated;
 	bool target_read;
@@ -225,10 +225,11 @@ static void take_set(struct reader *reader, const char *option)
 	else
 		unsaid(reader, option,
 		       import_text(reader->firewall, "%s %s%s", name, side,
-				   group ? "" : " (give what `ipset save` says as a file, too)"));
+				   group ? ""
+					 : " (give the output of `ipset save` as a file, too)"));
 }
 
-/* "3/min", "10/sec"; hashlimit's in bytes are none. */
+/* Reads "3/min" or "10/sec". hashlimit's rates in bytes are not supported. */
 static void take_rate(struct reader *reader, const char *option)
 {
 	static const struct word units[] = {{"s", 1}, {"m", 60}, {"h", 3600}, {NULL, 0}};
@@ -295,7 +296,7 @@ static void take_hitcount(struct reader *reader, const char *option)
 	reader->hitcount = take_number(reader);
 }
 
-/* Addresses of a kind. A host's own are all that are for one host alone. */
+/* Reads an address type. LOCAL is treated as any unicast address. */
 static void take_kind(struct reader *reader, const char *option)
 {
 	static const char *const many[2][2] = {{"224.0.0.0/4", "ff00::/8"},
@@ -333,7 +334,7 @@ static void skip_word(struct reader *reader, const char *option)
 	(void)option;
 	next_word(reader);
 }
-/* dfw drops packets with routing headers that still route, whatever a policy says. */
+/* dfw always drops packets whose routing header has segments left. */
 static void take_route(struct reader *reader, const char *option)
 {
 	skip_word(reader, option);
@@ -466,7 +467,7 @@ static void take_option(struct reader *reader)
 			options[i].take(reader, option);
 			return;
 		}
-	/* What stands behind a target belongs to it, and says how it logs or refuses. */
+	/* Options after a target belong to it, and only say how it logs or rejects. */
 	if (!reader->target_read)
 		unsaid(reader, option,
 		       reader->next < reader->nr ? reader->words[reader->next] : "");
@@ -475,8 +476,8 @@ static void take_option(struct reader *reader)
 		reader->next++;
 }
 
-/* `recent` drops from the n-th packet in some seconds on. A rate lets no more through when half of
- * them may come at once. */
+/* `recent` drops from the n-th packet within some seconds. Half of these packets become the burst
+ * and the rest the rate, so the limit passes no more than `recent`. */
 static void finish_recent(struct reader *reader)
 {
 	struct limit *limit = &reader->rule->limit;
@@ -544,7 +545,7 @@ static void read_chain(struct reader *reader, const char *name, const char *poli
 	chain->rules.nr = 0;
 }
 
-/* "*filter". Others change packets, and drop some only in rare cases. */
+/* Only "*filter" is read. The other tables change packets, and rarely drop them. */
 static void read_table(struct reader *reader, const char *name)
 {
 	reader->table = NULL;
@@ -600,7 +601,7 @@ static void read_line(struct reader *reader, char *line)
 	}
 }
 
-/* The files do not say it, but for what the program wrote into a comment. */
+/* Guesses the family. A file names it at most in a comment. */
 static uint8_t family_of_text(const char *text)
 {
 	static const char *const signs[] = {"ip6tables", "ipv6-icmp", "icmpv6", "icmp6", "::"};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What `nft -j list ruleset` writes, see libnftables-json(5); a ruleset as text goes through nft
- * itself. */
+/* Reads the output of `nft -j list ruleset`, see libnftables-json(5). nft converts a ruleset that
+ * is given as text. */
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +19,7 @@
 struct reader {
 	struct firewall *firewall;
 	const char *file;
-	bool text; /* nft gave handles of its own: rules are counted instead */
+	bool text; /* nft made up the handles, so rules are numbered instead */
 	struct {
 		struct nft_set {
 			const char *table;
@@ -32,12 +32,12 @@ struct reader {
 	} sets;
 	const char *table;
 	struct import_rule *rule;
-	bool left_out; /* a verdict that is none of a filter */
+	bool left_out; /* the verdict hands the packet to a program */
 };
 
 static void apply(struct reader *reader, const json_t *left, const char *op, const json_t *right);
 
-/* What the file says, in short. */
+/* Returns the JSON as short text, for a remark. */
 static const char *short_text(struct reader *reader, const json_t *json)
 {
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
@@ -157,7 +157,7 @@ static void apply_values(struct reader *reader, const json_t *left, const char *
 		struct number_range *range = &set->items[0];
 		number limit = range->low;
 
-		/* "<= n" is all that is not above n; "< n" all that is not from n on. */
+		/* "<= n" is the negation of "> n", and "< n" that of ">= n". */
 		*range = (struct number_range){limit + (below == (op[1] == '=')),
 					       field_highest(field)};
 		if (range->low > range->high) {
@@ -494,7 +494,7 @@ static void take_statement(struct reader *reader, const char *name, const json_t
 		take_meter(reader, value);
 	else if (is(name, "xt"))
 		rule_unsaid(reader->firewall, rule,
-			    "an extension of iptables (import what iptables-save says)");
+			    "an extension of iptables (import the output of iptables-save)");
 	else if (is(name, "queue") || is(name, "synproxy") || is(name, "tproxy"))
 		reader->left_out = true;
 	else {
@@ -506,7 +506,7 @@ static void take_statement(struct reader *reader, const char *name, const json_t
 	}
 }
 
-/* A rule for each element: it has a verdict of its own. */
+/* Makes a rule of each element of a verdict map. */
 static void take_map(struct reader *reader, struct import_chain *chain, const json_t *map)
 {
 	const struct nft_set *named = set_find(reader, json_object_get(map, "data"));
@@ -583,8 +583,7 @@ static void read_chain(struct reader *reader, const json_t *object)
 		chain->hook = (enum hook)word_value(hooks, hook);
 	else
 		remark(reader->firewall, chain->place,
-		       "left out: the hook %s is for packets that are not routed yet, or no more",
-		       hook);
+		       "left out: the hook %s is for packets before or after routing", hook);
 }
 
 static void read_set(struct reader *reader, const json_t *object)
@@ -663,7 +662,7 @@ static int read_ruleset(struct reader *reader, const json_t *root)
 	json_t *item;
 
 	if (!json_is_array(list)) {
-		complain("%s: this is not what `nft -j list ruleset` writes", reader->file);
+		complain("%s: this is not the output of `nft -j list ruleset`", reader->file);
 		return -EINVAL;
 	}
 	/* Rules come last, since they name the others. */
@@ -693,7 +692,7 @@ static void write_id_map(const char *file, unsigned int id)
 		fprintf(map, "0 %u 1", id);
 }
 
-/* nft reads the text in a network namespace of its own, where it harms nobody. */
+/* nft loads the text in a new network namespace, so the host's rules stay untouched. */
 static void run_nft(const char *file, int out)
 {
 	unsigned int user = getuid();
@@ -755,9 +754,8 @@ int read_nft(struct firewall *firewall, const char *file)
 	if (root)
 		return read_nft_json(firewall, file, root, !json);
 	complain("%s: %s", file,
-		 json ? "this is no valid JSON"
-		      : "nft (which reads texts for dfwctl) did not accept it; `nft -j list "
-			"ruleset` "
-			"writes what needs no nft here");
+		 json ? "this is not valid JSON"
+		      : "nft (which reads texts for dfwctl) did not accept it; the output of `nft "
+			"-j list ruleset` can be imported without nft");
 	return -EINVAL;
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Security groups of OpenStack: what `openstack security group rule list --long -f json` writes, or
- * the network API's own "security_groups" and "security_group_rules"
+ * Reads OpenStack's security groups: the output of `openstack security group rule list --long -f
+ * json`, or the network API's "security_groups" and "security_group_rules"
  * (https://docs.openstack.org/api-ref/network/v2/).
  *
- * A port may be in several groups, and passes what one of them allows. Vports are in a group by a
- * tag of its name.
+ * A VM may be in several groups, and a packet passes if one of them allows it. A vport joins a
+ * group by a tag with the group's name.
  */
 #include <ctype.h>
 #include <errno.h>
@@ -77,7 +77,7 @@ static struct import_chain *chain_of(struct reader *reader, const char *id, bool
 
 	if (chain)
 		return chain;
-	/* Both at once: they have one subject, and stand together. */
+	/* Add both chains at once: the chains of a subject must be adjacent. */
 	subject = take(&reader->firewall->arena, sizeof(*subject));
 	*subject = (struct subject){"group", group->name};
 	group->used = true;
@@ -94,7 +94,8 @@ static struct import_chain *chain_of(struct reader *reader, const char *id, bool
 	return chain_find(reader->firewall, group->name, out ? "egress" : "ingress");
 }
 
-/* "22:22" of the client, two numbers of the API; of ICMP, type and code. False: neither. */
+/* Reads the client's "22:22" or the API's two numbers; for ICMP these are type and code. Returns
+ * false if they are malformed. */
 static bool read_ports(const json_t *rule, json_int_t *low, json_int_t *high)
 {
 	const char *text = text_field(rule, "port_range", "Port Range");
@@ -234,9 +235,8 @@ int read_openstack(struct firewall *firewall, const char *file)
 	root = json_loads(text, 0, NULL);
 	if (root && read_openstack_json(firewall, file, root) == 0)
 		return 0;
-	complain("%s: this is neither what `openstack security group rule list --long -f json` "
-		 "writes nor "
-		 "an answer of the network API",
+	complain("%s: this is neither the output of `openstack security group rule list --long -f "
+		 "json` nor an answer of the network API",
 		 file);
 	return -EINVAL;
 }

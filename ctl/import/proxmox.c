@@ -18,7 +18,7 @@
 
 /* A line of a section. */
 struct line {
-	const char *section; /* "rules", "group web", "ipset partners", in small letters */
+	const char *section; /* "rules", "group web", "ipset partners", in lower case */
 	const char *text;
 	const char *place;
 	unsigned int nr;
@@ -133,7 +133,7 @@ static bool add_member(struct reader *reader, const char *text, struct ranges se
 	return true;
 }
 
-/* "[IPSET partners]", of the VM itself or of all. */
+/* Looks up "[IPSET partners]" in the VM's file, then in cluster.fw. */
 static struct import_group *find_set(struct reader *reader, const char *name)
 {
 	const char *section = import_text(reader->firewall, "ipset %s", local_name(name));
@@ -325,14 +325,14 @@ static void read_rule(struct reader *reader)
 	if (strcasecmp(words.items[0], "GROUP") == 0) {
 		const struct line *line = reader->line;
 
-		/* A group is in cluster.fw, and has no groups. */
+		/* Groups are defined in cluster.fw, and do not nest. */
 		if (strcmp(line->section, "rules") == 0)
 			read_rules(reader, reader->cluster,
 				   import_text(reader->firewall, "group %s", words.items[1]));
 		reader->line = line;
 	} else if (strcasecmp(words.items[0], "IN") != 0 &&
 		   strcasecmp(words.items[0], "OUT") != 0) {
-		remark(reader->firewall, reader->line->place, "left out: %s is no rule of a VM",
+		remark(reader->firewall, reader->line->place, "left out: %s is not a rule of a VM",
 		       words.items[0]);
 	} else if (strchr(words.items[1], '(')) {
 		add_macro(reader, &words);
@@ -354,7 +354,7 @@ static void read_rules(struct reader *reader, const struct file *file, const cha
 
 /* ---- VMs ------------------------------------------------------------------------------------- */
 
-/* The value of "name: web1" in the VM's configuration, without it NULL. */
+/* Returns the value of a line such as "name: web1" in the VM's configuration, or NULL. */
 static const char *setting(struct firewall *firewall, const char *text, const char *name)
 {
 	for (const char *line = text; line && *line != '['; line = strchr(line, '\n')) {
@@ -435,7 +435,8 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 	enabled = option(firewall, &files[1], "enable");
 	if (!enabled || strcmp(enabled, "1") != 0) {
 		remark(firewall, place,
-		       "left out: it is not enabled, and the policy drops what has no rule");
+		       "left out: it is not enabled, and the policy drops packets that match no "
+		       "rule");
 		return;
 	}
 	name = setting(firewall, configuration, "name");
@@ -447,7 +448,8 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 
 		if (net && !strstr(net, "firewall=1"))
 			remark(firewall, import_text(firewall, "%s.conf", id),
-			       "net%u is not filtered: the policy drops what has no rule", card);
+			       "net%u is not filtered: the policy drops packets that match no rule",
+			       card);
 		else if (net || (!configuration && !card))
 			read_card(&reader, name, card);
 	}
@@ -460,7 +462,7 @@ static int is_machine(const struct dirent *entry)
 	return digits && strcmp(entry->d_name + digits, ".fw") == 0;
 }
 
-/* NULL: it is not there. */
+/* Returns NULL if the file cannot be read. */
 static const char *read_text(struct firewall *firewall, const char *path)
 {
 	_cleanup_free_ char *text = NULL;

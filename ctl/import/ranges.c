@@ -37,7 +37,7 @@ void ranges_tidy(struct ranges *set)
 		const struct number_range next = set->items[i];
 		struct number_range *last = nr ? &set->items[nr - 1] : NULL;
 
-		/* The second question is asked so that it cannot overflow. */
+		/* The second test subtracts, because last->high + 1 could overflow. */
 		if (last && (next.low <= last->high || next.low - 1 == last->high))
 			last->high = next.high > last->high ? next.high : last->high;
 		else
@@ -107,7 +107,7 @@ void ranges_prefixes(const struct ranges *set, unsigned int bits,
 		number low = set->items[i].low, high = set->items[i].high, last;
 
 		do {
-			unsigned int free = 0; /* bits behind the prefix */
+			unsigned int free = 0; /* host bits */
 
 			while (free < bits) {
 				number mask = ((((number)1 << free) - 1) << 1) | 1;

@@ -3,9 +3,9 @@
 #define IMPORT_RANGES_H
 
 /*
- * Sets of numbers: addresses of one family, ports, protocols, ICMP types. All sets are sorted, and
- * their ranges neither overlap nor touch, so that equal sets have equal ranges. They never change
- * once they are made, and lie in an arena.
+ * Sets of numbers: addresses of one family, ports, protocols, ICMP types. A set is sorted, and its
+ * ranges neither overlap nor touch, so equal sets have equal ranges. Sets are immutable once built,
+ * and are stored in an arena.
  */
 
 #include <stdbool.h>
@@ -27,13 +27,13 @@ struct ranges {
 	size_t room;
 };
 
-/* As arena_alloc(), but ends the program without memory: dfwctl has changed nothing yet. */
+/* Like arena_alloc(), but exits if memory runs out: dfwctl has changed nothing yet. */
 void *take(struct arena *arena, size_t bytes);
-/* The same for list_push(). */
+/* Like list_push(), but exits if memory runs out. */
 #define push(arena, list) ((__typeof__((list)->items))must_have(list_push(arena, list)))
 void *must_have(void *memory);
 
-/* Puts a range in; ranges_tidy() is needed before anything else looks at the set. */
+/* Adds a range. Call ranges_tidy() before any other use of the set. */
 void ranges_add(struct arena *arena, struct ranges *set, number low, number high);
 void ranges_tidy(struct ranges *set);
 

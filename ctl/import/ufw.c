@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The folder of ufw, /etc/ufw: rules of iptables in several files, which ufw hangs into chains of
- * its own; ufw-framework(8). */
+/* Reads /etc/ufw: several files of iptables rules, which ufw links into its own chains. See
+ * ufw-framework(8). */
 #include <errno.h>
 #include <string.h>
 
@@ -11,9 +11,9 @@
 
 #define MOST_BYTES (64U << 20)
 
-/* What ufw-init makes before it reads the files. %1$s is "" or "6", %2$s a hook's name, %3$s the
- * same in small letters, %4$s its policy, %5$s that of iptables, %6$s begins a comment unless it is
- * to reject. */
+/* The chains that ufw-init makes before it reads the files. %1$s is "" or "6". %2$s is a hook's
+ * name, and %3$s that name in lower case. %4$s is ufw's policy, and %5$s that of iptables. %6$s
+ * comments the line out unless the policy is to reject. */
 static const char chains[] = ":%2$s %5$s\n"
 			     ":ufw%1$s-before-logging-%3$s -\n"
 			     ":ufw%1$s-before-%3$s -\n"
@@ -46,7 +46,7 @@ static const struct {
 	{"FORWARD", "forward", "DEFAULT_FORWARD_POLICY=", "DROP"},
 };
 
-/* The value of a setting, of a file for shells. */
+/* Returns the value of a shell variable in `text`, or `initial`. */
 static const char *setting(struct firewall *firewall, const char *text, const char *name,
 			   const char *initial)
 {
@@ -118,7 +118,7 @@ int read_ufw(struct firewall *firewall, const char *folder)
 	size_t nr;
 
 	if (file_read(path, MOST_BYTES, &settings, &nr) < 0)
-		remark(firewall, path, "is not there: its defaults are taken to be those of ufw");
+		remark(firewall, path, "is not there: ufw's defaults are assumed");
 	if (read_family(firewall, folder, settings, FAMILY_V4) < 0)
 		return -EINVAL;
 	if (strcasecmp(setting(firewall, settings, "IPV6=", "yes"), "yes") != 0)

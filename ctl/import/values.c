@@ -29,7 +29,7 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	if (r < 0 && r != -EDOM)
 		return r;
 	*family = addr_is_v4(&address) ? FAMILY_V4 : FAMILY_V6;
-	/* 128 free bits cannot be shifted at once. */
+	/* A single shift by 128 bits would be undefined. */
 	free = bits == DFW_ADDR_BITS ? 0 : (((number)1 << (DFW_ADDR_BITS - 1 - bits)) - 1) << 1 | 1;
 	range->low = address_number(&address, *family == FAMILY_V4) & ~free;
 	range->high = range->low | free;

@@ -10,9 +10,9 @@
 #include "policy/words.h"
 
 /*
- * A flow works when its first packet, all that follow it, and the answers are let through. A policy
- * decides once, so each of these lists becomes a tier: what it accepts passes on to the next tier,
- * and the last one allows. Most lists let all established packets pass, and need no tier.
+ * A flow works only if its first packet, its later packets and its replies all pass. A policy
+ * decides once, so each of these lists becomes a tier. Accepted packets go on to the next tier, and
+ * the last tier allows them. Most lists accept all established packets, and need no tier.
  */
 enum direction {
 	BOTH_WAYS, /* between vports: a rule lets its sender send and its receiver receive */
@@ -34,7 +34,7 @@ struct writer {
 	struct ranges everywhere[2];
 	const struct subject *subject; /* of the tiers being written; NULL: all vports */
 	json_t *names;		       /* of rules, by tier */
-	bool others_allowed; /* some rule allows what is for none of the VM's own addresses */
+	bool others_allowed; /* some rule allows packets for addresses that are not the VM's own */
 	bool stateless;
 };
 
@@ -71,7 +71,7 @@ static bool same_lists(const struct decisions *a, const struct decisions *b)
 	return a->nr == b->nr;
 }
 
-/* Whether all that `list` drops is among what `by` drops before it allows anything. */
+/* Whether `by` has all the drops of `list` before its first accept. */
 static bool implied(const struct decisions *list, const struct decisions *by)
 {
 	for (size_t i = 0; i < list->nr; i++) {
@@ -104,8 +104,8 @@ static bool twins(const struct decision *a, const struct decision *b)
 	       match_equal(&a->match, &match);
 }
 
-/* Lists of different families: their packets never meet, so that only the order within each
- * counts. */
+/* Merges lists of different families. No packet matches both, so only the order within each list
+ * matters. */
 static void join(struct firewall *firewall, struct decisions *list, const struct decisions *more)
 {
 	struct decisions joined = {};
@@ -144,10 +144,10 @@ static void remark_family(struct firewall *firewall, uint8_t family)
 	if (firewall->families_alone)
 		remark(firewall, name, "passes, since nothing filters it");
 	else
-		remark(firewall, name, "is dropped, since no file says what may pass");
+		remark(firewall, name, "is dropped, since no file says which packets may pass");
 }
 
-/* What the chains at a hook say about packets of a state, a list for each that a packet passes. */
+/* Collects the decisions at `hook` for packets in `state`: a list per chain that they traverse. */
 static int gather(struct firewall *firewall, const struct subject *subject, enum hook hook,
 		  uint8_t state, struct lists *lists)
 {
@@ -257,8 +257,8 @@ static const enum match_field side_fields[2][2] = {
 	{MATCH_DESTINATION4, MATCH_DESTINATION6},
 };
 
-/* The addresses of one side; NULL: any. `all`: any is to be said as all addresses there are, not
- * only the VM's own. */
+/* Returns the addresses of one side; NULL: any. With `all`, "any" is spelled out as all addresses,
+ * not only the VM's own. */
 static json_t *side_operands(struct writer *writer, const struct match *match, size_t side,
 			     bool all, const char *name)
 {
@@ -380,7 +380,7 @@ static json_t *services_json(const struct match *match, bool allows)
 	return items;
 }
 
-/* TCP and SCTP are for a host's own addresses; anything else may be for many. */
+/* TCP and SCTP go only to a host's own addresses. Other protocols may be multicast. */
 static bool only_connections(const struct match *match)
 {
 	const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
@@ -552,8 +552,8 @@ static void set_default(struct writer *writer, enum direction direction,
 	}
 }
 
-/* Whether what the list says about all other packets can be a default of the policy: the same for
- * both families. */
+/* Returns the list's catch-all decision if it can be a default of the policy, or NULL. It must be
+ * the same for both families. */
 static const struct decision *common_rest(const struct writer *writer, const struct decisions *list)
 {
 	const struct decision *rest = NULL;
@@ -573,8 +573,7 @@ static const struct decision *common_rest(const struct writer *writer, const str
 	return rest;
 }
 
-/* Neighbour discovery, MLD and their like. Of these, the vport's profile lets pass what its own
- * addresses need. */
+/* Neighbour discovery, MLD and the like. The profile passes these for the vport's own addresses. */
 static bool is_neighbour(const struct match *match)
 {
 	const struct ranges *types = match->fields[MATCH_ICMP6],
@@ -589,7 +588,8 @@ static bool is_neighbour(const struct match *match)
 	return types && protocols && protocols->nr == 1 && protocols->items[0].high == 58;
 }
 
-/* To the tier of that name: rules for different vports do not meet, and a policy has 16 tiers. */
+/* Appends to the tier of that name. Vports share tiers, because their rules do not overlap and a
+ * policy has only 16 tiers. */
 static void add_rules(struct writer *writer, const char *name, json_t *rules)
 {
 	size_t i;
@@ -618,14 +618,14 @@ static void write_tier(struct writer *writer, const char *name, const struct dec
 		json_object_set_new(writer->names, name, names);
 	}
 
-	/* What passes at the end of a tier passes anyway, and what is dropped at the end of all is
-	 * so by default. */
+	/* Omit trailing accepts, which pass the tier anyway. In the last tier, omit trailing drops
+	 * of everything, which the default does anyway. */
 	while (nr && !list->items[nr - 1].log &&
 	       (last ? !rest && for_all(&list->items[nr - 1]) &&
 				list->items[nr - 1].verdict == VERDICT_DROP
 		     : list->items[nr - 1].verdict == VERDICT_ACCEPT))
 		nr--;
-	/* Nor is there need to say what is so by default. */
+	/* Also omit trailing rules that repeat the default. */
 	while (nr && rest && !list->items[nr - 1].limit.rate && !list->items[nr - 1].max_flows &&
 	       (for_all(&list->items[nr - 1]) || (list->items[nr - 1].verdict == rest->verdict &&
 						  list->items[nr - 1].log == rest->log)))
@@ -682,7 +682,7 @@ static int read_way(struct firewall *firewall, const struct subject *subject, st
 	return 0;
 }
 
-/* Nothing tells first packets from later ones. */
+/* Whether first and later packets are treated alike. */
 static bool follows_nothing(const struct way *way)
 {
 	for (size_t i = 0; i < way->first.nr; i++)
@@ -752,8 +752,8 @@ static void remark_chains(struct firewall *firewall)
 			continue;
 		if (firewall->vport && chain->hook == HOOK_FORWARD)
 			remark(firewall, chain->place,
-			       "left out: %s filters what the machine forwards, not its own "
-			       "traffic",
+			       "left out: %s filters traffic that the machine forwards, not its "
+			       "own traffic",
 			       chain->name);
 		if (!firewall->vport && (chain->hook == HOOK_INPUT || chain->hook == HOOK_OUTPUT))
 			remark(firewall, chain->place,
@@ -795,7 +795,7 @@ static int read_text(void *data, const char *from, const char *name, char **text
 	return *text && *resolved ? 0 : -ENOMEM;
 }
 
-/* By way of the policy's JSON form, so that it is checked as any other. */
+/* Goes through the policy's JSON form, so that the result is checked like any policy. */
 static char *policy_text(struct writer *writer, char **error)
 {
 	_cleanup_json_ json_t *json =
@@ -838,8 +838,7 @@ static bool write_ways(struct writer *writer, const struct subject *subject, con
 		follows |= !follows_nothing(&way[i]);
 		writer->stateless |= is_closed(&way[i]);
 	}
-	/* Where nobody follows connections and not everything passes, answers have rules of their
-	 * own. */
+	/* If no chain tracks connections and some packets are dropped, replies need own rules. */
 	writer->stateless &= !follows;
 	for (size_t i = 0; i < nr && chains; i++)
 		write_way(writer, &way[i]);
@@ -859,7 +858,7 @@ static bool write_tiers(struct writer *writer)
 	const struct subject vport = {"vport", firewall->vport}, *before = NULL;
 	bool some = false;
 
-	/* Chains of one subject stand together. */
+	/* The chains of one subject are adjacent. */
 	for (size_t i = 0; i < firewall->chains.nr; i++) {
 		writer->subject = firewall->chains.items[i]->subject;
 		if (writer->subject && writer->subject != before)

@@ -24,9 +24,10 @@ must "four hosts that know nothing of each other" daemons
 
 bad_init() {
     refuses 2 "address" ctl_on a cluster init || return 1
-    refuses 2 "is no address" ctl_on a cluster init --address example.org || return 1
-    refuses 2 "is no address" ctl_on a cluster init --address 10.9.0.1:99999 || return 1
-    refuses 2 "is no name of a host" ctl_on a cluster init --address 10.9.0.1 --name a/b || return 1
+    refuses 2 "is not an address" ctl_on a cluster init --address example.org || return 1
+    refuses 2 "is not an address" ctl_on a cluster init --address 10.9.0.1:99999 || return 1
+    refuses 2 "is not a valid host name" ctl_on a cluster init --address 10.9.0.1 --name a/b ||
+        return 1
     refuses 2 "is not 0, 1 or 2" ctl_on a cluster init --address 10.9.0.1 --replicas 3 || return 1
     refuses 1 "CA is not on this host" ctl_on a cluster invite b || return 1
     refuses 1 "in no cluster" ctl_on a cluster rotate || return 1
@@ -77,13 +78,13 @@ bad_join() {
             --address "${HOST_ADDRESS[d]}" ||
         return 1
     echo '{"invitation": {}}' >"$TMP/empty"
-    refuses 2 "is no invitation" ctl_on d cluster join "$TMP/empty" \
+    refuses 2 "is not an invitation" ctl_on d cluster join "$TMP/empty" \
             --address "${HOST_ADDRESS[d]}" ||
         return 1
     ctl_on a cluster invite d --out "$TMP/for-d" || return 1
     refuses 2 "address is needed" ctl_on d cluster join "$TMP/for-d" || return 1
     jq '.invitation.certificate |= (.[0:60] + "AAAA" + .[64:])' "$TMP/for-d" >"$TMP/changed"
-    refuses 2 "is no invitation" ctl_on d cluster join "$TMP/changed" \
+    refuses 2 "is not an invitation" ctl_on d cluster join "$TMP/changed" \
             --address "${HOST_ADDRESS[d]}" ||
         return 1
     refuses 1 "of a cluster already" ctl_on b cluster join "$TMP/for-d" \

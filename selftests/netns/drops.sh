@@ -74,7 +74,7 @@ advised() {
     local words
     # shellcheck disable=SC2016
     read -ra words < <(ctl drops -v --last 1 --reason "$1" |
-        sed -n 's/.*What to do: .*`dfwctl \(vport set [^`]*\)`.*/\1/p')
+        sed -n 's/.*Advice: .*`dfwctl \(vport set [^`]*\)`.*/\1/p')
     ((${#words[@]})) && ctl "${words[@]}" >/dev/null || because "$(ctl drops -v --reason "$1")"
 }
 words() {
@@ -89,7 +89,7 @@ words() {
 it "-v describes the packet and gives a command that really allows it" words
 wrong() {
     not ctl drops --reason nonsense 2>"$TMP/said" &&
-        grep -q "is no reason for a drop" "$TMP/said" || because "$(cat "$TMP/said")"
+        grep -q "is not a reason for a drop" "$TMP/said" || because "$(cat "$TMP/said")"
 }
 it "an unknown reason is an error" wrong
 

@@ -23,7 +23,7 @@ listen "${VM[1]}" 7000 && listen "${VM[2]}" 7000 && listen "$WIRE" 7000 || exit 
 
 it "no uplink: the list is empty" test "$(ctl -j uplink list)" == "[]"
 it "a wrong mode is refused" unchanged refuses 2 "mode" ctl uplink add up0 --mode fast
-it "a wrong name is refused" unchanged refuses 2 "no name of a network device" ctl uplink add up/0
+it "a wrong name is refused" unchanged refuses 2 "not a valid device name" ctl uplink add up/0
 it "an uplink that is not there cannot be changed" refuses 2 "no uplink" ctl uplink set up0 \
     --fast-path off
 it "...nor removed" refuses 2 "no uplink" ctl uplink del up0
