@@ -98,8 +98,7 @@ int ask(int fd, const char *question, char **text, size_t *bytes)
 		return r;
 	data = malloc((size_t)head.bytes + 1);
 	if (!data) {
-		/* The rest would be taken for the next answer. Both processes end, and begin
-		 * anew. */
+		/* The unread bytes would corrupt the next answer, so end both processes. */
 		shutdown(fd, SHUT_RDWR);
 		return -EPIPE;
 	}

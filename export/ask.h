@@ -5,10 +5,10 @@
 #include <stddef.h>
 
 /*
- * How the two halves of an exporter speak. The speaker has the network and no rights; the reader
- * has rights and no network. The speaker sends a question, a line of text, and gets a text back.
- * The reader answers only what stands in its table, all of it questions that change nothing:
- * whoever takes the speaker over can read the firewall, and no more.
+ * The protocol between the two halves of an exporter. The speaker has the network and no
+ * privileges; the reader has privileges and no network. The speaker sends a question, a line of
+ * text, and gets a text back. The reader answers only the read-only questions in its table. So a
+ * compromised speaker can read the firewall, but not change it.
  */
 
 #define ASK_QUESTION_LEN 512	    /* with the NUL */
@@ -16,17 +16,17 @@
 
 struct question {
 	const char *name; /* the first word of the line */
-	/* `rest`: what stands behind the name, "" if nothing does. *text is malloc'd. 0 or a
-	 * negative errno. */
+	/* `rest` is the text after the name, or "". *text is malloc'd. Returns 0 or a negative
+	 * errno. */
 	int (*answer)(const char *instance, const char *rest, char **text, size_t *bytes);
 };
 
-/* The reader: answers until the speaker is gone, which is 0. The table ends with a question without
- * a name. */
+/* For the reader: answers until the speaker is gone, then returns 0. A question without a name ends
+ * the table. */
 int ask_serve(int fd, const char *instance, const struct question *questions);
 
-/* The speaker: *text is malloc'd, and has a NUL behind its end. 0 or a negative errno: that of the
- * answer, or -EPIPE when the reader is gone. One question at a time. */
+/* For the speaker: asks one question at a time. *text is malloc'd and NUL-terminated. Returns 0,
+ * the answer's negative errno, or -EPIPE if the reader is gone. */
 int ask(int fd, const char *question, char **text, size_t *bytes);
 
 #endif

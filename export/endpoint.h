@@ -7,7 +7,7 @@
 
 #define ENDPOINT_HOST_LEN 256
 
-/* Without the brackets; *port points into `text`. 0 or -EINVAL, by fail(). */
+/* `host` gets no brackets; *port points into `text`. Returns 0, or -EINVAL by fail(). */
 int endpoint_split(const char *text, char host[ENDPOINT_HOST_LEN], const char **port);
 
 /* A TCP socket that listens there, or a negative errno, by fail(). */

@@ -13,12 +13,12 @@
 #include "lib/log.h"
 
 #define AT_ONCE	      4096	 /* events in an answer */
-#define QUEUE_BYTES   (16 << 20) /* of those that wait for the next one */
-#define LOOK_AGAIN_MS 500	 /* for a dfwd that is away */
+#define QUEUE_BYTES   (16 << 20) /* for events that wait for the next answer */
+#define LOOK_AGAIN_MS 500	 /* retry interval while dfwd is down */
 
 /* ---- The reader ------------------------------------------------------------------------------ */
 
-/* Connected for good: nanomsg finds the next dfwd by itself. */
+/* Subscribed once: nanomsg reconnects after a restart of dfwd. */
 static int subscription = -1;
 
 static int subscribe(const char *instance)
@@ -73,7 +73,7 @@ int events_answer(const char *instance, const char *rest, char **text, size_t *b
 
 /* ---- The speaker ----------------------------------------------------------------------------- */
 
-/* A new dfwd begins to count anew. */
+/* A new dfwd restarts the numbering, so a lower number is not a gap. */
 static void look_for_gap(const json_t *event)
 {
 	static json_int_t last;

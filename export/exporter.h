@@ -4,19 +4,18 @@
 
 #include "ask.h"
 
-/* One thing that dfw-export can do. To add one: a file with a struct exporter, and its line in the
- * table of main.c. */
+/* To add an exporter, define this struct in a new file and add it to the table in main.c. */
 struct exporter {
 	const char *name; /* the argument */
 	const char *help;
-	/* where it listens or sends if nothing is said; NULL: that must be said */
+	/* the default; NULL: an address is required */
 	const char *address;
-	/* Before the halves part: returns a descriptor for speak(), or a negative errno, by fail().
-	 * NULL: it needs none. */
+	/* Optional. Runs before the process splits. Returns a descriptor for speak(), or a negative
+	 * errno by fail(). */
 	int (*open)(const char *address);
-	/* The speaker: returns only by an error. `reader` leads to the other half, see ask(). */
+	/* The speaker. Returns only on error. `reader` leads to the other half, see ask(). */
 	int (*speak)(const char *address, int fd, int reader);
-	const struct question *questions; /* what the reader answers */
+	const struct question *questions; /* the reader's table */
 };
 
 extern const struct exporter exporter_metrics;

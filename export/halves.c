@@ -22,8 +22,7 @@ static const struct passwd *find_user(void)
 	return user;
 }
 
-/* Who is no longer root has no capability either, and without new privileges gets none by any
- * program. */
+/* Leaving root drops all capabilities, and no_new_privs keeps exec from regaining any. */
 static int drop_rights(const struct passwd *user, pid_t reader)
 {
 	const uid_t uid = user->pw_uid;

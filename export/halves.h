@@ -8,10 +8,10 @@
 #define EXPORT_USER_ELSE "nobody"
 
 /*
- * Parts the process in two, see ask.h. The speaker becomes EXPORT_USER if there is such a user,
- * else EXPORT_USER_ELSE: without groups, without a capability, and with none to be had again. It
- * ends when the reader ends. *fd leads to the other half. Descriptors that were open before belong
- * to both. 0 or a negative errno, by fail().
+ * Splits the process in two, see ask.h. The speaker runs as EXPORT_USER, or as EXPORT_USER_ELSE if
+ * that user is missing. It loses its groups and capabilities for good, and ends when the reader
+ * ends. *fd leads to the other half. Both inherit the open descriptors. Returns 0, or a negative
+ * errno by fail().
  */
 int halves_part(bool *speaker, int *fd);
 

@@ -13,7 +13,7 @@
 
 #define MOST_CONNECTIONS 64
 #define SILENCE_S	 10
-#define CONNECTION_BYTES (16 << 10) /* of a request's head */
+#define CONNECTION_BYTES (16 << 10) /* limit for a request's headers */
 
 struct server {
 	http_handler *handler;
@@ -39,7 +39,7 @@ static const char *word_of(unsigned int status)
 
 #define TAG_LEN 20
 
-/* FNV-1a. Who has another answer with the same tag sees the old one until the next change. */
+/* FNV-1a. After a collision, the client keeps the old answer until the next change. */
 static void tag_of(const struct http_answer *answer, char tag[TAG_LEN])
 {
 	uint64_t hash = 0xcbf29ce484222325;
@@ -110,7 +110,7 @@ static enum MHD_Result handle(void *data, struct MHD_Connection *connection, con
 
 	(void)version;
 	(void)body;
-	/* It calls twice: for the head, and when the request is whole. */
+	/* The library calls twice: after the headers, and when the request is complete. */
 	if (!*state) {
 		*state = &seen;
 		return MHD_YES;

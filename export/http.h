@@ -4,8 +4,8 @@
 
 #include <stddef.h>
 
-/* A small HTTP server for what can be read: GET and HEAD. Slow and many clients hurt each other
- * only: connections are bounded, and end after some seconds of silence. */
+/* A small read-only HTTP server: GET and HEAD. Slow or numerous clients hurt only each other:
+ * connections are limited, and time out after some idle seconds. */
 
 struct http_answer {
 	const char *type; /* Content-Type */
@@ -14,14 +14,13 @@ struct http_answer {
 	char note[256]; /* the header Dfw-Note, unless it is "": printable ASCII */
 };
 
-/* Answers a question; returns an HTTP status. `host` is the name that the client has for this
- * server, or NULL; `path` is such as "/metrics", without the query. http.c adds an ETag: a client
- * that has the same answer already gets 304. */
+/* Answers a request, and returns an HTTP status. `host` is the Host header, or NULL. `path`, such
+ * as "/metrics", has no query. http.c adds an ETag, and sends 304 if it matches. */
 typedef unsigned int http_handler(void *data, const char *host, const char *path,
 				  struct http_answer *answer);
 
-/* Serves connections of `fd`, which listens, one question at a time. Returns only by an error, a
- * negative errno by fail(). */
+/* Serves the listening socket `fd`, one request at a time. Returns only on error, with a negative
+ * errno by fail(). */
 int http_serve(int fd, http_handler *handler, void *data);
 
 #endif

@@ -18,7 +18,7 @@
 #include "lib/view_pins.h"
 #include "told_flow.h"
 
-#define TEMPLATES_NS 60000000000ULL /* between two times that a collector behind UDP is told them */
+#define TEMPLATES_NS 60000000000ULL /* interval for resending templates */
 #define RETRY_NS     1000000000ULL
 
 /* Values of RFC 7270 4.12 (forwardingStatus), of firewallEvent and of flowEndReason. */
@@ -32,7 +32,7 @@ enum {
 	END_DETECTED = 3,
 };
 
-/* As the library wants it: without holes. */
+/* The library requires a struct without padding. */
 struct record {
 	uint64_t start_ms;
 	uint64_t end_ms;
@@ -94,7 +94,7 @@ static fbInfoElementSpec_t elements[] = {
 };
 
 static const enum shape shapes[] = {IPV4 | PORTS, IPV4 | ICMP, IPV6 | PORTS, IPV6 | ICMP};
-#define FIRST_TEMPLATE 256 /* they have the numbers from here on, in that order */
+#define FIRST_TEMPLATE 256 /* templates are numbered from here, in that order */
 #define WHOLE_TEMPLATE 999
 
 struct ipfix {
@@ -104,12 +104,12 @@ struct ipfix {
 	fbSession_t *session;
 	uint64_t tried_ns;
 	uint64_t templates_ns;
-	uint64_t lost; /* records, since there is no connection */
+	uint64_t lost; /* records lost while disconnected */
 };
 
 /* ---- The connection -------------------------------------------------------------------------- */
 
-/* A collector that is away is told of once. */
+/* Logs an unreachable collector only once. */
 static void disconnect(struct ipfix *ipfix, GError *error)
 {
 	if (!ipfix->lost)
@@ -260,7 +260,7 @@ static void take(void *data, const json_t *event)
 	export_leg(data, &flow, DFW_REPLY);
 }
 
-/* What waits goes out, and every now and then what the records mean. */
+/* Sends the buffered records, and periodically the templates. */
 static void send_out(struct ipfix *ipfix)
 {
 	GError *error = NULL;
@@ -278,7 +278,7 @@ static void send_out(struct ipfix *ipfix)
 	}
 }
 
-/* The library speaks of what the network refuses by GLib. */
+/* The library reports network errors through GLib's log. */
 static void log_library(const gchar *domain, GLogLevelFlags level, const gchar *message,
 			gpointer data)
 {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* What was denied, a line each: to a syslog server (RFC 5424 over UDP, RFC 5426), or to systemd's
- * journal, with fields. */
+/* Logs a line for each denied packet: to a syslog server (RFC 5424 over UDP, RFC 5426), or to
+ * systemd's journal, with fields. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -23,16 +23,15 @@
 
 struct target {
 	int fd;
-	uint64_t refused; /* lines, of which the first was told */
+	uint64_t refused; /* lines that could not be sent; only the first is logged */
 	char host[256];
 	void (*write)(const struct target *target, const struct told_flow *flow, FILE *out);
 };
 
 /* ---- The line -------------------------------------------------------------------------------- */
 
-/* As the kernel logs packets of netfilter, which readers of logs know. The end is what fail2ban's
- * filter `portsentry` looks for: only behind packets to a VM, since the sender of others is the
- * VM. */
+/* Uses netfilter's log format, which log parsers know. The suffix matches fail2ban's filter
+ * `portsentry`. Only packets to a VM get it, so that the VM itself is not banned. */
 static void write_line(const struct told_flow *flow, FILE *out)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN], protocol[16];
@@ -155,7 +154,7 @@ static const struct question questions[] = {EVENTS_QUESTION, {}};
 
 const struct exporter exporter_syslog = {
 	.name = "syslog",
-	.help = "send what is denied to a syslog server, at HOST:PORT",
+	.help = "send denied packets to a syslog server, at HOST:PORT",
 	.open = endpoint_connect_udp,
 	.speak = speak_syslog,
 	.questions = questions,
@@ -163,7 +162,7 @@ const struct exporter exporter_syslog = {
 
 const struct exporter exporter_journal = {
 	.name = "journal",
-	.help = "write what is denied to systemd's journal, with fields",
+	.help = "write denied packets to systemd's journal, with fields",
 	.address = "/run/systemd/journal/socket",
 	.open = open_journal,
 	.speak = speak_journal,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfw-export: tells others what the firewall does. */
+/* dfw-export: reports the firewall's activity to other systems. */
 #include <errno.h>
 #include <getopt.h>
 #include <stdlib.h>
@@ -22,11 +22,9 @@ enum exit_code {
 
 static void print_usage(void)
 {
-	puts("usage: dfw-export [-i INSTANCE] WHAT [ADDRESS]\n"
-	     "\n"
-	     "Tells others what the firewall of this host does. Changes nothing, and no packet "
-	     "waits\n"
-	     "for it. Runs in the foreground.\n");
+	puts("usage: dfw-export [-i INSTANCE] EXPORTER [ADDRESS]\n\n"
+	     "Reports the activity of this host's firewall to other systems.\n"
+	     "Changes nothing and delays no packet. Runs in the foreground.\n");
 	for (size_t i = 0; i < ARRAY_SIZE(exporters); i++)
 		printf("  %-20s  %s%s%s%s\n", exporters[i]->name, exporters[i]->help,
 		       exporters[i]->address ? " (default: " : "",
@@ -60,7 +58,7 @@ static int parse_options(int argc, char **argv, const char **instance)
 			print_usage();
 			exit(EXIT_SUCCESS);
 		default:
-			fputs("dfw-export --help tells what there is\n", stderr);
+			fputs("see dfw-export --help\n", stderr);
 			return -EINVAL;
 		}
 	}
@@ -74,12 +72,12 @@ static const struct exporter *find_exporter(const char *name)
 	for (size_t i = 0; i < ARRAY_SIZE(exporters); i++)
 		if (name && strcmp(exporters[i]->name, name) == 0)
 			return exporters[i];
-	fail(-EINVAL, "%s%s; dfw-export --help lists what can be exported", name ? name : "",
-	     name ? ": there is no such exporter" : "what shall be exported?");
+	fail(-EINVAL, "%s%s; dfw-export --help lists the exporters", name ? name : "",
+	     name ? ": there is no such exporter" : "no exporter is given");
 	return NULL;
 }
 
-/* `address` NULL or "": as the exporter has it. */
+/* If `address` is NULL or "", uses the exporter's default. */
 static int export(const struct exporter *exporter, const char *instance, const char *address)
 {
 	bool speaker;

@@ -17,7 +17,7 @@
 #include "lib/view_pins.h"
 #include "lib/view_survey.h"
 
-#define KEEP_NS 1000000000ULL /* whoever asks more often gets the same text again */
+#define KEEP_NS 1000000000ULL /* the text is cached this long */
 
 /* ---- The reader ------------------------------------------------------------------------------ */
 
@@ -74,7 +74,7 @@ static void print_bytes(FILE *out, const struct survey_vport *vport)
 			vport->name, direction_name(i), vport->counters[i].passed.bytes);
 }
 
-/* Of the many reasons a vport has only those that there were. */
+/* Prints only the reasons that have occurred. */
 static void print_drops(FILE *out, const struct survey_vport *vport)
 {
 	for (unsigned int i = 0; i < DFW_DIRECTIONS * ARRAY_SIZE(reasons); i++) {
@@ -99,9 +99,9 @@ static const struct family {
 	void (*print)(FILE *out, const struct survey_vport *vport);
 } families[] = {
 	{"dfw_vport_attached", "gauge",
-	 "Whether the vport has a device; that of a VM that is off has none.", print_attached},
+	 "Whether the vport has a device; the vport of a stopped VM has none.", print_attached},
 	{"dfw_vport_enforced", "gauge",
-	 "Whether the policy decides at the device. An attached vport without drops everything.",
+	 "Whether the policy decides at the device. If not, an attached vport drops everything.",
 	 print_enforced},
 	{"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport.", print_flows},
 	{"dfw_vport_flows_limit", "gauge", "Flows that the profile of the vport allows.",
@@ -147,8 +147,7 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 	print_gauge(out, "dfw_policy_generation", "Number of the policy that is in force.",
 		    revision->generation);
 	print_head(out, "dfw_events_lost_total", "counter",
-		   "Events that nobody could be told: flows and drops are missing in what is "
-		   "exported.");
+		   "Events that were lost. Their flows and drops are missing from the exports.");
 	fprintf(out, "dfw_events_lost_total %" PRIu64 "\n", events_lost(instance));
 }
 

@@ -81,9 +81,9 @@ bool told_flow_read(const json_t *event, struct told_flow *flow)
 	return strcmp(text_or_none(event, "action"), action_name(DFW_ACTION_ALLOW)) != 0;
 }
 
-/* ---- Flows that are told more than once ------------------------------------------------------ */
+/* ---- Flows that are reported more than once -------------------------------------------------- */
 
-#define MOST_FLOWS 200000 /* that live for long; of the others all is told when they end */
+#define MOST_FLOWS 200000 /* long-lived flows; others are reported in full when they end */
 #define FORGET_MS  (2 * 86400 * 1000LL)
 
 struct told {
@@ -109,7 +109,7 @@ static void begin(void)
 	told_flows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
 }
 
-/* A flow that is told again has the same ends, and began at the same time but for the roundings. */
+/* The key of a flow is its ends, which are the same in each report. */
 static char *key_of(const struct told_flow *flow)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN];
@@ -132,8 +132,7 @@ static void remember(char *key, const struct told_flow *flow)
 
 static void take_off(struct told_flow *flow, const struct told *before)
 {
-	/* Counters that are lower are those of another flow with the same ends, whose former one
-	 * ended unheard. */
+	/* Lower counters belong to a new flow with the same ends; the old flow's end was missed. */
 	if (flow->packets[DFW_ORIG] < before->packets[DFW_ORIG] ||
 	    flow->packets[DFW_REPLY] < before->packets[DFW_REPLY])
 		return;

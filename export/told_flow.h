@@ -9,20 +9,20 @@
 
 #include <dfw/flow.h>
 
-/* A flow, or a packet that was denied, as exporters of flows tell it. Texts belong to the event. */
+/* A flow or a denied packet, as the exporters report it. The strings belong to the event. */
 struct told_flow {
 	const char *vport;
 	const char *rule; /* "": none was asked */
 	const char *reason;
 	bool denied;
-	bool lives; /* it goes on: the counters are those since it was last told */
-	bool to_vm; /* the first packet */
+	bool lives; /* still active; the counters are those since the last report */
+	bool to_vm; /* direction of the first packet */
 	uint8_t protocol;
 	uint8_t icmp_type; /* of the request */
 	uint16_t vlan;
-	uint16_t source_port; /* of ICMP: the identifier */
+	uint16_t source_port; /* for ICMP: the identifier */
 	uint16_t destination_port;
-	struct dfw_addr source; /* who began it */
+	struct dfw_addr source; /* the initiator */
 	struct dfw_addr destination;
 	int64_t start_ms; /* since 1970 */
 	int64_t end_ms;
@@ -30,13 +30,13 @@ struct told_flow {
 	uint64_t bytes[DFW_LEGS]; /* of IP packets */
 };
 
-/* False: the event is none that is told, such as a verdict that let a packet of a flow pass, or a
+/* Returns false for an event that is not exported, such as a passing verdict within a flow, or a
  * frame without IP. */
 bool told_flow_read(const json_t *event, struct told_flow *flow);
 
-/* Takes off the counters what was told of the flow before, and remembers it while it lives. False:
- * nothing has happened since, or it began before this process, which cannot know what was told; it
- * tells what comes from now on. */
+/* Subtracts the counts reported earlier, and remembers the flow while it lives. Returns false if
+ * the counts have not changed. Also returns false at first for a flow older than this process,
+ * whose earlier reports are unknown; only its later counts are reported. */
 bool told_flow_since(struct told_flow *flow);
 
 #endif

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The firewall as a page for people. Its questions are commands of dfwctl that only look; the page
- * shows their JSON. */
+/* The web page. Its questions are read-only commands of dfwctl, and the page shows their JSON. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <limits.h>
@@ -20,17 +19,17 @@
 
 /* ---- The reader ------------------------------------------------------------------------------ */
 
-#define PATIENCE_S     20   /* with dfwctl */
+#define PATIENCE_S     20   /* timeout for dfwctl */
 #define COMPLAINTS_LEN 2048 /* with the NUL */
 
-/* An answer is what dfwctl complains of, a NUL, and the JSON that it prints: "" if it fails. It
- * does both where some hosts of the cluster do not answer. */
+/* An answer consists of dfwctl's complaints, a NUL, and its JSON ("" on failure). Both are present
+ * if some hosts of the cluster do not answer. */
 static const char *json_of(const char *answer)
 {
 	return answer + strlen(answer) + 1;
 }
 
-/* In the place of "?" stands the next word of the question. */
+/* Each "?" is replaced by the next word of the question. */
 static const char *const look_vports[] = {"vport", "list", NULL};
 static const char *const look_all_flows[] = {"flow", "find", "--most", "?", NULL};
 static const char *const look_flows[] = {"flow", "list", "--most", "?", NULL};
@@ -38,7 +37,7 @@ static const char *const look_drops[] = {"drops", "--last", "1000", NULL};
 static const char *const look_rules[] = {"rules", "?", NULL};
 static const char *const look_trace[] = {"trace", "--from", "?", "--to", "?", "?", NULL};
 
-/* dfwctl lies beside this program. */
+/* dfwctl is in the same folder as this program. */
 static int find_dfwctl(char path[PATH_MAX])
 {
 	ssize_t length = readlink("/proc/self/exe", path, PATH_MAX - sizeof("dfwctl"));
@@ -154,7 +153,7 @@ static int answer_vports(const char *instance, const char *rest, char **text, si
 	return look(instance, look_vports, rest, text, bytes);
 }
 
-/* Those of all hosts; of this one where there is no cluster. */
+/* The flows of all hosts, or of this host outside a cluster. */
 static int answer_flows(const char *instance, const char *rest, char **text, size_t *bytes)
 {
 	int r = look(instance, look_all_flows, rest, text, bytes);
@@ -188,8 +187,8 @@ static const struct question questions[] = {
 
 /* ---- The speaker ----------------------------------------------------------------------------- */
 
-/* However many look, the firewall is asked no more often; and what takes long is asked so that it
- * takes a tenth of the time. */
+/* Answers are cached, so more viewers cause no more load. A slow answer is cached longer, so that
+ * computing it takes a tenth of the time. */
 #define KEEP_NS	     900000000ULL
 #define KEEP_FACTOR  9
 #define KEEP_MOST_NS 60000000000ULL
@@ -199,7 +198,7 @@ struct kept {
 	char question[ASK_QUESTION_LEN];
 	char *text;
 	size_t bytes;
-	uint64_t until_ns; /* so long it is good enough */
+	uint64_t until_ns; /* when the answer expires */
 };
 
 struct web {
@@ -207,7 +206,7 @@ struct web {
 	struct kept kept[KEPT];
 };
 
-/* The files of export/page, in this program. */
+/* Embeds the files of export/page. */
 #define FILE_OF_PAGE(symbol, file)                                                              \
 	extern const char symbol[], symbol##_end[];                                             \
 	__asm__(".pushsection .rodata\n" #symbol ": .incbin \"export/page/" file "\"\n" #symbol \
@@ -239,7 +238,7 @@ static unsigned int respond(struct http_answer *answer, const char *type, const 
 	return status;
 }
 
-/* The answer that is kept, or the place of the oldest. */
+/* Returns the cached answer, or else the entry to evict. */
 static struct kept *find_kept(struct web *web, const char *question)
 {
 	struct kept *oldest = &web->kept[0];
@@ -253,7 +252,7 @@ static struct kept *find_kept(struct web *web, const char *question)
 	return oldest;
 }
 
-/* What somebody asks for by a click has an argument, and shall be as it is now. */
+/* A question from a click has an argument, and needs a fresh answer. */
 static uint64_t keep_ns(const char *question, uint64_t took_ns)
 {
 	const uint64_t wanted = took_ns * KEEP_FACTOR;
@@ -320,7 +319,7 @@ static unsigned int answer_question(struct web *web, const char *path, struct ht
 		       200);
 }
 
-/* A name that leads here by a stranger's DNS would let the stranger's page read this one. */
+/* Prevents DNS rebinding, by which a foreign page could read this one. */
 static bool is_local(const char *host)
 {
 	static const char *const names[] = {"localhost", "127.0.0.1", "[::1]"};
@@ -357,7 +356,7 @@ static int speak(const char *address, int fd, int reader)
 	return http_serve(fd, handle, &web);
 }
 
-/* There is no login: only who is on this machine gets there. */
+/* The page has no login, so only local users may reach it. */
 static int open_loopback(const char *text)
 {
 	_cleanup_close_ int fd = endpoint_listen(text);
@@ -375,7 +374,7 @@ static int open_loopback(const char *text)
 		return TAKE_FD(fd);
 	return fail(-EINVAL,
 		    "%s: the page has no login, so it is served on loopback addresses only; put a "
-		    "proxy with a login before it",
+		    "proxy with a login in front of it",
 		    text);
 }
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
-"""What the hooks of libvirt, Proxmox VE, LXC and Incus share: a machine runs only when dfw guards
-its network cards.
+"""Common code of the hooks for libvirt, Proxmox VE, LXC and Incus: a machine runs only when dfw
+guards its network cards.
 
 Settings, as KEY=VALUE lines in /etc/default/dfw-hooks:
 
@@ -11,10 +11,10 @@ Settings, as KEY=VALUE lines in /etc/default/dfw-hooks:
   STRICT=no          libvirt: "yes": a guest whose flows cannot all come along does not migrate
   INSTANCE=default   the instance of dfw
   DFWCTL=dfwctl
-  LOG=/dev/log       where the log listens
+  LOG=/dev/log       the syslog socket
 
-An environment variable DFW_HOOK_KEY comes before the file's KEY: so `dfwctl vport adopt` asks for
-its own instance.
+An environment variable DFW_HOOK_KEY overrides the file's KEY. `dfwctl vport adopt` passes its
+instance this way.
 """
 
 import json
@@ -61,9 +61,9 @@ SETTINGS = read_settings()
 
 
 def tell(text):
-    """Tells the caller and the log: libvirt shows what a hook says only when the hook fails."""
+    """Writes to stderr and syslog: libvirt shows a hook's output only when the hook fails."""
     print(f"dfw: {text}", file=sys.stderr)
-    logging.raiseExceptions = False  # where no log runs, what is said above must do
+    logging.raiseExceptions = False  # without syslog, stderr must do
     try:
         handler = logging.handlers.SysLogHandler(
             SETTINGS["LOG"], logging.handlers.SysLogHandler.LOG_DAEMON
@@ -111,7 +111,7 @@ class Card:
 
 
 def heard_addresses(mac):
-    """What this host has heard of a machine whose addresses nobody has written down."""
+    """The addresses that this host's ARP table has for a MAC."""
     with open("/proc/net/arp", encoding="ascii") as file:
         return [words[0] for words in map(str.split, file) if words[3].lower() == mac]
 
@@ -130,12 +130,12 @@ def print_missing(cards):
 
 
 def found_by_mac(device):
-    """dfwd finds libvirt's devices itself, whatever their number is this time."""
+    """dfwd finds libvirt's devices itself, although their numbers change."""
     return re.fullmatch(r"vnet\d+", device)
 
 
 def options(vport, device):
-    """The options of `vport add` for what a card, or a vport of another host, has."""
+    """The options of `vport add` for a card, or for a vport of another host."""
     tags = vport["tags"]
     tags = [f"{key}={value}" for key, value in tags.items()] if isinstance(tags, dict) else tags
     pairs = [("--mac", vport["macs"]), ("--ip", vport["ips"]), ("--tag", tags),
@@ -145,7 +145,7 @@ def options(vport, device):
 
 
 def known_vport(card):
-    """The vport of the card, on whatever host it is; None: there is none."""
+    """The vport of the card, on any host; None: there is none."""
     for vport in json.loads(dfwctl("-j", "vport", "list")):
         if card.mac in [mac.lower() for mac in vport.get("macs") or []]:
             return vport

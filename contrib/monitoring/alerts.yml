@@ -43,7 +43,7 @@ groups:
             the VM of vport {{ $labels.vport }} on {{ $labels.instance }} uses addresses that are
             not its own
           description: >-
-            `dfwctl drops --vport {{ $labels.vport }} -v` shows the packets, and what to do.
+            `dfwctl drops --vport {{ $labels.vport }} -v` shows the packets, and gives advice.
       - alert: DfwNoRoom
         expr: >-
           sum by (instance, reason)
@@ -54,11 +54,11 @@ groups:
           summary: >-
             packets drop on {{ $labels.instance }} for want of memory or time
             ({{ $labels.reason }})
-          description: No rule said so. dfwctl(8), REASONS, says what to do.
+          description: No rule caused these drops. dfwctl(8), REASONS, gives advice.
       - alert: DfwEventsLost
         expr: increase(dfw_events_lost_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: events were lost on {{ $labels.instance }}
           description: >-
-            More happened than could be told. Exported flows and logged drops are not complete.
+            Too many events occurred at once. Exported flows and logged drops are not complete.

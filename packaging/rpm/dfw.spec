@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0
-# `make rpm` builds it of this tree (--define "tree DIR"), else rpmbuild of a source archive. What is in
-# which package, and what a removal says, is written once, in packaging/debian.
+# `make rpm` builds from this tree (--define "tree DIR"); plain rpmbuild uses a source archive. The
+# file lists and the removal script come from packaging/debian.
 %global debug_package %{nil}
 %global _build_id_links none
-# Only the hooks want it, which not everybody has a use for.
+# Only the hooks need Python, and they are optional.
 %global __requires_exclude ^/usr/bin/python3$
 %global lists %{?tree}%{!?tree:.}/packaging/debian
 %{!?_unitdir:%global _unitdir /usr/lib/systemd/system}
@@ -21,7 +21,7 @@ Recommends:    nftables
 
 %description
 dfw decides every packet of a host's virtual machines and containers in the
-kernel, by eBPF programs on their devices. Each device is a port of one
+kernel, by eBPF programs on their devices. Each device is a vport of one
 firewall, with one policy about machines instead of interfaces. It goes on while
 the daemon restarts or is upgraded. It needs Linux 6.1 or later, and no compiler.
 
@@ -66,11 +66,13 @@ for package in dfw-sync dfw-export; do
 done
 # Manuals are compressed later.
 for package in dfw dfw-sync dfw-export libdfw-dev; do
-    sed 's|^${env:UNITDIR}|%{_unitdir}|; s|^usr|/usr|; /share.man/s|$|*|' %{lists}/$package.install >$package.files
+    sed 's|^${env:UNITDIR}|%{_unitdir}|; s|^usr|/usr|; /share.man/s|$|*|' \
+        %{lists}/$package.install >$package.files
 done
-# "$1" says how many of the package are left. rpm would expand a single percent sign.
+disable='systemctl --no-reload disable --now dfwd.service dfw-guard.service'
+# "$1" is the number of versions left installed. rpm would expand a single percent sign.
 sed 's|"$1" = remove|"$1" = 0|; s|purge the package, or run|run|
-    s|^#DEBHELPER#|[ "$1" != 0 ] \|\| systemctl --no-reload disable --now dfwd.service dfw-guard.service \|\| :|
+    s|^#DEBHELPER#|[ "$1" != 0 ] \|\| '"$disable"' \|\| :|
     s|[%%]|&&|g' \
     %{lists}/dfw.prerm >preun
 
