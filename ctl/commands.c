@@ -845,7 +845,7 @@ static const struct field_spec history_fields[] = {
 	{"generation", "its number"},
 	{"applied_at", "time when it came into force"},
 	{"cause", "its origin: apply, rollback, ..."},
-	{"who", "name of the user who applied it, and of the host; null: not known"},
+	{"who", "the user that applied it, as USER@HOST; null: not known"},
 	{"comment", "the comment given with it; null: none"},
 	{"main", "name of the main file"},
 	{"active", "true: this one is in force"},
