@@ -88,16 +88,6 @@ enum exit_status run_group_list(const struct invocation *call)
 	return call->json ? json_stream_end(&stream) : finish_table(table);
 }
 
-static int compare_prefixes(const void *a, const void *b)
-{
-	const struct group_prefix *left = a, *right = b;
-	int order = memcmp(&left->address, &right->address, sizeof(left->address));
-
-	if (order)
-		return order;
-	return (left->bits > right->bits) - (left->bits < right->bits);
-}
-
 /* `until` is as in struct group_prefix. */
 static void show_member(const struct invocation *call, struct table *table,
 			struct json_stream *stream, const char *member, bool added, uint32_t until)
@@ -138,7 +128,7 @@ static enum exit_status show_group(const struct invocation *call, const struct g
 			return no_memory();
 		show_member(call, table, &stream, text, false, 0);
 	}
-	qsort(prefixes, added, sizeof(*prefixes), compare_prefixes);
+	qsort(prefixes, added, sizeof(*prefixes), group_prefix_compare);
 	for (size_t i = 0; i < added; i++) {
 		char text[PREFIX_TEXT_LEN];
 

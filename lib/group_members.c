@@ -468,3 +468,13 @@ int members_sync(struct group_members *members)
 	members->unsynced = r < 0;
 	return r < 0 ? fail_errno(r, "%s", members->path) : 0;
 }
+
+int group_prefix_compare(const void *a, const void *b)
+{
+	const struct group_prefix *left = a, *right = b;
+	int order = memcmp(&left->address, &right->address, sizeof(left->address));
+
+	if (order)
+		return order;
+	return (left->bits > right->bits) - (left->bits < right->bits);
+}

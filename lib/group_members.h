@@ -26,11 +26,14 @@ struct group_prefix {
 	uint32_t until; /* expiry in seconds since 1970; 0: never */
 };
 
+/* For qsort: orders by address, then by length. */
+int group_prefix_compare(const void *a, const void *b);
+
 struct group_members {
 	struct {
 		char *name;
 		size_t nr; /* members */
-	} *groups;
+	} * groups;
 	size_t nr_groups;
 	struct member_slot *slots; /* a hash table */
 	size_t room;

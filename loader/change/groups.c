@@ -89,16 +89,6 @@ static void selection_free(struct selection *selection)
 	free(selection->members);
 }
 
-static int compare_prefixes(const void *a, const void *b)
-{
-	const struct group_prefix *left = a, *right = b;
-	int order = memcmp(&left->address, &right->address, sizeof(left->address));
-
-	if (order)
-		return order;
-	return (left->bits > right->bits) - (left->bits < right->bits);
-}
-
 static int no_member(const char *group, const struct group_prefix *prefix)
 {
 	char text[PREFIX_TEXT_LEN];
@@ -120,7 +110,7 @@ static int select_prefixes(const struct dfwd *d, const char *group,
 	if (!selection->prefixes || !selection->members)
 		return fail_errno(-ENOMEM, "group %s", group);
 	memcpy(selection->prefixes, prefixes, nr * sizeof(*prefixes));
-	qsort(selection->prefixes, nr, sizeof(*prefixes), compare_prefixes);
+	qsort(selection->prefixes, nr, sizeof(*prefixes), group_prefix_compare);
 	for (size_t i = 0; i < nr; i++) {
 		struct group_prefix prefix = selection->prefixes[i];
 		const struct group_prefix *there = members_lookup(&d->members, group, &prefix);
@@ -129,7 +119,7 @@ static int select_prefixes(const struct dfwd *d, const char *group,
 			return no_member(group, &prefix);
 		if (in == (there != NULL) ||
 		    (selection->nr &&
-		     compare_prefixes(&selection->prefixes[selection->nr - 1], &prefix) == 0))
+		     group_prefix_compare(&selection->prefixes[selection->nr - 1], &prefix) == 0))
 			continue;
 		/* Keep the expiry time, to restore the member if its removal fails. */
 		if (there)

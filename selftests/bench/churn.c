@@ -25,6 +25,7 @@
 #include <nanomsg/reqrep.h>
 
 #include "control.h"
+#include "random.h"
 #include "util.h"
 
 #define ANSWER_MS  20000
@@ -68,13 +69,9 @@ static void wait_until(uint64_t when_ns)
 		;
 }
 
-static uint32_t below(struct churn *churn, uint32_t limit)
+static uint32_t draw_below(struct churn *churn, uint32_t limit)
 {
-	/* xorshift64* (Vigna 2016) */
-	churn->random ^= churn->random >> 12;
-	churn->random ^= churn->random << 25;
-	churn->random ^= churn->random >> 27;
-	return (uint32_t)((churn->random * 0x2545f4914f6cdd1dULL) >> 32) % limit;
+	return random_next(&churn->random) % limit;
 }
 
 /* Takes ownership of `members`. */
@@ -112,7 +109,7 @@ static json_t *address_json(const struct churn *churn, uint32_t index)
 
 static void change_one(struct churn *churn)
 {
-	uint32_t index = below(churn, churn->addresses);
+	uint32_t index = draw_below(churn, churn->addresses);
 	uint64_t begin;
 
 	churn->present[index] = !churn->present[index];

@@ -19,9 +19,13 @@
 #include "check.h"
 #include "kernel_datapath.h"
 #include "policy_files.h"
+#include "random.h"
 #include "selftests/host/frames.h"
 
-#define VM_MAC	    {0x02, 0, 0, 0, 0, 0x02}
+#define VM_MAC                         \
+	{                              \
+		0x02, 0, 0, 0, 0, 0x02 \
+	}
 #define NR_FLOWS    96
 #define CROWD	    9
 #define MAX_THREADS 16
@@ -54,12 +58,9 @@ struct hammerer {
 	bool failed;
 };
 
-static uint32_t below(uint64_t *state, uint32_t limit)
+static uint32_t draw_below(uint64_t *state, uint32_t limit)
 {
-	*state ^= *state >> 12;
-	*state ^= *state << 25;
-	*state ^= *state >> 27;
-	return (uint32_t)((*state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
+	return random_next(state) % limit;
 }
 
 /* Each flow has a packet length of its own. */
@@ -117,11 +118,12 @@ static void *hammer(void *data)
 	CPU_SET(self->cpu, &cpus);
 	pthread_setaffinity_np(pthread_self(), sizeof(cpus), &cpus);
 	while (!over) {
-		bool out = !self->answers || below(&self->random, 2);
-		struct frame f = packet(out, self->flows[below(&self->random, self->nr_flows)]);
+		bool out = !self->answers || draw_below(&self->random, 2);
+		struct frame f =
+			packet(out, self->flows[draw_below(&self->random, self->nr_flows)]);
 		LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = f.bytes,
 			    .data_size_in = (uint32_t)f.len,
-			    .repeat = 1 + (int)below(&self->random, self->answers ? 40 : 3));
+			    .repeat = 1 + (int)draw_below(&self->random, self->answers ? 40 : 3));
 
 		if (bpf_prog_test_run_opts(program[out ? DFW_OUT : DFW_IN], &options) < 0) {
 			self->failed = true;
@@ -257,7 +259,7 @@ static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uin
 		nanosleep(&pause, NULL);
 		if (port == PORT_RESTLESS) {
 			uint32_t op = i % 7 == 0 ? DFW_SWEEP_EXPIRED : DFW_SWEEP_KILL;
-			int r = run_sweep(port, op, key_of(flows[below(&random, nr_flows)]));
+			int r = run_sweep(port, op, key_of(flows[draw_below(&random, nr_flows)]));
 
 			failed |= r < 0 && r != -EBUSY;
 			ended[op] += r > 0 ? (unsigned int)r : 0;

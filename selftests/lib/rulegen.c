@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "addr.h"
+#include "random.h"
 #include "rulegen.h"
 #include "util.h"
 
@@ -17,11 +18,7 @@ void rulegen_seed(struct rulegen *generator, uint64_t seed)
 
 uint32_t rulegen_below(struct rulegen *generator, uint32_t limit)
 {
-	/* xorshift64* (Vigna 2016) */
-	generator->state ^= generator->state >> 12;
-	generator->state ^= generator->state << 25;
-	generator->state ^= generator->state >> 27;
-	return (uint32_t)((generator->state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
+	return random_next(&generator->state) % limit;
 }
 
 static bool chance(struct rulegen *generator, uint32_t percent)

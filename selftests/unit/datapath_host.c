@@ -7,9 +7,16 @@
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/frames.h"
 #include "policy_files.h"
+#include "random.h"
 
-#define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
-#define LINK_IP6 {0xfe, 0x80, [15] = 2}
+#define VM_MAC                         \
+	{                              \
+		0x02, 0, 0, 0, 0, 0x02 \
+	}
+#define LINK_IP6                     \
+	{                            \
+		0xfe, 0x80, [15] = 2 \
+	}
 
 static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
@@ -36,16 +43,6 @@ static const char policy_text[] =
 	"outwards: allow out\nudp: allow in service udp 5000\nweb: allow in service tcp 80\n"
 	"one: allow in service tcp 81 max-flows 1\nkept: allow in service tcp 82 on-change keep\n"
 	"ping: allow in service icmp-echo, icmp6-echo\nident: reject in service tcp 113, udp 113\n";
-
-static uint64_t random_state = 1;
-
-static uint32_t below(uint32_t limit)
-{
-	random_state ^= random_state >> 12;
-	random_state ^= random_state << 25;
-	random_state ^= random_state >> 27;
-	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
-}
 
 /* ---- Sending a frame ------------------------------------------------------------------------- */
 
@@ -275,6 +272,10 @@ static void test_options(void)
 			      cases[i].offered);
 		}
 	}
+}
+
+static void test_extension_headers(void)
+{
 	TEST("IPv6 extension headers: the order of RFC 8200, once each, eight at most")
 	{
 		static const struct {
@@ -971,6 +972,7 @@ int main(int argc, char **argv)
 
 	test_checksums();
 	test_options();
+	test_extension_headers();
 	test_fragments();
 	test_tags();
 	test_neighbours();

@@ -8,6 +8,7 @@
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/frames.h"
 #include "policy_files.h"
+#include "random.h"
 
 #define CONVERSATIONS 6000
 #define STEPS	      60
@@ -17,8 +18,14 @@ enum { PORT_STRICT, PORT_OPEN, PORT_TRUNK, NR_PORTS };
 /* The vport's twin, which never sees the lane. */
 #define TWIN(port) ((port) + NR_PORTS)
 
-#define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
-#define LINK_IP6 {0xfe, 0x80, [15] = 2}
+#define VM_MAC                         \
+	{                              \
+		0x02, 0, 0, 0, 0, 0x02 \
+	}
+#define LINK_IP6                     \
+	{                            \
+		0xfe, 0x80, [15] = 2 \
+	}
 
 static const struct side vms[NR_PORTS] = {{VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}},
 					  {VM_MAC, {10, 0, 0, 3}, {0xfd, 0, [15] = 3}},
@@ -57,21 +64,6 @@ static const char *const policies[DFW_BANKS] = {
 	"outwards: allow log out from 10.0.0.0/8, fd00::/8\nweb: allow in service tcp 80, udp "
 	"5000\n",
 };
-
-static uint64_t random_state = 1;
-
-static uint32_t below(uint32_t limit)
-{
-	random_state ^= random_state >> 12;
-	random_state ^= random_state << 25;
-	random_state ^= random_state >> 27;
-	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
-}
-
-static bool one_in(uint32_t n)
-{
-	return below(n) == 0;
-}
 
 /* ---- Sending through both -------------------------------------------------------------------- */
 
@@ -325,7 +317,7 @@ static void udp_step(struct talk *talk)
 static void forget_news(struct dfw_flow_entry *entry, void *data)
 {
 	(void)data;
-	entry->flow.flags &= (uint8_t)~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
+	entry->flow.flags &= (uint8_t) ~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
 }
 
 /* Simulates a reader of the vport's flow changes: it starts, collects, or stops. */

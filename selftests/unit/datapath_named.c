@@ -569,6 +569,10 @@ static void test_names(void)
 		resolve("www.evil.com", "www.example.org", 5);
 		CHECK(!reaches(false));
 	}
+}
+
+static void test_dns_records(void)
+{
 	TEST("aliases, hints of service bindings and records between are read")
 	{
 		static const uint8_t hints[] = {0,   1, 3, 'w', 'e', 'b', 0, 0, 1, 0,	3, 2, 'h',
@@ -610,6 +614,10 @@ static void test_names(void)
 		CHECK(reaches(false));
 		CHECK(!reaches(true));
 	}
+}
+
+static void test_forgetting_names(void)
+{
 	TEST("a VM that resolves very many names keeps the latest")
 	{
 		struct side host = server;
@@ -640,6 +648,10 @@ static void test_names(void)
 		host_now_ns += 610 * NS_PER_SECOND;
 		CHECK(!connects(&vm, 2002, &server, 443, false));
 	}
+}
+
+static void test_names_in_rules(void)
+{
 	TEST("an earlier rule decides, even if it matches by address")
 	{
 		begin_names(
@@ -660,6 +672,10 @@ static void test_names(void)
 		CHECK(!reaches(false));
 		CHECK(connects(&vm, 2000, &server, 80, false));
 	}
+}
+
+static void test_names_and_connections(void)
+{
 	TEST("an answer by TCP counts, too, if it begins where a message may")
 	{
 		for (int i = 0; i < 4; i++) {
@@ -854,6 +870,10 @@ int main(void)
 	test_ftp_elsewhere();
 	test_others_elsewhere();
 	test_names();
+	test_dns_records();
+	test_forgetting_names();
+	test_names_in_rules();
+	test_names_and_connections();
 	test_slowly();
 	compiled_free(in_force.compiled);
 	policy_free(in_force.policy);

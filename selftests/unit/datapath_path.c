@@ -6,6 +6,7 @@
  * within the last second. Usage: datapath_path [SEED]
  */
 #include "check.h"
+#include "random.h"
 #include "selftests/host/host_datapath.h"
 
 #define ROUNDS	 400
@@ -19,21 +20,6 @@
 #define IFINDEX	 100
 
 #define SECOND 1000000000ULL
-
-static uint64_t random_state = 1;
-
-static uint32_t below(uint32_t limit)
-{
-	random_state ^= random_state >> 12;
-	random_state ^= random_state << 25;
-	random_state ^= random_state >> 27;
-	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
-}
-
-static bool one_in(uint32_t n)
-{
-	return below(n) == 0;
-}
 
 /* ---- The bridge ------------------------------------------------------------------------------ */
 

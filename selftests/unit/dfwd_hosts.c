@@ -4,16 +4,7 @@
  * policies change and daemons die, in an order that a seed gives. Usage: dfwd_hosts [SEED [STEPS]]
  */
 #include "dfwd_cluster.h"
-
-static uint64_t random_state;
-
-static uint32_t below(uint32_t limit)
-{
-	random_state ^= random_state >> 12;
-	random_state ^= random_state << 25;
-	random_state ^= random_state >> 27;
-	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
-}
+#include "random.h"
 
 /* Makes the dfwd of a random host die after `calls` more calls. With 0 no dfwd dies. */
 static void arm(int64_t calls)

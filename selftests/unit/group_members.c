@@ -10,23 +10,13 @@
 #include "check.h"
 #include "file.h"
 #include "group_members.h"
+#include "random.h"
 #include "util.h"
 
 enum { MOST = 3000, GROUPS = 3 };
 
 static const char *const names[GROUPS] = {"web", "a group with spaces", "db"};
 static char path[PATH_MAX];
-
-static uint64_t random_state = 1;
-
-static uint32_t below(uint32_t limit)
-{
-	/* xorshift64* (Vigna 2016) */
-	random_state ^= random_state >> 12;
-	random_state ^= random_state << 25;
-	random_state ^= random_state >> 27;
-	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
-}
 
 static struct group_prefix prefix(const char *text)
 {

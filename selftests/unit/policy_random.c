@@ -11,6 +11,7 @@
 #include "addr.h"
 #include "check.h"
 #include "policy_files.h"
+#include "random.h"
 #include "util.h"
 
 /* From policy/compile.h, whose names clash with those of this file. */
@@ -18,17 +19,6 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 			const struct policy_packet *packet, uint32_t remote, uint32_t local);
 
 /* ---- Random numbers -------------------------------------------------------------------------- */
-
-static uint64_t random_state;
-
-static uint32_t below(uint32_t limit)
-{
-	/* xorshift64* (Vigna 2016) */
-	random_state ^= random_state >> 12;
-	random_state ^= random_state << 25;
-	random_state ^= random_state >> 27;
-	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32) % limit;
-}
 
 static bool chance(uint32_t percent)
 {

@@ -485,6 +485,10 @@ static void test_charter(void)
 			world_end();
 		}
 	}
+}
+
+static void test_long_and_forged_charters(void)
+{
 	TEST("a charter of any length gets through, also when packets are lost")
 	{
 		world_begin(42, 3);
@@ -516,6 +520,10 @@ static void test_charter(void)
 				       world.cluster.charter.nr) == -ESTALE);
 		world_end();
 	}
+}
+
+static void test_key_changes(void)
+{
 	TEST("the CA's key changes without a message lost: new one trusted, certificates renewed, "
 	     "old one retired")
 	{
@@ -969,6 +977,8 @@ int main(void)
 	test_changes();
 	test_strangers();
 	test_charter();
+	test_long_and_forged_charters();
+	test_key_changes();
 	test_rekey();
 	test_restarts();
 	test_frames();

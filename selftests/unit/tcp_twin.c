@@ -16,6 +16,7 @@
 #include "check.h"
 #include "bpf/context.h"
 #include "bpf/tcp.h"
+#include "random.h"
 
 /*
  * ==== The twin ===================================================================================
@@ -380,22 +381,6 @@ static enum verdict twin_rest(struct twin *t, const struct tcp_segment *segment,
 
 /* ==== Random numbers ========================================================================== */
 
-static uint64_t random_state;
-
-static uint32_t random_word(void)
-{
-	/* xorshift64* (Vigna 2016) */
-	random_state ^= random_state >> 12;
-	random_state ^= random_state << 25;
-	random_state ^= random_state >> 27;
-	return (uint32_t)((random_state * 0x2545f4914f6cdd1dULL) >> 32);
-}
-
-static uint32_t below(uint32_t limit)
-{
-	return random_word() % limit;
-}
-
 static bool chance(uint32_t percent)
 {
 	return below(100) < percent;
@@ -445,7 +430,7 @@ static bool later(uint32_t a, uint32_t b)
 static void end_new(struct end *e)
 {
 	*e = (struct end){.scale = chance(70) ? (int)below(15) : -1, .other_scale = -1};
-	e->isn = chance(30) ? 0u - below(5000) : random_word();
+	e->isn = chance(30) ? 0u - below(5000) : random_next(&random_state);
 	e->next = e->una = e->isn;
 	e->fast_open = fast_open;
 	e->largest_buffer = fast_open	 ? 8000 + below(60000)
@@ -822,17 +807,20 @@ static void tamper(struct tcp_segment *segment, int from)
 		switch (below(7)) {
 		case 0:
 		case 1:
-			segment->seq = chance(80) ? near_something(from) : random_word();
+			segment->seq =
+				chance(80) ? near_something(from) : random_next(&random_state);
 			break;
 		case 2:
 		case 3:
-			segment->ack = chance(80) ? near_something(from) : random_word();
+			segment->ack =
+				chance(80) ? near_something(from) : random_next(&random_state);
 			break;
 		case 4:
 			segment->flags = kinds[below(6)];
 			break;
 		case 5:
-			segment->window = chance(50) ? random_word() & 0xffff : below(3);
+			segment->window =
+				chance(50) ? random_next(&random_state) & 0xffff : below(3);
 			break;
 		case 6:
 			segment->bytes = chance(50) ? below(3) : below(3000);
@@ -894,7 +882,7 @@ static bool converse(uint64_t seed)
 
 	random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
 	for (int i = 0; i < 4; i++)
-		random_word();
+		random_next(&random_state);
 	tampered = chance(50);
 	strict = chance(80);
 	fast_open = chance(15);
