@@ -33,7 +33,7 @@ struct group_members {
 	struct {
 		char *name;
 		size_t nr; /* members */
-	} * groups;
+	} *groups;
 	size_t nr_groups;
 	struct member_slot *slots; /* a hash table */
 	size_t room;

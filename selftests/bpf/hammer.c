@@ -22,10 +22,7 @@
 #include "random.h"
 #include "selftests/host/frames.h"
 
-#define VM_MAC                         \
-	{                              \
-		0x02, 0, 0, 0, 0, 0x02 \
-	}
+#define VM_MAC	    {0x02, 0, 0, 0, 0, 0x02}
 #define NR_FLOWS    96
 #define CROWD	    9
 #define MAX_THREADS 16

@@ -223,7 +223,7 @@ static void store(uint8_t code, uint64_t address, uint64_t value)
 #define ATOMIC(type)                                                                             \
 	static uint64_t atomic_##type(int32_t op, type *to, uint64_t value, uint64_t *r0)        \
 	{                                                                                        \
-		type expected = (type)*r0;                                                       \
+		type expected = (type) * r0;                                                     \
                                                                                                  \
 		switch (op & ~BPF_FETCH) {                                                       \
 		case BPF_ADD:                                                                    \

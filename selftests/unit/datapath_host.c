@@ -9,14 +9,8 @@
 #include "policy_files.h"
 #include "random.h"
 
-#define VM_MAC                         \
-	{                              \
-		0x02, 0, 0, 0, 0, 0x02 \
-	}
-#define LINK_IP6                     \
-	{                            \
-		0xfe, 0x80, [15] = 2 \
-	}
+#define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
+#define LINK_IP6 {0xfe, 0x80, [15] = 2}
 
 static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};

@@ -18,14 +18,8 @@ enum { PORT_STRICT, PORT_OPEN, PORT_TRUNK, NR_PORTS };
 /* The vport's twin, which never sees the lane. */
 #define TWIN(port) ((port) + NR_PORTS)
 
-#define VM_MAC                         \
-	{                              \
-		0x02, 0, 0, 0, 0, 0x02 \
-	}
-#define LINK_IP6                     \
-	{                            \
-		0xfe, 0x80, [15] = 2 \
-	}
+#define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
+#define LINK_IP6 {0xfe, 0x80, [15] = 2}
 
 static const struct side vms[NR_PORTS] = {{VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}},
 					  {VM_MAC, {10, 0, 0, 3}, {0xfd, 0, [15] = 3}},
@@ -317,7 +311,7 @@ static void udp_step(struct talk *talk)
 static void forget_news(struct dfw_flow_entry *entry, void *data)
 {
 	(void)data;
-	entry->flow.flags &= (uint8_t) ~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
+	entry->flow.flags &= (uint8_t)~(DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED);
 }
 
 /* Simulates a reader of the vport's flow changes: it starts, collects, or stops. */
