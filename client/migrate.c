@@ -47,7 +47,8 @@ static int take_reply(struct dfw_move *move, const json_t *reply)
 	}
 }
 
-static int ask(const char *instance, const char *command, json_t *arguments, struct dfw_move *move)
+static int request_move(const char *instance, const char *command, json_t *arguments,
+			struct dfw_move *move)
 {
 	_cleanup_json_ json_t *reply = NULL;
 	int r = daemon_request(instance ? instance : DFW_DEFAULT_INSTANCE, DFWSYNCD, command,
@@ -67,18 +68,18 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 
 	move = move ? move : &unwanted;
 	*move = (struct dfw_move){};
-	r = ask(instance, "migrate-prepare",
-		json_pack("{s:s, s:s, s:b, s:i}", "vport", vport, "to", to, "strict",
-			  (flags & DFW_MOVE_STRICT) != 0, "wait_ms",
-			  (int)(wait_ms < WAIT_SLICE_MS ? wait_ms : WAIT_SLICE_MS)),
-		move);
+	r = request_move(instance, "migrate-prepare",
+			 json_pack("{s:s, s:s, s:b, s:i}", "vport", vport, "to", to, "strict",
+				   (flags & DFW_MOVE_STRICT) != 0, "wait_ms",
+				   (int)(wait_ms < WAIT_SLICE_MS ? wait_ms : WAIT_SLICE_MS)),
+			 move);
 	while (r == 0 && !move->safe && move->took_us / 1000 < wait_ms) {
 		unsigned int left = wait_ms - (unsigned int)(move->took_us / 1000);
 
-		r = ask(instance, "migrate-wait",
-			json_pack("{s:s, s:i}", "vport", vport, "wait_ms",
-				  (int)(left < WAIT_SLICE_MS ? left : WAIT_SLICE_MS)),
-			move);
+		r = request_move(instance, "migrate-wait",
+				 json_pack("{s:s, s:i}", "vport", vport, "wait_ms",
+					   (int)(left < WAIT_SLICE_MS ? left : WAIT_SLICE_MS)),
+				 move);
 	}
 	if (r == 0 && wait_ms && !move->safe) {
 		snprintf(move->error, sizeof(move->error),
@@ -96,7 +97,7 @@ static int simple(const char *instance, const char *command, const char *vport,
 
 	move = move ? move : &unwanted;
 	*move = (struct dfw_move){};
-	return ask(instance, command, json_pack("{s:s}", "vport", vport), move);
+	return request_move(instance, command, json_pack("{s:s}", "vport", vport), move);
 }
 
 int dfw_move_start(const char *instance, const char *vport, struct dfw_move *move)

@@ -97,7 +97,7 @@ static void write_rule(const json_t *drop, bool in, struct seen *seen)
 }
 
 /* Fills in `seen`. Returns the reason whose advice fits the packet. */
-static uint32_t look(const json_t *drop, uint32_t reason, struct seen *seen)
+static uint32_t examine_drop(const json_t *drop, uint32_t reason, struct seen *seen)
 {
 	const char *direction = json_text(drop, "direction");
 	bool in = direction && strcmp(direction, "in") == 0;
@@ -177,7 +177,7 @@ char *drop_advice(const json_t *drop)
 {
 	const char *rule = json_text(drop, "rule");
 	struct seen seen = {};
-	uint32_t reason = look(drop, reason_of(drop), &seen);
+	uint32_t reason = examine_drop(drop, reason_of(drop), &seen);
 
 	/* In the built-in first tier, only the group of `block` drops packets. */
 	if (rule && strncmp(rule, POLICY_FIRST_TIER "/", strlen(POLICY_FIRST_TIER "/")) == 0)

@@ -28,7 +28,7 @@ struct block {
 	uint8_t body[BLOCK_BYTES];
 };
 
-static void put(struct block *block, const void *data, size_t bytes)
+static void block_append(struct block *block, const void *data, size_t bytes)
 {
 	size_t padded = (bytes + 3) & ~(size_t)3;
 
@@ -41,15 +41,15 @@ static void put(struct block *block, const void *data, size_t bytes)
 
 static void put32(struct block *block, uint32_t value)
 {
-	put(block, &value, sizeof(value));
+	block_append(block, &value, sizeof(value));
 }
 
 static void put_option(struct block *block, uint16_t code, const char *text)
 {
 	const uint16_t head[2] = {code, (uint16_t)strlen(text)};
 
-	put(block, head, sizeof(head));
-	put(block, text, head[1]);
+	block_append(block, head, sizeof(head));
+	block_append(block, text, head[1]);
 	put32(block, 0); /* the end of the options */
 }
 
@@ -69,10 +69,10 @@ static void write_head(FILE *file)
 	struct block section = {}, interface = {};
 
 	put32(&section, BYTE_ORDER_MAGIC);
-	put(&section, version, sizeof(version));
-	put(&section, &unknown, sizeof(unknown));
+	block_append(&section, version, sizeof(version));
+	block_append(&section, &unknown, sizeof(unknown));
 	write_block(file, SECTION_HEADER, &section);
-	put(&interface, link, sizeof(link));
+	block_append(&interface, link, sizeof(link));
 	put32(&interface, DFW_EVENT_FRAME_BYTES);
 	write_block(file, INTERFACE, &interface);
 }
@@ -115,7 +115,7 @@ static void write_packet(FILE *file, const json_t *drop)
 	put32(&block, (uint32_t)time);
 	put32(&block, (uint32_t)captured);
 	put32(&block, (uint32_t)json_number(drop, "frame_bytes"));
-	put(&block, frame, captured);
+	block_append(&block, frame, captured);
 	put_option(&block, OPTION_COMMENT, comment);
 	write_block(file, ENHANCED_PACKET, &block);
 }

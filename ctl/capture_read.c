@@ -23,7 +23,7 @@
 #define ENHANCED_PACKET	  6
 #define LINKTYPE_ETHERNET 1
 
-struct reading {
+struct capture_reading {
 	const uint8_t *bytes;
 	size_t nr;
 	bool swapped; /* written on a machine of the other byte order */
@@ -31,7 +31,7 @@ struct reading {
 	void *data;
 };
 
-static uint32_t number(const struct reading *reading, size_t at)
+static uint32_t number(const struct capture_reading *reading, size_t at)
 {
 	uint32_t value;
 
@@ -39,7 +39,7 @@ static uint32_t number(const struct reading *reading, size_t at)
 	return reading->swapped ? __builtin_bswap32(value) : value;
 }
 
-static uint16_t link_type(const struct reading *reading, size_t at)
+static uint16_t link_type(const struct capture_reading *reading, size_t at)
 {
 	uint16_t value;
 
@@ -47,52 +47,54 @@ static uint16_t link_type(const struct reading *reading, size_t at)
 	return reading->swapped ? __builtin_bswap16(value) : value;
 }
 
-static bool has(const struct reading *reading, size_t at, size_t bytes)
+static bool has(const struct capture_reading *reading, size_t at, size_t bytes)
 {
 	return at <= reading->nr && bytes <= reading->nr - at;
 }
 
-static int tell(const struct reading *reading, size_t at, size_t captured, size_t whole)
+static int deliver_packet(const struct capture_reading *reading, size_t at, size_t captured,
+			  size_t whole)
 {
 	return has(reading, at, captured) ? reading->each(reading->bytes + at, captured,
 							  captured < whole, reading->data)
 					  : -EBADMSG;
 }
 
-static int read_pcap(const struct reading *reading)
+static int read_pcap(const struct capture_reading *reading)
 {
 	int r = 0;
 
 	if (!has(reading, 0, 24) || (number(reading, 20) & 0xffff) != LINKTYPE_ETHERNET)
 		return -ENOTSUP;
 	for (size_t at = 24; r == 0 && has(reading, at, 16); at += 16 + number(reading, at + 8))
-		r = tell(reading, at + 16, number(reading, at + 8), number(reading, at + 12));
+		r = deliver_packet(reading, at + 16, number(reading, at + 8),
+				   number(reading, at + 12));
 	return r;
 }
 
-static int read_block(const struct reading *reading, size_t at, size_t bytes)
+static int read_block(const struct capture_reading *reading, size_t at, size_t bytes)
 {
 	switch (number(reading, at)) {
 	case INTERFACE:
 		return bytes >= 20 && link_type(reading, at + 8) == LINKTYPE_ETHERNET ? 0
 										      : -ENOTSUP;
 	case SIMPLE_PACKET:
-		return bytes < 16
-			       ? -EBADMSG
-			       : tell(reading, at + 12,
-				      number(reading, at + 8) < bytes - 16 ? number(reading, at + 8)
-									   : bytes - 16,
-				      number(reading, at + 8));
+		return bytes < 16 ? -EBADMSG
+				  : deliver_packet(reading, at + 12,
+						   number(reading, at + 8) < bytes - 16
+							   ? number(reading, at + 8)
+							   : bytes - 16,
+						   number(reading, at + 8));
 	case ENHANCED_PACKET:
 		return bytes < 32 || number(reading, at + 20) > bytes - 32
 			       ? -EBADMSG
-			       : tell(reading, at + 28, number(reading, at + 20),
-				      number(reading, at + 24));
+			       : deliver_packet(reading, at + 28, number(reading, at + 20),
+						number(reading, at + 24));
 	}
 	return 0;
 }
 
-static int read_pcapng(struct reading *reading)
+static int read_pcapng(struct capture_reading *reading)
 {
 	size_t at = 0, bytes;
 	int r = 0;
@@ -110,7 +112,7 @@ static int read_pcapng(struct reading *reading)
 	return r;
 }
 
-static int read_capture(struct reading *reading)
+static int read_capture(struct capture_reading *reading)
 {
 	uint32_t magic = has(reading, 0, 4) ? number(reading, 0) : 0;
 
@@ -123,7 +125,7 @@ static int read_capture(struct reading *reading)
 
 enum exit_status capture_read(const char *path, capture_each *each, void *data)
 {
-	struct reading reading = {.each = each, .data = data};
+	struct capture_reading reading = {.each = each, .data = data};
 	_cleanup_free_ char *bytes = NULL;
 	enum exit_status status = input_read(path, LONGEST, &bytes, &reading.nr);
 	int r;

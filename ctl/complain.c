@@ -14,7 +14,7 @@
 static char *complaints;
 static bool quiet;
 
-static void remember(const char *text)
+static void remember_complaint(const char *text)
 {
 	char *all;
 
@@ -39,14 +39,14 @@ void complain(const char *format, ...)
 	if (!quiet)
 		fprintf(stderr, "dfwctl: %s\n", text ? text : "no memory");
 	if (text)
-		remember(text);
+		remember_complaint(text);
 }
 
 void complain_line(const char *text)
 {
 	if (!quiet)
 		fprintf(stderr, "%s\n", text);
-	remember(text);
+	remember_complaint(text);
 }
 
 void complain_quietly(bool yes)

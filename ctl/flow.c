@@ -242,18 +242,18 @@ enum exit_status run_flow_list(const struct invocation *call)
 	return status;
 }
 
-struct kills {
+struct kill_totals {
 	json_int_t killed, busy;
 };
 
-static void add_kills(struct kills *kills, const json_t *answer)
+static void add_kills(struct kill_totals *kills, const json_t *answer)
 {
 	kills->killed += json_number(answer, "killed");
 	kills->busy += json_number(answer, "busy");
 }
 
 /* The other hosts obey only if our certificate allows the request. */
-static enum exit_status kill_on_hosts(const struct invocation *call, struct kills *kills)
+static enum exit_status kill_on_hosts(const struct invocation *call, struct kill_totals *kills)
 {
 	_cleanup_json_ json_t *answers = NULL;
 	enum exit_status status = ask_hosts(call, given_value(call, "--host"), "flow-kill",
@@ -266,7 +266,7 @@ static enum exit_status kill_on_hosts(const struct invocation *call, struct kill
 	return status;
 }
 
-static enum exit_status kill_here(const struct invocation *call, struct kills *kills)
+static enum exit_status kill_here(const struct invocation *call, struct kill_totals *kills)
 {
 	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status = client_call(call, "flow-kill", filter_json(call), &result);
@@ -284,7 +284,7 @@ static bool names_flows(const struct invocation *call)
 enum exit_status run_flow_kill(const struct invocation *call)
 {
 	bool elsewhere = given(call, "--everywhere") || given(call, "--host");
-	struct kills kills = {};
+	struct kill_totals kills = {};
 	enum exit_status status;
 
 	if (!names_flows(call) && !given(call, "--force") && dfwd_running(call->instance) > 0) {

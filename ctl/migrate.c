@@ -41,8 +41,8 @@ static enum exit_status failed(const struct invocation *call, int r, const struc
 	}
 }
 
-static enum exit_status finish(const struct invocation *call, int r, const struct dfw_move *move,
-			       const char *done)
+static enum exit_status finish_move(const struct invocation *call, int r,
+				    const struct dfw_move *move, const char *done)
 {
 	if (r < 0)
 		return failed(call, r, move);
@@ -62,7 +62,8 @@ enum exit_status run_migrate_prepare(const struct invocation *call)
 				 given(call, "--strict") ? DFW_MOVE_STRICT : 0, seconds * 1000,
 				 &move);
 
-	return finish(call, r, &move, move.safe ? "is ready to be moved" : "is being prepared");
+	return finish_move(call, r, &move,
+			   move.safe ? "is ready to be moved" : "is being prepared");
 }
 
 enum exit_status run_migrate_start(const struct invocation *call)
@@ -70,7 +71,7 @@ enum exit_status run_migrate_start(const struct invocation *call)
 	struct dfw_move move;
 	int r = dfw_move_start(call->instance, given_argument(call), &move);
 
-	return finish(call, r, &move, "is handed over");
+	return finish_move(call, r, &move, "is handed over");
 }
 
 enum exit_status run_migrate_activate(const struct invocation *call)
@@ -78,7 +79,7 @@ enum exit_status run_migrate_activate(const struct invocation *call)
 	struct dfw_move move;
 	int r = dfw_move_activate(call->instance, given_argument(call), &move);
 
-	return finish(call, r, &move, "is in force here");
+	return finish_move(call, r, &move, "is in force here");
 }
 
 enum exit_status run_migrate_rollback(const struct invocation *call)
@@ -86,7 +87,7 @@ enum exit_status run_migrate_rollback(const struct invocation *call)
 	struct dfw_move move;
 	int r = dfw_move_rollback(call->instance, given_argument(call), &move);
 
-	return finish(call, r, &move, "stays where it was");
+	return finish_move(call, r, &move, "stays where it was");
 }
 
 /* ---- migrate status, sync status ------------------------------------------------------------- */

@@ -15,7 +15,7 @@
 
 #define WORD_LEN 64
 
-struct parser {
+struct argv_parser {
 	char **argv;
 	int argc;
 	int next;
@@ -99,7 +99,7 @@ static bool complain_too_early(const char *word)
 	return false;
 }
 
-static enum exit_status unknown_option(const struct parser *parser, const char *word)
+static enum exit_status unknown_option(const struct argv_parser *parser, const char *word)
 {
 	const struct command *command = parser->call->command;
 	struct guess guess = {.word = word, .distance = SIZE_MAX};
@@ -128,7 +128,7 @@ static const struct option_spec *find_option(const struct option_spec *options, 
 	return NULL;
 }
 
-static const struct option_spec *known_option(const struct parser *parser, const char *name,
+static const struct option_spec *known_option(const struct argv_parser *parser, const char *name,
 					      size_t len, char letter)
 {
 	const struct command *command = parser->call->command;
@@ -149,7 +149,7 @@ static enum exit_status check_value(const char *where, value_check *check, const
 	return EXIT_INPUT;
 }
 
-static enum exit_status take_option(struct parser *parser, const struct option_spec *spec,
+static enum exit_status take_option(struct argv_parser *parser, const struct option_spec *spec,
 				    const char *value)
 {
 	struct invocation *call = parser->call;
@@ -175,7 +175,7 @@ static enum exit_status take_option(struct parser *parser, const struct option_s
 }
 
 /* "--name", "--name=value" */
-static enum exit_status take_long(struct parser *parser, const char *word)
+static enum exit_status take_long(struct argv_parser *parser, const char *word)
 {
 	const char *equals = strchr(word, '=');
 	size_t len = equals ? (size_t)(equals - word) : strlen(word);
@@ -191,7 +191,7 @@ static enum exit_status take_long(struct parser *parser, const char *word)
 }
 
 /* "-j", "-iNAME", "-i NAME", "-ji NAME" */
-static enum exit_status take_short(struct parser *parser, const char *word)
+static enum exit_status take_short(struct argv_parser *parser, const char *word)
 {
 	for (const char *letter = word + 1; *letter; letter++) {
 		const struct option_spec *spec = known_option(parser, NULL, 0, *letter);
@@ -228,7 +228,7 @@ static enum exit_status unexpected_argument(const struct command *command, const
 	return EXIT_INPUT;
 }
 
-static enum exit_status take_argument(struct parser *parser, const char *word)
+static enum exit_status take_argument(struct argv_parser *parser, const char *word)
 {
 	struct invocation *call = parser->call;
 	const struct argument_spec *spec = &call->command->argument;
@@ -244,7 +244,7 @@ static enum exit_status take_argument(struct parser *parser, const char *word)
 	return check_value(spec->name, spec->check, word);
 }
 
-static enum exit_status take_word(struct parser *parser, const char *word)
+static enum exit_status take_word(struct argv_parser *parser, const char *word)
 {
 	struct invocation *call = parser->call;
 	char name[2 * WORD_LEN];
@@ -269,7 +269,7 @@ static enum exit_status take_word(struct parser *parser, const char *word)
 	return EXIT_DONE;
 }
 
-static enum exit_status parse_words(struct parser *parser)
+static enum exit_status parse_words(struct argv_parser *parser)
 {
 	enum exit_status status = EXIT_DONE;
 
@@ -349,7 +349,7 @@ static bool wants_no_command(const struct invocation *call)
 }
 
 /* A -j after the mistake still makes the complaint JSON. */
-static bool json_follows(const struct parser *parser)
+static bool json_follows(const struct argv_parser *parser)
 {
 	for (int i = parser->next; i < parser->argc; i++)
 		if (strcmp(parser->argv[i], "-j") == 0 || strcmp(parser->argv[i], "--json") == 0)
@@ -359,7 +359,7 @@ static bool json_follows(const struct parser *parser)
 
 enum exit_status parse_command_line(int argc, char **argv, struct invocation *call)
 {
-	struct parser parser = {.argv = argv, .argc = argc, .next = 1, .call = call};
+	struct argv_parser parser = {.argv = argv, .argc = argc, .next = 1, .call = call};
 	size_t most_options = 0;
 	enum exit_status status;
 

@@ -125,7 +125,7 @@ static enum exit_status apply_bundle(const struct invocation *call, json_t *bund
 	return client_answer(call, r, reply, result);
 }
 
-static enum exit_status apply(const struct invocation *call, json_t **result)
+static enum exit_status request_apply(const struct invocation *call, json_t **result)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	enum exit_status status;
@@ -189,7 +189,7 @@ enum exit_status run_policy_apply(const struct invocation *call)
 			trial_print(call);
 		return status;
 	}
-	status = apply(call, &result);
+	status = request_apply(call, &result);
 	if (status != EXIT_DONE)
 		return status;
 	show_notes_of(result);
@@ -422,12 +422,12 @@ enum exit_status run_policy_confirm(const struct invocation *call)
 
 /* ---- history, rollback ----------------------------------------------------------------------- */
 
-struct generations {
+struct generation_list {
 	unsigned int *list;
 	size_t nr;
 };
 
-static void free_generations(struct generations *generations)
+static void free_generations(struct generation_list *generations)
 {
 	free(generations->list);
 }
@@ -450,7 +450,7 @@ static unsigned int generation_of(const char *file)
 	return generation;
 }
 
-static int list_generations(const char *instance, struct generations *generations)
+static int list_generations(const char *instance, struct generation_list *generations)
 {
 	char path[PATH_MAX];
 	DIR *dir = opendir(state_path(instance, "policy", path));
@@ -533,7 +533,8 @@ static void history_row(struct table *table, unsigned int generation, const json
 }
 
 static enum exit_status print_history(const struct invocation *call,
-				      const struct generations *generations, unsigned int active)
+				      const struct generation_list *generations,
+				      unsigned int active)
 {
 	static const struct column columns[] = {COLUMN("GENERATION"), COLUMN("APPLIED"),
 						COLUMN("CAUSE"),      COLUMN("WHO"),
@@ -568,7 +569,7 @@ static enum exit_status print_history(const struct invocation *call,
 /* Returns the newest generation before `generation`, or 0. If that was an unconfirmed trial,
  * returns the generation that it rolled back to. */
 static unsigned int generation_before(const struct invocation *call,
-				      const struct generations *generations,
+				      const struct generation_list *generations,
 				      unsigned int generation)
 {
 	_cleanup_json_ json_t *saved = NULL;
@@ -584,11 +585,11 @@ static unsigned int generation_before(const struct invocation *call,
 
 /* Prints one generation's line, and its differences from the previous generation. */
 static enum exit_status print_one(const struct invocation *call,
-				  const struct generations *generations, unsigned int wanted,
+				  const struct generation_list *generations, unsigned int wanted,
 				  unsigned int active)
 {
 	unsigned int before = generation_before(call, generations, wanted);
-	struct generations one = {.list = &wanted, .nr = 1};
+	struct generation_list one = {.list = &wanted, .nr = 1};
 	char numbers[2][16];
 	enum exit_status status;
 
@@ -606,7 +607,7 @@ static enum exit_status print_one(const struct invocation *call,
 enum exit_status run_policy_history(const struct invocation *call)
 {
 	const char *wanted = given_argument(call);
-	_cleanup_(free_generations) struct generations generations = {};
+	_cleanup_(free_generations) struct generation_list generations = {};
 	unsigned int active = 0;
 	enum exit_status status = generation_active(call, &active);
 	int r;
@@ -634,7 +635,7 @@ static unsigned int rolled_back_to(const struct invocation *call, unsigned int g
 /* A rollback counts as the generation that it restored, so a second rollback goes further. */
 static enum exit_status find_former(const struct invocation *call, unsigned int *generation)
 {
-	_cleanup_(free_generations) struct generations generations = {};
+	_cleanup_(free_generations) struct generation_list generations = {};
 	unsigned int active = 0, origin;
 	enum exit_status status = generation_active(call, &active);
 	int r;

@@ -21,7 +21,7 @@ static bool asked_by_other(const json_t *flow)
 	return helper && (!strcmp(helper, "ftp-active") || !strcmp(helper, "sip-answer"));
 }
 
-struct search {
+struct ends_search {
 	const struct invocation *call;
 	const struct policy_world *world;
 	const struct compiled *before;
@@ -93,7 +93,7 @@ static bool is_over(const json_t *flow)
 }
 
 /* Takes the flow if it would end. */
-static void look_at_flow(struct search *search, const char *host, json_t *flow)
+static void look_at_flow(struct ends_search *search, const char *host, json_t *flow)
 {
 	const char *initiator = json_text(flow, "initiator"), *rule = json_text(flow, "rule");
 	bool by_vm = initiator && strcmp(initiator, "out") == 0;
@@ -130,7 +130,7 @@ static void look_at_flow(struct search *search, const char *host, json_t *flow)
 
 static int take_flow(const struct view_flow *flow, void *data)
 {
-	struct search *search = data;
+	struct ends_search *search = data;
 	_cleanup_json_ json_t *json =
 		flow_to_json(flow, search->vport,
 			     rule_name(search->names, flow->flow.rule, flow->flow.generation));
@@ -141,7 +141,7 @@ static int take_flow(const struct view_flow *flow, void *data)
 	return 0;
 }
 
-static enum exit_status search_here(struct search *search)
+static enum exit_status search_here(struct ends_search *search)
 {
 	const char *instance = search->call->instance;
 	struct flow_filter all = {};
@@ -168,7 +168,7 @@ static enum exit_status search_here(struct search *search)
 
 /* ---- All hosts ------------------------------------------------------------------------------- */
 
-static void take_answer(struct search *search, const json_t *answer)
+static void take_answer(struct ends_search *search, const json_t *answer)
 {
 	const json_t *found = json_object_get(answer, "answer");
 	json_t *flow;
@@ -181,7 +181,7 @@ static void take_answer(struct search *search, const json_t *answer)
 }
 
 /* A host's answer holds a limited number of flows. If it has more, ask vport by vport. */
-static enum exit_status search_vports(struct search *search, const json_t *answer)
+static enum exit_status search_vports(struct ends_search *search, const json_t *answer)
 {
 	const char *host = json_text(answer, "host");
 	enum exit_status status = EXIT_DONE;
@@ -198,7 +198,7 @@ static enum exit_status search_vports(struct search *search, const json_t *answe
 	return status;
 }
 
-static enum exit_status search_hosts(struct search *search)
+static enum exit_status search_hosts(struct ends_search *search)
 {
 	_cleanup_json_ json_t *answers = NULL;
 	enum exit_status status = ask_hosts(search->call, NULL, "flow-find", NULL, &answers);
@@ -220,7 +220,7 @@ enum exit_status ends_find(const struct invocation *call, const struct policy_wo
 			   const struct compiled *before, const struct compiled *after,
 			   struct ends *ends)
 {
-	struct search search = {
+	struct ends_search search = {
 		.call = call, .world = world, .before = before, .after = after, .ends = ends};
 
 	ends->flows = json_array();
@@ -232,7 +232,7 @@ enum exit_status ends_find(const struct invocation *call, const struct policy_wo
 enum exit_status flows_each(const struct invocation *call, const struct policy_world *world,
 			    void (*each)(void *data, const json_t *flow), void *data)
 {
-	struct search search = {.call = call, .world = world, .each = each, .data = data};
+	struct ends_search search = {.call = call, .world = world, .each = each, .data = data};
 
 	return in_cluster(call->instance) ? search_hosts(&search) : search_here(&search);
 }

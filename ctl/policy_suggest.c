@@ -47,7 +47,7 @@ static json_t *entry(json_t *object, const char *name)
 	return found;
 }
 
-static json_int_t add(json_t *object, const char *name, json_int_t more)
+static json_int_t increase(json_t *object, const char *name, json_int_t more)
 {
 	json_int_t sum = json_number(object, name) + more;
 
@@ -124,10 +124,10 @@ static void look_at(void *data, const json_t *flow)
 	json_object_set_new(rule, "from", json_string(names[0]));
 	json_object_set_new(rule, "to", json_string(names[1]));
 	seen = entry(entry(rule, "services"), service);
-	add(seen, "flows", 1);
+	increase(seen, "flows", 1);
 	snprintf(pair, sizeof(pair), "%s > %s", vports[0] ? vports[0] : ends[0],
 		 vports[1] ? vports[1] : ends[1]);
-	add(entry(seen, "ends"), pair, 1);
+	increase(entry(seen, "ends"), pair, 1);
 	if (!vports[0] || !vports[1])
 		json_object_set_new(entry(rule, "outside"), ends[vports[0] != NULL], json_true());
 }
@@ -231,7 +231,7 @@ static void join_high_ports(json_t *services)
 		json_object_foreach_safe (services, next, name, seen) {
 			if (!IS_HIGH(name))
 				continue;
-			add(all, "flows", json_number(seen, "flows"));
+			increase(all, "flows", json_number(seen, "flows"));
 			json_object_update(entry(all, "ends"), json_object_get(seen, "ends"));
 			json_object_del(services, name);
 		}

@@ -84,7 +84,7 @@ static uint32_t reason_number(const char *name)
 	return i;
 }
 
-static void add(json_t *steps, const char *step, json_t *said)
+static void append_step(json_t *steps, const char *step, json_t *said)
 {
 	json_array_append_new(steps, json_pack("{s:s, s:o}", "step", step, "said", said));
 }
@@ -197,26 +197,26 @@ static json_t *explain(const json_t *hop, const json_t *frame)
 		json_t *said = table[i].said;
 
 		if (table[i].stage == STAGE_RULE && stage >= STAGE_RULE) {
-			add(steps, "flow", said_of_flow(frame));
+			append_step(steps, "flow", said_of_flow(frame));
 			if (json_object_get(frame, "source"))
-				add(steps, "groups", said_of_ends(frame));
+				append_step(steps, "groups", said_of_ends(frame));
 		}
 		if (table[i].stage == stage && stage != STAGE_RULE) {
 			json_decref(said);
 			said = json_string(reason_texts[reason].help);
 		}
 		if (table[i].stage <= stage)
-			add(steps, table[i].name, said);
+			append_step(steps, table[i].name, said);
 		else
 			json_decref(said);
 	}
-	add(steps, "verdict",
-	    reason == DFW_REASON_PASSED
-		    ? json_string("pass")
-		    : json_sprintf("%s: %s: %s", json_text(frame, "verdict"),
-				   reason_texts[reason].name, reason_texts[reason].help));
+	append_step(steps, "verdict",
+		    reason == DFW_REASON_PASSED
+			    ? json_string("pass")
+			    : json_sprintf("%s: %s: %s", json_text(frame, "verdict"),
+					   reason_texts[reason].name, reason_texts[reason].help));
 	if (reason != DFW_REASON_PASSED)
-		add(steps, "advice", advice(hop, frame));
+		append_step(steps, "advice", advice(hop, frame));
 	return steps;
 }
 

@@ -119,7 +119,7 @@ static bool wanted(const struct invocation *call, size_t nr)
 	return input_yes();
 }
 
-static enum exit_status add(const struct invocation *call, json_t *vports, json_t **result)
+static enum exit_status add_vports(const struct invocation *call, json_t *vports, json_t **result)
 {
 	enum exit_status status = check_policy(call);
 
@@ -142,7 +142,7 @@ enum exit_status run_vport_adopt(const struct invocation *call)
 		fputs(nr || asked != EXIT_DONE ? lines : "# each machine that runs has its vport\n",
 		      stdout);
 	if (nr && wanted(call, nr))
-		status = add(call, vports, &result);
+		status = add_vports(call, vports, &result);
 	if (status != EXIT_DONE)
 		return status;
 	if (call->json)

@@ -34,7 +34,7 @@ static const struct {
 	{"--drops", "v "}, /* verdicts that pass are not shown */
 };
 
-struct listener {
+struct subscriber {
 	const struct invocation *call;
 	int nn;
 	bool everything;     /* no topic was chosen */
@@ -157,7 +157,7 @@ static void print_event(const struct invocation *call, const json_t *event)
 /* ---- Listening ------------------------------------------------------------------------------- */
 
 /* If all topics are subscribed, a gap in the sequence numbers means that events were missed. */
-static void look_for_gap(struct listener *listener, const json_t *event)
+static void look_for_gap(struct subscriber *listener, const json_t *event)
 {
 	json_int_t sequence = json_number(event, "seq");
 
@@ -170,14 +170,14 @@ static void look_for_gap(struct listener *listener, const json_t *event)
 }
 
 /* Whether the event is a passing verdict, although verdicts were not asked for. */
-static bool is_unwanted(const struct listener *listener, const json_t *event)
+static bool is_unwanted(const struct subscriber *listener, const json_t *event)
 {
 	return !listener->everything && !given(listener->call, "--verdicts") &&
 	       strcmp(text_or(event, "reason", ""), reason_name(DFW_REASON_PASSED)) == 0;
 }
 
 /* Whether the message was an event that is wanted. */
-static bool show(struct listener *listener, const char *message, size_t bytes)
+static bool show(struct subscriber *listener, const char *message, size_t bytes)
 {
 	const struct invocation *call = listener->call;
 	_cleanup_json_ json_t *event = NULL;
@@ -203,7 +203,7 @@ static bool show(struct listener *listener, const char *message, size_t bytes)
 }
 
 /* 1: an event was shown, 0: none came, or a negative errno. */
-static int hear(struct listener *listener)
+static int hear(struct subscriber *listener)
 {
 	char *message = NULL;
 	int bytes = nn_recv(listener->nn, &message, NN_MSG, 0), shown;
@@ -218,7 +218,7 @@ static int hear(struct listener *listener)
 }
 
 /* Reports once when dfwd ends, and once when it is back. A new dfwd restarts the numbering. */
-static void look_after_dfwd(struct listener *listener)
+static void look_after_dfwd(struct subscriber *listener)
 {
 	bool now = dfwd_running(listener->call->instance) != 0;
 
@@ -230,7 +230,7 @@ static void look_after_dfwd(struct listener *listener)
 	listener->running = now;
 }
 
-static enum exit_status listen_to(struct listener *listener)
+static enum exit_status listen_to(struct subscriber *listener)
 {
 	const struct invocation *call = listener->call;
 	const char *count = given_value(call, "--count"), *seconds = given_value(call, "--seconds");
@@ -258,7 +258,7 @@ static enum exit_status listen_to(struct listener *listener)
 enum exit_status run_watch(const struct invocation *call)
 {
 	struct sigaction action = {.sa_handler = interrupt};
-	struct listener listener = {.call = call, .running = true};
+	struct subscriber listener = {.call = call, .running = true};
 	enum exit_status status;
 
 	listener.nn = subscribe(call, &listener.everything);

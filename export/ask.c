@@ -38,7 +38,7 @@ static int receive_all(int fd, void *data, size_t bytes)
 	return 0;
 }
 
-static int find_answer(const char *instance, const struct question *questions, char *line,
+static int find_answer(const char *instance, const struct reader_question *questions, char *line,
 		       char **text, size_t *bytes)
 {
 	char *rest = strchr(line, ' ');
@@ -51,7 +51,7 @@ static int find_answer(const char *instance, const struct question *questions, c
 	return -EINVAL;
 }
 
-static int answer(int fd, const char *instance, const struct question *questions, char *line)
+static int answer(int fd, const char *instance, const struct reader_question *questions, char *line)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes = 0;
@@ -66,7 +66,7 @@ static int answer(int fd, const char *instance, const struct question *questions
 	return r < 0 ? r : send_all(fd, text, head.bytes);
 }
 
-int ask_serve(int fd, const char *instance, const struct question *questions)
+int ask_serve(int fd, const char *instance, const struct reader_question *questions)
 {
 	char line[ASK_QUESTION_LEN];
 	int r = 0;

@@ -14,7 +14,7 @@
 #define ASK_QUESTION_LEN 512	    /* with the NUL */
 #define ASK_ANSWER_BYTES (64 << 20) /* at most */
 
-struct question {
+struct reader_question {
 	const char *name; /* the first word of the line */
 	/* `rest` is the text after the name, or "". *text is malloc'd. Returns 0 or a negative
 	 * errno. */
@@ -23,7 +23,7 @@ struct question {
 
 /* For the reader: answers until the speaker is gone, then returns 0. A question without a name ends
  * the table. */
-int ask_serve(int fd, const char *instance, const struct question *questions);
+int ask_serve(int fd, const char *instance, const struct reader_question *questions);
 
 /* For the speaker: asks one question at a time. *text is malloc'd and NUL-terminated. Returns 0,
  * the answer's negative errno, or -EPIPE if the reader is gone. */

@@ -15,7 +15,7 @@ struct exporter {
 	int (*open)(const char *address);
 	/* The speaker. Returns only on error. `reader` leads to the other half, see ask(). */
 	int (*speak)(const char *address, int fd, int reader);
-	const struct question *questions; /* the reader's table */
+	const struct reader_question *questions; /* the reader's table */
 };
 
 extern const struct exporter exporter_metrics;

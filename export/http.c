@@ -127,7 +127,7 @@ static enum MHD_Result handle(void *data, struct MHD_Connection *connection, con
 	return respond(connection, status, &answer);
 }
 
-int http_serve(int fd, http_handler *handler, void *data)
+int http_server_run(int fd, http_handler *handler, void *data)
 {
 	struct server server = {handler, data};
 	struct MHD_Daemon *daemon = MHD_start_daemon(

@@ -21,6 +21,6 @@ typedef unsigned int http_handler(void *data, const char *host, const char *path
 
 /* Serves the listening socket `fd`, one request at a time. Returns only on error, with a negative
  * errno by fail(). */
-int http_serve(int fd, http_handler *handler, void *data);
+int http_server_run(int fd, http_handler *handler, void *data);
 
 #endif

@@ -33,7 +33,7 @@ enum {
 };
 
 /* The library requires a struct without padding. */
-struct record {
+struct ipfix_record {
 	uint64_t start_ms;
 	uint64_t end_ms;
 	uint64_t octets;
@@ -57,7 +57,7 @@ struct record {
 	fbVarfield_t rule;
 	fbVarfield_t reason;
 };
-_Static_assert(offsetof(struct record, vport) == 88, "the record has holes");
+_Static_assert(offsetof(struct ipfix_record, vport) == 88, "the record has holes");
 
 enum shape {
 	IPV4 = 1 << 0,
@@ -190,14 +190,14 @@ static uint32_t ip4_of(const struct dfw_addr *address)
 	return ntohl(ip4);
 }
 
-static void fill(struct record *record, const struct told_flow *flow, int leg)
+static void fill(struct ipfix_record *record, const struct told_flow *flow, int leg)
 {
 	const bool reply = leg == DFW_REPLY;
 	const struct dfw_addr *source = reply ? &flow->destination : &flow->source;
 	const struct dfw_addr *destination = reply ? &flow->source : &flow->destination;
 	const uint8_t icmp = reply ? icmp_reply(flow) : flow->icmp_type;
 
-	*record = (struct record){
+	*record = (struct ipfix_record){
 		.start_ms = (uint64_t)flow->start_ms,
 		.end_ms = (uint64_t)flow->end_ms,
 		.octets = flow->bytes[leg],
@@ -233,7 +233,7 @@ static uint16_t template_of(const struct told_flow *flow)
 
 static void export_leg(struct ipfix *ipfix, const struct told_flow *flow, int leg)
 {
-	struct record record;
+	struct ipfix_record record;
 	GError *error = NULL;
 
 	if (!flow->packets[leg])
@@ -316,7 +316,7 @@ static int speak(const char *address, int fd, int reader)
 	return fail_errno(r, "cannot read the events of dfwd");
 }
 
-static const struct question questions[] = {EVENTS_QUESTION, {}};
+static const struct reader_question questions[] = {EVENTS_QUESTION, {}};
 
 const struct exporter exporter_ipfix = {
 	.name = "ipfix",

@@ -150,7 +150,7 @@ static int open_journal(const char *path)
 	return fd;
 }
 
-static const struct question questions[] = {EVENTS_QUESTION, {}};
+static const struct reader_question questions[] = {EVENTS_QUESTION, {}};
 
 const struct exporter exporter_syslog = {
 	.name = "syslog",

@@ -185,7 +185,7 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 	return r;
 }
 
-static const struct question questions[] = {{"metrics", answer_metrics}, {}};
+static const struct reader_question questions[] = {{"metrics", answer_metrics}, {}};
 
 /* ---- The speaker ----------------------------------------------------------------------------- */
 
@@ -235,7 +235,7 @@ static int speak(const char *address, int fd, int reader)
 	struct metrics metrics = {.reader = reader};
 
 	(void)address;
-	return http_serve(fd, handle, &metrics);
+	return http_server_run(fd, handle, &metrics);
 }
 
 const struct exporter exporter_metrics = {

@@ -103,7 +103,7 @@ static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
 	return *(const int64_t *)now_ms - told->end_ms > FORGET_MS;
 }
 
-static void begin(void)
+static void init_told_flows(void)
 {
 	begin_ms = (int64_t)time(NULL) * 1000;
 	told_flows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
@@ -120,7 +120,7 @@ static char *key_of(const struct told_flow *flow)
 			       flow->icmp_type + flow->destination_port);
 }
 
-static void remember(char *key, const struct told_flow *flow)
+static void remember_flow(char *key, const struct told_flow *flow)
 {
 	struct told *told = g_new(struct told, 1);
 
@@ -150,7 +150,7 @@ bool told_flow_since(struct told_flow *flow)
 	char *key;
 
 	if (!told_flows)
-		begin();
+		init_told_flows();
 	if (flow->denied)
 		return true;
 	key = key_of(flow);
@@ -166,7 +166,7 @@ bool told_flow_since(struct told_flow *flow)
 		}
 	}
 	if (flow->lives) {
-		remember(key, &whole);
+		remember_flow(key, &whole);
 		return flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY] &&
 		       (!first || flow->start_ms >= begin_ms);
 	}

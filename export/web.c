@@ -122,8 +122,8 @@ static int run_dfwctl(char *const arguments[], int complaints, char **json, size
 											: -ENODATA;
 }
 
-static int look(const char *instance, const char *const *command, const char *rest, char **text,
-		size_t *bytes)
+static int query_dfwctl(const char *instance, const char *const *command, const char *rest,
+			char **text, size_t *bytes)
 {
 	_cleanup_close_ int complaints = memfd_create("complaints", MFD_CLOEXEC);
 	char words[ASK_QUESTION_LEN], *arguments[16], said[COMPLAINTS_LEN] = "";
@@ -150,37 +150,37 @@ static int look(const char *instance, const char *const *command, const char *re
 
 static int answer_vports(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return look(instance, look_vports, rest, text, bytes);
+	return query_dfwctl(instance, look_vports, rest, text, bytes);
 }
 
 /* The flows of all hosts, or of this host outside a cluster. */
 static int answer_flows(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	int r = look(instance, look_all_flows, rest, text, bytes);
+	int r = query_dfwctl(instance, look_all_flows, rest, text, bytes);
 
 	if (r < 0 || *bytes > strlen(*text) + 1)
 		return r;
 	free(*text);
 	*text = NULL;
-	return look(instance, look_flows, rest, text, bytes);
+	return query_dfwctl(instance, look_flows, rest, text, bytes);
 }
 
 static int answer_drops(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return look(instance, look_drops, rest, text, bytes);
+	return query_dfwctl(instance, look_drops, rest, text, bytes);
 }
 
 static int answer_rules(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return look(instance, look_rules, rest, text, bytes);
+	return query_dfwctl(instance, look_rules, rest, text, bytes);
 }
 
 static int answer_trace(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return look(instance, look_trace, rest, text, bytes);
+	return query_dfwctl(instance, look_trace, rest, text, bytes);
 }
 
-static const struct question questions[] = {
+static const struct reader_question questions[] = {
 	{"vports", answer_vports}, {"flows", answer_flows}, {"drops", answer_drops},
 	{"rules", answer_rules},   {"trace", answer_trace}, {},
 };
@@ -353,7 +353,7 @@ static int speak(const char *address, int fd, int reader)
 	struct web web = {.reader = reader};
 
 	(void)address;
-	return http_serve(fd, handle, &web);
+	return http_server_run(fd, handle, &web);
 }
 
 /* The page has no login, so only local users may reach it. */

@@ -32,14 +32,14 @@ static const struct {
 
 /* ---- Building a text ------------------------------------------------------------------------- */
 
-struct text {
+struct text_buffer {
 	char *bytes;
 	size_t used;
 };
 
-static void append(struct text *text, const char *format, ...)
+static void append(struct text_buffer *text, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-static void append(struct text *text, const char *format, ...)
+static void append(struct text_buffer *text, const char *format, ...)
 {
 	size_t room = EVENT_TEXT_LEN - text->used;
 	va_list arguments;
@@ -113,7 +113,7 @@ static unsigned int icmp_type(const struct dfw_flow_key *key)
 }
 
 /* The ends as the packet had them; those of a flow as its first packet had them. */
-struct ends {
+struct endpoint_texts {
 	char src[ADDR_TEXT_LEN];
 	char dst[ADDR_TEXT_LEN];
 	uint16_t sport;
@@ -121,7 +121,7 @@ struct ends {
 	uint8_t direction;
 };
 
-static void event_ends(const struct dfw_event *event, struct ends *ends)
+static void event_ends(const struct dfw_event *event, struct endpoint_texts *ends)
 {
 	const struct dfw_flow_key *key = &event->key;
 
@@ -142,7 +142,7 @@ static void event_ends(const struct dfw_event *event, struct ends *ends)
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
 /* Rule names come from the policy and may need escaping. */
-static void append_quoted(struct text *text, const char *value)
+static void append_quoted(struct text_buffer *text, const char *value)
 {
 	append(text, "\"");
 	for (; *value; value++) {
@@ -156,7 +156,8 @@ static void append_quoted(struct text *text, const char *value)
 	append(text, "\"");
 }
 
-static void append_ends(struct text *text, const struct dfw_event *event, const struct ends *ends)
+static void append_ends(struct text_buffer *text, const struct dfw_event *event,
+			const struct endpoint_texts *ends)
 {
 	const struct dfw_flow_key *key = &event->key;
 	char name[16];
@@ -171,7 +172,7 @@ static void append_ends(struct text *text, const struct dfw_event *event, const 
 		append(text, ",\"vlan\":%u", key->vlan);
 }
 
-static void append_verdict(struct text *text, const struct event_view *view)
+static void append_verdict(struct text_buffer *text, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
 
@@ -191,7 +192,7 @@ static unsigned long long ms_before(const struct dfw_event *event, uint32_t time
 	return (int32_t)ago_cs > 0 ? ago_cs * 10ULL : 0;
 }
 
-static void append_flow(struct text *text, const struct dfw_event *event)
+static void append_flow(struct text_buffer *text, const struct dfw_event *event)
 {
 	append(text, ",\"state\":\"%s\",\"age_ms\":%llu,\"idle_ms\":%llu",
 	       flow_state_name(event->state), ms_before(event, event->created_cs),
@@ -222,9 +223,9 @@ size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 {
 	const struct dfw_event *event = view->event;
 	uint8_t type = event->type < ARRAY_SIZE(kinds) ? event->type : DFW_EVENT_NONE;
-	struct text text = {.bytes = bytes};
+	struct text_buffer text = {.bytes = bytes};
 	char time[EVENT_TIME_LEN], mac[MAC_TEXT_LEN];
-	struct ends ends;
+	struct endpoint_texts ends;
 
 	event_ends(event, &ends);
 	append(&text, "%c {\"time\":\"%s\",\"event\":\"%s\",\"seq\":%llu,\"vport\":\"%s\"",
@@ -251,9 +252,9 @@ void event_log_line(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 {
 	const struct dfw_event *event = view->event;
 	const struct dfw_flow_key *key = &event->key;
-	struct text text = {.bytes = bytes};
+	struct text_buffer text = {.bytes = bytes};
 	char name[16], mac[MAC_TEXT_LEN];
-	struct ends ends;
+	struct endpoint_texts ends;
 
 	event_ends(event, &ends);
 	append(&text, "vport=%s direction=%s action=%s reason=%s rule=", view->vport,

@@ -233,8 +233,9 @@ int flow_exchange_flush(struct flow_exchange *exchange)
 	return r;
 }
 
-static int add(struct flow_exchange *exchange, uint32_t slot, const struct flow_record *record,
-	       uint64_t now_ns, enum dfw_exchange_op op)
+static int exchange_append(struct flow_exchange *exchange, uint32_t slot,
+			   const struct flow_record *record, uint64_t now_ns,
+			   enum dfw_exchange_op op)
 {
 	struct dfw_exchange *place;
 	int r = 0;
@@ -264,13 +265,13 @@ static int add(struct flow_exchange *exchange, uint32_t slot, const struct flow_
 int flow_exchange_put(struct flow_exchange *exchange, uint32_t slot,
 		      const struct flow_record *record, uint64_t now_ns)
 {
-	return add(exchange, slot, record, now_ns, DFW_EXCHANGE_PUT);
+	return exchange_append(exchange, slot, record, now_ns, DFW_EXCHANGE_PUT);
 }
 
 int flow_exchange_join(struct flow_exchange *exchange, uint32_t slot,
 		       const struct flow_record *record, uint64_t now_ns)
 {
-	return add(exchange, slot, record, now_ns, DFW_EXCHANGE_JOIN);
+	return exchange_append(exchange, slot, record, now_ns, DFW_EXCHANGE_JOIN);
 }
 
 int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,

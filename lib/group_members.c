@@ -390,14 +390,14 @@ int members_change(struct group_members *members, const char *group,
 	return r;
 }
 
-struct listing {
+struct prefix_listing {
 	struct group_prefix *prefixes;
 	size_t nr;
 };
 
 static int list_prefix(void *data, const char *group, const struct group_prefix *prefix)
 {
-	struct listing *listing = data;
+	struct prefix_listing *listing = data;
 
 	(void)group;
 	listing->prefixes[listing->nr++] = *prefix;
@@ -407,7 +407,7 @@ static int list_prefix(void *data, const char *group, const struct group_prefix 
 struct group_prefix *members_list(const struct group_members *members, const char *group,
 				  size_t *nr)
 {
-	struct listing listing = {
+	struct prefix_listing listing = {
 		.prefixes = calloc(members_count(members, group) + 1, sizeof(*listing.prefixes))};
 
 	if (listing.prefixes)

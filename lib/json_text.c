@@ -51,7 +51,7 @@ struct output {
 	size_t bytes;
 };
 
-static void put(struct output *output, const char *text, size_t bytes)
+static void output_append(struct output *output, const char *text, size_t bytes)
 {
 	if (output->text)
 		memcpy(output->text + output->bytes, text, bytes);
@@ -64,24 +64,25 @@ static void put_escaped(struct output *output, char letter)
 
 	for (size_t i = 0; i < NR_ESCAPES; i++)
 		if (escapes[i][1] == letter) {
-			put(output, (char[]){'\\', escapes[i][0]}, 2);
+			output_append(output, (char[]){'\\', escapes[i][0]}, 2);
 			return;
 		}
-	put(output, text, (size_t)snprintf(text, sizeof(text), "\\u%04X", (unsigned char)letter));
+	output_append(output, text,
+		      (size_t)snprintf(text, sizeof(text), "\\u%04X", (unsigned char)letter));
 }
 
 static void put_string(struct output *output, const char *text, size_t bytes)
 {
-	put(output, "\"", 1);
+	output_append(output, "\"", 1);
 	for (size_t at = 0; at < bytes;) {
 		size_t run = plain_run(text + at, bytes - at);
 
-		put(output, text + at, run);
+		output_append(output, text + at, run);
 		at += run;
 		if (at < bytes)
 			put_escaped(output, text[at++]);
 	}
-	put(output, "\"", 1);
+	output_append(output, "\"", 1);
 }
 
 static void put_value(struct output *output, const json_t *value);
@@ -92,14 +93,14 @@ static void put_object(struct output *output, json_t *object)
 	json_t *member;
 
 	json_object_foreach (object, key, member) {
-		put(output, between, 1);
+		output_append(output, between, 1);
 		put_string(output, key, strlen(key));
-		put(output, ":", 1);
+		output_append(output, ":", 1);
 		put_value(output, member);
 		between = ",";
 	}
-	put(output, "{}", json_object_size(object) ? 0 : 1);
-	put(output, "}", 1);
+	output_append(output, "{}", json_object_size(object) ? 0 : 1);
+	output_append(output, "}", 1);
 }
 
 static void put_array(struct output *output, const json_t *array)
@@ -107,12 +108,12 @@ static void put_array(struct output *output, const json_t *array)
 	const json_t *item;
 	size_t i;
 
-	put(output, "[", 1);
+	output_append(output, "[", 1);
 	json_array_foreach (array, i, item) {
-		put(output, ",", i > 0);
+		output_append(output, ",", i > 0);
 		put_value(output, item);
 	}
-	put(output, "]", 1);
+	output_append(output, "]", 1);
 }
 
 static void put_value(struct output *output, const json_t *value)
@@ -126,7 +127,7 @@ static void put_value(struct output *output, const json_t *value)
 	else if (json_is_string(value))
 		put_string(output, json_string_value(value), json_string_length(value));
 	else
-		put(output, text, json_dumpb(value, text, sizeof(text), JSON_ENCODE_ANY));
+		output_append(output, text, json_dumpb(value, text, sizeof(text), JSON_ENCODE_ANY));
 }
 
 size_t json_text_put(const json_t *value, char *text)
@@ -167,7 +168,7 @@ static char peek(struct input *input)
 	return input->at < input->end ? *input->at : '\0';
 }
 
-static bool take(struct input *input, char letter)
+static bool accept_letter(struct input *input, char letter)
 {
 	if (peek(input) != letter || !letter)
 		return false;
@@ -241,7 +242,7 @@ static json_t *read_text(struct input *input)
 
 static json_t *read_number(struct input *input)
 {
-	bool negative = take(input, '-');
+	bool negative = accept_letter(input, '-');
 	json_int_t number = 0;
 	size_t digits = 0;
 
@@ -279,7 +280,8 @@ static bool read_member(struct input *input, json_t *object)
 	char key[MAX_KEY + 1];
 	size_t bytes;
 
-	if (!take(input, '"') || !read_string(input, key, MAX_KEY, &bytes) || !take(input, ':'))
+	if (!accept_letter(input, '"') || !read_string(input, key, MAX_KEY, &bytes) ||
+	    !accept_letter(input, ':'))
 		return false;
 	key[bytes] = '\0';
 	return json_object_set_new(object, key, read_value(input)) == 0;
@@ -296,11 +298,11 @@ static json_t *read_list(struct input *input, json_t *list, char end,
 {
 	bool good = ++input->depth <= MAX_DEPTH;
 
-	if (good && !take(input, end)) {
+	if (good && !accept_letter(input, end)) {
 		do
 			good = read_one(input, list);
-		while (good && take(input, ','));
-		good = good && take(input, end);
+		while (good && accept_letter(input, ','));
+		good = good && accept_letter(input, end);
 	}
 	input->depth--;
 	if (good)
@@ -311,11 +313,11 @@ static json_t *read_list(struct input *input, json_t *list, char end,
 
 static json_t *read_value(struct input *input)
 {
-	if (take(input, '{'))
+	if (accept_letter(input, '{'))
 		return read_list(input, json_object(), '}', read_member);
-	if (take(input, '['))
+	if (accept_letter(input, '['))
 		return read_list(input, json_array(), ']', read_item);
-	if (take(input, '"'))
+	if (accept_letter(input, '"'))
 		return read_text(input);
 	return strchr("tfn", peek(input)) ? read_word(input) : read_number(input);
 }

@@ -20,7 +20,7 @@ static struct {
 	char text[LOG_LINE_BYTES];
 } failure;
 
-static struct kind {
+static struct limited_format {
 	const char *format; /* NULL: free */
 	struct rate rate;
 	uint64_t left_out;
@@ -57,7 +57,7 @@ void log_limit(void)
 }
 
 /* A program has fewer formats than KINDS. In a full table, formats would share a limit. */
-static struct kind *kind_of(const char *format)
+static struct limited_format *kind_of(const char *format)
 {
 	size_t first = ((uintptr_t)format >> 3) % KINDS, at = first;
 
@@ -81,7 +81,7 @@ static uint64_t now_ns(void)
 
 static bool may_log(const char *format)
 {
-	struct kind *kind;
+	struct limited_format *kind;
 
 	if (!log_kinds)
 		return true;
@@ -103,7 +103,7 @@ void log_tell_left_out(void)
 	log_told_ns = now;
 	log_left_out = 0;
 	for (size_t i = 0; i < KINDS; i++) {
-		struct kind *kind = &log_kinds[i];
+		struct limited_format *kind = &log_kinds[i];
 
 		if (!kind->left_out)
 			continue;

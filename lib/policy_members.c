@@ -4,7 +4,7 @@
 #include "addr.h"
 #include "policy_members.h"
 
-struct listing {
+struct member_listing {
 	const struct policy *policy;
 	struct policy_member *members;
 	size_t nr;
@@ -12,7 +12,7 @@ struct listing {
 
 static int list_member(void *data, const char *group, const struct group_prefix *prefix)
 {
-	struct listing *listing = data;
+	struct member_listing *listing = data;
 	const struct group *known = policy_group(listing->policy, group);
 
 	if (known)
@@ -24,7 +24,7 @@ static int list_member(void *data, const char *group, const struct group_prefix 
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr)
 {
-	struct listing listing = {
+	struct member_listing listing = {
 		.policy = policy,
 		.members = calloc(members->nr + json_array_size(management) + 1,
 				  sizeof(*listing.members)),

@@ -86,13 +86,13 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 	return 0;
 }
 
-enum side {
+enum link_state {
 	SIDE_NO_LINK,  /* nothing is pinned */
 	SIDE_DETACHED, /* the device has gone: the kernel leaves the link, with ifindex 0 */
 	SIDE_ATTACHED,
 };
 
-/* Returns an enum side or a negative errno. */
+/* Returns an enum link_state or a negative errno. */
 static int link_side(const char *instance, const char *vport, const char *part)
 {
 	char path[PATH_MAX];

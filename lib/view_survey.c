@@ -16,7 +16,7 @@ struct inner_ids {
 	uint32_t first; /* the first nonzero id */
 };
 
-struct survey {
+struct pin_survey {
 	struct inner_ids configs;  /* [slot * DFW_BANKS + bank] */
 	struct inner_ids states;   /* [slot] */
 	struct inner_ids counters; /* [slot] */
@@ -26,7 +26,7 @@ struct survey {
 	struct dfw_direction_counters *parts; /* one per CPU */
 };
 
-static void survey_free(struct survey *survey)
+static void survey_free(struct pin_survey *survey)
 {
 	free(survey->configs.ids);
 	free(survey->states.ids);
@@ -86,7 +86,7 @@ static int keep_device(const void *key, const void *value, void *data)
 	return 0;
 }
 
-static int read_devices(const char *instance, struct survey *survey)
+static int read_devices(const char *instance, struct pin_survey *survey)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
 
@@ -94,7 +94,7 @@ static int read_devices(const char *instance, struct survey *survey)
 	return fd < 0 ? fd : survey->devices ? map_each(fd, keep_device, survey->devices) : -ENOMEM;
 }
 
-static int survey_begin(const char *instance, struct survey *survey)
+static int survey_begin(const char *instance, struct pin_survey *survey)
 {
 	struct dfw_revision revision;
 	struct dfw_layout layout;
@@ -142,7 +142,7 @@ static void add_up(struct dfw_direction_counters *sum, const struct dfw_directio
 	}
 }
 
-static int read_counters(const struct survey *survey, uint32_t id,
+static int read_counters(const struct pin_survey *survey, uint32_t id,
 			 struct dfw_direction_counters *counters)
 {
 	_cleanup_close_ int fd = id ? bpf_map_get_fd_by_id(id) : -ENOENT;
@@ -156,7 +156,7 @@ static int read_counters(const struct survey *survey, uint32_t id,
 	return r;
 }
 
-static int read_vport(const struct survey *survey, uint32_t slot, struct survey_vport *vport)
+static int read_vport(const struct pin_survey *survey, uint32_t slot, struct survey_vport *vport)
 {
 	int r = read_value(survey->configs.ids[slot * DFW_BANKS + survey->bank], &vport->config);
 
@@ -168,7 +168,7 @@ static int read_vport(const struct survey *survey, uint32_t slot, struct survey_
 	return r;
 }
 
-static int read_vports(const struct survey *survey, struct survey_vport **vports, size_t *nr)
+static int read_vports(const struct pin_survey *survey, struct survey_vport **vports, size_t *nr)
 {
 	_cleanup_free_ struct survey_vport *list = NULL;
 	size_t room = 0, taken = 0;
@@ -195,7 +195,7 @@ static int read_vports(const struct survey *survey, struct survey_vport **vports
 
 int view_survey(const char *instance, struct survey_vport **vports, size_t *nr)
 {
-	_cleanup_(survey_free) struct survey survey = {};
+	_cleanup_(survey_free) struct pin_survey survey = {};
 	int r = survey_begin(instance, &survey);
 
 	return r < 0 ? r : read_vports(&survey, vports, nr);

@@ -191,7 +191,7 @@ bool build_pattern(struct parser *parser, const struct place *place, const char 
 	return true;
 }
 
-static struct tag_expr *tag_new(struct parser *parser, enum tag_kind kind)
+static struct tag_expr *tag_new(struct parser *parser, enum tag_operator kind)
 {
 	struct tag_expr *expr = arena_alloc(&parser->policy->arena, sizeof(*expr));
 
@@ -256,7 +256,8 @@ struct tag_expr *build_tag_not(struct parser *parser, const struct place *place,
 }
 
 struct tag_expr *build_tag_join(struct parser *parser, const struct place *place,
-				enum tag_kind kind, struct tag_expr *left, struct tag_expr *right)
+				enum tag_operator kind, struct tag_expr *left,
+				struct tag_expr *right)
 {
 	struct tag_expr *expr = left;
 

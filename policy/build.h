@@ -31,7 +31,8 @@ struct tag_expr *build_tag_not(struct parser *parser, const struct place *place,
 			       struct tag_expr *child);
 /* `kind` is TAG_AND or TAG_OR; "a and b and c" is one node with three children. */
 struct tag_expr *build_tag_join(struct parser *parser, const struct place *place,
-				enum tag_kind kind, struct tag_expr *left, struct tag_expr *right);
+				enum tag_operator kind, struct tag_expr *left,
+				struct tag_expr *right);
 
 /* "80", "80-90" */
 bool build_ports(struct parser *parser, const struct place *place, const char *text,

@@ -902,7 +902,7 @@ static int make_compiler(struct compiled *out)
 }
 
 /* Drops the pointers to the caller's data, and frees the scratch memory. */
-static void forget(struct compiler *compiler)
+static void release_inputs(struct compiler *compiler)
 {
 	compiler->vports = NULL;
 	compiler->members = NULL;
@@ -938,7 +938,7 @@ int policy_compile_with(const struct policy *policy, const struct policy_vport *
 	r = compile(out->compiler);
 	if (r < 0)
 		return r;
-	forget(out->compiler);
+	release_inputs(out->compiler);
 	*compiled = TAKE_PTR(out);
 	return 0;
 }

@@ -10,7 +10,7 @@
 /* jansson does not record the positions of values, so semantic errors name the path:
  * "tiers[0].rules[3].from[1]". */
 
-struct reader {
+struct json_reader {
 	struct parser *parser;
 	const char *file;
 };
@@ -20,14 +20,14 @@ static void cleanup_json(json_t **json)
 	json_decref(*json);
 }
 
-static struct arena *arena(struct reader *reader)
+static struct arena *arena(struct json_reader *reader)
 {
 	return &reader->parser->policy->arena;
 }
 
 /* Returns the place of a nested value. Without memory it returns the parent's place, which is still
  * roughly right. */
-static struct place member(struct reader *reader, const struct place *place, const char *key)
+static struct place member(struct json_reader *reader, const struct place *place, const char *key)
 {
 	struct place inner = *place;
 	char *path = *place->path ? arena_printf(arena(reader), "%s.%s", place->path, key)
@@ -40,7 +40,7 @@ static struct place member(struct reader *reader, const struct place *place, con
 	return inner;
 }
 
-static struct place element(struct reader *reader, const struct place *place, size_t index)
+static struct place element(struct json_reader *reader, const struct place *place, size_t index)
 {
 	struct place inner = *place;
 	char *path = arena_printf(arena(reader), "%s[%zu]", place->path, index);
@@ -52,7 +52,7 @@ static struct place element(struct reader *reader, const struct place *place, si
 	return inner;
 }
 
-static bool is_a(struct reader *reader, const struct place *place, const json_t *json,
+static bool is_a(struct json_reader *reader, const struct place *place, const json_t *json,
 		 json_type type)
 {
 	static const char *const names[] = {
@@ -69,7 +69,7 @@ static bool is_a(struct reader *reader, const struct place *place, const json_t 
 }
 
 /* Reports each key that is not in the NULL-terminated `keys`, and suggests the nearest. */
-static void check_keys(struct reader *reader, const struct place *place, json_t *object,
+static void check_keys(struct json_reader *reader, const struct place *place, json_t *object,
 		       const char *const *keys)
 {
 	const char *key;
@@ -94,7 +94,7 @@ static void check_keys(struct reader *reader, const struct place *place, json_t 
 	check_keys(reader, place, object, (const char *const[]){__VA_ARGS__, NULL})
 
 /* Returns a copy of the string at `key`, or NULL. A value of another type is reported. */
-static const char *string_at(struct reader *reader, const struct place *place, json_t *object,
+static const char *string_at(struct json_reader *reader, const struct place *place, json_t *object,
 			     const char *key)
 {
 	json_t *value = json_object_get(object, key);
@@ -119,7 +119,7 @@ static const char *string_at(struct reader *reader, const struct place *place, j
 	return copy;
 }
 
-static const char *required_string_at(struct reader *reader, const struct place *place,
+static const char *required_string_at(struct json_reader *reader, const struct place *place,
 				      json_t *object, const char *key)
 {
 	const char *text = string_at(reader, place, object, key);
@@ -129,7 +129,7 @@ static const char *required_string_at(struct reader *reader, const struct place 
 	return text;
 }
 
-static bool true_at(struct reader *reader, const struct place *place, json_t *object,
+static bool true_at(struct json_reader *reader, const struct place *place, json_t *object,
 		    const char *key)
 {
 	json_t *value = json_object_get(object, key);
@@ -143,7 +143,7 @@ static bool true_at(struct reader *reader, const struct place *place, json_t *ob
 }
 
 /* Returns an integer as decimal text, so that one check serves both forms. NULL on an error. */
-static const char *number_text(struct reader *reader, const struct place *place,
+static const char *number_text(struct json_reader *reader, const struct place *place,
 			       const json_t *value)
 {
 	char *text;
@@ -154,7 +154,7 @@ static const char *number_text(struct reader *reader, const struct place *place,
 	return text ? text : parser_no_memory(reader->parser);
 }
 
-static void number_at(struct reader *reader, const struct place *place, json_t *object,
+static void number_at(struct json_reader *reader, const struct place *place, json_t *object,
 		      const char *key, uint32_t *number)
 {
 	json_t *value = json_object_get(object, key);
@@ -170,7 +170,7 @@ static void number_at(struct reader *reader, const struct place *place, json_t *
 }
 
 /* Returns the array at `key` and its place *inner, or NULL. A value of another type is reported. */
-static json_t *array_at(struct reader *reader, const struct place *place, json_t *object,
+static json_t *array_at(struct json_reader *reader, const struct place *place, json_t *object,
 			const char *key, struct place *inner)
 {
 	json_t *array = json_object_get(object, key);
@@ -183,11 +183,11 @@ static json_t *array_at(struct reader *reader, const struct place *place, json_t
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-static struct tag_expr *read_tag(struct reader *reader, const struct place *place, json_t *json,
-				 unsigned int depth);
+static struct tag_expr *read_tag(struct json_reader *reader, const struct place *place,
+				 json_t *json, unsigned int depth);
 
-static struct tag_expr *read_tags(struct reader *reader, const struct place *place,
-				  enum tag_kind kind, json_t *array, unsigned int depth)
+static struct tag_expr *read_tags(struct json_reader *reader, const struct place *place,
+				  enum tag_operator kind, json_t *array, unsigned int depth)
 {
 	struct tag_expr *expr = NULL, *child;
 	struct place inner;
@@ -208,12 +208,12 @@ static struct tag_expr *read_tags(struct reader *reader, const struct place *pla
 	return expr;
 }
 
-static struct tag_expr *read_tag(struct reader *reader, const struct place *place, json_t *json,
-				 unsigned int depth)
+static struct tag_expr *read_tag(struct json_reader *reader, const struct place *place,
+				 json_t *json, unsigned int depth)
 {
 	static const struct {
 		const char *key;
-		enum tag_kind kind;
+		enum tag_operator kind;
 	} operators[] = {{"and", TAG_AND}, {"or", TAG_OR}, {"not", TAG_NOT}};
 	const char *key, *value;
 	struct tag_expr *child;
@@ -255,7 +255,7 @@ static bool gives_one(const json_t *json, const char *const *fields, size_t nr)
 	return given == 1;
 }
 
-static void read_operand(struct reader *reader, const struct place *place, json_t *json,
+static void read_operand(struct json_reader *reader, const struct place *place, json_t *json,
 			 bool in_group, struct operand *operand)
 {
 	static const char *const kinds[] = {"address", "fqdn", "vport",	   "group",
@@ -310,7 +310,7 @@ static void read_operand(struct reader *reader, const struct place *place, json_
 		parser_error(reader->parser, place, "a group cannot have members with 'not'");
 }
 
-static void read_operands(struct reader *reader, const struct place *place, json_t *object,
+static void read_operands(struct json_reader *reader, const struct place *place, json_t *object,
 			  const char *key, bool in_group, struct operand_list *list)
 {
 	struct place inner, at;
@@ -332,7 +332,7 @@ static void read_operands(struct reader *reader, const struct place *place, json
 	}
 }
 
-static void read_group(struct reader *reader, const struct place *place, json_t *json)
+static void read_group(struct json_reader *reader, const struct place *place, json_t *json)
 {
 	const char *name = required_string_at(reader, place, json, "name");
 	struct group *group;
@@ -345,7 +345,7 @@ static void read_group(struct reader *reader, const struct place *place, json_t 
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-static void read_ports(struct reader *reader, const struct place *place, json_t *object,
+static void read_ports(struct json_reader *reader, const struct place *place, json_t *object,
 		       const char *key, struct range_list *ports)
 {
 	struct place inner, at;
@@ -366,7 +366,7 @@ static void read_ports(struct reader *reader, const struct place *place, json_t 
 	}
 }
 
-static void read_types(struct reader *reader, const struct place *place, json_t *object,
+static void read_types(struct json_reader *reader, const struct place *place, json_t *object,
 		       uint8_t protocol, struct range_list *types)
 {
 	struct place inner, at;
@@ -401,7 +401,7 @@ static void read_types(struct reader *reader, const struct place *place, json_t 
 	}
 }
 
-static void read_protocol(struct reader *reader, const struct place *place, json_t *json,
+static void read_protocol(struct json_reader *reader, const struct place *place, json_t *json,
 			  struct service_item *item)
 {
 	json_t *value = json_object_get(json, "protocol");
@@ -434,7 +434,7 @@ static void read_protocol(struct reader *reader, const struct place *place, json
 }
 
 /* No key of an item may be ignored: an author that writes ports expects no others to be opened. */
-static void read_item(struct reader *reader, const struct place *place, json_t *json,
+static void read_item(struct json_reader *reader, const struct place *place, json_t *json,
 		      struct service_item *item)
 {
 	static const char *const kinds[] = {"protocol", "service", "any"};
@@ -467,7 +467,7 @@ static void read_item(struct reader *reader, const struct place *place, json_t *
 	}
 }
 
-static void read_items(struct reader *reader, const struct place *place, json_t *object,
+static void read_items(struct json_reader *reader, const struct place *place, json_t *object,
 		       const char *key, struct item_list *list)
 {
 	struct place inner, at;
@@ -488,7 +488,7 @@ static void read_items(struct reader *reader, const struct place *place, json_t 
 	}
 }
 
-static void read_service(struct reader *reader, const struct place *place, json_t *json)
+static void read_service(struct json_reader *reader, const struct place *place, json_t *json)
 {
 	const char *name = required_string_at(reader, place, json, "name");
 	struct service *service;
@@ -502,7 +502,7 @@ static void read_service(struct reader *reader, const struct place *place, json_
 /* ---- Tiers, rules, defaults ------------------------------------------------------------------ */
 
 /* Looks up the string at `key` in `words`. Returns its value, or -1. */
-static int word_at(struct reader *reader, const struct place *place, json_t *object,
+static int word_at(struct json_reader *reader, const struct place *place, json_t *object,
 		   const char *key, const struct word *words)
 {
 	const char *text = string_at(reader, place, object, key);
@@ -511,7 +511,7 @@ static int word_at(struct reader *reader, const struct place *place, json_t *obj
 	return text ? build_word(reader->parser, &inner, key, words, text) : -1;
 }
 
-static void read_limit(struct reader *reader, const struct place *place, json_t *json,
+static void read_limit(struct json_reader *reader, const struct place *place, json_t *json,
 		       struct rule *rule)
 {
 	if (!is_a(reader, place, json, JSON_OBJECT))
@@ -538,7 +538,7 @@ static void read_limit(struct reader *reader, const struct place *place, json_t 
 			     "'per_second', 'per_minute' or 'per_hour' is missing");
 }
 
-static void read_times(struct reader *reader, const struct place *place, json_t *json,
+static void read_times(struct json_reader *reader, const struct place *place, json_t *json,
 		       struct rule *rule)
 {
 	static const struct {
@@ -556,7 +556,7 @@ static void read_times(struct reader *reader, const struct place *place, json_t 
 	}
 }
 
-static void read_rule(struct reader *reader, const struct place *place, json_t *json,
+static void read_rule(struct json_reader *reader, const struct place *place, json_t *json,
 		      struct tier *tier)
 {
 	static const struct word directions[] = {{"in", RULE_IN}, {"out", RULE_OUT}, {NULL, 0}};
@@ -600,7 +600,7 @@ static void read_rule(struct reader *reader, const struct place *place, json_t *
 		build_rule(reader->parser, tier, rule);
 }
 
-static void read_tier(struct reader *reader, const struct place *place, json_t *json)
+static void read_tier(struct json_reader *reader, const struct place *place, json_t *json)
 {
 	const char *name = required_string_at(reader, place, json, "name");
 	struct place inner, at;
@@ -618,7 +618,7 @@ static void read_tier(struct reader *reader, const struct place *place, json_t *
 	}
 }
 
-static void read_defaults(struct reader *reader, const struct place *place, json_t *json)
+static void read_defaults(struct json_reader *reader, const struct place *place, json_t *json)
 {
 	static const struct {
 		const char *key;
@@ -648,7 +648,7 @@ static void read_defaults(struct reader *reader, const struct place *place, json
 
 /* ---- Profiles -------------------------------------------------------------------------------- */
 
-static json_t *object_at(struct reader *reader, const struct place *place, json_t *object,
+static json_t *object_at(struct json_reader *reader, const struct place *place, json_t *object,
 			 const char *key, struct place *inner)
 {
 	json_t *value = json_object_get(object, key);
@@ -659,7 +659,7 @@ static json_t *object_at(struct reader *reader, const struct place *place, json_
 	return is_a(reader, inner, value, JSON_OBJECT) ? value : NULL;
 }
 
-static void read_ethertypes(struct reader *reader, const struct place *place, json_t *json,
+static void read_ethertypes(struct json_reader *reader, const struct place *place, json_t *json,
 			    struct profile *profile)
 {
 	json_t *array = json_object_get(json, "ethertypes"), *value;
@@ -676,7 +676,7 @@ static void read_ethertypes(struct reader *reader, const struct place *place, js
 	}
 }
 
-static void read_profile(struct reader *reader, const struct place *place, json_t *json)
+static void read_profile(struct json_reader *reader, const struct place *place, json_t *json)
 {
 	const char *name = required_string_at(reader, place, json, "name"), *key, *text;
 	struct parser *parser = reader->parser;
@@ -722,9 +722,9 @@ static void read_profile(struct reader *reader, const struct place *place, json_
 
 /* ---- The document ---------------------------------------------------------------------------- */
 
-static void read_each(struct reader *reader, const struct place *place, json_t *root,
+static void read_each(struct json_reader *reader, const struct place *place, json_t *root,
 		      const char *key,
-		      void (*read_one)(struct reader *reader, const struct place *place,
+		      void (*read_one)(struct json_reader *reader, const struct place *place,
 				       json_t *json))
 {
 	struct place inner, at;
@@ -755,7 +755,7 @@ static void place_syntax_error(struct place *place, const char *text, const json
 
 void json_read(struct parser *parser, const char *file, const char *text, size_t bytes)
 {
-	struct reader reader = {.parser = parser, .file = file};
+	struct json_reader reader = {.parser = parser, .file = file};
 	struct place place = {.file = file, .path = ""}, inner;
 	json_error_t error;
 	_cleanup_(cleanup_json) json_t *root =

@@ -14,23 +14,23 @@
 
 /* jansson's functions fail quietly on a NULL value, and the output would lack a part such as a
  * rule. So each step records its failure here. */
-struct writer {
+struct json_writer {
 	bool no_memory;
 };
 
-static void set(struct writer *writer, json_t *object, const char *key, json_t *value)
+static void set(struct json_writer *writer, json_t *object, const char *key, json_t *value)
 {
 	if (json_object_set_new(object, key, value) < 0)
 		writer->no_memory = true;
 }
 
-static void append(struct writer *writer, json_t *array, json_t *value)
+static void append(struct json_writer *writer, json_t *array, json_t *value)
 {
 	if (json_array_append_new(array, value) < 0)
 		writer->no_memory = true;
 }
 
-static json_t *write_tag(struct writer *writer, const struct tag_expr *expr)
+static json_t *write_tag(struct json_writer *writer, const struct tag_expr *expr)
 {
 	json_t *object = json_object(), *children;
 
@@ -56,7 +56,7 @@ static json_t *write_tag(struct writer *writer, const struct tag_expr *expr)
 	return object;
 }
 
-static json_t *write_operands(struct writer *writer, const struct operand_list *list)
+static json_t *write_operands(struct json_writer *writer, const struct operand_list *list)
 {
 	json_t *array = json_array();
 
@@ -98,7 +98,7 @@ static json_t *write_operands(struct writer *writer, const struct operand_list *
 }
 
 /* A number, or "LOW-HIGH". */
-static json_t *write_ports(struct writer *writer, const struct range_list *list)
+static json_t *write_ports(struct json_writer *writer, const struct range_list *list)
 {
 	json_t *array = json_array();
 
@@ -114,7 +114,7 @@ static json_t *write_ports(struct writer *writer, const struct range_list *list)
 }
 
 /* A number, or "TYPE/CODE". */
-static json_t *write_types(struct writer *writer, const struct range_list *list)
+static json_t *write_types(struct json_writer *writer, const struct range_list *list)
 {
 	json_t *array = json_array();
 
@@ -129,7 +129,7 @@ static json_t *write_types(struct writer *writer, const struct range_list *list)
 	return array;
 }
 
-static json_t *write_items(struct writer *writer, const struct item_list *list)
+static json_t *write_items(struct json_writer *writer, const struct item_list *list)
 {
 	json_t *array = json_array();
 
@@ -167,7 +167,7 @@ static json_t *write_items(struct writer *writer, const struct item_list *list)
 	return array;
 }
 
-static json_t *write_rule(struct writer *writer, const struct rule *rule)
+static json_t *write_rule(struct json_writer *writer, const struct rule *rule)
 {
 	json_t *object = json_object(), *limit;
 	char key[16];
@@ -216,7 +216,7 @@ static json_t *write_rule(struct writer *writer, const struct rule *rule)
 	return object;
 }
 
-static json_t *write_groups(struct writer *writer, const struct policy *policy)
+static json_t *write_groups(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
@@ -234,7 +234,7 @@ static json_t *write_groups(struct writer *writer, const struct policy *policy)
 	return array;
 }
 
-static json_t *write_services(struct writer *writer, const struct policy *policy)
+static json_t *write_services(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
@@ -252,7 +252,7 @@ static json_t *write_services(struct writer *writer, const struct policy *policy
 	return array;
 }
 
-static json_t *write_tiers(struct writer *writer, const struct policy *policy)
+static json_t *write_tiers(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
@@ -269,7 +269,7 @@ static json_t *write_tiers(struct writer *writer, const struct policy *policy)
 	return array;
 }
 
-static json_t *write_ethertypes(struct writer *writer, const struct profile *profile)
+static json_t *write_ethertypes(struct json_writer *writer, const struct profile *profile)
 {
 	json_t *array = json_array();
 
@@ -282,7 +282,7 @@ static json_t *write_ethertypes(struct writer *writer, const struct profile *pro
 	return array;
 }
 
-static json_t *write_profile(struct writer *writer, const struct profile *profile)
+static json_t *write_profile(struct json_writer *writer, const struct profile *profile)
 {
 	json_t *object = json_object(), *flags = json_object(), *limits = json_object();
 	json_t *timeouts = json_object();
@@ -313,7 +313,7 @@ static json_t *write_profile(struct writer *writer, const struct profile *profil
 	return object;
 }
 
-static json_t *write_profiles(struct writer *writer, const struct policy *policy)
+static json_t *write_profiles(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
@@ -322,7 +322,7 @@ static json_t *write_profiles(struct writer *writer, const struct policy *policy
 	return array;
 }
 
-static json_t *write_defaults(struct writer *writer, const struct policy *policy)
+static json_t *write_defaults(struct json_writer *writer, const struct policy *policy)
 {
 	static const char *const names[] = {[DFW_IN] = "in", [DFW_OUT] = "out"};
 	json_t *object = json_object();
@@ -351,7 +351,7 @@ int policy_to_json(const struct policy *policy, char **json)
 {
 	_cleanup_(cleanup_json) json_t *root = json_object();
 	_cleanup_free_ char *text = NULL;
-	struct writer writer = {0};
+	struct json_writer writer = {0};
 	char *ended;
 
 	set(&writer, root, "groups", write_groups(&writer, policy));

@@ -21,7 +21,7 @@ const char *const lint_kind_names[LINT_KINDS] = {
 };
 
 /* The results for one rule, over all vports. */
-struct record {
+struct rule_record {
 	const struct rule *rule; /* NULL: a default */
 	bool matches;		 /* it matches some packet */
 	bool used;		 /* it decides some packet */
@@ -47,7 +47,7 @@ struct linter {
 	struct policy_lint *out;
 	struct arena arena;
 	struct regions regions;
-	struct record *records; /* of all rules, in their order, and one for the defaults */
+	struct rule_record *records; /* of all rules, in their order, and one for the defaults */
 	struct table record_by_id;
 	struct users *users; /* by rule set */
 	size_t work;
@@ -57,7 +57,7 @@ struct linter {
 
 /* The first pass finds the rules that decide a packet. The second finds which of them make a
  * difference. */
-enum question {
+enum lint_question {
 	QUESTION_USED,
 	QUESTION_NEEDED,
 };
@@ -82,8 +82,8 @@ struct known_meeting {
 struct seeker {
 	struct linter *linter;
 	struct boxes *boxes;
-	struct record **records; /* by rule of the boxes */
-	enum question question;
+	struct rule_record **records; /* by rule of the boxes */
+	enum lint_question question;
 	enum box_protocol protocol;
 	uint32_t rule;
 	struct arena arena;
@@ -470,7 +470,7 @@ static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uin
 static void look_back(struct seeker *seeker, uint32_t rule)
 {
 	const struct dfw_rule_info *info = boxes_rule(seeker->boxes, rule);
-	struct record *record = seeker->records[rule];
+	struct rule_record *record = seeker->records[rule];
 
 	for (uint32_t before = 0; before < rule; before++) {
 		const struct dfw_rule_info *other = boxes_rule(seeker->boxes, before);
@@ -502,7 +502,7 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 /* Answers the question for one rule, unless another rule set has answered it. */
 static int ask_rule(struct seeker *seeker, uint32_t rule)
 {
-	struct record *record = seeker->records[rule];
+	struct rule_record *record = seeker->records[rule];
 	bool *answer = seeker->question == QUESTION_USED ? &record->used : &record->needed;
 	bool shown = false;
 	int r = 0;
@@ -532,7 +532,7 @@ static int ask_rules(struct seeker *seeker, enum dfw_direction direction)
 	int r = 0;
 
 	for (uint32_t rule = 0; rule + 1 < seeker->boxes->end[0] && r == 0; rule++) {
-		struct record *record = seeker->records[rule];
+		struct rule_record *record = seeker->records[rule];
 
 		if (!matches(seeker->boxes, rule))
 			continue;
@@ -593,7 +593,7 @@ static int init_seeker(struct seeker *seeker)
 	return r;
 }
 
-static int lint_ruleset(struct linter *linter, size_t index, enum question question, bool own)
+static int lint_ruleset(struct linter *linter, size_t index, enum lint_question question, bool own)
 {
 	const struct joint_classes *classes = &linter->regions.address_classes;
 	const struct compiled_ruleset *ruleset = &linter->compiled->rulesets[index];
@@ -653,7 +653,7 @@ static int find_users(struct linter *linter)
 	return 0;
 }
 
-static int lint_rulesets(struct linter *linter, enum question question)
+static int lint_rulesets(struct linter *linter, enum lint_question question)
 {
 	int r = 0;
 
@@ -671,8 +671,8 @@ static int lint_rulesets(struct linter *linter, enum question question)
 
 /* ---- Findings -------------------------------------------------------------------------------- */
 
-static int find(struct linter *linter, enum lint_kind kind, const struct place *place,
-		const char *name, const char *text)
+static int add_finding(struct linter *linter, enum lint_kind kind, const struct place *place,
+		       const char *name, const char *text)
 {
 	struct lint_finding *finding = list_push(&linter->out->arena, &linter->out->findings);
 
@@ -682,7 +682,7 @@ static int find(struct linter *linter, enum lint_kind kind, const struct place *
 	return 0;
 }
 
-static int tell_rule(struct linter *linter, const struct record *record)
+static int tell_rule(struct linter *linter, const struct rule_record *record)
 {
 	struct arena *arena = &linter->out->arena;
 	const struct rule *rule = record->rule;
@@ -690,22 +690,22 @@ static int tell_rule(struct linter *linter, const struct record *record)
 	int r = 0;
 
 	if (!record->matches)
-		return find(linter, LINT_NEVER, &rule->place, name, "no packet matches it");
+		return add_finding(linter, LINT_NEVER, &rule->place, name, "no packet matches it");
 	linter->out->nr_unsure += record->unsure && !record->needed;
 	if (!record->used && record->unsure)
 		return 0;
 	if (!record->used)
-		return find(linter, LINT_SHADOWED, &rule->place, name,
-			    record->hidden_by
-				    ? arena_printf(arena,
-						   "%s stands before it and decides all of it",
-						   record->hidden_by->name)
-				    : "rules before it together decide all of it");
+		return add_finding(
+			linter, LINT_SHADOWED, &rule->place, name,
+			record->hidden_by
+				? arena_printf(arena, "%s stands before it and decides all of it",
+					       record->hidden_by->name)
+				: "rules before it together decide all of it");
 	if (!record->needed && !record->unsure)
-		r = find(linter, LINT_REDUNDANT, &rule->place, name,
-			 "without it, later rules would decide the same");
+		r = add_finding(linter, LINT_REDUNDANT, &rule->place, name,
+				"without it, later rules would decide the same");
 	if (r == 0 && record->conflict)
-		r = find(
+		r = add_finding(
 			linter, LINT_CONFLICT, &rule->place, name,
 			arena_printf(arena,
 				     "%s stands before it and decides part of it differently (%s); "
@@ -713,8 +713,8 @@ static int tell_rule(struct linter *linter, const struct record *record)
 				     record->conflict->name,
 				     word_name(action_words, record->conflict->action)));
 	if (r == 0 && record->wide)
-		r = find(linter, LINT_WIDE, &rule->place, name,
-			 "it lets every address in to every service");
+		r = add_finding(linter, LINT_WIDE, &rule->place, name,
+				"it lets every address in to every service");
 	return r;
 }
 
@@ -754,8 +754,8 @@ static int lint_groups(struct linter *linter, size_t nr_vports, const struct pol
 		for (size_t word = 0; word < vports.words; word++)
 			empty &= !bits[word];
 		if (empty && !group->built_in)
-			r = find(linter, LINT_EMPTY, &group->place, group->name,
-				 "the group has neither an address nor a vport");
+			r = add_finding(linter, LINT_EMPTY, &group->place, group->name,
+					"the group has neither an address nor a vport");
 	}
 	return r;
 }
@@ -772,7 +772,7 @@ static int list_records(struct linter *linter)
 		return -ENOMEM;
 	for (size_t i = 0; i < policy->tiers.nr; i++)
 		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++) {
-			struct record *record = &linter->records[nr++];
+			struct rule_record *record = &linter->records[nr++];
 
 			record->rule = policy->tiers.items[i]->rules.items[j];
 			if (!table_add(&linter->arena, &linter->record_by_id, &record->rule->id,
@@ -781,7 +781,7 @@ static int list_records(struct linter *linter)
 		}
 	/* The built-in rules come last and are never reported. */
 	for (size_t i = 0; i < policy->first->rules.nr; i++) {
-		struct record *record = &linter->records[++nr];
+		struct rule_record *record = &linter->records[++nr];
 
 		record->rule = policy->first->rules.items[i];
 		if (!table_add(&linter->arena, &linter->record_by_id, &record->rule->id,

@@ -46,7 +46,7 @@ static uint32_t source_class(const struct compiled *compiled, const struct polic
 	}
 }
 
-struct row_set {
+struct lookup_rows {
 	const struct dfw_row_ref *refs[DFW_DIMENSIONS];
 	size_t nr;
 	uint64_t chunks; /* the chunks that all rows have */
@@ -61,7 +61,7 @@ static uint64_t row_word(const struct compiled_ruleset *ruleset, const struct df
 }
 
 /* Returns the first rule from `first` on whose bit is set in all rows. */
-static uint32_t first_match(const struct compiled_ruleset *ruleset, const struct row_set *rows,
+static uint32_t first_match(const struct compiled_ruleset *ruleset, const struct lookup_rows *rows,
 			    uint32_t first)
 {
 	for (uint32_t word = first / 64; word * 64 < ruleset->header.nr_rules; word++) {
@@ -93,7 +93,7 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 		[DFW_DIM_SOURCE_PORT] = source_class(compiled, packet),
 	};
 	const int skipped = packet->local_is_own ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN;
-	struct row_set rows = {.chunks = ~0ULL};
+	struct lookup_rows rows = {.chunks = ~0ULL};
 	uint32_t rule = 0;
 
 	for (int dimension = 0; dimension < DFW_DIMENSIONS; dimension++) {

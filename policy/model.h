@@ -44,7 +44,7 @@ struct range_list {
 	size_t room;
 };
 
-enum tag_kind {
+enum tag_operator {
 	TAG_PRESENT,
 	TAG_EQUALS,
 	TAG_NOT,
@@ -53,7 +53,7 @@ enum tag_kind {
 };
 
 struct tag_expr {
-	enum tag_kind kind;
+	enum tag_operator kind;
 	unsigned int depth;
 	const char *key;
 	const char *value;

@@ -44,7 +44,7 @@ static int joint_class(struct arena *arena, struct joint_classes *joint, const u
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-struct elements {
+struct region_elements {
 	struct compiled_address *items;
 	size_t nr;
 	size_t room;
@@ -53,7 +53,7 @@ struct elements {
 
 static int take_element(void *data, const struct dfw_addr *address, uint32_t bits, uint32_t class)
 {
-	struct elements *elements = data;
+	struct region_elements *elements = data;
 	struct compiled_address *element = list_push(elements->arena, elements);
 
 	if (!element)
@@ -97,11 +97,11 @@ static unsigned __int128 prefix_size(uint32_t bits)
 
 /* The roots are regions also when no policy names them, so that each address is in one. */
 static int take_elements(struct regions *regions, size_t which, struct arena *arena,
-			 struct elements *elements)
+			 struct region_elements *elements)
 {
 	struct compiled_address roots[2] = {{.prefix_bits = 0},
 					    {.prefix_bits = DFW_V4_PREFIX_BITS}};
-	struct elements all = {.arena = arena};
+	struct region_elements all = {.arena = arena};
 	size_t next = 0;
 	int r = 0;
 
@@ -188,7 +188,7 @@ static int build_addresses(struct regions *regions)
 {
 	_cleanup_(arena_free) struct arena arena = {0};
 	_cleanup_free_ unsigned __int128 *left = NULL;
-	struct elements elements[2] = {};
+	struct region_elements elements[2] = {};
 	size_t next[2] = {}, room = 0;
 	int r = take_elements(regions, 0, &arena, &elements[0]);
 

@@ -413,8 +413,8 @@ static void toggle_rules(uint64_t *bits, const struct uses *uses, uint32_t set)
 }
 
 /* Enters the rows of all classes of a dimension. Classes at the end with no rule are left out. */
-static int publish(struct builder *builder, enum dfw_dimension dimension,
-		   const struct dfw_row_ref *refs, size_t nr)
+static int enter_rows(struct builder *builder, enum dfw_dimension dimension,
+		      const struct dfw_row_ref *refs, size_t nr)
 {
 	struct dfw_row_ref *place;
 
@@ -486,7 +486,7 @@ static int build_values(struct builder *builder, enum dfw_dimension dimension)
 		changed = false;
 		refs[step->class] = last;
 	}
-	return r < 0 ? r : publish(builder, dimension, refs, classes->nr);
+	return r < 0 ? r : enter_rows(builder, dimension, refs, classes->nr);
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */

@@ -346,7 +346,7 @@ static void write_profiles(FILE *out, const struct policy *policy)
 }
 
 /* Ends an open_memstream and hands its text on. */
-static int finish(FILE *out, char **buffer, char **text)
+static int finish_text(FILE *out, char **buffer, char **text)
 {
 	_cleanup_free_ char *written = NULL;
 	bool failed = ferror(out);
@@ -377,7 +377,7 @@ int policy_to_text(const struct policy *policy, char **text)
 		write_default(out, (enum dfw_direction)direction, &policy->defaults[direction]);
 		fputc('\n', out);
 	}
-	return finish(out, &buffer, text);
+	return finish_text(out, &buffer, text);
 }
 
 static const struct rule *find_rule(const struct policy *policy, uint32_t id)
@@ -479,5 +479,5 @@ int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
 		write_rule(out, rule);
 	else
 		write_default(out, in ? DFW_IN : DFW_OUT, &policy->defaults[in ? DFW_IN : DFW_OUT]);
-	return finish(out, &buffer, text);
+	return finish_text(out, &buffer, text);
 }

@@ -55,7 +55,7 @@ static int set_entry(struct painter *painter, uint32_t node, uint32_t entry, uin
 	return note(painter->changes, node, entry, former, value);
 }
 
-static int grow(struct v4_tree *tree)
+static int grow_tree(struct v4_tree *tree)
 {
 	size_t room = tree->room ? 2 * tree->room : 2 * DFW_V4_ROOTS;
 	struct dfw_v4_node *moved;
@@ -73,7 +73,7 @@ static int grow(struct v4_tree *tree)
 /* Creates a node whose entries all have `class`, the class of the entry that it replaces. */
 static int make_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
 {
-	int r = tree->nr == tree->room ? grow(tree) : 0;
+	int r = tree->nr == tree->room ? grow_tree(tree) : 0;
 
 	if (r < 0)
 		return r;
@@ -86,7 +86,7 @@ static int make_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
 /* ---- Painting -------------------------------------------------------------------------------- */
 
 /* The target state of each entry of a node: its class, and the longer prefixes below it. */
-struct plan {
+struct node_plan {
 	uint32_t class[DFW_V4_ENTRIES];
 	const struct item *deeper[DFW_V4_ENTRIES];
 	size_t nr_deeper[DFW_V4_ENTRIES];
@@ -106,7 +106,7 @@ static uint32_t span_of(uint32_t prefix_bits, uint32_t bits)
 
 /* Plans a node. All `items` are inside it. Outer prefixes come first, so inner prefixes override
  * them. */
-static void make_plan(struct plan *plan, uint32_t bits, const struct item *items, size_t nr,
+static void make_plan(struct node_plan *plan, uint32_t bits, const struct item *items, size_t nr,
 		      uint32_t class)
 {
 	for (size_t i = 0; i < DFW_V4_ENTRIES; i++)
@@ -125,16 +125,16 @@ static void make_plan(struct plan *plan, uint32_t bits, const struct item *items
 }
 
 static int paint(struct painter *painter, uint32_t node, uint32_t bits, uint32_t first, uint32_t nr,
-		 const struct plan *plan);
+		 const struct node_plan *plan);
 
 /* Updates an entry and its subtree to match the plan. A new node is complete before it is
  * linked. */
 static int paint_entry(struct painter *painter, uint32_t node, uint32_t bits, uint32_t entry,
-		       const struct plan *plan)
+		       const struct node_plan *plan)
 {
 	uint32_t value = painter->tree->nodes[node].entries[entry], child;
 	bool has_child = value & DFW_V4_CHILD;
-	struct plan below;
+	struct node_plan below;
 	int r = 0;
 
 	if (!has_child && plan->nr_deeper[entry] == 0)
@@ -151,7 +151,7 @@ static int paint_entry(struct painter *painter, uint32_t node, uint32_t bits, ui
 }
 
 static int paint(struct painter *painter, uint32_t node, uint32_t bits, uint32_t first, uint32_t nr,
-		 const struct plan *plan)
+		 const struct node_plan *plan)
 {
 	int r = 0;
 
@@ -195,7 +195,7 @@ static int paint_roots(struct painter *painter, uint32_t address, uint32_t bits,
 	}
 	for (uint32_t i = 0; i < nr && r == 0; i++) {
 		size_t within = in_root(items, at, first + i);
-		struct plan plan;
+		struct node_plan plan;
 
 		while (within && items->items[at].bits <= DFW_V4_ROOT_BITS) {
 			at++;
@@ -217,7 +217,7 @@ static int paint_prefix(struct painter *painter, uint32_t address, uint32_t pref
 	uint32_t node = address >> (V4_BITS - DFW_V4_ROOT_BITS), bits = DFW_V4_ROOT_BITS;
 	uint32_t hook_node = 0, hook_entry = 0, hook_value = 0;
 	bool hooked = true;
-	struct plan plan;
+	struct node_plan plan;
 	int r = 0;
 
 	for (; prefix_bits > bits + DFW_V4_NODE_BITS; bits += DFW_V4_NODE_BITS) {
@@ -292,7 +292,7 @@ int v4_tree_build(struct v4_tree *tree, const struct address_space *space)
 {
 	static const struct dfw_addr all = {.bytes = {[10] = 0xff, 0xff}};
 	struct painter painter = {.tree = tree};
-	int r = grow(tree);
+	int r = grow_tree(tree);
 
 	if (r < 0)
 		return r;

@@ -56,7 +56,7 @@ struct peer {
 };
 
 /* This host's progress in reading another host's log. */
-struct reading {
+struct stream_reading {
 	uint32_t source; /* 0: nothing */
 	uint32_t starts;
 	uint32_t stream;
@@ -117,7 +117,7 @@ struct move {
 	uint32_t candidate;
 };
 
-struct port {
+struct sync_port {
 	struct uuid id;
 	uint8_t role;	/* enum port_role */
 	bool attached;	/* the datapath knows it: port_prepare or port_activate */
@@ -137,7 +137,7 @@ struct port {
 	int64_t prune_ms;
 	struct peer peers[PEERS_MAX];
 	size_t nr_peers;
-	struct reading reading;
+	struct stream_reading reading;
 	struct move move;
 	struct ledger disk; /* its record in the ledger */
 	bool owes;	    /* the record must be rewritten once no VM is paused */
@@ -153,14 +153,14 @@ struct port {
 };
 
 /* Are the flows here a copy of another host's log? */
-static inline bool is_copy(const struct port *port)
+static inline bool is_copy(const struct sync_port *port)
 {
 	return port->role >= PORT_REPLICA && port->role <= PORT_PULLING;
 }
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
-struct policy {
+struct policy_state {
 	struct manifest manifest; /* the manifest that this host follows */
 	uint32_t writer;	  /* the host that wrote it */
 	bool is_writer;		  /* in the local store */
@@ -213,7 +213,7 @@ struct sync {
 	uint32_t agree;	   /* "equal" answers still needed before the long interval */
 	/* From this time on, a vport without an owner in the registry counts as new. */
 	int64_t ready_ms;
-	struct port **ports; /* by id */
+	struct sync_port **ports; /* by id */
 	size_t nr_ports;
 	size_t ports_room;
 	uint32_t last_stream;
@@ -221,7 +221,7 @@ struct sync {
 	bool shares;	      /* a vport of this host is, or was, in a share group */
 	bool members_changed; /* buddies must be chosen again */
 	int64_t choose_ms;
-	struct policy policy;
+	struct policy_state policy;
 	struct host_info info;
 	struct sync_counters counters;
 };
@@ -231,7 +231,7 @@ static inline void wake(struct sync *sync, int64_t at)
 	sync->next = earlier(sync->next, at);
 }
 
-static inline void port_wake(struct sync *sync, struct port *port, int64_t at)
+static inline void port_wake(struct sync *sync, struct sync_port *port, int64_t at)
 {
 	port->next_ms = earlier(port->next_ms, at);
 	wake(sync, port->next_ms);
@@ -239,15 +239,15 @@ static inline void port_wake(struct sync *sync, struct port *port, int64_t at)
 
 /* ports.c */
 void advance(struct sync *sync, int64_t wall);
-struct port *port_find(const struct sync *sync, struct uuid id);
-struct port *port_get(struct sync *sync, struct uuid id); /* NULL: no memory */
-void port_forget(struct sync *sync, struct port *port);	  /* frees it */
-int port_describe(struct port *port, struct slice description);
-void port_clear_flows(struct sync *sync, struct port *port);
+struct sync_port *port_find(const struct sync *sync, struct uuid id);
+struct sync_port *port_get(struct sync *sync, struct uuid id); /* NULL: no memory */
+void port_forget(struct sync *sync, struct sync_port *port);   /* frees it */
+int port_describe(struct sync_port *port, struct slice description);
+void port_clear_flows(struct sync *sync, struct sync_port *port);
 /* Ends the vport's move, successful or not. */
-void port_move_end(struct port *port);
+void port_move_end(struct sync_port *port);
 /* Destination: gives up the vport after a failed move. */
-void port_leave(struct sync *sync, struct port *port);
+void port_leave(struct sync *sync, struct sync_port *port);
 
 /* known.c */
 int host_info_publish(struct sync *sync);
@@ -260,23 +260,23 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 int antientropy_on_digest(struct sync *sync, uint32_t from, struct reader reader);
 
 /* replication.c */
-void replica_drop(struct sync *sync, struct port *port);
-struct peer *peer_find(struct port *port, uint32_t host);
-struct peer *peer_add(struct sync *sync, struct port *port, uint32_t host, bool pinned);
-void peer_drop(struct sync *sync, struct port *port, struct peer *peer);
-void peer_restart(struct sync *sync, struct port *port, struct peer *peer);
+void replica_drop(struct sync *sync, struct sync_port *port);
+struct peer *peer_find(struct sync_port *port, uint32_t host);
+struct peer *peer_add(struct sync *sync, struct sync_port *port, uint32_t host, bool pinned);
+void peer_drop(struct sync *sync, struct sync_port *port, struct peer *peer);
+void peer_restart(struct sync *sync, struct sync_port *port, struct peer *peer);
 /* Has the peer caught up far enough for a move to pause now? */
-bool peer_is_close(const struct sync *sync, const struct port *port, const struct peer *peer);
-int64_t peer_lag_ms(const struct sync *sync, const struct port *port, const struct peer *peer);
+bool peer_is_close(const struct sync *sync, const struct sync_port *port, const struct peer *peer);
+int64_t peer_lag_ms(const struct sync *sync, const struct sync_port *port, const struct peer *peer);
 /* Destination: passes the flows that are already here to the datapath. */
-void port_feed(struct sync *sync, struct port *port);
+void port_feed(struct sync *sync, struct sync_port *port);
 uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without, uint32_t *hosts,
 		    uint32_t room);
-void replication_tick(struct sync *sync, struct port *port);
+void replication_tick(struct sync *sync, struct sync_port *port);
 void replication_choose(struct sync *sync);
 /* Sets *applied to the vport if the frame was applied; otherwise leaves it unchanged. */
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
-			 struct port **applied);
+			 struct sync_port **applied);
 void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack *ack);
 void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_drop *drop);
 
@@ -289,34 +289,35 @@ struct share_member {
  * missing, which is counted. */
 struct share_member *share_members(struct sync *sync, size_t *nr);
 /* Fills `hosts` with the other hosts of the vport's share group. Returns their number. */
-uint32_t share_hosts(struct sync *sync, const struct port *port, const struct share_member *members,
-		     size_t nr, uint32_t hosts[SHARE_MEMBERS - 1]);
+uint32_t share_hosts(struct sync *sync, const struct sync_port *port,
+		     const struct share_member *members, size_t nr,
+		     uint32_t hosts[SHARE_MEMBERS - 1]);
 /* Looks up the share group of another host's vport in the registry. */
-void share_learn(struct sync *sync, struct port *port);
+void share_learn(struct sync *sync, struct sync_port *port);
 /* Returns the local vport in the same share group as the remote `port`, or NULL. */
-struct port *share_mate(const struct sync *sync, const struct port *port);
+struct sync_port *share_mate(const struct sync *sync, const struct sync_port *port);
 /* Applies another member's record to the local `port`: creates, joins or ends the flow (H1-H6). */
-void share_take(struct sync *sync, struct port *port, const struct flow_record *record);
+void share_take(struct sync *sync, struct sync_port *port, const struct flow_record *record);
 /* Gives local members the flows of other members that they have not received yet. */
 void share_feed(struct sync *sync);
 /* Puts all graves into the log, for a member that begins to listen. */
-void share_mourn(struct sync *sync, struct port *port);
+void share_mourn(struct sync *sync, struct sync_port *port);
 /* Adapts a report of the local datapath for the share group. False: do not log it. */
-bool share_report(struct sync *sync, struct port *port, const struct flow_entry *old,
+bool share_report(struct sync *sync, struct sync_port *port, const struct flow_entry *old,
 		  struct flow_record *record);
-int share_put(struct sync *sync, struct port *port, const struct flow_record *record,
+int share_put(struct sync *sync, struct sync_port *port, const struct flow_record *record,
 	      struct flow_entry **entry);
-void share_tick(struct sync *sync, struct port *port);
+void share_tick(struct sync *sync, struct sync_port *port);
 
 /* move.c */
-void become_owner(struct sync *sync, struct port *port, uint64_t epoch, bool resync);
-void move_tick(struct sync *sync, struct port *port);
+void become_owner(struct sync *sync, struct sync_port *port, uint64_t epoch, bool resync);
+void move_tick(struct sync *sync, struct sync_port *port);
 /* Finds the outcome of an intent that was written before this start (V1a). */
-void move_restore(struct sync *sync, struct port *port);
-void move_resume(struct sync *sync, struct port *port); /* an offer from before this start */
-void move_pull(struct sync *sync, struct port *port, bool strict);
-void move_progress(struct sync *sync, struct port *port); /* frames were applied */
-void move_higher_epoch(struct sync *sync, struct port *port, uint64_t epoch, uint32_t host);
+void move_restore(struct sync *sync, struct sync_port *port);
+void move_resume(struct sync *sync, struct sync_port *port); /* an offer from before this start */
+void move_pull(struct sync *sync, struct sync_port *port, bool strict);
+void move_progress(struct sync *sync, struct sync_port *port); /* frames were applied */
+void move_higher_epoch(struct sync *sync, struct sync_port *port, uint64_t epoch, uint32_t host);
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message);
 void move_on_answer(struct sync *sync, uint32_t from, const struct move_answer *message);
 void move_on_final(struct sync *sync, uint32_t from, const struct move_final *message);

@@ -48,7 +48,7 @@ size_t sync_living(const struct sync *sync)
 int sync_port_find(const struct sync *sync, struct uuid id, struct sync_vport *vport)
 {
 	const struct entry *owner = registry_owner(&sync->registry, id);
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 
 	if (!owner)
 		return -ENOENT;

@@ -25,7 +25,7 @@ static const struct sync_env *env_of(const struct sync *sync)
 	return sync->env;
 }
 
-static void tell(struct sync *sync, struct port *port, enum move_result result)
+static void report_move(struct sync *sync, struct sync_port *port, enum move_result result)
 {
 	if (port->move.told == result + 1)
 		return;
@@ -35,7 +35,7 @@ static void tell(struct sync *sync, struct port *port, enum move_result result)
 
 /* ---- Ledger ---------------------------------------------------------------------------------- */
 
-static int write_record(struct sync *sync, struct port *port, const struct ledger *record)
+static int write_record(struct sync *sync, struct sync_port *port, const struct ledger *record)
 {
 	int r = env_of(sync)->ledger_write(env_of(sync)->data, record);
 
@@ -48,7 +48,8 @@ static int write_record(struct sync *sync, struct port *port, const struct ledge
 	return 0;
 }
 
-static int write_ledger(struct sync *sync, struct port *port, enum port_role role, uint64_t epoch)
+static int write_ledger(struct sync *sync, struct sync_port *port, enum port_role role,
+			uint64_t epoch)
 {
 	return write_record(sync, port,
 			    &(struct ledger){.port = port->id,
@@ -60,14 +61,14 @@ static int write_ledger(struct sync *sync, struct port *port, enum port_role rol
 
 /* Schedules writing the vport's real state over the intent in the ledger. The write is retried
  * while the disk is full. */
-static void owe_ledger(struct sync *sync, struct port *port)
+static void owe_ledger(struct sync *sync, struct sync_port *port)
 {
 	port->owes = true;
 	port->owes_ms = sync->now;
 	port_wake(sync, port, sync->now + OWED_MS);
 }
 
-static bool stands_still(const struct sync *sync, const struct port *port)
+static bool stands_still(const struct sync *sync, const struct sync_port *port)
 {
 	bool paused = port->role == PORT_HANDOVER || port->role == PORT_STAGED ||
 		      port->move.state == MOVE_PAUSING || port->move.state == MOVE_CLAIMING;
@@ -76,7 +77,7 @@ static bool stands_still(const struct sync *sync, const struct port *port)
 }
 
 /* Does the VM of a vport other than `self` wait for this host? A disk write would delay it. */
-static bool others_stand_still(const struct sync *sync, const struct port *self)
+static bool others_stand_still(const struct sync *sync, const struct sync_port *self)
 {
 	for (size_t i = 0; i < sync->nr_ports; i++)
 		if (sync->ports[i] != self && stands_still(sync, sync->ports[i]))
@@ -84,7 +85,7 @@ static bool others_stand_still(const struct sync *sync, const struct port *self)
 	return false;
 }
 
-static void pay_ledger(struct sync *sync, struct port *port)
+static void pay_ledger(struct sync *sync, struct sync_port *port)
 {
 	bool late = sync->now >= port->owes_ms + OWED_MOST_MS, active = port->role == PORT_ACTIVE;
 
@@ -99,7 +100,7 @@ static void pay_ledger(struct sync *sync, struct port *port)
 }
 
 /* V1: records that the source may offer the vport. -EINPROGRESS: another VM is paused. */
-static int intend_offer(struct sync *sync, struct port *port)
+static int intend_offer(struct sync *sync, struct sync_port *port)
 {
 	if (port->disk.role == PORT_OFFERING && port->disk.move == port->move.id)
 		return 0;
@@ -108,14 +109,14 @@ static int intend_offer(struct sync *sync, struct port *port)
 	return write_ledger(sync, port, PORT_OFFERING, port->epoch);
 }
 
-static bool offer_is_intended(const struct port *port)
+static bool offer_is_intended(const struct sync_port *port)
 {
 	return port->disk.role == PORT_OFFERING && port->disk.move == port->move.id &&
 	       port->disk.peer == port->move.peer && port->disk.epoch == port->epoch;
 }
 
 /* Like intend_offer: records that the destination may claim the epoch after the source's. */
-static int intend_claim(struct sync *sync, struct port *port, uint32_t from,
+static int intend_claim(struct sync *sync, struct sync_port *port, uint32_t from,
 			const struct move_prepare *message)
 {
 	if (port->disk.role == PORT_PREPARED && port->disk.epoch == message->epoch)
@@ -130,19 +131,19 @@ static int intend_claim(struct sync *sync, struct port *port, uint32_t from,
 					     .role = PORT_PREPARED});
 }
 
-static bool claim_is_intended(const struct sync *sync, const struct port *port, uint64_t epoch)
+static bool claim_is_intended(const struct sync *sync, const struct sync_port *port, uint64_t epoch)
 {
 	return port->disk.role == PORT_PREPARED &&
 	       epoch == epoch_next(port->disk.epoch, 1, sync->config.host);
 }
 
-static bool in_force(const struct sync *sync, const struct port *port, uint64_t epoch)
+static bool in_force(const struct sync *sync, const struct sync_port *port, uint64_t epoch)
 {
 	return env_of(sync)->port_in_force(env_of(sync)->data, port->id) &&
 	       env_of(sync)->port_epoch(env_of(sync)->data, port->id) == epoch;
 }
 
-void move_restore(struct sync *sync, struct port *port)
+void move_restore(struct sync *sync, struct sync_port *port)
 {
 	uint64_t claimed = epoch_next(port->epoch, 1, sync->config.host);
 
@@ -171,7 +172,7 @@ static void send_packet(struct sync *sync, uint32_t to, const struct writer *pac
 }
 
 static void send_answer(struct sync *sync, uint32_t to, struct uuid id, uint64_t move,
-			enum move_step step, enum move_result result, const struct port *port)
+			enum move_step step, enum move_result result, const struct sync_port *port)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -187,14 +188,14 @@ static void send_answer(struct sync *sync, uint32_t to, struct uuid id, uint64_t
 	send_packet(sync, to, &packet);
 }
 
-static struct slice description_of(const struct port *port)
+static struct slice description_of(const struct sync_port *port)
 {
 	return (struct slice){port->description, port->description_nr};
 }
 
 /* Rewrites all flows in the new owner's epoch, when they may differ from the last owner's state.
  * Then no older change or delete on another host can override them. */
-static void write_anew(struct port *port, uint64_t epoch, bool resync)
+static void write_anew(struct sync_port *port, uint64_t epoch, bool resync)
 {
 	struct flow_entry *entry;
 
@@ -208,7 +209,7 @@ static void write_anew(struct port *port, uint64_t epoch, bool resync)
 }
 
 /* Takes ownership without announcing it. Returns the result of port_activate. */
-static int take(struct sync *sync, struct port *port, uint64_t epoch, bool resync)
+static int take_ownership(struct sync *sync, struct sync_port *port, uint64_t epoch, bool resync)
 {
 	if (port->role == PORT_REPLICA)
 		sync->replica_flows -= port->flows.count;
@@ -216,7 +217,7 @@ static int take(struct sync *sync, struct port *port, uint64_t epoch, bool resyn
 	port->attached = true;
 	sync->shares |= port->share[0] != '\0';
 	port->epoch = port->fence = epoch;
-	port->reading = (struct reading){.pass = port->reading.pass};
+	port->reading = (struct stream_reading){.pass = port->reading.pass};
 	/* New streams begin at 0 and need no tombstones; the datapath may count its versions from
 	 * the start. */
 	port->nr_peers = 0;
@@ -227,7 +228,7 @@ static int take(struct sync *sync, struct port *port, uint64_t epoch, bool resyn
 	return env_of(sync)->port_activate(env_of(sync)->data, port->id, epoch, resync);
 }
 
-static void publish(struct sync *sync, struct port *port)
+static void publish_port(struct sync *sync, struct sync_port *port)
 {
 	sync->members_changed = true;
 	port->withdraw_ms = 0;
@@ -236,15 +237,15 @@ static void publish(struct sync *sync, struct port *port)
 	port_wake(sync, port, sync->now);
 }
 
-void become_owner(struct sync *sync, struct port *port, uint64_t epoch, bool resync)
+void become_owner(struct sync *sync, struct sync_port *port, uint64_t epoch, bool resync)
 {
-	take(sync, port, epoch, resync);
-	publish(sync, port);
+	take_ownership(sync, port, epoch, resync);
+	publish_port(sync, port);
 }
 
 /* ---- Source ---------------------------------------------------------------------------------- */
 
-static void send_prepare(struct sync *sync, struct port *port)
+static void send_prepare(struct sync *sync, struct sync_port *port)
 {
 	uint64_t flows = env_of(sync)->port_flows(env_of(sync)->data, port->id);
 	uint8_t bytes[WIRE_DATAGRAM];
@@ -261,7 +262,7 @@ static void send_prepare(struct sync *sync, struct port *port)
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
-static void send_final(struct sync *sync, struct port *port)
+static void send_final(struct sync *sync, struct sync_port *port)
 {
 	const struct peer *peer = peer_find(port, port->move.peer);
 	uint8_t bytes[WIRE_DATAGRAM];
@@ -283,7 +284,7 @@ static void send_final(struct sync *sync, struct port *port)
 	send_packet(sync, port->move.peer, &packet);
 }
 
-static void send_abort(struct sync *sync, struct port *port)
+static void send_abort(struct sync *sync, struct sync_port *port)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -297,14 +298,14 @@ static void send_abort(struct sync *sync, struct port *port)
 }
 
 /* Stops a move before the commit point. The vport stays here unchanged. */
-static void stop_move(struct sync *sync, struct port *port, enum move_result result)
+static void stop_move(struct sync *sync, struct sync_port *port, enum move_result result)
 {
 	struct peer *peer = peer_find(port, port->move.peer);
 
 	send_abort(sync, port);
 	if (peer)
 		peer_drop(sync, port, peer);
-	tell(sync, port, result);
+	report_move(sync, port, result);
 	port_move_end(port);
 	if (port->disk.role != PORT_ACTIVE)
 		owe_ledger(sync, port);
@@ -312,7 +313,7 @@ static void stop_move(struct sync *sync, struct port *port, enum move_result res
 }
 
 /* Returns 0 or the ledger's error. */
-static int prepare(struct sync *sync, struct port *port)
+static int prepare_move(struct sync *sync, struct sync_port *port)
 {
 	int r = intend_offer(sync, port);
 
@@ -325,7 +326,7 @@ static int prepare(struct sync *sync, struct port *port)
 
 int sync_move_begin(struct sync *sync, struct uuid id, uint32_t to, bool strict)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 	int r;
 
 	if (!port || port->role != PORT_ACTIVE || to == sync->config.host)
@@ -341,7 +342,7 @@ int sync_move_begin(struct sync *sync, struct uuid id, uint32_t to, bool strict)
 		.strict = strict,
 		.deadline_ms = sync->now + PREPARE_TIMEOUT_MS,
 	};
-	r = prepare(sync, port);
+	r = prepare_move(sync, port);
 	if (r < 0)
 		port_move_end(port);
 	port_wake(sync, port, sync->now);
@@ -349,7 +350,7 @@ int sync_move_begin(struct sync *sync, struct uuid id, uint32_t to, bool strict)
 }
 
 /* Resumes the vport here, in the same epoch. */
-static void unpause(struct sync *sync, struct port *port)
+static void unpause(struct sync *sync, struct sync_port *port)
 {
 	env_of(sync)->port_activate(env_of(sync)->data, port->id, port->epoch, false);
 	if (port->move.pulled)
@@ -359,7 +360,7 @@ static void unpause(struct sync *sync, struct port *port)
 }
 
 /* The datapath has paused and reported all changes. FINAL is the commit point (V1). */
-static int paused(struct sync *sync, struct port *port)
+static int paused(struct sync *sync, struct sync_port *port)
 {
 	int r = flows_admit(&port->flows, sync->now, INT32_MIN);
 
@@ -378,7 +379,7 @@ static int paused(struct sync *sync, struct port *port)
 	return 0;
 }
 
-static int offer(struct sync *sync, struct port *port)
+static int offer(struct sync *sync, struct sync_port *port)
 {
 	int r;
 
@@ -397,7 +398,7 @@ static int offer(struct sync *sync, struct port *port)
 }
 
 /* Repeats an offer from before this start. */
-static void resume_offer(struct sync *sync, struct port *port)
+static void resume_offer(struct sync *sync, struct sync_port *port)
 {
 	port->move.state = MOVE_OFFERED;
 	if (flows_admit(&port->flows, sync->now, INT32_MIN))
@@ -409,7 +410,7 @@ static void resume_offer(struct sync *sync, struct port *port)
 
 void sync_port_paused(struct sync *sync, int64_t now_ms, struct uuid id, int result)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	advance(sync, now_ms);
 	if (!port || port->move.state != MOVE_PAUSING)
@@ -419,16 +420,16 @@ void sync_port_paused(struct sync *sync, int64_t now_ms, struct uuid id, int res
 		if (result == 0)
 			resume_offer(sync, port);
 	} else if (result < 0) {
-		tell(sync, port, MOVE_REFUSED);
+		report_move(sync, port, MOVE_REFUSED);
 		unpause(sync, port);
 	} else if (paused(sync, port) < 0) {
-		tell(sync, port, MOVE_DISK);
+		report_move(sync, port, MOVE_DISK);
 	}
 }
 
 int sync_move_pause(struct sync *sync, struct uuid id)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 	const struct peer *peer;
 
 	if (!port || port->role != PORT_ACTIVE)
@@ -440,7 +441,7 @@ int sync_move_pause(struct sync *sync, struct uuid id)
 }
 
 /* The log was lost in the restart. The datapath's reports rebuild it. */
-void move_resume(struct sync *sync, struct port *port)
+void move_resume(struct sync *sync, struct sync_port *port)
 {
 	port->move.state = MOVE_PAUSING;
 	if (env_of(sync)->port_pause(env_of(sync)->data, port->id) == 0)
@@ -448,7 +449,7 @@ void move_resume(struct sync *sync, struct port *port)
 }
 
 /* Another host owns the vport now. Its state is kept here for a while. */
-static void release(struct sync *sync, struct port *port, uint64_t epoch)
+static void release(struct sync *sync, struct sync_port *port, uint64_t epoch)
 {
 	port->fence = higher(port->fence, epoch);
 	/* A stale offer in the ledger is harmless for a while. A stale ACTIVE is not. */
@@ -467,7 +468,7 @@ static void release(struct sync *sync, struct port *port, uint64_t epoch)
 }
 
 /* V4. If the disk fails, the vport stays passive and the rollback is retried. */
-static void roll_back(struct sync *sync, struct port *port)
+static void roll_back(struct sync *sync, struct sync_port *port)
 {
 	uint64_t epoch = epoch_next(port->epoch, 2, sync->config.host);
 	/* V10: another host may have owned the vport, and a full disk failed to record that. Then
@@ -476,11 +477,11 @@ static void roll_back(struct sync *sync, struct port *port)
 		      env_of(sync)->port_epoch(env_of(sync)->data, port->id) != port->epoch;
 
 	if (write_ledger(sync, port, PORT_ACTIVE, epoch) < 0) {
-		tell(sync, port, MOVE_DISK);
+		report_move(sync, port, MOVE_DISK);
 		port->move.deadline_ms = sync->now + CYCLE_MS;
 		return;
 	}
-	tell(sync, port, MOVE_ABORTED);
+	report_move(sync, port, MOVE_ABORTED);
 	port_move_end(port);
 	write_anew(port, epoch, behind);
 	if (behind)
@@ -489,7 +490,7 @@ static void roll_back(struct sync *sync, struct port *port)
 }
 
 /* Asks the destination first. With a deadline of INT64_MAX only an answer ends the wait. */
-static void begin_rollback(struct sync *sync, struct port *port, int64_t deadline_ms)
+static void begin_rollback(struct sync *sync, struct sync_port *port, int64_t deadline_ms)
 {
 	port->move.state = MOVE_ROLLING;
 	port->move.deadline_ms = deadline_ms;
@@ -499,7 +500,7 @@ static void begin_rollback(struct sync *sync, struct port *port, int64_t deadlin
 
 int sync_move_rollback(struct sync *sync, struct uuid id)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	if (!port)
 		return -ENOENT;
@@ -531,7 +532,7 @@ int sync_move_rollback(struct sync *sync, struct uuid id)
 	}
 }
 
-static enum move_phase phase_of(const struct port *port)
+static enum move_phase phase_of(const struct sync_port *port)
 {
 	switch (port->move.state) {
 	case MOVE_PREPARING:
@@ -560,7 +561,7 @@ static enum move_phase phase_of(const struct port *port)
 
 int sync_move_status(const struct sync *sync, struct uuid id, struct sync_move *status)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 
 	if (!port)
 		return -ENOENT;
@@ -576,7 +577,7 @@ int sync_move_status(const struct sync *sync, struct uuid id, struct sync_move *
 	return 0;
 }
 
-static void on_prepare_answer(struct sync *sync, struct port *port, enum move_result result)
+static void on_prepare_answer(struct sync *sync, struct sync_port *port, enum move_result result)
 {
 	if (port->move.state != MOVE_PREPARING && port->move.state != MOVE_PRECOPY)
 		return;
@@ -593,7 +594,7 @@ static void on_prepare_answer(struct sync *sync, struct port *port, enum move_re
 	port_wake(sync, port, sync->now);
 }
 
-static void on_final_answer(struct sync *sync, struct port *port, enum move_result result)
+static void on_final_answer(struct sync *sync, struct sync_port *port, enum move_result result)
 {
 	struct peer *peer = peer_find(port, port->move.peer);
 
@@ -607,7 +608,7 @@ static void on_final_answer(struct sync *sync, struct port *port, enum move_resu
 		port_move_end(port);
 		port->nr_peers = 0;
 	} else if (result != MOVE_OK) {
-		tell(sync, port, result);
+		report_move(sync, port, result);
 		/* The destination does not know the move. If the VM has left, its host will
 		 * pull. */
 		if (result == MOVE_UNKNOWN && port->doubtful &&
@@ -616,16 +617,17 @@ static void on_final_answer(struct sync *sync, struct port *port, enum move_resu
 	}
 }
 
-static enum move_result offer_to(struct sync *sync, struct port *port, uint32_t to, uint64_t id);
+static enum move_result offer_to(struct sync *sync, struct sync_port *port, uint32_t to,
+				 uint64_t id);
 
-static void on_abort_answer(struct sync *sync, struct port *port, enum move_result result)
+static void on_abort_answer(struct sync *sync, struct sync_port *port, enum move_result result)
 {
 	struct move *move = &port->move;
 
 	if (move->state != MOVE_ROLLING)
 		return;
 	if (result != MOVE_CLAIMED && move->heir) {
-		tell(sync, port, MOVE_ABORTED);
+		report_move(sync, port, MOVE_ABORTED);
 		offer_to(sync, port, move->heir, move->heir_move);
 		return;
 	}
@@ -634,12 +636,12 @@ static void on_abort_answer(struct sync *sync, struct port *port, enum move_resu
 		return;
 	}
 	/* Too late. The destination's CLAIMED, or the registry, releases the vport. */
-	tell(sync, port, MOVE_CLAIMED);
+	report_move(sync, port, MOVE_CLAIMED);
 	port->move.state = MOVE_OFFERED;
 }
 
 /* The host that has the offer is alive but silent. It keeps the offer until it answers or dies. */
-static void keep_offer(struct sync *sync, struct port *port)
+static void keep_offer(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 
@@ -649,7 +651,7 @@ static void keep_offer(struct sync *sync, struct port *port)
 	move->send_ms = sync->now + SEND_MS;
 }
 
-static void tick_source(struct sync *sync, struct port *port)
+static void tick_source(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 	bool due = sync->now >= move->send_ms;
@@ -660,7 +662,7 @@ static void tick_source(struct sync *sync, struct port *port)
 			stop_move(sync, port, MOVE_TIMEOUT);
 			return;
 		}
-		if (due && prepare(sync, port) < 0) {
+		if (due && prepare_move(sync, port) < 0) {
 			stop_move(sync, port, MOVE_DISK);
 			return;
 		}
@@ -680,7 +682,7 @@ static void tick_source(struct sync *sync, struct port *port)
 		if (port->role == PORT_HANDOVER)
 			return;
 		if (sync->now >= move->deadline_ms) {
-			tell(sync, port, MOVE_TIMEOUT);
+			report_move(sync, port, MOVE_TIMEOUT);
 			unpause(sync, port);
 		}
 		port_wake(sync, port, move->deadline_ms);
@@ -716,7 +718,7 @@ static void tick_source(struct sync *sync, struct port *port)
 
 /* ---- Destination ----------------------------------------------------------------------------- */
 
-static void send_claimed(struct sync *sync, struct port *port)
+static void send_claimed(struct sync *sync, struct sync_port *port)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -729,10 +731,10 @@ static void send_claimed(struct sync *sync, struct port *port)
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
-static enum move_result check_final(const struct port *port);
+static enum move_result check_final(const struct sync_port *port);
 
 /* Has the owner itself handed over these flows? Then a pull continues like any other move. */
-static bool has_owners_word(const struct port *port)
+static bool has_owners_word(const struct sync_port *port)
 {
 	return port->move.have_final && !port->reading.kept &&
 	       epoch_host(port->move.final.epoch) == port->move.peer &&
@@ -740,7 +742,7 @@ static bool has_owners_word(const struct port *port)
 }
 
 /* V10: may the endpoints be ahead of the flows that are here? */
-static bool is_behind(const struct sync *sync, const struct port *port)
+static bool is_behind(const struct sync *sync, const struct sync_port *port)
 {
 	if (!port->move.peer)
 		return false; /* new in the cluster: it has no flows */
@@ -748,29 +750,29 @@ static bool is_behind(const struct sync *sync, const struct port *port)
 	       env_of(sync)->port_late(env_of(sync)->data, port->id);
 }
 
-static void announce(struct sync *sync, struct port *port)
+static void announce(struct sync *sync, struct sync_port *port)
 {
-	publish(sync, port);
+	publish_port(sync, port);
 	/* A vport that is new in the cluster did not move. */
 	if (!port->move.peer) {
 		port_move_end(port);
 		return;
 	}
-	tell(sync, port, MOVE_OK);
+	report_move(sync, port, MOVE_OK);
 	port->move.state = MOVE_ANNOUNCING;
 	port->move.deadline_ms = sync->now + ANNOUNCE_MS;
 	send_claimed(sync, port);
 	port_wake(sync, port, port->move.send_ms);
 }
 
-static void claim(struct sync *sync, struct port *port)
+static void claim(struct sync *sync, struct sync_port *port)
 {
 	uint64_t epoch = epoch_next(higher(port->epoch, port->fence), 1, sync->config.host);
 	bool behind = is_behind(sync, port), intended = claim_is_intended(sync, port, epoch);
 	int r;
 
 	if (!intended && write_ledger(sync, port, PORT_ACTIVE, epoch) < 0) {
-		tell(sync, port, MOVE_DISK);
+		report_move(sync, port, MOVE_DISK);
 		port->move.send_ms = sync->now + CYCLE_MS;
 		port_wake(sync, port, port->move.send_ms);
 		return;
@@ -779,7 +781,7 @@ static void claim(struct sync *sync, struct port *port)
 		write_anew(port, epoch, true);
 		port_feed(sync, port);
 	}
-	r = take(sync, port, epoch, behind);
+	r = take_ownership(sync, port, epoch, behind);
 	port->move.claimed = epoch;
 	if (intended)
 		owe_ledger(sync, port);
@@ -791,7 +793,7 @@ static void claim(struct sync *sync, struct port *port)
 
 void sync_port_activated(struct sync *sync, int64_t now_ms, struct uuid id, uint64_t epoch)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	advance(sync, now_ms);
 	if (port && port->move.state == MOVE_CLAIMING && port->move.claimed == epoch)
@@ -799,7 +801,7 @@ void sync_port_activated(struct sync *sync, int64_t now_ms, struct uuid id, uint
 }
 
 /* A copy from the last epoch is a good start. An older copy may hold flows deleted since. */
-static void begin_with_copy(struct sync *sync, struct port *port)
+static void begin_with_copy(struct sync *sync, struct sync_port *port)
 {
 	if (port->epoch < port->fence)
 		port_clear_flows(sync, port);
@@ -808,7 +810,7 @@ static void begin_with_copy(struct sync *sync, struct port *port)
 }
 
 /* Attaches the vport and holds it. An error leaves the role unchanged; -EINPROGRESS: call again. */
-static int arrive(struct sync *sync, struct port *port, const struct move_prepare *message)
+static int arrive(struct sync *sync, struct sync_port *port, const struct move_prepare *message)
 {
 	int r = port_describe(port, message->description);
 
@@ -829,7 +831,7 @@ static int arrive(struct sync *sync, struct port *port, const struct move_prepar
 
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message)
 {
-	struct port *port = port_get(sync, message->port);
+	struct sync_port *port = port_get(sync, message->port);
 	enum move_result result = MOVE_OK;
 	const struct entry *owner;
 	bool fresh;
@@ -889,14 +891,14 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 	port_wake(sync, port, port->move.deadline_ms);
 }
 
-static void begin_cycle(struct sync *sync, struct port *port);
-static void next_candidate(struct sync *sync, struct port *port);
+static void begin_cycle(struct sync *sync, struct sync_port *port);
+static void next_candidate(struct sync *sync, struct sync_port *port);
 
 /* V2: checks that the flows are exactly those that FINAL describes. */
-static enum move_result check_final(const struct port *port)
+static enum move_result check_final(const struct sync_port *port)
 {
 	const struct move_final *final = &port->move.final;
-	const struct reading *reading = &port->reading;
+	const struct stream_reading *reading = &port->reading;
 
 	if (reading->source != port->move.peer || port->epoch != final->epoch ||
 	    reading->starts != final->starts || reading->stream != final->stream ||
@@ -913,18 +915,18 @@ static enum move_result check_final(const struct port *port)
 
 /* Checks that the datapath holds all flows of the core. In a pull the VM is already here, so
  * missing flows are accepted unless the move is strict. */
-static enum move_result check_datapath(struct sync *sync, struct port *port)
+static enum move_result check_datapath(struct sync *sync, struct sync_port *port)
 {
 	int r = env_of(sync)->flows_held(env_of(sync)->data, port->id);
 	enum move_result result = r == -ENOSPC ? MOVE_NO_ROOM : MOVE_REFUSED;
 
 	if (r == 0)
 		return MOVE_OK;
-	tell(sync, port, result);
+	report_move(sync, port, result);
 	return port->role == PORT_PULLING && !port->move.strict ? MOVE_OK : result;
 }
 
-static void on_checked(struct sync *sync, struct port *port)
+static void on_checked(struct sync *sync, struct sync_port *port)
 {
 	enum move_result result = check_final(port);
 
@@ -948,7 +950,7 @@ static void on_checked(struct sync *sync, struct port *port)
 
 void move_on_final(struct sync *sync, uint32_t from, const struct move_final *message)
 {
-	struct port *port = port_find(sync, message->port);
+	struct sync_port *port = port_find(sync, message->port);
 	bool arriving;
 
 	if (!port || port->move.id != message->move || port->move.peer != from) {
@@ -985,14 +987,14 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 }
 
 /* Has the owner's whole set arrived while a buddy is being asked? */
-static bool owner_is_back(const struct port *port)
+static bool owner_is_back(const struct sync_port *port)
 {
 	return port->role == PORT_PULLING && port->move.candidate > 0 &&
 	       port->move.candidate < port->move.nr_candidates && port->reading.complete &&
 	       port->reading.source == epoch_host(port->epoch);
 }
 
-void move_progress(struct sync *sync, struct port *port)
+void move_progress(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 
@@ -1014,7 +1016,7 @@ void move_progress(struct sync *sync, struct port *port)
 
 /* ---- Unannounced moves ----------------------------------------------------------------------- */
 
-static void send_pull(struct sync *sync, struct port *port)
+static void send_pull(struct sync *sync, struct sync_port *port)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -1027,7 +1029,7 @@ static void send_pull(struct sync *sync, struct port *port)
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
-static void ask_candidate(struct sync *sync, struct port *port)
+static void ask_candidate(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 
@@ -1042,7 +1044,7 @@ static void ask_candidate(struct sync *sync, struct port *port)
 
 /* Asks the owner first, then its likely buddies unless the move is strict. A vport without an owner
  * is new. */
-static void begin_cycle(struct sync *sync, struct port *port)
+static void begin_cycle(struct sync *sync, struct sync_port *port)
 {
 	const struct entry *entry = registry_owner(&sync->registry, port->id);
 	uint64_t epoch = entry ? higher(port->fence, entry->epoch) : port->fence;
@@ -1072,7 +1074,7 @@ static void begin_cycle(struct sync *sync, struct port *port)
 	ask_candidate(sync, port);
 }
 
-void move_pull(struct sync *sync, struct port *port, bool strict)
+void move_pull(struct sync *sync, struct sync_port *port, bool strict)
 {
 	bool fed = port->role == PORT_PREPARED || port->role == PORT_STAGED;
 
@@ -1089,12 +1091,12 @@ void move_pull(struct sync *sync, struct port *port, bool strict)
 
 /* No candidate gave the flows. Waits while the owner says that the VM is still there. A strict move
  * waits for ever. */
-static void end_cycle(struct sync *sync, struct port *port)
+static void end_cycle(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 
 	if (move->refused || move->strict) {
-		tell(sync, port, move->refused ? MOVE_REFUSED : MOVE_NO_STATE);
+		report_move(sync, port, move->refused ? MOVE_REFUSED : MOVE_NO_STATE);
 		move->peer = 0;
 		move->candidate = move->nr_candidates;
 		move->deadline_ms = sync->now + CYCLE_MS;
@@ -1103,12 +1105,12 @@ static void end_cycle(struct sync *sync, struct port *port)
 	}
 	if (!port->reading.ever) {
 		sync->counters.flows_lost++;
-		tell(sync, port, MOVE_NO_STATE);
+		report_move(sync, port, MOVE_NO_STATE);
 	}
 	claim(sync, port);
 }
 
-static void next_candidate(struct sync *sync, struct port *port)
+static void next_candidate(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 	bool owner_was_asked = move->candidate == 0;
@@ -1126,7 +1128,7 @@ static void next_candidate(struct sync *sync, struct port *port)
 
 int sync_move_activate(struct sync *sync, struct uuid id)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	if (!port)
 		return -ENOENT;
@@ -1154,7 +1156,7 @@ int sync_move_activate(struct sync *sync, struct uuid id)
 	}
 }
 
-static void tick_destination(struct sync *sync, struct port *port)
+static void tick_destination(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 	bool due = sync->now >= move->send_ms, late = sync->now >= move->deadline_ms;
@@ -1170,7 +1172,7 @@ static void tick_destination(struct sync *sync, struct port *port)
 		if (!move->wanted && late) {
 			/* Otherwise the source would prepare the vport again. */
 			port->aborted = move->id;
-			tell(sync, port, MOVE_TIMEOUT);
+			report_move(sync, port, MOVE_TIMEOUT);
 			port_leave(sync, port);
 			return;
 		}
@@ -1183,7 +1185,7 @@ static void tick_destination(struct sync *sync, struct port *port)
 			return;
 		}
 		if (late) {
-			tell(sync, port, MOVE_TIMEOUT);
+			report_move(sync, port, MOVE_TIMEOUT);
 			port_leave(sync, port);
 			return;
 		}
@@ -1208,7 +1210,8 @@ static void tick_destination(struct sync *sync, struct port *port)
 }
 
 /* Redirects the offer of a passive vport to the host `to`. */
-static enum move_result offer_to(struct sync *sync, struct port *port, uint32_t to, uint64_t id)
+static enum move_result offer_to(struct sync *sync, struct sync_port *port, uint32_t to,
+				 uint64_t id)
 {
 	struct move former = port->move;
 
@@ -1228,7 +1231,7 @@ static enum move_result offer_to(struct sync *sync, struct port *port, uint32_t 
 /* Handles a pull of a vport that is already offered. If the destination has forgotten the offer or
  * died, the puller gets it. A living destination may claim at any time. It is asked first, as for a
  * rollback, but only after the VM has left this host. */
-static enum move_result pull_offered(struct sync *sync, struct port *port, uint32_t from,
+static enum move_result pull_offered(struct sync *sync, struct sync_port *port, uint32_t from,
 				     uint64_t id)
 {
 	struct move *move = &port->move;
@@ -1254,7 +1257,7 @@ static enum move_result pull_offered(struct sync *sync, struct port *port, uint3
 
 void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *message)
 {
-	struct port *port = port_find(sync, message->port);
+	struct sync_port *port = port_find(sync, message->port);
 	enum move_result result = MOVE_NO_STATE;
 
 	if (!port) {
@@ -1300,7 +1303,7 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 	port_wake(sync, port, sync->now);
 }
 
-static void on_pull_answer(struct sync *sync, struct port *port, enum move_result result)
+static void on_pull_answer(struct sync *sync, struct sync_port *port, enum move_result result)
 {
 	struct move *move = &port->move;
 
@@ -1318,7 +1321,7 @@ static void on_pull_answer(struct sync *sync, struct port *port, enum move_resul
 
 void move_on_answer(struct sync *sync, uint32_t from, const struct move_answer *message)
 {
-	struct port *port = port_find(sync, message->port);
+	struct sync_port *port = port_find(sync, message->port);
 
 	if (!port || port->move.id != message->move || port->move.peer != from ||
 	    message->result >= MOVE_RESULTS)
@@ -1345,12 +1348,12 @@ void move_on_answer(struct sync *sync, uint32_t from, const struct move_answer *
 
 void move_on_claimed(struct sync *sync, uint32_t from, const struct move_claimed *message)
 {
-	struct port *port = port_find(sync, message->port);
+	struct sync_port *port = port_find(sync, message->port);
 	enum move_result result = MOVE_OK;
 
 	if (port && port->role == PORT_HANDOVER && port->move.peer == from &&
 	    epoch_host(message->epoch) == from && message->epoch > port->epoch) {
-		tell(sync, port, port->move.state == MOVE_ROLLING ? MOVE_CLAIMED : MOVE_OK);
+		report_move(sync, port, port->move.state == MOVE_ROLLING ? MOVE_CLAIMED : MOVE_OK);
 		release(sync, port, message->epoch);
 		port_move_end(port);
 	} else if (port && port->fence > message->epoch) {
@@ -1362,7 +1365,7 @@ void move_on_claimed(struct sync *sync, uint32_t from, const struct move_claimed
 
 void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *message)
 {
-	struct port *port = port_find(sync, message->port);
+	struct sync_port *port = port_find(sync, message->port);
 	enum move_result result = MOVE_OK;
 
 	/* The claim will complete, or die unannounced with the daemon. The source asks again. */
@@ -1376,7 +1379,7 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 		result = MOVE_UNKNOWN;
 	} else if (port->role == PORT_PREPARED || port->role == PORT_STAGED) {
 		port->aborted = message->move;
-		tell(sync, port, MOVE_ABORTED);
+		report_move(sync, port, MOVE_ABORTED);
 		port_leave(sync, port);
 	} else {
 		/* The source took the vport back before the claim. Pull again in a new move. */
@@ -1389,7 +1392,7 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 	send_answer(sync, from, message->port, message->move, STEP_ABORT, result, NULL);
 }
 
-void move_higher_epoch(struct sync *sync, struct port *port, uint64_t epoch, uint32_t host)
+void move_higher_epoch(struct sync *sync, struct sync_port *port, uint64_t epoch, uint32_t host)
 {
 	if (epoch <= port->fence || epoch_host(epoch) != host)
 		return;
@@ -1397,12 +1400,12 @@ void move_higher_epoch(struct sync *sync, struct port *port, uint64_t epoch, uin
 	switch (port->role) {
 	case PORT_ACTIVE:
 		sync->counters.stood_down++;
-		tell(sync, port, MOVE_FENCED);
+		report_move(sync, port, MOVE_FENCED);
 		release(sync, port, epoch);
 		port_move_end(port);
 		break;
 	case PORT_HANDOVER:
-		tell(sync, port, host == port->move.peer ? MOVE_OK : MOVE_FENCED);
+		report_move(sync, port, host == port->move.peer ? MOVE_OK : MOVE_FENCED);
 		release(sync, port, epoch);
 		port_move_end(port);
 		break;
@@ -1410,7 +1413,7 @@ void move_higher_epoch(struct sync *sync, struct port *port, uint64_t epoch, uin
 	case PORT_STAGED:
 		/* The VM is here, but it was rolled back or claimed elsewhere: the new owner is
 		 * asked. */
-		tell(sync, port, MOVE_FENCED);
+		report_move(sync, port, MOVE_FENCED);
 		if (port->move.wanted)
 			move_pull(sync, port, port->move.strict);
 		else
@@ -1422,7 +1425,7 @@ void move_higher_epoch(struct sync *sync, struct port *port, uint64_t epoch, uin
 	}
 }
 
-void move_tick(struct sync *sync, struct port *port)
+void move_tick(struct sync *sync, struct sync_port *port)
 {
 	pay_ledger(sync, port);
 	switch (port->move.state) {

@@ -29,7 +29,7 @@ static uint32_t holder(const struct sync *sync, uint32_t generation)
 
 static void send_object_get(struct sync *sync)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
 
@@ -40,7 +40,7 @@ static void send_object_get(struct sync *sync)
 	policy->fetch_ms = sync->now + (FETCH_FIRST_MS << policy->fetch_tries);
 }
 
-static void fetch_end(struct policy *policy)
+static void fetch_end(struct policy_state *policy)
 {
 	free(policy->bytes);
 	policy->bytes = NULL;
@@ -56,7 +56,7 @@ void objects_free(struct sync *sync)
 
 void objects_fetch(struct sync *sync, const struct digest *name, uint32_t generation)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 
 	if (policy->is_fetching && memcmp(&policy->fetching, name, sizeof(*name)) != 0)
 		fetch_end(policy);
@@ -113,7 +113,7 @@ void policy_on_object_get(struct sync *sync, uint32_t from, const struct object_
 
 void policy_on_object(struct sync *sync, uint32_t from, const struct object *message)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 
 	if (!policy->is_fetching || from != policy->fetch_from || message->offset != policy->nr ||
 	    memcmp(&message->name, &policy->fetching, sizeof(message->name)) != 0 ||

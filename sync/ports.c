@@ -35,7 +35,7 @@ static size_t port_lower(const struct sync *sync, const struct uuid *id)
 	return low;
 }
 
-struct port *port_find(const struct sync *sync, struct uuid id)
+struct sync_port *port_find(const struct sync *sync, struct uuid id)
 {
 	size_t at = port_lower(sync, &id);
 
@@ -44,16 +44,16 @@ struct port *port_find(const struct sync *sync, struct uuid id)
 	return NULL;
 }
 
-struct port *port_get(struct sync *sync, struct uuid id)
+struct sync_port *port_get(struct sync *sync, struct uuid id)
 {
 	size_t at = port_lower(sync, &id);
-	struct port *port;
+	struct sync_port *port;
 
 	if (at < sync->nr_ports && !memcmp(&sync->ports[at]->id, &id, sizeof(id)))
 		return sync->ports[at];
 	if (sync->nr_ports == sync->ports_room) {
 		size_t room = sync->ports_room ? 2 * sync->ports_room : 8;
-		struct port **ports = realloc(sync->ports, room * sizeof(*ports));
+		struct sync_port **ports = realloc(sync->ports, room * sizeof(*ports));
 
 		if (!ports)
 			return NULL;
@@ -74,21 +74,21 @@ struct port *port_get(struct sync *sync, struct uuid id)
 	return port;
 }
 
-void port_clear_flows(struct sync *sync, struct port *port)
+void port_clear_flows(struct sync *sync, struct sync_port *port)
 {
 	if (port->role == PORT_REPLICA)
 		sync->replica_flows -= port->flows.count;
 	flows_free(&port->flows);
 	flows_free(&port->graves);
 	port->half_open = 0;
-	port->reading = (struct reading){.source = port->reading.source,
-					 .starts = port->reading.starts,
-					 .stream = port->reading.stream,
-					 .pass = port->reading.pass,
-					 .closed = true};
+	port->reading = (struct stream_reading){.source = port->reading.source,
+						.starts = port->reading.starts,
+						.stream = port->reading.stream,
+						.pass = port->reading.pass,
+						.closed = true};
 }
 
-void port_forget(struct sync *sync, struct port *port)
+void port_forget(struct sync *sync, struct sync_port *port)
 {
 	size_t at = port_lower(sync, &port->id);
 
@@ -100,7 +100,7 @@ void port_forget(struct sync *sync, struct port *port)
 	free(port);
 }
 
-int port_describe(struct port *port, struct slice description)
+int port_describe(struct sync_port *port, struct slice description)
 {
 	uint8_t *copy = malloc(description.nr + 1U);
 
@@ -116,14 +116,14 @@ int port_describe(struct port *port, struct slice description)
 	return 0;
 }
 
-void port_move_end(struct port *port)
+void port_move_end(struct sync_port *port)
 {
 	for (size_t i = 0; i < port->nr_peers; i++)
 		port->peers[i].pinned = false;
 	port->move = (struct move){.state = MOVE_IDLE};
 }
 
-void port_leave(struct sync *sync, struct port *port)
+void port_leave(struct sync *sync, struct sync_port *port)
 {
 	if (port->attached)
 		sync->env->port_release(sync->env->data, port->id);

@@ -251,7 +251,7 @@ static void drop_below(struct registry *registry, struct origin *origin, uint64_
 
 /* Raises `known` over entries that came early. A host entry takes effect here: in order, or
  * never. */
-static void advance(struct registry *registry, struct origin *origin)
+static void advance_known(struct registry *registry, struct origin *origin)
 {
 	for (size_t at = upper(origin, origin->known); at < origin->nr; at++) {
 		const struct entry *entry = origin->entries[at];
@@ -281,8 +281,8 @@ static int verify(const struct registry *registry, const struct origin *origin,
 }
 
 /* Returns 0, -ENOMEM, -ENOSPC, or the error of verify. */
-static int apply(struct registry *registry, struct origin *origin,
-		 const struct entry_record *record, uint64_t previous, bool rumour)
+static int apply_entry(struct registry *registry, struct origin *origin,
+		       const struct entry_record *record, uint64_t previous, bool rumour)
 {
 	struct entry *old = find(origin, record->kind, &record->id), *entry;
 	int r;
@@ -349,7 +349,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 		if (origin == registry->own)
 			r = registry_overtake(registry, record.version);
 		else
-			r = apply(registry, origin, &record, previous, head.rumour);
+			r = apply_entry(registry, origin, &record, previous, head.rumour);
 		/* The record covers its range even if we already have a newer version of it. */
 		if (!r && origin != registry->own && previous <= origin->known &&
 		    origin->known < record.version) {
@@ -359,7 +359,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 		}
 		previous = record.version;
 	}
-	advance(registry, origin);
+	advance_known(registry, origin);
 	if (r)
 		return r;
 	return reader.bad ? -EBADMSG : 0;

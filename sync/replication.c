@@ -21,7 +21,7 @@
 
 /* ---- Writing: the owner, or a buddy that answers a pull -------------------------------------- */
 
-struct peer *peer_find(struct port *port, uint32_t host)
+struct peer *peer_find(struct sync_port *port, uint32_t host)
 {
 	for (size_t i = 0; i < port->nr_peers; i++)
 		if (port->peers[i].host == host)
@@ -29,7 +29,7 @@ struct peer *peer_find(struct port *port, uint32_t host)
 	return NULL;
 }
 
-void peer_restart(struct sync *sync, struct port *port, struct peer *peer)
+void peer_restart(struct sync *sync, struct sync_port *port, struct peer *peer)
 {
 	peer->stream = ++sync->last_stream;
 	peer->sent = peer->acked = 0;
@@ -46,7 +46,7 @@ void peer_restart(struct sync *sync, struct port *port, struct peer *peer)
 	port_wake(sync, port, sync->now);
 }
 
-struct peer *peer_add(struct sync *sync, struct port *port, uint32_t host, bool pinned)
+struct peer *peer_add(struct sync *sync, struct sync_port *port, uint32_t host, bool pinned)
 {
 	struct peer *peer = peer_find(port, host);
 
@@ -61,7 +61,7 @@ struct peer *peer_add(struct sync *sync, struct port *port, uint32_t host, bool 
 	return peer;
 }
 
-void peer_drop(struct sync *sync, struct port *port, struct peer *peer)
+void peer_drop(struct sync *sync, struct sync_port *port, struct peer *peer)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -72,7 +72,7 @@ void peer_drop(struct sync *sync, struct port *port, struct peer *peer)
 	*peer = port->peers[--port->nr_peers];
 }
 
-bool peer_is_close(const struct sync *sync, const struct port *port, const struct peer *peer)
+bool peer_is_close(const struct sync *sync, const struct sync_port *port, const struct peer *peer)
 {
 	/* A stream that was never acknowledged says nothing about the peer, even when the log is
 	 * empty. */
@@ -80,7 +80,7 @@ bool peer_is_close(const struct sync *sync, const struct port *port, const struc
 	       peer_lag_ms(sync, port, peer) <= SAFE_LAG_MS;
 }
 
-int64_t peer_lag_ms(const struct sync *sync, const struct port *port, const struct peer *peer)
+int64_t peer_lag_ms(const struct sync *sync, const struct sync_port *port, const struct peer *peer)
 {
 	const struct flow_entry *oldest = flows_after(&port->flows, peer->acked);
 
@@ -88,8 +88,8 @@ int64_t peer_lag_ms(const struct sync *sync, const struct port *port, const stru
 }
 
 /* Writes as many unsent changes as fit one frame. *to is the last sequence that it covers. */
-static void put_frame(const struct sync *sync, const struct port *port, const struct peer *peer,
-		      struct writer *packet, uint64_t *to)
+static void put_frame(const struct sync *sync, const struct sync_port *port,
+		      const struct peer *peer, struct writer *packet, uint64_t *to)
 {
 	const struct flow_table *flows = &port->flows;
 	struct flow_entry *entry = flows_after(flows, peer->sent);
@@ -126,7 +126,7 @@ static void put_frame(const struct sync *sync, const struct port *port, const st
 	*to = head.to;
 }
 
-static bool send_frame(struct sync *sync, struct port *port, struct peer *peer)
+static bool send_frame(struct sync *sync, struct sync_port *port, struct peer *peer)
 {
 	uint8_t bytes[WIRE_FRAME];
 	struct writer packet;
@@ -144,7 +144,7 @@ static bool send_frame(struct sync *sync, struct port *port, struct peer *peer)
 	return true;
 }
 
-static void peer_tick(struct sync *sync, struct port *port, struct peer *peer)
+static void peer_tick(struct sync *sync, struct sync_port *port, struct peer *peer)
 {
 	const struct flow_table *flows = &port->flows;
 	int64_t due = sync->now;
@@ -188,7 +188,7 @@ static void peer_tick(struct sync *sync, struct port *port, struct peer *peer)
 	port_wake(sync, port, peer->idle_ms > sync->now ? peer->idle_ms : sync->now + TIMEOUT_MS);
 }
 
-static void trim(struct port *port)
+static void trim(struct sync_port *port)
 {
 	struct flow_table *flows = &port->flows;
 	uint64_t least = flows->head;
@@ -208,7 +208,7 @@ static void trim(struct port *port)
  * the table remembers the highest dropped (epoch, version). That shows which of a buddy's flows may
  * have been deleted.
  */
-static void trim_reader(struct sync *sync, struct port *port)
+static void trim_reader(struct sync *sync, struct sync_port *port)
 {
 	struct flow_table *flows = &port->flows;
 	uint64_t dead = flows->dead;
@@ -225,7 +225,7 @@ static void trim_reader(struct sync *sync, struct port *port)
 
 void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack *ack)
 {
-	struct port *port = port_find(sync, ack->port);
+	struct sync_port *port = port_find(sync, ack->port);
 	struct peer *peer = port ? peer_find(port, from) : NULL;
 	uint32_t left = 0;
 
@@ -331,8 +331,8 @@ uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without,
 	return nr;
 }
 
-static void choose_peers(struct sync *sync, struct port *port, const struct share_member *members,
-			 size_t nr_members)
+static void choose_peers(struct sync *sync, struct sync_port *port,
+			 const struct share_member *members, size_t nr_members)
 {
 	uint32_t buddies[PULL_CANDIDATES], sharers[SHARE_MEMBERS - 1];
 	uint32_t nr_buddies =
@@ -374,13 +374,13 @@ void replication_choose(struct sync *sync)
 
 /* ---- Reading: a buddy, or the destination of a move ------------------------------------------ */
 
-static bool in_datapath(const struct port *port)
+static bool in_datapath(const struct sync_port *port)
 {
 	return port->role == PORT_PREPARED || port->role == PORT_STAGED ||
 	       port->role == PORT_PULLING;
 }
 
-void port_feed(struct sync *sync, struct port *port)
+void port_feed(struct sync *sync, struct sync_port *port)
 {
 	for (struct flow_entry *entry = flows_after(&port->flows, 0); entry;
 	     entry = flows_next(&port->flows, entry))
@@ -388,7 +388,8 @@ void port_feed(struct sync *sync, struct port *port)
 			sync->env->flow_apply(sync->env->data, port->id, &entry->record);
 }
 
-static void apply_gone(struct sync *sync, const struct port *port, const struct flow_entry *entry)
+static void apply_gone(struct sync *sync, const struct sync_port *port,
+		       const struct flow_entry *entry)
 {
 	struct flow_record gone = entry->record;
 
@@ -399,7 +400,7 @@ static void apply_gone(struct sync *sync, const struct port *port, const struct 
 
 /* The stream has caught up, so the flows that it did not name were deleted (F2). A pulling host
  * keeps its tombstones, since it may yet ask a buddy that has missed them. */
-static void sweep(struct sync *sync, struct port *port)
+static void sweep(struct sync *sync, struct sync_port *port)
 {
 	struct flow_entry *entry, *next;
 
@@ -423,8 +424,8 @@ static bool is_older(const struct flow_record *a, const struct flow_record *b)
 /* Applies one change. It is new in the writer's newest stream, so it replaces the local record
  * (F2). Only a buddy that answers a pull may send older records than the owner did. Returns 0,
  * -ENOMEM or -EBADMSG. */
-static int apply(struct sync *sync, struct port *port, struct port *mate,
-		 const struct flow_record *record, uint64_t key_hash)
+static int apply_flow_record(struct sync *sync, struct sync_port *port, struct sync_port *mate,
+			     const struct flow_record *record, uint64_t key_hash)
 {
 	struct flow_entry *entry = flows_find_hashed(&port->flows, &record->key, key_hash);
 	int r;
@@ -467,7 +468,7 @@ static int apply(struct sync *sync, struct port *port, struct port *mate,
 	return 0;
 }
 
-static void send_ack(struct sync *sync, const struct port *port, uint32_t to,
+static void send_ack(struct sync *sync, const struct sync_port *port, uint32_t to,
 		     const struct flows_head *head, enum flows_status status)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
@@ -486,7 +487,7 @@ static void send_ack(struct sync *sync, const struct port *port, uint32_t to,
 	sync->env->send(sync->env->data, to, bytes, writer_used(&packet));
 }
 
-static void ask_anew(struct sync *sync, const struct port *port)
+static void ask_anew(struct sync *sync, const struct sync_port *port)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -504,7 +505,7 @@ static void ask_anew(struct sync *sync, const struct port *port)
 }
 
 /* Law F3. Returns false when the frame must not be read. */
-static bool may_write(struct sync *sync, struct port *port, uint32_t from,
+static bool may_write(struct sync *sync, struct sync_port *port, uint32_t from,
 		      const struct flows_head *head)
 {
 	const struct entry *owner = registry_owner(&sync->registry, port->id);
@@ -539,10 +540,10 @@ static bool may_write(struct sync *sync, struct port *port, uint32_t from,
 }
 
 /* True when `head` begins, or goes on with, the newest stream of its writer. */
-static bool open_stream(struct sync *sync, struct port *port, uint32_t from,
+static bool open_stream(struct sync *sync, struct sync_port *port, uint32_t from,
 			const struct flows_head *head)
 {
-	struct reading *reading = &port->reading;
+	struct stream_reading *reading = &port->reading;
 	bool same_log = reading->source == from && head->epoch == port->epoch &&
 			head->starts == reading->starts;
 
@@ -559,7 +560,7 @@ static bool open_stream(struct sync *sync, struct port *port, uint32_t from,
 		send_ack(sync, port, from, head, FLOWS_GAP);
 		return false;
 	}
-	*reading = (struct reading){
+	*reading = (struct stream_reading){
 		.source = from,
 		.starts = head->starts,
 		.stream = head->stream,
@@ -572,11 +573,11 @@ static bool open_stream(struct sync *sync, struct port *port, uint32_t from,
 	return true;
 }
 
-static int read_frame(struct sync *sync, struct port *port, const struct flows_head *head,
+static int read_frame(struct sync *sync, struct sync_port *port, const struct flows_head *head,
 		      struct reader *reader)
 {
-	struct reading *reading = &port->reading;
-	struct port *mate = share_mate(sync, port);
+	struct stream_reading *reading = &port->reading;
+	struct sync_port *mate = share_mate(sync, port);
 	struct flow_record records[READ_AHEAD];
 	uint64_t sequences[READ_AHEAD], hashes[READ_AHEAD];
 	size_t nr;
@@ -595,7 +596,7 @@ static int read_frame(struct sync *sync, struct port *port, const struct flows_h
 				return -EBADMSG;
 			if (sequences[i] <= reading->position)
 				continue;
-			r = apply(sync, port, mate, &records[i], hashes[i]);
+			r = apply_flow_record(sync, port, mate, &records[i], hashes[i]);
 			if (r < 0)
 				return r;
 		}
@@ -611,10 +612,10 @@ static int read_frame(struct sync *sync, struct port *port, const struct flows_h
 }
 
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
-			 struct port **applied)
+			 struct sync_port **applied)
 {
 	struct flows_head head;
-	struct port *port;
+	struct sync_port *port;
 	uint64_t before;
 	int r;
 
@@ -658,7 +659,7 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 	return 0;
 }
 
-void replica_drop(struct sync *sync, struct port *port)
+void replica_drop(struct sync *sync, struct sync_port *port)
 {
 	port->nr_peers = 0;
 	port->move = (struct move){.state = MOVE_IDLE};
@@ -670,7 +671,7 @@ void replica_drop(struct sync *sync, struct port *port)
 
 void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_drop *drop)
 {
-	struct port *port = port_find(sync, drop->port);
+	struct sync_port *port = port_find(sync, drop->port);
 
 	if (!port || port->role != PORT_REPLICA || port->reading.source != from ||
 	    port->epoch != drop->epoch)
@@ -679,7 +680,7 @@ void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_dr
 }
 
 /* A copy is kept while its owner is dead: it may be the only one left. */
-static bool replica_is_useless(const struct sync *sync, const struct port *port)
+static bool replica_is_useless(const struct sync *sync, const struct sync_port *port)
 {
 	const struct entry *owner = registry_owner(&sync->registry, port->id);
 
@@ -690,7 +691,7 @@ static bool replica_is_useless(const struct sync *sync, const struct port *port)
 }
 
 /* A new local member of a share group needs the whole log. Asks until a new stream begins. */
-static void renew(struct sync *sync, struct port *port)
+static void renew(struct sync *sync, struct sync_port *port)
 {
 	if (!port->renew)
 		return;
@@ -702,7 +703,7 @@ static void renew(struct sync *sync, struct port *port)
 	port_wake(sync, port, sync->now + RENEW_MS);
 }
 
-void replication_tick(struct sync *sync, struct port *port)
+void replication_tick(struct sync *sync, struct sync_port *port)
 {
 	if (port->role == PORT_REPLICA) {
 		if (replica_is_useless(sync, port))

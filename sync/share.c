@@ -64,8 +64,9 @@ struct share_member *share_members(struct sync *sync, size_t *nr)
 	return members.list;
 }
 
-uint32_t share_hosts(struct sync *sync, const struct port *port, const struct share_member *members,
-		     size_t nr_members, uint32_t hosts[SHARE_MEMBERS - 1])
+uint32_t share_hosts(struct sync *sync, const struct sync_port *port,
+		     const struct share_member *members, size_t nr_members,
+		     uint32_t hosts[SHARE_MEMBERS - 1])
 {
 	uint64_t group = group_hash(port->share);
 	uint32_t nr = 0;
@@ -81,7 +82,7 @@ uint32_t share_hosts(struct sync *sync, const struct port *port, const struct sh
 	return nr;
 }
 
-void share_learn(struct sync *sync, struct port *port)
+void share_learn(struct sync *sync, struct sync_port *port)
 {
 	const struct entry *owner = registry_owner(&sync->registry, port->id);
 
@@ -91,10 +92,10 @@ void share_learn(struct sync *sync, struct port *port)
 	vport_text(entry_value(owner), VPORT_SHARE, port->share);
 }
 
-struct port *share_mate(const struct sync *sync, const struct port *port)
+struct sync_port *share_mate(const struct sync *sync, const struct sync_port *port)
 {
 	for (size_t i = 0; port->share[0] && i < sync->nr_ports; i++) {
-		struct port *mate = sync->ports[i];
+		struct sync_port *mate = sync->ports[i];
 
 		if (mate != port && mate->role == PORT_ACTIVE && mate->attached &&
 		    strcmp(mate->share, port->share) == 0)
@@ -105,7 +106,7 @@ struct port *share_mate(const struct sync *sync, const struct port *port)
 
 /* ---- Graves ---------------------------------------------------------------------------------- */
 
-static void dig_up_old(struct sync *sync, struct port *port)
+static void dig_up_old(struct sync *sync, struct sync_port *port)
 {
 	struct flow_entry *oldest;
 
@@ -121,7 +122,7 @@ static bool is_buried(const struct flow_entry *grave, const struct flow_record *
 }
 
 /* False: it is buried already. */
-static bool bury(struct sync *sync, struct port *port, const struct flow_record *record)
+static bool bury(struct sync *sync, struct sync_port *port, const struct flow_record *record)
 {
 	const struct flow_record grave = {
 		.key = record->key, .life = record->life, .flags = FLOW_GONE | FLOW_KILLED};
@@ -146,7 +147,7 @@ static bool is_half_open(const struct flow_record *record)
 	return (record->flags & (FLOW_GONE | FLOW_HALF_OPEN)) == FLOW_HALF_OPEN;
 }
 
-int share_put(struct sync *sync, struct port *port, const struct flow_record *record,
+int share_put(struct sync *sync, struct sync_port *port, const struct flow_record *record,
 	      struct flow_entry **entry)
 {
 	uint32_t before = *entry && is_half_open(&(*entry)->record);
@@ -206,7 +207,8 @@ static void merge(struct flow_record *record, const struct flow_record *with)
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
 /* Stamps the record like a report of the datapath, above all versions of earlier starts. */
-static void take_version(const struct sync *sync, struct port *port, struct flow_record *record)
+static void take_version(const struct sync *sync, struct sync_port *port,
+			 struct flow_record *record)
 {
 	record->epoch = port->epoch;
 	port->version =
@@ -214,7 +216,7 @@ static void take_version(const struct sync *sync, struct port *port, struct flow
 	record->version = port->version;
 }
 
-static void tell_datapath(struct sync *sync, struct port *port, struct flow_record *record)
+static void tell_datapath(struct sync *sync, struct sync_port *port, struct flow_record *record)
 {
 	if (port->role != PORT_ACTIVE)
 		return;
@@ -222,7 +224,7 @@ static void tell_datapath(struct sync *sync, struct port *port, struct flow_reco
 	sync->env->flow_share(sync->env->data, port->id, record, SHARE_JOIN);
 }
 
-static void put_and_tell(struct sync *sync, struct port *port, struct flow_record *record,
+static void put_and_tell(struct sync *sync, struct sync_port *port, struct flow_record *record,
 			 struct flow_entry *here, enum share_how how)
 {
 	take_version(sync, port, record);
@@ -272,7 +274,7 @@ static uint64_t life_of(const struct sync *sync, const struct flow_entry *old,
 }
 
 /* Ends a buried flow that the datapath still has, because the previous core stopped too soon. */
-static void end_buried(struct sync *sync, struct port *port, const struct flow_entry *grave)
+static void end_buried(struct sync *sync, struct sync_port *port, const struct flow_entry *grave)
 {
 	struct flow_record end = grave->record;
 
@@ -280,7 +282,7 @@ static void end_buried(struct sync *sync, struct port *port, const struct flow_e
 	tell_datapath(sync, port, &end);
 }
 
-bool share_report(struct sync *sync, struct port *port, const struct flow_entry *old,
+bool share_report(struct sync *sync, struct sync_port *port, const struct flow_entry *old,
 		  struct flow_record *record)
 {
 	const struct flow_entry *grave = flows_find(&port->graves, &record->key);
@@ -314,7 +316,7 @@ bool share_report(struct sync *sync, struct port *port, const struct flow_entry 
 
 /* ---- Other members' reports ------------------------------------------------------------------ */
 
-static void take_end(struct sync *sync, struct port *port, const struct flow_record *record,
+static void take_end(struct sync *sync, struct sync_port *port, const struct flow_record *record,
 		     struct flow_entry *here)
 {
 	struct flow_record end = {
@@ -335,7 +337,7 @@ int sync_flow_buried(struct sync *sync, struct uuid id, const struct dfw_flow_ke
 		     uint64_t life)
 {
 	struct flow_record end = {.key = *key, .life = life, .flags = FLOW_GONE | FLOW_KILLED};
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 	struct flow_entry *here;
 
 	if (!port || port->role != PORT_ACTIVE || !port->share[0])
@@ -350,7 +352,7 @@ int sync_flow_buried(struct sync *sync, struct uuid id, const struct dfw_flow_ke
 
 /* A member that still reports a killed flow has missed the tombstone, which has left the log. Logs
  * the tombstone again, or the flow that has reused the key. */
-static void remind(struct sync *sync, struct port *port, const struct flow_entry *grave,
+static void remind(struct sync *sync, struct sync_port *port, const struct flow_entry *grave,
 		   struct flow_entry *here)
 {
 	struct flow_record last = grave->record;
@@ -361,7 +363,7 @@ static void remind(struct sync *sync, struct port *port, const struct flow_entry
 	put_and_tell(sync, port, &last, here, SHARE_JOIN);
 }
 
-void share_mourn(struct sync *sync, struct port *port)
+void share_mourn(struct sync *sync, struct sync_port *port)
 {
 	/* A set that was offered to another host must not change. */
 	if (port->role != PORT_ACTIVE)
@@ -375,7 +377,7 @@ void share_mourn(struct sync *sync, struct port *port)
 	}
 }
 
-void share_take(struct sync *sync, struct port *port, const struct flow_record *record)
+void share_take(struct sync *sync, struct sync_port *port, const struct flow_record *record)
 {
 	struct flow_entry *here = flows_find(&port->flows, &record->key);
 	const struct flow_entry *grave = flows_find(&port->graves, &record->key);
@@ -414,7 +416,7 @@ void share_take(struct sync *sync, struct port *port, const struct flow_record *
 	put_and_tell(sync, port, &next, here, how);
 }
 
-static uint64_t feeding(const struct port *mate)
+static uint64_t feeding(const struct sync_port *mate)
 {
 	return mate ? hash_bytes(mate->share, strlen(mate->share),
 				 hash_bytes(&mate->id, sizeof(mate->id), mate->epoch)) |
@@ -425,7 +427,7 @@ static uint64_t feeding(const struct port *mate)
 void share_feed(struct sync *sync)
 {
 	for (size_t i = 0; sync->shares && i < sync->nr_ports; i++) {
-		struct port *port = sync->ports[i], *mate;
+		struct sync_port *port = sync->ports[i], *mate;
 		uint64_t fed;
 
 		if (!is_copy(port))
@@ -454,7 +456,7 @@ void share_feed(struct sync *sync)
 
 /* Half-open flows are evicted or expire without a report, so they are aged out here. Their
  * tombstones are appended to the log, so the walk stops at the old head. */
-static void prune(struct sync *sync, struct port *port)
+static void prune(struct sync *sync, struct sync_port *port)
 {
 	uint64_t head = port->flows.head;
 	struct flow_entry *entry, *next;
@@ -474,7 +476,7 @@ static void prune(struct sync *sync, struct port *port)
 	}
 }
 
-void share_tick(struct sync *sync, struct port *port)
+void share_tick(struct sync *sync, struct sync_port *port)
 {
 	if (!port->share[0])
 		return;

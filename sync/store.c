@@ -70,7 +70,8 @@ static bool manifest_equal(const struct manifest *a, const struct manifest *b)
 
 /* Local store: is the manifest newer than ours? If two writers took the same term, the higher host
  * id wins. */
-static bool follows(const struct policy *policy, const struct manifest *manifest, uint32_t writer)
+static bool follows(const struct policy_state *policy, const struct manifest *manifest,
+		    uint32_t writer)
 {
 	if (manifest->term == policy->manifest.term && writer != policy->writer)
 		return writer > policy->writer;
@@ -79,9 +80,10 @@ static bool follows(const struct policy *policy, const struct manifest *manifest
 
 /* Follows the manifest. Returns a negative errno if it could not be saved. In that case it is still
  * followed, unless `kept` is set. */
-static int adopt(struct sync *sync, const struct manifest *manifest, uint32_t writer, bool kept)
+static int follow_manifest(struct sync *sync, const struct manifest *manifest, uint32_t writer,
+			   bool kept)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	bool changed = manifest->active.number != policy->manifest.active.number;
 	int r;
 
@@ -122,11 +124,11 @@ static int publish(struct sync *sync)
  * manifest that the writer forgot. For a shared store the write has only begun. */
 static int write_manifest(struct sync *sync, const struct manifest *manifest)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	int r;
 
 	if (!shared(sync)) {
-		r = adopt(sync, manifest, sync->config.host, true);
+		r = follow_manifest(sync, manifest, sync->config.host, true);
 		return r < 0 ? r : publish(sync);
 	}
 	r = sync->env->policy_commit(sync->env->data, policy->revision, manifest);
@@ -136,7 +138,7 @@ static int write_manifest(struct sync *sync, const struct manifest *manifest)
 
 void policy_on_entry(struct sync *sync, const struct entry *entry)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	uint32_t writer = entry->origin->host;
 	struct manifest manifest;
 
@@ -161,7 +163,7 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 	}
 	policy->is_writer = false;
 	/* Here a full disk costs only the next boot's last good generation. */
-	adopt(sync, &manifest, writer, false);
+	follow_manifest(sync, &manifest, writer, false);
 }
 
 /* ---- Staging and flipping -------------------------------------------------------------------- */
@@ -176,7 +178,7 @@ static void put_off(struct sync *sync, int r)
 /* True when the generation is ready to be flipped to. */
 static bool stage(struct sync *sync, const struct generation *generation)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	int r;
 
 	if (policy->staged == generation->number)
@@ -202,7 +204,7 @@ static bool stage(struct sync *sync, const struct generation *generation)
 /* A flip that fails begins again with staging: the datapath may have restarted. */
 static void flip(struct sync *sync, uint32_t generation)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	int r = sync->env->policy_flip(sync->env->data, generation);
 
 	if (r == 0) {
@@ -216,7 +218,7 @@ static void flip(struct sync *sync, uint32_t generation)
 
 static void follow(struct sync *sync)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	const struct manifest *manifest = &policy->manifest;
 	uint32_t staged = policy->staged, active = policy->active;
 
@@ -266,7 +268,7 @@ static bool all_reported(const struct sync *sync)
  * host's report. */
 static void remind_tick(struct sync *sync)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	const struct hostmap *map = &sync->members.map;
 	size_t reminded = 0, begin;
 
@@ -296,7 +298,7 @@ static void remind_tick(struct sync *sync)
 /* May a manifest be written now? */
 static bool writable(struct sync *sync)
 {
-	const struct policy *policy = &sync->policy;
+	const struct policy_state *policy = &sync->policy;
 
 	if (shared(sync) && (!policy->read || policy->committing))
 		return false;
@@ -307,7 +309,7 @@ static bool writable(struct sync *sync)
 
 static void flip_tick(struct sync *sync)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	struct manifest next = policy->manifest;
 	int64_t at = mine(sync) ? policy->flip_ms : policy->orphan_ms;
 
@@ -330,7 +332,7 @@ static void flip_tick(struct sync *sync)
 /* Law S4. */
 static void mend_tick(struct sync *sync)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 
 	if (!policy->behind || !writable(sync))
 		return;
@@ -343,7 +345,7 @@ static void mend_tick(struct sync *sync)
 
 void policy_tick(struct sync *sync)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 
 	if (!sync->started)
 		return;
@@ -365,7 +367,7 @@ void policy_init(struct sync *sync)
 
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 
 	if (sync->started)
 		return -EINVAL;
@@ -396,7 +398,7 @@ int sync_policy_take_over(struct sync *sync)
 
 void sync_policy_realised(struct sync *sync, int64_t wall, uint32_t generation)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 
 	advance(sync, wall);
 	policy->staged = policy->active = generation;
@@ -443,7 +445,7 @@ uint32_t sync_policy_staged(const struct sync *sync)
 void sync_policy_learn(struct sync *sync, int64_t wall, uint64_t revision,
 		       const struct manifest *manifest, uint32_t writer)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	int order;
 
 	advance(sync, wall);
@@ -452,7 +454,7 @@ void sync_policy_learn(struct sync *sync, int64_t wall, uint64_t revision,
 	/* An empty store is not behind a host that has no manifest either. */
 	order = manifest_order(manifest ? manifest : &(struct manifest){0}, &policy->manifest);
 	if (order > 0) {
-		adopt(sync, manifest, writer, false);
+		follow_manifest(sync, manifest, writer, false);
 	} else if (order == 0 && manifest) {
 		if (manifest_equal(manifest, &policy->manifest))
 			policy->writer = writer;
@@ -469,7 +471,7 @@ void sync_policy_learn(struct sync *sync, int64_t wall, uint64_t revision,
 
 void sync_policy_committed(struct sync *sync, int64_t wall, int result)
 {
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	void (*done)(void *caller, int result) = policy->done;
 
 	advance(sync, wall);
@@ -495,7 +497,7 @@ static int store_get(void *data, struct generation *active)
 /* 0 when a manifest may be written now. */
 static int store_ready(const struct sync *sync)
 {
-	const struct policy *policy = &sync->policy;
+	const struct policy_state *policy = &sync->policy;
 
 	if (!shared(sync))
 		return policy->is_writer ? 0 : -EPERM;
@@ -508,7 +510,7 @@ static int store_cas(void *data, uint32_t expected, const struct generation *nex
 		     void (*done)(void *caller, int result), void *caller)
 {
 	struct sync *sync = data;
-	struct policy *policy = &sync->policy;
+	struct policy_state *policy = &sync->policy;
 	struct manifest manifest = policy->manifest;
 	uint32_t nr;
 	int r;
@@ -576,11 +578,11 @@ static void store_list(void *data,
 	}
 }
 
-struct policy_store sync_policy_store(struct sync *sync)
+struct generation_store sync_policy_store(struct sync *sync)
 {
-	return (struct policy_store){.data = sync,
-				     .get = store_get,
-				     .cas = store_cas,
-				     .watch = store_watch,
-				     .list = store_list};
+	return (struct generation_store){.data = sync,
+					 .get = store_get,
+					 .cas = store_cas,
+					 .watch = store_watch,
+					 .list = store_list};
 }

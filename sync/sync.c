@@ -14,7 +14,7 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 {
 	bool known = (ledger->role >= PORT_ACTIVE && ledger->role <= PORT_RELEASED) ||
 		     ledger->role == PORT_PREPARED || ledger->role == PORT_OFFERING;
-	struct port *port;
+	struct sync_port *port;
 
 	if (sync->started || !known)
 		return -EINVAL;
@@ -32,7 +32,7 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 
 /* Can the ledger's ACTIVE be trusted? A full disk may have failed to record that the vport left. If
  * the VM has returned since, its vport is not in force, as a really active one would be. */
-static bool ledger_stands(const struct sync *sync, const struct port *port)
+static bool ledger_stands(const struct sync *sync, const struct sync_port *port)
 {
 	return port->attached || !sync->env->port_stranded(sync->env->data, port->id);
 }
@@ -40,7 +40,7 @@ static bool ledger_stands(const struct sync *sync, const struct port *port)
 int sync_port_add(struct sync *sync, struct uuid id, struct slice description, bool strict)
 {
 	const struct entry *owner = registry_owner(&sync->registry, id);
-	struct port *port;
+	struct sync_port *port;
 	int r;
 
 	if (description.nr > ENTRY_VALUE_MAX)
@@ -91,7 +91,7 @@ int sync_port_add(struct sync *sync, struct uuid id, struct slice description, b
 
 int sync_port_remove(struct sync *sync, struct uuid id)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	if (!port)
 		return -ENOENT;
@@ -106,7 +106,7 @@ int sync_port_remove(struct sync *sync, struct uuid id)
 
 enum port_role sync_port_role(const struct sync *sync, struct uuid id, uint64_t *epoch)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 
 	if (epoch)
 		*epoch = port ? port->epoch : 0;
@@ -116,7 +116,7 @@ enum port_role sync_port_role(const struct sync *sync, struct uuid id, uint64_t 
 void sync_flow_prefetch(const struct sync *sync, struct uuid id,
 			const struct dfw_flow_key *const *keys, size_t nr)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 	uint64_t hashes[SYNC_PREFETCH];
 
 	nr = nr < SYNC_PREFETCH ? nr : SYNC_PREFETCH;
@@ -135,7 +135,7 @@ void sync_clock(struct sync *sync, int64_t now_ms)
 
 bool sync_port_followed(const struct sync *sync, struct uuid id)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 
 	if (!port || port->role != PORT_ACTIVE)
 		return false;
@@ -145,7 +145,7 @@ bool sync_port_followed(const struct sync *sync, struct uuid id)
 
 /* The owner's datapath reports until the vport is offered. After a restart it reports the flows of
  * an offered vport once more. */
-static bool takes_reports(const struct port *port)
+static bool takes_reports(const struct sync_port *port)
 {
 	return port && (port->role == PORT_ACTIVE ||
 			(port->role == PORT_HANDOVER && port->move.state == MOVE_PAUSING));
@@ -157,7 +157,7 @@ static bool known_as_it_is(const struct flow_entry *old, const struct flow_recor
 	       flow_record_same(&old->record, record, false);
 }
 
-static int put_report(struct sync *sync, struct port *port, const struct flow_record *record,
+static int put_report(struct sync *sync, struct sync_port *port, const struct flow_record *record,
 		      uint64_t key_hash, struct flow_entry **entry)
 {
 	bool young = port->move.state == MOVE_IDLE && record->age_ms < sync->config.min_age_ms;
@@ -168,7 +168,7 @@ static int put_report(struct sync *sync, struct port *port, const struct flow_re
 	return flows_put_found(&port->flows, sync->now, record, key_hash, young, entry);
 }
 
-static int flow_report(struct sync *sync, struct port *port, struct flow_record *record)
+static int flow_report(struct sync *sync, struct sync_port *port, struct flow_record *record)
 {
 	uint64_t key_hash = flow_key_hash(&record->key);
 	struct flow_entry *old = flows_find_hashed(&port->flows, &record->key, key_hash);
@@ -195,7 +195,7 @@ static int flow_report(struct sync *sync, struct port *port, struct flow_record 
 
 int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record *record)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 	struct flow_record mine = *record;
 
 	if (!takes_reports(port))
@@ -207,7 +207,7 @@ int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record
 
 bool sync_flow_confirmed(const struct sync *sync, struct uuid id, const struct dfw_flow_key *key)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 	const struct flow_entry *entry = port ? flows_find(&port->flows, key) : NULL;
 
 	return entry && !(entry->record.flags & (FLOW_GONE | FLOW_HALF_OPEN));
@@ -216,7 +216,7 @@ bool sync_flow_confirmed(const struct sync *sync, struct uuid id, const struct d
 static int flow_end(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
 		    uint64_t life, uint64_t version, uint8_t flags)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	if (!takes_reports(port))
 		return -ENOENT;
@@ -242,7 +242,7 @@ int sync_flow_kill(struct sync *sync, struct uuid id, const struct dfw_flow_key 
 
 /* Removes the flows that the scan did not find. Tombstones are appended to the log, so the walk
  * stops at the old head. */
-static int bury_unseen(struct sync *sync, struct port *port, uint64_t version)
+static int bury_unseen(struct sync *sync, struct sync_port *port, uint64_t version)
 {
 	uint64_t head = port->flows.head;
 	struct flow_entry *entry, *next;
@@ -266,7 +266,7 @@ static int bury_unseen(struct sync *sync, struct port *port, uint64_t version)
 
 int sync_scan_begin(struct sync *sync, struct uuid id)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	if (!takes_reports(port))
 		return -ENOENT;
@@ -277,7 +277,7 @@ int sync_scan_begin(struct sync *sync, struct uuid id)
 
 int sync_scan_end(struct sync *sync, struct uuid id, uint64_t version)
 {
-	struct port *port = port_find(sync, id);
+	struct sync_port *port = port_find(sync, id);
 
 	if (!takes_reports(port) || !port->scanning)
 		return -ENOENT;
@@ -287,14 +287,14 @@ int sync_scan_end(struct sync *sync, struct uuid id, uint64_t version)
 
 const char *sync_port_share(const struct sync *sync, struct uuid id)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 
 	return port ? port->share : "";
 }
 
 int sync_flows(const struct sync *sync, struct uuid id, struct sync_flows *flows)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 
 	if (!port)
 		return -ENOENT;
@@ -305,7 +305,7 @@ int sync_flows(const struct sync *sync, struct uuid id, struct sync_flows *flows
 
 size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, size_t room)
 {
-	const struct port *port = port_find(sync, id);
+	const struct sync_port *port = port_find(sync, id);
 
 	for (size_t i = 0; port && i < port->nr_peers && i < room; i++) {
 		const struct peer *peer = &port->peers[i];
@@ -324,7 +324,7 @@ size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, s
 
 /* RELEASED and NONE hold a fence, and perhaps flows, until the registry can be relied on to hold
  * it. */
-static bool port_expired(struct sync *sync, struct port *port)
+static bool port_expired(struct sync *sync, struct sync_port *port)
 {
 	const struct entry *owner = registry_owner(&sync->registry, port->id);
 
@@ -342,14 +342,14 @@ static bool port_expired(struct sync *sync, struct port *port)
 }
 
 /* R8: deletes our registry entry of a vport that we gave away. */
-static void withdraw(struct sync *sync, struct port *port)
+static void withdraw(struct sync *sync, struct sync_port *port)
 {
 	port->withdraw_ms = 0;
 	if (registry_delete(&sync->registry, ENTRY_VPORT, port->id))
 		sync->counters.no_memory++;
 }
 
-static bool port_tick(struct sync *sync, struct port *port)
+static bool port_tick(struct sync *sync, struct sync_port *port)
 {
 	port->next_ms = INT64_MAX;
 	if (port->withdraw_ms && sync->now >= port->withdraw_ms)
@@ -369,7 +369,7 @@ static bool port_tick(struct sync *sync, struct port *port)
 static void ports_tick(struct sync *sync)
 {
 	for (size_t i = 0; i < sync->nr_ports;) {
-		struct port *port = sync->ports[i];
+		struct sync_port *port = sync->ports[i];
 
 		if (port->next_ms <= sync->now && !port_tick(sync, port))
 			continue;
@@ -405,7 +405,7 @@ static void member_changed(void *data, const struct member *member)
 static void entry_changed(void *data, const struct entry *entry)
 {
 	struct sync *sync = data;
-	struct port *port;
+	struct sync_port *port;
 
 	switch (entry->kind) {
 	case ENTRY_VPORT:
@@ -477,7 +477,7 @@ static int on_entries(struct sync *sync, struct reader reader)
 
 static int on_flows(struct sync *sync, uint32_t from, struct reader reader)
 {
-	struct port *applied = NULL;
+	struct sync_port *applied = NULL;
 	int r = replication_on_flows(sync, from, reader, &applied);
 
 	if (applied)

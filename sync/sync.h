@@ -250,7 +250,7 @@ int sync_move_status(const struct sync *sync, struct uuid port, struct sync_move
 /* The store of policy generations: one interface for the local one (a writer whose manifest the
  * gossip spreads) and the shared one (a register outside the cluster that every host may write).
  * Objects are put first, then named by a generation. */
-struct policy_store {
+struct generation_store {
 	void *data;
 	/* The generation in force in the cluster, number 0 when there is none. */
 	int (*get)(void *data, struct generation *active);
@@ -271,7 +271,7 @@ struct policy_store {
 	void (*list)(void *data, void (*each)(void *each_data, const struct generation *generation),
 		     void *each_data);
 };
-struct policy_store sync_policy_store(struct sync *sync);
+struct generation_store sync_policy_store(struct sync *sync);
 
 /* Restores the last arguments of policy_keep. Call it before sync_start. */
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);

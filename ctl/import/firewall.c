@@ -103,7 +103,7 @@ struct import_group *group_add(struct firewall *firewall, const char *name)
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
 
-static const struct match everything = {.families = FAMILIES};
+static const struct import_match everything = {.families = FAMILIES};
 
 number field_highest(enum match_field field)
 {
@@ -151,16 +151,16 @@ static bool opaque(const struct import_group *group)
 	return group && (group->tag || group->changes);
 }
 
-static bool asks_side(const struct match *match, size_t side)
+static bool asks_side(const struct import_match *match, size_t side)
 {
 	return match->groups[side] || match->fields[sides[side][0]] ||
 	       match->fields[sides[side][1]];
 }
 
-static void both_groups(const struct match *a, const struct match *b, size_t side,
-			struct match *both)
+static void both_groups(const struct import_match *a, const struct import_match *b, size_t side,
+			struct import_match *both)
 {
-	const struct match *one = asks_side(a, side) ? a : b;
+	const struct import_match *one = asks_side(a, side) ? a : b;
 	bool same = a->groups[side] == b->groups[side] && a->not_group[side] == b->not_group[side];
 
 	both->groups[side] = NULL;
@@ -172,11 +172,11 @@ static void both_groups(const struct match *a, const struct match *b, size_t sid
 	}
 }
 
-bool match_both(struct firewall *firewall, const struct match *a, const struct match *b,
-		struct match *both)
+bool match_both(struct firewall *firewall, const struct import_match *a,
+		const struct import_match *b, struct import_match *both)
 {
-	*both = (struct match){.families = a->families & b->families,
-			       .unsaid = a->unsaid ? a->unsaid : b->unsaid};
+	*both = (struct import_match){.families = a->families & b->families,
+				      .unsaid = a->unsaid ? a->unsaid : b->unsaid};
 	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {
 		const struct ranges *x = a->fields[field], *y = b->fields[field];
 		uint8_t family = family_of(field);
@@ -198,8 +198,8 @@ bool match_both(struct firewall *firewall, const struct match *a, const struct m
 	return both->families;
 }
 
-bool match_rest(struct firewall *firewall, const struct match *all, const struct match *part,
-		struct match *rest)
+bool match_rest(struct firewall *firewall, const struct import_match *all,
+		const struct import_match *part, struct import_match *rest)
 {
 	size_t differ = 0;
 	uint8_t family = 0; /* of the addresses that differ */
@@ -232,7 +232,7 @@ bool match_rest(struct firewall *firewall, const struct match *all, const struct
 	return differ <= 1 && !part->unsaid;
 }
 
-bool match_equal(const struct match *a, const struct match *b)
+bool match_equal(const struct import_match *a, const struct import_match *b)
 {
 	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {
 		const struct ranges *x = a->fields[field], *y = b->fields[field];
@@ -245,9 +245,9 @@ bool match_equal(const struct match *a, const struct match *b)
 	       memcmp(a->not_group, b->not_group, sizeof(a->not_group)) == 0;
 }
 
-struct match match_back(const struct match *match)
+struct import_match match_back(const struct import_match *match)
 {
-	struct match back = *match;
+	struct import_match back = *match;
 
 	for (size_t side = 0; side < 2; side++) {
 		back.fields[sides[side][0]] = match->fields[sides[!side][0]];
@@ -262,14 +262,15 @@ struct match match_back(const struct match *match)
 
 /* ---- Conditions of a rule -------------------------------------------------------------------- */
 
-static void narrow(struct firewall *firewall, struct import_rule *rule, const struct match *by)
+static void narrow(struct firewall *firewall, struct import_rule *rule,
+		   const struct import_match *by)
 {
 	size_t nr = 0;
 
 	if (!rule->matches.nr)
 		*push(&firewall->arena, &rule->matches) = everything;
 	for (size_t i = 0; i < rule->matches.nr; i++) {
-		struct match both;
+		struct import_match both;
 
 		if (match_both(firewall, &rule->matches.items[i], by, &both))
 			rule->matches.items[nr++] = both;
@@ -288,7 +289,7 @@ void rule_never(struct import_rule *rule)
 void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_field field,
 		const struct ranges *set, bool negated)
 {
-	struct match by = everything;
+	struct import_match by = everything;
 
 	if (negated)
 		set = ranges_others(&firewall->arena, set, field_highest(field));
@@ -308,7 +309,7 @@ void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_
 
 void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t families)
 {
-	struct match by = {.families = families};
+	struct import_match by = {.families = families};
 
 	narrow(firewall, rule, &by);
 }
@@ -325,7 +326,7 @@ void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool de
 void rule_group(struct firewall *firewall, struct import_rule *rule, bool destination,
 		struct import_group *group, bool negated)
 {
-	struct match by = {.families = FAMILIES};
+	struct import_match by = {.families = FAMILIES};
 
 	by.groups[destination] = group;
 	by.not_group[destination] = negated;
@@ -342,7 +343,7 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 
 void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition)
 {
-	struct match by = {.families = FAMILIES, .unsaid = condition};
+	struct import_match by = {.families = FAMILIES, .unsaid = condition};
 
 	narrow(firewall, rule, &by);
 }

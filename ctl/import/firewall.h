@@ -47,7 +47,7 @@ struct import_group {
 	bool used;
 };
 
-struct match {
+struct import_match {
 	const struct ranges *fields[MATCH_FIELDS]; /* NULL: any */
 	/* Per side (0: source): the group, as long as the side matches exactly that group. */
 	struct import_group *groups[2];
@@ -85,7 +85,7 @@ struct limit {
 
 struct import_rule {
 	struct {
-		struct match *items;
+		struct import_match *items;
 		size_t nr;
 		size_t room;
 	} matches; /* one of them must hold; none: every packet */
@@ -100,7 +100,7 @@ struct import_rule {
 	const char *name;    /* "input-12": for the policy, if there is no comment */
 };
 
-enum hook {
+enum import_hook {
 	HOOK_NONE,
 	HOOK_INPUT,
 	HOOK_OUTPUT,
@@ -119,7 +119,7 @@ struct import_chain {
 	const char *table; /* includes the family if names are per family */
 	const char *name;
 	uint8_t families;
-	enum hook hook;
+	enum import_hook hook;
 	int priority;
 	bool drops; /* the chain's policy is to drop */
 	const char *place;
@@ -188,15 +188,15 @@ struct import_group *group_find(const struct firewall *firewall, const char *nam
 /* ---- Conditions ------------------------------------------------------------------------------ */
 
 /* Intersects two matches. Returns false if the result is empty. */
-bool match_both(struct firewall *firewall, const struct match *a, const struct match *b,
-		struct match *both);
+bool match_both(struct firewall *firewall, const struct import_match *a,
+		const struct import_match *b, struct import_match *both);
 /* Subtracts `part` from `all`, which contains it. An empty *rest has no families. Returns false if
  * the result is not a single match. */
-bool match_rest(struct firewall *firewall, const struct match *all, const struct match *part,
-		struct match *rest);
-bool match_equal(const struct match *a, const struct match *b);
+bool match_rest(struct firewall *firewall, const struct import_match *all,
+		const struct import_match *part, struct import_match *rest);
+bool match_equal(const struct import_match *a, const struct import_match *b);
 /* Returns the match for the replies: source and destination are swapped. */
-struct match match_back(const struct match *match);
+struct import_match match_back(const struct import_match *match);
 number field_highest(enum match_field field);
 
 /* These narrow all matches of a rule. `set` is tidy and in the arena. */
@@ -236,7 +236,7 @@ int port_number(const char *text, unsigned int *port);
 /* ---- Lists ----------------------------------------------------------------------------------- */
 
 struct decision {
-	struct match match;
+	struct import_match match;
 	enum verdict verdict; /* accept, drop or reject */
 	bool log;
 	struct limit limit;

@@ -10,22 +10,22 @@
 #define MOST_JUMPS     32
 
 /* The position where a chain resumes after the called chain returns. */
-struct frame {
+struct chain_frame {
 	const struct import_chain *chain;
 	size_t next;
-	const struct frame *parent;
+	const struct chain_frame *parent;
 	unsigned int depth;
 };
 
 /* A rule that affects later decisions: it only logs, or drops packets above a limit. */
 struct pending {
-	struct match match;
+	struct import_match match;
 	const struct import_rule *rule;
 	bool limits;
 	bool said;
 };
 
-struct walk {
+struct chain_walk {
 	struct firewall *firewall;
 	const struct import_chain *base;
 	uint8_t state;
@@ -44,9 +44,10 @@ enum outcome {
 	DECIDED,
 };
 
-static bool within(struct firewall *firewall, const struct match *inner, const struct match *outer)
+static bool within(struct firewall *firewall, const struct import_match *inner,
+		   const struct import_match *outer)
 {
-	struct match both;
+	struct import_match both;
 
 	return !outer->unsaid && match_both(firewall, inner, outer, &both) &&
 	       match_equal(&both, inner);
@@ -60,7 +61,7 @@ static void limit_by(struct decision *decision, const struct import_rule *rule)
 		decision->limit = rule->limit;
 }
 
-static void add_decision(struct walk *walk, struct decision decision)
+static void add_decision(struct chain_walk *walk, struct decision decision)
 {
 	if (walk->list->nr >= MOST_DECISIONS) {
 		walk->too_much = true;
@@ -68,7 +69,7 @@ static void add_decision(struct walk *walk, struct decision decision)
 	}
 	for (size_t i = 0; i < walk->pending.nr; i++) {
 		struct pending *pending = &walk->pending.items[i];
-		struct match both;
+		struct import_match both;
 
 		if (pending->limits && decision.verdict != VERDICT_ACCEPT)
 			continue;
@@ -90,11 +91,12 @@ static void add_decision(struct walk *walk, struct decision decision)
 	*push(&walk->firewall->arena, walk->list) = decision;
 }
 
-static enum outcome walk_chain(struct walk *walk, const struct frame *frame,
-			       const struct match *under);
+static enum outcome walk_chain(struct chain_walk *walk, const struct chain_frame *frame,
+			       const struct import_match *under);
 
 /* Follows returning packets through the calling chains, down to the base chain's policy. */
-static void finish(struct walk *walk, const struct frame *frame, const struct match *under)
+static void finish_chain(struct chain_walk *walk, const struct chain_frame *frame,
+			 const struct import_match *under)
 {
 	for (; frame; frame = frame->parent)
 		if (walk_chain(walk, frame, under) == DECIDED)
@@ -104,12 +106,13 @@ static void finish(struct walk *walk, const struct frame *frame, const struct ma
 									  : VERDICT_ACCEPT});
 }
 
-static void jump(struct walk *walk, const struct frame *frame, const struct import_rule *rule,
-		 const struct match *under, enum outcome *outcome)
+static void jump(struct chain_walk *walk, const struct chain_frame *frame,
+		 const struct import_rule *rule, const struct import_match *under,
+		 enum outcome *outcome)
 {
 	const struct import_chain *target =
 		chain_find(walk->firewall, frame->chain->table, rule->target);
-	struct frame inner = {.chain = target, .parent = frame, .depth = frame->depth + 1};
+	struct chain_frame inner = {.chain = target, .parent = frame, .depth = frame->depth + 1};
 
 	*outcome = GOES_ON;
 	if (!target || inner.depth > MOST_JUMPS) {
@@ -120,25 +123,25 @@ static void jump(struct walk *walk, const struct frame *frame, const struct impo
 		inner.parent = frame->parent;
 	*outcome = walk_chain(walk, &inner, under);
 	if (rule->verdict == VERDICT_GOTO && *outcome == GOES_ON) {
-		finish(walk, frame->parent, under);
+		finish_chain(walk, frame->parent, under);
 		*outcome = DECIDED;
 	}
 }
 
 /* Handles a return. If its condition is unsaid, the packets are dropped: it is unknown whether the
  * rest of the chain or a caller decides them. */
-static void give_back(struct walk *walk, const struct frame *frame, const struct import_rule *rule,
-		      const struct match *match)
+static void give_back(struct chain_walk *walk, const struct chain_frame *frame,
+		      const struct import_rule *rule, const struct import_match *match)
 {
 	if (!match->unsaid) {
-		finish(walk, frame->parent, match);
+		finish_chain(walk, frame->parent, match);
 		return;
 	}
 	add_decision(walk,
 		     (struct decision){.match = *match, .verdict = VERDICT_DROP, .rule = rule});
 }
 
-static bool drops_all(const struct walk *walk, const struct frame *frame,
+static bool drops_all(const struct chain_walk *walk, const struct chain_frame *frame,
 		      const struct import_rule *rule)
 {
 	const struct import_chain *chain;
@@ -159,8 +162,9 @@ static bool drops_all(const struct walk *walk, const struct frame *frame,
 	return false;
 }
 
-static enum outcome walk_rule(struct walk *walk, const struct frame *frame,
-			      const struct import_rule *rule, const struct match *match, bool all)
+static enum outcome walk_rule(struct chain_walk *walk, const struct chain_frame *frame,
+			      const struct import_rule *rule, const struct import_match *match,
+			      bool all)
 {
 	bool accepts = rule->verdict == VERDICT_ACCEPT;
 	bool drops = (rule->limit.over || rule->max_flows || !rule->target) &&
@@ -197,22 +201,23 @@ static enum outcome walk_rule(struct walk *walk, const struct frame *frame,
 	return all ? DECIDED : GOES_ON;
 }
 
-static enum outcome walk_chain(struct walk *walk, const struct frame *frame,
-			       const struct match *under)
+static enum outcome walk_chain(struct chain_walk *walk, const struct chain_frame *frame,
+			       const struct import_match *under)
 {
-	static const struct match everything = {.families = FAMILIES};
-	struct match left = *under, rest; /* without the packets that have returned */
+	static const struct import_match everything = {.families = FAMILIES};
+	struct import_match left = *under, rest; /* without the packets that have returned */
 	enum outcome end = DECIDED;
 
 	for (size_t i = frame->next; i < frame->chain->rules.nr; i++) {
 		const struct import_rule *rule = &frame->chain->rules.items[i];
-		const struct match *matches = rule->matches.nr ? rule->matches.items : &everything;
-		struct frame here = {frame->chain, i + 1, frame->parent, frame->depth};
+		const struct import_match *matches =
+			rule->matches.nr ? rule->matches.items : &everything;
+		struct chain_frame here = {frame->chain, i + 1, frame->parent, frame->depth};
 
 		if (!(rule->states & walk->state))
 			continue;
 		for (size_t j = 0; j < (rule->matches.nr ? rule->matches.nr : 1); j++) {
-			struct match match;
+			struct import_match match;
 			bool all;
 
 			if (++walk->steps > MOST_STEPS || walk->too_much) {
@@ -240,12 +245,13 @@ static enum outcome walk_chain(struct walk *walk, const struct frame *frame,
 int flatten(struct firewall *firewall, const struct import_chain *chain, uint8_t state,
 	    struct decisions *list)
 {
-	const struct frame frame = {.chain = chain};
-	const struct match under = {.families = chain->families};
-	struct walk walk = {.firewall = firewall, .base = chain, .state = state, .list = list};
+	const struct chain_frame frame = {.chain = chain};
+	const struct import_match under = {.families = chain->families};
+	struct chain_walk walk = {
+		.firewall = firewall, .base = chain, .state = state, .list = list};
 
 	if (walk_chain(&walk, &frame, &under) == GOES_ON)
-		finish(&walk, NULL, &under);
+		finish_chain(&walk, NULL, &under);
 	for (size_t i = 0; i < walk.pending.nr && state == STATE_NEW; i++)
 		if (!walk.pending.items[i].said)
 			remark(firewall, walk.pending.items[i].rule->place,

@@ -12,7 +12,7 @@
 #define MOST_BYTES (64U << 20)
 #define MOST_WORDS 512
 
-struct reader {
+struct iptables_reader {
 	struct firewall *firewall;
 	const char *file;
 	unsigned int line;
@@ -29,13 +29,13 @@ struct reader {
 	uint32_t hitcount;
 };
 
-static const char *place(struct reader *reader)
+static const char *place(struct iptables_reader *reader)
 {
 	return import_text(reader->firewall, "%s:%u", reader->file, reader->line);
 }
 
 /* Cuts a line into words; quotes keep blanks together. */
-static void cut(struct reader *reader, char *line)
+static void cut(struct iptables_reader *reader, char *line)
 {
 	char *to;
 
@@ -58,13 +58,13 @@ static void cut(struct reader *reader, char *line)
 	}
 }
 
-static const char *next_word(struct reader *reader)
+static const char *next_word(struct iptables_reader *reader)
 {
 	return reader->next < reader->nr ? reader->words[reader->next++] : "";
 }
 
 /* An option that this program does not know, with its values. */
-static void unsaid(struct reader *reader, const char *option, const char *value)
+static void unsaid(struct iptables_reader *reader, const char *option, const char *value)
 {
 	rule_unsaid(reader->firewall, reader->rule,
 		    import_text(reader->firewall, "%s%s%s%s", reader->negated ? "! " : "", option,
@@ -73,7 +73,7 @@ static void unsaid(struct reader *reader, const char *option, const char *value)
 
 /* ---- Options --------------------------------------------------------------------------------- */
 
-static void take_addresses(struct reader *reader, const char *option, bool destination)
+static void take_addresses(struct iptables_reader *reader, const char *option, bool destination)
 {
 	_cleanup_free_ char *list = must_have(strdup(next_word(reader)));
 	struct ranges sets[2] = {};
@@ -103,16 +103,16 @@ static void take_addresses(struct reader *reader, const char *option, bool desti
 				   set, reader->negated);
 	}
 }
-static void take_source(struct reader *reader, const char *option)
+static void take_source(struct iptables_reader *reader, const char *option)
 {
 	take_addresses(reader, option, false);
 }
-static void take_destination(struct reader *reader, const char *option)
+static void take_destination(struct iptables_reader *reader, const char *option)
 {
 	take_addresses(reader, option, true);
 }
 
-static void take_protocol(struct reader *reader, const char *option)
+static void take_protocol(struct iptables_reader *reader, const char *option)
 {
 	const char *word = next_word(reader);
 	unsigned int protocol;
@@ -126,20 +126,20 @@ static void take_protocol(struct reader *reader, const char *option)
 			   reader->negated);
 }
 
-static void take_destination_port(struct reader *reader, const char *option)
+static void take_destination_port(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	rule_ports(reader->firewall, reader->rule, MATCH_DESTINATION_PORT, next_word(reader),
 		   reader->negated);
 }
-static void take_source_port(struct reader *reader, const char *option)
+static void take_source_port(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	rule_ports(reader->firewall, reader->rule, MATCH_SOURCE_PORT, next_word(reader),
 		   reader->negated);
 }
 
-static void take_icmp(struct reader *reader, const char *option)
+static void take_icmp(struct iptables_reader *reader, const char *option)
 {
 	bool v6 = reader->family == FAMILY_V6;
 	const char *word = next_word(reader);
@@ -154,12 +154,12 @@ static void take_icmp(struct reader *reader, const char *option)
 			   range.high, reader->negated);
 }
 
-static void take_in(struct reader *reader, const char *option)
+static void take_in(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	rule_interface(reader->firewall, reader->rule, false, next_word(reader), reader->negated);
 }
-static void take_out(struct reader *reader, const char *option)
+static void take_out(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	rule_interface(reader->firewall, reader->rule, true, next_word(reader), reader->negated);
@@ -169,7 +169,7 @@ static const struct word states[] = {
 	{"NEW", STATE_NEW},	   {"ESTABLISHED", STATE_ESTABLISHED}, {"RELATED", STATE_RELATED},
 	{"INVALID", STATE_OTHERS}, {"UNTRACKED", STATE_OTHERS},	       {NULL, 0}};
 
-static void take_state(struct reader *reader, const char *option)
+static void take_state(struct iptables_reader *reader, const char *option)
 {
 	const char *value = next_word(reader);
 	_cleanup_free_ char *list = must_have(strdup(value));
@@ -202,20 +202,20 @@ static uint8_t flags_of(const char *value)
 	return (uint8_t)mask;
 }
 
-static void take_flags(struct reader *reader, const char *option)
+static void take_flags(struct iptables_reader *reader, const char *option)
 {
 	uint8_t mask = flags_of(next_word(reader)), value = flags_of(next_word(reader));
 
 	(void)option;
 	rule_tcp_flags(reader->firewall, reader->rule, mask, value, reader->negated);
 }
-static void take_syn(struct reader *reader, const char *option)
+static void take_syn(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	rule_tcp_flags(reader->firewall, reader->rule, 0x17, 0x02, reader->negated);
 }
 
-static void take_set(struct reader *reader, const char *option)
+static void take_set(struct iptables_reader *reader, const char *option)
 {
 	const char *name = next_word(reader), *side = next_word(reader);
 	struct import_group *group = group_find(reader->firewall, name);
@@ -230,7 +230,7 @@ static void take_set(struct reader *reader, const char *option)
 }
 
 /* Reads "3/min" or "10/sec". hashlimit's rates in bytes are not supported. */
-static void take_rate(struct reader *reader, const char *option)
+static void take_rate(struct iptables_reader *reader, const char *option)
 {
 	static const struct word units[] = {{"s", 1}, {"m", 60}, {"h", 3600}, {NULL, 0}};
 	const char *value = next_word(reader), *slash = strchr(value, '/');
@@ -254,7 +254,7 @@ static void take_rate(struct reader *reader, const char *option)
 	reader->rule->limit.over = strstr(option, "above") != NULL || reader->negated;
 }
 
-static uint32_t take_number(struct reader *reader)
+static uint32_t take_number(struct iptables_reader *reader)
 {
 	uint64_t value = 0;
 
@@ -262,18 +262,18 @@ static uint32_t take_number(struct reader *reader)
 	return (uint32_t)value;
 }
 
-static void take_burst(struct reader *reader, const char *option)
+static void take_burst(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	reader->rule->limit.burst = take_number(reader);
 }
-static void take_mode(struct reader *reader, const char *option)
+static void take_mode(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	reader->rule->limit.per_source = strstr(next_word(reader), "srcip") != NULL;
 }
 
-static void take_connections(struct reader *reader, const char *option)
+static void take_connections(struct iptables_reader *reader, const char *option)
 {
 	uint32_t most = take_number(reader);
 
@@ -285,19 +285,19 @@ static void take_connections(struct reader *reader, const char *option)
 	remark(reader->firewall, place(reader), "counts the connections of all sources together");
 }
 
-static void take_seconds(struct reader *reader, const char *option)
+static void take_seconds(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	reader->seconds = take_number(reader);
 }
-static void take_hitcount(struct reader *reader, const char *option)
+static void take_hitcount(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	reader->hitcount = take_number(reader);
 }
 
 /* Reads an address type. LOCAL is treated as any unicast address. */
-static void take_kind(struct reader *reader, const char *option)
+static void take_kind(struct iptables_reader *reader, const char *option)
 {
 	static const char *const many[2][2] = {{"224.0.0.0/4", "ff00::/8"},
 					       {"255.255.255.255", NULL}};
@@ -323,19 +323,19 @@ static void take_kind(struct reader *reader, const char *option)
 		   set, reader->negated != unicast);
 }
 
-static void take_comment(struct reader *reader, const char *option)
+static void take_comment(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	reader->rule->comment = import_text(reader->firewall, "%s", next_word(reader));
 }
 
-static void skip_word(struct reader *reader, const char *option)
+static void skip_word(struct iptables_reader *reader, const char *option)
 {
 	(void)option;
 	next_word(reader);
 }
 /* dfw always drops packets whose routing header has segments left. */
-static void take_route(struct reader *reader, const char *option)
+static void take_route(struct iptables_reader *reader, const char *option)
 {
 	skip_word(reader, option);
 	if (reader->negated)
@@ -343,18 +343,18 @@ static void take_route(struct reader *reader, const char *option)
 	else
 		rule_never(reader->rule);
 }
-static void skip_nothing(struct reader *reader, const char *option)
+static void skip_nothing(struct iptables_reader *reader, const char *option)
 {
 	(void)reader;
 	(void)option;
 }
-static void take_module(struct reader *reader, const char *option)
+static void take_module(struct iptables_reader *reader, const char *option)
 {
 	skip_word(reader, option);
 	reader->target_read = false;
 }
 
-static void take_target(struct reader *reader, const char *option)
+static void take_target(struct iptables_reader *reader, const char *option)
 {
 	static const struct word verdicts[] = {
 		{"ACCEPT", VERDICT_ACCEPT}, {"DROP", VERDICT_DROP},   {"REJECT", VERDICT_REJECT},
@@ -388,7 +388,7 @@ static void take_target(struct reader *reader, const char *option)
 
 static const struct {
 	const char *name;
-	void (*take)(struct reader *reader, const char *option);
+	void (*take)(struct iptables_reader *reader, const char *option);
 } options[] = {
 	{"-s", take_source},
 	{"--source", take_source},
@@ -455,7 +455,7 @@ static const struct {
 	{"--goto", take_target},
 };
 
-static void take_option(struct reader *reader)
+static void take_option(struct iptables_reader *reader)
 {
 	const char *option = next_word(reader);
 
@@ -478,7 +478,7 @@ static void take_option(struct reader *reader)
 
 /* `recent` drops from the n-th packet within some seconds. Half of these packets become the burst
  * and the rest the rate, so the limit passes no more than `recent`. */
-static void finish_recent(struct reader *reader)
+static void finish_recent(struct iptables_reader *reader)
 {
 	struct limit *limit = &reader->rule->limit;
 	uint32_t most = reader->hitcount ? reader->hitcount - 1 : 0;
@@ -504,7 +504,7 @@ static void finish_recent(struct reader *reader)
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
-static void read_rule(struct reader *reader)
+static void read_rule(struct iptables_reader *reader)
 {
 	const char *chain_name = next_word(reader), *name = chain_name;
 	struct import_chain *chain;
@@ -529,7 +529,7 @@ static void read_rule(struct reader *reader)
 }
 
 /* ":INPUT DROP [0:0]" */
-static void read_chain(struct reader *reader, const char *name, const char *policy)
+static void read_chain(struct iptables_reader *reader, const char *name, const char *policy)
 {
 	static const struct word hooks[] = {{"INPUT", HOOK_INPUT},
 					    {"OUTPUT", HOOK_OUTPUT},
@@ -539,14 +539,14 @@ static void read_chain(struct reader *reader, const char *name, const char *poli
 		chain_add(reader->firewall, reader->table, name, reader->family);
 	int hook = word_value(hooks, name);
 
-	chain->hook = hook < 0 ? HOOK_NONE : (enum hook)hook;
+	chain->hook = hook < 0 ? HOOK_NONE : (enum import_hook)hook;
 	chain->drops = strcmp(policy, "DROP") == 0;
 	chain->place = place(reader);
 	chain->rules.nr = 0;
 }
 
 /* Only "*filter" is read. The other tables change packets, and rarely drop them. */
-static void read_table(struct reader *reader, const char *name)
+static void read_table(struct iptables_reader *reader, const char *name)
 {
 	reader->table = NULL;
 	if (strcmp(name, "filter") == 0)
@@ -554,7 +554,7 @@ static void read_table(struct reader *reader, const char *name)
 }
 
 /* "add NAME 10.0.0.0/8 timeout 60" */
-static void read_member(struct reader *reader)
+static void read_member(struct iptables_reader *reader)
 {
 	struct import_group *group = group_add(reader->firewall, next_word(reader));
 	const char *member = next_word(reader);
@@ -572,7 +572,7 @@ static void read_member(struct reader *reader)
 	group->changes = false;
 }
 
-static void read_line(struct reader *reader, char *line)
+static void read_line(struct iptables_reader *reader, char *line)
 {
 	const char *word;
 
@@ -614,7 +614,7 @@ static uint8_t family_of_text(const char *text)
 
 int read_iptables_text(struct firewall *firewall, const char *file, uint8_t family, char *text)
 {
-	struct reader *reader = take(&firewall->arena, sizeof(*reader));
+	struct iptables_reader *reader = take(&firewall->arena, sizeof(*reader));
 	char *rest = text, *line;
 
 	reader->firewall = firewall;

@@ -16,7 +16,7 @@
 
 #define MOST_BYTES (64U << 20)
 
-struct reader {
+struct nft_reader {
 	struct firewall *firewall;
 	const char *file;
 	bool text; /* nft made up the handles, so rules are numbered instead */
@@ -35,17 +35,19 @@ struct reader {
 	bool left_out; /* the verdict hands the packet to a program */
 };
 
-static void apply(struct reader *reader, const json_t *left, const char *op, const json_t *right);
+static void apply_match(struct nft_reader *reader, const json_t *left, const char *op,
+			const json_t *right);
 
 /* Returns the JSON as short text, for a remark. */
-static const char *short_text(struct reader *reader, const json_t *json)
+static const char *short_text(struct nft_reader *reader, const json_t *json)
 {
 	_cleanup_free_ char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
 
 	return import_text(reader->firewall, "%.120s", text ? text : "?");
 }
 
-static void unsaid(struct reader *reader, const json_t *left, const char *op, const json_t *right)
+static void unsaid(struct nft_reader *reader, const json_t *left, const char *op,
+		   const json_t *right)
 {
 	rule_unsaid(reader->firewall, reader->rule,
 		    import_text(reader->firewall, "%s %s %s", short_text(reader, left), op,
@@ -92,7 +94,8 @@ static const json_t *unwrapped(const json_t *json)
 	return inner ? json_object_get(inner, "val") : json;
 }
 
-static int add_value(struct reader *reader, const json_t *json, enum value kind, struct ranges *set)
+static int add_value(struct nft_reader *reader, const json_t *json, enum value kind,
+		     struct ranges *set)
 {
 	const json_t *value = unwrapped(json), *prefix = json_object_get(value, "prefix");
 	const json_t *range = json_object_get(value, "range"),
@@ -126,7 +129,7 @@ static int add_value(struct reader *reader, const json_t *json, enum value kind,
 	return 0;
 }
 
-static struct nft_set *set_find(struct reader *reader, const json_t *right)
+static struct nft_set *set_find(struct nft_reader *reader, const json_t *right)
 {
 	const char *name = json_string_value(right);
 
@@ -139,7 +142,7 @@ static struct nft_set *set_find(struct reader *reader, const json_t *right)
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
 
-static void apply_values(struct reader *reader, const json_t *left, const char *op,
+static void apply_values(struct nft_reader *reader, const json_t *left, const char *op,
 			 const json_t *right, enum match_field field, enum value kind)
 {
 	const struct nft_set *named = set_find(reader, right);
@@ -171,12 +174,12 @@ static void apply_values(struct reader *reader, const json_t *left, const char *
 	rule_field(reader->firewall, reader->rule, field, set, strcmp(op, "!=") == 0);
 }
 
-static void apply_protocol(struct reader *reader, unsigned int protocol)
+static void apply_protocol(struct nft_reader *reader, unsigned int protocol)
 {
 	rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol, false);
 }
 
-static void apply_address(struct reader *reader, const json_t *left, const char *op,
+static void apply_address(struct nft_reader *reader, const json_t *left, const char *op,
 			  const json_t *right, bool v6, bool destination)
 {
 	const struct nft_set *named = set_find(reader, right);
@@ -197,7 +200,7 @@ static bool is(const char *text, const char *wanted)
 	return text && strcmp(text, wanted) == 0;
 }
 
-static void apply_payload(struct reader *reader, const json_t *left, const char *op,
+static void apply_payload(struct nft_reader *reader, const json_t *left, const char *op,
 			  const json_t *right)
 {
 	const json_t *payload = json_object_get(left, "payload");
@@ -260,7 +263,7 @@ static const struct word tcp_flags[] = {{"fin", 1},  {"syn", 2},   {"rst", 4},
 					{"psh", 8},  {"ack", 16},  {"urg", 32},
 					{"ecn", 64}, {"cwr", 128}, {NULL, 0}};
 
-static void apply_flags(struct reader *reader, const json_t *left, const char *op,
+static void apply_flags(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right)
 {
 	const json_t *masked = json_object_get(left, "&");
@@ -278,7 +281,7 @@ static void apply_flags(struct reader *reader, const json_t *left, const char *o
 }
 
 /* Each element by itself, as an alternative to the others. */
-static void apply_any_of(struct reader *reader, const json_t *left, const json_t *elements)
+static void apply_any_of(struct nft_reader *reader, const json_t *left, const json_t *elements)
 {
 	struct import_rule *rule = reader->rule;
 	struct import_rule all = *rule;
@@ -293,7 +296,7 @@ static void apply_any_of(struct reader *reader, const json_t *left, const json_t
 		for (size_t j = 0; j < rule->matches.nr; j++)
 			*push(&reader->firewall->arena, &one.matches) = rule->matches.items[j];
 		reader->rule = &one;
-		apply(reader, left, "==", unwrapped(element));
+		apply_match(reader, left, "==", unwrapped(element));
 		if (one.states && one.states != rule->states)
 			unsaid(reader, left, "==", element);
 		if (one.states && !one.matches.nr)
@@ -307,7 +310,7 @@ static void apply_any_of(struct reader *reader, const json_t *left, const json_t
 		rule_never(rule);
 }
 
-static void apply_interfaces(struct reader *reader, const json_t *left, const char *op,
+static void apply_interfaces(struct nft_reader *reader, const json_t *left, const char *op,
 			     const json_t *right, bool out)
 {
 	const struct nft_set *named = set_find(reader, right);
@@ -327,7 +330,7 @@ static void apply_interfaces(struct reader *reader, const json_t *left, const ch
 			apply_interfaces(reader, left, op, unwrapped(item), out);
 }
 
-static void apply_meta(struct reader *reader, const json_t *left, const char *op,
+static void apply_meta(struct nft_reader *reader, const json_t *left, const char *op,
 		       const json_t *right)
 {
 	static const struct word families[] = {{"ipv4", FAMILY_V4},
@@ -350,7 +353,7 @@ static void apply_meta(struct reader *reader, const json_t *left, const char *op
 	}
 }
 
-static void apply_state(struct reader *reader, const json_t *left, const char *op,
+static void apply_state(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right)
 {
 	int mask = flags_of(right, states);
@@ -361,7 +364,7 @@ static void apply_state(struct reader *reader, const json_t *left, const char *o
 		rule_states(reader->rule, (uint8_t)(*op == '!' ? STATES & ~mask : mask));
 }
 
-static void apply_several(struct reader *reader, const json_t *left, const char *op,
+static void apply_several(struct nft_reader *reader, const json_t *left, const char *op,
 			  const json_t *right)
 {
 	const struct nft_set *named = set_find(reader, right);
@@ -380,10 +383,11 @@ static void apply_several(struct reader *reader, const json_t *left, const char 
 		return;
 	}
 	json_array_foreach (parts, i, part)
-		apply(reader, part, op, json_array_get(values, i));
+		apply_match(reader, part, op, json_array_get(values, i));
 }
 
-static void apply(struct reader *reader, const json_t *left, const char *op, const json_t *right)
+static void apply_match(struct nft_reader *reader, const json_t *left, const char *op,
+			const json_t *right)
 {
 	const json_t *flags =
 		json_object_get(left, "&") ? json_array_get(json_object_get(left, "&"), 0) : left;
@@ -405,7 +409,7 @@ static void apply(struct reader *reader, const json_t *left, const char *op, con
 
 /* ---- Statements ------------------------------------------------------------------------------ */
 
-static void take_limit(struct reader *reader, const json_t *limit)
+static void take_limit(struct nft_reader *reader, const json_t *limit)
 {
 	const char *per = json_text(limit, "per"), *unit = json_text(limit, "rate_unit");
 	int seconds = per ? word_value(limit_unit_words, per) : 1;
@@ -426,9 +430,9 @@ static void take_limit(struct reader *reader, const json_t *limit)
 }
 
 /* `add @meter { ip saddr limit ... }`, `ct count over n` within it */
-static void take_statement(struct reader *reader, const char *name, const json_t *value);
+static void take_statement(struct nft_reader *reader, const char *name, const json_t *value);
 
-static void take_meter(struct reader *reader, const json_t *value)
+static void take_meter(struct nft_reader *reader, const json_t *value)
 {
 	const json_t *inner = json_object_get(value, "stmt");
 	size_t i;
@@ -446,7 +450,7 @@ static void take_meter(struct reader *reader, const json_t *value)
 	}
 }
 
-static void take_count(struct reader *reader, const json_t *value)
+static void take_count(struct nft_reader *reader, const json_t *value)
 {
 	json_int_t most = json_number(value, "val");
 
@@ -464,7 +468,7 @@ static const struct word verdicts[] = {{"accept", VERDICT_ACCEPT},
 				       {"goto", VERDICT_GOTO},
 				       {NULL, 0}};
 
-static void take_statement(struct reader *reader, const char *name, const json_t *value)
+static void take_statement(struct nft_reader *reader, const char *name, const json_t *value)
 {
 	/* These change the packet or count it, and the next statement goes on. */
 	static const char *const others[] = {
@@ -482,8 +486,8 @@ static void take_statement(struct reader *reader, const char *name, const json_t
 		return;
 	}
 	if (is(name, "match") && json_text(value, "op"))
-		apply(reader, json_object_get(value, "left"), json_text(value, "op"),
-		      json_object_get(value, "right"));
+		apply_match(reader, json_object_get(value, "left"), json_text(value, "op"),
+			    json_object_get(value, "right"));
 	else if (is(name, "log"))
 		rule->log = true;
 	else if (is(name, "limit"))
@@ -507,7 +511,7 @@ static void take_statement(struct reader *reader, const char *name, const json_t
 }
 
 /* Makes a rule of each element of a verdict map. */
-static void take_map(struct reader *reader, struct import_chain *chain, const json_t *map)
+static void take_map(struct nft_reader *reader, struct import_chain *chain, const json_t *map)
 {
 	const struct nft_set *named = set_find(reader, json_object_get(map, "data"));
 	const json_t *list =
@@ -532,8 +536,8 @@ static void take_map(struct reader *reader, struct import_chain *chain, const js
 		for (size_t j = 0; j < before.matches.nr; j++)
 			*push(&reader->firewall->arena, &one.matches) = before.matches.items[j];
 		reader->rule = &one;
-		apply(reader, json_object_get(map, "key"),
-		      "==", unwrapped(json_array_get(element, 0)));
+		apply_match(reader, json_object_get(map, "key"),
+			    "==", unwrapped(json_array_get(element, 0)));
 		take_statement(reader, first ? json_object_iter_key(first) : NULL,
 			       first ? json_object_iter_value(first) : NULL);
 		*push(&reader->firewall->arena, &chain->rules) = one;
@@ -544,7 +548,7 @@ static void take_map(struct reader *reader, struct import_chain *chain, const js
 
 /* ---- Objects --------------------------------------------------------------------------------- */
 
-static const char *table_of(struct reader *reader, const json_t *object)
+static const char *table_of(struct nft_reader *reader, const json_t *object)
 {
 	const char *family = json_text(object, "family"), *table = json_text(object, "table");
 
@@ -562,7 +566,7 @@ static uint8_t families_of(const json_t *object)
 	return is(family, "inet") || is(family, "bridge") ? FAMILIES : 0;
 }
 
-static void read_chain(struct reader *reader, const json_t *object)
+static void read_chain(struct nft_reader *reader, const json_t *object)
 {
 	static const struct word hooks[] = {{"input", HOOK_INPUT},
 					    {"output", HOOK_OUTPUT},
@@ -580,13 +584,13 @@ static void read_chain(struct reader *reader, const json_t *object)
 	if (!hook || is(json_text(object, "type"), "nat"))
 		return;
 	if (word_value(hooks, hook) >= 0)
-		chain->hook = (enum hook)word_value(hooks, hook);
+		chain->hook = (enum import_hook)word_value(hooks, hook);
 	else
 		remark(reader->firewall, chain->place,
 		       "left out: the hook %s is for packets before or after routing", hook);
 }
 
-static void read_set(struct reader *reader, const json_t *object)
+static void read_set(struct nft_reader *reader, const json_t *object)
 {
 	const char *name = json_text(object, "name"), *type = json_text(object, "type");
 	json_t *elements = json_object_get(object, "elem"), *flag;
@@ -614,7 +618,7 @@ static void read_set(struct reader *reader, const json_t *object)
 	ranges_tidy(&set->group->addresses[is(type, "ipv6_addr")]);
 }
 
-static void read_rule(struct reader *reader, const json_t *object)
+static void read_rule(struct nft_reader *reader, const json_t *object)
 {
 	const char *name = json_text(object, "chain"), *comment = json_text(object, "comment");
 	struct import_rule rule = {.states = STATES};
@@ -650,11 +654,11 @@ static void read_rule(struct reader *reader, const json_t *object)
 	*push(&reader->firewall->arena, &chain->rules) = rule;
 }
 
-static int read_ruleset(struct reader *reader, const json_t *root)
+static int read_ruleset(struct nft_reader *reader, const json_t *root)
 {
 	static const struct {
 		const char *name;
-		void (*read)(struct reader *reader, const json_t *object);
+		void (*read)(struct nft_reader *reader, const json_t *object);
 	} objects[] = {
 		{"chain", read_chain}, {"set", read_set}, {"map", read_set}, {"rule", read_rule}};
 	const json_t *list = json_object_get(root, "nftables");
@@ -676,7 +680,7 @@ static int read_ruleset(struct reader *reader, const json_t *root)
 
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool text)
 {
-	struct reader reader = {.firewall = firewall, .file = file, .text = text};
+	struct nft_reader reader = {.firewall = firewall, .file = file, .text = text};
 
 	firewall->families_alone = true;
 	return read_ruleset(&reader, root);

@@ -18,7 +18,7 @@
 
 #define MOST_BYTES (64U << 20)
 
-struct reader {
+struct openstack_reader {
 	struct firewall *firewall;
 	const char *file;
 	const json_t *groups; /* of the API; NULL: their names are not known */
@@ -43,7 +43,7 @@ static const char *text_field(const json_t *rule, const char *name, const char *
 }
 
 /* The group of the vports that have the tag "sg-NAME". */
-static struct import_group *security_group(struct reader *reader, const char *id)
+static struct import_group *security_group(struct openstack_reader *reader, const char *id)
 {
 	const char *name = id;
 	char plain[56] = "sg-", *end = plain + 3;
@@ -67,7 +67,7 @@ static struct import_group *security_group(struct reader *reader, const char *id
 	return group;
 }
 
-static struct import_chain *chain_of(struct reader *reader, const char *id, bool out,
+static struct import_chain *chain_of(struct openstack_reader *reader, const char *id, bool out,
 				     bool stateless)
 {
 	struct import_group *group = security_group(reader, id);
@@ -121,8 +121,8 @@ static bool read_ports(const json_t *rule, json_int_t *low, json_int_t *high)
 	return true;
 }
 
-static void take_traffic(struct reader *reader, struct import_rule *rule, const json_t *json,
-			 bool v6)
+static void take_traffic(struct openstack_reader *reader, struct import_rule *rule,
+			 const json_t *json, bool v6)
 {
 	const json_t *given = field(json, "protocol", "IP Protocol");
 	const char *text = json_string_value(given);
@@ -153,8 +153,8 @@ static void take_traffic(struct reader *reader, struct import_rule *rule, const 
 			   (number)(high < low ? low : high), false);
 }
 
-static void take_remote(struct reader *reader, struct import_rule *rule, const json_t *json,
-			bool out)
+static void take_remote(struct openstack_reader *reader, struct import_rule *rule,
+			const json_t *json, bool out)
 {
 	const char *prefix = text_field(json, "remote_ip_prefix", "IP Range");
 	const char *group = text_field(json, "remote_group_id", "Remote Security Group");
@@ -179,7 +179,8 @@ static void take_remote(struct reader *reader, struct import_rule *rule, const j
 		   range.low, range.high, false);
 }
 
-static void read_rule(struct reader *reader, const json_t *json, const char *group, bool stateless)
+static void read_rule(struct openstack_reader *reader, const json_t *json, const char *group,
+		      bool stateless)
 {
 	const char *id = text_field(json, "id", "ID"),
 		   *direction = text_field(json, "direction", "Direction");
@@ -207,7 +208,7 @@ static void read_rule(struct reader *reader, const json_t *json, const char *gro
 
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root)
 {
-	struct reader reader = {.firewall = firewall, .file = file};
+	struct openstack_reader reader = {.firewall = firewall, .file = file};
 	const json_t *rules = json_object_get(root, "security_group_rules");
 	size_t i, j;
 	json_t *group, *rule;

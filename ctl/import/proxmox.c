@@ -33,7 +33,7 @@ struct file {
 	} lines;
 };
 
-struct reader {
+struct proxmox_reader {
 	struct firewall *firewall;
 	struct file *cluster;
 	struct file *machine;
@@ -102,7 +102,7 @@ static const char *local_name(const char *name)
 }
 
 /* "[ALIASES]: office 10.20.0.0/16". Returns the address, or `name` itself. */
-static const char *without_alias(struct reader *reader, const char *name)
+static const char *without_alias(struct proxmox_reader *reader, const char *name)
 {
 	const char *wanted = local_name(name);
 	size_t nr = strlen(wanted);
@@ -122,7 +122,7 @@ static const char *without_alias(struct reader *reader, const char *name)
 	return name;
 }
 
-static bool add_member(struct reader *reader, const char *text, struct ranges sets[2])
+static bool add_member(struct proxmox_reader *reader, const char *text, struct ranges sets[2])
 {
 	struct number_range range;
 	uint8_t family;
@@ -134,7 +134,7 @@ static bool add_member(struct reader *reader, const char *text, struct ranges se
 }
 
 /* Looks up "[IPSET partners]" in the VM's file, then in cluster.fw. */
-static struct import_group *find_set(struct reader *reader, const char *name)
+static struct import_group *find_set(struct proxmox_reader *reader, const char *name)
 {
 	const char *section = import_text(reader->firewall, "ipset %s", local_name(name));
 
@@ -174,7 +174,7 @@ static struct import_group *find_set(struct reader *reader, const char *name)
 	return NULL;
 }
 
-static void take_side(struct reader *reader, const char *value, bool destination)
+static void take_side(struct proxmox_reader *reader, const char *value, bool destination)
 {
 	_cleanup_free_ char *list = must_have(strdup(value));
 	struct ranges *sets = take(&reader->firewall->arena, 2 * sizeof(*sets));
@@ -199,7 +199,7 @@ static void take_side(struct reader *reader, const char *value, bool destination
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-static void take_traffic(struct reader *reader, const char *protocol, const char *ports,
+static void take_traffic(struct proxmox_reader *reader, const char *protocol, const char *ports,
 			 const char *sources)
 {
 	struct import_rule *rule = reader->rule;
@@ -248,7 +248,7 @@ static const char *given_word(const struct words *words, const char *name)
 	return NULL;
 }
 
-static void add_rule(struct reader *reader, const struct words *words, const char *action,
+static void add_rule(struct proxmox_reader *reader, const struct words *words, const char *action,
 		     const char *protocol, const char *ports, const char *sources)
 {
 	static const struct word actions[] = {{"ACCEPT", VERDICT_ACCEPT},
@@ -282,7 +282,7 @@ static void add_rule(struct reader *reader, const struct words *words, const cha
 }
 
 /* "SSH(ACCEPT)" */
-static void add_macro(struct reader *reader, const struct words *words)
+static void add_macro(struct proxmox_reader *reader, const struct words *words)
 {
 	char *name = words->items[1], *action = strchr(name, '(');
 	const char *items;
@@ -303,9 +303,9 @@ static void add_macro(struct reader *reader, const struct words *words)
 	}
 }
 
-static void read_rules(struct reader *reader, const struct file *file, const char *section);
+static void read_rules(struct proxmox_reader *reader, const struct file *file, const char *section);
 
-static void read_rule(struct reader *reader)
+static void read_rule(struct proxmox_reader *reader)
 {
 	char *rest = must_have(arena_copy(&reader->firewall->arena, reader->line->text,
 					  strlen(reader->line->text)));
@@ -343,7 +343,7 @@ static void read_rule(struct reader *reader)
 	}
 }
 
-static void read_rules(struct reader *reader, const struct file *file, const char *section)
+static void read_rules(struct proxmox_reader *reader, const struct file *file, const char *section)
 {
 	for (size_t i = 0; i < file->lines.nr; i++) {
 		reader->line = &file->lines.items[i];
@@ -368,7 +368,7 @@ static const char *setting(struct firewall *firewall, const char *text, const ch
 	return NULL;
 }
 
-static void begin_chain(struct reader *reader, const struct subject *subject, bool out,
+static void begin_chain(struct proxmox_reader *reader, const struct subject *subject, bool out,
 			const char *policy)
 {
 	struct firewall *firewall = reader->firewall;
@@ -393,7 +393,7 @@ static void begin_chain(struct reader *reader, const struct subject *subject, bo
 	reader->chains[out] = chain;
 }
 
-static void end_chain(struct reader *reader, bool out, const char *policy)
+static void end_chain(struct proxmox_reader *reader, bool out, const char *policy)
 {
 	if (strcmp(policy, "REJECT") == 0)
 		*push(&reader->firewall->arena, &reader->chains[out]->rules) =
@@ -404,7 +404,7 @@ static void end_chain(struct reader *reader, bool out, const char *policy)
 }
 
 /* `name` is the vport's, as the hook for Proxmox VE gives it. */
-static void read_card(struct reader *reader, const char *name, unsigned int card)
+static void read_card(struct proxmox_reader *reader, const char *name, unsigned int card)
 {
 	struct firewall *firewall = reader->firewall;
 	struct subject *subject = take(&firewall->arena, sizeof(*subject));
@@ -427,7 +427,8 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 	char *texts[2] = {must_have(arena_copy(&firewall->arena, cluster, strlen(cluster))),
 			  must_have(arena_copy(&firewall->arena, machine, strlen(machine)))};
 	struct file files[2] = {{.machine = ""}, {.machine = id}};
-	struct reader reader = {.firewall = firewall, .cluster = &files[0], .machine = &files[1]};
+	struct proxmox_reader reader = {
+		.firewall = firewall, .cluster = &files[0], .machine = &files[1]};
 	const char *place = import_text(firewall, "%s.fw", id), *name, *enabled;
 
 	read_lines(firewall, "cluster.fw", texts[0], &files[0]);

@@ -26,7 +26,7 @@ struct lists {
 	size_t room;
 };
 
-struct writer {
+struct import_writer {
 	struct firewall *firewall;
 	json_t *groups;
 	json_t *tiers;
@@ -44,7 +44,7 @@ struct writer {
 
 static bool for_all(const struct decision *decision)
 {
-	const struct match all = {.families = decision->match.families};
+	const struct import_match all = {.families = decision->match.families};
 
 	return match_equal(&decision->match, &all);
 }
@@ -96,7 +96,7 @@ static bool same_limit(const struct limit *a, const struct limit *b)
 /* A rule that IPv4 and IPv6 have alike. */
 static bool twins(const struct decision *a, const struct decision *b)
 {
-	struct match match = b->match;
+	struct import_match match = b->match;
 
 	match.families = a->match.families;
 	return a->verdict == b->verdict && a->log == b->log && !a->match.unsaid &&
@@ -148,7 +148,7 @@ static void remark_family(struct firewall *firewall, uint8_t family)
 }
 
 /* Collects the decisions at `hook` for packets in `state`: a list per chain that they traverse. */
-static int gather(struct firewall *firewall, const struct subject *subject, enum hook hook,
+static int gather(struct firewall *firewall, const struct subject *subject, enum import_hook hook,
 		  uint8_t state, struct lists *lists)
 {
 	for (size_t i = 0; i < firewall->chains.nr; i++) {
@@ -239,7 +239,7 @@ static json_t *group_operand(const char *name, bool negated)
 }
 
 /* A group of the policy for these addresses: one that is there already, or a new one. */
-static const char *group_for(struct writer *writer, const char *name, json_t *members)
+static const char *group_for(struct import_writer *writer, const char *name, json_t *members)
 {
 	size_t i;
 	json_t *group;
@@ -259,8 +259,8 @@ static const enum match_field side_fields[2][2] = {
 
 /* Returns the addresses of one side; NULL: any. With `all`, "any" is spelled out as all addresses,
  * not only the VM's own. */
-static json_t *side_operands(struct writer *writer, const struct match *match, size_t side,
-			     bool all, const char *name)
+static json_t *side_operands(struct import_writer *writer, const struct import_match *match,
+			     size_t side, bool all, const char *name)
 {
 	_cleanup_json_ json_t *list = json_array();
 	bool any = true;
@@ -336,7 +336,7 @@ static bool has_ports(unsigned int protocol)
 	return protocol == 6 || protocol == 17 || protocol == 132;
 }
 
-static json_t *item_json(const struct match *match, unsigned int protocol, bool allows)
+static json_t *item_json(const struct import_match *match, unsigned int protocol, bool allows)
 {
 	const struct ranges *ports = match->fields[MATCH_DESTINATION_PORT];
 	const struct ranges *sources = match->fields[MATCH_SOURCE_PORT];
@@ -357,7 +357,7 @@ static json_t *item_json(const struct match *match, unsigned int protocol, bool 
 }
 
 /* An empty array: no packet. NULL: all. */
-static json_t *services_json(const struct match *match, bool allows)
+static json_t *services_json(const struct import_match *match, bool allows)
 {
 	const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
 	json_t *items;
@@ -381,7 +381,7 @@ static json_t *services_json(const struct match *match, bool allows)
 }
 
 /* TCP and SCTP go only to a host's own addresses. Other protocols may be multicast. */
-static bool only_connections(const struct match *match)
+static bool only_connections(const struct import_match *match)
 {
 	const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
 
@@ -394,14 +394,14 @@ static bool only_connections(const struct match *match)
 
 static bool allows_others(const struct decision *decision)
 {
-	const struct match *match = &decision->match;
+	const struct import_match *match = &decision->match;
 
 	return decision->verdict == VERDICT_ACCEPT &&
 	       (match->groups[1] || match->fields[MATCH_DESTINATION4] ||
 		match->fields[MATCH_DESTINATION6] || !only_connections(match));
 }
 
-static bool protocol_says_family(const struct match *match)
+static bool protocol_says_family(const struct import_match *match)
 {
 	const struct ranges *protocols = match->fields[MATCH_PROTOCOL];
 	number wanted = match->families == FAMILY_V4 ? 1 : 58;
@@ -410,7 +410,7 @@ static bool protocol_says_family(const struct match *match)
 	       protocols->items[0].high == wanted;
 }
 
-static bool side_says_family(const struct match *match, size_t side)
+static bool side_says_family(const struct import_match *match, size_t side)
 {
 	const struct import_group *group = match->groups[side];
 	bool v4 = match->families == FAMILY_V4;
@@ -421,7 +421,8 @@ static bool side_says_family(const struct match *match, size_t side)
 	return match->fields[side_fields[side][!v4]];
 }
 
-static const char *rule_name(struct writer *writer, json_t *names, const struct decision *decision)
+static const char *rule_name(struct import_writer *writer, json_t *names,
+			     const struct decision *decision)
 {
 	const struct import_rule *rule = decision->rule;
 	const char *wanted = !rule ? "rest" : rule->comment ? rule->comment : rule->name;
@@ -446,7 +447,7 @@ static const char *rule_name(struct writer *writer, json_t *names, const struct 
 	return name;
 }
 
-static void set_limit(struct writer *writer, const struct decision *decision, json_t *json)
+static void set_limit(struct import_writer *writer, const struct decision *decision, json_t *json)
 {
 	const struct limit *limit = &decision->limit;
 	const char *unit = word_name(limit_unit_words, (int)limit->seconds);
@@ -481,7 +482,7 @@ static const char *action(const struct decision *decision, bool last)
 	}
 }
 
-static void remark_unsaid(struct writer *writer, const struct decision *decision)
+static void remark_unsaid(struct import_writer *writer, const struct decision *decision)
 {
 	if (!decision->match.unsaid || !decision->rule)
 		return;
@@ -493,11 +494,11 @@ static void remark_unsaid(struct writer *writer, const struct decision *decision
 		       "drops more than before: no policy can say: %s", decision->match.unsaid);
 }
 
-static void write_rule(struct writer *writer, json_t *rules, json_t *names,
+static void write_rule(struct import_writer *writer, json_t *rules, json_t *names,
 		       const struct decision *decision, enum direction direction, bool last)
 {
 	static const char *const words[] = {[WAY_IN] = "in", [WAY_OUT] = "out"};
-	const struct match *match = &decision->match;
+	const struct import_match *match = &decision->match;
 	bool allows = decision->verdict == VERDICT_ACCEPT;
 	/* `any` at the VM's end is for its own addresses alone. */
 	bool all = allows ? !only_connections(match) : writer->others_allowed;
@@ -536,7 +537,7 @@ static void write_rule(struct writer *writer, json_t *rules, json_t *names,
 
 /* ---- Tiers ----------------------------------------------------------------------------------- */
 
-static void set_default(struct writer *writer, enum direction direction,
+static void set_default(struct import_writer *writer, enum direction direction,
 			const struct decision *decision)
 {
 	static const char *const words[] = {[WAY_IN] = "in", [WAY_OUT] = "out"};
@@ -554,7 +555,8 @@ static void set_default(struct writer *writer, enum direction direction,
 
 /* Returns the list's catch-all decision if it can be a default of the policy, or NULL. It must be
  * the same for both families. */
-static const struct decision *common_rest(const struct writer *writer, const struct decisions *list)
+static const struct decision *common_rest(const struct import_writer *writer,
+					  const struct decisions *list)
 {
 	const struct decision *rest = NULL;
 
@@ -574,7 +576,7 @@ static const struct decision *common_rest(const struct writer *writer, const str
 }
 
 /* Neighbour discovery, MLD and the like. The profile passes these for the vport's own addresses. */
-static bool is_neighbour(const struct match *match)
+static bool is_neighbour(const struct import_match *match)
 {
 	const struct ranges *types = match->fields[MATCH_ICMP6],
 			    *protocols = match->fields[MATCH_PROTOCOL];
@@ -590,7 +592,7 @@ static bool is_neighbour(const struct match *match)
 
 /* Appends to the tier of that name. Vports share tiers, because their rules do not overlap and a
  * policy has only 16 tiers. */
-static void add_rules(struct writer *writer, const char *name, json_t *rules)
+static void add_rules(struct import_writer *writer, const char *name, json_t *rules)
 {
 	size_t i;
 	json_t *tier;
@@ -605,7 +607,7 @@ static void add_rules(struct writer *writer, const char *name, json_t *rules)
 				      json_pack("{s:s, s:O}", "name", name, "rules", rules));
 }
 
-static void write_tier(struct writer *writer, const char *name, const struct decisions *list,
+static void write_tier(struct import_writer *writer, const char *name, const struct decisions *list,
 		       enum direction direction, bool last)
 {
 	const struct decision *rest = last ? common_rest(writer, list) : NULL;
@@ -654,17 +656,18 @@ static void remark_answers(struct firewall *firewall, const struct decisions *li
 			       "their first packet");
 }
 
-struct way {
+struct import_direction {
 	enum direction direction;
 	const char *name;
-	enum hook hook;
-	enum hook back; /* where the answers pass */
+	enum import_hook hook;
+	enum import_hook back; /* where the answers pass */
 	struct lists first;
 	struct lists later;
 	struct lists answers;
 };
 
-static int read_way(struct firewall *firewall, const struct subject *subject, struct way *way)
+static int read_way(struct firewall *firewall, const struct subject *subject,
+		    struct import_direction *way)
 {
 	if (gather(firewall, subject, way->hook, STATE_NEW, &way->first) < 0 ||
 	    gather(firewall, subject, way->hook, STATE_ESTABLISHED, &way->later) < 0 ||
@@ -683,7 +686,7 @@ static int read_way(struct firewall *firewall, const struct subject *subject, st
 }
 
 /* Whether first and later packets are treated alike. */
-static bool follows_nothing(const struct way *way)
+static bool follows_nothing(const struct import_direction *way)
 {
 	for (size_t i = 0; i < way->first.nr; i++)
 		if (!same_lists(&way->first.items[i], &way->later.items[i]))
@@ -691,7 +694,7 @@ static bool follows_nothing(const struct way *way)
 	return true;
 }
 
-static bool is_closed(const struct way *way)
+static bool is_closed(const struct import_direction *way)
 {
 	for (size_t i = 0; i < way->later.nr; i++)
 		for (size_t j = 0; j < way->later.items[i].nr; j++) {
@@ -703,7 +706,7 @@ static bool is_closed(const struct way *way)
 	return false;
 }
 
-static bool is_implied(const struct way *way, const struct decisions *list)
+static bool is_implied(const struct import_direction *way, const struct decisions *list)
 {
 	for (size_t i = 0; i < way->first.nr; i++)
 		if (implied(list, &way->first.items[i]) || same_lists(list, &way->first.items[i]))
@@ -711,7 +714,7 @@ static bool is_implied(const struct way *way, const struct decisions *list)
 	return false;
 }
 
-static void write_way(struct writer *writer, const struct way *way)
+static void write_way(struct import_writer *writer, const struct import_direction *way)
 {
 	static const struct decision allow = {.match = {.families = FAMILIES},
 					      .verdict = VERDICT_ACCEPT};
@@ -764,7 +767,7 @@ static void remark_chains(struct firewall *firewall)
 	}
 }
 
-static void write_groups(struct writer *writer)
+static void write_groups(struct import_writer *writer)
 {
 	for (size_t i = 0; i < writer->firewall->groups.nr; i++) {
 		const struct import_group *group = writer->firewall->groups.items[i];
@@ -796,7 +799,7 @@ static int read_text(void *data, const char *from, const char *name, char **text
 }
 
 /* Goes through the policy's JSON form, so that the result is checked like any policy. */
-static char *policy_text(struct writer *writer, char **error)
+static char *policy_text(struct import_writer *writer, char **error)
 {
 	_cleanup_json_ json_t *json =
 		json_pack("{s:O, s:O, s:O}", "groups", writer->groups, "tiers", writer->tiers,
@@ -818,10 +821,10 @@ static char *policy_text(struct writer *writer, char **error)
 }
 
 /* The rules of a subject's chains. False: there are none, or too many. */
-static bool write_ways(struct writer *writer, const struct subject *subject, const struct way *ways,
-		       size_t nr)
+static bool write_ways(struct import_writer *writer, const struct subject *subject,
+		       const struct import_direction *ways, size_t nr)
 {
-	struct way way[2];
+	struct import_direction way[2];
 	size_t chains = 0;
 	bool follows = false;
 
@@ -845,13 +848,13 @@ static bool write_ways(struct writer *writer, const struct subject *subject, con
 	return chains;
 }
 
-static bool write_tiers(struct writer *writer)
+static bool write_tiers(struct import_writer *writer)
 {
-	static const struct way between = {.direction = BOTH_WAYS,
-					   .name = "forward",
-					   .hook = HOOK_FORWARD,
-					   .back = HOOK_FORWARD};
-	static const struct way own[] = {
+	static const struct import_direction between = {.direction = BOTH_WAYS,
+							.name = "forward",
+							.hook = HOOK_FORWARD,
+							.back = HOOK_FORWARD};
+	static const struct import_direction own[] = {
 		{.direction = WAY_IN, .name = "input", .hook = HOOK_INPUT, .back = HOOK_OUTPUT},
 		{.direction = WAY_OUT, .name = "output", .hook = HOOK_OUTPUT, .back = HOOK_INPUT}};
 	const struct firewall *firewall = writer->firewall;
@@ -874,7 +877,7 @@ static bool write_tiers(struct writer *writer)
 
 char *write_policy(struct firewall *firewall, char **error)
 {
-	struct writer writer = {
+	struct import_writer writer = {
 		.firewall = firewall,
 		.groups = json_array(),
 		.tiers = json_array(),

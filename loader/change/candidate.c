@@ -30,7 +30,7 @@
 #define LOOK_SECONDS 5 /* between checks for changed vports or groups */
 
 /* Two rules that give different verdicts for the same packets. */
-struct difference {
+struct verdict_difference {
 	struct dfw_difference_key key;
 	bool settled; /* frozen: its vport has gone, and another may have the slot */
 	char vport[DFW_PORT_NAME_LEN];
@@ -51,7 +51,7 @@ static struct candidate {
 	char staged_at[32];
 	struct dfw_difference sum; /* over all packets checked against both */
 	json_t *flows;		   /* sample flows from the last sweep */
-	struct difference differences[DFW_MAX_DIFFERENCES];
+	struct verdict_difference differences[DFW_MAX_DIFFERENCES];
 	size_t nr_differences;
 } candidate;
 
@@ -71,10 +71,10 @@ static const char *name_after(const struct dfw_difference_key *key)
 	return key->after ? "" : "on-change kill";
 }
 
-static struct difference *find_difference(const struct dfw_difference_key *key)
+static struct verdict_difference *find_difference(const struct dfw_difference_key *key)
 {
 	for (size_t i = 0; i < candidate.nr_differences; i++) {
-		struct difference *found = &candidate.differences[i];
+		struct verdict_difference *found = &candidate.differences[i];
 
 		if (!found->settled && memcmp(&found->key, key, sizeof(*key)) == 0)
 			return found;
@@ -87,7 +87,7 @@ static void take_difference(void *data, const struct dfw_difference_key *key,
 {
 	const struct dfwd *d = data;
 	const struct port *port = key->slot < DFW_MAX_PORTS ? d->slots[key->slot] : NULL;
-	struct difference *difference = find_difference(key);
+	struct verdict_difference *difference = find_difference(key);
 
 	if (!key->before) {
 		candidate.sum = *sum;
@@ -97,7 +97,7 @@ static void take_difference(void *data, const struct dfw_difference_key *key,
 		if (!port || candidate.nr_differences == DFW_MAX_DIFFERENCES)
 			return;
 		difference = &candidate.differences[candidate.nr_differences++];
-		*difference = (struct difference){.key = *key, .samples = json_array()};
+		*difference = (struct verdict_difference){.key = *key, .samples = json_array()};
 		snprintf(difference->vport, sizeof(difference->vport), "%s", port->spec->name);
 		snprintf(difference->before, sizeof(difference->before), "%s",
 			 events_rule_name(&d->events, key->before));
@@ -107,7 +107,7 @@ static void take_difference(void *data, const struct dfw_difference_key *key,
 	difference->flows = sum->flows;
 }
 
-static void look(struct dfwd *d)
+static void read_differences(struct dfwd *d)
 {
 	int r = beside_differences(d, take_difference, d);
 
@@ -119,7 +119,7 @@ static void look(struct dfwd *d)
 static void settle_gone(struct dfwd *d)
 {
 	for (size_t i = 0; i < candidate.nr_differences; i++) {
-		struct difference *difference = &candidate.differences[i];
+		struct verdict_difference *difference = &candidate.differences[i];
 		const struct port *port = d->slots[difference->key.slot];
 
 		if (difference->settled ||
@@ -165,7 +165,7 @@ static void take(struct dfwd *d, const struct event_view *view)
 		.direction = event->direction,
 		.allowed = event->action == DFW_ACTION_ALLOW,
 	};
-	struct difference *difference;
+	struct verdict_difference *difference;
 
 	if (!view->packet) {
 		take_flow(view);
@@ -173,7 +173,7 @@ static void take(struct dfwd *d, const struct event_view *view)
 	}
 	difference = find_difference(&key);
 	if (!difference) {
-		look(d);
+		read_differences(d);
 		difference = find_difference(&key);
 	}
 	if (!difference)
@@ -229,7 +229,7 @@ static void forget_differences(void)
 	candidate.sum = (struct dfw_difference){};
 }
 
-static void forget(void)
+static void forget_candidate(void)
 {
 	compiled_free(candidate.compiled);
 	free(candidate.of_slot);
@@ -359,7 +359,7 @@ int candidate_discard(struct dfwd *d)
 	if (r < 0)
 		return r;
 	beside_forget(d, NULL);
-	forget();
+	forget_candidate();
 	return unlink(file_path(d, path)) < 0 && errno != ENOENT ? fail_errno(-errno, "%s", path)
 								 : 1;
 }
@@ -392,7 +392,7 @@ static void tick(struct dfwd *d)
 
 		candidate.looked = now;
 		if (other || memcmp(&candidate.revision, &d->revision, sizeof(d->revision)) != 0) {
-			look(d);
+			read_differences(d);
 			settle_gone(d);
 			r = realise(d, candidate.policy, &errors);
 		}
@@ -406,7 +406,7 @@ static void tick(struct dfwd *d)
 
 static int by_packets(const void *a, const void *b)
 {
-	const struct difference *left = a, *right = b;
+	const struct verdict_difference *left = a, *right = b;
 
 	return (left->packets < right->packets) - (left->packets > right->packets);
 }
@@ -420,7 +420,7 @@ int candidate_report(struct dfwd *d, json_t **report)
 
 	if (!candidate.policy)
 		return fail(-EINVAL, "no policy is staged");
-	look(d);
+	read_differences(d);
 	for (size_t i = 0; i < candidate.nr_differences; i++)
 		candidate.differences[i].flows_before = candidate.differences[i].flows;
 	candidate.flows = json_array();
@@ -429,12 +429,12 @@ int candidate_report(struct dfwd *d, json_t **report)
 	candidate.flows = NULL;
 	if (r < 0)
 		return r;
-	look(d);
+	read_differences(d);
 	list = json_array();
 	qsort(candidate.differences, candidate.nr_differences, sizeof(*candidate.differences),
 	      by_packets);
 	for (size_t i = 0; i < candidate.nr_differences; i++) {
-		const struct difference *difference = &candidate.differences[i];
+		const struct verdict_difference *difference = &candidate.differences[i];
 
 		uint64_t ends = difference->flows - difference->flows_before;
 
@@ -467,7 +467,7 @@ static bool is_there(const struct dfwd *d)
 static void close_candidate(struct dfwd *d)
 {
 	(void)d;
-	forget();
+	forget_candidate();
 }
 
 /* tick() is called even while is_there() is false. */

@@ -152,7 +152,7 @@ static int enforce(struct dfwd *d, const struct selection *selection, bool in)
 	return vports_realise(d);
 }
 
-static void tell(struct dfwd *d, const char *group, size_t nr, bool in)
+static void report_group(struct dfwd *d, const char *group, size_t nr, bool in)
 {
 	log_debug("group %s: %zu members %s", group, nr, in ? "added" : "removed");
 	events_publish(d, EVENT_TOPIC_DAEMON, "group",
@@ -192,6 +192,6 @@ int groups_change(struct dfwd *d, const char *group, const struct group_prefix *
 		return r;
 	}
 	*changed = selection.nr;
-	tell(d, group, selection.nr, in);
+	report_group(d, group, selection.nr, in);
 	return 0;
 }

@@ -34,7 +34,7 @@ static void leave_out_again(struct dfwd *d)
 			d->ports[i]->left_out = d->policy && d->ports[i]->spec->pattern[0];
 }
 
-static void tell(struct dfwd *d, const char *cause, const struct applied *applied)
+static void report_policy(struct dfwd *d, const char *cause, const struct applied *applied)
 {
 	log_notice("policy generation %u is in force (%s): %zu rules on %zu vports",
 		   applied->generation, cause, applied->rules, applied->vports);
@@ -66,8 +66,8 @@ static int bring_into_force(struct dfwd *d, struct new_generation *new, struct r
 }
 
 /* Adopts the policy once the kernel has it, even if the last step on disk has failed. */
-static void settle(struct dfwd *d, struct policy **policy, const char *cause, const char *object,
-		   const struct applied *applied)
+static void adopt_policy(struct dfwd *d, struct policy **policy, const char *cause,
+			 const char *object, const struct applied *applied)
 {
 	if (!applied->generation) {
 		leave_out_again(d);
@@ -77,7 +77,7 @@ static void settle(struct dfwd *d, struct policy **policy, const char *cause, co
 	d->policy = TAKE_PTR(*policy);
 	strcpy(d->policy_object, object);
 	groups_settle(d);
-	tell(d, cause, applied);
+	report_policy(d, cause, applied);
 	if (d->store.trial_ms)
 		keeper_start(d->store.active, d->store.trial_ms);
 }
@@ -99,8 +99,8 @@ static int parse(const json_t *bundle, struct policy **policy, struct policy_err
 	return r;
 }
 
-static int prepare(struct dfwd *d, const struct policy *policy, uint32_t generation,
-		   struct revision **revision, struct policy_errors *errors)
+static int prepare_policy(struct dfwd *d, const struct policy *policy, uint32_t generation,
+			  struct revision **revision, struct policy_errors *errors)
 {
 	size_t nr, index;
 	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
@@ -145,14 +145,14 @@ int policies_apply(struct dfwd *d, const json_t *given, const char *cause, struc
 	include_all(d);
 	r = store_begin(&d->store, 0, bundle, cause, &new);
 	if (r == 0)
-		r = prepare(d, policy, new.number, &revision, errors);
+		r = prepare_policy(d, policy, new.number, &revision, errors);
 	if (r == 0)
 		r = bring_into_force(d, &new, revision, applied);
 	else
 		store_abort(&d->store, &new);
 	if (applied->generation)
 		d->store.texts = texts_hash(bundle);
-	settle(d, &policy, cause, "", applied);
+	adopt_policy(d, &policy, cause, "", applied);
 	policy_free(policy);
 	return r;
 }
@@ -207,7 +207,7 @@ int policies_check(struct dfwd *d, const json_t *bundle, struct policy_errors *e
 	if (r < 0)
 		return r;
 	include_all(d);
-	r = prepare(d, policy, 0, &revision, errors);
+	r = prepare_policy(d, policy, 0, &revision, errors);
 	leave_out_again(d);
 	policy_free(policy);
 	return r;
@@ -255,11 +255,11 @@ int policies_flip(struct dfwd *d, uint32_t generation, struct applied *applied,
 		return fail(-ESTALE, "policy generation %u is not staged here", generation);
 	}
 	include_all(d);
-	r = prepare(d, d->staged.policy, generation, &revision, errors);
+	r = prepare_policy(d, d->staged.policy, generation, &revision, errors);
 	if (r == 0)
 		r = bring_into_force(d, &d->staged.new, revision, applied);
 	d->store.texts = 0;
-	settle(d, &d->staged.policy, d->staged.cause, d->staged.object, applied);
+	adopt_policy(d, &d->staged.policy, d->staged.cause, d->staged.object, applied);
 	policies_unstage(d);
 	return r;
 }
@@ -308,7 +308,7 @@ static int go_back(struct dfwd *d)
 		r = parse(saved, &policy, &errors);
 	if (r == 0) {
 		include_all(d);
-		r = prepare(d, policy, d->store.active, &revision, &errors);
+		r = prepare_policy(d, policy, d->store.active, &revision, &errors);
 	}
 	if (r == 0)
 		r = revision_commit(revision);

@@ -17,7 +17,7 @@
 #define TICK_NS 10000000ULL /* of nda_cacheinfo: the kernel's USER_HZ is 100 */
 
 /* An entry of a bridge's table. */
-struct entry {
+struct fdb_entry {
 	struct dfw_station_key key;
 	uint32_t ifindex;
 	uint64_t age_ns;
@@ -25,14 +25,14 @@ struct entry {
 	bool ours;  /* the station is the host itself */
 };
 
-static bool read_entry(const struct nlmsghdr *header, struct entry *entry)
+static bool read_entry(const struct nlmsghdr *header, struct fdb_entry *entry)
 {
 	const struct ndmsg *neighbour = mnl_nlmsg_get_payload(header);
 	const struct nda_cacheinfo *times;
 	const struct nlattr *attribute;
 	bool has_mac = false;
 
-	*entry = (struct entry){
+	*entry = (struct fdb_entry){
 		.ifindex = (uint32_t)neighbour->ndm_ifindex,
 		.fixed = neighbour->ndm_state & NUD_NOARP,
 		.ours = neighbour->ndm_state & NUD_PERMANENT,
@@ -61,7 +61,7 @@ static bool read_entry(const struct nlmsghdr *header, struct entry *entry)
 	return neighbour->ndm_family == AF_BRIDGE && entry->key.bridge && has_mac;
 }
 
-static void put_station(struct dfwd *d, const struct entry *entry)
+static void put_station(struct dfwd *d, const struct fdb_entry *entry)
 {
 	uint64_t now_ns = monotonic_ns();
 	const struct dfw_station station = {
@@ -78,7 +78,7 @@ static void put_station(struct dfwd *d, const struct entry *entry)
 static int take_entry(const struct nlmsghdr *header, void *data)
 {
 	struct dfwd *d = data;
-	struct entry entry;
+	struct fdb_entry entry;
 
 	if (header->nlmsg_type == RTM_NEWNEIGH && read_entry(header, &entry) && !entry.ours &&
 	    paths_have_device(d, entry.ifindex))
@@ -107,7 +107,7 @@ void stations_news(struct dfwd *d, const struct nlmsghdr *header)
 {
 	bool gone = header->nlmsg_type == RTM_DELNEIGH, known, there;
 	struct dfw_station station;
-	struct entry entry;
+	struct fdb_entry entry;
 
 	if (!d->bridges->state || !read_entry(header, &entry))
 		return;

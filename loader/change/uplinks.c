@@ -146,7 +146,7 @@ int uplinks_upgrade(struct dfwd *d)
 
 /* ---- Devices --------------------------------------------------------------------------------- */
 
-static void tell(struct dfwd *d, const struct uplink *uplink, const char *change)
+static void report_uplink(struct dfwd *d, const struct uplink *uplink, const char *change)
 {
 	log_info("uplink %s: %s", uplink->name, change);
 	events_publish(d, EVENT_TOPIC_DAEMON, "uplink",
@@ -165,7 +165,7 @@ static int attach(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
 
 	uplink->attach_failed = r < 0;
 	if (r == 0)
-		tell(d, uplink, done[uplink->hook]);
+		report_uplink(d, uplink, done[uplink->hook]);
 	bridges_changed(d);
 	return r;
 }
@@ -188,7 +188,7 @@ bool uplinks_seen(struct dfwd *d, uint32_t ifindex, const char *name)
 		return owner != NULL;
 	if (holder) { /* renamed */
 		uplink_detach(&d->hooks, holder);
-		tell(d, holder, "its device has another name now");
+		report_uplink(d, holder, "its device has another name now");
 	}
 	if (owner && owner->ifindex)
 		uplinks_gone(d, owner->ifindex);
@@ -207,7 +207,7 @@ void uplinks_gone(struct dfwd *d, uint32_t ifindex)
 	uplink_forget(&d->hooks, uplink);
 	uplink->attach_failed = false;
 	bridges_changed(d);
-	tell(d, uplink, "its device has gone");
+	report_uplink(d, uplink, "its device has gone");
 }
 
 void uplinks_retry(struct dfwd *d)
@@ -293,7 +293,7 @@ static void remove_uplink(struct dfwd *d, struct uplink *uplink)
 }
 
 /* Updates the fast path now, since a change must be in force when its command returns. */
-static void settle(struct dfwd *d)
+static void refresh_bridges(struct dfwd *d)
 {
 	bridges_changed(d);
 	bridges_tick(d);
@@ -337,7 +337,7 @@ int uplink_add(struct dfwd *d, const struct uplink_wish *wish, bool configured)
 		remove_uplink(d, uplink);
 		write_file(d);
 	}
-	settle(d);
+	refresh_bridges(d);
 	return r;
 }
 
@@ -398,7 +398,7 @@ int uplink_set(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *
 		uplink->fast = former.fast;
 		uplink_publish(&d->object, uplink);
 	}
-	settle(d);
+	refresh_bridges(d);
 	return r;
 }
 
@@ -409,9 +409,9 @@ int uplink_del(struct dfwd *d, struct uplink *uplink)
 
 	if (r < 0)
 		return r;
-	tell(d, uplink, "removed");
+	report_uplink(d, uplink, "removed");
 	remove_uplink(d, uplink);
-	settle(d);
+	refresh_bridges(d);
 	return commit_file(&file);
 }
 

@@ -24,29 +24,29 @@
 #define OPTION_SOURCE_LINK 1
 #define OPTION_TARGET_LINK 2
 
-struct frame {
+struct probe_frame {
 	uint8_t bytes[128];
 	size_t nr;
 };
 
-static void put(struct frame *frame, const void *bytes, size_t nr)
+static void frame_append(struct probe_frame *frame, const void *bytes, size_t nr)
 {
 	memcpy(frame->bytes + frame->nr, bytes, nr);
 	frame->nr += nr;
 }
 
-static void put16(struct frame *frame, uint16_t value)
+static void put16(struct probe_frame *frame, uint16_t value)
 {
 	const uint16_t word = htons(value);
 
-	put(frame, &word, sizeof(word));
+	frame_append(frame, &word, sizeof(word));
 }
 
-static void put_ethernet(struct frame *frame, const uint8_t to[6], const uint8_t from[6],
+static void put_ethernet(struct probe_frame *frame, const uint8_t to[6], const uint8_t from[6],
 			 uint16_t vlan, uint16_t ethertype)
 {
-	put(frame, to, 6);
-	put(frame, from, 6);
+	frame_append(frame, to, 6);
+	frame_append(frame, from, 6);
 	if (vlan) {
 		put16(frame, ETHERTYPE_VLAN);
 		put16(frame, vlan);
@@ -57,18 +57,18 @@ static void put_ethernet(struct frame *frame, const uint8_t to[6], const uint8_t
 /* ---- ARP ------------------------------------------------------------------------------------- */
 
 /* A request for the address from `sender`, in network byte order. */
-static void put_arp(struct frame *frame, const struct question *question, const uint8_t mac[6],
-		    uint32_t sender)
+static void put_arp(struct probe_frame *frame, const struct question *question,
+		    const uint8_t mac[6], uint32_t sender)
 {
 	static const uint8_t all[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, none[6];
 	static const uint8_t head[] = {0, 1, 8, 0, 6, 4, 0, ARP_REQUEST};
 
 	put_ethernet(frame, all, mac, question->vlan, ETHERTYPE_ARP);
-	put(frame, head, sizeof(head));
-	put(frame, mac, 6);
-	put(frame, &sender, sizeof(sender));
-	put(frame, none, 6);
-	put(frame, question->address.bytes + 12, 4);
+	frame_append(frame, head, sizeof(head));
+	frame_append(frame, mac, 6);
+	frame_append(frame, &sender, sizeof(sender));
+	frame_append(frame, none, 6);
+	frame_append(frame, question->address.bytes + 12, 4);
 }
 
 /* ---- Neighbour discovery --------------------------------------------------------------------- */
@@ -84,7 +84,7 @@ static uint16_t checksum(const uint8_t *data, size_t bytes, uint32_t sum)
 }
 
 /* `link`: the MAC that an option names; NULL: there is none. */
-static void put_nd(struct frame *frame, const struct question *question, const uint8_t mac[6],
+static void put_nd(struct probe_frame *frame, const struct question *question, const uint8_t mac[6],
 		   uint8_t type, const struct dfw_addr *from, const struct dfw_addr *to,
 		   const uint8_t *link)
 {
@@ -102,17 +102,17 @@ static void put_nd(struct frame *frame, const struct question *question, const u
 	put16(frame, 0x6000);
 	put16(frame, 0);
 	put16(frame, bytes);
-	put(frame, next_hop, sizeof(next_hop));
+	frame_append(frame, next_hop, sizeof(next_hop));
 	addresses = frame->nr;
-	put(frame, from, sizeof(*from));
-	put(frame, to, sizeof(*to));
+	frame_append(frame, from, sizeof(*from));
+	frame_append(frame, to, sizeof(*to));
 	at = frame->nr;
-	put(frame, head, sizeof(head));
-	put(frame, &flags, sizeof(flags));
-	put(frame, &question->address, sizeof(question->address));
+	frame_append(frame, head, sizeof(head));
+	frame_append(frame, &flags, sizeof(flags));
+	frame_append(frame, &question->address, sizeof(question->address));
 	if (link) {
-		put(frame, option, sizeof(option));
-		put(frame, link, 6);
+		frame_append(frame, option, sizeof(option));
+		frame_append(frame, link, 6);
 	}
 	sum = htons(checksum(frame->bytes + addresses, frame->nr - addresses, bytes + 58U));
 	memcpy(frame->bytes + at + 2, &sum, sizeof(sum));
@@ -129,7 +129,8 @@ static struct dfw_addr solicited_group(const struct dfw_addr *address)
 
 /* ---- Sending --------------------------------------------------------------------------------- */
 
-static int send_marked(const struct question *question, const struct frame *frame, uint32_t mark)
+static int send_marked(const struct question *question, const struct probe_frame *frame,
+		       uint32_t mark)
 {
 	const struct sockaddr_ll to = {.sll_family = AF_PACKET,
 				       .sll_ifindex = (int)question->ifindex};
@@ -155,14 +156,14 @@ static int device_mac(uint32_t ifindex, uint8_t mac[6])
 
 static int ask_arp(const struct question *question, const uint8_t mac[6], uint32_t mark)
 {
-	struct frame frame = {};
+	struct probe_frame frame = {};
 	int r;
 
 	put_arp(&frame, question, mac, htonl(DFW_NEUTRAL_IP4));
 	r = send_marked(question, &frame, mark);
 	if (r < 0 || !question->probes)
 		return r;
-	frame = (struct frame){};
+	frame = (struct probe_frame){};
 	put_arp(&frame, question, mac, 0);
 	return send_marked(question, &frame, mark);
 }
@@ -170,7 +171,7 @@ static int ask_arp(const struct question *question, const uint8_t mac[6], uint32
 int ask_network(const struct question *question)
 {
 	const struct dfw_addr nobody = {}, group = solicited_group(&question->address);
-	struct frame frame = {};
+	struct probe_frame frame = {};
 
 	if (addr_is_v4(&question->address))
 		return ask_arp(question, question->mac, DFW_MARK_FROM_VM);
@@ -181,7 +182,7 @@ int ask_network(const struct question *question)
 int ask_vm(const struct question *question)
 {
 	const struct dfw_addr group = solicited_group(&question->address);
-	struct frame frame = {};
+	struct probe_frame frame = {};
 	struct dfw_addr from;
 	uint8_t mac[6];
 	int r = device_mac(question->ifindex, mac);
@@ -198,7 +199,7 @@ int ask_vm(const struct question *question)
 int ask_announce(const struct question *question)
 {
 	const struct dfw_addr all_nodes = {{0xff, 0x02, [15] = 1}};
-	struct frame frame = {};
+	struct probe_frame frame = {};
 	uint32_t own;
 
 	memcpy(&own, question->address.bytes + 12, sizeof(own));

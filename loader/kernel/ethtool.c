@@ -15,7 +15,7 @@
 _Static_assert(DRIVER_NAME_LEN == sizeof(((struct ethtool_drvinfo *)NULL)->driver),
 	       "the kernel's names are as long");
 
-static int ask(const char *device, void *command)
+static int ethtool_ioctl(const char *device, void *command)
 {
 	/* Any family will do, and the unit file allows this one. */
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -30,7 +30,7 @@ static int ask(const char *device, void *command)
 int ethtool_driver(const char *device, char driver[DRIVER_NAME_LEN])
 {
 	struct ethtool_drvinfo info = {.cmd = ETHTOOL_GDRVINFO};
-	int r = ask(device, &info);
+	int r = ethtool_ioctl(device, &info);
 
 	if (r == 0)
 		snprintf(driver, DRIVER_NAME_LEN, "%s", info.driver);
@@ -40,7 +40,7 @@ int ethtool_driver(const char *device, char driver[DRIVER_NAME_LEN])
 int ethtool_strips_tags(const char *device, bool *strips)
 {
 	struct ethtool_value flags = {.cmd = ETHTOOL_GFLAGS};
-	int r = ask(device, &flags);
+	int r = ethtool_ioctl(device, &flags);
 
 	if (r == 0)
 		*strips = flags.data & ETH_FLAG_RXVLAN;
@@ -50,11 +50,11 @@ int ethtool_strips_tags(const char *device, bool *strips)
 int ethtool_strip_tags(const char *device, bool strip)
 {
 	struct ethtool_value flags = {.cmd = ETHTOOL_GFLAGS};
-	int r = ask(device, &flags);
+	int r = ethtool_ioctl(device, &flags);
 
 	if (r < 0)
 		return r;
 	flags.cmd = ETHTOOL_SFLAGS;
 	flags.data = strip ? flags.data | ETH_FLAG_RXVLAN : flags.data & ~(__u32)ETH_FLAG_RXVLAN;
-	return ask(device, &flags);
+	return ethtool_ioctl(device, &flags);
 }

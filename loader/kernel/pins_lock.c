@@ -49,7 +49,7 @@ static int lock_folder(const char *path, int *lock)
 	return 0;
 }
 
-static int complain(const char *instance, const char *path, int r)
+static int fail_lock(const char *instance, const char *path, int r)
 {
 	if (r != -EBUSY)
 		return fail_errno(r, "%s", path);
@@ -64,7 +64,7 @@ int pins_lock(const char *instance, int *lock)
 	char path[PATH_MAX];
 	int r = lock_folder(pin_path(instance, NULL, path), lock);
 
-	return r < 0 && r != -ENOENT ? complain(instance, path, r) : r;
+	return r < 0 && r != -ENOENT ? fail_lock(instance, path, r) : r;
 }
 
 /* -ESTALE: a crashed start had left the folder; retry. */
@@ -99,7 +99,7 @@ int pins_lock_or_make(const char *instance, int *lock)
 			return r;
 		r = make_unfinished(pins_unfinished_path(instance, NULL, path), lock);
 	}
-	return r < 0 ? complain(instance, path, r) : 0;
+	return r < 0 ? fail_lock(instance, path, r) : 0;
 }
 
 int pins_lock_unfinished(const char *instance, int *lock)
@@ -109,7 +109,7 @@ int pins_lock_unfinished(const char *instance, int *lock)
 
 	for (int i = 0; i < TRIES && r == -ESTALE; i++)
 		r = make_unfinished(pins_unfinished_path(instance, NULL, path), lock);
-	return r < 0 ? complain(instance, path, r) : 0;
+	return r < 0 ? fail_lock(instance, path, r) : 0;
 }
 
 /* ---- Another build's pins -------------------------------------------------------------------- */

@@ -169,7 +169,7 @@ static int attach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t
 	return 0;
 }
 
-static int complain(const struct uplink *uplink, int r)
+static int fail_xdp(const struct uplink *uplink, int r)
 {
 	if (uplink->attach_failed) /* already logged */
 		return r;
@@ -211,7 +211,7 @@ static int choose_hook(const struct hooks *hooks, struct uplink *uplink, uint32_
 		log_notice("uplink %s: without XDP: %s", uplink->name, cause_text(uplink->cause));
 		return 0;
 	}
-	return r < 0 ? complain(uplink, r) : 0;
+	return r < 0 ? fail_xdp(uplink, r) : 0;
 }
 
 /* ---- Attaching ------------------------------------------------------------------------------- */

@@ -16,7 +16,7 @@
 #define SAVE_NS	      5000000000ULL
 #define SERVE_AT_ONCE 64 /* packets, before other things have their turn */
 
-static void watch(struct dfwd *d, int operation, uint32_t events)
+static void watch_link(struct dfwd *d, int operation, uint32_t events)
 {
 	int fd = d->cluster->link.fd;
 	struct epoll_event event = {.events = events, .data.fd = fd};
@@ -111,7 +111,7 @@ static void try_connect(struct dfwd *d)
 	if (r < 0)
 		return;
 	d->cluster->refused = d->cluster->watches_room = false;
-	watch(d, EPOLL_CTL_ADD, EPOLLIN);
+	watch_link(d, EPOLL_CTL_ADD, EPOLLIN);
 	log_info("connected to dfwsyncd");
 	tell_hello(d);
 	d->news.vports = true;
@@ -156,7 +156,7 @@ void cluster_link_turn(struct dfwd *d)
 	if (d->cluster->link.fd >= 0 &&
 	    sync_link_waits(&d->cluster->link) != d->cluster->watches_room) {
 		d->cluster->watches_room = !d->cluster->watches_room;
-		watch(d, EPOLL_CTL_MOD, EPOLLIN | (d->cluster->watches_room ? EPOLLOUT : 0U));
+		watch_link(d, EPOLL_CTL_MOD, EPOLLIN | (d->cluster->watches_room ? EPOLLOUT : 0U));
 	}
 }
 

@@ -69,7 +69,7 @@ static void name_rule(const struct port_rules *rules, uint32_t id, char *name, s
 
 /* ---- flow-find, flow-kill -------------------------------------------------------------------- */
 
-struct search {
+struct flow_search {
 	const struct dfwd *d;
 	struct port_rules rules;
 	bool rules_read; /* rules are read only when the vport has a matching flow */
@@ -81,7 +81,7 @@ struct search {
 
 static int add_flow(const struct view_flow *flow, void *data)
 {
-	struct search *search = data;
+	struct flow_search *search = data;
 	char rule[DFW_RULE_NAME_LEN + 1];
 	json_t *json;
 
@@ -102,7 +102,7 @@ static int add_flow(const struct view_flow *flow, void *data)
 }
 
 static int search_port(const struct port *port, const struct flow_filter *filter,
-		       struct search *search)
+		       struct flow_search *search)
 {
 	int r;
 
@@ -118,7 +118,7 @@ int cluster_flow_find(struct dfwd *d, const struct link_packet *packet, struct c
 {
 	_cleanup_json_ json_t *flows = json_array();
 	json_int_t most = json_number(packet->json, "most");
-	struct search search = {
+	struct flow_search search = {
 		.d = d,
 		.flows = flows,
 		.most = most > 0 && most < MOST_FLOWS ? (size_t)most : MOST_FLOWS,

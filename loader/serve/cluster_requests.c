@@ -84,7 +84,7 @@ static int run_command(struct dfwd *d, const struct link_packet *packet,
 
 /* ---- All of them ----------------------------------------------------------------------------- */
 
-static const struct request {
+static const struct request_handler {
 	const char *name;
 	/* 0 or a negative errno, with its text: see fail(). */
 	int (*run)(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);

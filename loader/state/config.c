@@ -21,7 +21,7 @@ enum section {
 	SECTION_BRIDGES,
 };
 
-struct reader {
+struct config_reader {
 	const char *path;
 	unsigned int line;
 	const char *line_start; /* to count columns from */
@@ -41,7 +41,7 @@ struct reader {
 		complain_at(reader, at, _text);              \
 	})
 
-static int complain_at(struct reader *reader, const char *at, const char *text)
+static int complain_at(struct config_reader *reader, const char *at, const char *text)
 {
 	log_error("%s:%u:%d: %s", reader->path, reader->line, (int)(at - reader->line_start) + 1,
 		  text);
@@ -64,7 +64,7 @@ static void cut_blanks(char *text)
 
 /* ---- Values ---------------------------------------------------------------------------------- */
 
-static int read_number(struct reader *reader, const char *value, unsigned int lowest,
+static int read_number(struct config_reader *reader, const char *value, unsigned int lowest,
 		       unsigned int highest, unsigned int *number)
 {
 	char *end;
@@ -77,22 +77,22 @@ static int read_number(struct reader *reader, const char *value, unsigned int lo
 	return 0;
 }
 
-static int set_sweep_interval(struct reader *reader, char *value)
+static int set_sweep_interval(struct config_reader *reader, char *value)
 {
 	return read_number(reader, value, 1, 3600, &reader->config->sweep_interval);
 }
 
-static int set_log_limit(struct reader *reader, char *value)
+static int set_log_limit(struct config_reader *reader, char *value)
 {
 	return read_number(reader, value, 0, 1000000, &reader->config->log_limit);
 }
 
-static int set_flow_interval(struct reader *reader, char *value)
+static int set_flow_interval(struct config_reader *reader, char *value)
 {
 	return read_number(reader, value, 0, 86400, &reader->config->flow_interval);
 }
 
-static int set_hook(struct reader *reader, char *value)
+static int set_hook(struct config_reader *reader, char *value)
 {
 	if (strcmp(value, "auto") != 0 && strcmp(value, "clsact") != 0)
 		return complain(reader, value, "\"%s\": must be `auto` or `clsact`", value);
@@ -100,7 +100,7 @@ static int set_hook(struct reader *reader, char *value)
 	return 0;
 }
 
-static int read_switch(struct reader *reader, const char *value, bool *on)
+static int read_switch(struct config_reader *reader, const char *value, bool *on)
 {
 	if (strcmp(value, "on") != 0 && strcmp(value, "off") != 0)
 		return complain(reader, value, "\"%s\": must be `on` or `off`", value);
@@ -108,17 +108,17 @@ static int read_switch(struct reader *reader, const char *value, bool *on)
 	return 0;
 }
 
-static int set_fast_path(struct reader *reader, char *value)
+static int set_fast_path(struct config_reader *reader, char *value)
 {
 	return read_switch(reader, value, &reader->config->fast_path);
 }
 
-static int set_uplink_fast_path(struct reader *reader, char *value)
+static int set_uplink_fast_path(struct config_reader *reader, char *value)
 {
 	return read_switch(reader, value, &reader->uplink->fast);
 }
 
-static int set_mode(struct reader *reader, char *value)
+static int set_mode(struct config_reader *reader, char *value)
 {
 	if (uplink_mode_parse(value, &reader->uplink->mode) < 0)
 		return complain(reader, value, "\"%s\": must be `auto`, `native` or `generic`",
@@ -126,14 +126,14 @@ static int set_mode(struct reader *reader, char *value)
 	return 0;
 }
 
-static int set_profile(struct reader *reader, char *value)
+static int set_profile(struct config_reader *reader, char *value)
 {
 	if (spec_set_profile(reader->pattern->template, value) < 0)
 		return complain(reader, value, "\"%s\" is not the name of a profile", value);
 	return 0;
 }
 
-static int add_tag(struct reader *reader, char *value)
+static int add_tag(struct config_reader *reader, char *value)
 {
 	char *equals = strchr(value, '=');
 	char *tag = equals ? skip_blanks(equals + 1) : NULL;
@@ -150,7 +150,7 @@ static int add_tag(struct reader *reader, char *value)
 	return 0;
 }
 
-static int add_trusted(struct reader *reader, char *value)
+static int add_trusted(struct config_reader *reader, char *value)
 {
 	if (!device_name_valid(value))
 		return complain(reader, value, "\"%s\" is not the name of a network device", value);
@@ -159,7 +159,7 @@ static int add_trusted(struct reader *reader, char *value)
 		       : 0;
 }
 
-static int add_management(struct reader *reader, char *value)
+static int add_management(struct config_reader *reader, char *value)
 {
 	struct dfw_addr address;
 	uint32_t bits;
@@ -176,7 +176,7 @@ static int add_management(struct reader *reader, char *value)
 static const struct setting {
 	const char *key;
 	enum section section;
-	int (*set)(struct reader *reader, char *value);
+	int (*set)(struct config_reader *reader, char *value);
 	bool repeats;
 } settings[] = {
 	{"sweep-interval", SECTION_DAEMON, set_sweep_interval, false},
@@ -206,7 +206,7 @@ static const char *const section_settings[] = {
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
 /* NULL: there is none of this name in the section that we are in. */
-static const struct setting *find_setting(const struct reader *reader, const char *key)
+static const struct setting *find_setting(const struct config_reader *reader, const char *key)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(settings); i++)
 		if (settings[i].section == reader->section && strcmp(settings[i].key, key) == 0)
@@ -214,7 +214,7 @@ static const struct setting *find_setting(const struct reader *reader, const cha
 	return NULL;
 }
 
-static int read_setting(struct reader *reader, char *line)
+static int read_setting(struct config_reader *reader, char *line)
 {
 	char *equals = strchr(line, '='), *value;
 	const struct setting *setting;
@@ -239,7 +239,7 @@ static int read_setting(struct reader *reader, char *line)
 }
 
 /* Each named section has its own settings. Several [daemon] sections count as one. */
-static void begin_section(struct reader *reader)
+static void begin_section(struct config_reader *reader)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(settings); i++)
 		if (settings[i].section != SECTION_DAEMON)
@@ -298,7 +298,7 @@ static bool pattern_matches_some(const char *pattern)
 	return true;
 }
 
-static int add_pattern(struct reader *reader, const char *pattern, const char *at)
+static int add_pattern(struct config_reader *reader, const char *pattern, const char *at)
 {
 	struct config *config = reader->config;
 	struct vport_pattern *new = &config->patterns[config->nr_patterns];
@@ -324,7 +324,7 @@ static int add_pattern(struct reader *reader, const char *pattern, const char *a
 	return 0;
 }
 
-static int add_uplink(struct reader *reader, const char *name, const char *at)
+static int add_uplink(struct config_reader *reader, const char *name, const char *at)
 {
 	struct config *config = reader->config;
 	struct uplink_wish *new = &config->uplinks[config->nr_uplinks];
@@ -344,7 +344,7 @@ static int add_uplink(struct reader *reader, const char *name, const char *at)
 	return 0;
 }
 
-static int add_bridge(struct reader *reader, const char *name, const char *at)
+static int add_bridge(struct config_reader *reader, const char *name, const char *at)
 {
 	json_t **bridges = &reader->config->bridges;
 
@@ -372,7 +372,7 @@ static bool section_is(const char *line, const char *begin, char *name)
 	return true;
 }
 
-static int read_section(struct reader *reader, char *line)
+static int read_section(struct config_reader *reader, char *line)
 {
 	char name[64];
 	int r = 0;
@@ -399,7 +399,7 @@ static int read_section(struct reader *reader, char *line)
 	return r;
 }
 
-static void read_line(struct reader *reader, char *line)
+static void read_line(struct config_reader *reader, char *line)
 {
 	reader->line++;
 	reader->line_start = line;
@@ -413,7 +413,7 @@ static void read_line(struct reader *reader, char *line)
 		read_setting(reader, line);
 }
 
-static int read_lines(struct reader *reader, char *text, size_t bytes)
+static int read_lines(struct config_reader *reader, char *text, size_t bytes)
 {
 	if (memchr(text, '\0', bytes)) {
 		return fail(-EINVAL, "%s: holds a NUL byte: not a configuration", reader->path);
@@ -433,7 +433,7 @@ int config_read(const char *path, bool wanted, struct config *config)
 {
 	struct config read = {
 		.sweep_interval = 5, .log_limit = 100, .flow_interval = 60, .fast_path = true};
-	struct reader reader = {.path = path, .config = &read};
+	struct config_reader reader = {.path = path, .config = &read};
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
 	int r;

@@ -51,7 +51,7 @@ static int enter_port(const struct dfwd *d, const struct port *port)
 	return r;
 }
 
-static void tell(struct dfwd *d, const struct dfw_flow_entry *entry)
+static void report_flow(struct dfwd *d, const struct dfw_flow_entry *entry)
 {
 	const struct dfw_flow *flow = &entry->flow;
 	struct dfw_event event = {
@@ -87,7 +87,7 @@ static void tell_part(struct dfwd *d)
 
 		if ((int32_t)(begin_cs - entry->flow.created_cs) >= interval_cs &&
 		    entry->flow.state != DFW_FLOW_DEAD)
-			tell(d, entry);
+			report_flow(d, entry);
 	}
 }
 

@@ -352,14 +352,14 @@ void store_end_interrupted(struct policy_store *store)
 	unlink(active);
 }
 
-struct former {
+struct generation_search {
 	uint32_t before;
 	uint32_t found;
 };
 
 static void find_former(const struct policy_store *store, uint32_t generation, void *data)
 {
-	struct former *former = data;
+	struct generation_search *former = data;
 
 	(void)store;
 	if (generation < former->before && generation > former->found)
@@ -375,7 +375,7 @@ static uint32_t rolled_back_to(const struct policy_store *store, uint32_t genera
 
 uint32_t store_former(const struct policy_store *store)
 {
-	struct former former = {.before = store->active};
+	struct generation_search former = {.before = store->active};
 	_cleanup_json_ json_t *found = NULL;
 	uint32_t origin;
 

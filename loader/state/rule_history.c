@@ -28,7 +28,7 @@ struct counts {
 	int64_t last_hit;
 };
 
-struct entry {
+struct history_entry {
 	struct dfw_rule_total_key rule;
 	int64_t since;	      /* when the rule appeared */
 	struct counts gone;   /* counts that the kernel no longer has */
@@ -39,7 +39,7 @@ struct entry {
 
 static struct {
 	bool open;
-	struct entry *entries;
+	struct history_entry *entries;
 	uint32_t *places; /* hash table of entry numbers, from 1; twice as large as `room` */
 	size_t nr;
 	size_t room;
@@ -79,7 +79,7 @@ static void fill_places(void)
 static bool make_room(void)
 {
 	size_t room = history.room ? 2 * history.room : 64;
-	struct entry *entries = realloc(history.entries, room * sizeof(*entries));
+	struct history_entry *entries = realloc(history.entries, room * sizeof(*entries));
 	uint32_t *places = malloc(2 * room * sizeof(*places));
 
 	if (entries)
@@ -96,7 +96,7 @@ static bool make_room(void)
 }
 
 /* Finds the entry, or makes it. NULL: no memory, or too many. */
-static struct entry *entry_of(const struct dfw_rule_total_key *rule)
+static struct history_entry *entry_of(const struct dfw_rule_total_key *rule)
 {
 	uint32_t *place = history.room ? place_of(rule) : NULL;
 
@@ -104,12 +104,12 @@ static struct entry *entry_of(const struct dfw_rule_total_key *rule)
 		return &history.entries[*place - 1];
 	if (history.nr == MOST_ENTRIES || (history.nr == history.room && !make_room()))
 		return NULL;
-	history.entries[history.nr++] = (struct entry){.rule = *rule, .since = now_ms()};
+	history.entries[history.nr++] = (struct history_entry){.rule = *rule, .since = now_ms()};
 	*place_of(rule) = (uint32_t)history.nr;
 	return &history.entries[history.nr - 1];
 }
 
-static void add(struct counts *sum, const struct counts *more)
+static void add_counts(struct counts *sum, const struct counts *more)
 {
 	sum->packets += more->packets;
 	sum->bytes += more->bytes;
@@ -159,7 +159,7 @@ static void save(struct dfwd *d)
 	int r;
 
 	for (size_t i = 0; i < history.nr; i++) {
-		const struct entry *entry = &history.entries[i];
+		const struct history_entry *entry = &history.entries[i];
 
 		json_array_append_new(rules, json_pack("{s:I, s:s, s:I, s:o*, s:o*}", "id",
 						       (json_int_t)entry->rule.rule, "direction",
@@ -178,7 +178,7 @@ static void save(struct dfwd *d)
 
 /* ---- The vports ------------------------------------------------------------------------------ */
 
-typedef void take_counts(struct entry *entry, const struct counts *counts);
+typedef void take_counts(struct history_entry *entry, const struct counts *counts);
 
 struct look {
 	take_counts *take;
@@ -191,7 +191,7 @@ static void look_at_rule(const struct look *look, const struct dfw_rule_total_ke
 {
 	struct counts counts = {
 		.packets = hits->packets, .bytes = hits->bytes, .flows = hits->flows};
-	struct entry *entry = entry_of(rule);
+	struct history_entry *entry = entry_of(rule);
 
 	if (hits->last_hit_ns)
 		counts.last_hit =
@@ -229,14 +229,14 @@ static void look_at(const struct dfwd *d, const struct port *port, take_counts *
 			look_at_rule(&look, &port->rules[i % count], &hits[i]);
 }
 
-static void take_in_round(struct entry *entry, const struct counts *counts)
+static void take_in_round(struct history_entry *entry, const struct counts *counts)
 {
-	add(&entry->coming, counts);
+	add_counts(&entry->coming, counts);
 }
 
-static void take_for_good(struct entry *entry, const struct counts *counts)
+static void take_for_good(struct history_entry *entry, const struct counts *counts)
 {
-	add(&entry->gone, counts);
+	add_counts(&entry->gone, counts);
 	subtract(&entry->now.packets, counts->packets);
 	subtract(&entry->now.bytes, counts->bytes);
 	subtract(&entry->now.flows, counts->flows);
@@ -257,7 +257,7 @@ static void want_rules(struct dfwd *d)
 	for (size_t i = 0; d->policy && policy_nth_rule(d->policy, i, &rule); i++)
 		for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			const struct dfw_rule_total_key key = {rule.id, direction};
-			struct entry *entry = rule.asked[direction] ? entry_of(&key) : NULL;
+			struct history_entry *entry = rule.asked[direction] ? entry_of(&key) : NULL;
 
 			if (entry)
 				entry->wanted = true;
@@ -339,7 +339,7 @@ void rule_history_open(struct dfwd *d)
 			.rule = (uint32_t)json_number(rule, "id"),
 			.direction = way && strcmp(way, "out") == 0 ? DFW_OUT : DFW_IN,
 		};
-		struct entry *entry = entry_of(&key);
+		struct history_entry *entry = entry_of(&key);
 
 		if (!entry)
 			continue;
@@ -348,7 +348,7 @@ void rule_history_open(struct dfwd *d)
 		entry->now = read_counts(json_object_get(rule, "now"));
 		/* The kernel's counts have restarted from zero. */
 		if (!d->object.adopted) {
-			add(&entry->gone, &entry->now);
+			add_counts(&entry->gone, &entry->now);
 			entry->now = (struct counts){};
 			history.unsaved = true;
 		}

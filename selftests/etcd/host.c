@@ -269,7 +269,7 @@ static void higher_number(void *data, const struct generation *generation)
 
 static void apply(struct host *host, const char *arguments)
 {
-	struct policy_store store = sync_policy_store(host->sync);
+	struct generation_store store = sync_policy_store(host->sync);
 	struct generation next = {.nr_objects = 1}, active;
 	_cleanup_free_ char *bytes = NULL;
 	char text[LINE_MAX_BYTES];

@@ -281,7 +281,7 @@ void apply_next(struct world *world)
 {
 	struct sim_host *host = &world->hosts[world->store.used ? any_host(world) : 0];
 	struct generation next = {.number = world->generation + 1, .nr_objects = 1}, active;
-	struct policy_store store;
+	struct generation_store store;
 
 	if (!usable(world, host) || next.number >= WORLD_GENERATIONS)
 		return;

@@ -215,7 +215,7 @@ static void higher_number(void *data, const struct generation *generation)
 
 void store_apply(struct sim_host *host)
 {
-	struct policy_store store = sync_policy_store(host->sync);
+	struct generation_store store = sync_policy_store(host->sync);
 	struct generation next = {.nr_objects = 1}, active;
 
 	store.get(store.data, &active);

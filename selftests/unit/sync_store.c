@@ -137,7 +137,7 @@ static void learn(uint64_t revision, struct manifest manifest, uint32_t writer)
 
 static int cas(uint32_t expected, uint32_t number)
 {
-	struct policy_store store = sync_policy_store(host.sync);
+	struct generation_store store = sync_policy_store(host.sync);
 	const struct generation next = {.number = number, .nr_objects = 1};
 
 	return store.cas(store.data, expected, &next, done, &host);

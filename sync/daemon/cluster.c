@@ -237,7 +237,7 @@ static void stop(struct syncd *d)
 	identity_free(cluster->identity);
 	cluster->identity = NULL;
 	signatures_free(&d->signatures);
-	config_free(&cluster->config);
+	syncd_config_free(&cluster->config);
 	cluster->leave_ms = 0;
 }
 
@@ -256,7 +256,7 @@ static int start(struct syncd *d)
 	struct cluster *cluster = &d->cluster;
 	struct identity *identity = NULL;
 	char path[PATH_MAX];
-	int r = config_read(folder_file(cluster, "cluster.json", path), &cluster->config);
+	int r = syncd_config_read(folder_file(cluster, "cluster.json", path), &cluster->config);
 
 	if (r < 0)
 		return r;
@@ -341,7 +341,7 @@ static void follow_identity(struct syncd *d)
 	identity_free(identity);
 }
 
-static void look(struct syncd *d)
+static void check_cluster_files(struct syncd *d)
 {
 	struct cluster *cluster = &d->cluster;
 	char path[PATH_MAX];
@@ -362,7 +362,7 @@ static void look(struct syncd *d)
 
 void cluster_reload(struct syncd *d)
 {
-	look(d);
+	check_cluster_files(d);
 }
 
 /* ---- Leaving --------------------------------------------------------------------------------- */
@@ -420,7 +420,7 @@ void cluster_turn(struct syncd *d)
 	if (cluster->leave_ms && d->loop.now_ms >= cluster->leave_ms)
 		finish_leaving(d);
 	if (d->loop.now_ms >= cluster->look_ms)
-		look(d);
+		check_cluster_files(d);
 	loop_wake(&d->loop, cluster->look_ms);
 	if (!cluster->sync)
 		return;

@@ -34,7 +34,7 @@ const char *cluster_host_name(const struct syncd *d, uint32_t host, char *text)
 	return text;
 }
 
-struct search {
+struct host_search {
 	const struct syncd *d;
 	const char *name;
 	uint32_t host;
@@ -42,7 +42,7 @@ struct search {
 
 static void match(void *data, const struct member_record *member)
 {
-	struct search *search = data;
+	struct host_search *search = data;
 	char text[WIRE_TEXT_LEN];
 
 	if (strcmp(cluster_host_name(search->d, member->host, text), search->name) == 0)
@@ -51,7 +51,7 @@ static void match(void *data, const struct member_record *member)
 
 uint32_t cluster_host_find(const struct syncd *d, const char *name)
 {
-	struct search search = {.d = d, .name = name};
+	struct host_search search = {.d = d, .name = name};
 
 	if (strcmp(name, d->cluster.config.name) == 0)
 		return d->cluster.host;

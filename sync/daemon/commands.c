@@ -155,7 +155,7 @@ static int run_ask(struct syncd *d, struct control_call *call, const json_t *arg
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
-static const struct command {
+static const struct syncd_command {
 	const char *name;
 	int (*run)(struct syncd *d, struct control_call *call, const json_t *arguments);
 	bool at_owner;	 /* runs at the vport's owner, see forward.h ... */
@@ -181,7 +181,7 @@ static const struct command {
 };
 
 /* Logs an error and returns NULL if there is no such command. */
-static const struct command *find_command(const json_t *request)
+static const struct syncd_command *find_command(const json_t *request)
 {
 	const char *name = json_text(request, "command");
 
@@ -192,10 +192,10 @@ static const struct command *find_command(const json_t *request)
 	return NULL;
 }
 
-int command_run(struct syncd *d, struct control_call *call, const json_t *request)
+int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *request)
 {
 	const json_t *arguments = json_object_get(request, "arguments");
-	const struct command *command = find_command(request);
+	const struct syncd_command *command = find_command(request);
 	const char *name;
 	uint32_t owner;
 	bool here;
@@ -211,7 +211,7 @@ int command_run(struct syncd *d, struct control_call *call, const json_t *reques
 
 int command_run_here(struct syncd *d, struct control_call *call, const json_t *request)
 {
-	const struct command *command = find_command(request);
+	const struct syncd_command *command = find_command(request);
 
 	if (!command)
 		return -EINVAL;

@@ -6,7 +6,7 @@
 
 /* Runs a request of the control protocol. Returns 0 if the call is or will be answered. Otherwise
  * logs and returns a negative errno, and the caller must answer. */
-int command_run(struct syncd *d, struct control_call *call, const json_t *request);
+int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *request);
 /* Like command_run, for a request from another host. Accepts only the commands that run at a
  * vport's owner, and never forwards them. */
 int command_run_here(struct syncd *d, struct control_call *call, const json_t *request);

@@ -47,7 +47,7 @@ static int read_members(struct cluster_config *config)
 	return read_seeds(json_object_get(json, "seeds"), config);
 }
 
-int config_read(const char *path, struct cluster_config *config)
+int syncd_config_read(const char *path, struct cluster_config *config)
 {
 	_cleanup_free_ char *text = NULL;
 	json_error_t error;
@@ -66,12 +66,12 @@ int config_read(const char *path, struct cluster_config *config)
 	r = read_members(config);
 	if (r < 0) {
 		fail(r, "%s: name, address, seeds, replicas (0 to 2) or store is wrong", path);
-		config_free(config);
+		syncd_config_free(config);
 	}
 	return r;
 }
 
-void config_free(struct cluster_config *config)
+void syncd_config_free(struct cluster_config *config)
 {
 	json_decref(config->json);
 	*config = (struct cluster_config){};

@@ -34,7 +34,7 @@ struct cluster_config {
 };
 
 /* Errors are logged, except -ENOENT for a missing file. */
-int config_read(const char *path, struct cluster_config *config);
-void config_free(struct cluster_config *config);
+int syncd_config_read(const char *path, struct cluster_config *config);
+void syncd_config_free(struct cluster_config *config);
 
 #endif

@@ -16,7 +16,7 @@
 
 #define SERVE_AT_ONCE 16 /* requests, before other things have their turn */
 
-struct control {
+struct syncd_control {
 	int socket;
 	int fd; /* readable when a request waits */
 };
@@ -32,7 +32,7 @@ static int set_option(int socket, int option, int value)
 	return nn_setsockopt(socket, NN_SOL_SOCKET, option, &value, sizeof(value));
 }
 
-static int open_socket(struct control *control, const char *address)
+static int open_socket(struct syncd_control *control, const char *address)
 {
 	size_t bytes = sizeof(control->fd);
 
@@ -81,7 +81,7 @@ static void serve(struct syncd *d, struct control_call *call, const char *bytes,
 		return;
 	}
 	failure_forget();
-	r = command_run(d, call, request);
+	r = syncd_command_run(d, call, request);
 	if (r < 0)
 		control_failed_errno(call, r);
 }
@@ -118,7 +118,7 @@ static void on_request(void *data, uint32_t events)
 		;
 }
 
-int control_open(struct syncd *d)
+int syncd_control_open(struct syncd *d)
 {
 	char address[300];
 	int r;
@@ -133,7 +133,7 @@ int control_open(struct syncd *d)
 	return r < 0 ? fail_errno(r, "cannot open the control socket %s", address) : 0;
 }
 
-void control_close(struct syncd *d)
+void syncd_control_close(struct syncd *d)
 {
 	/* nn_close would remove the socket's file, which is root's by now, and aborts when it
 	 * cannot. */

@@ -22,8 +22,8 @@ enum control_status {
 };
 
 /* Call it before privileges are dropped. */
-int control_open(struct syncd *d);
-void control_close(struct syncd *d);
+int syncd_control_open(struct syncd *d);
+void syncd_control_close(struct syncd *d);
 
 /* ---- control_reply.c ---- */
 

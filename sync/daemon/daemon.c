@@ -56,7 +56,7 @@ static const struct dfwd_notice notices[] = {
 	{},
 };
 
-int daemon_start(struct syncd *d)
+int syncd_start(struct syncd *d)
 {
 	int r = loop_open(&d->loop);
 
@@ -74,7 +74,7 @@ int daemon_start(struct syncd *d)
 	if (r == 0)
 		r = dfwd_link_open(d, notices, datapath_on_link_lost);
 	if (r == 0)
-		r = control_open(d);
+		r = syncd_control_open(d);
 	if (r == 0)
 		r = privileges_drop(d);
 	if (r == 0)
@@ -101,7 +101,7 @@ static void turn(void *data)
 	log_tell_left_out();
 }
 
-int daemon_run(struct syncd *d)
+int syncd_run(struct syncd *d)
 {
 	int r = loop_run(&d->loop, turn, d);
 
@@ -109,7 +109,7 @@ int daemon_run(struct syncd *d)
 	return r;
 }
 
-void daemon_stop(struct syncd *d)
+void syncd_stop(struct syncd *d)
 {
 	cluster_close(d);
 	dfwd_link_close(d);
@@ -119,6 +119,6 @@ void daemon_stop(struct syncd *d)
 	peers_free(&d->peers);
 	vports_free(&d->vports);
 	disk_close(d);
-	control_close(d);
+	syncd_control_close(d);
 	loop_close(&d->loop);
 }

@@ -20,7 +20,7 @@
 #include "sync/daemon/signatures.h"
 #include "sync/daemon/vports.h"
 
-struct control;
+struct syncd_control;
 
 /* The state of one instance's dfwsyncd, around the core of sync/. One thread runs it all. */
 struct syncd {
@@ -31,10 +31,10 @@ struct syncd {
 	gid_t gid;
 	struct loop loop;
 	struct dfwd_link dfwd;
-	struct control *control;
+	struct syncd_control *control;
 	struct disk disk;
 	struct cluster cluster;
-	struct vports vports;
+	struct local_vports vports;
 	struct remote remote;
 	struct peers peers;
 	struct generations generations;
@@ -48,9 +48,9 @@ struct syncd {
 };
 
 /* Opens the folders and sockets as root, then drops privileges. Errors are logged. */
-int daemon_start(struct syncd *d);
+int syncd_start(struct syncd *d);
 /* Serves until a signal ends it. */
-int daemon_run(struct syncd *d);
-void daemon_stop(struct syncd *d);
+int syncd_run(struct syncd *d);
+void syncd_stop(struct syncd *d);
 
 #endif

@@ -101,7 +101,7 @@ static void take_slot(struct syncd *d, struct datapath_port *port, json_int_t sl
 	d->datapath.by_slot[slot] = port;
 }
 
-static void forget(struct syncd *d, struct datapath_port *port)
+static void forget_port(struct syncd *d, struct datapath_port *port)
 {
 	struct datapath *datapath = &d->datapath;
 	size_t at = lower(datapath, &port->id);
@@ -123,8 +123,8 @@ struct asked {
 	struct uuid id;
 };
 
-static int ask(struct syncd *d, const struct datapath_port *port, json_t *request,
-	       dfwd_answer *answer)
+static int ask_about_port(struct syncd *d, const struct datapath_port *port, json_t *request,
+			  dfwd_answer *answer)
 {
 	struct asked *asked = malloc(sizeof(*asked));
 	char uuid[UUID_TEXT_LEN];
@@ -190,7 +190,8 @@ static void want_maps(struct syncd *d, struct datapath_port *port)
 {
 	if (port->flows_map >= 0 || port->maps_asked || !port->here)
 		return;
-	port->maps_asked = ask(d, port, json_pack("{s:s}", "request", "port-maps"), on_maps) == 0;
+	port->maps_asked =
+		ask_about_port(d, port, json_pack("{s:s}", "request", "port-maps"), on_maps) == 0;
 }
 
 static void on_watched(void *data, int status, const struct link_packet *packet)
@@ -225,12 +226,12 @@ static void follow_watch(struct syncd *d, struct datapath_port *port)
 	if (wanted)
 		want_maps(d, port);
 	if (wanted && port->watch == WATCH_OFF &&
-	    ask(d, port, json_pack("{s:s, s:b}", "request", "port-watch", "on", 1), on_watched) ==
-		    0)
+	    ask_about_port(d, port, json_pack("{s:s, s:b}", "request", "port-watch", "on", 1),
+			   on_watched) == 0)
 		port->watch = WATCH_ASKED;
 	if (!wanted && port->watch == WATCH_ON) {
-		ask(d, port, json_pack("{s:s, s:b}", "request", "port-watch", "on", 0),
-		    ignore_answer);
+		ask_about_port(d, port, json_pack("{s:s, s:b}", "request", "port-watch", "on", 0),
+			       ignore_answer);
 		port->watch = WATCH_OFF;
 		collect_forget(port);
 	}
@@ -285,10 +286,10 @@ static void begin_pause(struct syncd *d, struct datapath_port *port)
 {
 	if (!dfwd_connected(d) || !port->here)
 		return;
-	if (ask(d, port, json_pack("{s:s}", "request", "port-hold"), on_held) < 0)
+	if (ask_about_port(d, port, json_pack("{s:s}", "request", "port-hold"), on_held) < 0)
 		return;
 	port->pause = PAUSE_ASKED;
-	if (ask(d, port, json_pack("{s:s}", "request", "port-quiet"), on_quiet) < 0)
+	if (ask_about_port(d, port, json_pack("{s:s}", "request", "port-quiet"), on_quiet) < 0)
 		port->pause = PAUSE_WANTED;
 }
 
@@ -394,10 +395,10 @@ static void follow_activate(struct syncd *d, struct datapath_port *port)
 	/* A held vport is already watched. A followed one must be, before its flows change. */
 	if (followed && port->watch == WATCH_OFF)
 		follow_watch(d, port);
-	port->activate_asked = ask(d, port,
-				   json_pack("{s:s, s:I}", "request", "port-activate", "epoch",
-					     (json_int_t)port->epoch),
-				   on_activated) == 0;
+	port->activate_asked = ask_about_port(d, port,
+					      json_pack("{s:s, s:I}", "request", "port-activate",
+							"epoch", (json_int_t)port->epoch),
+					      on_activated) == 0;
 }
 
 int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
@@ -459,7 +460,8 @@ static json_t *release_request(const struct syncd *d, struct uuid id)
 static void follow_release(struct syncd *d, struct datapath_port *port)
 {
 	if (port->release_wanted && !port->release_asked && dfwd_connected(d))
-		port->release_asked = ask(d, port, release_request(d, port->id), on_released) == 0;
+		port->release_asked =
+			ask_about_port(d, port, release_request(d, port->id), on_released) == 0;
 }
 
 void datapath_release(void *data, struct uuid id)
@@ -504,10 +506,10 @@ static int ask_prepare(struct syncd *d, struct datapath_port *port, struct slice
 	int r = vport_to_json(port->id, 1, description, &vport);
 
 	if (r == 0)
-		r = ask(d, port,
-			json_pack("{s:s, s:I, s:o}", "request", "port-prepare", "flows",
-				  (json_int_t)flows, "vport", vport),
-			on_prepared);
+		r = ask_about_port(d, port,
+				   json_pack("{s:s, s:I, s:o}", "request", "port-prepare", "flows",
+					     (json_int_t)flows, "vport", vport),
+				   on_prepared);
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
 	port->prepare = PREPARE_ASKED;
@@ -528,8 +530,9 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 		port->full = port->refused = port->failed = 0;
 		/* Hold it until its owner is known. After a reboot it starts out in force. */
 		if (port->asks || !port->held)
-			ask(d, port, json_pack("{s:s, s:b}", "request", "port-hold", "pull", 1),
-			    ignore_answer);
+			ask_about_port(d, port,
+				       json_pack("{s:s, s:b}", "request", "port-hold", "pull", 1),
+				       ignore_answer);
 		return 0;
 	}
 	switch (port->prepare) {
@@ -575,8 +578,8 @@ static void follow_copy(struct syncd *d, struct datapath_port *port)
 	    sync_move_status(d->cluster.sync, port->id, &move) < 0 || !move.copied)
 		return;
 	datapath_flush(d);
-	port->copied =
-		ask(d, port, json_pack("{s:s}", "request", "port-copied"), ignore_answer) == 0;
+	port->copied = ask_about_port(d, port, json_pack("{s:s}", "request", "port-copied"),
+				      ignore_answer) == 0;
 }
 
 /* Must the vport stay out of the core for now? If a move created it, only traffic shows that its VM
@@ -896,7 +899,7 @@ void datapath_on_vports(struct syncd *d)
 			continue;
 		begin_anew(port);
 		if (port->prepare == PREPARE_NONE && port->pause == PAUSE_NONE)
-			forget(d, port);
+			forget_port(d, port);
 	}
 }
 
@@ -1011,7 +1014,7 @@ void datapath_stop(struct syncd *d)
 void datapath_close(struct syncd *d)
 {
 	while (d->datapath.nr_ports)
-		forget(d, d->datapath.ports[0]);
+		forget_port(d, d->datapath.ports[0]);
 	free(d->datapath.ports);
 	close_kernel(d);
 }

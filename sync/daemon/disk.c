@@ -218,7 +218,7 @@ static bool digest_equal(const struct digest *a, const struct digest *b)
 }
 
 /* Takes ownership of the bytes. A full cache evicts the least recently used object. */
-static void remember(struct disk *disk, const struct digest *name, uint8_t *bytes, uint32_t nr)
+static void cache_object(struct disk *disk, const struct digest *name, uint8_t *bytes, uint32_t nr)
 {
 	if (disk->nr_objects == DISK_OBJECTS)
 		free(disk->objects[--disk->nr_objects].bytes);
@@ -244,7 +244,7 @@ static int read_object(struct disk *disk, const struct digest *name)
 		unlink(path);
 		return -EBADMSG;
 	}
-	remember(disk, name, (uint8_t *)TAKE_PTR(bytes), (uint32_t)nr);
+	cache_object(disk, name, (uint8_t *)TAKE_PTR(bytes), (uint32_t)nr);
 	return 0;
 }
 
@@ -325,6 +325,6 @@ int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t 
 	if (r < 0)
 		return fail_errno(r, "cannot write %s", path);
 	trim(disk);
-	remember(disk, name, TAKE_PTR(copy), nr);
+	cache_object(disk, name, TAKE_PTR(copy), nr);
 	return 0;
 }

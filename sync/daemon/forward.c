@@ -13,7 +13,7 @@
 
 /* ---- Finding the owner ----------------------------------------------------------------------- */
 
-struct search {
+struct owner_search {
 	const char *name;
 	uint32_t owner;
 	uint64_t epoch;
@@ -21,7 +21,7 @@ struct search {
 
 static void match(void *data, const struct sync_vport *found)
 {
-	struct search *search = data;
+	struct owner_search *search = data;
 	char name[WIRE_TEXT_LEN];
 
 	if (vport_text(found->description, VPORT_NAME, name) == 0 &&
@@ -33,7 +33,7 @@ static void match(void *data, const struct sync_vport *found)
 
 uint32_t forward_owner(const struct syncd *d, const json_t *arguments)
 {
-	struct search search = {.name = json_text(arguments, "vport")};
+	struct owner_search search = {.name = json_text(arguments, "vport")};
 
 	if (!d->cluster.sync || !search.name)
 		return 0;

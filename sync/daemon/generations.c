@@ -409,7 +409,7 @@ static void on_committed(void *data, int result)
 static void commit(struct apply *apply)
 {
 	struct syncd *d = apply->d;
-	struct policy_store store = sync_policy_store(d->cluster.sync);
+	struct generation_store store = sync_policy_store(d->cluster.sync);
 	struct generation active;
 	int r = store.get(store.data, &active);
 

@@ -59,7 +59,7 @@ static int write_at(int fd, const void *bytes, size_t nr, off_t at)
 }
 
 /* Writes zeros instead of leaving a hole, so that later writes change no metadata. */
-static int grow(struct ledger_file *file)
+static int grow_file(struct ledger_file *file)
 {
 	size_t nr = file->nr + LEDGER_GROW;
 	_cleanup_free_ uint8_t *zeros = calloc(LEDGER_GROW, PAIR_BYTES);
@@ -122,7 +122,7 @@ int ledger_open(const char *path, struct ledger_file *file)
 		return -EBADMSG;
 	/* A crash while the file grew leaves a part of a pair, with nothing in it. */
 	r = read_all(file, (size_t)stat.st_size / PAIR_BYTES);
-	return r == 0 && file->nr == 0 ? grow(file) : r;
+	return r == 0 && file->nr == 0 ? grow_file(file) : r;
 }
 
 void ledger_close(struct ledger_file *file)
@@ -149,8 +149,8 @@ static struct ledger_place *find_free(const struct ledger_file *file)
 	return NULL;
 }
 
-static int put(struct ledger_file *file, struct ledger_place *place, struct ledger_record *record,
-	       bool durable)
+static int store_record(struct ledger_file *file, struct ledger_place *place,
+			struct ledger_record *record, bool durable)
 {
 	off_t at = (off_t)((size_t)(place - file->places) * PAIR_BYTES +
 			   place->next * sizeof(*record));
@@ -177,25 +177,25 @@ int ledger_write(struct ledger_file *file, const struct ledger *record)
 	if (!place)
 		place = find_free(file);
 	if (!place)
-		r = grow(file);
+		r = grow_file(file);
 	if (r < 0)
 		return r;
 	if (!place)
 		place = find_free(file);
-	return put(file, place,
-		   &(struct ledger_record){.port = record->port,
-					   .epoch = record->epoch,
-					   .move = record->move,
-					   .peer = record->peer,
-					   .role = record->role},
-		   true);
+	return store_record(file, place,
+			    &(struct ledger_record){.port = record->port,
+						    .epoch = record->epoch,
+						    .move = record->move,
+						    .peer = record->peer,
+						    .role = record->role},
+			    true);
 }
 
 int ledger_drop(struct ledger_file *file, struct uuid port)
 {
 	struct ledger_place *place = find(file, port);
 
-	return place ? put(file, place, &(struct ledger_record){.port = port}, false) : 0;
+	return place ? store_record(file, place, &(struct ledger_record){.port = port}, false) : 0;
 }
 
 void ledger_each(const struct ledger_file *file,

@@ -97,7 +97,7 @@ void dfwd_link_turn(struct syncd *d)
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-static int remember(struct syncd *d, uint64_t id, dfwd_answer *answer, void *data)
+static int remember_request(struct syncd *d, uint64_t id, dfwd_answer *answer, void *data)
 {
 	struct dfwd_request *request = malloc(sizeof(*request));
 
@@ -123,7 +123,7 @@ int dfwd_request(struct syncd *d, json_t *request, const int *fds, size_t nr_fds
 	if (r < 0)
 		return r;
 	d->dfwd.last_id = id;
-	return remember(d, id, answer, data);
+	return remember_request(d, id, answer, data);
 }
 
 int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd_answer *answer,

@@ -21,7 +21,7 @@ enum exit_code {
 	EXIT_USAGE = 2,
 };
 
-struct arguments {
+struct syncd_arguments {
 	const char *instance;
 	const char *user;
 };
@@ -41,7 +41,7 @@ static const char usage_text[] =
 	"  -V, --version\n"
 	"  -h, --help\n";
 
-static int parse_arguments(int argc, char **argv, struct arguments *arguments)
+static int parse_arguments(int argc, char **argv, struct syncd_arguments *arguments)
 {
 	enum { USER = 256 };
 	static const struct option options[] = {
@@ -88,11 +88,11 @@ static int parse_arguments(int argc, char **argv, struct arguments *arguments)
 
 static int serve(struct syncd *d)
 {
-	int r = daemon_start(d);
+	int r = syncd_start(d);
 
 	if (r == 0)
-		r = daemon_run(d);
-	daemon_stop(d);
+		r = syncd_run(d);
+	syncd_stop(d);
 	return r;
 }
 
@@ -122,7 +122,7 @@ int main(int argc, char **argv)
 				 .disk.ledger.fd = -1,
 				 .dfwd.listener = -1,
 				 .dfwd.link.fd = -1};
-	struct arguments arguments = {.instance = DFW_DEFAULT_INSTANCE};
+	struct syncd_arguments arguments = {.instance = DFW_DEFAULT_INSTANCE};
 	_cleanup_close_ int lock = -1;
 	int r;
 

@@ -212,7 +212,7 @@ static void turn_asked(struct syncd *d)
 
 /* ---- Answering ------------------------------------------------------------------------------- */
 
-struct question {
+struct peer_question {
 	struct syncd *d;
 	uint64_t id;
 	uint32_t asker;
@@ -224,29 +224,29 @@ struct question {
 	uint32_t sent;
 	uint32_t kept; /* its share of kept_bytes */
 	int64_t forget_ms;
-	struct question *next;
+	struct peer_question *next;
 };
 
-static struct question *find_served(const struct syncd *d, uint32_t asker, uint64_t id)
+static struct peer_question *find_served(const struct syncd *d, uint32_t asker, uint64_t id)
 {
-	struct question *question = d->queries.served;
+	struct peer_question *question = d->queries.served;
 
 	while (question && (question->id != id || question->asker != asker))
 		question = question->next;
 	return question;
 }
 
-uint32_t question_asker(const struct question *question)
+uint32_t question_asker(const struct peer_question *question)
 {
 	return question->asker;
 }
 
-const json_t *question_text(const struct question *question)
+const json_t *question_text(const struct peer_question *question)
 {
 	return question->text;
 }
 
-static int send_chunk(struct question *question)
+static int send_chunk(struct peer_question *question)
 {
 	uint8_t bytes[CHUNK_BYTES + 256];
 	uint32_t left = question->nr - question->sent;
@@ -268,7 +268,7 @@ static int send_chunk(struct question *question)
 	return r;
 }
 
-static void send_answer(struct question *question)
+static void send_answer(struct peer_question *question)
 {
 	do {
 		if (send_chunk(question) < 0)
@@ -276,7 +276,7 @@ static void send_answer(struct question *question)
 	} while (question->sent < question->nr);
 }
 
-static void forget_answer(struct syncd *d, struct question *question)
+static void forget_answer(struct syncd *d, struct peer_question *question)
 {
 	d->queries.kept_bytes -= question->kept;
 	question->kept = 0;
@@ -285,7 +285,7 @@ static void forget_answer(struct syncd *d, struct question *question)
 }
 
 /* Keeps the answer until the asker has had time to ask for all of it again. */
-static void keep(struct syncd *d, struct question *question)
+static void keep(struct syncd *d, struct peer_question *question)
 {
 	if (question->nr > KEPT_BYTES - d->queries.kept_bytes) {
 		forget_answer(d, question);
@@ -297,7 +297,7 @@ static void keep(struct syncd *d, struct question *question)
 	d->queries.kept_bytes += question->kept;
 }
 
-static void finish(struct question *question, int status, json_t *answer)
+static void finish_question(struct peer_question *question, int status, json_t *answer)
 {
 	_cleanup_json_ json_t *owned = answer;
 	struct syncd *d = question->d;
@@ -329,28 +329,28 @@ static void finish(struct question *question, int status, json_t *answer)
 	question->forget_ms = d->loop.now_ms;
 }
 
-void question_answer(struct question *question, json_t *answer)
+void question_answer(struct peer_question *question, json_t *answer)
 {
-	finish(question, 0, answer);
+	finish_question(question, 0, answer);
 }
 
-void question_refuse(struct question *question, int status, const char *text)
+void question_refuse(struct peer_question *question, int status, const char *text)
 {
-	finish(question, status, json_string(text));
+	finish_question(question, status, json_string(text));
 }
 
 static size_t served_of(const struct syncd *d, uint32_t asker)
 {
 	size_t nr = 0;
 
-	for (const struct question *at = d->queries.served; at; at = at->next)
+	for (const struct peer_question *at = d->queries.served; at; at = at->next)
 		nr += at->asker == asker;
 	return nr;
 }
 
-static struct question *serve(struct syncd *d, uint32_t asker, uint64_t id)
+static struct peer_question *serve(struct syncd *d, uint32_t asker, uint64_t id)
 {
-	struct question *question;
+	struct peer_question *question;
 
 	if (d->queries.nr_served == SERVED_MOST ||
 	    (asker != d->cluster.host && served_of(d, asker) == SERVED_EACH)) {
@@ -360,11 +360,11 @@ static struct question *serve(struct syncd *d, uint32_t asker, uint64_t id)
 	question = calloc(1, sizeof(*question));
 	if (!question)
 		return NULL;
-	*question = (struct question){.d = d,
-				      .id = id,
-				      .asker = asker,
-				      .forget_ms = d->loop.now_ms + REMEMBER_MS,
-				      .next = d->queries.served};
+	*question = (struct peer_question){.d = d,
+					   .id = id,
+					   .asker = asker,
+					   .forget_ms = d->loop.now_ms + REMEMBER_MS,
+					   .next = d->queries.served};
 	d->queries.served = question;
 	d->queries.nr_served++;
 	return question;
@@ -372,7 +372,7 @@ static struct question *serve(struct syncd *d, uint32_t asker, uint64_t id)
 
 static void on_question(struct syncd *d, uint32_t from, const struct query_message *message)
 {
-	struct question *question = find_served(d, from, message->id);
+	struct peer_question *question = find_served(d, from, message->id);
 
 	if (question) {
 		if (!question->answered || message->offset > question->nr)
@@ -390,7 +390,7 @@ static void on_question(struct syncd *d, uint32_t from, const struct query_messa
 
 static void ask_here(struct syncd *d, struct query *query)
 {
-	struct question *question = serve(d, d->cluster.host, query->id);
+	struct peer_question *question = serve(d, d->cluster.host, query->id);
 
 	if (!question) {
 		query_end(d, query, -EBUSY);
@@ -400,7 +400,7 @@ static void ask_here(struct syncd *d, struct query *query)
 	d->queries.answer(d, question);
 }
 
-static void question_free(struct question *question)
+static void question_free(struct peer_question *question)
 {
 	forget_answer(question->d, question);
 	json_decref(question->text);
@@ -410,10 +410,10 @@ static void question_free(struct question *question)
 /* An unanswered question stays, since its handler still points to it. */
 static void turn_served(struct syncd *d)
 {
-	struct question **at = &d->queries.served;
+	struct peer_question **at = &d->queries.served;
 
 	while (*at) {
-		struct question *question = *at;
+		struct peer_question *question = *at;
 
 		if (!question->answered || d->loop.now_ms < question->forget_ms) {
 			at = &question->next;
@@ -566,7 +566,8 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 
 void queries_bulk_ready(struct syncd *d, uint32_t to)
 {
-	for (struct question *question = d->queries.served; question; question = question->next)
+	for (struct peer_question *question = d->queries.served; question;
+	     question = question->next)
 		if (question->asker == to && question->answered && question->sent < question->nr)
 			send_answer(question);
 }

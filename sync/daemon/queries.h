@@ -19,12 +19,12 @@ struct syncd;
 #define QUERY_BYTES   32768	 /* of a question */
 #define QUERY_LARGEST (8U << 20) /* of an answer */
 
-struct question;
+struct peer_question;
 
 struct queries {
-	void (*answer)(struct syncd *d, struct question *question); /* now or later */
-	struct query *asked;					    /* by this host */
-	struct question *served; /* from other hosts: pending or recently answered */
+	void (*answer)(struct syncd *d, struct peer_question *question); /* now or later */
+	struct query *asked;						 /* by this host */
+	struct peer_question *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
 	size_t kept_bytes; /* of answers that are remembered */
 	/* questions that were too many, or that the asker's certificate does not allow */
@@ -52,10 +52,10 @@ int query_gather(struct syncd *d, uint32_t host, json_t *question, int64_t timeo
 		 query_gathered *gathered, void *data);
 
 /* This host may answer or refuse a question at any later time. */
-void question_answer(struct question *question, json_t *answer); /* takes the reference */
-void question_refuse(struct question *question, int status, const char *text);
-uint32_t question_asker(const struct question *question); /* proven by its certificate */
-const json_t *question_text(const struct question *question);
+void question_answer(struct peer_question *question, json_t *answer); /* takes the reference */
+void question_refuse(struct peer_question *question, int status, const char *text);
+uint32_t question_asker(const struct peer_question *question); /* proven by its certificate */
+const json_t *question_text(const struct peer_question *question);
 
 /* Handles a question or an answer. Returns false for any other message. */
 bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr);

@@ -11,7 +11,7 @@
 
 /* ---- host: its status ------------------------------------------------------------------------ */
 
-static void answer_host(struct syncd *d, struct question *question)
+static void answer_host(struct syncd *d, struct peer_question *question)
 {
 	question_answer(
 		question,
@@ -26,7 +26,7 @@ static void answer_host(struct syncd *d, struct question *question)
 
 static void on_dfwd(void *data, int status, const struct link_packet *packet)
 {
-	struct question *question = data;
+	struct peer_question *question = data;
 	const char *error = packet ? json_text(packet->json, "error") : NULL;
 	json_t *text;
 
@@ -39,7 +39,7 @@ static void on_dfwd(void *data, int status, const struct link_packet *packet)
 }
 
 /* Only the listed JSON members of another host's question reach dfwd. */
-static void answer_by_dfwd(struct syncd *d, struct question *question)
+static void answer_by_dfwd(struct syncd *d, struct peer_question *question)
 {
 	static const char *const members[] = {"vport",	 "proto",   "addr", "port",	 "rule",
 					      "reason",	 "ago_ms",  "last", "direction", "frames",
@@ -65,7 +65,7 @@ static void on_reply(void *data, json_t *reply)
 	question_answer(data, reply);
 }
 
-static void answer_command(struct syncd *d, struct question *question)
+static void answer_command(struct syncd *d, struct peer_question *question)
 {
 	const json_t *text = question_text(question);
 	uint32_t asker = question_asker(question);
@@ -96,7 +96,7 @@ static void answer_command(struct syncd *d, struct question *question)
 
 static const struct answer {
 	const char *what;
-	void (*run)(struct syncd *d, struct question *question);
+	void (*run)(struct syncd *d, struct peer_question *question);
 	bool operators_only; /* only for hosts whose certificate has that role */
 } answers[] = {
 	{.what = "host", .run = answer_host},
@@ -115,7 +115,7 @@ static const struct answer {
 	{.what = "stage-report", .run = answer_by_dfwd},
 };
 
-void query_run(struct syncd *d, struct question *question)
+void query_run(struct syncd *d, struct peer_question *question)
 {
 	const char *what = json_text(question_text(question), "what");
 

@@ -5,6 +5,6 @@
 #include "sync/daemon/queries.h"
 
 /* Answers a question of another host, or of this one, now or later. */
-void query_run(struct syncd *d, struct question *question);
+void query_run(struct syncd *d, struct peer_question *question);
 
 #endif

@@ -261,7 +261,7 @@ static json_t *message(struct syncd *d, struct settled *settled)
 			 false);
 }
 
-static void tell(struct syncd *d)
+static void send_remote_vports(struct syncd *d)
 {
 	struct settled settled = {.d = d, .hosts = json_array(), .next_ms = INT64_MAX};
 	_cleanup_json_ json_t *json = message(d, &settled);
@@ -314,7 +314,7 @@ void remote_turn(struct syncd *d)
 		remote_changed(d);
 	due = remote->due_ms > remote->pause_ms ? remote->due_ms : remote->pause_ms;
 	if (remote->changed && d->loop.now_ms >= due)
-		tell(d);
+		send_remote_vports(d);
 	else if (remote->changed)
 		loop_wake(&d->loop, due);
 	if (d->cluster.sync)

@@ -20,7 +20,7 @@ int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[
 
 /* ---- Certificates ---------------------------------------------------------------------------- */
 
-static int remember(struct syncd *d, const struct certificate *certificate)
+static int remember_certificate(struct syncd *d, const struct certificate *certificate)
 {
 	struct hostmap *map = &d->signatures.certificates;
 	struct certificate *known = hostmap_find(map, certificate->host);
@@ -98,7 +98,7 @@ static int verify_certificate(struct syncd *d, uint32_t origin, const struct ent
 	if (open_certificate(d, origin, record->value, &certificate) < 0 ||
 	    !is_signed(record, bytes, nr, &certificate))
 		return -EKEYREJECTED;
-	return remember(d, &certificate);
+	return remember_certificate(d, &certificate);
 }
 
 /* Uses the certificate from the registry, whose key signed the entries. The session may have a

@@ -15,7 +15,7 @@ static int compare_ids(const void *a, const void *b)
 		      sizeof(struct uuid));
 }
 
-const struct local_vport *vports_find_in(const struct vports *vports, struct uuid id)
+const struct local_vport *vports_find_in(const struct local_vports *vports, struct uuid id)
 {
 	const struct local_vport key = {.id = id};
 
@@ -41,12 +41,12 @@ bool vports_known(const struct syncd *d)
 	return d->vports.known;
 }
 
-void vports_free(struct vports *vports)
+void vports_free(struct local_vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)
 		json_decref(vports->list[i].json);
 	free(vports->list);
-	*vports = (struct vports){};
+	*vports = (struct local_vports){};
 }
 
 static int read_vport(json_t *json, struct local_vport *vport)
@@ -72,12 +72,12 @@ static int read_vport(json_t *json, struct local_vport *vport)
 	return r;
 }
 
-int vports_read(json_t *json, struct vports *vports)
+int vports_read(json_t *json, struct local_vports *vports)
 {
 	json_t *entry;
 	size_t i;
 
-	*vports = (struct vports){.known = true};
+	*vports = (struct local_vports){.known = true};
 	vports->list = calloc(json_array_size(json) + 1, sizeof(*vports->list));
 	if (!vports->list)
 		return -ENOMEM;

@@ -22,7 +22,7 @@ static bool same(const struct local_vport *a, const struct local_vport *b)
 	return a->seen == b->seen && a->nr == b->nr && memcmp(a->value, b->value, a->nr) == 0;
 }
 
-static void tell_differences(struct syncd *d, const struct vports *former)
+static void tell_differences(struct syncd *d, const struct local_vports *former)
 {
 	for (size_t i = 0; i < former->nr; i++)
 		if (!vports_find(d, former->list[i].id))
@@ -56,7 +56,7 @@ void vports_start(struct syncd *d)
 void vports_on_notice(struct syncd *d, const struct link_packet *packet)
 {
 	_cleanup_json_ json_t *json = NULL;
-	struct vports former = d->vports, next;
+	struct local_vports former = d->vports, next;
 	int r = link_packet_text(packet, &json);
 
 	if (r == 0)

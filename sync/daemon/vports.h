@@ -20,7 +20,7 @@ struct local_vport {
 	uint16_t nr; /* 0: it does not fit into the registry */
 };
 
-struct vports {
+struct local_vports {
 	struct local_vport *list; /* sorted by id */
 	size_t nr;
 	bool known; /* dfwd has sent the list since this start */
@@ -36,11 +36,11 @@ void vports_start(struct syncd *d);
 /* Has dfwd sent the list? */
 bool vports_known(const struct syncd *d);
 /* Parses dfwd's array and overwrites *vports. Errors: -EBADMSG, -ENOMEM. */
-int vports_read(json_t *json, struct vports *vports);
-void vports_free(struct vports *vports);
+int vports_read(json_t *json, struct local_vports *vports);
+void vports_free(struct local_vports *vports);
 
 /* NULL: there is none. */
-const struct local_vport *vports_find_in(const struct vports *vports, struct uuid id);
+const struct local_vport *vports_find_in(const struct local_vports *vports, struct uuid id);
 /* Like vports_find_in, in this host's current list. */
 const struct local_vport *vports_find(const struct syncd *d, struct uuid id);
 const struct local_vport *vports_find_name(const struct syncd *d, const char *name);

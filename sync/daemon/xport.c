@@ -54,7 +54,7 @@ struct pipe_key {
 };
 
 /* A connection that we dial, to send to the host at an address. */
-struct way {
+struct peer_route {
 	char address[ADDRESS_LEN];
 	int endpoint;
 	bool open;    /* key is known */
@@ -68,8 +68,8 @@ struct way {
 	int64_t used_ms;
 };
 
-struct frame {
-	struct frame *next;
+struct queued_frame {
+	struct queued_frame *next;
 	void *message;
 	size_t nr;
 };
@@ -79,7 +79,7 @@ struct pusher {
 	char address[ADDRESS_LEN];
 	int nn;
 	int writable; /* its descriptor for epoll; -1: not watched */
-	struct frame *first, *last;
+	struct queued_frame *first, *last;
 	size_t nr;
 	int64_t used_ms;
 	int64_t moved_ms; /* when the socket last took a frame, or the queue was empty */
@@ -92,7 +92,7 @@ struct xport {
 	struct xport_counters counters;
 	int epoll;
 	int surveyor, respondent, pull;
-	struct way **ways; /* by address */
+	struct peer_route **ways; /* by address */
 	size_t nr_ways;
 	struct pusher pushers[PUSHERS_MAX];
 	size_t nr_pushers;
@@ -196,7 +196,7 @@ static void close_socket(int *nn)
 	*nn = -1;
 }
 
-static int watch(const struct xport *xport, int fd)
+static int watch_fd(const struct xport *xport, int fd)
 {
 	struct epoll_event event = {.events = EPOLLIN, .data.fd = fd};
 
@@ -285,7 +285,7 @@ static size_t way_lower(const struct xport *xport, const char *address)
 	return low;
 }
 
-static struct way *way_find(const struct xport *xport, const char *address)
+static struct peer_route *way_find(const struct xport *xport, const char *address)
 {
 	size_t at = way_lower(xport, address);
 
@@ -308,7 +308,7 @@ static void way_make(struct xport *xport, const char *address)
 {
 	char url[URL_LEN], canonical[ADDRESS_LEN];
 	size_t at = way_lower(xport, address);
-	struct way *way;
+	struct peer_route *way;
 
 	if (address_canonical(address, canonical) < 0 || strcmp(canonical, address) != 0 ||
 	    is_ipv6(address) != is_ipv6(xport->address) || make_url(xport, address, 0, url) < 0 ||
@@ -337,7 +337,7 @@ static void way_make(struct xport *xport, const char *address)
 	xport->nr_ways++;
 }
 
-static void way_use(struct xport *xport, struct way *way, const struct pipe_key *key)
+static void way_use(struct xport *xport, struct peer_route *way, const struct pipe_key *key)
 {
 	way->key = *key;
 	way->open = true;
@@ -350,7 +350,7 @@ static void way_use(struct xport *xport, struct way *way, const struct pipe_key 
  * Any connected peer can claim this address by replaying a hello. So a new connection replaces only
  * one that brings no answers, or one to a host that has restarted.
  */
-static void way_learn(struct xport *xport, struct way *way, const struct pipe_key *key,
+static void way_learn(struct xport *xport, struct peer_route *way, const struct pipe_key *key,
 		      uint32_t host, uint32_t starts)
 {
 	bool restarted = way->host != host || starts > way->starts;
@@ -375,7 +375,7 @@ static void on_hello(struct xport *xport, const struct pipe_key *key, uint8_t *p
 	char address[ADDRESS_LEN];
 	struct reader plain, fields;
 	uint32_t host, starts;
-	struct way *way;
+	struct peer_route *way;
 
 	if (nr < 1 || packet[0] != SECURE_HELLO) {
 		counters->unknown_type++;
@@ -510,7 +510,7 @@ static void pusher_unwatch(const struct xport *xport, struct pusher *pusher)
 
 static void pusher_pop(struct xport *xport, struct pusher *pusher)
 {
-	struct frame *frame = pusher->first;
+	struct queued_frame *frame = pusher->first;
 
 	pusher->first = frame->next;
 	pusher->nr--;
@@ -588,7 +588,7 @@ static void pusher_flush(struct xport *xport, struct pusher *pusher)
 		pusher_unwatch(xport, pusher);
 	} else if (pusher->writable < 0) {
 		pusher->writable = get_option(pusher->nn, NN_SNDFD);
-		if (watch(xport, pusher->writable) < 0)
+		if (watch_fd(xport, pusher->writable) < 0)
 			pusher->writable = -1;
 	}
 }
@@ -611,7 +611,7 @@ static void env_random(void *data, void *bytes, size_t nr)
 static bool env_transmit(void *data, const char *address, const void *packet, size_t nr)
 {
 	struct xport *xport = data;
-	struct way *way = way_find(xport, address);
+	struct peer_route *way = way_find(xport, address);
 
 	if (!way) {
 		way_make(xport, address);
@@ -636,7 +636,7 @@ static void env_wanted(void *data, const char *address)
 static void env_silent(void *data, const char *address)
 {
 	struct xport *xport = data;
-	struct way *way = way_find(xport, address);
+	struct peer_route *way = way_find(xport, address);
 
 	if (!way || !way->open)
 		return;
@@ -665,7 +665,7 @@ static bool env_push(void *data, const char *address, void *message, size_t nr)
 {
 	struct xport *xport = data;
 	struct pusher *pusher = pusher_find(xport, address);
-	struct frame *frame;
+	struct queued_frame *frame;
 
 	if (!pusher)
 		pusher = pusher_open(xport, address);
@@ -934,7 +934,7 @@ static int bind_plane(struct xport *xport, int *nn, int domain, int protocol, in
 		return *nn;
 	if (nn_bind(*nn, url) < 0)
 		return -nn_errno();
-	return watch(xport, get_option(*nn, NN_RCVFD));
+	return watch_fd(xport, get_option(*nn, NN_RCVFD));
 }
 
 static int open_door(struct xport *xport)
@@ -960,7 +960,7 @@ static int open_planes(struct xport *xport)
 	xport->respondent = open_socket(xport, AF_SP_RAW, NN_RESPONDENT, DATAGRAM_SIZE);
 	if (xport->respondent < 0)
 		return xport->respondent;
-	return watch(xport, get_option(xport->respondent, NN_RCVFD));
+	return watch_fd(xport, get_option(xport->respondent, NN_RCVFD));
 }
 
 int xport_open(const struct xport_config *config, int64_t now, struct xport **opened)

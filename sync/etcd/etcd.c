@@ -67,7 +67,7 @@ static void learn_record(struct etcd *etcd, struct slice bytes)
 	etcd->config.learned(etcd->config.data, etcd->revision, &record.manifest, record.writer);
 }
 
-static void remember(struct etcd *etcd, uint64_t revision, const void *record, size_t nr)
+static void remember_record(struct etcd *etcd, uint64_t revision, const void *record, size_t nr)
 {
 	if (etcd->revision != revision)
 		etcd->prune = false;
@@ -81,11 +81,11 @@ static void remember(struct etcd *etcd, uint64_t revision, const void *record, s
 static void learn(struct etcd *etcd, const struct etcd_pair *pair)
 {
 	if (!pair) {
-		remember(etcd, 0, NULL, 0);
+		remember_record(etcd, 0, NULL, 0);
 		etcd->config.learned(etcd->config.data, 0, NULL, 0);
 		return;
 	}
-	remember(etcd, pair->revision, pair->value, pair->nr);
+	remember_record(etcd, pair->revision, pair->value, pair->nr);
 	learn_record(etcd, pair->nr > UINT16_MAX ? (struct slice){0}
 						 : (struct slice){pair->value, (uint16_t)pair->nr});
 }
@@ -187,7 +187,7 @@ const char *store_foreign(struct etcd *etcd, const struct etcd_answer *answer)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-static int prepare(struct etcd *etcd)
+static int prepare_commit(struct etcd *etcd)
 {
 	struct commit *commit = &etcd->commit;
 	uint8_t bytes[RECORD_SIGNED_MAX], signature[RECORD_SIGNATURE_MAX];
@@ -208,7 +208,7 @@ static int prepare(struct etcd *etcd)
 void commit_begin(struct etcd *etcd)
 {
 	struct commit *commit = &etcd->commit;
-	int r = commit->prepared ? 0 : prepare(etcd);
+	int r = commit->prepared ? 0 : prepare_commit(etcd);
 
 	if (r < 0) {
 		commit_end(etcd, r);
@@ -231,7 +231,7 @@ static void commit_done(struct etcd *etcd, uint64_t revision)
 {
 	struct commit *commit = &etcd->commit;
 
-	remember(etcd, revision, commit->record, commit->nr);
+	remember_record(etcd, revision, commit->record, commit->nr);
 	etcd->manifest = commit->next;
 	etcd->prune = !commit->next.staged.number;
 	if (etcd->prune)

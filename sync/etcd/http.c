@@ -320,7 +320,7 @@ static bool add_header(struct http_call *call, const char *line)
 	return longer;
 }
 
-static int prepare(struct http_call *call, size_t endpoint, const char *path, long timeout_ms)
+static int prepare_call(struct http_call *call, size_t endpoint, const char *path, long timeout_ms)
 {
 	const struct http *http = call->http;
 	char *line = NULL;
@@ -344,8 +344,8 @@ static int prepare(struct http_call *call, size_t endpoint, const char *path, lo
 	return 0;
 }
 
-static int begin(struct http *http, size_t endpoint, const char *path, long timeout_ms,
-		 struct http_call call, struct http_call **out)
+static int begin_call(struct http *http, size_t endpoint, const char *path, long timeout_ms,
+		      struct http_call call, struct http_call **out)
 {
 	struct http_call *begun = malloc(sizeof(*begun));
 	int r;
@@ -358,7 +358,7 @@ static int begin(struct http *http, size_t endpoint, const char *path, long time
 	begun->http = http;
 	begun->next = http->calls;
 	http->calls = begun;
-	r = prepare(begun, endpoint, path, timeout_ms);
+	r = prepare_call(begun, endpoint, path, timeout_ms);
 	if (r < 0)
 		call_free(begun);
 	else
@@ -369,16 +369,17 @@ static int begin(struct http *http, size_t endpoint, const char *path, long time
 int http_post(struct http *http, size_t endpoint, const char *path, char *body, long timeout_ms,
 	      http_done *done, void *data, struct http_call **call)
 {
-	return begin(http, endpoint, path, timeout_ms,
-		     (struct http_call){.request = body, .done = done, .data = data}, call);
+	return begin_call(http, endpoint, path, timeout_ms,
+			  (struct http_call){.request = body, .done = done, .data = data}, call);
 }
 
 int http_stream(struct http *http, size_t endpoint, const char *path, char *body, http_line *line,
 		http_done *done, void *data, struct http_call **call)
 {
-	return begin(http, endpoint, path, 0,
-		     (struct http_call){.request = body, .line = line, .done = done, .data = data},
-		     call);
+	return begin_call(
+		http, endpoint, path, 0,
+		(struct http_call){.request = body, .line = line, .done = done, .data = data},
+		call);
 }
 
 void http_cancel(struct http_call *call)

@@ -66,8 +66,8 @@ static const struct digest *commit_object(const struct commit *commit)
 	return object_at(commit, commit->object);
 }
 
-static void put(struct etcd *etcd, const char *key, const void *bytes, size_t nr,
-		etcd_answered *answered)
+static void put_key(struct etcd *etcd, const char *key, const void *bytes, size_t nr,
+		    etcd_answered *answered)
 {
 	struct etcd_txn txn;
 
@@ -105,13 +105,13 @@ static void upload(struct etcd *etcd, const struct etcd_answer *answer)
 		nr = chunk_at(commit->offset, total);
 		chunk_key(etcd, name, commit->offset, key);
 		commit->offset += nr;
-		put(etcd, key, bytes + commit->offset - nr, nr, upload);
+		put_key(etcd, key, bytes + commit->offset - nr, nr, upload);
 		return;
 	}
 	/* The size is written last, so a reader that sees it can rely on the chunks. */
 	object_keys(etcd, name, key, end);
 	snprintf(size, sizeof(size), "%" PRIu32, total);
-	put(etcd, key, size, strlen(size), next_object);
+	put_key(etcd, key, size, strlen(size), next_object);
 }
 
 static void on_looked(struct etcd *etcd, const struct etcd_answer *answer)

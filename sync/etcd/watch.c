@@ -49,7 +49,7 @@ void watch_end(struct etcd *etcd)
 	etcd->watch.over = true;
 }
 
-static void begin(struct etcd *etcd)
+static void begin_watch(struct etcd *etcd)
 {
 	struct watch *watch = &etcd->watch;
 	_cleanup_json_ json_t *request = NULL;
@@ -87,7 +87,7 @@ void watch_serve(struct etcd *etcd)
 		watch->begun_ms = 0;
 	}
 	if (!watch->begun_ms && etcd->reachable && etcd->now_ms >= watch->retry_ms) {
-		begin(etcd);
+		begin_watch(etcd);
 		etcd->periodic = false;
 		want_job(etcd, JOB_READ);
 	}

@@ -44,7 +44,7 @@
 
 /* A datagram is: u8 kind, u32 low bits of the highest counter received, the rest. A frame is: u8
  * kind, u64 stream, u32 sequence, the rest. Never renumber. */
-enum kind {
+enum message_kind {
 	KIND_EMPTY = 0,	      /* only the acknowledgement */
 	KIND_DATA = 1,	      /* of the layer above */
 	KIND_ASK = 2,	      /* acknowledge at once */
@@ -67,7 +67,7 @@ _Static_assert(CHARTER_MAX <= WIRE_FRAME, "a charter fits a frame");
 
 /* ---- State ----------------------------------------------------------------------------------- */
 
-struct bucket {
+struct token_bucket {
 	int64_t filled_ms;
 	uint32_t tokens; /* thousandths */
 };
@@ -89,7 +89,7 @@ struct channel {
 	int64_t charter_told_ms;	 /* when we last sent it our charter */
 	struct certificate *certificate; /* NULL: never met */
 	struct certificate *renewed;	 /* to be handed to it */
-	struct bucket bucket;
+	struct token_bucket bucket;
 
 	/* We have answered the handshake of `next`, but send in it only after the peer has. */
 	struct session *current, *previous, *next;
@@ -156,7 +156,7 @@ struct channels {
 	uint32_t seed_hosts[SEEDS_MAX]; /* the host that last answered at each seed */
 	size_t nr_seeds;
 	struct slot *slots;
-	struct bucket strangers;
+	struct token_bucket strangers;
 	size_t spread; /* index of the next host to get the charter */
 	int64_t spread_ms;
 	int64_t sweep_ms;
@@ -191,7 +191,7 @@ static struct handshake_self self_of(const struct channels *channels)
 }
 
 /* Takes a token from a bucket that fills with `rate` a second up to `burst`. */
-static bool bucket_take(struct bucket *bucket, int64_t now, uint32_t rate, uint32_t burst)
+static bool bucket_take(struct token_bucket *bucket, int64_t now, uint32_t rate, uint32_t burst)
 {
 	int64_t more = (now - bucket->filled_ms) * rate;
 
@@ -365,7 +365,7 @@ static bool wants_new_keys(const struct channels *channels, const struct session
 	       session->sent[PLANE_BULK] > channels->rekey_messages + late_nr;
 }
 
-static void begin(struct channels *channels, struct channel *channel);
+static void begin_handshake(struct channels *channels, struct channel *channel);
 
 /* The session to send in, or NULL; begins a handshake where one is needed. */
 static struct session *sending_session(struct channels *channels, struct channel *channel)
@@ -374,7 +374,7 @@ static struct session *sending_session(struct channels *channels, struct channel
 	if (channel->current && outlived(channels, channel->current))
 		drop_session(channels, &channel->current);
 	if (!channel->current || wants_new_keys(channels, channel->current))
-		begin(channels, channel);
+		begin_handshake(channels, channel);
 	return channel->current;
 }
 
@@ -386,7 +386,7 @@ static void expect_answer(struct channels *channels, struct channel *channel)
 }
 
 static void send_in(struct channels *channels, struct channel *channel, struct session *session,
-		    enum kind kind, const void *bytes, size_t nr)
+		    enum message_kind kind, const void *bytes, size_t nr)
 {
 	uint8_t *packet = channels->packet;
 	struct writer writer;
@@ -509,7 +509,7 @@ static void frame_sent(struct channels *channels, struct channel *channel)
 	}
 }
 
-static int send_frame(struct channels *channels, struct channel *channel, enum kind kind,
+static int send_frame(struct channels *channels, struct channel *channel, enum message_kind kind,
 		      const void *bytes, size_t nr)
 {
 	struct session *session;
@@ -815,7 +815,7 @@ static void renew_sessions(struct channels *channels)
 		if (!channel->current)
 			continue;
 		channel->wanted_ms = channels->now;
-		begin(channels, channel);
+		begin_handshake(channels, channel);
 	}
 }
 
@@ -917,7 +917,7 @@ static void try_handshake(struct channels *channels, struct channel *channel)
 	transmit_handshake(channels, channel);
 }
 
-static void begin(struct channels *channels, struct channel *channel)
+static void begin_handshake(struct channels *channels, struct channel *channel)
 {
 	if (channel->handshake || !channel->address[0] ||
 	    strcmp(channel->address, channels->address) == 0)
@@ -1030,7 +1030,7 @@ static bool worth_verifying(struct channels *channels, struct channel *channel,
 			    const struct handshake_offer *offer)
 {
 	uint32_t self = channels->identity->certificate.host;
-	struct bucket *bucket = channel ? &channel->bucket : &channels->strangers;
+	struct token_bucket *bucket = channel ? &channel->bucket : &channels->strangers;
 	int r = check_certificate(channels, channel, &offer->certificate);
 
 	if (r < 0) {
@@ -1375,7 +1375,7 @@ static uint8_t type_of(struct channels *channels, const uint8_t *packet, size_t 
 	return packet[0];
 }
 
-static void advance(struct channels *channels, int64_t now)
+static void advance_clock(struct channels *channels, int64_t now)
 {
 	if (now > channels->now)
 		channels->now = now;
@@ -1383,7 +1383,7 @@ static void advance(struct channels *channels, int64_t now)
 
 void channels_receive(struct channels *channels, int64_t now, void *packet, size_t nr)
 {
-	advance(channels, now);
+	advance_clock(channels, now);
 	switch (type_of(channels, packet, nr, CHANNEL_PACKET_MAX)) {
 	case 0:
 		break;
@@ -1432,7 +1432,7 @@ static void receive_frame(struct channels *channels, uint8_t *frame, size_t nr)
 
 void channels_receive_frame(struct channels *channels, int64_t now, void *frame, size_t nr)
 {
-	advance(channels, now);
+	advance_clock(channels, now);
 	switch (type_of(channels, frame, nr, CHANNEL_FRAME_MAX)) {
 	case 0:
 		break;
@@ -1454,7 +1454,7 @@ static void way_open(struct channels *channels, struct channel *channel, uint32_
 	/* The peer has restarted, so the session is useless. */
 	if (starts && channel->current && channel->starts && starts > channel->starts) {
 		channel->wanted_ms = channels->now;
-		begin(channels, channel);
+		begin_handshake(channels, channel);
 	} else if (channel->handshake) {
 		transmit_handshake(channels, channel);
 	}
@@ -1610,7 +1610,7 @@ static void on_silence(struct channels *channels, struct channel *channel)
 
 	if (since >= SILENT_MS) {
 		channel->unanswered_ms = NEVER;
-		begin(channels, channel);
+		begin_handshake(channels, channel);
 		return;
 	}
 	channel->ask_ms = channel->unanswered_ms + SILENT_MS;
@@ -1667,7 +1667,7 @@ void channels_tick(struct channels *channels, int64_t now)
 {
 	bool sweep;
 
-	advance(channels, now);
+	advance_clock(channels, now);
 	sweep = channels->now >= channels->sweep_ms;
 	if (sweep)
 		channels->sweep_ms = channels->now + SWEEP_MS;
@@ -1715,7 +1715,7 @@ struct channels *channels_new(const struct channels_config *config, const struct
 	channels->rekey_messages = config->rekey_messages ? config->rekey_messages : REKEY_MESSAGES;
 	channels->env = *env;
 	channels->now = now;
-	channels->strangers = (struct bucket){now, STRANGER_BURST * 1000};
+	channels->strangers = (struct token_bucket){now, STRANGER_BURST * 1000};
 	channels->spread_ms = NEVER;
 	channels->sweep_ms = channels->next_ms = now + SWEEP_MS;
 	gate_init(&channels->gate, &channels->identity->charter.cluster);

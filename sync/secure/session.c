@@ -62,7 +62,7 @@ static bool seen_before(const struct session *session, enum plane plane, uint64_
 	return session->window[counter / 64 % REPLAY_WORDS] >> counter % 64 & 1;
 }
 
-static void remember(struct session *session, enum plane plane, uint64_t counter)
+static void remember_counter(struct session *session, enum plane plane, uint64_t counter)
 {
 	if (plane == PLANE_DATAGRAM) {
 		uint64_t from = session->highest[plane] / 64, to = counter / 64;
@@ -94,6 +94,6 @@ int session_open(struct session *session, enum plane plane, uint8_t *packet, siz
 						       packet + SESSION_HEAD, nr - SESSION_HEAD,
 						       packet, SESSION_HEAD, nonce, key->key))
 		return -EBADMSG;
-	remember(session, plane, head.counter);
+	remember_counter(session, plane, head.counter);
 	return (int)opened;
 }
