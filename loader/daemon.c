@@ -73,9 +73,9 @@ static int start_kernel(struct dfwd *d)
 	guard_shut(d);
 	r = object_open(&d->object, d->instance, ports_fit, former_finish);
 	if (r < 0)
-		refusal_tell(d, r);
+		refusal_tell(&d->object, d->state_dir, r);
 	else
-		refusal_forget(d);
+		refusal_forget(d->state_dir);
 	if (r == 0)
 		r = takeover_begin(d);
 	if (r == 0)

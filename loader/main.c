@@ -211,7 +211,7 @@ static int serve(struct dfwd *d)
 
 	if (r == 0 && !d->once)
 		r = daemon_run(d);
-	else if (refusal_lasts(d, r))
+	else if (refusal_lasts(&d->object, r))
 		r = guard_stay(d);
 	daemon_stop(d);
 	return r;

@@ -425,7 +425,7 @@ static void end_all(struct dfwd *d)
 {
 	if (d->bridges->state)
 		__atomic_fetch_add(&d->bridges->state->stations_epoch, 1, __ATOMIC_SEQ_CST);
-	paths_end(d);
+	paths_end(d->bridges);
 }
 
 static void switch_paths(const struct dfwd *d, bool any)
@@ -489,7 +489,7 @@ void bridges_tick(struct dfwd *d)
 		return;
 	/* End the paths again: a packet in flight during the change may have added one. */
 	end_all(d);
-	stations_survey(d);
+	stations_survey(d->bridges, d->object.stations);
 }
 
 /* ---- Netlink messages ------------------------------------------------------------------------ */
@@ -512,7 +512,7 @@ static int take_news(const struct nlmsghdr *header, void *data)
 	case RTM_NEWNEIGH:
 	case RTM_DELNEIGH:
 		if (((const struct ndmsg *)mnl_nlmsg_get_payload(header))->ndm_family == AF_BRIDGE)
-			stations_news(d, header);
+			stations_news(d->bridges, d->object.stations, header);
 		return MNL_CB_OK;
 	case RTM_NEWLINK:
 	case RTM_DELLINK:

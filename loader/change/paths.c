@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "bridges.h"
-#include "loader/state/dfwd.h"
 #include "paths.h"
 
 int compare_ifindex(const void *a, const void *b)
@@ -17,13 +16,13 @@ struct bridged_device *bridged_device_find(struct bridged_device *list, size_t n
 	return nr ? bsearch(&ifindex, list, nr, sizeof(*list), compare_ifindex) : NULL;
 }
 
-void paths_end(struct dfwd *d)
+void paths_end(struct bridges *bridges)
 {
-	if (d->bridges->state)
-		__atomic_fetch_add(&d->bridges->state->epoch, 1, __ATOMIC_SEQ_CST);
+	if (bridges->state)
+		__atomic_fetch_add(&bridges->state->epoch, 1, __ATOMIC_SEQ_CST);
 }
 
-bool paths_have_device(const struct dfwd *d, uint32_t ifindex)
+bool paths_have_device(const struct bridges *bridges, uint32_t ifindex)
 {
-	return bridged_device_find(d->bridges->known, d->bridges->nr_known, ifindex) != NULL;
+	return bridged_device_find(bridges->known, bridges->nr_known, ifindex) != NULL;
 }

@@ -8,7 +8,7 @@
 
 #include <dfw/path.h>
 
-struct dfwd;
+struct bridges;
 
 /* A device as `devices` has it. */
 struct bridged_device {
@@ -22,8 +22,8 @@ struct bridged_device *bridged_device_find(struct bridged_device *list, size_t n
 					   uint32_t ifindex);
 
 /* Ends all paths. */
-void paths_end(struct dfwd *d);
+void paths_end(struct bridges *bridges);
 /* Whether the device takes part in the fast path, as a vport or an uplink. */
-bool paths_have_device(const struct dfwd *d, uint32_t ifindex);
+bool paths_have_device(const struct bridges *bridges, uint32_t ifindex);
 
 #endif

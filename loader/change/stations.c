@@ -8,7 +8,6 @@
 #include "bridges.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/netlink.h"
-#include "loader/state/dfwd.h"
 #include "log.h"
 #include "paths.h"
 #include "stations.h"
@@ -61,32 +60,37 @@ static bool read_entry(const struct nlmsghdr *header, struct fdb_entry *entry)
 	return neighbour->ndm_family == AF_BRIDGE && entry->key.bridge && has_mac;
 }
 
-static void put_station(struct dfwd *d, const struct fdb_entry *entry)
+static void put_station(struct bridges *bridges, int map, const struct fdb_entry *entry)
 {
 	uint64_t now_ns = monotonic_ns();
 	const struct dfw_station station = {
 		.ifindex = entry->ifindex,
-		.epoch = __atomic_load_n(&d->bridges->state->stations_epoch, __ATOMIC_SEQ_CST),
+		.epoch = __atomic_load_n(&bridges->state->stations_epoch, __ATOMIC_SEQ_CST),
 		.heard_ns = entry->fixed	     ? INT64_MAX
 			    : entry->age_ns < now_ns ? now_ns - entry->age_ns
 						     : 0,
 	};
 
-	map_put(d->object.stations, &entry->key, &station);
+	map_put(map, &entry->key, &station);
 }
+
+struct fdb_walk {
+	struct bridges *bridges;
+	int map;
+};
 
 static int take_entry(const struct nlmsghdr *header, void *data)
 {
-	struct dfwd *d = data;
+	const struct fdb_walk *walk = data;
 	struct fdb_entry entry;
 
 	if (header->nlmsg_type == RTM_NEWNEIGH && read_entry(header, &entry) && !entry.ours &&
-	    paths_have_device(d, entry.ifindex))
-		put_station(d, &entry);
+	    paths_have_device(walk->bridges, entry.ifindex))
+		put_station(walk->bridges, walk->map, &entry);
 	return MNL_CB_OK;
 }
 
-void stations_survey(struct dfwd *d)
+void stations_survey(struct bridges *bridges, int map)
 {
 	char buffer[256] = {};
 	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
@@ -97,26 +101,26 @@ void stations_survey(struct dfwd *d)
 	/* The kernel takes a struct ifinfomsg here, too, and tells them apart by their sizes. */
 	neighbour = mnl_nlmsg_put_extra_header(request, sizeof(*neighbour));
 	neighbour->ndm_family = AF_BRIDGE;
-	r = netlink_dump(NETLINK_ROUTE, request, take_entry, d);
+	r = netlink_dump(NETLINK_ROUTE, request, take_entry, &(struct fdb_walk){bridges, map});
 	if (r < 0)
 		log_errno(r, "cannot read the bridges' tables");
 }
 
 /* Corrects the datapath's station if the bridge's table now disagrees with it. */
-void stations_news(struct dfwd *d, const struct nlmsghdr *header)
+void stations_news(struct bridges *bridges, int map, const struct nlmsghdr *header)
 {
 	bool gone = header->nlmsg_type == RTM_DELNEIGH, known, there;
 	struct dfw_station station;
 	struct fdb_entry entry;
 
-	if (!d->bridges->state || !read_entry(header, &entry))
+	if (!bridges->state || !read_entry(header, &entry))
 		return;
-	known = map_get(d->object.stations, &entry.key, &station) == 0;
+	known = map_get(map, &entry.key, &station) == 0;
 	there = known && station.ifindex == entry.ifindex;
 	if (known && (gone ? there : !there || entry.ours)) {
-		map_remove(d->object.stations, &entry.key);
-		paths_end(d);
+		map_remove(map, &entry.key);
+		paths_end(bridges);
 	}
-	if (!gone && !entry.ours && !there && paths_have_device(d, entry.ifindex))
-		put_station(d, &entry);
+	if (!gone && !entry.ours && !there && paths_have_device(bridges, entry.ifindex))
+		put_station(bridges, map, &entry);
 }

@@ -6,13 +6,13 @@
 
 /* Copies stations from the bridges' tables (FDB) to the datapath. The datapath learns stations
  * itself, but misses those from before its start, static entries, and bridge ports without its
- * hooks. */
+ * hooks. `map` is the fd of the map `stations`. */
 
-struct dfwd;
+struct bridges;
 
 /* Copies all entries. Errors are only logged, since the datapath also learns by itself. */
-void stations_survey(struct dfwd *d);
+void stations_survey(struct bridges *bridges, int map);
 /* Handles an rtnetlink message about an entry. */
-void stations_news(struct dfwd *d, const struct nlmsghdr *header);
+void stations_news(struct bridges *bridges, int map, const struct nlmsghdr *header);
 
 #endif

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "control.h"
-#include "dfwd.h"
 #include "file.h"
 #include "json.h"
+#include "loader/kernel/object.h"
 #include "log.h"
 #include "refusal.h"
 
@@ -18,9 +18,9 @@
 #define LOG_BYTES_MOST	 (1U << 20) /* we keep the end, which has the cause */
 #define PROGRAM_NAME_LEN 32
 
-static const char *path_of(const struct dfwd *d, const char *file, char *path)
+static const char *path_of(const char *state_dir, const char *file, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/%s", d->state_dir, file);
+	snprintf(path, PATH_MAX, "%s/%s", state_dir, file);
 	return path;
 }
 
@@ -53,10 +53,10 @@ static const char *meaning(int error)
 	return strerror(-error);
 }
 
-static void write_log(const struct dfwd *d, const char *text, char *path)
+static void write_log(const char *state_dir, const char *text, char *path)
 {
 	size_t bytes = strlen(text), most = LOG_BYTES_MOST;
-	int r = file_replace(path_of(d, VERIFIER_LOG, path),
+	int r = file_replace(path_of(state_dir, VERIFIER_LOG, path),
 			     bytes > most ? text + bytes - most : text,
 			     bytes > most ? most : bytes);
 
@@ -64,18 +64,18 @@ static void write_log(const struct dfwd *d, const char *text, char *path)
 		log_errno(r, "cannot write %s", path);
 }
 
-void refusal_tell(const struct dfwd *d, int error)
+void refusal_tell(const struct object *object, const char *state_dir, int error)
 {
-	const bool shut = !d->object.adopted && !d->object.joins;
+	const bool shut = !object->adopted && !object->joins;
 	char program[PROGRAM_NAME_LEN], sentence[PATH_MAX + 512], log[PATH_MAX], path[PATH_MAX];
 	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
 	struct utsname kernel = {};
 
-	if (!d->object.load_log)
+	if (!object->load_log)
 		return;
-	find_program(d->object.load_log, program);
-	write_log(d, d->object.load_log, log);
+	find_program(object->load_log, program);
+	write_log(state_dir, object->load_log, log);
 	uname(&kernel);
 	snprintf(sentence, sizeof(sentence),
 		 "kernel %s refuses %s, since %s; %s: boot the kernel that worked before, or "
@@ -85,19 +85,20 @@ void refusal_tell(const struct dfwd *d, int error)
 	log_error("%s", sentence);
 	json = json_pack("{s:s, s:b}", "why", sentence, "shut", shut);
 	text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
-	if (!text || file_replace(path_of(d, CONTROL_REFUSAL_FILE, path), text, strlen(text)) < 0)
+	if (!text ||
+	    file_replace(path_of(state_dir, CONTROL_REFUSAL_FILE, path), text, strlen(text)) < 0)
 		log_error("cannot write %s", path);
 }
 
-bool refusal_lasts(const struct dfwd *d, int error)
+bool refusal_lasts(const struct object *object, int error)
 {
-	return d->object.load_log && error != -ENOMEM;
+	return object->load_log && error != -ENOMEM;
 }
 
-void refusal_forget(const struct dfwd *d)
+void refusal_forget(const char *state_dir)
 {
 	char path[PATH_MAX];
 
-	unlink(path_of(d, CONTROL_REFUSAL_FILE, path));
-	unlink(path_of(d, VERIFIER_LOG, path));
+	unlink(path_of(state_dir, CONTROL_REFUSAL_FILE, path));
+	unlink(path_of(state_dir, VERIFIER_LOG, path));
 }
