@@ -101,6 +101,55 @@ struct import_group *group_add(struct firewall *firewall, const char *name)
 	return group;
 }
 
+void group_enter(struct firewall *firewall, struct import_group *group, const char *addresses,
+		 bool excluded)
+{
+	struct set_entry entry = {.excluded = excluded};
+
+	if (addresses_parse(addresses, &entry.family, &entry.range) == 0)
+		*push(&firewall->arena, &group->entries) = entry;
+	else if (!group->unsaid)
+		group->unsaid = import_text(firewall, "%s in the set %s", addresses, group->name);
+}
+
+static int widest_first(const void *left, const void *right)
+{
+	const struct set_entry *a = left, *b = right;
+	number x = a->range.high - a->range.low, y = b->range.high - b->range.low;
+
+	return x == y ? a->excluded - b->excluded : (x < y) - (x > y);
+}
+
+/* Removes `holes` from `set`, and empties `holes`. */
+static void cut_out(struct arena *arena, struct ranges *set, struct ranges *holes)
+{
+	ranges_tidy(set);
+	ranges_tidy(holes);
+	*set = *ranges_both(arena, set, ranges_others(arena, holes, ~(number)0));
+	holes->nr = 0;
+}
+
+void group_settle(struct arena *arena, struct import_group *group)
+{
+	struct ranges holes[2] = {};
+
+	if (!group->entries.nr)
+		return;
+	qsort(group->entries.items, group->entries.nr, sizeof(struct set_entry), widest_first);
+	for (size_t i = 0; i < group->entries.nr; i++) {
+		const struct set_entry *entry = &group->entries.items[i];
+		bool v6 = entry->family == FAMILY_V6;
+
+		if (!entry->excluded && holes[v6].nr)
+			cut_out(arena, &group->addresses[v6], &holes[v6]);
+		ranges_add(arena, entry->excluded ? &holes[v6] : &group->addresses[v6],
+			   entry->range.low, entry->range.high);
+	}
+	for (size_t i = 0; i < 2; i++)
+		cut_out(arena, &group->addresses[i], &holes[i]);
+	group->entries.nr = 0;
+}
+
 /* ---- Conditions ------------------------------------------------------------------------------ */
 
 static const struct import_match everything = {.families = FAMILIES};
@@ -328,6 +377,11 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 {
 	struct import_match by = {.families = FAMILIES};
 
+	if (group->unsaid) {
+		rule_unsaid(firewall, rule, group->unsaid);
+		return;
+	}
+	group_settle(&firewall->arena, group);
 	by.groups[destination] = group;
 	by.not_group[destination] = negated;
 	for (size_t i = 0; i < 2 && !opaque(group); i++) {

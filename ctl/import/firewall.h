@@ -38,6 +38,13 @@ enum match_field {
 	MATCH_FIELDS,
 };
 
+/* A line of an ipset. */
+struct set_entry {
+	struct number_range range;
+	uint8_t family;
+	bool excluded;
+};
+
 /* A named set of addresses. Its members are listed, chosen by a tag, or added at run time. */
 struct import_group {
 	const char *name;
@@ -45,6 +52,12 @@ struct import_group {
 	json_t *tag;		    /* as in a policy's JSON; NULL: the group has addresses */
 	bool changes;		    /* the firewall adds members at run time */
 	bool used;
+	const char *unsaid; /* a part of the set that no group can express */
+	struct {
+		struct set_entry *items;
+		size_t nr;
+		size_t room;
+	} entries; /* group_settle() moves these into `addresses` */
 };
 
 struct import_match {
@@ -184,6 +197,10 @@ struct import_chain *chain_find(const struct firewall *firewall, const char *tab
 				const char *name);
 struct import_group *group_add(struct firewall *firewall, const char *name);
 struct import_group *group_find(const struct firewall *firewall, const char *name);
+/* Adds an entry of an ipset. The narrowest entry decides whether an address is a member. */
+void group_enter(struct firewall *firewall, struct import_group *group, const char *addresses,
+		 bool excluded);
+void group_settle(struct arena *arena, struct import_group *group);
 
 /* ---- Conditions ------------------------------------------------------------------------------ */
 

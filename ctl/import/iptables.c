@@ -553,22 +553,37 @@ static void read_table(struct iptables_reader *reader, const char *name)
 		reader->table = reader->family == FAMILY_V6 ? "6" : "4";
 }
 
-/* "add NAME 10.0.0.0/8 timeout 60" */
+/* Returns whether the rest of an ipset's line has this option. */
+static bool has_option(const struct iptables_reader *reader, const char *option)
+{
+	for (size_t i = reader->next; i < reader->nr; i++) {
+		if (strcmp(reader->words[i], option) == 0)
+			return true;
+		/* In "add", a text follows this word. */
+		i += strcmp(reader->words[i], "comment") == 0 &&
+		     strcmp(reader->words[0], "add") == 0;
+	}
+	return false;
+}
+
+/* "create NAME hash:ip netmask 24". With a mask, each listed address stands for many. */
+static void read_set(struct iptables_reader *reader)
+{
+	struct import_group *group = group_add(reader->firewall, next_word(reader));
+
+	group->changes = true;
+	if (has_option(reader, "netmask") || has_option(reader, "bitmask"))
+		group->unsaid =
+			import_text(reader->firewall, "the mask of the set %s", group->name);
+}
+
+/* "add NAME 10.0.0.0/8 timeout 60 nomatch" */
 static void read_member(struct iptables_reader *reader)
 {
 	struct import_group *group = group_add(reader->firewall, next_word(reader));
 	const char *member = next_word(reader);
-	struct number_range range;
-	uint8_t family;
 
-	if (addresses_parse(member, &family, &range) < 0) {
-		remark(reader->firewall, place(reader), "left out: no group can have %s", member);
-		return;
-	}
-	ranges_add(&reader->firewall->arena, &group->addresses[family == FAMILY_V6], range.low,
-		   range.high);
-	for (size_t i = 0; i < 2; i++)
-		ranges_tidy(&group->addresses[i]);
+	group_enter(reader->firewall, group, member, has_option(reader, "nomatch"));
 	group->changes = false;
 }
 
@@ -585,7 +600,7 @@ static void read_line(struct iptables_reader *reader, char *line)
 	if (*word == '*') {
 		read_table(reader, word + 1);
 	} else if (strcmp(word, "create") == 0) {
-		group_add(reader->firewall, next_word(reader))->changes = true;
+		read_set(reader);
 	} else if (strcmp(word, "add") == 0) {
 		read_member(reader);
 	} else if (!reader->table) {
@@ -624,6 +639,8 @@ int read_iptables_text(struct firewall *firewall, const char *file, uint8_t fami
 		reader->line++;
 		read_line(reader, line);
 	}
+	for (size_t i = 0; i < firewall->groups.nr; i++)
+		group_settle(&firewall->arena, firewall->groups.items[i]);
 	return 0;
 }
 

@@ -614,7 +614,7 @@ static void read_set(struct nft_reader *reader, const json_t *object)
 				       is(json_string_value(flag), "dynamic");
 	if (elements && add_value(reader, elements, VALUE_ADDRESS,
 				  &set->group->addresses[is(type, "ipv6_addr")]) < 0)
-		set->group->changes = true;
+		set->group->unsaid = import_text(reader->firewall, "a member of the set %s", name);
 	ranges_tidy(&set->group->addresses[is(type, "ipv6_addr")]);
 }
 

@@ -143,30 +143,20 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 		const char *full = import_text(reader->firewall, f ? "%s" : "%2$s-%1$s",
 					       local_name(name), file->machine);
 		struct import_group *group = group_find(reader->firewall, full);
-		struct ranges but[2] = {};
 
 		if (group)
 			return group;
 		for (size_t i = 0; i < file->lines.nr; i++) {
 			const struct line *line = &file->lines.items[i];
 			bool negated = *line->text == '!';
+			const char *member =
+				line->text + negated + strspn(line->text + negated, " ");
 
 			if (strcasecmp(line->section, section) != 0)
 				continue;
 			group = group_add(reader->firewall, full);
-			if (!add_member(reader,
-					line->text + negated + strspn(line->text + negated, " "),
-					negated ? but : group->addresses))
-				remark(reader->firewall, line->place,
-				       "left out: no group can have it");
-		}
-		for (size_t i = 0; group && i < 2; i++) {
-			ranges_tidy(&group->addresses[i]);
-			ranges_tidy(&but[i]);
-			group->addresses[i] =
-				*ranges_both(&reader->firewall->arena, &group->addresses[i],
-					     ranges_others(&reader->firewall->arena, &but[i],
-							   i ? ~(number)0 : UINT32_MAX));
+			group_enter(reader->firewall, group, without_alias(reader, member),
+				    negated);
 		}
 		if (group)
 			return group;

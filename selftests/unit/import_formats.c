@@ -129,6 +129,49 @@ static void test_unsaid(void)
 	}
 }
 
+/* Returns whether the policy drops SSH from all addresses and lacks the rule for port 80. */
+static bool distrusts(const char *set)
+{
+	_cleanup_free_ char *error = NULL, *policy = NULL;
+	char text[512];
+	bool right;
+
+	snprintf(text, sizeof(text),
+		 "%s" CLOSED FOLLOWS "-A INPUT -p tcp --dport 22 -m set --match-set s src -j DROP\n"
+		 "-A INPUT -p tcp --dport 80 -m set ! --match-set s src -j ACCEPT\n"
+		 "-A INPUT -p tcp --dport 20:30 -j ACCEPT\n",
+		 set);
+	read_v4(text);
+	policy = write_policy(&firewall, &error);
+	right = policy && !strstr(policy, "tcp 80") && remarks("v4:8", "drops more");
+	firewall_free(&firewall);
+	return right;
+}
+
+static void test_sets(void)
+{
+	TEST("the narrowest entry of an ipset decides, and nomatch excludes")
+	{
+		read_v4("create s hash:net\nadd s 10.0.0.1\nadd s 10.0.0.0/9 timeout 5 nomatch\n"
+			"add s 10.0.0.0/8 comment \"nomatch\"\n" CLOSED FOLLOWS
+			"-A INPUT -m set --match-set s src -j ACCEPT\n");
+		CHECK(gives("{\n\t10.0.0.1\n\t10.128.0.0/9\n}"));
+	}
+	TEST("the narrowest entry of a set of Proxmox VE decides")
+	{
+		begin(NULL);
+		read_proxmox_machine(
+			&firewall, "[IPSET blacklist]\n10.0.0.1\n!10.0.0.0/9\n10.0.0.0/8\n",
+			"[OPTIONS]\nenable: 1\n[RULES]\nIN SSH(ACCEPT)\n", NULL, "100");
+		CHECK(gives("{\n\t10.0.0.1\n\t10.128.0.0/9\n}"));
+	}
+	TEST("a set that no group can express never allows more")
+	{
+		CHECK(distrusts("create s list:set\nadd s other\n"));
+		CHECK(distrusts("create s hash:ip netmask 24\nadd s 10.0.0.0\n"));
+	}
+}
+
 static void read_json(const char *text,
 		      int (*read)(struct firewall *, const char *, const json_t *))
 {
@@ -213,6 +256,7 @@ int main(void)
 	test_limits();
 	test_states();
 	test_unsaid();
+	test_sets();
 	test_nft();
 	test_clouds();
 	return check_done();
