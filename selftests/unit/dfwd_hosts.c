@@ -42,6 +42,34 @@ static const struct {
 	{"a dfwsyncd dies", kill_syncd},
 };
 
+/* Stops dfwd at a moment when it does not hold the simulated kernel's lock. */
+static void freeze_dfwd(void)
+{
+	kernel_lock();
+	kill(host->dfwd, SIGSTOP);
+	waitpid(host->dfwd, NULL, WUNTRACED);
+	kernel_unlock();
+}
+
+static void test_leaving(void)
+{
+	TEST("dfwsyncd survives an answer for another host that comes after `cluster leave`")
+	{
+		on(0);
+		CHECK(until(sees_all));
+		on(1);
+		CHECK(until(sees_all));
+		freeze_dfwd();
+		on(0);
+		ctl("rules");
+		on(1);
+		CHECK(say(ctl("cluster leave")));
+		dfwd_end(SIGKILL);
+		CHECK(dfwd_start());
+		CHECK(waitpid(syncds[1], NULL, WNOHANG) == 0);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const char *given = argc > 1 ? argv[1] : getenv("DFW_SEED");
@@ -65,5 +93,6 @@ int main(int argc, char **argv)
 			CHECK(until(has_policy));
 		}
 	}
+	test_leaving();
 	return cluster_end();
 }

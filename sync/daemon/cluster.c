@@ -223,6 +223,7 @@ static void stop(struct syncd *d)
 
 	if (cluster->sync) {
 		queries_stop(d);
+		generations_stop(d);
 		moves_stop(d);
 		datapath_stop(d);
 	}

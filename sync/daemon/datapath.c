@@ -117,7 +117,7 @@ static void forget_port(struct syncd *d, struct datapath_port *port)
 
 /* ---- Asking dfwd ----------------------------------------------------------------------------- */
 
-/* Names the vport by id, since it may be gone when dfwd answers. */
+/* Names the vport by id, since it may be gone when dfwd answers. The core may be gone, too. */
 struct asked {
 	struct syncd *d;
 	struct uuid id;
@@ -206,7 +206,7 @@ static void on_watched(void *data, int status, const struct link_packet *packet)
 	port->watch = status < 0 ? WATCH_OFF : WATCH_ON;
 	port->scan_wanted = status == 0;
 	/* Kills from before the watch are not in the ring. */
-	if (status == 0 && sync_port_share(d->cluster.sync, port->id)[0])
+	if (status == 0 && d->cluster.sync && sync_port_share(d->cluster.sync, port->id)[0])
 		d->datapath.graves_wanted = true;
 }
 
@@ -383,7 +383,8 @@ static void on_activated(void *data, int status, const struct link_packet *packe
 	port->was_in_force = port->epoch;
 	port->epoch = 0;
 	port->held = port->arriving = false;
-	sync_port_activated(d->cluster.sync, d->loop.now_ms, port->id, port->was_in_force);
+	if (d->cluster.sync)
+		sync_port_activated(d->cluster.sync, d->loop.now_ms, port->id, port->was_in_force);
 }
 
 static void follow_activate(struct syncd *d, struct datapath_port *port)

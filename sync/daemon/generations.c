@@ -327,7 +327,8 @@ struct apply {
 	enum apply_state {
 		APPLY_CHECKING, /* dfwd of this host looks at it */
 		APPLY_READY,
-		APPLY_COMMITTING,
+		APPLY_COMMITTING, /* at most one: the store takes one write at a time */
+		APPLY_LOST,	  /* the core was stopped during the write */
 		APPLY_ENDED,
 	} state;
 	int64_t again_ms;
@@ -382,11 +383,23 @@ static uint32_t next_number(struct syncd *d)
 	       1;
 }
 
+static struct apply *committing(const struct syncd *d)
+{
+	struct apply *apply = d->generations.applies;
+
+	while (apply && apply->state != APPLY_COMMITTING)
+		apply = apply->next_apply;
+	return apply;
+}
+
+/* The store may answer after the apply has timed out and was freed. */
 static void on_committed(void *data, int result)
 {
-	struct apply *apply = data;
-	struct syncd *d = apply->d;
+	struct syncd *d = data;
+	struct apply *apply = committing(d);
 
+	if (!apply)
+		return;
 	if (result == -EAGAIN) {
 		apply->state = APPLY_READY;
 		apply->again_ms = d->loop.now_ms + AGAIN_MS;
@@ -417,7 +430,7 @@ static void commit(struct apply *apply)
 		.number = next_number(d), .nr_objects = 1, .objects = {apply->object}};
 	apply->state = APPLY_COMMITTING;
 	if (r == 0)
-		r = store.cas(store.data, active.number, &apply->next, on_committed, apply);
+		r = store.cas(store.data, active.number, &apply->next, on_committed, d);
 	if (r == 0)
 		return;
 	if (r == -EPERM && !d->cluster.config.etcd) {
@@ -537,13 +550,13 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 
 /* ---- Turns ----------------------------------------------------------------------------------- */
 
-/* The store answers in time, unless the cluster was left meanwhile. */
 static bool is_stuck(const struct syncd *d, const struct apply *apply)
 {
 	if (apply->state == APPLY_READY)
 		return !d->cluster.sync;
-	return apply->state == APPLY_COMMITTING &&
-	       (!d->cluster.sync || d->loop.now_ms > apply->deadline_ms + PATIENCE_MS);
+	if (apply->state == APPLY_COMMITTING)
+		return d->loop.now_ms > apply->deadline_ms + PATIENCE_MS;
+	return apply->state == APPLY_LOST;
 }
 
 static void turn_applies(struct syncd *d)
@@ -594,6 +607,14 @@ void generations_turn(struct syncd *d)
 {
 	turn_applies(d);
 	turn_waits(d);
+}
+
+void generations_stop(struct syncd *d)
+{
+	struct apply *apply = committing(d);
+
+	if (apply)
+		apply->state = APPLY_LOST;
 }
 
 void generations_free(struct syncd *d)

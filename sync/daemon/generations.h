@@ -41,6 +41,8 @@ struct generations {
 
 /* Called when the core or dfwd has started. */
 void generations_start(struct syncd *d);
+/* Called before the core is freed. */
+void generations_stop(struct syncd *d);
 void generations_on_hello(struct syncd *d, const struct link_packet *packet);
 /* Once in each turn of the loop. */
 void generations_turn(struct syncd *d);

@@ -68,8 +68,8 @@ static int grow_file(struct ledger_file *file)
 
 	if (nr > LEDGER_LARGEST)
 		return -ENOSPC;
-	places = realloc(file->places, nr * sizeof(*places));
-	if (!zeros || !places)
+	places = zeros ? realloc(file->places, nr * sizeof(*places)) : NULL;
+	if (!places)
 		return -ENOMEM;
 	memset(places + file->nr, 0, LEDGER_GROW * sizeof(*places));
 	file->places = places;

@@ -59,7 +59,7 @@ static void write_list(struct syncd *d)
 	text = json_dumps(list, JSON_INDENT(1));
 	r = text ? file_replace(peers_path(d, path), text, strlen(text)) : -ENOMEM;
 	if (r < 0) {
-		log_errno(r, "cannot write %s", path);
+		log_errno(r, "cannot write %s", peers_path(d, path));
 		return;
 	}
 	json_decref(d->peers.kept);

@@ -77,6 +77,9 @@ static int send_packet(struct syncd *d, uint32_t to, const struct writer *packet
 {
 	size_t nr = writer_used(packet);
 
+	/* dfwd may answer another host's question after this host has left the cluster. */
+	if (!d->cluster.xport)
+		return -EHOSTUNREACH;
 	if (nr > WIRE_DATAGRAM)
 		return xport_bulk(d->cluster.xport, to, packet->begin, nr);
 	xport_send(d->cluster.xport, to, packet->begin, nr);

@@ -204,7 +204,7 @@ static void add_settled(void *data, const struct member_record *member)
 static json_t *others(const struct syncd *d, uint64_t *conflicts)
 {
 	_cleanup_json_ json_t *all = remote_all(d);
-	json_t *list = json_array(), *port;
+	json_t *list = all ? json_array() : NULL, *port;
 	size_t i;
 
 	*conflicts = 0;
@@ -215,7 +215,7 @@ static json_t *others(const struct syncd *d, uint64_t *conflicts)
 		if (!conflict && strcmp(json_text(port, "host"), d->cluster.config.name) != 0)
 			json_array_append(list, port);
 	}
-	return all ? list : NULL;
+	return list;
 }
 
 static void tell_conflicts(struct syncd *d, uint64_t conflicts)
