@@ -105,6 +105,16 @@ void addr_mask(struct dfw_addr *addr, uint32_t bits)
 	}
 }
 
+bool prefix_has(const struct dfw_addr *prefix, uint32_t bits, const struct dfw_addr *addr)
+{
+	struct dfw_addr masked = *addr;
+
+	if (addr_is_v4(addr) && bits < DFW_V4_PREFIX_BITS)
+		return false;
+	addr_mask(&masked, bits);
+	return memcmp(&masked, prefix, sizeof(masked)) == 0;
+}
+
 const char *addr_format(const struct dfw_addr *addr, char *text)
 {
 	if (addr_is_v4(addr))

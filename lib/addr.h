@@ -30,6 +30,8 @@ struct dfw_addr addr_of_mac(const uint8_t mac[6]);
 
 /* Clears the bits behind the first `bits` of 128. */
 void addr_mask(struct dfw_addr *addr, uint32_t bits);
+/* An IPv6 prefix has no IPv4 address, even if it covers the v4-mapped range as ::/0 does. */
+bool prefix_has(const struct dfw_addr *prefix, uint32_t bits, const struct dfw_addr *addr);
 
 /* These return `text`, which has room for the length named above. A prefix of full length is
  * written as an address. */

@@ -19,13 +19,7 @@ struct flow_walk {
 
 static bool in_prefix(const struct dfw_addr *addr, const struct flow_filter *filter)
 {
-	struct dfw_addr masked = *addr;
-
-	/* IPv4 is stored v4-mapped, so a short IPv6 prefix such as ::/0 would match it. */
-	if (addr_is_v4(addr) && filter->prefix_bits < DFW_V4_PREFIX_BITS)
-		return false;
-	addr_mask(&masked, filter->prefix_bits);
-	return memcmp(&masked, &filter->address, sizeof(masked)) == 0;
+	return prefix_has(&filter->address, filter->prefix_bits, addr);
 }
 
 /* Only some keys have real ports: an ICMP identifier of 22 is not SSH. */

@@ -1,18 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests whether an address is in a group, one group at a time, for output to people. The datapath
  * uses the compiled tables instead. */
-#include <string.h>
-
 #include "lib/addr.h"
 #include "vports.h"
-
-static bool within(const struct dfw_addr *address, const struct operand *prefix)
-{
-	struct dfw_addr begin = *address;
-
-	addr_mask(&begin, prefix->prefix_bits);
-	return memcmp(&begin, &prefix->address, sizeof(begin)) == 0;
-}
 
 bool policy_group_has(const struct group *group, const struct dfw_addr *address,
 		      const struct policy_vport *vport)
@@ -26,7 +16,7 @@ bool policy_group_has(const struct group *group, const struct dfw_addr *address,
 		if (member->kind == OPERAND_GROUP)
 			meant = policy_group_has(member->group, address, vport);
 		else if (member->kind == OPERAND_PREFIX)
-			meant = within(address, member);
+			meant = prefix_has(&member->address, member->prefix_bits, address);
 		else
 			meant = member->kind == OPERAND_ANY ||
 				(vport && vport_meant(&question, member));

@@ -147,11 +147,8 @@ static const struct policy_vport *find_owner(const struct world *world,
 
 static int is_member(void *data, const char *group, const struct group_prefix *prefix)
 {
-	struct dfw_addr begin = *(const struct dfw_addr *)data;
-
 	(void)group;
-	addr_mask(&begin, prefix->bits);
-	return memcmp(&begin, &prefix->address, sizeof(begin)) == 0;
+	return prefix_has(&prefix->address, prefix->bits, data);
 }
 
 /* Names of the groups that the address is in. */

@@ -5,6 +5,7 @@
 
 #include "addr.h"
 #include "check.h"
+#include "policy/model.h"
 #include "policy_files.h"
 #include "util.h"
 
@@ -65,6 +66,19 @@ static const char *decides(const struct world *world, size_t port, enum dfw_dire
 	};
 
 	return rules->rules[compiled_lookup(world->compiled, rules, &packet)].name;
+}
+
+static void test_membership(void)
+{
+	TEST("a group with ::/0 has no IPv4 address")
+	{
+		const struct dfw_addr v4 = addr("10.0.0.1"), v6 = addr("2001:db8::1");
+		struct operand all6 = {.kind = OPERAND_PREFIX};
+		const struct group group = {.members = {.items = &all6, .nr = 1}};
+
+		CHECK(policy_group_has(&group, &v6, NULL));
+		CHECK(!policy_group_has(&group, &v4, NULL));
+	}
 }
 
 static void test_addresses(void)
@@ -604,6 +618,7 @@ static void test_sizes(void)
 
 int main(void)
 {
+	test_membership();
 	test_addresses();
 	test_rules();
 	test_changes();
