@@ -239,7 +239,8 @@ static void reload(struct dfwd *d)
 	if (config_read(d->config_path, d->config_wanted, &config) < 0) {
 		log_error("the configuration stays as it was");
 	} else {
-		others = !json_equal(config.management, d->config.management);
+		others = (config.management || d->config.management) &&
+			 !json_equal(config.management, d->config.management);
 		config_free(&d->config);
 		d->config = config;
 		/* The compiled tables have the former management addresses. */

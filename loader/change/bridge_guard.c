@@ -262,7 +262,7 @@ static int write_boot_file(const struct dfwd *d, const json_t *bridges)
 	char path[PATH_MAX];
 	int r = text ? file_replace(boot_path(d, path), text, strlen(text)) : -ENOMEM;
 
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	return r < 0 ? fail_errno(r, "%s", boot_path(d, path)) : 0;
 }
 
 static int try_table(const struct dfwd *d, const json_t *bridges, const uint32_t *list, size_t nr)

@@ -276,7 +276,7 @@ int candidate_stage(struct dfwd *d, const json_t *bundle, struct policy_errors *
 	beside_forget(d, NULL);
 	text = json_dumps(bundle, JSON_INDENT(1));
 	r = text ? file_replace(file_path(d, path), text, strlen(text)) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	return r < 0 ? fail_errno(r, "%s", file_path(d, path)) : 0;
 }
 
 /* A policy that arrives in parts. All hosts have all of it before any host stages it. Meanwhile

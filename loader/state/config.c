@@ -14,7 +14,8 @@
 #define CONFIG_MAX_BYTES (1 << 20)
 
 enum section {
-	SECTION_NONE, /* before the first, or in one that is not known */
+	SECTION_NONE,	/* before the first */
+	SECTION_FAULTY, /* its header has an error; its settings are skipped */
 	SECTION_DAEMON,
 	SECTION_VPORTS,
 	SECTION_UPLINKS,
@@ -222,6 +223,8 @@ static int read_setting(struct config_reader *reader, char *line)
 
 	if (!equals)
 		return complain(reader, line, "neither [section] nor KEY = VALUE");
+	if (reader->section == SECTION_FAULTY)
+		return 0;
 	if (!reader->section)
 		return complain(reader, line, "stands before the first section: " SECTIONS);
 	*equals = '\0';
@@ -377,8 +380,6 @@ static int read_section(struct config_reader *reader, char *line)
 	char name[64];
 	int r = 0;
 
-	/* Settings after a faulty section header belong to no section. */
-	reader->section = SECTION_NONE;
 	begin_section(reader);
 	if (strcmp(line, "[daemon]") == 0) {
 		reader->section = SECTION_DAEMON;
@@ -395,7 +396,7 @@ static int read_section(struct config_reader *reader, char *line)
 		r = complain(reader, line, "%s: must be " SECTIONS, line);
 	}
 	if (r < 0)
-		reader->section = SECTION_NONE;
+		reader->section = SECTION_FAULTY;
 	return r;
 }
 

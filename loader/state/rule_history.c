@@ -172,7 +172,7 @@ static void save(struct dfwd *d)
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
 	r = text ? file_replace(file_path(d, path), text, strlen(text)) : -ENOMEM;
 	if (r < 0)
-		log_errno(r, "%s: the hits of rules are not kept", path);
+		log_errno(r, "%s: the hits of rules are not kept", file_path(d, path));
 	history.unsaved = false;
 }
 

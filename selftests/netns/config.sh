@@ -119,6 +119,12 @@ twice() {
 it "a key that is given twice is an error, also in two pieces of [daemon]" twice
 tags() { wrong_line 4 '"a"' <<<$'[vports "x*"]\ntag = a=b\ntag = b=b\ntag = a = c'; }
 it "two values of one tag are an error" tags
+header() {
+    wrong_line 1 "must be" <<<$'[demon]\nlog-limit = 1' &&
+        wrong_line 1 "network device" <<<$'[uplinks "a/b"]\nmode = auto' &&
+        wrong_line 1 "before the first section" <<<'log-limit = 1'
+}
+it "a faulty section header is one error, not one for each of its settings" header
 patterns() {
     local pattern
     # shellcheck disable=SC1003
