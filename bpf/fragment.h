@@ -56,7 +56,9 @@ static __always_inline struct dfw_fragment *fragment_find(struct packet *p, void
 {
 	struct dfw_fragment *record = bpf_map_lookup_elem(inner, key);
 
-	if (!record || p->now_ns - record->first_seen_ns > DFW_FRAGMENT_SECONDS * NS_PER_SECOND)
+	/* Signed: the clock of the CPU that saw the first fragment may be a tick ahead. */
+	if (!record || (__s64)(p->now_ns - record->first_seen_ns) >
+			       (__s64)(DFW_FRAGMENT_SECONDS * NS_PER_SECOND))
 		return NULL;
 	return record;
 }

@@ -36,8 +36,8 @@
 /* The summary bits for each word. */
 #define DFW_SUMMARY_BITS (64 / DFW_CHUNK_WORDS)
 #define DFW_MAX_CHUNKS	 64
-/* Per rule set. The slot after the last rule is the default. */
-#define DFW_MAX_RULES (DFW_CHUNK_RULES * DFW_MAX_CHUNKS - 1)
+/* Per rule set. The slot after the last rule is the default, and slot 0xffff means no rule. */
+#define DFW_MAX_RULES (DFW_CHUNK_RULES * DFW_MAX_CHUNKS - 2)
 #define DFW_MAX_TIERS 16
 
 struct dfw_row_chunk {

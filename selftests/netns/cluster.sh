@@ -146,7 +146,7 @@ bad_policy() {
 it "a policy with an error changes nothing" bad_policy
 for_ports() {
     { echo "tier t {" && seq -f "    r%.0f: drop in" 65536 && echo "}"; } >"$TMP/long.dfw"
-    refuses 2 "at most 65535" ctl_on a -j policy apply "$TMP/long.dfw" &&
+    refuses 2 "at most 65534" ctl_on a -j policy apply "$TMP/long.dfw" &&
         [[ $(generation_of a) == 1 ]] || return 1
     jq -se --arg file "$TMP/long.dfw" \
             'length == 1 and (.[0] | .valid == false and

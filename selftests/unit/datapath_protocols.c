@@ -684,6 +684,25 @@ static void test_without_flow(void)
 	}
 }
 
+static void test_edges(void)
+{
+	TEST("the default of the largest rule set has a slot for its hits")
+	{
+		CHECK(DFW_MAX_RULES < NO_RULE_SLOT);
+	}
+	TEST("a fragment passes on a CPU whose clock is a tick behind that of the first fragment")
+	{
+		const struct frame whole = udp(&peer, &vm, false, 4000, 4001);
+		const uint64_t tick_ns = NS_PER_SECOND / 250;
+
+		enforce("all: allow\n");
+		CHECK_TEXT(in(frame_fragment(&whole, 0, 16, true, 90)), "passed");
+		host_now_ns -= tick_ns;
+		CHECK_TEXT(in(frame_fragment(&whole, 16, 12, false, 90)), "passed");
+		host_now_ns += tick_ns;
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -697,6 +716,7 @@ int main(void)
 	test_tftp();
 	test_ethertypes();
 	test_without_flow();
+	test_edges();
 	compiled_free(in_force.compiled);
 	policy_free(in_force.policy);
 	return check_done();

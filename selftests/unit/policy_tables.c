@@ -486,8 +486,8 @@ static void test_errors(void)
 		_cleanup_world_ struct world world = world_make(text, ports, 1);
 
 		CHECK(world.result == -EINVAL && world.errors.nr == 1);
-		CHECK_TEXT(world.errors.list[0].text, "65536 rules apply to this vport in, a vport "
-						      "has at most 65535 a direction");
+		CHECK_TEXT(world.errors.list[0].text, "65535 rules apply to this vport in, a vport "
+						      "has at most 65534 a direction");
 	}
 	free(text);
 }
@@ -565,10 +565,10 @@ static void test_sizes(void)
 	free(text);
 
 	out = open_memstream(&text, &bytes);
-	for (int i = 0; i < 65535; i++)
+	for (int i = 0; i < DFW_MAX_RULES; i++)
 		fprintf(out, "r%d: allow in service tcp %d-%d\n", i, i, i + 1);
 	fclose(out);
-	test_size("65,535 distinct port ranges in as many rules", text, ports, 1);
+	test_size("65,534 distinct port ranges in as many rules", text, ports, 1);
 	free(text);
 
 	out = open_memstream(&text, &bytes);
