@@ -312,7 +312,7 @@ enum exit_status run_stage_promote(const struct invocation *call)
 		status = trial_notes(call, bundle);
 	if (status == EXIT_DONE)
 		status = promote(call, bundle);
-	/* It is no error if a host has nothing staged because it was down at the time. */
+	/* It is not an error if a host has nothing staged because it was down at the time. */
 	return status == EXIT_DONE ? discard(call, &hosts) : status;
 }
 
@@ -537,7 +537,7 @@ static enum exit_status print_history(const struct invocation *call,
 				      unsigned int active)
 {
 	static const struct column columns[] = {COLUMN("GENERATION"), COLUMN("APPLIED"),
-						COLUMN("CAUSE"),      COLUMN("WHO"),
+						COLUMN("CAUSE"),      COLUMN("BY"),
 						COLUMN("FILE"),	      COLUMN("COMMENT")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 	struct json_stream stream = {};

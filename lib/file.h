@@ -34,9 +34,9 @@ int file_read(const char *path, size_t longest, char **data, size_t *bytes);
 /* Makes a directory and its missing parents. The directory gets `mode`, even if it existed. */
 int directory_make(const char *path, mode_t mode);
 /* Removes a directory's files, except names that begin with `but`, and then the directory if it is
- * empty. Subdirectories stay. A missing directory is no error. */
+ * empty. Subdirectories stay. A missing directory is not an error. */
 int directory_clear(const char *path, const char *but);
-/* Removes a directory tree without following symbolic links. A missing directory is no error. */
+/* Removes a directory tree without following symbolic links. The directory may be missing. */
 int directory_remove(const char *path);
 
 #endif

@@ -112,7 +112,7 @@ static inline bool sync_link_waits(const struct sync_link *link)
  * gone; -EBADMSG. */
 int sync_link_receive(const struct sync_link *link, struct link_packet *packet);
 void link_packet_clear(struct link_packet *packet);
-/* The text of the first descriptor. -EBADMSG: there is none, or it is no JSON; -EFBIG. */
+/* The text of the first descriptor. -EBADMSG: there is none, or it is not JSON; -EFBIG. */
 int link_packet_text(const struct link_packet *packet, json_t **text);
 
 /* A memfd with the JSON in it, sealed. */

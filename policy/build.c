@@ -25,7 +25,7 @@ static bool build_name(struct parser *parser, const struct place *place, const c
 	if (name_valid(name))
 		return true;
 	parser_error(parser, place,
-		     "'" SHORT_WORD "' is no name for a %s, it must be 1 to %d letters, digits, "
+		     "'" SHORT_WORD "' is not a name for a %s, it must be 1 to %d letters, digits, "
 		     "'_', '.' and '-', the last two not first",
 		     name, what, MODEL_MAX_NAME);
 	return false;
@@ -77,7 +77,7 @@ static void prefix_error(struct parser *parser, const struct place *place, const
 	uint32_t bits;
 
 	if (host_len >= sizeof(host)) {
-		parser_error(parser, place, "'" SHORT_WORD "' is no address or prefix", text);
+		parser_error(parser, place, "'" SHORT_WORD "' is not an address or prefix", text);
 		return;
 	}
 	memcpy(host, text, host_len);
@@ -105,7 +105,7 @@ static void prefix_error(struct parser *parser, const struct place *place, const
 			     slash ? "prefix" : "address", prefix_format(&addr, bits, right));
 	} else {
 		parser_error(parser, place,
-			     "'" SHORT_WORD "' is no address or prefix, write for example "
+			     "'" SHORT_WORD "' is not an address or prefix, write for example "
 			     "10.0.0.1, 10.0.0.0/8 or 2001:db8::/32",
 			     text);
 	}
@@ -154,7 +154,8 @@ bool build_fqdn(struct parser *parser, const struct place *place, const char *te
 				    .place = *place};
 	if (!is_fqdn(name)) {
 		parser_error(parser, place,
-			     "'" SHORT_WORD "' is no name of a host: that is www.example.org, or "
+			     "'" SHORT_WORD
+			     "' is not the name of a host: that is www.example.org, or "
 			     "*.example.org for all below it",
 			     text);
 		return false;
@@ -277,8 +278,8 @@ bool build_number(struct parser *parser, const struct place *place, const char *
 
 	if (r == -EINVAL)
 		parser_error(parser, place,
-			     "'" SHORT_WORD "' is no number, %s is %" PRIu32 " to %" PRIu32, text,
-			     what, lowest, highest);
+			     "'" SHORT_WORD "' is not a number, %s is %" PRIu32 " to %" PRIu32,
+			     text, what, lowest, highest);
 	else if (r < 0)
 		parser_error(parser, place, "%s " SHORT_WORD " is above %" PRIu32, what, text,
 			     highest);
@@ -334,10 +335,11 @@ bool build_ports(struct parser *parser, const struct place *place, const char *t
 	/* Check both halves here: build_number() would quote only one, which may be empty. */
 	behind = strspn(dash + 1, digits);
 	if (!before || text + before != dash || !behind || dash[1 + behind]) {
-		parser_error(parser, place,
-			     "'" SHORT_WORD
-			     "' is no port and no range of them, write for example 80 or 8000-8080",
-			     text);
+		parser_error(
+			parser, place,
+			"'" SHORT_WORD
+			"' is not a port or a range of ports, write for example 80 or 8000-8080",
+			text);
 		return false;
 	}
 	first = arena_copy(&parser->policy->arena, text, (size_t)(dash - text));
@@ -520,11 +522,12 @@ static bool build_duration(struct parser *parser, const struct place *place, con
 	int r = duration_parse(text, ns);
 
 	if (r == -EINVAL)
-		parser_error(parser, place,
-			     "'" SHORT_WORD
-			     "' is no duration, write a number with its unit: 500ms, 30s, 5m, 2h "
-			     "or 1d",
-			     text);
+		parser_error(
+			parser, place,
+			"'" SHORT_WORD
+			"' is not a duration, write a number with its unit: 500ms, 30s, 5m, 2h "
+			"or 1d",
+			text);
 	else if (r < 0 || *ns < lowest || *ns > longest)
 		parser_error(parser, place, "duration " SHORT_WORD " is not from %s to %s", text,
 			     duration_format(lowest, low), duration_format(longest, high));
@@ -554,7 +557,7 @@ static int ethertype_number(struct parser *parser, const struct place *place, co
 	number = strtoul(text, &end, 0);
 	if (*end || number < 0x600 || number > 0xffff) {
 		parser_error(parser, place,
-			     "'" SHORT_WORD "' is no EtherType, the range is 0x0600 to 0xffff",
+			     "'" SHORT_WORD "' is not an EtherType, the range is 0x0600 to 0xffff",
 			     text);
 		return -1;
 	}

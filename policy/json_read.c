@@ -387,7 +387,7 @@ static void read_types(struct json_reader *reader, const struct place *place, js
 		slash = strchr(text, '/');
 		if (slash == text || (slash && !slash[1])) {
 			parser_error(reader->parser, &at,
-				     "'%.80s' is no type and code, write for example 3/4", text);
+				     "'%.80s' is not a type and code, write for example 3/4", text);
 			continue;
 		}
 		if (slash) {

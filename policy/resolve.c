@@ -159,7 +159,7 @@ static bool find_group(struct resolver *resolver, struct operand *operand)
 	if (!name_valid(operand->name) ||
 	    strspn(operand->name, "0123456789.-") == strlen(operand->name))
 		parser_error(resolver->parser, &operand->place,
-			     "'%.80s' is no group, address or prefix", operand->name);
+			     "'%.80s' is not a group, address or prefix", operand->name);
 	else if (strcmp(operand->name, "any") == 0 || strcmp(operand->name, "any-vport") == 0)
 		parser_error(resolver->parser, &operand->place,
 			     "there is no group '%s', without quotes it would be the word of the "

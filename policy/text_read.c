@@ -274,7 +274,7 @@ static bool check_text(struct parser *parser, const char *file, const char *text
 		length = character_length(at, bytes - i);
 		if (length == 0 || !of_text(*at)) {
 			parser_error(parser, &place,
-				     "byte 0x%02x: this is no text, a policy is UTF-8 without "
+				     "byte 0x%02x: this is not text, a policy is UTF-8 without "
 				     "control characters",
 				     *at);
 			parser->incomplete = true;

@@ -74,10 +74,11 @@ bool build_until(struct parser *parser, const struct place *place, const char *t
 	if (end && (!*text || *text == ' ') && at.tm_year >= 70 && in_month(&at) &&
 	    at.tm_hour < 24 && at.tm_min < 60 && at.tm_sec < 60 && zone_valid(times->until_zone))
 		return true;
-	parser_error(parser, place,
-		     "'%.80s' is no time; write \"2026-12-24 18:00\" (UTC) or \"2026-12-24 18:00 "
-		     "Europe/Berlin\"",
-		     text - end);
+	parser_error(
+		parser, place,
+		"'%.80s' is not a time; write \"2026-12-24 18:00\" (UTC) or \"2026-12-24 18:00 "
+		"Europe/Berlin\"",
+		text - end);
 	return false;
 }
 
@@ -93,9 +94,10 @@ bool build_for(struct parser *parser, const struct place *place, const char *tex
 		return parser_no_memory(parser);
 	if (duration_parse(text, &times->for_ns) == 0 && times->for_ns >= NS_PER_SECOND)
 		return true;
-	parser_error(parser, place,
-		     "'%.80s' is no time for a rule to hold; write for example 90s, 10m, 2h or 3d",
-		     text);
+	parser_error(
+		parser, place,
+		"'%.80s' is not a time for a rule to hold; write for example 90s, 10m, 2h or 3d",
+		text);
 	return false;
 }
 
@@ -204,10 +206,11 @@ bool build_schedule(struct parser *parser, const struct place *place, const char
 	if (!times->schedule_zone)
 		times->schedule_zone = "UTC";
 	if (!good)
-		parser_error(parser, place,
-			     "'%.80s' is no schedule; write \"mon-fri 08:00-18:00 Europe/Berlin\" "
-			     "or \"sat, sun\" (UTC)",
-			     text);
+		parser_error(
+			parser, place,
+			"'%.80s' is not a schedule; write \"mon-fri 08:00-18:00 Europe/Berlin\" "
+			"or \"sat, sun\" (UTC)",
+			text);
 	return good;
 }
 

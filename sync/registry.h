@@ -63,7 +63,7 @@ int registry_init(struct registry *registry, struct gossip *gossip, uint32_t hos
 void registry_free(struct registry *registry);
 
 /* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing
- * entry is no error. */
+ * entry is not an error. */
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
 		 struct slice value);
 int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id);

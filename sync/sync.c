@@ -465,7 +465,7 @@ static void entry_changed(void *data, const struct entry *entry)
 	}
 HANDLERS(HANDLER_FUNCTION)
 
-/* A refused entry is no error. It may come again from another host, or after its certificate. */
+/* A refused entry is not an error. It may come again from another host or after its certificate. */
 static int on_entries(struct sync *sync, struct reader reader)
 {
 	int r = registry_on_entries(&sync->registry, reader);

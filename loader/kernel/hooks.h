@@ -70,7 +70,7 @@ void hooks_unpin(const struct hooks *hooks, const struct hook_owner *owner);
 int hooks_find(const struct hooks *hooks, const struct hook_owner *owner, uint32_t known,
 	       uint32_t *ifindex);
 
-/* Replaces the attached programs. A device that has gone meanwhile is no error. */
+/* Replaces the attached programs. A device that has gone meanwhile is not an error. */
 int hooks_update(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex,
 		 const struct programs *programs);
 

@@ -12,7 +12,7 @@
 
 int map_get(int map, const void *key, void *value);
 int map_put(int map, const void *key, const void *value);
-/* A missing key is no error. */
+/* A missing key is not an error. */
 int map_remove(int map, const void *key);
 
 /* Sets the value of a per-CPU map to zero, on each CPU. */
@@ -35,7 +35,7 @@ uint32_t map_inner_id(int outer, uint32_t index); /* 0: none */
 int pin_open(const char *path);
 /* Pins `fd` at `path`, atomically replacing any pin there. */
 int pin_replace(int fd, const char *path);
-/* A missing pin is no error. */
+/* A missing pin is not an error. */
 int pin_remove(const char *path);
 
 #endif

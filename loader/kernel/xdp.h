@@ -34,7 +34,7 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
  * These errors change nothing and are not logged. */
 int xdp_attach(const struct object *object, const struct xdp_hook *hook);
 
-/* Detaches and unpins our program. A missing program is no error. */
+/* Detaches and unpins our program. A missing program is not an error. */
 int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin);
 
 /* Removes our pin and libxdp's pins after the device has gone. */

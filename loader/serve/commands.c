@@ -385,7 +385,7 @@ static int read_prefixes(const json_t *list, struct group_prefix *prefixes)
 
 		if (r == 0)
 			continue;
-		return fail(-EINVAL, "\"%s\" is no address or prefix%s", text ? text : "",
+		return fail(-EINVAL, "\"%s\" is not an address or prefix%s", text ? text : "",
 			    r == -EDOM	   ? ": bits are set behind its length"
 			    : r == -ERANGE ? ": its length is too long"
 					   : "");

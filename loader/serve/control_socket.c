@@ -78,7 +78,7 @@ static json_t *answer(struct dfwd *d, const char *message, size_t bytes)
 
 	if (!request)
 		return json_pack("{s:i, s:s+}", "status", 2, "error",
-				 "the request is no JSON: ", error.text);
+				 "the request is not JSON: ", error.text);
 	return command_run(d, request);
 }
 

@@ -166,7 +166,7 @@ static int add_management(struct config_reader *reader, char *value)
 	uint32_t bits;
 
 	if (prefix_parse(value, &address, &bits) < 0)
-		return complain(reader, value, "\"%s\" is no address or prefix", value);
+		return complain(reader, value, "\"%s\" is not an address or prefix", value);
 	if (!reader->config->management)
 		reader->config->management = json_array();
 	return json_array_append_new(reader->config->management, json_string(value)) < 0

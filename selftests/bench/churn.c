@@ -187,7 +187,7 @@ static uint32_t number(const char *text)
 	unsigned long value = strtoul(text, &end, 10);
 
 	if (end == text || *end || value > 1UL << 24) {
-		fprintf(stderr, "churn: '%s' is no number up to 2^24\n", text);
+		fprintf(stderr, "churn: '%s' is not a number up to 2^24\n", text);
 		exit(2);
 	}
 	return (uint32_t)value;

@@ -312,7 +312,7 @@ static size_t number(const char *text, size_t most)
 	unsigned long value = strtoul(text, &end, 10);
 
 	if (end == text || *end || value < 1 || value > most) {
-		fprintf(stderr, "classify: '%s' is no number from 1 to %zu\n", text, most);
+		fprintf(stderr, "classify: '%s' is not a number from 1 to %zu\n", text, most);
 		exit(2);
 	}
 	return value;

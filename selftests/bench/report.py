@@ -20,10 +20,10 @@ def table(out):
             f"{number(row['ratio_bridge'], 8)} {number(row['ratio_nft'], 7)}"
         )
     real = out.get("real") or {}
-    for what, unit in (("connections", "/s"), ("stream", "Gbit/s")):
-        for name, one in real.get(what, {}).items():
+    for kind, unit in (("connections", "/s"), ("stream", "Gbit/s")):
+        for name, one in real.get(kind, {}).items():
             print(
-                f"{'TCP ' + what + ', ' + name:46} {one['median']:8.1f} {unit:17} "
+                f"{'TCP ' + kind + ', ' + name:46} {one['median']:8.1f} {unit:17} "
                 f"{one['ratio_bridge']:8.2f}"
             )
     if "stream_share" in real:

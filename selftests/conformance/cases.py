@@ -130,12 +130,12 @@ MD = dict(dst="01:00:5e:00:00:fb")
 T113, U113 = Tcp("w", 113, base=50000), Udp("w", 113, base=50000)
 T113_6, U113_6 = Tcp("w", 113, 6, base=50000), Udp("w", 113, 6, base=50000)
 T25, U25, T25_6, U25_6 = Tcp("v", 25), Udp("v", 25), Tcp("v", 25, 6), Udp("v", 25, 6)
-STREAM = lambda who, port, v, mtu: Step(
+STREAM = lambda opener, port, v, mtu: Step(
     "-",
     b"",
-    f"{16} MiB each way, {'VM' if who == 'v' else 'outside'} opens :{port}, "
+    f"{16} MiB each way, {'VM' if opener == 'v' else 'outside'} opens :{port}, "
     f"IPv{v}, MTU {mtu}, TSO on, hashes compared",
-    ("stream", who, port, v, 16, mtu),
+    ("stream", opener, port, v, 16, mtu),
 )
 
 # ---- policy changes and restarts on live flows

@@ -9,7 +9,7 @@ need_root
 command -v rpmbuild >/dev/null || skip_all "needs rpmbuild (package rpm)"
 # shellcheck source=/dev/null
 SUITE=$(. /etc/os-release && [[ $ID == debian ]] && echo "${VERSION_CODENAME-}")
-[[ $SUITE ]] || skip_all "this is no release of Debian"
+[[ $SUITE ]] || skip_all "this is not a release of Debian"
 export DFW_BUILD=$BUILD
 reason=$("$HERE/machine/machine.sh" need "$SUITE") || skip_all "$reason"
 # shellcheck source=selftests/machine/tests.sh

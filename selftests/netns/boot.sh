@@ -7,7 +7,7 @@
 need_root
 # shellcheck source=/dev/null
 SUITE=${DFW_SUITE:-$(. /etc/os-release && [[ $ID == debian ]] && echo "${VERSION_CODENAME-}")}
-[[ $SUITE ]] || skip_all "this is no release of Debian, which the packages could be for"
+[[ $SUITE ]] || skip_all "this is not a release of Debian, which the packages could be for"
 DEB=${DFW_PACKAGES:-$BUILD/deb}
 PACKAGES=("$DEB"/dfw_*.deb "$DEB"/dfw-sync_*.deb)
 [[ -f ${PACKAGES[0]} ]] || skip_all "needs make deb"

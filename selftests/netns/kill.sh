@@ -35,7 +35,7 @@ read_only() {
         # shellcheck disable=SC2086
         ctl $command >"$TMP/out" 2>&1 || { because "$command: $(cat "$TMP/out")"; return 1; }
         # shellcheck disable=SC2086
-        ctl -j $command | jq -e . >/dev/null || { because "-j $command is no JSON"; return 1; }
+        ctl -j $command | jq -e . >/dev/null || { because "-j $command is not JSON"; return 1; }
     done
     (($(flows --vport vm1) >= 3)) || because "flow list shows $(flows --vport vm1) flows"
 }

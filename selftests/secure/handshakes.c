@@ -56,7 +56,7 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	if (sodium_init() < 0 || identity_load(argv[1], &identity) < 0) {
-		fprintf(stderr, "handshakes: %s is no member's folder\n", argv[1]);
+		fprintf(stderr, "handshakes: %s is not a member's folder\n", argv[1]);
 		return EXIT_FAILURE;
 	}
 	member = identity->certificate;

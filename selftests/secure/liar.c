@@ -204,7 +204,7 @@ static void start(const char *folder, const char *address, const char *const *se
 	static struct certificate certificate; /* the core keeps its name */
 
 	if (sodium_init() < 0 || identity_load(folder, &network.identity) < 0) {
-		fprintf(stderr, "liar: %s is no member's folder\n", folder);
+		fprintf(stderr, "liar: %s is not a member's folder\n", folder);
 		exit(EXIT_FAILURE);
 	}
 	certificate = network.identity->certificate;

@@ -40,7 +40,8 @@ static const struct bad bads[] = {
 	 "a.dfw:1:11: '10.0.0.0/33' is too long a prefix, an IPv4 prefix has at most 32 bits\n"
 	 "a.dfw:1:24: '::/129' is too long a prefix, an IPv6 prefix has at most 128 bits\n"},
 	{"an invalid address is refused", "group a { 10.0.0.300 }\n",
-	 "a.dfw:1:11: '10.0.0.300' is no address or prefix, write for example 10.0.0.1, 10.0.0.0/8 "
+	 "a.dfw:1:11: '10.0.0.300' is not an address or prefix, write for example 10.0.0.1, "
+	 "10.0.0.0/8 "
 	 "or "
 	 "2001:db8::/32\n"},
 	{"an IPv4 address in IPv6 form is refused", "group a { ::ffff:10.0.0.1 }\n",
@@ -52,9 +53,9 @@ static const struct bad bads[] = {
 	 "a.dfw:1:53: '::ffff:10.0.0.1/128' is an IPv4 prefix in an IPv6 one, write 10.0.0.1\n"},
 	{"a prefix in IPv6 form that exceeds all of IPv4 is not an IPv4 prefix",
 	 "group a { ::ffff:0:0/80, ::ffff:0:0/999 }\n",
-	 "a.dfw:1:11: '::ffff:0:0/80' is no address or prefix, write for example 10.0.0.1, "
+	 "a.dfw:1:11: '::ffff:0:0/80' is not an address or prefix, write for example 10.0.0.1, "
 	 "10.0.0.0/8 or 2001:db8::/32\n"
-	 "a.dfw:1:26: '::ffff:0:0/999' is no address or prefix, write for example 10.0.0.1, "
+	 "a.dfw:1:26: '::ffff:0:0/999' is not an address or prefix, write for example 10.0.0.1, "
 	 "10.0.0.0/8 or 2001:db8::/32\n"},
 	{"a cycle of groups is told by its names",
 	 "group a { b }\ngroup b { 10.0.0.1, c }\ngroup c { group a }\n",
@@ -117,7 +118,7 @@ static const struct bad bads[] = {
 	 "\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac\xe2\x82\xac?'\n"},
 	{"no control character of C1 goes to the terminal",
 	 "r: allow from \"\xc2\x9b[31m\xc2\xa0\"\n",
-	 "a.dfw:1:15: '?[31m\xc2\xa0' is no group, address or prefix\n"},
+	 "a.dfw:1:15: '?[31m\xc2\xa0' is not a group, address or prefix\n"},
 	{"ports written by the habits of other firewalls are told how to write them here",
 	 "a: allow in service 80\nb: allow in service 80/tcp\nc: allow in service tcp/80\n"
 	 "d: allow in service tcp port 80\ne: allow in tcp 80\nf: allow in service tcp:80\n"
@@ -137,9 +138,9 @@ static const struct bad bads[] = {
 	 "a.dfw:10:22: unexpected '80': ports come after 'service', as in 'service tcp 80'\n"},
 	{"a letter of no word is told", "r: allow from @web\n", "a.dfw:1:15: unexpected '@'\n"},
 	{"binary garbage is one error", "r: allow\n\001\002\003 group a { x }\n\005\n",
-	 "a.dfw:2:1: byte 0x01: this is no text, a policy is UTF-8 without control characters\n"},
+	 "a.dfw:2:1: byte 0x01: this is not text, a policy is UTF-8 without control characters\n"},
 	{"broken UTF-8 is one error", "# \xc3\xa4\xff\n\xff\xff\n",
-	 "a.dfw:1:5: byte 0xff: this is no text, a policy is UTF-8 without control characters\n"},
+	 "a.dfw:1:5: byte 0xff: this is not text, a policy is UTF-8 without control characters\n"},
 	{"profiles know their settings",
 	 "profile p {\n strickt on\n strict maybe\n max-flows 0\n timeout tcp-estblished 5m\n"
 	 " timeout udp-new 5x\n timeout udp-new 0s\n strict on\n strict off\n resync 1500ms\n}\n",
@@ -147,7 +148,8 @@ static const struct bad bads[] = {
 	 "a.dfw:3:9: 'strict' is on or off, not 'maybe'\n"
 	 "a.dfw:4:12: max-flows 0 is below 1\n"
 	 "a.dfw:5:10: unknown flow state 'tcp-estblished', did you mean 'tcp-established'?\n"
-	 "a.dfw:6:10: '5x' is no duration, write a number with its unit: 500ms, 30s, 5m, 2h or 1d\n"
+	 "a.dfw:6:10: '5x' is not a duration, write a number with its unit: 500ms, 30s, 5m, 2h or "
+	 "1d\n"
 	 "a.dfw:7:10: 'udp-new' appears twice in this profile\n"
 	 "a.dfw:9:2: 'strict' appears twice in this profile\n"
 	 "a.dfw:10:9: resync is counted in whole seconds\n"},
@@ -157,8 +159,8 @@ static const struct bad bads[] = {
 	 "a.dfw:4:12: unknown EtherType 'ldp', did you mean 'lldp'?\n"
 	 "a.dfw:5:12: EtherType 0x86dd is not for a profile: rules decide IP and ARP, and the "
 	 "vport's VLANs decide tags\n"
-	 "a.dfw:6:12: '0x5ff' is no EtherType, the range is 0x0600 to 0xffff\n"
-	 "a.dfw:7:12: '0x88cg' is no EtherType, the range is 0x0600 to 0xffff\n"},
+	 "a.dfw:6:12: '0x5ff' is not an EtherType, the range is 0x0600 to 0xffff\n"
+	 "a.dfw:7:12: '0x88cg' is not an EtherType, the range is 0x0600 to 0xffff\n"},
 	{"a profile names eight EtherTypes at most",
 	 "profile p {\n ethertype lldp; ethertype llc; ethertype mpls; ethertype ptp; ethertype "
 	 "aoe\n"

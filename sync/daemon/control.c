@@ -77,7 +77,7 @@ static void serve(struct syncd *d, struct control_call *call, const char *bytes,
 	int r;
 
 	if (!request) {
-		control_failed(call, CONTROL_INPUT, "the request is no JSON", NULL);
+		control_failed(call, CONTROL_INPUT, "the request is not JSON", NULL);
 		return;
 	}
 	failure_forget();
