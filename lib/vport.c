@@ -759,12 +759,14 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 				return taken("mac %s belongs to vport %s already",
 					     mac_format(spec->macs[i].bytes, text), other->name);
 	for (size_t i = 0; i < nr_claimed(spec); i++) {
-		addr_format(&spec->addresses[i], text);
-		if (list_has(other->addresses, nr_claimed(other), &spec->addresses[i]))
-			return taken("ip %s belongs to vport %s already", text, other->name);
-		if (shares(other, &spec->addresses[i]))
-			return taken("ip %s is shared by vport %s: give it to both as shared", text,
-				     other->name);
+		const struct dfw_addr *address = &spec->addresses[i];
+
+		if (list_has(other->addresses, nr_claimed(other), address))
+			return taken("ip %s belongs to vport %s already",
+				     addr_format(address, text), other->name);
+		if (shares(other, address))
+			return taken("ip %s is shared by vport %s: give it to both as shared",
+				     addr_format(address, text), other->name);
 	}
 	for (size_t i = 0; i < spec->nr_shared_ips; i++)
 		if (list_has(other->addresses, nr_claimed(other), &spec->shared_ips[i].address))

@@ -302,6 +302,7 @@ static void handle_tick(struct dfwd *d)
 	moves_tick(d);
 	groups_tick(d);
 	policies_follow_time(d);
+	link_macs_update(&d->link_macs);
 	devices_retry(d);
 	guard_open(d);
 	uplinks_retry(d);
@@ -359,6 +360,7 @@ void daemon_stop(struct dfwd *d)
 	trace_close();
 	events_close(d);
 	links_close(&d->links);
+	link_macs_close(&d->link_macs);
 	bridges_close(d);
 	bridge_guard_close(d);
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)

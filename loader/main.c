@@ -252,8 +252,10 @@ int main(int argc, char **argv)
 	static struct cluster_link cluster;
 	static struct learn learn;
 	static struct live live;
+	static struct vport_index index;
 	static struct dfwd d = {.bridges = &bridges,
 				.cluster = &cluster,
+				.index = &index,
 				.learn = &learn,
 				.live = &live,
 				.epoll = -1,

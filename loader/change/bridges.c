@@ -483,6 +483,12 @@ void bridges_tick(struct dfwd *d)
 
 	if (!bridges->state || (!changed && (now_ns < bridges->renew_ns || !any_uplink(d))))
 		return;
+	/* Paths need an uplink. Without one, a survey of all devices would change nothing. */
+	if (!any_uplink(d) && !bridges->nr_known) {
+		switch_paths(d, false);
+		bridges->dirty = false;
+		return;
+	}
 	bridges->renew_ns = now_ns + RENEW_NS;
 	bridges->dirty = look(d, &changed) < 0;
 	if (!changed)

@@ -12,6 +12,7 @@
 #include "loader/state/ports.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
+#include "paths.h"
 #include "remote_ports.h"
 #include "uplinks.h"
 #include "vports.h"
@@ -72,6 +73,10 @@ static void seen(struct dfwd *d, const struct link_event *event)
 	struct port *holder = ports_find_ifindex(d, event->ifindex);
 	struct port *owner = ports_find_owner(d, event);
 
+	/* Mostly nothing has changed, and the kernel need not be asked. */
+	if (holder && holder == owner && strcmp(holder->spec->dev, event->name) == 0 &&
+	    !uplinks_find(d, event->name))
+		return;
 	if (is_over(event->ifindex, event->name))
 		return;
 	if (holder && uplinks_find(d, event->name)) {
@@ -149,10 +154,8 @@ static void remember(const struct link_event *event, void *data)
 
 static bool is_there(const struct scan *scan, uint32_t ifindex)
 {
-	for (size_t i = 0; i < scan->nr; i++)
-		if (scan->found[i].ifindex == ifindex)
-			return true;
-	return false;
+	return scan->nr &&
+	       bsearch(&ifindex, scan->found, scan->nr, sizeof(*scan->found), compare_ifindex);
 }
 
 static bool has_lost(const struct dfwd *d, const struct port *port, const struct scan *scan)
@@ -168,6 +171,8 @@ int devices_scan(struct dfwd *d)
 
 	if (r == 0 && scan.failed)
 		r = -ENOMEM;
+	if (scan.nr)
+		qsort(scan.found, scan.nr, sizeof(*scan.found), compare_ifindex);
 	if (r == 0) {
 		for (size_t i = d->nr_ports; i > 0; i--)
 			if (i <= d->nr_ports && has_lost(d, d->ports[i - 1], &scan))
@@ -205,10 +210,12 @@ void devices_forget_former(const struct dfwd *d)
 /* Whether a pattern vport's device went while no daemon ran, or now belongs to another vport. */
 static bool is_left_over(const struct dfwd *d, const struct port *port)
 {
-	uint32_t ifindex = links_index(port->spec->dev);
+	uint32_t ifindex;
 
-	return port->spec->pattern[0] && !port->spec->arriving && !port->ifindex &&
-	       (!ifindex || ports_find_ifindex(d, ifindex));
+	if (port->ifindex || !port->spec->pattern[0] || port->spec->arriving)
+		return false;
+	ifindex = links_index(port->spec->dev);
+	return !ifindex || ports_find_ifindex(d, ifindex);
 }
 
 /* Retries devices whose pattern vport failed. Backs off, since the cause may last and is logged. */

@@ -35,6 +35,7 @@ int device_attach(struct dfwd *d, struct port *port, uint32_t ifindex)
 	if (r < 0)
 		return r;
 	port->attach_failed = false;
+	ports_reindex(d, port);
 	if (holder)
 		device_tell(d, holder, "has another name now");
 	device_tell(d, port, "is enforced");
@@ -69,7 +70,19 @@ void device_note_name(struct dfwd *d, struct port *port, const char *name)
 		return;
 	strcpy(port->spec->dev, name);
 	port->spec->found = true;
+	ports_reindex(d, port);
 	d->news.vports = d->news.save_vports = true;
+}
+
+/* Hands on the devices that may have one of the vport's MACs, or be the tap of its guest. */
+static int list_by_macs(struct dfwd *d, const struct vport_spec *spec, link_handler handler,
+			void *data)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < spec->nr_macs && r == 0; i++)
+		r = link_macs_find(&d->link_macs, spec->macs[i].bytes, handler, data);
+	return r;
 }
 
 static void find_tap(const struct link_event *link, void *data)
@@ -82,7 +95,7 @@ static void find_tap(const struct link_event *link, void *data)
 	spec->found = true;
 }
 
-int device_find(struct vport_spec *spec)
+int device_find(struct dfwd *d, struct vport_spec *spec)
 {
 	int r;
 
@@ -90,7 +103,7 @@ int device_find(struct vport_spec *spec)
 		return fail(-EINVAL, "a vport needs the MAC of its VM, or the name of its device");
 	if (!spec->nr_macs || (spec_names_device(spec) && links_index(spec->dev)))
 		return 0;
-	r = links_list(find_tap, spec);
+	r = list_by_macs(d, spec, find_tap, spec);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : 0;
 }
 
@@ -123,11 +136,15 @@ static void check_mac(const struct link_event *link, void *data)
 	}
 }
 
-int device_check_macs(const struct vport_spec *spec)
+int device_check_macs(struct dfwd *d, const struct vport_spec *spec)
 {
 	struct mac_check check = {.spec = spec};
-	int r = spec->nr_macs ? links_list(check_mac, &check) : 0;
+	int r = list_by_macs(d, spec, check_mac, &check);
+	uint32_t ifindex = spec->nr_macs && !spec_names_device(spec) ? links_index(spec->dev) : 0;
+	struct link_event named;
 
+	if (ifindex && links_get(ifindex, &named) == 0)
+		check_mac(&named, &check);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : check.r;
 }
 

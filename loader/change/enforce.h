@@ -11,9 +11,9 @@
 int device_enforce(struct dfwd *d, struct port *port);
 /* Finds the tap by the guest's MAC, unless the device that the operator named exists; see
  * ports_find_owner. Without such a tap, `dev` stays unchanged. Returns 0 or a negative errno. */
-int device_find(struct vport_spec *spec);
+int device_find(struct dfwd *d, struct vport_spec *spec);
 /* Returns -EINVAL (logged) if the spec has another guest's tap, or the MAC of a host device. */
-int device_check_macs(const struct vport_spec *spec);
+int device_check_macs(struct dfwd *d, const struct vport_spec *spec);
 /* Records the current name of the vport's device. */
 void device_note_name(struct dfwd *d, struct port *port, const char *name);
 /* Returns -EINVAL (logged) if the device exists but is unfit for a vport, or the name is an

@@ -163,7 +163,7 @@ static int make_held(struct dfwd *d, struct vport_spec **spec, bool by_pattern,
 	/* The tap's name on the other host means nothing here. */
 	if (!spec_names_device(*spec))
 		(*spec)->dev[0] = '\0';
-	device_find(*spec);
+	device_find(d, *spec);
 	r = vport_add(d, spec, &reply->errors);
 	if (r == 0)
 		*port = ports_find(d, name);

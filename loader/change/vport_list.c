@@ -24,6 +24,7 @@ struct plans {
 	struct plan *list;
 	size_t nr;
 	size_t unchanged;
+	struct vport_index *index; /* of `list` */
 };
 
 static void plans_free(struct plans *plans)
@@ -31,6 +32,7 @@ static void plans_free(struct plans *plans)
 	for (size_t i = 0; i < plans->nr; i++)
 		spec_free(plans->list[i].spec);
 	free(plans->list);
+	free(plans->index);
 }
 #define _cleanup_plans_ _cleanup_(plans_free)
 
@@ -100,6 +102,21 @@ static int check_entry(struct dfwd *d, const struct vport_list *list, const stru
 	return r;
 }
 
+static int plans_conflict(const struct plans *plans, const struct vport_spec *spec)
+{
+	uint32_t keys[VPORT_KEYS];
+	size_t nr = keys_of_spec(spec, keys);
+	int r = 0;
+
+	for (size_t i = 0; i < nr; i++) {
+		struct vport_search search = {.key = keys[i]};
+
+		while (r == 0 && vport_index_next(plans->index, &search))
+			r = spec_conflict(spec, plans->list[search.number].spec);
+	}
+	return r;
+}
+
 static int plan_entry(struct dfwd *d, const struct vport_list *list, const json_t *entry,
 		      struct plans *plans)
 {
@@ -118,37 +135,34 @@ static int plan_entry(struct dfwd *d, const struct vport_list *list, const json_
 		inherit(plan.spec, plan.port->spec);
 		/* An existing vport must keep its device throughout. New vports find theirs in one
 		 * scan, after all are created. */
-		r = device_find(plan.spec);
+		r = device_find(d, plan.spec);
 	}
 	if (r == 0)
 		r = check_entry(d, list, &plan);
-	for (size_t i = 0; i < plans->nr && r == 0; i++)
-		r = spec_conflict(plan.spec, plans->list[i].spec);
+	if (r == 0)
+		r = plans_conflict(plans, plan.spec);
+	vport_index_set(plans->index, (uint32_t)plans->nr, plan.spec, 0);
 	plans->list[plans->nr++] = plan;
 	return r;
 }
 
-static bool is_listed(const json_t *entries, const char *name)
+static void plan_removals(struct dfwd *d, const struct vport_list *list, struct plans *plans)
 {
+	bool listed[DFW_MAX_PORTS] = {};
 	const json_t *entry;
 	size_t i;
 
-	json_array_foreach (entries, i, entry) {
-		const char *listed = json_text(entry, "name");
+	json_array_foreach (list->entries, i, entry) {
+		const struct port *port = ports_find(d, json_text(entry, "name"));
 
-		if (listed && strcmp(listed, name) == 0)
-			return true;
+		if (port)
+			listed[port->slot] = true;
 	}
-	return false;
-}
+	for (i = 0; i < d->nr_ports; i++) {
+		struct port *port = d->ports[i];
 
-static void plan_removals(struct dfwd *d, const struct vport_list *list, struct plans *plans)
-{
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		const struct vport_spec *spec = d->ports[i]->spec;
-
-		if (!spec->pattern[0] && !spec->arriving && !is_listed(list->entries, spec->name))
-			plans->list[plans->nr++] = (struct plan){.port = d->ports[i]};
+		if (!port->spec->pattern[0] && !port->spec->arriving && !listed[port->slot])
+			plans->list[plans->nr++] = (struct plan){.port = port};
 	}
 }
 
@@ -160,9 +174,13 @@ static int make_plans(struct dfwd *d, const struct vport_list *list, struct plan
 	if (!json_is_array(list->entries)) {
 		return fail(-EINVAL, "vports: must be a list");
 	}
+	if (json_array_size(list->entries) > DFW_MAX_PORTS)
+		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
+			    DFW_MAX_PORTS, json_array_size(list->entries));
+	plans->index = calloc(1, sizeof(*plans->index));
 	plans->list =
 		calloc(json_array_size(list->entries) + d->nr_ports + 1, sizeof(*plans->list));
-	if (!plans->list)
+	if (!plans->list || !plans->index)
 		return fail_errno(-ENOMEM, "vport-apply");
 	json_array_foreach (list->entries, i, entry) {
 		const char *name = json_text(entry, "name");

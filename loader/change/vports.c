@@ -137,7 +137,8 @@ static int prepare_new(struct dfwd *d, struct new_port *new, size_t nr_new,
 	int r = wanted ? 0 : fail_errno(-ENOMEM, "cannot list the vports");
 
 	for (size_t i = 0; i < nr_new && r == 0; i++)
-		r = unlearn(wanted, nr, *new[i].spec);
+		if (ports_must_unlearn(d, *new[i].spec))
+			r = unlearn(wanted, nr, *new[i].spec);
 	if (r == 0)
 		r = ports_stage_file(d, wanted, nr, file);
 	if (r < 0) {
@@ -226,7 +227,7 @@ static int add_ports(struct dfwd *d, struct new_port *new, size_t nr, struct pol
 int vports_add(struct dfwd *d, struct vport_spec **specs, size_t nr, struct policy_errors *errors)
 {
 	_cleanup_free_ struct new_port *new = calloc(nr + 1, sizeof(*new));
-	int r = new ? 0 : fail_errno(-ENOMEM, "cannot add %zu vports", nr);
+	int r = new ? ports_check_room(d, nr) : fail_errno(-ENOMEM, "cannot add %zu vports", nr);
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		new[i].spec = &specs[i];
@@ -279,6 +280,7 @@ int vport_set(struct dfwd *d, struct port *port, struct vport_spec **spec,
 			r = fail_errno(kept, "vport %s: cannot keep device %s", port->spec->name,
 				       port->spec->dev);
 	}
+	ports_reindex(d, port);
 	tell(d, "changed", port);
 	return r;
 }

@@ -8,6 +8,7 @@
 #include "live.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/group_list.h"
+#include "loader/state/ports.h"
 #include "loader/state/wanted.h"
 #include "log.h"
 #include "realise.h"
@@ -356,6 +357,7 @@ static void take_specs(struct revision *revision)
 			continue;
 		spec_free(wanted->port->spec);
 		wanted->port->spec = TAKE_PTR(wanted->next);
+		ports_reindex(revision->d, wanted->port);
 	}
 }
 

@@ -122,7 +122,7 @@ static json_t *changed_json(const struct port *port, bool changed)
 }
 
 /* Checks that the given device and MACs are a guest's, unless the operator says "force". */
-static int check_guest(const struct dfwd *d, const struct vport_spec *spec, const json_t *arguments)
+static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json_t *arguments)
 {
 	const char *dev = json_text(arguments, "dev");
 	int r;
@@ -130,7 +130,8 @@ static int check_guest(const struct dfwd *d, const struct vport_spec *spec, cons
 	if (json_is_true(json_object_get(arguments, "force")))
 		return 0;
 	r = dev && dev[0] ? device_check_guest(d, dev) : 0;
-	return r == 0 && (dev || json_object_get(arguments, "macs")) ? device_check_macs(spec) : r;
+	return r == 0 && (dev || json_object_get(arguments, "macs")) ? device_check_macs(d, spec)
+								     : r;
 }
 
 static int run_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -146,7 +147,7 @@ static int run_vport_add(struct dfwd *d, const json_t *arguments, struct reply *
 	if (r == 0)
 		r = spec_read(spec, arguments);
 	if (r == 0)
-		r = device_find(spec);
+		r = device_find(d, spec);
 	if (r < 0)
 		return r;
 	equal = vport_equal(d, spec);
@@ -211,7 +212,7 @@ static int run_vport_set(struct dfwd *d, const json_t *arguments, struct reply *
 		return fail_errno(-ENOMEM, "vport-set");
 	r = spec_read(spec, arguments);
 	if (r == 0 && (json_object_get(arguments, "dev") || json_object_get(arguments, "macs")))
-		r = device_find(spec);
+		r = device_find(d, spec);
 	if (r == 0)
 		r = forget(spec, json_object_get(arguments, "forget"));
 	if (r == 0 && !json_object_get(arguments, "forget") && vport_equal(d, spec)) {

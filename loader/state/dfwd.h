@@ -13,6 +13,7 @@
 #include "group_members.h"
 #include "loader/kernel/former.h"
 #include "loader/kernel/hooks.h"
+#include "loader/kernel/link_macs.h"
 #include "loader/kernel/links.h"
 #include "loader/kernel/object.h"
 #include "loader/kernel/port.h"
@@ -21,6 +22,7 @@
 #include "policy/policy.h"
 #include "policy_store.h"
 #include "remote_list.h"
+#include "vport_index.h"
 
 /* These types belong to higher rooms, and are opaque here. */
 struct bridges;
@@ -42,6 +44,7 @@ struct dfwd {
 	bool shut;	      /* devices are shut, see <guard.h> */
 	struct former former; /* another build's datapath beside ours, during an upgrade */
 	struct links links;
+	struct link_macs link_macs;
 	struct events events;
 	struct learn *learn;
 	struct policy_store store;
@@ -53,6 +56,7 @@ struct dfwd {
 	struct port **ports; /* sorted by name, so that equal input compiles to equal tables */
 	size_t nr_ports;
 	struct port *slots[DFW_MAX_PORTS];
+	struct vport_index *index;		 /* of `slots`: see ports_reindex() */
 	struct uplink *uplinks[DFW_MAX_UPLINKS]; /* by their numbers */
 	struct bridges *bridges;
 

@@ -16,11 +16,19 @@
 
 /* ---- The list -------------------------------------------------------------------------------- */
 
+static struct port *next_port(const struct dfwd *d, struct vport_search *search)
+{
+	return vport_index_next(d->index, search) ? d->slots[search->number] : NULL;
+}
+
 struct port *ports_find(const struct dfwd *d, const char *name)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (strcmp(d->ports[i]->spec->name, name) == 0)
-			return d->ports[i];
+	struct vport_search search = {.key = key_of_name(name)};
+	struct port *port;
+
+	while ((port = next_port(d, &search)))
+		if (strcmp(port->spec->name, name) == 0)
+			return port;
 	return NULL;
 }
 
@@ -34,9 +42,12 @@ struct port *ports_find_uuid(const struct dfwd *d, const uint8_t uuid[16])
 
 struct port *ports_find_device(const struct dfwd *d, const char *device)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (strcmp(d->ports[i]->spec->dev, device) == 0)
-			return d->ports[i];
+	struct vport_search search = {.key = key_of_name(device)};
+	struct port *port;
+
+	while ((port = next_port(d, &search)))
+		if (strcmp(port->spec->dev, device) == 0)
+			return port;
 	return NULL;
 }
 
@@ -55,66 +66,126 @@ static bool has_other_tap(const struct port *port, uint32_t ifindex)
 	return port->ifindex && port->ifindex != ifindex && if_indextoname(port->ifindex, name);
 }
 
+/* The answer must not depend on the order in which the vports were added. */
+static struct port *first_by_name(struct port *first, struct port *port)
+{
+	return first && strcmp(first->spec->name, port->spec->name) < 0 ? first : port;
+}
+
 struct port *ports_find_owner(const struct dfwd *d, const struct link_event *link)
 {
-	struct port *named = NULL;
+	struct vport_search by_mac = {.key = key_of_mac(link->mac)};
+	struct vport_search by_name = {.key = key_of_name(link->name)};
+	struct port *port, *owner = NULL;
 
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		struct port *port = d->ports[i];
-
-		if (link->tap && spec_is_tap(port->spec, link->mac) &&
-		    !has_other_tap(port, link->ifindex))
-			return port;
-		if (!named && is_named(port->spec, link))
-			named = port;
-	}
-	return named;
+	while (link->tap && (port = next_port(d, &by_mac)))
+		if (spec_is_tap(port->spec, link->mac) && !has_other_tap(port, link->ifindex))
+			owner = first_by_name(owner, port);
+	if (owner)
+		return owner;
+	while ((port = next_port(d, &by_name)))
+		if (is_named(port->spec, link))
+			owner = first_by_name(owner, port);
+	return owner;
 }
 
 struct port *ports_find_ifindex(const struct dfwd *d, uint32_t ifindex)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (d->ports[i]->ifindex == ifindex)
-			return d->ports[i];
+	struct vport_search search = {.key = key_of_ifindex(ifindex)};
+	struct port *port;
+
+	while ((port = next_port(d, &search)))
+		if (port->ifindex == ifindex)
+			return port;
 	return NULL;
 }
 
 int ports_conflict(const struct dfwd *d, const struct vport_spec *spec, const struct port *except)
 {
-	if (uplinks_find(d, spec->dev)) {
-		return fail(-EEXIST, "dev: %s is an uplink", spec->dev);
-	}
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		int r = d->ports[i] == except ? 0 : spec_conflict(spec, d->ports[i]->spec);
+	uint32_t keys[VPORT_KEYS];
+	size_t nr = keys_of_spec(spec, keys);
+	int r = 0;
 
-		if (r < 0)
-			return r;
+	if (uplinks_find(d, spec->dev))
+		return fail(-EEXIST, "dev: %s is an uplink", spec->dev);
+	for (size_t i = 0; i < nr; i++) {
+		struct vport_search search = {.key = keys[i]};
+		const struct port *port;
+
+		while (r == 0 && (port = next_port(d, &search)))
+			r = port == except ? 0 : spec_conflict(spec, port->spec);
 	}
-	return 0;
+	return r;
+}
+
+bool ports_must_unlearn(const struct dfwd *d, const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_addresses; i++) {
+		struct vport_search search = {.key = key_of_address(&spec->addresses[i])};
+		const struct port *port;
+
+		while ((port = next_port(d, &search)))
+			if (spec_must_unlearn(port->spec, spec))
+				return true;
+	}
+	return false;
+}
+
+int ports_check_room(const struct dfwd *d, size_t nr_new)
+{
+	if (d->nr_ports + nr_new <= DFW_MAX_PORTS)
+		return 0;
+	return fail(-ENOSPC,
+		    "a host can have at most %d vports: this one has %zu, so %zu more "
+		    "cannot be added",
+		    DFW_MAX_PORTS, d->nr_ports, nr_new);
 }
 
 int ports_free_slot(const struct dfwd *d, uint32_t *slot)
 {
-	for (*slot = 0; *slot < DFW_MAX_PORTS; (*slot)++)
-		if (!d->slots[*slot])
-			return 0;
-	return fail(-ENOSPC, "there are %d vports already, which is the limit for a host",
-		    DFW_MAX_PORTS);
+	int r = ports_check_room(d, 1);
+
+	*slot = 0;
+	while (r == 0 && d->slots[*slot])
+		(*slot)++;
+	return r;
+}
+
+void ports_reindex(struct dfwd *d, const struct port *port)
+{
+	vport_index_set(d->index, port->slot, port->spec, port->ifindex);
+}
+
+/* Where the name belongs in the sorted list. */
+static size_t place_of(const struct dfwd *d, const char *name)
+{
+	size_t low = 0, high = d->nr_ports;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (strcmp(d->ports[middle]->spec->name, name) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
 }
 
 int ports_insert(struct dfwd *d, struct port *port)
 {
 	struct port **ports = realloc(d->ports, (d->nr_ports + 1) * sizeof(struct port *));
-	size_t place = d->nr_ports;
+	size_t place;
 
 	if (!ports)
 		return fail_errno(-ENOMEM, "vport %s", port->spec->name);
 	d->ports = ports;
-	for (; place > 0 && strcmp(ports[place - 1]->spec->name, port->spec->name) > 0; place--)
-		ports[place] = ports[place - 1];
+	place = place_of(d, port->spec->name);
+	memmove(&ports[place + 1], &ports[place], (d->nr_ports - place) * sizeof(struct port *));
 	ports[place] = port;
 	d->nr_ports++;
 	d->slots[port->slot] = port;
+	ports_reindex(d, port);
 	d->news.vports = true;
 	return 0;
 }
@@ -127,8 +198,10 @@ void ports_take(struct dfwd *d, struct port *port)
 		if (d->ports[i] != port)
 			d->ports[kept++] = d->ports[i];
 	d->nr_ports = kept;
-	if (d->slots[port->slot] == port)
+	if (d->slots[port->slot] == port) {
 		d->slots[port->slot] = NULL;
+		vport_index_remove(d->index, port->slot);
+	}
 	d->news.vports = true;
 }
 

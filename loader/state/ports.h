@@ -17,6 +17,11 @@ struct port *ports_find_ifindex(const struct dfwd *d, uint32_t ifindex);
 
 /* Returns -EEXIST (logged) if the spec conflicts with an uplink or a vport other than `except`. */
 int ports_conflict(const struct dfwd *d, const struct vport_spec *spec, const struct port *except);
+/* Whether a vport has learned an address that the spec claims. */
+bool ports_must_unlearn(const struct dfwd *d, const struct vport_spec *spec);
+
+/* -ENOSPC (logged): the host cannot take that many more vports. */
+int ports_check_room(const struct dfwd *d, size_t nr_new);
 
 /* -ENOSPC: logged. */
 int ports_free_slot(const struct dfwd *d, uint32_t *slot);
@@ -25,6 +30,9 @@ int ports_free_slot(const struct dfwd *d, uint32_t *slot);
 int ports_insert(struct dfwd *d, struct port *port);
 /* Removes the vport from the list. The caller takes ownership. */
 void ports_take(struct dfwd *d, struct port *port);
+/* Must follow each change that gives a listed vport another device, MAC or address. Until then the
+ * searches above miss the new value. A value that is only taken away needs no call. */
+void ports_reindex(struct dfwd *d, const struct port *port);
 
 /* The path of vports.json, in `path` of PATH_MAX bytes. */
 const char *ports_file(const struct dfwd *d, char *path);

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "link_macs.h"
+
+/* Entries are so small that a walk over 10,000 takes a few microseconds. */
+struct link_mac {
+	uint32_t ifindex;
+	uint8_t mac[6];
+};
+
+static void append(const struct link_event *link, void *data)
+{
+	struct link_macs *macs = data;
+
+	if (macs->nr == macs->room) {
+		size_t room = macs->room ? 2 * macs->room : 64;
+		struct link_mac *list = realloc(macs->list, room * sizeof(*list));
+
+		if (!list) {
+			macs->incomplete = true;
+			return;
+		}
+		macs->list = list;
+		macs->room = room;
+	}
+	macs->list[macs->nr].ifindex = link->ifindex;
+	memcpy(macs->list[macs->nr++].mac, link->mac, sizeof(link->mac));
+}
+
+static void follow(const struct link_event *link, void *data)
+{
+	struct link_macs *macs = data;
+	size_t i = 0;
+
+	while (i < macs->nr && macs->list[i].ifindex != link->ifindex)
+		i++;
+	if (i < macs->nr && link->gone)
+		memmove(&macs->list[i], &macs->list[i + 1], (--macs->nr - i) * sizeof(*macs->list));
+	else if (i < macs->nr)
+		memcpy(macs->list[i].mac, link->mac, sizeof(link->mac));
+	else if (!link->gone)
+		append(link, macs);
+}
+
+void link_macs_close(struct link_macs *macs)
+{
+	links_close(&macs->links);
+	free(macs->list);
+	*macs = (struct link_macs){};
+}
+
+int link_macs_update(struct link_macs *macs)
+{
+	int r;
+
+	if (macs->links.socket && links_read(&macs->links, follow, macs) == 0 && !macs->incomplete)
+		return 0;
+	/* The old socket may hold messages from before those that were lost. */
+	link_macs_close(macs);
+	r = links_open(&macs->links);
+	if (r == 0)
+		r = links_list(append, macs);
+	if (r == 0 && macs->incomplete)
+		r = -ENOMEM;
+	if (r < 0)
+		link_macs_close(macs);
+	return r;
+}
+
+int link_macs_find(struct link_macs *macs, const uint8_t mac[6], link_handler handler, void *data)
+{
+	int r = link_macs_update(macs);
+
+	for (size_t i = 0; i < macs->nr && r == 0; i++) {
+		struct link_event link;
+
+		if (memcmp(macs->list[i].mac + 1, mac + 1, 5) != 0)
+			continue;
+		r = links_get(macs->list[i].ifindex, &link);
+		if (r == 0)
+			handler(&link, data);
+		else if (r == -ENODEV)
+			r = 0;
+	}
+	return r;
+}

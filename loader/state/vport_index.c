@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <string.h>
+
+#include "policy/hash.h"
+#include "vport_index.h"
+
+uint32_t key_of_name(const char *name)
+{
+	return (uint32_t)hash_bytes(0, name, strlen(name));
+}
+
+uint32_t key_of_ifindex(uint32_t ifindex)
+{
+	return (uint32_t)hash_mix(ifindex);
+}
+
+uint32_t key_of_mac(const uint8_t mac[6])
+{
+	return (uint32_t)hash_bytes(0, mac + 1, 5);
+}
+
+uint32_t key_of_address(const struct dfw_addr *address)
+{
+	return (uint32_t)hash_bytes(0, address, sizeof(*address));
+}
+
+size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS])
+{
+	size_t nr = 0;
+
+	keys[nr++] = key_of_name(spec->name);
+	if (spec->dev[0])
+		keys[nr++] = key_of_name(spec->dev);
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		keys[nr++] = key_of_mac(spec->macs[i].bytes);
+	/* spec_settle() keeps both lists together within DFW_PORT_ADDRESSES. */
+	for (size_t i = 0; i < spec->nr_addresses; i++)
+		keys[nr++] = key_of_address(&spec->addresses[i]);
+	for (size_t i = 0; i < spec->nr_prefixes; i++)
+		keys[nr++] = key_of_address(&spec->prefixes[i].address);
+	return nr;
+}
+
+/* Most vports have few keys, so most pages of `entries` are never touched. */
+static uint32_t place_of(uint32_t number, uint32_t nth_key)
+{
+	return 1 + nth_key * DFW_MAX_PORTS + number;
+}
+
+void vport_index_remove(struct vport_index *index, uint32_t number)
+{
+	while (index->nr_keys[number]) {
+		uint32_t place = place_of(number, --index->nr_keys[number]);
+		uint32_t *link = &index->buckets[index->entries[place].key % VPORT_INDEX_BUCKETS];
+
+		while (*link != place)
+			link = &index->entries[*link].next;
+		*link = index->entries[place].next;
+	}
+}
+
+void vport_index_set(struct vport_index *index, uint32_t number, const struct vport_spec *spec,
+		     uint32_t ifindex)
+{
+	uint32_t keys[VPORT_KEYS];
+	size_t nr = keys_of_spec(spec, keys);
+
+	if (ifindex)
+		keys[nr++] = key_of_ifindex(ifindex);
+	vport_index_remove(index, number);
+	for (size_t i = 0; i < nr; i++) {
+		uint32_t place = place_of(number, index->nr_keys[number]++);
+		uint32_t *bucket = &index->buckets[keys[i] % VPORT_INDEX_BUCKETS];
+
+		index->entries[place].key = keys[i];
+		index->entries[place].next = *bucket;
+		*bucket = place;
+	}
+}
+
+bool vport_index_next(const struct vport_index *index, struct vport_search *search)
+{
+	uint32_t place = search->place ? index->entries[search->place].next
+				       : index->buckets[search->key % VPORT_INDEX_BUCKETS];
+
+	while (place && index->entries[place].key != search->key)
+		place = index->entries[place].next;
+	if (!place)
+		return false;
+	search->place = place;
+	search->number = (place - 1) % DFW_MAX_PORTS;
+	return true;
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_VPORT_INDEX_H
+#define DFW_LOADER_VPORT_INDEX_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <dfw/maps.h>
+
+#include "lib/vport.h"
+
+/*
+ * Finds vports by name, device, MAC or address, in a time that does not depend on their number.
+ *
+ * The index knows a vport by a number below DFW_MAX_PORTS, and stores only hashes. So a search
+ * yields every vport that has the key, and possibly others: the caller checks each one. A zeroed
+ * index is empty. No function allocates memory or fails.
+ */
+
+/* The name, the device's name and index, the MACs and the addresses. */
+#define VPORT_KEYS	    (3 + DFW_PORT_MACS + DFW_PORT_ADDRESSES)
+#define VPORT_INDEX_BUCKETS 32768
+
+struct vport_index {
+	uint32_t buckets[VPORT_INDEX_BUCKETS]; /* places in `entries`; 0 ends a chain */
+	struct {
+		uint32_t key;
+		uint32_t next;
+	} entries[1 + VPORT_KEYS * DFW_MAX_PORTS];
+	uint8_t nr_keys[DFW_MAX_PORTS];
+};
+
+uint32_t key_of_name(const char *name); /* of a vport or a device */
+uint32_t key_of_ifindex(uint32_t ifindex);
+/* A guest and its tap have the same key: see spec_is_tap(). */
+uint32_t key_of_mac(const uint8_t mac[6]);
+uint32_t key_of_address(const struct dfw_addr *address);
+/* Returns the number of keys. Two vports that conflict have a key in common. */
+size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS]);
+
+/* Replaces the keys of a vport. `ifindex` is 0 without a device. */
+void vport_index_set(struct vport_index *index, uint32_t number, const struct vport_spec *spec,
+		     uint32_t ifindex);
+void vport_index_remove(struct vport_index *index, uint32_t number);
+
+/* A search starts with only `key` set. */
+struct vport_search {
+	uint32_t key;
+	uint32_t place;
+	uint32_t number; /* of the vport found */
+};
+
+/* Finds the next vport, or returns false. */
+bool vport_index_next(const struct vport_index *index, struct vport_search *search);
+
+#endif
