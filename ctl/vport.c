@@ -29,6 +29,9 @@ enum exit_status vports_stored(const struct invocation *call, json_t **stored)
 	_cleanup_json_ json_t *file = NULL;
 	int r = state_json(call->instance, "vports.json", &file);
 
+	/* dfwd adds a vport to the file in place, and may have done so just now. */
+	if (r == -EBADMSG)
+		r = state_json(call->instance, "vports.json", &file);
 	if (r < 0 && r != -ENOENT)
 		return state_json_or_complain(call, "vports.json", "", &file);
 	if (r == 0 && !json_is_array(json_object_get(file, "vports"))) {

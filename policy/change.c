@@ -610,3 +610,89 @@ int compiled_change_vports(struct compiled *compiled, const struct policy_vport 
 		r = add_classes(compiled, nr_classes, &changes->rows);
 	return r < 0 ? r : renew_copies(compiler, differences, nr);
 }
+
+/* ---- One more vport -------------------------------------------------------------------------- */
+
+/* The place of the first copy that does not sort before the name. */
+static size_t place_of_copy(const struct compiler *compiler, const char *name)
+{
+	size_t low = 0, high = compiler->nr_copies;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (strcmp(compiler->copies[middle]->vport.name, name) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static bool is_taken(const struct compiler *compiler, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < compiler->vport_prefixes.nr; i++) {
+		const struct policy_prefix *prefix = &compiler->vport_prefixes.items[i];
+		struct dfw_addr masked = *address;
+
+		addr_mask(&masked, prefix->bits);
+		if (memcmp(&masked, &prefix->address, sizeof(masked)) == 0)
+			return true;
+	}
+	return address_space_owned(&compiler->addresses, address);
+}
+
+int compiled_fit_new_vport(const struct compiled *compiled, const struct policy_vport *vport,
+			   struct compiled_vport *fit)
+{
+	const struct compiler *compiler = compiled->compiler;
+	size_t place = place_of_copy(compiler, vport->name);
+	struct difference difference = {.now = vport};
+	int r;
+
+	*fit = (struct compiled_vport){};
+	if (place < compiler->nr_copies &&
+	    strcmp(compiler->copies[place]->vport.name, vport->name) == 0)
+		return -ENOTSUP;
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (is_taken(compiler, &vport->addresses[i]))
+			return -ENOTSUP;
+	if (vport->nr_prefixes ||
+	    profile_complete(compiler->policy, vport->profile, &fit->profile) < 0)
+		return -ENOTSUP;
+	r = find_rulesets(compiler, &difference);
+	memcpy(fit->ruleset, difference.ruleset, sizeof(fit->ruleset));
+	return r;
+}
+
+static int insert_copy(struct compiler *compiler, const struct policy_vport *vport,
+		       const struct compiled_vport *fit)
+{
+	_cleanup_free_ struct vport_copy *copy = copy_vport(vport);
+	size_t place = place_of_copy(compiler, vport->name), nr = compiler->nr_copies;
+	struct vport_copy **copies =
+		copy ? realloc(compiler->copies, (nr + 1) * sizeof(struct vport_copy *)) : NULL;
+
+	if (!copies)
+		return -ENOMEM;
+	memcpy(copy->ruleset, fit->ruleset, sizeof(copy->ruleset));
+	memmove(&copies[place + 1], &copies[place], (nr - place) * sizeof(struct vport_copy *));
+	copies[place] = TAKE_PTR(copy);
+	compiler->copies = copies;
+	compiler->nr_copies++;
+	return 0;
+}
+
+int compiled_add_vport(struct compiled *compiled, const struct policy_vport *vport,
+		       const struct compiled_vport *fit, struct compiled_changes *changes)
+{
+	struct compiler *compiler = compiled->compiler;
+	size_t nr_classes = compiler->addresses.classes.nr;
+	int r;
+
+	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
+	r = change_vport(compiled, &(struct difference){.now = vport}, changes);
+	if (r == 0)
+		r = add_classes(compiled, nr_classes, &changes->rows);
+	return r < 0 ? r : insert_copy(compiler, vport, fit);
+}

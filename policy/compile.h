@@ -188,6 +188,12 @@ struct compiler {
 	/* Copies of the compiled vports, sorted by name. They outlast the compile. */
 	struct vport_copy **copies;
 	size_t nr_copies;
+	/* The prefixes of all of them. No change in place adds or removes one. */
+	struct {
+		struct policy_prefix *items;
+		size_t nr;
+		size_t room;
+	} vport_prefixes;
 };
 
 void compiler_free(struct compiler *compiler);

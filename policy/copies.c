@@ -83,6 +83,19 @@ int own_addresses(struct address_space *space, const struct policy_vport *vport,
 	return r;
 }
 
+static int note_prefixes(struct compiler *compiler, const struct policy_vport *vport)
+{
+	for (size_t i = 0; i < vport->nr_prefixes; i++) {
+		struct policy_prefix *prefix =
+			list_push(&compiler->arena, &compiler->vport_prefixes);
+
+		if (!prefix)
+			return -ENOMEM;
+		*prefix = vport->prefixes[i];
+	}
+	return 0;
+}
+
 int copy_vports(struct compiler *compiler)
 {
 	size_t here = 0;
@@ -101,6 +114,8 @@ int copy_vports(struct compiler *compiler)
 			memcpy(copy->ruleset, compiler->out->vports[here++].ruleset,
 			       sizeof(copy->ruleset));
 		r = own_addresses(&compiler->addresses, &copy->vport, true);
+		if (r == 0)
+			r = note_prefixes(compiler, &copy->vport);
 	}
 	qsort(compiler->copies, compiler->nr_copies, sizeof(*compiler->copies), compare_copies);
 	return r;

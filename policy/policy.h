@@ -347,6 +347,13 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 int compiled_change_vports(struct compiled *compiled, const struct policy_vport *vports, size_t nr,
 			   struct compiled_changes *changes);
 
+/* The same two steps for one more vport of this host, without a look at the other vports. The first
+ * also returns -ENOTSUP if an address of the vport lies in another vport's prefix. */
+int compiled_fit_new_vport(const struct compiled *compiled, const struct policy_vport *vport,
+			   struct compiled_vport *fit);
+int compiled_add_vport(struct compiled *compiled, const struct policy_vport *vport,
+		       const struct compiled_vport *fit, struct compiled_changes *changes);
+
 /* Removes up to `most` elements of addresses that are no longer in any group, and lists them in
  * changes->addresses. No lookup changes: they have the class of their enclosing prefix. */
 int compiled_bury(struct compiled *compiled, size_t most, struct compiled_changes *changes);

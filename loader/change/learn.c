@@ -616,7 +616,7 @@ static int realise(struct dfwd *d, struct wanted_port *wanted, size_t nr)
 	if (r == 0)
 		r = revision_commit(revision);
 	if (r == 0)
-		r = file_commit(&file);
+		r = ports_commit_file(d, &file);
 	return r;
 }
 

@@ -8,6 +8,7 @@
 #include "enforce.h"
 #include "json.h"
 #include "loader/kernel/attach.h"
+#include "loader/realise/addition.h"
 #include "loader/realise/realise.h"
 #include "loader/state/ports.h"
 #include "loader/state/switches.h"
@@ -54,6 +55,15 @@ static int prepare(struct dfwd *d, const struct port *changed, const struct vpor
 	return revision_prepare(d, d->policy, d->revision.generation, wanted, nr, revision, errors);
 }
 
+static int prepare_all(struct dfwd *d, struct revision **revision, struct policy_errors *errors)
+{
+	size_t nr, index;
+	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
+
+	return revision_prepare(d, d->policy, d->policy ? d->store.active : 0, wanted, nr, revision,
+				errors);
+}
+
 /* Without a policy, only the default profile is defined. */
 static int check_profile(const struct dfwd *d, const struct vport_spec *spec)
 {
@@ -62,14 +72,6 @@ static int check_profile(const struct dfwd *d, const struct vport_spec *spec)
 	return fail(-EINVAL,
 		    "profile \"%s\": there is no policy yet that defines it; until then use \"%s\"",
 		    spec->profile, DEFAULT_PROFILE);
-}
-
-static int commit_file(struct staged_file *file)
-{
-	int r = file_commit(file);
-
-	/* The kernel already has the change. The file is written, so only a broken disk fails. */
-	return r < 0 ? fail_errno(r, "cannot rename %s into its place", file->temporary) : 0;
 }
 
 static void tell(struct dfwd *d, const char *what, const struct port *port)
@@ -87,7 +89,8 @@ static void tell(struct dfwd *d, const char *what, const struct port *port)
 struct new_port {
 	struct vport_spec **spec;
 	struct port *port;
-	size_t index; /* in the revision */
+	const struct compiled_vport *fit; /* NULL: it comes with a whole revision */
+	size_t index;			  /* in the revision */
 };
 
 static int compare_wanted(const void *a, const void *b)
@@ -148,6 +151,20 @@ static int prepare_new(struct dfwd *d, struct new_port *new, size_t nr_new,
 	return revision_prepare(d, d->policy, d->revision.generation, wanted, nr, revision, errors);
 }
 
+static int create_port(const struct dfwd *d, struct new_port *new, const struct revision *revision)
+{
+	uint32_t slot;
+	int r = ports_free_slot(d, &slot);
+
+	if (r < 0)
+		return r;
+	if (new->fit)
+		return addition_create(d, new->spec, slot, new->fit, &new->port);
+	return port_create(&d->object, new->spec, slot,
+			   revision ? revision_profile(revision, new->index) : profile_default(),
+			   &new->port);
+}
+
 /* Creates the vports and enforces their devices. They still deny everything. */
 static int make_ports(struct dfwd *d, struct new_port *new, size_t nr,
 		      const struct revision *revision)
@@ -156,13 +173,7 @@ static int make_ports(struct dfwd *d, struct new_port *new, size_t nr,
 	int r = ports ? 0 : fail_errno(-ENOMEM, "cannot make %zu vports", nr);
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		const struct dfw_profile *profile =
-			revision ? revision_profile(revision, new[i].index) : profile_default();
-		uint32_t slot;
-
-		r = ports_free_slot(d, &slot);
-		if (r == 0)
-			r = port_create(&d->object, new[i].spec, slot, profile, &new[i].port);
+		r = create_port(d, &new[i], revision);
 		if (r == 0)
 			r = attach_adopts(new[i].port);
 		if (r == 0)
@@ -212,15 +223,50 @@ static int add_ports(struct dfwd *d, struct new_port *new, size_t nr, struct pol
 	if (r == 0)
 		r = revision_commit(revision);
 	if (r == 0)
-		r = commit_file(&file);
-	if (r < 0) {
+		r = ports_commit_file(d, &file);
+	if (r < 0)
 		unmake_ports(d, new, nr);
+	return r;
+}
+
+static int realise_new(struct dfwd *d, const struct new_port *new, struct policy_errors *errors)
+{
+	_cleanup_revision_ struct revision *revision = NULL;
+	int r = addition_commit(d, new->port, new->fit);
+
+	if (r != -ENOSPC && r != -ENOTSUP)
+		return r;
+	r = prepare_all(d, &revision, errors);
+	return r < 0 ? r : revision_commit(revision);
+}
+
+/* Takes the steps of add_ports() in the same order, but none of them looks at another vport. */
+static int add_one(struct dfwd *d, struct new_port *new, struct policy_errors *errors)
+{
+	_cleanup_append_ struct list_append append = {.fd = -1};
+	struct compiled_vport fit;
+	struct new_port one = {.spec = new->spec, .fit = &fit};
+	int r;
+
+	if (!addition_fits(d, *new->spec, &fit) || !ports_prepare_append(d, *new->spec, &append))
+		return add_ports(d, new, 1, errors);
+	r = make_ports(d, &one, 1, NULL);
+	if (r < 0) {
+		unmake_ports(d, &one, 1);
 		return r;
 	}
-	for (size_t i = 0; i < nr; i++) {
-		port_set_listed(&d->object, new[i].port, true);
-		tell(d, "added", new[i].port);
+	switches_hold_new(d, one.port);
+	r = realise_new(d, &one, errors);
+	if (r == 0)
+		r = ports_commit_append(d, &append);
+	if (r < 0) {
+		/* The tables and the file may have the vport already. */
+		unmake_ports(d, &one, 1);
+		vports_realise(d);
+		ports_save(d);
+		return r;
 	}
+	new->port = one.port;
 	return 0;
 }
 
@@ -233,7 +279,14 @@ int vports_add(struct dfwd *d, struct vport_spec **specs, size_t nr, struct poli
 		new[i].spec = &specs[i];
 		r = check_new(d, specs[i]);
 	}
-	return r < 0 || nr == 0 ? r : add_ports(d, new, nr, errors);
+	if (r < 0 || nr == 0)
+		return r;
+	r = nr == 1 ? add_one(d, new, errors) : add_ports(d, new, nr, errors);
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		port_set_listed(&d->object, new[i].port, true);
+		tell(d, "added", new[i].port);
+	}
+	return r;
 }
 
 int vport_add(struct dfwd *d, struct vport_spec **spec, struct policy_errors *errors)
@@ -269,7 +322,7 @@ int vport_set(struct dfwd *d, struct port *port, struct vport_spec **spec,
 		return r;
 	spec_free(port->spec);
 	port->spec = TAKE_PTR(*spec);
-	r = commit_file(&file);
+	r = ports_commit_file(d, &file);
 	if (switches_share(d, port) < 0 && r == 0)
 		r = -EIO;
 	if (moves) {
@@ -301,7 +354,7 @@ int vport_del(struct dfwd *d, struct port *port, struct policy_errors *errors)
 		return r;
 	r = revision_commit(revision);
 	if (r == 0)
-		r = commit_file(&file);
+		r = ports_commit_file(d, &file);
 	if (r < 0) {
 		port_set_listed(&d->object, port, true);
 		return r;
@@ -425,15 +478,6 @@ int vport_must_be_ours(const struct dfwd *d, const struct port *port)
 
 /* ---- All ------------------------------------------------------------------------------------- */
 
-static int prepare_all(struct dfwd *d, struct revision **revision, struct policy_errors *errors)
-{
-	size_t nr, index;
-	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
-
-	return revision_prepare(d, d->policy, d->policy ? d->store.active : 0, wanted, nr, revision,
-				errors);
-}
-
 static bool prepares(struct dfwd *d)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
@@ -472,11 +516,13 @@ int vports_realise(struct dfwd *d)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy_errors errors = {};
-	int r;
+	int r = prepare_all(d, &revision, &errors);
 
-	if (d->policy && !prepares(d))
+	if (r < 0 && d->policy) {
+		policy_errors_free(&errors);
 		leave_out(d);
-	r = prepare_all(d, &revision, &errors);
+		r = prepare_all(d, &revision, &errors);
+	}
 	for (size_t i = 0; i < errors.nr; i++)
 		log_error("%s: %s", errors.list[i].file ? errors.list[i].file : "policy",
 			  errors.list[i].text);

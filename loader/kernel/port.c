@@ -142,6 +142,8 @@ static int make_part(const struct object *object, const struct port *port, const
 
 	if (part->outer == offsetof(struct object, configs))
 		map = port_make_config(object, &port->config);
+	else if (part->outer == offsetof(struct object, hits))
+		map = port_make_hits(object, part->pin, port->config.hits_count);
 	else
 		map = object_make_map(object, &part_outer(object, part)->inner, part->pin,
 				      part_entries(part, profile));
@@ -164,8 +166,8 @@ static int make_parts(const struct object *object, const struct port *port,
 	return pin_part(object, port, "rule_totals", totals);
 }
 
-static struct dfw_port_config deny_config(const struct vport_spec *spec, uint32_t slot,
-					  const struct dfw_profile *profile)
+struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
+					const struct dfw_profile *profile)
 {
 	struct dfw_port_config config = {
 		.slot = slot,
@@ -222,15 +224,22 @@ static int make_folder(const struct object *object, const struct port *port,
 int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		const struct dfw_profile *profile, struct port **port)
 {
+	const struct dfw_port_config config = port_deny_config(*spec, slot, profile);
+
+	return port_create_with(object, spec, &config, port);
+}
+
+int port_create_with(const struct object *object, struct vport_spec **spec,
+		     const struct dfw_port_config *config, struct port **port)
+{
 	_cleanup_port_ struct port *new = NULL;
-	struct dfw_port_config config = deny_config(*spec, slot, profile);
 	int r;
 
-	r = port_new(spec, &config, &new);
+	r = port_new(spec, config, &new);
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	new->made_ns = monotonic_ns();
-	r = make_folder(object, new, profile);
+	r = make_folder(object, new, &config->profile);
 	if (r == 0) {
 		new->state = port_open_map(object, new, "state");
 		r = new->state < 0 ? fail_errno(new->state, "vport %s", new->spec->name) : 0;

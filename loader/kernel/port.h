@@ -67,6 +67,11 @@ static inline void port_cleanup(struct port **port)
  * logged. */
 int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		const struct dfw_profile *profile, struct port **port);
+/* The same in two steps, for a caller that adds to the config in between. */
+struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
+					const struct dfw_profile *profile);
+int port_create_with(const struct object *object, struct vport_spec **spec,
+		     const struct dfw_port_config *config, struct port **port);
 
 /* Puts the maps of new vports into the outer maps. Uses one batch, since each update of a map of
  * maps waits for a grace period. */

@@ -57,6 +57,7 @@ void live_take(struct live *live, struct revision *revision)
 		.exact = -1,
 		.prefix = -1,
 		.services = services,
+		.reserved = revision->reserved,
 	};
 }
 
@@ -308,6 +309,16 @@ int live_change_ports(struct dfwd *d, const struct policy_vport *ports, size_t n
 	int r = compiled_change_vports(d->live->compiled, ports, nr, &changes);
 
 	return finish(d, &changes, r, changed);
+}
+
+int live_add_vport(struct dfwd *d, const struct policy_vport *vport,
+		   const struct compiled_vport *fit)
+{
+	struct compiled_changes changes;
+	int r = compiled_add_vport(d->live->compiled, vport, fit, &changes);
+	bool changed;
+
+	return finish(d, &changes, r, &changed);
 }
 
 /* ---- Freeing memory -------------------------------------------------------------------------- */

@@ -24,6 +24,7 @@ struct live {
 	int prefix;
 	uint64_t services;	/* hash of the service classes */
 	struct dfw_v4_node *v4; /* mapped; NULL: not open */
+	bool reserved;		/* as in struct revision */
 	bool touched;		/* changed in place since they were staged */
 	uint64_t changed_ns;	/* time of the last change */
 };
@@ -46,6 +47,8 @@ uint32_t *live_rulesets(const struct live *live);
 int live_change_members(struct dfwd *d, const struct policy_member *members, size_t nr, bool in,
 			bool *changed);
 int live_change_ports(struct dfwd *d, const struct policy_vport *ports, size_t nr, bool *changed);
+int live_add_vport(struct dfwd *d, const struct policy_vport *vport,
+		   const struct compiled_vport *fit);
 
 /* Frees the entries of addresses that are in no group, once there are many or changes pause. */
 void live_tidy(struct dfwd *d);

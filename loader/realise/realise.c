@@ -61,11 +61,6 @@ static bool is_alone(const struct revision *revision, size_t index,
 	return true;
 }
 
-static bool is_reserved(const struct dfw_addr *address)
-{
-	return addr_is_v4(address) && address->bytes[12] >= 240;
-}
-
 /* A prefix identifies a vport only if no other vport overlaps it. Removes all other prefixes from
  * the vports' lists. `kept` must have space for all prefixes. */
 static void settle_prefixes(struct revision *revision, struct policy_prefix *kept)
@@ -91,14 +86,8 @@ static void settle_prefixes(struct revision *revision, struct policy_prefix *kep
 
 static void find_reserved(struct revision *revision)
 {
-	for (size_t i = 0; i < revision->nr_ports && !revision->reserved; i++) {
-		const struct policy_vport *port = &revision->ports[i];
-
-		for (size_t k = 0; k < port->nr_addresses; k++)
-			revision->reserved |= is_reserved(&port->addresses[k]);
-		for (size_t k = 0; k < port->nr_prefixes; k++)
-			revision->reserved |= is_reserved(&port->prefixes[k].address);
-	}
+	for (size_t i = 0; i < revision->nr_ports && !revision->reserved; i++)
+		revision->reserved = vport_has_reserved(&revision->ports[i]);
 }
 
 static size_t count_prefixes(const struct revision *revision)
@@ -130,17 +119,7 @@ static int list_ports(struct revision *revision)
 		if (!takes_part(&revision->wanted[i]))
 			continue;
 		revision->wanted_of[revision->nr_ports] = i;
-		revision->ports[revision->nr_ports++] = (struct policy_vport){
-			.name = spec->name,
-			.tags = spec->tags,
-			.nr_tags = spec->nr_tags,
-			.addresses = spec->addresses,
-			.nr_addresses = spec->nr_addresses,
-			.prefixes = spec->prefixes,
-			.nr_prefixes = spec->nr_prefixes,
-			.profile = spec->profile,
-			.here = true,
-		};
+		revision->ports[revision->nr_ports++] = vport_of_spec(spec);
 	}
 	r = remote_ports_append(revision->d, revision->ports, &revision->nr_ports);
 	find_reserved(revision);
@@ -457,6 +436,7 @@ static int commit_in_place(struct revision *revision)
 	if (revision->changed)
 		settle(revision);
 	take_specs(revision);
+	d->live->reserved = revision->reserved;
 	d->changes.in_place++;
 	return 0;
 }

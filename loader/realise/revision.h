@@ -49,6 +49,10 @@ const struct compiled *revision_tables(const struct revision *revision);
 /* Whether this prefix of the vport belongs to it alone. */
 bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
 			 const struct policy_prefix *prefix);
+/* A vport of this host as the compiler sees it. The result points into the spec. */
+struct policy_vport vport_of_spec(const struct vport_spec *spec);
+/* Whether the vport has an address in 240.0.0.0/4. */
+bool vport_has_reserved(const struct policy_vport *vport);
 /* Marks the indices that the active bank and the live tables use. */
 int stage_find_use(const struct dfwd *d, struct index_use *use);
 /* -ENOSPC: all are used. */
@@ -60,6 +64,10 @@ uint32_t next_serial(struct dfwd *d);
 int stage_compiled(struct revision *revision);
 /* Computes each vport's new state, and whether anything changes. */
 int stage_fill(struct revision *revision);
+/* The same for a new vport without prefixes that fits the tables in force. Adds to staged->config,
+ * and allocates staged->rules. Returns 0 or -ENOMEM. */
+int stage_fill_new(const struct live *live, const struct vport_spec *spec,
+		   const struct compiled_vport *fit, struct staged_port *staged);
 /* Queues the maps that the inactive bank lacks. */
 int stage_ports(struct revision *revision);
 

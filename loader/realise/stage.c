@@ -226,16 +226,15 @@ static void fill_prefixes(const struct revision *revision, struct dfw_port_confi
 	}
 }
 
-static int fill_rules(const struct revision *revision, const struct compiled_vport *port,
-		      struct staged_port *staged)
+static int fill_rules(const struct compiled *tables, const uint32_t *rulesets,
+		      const struct compiled_vport *port, struct staged_port *staged)
 {
-	const struct compiled *tables = revision_tables(revision);
 	struct dfw_port_config *config = &staged->config;
 	uint32_t next = 0;
 
 	config->flags |= DFW_PORT_READY;
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		config->ruleset[direction] = revision->rulesets[port->ruleset[direction]];
+		config->ruleset[direction] = rulesets[port->ruleset[direction]];
 		config->hits_base[direction] = config->hits_count;
 		config->hits_count +=
 			tables->rulesets[port->ruleset[direction]].header.nr_rules + 1;
@@ -273,7 +272,8 @@ static int fill_port(struct revision *revision, size_t i)
 	fill_identity(config, revision->wanted[i].spec);
 	fill_prefixes(revision, config, revision->wanted[i].spec);
 	if (revision->of_port[i])
-		r = fill_rules(revision, revision->of_port[i], staged);
+		r = fill_rules(revision_tables(revision), revision->rulesets, revision->of_port[i],
+			       staged);
 	if (r < 0)
 		return fail_errno(r, "vport %s", port->spec->name);
 
@@ -300,6 +300,15 @@ int stage_fill(struct revision *revision)
 			return r;
 	}
 	return 0;
+}
+
+int stage_fill_new(const struct live *live, const struct vport_spec *spec,
+		   const struct compiled_vport *fit, struct staged_port *staged)
+{
+	fill_identity(&staged->config, spec);
+	if (live->reserved)
+		staged->config.flags |= DFW_PORT_RESERVED;
+	return fill_rules(live->compiled, live->rulesets, fit, staged);
 }
 
 /* Returns an fd of the vport's map for the new bank: the active bank's map, or a new one. */

@@ -57,6 +57,7 @@ struct dfwd {
 	size_t nr_ports;
 	struct port *slots[DFW_MAX_PORTS];
 	struct vport_index *index;		 /* of `slots`: see ports_reindex() */
+	bool ports_unsaved;			 /* the last write of vports.json has failed */
 	struct uplink *uplinks[DFW_MAX_UPLINKS]; /* by their numbers */
 	struct bridges *bridges;
 

@@ -229,17 +229,47 @@ static json_t *list_json(const struct wanted_port *wanted, size_t nr)
 	for (size_t i = 0; i < nr; i++)
 		if (json_array_append_new(list, spec_to_json(wanted[i].spec)) < 0)
 			return NULL;
-	return json_pack("{s:O}", "vports", list);
+	return TAKE_PTR(list);
 }
 
 int ports_stage_file(const struct dfwd *d, const struct wanted_port *wanted, size_t nr,
 		     struct staged_file *staged)
 {
 	_cleanup_json_ json_t *json = list_json(wanted, nr);
-	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
+	size_t bytes = 0;
+	_cleanup_free_ char *text = json ? list_file_text("vports", json, &bytes) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_stage(ports_file(d, path), text, strlen(text), staged) : -ENOMEM;
+	int r = text ? file_stage(ports_file(d, path), text, bytes, staged) : -ENOMEM;
 
+	return r < 0 ? fail_errno(r, "cannot write %s", ports_file(d, path)) : 0;
+}
+
+int ports_commit_file(struct dfwd *d, struct staged_file *staged)
+{
+	int r = file_commit(staged);
+
+	d->ports_unsaved = r < 0;
+	return r < 0 ? fail_errno(r, "cannot replace %s", staged->path) : 0;
+}
+
+bool ports_prepare_append(const struct dfwd *d, const struct vport_spec *spec,
+			  struct list_append *append)
+{
+	_cleanup_json_ json_t *entry = spec_to_json(spec);
+	char path[PATH_MAX];
+
+	/* An outdated entry could conflict with the new one, and stop the next start. */
+	if (d->ports_unsaved || d->news.save_vports)
+		return false;
+	return entry && list_append_prepare(ports_file(d, path), entry, append);
+}
+
+int ports_commit_append(struct dfwd *d, const struct list_append *append)
+{
+	char path[PATH_MAX];
+	int r = list_append_commit(append);
+
+	d->ports_unsaved = r < 0;
 	return r < 0 ? fail_errno(r, "cannot write %s", ports_file(d, path)) : 0;
 }
 
@@ -252,6 +282,7 @@ void ports_save(struct dfwd *d)
 
 	if (r == 0)
 		r = file_commit(&file);
+	d->ports_unsaved = r < 0;
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
 		if (!d->ports[i]->listed)
 			r = port_set_listed(&d->object, d->ports[i], true);

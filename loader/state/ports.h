@@ -3,6 +3,7 @@
 #define DFW_LOADER_PORTS_H
 
 #include "dfwd.h"
+#include "list_file.h"
 #include "wanted.h"
 
 /* The vports of an instance: the list, its file vports.json, and their state in the kernel. */
@@ -39,6 +40,13 @@ const char *ports_file(const struct dfwd *d, char *path);
 /* Writes `wanted` to a temporary file, which file_commit renames to vports.json. */
 int ports_stage_file(const struct dfwd *d, const struct wanted_port *wanted, size_t nr,
 		     struct staged_file *staged);
+/* Puts the staged file in its place. An error (logged) means a broken disk, not a full one. */
+int ports_commit_file(struct dfwd *d, struct staged_file *staged);
+
+/* The same two steps for one more vport. False: the whole file must be written. */
+bool ports_prepare_append(const struct dfwd *d, const struct vport_spec *spec,
+			  struct list_append *append);
+int ports_commit_append(struct dfwd *d, const struct list_append *append);
 
 /* Writes the current list to vports.json after a change in the kernel. Errors are only logged. */
 void ports_save(struct dfwd *d);

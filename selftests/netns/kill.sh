@@ -55,7 +55,7 @@ lists() {
         because "listed: $(names); pinned: $(cd "$PINS/vports" && echo *)"
 }
 interrupted_add() {
-    killed_at rename "$STATE/vports.json.new" vport_add 3 && lists "vm1 vm2" && vport_add 3 &&
+    killed_at pwrite64 "$STATE/vports.json" vport_add 3 && lists "vm1 vm2" && vport_add 3 &&
         lists "vm1 vm2 vm3" && decided
 }
 interrupted_del() {
