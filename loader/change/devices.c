@@ -75,7 +75,7 @@ static void seen(struct dfwd *d, const struct link_event *event)
 
 	/* Mostly nothing has changed, and the kernel need not be asked. */
 	if (holder && holder == owner && strcmp(holder->spec->dev, event->name) == 0 &&
-	    !uplinks_find(d, event->name))
+	    !uplinks_find(d, event->name) && !uplinks_find_ifindex(d, event->ifindex))
 		return;
 	if (is_over(event->ifindex, event->name))
 		return;

@@ -24,39 +24,35 @@
 
 struct shutting {
 	struct dfwd *d;
-	json_t *devices; /* of the vports, by name */
-	json_t *taps;	 /* their MACs, without the first byte */
-	json_t *uplinks; /* NULL: not known, so a pattern might shut one */
-	int program;	 /* of shut_program(), -1: not loaded yet */
+	json_t *devices;	       /* of the vports, by name */
+	json_t *taps;		       /* their MACs, without the first byte */
+	json_t *uplinks;	       /* NULL: not known, so a pattern might shut one */
+	uint32_t datapath[HOOK_SIDES]; /* for hooks_enforced() */
+	int program;		       /* of shut_program(), -1: not loaded yet */
 };
 
-/* Returns the set of `key` values in a list's entries. Skips names that were found by MAC: they may
- * be another guest's now. NULL: the file is damaged. */
-static json_t *read_names(const char *path, const char *list, const char *key)
+/* The set of the values of `key` in the entries of a list. It leaves out a name that was found by a
+ * MAC, since another guest may have that name now. */
+static json_t *collect_names(const json_t *list, const char *key)
 {
-	_cleanup_json_ json_t *json = NULL;
-	int r = state_file_read(path, &json);
-	json_t *names = r == 0 || r == -ENOENT ? json_object() : NULL;
+	json_t *names = json_object();
 	const json_t *entry;
 	size_t i;
 
-	json_array_foreach (json_object_get(json, list), i, entry)
+	json_array_foreach (list, i, entry)
 		if (json_text(entry, key) && !json_is_true(json_object_get(entry, "found")))
 			json_object_set_new(names, json_text(entry, key), json_true());
 	return names;
 }
 
 /* See spec_is_tap(). */
-static json_t *read_taps(const char *path)
+static json_t *collect_taps(const json_t *vports)
 {
-	_cleanup_json_ json_t *json = NULL;
 	json_t *taps = json_object();
 	const json_t *entry, *mac;
 	size_t i, k;
 
-	if (state_file_read(path, &json) < 0)
-		return taps;
-	json_array_foreach (json_object_get(json, "vports"), i, entry)
+	json_array_foreach (vports, i, entry)
 		json_array_foreach (json_object_get(entry, "macs"), k, mac)
 			if (json_string_length(mac) > 2)
 				json_object_set_new(taps, json_string_value(mac) + 2, json_true());
@@ -73,15 +69,20 @@ static bool is_tap(const struct shutting *shutting, const struct link_event *eve
 
 static void shutting_begin(struct dfwd *d, struct shutting *shutting)
 {
+	_cleanup_json_ json_t *vports = NULL, *uplinks = NULL;
 	char path[PATH_MAX];
+	int r;
 
+	state_file_read(ports_file(d, path), &vports);
 	*shutting = (struct shutting){
 		.d = d,
 		.program = -1,
-		.devices = read_names(ports_file(d, path), "vports", "dev"),
-		.taps = read_taps(ports_file(d, path)),
-		.uplinks = read_names(uplinks_file(d, path), "uplinks", "name"),
+		.devices = collect_names(json_object_get(vports, "vports"), "dev"),
+		.taps = collect_taps(json_object_get(vports, "vports")),
 	};
+	r = state_file_read(uplinks_file(d, path), &uplinks);
+	if (r == 0 || r == -ENOENT)
+		shutting->uplinks = collect_names(json_object_get(uplinks, "uplinks"), "name");
 }
 
 static void shutting_end(struct shutting *shutting)
@@ -111,7 +112,7 @@ static void shut(const struct link_event *event, void *data)
 	if (event->gone || event->unfit ||
 	    (!json_object_get(shutting->devices, event->name) && !is_tap(shutting, event) &&
 	     !matches(shutting, event)) ||
-	    hooks_enforced(event->ifindex))
+	    hooks_enforced(event->ifindex, shutting->datapath))
 		return;
 	if (shutting->program < 0)
 		shutting->program = shut_program(d->instance);
@@ -218,9 +219,17 @@ static void guard_owned(const struct link_event *link, void *data)
 	port->attach_failed = device_enforce(d, port) < 0;
 }
 
+static bool any_lacks_device(const struct dfwd *d)
+{
+	for (size_t i = 0; i < d->nr_ports; i++)
+		if (!d->ports[i]->ifindex)
+			return true;
+	return false;
+}
+
 void guard_ports(struct dfwd *d)
 {
-	int r = d->nr_ports ? links_list(guard_owned, d) : 0;
+	int r = any_lacks_device(d) ? links_list(guard_owned, d) : 0;
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");

@@ -192,21 +192,28 @@ int detach_device(const struct hooks *hooks, struct port *port)
 	return 0;
 }
 
-/* Returns the ifindex that port_slots maps to the vport, or 0. */
-static uint32_t find_slot(const struct hooks *hooks, const struct port *port)
+/* A dfwd that died in `vport set --dev` leaves two devices in a slot. The first one counts. */
+static int note_device(const void *ifindex, const void *value, void *data)
 {
-	uint32_t ifindex, *from = NULL, slot;
+	uint32_t slot = *(const uint32_t *)value;
+	struct slot_devices *devices = data;
 
-	while (bpf_map_get_next_key(hooks->object->port_slots, from, &ifindex) == 0) {
-		if (map_get(hooks->object->port_slots, &ifindex, &slot) == 0 && slot == port->slot)
-			return ifindex;
-		from = &ifindex;
-	}
+	if (slot < DFW_MAX_PORTS && !devices->ifindex[slot])
+		devices->ifindex[slot] = *(const uint32_t *)ifindex;
 	return 0;
 }
 
+int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices)
+{
+	int r;
+
+	memset(devices, 0, sizeof(*devices));
+	r = map_each(hooks->object->port_slots, note_device, devices);
+	return r < 0 ? fail_errno(r, "cannot read which devices the vports have") : 0;
+}
+
 /* port_slots decides which vport has a device: a daemon may have died before it moved the links. */
-int attach_find(const struct hooks *hooks, struct port *port)
+int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct port *port)
 {
 	const struct hook_owner owner = owner_of(port);
 	uint32_t linked;
@@ -219,7 +226,7 @@ int attach_find(const struct hooks *hooks, struct port *port)
 		port->ifindex = linked;
 		return 0;
 	}
-	return hooks_find(hooks, &owner, find_slot(hooks, port), &port->ifindex);
+	return hooks_find(hooks, &owner, devices->ifindex[port->slot], &port->ifindex);
 }
 
 bool attach_lives(const struct hooks *hooks, const struct port *port)

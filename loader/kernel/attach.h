@@ -35,8 +35,14 @@ int attach_pass(const struct hooks *hooks, struct port *from, struct port *to);
 
 int detach_device(const struct hooks *hooks, struct port *port);
 
+/* The device of each slot as the map port_slots has it, or 0. */
+struct slot_devices {
+	uint32_t ifindex[DFW_MAX_PORTS];
+};
+int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices);
+
 /* Sets port->ifindex to the device that the previous dfwd attached, or to 0. */
-int attach_find(const struct hooks *hooks, struct port *port);
+int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct port *port);
 /* Whether the vport is still attached. Its ifindex may belong to another device by now. */
 bool attach_lives(const struct hooks *hooks, const struct port *port);
 /* Unpins the stale links of a vport without a device. They remain if the previous dfwd died in

@@ -178,7 +178,7 @@ int former_counters(struct former *former, const struct port *port, uint32_t dir
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int list_port(struct former *former, const char *name)
+static int list_port(struct former *former, const struct slot_devices *devices, const char *name)
 {
 	struct port **ports =
 		realloc(former->ports, (former->nr_ports + 1) * sizeof(struct port *));
@@ -198,7 +198,7 @@ static int list_port(struct former *former, const char *name)
 		return fail_errno(r, "cannot read the vport %s of the former pins", name);
 	port->slot = port->config.slot;
 	port->listed = port_is_listed(former->instance, name);
-	r = attach_find(&former->hooks, port);
+	r = attach_find(&former->hooks, devices, port);
 	if (r == 0)
 		ports[former->nr_ports++] = TAKE_PTR(port);
 	return r;
@@ -209,11 +209,12 @@ static int list_ports(struct former *former)
 	char path[PATH_MAX];
 	DIR *dir = opendir(pin_path(former->instance, "vports", path));
 	struct dirent *entry;
-	int r = 0;
+	struct slot_devices devices;
+	int r = attach_read_devices(&former->hooks, &devices);
 
 	while (dir && r == 0 && (entry = readdir(dir)))
 		if (entry->d_name[0] != '.' && port_name_valid(entry->d_name))
-			r = list_port(former, entry->d_name);
+			r = list_port(former, &devices, entry->d_name);
 	if (dir)
 		closedir(dir);
 	return r;

@@ -529,27 +529,30 @@ static bool has_name(uint32_t id, const char *name)
 	       strcmp(info.name, name) == 0;
 }
 
-static bool tcx_has(uint32_t ifindex, bool egress, const char *name)
+/* *known is the id of the last program found under that name, or 0. */
+static bool tcx_has(uint32_t ifindex, bool egress, const char *name, uint32_t *known)
 {
 	uint32_t ids[TCX_MAX_PROGRAMS], nr = TCX_MAX_PROGRAMS;
 
 	if (bpf_prog_query((int)ifindex, egress ? TCX_EGRESS : TCX_INGRESS, 0, NULL, ids, &nr) < 0)
 		return false;
 	for (uint32_t i = 0; i < nr; i++)
-		if (has_name(ids[i], name))
+		if (ids[i] == *known || has_name(ids[i], name)) {
+			*known = ids[i];
 			return true;
+		}
 	return false;
 }
 
-static bool side_enforced(uint32_t ifindex, bool egress)
+static bool side_enforced(uint32_t ifindex, bool egress, uint32_t *known)
 {
-	return tcx_has(ifindex, egress, egress ? "dfw_in" : "dfw_out") ||
+	return tcx_has(ifindex, egress, egress ? "dfw_in" : "dfw_out", known) ||
 	       clsact_has_side(egress, ifindex, CLSACT_MAIN);
 }
 
-bool hooks_enforced(uint32_t ifindex)
+bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES])
 {
-	return side_enforced(ifindex, true) && side_enforced(ifindex, false);
+	return side_enforced(ifindex, true, &known[0]) && side_enforced(ifindex, false, &known[1]);
 }
 
 static int shut_side(const struct hooks *hooks, const char *folder, const struct hook_side *side,
@@ -560,7 +563,7 @@ static int shut_side(const struct hooks *hooks, const char *folder, const struct
 
 	if (hooks->hook == HOOK_CLSACT)
 		return clsact_set_side(side->egress, ifindex, program, CLSACT_SHUT);
-	if (tcx_has(ifindex, side->egress, SHUT_PROGRAM))
+	if (tcx_has(ifindex, side->egress, SHUT_PROGRAM, &(uint32_t){0}))
 		return 0;
 	snprintf(path, sizeof(path), "%s/%s", folder, side->pin);
 	link = bpf_link_create(program, (int)ifindex, side->egress ? TCX_EGRESS : TCX_INGRESS,

@@ -90,8 +90,9 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 
 /* For shut.h. hooks_enforced checks that a dfw datapath runs on both sides of the device.
  * hooks_shut attaches SHUT_PROGRAM to both sides and pins the links in `folder`, an absolute path.
- * hooks_shut_end detaches it. */
-bool hooks_enforced(uint32_t ifindex);
+ * hooks_shut_end detaches it.
+ * `known` starts as zeros, and remembers the ids of the programs for the next device. */
+bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES]);
 int hooks_shut(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
 	       uint32_t ifindex, int program);
 int hooks_shut_end(const char *run_dir, const char *folder, const struct hook_side *sides,

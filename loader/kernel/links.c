@@ -143,6 +143,7 @@ int links_list(link_handler handler, void *data)
 
 	request->nlmsg_type = RTM_GETLINK;
 	mnl_nlmsg_put_extra_header(request, sizeof(struct ifinfomsg));
+	mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
 	return netlink_dump(NETLINK_ROUTE, request, handle_message, &walk);
 }
 

@@ -31,9 +31,34 @@ int realised_read(struct dfwd *d)
 	return r < 0 ? fail_errno(r, "cannot read which former rule sets are remembered") : 0;
 }
 
+/* The vports that the kernel has, read once for all entries of the list. */
+struct found {
+	json_t *slots; /* by the vports' names */
+	bool taken[DFW_MAX_PORTS];
+	bool pin_is_active[DFW_MAX_PORTS]; /* the pin `config` names the active bank's map */
+	struct dfw_port_config configs[DFW_MAX_PORTS];
+	struct slot_devices devices;
+	/* Many vports share a rule set. */
+	struct rule_ids {
+		uint32_t *ids; /* NULL: not read yet */
+		uint32_t nr;
+	} rulesets[DFW_MAX_RULESETS];
+};
+
+static void found_cleanup(struct found **found)
+{
+	if (!*found)
+		return;
+	for (size_t i = 0; i < DFW_MAX_RULESETS; i++)
+		free((*found)->rulesets[i].ids);
+	json_decref((*found)->slots);
+	free(*found);
+}
+#define _cleanup_found_ _cleanup_(found_cleanup)
+
 /* All rules that a config refers to, in the order of the `rules` map. */
-static int read_rules(const struct object *object, const struct dfw_port_config *config,
-		      struct dfw_rule_total_key **rules)
+static int read_rules(const struct object *object, struct found *found,
+		      const struct dfw_port_config *config, struct dfw_rule_total_key **rules)
 {
 	_cleanup_free_ struct dfw_rule_total_key *read =
 		calloc(config->hits_count + 1, sizeof(*read));
@@ -42,17 +67,21 @@ static int read_rules(const struct object *object, const struct dfw_port_config 
 		return -ENOMEM;
 	for (uint32_t direction = 0; direction < DFW_DIRECTIONS && config->hits_count;
 	     direction++) {
-		_cleanup_free_ uint32_t *ids = NULL;
-		uint32_t nr;
-		int r = ruleset_rule_ids(object, config->ruleset[direction], &ids, &nr);
+		uint32_t index = config->ruleset[direction];
+		struct rule_ids *set;
+		int r;
 
+		if (index >= DFW_MAX_RULESETS)
+			return -EBADMSG;
+		set = &found->rulesets[index];
+		r = set->ids ? 0 : ruleset_rule_ids(object, index, &set->ids, &set->nr);
 		if (r < 0)
 			return r;
-		if (nr > config->hits_count - config->hits_base[direction])
+		if (set->nr > config->hits_count - config->hits_base[direction])
 			return -EBADMSG;
-		for (uint32_t i = 0; i < nr; i++)
-			read[config->hits_base[direction] + i] =
-				(struct dfw_rule_total_key){.rule = ids[i], .direction = direction};
+		for (uint32_t i = 0; i < set->nr; i++)
+			read[config->hits_base[direction] + i] = (struct dfw_rule_total_key){
+				.rule = set->ids[i], .direction = direction};
 	}
 	*rules = TAKE_PTR(read);
 	return 0;
@@ -60,7 +89,7 @@ static int read_rules(const struct object *object, const struct dfw_port_config 
 
 /* The pin `rules` still names the former bank's map when a daemon died between the flip and
  * hits_fold. */
-static int fold_left_over(struct dfwd *d, struct port *port)
+static int fold_left_over(struct dfwd *d, struct found *found, struct port *port)
 {
 	_cleanup_close_ int pinned = port_open_map(&d->object, port, "rules");
 	_cleanup_close_ int config_map =
@@ -77,17 +106,33 @@ static int fold_left_over(struct dfwd *d, struct port *port)
 		return 0;
 	r = map_get(config_map, &zero, &former);
 	if (r == 0)
-		r = read_rules(&d->object, &former, &rules);
+		r = read_rules(&d->object, found, &former, &rules);
 	return r < 0 ? r : hits_fold(&d->object, port, pinned, rules, former.hits_count);
 }
 
-static int adopt_port(struct dfwd *d, struct port *port)
+static bool is_active(const struct dfwd *d, const struct outer_map *outer, uint32_t slot, int map)
 {
-	int r = read_rules(&d->object, &port->config, &port->rules);
+	uint32_t id = map_id(map);
+
+	return id && id == map_inner_id(outer->fd, bank_index(slot, d->revision.bank));
+}
+
+static bool rules_pin_is_active(const struct dfwd *d, const struct port *port)
+{
+	_cleanup_close_ int pinned = port_open_map(&d->object, port, "rules");
+
+	return pinned >= 0 && is_active(d, &d->object.hits, port->slot, pinned);
+}
+
+static int adopt_port(struct dfwd *d, struct found *found, struct port *port)
+{
+	int r = read_rules(&d->object, found, &port->config, &port->rules);
 
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot read its rules", port->spec->name);
-	r = fold_left_over(d, port);
+	if (found->pin_is_active[port->slot] && rules_pin_is_active(d, port))
+		return 0;
+	r = fold_left_over(d, found, port);
 	if (r < 0)
 		log_warning("vport %s: the hits of its former rules are lost", port->spec->name);
 	return port_pin_bank(&d->object, port, d->revision.bank);
@@ -95,73 +140,84 @@ static int adopt_port(struct dfwd *d, struct port *port)
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
 
-/* Reads the slot from a vport's folder. -ENOENT: the folder is incomplete. */
-static int folder_slot(const struct dfwd *d, const char *name, uint32_t *slot)
+/* Returns 0 or -ENOMEM. */
+static int note_config(struct found *found, uint32_t slot, const struct dfw_port_config *config)
+{
+	char *name = found->configs[slot].name;
+
+	found->configs[slot] = *config;
+	found->taken[slot] = true;
+	name[DFW_PORT_NAME_LEN - 1] = '\0';
+	return json_object_set_new_nocheck(found->slots, name, json_integer(slot)) < 0 ? -ENOMEM
+										       : 0;
+}
+
+/* Notes the active config of the folder's slot. -ENOENT: the vport is incomplete. */
+static int read_folder(const struct dfwd *d, const char *name, struct found *found)
 {
 	struct dfw_port_config config;
 	const uint32_t zero = 0;
 	char path[PATH_MAX];
-	_cleanup_close_ int map = pin_open(pin_vport_path(d->instance, name, "config", path));
-	int r = map < 0 ? map : map_get(map, &zero, &config);
+	_cleanup_close_ int pinned = pin_open(pin_vport_path(d->instance, name, "config", path));
+	int r = pinned < 0 ? pinned : map_get(pinned, &zero, &config);
+	uint32_t slot;
 
-	if (r == 0 && config.slot >= DFW_MAX_PORTS)
+	if (r < 0)
+		return r;
+	slot = config.slot;
+	if (slot >= DFW_MAX_PORTS)
 		return -ESTALE;
-	if (r == 0)
-		*slot = config.slot;
-	return r;
+	found->pin_is_active[slot] = is_active(d, &d->object.configs, slot, pinned);
+	if (!found->pin_is_active[slot]) {
+		_cleanup_close_ int active =
+			map_open_inner(d->object.configs.fd, bank_index(slot, d->revision.bank));
+
+		r = active < 0 ? active : map_get(active, &zero, &config);
+	}
+	return r < 0 ? r : note_config(found, slot, &config);
 }
 
-/* Reads the active configs, indexed by slot. Finds the slots through the vports' folders: before
+/* Reads the vports that dfwd does not have yet. Finds the slots through the vports' folders: before
  * Linux 6.8, each lookup in a map of maps waits for a grace period. */
-static int read_kernel(const struct dfwd *d, struct dfw_port_config **configs)
+static int read_kernel(const struct dfwd *d, struct found **found)
 {
-	_cleanup_free_ struct dfw_port_config *read = calloc(DFW_MAX_PORTS, sizeof(*read));
-	const uint32_t zero = 0;
+	_cleanup_found_ struct found *read = calloc(1, sizeof(*read));
 	struct dirent *entry;
 	char path[PATH_MAX];
-	int r = 0;
 	DIR *dir;
+	int r;
 
 	if (!read)
 		return fail_errno(-ENOMEM, "cannot read the vports in the kernel");
+	read->slots = json_object();
+	r = attach_read_devices(&d->hooks, &read->devices);
 	dir = opendir(pin_path(d->instance, "vports", path));
 	while (dir && r == 0 && (entry = readdir(dir))) {
-		_cleanup_close_ int map = -1;
-		uint32_t slot = 0;
+		const char *name = entry->d_name;
 
-		if (entry->d_name[0] == '.' || !port_name_valid(entry->d_name))
+		if (name[0] == '.' || !port_name_valid(name) || ports_find(d, name))
 			continue;
-		r = folder_slot(d, entry->d_name, &slot);
-		if (r == 0)
-			map = r = map_open_inner(d->object.configs.fd,
-						 bank_index(slot, d->revision.bank));
-		if (r >= 0)
-			r = map_get(map, &zero, &read[slot]);
-		if (r == -ENOENT) {
+		r = read_folder(d, name, read);
+		if (r == -ENOENT)
 			r = 0;
-			continue;
-		}
 		if (r < 0)
-			fail_errno(r, "cannot read the config of vport %s", entry->d_name);
-		read[slot].name[DFW_PORT_NAME_LEN - 1] = '\0';
+			fail_errno(r, "cannot read the config of vport %s", name);
 	}
 	if (dir)
 		closedir(dir);
 	if (r == 0)
-		*configs = TAKE_PTR(read);
+		*found = TAKE_PTR(read);
 	return r;
 }
 
-static const struct dfw_port_config *find_config(const struct dfw_port_config *configs,
-						 const char *name)
+static const struct dfw_port_config *find_config(const struct found *found, const char *name)
 {
-	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++)
-		if (strcmp(configs[slot].name, name) == 0)
-			return &configs[slot];
-	return NULL;
+	const json_t *slot = json_object_get(found->slots, name);
+
+	return slot ? &found->configs[json_integer_value(slot)] : NULL;
 }
 
-static int restore_adopted(struct dfwd *d, struct vport_spec **spec,
+static int restore_adopted(struct dfwd *d, struct found *found, struct vport_spec **spec,
 			   const struct dfw_port_config *config, struct port **port)
 {
 	int r;
@@ -171,17 +227,16 @@ static int restore_adopted(struct dfwd *d, struct vport_spec **spec,
 	(*spec)->arriving &= (config->flags & DFW_PORT_HELD) != 0;
 	r = port_adopt(&d->object, spec, config, port);
 	if (r == 0)
-		r = adopt_port(d, *port);
+		r = adopt_port(d, found, *port);
 	if (r == 0)
-		r = attach_find(&d->hooks, *port);
+		r = attach_find(&d->hooks, &found->devices, *port);
 	/* We no longer know since when a vport that waits for its VM has been enforced. */
 	if (r == 0 && (*port)->ifindex && (*port)->config.flags & DFW_PORT_HELD)
 		(*port)->late = attach_is_late((*port)->ifindex);
 	return r;
 }
 
-static int restore_one(struct dfwd *d, const json_t *entry, const struct dfw_port_config *configs,
-		       const bool *slots_taken)
+static int restore_one(struct dfwd *d, const json_t *entry, struct found *found)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	_cleanup_port_ struct port *port = NULL;
@@ -194,13 +249,13 @@ static int restore_one(struct dfwd *d, const json_t *entry, const struct dfw_por
 		r = ports_conflict(d, spec, NULL);
 	if (r < 0)
 		return r;
-	config = d->object.joins ? NULL : find_config(configs, spec->name);
+	config = d->object.joins ? NULL : find_config(found, spec->name);
 	if (config) {
-		r = restore_adopted(d, &spec, config, &port);
+		r = restore_adopted(d, found, &spec, config, &port);
 	} else {
 		const struct port *former = former_find(&d->former, spec->name);
 
-		while (slot < DFW_MAX_PORTS && (slots_taken[slot] || d->slots[slot]))
+		while (slot < DFW_MAX_PORTS && (found->taken[slot] || d->slots[slot]))
 			slot++;
 		if (former)
 			slot = former->slot;
@@ -223,17 +278,14 @@ static int restore_one(struct dfwd *d, const json_t *entry, const struct dfw_por
 	return r;
 }
 
-static int restore_all(struct dfwd *d, const json_t *list, const struct dfw_port_config *configs)
+static int restore_all(struct dfwd *d, const json_t *list, struct found *found)
 {
 	_cleanup_free_ struct port **made = NULL;
-	bool taken[DFW_MAX_PORTS];
 	size_t nr = 0, i;
 	const json_t *entry;
 
-	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++)
-		taken[slot] = configs[slot].name[0];
 	json_array_foreach (list, i, entry) {
-		int r = restore_one(d, entry, configs, taken);
+		int r = restore_one(d, entry, found);
 
 		if (r < 0)
 			return r;
@@ -249,8 +301,8 @@ static int restore_all(struct dfwd *d, const json_t *list, const struct dfw_port
 
 /* Counts the vports that the kernel has and `list` (may be NULL) lacks, except those whose addition
  * or removal was interrupted. *name gets one of them. */
-static size_t count_missing(const char *instance, const json_t *list,
-			    const struct dfw_port_config *configs, const char **name)
+static size_t count_missing(const char *instance, const json_t *list, const struct found *found,
+			    const char **name)
 {
 	_cleanup_json_ json_t *listed = json_object();
 	const json_t *entry;
@@ -260,10 +312,10 @@ static size_t count_missing(const char *instance, const json_t *list,
 		if (json_text(entry, "name"))
 			json_object_set_new(listed, json_text(entry, "name"), json_true());
 	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++) {
-		if (!configs[slot].name[0] || json_object_get(listed, configs[slot].name) ||
-		    !port_is_listed(instance, configs[slot].name))
+		if (!found->taken[slot] || json_object_get(listed, found->configs[slot].name) ||
+		    !port_is_listed(instance, found->configs[slot].name))
 			continue;
-		*name = configs[slot].name;
+		*name = found->configs[slot].name;
 		nr++;
 	}
 	return nr;
@@ -272,8 +324,7 @@ static size_t count_missing(const char *instance, const json_t *list,
 #define WHAT_TO_DO "Restore the file, or end enforcement by `dfwd -i %s --detach`"
 
 /* `json` is the parsed file, or NULL if the file is missing. */
-static int check_list(const struct dfwd *d, const json_t *json,
-		      const struct dfw_port_config *configs)
+static int check_list(const struct dfwd *d, const json_t *json, const struct found *found)
 {
 	const json_t *list = json_object_get(json, "vports");
 	char path[PATH_MAX];
@@ -284,7 +335,7 @@ static int check_list(const struct dfwd *d, const json_t *json,
 	if (json && !json_is_array(list)) {
 		return fail(-EBADMSG, "%s: has no list \"vports\"", path);
 	}
-	missing = count_missing(d->object.joins ? d->former.instance : d->instance, list, configs,
+	missing = count_missing(d->object.joins ? d->former.instance : d->instance, list, found,
 				&name);
 	if (missing && !json)
 		fail(-ESTALE,
@@ -301,26 +352,27 @@ static int check_list(const struct dfwd *d, const json_t *json,
 
 int ports_restore(struct dfwd *d)
 {
-	_cleanup_free_ struct dfw_port_config *configs = NULL;
+	_cleanup_found_ struct found *found = NULL;
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
-	int r = read_kernel(d, &configs);
+	int r = read_kernel(d, &found);
 
 	for (size_t n = 0; r == 0 && d->object.joins && n < d->former.nr_ports; n++)
-		configs[d->former.ports[n]->slot] = d->former.ports[n]->config;
+		r = note_config(found, d->former.ports[n]->slot, &d->former.ports[n]->config);
 	if (r == 0)
 		r = state_file_read(ports_file(d, path), &json);
 	if (r == 0 || r == -ENOENT)
-		r = check_list(d, json, configs);
+		r = check_list(d, json, found);
 	if (r < 0)
 		return r;
-	r = restore_all(d, json_object_get(json, "vports"), configs);
+	r = restore_all(d, json_object_get(json, "vports"), found);
 	if (r < 0)
 		log_error("cannot restore the vports of %s", ports_file(d, path));
 	return r;
 }
 
-static void remove_stranger(struct dfwd *d, const struct dfw_port_config *config)
+static void remove_stranger(struct dfwd *d, const struct found *found,
+			    const struct dfw_port_config *config)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
 	struct port *port = calloc(1, sizeof(*port));
@@ -332,7 +384,7 @@ static void remove_stranger(struct dfwd *d, const struct dfw_port_config *config
 	log_notice("vport %s: dfwd had ended while it was added or removed; it is removed",
 		   config->name);
 	*port = (struct port){.slot = config->slot, .spec = TAKE_PTR(spec), .state = -1};
-	attach_find(&d->hooks, port);
+	attach_find(&d->hooks, &found->devices, port);
 	port_remove(d, port);
 }
 
@@ -354,12 +406,12 @@ static void remove_folders(struct dfwd *d)
 
 void ports_remove_strangers(struct dfwd *d)
 {
-	_cleanup_free_ struct dfw_port_config *configs = NULL;
+	_cleanup_found_ struct found *found = NULL;
 
-	if (read_kernel(d, &configs) < 0)
+	if (read_kernel(d, &found) < 0)
 		return;
 	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++)
-		if (configs[slot].name[0] && !ports_find(d, configs[slot].name))
-			remove_stranger(d, &configs[slot]);
+		if (found->taken[slot] && !ports_find(d, found->configs[slot].name))
+			remove_stranger(d, found, &found->configs[slot]);
 	remove_folders(d);
 }
