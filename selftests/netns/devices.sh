@@ -209,5 +209,17 @@ wrong_mac() {
 }
 it "the tap's own MAC in place of the guest's is refused, and so is the tap of another guest" \
     wrong_mac
+# dfwd keeps a copy of the devices' MACs. It is stopped here, so the kernel drops its messages.
+changed_mac() {
+    local add=(ctl vport add lib5 --ip 10.88.0.5 --mac)
+    ip -n "$HOST" tuntap add dev spare mode tap &&
+        ip -n "$HOST" link set spare address 02:00:00:00:88:01 &&
+        refuses 2 "device spare of this host has it" "${add[@]}" 02:00:00:00:88:01 || return 1
+    kill -STOP "$DFWD_PID" && much_to_tell && ip -n "$HOST" link set spare address 02:00:00:00:88:02
+    kill -CONT "$DFWD_PID" &&
+        refuses 2 "device spare of this host has it" "${add[@]}" 02:00:00:00:88:02 &&
+        ip -n "$HOST" link del spare
+}
+it "a device's new MAC counts at once, also after lost messages" changed_mac
 renamed() { link set vnet0 down && link set vnet0 name web-tap && at lib1 web-tap; }
 it "a tap that is renamed stays its guest's" renamed

@@ -993,7 +993,7 @@ static int compile_anew(const struct policy *policy, struct compiled **compiled,
 	return r;
 }
 
-static size_t in_place, anew;
+static size_t in_place, anew, added_alone;
 
 static int change_member(const struct policy *policy, struct compiled *compiled, bool in, int i,
 			 struct compiled_changes *changes)
@@ -1061,18 +1061,35 @@ static void random_port_change(void)
 	}
 }
 
+/* Adds the last vport by the short way, which must find the same rules as the long one. */
+static int add_alone(struct compiled *compiled, struct compiled_changes *changes)
+{
+	const struct compiled_vport *whole = &compiled->vports[compiled->nr_vports - 1];
+	struct compiled_vport fit;
+
+	if (compiled_fit_new_vport(compiled, &list[nr_ports - 1], &fit) < 0 ||
+	    memcmp(fit.ruleset, whole->ruleset, sizeof(fit.ruleset)) != 0 ||
+	    memcmp(&fit.profile, &whole->profile, sizeof(fit.profile)) != 0)
+		return -EINVAL;
+	added_alone++;
+	return compiled_add_vport(compiled, &list[nr_ports - 1], &fit, changes);
+}
+
 static int change_ports(struct compiled *compiled, struct compiled_changes *changes)
 {
 	struct compiled_vport *fit = NULL;
 	size_t nr_fit;
-	int r;
+	int before = nr_ports, r;
 
+	random_port_change();
 	list_ports();
 	r = compiled_fit_vports(compiled, list, (size_t)nr_ports, &fit, &nr_fit);
 	if (r == 0) {
 		free(compiled->vports);
 		compiled->vports = fit;
 		compiled->nr_vports = nr_fit;
+		if (nr_ports > before && list[before].here && chance(50))
+			return add_alone(compiled, changes);
 		r = compiled_change_vports(compiled, list, (size_t)nr_ports, changes);
 	}
 	return r;
@@ -1090,7 +1107,6 @@ static bool change_once(const char *text, const struct policy *policy, struct co
 	if (chance(60)) {
 		r = random_member_change(policy, *compiled, &changes);
 	} else {
-		random_port_change();
 		r = change_ports(*compiled, &changes);
 	}
 	if (r == -ENOTSUP || r == -ENOSPC) {
@@ -1205,6 +1221,7 @@ int main(int argc, char **argv)
 		CHECK(wrong == 0);
 		CHECK(nr < 100 || refused < nr / 3);
 		CHECK(nr < 100 || in_place > nr);
+		CHECK(nr < 100 || added_alone > 0);
 	}
 	return check_done();
 }
