@@ -183,15 +183,15 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 {
 	const bool changed = !json_is_false(json_object_get(result, "changed"));
 	const char *opened = json_text(result, "opened");
-	_cleanup_json_ json_t *stored = NULL;
 	const char *name = given_argument(call);
-	enum exit_status status = vports_stored(call, &stored);
+	/* The reply has the vport's entry of vports.json, so the whole file need not be read. */
+	_cleanup_json_ json_t *stored = json_pack("{s:O?}", name, result);
 	struct vport vport;
 	enum color color;
 	int r;
 
-	if (status != EXIT_DONE)
-		return status;
+	if (!stored)
+		return no_memory();
 	r = vport_read(call->instance, name, stored, &vport);
 	if (r < 0)
 		return view_failed(call, name, r);
