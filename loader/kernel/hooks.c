@@ -464,13 +464,22 @@ static const char *unmark_path(const struct hooks *hooks, const struct hook_owne
 	return path;
 }
 
+/* A start that continues an upgrade may be configured for another hook than the upgrade uses. */
+static enum hook hook_in_use(const struct hooks *hooks, const struct hook_owner *owner)
+{
+	char path[PATH_MAX];
+
+	return access(side_path(hooks, owner, owner->sides, path), F_OK) == 0 ? HOOK_TCX
+									      : HOOK_CLSACT;
+}
+
 static int unmark_side(const struct hooks *hooks, const struct hook_owner *owner,
 		       const struct hook_side *side, uint32_t ifindex)
 {
 	_cleanup_close_ int link = -1;
 	char path[PATH_MAX];
 
-	if (hooks->hook == HOOK_CLSACT)
+	if (hook_in_use(hooks, owner) == HOOK_CLSACT)
 		return clsact_set_side(side->egress, ifindex, hooks->object->unmark, CLSACT_BEHIND);
 	link = bpf_link_create(hooks->object->unmark, (int)ifindex,
 			       side->egress ? TCX_EGRESS : TCX_INGRESS, NULL);
@@ -503,15 +512,16 @@ void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner,
 int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 		  const struct hooks *theirs, const struct hook_owner *former, uint32_t ifindex)
 {
+	const enum hook hook = hook_in_use(hooks, owner);
 	int r = 0;
 
 	/* Our filter takes over the priority of theirs. A link keeps its position. */
-	for (size_t i = 0; hooks->hook == HOOK_CLSACT && i < HOOK_SIDES && r == 0; i++)
+	for (size_t i = 0; hook == HOOK_CLSACT && i < HOOK_SIDES && r == 0; i++)
 		r = clsact_set_side(owner->sides[i].egress, ifindex,
 				    side_program(&hooks->object->programs, &owner->sides[i]),
 				    CLSACT_MAIN);
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
-		r = hooks->hook == HOOK_CLSACT
+		r = hook == HOOK_CLSACT
 			    ? clsact_detach_side(owner->sides[i].egress, ifindex, CLSACT_FRONT)
 			    : tcx_detach_side(theirs, former, &former->sides[i]);
 	return r == -ENOLINK || r == -ENODEV ? 0 : r;

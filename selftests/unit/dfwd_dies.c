@@ -543,12 +543,20 @@ int main(int argc, char **argv)
 	/* On the real kernel a forbidden stream runs all the time, so the vports must stay. */
 	if (host->real)
 		return host_end();
+	TEST("an upgrade of links, although the configuration asks for filters by now")
+	{
+		host_configure("[daemon]\nhook = clsact\n");
+		CHECK(each_call_of_an_upgrade(false));
+	}
 	TEST("the same with filters instead of links, as before Linux 6.6")
 	{
 		dfwd_end(SIGTERM);
 		host->build = NULL;
-		host_configure("[daemon]\nhook = clsact\n");
+		/* This start may be an upgrade, which goes on with links. */
+		CHECK(dfwd_start());
+		dfwd_end(SIGTERM);
 		prepare(true);
+		CHECK(access("/sys/fs/bpf/dfw/t/vports/vm1/link_in", F_OK) < 0);
 		kill_step = upgrade_step;
 	}
 	die(&all[0]);
