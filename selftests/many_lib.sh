@@ -1,0 +1,25 @@
+# SPDX-License-Identifier: GPL-2.0
+# shellcheck shell=bash
+#
+# Helpers for hosts with thousands of vports. Vport pN has the tap pN.
+
+# many_taps SPACE FIRST LAST
+many_taps() {
+    seq "$2" "$3" | sed 's/.*/tuntap add dev p& mode tap\nlink set p& group 7/' |
+        ip -n "$1" -batch -
+}
+# many_taps_end SPACE: the kernel removes a group of devices much faster than single ones.
+many_taps_end() { ip -n "$1" link del group 7; }
+
+# many_vports FIRST LAST: lines for `dfwctl vport apply`
+many_vports() {
+    seq "$1" "$2" | awk '{ printf "p%d --dev p%d --mac 02:00:00:01:%02x:%02x --ip 10.100.%d.%d\n",
+        $1, $1, $1 / 256, $1 % 256, $1 / 250, $1 % 250 + 1 }'
+}
+
+# many_rules [RULE]: a policy of 200 rules, and that one
+many_rules() {
+    printf 'default in drop\ndefault out allow\ntier many {\n'
+    seq 200 | sed 's|.*|    r&: allow in from 10.&.0.0/16 service tcp &|'
+    printf '    %s\n}\n' "${1:-}"
+}
