@@ -85,7 +85,7 @@ static json_t *macs_json(const struct vport *vport)
 }
 
 /* The origin of a vport's address. Only dfwd's file records it, not the kernel. */
-enum source {
+enum address_source {
 	SOURCE_GIVEN,
 	SOURCE_SHARED,	/* given, and to other vports as well */
 	SOURCE_DERIVED, /* from its MAC */
@@ -114,8 +114,8 @@ static bool is_of_mac(const struct dfw_port_config *config, const struct dfw_add
 	return false;
 }
 
-static enum source address_source(const struct vport *vport, const struct dfw_addr *addr,
-				  const char *text)
+static enum address_source address_source(const struct vport *vport, const struct dfw_addr *addr,
+					  const char *text)
 {
 	if (is_stored(vport, "ips", text))
 		return SOURCE_GIVEN;
@@ -126,7 +126,8 @@ static enum source address_source(const struct vport *vport, const struct dfw_ad
 	return is_of_mac(&vport->view.config, addr) ? SOURCE_DERIVED : SOURCE_GIVEN;
 }
 
-static json_t *addresses_json(const struct vport *vport, enum source source, const char *stored)
+static json_t *addresses_json(const struct vport *vport, enum address_source source,
+			      const char *stored)
 {
 	const struct dfw_port_config *config = &vport->view.config;
 	char text[PREFIX_TEXT_LEN];

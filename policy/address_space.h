@@ -36,8 +36,8 @@ struct address_node;
 
 struct address_space {
 	struct arena arena; /* holds the classes */
-	struct table by_sets;
-	struct table by_step; /* class of the enclosing prefix, own sets -> class */
+	struct hash_table by_sets;
+	struct hash_table by_step; /* class of the enclosing prefix, own sets -> class */
 	struct {
 		struct address_class **items;
 		size_t nr;

@@ -70,7 +70,7 @@ struct row_keys {
 static int find_rows(struct boxes *boxes, const struct box_source *source, struct arena *arena,
 		     struct box_dimension *dimension, struct row_keys *keys)
 {
-	struct table known = {0};
+	struct hash_table known = {0};
 
 	dimension->row_of =
 		arena_alloc(&boxes->arena, (source->classes->nr + 1) * sizeof(*dimension->row_of));
@@ -208,7 +208,7 @@ static int build_dimension(struct boxes *boxes, const struct box_source *source,
 			   struct box_dimension *dimension)
 {
 	_cleanup_(arena_free) struct arena arena = {0};
-	struct table known = {0};
+	struct hash_table known = {0};
 	struct row_keys keys = {};
 	uint64_t *columns;
 	size_t words;
@@ -245,7 +245,7 @@ static int build_rests(struct boxes *boxes, struct box_dimension *dimension,
 		       const struct box_dimension *below)
 {
 	_cleanup_(arena_free) struct arena arena = {0};
-	struct table known = {0};
+	struct hash_table known = {0};
 
 	dimension->nr_rests = 1;
 	dimension->rest = arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->rest));

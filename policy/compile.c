@@ -41,7 +41,7 @@ static void vport_error(struct compiler *compiler, const char *vport, const char
 
 static int check_vports(struct compiler *compiler)
 {
-	struct table by_address = {0};
+	struct hash_table by_address = {0};
 
 	for (size_t i = 0; i < compiler->nr_vports; i++) {
 		const struct policy_vport *vport = &compiler->vports[i], *first;
@@ -311,7 +311,7 @@ static const char *tag_text(struct compiler *compiler, const struct tag_expr *ex
 }
 
 /* Finds or creates the set for `key` in `table`. Returns NULL if memory ran out. */
-static struct address_set *keyed_set(struct compiler *compiler, struct table *table,
+static struct address_set *keyed_set(struct compiler *compiler, struct hash_table *table,
 				     const void *key, size_t bytes, const struct operand *operand,
 				     bool with_vports)
 {
@@ -410,8 +410,8 @@ static int match_addresses(struct compiler *compiler, const struct operand_list 
 	return 0;
 }
 
-static int value_set(struct compiler *compiler, struct value_sets *sets, struct table *by_content,
-		     const struct range_list *ranges, uint32_t *id)
+static int value_set(struct compiler *compiler, struct value_sets *sets,
+		     struct hash_table *by_content, const struct range_list *ranges, uint32_t *id)
 {
 	/* The table stores id + 1 as a pointer, so that no value is NULL. */
 	size_t next = sets->nr + 1;
@@ -908,8 +908,8 @@ static void release_inputs(struct compiler *compiler)
 	compiler->members = NULL;
 	compiler->errors = NULL;
 	compiler->matches = NULL;
-	compiler->address_set_by_key = compiler->address_set_by_text = (struct table){};
-	compiler->values_by_content = compiler->sources_by_content = (struct table){};
+	compiler->address_set_by_key = compiler->address_set_by_text = (struct hash_table){};
+	compiler->values_by_content = compiler->sources_by_content = (struct hash_table){};
 	compiler->values = compiler->sources = (struct value_sets){};
 	compiler->classes = (struct classes){};
 	compiler->vport_index = (struct vports){};

@@ -172,15 +172,15 @@ struct compiler {
 		size_t nr;
 		size_t room;
 	} lists;
-	struct table list_by_entries;
+	struct hash_table list_by_entries;
 	struct address_sets address_sets;
-	struct table address_set_by_key;
-	struct table address_set_by_text;
+	struct hash_table address_set_by_key;
+	struct hash_table address_set_by_text;
 	struct compiled_group *groups; /* by index */
 	struct value_sets values;
-	struct table values_by_content;
+	struct hash_table values_by_content;
 	struct value_sets sources;
-	struct table sources_by_content;
+	struct hash_table sources_by_content;
 	struct address_space addresses;
 	struct v4_tree v4;
 	struct classes classes;

@@ -28,13 +28,13 @@ struct differ {
 	struct policy_diff *out;
 	struct regions regions;
 	struct arena arena;
-	struct table pair_by_rulesets;
+	struct hash_table pair_by_rulesets;
 	struct {
 		struct pair **items;
 		size_t nr;
 		size_t room;
 	} pairs;
-	struct table change_by_text;
+	struct hash_table change_by_text;
 	size_t work;
 };
 

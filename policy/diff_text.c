@@ -49,7 +49,7 @@ void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t most, FILE
 
 struct names {
 	struct arena arena;
-	struct table by_address;
+	struct hash_table by_address;
 };
 
 static int names_add_list(struct names *names, const struct operand_list *list)

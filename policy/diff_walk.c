@@ -29,14 +29,14 @@ struct diagram {
 	struct diff_boxes *found;
 	struct arena arena; /* holds the diagram */
 	bool *changed;	    /* by rule: the other set has no equal rule in the same order */
-	struct table nodes_by_list;
-	struct table nodes_by_edges;
+	struct hash_table nodes_by_list;
+	struct hash_table nodes_by_edges;
 	struct {
 		struct node **items;
 		size_t nr;
 		size_t room;
 	} nodes;
-	struct table sets_by_rows;
+	struct hash_table sets_by_rows;
 	struct {
 		struct row_set **items;
 		size_t nr;
@@ -108,7 +108,7 @@ static int find_changed(struct diagram *diagram)
 	uint32_t *ends = arena_alloc(&arena, (boxes->nr_rules + 1) * sizeof(*ends));
 	uint32_t *before = arena_alloc(&arena, boxes->nr_rules * sizeof(*before));
 	bool tiers = has_pass(boxes);
-	struct table known = {0};
+	struct hash_table known = {0};
 	uint32_t longest = 0;
 
 	if (!next || !twin || !ends || !before)
@@ -407,7 +407,7 @@ struct box_key {
 
 struct unfolding {
 	struct diagram *diagram;
-	struct table by_key;
+	struct hash_table by_key;
 	const struct row_set *path[BOX_LEVELS];
 };
 

@@ -48,7 +48,7 @@ struct linter {
 	struct arena arena;
 	struct regions regions;
 	struct rule_record *records; /* of all rules, in their order, and one for the defaults */
-	struct table record_by_id;
+	struct hash_table record_by_id;
 	struct users *users; /* by rule set */
 	size_t work;
 };
@@ -88,7 +88,7 @@ struct seeker {
 	uint32_t rule;
 	struct arena arena;
 	struct arena seen_arena; /* freed after each rule */
-	struct table seen;	 /* lists that have no such packet */
+	struct hash_table seen;	 /* lists that have no such packet */
 	struct box_list *all[BOX_PROTOCOLS];
 	struct box_list **of_service[BOX_PROTOCOLS]; /* by row; NULL: not computed yet */
 	struct box_list *lists[BOX_LEVELS + 1];
@@ -519,7 +519,7 @@ static int ask_rule(struct seeker *seeker, uint32_t rule)
 		if (!accepts_none(&boxes->services[i], rule) &&
 		    !accepts_none(&boxes->sources[i], rule))
 			r = seek(seeker, BOX_SERVICE, seeker->all[i], &shown);
-		seeker->seen = (struct table){};
+		seeker->seen = (struct hash_table){};
 		arena_free(&seeker->seen_arena);
 	}
 	*answer |= shown;

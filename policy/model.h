@@ -299,7 +299,7 @@ struct policy {
 		size_t nr;
 		size_t room;
 	} groups;
-	struct table groups_by_name;
+	struct hash_table groups_by_name;
 	struct {
 		struct service **items;
 		size_t nr;

@@ -25,7 +25,7 @@ struct joint_classes {
 	struct joint_class *items;
 	size_t nr;
 	size_t room;
-	struct table by_classes; /* classes -> index + 1 */
+	struct hash_table by_classes; /* classes -> index + 1 */
 };
 
 /* A prefix from either policy. Its class holds for the addresses that are in no inner region. */

@@ -14,7 +14,7 @@
 struct resolver {
 	struct parser *parser;
 	struct policy *policy;
-	struct table services;
+	struct hash_table services;
 	/* The definitions being walked, for the message about a cycle. */
 	const char *path[MODEL_MAX_NESTING + 1];
 	size_t path_len;
@@ -46,7 +46,7 @@ static void twice(struct resolver *resolver, const struct place *place, const ch
 static void add_names(struct resolver *resolver)
 {
 	struct policy *policy = resolver->policy;
-	struct table tiers = {0}, profiles = {0};
+	struct hash_table tiers = {0}, profiles = {0};
 
 	ADD_NAMES(resolver, "group", &policy->groups_by_name, &policy->groups)
 	ADD_NAMES(resolver, "service", &resolver->services, &policy->services)

@@ -13,7 +13,7 @@ struct table_slot {
 };
 
 /* The slot of the key, or the free one where it would go. */
-static struct table_slot *find(const struct table *table, const void *key, size_t bytes,
+static struct table_slot *find(const struct hash_table *table, const void *key, size_t bytes,
 			       uint64_t hash)
 {
 	for (size_t i = hash & (table->room - 1);; i = (i + 1) & (table->room - 1)) {
@@ -25,16 +25,16 @@ static struct table_slot *find(const struct table *table, const void *key, size_
 	}
 }
 
-void *table_find(const struct table *table, const void *key, size_t bytes)
+void *table_find(const struct hash_table *table, const void *key, size_t bytes)
 {
 	if (table->room == 0)
 		return NULL;
 	return find(table, key, bytes, hash_bytes(0, key, bytes))->thing;
 }
 
-static int grow(struct arena *arena, struct table *table)
+static int grow(struct arena *arena, struct hash_table *table)
 {
-	struct table larger = {.nr = table->nr, .room = table->room ? 2 * table->room : 64};
+	struct hash_table larger = {.nr = table->nr, .room = table->room ? 2 * table->room : 64};
 
 	larger.slots = arena_alloc(arena, larger.room * sizeof(*larger.slots));
 	if (!larger.slots)
@@ -49,7 +49,7 @@ static int grow(struct arena *arena, struct table *table)
 	return 0;
 }
 
-void *table_add(struct arena *arena, struct table *table, const void *key, size_t bytes,
+void *table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
 		void *thing)
 {
 	uint64_t hash = hash_bytes(0, key, bytes);

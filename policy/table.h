@@ -9,24 +9,24 @@
 
 #include "arena.h"
 
-struct table {
+struct hash_table {
 	struct table_slot *slots;
 	size_t nr;
 	size_t room;
 };
 
 /* Returns the key's value, or NULL. */
-void *table_find(const struct table *table, const void *key, size_t bytes);
+void *table_find(const struct hash_table *table, const void *key, size_t bytes);
 /* Adds `thing` unless the key exists. Returns the key's value, or NULL if memory ran out. */
-void *table_add(struct arena *arena, struct table *table, const void *key, size_t bytes,
+void *table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
 		void *thing);
 
-static inline void *table_find_name(const struct table *table, const char *name)
+static inline void *table_find_name(const struct hash_table *table, const char *name)
 {
 	return table_find(table, name, strlen(name));
 }
 
-static inline void *table_add_name(struct arena *arena, struct table *table, const char *name,
+static inline void *table_add_name(struct arena *arena, struct hash_table *table, const char *name,
 				   void *thing)
 {
 	return table_add(arena, table, name, strlen(name), thing);

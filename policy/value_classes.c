@@ -42,7 +42,7 @@ static size_t count_ranges(const struct value_sets *sets)
 }
 
 /* The class of a combination; a new one gets the next id. */
-static struct class *find_class(struct arena *arena, struct table *table,
+static struct class *find_class(struct arena *arena, struct hash_table *table,
 				struct value_classes *classes,
 				const struct combination *combination, bool *is_new)
 {
@@ -75,7 +75,7 @@ int value_classes_build(struct arena *arena, const struct value_sets *sets, stru
 {
 	size_t nr_events = 2 * count_ranges(sets), nr = 0;
 	struct combination combination = {0};
-	struct table table = {0};
+	struct hash_table table = {0};
 
 	*classes = (struct value_classes){.nr = 1};
 	classes->events = arena_alloc(arena, (nr_events + 1) * sizeof(*classes->events));

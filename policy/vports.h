@@ -13,11 +13,11 @@ struct vports {
 	struct arena *arena;
 	const struct policy_vport *items;
 	size_t nr;
-	size_t words;	       /* of a bitmap */
-	struct table by_name;  /* name -> policy_vport */
-	struct table by_tag;   /* "key" and "key=value" -> vport_indices */
-	struct table patterns; /* pattern -> bitmap */
-	uint64_t **groups;     /* by group index: bitmap, NULL: not asked for yet */
+	size_t words;		    /* of a bitmap */
+	struct hash_table by_name;  /* name -> policy_vport */
+	struct hash_table by_tag;   /* "key" and "key=value" -> vport_indices */
+	struct hash_table patterns; /* pattern -> bitmap */
+	uint64_t **groups;	    /* by group index: bitmap, NULL: not asked for yet */
 };
 
 /* Returns 0, -ENOMEM, or -EEXIST with *again set to the index of a vport with a duplicate name. */

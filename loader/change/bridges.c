@@ -434,7 +434,7 @@ static void switch_paths(const struct dfwd *d, bool any)
 }
 
 /* Scans all devices and updates `devices`. Sets *changed if any differ. */
-static int look(struct dfwd *d, bool *changed)
+static int refresh_devices(struct dfwd *d, bool *changed)
 {
 	struct survey survey = {};
 	struct bridged_device *list = NULL;
@@ -490,7 +490,7 @@ void bridges_tick(struct dfwd *d)
 		return;
 	}
 	bridges->renew_ns = now_ns + RENEW_NS;
-	bridges->dirty = look(d, &changed) < 0;
+	bridges->dirty = refresh_devices(d, &changed) < 0;
 	if (!changed)
 		return;
 	/* End the paths again: a packet in flight during the change may have added one. */

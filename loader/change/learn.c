@@ -30,7 +30,7 @@
 #define MOVES_MOST   5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
 #define MOVES_NS     (180 * SECOND_NS)
 
-enum outcome {
+enum claim_outcome {
 	OUTCOME_NONE, /* the vport already has the address, or does not learn */
 	OUTCOME_LEARNED,
 	OUTCOME_MOVED, /* learned, and another vport has lost it */
@@ -47,8 +47,8 @@ static const char *const outcome_names[] = {
 	[OUTCOME_ENDED] = "ended",
 };
 
-struct decision {
-	enum outcome outcome;
+struct claim_decision {
+	enum claim_outcome outcome;
 	char owner[DFW_PORT_NAME_LEN]; /* OUTCOME_TAKEN, OUTCOME_MOVED, OUTCOME_UNSTEADY */
 };
 
@@ -121,9 +121,9 @@ static bool was_taken(struct learn *learn, const struct dfw_addr *address)
 	return asked && asked->taken_ns && monotonic_ns() - asked->taken_ns < PROBING_NS;
 }
 
-static struct question question_of(const struct port *port, const struct claim *claim)
+static struct address_question question_of(const struct port *port, const struct claim *claim)
 {
-	struct question question = {
+	struct address_question question = {
 		.ifindex = port->ifindex, .vlan = claim->vlan, .address = claim->address};
 
 	memcpy(question.mac, claim->mac, sizeof(question.mac));
@@ -134,7 +134,8 @@ static struct question question_of(const struct port *port, const struct claim *
 static void ask_port(struct dfwd *d, const struct port *port, const struct dfw_addr *address,
 		     uint16_t vlan)
 {
-	struct question question = {.ifindex = port->ifindex, .vlan = vlan, .address = *address};
+	struct address_question question = {
+		.ifindex = port->ifindex, .vlan = vlan, .address = *address};
 
 	if (!port->ifindex)
 		return;
@@ -297,7 +298,7 @@ static void note_kept(struct dfwd *d, struct port *port, const struct dfw_addr *
  * vport that has learned the address directly, since the network may not reach it. */
 static void ask_others(struct dfwd *d, const struct port *port, struct claim *claim)
 {
-	struct question question = question_of(port, claim);
+	struct address_question question = question_of(port, claim);
 	struct port *learner = find_learner(d, &claim->address);
 
 	if (learner && learner != port) {
@@ -445,7 +446,7 @@ static bool may_learn(const struct port *port, const struct dfw_addr *address)
 
 /* Decides whether the address moves from `owner`. `taken`: a host has answered for it. */
 static int take_over(struct dfwd *d, const struct claim *claim, bool taken,
-		     struct wanted_port *owner, struct decision *decision)
+		     struct wanted_port *owner, struct claim_decision *decision)
 {
 	struct vport_spec *next;
 
@@ -472,7 +473,7 @@ static void doubt_all(struct port *port)
 }
 
 static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const struct claim *claim,
-		  struct decision *decision)
+		  struct claim_decision *decision)
 {
 	struct port *port = d->slots[claim->slot];
 	struct wanted_port *claimant = port ? find_wanted(wanted, nr, port) : NULL, *owner;
@@ -481,7 +482,7 @@ static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const s
 	bool taken;
 	int r;
 
-	*decision = (struct decision){};
+	*decision = (struct claim_decision){};
 	if (!claimant || spec_has(claimant->spec, &claim->address) ||
 	    !may_learn(port, &claim->address))
 		return 0;
@@ -539,7 +540,7 @@ static void log_refusal(struct port *port, const char *address, const char *why)
 }
 
 static void tell_refusal(struct port *port, const struct claim *claim,
-			 const struct decision *decision, const char *address, json_t *json)
+			 const struct claim_decision *decision, const char *address, json_t *json)
 {
 	char why[DFW_PORT_NAME_LEN + 96], mac[MAC_TEXT_LEN];
 
@@ -566,7 +567,8 @@ static void tell_refusal(struct port *port, const struct claim *claim,
 	log_refusal(port, address, why);
 }
 
-static void tell(struct dfwd *d, const struct claim *claim, const struct decision *decision)
+static void report_claim(struct dfwd *d, const struct claim *claim,
+			 const struct claim_decision *decision)
 {
 	struct port *port = d->slots[claim->slot];
 	char address[ADDR_TEXT_LEN], mac[MAC_TEXT_LEN];
@@ -651,10 +653,11 @@ static void set_free(struct dfwd *d, const struct claim *claim)
 }
 
 /* Marks a refused address as taken, or announces a learned one to the network. */
-static void settle(struct dfwd *d, const struct claim *claim, const struct decision *decision)
+static void settle_claim(struct dfwd *d, const struct claim *claim,
+			 const struct claim_decision *decision)
 {
 	struct port *port = d->slots[claim->slot];
-	struct question question;
+	struct address_question question;
 
 	if (decision->outcome == OUTCOME_NONE || !port)
 		return;
@@ -674,7 +677,7 @@ static void settle(struct dfwd *d, const struct claim *claim, const struct decis
 }
 
 static int decide_all(struct dfwd *d, const struct claim *claims, size_t nr_claims,
-		      struct decision *decisions)
+		      struct claim_decision *decisions)
 {
 	size_t nr, index;
 	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
@@ -716,7 +719,7 @@ static size_t take_due(struct dfwd *d, struct claim *due)
 static void decide_due(struct dfwd *d)
 {
 	static struct claim due[LEARN_CLAIMS];
-	static struct decision decisions[LEARN_CLAIMS];
+	static struct claim_decision decisions[LEARN_CLAIMS];
 	size_t nr = d->learn->nr ? take_due(d, due) : 0;
 	int r;
 
@@ -726,8 +729,8 @@ static void decide_due(struct dfwd *d)
 	r = decide_all(d, due, nr, decisions);
 	wait_after(d->learn, r);
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		settle(d, &due[i], &decisions[i]);
-		tell(d, &due[i], &decisions[i]);
+		settle_claim(d, &due[i], &decisions[i]);
+		report_claim(d, &due[i], &decisions[i]);
 	}
 	if (r == 0 && d->remote.nr)
 		learn_compare(d);

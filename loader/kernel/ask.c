@@ -57,7 +57,7 @@ static void put_ethernet(struct probe_frame *frame, const uint8_t to[6], const u
 /* ---- ARP ------------------------------------------------------------------------------------- */
 
 /* A request for the address from `sender`, in network byte order. */
-static void put_arp(struct probe_frame *frame, const struct question *question,
+static void put_arp(struct probe_frame *frame, const struct address_question *question,
 		    const uint8_t mac[6], uint32_t sender)
 {
 	static const uint8_t all[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, none[6];
@@ -84,9 +84,9 @@ static uint16_t checksum(const uint8_t *data, size_t bytes, uint32_t sum)
 }
 
 /* `link`: the MAC that an option names; NULL: there is none. */
-static void put_nd(struct probe_frame *frame, const struct question *question, const uint8_t mac[6],
-		   uint8_t type, const struct dfw_addr *from, const struct dfw_addr *to,
-		   const uint8_t *link)
+static void put_nd(struct probe_frame *frame, const struct address_question *question,
+		   const uint8_t mac[6], uint8_t type, const struct dfw_addr *from,
+		   const struct dfw_addr *to, const uint8_t *link)
 {
 	const uint16_t bytes = link ? 32 : 24;
 	const uint8_t group[6] = {0x33,		 0x33,		to->bytes[12],
@@ -129,7 +129,7 @@ static struct dfw_addr solicited_group(const struct dfw_addr *address)
 
 /* ---- Sending --------------------------------------------------------------------------------- */
 
-static int send_marked(const struct question *question, const struct probe_frame *frame,
+static int send_marked(const struct address_question *question, const struct probe_frame *frame,
 		       uint32_t mark)
 {
 	const struct sockaddr_ll to = {.sll_family = AF_PACKET,
@@ -154,7 +154,7 @@ static int device_mac(uint32_t ifindex, uint8_t mac[6])
 	return 0;
 }
 
-static int ask_arp(const struct question *question, const uint8_t mac[6], uint32_t mark)
+static int ask_arp(const struct address_question *question, const uint8_t mac[6], uint32_t mark)
 {
 	struct probe_frame frame = {};
 	int r;
@@ -168,7 +168,7 @@ static int ask_arp(const struct question *question, const uint8_t mac[6], uint32
 	return send_marked(question, &frame, mark);
 }
 
-int ask_network(const struct question *question)
+int ask_network(const struct address_question *question)
 {
 	const struct dfw_addr nobody = {}, group = solicited_group(&question->address);
 	struct probe_frame frame = {};
@@ -179,7 +179,7 @@ int ask_network(const struct question *question)
 	return send_marked(question, &frame, DFW_MARK_FROM_VM);
 }
 
-int ask_vm(const struct question *question)
+int ask_vm(const struct address_question *question)
 {
 	const struct dfw_addr group = solicited_group(&question->address);
 	struct probe_frame frame = {};
@@ -196,7 +196,7 @@ int ask_vm(const struct question *question)
 	return send_marked(question, &frame, DFW_MARK_PASS);
 }
 
-int ask_announce(const struct question *question)
+int ask_announce(const struct address_question *question)
 {
 	const struct dfw_addr all_nodes = {{0xff, 0x02, [15] = 1}};
 	struct probe_frame frame = {};

@@ -16,7 +16,7 @@
  * conflict, and gives up its address.
  */
 
-struct question {
+struct address_question {
 	uint32_t ifindex; /* the vport's device */
 	uint16_t vlan;	  /* 0: untagged */
 	uint8_t mac[6];	  /* the VM's */
@@ -28,10 +28,10 @@ struct question {
 
 /* Asks the network, on the VM's behalf, whether the address is in use. The answer goes to the VM,
  * and the datapath records it. */
-int ask_network(const struct question *question);
+int ask_network(const struct address_question *question);
 /* Asks the VM whether it has the address. */
-int ask_vm(const struct question *question);
+int ask_vm(const struct address_question *question);
 /* Announces the address on the VM's behalf. */
-int ask_announce(const struct question *question);
+int ask_announce(const struct address_question *question);
 
 #endif

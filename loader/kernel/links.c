@@ -167,7 +167,7 @@ int links_check_name(const char *name)
 }
 
 /* Asks for one device. */
-static int ask(uint32_t ifindex, mnl_cb_t callback, void *data)
+static int request_link(uint32_t ifindex, mnl_cb_t callback, void *data)
 {
 	char buffer[256] = {};
 	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
@@ -188,7 +188,7 @@ static int read_one(const struct nlmsghdr *header, void *data)
 int links_get(uint32_t ifindex, struct link_event *link)
 {
 	*link = (struct link_event){};
-	return ask(ifindex, read_one, link);
+	return request_link(ifindex, read_one, link);
 }
 
 /* Devices whose frames are the host's own, by the kernel's name of their kind. */
@@ -235,7 +235,7 @@ static int read_host(const struct nlmsghdr *header, void *data)
 
 int links_host(uint32_t ifindex, const char **why)
 {
-	return ask(ifindex, read_host, why);
+	return request_link(ifindex, read_host, why);
 }
 
 static int read_received(const struct nlmsghdr *header, void *data)
@@ -254,7 +254,7 @@ static int read_received(const struct nlmsghdr *header, void *data)
 
 int links_received(uint32_t ifindex, uint64_t *packets)
 {
-	return ask(ifindex, read_received, packets);
+	return request_link(ifindex, read_received, packets);
 }
 
 static int count_filter(const struct nlmsghdr *header, void *data)

@@ -34,7 +34,7 @@
 #define MS_NS	 1000000
 #define LEAVE_NS 200000000 /* how long a last reply has to get out */
 
-enum status {
+enum reply_status {
 	STATUS_DONE = 0,
 	STATUS_FAILED = 1,
 	STATUS_INPUT = 2,
@@ -174,7 +174,7 @@ static int run_vport_add(struct dfwd *d, const json_t *arguments, struct reply *
 }
 
 /* "forget": learned addresses, or ["all"]. The VM may have them again, if it uses them. */
-static int forget(struct vport_spec *spec, const json_t *addresses)
+static int forget_learned(struct vport_spec *spec, const json_t *addresses)
 {
 	const json_t *entry;
 	size_t i;
@@ -214,7 +214,7 @@ static int run_vport_set(struct dfwd *d, const json_t *arguments, struct reply *
 	if (r == 0 && (json_object_get(arguments, "dev") || json_object_get(arguments, "macs")))
 		r = device_find(d, spec);
 	if (r == 0)
-		r = forget(spec, json_object_get(arguments, "forget"));
+		r = forget_learned(spec, json_object_get(arguments, "forget"));
 	if (r == 0 && !json_object_get(arguments, "forget") && vport_equal(d, spec)) {
 		reply->result = changed_json(port, false);
 		return 0;
@@ -625,7 +625,7 @@ static int run_shutdown(struct dfwd *d, const json_t *arguments, struct reply *r
 
 /* ---- All of them ----------------------------------------------------------------------------- */
 
-static const struct command {
+static const struct dfwd_command {
 	const char *name;
 	int (*run)(struct dfwd *d, const json_t *arguments, struct reply *reply);
 } commands[] = {
@@ -676,7 +676,7 @@ json_t *policy_errors_json(const struct policy_errors *errors)
 
 static json_t *failed(int r, const struct reply *reply)
 {
-	enum status status =
+	enum reply_status status =
 		r == -EINVAL || r == -EEXIST || r == -EBADMSG ? STATUS_INPUT : STATUS_FAILED;
 	const char *text = failure_text(r);
 	json_t *json;
