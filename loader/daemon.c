@@ -111,7 +111,7 @@ static int start_policy(struct dfwd *d)
 	if (r == 0)
 		r = policies_restore(d);
 	if (r == 0)
-		r = remote_ports_restore(d);
+		r = remote_ports_restore(&d->remote, d->state_dir);
 	return r < 0 ? r : groups_restore(d);
 }
 

@@ -426,8 +426,8 @@ static void find_own(const struct link_event *event, void *data)
 {
 	struct own_device *own = data;
 
-	if (event->bridge == own->bridge && event->host && !uplinks_find(own->d, event->name) &&
-	    !is_trusted(own->bridges, event->name))
+	if (event->bridge == own->bridge && event->host &&
+	    !uplinks_find(own->d->uplinks, event->name) && !is_trusted(own->bridges, event->name))
 		snprintf(own->name, sizeof(own->name), "%s", event->name);
 }
 
@@ -495,8 +495,8 @@ static void add_missing(const struct link_event *event, void *data)
 	char bridge[IF_NAMESIZE];
 
 	if (!event->bridge || event->host || ports_find_ifindex(missing->d, event->ifindex) ||
-	    uplinks_find(missing->d, event->name) || is_trusted(missing->bridges, event->name) ||
-	    !if_indextoname(event->bridge, bridge))
+	    uplinks_find(missing->d->uplinks, event->name) ||
+	    is_trusted(missing->bridges, event->name) || !if_indextoname(event->bridge, bridge))
 		return;
 	json_array_append_new(missing->list,
 			      json_pack("{s:s, s:s, s:b}", "device", event->name, "bridge", bridge,

@@ -197,7 +197,7 @@ static int realise(struct dfwd *d, const struct policy *policy, struct policy_er
 	int r = of_slot ? policies_ports(d, &ports, &nr) : -ENOMEM;
 
 	if (r == 0)
-		r = groups_members(d, policy, &members, &nr_members);
+		r = groups_members(&d->members, &d->config, policy, &members, &nr_members);
 	if (r == 0)
 		r = policy_compile_with(policy, ports, nr, members, nr_members, &compiled, errors);
 	if (r < 0)

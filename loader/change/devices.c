@@ -75,11 +75,12 @@ static void seen(struct dfwd *d, const struct link_event *event)
 
 	/* Mostly nothing has changed, and the kernel need not be asked. */
 	if (holder && holder == owner && strcmp(holder->spec->dev, event->name) == 0 &&
-	    !uplinks_find(d, event->name) && !uplinks_find_ifindex(d, event->ifindex))
+	    !uplinks_find(d->uplinks, event->name) &&
+	    !uplinks_find_ifindex(d->uplinks, event->ifindex))
 		return;
 	if (is_over(event->ifindex, event->name))
 		return;
-	if (holder && uplinks_find(d, event->name)) {
+	if (holder && uplinks_find(d->uplinks, event->name)) {
 		let_go(d, holder, "has another name now");
 		holder = NULL;
 	}

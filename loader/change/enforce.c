@@ -167,7 +167,7 @@ const char *device_of_host(const struct dfwd *d, const char *name)
 	uint32_t ifindex = links_index(name);
 	const char *why = NULL;
 
-	if (uplinks_find(d, name))
+	if (uplinks_find(d->uplinks, name))
 		return "is an uplink, which leads to the other hosts";
 	return ifindex && links_host(ifindex, &why) == 0 ? why : NULL;
 }

@@ -240,7 +240,8 @@ static void guard(const struct link_event *event, void *data)
 	struct dfwd *d = data;
 
 	if (!event->unfit && !ports_find_owner(d, event) &&
-	    !ports_find_ifindex(d, event->ifindex) && !uplinks_wanted(d, event->name))
+	    !ports_find_ifindex(d, event->ifindex) &&
+	    !uplinks_wanted(d->uplinks, &d->config, event->name))
 		vport_guard_by_pattern(d, event->name);
 }
 

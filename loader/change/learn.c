@@ -493,7 +493,7 @@ static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const s
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
 	}
-	elsewhere = remote_ports_owner(d, &claim->address, claimant->spec->uuid);
+	elsewhere = remote_ports_owner(&d->remote, &claim->address, claimant->spec->uuid);
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->name);
 		decision->outcome = OUTCOME_TAKEN;
@@ -647,7 +647,7 @@ static void set_free(struct dfwd *d, const struct claim *claim)
 		     (spec_has(d->ports[i]->spec, &claim->address) &&
 		      !spec_has_learned(d->ports[i]->spec, &claim->address))))
 			return;
-	if (remote_ports_owner(d, &claim->address, port->spec->uuid))
+	if (remote_ports_owner(&d->remote, &claim->address, port->spec->uuid))
 		return;
 	set_question(d, claim->slot, &claim->address, DFW_QUESTION_OF_VM, DFW_QUESTION_FREE);
 }

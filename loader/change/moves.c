@@ -43,7 +43,7 @@ int run_port_hold(struct dfwd *d, const struct link_packet *packet, struct clust
 	held = port->config.flags & DFW_PORT_HELD;
 	port->answer_ns = 0;
 	port->seen &= held;
-	r = switches_set(d, port, DFW_PORT_HELD, 0);
+	r = switches_set(&d->object, port, DFW_PORT_HELD, 0);
 	if (r == 0)
 		port->pulled = json_is_true(json_object_get(packet->json, "pull"));
 	if (r == 0 && !held)
@@ -63,7 +63,7 @@ int run_port_copied(struct dfwd *d, const struct link_packet *packet, struct clu
 	/* Only a vport created for a move qualifies: it has seen no VM before this one. */
 	if (!port->spec->arriving || !(port->config.flags & DFW_PORT_HELD))
 		return fail(-EINVAL, "vport %s: no move brings it to this host", port->spec->name);
-	return switches_set(d, port, DFW_PORT_COPIED, 0);
+	return switches_set(&d->object, port, DFW_PORT_COPIED, 0);
 }
 
 int run_port_quiet(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
@@ -92,7 +92,7 @@ int run_port_activate(struct dfwd *d, const struct link_packet *packet, struct c
 	held = next.flags & DFW_PORT_HELD;
 	next.flags &= ~(uint32_t)(DFW_PORT_HELD | DFW_PORT_COPIED);
 	next.epoch = (uint64_t)epoch;
-	r = switches_write(d, port, &next);
+	r = switches_write(&d->object, port, &next);
 	if (r < 0)
 		return r;
 	/* Packets flow again. Saving that to disk can wait. */
@@ -118,7 +118,8 @@ int run_port_watch(struct dfwd *d, const struct link_packet *packet, struct clus
 
 	(void)reply;
 	return r < 0 ? r
-		     : switches_set(d, port, on ? DFW_PORT_WATCHED : 0, on ? 0 : DFW_PORT_WATCHED);
+		     : switches_set(&d->object, port, on ? DFW_PORT_WATCHED : 0,
+				    on ? 0 : DFW_PORT_WATCHED);
 }
 
 /* ---- Arriving and leaving -------------------------------------------------------------------- */
@@ -184,7 +185,7 @@ int run_port_prepare(struct dfwd *d, const struct link_packet *packet, struct cl
 		return r;
 	port = ports_find_uuid(d, spec->uuid);
 	if (port) {
-		r = switches_set(d, port, DFW_PORT_HELD, 0);
+		r = switches_set(&d->object, port, DFW_PORT_HELD, 0);
 	} else {
 		r = make_held(d, &spec, json_is_true(json_object_get(description, "by_pattern")),
 			      reply, &port);
@@ -215,7 +216,7 @@ int run_port_release(struct dfwd *d, const struct link_packet *packet, struct cl
 	if (r < 0)
 		return r;
 	/* Hold the vport first, so that it denies even if its removal fails. */
-	r = switches_set(d, port, DFW_PORT_HELD, 0);
+	r = switches_set(&d->object, port, DFW_PORT_HELD, 0);
 	if (r < 0)
 		return r;
 	return host ? remote_ports_give(d, port, host, &reply->errors)
@@ -275,7 +276,7 @@ int run_member(struct dfwd *d, const struct link_packet *packet, struct cluster_
 static void give_up(struct dfwd *d, struct port *port)
 {
 	port->answer_ns = 0;
-	if (switches_set(d, port, 0, DFW_PORT_HELD) == 0)
+	if (switches_set(&d->object, port, 0, DFW_PORT_HELD) == 0)
 		log_notice("vport %s: dfwsyncd does not say whether another host has it; it is in "
 			   "force here",
 			   port->spec->name);
@@ -297,7 +298,7 @@ void moves_link_lost(struct dfwd *d)
 	for (size_t i = 0; i < d->nr_ports; i++) {
 		struct port *port = d->ports[i];
 
-		switches_set(d, port, 0, DFW_PORT_WATCHED);
+		switches_set(&d->object, port, 0, DFW_PORT_WATCHED);
 		if (port->answer_ns)
 			give_up(d, port);
 	}

@@ -86,7 +86,7 @@ int takeover_hold(struct dfwd *d)
 		const struct port *theirs = former_find(&d->former, d->ports[i]->spec->name);
 
 		if (theirs && theirs->config.flags & DFW_PORT_HELD)
-			r = switches_set(d, d->ports[i], DFW_PORT_HELD, 0);
+			r = switches_set(&d->object, d->ports[i], DFW_PORT_HELD, 0);
 		d->ports[i]->held_ns = 0;
 	}
 	return r;
@@ -98,8 +98,8 @@ int takeover_meet(struct dfwd *d, struct port *port, uint32_t ifindex)
 
 	if (joins == !!(port->config.flags & DFW_PORT_JOINING))
 		return 0;
-	return joins ? switches_set(d, port, DFW_PORT_JOINING, 0)
-		     : switches_set(d, port, 0, DFW_PORT_JOINING);
+	return joins ? switches_set(&d->object, port, DFW_PORT_JOINING, 0)
+		     : switches_set(&d->object, port, 0, DFW_PORT_JOINING);
 }
 
 /* The time in the unit of struct dfw_flow's created_cs. */
@@ -379,7 +379,7 @@ static int lead_port(struct dfwd *d, struct port *port)
 		take_counters(d, port, theirs);
 	next.flags = (next.flags | DFW_PORT_LEADING) & ~DFW_PORT_JOINING;
 	next.led_since_cs = now_cs() ?: 1;
-	return switches_write(d, port, &next);
+	return switches_write(&d->object, port, &next);
 }
 
 static int succeed(struct dfwd *d, struct port *port)
@@ -390,7 +390,7 @@ static int succeed(struct dfwd *d, struct port *port)
 	if (theirs && port->config.flags & DFW_PORT_LEADING)
 		r = attach_succeed(&d->hooks, port, &d->former.hooks, theirs);
 	if (r == 0 && port->config.flags & DFW_PORT_BESIDE)
-		r = switches_set(d, port, 0, DFW_PORT_BESIDE);
+		r = switches_set(&d->object, port, 0, DFW_PORT_BESIDE);
 	return r < 0 ? fail_errno(r, "vport %s: cannot take the former programs away",
 				  port->spec->name)
 		     : 0;

@@ -94,7 +94,7 @@ static int restore_uplink(struct dfwd *d, const json_t *json)
 	_cleanup_free_ struct uplink *uplink = calloc(1, sizeof(*uplink));
 	int r = uplink ? read_uplink(json, uplink) : -ENOMEM;
 
-	if (r == 0 && (d->uplinks[uplink->number] || uplinks_find(d, uplink->name)))
+	if (r == 0 && (d->uplinks[uplink->number] || uplinks_find(d->uplinks, uplink->name)))
 		r = -EBADMSG;
 	if (r == 0)
 		r = uplink_find(&d->hooks, uplink);
@@ -181,8 +181,8 @@ static void attach_and_note(struct dfwd *d, struct uplink *uplink, uint32_t ifin
 
 bool uplinks_seen(struct dfwd *d, uint32_t ifindex, const char *name)
 {
-	struct uplink *holder = uplinks_find_ifindex(d, ifindex);
-	struct uplink *owner = uplinks_find(d, name);
+	struct uplink *holder = uplinks_find_ifindex(d->uplinks, ifindex);
+	struct uplink *owner = uplinks_find(d->uplinks, name);
 
 	if (holder == owner)
 		return owner != NULL;
@@ -200,7 +200,7 @@ bool uplinks_seen(struct dfwd *d, uint32_t ifindex, const char *name)
 
 void uplinks_gone(struct dfwd *d, uint32_t ifindex)
 {
-	struct uplink *uplink = uplinks_find_ifindex(d, ifindex);
+	struct uplink *uplink = uplinks_find_ifindex(d->uplinks, ifindex);
 
 	if (!uplink)
 		return;
@@ -257,7 +257,7 @@ static int check_wish(const struct dfwd *d, const struct uplink_wish *wish)
 {
 	const struct port *port = ports_find_device(d, wish->name);
 
-	if (uplinks_find(d, wish->name)) {
+	if (uplinks_find(d->uplinks, wish->name)) {
 		return fail(-EEXIST, "there is an uplink %s already", wish->name);
 	}
 	if (port) {
@@ -427,7 +427,7 @@ void uplinks_configure(struct dfwd *d)
 	}
 	for (size_t i = 0; i < d->config.nr_uplinks; i++) {
 		const struct uplink_wish *wish = &d->config.uplinks[i];
-		struct uplink *uplink = uplinks_find(d, wish->name);
+		struct uplink *uplink = uplinks_find(d->uplinks, wish->name);
 
 		if (!uplink) {
 			uplink_add(d, wish, true);

@@ -91,7 +91,7 @@ static int read_entry(const json_t *entry, struct vport_spec **spec)
 static int check_entry(struct dfwd *d, const struct vport_list *list, const struct plan *plan)
 {
 	int r = plan->port ? vport_must_be_ours(d, plan->port)
-			   : remote_ports_conflict(d, plan->spec);
+			   : remote_ports_conflict(&d->remote, plan->spec);
 
 	if (r == 0)
 		r = ports_conflict(d, plan->spec, plan->port);

@@ -217,7 +217,7 @@ static int add_ports(struct dfwd *d, struct new_port *new, size_t nr, struct pol
 		return r;
 	r = make_ports(d, new, nr, revision);
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		switches_hold_new(d, new[i].port);
+		switches_hold_new(&d->object, d->cluster_member, new[i].port);
 		revision_set_port(revision, new[i].index, new[i].port);
 	}
 	if (r == 0)
@@ -255,7 +255,7 @@ static int add_one(struct dfwd *d, struct new_port *new, struct policy_errors *e
 		unmake_ports(d, &one, 1);
 		return r;
 	}
-	switches_hold_new(d, one.port);
+	switches_hold_new(&d->object, d->cluster_member, one.port);
 	r = realise_new(d, &one, errors);
 	if (r == 0)
 		r = ports_commit_append(d, &append);
@@ -323,7 +323,7 @@ int vport_set(struct dfwd *d, struct port *port, struct vport_spec **spec,
 	spec_free(port->spec);
 	port->spec = TAKE_PTR(*spec);
 	r = ports_commit_file(d, &file);
-	if (switches_share(d, port) < 0 && r == 0)
+	if (switches_share(&d->object, port) < 0 && r == 0)
 		r = -EIO;
 	if (moves) {
 		int kept = attach_keep(&attaching, port);

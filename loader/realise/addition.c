@@ -47,7 +47,7 @@ int addition_commit(struct dfwd *d, struct port *port, const struct compiled_vpo
 	if (r == 0)
 		r = revision_bump(d);
 	if (r == 0)
-		r = switches_set(d, port, DFW_PORT_READY, 0);
+		r = switches_set(&d->object, port, DFW_PORT_READY, 0);
 	d->changes.in_place += r == 0;
 	d->changes.no_room += r == -ENOSPC;
 	return r;

@@ -61,11 +61,11 @@ static int ask(struct dfwd *d, struct port *port, const struct compiled_vport *c
 	int r;
 
 	if (!compiled)
-		return switches_set(d, port, 0, DFW_PORT_CANDIDATE);
+		return switches_set(&d->object, port, 0, DFW_PORT_CANDIDATE);
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 		candidate.ruleset[direction] = rulesets[compiled->ruleset[direction]];
 	r = map_put(d->object.staged_rulesets, &port->slot, &candidate);
-	return r < 0 ? r : switches_set(d, port, DFW_PORT_CANDIDATE, 0);
+	return r < 0 ? r : switches_set(&d->object, port, DFW_PORT_CANDIDATE, 0);
 }
 
 /* Makes the next realise_tidy free the tables that are now unused. */
@@ -94,7 +94,7 @@ int beside_end(struct dfwd *d)
 	int r = 0;
 
 	for (size_t i = 0; i < d->nr_ports; i++) {
-		int ended = switches_set(d, d->ports[i], 0, DFW_PORT_CANDIDATE);
+		int ended = switches_set(&d->object, d->ports[i], 0, DFW_PORT_CANDIDATE);
 
 		r = r < 0 ? r : ended;
 	}

@@ -121,7 +121,7 @@ static int list_ports(struct revision *revision)
 		revision->wanted_of[revision->nr_ports] = i;
 		revision->ports[revision->nr_ports++] = vport_of_spec(spec);
 	}
-	r = remote_ports_append(revision->d, revision->ports, &revision->nr_ports);
+	r = remote_ports_append(&revision->d->remote, revision->ports, &revision->nr_ports);
 	find_reserved(revision);
 	if (r == 0 && nr_prefixes)
 		settle_prefixes(revision, (struct policy_prefix *)(revision->ports + room));
@@ -157,7 +157,8 @@ static int compile(struct revision *revision, struct policy_errors *errors)
 	_cleanup_free_ struct policy_member *members = NULL;
 	size_t nr_members = 0;
 	uint64_t since = monotonic_ns();
-	int r = groups_members(revision->d, revision->policy, &members, &nr_members);
+	int r = groups_members(&revision->d->members, &revision->d->config, revision->policy,
+			       &members, &nr_members);
 
 	if (r == 0)
 		r = policy_compile_with(revision->policy, revision->ports, revision->nr_ports,

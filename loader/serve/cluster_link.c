@@ -141,7 +141,7 @@ static void save_lists(struct dfwd *d)
 	if (d->news.save_vports)
 		ports_save(d);
 	if (d->news.save_remote)
-		remote_ports_save(d);
+		remote_ports_save(&d->remote, d->state_dir);
 	d->news.save_vports = d->news.save_remote = false;
 	cluster->save_ns = 0;
 }

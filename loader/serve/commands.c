@@ -159,9 +159,9 @@ static int run_vport_add(struct dfwd *d, const json_t *arguments, struct reply *
 	if (r < 0)
 		return r;
 	if (json_is_true(json_object_get(arguments, "moved")))
-		r = remote_ports_adopt(d, spec);
+		r = remote_ports_adopt(&d->remote, spec);
 	else
-		r = remote_ports_conflict(d, spec);
+		r = remote_ports_conflict(&d->remote, spec);
 	if (r < 0)
 		return r;
 	if (json_object_get(arguments, "adopt"))
@@ -275,7 +275,7 @@ static int find_uplink(struct dfwd *d, const json_t *arguments, struct uplink **
 {
 	const char *name = json_text(arguments, "name");
 
-	*uplink = name ? uplinks_find(d, name) : NULL;
+	*uplink = name ? uplinks_find(d->uplinks, name) : NULL;
 	if (*uplink)
 		return uplink_must_be_ours(d, *uplink);
 	return fail(-EINVAL, "there is no uplink \"%s\"", name ? name : "");
@@ -315,7 +315,7 @@ static int run_uplink_add(struct dfwd *d, const json_t *arguments, struct reply 
 	if (r == 0)
 		bridge_guard_configure(d);
 	if (r == 0)
-		reply->result = uplink_json(uplinks_find(d, wish.name));
+		reply->result = uplink_json(uplinks_find(d->uplinks, wish.name));
 	return r;
 }
 

@@ -6,10 +6,11 @@
 
 #include "policy/policy.h"
 
-struct dfwd;
+struct config;
+struct group_members;
 
 /* The members of groups that the policy knows, malloc'd. */
-int groups_members(const struct dfwd *d, const struct policy *policy,
-		   struct policy_member **members, size_t *nr);
+int groups_members(const struct group_members *added, const struct config *config,
+		   const struct policy *policy, struct policy_member **members, size_t *nr);
 
 #endif

@@ -106,7 +106,7 @@ int ports_conflict(const struct dfwd *d, const struct vport_spec *spec, const st
 	size_t nr = keys_of_spec(spec, keys);
 	int r = 0;
 
-	if (uplinks_find(d, spec->dev))
+	if (uplinks_find(d->uplinks, spec->dev))
 		return fail(-EEXIST, "dev: %s is an uplink", spec->dev);
 	for (size_t i = 0; i < nr; i++) {
 		struct vport_search search = {.key = keys[i]};

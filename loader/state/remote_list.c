@@ -4,12 +4,12 @@
 #include <string.h>
 
 #include "control.h"
-#include "dfwd.h"
 #include "file.h"
 #include "json.h"
 #include "log.h"
 #include "remote_list.h"
 #include "state_file.h"
+#include "vport.h"
 
 static void clear_port(struct remote_port *port)
 {
@@ -103,33 +103,33 @@ int remote_ports_read(json_t *json, struct remote_ports *remote)
 	return 0;
 }
 
-static const char *file_path(const struct dfwd *d, char *path)
+static const char *file_path(const char *state_dir, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/remote-vports.json", d->state_dir);
+	snprintf(path, PATH_MAX, "%s/remote-vports.json", state_dir);
 	return path;
 }
 
 /* A failure affects only the next start, which would use an outdated list. */
-void remote_ports_save(const struct dfwd *d)
+void remote_ports_save(const struct remote_ports *remote, const char *state_dir)
 {
-	_cleanup_json_ json_t *json = json_pack("{s:O}", "vports", d->remote.json);
+	_cleanup_json_ json_t *json = json_pack("{s:O}", "vports", remote->json);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_replace(file_path(d, path), text, strlen(text)) : -ENOMEM;
+	int r = text ? file_replace(file_path(state_dir, path), text, strlen(text)) : -ENOMEM;
 
 	if (r < 0)
-		log_errno(r, "cannot write %s", file_path(d, path));
+		log_errno(r, "cannot write %s", file_path(state_dir, path));
 }
 
-int remote_ports_restore(struct dfwd *d)
+int remote_ports_restore(struct remote_ports *remote, const char *state_dir)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
-	int r = state_file_read(file_path(d, path), &json);
+	int r = state_file_read(file_path(state_dir, path), &json);
 
 	if (r == -ENOENT)
 		return 0;
-	return r < 0 ? r : remote_ports_read(json_object_get(json, "vports"), &d->remote);
+	return r < 0 ? r : remote_ports_read(json_object_get(json, "vports"), remote);
 }
 
 /* ---- For policies ---------------------------------------------------------------------------- */
@@ -237,19 +237,19 @@ static bool has_name(const struct policy_vport *ports, size_t nr, const char *na
 	return false;
 }
 
-int remote_ports_append(struct dfwd *d, struct policy_vport *ports, size_t *nr)
+int remote_ports_append(struct remote_ports *remote, struct policy_vport *ports, size_t *nr)
 {
 	const size_t nr_local = *nr;
 	struct claims claims;
 	int r = local_addresses(ports, nr_local, &claims);
 
-	for (size_t i = 0; i < d->remote.nr && r == 0; i++) {
-		const struct remote_port *port = &d->remote.list[i];
+	for (size_t i = 0; i < remote->nr && r == 0; i++) {
+		const struct remote_port *port = &remote->list[i];
 
 		if (has_name(ports, nr_local, port->name) ||
 		    (!port->share[0] && has_claim(port, &claims)))
 			continue;
-		leave_claimed(&d->remote, i, &claims);
+		leave_claimed(remote, i, &claims);
 		ports[(*nr)++] = (struct policy_vport){
 			.name = port->name,
 			.tags = port->tags,
@@ -264,11 +264,11 @@ int remote_ports_append(struct dfwd *d, struct policy_vport *ports, size_t *nr)
 	return r;
 }
 
-const struct remote_port *remote_ports_owner(const struct dfwd *d, const struct dfw_addr *address,
-					     const uint8_t uuid[16])
+const struct remote_port *remote_ports_owner(const struct remote_ports *remote,
+					     const struct dfw_addr *address, const uint8_t uuid[16])
 {
-	for (size_t i = 0; i < d->remote.nr; i++) {
-		const struct remote_port *port = &d->remote.list[i];
+	for (size_t i = 0; i < remote->nr; i++) {
+		const struct remote_port *port = &remote->list[i];
 
 		if (!port->ended && has_given(port, address) &&
 		    memcmp(port->uuid, uuid, sizeof(port->uuid)) != 0)
@@ -277,10 +277,10 @@ const struct remote_port *remote_ports_owner(const struct dfwd *d, const struct 
 	return NULL;
 }
 
-int remote_ports_conflict(const struct dfwd *d, const struct vport_spec *spec)
+int remote_ports_conflict(const struct remote_ports *remote, const struct vport_spec *spec)
 {
-	for (size_t i = 0; i < d->remote.nr; i++) {
-		const struct remote_port *port = &d->remote.list[i];
+	for (size_t i = 0; i < remote->nr; i++) {
+		const struct remote_port *port = &remote->list[i];
 
 		if (port->ended || strcmp(port->name, spec->name) != 0 ||
 		    memcmp(port->uuid, spec->uuid, sizeof(port->uuid)) == 0)
@@ -291,12 +291,12 @@ int remote_ports_conflict(const struct dfwd *d, const struct vport_spec *spec)
 	return 0;
 }
 
-int remote_ports_adopt(const struct dfwd *d, struct vport_spec *spec)
+int remote_ports_adopt(const struct remote_ports *remote, struct vport_spec *spec)
 {
-	for (size_t i = 0; i < d->remote.nr; i++) {
-		if (strcmp(d->remote.list[i].name, spec->name) != 0)
+	for (size_t i = 0; i < remote->nr; i++) {
+		if (strcmp(remote->list[i].name, spec->name) != 0)
 			continue;
-		memcpy(spec->uuid, d->remote.list[i].uuid, sizeof(spec->uuid));
+		memcpy(spec->uuid, remote->list[i].uuid, sizeof(spec->uuid));
 		return 0;
 	}
 	return fail(-EINVAL, "no other host of the cluster has a vport %s", spec->name);

@@ -12,7 +12,6 @@
 
 #include "policy/policy.h"
 
-struct dfwd;
 struct vport_spec;
 
 #define REMOTE_HOST_LEN 64
@@ -44,27 +43,28 @@ struct remote_ports {
 };
 
 /* Reads the file. Errors are logged. */
-int remote_ports_restore(struct dfwd *d);
+int remote_ports_restore(struct remote_ports *remote, const char *state_dir);
 void remote_ports_free(struct remote_ports *remote);
 /* Writes the file. */
-void remote_ports_save(const struct dfwd *d);
+void remote_ports_save(const struct remote_ports *remote, const char *state_dir);
 /* Builds the list from dfwsyncd's JSON. Errors are logged. */
 int remote_ports_read(json_t *json, struct remote_ports *remote);
 
 /* Appends the remote vports to the *nr local ones; `ports` needs space for remote.nr more. Omits a
  * vport whose name or given address a local vport has. If the conflicting address is learned or
  * shared, omits only that address. */
-int remote_ports_append(struct dfwd *d, struct policy_vport *ports, size_t *nr);
+int remote_ports_append(struct remote_ports *remote, struct policy_vport *ports, size_t *nr);
 
 /* Returns the remote vport that was given the address, or NULL. Skips the vport `uuid`, which may
  * be moving here. */
-const struct remote_port *remote_ports_owner(const struct dfwd *d, const struct dfw_addr *address,
+const struct remote_port *remote_ports_owner(const struct remote_ports *remote,
+					     const struct dfw_addr *address,
 					     const uint8_t uuid[16]);
 
 /* Returns -EEXIST (logged) if a remote vport has the name. */
-int remote_ports_conflict(const struct dfwd *d, const struct vport_spec *spec);
+int remote_ports_conflict(const struct remote_ports *remote, const struct vport_spec *spec);
 
 /* Gives the spec the uuid of the remote vport of that name. -EINVAL (logged): there is none. */
-int remote_ports_adopt(const struct dfwd *d, struct vport_spec *spec);
+int remote_ports_adopt(const struct remote_ports *remote, struct vport_spec *spec);
 
 #endif

@@ -5,12 +5,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct dfwd;
+struct config;
 struct uplink;
 
-struct uplink *uplinks_find(const struct dfwd *d, const char *name);
-struct uplink *uplinks_find_ifindex(const struct dfwd *d, uint32_t ifindex);
+/* `uplinks` has DFW_MAX_UPLINKS elements. Unused ones are NULL. */
+struct uplink *uplinks_find(struct uplink *const *uplinks, const char *name);
+struct uplink *uplinks_find_ifindex(struct uplink *const *uplinks, uint32_t ifindex);
 /* Whether there is an uplink of that name, or will be by the configuration. */
-bool uplinks_wanted(const struct dfwd *d, const char *name);
+bool uplinks_wanted(struct uplink *const *uplinks, const struct config *config, const char *name);
 
 #endif
