@@ -505,15 +505,17 @@ static void die_with_uplink(void)
 {
 	TEST("with an uplink: policy apply, group add, a start, an upgrade")
 	{
-		const unsigned int step = kill_step;
+		const unsigned int step = kill_step, long_step = upgrade_step;
 
-		kill_step = upgrade_step;
+		/* Most of these calls are tested without an uplink, and real starts take seconds. */
+		kill_step = upgrade_step = host->real ? 5 * long_step : long_step;
 		CHECK(uplink());
 		CHECK(each_call(&all[4]) && each_call(&all[5]) && xdp_decides());
 		CHECK(each_call_of_a_start() && xdp_decides());
 		CHECK(each_call_of_an_upgrade(true) && xdp_decides());
 		CHECK(no_uplink());
 		kill_step = step;
+		upgrade_step = long_step;
 	}
 }
 
