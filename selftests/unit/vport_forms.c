@@ -141,6 +141,15 @@ int main(void)
 		for (size_t i = 0; i < ARRAY_SIZE(samples); i++)
 			check_sample(&samples[i]);
 	}
+	TEST("each field has its own number on the wire")
+	{
+		bool taken[UINT8_MAX + 1] = {[VPORT_NAME] = true, [VPORT_STATE] = true};
+
+		for (size_t i = 0; i < nr_vport_fields; i++) {
+			CHECK(!taken[vport_fields[i].wire]);
+			taken[vport_fields[i].wire] = true;
+		}
+	}
 	TEST("unknown attributes from later hosts are skipped")
 	{
 		_cleanup_json_ json_t *read = NULL;
