@@ -16,10 +16,6 @@ static const struct exporter *const exporters[] = {
 	&exporter_metrics, &exporter_ipfix, &exporter_syslog, &exporter_journal, &exporter_web,
 };
 
-enum exit_code {
-	EXIT_USAGE = 2,
-};
-
 static void print_usage(void)
 {
 	puts("usage: dfw-export [-i INSTANCE] EXPORTER [ADDRESS]\n\n"
@@ -62,9 +58,7 @@ static int parse_options(int argc, char **argv, const char **instance)
 			return -EINVAL;
 		}
 	}
-	return instance_name_valid(*instance)
-		       ? 0
-		       : fail(-EINVAL, "-i \"%s\" is not the name of an instance", *instance);
+	return instance_name_check(*instance);
 }
 
 static const struct exporter *find_exporter(const char *name)

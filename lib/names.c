@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "log.h"
 #include "util.h"
 #include "view.h"
 
@@ -117,6 +118,15 @@ static bool name_valid(const char *name, const char *marks, size_t room)
 bool instance_name_valid(const char *name)
 {
 	return name_valid(name, "_-", INSTANCE_NAME_LEN);
+}
+
+int instance_name_check(const char *name)
+{
+	if (instance_name_valid(name))
+		return 0;
+	return fail(-EINVAL,
+		    "-i \"%s\": the name of an instance has 1 to %d letters, digits, '_' and '-'",
+		    name, INSTANCE_NAME_LEN - 1);
 }
 
 /* No dots: bpffs keeps such names for itself and refuses them with EPERM. */

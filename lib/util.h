@@ -31,6 +31,8 @@
 		_taken;            \
 	})
 
+#define EXIT_USAGE 2 /* a daemon's exit status for a wrong command line */
+
 #define ARRAY_SIZE(array) (sizeof(array) / sizeof((array)[0]))
 
 static inline void cleanup_free(void *ptr)

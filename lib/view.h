@@ -23,6 +23,7 @@
 
 /* Checks the argument of -i: letters, digits, '_' and '-'. */
 bool instance_name_valid(const char *name);
+int instance_name_check(const char *name); /* for the option -i: 0, or -EINVAL by fail() */
 /* See DFW_PORT_NAME_LEN. */
 bool port_name_valid(const char *name);
 

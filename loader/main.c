@@ -31,10 +31,6 @@
 
 #define CONFIG_DIR "/etc/dfw"
 
-enum exit_code {
-	EXIT_USAGE = 2,
-};
-
 struct arguments {
 	const char *instance;
 	const char *config;
@@ -123,13 +119,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *arguments)
 		return fail(-EINVAL, "%s: dfwd takes options only; dfwd --help lists them",
 			    argv[optind]);
 	}
-	if (!instance_name_valid(arguments->instance)) {
-		return fail(-EINVAL,
-			    "-i \"%s\": 1 to %d letters, digits, '_' and '-' make the name of an "
-			    "instance",
-			    arguments->instance, INSTANCE_NAME_LEN - 1);
-	}
-	return 0;
+	return instance_name_check(arguments->instance);
 }
 
 /* ---- Before anything is touched -------------------------------------------------------------- */

@@ -17,10 +17,6 @@
 
 #define FILES_MOST 65536
 
-enum exit_code {
-	EXIT_USAGE = 2,
-};
-
 struct syncd_arguments {
 	const char *instance;
 	const char *user;
@@ -77,13 +73,7 @@ static int parse_arguments(int argc, char **argv, struct syncd_arguments *argume
 		return fail(-EINVAL, "%s: dfwsyncd takes options only; dfwsyncd --help lists them",
 			    argv[optind]);
 	}
-	if (!instance_name_valid(arguments->instance)) {
-		return fail(-EINVAL,
-			    "-i \"%s\": 1 to %d letters, digits, '_' and '-' make the name of an "
-			    "instance",
-			    arguments->instance, INSTANCE_NAME_LEN - 1);
-	}
-	return 0;
+	return instance_name_check(arguments->instance);
 }
 
 static int serve(struct syncd *d)

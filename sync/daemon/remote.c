@@ -16,7 +16,7 @@
 
 /* ---- All vports of the cluster --------------------------------------------------------------- */
 
-struct found {
+struct remote_found {
 	uint32_t host;
 	bool ended;
 	json_t *json;
@@ -24,7 +24,7 @@ struct found {
 
 struct collection {
 	const struct syncd *d;
-	struct found *list;
+	struct remote_found *list;
 	size_t nr;
 	size_t room;
 	bool failed;
@@ -42,7 +42,7 @@ static void collect(void *data, const struct sync_vport *found)
 		return;
 	if (collection->nr == collection->room) {
 		size_t room = collection->room ? 2 * collection->room : 64;
-		struct found *list = realloc(collection->list, room * sizeof(*list));
+		struct remote_found *list = realloc(collection->list, room * sizeof(*list));
 
 		collection->failed |= !list;
 		if (!list)
@@ -58,10 +58,10 @@ static void collect(void *data, const struct sync_vport *found)
 	if (found->ended)
 		json_object_set_new(json, "ended", json_true());
 	collection->list[collection->nr++] =
-		(struct found){.host = found->host, .ended = found->ended, .json = json};
+		(struct remote_found){.host = found->host, .ended = found->ended, .json = json};
 }
 
-static const char *name_of(const struct found *found)
+static const char *name_of(const struct remote_found *found)
 {
 	return json_text(found->json, "name");
 }
@@ -70,7 +70,7 @@ static const char *name_of(const struct found *found)
  * comes last. */
 static int by_right(const void *a, const void *b)
 {
-	const struct found *left = a, *right = b;
+	const struct remote_found *left = a, *right = b;
 
 	if (left->ended != right->ended)
 		return left->ended ? 1 : -1;
