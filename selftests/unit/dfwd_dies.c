@@ -507,7 +507,7 @@ static void die_with_uplink(void)
 	{
 		const unsigned int step = kill_step, long_step = upgrade_step;
 
-		/* Most of these calls are tested without an uplink, and real starts take seconds. */
+		/* Other scenarios cover most of these calls, and real starts are slow. */
 		kill_step = upgrade_step = host->real ? 5 * long_step : long_step;
 		CHECK(uplink());
 		CHECK(each_call(&all[4]) && each_call(&all[5]) && xdp_decides());
