@@ -43,22 +43,16 @@ static __always_inline void association_key(struct dfw_flow_key *key, __u32 tag,
 DFW_STAGE int association_note(struct packet *p, __u32 tag, __u32 direction)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
-	struct dfw_flow_key key;
-	__u64 hash;
 
 	if (!p || !scratch || !tag)
 		return 0;
-	key = p->key;
-	hash = p->hash;
+	scratch->key = p->key;
 	expect_fill(p, &scratch->flow, p->direction, p->rule, DFW_HELPER_NONE, 0);
 	scratch->flow.state = DFW_FLOW_SCTP_ESTABLISHED;
-	scratch->flow.legs[0].address = key.local;
-	scratch->flow.legs[1].address = key.remote;
-	association_key(&p->key, tag, direction);
-	p->hash = flow_hash(&p->key);
-	half_open_put(p, &scratch->flow);
-	p->key = key;
-	p->hash = hash;
+	scratch->flow.legs[0].address = p->key.local;
+	scratch->flow.legs[1].address = p->key.remote;
+	association_key(&scratch->key, tag, direction);
+	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
 	return 0;
 }
 

@@ -101,35 +101,18 @@ DFW_STAGE int living_page(struct packet *p, const struct dfw_port_config *config
 	return 0;
 }
 
-DFW_STAGE int living_stray(struct packet *p, const struct dfw_port_config *config,
-			   struct dfw_flow_entry *entry, const struct dfw_candidate *candidate)
-{
-	if (p && config && entry && candidate)
-		living_look(p, config, entry, candidate);
-	return 0;
-}
-
 struct living {
 	struct packet *packet;
 	const struct dfw_port_config *config;
 	const struct dfw_candidate *candidate;
 };
 
-static long each_page(void *map __attribute__((unused)), const void *key __attribute__((unused)),
-		      void *value, void *data)
+static long each_page(void *map __attribute__((unused)), const void *key, void *value, void *data)
 {
 	const struct living *living = data;
 
-	living_page(living->packet, living->config, value, living->candidate);
-	return 0;
-}
-
-static long each_stray(void *map __attribute__((unused)), const void *key __attribute__((unused)),
-		       void *value, void *data)
-{
-	const struct living *living = data;
-
-	living_stray(living->packet, living->config, value, living->candidate);
+	if (page_of_confirmed(key))
+		living_page(living->packet, living->config, value, living->candidate);
 	return 0;
 }
 
@@ -157,7 +140,7 @@ int dfw_living(struct __sk_buff *skb)
 		bpf_for_each_map_elem(table, each_page, &living, 0);
 	table = port_map(&more_flows, living.packet);
 	if (table)
-		bpf_for_each_map_elem(table, each_stray, &living, 0);
+		bpf_for_each_map_elem(table, each_page, &living, 0);
 	return living.packet->swept;
 }
 

@@ -186,7 +186,6 @@ DFW_STAGE int decide_new(struct packet *p, const struct dfw_port_config *config)
 		p->stateless = 1;
 		return STAGE_PASS;
 	}
-	flow_approach_next(p->slot, p->hash);
 	if (p->key.protocol == PROTOCOL_TCP && !p->adopted && challenge_due(p, config, false))
 		return DFW_REASON_SYN_CHALLENGE;
 	most = info->max_flows;
@@ -686,8 +685,6 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))
 			return go_on(ctx, p, TC_ACT_UNSPEC);
 		read = true;
-		if (!entry)
-			flow_approach(p->slot, p->hash);
 	}
 	return handle_beside(ctx, p, config, read);
 }
@@ -765,8 +762,10 @@ int dfw_sweep(struct __sk_buff *skb)
 			return ended;
 		return ended | flow_remove(p, false, DFW_REASON_FLOW_KILLED);
 	}
-	if (request.op == DFW_SWEEP_EXPIRED)
+	if (request.op == DFW_SWEEP_EXPIRED) {
 		known_sweep(p);
+		flow_shrink(p);
+	}
 	return flow_sweep(p, request.op);
 }
 

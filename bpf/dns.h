@@ -385,8 +385,6 @@ DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 por
 	struct dfw_flow_entry *scratch = scratch_entry();
 	const struct dfw_port_config *config;
 	const struct dns *dns = dns_message();
-	struct dfw_flow_key key;
-	__u64 hash;
 
 	if (!p || !about || !scratch || !dns)
 		return 0;
@@ -402,13 +400,8 @@ DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 por
 		scratch->flow.legs[0].address = dns->names[0];
 		scratch->flow.legs[1].address = dns->names[1];
 	}
-	key = p->key;
-	hash = p->hash;
-	known_key(&p->key, config, about, port, id);
-	p->hash = flow_hash(&p->key);
-	half_open_put(p, &scratch->flow);
-	p->key = key;
-	p->hash = hash;
+	known_key(&scratch->key, config, about, port, id);
+	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
 	return 0;
 }
 

@@ -49,19 +49,13 @@ static __always_inline void expect_fill(const struct packet *p, struct dfw_flow 
 DFW_STAGE int expect_answer(struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
-	struct dfw_flow_key key;
-	__u64 hash;
 
 	if (!p || !scratch)
 		return 0;
-	key = p->key;
-	hash = p->hash;
+	scratch->key = p->key;
 	expect_fill(p, &scratch->flow, p->direction, p->rule, p->helper, p->asked_port);
-	expectation_key(&p->key, !p->direction);
-	p->hash = flow_hash(&p->key);
-	half_open_put(p, &scratch->flow);
-	p->key = key;
-	p->hash = hash;
+	expectation_key(&scratch->key, !p->direction);
+	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
 	return 0;
 }
 
@@ -99,7 +93,6 @@ DFW_STAGE bool expected_begin(struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry(), *entry;
 	const struct dfw_port_config *config;
-	struct dfw_flow_key key;
 	__u64 hash;
 
 	if (!p || !scratch)
@@ -107,9 +100,9 @@ DFW_STAGE bool expected_begin(struct packet *p)
 	config = port_config(p->slot, p->bank);
 	if (!config)
 		return false;
-	key = p->key;
-	entry = expectation_find(p, config, &key, &hash);
-	if (!entry || flow_hold(entry, &key) != STAGE_PASS)
+	scratch->key = p->key;
+	entry = expectation_find(p, config, &scratch->key, &hash);
+	if (!entry || flow_hold(entry, &scratch->key) != STAGE_PASS)
 		return false;
 	expect_fill(p, &scratch->flow, entry->flow.initiator, entry->flow.rule,
 		    flow_helper(&entry->flow), dfw_asked_port(&entry->flow));
@@ -122,7 +115,7 @@ DFW_STAGE bool expected_begin(struct packet *p)
 	}
 	entry->flow.state = DFW_FLOW_DEAD;
 	flow_vanish(p->slot, entry, hash, true);
-	if (!half_open_put(p, &scratch->flow))
+	if (!half_open_put(p, scratch))
 		return false;
 	event_flow(p, DFW_EVENT_FLOW_NEW, DFW_REASON_PASSED, &scratch->flow);
 	return true;

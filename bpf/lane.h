@@ -387,8 +387,6 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
 		return ruling;
 	if (config->flags & (DFW_PORT_NAMES | DFW_PORT_CANDIDATE))
 		return ruling;
-	/* In a flood each packet's bucket misses the cache: prefetch it while classifying. */
-	flow_approach(p->slot, p->hash);
 	own = local_is_own(p, config);
 	/* See claim_called. */
 	if (!own && port_learns(config))

@@ -80,12 +80,13 @@ DFW_INNER_ARRAY(addr_prefix4_map, struct dfw_v4_node, 1, BPF_F_INNER_MAP | BPF_F
 /* Mappable, so that each value is aligned to a memory page. */
 DFW_INNER_ARRAY(flow_table, struct dfw_flow_page, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 
+/* The overflow pages of both tables, by their numbers. */
 struct more_flows_map {
 	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, DFW_DEFAULT_MAX_FLOWS);
+	__uint(max_entries, 1);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, struct dfw_flow_key);
-	__type(value, struct dfw_flow_entry);
+	__type(key, __u32);
+	__type(value, struct dfw_flow_page);
 };
 
 struct fragment_map {

@@ -270,29 +270,23 @@ DFW_STAGE int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry 
 DFW_STAGE int named_expect(struct packet *p, __u32 port, __u32 helper, __u32 state)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
-	struct dfw_flow_key key;
-	__u64 hash;
 
 	if (!p || !scratch)
 		return 0;
-	key = p->key;
-	hash = p->hash;
+	scratch->key = p->key;
 	expect_fill(p, &scratch->flow, !p->direction, p->rule, helper, p->asked_port);
 	scratch->flow.state = state;
 	if (state == DFW_FLOW_UDP_STREAM) {
-		if (p->key.protocol == PROTOCOL_TCP)
+		if (scratch->key.protocol == PROTOCOL_TCP)
 			scratch->flow.leg_flags[DFW_ORIG] = DFW_LEG_CALL_BY_TCP;
-		p->key.protocol = PROTOCOL_UDP;
+		scratch->key.protocol = PROTOCOL_UDP;
 	}
 	if (p->direction == DFW_OUT)
-		p->key.local_port = port;
+		scratch->key.local_port = port;
 	else
-		p->key.remote_port = port;
-	expectation_key(&p->key, !p->direction);
-	p->hash = flow_hash(&p->key);
-	half_open_put(p, &scratch->flow);
-	p->key = key;
-	p->hash = hash;
+		scratch->key.remote_port = port;
+	expectation_key(&scratch->key, !p->direction);
+	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
 	return 0;
 }
 

@@ -233,7 +233,7 @@ static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_ent
 	count_flow(p, &copy->flow);
 	if (p->flags & PACKET_WATCHED)
 		copy->flow.flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
-	r = flow_put(p->slot, copy, p->hash, PUT_NEW);
+	r = flow_put(p->slot, copy, p->hash, 0);
 	if (r == 0) {
 		port_flows_add(p, 1, over);
 		if (p->flags & PACKET_WATCHED)
@@ -275,17 +275,11 @@ DFW_STAGE int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
 				 : DFW_REASON_FLOW_MEMORY;
 }
 
-/* Inserts a new flow into `half_open`. A full bucket evicts another flow. */
-static __always_inline bool half_open_put(struct packet *p, const struct dfw_flow *flow)
+/* Puts the flow in `scratch` among the half-open flows, under the packet's key. */
+static __always_inline bool half_open_put(struct packet *p, struct dfw_flow_entry *scratch)
 {
-	struct bucket bucket = flow_bucket(p->slot, p->hash, true);
-	int r;
-
-	if (!bucket.page || !lock_take(&bucket.page->lock))
-		return false;
-	r = bucket_put(bucket, &p->key, p->hash, flow, PUT_ANY, true);
-	lock_free(&bucket.page->lock);
-	return r == 0 || r == BUCKET_EXISTS;
+	scratch->key = p->key;
+	return half_open_insert(p->slot, scratch, p->hash, PUT_REPLACE) != ERRNO_BUSY;
 }
 
 /* Begins a flow for a packet that its rule allows. PASSED or a reason to drop. */
@@ -349,7 +343,7 @@ DFW_STAGE int flow_begin(struct packet *p, const struct dfw_port_config *config)
 	told = (p->flags & (PACKET_WATCHED | PACKET_SHARED)) == (PACKET_WATCHED | PACKET_SHARED);
 	if (told)
 		flow->flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
-	if (!half_open_put(p, flow))
+	if (!half_open_put(p, scratch))
 		return DFW_REASON_FLOW_BUSY;
 	if (told)
 		change_tell(&p->key, p->slot, DFW_CHANGE_STATE, 0);

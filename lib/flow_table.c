@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <string.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 
 #include <bpf/bpf.h>
@@ -10,23 +10,93 @@
 #include "flow_table.h"
 #include "view_pins.h"
 
-#define MORE_LEAST 64
+/* The array of half-open flows has this many pages, or a 64th of the table if that is more. */
+#define HALF_OPEN_PAGES 3
+#define HALF_OPEN_SHARE 64
 
-uint32_t flow_table_pages(uint32_t flows)
+static uint32_t divide_up(uint32_t number, uint32_t by)
 {
-	return flows > FLOW_PAGE_ENTRIES ? (flows + FLOW_PAGE_ENTRIES - 1) / FLOW_PAGE_ENTRIES : 1;
+	return number > by ? (number + by - 1) / by : 1;
 }
 
-/* Hashing fills three quarters of a table for sure, and nearly all of the rest. An eighth of the
- * quota is ample for the flows that overflow by chance. */
+/* An array that gets as many flows as it has entries holds five sixths of them, also while flows
+ * come and go (Erlang's loss formula for 24 places). One that is an eighth larger holds nine
+ * tenths. */
+static struct flow_table_size confirmed_size(const struct dfw_profile *profile)
+{
+	uint32_t sure = profile->flow_table / 6 * 5;
+	uint32_t rest = profile->max_flows > sure ? profile->max_flows - sure : 0;
+	uint32_t chance = profile->max_flows / 10;
+	uint32_t more = divide_up(rest > chance ? rest : chance, DFW_OVERFLOW_FILL);
+
+	return (struct flow_table_size){divide_up(profile->flow_table, FLOW_PAGE_ENTRIES),
+					{DFW_OVERFLOW_CONFIRMED, DFW_OVERFLOW_DEPTH + more}};
+}
+
+/* A flood turns over the overflow pages alone, so a small table is an array only. */
+static struct flow_table_size half_open_size(const struct dfw_profile *profile)
+{
+	uint32_t all = divide_up(profile->max_half_open, FLOW_PAGE_ENTRIES);
+	uint32_t pages = divide_up(all, HALF_OPEN_SHARE);
+
+	if (all <= 4 * HALF_OPEN_PAGES)
+		return (struct flow_table_size){all, {DFW_OVERFLOW_HALF_OPEN, 0}};
+	if (pages < HALF_OPEN_PAGES)
+		pages = HALF_OPEN_PAGES;
+	return (struct flow_table_size){
+		pages, {DFW_OVERFLOW_HALF_OPEN, divide_up(all - pages, pages) * pages}};
+}
+
+struct flow_table_size flow_table_size(const struct dfw_profile *profile, bool half_open)
+{
+	return half_open ? half_open_size(profile) : confirmed_size(profile);
+}
+
 uint32_t flow_table_more(const struct dfw_profile *profile)
 {
-	uint32_t sure = profile->flow_table / 4 * 3;
-	uint32_t rest = profile->max_flows > sure ? profile->max_flows - sure : 0;
-	uint32_t chance = profile->max_flows / 8;
-
-	return MORE_LEAST + (rest > chance ? rest : chance);
+	return confirmed_size(profile).overflow.pages + half_open_size(profile).overflow.pages;
 }
+
+/* Returns NULL, with errno, on failure. */
+static struct dfw_flow_page *map_pages(int table, uint32_t nr, int protection)
+{
+	void *pages =
+		mmap(NULL, nr * sizeof(struct dfw_flow_page), protection, MAP_SHARED, table, 0);
+
+	return pages == MAP_FAILED ? NULL : pages;
+}
+
+int flow_table_init(int table, struct flow_table_size size)
+{
+	struct dfw_flow_page *pages = map_pages(table, size.pages, PROT_READ | PROT_WRITE);
+
+	if (!pages)
+		return -errno;
+	for (uint32_t i = 0; i < size.pages; i++)
+		pages[i].overflow = size.overflow;
+	munmap(pages, size.pages * sizeof(*pages));
+	return 0;
+}
+
+int flow_table_read_size(int table, struct flow_table_size *size)
+{
+	struct bpf_map_info info = {};
+	uint32_t len = sizeof(info), zero = 0;
+	struct dfw_flow_page page;
+	int r = bpf_obj_get_info_by_fd(table, &info, &len);
+
+	if (r < 0)
+		return r;
+	if (info.value_size != sizeof(page))
+		return -ESTALE;
+	r = bpf_map_lookup_elem(table, &zero, &page);
+	if (r < 0)
+		return r;
+	*size = (struct flow_table_size){info.max_entries, page.overflow};
+	return 0;
+}
+
+/* ---- Reading --------------------------------------------------------------------------------- */
 
 unsigned int flow_page_entries(const struct dfw_flow_page *page,
 			       const struct dfw_flow_entry **entries)
@@ -40,30 +110,24 @@ unsigned int flow_page_entries(const struct dfw_flow_page *page,
 	return nr;
 }
 
-bool flow_page_used(const struct dfw_flow_page *page)
-{
-	for (unsigned int b = 0; b < DFW_PAGE_BUCKETS; b++)
-		if (page->tags[b] || page->strays[b])
-			return true;
-	return false;
-}
-
 struct table_walk {
 	int (*each)(const struct dfw_flow_entry *entry, void *data);
 	void *data;
-	bool elsewhere; /* some page has flows in `more_flows` */
+	struct flow_table_size size;
 };
 
-static int walk_page(const void *key, const void *value, void *data)
+/* Most of a large table is empty, and only the first line of an empty page is read. */
+static int walk_page(const struct dfw_flow_page *page, const struct table_walk *walk)
 {
 	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
-	const struct table_walk *walk = data;
-	unsigned int nr = flow_page_entries(value, entries);
+	unsigned int nr = flow_page_entries(page, entries);
 	int r = 0;
 
-	(void)key;
-	for (unsigned int i = 0; i < nr && r == 0; i++)
-		r = walk->each(entries[i], walk->data);
+	for (unsigned int i = 0; i < nr && r == 0; i++) {
+		const struct dfw_flow_entry entry = *entries[i];
+
+		r = walk->each(&entry, walk->data);
+	}
 	return r;
 }
 
@@ -71,92 +135,153 @@ static int walk_more(const void *key, const void *value, void *data)
 {
 	const struct table_walk *walk = data;
 
-	(void)key;
-	return walk->each(value, walk->data);
-}
-
-/* Most of a large table is empty. An empty page costs only the read of its first cache line. */
-static int walk_pages(int map, uint32_t nr, struct table_walk *walk)
-{
-	const size_t bytes = nr * sizeof(struct dfw_flow_page);
-	const struct dfw_flow_page *pages = mmap(NULL, bytes, PROT_READ, MAP_SHARED, map, 0);
-	struct dfw_flow_page page;
-	int r = 0;
-
-	if (pages == MAP_FAILED)
-		return -errno;
-	for (uint32_t i = 0; i < nr && r == 0; i++) {
-		if (!flow_page_used(&pages[i]))
-			continue;
-		page = pages[i];
-		walk->elsewhere |= page.elsewhere != 0;
-		r = walk_page(NULL, &page, walk);
-	}
-	munmap((void *)pages, bytes);
-	return r;
+	return dfw_overflow_has(&walk->size.overflow, *(const uint32_t *)key)
+		       ? walk_page(value, walk)
+		       : 0;
 }
 
 int flow_table_each(int table, int more,
 		    int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
 {
 	struct table_walk walk = {.each = each, .data = data};
-	struct bpf_map_info info = {};
-	uint32_t len = sizeof(info);
-	int r = bpf_obj_get_info_by_fd(table, &info, &len);
+	struct dfw_flow_page *pages;
+	bool overflows = false;
+	int r = flow_table_read_size(table, &walk.size);
 
 	if (r < 0)
 		return r;
-	if (info.value_size != sizeof(struct dfw_flow_page))
-		return -ESTALE;
-	r = walk_pages(table, info.max_entries, &walk);
-	return r || more < 0 || !walk.elsewhere ? r : map_each(more, walk_more, &walk);
+	pages = map_pages(table, walk.size.pages, PROT_READ);
+	if (!pages)
+		return -errno;
+	for (uint32_t i = 0; i < walk.size.pages && r == 0; i++) {
+		overflows |= pages[i].elsewhere != 0;
+		r = walk_page(&pages[i], &walk);
+	}
+	munmap(pages, walk.size.pages * sizeof(*pages));
+	return r || !overflows ? r : map_each(more, walk_more, &walk);
 }
 
-/* Returns the next free place from `place` on, or -1. */
-static int free_place(const struct dfw_flow_page *page, uint32_t bucket, uint32_t place)
+/* ---- Filling --------------------------------------------------------------------------------- */
+
+int flow_filler_begin(struct flow_filler *filler, int table, const __u64 *secret)
 {
-	for (uint32_t i = 0; i < DFW_BUCKET_ENTRIES; i++, place++)
-		if (!(page->tags[bucket] >> (8 * (place % DFW_BUCKET_ENTRIES)) & 0xff))
-			return (int)(place % DFW_BUCKET_ENTRIES);
+	int r;
+
+	*filler = (struct flow_filler){.secret = secret};
+	r = flow_table_read_size(table, &filler->size);
+	if (r < 0)
+		return r;
+	filler->pages = map_pages(table, filler->size.pages, PROT_READ | PROT_WRITE);
+	if (!filler->pages)
+		return -errno;
+	filler->overflow = calloc(filler->size.overflow.pages + 1, sizeof(*filler->overflow));
+	return filler->overflow ? 0 : -ENOMEM;
+}
+
+void flow_filler_end(struct flow_filler *filler)
+{
+	if (filler->pages)
+		munmap(filler->pages, filler->size.pages * sizeof(*filler->pages));
+	for (uint32_t i = 0; filler->overflow && i < filler->size.overflow.pages; i++)
+		free(filler->overflow[i]);
+	free(filler->overflow);
+	*filler = (struct flow_filler){};
+}
+
+/* Returns an overflow page, or NULL without memory. `owner`, if any, counts a new one. */
+static struct dfw_flow_page *filler_page(struct flow_filler *filler, uint32_t number,
+					 struct dfw_flow_page *owner)
+{
+	struct dfw_flow_page **page = &filler->overflow[number - filler->size.overflow.first];
+
+	if (*page)
+		return *page;
+	*page = calloc(1, sizeof(**page));
+	if (!*page)
+		return NULL;
+	(*page)->number = number;
+	if (owner)
+		owner->elsewhere++;
+	return *page;
+}
+
+/* Puts the entry into the bucket, at home if that is free. Returns its place, or -1. */
+static int fill_bucket(struct dfw_flow_page *page, uint32_t bucket, uint64_t hash,
+		       const struct dfw_flow_entry *entry)
+{
+	for (uint32_t i = 0; i < DFW_BUCKET_ENTRIES; i++) {
+		uint32_t place = (dfw_flow_home(hash) + i) % DFW_BUCKET_ENTRIES;
+
+		if (page->tags[bucket] >> (8 * place) & 0xff)
+			continue;
+		page->entries[bucket][place] = *entry;
+		page->entries[bucket][place].flow.lock = 0;
+		page->tags[bucket] |= (uint64_t)dfw_flow_tag(hash) << (8 * place);
+		return (int)place;
+	}
 	return -1;
 }
 
-bool flow_table_put(struct dfw_flow_page *pages, uint32_t nr, const __u64 *secret,
-		    const struct dfw_flow_entry *entry)
+static int fill_confirmed(struct flow_filler *filler, struct dfw_flow_page *page, uint32_t home,
+			  uint64_t hash, const struct dfw_flow_entry *entry)
 {
-	uint64_t hash = dfw_flow_hash(secret, &entry->key);
-	uint32_t index = dfw_flow_bucket_index(hash, nr), home = index % DFW_PAGE_BUCKETS;
-	struct dfw_flow_page *page = &pages[index / DFW_PAGE_BUCKETS];
-
-	for (uint32_t i = 0; i < DFW_PAGE_BUCKETS; i++) {
-		uint32_t bucket = (home + i) % DFW_PAGE_BUCKETS;
-		int place = free_place(page, bucket, dfw_flow_home(hash));
-
-		if (place < 0)
-			continue;
-		page->entries[bucket][place] = *entry;
-		page->tags[bucket] |= (uint64_t)dfw_flow_tag(hash) << (8 * place);
-		page->strays[home] += i > 0;
-		return true;
+	for (uint32_t depth = 0; page; depth++) {
+		if (fill_bucket(page, home, hash, entry) >= 0)
+			return 0;
+		page->strays[home]++;
+		for (uint32_t i = 1; i < DFW_PAGE_BUCKETS; i++)
+			if (fill_bucket(page, (home + i) % DFW_PAGE_BUCKETS, hash, entry) >= 0)
+				return 0;
+		page->elsewhere++;
+		if (depth == DFW_OVERFLOW_DEPTH || !filler->size.overflow.pages)
+			return -E2BIG;
+		page = filler_page(filler, dfw_overflow_page(&filler->size.overflow, hash, depth),
+				   NULL);
 	}
-	page->strays[home]++;
-	page->elsewhere++;
-	return false;
+	return -ENOMEM;
 }
 
-bool flow_table_put_half_open(struct dfw_flow_page *pages, uint32_t nr, const __u64 *secret,
-			      const struct dfw_flow_entry *entry)
+static int fill_half_open(struct flow_filler *filler, struct dfw_flow_page *page, uint32_t bucket,
+			  uint64_t hash, const struct dfw_flow_entry *entry)
 {
-	uint64_t hash = dfw_flow_hash(secret, &entry->key);
-	uint32_t index = dfw_flow_bucket_index(hash, nr), bucket = index % DFW_PAGE_BUCKETS;
-	struct dfw_flow_page *page = &pages[index / DFW_PAGE_BUCKETS];
-	int place = free_place(page, bucket, 0);
+	int place = fill_bucket(page, bucket, hash, entry);
 
+	if (place < 0 && filler->size.overflow.pages) {
+		uint32_t second = dfw_overflow_bucket(&filler->size.overflow, hash);
+
+		page = filler_page(filler, second / DFW_PAGE_BUCKETS, page);
+		if (!page)
+			return -ENOMEM;
+		bucket = second % DFW_PAGE_BUCKETS;
+		place = fill_bucket(page, bucket, hash, entry);
+	}
 	if (place < 0)
-		return false;
-	page->entries[bucket][place] = *entry;
-	page->tags[bucket] |= (uint64_t)dfw_flow_tag(hash) << (8 * place);
+		return -E2BIG;
 	page->kinds[bucket] |= dfw_flow_kind(&entry->key, entry->flow.initiator)
 			       << (DFW_KIND_BITS * place);
-	return true;
+	return 0;
+}
+
+int flow_filler_put(struct flow_filler *filler, const struct dfw_flow_entry *entry)
+{
+	uint64_t hash = dfw_flow_hash(filler->secret, &entry->key);
+	uint32_t index = dfw_flow_bucket_index(hash, filler->size.pages);
+	struct dfw_flow_page *page = &filler->pages[index / DFW_PAGE_BUCKETS];
+
+	if (filler->size.overflow.first == DFW_OVERFLOW_HALF_OPEN)
+		return fill_half_open(filler, page, index % DFW_PAGE_BUCKETS, hash, entry);
+	return fill_confirmed(filler, page, index % DFW_PAGE_BUCKETS, hash, entry);
+}
+
+int flow_filler_write(const struct flow_filler *filler, int more)
+{
+	int r = 0;
+
+	for (uint32_t i = 0; i < filler->size.overflow.pages && r == 0; i++) {
+		const struct dfw_flow_page *page = filler->overflow[i];
+
+		if (page)
+			r = bpf_map_update_elem(more, &page->number, page, BPF_NOEXIST);
+	}
+	return r;
 }

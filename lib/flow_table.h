@@ -8,32 +8,51 @@
 #include <dfw/flow.h>
 #include <dfw/port.h>
 
-/* Tables of flows (bpf/table.h) as user space sees them. */
+/* Tables of flows (bpf/table.h, bpf/overflow.h) as user space sees them. `table` is a descriptor of
+ * a vport's `flows` or `half_open`, and `more` one of its `more_flows`. Functions return 0 or a
+ * negative errno. */
 
-/* The sizes of a vport's maps: the pages for `flows` flows, and the entries of `more_flows`. */
-uint32_t flow_table_pages(uint32_t flows);
+#define FLOW_PAGE_ENTRIES (DFW_PAGE_BUCKETS * DFW_BUCKET_ENTRIES)
+
+struct flow_table_size {
+	uint32_t pages; /* of the array */
+	struct dfw_overflow overflow;
+};
+
+/* Returns the size that a profile gives the table of confirmed or of half-open flows. */
+struct flow_table_size flow_table_size(const struct dfw_profile *profile, bool half_open);
+/* Returns the elements of `more_flows`: the overflow pages of both tables. */
 uint32_t flow_table_more(const struct dfw_profile *profile);
 
-/* Calls `each` for every entry of `table`, including DEAD ones, and then of `more` (-1: none) if
- * the table has overflowed. Stops at the first nonzero result and returns it. A flow that changes
- * meanwhile may be torn. */
+/* Writes the size into a new array of size.pages. Without that the table cannot grow. */
+int flow_table_init(int table, struct flow_table_size size);
+/* Reads the size back. -ESTALE: the map is of another layout. */
+int flow_table_read_size(int table, struct flow_table_size *size);
+
+/* Calls `each` for the table's flows, DEAD ones too. A result other than 0 ends the walk and is
+ * returned. A flow that changes meanwhile may be torn. */
 int flow_table_each(int table, int more,
 		    int (*each)(const struct dfw_flow_entry *entry, void *data), void *data);
 
-/* Lists the page's tagged entries in entries[FLOW_PAGE_ENTRIES]. Returns their number. */
-#define FLOW_PAGE_ENTRIES (DFW_PAGE_BUCKETS * DFW_BUCKET_ENTRIES)
+/* Lists a page's entries that have a tag in `entries`, of FLOW_PAGE_ENTRIES. Returns how many. */
 unsigned int flow_page_entries(const struct dfw_flow_page *page,
 			       const struct dfw_flow_entry **entries);
 
-/* Does the page have any flow or stray? */
-bool flow_page_used(const struct dfw_flow_page *page);
+/* Fills an empty table that no packet uses, as the datapath would. */
+struct flow_filler {
+	struct flow_table_size size;
+	const __u64 *secret;
+	struct dfw_flow_page *pages;	 /* the array, mapped */
+	struct dfw_flow_page **overflow; /* NULL where none is needed yet */
+};
 
-/* Inserts a new flow into an in-memory table of `nr` pages. Returns false if the page is full; the
- * page then counts the flow as stored in `more_flows`. */
-bool flow_table_put(struct dfw_flow_page *pages, uint32_t nr, const __u64 *secret,
-		    const struct dfw_flow_entry *entry);
-/* Inserts a half-open flow, which cannot stray. Returns false if its bucket is full. */
-bool flow_table_put_half_open(struct dfw_flow_page *pages, uint32_t nr, const __u64 *secret,
-			      const struct dfw_flow_entry *entry);
+/* `secret`: the instance's DFW_HASH_WORDS. Call flow_filler_end also after an error. */
+int flow_filler_begin(struct flow_filler *filler, int table, const __u64 *secret);
+/* Puts a flow with a new key. -E2BIG: there is no room. After that error a table of confirmed flows
+ * is of no use. */
+int flow_filler_put(struct flow_filler *filler, const struct dfw_flow_entry *entry);
+/* Writes the overflow pages into the kernel. */
+int flow_filler_write(const struct flow_filler *filler, int more);
+void flow_filler_end(struct flow_filler *filler);
 
 #endif

@@ -4,6 +4,8 @@
 
 #include <bpf/bpf.h>
 
+#include <dfw/flow_hash.h>
+
 #include "flow_table.h"
 #include "flow_walk.h"
 
@@ -19,16 +21,12 @@ static int walk_grow(void *array, uint32_t room, size_t bytes)
 	return 0;
 }
 
-/* Allocates space for `room` keys and values of the current map. */
+/* Makes room for this many pages. */
 static int walk_room(struct flow_walk *walk, uint32_t room)
 {
-	bool table = walk->at == 0;
-	size_t key = table ? sizeof(uint32_t) : sizeof(struct dfw_flow_key);
-	size_t value = table ? sizeof(struct dfw_flow_page) : sizeof(struct dfw_flow_entry);
-	uint32_t entries = table ? room * FLOW_PAGE_ENTRIES : room;
-
-	if (walk_grow(&walk->keys, room, key) < 0 || walk_grow(&walk->values, room, value) < 0 ||
-	    walk_grow(&walk->entries, entries, sizeof(*walk->entries)) < 0)
+	if (walk_grow(&walk->keys, room, sizeof(*walk->keys)) < 0 ||
+	    walk_grow(&walk->values, room, sizeof(*walk->values)) < 0 ||
+	    walk_grow(&walk->entries, room * FLOW_PAGE_ENTRIES, sizeof(*walk->entries)) < 0)
 		return -ENOMEM;
 	walk->room = room;
 	return 0;
@@ -56,21 +54,22 @@ void flow_walk_end(struct flow_walk *walk)
 /* Lists the entries of the batch just read. */
 static void walk_list(struct flow_walk *walk, uint32_t nr)
 {
-	const struct dfw_flow_page *pages = walk->values;
-	const struct dfw_flow_entry *entries = walk->values;
+	for (uint32_t i = 0; i < nr; i++) {
+		const struct dfw_flow_page *page = &walk->values[i];
 
-	walk->nr = 0;
-	for (uint32_t i = 0; i < nr; i++)
-		if (walk->at == 0)
-			walk->nr += flow_page_entries(&pages[i], walk->entries + walk->nr);
-		else
-			walk->entries[walk->nr++] = &entries[i];
+		if (walk->at == 0) {
+			walk->overflow = page->overflow;
+			walk->overflows |= page->elsewhere != 0;
+		}
+		if (walk->at == 0 || dfw_overflow_has(&walk->overflow, walk->keys[i]))
+			walk->nr += flow_page_entries(page, walk->entries + walk->nr);
+	}
 }
 
 /* Moves to the next map. Returns 1 if there is one. */
 static int walk_on(struct flow_walk *walk)
 {
-	if (walk->at == 1 || walk->maps[1] < 0)
+	if (walk->at == 1 || !walk->overflows)
 		return 0;
 	walk->at = 1;
 	walk->begun = false;
@@ -80,17 +79,13 @@ static int walk_on(struct flow_walk *walk)
 int flow_walk_next(struct flow_walk *walk)
 {
 	uint32_t nr;
-	int r = 0;
+	int r;
 
 	walk->nr = 0;
-	if (walk->at == 1 && !walk->begun)
-		r = walk_room(walk, FLOW_WALK_PART);
-	if (r < 0)
-		return r;
 	do {
 		nr = walk->room;
-		r = bpf_map_lookup_batch(walk->maps[walk->at], walk->begun ? walk->place : NULL,
-					 walk->place, walk->keys, walk->values, &nr, NULL);
+		r = bpf_map_lookup_batch(walk->maps[walk->at], walk->begun ? &walk->place : NULL,
+					 &walk->place, walk->keys, walk->values, &nr, NULL);
 		/* One bucket of the hash map is larger than the buffer. */
 		if (r == -ENOSPC && walk_room(walk, 2 * walk->room) < 0)
 			return -ENOMEM;

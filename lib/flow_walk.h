@@ -13,13 +13,15 @@
 
 /* Walks a table and then its `more_flows`. */
 struct flow_walk {
-	int maps[2]; /* owned by the caller; -1: none */
+	int maps[2]; /* the array and `more_flows`; the caller owns them */
+	struct dfw_overflow overflow;
+	bool overflows;
 	unsigned int at;
 	bool begun;
 	uint32_t room;
-	uint8_t place[sizeof(struct dfw_flow_key)]; /* the kernel's batch cursor */
-	void *keys;
-	void *values;
+	uint32_t place; /* the kernel's batch cursor */
+	uint32_t *keys;
+	struct dfw_flow_page *values;
 	/* The current part: pointers into `values`. */
 	uint32_t nr;
 	const struct dfw_flow_entry **entries;

@@ -75,18 +75,16 @@ static int visit(const struct dfw_flow_entry *entry, void *data)
 	return walk->each(&flow, walk->data);
 }
 
-/* `more` NULL: the table has no other map. */
-static int walk_table(const char *instance, const char *vport, const char *table, const char *more,
+static int walk_table(const char *instance, const char *vport, const char *pin,
 		      struct flow_walk *walk)
 {
-	_cleanup_close_ int fd =
-		vport_map_open(instance, vport, table, sizeof(struct dfw_flow_page));
-	_cleanup_close_ int rest =
-		more ? vport_map_open(instance, vport, more, sizeof(struct dfw_flow_entry)) : -1;
+	const size_t bytes = sizeof(struct dfw_flow_page);
+	_cleanup_close_ int table = vport_map_open(instance, vport, pin, bytes);
+	_cleanup_close_ int more = vport_map_open(instance, vport, "more_flows", bytes);
 
-	if (fd < 0 || (more && rest < 0))
-		return fd < 0 ? fd : rest;
-	return flow_table_each(fd, rest, visit, walk);
+	if (table < 0 || more < 0)
+		return table < 0 ? table : more;
+	return flow_table_each(table, more, visit, walk);
 }
 
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,
@@ -105,9 +103,9 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 	if (r < 0)
 		return r;
 	walk.now_ns = monotonic_ns();
-	r = walk_table(instance, vport, "flows", "more_flows", &walk);
+	r = walk_table(instance, vport, "flows", &walk);
 	if (r)
 		return r;
 	walk.half_open = true;
-	return walk_table(instance, vport, "half_open", NULL, &walk);
+	return walk_table(instance, vport, "half_open", &walk);
 }

@@ -501,7 +501,7 @@ keepalived_end() {
 }
 
 # lock_flows PINS-OF-VPORT WORD: writes WORD into the lock of each flow, as another CPU would
-# (struct dfw_flow_page: 28 entries, each a key, then the flow, whose lock comes first). This also
+# (struct dfw_flow_page: 24 entries, each a key, then the flow, whose lock comes first). This also
 # writes back the rest of each flow as it was just read.
 lock_flows() {
     local key value
@@ -510,7 +510,7 @@ lock_flows() {
         bpftool map update pinned "$1/flows" key ${key//,/ } value ${value//,/ } || return 1
     done < <(bpftool -j map dump pinned "$1/flows" |
         jq -r --arg word "$2" '.[] | select(any(.value[:32][]; . != "0x00")) |
-            (.value | reduce range(28) as $i (.; .[64 + 144 * $i + 40] = $word)) as $value |
+            (.value | reduce range(24) as $i (.; .[64 + 144 * $i + 40] = $word)) as $value |
             "\(.key | join(",")) \($value | join(","))"')
 }
 # No round trip ends from now on. Retransmissions are up to 200 ms apart at first: a second is many

@@ -211,24 +211,45 @@ struct dfw_flow_entry {
 };
 DFW_ASSERT_SIZE(struct dfw_flow_entry, 144);
 
-#define DFW_BUCKET_ENTRIES 7
+/* A page and the header of a hash element together fit into 4 KiB of the kernel's allocator. */
+#define DFW_BUCKET_ENTRIES 6
 #define DFW_PAGE_BUCKETS   4
 
-/* A page of a flow table (bpf/table.h): four buckets. A packet reads the first cache line and the
- * lines of its flow. */
+/* The overflow pages that a table may have, by their keys in `more_flows` (bpf/overflow.h). */
+struct dfw_overflow {
+	__u32 first; /* DFW_OVERFLOW_CONFIRMED or DFW_OVERFLOW_HALF_OPEN */
+	__u32 pages;
+};
+
+#define DFW_OVERFLOW_CONFIRMED 1
+#define DFW_OVERFLOW_HALF_OPEN (1U << 25)
+/* A confirmed flow tries this many overflow pages. A table has at least as many. */
+#define DFW_OVERFLOW_DEPTH 8
+/* The overflow pages of a full table hold this many flows each. One in 12 of them is full then. */
+#define DFW_OVERFLOW_FILL 17
+
+/* A table of flows consists of pages of four buckets (bpf/table.h). A packet reads the page's first
+ * cache line and the lines of its flow. */
 struct dfw_flow_page {
-	/* Per bucket. Byte i is 0 if entry i is free, or else 8 bits of its key's hash. Byte 7 is
-	 * the clock hand for evictions. */
+	/* Byte i of a bucket's word is 0 if entry i is free, else 8 bits of its key's hash. Byte 7
+	 * counts evictions. */
 	__u64 tags[DFW_PAGE_BUCKETS];
 	union {
-		__u32 strays[DFW_PAGE_BUCKETS]; /* the bucket's flows stored outside it */
-		__u32 kinds[DFW_PAGE_BUCKETS];	/* `half_open`: 4 bits of dfw_flow_kind per entry */
+		__u32 strays[DFW_PAGE_BUCKETS]; /* confirmed: the bucket's flows outside of it */
+		__u32 kinds[DFW_PAGE_BUCKETS];	/* half-open: enum dfw_flow_kind, 4 bits an entry */
 	};
-	__u32 lock;	 /* held while an entry is allocated */
-	__u32 elsewhere; /* flows in `more_flows` because this page was full */
-	__u64 zero;
+	__u32 lock; /* held while an entry is taken */
+	/* Confirmed: flows that found the page full. Half-open: the page's overflow pages. */
+	__u32 elsewhere;
+	union {
+		struct dfw_overflow overflow; /* in a page of the array; never changes */
+		struct {
+			__u32 number;	  /* in an overflow page: its key */
+			__u32 idle_since; /* when the sweep found it empty, in 2^30 ns; or 0 */
+		};
+	};
 	struct dfw_flow_entry entries[DFW_PAGE_BUCKETS][DFW_BUCKET_ENTRIES];
 };
-DFW_ASSERT_SIZE(struct dfw_flow_page, 4096);
+DFW_ASSERT_SIZE(struct dfw_flow_page, 55 * 64);
 
 #endif

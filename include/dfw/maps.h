@@ -64,10 +64,10 @@
 /* Raise this when a map changes its shape or meaning. A new member in `room` (see <dfw/types.h>)
  * needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 11
+#define DFW_LAYOUT_VERSION 12
 #endif
 /* The oldest layout that stores flows as this one does. */
-#define DFW_FLOWS_SINCE 9
+#define DFW_FLOWS_SINCE 12
 
 #define DFW_MAX_PORTS	 10000
 #define DFW_NEAR_SLOTS	 65536

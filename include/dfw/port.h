@@ -70,7 +70,7 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_ROOM);
 
 #define DFW_DEFAULT_MAX_FLOWS	      65536
 #define DFW_DEFAULT_MAX_HALF_OPEN     4096
-#define DFW_DEFAULT_FLOW_TABLE	      1792 /* 256 KiB */
+#define DFW_DEFAULT_FLOW_TABLE	      672 /* 96 KiB */
 #define DFW_DEFAULT_REJECT_PER_SECOND 100
 #define DFW_DEFAULT_MAX_FRAGMENTS     1024
 #define DFW_DEFAULT_MAX_LEARNED	      16
@@ -167,7 +167,8 @@ struct dfw_port_state {
 	__u64 bucket_claims_ns; /* token bucket of events about addresses that the VM claims */
 	__s64 over;		/* how many of `flows` are over; they count towards no limit */
 	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
-	__u64 room[7];
+	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
+	__u64 room[6];
 };
 DFW_ASSERT_SIZE(struct dfw_port_state, 128);
 

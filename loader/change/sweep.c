@@ -17,7 +17,7 @@ static bool has_flows(const struct port *port)
 	struct dfw_port_state state;
 	const uint32_t zero = 0;
 
-	return map_get(port->state, &zero, &state) < 0 || state.flows > 0;
+	return map_get(port->state, &zero, &state) < 0 || state.flows > 0 || state.overflows;
 }
 
 static void sweep_port(const struct dfwd *d, const struct port *port)

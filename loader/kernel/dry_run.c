@@ -5,8 +5,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-
 #include <bpf/bpf.h>
 #include <bpf/btf.h>
 #include <bpf/libbpf.h>
@@ -54,11 +52,10 @@ static const struct {
 	[HITS] = {"rules", "hits"},
 };
 
-/* A table of flows: the copy that the programs work on, and how it was before the frame. */
-struct table {
-	struct dfw_flow_page *pages; /* mapped */
-	struct dfw_flow_page *before;
-	uint32_t nr;
+/* The flows of a table before the next frame. */
+struct snapshot {
+	struct dfw_flow_entry *entries;
+	size_t nr, room;
 };
 
 struct dry_run {
@@ -80,7 +77,7 @@ struct dry_run {
 	uint32_t slot;		 /* the vport that the copies are for; DFW_MAX_PORTS: none */
 	int maps[PARTS];
 	uint32_t entries[PARTS];
-	struct table tables[HALF_OPEN + 1];
+	struct snapshot before[HALF_OPEN + 1];
 };
 
 static int twin_map(const struct dry_run *dry, const char *name)
@@ -219,30 +216,13 @@ static int load_twin(struct dry_run *dry)
 
 static void drop_maps(struct dry_run *dry)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(dry->tables); i++) {
-		struct table *table = &dry->tables[i];
-
-		if (table->pages)
-			munmap(table->pages, table->nr * sizeof(*table->pages));
-		free(table->before);
-		*table = (struct table){};
+	for (size_t i = 0; i < ARRAY_SIZE(dry->before); i++) {
+		free(dry->before[i].entries);
+		dry->before[i] = (struct snapshot){};
 	}
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&dry->maps[i]);
 	dry->slot = DFW_MAX_PORTS;
-}
-
-static int open_table(struct table *table, int map, uint32_t nr)
-{
-	void *pages =
-		mmap(NULL, nr * sizeof(*table->pages), PROT_READ | PROT_WRITE, MAP_SHARED, map, 0);
-
-	if (pages == MAP_FAILED)
-		return -errno;
-	table->pages = pages;
-	table->nr = nr;
-	table->before = calloc(nr, sizeof(*table->before));
-	return table->before ? 0 : -ENOMEM;
 }
 
 static const struct map_shape *part_shape(const struct object *object, size_t part)
@@ -286,8 +266,6 @@ static int make_maps(struct dry_run *dry, const struct port *port)
 					       parts[i].pin, dry->entries[i]);
 		r = dry->maps[i] < 0 ? dry->maps[i] : install(dry, &batch, port, i);
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(dry->tables) && r == 0; i++)
-		r = open_table(&dry->tables[i], dry->maps[i], dry->entries[i]);
 	if (r == 0)
 		r = outer_batch_put(&batch);
 	if (r == 0)
@@ -299,24 +277,26 @@ static int make_maps(struct dry_run *dry, const struct port *port)
 
 /* ---- Copies ---------------------------------------------------------------------------------- */
 
-/* Packets keep flowing, so the copy of a flow may be torn, as for any other reader. */
-static int copy_table(struct table *table, int from)
+/* Copies a page of flows without its locks. Packets go on meanwhile, so a flow may be torn. */
+static int copy_page(const void *key, const void *value, void *to)
 {
-	_cleanup_free_ void *pages = NULL;
-	int r = map_read_array(from, table->nr, sizeof(*table->pages), &pages);
+	struct dfw_flow_page page = *(const struct dfw_flow_page *)value;
 
-	if (r < 0)
-		return r;
-	for (uint32_t i = 0; i < table->nr; i++) {
-		struct dfw_flow_page *page = (struct dfw_flow_page *)pages + i;
-		struct dfw_flow_entry *entries = &page->entries[0][0];
+	page.lock = 0;
+	if (!page.number) /* an overflow page that is being made */
+		page.number = *(const uint32_t *)key;
+	for (size_t i = 0; i < FLOW_PAGE_ENTRIES; i++)
+		page.entries[i / DFW_BUCKET_ENTRIES][i % DFW_BUCKET_ENTRIES].flow.lock = 0;
+	return map_put(*(const int *)to, key, &page);
+}
 
-		page->lock = 0;
-		for (size_t k = 0; k < FLOW_PAGE_ENTRIES; k++)
-			entries[k].flow.lock = 0;
-	}
-	memcpy(table->pages, pages, table->nr * sizeof(*table->pages));
-	return 0;
+static void clear_hash(int map)
+{
+	uint8_t key[128];
+
+	while (bpf_map_get_next_key(map, NULL, key) == 0)
+		if (map_remove(map, key) < 0)
+			break;
 }
 
 struct copying {
@@ -339,11 +319,8 @@ static int copy_hash(int to, int from, const struct port *port,
 		     bool (*wanted)(const struct port *port, const void *key))
 {
 	struct copying copying = {.to = to, .port = port, .wanted = wanted};
-	uint8_t key[128];
 
-	while (bpf_map_get_next_key(to, NULL, key) == 0)
-		if (map_remove(to, key) < 0)
-			break;
+	clear_hash(to);
 	return map_each(from, copy_one, &copying);
 }
 
@@ -385,17 +362,16 @@ static int copy_proven(const struct dry_run *dry, const struct dfw_port_state *s
 
 static int copy_maps(struct dry_run *dry, const struct port *port, const int from[PARTS])
 {
+	static const enum part order[] = {HALF_OPEN, MORE_FLOWS, FLOWS};
 	const struct object *object = dry->object;
 	const uint32_t zero = 0;
 	struct dfw_port_state state;
 	int r = 0;
 
-	/* In this order, a flow confirmed meanwhile is copied twice and never missed. */
-	r = copy_table(&dry->tables[HALF_OPEN], from[HALF_OPEN]);
-	if (r == 0)
-		r = copy_table(&dry->tables[FLOWS], from[FLOWS]);
-	if (r == 0)
-		r = copy_hash(dry->maps[MORE_FLOWS], from[MORE_FLOWS], port, NULL);
+	/* In this order: what is confirmed meanwhile is there twice, and not missed. */
+	clear_hash(dry->maps[MORE_FLOWS]);
+	for (size_t i = 0; i < ARRAY_SIZE(order) && r == 0; i++)
+		r = map_each(from[order[i]], copy_page, &dry->maps[order[i]]);
 	if (r == 0)
 		r = copy_hash(dry->maps[FRAGMENTS], from[FRAGMENTS], port, NULL);
 	if (r == 0)
@@ -409,6 +385,36 @@ static int copy_maps(struct dry_run *dry, const struct port *port, const int fro
 	if (r == 0)
 		r = map_put(dry->maps[STATE], &zero, &state);
 	return r < 0 ? r : copy_proven(dry, &state);
+}
+
+static int snapshot_add(const struct dfw_flow_entry *entry, void *data)
+{
+	struct snapshot *snapshot = data;
+
+	if (snapshot->nr == snapshot->room) {
+		size_t room = 2 * snapshot->room + FLOW_PAGE_ENTRIES;
+		void *grown = reallocarray(snapshot->entries, room, sizeof(*entry));
+
+		if (!grown)
+			return -ENOMEM;
+		snapshot->entries = grown;
+		snapshot->room = room;
+	}
+	if (entry->flow.state != DFW_FLOW_DEAD)
+		snapshot->entries[snapshot->nr++] = *entry;
+	return 0;
+}
+
+static int take_snapshots(struct dry_run *dry)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(dry->before) && r == 0; i++) {
+		dry->before[i].nr = 0;
+		r = flow_table_each(dry->maps[i], dry->maps[MORE_FLOWS], snapshot_add,
+				    &dry->before[i]);
+	}
+	return r;
 }
 
 static int take_copies(struct dry_run *dry, const struct port *port)
@@ -428,6 +434,8 @@ static int take_copies(struct dry_run *dry, const struct port *port)
 		r = make_maps(dry, port);
 	if (r == 0)
 		r = copy_maps(dry, port, from);
+	if (r == 0)
+		r = take_snapshots(dry);
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&from[i]);
 	return r < 0 ? fail_errno(r, "vport %s: cannot copy its maps for the trace",
@@ -568,33 +576,19 @@ static int read_key(const struct dry_run *dry, struct dfw_flow_key *key)
 	return r;
 }
 
-static bool find_flow(const struct dry_run *dry, const struct dfw_flow_page *pages, uint32_t nr,
-		      const struct dfw_flow_key *key, struct dfw_flow *flow)
-{
-	uint32_t index =
-		dfw_flow_bucket_index(dfw_flow_hash(dry->object->secret_words.flows, key), nr);
-	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
-	unsigned int found = flow_page_entries(&pages[index / DFW_PAGE_BUCKETS], entries);
-
-	for (unsigned int i = 0; i < found; i++) {
-		if (memcmp(&entries[i]->key, key, sizeof(*key)) != 0 ||
-		    entries[i]->flow.state == DFW_FLOW_DEAD)
-			continue;
-		*flow = entries[i]->flow;
-		return true;
-	}
-	return false;
-}
-
-static void look_up(const struct dry_run *dry, const struct dfw_flow_key *key, bool before,
+static void look_up(const struct dry_run *dry, const struct dfw_flow_key *key,
 		    struct dry_flow *found)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(dry->tables) && !found->known && key->protocol; i++) {
-		const struct table *table = &dry->tables[i];
+	for (size_t i = 0; i < ARRAY_SIZE(dry->before) && key->protocol; i++) {
+		for (size_t k = 0; k < dry->before[i].nr; k++) {
+			const struct dfw_flow_entry *entry = &dry->before[i].entries[k];
 
-		found->known = find_flow(dry, before ? table->before : table->pages, table->nr, key,
-					 &found->flow);
-		found->half_open = found->known && i == HALF_OPEN;
+			if (memcmp(&entry->key, key, sizeof(*key)) != 0)
+				continue;
+			*found = (struct dry_flow){
+				.known = true, .half_open = i == HALF_OPEN, .flow = entry->flow};
+			return;
+		}
 	}
 }
 
@@ -612,9 +606,6 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 	shape.direction = direction;
 	memcpy(shape.frame, frame, bytes);
 	*result = (struct dry_result){};
-	for (size_t i = 0; i < ARRAY_SIZE(dry->tables); i++)
-		memcpy(dry->tables[i].before, dry->tables[i].pages,
-		       dry->tables[i].nr * sizeof(*dry->tables[i].pages));
 	r = map_clear_percpu(dry->packets, &zero, dry->packet_bytes);
 	if (r == 0)
 		r = map_put(bpf_map__fd(dry->shaper->maps.frames), &zero, &shape);
@@ -630,7 +621,10 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 		r = read_key(dry, &result->key);
 	if (r < 0)
 		return fail_errno(r, "cannot run the program on a frame of %zu bytes", bytes);
-	look_up(dry, &result->key, true, &result->before);
-	look_up(dry, &result->key, false, &result->after);
+	look_up(dry, &result->key, &result->before);
+	r = take_snapshots(dry);
+	if (r < 0)
+		return fail_errno(r, "cannot read the flows of the trace");
+	look_up(dry, &result->key, &result->after);
 	return 0;
 }

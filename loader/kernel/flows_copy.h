@@ -4,8 +4,7 @@
 
 #include "object.h"
 
-/* A flow table and its overflow map. If `more` is -1, flows that do not fit are dropped, which is
- * acceptable for half-open flows. */
+/* A flow table and the map of its overflow pages. */
 struct flow_maps {
 	int table;
 	int more;

@@ -4,7 +4,9 @@
  * replaces it. */
 #include <errno.h>
 #include <limits.h>
+#include <string.h>
 
+#include "flow_table.h"
 #include "former.h"
 #include "maps.h"
 #include "util.h"
@@ -69,6 +71,7 @@ static int read_entry9(const struct entry9 *entry, const struct reading *reading
 		.orig_scale = entry->orig_scale,
 		.reply_scale = entry->reply_scale,
 		.leg_flags = {entry->leg_flags[0], entry->leg_flags[1]},
+		.flags = entry->flags & DFW_FLOW_HELPER,
 		.created_cs = entry->created_cs,
 	};
 
@@ -77,7 +80,7 @@ static int read_entry9(const struct entry9 *entry, const struct reading *reading
 	for (int i = 0; i < 2; i++) {
 		const struct leg9 *leg = &entry->legs[i];
 
-		flow.legs[i].packets = leg->packets;
+		flow.legs[i].counted = leg->packets; /* with the port that a helper was asked at */
 		flow.legs[i].bytes = leg->bytes;
 		flow.legs[i].end = leg->words[0];
 		flow.legs[i].max_end = leg->words[1];
@@ -131,6 +134,34 @@ static int read_port9(const char *instance, const char *name, struct reading *re
 	return r;
 }
 
+/* ---- Since layout 12: this build's own tables, with the entries of layout 9 ------------------ */
+
+_Static_assert(DFW_FLOWS_SINCE == 12, "layout 12 needs a reader that does not use flow_table.h");
+
+static int read_entry12(const struct dfw_flow_entry *entry, void *data)
+{
+	struct entry9 copy;
+
+	memcpy(&copy, entry, sizeof(copy));
+	return read_entry9(&copy, data);
+}
+
+static int read_port12(const char *instance, const char *name, struct reading *reading)
+{
+	const size_t bytes = sizeof(struct dfw_flow_page);
+	_cleanup_close_ int more = vport_map_open(instance, name, "more_flows", bytes);
+	int r = more < 0 ? more : 0;
+
+	for (int half_open = 1; half_open >= 0 && r == 0; half_open--) {
+		_cleanup_close_ int table =
+			vport_map_open(instance, name, half_open ? "half_open" : "flows", bytes);
+
+		reading->half_open = half_open;
+		r = table < 0 ? table : flow_table_each(table, more, read_entry12, reading);
+	}
+	return r;
+}
+
 /* ---- All ------------------------------------------------------------------------------------- */
 
 static const struct {
@@ -139,6 +170,7 @@ static const struct {
 	int (*read)(const char *instance, const char *name, struct reading *reading);
 } readers[] = {
 	{9, 11, read_port9},
+	{12, 12, read_port12},
 };
 
 /* A layout newer than ours names the version whose flow format it uses. */

@@ -20,7 +20,7 @@
 #include "port.h"
 #include "view_pins.h"
 
-#define RULE_TOTALS 1024
+#define RULE_TOTALS 16	       /* at first; the map is replaced by a larger one when it is full */
 #define UNLISTED    "unlisted" /* a subfolder of a vport, see port_set_listed */
 
 /* The maps of a vport, by the names of their pins. */
@@ -33,12 +33,12 @@ struct part {
 
 static uint32_t flows_entries(const struct dfw_profile *profile)
 {
-	return flow_table_pages(profile->flow_table);
+	return flow_table_size(profile, false).pages;
 }
 
 static uint32_t half_open_entries(const struct dfw_profile *profile)
 {
-	return flow_table_pages(profile->max_half_open);
+	return flow_table_size(profile, true).pages;
 }
 
 static uint32_t fragments_entries(const struct dfw_profile *profile)
@@ -70,6 +70,30 @@ static const struct outer_map *part_outer(const struct object *object, const str
 static uint32_t part_entries(const struct part *part, const struct dfw_profile *profile)
 {
 	return part->entries ? part->entries(profile) : 0;
+}
+
+static bool part_is_table(const struct part *part)
+{
+	return part->entries == flows_entries || part->entries == half_open_entries;
+}
+
+static struct flow_table_size part_table_size(const struct part *part,
+					      const struct dfw_profile *profile)
+{
+	return flow_table_size(profile, part->entries == half_open_entries);
+}
+
+/* Makes an empty map of the profile's size. Returns its fd. */
+static int part_make_map(const struct object *object, const struct part *part,
+			 const struct dfw_profile *profile)
+{
+	_cleanup_close_ int map = object_make_map(object, &part_outer(object, part)->inner,
+						  part->pin, part_entries(part, profile));
+	int r = map >= 0 && part_is_table(part)
+			? flow_table_init(map, part_table_size(part, profile))
+			: 0;
+
+	return r < 0 ? r : TAKE_FD(map);
 }
 
 void port_free(struct port *port)
@@ -145,8 +169,7 @@ static int make_part(const struct object *object, const struct port *port, const
 	else if (part->outer == offsetof(struct object, hits))
 		map = port_make_hits(object, part->pin, port->config.hits_count);
 	else
-		map = object_make_map(object, &part_outer(object, part)->inner, part->pin,
-				      part_entries(part, profile));
+		map = part_make_map(object, part, profile);
 	return pin_part(object, port, part->pin, map);
 }
 
@@ -462,8 +485,7 @@ static int resize_begin(const struct object *object, const struct port *port, co
 	resized->old = port_open_map(object, port, pin);
 	if (resized->old < 0)
 		return resized->old;
-	resized->new = object_make_map(object, &part_outer(object, resized->part)->inner, pin,
-				       part_entries(resized->part, profile));
+	resized->new = part_make_map(object, resized->part, profile);
 	return resized->new < 0 ? resized->new : 0;
 }
 
@@ -480,34 +502,29 @@ static int resize_end(const struct object *object, struct port *port, const stru
 			   pin_vport_path(object->instance, port->spec->name, pin, path));
 }
 
-/* A flow's position depends on the table's size, so both maps of confirmed flows are rebuilt. */
+/* A flow's place depends on the size of its table, and both tables share `more_flows`. So all three
+ * maps are replaced. */
 static int resize_flows(const struct object *object, struct port *port,
 			const struct dfw_profile *profile)
 {
-	_cleanup_resized_ struct resized table = {.old = -1, .new = -1},
-					 more = {.old = -1, .new = -1};
+	_cleanup_resized_ struct resized table = {.old = -1, .new = -1}, half = table, more = table;
 	int r = resize_begin(object, port, "flows", profile, &table);
 
+	if (r == 0)
+		r = resize_begin(object, port, "half_open", profile, &half);
 	if (r == 0)
 		r = resize_begin(object, port, "more_flows", profile, &more);
 	if (r == 0)
 		r = flows_copy(object, (struct flow_maps){table.old, more.old},
 			       (struct flow_maps){table.new, more.new});
 	if (r == 0)
-		r = resize_end(object, port, &table);
-	return r < 0 ? r : resize_end(object, port, &more);
-}
-
-static int resize_half_open(const struct object *object, struct port *port,
-			    const struct dfw_profile *profile)
-{
-	_cleanup_resized_ struct resized table = {.old = -1, .new = -1};
-	int r = resize_begin(object, port, "half_open", profile, &table);
-
+		r = flows_copy(object, (struct flow_maps){half.old, more.old},
+			       (struct flow_maps){half.new, more.new});
 	if (r == 0)
-		r = flows_copy(object, (struct flow_maps){table.old, -1},
-			       (struct flow_maps){table.new, -1});
-	return r < 0 ? r : resize_end(object, port, &table);
+		r = resize_end(object, port, &table);
+	if (r == 0)
+		r = resize_end(object, port, &half);
+	return r < 0 ? r : resize_end(object, port, &more);
 }
 
 /* Fragments are not copied: they live for seconds, and their map evicts the oldest anyway. */
@@ -526,30 +543,35 @@ static int has_size(const struct object *object, const struct port *port, const 
 		    const struct dfw_profile *profile)
 {
 	_cleanup_close_ int map = port_open_map(object, port, pin);
-	uint32_t wanted = part_entries(find_part(pin), profile);
+	const struct part *part = find_part(pin);
+	uint32_t wanted = part_entries(part, profile), overflow = 0;
+	struct flow_table_size size = {};
 	struct bpf_map_info info;
 	int r = map < 0 ? map : map_info(map, &info);
 
+	if (r == 0 && part_is_table(part)) {
+		overflow = part_table_size(part, profile).overflow.pages;
+		r = flow_table_read_size(map, &size);
+	}
 	if (r < 0)
 		return fail_errno(r, "vport %s: %s", port->spec->name, pin);
-	if (info.max_entries == wanted)
+	if (info.max_entries == wanted && size.overflow.pages == overflow)
 		return 1;
 	if (!port->ifindex || !(port->config.flags & DFW_PORT_READY))
 		return 0;
 	log_notice(
 		"vport %s: its %s map keeps its %u entries (the profile says %u) while the device "
 		"is there: flows that change while they are copied would be lost",
-		port->spec->name, pin, info.max_entries, wanted);
+		port->spec->name, pin, info.max_entries + size.overflow.pages, wanted + overflow);
 	return 2;
 }
 
 static const struct {
-	const char *pins[2]; /* maps that are resized together */
+	const char *pins[3]; /* maps that are resized together */
 	int (*resize)(const struct object *object, struct port *port,
 		      const struct dfw_profile *profile);
 } sized[] = {
-	{{"flows", "more_flows"}, resize_flows},
-	{{"half_open"}, resize_half_open},
+	{{"flows", "half_open", "more_flows"}, resize_flows},
 	{{"fragments"}, resize_fragments},
 };
 
@@ -560,10 +582,10 @@ int port_resize(const struct object *object, struct port *port, const struct dfw
 	if (port->sized && memcmp(profile, &port->config.profile, sizeof(*profile)) == 0)
 		return 0;
 	for (size_t i = 0; i < ARRAY_SIZE(sized); i++) {
-		int r = has_size(object, port, sized[i].pins[0], profile);
+		int r = 1;
 
-		if (r == 1 && sized[i].pins[1])
-			r = has_size(object, port, sized[i].pins[1], profile);
+for (size_t k = 0; k < ARRAY_SIZE(sized[i].pins) && sized[i].pins[k] && r == 1; k++)
+r = has_size(object, port, sized[i].pins[k], profile);
 		fits &= r == 1;
 		if (r == 0)
 			r = sized[i].resize(object, port, profile);

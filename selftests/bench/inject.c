@@ -58,8 +58,10 @@
 #define FLOOD_FRAMES 2048	/* frames between two reads of the clock */
 #define FLOOD_MOST   (1U << 18) /* without a rate limit: starting a run takes 20 ms */
 #define SECOND_NS    1000000000ULL
-#define SETTLE_MS    200   /* for frames that are under way */
-#define CHUNK	     16384 /* questions before their answers: they fit a table of half-open flows */
+#define SETTLE_MS    200 /* for frames that are under way */
+/* Questions before their answers. They fit the half-open flows of the default profile, or of the
+ * bench's profile for more flows than that allows. */
+#define CHUNK(flows) ((flows) <= 65536 ? 256U : 16384U)
 
 struct options {
 	const char *object;
@@ -335,10 +337,11 @@ static void establish(struct injector *injector, const struct options *options)
 {
 	unsigned long long begin = now_ns();
 	struct inject_config config = options->config;
+	const unsigned int chunk = CHUNK(config.flows);
 
 	/* Twice each way: some engines call a flow established with the second answer only. */
-	for (__u32 done = 0; done < config.flows; done += CHUNK) {
-		unsigned int count = config.flows - done < CHUNK ? config.flows - done : CHUNK;
+	for (__u32 done = 0; done < config.flows; done += chunk) {
+		unsigned int count = config.flows - done < chunk ? config.flows - done : chunk;
 
 		if (options->rate)
 			wait_until(begin + done * SECOND_NS / options->rate);

@@ -178,21 +178,11 @@ static struct dfw_flow established(uint64_t now_ns)
 	};
 }
 
-/* Writes a table that was made up in memory. */
-static void write_table(int map, const struct dfw_flow_page *pages, uint32_t nr)
-{
-	for (uint32_t i = 0; i < nr; i++)
-		if (flow_page_used(&pages[i]) &&
-		    bpf_map_update_elem(map, &i, &pages[i], BPF_ANY) < 0)
-			fail("cannot put flows");
-}
-
 static void put_flows(const struct host *host, const char *vport, uint32_t flows)
 {
 	int map = open_pin(host, vport, "flows"), more = open_pin(host, vport, "more_flows"),
 	    state_map = open_pin(host, vport, "state"), secrets;
-	struct dfw_flow_page *pages;
-	struct bpf_map_info info = {};
+	struct flow_filler filler;
 	struct dfw_port_state state;
 	struct dfw_secrets secret;
 	const uint32_t zero = 0;
@@ -200,21 +190,18 @@ static void put_flows(const struct host *host, const char *vport, uint32_t flows
 
 	secrets = bpf_obj_get(pin_path(host->instance, "secrets", path));
 	if (secrets < 0 || bpf_map_lookup_elem(secrets, &zero, &secret) < 0 ||
-	    bpf_obj_get_info_by_fd(map, &info, &(uint32_t){sizeof(info)}) < 0)
+	    flow_filler_begin(&filler, map, secret.flows) < 0)
 		fail(path);
-	pages = calloc(info.max_entries, sizeof(*pages));
-	if (!pages)
-		fail("no memory");
 	for (uint32_t i = 0; i < flows; i++) {
 		const struct dfw_flow_entry entry = {.key = key_of(i),
 						     .flow = established(monotonic_ns())};
 
-		if (!flow_table_put(pages, info.max_entries, secret.flows, &entry) &&
-		    bpf_map_update_elem(more, &entry.key, &entry, BPF_ANY) < 0)
+		if (flow_filler_put(&filler, &entry) < 0)
 			fail("cannot put flows");
 	}
-	write_table(map, pages, info.max_entries);
-	free(pages);
+	if (flow_filler_write(&filler, more) < 0)
+		fail("cannot put flows");
+	flow_filler_end(&filler);
 	if (bpf_map_lookup_elem(state_map, &zero, &state) < 0)
 		fail("state");
 	state.flows = flows;

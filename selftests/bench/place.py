@@ -89,6 +89,8 @@ class Host:
         """Counts and drops the frames that reach `far`. Its program also lets XDP send to
         `near`."""
         self.veth(near, self.far, far, mac)
+        # ip -n would hide the pins.
+        inside(self.far, "ip", "link", "set", far, "xdpdrv", "pinned", PINS + "/sink")
         sh(f"ip -n {self.far} link set {far} up")
 
     def veth(self, near, space, far, mac):
@@ -98,9 +100,6 @@ class Host:
             f"peer name {near} netns {self.space}"
         )
         sh(f"ip -n {self.space} link set {near} master br0 up")
-        inside(
-            self.far, "ip", "link", "set", far, "xdpdrv", "pinned", PINS + "/sink"
-        )  # ip -n would hide the pins
         sh(f"bridge -n {self.space} fdb replace {mac} dev {near} master static")
 
     def mac(self, port):
@@ -238,6 +237,7 @@ class Dfw:
                 stdin=subprocess.DEVNULL,
             )
         DAEMONS.append(self)
+        host.instance = self.instance
         self.ctl("status", "--wait", "30")
         # Profiles come first: a vport's table is sized by its profile when the vport is added.
         self.policy({})

@@ -21,24 +21,28 @@
 #include "policy_files.h"
 #include "random.h"
 #include "selftests/host/frames.h"
+#include "selftests/host/table_twin.h"
 
 #define VM_MAC	    {0x02, 0, 0, 0, 0, 0x02}
 #define NR_FLOWS    96
+#define MANY_FLOWS  1200
 #define CROWD	    9
 #define MAX_THREADS 16
 
 /* RESTLESS: flows come and go. CROWDED: half-open flows evict each other from one bucket. STEADY:
  * flows stay, and so do their counters. */
-enum { PORT_RESTLESS, PORT_CROWDED, PORT_STEADY, NR_PORTS };
+enum { PORT_RESTLESS, PORT_CROWDED, PORT_STEADY, PORT_GROWING, NR_PORTS };
 
 static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 
 static const char policy_text[] =
-	"profile restless {\n max-flows 60\n flow-table 28\n max-half-open 28\n"
+	"profile restless {\n max-flows 60\n flow-table 24\n max-half-open 24\n"
 	" timeout udp-new 20ms\n timeout udp-replied 40ms\n timeout udp-stream 40ms\n}\n"
-	"profile crowded {\n max-half-open 28\n}\n"
-	"profile steady {\n max-flows 60\n flow-table 28\n max-half-open 28\n}\n"
+	"profile crowded {\n max-half-open 24\n}\n"
+	"profile steady {\n max-flows 60\n flow-table 24\n max-half-open 24\n}\n"
+	"profile growing {\n max-flows 900\n flow-table 24\n max-half-open 400\n"
+	" timeout udp-new 20ms\n timeout udp-replied 200ms\n timeout udp-stream 200ms\n}\n"
 	"any: allow\n";
 
 static volatile bool over;
@@ -91,11 +95,11 @@ static struct dfw_flow_key key_of(uint32_t flow)
 static const __u64 secret[DFW_HASH_WORDS] = {1, 2, 3, 4, 5}; /* as in bpf/table.h */
 
 /* `crowd` holds flows that hash to the first bucket of a table of one page. */
-static uint32_t everyone[NR_FLOWS], crowd[CROWD];
+static uint32_t everyone[MANY_FLOWS], crowd[CROWD];
 
 static void choose_flows(void)
 {
-	for (uint32_t i = 0; i < NR_FLOWS; i++)
+	for (uint32_t i = 0; i < MANY_FLOWS; i++)
 		everyone[i] = i;
 	for (uint32_t i = 0, nr = 0; nr < CROWD; i++) {
 		struct dfw_flow_key key = key_of(i);
@@ -254,7 +258,7 @@ static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uin
 		for (int look = 0; look < 20000 && port == PORT_CROWDED; look++)
 			wrong += wrongs(page);
 		nanosleep(&pause, NULL);
-		if (port == PORT_RESTLESS) {
+		if (port == PORT_RESTLESS || port == PORT_GROWING) {
 			uint32_t op = i % 7 == 0 ? DFW_SWEEP_EXPIRED : DFW_SWEEP_KILL;
 			int r = run_sweep(port, op, key_of(flows[draw_below(&random, nr_flows)]));
 
@@ -302,9 +306,8 @@ static struct {
 	struct found flows[4096];
 	size_t nr;
 	uint64_t packets;
-	size_t over;		 /* of the confirmed ones */
-	uint32_t elsewhere[256]; /* by page */
-	uint32_t strays[1024];	 /* by bucket */
+	size_t over;		  /* of the confirmed ones */
+	size_t overflow_pages[2]; /* confirmed, half-open */
 } seen;
 
 static void note(const struct dfw_flow_entry *entry, bool half_open)
@@ -323,83 +326,27 @@ static void note(const struct dfw_flow_entry *entry, bool half_open)
 	seen.over += !half_open && entry->flow.flags & DFW_FLOW_OVER;
 }
 
-/* One entry, in bucket `bucket` of the table's page `at`. */
-static void check_entry(const struct dfw_flow_entry *entry, uint8_t tag, uint32_t at,
-			uint32_t bucket, uint32_t pages, bool half_open)
+static bool read_page(bool overflow, uint32_t key, struct dfw_flow_page *page, void *maps)
 {
-	uint64_t hash = dfw_flow_hash(secret, &entry->key);
-	uint32_t index = dfw_flow_bucket_index(hash, pages);
-
-	CHECK(entry->flow.lock == 0);
-	if (!tag)
-		return;
-	CHECK(tag == dfw_flow_tag(hash) && index / DFW_PAGE_BUCKETS == at);
-	if (index % DFW_PAGE_BUCKETS != bucket) {
-		CHECK(!half_open);
-		seen.strays[index]++;
-	}
-	note(entry, half_open);
+	return bpf_map_lookup_elem(((int *)maps)[overflow], &key, page) == 0;
 }
 
-/* Checks that the page records the kind of the half-open flow at this place. */
-static bool kind_is_noted(const struct dfw_flow_page *page, uint32_t bucket, uint32_t place)
+static int note_each(const struct dfw_flow_entry *entry, void *half_open)
 {
-	const struct dfw_flow_entry *entry = &page->entries[bucket][place];
-
-	return !(page->tags[bucket] >> (8 * place) & 0xff) ||
-	       (page->kinds[bucket] >> (DFW_KIND_BITS * place) & DFW_KIND_MASK) ==
-		       dfw_flow_kind(&entry->key, entry->flow.initiator);
+	note(entry, *(bool *)half_open);
+	return 0;
 }
 
 static void check_table(uint32_t port, const char *name, bool half_open)
 {
-	int fd = inner_of(name, port);
-	struct bpf_map_info info = {};
-	uint32_t len = sizeof(info);
-	struct dfw_flow_page page;
+	int maps[] = {inner_of(name, port), inner_of("more_flows", port)};
+	struct flow_table_size size;
 
-	must(bpf_obj_get_info_by_fd(fd, &info, &len) == 0, name);
-	for (uint32_t at = 0; at < info.max_entries; at++) {
-		uint32_t elsewhere = half_open ? 0 : seen.elsewhere[at];
-
-		must(bpf_map_lookup_elem(fd, &at, &page) == 0, name);
-		CHECK(page.lock == 0 && page.elsewhere == elsewhere);
-		for (uint32_t i = 0; i < FLOW_PAGE_ENTRIES; i++) {
-			uint32_t bucket = i / DFW_BUCKET_ENTRIES, place = i % DFW_BUCKET_ENTRIES;
-
-			CHECK(!half_open || kind_is_noted(&page, bucket, place));
-			check_entry(&page.entries[bucket][place],
-				    (uint8_t)(page.tags[bucket] >> (8 * place)), at, bucket,
-				    info.max_entries, half_open);
-		}
-		for (uint32_t bucket = 0; bucket < DFW_PAGE_BUCKETS; bucket++)
-			CHECK(half_open ||
-			      page.strays[bucket] == seen.strays[at * DFW_PAGE_BUCKETS + bucket]);
-	}
-	close(fd);
-}
-
-static void check_more(uint32_t port)
-{
-	int table = inner_of("flows", port), fd = inner_of("more_flows", port);
-	struct bpf_map_info info = {};
-	uint32_t len = sizeof(info);
-	struct dfw_flow_key key, *at = NULL;
-	struct dfw_flow_entry entry;
-
-	must(bpf_obj_get_info_by_fd(table, &info, &len) == 0, "flows");
-	while (bpf_map_get_next_key(fd, at, &key) == 0) {
-		uint64_t hash = dfw_flow_hash(secret, &key);
-
-		must(bpf_map_lookup_elem(fd, &key, &entry) == 0, "more_flows");
-		CHECK(memcmp(&entry.key, &key, sizeof(key)) == 0);
-		note(&entry, false);
-		seen.strays[dfw_flow_bucket_index(hash, info.max_entries)]++;
-		seen.elsewhere[dfw_flow_bucket_index(hash, info.max_entries) / DFW_PAGE_BUCKETS]++;
-		at = &key;
-	}
-	close(table);
-	close(fd);
+	must(flow_table_read_size(maps[0], &size) == 0, name);
+	seen.overflow_pages[half_open] = table_check(size, secret, read_page, maps);
+	CHECK(flow_table_each(maps[0], maps[1], note_each, &half_open) == 0);
+	close(maps[0]);
+	close(maps[1]);
 }
 
 /* Checks all flows of a vport. Returns how many are confirmed. */
@@ -411,7 +358,6 @@ static size_t check_port(uint32_t port)
 	int fd = inner_of("states", port);
 
 	memset(&seen, 0, sizeof(seen));
-	check_more(port);
 	check_table(port, "flows", false);
 	confirmed = seen.nr;
 	check_table(port, "half_open", true);
@@ -419,6 +365,19 @@ static size_t check_port(uint32_t port)
 	CHECK((size_t)state.flows == confirmed && (size_t)state.over == seen.over);
 	close(fd);
 	return confirmed;
+}
+
+/* Sweeps until the vport has no overflow page, for a minute at most. */
+static bool shrinks(uint32_t port)
+{
+	for (int i = 0; i < 600; i++) {
+		run_sweep(port, DFW_SWEEP_EXPIRED, key_of(0));
+		check_port(port);
+		if (!seen.overflow_pages[0] && !seen.overflow_pages[1])
+			return true;
+		usleep(100000);
+	}
+	return false;
 }
 
 static struct dfw_reason_counter count(uint32_t port, size_t offset)
@@ -446,6 +405,7 @@ int main(int argc, char **argv)
 		{.name = "restless", .profile = "restless", .here = true},
 		{.name = "crowded", .profile = "crowded", .here = true},
 		{.name = "steady", .profile = "steady", .here = true},
+		{.name = "growing", .profile = "growing", .here = true},
 	};
 	const struct dfw_port_config config = {
 		.flags = DFW_PORT_READY, .nr_macs = 1, .macs = {{VM_MAC, {0}}}};
@@ -504,6 +464,19 @@ int main(int argc, char **argv)
 		printf("# %llu packets of 6 flows, %llu found a busy flow\n",
 		       (unsigned long long)COUNTED(PORT_STEADY, passed),
 		       (unsigned long long)COUNTED(PORT_STEADY, flow_busy));
+	}
+	TEST("tables grow on all CPUs at once, give their pages back, and grow again")
+	{
+		for (int round = 0; round < 2; round++) {
+			CHECK(hammer_for(seconds / 2, PORT_GROWING, everyone, MANY_FLOWS, true));
+			check_port(PORT_GROWING);
+			CHECK(seen.overflow_pages[0] && seen.overflow_pages[1]);
+			printf("# %zu flows, %zu and %zu overflow pages; %llu packets passed, %llu "
+			       "found a busy flow\n",
+			       seen.nr, seen.overflow_pages[0], seen.overflow_pages[1],
+			       COUNTED(PORT_GROWING, passed), COUNTED(PORT_GROWING, flow_busy));
+			CHECK(shrinks(PORT_GROWING));
+		}
 	}
 	policy_errors_free(&errors);
 	compiled_free(compiled);

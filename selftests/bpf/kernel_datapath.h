@@ -155,10 +155,14 @@ static inline void load_port(const struct compiled *compiled, uint32_t port,
 		close(make_inner("hits", port * DFW_BANKS + bank,
 				 (uint32_t)nr_cpus * config.hits_count, NULL, 0));
 	}
-	close(make_inner("flows", port, flow_table_pages(made->profile.flow_table), NULL, 0));
+	for (int half = 0; half < 2; half++) {
+		const struct flow_table_size size = flow_table_size(&made->profile, half);
+		int table = make_inner(half ? "half_open" : "flows", port, size.pages, NULL, 0);
+
+		must(flow_table_init(table, size) == 0, "a table");
+		close(table);
+	}
 	close(make_inner("more_flows", port, flow_table_more(&made->profile), NULL, 0));
-	close(make_inner("half_open", port, flow_table_pages(made->profile.max_half_open), NULL,
-			 0));
 	close(make_inner("fragments", port, made->profile.max_fragments, NULL, 0));
 	close(make_inner("counters", port, 0, NULL, 0));
 	close(make_inner("states", port, 0, NULL, 0));

@@ -104,21 +104,56 @@ static inline void host_array(void *outer, uint32_t index, struct host_map *inne
 
 #define HOST_BUCKETS 3
 
-/* Makes the maps that a vport keeps across policies. A size of 0 means the template's size. */
+/* Empties a table, and writes its overflow pages into it as flow_table_init does. */
+static inline void host_table_reset(struct host_map *table, struct dfw_overflow overflow)
+{
+	host_map_clear(table);
+	for (uint32_t i = 0; i < host_map_entries(table); i++)
+		((struct dfw_flow_page *)host_map_lookup(table, &i))->overflow = overflow;
+}
+
+static inline struct dfw_flow_page *host_first_page(uint32_t slot, bool half_opened)
+{
+	return flow_bucket(slot, 0, half_opened).page;
+}
+
+/* Makes a vport's tables as dfwd does. */
+static inline void host_tables(uint32_t slot, uint32_t flow_table, uint32_t max_flows,
+			       uint32_t max_half_open)
+{
+	const struct dfw_profile profile = {
+		.flow_table = flow_table, .max_flows = max_flows, .max_half_open = max_half_open};
+
+	for (int half = 0; half < 2; half++) {
+		const struct flow_table_size size = flow_table_size(&profile, half);
+		struct host_map *table = HOST_INNER(flow_table, size.pages);
+
+		host_table_reset(table, size.overflow);
+		host_replace(half ? (void *)&half_open : (void *)&flows, slot, table);
+	}
+	host_replace(&more_flows, slot, HOST_INNER(more_flows_map, flow_table_more(&profile)));
+}
+
+/* Makes the maps that a vport keeps under any policy. A size of 0 stands for a default. */
 static inline void host_port(uint32_t slot, uint32_t max_flows, uint32_t max_half_open,
 			     uint32_t max_fragments)
 {
 	uint32_t ifindex = HOST_IFINDEX + slot;
 
 	host_map_update(&port_slots, &ifindex, &slot, BPF_ANY);
-	/* The table is so small that some flows become strays. */
-	host_replace(&flows, slot, HOST_INNER(flow_table, HOST_BUCKETS));
-	host_replace(&more_flows, slot, HOST_INNER(more_flows_map, max_flows));
-	host_replace(&half_open, slot,
-		     HOST_INNER(flow_table, flow_table_pages(max_half_open ? max_half_open : 700)));
+	/* The array is so small that flows overflow. */
+	host_tables(slot, HOST_BUCKETS * FLOW_PAGE_ENTRIES, max_flows ?: DFW_DEFAULT_MAX_FLOWS,
+		    max_half_open ?: 700);
 	host_replace(&fragments, slot, HOST_INNER(fragment_map, max_fragments));
 	host_replace(&counters, slot, HOST_INNER(counter_map, 0));
 	host_replace(&states, slot, HOST_INNER(state_map, 0));
+}
+
+/* Makes the maps of a vport of the default profile. */
+static inline void host_usual_port(uint32_t slot)
+{
+	host_port(slot, 0, 0, 100);
+	host_tables(slot, DFW_DEFAULT_FLOW_TABLE, DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN);
 }
 
 /* Tables of a bank are at the bank's index, its rule sets from bank * HOST_RULESETS on. */
@@ -314,6 +349,7 @@ struct host_flows {
 	void (*each)(struct dfw_flow_entry *entry, void *data);
 	void *data;
 	size_t nr;
+	bool half_opened;
 };
 
 static long host_page_each(void *map, const void *key, void *value, void *data)
@@ -338,16 +374,13 @@ static long host_page_each(void *map, const void *key, void *value, void *data)
 
 static long host_more_each(void *map, const void *key, void *value, void *data)
 {
-	struct dfw_flow_entry *entry = value;
-	struct host_flows *walk = data;
+	const struct dfw_flow_page *page = value;
+	const struct host_flows *walk = data;
 
-	(void)map;
-	if (memcmp(key, &entry->key, sizeof(entry->key)) != 0)
+	if (page->number != *(const uint32_t *)key)
 		abort();
-	walk->nr++;
-	if (walk->each)
-		walk->each(entry, walk->data);
-	return 0;
+	return page_of_confirmed(key) == walk->half_opened ? 0
+							   : host_page_each(map, key, value, data);
 }
 
 /* Calls `each`, which may be NULL, for the vport's confirmed flows, or its half-open ones. Returns
@@ -356,12 +389,11 @@ static inline size_t host_flows_each(uint32_t slot, bool half_opened,
 				     void (*each)(struct dfw_flow_entry *entry, void *data),
 				     void *data)
 {
-	struct host_flows walk = {each, data, 0};
+	struct host_flows walk = {each, data, 0, half_opened};
 
 	host_map_each(host_inner(half_opened ? (void *)&half_open : (void *)&flows, slot),
 		      host_page_each, &walk);
-	if (!half_opened)
-		host_map_each(host_inner(&more_flows, slot), host_more_each, &walk);
+	host_map_each(host_inner(&more_flows, slot), host_more_each, &walk);
 	return walk.nr;
 }
 
@@ -379,9 +411,9 @@ static inline struct dfw_direction_counters *host_counters(uint32_t slot, uint32
 /* Forgets every packet: flows, fragments, counters, limits, events. The policy stays. */
 static inline void host_forget(uint32_t slot)
 {
-	host_map_clear(host_inner(&flows, slot));
+	host_table_reset(host_inner(&flows, slot), host_first_page(slot, false)->overflow);
 	host_map_clear(host_inner(&more_flows, slot));
-	host_map_clear(host_inner(&half_open, slot));
+	host_table_reset(host_inner(&half_open, slot), host_first_page(slot, true)->overflow);
 	host_map_clear(host_inner(&fragments, slot));
 	host_map_clear(host_inner(&counters, slot));
 	host_map_clear(host_inner(&states, slot));

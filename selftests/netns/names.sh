@@ -74,9 +74,9 @@ small() {
     local entry page
     # The size of a flow in the table, and in the overflow map: key, value, the kernel's part of an
     # element, and its size class.
-    page=$(bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq '.bytes_value / 28')
+    page=$(bpftool -j map show pinned "$PINS/vports/vm1/flows" | jq '.bytes_value / 24')
     entry=$(bpftool -j map show pinned "$PINS/vports/vm1/more_flows" |
-        jq '.bytes_key + .bytes_value + 48 + 8')
+        jq 'pow(2; .bytes_key + .bytes_value + 48 + 8 | log2 | ceil) / 17')
     [[ $(jq -n "$page < 150 and $entry <= 256") == true ]] ||
         because "a flow costs $page or $entry bytes"
 }

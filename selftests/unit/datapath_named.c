@@ -634,8 +634,11 @@ static void test_forgetting_names(void)
 			CHECK(tells(&peer, 53, &vm, 4000, &answer));
 		}
 		CHECK(connects(&vm, 2000, &host, 443, false));
-		put16(host.ip4 + 2, 0);
-		CHECK(!connects(&vm, 2000, &host, 443, false));
+		/* The very first ones have filled the array, where they stay until they expire. */
+		for (uint16_t i = 300; i < 400; i++) {
+			put16(host.ip4 + 2, i);
+			CHECK(!connects(&vm, 2000, &host, 443, false));
+		}
 	}
 	TEST("an address is known for ten minutes longer than its time to live")
 	{

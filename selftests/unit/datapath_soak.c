@@ -684,8 +684,6 @@ int main(int argc, char **argv)
 {
 	const char *wanted = argc > 1 ? argv[1] : getenv("DFW_SOAK_HOURS");
 	uint32_t hours = wanted ? (uint32_t)strtoul(wanted, NULL, 0) : 24;
-	const struct dfw_profile usual = {.max_flows = DFW_DEFAULT_MAX_FLOWS,
-					  .flow_table = DFW_DEFAULT_FLOW_TABLE};
 	struct report *with, *without;
 	struct compiled *compiled;
 	struct policy *policy;
@@ -700,8 +698,7 @@ int main(int argc, char **argv)
 	compiled = policy ? host_policy(0, policy, ports, 1) : NULL;
 	if (!compiled || !hours)
 		return EXIT_FAILURE;
-	host_port(0, flow_table_more(&usual), DFW_DEFAULT_MAX_HALF_OPEN, 100);
-	host_replace(&flows, 0, HOST_INNER(flow_table, flow_table_pages(usual.flow_table)));
+	host_usual_port(0);
 	host_flip(0, 1, 1);
 
 	for (size_t i = 0; i < KINDS_OF_TRAFFIC; i++)

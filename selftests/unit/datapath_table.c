@@ -3,6 +3,7 @@
 #include "check.h"
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/frames.h"
+#include "selftests/host/table_twin.h"
 #include "policy_files.h"
 
 static const struct side vm = {{0x02, 0, 0, 0, 0, 0x02}, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
@@ -260,7 +261,8 @@ static void test_floods(void)
 		for (uint16_t port = 1024; port < 41024; port++)
 			passes(&asked[2], port, false);
 		nr = host_flows_each(0, true, NULL, NULL);
-		CHECK(nr == (size_t)host_map_entries(host_inner(&half_open, 0)) * 28);
+		CHECK(nr >= DFW_DEFAULT_MAX_HALF_OPEN &&
+		      nr < DFW_DEFAULT_MAX_HALF_OPEN + FLOW_PAGE_ENTRIES);
 	}
 }
 
@@ -296,16 +298,6 @@ static struct dfw_port_state *port_numbers(void)
 	return host_map_lookup(host_inner(&states, 0), &zero);
 }
 
-/* Makes the table and its overflow map as dfwd does for a profile with default limits. */
-static void make_usual_port(void)
-{
-	const struct dfw_profile usual = {.max_flows = DFW_DEFAULT_MAX_FLOWS,
-					  .flow_table = DFW_DEFAULT_FLOW_TABLE};
-
-	host_port(0, flow_table_more(&usual), DFW_DEFAULT_MAX_HALF_OPEN, 100);
-	host_replace(&flows, 0, HOST_INNER(flow_table, flow_table_pages(usual.flow_table)));
-}
-
 #define MANY	    90000
 #define STEP_NS	    (NS_PER_SECOND / 10000)
 #define LIVING_PORT 80
@@ -313,7 +305,7 @@ static void make_usual_port(void)
 
 static void test_over(void)
 {
-	make_usual_port();
+	host_usual_port(0);
 	TEST("90,000 connections in a row pass, however they end, and no live one is evicted")
 	{
 		unsigned int lost = 0;
@@ -396,6 +388,144 @@ static void test_over(void)
 	}
 }
 
+/* ---- Growth ---------------------------------------------------------------------------------- */
+
+static bool read_page(bool overflow, uint32_t key, struct dfw_flow_page *page, void *table)
+{
+	const struct dfw_flow_page *found =
+		host_map_lookup(overflow ? host_inner(&more_flows, 0) : table, &key);
+
+	if (found)
+		*page = *found;
+	return found;
+}
+
+/* Checks both tables. Returns the number of their overflow pages. */
+static size_t checked_pages(void)
+{
+	size_t pages = 0;
+
+	for (int half = 0; half < 2; half++) {
+		void *table = host_inner(half ? (void *)&half_open : (void *)&flows, 0);
+		const struct flow_table_size size = {host_map_entries(table),
+						     host_first_page(0, half)->overflow};
+
+		pages += table_check(size, flow_hash_secret, read_page, table);
+	}
+	return pages;
+}
+
+static struct dfw_flow_key nth(uint32_t i)
+{
+	return connection((uint16_t)(2000 + i % 60000), (uint16_t)(90 + i / 60000));
+}
+
+static void sweep_after(uint64_t seconds)
+{
+	host_now_ns += seconds * NS_PER_SECOND;
+	host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
+}
+
+static void test_growth(void)
+{
+	struct dfw_flow_key key;
+
+	host_usual_port(0);
+	TEST("without dfwd a vport grows to max-flows, finds each flow, and refuses one more")
+	{
+		size_t lost = 0;
+
+		for (uint32_t i = 0; i < DFW_DEFAULT_MAX_FLOWS; i++) {
+			key = nth(i);
+			lost += !connects(&key, 100);
+			if (i == 200)
+				CHECK(checked_pages() == 0);
+		}
+		for (uint32_t i = 0; i < DFW_DEFAULT_MAX_FLOWS; i++) {
+			key = nth(i);
+			lost += say(&key, false, TH_ACK, 7001, 101) != DFW_REASON_PASSED;
+		}
+		CHECK(lost == 0 && checked_pages() > 0);
+		key = nth(DFW_DEFAULT_MAX_FLOWS);
+		CHECK(say(&key, true, TH_SYN, 100, 0) == DFW_REASON_PASSED);
+		CHECK(say(&key, false, TH_SYN | TH_ACK, 7000, 101) == DFW_REASON_FLOW_LIMIT);
+	}
+	TEST("a full vport still has all its room for half-open flows")
+	{
+		for (uint16_t port = 1024; port < 41024; port++)
+			passes(&asked[2], port, false);
+		CHECK(host_flows_each(0, true, NULL, NULL) >= DFW_DEFAULT_MAX_HALF_OPEN);
+	}
+	TEST("sweeps free all pages but the chain of the one flow that lives on")
+	{
+		key = nth(DFW_DEFAULT_MAX_FLOWS - 1);
+		for (int day = 0; day < 10; day++) {
+			sweep_after(86400);
+			CHECK(say(&key, false, TH_ACK, 7001, 101) == DFW_REASON_PASSED);
+		}
+		CHECK(checked_pages() >= 2 && checked_pages() <= DFW_OVERFLOW_DEPTH);
+		CHECK(host_sweep(0, DFW_SWEEP_KILL, &key) == 1);
+	}
+	TEST("an empty page is freed only after a pause, and then dfwd need not sweep")
+	{
+		sweep_after(0);
+		sweep_after(1);
+		CHECK(checked_pages() > 0 && port_numbers()->overflows);
+		sweep_after(2);
+		sweep_after(0);
+		CHECK(checked_pages() == 0 && !port_numbers()->overflows);
+	}
+}
+
+#define KEYS 2000
+
+/* Opens and kills connections, against a list of those that live. Returns the wrong verdicts. */
+static size_t come_and_go(bool *lives, unsigned int *seed, int percent_open, bool may_fail)
+{
+	size_t wrong = 0;
+
+	for (int step = 0; step < 3 * KEYS; step++) {
+		const uint32_t i = (uint32_t)rand_r(seed) % KEYS;
+		const struct dfw_flow_key key = nth(i);
+
+		wrong += (say(&key, false, TH_ACK, 7001, 101) == DFW_REASON_PASSED) != lives[i];
+		if (rand_r(seed) % 100 >= percent_open) {
+			lives[i] = false;
+		} else if (!lives[i]) {
+			lives[i] = connects(&key, 100);
+			wrong += !lives[i] && !may_fail;
+		}
+		if (!lives[i])
+			host_sweep(0, DFW_SWEEP_KILL, &key);
+		if (percent_open)
+			wrong += !passes(&asked[2], (uint16_t)(1024 + i % 500), false);
+		if (step % 500 == 0) {
+			sweep_after(10);
+			checked_pages();
+		}
+	}
+	return wrong;
+}
+
+static void test_growth_at_random(void)
+{
+	for (int starved = 0; starved < 2; starved++) {
+		TEST(starved ? "the counts stay right if the kernel refuses new pages"
+			     : "flows come and go at random, and exactly the living ones are found")
+		{
+			static const int percent_open[] = {90, 0, 0, 30, 100, 5};
+			unsigned int seed = 1;
+			bool lives[KEYS] = {};
+
+			host_port(0, KEYS, 400, 100);
+			if (starved)
+				host_replace(&more_flows, 0, HOST_INNER(more_flows_map, 12));
+			for (size_t i = 0; i < sizeof(percent_open) / sizeof(percent_open[0]); i++)
+				CHECK(come_and_go(lives, &seed, percent_open[i], starved) == 0);
+		}
+	}
+}
+
 int main(void)
 {
 	struct policy *policy = must_parse(policy_text);
@@ -413,6 +543,8 @@ int main(void)
 	test_beside();
 	test_floods();
 	test_over();
+	test_growth();
+	test_growth_at_random();
 	compiled_free(compiled);
 	policy_free(policy);
 	return check_done();

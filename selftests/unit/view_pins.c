@@ -212,39 +212,28 @@ static struct dfw_flow_key key_of(const char *remote, uint8_t protocol, uint16_t
 	return key;
 }
 
-#define PAGES (ESTABLISHED / 16) /* so that some flows overflow */
+/* The array is too small for all flows. */
+static const struct dfw_profile sizes = {
+	.flow_table = ESTABLISHED / 2, .max_flows = 2 * ESTABLISHED, .max_half_open = 1000};
 
-/* A flow table that will be pinned, and its overflow map. */
-struct flow_pins {
-	struct dfw_flow_page *pages;
-	int more;
-};
-
-static int put_flow(struct flow_pins *pins, const struct dfw_flow_key *key,
+static int put_flow(struct flow_filler *filler, const struct dfw_flow_key *key,
 		    const struct dfw_flow *flow)
 {
-	static const __u64 secret[DFW_HASH_WORDS] = {7, 9, 11, 13, 17};
-	const struct dfw_flow_entry entry = {*key, *flow};
-
-	if (flow_table_put(pins->pages, PAGES, secret, &entry))
-		return 0;
-	return bpf_map_update_elem(pins->more, key, &entry, BPF_ANY);
+	return flow_filler_put(filler, &(struct dfw_flow_entry){*key, *flow});
 }
 
-static int make_table(const char *pin, struct flow_pins *pins)
+static int make_table(const char *pin, bool half_open, struct flow_filler *filler)
 {
-	int table = make_array(pin, sizeof(struct dfw_flow_page), PAGES), r = 0;
+	static const __u64 secret[DFW_HASH_WORDS] = {7, 9, 11, 13, 17};
+	const struct flow_table_size size = flow_table_size(&sizes, half_open);
+	int table = make_array(pin, sizeof(struct dfw_flow_page), size.pages);
 
-	for (uint32_t i = 0; i < PAGES; i++)
-		r |= put(table, i, &pins->pages[i]);
-	free(pins->pages);
-	return r;
+	return flow_table_init(table, size) ?: flow_filler_begin(filler, table, secret);
 }
 
 static int make_flows(void)
 {
-	struct flow_pins flows = {.pages = calloc(PAGES, sizeof(struct dfw_flow_page))};
-	struct flow_pins half_open = {.pages = calloc(PAGES, sizeof(struct dfw_flow_page))};
+	_cleanup_(flow_filler_end) struct flow_filler flows = {}, half_open = {};
 	uint64_t now = monotonic_ns();
 	struct dfw_flow flow = flow_of(DFW_FLOW_TCP_ESTABLISHED, DFW_IN, now - 8 * S, now - 2 * S);
 	struct dfw_flow expired =
@@ -254,11 +243,13 @@ static int make_flows(void)
 	struct dfw_flow ping = flow_of(DFW_FLOW_ICMP_REPLIED, DFW_OUT, now - S, now - S);
 	struct dfw_flow_key key;
 	char remote[ADDR_TEXT_LEN];
-	int r = 0;
+	int more = make(BPF_MAP_TYPE_HASH, "vports/" VPORT "/more_flows", sizeof(uint32_t),
+			sizeof(struct dfw_flow_page), flow_table_more(&sizes), -1);
+	int r = make_table("vports/" VPORT "/flows", false, &flows) |
+		make_table("vports/" VPORT "/half_open", true, &half_open);
 
-	flows.more =
-		make(BPF_MAP_TYPE_HASH, "vports/" VPORT "/more_flows", sizeof(struct dfw_flow_key),
-		     sizeof(struct dfw_flow_entry), ESTABLISHED, -1);
+	if (r)
+		return r;
 	for (int i = 0; i < ESTABLISHED; i++) {
 		snprintf(remote, sizeof(remote), "10.1.%d.%d", i / 256, i % 256);
 		key = key_of(remote, 6, 80, 40000);
@@ -272,8 +263,7 @@ static int make_flows(void)
 	r |= put_flow(&flows, &key, &ping);
 	key = key_of("10.4.0.1", 6, 50000, 443);
 	r |= put_flow(&half_open, &key, &syn);
-	r |= make_table("vports/" VPORT "/flows", &flows);
-	return r | make_table("vports/" VPORT "/half_open", &half_open);
+	return r | flow_filler_write(&flows, more) | flow_filler_write(&half_open, more);
 }
 
 static int make_counters(void)

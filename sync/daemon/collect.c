@@ -465,7 +465,7 @@ int collect_half_open(struct syncd *d, struct datapath_port *port)
 	int r;
 
 	report.half_open = true;
-	r = flow_walk_begin(&walk, port->half_open_map, -1);
+	r = flow_walk_begin(&walk, port->half_open_map, port->more_flows_map);
 	do
 		r = r < 0 ? r : report_part(&report, &walk);
 	while (r > 0);

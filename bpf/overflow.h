@@ -1,0 +1,387 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_BPF_OVERFLOW_H
+#define DFW_BPF_OVERFLOW_H
+
+#include "table.h"
+
+/*
+ * Tables that grow. A table is a small array of pages, plus overflow pages in the vport's hash
+ * `more_flows`. The datapath makes an overflow page when a flow needs it, so growth needs no daemon.
+ * No entry ever moves.
+ *
+ * A confirmed flow has a chain of pages: its page of the array, then those that dfw_overflow_page()
+ * names. It takes the first one with room. A half-open flow has two buckets: one in the array, and
+ * one in an overflow page. It takes the second if that page exists or the first bucket is full.
+ *
+ * Invariants, beside those of table.h:
+ *   - Each page of a chain counts the flows that went past it, in `strays` and `elsewhere`. A flow
+ *     is counted before it is visible. So a search may end at the first page that counts none.
+ *   - A confirmed flow is put under the lock of its page of the array, wherever it goes.
+ *   - An overflow page of half-open flows belongs to one page of the array, which counts it in
+ *     `elsewhere`. While it exists, no new key of its buckets enters the array. So no key is there
+ *     twice, and a flood takes no lock of the array.
+ *   - An overflow page is made locked and is freed locked. The kernel reuses its memory at once, so
+ *     a CPU that has taken the lock checks the page's number.
+ *   - A page is freed only after it has held and counted no flow for OVERFLOW_IDLE. So no packet
+ *     still points to one of its entries.
+ *   - The lock of a page of the array comes before that of an overflow page. The maker of a
+ *     half-open page takes them the other way; nobody waits for such a page while holding a page.
+ */
+
+#define OVERFLOW_TIME(ns) ((__u32)((ns) >> 30) + 1) /* about seconds, and never 0 */
+#define OVERFLOW_IDLE	  2
+
+static const struct dfw_flow_page locked_page = {.lock = 1};
+
+/* Returns the bucket of a hash in the array of the vport's confirmed or half-open flows. */
+static __always_inline struct bucket flow_bucket(__u32 slot, __u64 hash, bool half_opened)
+{
+	void *table = half_opened ? bpf_map_lookup_elem(&half_open, &slot)
+				  : bpf_map_lookup_elem(&flows, &slot);
+
+	return table ? table_bucket(table, hash) : (struct bucket){};
+}
+
+static __always_inline bool page_overflows(const struct dfw_flow_page *page)
+{
+	return *(const volatile __u32 *)&page->elsewhere;
+}
+
+/* Is this key of `flows` or `more_flows` that of a page of confirmed flows? */
+static __always_inline bool page_of_confirmed(const void *key)
+{
+	return *(const __u32 *)key < DFW_OVERFLOW_HALF_OPEN;
+}
+
+/* ---- Overflow pages -------------------------------------------------------------------------- */
+
+static __always_inline struct dfw_flow_page *overflow_page(__u32 slot, __u32 number)
+{
+	void *more = bpf_map_lookup_elem(&more_flows, &slot);
+
+	return more ? bpf_map_lookup_elem(more, &number) : NULL;
+}
+
+/* Locks a page that was looked up by this number. False: it is busy, or has been freed. */
+static __always_inline bool overflow_hold(struct dfw_flow_page *page, __u32 number)
+{
+	if (!lock_take(&page->lock))
+		return false;
+	if (likely(page->number == number)) {
+		page->idle_since = 0;
+		return true;
+	}
+	lock_free(&page->lock);
+	return false;
+}
+
+/* Frees a page whose lock is held. False: the kernel keeps it, and it is unlocked. */
+static __always_inline bool overflow_free(__u32 slot, struct dfw_flow_page *page)
+{
+	void *more = bpf_map_lookup_elem(&more_flows, &slot);
+	__u32 number = page->number;
+
+	if (more && bpf_map_delete_elem(more, &number) == 0)
+		return true;
+	lock_free(&page->lock);
+	return false;
+}
+
+/* Makes an overflow page. `owner`: its page of the array for half-open flows, else NULL. Returns 0,
+ * also if another CPU was quicker, or a negative errno. */
+DFW_STAGE int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owner)
+{
+	void *more = bpf_map_lookup_elem(&more_flows, &slot);
+	int r = more ? bpf_map_update_elem(more, &number, &locked_page, BPF_NOEXIST) : ERRNO_FULL;
+	struct dfw_port_state *state;
+	struct dfw_flow_page *page;
+
+	if (r)
+		return r == ERRNO_EXISTS ? 0 : r;
+	page = bpf_map_lookup_elem(more, &number);
+	if (!page)
+		return ERRNO_BUSY;
+	page->number = number;
+	state = port_state(slot);
+	if (state)
+		state->overflows = 1;
+	if (owner) {
+		__sync_fetch_and_add(&owner->elsewhere, 1);
+		/* Wait for a CPU that has not seen the page and puts a key into the array. */
+		if (!lock_take(&owner->lock)) {
+			if (overflow_free(slot, page))
+				__sync_fetch_and_add(&owner->elsewhere, -1);
+			return ERRNO_BUSY;
+		}
+		lock_free(&owner->lock);
+	}
+	lock_free(&page->lock);
+	return 0;
+}
+
+/* A stage returns no pointer. It names an entry by its place: the number of its overflow page (0:
+ * the page of the array) and its index there. */
+#define PLACE_INDEX_BITS 5
+#define NO_PLACE	 TABLE_PAGE_ENTRIES
+
+static __always_inline struct dfw_flow_entry *place_entry(__u32 slot, struct dfw_flow_page *page,
+							  __u32 place)
+{
+	if (place >> PLACE_INDEX_BITS)
+		page = overflow_page(slot, place >> PLACE_INDEX_BITS);
+	return page ? page_entry(page, place % (1 << PLACE_INDEX_BITS)) : NULL;
+}
+
+/* ---- Confirmed flows ------------------------------------------------------------------------- */
+
+/* In this part `head` is the flow's page of the array, and `home` the number of its bucket. The
+ * flow has that bucket in each page of its chain. */
+
+static __always_inline bool chain_goes_on(struct dfw_flow_page *page, __u32 home)
+{
+	return page_overflows(page) && bucket_has_strays(page_bucket(page, home));
+}
+
+static __always_inline void chain_count(struct dfw_flow_page *page, __u32 home, int change)
+{
+	bucket_count_stray(page_bucket(page, home), change);
+	__sync_fetch_and_add(&page->elsewhere, change);
+}
+
+/* Returns the place of the key's live entry, or NO_PLACE. */
+DFW_STAGE int chain_place(__u32 slot, struct dfw_flow_page *head, __u32 home,
+			  const struct dfw_flow_key *key, __u64 hash)
+{
+	struct dfw_flow_page *page = head;
+	__u32 number = 0;
+
+	for (__u32 depth = 0; page; depth++) {
+		__u64 matches = page_match(page, hash);
+		__u32 index = matches ? page_place(page, key, matches) : NO_PLACE;
+
+		if (index < NO_PLACE)
+			return number << PLACE_INDEX_BITS | index;
+		if (depth == DFW_OVERFLOW_DEPTH || !chain_goes_on(page, home))
+			break;
+		number = dfw_overflow_page(&head->overflow, hash, depth);
+		page = overflow_page(slot, number);
+	}
+	return NO_PLACE;
+}
+
+#define CHAIN_GUESS_DEPTH 3
+
+/* Returns an entry that is probably the key's, with fewer calls than chain_place. It misses a few
+ * flows in a thousand, which the full path then finds. */
+static __noinline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
+						     const struct dfw_flow_key *key, __u64 hash)
+{
+	struct dfw_flow_page *page = head;
+
+	for (__u32 depth = 0; page; depth++) {
+		struct dfw_flow_entry *entry = page_guess(page, key, hash);
+
+		if (entry || depth == CHAIN_GUESS_DEPTH || !page_overflows(page))
+			return entry;
+		page = overflow_page(slot, dfw_overflow_page(&head->overflow, hash, depth));
+	}
+	return NULL;
+}
+
+/* Takes a flow out of the counts of the pages before its overflow page at `depth`. */
+DFW_STAGE int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home, __u64 hash,
+			    __u32 depth)
+{
+	if (!head)
+		return 0;
+	chain_count(head, home, -1);
+	for (__u32 before = 0; before < DFW_OVERFLOW_DEPTH && before < depth; before++) {
+		struct dfw_flow_page *page =
+			overflow_page(slot, dfw_overflow_page(&head->overflow, hash, before));
+
+		if (page)
+			chain_count(page, home, -1);
+	}
+	return 0;
+}
+
+/* Puts a new flow into an overflow page, which is made if need be. Returns 0; PAGE_PASSED if the
+ * page is full and now counts the flow; or a negative errno. */
+#define PAGE_PASSED 1
+DFW_STAGE int chain_put_at(__u32 slot, __u32 number, __u32 home, const struct dfw_flow_entry *entry,
+			   __u64 hash)
+{
+	struct dfw_flow_page *page = overflow_page(slot, number);
+	int r;
+
+	if (!entry)
+		return ERRNO_FULL;
+	if (!page || !overflow_hold(page, number)) {
+		r = overflow_make(slot, number, NULL);
+		if (r < 0)
+			return r;
+		page = overflow_page(slot, number);
+		if (!page || !overflow_hold(page, number))
+			return ERRNO_BUSY;
+	}
+	r = page_put(page, entry, hash, home);
+	if (r)
+		chain_count(page, home, 1);
+	lock_free(&page->lock);
+	return r ? PAGE_PASSED : 0;
+}
+
+/* Has the vport as many entries as its table is made for? More would make all chains long. */
+static __always_inline bool chains_are_full(__u32 slot, const struct dfw_flow_page *head)
+{
+	const struct dfw_port_state *state = port_state(slot);
+	void *table = bpf_map_lookup_elem(&flows, &slot);
+
+	return !state || !table || !head->overflow.pages ||
+	       state->flows >= (__s64)context_map_entries(table) * TABLE_PAGE_ENTRIES +
+				       (__s64)head->overflow.pages * DFW_OVERFLOW_FILL;
+}
+
+/* Puts a new flow behind its page of the array, which is full and locked. 0 or a negative errno. */
+DFW_STAGE int chain_put(__u32 slot, struct dfw_flow_page *head, __u32 home,
+			const struct dfw_flow_entry *entry, __u64 hash)
+{
+	int r = PAGE_PASSED;
+	__u32 depth;
+
+	if (!head || chains_are_full(slot, head))
+		return ERRNO_FULL;
+	chain_count(head, home, 1);
+	for (depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
+		r = chain_put_at(slot, dfw_overflow_page(&head->overflow, hash, depth), home, entry,
+				 hash);
+		if (r != PAGE_PASSED)
+			break;
+	}
+	if (r)
+		chain_uncount(slot, head, home, hash, depth);
+	return r == PAGE_PASSED ? ERRNO_FULL : r;
+}
+
+/* Hides a DEAD, locked entry that is in an overflow page. */
+static __always_inline void chain_forget(__u32 slot, struct dfw_flow_page *head, __u32 home,
+					 const struct dfw_flow_entry *entry, __u64 hash)
+{
+	for (__u32 depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
+		struct dfw_flow_page *page =
+			overflow_page(slot, dfw_overflow_page(&head->overflow, hash, depth));
+
+		if (page && bucket_forget(page_bucket(page, home), entry)) {
+			chain_uncount(slot, head, home, hash, depth);
+			return;
+		}
+	}
+}
+
+/* ---- Half-open flows ------------------------------------------------------------------------- */
+
+/* Returns the second bucket of a hash. `owner` is the page of the first. */
+static __always_inline struct bucket second_bucket(__u32 slot, const struct dfw_flow_page *owner,
+						   __u64 hash)
+{
+	__u32 index = dfw_overflow_bucket(&owner->overflow, hash);
+	struct dfw_flow_page *page = overflow_page(slot, index / DFW_PAGE_BUCKETS);
+
+	return page ? page_bucket(page, index) : (struct bucket){};
+}
+
+/* Returns the place of the key's live entry in its second bucket, or NO_PLACE. After a miss a flow
+ * may begin there, so its entry is prefetched. */
+DFW_STAGE int second_place(__u32 slot, const struct dfw_flow_page *owner,
+			   const struct dfw_flow_key *key, __u64 hash)
+{
+	struct bucket bucket = owner ? second_bucket(slot, owner, hash) : (struct bucket){};
+	__u32 index;
+
+	if (!bucket.page)
+		return NO_PLACE;
+	index = bucket_place(bucket, key, hash);
+	if (index < NO_PLACE)
+		return bucket.page->number << PLACE_INDEX_BITS | index;
+	bucket_load_next(bucket);
+	return NO_PLACE;
+}
+
+#define HALF_OPEN_TRIES 3
+
+/* Puts a half-open flow. Another one gives way if there is no room. `flags`: 0 or PUT_REPLACE.
+ * Returns 0, ERRNO_EXISTS or ERRNO_BUSY. */
+DFW_STAGE int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u64 hash,
+			       __u32 flags)
+{
+	const struct bucket first = flow_bucket(slot, hash, true);
+	__u32 index;
+	int r;
+
+	if (!first.page || !new)
+		return ERRNO_BUSY;
+	index = dfw_overflow_bucket(&first.page->overflow, hash);
+	flags |= first.page->overflow.pages ? 0 : PUT_EVICT;
+	for (int tries = 0; tries < HALF_OPEN_TRIES; tries++) {
+		struct dfw_flow_page *page = NULL;
+
+		if (tries || page_overflows(first.page))
+			page = overflow_page(slot, index / DFW_PAGE_BUCKETS);
+		if (page && overflow_hold(page, index / DFW_PAGE_BUCKETS)) {
+			r = ERRNO_FULL;
+			if (bucket_place(first, &new->key, hash) >= NO_PLACE)
+				r = bucket_put(page, new, hash,
+					       flags | PUT_EVICT | (index & PUT_BUCKET));
+			lock_free(&page->lock);
+			if (r != ERRNO_FULL)
+				return r;
+		}
+		if (!lock_take(&first.page->lock))
+			continue;
+		if (page_overflows(first.page) && overflow_page(slot, index / DFW_PAGE_BUCKETS))
+			r = bucket_put(first.page, new, hash, flags | PUT_KNOWN | first.number);
+		else
+			r = bucket_put(first.page, new, hash, flags | first.number);
+		lock_free(&first.page->lock);
+		if (r != ERRNO_FULL)
+			return r;
+		/* Without memory for a page, a flow of the array gives way. */
+		if (!(flags & PUT_EVICT) &&
+		    overflow_make(slot, index / DFW_PAGE_BUCKETS, first.page))
+			flags |= PUT_EVICT;
+	}
+	return ERRNO_BUSY;
+}
+
+/* ---- Shrinking ------------------------------------------------------------------------------- */
+
+/* Frees an overflow page if an earlier call has found it empty, too. True: it is freed. */
+DFW_STAGE bool overflow_release(__u32 slot, struct dfw_flow_page *page, __u64 now_ns)
+{
+	void *table = bpf_map_lookup_elem(&half_open, &slot);
+	struct dfw_flow_page *owner;
+	__u32 number, at = 0;
+
+	if (!page || !table || !page_is_empty(page) || !lock_try(&page->lock))
+		return false;
+	if (!page->idle_since || !page_is_empty(page))
+		page->idle_since = page_is_empty(page) ? OVERFLOW_TIME(now_ns) : 0;
+	if (!page->idle_since || OVERFLOW_TIME(now_ns) < page->idle_since + OVERFLOW_IDLE) {
+		lock_free(&page->lock);
+		return false;
+	}
+	number = page->number;
+	if (!overflow_free(slot, page))
+		return false;
+	owner = bpf_map_lookup_elem(table, &at);
+	if (!owner || !dfw_overflow_has(&owner->overflow, number))
+		return true;
+	at = (number - owner->overflow.first) /
+	     (owner->overflow.pages / context_map_entries(table));
+	owner = bpf_map_lookup_elem(table, &at);
+	if (owner)
+		__sync_fetch_and_add(&owner->elsewhere, -1);
+	return true;
+}
+
+#endif
