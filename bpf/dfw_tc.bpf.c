@@ -446,15 +446,10 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 /* Decides a parsed IP packet. The stages run in turn, not nested: Linux 6.1 allows a call depth of
  * 8 and 512 bytes of stack in all. */
 static __always_inline int decide_packet(context_t *ctx, struct packet *p,
-					 const struct dfw_port_config *config, bool read)
+					 const struct dfw_port_config *config)
 {
-	int result = STAGE_GO_ON, step = DECIDE_GO_ON;
+	int step = DECIDE_GO_ON;
 
-	/* A packet parsed by the lane has its whole key, and is neither a fragment nor ICMP. */
-	if (!read || dhcp_server_speaks(p))
-		result = decide_before_flow(ctx, p, config);
-	if (result != STAGE_GO_ON)
-		return result;
 	for (int tries = 0; tries < 3; tries++) {
 		step = decide_by_flow(ctx, p, config);
 		if (!(step & DECIDE_AGAIN))
@@ -565,32 +560,27 @@ static __always_inline void packet_take_switches(struct packet *p,
 		p->flags |= PACKET_BEHIND;
 }
 
-/* Returns the result of the full path. `read`: lane_parse has parsed the headers. */
-static __always_inline int decide(context_t *ctx, struct packet *p,
-				  const struct dfw_port_config *config, bool read)
+/* Parses the packet, and decides it if that needs no flow. STAGE_GO_ON: it does. */
+static __always_inline int parse_fully(context_t *ctx, struct packet *p,
+				       const struct dfw_port_config *config)
 {
-	int result = STAGE_GO_ON;
+	int result;
 
-	if (read) {
-		lane_leave(ctx, p);
-	} else {
-		packet_clear(p);
-		p->segments = context_segments(ctx, context_gso_size(ctx), 0);
-	}
+	packet_clear(p);
+	p->segments = context_segments(ctx, context_gso_size(ctx), 0);
 	packet_take_switches(p, config);
-	if (!read)
-		result = parse_packet(ctx, p);
+	result = parse_packet(ctx, p);
 	if (result != STAGE_GO_ON)
 		return result;
-	return config->flags & DFW_PORT_READY ? decide_packet(ctx, p, config, read)
+	return config->flags & DFW_PORT_READY ? decide_before_flow(ctx, p, config)
 					      : decide_unready(ctx, p);
 }
 
 /* The full path: decides, counts and reports the packet. */
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
-					const struct dfw_port_config *config, bool read)
+					const struct dfw_port_config *config)
 {
-	int result = decide(ctx, p, config, read), action;
+	int result = p->parsed == STAGE_GO_ON ? decide_packet(ctx, p, config) : p->parsed, action;
 	__u32 reason = result < 0 ? DFW_REASON_INTERNAL : result;
 
 	if (unlikely(config->flags & DFW_PORT_JOINING))
@@ -618,9 +608,9 @@ static __always_inline int go_on(context_t *ctx, const struct packet *p, int act
 
 /* Runs the full path, allowing for another build's datapath behind this one. */
 static __always_inline int handle_beside(context_t *ctx, struct packet *p,
-					 const struct dfw_port_config *config, bool read)
+					 const struct dfw_port_config *config)
 {
-	int action = handle_fully(ctx, p, config, read);
+	int action = handle_fully(ctx, p, config);
 
 	if (likely(!(config->flags & DFW_PORT_BESIDE)))
 		return go_on(ctx, p, action);
@@ -652,12 +642,57 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
 
+/* The full path is two programs that both hooks share, so the verifier checks it once, and on two
+ * CPUs. Each load has a map of its own, so a packet never meets two builds. */
+struct {
+	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
+	__uint(max_entries, DFW_FULL_PATH_PROGRAMS);
+	__type(key, __u32);
+	__type(value, __u32);
+} full_path SEC(".maps");
+
+/* Goes on in another program. The packet drops if somebody has removed the map's pin. */
+static __always_inline int hand_over(context_t *ctx, struct packet *p, const __u32 program)
+{
+	context_tail_call(ctx, &full_path, program);
+	count_packets(port_counters(p->slot, p->direction), DFW_REASON_INTERNAL, 1,
+		      context_bytes(ctx));
+	return TC_ACT_SHOT;
+}
+
+static __always_inline struct packet *packet_handed_over(void)
+{
+	__u32 place = PACKET_PLACE_TRAFFIC;
+
+	return bpf_map_lookup_elem(&packets, &place);
+}
+
+SEC("tc")
+int dfw_decide(struct __sk_buff *skb)
+{
+	struct packet *p = packet_handed_over();
+	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;
+
+	return config ? handle_beside(skb, p, config) : TC_ACT_SHOT;
+}
+
+SEC("tc")
+int dfw_parse(struct __sk_buff *skb)
+{
+	struct packet *p = packet_handed_over();
+	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;
+
+	if (!config)
+		return TC_ACT_SHOT;
+	p->parsed = parse_fully(skb, p, config);
+	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
+}
+
 static __always_inline int handle(context_t *ctx, const __u32 direction)
 {
 	const struct dfw_port_config *config;
 	struct packet *p;
 	struct lane lane;
-	bool read = false;
 	__u32 slot;
 
 	if (unlikely((ctx->mark | 1) == DFW_MARK_PASS))
@@ -684,9 +719,15 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 
 		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))
 			return go_on(ctx, p, TC_ACT_UNSPEC);
-		read = true;
+		/* The lane has read the whole key, and reads neither fragments nor ICMP. */
+		if (!dhcp_server_speaks(p)) {
+			lane_leave(ctx, p);
+			packet_take_switches(p, config);
+			p->parsed = STAGE_GO_ON;
+			return hand_over(ctx, p, DFW_FULL_PATH_DECIDE);
+		}
 	}
-	return handle_beside(ctx, p, config, read);
+	return hand_over(ctx, p, DFW_FULL_PATH_PARSE);
 }
 
 SEC("tc")

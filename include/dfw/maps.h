@@ -46,6 +46,7 @@
  *   uplink_list       ARRAY struct dfw_uplink
  *   path_ways         PERCPU_ARRAY struct dfw_way_counters
  *   programs/         out, in, sweep, exchange, wire_in, wire_out, reclass
+ *   builds/HASH/      the same programs, and their PROG_ARRAY full_path
  *   uplinks/NAME/     xdp (the program), link_in, link_out
  *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, rules,
  *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
@@ -75,6 +76,11 @@
 #define DFW_MAX_RULESETS 10000
 #define DFW_MAX_TABLES	 4
 #define DFW_EVENTS_BYTES (2U << 20)
+
+/* The programs of the full path, by their index in the map of this name. */
+#define DFW_FULL_PATH	    "full_path"
+#define DFW_FULL_PATH_NAMES {"dfw_parse", "dfw_decide"}
+enum dfw_full_path { DFW_FULL_PATH_PARSE, DFW_FULL_PATH_DECIDE, DFW_FULL_PATH_PROGRAMS };
 
 struct dfw_layout {
 	__u32 version;	/* DFW_LAYOUT_VERSION */

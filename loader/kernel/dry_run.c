@@ -147,7 +147,9 @@ static int prepare_twin(const struct dry_run *dry)
 		const char *name = bpf_program__name(program);
 
 		bpf_program__set_autoload(program, strcmp(name, "dfw_in") == 0 ||
-							   strcmp(name, "dfw_out") == 0);
+							   strcmp(name, "dfw_out") == 0 ||
+							   strcmp(name, "dfw_parse") == 0 ||
+							   strcmp(name, "dfw_decide") == 0);
 	}
 	return r;
 }
@@ -206,6 +208,8 @@ static int load_twin(struct dry_run *dry)
 	r = r < 0 ? r : loaded;
 	if (r == 0)
 		r = find_packets(dry);
+	if (r == 0)
+		r = programs_link(dry->twin);
 	if (r < 0)
 		return r;
 	r = enter_program(dry, "dfw_in", DFW_IN, dry->object->programs.in);

@@ -26,28 +26,15 @@
 #include "namespace.h"
 #include "object.h"
 #include "pins_lock.h"
+#include "policy/hash.h"
 #include "side_load.h"
 #include "util.h"
 #include "view.h"
 
-/* Names of the programs in bpf/dfw_tc.bpf.c, and of their pins. */
-static const struct {
-	const char *name;
-	const char *pin;
-	size_t offset; /* in struct programs */
-} program_table[] = {
-	{"dfw_in", "programs/in", offsetof(struct programs, in)},
-	{"dfw_out", "programs/out", offsetof(struct programs, out)},
-	{"dfw_sweep", "programs/sweep", offsetof(struct programs, sweep)},
-	{"dfw_exchange", "programs/exchange", offsetof(struct programs, exchange)},
-	{"dfw_wire_in", "programs/wire_in", offsetof(struct programs, wire_in)},
-	{"dfw_wire_out", "programs/wire_out", offsetof(struct programs, wire_out)},
-	{"dfw_reclass", "programs/reclass", offsetof(struct programs, reclass)},
-};
-
-static int *program_fd(struct programs *programs, size_t index)
+/* The other maps belong to one load of the programs. */
+static bool is_instance_map(const struct bpf_map *map)
 {
-	return (int *)((char *)programs + program_table[index].offset);
+	return !bpf_map__is_internal(map) && strcmp(bpf_map__name(map), DFW_FULL_PATH) != 0;
 }
 
 /* ---- Where pins are -------------------------------------------------------------------------- */
@@ -133,7 +120,7 @@ static uint32_t count_maps(const struct object *object)
 	const struct bpf_map *map;
 	uint32_t nr = 0;
 
-	bpf_object__for_each_map(map, object->skeleton->obj) nr += !bpf_map__is_internal(map);
+	bpf_object__for_each_map(map, object->skeleton->obj) nr += is_instance_map(map);
 	return nr;
 }
 
@@ -156,7 +143,7 @@ static bool instance_maps_fit(const struct object *object)
 	{
 		_cleanup_close_ int fd = -1;
 
-		if (bpf_map__is_internal(map))
+		if (!is_instance_map(map))
 			continue;
 		fd = pin_open(pin_path(object->instance, bpf_map__name(map), path));
 		if (fd >= 0 && map_info(fd, &info) == 0 && !has_our_shape(map, &info))
@@ -237,7 +224,7 @@ static int reuse_maps(struct object *object)
 	{
 		int r;
 
-		if (bpf_map__is_internal(map))
+		if (!is_instance_map(map))
 			continue;
 		r = reuse_map(map, object->instance);
 		if (r < 0)
@@ -246,16 +233,20 @@ static int reuse_maps(struct object *object)
 	return 0;
 }
 
-static int open_former_programs(struct object *object)
+/* Opens the programs in force, and ours if an earlier start has loaded them. */
+static int open_pinned_programs(struct object *object)
 {
-	char path[PATH_MAX];
+	char pins[PATH_MAX], path[PATH_MAX];
+	struct bpf_program *program;
 
-	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
-		int fd = pin_open(pin_path(object->instance, program_table[i].pin, path));
-
-		if (fd < 0)
-			return refuse(path, "is missing", object->instance);
-		*program_fd(&object->former, i) = fd;
+	pin_path(object->instance, NULL, pins);
+	if (programs_open(pins, NULL, &object->former, path) < 0)
+		return refuse(path, "is missing", object->instance);
+	if (programs_open(pins, object->build, &object->programs, path) < 0)
+		return 0;
+	bpf_object__for_each_program(program, object->skeleton->obj)
+	{
+		bpf_program__set_autoload(program, program == object->skeleton->progs.dfw_unmark);
 	}
 	return 0;
 }
@@ -296,20 +287,14 @@ static int pin_all(struct object *object)
 
 	bpf_object__for_each_map(map, object->skeleton->obj)
 	{
-		if (bpf_map__is_internal(map))
+		if (!is_instance_map(map))
 			continue;
 		pins_unfinished_path(object->instance, bpf_map__name(map), path);
 		r = bpf_obj_pin(bpf_map__fd(map), path);
 		if (r < 0)
 			return fail_errno(r, "%s", path);
 	}
-	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
-		pins_unfinished_path(object->instance, program_table[i].pin, path);
-		r = bpf_obj_pin(*program_fd(&object->programs, i), path);
-		if (r < 0)
-			return fail_errno(r, "%s", path);
-	}
-	return 0;
+	return programs_pin(pins_unfinished_path(object->instance, NULL, path), &object->programs);
 }
 
 static int pin_first(struct object *object, int (*finish_former)(const struct object *object))
@@ -412,7 +397,7 @@ static int read_shapes(struct object *object)
 	return r < 0 ? r : shape_rule_totals(object);
 }
 
-static int find_fds(struct object *object)
+static void find_fds(struct object *object)
 {
 	object->btf = bpf_object__btf_fd(object->skeleton->obj);
 	object->unmark = bpf_program__fd(object->skeleton->progs.dfw_unmark);
@@ -422,16 +407,19 @@ static int find_fds(struct object *object)
 #define FIND_OUTER_MAP(name) object->name.fd = bpf_map__fd(object->skeleton->maps.name);
 	OBJECT_OUTER_MAPS(FIND_OUTER_MAP)
 #undef FIND_OUTER_MAP
-	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
-		const struct bpf_program *program = bpf_object__find_program_by_name(
-			object->skeleton->obj, program_table[i].name);
+}
 
-		if (!program)
-			return fail_errno(-ENOENT, "the BPF object has no program %s",
-					  program_table[i].name);
-		*program_fd(&object->programs, i) = bpf_program__fd(program);
-	}
-	return 0;
+static int keep_programs(struct object *object)
+{
+	char pins[PATH_MAX];
+
+	if (object->programs.in >= 0)
+		return 0;
+	if (object->adopted)
+		pin_path(object->instance, NULL, pins);
+	else
+		pins_unfinished_path(object->instance, NULL, pins);
+	return programs_keep(object->skeleton->obj, pins, object->build, &object->programs);
 }
 
 static int map_in_force(struct object *object)
@@ -479,7 +467,8 @@ static int load(struct object *object)
 						     : "cannot load the programs");
 	free(object->load_log);
 	object->load_log = NULL;
-	r = find_fds(object);
+	find_fds(object);
+	r = keep_programs(object);
 	if (r < 0)
 		return r;
 	r = map_in_force(object);
@@ -524,6 +513,11 @@ void object_hear_libbpf(void)
 
 static int open_skeleton(struct object *object)
 {
+	size_t bytes;
+	const void *elf = dfw_tc__elf_bytes(&bytes);
+
+	snprintf(object->build, sizeof(object->build), "%016llx",
+		 (unsigned long long)hash_bytes(0, elf, bytes));
 	if (side_load_prepare() < 0)
 		log_debug("programs are loaded one after the other");
 	object->skeleton = dfw_tc__open();
@@ -540,6 +534,7 @@ int object_open(struct object *object, const char *instance,
 	*object = (struct object){.instance = instance,
 				  .lock = -1,
 				  .former_lock = -1,
+				  .programs = NO_PROGRAMS,
 				  .former = NO_PROGRAMS,
 				  .grace = -1,
 				  .grace_inner = -1};
@@ -563,7 +558,7 @@ int object_open(struct object *object, const char *instance,
 	if (r == 0)
 		r = find_secrets(object);
 	if (r == 0 && object->adopted)
-		r = open_former_programs(object);
+		r = open_pinned_programs(object);
 	if (r == 0)
 		r = load(object);
 	if (r == 0 && !object->adopted)
@@ -579,8 +574,8 @@ void object_close(struct object *object)
 		directory_remove(pins_unfinished_path(object->instance, NULL, path));
 	cleanup_close(&object->lock);
 	cleanup_close(&object->former_lock);
-	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++)
-		cleanup_close(program_fd(&object->former, i));
+	programs_close(&object->programs);
+	programs_close(&object->former);
 	cleanup_close(&object->grace);
 	cleanup_close(&object->grace_inner);
 	if (object->in_force)
@@ -592,19 +587,30 @@ void object_close(struct object *object)
 	object->load_log = NULL;
 }
 
-int object_pin_programs(struct object *object)
+static int remove_other_builds(const struct object *object, const char *pins)
 {
 	char path[PATH_MAX];
 	int r;
 
-	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
-		pin_path(object->instance, program_table[i].pin, path);
-		r = pin_replace(*program_fd(&object->programs, i), path);
+	while ((r = programs_other_build(pins, object->build, path)) > 0) {
+		r = object_grace_period(object);
+		if (r == 0)
+			r = directory_remove(path);
 		if (r < 0)
-			return fail_errno(r, "cannot pin a program at %s", path);
+			break;
 	}
+	return r < 0 ? fail_errno(r, "cannot remove %s", path) : 0;
+}
+
+int object_pin_programs(struct object *object)
+{
+	char pins[PATH_MAX];
+	int r = programs_pin(pin_path(object->instance, NULL, pins), &object->programs);
+
+	if (r < 0)
+		return r;
 	r = sign_layout(object);
-	return r < 0 ? fail_errno(r, "cannot sign the layout") : 0;
+	return r < 0 ? fail_errno(r, "cannot sign the layout") : remove_other_builds(object, pins);
 }
 
 int object_open_twin(const struct object *object, struct bpf_object **twin)

@@ -7,6 +7,8 @@
 
 #include <dfw/maps.h>
 
+#include "programs.h"
+
 /* The BPF object of an instance: its programs, its maps, their pins. */
 
 /* Maps of the whole instance, by the names of bpf/maps.h. */
@@ -71,17 +73,6 @@ struct outer_map {
 	struct map_shape inner;
 };
 
-struct programs {
-	int in;
-	int out;
-	int sweep;
-	int exchange;
-	int wire_in; /* an uplink's ingress */
-	int wire_out;
-	int reclass;
-};
-#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1}
-
 struct object {
 	struct dfw_tc *skeleton;
 	const char *instance;
@@ -103,7 +94,8 @@ struct object {
 	__u64 *in_force;		 /* the mapped value of `active`, a struct dfw_revision */
 	struct map_shape rule_totals;	 /* one map per vport; no program reads it */
 	struct dfw_secrets secret_words; /* the contents of the map `secrets` */
-	struct programs programs;	 /* ours; the skeleton owns the fds */
+	struct programs programs;	 /* ours */
+	char build[17];			 /* a hash of our object file, in hex */
 	struct programs former;		 /* the programs found pinned at the start, or -1 */
 	int grace;			 /* see object_grace_period */
 	int grace_inner;
@@ -137,7 +129,8 @@ struct bpf_object;
  * caller closes *twin, also after an error. 0 or a negative errno. */
 int object_open_twin(const struct object *object, struct bpf_object **twin);
 
-/* Pins our programs in place of the previous ones, and signs the layout. */
+/* Pins our programs as those in force, removes other builds' and signs the layout. Call it when all
+ * hooks have ours. */
 int object_pin_programs(struct object *object);
 
 /* Activates a revision. Its bank must be complete. */

@@ -191,6 +191,12 @@ static inline void load_object(const char *given)
 	must(object, path);
 	note_shapes();
 	must(bpf_object__load(object) == 0, path);
+	for (uint32_t i = 0; i < DFW_FULL_PATH_PROGRAMS; i++) {
+		static const char *const names[] = DFW_FULL_PATH_NAMES;
+		int fd = bpf_program__fd(bpf_object__find_program_by_name(object, names[i]));
+
+		must(bpf_map_update_elem(fd_of(DFW_FULL_PATH), &i, &fd, BPF_ANY) == 0, names[i]);
+	}
 	program[DFW_IN] = bpf_program__fd(bpf_object__find_program_by_name(object, "dfw_in"));
 	program[DFW_OUT] = bpf_program__fd(bpf_object__find_program_by_name(object, "dfw_out"));
 }

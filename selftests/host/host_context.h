@@ -271,6 +271,13 @@ static inline __s64 bpf_csum_diff(const __be32 *from, __u32 from_bytes, const __
 
 #define MAX_FRAME_OFFSET 0x7fff
 
+int dfw_parse(context_t *skb);
+int dfw_decide(context_t *skb);
+
+/* A tail call does not come back, so this macro returns. */
+#define context_tail_call(ctx, programs, index) \
+	return (index) == DFW_FULL_PATH_PARSE ? dfw_parse(ctx) : dfw_decide(ctx)
+
 #define context_copy(to, from, bytes) memcpy(to, from, bytes)
 
 static __always_inline const void *context_data(context_t *ctx)

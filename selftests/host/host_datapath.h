@@ -309,7 +309,8 @@ static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, co
 
 	skb->ifindex = HOST_IFINDEX + slot;
 	host_current = skb;
-	return handle_fully(skb, p, port_config(slot, p->bank), false);
+	p->parsed = parse_fully(skb, p, port_config(slot, p->bank));
+	return handle_fully(skb, p, port_config(slot, p->bank));
 }
 
 /* Returns the name of the first map in which two vports differ, or NULL. The maps of hits belong to

@@ -72,6 +72,11 @@ static long put_element(struct handle *map, const void *key, const void *value, 
 		return -EOPNOTSUPP;
 	if (map->object->map.type == BPF_MAP_TYPE_ARRAY_OF_MAPS)
 		return put_inner(map, key, *(const int *)value, flags);
+	if (map->object->map.type == BPF_MAP_TYPE_PROG_ARRAY) {
+		const struct handle *program = object_of(*(const int *)value, OBJECT_PROGRAM);
+
+		return program ? map_write(map, key, &program->object->id, flags) : -EBADF;
+	}
 	r = map_write(map, key, value, flags);
 	if (r == 0 && user_bytes(map) > map->object->map.value_bytes)
 		memcpy(map_find(map, key), value, user_bytes(map));

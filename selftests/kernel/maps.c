@@ -23,7 +23,7 @@ static size_t round8(size_t bytes)
 static bool is_array(uint32_t type)
 {
 	return type == BPF_MAP_TYPE_ARRAY || type == BPF_MAP_TYPE_PERCPU_ARRAY ||
-	       type == BPF_MAP_TYPE_ARRAY_OF_MAPS;
+	       type == BPF_MAP_TYPE_ARRAY_OF_MAPS || type == BPF_MAP_TYPE_PROG_ARRAY;
 }
 
 static bool is_percpu(uint32_t type)

@@ -160,7 +160,7 @@ static void mark_inner(struct handle *map, uint8_t *marked)
 {
 	const uint32_t type = map->object->map.type;
 
-	if (type != BPF_MAP_TYPE_ARRAY_OF_MAPS && type != BPF_MAP_TYPE_HASH_OF_MAPS)
+	if (type != BPF_MAP_TYPE_ARRAY_OF_MAPS && type != BPF_MAP_TYPE_PROG_ARRAY)
 		return;
 	for (uint32_t i = 0; i < map->max_entries; i++)
 		mark(*(uint32_t *)(map->data + i * map_value_stride(map->object)), marked);

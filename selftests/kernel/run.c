@@ -18,6 +18,7 @@
 static __thread struct skb *current;
 
 static uint64_t run(const struct bpf_insn *insn, const uint64_t arguments[5]);
+static const struct bpf_insn *prepare(struct handle *program);
 
 /* ---- Helper functions ------------------------------------------------------------------------ */
 
@@ -174,6 +175,8 @@ static uint64_t call(int32_t helper, const uint64_t r[5])
 		return ring_query(at(r[0]), r[1]);
 	case BPF_FUNC_for_each_map_elem:
 		return (uint64_t)each_element(r);
+	case BPF_FUNC_tail_call: /* without a target */
+		return (uint64_t)-ENOENT;
 	case BPF_FUNC_loop:
 		return (uint64_t)loop(r);
 	}
@@ -370,6 +373,17 @@ static uint64_t run_call(const struct bpf_insn *insn, const uint64_t *r)
 	return call(insn->imm, r + 1);
 }
 
+/* Returns the program in which a tail call goes on. NULL: there is none, or this is no tail call. */
+static struct handle *tail_target(const struct bpf_insn *insn, const uint64_t *r)
+{
+	const uint32_t *id;
+
+	if (insn->code != (BPF_JMP | BPF_CALL) || insn->src_reg || insn->imm != BPF_FUNC_tail_call)
+		return NULL;
+	id = map_find(at(r[2]), &(uint32_t){(uint32_t)r[3]});
+	return id && *id ? object_by_id(*id) : NULL;
+}
+
 static uint64_t run(const struct bpf_insn *insn, const uint64_t arguments[5])
 {
 	uint64_t stack[STACK_BYTES / 8], r[11] = {};
@@ -403,6 +417,8 @@ static uint64_t run(const struct bpf_insn *insn, const uint64_t arguments[5])
 		default:
 			if (insn->code == (BPF_JMP | BPF_EXIT))
 				return r[0];
+			if (tail_target(insn, r))
+				return run(prepare(tail_target(insn, r)), r + 1);
 			if (insn->code == (BPF_JMP | BPF_CALL))
 				r[0] = run_call(insn, r);
 			else if (insn->code == (BPF_JMP32 | BPF_JA))

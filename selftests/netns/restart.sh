@@ -78,6 +78,31 @@ upgrade() {
 it "upgrade from another build under iperf3: new programs, the same links, no connection lost" \
     upgrade
 
+program_id() { bpftool -j prog show pinned "$PINS/programs/in" | jq .id; }
+decides() { opens "${VM[2]}" "${VM_IP[1]}" 7000 && closed "${VM[2]}" "${VM_IP[1]}" 7001; }
+same_build() {
+    local old
+    old=$(program_id)
+    dfwd_end KILL && dfwd_start && decides || return 1
+    [[ $(program_id) == "$old" ]] || because "the programs were loaded again"
+}
+it "a restart of the same build keeps its programs" same_build
+other_programs() {
+    local old
+    old=$(program_id)
+    stream && dfwd_end TERM && mv "$PINS"/builds/* "$PINS/builds/other" && dfwd_start || return 1
+    [[ $(program_id) != "$old" && ! -e $PINS/builds/other ]] ||
+        because "the former programs stay: $(ls "$PINS/builds")" || return 1
+    dfwd_end KILL && decides && dfwd_start && survived
+}
+it "a build with other programs replaces them on the same maps, and they work without dfwd" \
+    other_programs
+unpinned() {
+    dfwd_end TERM && rm "$PINS"/builds/*/full_path &&
+        until_true 30 closed "${VM[2]}" "${VM_IP[1]}" 7000 && dfwd_start && decides
+}
+it "without the pin of the full path no new flow passes, and a start mends that" unpinned
+
 leak() {
     apply_open 7020 && leak_watch "$WIRE" "${VM[1]}" "${VM_IP[1]}" 7020 7021 || return 1
     for how in TERM KILL TERM KILL; do

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <bpf/bpf.h>
+#include <bpf/libbpf.h>
+
+#include <dfw/maps.h>
+
+#include "file.h"
+#include "log.h"
+#include "maps.h"
+#include "programs.h"
+#include "util.h"
+
+#define PROGRAM(name) {"dfw_" #name, #name, offsetof(struct programs, name)}
+
+static const struct {
+	const char *name;
+	const char *pin;
+	size_t offset;
+} program_table[] = {
+	PROGRAM(in),	  PROGRAM(out),	     PROGRAM(sweep),   PROGRAM(exchange),
+	PROGRAM(wire_in), PROGRAM(wire_out), PROGRAM(reclass),
+};
+
+static int *program_fd(const struct programs *programs, size_t index)
+{
+	return (int *)((char *)programs + program_table[index].offset);
+}
+
+static const char *program_path(const char *pins, const char *build, const char *pin, char *path)
+{
+	snprintf(path, PATH_MAX, "%s/%s%s/%s", pins, build ? "builds/" : "programs",
+		 build ? build : "", pin);
+	return path;
+}
+
+static int loaded_program(const struct bpf_object *loaded, const char *name)
+{
+	const struct bpf_program *program = bpf_object__find_program_by_name(loaded, name);
+
+	return program ? bpf_program__fd(program) : -ENOENT;
+}
+
+void programs_close(struct programs *programs)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++)
+		cleanup_close(program_fd(programs, i));
+}
+
+int programs_link(const struct bpf_object *loaded)
+{
+	static const char *const names[] = DFW_FULL_PATH_NAMES;
+	int map = bpf_object__find_map_fd_by_name(loaded, DFW_FULL_PATH), r = map;
+
+	for (uint32_t i = 0; i < ARRAY_SIZE(names) && r >= 0; i++) {
+		int program = loaded_program(loaded, names[i]);
+
+		r = program < 0 ? program : map_put(map, &i, &program);
+	}
+	return r < 0 ? r : map;
+}
+
+int programs_keep(const struct bpf_object *loaded, const char *pins, const char *build,
+		  struct programs *programs)
+{
+	char path[PATH_MAX];
+	int map = programs_link(loaded), r;
+
+	if (map < 0)
+		return fail_errno(map, "cannot link the programs");
+	/* A folder that is not whole is left from a crash, and no hook has its programs. */
+	r = directory_remove(program_path(pins, build, "", path));
+	if (r == 0)
+		r = directory_make(path, 0700);
+	if (r == 0)
+		r = bpf_obj_pin(map, program_path(pins, build, DFW_FULL_PATH, path));
+	for (size_t i = 0; i < ARRAY_SIZE(program_table) && r == 0; i++)
+		r = bpf_obj_pin(loaded_program(loaded, program_table[i].name),
+				program_path(pins, build, program_table[i].pin, path));
+	if (r == 0)
+		r = programs_open(pins, build, programs, path);
+	return r < 0 ? fail_errno(r, "%s", path) : 0;
+}
+
+int programs_open(const char *pins, const char *build, struct programs *programs, char *path)
+{
+	if (build && access(program_path(pins, build, DFW_FULL_PATH, path), F_OK) < 0)
+		return -errno;
+	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
+		int fd = pin_open(program_path(pins, build, program_table[i].pin, path));
+
+		if (fd < 0) {
+			programs_close(programs);
+			return fd;
+		}
+		*program_fd(programs, i) = fd;
+	}
+	return 0;
+}
+
+int programs_pin(const char *pins, const struct programs *programs)
+{
+	char path[PATH_MAX];
+	int r = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(program_table) && r == 0; i++)
+		r = pin_replace(*program_fd(programs, i),
+				program_path(pins, NULL, program_table[i].pin, path));
+	return r < 0 ? fail_errno(r, "cannot pin a program at %s", path) : 0;
+}
+
+int programs_other_build(const char *pins, const char *build, char *path)
+{
+	DIR *builds = opendir(program_path(pins, "", "", path));
+	const struct dirent *entry;
+	int found = 0;
+
+	if (!builds)
+		return -errno;
+	while (!found && (entry = readdir(builds))) {
+		found = entry->d_name[0] != '.' && strcmp(entry->d_name, build) != 0;
+		program_path(pins, entry->d_name, "", path);
+	}
+	closedir(builds);
+	return found;
+}

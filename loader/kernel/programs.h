@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_PROGRAMS_H
+#define DFW_LOADER_PROGRAMS_H
+
+/*
+ * The programs of bpf/dfw_tc.bpf.c and their pins. `programs/` names those in force. `builds/HASH/`
+ * keeps those of one object file, so the next start of that build needs no verifier.
+ *
+ * A build's folder also pins its map `full_path`. The kernel empties a map of programs that has
+ * neither a pin nor a descriptor, and then only established flows would pass. Invariants:
+ *   - A build's folder is whole before any hook gets its programs.
+ *   - It is removed only after all hooks have another build's, and a grace period has passed.
+ *
+ * `pins` is the instance's folder. Functions return 0 or a negative errno.
+ */
+
+struct bpf_object;
+
+/* Descriptors, or -1. */
+struct programs {
+	int in;
+	int out;
+	int sweep;
+	int exchange;
+	int wire_in; /* an uplink's ingress */
+	int wire_out;
+	int reclass;
+};
+#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1}
+
+void programs_close(struct programs *programs);
+
+/* Enters the programs of a loaded object's full path into its map. Returns the map's descriptor,
+ * which the object owns. */
+int programs_link(const struct bpf_object *loaded);
+/* Links a loaded object, pins it as `build`, and opens its programs. */
+int programs_keep(const struct bpf_object *loaded, const char *pins, const char *build,
+		  struct programs *programs);
+
+/* Opens the programs of `build`, or with NULL those in force. Opens all or none. After an error
+ * `path`, of PATH_MAX bytes, names the pin. */
+int programs_open(const char *pins, const char *build, struct programs *programs, char *path);
+/* Pins the programs as those in force. */
+int programs_pin(const char *pins, const struct programs *programs);
+
+/* Writes the folder of some other build than `build` into `path`. Returns 1, or 0 if none is left. */
+int programs_other_build(const char *pins, const char *build, char *path);
+
+#endif
