@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <time.h>
 
 #include <nanomsg/nn.h>
@@ -21,7 +25,7 @@
 #define POLL_MS	       10  /* while connecting */
 #define RECONNECT_MS   500 /* at most, while dfwd is away */
 #define REPLY_SLICE_MS 200 /* the interval of checks that dfwd still runs */
-#define BUSY_MS	       4   /* CPU time per slice above which dfwd counts as busy */
+#define BUSY_US	       200 /* CPU time per slice above which dfwd counts as busy */
 
 #define _cleanup_socket_ _cleanup_(cleanup_socket)
 
@@ -29,12 +33,6 @@ static void cleanup_socket(int *nn)
 {
 	if (*nn >= 0)
 		nn_close(*nn);
-}
-
-static void cleanup_message(void **message)
-{
-	if (*message)
-		nn_freemsg(*message);
 }
 
 static const char *run_path(const char *instance, const char *file, char *path)
@@ -83,8 +81,8 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	return 0;
 }
 
-/* Returns the daemon's CPU time in ms, or 0 if it is unknown. */
-static long daemon_worked_ms(const char *instance, enum daemon_id daemon)
+/* Returns the daemon's CPU time in us, or 0 if it is unknown. */
+static int64_t daemon_worked_us(const char *instance, enum daemon_id daemon)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int fd =
@@ -95,7 +93,7 @@ static long daemon_worked_ms(const char *instance, enum daemon_id daemon)
 
 	if (pid <= 0 || clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &time) < 0)
 		return 0;
-	return time.tv_sec * 1000 + time.tv_nsec / 1000000;
+	return time.tv_sec * 1000000LL + time.tv_nsec / 1000;
 }
 
 const char *daemon_name(enum daemon_id daemon)
@@ -117,7 +115,7 @@ static int set_option(int nn, int level, int option, int value)
 
 static int wait_connected(int nn, const char *instance, enum daemon_id daemon)
 {
-	/* Poll quickly at first: connecting mostly takes under 1 ms, and hooks wait for it. */
+	/* Poll quickly at first: connecting mostly takes under 1 ms. */
 	for (long waited = 0, wait; waited < CLIENT_CONNECT_MS * 1000L; waited += wait) {
 		if (nn_get_statistic(nn, NN_STAT_CURRENT_CONNECTIONS) > 0)
 			return 0;
@@ -152,31 +150,134 @@ int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, con
 	return r < 0 ? r : TAKE_FD(nn);
 }
 
-static int receive_reply(int nn, const char *instance, enum daemon_id daemon, json_t **reply)
-{
-	_cleanup_(cleanup_message) void *message = NULL;
-	long worked = daemon_worked_ms(instance, daemon), before;
-	int bytes = -1;
+/*
+ * A request speaks nanomsg's wire format (its RFCs sp-ipc-mapping and sp-request-reply) on a plain
+ * socket. The library would start a thread, which takes longer than most requests. It would also
+ * repeat a request after a lost connection, and a request must not be done twice.
+ */
+struct connection {
+	const char *instance;
+	enum daemon_id daemon;
+	int fd;
+};
 
-	for (long waited = 0; waited < CLIENT_REPLY_MS && bytes < 0; waited += REPLY_SLICE_MS) {
-		bytes = nn_recv(nn, &message, NN_MSG, 0);
-		if (bytes >= 0)
-			break;
-		if (nn_errno() == EINTR)
-			continue;
-		if (nn_errno() != ETIMEDOUT && nn_errno() != EAGAIN)
-			return -nn_errno();
-		if (daemon_running(instance, daemon) == 0)
+struct message_head {
+	uint8_t kind;
+	uint64_t bytes;	  /* of `request` and the text; big endian */
+	uint32_t request; /* big endian */
+} __attribute__((packed));
+
+#define MESSAGE_IN_BAND 1
+#define FIRST_REQUEST	0x80000001
+
+/* The time in which dfwd works does not count: a change of 10,000 vports can take minutes. */
+static int wait_for(const struct connection *to, short events, long limit_ms)
+{
+	struct pollfd ready = {.fd = to->fd, .events = events};
+	int64_t worked = 0;
+
+	for (long waited = 0; waited < limit_ms;) {
+		int64_t before = worked;
+		int r = poll(&ready, 1, REPLY_SLICE_MS);
+
+		if (r > 0)
+			return 0;
+		if (r < 0 && errno != EINTR)
+			return -errno;
+		if (daemon_running(to->instance, to->daemon) == 0)
 			return -ECONNRESET;
-		before = worked;
-		worked = daemon_worked_ms(instance, daemon);
-		/* Busy time does not count: applying ten thousand vports exceeds the timeout. */
-		if (daemon == DFWD && worked - before >= BUSY_MS)
-			waited -= REPLY_SLICE_MS;
+		worked = daemon_worked_us(to->instance, to->daemon);
+		if (to->daemon != DFWD || !before || worked - before < BUSY_US)
+			waited += REPLY_SLICE_MS;
 	}
-	if (bytes < 0)
-		return -ETIMEDOUT;
-	*reply = json_text_read(message, (size_t)bytes, NULL);
+	return -ETIMEDOUT;
+}
+
+/* Receives (POLLIN) or sends (POLLOUT) all of the bytes. */
+static int transfer(const struct connection *to, short way, void *data, size_t bytes, long limit_ms)
+{
+	for (size_t done = 0; done < bytes;) {
+		char *at = (char *)data + done;
+		ssize_t moved = way == POLLIN ? recv(to->fd, at, bytes - done, 0)
+					      : send(to->fd, at, bytes - done, MSG_NOSIGNAL);
+		int r = 0;
+
+		if (moved > 0)
+			done += (size_t)moved;
+		else if (moved == 0 || errno == EPIPE)
+			r = -ECONNRESET;
+		else
+			r = errno == EAGAIN ? wait_for(to, way, limit_ms) : -errno;
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+/* Both ends name their protocols. A daemon that is stopped does not, and so gets no request. */
+static int greet(const struct connection *to)
+{
+	static const uint8_t expected[8] = {0, 'S', 'P', 0, 0, NN_REP};
+	uint8_t hello[8] = {0, 'S', 'P', 0, 0, NN_REQ};
+	int r = transfer(to, POLLOUT, hello, sizeof(hello), CLIENT_CONNECT_MS);
+
+	if (r == 0)
+		r = transfer(to, POLLIN, hello, sizeof(hello), CLIENT_CONNECT_MS);
+	return r == 0 && memcmp(hello, expected, sizeof(hello)) != 0 ? -EBADMSG : r;
+}
+
+/* Returns the socket. */
+static int connect_once(const char *instance, enum daemon_id daemon)
+{
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	char path[PATH_MAX];
+	int r;
+
+	if (fd < 0)
+		return -errno;
+	if (strlen(run_path(instance, daemons[daemon].socket, path)) >= sizeof(address.sun_path))
+		return -ENAMETOOLONG;
+	strcpy(address.sun_path, path);
+	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+		return -errno;
+	r = greet(&(struct connection){instance, daemon, fd});
+	return r < 0 ? r : TAKE_FD(fd);
+}
+
+/* A daemon that is starting has its lock before its socket. Returns the socket. */
+static int connect_daemon(const char *instance, enum daemon_id daemon)
+{
+	for (long waited = 0; waited < CLIENT_CONNECT_MS; waited += POLL_MS) {
+		int r = daemon_running(instance, daemon);
+
+		if (r <= 0)
+			return r < 0 ? r : -ECONNREFUSED;
+		r = connect_once(instance, daemon);
+		if (r != -ENOENT && r != -ECONNREFUSED && r != -ECONNRESET && r != -EAGAIN)
+			return r == -ETIMEDOUT ? -ENOTCONN : r;
+		sleep_ms(POLL_MS);
+	}
+	return -ENOTCONN;
+}
+
+static int receive_reply(const struct connection *to, json_t **reply)
+{
+	_cleanup_free_ char *text = NULL;
+	struct message_head head;
+	uint64_t bytes;
+	int r = transfer(to, POLLIN, &head, sizeof(head), CLIENT_REPLY_MS);
+
+	if (r < 0)
+		return r;
+	bytes = be64toh(head.bytes) - sizeof(head.request);
+	if (head.kind != MESSAGE_IN_BAND || bytes > CONTROL_MAX_BYTES)
+		return -EBADMSG;
+	text = malloc(bytes + 1);
+	r = text ? transfer(to, POLLIN, text, bytes, CLIENT_REPLY_MS) : -ENOMEM;
+	if (r < 0)
+		return r;
+	*reply = json_text_read(text, bytes, NULL);
 	if (json_is_integer(json_object_get(*reply, "status")))
 		return 0;
 	json_decref(*reply);
@@ -184,21 +285,21 @@ static int receive_reply(int nn, const char *instance, enum daemon_id daemon, js
 	return -EBADMSG;
 }
 
-static int send_request(int nn, json_t *request)
+static int send_request(const struct connection *to, const json_t *request)
 {
 	size_t bytes = json_text_put(request, NULL);
-	_cleanup_(cleanup_message) void *message = NULL;
+	_cleanup_free_ struct message_head *head = NULL;
 
-	if (bytes > CONTROL_MAX_BYTES)
+	if (bytes + sizeof(head->request) > CONTROL_MAX_BYTES)
 		return -EMSGSIZE;
-	message = nn_allocmsg(bytes, 0);
-	if (!message)
+	head = malloc(sizeof(*head) + bytes);
+	if (!head)
 		return -ENOMEM;
-	json_text_put(request, message);
-	if (nn_send(nn, &message, NN_MSG, 0) < 0)
-		return -nn_errno();
-	message = NULL;
-	return 0;
+	head->kind = MESSAGE_IN_BAND;
+	head->bytes = htobe64(bytes + sizeof(head->request));
+	head->request = htobe32(FIRST_REQUEST);
+	json_text_put(request, (char *)(head + 1));
+	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
 }
 
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
@@ -206,23 +307,11 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 {
 	_cleanup_json_ json_t *request = json_pack("{s:s, s:o}", "command", command, "arguments",
 						   arguments ? arguments : json_object());
-	_cleanup_socket_ int nn = -1;
-	int r;
+	_cleanup_close_ int fd = request ? connect_daemon(instance, daemon) : -ENOMEM;
+	const struct connection to = {instance, daemon, fd};
+	int r = fd < 0 ? fd : send_request(&to, request);
 
-	if (!request)
-		return -ENOMEM;
-	nn = daemon_socket(instance, daemon, NN_REQ, daemons[daemon].socket);
-	if (nn < 0)
-		return nn;
-	/* Stop nanomsg from resending: a request must not run twice. */
-	r = set_option(nn, NN_REQ, NN_REQ_RESEND_IVL, INT_MAX);
-	if (r == 0)
-		r = set_option(nn, NN_SOL_SOCKET, NN_SNDTIMEO, CLIENT_CONNECT_MS);
-	if (r == 0)
-		r = set_option(nn, NN_SOL_SOCKET, NN_RCVTIMEO, REPLY_SLICE_MS);
-	if (r == 0)
-		r = send_request(nn, request);
-	return r < 0 ? r : receive_reply(nn, instance, daemon, reply);
+	return r < 0 ? r : receive_reply(&to, reply);
 }
 
 int daemon_socket_patience(int nn)
