@@ -5,11 +5,18 @@
 
 # many_taps SPACE FIRST LAST
 many_taps() {
-    seq "$2" "$3" | sed 's/.*/tuntap add dev p& mode tap\nlink set p& group 7/' |
-        ip -n "$1" -batch -
+    seq "$2" "$3" | awk '{ printf "tuntap add dev p%d mode tap\nlink set p%d group %d\n",
+        $1, $1, 1 + $1 / 20 }' | ip -n "$1" -batch -
 }
-# many_taps_end SPACE: the kernel removes a group of devices much faster than single ones.
-many_taps_end() { ip -n "$1" link del group 7; }
+# many_taps_end SPACE: removes the taps in small groups. The kernel waits for grace periods at each
+# device with a tcx link, and holds its lock on all namespaces meanwhile. To remove thousands at
+# once would stop every other user of netlink for minutes.
+many_taps_end() {
+    local group
+    for group in $(ip -n "$1" -N -j link | jq '[.[].group | tonumber] - [0] | unique[]'); do
+        ip -n "$1" link del group "$group" || return 1
+    done
+}
 
 # many_vports FIRST LAST: lines for `dfwctl vport apply`
 many_vports() {

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A host with 10,000 vports, each with a device. The first and the last one have a VM. The times are
+# A host with 10,000 vports. The first and the last one have a VM, and 500 others have a tap.
+# DFW_TAPS=9998 gives a tap to all: the kernel then needs some minutes to remove them. The times are
 # only printed, not checked.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
@@ -13,6 +14,7 @@ ulimit -Sn 1024 && ulimit -Hn 12000 || skip_all "needs a limit of 12,000 open fi
 host_up
 vm_up 1
 vm_up 2
+TAPS=${DFW_TAPS:-500}
 
 # timed TEXT command...
 timed() {
@@ -21,10 +23,11 @@ timed() {
     echo "# $1: $(((${EPOCHREALTIME/./} - begin) / 1000)) ms"
 }
 allow() { apply < <(many_rules "test: allow in service tcp 7000, tcp $1"); }
-# decides OPEN CLOSED: all vports are enforced, and both VMs get only the first TCP port.
+# decides OPEN CLOSED: all devices are enforced, and both VMs get only the first TCP port.
 decides() {
     local n
-    ctl -j vport list | jq -e 'length == 10000 and all(.attached)' >/dev/null ||
+    ctl -j vport list |
+        jq -e "length == 10000 and (map(select(.attached)) | length) == $TAPS + 2" >/dev/null ||
         because "$(ctl status)" || return 1
     for n in 1 2; do
         opens "$WIRE" "${VM_IP[n]}" "$1" && closed "$WIRE" "${VM_IP[n]}" "$2" || return 1
@@ -36,8 +39,9 @@ fills() {
     for port in 7000 7001 7002; do
         listen "${VM[1]}" "$port" && listen "${VM[2]}" "$port" || return 1
     done
-    many_taps "$HOST" 1 9998 && many_vports 1 9998 >"$TMP/vports" && dfwd_start && allow 7001 &&
-        vport_add 1 && timed "9,998 vports from a file" ctl vport apply "$TMP/vports" &&
+    many_taps "$HOST" 1 "$TAPS" && many_vports 1 9998 >"$TMP/vports" && dfwd_start &&
+        allow 7001 && vport_add 1 &&
+        timed "9,998 vports from a file" ctl vport apply "$TMP/vports" &&
         timed "the last vport" vport_add 2 && decides 7001 7002 &&
         talk lives "$WIRE" "${VM_IP[2]}" 7000
 }
@@ -59,7 +63,7 @@ it "a new dfwd takes all vports over, and a connection goes on" restarts
 # After a boot the kernel has no pins, and most VMs start later than dfwd.
 boots() {
     dfwd_end TERM && many_taps_end "$HOST" && timed "detach" detach &&
-        timed "start after a boot" dfwd_start && many_taps "$HOST" 1 9998 &&
+        timed "start after a boot" dfwd_start && many_taps "$HOST" 1 "$TAPS" &&
         until_true 300 decides 7002 7001
 }
 detach() { nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --detach; }
