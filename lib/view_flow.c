@@ -8,7 +8,7 @@
 #include "util.h"
 #include "view_pins.h"
 
-struct flow_walk {
+struct filtered_walk {
 	const struct flow_filter *filter;
 	const struct dfw_profile *profile;
 	uint64_t now_ns;
@@ -54,7 +54,7 @@ static int64_t ago_ms(uint64_t now, uint64_t then)
 
 static int visit(const struct dfw_flow_entry *entry, void *data)
 {
-	const struct flow_walk *walk = data;
+	const struct filtered_walk *walk = data;
 	struct view_flow flow = {
 		.half_open = walk->half_open, .key = entry->key, .flow = entry->flow};
 	uint64_t expires_ns;
@@ -76,7 +76,7 @@ static int visit(const struct dfw_flow_entry *entry, void *data)
 }
 
 static int walk_table(const char *instance, const char *vport, const char *pin,
-		      struct flow_walk *walk)
+		      struct filtered_walk *walk)
 {
 	const size_t bytes = sizeof(struct dfw_flow_page);
 	_cleanup_close_ int table = vport_map_open(instance, vport, pin, bytes);
@@ -92,7 +92,7 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 {
 	struct dfw_port_config config;
 	uint32_t bank;
-	struct flow_walk walk = {
+	struct filtered_walk walk = {
 		.filter = filter,
 		.profile = &config.profile,
 		.each = each,

@@ -38,7 +38,7 @@
 	X(l4_classes)
 
 /* Maps of a vport that packets change. `pin` is the name in the vport's folder. */
-enum part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, COUNTERS, STATE, HITS, PARTS };
+enum dry_part { FLOWS, HALF_OPEN, MORE_FLOWS, FRAGMENTS, COUNTERS, STATE, HITS, PARTS };
 static const struct {
 	const char *pin;
 	const char *outer;
@@ -303,7 +303,7 @@ static void clear_hash(int map)
 			break;
 }
 
-struct copying {
+struct map_copying {
 	int to;
 	const struct port *port;
 	bool (*wanted)(const struct port *port, const void *key);
@@ -311,7 +311,7 @@ struct copying {
 
 static int copy_one(const void *key, const void *value, void *data)
 {
-	const struct copying *copying = data;
+	const struct map_copying *copying = data;
 
 	return copying->wanted && !copying->wanted(copying->port, key)
 		       ? 0
@@ -322,7 +322,7 @@ static int copy_one(const void *key, const void *value, void *data)
 static int copy_hash(int to, int from, const struct port *port,
 		     bool (*wanted)(const struct port *port, const void *key))
 {
-	struct copying copying = {.to = to, .port = port, .wanted = wanted};
+	struct map_copying copying = {.to = to, .port = port, .wanted = wanted};
 
 	clear_hash(to);
 	return map_each(from, copy_one, &copying);
@@ -366,7 +366,7 @@ static int copy_proven(const struct dry_run *dry, const struct dfw_port_state *s
 
 static int copy_maps(struct dry_run *dry, const struct port *port, const int from[PARTS])
 {
-	static const enum part order[] = {HALF_OPEN, MORE_FLOWS, FLOWS};
+	static const enum dry_part order[] = {HALF_OPEN, MORE_FLOWS, FLOWS};
 	const struct object *object = dry->object;
 	const uint32_t zero = 0;
 	struct dfw_port_state state;

@@ -107,7 +107,7 @@ static void keep_unended(struct syncd *d, struct datapath_port *port)
 }
 
 /* Charges the failures of the last exchange to its vport. */
-static void settle(struct syncd *d)
+static void charge_failures(struct syncd *d)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
 	struct datapath_port *port =
@@ -131,7 +131,7 @@ void datapath_flush(struct syncd *d)
 	if (!d->datapath.open || !d->datapath.exchange.nr)
 		return;
 	flow_exchange_flush(&d->datapath.exchange);
-	settle(d);
+	charge_failures(d);
 }
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
