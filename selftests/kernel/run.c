@@ -373,7 +373,7 @@ static uint64_t run_call(const struct bpf_insn *insn, const uint64_t *r)
 	return call(insn->imm, r + 1);
 }
 
-/* Returns the program in which a tail call goes on. NULL: there is none, or this is no tail call. */
+/* Returns the target of a tail call. NULL: there is none, or this is no tail call. */
 static struct handle *tail_target(const struct bpf_insn *insn, const uint64_t *r)
 {
 	const uint32_t *id;
