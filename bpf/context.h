@@ -56,7 +56,7 @@ typedef struct __sk_buff context_t;
 #endif
 
 /* The largest offset of a header. The verifier needs a bound that leaves space for the header. */
-#define MAX_FRAME_OFFSET			0x7fff
+#define MAX_FRAME_OFFSET	      0x7fff
 
 /* Caches bpf_ktime_get_coarse_ns (CLOCK_MONOTONIC at the last tick), because the call costs more
  * than reading two shared words. They are read in the reverse order of writing, so that a tick is
@@ -79,7 +79,7 @@ static __always_inline __u64 context_now_ns(void)
 }
 
 /* Ends this program and runs another one. The caller goes on only if there is none. */
-#define context_tail_call(ctx, programs, index) bpf_tail_call_static(ctx, programs, index)
+#define context_tail_call	      bpf_tail_call_static
 
 struct bpf_map {
 	__u32 max_entries;
@@ -91,7 +91,7 @@ static __always_inline __u32 context_map_entries(void *map)
 }
 
 /* Copies a constant number of bytes out of a frame, at any alignment. */
-#define context_copy(to, from, bytes)		__builtin_memcpy(to, __builtin_assume_aligned(from, 8), bytes)
+#define context_copy(to, from, bytes) __builtin_memcpy(to, __builtin_assume_aligned(from, 8), bytes)
 
 /* The linear part of the frame. */
 static __always_inline const void *context_data(context_t *ctx)

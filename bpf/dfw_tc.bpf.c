@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * The datapath at a vport's device. dfw_out sees packets from the VM (the device's ingress), dfw_in
- * packets to the VM (egress). A packet goes through parse.h, guard.h (ARP, ND), flow.h and track.h,
- * classify.h, verdict.h. At an uplink, dfw_wire_in and dfw_wire_out decide nothing; they only serve
- * the fast path (path.h).
+ * packets to the VM (egress). They run the lane, and hand other packets to the full path:
+ * dfw_parse (parse.h, guard.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h). At an
+ * uplink, dfw_wire_in and dfw_wire_out decide nothing; they only serve the fast path (path.h).
  */
 #include "context.h"
 #include "maps.h"

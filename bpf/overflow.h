@@ -6,8 +6,8 @@
 
 /*
  * Tables that grow. A table is a small array of pages, plus overflow pages in the vport's hash
- * `more_flows`. The datapath makes an overflow page when a flow needs it, so growth needs no daemon.
- * No entry ever moves.
+ * `more_flows`. The datapath makes an overflow page when a flow needs it, so growth needs no
+ * daemon. No entry ever moves.
  *
  * A confirmed flow has a chain of pages: its page of the array, then those that dfw_overflow_page()
  * names. It takes the first one with room. A half-open flow has two buckets: one in the array, and
@@ -22,8 +22,8 @@
  *     twice, and a flood takes no lock of the array.
  *   - An overflow page is made locked and is freed locked. The kernel reuses its memory at once, so
  *     a CPU that has taken the lock checks the page's number.
- *   - A page is freed only after it has held and counted no flow for OVERFLOW_IDLE. So no packet
- *     still points to one of its entries.
+ *   - A page that was used is freed only after it has held and counted no flow for OVERFLOW_IDLE.
+ *     So no packet still points to one of its entries.
  *   - The lock of a page of the array comes before that of an overflow page. The maker of a
  *     half-open page takes them the other way; nobody waits for such a page while holding a page.
  */
@@ -169,23 +169,35 @@ DFW_STAGE int chain_place(__u32 slot, struct dfw_flow_page *head, __u32 home,
 	return NO_PLACE;
 }
 
-#define CHAIN_GUESS_DEPTH 3
+#define CHAIN_GUESS_DEPTH 4
+/* The XDP program has two lanes, which the verifier of Linux 6.1 finds large enough. */
+#ifdef DFW_XDP
+#define CHAIN_GUESS_CALL __noinline
+#else
+#define CHAIN_GUESS_CALL __always_inline
+#endif
 
 /* Returns an entry that is probably the key's, with fewer calls than chain_place. It misses a few
  * flows in a thousand, which the full path then finds. */
-static __noinline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
-						     const struct dfw_flow_key *key, __u64 hash)
+static CHAIN_GUESS_CALL struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
+							   __u32 home,
+							   const struct dfw_flow_key *key,
+							   __u64 hash)
 {
+	struct dfw_flow_entry *entry = page_guess(head, key, hash);
 	struct dfw_flow_page *page = head;
 
-	for (__u32 depth = 0; page; depth++) {
-		struct dfw_flow_entry *entry = page_guess(page, key, hash);
-
-		if (entry || depth == CHAIN_GUESS_DEPTH || !page_overflows(page))
-			return entry;
+	for (__u32 depth = 0; depth < CHAIN_GUESS_DEPTH && !entry && page_overflows(page);
+	     depth++) {
 		page = overflow_page(slot, dfw_overflow_page(&head->overflow, hash, depth));
+		if (!page)
+			break;
+		/* A page at the end of a chain is seldom full, so most of its flows are at home. */
+		if (!page_overflows(page))
+			bucket_touch(page_bucket(page, home), dfw_flow_home(hash));
+		entry = page_guess(page, key, hash);
 	}
-	return NULL;
+	return entry;
 }
 
 /* Takes a flow out of the counts of the pages before its overflow page at `depth`. */
@@ -239,7 +251,7 @@ static __always_inline bool chains_are_full(__u32 slot, const struct dfw_flow_pa
 
 	return !state || !table || !head->overflow.pages ||
 	       state->flows >= (__s64)context_map_entries(table) * TABLE_PAGE_ENTRIES +
-				       (__s64)head->overflow.pages * DFW_OVERFLOW_FILL;
+				       (__s64)head->overflow.pages * DFW_OVERFLOW_FILL_MOST;
 }
 
 /* Puts a new flow behind its page of the array, which is full and locked. 0 or a negative errno. */
@@ -302,7 +314,9 @@ DFW_STAGE int second_place(__u32 slot, const struct dfw_flow_page *owner,
 		return NO_PLACE;
 	index = bucket_place(bucket, key, hash);
 	if (index < NO_PLACE)
-		return bucket.page->number << PLACE_INDEX_BITS | index;
+		return dfw_overflow_bucket(&owner->overflow, hash) / DFW_PAGE_BUCKETS
+			       << PLACE_INDEX_BITS |
+		       index;
 	bucket_load_next(bucket);
 	return NO_PLACE;
 }

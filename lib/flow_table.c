@@ -33,7 +33,8 @@ static struct flow_table_size confirmed_size(const struct dfw_profile *profile)
 					{DFW_OVERFLOW_CONFIRMED, DFW_OVERFLOW_DEPTH + more}};
 }
 
-/* A flood turns over the overflow pages alone, so a small table is an array only. */
+/* A flood turns over the overflow pages alone, so they have all the room. A small table is only an
+ * array. */
 static struct flow_table_size half_open_size(const struct dfw_profile *profile)
 {
 	uint32_t all = divide_up(profile->max_half_open, FLOW_PAGE_ENTRIES);
@@ -43,8 +44,8 @@ static struct flow_table_size half_open_size(const struct dfw_profile *profile)
 		return (struct flow_table_size){all, {DFW_OVERFLOW_HALF_OPEN, 0}};
 	if (pages < HALF_OPEN_PAGES)
 		pages = HALF_OPEN_PAGES;
-	return (struct flow_table_size){
-		pages, {DFW_OVERFLOW_HALF_OPEN, divide_up(all - pages, pages) * pages}};
+	return (struct flow_table_size){pages,
+					{DFW_OVERFLOW_HALF_OPEN, divide_up(all, pages) * pages}};
 }
 
 struct flow_table_size flow_table_size(const struct dfw_profile *profile, bool half_open)
@@ -140,6 +141,42 @@ static int walk_more(const void *key, const void *value, void *data)
 		       : 0;
 }
 
+/* Looks up the half-open overflow pages of the array's page `owner`. A walk through `more` would
+ * copy all confirmed flows, too. */
+static int walk_owned(int more, uint32_t owner, const struct table_walk *walk)
+{
+	const uint32_t each = walk->size.overflow.pages / walk->size.pages;
+	struct dfw_flow_page page;
+	int r = 0;
+
+	for (uint32_t i = 0; i < each && r == 0; i++) {
+		const uint32_t number = walk->size.overflow.first + owner * each + i;
+
+		r = bpf_map_lookup_elem(more, &number, &page);
+		if (r == 0)
+			r = walk_page(&page, walk);
+		else if (r == -ENOENT)
+			r = 0;
+	}
+	return r;
+}
+
+/* Maps no memory: some kernels refuse that for the read-only descriptors that dfwsyncd has. */
+static int walk_half_open(int table, int more, const struct table_walk *walk)
+{
+	struct dfw_flow_page page;
+	int r = 0;
+
+	for (uint32_t i = 0; i < walk->size.pages && r == 0; i++) {
+		r = bpf_map_lookup_elem(table, &i, &page);
+		if (r == 0)
+			r = walk_page(&page, walk);
+		if (r == 0 && page.elsewhere)
+			r = walk_owned(more, i, walk);
+	}
+	return r;
+}
+
 int flow_table_each(int table, int more,
 		    int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
 {
@@ -150,12 +187,14 @@ int flow_table_each(int table, int more,
 
 	if (r < 0)
 		return r;
+	if (walk.size.overflow.first == DFW_OVERFLOW_HALF_OPEN)
+		return walk_half_open(table, more, &walk);
 	pages = map_pages(table, walk.size.pages, PROT_READ);
 	if (!pages)
 		return -errno;
 	for (uint32_t i = 0; i < walk.size.pages && r == 0; i++) {
-		overflows |= pages[i].elsewhere != 0;
 		r = walk_page(&pages[i], &walk);
+		overflows |= pages[i].elsewhere != 0;
 	}
 	munmap(pages, walk.size.pages * sizeof(*pages));
 	return r || !overflows ? r : map_each(more, walk_more, &walk);

@@ -34,10 +34,12 @@ static int walk_room(struct flow_walk *walk, uint32_t room)
 
 int flow_walk_begin(struct flow_walk *walk, int table, int more)
 {
-	int r;
+	struct flow_table_size size = {};
+	int r = flow_table_read_size(table, &size);
 
-	*walk = (struct flow_walk){.maps = {table, more}};
-	r = walk_room(walk, WALK_PAGES);
+	*walk = (struct flow_walk){.maps = {table, more}, .overflow = size.overflow};
+	if (r == 0)
+		r = walk_room(walk, WALK_PAGES);
 	if (r < 0)
 		flow_walk_end(walk);
 	return r;
@@ -57,10 +59,7 @@ static void walk_list(struct flow_walk *walk, uint32_t nr)
 	for (uint32_t i = 0; i < nr; i++) {
 		const struct dfw_flow_page *page = &walk->values[i];
 
-		if (walk->at == 0) {
-			walk->overflow = page->overflow;
-			walk->overflows |= page->elsewhere != 0;
-		}
+		walk->overflows |= page->elsewhere != 0;
 		if (walk->at == 0 || dfw_overflow_has(&walk->overflow, walk->keys[i]))
 			walk->nr += flow_page_entries(page, walk->entries + walk->nr);
 	}

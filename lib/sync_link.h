@@ -36,7 +36,8 @@
  *   member         {"member"}: the host is in a cluster. A new vport is then held until
  *                  port-activate, or for 3 s if no request names it
  *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes
- *   port-maps      {"uuid"} -> {"slot"}, descriptors to read: flows, more_flows, half_open, state
+ *   port-maps      {"uuid", "layout": DFW_FLOWS_SINCE} -> {"slot"}, descriptors to read: flows,
+ *                  more_flows, half_open, state
  *   port-prepare   {"vport": as in vports, "flows"}: makes the vport if necessary, and holds it.
  *                  -> {"slot"}; -ENOSPC: its profile has no room for so many flows; -EEXIST,
  *                  -EINVAL

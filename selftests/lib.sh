@@ -369,6 +369,18 @@ oldest_commit() {
         tail -n 1
 }
 
+# Restarts dfwd on pins that seem to be another build's, so that it moves all flows into new maps.
+dfwd_takes_over() {
+    local layout before
+    dfwd_end TERM || return 1
+    before=$(bpftool -j map show pinned "$PINS/flows" | jq .id)
+    # `maps` of struct dfw_layout
+    read -r -a layout < <(bpftool -j map lookup pinned "$PINS/layout" key 0 0 0 0 |
+        jq -r '.value | .[4] = "0" | join(" ")')
+    bpftool map update pinned "$PINS/layout" key 0 0 0 0 value "${layout[@]}" && dfwd_start &&
+        [[ $(bpftool -j map show pinned "$PINS/flows" | jq .id) != "$before" ]]
+}
+
 # ---- clients -------------------------------------------------------------------------------------
 
 # background NAME command...: the output goes to $TMP/NAME, the PID to $LAST. The PID must be the

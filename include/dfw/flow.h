@@ -222,11 +222,14 @@ struct dfw_overflow {
 };
 
 #define DFW_OVERFLOW_CONFIRMED 1
-#define DFW_OVERFLOW_HALF_OPEN (1U << 25)
+/* Just below a power of two, so that the low bits of the busiest keys differ. */
+#define DFW_OVERFLOW_HALF_OPEN ((1U << 25) - 192)
 /* A confirmed flow tries this many overflow pages. A table has at least as many. */
 #define DFW_OVERFLOW_DEPTH 8
-/* The overflow pages of a full table hold this many flows each. One in 12 of them is full then. */
-#define DFW_OVERFLOW_FILL 17
+/* An overflow page holds this many flows on average at max-flows, so few pages are full. Flows that
+ * are over may fill the pages up to the second number. */
+#define DFW_OVERFLOW_FILL      17
+#define DFW_OVERFLOW_FILL_MOST 19
 
 /* A table of flows consists of pages of four buckets (bpf/table.h). A packet reads the page's first
  * cache line and the lines of its flow. */

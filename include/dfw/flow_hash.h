@@ -47,25 +47,29 @@ static inline __attribute__((always_inline)) __u8 dfw_flow_tag(__u64 hash)
 }
 
 /* Returns the number of the overflow page that a confirmed flow tries at `depth`, which is below
- * DFW_OVERFLOW_DEPTH. The first try goes to a sixteenth of the pages, so a few thousand flows take
- * little memory. The others go to distinct pages of the rest by double hashing (Knuth, TAOCP 6.4). */
+ * DFW_OVERFLOW_DEPTH. The first try goes to a 64th of the pages and the second to an eighth, so a
+ * few thousand flows take little memory and cache. Later tries go to distinct pages of the rest, by
+ * double hashing (Knuth, TAOCP 6.4). */
 static inline __attribute__((always_inline)) __u32
 dfw_overflow_page(const struct dfw_overflow *overflow, __u64 hash, __u32 depth)
 {
 	const __u64 mixed = (hash ^ hash >> 29) * 0xbf58476d1ce4e5b9ULL;
-	const __u32 near = overflow->pages / 16 + 1, far = overflow->pages - near;
+	const __u32 few = overflow->pages / 64 + 1, some = overflow->pages / 8;
+	const __u32 rest = overflow->pages - few - some;
 	__u32 start, stride;
 
 	if (depth == 0)
-		return overflow->first + (__u32)((mixed >> 32) * near >> 32);
-	start = (__u32)((mixed >> 32) * far >> 32);
-	stride = 1 + (__u32)((mixed & 0xffffffff) * (far / DFW_OVERFLOW_DEPTH) >> 32);
-	return overflow->first + near + (start + (depth - 1) * stride) % far;
+		return overflow->first + (__u32)((mixed >> 32) * few >> 32);
+	if (depth == 1)
+		return overflow->first + few + (__u32)((mixed >> 32) * some >> 32);
+	start = (__u32)((mixed >> 32) * rest >> 32);
+	stride = 1 + (__u32)((mixed & 0xffffffff) * (rest / DFW_OVERFLOW_DEPTH) >> 32);
+	return overflow->first + few + some + (start + (depth - 2) * stride) % rest;
 }
 
 /* Returns the second bucket of a half-open flow: the number of its overflow page times
- * DFW_PAGE_BUCKETS, plus the bucket's number there. The overflow pages are a multiple of the array's
- * pages, so all flows of one overflow page have the same page in the array. */
+ * DFW_PAGE_BUCKETS, plus the bucket's number there. The overflow pages are a multiple of the
+ * array's pages, so all flows of one overflow page have the same page in the array. */
 static inline __attribute__((always_inline)) __u32
 dfw_overflow_bucket(const struct dfw_overflow *overflow, __u64 hash)
 {
@@ -75,7 +79,7 @@ dfw_overflow_bucket(const struct dfw_overflow *overflow, __u64 hash)
 static inline __attribute__((always_inline)) int dfw_overflow_has(
 	const struct dfw_overflow *overflow, __u32 key)
 {
-return key - overflow->first < overflow->pages;
+	return key - overflow->first < overflow->pages;
 }
 
 /* The kinds of half-open flows, by protocol and initiator. They share each bucket of

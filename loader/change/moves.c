@@ -241,6 +241,9 @@ int run_port_maps(struct dfwd *d, const struct link_packet *packet, struct clust
 	struct port *port;
 	int r = find_port(d, packet, &port);
 
+	/* The kernel would write beyond the buffers of a reader of another layout. */
+	if (r == 0 && json_number(packet->json, "layout") != DFW_FLOWS_SINCE)
+		return fail(-ESTALE, "dfwsyncd is of another version than dfwd: restart both");
 	for (size_t i = 0; i < ARRAY_SIZE(pins) && r == 0; i++) {
 		int map = open_read_only(d, port, pins[i]);
 

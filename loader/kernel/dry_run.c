@@ -372,7 +372,7 @@ static int copy_maps(struct dry_run *dry, const struct port *port, const int fro
 	struct dfw_port_state state;
 	int r = 0;
 
-	/* In this order: what is confirmed meanwhile is there twice, and not missed. */
+	/* In this order, a flow that leaves the half-open array meanwhile is not missed. */
 	clear_hash(dry->maps[MORE_FLOWS]);
 	for (size_t i = 0; i < ARRAY_SIZE(order) && r == 0; i++)
 		r = map_each(from[order[i]], copy_page, &dry->maps[order[i]]);

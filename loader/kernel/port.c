@@ -67,6 +67,15 @@ static const struct outer_map *part_outer(const struct object *object, const str
 	return (const struct outer_map *)((const char *)object + part->outer);
 }
 
+static const struct part *find_part(const char *pin)
+{
+	const struct part *part = parts;
+
+	while (strcmp(part->pin, pin) != 0)
+		part++;
+	return part;
+}
+
 static uint32_t part_entries(const struct part *part, const struct dfw_profile *profile)
 {
 	return part->entries ? part->entries(profile) : 0;
@@ -331,6 +340,41 @@ int ports_install(const struct object *object, struct port *const *ports, size_t
 	return r < 0 ? fail_errno(r, "cannot install the maps of vports") : 0;
 }
 
+/* The three maps of flows fit only together. New ones are first pinned as NAME%next, in this order.
+ * If the last of those pins exists, the change is finished, also after a crash. */
+static const char *const table_pins[] = {"flows", "half_open", "more_flows"};
+
+static const char *next_path(const struct object *object, const struct port *port, size_t table,
+			     char *path)
+{
+	char pin[32];
+
+	snprintf(pin, sizeof(pin), "%s%%next", table_pins[table]);
+	return pin_vport_path(object->instance, port->spec->name, pin, path);
+}
+
+static int install_next_tables(const struct object *object, struct port *port)
+{
+	char next[PATH_MAX], path[PATH_MAX];
+	int r = 0;
+
+	if (access(next_path(object, port, ARRAY_SIZE(table_pins) - 1, next), F_OK) < 0)
+		return 0;
+	port->maps = ++last_maps;
+	for (size_t i = 0; i < ARRAY_SIZE(table_pins) && r == 0; i++) {
+		_cleanup_close_ int map = pin_open(next_path(object, port, i, next));
+		const int outer = part_outer(object, find_part(table_pins[i]))->fd;
+
+		if (map == -ENOENT)
+			continue;
+		r = map < 0 ? map : map_put(outer, &port->slot, &map);
+		pin_vport_path(object->instance, port->spec->name, table_pins[i], path);
+		if (r == 0 && rename(next, path) < 0)
+			r = -errno;
+	}
+	return r < 0 ? fail_errno(r, "cannot install %s", next) : 0;
+}
+
 /* ---- Taking over ----------------------------------------------------------------------------- */
 
 static int check_part(const struct object *object, const struct port *port,
@@ -373,6 +417,8 @@ int port_adopt(const struct object *object, struct vport_spec **spec,
 			return r;
 	}
 	r = check_part(object, new, &object->rule_totals, "rule_totals");
+	if (r == 0)
+		r = install_next_tables(object, new);
 	if (r < 0)
 		return r;
 	new->state = port_open_map(object, new, "state");
@@ -455,15 +501,6 @@ int port_pin_bank(const struct object *object, const struct port *port, uint32_t
 	return 0;
 }
 
-static const struct part *find_part(const char *pin)
-{
-	const struct part *part = parts;
-
-	while (strcmp(part->pin, pin) != 0)
-		part++;
-	return part;
-}
-
 /* A map of a vport, and its replacement in another size. */
 struct resized {
 	const struct part *part;
@@ -508,6 +545,8 @@ static int resize_flows(const struct object *object, struct port *port,
 			const struct dfw_profile *profile)
 {
 	_cleanup_resized_ struct resized table = {.old = -1, .new = -1}, half = table, more = table;
+	const struct resized *const all[] = {&table, &half, &more};
+	char path[PATH_MAX];
 	int r = resize_begin(object, port, "flows", profile, &table);
 
 	if (r == 0)
@@ -520,11 +559,9 @@ static int resize_flows(const struct object *object, struct port *port,
 	if (r == 0)
 		r = flows_copy(object, (struct flow_maps){half.old, more.old},
 			       (struct flow_maps){half.new, more.new});
-	if (r == 0)
-		r = resize_end(object, port, &table);
-	if (r == 0)
-		r = resize_end(object, port, &half);
-	return r < 0 ? r : resize_end(object, port, &more);
+	for (size_t i = 0; i < ARRAY_SIZE(all) && r == 0; i++)
+		r = pin_replace(all[i]->new, next_path(object, port, i, path));
+	return r < 0 ? r : install_next_tables(object, port);
 }
 
 /* Fragments are not copied: they live for seconds, and their map evicts the oldest anyway. */
@@ -578,14 +615,18 @@ static const struct {
 int port_resize(const struct object *object, struct port *port, const struct dfw_profile *profile)
 {
 	bool fits = true;
+	int r;
 
 	if (port->sized && memcmp(profile, &port->config.profile, sizeof(*profile)) == 0)
 		return 0;
+	port->sized = false;
+	r = install_next_tables(object, port);
+	if (r < 0)
+		return r;
 	for (size_t i = 0; i < ARRAY_SIZE(sized); i++) {
-		int r = 1;
-
-for (size_t k = 0; k < ARRAY_SIZE(sized[i].pins) && sized[i].pins[k] && r == 1; k++)
-r = has_size(object, port, sized[i].pins[k], profile);
+		r = 1;
+		for (size_t k = 0; k < ARRAY_SIZE(sized[i].pins) && sized[i].pins[k] && r == 1; k++)
+			r = has_size(object, port, sized[i].pins[k], profile);
 		fits &= r == 1;
 		if (r == 0)
 			r = sized[i].resize(object, port, profile);

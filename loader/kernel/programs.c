@@ -16,6 +16,7 @@
 #include "maps.h"
 #include "programs.h"
 #include "util.h"
+#include "view_pins.h"
 
 #define PROGRAM(name) {"dfw_" #name, #name, offsetof(struct programs, name)}
 
@@ -69,13 +70,15 @@ int programs_link(const struct bpf_object *loaded)
 int programs_keep(const struct bpf_object *loaded, const char *pins, const char *build,
 		  struct programs *programs)
 {
-	char path[PATH_MAX];
+	char path[PATH_MAX], aside[PATH_MAX], name[32];
 	int map = programs_link(loaded), r;
 
 	if (map < 0)
 		return fail_errno(map, "cannot link the programs");
-	/* A folder that is not whole is left from a crash, and no hook has its programs. */
-	r = directory_remove(program_path(pins, build, "", path));
+	/* A hook may have the programs of a folder that is not whole. So it is set aside. */
+	snprintf(name, sizeof(name), "broken-%llu", (unsigned long long)monotonic_ns());
+	r = rename(program_path(pins, build, "", path), program_path(pins, name, "", aside));
+	r = r < 0 && errno != ENOENT ? -errno : 0;
 	if (r == 0)
 		r = directory_make(path, 0700);
 	if (r == 0)

@@ -43,7 +43,7 @@ int programs_open(const char *pins, const char *build, struct programs *programs
 /* Pins the programs as those in force. */
 int programs_pin(const char *pins, const struct programs *programs);
 
-/* Writes the folder of some other build than `build` into `path`. Returns 1, or 0 if none is left. */
+/* Writes the folder of some other build than `build` into `path`. Returns 1, or 0 without one. */
 int programs_other_build(const char *pins, const char *build, char *path);
 
 #endif

@@ -11,6 +11,7 @@
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "util.h"
+#include "view_pins.h"
 #include "view.h"
 
 static void add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
@@ -22,6 +23,14 @@ static void add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
 		sum->last_hit_ns = part->last_hit_ns;
 }
 
+/* A map of fewer totals forgets none when it grows. */
+#define TOTALS_KEPT 1024
+
+static int copy_total(const void *rule, const void *total, void *to)
+{
+	return map_put(*(const int *)to, rule, total);
+}
+
 /* Builds a larger rule_totals with the totals of the vport's current and previous rules. Totals of
  * older rules are dropped, so that the map stays bounded. */
 static int remake_totals(const struct object *object, const struct port *port, int former,
@@ -31,13 +40,18 @@ static int remake_totals(const struct object *object, const struct port *port, i
 	struct bpf_map_info info;
 	char path[PATH_MAX];
 	int r = map_info(former, &info);
+	const bool keeps = r == 0 && info.max_entries < TOTALS_KEPT;
 
 	if (r < 0)
 		return r;
 	new = object_make_map(object, &object->rule_totals, "rule_totals",
-			      2 * (hits_count + port->config.hits_count) + info.max_entries / 2);
+			      2 * (hits_count + port->config.hits_count) +
+				      (keeps ? 2 * info.max_entries : info.max_entries / 2));
 	if (new < 0)
 		return new;
+	r = keeps ? map_each(former, copy_total, &new) : 0;
+	if (r < 0)
+		return r;
 	for (uint32_t i = 0; i < hits_count + port->config.hits_count; i++) {
 		const struct dfw_rule_total_key *rule =
 			i < hits_count ? &rules[i] : &port->rules[i - hits_count];

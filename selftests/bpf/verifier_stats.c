@@ -76,6 +76,9 @@ static unsigned long stack_of(const char *log)
 
 	if (!at)
 		return 0;
+	/* Linux 7.3 prints only the deepest chain of calls. */
+	if (strncmp(at, "max ", 4) == 0)
+		at += 4;
 	for (;; at = end + 1) {
 		sum += strtoul(at, &end, 10);
 		if (*end != '+')

@@ -69,6 +69,10 @@ new_in() {
     opens_slowly "${VM[3]}" "${VM_IP[1]}" 7000 && flood_runs
 }
 bounded() {
+    local pages
+    # 171 pages of 24 hold max-half-open.
+    pages=$(bpftool -j map dump pinned "$PINS/vports/vm1/more_flows" | grep -o '"key":\[' | wc -l)
+    ((pages <= 171)) || because "$pages overflow pages" || return 1
     [[ $(map_of half_open ", .bytes_memlock") == "$HALF_OPEN" ]] ||
         because "half_open was $HALF_OPEN, is $(map_of half_open ", .bytes_memlock")" || return 1
     [[ $(map_of flows "") == "$FLOWS" ]] || because "flows was $FLOWS, is $(map_of flows "")" ||

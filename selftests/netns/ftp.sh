@@ -67,6 +67,19 @@ for side in client server; do
     it "...and active" mirrored "$from" "$to" off
 done
 
+through_upgrade() {
+    head -c 30000000 /dev/zero >"$TMP/files/large"
+    background large in_vm 1 /usr/bin/python3 -c "
+import ftplib, os, time
+ftp = ftplib.FTP('$WIRE_IP', 'anonymous', timeout=20); ftp.voidcmd('TYPE I')
+data = ftp.transfercmd('RETR large'); print('begun', flush=True)
+while not os.path.exists('$TMP/upgraded'): time.sleep(.1)
+print(len(data.makefile('rb').read()))"
+    until_true 30 grep -q begun "$TMP/large" && dfwd_takes_over && touch "$TMP/upgraded" &&
+        until_true 60 grep -qx 30000000 "$TMP/large" || because "$(tail -n 1 "$TMP/large")"
+}
+it "a transfer goes on after an upgrade into new maps" through_upgrade
+
 # Another server, on another port: it brings active data from port 20.
 vsftpd_serves() {
     chmod o+x "$TMP" && chmod o+rX "$TMP/files" && mkdir "$TMP/empty" || return 1

@@ -17,7 +17,8 @@ later_build() {
 }
 # The oldest build that can be upgraded, and the last release. A shallow clone has neither.
 oldest=$(oldest_commit)
-release=$(git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null)
+release=$(git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null ||
+    git -C "$ROOT" log -1 --format=%h --grep='^Release [0-9.]*$' 2>/dev/null)
 
 host_up
 vm_up 1

@@ -261,8 +261,8 @@ static void test_floods(void)
 		for (uint16_t port = 1024; port < 41024; port++)
 			passes(&asked[2], port, false);
 		nr = host_flows_each(0, true, NULL, NULL);
-		CHECK(nr >= DFW_DEFAULT_MAX_HALF_OPEN &&
-		      nr < DFW_DEFAULT_MAX_HALF_OPEN + FLOW_PAGE_ENTRIES);
+		/* 171 overflow pages hold max-half-open, and the array has three more. */
+		CHECK(nr == (size_t)174 * FLOW_PAGE_ENTRIES);
 	}
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "flow_table.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/datapath.h"
@@ -458,17 +459,16 @@ void collect_scan(struct syncd *d, struct datapath_port *port)
 	}
 }
 
+static int report_each(const struct dfw_flow_entry *entry, void *report)
+{
+	report_walked(report, entry);
+	return 0;
+}
+
 int collect_half_open(struct syncd *d, struct datapath_port *port)
 {
 	struct report report = report_begin(d, port);
-	struct flow_walk walk;
-	int r;
 
 	report.half_open = true;
-	r = flow_walk_begin(&walk, port->half_open_map, port->more_flows_map);
-	do
-		r = r < 0 ? r : report_part(&report, &walk);
-	while (r > 0);
-	flow_walk_end(&walk);
-	return r;
+	return flow_table_each(port->half_open_map, port->more_flows_map, report_each, &report);
 }

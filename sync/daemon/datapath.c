@@ -190,8 +190,10 @@ static void want_maps(struct syncd *d, struct datapath_port *port)
 {
 	if (port->flows_map >= 0 || port->maps_asked || !port->here)
 		return;
-	port->maps_asked =
-		ask_about_port(d, port, json_pack("{s:s}", "request", "port-maps"), on_maps) == 0;
+	port->maps_asked = ask_about_port(d, port,
+					  json_pack("{s:s, s:i}", "request", "port-maps", "layout",
+						    DFW_FLOWS_SINCE),
+					  on_maps) == 0;
 }
 
 static void on_watched(void *data, int status, const struct link_packet *packet)
