@@ -173,15 +173,18 @@ static __always_inline bool checksum_direct_ok(const void *at, const void *end, 
 	if (bytes > CHECKSUM_DIRECT_BYTES)
 		return false;
 	for (__u32 i = 0; i < CHECKSUM_DIRECT_BYTES / 16; i++) {
-		const __u32 *word = at;
+		const __u32 *word;
 
 		if (bytes < 16)
 			break;
-		if (!readable(at, 16, end))
+		/* One register is checked and read. With two, a verifier may need more passes. */
+		at += 16;
+		barrier_var(at);
+		if (at > end)
 			return false;
+		word = at - 16;
 		sum += (__u64)word[0] + word[1];
 		sum += (__u64)word[2] + word[3];
-		at += 16;
 		bytes -= 16;
 	}
 	if (bytes & 8) {

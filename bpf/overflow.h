@@ -152,24 +152,29 @@ static __always_inline void chain_count(struct dfw_flow_page *page, __u32 home, 
 DFW_STAGE int chain_place(__u32 slot, struct dfw_flow_page *head, __u32 home,
 			  const struct dfw_flow_key *key, __u64 hash)
 {
-	struct dfw_flow_page *page = head;
-	__u32 number = 0;
+	__u32 index;
 
-	for (__u32 depth = 0; page; depth++) {
-		__u64 matches = page_match(page, hash);
-		__u32 index = matches ? page_place(page, key, matches) : NO_PLACE;
+	if (!head)
+		return NO_PLACE;
+	index = page_search(head, key, hash);
+	if (index < NO_PLACE || !chain_goes_on(head, home))
+		return index;
+	for (__u32 depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
+		const __u32 number = dfw_overflow_page(&head->overflow, hash, depth);
+		struct dfw_flow_page *page = overflow_page(slot, number);
 
+		if (!page)
+			break;
+		index = page_search(page, key, hash);
 		if (index < NO_PLACE)
 			return number << PLACE_INDEX_BITS | index;
-		if (depth == DFW_OVERFLOW_DEPTH || !chain_goes_on(page, home))
+		if (!chain_goes_on(page, home))
 			break;
-		number = dfw_overflow_page(&head->overflow, hash, depth);
-		page = overflow_page(slot, number);
 	}
 	return NO_PLACE;
 }
 
-#define CHAIN_GUESS_DEPTH 4
+#define CHAIN_GUESS_DEPTH 3
 /* The XDP program has two lanes, which the verifier of Linux 6.1 finds large enough. */
 #ifdef DFW_XDP
 #define CHAIN_GUESS_CALL __noinline
@@ -177,8 +182,8 @@ DFW_STAGE int chain_place(__u32 slot, struct dfw_flow_page *head, __u32 home,
 #define CHAIN_GUESS_CALL __always_inline
 #endif
 
-/* Returns an entry that is probably the key's, with fewer calls than chain_place. It misses a few
- * flows in a thousand, which the full path then finds. */
+/* Returns an entry that is probably the key's, with fewer calls than chain_place. In a full table
+ * it misses about one flow in a hundred, which the full path then finds. */
 static CHAIN_GUESS_CALL struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
 							   __u32 home,
 							   const struct dfw_flow_key *key,
