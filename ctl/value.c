@@ -72,7 +72,7 @@ const char *check_mac(const char *value)
 	return NULL;
 }
 
-/* Unspecified, "this network", loopback, multicast or broadcast: nobody's own address. */
+/* Unspecified, "this network", loopback, multicast or broadcast: no machine may own these. */
 static bool is_nobodys(const struct dfw_addr *addr)
 {
 	static const struct dfw_addr unspecified, loopback = {.bytes = {[15] = 1}};

@@ -347,8 +347,8 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 int compiled_change_vports(struct compiled *compiled, const struct policy_vport *vports, size_t nr,
 			   struct compiled_changes *changes);
 
-/* The same two steps for one more vport of this host, without a look at the other vports. The first
- * also returns -ENOTSUP if an address of the vport lies in another vport's prefix. */
+/* These check and add one new vport of this host, without visiting the other vports. The check
+ * also returns -ENOTSUP if an address of the vport is in another vport's prefix. */
 int compiled_fit_new_vport(const struct compiled *compiled, const struct policy_vport *vport,
 			   struct compiled_vport *fit);
 int compiled_add_vport(struct compiled *compiled, const struct policy_vport *vport,

@@ -43,7 +43,7 @@ in_space() {
     shift
     $EXEC ip netns exec "$space" "$@"
 }
-# on HOST command...: in its namespace, with the mounts of this one
+# on HOST command...: runs the command in the host's network namespace, with the test's mounts
 on() {
     local host=$1
     shift
@@ -144,7 +144,7 @@ dfwd_on() {
         because "dfwd of host $host does not come up: $(tail -n 3 "$log")"
 }
 
-# SYNCD_TIME: a time namespace for it
+# SYNCD_TIME names a time namespace for dfwsyncd.
 syncd_on() {
     local host=$1 log
     shift
@@ -157,7 +157,7 @@ syncd_on() {
         because "dfwsyncd of host $host does not come up: $(tail -n 3 "$log")"
 }
 
-# pid_end PID SIGNAL: and wait until it is gone
+# pid_end PID SIGNAL: sends the signal, and waits until the process is gone
 pid_end() {
     disown "$1" 2>/dev/null # or the shell would report its death
     kill "-$2" "$1" || because "process $1 is not there" || return 1
@@ -176,7 +176,7 @@ host_rise() {
 
 # ---- the cluster ---------------------------------------------------------------------------------
 
-# cluster_init HOST: the first one, operator and writer
+# cluster_init HOST: makes a cluster with HOST as its operator and writer
 cluster_init() {
     ctl_on "$1" cluster init --name "$1" --address "${HOST_ADDRESS[$1]}" >"$TMP/out" 2>&1 ||
         because "cluster init: $(cat "$TMP/out")"
@@ -227,7 +227,7 @@ cluster_up() {
 
 generation_of() { ctl_on "$1" -j status | jq -r .generation; }
 
-# apply_on HOST [options]: the policy on stdin
+# apply_on HOST [options]: applies the policy on stdin
 apply_on() {
     local host=$1
     shift

@@ -252,7 +252,7 @@ dfwd_up_or_dead() {
     ctl status --wait 1 || ! kill -0 "$DFWD_PID"
 }
 
-# dfwd_end SIGNAL: and wait until it is gone
+# dfwd_end SIGNAL: sends the signal, and waits until dfwd is gone
 dfwd_end() {
     local pid=$DFWD_PID
     DFWD_PID=
@@ -288,13 +288,13 @@ vport_add() {
         --ip "${VM_LL[n]}" "$@" >"$TMP/out" 2>&1 || because "vport add: $(cat "$TMP/out")"
 }
 
-# apply: the policy on stdin
+# Applies the policy on stdin.
 apply() {
     cat >"$TMP/policy.dfw"
     ctl policy apply "$TMP/policy.dfw" >"$TMP/out" 2>&1 || because "policy apply: $(cat "$TMP/out")"
 }
 
-# A policy that lets everything out, and in pings and these TCP and UDP ports: apply_open 80 5201
+# apply_open PORT...: allows everything out; allows pings and these TCP and UDP ports in
 apply_open() {
     {
         echo "default in drop"
@@ -313,7 +313,7 @@ generation() {
     ctl -j status | jq -r .generation
 }
 
-# dropped VPORT REASON: packets, both directions
+# dropped VPORT REASON: prints the number of dropped packets, of both directions
 dropped() {
     ctl -j stats "$1" |
         jq --arg r "$2" '[.. | objects | select(.reason? == $r) | .packets] | add // 0'
@@ -352,7 +352,7 @@ hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) |
 
 # ---- former builds -------------------------------------------------------------------------------
 
-# build_of COMMIT: where its dfwd and dfwctl are; made once.
+# build_of COMMIT: builds the commit's dfwd and dfwctl once, and prints their folder
 build_of() {
     local folder=$BUILD/former/$1
     if [[ ! -x $folder/build/dfwd ]]; then
@@ -614,7 +614,7 @@ unchanged() {
 
 # ---- a browser -----------------------------------------------------------------------------------
 
-# browser_up SPACE URL: one that stays, see netns/browser.py
+# browser_up SPACE URL: starts a browser that keeps running, see netns/browser.py
 browser_up() {
     local space=$1
     coproc BROWSER {

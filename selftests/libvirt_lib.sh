@@ -116,7 +116,7 @@ stops() {
 runs() { [[ $(virsh_on "$1" domstate "$2" 2>&1) == running ]]; }
 tap_of() { virsh_on "$1" domiflist "$2" | awk '{ print $1 }'; }
 vport_of() { ctl_on "$1" -j vport on "$(tap_of "$1" "$2")" | jq -r '.[0].vport'; }
-# guarded HOST NAME: by the vport of its name
+# guarded HOST NAME: the vport of that name is enforced on the guest's tap
 guarded() {
     [[ $(vport_of "$1" "$2") == "$2" ]] ||
         because "$(tap_of "$1" "$2") of $2 on $1: $(vport_of "$1" "$2"); $(ctl_on "$1" vport list \

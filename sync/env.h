@@ -61,7 +61,7 @@ enum move_result {
 	MOVE_DISK = 8,	   /* the ledger could not be written */
 	MOVE_TIMEOUT = 9,
 	MOVE_PEER_DEAD = 10,
-	MOVE_NO_STATE = 11, /* nobody has the flows */
+	MOVE_NO_STATE = 11, /* no host has the flows */
 	MOVE_ABORTED = 12,  /* by command */
 	MOVE_RESULTS
 };

@@ -224,7 +224,7 @@ bool get_entry_record(struct reader *reader,
 enum flow_record_flag {
 	FLOW_GONE = 1 << 0,	 /* a tombstone: key, order, and nothing else */
 	FLOW_RESYNC = 1 << 1,	 /* the legs may lag behind the endpoints */
-	FLOW_HALF_OPEN = 1 << 2, /* nobody has answered yet */
+	FLOW_HALF_OPEN = 1 << 2, /* no reply was seen yet */
 	FLOW_KILLED = 1 << 3,	 /* with FLOW_GONE: by command, so the whole share group ends it */
 	FLOW_HELPER = DFW_FLOW_HELPER, /* the same bits as in dfw_flow.flags */
 };

@@ -357,7 +357,7 @@ static struct dfw_device describe(const struct dfwd *d, const struct survey *sur
 	return device;
 }
 
-/* A renewed lease is no change, but gaining or losing the lease is. */
+/* A renewed lease is not a change, but gaining or losing the lease is. */
 static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 {
 	return a->heard_ns == b->heard_ns && a->bridge == b->bridge && a->pvid == b->pvid &&

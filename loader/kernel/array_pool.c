@@ -55,7 +55,7 @@ static struct pooled *find(const struct map_shape *shape, uint32_t room)
 	return place;
 }
 
-/* The table of services is large and mostly zeroes, and a page that nobody touches costs nothing.
+/* The table of services is large and mostly zeroes, and an untouched page costs nothing.
  * */
 static void copy_to_zeroes(char *to, const char *from, size_t bytes)
 {

@@ -11,7 +11,7 @@
  * milliseconds for thousands of them. So dfwd keeps a copy of the MACs.
  *
  * The copy has its own subscription, and each search first reads the messages that wait there. So
- * the answer is as new as a list from the kernel. After any error the copy is made anew.
+ * the answer is as new as a list from the kernel. After any error the copy is rebuilt.
  */
 struct link_macs {
 	struct links links; /* without a socket: there is no copy */

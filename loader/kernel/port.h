@@ -67,7 +67,7 @@ static inline void port_cleanup(struct port **port)
  * logged. */
 int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		const struct dfw_profile *profile, struct port **port);
-/* The same in two steps, for a caller that adds to the config in between. */
+/* port_create() in two steps, for a caller that adds to the config in between. */
 struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
 					const struct dfw_profile *profile);
 int port_create_with(const struct object *object, struct vport_spec **spec,

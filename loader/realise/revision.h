@@ -64,8 +64,8 @@ uint32_t next_serial(struct dfwd *d);
 int stage_compiled(struct revision *revision);
 /* Computes each vport's new state, and whether anything changes. */
 int stage_fill(struct revision *revision);
-/* The same for a new vport without prefixes that fits the tables in force. Adds to staged->config,
- * and allocates staged->rules. Returns 0 or -ENOMEM. */
+/* Like stage_fill(), for a new vport without prefixes that fits the tables in force. Adds to
+ * staged->config, and allocates staged->rules. Returns 0 or -ENOMEM. */
 int stage_fill_new(const struct live *live, const struct vport_spec *spec,
 		   const struct compiled_vport *fit, struct staged_port *staged);
 /* Queues the maps that the inactive bank lacks. */

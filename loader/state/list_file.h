@@ -11,7 +11,7 @@
 #include "util.h"
 
 /*
- * A file with a JSON list of objects, which takes one more entry without being written anew:
+ * A file with a JSON list of objects, which takes one more entry without being rewritten:
  *
  *	{"NAME": [ENTRY, ENTRY, ...   blank sectors   ]}
  *

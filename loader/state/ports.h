@@ -43,7 +43,7 @@ int ports_stage_file(const struct dfwd *d, const struct wanted_port *wanted, siz
 /* Puts the staged file in its place. An error (logged) means a broken disk, not a full one. */
 int ports_commit_file(struct dfwd *d, struct staged_file *staged);
 
-/* The same two steps for one more vport. False: the whole file must be written. */
+/* These append one vport to vports.json, in two steps. False: the whole file must be written. */
 bool ports_prepare_append(const struct dfwd *d, const struct vport_spec *spec,
 			  struct list_append *append);
 int ports_commit_append(struct dfwd *d, const struct list_append *append);

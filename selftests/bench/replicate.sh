@@ -36,7 +36,7 @@ EOP
 }
 must "two hosts, a vport whose flows the other one gets" begin
 
-# cpu_ns PID: of a process with its children
+# cpu_ns PID: prints the CPU time of a process and its children
 cpu_ns() {
     local pid
     for pid in "$1" $(pgrep -P "$1"); do cut -d' ' -f1 "/proc/$pid/task/"*/schedstat 2>/dev/null

@@ -498,7 +498,7 @@ static void test_rules(void)
 	}
 }
 
-/* ---- Watched and held ports ------------------------------------------------------------------ */
+/* ---- Watched and held vports ----------------------------------------------------------------- */
 
 static void change_config(uint32_t port, uint32_t switches, uint64_t epoch)
 {

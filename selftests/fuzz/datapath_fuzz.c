@@ -68,7 +68,7 @@ static const uint64_t pauses[16] = {
 	432001000000000ULL,
 };
 
-/* ---- Ports and policies ---------------------------------------------------------------------- */
+/* ---- Vports and policies --------------------------------------------------------------------- */
 
 enum { PORT_STRICT, PORT_OPEN, PORT_TRUNK, PORT_TINY, NR_PORTS };
 

@@ -179,7 +179,7 @@ void kernel_remove_device(uint32_t ifindex);
 /* Does the nft table of guarded bridges exist, and does it let a device send? */
 bool kernel_has_table(void);
 bool kernel_lets_speak(uint32_t ifindex);
-/* Removes the objects that nobody holds. */
+/* Removes the objects that have no references. */
 void kernel_collect(void);
 
 #endif

@@ -57,7 +57,7 @@ static const struct shape {
 	uint32_t tcp;	      /* of the others; the rest are UDP and a few ICMP */
 	uint32_t source_port; /* given at all */
 	uint32_t exact_port;  /* of the destination ports: one port, the others are ranges */
-	uint32_t networks;    /* addresses of a rule set lie in this many /16, in rules for each */
+	uint32_t networks;    /* a rule set uses one /16 for this many rules */
 } shapes[] = {
 	[RULEGEN_ACL] = {1, 3, 55, 8, 85, 0, 75, 60},
 	[RULEGEN_FW] = {12, 10, 35, 3, 60, 25, 60, 40},

@@ -61,7 +61,7 @@ size_t rulegen_scan(const struct rulegen_rule *rules, size_t nr,
 		    const struct rulegen_packet *packet);
 
 /* Reads a ClassBench file; *rules is malloc'd. Returns 0 or a negative errno, -EBADMSG for a line
- * that is no rule. */
+ * that is not a rule. */
 int rulegen_read(const char *path, struct rulegen_rule **rules, size_t *nr);
 
 /* A policy of one tier "bench" with the rules "r0", "r1", ... in order, by turns allow and drop,

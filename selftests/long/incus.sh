@@ -65,7 +65,7 @@ without_dfwd() {
     FAIL_REASON=
     on systemctl start dfwd && ready
 }
-it "without dfwd it does not start" without_dfwd
+it "without dfwd the container does not start" without_dfwd
 device() { on incus config get web1 volatile.eth0.host_name; }
 decided() {
     [[ $(on dfwctl -j vport on "$(device)" | jq -r '.[0].vport') == web1 ]] ||
@@ -89,5 +89,5 @@ proposed() {
         grep -q '^web1 .*--ip 10.0.0.11 .*--tag app=web' "$TMP/out" ||
         because "$(cat "$TMP/out")"
 }
-it "one that runs without a vport is proposed one" proposed
+it "a vport is proposed for a running container that has none" proposed
 stops

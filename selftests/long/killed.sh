@@ -32,7 +32,7 @@ dies() {
 }
 
 must "two vports, a policy, a connection, and a stream that no rule allows" begin
-it "dfwd dies in all that it does, and nothing is open, lost or mixed" dies
+it "dfwd dies during each operation, and nothing is open, lost or mixed" dies
 it "the connection has gone on" talks long
 it "nothing forbidden has come through at any time" no_leak
 dfwd_start

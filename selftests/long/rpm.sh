@@ -42,7 +42,7 @@ made() {
         libraries
 }
 must "packages of two releases, and a machine with rpm and the libraries" made
-must "it boots" boots
+must "the machine boots" boots
 installs() {
     ! on sh -c 'rpm -i /root/dfw-*-1.*.rpm' >"$TMP/out" 2>&1 &&
         grep -q 'libxdp.so.1.*needed' "$TMP/out" ||
@@ -76,4 +76,4 @@ erased() {
 }
 it "rpm -e: the programs are gone, the policy stays in force, and it says so" erased
 ended() { saying on /var/lib/dfw/.removed/end-enforcement && on nc -z -w 5 10.0.0.11 22; }
-it "the command that it names ends the enforcement" ended
+it "the command in that message ends the enforcement" ended

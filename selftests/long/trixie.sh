@@ -12,12 +12,12 @@ reason=$("$HERE/machine/machine.sh" need "$SUITE") || skip_all "$reason"
 # shellcheck source=selftests/machine/tests.sh
 . "$HERE/machine/tests.sh"
 
-# types COMMAND: in the tree. A machine that is switched off has this one's network.
+# types COMMAND: runs it in the tree. A machine that is switched off uses this one's network.
 types() {
     saying "$MACHINE" run "$M" sh -c "export DEBIAN_FRONTEND=noninteractive; cd /root/dfw && $1"
 }
 apt() { types "apt-get update -qq && apt-get install -y -qq --no-install-recommends $1"; }
-# bare COMMAND...: with the tree that the command writes, as tar does
+# bare COMMAND...: makes a bare machine with the tree that the command writes as a tar archive
 bare() {
     saying "$MACHINE" new "$M" "$SUITE" && mkdir "$M/root/root/dfw" &&
         "$@" | tar x -C "$M/root/root/dfw" && sudo_on "$M/root" && apt make
@@ -31,7 +31,7 @@ must "$FIRST" built
 lintian() {
     apt lintian && types "lintian --allow-root --fail-on error,warning build/deb/*.changes"
 }
-it "lintian of $SUITE has nothing against the packages" lintian
+it "the packages pass lintian of $SUITE" lintian
 "$MACHINE" rm "$M"
 
 # A second machine, without the packages that the first command installed. It reuses the build.

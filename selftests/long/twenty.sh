@@ -100,7 +100,7 @@ decided() {
     opens "${VM[1]}" "${VM_IP[2]}" 7000 && opens "${VM[3]}" "${VM_IP[1]}" 7000 &&
         closed "${VM[1]}" "${VM_IP[2]}" 7001
 }
-it "VMs of three hosts talk as it says" decided
+it "VMs of three hosts talk as the policy says" decided
 
 # ---- failures ------------------------------------------------------------------------------------
 
@@ -118,7 +118,7 @@ die() {
     for host in d e f; do host_die $host; done
     all_see a 17 && all_see t 17 && talks life && decided
 }
-it "three hosts die: the others know, nobody decides otherwise" die
+it "three hosts die: the others notice, and no verdict changes" die
 apart() {
     part "a b c g h i j" "k l m n o p q r s t" || return 1
     all_see a 7 && all_see t 10 && talks life && decided
@@ -130,7 +130,7 @@ healed() {
     for host in d e f; do host_rise $host || return 1; done
     all_see a && all_see t && all_see e
 }
-it "healed, and the dead come back: twenty again" healed
+it "the partition heals and the dead hosts return: twenty members again" healed
 converged() { [[ $(ctl_on m -j cluster status | jq '[.hosts[].active] | unique | length') == 1 ]]; }
 again() {
     apply_on a --wait 30 < <(rules 1000 7001) && until_true 20 converged &&

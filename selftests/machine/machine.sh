@@ -141,7 +141,7 @@ off() {
     umount "$dir/bpf" 2>/dev/null
     for group in $(groups "$dir"); do find "$group" -depth -type d -exec rmdir {} + 2>/dev/null
     done
-    # nspawn leaves this where /run is no file system of its own.
+    # nspawn leaves this behind if /run is not a separate file system.
     rmdir "/run/systemd/nspawn/propagate/$(name "$dir")" 2>/dev/null
     return 0
 }

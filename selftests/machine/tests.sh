@@ -20,7 +20,7 @@ trap leave EXIT
 
 # on command...: in the booted machine
 on() { "$MACHINE" in "$M" "$@"; }
-# saying: its output in $TMP/out, which is the reason when it fails
+# saying command...: saves the output in $TMP/out, and reports it if the command fails
 saying() { "$@" >"$TMP/out" 2>&1 || because "$*: $(tail -n 4 "$TMP/out" | tr '\n' ' ')"; }
 # sudo_on ROOT: installs a sudo that only runs its command, since the user is root already
 sudo_on() {
@@ -100,7 +100,7 @@ readme_network() {
         ip netns exec db1 busybox nc -ll -p 5432 -e cat &' >"$TMP/out" </dev/null ||
         because "$(tail -n 3 "$TMP/out")"
 }
-# Where libvirt is, web1 is one of its VMs, and vm9 has never run: it may not without a vport.
+# With libvirt, web1 is one of its VMs. vm9 has never run, and must not start without a vport.
 libvirt_vm() {
     local xml="<domain type='qemu'><name>$1</name><memory unit='MiB'>32</memory>
         <os><type arch='x86_64' machine='q35'>hvm</type></os><devices><interface type='bridge'>

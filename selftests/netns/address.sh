@@ -205,7 +205,7 @@ router() {
     sleep 1
     has tap3 "$(link_local 3)" && lacks tap3 "$LL"
 }
-it "...but not another's" router
+it "...but not another machine's link-local address" router
 
 # ---- Whose it is ---------------------------------------------------------------------------------
 
@@ -245,7 +245,7 @@ ends() {
     ip -n "${VM[2]}" addr del 10.77.0.61/24 dev eth0
     told 10.77.0.61 ended && lacks tap2 10.77.0.61 && has tap2 "$(address4 2)"
 }
-it "an address that the VM does not answer for ends; the others stay" ends
+it "a learned address expires if the VM does not answer for it; the others stay" ends
 
 # ---- Two ports, one address ----------------------------------------------------------------------
 

@@ -8,7 +8,7 @@ host_up
 vm_up 1
 vm_up 2
 
-# answered WORD command...: at a terminal
+# answered WORD command...: runs the command at a terminal, and answers WORD
 answered() {
     /usr/bin/python3 -c 'import os, pty, sys
 sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' "${@:2}" <<<"$1" >"$TMP/out" 2>&1
@@ -46,7 +46,7 @@ goes_on() {
     [[ $(ctl -j vport show vm1 | jq .adopts) == true ]] &&
         grep -q "vm1: device tap1 is in use" "$LOG"
 }
-it "they go on when the vport is added, and dfwctl says so" goes_on
+it "the connections go on when the vport is added, and dfwctl says so" goes_on
 by_policy() {
     silent closed &&
         [[ $(ctl -j flow list --vport vm1 --port 2222 | jq -r '.[0].initiator') == in ]] &&
@@ -90,4 +90,4 @@ forgets() {
         ctl vport set vm2 --forget all >/dev/null && [[ -z $(learned) ]] ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
-it "vport set can forget them" forgets
+it "vport set can forget learned addresses" forgets

@@ -124,7 +124,7 @@ two() {
             timeout 60 "$DFWD" -i "$ID" &&
         still
 }
-it "two daemons on one instance: the second says so and goes" two
+it "two daemons on one instance: the second reports that and exits" two
 elsewhere() {
     unchanged refuses 1 "(served already|locked)" nsenter --net="/run/netns/$HOST" timeout 60 \
         "$DFWD" -i "$ID" --run-dir "/run/dfw/${ID}r" "$@"
@@ -155,7 +155,7 @@ two_at_once() {
 one_is_served() {
     grep -q ready: "$TMP/one" "$TMP/two" && grep -q "served already" "$TMP/one" "$TMP/two"
 }
-it "...and of two that begin at once" two_at_once
+it "...and when both start at once" two_at_once
 nobody() {
     unchanged refuses "1,3" "(permission|privilege|root|not permitted|CAP_)" nsenter \
         --net="/run/netns/$HOST" setpriv --reuid 65534 --regid 65534 --clear-groups "$DFWCTL" \
@@ -229,7 +229,7 @@ room() {
         ctl policy apply "$TMP/other.dfw" >/dev/null && opens "$WIRE" "${VM_IP[1]}" 7001 &&
         apply_open 7000
 }
-it "...with room again they are taken" room
+it "...with free space they are accepted" room
 damaged() {
     dfwd_end TERM && cp "$STATE/vports.json" "$TMP/vports.json" &&
         echo '{"vports": [{' >"$STATE/vports.json" || return 1

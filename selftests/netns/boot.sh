@@ -51,7 +51,7 @@ must "$READER" reader
 
 must "the first boot: no unit fails" boots
 it "dfwd and dfwsyncd run" units_start dfwd dfwsyncd
-it "neither could do much but its work: exposure below 4" confined_there dfwd dfwsyncd
+it "both units are confined: their exposure is below 4" confined_there dfwd dfwsyncd
 first_rule() {
     saying on sh -c "$(of_five 2)" && saying on sh -c "$(of_five 3)" && enforced_there &&
         saying on sh -c "$(of_five 4)" &&
@@ -61,13 +61,13 @@ first_rule() {
 must "a policy, a vport, and its first rule is in force" first_rule
 must "a connection" talk_there
 it "reload: the same process goes on, and so does the connection" reloads
-it "reload of a mistake fails, and changes nothing" refuses_reload
+it "reload of a faulty configuration fails, and changes nothing" refuses_reload
 it "restart: the connection goes on" restarts
 it "kill -9: enforced meanwhile, and systemd starts it again" fails
 it "an upgrade to a newer package: the connection goes on" upgrades "${PACKAGES[@]}"
 
 again() { "$MACHINE" off "$M" && boots; }
-must "the second boot, with a kernel that knows nothing: no unit fails" again
+must "the second boot, without pins: no unit fails" again
 it "the VM was shut before the network came up" early
 it "and has its policy" enforced_there
 

@@ -13,7 +13,7 @@ begin() {
     dfwd_start && vport_add 1 && vport_add 2 && apply_open 7000 && pings "$WIRE" "${VM_IP[1]}" &&
         pings "$WIRE" "${VM_IP[3]}"
 }
-must "two vports, and a VM that nobody guards" begin
+must "two vports, and a VM without one" begin
 
 speaks() { pings "$WIRE" "${VM_IP[$1]}" && pings "${VM[$1]}" "$WIRE_IP"; }
 silent_vm() {
@@ -25,7 +25,8 @@ listed() {
         because "$(ctl -j status | jq -c .unguarded)" || return 1
     ctl status | grep -q "$2 .*tap3 on bridge br0 has no vport" || because "$(ctl status)"
 }
-it "status names it" listed '[{"device":"tap3","bridge":"br0","shut":false}]' unguarded
+it "status names that VM's device" \
+    listed '[{"device":"tap3","bridge":"br0","shut":false}]' unguarded
 
 own_card() {
     ip -n "$HOST" link set own7 master br0 || return 1
@@ -44,11 +45,11 @@ guarded() {
 }
 must "guarded: that VM reaches nobody and nobody reaches it; the others and the host speak" \
     guarded
-it "status says so" listed '[{"device":"tap3","bridge":"br0","shut":true}]' shut
+it "status shows it as shut" listed '[{"device":"tap3","bridge":"br0","shut":true}]' shut
 enforced_then() {
     vport_add 3 && apply_open 7000 && until_true 20 pings "$WIRE" "${VM_IP[3]}" && speaks 3
 }
-it "with a vport it speaks" enforced_then
+it "with a vport the VM's traffic passes" enforced_then
 deleted() {
     [[ $(ctl vport del vm3) == *"shut now"*"tap3 is guarded" ]] && silent_vm 3 && vport_add 3
 }
@@ -79,19 +80,19 @@ boots() {
 }
 it "after a boot, dfwd never started: all VMs are shut, the host speaks" boots
 with_dfwd() { dfwd_start && until_true 20 pings "$WIRE" "${VM_IP[1]}" && speaks 1 && speaks 3; }
-it "with dfwd they speak" with_dfwd
+it "with dfwd their traffic passes" with_dfwd
 
 flushed() {
     in_host nft flush ruleset && vm_up 4 && until_true 20 no_ping "$WIRE" "${VM_IP[4]}" &&
         silent_vm 4
 }
-it "somebody flushes all rules of nftables: the guard comes back" flushed
+it "the guard comes back after a flush of all nftables rules" flushed
 # An ARP request from the time when the VM was shut may still be pending, and make a ping fail.
 opened() {
     ctl bridge open br0 >"$TMP/out" 2>&1 && until_true 30 pings "$WIRE" "${VM_IP[4]}" &&
         [[ -z $(in_host nft list tables) ]] || because "$(cat "$TMP/out")"
 }
-it "bridge open: it speaks, and nothing is left in nftables" opened
+it "bridge open: the VM's traffic passes, and nothing is left in nftables" opened
 
 configured() {
     printf '[bridges "br0"]\ntrust = up0\n' >"$TMP/bridge.conf"
@@ -100,9 +101,9 @@ configured() {
     : >"$TMP/bridge.conf"
     kill -HUP "$DFWD_PID" && until_true 20 pings "$WIRE" "${VM_IP[4]}"
 }
-it "the same by the configuration" configured
+it "the configuration can guard a bridge, too" configured
 detached() {
     ctl bridge guard br0 --trust up0 >/dev/null && silent_vm 4 &&
         ctl shutdown --detach >/dev/null && until_true 30 pings "$WIRE" "${VM_IP[4]}"
 }
-it "shutdown --detach opens it" detached
+it "shutdown --detach opens the bridge" detached

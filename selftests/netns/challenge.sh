@@ -75,7 +75,7 @@ few() {
     (flood 6) && opens "$WIRE" "${VM_IP[1]}" 7000 || return 1
     (($(dropped vm1 syn-challenge) == 0)) || because "challenged: $(dropped vm1 syn-challenge)"
 }
-it "nobody is challenged while SYNs are few" few
+it "no sender is challenged while SYNs are few" few
 many() {
     background flood flood 0
     FLOOD=$LAST
@@ -135,7 +135,7 @@ off() {
     sleep 0.5
     (($(dropped vm1 syn-challenge) == before)) || because "challenged all the same"
 }
-it "syn-challenge off: no questions" under_flood off
+it "syn-challenge off: no SYN is challenged" under_flood off
 
 # ---- at the driver of the uplink -----------------------------------------------------------------
 
@@ -168,5 +168,5 @@ deaf() {
     quiet() { stays up0 xdp asked sleep 0.5; }
     until_true 30 quiet && in_wire ethtool -K w0 gro on && grows up0 xdp asked sleep 2
 }
-it "an uplink that takes no frames from XDP leaves the question to tc, until it does" under_flood \
+it "an uplink that takes no frames from XDP leaves the challenge to tc, until it does" under_flood \
     deaf

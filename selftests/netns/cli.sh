@@ -34,7 +34,7 @@ absent_wrong() {
         { jq -e '.valid == false and .errors[0].line == 2' "$TMP/out" >/dev/null ||
             because "$(cat "$TMP/out")"; }
 }
-it "no dfwd: a policy with a mistake is refused for that" absent_wrong
+it "no dfwd: the error for a faulty policy names its mistake" absent_wrong
 never() {
     refuses "1,3" "." ctl flow list && refuses "1,3" "." ctl rules vm1 &&
         refuses "1,3" "." ctl stats && refuses "1,3" "." ctl policy show
@@ -111,7 +111,7 @@ twice() {
     unchanged refuses "1,2" "vm1" ctl vport add vm1 --dev tap2 --mac "${VM_MAC[2]}" \
         --ip "${VM_IP[2]}"
 }
-it "a vport that is already there" twice
+it "a second vport of the same name is refused" twice
 address() {
     unchanged refuses "1,2" "${VM_IP[1]}.*vm1|vm1.*${VM_IP[1]}" ctl vport add vm2 --dev tap2 \
         --mac "${VM_MAC[2]}" --ip "${VM_IP[1]}"
@@ -121,9 +121,9 @@ device() {
     unchanged refuses "1,2" "tap1" ctl vport add vm2 --dev tap1 --mac "${VM_MAC[2]}" \
         --ip "${VM_IP[2]}"
 }
-it "a device of two vports" device
+it "a second vport on one device is refused" device
 profile() { unchanged refuses "1,2" "nosuch" ctl vport set vm1 --profile nosuch; }
-it "a profile that the policy does not have" profile
+it "a profile that the policy does not have is refused" profile
 refused() {
     printf 'profile vm { strict off }\n' | cat "$TMP/good.dfw" - >"$TMP/with.dfw"
     ctl policy apply "$TMP/with.dfw" >/dev/null && ctl vport set vm1 --profile vm >/dev/null ||
@@ -148,12 +148,12 @@ refused() {
 }
 it "-j policy apply reports conflicts with existing vports in the format of policy check" refused
 generation_999() { unchanged refuses "1,2" "999" ctl policy rollback 999; }
-it "rollback to a generation that never was" generation_999
+it "rollback to an unknown generation is refused" generation_999
 missing() {
     unchanged refuses "1,2" "nosuch.dfw" ctl policy apply "$TMP/nosuch.dfw" &&
         unchanged refuses "1,2" "$TMP" ctl policy apply "$TMP"
 }
-it "a policy file that does not exist, a directory" missing
+it "a missing policy file or a directory is refused" missing
 waiting() {
     ctl vport add vm9 --dev nosuch0 --mac 02:00:00:00:77:09 --ip 10.77.0.9 >"$TMP/out" 2>&1 ||
         { because "$(cat "$TMP/out")"; return 1; }
@@ -251,7 +251,7 @@ hosts_own() {
         --ip 10.77.0.9 &&
         ctl uplink del up0 >/dev/null
 }
-it "a bridge or an uplink is no vport, unless forced" hosts_own
+it "a bridge or an uplink is refused as a vport's device, unless forced" hosts_own
 void_policy() {
     : >"$TMP/empty.dfw"
     printf 'group web { tag app=web }\n' >"$TMP/cut.dfw"
@@ -271,7 +271,7 @@ noted() {
         grep -q "rule 'a' drops nothing" "$TMP/err" && grep -q "'default out'" "$TMP/err" &&
         ctl policy apply "$TMP/good.dfw" >/dev/null || because "$(cat "$TMP/err")"
 }
-it "a tag that no vport has, a drop rule that matches nobody, a missing default are reported" noted
+it "a tag that no vport has, a drop rule that never matches, a missing default are reported" noted
 kill_everything() {
     unchanged refuses 2 "every connection of every VM.*--force" ctl flow kill &&
         ctl flow kill --force >/dev/null
@@ -309,7 +309,7 @@ json() {
         ctl $command >/dev/null || { because "$command"; return 1; }
     done
 }
-it "every reading command in both forms" json
+it "every reading command prints text and JSON" json
 whole_policy() {
     local -a names
     printf '%s\n' 'default in drop' 'tier t {' '    z: allow in service tcp 1' \
@@ -342,7 +342,7 @@ closed_pipe() {
     # It ends by SIGPIPE, or with an error if SIGPIPE is ignored.
     ((status == 141 || status == 1)) || because "exit status $status"
 }
-it "a reader that goes away is no crash" closed_pipe
+it "dfwctl does not crash on a closed pipe" closed_pipe
 full_out() {
     refuses "1" "space|write" bash \
         -c "nsenter --net=/run/netns/$HOST '$DFWCTL' -i '$ID' policy show >/dev/full"

@@ -65,7 +65,7 @@ fragments() {
         because "a ping of 4000 bytes in fragments does not come back"
 }
 it "ping in fragments, both families" fragments
-# Somebody listens there, so that only the firewall can refuse.
+# A server listens there, so that only the firewall can refuse.
 refuse_out() {
     listen "$WIRE" 25 && refused "${VM[1]}" "$WIRE_IP" 25 && refused "${VM[1]}" "$WIRE_IP6" 25
 }

@@ -99,7 +99,7 @@ not_by_tag() {
     closed "${VM[3]}" "${VM_IP[2]}" 5432 && closed "${VM[1]}" "${VM_IP[3]}" 7000 &&
         closed "${VM[1]}" "${VM_IP[3]}" 5432
 }
-it "and to nobody else" not_by_tag
+it "...and to no other VM" not_by_tag
 new_tag() {
     ctl_on c vport set vm3 --tag app=web >/dev/null || return 1
     until_true 20 opens "${VM[3]}" "${VM_IP[2]}" 5432 ||
@@ -123,7 +123,7 @@ taken() {
         --ip 10.77.0.9 &&
         [[ $(ctl_on b -j vport list | jq -r '.[] | select(.name == "vm1") | .host') == a ]]
 }
-it "a name is taken in the whole cluster" taken
+it "a vport's name is unique in the whole cluster" taken
 listed() {
     ctl_on b -j vport list >"$TMP/list"
     [[ $(jq -r '[.[] | .name + "@" + .host] | sort | join(" ")' "$TMP/list") == \
@@ -185,7 +185,7 @@ foretold() {
             ["vm1@a", "vm2@b"]' "$TMP/diff" >/dev/null ||
         because "$(jq -c '.flows // .' "$TMP/diff" 2>&1 || cat "$TMP/diff")"
 }
-it "a dry run names it among those that would end, on both hosts" foretold
+it "a dry run lists the flow among those that would end, on both hosts" foretold
 remote_rules() {
     ctl_on c -j rules vm1 |
             jq -e '[.[] | select(.name == "app/web-db" and .direction == "out" and .packets > 0)] |
@@ -193,7 +193,7 @@ remote_rules() {
                 >/dev/null ||
         because "$(ctl_on c rules vm1 2>&1)"
 }
-it "rules shows those of a vport of another host" remote_rules
+it "rules works for a vport of another host" remote_rules
 summed() {
     ctl_on c -j rules --hits |
             jq -e '[.[] | select(.name == "infra/ping" and .direction == "in" and .vports == 4)] |
@@ -256,7 +256,7 @@ not_operator() {
     refuses 1 "only hosts that are operators" ctl_on b flow kill --everywhere --port 5432 &&
         talks web
 }
-it "a host that is no operator cannot end flows of others" not_operator
+it "a host without the operator's role cannot end flows of others" not_operator
 kill_all() {
     ctl_on a flow kill --everywhere --port 5432 >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" ||
         return 1
@@ -279,8 +279,8 @@ block_all() {
         ctl_on a unblock --everywhere "${VM_IP[2]}" && not blocked_on b &&
         pings "${VM[1]}" "${VM_IP[2]}"
 }
-it "an operator blocks an address on all hosts, and nobody else does" block_all
-# Longer than one question between hosts, and with letters of two bytes.
+it "only an operator's host can block an address on all hosts" block_all
+# The policy is longer than one query between hosts, and has two-byte characters.
 staged() {
     {
         echo "default in drop"
@@ -367,7 +367,7 @@ again_and_again() {
             return 1
     done
 }
-it "one that is started again and again is back each time" again_and_again
+it "a dfwsyncd that restarts repeatedly rejoins each time" again_and_again
 
 host_dead() {
     host_die c || return 1
@@ -380,7 +380,7 @@ without() {
     policy a 'late: allow service tcp 7778' || return 1
     [[ $(generation_of b) == 4 ]] && decides
 }
-it "a policy does not wait for the dead" without
+it "a policy does not wait for a dead host" without
 host_back() {
     host_rise c || return 1
     cluster_whole || return 1
@@ -388,7 +388,7 @@ host_back() {
     until_true 30 has_4 || because "host c has generation $(generation_of c)" || return 1
     decides && ctl_on c rules vm3 | grep -q late
 }
-it "it comes back and follows" host_back
+it "the host comes back and gets the policy" host_back
 
 partition() {
     part a "b c" || return 1
@@ -407,7 +407,7 @@ healed() {
     until_true 30 have_5 || because "generations $(generation_of b), $(generation_of c)" || return 1
     decides
 }
-it "it heals: all follow the writer" healed
+it "the partition heals: all follow the writer" healed
 one_way() {
     silence b a || return 1
     sleep 8
@@ -431,7 +431,7 @@ leaps() {
     unshare --time --monotonic 31536000 --boottime 31536000 sleep 1000 &
     holder=$!
     PIDS+=("$holder")
-    until_true 20 leapt "$holder" || because "no time of its own" || return 1
+    until_true 20 leapt "$holder" || because "the clock has not leapt" || return 1
     syncd_end_on b KILL && SYNCD_TIME=/proc/$holder/ns/time_for_children syncd_on b &&
         cluster_whole && decides || return 1
     policy a 'later: allow service tcp 7781' && [[ $(generation_of b) == 6 ]] ||
@@ -443,7 +443,7 @@ it "a clock that leaps by a year changes no verdict, nor does one that leaps bac
 # ---- another writer ------------------------------------------------------------------------------
 
 plain_host() { refuses 1,2 "operator" ctl_on b cluster takeover; }
-it "a host that is no operator cannot become the writer" plain_host
+it "a host without the operator's role cannot become the writer" plain_host
 promoted() {
     ctl_on a cluster invite b --operator >"$TMP/invitation-b" 2>"$TMP/out" &&
         ctl_on b cluster join "$TMP/invitation-b" --address "${HOST_ADDRESS[b]}" >"$TMP/out" 2>&1 ||

@@ -92,7 +92,7 @@ moves_to_etcd() {
     until_true 20 stores_reachable true ||
         because "etcd is not spoken to: $(tail -n 3 "${SYNCD_LOG[a]}")" || return 1
     cluster_whole && everywhere "$before" || return 1
-    until_true 30 in_etcd || because "nothing lies in etcd" || return 1
+    until_true 30 in_etcd || because "nothing is stored in etcd" || return 1
     opens "${VM[3]}" "${VM_IP[2]}" 80 && closed "${VM[3]}" "${VM_IP[2]}" 81
 }
 in_etcd() {
@@ -144,7 +144,7 @@ it "a policy with errors changes nothing" invalid
 without_etcd() {
     apply_works a 80 && talk mine "${VM[3]}" "${VM_IP[2]}" 80 || return 1
     etcd_down || return 1
-    until_true 30 stores_reachable false || because "nobody notices" || return 1
+    until_true 30 stores_reachable false || because "the loss of etcd is not noticed" || return 1
     talks mine && opens "${VM[3]}" "${VM_IP[2]}" 80 && closed "${VM[3]}" "${VM_IP[2]}" 81 ||
         return 1
     policy 81 >"$TMP/policy.dfw"
@@ -198,7 +198,7 @@ alone() {
         went_back b && everywhere "$GENERATION" &&
         opens "${VM[3]}" "${VM_IP[2]}" 80
 }
-it "nobody confirms it, its host's daemons and etcd are dead: each host goes back alone" \
+it "each host ends an unconfirmed trial alone, with its writer's daemons and etcd dead" \
     alone
 
 misses_it() {

@@ -44,7 +44,7 @@ again() {
         because "$(stat -c %n:%a:%U "$(ca_folder a)"/*)" || return 1
     [[ $(stat -c %a "$(folder a)"/host.key) == 600 ]] || because "host.key can be read by others"
 }
-it "a second one is refused; the CA's key is root's alone" again
+it "a second cluster init is refused; only root can read the CA's key" again
 
 must "b joins by an invitation" cluster_join a b
 asks() {
@@ -113,7 +113,7 @@ strange() {
     [[ $(status_of a | jq -c '[.hosts[].host] | sort') == '["a","b","c"]' ]] ||
         because "a knows $(status_of a | jq -c '[.hosts[].host]')"
 }
-it "a host of another cluster learns nothing, and is heard by nobody" strange
+it "a host of another cluster learns nothing, and all members ignore it" strange
 
 MARK=xyzzymark
 plain() {
@@ -218,7 +218,7 @@ asleep() {
     sleep 2
     cluster_whole && follows
 }
-it "a key is not retired while a host sleeps that has no certificate of the new one" asleep
+it "a CA key is not retired while an absent host lacks a certificate of the new key" asleep
 
 # ---- revocation ----------------------------------------------------------------------------------
 
@@ -265,4 +265,4 @@ back() {
         because "$(status_of a | jq -c '[.hosts[] | [.host, .id, .state]]')" || return 1
     follows
 }
-it "with a new invitation it is a new host, of an id that nobody had" back
+it "with a new invitation it is a new host, with an unused id" back

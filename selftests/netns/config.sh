@@ -25,7 +25,7 @@ comes() {
     vm_plug 2 && until_true 30 attached tap2 && no_ping "${VM[2]}" "$WIRE_IP" ||
         because "$(ctl vport list)"
 }
-it "one that comes later too" comes
+it "so is a device that appears later" comes
 given() {
     apply <<EOP
 group web { tag app=web }
@@ -159,7 +159,7 @@ clsact() {
         grep -q bpf <(in_host tc filter show dev tap1 ingress) ||
         because "$FAIL_REASON $(in_host tc filter show dev tap1 ingress)"
 }
-it "hook = clsact: the same by tc's older hook" clsact
+it "hook = clsact: tc's older hook enforces the policy, too" clsact
 clsact_kill() {
     talk one "$WIRE" "${VM_IP[1]}" 7000 && dfwd_end KILL && talks one &&
         closed "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start -c "$TMP/clsact.conf" && talks one &&

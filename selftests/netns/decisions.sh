@@ -88,7 +88,7 @@ tags() {
         ctl vport set vm2 --tag role=web >/dev/null && knocks 10 || because "not in by its tag" ||
             return 1
         ctl vport set vm2 --tag role=none >/dev/null && ! knocks 1 ||
-            because "still in without its tag" || return 1
+            because "still passes without its tag" || return 1
     done
 }
 it "so is a vport that gets a tag and loses it" tags

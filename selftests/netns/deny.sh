@@ -10,7 +10,7 @@ vm_up 1
 before() {
     dfwd_start && listen "$WIRE" 7000 && listen "${VM[1]}" 7000 && opens "$WIRE" "${VM_IP[1]}" 7000
 }
-must "a device that is no vport is left alone" before
+must "a device without a vport is left alone" before
 none() {
     vport_add 1 && no_ping "${VM[1]}" "$WIRE_IP" && no_ping "$WIRE" "${VM_IP6[1]}" &&
         closed "$WIRE" "${VM_IP[1]}" 7000
@@ -23,7 +23,7 @@ it "...but ARP of its own address is answered" arp
 nd() { ip -n "$WIRE" -6 neigh flush dev w0 && resolves "$WIRE" "${VM_IP6[1]}" "${VM_MAC[1]}"; }
 it "...and so is neighbour discovery" nd
 realised() { apply_open 7000 && opens "$WIRE" "${VM_IP[1]}" 7000 && pings "${VM[1]}" "$WIRE_IP6"; }
-it "with a policy it is decided" realised
+it "with a policy the rules decide" realised
 
 # The VM sends from the first moment that its cable is there, and need not ask for the wire's MAC
 # before.
@@ -64,7 +64,7 @@ overrun() {
     kill -CONT "$DFWD_PID"
     ((r == 0)) || because "cannot plug" || return 1
     until_true 30 told "$before" "looking at all of them" && until_true 30 attached vm2 ||
-        because "it does not look" || return 1
+        because "dfwd does not rescan the devices" || return 1
     # dfwd answers only after it has handled the earlier netlink messages.
     ctl vport show vm2 >/dev/null && sleep 0.5
     (($(tail -n +$((before + 1)) "$LOG" | grep -c "vm2: device tap2 is enforced") == 1)) &&

@@ -42,7 +42,7 @@ without() {
     link property del dev tap1 altname tap1-alt && link property del dev tap1 altname later0 &&
         ctl vport del other >/dev/null
 }
-must "(without them again)" without
+must "the altnames are removed again" without
 
 # ---- renamed -------------------------------------------------------------------------------------
 

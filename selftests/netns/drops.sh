@@ -125,7 +125,7 @@ while time.time() < end:
     r=$?
     wait "$LAST"
     ((r == 0)) && (($(drops --port 999 --since 1m | jq 'map(.suppressed) | add') > 0)) ||
-        because "nothing is said to be left out"
+        because "no omitted drops are reported"
 }
 it "a flood at one vport does not hide another's drops, and omitted drops are counted" flood
 

@@ -28,7 +28,7 @@ large_object() {
     apply_on 1 0 1300000 large || return 1
     all_active "$GENERATION" 2 || return 1
     diff <(cd "$TMP/disk1" && ls object-*) <(cd "$TMP/disk2" && ls object-*) >/dev/null ||
-        because "other objects" || return 1
+        because "the hosts have different objects" || return 1
     (($(etcdctl get --prefix "$PREFIX"object/ --keys-only | grep -c '/0002$') == 1)) ||
         because "not in three chunks"
 }
@@ -67,7 +67,7 @@ compaction() {
     kill -CONT "${HOSTS[2]}"
     all_active "$GENERATION" 2 && apply_on 2 0 && all_active "$GENERATION" 1 2
 }
-it "a compaction takes nothing that anybody needs" compaction
+it "a compaction removes nothing that a host needs" compaction
 
 eaten_events() {
     background proxy in_host /usr/bin/python3 "$HERE/netns/etcd_proxy.py" 2400 "$URL"
@@ -127,7 +127,7 @@ wiped() {
     rm -rf "$TMP/etcd.data"
     etcd_start || return 1
     until_true 20 counts 1 store_behind || because "not counted" || return 1
-    until_true 20 mended || because "nobody writes" || return 1
+    until_true 20 mended || because "no host restores the store" || return 1
     host 4 -- "$URL"
     all_active "$GENERATION" 1 2 4 && apply_on 4 0 && all_active "$GENERATION" 1 2 4
 }
@@ -161,10 +161,10 @@ other_store() {
         because "no second etcd: $(tail -n 1 "$TMP/etcd-other")" || return 1
     host 10 -- "$URL" "$other"
     all_active "$GENERATION" 10 && etcd_end KILL && until_true 20 counts 10 foreign 3 ||
-        because "it reads the other one" || return 1
+        because "the other store is read" || return 1
     [[ -z $(in_host env ETCDCTL_API=3 etcdctl --endpoints "$other" get --prefix /dfw/ \
             --keys-only) ]] ||
-        because "it has written to the other one" || return 1
+        because "the other store was written" || return 1
     etcd_start && until_true 30 reachable 10 && apply_on 1 0 && all_active "$GENERATION" 10 &&
         host_end 10
 }
@@ -173,7 +173,7 @@ it "an endpoint that holds another store is not read, and the hosts stay togethe
 garbage() {
     etcdctl put "$PREFIX"manifest $'\1\1nonsense' >/dev/null || return 1
     until_true 30 anybody_counts bad_records || because "not counted" || return 1
-    until_true 30 readable || because "nobody puts it right" || return 1
+    until_true 30 readable || because "no host repairs the manifest" || return 1
     until_true 20 settled && all_active "$GENERATION" 4
 }
 anybody_counts() { counts 1 "$1" || counts 2 "$1" || counts 4 "$1"; }
@@ -187,8 +187,8 @@ forged() {
     apply_on 5 0 || return 1
     until_true 30 anybody_counts bad_signatures || because "not counted" || return 1
     host_end 5
-    is_active 1 "$before" && is_active 2 "$before" || because "it was believed" || return 1
-    until_true 20 rightly_signed || because "nobody puts it right"
+    is_active 1 "$before" && is_active 2 "$before" || because "a host followed it" || return 1
+    until_true 20 rightly_signed || because "no host repairs the manifest"
 }
 rightly_signed() {
     local refused
@@ -274,7 +274,7 @@ tls() {
     host_end 9
     echo nonsense >"$TMP/ca"
     host 9 --ca "$TMP/ca" -- "$URL"
-    until_true 30 counts 9 bad_answers || because "any CA will do" || return 1
-    ! reachable 9 || because "any CA will do"
+    until_true 30 counts 9 bad_answers || because "a wrong CA is accepted" || return 1
+    ! reachable 9 || because "a wrong CA is accepted"
 }
 it "TLS: a server that the CA has not certified is refused" tls

@@ -102,7 +102,7 @@ known() {
 given_elsewhere() {
     ctl_on b vport set vm3 --profile learns >/dev/null && give 10.77.0.201 &&
         until_true 30 known 10.77.0.201 || because "host b does not know of it" || return 1
-    # Nobody has it now, so nobody answers for it.
+    # No VM has the address now, so none answers for it.
     uses 10.77.0.201 && not until_true 3 speaks 10.77.0.201 &&
         grep -q "10.77.0.201 is not learned: it belongs to vport vm1" "${HOST_LOG[b]}" ||
         because "vm3 has it: $(tail -n 3 "${HOST_LOG[b]}")"

@@ -33,7 +33,7 @@ listed() {
         says '^b +vm2 +icmp' && said flow list --host all --most 1 || return 1
     [[ $(wc -l <"$TMP/said") == 2 ]] || because "$(cat "$TMP/said")"
 }
-it "flow list has the flows of both, with their host, and no more than is wanted" listed
+it "flow list shows the flows of both hosts, each with its host, up to the limit" listed
 dropped_there() {
     closed "$WIRE" "${VM_IP[2]}" 81
     said drops && grep -Eq '^b .* vm2 +in +tcp .*81 +default' "$TMP/said"
@@ -73,7 +73,7 @@ hits_from() {
     HITS=$(hits)
     ((HITS >= $1 && HITS <= $1 + ${2:-0}))
 }
-# move FROM TO: of the second VM
+# move FROM TO: moves the second VM
 move() {
     ctl_on "$1" migrate prepare vm2 --to "$2" >"$TMP/out" 2>&1 &&
         ip -n "${VM[2]}" link del eth0 && ctl_on "$1" migrate start vm2 >>"$TMP/out" 2>&1 ||

@@ -95,14 +95,14 @@ lasted() {
 }
 holds() {
     must "$1: a flood of SYNs begins" flood_begin 120
-    it "$1: its established connections go on: in, out, and between VMs" established
+    it "$1: the flooded VM's connections go on: in, out, and between VMs" established
     it "$1: other vports are unaffected: connections go on, new ones open" others
     it "$1: new connections of the flooded VM open" new_out
     it "$1: new connections to the flooded port open, within TCP's own retransmissions" new_in
     it "$1: memory is bounded: the tables keep their size, no flow of the flood is confirmed" \
         bounded
-    it "$1: all the same with dfwd dead" without_dfwd
-    it "$1: after 10 seconds and more of it they still run" lasted "$1"
+    it "$1: connections go on and open while dfwd is dead" without_dfwd
+    it "$1: connections still run after at least 10 seconds of flood" lasted "$1"
 }
 holds "the VM answers each"
 # The flood is faster than a VM's stack, so the VM's card discards it, behind the firewall.

@@ -89,7 +89,7 @@ shared() {
     done
     ip -n "${VM[3]}" addr add 10.77.0.200/24 dev eth0 && mute 3 10.77.0.200
 }
-it "a shared address is either VM's, at any time, and not a third one's" shared
+it "both VMs may use a shared address at any time; a third may not" shared
 macs() {
     # VRRP's virtual MAC: both have it, and the master's frames come from it.
     local n
@@ -107,7 +107,7 @@ macs() {
         ip -n "${VM[n]}" link set eth0 address "${VM_MAC[n]}"
     done
 }
-it "a virtual router's MAC and a cluster's are either's, beside their own" macs
+it "both VMs may use a virtual router's MAC and a cluster's, beside their own" macs
 
 # ---- 240.0.0.0/4 ---------------------------------------------------------------------------------
 

@@ -94,7 +94,7 @@ it "a change that packets could see half of is staged: a prefix with others in i
 six() {
     ip -n "$WIRE" addr add fd77::201/64 dev w0 nodad
     ! in_wire ping -n -q -c 1 -W 1 -I fd77::201 "${VM_IP6[1]}" >/dev/null 2>&1 ||
-        because "in before it was added" || return 1
+        because "passes before it was added" || return 1
     quietly group add guests fd77::201 &&
         in_wire ping -n -q -c 1 -W 10 -I fd77::201 "${VM_IP6[1]}" >/dev/null 2>&1 ||
         because "fd77::201 cannot ping"
@@ -104,7 +104,7 @@ it "IPv6 alike" six
 # ---- vports --------------------------------------------------------------------------------------
 
 tags() {
-    in_vm 2 nc -z -w 1 "${VM_IP[1]}" 7001 && { because "in before it had the tag"; return 1; }
+    in_vm 2 nc -z -w 1 "${VM_IP[1]}" 7001 && { because "passes without the tag"; return 1; }
     quietly ctl vport set vm2 --tag role=web >/dev/null && in_vm 2 nc -z -w 10 "${VM_IP[1]}" 7001 ||
         because "not in by its tag: ${FAIL_REASON:-}"
 }

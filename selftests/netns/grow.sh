@@ -16,7 +16,7 @@ default out allow"; }
 begin() { dfwd_start && policy "" && vport_add 1 --profile tested && pings "${VM[1]}" "$WIRE_IP"; }
 must "a vport with the default sizes" begin
 
-# The KiB of the vport's maps, but for the two whose size follows the number of CPUs.
+# Prints the KiB of the vport's maps, except the two whose size depends on the number of CPUs.
 locked() {
     find "$PINS/vports/vm1" -type f ! -name 'link_*' ! -name counters ! -name rules \
         -exec bpftool -j map show pinned {} \; | jq -s 'map(.bytes_memlock) | add / 1024 | floor'
@@ -80,7 +80,7 @@ resized() {
 }
 it "tables of other sizes keep them all" resized
 
-# Leaves the pins as a crash does that comes before the last of the three maps is replaced.
+# Simulates a crash before the last of the three maps is replaced.
 half_resized() {
     local pins=$PINS/vports/vm1
     dfwd_end KILL && mv "$pins/more_flows" "$pins/more_flows%next" &&

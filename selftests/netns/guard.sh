@@ -52,7 +52,7 @@ added() {
         in_vm 1 ping -n -q -c 4 -i 0.5 -W 10 -I 10.77.0.77 "$WIRE_IP" >/dev/null ||
         because "still dropped"
 }
-it "vport set --ip makes it its own: it passes at once" added
+it "vport set --ip gives the address to the vport: it passes at once" added
 foreign_mac() {
     ip -n "${VM[2]}" link set eth0 address 02:00:00:00:77:99
     local before

@@ -18,7 +18,7 @@ for i in range(int(sys.argv[3])):
         s.sendto(b"x", (to, port))
     time.sleep(float(sys.argv[4]))
 print(round(1000 * (time.monotonic() - since)))'
-# came SPACE: since the last time
+# came SPACE: counts the flows that have arrived since the last call
 came() {
     ip netns exec "$1" nft -j reset counters table inet came | jq '.nftables[1].counter.packets'
 }
@@ -83,7 +83,7 @@ limits_of_iptables() {
         import iptables --vport '*' "$TMP/limits.v4"
 }
 it "a policy is made of limits of iptables" limits_of_iptables
-it "-m limit: as many flows begin" limited 7001
+it "-m limit: both firewalls admit about as many flows" limited 7001
 # One source has used up its limit, which must not affect another.
 by_source() {
     local side space wire nr
@@ -95,7 +95,7 @@ by_source() {
         ((nr == 5)) || because "$space: $nr of 5 of another source" || return 1
     done
 }
-it "-m hashlimit: as many begin, of each source" by_source
+it "-m hashlimit: both admit about as many flows from each source" by_source
 # Says how many of six connections it gets, one after the other.
 OPEN='
 import socket, sys
@@ -114,7 +114,7 @@ held() {
         ((nr == 3)) || because "$space: $nr connections" || return 1
     done
 }
-it "-m connlimit: as many connections live" held
+it "-m connlimit: both admit as many connections" held
 limits_of_nft() {
     cat >"$RULES" <<'EOF'
 table inet filter {
@@ -131,8 +131,8 @@ EOF
         import nft --vport '*' "$RULES"
 }
 it "a policy is made of limits of nftables" limits_of_nft
-it "limit rate: as many flows begin" limited 7004
-it "limit rate over: as many flows begin" limited 7005
+it "limit rate: both admit about as many flows" limited 7004
+it "limit rate over: both admit about as many flows" limited 7005
 # ufw counts six in thirty seconds. No rate expresses that, so dfw lets fewer flows begin.
 limits_of_ufw() {
     echo "limit 7006/udp" >"$RULES"
@@ -149,4 +149,4 @@ few() {
             because "$space: $first of 2, then $nr of 400" || return 1
     done
 }
-it "ufw limit: the first ones begin, and few of many" few
+it "ufw limit: the first flows pass, then only a few" few

@@ -52,7 +52,7 @@ file_up() {
     background file in_space nc -dl 127.0.0.1 4741
     until_true 30 in_host ss -Hltn "sport = :4741" || because "no nc"
 }
-must "a file listens" file_up
+must "a listener saves the stream to a file" file_up
 must "nfacctd listens" pmacct_up
 # A subscription is complete once the record of a denied packet has arrived.
 begins() {
@@ -81,7 +81,7 @@ traffic() {
     closed "$WIRE" "${VM_IP[1]}" 81
     closed "$WIRE" "${VM_IP6[1]}" 81
     until_true 30 pmacct_has '.port_dst == 7000 and .packets > 0' ||
-        because "a flow that lives is not told: $(tail -n 3 "$TMP/pmacct.json")" || return 1
+        because "a live flow is not exported: $(tail -n 3 "$TMP/pmacct.json")" || return 1
     talks long
     kill "$talker"
     # Until both ends are silent.
@@ -127,7 +127,7 @@ stored_by_nfdump() {
     kill "$NFCAPD" && until_true 30 not kill -0 "$NFCAPD"
     nfdump_same || because "$(cat "$TMP/diff")"
 }
-it "nfdump has the same" stored_by_nfdump
+it "nfdump has the same sums" stored_by_nfdump
 times() {
     local first last
     read -r first last < <(nfdump -q -N -R "$TMP/nfcapd.d" -o 'fmt:%tsr %ter' 'port 7000' |
@@ -174,4 +174,4 @@ again() {
         because "$(cat "$TMP/to-pmacct")"
 }
 told_again() { closed "$WIRE" "${VM_IP[1]}" 83 && pmacct_has '.port_dst == 83'; }
-it "the next dfwd is heard, too" again
+it "the export goes on after a restart of dfwd" again

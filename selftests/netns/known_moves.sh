@@ -74,7 +74,7 @@ asks() {
     ! gets 1 10.77.0.201 && gets 20 a.repo.test && background fetch fetch &&
         until_true 60 grep -q named "$TMP/fetch" || because "$(cat "$TMP/fetch")"
 }
-it "it learns an address, and an FTP server names it a port" asks
+it "the VM resolves a name, and an FTP server names a data port" asks
 
 rings() { ! stream "$WIRE_IP" 2>/dev/null && calls "$WIRE_IP" 5080 "${VM_IP[1]}"; }
 it "it makes a call, and the callee names a port for the stream" rings
@@ -89,12 +89,12 @@ moves() {
 it "it moves to the other host" moves
 # The name server is stopped, so the VM cannot ask again.
 still_known() { kill "$DNS" && gets 20 10.77.0.201; }
-it "...where the address still has its name, without a question" still_known
+it "...where the address still has its name, without a DNS query" still_known
 still_expected() {
     touch "$TMP/go" && until_true 60 grep -q "got whole" "$TMP/fetch" ||
         because "$(cat "$TMP/fetch") $(ctl_on b stats vm1)"
 }
-it "...and the port is still expected to be connected to" still_expected
+it "...and the data connection is still expected" still_expected
 it "...and the other end of the call hears it" stream "$WIRE_IP"
 arrives() {
     until_true 60 grep -q "and 31457280" "$TMP/fetch" ||

@@ -44,7 +44,7 @@ mute() {
     not in_vm "$1" ping -n -q -c 3 -i 0.3 -W 1 -I "$2" "$3" >/dev/null 2>&1 ||
         because "${VM[$1]} can ping $3 from $2"
 }
-# outcomes ADDRESS: of the events about it, each once
+# outcomes ADDRESS: prints the distinct outcomes of the events about the address
 outcomes() {
     jq -r "select(.event == \"address\" and .address == \"$1\") | .outcome" "$TMP/watch" | sort -u |
         tr '\n' ' '
@@ -191,7 +191,7 @@ claimed() {
         lacks vm1 learned_ips 10.77.0.111 && has vm3 ips 10.77.0.111 &&
         mute 1 10.77.0.111 "$WIRE_IP"
 }
-it "the operator's word outweighs the VM's: an address given to another vport is unlearned" claimed
+it "a learned address is forgotten when the operator gives it to another vport" claimed
 again() {
     dfwd_end TERM && dfwd_start && lacks vm1 learned_ips 10.77.0.111 && has vm3 ips 10.77.0.111
 }
@@ -216,7 +216,7 @@ probe() {
         [[ $said == "$WIRE_MAC" ]] || because "$address: $said" || return 1
     done
     said=$(asks 2 10.77.0.91)$(asks 2 fd77::91)
-    [[ $said == freefree ]] || because "said of free ones: $said" || return 1
+    [[ $said == freefree ]] || because "answers for free addresses: $said" || return 1
     sleep 0.5
     for address in 10.77.0.90 fd77::90 10.77.0.91 fd77::91; do
         lacks vm2 learned_ips "$address" || return 1

@@ -35,7 +35,7 @@ proposed() {
         ctl_on a vport apply "$TMP/vports" >/dev/null && guarded a web ||
         because "${FAIL_REASON:-$(cat "$TMP/vports")}"
 }
-it "a guest that runs without one is proposed one" proposed
+it "a vport is proposed for a running guest that has none" proposed
 other_name() {
     guest a db 02 "<dfw:vport xmlns:dfw='urn:dfw' ip='10.77.0.2'/>" && starts a db &&
         guarded a db && stops a web && stops a db && starts a db && starts a web &&
@@ -47,7 +47,7 @@ closed() {
         grep -q 'no vport guards vnet[0-9]*:.*UNGUARDED=allow' "$TMP/out" && ! runs a web ||
         because "it runs: $(cat "$TMP/out")"
 }
-it "without dfwd it does not start, and virsh says why" closed
+it "without dfwd a guest does not start, and virsh says why" closed
 allowed() {
     settings_on a UNGUARDED=allow && starts a web &&
         grep -q 'web runs all the same: no vport guards vnet' "$TMP/logged" ||
@@ -96,7 +96,7 @@ refused() {
     FAIL_REASON=
     syncd_on b && cluster_whole
 }
-it "where its vport cannot be prepared it does not go: it runs on at home" refused
+it "a guest whose vport cannot be prepared stays on its host, and keeps running" refused
 aborted() {
     virsh_on a migrate-setspeed web 1 >/dev/null && background migration migrates || return 1
     prepared() { [[ $(ctl_on b -j migrate status web 2>/dev/null | jq -r .role) == prepared ]]; }

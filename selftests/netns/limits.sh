@@ -61,7 +61,7 @@ swept() {
 it "expired flows are not shown, and dfwd sweeps them" swept
 half() {
     talk lives "${VM[1]}" "$WIRE_IP" 7000 && talks lives || return 1
-    # nobody is at 10.77.0.199: every SYN stays half open
+    # No machine has 10.77.0.199, so every SYN stays half-open.
     ip -n "${VM[1]}" neigh replace 10.77.0.199 lladdr 02:00:00:00:77:c7 dev eth0
     in_vm 1 /usr/bin/python3 -c "
 import socket

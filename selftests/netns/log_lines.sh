@@ -51,7 +51,7 @@ in_journal() {
     until_true 60 told_in journal-lines "\|$fields\|.*\|DFW_DESTINATION_PORT=81\|" ||
         because "$(cat "$TMP/journal-lines")"
 }
-it "the journal has it with fields" in_journal
+it "the journal has the drop, with fields" in_journal
 
 banned() {
     # As a syslog server writes it to its file.

@@ -45,7 +45,7 @@ counts() {
             "$(value in passed)" &&
         metric "dfw_policy_generation $(generation)"
 }
-it "they match dfwctl's counters" counts
+it "the metrics match dfwctl's counters" counts
 states() {
     metric 'dfw_vport_attached{vport="vm1"} 1' && metric 'dfw_vport_enforced{vport="vm1"} 1' &&
         metric 'dfw_vport_attached{vport="off"} 0' && metric 'dfw_vport_enforced{vport="off"} 0'
@@ -86,10 +86,10 @@ known() {
     done < <(grep -oh 'dfw_[a-z_]*' "$ROOT"/contrib/monitoring/* | sort -u)
 }
 if command -v promtool >/dev/null; then
-    it "promtool has nothing to say about them" silent_promtool
+    it "promtool accepts the metrics" silent_promtool
     it "an attached vport without a policy is an alert, a VM that is off is not" rules
 else
-    skip "promtool has nothing to say about them" "needs promtool (package prometheus)"
+    skip "promtool accepts the metrics" "needs promtool (package prometheus)"
 fi
 it "alerts and the dashboard use only metrics that exist" known
 
@@ -147,7 +147,7 @@ powerless() {
             $(in_host ss -Hltnp "src $AT") != *"pid=$READER,"* ]] ||
         because "$(in_host ss -Hltnp)"
 }
-it "the process that listens is nobody, and has no capability" powerless
+it "the listening process is unprivileged, and has no capability" powerless
 
 # A client that connects and stays silent must not block others.
 crowd() {
@@ -162,7 +162,7 @@ time.sleep(600)"
     scrape || because "$(cat "$TMP/curl")" || return 1
     kill "$LAST"
 }
-it "clients that never end their question hold nobody up" crowd
+it "clients that never finish their request do not block others" crowd
 
 harmless() {
     local pid speaker
@@ -177,7 +177,7 @@ harmless() {
     in_wire ping -c 2 -i 0.2 -W 5 "${VM_IP[1]}" >/dev/null &&
         [[ $(ctl -j status | jq .ready) == true ]] || because "something has changed"
 }
-it "stopped or killed it changes nothing, and its other half ends with it" harmless
+it "a stopped or killed exporter changes nothing, and its two processes end together" harmless
 without_dfwd() {
     begins && dfwd_end KILL && metric "dfw_daemon_running 0" &&
         metric 'dfw_vport_enforced{vport="vm1"} 1'

@@ -130,7 +130,7 @@ prepared() {
             jq '.vports[0].peers[] | select(.host == "b") | .safe') == true ]] ||
         because "${FAIL_REASON:-$(ctl_on a sync status)}"
 }
-it "migrate prepare, run on the destination: it denies there, runs on here, and says it is safe" \
+it "migrate prepare on the destination: it denies, the source runs on, the move is safe" \
     prepared
 # The vport still denies on host b.
 not_by_others() {
@@ -138,19 +138,19 @@ not_by_others() {
         return 1
     ! migrate c rollback vm1 && role_is a 1 active && role_is b 1 prepared && talks tcp
 }
-it "a host that is no operator's cannot have it handed over, and a third one cannot end the move" \
+it "a host without the operator's role cannot start the handover, nor a third end the move" \
     not_by_others
 back() {
     migrate a rollback vm1 && role_is a 1 active && talks tcp && until_true 30 phase_is a 1 none
 }
-it "rollback before the start: the vport goes on as if nothing had been" back
+it "rollback before the start: the vport goes on unchanged" back
 moved() { move a b 1 && all_alive_on b; }
 it "moved from a to b: not one connection breaks" moved
 gone() {
     [[ $(ctl_on a -j vport list --local | jq length) == 0 ]] ||
         because "$(ctl_on a vport list --local)"
 }
-it "...host a has it no more" gone
+it "...host a no longer has the vport" gone
 again() { move b c 1 && all_alive_on c && move c a 1 && all_alive_on a; }
 it "...and on to c, and back to a" again
 # The VM must stay in its groups throughout. Its neighbours on the source and on a third host send
@@ -188,7 +188,7 @@ never_missing() {
     for n in 2 3; do ip netns del "${VM[n]}"; done
     ctl_on a vport del vm2 && ctl_on c vport del vm3
 }
-it "all this way it is in the groups of every host: not one packet to it is refused" never_missing
+it "the VM stays in the groups of every host: not one packet to it is refused" never_missing
 taken_back() {
     migrate a prepare vm1 --to b && unplug 1 && migrate a start vm1 && role_is a 1 handover &&
         role_is b 1 staged &&
@@ -204,7 +204,7 @@ it "...and by itself when the VM, which did not move after all, is started there
 too_late() {
     move a b 1 && ! migrate b rollback vm1 && all_alive_on b
 }
-it "rollback when the destination has it: refused" too_late
+it "rollback is refused once the destination has the vport" too_late
 by_itself() {
     migrate b prepare vm1 --to a && unplug 1 && migrate b start vm1 && vm_cable a 1 &&
         migrate a activate vm1 && all_alive_on a
@@ -257,7 +257,7 @@ stays_held() {
     role_is b 1 active && talks tcp && ctl_on c vport del vm1 &&
         ip -n "${HOST_SPACE[c]}" link del tap1 && all_alive_on b
 }
-it "said to have moved while it runs where it was: it denies there, and runs on here" stays_held
+it "a false --moved: the new vport denies, and the VM keeps running where it is" stays_held
 # No daemon is left to release the vport. The operator must see that, and have a way out.
 held_alone() {
     local why="it has come from another host, which has not given it up yet"
@@ -299,7 +299,7 @@ refused_name() {
         grep -q "host b" "$TMP/out" ||
         because "$(cat "$TMP/out")"
 }
-it "the name of another host's vport is taken, unless it is said to have moved" refused_name
+it "the name of another host's vport is refused without --moved" refused_name
 
 # ---- daemons die ---------------------------------------------------------------------------------
 

@@ -22,7 +22,7 @@ folder() {
 }
 it "vports/vm1 has config, flows, more_flows, half_open, fragments, counters, state" folder
 dumped() {
-    # bpftool writes bit fields as bare hexadecimal numbers, which are no JSON
+    # bpftool writes bit fields as bare hexadecimal numbers, which are not valid JSON.
     bpftool map dump pinned "$PINS/vports/vm1/flows" 2>&1 |
             sed -E 's/: (0x[0-9a-f]+)/: "\1"/' >"$TMP/dump" ||
         { because "$(cat "$TMP/dump")"; return 1; }

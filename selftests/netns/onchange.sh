@@ -20,7 +20,7 @@ tier test {
 }
 EOP
 }
-# flow_of PORT FIELD: of vm1's flow to that port
+# flow_of PORT FIELD: prints a field of vm1's flow to that port
 flow_of() { ctl -j flow list --vport vm1 --port "$1" | jq -r "[.[] | select(.dport == $1)][0].$2"; }
 # hits DIRECTION NAME: packets
 hits() {
@@ -59,7 +59,7 @@ it "...and an event reports each again while it lives" told_again
 # ---- on-change -----------------------------------------------------------------------------------
 
 still() { choices "other: allow in service tcp 9" && silent 7003 && talks 7001 && talks 7002; }
-it "a change after which all are still allowed ends the flow of kill, the others run on" still
+it "a change that still allows all flows ends only the one with on-change kill" still
 counted() {
     (($(dropped vm1 flow-killed) > 0)) && closed_event flow-killed 7003 ||
         because "${FAIL_REASON:-$(ctl stats vm1)}"
@@ -144,7 +144,7 @@ joined() {
 it "a vport of the group may connect, another may not" joined
 tags() { ctl vport set "$@" >"$TMP/out" 2>&1 || because "vport set: $(cat "$TMP/out")"; }
 unrelated() { tags vm3 --tag role=other && talks peer && talks peer6 && talks peer-kept; }
-it "a tag that moves nobody into or out of the group changes nothing for live flows" unrelated
+it "a tag that changes no group's members leaves live flows alone" unrelated
 left() { tags vm2 --tag role=none && silent peer && silent peer6 && talks wire; }
 it "vport set --tag of the other vport takes effect on the next packet of flows, both families" \
     left
@@ -172,7 +172,7 @@ removed() {
 }
 it "a vport that is deleted leaves its groups: live flows with it stop" removed
 without_dfwd() { talks wire && dfwd_end KILL && talks wire && dfwd_start && talks wire; }
-it "a restart of dfwd is no change: on-change touches nothing" without_dfwd
+it "a restart of dfwd does not trigger on-change" without_dfwd
 
 # ---- flow kill -----------------------------------------------------------------------------------
 
@@ -230,7 +230,7 @@ EOP
 }
 hits_apart() {
     local in out
-    # Nobody is at 10.77.0.199.
+    # No machine has 10.77.0.199.
     ip -n "${VM[1]}" neigh replace 10.77.0.199 lladdr 02:00:00:00:77:c7 dev eth0
     both_ways "" && in_vm 1 /usr/bin/python3 -c "
 import socket

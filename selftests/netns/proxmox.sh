@@ -65,7 +65,7 @@ comes() {
 }
 it "its device is enforced when it comes" comes
 known() { hook list && [[ ! -s $TMP/out ]] || because "$(cat "$TMP/out")"; }
-it "...and none is when all have one" known
+it "no vport is proposed when all machines have one" known
 again() {
     hook 100 pre-start && hook 100 post-stop &&
         has web1 '["tap100i0",["bc:24:11:00:77:01"],["10.77.0.1","fd77::1"],{"app":"web"}]'

@@ -94,4 +94,4 @@ older() {
     dfwd_start && after_reboot -c "$TMP/clsact.conf" && dfwd_end TERM &&
         dfwd_start -c "$TMP/clsact.conf" && works && tidy
 }
-it "the same by the hook of older kernels" older
+it "tc's older hook shuts the devices, too" older

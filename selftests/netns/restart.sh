@@ -66,13 +66,13 @@ upgrade() {
     # shellcheck disable=SC2046
     bpftool map update pinned "$PINS/layout" key hex 00 00 00 00 value hex $(layout_version) 00 00 \
         00 00 00 00 00 30 2e 30 2e 30 $(printf '00 %.0s' $(seq 51)) 2>"$TMP/bpftool" ||
-        because "cannot say that the pins are of build 0.0.0: $(cat "$TMP/bpftool")" || return 1
+        because "cannot mark the pins as build 0.0.0: $(cat "$TMP/bpftool")" || return 1
     dfwd_start || return 1
     new=$(bpftool prog show pinned "$program" | sed -n 1p)
     [[ $old != "$new" ]] ||
         { because "the programs are still those of the old build: $new"; return 1; }
     not grep -q 0.0.0 <(bpftool map dump pinned "$PINS/layout") ||
-        because "the layout still tells of build 0.0.0" || return 1
+        because "the layout still names build 0.0.0" || return 1
     opens "${VM[2]}" "${VM_IP[1]}" 7000 && closed "${VM[2]}" "${VM_IP[1]}" 7001 && survived
 }
 it "upgrade from another build under iperf3: new programs, the same links, no connection lost" \

@@ -11,7 +11,7 @@ makes() {
     make -s -C "$BUILD/.." rpm >"$TMP/out" 2>&1 ||
         because "$(tail -n 4 "$TMP/out" | tr '\n' ' ')"
 }
-must "rpmbuild makes them" makes
+must "rpmbuild makes the packages" makes
 # The two formats differ in the compression of manuals, and in their own documents.
 files() {
     sed 's|^\.||; s|^/lib/|/usr/lib/|; s|\.gz$||' | grep -v '/$\|/doc/\|/doc-base/\|/lintian/' |

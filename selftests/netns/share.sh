@@ -104,7 +104,7 @@ shown() {
         ctl_on a vport list | grep -q 'SHARE' && ctl_on a sync status | grep -q 'edge' ||
         because "$(ctl_on a sync status)"
 }
-it "vport list, vport show and sync status show it; an address of both is no conflict" shown
+it "vport list, vport show and sync status show the group; its address does not conflict" shown
 
 known() {
     until_true 30 listed a 2 && until_true 30 listed b 1 ||
@@ -124,7 +124,7 @@ together() {
     talk tcp "$CLIENT" "$WIRE_IP" 7000 && talks tcp ||
         because "$FAIL_REASON; a: $(flows_of a); b: $(flows_of b)"
 }
-must "with it TCP opens, and goes on" together
+must "with the share group TCP opens, and goes on" together
 on_both() {
     until_true 20 has_flow a "tcp tcp-established" &&
         until_true 20 has_flow b "tcp tcp-established" ||
@@ -148,7 +148,7 @@ udp() {
             5) -ge 3 ]] ||
         because "no answers"
 }
-it "UDP" udp
+it "UDP passes, too" udp
 listens() { [[ -n $(in_wire ss -Hltn "sport = :$1") ]]; }
 stream() {
     background iperf-server in_wire iperf3 -s -p 5201

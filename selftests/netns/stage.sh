@@ -65,7 +65,7 @@ again() {
     dfwd_end KILL && opens "$WIRE" "${VM_IP[1]}" 7000 && dfwd_start &&
         until_true 30 report '.differences | any(.before.rule == "test/p7000" and .packets == 2)'
 }
-it "it is asked while dfwd is dead, and goes on after a start" again
+it "the kernel evaluates the staged policy while dfwd is dead, and after its start" again
 promote() {
     ctl stage promote --confirm 1h >/dev/null && closed "$WIRE" "${VM_IP[1]}" 7000 &&
         opens "$WIRE" "${VM_IP[1]}" 7002 && nothing &&

@@ -102,4 +102,4 @@ goes_on() {
     until_true 60 all_alive a b && until_true 60 caught_up ||
         because "$(ctl_on a -j sync status | jq -c '.vports')"
 }
-it "...and when all is quiet it has everything" goes_on
+it "...and it catches up when the traffic stops" goes_on

@@ -82,11 +82,11 @@ alone() {
     refuses 1,2 "in no cluster" ctl cluster store || return 1
     refuses 1,2 "in no cluster" ctl cluster store local
 }
-it "a host of no cluster has no store" alone
+it "a host outside a cluster has no store" alone
 
 # ---- becoming a member ---------------------------------------------------------------------------
 
-# ctl_of LETTER arguments: of another instance
+# ctl_of LETTER arguments: runs dfwctl for another instance
 ctl_of() {
     local instance=$ID$1
     shift

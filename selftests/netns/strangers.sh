@@ -50,7 +50,7 @@ must "a connection, and datagrams of which the policy lets one kind through" wat
 in_kb() { awk -v f="$2:" '$1 == f { print $2 }' "/proc/${SYNCD_PIDS[$1]}/status"; }
 ticks() { awk '{ print $14 + $15 }' "/proc/${SYNCD_PIDS[$1]}/stat"; }
 files() { find "/proc/${SYNCD_PIDS[$1]}/fd" -mindepth 1 | wc -l; }
-# load HOST SECONDS: its dfwsyncd's, in percent of a CPU
+# load HOST SECONDS: prints the load of the host's dfwsyncd, in percent of a CPU
 load() {
     local before
     before=$(ticks "$1")
@@ -156,7 +156,7 @@ comes_back() {
         until_true 30 all_alive a b c ||
         because "$(ctl_on a -j cluster status | jq -c '[.hosts[] | .host + ":" + .state]')"
 }
-it "...a host that they know, and that was dead, is back at once" comes_back
+it "...a known host that was dead is back at once" comes_back
 joins() {
     local began=$SECONDS
     dfwd_on d && syncd_on d && cluster_join a d && until_true 60 all_alive a b c d ||
@@ -166,7 +166,7 @@ joins() {
             VmRSS) KiB, $(ctl_on a -j sync counters |
         jq -c '.network | {strangers_refused, strangers_expired, connections_refused}')"
 }
-it "...one that nobody knows yet joins" joins
+it "...a new host joins" joins
 # The number may peak briefly on a busy machine. Without the door it would stay in the thousands.
 few_taken() { (($(files a) < 600 && $(files b) < 600)); }
 spared() {
@@ -174,7 +174,7 @@ spared() {
         return 1
     goes_on && flood_ends && calm
 }
-it "...few files are taken, and the cluster goes on" spared
+it "...few descriptors are used, and the cluster goes on" spared
 
 few_files() {
     local DFWSYNCD=$TMP/few-files
@@ -187,7 +187,7 @@ exhausted() {
         comes_back && goes_on && flood_ends && calm
 }
 refused=0
-must "a dfwsyncd that may have 300 files" few_files
+must "a dfwsyncd with a limit of 300 descriptors" few_files
 it "...admits known hosts, and answers, with more connections than that at its door" exhausted
 
 # ---- and afterwards ------------------------------------------------------------------------------
@@ -203,7 +203,7 @@ stolen() {
         "${HOST_ADDRESS[c]}:7472" "${HOST_ADDRESS[a]}:7472"
     LIAR=$LAST
     until_true 60 grep -q member "$TMP/liar" ||
-        because "it is no member: $(cat "$TMP/liar" "/proc/$LIAR/status" 2>&1 |
+        because "not a member: $(cat "$TMP/liar" "/proc/$LIAR/status" 2>&1 |
             grep -v '^[A-Z][a-z]*_' | head -n 4 | tr '\n' ' ')" ||
         return 1
     until_true 30 sees a c alive ||
@@ -228,14 +228,14 @@ unharmed() {
         ! LC_ALL=C grep -q '[[:cntrl:]]' "${HOST_LOG[$host]}" "${SYNCD_LOG[$host]}" ||
             because "a name got unescaped into the log of host $host" || return 1
         (($(cat "${HOST_LOG[$host]}" "${SYNCD_LOG[$host]}" | wc -l) < 3000)) ||
-            because "the logs of host $host have no end" || return 1
+            because "the logs of host $host are too long" || return 1
     done
     echo "# dfwsyncd of host a: $(in_kb a VmRSS) KiB, $(ctl_on a -j cluster status |
         jq '.hosts | length') hosts; refused: $(ctl_on a -j sync counters |
         jq -c '.core | {crowded}')"
     decides
 }
-it "...the others live, remember no more than there can be, and decide as ever" unharmed
+it "...the others survive, with bounded memory and unchanged verdicts" unharmed
 hears() {
     vm_on b 4 --tag app=late && listen "${VM[1]}" 7001 || return 1
     # The stolen host realises no policy. The error must name only that host.

@@ -103,7 +103,7 @@ linted() {
         ctl policy diff active "$TMP/policy.dfw" | grep -q "no packet" ||
         because "$(cat "$TMP/out")"
 }
-it "policy lint and diff know of it, and do not complain" linted
+it "policy lint and diff do not complain about a block" linted
 
 managed() {
     printf '[daemon]\nmanagement = %s\n' "$WIRE_IP" >"$TMP/dfwd.conf" && dfwd_end TERM &&
@@ -125,4 +125,4 @@ many() {
         ctl unblock --file "$TMP/many" &&
         (($(ctl -j status | jq .changes_in_place) > 0))
 }
-it "thousands at once, in place" many
+it "thousands of addresses are blocked at once, in place" many

@@ -32,26 +32,26 @@ begin() {
         echo ended; sleep 60" || return 1
     shows '^VPORT .* FLOWS +PKT/S +BIT/S +DROP/S' && shows '^vm2 +[1-9][0-9]* +[1-9][0-9]* '
 }
-must "vports by their rates" begin
+must "top shows vports by their rates" begin
 flows() { keys 2 && shows '^vm2 +icmp +10.77.0.1 +10.77.0.2 +icmp-replied +app/ping +[1-9]'; }
-it "flows" flows
+it "key 2 shows flows" flows
 rules() { keys 3 && shows '^app/ping +allow +in +vm2 +[1-9]'; }
-it "rules" rules
+it "key 3 shows rules" rules
 drops() { keys 4 && shows '^vm1 +in +default +no rule allows it'; }
-it "drops" drops
+it "key 4 shows drops" drops
 
 sorted() {
     keys 1 && shows '^vm1 ' && keys '<' '<' && until_true 30 first_is vm1 && keys r &&
         until_true 30 first_is vm2 || because "$(cat "$TMP/screen")"
 }
 first_is() { screen && [[ $(sed -n 3p "$TMP/screen") == "$1 "* ]]; }
-it "by name, and the other way around" sorted
+it "keys sort by name, and reverse the order" sorted
 filtered() {
     keys / && keys vm2 Enter && until_true 30 not_shown '^vm1 ' && shows '^vm2 ' ||
         because "$(cat "$TMP/screen")" || return 1
     keys Escape && shows '^vm1 '
 }
-it "a filter, and none again" filtered
+it "a filter hides lines until Escape" filtered
 resized() {
     mux resize-window -x 60 -y 10 && until_true 30 ten_lines || because "$(cat "$TMP/screen")"
 }
@@ -59,7 +59,7 @@ ten_lines() {
     screen && [[ $(wc -l <"$TMP/screen") == 10 ]] && grep -q "^vm2 " "$TMP/screen" &&
         tail -n 1 "$TMP/screen" | grep -q "view"
 }
-it "a smaller window" resized
+it "the display follows a smaller window" resized
 ended() { keys q && shows '^ended'; }
 it "q ends it, and the terminal is as it was" ended
 mux kill-server

@@ -53,7 +53,7 @@ six() {
     traced 'length == 2 and all(.frames[0].verdict == "pass")' --from vm1 --to vm2 pg &&
         traced '.[0].frames[0].flow_after.state == "icmp-new"' --from vm1 --to fd77::99 ping
 }
-it "IPv6" six
+it "an IPv6 packet is traced" six
 
 maps() {
     local map

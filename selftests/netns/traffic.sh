@@ -56,7 +56,7 @@ beside() {
     [[ $(in_vm 1 "${PEER[@]}" crowd "$NOBODY" 80 5000 2>&1 | tee "$TMP/crowd") == connected* ]] ||
         because "$(cat "$TMP/crowd"); $(ctl stats vm1)"
 }
-it "a handshake outlives 5000 datagrams that nobody answers, each of another flow" beside
+it "a handshake outlives 5000 unanswered datagrams, each a new flow" beside
 
 # lose SPACE MATCH: drops matching packets that arrive in SPACE, behind the firewall
 lose() {

@@ -27,7 +27,7 @@ try() {
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
 lapses() { try 5s && closed "$WIRE" "${VM_IP[1]}" 7000 && old_again; }
-it "nobody confirms it: the former policy is in force again" lapses
+it "without a confirmation the former policy is in force again" lapses
 of_active() {
     ctl -j policy history | jq -e ".[0] | $1" >/dev/null ||
         because "$(ctl -j policy history | jq -c '.[0]')"
@@ -49,7 +49,7 @@ stays() {
         opens "$WIRE" "${VM_IP[1]}" 7001 &&
         ctl policy history 4 >"$TMP/out" && grep -q "confirm 3" "$TMP/out"
 }
-it "confirmed, it stays" stays
+it "a confirmed policy stays" stays
 shows_changes() {
     ctl policy history 3 >"$TMP/out" && grep -q "tcp 7001" "$TMP/out" || because "$(cat "$TMP/out")"
 }
@@ -70,7 +70,7 @@ slept() {
     try 3s && alone && dfwd_end KILL && sleep 3 && opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start &&
         old_again
 }
-it "the end passed while nothing ran: the next start goes back" slept
+it "a trial that expired while no process ran is rolled back at the next start" slept
 rollback() {
     ctl policy apply "$TMP/7001.dfw" >/dev/null && ctl policy rollback --confirm 3s >/dev/null &&
         opens "$WIRE" "${VM_IP[1]}" 7000 &&

@@ -59,7 +59,7 @@ same() {
             because "$unit: $(head -n 3 "$TMP/diff" | tr '\n' ' ')" || return 1
     done
 }
-it "units of further instances are those of the first, with a name" same
+it "the template units differ from the default ones only by the instance name" same
 
 stays_down() {
     [[ $(setting loader/dfwd.service.in Restart) == on-failure ]] ||
@@ -82,7 +82,7 @@ bounded() {
             because "dfwsyncd of host $host can write anywhere" || return 1
     done
 }
-it "whose daemons have no more than that" bounded
+it "their daemons have only the units' privileges" bounded
 policy() {
     apply_on a --wait 20 <<'END'
 default in drop
@@ -119,4 +119,4 @@ shut() {
     ctl_on a shutdown --detach >/dev/null && wait "$pid" ||
         because "dfwd ends with status $?, which systemd takes for a failure"
 }
-it "shutdown --detach is no failure to systemd" shut
+it "systemd does not see shutdown --detach as a failure" shut

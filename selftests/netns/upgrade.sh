@@ -94,7 +94,7 @@ if [[ $oldest ]]; then
     DFWD=$OLDEST/dfwd DFWCTL=$OLDEST/dfwctl
     must "$oldest: two vports, a policy, and traffic" begin
     it "$oldest: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
-    it "$oldest: back to it: it refuses, and no connection is lost" refuses_to_go_back
+    it "$oldest: a downgrade to it is refused, and no connection is lost" refuses_to_go_back
 else
     skip "upgrades from former builds" "needs the repository's history (git fetch --unshallow)"
     must "two vports, a policy, and traffic" begin
@@ -107,4 +107,5 @@ if [[ $release ]]; then
 fi
 later=$(later_build)
 there_and_back() { back_and_again "$later" && back_and_again "$later"; }
-it "to a build whose maps are of a later layout, back, and again: the same" there_and_back
+it "to a later layout, back, and again: no connection is lost, no packet decided wrongly" \
+    there_and_back

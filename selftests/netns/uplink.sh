@@ -15,7 +15,7 @@ ip -n "$WIRE" link set w1 up
 
 must "dfwd starts" dfwd_start
 must "a vport" vport_add 1
-must "another" vport_add 2
+must "another vport" vport_add 2
 must "a policy" apply_open 7000 5201
 listen "${VM[1]}" 7000 && listen "${VM[2]}" 7000 && listen "$WIRE" 7000 || exit 1
 
@@ -27,10 +27,12 @@ it "a wrong name is refused" unchanged refuses 2 "not a valid device name" ctl u
 it "an uplink that is not there cannot be changed" refuses 2 "no uplink" ctl uplink set up0 \
     --fast-path off
 it "...nor removed" refuses 2 "no uplink" ctl uplink del up0
-it "a vport's device is no uplink" unchanged refuses 2 "that of vport vm1" ctl uplink add tap1
+it "a vport's device cannot be an uplink" \
+    unchanged refuses 2 "that of vport vm1" ctl uplink add tap1
 it "uplink add" ctl uplink add up0
 it "adding it twice is refused" refuses 2 "already" ctl uplink add up0
-it "an uplink is no vport's device" unchanged refuses 2 "is an uplink" ctl vport add vm9 --dev up0 \
+it "an uplink cannot be a vport's device" \
+    unchanged refuses 2 "is an uplink" ctl vport add vm9 --dev up0 \
     --mac 02:00:00:00:77:99 --ip 10.77.0.99
 it "on a veth pair auto does without XDP, and says why" test \
     "$(ctl -j uplink list | jq -r '.[0] | .hook + " " + .cause')" == "tc veth"
@@ -66,7 +68,7 @@ it "a path is a second old at most: then one packet takes the bridge" grows up0 
 quiet() { ctl uplink set up0 --fast-path off >/dev/null && stays up0 tc direct all_talk; }
 it "--fast-path off: all take the bridge" quiet
 loud() { ctl uplink set up0 --fast-path on >/dev/null && grows up0 tc direct all_talk; }
-it "--fast-path on: they go past it again" loud
+it "--fast-path on: packets bypass the bridge again" loud
 
 # ---- back to the bridge --------------------------------------------------------------------------
 
@@ -216,12 +218,12 @@ returns() {
     in_wire ethtool -K w0 tx off >/dev/null
     until_true 30 hooked up0 native && grows up0 xdp direct talks in
 }
-it "a device that goes and comes again gets it again" returns
+it "a device that goes and comes back gets the XDP program again" returns
 generic() {
     ctl uplink set up0 --mode generic >/dev/null && hooked up0 generic && talks in && talks out &&
         denied
 }
-it "--mode generic: the same on skbs" generic
+it "--mode generic: XDP works on skbs" generic
 foreign() {
     ctl uplink set up0 --mode auto >/dev/null || return 1
     clang-19 -O2 -target bpf -x c -c -o "$TMP/pass.o" - \
@@ -233,7 +235,7 @@ foreign() {
     in_host ip link set up0 xdpdrv off
     ctl uplink set up0 --mode native >/dev/null && hooked up0 native && talks in
 }
-it "a program of somebody else that does not share is left alone" foreign
+it "a foreign XDP program that does not share the device is left alone" foreign
 deleted() {
     ctl uplink del up0 >/dev/null && stays vports tc direct both_talk || return 1
     [[ $(ctl -j uplink list) == "[]" && $(program) == 0 && $(strips) == on ]] ||

@@ -18,7 +18,7 @@ reason=$(DFW_BUILD=$BUILD "$GUEST" need) || skip_all "$reason"
 command -v xdp-loader >/dev/null && [[ -f $DISPATCHER ]] ||
     skip_all "needs xdp-loader and libxdp's dispatcher (packages xdp-tools libxdp1)"
 
-# Somebody else's program: it counts, and lets everything pass.
+# A foreign XDP program: it counts, and lets everything pass.
 cat >"$TMP/other.c" <<'END'
 #include <linux/bpf.h>
 #include <bpf/bpf_helpers.h>

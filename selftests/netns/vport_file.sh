@@ -76,4 +76,4 @@ many() {
     applied && became '(.added | length) == 300' && [[ $(ctl -j vport list | jq length) == 302 ]] &&
         line 2 | file && applied --prune && [[ $(ctl -j vport list | jq length) == 1 ]]
 }
-it "300 in one go, and gone again" many
+it "300 vports are added in one step, and removed again" many

@@ -64,7 +64,7 @@ closed_to_others() {
     refuses 1 "has no login" nsenter --net="/run/netns/${HOST_SPACE[a]}" "$DFWCTL" -i "${ID}a" web \
         0.0.0.0:9481
 }
-it "it answers nothing but its own questions, to nobody but this machine" closed_to_others
+it "the server answers only the page's queries, and only to this machine" closed_to_others
 
 at() { browse open "http://$AT/#$1" && sees_all "${@:2}"; }
 picture() {
@@ -137,4 +137,4 @@ works() {
         [[ $(ctl_on a -j status | jq .ready) == true ]] ||
         because "something waits for the page"
 }
-it "hostile clients hold nobody up, and a page that hangs or is killed changes nothing" hostile
+it "hostile clients do not block others, and a hung or killed server changes nothing" hostile

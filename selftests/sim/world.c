@@ -307,7 +307,7 @@ static uint64_t env_random(void *data)
 
 /* ---- Signatures ------------------------------------------------------------------------------ */
 
-/* A signature is a hash with the host's number as its key: nobody here knows how to forge, but
+/* A signature is a hash with the host's number as its key. No simulated host forges one, but
  * order and loss are real. */
 static void make_signature(uint32_t host, const void *bytes, size_t nr,
 			   uint8_t signature[ENTRY_SIGNATURE])

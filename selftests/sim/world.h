@@ -36,7 +36,7 @@ struct twin_flow {
 struct twin {
 	bool attached;
 	bool active;
-	bool paused;  /* offered to somebody */
+	bool paused;  /* offered to another host */
 	bool pausing; /* was asked to pause, and has not said yet that it did */
 	/* epoch of an activation that is not confirmed yet; 0: none */
 	uint64_t activating;

@@ -148,7 +148,7 @@ static void test_absent(void)
 	close(lock);
 	lock = lock_take(0x3fffffff);
 	check(dfwd_running(instance) == 0,
-	      "a pid of nobody: dfwd is gone, and the lock is not touched");
+	      "an unused pid: dfwd is gone, and the lock is not touched");
 	close(lock);
 	check(now_ms() - begin < CLIENT_CONNECT_MS, "absence is seen at once");
 	unlink(run_path(instance, "dfwd.lock", path));
@@ -186,7 +186,7 @@ static void test_replies(void)
 	check(call_server(&garbage, &result) == EXIT_FAILED && complained_of("not understood"),
 	      "half a reply is exit 1");
 	check(call_server(&number, &result) == EXIT_FAILED && complained_of("not understood"),
-	      "JSON that is no reply is exit 1");
+	      "JSON that is not a reply is exit 1");
 }
 
 static void test_silence(void)

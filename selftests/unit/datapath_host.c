@@ -316,7 +316,7 @@ static void test_extension_headers(void)
 			CHECK_TEXT(out(&f), i == 2 ? "passed" : "extension");
 		}
 	}
-	TEST("a chain cut anywhere drops")
+	TEST("an IPv6 header chain that is cut anywhere drops")
 	{
 		struct frame whole = frame_ip(&vm, &peer, true, 17);
 
@@ -447,7 +447,7 @@ static void test_fragments(void)
 		f = frame_fragment(&whole, 192, 200, true, 11);
 		CHECK_TEXT(out(&f), "fragment-overlap");
 	}
-	TEST("lengths that no fragment has drop")
+	TEST("fragments of impossible lengths drop")
 	{
 		struct frame whole = udp_frame(&vm, &peer, false, 4104, 5000, 1192), f;
 

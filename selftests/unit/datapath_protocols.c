@@ -505,7 +505,7 @@ static void test_tftp(void)
 			CHECK_TEXT(out(udp(&vm, &peer, v6, 50001, 3000)), "default");
 		}
 	}
-	TEST("an expectation ends with the time of a question that nobody answers")
+	TEST("an expectation expires with the timeout of an unanswered request")
 	{
 		enforce(BOOT);
 		CHECK_TEXT(out(udp(&vm, &peer, false, 2100, 69)), "passed");

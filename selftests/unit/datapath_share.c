@@ -229,7 +229,7 @@ static void reset_is_exact(void)
 
 static void closes_on_both(void)
 {
-	TEST("it closes on both, though each saw one FIN")
+	TEST("the flow closes on both members, though each saw one FIN")
 	{
 		connect_halves();
 		CHECK(pass(&a, DFW_ORIG, TCP_ACK | TCP_FIN, ISS + 1, IRS + 1, 0, true) == TCP_PASS);

@@ -253,7 +253,7 @@ static void test_floods(void)
 					       asked[flood].name);
 		}
 	}
-	TEST("a flood of one protocol has all the room that nobody else needs")
+	TEST("a flood of one protocol may use all room that other protocols do not need")
 	{
 		size_t nr = 0;
 

@@ -77,7 +77,7 @@ static void take_picture(struct picture *picture)
 		uint32_t bank;
 
 		CHECK(vport_config(host->instance, name, config, &bank) == 0);
-		/* The same rules may lie at another index. */
+		/* The same rules may be stored at another index. */
 		memset(config->ruleset, 0, sizeof(config->ruleset));
 		for (int to = 0; to < TAPS; to++)
 			for (uint16_t k = 0; k < SERVICES; k++)
@@ -155,7 +155,7 @@ int main(void)
 			CHECK(add(cases[i].fields) == cases[i].way);
 			check_against_restart();
 		}
-	TEST("a file without blank sectors is written anew, and that is rare")
+	TEST("a file without blank sectors is rewritten, and that is rare")
 	{
 		int rewritten = 0;
 

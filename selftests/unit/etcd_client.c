@@ -590,11 +590,11 @@ static void nonsense(void)
 		BODY("a number beyond 64 bits",
 		     "{\"header\":{\"cluster_id\":\"99999999999999999999\"}}"),
 		BODY("a number that is a list", "{\"header\":{\"cluster_id\":[]}}"),
-		BODY("a value that is no base64",
+		BODY("a value that is not base64",
 		     KNOWN ",\"kvs\":[{\"key\":\"YQ==\",\"value\":\"$$$$\"}]}"),
 		BODY("a pair without a key", KNOWN ",\"kvs\":[{}]}"),
 		BODY("a key with a NUL", KNOWN ",\"kvs\":[{\"key\":\"AAA=\"}]}"),
-		BODY("pairs that are no list", KNOWN ",\"kvs\":\"no\"}"),
+		BODY("pairs that are not a list", KNOWN ",\"kvs\":\"no\"}"),
 		BODY("a member twice", KNOWN ",\"header\":{\"cluster_id\":\"8\"}}"),
 		RAW("no HTTP", bad_answers, "hello\r\n\r\n", true),
 		RAW("nothing, then the end", unreachable, "", true),
@@ -726,7 +726,7 @@ static void endpoints(void)
 		CHECK(host.reads == 0x6774a00000000001);
 		close_both(&server, &host);
 	}
-	TEST("an URL is scheme, host and port")
+	TEST("a URL is scheme, host and port")
 	{
 		CHECK(!http_url_error("http://10.0.0.1:2379"));
 		CHECK(!http_url_error("https://etcd.example:2379/"));
@@ -827,7 +827,7 @@ static void writing(void)
 		CHECK(host.result == -EHOSTUNREACH);
 		close_both(&server, &host);
 	}
-	TEST("a full store is named")
+	TEST("a full store is reported")
 	{
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
@@ -856,7 +856,7 @@ static void writing(void)
 		CHECK(etcd_counters(host.etcd)->objects_put == 1);
 		close_both(&server, &host);
 	}
-	TEST("an object that is nowhere ends a write")
+	TEST("a missing object aborts a write")
 	{
 		struct manifest next = six;
 

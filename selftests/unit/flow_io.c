@@ -44,7 +44,7 @@ static void test_there_and_back(void)
 	struct flow_record record = {};
 
 	flow_to_record(&key, &flow, false, NOW_NS, &record);
-	TEST("a record knows ages, no clocks")
+	TEST("a record holds ages, not timestamps")
 	{
 		CHECK(record.idle_ms == 1500 && record.age_ms == 60000);
 		flow.last_seen_ns = NOW_NS + MS_NS; /* another CPU's clock */

@@ -122,7 +122,7 @@ int main(void)
 		CHECK(strstr(text, "lines were left out that look like \"vport %s makes no sense"));
 		CHECK(strtoul(strchr(text, ' '), NULL, 10) > LINES - LOG_BURST - 5 * LOG_A_SECOND);
 	}
-	TEST("a name from elsewhere neither begins a line nor speaks to the terminal")
+	TEST("an untrusted name can neither start a line nor control the terminal")
 	{
 		_cleanup_free_ char *text = NULL;
 

@@ -56,7 +56,7 @@ int main(void)
 		CHECK(notes(DEFAULTS "group web { tag ap }", "no vport has the tag ap"));
 		CHECK(notes(DEFAULTS "tier t { a: allow in to vport web2 }", "called 'web2'"));
 	}
-	TEST("a drop rule that matches nobody is reported")
+	TEST("a drop rule that matches nothing is reported")
 	{
 		CHECK(notes(DEFAULTS "tier t { a: drop in from any to tag app=db }",
 			    "rule 'a' drops nothing"));

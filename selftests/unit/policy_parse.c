@@ -22,7 +22,7 @@ static const struct bad bads[] = {
 	{"an unknown service is told", "r: allow service htps, pgsql\n",
 	 "a.dfw:1:18: unknown service 'htps', did you mean 'https'?\n"
 	 "a.dfw:1:24: unknown service 'pgsql'\n"},
-	{"a protocol's name is no service", "r: allow service gre\n",
+	{"a protocol's name is not a service", "r: allow service gre\n",
 	 "a.dfw:1:18: unknown service 'gre', the protocol is written 'protocol gre'\n"},
 	{"a port above 65535 is refused", "r: allow service tcp 70000\n",
 	 "a.dfw:1:22: port 70000 is above 65535\n"},
@@ -399,7 +399,7 @@ static void test_includes(void)
 		snprintf(texts[i], sizeof(texts[i]), "include \"%d\"\n", i + 1);
 		deep[i] = (struct policy_file){names[i], texts[i], 0};
 	}
-	TEST("files include each other to a bound")
+	TEST("the depth of includes is limited")
 	{
 		CHECK(parse_files(deep, &policy, &errors) == -EINVAL);
 		print_errors(&errors, text, sizeof(text));

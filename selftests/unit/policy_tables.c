@@ -134,7 +134,7 @@ static void test_addresses(void)
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.9.9.8", "10.0.0.1", true), "default in");
 		CHECK(world.compiled->nr_vports == 2);
 	}
-	TEST("a rule from a tag that nobody has stays in the list, matches nothing, and waits")
+	TEST("a rule from a tag that no vport has stays in the list, and matches nothing")
 	{
 		_cleanup_world_ struct world world =
 			world_make("r: allow in from tag app=none", ports, 3);
@@ -301,7 +301,7 @@ static void test_rules(void)
 		CHECK(header->base[DFW_DIM_SOURCE_PORT] == DFW_DIM_UNUSED);
 		CHECK(header->nr_classes[DFW_DIM_L4] == 2);
 	}
-	TEST("rows with equal bits lie in one place")
+	TEST("rows with equal bits are stored once")
 	{
 		_cleanup_world_ struct world world =
 			world_make("r: allow in from 10.0.0.0/8 service tcp 80\n", ports, 2);
@@ -387,7 +387,7 @@ static void test_changes(void)
 			}
 		CHECK(r == -ENOSPC && nr > 100);
 	}
-	TEST("addresses, too")
+	TEST("addresses for which there is no room are refused")
 	{
 		_cleanup_world_ struct world world =
 			world_make("group g { }\nr: allow in from g", ports, 1);

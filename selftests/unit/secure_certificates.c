@@ -64,7 +64,7 @@ static void test_certificates(void)
 		CHECK(public_key_equal(&read.key, &identity->certificate.key));
 		CHECK(charter_admits(&cluster.charter, &read) == 0);
 	}
-	TEST("nothing of it can be changed")
+	TEST("no part of a certificate can be changed")
 	{
 		CHECK(withstands(identity->certificate.bytes, identity->certificate.nr,
 				 open_certificate));
@@ -110,7 +110,7 @@ static void test_charters(void)
 	struct secret_key keys[2];
 	struct public_key key;
 
-	TEST("nothing of a charter can be changed")
+	TEST("no part of a charter can be changed")
 	{
 		charter_revoke(&cluster.charter, 5, 3);
 		charter_revoke(&cluster.charter, 4, REVOKED_FOR_GOOD);
@@ -236,7 +236,7 @@ static void test_texts(void)
 		CHECK_TEXT(read->seeds[1], "[2001:db8::1]:7472");
 		CHECK(read->charter.version == cluster.charter.version);
 	}
-	TEST("with a secret it fits the certificate, or it is refused")
+	TEST("an invitation whose secret does not fit its certificate is refused")
 	{
 		free(TAKE_PTR(text));
 		invitation->secret = identity->secret;

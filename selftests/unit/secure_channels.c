@@ -61,7 +61,7 @@ static void test_sessions(void)
 		CHECK(refusals(1) == 0 && refusals(2) == 0);
 		world_end();
 	}
-	TEST("two that begin at the same time both get through")
+	TEST("two hosts that start a handshake at the same time both get through")
 	{
 		world_begin(2, 2);
 		channels_peer(A->channels, 2, B->address);
@@ -75,7 +75,7 @@ static void test_sessions(void)
 		CHECK(A->disorder == 0 && B->disorder == 0);
 		world_end();
 	}
-	TEST("an answer that has no way yet goes when there is one")
+	TEST("an answer without a route is sent when there is one")
 	{
 		world_begin(3, 2);
 		channels_peer(A->channels, 2, B->address);
@@ -275,7 +275,7 @@ static void test_changes(void)
 		CHECK(B->datagrams == 1);
 		world_end();
 	}
-	TEST("messages longer than any may be are dropped unseen")
+	TEST("oversized messages are dropped unread")
 	{
 		static uint8_t large[CHANNEL_FRAME_MAX + 1];
 
@@ -290,7 +290,7 @@ static void test_changes(void)
 		CHECK(channels_bulk(A->channels, 2, large, WIRE_FRAME + 1) == -EMSGSIZE);
 		world_end();
 	}
-	TEST("the largest that may be do get through")
+	TEST("messages of the maximum size get through")
 	{
 		static uint8_t large[WIRE_FRAME];
 
@@ -323,7 +323,7 @@ static void test_strangers(void)
 {
 	struct test_cluster other;
 
-	TEST("a host of another cluster")
+	TEST("a host of another cluster is refused")
 	{
 		world_begin(30, 2);
 		test_cluster_make(&other, 2);
@@ -341,7 +341,7 @@ static void test_strangers(void)
 		CHECK(COUNTER(2, bad_certificate) > 0);
 		world_end();
 	}
-	TEST("one that has the certificate of a member, but not its key")
+	TEST("a host with a member's certificate, but without its key, is refused")
 	{
 		world_begin(32, 2);
 		host_add(3, &world.cluster);
@@ -353,7 +353,7 @@ static void test_strangers(void)
 		CHECK(COUNTER(2, bad_signature) > 0);
 		world_end();
 	}
-	TEST("one that has changed its certificate")
+	TEST("a host that has altered its certificate is refused")
 	{
 		world_begin(33, 2);
 		host_add(3, &world.cluster);
@@ -374,7 +374,7 @@ static void test_strangers(void)
 		CHECK(COUNTER(3, misdirected) > 0);
 		world_end();
 	}
-	TEST("the own address is no other host")
+	TEST("a host does not take its own address for another host")
 	{
 		world_begin(35, 1);
 		channels_send_seed(A->channels, A->address, "12345678", 8);
@@ -413,7 +413,7 @@ static void give_charter(uint32_t id)
 
 static void test_charter(void)
 {
-	TEST("a revocation cuts off at once, reaches everybody, and keeps out")
+	TEST("a revocation cuts the host off at once, reaches all members, and lasts")
 	{
 		size_t told = 0;
 
@@ -504,7 +504,7 @@ static void test_long_and_forged_charters(void)
 		CHECK(world.hosts[3].charter == world.cluster.charter.version);
 		world_end();
 	}
-	TEST("a charter that no trusted key has signed is followed by nobody")
+	TEST("no host follows a charter that no trusted key has signed")
 	{
 		struct test_cluster other;
 
@@ -681,7 +681,7 @@ static void test_restarts(void)
 		CHECK(B->datagrams == 1);
 		world_end();
 	}
-	TEST("and without a hello, by its silence")
+	TEST("without a hello, a host's silence leads to a new session")
 	{
 		world_begin(61, 2);
 		meet(1, 2);
@@ -696,7 +696,7 @@ static void test_restarts(void)
 		CHECK(COUNTER(2, no_session) > 0);
 		world_end();
 	}
-	TEST("one that is gone is not called for ever")
+	TEST("handshakes with a host that is gone are not retried for ever")
 	{
 		uint64_t begun;
 
@@ -805,7 +805,7 @@ static void test_frames(void)
 		CHECK(B->frames == 1);
 		world_end();
 	}
-	TEST("so they do while the network takes none")
+	TEST("frames also wait while the network accepts none")
 	{
 		world_begin(72, 2);
 		meet(1, 2);

@@ -175,7 +175,7 @@ static void writing(void)
 		CHECK(cas(5, 6) == -ENOENT && !host.commits);
 		end();
 	}
-	TEST("taking over means nothing here")
+	TEST("a takeover is refused with a shared store")
 	{
 		begin();
 		CHECK(sync_policy_take_over(host.sync) == -EOPNOTSUPP);
@@ -263,7 +263,7 @@ static void mending(void)
 		CHECK(host.commits == 1 && host.revision == 9);
 		end();
 	}
-	TEST("unless somebody else was quicker")
+	TEST("...unless another host has repaired it first")
 	{
 		begin();
 		learn(7, manifest_of(5, 0), 1);

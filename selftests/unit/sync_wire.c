@@ -231,7 +231,7 @@ static void unknown_attributes(void)
 		put_flow_record(&writer, &out, 1);
 		reader_init(&reader, bytes, writer_used(&writer));
 		CHECK(!get_flow_record(&reader, &in, &sequence) && reader.bad);
-		bytes[2 + 26] = 201; /* the key's attribute becomes one that nobody knows */
+		bytes[2 + 26] = 201; /* the key's attribute becomes an unknown one */
 		reader_init(&reader, bytes, writer_used(&writer));
 		CHECK(!get_flow_record(&reader, &in, &sequence) && reader.bad);
 	}

@@ -338,30 +338,30 @@ static void test_names(void)
 	size_t nr = 0;
 
 	check(view_vports(instance, &names, &nr) == 0 && nr == 1 && strcmp(names[0], VPORT) == 0,
-	      "the ports are the folders under vports/");
+	      "the vports are the folders under vports/");
 	names_free(names, nr);
 	names = NULL;
 	nr = 0;
 	check(view_vports("unit-none", &names, &nr) == -ENOENT, "no such instance is -ENOENT");
 	check(!instance_name_valid("../x") && !instance_name_valid("") &&
 		      instance_name_valid("a_B-9"),
-	      "an instance's name is no path");
+	      "an instance's name cannot be a path");
 	check(!port_name_valid("..") && !port_name_valid("a/b") && !port_name_valid("a.b") &&
 		      port_name_valid("vm:12_x-y"),
-	      "a port's name is no path");
+	      "a vport's name cannot be a path");
 }
 
 static void test_vport(void)
 {
 	struct view_vport vport;
 
-	check(view_vport(instance, "nobody", &vport) == -ENOENT, "no such port is -ENOENT");
-	check(view_vport(instance, "../" VPORT, &vport) == -ENOENT, "a path is no port");
+	check(view_vport(instance, "nobody", &vport) == -ENOENT, "no such vport is -ENOENT");
+	check(view_vport(instance, "../" VPORT, &vport) == -ENOENT, "a path names no vport");
 	check(view_vport(instance, VPORT, &vport) == 0 && vport.state.flows == ESTABLISHED + 1,
-	      "a port's state is read");
+	      "a vport's state is read");
 	check(vport.config.profile.max_flows == 2000,
-	      "a port's config is that of the bank in force, not of the pin");
-	check(vport.enforcing, "without links, a device that leads to the port means clsact");
+	      "a vport's config is that of the bank in force, not of the pin");
+	check(vport.enforcing, "without links, a device that leads to the vport means clsact");
 }
 
 static void test_counters(void)
@@ -456,9 +456,9 @@ static void test_flows(void)
 	check(count_in("0.0.0.0/0") == ESTABLISHED + 2, "0.0.0.0/0 is all of IPv4");
 	check(count_in("::/0") == 0 && count_in("::/1") == 0 && count_in("::/64") == 0 &&
 		      count_in("::/80") == 0 && count_in("::fffe:0:0/95") == 0,
-	      "a prefix of IPv6, however short, is no flow of IPv4");
+	      "an IPv6 prefix, however short, matches no IPv4 flow");
 	check(count(&https) == 1,
-	      "a port is that of either end, and an ICMP identifier is no port");
+	      "a port is that of either end, and an ICMP identifier is not a port");
 	tally = (struct tally){.stop_at = 3};
 	check(view_flows(instance, VPORT, NULL, count_flow, &tally) == 77 && tally.flows == 3,
 	      "the walk ends when asked to");
@@ -471,7 +471,7 @@ static void test_flows(void)
 		      tally.expires_ms + tally.idle_ms >= 99998,
 	      "a flow expires when the state's timeout has passed since its last packet");
 	check(view_flows(instance, "nobody", NULL, count_flow, &tally) == -ENOENT,
-	      "flows of no such port are -ENOENT");
+	      "flows of no such vport are -ENOENT");
 }
 
 static void test_not_ready(void)
@@ -484,7 +484,7 @@ static void test_not_ready(void)
 	denying.flags = 0;
 	put(web1_config[BANK], 0, &denying);
 	check(view_rules(instance, VPORT, DFW_IN, &rules, &nr, &header) == 0 && nr == 0 && !rules,
-	      "a port without a policy has no rules");
+	      "a vport without a policy has no rules");
 	put(web1_config[BANK], 0, &former);
 }
 

@@ -22,7 +22,7 @@ static int read_seeds(const json_t *seeds, struct cluster_config *config)
 	json_array_foreach (seeds, i, seed) {
 		if (i == CLUSTER_SEEDS || !text_fits(json_string_value(seed)))
 			return -EBADMSG;
-		/* A host is no seed of itself. */
+		/* A host does not use itself as a seed. */
 		if (strcmp(json_string_value(seed), config->address) != 0)
 			config->seeds[config->nr_seeds++] = json_string_value(seed);
 	}

@@ -28,7 +28,7 @@ static const unsigned int strangers_share[DOOR_PLANES] = {4, 16};
 
 struct visit {
 	struct in6_addr address;
-	uint16_t port; /* of the other end; 0: the descriptor is no connection to our ports */
+	uint16_t port; /* the other end's; 0: the descriptor is not a connection to our ports */
 	uint8_t plane;
 	bool closing; /* we have shut it down */
 	int64_t since_ms;

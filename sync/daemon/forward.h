@@ -11,7 +11,7 @@
  * the other host of a move (moves.h).
  */
 
-/* The owner of the vport that the arguments name, by the registry; 0: nobody, or this host. */
+/* The owner of the vport that the arguments name, by the registry; 0: none, or this host. */
 uint32_t forward_owner(const struct syncd *d, const json_t *arguments);
 /* Runs the command on `host`; the call gets its reply. An error is logged and returned, and leaves
  * the call unanswered. */

@@ -29,7 +29,7 @@ struct queries {
 	size_t kept_bytes; /* of answers that are remembered */
 	/* questions that were too many, or that the asker's certificate does not allow */
 	uint64_t refused;
-	uint64_t timeouts; /* questions that nobody answered */
+	uint64_t timeouts; /* unanswered queries */
 };
 
 /* The result of a question. The callback only borrows `answer`. If the status is a negative errno,

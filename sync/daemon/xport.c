@@ -38,7 +38,7 @@
 #define LOOK_MS	      50     /* interval of checks for new connections */
 #define CROWDED_MS    10     /* the interval while the door is crowded */
 #define HELLO_MS      10000  /* hello to all, if nothing happens */
-#define IDLE_MS	      600000 /* a way that nobody uses is given up */
+#define IDLE_MS	      600000 /* an unused connection is closed after this time */
 #define STUCK_MS      10000
 #define SWEEP_MS      5000
 #define FILES_USUAL   1024

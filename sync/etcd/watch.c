@@ -3,7 +3,7 @@
 
 #include "sync/etcd/client.h"
 
-/* A watch of the manifest: a hint that it is time to read. It may be late, lie or be silent. */
+/* A watch of the manifest: a hint that it is time to read. It may be late, wrong or missing. */
 
 #define CREATE_MS 5000	/* a watch that is not created by then is restarted */
 #define SOUND_MS  10000 /* a watch that lasted this long resets the backoff */
