@@ -302,11 +302,11 @@ static const struct option_spec status_options[] = {
 	 .help = "in a cluster: compare the kernel of each host with the policy"},
 };
 
-#define OWN_ADDRESS(needed)                                                                    \
-	{.name = "--address",                                                                  \
-	 .argument = "ADDR[:PORT]",                                                            \
-	 .help = "where this host listens for other hosts; it also uses the next port (7472)", \
-	 .check = check_cluster_address,                                                       \
+#define OWN_ADDRESS(needed)                                                               \
+	{.name = "--address",                                                             \
+	 .argument = "ADDR[:PORT]",                                                       \
+	 .help = "where this host listens for other hosts: PORT (7472) and the next one", \
+	 .check = check_cluster_address,                                                  \
 	 .required = needed}
 #define REPLICAS                                                                    \
 	{.name = "--replicas",                                                      \
@@ -1020,7 +1020,7 @@ const struct command commands[] = {
 	 .details = "Without --dev the vport finds the tap that libvirt makes for the VM. The tap "
 		    "has the MAC of the VM, but with fe as its first byte. So its name, such as "
 		    "vnet3, may change at each start of the VM. Other devices need --dev.\n"
-		    "The device need not exist yet. dfwd filters it from the first packet after it "
+		    "The device need not exist yet. dfwd filters it as soon as it "
 		    "appears. Without a policy everything is dropped; at a terminal, dfwctl asks "
 		    "before it cuts off a VM that runs. A vport with an IPv6 address also owns the "
 		    "link-local address derived from its MAC, unless --ip names one.\n"
