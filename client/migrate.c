@@ -12,16 +12,16 @@
 /* The longest wait for one answer, so that a hanging dfwsyncd is noticed. */
 #define WAIT_SLICE_MS 10000
 
-static void take_text(char text[DFW_MOVE_TEXT_LEN], const char *from)
+static void take_move_text(char text[DFW_MOVE_TEXT_LEN], const char *from)
 {
 	snprintf(text, DFW_MOVE_TEXT_LEN, "%s", from ? from : "");
 }
 
 static void take_result(struct dfw_move *move, const json_t *result)
 {
-	take_text(move->role, json_text(result, "role"));
-	take_text(move->phase, json_text(result, "phase"));
-	take_text(move->peer, json_text(result, "peer"));
+	take_move_text(move->role, json_text(result, "role"));
+	take_move_text(move->phase, json_text(result, "phase"));
+	take_move_text(move->peer, json_text(result, "peer"));
 	move->safe = json_is_true(json_object_get(result, "safe"));
 	move->flows = (uint64_t)json_number(result, "flows");
 	move->behind = (uint64_t)json_number(result, "behind");

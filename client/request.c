@@ -108,7 +108,7 @@ void sleep_ms(long ms)
 	nanosleep(&time, NULL);
 }
 
-static int set_option(int nn, int level, int option, int value)
+static int set_request_option(int nn, int level, int option, int value)
 {
 	return nn_setsockopt(nn, level, option, &value, sizeof(value)) < 0 ? -nn_errno() : 0;
 }
@@ -136,11 +136,11 @@ int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, con
 	nn = nn_socket(AF_SP, protocol);
 	if (nn < 0)
 		return -nn_errno();
-	r = set_option(nn, NN_SOL_SOCKET, NN_RCVMAXSIZE, CONTROL_MAX_BYTES);
+	r = set_request_option(nn, NN_SOL_SOCKET, NN_RCVMAXSIZE, CONTROL_MAX_BYTES);
 	if (r == 0)
-		r = set_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL, POLL_MS);
+		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL, POLL_MS);
 	if (r == 0)
-		r = set_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, RECONNECT_MS);
+		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, RECONNECT_MS);
 	if (r < 0)
 		return r;
 	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, file, path));
@@ -171,7 +171,7 @@ struct message_head {
 #define FIRST_REQUEST	0x80000001
 
 /* The time in which dfwd works does not count: a change of 10,000 vports can take minutes. */
-static int wait_for(const struct connection *to, short events, long limit_ms)
+static int wait_for_socket(const struct connection *to, short events, long limit_ms)
 {
 	struct pollfd ready = {.fd = to->fd, .events = events};
 	int64_t worked = 0;
@@ -207,7 +207,7 @@ static int transfer(const struct connection *to, short way, void *data, size_t b
 		else if (moved == 0 || errno == EPIPE)
 			r = -ECONNRESET;
 		else
-			r = errno == EAGAIN ? wait_for(to, way, limit_ms) : -errno;
+			r = errno == EAGAIN ? wait_for_socket(to, way, limit_ms) : -errno;
 		if (r < 0)
 			return r;
 	}
@@ -316,5 +316,5 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 
 int daemon_socket_patience(int nn)
 {
-	return set_option(nn, NN_SOL_SOCKET, NN_RCVTIMEO, REPLY_SLICE_MS);
+	return set_request_option(nn, NN_SOL_SOCKET, NN_RCVTIMEO, REPLY_SLICE_MS);
 }

@@ -46,7 +46,7 @@ static void read_head(const json_t *drop, uint8_t head[HEAD_BYTES])
 		sscanf(hex + 2 * i, "%2hhx", &head[i]);
 }
 
-static void set(char *to, const char *text)
+static void set_seen_text(char *to, const char *text)
 {
 	snprintf(to, TEXT_LEN, "%s", text ? text : "");
 }
@@ -78,7 +78,7 @@ static void read_nd(const json_t *drop, const uint8_t *ipv6, struct seen *seen)
 	addr_format(&target, seen->address);
 }
 
-static void write_rule(const json_t *drop, bool in, struct seen *seen)
+static void write_advised_rule(const json_t *drop, bool in, struct seen *seen)
 {
 	const char *proto = json_text(drop, "proto"), *vport = json_text(drop, "vport");
 	json_int_t port = json_number(drop, "dport");
@@ -106,16 +106,16 @@ static uint32_t examine_drop(const json_t *drop, uint32_t reason, struct seen *s
 	const uint8_t *type = head + 12;
 
 	read_head(drop, head);
-	set(seen->vport, json_text(drop, "vport"));
-	set(seen->mac, json_text(drop, "mac"));
-	set(seen->address, json_text(drop, by_source ? "src" : "dst"));
+	set_seen_text(seen->vport, json_text(drop, "vport"));
+	set_seen_text(seen->mac, json_text(drop, "mac"));
+	set_seen_text(seen->address, json_text(drop, by_source ? "src" : "dst"));
 	if (type[0] == 0x81 && type[1] == 0) {
 		snprintf(seen->vlan, TEXT_LEN, "%u", (type[2] & 0xfU) << 8 | type[3]);
 		type += 4;
 	}
 	if (type[0] >= 6)
 		snprintf(seen->ethertype, TEXT_LEN, "0x%02x%02x", type[0], type[1]);
-	write_rule(drop, in, seen);
+	write_advised_rule(drop, in, seen);
 	if (reason == DFW_REASON_ARP_SPOOF && type[0] == 8 && type[1] == 6)
 		return read_arp(head, type + 2, reason, seen);
 	if (reason == DFW_REASON_ND_SPOOF && type[0] == 0x86)
@@ -126,7 +126,7 @@ static uint32_t examine_drop(const json_t *drop, uint32_t reason, struct seen *s
 /* ---- The advice ------------------------------------------------------------------------------ */
 
 /* Returns the value for the word at `text`, or NULL if it has none. Sets the word's *length. */
-static const char *meaning(const struct seen *seen, const char *text, size_t *length)
+static const char *word_meaning(const struct seen *seen, const char *text, size_t *length)
 {
 	while (isupper((unsigned char)text[*length]))
 		++*length;
@@ -149,7 +149,7 @@ static char *fill_in(const char *advice, const struct seen *seen)
 
 	while (out && *advice) {
 		size_t length = 0;
-		const char *value = quoted ? meaning(seen, advice, &length) : NULL;
+		const char *value = quoted ? word_meaning(seen, advice, &length) : NULL;
 
 		quoted ^= *advice == '`';
 		if (value)

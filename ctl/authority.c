@@ -51,7 +51,7 @@ static enum exit_status complain_file(const struct authority *authority, const c
 	return EXIT_FAILED;
 }
 
-static const char *file_path(const struct authority *authority, const char *file, char *path)
+static const char *authority_file(const struct authority *authority, const char *file, char *path)
 {
 	snprintf(path, PATH_MAX, "%.*s/%s", PATH_MAX - 64, authority->directory, file);
 	return path;
@@ -61,7 +61,7 @@ static enum exit_status keep_file(const struct authority *authority, const char 
 				  const void *data, size_t nr)
 {
 	char path[PATH_MAX];
-	int r = file_replace(file_path(authority, file, path), data, nr);
+	int r = file_replace(authority_file(authority, file, path), data, nr);
 
 	return r < 0 ? complain_file(authority, file, r) : EXIT_DONE;
 }
@@ -84,7 +84,7 @@ static int read_keys(struct authority *authority)
 	_cleanup_free_ char *data = NULL;
 	char path[PATH_MAX];
 	size_t nr;
-	int r = file_read(file_path(authority, KEY_FILE, path), sizeof(authority->keys), &data,
+	int r = file_read(authority_file(authority, KEY_FILE, path), sizeof(authority->keys), &data,
 			  &nr);
 
 	if (r < 0)
@@ -105,7 +105,7 @@ static int read_hosts(struct authority *authority)
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 	size_t nr;
-	int r = file_read(file_path(authority, HOSTS_FILE, path), HOSTS_MAX, &text, &nr);
+	int r = file_read(authority_file(authority, HOSTS_FILE, path), HOSTS_MAX, &text, &nr);
 
 	if (r < 0)
 		return r == -EFBIG ? -EBADMSG : r;
@@ -161,7 +161,7 @@ static enum exit_status check_absent(const struct authority *authority)
 {
 	char path[PATH_MAX];
 
-	if (access(file_path(authority, KEY_FILE, path), F_OK) < 0 && errno == ENOENT)
+	if (access(authority_file(authority, KEY_FILE, path), F_OK) < 0 && errno == ENOENT)
 		return EXIT_DONE;
 	complain("there is a CA in %s already; if its cluster no longer exists, remove that folder",
 		 authority->directory);
@@ -218,19 +218,19 @@ json_t *authority_find(const struct authority *authority, const char *name)
 	return NULL;
 }
 
-static int next_number(const struct authority *authority, const char *key, json_int_t *number)
+static int take_next_number(const struct authority *authority, const char *key, json_int_t *number)
 {
 	*number = json_number(authority->hosts, key);
 	return json_object_set_new(authority->hosts, key, json_integer(*number + 1));
 }
 
 /* Adds an entry for a new host. The list keeps the reference. */
-static json_t *add_host(struct authority *authority, const char *name)
+static json_t *add_certified_host(struct authority *authority, const char *name)
 {
 	json_t *hosts = json_object_get(authority->hosts, "hosts"), *host;
 	json_int_t id;
 
-	if (next_number(authority, "next", &id) < 0)
+	if (take_next_number(authority, "next", &id) < 0)
 		return NULL;
 	host = json_pack("{s:I, s:s}", "id", id, "name", name);
 	return json_array_append_new(hosts, host) < 0 ? NULL : host;
@@ -261,8 +261,8 @@ enum exit_status authority_certify(struct authority *authority, json_t *host, co
 		return EXIT_FAILED;
 	}
 	if (!host)
-		host = add_host(authority, name);
-	if (!host || next_number(authority, "serial", &serial) < 0)
+		host = add_certified_host(authority, name);
+	if (!host || take_next_number(authority, "serial", &serial) < 0)
 		return no_memory();
 	*certificate = (struct certificate){
 		.cluster = authority->charter.cluster,

@@ -62,7 +62,7 @@ static void write_block(FILE *file, uint32_t type, const struct block *block)
 	fwrite(&bytes, sizeof(bytes), 1, file);
 }
 
-static void write_head(FILE *file)
+static void write_capture_head(FILE *file)
 {
 	const uint16_t version[2] = {1, 0}, link[2] = {LINKTYPE_ETHERNET, 0};
 	const int64_t unknown = -1;
@@ -132,7 +132,7 @@ enum exit_status capture_write(const char *path, const json_t *drops)
 		complain("%s: %s", path, strerror(errno));
 		return EXIT_FAILED;
 	}
-	write_head(file);
+	write_capture_head(file);
 	json_array_foreach (drops, i, drop)
 		write_packet(file, drop);
 	failed = fflush(file) != 0 || ferror(file);

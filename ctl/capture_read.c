@@ -31,7 +31,7 @@ struct capture_reading {
 	void *data;
 };
 
-static uint32_t number(const struct capture_reading *reading, size_t at)
+static uint32_t capture_number(const struct capture_reading *reading, size_t at)
 {
 	uint32_t value;
 
@@ -47,7 +47,7 @@ static uint16_t link_type(const struct capture_reading *reading, size_t at)
 	return reading->swapped ? __builtin_bswap16(value) : value;
 }
 
-static bool has(const struct capture_reading *reading, size_t at, size_t bytes)
+static bool has_bytes(const struct capture_reading *reading, size_t at, size_t bytes)
 {
 	return at <= reading->nr && bytes <= reading->nr - at;
 }
@@ -55,41 +55,43 @@ static bool has(const struct capture_reading *reading, size_t at, size_t bytes)
 static int deliver_packet(const struct capture_reading *reading, size_t at, size_t captured,
 			  size_t whole)
 {
-	return has(reading, at, captured) ? reading->each(reading->bytes + at, captured,
-							  captured < whole, reading->data)
-					  : -EBADMSG;
+	return has_bytes(reading, at, captured) ? reading->each(reading->bytes + at, captured,
+								captured < whole, reading->data)
+						: -EBADMSG;
 }
 
 static int read_pcap(const struct capture_reading *reading)
 {
 	int r = 0;
 
-	if (!has(reading, 0, 24) || (number(reading, 20) & 0xffff) != LINKTYPE_ETHERNET)
+	if (!has_bytes(reading, 0, 24) ||
+	    (capture_number(reading, 20) & 0xffff) != LINKTYPE_ETHERNET)
 		return -ENOTSUP;
-	for (size_t at = 24; r == 0 && has(reading, at, 16); at += 16 + number(reading, at + 8))
-		r = deliver_packet(reading, at + 16, number(reading, at + 8),
-				   number(reading, at + 12));
+	for (size_t at = 24; r == 0 && has_bytes(reading, at, 16);
+	     at += 16 + capture_number(reading, at + 8))
+		r = deliver_packet(reading, at + 16, capture_number(reading, at + 8),
+				   capture_number(reading, at + 12));
 	return r;
 }
 
 static int read_block(const struct capture_reading *reading, size_t at, size_t bytes)
 {
-	switch (number(reading, at)) {
+	switch (capture_number(reading, at)) {
 	case INTERFACE:
 		return bytes >= 20 && link_type(reading, at + 8) == LINKTYPE_ETHERNET ? 0
 										      : -ENOTSUP;
 	case SIMPLE_PACKET:
 		return bytes < 16 ? -EBADMSG
 				  : deliver_packet(reading, at + 12,
-						   number(reading, at + 8) < bytes - 16
-							   ? number(reading, at + 8)
+						   capture_number(reading, at + 8) < bytes - 16
+							   ? capture_number(reading, at + 8)
 							   : bytes - 16,
-						   number(reading, at + 8));
+						   capture_number(reading, at + 8));
 	case ENHANCED_PACKET:
-		return bytes < 32 || number(reading, at + 20) > bytes - 32
+		return bytes < 32 || capture_number(reading, at + 20) > bytes - 32
 			       ? -EBADMSG
-			       : deliver_packet(reading, at + 28, number(reading, at + 20),
-						number(reading, at + 24));
+			       : deliver_packet(reading, at + 28, capture_number(reading, at + 20),
+						capture_number(reading, at + 24));
 	}
 	return 0;
 }
@@ -99,13 +101,13 @@ static int read_pcapng(struct capture_reading *reading)
 	size_t at = 0, bytes;
 	int r = 0;
 
-	for (; r == 0 && has(reading, at, 12); at += bytes) {
-		if (number(reading, at) == PCAPNG_MAGIC) {
+	for (; r == 0 && has_bytes(reading, at, 12); at += bytes) {
+		if (capture_number(reading, at) == PCAPNG_MAGIC) {
 			reading->swapped = false;
-			reading->swapped = number(reading, at + 8) != BYTE_ORDER_MAGIC;
+			reading->swapped = capture_number(reading, at + 8) != BYTE_ORDER_MAGIC;
 		}
-		bytes = number(reading, at + 4);
-		if (bytes < 12 || bytes % 4 || !has(reading, at, bytes))
+		bytes = capture_number(reading, at + 4);
+		if (bytes < 12 || bytes % 4 || !has_bytes(reading, at, bytes))
 			return -EBADMSG;
 		r = read_block(reading, at, bytes);
 	}
@@ -114,7 +116,7 @@ static int read_pcapng(struct capture_reading *reading)
 
 static int read_capture(struct capture_reading *reading)
 {
-	uint32_t magic = has(reading, 0, 4) ? number(reading, 0) : 0;
+	uint32_t magic = has_bytes(reading, 0, 4) ? capture_number(reading, 0) : 0;
 
 	if (magic == PCAPNG_MAGIC)
 		return read_pcapng(reading);

@@ -192,8 +192,9 @@ static enum exit_status present_key(const struct invocation *call,
 	return status;
 }
 
-static enum exit_status certify(const struct invocation *call, struct authority *authority,
-				struct invitation *invitation)
+static enum exit_status certify_by_authority(const struct invocation *call,
+					     struct authority *authority,
+					     struct invitation *invitation)
 {
 	const char *name = given_argument(call);
 	json_t *host = authority_find(authority, name);
@@ -253,7 +254,7 @@ enum exit_status run_cluster_invite(const struct invocation *call)
 	if (status == EXIT_DONE)
 		status = cluster_config_seeds(call, invitation);
 	if (status == EXIT_DONE)
-		status = certify(call, authority, invitation);
+		status = certify_by_authority(call, authority, invitation);
 	if (status != EXIT_DONE)
 		return status;
 	add_living(call, invitation);

@@ -50,7 +50,7 @@ const char *check_replicas(const char *value)
 	return strlen(value) == 1 && value[0] >= '0' && value[0] <= '2' ? NULL : "is not 0, 1 or 2";
 }
 
-static json_t *seeds_json(const struct invitation *invitation, const char *self)
+static json_t *config_seeds_json(const struct invitation *invitation, const char *self)
 {
 	json_t *seeds = json_array();
 
@@ -99,9 +99,9 @@ enum exit_status cluster_config_write(const struct invocation *call, const char 
 		return status;
 	if (r == 0) {
 		config = json_pack("{s:s, s:s, s:o, s:i, s:b, s:O}", "name", name, "address",
-				   address, "seeds", seeds_json(invitation, address), "replicas",
-				   replicas ? replicas[0] - '0' : 1, "writer", writer, "store",
-				   store);
+				   address, "seeds", config_seeds_json(invitation, address),
+				   "replicas", replicas ? replicas[0] - '0' : 1, "writer", writer,
+				   "store", store);
 		text = config ? json_dumps(config, JSON_INDENT(2)) : NULL;
 		if (!text)
 			return no_memory();

@@ -93,7 +93,8 @@ static enum exit_status read_invitation(const char *file, struct invitation *inv
 	return EXIT_DONE;
 }
 
-static bool fits(int r, struct secret_key *secret, const struct certificate *certificate)
+static bool certificate_fits(int r, struct secret_key *secret,
+			     const struct certificate *certificate)
 {
 	struct public_key key;
 
@@ -105,7 +106,7 @@ static bool fits(int r, struct secret_key *secret, const struct certificate *cer
 }
 
 /* Finds the certificate's key: in the invitation, from `cluster request`, or already in use. */
-static enum exit_status take_key(const char *directory, const struct invitation *invitation)
+static enum exit_status take_host_key(const char *directory, const struct invitation *invitation)
 {
 	const struct certificate *certificate = &invitation->certificate;
 	struct secret_key secret;
@@ -115,8 +116,8 @@ static enum exit_status take_key(const char *directory, const struct invitation 
 		r = identity_keep_next_secret(directory, &invitation->secret);
 		return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
 	}
-	if (fits(identity_next_secret(directory, &secret), &secret, certificate) ||
-	    fits(identity_secret(directory, &secret), &secret, certificate))
+	if (certificate_fits(identity_next_secret(directory, &secret), &secret, certificate) ||
+	    certificate_fits(identity_secret(directory, &secret), &secret, certificate))
 		return EXIT_DONE;
 	complain("the invitation is for another key than `cluster request` has made here");
 	return EXIT_INPUT;
@@ -131,13 +132,14 @@ static bool is_certified(const char *directory, const struct certificate *certif
 	       memcmp(self->certificate.bytes, certificate->bytes, certificate->nr) == 0;
 }
 
-static enum exit_status certify(const char *directory, const struct invitation *invitation)
+static enum exit_status certify_by_invitation(const char *directory,
+					      const struct invitation *invitation)
 {
 	enum exit_status status;
 
 	if (is_certified(directory, &invitation->certificate))
 		return EXIT_DONE;
-	status = take_key(directory, invitation);
+	status = take_host_key(directory, invitation);
 	if (status == EXIT_DONE)
 		status = cluster_folder_certify(directory, &invitation->certificate,
 						&invitation->charter);
@@ -190,7 +192,7 @@ enum exit_status run_cluster_join(const struct invocation *call)
 	if (status == EXIT_DONE && !member)
 		status = cluster_folder_make(directory);
 	if (status == EXIT_DONE)
-		status = certify(directory, invitation);
+		status = certify_by_invitation(directory, invitation);
 	if (status == EXIT_DONE && !member)
 		status =
 			cluster_config_write(call, directory, certificate->name, invitation, false);

@@ -135,7 +135,7 @@ static void offer_commands(void)
 	printf("'");
 }
 
-static void offer(enum completion completion)
+static void offer_completions(enum completion completion)
 {
 	switch (completion) {
 	case COMPLETE_NOTHING:
@@ -220,7 +220,7 @@ static void print_letter_case(const struct option_spec *spec)
 static void print_value_case(const struct option_spec *spec)
 {
 	printf("\t\t%s) ", spec->name);
-	offer(spec->completion);
+	offer_completions(spec->completion);
 	printf(" ;;\n");
 }
 
@@ -295,7 +295,7 @@ static void print_options_case(const struct command *command)
 	printf("'; return ;;\n");
 }
 
-static void print_options(void)
+static void print_option_words(void)
 {
 	printf("\tif [[ $cur == -* ]]; then\n"
 	       "\t\tcase $command in\n");
@@ -357,7 +357,7 @@ static void print_arguments(void)
 		    commands[i].argument.completion == COMPLETE_NOTHING)
 			continue;
 		printf("\t'%s') ", commands[i].name);
-		offer(commands[i].argument.completion);
+		offer_completions(commands[i].argument.completion);
 		printf(" ;;\n");
 	}
 }
@@ -369,7 +369,7 @@ enum exit_status print_bash_completion(void)
 	print_open_function();
 	fputs(script_body, stdout);
 	print_values();
-	print_options();
+	print_option_words();
 	print_first_words();
 	print_second_words();
 	print_arguments();

@@ -8,7 +8,7 @@
 #include "json.h"
 #include "output.h"
 
-static void host_row(struct table *table, const json_t *answer)
+static void host_drift_row(struct table *table, const json_t *answer)
 {
 	const json_t *drift = json_object_get(answer, "answer");
 	size_t drifted = json_array_size(json_object_get(drift, "drifted"));
@@ -22,7 +22,7 @@ static void host_row(struct table *table, const json_t *answer)
 		   drifted);
 }
 
-static enum exit_status print_hosts(const struct invocation *call, const json_t *answers)
+static enum exit_status print_host_drifts(const struct invocation *call, const json_t *answers)
 {
 	static const struct column columns[] = {
 		COLUMN("HOST"),	 NUMBERS("GENERATION"), NUMBERS("VPORTS"),
@@ -35,7 +35,7 @@ static enum exit_status print_hosts(const struct invocation *call, const json_t 
 	if (!table)
 		return no_memory();
 	json_array_foreach (answers, i, answer)
-		host_row(table, answer);
+		host_drift_row(table, answer);
 	return finish_table(table);
 }
 
@@ -79,7 +79,7 @@ enum exit_status print_drift(const struct invocation *call)
 
 	if (!answers)
 		return status;
-	printed = call->json ? print_json(flat(answers)) : print_hosts(call, answers);
+	printed = call->json ? print_json(flat(answers)) : print_host_drifts(call, answers);
 	if (complain_drifted(call, answers))
 		status = EXIT_FAILED;
 	return printed != EXIT_DONE ? printed : status;

@@ -44,7 +44,7 @@ static size_t wanted_last(const struct invocation *call)
 
 /* ---- From this host: dfwd need not run ------------------------------------------------------- */
 
-static int add_drop(const struct drop_record *record, void *list)
+static int add_local_drop(const struct drop_record *record, void *list)
 {
 	return json_array_append_new(list, drop_json(record)) < 0 ? -ENOMEM : 0;
 }
@@ -66,7 +66,7 @@ static enum exit_status look_here(const struct invocation *call, struct findings
 
 	filter_given(call, &filter.flow);
 	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" DROP_LOG_FILE, call->instance);
-	r = drop_log_read(path, &filter, add_drop, findings->drops, &left_out);
+	r = drop_log_read(path, &filter, add_local_drop, findings->drops, &left_out);
 	findings->left_out = (json_int_t)left_out;
 	if (r == 0)
 		return EXIT_DONE;
@@ -85,7 +85,7 @@ static enum exit_status look_here(const struct invocation *call, struct findings
 
 /* ---- From all hosts of the cluster ----------------------------------------------------------- */
 
-static json_t *question(const struct invocation *call, const struct findings *findings)
+static json_t *drops_question(const struct invocation *call, const struct findings *findings)
 {
 	const char *since = given_value(call, "--since"), *rule = given_value(call, "--rule");
 	const char *reason = given_value(call, "--reason");
@@ -134,7 +134,7 @@ static enum exit_status look_everywhere(const struct invocation *call, struct fi
 {
 	_cleanup_json_ json_t *answers = NULL;
 	enum exit_status status =
-		ask_hosts(call, NULL, "drops", question(call, findings), &answers);
+		ask_hosts(call, NULL, "drops", drops_question(call, findings), &answers);
 	json_t *answer, *drop;
 	size_t i, j;
 
@@ -169,7 +169,8 @@ static void time_cell(struct table *table, const json_t *drop)
 	table_cell(table, COLOR_NONE, "%s", text);
 }
 
-static void end_cell(struct table *table, const json_t *drop, const char *address, const char *port)
+static void drop_end_cell(struct table *table, const json_t *drop, const char *address,
+			  const char *port)
 {
 	char text[ENDPOINT_TEXT_LEN];
 	struct dfw_addr addr;
@@ -193,8 +194,8 @@ static void packet_cells(struct table *table, const json_t *drop)
 {
 	if (json_text(drop, "src") && !is_unread(drop)) {
 		table_cell(table, COLOR_NONE, "%s", json_text(drop, "proto"));
-		end_cell(table, drop, "src", "sport");
-		end_cell(table, drop, "dst", "dport");
+		drop_end_cell(table, drop, "src", "sport");
+		drop_end_cell(table, drop, "dst", "dport");
 		return;
 	}
 	table_cell(table, COLOR_NONE, "0x%04llx",
@@ -257,7 +258,7 @@ static void advise(const json_t *drops, const char *reason)
 }
 
 /* Prints the meaning and the advice for each reason that occurred. */
-static void explain(const json_t *drops)
+static void explain_drops(const json_t *drops)
 {
 	bool seen[DFW_REASON_COUNT] = {};
 	const json_t *drop;
@@ -274,8 +275,8 @@ static void explain(const json_t *drops)
 	}
 }
 
-static enum exit_status print_findings(const struct invocation *call,
-				       const struct findings *findings, bool hosts)
+static enum exit_status print_drop_findings(const struct invocation *call,
+					    const struct findings *findings, bool hosts)
 {
 	enum exit_status status;
 
@@ -287,7 +288,7 @@ static enum exit_status print_findings(const struct invocation *call,
 		       "`dfwctl stats` counts them all.\n",
 		       findings->left_out);
 	if (given(call, "--verbose"))
-		explain(findings->drops);
+		explain_drops(findings->drops);
 	return status;
 }
 
@@ -306,7 +307,7 @@ enum exit_status run_drops(const struct invocation *call)
 	else if (pcap)
 		printed = capture_write(pcap, findings.drops);
 	else
-		printed = print_findings(call, &findings, everywhere);
+		printed = print_drop_findings(call, &findings, everywhere);
 	json_decref(findings.drops);
 	return printed != EXIT_DONE ? printed : status;
 }

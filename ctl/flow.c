@@ -99,7 +99,8 @@ static int list_vport(const struct invocation *call, const char *vport,
 			  listing->flows ? collect_flow : list_flow, listing);
 }
 
-static enum exit_status list_vports(const struct invocation *call, struct flow_listing *listing)
+static enum exit_status list_vport_flows(const struct invocation *call,
+					 struct flow_listing *listing)
 {
 	const char *asked_for = given_value(call, "--vport");
 	char **vports = NULL;
@@ -202,7 +203,7 @@ static enum exit_status list_chosen(const struct invocation *call, struct flow_l
 
 	listing->flows = json_array();
 	status = given(call, "--host") ? collect_from_hosts(call, listing->flows)
-				       : list_vports(call, listing);
+				       : list_vport_flows(call, listing);
 	if (status != EXIT_DONE && json_array_size(listing->flows) == 0) {
 		json_decref(listing->flows);
 		return status;
@@ -236,8 +237,8 @@ enum exit_status run_flow_list(const struct invocation *call)
 	if (!listing.names)
 		return no_memory();
 	filter_given(call, &listing.filter);
-	status =
-		flow_choice_given(call) ? list_chosen(call, &listing) : list_vports(call, &listing);
+	status = flow_choice_given(call) ? list_chosen(call, &listing)
+					 : list_vport_flows(call, &listing);
 	rule_names_free(listing.names);
 	return status;
 }

@@ -43,7 +43,7 @@ static bool is_source(const json_t *flow)
 }
 
 /* `pairs` is in the order of discovery; `by_key` is its index. */
-static void add_flow(json_t *pairs, json_t *by_key, const char *host, json_t *flow)
+static void add_flow_to_pair(json_t *pairs, json_t *by_key, const char *host, json_t *flow)
 {
 	_cleanup_free_ char *key = flow_key(flow);
 	json_t *pair = key ? json_object_get(by_key, key) : NULL;
@@ -59,7 +59,7 @@ static void add_flow(json_t *pairs, json_t *by_key, const char *host, json_t *fl
 	json_object_set(pair, is_source(flow) ? "source" : "destination", flow);
 }
 
-static json_t *join(const struct invocation *call, const json_t *answers)
+static json_t *join_answers(const struct invocation *call, const json_t *answers)
 {
 	_cleanup_json_ json_t *by_key = json_object();
 	json_t *pairs = json_array(), *answer, *flow;
@@ -70,7 +70,7 @@ static json_t *join(const struct invocation *call, const json_t *answers)
 		const json_t *found = json_object_get(answer, "answer");
 
 		json_array_foreach (json_object_get(found, "flows"), j, flow)
-			add_flow(pairs, by_key, host, flow);
+			add_flow_to_pair(pairs, by_key, host, flow);
 		if (json_is_true(json_object_get(found, "more")) && !given(call, "--most"))
 			complain("%s: host %s has more matching flows than it sends: narrow the "
 				 "search",
@@ -79,7 +79,8 @@ static json_t *join(const struct invocation *call, const json_t *answers)
 	return pairs;
 }
 
-static const char *end_text(const json_t *pair, const char *address, const char *port, char *text)
+static const char *pair_end_text(const json_t *pair, const char *address, const char *port,
+				 char *text)
 {
 	struct dfw_addr addr;
 
@@ -117,8 +118,9 @@ static enum exit_status print_pairs(const struct invocation *call, const json_t 
 		return no_memory();
 	json_array_foreach (pairs, i, pair) {
 		table_cell(table, COLOR_NONE, "%s", json_text(pair, "proto"));
-		table_cell(table, COLOR_NONE, "%s", end_text(pair, "src", "sport", source));
-		table_cell(table, COLOR_NONE, "%s", end_text(pair, "dst", "dport", destination));
+		table_cell(table, COLOR_NONE, "%s", pair_end_text(pair, "src", "sport", source));
+		table_cell(table, COLOR_NONE, "%s",
+			   pair_end_text(pair, "dst", "dport", destination));
 		end_cells(table, json_object_get(pair, "source"));
 		end_cells(table, json_object_get(pair, "destination"));
 	}
@@ -137,7 +139,7 @@ enum exit_status run_flow_find(const struct invocation *call)
 	status = ask_hosts(call, NULL, "flow-find", question, &answers);
 	if (!answers)
 		return status;
-	pairs = join(call, answers);
+	pairs = join_answers(call, answers);
 	printed = call->json ? print_json(json_incref(pairs)) : print_pairs(call, pairs);
 	return printed != EXIT_DONE ? printed : status;
 }

@@ -17,7 +17,7 @@ static void put16(uint8_t *at, uint32_t value)
 }
 
 /* RFC 1071. */
-static uint32_t add_words(uint32_t sum, const uint8_t *bytes, size_t nr)
+static uint32_t sum_words(uint32_t sum, const uint8_t *bytes, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
 		sum += i & 1 ? bytes[i] : (uint32_t)bytes[i] << 8;
@@ -103,9 +103,9 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 	}
 	if (!place)
 		return;
-	sum = add_words(sum, spec->source.bytes + (v6 ? 0 : 12), v6 ? 16 : 4);
-	sum = add_words(sum, spec->destination.bytes + (v6 ? 0 : 12), v6 ? 16 : 4);
-	sum = ~add_words(protocol == IPPROTO_ICMP ? 0 : sum, l4, bytes) & 0xffff;
+	sum = sum_words(sum, spec->source.bytes + (v6 ? 0 : 12), v6 ? 16 : 4);
+	sum = sum_words(sum, spec->destination.bytes + (v6 ? 0 : 12), v6 ? 16 : 4);
+	sum = ~sum_words(protocol == IPPROTO_ICMP ? 0 : sum, l4, bytes) & 0xffff;
 	put16(l4 + place, protocol == IPPROTO_UDP && sum == 0 ? 0xffff : sum);
 }
 
@@ -142,7 +142,7 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MOST])
 		ip[9] = spec->service.protocol;
 		memcpy(ip + 12, spec->source.bytes + 12, 4);
 		memcpy(ip + 16, spec->destination.bytes + 12, 4);
-		put16(ip + 10, ~add_words(0, ip, IP4_BYTES) & 0xffff);
+		put16(ip + 10, ~sum_words(0, ip, IP4_BYTES) & 0xffff);
 	}
 	return (size_t)(l4 - frame) + bytes;
 }
@@ -164,9 +164,9 @@ void frame_finish_sum(uint8_t *frame, size_t bytes)
 	place = protocol == IPPROTO_TCP ? 16 : protocol == IPPROTO_UDP ? 6 : 0;
 	if (!place || end > frame + bytes || end < l4 + place + 2)
 		return;
-	sum = add_words((uint32_t)(end - l4) + protocol, ip + (v6 ? 8 : 12), v6 ? 32 : 8);
+	sum = sum_words((uint32_t)(end - l4) + protocol, ip + (v6 ? 8 : 12), v6 ? 32 : 8);
 	if (sum != ((uint32_t)l4[place] << 8 | l4[place + 1]))
 		return;
 	/* The field holds the sum of the pseudo-header already. */
-	put16(l4 + place, ~add_words(0, l4, (size_t)(end - l4)) & 0xffff);
+	put16(l4 + place, ~sum_words(0, l4, (size_t)(end - l4)) & 0xffff);
 }

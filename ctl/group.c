@@ -157,7 +157,7 @@ enum exit_status run_group_show(const struct invocation *call)
 
 /* ---- add, del -------------------------------------------------------------------------------- */
 
-static enum exit_status add_member(json_t *list, const char *where, const char *text)
+static enum exit_status add_given_member(json_t *list, const char *where, const char *text)
 {
 	const char *wrong = check_prefix(text);
 
@@ -178,7 +178,7 @@ static enum exit_status add_line(json_t *list, const char *file, unsigned int nu
 	line[strcspn(line, "#\r\n")] = '\0';
 	word = line + strspn(line, " \t");
 	word[strcspn(word, " \t")] = '\0';
-	return word[0] ? add_member(list, where, word) : EXIT_DONE;
+	return word[0] ? add_given_member(list, where, word) : EXIT_DONE;
 }
 
 static enum exit_status add_file(json_t *list, const char *file)
@@ -211,7 +211,7 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 	enum exit_status status = file ? add_file(list, file) : EXIT_DONE;
 
 	for (size_t i = n; i < call->nr_arguments && status == EXIT_DONE; i++)
-		status = add_member(list, call->command->name, call->arguments[i]);
+		status = add_given_member(list, call->command->name, call->arguments[i]);
 	if (status == EXIT_DONE && json_array_size(list) == 0) {
 		complain("%s: no address is given; see `dfwctl %s --help`", call->command->name,
 			 call->command->name);
@@ -348,8 +348,8 @@ static enum exit_status follow_input(const struct invocation *call, const struct
 }
 
 /* If `name` is NULL, the first argument names the group. */
-static enum exit_status change_group(const struct invocation *call, const char *name,
-				     const char *command, const char *done)
+static enum exit_status request_group_change(const struct invocation *call, const char *name,
+					     const char *command, const char *done)
 {
 	const struct change change = {name ? name : given_argument(call), command, done};
 	_cleanup_json_ json_t *list = json_array();
@@ -369,20 +369,20 @@ static enum exit_status change_group(const struct invocation *call, const char *
 
 enum exit_status run_group_add(const struct invocation *call)
 {
-	return change_group(call, NULL, "group-add", "added");
+	return request_group_change(call, NULL, "group-add", "added");
 }
 
 enum exit_status run_block(const struct invocation *call)
 {
-	return change_group(call, POLICY_BLOCKED, "group-add", "added");
+	return request_group_change(call, POLICY_BLOCKED, "group-add", "added");
 }
 
 enum exit_status run_unblock(const struct invocation *call)
 {
-	return change_group(call, POLICY_BLOCKED, "group-del", "removed");
+	return request_group_change(call, POLICY_BLOCKED, "group-del", "removed");
 }
 
 enum exit_status run_group_del(const struct invocation *call)
 {
-	return change_group(call, NULL, "group-del", "removed");
+	return request_group_change(call, NULL, "group-del", "removed");
 }

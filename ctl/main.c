@@ -18,7 +18,7 @@ static enum exit_status flush_output(enum exit_status status)
 	return status == EXIT_DONE ? EXIT_FAILED : status;
 }
 
-static enum exit_status run(const struct invocation *call)
+static enum exit_status run_invocation(const struct invocation *call)
 {
 	for (size_t i = 0; i < call->nr_options; i++) {
 		const char *name = call->options[i].spec->name;
@@ -48,7 +48,7 @@ int main(int argc, char **argv)
 	/* dfwctl reports errors of pins and maps itself. */
 	libbpf_set_print(NULL);
 	if (status == EXIT_DONE)
-		status = run(&call);
+		status = run_invocation(&call);
 	if (status != EXIT_DONE && call.json)
 		print_failure(status);
 	invocation_free(&call);

@@ -32,14 +32,14 @@ static void begin_line(const char *text)
 }
 
 /* Text for roff, within a line. */
-static void print_text(const char *text)
+static void print_man_text(const char *text)
 {
 	for (; *text; text++)
 		print_character(*text);
 }
 
 /* Text for roff, on lines of its own. */
-static void print_line(const char *text)
+static void print_man_line(const char *text)
 {
 	size_t width = 0;
 
@@ -59,7 +59,7 @@ static void print_line(const char *text)
 static void print_tagged(const char *request, const char *tag)
 {
 	printf(".TP\n%s ", request);
-	print_text(tag);
+	print_man_text(tag);
 	putchar('\n');
 }
 
@@ -68,14 +68,14 @@ static void print_option(const struct option_spec *spec)
 	printf(".TP\n.B ");
 	if (spec->letter)
 		printf("\\-%c, ", spec->letter);
-	print_text(spec->name);
+	print_man_text(spec->name);
 	if (spec->argument) {
 		fputs(" \\fI", stdout);
-		print_text(spec->argument);
+		print_man_text(spec->argument);
 		fputs("\\fR", stdout);
 	}
 	putchar('\n');
-	print_text(spec->help);
+	print_man_text(spec->help);
 	puts(spec->required && spec->repeats ? "; needed, may be repeated"
 	     : spec->required		     ? "; needed"
 	     : spec->repeats		     ? "; may be repeated"
@@ -87,24 +87,24 @@ static void print_json_fields(const struct command *command)
 	if (!command->json)
 		return;
 	puts(".PP\nWith\n.BR \\-j :");
-	print_line(command->json);
+	print_man_line(command->json);
 	if (!command->nr_fields)
 		return;
 	puts(".RS");
 	for (size_t i = 0; i < command->nr_fields; i++) {
 		print_tagged(".B", command->fields[i].name);
-		print_line(command->fields[i].help);
+		print_man_line(command->fields[i].help);
 	}
 	puts(".RE");
 }
 
-static void print_option_synopsis(const struct option_spec *spec)
+static void man_option_synopsis(const struct option_spec *spec)
 {
 	printf(spec->required ? " " : " [");
-	print_text(spec->name);
+	print_man_text(spec->name);
 	if (spec->argument) {
 		fputs(" \\fI", stdout);
-		print_text(spec->argument);
+		print_man_text(spec->argument);
 		fputs("\\fB", stdout);
 	}
 	if (spec->repeats)
@@ -113,7 +113,7 @@ static void print_option_synopsis(const struct option_spec *spec)
 		putchar(']');
 }
 
-static void print_argument_synopsis(const struct argument_spec *argument)
+static void man_argument_synopsis(const struct argument_spec *argument)
 {
 	const char *more = argument->repeats ? " .." : "";
 
@@ -127,22 +127,22 @@ static void print_argument(const struct argument_spec *argument)
 	if (!argument->name)
 		return;
 	print_tagged(".I", argument->name);
-	print_line(argument->help);
+	print_man_line(argument->help);
 }
 
 static void print_command(const struct command *command)
 {
 	printf(".SS \"dfwctl %s", command->name);
-	print_argument_synopsis(&command->argument);
-	print_argument_synopsis(&command->more);
+	man_argument_synopsis(&command->argument);
+	man_argument_synopsis(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++)
 		if (!command->options[i].rare)
-			print_option_synopsis(&command->options[i]);
+			man_option_synopsis(&command->options[i]);
 	puts("\"");
-	print_text(command->help);
+	print_man_text(command->help);
 	puts(".");
 	if (command->details)
-		print_line(command->details);
+		print_man_line(command->details);
 	print_argument(&command->argument);
 	print_argument(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++)
@@ -158,7 +158,7 @@ static void print_reasons(void)
 		printf("%s.\n"
 		       "Advice: ",
 		       reason_texts[i].help);
-		print_line(reason_texts[i].advice);
+		print_man_line(reason_texts[i].advice);
 	}
 }
 
@@ -183,14 +183,14 @@ static void print_uplinks(void)
 	puts(".SS Ways");
 	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
 		print_tagged(".B", ways[i].name);
-		print_line(ways[i].help);
+		print_man_line(ways[i].help);
 	}
 	puts(".SS \"Why auto does without XDP\"");
 	for (size_t i = 0; i < ARRAY_SIZE(causes); i++) {
 		if (i == DFW_UPLINK_CAUSE_NONE)
 			continue;
 		print_tagged(".B", causes[i].name);
-		print_line(causes[i].help);
+		print_man_line(causes[i].help);
 	}
 }
 

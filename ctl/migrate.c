@@ -26,7 +26,8 @@ static enum exit_status moved_print_json(const struct invocation *call, const st
 		(json_int_t)move->behind_ms, "took_us", (json_int_t)move->took_us));
 }
 
-static enum exit_status failed(const struct invocation *call, int r, const struct dfw_move *move)
+static enum exit_status migration_failed(const struct invocation *call, int r,
+					 const struct dfw_move *move)
 {
 	switch (r) {
 	case -EINVAL:
@@ -45,7 +46,7 @@ static enum exit_status finish_move(const struct invocation *call, int r,
 				    const struct dfw_move *move, const char *done)
 {
 	if (r < 0)
-		return failed(call, r, move);
+		return migration_failed(call, r, move);
 	if (call->json)
 		return moved_print_json(call, move);
 	printf("%s %s, %" PRIu64 " flow%s, %" PRId64 " ms\n", given_argument(call), done,
@@ -92,7 +93,7 @@ enum exit_status run_migrate_rollback(const struct invocation *call)
 
 /* ---- migrate status, sync status ------------------------------------------------------------- */
 
-static const char *text_or(const json_t *object, const char *key, const char *other)
+static const char *nonempty_text_or(const json_t *object, const char *key, const char *other)
 {
 	const char *text = json_text(object, key);
 
@@ -110,7 +111,7 @@ static void peer_cells(struct table *table, const json_t *peer)
 {
 	bool safe = json_is_true(json_object_get(peer, "safe"));
 
-	table_cell(table, COLOR_NONE, "%s", text_or(peer, "host", "-"));
+	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(peer, "host", "-"));
 	if (!peer) {
 		for (int i = 0; i < 3; i++)
 			table_cell(table, COLOR_NONE, "-");
@@ -123,16 +124,16 @@ static void peer_cells(struct table *table, const json_t *peer)
 
 static void vport_row(struct table *table, const json_t *vport, const json_t *peer)
 {
-	table_cell(table, COLOR_BOLD, "%s", text_or(vport, "vport", "?"));
-	table_cell(table, COLOR_NONE, "%s", text_or(vport, "role", "?"));
-	table_cell(table, COLOR_NONE, "%s", text_or(vport, "phase", "?"));
+	table_cell(table, COLOR_BOLD, "%s", nonempty_text_or(vport, "vport", "?"));
+	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(vport, "role", "?"));
+	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(vport, "phase", "?"));
 	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(vport, "flows"));
 	table_cell(table, COLOR_NONE, "%s",
 		   !peer || json_is_true(json_object_get(peer, "shares"))
-			   ? text_or(vport, "share", "-")
+			   ? nonempty_text_or(vport, "share", "-")
 			   : "-");
 	peer_cells(table, peer);
-	table_cell(table, COLOR_NONE, "%s", text_or(vport, "result", ""));
+	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(vport, "result", ""));
 }
 
 static enum exit_status print_vports(const struct invocation *call, const json_t *vports)

@@ -69,7 +69,8 @@ static void show_notes_in_force(const struct invocation *call)
 
 /* Reads and parses the policy, and shows its errors. `notes` shows the notes, too; for an applied
  * policy they come from dfwd instead. */
-static enum exit_status read_policy(const struct invocation *call, json_t **bundle, bool notes)
+static enum exit_status read_given_policy(const struct invocation *call, json_t **bundle,
+					  bool notes)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
@@ -88,7 +89,7 @@ static enum exit_status read_policy(const struct invocation *call, json_t **bund
 enum exit_status run_policy_check(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL;
-	enum exit_status status = read_policy(call, &bundle, true);
+	enum exit_status status = read_given_policy(call, &bundle, true);
 	struct policy_errors none = {};
 
 	if (status != EXIT_DONE)
@@ -131,7 +132,7 @@ static enum exit_status request_apply(const struct invocation *call, json_t **re
 	enum exit_status status;
 	bool alone = bundle_read_alone(given_argument(call), &bundle) == 0;
 
-	status = alone ? EXIT_DONE : read_policy(call, &bundle, false);
+	status = alone ? EXIT_DONE : read_given_policy(call, &bundle, false);
 	if (status != EXIT_DONE)
 		return status;
 	if (given(call, "--force"))
@@ -143,7 +144,7 @@ static enum exit_status request_apply(const struct invocation *call, json_t **re
 static enum exit_status apply_in_cluster(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL;
-	enum exit_status status = read_policy(call, &bundle, false);
+	enum exit_status status = read_given_policy(call, &bundle, false);
 
 	if (status == EXIT_DONE)
 		status = trial_notes(call, bundle);
@@ -245,7 +246,7 @@ static enum exit_status stage_on_hosts(const struct invocation *call, const json
 enum exit_status run_policy_stage(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL, *result = NULL;
-	enum exit_status status = read_policy(call, &bundle, true);
+	enum exit_status status = read_given_policy(call, &bundle, true);
 
 	if (status == EXIT_DONE && in_cluster(call->instance))
 		status = stage_on_hosts(call, bundle);
@@ -320,7 +321,7 @@ enum exit_status run_stage_promote(const struct invocation *call)
 
 /* Prints a single file as it was written. Several files are printed with all includes resolved, so
  * that the output can be applied again. */
-static enum exit_status print_text(const json_t *bundle, const struct policy *policy)
+static enum exit_status print_policy_text(const json_t *bundle, const struct policy *policy)
 {
 	const json_t *files = json_object_get(bundle, "files"), *file;
 	_cleanup_free_ char *text = NULL;
@@ -381,7 +382,7 @@ enum exit_status run_policy_show(const struct invocation *call)
 	}
 	if (call->json || given(call, "--json-model"))
 		return print_model(policy);
-	return print_text(bundle, policy);
+	return print_policy_text(bundle, policy);
 }
 
 /* ---- confirm --------------------------------------------------------------------------------- */
@@ -432,7 +433,7 @@ static void free_generations(struct generation_list *generations)
 	free(generations->list);
 }
 
-static int newest_first(const void *a, const void *b)
+static int newest_generation_first(const void *a, const void *b)
 {
 	unsigned int left = *(const unsigned int *)a, right = *(const unsigned int *)b;
 
@@ -440,7 +441,7 @@ static int newest_first(const void *a, const void *b)
 }
 
 /* "17.json" -> 17; 0: another file. */
-static unsigned int generation_of(const char *file)
+static unsigned int generation_of_file(const char *file)
 {
 	unsigned int generation;
 	int end = 0;
@@ -460,7 +461,7 @@ static int list_generations(const char *instance, struct generation_list *genera
 	if (!dir)
 		return errno == EACCES ? -EPERM : -errno;
 	while (r == 0 && (entry = readdir(dir))) {
-		unsigned int *more, generation = generation_of(entry->d_name);
+		unsigned int *more, generation = generation_of_file(entry->d_name);
 
 		if (!generation)
 			continue;
@@ -474,7 +475,8 @@ static int list_generations(const char *instance, struct generation_list *genera
 	}
 	closedir(dir);
 	if (generations->nr)
-		qsort(generations->list, generations->nr, sizeof(*generations->list), newest_first);
+		qsort(generations->list, generations->nr, sizeof(*generations->list),
+		      newest_generation_first);
 	return r;
 }
 
@@ -624,7 +626,7 @@ enum exit_status run_policy_history(const struct invocation *call)
 		      : print_history(call, &generations, active);
 }
 
-static unsigned int rolled_back_to(const struct invocation *call, unsigned int generation)
+static unsigned int rollback_target(const struct invocation *call, unsigned int generation)
 {
 	_cleanup_json_ json_t *saved = NULL;
 
@@ -633,7 +635,8 @@ static unsigned int rolled_back_to(const struct invocation *call, unsigned int g
 }
 
 /* A rollback counts as the generation that it restored, so a second rollback goes further. */
-static enum exit_status find_former(const struct invocation *call, unsigned int *generation)
+static enum exit_status find_former_generation(const struct invocation *call,
+					       unsigned int *generation)
 {
 	_cleanup_(free_generations) struct generation_list generations = {};
 	unsigned int active = 0, origin;
@@ -642,7 +645,7 @@ static enum exit_status find_former(const struct invocation *call, unsigned int 
 
 	if (status != EXIT_DONE)
 		return status;
-	while ((origin = rolled_back_to(call, active)) && origin < active)
+	while ((origin = rollback_target(call, active)) && origin < active)
 		active = origin;
 	r = list_generations(call->instance, &generations);
 	*generation = r < 0 ? 0 : generation_before(call, &generations, active);
@@ -656,7 +659,7 @@ static enum exit_status find_former(const struct invocation *call, unsigned int 
 static enum exit_status rollback_in_cluster(const struct invocation *call, const char *wanted)
 {
 	unsigned int generation = wanted ? (unsigned int)number_value(wanted) : 0;
-	enum exit_status status = wanted ? EXIT_DONE : find_former(call, &generation);
+	enum exit_status status = wanted ? EXIT_DONE : find_former_generation(call, &generation);
 	_cleanup_json_ json_t *bundle = NULL;
 	char cause[32];
 
@@ -676,7 +679,7 @@ static enum exit_status rollback_in_cluster(const struct invocation *call, const
 static enum exit_status rollback_dry(const struct invocation *call, const char *wanted)
 {
 	unsigned int generation = 0;
-	enum exit_status status = wanted ? EXIT_DONE : find_former(call, &generation);
+	enum exit_status status = wanted ? EXIT_DONE : find_former_generation(call, &generation);
 	char number[16];
 
 	if (status != EXIT_DONE)

@@ -59,7 +59,7 @@ static enum exit_status parse_saved(const json_t *bundle, struct policy **policy
 }
 
 /* Reads the policy in force. If there is none, uses an empty one: both drop everything. */
-static enum exit_status read_active(const struct invocation *call, struct policy **policy)
+static enum exit_status read_active_policy(const struct invocation *call, struct policy **policy)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
 	_cleanup_json_ json_t *bundle = NULL;
@@ -91,7 +91,7 @@ static enum exit_status read_generation(const struct invocation *call, unsigned 
 	return r == -ENOENT ? EXIT_INPUT : EXIT_FAILED;
 }
 
-static enum exit_status read_file(const char *file, struct policy **policy)
+static enum exit_status read_compared_file(const char *file, struct policy **policy)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
 	_cleanup_json_ json_t *bundle = NULL;
@@ -105,17 +105,17 @@ enum exit_status policy_named(const struct invocation *call, const char *name,
 			      struct policy **policy)
 {
 	if (strcmp(name, "active") == 0)
-		return read_active(call, policy);
+		return read_active_policy(call, policy);
 	if (is_number(name))
 		return read_generation(call, (unsigned int)number_value(name), policy);
-	return read_file(name, policy);
+	return read_compared_file(name, policy);
 }
 
 static enum exit_status read_side(const struct invocation *call, const char *name, bool file,
 				  const struct policy_world *world, struct side *side)
 {
-	enum exit_status status =
-		file ? read_file(name, &side->policy) : policy_named(call, name, &side->policy);
+	enum exit_status status = file ? read_compared_file(name, &side->policy)
+				       : policy_named(call, name, &side->policy);
 
 	side->in_force = !file && strcmp(name, "active") == 0;
 	return status == EXIT_DONE ? world_compile(world, side->policy, &side->compiled) : status;

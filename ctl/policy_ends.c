@@ -76,7 +76,7 @@ static const struct compiled_ruleset *ruleset_of(const struct compiled *compiled
 }
 
 /* Returns the on-change setting of the flow's rule; revalidate if the rule is gone. */
-static enum dfw_on_change on_change(const struct compiled_ruleset *ruleset, const char *rule)
+static enum dfw_on_change rule_on_change(const struct compiled_ruleset *ruleset, const char *rule)
 {
 	for (uint32_t i = 0; rule && i < ruleset->header.nr_rules; i++)
 		if (strcmp(ruleset->rules[i].name, rule) == 0)
@@ -85,7 +85,7 @@ static enum dfw_on_change on_change(const struct compiled_ruleset *ruleset, cons
 }
 
 /* A connection that both ends have closed loses nothing. */
-static bool is_over(const json_t *flow)
+static bool flow_is_over(const json_t *flow)
 {
 	const char *state = json_text(flow, "state");
 
@@ -108,10 +108,10 @@ static void look_at_flow(struct ends_search *search, const char *host, json_t *f
 		search->each(search->data, flow);
 		return;
 	}
-	if (port == search->world->nr || is_over(flow) ||
+	if (port == search->world->nr || flow_is_over(flow) ||
 	    first_packet(flow, &search->world->ports[port], direction, &packet) < 0)
 		return;
-	change = on_change(ruleset_of(search->before, port, direction), rule);
+	change = rule_on_change(ruleset_of(search->before, port, direction), rule);
 	ruleset = ruleset_of(search->after, port, direction);
 	after = &ruleset->rules[compiled_lookup(search->after, ruleset, &packet)];
 	if (change == DFW_ON_CHANGE_KEEP ||
@@ -128,7 +128,7 @@ static void look_at_flow(struct ends_search *search, const char *host, json_t *f
 
 /* ---- This host ------------------------------------------------------------------------------- */
 
-static int take_flow(const struct view_flow *flow, void *data)
+static int take_searched_flow(const struct view_flow *flow, void *data)
 {
 	struct ends_search *search = data;
 	_cleanup_json_ json_t *json =
@@ -155,7 +155,7 @@ static enum exit_status search_here(struct ends_search *search)
 	for (size_t i = 0; i < nr && r >= 0; i++) {
 		search->vport = vports[i];
 		rule_names_of(search->names, vports[i]);
-		r = view_flows(instance, vports[i], &all, take_flow, search);
+		r = view_flows(instance, vports[i], &all, take_searched_flow, search);
 		r = r == -ENOENT ? 0 : r; /* the vport has just gone */
 	}
 	names_free(vports, nr);
@@ -168,7 +168,7 @@ static enum exit_status search_here(struct ends_search *search)
 
 /* ---- All hosts ------------------------------------------------------------------------------- */
 
-static void take_answer(struct ends_search *search, const json_t *answer)
+static void take_search_answer(struct ends_search *search, const json_t *answer)
 {
 	const json_t *found = json_object_get(answer, "answer");
 	json_t *flow;
@@ -193,7 +193,7 @@ static enum exit_status search_vports(struct ends_search *search, const json_t *
 		status = ask_hosts(search->call, host, "flow-find",
 				   json_pack("{s:s}", "vport", vport), &answers);
 		if (answers)
-			take_answer(search, json_array_get(answers, 0));
+			take_search_answer(search, json_array_get(answers, 0));
 	}
 	return status;
 }
@@ -209,7 +209,7 @@ static enum exit_status search_hosts(struct ends_search *search)
 		const json_t *more = json_object_get(json_object_get(answer, "answer"), "more");
 
 		if (!json_is_true(more))
-			take_answer(search, answer);
+			take_search_answer(search, answer);
 		else if (search_vports(search, answer) != EXIT_DONE)
 			status = EXIT_FAILED;
 	}
@@ -239,7 +239,8 @@ enum exit_status flows_each(const struct invocation *call, const struct policy_w
 
 /* ---- Words ----------------------------------------------------------------------------------- */
 
-static const char *end_text(const json_t *flow, const char *address, const char *port, char *text)
+static const char *flow_end_text(const json_t *flow, const char *address, const char *port,
+				 char *text)
 {
 	struct dfw_addr parsed;
 
@@ -276,8 +277,9 @@ enum exit_status ends_print(const struct invocation *call, const struct ends *en
 		table_cell(table, COLOR_BOLD, "%s%s%s", json_text(flow, "vport"), host ? "@" : "",
 			   host ? host : "");
 		table_cell(table, COLOR_NONE, "%s", json_text(flow, "proto"));
-		table_cell(table, COLOR_NONE, "%s", end_text(flow, "src", "sport", source));
-		table_cell(table, COLOR_NONE, "%s", end_text(flow, "dst", "dport", destination));
+		table_cell(table, COLOR_NONE, "%s", flow_end_text(flow, "src", "sport", source));
+		table_cell(table, COLOR_NONE, "%s",
+			   flow_end_text(flow, "dst", "dport", destination));
 		table_cell(table, COLOR_NONE, "%s", json_text(flow, "rule"));
 		if (killed)
 			table_cell(table, COLOR_RED, "on-change kill");

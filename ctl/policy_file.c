@@ -14,7 +14,7 @@
 #define FIRST_BYTES 65536
 
 /* Reads to the end, but at most the maximum size of a policy: the file could be /dev/zero. */
-static int read_all(int fd, char **text, size_t *bytes)
+static int read_all_text(int fd, char **text, size_t *bytes)
 {
 	_cleanup_free_ char *buffer = NULL;
 	size_t room = 0, used = 0;
@@ -54,8 +54,8 @@ static int add_text(json_t *files, const char *name, const char *text, size_t by
 }
 
 /* The policy library's reader of files on disk; `data` is the bundle's list of files. */
-static int read_file(void *data, const char *from, const char *name, char **text, size_t *bytes,
-		     char **resolved)
+static int read_policy_file(void *data, const char *from, const char *name, char **text,
+			    size_t *bytes, char **resolved)
 {
 	bool standard_input = !from && strcmp(name, "-") == 0;
 	_cleanup_free_ char *path = bundle_resolve(from, standard_input ? STDIN_NAME : name);
@@ -69,7 +69,7 @@ static int read_file(void *data, const char *from, const char *name, char **text
 			    : open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return -errno;
-	r = read_all(fd, &read, bytes);
+	r = read_all_text(fd, &read, bytes);
 	if (r == 0)
 		r = add_text(data, path, read, *bytes);
 	if (r < 0)
@@ -83,7 +83,7 @@ enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **
 			     struct policy_errors *errors)
 {
 	json_t *files = json_array();
-	struct policy_reader reader = {.read = read_file, .data = files};
+	struct policy_reader reader = {.read = read_policy_file, .data = files};
 	int r;
 
 	*bundle = json_pack("{s:s, s:o}", "main", strcmp(file, "-") == 0 ? STDIN_NAME : file,

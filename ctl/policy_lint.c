@@ -33,7 +33,7 @@ static enum exit_status print_findings_json(const struct policy_lint *lint)
 				    (json_int_t)lint->nr_unsure));
 }
 
-static enum exit_status print_findings(const struct policy_lint *lint)
+static enum exit_status print_lint_findings(const struct policy_lint *lint)
 {
 	for (size_t i = 0; i < lint->findings.nr; i++) {
 		const struct lint_finding *finding = &lint->findings.items[i];
@@ -73,5 +73,5 @@ enum exit_status run_policy_lint(const struct invocation *call)
 	if (!members ||
 	    policy_lint(policy, compiled, world.ports, world.nr, members, nr, &lint) < 0)
 		return no_memory();
-	return call->json ? print_findings_json(lint) : print_findings(lint);
+	return call->json ? print_findings_json(lint) : print_lint_findings(lint);
 }

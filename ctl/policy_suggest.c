@@ -68,7 +68,7 @@ static const char *stem(const char *vport, char text[DFW_PORT_NAME_LEN])
 	return isdigit((unsigned char)text[0]) ? vport : text;
 }
 
-static void list_vports(struct suggestion_of_policy *made)
+static void list_suggested_vports(struct suggestion_of_policy *made)
 {
 	char text[ADDR_TEXT_LEN], name[DFW_PORT_NAME_LEN];
 
@@ -100,7 +100,7 @@ static void service_text(const json_t *flow, char text[48])
 }
 
 /* A flow between two vports counts once for each end. Unanswered flows do not count. */
-static void look_at(void *data, const json_t *flow)
+static void suggest_from_flow(void *data, const json_t *flow)
 {
 	struct suggestion_of_policy *made = data;
 	const char *ends[2] = {json_text(flow, "src"), json_text(flow, "dst")}, *vports[2],
@@ -152,7 +152,7 @@ static enum exit_status listen_for(const struct invocation *call, int64_t ms,
 		event = json_loadb(message + 2, (size_t)bytes - 2, 0, NULL);
 		nn_freemsg(message);
 		if (event && strcmp(json_text(event, "event"), "flow-closed") == 0)
-			look_at(made, event);
+			suggest_from_flow(made, event);
 	}
 	nn_close(nn);
 	return EXIT_DONE;
@@ -294,10 +294,10 @@ enum exit_status run_policy_suggest(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
-	list_vports(&made);
+	list_suggested_vports(&made);
 	if (time)
 		status = listen_for(call, duration_value_ms(time), &made);
 	if (status == EXIT_DONE)
-		status = flows_each(call, &world, look_at, &made);
+		status = flows_each(call, &world, suggest_from_flow, &made);
 	return status == EXIT_DONE ? print_policy(&made) : status;
 }

@@ -14,7 +14,7 @@
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 /* Names and tags stay in the JSON text, addresses and the lists are malloc'd. */
-static int read_port(const json_t *json, struct policy_vport *port)
+static int read_world_port(const json_t *json, struct policy_vport *port)
 {
 	json_t *tags = json_object_get(json, "tags"), *value;
 	const json_t *addresses = json_object_get(json, "ips"), *address;
@@ -40,7 +40,7 @@ static int read_port(const json_t *json, struct policy_vport *port)
 	return port->name ? 0 : -EBADMSG;
 }
 
-static int read_ports(struct policy_world *world)
+static int read_world_ports(struct policy_world *world)
 {
 	const json_t *list = json_object_get(world->told, "vports"), *entry;
 	size_t i;
@@ -52,7 +52,7 @@ static int read_ports(struct policy_world *world)
 		return -ENOMEM;
 	json_array_foreach (list, i, entry) {
 		if (r == 0)
-			r = read_port(entry, &world->ports[world->nr++]);
+			r = read_world_port(entry, &world->ports[world->nr++]);
 		if (r == 0)
 			json_object_set_new(world->by_name, world->ports[i].name,
 					    json_integer((json_int_t)i));
@@ -70,7 +70,7 @@ enum exit_status world_read(const struct invocation *call, struct policy_world *
 	status = client_call(call, "policy-vports", NULL, &world->told);
 	if (status != EXIT_DONE)
 		return status;
-	r = read_ports(world);
+	r = read_world_ports(world);
 	if (r == 0)
 		r = members_read(&world->members,
 				 state_path(call->instance, GROUP_MEMBERS_FILE, path));

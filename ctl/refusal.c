@@ -5,7 +5,7 @@
 #include "output.h"
 #include "refusal.h"
 
-static json_t *refusal(json_t *errors, size_t unreported)
+static json_t *refusal_of_errors(json_t *errors, size_t unreported)
 {
 	bool valid = json_array_size(errors) == 0;
 
@@ -34,7 +34,7 @@ json_t *refusal_json(const struct policy_errors *errors)
 			return NULL;
 		}
 	}
-	return refusal(list, errors->nr_unreported);
+	return refusal_of_errors(list, errors->nr_unreported);
 }
 
 void show_refusal(const struct invocation *call, const json_t *reply, const char *file)
@@ -53,5 +53,5 @@ void show_refusal(const struct invocation *call, const json_t *reply, const char
 		if (sscanf(text, "and %zu more errors", &unreported) != 1)
 			json_array_append_new(list, error_json(file, 0, 0, text));
 	}
-	print_json(refusal(list, unreported));
+	print_json(refusal_of_errors(list, unreported));
 }

@@ -79,7 +79,7 @@ static const char *list_find(const struct name_list *list, uint32_t id)
 	return found ? found->name : NULL;
 }
 
-static void read_kernel(struct rule_names *names, const char *vport)
+static void read_kernel_names(struct rule_names *names, const char *vport)
 {
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		_cleanup_free_ struct view_rule *rules = NULL;
@@ -195,7 +195,7 @@ const char *rule_name(struct rule_names *names, uint32_t id, uint32_t generation
 	const char *found;
 
 	if (names->vport)
-		read_kernel(names, names->vport);
+		read_kernel_names(names, names->vport);
 	names->vport = NULL;
 	found = list_find(&names->kernel, id);
 	if (!found)

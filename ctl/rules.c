@@ -20,7 +20,7 @@ struct rule_listing {
 };
 
 /* Returns the policy that the kernel enforces, not a newer saved one. NULL: its text is missing. */
-static struct policy *read_policy(const struct invocation *call)
+static struct policy *read_policy_of_rules(const struct invocation *call)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_json_ json_t *bundle = NULL;
@@ -141,7 +141,7 @@ enum exit_status run_rules(const struct invocation *call)
 	};
 	_cleanup_table_ struct table *table =
 		call->json ? NULL : table_new(columns, ARRAY_SIZE(columns), call->color);
-	_cleanup_policy_ struct policy *policy = read_policy(call);
+	_cleanup_policy_ struct policy *policy = read_policy_of_rules(call);
 	struct rule_listing listing = {.policy = policy, .table = table};
 	const char *vport = given_argument(call);
 

@@ -16,7 +16,7 @@
 #include "view_pins.h"
 
 /* With `sum`, each host adds up the hits of its vports, because an answer's size is limited. */
-static json_t *question(const char *vport, bool sum)
+static json_t *rules_question(const char *vport, bool sum)
 {
 	return json_pack("{s:s*, s:b}", "vport", vport, "sum", sum);
 }
@@ -26,7 +26,8 @@ static json_t *question(const char *vport, bool sum)
 enum exit_status rules_elsewhere(const struct invocation *call, const char *vport, json_t **rules)
 {
 	_cleanup_json_ json_t *answers = NULL;
-	enum exit_status status = ask_hosts(call, NULL, "rules", question(vport, false), &answers);
+	enum exit_status status =
+		ask_hosts(call, NULL, "rules", rules_question(vport, false), &answers);
 	const json_t *answer;
 	size_t i;
 
@@ -117,7 +118,7 @@ static json_t *idle_sum(const struct policy *policy, const struct policy_rule *r
 
 /* Takes the entries out of `sums` in the policy's order. The defaults and the rules of other
  * generations come last. */
-static json_t *in_order(json_t *sums, const struct policy *policy)
+static json_t *in_policy_order(json_t *sums, const struct policy *policy)
 {
 	json_t *list = json_array(), *sum;
 	struct policy_rule rule;
@@ -142,7 +143,7 @@ static json_t *in_order(json_t *sums, const struct policy *policy)
 
 /* ---- Hits that are no longer in a kernel ----------------------------------------------------- */
 
-static int64_t ago_ms(int64_t then)
+static int64_t history_ago_ms(int64_t then)
 {
 	struct timespec now;
 	int64_t ago;
@@ -155,9 +156,10 @@ static int64_t ago_ms(int64_t then)
 static void add_forgotten(json_t *sum, const json_t *rule)
 {
 	const json_t *gone = json_object_get(rule, "gone");
-	int64_t since = ago_ms(json_number(rule, "since")), last = json_number(gone, "last_hit");
+	int64_t since = history_ago_ms(json_number(rule, "since")),
+		last = json_number(gone, "last_hit");
 	_cleanup_json_ json_t *hit =
-		last ? json_pack("{s:I}", "last_hit_ms", (json_int_t)ago_ms(last)) : NULL;
+		last ? json_pack("{s:I}", "last_hit_ms", (json_int_t)history_ago_ms(last)) : NULL;
 
 	json_add_number(sum, gone, "packets");
 	json_add_number(sum, gone, "bytes");
@@ -169,7 +171,7 @@ static void add_forgotten(json_t *sum, const json_t *rule)
 }
 
 /* `history` is a list of a host, see CONTROL_RULE_HITS_FILE. */
-static void add_history(json_t *list, const json_t *history)
+static void add_rule_history(json_t *list, const json_t *history)
 {
 	_cleanup_json_ json_t *by_key = json_object();
 	json_t *sum;
@@ -201,9 +203,9 @@ static void add_histories(const struct invocation *call, const json_t *answers, 
 
 	json_array_foreach (answers, i, answer)
 		json_array_foreach (json_object_get(answer, "answer"), k, part)
-			add_history(list, json_object_get(part, "history"));
+			add_rule_history(list, json_object_get(part, "history"));
 	if (!answers && state_json(call->instance, CONTROL_RULE_HITS_FILE, &ours) == 0)
-		add_history(list, json_object_get(ours, "rules"));
+		add_rule_history(list, json_object_get(ours, "rules"));
 }
 
 /* Keeps the rules that are at least `ms` old and had no hit in that time. Takes the reference. */
@@ -269,7 +271,7 @@ enum exit_status rules_summed(const struct invocation *call, const char *vport,
 	if (!sums)
 		return no_memory();
 	if (in_cluster(call->instance)) {
-		status = ask_hosts(call, NULL, "rules", question(vport, true), &answers);
+		status = ask_hosts(call, NULL, "rules", rules_question(vport, true), &answers);
 		if (!answers)
 			return status;
 		add_answers(sums, answers);
@@ -278,7 +280,7 @@ enum exit_status rules_summed(const struct invocation *call, const char *vport,
 		if (status != EXIT_DONE)
 			return status;
 	}
-	list = in_order(sums, vport ? NULL : policy);
+	list = in_policy_order(sums, vport ? NULL : policy);
 	if (!vport)
 		add_histories(call, answers, list);
 	if (quiet)

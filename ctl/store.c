@@ -141,7 +141,7 @@ static bool is_here(const char *directory, const struct store_file *file)
 	return access(path, F_OK) == 0;
 }
 
-static bool has(const struct invocation *call, const char *directory, size_t file)
+static bool has_file(const struct invocation *call, const char *directory, size_t file)
 {
 	return given(call, store_files[file].option) || is_here(directory, &store_files[file]);
 }
@@ -166,11 +166,11 @@ enum exit_status store_check(const struct invocation *call, const json_t *store,
 			return EXIT_INPUT;
 		}
 	}
-	if (wants_tls(store) && !has(call, directory, CA)) {
+	if (wants_tls(store) && !has_file(call, directory, CA)) {
 		complain("https needs --etcd-ca: the CA that certifies etcd's endpoints");
 		return EXIT_INPUT;
 	}
-	if (has(call, directory, CERTIFICATE) != has(call, directory, KEY)) {
+	if (has_file(call, directory, CERTIFICATE) != has_file(call, directory, KEY)) {
 		complain("--etcd-cert and --etcd-key go together");
 		return EXIT_INPUT;
 	}
@@ -191,7 +191,7 @@ static void contents_free(struct content (*contents)[ARRAY_SIZE(store_files)])
 	}
 }
 
-static enum exit_status read_file(const char *from, size_t file, struct content *content)
+static enum exit_status read_store_file(const char *from, size_t file, struct content *content)
 {
 	int r = file_read(from, FILE_MAX, &content->bytes, &content->nr);
 
@@ -206,8 +206,8 @@ static enum exit_status read_file(const char *from, size_t file, struct content 
 	return EXIT_DONE;
 }
 
-static enum exit_status write_file(const char *directory, size_t file,
-				   const struct content *content)
+static enum exit_status write_store_file(const char *directory, size_t file,
+					 const struct content *content)
 {
 	int r = cluster_file_write(directory, store_files[file].name, content->bytes, content->nr);
 
@@ -237,11 +237,11 @@ enum exit_status store_files_copy(const struct invocation *call, const json_t *s
 
 	for (size_t i = 0; status == EXIT_DONE && i < ARRAY_SIZE(store_files); i++)
 		if (given(call, store_files[i].option))
-			status = read_file(given_value(call, store_files[i].option), i,
-					   &contents[i]);
+			status = read_store_file(given_value(call, store_files[i].option), i,
+						 &contents[i]);
 	for (size_t i = 0; status == EXIT_DONE && i < ARRAY_SIZE(store_files); i++)
 		if (contents[i].bytes)
-			status = write_file(directory, i, &contents[i]);
+			status = write_store_file(directory, i, &contents[i]);
 	if (status == EXIT_DONE && json_is_string(store))
 		remove_files(directory);
 	return status;

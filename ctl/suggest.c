@@ -7,7 +7,7 @@
 #define WORD_LEN 64
 
 /* Levenshtein, and a swap of neighbours costs one. Both are cut to WORD_LEN - 1. */
-static size_t edit_distance(const char *a, const char *b)
+static size_t typing_distance(const char *a, const char *b)
 {
 	size_t rows[3][WORD_LEN], *above = rows[0], *row = rows[1], *two_above = rows[2];
 	size_t a_len = strnlen(a, WORD_LEN - 1), b_len = strnlen(b, WORD_LEN - 1);
@@ -40,7 +40,7 @@ static size_t edit_distance(const char *a, const char *b)
 void guess_try(struct guess *guess, const char *candidate)
 {
 	size_t len = strlen(guess->word);
-	size_t distance = edit_distance(guess->word, candidate);
+	size_t distance = typing_distance(guess->word, candidate);
 	/* A prefix such as "--prof" counts as near, too. */
 	bool begun = len >= 2 && strncmp(candidate, guess->word, len) == 0;
 

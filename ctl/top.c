@@ -66,8 +66,8 @@ static unsigned int count_columns(const struct top_view *view)
 
 /* ---- The screen ------------------------------------------------------------------------------ */
 
-static void number_text(const struct top_row *row, const struct top_view *view, unsigned int i,
-			char *text, size_t room)
+static void number_cell_text(const struct top_row *row, const struct top_view *view, unsigned int i,
+			     char *text, size_t room)
 {
 	char quantity[DURATION_TEXT_LEN];
 
@@ -125,7 +125,7 @@ static void draw_row(const struct top *top, int line, const struct top_row *row)
 		if (i < texts)
 			text = row ? row->texts[i] : view->texts[i];
 		else if (row)
-			number_text(row, view, i - texts, number, sizeof(number));
+			number_cell_text(row, view, i - texts, number, sizeof(number));
 		else
 			text = view->numbers[i - texts].title;
 		if (width > COLS - x)
@@ -215,7 +215,7 @@ static void scroll_by(struct top *top, int rows)
 }
 
 /* Returns false to quit. */
-static bool take_key(struct top *top, int key)
+static bool take_pressed_key(struct top *top, int key)
 {
 	unsigned int columns = count_columns(view_of(top));
 
@@ -292,7 +292,7 @@ static void read_again(struct top *top)
 		*end = ';';
 }
 
-static void watch(struct top *top)
+static void watch_top(struct top *top)
 {
 	uint64_t now, took, due = 0;
 	int key;
@@ -310,7 +310,7 @@ static void watch(struct top *top)
 		draw(top);
 		timeout(top->paused || due <= now ? top->wait_ms : (int)(due - now));
 		key = getch();
-	} while (key == ERR || take_key(top, key));
+	} while (key == ERR || take_pressed_key(top, key));
 }
 
 static size_t find_view(const char *name)
@@ -365,7 +365,7 @@ enum exit_status run_top(const struct invocation *call)
 	curs_set(0);
 	set_escdelay(50);
 	complain_quietly(true);
-	watch(&top);
+	watch_top(&top);
 	complain_quietly(false);
 	endwin();
 	delscreen(screen);

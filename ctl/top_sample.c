@@ -112,7 +112,7 @@ static int read_vport_row(const char *instance, const char *vport, struct top_sa
 	return 0;
 }
 
-static int read_vports(const char *instance, struct top_sample *sample)
+static int sample_vports(const char *instance, struct top_sample *sample)
 {
 	return each_vport(instance, sample, read_vport_row);
 }
@@ -175,7 +175,7 @@ static int read_rule_rows(const char *instance, const char *vport, struct top_sa
 	return r;
 }
 
-static int read_rules(const char *instance, struct top_sample *sample)
+static int sample_rules(const char *instance, struct top_sample *sample)
 {
 	return each_vport(instance, sample, read_rule_rows);
 }
@@ -394,13 +394,13 @@ static int ask_them(const struct top_view *view, const struct invocation *call, 
 	}
 
 const struct top_view top_views[TOP_VIEWS] = {
-	{"vports", {"VPORT"}, 1, OF_VPORTS, .read = read_vports},
+	{"vports", {"VPORT"}, 1, OF_VPORTS, .read = sample_vports},
 	{"flows",
 	 {"VPORT", "PROTO", "SOURCE", "DESTINATION", "STATE", "RULE"},
 	 4,
 	 OF_FLOWS,
 	 .read = read_flows},
-	{"rules", {"RULE", "ACTION", "DIR", "VPORT"}, 4, OF_RULES, .read = read_rules},
+	{"rules", {"RULE", "ACTION", "DIR", "VPORT"}, 4, OF_RULES, .read = sample_rules},
 	{"drops", {"VPORT", "DIR", "REASON", "MEANING"}, 3, OF_DROPS, .read = read_drops},
 };
 
@@ -436,7 +436,7 @@ static struct {
 
 /* ---- Rates ----------------------------------------------------------------------------------- */
 
-static int compare_names(const void *a, const void *b)
+static int compare_row_names(const void *a, const void *b)
 {
 	const struct top_row *left = a, *right = b;
 
@@ -475,7 +475,7 @@ static void rate_row(const struct top_view *view, struct top_row *row, const str
 static void sort_names(struct top_sample *sample)
 {
 	if (sample->nr)
-		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_names);
+		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_row_names);
 }
 
 int top_read(const struct top_view *view, const struct invocation *call, const char *host,
@@ -491,14 +491,14 @@ int top_read(const struct top_view *view, const struct invocation *call, const c
 	for (size_t i = 0; i < sample->nr; i++)
 		rate_row(view, &sample->rows[i],
 			 former.nr ? bsearch(&sample->rows[i], former.rows, former.nr,
-					     sizeof(*former.rows), compare_names)
+					     sizeof(*former.rows), compare_row_names)
 				   : NULL);
 	return r;
 }
 
 /* ---- Sorting --------------------------------------------------------------------------------- */
 
-static bool holds(const struct top_row *row)
+static bool row_holds(const struct top_row *row)
 {
 	if (!order.filter || !order.filter[0])
 		return true;
@@ -508,10 +508,10 @@ static bool holds(const struct top_row *row)
 	return false;
 }
 
-static int compare_rows(const void *a, const void *b)
+static int compare_top_rows(const void *a, const void *b)
 {
 	const struct top_row *left = a, *right = b;
-	bool left_holds = holds(left), right_holds = holds(right);
+	bool left_holds = row_holds(left), right_holds = row_holds(right);
 	double difference;
 
 	if (left_holds != right_holds)
@@ -520,12 +520,12 @@ static int compare_rows(const void *a, const void *b)
 		int by_text = strcmp(left->texts[order.column] ? left->texts[order.column] : "",
 				     right->texts[order.column] ? right->texts[order.column] : "");
 
-		return by_text ? order.sign * by_text : compare_names(a, b);
+		return by_text ? order.sign * by_text : compare_row_names(a, b);
 	}
 	/* The largest first. */
 	difference = right->values[order.column - order.texts] -
 		     left->values[order.column - order.texts];
-	return difference > 0 ? order.sign : difference < 0 ? -order.sign : compare_names(a, b);
+	return difference > 0 ? order.sign : difference < 0 ? -order.sign : compare_row_names(a, b);
 }
 
 size_t top_arrange(const struct top_view *view, struct top_sample *sample, const char *filter,
@@ -543,8 +543,8 @@ size_t top_arrange(const struct top_view *view, struct top_sample *sample, const
 	if (column >= order.texts && view->numbers[column - order.texts].unit == TOP_AGO_MS)
 		order.sign = -order.sign;
 	if (sample->nr)
-		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_rows);
-	while (nr < sample->nr && holds(&sample->rows[nr]))
+		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_top_rows);
+	while (nr < sample->nr && row_holds(&sample->rows[nr]))
 		nr++;
 	return nr;
 }

@@ -42,7 +42,7 @@ struct trace {
 
 /* ---- The two ends ---------------------------------------------------------------------------- */
 
-static bool has_address(const json_t *vport, const struct dfw_addr *address)
+static bool traced_vport_has_address(const json_t *vport, const struct dfw_addr *address)
 {
 	const json_t *entry;
 	struct dfw_addr own;
@@ -66,7 +66,7 @@ static enum exit_status find_end(const struct trace *trace, const char *option, 
 		return EXIT_DONE;
 	is_address = addr_parse(end->given, &end->address) == 0;
 	json_array_foreach (json_object_get(trace->vports, "vports"), i, vport)
-		if (is_address ? has_address(vport, &end->address)
+		if (is_address ? traced_vport_has_address(vport, &end->address)
 			       : strcmp(json_text(vport, "name"), end->given) == 0)
 			end->vport = vport;
 	if (end->vport || is_address)
@@ -129,8 +129,8 @@ static char *policy_in_force(const struct invocation *call)
 }
 
 /* Parses the service in a rule appended to the policy, so the policy's service names work. */
-static enum exit_status read_service(const struct invocation *call, const char *service,
-				     struct policy_packet *packet)
+static enum exit_status read_traced_service(const struct invocation *call, const char *service,
+					    struct policy_packet *packet)
 {
 	_cleanup_free_ char *policy_text = policy_in_force(call), *text = NULL;
 	_cleanup_json_ json_t *bundle = NULL;
@@ -216,7 +216,7 @@ static enum exit_status craft_frame(struct trace *trace)
 			 "dfwctl trace --from web1 --to db1 tcp 5432");
 		return EXIT_INPUT;
 	}
-	status = read_service(trace->call, service, &spec.service);
+	status = read_traced_service(trace->call, service, &spec.service);
 	if (status == EXIT_DONE)
 		status = choose_addresses(trace, spec.service.protocol == 58);
 	if (status != EXIT_DONE)
@@ -240,7 +240,7 @@ static enum exit_status craft_frame(struct trace *trace)
 
 /* ---- Asking ---------------------------------------------------------------------------------- */
 
-static json_t *question(const struct trace *trace, const json_t *vport, const char *direction)
+static json_t *trace_question(const struct trace *trace, const json_t *vport, const char *direction)
 {
 	return json_pack("{s:O, s:s*, s:b, s:b, s:O}", "vport", json_object_get(vport, "name"),
 			 "direction", direction, "crafted", trace->crafted, "goes_on",
@@ -257,8 +257,10 @@ static enum exit_status ask_once(const struct trace *trace, const json_t *vport,
 	size_t i;
 
 	if (!in_cluster(trace->call->instance))
-		return client_call(trace->call, "trace", question(trace, vport, direction), hop);
-	status = ask_hosts(trace->call, NULL, "trace", question(trace, vport, direction), &answers);
+		return client_call(trace->call, "trace", trace_question(trace, vport, direction),
+				   hop);
+	status = ask_hosts(trace->call, NULL, "trace", trace_question(trace, vport, direction),
+			   &answers);
 	json_array_foreach (answers, i, answer) {
 		json_t *found = json_object_get(answer, "answer");
 
@@ -299,7 +301,7 @@ static bool all_pass(const json_t *hop)
 	return pass;
 }
 
-static enum exit_status follow(struct trace *trace)
+static enum exit_status follow_trace(struct trace *trace)
 {
 	const struct {
 		const json_t *vport;
@@ -355,7 +357,7 @@ static int take_packet(const uint8_t *frame, size_t bytes, bool cut, void *data)
 }
 
 /* Takes the first frames that are left, from *at on. */
-static json_t *next_part(const json_t *frames, size_t *at)
+static json_t *next_frames_part(const json_t *frames, size_t *at)
 {
 	json_t *part = json_array();
 	size_t bytes = 0;
@@ -382,7 +384,7 @@ static enum exit_status ask_in_parts(struct trace *trace, const json_t *vport, j
 	do {
 		json_t *part = NULL;
 
-		trace->frames = next_part(all, &at);
+		trace->frames = next_frames_part(all, &at);
 		status = ask_end(trace, vport, NULL, &part);
 		json_decref(trace->frames);
 		trace->goes_on = true;
@@ -449,7 +451,7 @@ enum exit_status run_trace(const struct invocation *call)
 	else if (status == EXIT_DONE)
 		status = craft_frame(&trace);
 	if (status == EXIT_DONE && !file)
-		status = follow(&trace);
+		status = follow_trace(&trace);
 	if (status == EXIT_DONE) {
 		trace_explain(trace.hops);
 		if (call->json)

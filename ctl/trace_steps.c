@@ -107,7 +107,7 @@ static json_t *said_of_flow(const json_t *frame)
 }
 
 /* "web1 (web, office)", "10.0.0.1 (no group)" */
-static char *end_text(const json_t *end)
+static char *hop_end_text(const json_t *end)
 {
 	const char *vport = json_text(end, "vport");
 	char *text = NULL;
@@ -127,8 +127,8 @@ static char *end_text(const json_t *end)
 
 static json_t *said_of_ends(const json_t *frame)
 {
-	_cleanup_free_ char *source = end_text(json_object_get(frame, "source"));
-	_cleanup_free_ char *destination = end_text(json_object_get(frame, "destination"));
+	_cleanup_free_ char *source = hop_end_text(json_object_get(frame, "source"));
+	_cleanup_free_ char *destination = hop_end_text(json_object_get(frame, "destination"));
 
 	return json_sprintf("from %s to %s", source ? source : "?",
 			    destination ? destination : "?");
@@ -173,7 +173,7 @@ static json_t *advice(const json_t *hop, const json_t *frame)
 	return json_string(text ? text : "");
 }
 
-static json_t *explain(const json_t *hop, const json_t *frame)
+static json_t *explain_hop(const json_t *hop, const json_t *frame)
 {
 	uint32_t reason = reason_number(json_text(frame, "reason"));
 	enum stage stage = stage_of(reason);
@@ -220,7 +220,7 @@ static json_t *explain(const json_t *hop, const json_t *frame)
 	return steps;
 }
 
-static void end_cell(struct table *table, const json_t *end)
+static void hop_end_cell(struct table *table, const json_t *end)
 {
 	char text[ENDPOINT_TEXT_LEN];
 	struct dfw_addr addr;
@@ -238,7 +238,7 @@ void trace_explain(json_t *hops)
 
 	json_array_foreach (hops, i, hop)
 		json_array_foreach (json_object_get(hop, "frames"), k, frame)
-			json_object_set_new(frame, "steps", explain(hop, frame));
+			json_object_set_new(frame, "steps", explain_hop(hop, frame));
 }
 
 void trace_print(const json_t *hops)
@@ -281,8 +281,8 @@ void trace_print_list(const json_t *hop, bool color)
 			   json_number(frame, "packet"));
 		table_cell(table, COLOR_NONE, "%s", json_text(frame, "direction"));
 		table_cell(table, COLOR_NONE, "%s", proto ? proto : "-");
-		end_cell(table, json_object_get(frame, "source"));
-		end_cell(table, json_object_get(frame, "destination"));
+		hop_end_cell(table, json_object_get(frame, "source"));
+		hop_end_cell(table, json_object_get(frame, "destination"));
 		table_cell(table, pass ? COLOR_NONE : COLOR_RED, "%s", json_text(frame, "verdict"));
 		table_cell(table, COLOR_NONE, "%s", json_text(frame, "reason"));
 		table_cell(table, COLOR_NONE, "%s", rule ? rule : "-");

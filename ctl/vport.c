@@ -13,7 +13,7 @@
 #include "vport.h"
 
 /* Returns {name: vport}, because callers look up thousands of vports. */
-static json_t *by_name(const json_t *list)
+static json_t *index_by_name(const json_t *list)
 {
 	json_t *named = json_object(), *entry;
 	size_t i;
@@ -39,7 +39,7 @@ enum exit_status vports_stored(const struct invocation *call, json_t **stored)
 			 call->instance);
 		return EXIT_FAILED;
 	}
-	*stored = by_name(json_object_get(file, "vports"));
+	*stored = index_by_name(json_object_get(file, "vports"));
 	return *stored ? EXIT_DONE : no_memory();
 }
 

@@ -97,7 +97,7 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 /* ---- Adding them ----------------------------------------------------------------------------- */
 
 /* Without a policy, the new vports would cut off running machines. */
-static enum exit_status check_policy(const struct invocation *call)
+static enum exit_status check_policy_for_adoption(const struct invocation *call)
 {
 	_cleanup_json_ json_t *status = NULL;
 	enum exit_status exit = client_call(call, "status", NULL, &status);
@@ -119,9 +119,10 @@ static bool wanted(const struct invocation *call, size_t nr)
 	return input_yes();
 }
 
-static enum exit_status add_vports(const struct invocation *call, json_t *vports, json_t **result)
+static enum exit_status add_adopted_vports(const struct invocation *call, json_t *vports,
+					   json_t **result)
 {
-	enum exit_status status = check_policy(call);
+	enum exit_status status = check_policy_for_adoption(call);
 
 	if (status != EXIT_DONE)
 		return status;
@@ -142,7 +143,7 @@ enum exit_status run_vport_adopt(const struct invocation *call)
 		fputs(nr || asked != EXIT_DONE ? lines : "# each machine that runs has its vport\n",
 		      stdout);
 	if (nr && wanted(call, nr))
-		status = add_vports(call, vports, &result);
+		status = add_adopted_vports(call, vports, &result);
 	if (status != EXIT_DONE)
 		return status;
 	if (call->json)

@@ -18,7 +18,7 @@
 
 /* Cuts the next word out of *rest in place, with shell quoting: 'a b', "a b", a\ b. Returns NULL at
  * the end of the line or at '#'. */
-static char *next_word(char **rest)
+static char *cut_word(char **rest)
 {
 	char *from = *rest + strspn(*rest, " \t\r"), *word = from, *to = from;
 	char quote = '\0';
@@ -41,7 +41,7 @@ static char *next_word(char **rest)
 }
 
 /* A line without words gives NULL and EXIT_DONE. */
-static enum exit_status read_line(const struct invocation *apply, char *line, json_t **vport)
+static enum exit_status read_vport_line(const struct invocation *apply, char *line, json_t **vport)
 {
 	char *words[LINE_MAX_WORDS + 1] = {"dfwctl", "vport", "add"};
 	struct invocation call = {};
@@ -49,7 +49,7 @@ static enum exit_status read_line(const struct invocation *apply, char *line, js
 	int nr = 3;
 
 	*vport = NULL;
-	while (nr < LINE_MAX_WORDS && (words[nr] = next_word(&line)))
+	while (nr < LINE_MAX_WORDS && (words[nr] = cut_word(&line)))
 		nr++;
 	if (nr == 3)
 		return EXIT_DONE;
@@ -71,7 +71,7 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 
 	for (unsigned int number = 1; (line = strsep(&text, "\n")); number++) {
 		json_t *vport;
-		enum exit_status status = read_line(call, line, &vport);
+		enum exit_status status = read_vport_line(call, line, &vport);
 
 		if (status != EXIT_DONE)
 			complain("%s:%u: this line is not valid for `vport add`", file, number);
@@ -104,7 +104,8 @@ static enum exit_status read_json(const char *file, const char *text, size_t byt
 	return EXIT_INPUT;
 }
 
-static enum exit_status read_file(const struct invocation *call, const char *file, json_t **vports)
+static enum exit_status read_vports_file(const struct invocation *call, const char *file,
+					 json_t **vports)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
@@ -147,7 +148,7 @@ void vports_tell_applied(const struct invocation *call, const json_t *result)
 enum exit_status run_vport_apply(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vports = NULL, *result = NULL;
-	enum exit_status status = read_file(call, given_argument(call), &vports);
+	enum exit_status status = read_vports_file(call, given_argument(call), &vports);
 
 	if (status == EXIT_DONE)
 		status = client_call(call, "vport-apply",

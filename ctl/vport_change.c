@@ -12,7 +12,7 @@
 #include "value.h"
 #include "vport.h"
 
-static bool has(const json_t *list, const json_t *value)
+static bool has_value(const json_t *list, const json_t *value)
 {
 	const json_t *item;
 	size_t i;
@@ -46,7 +46,7 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 	for (size_t n = 0; (text = given_nth(call, field->option, n)); n++) {
 		_cleanup_json_ json_t *value = text[0] ? value_json(field, text) : NULL;
 
-		if (value && has(list, value)) {
+		if (value && has_value(list, value)) {
 			complain("%s: '%s' is given twice", field->option, text);
 			return EXIT_INPUT;
 		}
@@ -121,8 +121,8 @@ static enum exit_status take_tags(const struct invocation *call, json_t *argumen
 	return EXIT_DONE;
 }
 
-static enum exit_status take_text(const struct invocation *call, const struct vport_field *field,
-				  json_t *arguments)
+static enum exit_status take_field_text(const struct invocation *call,
+					const struct vport_field *field, json_t *arguments)
 {
 	const char *text = given_value(call, field->option);
 
@@ -139,7 +139,7 @@ static enum exit_status take_field(const struct invocation *call, const struct v
 		return EXIT_DONE;
 	if (!field->kind)
 		return take_tags(call, arguments);
-	return (field->most ? take_list : take_text)(call, field, arguments);
+	return (field->most ? take_list : take_field_text)(call, field, arguments);
 }
 
 static json_t *all_given(const struct invocation *call, const char *option)
@@ -216,8 +216,8 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	return EXIT_DONE;
 }
 
-static enum exit_status change_vport(const struct invocation *call, const char *command,
-				     const char *done)
+static enum exit_status request_vport_change(const struct invocation *call, const char *command,
+					     const char *done)
 {
 	_cleanup_json_ json_t *arguments = json_pack("{s:s}", "name", given_argument(call));
 	_cleanup_json_ json_t *result = NULL;
@@ -264,7 +264,7 @@ static bool may_cut_off(const struct invocation *call)
 enum exit_status run_vport_add(const struct invocation *call)
 {
 	if (may_cut_off(call))
-		return change_vport(call, "vport-add", "added");
+		return request_vport_change(call, "vport-add", "added");
 	complain("vport add: nothing has changed; apply a policy first");
 	return EXIT_INPUT;
 }
@@ -273,7 +273,7 @@ enum exit_status run_vport_set(const struct invocation *call)
 {
 	for (size_t i = 0; i < call->command->nr_options; i++)
 		if (given(call, call->command->options[i].name))
-			return change_vport(call, "vport-set", "changed");
+			return request_vport_change(call, "vport-set", "changed");
 	complain("vport set: nothing to set; see `dfwctl vport set --help`");
 	return EXIT_INPUT;
 }

@@ -74,7 +74,8 @@ static void print_row(struct table *table, const struct vport *vport)
 		table_cell(table, COLOR_NONE, "-");
 }
 
-static void print_line(struct table *table, const char *label, const char *value, enum color color)
+static void print_labelled(struct table *table, const char *label, const char *value,
+			   enum color color)
 {
 	table_cell(table, COLOR_NONE, "%s", label);
 	table_cell(table, color, "%s", value ? value : "?");
@@ -102,8 +103,8 @@ static void print_held(struct table *table, const json_t *told)
 
 	if (!told)
 		return;
-	print_line(table, "denies for", held_for(told, time), COLOR_YELLOW);
-	print_line(table, "  since", json_text(told, "why"), COLOR_NONE);
+	print_labelled(table, "denies for", held_for(told, time), COLOR_YELLOW);
+	print_labelled(table, "  since", json_text(told, "why"), COLOR_NONE);
 }
 
 static enum exit_status show_json(const struct invocation *call, const struct vport *vport)
@@ -134,20 +135,20 @@ static enum exit_status print_details(const struct invocation *call, const struc
 
 	if (!table || !json)
 		return no_memory();
-	print_line(table, "vport", vport->name, COLOR_BOLD);
-	print_line(table, "state", state, color);
+	print_labelled(table, "vport", vport->name, COLOR_BOLD);
+	print_labelled(table, "state", state, color);
 	print_held(table, told);
-	print_line(table, "device", text_or_dash(json, "dev"), COLOR_NONE);
-	print_line(table, "MAC addresses", macs, COLOR_NONE);
-	print_line(table, "IP addresses", ips, COLOR_NONE);
-	print_line(table, "shared", shared, COLOR_NONE);
-	print_line(table, "of its MAC", derived, COLOR_NONE);
-	print_line(table, "learned", learned, COLOR_NONE);
-	print_line(table, "VLANs", vlans, COLOR_NONE);
-	print_line(table, "tags", tags, COLOR_NONE);
-	print_line(table, "profile", text_or_dash(json, "profile"), COLOR_NONE);
-	print_line(table, "share group", text_or_dash(json, "share"), COLOR_NONE);
-	print_line(table, "uuid", text_or_dash(json, "uuid"), COLOR_NONE);
+	print_labelled(table, "device", text_or_dash(json, "dev"), COLOR_NONE);
+	print_labelled(table, "MAC addresses", macs, COLOR_NONE);
+	print_labelled(table, "IP addresses", ips, COLOR_NONE);
+	print_labelled(table, "shared", shared, COLOR_NONE);
+	print_labelled(table, "of its MAC", derived, COLOR_NONE);
+	print_labelled(table, "learned", learned, COLOR_NONE);
+	print_labelled(table, "VLANs", vlans, COLOR_NONE);
+	print_labelled(table, "tags", tags, COLOR_NONE);
+	print_labelled(table, "profile", text_or_dash(json, "profile"), COLOR_NONE);
+	print_labelled(table, "share group", text_or_dash(json, "share"), COLOR_NONE);
+	print_labelled(table, "uuid", text_or_dash(json, "uuid"), COLOR_NONE);
 	table_cell(table, COLOR_NONE, "epoch");
 	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(json, "epoch"));
 	if (vport->realised) {
@@ -161,7 +162,7 @@ static enum exit_status print_details(const struct invocation *call, const struc
 	return finish_table(table);
 }
 
-static int compare_names(const void *a, const void *b)
+static int compare_vport_names(const void *a, const void *b)
 {
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
@@ -177,15 +178,15 @@ static size_t merge_names(char **kernel, size_t nr_kernel, const json_t *stored,
 		all[nr++] = kernel[i];
 	json_object_foreach ((json_t *)stored, name, entry)
 		all[nr++] = name;
-	qsort(all, nr, sizeof(*all), compare_names);
+	qsort(all, nr, sizeof(*all), compare_vport_names);
 	for (size_t i = 0; i < nr; i++)
 		if (unique == 0 || strcmp(all[unique - 1], all[i]) != 0)
 			all[unique++] = all[i];
 	return unique;
 }
 
-static enum exit_status list_json(const struct invocation *call, const char **names, size_t nr,
-				  const json_t *stored)
+static enum exit_status list_vports_json(const struct invocation *call, const char **names,
+					 size_t nr, const json_t *stored)
 {
 	struct json_stream stream = {};
 	struct vport vport;
@@ -305,7 +306,8 @@ static enum exit_status list_host(const struct invocation *call)
 			status = no_memory();
 		} else {
 			nr = merge_names(kernel, nr_kernel, stored, names);
-			status = (call->json ? list_json : list_table)(call, names, nr, stored);
+			status = (call->json ? list_vports_json : list_table)(call, names, nr,
+									      stored);
 		}
 	}
 	names_free(kernel, nr_kernel);

@@ -42,7 +42,7 @@ struct subscriber {
 	bool running;	     /* dfwd was running at the last check */
 };
 
-static int subscribe(const struct invocation *call, bool *everything)
+static int subscribe_to_watch(const struct invocation *call, bool *everything)
 {
 	const char *wanted[ARRAY_SIZE(topics)];
 	size_t nr = 0;
@@ -157,7 +157,7 @@ static void print_event(const struct invocation *call, const json_t *event)
 /* ---- Listening ------------------------------------------------------------------------------- */
 
 /* If all topics are subscribed, a gap in the sequence numbers means that events were missed. */
-static void look_for_gap(struct subscriber *listener, const json_t *event)
+static void look_for_watch_gap(struct subscriber *listener, const json_t *event)
 {
 	json_int_t sequence = json_number(event, "seq");
 
@@ -190,7 +190,7 @@ static bool show(struct subscriber *listener, const char *message, size_t bytes)
 		complain("watch: cannot read an event: is dfwd of another version?");
 		return false;
 	}
-	look_for_gap(listener, event);
+	look_for_watch_gap(listener, event);
 	if (message[0] == 'v' && is_unwanted(listener, event))
 		return false;
 	if (!call->json)
@@ -261,7 +261,7 @@ enum exit_status run_watch(const struct invocation *call)
 	struct subscriber listener = {.call = call, .running = true};
 	enum exit_status status;
 
-	listener.nn = subscribe(call, &listener.everything);
+	listener.nn = subscribe_to_watch(call, &listener.everything);
 	if (listener.nn < 0)
 		return client_failed(call->instance, "watch", listener.nn);
 	sigaction(SIGINT, &action, NULL);

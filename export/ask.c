@@ -51,7 +51,8 @@ static int find_answer(const char *instance, const struct reader_question *quest
 	return -EINVAL;
 }
 
-static int answer(int fd, const char *instance, const struct reader_question *questions, char *line)
+static int answer_questions(int fd, const char *instance, const struct reader_question *questions,
+			    char *line)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes = 0;
@@ -75,7 +76,7 @@ int ask_serve(int fd, const char *instance, const struct reader_question *questi
 		r = receive_all(fd, line, sizeof(line));
 		if (r == 0) {
 			line[sizeof(line) - 1] = '\0';
-			r = answer(fd, instance, questions, line);
+			r = answer_questions(fd, instance, questions, line);
 		}
 	}
 	return r == -EPIPE || r == -ECONNRESET ? 0 : r;

@@ -21,7 +21,7 @@
 /* Subscribed once: nanomsg reconnects after a restart of dfwd. */
 static int subscription = -1;
 
-static int subscribe(const char *instance)
+static int subscribe_to_events(const char *instance)
 {
 	const int queue = QUEUE_BYTES;
 	int nn = daemon_socket(instance, DFWD, NN_SUB, "exports.sock"), r;
@@ -63,7 +63,7 @@ int events_answer(const char *instance, const char *rest, char **text, size_t *b
 	if (!out)
 		return -ENOMEM;
 	if (subscription < 0)
-		subscription = subscribe(instance);
+		subscription = subscribe_to_events(instance);
 	if (subscription >= 0)
 		write_events(out);
 	else

@@ -68,8 +68,8 @@ static unsigned int compare_tags(struct MHD_Connection *connection, unsigned int
 }
 
 /* Prometheus refuses an answer without a type. */
-static enum MHD_Result respond(struct MHD_Connection *connection, unsigned int status,
-			       struct http_answer *answer)
+static enum MHD_Result respond_http(struct MHD_Connection *connection, unsigned int status,
+				    struct http_answer *answer)
 {
 	char tag[TAG_LEN];
 	const unsigned int told = compare_tags(connection, status, answer, tag);
@@ -99,9 +99,9 @@ static enum MHD_Result respond(struct MHD_Connection *connection, unsigned int s
 	return result;
 }
 
-static enum MHD_Result handle(void *data, struct MHD_Connection *connection, const char *path,
-			      const char *method, const char *version, const char *body,
-			      size_t *body_bytes, void **state)
+static enum MHD_Result handle_http(void *data, struct MHD_Connection *connection, const char *path,
+				   const char *method, const char *version, const char *body,
+				   size_t *body_bytes, void **state)
 {
 	static int seen;
 	const struct server *server = data;
@@ -124,14 +124,14 @@ static enum MHD_Result handle(void *data, struct MHD_Connection *connection, con
 					 MHD_lookup_connection_value(connection, MHD_HEADER_KIND,
 								     MHD_HTTP_HEADER_HOST),
 					 path, &answer);
-	return respond(connection, status, &answer);
+	return respond_http(connection, status, &answer);
 }
 
 int http_server_run(int fd, http_handler *handler, void *data)
 {
 	struct server server = {handler, data};
 	struct MHD_Daemon *daemon = MHD_start_daemon(
-		MHD_USE_AUTO, 0, NULL, NULL, handle, &server, MHD_OPTION_LISTEN_SOCKET, fd,
+		MHD_USE_AUTO, 0, NULL, NULL, handle_http, &server, MHD_OPTION_LISTEN_SOCKET, fd,
 		MHD_OPTION_CONNECTION_LIMIT, (unsigned int)MOST_CONNECTIONS,
 		MHD_OPTION_CONNECTION_TIMEOUT, (unsigned int)SILENCE_S,
 		MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES, MHD_OPTION_END);

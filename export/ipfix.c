@@ -110,7 +110,7 @@ struct ipfix {
 /* ---- The connection -------------------------------------------------------------------------- */
 
 /* Logs an unreachable collector only once. */
-static void disconnect(struct ipfix *ipfix, GError *error)
+static void disconnect_collector(struct ipfix *ipfix, GError *error)
 {
 	if (!ipfix->lost)
 		log_warning("%s:%s takes nothing: %s", ipfix->collector.host, ipfix->collector.svc,
@@ -159,18 +159,18 @@ static void connect_collector(struct ipfix *ipfix)
 	ipfix->session = fbSessionAlloc(ipfix->model);
 	if (!add_templates(ipfix, &error)) {
 		fbSessionFree(ipfix->session);
-		disconnect(ipfix, error);
+		disconnect_collector(ipfix, error);
 		return;
 	}
 	ipfix->buffer = fBufAllocForExport(ipfix->session, fbExporterAllocNet(&ipfix->collector));
 	if (!fBufSetInternalTemplate(ipfix->buffer, WHOLE_TEMPLATE, &error) ||
 	    !tell_templates(ipfix, &error) || !fBufEmit(ipfix->buffer, &error))
-		disconnect(ipfix, error);
+		disconnect_collector(ipfix, error);
 }
 
 /* ---- Records --------------------------------------------------------------------------------- */
 
-static fbVarfield_t text_field(const char *text)
+static fbVarfield_t ipfix_text_field(const char *text)
 {
 	return (fbVarfield_t){.len = strlen(text), .buf = (uint8_t *)text};
 }
@@ -190,7 +190,7 @@ static uint32_t ip4_of(const struct dfw_addr *address)
 	return ntohl(ip4);
 }
 
-static void fill(struct ipfix_record *record, const struct told_flow *flow, int leg)
+static void fill_record(struct ipfix_record *record, const struct told_flow *flow, int leg)
 {
 	const bool reply = leg == DFW_REPLY;
 	const struct dfw_addr *source = reply ? &flow->destination : &flow->source;
@@ -216,9 +216,9 @@ static void fill(struct ipfix_record *record, const struct told_flow *flow, int 
 			 : flow->lives ? EVENT_UPDATE
 				       : EVENT_DELETED,
 		.direction = flow->to_vm != reply,
-		.vport = text_field(flow->vport),
-		.rule = text_field(flow->rule),
-		.reason = text_field(flow->reason),
+		.vport = ipfix_text_field(flow->vport),
+		.rule = ipfix_text_field(flow->rule),
+		.reason = ipfix_text_field(flow->reason),
 	};
 	memcpy(record->source6, source->bytes, sizeof(record->source6));
 	memcpy(record->destination6, destination->bytes, sizeof(record->destination6));
@@ -242,15 +242,15 @@ static void export_leg(struct ipfix *ipfix, const struct told_flow *flow, int le
 		ipfix->lost++;
 		return;
 	}
-	fill(&record, flow, leg);
+	fill_record(&record, flow, leg);
 	if (!fBufSetExportTemplate(ipfix->buffer, template_of(flow), &error) ||
 	    !fBufAppend(ipfix->buffer, (uint8_t *)&record, sizeof(record), &error)) {
-		disconnect(ipfix, error);
+		disconnect_collector(ipfix, error);
 		ipfix->lost++;
 	}
 }
 
-static void take(void *data, const json_t *event)
+static void ipfix_take(void *data, const json_t *event)
 {
 	struct told_flow flow;
 
@@ -268,9 +268,9 @@ static void send_out(struct ipfix *ipfix)
 	if (!ipfix->buffer)
 		return;
 	if (monotonic_ns() - ipfix->templates_ns > TEMPLATES_NS && !tell_templates(ipfix, &error))
-		disconnect(ipfix, error);
+		disconnect_collector(ipfix, error);
 	else if (!fBufEmit(ipfix->buffer, &error))
-		disconnect(ipfix, error);
+		disconnect_collector(ipfix, error);
 	else if (ipfix->lost) {
 		log_notice("%s:%s accepts flows again; it has missed %" PRIu64 " records",
 			   ipfix->collector.host, ipfix->collector.svc, ipfix->lost);
@@ -288,7 +288,7 @@ static void log_library(const gchar *domain, GLogLevelFlags level, const gchar *
 	log_warning("%s", message);
 }
 
-static int speak(const char *address, int fd, int reader)
+static int speak_ipfix(const char *address, int fd, int reader)
 {
 	struct ipfix ipfix = {.collector = {.transport = FB_UDP}};
 	char host[ENDPOINT_HOST_LEN];
@@ -310,7 +310,7 @@ static int speak(const char *address, int fd, int reader)
 	while (r == 0) {
 		if (!ipfix.buffer)
 			connect_collector(&ipfix);
-		r = events_take(reader, take, &ipfix);
+		r = events_take(reader, ipfix_take, &ipfix);
 		send_out(&ipfix);
 	}
 	return fail_errno(r, "cannot read the events of dfwd");
@@ -321,6 +321,6 @@ static const struct reader_question questions[] = {EVENTS_QUESTION, {}};
 const struct exporter exporter_ipfix = {
 	.name = "ipfix",
 	.help = "send flows and drops to a collector, at HOST:PORT or tcp:HOST:PORT",
-	.speak = speak,
+	.speak = speak_ipfix,
 	.questions = questions,
 };

@@ -83,7 +83,7 @@ static void write_journal(const struct target *target, const struct told_flow *f
 
 /* ---- Sending --------------------------------------------------------------------------------- */
 
-static void take(void *data, const json_t *event)
+static void log_lines_take(void *data, const json_t *event)
 {
 	struct target *target = data;
 	struct told_flow flow;
@@ -117,7 +117,7 @@ static int write_lines(struct target *target, int reader)
 	if (gethostname(target->host, sizeof(target->host) - 1) < 0 || !target->host[0])
 		strcpy(target->host, "-");
 	while (r == 0)
-		r = events_take(reader, take, target);
+		r = events_take(reader, log_lines_take, target);
 	return fail_errno(r, "cannot read the events of dfwd");
 }
 

@@ -16,7 +16,7 @@ static const struct exporter *const exporters[] = {
 	&exporter_metrics, &exporter_ipfix, &exporter_syslog, &exporter_journal, &exporter_web,
 };
 
-static void print_usage(void)
+static void print_export_usage(void)
 {
 	puts("usage: dfw-export [-i INSTANCE] EXPORTER [ADDRESS]\n\n"
 	     "Reports the activity of this host's firewall to other systems.\n"
@@ -51,7 +51,7 @@ static int parse_options(int argc, char **argv, const char **instance)
 			puts("dfw-export " DFW_VERSION);
 			exit(EXIT_SUCCESS);
 		case 'h':
-			print_usage();
+			print_export_usage();
 			exit(EXIT_SUCCESS);
 		default:
 			fputs("see dfw-export --help\n", stderr);

@@ -75,7 +75,7 @@ static void print_bytes(FILE *out, const struct survey_vport *vport)
 }
 
 /* Prints only the reasons that have occurred. */
-static void print_drops(FILE *out, const struct survey_vport *vport)
+static void print_drop_metrics(FILE *out, const struct survey_vport *vport)
 {
 	for (unsigned int i = 0; i < DFW_DIRECTIONS * ARRAY_SIZE(reasons); i++) {
 		unsigned int direction = i / ARRAY_SIZE(reasons), reason = i % ARRAY_SIZE(reasons);
@@ -110,7 +110,7 @@ static const struct family {
 	{"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed.",
 	 print_bytes},
 	{"dfw_vport_dropped_packets_total", "counter",
-	 "Dropped packets by reason; dfwctl(8) explains the reasons.", print_drops},
+	 "Dropped packets by reason; dfwctl(8) explains the reasons.", print_drop_metrics},
 };
 
 static void print_head(FILE *out, const char *name, const char *type, const char *help)
@@ -196,7 +196,7 @@ struct metrics {
 	size_t bytes;
 };
 
-static int refresh(struct metrics *metrics)
+static int refresh_metrics(struct metrics *metrics)
 {
 	const uint64_t now = monotonic_ns();
 	char *text;
@@ -211,15 +211,15 @@ static int refresh(struct metrics *metrics)
 	return r;
 }
 
-static unsigned int handle(void *data, const char *host, const char *path,
-			   struct http_answer *answer)
+static unsigned int handle_metrics(void *data, const char *host, const char *path,
+				   struct http_answer *answer)
 {
 	struct metrics *metrics = data;
 
 	(void)host;
 	if (strcmp(path, "/metrics") != 0)
 		return 404;
-	if (refresh(metrics) < 0)
+	if (refresh_metrics(metrics) < 0)
 		return 503;
 	answer->text = malloc(metrics->bytes + 1);
 	if (!answer->text)
@@ -230,12 +230,12 @@ static unsigned int handle(void *data, const char *host, const char *path,
 	return 200;
 }
 
-static int speak(const char *address, int fd, int reader)
+static int speak_metrics(const char *address, int fd, int reader)
 {
 	struct metrics metrics = {.reader = reader};
 
 	(void)address;
-	return http_server_run(fd, handle, &metrics);
+	return http_server_run(fd, handle_metrics, &metrics);
 }
 
 const struct exporter exporter_metrics = {
@@ -243,6 +243,6 @@ const struct exporter exporter_metrics = {
 	.help = "serve http://ADDRESS/metrics for Prometheus",
 	.address = "127.0.0.1:9479",
 	.open = endpoint_listen,
-	.speak = speak,
+	.speak = speak_metrics,
 	.questions = questions,
 };

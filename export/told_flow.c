@@ -110,7 +110,7 @@ static void init_told_flows(void)
 }
 
 /* The key of a flow is its ends, which are the same in each report. */
-static char *key_of(const struct told_flow *flow)
+static char *key_of_flow(const struct told_flow *flow)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN];
 
@@ -153,7 +153,7 @@ bool told_flow_since(struct told_flow *flow)
 		init_told_flows();
 	if (flow->denied)
 		return true;
-	key = key_of(flow);
+	key = key_of_flow(flow);
 	before = g_hash_table_lookup(told_flows, key);
 	first = !before;
 	if (before)

@@ -226,8 +226,8 @@ static const struct {
 	{"/page.js", "text/javascript; charset=utf-8", page_js, page_js_end},
 };
 
-static unsigned int respond(struct http_answer *answer, const char *type, const char *text,
-			    size_t bytes, unsigned int status)
+static unsigned int respond_with(struct http_answer *answer, const char *type, const char *text,
+				 size_t bytes, unsigned int status)
 {
 	answer->text = malloc(bytes + 1);
 	if (!answer->text)
@@ -239,7 +239,7 @@ static unsigned int respond(struct http_answer *answer, const char *type, const 
 }
 
 /* Returns the cached answer, or else the entry to evict. */
-static struct kept *find_kept(struct web *web, const char *question)
+static struct kept *find_kept_answer(struct web *web, const char *question)
 {
 	struct kept *oldest = &web->kept[0];
 
@@ -262,7 +262,7 @@ static uint64_t keep_ns(const char *question, uint64_t took_ns)
 	return wanted < KEEP_MOST_NS ? wanted : KEEP_MOST_NS;
 }
 
-static int refresh(struct web *web, struct kept *kept, const char *question)
+static int refresh_kept(struct web *web, struct kept *kept, const char *question)
 {
 	const uint64_t begin = monotonic_ns();
 	char *text;
@@ -306,17 +306,17 @@ static unsigned int answer_question(struct web *web, const char *path, struct ht
 	slash = strchr(question, '/');
 	if (slash)
 		*slash = ' ';
-	kept = find_kept(web, question);
-	r = refresh(web, kept, question);
+	kept = find_kept_answer(web, question);
+	r = refresh_kept(web, kept, question);
 	if (r < 0)
 		return r == -EINVAL ? 404 : 503;
 	json = json_of(kept->text);
 	if (json == kept->text + kept->bytes)
-		return respond(answer, "text/plain; charset=utf-8", kept->text, strlen(kept->text),
-			       502);
+		return respond_with(answer, "text/plain; charset=utf-8", kept->text,
+				    strlen(kept->text), 502);
 	set_note(answer, kept->text);
-	return respond(answer, "application/json", json, (size_t)(kept->text + kept->bytes - json),
-		       200);
+	return respond_with(answer, "application/json", json,
+			    (size_t)(kept->text + kept->bytes - json), 200);
 }
 
 /* Prevents DNS rebinding, by which a foreign page could read this one. */
@@ -334,26 +334,26 @@ static bool is_local(const char *host)
 	return false;
 }
 
-static unsigned int handle(void *data, const char *host, const char *path,
-			   struct http_answer *answer)
+static unsigned int handle_web(void *data, const char *host, const char *path,
+			       struct http_answer *answer)
 {
 	if (!is_local(host))
 		return 403;
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		if (strcmp(files[i].path, path) == 0)
-			return respond(answer, files[i].type, files[i].begin,
-				       (size_t)(files[i].end - files[i].begin), 200);
+			return respond_with(answer, files[i].type, files[i].begin,
+					    (size_t)(files[i].end - files[i].begin), 200);
 	if (strncmp(path, "/api/", 5) == 0)
 		return answer_question(data, path + 5, answer);
 	return 404;
 }
 
-static int speak(const char *address, int fd, int reader)
+static int speak_web(const char *address, int fd, int reader)
 {
 	struct web web = {.reader = reader};
 
 	(void)address;
-	return http_server_run(fd, handle, &web);
+	return http_server_run(fd, handle_web, &web);
 }
 
 /* The page has no login, so only local users may reach it. */
@@ -383,6 +383,6 @@ const struct exporter exporter_web = {
 	.help = "serve a page that shows the firewall, on a loopback address",
 	.address = "127.0.0.1:9480",
 	.open = open_loopback,
-	.speak = speak,
+	.speak = speak_web,
 	.questions = questions,
 };

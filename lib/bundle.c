@@ -12,7 +12,7 @@
 
 /* Skips "//" and "./" up to the path's next component and returns its length. ".." stays, because
  * the component before it may be a link. */
-static size_t next_part(const char **path)
+static size_t next_path_part(const char **path)
 {
 	for (;;) {
 		*path += strspn(*path, "/");
@@ -30,7 +30,7 @@ static void shorten(char *path)
 	size_t part;
 
 	for (;;) {
-		part = next_part(&from);
+		part = next_path_part(&from);
 		memmove(to, from, part);
 		to += part;
 		from += part;
@@ -49,8 +49,8 @@ static bool shortens_to(const char *path, const char *short_path)
 	if ((*path == '/') != (*short_path == '/'))
 		return false;
 	do {
-		part = next_part(&path);
-		short_part = next_part(&short_path);
+		part = next_path_part(&path);
+		short_part = next_path_part(&short_path);
 		if (part != short_part || memcmp(path, short_path, part) != 0)
 			return false;
 		path += part;

@@ -157,7 +157,7 @@ static bool flow_wanted(const struct flow_filter *flow)
 	return flow->protocol || flow->has_address || flow->port;
 }
 
-static bool matches(const struct drop_record *record, const struct drop_filter *filter)
+static bool record_matches(const struct drop_record *record, const struct drop_filter *filter)
 {
 	const struct dfw_event *event = &record->packet.event;
 
@@ -187,7 +187,7 @@ static uint64_t find_first(const struct drop_file *file, const struct drop_filte
 		if (record.time_us < filter->since_us)
 			break;
 		*left_out += record.packet.event.suppressed;
-		if (!matches(&record, filter))
+		if (!record_matches(&record, filter))
 			continue;
 		first = i;
 		nr++;
@@ -209,7 +209,7 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 		return r;
 	last = atomic_load_explicit(&file->last, memory_order_acquire);
 	for (uint64_t i = find_first(file, filter, last, &unwritten); i <= last && r == 0; i++)
-		if (copy_record(file, i, &record) && matches(&record, filter))
+		if (copy_record(file, i, &record) && record_matches(&record, filter))
 			r = each(&record, data);
 	munmap(file, sizeof(*file));
 	if (left_out)

@@ -37,9 +37,9 @@ struct text_buffer {
 	size_t used;
 };
 
-static void append(struct text_buffer *text, const char *format, ...)
+static void append_text(struct text_buffer *text, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-static void append(struct text_buffer *text, const char *format, ...)
+static void append_text(struct text_buffer *text, const char *format, ...)
 {
 	size_t room = EVENT_TEXT_LEN - text->used;
 	va_list arguments;
@@ -144,16 +144,16 @@ static void event_ends(const struct dfw_event *event, struct endpoint_texts *end
 /* Rule names come from the policy and may need escaping. */
 static void append_quoted(struct text_buffer *text, const char *value)
 {
-	append(text, "\"");
+	append_text(text, "\"");
 	for (; *value; value++) {
 		if (*value == '"' || *value == '\\')
-			append(text, "\\%c", *value);
+			append_text(text, "\\%c", *value);
 		else if ((unsigned char)*value < ' ')
-			append(text, "\\u%04x", *value);
+			append_text(text, "\\u%04x", *value);
 		else
-			append(text, "%c", *value);
+			append_text(text, "%c", *value);
 	}
-	append(text, "\"");
+	append_text(text, "\"");
 }
 
 static void append_ends(struct text_buffer *text, const struct dfw_event *event,
@@ -162,26 +162,28 @@ static void append_ends(struct text_buffer *text, const struct dfw_event *event,
 	const struct dfw_flow_key *key = &event->key;
 	char name[16];
 
-	append(text, ",\"proto\":\"%s\",\"src\":\"%s\",\"dst\":\"%s\"",
-	       protocol_name(key->protocol, name), ends->src, ends->dst);
+	append_text(text, ",\"proto\":\"%s\",\"src\":\"%s\",\"dst\":\"%s\"",
+		    protocol_name(key->protocol, name), ends->src, ends->dst);
 	if (is_icmp(key->protocol))
-		append(text, ",\"icmp_type\":%u,\"icmp_id\":%u", icmp_type(key), key->local_port);
+		append_text(text, ",\"icmp_type\":%u,\"icmp_id\":%u", icmp_type(key),
+			    key->local_port);
 	else
-		append(text, ",\"sport\":%u,\"dport\":%u", ends->sport, ends->dport);
+		append_text(text, ",\"sport\":%u,\"dport\":%u", ends->sport, ends->dport);
 	if (key->vlan)
-		append(text, ",\"vlan\":%u", key->vlan);
+		append_text(text, ",\"vlan\":%u", key->vlan);
 }
 
 static void append_verdict(struct text_buffer *text, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
 
-	append(text, ",\"action\":\"%s\",\"reason\":\"%s\",\"rule\":", action_name(event->action),
-	       reason_name(event->reason));
+	append_text(text,
+		    ",\"action\":\"%s\",\"reason\":\"%s\",\"rule\":", action_name(event->action),
+		    reason_name(event->reason));
 	append_quoted(text, view->rule);
-	append(text, ",\"rule_id\":%u,\"generation\":%u", event->rule, event->generation);
+	append_text(text, ",\"rule_id\":%u,\"generation\":%u", event->rule, event->generation);
 	if (event->type == DFW_EVENT_DROP || event->type == DFW_EVENT_VERDICT)
-		append(text, ",\"suppressed\":%u", event->suppressed);
+		append_text(text, ",\"suppressed\":%u", event->suppressed);
 }
 
 /* Returns how long before the event `time_cs` was. */
@@ -194,15 +196,15 @@ static unsigned long long ms_before(const struct dfw_event *event, uint32_t time
 
 static void append_flow(struct text_buffer *text, const struct dfw_event *event)
 {
-	append(text, ",\"state\":\"%s\",\"age_ms\":%llu,\"idle_ms\":%llu",
-	       flow_state_name(event->state), ms_before(event, event->created_cs),
-	       event->last_seen_cs ? ms_before(event, event->last_seen_cs) : 0);
-	append(text, ",\"packets\":{\"orig\":%llu,\"reply\":%llu}",
-	       (unsigned long long)event->packets[DFW_ORIG],
-	       (unsigned long long)event->packets[DFW_REPLY]);
-	append(text, ",\"bytes\":{\"orig\":%llu,\"reply\":%llu}",
-	       (unsigned long long)event->bytes[DFW_ORIG],
-	       (unsigned long long)event->bytes[DFW_REPLY]);
+	append_text(text, ",\"state\":\"%s\",\"age_ms\":%llu,\"idle_ms\":%llu",
+		    flow_state_name(event->state), ms_before(event, event->created_cs),
+		    event->last_seen_cs ? ms_before(event, event->last_seen_cs) : 0);
+	append_text(text, ",\"packets\":{\"orig\":%llu,\"reply\":%llu}",
+		    (unsigned long long)event->packets[DFW_ORIG],
+		    (unsigned long long)event->packets[DFW_REPLY]);
+	append_text(text, ",\"bytes\":{\"orig\":%llu,\"reply\":%llu}",
+		    (unsigned long long)event->bytes[DFW_ORIG],
+		    (unsigned long long)event->bytes[DFW_REPLY]);
 }
 
 /* Reads the length from the IP header, because short frames are padded on the wire. */
@@ -228,21 +230,21 @@ size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 	struct endpoint_texts ends;
 
 	event_ends(event, &ends);
-	append(&text, "%c {\"time\":\"%s\",\"event\":\"%s\",\"seq\":%llu,\"vport\":\"%s\"",
-	       kinds[type].topic, event_time(view->time_us, time), kinds[type].name,
-	       (unsigned long long)view->sequence, view->vport);
-	append(&text, ",\"direction\":\"%s\"", direction_name(ends.direction));
+	append_text(&text, "%c {\"time\":\"%s\",\"event\":\"%s\",\"seq\":%llu,\"vport\":\"%s\"",
+		    kinds[type].topic, event_time(view->time_us, time), kinds[type].name,
+		    (unsigned long long)view->sequence, view->vport);
+	append_text(&text, ",\"direction\":\"%s\"", direction_name(ends.direction));
 	if (has_packet(event))
-		append(&text, ",\"mac\":\"%s\"", mac_format(event->mac, mac));
-	append(&text, ",\"ethertype\":%u", ethertype(event));
+		append_text(&text, ",\"mac\":\"%s\"", mac_format(event->mac, mac));
+	append_text(&text, ",\"ethertype\":%u", ethertype(event));
 	if (is_ip(event))
 		append_ends(&text, event, &ends);
 	append_verdict(&text, view);
 	if (is_flow(event))
 		append_flow(&text, event);
 	if (view->packet && is_ip(event))
-		append(&text, ",\"ip_bytes\":%u", ip_bytes(view->packet));
-	append(&text, "}");
+		append_text(&text, ",\"ip_bytes\":%u", ip_bytes(view->packet));
+	append_text(&text, "}");
 	return text.used;
 }
 
@@ -257,27 +259,27 @@ void event_log_line(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 	struct endpoint_texts ends;
 
 	event_ends(event, &ends);
-	append(&text, "vport=%s direction=%s action=%s reason=%s rule=", view->vport,
-	       direction_name(ends.direction), action_name(event->action),
-	       reason_name(event->reason));
+	append_text(&text, "vport=%s direction=%s action=%s reason=%s rule=", view->vport,
+		    direction_name(ends.direction), action_name(event->action),
+		    reason_name(event->reason));
 	/* "default in" and names in quotes have blanks: readers of key=value lines want such values
 	 * quoted. */
 	if (strpbrk(view->rule, " \"\\="))
 		append_quoted(&text, view->rule);
 	else
-		append(&text, "%s", view->rule);
+		append_text(&text, "%s", view->rule);
 	if (!is_ip(event)) {
-		append(&text, " ethertype=%#06x mac=%s", event->ethertype,
-		       mac_format(event->mac, mac));
+		append_text(&text, " ethertype=%#06x mac=%s", event->ethertype,
+			    mac_format(event->mac, mac));
 		return;
 	}
-	append(&text, " proto=%s", protocol_name(key->protocol, name));
+	append_text(&text, " proto=%s", protocol_name(key->protocol, name));
 	if (is_icmp(key->protocol))
-		append(&text, " src=%s dst=%s type=%u id=%u", ends.src, ends.dst, icmp_type(key),
-		       key->local_port);
+		append_text(&text, " src=%s dst=%s type=%u id=%u", ends.src, ends.dst,
+			    icmp_type(key), key->local_port);
 	else
-		append(&text, " src=%s sport=%u dst=%s dport=%u", ends.src, ends.sport, ends.dst,
-		       ends.dport);
+		append_text(&text, " src=%s sport=%u dst=%s dport=%u", ends.src, ends.sport,
+			    ends.dst, ends.dport);
 	if (key->vlan)
-		append(&text, " vlan=%u", key->vlan);
+		append_text(&text, " vlan=%u", key->vlan);
 }

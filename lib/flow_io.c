@@ -176,7 +176,7 @@ void flow_exchange_close(struct flow_exchange *exchange)
 	*exchange = (struct flow_exchange){.program = -1};
 }
 
-static int run(const struct flow_exchange *exchange)
+static int run_exchange(const struct flow_exchange *exchange)
 {
 	const struct dfw_exchange_request request = {.slot = exchange->slot,
 						     .nr = (uint32_t)exchange->nr};
@@ -221,7 +221,7 @@ int flow_exchange_flush(struct flow_exchange *exchange)
 	for (int try = 0; exchange->nr && try < TRIES && r == 0; try++) {
 		if (try)
 			usleep(TRY_AGAIN_US << try);
-		r = run(exchange);
+		r = run_exchange(exchange);
 		if (r == 0)
 			keep_unfinished(exchange);
 	}
@@ -289,7 +289,7 @@ int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 		exchange->places[i].half_open = 0;
 		exchange->places[i].result = DFW_EXCHANGE_BUSY;
 	}
-	r = run(exchange);
+	r = run_exchange(exchange);
 	exchange->nr = 0;
 	return r;
 }

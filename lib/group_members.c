@@ -24,8 +24,8 @@ struct member_slot {
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
-static size_t place_of(const struct group_members *members, uint32_t group,
-		       const struct group_prefix *prefix)
+static size_t place_of_member(const struct group_members *members, uint32_t group,
+			      const struct group_prefix *prefix)
 {
 	uint64_t hash = hash_bytes(group, prefix->address.bytes, sizeof(prefix->address.bytes));
 
@@ -40,10 +40,10 @@ static bool same_member(const struct member_slot *slot, uint32_t group,
 }
 
 /* The member's slot, or the free one where it would go. */
-static struct member_slot *find(const struct group_members *members, uint32_t group,
-				const struct group_prefix *prefix)
+static struct member_slot *find_membership(const struct group_members *members, uint32_t group,
+					   const struct group_prefix *prefix)
 {
-	size_t at = place_of(members, group, prefix);
+	size_t at = place_of_member(members, group, prefix);
 
 	while (members->slots[at].group && !same_member(&members->slots[at], group, prefix))
 		at = (at + 1) & (members->room - 1);
@@ -66,8 +66,8 @@ static int reserve(struct group_members *members, size_t more)
 		return -ENOMEM;
 	for (size_t i = 0; i < members->room; i++)
 		if (members->slots[i].group)
-			*find(&larger, members->slots[i].group - 1, &members->slots[i].prefix) =
-				members->slots[i];
+			*find_membership(&larger, members->slots[i].group - 1,
+					 &members->slots[i].prefix) = members->slots[i];
 	free(members->slots);
 	*members = larger;
 	return 0;
@@ -80,7 +80,7 @@ static void empty_slot(struct group_members *members, struct member_slot *slot)
 
 	for (size_t at = (gap + 1) & mask; members->slots[at].group; at = (at + 1) & mask) {
 		const struct member_slot *next = &members->slots[at];
-		size_t home = place_of(members, next->group - 1, &next->prefix);
+		size_t home = place_of_member(members, next->group - 1, &next->prefix);
 
 		if (((at - home) & mask) < ((at - gap) & mask))
 			continue;
@@ -90,7 +90,8 @@ static void empty_slot(struct group_members *members, struct member_slot *slot)
 	members->slots[gap].group = 0;
 }
 
-static bool find_group(const struct group_members *members, const char *name, uint32_t *group)
+static bool find_group_number(const struct group_members *members, const char *name,
+			      uint32_t *group)
 {
 	for (*group = 0; *group < members->nr_groups; (*group)++)
 		if (strcmp(members->groups[*group].name, name) == 0)
@@ -103,7 +104,7 @@ static int make_group(struct group_members *members, const char *name, uint32_t 
 	void *moved;
 	char *copy;
 
-	if (find_group(members, name, group))
+	if (find_group_number(members, name, group))
 		return 0;
 	moved = realloc(members->groups, (members->nr_groups + 1) * sizeof(*members->groups));
 	if (!moved)
@@ -118,10 +119,10 @@ static int make_group(struct group_members *members, const char *name, uint32_t 
 }
 
 /* The caller has reserved space. */
-static void change(struct group_members *members, uint32_t group, const struct group_prefix *prefix,
-		   bool in)
+static void change_membership(struct group_members *members, uint32_t group,
+			      const struct group_prefix *prefix, bool in)
 {
-	struct member_slot *slot = find(members, group, prefix);
+	struct member_slot *slot = find_membership(members, group, prefix);
 
 	if (in && prefix->until && (!members->next_end || prefix->until < members->next_end))
 		members->next_end = prefix->until;
@@ -143,9 +144,9 @@ const struct group_prefix *members_lookup(const struct group_members *members, c
 	const struct member_slot *slot;
 	uint32_t index;
 
-	if (!members->room || !find_group(members, group, &index))
+	if (!members->room || !find_group_number(members, group, &index))
 		return NULL;
-	slot = find(members, index, prefix);
+	slot = find_membership(members, index, prefix);
 	return slot->group ? &slot->prefix : NULL;
 }
 
@@ -153,7 +154,7 @@ size_t members_count(const struct group_members *members, const char *group)
 {
 	uint32_t index;
 
-	return find_group(members, group, &index) ? members->groups[index].nr : 0;
+	return find_group_number(members, group, &index) ? members->groups[index].nr : 0;
 }
 
 int members_each(const struct group_members *members, const char *group,
@@ -163,7 +164,7 @@ int members_each(const struct group_members *members, const char *group,
 	uint32_t index = 0;
 	int r = 0;
 
-	if (group && !find_group(members, group, &index))
+	if (group && !find_group_number(members, group, &index))
 		return 0;
 	for (size_t i = 0; i < members->room && r == 0; i++) {
 		const struct member_slot *slot = &members->slots[i];
@@ -205,7 +206,7 @@ int members_ended(struct group_members *members, uint32_t now, const char **name
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-static int read_line(struct group_members *members, char *line)
+static int read_journal_line(struct group_members *members, char *line)
 {
 	struct group_prefix prefix = {};
 	uint32_t group;
@@ -231,7 +232,7 @@ static int read_line(struct group_members *members, char *line)
 	if (r == 0)
 		r = reserve(members, 1);
 	if (r == 0)
-		change(members, group, &prefix, line[0] == '+');
+		change_membership(members, group, &prefix, line[0] == '+');
 	return r;
 }
 
@@ -253,7 +254,7 @@ int members_read(struct group_members *members, const char *path)
 		*end = '\0';
 		members->journal_lines++;
 		members->journal_bytes = (size_t)(end + 1 - text);
-		r = read_line(members, line);
+		r = read_journal_line(members, line);
 	}
 	if (r == -EBADMSG)
 		fail(r, "%s:%zu: neither \"+ ADDRESS GROUP\" nor \"- ADDRESS GROUP\"", path,
@@ -278,7 +279,7 @@ void members_close(struct group_members *members)
 /* ---- Writing --------------------------------------------------------------------------------- */
 
 /* Truncates any partial line that a crash or failure has left. */
-static int open_journal(struct group_members *members)
+static int open_members_journal(struct group_members *members)
 {
 	int fd = open(members->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	int r = 0;
@@ -303,7 +304,7 @@ int members_open(struct group_members *members, const char *path)
 	if (r < 0)
 		return r;
 	members->path = strdup(path);
-	r = members->path ? open_journal(members) : -ENOMEM;
+	r = members->path ? open_members_journal(members) : -ENOMEM;
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
 
@@ -322,7 +323,8 @@ static int write_whole(int fd, const char *text, size_t bytes)
 	return 0;
 }
 
-static int append(struct group_members *members, const char *text, size_t bytes, size_t lines)
+static int append_to_journal(struct group_members *members, const char *text, size_t bytes,
+			     size_t lines)
 {
 	int r = write_whole(members->journal, text, bytes);
 
@@ -352,7 +354,7 @@ static char *journal_text(const struct group_members *members, uint32_t group,
 
 	*lines = 0;
 	for (size_t i = 0; out && i < nr; i++) {
-		const struct member_slot *slot = find(members, group, &prefixes[i]);
+		const struct member_slot *slot = find_membership(members, group, &prefixes[i]);
 
 		if (in == (slot->group != 0) && (!in || slot->prefix.until == prefixes[i].until))
 			continue;
@@ -384,9 +386,9 @@ int members_change(struct group_members *members, const char *group,
 	text = journal_text(members, index, prefixes, nr, in, &bytes, &lines);
 	if (!text)
 		return -ENOMEM;
-	r = append(members, text, bytes, lines);
+	r = append_to_journal(members, text, bytes, lines);
 	for (size_t i = 0; i < nr && r == 0; i++)
-		change(members, index, &prefixes[i], in);
+		change_membership(members, index, &prefixes[i], in);
 	return r;
 }
 
@@ -452,7 +454,7 @@ static int compact(struct group_members *members)
 	members->journal = -1;
 	members->journal_bytes = bytes;
 	members->journal_lines = members->nr;
-	return open_journal(members);
+	return open_members_journal(members);
 }
 
 int members_sync(struct group_members *members)

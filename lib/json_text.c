@@ -85,7 +85,7 @@ static void put_string(struct output *output, const char *text, size_t bytes)
 	output_append(output, "\"", 1);
 }
 
-static void put_value(struct output *output, const json_t *value);
+static void put_json_value(struct output *output, const json_t *value);
 
 static void put_object(struct output *output, json_t *object)
 {
@@ -96,7 +96,7 @@ static void put_object(struct output *output, json_t *object)
 		output_append(output, between, 1);
 		put_string(output, key, strlen(key));
 		output_append(output, ":", 1);
-		put_value(output, member);
+		put_json_value(output, member);
 		between = ",";
 	}
 	output_append(output, "{}", json_object_size(object) ? 0 : 1);
@@ -111,12 +111,12 @@ static void put_array(struct output *output, const json_t *array)
 	output_append(output, "[", 1);
 	json_array_foreach (array, i, item) {
 		output_append(output, ",", i > 0);
-		put_value(output, item);
+		put_json_value(output, item);
 	}
 	output_append(output, "]", 1);
 }
 
-static void put_value(struct output *output, const json_t *value)
+static void put_json_value(struct output *output, const json_t *value)
 {
 	char text[64];
 
@@ -134,7 +134,7 @@ size_t json_text_put(const json_t *value, char *text)
 {
 	struct output output = {.text = text};
 
-	put_value(&output, value);
+	put_json_value(&output, value);
 	return output.bytes;
 }
 
@@ -158,10 +158,10 @@ struct input {
 	unsigned int depth;
 };
 
-static json_t *read_value(struct input *input);
+static json_t *read_json_value(struct input *input);
 
 /* Skips white space and returns the next character, or 0 at the end. */
-static char peek(struct input *input)
+static char peek_input(struct input *input)
 {
 	while (input->at < input->end && strchr(" \t\r\n", *input->at) && *input->at)
 		input->at++;
@@ -170,7 +170,7 @@ static char peek(struct input *input)
 
 static bool accept_letter(struct input *input, char letter)
 {
-	if (peek(input) != letter || !letter)
+	if (peek_input(input) != letter || !letter)
 		return false;
 	input->at++;
 	return true;
@@ -221,7 +221,7 @@ static size_t string_room(const struct input *input)
 	return at ? (size_t)(at - input->at) + 1 : 0;
 }
 
-static json_t *read_text(struct input *input)
+static json_t *read_json_text(struct input *input)
 {
 	size_t bytes = plain_run(input->at, (size_t)(input->end - input->at)), room;
 	const char *begin = input->at;
@@ -240,7 +240,7 @@ static json_t *read_text(struct input *input)
 	return value;
 }
 
-static json_t *read_number(struct input *input)
+static json_t *read_json_number(struct input *input)
 {
 	bool negative = accept_letter(input, '-');
 	json_int_t number = 0;
@@ -275,7 +275,7 @@ static json_t *read_word(struct input *input)
 	return NULL;
 }
 
-static bool read_member(struct input *input, json_t *object)
+static bool read_json_member(struct input *input, json_t *object)
 {
 	char key[MAX_KEY + 1];
 	size_t bytes;
@@ -284,17 +284,17 @@ static bool read_member(struct input *input, json_t *object)
 	    !accept_letter(input, ':'))
 		return false;
 	key[bytes] = '\0';
-	return json_object_set_new(object, key, read_value(input)) == 0;
+	return json_object_set_new(object, key, read_json_value(input)) == 0;
 }
 
-static bool read_item(struct input *input, json_t *array)
+static bool read_json_item(struct input *input, json_t *array)
 {
-	return json_array_append_new(array, read_value(input)) == 0;
+	return json_array_append_new(array, read_json_value(input)) == 0;
 }
 
 /* Reads an array or object after its opening bracket. Takes the reference of `list`. */
-static json_t *read_list(struct input *input, json_t *list, char end,
-			 bool (*read_one)(struct input *input, json_t *list))
+static json_t *read_json_list(struct input *input, json_t *list, char end,
+			      bool (*read_one)(struct input *input, json_t *list))
 {
 	bool good = ++input->depth <= MAX_DEPTH;
 
@@ -311,23 +311,23 @@ static json_t *read_list(struct input *input, json_t *list, char end,
 	return NULL;
 }
 
-static json_t *read_value(struct input *input)
+static json_t *read_json_value(struct input *input)
 {
 	if (accept_letter(input, '{'))
-		return read_list(input, json_object(), '}', read_member);
+		return read_json_list(input, json_object(), '}', read_json_member);
 	if (accept_letter(input, '['))
-		return read_list(input, json_array(), ']', read_item);
+		return read_json_list(input, json_array(), ']', read_json_item);
 	if (accept_letter(input, '"'))
-		return read_text(input);
-	return strchr("tfn", peek(input)) ? read_word(input) : read_number(input);
+		return read_json_text(input);
+	return strchr("tfn", peek_input(input)) ? read_word(input) : read_json_number(input);
 }
 
 json_t *json_text_read(const char *text, size_t bytes, json_error_t *error)
 {
 	struct input input = {.at = text, .end = text + bytes};
-	json_t *value = strchr("{[", peek(&input)) ? read_value(&input) : NULL;
+	json_t *value = strchr("{[", peek_input(&input)) ? read_json_value(&input) : NULL;
 
-	if (value && !peek(&input) && input.at == input.end)
+	if (value && !peek_input(&input) && input.at == input.end)
 		return value;
 	json_decref(value);
 	return json_loadb(text, bytes, JSON_ALLOW_NUL, error);

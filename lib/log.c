@@ -57,7 +57,7 @@ void log_limit(void)
 }
 
 /* A program has fewer formats than KINDS. In a full table, formats would share a limit. */
-static struct limited_format *kind_of(const char *format)
+static struct limited_format *kind_of_message(const char *format)
 {
 	size_t first = ((uintptr_t)format >> 3) % KINDS, at = first;
 
@@ -85,7 +85,7 @@ static bool may_log(const char *format)
 
 	if (!log_kinds)
 		return true;
-	kind = kind_of(format);
+	kind = kind_of_message(format);
 	if (rate_take(&kind->rate, now_ns(), LOG_A_SECOND, LOG_BURST))
 		return true;
 	kind->left_out++;

@@ -98,7 +98,7 @@ int protocol_parse(const char *text)
 	return (int)number;
 }
 
-static bool name_valid(const char *name, const char *marks, size_t room)
+static bool name_valid_with(const char *name, const char *marks, size_t room)
 {
 	size_t len = strlen(name);
 
@@ -117,7 +117,7 @@ static bool name_valid(const char *name, const char *marks, size_t room)
 
 bool instance_name_valid(const char *name)
 {
-	return name_valid(name, "_-", INSTANCE_NAME_LEN);
+	return name_valid_with(name, "_-", INSTANCE_NAME_LEN);
 }
 
 int instance_name_check(const char *name)
@@ -132,5 +132,5 @@ int instance_name_check(const char *name)
 /* No dots: bpffs keeps such names for itself and refuses them with EPERM. */
 bool port_name_valid(const char *name)
 {
-	return name_valid(name, "_-:", DFW_PORT_NAME_LEN);
+	return name_valid_with(name, "_-:", DFW_PORT_NAME_LEN);
 }

@@ -101,7 +101,7 @@ static int send_now(const struct sync_link *link, const json_t *json, const int 
 	return 0;
 }
 
-static int queue(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds)
+static int queue_packet(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds)
 {
 	struct link_packet *packet;
 
@@ -144,7 +144,7 @@ int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t 
 		if (r != -EAGAIN)
 			return r;
 	}
-	return queue(link, owned, fds, nr_fds);
+	return queue_packet(link, owned, fds, nr_fds);
 }
 
 int sync_link_send_text(struct sync_link *link, json_t *json, const json_t *text)

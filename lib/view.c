@@ -157,7 +157,7 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 	return 0;
 }
 
-static int find_slot(const char *instance, uint32_t slot, char name[DFW_PORT_NAME_LEN])
+static int find_vport_slot(const char *instance, uint32_t slot, char name[DFW_PORT_NAME_LEN])
 {
 	char **names = NULL;
 	size_t nr = 0;
@@ -186,11 +186,11 @@ int view_device(const char *instance, uint32_t ifindex, char name[DFW_PORT_NAME_
 	int r = fd < 0 ? fd : bpf_map_lookup_elem(fd, &ifindex, &slot);
 
 	name[0] = '\0';
-	return r < 0 ? r : find_slot(instance, slot, name);
+	return r < 0 ? r : find_vport_slot(instance, slot, name);
 }
 
 /* The counters' struct is made of u64 only. */
-static void add_words(void *sum, const void *part, size_t bytes)
+static void add_counter_words(void *sum, const void *part, size_t bytes)
 {
 	uint64_t *to = sum;
 	const uint64_t *from = part;
@@ -223,7 +223,7 @@ int view_counters(const char *instance, const char *vport,
 		if (r < 0)
 			return r;
 		for (int cpu = 0; cpu < cpus; cpu++)
-			add_words(&counters[direction], &parts[cpu], sizeof(*parts));
+			add_counter_words(&counters[direction], &parts[cpu], sizeof(*parts));
 	}
 	return 0;
 }

@@ -23,7 +23,7 @@ static bool in_prefix(const struct dfw_addr *addr, const struct flow_filter *fil
 }
 
 /* Only some keys have real ports: an ICMP identifier of 22 is not SSH. */
-static bool protocol_has_ports(uint8_t protocol)
+static bool flow_key_has_ports(uint8_t protocol)
 {
 	static const uint8_t with_ports[] = {6, 17, 33, 132, 136}; /* TCP UDP DCCP SCTP UDP-Lite */
 
@@ -34,25 +34,25 @@ bool view_flow_matches(const struct dfw_flow_key *key, const struct flow_filter 
 {
 	if (filter->protocol && filter->protocol != key->protocol)
 		return false;
-	if (filter->port && (!protocol_has_ports(key->protocol) ||
+	if (filter->port && (!flow_key_has_ports(key->protocol) ||
 			     (filter->port != key->local_port && filter->port != key->remote_port)))
 		return false;
 	return !filter->has_address || in_prefix(&key->local, filter) ||
 	       in_prefix(&key->remote, filter);
 }
 
-static int64_t milliseconds(uint64_t later, uint64_t earlier)
+static int64_t ms_between(uint64_t later, uint64_t earlier)
 {
 	return ((int64_t)later - (int64_t)earlier) / 1000000;
 }
 
 /* How long ago, never below 0: another CPU may have written after we read the clock. */
-static int64_t ago_ms(uint64_t now, uint64_t then)
+static int64_t flow_ago_ms(uint64_t now, uint64_t then)
 {
-	return then < now ? milliseconds(now, then) : 0;
+	return then < now ? ms_between(now, then) : 0;
 }
 
-static int visit(const struct dfw_flow_entry *entry, void *data)
+static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 {
 	const struct filtered_walk *walk = data;
 	struct view_flow flow = {
@@ -70,8 +70,8 @@ static int visit(const struct dfw_flow_entry *entry, void *data)
 		return 0;
 	flow.age_ms =
 		10 * (int64_t)((uint32_t)(walk->now_ns / DFW_NS_PER_CS) - flow.flow.created_cs);
-	flow.idle_ms = ago_ms(walk->now_ns, flow.flow.last_seen_ns);
-	flow.expires_ms = milliseconds(expires_ns, walk->now_ns);
+	flow.idle_ms = flow_ago_ms(walk->now_ns, flow.flow.last_seen_ns);
+	flow.expires_ms = ms_between(expires_ns, walk->now_ns);
 	return walk->each(&flow, walk->data);
 }
 
@@ -84,7 +84,7 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 
 	if (table < 0 || more < 0)
 		return table < 0 ? table : more;
-	return flow_table_each(table, more, visit, walk);
+	return flow_table_each(table, more, visit_flow, walk);
 }
 
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,

@@ -41,7 +41,7 @@ static const char *const helper_names[] = {
 };
 
 /* Adds the helper and its service, by which the rules decide the flow. */
-static void add_helper(json_t *json, const struct view_flow *flow, const char *name)
+static void add_helper_json(json_t *json, const struct view_flow *flow, const char *name)
 {
 	const uint8_t protocol = dfw_asked_protocol(&flow->key, &flow->flow);
 	char text[16];
@@ -76,7 +76,7 @@ json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char
 		json_object_set_new(json, "icmp_type", json_integer(flow_icmp_type(&flow->key)));
 	}
 	if (helper < ARRAY_SIZE(helper_names) && helper_names[helper])
-		add_helper(json, flow, helper_names[helper]);
+		add_helper_json(json, flow, helper_names[helper]);
 	if (flow->key.vlan)
 		json_object_set_new(json, "vlan", json_integer(flow->key.vlan));
 	return json;

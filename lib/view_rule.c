@@ -51,7 +51,7 @@ static int take_hits(const void *key, const void *value, void *data)
 	return 0;
 }
 
-static int read_infos(const char *instance, uint32_t ruleset, struct rules_reader *reader)
+static int read_rule_infos(const char *instance, uint32_t ruleset, struct rules_reader *reader)
 {
 	_cleanup_close_ int outer = instance_map_open(instance, "rule_infos", sizeof(uint32_t));
 	_cleanup_close_ int fd = -1;
@@ -107,8 +107,8 @@ static int read_header(const char *instance, uint32_t ruleset, struct dfw_rulese
 	return fd < 0 ? fd : array_read(fd, ruleset, header);
 }
 
-static int read_rules(const char *instance, const char *vport, enum dfw_direction direction,
-		      struct view_rule **rules, size_t *nr, struct dfw_ruleset *header)
+static int read_vport_rules(const char *instance, const char *vport, enum dfw_direction direction,
+			    struct view_rule **rules, size_t *nr, struct dfw_ruleset *header)
 {
 	_cleanup_free_ struct view_rule *read = NULL;
 	struct rules_reader reader;
@@ -138,7 +138,7 @@ static int read_rules(const char *instance, const char *vport, enum dfw_directio
 		.hits_base = config.hits_base[direction],
 		.hits_count = config.hits_count,
 	};
-	r = read_infos(instance, config.ruleset[direction], &reader);
+	r = read_rule_infos(instance, config.ruleset[direction], &reader);
 	if (r == 0)
 		r = read_hits(instance, config.slot, bank, &reader);
 	if (r == 0)
@@ -158,7 +158,7 @@ int view_rules(const char *instance, const char *vport, enum dfw_direction direc
 	int r = view_active(instance, &layout, &before);
 
 	for (int tries = 0; r == 0 && tries < TRIES; tries++) {
-		int read = read_rules(instance, vport, direction, rules, nr, header);
+		int read = read_vport_rules(instance, vport, direction, rules, nr, header);
 
 		r = view_active(instance, &layout, &after);
 		if (r == 0 && memcmp(&before, &after, sizeof(before)) == 0)

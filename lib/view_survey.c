@@ -120,7 +120,7 @@ static int survey_begin(const char *instance, struct pin_survey *survey)
 	return r;
 }
 
-static int read_value(uint32_t id, void *value)
+static int read_map_value(uint32_t id, void *value)
 {
 	_cleanup_close_ int fd = id ? bpf_map_get_fd_by_id(id) : -ENOENT;
 
@@ -156,19 +156,22 @@ static int read_counters(const struct pin_survey *survey, uint32_t id,
 	return r;
 }
 
-static int read_vport(const struct pin_survey *survey, uint32_t slot, struct survey_vport *vport)
+static int read_surveyed_vport(const struct pin_survey *survey, uint32_t slot,
+			       struct survey_vport *vport)
 {
-	int r = read_value(survey->configs.ids[slot * DFW_BANKS + survey->bank], &vport->config);
+	int r = read_map_value(survey->configs.ids[slot * DFW_BANKS + survey->bank],
+			       &vport->config);
 
 	if (r == 0)
-		r = read_value(survey->states.ids[slot], &vport->state);
+		r = read_map_value(survey->states.ids[slot], &vport->state);
 	if (r == 0)
 		r = read_counters(survey, survey->counters.ids[slot], vport->counters);
 	vport->has_device = survey->devices[slot];
 	return r;
 }
 
-static int read_vports(const struct pin_survey *survey, struct survey_vport **vports, size_t *nr)
+static int read_surveyed_vports(const struct pin_survey *survey, struct survey_vport **vports,
+				size_t *nr)
 {
 	_cleanup_free_ struct survey_vport *list = NULL;
 	size_t room = 0, taken = 0;
@@ -179,7 +182,7 @@ static int read_vports(const struct pin_survey *survey, struct survey_vport **vp
 	if (!list)
 		return -ENOMEM;
 	for (uint32_t slot = 0; slot < DFW_MAX_PORTS && taken < room; slot++) {
-		int r = read_vport(survey, slot, &list[taken]);
+		int r = read_surveyed_vport(survey, slot, &list[taken]);
 
 		if (r == 0)
 			taken++;
@@ -198,5 +201,5 @@ int view_survey(const char *instance, struct survey_vport **vports, size_t *nr)
 	_cleanup_(survey_free) struct pin_survey survey = {};
 	int r = survey_begin(instance, &survey);
 
-	return r < 0 ? r : read_vports(&survey, vports, nr);
+	return r < 0 ? r : read_surveyed_vports(&survey, vports, nr);
 }

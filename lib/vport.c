@@ -98,7 +98,7 @@ static int read_device(const json_t *json, void *place)
 	return 0;
 }
 
-static int read_profile(const json_t *json, void *place)
+static int read_spec_profile(const json_t *json, void *place)
 {
 	const char *profile = json_string_value(json);
 
@@ -162,7 +162,7 @@ static bool addr_is_unicast(const struct dfw_addr *addr)
 	return memcmp(addr, &none, sizeof(none)) != 0 && addr->bytes[0] != 0xff;
 }
 
-static int read_address(const json_t *json, void *place)
+static int read_spec_address(const json_t *json, void *place)
 {
 	const char *text = json_string_value(json);
 	struct vport_address address = {};
@@ -192,7 +192,7 @@ static json_t *address_json(const void *place)
 static int read_learned_address(const json_t *json, void *place)
 {
 	struct vport_address address;
-	int r = read_address(json, &address);
+	int r = read_spec_address(json, &address);
 
 	if (r == 0 && address.bits)
 		return wrong("learned \"%s\": a prefix", json_string_value(json));
@@ -224,7 +224,7 @@ static json_t *vlan_json(const void *vlan)
 }
 
 static const struct vport_kind kind_device = {.read = read_device, .json = text_json};
-static const struct vport_kind kind_profile = {.read = read_profile, .json = text_json};
+static const struct vport_kind kind_profile = {.read = read_spec_profile, .json = text_json};
 static const struct vport_kind kind_share = {.read = read_share, .json = text_json};
 static const struct vport_kind kind_mac = {
 	.noun = "mac",
@@ -240,7 +240,7 @@ static const struct vport_kind kind_address = {
 	.bytes = sizeof(struct vport_address),
 	.wire_bytes = 16,
 	.wire_most = 17,
-	.read = read_address,
+	.read = read_spec_address,
 	.json = address_json,
 };
 static const struct vport_kind kind_learned = {
@@ -336,7 +336,7 @@ static size_t nr_claimed(const struct vport_spec *spec)
 }
 
 /* False: it is there already, or no room is left. */
-static bool add_address(struct vport_spec *spec, const struct dfw_addr *addr)
+static bool add_spec_address(struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	if (spec->nr_addresses + spec->nr_prefixes == DFW_PORT_ADDRESSES || spec_has(spec, addr))
 		return false;
@@ -372,7 +372,7 @@ static void derive(struct vport_spec *spec)
 		struct dfw_addr addr = addr_of_mac(spec->macs[i].bytes);
 
 		if (!mac_shared(spec->macs[i].bytes))
-			add_address(spec, &addr);
+			add_spec_address(spec, &addr);
 	}
 }
 
@@ -389,10 +389,10 @@ void spec_settle(struct vport_spec *spec)
 		add_prefix(spec, &spec->shared_ips[i]);
 	for (size_t i = 0; i < spec->nr_ips; i++)
 		if (!spec->ips[i].bits)
-			add_address(spec, &spec->ips[i].address);
+			add_spec_address(spec, &spec->ips[i].address);
 	derive(spec);
 	for (size_t i = 0; i < spec->nr_learned; i++)
-		if (add_address(spec, &spec->learned[i]))
+		if (add_spec_address(spec, &spec->learned[i]))
 			spec->learned[kept++] = spec->learned[i];
 	spec->nr_learned = kept;
 }
@@ -401,7 +401,7 @@ int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	if (!addr_is_unicast(addr))
 		return -EINVAL;
-	if (!add_address(spec, addr))
+	if (!add_spec_address(spec, addr))
 		return -ENOSPC;
 	spec->learned[spec->nr_learned++] = *addr;
 	return 0;
@@ -475,7 +475,7 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 	return 0;
 }
 
-static int read_tags(struct vport_spec *spec, json_t *tags)
+static int read_spec_tags(struct vport_spec *spec, json_t *tags)
 {
 	const char *key;
 	json_t *value;
@@ -524,7 +524,7 @@ static int change_tags(struct vport_spec *spec, json_t *changes)
 
 /* ---- By the table of fields ------------------------------------------------------------------ */
 
-static json_t *list_json(const struct vport_spec *spec, const struct vport_field *field)
+static json_t *field_list_json(const struct vport_spec *spec, const struct vport_field *field)
 {
 	const uint8_t *elements = (const uint8_t *)spec + field->at;
 	size_t nr = *(const size_t *)((const uint8_t *)spec + field->count_at);
@@ -536,7 +536,7 @@ static json_t *list_json(const struct vport_spec *spec, const struct vport_field
 }
 
 /* "+VALUE" adds one to those that the vport has, "-VALUE" takes one away. */
-static bool is_change(const json_t *entry)
+static bool is_change_entry(const json_t *entry)
 {
 	const char *text = json_string_value(entry);
 
@@ -545,7 +545,7 @@ static bool is_change(const json_t *entry)
 
 static int change_list(const struct vport_field *field, const json_t *entry, json_t *list)
 {
-	const char *text = is_change(entry) ? json_string_value(entry) : NULL;
+	const char *text = is_change_entry(entry) ? json_string_value(entry) : NULL;
 	_cleanup_json_ json_t *value = NULL, *same = NULL;
 	union vport_element element = {};
 	size_t at = 0;
@@ -567,7 +567,8 @@ static int change_list(const struct vport_field *field, const json_t *entry, jso
 	return 0;
 }
 
-static int read_list(struct vport_spec *spec, const struct vport_field *field, const json_t *list)
+static int read_spec_list(struct vport_spec *spec, const struct vport_field *field,
+			  const json_t *list)
 {
 	const struct vport_kind *kind = field->kind;
 	uint8_t *elements = (uint8_t *)spec + field->at;
@@ -597,7 +598,7 @@ static int read_list(struct vport_spec *spec, const struct vport_field *field, c
 static int read_changes(struct vport_spec *spec, const struct vport_field *field,
 			const json_t *changes)
 {
-	_cleanup_json_ json_t *list = list_json(spec, field);
+	_cleanup_json_ json_t *list = field_list_json(spec, field);
 	const json_t *entry;
 	int r = 0;
 	size_t i;
@@ -606,17 +607,17 @@ static int read_changes(struct vport_spec *spec, const struct vport_field *field
 		r = r < 0 ? r : change_list(field, entry, list);
 	if (r == 0 && field->at == offsetof(struct vport_spec, macs) && !json_array_size(list))
 		r = wrong("macs: this is the last MAC of the VM");
-	return r < 0 ? r : read_list(spec, field, list);
+	return r < 0 ? r : read_spec_list(spec, field, list);
 }
 
 static int read_field(struct vport_spec *spec, const struct vport_field *field, json_t *value)
 {
 	if (!field->kind)
-		return read_tags(spec, value);
+		return read_spec_tags(spec, value);
 	if (!field->most)
 		return field->kind->read(value, (uint8_t *)spec + field->at);
-	return is_change(json_array_get(value, 0)) ? read_changes(spec, field, value)
-						   : read_list(spec, field, value);
+	return is_change_entry(json_array_get(value, 0)) ? read_changes(spec, field, value)
+							 : read_spec_list(spec, field, value);
 }
 
 static bool has_own_mac(const struct vport_spec *spec)
@@ -655,7 +656,7 @@ int spec_set_profile(struct vport_spec *spec, const char *profile)
 {
 	_cleanup_json_ json_t *json = json_string(profile);
 
-	return read_profile(json, spec->profile);
+	return read_spec_profile(json, spec->profile);
 }
 
 static json_t *tags_json(const struct vport_spec *spec)
@@ -671,7 +672,7 @@ static json_t *field_json(const struct vport_spec *spec, const struct vport_fiel
 {
 	if (!field->kind)
 		return tags_json(spec);
-	return field->most ? list_json(spec, field)
+	return field->most ? field_list_json(spec, field)
 			   : field->kind->json((const uint8_t *)spec + field->at);
 }
 
@@ -694,7 +695,7 @@ json_t *spec_to_json(const struct vport_spec *spec)
 static int read_learned(struct vport_spec *spec, json_t *list)
 {
 	const struct vport_field *learned = &vport_fields[nr_vport_fields - 1];
-	int r = list ? read_list(spec, learned, list) : 0;
+	int r = list ? read_spec_list(spec, learned, list) : 0;
 
 	spec_settle(spec);
 	return r;

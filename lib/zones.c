@@ -16,8 +16,8 @@ static bool known(const char *zone)
 	return strcmp(zone, "UTC") == 0 || access(path, R_OK) == 0;
 }
 
-/* Switches the process to `zone`. Returns the previous zone, for leave(). */
-static char *enter(const char *zone)
+/* Switches the process to `zone`. Returns the previous zone, for leave_zone(). */
+static char *enter_zone(const char *zone)
 {
 	const char *now = getenv("TZ");
 	char *former = now ? strdup(now) : NULL;
@@ -27,7 +27,7 @@ static char *enter(const char *zone)
 	return former;
 }
 
-static void leave(char *former)
+static void leave_zone(char *former)
 {
 	if (former)
 		setenv("TZ", former, 1);
@@ -46,9 +46,9 @@ static void local(const char *zone, int64_t time, struct tm *local)
 		gmtime_r(&at, local);
 		return;
 	}
-	former = enter(zone);
+	former = enter_zone(zone);
 	localtime_r(&at, local);
-	leave(former);
+	leave_zone(former);
 }
 
 static int64_t time_there(const char *zone, const struct tm *local)
@@ -59,9 +59,9 @@ static int64_t time_there(const char *zone, const struct tm *local)
 
 	if (strcmp(zone, "UTC") == 0)
 		return timegm(&copy);
-	former = enter(zone);
+	former = enter_zone(zone);
 	time = mktime(&copy);
-	leave(former);
+	leave_zone(former);
 	return time;
 }
 

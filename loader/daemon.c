@@ -136,14 +136,14 @@ static int start_devices(struct dfwd *d)
 	return r < 0 ? r : bridge_guard_open(d);
 }
 
-static int watch(struct dfwd *d, int fd)
+static int watch_in_epoll(struct dfwd *d, int fd)
 {
 	struct epoll_event event = {.events = EPOLLIN, .data.fd = fd};
 
 	return epoll_ctl(d->epoll, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
 }
 
-static int open_signals(struct dfwd *d)
+static int open_dfwd_signals(struct dfwd *d)
 {
 	sigset_t set;
 
@@ -174,17 +174,17 @@ static int open_loop(struct dfwd *d)
 	if (r == 0 && d->epoll < 0)
 		r = -errno;
 	if (r == 0)
-		r = watch(d, d->signals);
+		r = watch_in_epoll(d, d->signals);
 	if (r == 0)
-		r = watch(d, d->timer);
+		r = watch_in_epoll(d, d->timer);
 	if (r == 0)
-		r = watch(d, d->links.fd);
+		r = watch_in_epoll(d, d->links.fd);
 	if (r == 0)
-		r = watch(d, d->bridges->fd);
+		r = watch_in_epoll(d, d->bridges->fd);
 	if (r == 0)
-		r = watch(d, events_fd(d));
+		r = watch_in_epoll(d, events_fd(d));
 	if (r == 0)
-		r = watch(d, control_fd(d));
+		r = watch_in_epoll(d, control_fd(d));
 	return r < 0 ? fail_errno(r, "cannot watch for events") : 0;
 }
 
@@ -200,7 +200,7 @@ static void become_ready(struct dfwd *d)
 
 int daemon_start(struct dfwd *d)
 {
-	int r = open_signals(d);
+	int r = open_dfwd_signals(d);
 
 	if (r < 0)
 		return fail_errno(r, "cannot block signals");

@@ -7,7 +7,7 @@
 #include "loader/state/dfwd.h"
 #include "loader/state/listener.h"
 
-static void learn(struct dfwd *d, const struct event_view *view)
+static void learn_from_event(struct dfwd *d, const struct event_view *view)
 {
 	learn_note(d, view->event);
 }
@@ -23,7 +23,7 @@ static void see(struct dfwd *d, const struct event_view *view)
 static const struct listener learning = {
 	.name = "learning",
 	.types = HEARS(DFW_EVENT_ADDRESS),
-	.take = learn,
+	.take = learn_from_event,
 };
 static const struct listener moves = {
 	.name = "moves",

@@ -60,7 +60,7 @@ static const char usage_text[] =
 	"  -V, --version\n"
 	"  -h, --help\n";
 
-static int parse_arguments(int argc, char **argv, struct arguments *arguments)
+static int parse_dfwd_arguments(int argc, char **argv, struct arguments *arguments)
 {
 	enum { RUN_DIR = 256, STATE_DIR, CHECK, DETACH, KEEP };
 	static const struct option options[] = {
@@ -195,7 +195,7 @@ static int set_directories(struct dfwd *d, const struct arguments *arguments)
 		    sizeof(d->run_dir) - 1);
 }
 
-static int serve(struct dfwd *d)
+static int serve_instance(struct dfwd *d)
 {
 	int r = daemon_start(d);
 
@@ -208,7 +208,7 @@ static int serve(struct dfwd *d)
 }
 
 /* Ends enforcement without a daemon, for pins on which no daemon can start. */
-static int detach(const struct dfwd *d)
+static int detach_instance(const struct dfwd *d)
 {
 	_cleanup_close_ int pins = -1;
 	int r = namespace_check(d->instance);
@@ -259,7 +259,7 @@ int main(int argc, char **argv)
 	log_init("dfwd");
 	log_limit();
 	umask(0077);
-	if (parse_arguments(argc, argv, &arguments) < 0)
+	if (parse_dfwd_arguments(argc, argv, &arguments) < 0)
 		return EXIT_USAGE;
 	d.instance = arguments.instance;
 	snprintf(config, sizeof(config), CONFIG_DIR "/%s.conf", d.instance);
@@ -290,8 +290,8 @@ int main(int argc, char **argv)
 	if (r < 0)
 		return EXIT_FAILURE;
 	if (arguments.detach)
-		return detach(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+		return detach_instance(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
 	raise_limits();
 	come_first();
-	return serve(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	return serve_instance(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
 }

@@ -53,7 +53,7 @@ static struct prefix prefix_of(const struct dfw_addr *address, uint32_t bits)
 	return prefix;
 }
 
-static struct dfw_addr address_of(const struct prefix *prefix)
+static struct dfw_addr address_of_prefix(const struct prefix *prefix)
 {
 	uint64_t high = htobe64(prefix->high), low = htobe64(prefix->low);
 	struct dfw_addr address;
@@ -87,7 +87,7 @@ static size_t bit_behind(const struct prefix *prefix, uint32_t bits)
 	return bits < 64 ? prefix->high >> (63 - bits) & 1 : prefix->low >> (127 - bits) & 1;
 }
 
-static struct prefix cut(const struct prefix *prefix, uint32_t bits)
+static struct prefix cut_prefix(const struct prefix *prefix, uint32_t bits)
 {
 	struct prefix shorter = {.bits = bits};
 
@@ -104,7 +104,7 @@ static struct prefix cut(const struct prefix *prefix, uint32_t bits)
 static const struct prefix names = {.high = (uint64_t)DFW_NAME_FIRST << (64 - DFW_NAME_BITS),
 				    .bits = DFW_NAME_BITS};
 
-static size_t family_of(const struct prefix *prefix)
+static size_t family_of_prefix(const struct prefix *prefix)
 {
 	return contains(&v4_mapped, prefix) ? 1 : contains(&names, prefix) ? 2 : 0;
 }
@@ -144,7 +144,7 @@ static struct address_node *node_new(const struct prefix *prefix)
 static struct address_node *node_find(const struct address_space *space,
 				      const struct prefix *prefix)
 {
-	struct address_node *node = space->families[family_of(prefix)];
+	struct address_node *node = space->families[family_of_prefix(prefix)];
 
 	while (node && contains(&node->prefix, prefix) && node->prefix.bits < prefix->bits)
 		node = node->children[bit_behind(prefix, node->prefix.bits)];
@@ -157,7 +157,7 @@ static struct address_node *node_find(const struct address_space *space,
 static struct address_node *node_make(struct address_space *space, const struct prefix *prefix,
 				      const struct address_node **around)
 {
-	struct address_node **place = &space->families[family_of(prefix)], *new, *fork;
+	struct address_node **place = &space->families[family_of_prefix(prefix)], *new, *fork;
 	struct prefix shared;
 
 	*around = NULL;
@@ -173,7 +173,7 @@ static struct address_node *node_make(struct address_space *space, const struct 
 		*place = new;
 		return new;
 	}
-	shared = cut(prefix, common_bits(&(*place)->prefix, prefix));
+	shared = cut_prefix(prefix, common_bits(&(*place)->prefix, prefix));
 	fork = new;
 	if (shared.bits < prefix->bits) {
 		fork = node_new(&shared);
@@ -191,7 +191,8 @@ static struct address_node *node_make(struct address_space *space, const struct 
 /* Removes the node, and the fork above it if that is no longer needed. */
 static void node_remove(struct address_space *space, const struct prefix *prefix)
 {
-	struct address_node **above = NULL, **place = &space->families[family_of(prefix)], *gone;
+	struct address_node **above = NULL, **place = &space->families[family_of_prefix(prefix)],
+			    *gone;
 
 	for (;;) {
 		struct address_node *node = *place;
@@ -283,7 +284,8 @@ static int intern(struct address_space *space, const uint32_t *sets, uint32_t nr
 }
 
 /* Merges the sorted sets of `outer` and of the node into `sets`. Returns their number. */
-static uint32_t merge(const struct address_class *outer, struct address_node *node, uint32_t *sets)
+static uint32_t merge_sets(const struct address_class *outer, struct address_node *node,
+			   uint32_t *sets)
 {
 	const struct own_set *own = own_sets(node);
 	uint32_t taken = 0, nr = 0;
@@ -342,7 +344,7 @@ static int class_within(struct address_space *space, const struct address_class 
 	if (!sets || !key)
 		return -ENOMEM;
 	memcpy(key, space->step, bytes);
-	r = intern(space, sets, merge(outer, node, sets), class);
+	r = intern(space, sets, merge_sets(outer, node, sets), class);
 	if (r < 0)
 		return r;
 	return table_add(&space->arena, &space->by_step, key, bytes, (void *)*class) ? 0 : -ENOMEM;
@@ -376,7 +378,7 @@ static int node_list(struct address_space *space, struct address_node *node,
 	if (class && !node->listed && *nr == (exact ? space->most_exact : space->most_prefixes))
 		return -ENOSPC;
 	change = (struct address_change){
-		.address = address_of(&node->prefix),
+		.address = address_of_prefix(&node->prefix),
 		.prefix_bits = node->prefix.bits,
 		.class = class ? class->id : 0,
 		.former = node->listed ? node->class->id : 0,
@@ -387,7 +389,7 @@ static int node_list(struct address_space *space, struct address_node *node,
 	*nr -= change.was_listed;
 	node->listed = class;
 	node->class = class;
-	if (!changes || (!exact && family_of(&node->prefix) == 1) ||
+	if (!changes || (!exact && family_of_prefix(&node->prefix) == 1) ||
 	    (change.listed == change.was_listed && change.class == change.former))
 		return 0;
 	return note_change(changes, &change);
@@ -468,7 +470,8 @@ int address_space_classify(struct address_space *space)
 	return r;
 }
 
-static int change_sets(struct address_node *node, const struct set_changes *sets, bool *changed)
+static int change_node_sets(struct address_node *node, const struct set_changes *sets,
+			    bool *changed)
 {
 	int r = 0;
 
@@ -486,7 +489,7 @@ int address_space_change(struct address_space *space, const struct dfw_addr *add
 	const struct address_node *around;
 	struct address_node *node = node_make(space, &prefix, &around);
 	bool changed = false;
-	int r = node ? change_sets(node, sets, &changed) : -ENOMEM;
+	int r = node ? change_node_sets(node, sets, &changed) : -ENOMEM;
 
 	if (r == 0 && changed)
 		r = relist(space, node, around ? around->class : no_class(space), changes);
@@ -558,7 +561,8 @@ static const struct address_node *innermost(const struct address_node *node,
 uint32_t address_space_class(const struct address_space *space, const struct dfw_addr *address)
 {
 	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
-	const struct address_node *found = innermost(space->families[family_of(&prefix)], &prefix);
+	const struct address_node *found =
+		innermost(space->families[family_of_prefix(&prefix)], &prefix);
 
 	return found ? found->class->id : 0;
 }
@@ -583,7 +587,7 @@ static int each_node(const struct address_node *node, address_space_visit *each,
 	if (!node)
 		return 0;
 	if (node->listed) {
-		address = address_of(&node->prefix);
+		address = address_of_prefix(&node->prefix);
 		r = each(data, &address, node->prefix.bits, node->class->id);
 	}
 	if (r == 0)
@@ -604,7 +608,7 @@ int address_space_within(const struct address_space *space, const struct dfw_add
 			 uint32_t bits, address_space_visit *each, void *data, uint32_t *class)
 {
 	const struct prefix prefix = prefix_of(address, bits);
-	const struct address_node *root = space->families[family_of(&prefix)], *node = root;
+	const struct address_node *root = space->families[family_of_prefix(&prefix)], *node = root;
 	const struct address_node *around = innermost(root, &prefix);
 	int r;
 

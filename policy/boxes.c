@@ -204,8 +204,8 @@ static int fill_accepts(struct boxes *boxes, struct box_dimension *dimension)
 	return 0;
 }
 
-static int build_dimension(struct boxes *boxes, const struct box_source *source,
-			   struct box_dimension *dimension)
+static int build_box_dimension(struct boxes *boxes, const struct box_source *source,
+			       struct box_dimension *dimension)
 {
 	_cleanup_(arena_free) struct arena arena = {0};
 	struct hash_table known = {0};
@@ -274,7 +274,7 @@ static int build_rests(struct boxes *boxes, struct box_dimension *dimension,
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-static int build_protocol(struct boxes *boxes, enum box_protocol protocol)
+static int build_box_protocol(struct boxes *boxes, enum box_protocol protocol)
 {
 	const struct regions *regions = boxes->regions;
 	const struct value_protocol *values = &value_protocols[protocol];
@@ -296,12 +296,12 @@ static int build_protocol(struct boxes *boxes, enum box_protocol protocol)
 		if (source && region->low >= source && region->high < source + 65536)
 			sources[region->class] = true;
 	}
-	r = build_dimension(boxes,
-			    &(struct box_source){&regions->value_classes, wanted, DFW_DIM_L4},
-			    &boxes->services[protocol]);
+	r = build_box_dimension(boxes,
+				&(struct box_source){&regions->value_classes, wanted, DFW_DIM_L4},
+				&boxes->services[protocol]);
 	sources[0] |= !source;
 	if (r == 0)
-		r = build_dimension(
+		r = build_box_dimension(
 			boxes,
 			&(struct box_source){source ? &regions->value_classes : &no_port, sources,
 					     DFW_DIM_SOURCE_PORT},
@@ -321,8 +321,8 @@ static int build_remote(struct boxes *boxes)
 		return -ENOMEM;
 	for (size_t i = 0; i < classes->nr; i++)
 		wanted[i] = classes->items[i].size != 0;
-	return build_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
-			       &boxes->remote);
+	return build_box_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
+				   &boxes->remote);
 }
 
 /* ---- Living rules ---------------------------------------------------------------------------- */
@@ -558,7 +558,7 @@ int boxes_init(struct boxes *boxes, const struct regions *regions,
 		boxes->end[i] = boxes->nr_rules + boxes->rulesets[i]->header.nr_rules + 1;
 		boxes->nr_rules = (boxes->end[i] + 63) / 64 * 64;
 	}
-	r = build_dimension(boxes, &local, &boxes->local);
+	r = build_box_dimension(boxes, &local, &boxes->local);
 	if (r == 0)
 		r = build_rests(boxes, &boxes->local, NULL);
 	if (r == 0)
@@ -566,7 +566,7 @@ int boxes_init(struct boxes *boxes, const struct regions *regions,
 	if (r == 0)
 		r = build_rests(boxes, &boxes->remote, &boxes->local);
 	for (int protocol = 0; protocol < BOX_PROTOCOLS && r == 0; protocol++)
-		r = build_protocol(boxes, (enum box_protocol)protocol);
+		r = build_box_protocol(boxes, (enum box_protocol)protocol);
 	if (r < 0)
 		return r;
 	for (int protocol = 0; protocol < BOX_PROTOCOLS; protocol++)

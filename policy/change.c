@@ -84,8 +84,9 @@ static bool is_v4_prefix(const struct dfw_addr *address, uint32_t bits)
 /* A packet looks up two addresses, one after the other. If one membership changes several elements,
  * the packet could see one old and one new element. That is harmless unless rules test both
  * ends. */
-static int change_sets(struct compiled *compiled, const struct dfw_addr *address, uint32_t bits,
-		       const struct set_changes *sets, struct compiled_changes *changes)
+static int change_address_sets(struct compiled *compiled, const struct dfw_addr *address,
+			       uint32_t bits, const struct set_changes *sets,
+			       struct compiled_changes *changes)
 {
 	struct compiler *compiler = compiled->compiler;
 	size_t before = changes->addresses.nr + changes->v4.nr;
@@ -126,8 +127,8 @@ int compiled_change_members(struct compiled *compiled, const struct policy_membe
 		if (!group->has_addresses)
 			return -ENOTSUP;
 		if (sets->nr)
-			r = change_sets(compiled, &members[i].address, members[i].prefix_bits,
-					&change, changes);
+			r = change_address_sets(compiled, &members[i].address,
+						members[i].prefix_bits, &change, changes);
 	}
 	return r < 0 ? r : add_classes(compiled, nr_classes, &changes->rows);
 }
@@ -352,7 +353,7 @@ static int find_rulesets(const struct compiler *compiler, struct difference *dif
 
 /* ---- Vports: whether they fit ---------------------------------------------------------------- */
 
-static bool has_address(const struct policy_vport *vport, const struct dfw_addr *address)
+static bool vport_has_address(const struct policy_vport *vport, const struct dfw_addr *address)
 {
 	for (size_t i = 0; vport && i < vport->nr_addresses; i++)
 		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
@@ -369,13 +370,13 @@ static bool addresses_fit(const struct compiler *compiler, const struct differen
 	for (size_t i = 0; difference->now && i < difference->now->nr_addresses; i++) {
 		const struct dfw_addr *address = &difference->now->addresses[i];
 
-		if (has_address(was, address))
+		if (vport_has_address(was, address))
 			continue;
 		if (address_space_owned(&compiler->addresses, address))
 			return false;
 		for (const struct difference *other = differences->items; other < difference;
 		     other++)
-			if (has_address(other->now, address))
+			if (vport_has_address(other->now, address))
 				return false;
 	}
 	return true;
@@ -494,8 +495,8 @@ static int find_sets(const struct compiler *compiler, const struct policy_vport 
 }
 
 /* Stores in `rest` the items of `a` that are not in `b`. Both lists are sorted. */
-static size_t subtract(const uint32_t *a, size_t nr_a, const uint32_t *b, size_t nr_b,
-		       uint32_t *rest)
+static size_t subtract_lists(const uint32_t *a, size_t nr_a, const uint32_t *b, size_t nr_b,
+			     uint32_t *rest)
 {
 	size_t nr = 0, at = 0;
 
@@ -514,14 +515,14 @@ static int change_address(struct compiled *compiled, const struct dfw_addr *addr
 	size_t nr_were = had ? sets->nr_were : 0, nr_are = has ? sets->nr_are : 0;
 	const struct set_changes change = {
 		.join = sets->join,
-		.nr_join = subtract(sets->are, nr_are, sets->were, nr_were, sets->join),
+		.nr_join = subtract_lists(sets->are, nr_are, sets->were, nr_were, sets->join),
 		.leave = sets->leave,
-		.nr_leave = subtract(sets->were, nr_were, sets->are, nr_are, sets->leave),
+		.nr_leave = subtract_lists(sets->were, nr_were, sets->are, nr_are, sets->leave),
 	};
 
 	if (change.nr_join == 0 && change.nr_leave == 0)
 		return 0;
-	return change_sets(compiled, address, DFW_ADDR_BITS, &change, changes);
+	return change_address_sets(compiled, address, DFW_ADDR_BITS, &change, changes);
 }
 
 static int change_addresses(struct compiled *compiled, const struct policy_vport *was,
@@ -532,9 +533,9 @@ static int change_addresses(struct compiled *compiled, const struct policy_vport
 
 	for (size_t i = 0; was && i < was->nr_addresses && r == 0; i++)
 		r = change_address(compiled, &was->addresses[i], true,
-				   has_address(now, &was->addresses[i]), sets, changes);
+				   vport_has_address(now, &was->addresses[i]), sets, changes);
 	for (size_t i = 0; now && i < now->nr_addresses && r == 0; i++)
-		if (!has_address(was, &now->addresses[i]))
+		if (!vport_has_address(was, &now->addresses[i]))
 			r = change_address(compiled, &now->addresses[i], false, true, sets,
 					   changes);
 	if (r == 0 && was)

@@ -564,7 +564,7 @@ static int add_vports(struct compiler *compiler, const struct address_set *set)
 #define SPARE_ADDRESSES 4096
 #define SPARE_V4_NODES	1024
 
-static void make_room(struct compiler *compiler)
+static void make_compiled_room(struct compiler *compiler)
 {
 	struct address_space *space = &compiler->addresses;
 
@@ -688,7 +688,7 @@ static int build_address_classes(struct compiler *compiler)
 		r = build_v4_tree(compiler);
 	if (r < 0)
 		return r;
-	make_room(compiler);
+	make_compiled_room(compiler);
 	return list_classes(compiler);
 }
 
@@ -774,7 +774,7 @@ static int build_rulesets(struct compiler *compiler)
 	return r;
 }
 
-static void build_hash(struct compiler *compiler)
+static void build_compiled_hash(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
 	uint64_t halves[2] = {0x6466772d74616273ULL, 0x6c65732068617368ULL};
@@ -836,7 +836,7 @@ bool compiled_knows(const struct compiled *compiled, const struct group *group)
 	       (compiler->nr_rules && compiler->rules[0]->tier == compiler->policy->first);
 }
 
-static int compile(struct compiler *compiler)
+static int compile_policy(struct compiler *compiler)
 {
 	size_t again = 0;
 	int r = vports_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
@@ -867,7 +867,7 @@ static int compile(struct compiler *compiler)
 		r = build_rulesets(compiler);
 	if (r < 0)
 		return r;
-	build_hash(compiler);
+	build_compiled_hash(compiler);
 	return copy_vports(compiler);
 }
 
@@ -935,7 +935,7 @@ int policy_compile_with(const struct policy *policy, const struct policy_vport *
 	out->compiler->members = members;
 	out->compiler->nr_members = nr_members;
 	out->compiler->errors = errors;
-	r = compile(out->compiler);
+	r = compile_policy(out->compiler);
 	if (r < 0)
 		return r;
 	release_inputs(out->compiler);

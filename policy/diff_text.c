@@ -117,7 +117,7 @@ static void write_numbers(const struct diff_range *range, uint32_t low, FILE *ou
 
 /* Types and their codes: "8", "3/4", "3/1-3". A range that begins or ends within a type is cut
  * there. */
-static void write_types(const struct diff_range *range, uint32_t low, FILE *out)
+static void write_type_range(const struct diff_range *range, uint32_t low, FILE *out)
 {
 	uint32_t first = range->low - low, last = range->high - low;
 	bool more = false;
@@ -204,6 +204,6 @@ void diff_ranges_write(const struct diff_ranges *ranges, size_t most, FILE *out)
 		else if (protocol->low == DFW_L4_OTHER)
 			write_protocols(range, protocol->low, out);
 		else
-			write_types(range, protocol->low, out);
+			write_type_range(range, protocol->low, out);
 	}
 }

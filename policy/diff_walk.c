@@ -241,12 +241,12 @@ static int compare_edges(const void *a, const void *b)
 	return compare_numbers(&((const struct edge *)a)->node, &((const struct edge *)b)->node);
 }
 
-static void spend(struct diagram *diagram, size_t work)
+static void diagram_spend(struct diagram *diagram, size_t work)
 {
 	*diagram->work -= work < *diagram->work ? work : *diagram->work;
 }
 
-static int make_node(struct diagram *diagram, enum box_level level, uint32_t *id)
+static int make_diagram_node(struct diagram *diagram, enum box_level level, uint32_t *id)
 {
 	uint32_t nr_rows = boxes_dimension(diagram->boxes, diagram->protocol, level)->nr_rows,
 		 nr = 0;
@@ -270,7 +270,7 @@ static int make_node(struct diagram *diagram, enum box_level level, uint32_t *id
 		edge->node = node->edges[i].node;
 		node->nr++;
 		collect_rows(parts, nr_rows, edge->node, diagram->set);
-		spend(diagram, parts->nr_named + diagram->set->nr);
+		diagram_spend(diagram, parts->nr_named + diagram->set->nr);
 		r = intern_set(diagram, diagram->set, &edge->rows);
 	}
 	return r < 0 ? r : intern_node(diagram, node, id);
@@ -316,8 +316,8 @@ static bool accepts_any(const struct box_dimension *dimension, const struct box_
 	return false;
 }
 
-static int visit(struct diagram *diagram, enum box_level level, struct box_list *list,
-		 uint32_t *id);
+static int visit_level(struct diagram *diagram, enum box_level level, struct box_list *list,
+		       uint32_t *id);
 
 static int visit_parts(struct diagram *diagram, enum box_level level, const struct box_list *list)
 {
@@ -341,9 +341,9 @@ static int visit_parts(struct diagram *diagram, enum box_level level, const stru
 		work += list->nr;
 		boxes_narrow(diagram->boxes, diagram->protocol, level, list, parts->row[part], 1,
 			     next);
-		r = visit(diagram, level + 1, next, &parts->child[part]);
+		r = visit_level(diagram, level + 1, next, &parts->child[part]);
 	}
-	spend(diagram, work);
+	diagram_spend(diagram, work);
 	return r;
 }
 
@@ -361,7 +361,8 @@ static uint64_t *list_key(struct diagram *diagram, enum box_level level, struct 
 	return key;
 }
 
-static int visit(struct diagram *diagram, enum box_level level, struct box_list *list, uint32_t *id)
+static int visit_level(struct diagram *diagram, enum box_level level, struct box_list *list,
+		       uint32_t *id)
 {
 	uint64_t *key;
 	void *found;
@@ -383,7 +384,7 @@ static int visit(struct diagram *diagram, enum box_level level, struct box_list 
 	if (!found) {
 		r = visit_parts(diagram, level, list);
 		if (r == 0)
-			r = make_node(diagram, level, id);
+			r = make_diagram_node(diagram, level, id);
 		if (r < 0)
 			return r;
 		found = table_add(&diagram->arena, &diagram->nodes_by_list, key, 2 * sizeof(*key),
@@ -550,7 +551,7 @@ int diff_walk(struct boxes *boxes, size_t *work, struct diff_boxes *found)
 
 		diagram.protocol = (enum box_protocol)protocol;
 		boxes_all(boxes, diagram.protocol, 1, diagram.lists[0]);
-		r = visit(&diagram, BOX_SERVICE, diagram.lists[0], &id);
+		r = visit_level(&diagram, BOX_SERVICE, diagram.lists[0], &id);
 		if (r == 0 && id)
 			r = unfold(&unfolding, BOX_SERVICE, id);
 	}

@@ -434,8 +434,8 @@ static void read_protocol(struct json_reader *reader, const struct place *place,
 }
 
 /* No key of an item may be ignored: an author that writes ports expects no others to be opened. */
-static void read_item(struct json_reader *reader, const struct place *place, json_t *json,
-		      struct service_item *item)
+static void read_policy_item(struct json_reader *reader, const struct place *place, json_t *json,
+			     struct service_item *item)
 {
 	static const char *const kinds[] = {"protocol", "service", "any"};
 	static const char *const of_protocol[] = {"ports", "source_ports", "types", "helper"};
@@ -484,7 +484,7 @@ static void read_items(struct json_reader *reader, const struct place *place, js
 			return;
 		}
 		at = element(reader, &inner, i);
-		read_item(reader, &at, json_array_get(array, i), item);
+		read_policy_item(reader, &at, json_array_get(array, i), item);
 	}
 }
 

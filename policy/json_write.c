@@ -18,45 +18,46 @@ struct json_writer {
 	bool no_memory;
 };
 
-static void set(struct json_writer *writer, json_t *object, const char *key, json_t *value)
+static void writer_set(struct json_writer *writer, json_t *object, const char *key, json_t *value)
 {
 	if (json_object_set_new(object, key, value) < 0)
 		writer->no_memory = true;
 }
 
-static void append(struct json_writer *writer, json_t *array, json_t *value)
+static void writer_append(struct json_writer *writer, json_t *array, json_t *value)
 {
 	if (json_array_append_new(array, value) < 0)
 		writer->no_memory = true;
 }
 
-static json_t *write_tag(struct json_writer *writer, const struct tag_expr *expr)
+static json_t *write_tag_json(struct json_writer *writer, const struct tag_expr *expr)
 {
 	json_t *object = json_object(), *children;
 
 	switch (expr->kind) {
 	case TAG_EQUALS:
-		set(writer, object, "key", json_string(expr->key));
-		set(writer, object, "value", json_string(expr->value));
+		writer_set(writer, object, "key", json_string(expr->key));
+		writer_set(writer, object, "value", json_string(expr->value));
 		break;
 	case TAG_PRESENT:
-		set(writer, object, "key", json_string(expr->key));
+		writer_set(writer, object, "key", json_string(expr->key));
 		break;
 	case TAG_NOT:
-		set(writer, object, "not", write_tag(writer, expr->children.items[0]));
+		writer_set(writer, object, "not", write_tag_json(writer, expr->children.items[0]));
 		break;
 	case TAG_AND:
 	case TAG_OR:
 		children = json_array();
 		for (size_t i = 0; i < expr->children.nr; i++)
-			append(writer, children, write_tag(writer, expr->children.items[i]));
-		set(writer, object, expr->kind == TAG_AND ? "and" : "or", children);
+			writer_append(writer, children,
+				      write_tag_json(writer, expr->children.items[i]));
+		writer_set(writer, object, expr->kind == TAG_AND ? "and" : "or", children);
 		break;
 	}
 	return object;
 }
 
-static json_t *write_operands(struct json_writer *writer, const struct operand_list *list)
+static json_t *write_operands_json(struct json_writer *writer, const struct operand_list *list)
 {
 	json_t *array = json_array();
 
@@ -67,64 +68,65 @@ static json_t *write_operands(struct json_writer *writer, const struct operand_l
 
 		switch (operand->kind) {
 		case OPERAND_ANY:
-			set(writer, object, "any", json_true());
+			writer_set(writer, object, "any", json_true());
 			break;
 		case OPERAND_ANY_VPORT:
-			set(writer, object, "any_vport", json_true());
+			writer_set(writer, object, "any_vport", json_true());
 			break;
 		case OPERAND_PREFIX:
 			if (operand->fqdn) {
-				set(writer, object, "fqdn", json_string(operand->fqdn));
+				writer_set(writer, object, "fqdn", json_string(operand->fqdn));
 				break;
 			}
 			prefix_format(&operand->address, operand->prefix_bits, text);
-			set(writer, object, "address", json_string(text));
+			writer_set(writer, object, "address", json_string(text));
 			break;
 		case OPERAND_VPORT:
-			set(writer, object, "vport", json_string(operand->pattern));
+			writer_set(writer, object, "vport", json_string(operand->pattern));
 			break;
 		case OPERAND_TAG:
-			set(writer, object, "tag", write_tag(writer, operand->tag));
+			writer_set(writer, object, "tag", write_tag_json(writer, operand->tag));
 			break;
 		case OPERAND_GROUP:
-			set(writer, object, "group", json_string(operand->name));
+			writer_set(writer, object, "group", json_string(operand->name));
 			break;
 		}
 		if (operand->negated)
-			set(writer, object, "not", json_true());
-		append(writer, array, object);
+			writer_set(writer, object, "not", json_true());
+		writer_append(writer, array, object);
 	}
 	return array;
 }
 
 /* A number, or "LOW-HIGH". */
-static json_t *write_ports(struct json_writer *writer, const struct range_list *list)
+static json_t *write_ports_json(struct json_writer *writer, const struct range_list *list)
 {
 	json_t *array = json_array();
 
 	for (size_t i = 0; i < list->nr; i++) {
 		const struct range *range = &list->items[i];
 
-		append(writer, array,
-		       range->low == range->high
-			       ? json_integer(range->low)
-			       : json_sprintf("%" PRIu32 "-%" PRIu32, range->low, range->high));
+		writer_append(writer, array,
+			      range->low == range->high ? json_integer(range->low)
+							: json_sprintf("%" PRIu32 "-%" PRIu32,
+								       range->low, range->high));
 	}
 	return array;
 }
 
 /* A number, or "TYPE/CODE". */
-static json_t *write_types(struct json_writer *writer, const struct range_list *list)
+static json_t *write_types_json(struct json_writer *writer, const struct range_list *list)
 {
 	json_t *array = json_array();
 
 	for (size_t i = 0; i < list->nr; i++) {
 		const struct range *range = &list->items[i];
 
-		append(writer, array,
-		       range->low == range->high ? json_sprintf("%" PRIu32 "/%" PRIu32,
-								range->low >> 8, range->low & 255)
-						 : json_integer(range->low >> 8));
+		writer_append(writer, array,
+			      range->low == range->high
+				      ? json_sprintf("%" PRIu32 "/%" PRIu32, range->low >> 8,
+						     range->low & 255)
+				      : json_integer(range->low >> 8));
 	}
 	return array;
 }
@@ -140,83 +142,84 @@ static json_t *write_items(struct json_writer *writer, const struct item_list *l
 
 		switch (item->kind) {
 		case ITEM_ANY:
-			set(writer, object, "any", json_true());
+			writer_set(writer, object, "any", json_true());
 			break;
 		case ITEM_SERVICE:
-			set(writer, object, "service", json_string(item->name));
+			writer_set(writer, object, "service", json_string(item->name));
 			break;
 		case ITEM_PROTOCOL:
-			set(writer, object, "protocol",
-			    name ? json_string(name) : json_integer(item->protocol));
+			writer_set(writer, object, "protocol",
+				   name ? json_string(name) : json_integer(item->protocol));
 			if (item->destinations.nr && protocol_has_types(item->protocol))
-				set(writer, object, "types",
-				    write_types(writer, &item->destinations));
+				writer_set(writer, object, "types",
+					   write_types_json(writer, &item->destinations));
 			else if (item->destinations.nr)
-				set(writer, object, "ports",
-				    write_ports(writer, &item->destinations));
+				writer_set(writer, object, "ports",
+					   write_ports_json(writer, &item->destinations));
 			if (item->sources.nr)
-				set(writer, object, "source_ports",
-				    write_ports(writer, &item->sources));
+				writer_set(writer, object, "source_ports",
+					   write_ports_json(writer, &item->sources));
 			if (item->helper)
-				set(writer, object, "helper",
-				    json_string(word_name(helper_words, item->helper)));
+				writer_set(writer, object, "helper",
+					   json_string(word_name(helper_words, item->helper)));
 			break;
 		}
-		append(writer, array, object);
+		writer_append(writer, array, object);
 	}
 	return array;
 }
 
-static json_t *write_rule(struct json_writer *writer, const struct rule *rule)
+static json_t *write_rule_json(struct json_writer *writer, const struct rule *rule)
 {
 	json_t *object = json_object(), *limit;
 	char key[16];
 
-	set(writer, object, "name", json_string(rule->name));
-	set(writer, object, "action", json_string(word_name(action_words, rule->action)));
+	writer_set(writer, object, "name", json_string(rule->name));
+	writer_set(writer, object, "action", json_string(word_name(action_words, rule->action)));
 	if (rule->direction != RULE_BOTH)
-		set(writer, object, "direction",
-		    json_string(rule->direction == RULE_IN ? "in" : "out"));
+		writer_set(writer, object, "direction",
+			   json_string(rule->direction == RULE_IN ? "in" : "out"));
 	if (rule->from.nr)
-		set(writer, object, "from", write_operands(writer, &rule->from));
+		writer_set(writer, object, "from", write_operands_json(writer, &rule->from));
 	if (rule->to.nr)
-		set(writer, object, "to", write_operands(writer, &rule->to));
+		writer_set(writer, object, "to", write_operands_json(writer, &rule->to));
 	if (rule->services.nr)
-		set(writer, object, "service", write_items(writer, &rule->services));
+		writer_set(writer, object, "service", write_items(writer, &rule->services));
 	if (rule->applied_to.nr)
-		set(writer, object, "applied_to", write_operands(writer, &rule->applied_to));
+		writer_set(writer, object, "applied_to",
+			   write_operands_json(writer, &rule->applied_to));
 	if (rule->log)
-		set(writer, object, "log", json_true());
+		writer_set(writer, object, "log", json_true());
 	if (rule->stateless)
-		set(writer, object, "stateless", json_true());
+		writer_set(writer, object, "stateless", json_true());
 	if (rule->on_change != DFW_ON_CHANGE_REVALIDATE)
-		set(writer, object, "on_change",
-		    json_string(word_name(on_change_words, rule->on_change)));
+		writer_set(writer, object, "on_change",
+			   json_string(word_name(on_change_words, rule->on_change)));
 	if (rule->limit) {
 		limit = json_object();
 		snprintf(key, sizeof(key), "per_%s",
 			 word_name(limit_unit_words, (int)rule->limit_seconds));
-		set(writer, limit, key, json_integer(rule->limit));
+		writer_set(writer, limit, key, json_integer(rule->limit));
 		if (rule->burst)
-			set(writer, limit, "burst", json_integer(rule->burst));
+			writer_set(writer, limit, "burst", json_integer(rule->burst));
 		if (rule->limit_per_source)
-			set(writer, limit, "per_source", json_true());
-		set(writer, object, "limit", limit);
+			writer_set(writer, limit, "per_source", json_true());
+		writer_set(writer, object, "limit", limit);
 	}
 	if (rule->max_flows)
-		set(writer, object, "max_flows", json_integer(rule->max_flows));
+		writer_set(writer, object, "max_flows", json_integer(rule->max_flows));
 	if (rule->times && rule->times->until_text)
-		set(writer, object, "until", json_string(rule->times->until_text));
+		writer_set(writer, object, "until", json_string(rule->times->until_text));
 	if (rule->times && rule->times->for_text)
-		set(writer, object, "for", json_string(rule->times->for_text));
+		writer_set(writer, object, "for", json_string(rule->times->for_text));
 	if (rule->times && rule->times->schedule_text)
-		set(writer, object, "schedule", json_string(rule->times->schedule_text));
+		writer_set(writer, object, "schedule", json_string(rule->times->schedule_text));
 	if (rule->comment)
-		set(writer, object, "comment", json_string(rule->comment));
+		writer_set(writer, object, "comment", json_string(rule->comment));
 	return object;
 }
 
-static json_t *write_groups(struct json_writer *writer, const struct policy *policy)
+static json_t *write_groups_json(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
@@ -227,14 +230,14 @@ static json_t *write_groups(struct json_writer *writer, const struct policy *pol
 		if (group->built_in)
 			continue;
 		object = json_object();
-		set(writer, object, "name", json_string(group->name));
-		set(writer, object, "members", write_operands(writer, &group->members));
-		append(writer, array, object);
+		writer_set(writer, object, "name", json_string(group->name));
+		writer_set(writer, object, "members", write_operands_json(writer, &group->members));
+		writer_append(writer, array, object);
 	}
 	return array;
 }
 
-static json_t *write_services(struct json_writer *writer, const struct policy *policy)
+static json_t *write_services_json(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
@@ -245,14 +248,14 @@ static json_t *write_services(struct json_writer *writer, const struct policy *p
 		if (service->built_in)
 			continue;
 		object = json_object();
-		set(writer, object, "name", json_string(service->name));
-		set(writer, object, "items", write_items(writer, &service->items));
-		append(writer, array, object);
+		writer_set(writer, object, "name", json_string(service->name));
+		writer_set(writer, object, "items", write_items(writer, &service->items));
+		writer_append(writer, array, object);
 	}
 	return array;
 }
 
-static json_t *write_tiers(struct json_writer *writer, const struct policy *policy)
+static json_t *write_tiers_json(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
@@ -261,23 +264,24 @@ static json_t *write_tiers(struct json_writer *writer, const struct policy *poli
 		json_t *object = json_object(), *rules = json_array();
 
 		for (size_t j = 0; j < tier->rules.nr; j++)
-			append(writer, rules, write_rule(writer, tier->rules.items[j]));
-		set(writer, object, "name", json_string(tier->name));
-		set(writer, object, "rules", rules);
-		append(writer, array, object);
+			writer_append(writer, rules, write_rule_json(writer, tier->rules.items[j]));
+		writer_set(writer, object, "name", json_string(tier->name));
+		writer_set(writer, object, "rules", rules);
+		writer_append(writer, array, object);
 	}
 	return array;
 }
 
-static json_t *write_ethertypes(struct json_writer *writer, const struct profile *profile)
+static json_t *write_ethertypes_json(struct json_writer *writer, const struct profile *profile)
 {
 	json_t *array = json_array();
 
 	for (size_t i = 0; i < DFW_PROFILE_ETHERTYPES && profile->ethertypes[i]; i++) {
 		const char *name = word_name(ethertype_words, profile->ethertypes[i]);
 
-		append(writer, array,
-		       name ? json_string(name) : json_sprintf("0x%04x", profile->ethertypes[i]));
+		writer_append(writer, array,
+			      name ? json_string(name)
+				   : json_sprintf("0x%04x", profile->ethertypes[i]));
 	}
 	return array;
 }
@@ -290,35 +294,35 @@ static json_t *write_profile(struct json_writer *writer, const struct profile *p
 
 	for (int bit = 0; bit < DFW_PROFILE_BITS; bit++)
 		if (profile->flags_given & 1U << bit)
-			set(writer, flags, word_name(profile_flag_words, bit),
-			    json_boolean(profile->flags & 1U << bit));
+			writer_set(writer, flags, word_name(profile_flag_words, bit),
+				   json_boolean(profile->flags & 1U << bit));
 	for (int limit = 0; limit < PROFILE_NR_LIMITS; limit++)
 		if (profile->limits_given & 1U << limit)
-			set(writer, limits, word_name(profile_limit_words, limit),
-			    json_integer(profile->limits[limit]));
+			writer_set(writer, limits, word_name(profile_limit_words, limit),
+				   json_integer(profile->limits[limit]));
 	for (int state = 0; state < DFW_FLOW_STATES; state++)
 		if (profile->timeouts_given & 1U << state)
-			set(writer, timeouts, word_name(state_words, state),
-			    json_string(duration_format(profile->timeouts_ns[state], text)));
+			writer_set(writer, timeouts, word_name(state_words, state),
+				   json_string(duration_format(profile->timeouts_ns[state], text)));
 
-	set(writer, object, "name", json_string(profile->name));
-	set(writer, object, "flags", flags);
-	set(writer, object, "limits", limits);
+	writer_set(writer, object, "name", json_string(profile->name));
+	writer_set(writer, object, "flags", flags);
+	writer_set(writer, object, "limits", limits);
 	if (profile->ethertypes_given)
-		set(writer, object, "ethertypes", write_ethertypes(writer, profile));
+		writer_set(writer, object, "ethertypes", write_ethertypes_json(writer, profile));
 	if (profile->resync_given)
-		set(writer, object, "resync",
-		    json_sprintf("%" PRIu32 "s", profile->resync_seconds));
-	set(writer, object, "timeouts", timeouts);
+		writer_set(writer, object, "resync",
+			   json_sprintf("%" PRIu32 "s", profile->resync_seconds));
+	writer_set(writer, object, "timeouts", timeouts);
 	return object;
 }
 
-static json_t *write_profiles(struct json_writer *writer, const struct policy *policy)
+static json_t *write_profiles_json(struct json_writer *writer, const struct policy *policy)
 {
 	json_t *array = json_array();
 
 	for (size_t i = 0; i < policy->profiles.nr; i++)
-		append(writer, array, write_profile(writer, policy->profiles.items[i]));
+		writer_append(writer, array, write_profile(writer, policy->profiles.items[i]));
 	return array;
 }
 
@@ -334,10 +338,11 @@ static json_t *write_defaults(struct json_writer *writer, const struct policy *p
 		if (!rule->given)
 			continue;
 		value = json_object();
-		set(writer, value, "action", json_string(word_name(action_words, rule->action)));
+		writer_set(writer, value, "action",
+			   json_string(word_name(action_words, rule->action)));
 		if (rule->log)
-			set(writer, value, "log", json_true());
-		set(writer, object, names[i], value);
+			writer_set(writer, value, "log", json_true());
+		writer_set(writer, object, names[i], value);
 	}
 	return object;
 }
@@ -354,11 +359,11 @@ int policy_to_json(const struct policy *policy, char **json)
 	struct json_writer writer = {0};
 	char *ended;
 
-	set(&writer, root, "groups", write_groups(&writer, policy));
-	set(&writer, root, "services", write_services(&writer, policy));
-	set(&writer, root, "profiles", write_profiles(&writer, policy));
-	set(&writer, root, "tiers", write_tiers(&writer, policy));
-	set(&writer, root, "defaults", write_defaults(&writer, policy));
+	writer_set(&writer, root, "groups", write_groups_json(&writer, policy));
+	writer_set(&writer, root, "services", write_services_json(&writer, policy));
+	writer_set(&writer, root, "profiles", write_profiles_json(&writer, policy));
+	writer_set(&writer, root, "tiers", write_tiers_json(&writer, policy));
+	writer_set(&writer, root, "defaults", write_defaults(&writer, policy));
 	if (writer.no_memory)
 		return -ENOMEM;
 	text = json_dumps(root, JSON_INDENT(2));

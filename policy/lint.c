@@ -100,13 +100,13 @@ struct seeker {
 	bool gave_up;
 };
 
-static unsigned int keep(const struct seeker *seeker)
+static unsigned int seeker_keep(const struct seeker *seeker)
 {
 	return seeker->question == QUESTION_NEEDED ? 2 : 1;
 }
 
 /* Charges `work` steps. Returns false if this rule's budget or the total is used up. */
-static bool spend(struct seeker *seeker, size_t work)
+static bool seeker_spend(struct seeker *seeker, size_t work)
 {
 	size_t *left = &seeker->linter->work;
 
@@ -117,8 +117,8 @@ static bool spend(struct seeker *seeker, size_t work)
 
 /* Returns the deciding rule for a packet that all rules of the list accept, ignoring `left_out`.
  * Marks in `on_way` the rules that the packet visits. */
-static uint32_t follow(const struct seeker *seeker, const struct box_list *list, uint32_t left_out,
-		       bool *on_way)
+static uint32_t seeker_follow(const struct seeker *seeker, const struct box_list *list,
+			      uint32_t left_out, bool *on_way)
 {
 	uint32_t next = 0;
 
@@ -189,7 +189,7 @@ static struct meeting meet(struct seeker *seeker, const struct box_dimension *di
 	if (known->dimension == dimension && known->columns[0] == columns[0] &&
 	    known->columns[1] == columns[1])
 		return known->meeting;
-	spend(seeker, (a->nr + b->nr) / 4);
+	seeker_spend(seeker, (a->nr + b->nr) / 4);
 	*known = (struct known_meeting){
 		{columns[0], columns[1]}, dimension, meet_columns(dimension, a, b)};
 	return known->meeting;
@@ -258,7 +258,7 @@ static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, 
 	bool on_way;
 
 	memset(seeker->on_way, 0, list->nr * sizeof(*seeker->on_way));
-	decides = follow(seeker, list, REGION_NONE, seeker->on_way);
+	decides = seeker_follow(seeker, list, REGION_NONE, seeker->on_way);
 	on_way = seeker->on_way[place];
 	if (seeker->question == QUESTION_USED) {
 		for (uint32_t i = 0; i < list->nr; i++)
@@ -267,13 +267,13 @@ static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, 
 	}
 	if (!on_way)
 		return false;
-	instead = follow(seeker, list, seeker->rule, NULL);
+	instead = seeker_follow(seeker, list, seeker->rule, NULL);
 	return instead != decides &&
 	       !same_effect(boxes_rule(seeker->boxes, decides), boxes_rule(seeker->boxes, instead));
 }
 
 /* Returns the rule's index in the list, or list->nr if it is absent. */
-static uint32_t place_of(const struct box_list *list, uint32_t rule)
+static uint32_t place_of_rule(const struct box_list *list, uint32_t rule)
 {
 	uint32_t low = 0, high = list->nr;
 
@@ -309,8 +309,8 @@ static int seek(struct seeker *seeker, enum box_level level, const struct box_li
 
 /* Narrows the list to a row. The first level's results are the same for all rules, and are
  * cached. */
-static int narrow(struct seeker *seeker, enum box_level level, const struct box_list *list,
-		  uint32_t row, struct box_list **next)
+static int seeker_narrow(struct seeker *seeker, enum box_level level, const struct box_list *list,
+			 uint32_t row, struct box_list **next)
 {
 	struct box_list **kept =
 		level == BOX_SERVICE && row < seeker->boxes->services[seeker->protocol].nr_rows
@@ -320,8 +320,8 @@ static int narrow(struct seeker *seeker, enum box_level level, const struct box_
 	*next = kept && *kept ? *kept : seeker->lists[level + 1];
 	if (kept && *kept)
 		return 0;
-	boxes_narrow(seeker->boxes, seeker->protocol, level, list, row, keep(seeker), *next);
-	spend(seeker, list->nr);
+	boxes_narrow(seeker->boxes, seeker->protocol, level, list, row, seeker_keep(seeker), *next);
+	seeker_spend(seeker, list->nr);
 	if (!kept)
 		return 0;
 	*kept = arena_alloc(&seeker->arena, box_list_bytes(*next));
@@ -336,7 +336,7 @@ static int seek_row(struct seeker *seeker, enum box_level level, const struct bo
 		    uint32_t row, bool *shown)
 {
 	struct box_list *next;
-	int r = narrow(seeker, level, list, row, &next);
+	int r = seeker_narrow(seeker, level, list, row, &next);
 
 	return r < 0 ? r : seek(seeker, level + 1, next, shown);
 }
@@ -355,7 +355,7 @@ static int seek_rows(struct seeker *seeker, enum box_level level, const struct b
 			r = seek_row(seeker, level, list, column->rows[i], shown);
 		return r;
 	}
-	spend(seeker, boxes_part(dimension, list, parts));
+	seeker_spend(seeker, boxes_part(dimension, list, parts));
 	for (uint32_t part = 0; part < parts->nr && r == 0 && !*shown && !seeker->gave_up; part++)
 		if ((part || parts->rows_of_first) &&
 		    box_accepts(dimension, parts->row[part], seeker->rule))
@@ -375,8 +375,8 @@ static int seek(struct seeker *seeker, enum box_level level, const struct box_li
 	if (level == BOX_SERVICE)
 		return seek_rows(seeker, level, all, shown);
 	filter_list(seeker, level, all, list);
-	spend(seeker, all->nr);
-	place = place_of(list, seeker->rule);
+	seeker_spend(seeker, all->nr);
+	place = place_of_rule(list, seeker->rule);
 
 	if (place == list->nr)
 		return 0;
@@ -390,7 +390,7 @@ static int seek(struct seeker *seeker, enum box_level level, const struct box_li
 		*shown = true;
 		return 0;
 	}
-	if (!spend(seeker, 16 + list->nr / 4)) {
+	if (!seeker_spend(seeker, 16 + list->nr / 4)) {
 		seeker->gave_up = true;
 		return 0;
 	}
@@ -421,7 +421,7 @@ static bool accepts_none(const struct box_dimension *dimension, uint32_t rule)
 	return !column_of(dimension, rule)->inverted && !column_of(dimension, rule)->nr;
 }
 
-static bool matches(const struct boxes *boxes, uint32_t rule)
+static bool box_matches(const struct boxes *boxes, uint32_t rule)
 {
 	if (accepts_none(&boxes->remote, rule) || accepts_none(&boxes->local, rule))
 		return false;
@@ -483,7 +483,7 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 		if (!may_meet(&seeker->boxes->remote, before, rule) ||
 		    !may_meet(&seeker->boxes->local, before, rule))
 			continue;
-		if (!spend(seeker, 8))
+		if (!seeker_spend(seeker, 8))
 			return;
 		meeting = meet_everywhere(seeker, before, rule);
 		if (!meeting.meet)
@@ -534,7 +534,7 @@ static int ask_rules(struct seeker *seeker, enum dfw_direction direction)
 	for (uint32_t rule = 0; rule + 1 < seeker->boxes->end[0] && r == 0; rule++) {
 		struct rule_record *record = seeker->records[rule];
 
-		if (!matches(seeker->boxes, rule))
+		if (!box_matches(seeker->boxes, rule))
 			continue;
 		record->matches = true;
 		record->wide |= direction == DFW_IN && record->rule->action == DFW_ACTION_ALLOW &&
@@ -580,7 +580,7 @@ static int init_seeker(struct seeker *seeker)
 							    sizeof(*seeker->of_service[i]));
 		if (!seeker->all[i] || !seeker->of_service[i])
 			return -ENOMEM;
-		boxes_all(boxes, (enum box_protocol)i, keep(seeker), seeker->all[i]);
+		boxes_all(boxes, (enum box_protocol)i, seeker_keep(seeker), seeker->all[i]);
 	}
 	for (size_t level = 0; level <= BOX_LEVELS && r == 0; level++) {
 		seeker->lists[level] = boxes_new_list(boxes);
@@ -682,7 +682,7 @@ static int add_finding(struct linter *linter, enum lint_kind kind, const struct 
 	return 0;
 }
 
-static int tell_rule(struct linter *linter, const struct rule_record *record)
+static int tell_linted_rule(struct linter *linter, const struct rule_record *record)
 {
 	struct arena *arena = &linter->out->arena;
 	const struct rule *rule = record->rule;
@@ -719,7 +719,8 @@ static int tell_rule(struct linter *linter, const struct rule_record *record)
 }
 
 /* Whether the group has an address, from the policy or from run time. */
-static bool has_address(const struct group *group, const struct policy_member *members, size_t nr)
+static bool group_has_address(const struct group *group, const struct policy_member *members,
+			      size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
 		if (members[i].group == group)
@@ -728,7 +729,8 @@ static bool has_address(const struct group *group, const struct policy_member *m
 		const struct operand *member = &group->members.items[i];
 
 		if (member->kind == OPERAND_PREFIX ||
-		    (member->kind == OPERAND_GROUP && has_address(member->group, members, nr)))
+		    (member->kind == OPERAND_GROUP &&
+		     group_has_address(member->group, members, nr)))
 			return true;
 	}
 	return false;
@@ -747,7 +749,7 @@ static int lint_groups(struct linter *linter, size_t nr_vports, const struct pol
 		const struct operand operand = {.kind = OPERAND_GROUP,
 						.group = (struct group *)group};
 		const uint64_t *bits = vports_of(&vports, &operand);
-		bool empty = !has_address(group, members, nr_members);
+		bool empty = !group_has_address(group, members, nr_members);
 
 		if (!bits)
 			return -ENOMEM;
@@ -815,7 +817,7 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 	if (r == 0)
 		r = lint_groups(&linter, nr_vports, members, nr_members);
 	for (size_t i = 0; i < policy->nr_rules && r == 0; i++)
-		r = tell_rule(&linter, &linter.records[i]);
+		r = tell_linted_rule(&linter, &linter.records[i]);
 	regions_free(&linter.regions);
 	arena_free(&linter.arena);
 	if (r < 0)

@@ -16,9 +16,9 @@ struct notes {
 	bool no_memory;
 };
 
-static void note(struct notes *notes, const struct place *place, const char *format, ...)
+static void add_note(struct notes *notes, const struct place *place, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-static void note(struct notes *notes, const struct place *place, const char *format, ...)
+static void add_note(struct notes *notes, const struct place *place, const char *format, ...)
 {
 	va_list arguments;
 
@@ -78,7 +78,8 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 				suggestion_offer(&suggestion,
 						 tag->kind == TAG_EQUALS ? both : other->key);
 		}
-	note(notes, place, "no vport has the tag %s%s", text, suggestion_text(&suggestion, mean));
+	add_note(notes, place, "no vport has the tag %s%s", text,
+		 suggestion_text(&suggestion, mean));
 }
 
 static void look_at_members(struct notes *notes, const struct operand_list *list)
@@ -91,7 +92,8 @@ static void look_at_members(struct notes *notes, const struct operand_list *list
 		if (operand->kind == OPERAND_TAG)
 			look_at_tag(notes, &operand->place, operand->tag);
 		else if (operand->kind == OPERAND_VPORT)
-			note(notes, &operand->place, "no vport is called '%s'", operand->pattern);
+			add_note(notes, &operand->place, "no vport is called '%s'",
+				 operand->pattern);
 	}
 }
 
@@ -118,8 +120,8 @@ static void look_at_rule(struct notes *notes, const struct rule *rule)
 		look_at_members(notes, clauses[i].list);
 		if (!all_nobody(notes, clauses[i].list))
 			continue;
-		note(notes, &rule->place, "rule '%s' %ss nothing: its '%s' means no vport now",
-		     rule->name, word_name(action_words, (int)rule->action), clauses[i].word);
+		add_note(notes, &rule->place, "rule '%s' %ss nothing: its '%s' means no vport now",
+			 rule->name, word_name(action_words, (int)rule->action), clauses[i].word);
 		return;
 	}
 }
@@ -145,13 +147,14 @@ static void look_at_defaults(struct notes *notes)
 
 	place.line = place.column = 0;
 	if (!notes->policy->defaults[DFW_OUT].given)
-		note(notes, &place,
-		     "there is no line 'default out': traffic from VMs that no rule allows is "
-		     "dropped without a log line");
+		add_note(notes, &place,
+			 "there is no line 'default out': traffic from VMs that no rule allows is "
+			 "dropped without a log line");
 	if (!notes->policy->defaults[DFW_IN].given)
-		note(notes, &place,
-		     "there is no line 'default in': traffic to VMs that no rule allows is dropped "
-		     "without a log line");
+		add_note(notes, &place,
+			 "there is no line 'default in': traffic to VMs that no rule allows is "
+			 "dropped "
+			 "without a log line");
 }
 
 int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,

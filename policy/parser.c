@@ -21,8 +21,8 @@ void policy_free(struct policy *policy)
 }
 
 /* Reads the file `name`. On failure, reports the error and returns NULL. */
-static char *read_text(struct parser *parser, const char *from, const char *name,
-		       const struct place *place, size_t *bytes, const char **resolved)
+static char *read_source_text(struct parser *parser, const char *from, const char *name,
+			      const struct place *place, size_t *bytes, const char **resolved)
 {
 	_cleanup_free_ char *shown = NULL;
 	_cleanup_free_ char *text = NULL;
@@ -101,7 +101,7 @@ void parser_file(struct parser *parser, const char *from, const char *name,
 			     POLICY_MAX_INCLUDE_DEPTH);
 		return;
 	}
-	text = read_text(parser, from, name, place, &bytes, &resolved);
+	text = read_source_text(parser, from, name, place, &bytes, &resolved);
 	if (!text)
 		parser->incomplete = true;
 	if (!text || !open_file(parser, resolved, place))

@@ -24,7 +24,7 @@ static const struct dfw_profile built_in = {
 		},
 };
 
-static const struct profile *find(const struct policy *policy, const char *name)
+static const struct profile *find_profile(const struct policy *policy, const char *name)
 {
 	for (size_t i = 0; i < policy->profiles.nr; i++)
 		if (strcmp(policy->profiles.items[i]->name, name) == 0)
@@ -56,14 +56,14 @@ static void overlay(struct dfw_profile *complete, const struct profile *profile)
 /* A missing setting comes from the policy's profile "default", or else from <dfw/port.h>. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete)
 {
-	const struct profile *base = find(policy, "default"), *profile;
+	const struct profile *base = find_profile(policy, "default"), *profile;
 
 	*complete = built_in;
 	if (base)
 		overlay(complete, base);
 	if (!name || strcmp(name, "default") == 0)
 		return 0;
-	profile = find(policy, name);
+	profile = find_profile(policy, name);
 	if (!profile)
 		return -ENOENT;
 	overlay(complete, profile);

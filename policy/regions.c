@@ -184,7 +184,7 @@ static void leave_out_v4(const struct regions *regions, unsigned __int128 *left)
 	left[innermost] -= prefix_size(DFW_V4_PREFIX_BITS);
 }
 
-static int build_addresses(struct regions *regions)
+static int build_region_addresses(struct regions *regions)
 {
 	_cleanup_(arena_free) struct arena arena = {0};
 	_cleanup_free_ unsigned __int128 *left = NULL;
@@ -252,7 +252,7 @@ static int build_range(struct regions *regions, uint32_t low, uint32_t high)
 	return r;
 }
 
-static int build_values(struct regions *regions)
+static int build_region_values(struct regions *regions)
 {
 	int r = 0;
 
@@ -273,8 +273,8 @@ int regions_init(struct regions *regions, const struct compiled *first,
 	int r;
 
 	*regions = (struct regions){.compiled = {first, second}};
-	r = build_addresses(regions);
-	return r < 0 ? r : build_values(regions);
+	r = build_region_addresses(regions);
+	return r < 0 ? r : build_region_values(regions);
 }
 
 void regions_free(struct regions *regions)

@@ -200,8 +200,8 @@ static bool find_service(struct resolver *resolver, struct service_item *item)
 
 /* Steps into a definition. Returns false when it must not be walked: known already, a cycle, or too
  * deep. */
-static bool enter(struct resolver *resolver, const char *what, enum walk *walk, const char *name,
-		  const struct place *place)
+static bool enter_definition(struct resolver *resolver, const char *what, enum walk *walk,
+			     const char *name, const struct place *place)
 {
 	size_t used = 0, start = 0;
 	char cycle[512] = "";
@@ -230,8 +230,8 @@ static bool enter(struct resolver *resolver, const char *what, enum walk *walk, 
 }
 
 /* Leaves a definition. The walk visits each only once, so depth is also counted from below. */
-static void leave(struct resolver *resolver, const char *what, enum walk *walk,
-		  const struct place *place, unsigned int nesting)
+static void leave_definition(struct resolver *resolver, const char *what, enum walk *walk,
+			     const struct place *place, unsigned int nesting)
 {
 	*walk = WALK_DONE;
 	resolver->path_len--;
@@ -244,7 +244,7 @@ static void leave(struct resolver *resolver, const char *what, enum walk *walk,
 
 static void walk_group(struct resolver *resolver, struct group *group, const struct place *place)
 {
-	if (!enter(resolver, "group", &group->walk, group->name, place))
+	if (!enter_definition(resolver, "group", &group->walk, group->name, place))
 		return;
 	/* An empty group gets its addresses at run time. */
 	group->has_addresses = group->members.nr == 0;
@@ -271,7 +271,7 @@ static void walk_group(struct resolver *resolver, struct group *group, const str
 		}
 	}
 	group->nesting++;
-	leave(resolver, "group", &group->walk, &group->place, group->nesting);
+	leave_definition(resolver, "group", &group->walk, &group->place, group->nesting);
 }
 
 static void add_traffic(struct resolver *resolver, struct traffic *traffic,
@@ -301,7 +301,7 @@ static void finish_traffic(struct resolver *resolver, struct traffic *traffic)
 static void walk_service(struct resolver *resolver, struct service *service,
 			 const struct place *place)
 {
-	if (!enter(resolver, "service", &service->walk, service->name, place))
+	if (!enter_definition(resolver, "service", &service->walk, service->name, place))
 		return;
 	if (service->items.nr == 0)
 		parser_error(resolver->parser, &service->place,
@@ -323,7 +323,7 @@ static void walk_service(struct resolver *resolver, struct service *service,
 	}
 	finish_traffic(resolver, &service->traffic);
 	service->nesting++;
-	leave(resolver, "service", &service->walk, &service->place, service->nesting);
+	leave_definition(resolver, "service", &service->walk, &service->place, service->nesting);
 }
 
 /* ---- Rules ----------------------------------------------------------------------------------- */

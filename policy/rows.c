@@ -105,8 +105,8 @@ static int store(struct rows *rows, uint64_t chunks, const uint64_t *bits, struc
 	return 0;
 }
 
-static uint32_t *find_slot(const struct rows *rows, uint64_t hash, uint64_t chunks,
-			   const uint64_t *bits)
+static uint32_t *find_row_slot(const struct rows *rows, uint64_t hash, uint64_t chunks,
+			       const uint64_t *bits)
 {
 	for (size_t i = hash & (rows->nr_slots - 1);; i = (i + 1) & (rows->nr_slots - 1)) {
 		const struct row *row;
@@ -119,7 +119,7 @@ static uint32_t *find_slot(const struct rows *rows, uint64_t hash, uint64_t chun
 	}
 }
 
-static int grow(struct rows *rows)
+static int grow_rows(struct rows *rows)
 {
 	size_t nr_slots = rows->nr_slots ? 4 * rows->nr_slots : 256;
 	uint32_t *slots = arena_alloc(rows->arena, nr_slots * sizeof(*slots));
@@ -129,7 +129,7 @@ static int grow(struct rows *rows)
 	rows->slots = slots;
 	rows->nr_slots = nr_slots;
 	for (uint32_t i = 0; i < rows->known.nr; i++)
-		*find_slot(rows, rows->known.items[i].hash, 0, NULL) = i + 1;
+		*find_row_slot(rows, rows->known.items[i].hash, 0, NULL) = i + 1;
 	return 0;
 }
 
@@ -154,9 +154,9 @@ int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct d
 	}
 	hash = hash_mix(hash_word(hash, other) ^ chunks);
 
-	if (2 * (rows->known.nr + 1) > rows->nr_slots && grow(rows) < 0)
+	if (2 * (rows->known.nr + 1) > rows->nr_slots && grow_rows(rows) < 0)
 		return -ENOMEM;
-	slot = find_slot(rows, hash, chunks, bits);
+	slot = find_row_slot(rows, hash, chunks, bits);
 	if (*slot) {
 		*ref = rows->known.items[*slot - 1].ref;
 		return 0;

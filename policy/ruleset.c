@@ -533,7 +533,7 @@ static int build_infos(struct builder *builder, const struct policy *policy)
 	return 0;
 }
 
-static void build_hash(struct compiled_ruleset *ruleset)
+static void build_ruleset_hash(struct compiled_ruleset *ruleset)
 {
 	uint64_t halves[2] = {0x6466772d72756c65ULL, 0x736574206861736dULL};
 
@@ -600,7 +600,7 @@ static int build_all(struct builder *builder, const struct policy *policy)
 	out->chunks = rows->chunks;
 	out->nr_chunks = rows->nr_chunks;
 	out->room_chunks = rows->room;
-	build_hash(out);
+	build_ruleset_hash(out);
 	return 0;
 }
 

@@ -13,8 +13,8 @@ struct table_slot {
 };
 
 /* The slot of the key, or the free one where it would go. */
-static struct table_slot *find(const struct hash_table *table, const void *key, size_t bytes,
-			       uint64_t hash)
+static struct table_slot *find_table_slot(const struct hash_table *table, const void *key,
+					  size_t bytes, uint64_t hash)
 {
 	for (size_t i = hash & (table->room - 1);; i = (i + 1) & (table->room - 1)) {
 		struct table_slot *slot = &table->slots[i];
@@ -29,10 +29,10 @@ void *table_find(const struct hash_table *table, const void *key, size_t bytes)
 {
 	if (table->room == 0)
 		return NULL;
-	return find(table, key, bytes, hash_bytes(0, key, bytes))->thing;
+	return find_table_slot(table, key, bytes, hash_bytes(0, key, bytes))->thing;
 }
 
-static int grow(struct arena *arena, struct hash_table *table)
+static int grow_table(struct arena *arena, struct hash_table *table)
 {
 	struct hash_table larger = {.nr = table->nr, .room = table->room ? 2 * table->room : 64};
 
@@ -43,7 +43,7 @@ static int grow(struct arena *arena, struct hash_table *table)
 		const struct table_slot *slot = &table->slots[i];
 
 		if (slot->thing)
-			*find(&larger, slot->key, slot->bytes, slot->hash) = *slot;
+			*find_table_slot(&larger, slot->key, slot->bytes, slot->hash) = *slot;
 	}
 	*table = larger;
 	return 0;
@@ -56,9 +56,9 @@ void *table_add(struct arena *arena, struct hash_table *table, const void *key, 
 	struct table_slot *slot;
 
 	/* At most three quarters full, so that a search meets a free slot soon. */
-	if (4 * (table->nr + 1) > 3 * table->room && grow(arena, table) < 0)
+	if (4 * (table->nr + 1) > 3 * table->room && grow_table(arena, table) < 0)
 		return NULL;
-	slot = find(table, key, bytes, hash);
+	slot = find_table_slot(table, key, bytes, hash);
 	if (!slot->thing) {
 		*slot = (struct table_slot){key, bytes, hash, thing};
 		table->nr++;

@@ -86,7 +86,7 @@ static void scan(struct source *source, struct token *token)
 		};
 }
 
-static struct token *peek(struct source *source)
+static struct token *peek_source(struct source *source)
 {
 	if (!source->has_ahead)
 		scan(source, &source->ahead);
@@ -96,7 +96,7 @@ static struct token *peek(struct source *source)
 
 static void skip_lines(struct source *source)
 {
-	while (peek(source)->kind == '\n')
+	while (peek_source(source)->kind == '\n')
 		source->has_ahead = false;
 }
 
@@ -106,7 +106,7 @@ static void skip_block(struct source *source)
 	unsigned int outside = source->braces ? source->braces - 1 : 0;
 	struct token token;
 
-	while (source->braces > outside && peek(source)->kind != T_END) {
+	while (source->braces > outside && peek_source(source)->kind != T_END) {
 		token = source->ahead;
 		source->has_ahead = false;
 		source->braces += token.kind == '{';
@@ -137,7 +137,7 @@ static bool line_ends_something(struct source *source)
 	const struct token *next;
 
 	skip_lines(source);
-	next = peek(source);
+	next = peek_source(source);
 	if (next->kind == T_END || next->kind == '}')
 		return true;
 	if (!source->bad_statement && (source->parentheses || wants_more(source->given)))
@@ -169,7 +169,7 @@ static int clause_or_name(const struct source *source, const struct token *token
 	return kind < 0 ? token->kind : kind;
 }
 
-static int give(struct source *source, const struct token *token, int kind)
+static int give_token(struct source *source, const struct token *token, int kind)
 {
 	switch (kind) {
 	case '{':
@@ -218,7 +218,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 	int kind;
 
 	for (;;) {
-		token = *peek(source);
+		token = *peek_source(source);
 		source->has_ahead = false;
 		kind = token.kind;
 		if (kind == '{' && source->bad_statement) {
@@ -237,7 +237,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 	/* A comma before a port continues the list of ports; any other, the list of services. */
 	if (kind == ',') {
 		skip_lines(source);
-		if (peek(source)->kind == T_NUMBER || source->ahead.kind == T_RANGE)
+		if (peek_source(source)->kind == T_NUMBER || source->ahead.kind == T_RANGE)
 			kind = T_PORT_COMMA;
 	}
 	/* Insert a separator, so that the last statement ends like all others. */
@@ -253,7 +253,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 
 	value->text = token.text;
 	*place = token.place;
-	return give(source, &token, kind);
+	return give_token(source, &token, kind);
 }
 
 /* Whether a text may contain the UTF-8 character that begins with this byte. */

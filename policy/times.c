@@ -35,7 +35,7 @@ static bool zone_valid(const char *zone)
 				 "_+-/")] == '\0';
 }
 
-static const char *copy(struct parser *parser, const char *text)
+static const char *copy_times_text(struct parser *parser, const char *text)
 {
 	return arena_copy(&parser->policy->arena, text, strlen(text));
 }
@@ -66,8 +66,9 @@ bool build_until(struct parser *parser, const struct place *place, const char *t
 	at.tm_year -= 1900;
 	at.tm_mon--;
 	text += end;
-	times->until_zone = copy(parser, *text == ' ' ? text + strspn(text, " ") : "UTC");
-	times->until_text = copy(parser, text - end);
+	times->until_zone =
+		copy_times_text(parser, *text == ' ' ? text + strspn(text, " ") : "UTC");
+	times->until_text = copy_times_text(parser, text - end);
 	times->until = at;
 	if (!times->until_zone || !times->until_text)
 		return parser_no_memory(parser);
@@ -89,7 +90,7 @@ bool build_for(struct parser *parser, const struct place *place, const char *tex
 
 	if (!times)
 		return false;
-	times->for_text = copy(parser, text);
+	times->for_text = copy_times_text(parser, text);
 	if (!times->for_text)
 		return parser_no_memory(parser);
 	if (duration_parse(text, &times->for_ns) == 0 && times->for_ns >= NS_PER_SECOND)
@@ -159,7 +160,7 @@ static void share_hours(struct rule_times *times, const struct hours *hours)
 	}
 }
 
-static bool read_part(struct parser *parser, char *part, bool last, struct rule_times *times)
+static bool read_times_part(struct parser *parser, char *part, bool last, struct rule_times *times)
 {
 	struct hours *hours = list_push(&parser->policy->arena, &times->schedule);
 	char *rest = NULL;
@@ -176,7 +177,7 @@ static bool read_part(struct parser *parser, char *part, bool last, struct rule_
 		else if (!hours->to && read_hours(word, hours))
 			any = true;
 		else if (any && last && zone_valid(word))
-			times->schedule_zone = copy(parser, word);
+			times->schedule_zone = copy_times_text(parser, word);
 		else
 			return false;
 	}
@@ -197,9 +198,9 @@ bool build_schedule(struct parser *parser, const struct place *place, const char
 	if (!times)
 		return false;
 	snprintf(parts, sizeof(parts), "%s", text);
-	times->schedule_text = copy(parser, text);
+	times->schedule_text = copy_times_text(parser, text);
 	while (good && (part = strsep(&rest, ",")))
-		good = read_part(parser, part, !rest, times);
+		good = read_times_part(parser, part, !rest, times);
 	for (size_t i = 0; i < times->schedule.nr; i++)
 		if (!times->schedule.items[i].to)
 			times->schedule.items[i].to = DAY_MINUTES;
@@ -228,7 +229,7 @@ static bool in_hours(const struct hours *hours, const struct tm *local)
 	       (hours->days & 1U << yesterday && minute < hours->to);
 }
 
-static void sooner(int64_t *next, int64_t time)
+static void keep_sooner(int64_t *next, int64_t time)
 {
 	if (time < *next)
 		*next = time;
@@ -242,7 +243,7 @@ static bool in_schedule(const struct rule_times *times, const struct policy_zone
 	if (!times->schedule.nr)
 		return true;
 	/* Clocks shift by whole minutes, so a check every minute is always right. */
-	sooner(next, now - now % 60 + 60);
+	keep_sooner(next, now - now % 60 + 60);
 	zones->local(times->schedule_zone, now, &local);
 	for (size_t i = 0; i < times->schedule.nr; i++)
 		if (in_hours(&times->schedule.items[i], &local))
@@ -253,12 +254,12 @@ static bool in_schedule(const struct rule_times *times, const struct policy_zone
 static bool before_end(int64_t end, int64_t now, int64_t *next)
 {
 	if (now < end)
-		sooner(next, end);
+		keep_sooner(next, end);
 	return now < end;
 }
 
-static bool holds(const struct rule_times *times, const struct policy_zones *zones, int64_t begin,
-		  int64_t now, int64_t *next)
+static bool holds_at(const struct rule_times *times, const struct policy_zones *zones,
+		     int64_t begin, int64_t now, int64_t *next)
 {
 	if (times->until_text &&
 	    !before_end(zones->time(times->until_zone, &times->until), now, next))
@@ -281,7 +282,7 @@ bool policy_set_time(struct policy *policy, const struct policy_zones *zones, in
 		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++) {
 			struct rule *rule = policy->tiers.items[i]->rules.items[j];
 			bool off = rule->times &&
-				   !holds(rule->times, zones, policy->begin, now, &policy->next);
+				   !holds_at(rule->times, zones, policy->begin, now, &policy->next);
 
 			changed |= off != rule->off;
 			rule->off = off;

@@ -22,7 +22,7 @@ static const struct {
 static struct range all_values = {0, 65535};
 static const struct range_list all = {.items = &all_values, .nr = 1};
 
-static int compare_ranges(const void *a, const void *b)
+static int compare_traffic_ranges(const void *a, const void *b)
 {
 	const struct range *left = a, *right = b;
 
@@ -34,7 +34,7 @@ void range_list_normalise(struct range_list *list)
 	size_t nr = 0;
 
 	if (list->nr > 1)
-		qsort(list->items, list->nr, sizeof(*list->items), compare_ranges);
+		qsort(list->items, list->nr, sizeof(*list->items), compare_traffic_ranges);
 	for (size_t i = 0; i < list->nr; i++) {
 		struct range *last = nr ? &list->items[nr - 1] : NULL;
 
@@ -48,8 +48,8 @@ void range_list_normalise(struct range_list *list)
 	list->nr = nr;
 }
 
-static int append(struct arena *arena, struct range_list *list, const struct range_list *more,
-		  uint32_t base)
+static int append_list(struct arena *arena, struct range_list *list, const struct range_list *more,
+		       uint32_t base)
 {
 	for (size_t i = 0; i < more->nr; i++) {
 		struct range *range = list_push(arena, list);
@@ -79,19 +79,19 @@ static int add_ports(struct arena *arena, struct port_pairs *pairs,
 
 	if (!pairs->given) {
 		pairs->given = true;
-		r = append(arena, &pairs->destinations, destinations, 0);
-		return r < 0 ? r : append(arena, &pairs->sources, sources, 0);
+		r = append_list(arena, &pairs->destinations, destinations, 0);
+		return r < 0 ? r : append_list(arena, &pairs->sources, sources, 0);
 	}
 	for (int pass = 0; pass < 2; pass++) {
 		if ((pass || !pairs->unsorted_sources) &&
 		    equal(&pairs->sources, &pairs->unsorted_sources, sources)) {
 			pairs->unsorted_destinations = true;
-			return append(arena, &pairs->destinations, destinations, 0);
+			return append_list(arena, &pairs->destinations, destinations, 0);
 		}
 		if ((pass || !pairs->unsorted_destinations) &&
 		    equal(&pairs->destinations, &pairs->unsorted_destinations, destinations)) {
 			pairs->unsorted_sources = true;
-			return append(arena, &pairs->sources, sources, 0);
+			return append_list(arena, &pairs->sources, sources, 0);
 		}
 	}
 	return -EDOM;
@@ -143,7 +143,7 @@ static int add_helpers(struct traffic *traffic, const struct service_item *item,
 
 static int add_service(struct arena *arena, struct traffic *traffic, const struct traffic *more)
 {
-	int r = append(arena, &traffic->others, &more->others, 0);
+	int r = append_list(arena, &traffic->others, &more->others, 0);
 
 	traffic->any |= more->any;
 	for (size_t i = 0; r == 0 && i < DFW_HELPER_PORTS && more->helpers[i].kind; i++)
@@ -156,7 +156,7 @@ static int add_service(struct arena *arena, struct traffic *traffic, const struc
 }
 
 /* A sorted copy, so that lists that mean the same are equal; an empty one means all. */
-static int sorted(struct arena *arena, const struct range_list *list, struct range_list *copy)
+static int sorted_copy(struct arena *arena, const struct range_list *list, struct range_list *copy)
 {
 	int r;
 
@@ -164,7 +164,7 @@ static int sorted(struct arena *arena, const struct range_list *list, struct ran
 		*copy = all;
 		return 0;
 	}
-	r = append(arena, copy, list, 0);
+	r = append_list(arena, copy, list, 0);
 	range_list_normalise(copy);
 	return r;
 }
@@ -186,21 +186,21 @@ int traffic_add(struct arena *arena, struct traffic *traffic, const struct servi
 		break;
 	}
 
-	r = sorted(arena, &item->destinations, &destinations);
+	r = sorted_copy(arena, &item->destinations, &destinations);
 	if (r == 0)
-		r = sorted(arena, &item->sources, &sources);
+		r = sorted_copy(arena, &item->sources, &sources);
 	if (r == 0)
 		r = add_helpers(traffic, item, &destinations);
 	if (r < 0)
 		return r;
 	if (item->protocol == IPPROTO_ICMP)
-		return append(arena, &traffic->others, &destinations, DFW_L4_ICMP);
+		return append_list(arena, &traffic->others, &destinations, DFW_L4_ICMP);
 	if (item->protocol == IPPROTO_ICMPV6)
-		return append(arena, &traffic->others, &destinations, DFW_L4_ICMP6);
+		return append_list(arena, &traffic->others, &destinations, DFW_L4_ICMP6);
 	for (size_t i = 0; i < PORT_PROTOCOLS; i++)
 		if (item->protocol == port_protocols[i].protocol)
 			return add_ports(arena, &traffic->ports[i], &destinations, &sources);
-	return append(arena, &traffic->others, &other, DFW_L4_OTHER);
+	return append_list(arena, &traffic->others, &other, DFW_L4_OTHER);
 }
 
 int traffic_finish(struct arena *arena, struct traffic *traffic)
@@ -217,18 +217,18 @@ int traffic_finish(struct arena *arena, struct traffic *traffic)
 		range_list_normalise(&pairs->sources);
 		pairs->unsorted_destinations = false;
 		pairs->unsorted_sources = false;
-		r = append(arena, &traffic->values, &pairs->destinations,
-			   port_protocols[i].destination_base);
+		r = append_list(arena, &traffic->values, &pairs->destinations,
+				port_protocols[i].destination_base);
 		if (r == 0)
-			r = append(arena, &traffic->sources, &pairs->sources,
-				   port_protocols[i].source_base);
+			r = append_list(arena, &traffic->sources, &pairs->sources,
+					port_protocols[i].source_base);
 		if (r < 0)
 			return r;
 		constrained |=
 			pairs->sources.items[0].low != 0 || pairs->sources.items[0].high != 65535;
 	}
 	traffic->portless = traffic->others.nr > 0;
-	r = append(arena, &traffic->values, &traffic->others, 0);
+	r = append_list(arena, &traffic->values, &traffic->others, 0);
 	range_list_normalise(&traffic->values);
 	range_list_normalise(&traffic->sources);
 	traffic->any_source = traffic->any || !constrained;

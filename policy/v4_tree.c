@@ -31,8 +31,8 @@ struct painter {
 
 /* ---- Entries --------------------------------------------------------------------------------- */
 
-static int note(struct v4_changes *changes, uint32_t node, uint32_t entry, uint32_t former,
-		uint32_t value)
+static int note_tree_change(struct v4_changes *changes, uint32_t node, uint32_t entry,
+			    uint32_t former, uint32_t value)
 {
 	struct v4_change *change = list_push(NULL, changes);
 
@@ -52,7 +52,7 @@ static int set_entry(struct painter *painter, uint32_t node, uint32_t entry, uin
 	/* New nodes are not visible yet. They are written whole, in their final state. */
 	if (!painter->changes || node >= painter->changes->first_new)
 		return 0;
-	return note(painter->changes, node, entry, former, value);
+	return note_tree_change(painter->changes, node, entry, former, value);
 }
 
 static int grow_tree(struct v4_tree *tree)
@@ -71,7 +71,7 @@ static int grow_tree(struct v4_tree *tree)
 }
 
 /* Creates a node whose entries all have `class`, the class of the entry that it replaces. */
-static int make_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
+static int make_tree_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
 {
 	int r = tree->nr == tree->room ? grow_tree(tree) : 0;
 
@@ -93,7 +93,7 @@ struct node_plan {
 };
 
 /* Returns the address's entry in a node at a depth of `bits`. */
-static uint32_t entry_of(uint32_t address, uint32_t bits)
+static uint32_t entry_of_address(uint32_t address, uint32_t bits)
 {
 	return address >> (V4_BITS - bits - DFW_V4_NODE_BITS) & (DFW_V4_ENTRIES - 1);
 }
@@ -113,7 +113,8 @@ static void make_plan(struct node_plan *plan, uint32_t bits, const struct item *
 		plan->class[i] = class;
 	memset(plan->nr_deeper, 0, sizeof(plan->nr_deeper));
 	for (size_t i = 0; i < nr; i++) {
-		uint32_t entry = items[i].bits <= bits ? 0 : entry_of(items[i].address, bits);
+		uint32_t entry =
+			items[i].bits <= bits ? 0 : entry_of_address(items[i].address, bits);
 
 		if (items[i].bits <= bits + DFW_V4_NODE_BITS) {
 			for (uint32_t n = 0; n < span_of(items[i].bits, bits); n++)
@@ -141,7 +142,7 @@ static int paint_entry(struct painter *painter, uint32_t node, uint32_t bits, ui
 		return set_entry(painter, node, entry, plan->class[entry]);
 	child = value & ~DFW_V4_CHILD;
 	if (!has_child)
-		r = make_node(painter->tree, value, &child);
+		r = make_tree_node(painter->tree, value, &child);
 	if (r < 0)
 		return r;
 	make_plan(&below, bits + DFW_V4_NODE_BITS, plan->deeper[entry], plan->nr_deeper[entry],
@@ -221,14 +222,14 @@ static int paint_prefix(struct painter *painter, uint32_t address, uint32_t pref
 	int r = 0;
 
 	for (; prefix_bits > bits + DFW_V4_NODE_BITS; bits += DFW_V4_NODE_BITS) {
-		uint32_t entry = entry_of(address, bits);
+		uint32_t entry = entry_of_address(address, bits);
 		uint32_t value = painter->tree->nodes[node].entries[entry], child;
 
 		if (value & DFW_V4_CHILD) {
 			node = value & ~DFW_V4_CHILD;
 			continue;
 		}
-		r = make_node(painter->tree, value, &child);
+		r = make_tree_node(painter->tree, value, &child);
 		if (r < 0)
 			return r;
 		/* Link the first new node only when its subtree is complete. */
@@ -243,7 +244,8 @@ static int paint_prefix(struct painter *painter, uint32_t address, uint32_t pref
 		node = child;
 	}
 	make_plan(&plan, bits, items->items, items->nr, class);
-	r = paint(painter, node, bits, entry_of(address, bits), span_of(prefix_bits, bits), &plan);
+	r = paint(painter, node, bits, entry_of_address(address, bits), span_of(prefix_bits, bits),
+		  &plan);
 	if (r == 0 && !hooked)
 		r = set_entry(painter, hook_node, hook_entry, hook_value);
 	return r;
@@ -328,7 +330,7 @@ uint32_t v4_tree_class(const struct v4_tree *tree, const struct dfw_addr *addres
 	uint32_t v4 = v4_of(address), at = v4 >> (V4_BITS - DFW_V4_ROOT_BITS);
 
 	for (uint32_t bits = DFW_V4_ROOT_BITS; bits < V4_BITS; bits += DFW_V4_NODE_BITS) {
-		at = tree->nodes[at].entries[entry_of(v4, bits)];
+		at = tree->nodes[at].entries[entry_of_address(v4, bits)];
 		if (!(at & DFW_V4_CHILD))
 			return at;
 		at &= ~DFW_V4_CHILD;

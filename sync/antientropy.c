@@ -99,8 +99,8 @@ uint64_t sync_hash(const struct sync *sync)
 
 		/* Leave out the incarnation. Under packet loss it changes all the time, and rumours
 		 * carry it. */
-		hash = hash_mix(hash ^ line.host ^ (uint64_t)line.state << 62);
-		hash = hash_mix(hash ^ line.known);
+		hash = sync_hash_mix(hash ^ line.host ^ (uint64_t)line.state << 62);
+		hash = sync_hash_mix(hash ^ line.known);
 	}
 	return hash;
 }

@@ -8,7 +8,7 @@
 
 uint64_t flow_key_hash(const struct dfw_flow_key *key)
 {
-	return hash_bytes(key, sizeof(*key), 1);
+	return sync_hash_bytes(key, sizeof(*key), 1);
 }
 
 static uint64_t record_hash(const struct flow_record *record, uint64_t key_hash)
@@ -21,9 +21,9 @@ static uint64_t record_hash(const struct flow_record *record, uint64_t key_hash)
 			(uint64_t)record->scale[0] << 24 | (uint64_t)record->scale[1] << 16 |
 			(uint64_t)record->leg_flags[0] << 8 | record->leg_flags[1],
 	};
-	uint64_t hash = hash_bytes(words, sizeof(words), key_hash);
+	uint64_t hash = sync_hash_bytes(words, sizeof(words), key_hash);
 
-	return hash_bytes(record->legs, sizeof(record->legs), hash);
+	return sync_hash_bytes(record->legs, sizeof(record->legs), hash);
 }
 
 uint64_t flow_record_hash(const struct flow_record *record)
@@ -61,12 +61,12 @@ static void take_record(struct flow_table *table, struct flow_entry *entry,
 	account(table, entry, 1);
 }
 
-static struct flow_entry **bucket_of(const struct flow_table *table, uint32_t spread)
+static struct flow_entry **flow_bucket_of(const struct flow_table *table, uint32_t spread)
 {
 	return &table->buckets[spread & (table->nr_buckets - 1)];
 }
 
-static int grow_buckets(struct flow_table *table)
+static int grow_flow_buckets(struct flow_table *table)
 {
 	size_t nr_old = table->nr_buckets, nr = nr_old ? 4 * nr_old : 16;
 	struct flow_entry **old = table->buckets;
@@ -78,7 +78,7 @@ static int grow_buckets(struct flow_table *table)
 	table->nr_buckets = nr;
 	for (size_t i = 0; i < nr_old; i++) {
 		for (struct flow_entry *entry = old[i], *next; entry; entry = next) {
-			struct flow_entry **bucket = bucket_of(table, entry->spread);
+			struct flow_entry **bucket = flow_bucket_of(table, entry->spread);
 
 			next = entry->next;
 			entry->next = *bucket;
@@ -142,7 +142,7 @@ static struct flow_entry *entry_alloc(struct flow_table *table)
 	return entry;
 }
 
-static void entry_free(struct flow_table *table, struct flow_entry *entry)
+static void flow_entry_free(struct flow_table *table, struct flow_entry *entry)
 {
 	entry->next = table->free;
 	table->free = entry;
@@ -162,13 +162,13 @@ void flows_free(struct flow_table *table)
 void flows_prefetch_far(const struct flow_table *table, uint64_t key_hash)
 {
 	if (table->nr_buckets)
-		__builtin_prefetch(bucket_of(table, (uint32_t)key_hash));
+		__builtin_prefetch(flow_bucket_of(table, (uint32_t)key_hash));
 }
 
 void flows_prefetch_near(const struct flow_table *table, uint64_t key_hash)
 {
 	const char *entry =
-		table->nr_buckets ? (const char *)*bucket_of(table, (uint32_t)key_hash) : NULL;
+		table->nr_buckets ? (const char *)*flow_bucket_of(table, (uint32_t)key_hash) : NULL;
 
 	for (size_t at = 0; entry && at < sizeof(struct flow_entry); at += 64)
 		__builtin_prefetch(entry + at);
@@ -178,7 +178,7 @@ struct flow_entry *flows_find_hashed(const struct flow_table *table, const struc
 				     uint64_t key_hash)
 {
 	uint32_t spread = (uint32_t)key_hash;
-	struct flow_entry *entry = table->nr_buckets ? *bucket_of(table, spread) : NULL;
+	struct flow_entry *entry = table->nr_buckets ? *flow_bucket_of(table, spread) : NULL;
 
 	while (entry &&
 	       (entry->spread != spread || memcmp(&entry->record.key, key, sizeof(*key)) != 0))
@@ -334,7 +334,7 @@ bool flows_buried(const struct flow_table *table, const struct flow_record *reco
 						    : record->version <= table->buried_version;
 }
 
-static void bury(struct flow_table *table, const struct flow_record *record)
+static void bury_flow(struct flow_table *table, const struct flow_record *record)
 {
 	if (flows_buried(table, record))
 		return;
@@ -344,10 +344,10 @@ static void bury(struct flow_table *table, const struct flow_record *record)
 
 void flows_remove(struct flow_table *table, struct flow_entry *entry)
 {
-	struct flow_entry **at = bucket_of(table, entry->spread);
+	struct flow_entry **at = flow_bucket_of(table, entry->spread);
 
 	if (entry->record.flags & FLOW_GONE)
-		bury(table, &entry->record);
+		bury_flow(table, &entry->record);
 
 	while (*at != entry)
 		at = &(*at)->next;
@@ -357,7 +357,7 @@ void flows_remove(struct flow_table *table, struct flow_entry *entry)
 		log_leave(table, entry);
 	else
 		young_leave(table, entry);
-	entry_free(table, entry);
+	flow_entry_free(table, entry);
 }
 
 static struct flow_entry *entry_new(struct flow_table *table, const struct dfw_flow_key *key,
@@ -365,13 +365,13 @@ static struct flow_entry *entry_new(struct flow_table *table, const struct dfw_f
 {
 	struct flow_entry *entry, **bucket;
 
-	if (table->count + table->dead >= table->nr_buckets && grow_buckets(table))
+	if (table->count + table->dead >= table->nr_buckets && grow_flow_buckets(table))
 		return NULL;
 	entry = entry_alloc(table);
 	if (!entry)
 		return NULL;
 	entry->spread = (uint32_t)key_hash;
-	bucket = bucket_of(table, entry->spread);
+	bucket = flow_bucket_of(table, entry->spread);
 	entry->record.key = *key;
 	entry->next = *bucket;
 	*bucket = entry;

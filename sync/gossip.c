@@ -72,7 +72,7 @@ void gossip_tell(struct gossip *gossip, struct rumour *rumour)
 	gossip->fresh |= rumour->kind == RUMOUR_ENTRY;
 }
 
-static void fill(struct gossip *gossip, struct writer *packet)
+static void fill_packet(struct gossip *gossip, struct writer *packet)
 {
 	struct rumour *told[WIRE_DATAGRAM / WIRE_TLV_HEADER];
 	size_t nr = 0, misfits = 0;
@@ -104,13 +104,13 @@ static void fill(struct gossip *gossip, struct writer *packet)
 void gossip_send(struct gossip *gossip, uint32_t to, struct writer *packet)
 {
 	if (gossip->nr)
-		fill(gossip, packet);
+		fill_packet(gossip, packet);
 	gossip->env->send(gossip->env->data, to, packet->begin, writer_used(packet));
 }
 
 void gossip_send_seed(struct gossip *gossip, const char *address, struct writer *packet)
 {
 	if (gossip->nr)
-		fill(gossip, packet);
+		fill_packet(gossip, packet);
 	gossip->env->send_seed(gossip->env->data, address, packet->begin, writer_used(packet));
 }

@@ -3,7 +3,7 @@
 
 #include "sync/members.h"
 
-static const struct sync_env *env_of(const struct members *members)
+static const struct sync_env *env_of_members(const struct members *members)
 {
 	return members->gossip->env;
 }
@@ -26,7 +26,7 @@ struct member_record member_to_record(const struct member *member)
 	return record;
 }
 
-static bool put_rumour(struct writer *writer, const struct rumour *rumour)
+static bool put_member_rumour(struct writer *writer, const struct rumour *rumour)
 {
 	const struct member *member =
 		(const void *)((const char *)rumour - offsetof(struct member, rumour));
@@ -47,7 +47,7 @@ void members_init(struct members *members, struct gossip *gossip, uint32_t host,
 	members->self.incarnation = (uint64_t)starts << 32;
 	members->self.rumour.kind = RUMOUR_MEMBER;
 	strncpy(members->self.address, address, sizeof(members->self.address) - 1);
-	gossip->put[RUMOUR_MEMBER] = put_rumour;
+	gossip->put[RUMOUR_MEMBER] = put_member_rumour;
 	gossip_tell(gossip, &members->self.rumour);
 
 	/* Hosts that start together must not work in step. */
@@ -78,7 +78,7 @@ bool members_living(const struct members *members, uint32_t host)
 
 static bool proven(const struct members *members, uint32_t host)
 {
-	const struct sync_env *env = env_of(members);
+	const struct sync_env *env = env_of_members(members);
 
 	return !env->host_proven || env->host_proven(env->data, host);
 }
@@ -93,7 +93,7 @@ static struct member *pick(const struct members *members, int64_t now,
 	if (!nr)
 		return NULL;
 	for (size_t tries = 0; tries < 3 * nr && tries < 64; tries++) {
-		struct member *member = members->order[random_below(env_of(members), nr)];
+		struct member *member = members->order[random_below(env_of_members(members), nr)];
 
 		if (wanted(member, now) && proven(members, member->host))
 			return member;
@@ -174,7 +174,7 @@ static void set_state(struct members *members, int64_t now, struct member *membe
 	gossip_set_members(members->gossip, members->nr_alive);
 }
 
-static struct member *add(struct members *members, int64_t now, uint32_t host)
+static struct member *add_new_member(struct members *members, int64_t now, uint32_t host)
 {
 	struct member *member = calloc(1, sizeof(*member));
 	struct member **order;
@@ -198,7 +198,7 @@ static struct member *add(struct members *members, int64_t now, uint32_t host)
 	}
 
 	/* At a random place: probes of a new member begin at different times on different hosts. */
-	at = random_below(env_of(members), nr + 1);
+	at = random_below(env_of_members(members), nr + 1);
 	order[nr] = order[at];
 	order[at] = member;
 	return member;
@@ -264,7 +264,7 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 	if (!member) {
 		if (!room_for(members, now, record->host))
 			return -ENOSPC;
-		member = add(members, now, record->host);
+		member = add_new_member(members, now, record->host);
 		if (!member)
 			return -ENOMEM;
 		member->incarnation = record->incarnation;
@@ -295,7 +295,8 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 }
 
 /* Applies this host's own judgement like a record from another host. */
-static void judge(struct members *members, int64_t now, const struct member *member, uint8_t state)
+static void judge_member(struct members *members, int64_t now, const struct member *member,
+			 uint8_t state)
 {
 	struct member_record record = member_to_record(member);
 
@@ -337,7 +338,7 @@ static void send_ping(struct members *members, uint32_t target, uint32_t sequenc
 	gossip_send(members->gossip, target, &packet);
 }
 
-static void send_ack(struct members *members, uint32_t to, uint32_t sequence)
+static void send_ping_ack(struct members *members, uint32_t to, uint32_t sequence)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -352,7 +353,7 @@ void members_on_ping(struct members *members, uint32_t from, const struct ping *
 {
 	if (ping->target != members->self.host || members->leaving)
 		return;
-	send_ack(members, from, ping->sequence);
+	send_ping_ack(members, from, ping->sequence);
 	if (!hostmap_find(&members->map, from))
 		members->contact(members->data, from, NULL);
 }
@@ -369,7 +370,7 @@ void members_on_ack(struct members *members, uint32_t from, const struct ack *ac
 		struct relay *relay = &members->relays[i];
 
 		if (relay->nack_ms && relay->sequence == ack->sequence) {
-			send_ack(members, relay->asker, relay->asker_sequence);
+			send_ping_ack(members, relay->asker, relay->asker_sequence);
 			relay->nack_ms = 0;
 		}
 	}
@@ -465,7 +466,7 @@ static void probe_end(struct members *members, int64_t now)
 			worse_health(members, 1);
 		else if (probe->nacks < probe->helpers)
 			worse_health(members, probe->helpers - probe->nacks);
-		judge(members, now, target, MEMBER_SUSPECT);
+		judge_member(members, now, target, MEMBER_SUSPECT);
 	}
 	probe->target = 0;
 }
@@ -473,7 +474,7 @@ static void probe_end(struct members *members, int64_t now)
 static void shuffle(struct members *members)
 {
 	for (size_t i = members->map.nr; i > 1; i--) {
-		size_t other = random_below(env_of(members), i);
+		size_t other = random_below(env_of_members(members), i);
 		struct member *member = members->order[i - 1];
 
 		members->order[i - 1] = members->order[other];
@@ -542,7 +543,7 @@ static int64_t tick_suspects(struct members *members, int64_t now)
 			continue;
 		end = member->since_ms + suspicion_ms(members, member);
 		if (now >= end)
-			judge(members, now, member, MEMBER_DEAD);
+			judge_member(members, now, member, MEMBER_DEAD);
 		else
 			members->suspects_ms = earlier(members->suspects_ms, end);
 	}

@@ -137,7 +137,7 @@ static bool claim_is_intended(const struct sync *sync, const struct sync_port *p
 	       epoch == epoch_next(port->disk.epoch, 1, sync->config.host);
 }
 
-static bool in_force(const struct sync *sync, const struct sync_port *port, uint64_t epoch)
+static bool epoch_in_force(const struct sync *sync, const struct sync_port *port, uint64_t epoch)
 {
 	return env_of(sync)->port_in_force(env_of(sync)->data, port->id) &&
 	       env_of(sync)->port_epoch(env_of(sync)->data, port->id) == epoch;
@@ -147,13 +147,13 @@ void move_restore(struct sync *sync, struct sync_port *port)
 {
 	uint64_t claimed = epoch_next(port->epoch, 1, sync->config.host);
 
-	if (port->role == PORT_OFFERING && in_force(sync, port, port->epoch)) {
+	if (port->role == PORT_OFFERING && epoch_in_force(sync, port, port->epoch)) {
 		port->role = PORT_ACTIVE;
 		owe_ledger(sync, port);
 	} else if (port->role == PORT_OFFERING) {
 		port->role = PORT_HANDOVER;
 		port->doubtful = true;
-	} else if (port->role == PORT_PREPARED && in_force(sync, port, claimed)) {
+	} else if (port->role == PORT_PREPARED && epoch_in_force(sync, port, claimed)) {
 		port->role = PORT_ACTIVE;
 		port->epoch = port->fence = claimed;
 		owe_ledger(sync, port);
@@ -166,13 +166,14 @@ void move_restore(struct sync *sync, struct sync_port *port)
 
 /* ---- Messages -------------------------------------------------------------------------------- */
 
-static void send_packet(struct sync *sync, uint32_t to, const struct writer *packet)
+static void send_move_packet(struct sync *sync, uint32_t to, const struct writer *packet)
 {
 	env_of(sync)->send(env_of(sync)->data, to, packet->begin, writer_used(packet));
 }
 
-static void send_answer(struct sync *sync, uint32_t to, struct uuid id, uint64_t move,
-			enum move_step step, enum move_result result, const struct sync_port *port)
+static void send_move_answer(struct sync *sync, uint32_t to, struct uuid id, uint64_t move,
+			     enum move_step step, enum move_result result,
+			     const struct sync_port *port)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -185,7 +186,7 @@ static void send_answer(struct sync *sync, uint32_t to, struct uuid id, uint64_t
 					      .result = (uint8_t)result,
 					      .position = port ? port->reading.position : 0,
 					      .count = port ? port->flows.count : 0});
-	send_packet(sync, to, &packet);
+	send_move_packet(sync, to, &packet);
 }
 
 static struct slice description_of(const struct sync_port *port)
@@ -258,7 +259,7 @@ static void send_prepare(struct sync *sync, struct sync_port *port)
 							 .flows = higher(port->flows.count, flows),
 							 .flags = port->move.strict,
 							 .description = description_of(port)});
-	send_packet(sync, port->move.peer, &packet);
+	send_move_packet(sync, port->move.peer, &packet);
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
@@ -281,7 +282,7 @@ static void send_final(struct sync *sync, struct sync_port *port)
 						     .count = port->flows.count,
 						     .hash = port->flows.hash,
 						     .description = description_of(port)});
-	send_packet(sync, port->move.peer, &packet);
+	send_move_packet(sync, port->move.peer, &packet);
 }
 
 static void send_abort(struct sync *sync, struct sync_port *port)
@@ -293,7 +294,7 @@ static void send_abort(struct sync *sync, struct sync_port *port)
 	put_move_abort(&packet, &(struct move_abort){.port = port->id,
 						     .move = port->move.id,
 						     .epoch = port->epoch});
-	send_packet(sync, port->move.peer, &packet);
+	send_move_packet(sync, port->move.peer, &packet);
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
@@ -379,7 +380,7 @@ static int paused(struct sync *sync, struct sync_port *port)
 	return 0;
 }
 
-static int offer(struct sync *sync, struct sync_port *port)
+static int offer_port(struct sync *sync, struct sync_port *port)
 {
 	int r;
 
@@ -437,7 +438,7 @@ int sync_move_pause(struct sync *sync, struct uuid id)
 	peer = peer_find(port, port->move.peer);
 	if (port->move.state != MOVE_PRECOPY || !peer || !peer->answered)
 		return -EAGAIN;
-	return offer(sync, port);
+	return offer_port(sync, port);
 }
 
 /* The log was lost in the restart. The datapath's reports rebuild it. */
@@ -449,7 +450,7 @@ void move_resume(struct sync *sync, struct sync_port *port)
 }
 
 /* Another host owns the vport now. Its state is kept here for a while. */
-static void release(struct sync *sync, struct sync_port *port, uint64_t epoch)
+static void release_port(struct sync *sync, struct sync_port *port, uint64_t epoch)
 {
 	port->fence = higher(port->fence, epoch);
 	/* A stale offer in the ledger is harmless for a while. A stale ACTIVE is not. */
@@ -645,7 +646,8 @@ static void keep_offer(struct sync *sync, struct sync_port *port)
 {
 	struct move *move = &port->move;
 
-	send_answer(sync, move->heir, port->id, move->heir_move, STEP_PULL, MOVE_REFUSED, NULL);
+	send_move_answer(sync, move->heir, port->id, move->heir_move, STEP_PULL, MOVE_REFUSED,
+			 NULL);
 	move->heir = 0;
 	move->state = MOVE_OFFERED;
 	move->send_ms = sync->now + SEND_MS;
@@ -727,7 +729,7 @@ static void send_claimed(struct sync *sync, struct sync_port *port)
 	put_move_claimed(&packet, &(struct move_claimed){.port = port->id,
 							 .move = port->move.id,
 							 .epoch = port->move.claimed});
-	send_packet(sync, port->move.peer, &packet);
+	send_move_packet(sync, port->move.peer, &packet);
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
@@ -765,7 +767,7 @@ static void announce(struct sync *sync, struct sync_port *port)
 	port_wake(sync, port, port->move.send_ms);
 }
 
-static void claim(struct sync *sync, struct sync_port *port)
+static void claim_port(struct sync *sync, struct sync_port *port)
 {
 	uint64_t epoch = epoch_next(higher(port->epoch, port->fence), 1, sync->config.host);
 	bool behind = is_behind(sync, port), intended = claim_is_intended(sync, port, epoch);
@@ -854,13 +856,15 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 	else if (port->role == PORT_PREPARED || port->role == PORT_STAGED)
 		result = port->move.peer == from ? MOVE_OK : MOVE_REFUSED;
 	if (result != MOVE_OK) {
-		send_answer(sync, from, message->port, message->move, STEP_PREPARE, result, NULL);
+		send_move_answer(sync, from, message->port, message->move, STEP_PREPARE, result,
+				 NULL);
 		return;
 	}
 
 	r = intend_claim(sync, port, from, message);
 	if (r < 0 && r != -EINPROGRESS) {
-		send_answer(sync, from, port->id, message->move, STEP_PREPARE, MOVE_DISK, NULL);
+		send_move_answer(sync, from, port->id, message->move, STEP_PREPARE, MOVE_DISK,
+				 NULL);
 		return;
 	}
 	if (r == 0 && port->role != PORT_PREPARED && port->role != PORT_STAGED)
@@ -868,8 +872,8 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 	if (r == -EINPROGRESS)
 		return;
 	if (r < 0) {
-		send_answer(sync, from, port->id, message->move, STEP_PREPARE,
-			    r == -ENOSPC ? MOVE_NO_ROOM : MOVE_REFUSED, NULL);
+		send_move_answer(sync, from, port->id, message->move, STEP_PREPARE,
+				 r == -ENOSPC ? MOVE_NO_ROOM : MOVE_REFUSED, NULL);
 		return;
 	}
 	fresh = port->move.id != message->move;
@@ -887,7 +891,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 	 * come. */
 	if (fresh || !env_of(sync)->port_gone(env_of(sync)->data, port->id))
 		port->move.deadline_ms = sync->now + SILENCE_MS;
-	send_answer(sync, from, port->id, message->move, STEP_PREPARE, MOVE_OK, port);
+	send_move_answer(sync, from, port->id, message->move, STEP_PREPARE, MOVE_OK, port);
 	port_wake(sync, port, port->move.deadline_ms);
 }
 
@@ -926,13 +930,13 @@ static enum move_result check_datapath(struct sync *sync, struct sync_port *port
 	return port->role == PORT_PULLING && !port->move.strict ? MOVE_OK : result;
 }
 
-static void on_checked(struct sync *sync, struct sync_port *port)
+static void on_move_checked(struct sync *sync, struct sync_port *port)
 {
 	enum move_result result = check_final(port);
 
 	if (result == MOVE_OK && port->role != PORT_STAGED)
 		result = check_datapath(sync, port);
-	send_answer(sync, port->move.peer, port->id, port->move.id, STEP_FINAL, result, port);
+	send_move_answer(sync, port->move.peer, port->id, port->move.id, STEP_FINAL, result, port);
 	if (result == MOVE_MISMATCH) {
 		port->move.have_final = false;
 		if (port->role == PORT_PULLING && ++port->move.attempts == MISMATCHES)
@@ -945,7 +949,7 @@ static void on_checked(struct sync *sync, struct sync_port *port)
 		port->still_ms = sync->now;
 	}
 	if (port->move.wanted)
-		claim(sync, port);
+		claim_port(sync, port);
 }
 
 void move_on_final(struct sync *sync, uint32_t from, const struct move_final *message)
@@ -954,8 +958,8 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 	bool arriving;
 
 	if (!port || port->move.id != message->move || port->move.peer != from) {
-		send_answer(sync, from, message->port, message->move, STEP_FINAL, MOVE_UNKNOWN,
-			    NULL);
+		send_move_answer(sync, from, message->port, message->move, STEP_FINAL, MOVE_UNKNOWN,
+				 NULL);
 		return;
 	}
 	if (port->role == PORT_ACTIVE && port->move.claimed) {
@@ -966,8 +970,8 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 	arriving = port->role == PORT_PREPARED || port->role == PORT_STAGED ||
 		   port->role == PORT_PULLING;
 	if (!arriving || message->epoch < port->fence) {
-		send_answer(sync, from, port->id, message->move, STEP_FINAL,
-			    arriving ? MOVE_FENCED : MOVE_UNKNOWN, NULL);
+		send_move_answer(sync, from, port->id, message->move, STEP_FINAL,
+				 arriving ? MOVE_FENCED : MOVE_UNKNOWN, NULL);
 		if (port->role == PORT_PULLING)
 			next_candidate(sync, port);
 		return;
@@ -975,7 +979,7 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 	/* Once staged, staged: the source is passive, its flows cannot have changed. */
 	if (port->role == PORT_STAGED && port->move.have_final) {
 		port->move.deadline_ms = sync->now + SILENCE_MS;
-		send_answer(sync, from, port->id, message->move, STEP_FINAL, MOVE_OK, port);
+		send_move_answer(sync, from, port->id, message->move, STEP_FINAL, MOVE_OK, port);
 		return;
 	}
 	port->move.final = *message;
@@ -983,7 +987,7 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 	port->move.have_final = true;
 	port->move.deadline_ms =
 		sync->now + (port->role == PORT_PULLING ? CANDIDATE_MS : SILENCE_MS);
-	on_checked(sync, port);
+	on_move_checked(sync, port);
 }
 
 /* Has the owner's whole set arrived while a buddy is being asked? */
@@ -1011,7 +1015,7 @@ void move_progress(struct sync *sync, struct sync_port *port)
 	/* The last frame may arrive after FINAL. Answer now, without waiting for the next FINAL. */
 	if (move->have_final && port->role != PORT_STAGED &&
 	    port->reading.position >= move->final.sequence)
-		on_checked(sync, port);
+		on_move_checked(sync, port);
 }
 
 /* ---- Unannounced moves ----------------------------------------------------------------------- */
@@ -1025,7 +1029,7 @@ static void send_pull(struct sync *sync, struct sync_port *port)
 	put_move_pull(&packet, &(struct move_pull){.port = port->id,
 						   .move = port->move.id,
 						   .flags = port->move.strict});
-	send_packet(sync, port->move.peer, &packet);
+	send_move_packet(sync, port->move.peer, &packet);
 	port->move.send_ms = sync->now + SEND_MS;
 }
 
@@ -1063,7 +1067,7 @@ static void begin_cycle(struct sync *sync, struct sync_port *port)
 		/* A new vport must not inherit the flows of a removed one. */
 		port_clear_flows(sync, port);
 		move->unannounced = false;
-		claim(sync, port);
+		claim_port(sync, port);
 		return;
 	}
 	move->candidates[move->nr_candidates++] = owner;
@@ -1107,7 +1111,7 @@ static void end_cycle(struct sync *sync, struct sync_port *port)
 		sync->counters.flows_lost++;
 		report_move(sync, port, MOVE_NO_STATE);
 	}
-	claim(sync, port);
+	claim_port(sync, port);
 }
 
 static void next_candidate(struct sync *sync, struct sync_port *port)
@@ -1117,7 +1121,7 @@ static void next_candidate(struct sync *sync, struct sync_port *port)
 
 	/* This host's own complete copy is as good as another buddy's. */
 	if (!move->strict && owner_was_asked && !move->refused && port->reading.complete) {
-		claim(sync, port);
+		claim_port(sync, port);
 		return;
 	}
 	if (++move->candidate < move->nr_candidates && !move->refused)
@@ -1137,7 +1141,7 @@ int sync_move_activate(struct sync *sync, struct uuid id)
 		return 0;
 	case PORT_STAGED:
 		port->move.wanted = true;
-		claim(sync, port);
+		claim_port(sync, port);
 		return 0;
 	case PORT_PREPARED:
 		/* The VM came before its flows: the source shall pause and offer them now. */
@@ -1181,7 +1185,7 @@ static void tick_destination(struct sync *sync, struct sync_port *port)
 	case PORT_STAGED:
 		/* The vport is wanted but still staged, so the ledger write failed. Retry. */
 		if (move->wanted && due) {
-			claim(sync, port);
+			claim_port(sync, port);
 			return;
 		}
 		if (late) {
@@ -1261,7 +1265,7 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 	enum move_result result = MOVE_NO_STATE;
 
 	if (!port) {
-		send_answer(sync, from, message->port, message->move, STEP_PULL, result, NULL);
+		send_move_answer(sync, from, message->port, message->move, STEP_PULL, result, NULL);
 		return;
 	}
 	/* A retransmission of the pull that is under way. */
@@ -1282,7 +1286,7 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 		port->move = (struct move){.id = message->move, .peer = from, .pulled = true};
 		if (!peer_add(sync, port, from, true))
 			break;
-		result = offer(sync, port) < 0 ? MOVE_DISK : MOVE_NOT_YET;
+		result = offer_port(sync, port) < 0 ? MOVE_DISK : MOVE_NOT_YET;
 		break;
 	case PORT_HANDOVER:
 		result = pull_offered(sync, port, from, message->move);
@@ -1299,7 +1303,7 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 		result = MOVE_NOT_YET;
 		break;
 	}
-	send_answer(sync, from, port->id, message->move, STEP_PULL, result, NULL);
+	send_move_answer(sync, from, port->id, message->move, STEP_PULL, result, NULL);
 	port_wake(sync, port, sync->now);
 }
 
@@ -1354,13 +1358,13 @@ void move_on_claimed(struct sync *sync, uint32_t from, const struct move_claimed
 	if (port && port->role == PORT_HANDOVER && port->move.peer == from &&
 	    epoch_host(message->epoch) == from && message->epoch > port->epoch) {
 		report_move(sync, port, port->move.state == MOVE_ROLLING ? MOVE_CLAIMED : MOVE_OK);
-		release(sync, port, message->epoch);
+		release_port(sync, port, message->epoch);
 		port_move_end(port);
 	} else if (port && port->fence > message->epoch) {
 		result = MOVE_FENCED;
 		antientropy_contact(sync, from, NULL);
 	}
-	send_answer(sync, from, message->port, message->move, STEP_CLAIMED, result, NULL);
+	send_move_answer(sync, from, message->port, message->move, STEP_CLAIMED, result, NULL);
 }
 
 void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *message)
@@ -1389,7 +1393,7 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 		}
 		result = MOVE_UNKNOWN;
 	}
-	send_answer(sync, from, message->port, message->move, STEP_ABORT, result, NULL);
+	send_move_answer(sync, from, message->port, message->move, STEP_ABORT, result, NULL);
 }
 
 void move_higher_epoch(struct sync *sync, struct sync_port *port, uint64_t epoch, uint32_t host)
@@ -1401,12 +1405,12 @@ void move_higher_epoch(struct sync *sync, struct sync_port *port, uint64_t epoch
 	case PORT_ACTIVE:
 		sync->counters.stood_down++;
 		report_move(sync, port, MOVE_FENCED);
-		release(sync, port, epoch);
+		release_port(sync, port, epoch);
 		port_move_end(port);
 		break;
 	case PORT_HANDOVER:
 		report_move(sync, port, host == port->move.peer ? MOVE_OK : MOVE_FENCED);
-		release(sync, port, epoch);
+		release_port(sync, port, epoch);
 		port_move_end(port);
 		break;
 	case PORT_PREPARED:

@@ -21,7 +21,7 @@ static void put_entry(struct writer *writer, const struct entry *entry)
 							.signature = entry_signature(entry)});
 }
 
-static bool put_rumour(struct writer *writer, const struct rumour *rumour)
+static bool put_registry_rumour(struct writer *writer, const struct rumour *rumour)
 {
 	const struct entry *entry =
 		(const void *)((const char *)rumour - offsetof(struct entry, rumour));
@@ -38,7 +38,7 @@ static bool put_rumour(struct writer *writer, const struct rumour *rumour)
 
 static struct entry **bucket_of(const struct registry *registry, struct uuid id)
 {
-	return &registry->buckets[hash_bytes(&id, sizeof(id), 0) & (registry->nr_buckets - 1)];
+	return &registry->buckets[sync_hash_bytes(&id, sizeof(id), 0) & (registry->nr_buckets - 1)];
 }
 
 static void grow_buckets(struct registry *registry)
@@ -156,7 +156,7 @@ static size_t upper(const struct origin *origin, uint64_t version)
 	return low;
 }
 
-static struct entry *find(const struct origin *origin, uint8_t kind, const struct uuid *id)
+static struct entry *find_entry(const struct origin *origin, uint8_t kind, const struct uuid *id)
 {
 	for (size_t i = 0; i < origin->nr; i++) {
 		struct entry *entry = origin->entries[i];
@@ -268,8 +268,8 @@ static void advance_known(struct registry *registry, struct origin *origin)
 	}
 }
 
-static int verify(const struct registry *registry, const struct origin *origin,
-		  const struct entry_record *record)
+static int verify_record(const struct registry *registry, const struct origin *origin,
+			 const struct entry_record *record)
 {
 	const struct sync_env *env = registry->gossip->env;
 	uint8_t bytes[ENTRY_SIGNED_MAX];
@@ -284,7 +284,7 @@ static int verify(const struct registry *registry, const struct origin *origin,
 static int apply_entry(struct registry *registry, struct origin *origin,
 		       const struct entry_record *record, uint64_t previous, bool rumour)
 {
-	struct entry *old = find(origin, record->kind, &record->id), *entry;
+	struct entry *old = find_entry(origin, record->kind, &record->id), *entry;
 	int r;
 
 	if (old && old->version == record->version) {
@@ -297,7 +297,7 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 		return 0;
 	if (!old && origin->nr >= ENTRIES_MOST)
 		return -ENOSPC;
-	r = verify(registry, origin, record);
+	r = verify_record(registry, origin, record);
 	if (r < 0)
 		return r;
 	entry = entry_insert(registry, origin, record, previous);
@@ -398,15 +398,15 @@ const struct entry *registry_get(const struct registry *registry, uint32_t host,
 				 enum entry_kind kind, struct uuid id)
 {
 	const struct origin *origin = hostmap_find(&registry->origins, host);
-	const struct entry *entry = origin ? find(origin, kind, &id) : NULL;
+	const struct entry *entry = origin ? find_entry(origin, kind, &id) : NULL;
 
 	return entry && !entry->deleted ? entry : NULL;
 }
 
 /* ---- This host's own entries ----------------------------------------------------------------- */
 
-static int sign(const struct registry *registry, struct entry_record *record,
-		uint8_t signature[ENTRY_SIGNATURE])
+static int sign_record(const struct registry *registry, struct entry_record *record,
+		       uint8_t signature[ENTRY_SIGNATURE])
 {
 	const struct sync_env *env = registry->gossip->env;
 	uint8_t bytes[ENTRY_SIGNED_MAX];
@@ -425,12 +425,12 @@ static int sign(const struct registry *registry, struct entry_record *record,
 static int write_own(struct registry *registry, struct entry_record *record)
 {
 	struct origin *own = registry->own;
-	struct entry *old = find(own, record->kind, &record->id), *entry;
+	struct entry *old = find_entry(own, record->kind, &record->id), *entry;
 	uint8_t signature[ENTRY_SIGNATURE];
 	int r;
 
 	record->version = registry->last_version + 1;
-	r = sign(registry, record, signature);
+	r = sign_record(registry, record, signature);
 	if (r < 0)
 		return r;
 	entry = entry_insert(registry, own, record, own->known);
@@ -444,7 +444,7 @@ static int write_own(struct registry *registry, struct entry_record *record)
 	return 0;
 }
 
-static int write_anew(struct registry *registry, const struct entry *entry, uint64_t epoch)
+static int write_entry_anew(struct registry *registry, const struct entry *entry, uint64_t epoch)
 {
 	return write_own(registry, &(struct entry_record){.kind = entry->kind,
 							  .id = entry->id,
@@ -469,7 +469,7 @@ int registry_rebase(struct registry *registry)
 	for (size_t i = 0; i < nr && !r; i++) {
 		if (before[i]->kind != ENTRY_CERTIFICATE)
 			continue;
-		r = write_anew(registry, before[i], 0);
+		r = write_entry_anew(registry, before[i], 0);
 		before[i] = NULL;
 	}
 	for (size_t i = 0; i < nr && !r; i++) {
@@ -478,10 +478,10 @@ int registry_rebase(struct registry *registry)
 		if (entry && entry->kind == ENTRY_HOST)
 			host = entry;
 		else if (entry && !entry->deleted)
-			r = write_anew(registry, entry, entry->epoch);
+			r = write_entry_anew(registry, entry, entry->epoch);
 	}
 	if (!r && host)
-		r = write_anew(registry, host, floor);
+		r = write_entry_anew(registry, host, floor);
 	if (!r && host)
 		drop_below(registry, own, floor);
 	return r;
@@ -490,7 +490,7 @@ int registry_rebase(struct registry *registry)
 int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id, uint64_t epoch,
 		 struct slice value)
 {
-	const struct entry *old = find(registry->own, (uint8_t)kind, &id);
+	const struct entry *old = find_entry(registry->own, (uint8_t)kind, &id);
 
 	if (value.nr > ENTRY_VALUE_MAX)
 		return -EMSGSIZE;
@@ -504,7 +504,7 @@ int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id
 
 int registry_delete(struct registry *registry, enum entry_kind kind, struct uuid id)
 {
-	const struct entry *old = find(registry->own, (uint8_t)kind, &id);
+	const struct entry *old = find_entry(registry->own, (uint8_t)kind, &id);
 	int r;
 
 	if (!old || old->deleted)
@@ -531,7 +531,7 @@ int registry_init(struct registry *registry, struct gossip *gossip, uint32_t hos
 {
 	memset(registry, 0, sizeof(*registry));
 	registry->gossip = gossip;
-	gossip->put[RUMOUR_ENTRY] = put_rumour;
+	gossip->put[RUMOUR_ENTRY] = put_registry_rumour;
 	registry->last_version = (uint64_t)starts << 32;
 	registry->nr_buckets = 16;
 	registry->buckets = calloc(registry->nr_buckets, sizeof(struct entry *));

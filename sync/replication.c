@@ -126,7 +126,7 @@ static void put_frame(const struct sync *sync, const struct sync_port *port,
 	*to = head.to;
 }
 
-static bool send_frame(struct sync *sync, struct sync_port *port, struct peer *peer)
+static bool send_flow_frame(struct sync *sync, struct sync_port *port, struct peer *peer)
 {
 	uint8_t bytes[WIRE_FRAME];
 	struct writer packet;
@@ -178,7 +178,7 @@ static void peer_tick(struct sync *sync, struct sync_port *port, struct peer *pe
 	} else {
 		while ((peer->sent < flows->head || sync->now >= peer->idle_ms) &&
 		       peer->nr_in_way < peer->credit && peer->nr_in_way < FRAMES_IN_WAY)
-			if (!send_frame(sync, port, peer)) {
+			if (!send_flow_frame(sync, port, peer)) {
 				port_wake(sync, port, sync->now + COALESCE_MS);
 				break;
 			}
@@ -188,7 +188,7 @@ static void peer_tick(struct sync *sync, struct sync_port *port, struct peer *pe
 	port_wake(sync, port, peer->idle_ms > sync->now ? peer->idle_ms : sync->now + TIMEOUT_MS);
 }
 
-static void trim(struct sync_port *port)
+static void trim_tombstones(struct sync_port *port)
 {
 	struct flow_table *flows = &port->flows;
 	uint64_t least = flows->head;
@@ -216,7 +216,7 @@ static void trim_reader(struct sync *sync, struct sync_port *port)
 	if (port->nr_peers)
 		return;
 	if (port->role != PORT_PULLING) {
-		trim(port);
+		trim_tombstones(port);
 	} else if (dead > flows->count + PULL_TOMBSTONES) {
 		flows_trim_oldest(flows, (flows->count + PULL_TOMBSTONES) / 2);
 		sync->counters.tombstones_dropped += dead - flows->dead;
@@ -270,7 +270,7 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 		if (peer->in_way[i] > ack->position)
 			peer->in_way[left++] = peer->in_way[i];
 	peer->nr_in_way = left;
-	trim(port);
+	trim_tombstones(port);
 	port_wake(sync, port, sync->now);
 }
 
@@ -312,7 +312,7 @@ uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without,
 		    uint32_t room)
 {
 	const struct hostmap *map = &sync->members.map;
-	uint64_t seed = hash_bytes(&port, sizeof(port), 2);
+	uint64_t seed = sync_hash_bytes(&port, sizeof(port), 2);
 	struct rank ranks[PULL_CANDIDATES];
 	uint32_t nr = 0;
 
@@ -323,8 +323,9 @@ uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without,
 
 		if (member->host != without &&
 		    (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT))
-			rank_insert(ranks, room, &nr,
-				    (struct rank){hash_mix(seed ^ member->host), member->host});
+			rank_insert(
+				ranks, room, &nr,
+				(struct rank){sync_hash_mix(seed ^ member->host), member->host});
 	}
 	for (uint32_t i = 0; i < nr; i++)
 		hosts[i] = ranks[i].host;
@@ -400,7 +401,7 @@ static void apply_gone(struct sync *sync, const struct sync_port *port,
 
 /* The stream has caught up, so the flows that it did not name were deleted (F2). A pulling host
  * keeps its tombstones, since it may yet ask a buddy that has missed them. */
-static void sweep(struct sync *sync, struct sync_port *port)
+static void sweep_flows(struct sync *sync, struct sync_port *port)
 {
 	struct flow_entry *entry, *next;
 
@@ -468,8 +469,8 @@ static int apply_flow_record(struct sync *sync, struct sync_port *port, struct s
 	return 0;
 }
 
-static void send_ack(struct sync *sync, const struct sync_port *port, uint32_t to,
-		     const struct flows_head *head, enum flows_status status)
+static void send_flow_ack(struct sync *sync, const struct sync_port *port, uint32_t to,
+			  const struct flows_head *head, enum flows_status status)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
@@ -505,8 +506,8 @@ static void ask_anew(struct sync *sync, const struct sync_port *port)
 }
 
 /* Law F3. Returns false when the frame must not be read. */
-static bool may_write(struct sync *sync, struct sync_port *port, uint32_t from,
-		      const struct flows_head *head)
+static bool may_write_flows(struct sync *sync, struct sync_port *port, uint32_t from,
+			    const struct flows_head *head)
 {
 	const struct entry *owner = registry_owner(&sync->registry, port->id);
 	bool asked = port->role == PORT_PULLING && from == port->move.peer;
@@ -520,7 +521,7 @@ static bool may_write(struct sync *sync, struct sync_port *port, uint32_t from,
 	/* This also stops a pull from a host that has missed the last claim. */
 	if (head->epoch < port->fence) {
 		sync->counters.fenced++;
-		send_ack(sync, port, from, head, FLOWS_FENCED);
+		send_flow_ack(sync, port, from, head, FLOWS_FENCED);
 		return false;
 	}
 	switch (port->role) {
@@ -549,7 +550,7 @@ static bool open_stream(struct sync *sync, struct sync_port *port, uint32_t from
 
 	if (same_log && head->stream == reading->stream) {
 		if (reading->closed)
-			send_ack(sync, port, from, head, FLOWS_GAP);
+			send_flow_ack(sync, port, from, head, FLOWS_GAP);
 		return !reading->closed;
 	}
 	if (same_log && head->stream < reading->stream)
@@ -557,7 +558,7 @@ static bool open_stream(struct sync *sync, struct sync_port *port, uint32_t from
 	if (reading->source == from && head->epoch == port->epoch && head->starts < reading->starts)
 		return false;
 	if (head->from) {
-		send_ack(sync, port, from, head, FLOWS_GAP);
+		send_flow_ack(sync, port, from, head, FLOWS_GAP);
 		return false;
 	}
 	*reading = (struct stream_reading){
@@ -573,8 +574,8 @@ static bool open_stream(struct sync *sync, struct sync_port *port, uint32_t from
 	return true;
 }
 
-static int read_frame(struct sync *sync, struct sync_port *port, const struct flows_head *head,
-		      struct reader *reader)
+static int read_flow_frame(struct sync *sync, struct sync_port *port, const struct flows_head *head,
+			   struct reader *reader)
 {
 	struct stream_reading *reading = &port->reading;
 	struct sync_port *mate = share_mate(sync, port);
@@ -605,7 +606,7 @@ static int read_frame(struct sync *sync, struct sync_port *port, const struct fl
 		return -EBADMSG;
 	reading->position = higher(reading->position, head->to);
 	if (head->to == head->head && !reading->complete) {
-		sweep(sync, port);
+		sweep_flows(sync, port);
 		reading->complete = reading->ever = true;
 	}
 	return 0;
@@ -625,7 +626,7 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 	port = port_get(sync, head.port);
 	if (!port)
 		return -ENOMEM;
-	if (!may_write(sync, port, from, &head))
+	if (!may_write_flows(sync, port, from, &head))
 		return 0;
 	if (port->role == PORT_NONE || port->role == PORT_RELEASED) {
 		port->role = PORT_REPLICA;
@@ -636,24 +637,24 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 	port->reading.heard_ms = sync->now;
 	if (head.from > port->reading.position) {
 		sync->counters.gaps++;
-		send_ack(sync, port, from, &head, FLOWS_GAP);
+		send_flow_ack(sync, port, from, &head, FLOWS_GAP);
 		return 0;
 	}
 	if (port->role == PORT_REPLICA && sync->replica_flows >= sync->config.replica_room &&
 	    reader_left(&reader)) {
 		sync->counters.no_room++;
-		send_ack(sync, port, from, &head, FLOWS_NO_ROOM);
+		send_flow_ack(sync, port, from, &head, FLOWS_NO_ROOM);
 		return 0;
 	}
 
 	before = port->flows.count;
-	r = read_frame(sync, port, &head, &reader);
+	r = read_flow_frame(sync, port, &head, &reader);
 	if (port->role == PORT_REPLICA)
 		sync->replica_flows += port->flows.count - before;
 	if (r < 0)
 		return r;
 	trim_reader(sync, port);
-	send_ack(sync, port, from, &head, FLOWS_OK);
+	send_flow_ack(sync, port, from, &head, FLOWS_OK);
 	port_wake(sync, port, sync->now + REPLICA_LOOK_MS);
 	*applied = port;
 	return 0;

@@ -23,7 +23,7 @@
 
 static uint64_t group_hash(const char *share)
 {
-	return hash_bytes(share, strlen(share), 3);
+	return sync_hash_bytes(share, strlen(share), 3);
 }
 
 struct member_list {
@@ -32,7 +32,7 @@ struct member_list {
 	size_t nr, room;
 };
 
-static void add_member(void *data, const struct sync_vport *vport)
+static void add_share_member(void *data, const struct sync_vport *vport)
 {
 	struct member_list *members = data;
 	char share[WIRE_TEXT_LEN];
@@ -59,7 +59,7 @@ struct share_member *share_members(struct sync *sync, size_t *nr)
 	struct member_list members = {.sync = sync};
 
 	if (sync->shares)
-		sync_each_vport(sync, add_member, &members);
+		sync_each_vport(sync, add_share_member, &members);
 	*nr = members.nr;
 	return members.list;
 }
@@ -122,7 +122,7 @@ static bool is_buried(const struct flow_entry *grave, const struct flow_record *
 }
 
 /* False: it is buried already. */
-static bool bury(struct sync *sync, struct sync_port *port, const struct flow_record *record)
+static bool bury_shared(struct sync *sync, struct sync_port *port, const struct flow_record *record)
 {
 	const struct flow_record grave = {
 		.key = record->key, .life = record->life, .flags = FLOW_GONE | FLOW_KILLED};
@@ -185,7 +185,7 @@ static struct dfw_flow flow_of(const struct flow_record *record)
 }
 
 /* Law H3, on records. */
-static void merge(struct flow_record *record, const struct flow_record *with)
+static void merge_records(struct flow_record *record, const struct flow_record *with)
 {
 	const struct dfw_flow other = flow_of(with);
 	struct dfw_flow flow = flow_of(record);
@@ -216,7 +216,8 @@ static void take_version(const struct sync *sync, struct sync_port *port,
 	record->version = port->version;
 }
 
-static void tell_datapath(struct sync *sync, struct sync_port *port, struct flow_record *record)
+static void tell_datapath_shared(struct sync *sync, struct sync_port *port,
+				 struct flow_record *record)
 {
 	if (port->role != PORT_ACTIVE)
 		return;
@@ -279,7 +280,7 @@ static void end_buried(struct sync *sync, struct sync_port *port, const struct f
 	struct flow_record end = grave->record;
 
 	sync->counters.buried++;
-	tell_datapath(sync, port, &end);
+	tell_datapath_shared(sync, port, &end);
 }
 
 bool share_report(struct sync *sync, struct sync_port *port, const struct flow_entry *old,
@@ -296,16 +297,16 @@ bool share_report(struct sync *sync, struct sync_port *port, const struct flow_e
 	record->life = life_of(sync, old, record);
 	/* The datapath outlives this core, and needs the right life for a later kill. */
 	if (record->life > life && (record->flags & FLOW_KILLED || !(record->flags & FLOW_GONE)))
-		tell_datapath(sync, port, record);
+		tell_datapath_shared(sync, port, record);
 	if (record->flags & FLOW_KILLED)
-		bury(sync, port, record);
+		bury_shared(sync, port, record);
 	if (record->flags & FLOW_GONE)
 		return is_alive(old) || record->flags & FLOW_KILLED;
 	/* Keep the state from other members, which may not have reached the kernel yet. */
 	if (is_alive(old) && old->record.life == record->life) {
 		uint64_t idle_ms = record->idle_ms;
 
-		merge(record, &old->record);
+		merge_records(record, &old->record);
 		record->idle_ms = idle_ms;
 	}
 	if (!is_half_open(record) || is_alive(old) || port->half_open < HALF_OPEN_MOST)
@@ -316,8 +317,8 @@ bool share_report(struct sync *sync, struct sync_port *port, const struct flow_e
 
 /* ---- Other members' reports ------------------------------------------------------------------ */
 
-static void take_end(struct sync *sync, struct sync_port *port, const struct flow_record *record,
-		     struct flow_entry *here)
+static void take_shared_end(struct sync *sync, struct sync_port *port,
+			    const struct flow_record *record, struct flow_entry *here)
 {
 	struct flow_record end = {
 		.key = record->key,
@@ -325,12 +326,12 @@ static void take_end(struct sync *sync, struct sync_port *port, const struct flo
 		.flags = FLOW_GONE | FLOW_KILLED,
 	};
 
-	if (!bury(sync, port, record))
+	if (!bury_shared(sync, port, record))
 		return;
 	if (is_alive(here) && here->record.life <= record->life)
 		put_and_tell(sync, port, &end, here, SHARE_JOIN);
 	else
-		tell_datapath(sync, port, &end);
+		tell_datapath_shared(sync, port, &end);
 }
 
 int sync_flow_buried(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
@@ -342,7 +343,7 @@ int sync_flow_buried(struct sync *sync, struct uuid id, const struct dfw_flow_ke
 
 	if (!port || port->role != PORT_ACTIVE || !port->share[0])
 		return -ENOENT;
-	if (!bury(sync, port, &end))
+	if (!bury_shared(sync, port, &end))
 		return 0;
 	here = flows_find(&port->flows, key);
 	if (!here || here->record.life <= life)
@@ -387,7 +388,7 @@ void share_take(struct sync *sync, struct sync_port *port, const struct flow_rec
 
 	if (record->flags & FLOW_GONE) {
 		if (record->flags & FLOW_KILLED)
-			take_end(sync, port, record, here);
+			take_shared_end(sync, port, record, here);
 		return;
 	}
 	if (is_buried(grave, record)) {
@@ -398,7 +399,7 @@ void share_take(struct sync *sync, struct sync_port *port, const struct flow_rec
 		return;
 	if (known && record->life == here->record.life) {
 		bring_up_to_date(sync, here, &next);
-		merge(&next, record);
+		merge_records(&next, record);
 		if (flow_record_same(&here->record, &next, false) &&
 		    next.flags == here->record.flags)
 			return;
@@ -418,8 +419,8 @@ void share_take(struct sync *sync, struct sync_port *port, const struct flow_rec
 
 static uint64_t feeding(const struct sync_port *mate)
 {
-	return mate ? hash_bytes(mate->share, strlen(mate->share),
-				 hash_bytes(&mate->id, sizeof(mate->id), mate->epoch)) |
+	return mate ? sync_hash_bytes(mate->share, strlen(mate->share),
+				      sync_hash_bytes(&mate->id, sizeof(mate->id), mate->epoch)) |
 			       1
 		    : 0;
 }

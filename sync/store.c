@@ -107,7 +107,7 @@ static int follow_manifest(struct sync *sync, const struct manifest *manifest, u
 	return r;
 }
 
-static int publish(struct sync *sync)
+static int publish_manifest(struct sync *sync)
 {
 	uint8_t value[ENTRY_VALUE_MAX];
 	uint16_t nr;
@@ -129,7 +129,7 @@ static int write_manifest(struct sync *sync, const struct manifest *manifest)
 
 	if (!shared(sync)) {
 		r = follow_manifest(sync, manifest, sync->config.host, true);
-		return r < 0 ? r : publish(sync);
+		return r < 0 ? r : publish_manifest(sync);
 	}
 	r = sync->env->policy_commit(sync->env->data, policy->revision, manifest);
 	policy->committing = r == 0;
@@ -176,7 +176,7 @@ static void put_off(struct sync *sync, int r)
 }
 
 /* True when the generation is ready to be flipped to. */
-static bool stage(struct sync *sync, const struct generation *generation)
+static bool stage_generation(struct sync *sync, const struct generation *generation)
 {
 	struct policy_state *policy = &sync->policy;
 	int r;
@@ -202,7 +202,7 @@ static bool stage(struct sync *sync, const struct generation *generation)
 }
 
 /* A flip that fails begins again with staging: the datapath may have restarted. */
-static void flip(struct sync *sync, uint32_t generation)
+static void flip_generation(struct sync *sync, uint32_t generation)
 {
 	struct policy_state *policy = &sync->policy;
 	int r = sync->env->policy_flip(sync->env->data, generation);
@@ -216,16 +216,16 @@ static void flip(struct sync *sync, uint32_t generation)
 	put_off(sync, r);
 }
 
-static void follow(struct sync *sync)
+static void follow_store(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
 	const struct manifest *manifest = &policy->manifest;
 	uint32_t staged = policy->staged, active = policy->active;
 
-	if (manifest->active.number != policy->active && stage(sync, &manifest->active))
-		flip(sync, manifest->active.number);
+	if (manifest->active.number != policy->active && stage_generation(sync, &manifest->active))
+		flip_generation(sync, manifest->active.number);
 	if (manifest->active.number == policy->active && manifest->staged.number)
-		stage(sync, &manifest->staged);
+		stage_generation(sync, &manifest->staged);
 	if ((staged != policy->staged || active != policy->active) && host_info_publish(sync))
 		sync->counters.no_memory++;
 }
@@ -351,7 +351,7 @@ void policy_tick(struct sync *sync)
 		return;
 	if (sync->now >= policy->retry_ms) {
 		policy->retry_ms = INT64_MAX;
-		follow(sync);
+		follow_store(sync);
 	}
 	mend_tick(sync);
 	flip_tick(sync);
@@ -378,7 +378,7 @@ int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint
 	policy->flip_ms = sync->now + PATIENCE_MS;
 	policy->orphan_ms = sync->now + ORPHAN_MS;
 	policy->stuck_ms = sync->now + STUCK_MS;
-	return policy->is_writer ? publish(sync) : 0;
+	return policy->is_writer ? publish_manifest(sync) : 0;
 }
 
 int sync_policy_take_over(struct sync *sync)

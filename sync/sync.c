@@ -485,7 +485,8 @@ static int on_flows(struct sync *sync, uint32_t from, struct reader reader)
 	return r;
 }
 
-static int handle(struct sync *sync, uint32_t from, uint16_t type, struct reader reader)
+static int handle_host_message(struct sync *sync, uint32_t from, uint16_t type,
+			       struct reader reader)
 {
 	switch (type) {
 #define HANDLER_CASE(symbol, name, call) \
@@ -514,7 +515,7 @@ void sync_on_message(struct sync *sync, int64_t wall, uint32_t from, const void 
 	advance(sync, wall);
 	r = packet_open(&reader, bytes, nr);
 	while (r == 0 && tlv_next(&reader, &type, &value)) {
-		r = handle(sync, from, type, value);
+		r = handle_host_message(sync, from, type, value);
 		sync->counters.no_memory += r == -ENOMEM;
 		/* Read on: the next TLVs may be about known hosts. */
 		sync->counters.crowded += r == -ENOSPC;

@@ -7,7 +7,7 @@
 
 /* Returns the length of the UTF-8 character that begins with `byte`, or 0. *least is the lowest
  * code point allowed at that length, which rules out overlong forms. */
-static size_t character_length(uint8_t byte, uint32_t *least)
+static size_t utf8_length(uint8_t byte, uint32_t *least)
 {
 	if (byte < 0x80) {
 		*least = 0x20;
@@ -21,7 +21,7 @@ static size_t character_length(uint8_t byte, uint32_t *least)
 static size_t valid_character(const uint8_t *text, size_t nr)
 {
 	uint32_t least, meaning = text[0];
-	size_t length = character_length(text[0], &least);
+	size_t length = utf8_length(text[0], &least);
 
 	if (!length || length > nr)
 		return 0;

@@ -175,7 +175,7 @@ static bool is_all(enum match_field field, const struct ranges *set)
 	return set->nr == 1 && set->items[0].low == 0 && set->items[0].high == field_highest(field);
 }
 
-static uint8_t family_of(enum match_field field)
+static uint8_t family_of_field(enum match_field field)
 {
 	switch (field) {
 	case MATCH_SOURCE4:
@@ -228,7 +228,7 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 				      .unsaid = a->unsaid ? a->unsaid : b->unsaid};
 	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {
 		const struct ranges *x = a->fields[field], *y = b->fields[field];
-		uint8_t family = family_of(field);
+		uint8_t family = family_of_field(field);
 
 		if (family && !(both->families & family))
 			continue;
@@ -240,7 +240,7 @@ bool match_both(struct firewall *firewall, const struct import_match *a,
 		both->families &= ~family;
 	}
 	for (enum match_field field = 0; field < MATCH_FIELDS; field++)
-		if (family_of(field) && !(both->families & family_of(field)))
+		if (family_of_field(field) && !(both->families & family_of_field(field)))
 			both->fields[field] = NULL;
 	for (size_t side = 0; side < 2; side++)
 		both_groups(a, b, side, both);
@@ -260,7 +260,7 @@ bool match_rest(struct firewall *firewall, const struct import_match *all,
 		if (!y || (x && ranges_equal(x, y)))
 			continue;
 		differ++;
-		family = family_of(field);
+		family = family_of_field(field);
 		y = ranges_others(&firewall->arena, y, field_highest(field));
 		rest->fields[field] = x ? ranges_both(&firewall->arena, x, y) : y;
 		if (!rest->fields[field]->nr)
@@ -311,8 +311,8 @@ struct import_match match_back(const struct import_match *match)
 
 /* ---- Conditions of a rule -------------------------------------------------------------------- */
 
-static void narrow(struct firewall *firewall, struct import_rule *rule,
-		   const struct import_match *by)
+static void narrow_rule(struct firewall *firewall, struct import_rule *rule,
+			const struct import_match *by)
 {
 	size_t nr = 0;
 
@@ -344,7 +344,7 @@ void rule_field(struct firewall *firewall, struct import_rule *rule, enum match_
 		set = ranges_others(&firewall->arena, set, field_highest(field));
 	if (!is_all(field, set))
 		by.fields[field] = set;
-	narrow(firewall, rule, &by);
+	narrow_rule(firewall, rule, &by);
 }
 
 void rule_range(struct firewall *firewall, struct import_rule *rule, enum match_field field,
@@ -360,7 +360,7 @@ void rule_family(struct firewall *firewall, struct import_rule *rule, uint8_t fa
 {
 	struct import_match by = {.families = families};
 
-	narrow(firewall, rule, &by);
+	narrow_rule(firewall, rule, &by);
 }
 
 void rule_addresses(struct firewall *firewall, struct import_rule *rule, bool destination,
@@ -392,14 +392,14 @@ void rule_group(struct firewall *firewall, struct import_rule *rule, bool destin
 			set = ranges_others(&firewall->arena, set, field_highest(field));
 		by.fields[field] = is_all(field, set) ? NULL : set;
 	}
-	narrow(firewall, rule, &by);
+	narrow_rule(firewall, rule, &by);
 }
 
 void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char *condition)
 {
 	struct import_match by = {.families = FAMILIES, .unsaid = condition};
 
-	narrow(firewall, rule, &by);
+	narrow_rule(firewall, rule, &by);
 }
 
 void rule_states(struct import_rule *rule, uint8_t states)

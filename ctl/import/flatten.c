@@ -44,8 +44,8 @@ enum outcome {
 	DECIDED,
 };
 
-static bool within(struct firewall *firewall, const struct import_match *inner,
-		   const struct import_match *outer)
+static bool lies_within(struct firewall *firewall, const struct import_match *inner,
+			const struct import_match *outer)
 {
 	struct import_match both;
 
@@ -73,7 +73,7 @@ static void add_decision(struct chain_walk *walk, struct decision decision)
 
 		if (pending->limits && decision.verdict != VERDICT_ACCEPT)
 			continue;
-		if (within(walk->firewall, &decision.match, &pending->match)) {
+		if (lies_within(walk->firewall, &decision.match, &pending->match)) {
 			decision.log |= pending->rule->log;
 			if (pending->limits)
 				limit_by(&decision, pending->rule);

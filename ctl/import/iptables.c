@@ -29,13 +29,13 @@ struct iptables_reader {
 	uint32_t hitcount;
 };
 
-static const char *place(struct iptables_reader *reader)
+static const char *reader_place(struct iptables_reader *reader)
 {
 	return import_text(reader->firewall, "%s:%u", reader->file, reader->line);
 }
 
 /* Cuts a line into words; quotes keep blanks together. */
-static void cut(struct iptables_reader *reader, char *line)
+static void cut_line(struct iptables_reader *reader, char *line)
 {
 	char *to;
 
@@ -64,7 +64,7 @@ static const char *next_word(struct iptables_reader *reader)
 }
 
 /* An option that this program does not know, with its values. */
-static void unsaid(struct iptables_reader *reader, const char *option, const char *value)
+static void unsaid_option(struct iptables_reader *reader, const char *option, const char *value)
 {
 	rule_unsaid(reader->firewall, reader->rule,
 		    import_text(reader->firewall, "%s%s%s%s", reader->negated ? "! " : "", option,
@@ -84,7 +84,7 @@ static void take_addresses(struct iptables_reader *reader, const char *option, b
 		struct number_range range;
 
 		if (addresses_parse(word, &family, &range) < 0) {
-			unsaid(reader, option, word);
+			unsaid_option(reader, option, word);
 			return;
 		}
 		families |= family;
@@ -120,7 +120,7 @@ static void take_protocol(struct iptables_reader *reader, const char *option)
 	if (strcmp(word, "all") == 0 || strcmp(word, "0") == 0)
 		return;
 	if (protocol_number(word, &protocol) < 0)
-		unsaid(reader, option, word);
+		unsaid_option(reader, option, word);
 	else
 		rule_range(reader->firewall, reader->rule, MATCH_PROTOCOL, protocol, protocol,
 			   reader->negated);
@@ -148,7 +148,7 @@ static void take_icmp(struct iptables_reader *reader, const char *option)
 	if (strcmp(word, "any") == 0 || (!v6 && strcmp(word, "255") == 0))
 		return;
 	if (icmp_parse(word, v6, &range) < 0)
-		unsaid(reader, option, word);
+		unsaid_option(reader, option, word);
 	else
 		rule_range(reader->firewall, reader->rule, v6 ? MATCH_ICMP6 : MATCH_ICMP, range.low,
 			   range.high, reader->negated);
@@ -180,7 +180,7 @@ static void take_state(struct iptables_reader *reader, const char *option)
 		int state = word_value(states, word);
 
 		if (state < 0) {
-			unsaid(reader, option, value);
+			unsaid_option(reader, option, value);
 			return;
 		}
 		mask |= state;
@@ -188,7 +188,7 @@ static void take_state(struct iptables_reader *reader, const char *option)
 	rule_states(reader->rule, (uint8_t)(reader->negated ? STATES & ~mask : mask));
 }
 
-static uint8_t flags_of(const char *value)
+static uint8_t flags_of_text(const char *value)
 {
 	static const struct word flags[] = {{"FIN", 1},	 {"SYN", 2},  {"RST", 4},
 					    {"PSH", 8},	 {"ACK", 16}, {"URG", 32},
@@ -204,7 +204,7 @@ static uint8_t flags_of(const char *value)
 
 static void take_flags(struct iptables_reader *reader, const char *option)
 {
-	uint8_t mask = flags_of(next_word(reader)), value = flags_of(next_word(reader));
+	uint8_t mask = flags_of_text(next_word(reader)), value = flags_of_text(next_word(reader));
 
 	(void)option;
 	rule_tcp_flags(reader->firewall, reader->rule, mask, value, reader->negated);
@@ -223,10 +223,11 @@ static void take_set(struct iptables_reader *reader, const char *option)
 	if (group && (strcmp(side, "src") == 0 || strcmp(side, "dst") == 0))
 		rule_group(reader->firewall, reader->rule, *side == 'd', group, reader->negated);
 	else
-		unsaid(reader, option,
-		       import_text(reader->firewall, "%s %s%s", name, side,
-				   group ? ""
-					 : " (give the output of `ipset save` as a file, too)"));
+		unsaid_option(
+			reader, option,
+			import_text(reader->firewall, "%s %s%s", name, side,
+				    group ? ""
+					  : " (give the output of `ipset save` as a file, too)"));
 }
 
 /* Reads "3/min" or "10/sec". hashlimit's rates in bytes are not supported. */
@@ -244,7 +245,7 @@ static void take_rate(struct iptables_reader *reader, const char *option)
 		seconds = 3600;
 	}
 	if (!rate || rate > 1000000000 || seconds < 0 || (*end && end != slash)) {
-		unsaid(reader, option, value);
+		unsaid_option(reader, option, value);
 		return;
 	}
 	reader->rule->limit.rate = (uint32_t)rate;
@@ -278,11 +279,12 @@ static void take_connections(struct iptables_reader *reader, const char *option)
 	uint32_t most = take_number(reader);
 
 	if (reader->negated || !most) {
-		unsaid(reader, option, "");
+		unsaid_option(reader, option, "");
 		return;
 	}
 	reader->rule->max_flows = most;
-	remark(reader->firewall, place(reader), "counts the connections of all sources together");
+	remark(reader->firewall, reader_place(reader),
+	       "counts the connections of all sources together");
 }
 
 static void take_seconds(struct iptables_reader *reader, const char *option)
@@ -311,7 +313,7 @@ static void take_kind(struct iptables_reader *reader, const char *option)
 	uint8_t family;
 
 	if (strstr(option, "src") || !(multicast || broadcast || unicast)) {
-		unsaid(reader, option, kind);
+		unsaid_option(reader, option, kind);
 		return;
 	}
 	for (size_t i = 0; i < 2; i++)
@@ -339,7 +341,7 @@ static void take_route(struct iptables_reader *reader, const char *option)
 {
 	skip_word(reader, option);
 	if (reader->negated)
-		unsaid(reader, option, "");
+		unsaid_option(reader, option, "");
 	else
 		rule_never(reader->rule);
 }
@@ -382,7 +384,7 @@ static void take_target(struct iptables_reader *reader, const char *option)
 			rule->log = i < 3;
 			return;
 		}
-	remark(reader->firewall, place(reader), "drops: no policy can say: -j %s", target);
+	remark(reader->firewall, reader_place(reader), "drops: no policy can say: -j %s", target);
 	rule->verdict = VERDICT_DROP;
 }
 
@@ -455,7 +457,7 @@ static const struct {
 	{"--goto", take_target},
 };
 
-static void take_option(struct iptables_reader *reader)
+static void take_iptables_option(struct iptables_reader *reader)
 {
 	const char *option = next_word(reader);
 
@@ -469,8 +471,8 @@ static void take_option(struct iptables_reader *reader)
 		}
 	/* Options after a target belong to it, and only say how it logs or rejects. */
 	if (!reader->target_read)
-		unsaid(reader, option,
-		       reader->next < reader->nr ? reader->words[reader->next] : "");
+		unsaid_option(reader, option,
+			      reader->next < reader->nr ? reader->words[reader->next] : "");
 	while (reader->next < reader->nr && reader->words[reader->next][0] != '-' &&
 	       reader->words[reader->next][0] != '!')
 		reader->next++;
@@ -493,18 +495,19 @@ static void finish_recent(struct iptables_reader *reader)
 		limit->rate = (uint32_t)(rest * limit->seconds / reader->seconds);
 	}
 	if (limit->rate) {
-		remark(reader->firewall, place(reader), "counts by a rate: %u/%s, %u at once",
-		       limit->rate, limit->seconds == 60 ? "minute" : "hour", limit->burst);
+		remark(reader->firewall, reader_place(reader),
+		       "counts by a rate: %u/%s, %u at once", limit->rate,
+		       limit->seconds == 60 ? "minute" : "hour", limit->burst);
 		return;
 	}
 	*limit = (struct limit){};
 	reader->negated = false;
-	unsaid(reader, "-m recent", "");
+	unsaid_option(reader, "-m recent", "");
 }
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
-static void read_rule(struct iptables_reader *reader)
+static void read_iptables_rule(struct iptables_reader *reader)
 {
 	const char *chain_name = next_word(reader), *name = chain_name;
 	struct import_chain *chain;
@@ -519,17 +522,18 @@ static void read_rule(struct iptables_reader *reader)
 	chain = chain_add(reader->firewall, reader->table, chain_name, reader->family);
 	reader->rule = push(&reader->firewall->arena, &chain->rules);
 	reader->rule->states = STATES;
-	reader->rule->place = place(reader);
+	reader->rule->place = reader_place(reader);
 	reader->rule->name = import_text(reader->firewall, "%s-%u", lower, reader->line);
 	reader->target_read = false;
 	reader->seconds = reader->hitcount = 0;
 	while (reader->next < reader->nr)
-		take_option(reader);
+		take_iptables_option(reader);
 	finish_recent(reader);
 }
 
 /* ":INPUT DROP [0:0]" */
-static void read_chain(struct iptables_reader *reader, const char *name, const char *policy)
+static void read_iptables_chain(struct iptables_reader *reader, const char *name,
+				const char *policy)
 {
 	static const struct word hooks[] = {{"INPUT", HOOK_INPUT},
 					    {"OUTPUT", HOOK_OUTPUT},
@@ -541,7 +545,7 @@ static void read_chain(struct iptables_reader *reader, const char *name, const c
 
 	chain->hook = hook < 0 ? HOOK_NONE : (enum import_hook)hook;
 	chain->drops = strcmp(policy, "DROP") == 0;
-	chain->place = place(reader);
+	chain->place = reader_place(reader);
 	chain->rules.nr = 0;
 }
 
@@ -567,7 +571,7 @@ static bool has_option(const struct iptables_reader *reader, const char *option)
 }
 
 /* "create NAME hash:ip netmask 24". With a mask, each listed address stands for many. */
-static void read_set(struct iptables_reader *reader)
+static void read_ipset(struct iptables_reader *reader)
 {
 	struct import_group *group = group_add(reader->firewall, next_word(reader));
 
@@ -578,7 +582,7 @@ static void read_set(struct iptables_reader *reader)
 }
 
 /* "add NAME 10.0.0.0/8 timeout 60 nomatch" */
-static void read_member(struct iptables_reader *reader)
+static void read_ipset_member(struct iptables_reader *reader)
 {
 	struct import_group *group = group_add(reader->firewall, next_word(reader));
 	const char *member = next_word(reader);
@@ -587,11 +591,11 @@ static void read_member(struct iptables_reader *reader)
 	group->changes = false;
 }
 
-static void read_line(struct iptables_reader *reader, char *line)
+static void read_iptables_line(struct iptables_reader *reader, char *line)
 {
 	const char *word;
 
-	cut(reader, line);
+	cut_line(reader, line);
 	word = next_word(reader);
 	if (*word == '[') /* counters */
 		word = next_word(reader);
@@ -600,19 +604,19 @@ static void read_line(struct iptables_reader *reader, char *line)
 	if (*word == '*') {
 		read_table(reader, word + 1);
 	} else if (strcmp(word, "create") == 0) {
-		read_set(reader);
+		read_ipset(reader);
 	} else if (strcmp(word, "add") == 0) {
-		read_member(reader);
+		read_ipset_member(reader);
 	} else if (!reader->table) {
 		if (strcmp(reader->words[reader->nr - 1], "DROP") == 0)
-			remark(reader->firewall, place(reader),
+			remark(reader->firewall, reader_place(reader),
 			       "left out: only the table filter is read");
 	} else if (*word == ':') {
-		read_chain(reader, word + 1, next_word(reader));
+		read_iptables_chain(reader, word + 1, next_word(reader));
 	} else if (strcmp(word, "-A") == 0 || strcmp(word, "--append") == 0) {
-		read_rule(reader);
+		read_iptables_rule(reader);
 	} else {
-		remark(reader->firewall, place(reader), "left out: %s", word);
+		remark(reader->firewall, reader_place(reader), "left out: %s", word);
 	}
 }
 
@@ -637,7 +641,7 @@ int read_iptables_text(struct firewall *firewall, const char *file, uint8_t fami
 	reader->family = family ? family : family_of_text(text);
 	while ((line = strsep(&rest, "\n"))) {
 		reader->line++;
-		read_line(reader, line);
+		read_iptables_line(reader, line);
 	}
 	for (size_t i = 0; i < firewall->groups.nr; i++)
 		group_settle(&firewall->arena, firewall->groups.items[i]);

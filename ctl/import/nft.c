@@ -46,8 +46,8 @@ static const char *short_text(struct nft_reader *reader, const json_t *json)
 	return import_text(reader->firewall, "%.120s", text ? text : "?");
 }
 
-static void unsaid(struct nft_reader *reader, const json_t *left, const char *op,
-		   const json_t *right)
+static void unsaid_match(struct nft_reader *reader, const json_t *left, const char *op,
+			 const json_t *right)
 {
 	rule_unsaid(reader->firewall, reader->rule,
 		    import_text(reader->firewall, "%s %s %s", short_text(reader, left), op,
@@ -152,7 +152,7 @@ static void apply_values(struct nft_reader *reader, const json_t *left, const ch
 
 	if (!value || add_value(reader, value, kind, set) < 0 ||
 	    ((below || above) && set->nr != 1)) {
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 		return;
 	}
 	ranges_tidy(set);
@@ -229,13 +229,13 @@ static void apply_payload(struct nft_reader *reader, const json_t *left, const c
 		apply_values(reader, left, op, right, v6 ? MATCH_ICMP6 : MATCH_ICMP,
 			     v6 ? VALUE_ICMP6 : VALUE_ICMP);
 	} else {
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 	}
 }
 
 /* "new", ["established", "related"], {"set": [...]}; {"|": [...]} from nft 1.1 on. Returns the
  * mask, or -1. */
-static int flags_of(const json_t *json, const struct word *words)
+static int flags_of_json(const json_t *json, const struct word *words)
 {
 	const json_t *list = json_object_get(json, "set") ?: json_object_get(json, "|") ?: json;
 	int mask = 0;
@@ -247,7 +247,7 @@ static int flags_of(const json_t *json, const struct word *words)
 	if (json_is_string(list))
 		return word_value(words, json_string_value(list));
 	json_array_foreach (list, i, item) {
-		int value = json_is_array(item) ? -1 : flags_of(item, words);
+		int value = json_is_array(item) ? -1 : flags_of_json(item, words);
 
 		if (value < 0)
 			return -1;
@@ -267,12 +267,12 @@ static void apply_flags(struct nft_reader *reader, const json_t *left, const cha
 			const json_t *right)
 {
 	const json_t *masked = json_object_get(left, "&");
-	int mask = masked ? flags_of(json_array_get(masked, 1), tcp_flags) : UINT8_MAX;
-	int value = flags_of(right, tcp_flags);
+	int mask = masked ? flags_of_json(json_array_get(masked, 1), tcp_flags) : UINT8_MAX;
+	int value = flags_of_json(right, tcp_flags);
 
 	if (mask < 0 || value < 0 ||
 	    (strcmp(op, "==") != 0 && strcmp(op, "!=") != 0 && strcmp(op, "in") != 0))
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 	else if (strcmp(op, "in") == 0) /* one of them is set */
 		rule_tcp_flags(reader->firewall, reader->rule, (uint8_t)value, 0, true);
 	else
@@ -298,7 +298,7 @@ static void apply_any_of(struct nft_reader *reader, const json_t *left, const js
 		reader->rule = &one;
 		apply_match(reader, left, "==", unwrapped(element));
 		if (one.states && one.states != rule->states)
-			unsaid(reader, left, "==", element);
+			unsaid_match(reader, left, "==", element);
 		if (one.states && !one.matches.nr)
 			rule_family(reader->firewall, &one, FAMILIES);
 		for (size_t j = 0; one.states && j < one.matches.nr; j++)
@@ -322,7 +322,7 @@ static void apply_interfaces(struct nft_reader *reader, const json_t *left, cons
 		rule_interface(reader->firewall, reader->rule, out, json_string_value(right),
 			       *op == '!');
 	else if (!json_is_array(list))
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 	else if (*op != '!')
 		apply_any_of(reader, left, list);
 	else
@@ -339,7 +339,7 @@ static void apply_meta(struct nft_reader *reader, const json_t *left, const char
 					       {"ip6", FAMILY_V6},
 					       {NULL, 0}};
 	const char *key = json_text(json_object_get(left, "meta"), "key");
-	int family = flags_of(right, families);
+	int family = flags_of_json(right, families);
 
 	if (is(key, "l4proto")) {
 		apply_values(reader, left, op, right, MATCH_PROTOCOL, VALUE_PROTOCOL);
@@ -349,17 +349,17 @@ static void apply_meta(struct nft_reader *reader, const json_t *left, const char
 	} else if (is(key, "iifname") || is(key, "iif") || is(key, "oifname") || is(key, "oif")) {
 		apply_interfaces(reader, left, op, right, *key == 'o');
 	} else {
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 	}
 }
 
 static void apply_state(struct nft_reader *reader, const json_t *left, const char *op,
 			const json_t *right)
 {
-	int mask = flags_of(right, states);
+	int mask = flags_of_json(right, states);
 
 	if (!is(json_text(json_object_get(left, "ct"), "key"), "state") || mask < 0)
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 	else
 		rule_states(reader->rule, (uint8_t)(*op == '!' ? STATES & ~mask : mask));
 }
@@ -379,7 +379,7 @@ static void apply_several(struct nft_reader *reader, const json_t *left, const c
 	}
 	values = json_object_get(right, "concat");
 	if (strcmp(op, "==") != 0 || !values || json_array_size(values) != json_array_size(parts)) {
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 		return;
 	}
 	json_array_foreach (parts, i, part)
@@ -404,7 +404,7 @@ static void apply_match(struct nft_reader *reader, const json_t *left, const cha
 	else if (json_object_get(left, "concat"))
 		apply_several(reader, left, op, right);
 	else
-		unsaid(reader, left, op, right);
+		unsaid_match(reader, left, op, right);
 }
 
 /* ---- Statements ------------------------------------------------------------------------------ */
@@ -555,7 +555,7 @@ static const char *table_of(struct nft_reader *reader, const json_t *object)
 	return import_text(reader->firewall, "%s %s", family ? family : "?", table ? table : "?");
 }
 
-static uint8_t families_of(const json_t *object)
+static uint8_t families_of_object(const json_t *object)
 {
 	const char *family = json_text(object, "family");
 
@@ -566,7 +566,7 @@ static uint8_t families_of(const json_t *object)
 	return is(family, "inet") || is(family, "bridge") ? FAMILIES : 0;
 }
 
-static void read_chain(struct nft_reader *reader, const json_t *object)
+static void read_nft_chain(struct nft_reader *reader, const json_t *object)
 {
 	static const struct word hooks[] = {{"input", HOOK_INPUT},
 					    {"output", HOOK_OUTPUT},
@@ -575,9 +575,10 @@ static void read_chain(struct nft_reader *reader, const json_t *object)
 	const char *name = json_text(object, "name"), *hook = json_text(object, "hook");
 	struct import_chain *chain;
 
-	if (!name || !families_of(object))
+	if (!name || !families_of_object(object))
 		return;
-	chain = chain_add(reader->firewall, table_of(reader, object), name, families_of(object));
+	chain = chain_add(reader->firewall, table_of(reader, object), name,
+			  families_of_object(object));
 	chain->place = import_text(reader->firewall, "%s: %s %s", reader->file, chain->table, name);
 	chain->priority = (int)json_number(object, "prio");
 	chain->drops = is(json_text(object, "policy"), "drop");
@@ -590,7 +591,7 @@ static void read_chain(struct nft_reader *reader, const json_t *object)
 		       "left out: the hook %s is for packets before or after routing", hook);
 }
 
-static void read_set(struct nft_reader *reader, const json_t *object)
+static void read_nft_set(struct nft_reader *reader, const json_t *object)
 {
 	const char *name = json_text(object, "name"), *type = json_text(object, "type");
 	json_t *elements = json_object_get(object, "elem"), *flag;
@@ -618,7 +619,7 @@ static void read_set(struct nft_reader *reader, const json_t *object)
 	ranges_tidy(&set->group->addresses[is(type, "ipv6_addr")]);
 }
 
-static void read_rule(struct nft_reader *reader, const json_t *object)
+static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 {
 	const char *name = json_text(object, "chain"), *comment = json_text(object, "comment");
 	struct import_rule rule = {.states = STATES};
@@ -627,10 +628,10 @@ static void read_rule(struct nft_reader *reader, const json_t *object)
 	long long nr;
 	size_t i;
 
-	if (!name || !families_of(object))
+	if (!name || !families_of_object(object))
 		return;
 	reader->table = table_of(reader, object);
-	chain = chain_add(reader->firewall, reader->table, name, families_of(object));
+	chain = chain_add(reader->firewall, reader->table, name, families_of_object(object));
 	nr = reader->text ? ++chain->priority : json_number(object, "handle");
 	rule.name = import_text(reader->firewall, "%s-%lld", name, nr);
 	rule.place = import_text(reader->firewall, "%s: %s %s, %s %lld", reader->file,
@@ -659,8 +660,10 @@ static int read_ruleset(struct nft_reader *reader, const json_t *root)
 	static const struct {
 		const char *name;
 		void (*read)(struct nft_reader *reader, const json_t *object);
-	} objects[] = {
-		{"chain", read_chain}, {"set", read_set}, {"map", read_set}, {"rule", read_rule}};
+	} objects[] = {{"chain", read_nft_chain},
+		       {"set", read_nft_set},
+		       {"map", read_nft_set},
+		       {"rule", read_nft_rule}};
 	const json_t *list = json_object_get(root, "nftables");
 	size_t i;
 	json_t *item;
@@ -697,7 +700,7 @@ static void write_id_map(const char *file, unsigned int id)
 }
 
 /* nft loads the text in a new network namespace, so the host's rules stay untouched. */
-static void run_nft(const char *file, int out)
+static void run_nft_on_file(const char *file, int out)
 {
 	unsigned int user = getuid();
 
@@ -727,7 +730,7 @@ static json_t *translate(const char *file)
 	to = ends[1];
 	pid = fork();
 	if (pid == 0)
-		run_nft(file, to);
+		run_nft_on_file(file, to);
 	close(TAKE_FD(to));
 	in = fdopen(from, "r");
 	if (in)

@@ -37,7 +37,7 @@ static const json_t *field(const json_t *rule, const char *name, const char *tit
 		       : value;
 }
 
-static const char *text_field(const json_t *rule, const char *name, const char *title)
+static const char *rule_text_field(const json_t *rule, const char *name, const char *title)
 {
 	return json_string_value(field(rule, name, title));
 }
@@ -96,9 +96,9 @@ static struct import_chain *chain_of(struct openstack_reader *reader, const char
 
 /* Reads the client's "22:22" or the API's two numbers; for ICMP these are type and code. Returns
  * false if they are malformed. */
-static bool read_ports(const json_t *rule, json_int_t *low, json_int_t *high)
+static bool read_port_range(const json_t *rule, json_int_t *low, json_int_t *high)
 {
-	const char *text = text_field(rule, "port_range", "Port Range");
+	const char *text = rule_text_field(rule, "port_range", "Port Range");
 	int from, to, used = 0;
 
 	*low = *high = -1;
@@ -121,8 +121,8 @@ static bool read_ports(const json_t *rule, json_int_t *low, json_int_t *high)
 	return true;
 }
 
-static void take_traffic(struct openstack_reader *reader, struct import_rule *rule,
-			 const json_t *json, bool v6)
+static void take_openstack_traffic(struct openstack_reader *reader, struct import_rule *rule,
+				   const json_t *json, bool v6)
 {
 	const json_t *given = field(json, "protocol", "IP Protocol");
 	const char *text = json_string_value(given);
@@ -133,7 +133,7 @@ static void take_traffic(struct openstack_reader *reader, struct import_rule *ru
 	if (!given || (text && strcmp(text, "any") == 0))
 		return;
 	if ((text && protocol_number(text, &protocol) < 0) || protocol > UINT8_MAX ||
-	    !read_ports(json, &low, &high) || low > UINT16_MAX || high > UINT16_MAX) {
+	    !read_port_range(json, &low, &high) || low > UINT16_MAX || high > UINT16_MAX) {
 		rule_unsaid(firewall, rule, "its protocol or ports");
 		return;
 	}
@@ -156,8 +156,8 @@ static void take_traffic(struct openstack_reader *reader, struct import_rule *ru
 static void take_remote(struct openstack_reader *reader, struct import_rule *rule,
 			const json_t *json, bool out)
 {
-	const char *prefix = text_field(json, "remote_ip_prefix", "IP Range");
-	const char *group = text_field(json, "remote_group_id", "Remote Security Group");
+	const char *prefix = rule_text_field(json, "remote_ip_prefix", "IP Range");
+	const char *group = rule_text_field(json, "remote_group_id", "Remote Security Group");
 	struct firewall *firewall = reader->firewall;
 	struct number_range range;
 	uint8_t family;
@@ -179,18 +179,18 @@ static void take_remote(struct openstack_reader *reader, struct import_rule *rul
 		   range.low, range.high, false);
 }
 
-static void read_rule(struct openstack_reader *reader, const json_t *json, const char *group,
-		      bool stateless)
+static void read_openstack_rule(struct openstack_reader *reader, const json_t *json,
+				const char *group, bool stateless)
 {
-	const char *id = text_field(json, "id", "ID"),
-		   *direction = text_field(json, "direction", "Direction");
-	const char *family = text_field(json, "ethertype", "Ethertype");
-	const char *comment = text_field(json, "description", "Description");
+	const char *id = rule_text_field(json, "id", "ID"),
+		   *direction = rule_text_field(json, "direction", "Direction");
+	const char *family = rule_text_field(json, "ethertype", "Ethertype");
+	const char *comment = rule_text_field(json, "description", "Description");
 	bool out = direction && strcasecmp(direction, "egress") == 0;
 	bool v6 = family && strcasecmp(family, "IPv6") == 0;
 	struct import_rule rule = {.states = STATES, .verdict = VERDICT_ACCEPT};
 
-	group = text_field(json, "security_group_id", "Security Group") ?: group;
+	group = rule_text_field(json, "security_group_id", "Security Group") ?: group;
 	if (!id || !group || !direction) {
 		remark(reader->firewall, id ? id : reader->file,
 		       "left out: a rule needs its ID, its direction and its security group");
@@ -202,7 +202,7 @@ static void read_rule(struct openstack_reader *reader, const json_t *json, const
 	if (family)
 		rule_family(reader->firewall, &rule, v6 ? FAMILY_V6 : FAMILY_V4);
 	take_remote(reader, &rule, json, out);
-	take_traffic(reader, &rule, json, v6);
+	take_openstack_traffic(reader, &rule, json, v6);
 	*push(&reader->firewall->arena, &chain_of(reader, group, out, stateless)->rules) = rule;
 }
 
@@ -217,11 +217,11 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 	if (!json_is_array(root) && !rules && !reader.groups)
 		return -EINVAL;
 	json_array_foreach (json_is_array(root) ? root : rules, i, rule)
-		read_rule(&reader, rule, NULL, false);
+		read_openstack_rule(&reader, rule, NULL, false);
 	json_array_foreach (reader.groups, i, group)
 		json_array_foreach (json_object_get(group, "security_group_rules"), j, rule)
-			read_rule(&reader, rule, json_text(group, "id"),
-				  json_is_false(json_object_get(group, "stateful")));
+			read_openstack_rule(&reader, rule, json_text(group, "id"),
+					    json_is_false(json_object_get(group, "stateful")));
 	return 0;
 }
 

@@ -45,7 +45,8 @@ struct proxmox_reader {
 
 /* ---- Files ----------------------------------------------------------------------------------- */
 
-static void read_lines(struct firewall *firewall, const char *name, char *text, struct file *file)
+static void read_proxmox_lines(struct firewall *firewall, const char *name, char *text,
+			       struct file *file)
 {
 	const char *section = "";
 	char *rest = text, *line;
@@ -122,7 +123,7 @@ static const char *without_alias(struct proxmox_reader *reader, const char *name
 	return name;
 }
 
-static bool add_member(struct proxmox_reader *reader, const char *text, struct ranges sets[2])
+static bool add_ipset_member(struct proxmox_reader *reader, const char *text, struct ranges sets[2])
 {
 	struct number_range range;
 	uint8_t family;
@@ -176,7 +177,7 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 		return;
 	}
 	while ((word = strsep(&rest, ",")))
-		if (!add_member(reader, word, sets)) {
+		if (!add_ipset_member(reader, word, sets)) {
 			rule_unsaid(reader->firewall, reader->rule,
 				    import_text(reader->firewall, "the addresses %s", value));
 			return;
@@ -189,8 +190,8 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-static void take_traffic(struct proxmox_reader *reader, const char *protocol, const char *ports,
-			 const char *sources)
+static void take_proxmox_traffic(struct proxmox_reader *reader, const char *protocol,
+				 const char *ports, const char *sources)
 {
 	struct import_rule *rule = reader->rule;
 	struct firewall *firewall = reader->firewall;
@@ -238,8 +239,9 @@ static const char *given_word(const struct words *words, const char *name)
 	return NULL;
 }
 
-static void add_rule(struct proxmox_reader *reader, const struct words *words, const char *action,
-		     const char *protocol, const char *ports, const char *sources)
+static void add_proxmox_rule(struct proxmox_reader *reader, const struct words *words,
+			     const char *action, const char *protocol, const char *ports,
+			     const char *sources)
 {
 	static const struct word actions[] = {{"ACCEPT", VERDICT_ACCEPT},
 					      {"DROP", VERDICT_DROP},
@@ -268,7 +270,7 @@ static void add_rule(struct proxmox_reader *reader, const struct words *words, c
 		take_side(reader, given_word(words, "source"), false);
 	if (given_word(words, "dest"))
 		take_side(reader, given_word(words, "dest"), true);
-	take_traffic(reader, protocol, ports, sources);
+	take_proxmox_traffic(reader, protocol, ports, sources);
 }
 
 /* "SSH(ACCEPT)" */
@@ -282,20 +284,21 @@ static void add_macro(struct proxmox_reader *reader, const struct words *words)
 	action[strcspn(action, ")")] = '\0';
 	items = proxmox_macro(name);
 	if (!items) {
-		add_rule(reader, words, name, NULL, NULL, NULL);
+		add_proxmox_rule(reader, words, name, NULL, NULL, NULL);
 		return;
 	}
 	rest = must_have(arena_copy(&reader->firewall->arena, items, strlen(items)));
 	while ((item = strsep(&rest, ";"))) {
 		char *protocol = strsep(&item, " "), *ports = strsep(&item, " ");
 
-		add_rule(reader, words, action, protocol, ports, item ? item + 1 : NULL);
+		add_proxmox_rule(reader, words, action, protocol, ports, item ? item + 1 : NULL);
 	}
 }
 
-static void read_rules(struct proxmox_reader *reader, const struct file *file, const char *section);
+static void read_section_rules(struct proxmox_reader *reader, const struct file *file,
+			       const char *section);
 
-static void read_rule(struct proxmox_reader *reader)
+static void read_proxmox_rule(struct proxmox_reader *reader)
 {
 	char *rest = must_have(arena_copy(&reader->firewall->arena, reader->line->text,
 					  strlen(reader->line->text)));
@@ -317,8 +320,9 @@ static void read_rule(struct proxmox_reader *reader)
 
 		/* Groups are defined in cluster.fw, and do not nest. */
 		if (strcmp(line->section, "rules") == 0)
-			read_rules(reader, reader->cluster,
-				   import_text(reader->firewall, "group %s", words.items[1]));
+			read_section_rules(
+				reader, reader->cluster,
+				import_text(reader->firewall, "group %s", words.items[1]));
 		reader->line = line;
 	} else if (strcasecmp(words.items[0], "IN") != 0 &&
 		   strcasecmp(words.items[0], "OUT") != 0) {
@@ -327,25 +331,26 @@ static void read_rule(struct proxmox_reader *reader)
 	} else if (strchr(words.items[1], '(')) {
 		add_macro(reader, &words);
 	} else {
-		add_rule(reader, &words, words.items[1],
-			 given_word(&words, "p") ?: given_word(&words, "proto"), type,
-			 given_word(&words, "sport"));
+		add_proxmox_rule(reader, &words, words.items[1],
+				 given_word(&words, "p") ?: given_word(&words, "proto"), type,
+				 given_word(&words, "sport"));
 	}
 }
 
-static void read_rules(struct proxmox_reader *reader, const struct file *file, const char *section)
+static void read_section_rules(struct proxmox_reader *reader, const struct file *file,
+			       const char *section)
 {
 	for (size_t i = 0; i < file->lines.nr; i++) {
 		reader->line = &file->lines.items[i];
 		if (strcasecmp(reader->line->section, section) == 0)
-			read_rule(reader);
+			read_proxmox_rule(reader);
 	}
 }
 
 /* ---- VMs ------------------------------------------------------------------------------------- */
 
 /* Returns the value of a line such as "name: web1" in the VM's configuration, or NULL. */
-static const char *setting(struct firewall *firewall, const char *text, const char *name)
+static const char *proxmox_setting(struct firewall *firewall, const char *text, const char *name)
 {
 	for (const char *line = text; line && *line != '['; line = strchr(line, '\n')) {
 		line += *line == '\n';
@@ -406,7 +411,7 @@ static void read_card(struct proxmox_reader *reader, const char *name, unsigned 
 	reader->card = import_text(firewall, "net%u", card);
 	for (size_t i = 0; i < 2; i++)
 		begin_chain(reader, subject, i, policies[i]);
-	read_rules(reader, reader->machine, "rules");
+	read_section_rules(reader, reader->machine, "rules");
 	for (size_t i = 0; i < 2; i++)
 		end_chain(reader, i, policies[i]);
 }
@@ -421,8 +426,8 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 		.firewall = firewall, .cluster = &files[0], .machine = &files[1]};
 	const char *place = import_text(firewall, "%s.fw", id), *name, *enabled;
 
-	read_lines(firewall, "cluster.fw", texts[0], &files[0]);
-	read_lines(firewall, place, texts[1], &files[1]);
+	read_proxmox_lines(firewall, "cluster.fw", texts[0], &files[0]);
+	read_proxmox_lines(firewall, place, texts[1], &files[1]);
 	enabled = option(firewall, &files[1], "enable");
 	if (!enabled || strcmp(enabled, "1") != 0) {
 		remark(firewall, place,
@@ -430,12 +435,12 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 		       "rule");
 		return;
 	}
-	name = setting(firewall, configuration, "name");
-	name = name ?: setting(firewall, configuration, "hostname");
+	name = proxmox_setting(firewall, configuration, "name");
+	name = name ?: proxmox_setting(firewall, configuration, "hostname");
 	name = name ?: id;
 	for (unsigned int card = 0; card < MOST_CARDS; card++) {
-		const char *net =
-			setting(firewall, configuration, import_text(firewall, "net%u", card));
+		const char *net = proxmox_setting(firewall, configuration,
+						  import_text(firewall, "net%u", card));
 
 		if (net && !strstr(net, "firewall=1"))
 			remark(firewall, import_text(firewall, "%s.conf", id),
@@ -454,7 +459,7 @@ static int is_machine(const struct dirent *entry)
 }
 
 /* Returns NULL if the file cannot be read. */
-static const char *read_text(struct firewall *firewall, const char *path)
+static const char *read_proxmox_text(struct firewall *firewall, const char *path)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
@@ -468,7 +473,7 @@ static void remark_hosts(struct firewall *firewall, const char *cluster)
 	struct file file = {};
 	char *copy = must_have(arena_copy(&firewall->arena, cluster, strlen(cluster)));
 
-	read_lines(firewall, "cluster.fw", copy, &file);
+	read_proxmox_lines(firewall, "cluster.fw", copy, &file);
 	for (size_t i = 0; i < file.lines.nr; i++)
 		if (strcmp(file.lines.items[i].section, "rules") == 0)
 			remark(firewall, file.lines.items[i].place,
@@ -491,18 +496,20 @@ int read_proxmox(struct firewall *firewall, const char *folder)
 			 strerror(errno));
 		return -EINVAL;
 	}
-	cluster = read_text(firewall, import_text(firewall, "%s/cluster.fw", folder)) ?: "";
+	cluster = read_proxmox_text(firewall, import_text(firewall, "%s/cluster.fw", folder)) ?: "";
 	remark_hosts(firewall, cluster);
 	for (int i = 0; i < nr; i++) {
 		const char *file = entries[i]->d_name;
 		const char *id = import_text(firewall, "%.*s", (int)strcspn(file, "."), file);
 		const char *machine =
-			read_text(firewall, import_text(firewall, "%s/%s", folder, file));
+			read_proxmox_text(firewall, import_text(firewall, "%s/%s", folder, file));
 		const char *configuration =
-			read_text(firewall,
-				  import_text(firewall, "%s/../qemu-server/%s.conf", folder, id))
-				?: read_text(firewall, import_text(firewall, "%s/../lxc/%s.conf",
-								   folder, id));
+			read_proxmox_text(
+				firewall,
+				import_text(firewall, "%s/../qemu-server/%s.conf", folder, id))
+				?: read_proxmox_text(
+					   firewall,
+					   import_text(firewall, "%s/../lxc/%s.conf", folder, id));
 
 		if (machine)
 			read_proxmox_machine(firewall, cluster, machine, configuration, id);

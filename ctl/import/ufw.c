@@ -47,8 +47,8 @@ static const struct {
 };
 
 /* Returns the value of a shell variable in `text`, or `initial`. */
-static const char *setting(struct firewall *firewall, const char *text, const char *name,
-			   const char *initial)
+static const char *ufw_setting(struct firewall *firewall, const char *text, const char *name,
+			       const char *initial)
 {
 	for (const char *line = text; line; line = strchr(line, '\n')) {
 		line += *line == '\n';
@@ -61,7 +61,8 @@ static const char *setting(struct firewall *firewall, const char *text, const ch
 	return initial;
 }
 
-static void read_part(struct firewall *firewall, const char *name, uint8_t family, const char *text)
+static void read_ufw_part(struct firewall *firewall, const char *name, uint8_t family,
+			  const char *text)
 {
 	_cleanup_free_ char *copy = NULL;
 
@@ -69,8 +70,8 @@ static void read_part(struct firewall *firewall, const char *name, uint8_t famil
 	read_iptables_text(firewall, name, family, copy);
 }
 
-static int read_file(struct firewall *firewall, const char *folder, const char *name,
-		     uint8_t family)
+static int read_ufw_file(struct firewall *firewall, const char *folder, const char *name,
+			 uint8_t family)
 {
 	const char *path = import_text(firewall, "%s/%s%s.rules", folder, name,
 				       family == FAMILY_V6 ? "6" : "");
@@ -94,20 +95,20 @@ static int read_family(struct firewall *firewall, const char *folder, const char
 
 	for (size_t i = 0; i < ARRAY_SIZE(hooks); i++) {
 		const char *policy =
-			setting(firewall, settings, hooks[i].setting, hooks[i].initial);
+			ufw_setting(firewall, settings, hooks[i].setting, hooks[i].initial);
 		bool rejects = strcmp(policy, "REJECT") == 0;
 
-		read_part(firewall, "ufw", family,
-			  import_text(firewall, chains, suffix, hooks[i].name, hooks[i].small,
-				      policy, rejects ? "DROP" : policy, rejects ? "" : "#"));
+		read_ufw_part(firewall, "ufw", family,
+			      import_text(firewall, chains, suffix, hooks[i].name, hooks[i].small,
+					  policy, rejects ? "DROP" : policy, rejects ? "" : "#"));
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
-		if (read_file(firewall, folder, files[i], family) < 0)
+		if (read_ufw_file(firewall, folder, files[i], family) < 0)
 			return -EINVAL;
 	for (size_t i = 0; i < ARRAY_SIZE(hooks); i++)
-		read_part(firewall, "ufw", family,
-			  import_text(firewall, "-A ufw%s-before-%s -j ufw%s-user-%s\n", suffix,
-				      hooks[i].small, suffix, hooks[i].small));
+		read_ufw_part(firewall, "ufw", family,
+			      import_text(firewall, "-A ufw%s-before-%s -j ufw%s-user-%s\n", suffix,
+					  hooks[i].small, suffix, hooks[i].small));
 	return 0;
 }
 
@@ -121,7 +122,7 @@ int read_ufw(struct firewall *firewall, const char *folder)
 		remark(firewall, path, "is not there: ufw's defaults are assumed");
 	if (read_family(firewall, folder, settings, FAMILY_V4) < 0)
 		return -EINVAL;
-	if (strcasecmp(setting(firewall, settings, "IPV6=", "yes"), "yes") != 0)
+	if (strcasecmp(ufw_setting(firewall, settings, "IPV6=", "yes"), "yes") != 0)
 		return 0;
 	return read_family(firewall, folder, settings, FAMILY_V6);
 }

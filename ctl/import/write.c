@@ -49,7 +49,7 @@ static bool for_all(const struct decision *decision)
 	return match_equal(&decision->match, &all);
 }
 
-static bool accepts_all(const struct decisions *list)
+static bool list_accepts_all(const struct decisions *list)
 {
 	for (size_t i = 0; i < list->nr; i++)
 		if (list->items[i].verdict != VERDICT_ACCEPT || list->items[i].match.unsaid)
@@ -106,7 +106,8 @@ static bool twins(const struct decision *a, const struct decision *b)
 
 /* Merges lists of different families. No packet matches both, so only the order within each list
  * matters. */
-static void join(struct firewall *firewall, struct decisions *list, const struct decisions *more)
+static void join_lists(struct firewall *firewall, struct decisions *list,
+		       const struct decisions *more)
 {
 	struct decisions joined = {};
 	size_t next = 0;
@@ -128,7 +129,7 @@ static void join(struct firewall *firewall, struct decisions *list, const struct
 	*list = joined;
 }
 
-static uint8_t families_of(const struct decisions *list)
+static uint8_t families_of_list(const struct decisions *list)
 {
 	uint8_t families = 0;
 
@@ -160,15 +161,15 @@ static int gather(struct firewall *firewall, const struct subject *subject, enum
 		if (flatten(firewall, chain, state, &list) < 0)
 			return -E2BIG;
 		for (size_t j = 0; j < lists->nr && !other; j++)
-			if (!(families_of(&lists->items[j]) & chain->families))
+			if (!(families_of_list(&lists->items[j]) & chain->families))
 				other = &lists->items[j];
 		if (other)
-			join(firewall, other, &list);
+			join_lists(firewall, other, &list);
 		else
 			*push(&firewall->arena, lists) = list;
 	}
 	for (size_t i = 0; i < lists->nr; i++) {
-		uint8_t missing = FAMILIES & ~families_of(&lists->items[i]);
+		uint8_t missing = FAMILIES & ~families_of_list(&lists->items[i]);
 
 		if (missing && state == STATE_NEW)
 			remark_family(firewall, missing);
@@ -202,7 +203,7 @@ struct operands {
 	bool negated;
 };
 
-static void add_address(void *data, number first, unsigned int bits)
+static void add_prefix_text(void *data, number first, unsigned int bits)
 {
 	struct operands *operands = data;
 	char text[PREFIX_TEXT_LEN];
@@ -222,11 +223,11 @@ static void add_addresses(struct firewall *firewall, const struct ranges *set, b
 	struct operands operands = {.json = json, .v4 = v4};
 
 	if (ranges_nr_prefixes(others, bits) + 1 < ranges_nr_prefixes(set, bits)) {
-		add_address(&operands, 0, 0);
+		add_prefix_text(&operands, 0, 0);
 		operands.negated = true;
 		set = others;
 	}
-	ranges_prefixes(set, bits, add_address, &operands);
+	ranges_prefixes(set, bits, add_prefix_text, &operands);
 }
 
 static json_t *group_operand(const char *name, bool negated)
@@ -421,8 +422,8 @@ static bool side_says_family(const struct import_match *match, size_t side)
 	return match->fields[side_fields[side][!v4]];
 }
 
-static const char *rule_name(struct import_writer *writer, json_t *names,
-			     const struct decision *decision)
+static const char *imported_rule_name(struct import_writer *writer, json_t *names,
+				      const struct decision *decision)
 {
 	const struct import_rule *rule = decision->rule;
 	const char *wanted = !rule ? "rest" : rule->comment ? rule->comment : rule->name;
@@ -494,8 +495,9 @@ static void remark_unsaid(struct import_writer *writer, const struct decision *d
 		       "drops more than before: no policy can say: %s", decision->match.unsaid);
 }
 
-static void write_rule(struct import_writer *writer, json_t *rules, json_t *names,
-		       const struct decision *decision, enum direction direction, bool last)
+static void write_imported_rule(struct import_writer *writer, json_t *rules, json_t *names,
+				const struct decision *decision, enum direction direction,
+				bool last)
 {
 	static const char *const words[] = {[WAY_IN] = "in", [WAY_OUT] = "out"};
 	const struct import_match *match = &decision->match;
@@ -511,7 +513,7 @@ static void write_rule(struct import_writer *writer, json_t *rules, json_t *name
 	remark_unsaid(writer, decision);
 	if ((match->unsaid && allows) || (service && !json_array_size(service)))
 		return;
-	name = rule_name(writer, names, decision);
+	name = imported_rule_name(writer, names, decision);
 	from = side_operands(writer, match, 0,
 			     (family && direction != WAY_OUT) ||
 				     (all && !allows && direction != WAY_IN),
@@ -592,7 +594,7 @@ static bool is_neighbour(const struct import_match *match)
 
 /* Appends to the tier of that name. Vports share tiers, because their rules do not overlap and a
  * policy has only 16 tiers. */
-static void add_rules(struct import_writer *writer, const char *name, json_t *rules)
+static void add_imported_rules(struct import_writer *writer, const char *name, json_t *rules)
 {
 	size_t i;
 	json_t *tier;
@@ -639,10 +641,10 @@ static void write_tier(struct import_writer *writer, const char *name, const str
 			       "profile, "
 			       "see arp-nd and guard-ra in dfw-policy(5)");
 		else if (!rest || !for_all(&list->items[i]))
-			write_rule(writer, rules, names, &list->items[i], direction, last);
+			write_imported_rule(writer, rules, names, &list->items[i], direction, last);
 	if (rest)
 		set_default(writer, direction, rest);
-	add_rules(writer, name, rules);
+	add_imported_rules(writer, name, rules);
 	json_decref(rules);
 }
 
@@ -723,18 +725,19 @@ static void write_way(struct import_writer *writer, const struct import_directio
 	const struct decisions *last = &open;
 
 	for (size_t i = 0; i < way->later.nr && !writer->stateless; i++)
-		if (!accepts_all(&way->later.items[i]) && !is_implied(way, &way->later.items[i]))
+		if (!list_accepts_all(&way->later.items[i]) &&
+		    !is_implied(way, &way->later.items[i]))
 			write_tier(writer, import_text(firewall, "%s-later", way->name),
 				   &way->later.items[i], way->direction, false);
 	for (size_t i = 0; i < way->answers.nr && !writer->stateless; i++)
-		if (!accepts_all(&way->answers.items[i]) &&
+		if (!list_accepts_all(&way->answers.items[i]) &&
 		    !is_implied(way, &way->answers.items[i])) {
 			remark_answers(firewall, &way->answers.items[i]);
 			write_tier(writer, import_text(firewall, "%s-answers", way->name),
 				   &way->answers.items[i], way->direction, false);
 		}
 	for (size_t i = 0; i < way->first.nr; i++) {
-		if (accepts_all(&way->first.items[i]))
+		if (list_accepts_all(&way->first.items[i]))
 			continue;
 		if (last != &open)
 			write_tier(writer, import_text(firewall, "%s-%zu", way->name, i), last,
@@ -767,7 +770,7 @@ static void remark_chains(struct firewall *firewall)
 	}
 }
 
-static void write_groups(struct import_writer *writer)
+static void write_imported_groups(struct import_writer *writer)
 {
 	for (size_t i = 0; i < writer->firewall->groups.nr; i++) {
 		const struct import_group *group = writer->firewall->groups.items[i];
@@ -779,7 +782,8 @@ static void write_groups(struct import_writer *writer)
 		for (size_t j = 0; j < 2; j++) {
 			struct operands operands = {.json = members, .v4 = !j};
 
-			ranges_prefixes(&group->addresses[j], j ? 128 : 32, add_address, &operands);
+			ranges_prefixes(&group->addresses[j], j ? 128 : 32, add_prefix_text,
+					&operands);
 		}
 		if (group->tag)
 			json_array_append_new(members, json_pack("{s:O}", "tag", group->tag));
@@ -788,8 +792,8 @@ static void write_groups(struct import_writer *writer)
 	}
 }
 
-static int read_text(void *data, const char *from, const char *name, char **text, size_t *bytes,
-		     char **resolved)
+static int read_written_text(void *data, const char *from, const char *name, char **text,
+			     size_t *bytes, char **resolved)
 {
 	(void)from;
 	*text = strdup(data);
@@ -805,7 +809,7 @@ static char *policy_text(struct import_writer *writer, char **error)
 		json_pack("{s:O, s:O, s:O}", "groups", writer->groups, "tiers", writer->tiers,
 			  "defaults", writer->defaults);
 	_cleanup_free_ char *source = must_have(json_dumps(json, 0));
-	const struct policy_reader reader = {.read = read_text, .data = source};
+	const struct policy_reader reader = {.read = read_written_text, .data = source};
 	struct policy_errors errors = {};
 	struct policy *policy = NULL;
 	char *text = NULL;
@@ -848,7 +852,7 @@ static bool write_ways(struct import_writer *writer, const struct subject *subje
 	return chains;
 }
 
-static bool write_tiers(struct import_writer *writer)
+static bool write_imported_tiers(struct import_writer *writer)
 {
 	static const struct import_direction between = {.direction = BOTH_WAYS,
 							.name = "forward",
@@ -890,8 +894,8 @@ char *write_policy(struct firewall *firewall, char **error)
 	ranges_add(&firewall->arena, &writer.everywhere[0], 0, UINT32_MAX);
 	ranges_add(&firewall->arena, &writer.everywhere[1], 0, ~(number)0);
 	remark_chains(firewall);
-	if (write_tiers(&writer)) {
-		write_groups(&writer);
+	if (write_imported_tiers(&writer)) {
+		write_imported_groups(&writer);
 		text = policy_text(&writer, error);
 	}
 	json_decref(writer.groups);

@@ -391,7 +391,7 @@ void bridge_guard_close(struct dfwd *d)
 /* ---- Commands -------------------------------------------------------------------------------- */
 
 /* Loads the table first, so that a change that nft refuses is not saved. */
-static int change(struct dfwd *d, json_t *guarded)
+static int change_guarded(struct dfwd *d, json_t *guarded)
 {
 	json_t *former = d->bridges->guarded;
 	_cleanup_free_ char *text = json_dumps(guarded, JSON_INDENT(1));
@@ -462,7 +462,7 @@ int bridge_guard(struct dfwd *d, const char *bridge, const json_t *trusted)
 		json_decref(guarded);
 		return r;
 	}
-	return change(d, guarded);
+	return change_guarded(d, guarded);
 }
 
 int bridge_open(struct dfwd *d, const char *bridge)
@@ -478,7 +478,7 @@ int bridge_open(struct dfwd *d, const char *bridge)
 	}
 	guarded = json_deep_copy(d->bridges->guarded);
 	json_object_del(guarded, bridge);
-	return change(d, guarded);
+	return change_guarded(d, guarded);
 }
 
 /* ---- Unguarded bridge ports ------------------------------------------------------------------ */

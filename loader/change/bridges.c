@@ -93,7 +93,7 @@ static void read_bridge(const struct nlattr *data, struct facts *facts)
 }
 
 /* A bridge port that does more than forward and learn is excluded from the fast path. */
-static void read_port(const struct nlattr *data, struct facts *facts)
+static void read_bridge_port(const struct nlattr *data, struct facts *facts)
 {
 	bool forwarding = false, learning = false, special = false;
 	const struct nlattr *attribute;
@@ -143,7 +143,7 @@ static void read_info(const struct nlattr *info, struct facts *facts)
 	if (facts->is_bridge && data)
 		read_bridge(data, facts);
 	if (bridged && port)
-		read_port(port, facts);
+		read_bridge_port(port, facts);
 }
 
 static int take_link(const struct nlmsghdr *header, void *data)

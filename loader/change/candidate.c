@@ -57,7 +57,7 @@ static struct candidate {
 
 /* ---- The datapath's counts ------------------------------------------------------------------- */
 
-static const char *name_after(const struct dfw_difference_key *key)
+static const char *name_after_key(const struct dfw_difference_key *key)
 {
 	const struct compiled_vport *port =
 		key->after && candidate.of_slot ? candidate.of_slot[key->slot] : NULL;
@@ -101,7 +101,7 @@ static void take_difference(void *data, const struct dfw_difference_key *key,
 		snprintf(difference->vport, sizeof(difference->vport), "%s", port->spec->name);
 		snprintf(difference->before, sizeof(difference->before), "%s",
 			 events_rule_name(&d->events, key->before));
-		snprintf(difference->after, sizeof(difference->after), "%s", name_after(key));
+		snprintf(difference->after, sizeof(difference->after), "%s", name_after_key(key));
 	}
 	difference->packets = sum->packets;
 	difference->flows = sum->flows;
@@ -139,7 +139,7 @@ static json_t *event_object(const struct event_view *view)
 }
 
 /* Adds to the report an existing flow that the candidate would end. */
-static void take_flow(const struct event_view *view)
+static void candidate_take_flow(const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
 	const struct dfw_difference_key key = {
@@ -150,12 +150,12 @@ static void take_flow(const struct event_view *view)
 		return;
 	flow = event_object(view);
 	json_object_set_new(flow, "after",
-			    json_pack("{s:s, s:s, s:b}", "rule", name_after(&key), "action",
+			    json_pack("{s:s, s:s, s:b}", "rule", name_after_key(&key), "action",
 				      action_name(event->action), "killed", !key.after));
 	json_array_append_new(candidate.flows, flow);
 }
 
-static void take(struct dfwd *d, const struct event_view *view)
+static void candidate_take(struct dfwd *d, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
 	struct dfw_difference_key key = {
@@ -168,7 +168,7 @@ static void take(struct dfwd *d, const struct event_view *view)
 	struct verdict_difference *difference;
 
 	if (!view->packet) {
-		take_flow(view);
+		candidate_take_flow(view);
 		return;
 	}
 	difference = find_difference(&key);
@@ -186,7 +186,8 @@ static void take(struct dfwd *d, const struct event_view *view)
 /* ---- Compiling ------------------------------------------------------------------------------- */
 
 /* Compiles the policy for the current vports and members, and installs it. */
-static int realise(struct dfwd *d, const struct policy *policy, struct policy_errors *errors)
+static int realise_candidate(struct dfwd *d, const struct policy *policy,
+			     struct policy_errors *errors)
 {
 	_cleanup_free_ const struct compiled_vport **of_slot =
 		calloc(DFW_MAX_PORTS, sizeof(const struct compiled_vport *));
@@ -247,7 +248,7 @@ static int try(struct dfwd *d, const json_t *bundle, time_t staged_at, struct po
 		return fail(r, BUNDLE_FORM_TEXT);
 	if (r < 0)
 		return r;
-	r = realise(d, policy, errors);
+	r = realise_candidate(d, policy, errors);
 	if (r < 0) {
 		policy_free(policy);
 		return r;
@@ -258,7 +259,7 @@ static int try(struct dfwd *d, const json_t *bundle, time_t staged_at, struct po
 	return 0;
 }
 
-static const char *file_path(const struct dfwd *d, char *path)
+static const char *candidate_path(const struct dfwd *d, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/" CANDIDATE_FILE, d->state_dir);
 	return path;
@@ -275,8 +276,8 @@ int candidate_stage(struct dfwd *d, const json_t *bundle, struct policy_errors *
 	forget_differences();
 	beside_forget(d, NULL);
 	text = json_dumps(bundle, JSON_INDENT(1));
-	r = text ? file_replace(file_path(d, path), text, strlen(text)) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "%s", file_path(d, path)) : 0;
+	r = text ? file_replace(candidate_path(d, path), text, strlen(text)) : -ENOMEM;
+	return r < 0 ? fail_errno(r, "%s", candidate_path(d, path)) : 0;
 }
 
 /* A policy that arrives in parts. All hosts have all of it before any host stages it. Meanwhile
@@ -360,8 +361,9 @@ int candidate_discard(struct dfwd *d)
 		return r;
 	beside_forget(d, NULL);
 	forget_candidate();
-	return unlink(file_path(d, path)) < 0 && errno != ENOENT ? fail_errno(-errno, "%s", path)
-								 : 1;
+	return unlink(candidate_path(d, path)) < 0 && errno != ENOENT
+		       ? fail_errno(-errno, "%s", path)
+		       : 1;
 }
 
 /* Resumes the saved candidate after a start, with its counts. */
@@ -371,13 +373,14 @@ static int go_on(struct dfwd *d, struct policy_errors *errors)
 	struct stat stat_of_file;
 	char path[PATH_MAX];
 
-	if (state_file_read(file_path(d, path), &bundle) == 0 && stat(path, &stat_of_file) == 0)
+	if (state_file_read(candidate_path(d, path), &bundle) == 0 &&
+	    stat(path, &stat_of_file) == 0)
 		return try(d, bundle, stat_of_file.st_mtime, errors);
 	return beside_end(d);
 }
 
 /* Recompiles the candidate when vports, members or timed rules have changed. */
-static void tick(struct dfwd *d)
+static void candidate_tick(struct dfwd *d)
 {
 	static bool begun;
 	struct policy_errors errors = {};
@@ -394,7 +397,7 @@ static void tick(struct dfwd *d)
 		if (other || memcmp(&candidate.revision, &d->revision, sizeof(d->revision)) != 0) {
 			read_differences(d);
 			settle_gone(d);
-			r = realise(d, candidate.policy, &errors);
+			r = realise_candidate(d, candidate.policy, &errors);
 		}
 	}
 	if (r < 0)
@@ -458,7 +461,7 @@ int candidate_report(struct dfwd *d, json_t **report)
 	return *report ? 0 : -ENOMEM;
 }
 
-static bool is_there(const struct dfwd *d)
+static bool candidate_is_there(const struct dfwd *d)
 {
 	(void)d;
 	return candidate.policy;
@@ -470,12 +473,12 @@ static void close_candidate(struct dfwd *d)
 	forget_candidate();
 }
 
-/* tick() is called even while is_there() is false. */
+/* candidate_tick() is called even while candidate_is_there() is false. */
 const struct listener listener_candidate = {
 	.name = "candidate",
 	.types = HEARS(DFW_EVENT_DIFFERS),
-	.is_there = is_there,
-	.take = take,
-	.tick = tick,
+	.is_there = candidate_is_there,
+	.take = candidate_take,
+	.tick = candidate_tick,
 	.close = close_candidate,
 };

@@ -41,7 +41,7 @@ static void let_go(struct dfwd *d, struct port *port, const char *why)
  * Whether a message is outdated. A command or a full scan may already have seen a newer state.
  * Acting on the message would then detach the device that has the name now.
  */
-static bool is_over(uint32_t ifindex, const char *name)
+static bool device_is_over(uint32_t ifindex, const char *name)
 {
 	char now[IF_NAMESIZE];
 
@@ -49,7 +49,7 @@ static bool is_over(uint32_t ifindex, const char *name)
 }
 
 /* A device that cannot be enforced stays unguarded. That is logged and retried. */
-static void belongs(struct dfwd *d, struct port *owner, const struct link_event *event)
+static void belongs_to_owner(struct dfwd *d, struct port *owner, const struct link_event *event)
 {
 	int r;
 
@@ -78,7 +78,7 @@ static void seen(struct dfwd *d, const struct link_event *event)
 	    !uplinks_find(d->uplinks, event->name) &&
 	    !uplinks_find_ifindex(d->uplinks, event->ifindex))
 		return;
-	if (is_over(event->ifindex, event->name))
+	if (device_is_over(event->ifindex, event->name))
 		return;
 	if (holder && uplinks_find(d->uplinks, event->name)) {
 		let_go(d, holder, "has another name now");
@@ -97,7 +97,7 @@ static void seen(struct dfwd *d, const struct link_event *event)
 		let_go(d, owner, "went, and came again");
 	owner = ports_find_owner(d, event);
 	if (owner)
-		belongs(d, owner, event);
+		belongs_to_owner(d, owner, event);
 	else if (!event->unfit)
 		add_by_pattern(d, event);
 	/* The device was renamed. Its new vport, if any, has already taken it over. */
@@ -116,7 +116,7 @@ static void gone(struct dfwd *d, uint32_t ifindex)
 	uplinks_gone(d, ifindex);
 }
 
-static void handle(const struct link_event *event, void *data)
+static void handle_link_event(const struct link_event *event, void *data)
 {
 	struct dfwd *d = data;
 
@@ -153,7 +153,7 @@ static void remember(const struct link_event *event, void *data)
 	scan->found[scan->nr++] = *event;
 }
 
-static bool is_there(const struct scan *scan, uint32_t ifindex)
+static bool is_in_scan(const struct scan *scan, uint32_t ifindex)
 {
 	return scan->nr &&
 	       bsearch(&ifindex, scan->found, scan->nr, sizeof(*scan->found), compare_ifindex);
@@ -161,7 +161,8 @@ static bool is_there(const struct scan *scan, uint32_t ifindex)
 
 static bool has_lost(const struct dfwd *d, const struct port *port, const struct scan *scan)
 {
-	return port->ifindex && (!is_there(scan, port->ifindex) || !attach_lives(&d->hooks, port));
+	return port->ifindex &&
+	       (!is_in_scan(scan, port->ifindex) || !attach_lives(&d->hooks, port));
 }
 
 /* Takes a snapshot first, since handling a device may change the list of vports. */
@@ -180,10 +181,10 @@ int devices_scan(struct dfwd *d)
 				let_go(d, d->ports[i - 1], "has gone");
 		for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
 			if (d->uplinks[i] && d->uplinks[i]->ifindex &&
-			    !is_there(&scan, d->uplinks[i]->ifindex))
+			    !is_in_scan(&scan, d->uplinks[i]->ifindex))
 				gone(d, d->uplinks[i]->ifindex);
 		for (size_t i = 0; i < scan.nr; i++)
-			handle(&scan.found[i], d);
+			handle_link_event(&scan.found[i], d);
 	}
 	free(scan.found);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : 0;
@@ -191,7 +192,7 @@ int devices_scan(struct dfwd *d)
 
 void devices_read(struct dfwd *d)
 {
-	int r = links_read(&d->links, handle, d);
+	int r = links_read(&d->links, handle_link_event, d);
 
 	if (r == -ENOBUFS) {
 		log_info("the kernel dropped messages about devices: looking at all of them");

@@ -112,7 +112,7 @@ struct mac_check {
 	int r;
 };
 
-static void check_mac(const struct link_event *link, void *data)
+static void check_link_mac(const struct link_event *link, void *data)
 {
 	struct mac_check *check = data;
 	const struct vport_spec *spec = check->spec;
@@ -139,12 +139,12 @@ static void check_mac(const struct link_event *link, void *data)
 int device_check_macs(struct dfwd *d, const struct vport_spec *spec)
 {
 	struct mac_check check = {.spec = spec};
-	int r = list_by_macs(d, spec, check_mac, &check);
+	int r = list_by_macs(d, spec, check_link_mac, &check);
 	uint32_t ifindex = spec->nr_macs && !spec_names_device(spec) ? links_index(spec->dev) : 0;
 	struct link_event named;
 
 	if (ifindex && links_get(ifindex, &named) == 0)
-		check_mac(&named, &check);
+		check_link_mac(&named, &check);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : check.r;
 }
 

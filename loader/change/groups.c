@@ -132,7 +132,7 @@ static int select_prefixes(const struct dfwd *d, const char *group,
 }
 
 /* Returns 0 once the change is in force. */
-static int enforce(struct dfwd *d, const struct selection *selection, bool in)
+static int enforce_selection(struct dfwd *d, const struct selection *selection, bool in)
 {
 	bool changed;
 	int r;
@@ -186,7 +186,7 @@ int groups_change(struct dfwd *d, const char *group, const struct group_prefix *
 		return fail_errno(r, "cannot write %s", d->members.path);
 	if (selection.nr == 0)
 		return 0;
-	r = enforce(d, &selection, in);
+	r = enforce_selection(d, &selection, in);
 	if (r < 0) {
 		members_change(&d->members, group, selection.prefixes, selection.nr, !in);
 		return r;

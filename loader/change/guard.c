@@ -94,7 +94,7 @@ static void shutting_end(struct shutting *shutting)
 }
 
 /* Whether vport_guard_by_pattern() would take the device. */
-static bool matches(const struct shutting *shutting, const struct link_event *event)
+static bool link_matches(const struct shutting *shutting, const struct link_event *event)
 {
 	const struct config *config = &shutting->d->config;
 
@@ -103,7 +103,7 @@ static bool matches(const struct shutting *shutting, const struct link_event *ev
 	       !event->host;
 }
 
-static void shut(const struct link_event *event, void *data)
+static void shut_link(const struct link_event *event, void *data)
 {
 	struct shutting *shutting = data;
 	struct dfwd *d = shutting->d;
@@ -111,7 +111,7 @@ static void shut(const struct link_event *event, void *data)
 
 	if (event->gone || event->unfit ||
 	    (!json_object_get(shutting->devices, event->name) && !is_tap(shutting, event) &&
-	     !matches(shutting, event)) ||
+	     !link_matches(shutting, event)) ||
 	    hooks_enforced(event->ifindex, shutting->datapath))
 		return;
 	if (shutting->program < 0)
@@ -126,7 +126,7 @@ static void shut(const struct link_event *event, void *data)
 
 static void shut_all(struct shutting *shutting)
 {
-	int r = links_list(shut, shutting);
+	int r = links_list(shut_link, shutting);
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices, to shut those of vports");
@@ -167,7 +167,7 @@ int guard_stay(struct dfwd *d)
 					 {.fd = d->links.fd, .events = POLLIN}};
 
 		poll(ready, ARRAY_SIZE(ready), -1);
-		if (links_read(&d->links, shut, &shutting) < 0)
+		if (links_read(&d->links, shut_link, &shutting) < 0)
 			shut_all(&shutting);
 	}
 	shutting_end(&shutting);

@@ -89,7 +89,7 @@ static bool is_served(const struct dfwd *d)
 	return fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0;
 }
 
-static void sleep_ms(uint64_t ms)
+static void keeper_sleep_ms(uint64_t ms)
 {
 	const struct timespec time = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
 
@@ -106,12 +106,12 @@ bool keeper_wait(const struct dfwd *d, const char *value)
 	if (daemon(0, 1) < 0)
 		log_errno(-errno, "if dfwd dies now, nothing will take the policy back");
 	while ((now = boot_ms()) < until) {
-		sleep_ms(until - now < LOOK_MS ? until - now : LOOK_MS);
+		keeper_sleep_ms(until - now < LOOK_MS ? until - now : LOOK_MS);
 		if (!still_runs(d, generation))
 			return false;
 	}
 	if (is_served(d))
-		sleep_ms(PATIENCE_MS);
+		keeper_sleep_ms(PATIENCE_MS);
 	if (is_served(d) || !still_runs(d, generation))
 		return false;
 	log_notice("dfwd does not run, and nobody has confirmed policy generation %" PRIu32

@@ -87,7 +87,7 @@ static uint64_t read_question(const struct dfwd *d, const struct claim *claim)
 }
 
 /* Returns the address's entry, evicting an old one. NULL: another address has used it recently. */
-static struct asked_address *find_asked(struct learn *learn, const struct dfw_addr *address)
+static struct asked_address *find_asked_address(struct learn *learn, const struct dfw_addr *address)
 {
 	struct asked_address *asked =
 		&learn->asked[(address->bytes[15] | address->bytes[14] << 8) % LEARN_ASKED];
@@ -104,7 +104,7 @@ static struct asked_address *find_asked(struct learn *learn, const struct dfw_ad
 /* See ask.h: a second probe too soon could cost a host its address. */
 static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 {
-	struct asked_address *asked = find_asked(learn, address);
+	struct asked_address *asked = find_asked_address(learn, address);
 	uint64_t now = monotonic_ns();
 
 	if (!asked || (asked->probed_ns && now - asked->probed_ns < PROBING_NS))
@@ -116,7 +116,7 @@ static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 /* Some hosts answer only probes, which we must not repeat soon. So a recent answer still counts. */
 static bool was_taken(struct learn *learn, const struct dfw_addr *address)
 {
-	const struct asked_address *asked = find_asked(learn, address);
+	const struct asked_address *asked = find_asked_address(learn, address);
 
 	return asked && asked->taken_ns && monotonic_ns() - asked->taken_ns < PROBING_NS;
 }
@@ -154,7 +154,7 @@ void learn_ask(struct dfwd *d, const struct port *port, const struct dfw_addr *a
 /* ---- Learned addresses ----------------------------------------------------------------------- */
 
 /* Finds or creates the state of a learned address. */
-static struct kept_address *find_kept(struct port *port, const struct dfw_addr *address)
+static struct kept_address *find_kept_address(struct port *port, const struct dfw_addr *address)
 {
 	struct kept_address *unused = NULL;
 
@@ -218,7 +218,7 @@ static struct learned_here *list_learned(const struct dfwd *d, size_t *nr)
 		for (size_t k = 0; k < d->ports[i]->spec->nr_learned; k++) {
 			const struct dfw_addr *address = &d->ports[i]->spec->learned[k];
 
-			struct kept_address *kept = find_kept(d->ports[i], address);
+			struct kept_address *kept = find_kept_address(d->ports[i], address);
 
 			list[(*nr)++] =
 				(struct learned_here){*address, d->ports[i], kept->contested};
@@ -230,7 +230,8 @@ static struct learned_here *list_learned(const struct dfwd *d, size_t *nr)
 }
 
 /* A moving vport is also in the remote list, but does not conflict with itself. */
-static void compare_port(const struct remote_port *remote, struct learned_here *list, size_t nr)
+static void compare_remote_port(const struct remote_port *remote, struct learned_here *list,
+				size_t nr)
 {
 	for (size_t i = 0; i < remote->nr_addresses; i++) {
 		const struct learned_here *here =
@@ -240,7 +241,7 @@ static void compare_port(const struct remote_port *remote, struct learned_here *
 		if (!here ||
 		    memcmp(here->port->spec->uuid, remote->uuid, sizeof(remote->uuid)) == 0)
 			continue;
-		kept = find_kept(here->port, &here->address);
+		kept = find_kept_address(here->port, &here->address);
 		if (i < remote->nr_addresses - remote->nr_learned) {
 			kept->overruled = true;
 			continue;
@@ -257,7 +258,7 @@ void learn_compare(struct dfwd *d)
 	_cleanup_free_ struct learned_here *list = list_learned(d, &nr);
 
 	for (size_t i = 0; i < d->remote.nr && list; i++)
-		compare_port(&d->remote.list[i], list, nr);
+		compare_remote_port(&d->remote.list[i], list, nr);
 }
 
 /* ---- Noting ---------------------------------------------------------------------------------- */
@@ -283,7 +284,7 @@ static size_t count_claims(const struct learn *learn, uint32_t slot)
 static void note_kept(struct dfwd *d, struct port *port, const struct dfw_addr *address)
 {
 	if (spec_has_learned(port->spec, address)) {
-		struct kept_address *kept = find_kept(port, address);
+		struct kept_address *kept = find_kept_address(port, address);
 
 		kept->kept_ns = monotonic_ns();
 		kept->doubted_ns = kept->given_ns = 0;
@@ -302,7 +303,7 @@ static void ask_others(struct dfwd *d, const struct port *port, struct claim *cl
 	struct port *learner = find_learner(d, &claim->address);
 
 	if (learner && learner != port) {
-		claim->kept = is_probing(find_kept(learner, &claim->address));
+		claim->kept = is_probing(find_kept_address(learner, &claim->address));
 		if (!claim->kept)
 			ask_port(d, learner, &claim->address, claim->vlan);
 	}
@@ -343,7 +344,7 @@ static void note_claim(struct dfwd *d, const struct port *port, const struct dfw
 static void note_taken(struct dfwd *d, const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(d->learn, event->slot, &event->key.local);
-	struct asked_address *asked = find_asked(d->learn, &event->key.local);
+	struct asked_address *asked = find_asked_address(d->learn, &event->key.local);
 
 	if (claim)
 		memcpy(claim->taken_by, event->mac, sizeof(claim->taken_by));
@@ -416,9 +417,9 @@ static bool has_by_prefix(const struct port *port, const struct dfw_addr *addres
 }
 
 /* Finds a vport other than the claimant that has the address. */
-static struct wanted_port *find_owner(struct wanted_port *wanted, size_t nr,
-				      const struct wanted_port *claimant,
-				      const struct dfw_addr *address)
+static struct wanted_port *find_address_owner(struct wanted_port *wanted, size_t nr,
+					      const struct wanted_port *claimant,
+					      const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < nr; i++)
 		if (&wanted[i] != claimant &&
@@ -427,8 +428,8 @@ static struct wanted_port *find_owner(struct wanted_port *wanted, size_t nr,
 	return NULL;
 }
 
-static struct wanted_port *find_wanted(struct wanted_port *wanted, size_t nr,
-				       const struct port *port)
+static struct wanted_port *find_wanted_by_port(struct wanted_port *wanted, size_t nr,
+					       const struct port *port)
 {
 	for (size_t i = 0; i < nr; i++)
 		if (wanted[i].port == port)
@@ -469,14 +470,14 @@ static int take_over(struct dfwd *d, const struct claim *claim, bool taken,
 static void doubt_all(struct port *port)
 {
 	for (size_t i = 0; i < port->spec->nr_learned; i++)
-		doubt(find_kept(port, &port->spec->learned[i]));
+		doubt(find_kept_address(port, &port->spec->learned[i]));
 }
 
 static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const struct claim *claim,
 		  struct claim_decision *decision)
 {
 	struct port *port = d->slots[claim->slot];
-	struct wanted_port *claimant = port ? find_wanted(wanted, nr, port) : NULL, *owner;
+	struct wanted_port *claimant = port ? find_wanted_by_port(wanted, nr, port) : NULL, *owner;
 	const struct remote_port *elsewhere;
 	struct vport_spec *next;
 	bool taken;
@@ -488,7 +489,7 @@ static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const s
 		return 0;
 	taken = read_question(d, claim) == DFW_QUESTION_TAKEN ||
 		was_taken(d->learn, &claim->address);
-	owner = find_owner(wanted, nr, claimant, &claim->address);
+	owner = find_address_owner(wanted, nr, claimant, &claim->address);
 	if (taken && !owner) {
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
@@ -599,7 +600,7 @@ static void report_claim(struct dfwd *d, const struct claim *claim,
 /* ---- Applying -------------------------------------------------------------------------------- */
 
 /* Takes `wanted` over. */
-static int realise(struct dfwd *d, struct wanted_port *wanted, size_t nr)
+static int realise_learned(struct dfwd *d, struct wanted_port *wanted, size_t nr)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_staged_ struct staged_file file = {};
@@ -666,7 +667,7 @@ static void settle_claim(struct dfwd *d, const struct claim *claim,
 			     DFW_QUESTION_TAKEN);
 		return;
 	}
-	*find_kept(port, &claim->address) = (struct kept_address){
+	*find_kept_address(port, &claim->address) = (struct kept_address){
 		.address = claim->address,
 		.kept_ns = monotonic_ns(),
 		.given_ns = claim->what == DFW_CLAIM_GIVEN ? monotonic_ns() : 0,
@@ -690,7 +691,7 @@ static int decide_all(struct dfwd *d, const struct claim *claims, size_t nr_clai
 			   decisions[i].outcome == OUTCOME_MOVED;
 	}
 	if (r == 0 && learned)
-		return realise(d, wanted, nr);
+		return realise_learned(d, wanted, nr);
 	wanted_free(wanted, nr);
 	return r;
 }
@@ -741,7 +742,7 @@ static void decide_due(struct dfwd *d)
 /* Asks the VM when it is time to. True: it has not answered for too long. */
 static bool has_ended(struct dfwd *d, struct port *port, const struct dfw_addr *address)
 {
-	struct kept_address *kept = find_kept(port, address);
+	struct kept_address *kept = find_kept_address(port, address);
 	const uint64_t life =
 		kept->contested ? CONTESTED_NS : port->config.profile.learned_seconds * SECOND_NS;
 	const uint64_t now = monotonic_ns(), silent = now - kept->kept_ns;
@@ -784,7 +785,7 @@ static bool any_ended(struct dfwd *d, struct port *port)
 
 	for (size_t i = 0; i < port->spec->nr_learned; i++) {
 		const struct dfw_addr *address = &port->spec->learned[i];
-		struct kept_address *kept = find_kept(port, address);
+		struct kept_address *kept = find_kept_address(port, address);
 
 		kept->ended = has_ended(d, port, address);
 		any |= kept->ended;
@@ -800,7 +801,7 @@ static int forget_ended(struct dfwd *d, struct wanted_port *wanted)
 	for (size_t i = 0; i < port->spec->nr_learned; i++) {
 		const struct dfw_addr *address = &port->spec->learned[i];
 
-		if (!find_kept(port, address)->ended)
+		if (!find_kept_address(port, address)->ended)
 			continue;
 		next = wanted_change(wanted);
 		if (!next)
@@ -827,7 +828,7 @@ static void end_silent(struct dfwd *d)
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = forget_ended(d, &wanted[i]);
 	if (r == 0)
-		r = realise(d, wanted, nr);
+		r = realise_learned(d, wanted, nr);
 	else
 		wanted_free(wanted, nr);
 	wait_after(d->learn, r);

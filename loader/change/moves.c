@@ -18,7 +18,8 @@
 #include "view_pins.h"
 #include "vports.h"
 
-static int find_port(const struct dfwd *d, const struct link_packet *packet, struct port **port)
+static int find_moved_port(const struct dfwd *d, const struct link_packet *packet,
+			   struct port **port)
 {
 	const char *text = json_text(packet->json, "uuid");
 	uint8_t uuid[16];
@@ -35,7 +36,7 @@ int run_port_hold(struct dfwd *d, const struct link_packet *packet, struct clust
 {
 	struct port *port;
 	bool held;
-	int r = find_port(d, packet, &port);
+	int r = find_moved_port(d, packet, &port);
 
 	(void)reply;
 	if (r < 0)
@@ -55,7 +56,7 @@ int run_port_hold(struct dfwd *d, const struct link_packet *packet, struct clust
 int run_port_copied(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
 {
 	struct port *port;
-	int r = find_port(d, packet, &port);
+	int r = find_moved_port(d, packet, &port);
 
 	(void)reply;
 	if (r < 0)
@@ -80,7 +81,7 @@ int run_port_activate(struct dfwd *d, const struct link_packet *packet, struct c
 	struct dfw_port_config next;
 	struct port *port;
 	bool held;
-	int r = find_port(d, packet, &port);
+	int r = find_moved_port(d, packet, &port);
 
 	(void)reply;
 	if (r < 0)
@@ -114,7 +115,7 @@ int run_port_watch(struct dfwd *d, const struct link_packet *packet, struct clus
 {
 	bool on = json_is_true(json_object_get(packet->json, "on"));
 	struct port *port;
-	int r = find_port(d, packet, &port);
+	int r = find_moved_port(d, packet, &port);
 
 	(void)reply;
 	return r < 0 ? r
@@ -211,7 +212,7 @@ int run_port_release(struct dfwd *d, const struct link_packet *packet, struct cl
 {
 	const char *host = json_text(packet->json, "host");
 	struct port *port;
-	int r = find_port(d, packet, &port);
+	int r = find_moved_port(d, packet, &port);
 
 	if (r < 0)
 		return r;
@@ -239,7 +240,7 @@ int run_port_maps(struct dfwd *d, const struct link_packet *packet, struct clust
 {
 	static const char *const pins[] = {"flows", "more_flows", "half_open", "state"};
 	struct port *port;
-	int r = find_port(d, packet, &port);
+	int r = find_moved_port(d, packet, &port);
 
 	/* The kernel would write beyond the buffers of a reader of another layout. */
 	if (r == 0 && json_number(packet->json, "layout") != DFW_FLOWS_SINCE)
@@ -276,7 +277,7 @@ int run_member(struct dfwd *d, const struct link_packet *packet, struct cluster_
 	return 0;
 }
 
-static void give_up(struct dfwd *d, struct port *port)
+static void give_up_port(struct dfwd *d, struct port *port)
 {
 	port->answer_ns = 0;
 	if (switches_set(&d->object, port, 0, DFW_PORT_HELD) == 0)
@@ -292,7 +293,7 @@ void moves_tick(struct dfwd *d)
 
 	for (size_t i = 0; i < d->nr_ports; i++)
 		if (d->ports[i]->answer_ns && d->ports[i]->answer_ns <= now)
-			give_up(d, d->ports[i]);
+			give_up_port(d, d->ports[i]);
 }
 
 void moves_link_lost(struct dfwd *d)
@@ -303,7 +304,7 @@ void moves_link_lost(struct dfwd *d)
 
 		switches_set(&d->object, port, 0, DFW_PORT_WATCHED);
 		if (port->answer_ns)
-			give_up(d, port);
+			give_up_port(d, port);
 	}
 }
 

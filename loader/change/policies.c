@@ -90,7 +90,7 @@ static int begin_trial(const json_t *given, json_t **bundle)
 				       "{\"main\", \"files\"}}");
 }
 
-static int parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
+static int parse_bundle(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
 {
 	int r = bundle_parse(bundle_meant(bundle), policy, errors);
 
@@ -134,7 +134,7 @@ int policies_apply(struct dfwd *d, const json_t *given, const char *cause, struc
 	int r = begin_trial(given, &bundle);
 
 	if (r == 0)
-		r = parse(bundle, &policy, errors);
+		r = parse_bundle(bundle, &policy, errors);
 	*applied = (struct applied){.parse_us = (monotonic_ns() - begin) / 1000};
 	if (r == 0 && policy_is_void(policy) && !json_is_true(json_object_get(bundle, "force"))) {
 		policy_free(policy);
@@ -202,7 +202,7 @@ int policies_check(struct dfwd *d, const json_t *bundle, struct policy_errors *e
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy *policy = NULL;
-	int r = parse(bundle, &policy, errors);
+	int r = parse_bundle(bundle, &policy, errors);
 
 	if (r < 0)
 		return r;
@@ -236,7 +236,7 @@ int policies_stage(struct dfwd *d, uint32_t generation, const json_t *given,
 	snprintf(d->staged.object, sizeof(d->staged.object), "%s", object ? object : "");
 	r = store_begin(&d->store, generation, bundle, d->staged.cause, &d->staged.new);
 	if (r == 0)
-		r = parse(bundle, &d->staged.policy, errors);
+		r = parse_bundle(bundle, &d->staged.policy, errors);
 	if (r == 0)
 		r = store_written(&d->store, &d->staged.new);
 	if (r < 0)
@@ -305,7 +305,7 @@ static int go_back(struct dfwd *d)
 	if (r == 0)
 		r = store_end_trial(&d->store, saved);
 	if (r == 0)
-		r = parse(saved, &policy, &errors);
+		r = parse_bundle(saved, &policy, &errors);
 	if (r == 0) {
 		include_all(d);
 		r = prepare_policy(d, policy, d->store.active, &revision, &errors);

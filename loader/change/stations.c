@@ -24,7 +24,7 @@ struct fdb_entry {
 	bool ours;  /* the station is the host itself */
 };
 
-static bool read_entry(const struct nlmsghdr *header, struct fdb_entry *entry)
+static bool read_fdb_entry(const struct nlmsghdr *header, struct fdb_entry *entry)
 {
 	const struct ndmsg *neighbour = mnl_nlmsg_get_payload(header);
 	const struct nda_cacheinfo *times;
@@ -84,7 +84,7 @@ static int take_entry(const struct nlmsghdr *header, void *data)
 	const struct fdb_walk *walk = data;
 	struct fdb_entry entry;
 
-	if (header->nlmsg_type == RTM_NEWNEIGH && read_entry(header, &entry) && !entry.ours &&
+	if (header->nlmsg_type == RTM_NEWNEIGH && read_fdb_entry(header, &entry) && !entry.ours &&
 	    paths_have_device(walk->bridges, entry.ifindex))
 		put_station(walk->bridges, walk->map, &entry);
 	return MNL_CB_OK;
@@ -113,7 +113,7 @@ void stations_news(struct bridges *bridges, int map, const struct nlmsghdr *head
 	struct dfw_station station;
 	struct fdb_entry entry;
 
-	if (!bridges->state || !read_entry(header, &entry))
+	if (!bridges->state || !read_fdb_entry(header, &entry))
 		return;
 	known = map_get(map, &entry.key, &station) == 0;
 	there = known && station.ifindex == entry.ifindex;

@@ -47,7 +47,7 @@ struct neighbour {
 	struct dfw_addr address;
 };
 
-static void read_address(const struct nlattr *attribute, struct neighbour *neighbour)
+static void read_neighbour_address(const struct nlattr *attribute, struct neighbour *neighbour)
 {
 	const void *bytes = mnl_attr_get_payload(attribute);
 	const size_t nr = neighbour->family == AF_INET ? 4 : 16;
@@ -71,7 +71,7 @@ static struct neighbour read_neighbour(const struct nlmsghdr *header)
 	{
 		if (mnl_attr_get_type(attribute) == NDA_DST &&
 		    (neighbour.family == AF_INET || neighbour.family == AF_INET6))
-			read_address(attribute, &neighbour);
+			read_neighbour_address(attribute, &neighbour);
 		if (mnl_attr_get_type(attribute) == NDA_LLADDR &&
 		    mnl_attr_get_payload_len(attribute) == sizeof(neighbour.mac)) {
 			memcpy(neighbour.mac, mnl_attr_get_payload(attribute),

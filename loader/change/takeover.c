@@ -133,8 +133,8 @@ struct carrying {
 	size_t lost; /* confirmed flows for which there was no room */
 };
 
-static int list_flow(const struct dfw_flow_key *key, const struct dfw_flow *flow, bool half_open,
-		     void *data)
+static int list_former_flow(const struct dfw_flow_key *key, const struct dfw_flow *flow,
+			    bool half_open, void *data)
 {
 	struct flow_list *list = data;
 
@@ -273,7 +273,7 @@ static int carry_passes(struct dfwd *d, struct carrying *carrying, const struct 
 		*old = *new;
 		*new = swap;
 		new->nr = 0;
-		r = former_flows(&d->former, theirs, list_flow, new);
+		r = former_flows(&d->former, theirs, list_former_flow, new);
 		if (r == 0 && new->nr)
 			qsort(new->flows, new->nr, sizeof(*new->flows), compare_known);
 		if (r == 0)
@@ -382,7 +382,7 @@ static int lead_port(struct dfwd *d, struct port *port)
 	return switches_write(&d->object, port, &next);
 }
 
-static int succeed(struct dfwd *d, struct port *port)
+static int succeed_port(struct dfwd *d, struct port *port)
 {
 	const struct port *theirs = former_find_device(&d->former, port->ifindex);
 	int r = 0;
@@ -412,7 +412,7 @@ static int lead(struct dfwd *d)
 	if (r == 0)
 		r = object_packets_end(&d->object);
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		r = succeed(d, d->ports[i]);
+		r = succeed_port(d, d->ports[i]);
 	if (r == 0)
 		r = object_packets_end(&d->object);
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++)

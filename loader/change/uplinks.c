@@ -24,8 +24,8 @@ const char *uplinks_file(const struct dfwd *d, char *path)
 }
 
 /* Returns the list with `changed` replaced by `as`, or omitted if `as` is NULL. */
-static json_t *list_json(const struct dfwd *d, const struct uplink *changed,
-			 const struct uplink *as)
+static json_t *uplink_list_json(const struct dfwd *d, const struct uplink *changed,
+				const struct uplink *as)
 {
 	_cleanup_json_ json_t *list = json_array();
 
@@ -50,7 +50,7 @@ static json_t *list_json(const struct dfwd *d, const struct uplink *changed,
 static int stage_file(const struct dfwd *d, const struct uplink *changed, const struct uplink *as,
 		      struct staged_file *file)
 {
-	_cleanup_json_ json_t *json = list_json(d, changed, as);
+	_cleanup_json_ json_t *json = uplink_list_json(d, changed, as);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
 	int r = text ? file_stage(uplinks_file(d, path), text, strlen(text), file) : -ENOMEM;
@@ -65,7 +65,7 @@ static int commit_file(struct staged_file *file)
 	return r < 0 ? fail_errno(r, "cannot rename %s into its place", file->temporary) : 0;
 }
 
-static int write_file(const struct dfwd *d)
+static int write_uplinks_file(const struct dfwd *d)
 {
 	_cleanup_staged_ struct staged_file file = {};
 	int r = stage_file(d, NULL, NULL, &file);
@@ -153,7 +153,7 @@ static void report_uplink(struct dfwd *d, const struct uplink *uplink, const cha
 		       json_pack("{s:s, s:s}", "change", change, "uplink", uplink->name));
 }
 
-static int attach(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
+static int attach_uplink(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
 {
 	static const char *const done[] = {
 		[DFW_UPLINK_NONE] = "",
@@ -175,8 +175,8 @@ static void attach_and_note(struct dfwd *d, struct uplink *uplink, uint32_t ifin
 {
 	bool strips = uplink->strips;
 
-	if (attach(d, uplink, ifindex) == 0 && strips != uplink->strips)
-		write_file(d);
+	if (attach_uplink(d, uplink, ifindex) == 0 && strips != uplink->strips)
+		write_uplinks_file(d);
 }
 
 bool uplinks_seen(struct dfwd *d, uint32_t ifindex, const char *name)
@@ -302,13 +302,13 @@ static void refresh_bridges(struct dfwd *d)
 /* Writes the list first, so that a start after a crash finds the attached uplink. */
 static int list_and_attach(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
 {
-	int r = write_file(d), attached;
+	int r = write_uplinks_file(d), attached;
 
 	if (r < 0)
 		return r;
-	attached = ifindex ? attach(d, uplink, ifindex) : uplink_publish(&d->object, uplink);
+	attached = ifindex ? attach_uplink(d, uplink, ifindex) : uplink_publish(&d->object, uplink);
 	if (uplink->strips)
-		r = write_file(d);
+		r = write_uplinks_file(d);
 	/* A configured uplink stays in the list even if it cannot be attached yet. */
 	return attached < 0 && !uplink->configured ? attached : r;
 }
@@ -335,7 +335,7 @@ int uplink_add(struct dfwd *d, const struct uplink_wish *wish, bool configured)
 	r = list_and_attach(d, uplink, ifindex);
 	if (r < 0) {
 		remove_uplink(d, uplink);
-		write_file(d);
+		write_uplinks_file(d);
 	}
 	refresh_bridges(d);
 	return r;
@@ -355,17 +355,17 @@ static int change_mode(struct dfwd *d, struct uplink *uplink, enum uplink_mode m
 	if (r < 0)
 		return r;
 	uplink->mode = mode;
-	r = ifindex ? attach(d, uplink, ifindex) : 0;
+	r = ifindex ? attach_uplink(d, uplink, ifindex) : 0;
 	if (r < 0) {
 		uplink->mode = former;
-		attach(d, uplink, ifindex);
+		attach_uplink(d, uplink, ifindex);
 	}
 	return r;
 }
 
 /* Applies the change and commits the staged file, which only a broken disk prevents. */
-static int enforce(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *wish,
-		   struct staged_file *file)
+static int enforce_uplink(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *wish,
+			  struct staged_file *file)
 {
 	bool strips = uplink->strips;
 	int r = change_mode(d, uplink, wish->mode);
@@ -392,7 +392,7 @@ int uplink_set(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *
 	r = stage_file(d, uplink, &next, &file);
 	if (r < 0)
 		return r;
-	r = enforce(d, uplink, wish, &file);
+	r = enforce_uplink(d, uplink, wish, &file);
 	if (r < 0) {
 		change_mode(d, uplink, former.mode);
 		uplink->fast = former.fast;

@@ -71,7 +71,7 @@ const struct port *vport_equal(const struct dfwd *d, const struct vport_spec *wa
 	return specs_equal(same, port->spec) ? port : NULL;
 }
 
-static int read_entry(const json_t *entry, struct vport_spec **spec)
+static int read_vport_entry(const json_t *entry, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_new();
 	int r = read ? spec_set_name(read, json_text(entry, "name"))
@@ -121,7 +121,7 @@ static int plan_entry(struct dfwd *d, const struct vport_list *list, const json_
 		      struct plans *plans)
 {
 	struct plan plan = {};
-	int r = read_entry(entry, &plan.spec);
+	int r = read_vport_entry(entry, &plan.spec);
 
 	if (r < 0)
 		return r;

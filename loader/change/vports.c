@@ -36,9 +36,9 @@ static int unlearn(struct wanted_port *wanted, size_t nr, const struct vport_spe
 	return 0;
 }
 
-static int prepare(struct dfwd *d, const struct port *changed, const struct vport_spec *spec,
-		   struct revision **revision, size_t *index, struct staged_file *file,
-		   struct policy_errors *errors)
+static int prepare_change(struct dfwd *d, const struct port *changed, const struct vport_spec *spec,
+			  struct revision **revision, size_t *index, struct staged_file *file,
+			  struct policy_errors *errors)
 {
 	size_t nr;
 	struct wanted_port *wanted = wanted_list(d, changed, spec, &nr, index);
@@ -65,7 +65,7 @@ static int prepare_all(struct dfwd *d, struct revision **revision, struct policy
 }
 
 /* Without a policy, only the default profile is defined. */
-static int check_profile(const struct dfwd *d, const struct vport_spec *spec)
+static int check_spec_profile(const struct dfwd *d, const struct vport_spec *spec)
 {
 	if (d->policy || strcmp(spec->profile, DEFAULT_PROFILE) == 0)
 		return 0;
@@ -74,7 +74,7 @@ static int check_profile(const struct dfwd *d, const struct vport_spec *spec)
 		    spec->profile, DEFAULT_PROFILE);
 }
 
-static void tell(struct dfwd *d, const char *what, const struct port *port)
+static void tell_of_vport(struct dfwd *d, const char *what, const struct port *port)
 {
 	log_info("vport %s: %s, device %s", port->spec->name, what,
 		 port->spec->dev[0] ? port->spec->dev : "not there");
@@ -100,8 +100,8 @@ static int compare_wanted(const void *a, const void *b)
 	return strcmp(left->spec->name, right->spec->name);
 }
 
-static size_t find_wanted(const struct wanted_port *wanted, size_t nr,
-			  const struct vport_spec *spec)
+static size_t find_wanted_by_spec(const struct wanted_port *wanted, size_t nr,
+				  const struct vport_spec *spec)
 {
 	const struct wanted_port key = {.spec = spec};
 	const struct wanted_port *found =
@@ -127,7 +127,7 @@ static struct wanted_port *wanted_with(const struct dfwd *d, struct new_port *ne
 		longer[(*nr)++] = (struct wanted_port){.spec = *new[i].spec};
 	qsort(longer, *nr, sizeof(*longer), compare_wanted);
 	for (size_t i = 0; i < nr_new; i++)
-		new[i].index = find_wanted(longer, *nr, *new[i].spec);
+		new[i].index = find_wanted_by_spec(longer, *nr, *new[i].spec);
 	return longer;
 }
 
@@ -204,10 +204,11 @@ static int check_new(const struct dfwd *d, const struct vport_spec *spec)
 
 	if (r == 0)
 		r = device_check(spec->dev);
-	return r < 0 ? r : check_profile(d, spec);
+	return r < 0 ? r : check_spec_profile(d, spec);
 }
 
-static int add_ports(struct dfwd *d, struct new_port *new, size_t nr, struct policy_errors *errors)
+static int add_new_ports(struct dfwd *d, struct new_port *new, size_t nr,
+			 struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_staged_ struct staged_file file = {};
@@ -240,7 +241,7 @@ static int realise_new(struct dfwd *d, const struct new_port *new, struct policy
 	return r < 0 ? r : revision_commit(revision);
 }
 
-/* Takes the steps of add_ports() in the same order, but none of them looks at another vport. */
+/* Takes the steps of add_new_ports() in the same order, but none of them looks at another vport. */
 static int add_one(struct dfwd *d, struct new_port *new, struct policy_errors *errors)
 {
 	_cleanup_append_ struct list_append append = {.fd = -1};
@@ -249,7 +250,7 @@ static int add_one(struct dfwd *d, struct new_port *new, struct policy_errors *e
 	int r;
 
 	if (!addition_fits(d, *new->spec, &fit) || !ports_prepare_append(d, *new->spec, &append))
-		return add_ports(d, new, 1, errors);
+		return add_new_ports(d, new, 1, errors);
 	r = make_ports(d, &one, 1, NULL);
 	if (r < 0) {
 		unmake_ports(d, &one, 1);
@@ -281,10 +282,10 @@ int vports_add(struct dfwd *d, struct vport_spec **specs, size_t nr, struct poli
 	}
 	if (r < 0 || nr == 0)
 		return r;
-	r = nr == 1 ? add_one(d, new, errors) : add_ports(d, new, nr, errors);
+	r = nr == 1 ? add_one(d, new, errors) : add_new_ports(d, new, nr, errors);
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		port_set_listed(&d->object, new[i].port, true);
-		tell(d, "added", new[i].port);
+		tell_of_vport(d, "added", new[i].port);
 	}
 	return r;
 }
@@ -310,9 +311,9 @@ int vport_set(struct dfwd *d, struct port *port, struct vport_spec **spec,
 	if (r == 0 && moves)
 		r = device_check((*spec)->dev);
 	if (r == 0)
-		r = check_profile(d, *spec);
+		r = check_spec_profile(d, *spec);
 	if (r == 0)
-		r = prepare(d, port, *spec, &revision, &index, &file, errors);
+		r = prepare_change(d, port, *spec, &revision, &index, &file, errors);
 	/* Both devices deny or decide by the old rules until the new ones are in force. */
 	if (r == 0 && moves)
 		r = device_begin(d, port, (*spec)->dev, &attaching);
@@ -334,7 +335,7 @@ int vport_set(struct dfwd *d, struct port *port, struct vport_spec **spec,
 				       port->spec->dev);
 	}
 	ports_reindex(d, port);
-	tell(d, "changed", port);
+	tell_of_vport(d, "changed", port);
 	return r;
 }
 
@@ -347,7 +348,7 @@ int vport_del(struct dfwd *d, struct port *port, struct policy_errors *errors)
 	size_t index;
 	int r;
 
-	r = prepare(d, port, NULL, &revision, &index, &file, errors);
+	r = prepare_change(d, port, NULL, &revision, &index, &file, errors);
 	if (r == 0)
 		r = port_set_listed(&d->object, port, false);
 	if (r < 0)
@@ -359,7 +360,7 @@ int vport_del(struct dfwd *d, struct port *port, struct policy_errors *errors)
 		port_set_listed(&d->object, port, true);
 		return r;
 	}
-	tell(d, "removed", port);
+	tell_of_vport(d, "removed", port);
 	ports_take(d, port);
 	port_remove(d, port);
 	return 0;
@@ -397,7 +398,7 @@ static int add_left_out(struct dfwd *d, struct vport_spec **spec)
 }
 
 /* Derives a valid, unused vport name from the device's name. */
-static int name_after(const struct dfwd *d, const char *device, struct vport_spec *spec)
+static int name_after_device(const struct dfwd *d, const char *device, struct vport_spec *spec)
 {
 	char name[DFW_PORT_NAME_LEN];
 	size_t bytes;
@@ -427,7 +428,7 @@ static int spec_by_pattern(const struct dfwd *d, const char *device, struct vpor
 		return fail_errno(-ENOMEM, "device %s", device);
 	strcpy(made->pattern, pattern->pattern);
 	snprintf(made->dev, sizeof(made->dev), "%s", device);
-	r = name_after(d, device, made);
+	r = name_after_device(d, device, made);
 	if (r == 0)
 		r = ports_conflict(d, made, NULL);
 	if (r < 0)

@@ -26,32 +26,32 @@ static struct pooled {
 	bool used;
 } pool[ARRAYS];
 
-static void drop(struct pooled *array)
+static void drop_array(struct pooled *array)
 {
 	munmap(array->memory, array->bytes);
 	close(array->map);
 	*array = (struct pooled){};
 }
 
-static bool fits(const struct pooled *array, const struct map_shape *shape, uint32_t room)
+static bool array_fits(const struct pooled *array, const struct map_shape *shape, uint32_t room)
 {
 	return array->map && !array->used && array->room == room && array->flags == shape->flags &&
 	       array->value_bytes == shape->value_bytes;
 }
 
 /* Returns a free array that fits, or an empty entry. NULL: all are in use. */
-static struct pooled *find(const struct map_shape *shape, uint32_t room)
+static struct pooled *find_array(const struct map_shape *shape, uint32_t room)
 {
 	struct pooled *place = NULL;
 
 	for (size_t i = 0; i < ARRAYS; i++) {
-		if (fits(&pool[i], shape, room))
+		if (array_fits(&pool[i], shape, room))
 			return &pool[i];
 		if (!pool[i].used && (!place || !pool[i].map))
 			place = &pool[i];
 	}
 	if (place && place->map)
-		drop(place);
+		drop_array(place);
 	return place;
 }
 
@@ -100,7 +100,7 @@ int pool_array(const struct object *object, const struct outer_map *outer, const
 
 	if (!(outer->inner.flags & BPF_F_MMAPABLE) || all < LEAST_BYTES || all > MOST_BYTES)
 		return -ENOENT;
-	array = find(&outer->inner, room);
+	array = find_array(&outer->inner, room);
 	if (!array)
 		return -ENOENT;
 	is_new = !array->map;

@@ -35,7 +35,7 @@ static void frame_append(struct probe_frame *frame, const void *bytes, size_t nr
 	frame->nr += nr;
 }
 
-static void put16(struct probe_frame *frame, uint16_t value)
+static void append16(struct probe_frame *frame, uint16_t value)
 {
 	const uint16_t word = htons(value);
 
@@ -48,10 +48,10 @@ static void put_ethernet(struct probe_frame *frame, const uint8_t to[6], const u
 	frame_append(frame, to, 6);
 	frame_append(frame, from, 6);
 	if (vlan) {
-		put16(frame, ETHERTYPE_VLAN);
-		put16(frame, vlan);
+		append16(frame, ETHERTYPE_VLAN);
+		append16(frame, vlan);
 	}
-	put16(frame, ethertype);
+	append16(frame, ethertype);
 }
 
 /* ---- ARP ------------------------------------------------------------------------------------- */
@@ -74,7 +74,7 @@ static void put_arp(struct probe_frame *frame, const struct address_question *qu
 /* ---- Neighbour discovery --------------------------------------------------------------------- */
 
 /* RFC 1071; `bytes` is even. */
-static uint16_t checksum(const uint8_t *data, size_t bytes, uint32_t sum)
+static uint16_t internet_checksum(const uint8_t *data, size_t bytes, uint32_t sum)
 {
 	for (size_t i = 0; i < bytes; i += 2)
 		sum += (uint32_t)data[i] << 8 | data[i + 1];
@@ -99,9 +99,9 @@ static void put_nd(struct probe_frame *frame, const struct address_question *que
 	uint16_t sum;
 
 	put_ethernet(frame, group, mac, question->vlan, ETHERTYPE_IP6);
-	put16(frame, 0x6000);
-	put16(frame, 0);
-	put16(frame, bytes);
+	append16(frame, 0x6000);
+	append16(frame, 0);
+	append16(frame, bytes);
 	frame_append(frame, next_hop, sizeof(next_hop));
 	addresses = frame->nr;
 	frame_append(frame, from, sizeof(*from));
@@ -114,7 +114,8 @@ static void put_nd(struct probe_frame *frame, const struct address_question *que
 		frame_append(frame, option, sizeof(option));
 		frame_append(frame, link, 6);
 	}
-	sum = htons(checksum(frame->bytes + addresses, frame->nr - addresses, bytes + 58U));
+	sum = htons(
+		internet_checksum(frame->bytes + addresses, frame->nr - addresses, bytes + 58U));
 	memcpy(frame->bytes + at + 2, &sum, sizeof(sum));
 }
 

@@ -22,7 +22,7 @@ static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_out", offsetof(struct programs, out), .egress = false},
 };
 
-static struct hook_owner owner_of(const struct port *port)
+static struct hook_owner owner_of_port(const struct port *port)
 {
 	struct hook_owner owner = {.sides = sides, .front = port->config.flags & DFW_PORT_JOINING};
 
@@ -94,7 +94,7 @@ static void slot_back(const struct object *object, uint32_t ifindex, uint32_t fo
 int attach_begin(const struct hooks *hooks, const struct port *port, uint32_t ifindex,
 		 struct attaching *attaching)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 	int r;
 
 	*attaching = (struct attaching){.hooks = hooks, .owner = owner};
@@ -124,7 +124,7 @@ void attach_drop(struct attaching *attaching)
 int attach_keep(struct attaching *attaching, struct port *port)
 {
 	const struct hooks *hooks = attaching->hooks;
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 	int r;
 
 	if (!attaching->ifindex) {
@@ -160,7 +160,7 @@ int attach_device(const struct hooks *hooks, struct port *port, uint32_t ifindex
 
 int attach_pass(const struct hooks *hooks, struct port *from, struct port *to)
 {
-	const struct hook_owner old = owner_of(from), new = owner_of(to);
+	const struct hook_owner old = owner_of_port(from), new = owner_of_port(to);
 	uint32_t ifindex = from->ifindex;
 	int r = slot_put(hooks->object, ifindex, to->slot);
 
@@ -179,7 +179,7 @@ int attach_pass(const struct hooks *hooks, struct port *from, struct port *to)
 
 int detach_device(const struct hooks *hooks, struct port *port)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 	uint32_t ifindex = port->ifindex;
 	int r = hooks_detach(hooks, &owner, ifindex);
 	int one = slot_remove(hooks->object, ifindex);
@@ -215,7 +215,7 @@ int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices)
 /* port_slots decides which vport has a device: a daemon may have died before it moved the links. */
 int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct port *port)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 	uint32_t linked;
 	int r = hooks_find(hooks, &owner, 0, &linked);
 
@@ -231,7 +231,7 @@ int attach_find(const struct hooks *hooks, const struct slot_devices *devices, s
 
 bool attach_lives(const struct hooks *hooks, const struct port *port)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 	uint32_t ifindex;
 
 	return hooks_find(hooks, &owner, port->ifindex, &ifindex) < 0 || ifindex == port->ifindex;
@@ -239,7 +239,7 @@ bool attach_lives(const struct hooks *hooks, const struct port *port)
 
 void attach_forget(const struct hooks *hooks, const struct port *port)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 
 	hooks_unpin(hooks, &owner);
 }
@@ -249,7 +249,7 @@ void attach_forget(const struct hooks *hooks, const struct port *port)
 static int update_port(const struct hooks *hooks, const struct port *port,
 		       const struct programs *programs)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 
 	return port->ifindex ? hooks_update(hooks, &owner, port->ifindex, programs) : 0;
 }
@@ -282,14 +282,14 @@ int attach_upgrade(const struct hooks *hooks, struct port *const *ports, size_t 
 
 int attach_unmark(const struct hooks *hooks, const struct port *port)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 
 	return port->ifindex ? hooks_unmark(hooks, &owner, port->ifindex) : 0;
 }
 
 void attach_unmark_end(const struct hooks *hooks, const struct port *port)
 {
-	const struct hook_owner owner = owner_of(port);
+	const struct hook_owner owner = owner_of_port(port);
 
 	if (port->ifindex)
 		hooks_unmark_end(hooks, &owner, port->ifindex);
@@ -298,7 +298,7 @@ void attach_unmark_end(const struct hooks *hooks, const struct port *port)
 int attach_succeed(const struct hooks *hooks, const struct port *port, const struct hooks *former,
 		   const struct port *theirs)
 {
-	const struct hook_owner owner = owner_of(port), their_owner = owner_of(theirs);
+	const struct hook_owner owner = owner_of_port(port), their_owner = owner_of_port(theirs);
 
 	return port->ifindex ? hooks_succeed(hooks, &owner, former, &their_owner, port->ifindex)
 			     : 0;

@@ -14,7 +14,7 @@
 #define MOST_CPUS    128
 
 /* Parses a CPU list such as "0-3,6". */
-static int read_list(const char *text, cpu_set_t *cpus)
+static int read_cpu_list(const char *text, cpu_set_t *cpus)
 {
 	char *end;
 
@@ -41,7 +41,7 @@ static int online(cpu_set_t *cpus)
 	size_t bytes;
 	int r = file_read(ONLINE, ONLINE_BYTES, &text, &bytes);
 
-	return r < 0 ? r : read_list(text, cpus);
+	return r < 0 ? r : read_cpu_list(text, cpus);
 }
 
 static bool puts_packets_aside(void)
@@ -51,7 +51,7 @@ static bool puts_packets_aside(void)
 	return uname(&kernel) < 0 || strstr(kernel.version, "PREEMPT_RT");
 }
 
-static int visit(const cpu_set_t *cpus)
+static int visit_cpus(const cpu_set_t *cpus)
 {
 	for (size_t cpu = 0; cpu < CPU_SETSIZE; cpu++) {
 		cpu_set_t one;
@@ -84,7 +84,7 @@ int cpus_visit(void)
 		return -errno;
 	/* Avoids waiting in each CPU's run queue. A failure only makes the visit slower. */
 	sched_setscheduler(0, SCHED_FIFO, &first);
-	r = visit(&cpus);
+	r = visit_cpus(&cpus);
 	sched_setaffinity(0, sizeof(allowed), &allowed);
 	sched_setscheduler(0, policy, &usual);
 	return r;

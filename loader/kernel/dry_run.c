@@ -309,7 +309,7 @@ struct map_copying {
 	bool (*wanted)(const struct port *port, const void *key);
 };
 
-static int copy_one(const void *key, const void *value, void *data)
+static int copy_map_entry(const void *key, const void *value, void *data)
 {
 	const struct map_copying *copying = data;
 
@@ -325,7 +325,7 @@ static int copy_hash(int to, int from, const struct port *port,
 	struct map_copying copying = {.to = to, .port = port, .wanted = wanted};
 
 	clear_hash(to);
-	return map_each(from, copy_one, &copying);
+	return map_each(from, copy_map_entry, &copying);
 }
 
 static bool is_limit_of(const struct port *port, const void *key)
@@ -447,7 +447,7 @@ static int take_copies(struct dry_run *dry, const struct port *port)
 		     : 0;
 }
 
-static void *load(void *data)
+static void *load_dry_run(void *data)
 {
 	struct dry_run *dry = data;
 
@@ -467,7 +467,7 @@ static int begin_loading(const struct object *object, struct dry_run **dry)
 	new->slot = DFW_MAX_PORTS;
 	for (size_t i = 0; i < PARTS; i++)
 		new->maps[i] = -1;
-	if (pthread_create(&new->loader, NULL, load, new) != 0) {
+	if (pthread_create(&new->loader, NULL, load_dry_run, new) != 0) {
 		free(new);
 		return fail_errno(-EAGAIN, "trace: no thread");
 	}
@@ -546,7 +546,7 @@ static int read_reason(const struct dry_run *dry, uint32_t direction, uint32_t *
 	return r < 0 ? r : map_clear_percpu(dry->maps[COUNTERS], &direction, sizeof(*each));
 }
 
-static int read_rule(const struct dry_run *dry, struct dry_result *result)
+static int read_matched_rule(const struct dry_run *dry, struct dry_result *result)
 {
 	static const struct dfw_rule_hits none;
 	_cleanup_free_ struct dfw_rule_hits *hits = NULL;
@@ -620,7 +620,7 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 	if (r == 0)
 		r = read_reason(dry, direction, &result->reason);
 	if (r == 0)
-		r = read_rule(dry, result);
+		r = read_matched_rule(dry, result);
 	if (r == 0)
 		r = read_key(dry, &result->key);
 	if (r < 0)

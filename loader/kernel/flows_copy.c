@@ -5,7 +5,7 @@
 #include "flows_copy.h"
 #include "util.h"
 
-static int copy_one(const struct dfw_flow_entry *entry, void *data)
+static int copy_one_flow(const struct dfw_flow_entry *entry, void *data)
 {
 	struct flow_filler *filler = data;
 	int r = entry->flow.state == DFW_FLOW_DEAD ? 0 : flow_filler_put(filler, entry);
@@ -20,6 +20,6 @@ int flows_copy(const struct object *object, struct flow_maps from, struct flow_m
 	int r = flow_filler_begin(&filler, to.table, object->secret_words.flows);
 
 	if (r == 0)
-		r = flow_table_each(from.table, from.more, copy_one, &filler);
+		r = flow_table_each(from.table, from.more, copy_one_flow, &filler);
 	return r < 0 ? r : flow_filler_write(&filler, to.more);
 }

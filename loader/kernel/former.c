@@ -133,7 +133,8 @@ static void take_member(const struct former *former, const struct btf_type *type
 #define TAKE(member) \
 	take_member(former, type, #member, value, &config->member, sizeof(config->member))
 
-static int read_config(struct former *former, const char *name, struct dfw_port_config *config)
+static int read_former_config(struct former *former, const char *name,
+			      struct dfw_port_config *config)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map = pin_open(pin_vport_path(former->instance, name, "config", path));
@@ -193,7 +194,7 @@ static int list_port(struct former *former, const struct slot_devices *devices, 
 	port->spec = spec_new();
 	r = port->spec ? spec_set_name(port->spec, name) : -ENOMEM;
 	if (r == 0)
-		r = read_config(former, name, &port->config);
+		r = read_former_config(former, name, &port->config);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vport %s of the former pins", name);
 	port->slot = port->config.slot;
@@ -204,7 +205,7 @@ static int list_port(struct former *former, const struct slot_devices *devices, 
 	return r;
 }
 
-static int list_ports(struct former *former)
+static int list_former_ports(struct former *former)
 {
 	char path[PATH_MAX];
 	DIR *dir = opendir(pin_path(former->instance, "vports", path));
@@ -230,7 +231,7 @@ static int open_ports(struct former *former, const struct hooks *hooks)
 		return fail_errno(former->object.port_slots, "%s", path);
 	former->hooks = *hooks;
 	former->hooks.object = &former->object;
-	return list_ports(former);
+	return list_former_ports(former);
 }
 
 int former_open(struct former *former, const struct hooks *hooks)
@@ -347,7 +348,7 @@ static int switch_port(struct former *led, const struct port *port, bool lead)
 	return map_put(map, &zero, value);
 }
 
-static int succeed(struct former *led, const struct former *former, const struct port *port)
+static int succeed_former(struct former *led, const struct former *former, const struct port *port)
 {
 	const struct port *theirs = former_find_device(former, port->ifindex);
 	int r = theirs ? attach_succeed(&led->hooks, port, &former->hooks, theirs) : 0;
@@ -365,7 +366,7 @@ static int lead_on(const struct object *object, struct former *led, const struct
 	if (r == 0)
 		r = object_packets_end(object);
 	for (size_t i = 0; i < led->nr_ports && r == 0; i++)
-		r = succeed(led, former, led->ports[i]);
+		r = succeed_former(led, former, led->ports[i]);
 	if (r == 0)
 		r = object_packets_end(object);
 	for (size_t i = 0; i < led->nr_ports && r == 0; i++)

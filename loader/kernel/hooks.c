@@ -529,7 +529,7 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 
 /* ---- Shut devices ---------------------------------------------------------------------------- */
 
-static bool has_name(uint32_t id, const char *name)
+static bool program_has_name(uint32_t id, const char *name)
 {
 	_cleanup_close_ int fd = bpf_prog_get_fd_by_id(id);
 	struct bpf_prog_info info = {};
@@ -547,7 +547,7 @@ static bool tcx_has(uint32_t ifindex, bool egress, const char *name, uint32_t *k
 	if (bpf_prog_query((int)ifindex, egress ? TCX_EGRESS : TCX_INGRESS, 0, NULL, ids, &nr) < 0)
 		return false;
 	for (uint32_t i = 0; i < nr; i++)
-		if (ids[i] == *known || has_name(ids[i], name)) {
+		if (ids[i] == *known || program_has_name(ids[i], name)) {
 			*known = ids[i];
 			return true;
 		}

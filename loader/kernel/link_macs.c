@@ -11,7 +11,7 @@ struct link_mac {
 	uint8_t mac[6];
 };
 
-static void append(const struct link_event *link, void *data)
+static void append_link(const struct link_event *link, void *data)
 {
 	struct link_macs *macs = data;
 
@@ -30,7 +30,7 @@ static void append(const struct link_event *link, void *data)
 	memcpy(macs->list[macs->nr++].mac, link->mac, sizeof(link->mac));
 }
 
-static void follow(const struct link_event *link, void *data)
+static void follow_link(const struct link_event *link, void *data)
 {
 	struct link_macs *macs = data;
 	size_t i = 0;
@@ -42,7 +42,7 @@ static void follow(const struct link_event *link, void *data)
 	else if (i < macs->nr)
 		memcpy(macs->list[i].mac, link->mac, sizeof(link->mac));
 	else if (!link->gone)
-		append(link, macs);
+		append_link(link, macs);
 }
 
 void link_macs_close(struct link_macs *macs)
@@ -56,13 +56,14 @@ int link_macs_update(struct link_macs *macs)
 {
 	int r;
 
-	if (macs->links.socket && links_read(&macs->links, follow, macs) == 0 && !macs->incomplete)
+	if (macs->links.socket && links_read(&macs->links, follow_link, macs) == 0 &&
+	    !macs->incomplete)
 		return 0;
 	/* The old socket may hold messages from before those that were lost. */
 	link_macs_close(macs);
 	r = links_open(&macs->links);
 	if (r == 0)
-		r = links_list(append, macs);
+		r = links_list(append_link, macs);
 	if (r == 0 && macs->incomplete)
 		r = -ENOMEM;
 	if (r < 0)

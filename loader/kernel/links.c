@@ -36,7 +36,7 @@ struct link_walk {
 	void *data;
 };
 
-static const struct nlattr *find(const struct nlmsghdr *header, uint16_t type)
+static const struct nlattr *find_attribute(const struct nlmsghdr *header, uint16_t type)
 {
 	struct nlattr *attribute;
 
@@ -49,9 +49,9 @@ static const struct nlattr *find(const struct nlmsghdr *header, uint16_t type)
 }
 
 /* The kernel's name for the kind of a virtual device; NULL: the device is not virtual. */
-static const char *kind_of(const struct nlmsghdr *header)
+static const char *kind_of_link(const struct nlmsghdr *header)
 {
-	const struct nlattr *info = find(header, IFLA_LINKINFO);
+	const struct nlattr *info = find_attribute(header, IFLA_LINKINFO);
 	const char *kind = NULL;
 	struct nlattr *attribute;
 
@@ -77,8 +77,8 @@ static const char *why_host(const struct nlmsghdr *header);
 
 static uint32_t bridge_of(const struct nlmsghdr *header)
 {
-	const struct nlattr *info = find(header, IFLA_LINKINFO),
-			    *master = find(header, IFLA_MASTER);
+	const struct nlattr *info = find_attribute(header, IFLA_LINKINFO),
+			    *master = find_attribute(header, IFLA_MASTER);
 	struct nlattr *attribute;
 
 	if (!info || !master)
@@ -95,8 +95,9 @@ static uint32_t bridge_of(const struct nlmsghdr *header)
 static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
-	const struct nlattr *name = find(header, IFLA_IFNAME), *mac = find(header, IFLA_ADDRESS);
-	const char *kind = kind_of(header);
+	const struct nlattr *name = find_attribute(header, IFLA_IFNAME),
+			    *mac = find_attribute(header, IFLA_ADDRESS);
+	const char *kind = kind_of_link(header);
 
 	/* Skip messages about bridge ports. They have their own family, and their RTM_DELLINK only
 	 * means that a device left the bridge. */
@@ -210,14 +211,14 @@ static const struct {
  * "pf0vf3". */
 static bool is_representor(const struct nlmsghdr *header)
 {
-	const struct nlattr *name = find(header, IFLA_PHYS_PORT_NAME);
+	const struct nlattr *name = find_attribute(header, IFLA_PHYS_PORT_NAME);
 
 	return name && strstr(mnl_attr_get_str(name), "vf");
 }
 
 static const char *why_host(const struct nlmsghdr *header)
 {
-	const char *kind = kind_of(header);
+	const char *kind = kind_of_link(header);
 
 	if (!kind)
 		return is_representor(header) ? NULL : "is a network card of the host";
@@ -241,7 +242,7 @@ int links_host(uint32_t ifindex, const char **why)
 static int read_received(const struct nlmsghdr *header, void *data)
 {
 	struct rtnl_link_stats64 stats = {};
-	const struct nlattr *attribute = find(header, IFLA_STATS64);
+	const struct nlattr *attribute = find_attribute(header, IFLA_STATS64);
 	size_t bytes = attribute ? mnl_attr_get_payload_len(attribute) : 0;
 
 	/* The struct's size varies between kernels. */

@@ -185,7 +185,7 @@ static int forget_uplinks(int uplink_list)
 
 /* ---- Both ------------------------------------------------------------------------------------ */
 
-static int refuse(const char *instance, enum attached attached)
+static int refuse_namespace(const char *instance, enum attached attached)
 {
 	char path[PATH_MAX];
 
@@ -219,7 +219,7 @@ int namespace_check(const char *instance)
 	vports = vports_attached(instance, port_slots);
 	uplinks = uplinks_attached(instance, uplink_list);
 	if (vports || uplinks)
-		return refuse(instance, vports > uplinks ? vports : uplinks);
+		return refuse_namespace(instance, vports > uplinks ? vports : uplinks);
 	log_notice("the network namespace of instance %s has gone with its devices: its pins are "
 		   "taken over here",
 		   instance);

@@ -18,7 +18,7 @@ void netlink_close(struct mnl_socket **socket)
 	*socket = NULL;
 }
 
-static int open_socket(int bus, unsigned int groups, struct mnl_socket **socket)
+static int open_netlink_socket(int bus, unsigned int groups, struct mnl_socket **socket)
 {
 	_cleanup_mnl_ struct mnl_socket *new = mnl_socket_open2(bus, SOCK_CLOEXEC);
 
@@ -31,7 +31,7 @@ static int open_socket(int bus, unsigned int groups, struct mnl_socket **socket)
 int netlink_watch(unsigned int groups, struct mnl_socket **socket)
 {
 	const int bytes = RECEIVE_BYTES;
-	int r = open_socket(NETLINK_ROUTE, groups, socket);
+	int r = open_netlink_socket(NETLINK_ROUTE, groups, socket);
 
 	/* Without the privilege the buffer keeps its default size, and -ENOBUFS comes earlier. */
 	if (r == 0)
@@ -60,7 +60,7 @@ static int request_all(int bus, struct nlmsghdr *request, mnl_cb_t callback, voi
 	_cleanup_mnl_ struct mnl_socket *socket = NULL;
 	char message[MESSAGE_BYTES];
 	ssize_t bytes;
-	int r = open_socket(bus, 0, &socket);
+	int r = open_netlink_socket(bus, 0, &socket);
 
 	if (r < 0)
 		return r;

@@ -83,7 +83,7 @@ int object_unpin(const char *instance)
 
 /* ---- Adopting pinned maps -------------------------------------------------------------------- */
 
-static int refuse(const char *pin, const char *why, const char *instance)
+static int refuse_pin(const char *pin, const char *why, const char *instance)
 {
 	return fail(-ESTALE,
 		    "%s: %s; enforcement goes on as it is. To start over, run `dfwctl -i %s "
@@ -101,15 +101,15 @@ static int read_layout(const char *instance, struct dfw_layout *layout)
 
 	fd = pin_open(pin_path(instance, "layout", path));
 	if (fd == -ENOENT)
-		return refuse(path, "is missing, so the build that made these pins is unknown",
-			      instance);
+		return refuse_pin(path, "is missing, so the build that made these pins is unknown",
+				  instance);
 	if (fd < 0)
 		return fail_errno(fd, "%s", path);
 	r = map_info(fd, &info);
 	if (r < 0)
 		return fail_errno(r, "%s", path);
 	if (info.value_size != sizeof(*layout))
-		return refuse(path, "has a layout that this build does not know", instance);
+		return refuse_pin(path, "has a layout that this build does not know", instance);
 	r = map_get(fd, &zero, layout);
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
@@ -170,7 +170,8 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 			 "cannot "
 			 "read",
 			 layout.version, layout.build, DFW_LAYOUT_VERSION);
-		return refuse(pin_path(object->instance, "layout", path), why, object->instance);
+		return refuse_pin(pin_path(object->instance, "layout", path), why,
+				  object->instance);
 	}
 	log_notice(
 		"the pins are of layout version %u (dfwd %.44s), ours is %u: vports and flows are "
@@ -193,9 +194,9 @@ static int reuse_map(struct bpf_map *map, const char *instance)
 
 	fd = pin_open(pin_path(instance, bpf_map__name(map), path));
 	if (fd == -ENOENT)
-		return refuse(path,
-			      "is missing: another build made these pins, or somebody removed it",
-			      instance);
+		return refuse_pin(
+			path, "is missing: another build made these pins, or somebody removed it",
+			instance);
 	if (fd < 0)
 		return fail_errno(fd, "%s", path);
 	r = map_info(fd, &info);
@@ -210,7 +211,7 @@ static int reuse_map(struct bpf_map *map, const char *instance)
 			 info.map_flags, bpf_map__type(map), bpf_map__key_size(map),
 			 bpf_map__value_size(map), bpf_map__max_entries(map),
 			 bpf_map__map_flags(map));
-		return refuse(path, why, instance);
+		return refuse_pin(path, why, instance);
 	}
 	r = bpf_map__reuse_fd(map, fd);
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
@@ -241,7 +242,7 @@ static int open_pinned_programs(struct object *object)
 
 	pin_path(object->instance, NULL, pins);
 	if (programs_open(pins, NULL, &object->former, path) < 0)
-		return refuse(path, "is missing", object->instance);
+		return refuse_pin(path, "is missing", object->instance);
 	if (programs_open(pins, object->build, &object->programs, path) < 0)
 		return 0;
 	bpf_object__for_each_program(program, object->skeleton->obj)
@@ -445,7 +446,7 @@ static int make_grace_maps(struct object *object)
 	return object->grace < 0 ? object->grace : 0;
 }
 
-static int load(struct object *object)
+static int load_object(struct object *object)
 {
 	size_t bytes;
 	int r, loaded;
@@ -560,7 +561,7 @@ int object_open(struct object *object, const char *instance,
 	if (r == 0 && object->adopted)
 		r = open_pinned_programs(object);
 	if (r == 0)
-		r = load(object);
+		r = load_object(object);
 	if (r == 0 && !object->adopted)
 		r = pin_first(object, finish_former);
 	return r;

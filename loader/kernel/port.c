@@ -230,8 +230,8 @@ static int port_new(struct vport_spec **spec, const struct dfw_port_config *conf
 	return 0;
 }
 
-static int make_folder(const struct object *object, const struct port *port,
-		       const struct dfw_profile *profile)
+static int make_port_folder(const struct object *object, const struct port *port,
+			    const struct dfw_profile *profile)
 {
 	const char *name = port->spec->name;
 	char unfinished[PATH_MAX], unlisted[PATH_MAX], path[PATH_MAX];
@@ -271,7 +271,7 @@ int port_create_with(const struct object *object, struct vport_spec **spec,
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	new->made_ns = monotonic_ns();
-	r = make_folder(object, new, &config->profile);
+	r = make_port_folder(object, new, &config->profile);
 	if (r == 0) {
 		new->state = port_open_map(object, new, "state");
 		r = new->state < 0 ? fail_errno(new->state, "vport %s", new->spec->name) : 0;

@@ -31,7 +31,7 @@ static const char *shut_path(const char *instance, const char *part, char *path)
 	return pin_path(name, part, path);
 }
 
-static int open_drops(const char *instance)
+static int open_shut_drops(const char *instance)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map = pin_open(shut_path(instance, DROPS, path));
@@ -74,7 +74,7 @@ int shut_program(const char *instance)
 	int r = directory_make(shut_path(instance, NULL, path), 0700);
 
 	if (r == 0)
-		drops = r = open_drops(instance);
+		drops = r = open_shut_drops(instance);
 	return r < 0 ? r : load_program(drops);
 }
 

@@ -33,7 +33,7 @@ struct side_load {
 static _Thread_local struct side_load loads[MOST_PROGRAMS];
 static _Thread_local size_t nr_loads;
 
-static void *copy(const void *from, size_t bytes)
+static void *copy_bytes(const void *from, size_t bytes)
 {
 	void *to = malloc(bytes);
 
@@ -50,7 +50,7 @@ static void copy_options(struct bpf_prog_load_opts *to, const struct bpf_prog_lo
 	to->sz = size;
 }
 
-static int load(struct side_load *load)
+static int load_aside(struct side_load *load)
 {
 	int fd = bpf_prog_load(bpf_program__type(load->program), bpf_program__name(load->program),
 			       "GPL", load->insns, load->nr_insns, &load->options);
@@ -58,15 +58,15 @@ static int load(struct side_load *load)
 	return fd < 0 ? -errno : fd;
 }
 
-static void *run(void *data)
+static void *run_load(void *data)
 {
 	struct side_load *one = data;
 
-	one->fd = load(one);
+	one->fd = load_aside(one);
 	return NULL;
 }
 
-static void release(struct side_load *load)
+static void release_load(struct side_load *load)
 {
 	free(load->insns);
 	free((void *)load->options.func_info);
@@ -92,14 +92,14 @@ static int divert(struct bpf_program *program, struct bpf_prog_load_opts *option
 		.nr_insns = bpf_program__insn_cnt(program),
 	};
 	copy_options(&new->options, options);
-	new->insns = copy(bpf_program__insns(program), new->nr_insns * sizeof(*new->insns));
-	new->options.func_info =
-		copy(options->func_info, options->func_info_cnt * options->func_info_rec_size);
-	new->options.line_info =
-		copy(options->line_info, options->line_info_cnt * options->line_info_rec_size);
+	new->insns = copy_bytes(bpf_program__insns(program), new->nr_insns * sizeof(*new->insns));
+	new->options.func_info = copy_bytes(options->func_info,
+					    options->func_info_cnt * options->func_info_rec_size);
+	new->options.line_info = copy_bytes(options->line_info,
+					    options->line_info_cnt * options->line_info_rec_size);
 	if (!new->insns || !new->options.func_info || !new->options.line_info ||
-	    pthread_create(&new->thread, NULL, run, new) != 0) {
-		release(new);
+	    pthread_create(&new->thread, NULL, run_load, new) != 0) {
+		release_load(new);
 		return 0; /* then libbpf loads it */
 	}
 	nr_loads++;
@@ -119,7 +119,7 @@ int side_load_prepare(void)
 }
 
 /* Reports through libbpf's print function, like a load by libbpf itself. */
-static void tell(const char *format, ...)
+static void tell_of_load(const char *format, ...)
 {
 	libbpf_print_fn_t print = libbpf_set_print(NULL);
 	va_list arguments;
@@ -137,7 +137,7 @@ static int load_with_log(struct side_load *load_again, char *log)
 	load_again->options.log_buf = log;
 	load_again->options.log_size = LOG_BYTES;
 	load_again->options.log_level = 1;
-	return load(load_again);
+	return load_aside(load_again);
 }
 
 static void ask_why(struct side_load *refused)
@@ -145,13 +145,13 @@ static void ask_why(struct side_load *refused)
 	_cleanup_free_ char *log = calloc(1, LOG_BYTES);
 	const char *name = bpf_program__name(refused->program);
 
-	tell("prog '%s': BPF program load failed: %s\n", name, strerror(-refused->fd));
+	tell_of_load("prog '%s': BPF program load failed: %s\n", name, strerror(-refused->fd));
 	if (!log)
 		return;
 	refused->fd = load_with_log(refused, log);
 	if (refused->fd < 0)
-		tell("prog '%s': -- BEGIN PROG LOAD LOG --\n%s-- END PROG LOAD LOG --\n", name,
-		     log);
+		tell_of_load("prog '%s': -- BEGIN PROG LOAD LOG --\n%s-- END PROG LOAD LOG --\n",
+			     name, log);
 }
 
 int side_load_end(void)
@@ -171,7 +171,7 @@ int side_load_end(void)
 		else if (stand_in >= 0 && dup3(one->fd, stand_in, O_CLOEXEC) < 0)
 			r = r < 0 ? r : -errno;
 		cleanup_close(&one->fd);
-		release(one);
+		release_load(one);
 	}
 	nr_loads = 0;
 	return r;

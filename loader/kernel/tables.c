@@ -119,7 +119,7 @@ static int fill_exact(int map, const struct compiled *compiled)
 	return count ? bpf_map_update_batch(map, keys, classes, &count, &options) : 0;
 }
 
-static int fill_prefixes(int map, const struct compiled *compiled)
+static int fill_table_prefixes(int map, const struct compiled *compiled)
 {
 	for (size_t i = 0; i < compiled->nr_prefixes; i++) {
 		struct dfw_prefix_key key;
@@ -173,7 +173,8 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 	if (r == 0)
 		r = outer_batch_add(batch, object->addr_prefix.fd, index,
 				    make_filled(object, &object->addr_prefix, "addr_prefix",
-						compiled->room_prefixes, compiled, fill_prefixes));
+						compiled->room_prefixes, compiled,
+						fill_table_prefixes));
 	if (r == 0)
 		r = outer_batch_add(batch, object->l4_classes.fd, index,
 				    make_array(object, &object->l4_classes, "l4_classes", index,
@@ -181,7 +182,7 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 	return r < 0 ? fail_errno(r, "cannot make the tables of addresses and services") : 0;
 }
 
-static int compare_addresses(const void *a, const void *b)
+static int compare_table_addresses(const void *a, const void *b)
 {
 	const struct compiled_address *left = a, *right = b;
 	int order = memcmp(&left->address, &right->address, sizeof(left->address));
@@ -199,7 +200,7 @@ static struct compiled_address *sort_addresses(const struct compiled_address *li
 	if (!sorted || nr == 0)
 		return sorted;
 	memcpy(sorted, list, nr * sizeof(*sorted));
-	qsort(sorted, nr, sizeof(*sorted), compare_addresses);
+	qsort(sorted, nr, sizeof(*sorted), compare_table_addresses);
 	return sorted;
 }
 
@@ -209,10 +210,10 @@ struct address_check {
 	size_t nr_equal;
 };
 
-static int check_address(struct address_check *check, const struct compiled_address *address)
+static int check_table_address(struct address_check *check, const struct compiled_address *address)
 {
 	const struct compiled_address *found =
-		bsearch(address, check->sorted, check->nr, sizeof(*found), compare_addresses);
+		bsearch(address, check->sorted, check->nr, sizeof(*found), compare_table_addresses);
 
 	if (!found || found->class != address->class)
 		return 1;
@@ -226,17 +227,17 @@ static int check_exact(const void *key, const void *value, void *data)
 
 	memcpy(&address.address, key, sizeof(address.address));
 	memcpy(&address.class, value, sizeof(address.class));
-	return check_address(data, &address);
+	return check_table_address(data, &address);
 }
 
-static int check_prefix(const void *key, const void *value, void *data)
+static int check_table_prefix(const void *key, const void *value, void *data)
 {
 	const struct dfw_prefix_key *prefix = key;
 	struct compiled_address address = {.prefix_bits = prefix->prefix_bits};
 
 	memcpy(&address.address, prefix->bytes, sizeof(address.address));
 	memcpy(&address.class, value, sizeof(address.class));
-	return check_address(data, &address);
+	return check_table_address(data, &address);
 }
 
 static int addresses_equal(const struct outer_map *outer, uint32_t index,
@@ -268,7 +269,7 @@ int tables_equal(const struct object *object, uint32_t index, const struct compi
 				    compiled->nr_v4_nodes, compiled->room_v4_nodes);
 	if (equal > 0)
 		equal = addresses_equal(&object->addr_prefix, index, compiled->prefixes,
-					compiled->nr_prefixes, check_prefix);
+					compiled->nr_prefixes, check_table_prefix);
 	if (equal > 0)
 		equal = array_equal(&object->l4_classes, index, compiled->l4, DFW_L4_BLOCKS,
 				    DFW_L4_BLOCKS);
@@ -365,8 +366,8 @@ int ruleset_make(const struct object *object, const struct compiled_ruleset *rul
 }
 
 /* The rules of a rule set, the default last; *infos is malloc'd. */
-static int read_infos(const struct object *object, uint32_t index, struct dfw_rule_info **infos,
-		      uint32_t *nr)
+static int read_ruleset_infos(const struct object *object, uint32_t index,
+			      struct dfw_rule_info **infos, uint32_t *nr)
 {
 	_cleanup_close_ int map = map_open_inner(object->rule_infos.fd, index);
 	struct dfw_ruleset header;
@@ -385,7 +386,7 @@ static int read_infos(const struct object *object, uint32_t index, struct dfw_ru
 int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids, uint32_t *nr)
 {
 	_cleanup_free_ struct dfw_rule_info *infos = NULL;
-	int r = read_infos(object, index, &infos, nr);
+	int r = read_ruleset_infos(object, index, &infos, nr);
 
 	if (r < 0)
 		return r;
@@ -401,7 +402,7 @@ int ruleset_hash(const struct object *object, uint32_t index, uint64_t *hash)
 {
 	_cleanup_free_ struct dfw_rule_info *infos = NULL;
 	uint32_t nr;
-	int r = read_infos(object, index, &infos, &nr);
+	int r = read_ruleset_infos(object, index, &infos, &nr);
 
 	if (r == 0)
 		*hash = hash_bytes(nr, infos, nr * sizeof(*infos));

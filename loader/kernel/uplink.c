@@ -49,7 +49,7 @@ int uplink_mode_parse(const char *text, enum uplink_mode *mode)
 	return -EINVAL;
 }
 
-static struct hook_owner owner_of(const struct uplink *uplink)
+static struct hook_owner owner_of_uplink(const struct uplink *uplink)
 {
 	struct hook_owner owner = {.sides = sides};
 
@@ -228,7 +228,7 @@ static void detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_
 
 int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
 {
-	const struct hook_owner owner = owner_of(uplink);
+	const struct hook_owner owner = owner_of_uplink(uplink);
 	char path[PATH_MAX];
 	int r = directory_make(pin_of(hooks, uplink, NULL, path), 0700);
 
@@ -260,7 +260,7 @@ static void has_no_device(const struct hooks *hooks, struct uplink *uplink)
 
 int uplink_detach(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of(uplink);
+	const struct hook_owner owner = owner_of_uplink(uplink);
 	int r;
 
 	detach_xdp(hooks, uplink, uplink->ifindex);
@@ -273,7 +273,7 @@ int uplink_detach(const struct hooks *hooks, struct uplink *uplink)
 
 void uplink_forget(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of(uplink);
+	const struct hook_owner owner = owner_of_uplink(uplink);
 	char path[PATH_MAX];
 
 	hooks_detach(hooks, &owner, uplink->ifindex);
@@ -286,7 +286,7 @@ void uplink_forget(const struct hooks *hooks, struct uplink *uplink)
 
 int uplink_find(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of(uplink);
+	const struct hook_owner owner = owner_of_uplink(uplink);
 	struct dfw_uplink known;
 	struct xdp_state state = {};
 	int r = map_get(hooks->object->uplink_list, &uplink->number, &known);
@@ -325,7 +325,7 @@ static int upgrade_xdp(const struct hooks *hooks, struct uplink *uplink)
 
 int uplink_upgrade(const struct hooks *hooks, struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of(uplink);
+	const struct hook_owner owner = owner_of_uplink(uplink);
 	int r;
 
 	if (!uplink->ifindex)
@@ -340,7 +340,7 @@ int uplink_upgrade(const struct hooks *hooks, struct uplink *uplink)
 
 void uplink_go_back(const struct hooks *hooks, const struct uplink *uplink)
 {
-	const struct hook_owner owner = owner_of(uplink);
+	const struct hook_owner owner = owner_of_uplink(uplink);
 
 	if (uplink->ifindex &&
 	    hooks_update(hooks, &owner, uplink->ifindex, &hooks->object->former) < 0)

@@ -69,7 +69,7 @@ static int programs_of(uint32_t ifindex, struct xdp_multiprog **programs)
 	return r == -ENOENT || r == -ENODEV ? 0 : (int)r;
 }
 
-static bool is_alone(const struct xdp_multiprog *programs)
+static bool program_is_alone(const struct xdp_multiprog *programs)
 {
 	return xdp_multiprog__is_legacy(programs);
 }
@@ -78,7 +78,7 @@ static bool is_alone(const struct xdp_multiprog *programs)
 static struct xdp_program *next_program(const struct xdp_multiprog *programs,
 					const struct xdp_program *program)
 {
-	if (is_alone(programs))
+	if (program_is_alone(programs))
 		return program ? NULL : xdp_multiprog__main_prog(programs);
 	return xdp_multiprog__next_prog(program, programs);
 }
@@ -98,8 +98,8 @@ static bool uses_map(const struct xdp_program *program, uint32_t map)
 	return false;
 }
 
-static int detach(const struct xdp_multiprog *programs, struct xdp_program *program,
-		  uint32_t ifindex)
+static int detach_program(const struct xdp_multiprog *programs, struct xdp_program *program,
+			  uint32_t ifindex)
 {
 	return xdp_program__detach(program, (int)ifindex, xdp_multiprog__attach_mode(programs), 0);
 }
@@ -127,7 +127,7 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
 	state->attached = find_ours(object, programs) != NULL;
 	if (state->attached) {
 		state->generic = xdp_multiprog__attach_mode(programs) == XDP_MODE_SKB;
-		if (!is_alone(programs))
+		if (!program_is_alone(programs))
 			state->dispatcher = xdp_program__id(xdp_multiprog__main_prog(programs));
 	}
 	return 0;
@@ -136,8 +136,8 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
 /* ---- Attaching ------------------------------------------------------------------------------- */
 
 /* Opens our program without loading it: libxdp chooses the program type and loads it. */
-static int open_skeleton(const struct object *object, const struct xdp_hook *hook,
-			 struct dfw_xdp **skeleton)
+static int open_xdp_skeleton(const struct object *object, const struct xdp_hook *hook,
+			     struct dfw_xdp **skeleton)
 {
 	_cleanup_skeleton_ struct dfw_xdp *new = dfw_xdp__open();
 	struct bpf_map *map;
@@ -188,7 +188,8 @@ static int attach_alone(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
 
 /* With a dispatcher, the new program joins before the former one leaves. If both see a packet, the
  * second leaves it unchanged. */
-static int join(struct dfw_xdp *skeleton, const struct xdp_hook *hook, struct xdp_program *former)
+static int join_dispatcher(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
+			   struct xdp_program *former)
 {
 	DECLARE_LIBXDP_OPTS(xdp_program_opts, options, .obj = skeleton->obj,
 			    .prog_name = PROGRAM_NAME);
@@ -207,7 +208,7 @@ static int join(struct dfw_xdp *skeleton, const struct xdp_hook *hook, struct xd
 	return r < 0 ? r : pin_replace(xdp_program__fd(program), hook->pin);
 }
 
-static int attach(const struct object *object, const struct xdp_hook *hook)
+static int attach_to_hook(const struct object *object, const struct xdp_hook *hook)
 {
 	_cleanup_programs_ struct xdp_multiprog *programs = NULL;
 	_cleanup_skeleton_ struct dfw_xdp *skeleton = NULL;
@@ -215,23 +216,23 @@ static int attach(const struct object *object, const struct xdp_hook *hook)
 	int r = programs_of(hook->ifindex, &programs);
 
 	if (r == 0)
-		r = open_skeleton(object, hook, &skeleton);
+		r = open_xdp_skeleton(object, hook, &skeleton);
 	if (r < 0)
 		return r;
 	former = find_ours(object, programs);
 	if (former && xdp_multiprog__attach_mode(programs) != mode_of(hook)) {
-		r = detach(programs, former, hook->ifindex);
+		r = detach_program(programs, former, hook->ifindex);
 		former = NULL;
 	}
 	if (r < 0)
 		return r;
-	r = former && is_alone(programs) ? attach_alone(skeleton, hook, former)
-					 : join(skeleton, hook, former);
+	r = former && program_is_alone(programs) ? attach_alone(skeleton, hook, former)
+						 : join_dispatcher(skeleton, hook, former);
 	/* Since Linux 6.12, libxdp 1.3's dispatcher cannot hold a program that changes packets. */
 	if (r == -EINVAL && !programs) {
 		dfw_xdp__destroy(skeleton);
 		skeleton = NULL;
-		r = open_skeleton(object, hook, &skeleton);
+		r = open_xdp_skeleton(object, hook, &skeleton);
 		if (r == 0)
 			r = attach_alone(skeleton, hook, NULL);
 	}
@@ -240,7 +241,7 @@ static int attach(const struct object *object, const struct xdp_hook *hook)
 
 int xdp_attach(const struct object *object, const struct xdp_hook *hook)
 {
-	int r = attach(object, hook);
+	int r = attach_to_hook(object, hook);
 
 	/* Drivers return these if an MTU, a ring or an offload is incompatible with XDP. */
 	if (r == -EINVAL || r == -ERANGE || r == -EMSGSIZE || r == -E2BIG)
@@ -258,7 +259,7 @@ int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin)
 
 	ours = r < 0 ? NULL : find_ours(object, programs);
 	if (ours)
-		r = detach(programs, ours, ifindex);
+		r = detach_program(programs, ours, ifindex);
 	return r < 0 ? r : pin_remove(pin);
 }
 
@@ -290,6 +291,6 @@ int xdp_end(uint32_t ifindex, const char *pin)
 		r = programs_of(ifindex, &programs);
 	while (r == 0 && programs && (program = next_program(programs, program)))
 		if (xdp_program__id(program) == info.id)
-			return detach(programs, program, ifindex);
+			return detach_program(programs, program, ifindex);
 	return r;
 }

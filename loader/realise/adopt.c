@@ -57,8 +57,8 @@ static void found_cleanup(struct found **found)
 #define _cleanup_found_ _cleanup_(found_cleanup)
 
 /* All rules that a config refers to, in the order of the `rules` map. */
-static int read_rules(const struct object *object, struct found *found,
-		      const struct dfw_port_config *config, struct dfw_rule_total_key **rules)
+static int read_found_rules(const struct object *object, struct found *found,
+			    const struct dfw_port_config *config, struct dfw_rule_total_key **rules)
 {
 	_cleanup_free_ struct dfw_rule_total_key *read =
 		calloc(config->hits_count + 1, sizeof(*read));
@@ -106,7 +106,7 @@ static int fold_left_over(struct dfwd *d, struct found *found, struct port *port
 		return 0;
 	r = map_get(config_map, &zero, &former);
 	if (r == 0)
-		r = read_rules(&d->object, found, &former, &rules);
+		r = read_found_rules(&d->object, found, &former, &rules);
 	return r < 0 ? r : hits_fold(&d->object, port, pinned, rules, former.hits_count);
 }
 
@@ -126,7 +126,7 @@ static bool rules_pin_is_active(const struct dfwd *d, const struct port *port)
 
 static int adopt_port(struct dfwd *d, struct found *found, struct port *port)
 {
-	int r = read_rules(&d->object, found, &port->config, &port->rules);
+	int r = read_found_rules(&d->object, found, &port->config, &port->rules);
 
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot read its rules", port->spec->name);
@@ -179,7 +179,7 @@ static int read_folder(const struct dfwd *d, const char *name, struct found *fou
 
 /* Reads the vports that dfwd does not have yet. Finds the slots through the vports' folders: before
  * Linux 6.8, each lookup in a map of maps waits for a grace period. */
-static int read_kernel(const struct dfwd *d, struct found **found)
+static int read_kernel_state(const struct dfwd *d, struct found **found)
 {
 	_cleanup_found_ struct found *read = calloc(1, sizeof(*read));
 	struct dirent *entry;
@@ -355,7 +355,7 @@ int ports_restore(struct dfwd *d)
 	_cleanup_found_ struct found *found = NULL;
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
-	int r = read_kernel(d, &found);
+	int r = read_kernel_state(d, &found);
 
 	for (size_t n = 0; r == 0 && d->object.joins && n < d->former.nr_ports; n++)
 		r = note_config(found, d->former.ports[n]->slot, &d->former.ports[n]->config);
@@ -408,7 +408,7 @@ void ports_remove_strangers(struct dfwd *d)
 {
 	_cleanup_found_ struct found *found = NULL;
 
-	if (read_kernel(d, &found) < 0)
+	if (read_kernel_state(d, &found) < 0)
 		return;
 	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++)
 		if (found->taken[slot] && !ports_find(d, found->configs[slot].name))

@@ -54,8 +54,8 @@ static int make_tables(struct dfwd *d, const struct compiled *compiled, uint32_t
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int ask(struct dfwd *d, struct port *port, const struct compiled_vport *compiled,
-	       const uint32_t *rulesets)
+static int set_candidate(struct dfwd *d, struct port *port, const struct compiled_vport *compiled,
+			 const uint32_t *rulesets)
 {
 	struct dfw_candidate candidate;
 	int r;
@@ -85,7 +85,7 @@ int beside_put(struct dfwd *d, const struct compiled *compiled,
 		r = make_tables(d, compiled, rulesets);
 	leave_former(d);
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		r = ask(d, d->ports[i], of_slot[d->ports[i]->slot], rulesets);
+		r = set_candidate(d, d->ports[i], of_slot[d->ports[i]->slot], rulesets);
 	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
 }
 
@@ -138,7 +138,7 @@ static int load_living(const struct dfwd *d, struct dfw_living *living)
 	return r < 0 ? r : loaded;
 }
 
-static int sweep_port(const struct dfw_living *living, const struct port *port)
+static int sweep_port_beside(const struct dfw_living *living, const struct port *port)
 {
 	uint8_t packet[64] = {}; /* an Ethernet frame at least */
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
@@ -156,7 +156,7 @@ int beside_sweep(struct dfwd *d, void (*told)(struct dfwd *d))
 	for (size_t i = 0; i < d->nr_ports && r == 0; i++) {
 		if (!(d->ports[i]->config.flags & DFW_PORT_CANDIDATE))
 			continue;
-		r = sweep_port(living, d->ports[i]);
+		r = sweep_port_beside(living, d->ports[i]);
 		told(d);
 	}
 	return r < 0 ? fail_errno(r, "cannot check the existing flows against the staged policy")

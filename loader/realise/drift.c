@@ -22,15 +22,15 @@ struct drift {
 	bool tables_differ;
 };
 
-static void add(const struct drift *drift, const struct port *port, const char *what)
+static void add_drift(const struct drift *drift, const struct port *port, const char *what)
 {
 	json_array_append_new(drift->drifted,
 			      json_pack("{s:s, s:s}", "vport", port->spec->name, "what", what));
 }
 
 /* Reads the kernel's map, not our copy. */
-static int read_config(const struct drift *drift, const struct port *port,
-		       struct dfw_port_config *config)
+static int read_port_config(const struct drift *drift, const struct port *port,
+			    struct dfw_port_config *config)
 {
 	const struct dfwd *d = drift->d;
 	const uint32_t zero = 0;
@@ -51,8 +51,9 @@ static int compare_hashes(struct drift *drift, int r, uint64_t found, uint64_t w
 	return 0;
 }
 
-static int compare_rules(struct drift *drift, const struct port *port,
-			 const struct dfw_port_config *config, const struct compiled_vport *wanted)
+static int compare_port_rules(struct drift *drift, const struct port *port,
+			      const struct dfw_port_config *config,
+			      const struct compiled_vport *wanted)
 {
 	const struct compiled *compiled = revision_tables(drift->revision);
 	bool differ = false;
@@ -68,13 +69,14 @@ static int compare_rules(struct drift *drift, const struct port *port,
 			&differ);
 	}
 	if (differ)
-		add(drift, port, "the rules differ");
+		add_drift(drift, port, "the rules differ");
 	return r;
 }
 
 /* Packets are really looked up in the rows. Their layout is known only for the live tables. */
-static int compare_rows(struct drift *drift, const struct port *port,
-			const struct dfw_port_config *config, const struct compiled_vport *wanted)
+static int compare_port_rows(struct drift *drift, const struct port *port,
+			     const struct dfw_port_config *config,
+			     const struct compiled_vport *wanted)
 {
 	const struct live *live = drift->d->live;
 	bool differ = false;
@@ -90,9 +92,9 @@ static int compare_rows(struct drift *drift, const struct port *port,
 				   &differ);
 	}
 	if (differ)
-		add(drift, port, "the rows of its rules differ");
+		add_drift(drift, port, "the rows of its rules differ");
 	if (drift->tables_differ)
-		add(drift, port, "the classes of addresses or services differ");
+		add_drift(drift, port, "the classes of addresses or services differ");
 	return r;
 }
 
@@ -113,29 +115,29 @@ static int compare_port(struct drift *drift, size_t i)
 	const struct port *port = revision->wanted[i].port;
 	const struct compiled_vport *wanted = revision->of_port[i];
 	struct dfw_port_config config;
-	int r = read_config(drift, port, &config);
+	int r = read_port_config(drift, port, &config);
 	struct view_vport view;
 
 	if (r == -ENOENT) {
-		add(drift, port, "it is not in the kernel");
+		add_drift(drift, port, "it is not in the kernel");
 		return 0;
 	}
 	if (r < 0)
 		return r;
 	if (port->ifindex &&
 	    (view_vport(drift->d->instance, port->spec->name, &view) < 0 || !view.enforcing))
-		add(drift, port, "its device is not enforced");
+		add_drift(drift, port, "its device is not enforced");
 	if (!wanted != !(config.flags & DFW_PORT_READY)) {
-		add(drift, port, wanted ? "it has no rules" : "it has rules of no policy");
+		add_drift(drift, port, wanted ? "it has no rules" : "it has rules of no policy");
 		return 0;
 	}
 	if (!wanted)
 		return 0;
-	r = compare_rules(drift, port, &config, wanted);
-	return r == 0 && revision->in_place ? compare_rows(drift, port, &config, wanted) : r;
+	r = compare_port_rules(drift, port, &config, wanted);
+	return r == 0 && revision->in_place ? compare_port_rows(drift, port, &config, wanted) : r;
 }
 
-static json_t *result_json(const struct drift *drift, size_t nr)
+static json_t *drift_result_json(const struct drift *drift, size_t nr)
 {
 	const struct dfwd *d = drift->d;
 	char found[17], wanted[17];
@@ -167,6 +169,6 @@ int drift_check(struct dfwd *d, json_t **result)
 		r = compare_port(&drift, i);
 	if (r < 0)
 		return fail_errno(r, "cannot compare the kernel with the policy");
-	*result = result_json(&drift, nr);
+	*result = drift_result_json(&drift, nr);
 	return 0;
 }

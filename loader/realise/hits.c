@@ -14,7 +14,7 @@
 #include "view_pins.h"
 #include "view.h"
 
-static void add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
+static void add_hits(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
 {
 	sum->packets += part->packets;
 	sum->bytes += part->bytes;
@@ -78,7 +78,7 @@ static int fold_rule(int totals, const struct dfw_rule_total_key *rule,
 		memset(&total, 0, sizeof(total));
 	else if (r < 0)
 		return r;
-	add(&total, hits);
+	add_hits(&total, hits);
 	return map_put(totals, rule, &total);
 }
 
@@ -122,7 +122,7 @@ static int sum_cpus(int hits, uint32_t hits_count, struct dfw_rule_hits **sums)
 	if (r < 0)
 		return r;
 	for (size_t i = hits_count; i < (size_t)cpus * hits_count; i++)
-		add(&read[i % hits_count], &read[i]);
+		add_hits(&read[i % hits_count], &read[i]);
 	*sums = TAKE_PTR(read);
 	return 0;
 }

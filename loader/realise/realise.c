@@ -31,7 +31,7 @@ static bool takes_part(const struct wanted_port *wanted)
 	return !wanted->port || !wanted->port->left_out;
 }
 
-static bool within(const struct policy_prefix *prefix, const struct dfw_addr *address)
+static bool within_prefix(const struct policy_prefix *prefix, const struct dfw_addr *address)
 {
 	struct dfw_addr masked = *address;
 
@@ -43,17 +43,17 @@ static bool within(const struct policy_prefix *prefix, const struct dfw_addr *ad
 static bool reaches_into(const struct policy_vport *port, const struct policy_prefix *prefix)
 {
 	for (size_t i = 0; i < port->nr_addresses; i++)
-		if (within(prefix, &port->addresses[i]))
+		if (within_prefix(prefix, &port->addresses[i]))
 			return true;
 	for (size_t i = 0; i < port->nr_prefixes; i++)
-		if (within(prefix, &port->prefixes[i].address) ||
-		    within(&port->prefixes[i], &prefix->address))
+		if (within_prefix(prefix, &port->prefixes[i].address) ||
+		    within_prefix(&port->prefixes[i], &prefix->address))
 			return true;
 	return false;
 }
 
-static bool is_alone(const struct revision *revision, size_t index,
-		     const struct policy_prefix *prefix)
+static bool prefix_is_alone(const struct revision *revision, size_t index,
+			    const struct policy_prefix *prefix)
 {
 	for (size_t i = 0; i < revision->nr_ports; i++)
 		if (i != index && reaches_into(&revision->ports[i], prefix))
@@ -73,7 +73,7 @@ static void settle_prefixes(struct revision *revision, struct policy_prefix *kep
 
 		for (size_t k = 0; k < port->nr_prefixes && nr; k++)
 			if (port->prefixes[k].bits == DFW_ADDR_BITS ||
-			    is_alone(revision, i, &port->prefixes[k])) {
+			    prefix_is_alone(revision, i, &port->prefixes[k])) {
 				*next++ = port->prefixes[k];
 				nr[i]++;
 			}
@@ -102,7 +102,7 @@ static size_t count_prefixes(const struct revision *revision)
 }
 
 /* One allocation holds the local vports, then other hosts' vports, then all prefixes. */
-static int list_ports(struct revision *revision)
+static int list_revision_ports(struct revision *revision)
 {
 	size_t room = revision->nr + revision->d->remote.nr + 1;
 	size_t nr_prefixes = count_prefixes(revision);
@@ -138,7 +138,7 @@ int realised_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr)
 		return -ENOMEM;
 	all->d = d;
 	all->wanted = wanted_list(d, NULL, NULL, &all->nr, &index);
-	r = all->wanted ? list_ports(all) : -ENOMEM;
+	r = all->wanted ? list_revision_ports(all) : -ENOMEM;
 	if (r < 0)
 		return r;
 	*ports = TAKE_PTR(all->ports);
@@ -152,7 +152,7 @@ static void note_ports(struct revision *revision, const struct compiled_vport *p
 		revision->of_port[revision->wanted_of[ports[i].vport]] = &ports[i];
 }
 
-static int compile(struct revision *revision, struct policy_errors *errors)
+static int compile_revision(struct revision *revision, struct policy_errors *errors)
 {
 	_cleanup_free_ struct policy_member *members = NULL;
 	size_t nr_members = 0;
@@ -188,18 +188,18 @@ static int fit(struct revision *revision)
 	return 0;
 }
 
-static int prepare(struct revision *revision, struct policy_errors *errors)
+static int prepare_revision(struct revision *revision, struct policy_errors *errors)
 {
 	int r;
 
 	*errors = (struct policy_errors){};
 	if (!revision->policy)
 		return 0;
-	r = list_ports(revision);
+	r = list_revision_ports(revision);
 	if (r == 0)
 		r = fit(revision);
 	if (r == -ENOTSUP)
-		r = compile(revision, errors);
+		r = compile_revision(revision, errors);
 	return r == -ENOMEM ? fail_errno(r, "cannot compile the policy") : r;
 }
 
@@ -223,7 +223,7 @@ int revision_prepare(struct dfwd *d, const struct policy *policy, uint32_t gener
 	new->staged = calloc(nr + 1, sizeof(*new->staged));
 	if (!new->of_port || !new->staged)
 		return fail_errno(-ENOMEM, "cannot prepare a revision");
-	r = prepare(new, errors);
+	r = prepare_revision(new, errors);
 	if (r < 0)
 		return r;
 	*revision = TAKE_PTR(new);
@@ -266,7 +266,7 @@ static int activate(struct dfwd *d, uint32_t generation, uint16_t bank)
 	return 0;
 }
 
-static int flip(struct revision *revision)
+static int flip_revision(struct revision *revision)
 {
 	struct dfwd *d = revision->d;
 	int r = activate(d, revision->generation, !d->revision.bank);
@@ -363,7 +363,7 @@ static void undo(struct revision *revision)
 		tables_collect(&revision->d->object, &revision->use);
 }
 
-static int stage(struct revision *revision)
+static int stage_in_kernel(struct revision *revision)
 {
 	uint64_t since = monotonic_ns();
 	int r = resize_ports(revision);
@@ -395,9 +395,9 @@ static int commit_beside(struct revision *revision)
 		r = stage_fill(revision);
 	took(&revision->took.make_us, &since);
 	if (r == 0 && revision->changed)
-		r = stage(revision);
+		r = stage_in_kernel(revision);
 	if (r == 0 && revision->changed)
-		r = flip(revision);
+		r = flip_revision(revision);
 	if (r < 0) {
 		undo(revision);
 		return r;
@@ -426,12 +426,12 @@ static int commit_in_place(struct revision *revision)
 	r = revision->rulesets ? stage_fill(revision)
 			       : fail_errno(-ENOMEM, "cannot stage the vports");
 	if (r == 0 && revision->changed)
-		r = stage(revision);
+		r = stage_in_kernel(revision);
 	if (r == 0)
 		r = live_change_ports(d, revision->ports, revision->nr_ports, &changed);
 	if (r < 0)
 		return r;
-	r = revision->changed ? flip(revision) : changed ? revision_bump(d) : 0;
+	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(d) : 0;
 	if (r < 0)
 		return r;
 	if (revision->changed)
@@ -456,7 +456,7 @@ static int compile_after_all(struct revision *revision)
 	free(revision->rulesets);
 	revision->rulesets = NULL;
 	revision->in_place = false;
-	r = compile(revision, &errors);
+	r = compile_revision(revision, &errors);
 	for (size_t i = errors.nr; i-- > 0;)
 		fail(r, "%s: %s", errors.list[i].file, errors.list[i].text);
 	policy_errors_free(&errors);

@@ -120,7 +120,8 @@ static int renew_ruleset(struct revision *revision, uint32_t index)
 }
 
 /* Looks for an active rule set that equals rule set i. Returns 1 if found, 0 if not. */
-static int find_ruleset(struct revision *revision, const struct index_use *in_force, size_t i)
+static int find_revision_ruleset(struct revision *revision, const struct index_use *in_force,
+				 size_t i)
 {
 	const struct compiled_ruleset *ruleset = &revision->compiled->rulesets[i];
 	const struct live *live = revision->d->live;
@@ -143,7 +144,7 @@ static int stage_ruleset(struct revision *revision, const struct index_use *in_f
 			 size_t i)
 {
 	uint32_t *index = &revision->rulesets[i];
-	int r = share ? find_ruleset(revision, in_force, i) : 0;
+	int r = share ? find_revision_ruleset(revision, in_force, i) : 0;
 
 	if (r != 0)
 		return r < 0 ? r : 0;
@@ -210,8 +211,8 @@ static void fill_identity(struct dfw_port_config *config, const struct vport_spe
 	memcpy(config->vlans, spec->vlans, spec->nr_vlans * sizeof(spec->vlans[0]));
 }
 
-static void fill_prefixes(const struct revision *revision, struct dfw_port_config *config,
-			  const struct vport_spec *spec)
+static void fill_port_prefixes(const struct revision *revision, struct dfw_port_config *config,
+			       const struct vport_spec *spec)
 {
 	if (revision->reserved)
 		config->flags |= DFW_PORT_RESERVED;
@@ -270,7 +271,7 @@ static int fill_port(struct revision *revision, size_t i)
 	config->led_since_cs = port->config.led_since_cs;
 	config->profile = *revision_profile(revision, i);
 	fill_identity(config, revision->wanted[i].spec);
-	fill_prefixes(revision, config, revision->wanted[i].spec);
+	fill_port_prefixes(revision, config, revision->wanted[i].spec);
 	if (revision->of_port[i])
 		r = fill_rules(revision_tables(revision), revision->rulesets, revision->of_port[i],
 			       staged);

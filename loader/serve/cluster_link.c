@@ -25,7 +25,7 @@ static void watch_link(struct dfwd *d, int operation, uint32_t events)
 		log_errno(-errno, "cannot watch the link to dfwsyncd");
 }
 
-static void disconnect(struct dfwd *d, const char *why)
+static void disconnect_dfwsyncd(struct dfwd *d, const char *why)
 {
 	if (d->cluster->link.fd < 0)
 		return;
@@ -43,7 +43,7 @@ static void check_sent(struct dfwd *d, int r)
 	if (r == 0 || r == -ENOTCONN)
 		return;
 	log_errno(r, "cannot tell dfwsyncd");
-	disconnect(d, "the link is given up");
+	disconnect_dfwsyncd(d, "the link is given up");
 }
 
 void cluster_link_tell(struct dfwd *d, json_t *notice, const int *fds, size_t nr_fds)
@@ -201,7 +201,8 @@ void cluster_link_serve(struct dfwd *d)
 		link_packet_clear(&packet);
 	}
 	if (r == -ECONNRESET)
-		disconnect(d, "has gone");
+		disconnect_dfwsyncd(d, "has gone");
 	else if (r < 0 && r != -EAGAIN && r != -ENOTCONN)
-		disconnect(d, r == -EBADMSG ? "sent an invalid message" : "the link broke");
+		disconnect_dfwsyncd(d,
+				    r == -EBADMSG ? "sent an invalid message" : "the link broke");
 }

@@ -79,7 +79,7 @@ struct flow_search {
 	bool more;
 };
 
-static int add_flow(const struct view_flow *flow, void *data)
+static int add_asked_flow(const struct view_flow *flow, void *data)
 {
 	struct flow_search *search = data;
 	char rule[DFW_RULE_NAME_LEN + 1];
@@ -109,7 +109,7 @@ static int search_port(const struct port *port, const struct flow_filter *filter
 	search->vport = port->spec->name;
 	search->rules = (struct port_rules){};
 	search->rules_read = false;
-	r = view_flows(search->d->instance, search->vport, filter, add_flow, search);
+	r = view_flows(search->d->instance, search->vport, filter, add_asked_flow, search);
 	port_rules_free(&search->rules);
 	return r < 0 ? fail_errno(r, "vport %s: cannot read its flows", search->vport) : 0;
 }
@@ -142,7 +142,7 @@ int cluster_flow_kill(struct dfwd *d, const struct link_packet *packet, struct c
 
 /* ---- drops ----------------------------------------------------------------------------------- */
 
-static int add_drop(const struct drop_record *record, void *list)
+static int add_asked_drop(const struct drop_record *record, void *list)
 {
 	return json_array_append_new(list, drop_json(record)) < 0 ? -ENOMEM : 0;
 }
@@ -165,7 +165,7 @@ int cluster_drops(struct dfwd *d, const struct link_packet *packet, struct clust
 
 	snprintf(path, sizeof(path), "%s/" DROP_LOG_FILE, d->run_dir);
 	if (r == 0)
-		r = drop_log_read(path, &filter, add_drop, drops, &left_out);
+		r = drop_log_read(path, &filter, add_asked_drop, drops, &left_out);
 	if (r == 0)
 		reply->text =
 			json_pack("{s:O, s:I}", "drops", drops, "left_out", (json_int_t)left_out);
@@ -236,7 +236,7 @@ static json_t *rules_json(const struct dfwd *d, const struct port_rules *rules)
 	return list;
 }
 
-static int add_rules(const struct dfwd *d, const struct port *port, json_t *list)
+static int add_asked_rules(const struct dfwd *d, const struct port *port, json_t *list)
 {
 	struct port_rules rules;
 	int r = port_rules_read(d, port->spec->name, &rules);
@@ -301,7 +301,7 @@ static int add_sums(const struct dfwd *d, const char *vport, json_t *list)
 }
 
 /* Hits that the kernel has forgotten. */
-static void add_history(const struct dfwd *d, json_t *list)
+static void add_asked_history(const struct dfwd *d, json_t *list)
 {
 	_cleanup_json_ json_t *history = NULL;
 	char path[PATH_MAX];
@@ -323,9 +323,9 @@ int cluster_rules(struct dfwd *d, const struct link_packet *packet, struct clust
 	else
 		for (size_t i = 0; i < d->nr_ports && r == 0; i++)
 			if (!vport || strcmp(vport, d->ports[i]->spec->name) == 0)
-				r = add_rules(d, d->ports[i], reply->text);
+				r = add_asked_rules(d, d->ports[i], reply->text);
 	if (r == 0 && !vport)
-		add_history(d, reply->text);
+		add_asked_history(d, reply->text);
 	return r;
 }
 

@@ -23,15 +23,15 @@ static int read_bundle(const struct link_packet *packet, json_t **bundle)
 	return r < 0 ? fail_errno(r, "cannot read the policy that dfwsyncd sends") : 0;
 }
 
-static uint32_t generation_of(const struct link_packet *packet)
+static uint32_t generation_of_packet(const struct link_packet *packet)
 {
 	json_int_t generation = json_number(packet->json, "generation");
 
 	return generation > 0 && generation <= UINT32_MAX ? (uint32_t)generation : 0;
 }
 
-static int run_policy_check(struct dfwd *d, const struct link_packet *packet,
-			    struct cluster_reply *reply)
+static int serve_cluster_check(struct dfwd *d, const struct link_packet *packet,
+			       struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
@@ -39,20 +39,20 @@ static int run_policy_check(struct dfwd *d, const struct link_packet *packet,
 	return r < 0 ? r : policies_check(d, bundle, &reply->errors);
 }
 
-static int run_policy_stage(struct dfwd *d, const struct link_packet *packet,
-			    struct cluster_reply *reply)
+static int serve_cluster_stage(struct dfwd *d, const struct link_packet *packet,
+			       struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
 
-	return r < 0 ? r : policies_stage(d, generation_of(packet), bundle, &reply->errors);
+	return r < 0 ? r : policies_stage(d, generation_of_packet(packet), bundle, &reply->errors);
 }
 
 static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
 			   struct cluster_reply *reply)
 {
 	struct applied applied;
-	int r = policies_flip(d, generation_of(packet), &applied, &reply->errors);
+	int r = policies_flip(d, generation_of_packet(packet), &applied, &reply->errors);
 
 	if (r == 0)
 		reply->result = json_pack("{s:I, s:I, s:I}", "vports", (json_int_t)applied.vports,
@@ -90,8 +90,8 @@ static const struct request_handler {
 	int (*run)(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
 } requests[] = {
 	{"remote-vports", remote_ports_set},
-	{"policy-check", run_policy_check},
-	{"policy-stage", run_policy_stage},
+	{"policy-check", serve_cluster_check},
+	{"policy-stage", serve_cluster_stage},
 	{"policy-flip", run_policy_flip},
 	{"port-prepare", run_port_prepare},
 	{"port-hold", run_port_hold},
@@ -116,7 +116,7 @@ static const struct request_handler {
 	{"stage-discard", run_command},
 };
 
-static json_t *answer(int r, struct cluster_reply *reply)
+static json_t *answer_dfwsyncd(int r, struct cluster_reply *reply)
 {
 	json_t *json = reply->result ? json_incref(reply->result) : json_object();
 
@@ -141,10 +141,11 @@ json_t *cluster_request_run(struct dfwd *d, const struct link_packet *packet,
 	failure_forget();
 	for (size_t i = 0; i < ARRAY_SIZE(requests); i++)
 		if (name && strcmp(requests[i].name, name) == 0)
-			return answer(requests[i].run(d, packet, reply), reply);
-	return answer(fail(-ENOSYS, "dfwsyncd asks for \"%s\", which this dfwd does not know",
-			   name ? name : ""),
-		      reply);
+			return answer_dfwsyncd(requests[i].run(d, packet, reply), reply);
+	return answer_dfwsyncd(fail(-ENOSYS,
+				    "dfwsyncd asks for \"%s\", which this dfwd does not know",
+				    name ? name : ""),
+			       reply);
 }
 
 void cluster_reply_clear(struct cluster_reply *reply)

@@ -66,7 +66,7 @@ static void count_ports(const struct dfwd *d, json_int_t *attached, json_int_t *
 	}
 }
 
-static int run_status(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	json_int_t attached, flows;
 
@@ -92,7 +92,7 @@ static int run_status(struct dfwd *d, const json_t *arguments, struct reply *rep
 
 /* ---- vport-* --------------------------------------------------------------------------------- */
 
-static json_t *vport_json(const struct port *port)
+static json_t *vport_status_json(const struct port *port)
 {
 	json_t *json = spec_to_json(port->spec);
 
@@ -103,7 +103,7 @@ static json_t *vport_json(const struct port *port)
 	return json;
 }
 
-static int find_vport(struct dfwd *d, const json_t *arguments, struct port **port)
+static int find_named_vport(struct dfwd *d, const json_t *arguments, struct port **port)
 {
 	const char *name = json_text(arguments, "name");
 
@@ -115,7 +115,7 @@ static int find_vport(struct dfwd *d, const json_t *arguments, struct port **por
 
 static json_t *changed_json(const struct port *port, bool changed)
 {
-	json_t *json = vport_json(port);
+	json_t *json = vport_status_json(port);
 
 	json_object_set_new(json, "changed", json_boolean(changed));
 	return json;
@@ -134,7 +134,7 @@ static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json
 								     : r;
 }
 
-static int run_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
 	char name[DFW_PORT_NAME_LEN];
@@ -197,12 +197,12 @@ static int forget_learned(struct vport_spec *spec, const json_t *addresses)
 	return 0;
 }
 
-static int run_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	char device[IF_NAMESIZE];
 	struct port *port;
-	int r = find_vport(d, arguments, &port);
+	int r = find_named_vport(d, arguments, &port);
 
 	if (r < 0)
 		return r;
@@ -231,11 +231,11 @@ static int run_vport_set(struct dfwd *d, const json_t *arguments, struct reply *
 	return r;
 }
 
-static int run_vport_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	char device[IF_NAMESIZE] = "";
 	struct port *port;
-	int r = find_vport(d, arguments, &port);
+	int r = find_named_vport(d, arguments, &port);
 
 	if (r == 0)
 		r = vport_must_be_ours(d, port);
@@ -250,7 +250,7 @@ static int run_vport_del(struct dfwd *d, const json_t *arguments, struct reply *
 	return r;
 }
 
-static int run_vport_apply(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_vport_apply(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const struct vport_list list = {
 		.entries = json_object_get(arguments, "vports"),
@@ -264,7 +264,7 @@ static int run_vport_apply(struct dfwd *d, const json_t *arguments, struct reply
 
 /* ---- uplink-* -------------------------------------------------------------------------------- */
 
-static json_t *uplink_json(const struct uplink *uplink)
+static json_t *uplink_status_json(const struct uplink *uplink)
 {
 	return json_pack("{s:s, s:s, s:b, s:b, s:I}", "name", uplink->name, "mode",
 			 uplink_mode_name(uplink->mode), "fast_path", uplink->fast, "configured",
@@ -298,7 +298,7 @@ static int read_wish(const json_t *arguments, struct uplink_wish *wish)
 	return 0;
 }
 
-static int run_uplink_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_uplink_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	struct uplink_wish wish = {.mode = UPLINK_AUTO, .fast = true};
 	const char *name = json_text(arguments, "name");
@@ -315,11 +315,11 @@ static int run_uplink_add(struct dfwd *d, const json_t *arguments, struct reply 
 	if (r == 0)
 		bridge_guard_configure(d);
 	if (r == 0)
-		reply->result = uplink_json(uplinks_find(d->uplinks, wish.name));
+		reply->result = uplink_status_json(uplinks_find(d->uplinks, wish.name));
 	return r;
 }
 
-static int run_uplink_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_uplink_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	struct uplink_wish wish = {};
 	struct uplink *uplink;
@@ -334,11 +334,11 @@ static int run_uplink_set(struct dfwd *d, const json_t *arguments, struct reply 
 	if (r == 0)
 		r = uplink_set(d, uplink, &wish);
 	if (r == 0)
-		reply->result = uplink_json(uplink);
+		reply->result = uplink_status_json(uplink);
 	return r;
 }
 
-static int run_uplink_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_uplink_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	struct uplink *uplink;
 	int r = find_uplink(d, arguments, &uplink);
@@ -353,7 +353,7 @@ static int run_uplink_del(struct dfwd *d, const json_t *arguments, struct reply 
 
 /* ---- bridge-* -------------------------------------------------------------------------------- */
 
-static int run_bridge_guard(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_bridge_guard(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const json_t *trusted = json_object_get(arguments, "trust");
 	const char *name = json_text(arguments, "name");
@@ -364,7 +364,7 @@ static int run_bridge_guard(struct dfwd *d, const json_t *arguments, struct repl
 	return fail(-EINVAL, "name: \"%s\" is not the name of a bridge", name ? name : "");
 }
 
-static int run_bridge_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_bridge_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const char *name = json_text(arguments, "name");
 
@@ -420,12 +420,12 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 	return r;
 }
 
-static int run_group_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_group_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return change_group(d, arguments, true, reply);
 }
 
-static int run_group_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_group_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return change_group(d, arguments, false, reply);
 }
@@ -476,7 +476,7 @@ static void add_notes(struct dfwd *d, json_t *result)
 	policy_errors_free(&notes);
 }
 
-static int run_policy_apply(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_policy_apply(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const char *cause = json_text(arguments, "cause");
 	struct applied applied;
@@ -503,7 +503,7 @@ static int run_policy_apply(struct dfwd *d, const json_t *arguments, struct repl
 	return r;
 }
 
-static int run_policy_notes(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	struct policy_errors notes = {};
 	int r = policies_notes(d, &notes);
@@ -529,7 +529,7 @@ static json_t *policy_port_json(const struct policy_vport *port)
 			 addresses, "profile", port->profile);
 }
 
-static int run_policy_vports(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_policy_vports(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_free_ struct policy_vport *ports = NULL;
 	json_t *list = json_array();
@@ -545,23 +545,23 @@ static int run_policy_vports(struct dfwd *d, const json_t *arguments, struct rep
 	return r;
 }
 
-static int run_policy_stage(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_policy_stage(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return candidate_stage(d, arguments, &reply->errors);
 }
 
-static int run_stage_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_stage_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return candidate_part(d, arguments, &reply->errors);
 }
 
-static int run_stage_report(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_stage_report(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	(void)arguments;
 	return candidate_report(d, &reply->result);
 }
 
-static int run_stage_discard(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	int r = candidate_discard(d);
 
@@ -570,7 +570,7 @@ static int run_stage_discard(struct dfwd *d, const json_t *arguments, struct rep
 	return r < 0 ? r : 0;
 }
 
-static int run_policy_rollback(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_policy_rollback(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const json_t *generation = json_object_get(arguments, "generation");
 	_cleanup_json_ json_t *notes = NULL;
@@ -597,21 +597,21 @@ static int run_policy_rollback(struct dfwd *d, const json_t *arguments, struct r
 
 /* ---- flow-kill ------------------------------------------------------------------------------- */
 
-static int run_flow_kill(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_flow_kill(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return flows_kill_matching(d, arguments, &reply->result);
 }
 
 /* ---- trace ----------------------------------------------------------------------------------- */
 
-static int run_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return trace_run(d, arguments, &reply->result);
 }
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
-static int run_shutdown(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_shutdown(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	int r = json_is_true(json_object_get(arguments, "detach")) ? instance_detach(d) : 0;
 
@@ -629,29 +629,29 @@ static const struct dfwd_command {
 	const char *name;
 	int (*run)(struct dfwd *d, const json_t *arguments, struct reply *reply);
 } commands[] = {
-	{"status", run_status},
-	{"vport-add", run_vport_add},
-	{"vport-set", run_vport_set},
-	{"vport-del", run_vport_del},
-	{"vport-apply", run_vport_apply},
-	{"uplink-add", run_uplink_add},
-	{"uplink-set", run_uplink_set},
-	{"uplink-del", run_uplink_del},
-	{"bridge-guard", run_bridge_guard},
-	{"bridge-open", run_bridge_open},
-	{"group-add", run_group_add},
-	{"group-del", run_group_del},
-	{"policy-apply", run_policy_apply},
-	{"policy-notes", run_policy_notes},
-	{"policy-stage", run_policy_stage},
-	{"stage-part", run_stage_part},
-	{"stage-report", run_stage_report},
-	{"stage-discard", run_stage_discard},
-	{"policy-rollback", run_policy_rollback},
-	{"policy-vports", run_policy_vports},
-	{"flow-kill", run_flow_kill},
-	{"trace", run_trace},
-	{"shutdown", run_shutdown},
+	{"status", serve_status},
+	{"vport-add", serve_vport_add},
+	{"vport-set", serve_vport_set},
+	{"vport-del", serve_vport_del},
+	{"vport-apply", serve_vport_apply},
+	{"uplink-add", serve_uplink_add},
+	{"uplink-set", serve_uplink_set},
+	{"uplink-del", serve_uplink_del},
+	{"bridge-guard", serve_bridge_guard},
+	{"bridge-open", serve_bridge_open},
+	{"group-add", serve_group_add},
+	{"group-del", serve_group_del},
+	{"policy-apply", serve_policy_apply},
+	{"policy-notes", serve_policy_notes},
+	{"policy-stage", serve_policy_stage},
+	{"stage-part", serve_stage_part},
+	{"stage-report", serve_stage_report},
+	{"stage-discard", serve_stage_discard},
+	{"policy-rollback", serve_policy_rollback},
+	{"policy-vports", serve_policy_vports},
+	{"flow-kill", serve_flow_kill},
+	{"trace", serve_trace},
+	{"shutdown", serve_shutdown},
 };
 
 json_t *policy_errors_json(const struct policy_errors *errors)
@@ -674,7 +674,7 @@ json_t *policy_errors_json(const struct policy_errors *errors)
 	return list;
 }
 
-static json_t *failed(int r, const struct reply *reply)
+static json_t *failed_reply(int r, const struct reply *reply)
 {
 	enum reply_status status =
 		r == -EINVAL || r == -EEXIST || r == -EBADMSG ? STATUS_INPUT : STATUS_FAILED;
@@ -708,7 +708,7 @@ json_t *command_run(struct dfwd *d, const json_t *request)
 			continue;
 		failure_forget();
 		r = commands[i].run(d, json_object_get(request, "arguments"), &reply);
-		json = r < 0 ? failed(r, &reply)
+		json = r < 0 ? failed_reply(r, &reply)
 			     : json_pack("{s:i, s:o}", "status", STATUS_DONE, "result",
 					 reply.result ? reply.result : json_object());
 		policy_errors_free(&reply.errors);

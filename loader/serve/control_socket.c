@@ -71,7 +71,7 @@ static void reply_send(const struct control *control, json_t *reply)
 	free(text);
 }
 
-static json_t *answer(struct dfwd *d, const char *message, size_t bytes)
+static json_t *answer_request(struct dfwd *d, const char *message, size_t bytes)
 {
 	json_error_t error;
 	_cleanup_json_ json_t *request = json_text_read(message, bytes, &error);
@@ -94,7 +94,7 @@ void control_serve(struct dfwd *d)
 				log_warning("cannot receive a request: %s", nn_strerror(errno));
 			return;
 		}
-		reply = answer(d, message, (size_t)bytes);
+		reply = answer_request(d, message, (size_t)bytes);
 		nn_freemsg(message);
 		reply_send(d->control, reply);
 	}

@@ -37,7 +37,7 @@ void trace_tick(void)
 
 /* ---- Frames ---------------------------------------------------------------------------------- */
 
-static int read_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYTES], size_t *bytes)
+static int read_traced_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYTES], size_t *bytes)
 {
 	const char *text = json_string_value(json);
 	size_t length = text ? strlen(text) : 0;
@@ -98,7 +98,7 @@ static json_t *flow_json(const struct dry_flow *flow)
 }
 
 /* Adds the rule's name, text and position in the policy. */
-static void add_rule(const struct dfwd *d, const struct dry_result *result, json_t *json)
+static void add_traced_rule(const struct dfwd *d, const struct dry_result *result, json_t *json)
 {
 	struct policy_rule rule = {};
 	char *text = NULL;
@@ -130,13 +130,13 @@ struct world {
 	size_t nr;
 };
 
-static void world_free(struct world *world)
+static void trace_world_free(struct world *world)
 {
 	free(world->ports);
 }
 
-static const struct policy_vport *find_owner(const struct world *world,
-					     const struct dfw_addr *address)
+static const struct policy_vport *find_owner_in_world(const struct world *world,
+						      const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < world->nr; i++)
 		for (size_t k = 0; k < world->ports[i].nr_addresses; k++)
@@ -155,7 +155,7 @@ static int is_member(void *data, const char *group, const struct group_prefix *p
 static json_t *groups_json(const struct dfwd *d, const struct world *world,
 			   const struct dfw_addr *address)
 {
-	const struct policy_vport *owner = find_owner(world, address);
+	const struct policy_vport *owner = find_owner_in_world(world, address);
 	json_t *names = json_array();
 	const struct group *group;
 
@@ -170,7 +170,7 @@ static json_t *groups_json(const struct dfwd *d, const struct world *world,
 static json_t *end_json(const struct dfwd *d, const struct world *world,
 			const struct dfw_addr *address, uint16_t port)
 {
-	const struct policy_vport *owner = find_owner(world, address);
+	const struct policy_vport *owner = find_owner_in_world(world, address);
 	char text[ADDR_TEXT_LEN];
 
 	return json_pack("{s:s, s:i, s:s?, s:o}", "address", addr_format(address, text), "port",
@@ -198,7 +198,7 @@ static void add_ends(const struct dfwd *d, const struct world *world, enum dfw_d
 
 /* ---- All ------------------------------------------------------------------------------------- */
 
-static json_t *result_json(const struct dfwd *d, const struct dry_result *result)
+static json_t *trace_result_json(const struct dfwd *d, const struct dry_result *result)
 {
 	json_t *json = json_pack("{s:s, s:s, s:n, s:n, s:n, s:n, s:n, s:o, s:o}", "verdict",
 				 verdict_name(result->reason), "reason",
@@ -206,7 +206,7 @@ static json_t *result_json(const struct dfwd *d, const struct dry_result *result
 				 "line", "text", "flow_before", flow_json(&result->before),
 				 "flow_after", flow_json(&result->after));
 
-	add_rule(d, result, json);
+	add_traced_rule(d, result, json);
 	return json;
 }
 
@@ -220,8 +220,8 @@ static enum dfw_direction direction_of(const struct port *port, const uint8_t *f
 	return DFW_IN;
 }
 
-static int find_port(struct dfwd *d, const json_t *arguments, struct port **port,
-		     unsigned int *direction)
+static int find_traced_port(struct dfwd *d, const json_t *arguments, struct port **port,
+			    unsigned int *direction)
 {
 	const char *name = json_text(arguments, "vport"), *way = json_text(arguments, "direction");
 
@@ -241,10 +241,10 @@ int trace_run(struct dfwd *d, const json_t *arguments, json_t **result)
 	const json_t *frames = json_object_get(arguments, "frames"), *entry;
 	_cleanup_json_ json_t *list = json_array();
 	unsigned int wanted = BY_MAC;
-	_cleanup_(world_free) struct world world = {};
+	_cleanup_(trace_world_free) struct world world = {};
 	struct port *port;
 	size_t i;
-	int r = find_port(d, arguments, &port, &wanted);
+	int r = find_traced_port(d, arguments, &port, &wanted);
 
 	if (r == 0 && json_array_size(frames) > MOST_FRAMES)
 		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MOST_FRAMES);
@@ -265,7 +265,7 @@ int trace_run(struct dfwd *d, const json_t *arguments, json_t **result)
 		size_t bytes = 0;
 
 		if (r == 0)
-			r = read_frame(entry, frame, &bytes);
+			r = read_traced_frame(entry, frame, &bytes);
 		if (r < 0)
 			return r;
 		direction = wanted == BY_MAC ? direction_of(port, frame) : wanted;
@@ -274,7 +274,7 @@ int trace_run(struct dfwd *d, const json_t *arguments, json_t **result)
 		r = dry_run_frame(dry, direction, frame, bytes, &found);
 		if (r < 0)
 			return r;
-		json = result_json(d, &found);
+		json = trace_result_json(d, &found);
 		json_object_set_new(json, "direction", json_string(direction_name(direction)));
 		add_ends(d, &world, direction, &found, json);
 		json_array_append_new(list, json);

@@ -65,8 +65,8 @@ static void cut_blanks(char *text)
 
 /* ---- Values ---------------------------------------------------------------------------------- */
 
-static int read_number(struct config_reader *reader, const char *value, unsigned int lowest,
-		       unsigned int highest, unsigned int *number)
+static int read_config_number(struct config_reader *reader, const char *value, unsigned int lowest,
+			      unsigned int highest, unsigned int *number)
 {
 	char *end;
 	unsigned long read = isdigit((unsigned char)value[0]) ? strtoul(value, &end, 10) : 0;
@@ -80,17 +80,17 @@ static int read_number(struct config_reader *reader, const char *value, unsigned
 
 static int set_sweep_interval(struct config_reader *reader, char *value)
 {
-	return read_number(reader, value, 1, 3600, &reader->config->sweep_interval);
+	return read_config_number(reader, value, 1, 3600, &reader->config->sweep_interval);
 }
 
 static int set_log_limit(struct config_reader *reader, char *value)
 {
-	return read_number(reader, value, 0, 1000000, &reader->config->log_limit);
+	return read_config_number(reader, value, 0, 1000000, &reader->config->log_limit);
 }
 
 static int set_flow_interval(struct config_reader *reader, char *value)
 {
-	return read_number(reader, value, 0, 86400, &reader->config->flow_interval);
+	return read_config_number(reader, value, 0, 86400, &reader->config->flow_interval);
 }
 
 static int set_hook(struct config_reader *reader, char *value)
@@ -400,7 +400,7 @@ static int read_section(struct config_reader *reader, char *line)
 	return r;
 }
 
-static void read_line(struct config_reader *reader, char *line)
+static void read_config_line(struct config_reader *reader, char *line)
 {
 	reader->line++;
 	reader->line_start = line;
@@ -414,7 +414,7 @@ static void read_line(struct config_reader *reader, char *line)
 		read_setting(reader, line);
 }
 
-static int read_lines(struct config_reader *reader, char *text, size_t bytes)
+static int read_config_lines(struct config_reader *reader, char *text, size_t bytes)
 {
 	if (memchr(text, '\0', bytes)) {
 		return fail(-EINVAL, "%s: holds a NUL byte: not a configuration", reader->path);
@@ -424,7 +424,7 @@ static int read_lines(struct config_reader *reader, char *text, size_t bytes)
 
 		if (end)
 			*end = '\0';
-		read_line(reader, text);
+		read_config_line(reader, text);
 		text = end ? end + 1 : NULL;
 	}
 	return reader->failed ? -EINVAL : 0;
@@ -445,7 +445,7 @@ int config_read(const char *path, bool wanted, struct config *config)
 	else if (r < 0)
 		return fail_errno(r, "%s", path);
 	if (text)
-		r = read_lines(&reader, text, bytes);
+		r = read_config_lines(&reader, text, bytes);
 	if (r < 0) {
 		config_free(&read);
 		return r;

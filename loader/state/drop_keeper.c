@@ -23,7 +23,7 @@ static int open_drops(struct dfwd *d)
 	return 0;
 }
 
-static void take(struct dfwd *d, const struct event_view *view)
+static void take_drop(struct dfwd *d, const struct event_view *view)
 {
 	(void)d;
 	if (drops && view->packet && view->event->reason != DFW_REASON_PASSED)
@@ -41,6 +41,6 @@ const struct listener listener_drop_log = {
 	.name = "drops",
 	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
 	.open = open_drops,
-	.take = take,
+	.take = take_drop,
 	.close = close_drops,
 };

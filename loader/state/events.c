@@ -18,7 +18,7 @@
 
 /* ---- Names of rules -------------------------------------------------------------------------- */
 
-static int compare_rules(const void *a, const void *b)
+static int compare_rule_ids(const void *a, const void *b)
 {
 	const struct rule_name *left = a, *right = b;
 
@@ -71,10 +71,10 @@ void events_set_rules(struct events *events, const struct compiled *compiled)
 const char *events_rule_name(const struct events *events, uint32_t id)
 {
 	const struct rule_name key = {.id = id};
-	const struct rule_name *found =
-		events->nr_rules
-			? bsearch(&key, events->rules, events->nr_rules, sizeof(key), compare_rules)
-			: NULL;
+	const struct rule_name *found = events->nr_rules
+						? bsearch(&key, events->rules, events->nr_rules,
+							  sizeof(key), compare_rule_ids)
+						: NULL;
 
 	return found ? found->name : "";
 }
@@ -90,7 +90,7 @@ const char *events_rule_name(const struct events *events, uint32_t id)
 	for (const struct listener *const *at = (d)->events.listeners, *listener; \
 	     at && (listener = *at); at++)
 
-static bool is_there(const struct dfwd *d, const struct listener *listener)
+static bool listener_is_there(const struct dfwd *d, const struct listener *listener)
 {
 	return !listener->is_there || listener->is_there(d);
 }
@@ -109,7 +109,7 @@ void events_tell(struct dfwd *d, const struct dfw_event *event, size_t bytes)
 	};
 
 	EACH_LISTENER(d, listener)
-	if (listener->types & HEARS(event->type) && is_there(d, listener))
+	if (listener->types & HEARS(event->type) && listener_is_there(d, listener))
 		listener->take(d, &view);
 }
 
@@ -121,7 +121,7 @@ void events_publish(struct dfwd *d, char topic, const char *name, json_t *json)
 	json_object_set_new(json, "time", json_string(time));
 	json_object_set_new(json, "event", json_string(name));
 	EACH_LISTENER(d, listener)
-	if (listener->take_own && is_there(d, listener))
+	if (listener->take_own && listener_is_there(d, listener))
 		listener->take_own(d, topic, json);
 	json_decref(json);
 }
@@ -150,13 +150,13 @@ static uint32_t heard_of_flows(const struct dfwd *d)
 	uint32_t types = 0;
 
 	EACH_LISTENER(d, listener)
-	if (listener->types & FLOW_EVENTS && is_there(d, listener))
+	if (listener->types & FLOW_EVENTS && listener_is_there(d, listener))
 		types |= listener->types & FLOW_EVENTS;
 	return types;
 }
 
 /* Tells the datapath which flow events are wanted: each costs more than the flow itself. */
-static void tell_datapath(struct dfwd *d)
+static void tell_datapath_heard(struct dfwd *d)
 {
 	const uint32_t zero = 0, heard = heard_of_flows(d);
 	int r;
@@ -173,7 +173,7 @@ static void tell_datapath(struct dfwd *d)
 void events_consume(struct dfwd *d)
 {
 	consumer.left = CONSUME_AT_ONCE;
-	tell_datapath(d);
+	tell_datapath_heard(d);
 	ring_buffer__consume(d->events.ring);
 }
 

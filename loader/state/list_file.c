@@ -20,7 +20,7 @@ static size_t spare_sectors(size_t entries)
 }
 
 /* Puts each entry on a line of its own, and returns the bytes. With NULL it only counts them. */
-static size_t put_entry(const json_t *entry, bool first, char *text)
+static size_t put_list_entry(const json_t *entry, bool first, char *text)
 {
 	if (text) {
 		text[0] = first ? ' ' : ',';
@@ -36,14 +36,14 @@ char *list_file_text(const char *name, const json_t *list, size_t *bytes)
 	char *text;
 
 	json_array_foreach (list, i, entry)
-		used += put_entry(entry, i == 0, NULL);
+		used += put_list_entry(entry, i == 0, NULL);
 	end = (used / SECTOR_BYTES + 1 + spare_sectors(json_array_size(list))) * SECTOR_BYTES;
 	text = malloc(end + sizeof(END));
 	if (!text)
 		return NULL;
 	used = (size_t)sprintf(text, "{\"%s\": [", name);
 	json_array_foreach (list, i, entry)
-		used += put_entry(entry, i == 0, text + used);
+		used += put_list_entry(entry, i == 0, text + used);
 	memset(text + used, ' ', end - used);
 	strcpy(text + end, END);
 	*bytes = end + END_BYTES;
@@ -101,7 +101,7 @@ bool list_append_prepare(const char *path, const json_t *entry, struct list_appe
 	off_t sector;
 	char before;
 
-	if (put_entry(entry, false, NULL) > SECTOR_BYTES)
+	if (put_list_entry(entry, false, NULL) > SECTOR_BYTES)
 		return false;
 	append->fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
 	sector = append->fd >= 0 && has_space(append->fd) ? find_blank(append->fd) : 0;
@@ -110,7 +110,7 @@ bool list_append_prepare(const char *path, const json_t *entry, struct list_appe
 	before = last_character(append->fd, sector - 1);
 	append->offset = sector * SECTOR_BYTES;
 	memset(append->sector, ' ', SECTOR_BYTES);
-	put_entry(entry, before == '[', append->sector);
+	put_list_entry(entry, before == '[', append->sector);
 	return before == '[' || before == '}';
 }
 

@@ -51,7 +51,7 @@ static int enter_port(const struct dfwd *d, const struct port *port)
 	return r;
 }
 
-static void report_flow(struct dfwd *d, const struct dfw_flow_entry *entry)
+static void report_long_flow(struct dfwd *d, const struct dfw_flow_entry *entry)
 {
 	const struct dfw_flow *flow = &entry->flow;
 	struct dfw_event event = {
@@ -87,12 +87,12 @@ static void tell_part(struct dfwd *d)
 
 		if ((int32_t)(begin_cs - entry->flow.created_cs) >= interval_cs &&
 		    entry->flow.state != DFW_FLOW_DEAD)
-			report_flow(d, entry);
+			report_long_flow(d, entry);
 	}
 }
 
 /* False: the round is over. */
-static bool find_port(const struct dfwd *d)
+static bool find_walked_port(const struct dfwd *d)
 {
 	while (tour.slot < DFW_MAX_PORTS && !tour.walks && !d->slots[tour.slot])
 		tour.slot++;
@@ -126,6 +126,6 @@ void long_flows_tell(struct dfwd *d)
 		tour.begin_ns = now;
 		tour.slot = 0;
 	}
-	for (int part = 0; part < PARTS_AT_ONCE && find_port(d); part++)
+	for (int part = 0; part < PARTS_AT_ONCE && find_walked_port(d); part++)
 		step(d);
 }

@@ -71,7 +71,7 @@ static void find_last(const struct policy_store *store, uint32_t generation, voi
 }
 
 /* -EBADMSG: the file holds no number. */
-static int read_number(const char *path, uint32_t *generation)
+static int read_generation_number(const char *path, uint32_t *generation)
 {
 	_cleanup_free_ char *text = NULL;
 	unsigned long number;
@@ -91,7 +91,7 @@ static int read_number(const char *path, uint32_t *generation)
 static int read_active(struct policy_store *store)
 {
 	char path[PATH_MAX];
-	int r = read_number(active_path(store, path), &store->active);
+	int r = read_generation_number(active_path(store, path), &store->active);
 
 	if (r == -ENOENT)
 		return 0;
@@ -179,7 +179,7 @@ static int stage_active(const struct policy_store *store, uint32_t number,
 	return file_stage(active_path(store, path), text, (size_t)length, staged);
 }
 
-static int place(struct new_generation *new)
+static int place_generation(struct new_generation *new)
 {
 	int r = file_commit(&new->bundle);
 
@@ -201,7 +201,7 @@ static void *write_generation(void *data)
 	if (new->result == 0)
 		new->result = stage_active(new->store, new->number, &new->active);
 	if (new->result == 0 && new->is_next)
-		new->result = place(new);
+		new->result = place_generation(new);
 	return NULL;
 }
 
@@ -247,7 +247,7 @@ int store_place(struct policy_store *store, struct new_generation *new)
 
 	if (r < 0)
 		return r;
-	r = new->placed ? 0 : place(new);
+	r = new->placed ? 0 : place_generation(new);
 	return r < 0 ? fail_errno(r, "cannot rename %s", new->bundle.temporary) : 0;
 }
 
@@ -268,7 +268,7 @@ struct trim {
 	size_t room;
 };
 
-static void collect(const struct policy_store *store, uint32_t generation, void *data)
+static void collect_generation(const struct policy_store *store, uint32_t generation, void *data)
 {
 	struct trim *trim = data;
 
@@ -291,7 +291,7 @@ static void trim_history(const struct policy_store *store)
 	struct trim trim = {generations, 0, ARRAY_SIZE(generations)};
 	char path[PATH_MAX];
 
-	each_generation(store, collect, &trim);
+	each_generation(store, collect_generation, &trim);
 	qsort(trim.generations, trim.nr, sizeof(*trim.generations), newest_first);
 	for (size_t i = CONTROL_POLICY_HISTORY; i < trim.nr; i++)
 		if (trim.generations[i] != store->active)
@@ -339,7 +339,7 @@ void store_end_interrupted(struct policy_store *store)
 	int r;
 
 	snprintf(active, sizeof(active), "%s/active.new", store->dir);
-	r = read_number(active, &generation);
+	r = read_generation_number(active, &generation);
 	if (r == -ENOENT)
 		return;
 	if (generation > store->last)

@@ -51,7 +51,7 @@ struct port *ports_find_device(const struct dfwd *d, const char *device)
 	return NULL;
 }
 
-static bool is_named(const struct vport_spec *spec, const struct link_event *link)
+static bool link_is_named(const struct vport_spec *spec, const struct link_event *link)
 {
 	if (spec->found || strcmp(spec->dev, link->name) != 0)
 		return false;
@@ -84,7 +84,7 @@ struct port *ports_find_owner(const struct dfwd *d, const struct link_event *lin
 	if (owner)
 		return owner;
 	while ((port = next_port(d, &by_name)))
-		if (is_named(port->spec, link))
+		if (link_is_named(port->spec, link))
 			owner = first_by_name(owner, port);
 	return owner;
 }
@@ -157,7 +157,7 @@ void ports_reindex(struct dfwd *d, const struct port *port)
 }
 
 /* Where the name belongs in the sorted list. */
-static size_t place_of(const struct dfwd *d, const char *name)
+static size_t place_of_port(const struct dfwd *d, const char *name)
 {
 	size_t low = 0, high = d->nr_ports;
 
@@ -180,7 +180,7 @@ int ports_insert(struct dfwd *d, struct port *port)
 	if (!ports)
 		return fail_errno(-ENOMEM, "vport %s", port->spec->name);
 	d->ports = ports;
-	place = place_of(d, port->spec->name);
+	place = place_of_port(d, port->spec->name);
 	memmove(&ports[place + 1], &ports[place], (d->nr_ports - place) * sizeof(struct port *));
 	ports[place] = port;
 	d->nr_ports++;
@@ -222,7 +222,7 @@ const char *ports_file(const struct dfwd *d, char *path)
 	return path;
 }
 
-static json_t *list_json(const struct wanted_port *wanted, size_t nr)
+static json_t *wanted_list_json(const struct wanted_port *wanted, size_t nr)
 {
 	_cleanup_json_ json_t *list = json_array();
 
@@ -235,7 +235,7 @@ static json_t *list_json(const struct wanted_port *wanted, size_t nr)
 int ports_stage_file(const struct dfwd *d, const struct wanted_port *wanted, size_t nr,
 		     struct staged_file *staged)
 {
-	_cleanup_json_ json_t *json = list_json(wanted, nr);
+	_cleanup_json_ json_t *json = wanted_list_json(wanted, nr);
 	size_t bytes = 0;
 	_cleanup_free_ char *text = json ? list_file_text("vports", json, &bytes) : NULL;
 	char path[PATH_MAX];

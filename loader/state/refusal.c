@@ -18,7 +18,7 @@
 #define LOG_BYTES_MOST	 (1U << 20) /* we keep the end, which has the cause */
 #define PROGRAM_NAME_LEN 32
 
-static const char *path_of(const char *state_dir, const char *file, char *path)
+static const char *state_file_path(const char *state_dir, const char *file, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/%s", state_dir, file);
 	return path;
@@ -36,7 +36,7 @@ static void find_program(const char *text, char name[PROGRAM_NAME_LEN])
 		snprintf(name, PROGRAM_NAME_LEN, "%.*s", (int)(failed - begin), begin);
 }
 
-static const char *meaning(int error)
+static const char *error_meaning(int error)
 {
 	switch (error) {
 	case -E2BIG:
@@ -56,7 +56,7 @@ static const char *meaning(int error)
 static void write_log(const char *state_dir, const char *text, char *path)
 {
 	size_t bytes = strlen(text), most = LOG_BYTES_MOST;
-	int r = file_replace(path_of(state_dir, VERIFIER_LOG, path),
+	int r = file_replace(state_file_path(state_dir, VERIFIER_LOG, path),
 			     bytes > most ? text + bytes - most : text,
 			     bytes > most ? most : bytes);
 
@@ -80,13 +80,13 @@ void refusal_tell(const struct object *object, const char *state_dir, int error)
 	snprintf(sentence, sizeof(sentence),
 		 "kernel %s refuses %s, since %s; %s: boot the kernel that worked before, or "
 		 "install a dfw that is made for this one, and send %s to its developers",
-		 kernel.release, program, meaning(error),
+		 kernel.release, program, error_meaning(error),
 		 shut ? "the devices of all vports are shut" : "the former datapath goes on", log);
 	log_error("%s", sentence);
 	json = json_pack("{s:s, s:b}", "why", sentence, "shut", shut);
 	text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
-	if (!text ||
-	    file_replace(path_of(state_dir, CONTROL_REFUSAL_FILE, path), text, strlen(text)) < 0)
+	if (!text || file_replace(state_file_path(state_dir, CONTROL_REFUSAL_FILE, path), text,
+				  strlen(text)) < 0)
 		log_error("cannot write %s", path);
 }
 
@@ -99,6 +99,6 @@ void refusal_forget(const char *state_dir)
 {
 	char path[PATH_MAX];
 
-	unlink(path_of(state_dir, CONTROL_REFUSAL_FILE, path));
-	unlink(path_of(state_dir, VERIFIER_LOG, path));
+	unlink(state_file_path(state_dir, CONTROL_REFUSAL_FILE, path));
+	unlink(state_file_path(state_dir, VERIFIER_LOG, path));
 }

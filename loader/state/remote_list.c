@@ -46,7 +46,7 @@ static int take_spec(struct remote_port *port, struct vport_spec *spec)
 	return 0;
 }
 
-static int read_port(const json_t *json, struct remote_port *port)
+static int read_remote_port(const json_t *json, struct remote_port *port)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	const char *host = json_text(json, "host");
@@ -88,7 +88,7 @@ int remote_ports_read(json_t *json, struct remote_ports *remote)
 		return fail_errno(-ENOMEM, "cannot save the vports of other hosts");
 	remote->json = json_incref(json);
 	json_array_foreach (json, i, entry) {
-		int r = read_port(entry, &remote->list[remote->nr]);
+		int r = read_remote_port(entry, &remote->list[remote->nr]);
 
 		if (r == -ENOMEM) {
 			remote_ports_free(remote);
@@ -103,7 +103,7 @@ int remote_ports_read(json_t *json, struct remote_ports *remote)
 	return 0;
 }
 
-static const char *file_path(const char *state_dir, char *path)
+static const char *remote_file_path(const char *state_dir, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/remote-vports.json", state_dir);
 	return path;
@@ -115,17 +115,18 @@ void remote_ports_save(const struct remote_ports *remote, const char *state_dir)
 	_cleanup_json_ json_t *json = json_pack("{s:O}", "vports", remote->json);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_replace(file_path(state_dir, path), text, strlen(text)) : -ENOMEM;
+	int r = text ? file_replace(remote_file_path(state_dir, path), text, strlen(text))
+		     : -ENOMEM;
 
 	if (r < 0)
-		log_errno(r, "cannot write %s", file_path(state_dir, path));
+		log_errno(r, "cannot write %s", remote_file_path(state_dir, path));
 }
 
 int remote_ports_restore(struct remote_ports *remote, const char *state_dir)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
-	int r = state_file_read(file_path(state_dir, path), &json);
+	int r = state_file_read(remote_file_path(state_dir, path), &json);
 
 	if (r == -ENOENT)
 		return 0;
@@ -139,7 +140,7 @@ struct claims {
 	size_t nr;
 };
 
-static int compare_addresses(const void *a, const void *b)
+static int compare_remote_addresses(const void *a, const void *b)
 {
 	return memcmp(a, b, sizeof(struct dfw_addr));
 }
@@ -156,13 +157,14 @@ static int local_addresses(const struct policy_vport *ports, size_t nr, struct c
 	for (size_t i = 0; i < nr; i++)
 		for (size_t j = 0; j < ports[i].nr_addresses; j++)
 			claims->list[claims->nr++] = ports[i].addresses[j];
-	qsort(claims->list, claims->nr, sizeof(*claims->list), compare_addresses);
+	qsort(claims->list, claims->nr, sizeof(*claims->list), compare_remote_addresses);
 	return 0;
 }
 
 static bool is_claimed_here(const struct claims *claims, const struct dfw_addr *address)
 {
-	return bsearch(address, claims->list, claims->nr, sizeof(*claims->list), compare_addresses);
+	return bsearch(address, claims->list, claims->nr, sizeof(*claims->list),
+		       compare_remote_addresses);
 }
 
 static size_t nr_given(const struct remote_port *port)
@@ -178,7 +180,7 @@ static bool has_claim(const struct remote_port *port, const struct claims *claim
 	return false;
 }
 
-static bool has_address(const struct remote_port *port, const struct dfw_addr *address)
+static bool remote_has_address(const struct remote_port *port, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < port->nr_addresses; i++)
 		if (memcmp(&port->addresses[i], address, sizeof(*address)) == 0)
@@ -212,14 +214,14 @@ static void leave_claimed(struct remote_ports *remote, size_t index, const struc
 
 		for (size_t k = 0; k < index && port->share[0] && !taken; k++)
 			taken = strcmp(remote->list[k].share, port->share) == 0 &&
-				has_address(&remote->list[k], &port->addresses[i]);
+				remote_has_address(&remote->list[k], &port->addresses[i]);
 		if (!taken)
 			port->own[port->nr_own++] = port->addresses[i];
 	}
 }
 
 /* `ports` are sorted by name. */
-static bool has_name(const struct policy_vport *ports, size_t nr, const char *name)
+static bool remote_has_name(const struct policy_vport *ports, size_t nr, const char *name)
 {
 	size_t low = 0, high = nr;
 
@@ -246,7 +248,7 @@ int remote_ports_append(struct remote_ports *remote, struct policy_vport *ports,
 	for (size_t i = 0; i < remote->nr && r == 0; i++) {
 		const struct remote_port *port = &remote->list[i];
 
-		if (has_name(ports, nr_local, port->name) ||
+		if (remote_has_name(ports, nr_local, port->name) ||
 		    (!port->share[0] && has_claim(port, &claims)))
 			continue;
 		leave_claimed(remote, i, &claims);

@@ -57,7 +57,7 @@ static int64_t now_ms(void)
 }
 
 /* Returns the rule's cell in `places`, or the free cell (0) where it belongs. */
-static uint32_t *place_of(const struct dfw_rule_total_key *rule)
+static uint32_t *place_of_history(const struct dfw_rule_total_key *rule)
 {
 	size_t i = (rule->rule * 0x9e3779b1U) ^ rule->direction;
 
@@ -73,10 +73,10 @@ static void fill_places(void)
 {
 	memset(history.places, 0, 2 * history.room * sizeof(*history.places));
 	for (size_t i = 0; i < history.nr; i++)
-		*place_of(&history.entries[i].rule) = (uint32_t)i + 1;
+		*place_of_history(&history.entries[i].rule) = (uint32_t)i + 1;
 }
 
-static bool make_room(void)
+static bool make_history_room(void)
 {
 	size_t room = history.room ? 2 * history.room : 64;
 	struct history_entry *entries = realloc(history.entries, room * sizeof(*entries));
@@ -96,16 +96,16 @@ static bool make_room(void)
 }
 
 /* Finds the entry, or makes it. NULL: no memory, or too many. */
-static struct history_entry *entry_of(const struct dfw_rule_total_key *rule)
+static struct history_entry *entry_of_rule(const struct dfw_rule_total_key *rule)
 {
-	uint32_t *place = history.room ? place_of(rule) : NULL;
+	uint32_t *place = history.room ? place_of_history(rule) : NULL;
 
 	if (place && *place)
 		return &history.entries[*place - 1];
-	if (history.nr == MOST_ENTRIES || (history.nr == history.room && !make_room()))
+	if (history.nr == MOST_ENTRIES || (history.nr == history.room && !make_history_room()))
 		return NULL;
 	history.entries[history.nr++] = (struct history_entry){.rule = *rule, .since = now_ms()};
-	*place_of(rule) = (uint32_t)history.nr;
+	*place_of_history(rule) = (uint32_t)history.nr;
 	return &history.entries[history.nr - 1];
 }
 
@@ -118,14 +118,14 @@ static void add_counts(struct counts *sum, const struct counts *more)
 		sum->last_hit = more->last_hit;
 }
 
-static void subtract(uint64_t *from, uint64_t number)
+static void subtract_count(uint64_t *from, uint64_t number)
 {
 	*from -= number < *from ? number : *from;
 }
 
 /* ---- The file -------------------------------------------------------------------------------- */
 
-static const char *file_path(const struct dfwd *d, char path[PATH_MAX])
+static const char *history_path(const struct dfwd *d, char path[PATH_MAX])
 {
 	snprintf(path, PATH_MAX, "%s/" CONTROL_RULE_HITS_FILE, d->state_dir);
 	return path;
@@ -170,9 +170,9 @@ static void save(struct dfwd *d)
 	}
 	json = json_pack("{s:O}", "rules", rules);
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
-	r = text ? file_replace(file_path(d, path), text, strlen(text)) : -ENOMEM;
+	r = text ? file_replace(history_path(d, path), text, strlen(text)) : -ENOMEM;
 	if (r < 0)
-		log_errno(r, "%s: the hits of rules are not kept", file_path(d, path));
+		log_errno(r, "%s: the hits of rules are not kept", history_path(d, path));
 	history.unsaved = false;
 }
 
@@ -186,12 +186,12 @@ struct look {
 	int64_t now_ms;	 /* the same moment since 1970 */
 };
 
-static void look_at_rule(const struct look *look, const struct dfw_rule_total_key *rule,
-			 const struct dfw_rule_hits *hits)
+static void look_at_rule_hits(const struct look *look, const struct dfw_rule_total_key *rule,
+			      const struct dfw_rule_hits *hits)
 {
 	struct counts counts = {
 		.packets = hits->packets, .bytes = hits->bytes, .flows = hits->flows};
-	struct history_entry *entry = entry_of(rule);
+	struct history_entry *entry = entry_of_rule(rule);
 
 	if (hits->last_hit_ns)
 		counts.last_hit =
@@ -205,12 +205,12 @@ static int look_at_total(const void *key, const void *value, void *data)
 	struct dfw_rule_hits hits;
 
 	memcpy(&hits, value, sizeof(hits));
-	look_at_rule(data, key, &hits);
+	look_at_rule_hits(data, key, &hits);
 	return 0;
 }
 
 /* Uses the vport's pins, since a vport that is being removed is not in the active revision. */
-static void look_at(const struct dfwd *d, const struct port *port, take_counts *take)
+static void look_at_port(const struct dfwd *d, const struct port *port, take_counts *take)
 {
 	struct look look = {.take = take, .now_ns = monotonic_ns(), .now_ms = now_ms()};
 	_cleanup_close_ int totals = port_open_map(&d->object, port, "rule_totals");
@@ -226,7 +226,7 @@ static void look_at(const struct dfwd *d, const struct port *port, take_counts *
 		return;
 	for (uint32_t i = 0; i < info.max_entries; i++)
 		if (hits[i].packets || i < count)
-			look_at_rule(&look, &port->rules[i % count], &hits[i]);
+			look_at_rule_hits(&look, &port->rules[i % count], &hits[i]);
 }
 
 static void take_in_round(struct history_entry *entry, const struct counts *counts)
@@ -237,9 +237,9 @@ static void take_in_round(struct history_entry *entry, const struct counts *coun
 static void take_for_good(struct history_entry *entry, const struct counts *counts)
 {
 	add_counts(&entry->gone, counts);
-	subtract(&entry->now.packets, counts->packets);
-	subtract(&entry->now.bytes, counts->bytes);
-	subtract(&entry->now.flows, counts->flows);
+	subtract_count(&entry->now.packets, counts->packets);
+	subtract_count(&entry->now.bytes, counts->bytes);
+	subtract_count(&entry->now.flows, counts->flows);
 }
 
 static void begin_round(void)
@@ -257,7 +257,8 @@ static void want_rules(struct dfwd *d)
 	for (size_t i = 0; d->policy && policy_nth_rule(d->policy, i, &rule); i++)
 		for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			const struct dfw_rule_total_key key = {rule.id, direction};
-			struct history_entry *entry = rule.asked[direction] ? entry_of(&key) : NULL;
+			struct history_entry *entry =
+				rule.asked[direction] ? entry_of_rule(&key) : NULL;
 
 			if (entry)
 				entry->wanted = true;
@@ -296,7 +297,7 @@ void rule_history_take(struct dfwd *d, const struct port *port)
 {
 	if (!history.open)
 		return;
-	look_at(d, port, take_for_good);
+	look_at_port(d, port, take_for_good);
 	begin_round();
 	history.pause = 0;
 	history.unsaved = true;
@@ -315,7 +316,7 @@ void rule_history_tick(struct dfwd *d)
 		return;
 	}
 	while (some-- && history.next < d->nr_ports)
-		look_at(d, d->ports[history.next++], take_in_round);
+		look_at_port(d, d->ports[history.next++], take_in_round);
 	if (history.next < d->nr_ports)
 		return;
 	end_round(d);
@@ -332,14 +333,14 @@ void rule_history_open(struct dfwd *d)
 	size_t i;
 
 	history.open = true;
-	state_file_read(file_path(d, path), &json);
+	state_file_read(history_path(d, path), &json);
 	json_array_foreach (json_object_get(json, "rules"), i, rule) {
 		const char *way = json_text(rule, "direction");
 		const struct dfw_rule_total_key key = {
 			.rule = (uint32_t)json_number(rule, "id"),
 			.direction = way && strcmp(way, "out") == 0 ? DFW_OUT : DFW_IN,
 		};
-		struct history_entry *entry = entry_of(&key);
+		struct history_entry *entry = entry_of_rule(&key);
 
 		if (!entry)
 			continue;
@@ -361,7 +362,7 @@ void rule_history_settle(struct dfwd *d)
 		return;
 	begin_round();
 	for (size_t i = 0; i < d->nr_ports; i++)
-		look_at(d, d->ports[i], take_in_round);
+		look_at_port(d, d->ports[i], take_in_round);
 	end_round(d);
 }
 

@@ -33,7 +33,7 @@ static bool is_subscribed(const struct publisher *publisher)
 }
 
 /* `text` begins with the topic. Never blocks: a subscriber whose queue is full misses the event. */
-static void publish(const struct publisher *publisher, const char *text, size_t bytes)
+static void publish_text(const struct publisher *publisher, const char *text, size_t bytes)
 {
 	if (nn_send(publisher->socket, text, bytes, NN_DONTWAIT) < 0 && errno != EAGAIN)
 		log_debug("cannot publish: %s", nn_strerror(errno));
@@ -45,10 +45,10 @@ static void publish_event(struct publisher *publisher, const struct event_view *
 	char text[EVENT_TEXT_LEN];
 
 	numbered.sequence = ++publisher->sequence;
-	publish(publisher, text, event_json(&numbered, text));
+	publish_text(publisher, text, event_json(&numbered, text));
 }
 
-static int open_socket(const struct dfwd *d, struct publisher *publisher)
+static int open_publisher(const struct dfwd *d, struct publisher *publisher)
 {
 	const int bytes = QUEUE_BYTES;
 	char address[300];
@@ -63,7 +63,7 @@ static int open_socket(const struct dfwd *d, struct publisher *publisher)
 	return 0;
 }
 
-static void close_socket(const struct dfwd *d, struct publisher *publisher)
+static void close_publisher(const struct dfwd *d, struct publisher *publisher)
 {
 	/* After a detach another daemon may have taken the socket's place: closing would remove its
 	 * file. */
@@ -76,7 +76,7 @@ static void close_socket(const struct dfwd *d, struct publisher *publisher)
 
 static int open_all(struct dfwd *d)
 {
-	return open_socket(d, &all);
+	return open_publisher(d, &all);
 }
 
 static bool hears_all(const struct dfwd *d)
@@ -85,7 +85,7 @@ static bool hears_all(const struct dfwd *d)
 	return is_subscribed(&all);
 }
 
-static void take(struct dfwd *d, const struct event_view *view)
+static void take_all(struct dfwd *d, const struct event_view *view)
 {
 	(void)d;
 	publish_event(&all, view);
@@ -102,13 +102,13 @@ static void take_own(struct dfwd *d, char topic, const json_t *event)
 	text = json_dumps(numbered, JSON_COMPACT);
 	if (!text || asprintf(&message, "%c %s", topic, text) < 0)
 		return;
-	publish(&all, message, strlen(message));
+	publish_text(&all, message, strlen(message));
 	free(message);
 }
 
 static void close_all(struct dfwd *d)
 {
-	close_socket(d, &all);
+	close_publisher(d, &all);
 }
 
 const struct listener listener_subscribers = {
@@ -118,7 +118,7 @@ const struct listener listener_subscribers = {
 		 HEARS(DFW_EVENT_VERDICT) | HEARS(DFW_EVENT_DROP),
 	.open = open_all,
 	.is_there = hears_all,
-	.take = take,
+	.take = take_all,
 	.take_own = take_own,
 	.close = close_all,
 };
@@ -127,7 +127,7 @@ const struct listener listener_subscribers = {
 
 static int open_ends(struct dfwd *d)
 {
-	return open_socket(d, &ends);
+	return open_publisher(d, &ends);
 }
 
 static bool hears_ends(const struct dfwd *d)
@@ -144,7 +144,7 @@ static void take_end(struct dfwd *d, const struct event_view *view)
 
 static void close_ends(struct dfwd *d)
 {
-	close_socket(d, &ends);
+	close_publisher(d, &ends);
 }
 
 const struct listener listener_exporters = {

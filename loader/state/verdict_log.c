@@ -16,7 +16,7 @@ uint64_t verdict_log_suppressed(void)
 	return suppressed;
 }
 
-static void take(struct dfwd *d, const struct event_view *view)
+static void verdict_log_take(struct dfwd *d, const struct event_view *view)
 {
 	const double limit = d->config.log_limit;
 	char text[EVENT_TEXT_LEN];
@@ -29,7 +29,7 @@ static void take(struct dfwd *d, const struct event_view *view)
 	log_unlimited(LOG_NOTICE, text);
 }
 
-static void tick(struct dfwd *d)
+static void verdict_log_tick(struct dfwd *d)
 {
 	if (suppressed > told)
 		log_notice("%llu logged verdicts left out: more than %u a second",
@@ -40,6 +40,6 @@ static void tick(struct dfwd *d)
 const struct listener listener_verdict_log = {
 	.name = "log",
 	.types = HEARS(DFW_EVENT_VERDICT),
-	.take = take,
-	.tick = tick,
+	.take = verdict_log_take,
+	.tick = verdict_log_tick,
 };

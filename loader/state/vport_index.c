@@ -42,7 +42,7 @@ size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS])
 }
 
 /* Most vports have few keys, so most pages of `entries` are never touched. */
-static uint32_t place_of(uint32_t number, uint32_t nth_key)
+static uint32_t place_of_key(uint32_t number, uint32_t nth_key)
 {
 	return 1 + nth_key * DFW_MAX_PORTS + number;
 }
@@ -50,7 +50,7 @@ static uint32_t place_of(uint32_t number, uint32_t nth_key)
 void vport_index_remove(struct vport_index *index, uint32_t number)
 {
 	while (index->nr_keys[number]) {
-		uint32_t place = place_of(number, --index->nr_keys[number]);
+		uint32_t place = place_of_key(number, --index->nr_keys[number]);
 		uint32_t *link = &index->buckets[index->entries[place].key % VPORT_INDEX_BUCKETS];
 
 		while (*link != place)
@@ -69,7 +69,7 @@ void vport_index_set(struct vport_index *index, uint32_t number, const struct vp
 		keys[nr++] = key_of_ifindex(ifindex);
 	vport_index_remove(index, number);
 	for (size_t i = 0; i < nr; i++) {
-		uint32_t place = place_of(number, index->nr_keys[number]++);
+		uint32_t place = place_of_key(number, index->nr_keys[number]++);
 		uint32_t *bucket = &index->buckets[keys[i] % VPORT_INDEX_BUCKETS];
 
 		index->entries[place].key = keys[i];

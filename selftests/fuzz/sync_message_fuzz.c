@@ -15,7 +15,7 @@
 
 static uint64_t world_random(void *data)
 {
-	return *(uint64_t *)data = hash_mix(*(uint64_t *)data);
+	return *(uint64_t *)data = sync_hash_mix(*(uint64_t *)data);
 }
 
 static void world_send(void *data, uint32_t to, const void *bytes, size_t nr)

@@ -312,7 +312,7 @@ static uint64_t env_random(void *data)
 static void make_signature(uint32_t host, const void *bytes, size_t nr,
 			   uint8_t signature[ENTRY_SIGNATURE])
 {
-	uint64_t hash = hash_bytes(bytes, nr, host);
+	uint64_t hash = sync_hash_bytes(bytes, nr, host);
 
 	memset(signature, 0, ENTRY_SIGNATURE);
 	memcpy(signature, &hash, sizeof(hash));
@@ -1255,8 +1255,8 @@ struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_ports)
 	if (!world)
 		abort();
 	world->seed = seed;
-	world->random[0] = hash_mix(seed);
-	world->random[1] = hash_mix(seed + 1) | 1;
+	world->random[0] = sync_hash_mix(seed);
+	world->random[1] = sync_hash_mix(seed + 1) | 1;
 	world->nr_hosts = nr_hosts;
 	world->nr_ports = nr_ports;
 	world->replicas = 1;

@@ -100,7 +100,7 @@ static void server_start(struct server *server)
 	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, "control.sock", path));
 	server->lock = lock_take(getpid());
 	server->nn = nn_socket(AF_SP, NN_REP);
-	set_option(server->nn, NN_SOL_SOCKET, NN_RCVTIMEO, 3000);
+	set_request_option(server->nn, NN_SOL_SOCKET, NN_RCVTIMEO, 3000);
 	nn_bind(server->nn, url);
 	pthread_create(&server->thread, NULL, serve, server);
 }

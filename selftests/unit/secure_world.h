@@ -50,7 +50,7 @@ static struct {
 
 static inline uint64_t world_number(void)
 {
-	world.random = hash_mix(world.random);
+	world.random = sync_hash_mix(world.random);
 	return world.random;
 }
 

@@ -28,7 +28,7 @@ static void readers_follow(void)
 		uint64_t count = 0;
 
 		for (uint64_t change = 1; change <= CHANGES; change++) {
-			uint32_t key = (uint32_t)((random = hash_mix(random)) % KEYS);
+			uint32_t key = (uint32_t)((random = sync_hash_mix(random)) % KEYS);
 			bool gone = live[key] && random >> 60 < 6;
 			struct flow_record record = flow(key, change, gone ? FLOW_GONE : 0);
 

@@ -199,10 +199,10 @@ static int start_core(struct syncd *d)
 	return r;
 }
 
-static void wait_for(struct syncd *d, const char *format, ...)
+static void say_waiting_for(struct syncd *d, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
-static void wait_for(struct syncd *d, const char *format, ...)
+static void say_waiting_for(struct syncd *d, const char *format, ...)
 {
 	char text[sizeof(d->cluster.waits_for)];
 	va_list arguments;
@@ -292,22 +292,22 @@ static void try_start(struct syncd *d)
 
 	cluster->config_stamp = stamp_of(folder_file(cluster, "cluster.json", path));
 	if (!cluster->config_stamp) {
-		wait_for(d, "%s", "");
+		say_waiting_for(d, "%s", "");
 		return;
 	}
 	/* Other hosts would conclude from an empty list that this host has lost its vports. */
 	if (!vports_known(d)) {
-		wait_for(d, "dfwd has not reported its vports");
+		say_waiting_for(d, "dfwd has not reported its vports");
 		return;
 	}
 	failure_forget();
 	r = start(d);
 	if (r < 0) {
-		wait_for(d, "%s", failure_text(r));
+		say_waiting_for(d, "%s", failure_text(r));
 		stop(d);
 		return;
 	}
-	wait_for(d, "%s", "");
+	say_waiting_for(d, "%s", "");
 	log_notice("host %s (%u) of the cluster, at %s, start %u", cluster->config.name,
 		   cluster->host, cluster->config.address, cluster->starts);
 }

@@ -40,7 +40,7 @@ struct host_search {
 	uint32_t host;
 };
 
-static void match(void *data, const struct member_record *member)
+static void match_member(void *data, const struct member_record *member)
 {
 	struct host_search *search = data;
 	char text[WIRE_TEXT_LEN];
@@ -55,6 +55,6 @@ uint32_t cluster_host_find(const struct syncd *d, const char *name)
 
 	if (strcmp(name, d->cluster.config.name) == 0)
 		return d->cluster.host;
-	sync_each_member(d->cluster.sync, match, &search);
+	sync_each_member(d->cluster.sync, match_member, &search);
 	return search.host;
 }

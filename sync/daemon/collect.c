@@ -210,7 +210,7 @@ static void report_places(const struct report *report, const struct queued_key *
 
 /* ---- The ring -------------------------------------------------------------------------------- */
 
-static void on_change(void *data, const struct dfw_change *change)
+static void on_flow_change(void *data, const struct dfw_change *change)
 {
 	struct syncd *d = data;
 	struct datapath_port *port =
@@ -249,7 +249,7 @@ void collect_ring(struct syncd *d)
 {
 	if (!d->datapath.open)
 		return;
-	while (change_ring_read(&d->datapath.ring, RING_AT_ONCE, on_change, d) == RING_AT_ONCE)
+	while (change_ring_read(&d->datapath.ring, RING_AT_ONCE, on_flow_change, d) == RING_AT_ONCE)
 		;
 	check_losses(d);
 }

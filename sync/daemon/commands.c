@@ -12,7 +12,7 @@
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
-static int run_status(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int run_syncd_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const char *state = d->cluster.sync	      ? "member"
 			    : d->cluster.waits_for[0] ? "waiting"
@@ -75,7 +75,8 @@ static int run_leave(struct syncd *d, struct control_call *call, const json_t *a
 
 /* ---- vport-list ------------------------------------------------------------------------------ */
 
-static int run_vport_list(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
+				  const json_t *arguments)
 {
 	json_t *all;
 	int r = cluster_ready(d);
@@ -161,12 +162,12 @@ static const struct syncd_command {
 	bool at_owner;	 /* runs at the vport's owner, see forward.h ... */
 	bool here_first; /* ... unless the vport is here too */
 } commands[] = {
-	{.name = "status", .run = run_status},
+	{.name = "status", .run = run_syncd_status},
 	{.name = "cluster-status", .run = status_cluster},
 	{.name = "cluster-takeover", .run = run_takeover},
 	{.name = "cluster-reload", .run = run_reload},
 	{.name = "cluster-leave", .run = run_leave},
-	{.name = "vport-list", .run = run_vport_list},
+	{.name = "vport-list", .run = run_cluster_vport_list},
 	{.name = "policy-apply", .run = generations_apply},
 	{.name = "policy-wait", .run = generations_wait},
 	{.name = "ask", .run = run_ask},

@@ -14,7 +14,7 @@ static bool text_fits(const char *text)
 	return text && text[0] && strlen(text) < WIRE_TEXT_LEN;
 }
 
-static int read_seeds(const json_t *seeds, struct cluster_config *config)
+static int read_config_seeds(const json_t *seeds, struct cluster_config *config)
 {
 	const json_t *seed;
 	size_t i;
@@ -44,7 +44,7 @@ static int read_members(struct cluster_config *config)
 	if (store && !config->etcd &&
 	    (!json_is_string(store) || strcmp(json_string_value(store), "local") != 0))
 		return -EBADMSG;
-	return read_seeds(json_object_get(json, "seeds"), config);
+	return read_config_seeds(json_object_get(json, "seeds"), config);
 }
 
 int syncd_config_read(const char *path, struct cluster_config *config)

@@ -27,18 +27,18 @@ struct asker {
 	void *header; /* of nanomsg */
 };
 
-static int set_option(int socket, int option, int value)
+static int set_control_option(int socket, int option, int value)
 {
 	return nn_setsockopt(socket, NN_SOL_SOCKET, option, &value, sizeof(value));
 }
 
-static int open_socket(struct syncd_control *control, const char *address)
+static int open_control_socket(struct syncd_control *control, const char *address)
 {
 	size_t bytes = sizeof(control->fd);
 
 	control->socket = nn_socket(AF_SP_RAW, NN_REP);
 	if (control->socket < 0 ||
-	    set_option(control->socket, NN_RCVMAXSIZE, CONTROL_MAX_BYTES) < 0 ||
+	    set_control_option(control->socket, NN_RCVMAXSIZE, CONTROL_MAX_BYTES) < 0 ||
 	    nn_bind(control->socket, address) < 0 ||
 	    nn_getsockopt(control->socket, NN_SOL_SOCKET, NN_RCVFD, &control->fd, &bytes) < 0)
 		return -errno;
@@ -70,7 +70,7 @@ static void send_reply(void *data, json_t *reply)
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-static void serve(struct syncd *d, struct control_call *call, const char *bytes, size_t nr)
+static void serve_call(struct syncd *d, struct control_call *call, const char *bytes, size_t nr)
 {
 	json_error_t error;
 	_cleanup_json_ json_t *request = json_loadb(bytes, nr, JSON_ALLOW_NUL, &error);
@@ -106,7 +106,7 @@ static bool receive(struct syncd *d)
 		return false;
 	}
 	asker = NULL; /* the call owns it now */
-	serve(d, TAKE_PTR(call), bytes, (size_t)nr);
+	serve_call(d, TAKE_PTR(call), bytes, (size_t)nr);
 	nn_freemsg(bytes);
 	return true;
 }
@@ -127,7 +127,7 @@ int syncd_control_open(struct syncd *d)
 	if (!d->control)
 		return fail_errno(-ENOMEM, "cannot open the control socket");
 	snprintf(address, sizeof(address), "ipc://%s/sync-control.sock", d->run_dir);
-	r = open_socket(d->control, address);
+	r = open_control_socket(d->control, address);
 	if (r == 0)
 		r = loop_add(&d->loop, d->control->fd, EPOLLIN, on_request, d);
 	return r < 0 ? fail_errno(r, "cannot open the control socket %s", address) : 0;

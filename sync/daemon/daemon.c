@@ -24,7 +24,7 @@ static void on_signal(void *data, uint32_t events)
 		d->loop.stop = true;
 }
 
-static int open_signals(struct syncd *d)
+static int open_syncd_signals(struct syncd *d)
 {
 	sigset_t set;
 
@@ -39,7 +39,7 @@ static int open_signals(struct syncd *d)
 	return loop_add(&d->loop, d->signals, EPOLLIN, on_signal, d);
 }
 
-static void on_hello(struct syncd *d, const struct link_packet *packet)
+static void on_dfwd_hello(struct syncd *d, const struct link_packet *packet)
 {
 	const char *version = json_text(packet->json, "version");
 
@@ -51,7 +51,7 @@ static void on_hello(struct syncd *d, const struct link_packet *packet)
 }
 
 static const struct dfwd_notice notices[] = {
-	{"hello", on_hello},
+	{"hello", on_dfwd_hello},
 	{"vports", vports_on_notice},
 	{},
 };
@@ -61,7 +61,7 @@ int syncd_start(struct syncd *d)
 	int r = loop_open(&d->loop);
 
 	if (r == 0)
-		r = open_signals(d);
+		r = open_syncd_signals(d);
 	if (r < 0)
 		return fail_errno(r, "cannot watch for events");
 	d->started_ms = d->loop.now_ms;

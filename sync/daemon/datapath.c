@@ -18,7 +18,7 @@
 #define SETTLE_MS    1000   /* between activating and comparing */
 #define LEFT_OVER_MS 120000 /* until an unwanted prepared vport of an earlier start is removed */
 
-static const char *name_of(const struct syncd *d, struct uuid id)
+static const char *name_of_port(const struct syncd *d, struct uuid id)
 {
 	const struct local_vport *vport = vports_find(d, id);
 
@@ -158,7 +158,7 @@ static void tell_failure(const struct syncd *d, const struct datapath_port *port
 {
 	const char *text = packet ? json_text(packet->json, "error") : NULL;
 
-	log_error("vport %s: dfwd cannot %s: %s", name_of(d, port->id), what,
+	log_error("vport %s: dfwd cannot %s: %s", name_of_port(d, port->id), what,
 		  text ? text : strerror(-status));
 }
 
@@ -309,8 +309,9 @@ static bool compare_with_kernel(struct syncd *d, struct datapath_port *port)
 		port->compared = port->scan_wanted = true;
 		return false;
 	}
-	log_warning("vport %s: its kernel counts %llu flows, %llu are there", name_of(d, port->id),
-		    (unsigned long long)kernel, (unsigned long long)known.count);
+	log_warning("vport %s: its kernel counts %llu flows, %llu are there",
+		    name_of_port(d, port->id), (unsigned long long)kernel,
+		    (unsigned long long)known.count);
 	return true;
 }
 
@@ -331,7 +332,8 @@ static void end_pause(struct syncd *d, struct datapath_port *port)
 		return;
 	r = collect_half_open(d, port);
 	if (r < 0) {
-		log_errno(r, "vport %s: cannot read its half-open flows", name_of(d, port->id));
+		log_errno(r, "vport %s: cannot read its half-open flows",
+			  name_of_port(d, port->id));
 		pause_fails(d, port, r);
 		return;
 	}
@@ -423,7 +425,7 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	port->scan_ms = d->loop.now_ms + SETTLE_MS;
 	follow_activate(d, port);
 	if (port->held)
-		log_notice("vport %s: active here, epoch %llu%s", name_of(d, id),
+		log_notice("vport %s: active here, epoch %llu%s", name_of_port(d, id),
 			   (unsigned long long)epoch,
 			   resync ? "; its flows may anchor their windows again" : "");
 	return -EINPROGRESS;
@@ -565,7 +567,7 @@ static void follow_prepare(struct syncd *d, struct datapath_port *port)
 	if (port->left_over_ms && now >= port->left_over_ms) {
 		log_notice("vport %s: removed; it belongs to a move that was abandoned before this "
 			   "dfwsyncd started",
-			   name_of(d, port->id));
+			   name_of_port(d, port->id));
 		port->left_over_ms = 0;
 		port->release_wanted = true;
 	}
@@ -669,9 +671,9 @@ static void end_unended(struct syncd *d, struct datapath_port *port)
 	datapath_flush(d);
 }
 
-static void change(struct syncd *d, struct uuid id, const struct flow_record *record,
-		   int (*put)(struct flow_exchange *exchange, uint32_t slot,
-			      const struct flow_record *record, uint64_t now_ns))
+static void change_flow(struct syncd *d, struct uuid id, const struct flow_record *record,
+			int (*put)(struct flow_exchange *exchange, uint32_t slot,
+				   const struct flow_record *record, uint64_t now_ns))
 {
 	struct datapath_port *port = datapath_find(d, id);
 	struct flow_exchange *exchange = &d->datapath.exchange;
@@ -692,7 +694,7 @@ static void change(struct syncd *d, struct uuid id, const struct flow_record *re
 
 void datapath_flow_apply(void *data, struct uuid id, const struct flow_record *record)
 {
-	change(data, id, record, flow_exchange_put);
+	change_flow(data, id, record, flow_exchange_put);
 }
 
 void datapath_flow_share(void *data, struct uuid id, const struct flow_record *record,
@@ -706,13 +708,13 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 	if (gone || (how != SHARE_JOIN && record->life)) {
 		end.life -= !gone;
 		end.flags = FLOW_GONE | (record->flags & FLOW_KILLED);
-		change(data, id, &end, flow_exchange_put);
+		change_flow(data, id, &end, flow_exchange_put);
 		end.flags |= FLOW_HALF_OPEN;
-		change(data, id, &end, flow_exchange_put);
+		change_flow(data, id, &end, flow_exchange_put);
 	}
 	if (!gone)
-		change(data, id, record,
-		       how == SHARE_JOIN ? flow_exchange_join : flow_exchange_put);
+		change_flow(data, id, record,
+			    how == SHARE_JOIN ? flow_exchange_join : flow_exchange_put);
 }
 
 int datapath_flows_held(void *data, struct uuid id)
@@ -726,7 +728,7 @@ int datapath_flows_held(void *data, struct uuid id)
 	if (port->full || port->refused || port->failed)
 		log_error("vport %s: %llu flows found no room, %llu are not of this vport or "
 			  "malformed, %llu could not be written",
-			  name_of(d, id), (unsigned long long)port->full,
+			  name_of_port(d, id), (unsigned long long)port->full,
 			  (unsigned long long)port->refused, (unsigned long long)port->failed);
 	if (port->full)
 		return -ENOSPC;
@@ -941,7 +943,8 @@ static void follow_doubt(struct syncd *d, const struct datapath_port *port)
 
 	if (port->held && port->seen && sync_move_status(d->cluster.sync, port->id, &move) == 0 &&
 	    move.doubtful && sync_move_rollback(d->cluster.sync, port->id) == 0)
-		log_notice("vport %s: its VM sends here: it is taken back", name_of(d, port->id));
+		log_notice("vport %s: its VM sends here: it is taken back",
+			   name_of_port(d, port->id));
 }
 
 /* Takes an offered vport back if its VM has been started here again. */
@@ -952,7 +955,7 @@ static void follow_return(struct syncd *d, struct datapath_port *port)
 	if (offered && port->went && port->attached &&
 	    sync_move_rollback(d->cluster.sync, port->id) == 0)
 		log_notice("vport %s: its VM has been started here again: it is taken back",
-			   name_of(d, port->id));
+			   name_of_port(d, port->id));
 	port->went = offered && !port->attached;
 }
 

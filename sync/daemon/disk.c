@@ -27,7 +27,7 @@ static const char *disk_path(const struct disk *disk, const char *file, char *pa
 /* ---- Folders --------------------------------------------------------------------------------- */
 
 /* Gives the folder and its files to the daemon's user. Another user may have written them. */
-static int give(const struct syncd *d, int dir_fd)
+static int give_folder(const struct syncd *d, int dir_fd)
 {
 	DIR *dir = fdopendir(dup(dir_fd));
 	struct dirent *entry;
@@ -46,7 +46,7 @@ static int give(const struct syncd *d, int dir_fd)
 	return r;
 }
 
-static int make_folder(const struct syncd *d, const char *name)
+static int make_disk_folder(const struct syncd *d, const char *name)
 {
 	_cleanup_close_ int fd = -1;
 	char path[PATH_MAX];
@@ -56,7 +56,7 @@ static int make_folder(const struct syncd *d, const char *name)
 	r = directory_make(path, 0700);
 	if (r == 0) {
 		fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
-		r = fd < 0 ? -errno : give(d, fd);
+		r = fd < 0 ? -errno : give_folder(d, fd);
 	}
 	return r < 0 ? fail_errno(r, "%s", path) : 0;
 }
@@ -82,11 +82,11 @@ int disk_make(struct syncd *d)
 		return fail_errno(r, "%s", d->state_dir);
 	r = open_way(CONTROL_STATE_DIR);
 	if (r == 0)
-		r = make_folder(d, "cluster");
+		r = make_disk_folder(d, "cluster");
 	if (r == 0)
-		r = make_folder(d, "sync");
+		r = make_disk_folder(d, "sync");
 	if (r == 0)
-		r = make_folder(d, "sync/objects");
+		r = make_disk_folder(d, "sync/objects");
 	return r;
 }
 
@@ -272,7 +272,7 @@ struct old_object {
 	struct timespec at;
 };
 
-static int newest_first(const void *a, const void *b)
+static int newest_stored_first(const void *a, const void *b)
 {
 	const struct timespec *left = &((const struct old_object *)a)->at;
 	const struct timespec *right = &((const struct old_object *)b)->at;
@@ -283,7 +283,7 @@ static int newest_first(const void *a, const void *b)
 }
 
 /* Deletes the oldest objects. It runs after each put, so a bounded list holds them all. */
-static void trim(const struct disk *disk)
+static void trim_disk(const struct disk *disk)
 {
 	struct old_object objects[4 * DISK_OBJECTS];
 	char path[PATH_MAX];
@@ -302,7 +302,7 @@ static void trim(const struct disk *disk)
 		strcpy(objects[nr].name, entry->d_name);
 		objects[nr++].at = stat.st_mtim;
 	}
-	qsort(objects, nr, sizeof(objects[0]), newest_first);
+	qsort(objects, nr, sizeof(objects[0]), newest_stored_first);
 	while (nr > DISK_OBJECTS)
 		unlinkat(dirfd(dir), objects[--nr].name, 0);
 	closedir(dir);
@@ -324,7 +324,7 @@ int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t 
 	r = file_replace(object_path(disk, name, path), bytes, nr);
 	if (r < 0)
 		return fail_errno(r, "cannot write %s", path);
-	trim(disk);
+	trim_disk(disk);
 	cache_object(disk, name, TAKE_PTR(copy), nr);
 	return 0;
 }

@@ -40,7 +40,8 @@ struct door {
 	unsigned int most[DOOR_PLANES]; /* strangers */
 	unsigned int strangers[DOOR_PLANES];
 	struct door_counters counters;
-	int nothing, hand;    /* `hand` is reserved for shut(); it duplicates `nothing` when idle */
+	int nothing,
+		hand; /* `hand` is reserved for shut_out(); it duplicates `nothing` when idle */
 	struct visit *visits; /* by descriptor */
 	int *guests;	      /* descriptors of connections, for one look */
 	size_t nr_guests;
@@ -58,7 +59,7 @@ static uint16_t port_of(const struct sockaddr_storage *address)
 			     : ((const struct sockaddr_in6 *)address)->sin6_port);
 }
 
-static struct in6_addr address_of(const struct sockaddr_storage *address)
+static struct in6_addr address_of_guest(const struct sockaddr_storage *address)
 {
 	struct in6_addr mapped = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
 
@@ -87,8 +88,9 @@ static bool identify(const struct door *door, int fd, struct visit *visit)
 	if (plane >= DOOR_PLANES || getpeername(fd, (struct sockaddr *)&theirs, &nr_theirs) < 0 ||
 	    !is_internet(&theirs))
 		return false;
-	*visit = (struct visit){
-		.address = address_of(&theirs), .port = port_of(&theirs), .plane = (uint8_t)plane};
+	*visit = (struct visit){.address = address_of_guest(&theirs),
+				.port = port_of(&theirs),
+				.plane = (uint8_t)plane};
 	return true;
 }
 
@@ -110,7 +112,7 @@ static void keep_alive(int fd)
 
 /* nanomsg may close the descriptor and reuse its number at any time. So this checks and shuts down
  * a duplicate, which cannot change. */
-static bool shut(const struct door *door, int fd)
+static bool shut_out(const struct door *door, int fd)
 {
 	static const struct linger at_once = {.l_onoff = 1};
 	bool done = false;
@@ -129,11 +131,11 @@ static bool shut(const struct door *door, int fd)
 
 static void send_away(struct door *door, int fd, uint64_t *counter)
 {
-	*counter += shut(door, fd);
+	*counter += shut_out(door, fd);
 	door->visits[fd].closing = true;
 }
 
-static void look_at(struct door *door, int fd, int64_t now)
+static void look_at_guest(struct door *door, int fd, int64_t now)
 {
 	struct visit *visit = &door->visits[fd], found = {};
 
@@ -163,7 +165,7 @@ static void look_at_all(struct door *door, int64_t now)
 			return;
 		for (unsigned int i = 0; i < nr; i++) {
 			if (!(fds[i].revents & POLLNVAL))
-				look_at(door, fds[i].fd, now);
+				look_at_guest(door, fds[i].fd, now);
 			else
 				door->visits[fds[i].fd].port = 0;
 		}
@@ -229,7 +231,8 @@ static int by_address(const void *left, const void *right, void *data)
 
 /* Judges the connections from one address to one port, oldest first. Copies the strangers that may
  * stay to `strangers`, and returns their number. */
-static size_t judge(struct door *door, const int *guests, size_t nr, int64_t now, int *strangers)
+static size_t judge_guests(struct door *door, const int *guests, size_t nr, int64_t now,
+			   int *strangers)
 {
 	unsigned int hosts = hosts_at(door, &door->visits[guests[0]].address);
 	size_t room = hosts ? (size_t)hosts * DOOR_HOST : DOOR_STRANGER, nr_strangers = 0;
@@ -286,8 +289,8 @@ int64_t door_look(struct door *door, int64_t now)
 			for (nr = 1; at + nr < door->nr_guests &&
 				     same_group(door, door->guests[at], door->guests[at + nr]);)
 				nr++;
-			nr_strangers +=
-				judge(door, door->guests + at, nr, now, strangers + nr_strangers);
+			nr_strangers += judge_guests(door, door->guests + at, nr, now,
+						     strangers + nr_strangers);
 		}
 		nr_strangers = draw_lots(door, strangers, nr_strangers, door->most[plane]);
 		door->strangers[plane] = (unsigned int)nr_strangers;

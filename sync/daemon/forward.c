@@ -19,7 +19,7 @@ struct owner_search {
 	uint64_t epoch;
 };
 
-static void match(void *data, const struct sync_vport *found)
+static void match_forwarded(void *data, const struct sync_vport *found)
 {
 	struct owner_search *search = data;
 	char name[WIRE_TEXT_LEN];
@@ -37,13 +37,13 @@ uint32_t forward_owner(const struct syncd *d, const json_t *arguments)
 
 	if (!d->cluster.sync || !search.name)
 		return 0;
-	sync_each_vport(d->cluster.sync, match, &search);
+	sync_each_vport(d->cluster.sync, match_forwarded, &search);
 	return search.owner == d->cluster.host ? 0 : search.owner;
 }
 
 /* ---- Asking ---------------------------------------------------------------------------------- */
 
-static void on_answer(void *data, const struct query *query, json_t *answer)
+static void on_forwarded_answer(void *data, const struct query *query, json_t *answer)
 {
 	struct control_call *call = data;
 	int status = query_status(query);
@@ -64,7 +64,7 @@ int forward_command(struct syncd *d, uint32_t host, struct control_call *call, c
 	int r = query_ask(d, host,
 			  json_pack("{s:s, s:s, s:O}", "what", "command", "command", command,
 				    "arguments", arguments),
-			  LONGEST_MS, on_answer, call);
+			  LONGEST_MS, on_forwarded_answer, call);
 
 	return r < 0 ? fail_errno(r, "cannot ask the vport's host") : 0;
 }

@@ -150,7 +150,7 @@ int generations_flip(struct syncd *d, uint32_t generation)
 /* ---- dfwd's generation ----------------------------------------------------------------------- */
 
 /* Compares the object too, since the host numbered its own generations before it joined. */
-static bool in_force(const struct syncd *d, const struct generation *generation)
+static bool generation_in_force(const struct syncd *d, const struct generation *generation)
 {
 	char object[DIGEST_TEXT_LEN];
 
@@ -170,7 +170,7 @@ void generations_start(struct syncd *d)
 	d->generations.stage.state = d->generations.flip.state = STEP_NONE;
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	sync_policy_realised(d->cluster.sync, d->loop.now_ms,
-			     in_force(d, &manifest.active) ? manifest.active.number : 0);
+			     generation_in_force(d, &manifest.active) ? manifest.active.number : 0);
 }
 
 void generations_on_hello(struct syncd *d, const struct link_packet *packet)
@@ -219,7 +219,8 @@ struct hosts {
 	bool complete;
 };
 
-static void add_host(struct hosts *hosts, uint32_t host, uint32_t active, const char *error)
+static void add_host_generation(struct hosts *hosts, uint32_t host, uint32_t active,
+				const char *error)
 {
 	char name[WIRE_TEXT_LEN];
 	bool realised = active >= hosts->wait->generation;
@@ -231,7 +232,7 @@ static void add_host(struct hosts *hosts, uint32_t host, uint32_t active, const 
 					(json_int_t)active, "realised", realised, "error", error));
 }
 
-static void add_member(void *data, const struct member_record *member)
+static void add_member_generation(void *data, const struct member_record *member)
 {
 	struct hosts *hosts = data;
 	struct host_info info = {};
@@ -240,7 +241,7 @@ static void add_member(void *data, const struct member_record *member)
 	    !signatures_certificate(hosts->d, member->host))
 		return;
 	sync_host_info(hosts->d->cluster.sync, member->host, &info);
-	add_host(hosts, member->host, info.active, NULL);
+	add_host_generation(hosts, member->host, info.active, NULL);
 }
 
 static json_t *list_hosts(const struct syncd *d, const struct wait *wait, bool *complete)
@@ -248,10 +249,10 @@ static json_t *list_hosts(const struct syncd *d, const struct wait *wait, bool *
 	struct hosts hosts = {.d = d, .wait = wait, .list = json_array(), .complete = true};
 	uint32_t active = sync_policy_active(d->cluster.sync);
 
-	add_host(&hosts, d->cluster.host, active,
-		 active < wait->generation ? generations_error(d) : NULL);
+	add_host_generation(&hosts, d->cluster.host, active,
+			    active < wait->generation ? generations_error(d) : NULL);
 	if (wait->all)
-		sync_each_member(d->cluster.sync, add_member, &hosts);
+		sync_each_member(d->cluster.sync, add_member_generation, &hosts);
 	*complete = hosts.complete;
 	return hosts.list;
 }
@@ -370,7 +371,7 @@ static int refuse_writing(struct syncd *d)
 	return -EPERM;
 }
 
-static uint32_t next_number(struct syncd *d)
+static uint32_t next_generation_number(struct syncd *d)
 {
 	struct manifest manifest;
 	uint32_t writer, number;
@@ -427,7 +428,7 @@ static void commit(struct apply *apply)
 	int r = store.get(store.data, &active);
 
 	apply->next = (struct generation){
-		.number = next_number(d), .nr_objects = 1, .objects = {apply->object}};
+		.number = next_generation_number(d), .nr_objects = 1, .objects = {apply->object}};
 	apply->state = APPLY_COMMITTING;
 	if (r == 0)
 		r = store.cas(store.data, active.number, &apply->next, on_committed, d);
@@ -448,7 +449,7 @@ static void commit(struct apply *apply)
 	}
 }
 
-static void on_checked(void *data, int status, const struct link_packet *packet)
+static void on_policy_checked(void *data, int status, const struct link_packet *packet)
 {
 	struct apply *apply = data;
 	json_t *lines = packet ? json_object_get(packet->json, "errors") : NULL;
@@ -500,7 +501,7 @@ static int keep_object(struct syncd *d, const json_t *object, struct digest *nam
 }
 
 /* Refuses early, before dfwd compiles the policy. */
-static int may_write(struct syncd *d)
+static int may_write_policy(struct syncd *d)
 {
 	struct manifest manifest;
 	uint32_t writer;
@@ -524,7 +525,7 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	int r = cluster_ready(d);
 
 	if (r == 0)
-		r = may_write(d);
+		r = may_write_policy(d);
 	if (r < 0)
 		return r;
 	if (!object) {
@@ -536,8 +537,8 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	r = keep_object(d, object, &apply->object);
 	if (r < 0)
 		return r;
-	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object, on_checked,
-			      apply);
+	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object,
+			      on_policy_checked, apply);
 	if (r == -ENOTCONN)
 		fail(r, "dfwd of this host does not run: nothing can tell whether the policy is "
 			"right");

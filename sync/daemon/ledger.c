@@ -35,7 +35,7 @@ struct ledger_place {
 	uint8_t next;		     /* which of the two is to be written */
 };
 
-static void checksum(const struct ledger_record *record, uint8_t sum[16])
+static void ledger_checksum(const struct ledger_record *record, uint8_t sum[16])
 {
 	crypto_generichash(sum, 16, (const uint8_t *)record,
 			   offsetof(struct ledger_record, checksum), NULL, 0);
@@ -45,7 +45,7 @@ static bool valid(const struct ledger_record *record)
 {
 	uint8_t sum[16];
 
-	checksum(record, sum);
+	ledger_checksum(record, sum);
 	return record->magic == LEDGER_MAGIC && !memcmp(sum, record->checksum, sizeof(sum));
 }
 
@@ -93,7 +93,7 @@ static void read_pair(struct ledger_place *place, const struct ledger_record pai
 	place->next = !newer;
 }
 
-static int read_all(struct ledger_file *file, size_t nr)
+static int read_all_records(struct ledger_file *file, size_t nr)
 {
 	file->places = calloc(nr + 1, sizeof(*file->places));
 	if (!file->places)
@@ -121,7 +121,7 @@ int ledger_open(const char *path, struct ledger_file *file)
 	if (stat.st_size > (off_t)(LEDGER_LARGEST * PAIR_BYTES))
 		return -EBADMSG;
 	/* A crash while the file grew leaves a part of a pair, with nothing in it. */
-	r = read_all(file, (size_t)stat.st_size / PAIR_BYTES);
+	r = read_all_records(file, (size_t)stat.st_size / PAIR_BYTES);
 	return r == 0 && file->nr == 0 ? grow_file(file) : r;
 }
 
@@ -132,7 +132,7 @@ void ledger_close(struct ledger_file *file)
 	*file = (struct ledger_file){.fd = -1};
 }
 
-static struct ledger_place *find(const struct ledger_file *file, struct uuid port)
+static struct ledger_place *find_record(const struct ledger_file *file, struct uuid port)
 {
 	for (size_t i = 0; i < file->nr; i++)
 		if (file->places[i].record.role != PORT_NONE &&
@@ -158,7 +158,7 @@ static int store_record(struct ledger_file *file, struct ledger_place *place,
 
 	record->magic = LEDGER_MAGIC;
 	record->sequence = place->record.sequence + 1;
-	checksum(record, record->checksum);
+	ledger_checksum(record, record->checksum);
 	r = write_at(file->fd, record, sizeof(*record), at);
 	if (r == 0 && durable && fdatasync(file->fd) < 0)
 		r = -errno;
@@ -171,7 +171,7 @@ static int store_record(struct ledger_file *file, struct ledger_place *place,
 
 int ledger_write(struct ledger_file *file, const struct ledger *record)
 {
-	struct ledger_place *place = find(file, record->port);
+	struct ledger_place *place = find_record(file, record->port);
 	int r = 0;
 
 	if (!place)
@@ -193,7 +193,7 @@ int ledger_write(struct ledger_file *file, const struct ledger *record)
 
 int ledger_drop(struct ledger_file *file, struct uuid port)
 {
-	struct ledger_place *place = find(file, port);
+	struct ledger_place *place = find_record(file, port);
 
 	return place ? store_record(file, place, &(struct ledger_record){.port = port}, false) : 0;
 }

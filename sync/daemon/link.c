@@ -17,7 +17,7 @@ struct dfwd_request {
 	struct dfwd_request *next;
 };
 
-static void on_ready(void *data, uint32_t events);
+static void on_link_ready(void *data, uint32_t events);
 
 bool dfwd_connected(const struct syncd *d)
 {
@@ -26,7 +26,7 @@ bool dfwd_connected(const struct syncd *d)
 
 /* ---- Connections ----------------------------------------------------------------------------- */
 
-static void disconnect(struct syncd *d, const char *why)
+static void disconnect_dfwd(struct syncd *d, const char *why)
 {
 	struct dfwd_request *request = d->dfwd.first;
 
@@ -56,10 +56,10 @@ static void on_connection(void *data, uint32_t events)
 	(void)events;
 	if (fd < 0)
 		return;
-	disconnect(d, "was started again");
+	disconnect_dfwd(d, "was started again");
 	d->dfwd.link.fd = fd;
 	d->dfwd.watches_room = false;
-	r = loop_add(&d->loop, fd, EPOLLIN, on_ready, d);
+	r = loop_add(&d->loop, fd, EPOLLIN, on_link_ready, d);
 	if (r < 0) {
 		log_errno(r, "cannot watch the link to dfwd");
 		sync_link_close(&d->dfwd.link);
@@ -81,7 +81,7 @@ int dfwd_link_open(struct syncd *d, const struct dfwd_notice *notices,
 
 void dfwd_link_close(struct syncd *d)
 {
-	disconnect(d, "dfwsyncd leaves");
+	disconnect_dfwd(d, "dfwsyncd leaves");
 	cleanup_close(&d->dfwd.listener);
 }
 
@@ -137,7 +137,7 @@ int dfwd_request_text(struct syncd *d, json_t *request, const json_t *text, dfwd
 }
 
 /* Answers come in the order of the requests. The answer to an unrecorded request is ignored. */
-static void on_answer(struct syncd *d, uint64_t id, const struct link_packet *packet)
+static void on_dfwd_answer(struct syncd *d, uint64_t id, const struct link_packet *packet)
 {
 	struct dfwd_request *request = d->dfwd.first;
 	json_int_t status = json_number(packet->json, "status");
@@ -173,10 +173,10 @@ static void on_packet(struct syncd *d, const struct link_packet *packet)
 	if (notice)
 		on_notice(d, notice, packet);
 	else
-		on_answer(d, (uint64_t)json_number(packet->json, "id"), packet);
+		on_dfwd_answer(d, (uint64_t)json_number(packet->json, "id"), packet);
 }
 
-static void on_ready(void *data, uint32_t events)
+static void on_link_ready(void *data, uint32_t events)
 {
 	struct syncd *d = data;
 	int r = sync_link_flush(&d->dfwd.link);
@@ -192,7 +192,7 @@ static void on_ready(void *data, uint32_t events)
 		link_packet_clear(&packet);
 	}
 	if (r == -ECONNRESET)
-		disconnect(d, "has gone; enforcement goes on");
+		disconnect_dfwd(d, "has gone; enforcement goes on");
 	else if (r < 0 && r != -EAGAIN && r != -ENOTCONN)
-		disconnect(d, r == -EBADMSG ? "sent a malformed message" : "the link broke");
+		disconnect_dfwd(d, r == -EBADMSG ? "sent a malformed message" : "the link broke");
 }

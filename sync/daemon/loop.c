@@ -30,7 +30,7 @@ void loop_close(struct loop *loop)
 	*loop = (struct loop){.epoll = -1};
 }
 
-static int make_room(struct loop *loop, int fd)
+static int make_room_for_fd(struct loop *loop, int fd)
 {
 	int nr = loop->nr_sources ? loop->nr_sources : 32;
 	struct loop_source *sources;
@@ -52,7 +52,7 @@ static int make_room(struct loop *loop, int fd)
 int loop_add(struct loop *loop, int fd, uint32_t events, loop_ready *ready, void *data)
 {
 	struct epoll_event event = {.events = events, .data.fd = fd};
-	int r = make_room(loop, fd);
+	int r = make_room_for_fd(loop, fd);
 
 	if (r < 0)
 		return r;
@@ -76,7 +76,7 @@ void loop_remove(struct loop *loop, int fd)
 		loop->sources[fd] = (struct loop_source){};
 }
 
-static int wait_ms(const struct loop *loop)
+static int loop_wait_ms(const struct loop *loop)
 {
 	int64_t now = (int64_t)(monotonic_ns() / MS_NS), wait = loop->next_ms - now;
 
@@ -89,7 +89,7 @@ int loop_run(struct loop *loop, void (*turn)(void *data), void *data)
 
 	loop->next_ms = loop->now_ms;
 	while (!loop->stop) {
-		int nr = epoll_wait(loop->epoll, events, EVENTS_AT_ONCE, wait_ms(loop));
+		int nr = epoll_wait(loop->epoll, events, EVENTS_AT_ONCE, loop_wait_ms(loop));
 
 		if (nr < 0 && errno != EINTR)
 			return fail_errno(-errno, "epoll_wait");

@@ -37,7 +37,7 @@ static const char usage_text[] =
 	"  -V, --version\n"
 	"  -h, --help\n";
 
-static int parse_arguments(int argc, char **argv, struct syncd_arguments *arguments)
+static int parse_syncd_arguments(int argc, char **argv, struct syncd_arguments *arguments)
 {
 	enum { USER = 256 };
 	static const struct option options[] = {
@@ -76,7 +76,7 @@ static int parse_arguments(int argc, char **argv, struct syncd_arguments *argume
 	return instance_name_check(arguments->instance);
 }
 
-static int serve(struct syncd *d)
+static int serve_cluster(struct syncd *d)
 {
 	int r = syncd_start(d);
 
@@ -119,7 +119,7 @@ int main(int argc, char **argv)
 	log_init("dfwsyncd");
 	log_limit();
 	umask(0077);
-	if (parse_arguments(argc, argv, &arguments) < 0)
+	if (parse_syncd_arguments(argc, argv, &arguments) < 0)
 		return EXIT_USAGE;
 	d.instance = arguments.instance;
 	snprintf(d.run_dir, sizeof(d.run_dir), CONTROL_RUN_DIR "/%s", d.instance);
@@ -135,5 +135,5 @@ int main(int argc, char **argv)
 		return EXIT_FAILURE;
 	come_early();
 	d.files = set_files();
-	return serve(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	return serve_cluster(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
 }

@@ -145,8 +145,8 @@ struct move_call {
 	int result; /* of an event that ends it, -1: none */
 };
 
-static int wait_for(struct syncd *d, struct control_call *call, const struct local_vport *vport,
-		    enum wait_for wait, int64_t ms)
+static int wait_for_move(struct syncd *d, struct control_call *call,
+			 const struct local_vport *vport, enum wait_for wait, int64_t ms)
 {
 	struct move_call *waiting = malloc(sizeof(*waiting));
 
@@ -223,7 +223,7 @@ static void complete(struct syncd *d, const struct move_call *call)
 	control_done(call->call, json);
 }
 
-static void give_up(const struct move_call *call, bool late)
+static void give_up_call(const struct move_call *call, bool late)
 {
 	static const char *const wanted[] = {
 		[WAIT_SAFE] = "is not ready to be moved",
@@ -262,7 +262,7 @@ void moves_turn(struct syncd *d)
 		if (r > 0 || (r == 0 && call->wait == WAIT_SAFE))
 			complete(d, call);
 		else
-			give_up(call, late);
+			give_up_call(call, late);
 		free(call);
 	}
 }
@@ -281,7 +281,8 @@ void moves_stop(struct syncd *d)
 /* ---- Commands -------------------------------------------------------------------------------- */
 
 /* Finds a local vport. Commands for other hosts' vports were forwarded before. */
-static int find_vport(struct syncd *d, const json_t *arguments, const struct local_vport **vport)
+static int find_moved_vport(struct syncd *d, const json_t *arguments,
+			    const struct local_vport **vport)
 {
 	const char *name = json_text(arguments, "vport");
 	int r = cluster_ready(d);
@@ -304,7 +305,7 @@ static void forget_result(const struct syncd *d, struct uuid id)
 		port->result = -1;
 }
 
-static int find_host(struct syncd *d, const json_t *arguments, uint32_t *host)
+static int find_named_host(struct syncd *d, const json_t *arguments, uint32_t *host)
 {
 	const char *name = json_text(arguments, "to");
 
@@ -317,7 +318,7 @@ static int find_host(struct syncd *d, const json_t *arguments, uint32_t *host)
 		    name ? name : "");
 }
 
-static int64_t wait_ms(const json_t *arguments)
+static int64_t given_wait_ms(const json_t *arguments)
 {
 	json_int_t ms = json_number(arguments, "wait_ms");
 
@@ -328,10 +329,10 @@ int moves_prepare(struct syncd *d, struct control_call *call, const json_t *argu
 {
 	const struct local_vport *vport;
 	uint32_t host = 0;
-	int r = find_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments, &vport);
 
 	if (r == 0)
-		r = find_host(d, arguments, &host);
+		r = find_named_host(d, arguments, &host);
 	if (r < 0)
 		return r;
 	forget_result(d, vport->id);
@@ -346,21 +347,21 @@ int moves_prepare(struct syncd *d, struct control_call *call, const json_t *argu
 		fail(r, "host %s is not alive", json_text(arguments, "to"));
 	if (r < 0)
 		return r;
-	return wait_for(d, call, vport, WAIT_SAFE, wait_ms(arguments));
+	return wait_for_move(d, call, vport, WAIT_SAFE, given_wait_ms(arguments));
 }
 
 int moves_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments, &vport);
 
-	return r < 0 ? r : wait_for(d, call, vport, WAIT_SAFE, wait_ms(arguments));
+	return r < 0 ? r : wait_for_move(d, call, vport, WAIT_SAFE, given_wait_ms(arguments));
 }
 
 int moves_start(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments, &vport);
 
 	if (r < 0)
 		return r;
@@ -372,13 +373,13 @@ int moves_start(struct syncd *d, struct control_call *call, const json_t *argume
 	}
 	if (r < 0)
 		return fail_errno(r, "vport %s cannot be paused", vport->name);
-	return wait_for(d, call, vport, WAIT_HANDED_OVER, WAIT_MS);
+	return wait_for_move(d, call, vport, WAIT_HANDED_OVER, WAIT_MS);
 }
 
 int moves_activate(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments, &vport);
 
 	if (r < 0)
 		return r;
@@ -393,13 +394,13 @@ int moves_activate(struct syncd *d, struct control_call *call, const json_t *arg
 		r = datapath_here(d, vport, json_is_true(json_object_get(arguments, "strict")));
 	if (r < 0)
 		return fail_errno(r, "vport %s cannot be activated", vport->name);
-	return wait_for(d, call, vport, WAIT_ACTIVE, WAIT_MS);
+	return wait_for_move(d, call, vport, WAIT_ACTIVE, WAIT_MS);
 }
 
 int moves_rollback(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments, &vport);
 
 	if (r < 0)
 		return r;
@@ -410,13 +411,13 @@ int moves_rollback(struct syncd *d, struct control_call *call, const json_t *arg
 	}
 	if (r < 0 && r != -EALREADY)
 		return fail_errno(r, "vport %s", vport->name);
-	return wait_for(d, call, vport, WAIT_BACK, WAIT_MS);
+	return wait_for_move(d, call, vport, WAIT_BACK, WAIT_MS);
 }
 
 int moves_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
-	int r = find_vport(d, arguments, &vport);
+	int r = find_moved_vport(d, arguments, &vport);
 
 	if (r == 0)
 		control_done(call, move_json(d, vport->name, vport->id));

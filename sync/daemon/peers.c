@@ -37,7 +37,7 @@ void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t room)
 	}
 }
 
-static void add_member(void *data, const struct member_record *member)
+static void add_member_as_peer(void *data, const struct member_record *member)
 {
 	json_t *list = data;
 
@@ -53,7 +53,7 @@ static void write_list(struct syncd *d)
 	char path[PATH_MAX];
 	int r;
 
-	sync_each_member(d->cluster.sync, add_member, list);
+	sync_each_member(d->cluster.sync, add_member_as_peer, list);
 	if (json_equal(list, d->peers.kept ? d->peers.kept : d->peers.list))
 		return;
 	text = json_dumps(list, JSON_INDENT(1));

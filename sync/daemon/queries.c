@@ -56,7 +56,7 @@ static void query_free(struct query *query)
 	free(query);
 }
 
-static struct query *find_asked(const struct syncd *d, uint32_t host, uint64_t id)
+static struct query *find_asked_question(const struct syncd *d, uint32_t host, uint64_t id)
 {
 	struct query *query = d->queries.asked;
 
@@ -73,7 +73,7 @@ static void query_end(struct syncd *d, struct query *query, int status)
 	loop_wake(&d->loop, d->loop.now_ms);
 }
 
-static int send_packet(struct syncd *d, uint32_t to, const struct writer *packet)
+static int send_query_packet(struct syncd *d, uint32_t to, const struct writer *packet)
 {
 	size_t nr = writer_used(packet);
 
@@ -98,7 +98,7 @@ static void send_question(struct syncd *d, struct query *query)
 						  .offset = query->nr,
 						  .text = {(const uint8_t *)query->question,
 							   (uint16_t)strlen(query->question)}});
-	r = send_packet(d, query->host, &packet);
+	r = send_query_packet(d, query->host, &packet);
 	query->again_ms = d->loop.now_ms + AGAIN_MS;
 	if (r == -EHOSTUNREACH)
 		query_end(d, query, r);
@@ -159,9 +159,9 @@ static int take_chunk(struct query *query, const struct answer_message *message)
 	return query->nr == query->total;
 }
 
-static void on_answer(struct syncd *d, uint32_t from, const struct answer_message *message)
+static void on_query_answer(struct syncd *d, uint32_t from, const struct answer_message *message)
 {
-	struct query *query = find_asked(d, from, message->id);
+	struct query *query = find_asked_question(d, from, message->id);
 	int r;
 
 	if (!query || query->ended)
@@ -265,13 +265,13 @@ static int send_chunk(struct peer_question *question)
 				 .offset = question->sent,
 				 .total = question->nr,
 				 .text = {(const uint8_t *)question->answer + question->sent, nr}});
-	r = send_packet(question->d, question->asker, &packet);
+	r = send_query_packet(question->d, question->asker, &packet);
 	if (r == 0)
 		question->sent += nr;
 	return r;
 }
 
-static void send_answer(struct peer_question *question)
+static void send_query_answer(struct peer_question *question)
 {
 	do {
 		if (send_chunk(question) < 0)
@@ -288,7 +288,7 @@ static void forget_answer(struct syncd *d, struct peer_question *question)
 }
 
 /* Keeps the answer until the asker has had time to ask for all of it again. */
-static void keep(struct syncd *d, struct peer_question *question)
+static void keep_question(struct syncd *d, struct peer_question *question)
 {
 	if (question->nr > KEPT_BYTES - d->queries.kept_bytes) {
 		forget_answer(d, question);
@@ -317,12 +317,12 @@ static void finish_question(struct peer_question *question, int status, json_t *
 	question->answered = true;
 	question->forget_ms = d->loop.now_ms + REMEMBER_MS;
 	if (question->asker != d->cluster.host) {
-		keep(d, question);
-		send_answer(question);
+		keep_question(d, question);
+		send_query_answer(question);
 		return;
 	}
 	/* Asked by this host itself. */
-	struct query *query = find_asked(d, question->asker, question->id);
+	struct query *query = find_asked_question(d, question->asker, question->id);
 
 	if (query) {
 		query->text = TAKE_PTR(question->answer);
@@ -351,7 +351,7 @@ static size_t served_of(const struct syncd *d, uint32_t asker)
 	return nr;
 }
 
-static struct peer_question *serve(struct syncd *d, uint32_t asker, uint64_t id)
+static struct peer_question *serve_question(struct syncd *d, uint32_t asker, uint64_t id)
 {
 	struct peer_question *question;
 
@@ -381,10 +381,10 @@ static void on_question(struct syncd *d, uint32_t from, const struct query_messa
 		if (!question->answered || message->offset > question->nr)
 			return;
 		question->sent = message->offset;
-		send_answer(question);
+		send_query_answer(question);
 		return;
 	}
-	question = serve(d, from, message->id);
+	question = serve_question(d, from, message->id);
 	if (!question)
 		return;
 	question->text = json_loadb((const char *)message->text.bytes, message->text.nr, 0, NULL);
@@ -393,7 +393,7 @@ static void on_question(struct syncd *d, uint32_t from, const struct query_messa
 
 static void ask_here(struct syncd *d, struct query *query)
 {
-	struct peer_question *question = serve(d, d->cluster.host, query->id);
+	struct peer_question *question = serve_question(d, d->cluster.host, query->id);
 
 	if (!question) {
 		query_end(d, query, -EBUSY);
@@ -448,7 +448,7 @@ static int by_id(const void *a, const void *b)
 	return (left > right) - (left < right);
 }
 
-static json_t *sorted(const json_t *answers)
+static json_t *sorted_answers(const json_t *answers)
 {
 	size_t nr = json_array_size(answers);
 	_cleanup_free_ json_t **list = calloc(nr + 1, sizeof(json_t *));
@@ -465,7 +465,7 @@ static json_t *sorted(const json_t *answers)
 
 static void gathering_end(struct gathering *gathering)
 {
-	gathering->gathered(gathering->data, sorted(gathering->answers));
+	gathering->gathered(gathering->data, sorted_answers(gathering->answers));
 	json_decref(gathering->answers);
 	json_decref(gathering->question);
 	free(gathering);
@@ -561,7 +561,7 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 	if (type == MESSAGE_QUERY && get_query_message(value, &question) == 0)
 		on_question(d, from, &question);
 	else if (type == MESSAGE_ANSWER && get_answer_message(value, &answer) == 0)
-		on_answer(d, from, &answer);
+		on_query_answer(d, from, &answer);
 	else
 		return false;
 	return true;
@@ -572,7 +572,7 @@ void queries_bulk_ready(struct syncd *d, uint32_t to)
 	for (struct peer_question *question = d->queries.served; question;
 	     question = question->next)
 		if (question->asker == to && question->answered && question->sent < question->nr)
-			send_answer(question);
+			send_query_answer(question);
 }
 
 void queries_turn(struct syncd *d)

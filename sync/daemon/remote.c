@@ -30,7 +30,7 @@ struct collection {
 	bool failed;
 };
 
-static void collect(void *data, const struct sync_vport *found)
+static void collect_remote(void *data, const struct sync_vport *found)
 {
 	struct collection *collection = data;
 	const struct syncd *d = collection->d;
@@ -61,7 +61,7 @@ static void collect(void *data, const struct sync_vport *found)
 		(struct remote_found){.host = found->host, .ended = found->ended, .json = json};
 }
 
-static const char *name_of(const struct remote_found *found)
+static const char *name_of_found(const struct remote_found *found)
 {
 	return json_text(found->json, "name");
 }
@@ -79,16 +79,16 @@ static int by_right(const void *a, const void *b)
 	return strcmp(json_text(left->json, "uuid"), json_text(right->json, "uuid"));
 }
 
-static int by_name(const void *a, const void *b)
+static int remote_by_name(const void *a, const void *b)
 {
-	int order = strcmp(name_of(a), name_of(b));
+	int order = strcmp(name_of_found(a), name_of_found(b));
 
 	return order ? order : by_right(a, b);
 }
 
 /* Claims a name or an address for the vport. Returns NULL, or the host that already holds it.
  * Members of a share group may have the same addresses. */
-static const char *claim(json_t *claims, const char *what, json_t *port, bool may_share)
+static const char *add_claim(json_t *claims, const char *what, json_t *port, bool may_share)
 {
 	const json_t *holder = json_object_get(claims, what);
 	const char *share = json_text(port, "share");
@@ -102,7 +102,7 @@ static const char *claim(json_t *claims, const char *what, json_t *port, bool ma
 
 static const char *claim_all(json_t *claims, json_t *port)
 {
-	const char *holder = claim(claims, json_text(port, "name"), port, false);
+	const char *holder = add_claim(claims, json_text(port, "name"), port, false);
 	const json_t *address;
 	size_t i;
 
@@ -110,7 +110,7 @@ static const char *claim_all(json_t *claims, json_t *port)
 		const char *text = json_string_value(address), *other;
 
 		/* Several vports may be given the same prefix. */
-		other = holder || strchr(text, '/') ? NULL : claim(claims, text, port, true);
+		other = holder || strchr(text, '/') ? NULL : add_claim(claims, text, port, true);
 
 		holder = other ? other : holder;
 	}
@@ -136,10 +136,10 @@ json_t *remote_all(const struct syncd *d)
 	struct collection collection = {.d = d};
 	json_t *list = json_array();
 
-	sync_each_vport(d->cluster.sync, collect, &collection);
+	sync_each_vport(d->cluster.sync, collect_remote, &collection);
 	find_conflicts(&collection);
 	if (collection.nr)
-		qsort(collection.list, collection.nr, sizeof(*collection.list), by_name);
+		qsort(collection.list, collection.nr, sizeof(*collection.list), remote_by_name);
 	for (size_t i = 0; i < collection.nr; i++)
 		json_array_append_new(list, collection.list[i].json);
 	free(collection.list);
@@ -228,7 +228,7 @@ static void tell_conflicts(struct syncd *d, uint64_t conflicts)
 }
 
 /* The longer an update takes, the longer the pause before the next. */
-static void on_answer(void *data, int status, const struct link_packet *packet)
+static void on_remote_answer(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d = data;
 	struct remote *remote = &d->remote;
@@ -267,7 +267,7 @@ static void send_remote_vports(struct syncd *d)
 	_cleanup_json_ json_t *json = message(d, &settled);
 	struct remote *remote = &d->remote;
 	int r = json ? dfwd_request_text(d, json_pack("{s:s}", "request", "remote-vports"), json,
-					 on_answer, d)
+					 on_remote_answer, d)
 		     : -ENOMEM;
 
 	json_decref(settled.hosts);

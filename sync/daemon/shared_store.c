@@ -15,8 +15,8 @@
 
 /* The signature includes the writer's certificate, since a reader may never have met the writer. It
  * must be an operator's, so that no other stolen host can set the policy. */
-static int sign(void *data, const void *bytes, size_t nr, uint8_t *signature,
-		uint16_t *signature_nr)
+static int sign_for_store(void *data, const void *bytes, size_t nr, uint8_t *signature,
+			  uint16_t *signature_nr)
 {
 	const struct syncd *d = data;
 	const struct identity *identity = d->cluster.identity;
@@ -31,7 +31,8 @@ static int sign(void *data, const void *bytes, size_t nr, uint8_t *signature,
 	return writer.full ? -EMSGSIZE : 0;
 }
 
-static int verify(void *data, uint32_t author, const void *bytes, size_t nr, struct slice signature)
+static int verify_for_store(void *data, uint32_t author, const void *bytes, size_t nr,
+			    struct slice signature)
 {
 	const struct syncd *d = data;
 	uint8_t made[SIGNATURE_BYTES];
@@ -110,7 +111,7 @@ static uint64_t others_read(void *data)
 	return oldest.store;
 }
 
-static void on_ready(void *data, uint32_t events)
+static void on_store_ready(void *data, uint32_t events)
 {
 	const struct syncd *d = data;
 
@@ -158,8 +159,8 @@ int shared_store_open(struct syncd *d)
 		.host = d->cluster.host,
 		.random = d->cluster.env.random,
 		.data = d,
-		.sign = sign,
-		.verify = verify,
+		.sign = sign_for_store,
+		.verify = verify_for_store,
 		.object_get = d->cluster.env.object_get,
 		.object_put = d->cluster.env.object_put,
 		.learned = learned,
@@ -179,7 +180,7 @@ int shared_store_open(struct syncd *d)
 	if (r == 0)
 		r = etcd_open(&config, d->loop.now_ms, &d->cluster.etcd);
 	if (r == 0)
-		r = loop_add(&d->loop, etcd_fd(d->cluster.etcd), EPOLLIN, on_ready, d);
+		r = loop_add(&d->loop, etcd_fd(d->cluster.etcd), EPOLLIN, on_store_ready, d);
 	return r < 0 ? fail_errno(r, "cannot use etcd as the policy store") : 0;
 }
 

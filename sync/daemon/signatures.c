@@ -90,8 +90,9 @@ static bool is_signed(const struct entry_record *record, const void *bytes, size
 	       signature_right(SIGNED_ENTRY, bytes, nr, &certificate->key, record->signature.bytes);
 }
 
-static int verify_certificate(struct syncd *d, uint32_t origin, const struct entry_record *record,
-			      const void *bytes, size_t nr)
+static int verify_certificate_record(struct syncd *d, uint32_t origin,
+				     const struct entry_record *record, const void *bytes,
+				     size_t nr)
 {
 	struct certificate certificate;
 
@@ -117,7 +118,7 @@ int signatures_verify(void *data, uint32_t origin, const struct entry_record *re
 		      const void *bytes, size_t nr)
 {
 	return record->kind == ENTRY_CERTIFICATE
-		       ? verify_certificate(data, origin, record, bytes, nr)
+		       ? verify_certificate_record(data, origin, record, bytes, nr)
 		       : verify_entry(data, origin, record, bytes, nr);
 }
 

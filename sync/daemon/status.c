@@ -46,8 +46,9 @@ struct status {
 	uint32_t writer;
 };
 
-static void add_host(struct status *status, uint32_t host, const char *address, const char *state,
-		     const struct host_info *info, const struct certificate *certificate)
+static void add_host_status(struct status *status, uint32_t host, const char *address,
+			    const char *state, const struct host_info *info,
+			    const struct certificate *certificate)
 {
 	struct syncd *d = status->d;
 	uint32_t active = status->manifest.active.number;
@@ -64,7 +65,7 @@ static void add_host(struct status *status, uint32_t host, const char *address, 
 			  "certificate", certificate_json(certificate)));
 }
 
-static void add_member(void *data, const struct member_record *member)
+static void add_member_status(void *data, const struct member_record *member)
 {
 	struct status *status = data;
 	struct syncd *d = status->d;
@@ -74,8 +75,8 @@ static void add_member(void *data, const struct member_record *member)
 	json_t *entry;
 
 	sync_host_info(d->cluster.sync, member->host, &info);
-	add_host(status, member->host, member->address, state_name(member->state), &info,
-		 signatures_certificate(d, member->host));
+	add_host_status(status, member->host, member->address, state_name(member->state), &info,
+			signatures_certificate(d, member->host));
 	entry = json_array_get(status->hosts, nr);
 	json_object_set_new(entry, "heard_ms",
 			    xport_session(d->cluster.xport, member->host, &session)
@@ -91,15 +92,15 @@ static void add_self(struct status *status)
 		.active = sync_policy_active(d->cluster.sync),
 	};
 
-	add_host(status, d->cluster.host, d->cluster.config.address,
-		 d->cluster.leave_ms ? "leaving" : "alive", &info,
-		 &d->cluster.identity->certificate);
+	add_host_status(status, d->cluster.host, d->cluster.config.address,
+			d->cluster.leave_ms ? "leaving" : "alive", &info,
+			&d->cluster.identity->certificate);
 	json_object_set_new(json_array_get(status->hosts, 0), "heard_ms", json_integer(0));
 }
 
 /* ---- The hosts' answers ---------------------------------------------------------------------- */
 
-static json_t *find_host(const json_t *hosts, json_int_t id)
+static json_t *find_host_status(const json_t *hosts, json_int_t id)
 {
 	json_t *entry;
 	size_t i;
@@ -140,7 +141,7 @@ static void merge_answers(struct status *status, const json_t *answers, struct f
 	size_t i;
 
 	json_array_foreach (answers, i, told) {
-		json_t *entry = find_host(status->hosts, json_number(told, "id"));
+		json_t *entry = find_host_status(status->hosts, json_number(told, "id"));
 		json_t *answer = json_object_get(told, "answer");
 
 		if (!entry)
@@ -155,12 +156,12 @@ static void merge_answers(struct status *status, const json_t *answers, struct f
 	}
 }
 
-static json_t *milliseconds(const struct flips *flips, json_int_t us)
+static json_t *flip_ms(const struct flips *flips, json_int_t us)
 {
 	return flips->nr < 2 ? json_null() : json_real((double)us / 1000);
 }
 
-static void on_answers(void *data, json_t *answers)
+static void on_status_answers(void *data, json_t *answers)
 {
 	_cleanup_json_ json_t *owned = answers;
 	_cleanup_free_ struct status *status = data;
@@ -183,8 +184,8 @@ static void on_answers(void *data, json_t *answers)
 			       shared_store_json(d), "term", (json_int_t)status->manifest.term,
 			       "generation", (json_int_t)status->manifest.active.number, "staged",
 			       (json_int_t)status->manifest.staged.number, "skew_ms",
-			       milliseconds(&flips, flips.last - flips.first), "skew_error_ms",
-			       milliseconds(&flips, flips.error), "conflicts",
+			       flip_ms(&flips, flips.last - flips.first), "skew_error_ms",
+			       flip_ms(&flips, flips.error), "conflicts",
 			       (json_int_t)d->remote.conflicts, "hosts", status->hosts));
 }
 
@@ -204,8 +205,9 @@ int status_cluster(struct syncd *d, struct control_call *call, const json_t *arg
 	if (!status->writer && d->cluster.config.writer)
 		status->writer = d->cluster.host;
 	add_self(status);
-	sync_each_member(d->cluster.sync, add_member, status);
-	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_answers, status);
+	sync_each_member(d->cluster.sync, add_member_status, status);
+	r = query_gather(d, 0, json_pack("{s:s}", "what", "host"), ASK_MS, on_status_answers,
+			 status);
 	if (r < 0) {
 		json_decref(status->hosts);
 		free(status);

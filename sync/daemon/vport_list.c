@@ -49,7 +49,7 @@ void vports_free(struct local_vports *vports)
 	*vports = (struct local_vports){};
 }
 
-static int read_vport(json_t *json, struct local_vport *vport)
+static int read_listed_vport(json_t *json, struct local_vport *vport)
 {
 	const char *name = json_text(json, "name");
 	int r;
@@ -82,7 +82,7 @@ int vports_read(json_t *json, struct local_vports *vports)
 	if (!vports->list)
 		return -ENOMEM;
 	json_array_foreach (json, i, entry) {
-		int r = read_vport(entry, &vports->list[vports->nr]);
+		int r = read_listed_vport(entry, &vports->list[vports->nr]);
 
 		if (r < 0) {
 			vports_free(vports);

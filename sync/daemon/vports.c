@@ -9,7 +9,7 @@
 #include "uuid.h"
 
 /* A vport that was released to another host stays until its fence and flows expire. */
-static void drop(struct syncd *d, struct uuid id)
+static void drop_vport(struct syncd *d, struct uuid id)
 {
 	enum port_role role = sync_port_role(d->cluster.sync, id, NULL);
 
@@ -26,7 +26,7 @@ static void tell_differences(struct syncd *d, const struct local_vports *former)
 {
 	for (size_t i = 0; i < former->nr; i++)
 		if (!vports_find(d, former->list[i].id))
-			drop(d, former->list[i].id);
+			drop_vport(d, former->list[i].id);
 	for (size_t i = 0; i < d->vports.nr; i++) {
 		const struct local_vport *old = vports_find_in(former, d->vports.list[i].id);
 

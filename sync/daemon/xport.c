@@ -140,7 +140,7 @@ static int make_url(const struct xport *xport, const char *address, unsigned int
 
 /* ---- nanomsg --------------------------------------------------------------------------------- */
 
-static int set_option(int nn, int option, int value)
+static int set_xport_option(int nn, int option, int value)
 {
 	return nn_setsockopt(nn, NN_SOL_SOCKET, option, &value, sizeof(value)) < 0 ? -nn_errno()
 										   : 0;
@@ -162,23 +162,23 @@ static bool is_ipv6(const char *address)
 }
 
 /* A socket, or a negative errno. */
-static int open_socket(const struct xport *xport, int domain, int protocol, int longest)
+static int open_xport_socket(const struct xport *xport, int domain, int protocol, int longest)
 {
 	int nn = nn_socket(domain, protocol), r;
 
 	if (nn < 0)
 		return -nn_errno();
-	r = set_option(nn, NN_IPV4ONLY, !is_ipv6(xport->address));
+	r = set_xport_option(nn, NN_IPV4ONLY, !is_ipv6(xport->address));
 	if (r == 0)
-		r = set_option(nn, NN_RECONNECT_IVL, RECONNECT_MS);
+		r = set_xport_option(nn, NN_RECONNECT_IVL, RECONNECT_MS);
 	if (r == 0)
-		r = set_option(nn, NN_RECONNECT_IVL_MAX, RECONNECT_MAX);
+		r = set_xport_option(nn, NN_RECONNECT_IVL_MAX, RECONNECT_MAX);
 	if (r == 0 && longest)
-		r = set_option(nn, NN_RCVMAXSIZE, longest);
+		r = set_xport_option(nn, NN_RCVMAXSIZE, longest);
 	if (r == 0)
-		r = set_option(nn, NN_RCVBUF, SOCKET_BYTES);
+		r = set_xport_option(nn, NN_RCVBUF, SOCKET_BYTES);
 	if (r == 0)
-		r = set_option(nn, NN_SNDBUF, SOCKET_BYTES);
+		r = set_xport_option(nn, NN_SNDBUF, SOCKET_BYTES);
 	/* Otherwise a small message waits up to 40 ms for the ACK of the previous one. */
 	if (r == 0 && nn_setsockopt(nn, NN_TCP, NN_TCP_NODELAY, &(int){1}, sizeof(int)) < 0)
 		r = -nn_errno();
@@ -189,7 +189,7 @@ static int open_socket(const struct xport *xport, int domain, int protocol, int 
 	return nn;
 }
 
-static void close_socket(int *nn)
+static void close_xport_socket(int *nn)
 {
 	if (*nn >= 0)
 		nn_close(*nn);
@@ -369,7 +369,8 @@ static void way_learn(struct xport *xport, struct peer_route *way, const struct 
 	way_use(xport, way, key);
 }
 
-static void on_hello(struct xport *xport, const struct pipe_key *key, uint8_t *packet, size_t nr)
+static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8_t *packet,
+			  size_t nr)
 {
 	struct channel_counters *counters = channels_counters(xport->channels);
 	char address[ADDRESS_LEN];
@@ -560,10 +561,10 @@ static struct pusher *pusher_open(struct xport *xport, const char *address)
 	if (is_ipv6(address) != is_ipv6(xport->address) || make_url(xport, address, 1, url) < 0 ||
 	    !pusher_make_room(xport))
 		return NULL;
-	nn = open_socket(xport, AF_SP, NN_PUSH, 0);
+	nn = open_xport_socket(xport, AF_SP, NN_PUSH, 0);
 	if (nn < 0 || nn_connect(nn, url) < 0) {
 		xport->counters.socket_errors++;
-		close_socket(&nn);
+		close_xport_socket(&nn);
 		return NULL;
 	}
 	pusher = &xport->pushers[xport->nr_pushers++];
@@ -602,7 +603,7 @@ static void pushers_flush(struct xport *xport)
 
 /* ---- Callbacks of the channels --------------------------------------------------------------- */
 
-static void env_random(void *data, void *bytes, size_t nr)
+static void xport_random(void *data, void *bytes, size_t nr)
 {
 	(void)data;
 	randombytes_buf(bytes, nr);
@@ -739,7 +740,7 @@ static void env_on_renewed(void *data, const struct certificate *certificate)
 }
 
 static const struct channels_env channels_env = {
-	.random = env_random,
+	.random = xport_random,
 	.transmit = env_transmit,
 	.wanted = env_wanted,
 	.silent = env_silent,
@@ -769,7 +770,7 @@ static void serve_hellos(struct xport *xport)
 			xport->counters.socket_errors++;
 			continue;
 		}
-		on_hello(xport, &key, message, (size_t)nr);
+		on_peer_hello(xport, &key, message, (size_t)nr);
 		nn_freemsg(message);
 	}
 }
@@ -792,7 +793,7 @@ static void serve_plane(struct xport *xport, int nn, int batch,
 	}
 }
 
-static void sweep(struct xport *xport)
+static void sweep_xport(struct xport *xport)
 {
 	xport->sweep_ms = xport->now + SWEEP_MS;
 	for (size_t i = xport->nr_ways; i-- > 0;)
@@ -820,7 +821,7 @@ void xport_serve(struct xport *xport, int64_t now)
 	if (xport->now >= channels_next(xport->channels))
 		channels_tick(xport->channels, xport->now);
 	if (xport->now >= xport->sweep_ms)
-		sweep(xport);
+		sweep_xport(xport);
 }
 
 int64_t xport_next(const struct xport *xport)
@@ -929,7 +930,7 @@ static int bind_plane(struct xport *xport, int *nn, int domain, int protocol, in
 
 	if (r < 0)
 		return r;
-	*nn = open_socket(xport, domain, protocol, longest);
+	*nn = open_xport_socket(xport, domain, protocol, longest);
 	if (*nn < 0)
 		return *nn;
 	if (nn_bind(*nn, url) < 0)
@@ -957,7 +958,7 @@ static int open_planes(struct xport *xport)
 		r = bind_plane(xport, &xport->pull, AF_SP, NN_PULL, FRAME_SIZE, 1);
 	if (r < 0)
 		return r;
-	xport->respondent = open_socket(xport, AF_SP_RAW, NN_RESPONDENT, DATAGRAM_SIZE);
+	xport->respondent = open_xport_socket(xport, AF_SP_RAW, NN_RESPONDENT, DATAGRAM_SIZE);
 	if (xport->respondent < 0)
 		return xport->respondent;
 	return watch_fd(xport, get_option(xport->respondent, NN_RCVFD));
@@ -1013,9 +1014,9 @@ void xport_close(struct xport *xport)
 		return;
 	while (xport->nr_pushers)
 		pusher_close(xport, &xport->pushers[0]);
-	close_socket(&xport->surveyor);
-	close_socket(&xport->respondent);
-	close_socket(&xport->pull);
+	close_xport_socket(&xport->surveyor);
+	close_xport_socket(&xport->respondent);
+	close_xport_socket(&xport->pull);
 	if (xport->epoll >= 0)
 		close(xport->epoll);
 	for (size_t i = 0; i < xport->nr_ways; i++)

@@ -30,7 +30,7 @@ void key_of(const struct etcd *etcd, char key[KEY_LEN], const char *format, ...)
 /* ---- Reading --------------------------------------------------------------------------------- */
 
 /* Verifies the record's signature. -ENOKEY: the writer is not known yet. */
-static int verify(struct etcd *etcd, const struct record *record)
+static int verify_etcd_record(struct etcd *etcd, const struct record *record)
 {
 	uint8_t bytes[RECORD_SIGNED_MAX];
 	size_t nr = record_signed(etcd->prefix, record->body, bytes);
@@ -53,7 +53,7 @@ static void learn_record(struct etcd *etcd, struct slice bytes)
 		etcd->config.learned(etcd->config.data, etcd->revision, NULL, 0);
 		return;
 	}
-	r = verify(etcd, &record);
+	r = verify_etcd_record(etcd, &record);
 	if (r == -ENOKEY) {
 		etcd->counters.unknown_writers++;
 		return;
@@ -78,7 +78,7 @@ static void remember_record(struct etcd *etcd, uint64_t revision, const void *re
 }
 
 /* `pair` NULL: there is no manifest. */
-static void learn(struct etcd *etcd, const struct etcd_pair *pair)
+static void learn_pair(struct etcd *etcd, const struct etcd_pair *pair)
 {
 	if (!pair) {
 		remember_record(etcd, 0, NULL, 0);
@@ -107,7 +107,7 @@ static void on_read(struct etcd *etcd, const struct etcd_answer *answer)
 	etcd->counters.reads++;
 	etcd->read_ms = etcd->now_ms + READ_MS;
 	job_end(etcd);
-	learn(etcd, pair);
+	learn_pair(etcd, pair);
 }
 
 /* Reads identity and manifest as one range. No other key of ours sorts between them. */
@@ -263,7 +263,7 @@ static void on_swap(struct etcd *etcd, const struct etcd_answer *answer)
 	} else {
 		etcd->counters.conflicts++;
 		upload_void(etcd);
-		learn(etcd, pair);
+		learn_pair(etcd, pair);
 		commit_end(etcd, -EAGAIN);
 	}
 }

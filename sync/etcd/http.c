@@ -80,7 +80,7 @@ static int on_timer(CURLM *multi, long timeout_ms, void *data)
 
 /* ---- Answers --------------------------------------------------------------------------------- */
 
-static bool append(struct http_call *call, const char *bytes, size_t nr)
+static bool append_to_call(struct http_call *call, const char *bytes, size_t nr)
 {
 	size_t most = call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
 
@@ -112,7 +112,7 @@ static bool append_lines(struct http_call *call, const char *bytes, size_t nr)
 	while ((end = memchr(bytes, '\n', nr))) {
 		size_t length = (size_t)(end - bytes);
 
-		if (!append(call, bytes, length))
+		if (!append_to_call(call, bytes, length))
 			return false;
 		if (call->nr)
 			call->line(call->data, call->body, call->nr);
@@ -120,14 +120,14 @@ static bool append_lines(struct http_call *call, const char *bytes, size_t nr)
 		bytes += length + 1;
 		nr -= length + 1;
 	}
-	return append(call, bytes, nr);
+	return append_to_call(call, bytes, nr);
 }
 
 static size_t on_bytes(char *bytes, size_t size, size_t nr, void *data)
 {
 	struct http_call *call = data;
-	bool taken =
-		call->line ? append_lines(call, bytes, size * nr) : append(call, bytes, size * nr);
+	bool taken = call->line ? append_lines(call, bytes, size * nr)
+				: append_to_call(call, bytes, size * nr);
 
 	return taken ? size * nr : CURL_WRITEFUNC_ERROR;
 }

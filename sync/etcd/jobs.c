@@ -177,7 +177,7 @@ static bool token_is_over(const struct etcd *etcd, const struct etcd_error *erro
 }
 
 /* Returns a negative errno if etcd has understood a write and refuses it, else 0. */
-static int refusal(const struct etcd_error *error)
+static int refusal_of_job(const struct etcd_error *error)
 {
 	switch (error->code) {
 	case ETCD_DENIED:
@@ -218,7 +218,7 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 	etcd->counters.refused++;
 	etcd->counters.denied += error.code == ETCD_DENIED || error.code == ETCD_UNAUTHENTICATED ||
 				 etcd->job == JOB_LOGIN;
-	r = refusal(&error);
+	r = refusal_of_job(&error);
 	if (r < 0 && etcd->job == JOB_COMMIT) {
 		log_error("store: etcd at %s refuses a write: %s",
 			  http_url(etcd->http, etcd->endpoint), error.text);
@@ -231,7 +231,7 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 
 /* ---- Requests -------------------------------------------------------------------------------- */
 
-static void on_done(void *data, const struct http_result *result)
+static void on_job_done(void *data, const struct http_result *result)
 {
 	_cleanup_answer_ struct etcd_answer answer = {0};
 	struct etcd *etcd = data;
@@ -275,7 +275,7 @@ void job_post(struct etcd *etcd, const char *path, json_t *request, etcd_answere
 	etcd->answered = answered;
 	etcd->reads_store = false;
 	etcd->counters.requests++;
-	if (!body || http_post(etcd->http, etcd->endpoint, path, body, CALL_TIMEOUT_MS, on_done,
+	if (!body || http_post(etcd->http, etcd->endpoint, path, body, CALL_TIMEOUT_MS, on_job_done,
 			       etcd, &etcd->call) < 0) {
 		etcd->swapping = false;
 		job_fail(etcd, NULL, "no memory");

@@ -28,7 +28,7 @@ static json_t *base64_key(const char *key)
 	return base64(key, strlen(key));
 }
 
-static json_t *number(uint64_t value)
+static json_t *number_of_json(uint64_t value)
 {
 	char text[NUMBER_LEN];
 
@@ -47,14 +47,14 @@ json_t *etcd_range(const char *key, const char *end)
 json_t *etcd_range_last(const char *key, const char *end, unsigned int limit)
 {
 	return json_pack("{s:o, s:o, s:o, s:s, s:s}", "key", base64_key(key), "range_end",
-			 base64_key(end), "limit", number(limit), "sort_order", "DESCEND",
+			 base64_key(end), "limit", number_of_json(limit), "sort_order", "DESCEND",
 			 "sort_target", "KEY");
 }
 
 json_t *etcd_watch(const char *key, uint64_t revision)
 {
 	return json_pack("{s:{s:o, s:o}}", "create_request", "key", base64_key(key),
-			 "start_revision", number(revision));
+			 "start_revision", number_of_json(revision));
 }
 
 json_t *etcd_authenticate(const char *user, const char *password)
@@ -83,7 +83,7 @@ void txn_if_revision(struct etcd_txn *txn, const char *key, uint64_t revision)
 {
 	txn_append(txn, "compare",
 		   json_pack("{s:o, s:s, s:s, s:o}", "key", base64_key(key), "target", "MOD",
-			     "result", "EQUAL", "mod_revision", number(revision)));
+			     "result", "EQUAL", "mod_revision", number_of_json(revision)));
 }
 
 void txn_if_value(struct etcd_txn *txn, const char *key, const void *bytes, size_t nr)
@@ -120,7 +120,7 @@ void txn_else_range(struct etcd_txn *txn, const char *key)
 
 /* ---- Answers --------------------------------------------------------------------------------- */
 
-static json_t *parse(const char *body, size_t nr)
+static json_t *parse_body(const char *body, size_t nr)
 {
 	json_t *root = json_loadb(body, nr, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
 
@@ -269,7 +269,7 @@ static int get_token(const json_t *root, char **token)
 
 int etcd_answer_parse(const char *body, size_t nr, struct etcd_answer *answer)
 {
-	_cleanup_json_ json_t *root = parse(body, nr);
+	_cleanup_json_ json_t *root = parse_body(body, nr);
 	int r;
 
 	*answer = (struct etcd_answer){0};
@@ -331,7 +331,7 @@ static int get_error(const json_t *root, struct etcd_error *error)
 
 int etcd_error_parse(const char *body, size_t nr, struct etcd_error *error)
 {
-	_cleanup_json_ json_t *root = parse(body, nr);
+	_cleanup_json_ json_t *root = parse_body(body, nr);
 
 	return root ? get_error(root, error) : -EBADMSG;
 }
@@ -358,7 +358,7 @@ static int get_changes(const json_t *events, struct etcd_event *event)
 int etcd_event_parse(const char *line, size_t nr, struct etcd_event *event,
 		     struct etcd_error *error)
 {
-	_cleanup_json_ json_t *root = parse(line, nr);
+	_cleanup_json_ json_t *root = parse_body(line, nr);
 	const json_t *result = json_object_get(root, "result");
 
 	*event = (struct etcd_event){0};

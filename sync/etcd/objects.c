@@ -51,7 +51,7 @@ static uint32_t size_of(const struct etcd_pair *pair)
 
 /* ---- Upload ---------------------------------------------------------------------------------- */
 
-static const struct digest *object_at(const struct commit *commit, size_t at)
+static const struct digest *commit_object_at(const struct commit *commit, size_t at)
 {
 	const struct manifest *next = &commit->next;
 
@@ -63,11 +63,11 @@ static const struct digest *object_at(const struct commit *commit, size_t at)
 
 static const struct digest *commit_object(const struct commit *commit)
 {
-	return object_at(commit, commit->object);
+	return commit_object_at(commit, commit->object);
 }
 
-static void put_key(struct etcd *etcd, const char *key, const void *bytes, size_t nr,
-		    etcd_answered *answered)
+static void put_etcd_key(struct etcd *etcd, const char *key, const void *bytes, size_t nr,
+			 etcd_answered *answered)
 {
 	struct etcd_txn txn;
 
@@ -105,13 +105,13 @@ static void upload(struct etcd *etcd, const struct etcd_answer *answer)
 		nr = chunk_at(commit->offset, total);
 		chunk_key(etcd, name, commit->offset, key);
 		commit->offset += nr;
-		put_key(etcd, key, bytes + commit->offset - nr, nr, upload);
+		put_etcd_key(etcd, key, bytes + commit->offset - nr, nr, upload);
 		return;
 	}
 	/* The size is written last, so a reader that sees it can rely on the chunks. */
 	object_keys(etcd, name, key, end);
 	snprintf(size, sizeof(size), "%" PRIu32, total);
-	put_key(etcd, key, size, strlen(size), next_object);
+	put_etcd_key(etcd, key, size, strlen(size), next_object);
 }
 
 static void on_looked(struct etcd *etcd, const struct etcd_answer *answer)
@@ -149,7 +149,7 @@ void upload_void(struct etcd *etcd)
 	const struct commit *commit = &etcd->commit;
 	const struct digest *name;
 
-	for (size_t i = 0; (name = object_at(commit, i)); i++)
+	for (size_t i = 0; (name = commit_object_at(commit, i)); i++)
 		if (commit->put & 1U << i && etcd->nr_unnamed < UNNAMED_MAX)
 			etcd->unnamed[etcd->nr_unnamed++] = *name;
 	if (etcd->nr_unnamed)
@@ -307,7 +307,7 @@ static bool names(const struct generation *generation, const struct digest *obje
 }
 
 /* Does the manifest, or one of the `nr` newest generations, name the object? */
-static bool is_named(const struct etcd *etcd, size_t nr, const struct digest *object)
+static bool object_is_named(const struct etcd *etcd, size_t nr, const struct digest *object)
 {
 	for (size_t i = 0; i < nr; i++)
 		if (names(&etcd->history[i].generation, object))
@@ -320,7 +320,7 @@ static void delete_unless_named(struct etcd *etcd, struct etcd_txn *txn, size_t 
 {
 	char key[KEY_LEN], end[KEY_LEN];
 
-	if (is_named(etcd, nr, object))
+	if (object_is_named(etcd, nr, object))
 		return;
 	object_keys(etcd, object, key, end);
 	txn_delete(txn, key, end);

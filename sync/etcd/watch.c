@@ -33,7 +33,7 @@ static void on_line(void *data, const char *line, size_t nr)
 	watch->over |= event.canceled;
 }
 
-static void on_done(void *data, const struct http_result *result)
+static void on_watch_done(void *data, const struct http_result *result)
 {
 	struct etcd *etcd = data;
 
@@ -61,8 +61,8 @@ static void begin_watch(struct etcd *etcd)
 	body = request ? json_dumps(request, JSON_COMPACT) : NULL;
 	watch->created = watch->changed = watch->over = false;
 	watch->begun_ms = etcd->now_ms;
-	if (!body || http_stream(etcd->http, etcd->endpoint, "/v3/watch", body, on_line, on_done,
-				 etcd, &watch->call) < 0)
+	if (!body || http_stream(etcd->http, etcd->endpoint, "/v3/watch", body, on_line,
+				 on_watch_done, etcd, &watch->call) < 0)
 		watch->over = true;
 }
 

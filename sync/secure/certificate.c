@@ -57,7 +57,7 @@ bool host_name_valid(const char *name)
 	       name[0] != '-';
 }
 
-static bool well_formed(const struct certificate *certificate)
+static bool certificate_well_formed(const struct certificate *certificate)
 {
 	return certificate->host > 0 && certificate->host <= HOST_ID_MAX &&
 	       certificate->serial > 0 && host_name_valid(certificate->name);
@@ -68,7 +68,7 @@ int certificate_sign(struct certificate *certificate, const struct secret_key *c
 	uint8_t signature[SIGNATURE_BYTES];
 	struct writer writer;
 
-	if (!well_formed(certificate))
+	if (!certificate_well_formed(certificate))
 		return -EINVAL;
 	certificate->issuer = secret_key_public(ca);
 	packet_begin(&writer, certificate->bytes, sizeof(certificate->bytes));
@@ -104,7 +104,7 @@ int certificate_read(struct certificate *certificate, const void *bytes, size_t 
 	get_bytes(&reader, &certificate->key, KEY_BYTES);
 	get_bytes(&reader, &certificate->issuer, KEY_BYTES);
 	get_text(&reader, certificate->name);
-	if (reader.bad || !well_formed(certificate))
+	if (reader.bad || !certificate_well_formed(certificate))
 		return -EBADMSG;
 	memcpy(certificate->bytes, bytes, nr);
 	certificate->nr = (uint16_t)nr;

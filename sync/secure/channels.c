@@ -167,7 +167,7 @@ struct channels {
 
 #define NEVER INT64_MAX
 
-static void wake(struct channels *channels, struct channel *channel, int64_t at)
+static void wake_channel(struct channels *channels, struct channel *channel, int64_t at)
 {
 	if (at < channel->next_ms)
 		channel->next_ms = at;
@@ -382,7 +382,7 @@ static void expect_answer(struct channels *channels, struct channel *channel)
 {
 	channel->unanswered_ms = channels->now;
 	channel->ask_ms = channels->now + SILENT_MS / 2;
-	wake(channels, channel, channel->ask_ms);
+	wake_channel(channels, channel, channel->ask_ms);
 }
 
 static void send_in(struct channels *channels, struct channel *channel, struct session *session,
@@ -409,7 +409,8 @@ static void send_in(struct channels *channels, struct channel *channel, struct s
 	channels->env.transmit(channels->env.data, channel->address, packet, length);
 }
 
-static void queue(struct channels *channels, struct channel *channel, const void *bytes, size_t nr)
+static void queue_bytes(struct channels *channels, struct channel *channel, const void *bytes,
+			size_t nr)
 {
 	struct waiting **at = &channel->queue, *waiting;
 
@@ -466,7 +467,7 @@ static void send_or_queue(struct channels *channels, struct channel *channel, co
 	if (session)
 		send_in(channels, channel, session, KIND_DATA, bytes, nr);
 	else
-		queue(channels, channel, bytes, nr);
+		queue_bytes(channels, channel, bytes, nr);
 }
 
 void channels_send(struct channels *channels, uint32_t to, const void *bytes, size_t nr)
@@ -505,7 +506,7 @@ static void frame_sent(struct channels *channels, struct channel *channel)
 	channel->sequence++;
 	if (channel->poll_ms == NEVER) {
 		channel->poll_ms = channels->now + FRAME_POLL_MS;
-		wake(channels, channel, channel->poll_ms);
+		wake_channel(channels, channel, channel->poll_ms);
 	}
 }
 
@@ -552,7 +553,7 @@ int channels_bulk(struct channels *channels, uint32_t to, const void *bytes, siz
 	r = send_frame(channels, channel, KIND_DATA, bytes, nr);
 	if (r == -EAGAIN) {
 		channel->bulk_wanted = true;
-		wake(channels, channel, channels->now + PUSH_MS);
+		wake_channel(channels, channel, channels->now + PUSH_MS);
 	}
 	return r;
 }
@@ -623,8 +624,8 @@ static void tell_gap(struct channels *channels, struct channel *channel)
 }
 
 /* Whether the frame is the next one. A stream begins with its frame 0. */
-static bool in_order(struct channels *channels, struct channel *channel, uint64_t stream,
-		     uint32_t sequence)
+static bool stream_in_order(struct channels *channels, struct channel *channel, uint64_t stream,
+			    uint32_t sequence)
 {
 	if (stream > channel->reading && sequence == 0) {
 		channel->reading = stream;
@@ -640,7 +641,7 @@ static bool in_order(struct channels *channels, struct channel *channel, uint64_
 		send_frames_ack(channels, channel, false);
 	} else if (channel->frames_ack_ms == NEVER) {
 		channel->frames_ack_ms = channels->now + FRAME_ACK_MS;
-		wake(channels, channel, channel->frames_ack_ms);
+		wake_channel(channels, channel, channel->frames_ack_ms);
 	}
 	return true;
 }
@@ -682,7 +683,7 @@ static void send_charter(struct channels *channels, struct channel *channel)
 	if (r == -EAGAIN) {
 		channel->charter_due = true;
 		channel->charter_told_ms = INT64_MIN / 2;
-		wake(channels, channel, channels->now + FRAME_POLL_MS);
+		wake_channel(channels, channel, channels->now + FRAME_POLL_MS);
 	}
 }
 
@@ -742,7 +743,8 @@ static int take_charter(struct channels *channels, const struct charter *charter
 	return r;
 }
 
-static void on_charter(struct channels *channels, struct channel *channel, struct reader *reader)
+static void on_charter_frame(struct channels *channels, struct channel *channel,
+			     struct reader *reader)
 {
 	_cleanup_free_ struct charter *charter = malloc(sizeof(*charter));
 	int r;
@@ -912,7 +914,7 @@ static void try_handshake(struct channels *channels, struct channel *channel)
 		channels->env.silent(channels->env.data, channel->address);
 	channel->attempts++;
 	channel->retry_ms = channels->now + (pause < RETRY_MAX_MS ? pause : RETRY_MAX_MS);
-	wake(channels, channel, channel->retry_ms);
+	wake_channel(channels, channel, channel->retry_ms);
 	channels->env.wanted(channels->env.data, channel->address);
 	transmit_handshake(channels, channel);
 }
@@ -987,10 +989,10 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 	flush_queue(channels, channel);
 	catch_up(channels, channel);
 	/* Leave on_bulk_ready to the tick, since a message is still being parsed here. */
-	wake(channels, channel, channels->now);
+	wake_channel(channels, channel, channels->now);
 }
 
-static void refuse(struct channels *channels, int r)
+static void refuse_handshake(struct channels *channels, int r)
 {
 	struct channel_counters *counters = &channels->counters;
 
@@ -1034,7 +1036,7 @@ static bool worth_verifying(struct channels *channels, struct channel *channel,
 	int r = check_certificate(channels, channel, &offer->certificate);
 
 	if (r < 0) {
-		refuse(channels, r);
+		refuse_handshake(channels, r);
 		return false;
 	}
 	if (offer->certificate.host == self || (offer->target && offer->target != self)) {
@@ -1055,7 +1057,7 @@ static bool worth_verifying(struct channels *channels, struct channel *channel,
 	return true;
 }
 
-static void send_answer(struct channels *channels, struct channel *channel)
+static void send_handshake_answer(struct channels *channels, struct channel *channel)
 {
 	if (channels->now - channel->answer_ms > QUEUE_MS ||
 	    channels->env.transmit(channels->env.data, channel->next_address, channel->answer,
@@ -1063,8 +1065,8 @@ static void send_answer(struct channels *channels, struct channel *channel)
 		drop_answer(channel);
 }
 
-static void answer(struct channels *channels, struct channel *channel,
-		   const struct handshake_offer *offer)
+static void answer_offer(struct channels *channels, struct channel *channel,
+			 const struct handshake_offer *offer)
 {
 	const struct randomness random = randomness(channels);
 	const struct handshake_self self = self_of(channels);
@@ -1080,7 +1082,7 @@ static void answer(struct channels *channels, struct channel *channel,
 		r = handshake_reply(offer, &channels->gate, &random, &self, session,
 				    channel->answer);
 	if (r < 0) {
-		refuse(channels, r);
+		refuse_handshake(channels, r);
 		channels->counters.no_room += r == -ENOMEM;
 		drop_session(channels, &session);
 		drop_answer(channel);
@@ -1094,7 +1096,7 @@ static void answer(struct channels *channels, struct channel *channel,
 	channels->env.wanted(channels->env.data, channel->next_address);
 	if (offer->charter < channels->identity->charter.version)
 		offer_charter(channels, channel->next_address);
-	send_answer(channels, channel);
+	send_handshake_answer(channels, channel);
 }
 
 static void on_offer(struct channels *channels, struct reader *plain)
@@ -1112,7 +1114,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 		return;
 	r = handshake_verify(&offer, channel ? channel->certificate : NULL);
 	if (r < 0) {
-		refuse(channels, r);
+		refuse_handshake(channels, r);
 		return;
 	}
 	channel = get_channel(channels, offer.certificate.host);
@@ -1124,7 +1126,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 	memcpy(channel->next_address, offer.address, sizeof(offer.address));
 	if (!channel->address[0])
 		learn_address(channel, offer.address);
-	answer(channels, channel, &offer);
+	answer_offer(channels, channel, &offer);
 }
 
 /* Returns the channel of the host that answered. Until now a seed was known only by its address. */
@@ -1157,7 +1159,7 @@ static void hand_over_queue(struct channel *from, struct channel *to)
 	from->nr_queue = 0;
 }
 
-static void on_answer(struct channels *channels, struct reader *plain)
+static void on_handshake_answer(struct channels *channels, struct reader *plain)
 {
 	struct session *session = NULL;
 	struct handshake_answer said;
@@ -1192,7 +1194,7 @@ static void on_answer(struct channels *channels, struct reader *plain)
 		if (r == -EBADMSG)
 			channels->counters.forged++;
 		else
-			refuse(channels, r);
+			refuse_handshake(channels, r);
 		free(session);
 		return;
 	}
@@ -1242,7 +1244,7 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 	channels->counters.datagrams_received++;
 	if (kind != KIND_EMPTY && channel->ack_ms == NEVER) {
 		channel->ack_ms = channels->now + (kind == KIND_ASK ? 0 : ACK_MS);
-		wake(channels, channel, channel->ack_ms);
+		wake_channel(channels, channel, channel->ack_ms);
 	}
 	switch (kind) {
 	case KIND_EMPTY:
@@ -1265,7 +1267,7 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 		on_version(channels, channel, reader);
 		break;
 	case KIND_CHARTER:
-		on_charter(channels, channel, reader);
+		on_charter_frame(channels, channel, reader);
 		break;
 	case KIND_CERTIFICATE:
 		on_certificate(channels, reader);
@@ -1339,7 +1341,7 @@ static void receive_gated(struct channels *channels, uint8_t *packet, size_t nr)
 		if (type == SECURE_HANDSHAKE)
 			on_offer(channels, &plain);
 		else if (type == SECURE_ANSWER)
-			on_answer(channels, &plain);
+			on_handshake_answer(channels, &plain);
 		else
 			on_offered_charter(channels, &plain);
 		break;
@@ -1418,14 +1420,14 @@ static void receive_frame(struct channels *channels, uint8_t *frame, size_t nr)
 		return;
 	}
 	channel->heard_ms = channels->now;
-	if (!in_order(channels, channel, stream, sequence))
+	if (!stream_in_order(channels, channel, stream, sequence))
 		return;
 	channels->counters.frames_received++;
 	if (kind == KIND_DATA)
 		channels->env.on_frame(channels->env.data, channel->host, reader.at,
 				       reader_left(&reader));
 	else if (kind == KIND_CHARTER)
-		on_charter(channels, channel, &reader);
+		on_charter_frame(channels, channel, &reader);
 	else
 		channels->counters.unknown_type++;
 }
@@ -1466,7 +1468,7 @@ void channels_way_open(struct channels *channels, const char *address, uint32_t 
 	struct channel *channel = hostmap_find(&channels->map, host);
 
 	if (channel && channel->answer && strcmp(channel->next_address, address) == 0)
-		send_answer(channels, channel);
+		send_handshake_answer(channels, channel);
 	if (channel && strcmp(channel->address, address) == 0)
 		way_open(channels, channel, starts);
 	for (size_t i = 0; i < channels->nr_seeds; i++)

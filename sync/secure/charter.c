@@ -12,7 +12,7 @@ static int compare_keys(const struct public_key *a, const struct public_key *b)
 	return memcmp(a, b, sizeof(*a));
 }
 
-static bool well_formed(const struct charter *charter)
+static bool charter_well_formed(const struct charter *charter)
 {
 	if (charter->nr_keys == 0 || charter->nr_keys > CHARTER_KEYS ||
 	    charter->nr_revoked > CHARTER_REVOKED || charter->version == 0)
@@ -32,7 +32,7 @@ int charter_sign(struct charter *charter, const struct secret_key *cas, size_t n
 	struct writer writer;
 	size_t nr;
 
-	if (!well_formed(charter) || nr_cas == 0 || nr_cas > CHARTER_KEYS)
+	if (!charter_well_formed(charter) || nr_cas == 0 || nr_cas > CHARTER_KEYS)
 		return -EINVAL;
 	packet_begin(&writer, charter->bytes, sizeof(charter->bytes));
 	put_uuid(&writer, charter->cluster);
@@ -102,7 +102,7 @@ int charter_open(struct charter *charter, const void *bytes, size_t nr)
 		get_u32(&reader, &charter->revoked[i].host);
 		get_u64(&reader, &charter->revoked[i].below);
 	}
-	if (reader.bad || !well_formed(charter))
+	if (reader.bad || !charter_well_formed(charter))
 		return -EBADMSG;
 
 	r = open_signatures(charter, bytes, nr_signed);

@@ -34,16 +34,16 @@ void identity_free(struct identity *identity)
 	free(identity);
 }
 
-static int path_of(const char *directory, const char *file, char path[PATH_MAX])
+static int identity_path(const char *directory, const char *file, char path[PATH_MAX])
 {
 	return snprintf(path, PATH_MAX, "%s/%s", directory, file) < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
-static int read_file(const char *directory, const char *file, size_t longest, char **data,
-		     size_t *nr)
+static int read_identity_file(const char *directory, const char *file, size_t longest, char **data,
+			      size_t *nr)
 {
 	char path[PATH_MAX];
-	int r = path_of(directory, file, path);
+	int r = identity_path(directory, file, path);
 
 	if (r == 0)
 		r = file_read(path, longest, data, nr);
@@ -65,7 +65,7 @@ int identity_read_secret(const char *path, struct secret_key *secret)
 	return nr == SECRET_BYTES && secret_key_whole(secret) ? 0 : -EBADMSG;
 }
 
-static bool belongs(const struct secret_key *secret, const struct certificate *certificate)
+static bool secret_belongs(const struct secret_key *secret, const struct certificate *certificate)
 {
 	struct public_key key = secret_key_public(secret);
 
@@ -75,7 +75,7 @@ static bool belongs(const struct secret_key *secret, const struct certificate *c
 static int load_secret(const char *directory, const char *file, struct secret_key *secret)
 {
 	char path[PATH_MAX];
-	int r = path_of(directory, file, path);
+	int r = identity_path(directory, file, path);
 
 	return r < 0 ? r : identity_read_secret(path, secret);
 }
@@ -86,11 +86,12 @@ static int load_secret_of(const char *directory, const struct certificate *certi
 {
 	int r = load_secret(directory, KEY_FILE, secret);
 
-	if (r == 0 && belongs(secret, certificate))
+	if (r == 0 && secret_belongs(secret, certificate))
 		return 0;
 	if (r < 0 && r != -ENOENT)
 		return r;
-	if (load_secret(directory, NEXT_KEY_FILE, secret) == 0 && belongs(secret, certificate))
+	if (load_secret(directory, NEXT_KEY_FILE, secret) == 0 &&
+	    secret_belongs(secret, certificate))
 		return 0;
 	return r < 0 ? r : -EKEYREJECTED;
 }
@@ -99,7 +100,7 @@ int identity_load_charter(const char *directory, struct charter *charter)
 {
 	_cleanup_free_ char *data = NULL;
 	size_t nr;
-	int r = read_file(directory, CHARTER_FILE, CHARTER_MAX, &data, &nr);
+	int r = read_identity_file(directory, CHARTER_FILE, CHARTER_MAX, &data, &nr);
 
 	return r < 0 ? r : charter_open(charter, data, nr);
 }
@@ -113,7 +114,7 @@ int identity_load(const char *directory, struct identity **identity)
 
 	if (!new)
 		return -ENOMEM;
-	r = read_file(directory, CERTIFICATE_FILE, CERTIFICATE_MAX, &data, &nr);
+	r = read_identity_file(directory, CERTIFICATE_FILE, CERTIFICATE_MAX, &data, &nr);
 	if (r == 0)
 		r = certificate_open(&new->certificate, data, nr);
 	if (r == 0)
@@ -129,12 +130,12 @@ int identity_load(const char *directory, struct identity **identity)
 }
 
 /* dfwctl writes as root into a folder that belongs to the daemon's user. */
-static int keep(const char *directory, const char *file, const void *data, size_t nr)
+static int keep_identity_file(const char *directory, const char *file, const void *data, size_t nr)
 {
 	_cleanup_staged_ struct staged_file staged = {};
 	char path[PATH_MAX];
 	struct stat folder;
-	int r = path_of(directory, file, path);
+	int r = identity_path(directory, file, path);
 
 	if (r < 0)
 		return r;
@@ -150,12 +151,12 @@ static int keep(const char *directory, const char *file, const void *data, size_
 
 int identity_keep_charter(const char *directory, const struct charter *charter)
 {
-	return keep(directory, CHARTER_FILE, charter->bytes, charter->nr);
+	return keep_identity_file(directory, CHARTER_FILE, charter->bytes, charter->nr);
 }
 
 int identity_keep_certificate(const char *directory, const struct certificate *certificate)
 {
-	return keep(directory, CERTIFICATE_FILE, certificate->bytes, certificate->nr);
+	return keep_identity_file(directory, CERTIFICATE_FILE, certificate->bytes, certificate->nr);
 }
 
 int identity_secret(const char *directory, struct secret_key *secret)
@@ -170,16 +171,16 @@ int identity_next_secret(const char *directory, struct secret_key *secret)
 
 int identity_keep_next_secret(const char *directory, const struct secret_key *secret)
 {
-	return keep(directory, NEXT_KEY_FILE, secret->bytes, SECRET_BYTES);
+	return keep_identity_file(directory, NEXT_KEY_FILE, secret->bytes, SECRET_BYTES);
 }
 
 int identity_take_next_secret(const char *directory)
 {
 	char from[PATH_MAX], to[PATH_MAX];
-	int r = path_of(directory, NEXT_KEY_FILE, from);
+	int r = identity_path(directory, NEXT_KEY_FILE, from);
 
 	if (r == 0)
-		r = path_of(directory, KEY_FILE, to);
+		r = identity_path(directory, KEY_FILE, to);
 	if (r < 0)
 		return r;
 	return rename(from, to) < 0 ? -errno : 0;
@@ -187,7 +188,7 @@ int identity_take_next_secret(const char *directory)
 
 int identity_keep_renewals(const char *directory, const void *certificates, size_t nr)
 {
-	return keep(directory, RENEWALS_FILE, certificates, nr);
+	return keep_identity_file(directory, RENEWALS_FILE, certificates, nr);
 }
 
 int identity_each_renewal(const char *directory,
@@ -199,7 +200,7 @@ int identity_each_renewal(const char *directory,
 	struct reader reader;
 	struct slice bytes;
 	size_t nr;
-	int r = read_file(directory, RENEWALS_FILE, RENEWALS_MAX, &data, &nr);
+	int r = read_identity_file(directory, RENEWALS_FILE, RENEWALS_MAX, &data, &nr);
 
 	if (r < 0)
 		return r == -ENOENT ? 0 : r;
@@ -224,12 +225,12 @@ uint64_t identity_stamp(const char *directory)
 		char path[PATH_MAX];
 
 		/* A file that is not there counts as one of no size. */
-		if (path_of(directory, files[i], path) < 0 || stat(path, &stat_of) < 0)
+		if (identity_path(directory, files[i], path) < 0 || stat(path, &stat_of) < 0)
 			memset(&stat_of, 0, sizeof(stat_of));
-		stamp = hash_mix(stamp ^ (uint64_t)stat_of.st_size);
-		stamp = hash_mix(stamp ^ (uint64_t)stat_of.st_ino);
-		stamp = hash_mix(stamp ^ (uint64_t)stat_of.st_mtim.tv_sec);
-		stamp = hash_mix(stamp ^ (uint64_t)stat_of.st_mtim.tv_nsec);
+		stamp = sync_hash_mix(stamp ^ (uint64_t)stat_of.st_size);
+		stamp = sync_hash_mix(stamp ^ (uint64_t)stat_of.st_ino);
+		stamp = sync_hash_mix(stamp ^ (uint64_t)stat_of.st_mtim.tv_sec);
+		stamp = sync_hash_mix(stamp ^ (uint64_t)stat_of.st_mtim.tv_nsec);
 	}
 	return stamp;
 }
