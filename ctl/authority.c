@@ -17,13 +17,6 @@
 #define HOSTS_MAX (16 << 20)
 #define BASE64	  sodium_base64_VARIANT_ORIGINAL
 
-#define _cleanup_authority_ _cleanup_(cleanup_authority)
-
-static void cleanup_authority(struct authority **authority)
-{
-	authority_free(*authority);
-}
-
 void authority_free(struct authority *authority)
 {
 	if (!authority)

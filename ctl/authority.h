@@ -32,6 +32,13 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 enum exit_status authority_open(const struct invocation *call, struct authority **authority);
 void authority_free(struct authority *authority); /* wipes the keys */
 
+#define _cleanup_authority_ _cleanup_(cleanup_authority)
+
+static inline void cleanup_authority(struct authority **authority)
+{
+	authority_free(*authority);
+}
+
 /* NULL: no host of that name, or it is revoked. */
 json_t *authority_find(const struct authority *authority, const char *name);
 const json_t *authority_hosts(const struct authority *authority);

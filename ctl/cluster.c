@@ -17,24 +17,17 @@ static enum color state_color(const char *state)
 									      : COLOR_RED;
 }
 
-static const char *text_or(const json_t *object, const char *key, const char *other)
-{
-	const char *text = json_text(object, key);
-
-	return text ? text : other;
-}
-
 static void host_row(struct table *table, const json_t *host)
 {
-	const char *state = text_or(host, "state", "unknown");
+	const char *state = json_text_or(host, "state", "unknown");
 	const json_t *certificate = json_object_get(host, "certificate");
 	json_int_t behind = json_number(host, "behind");
 	bool operates = json_is_true(json_object_get(certificate, "operator"));
 
-	table_cell(table, COLOR_BOLD, "%s%s", text_or(host, "host", "?"),
+	table_cell(table, COLOR_BOLD, "%s%s", json_text_or(host, "host", "?"),
 		   json_is_true(json_object_get(host, "self")) ? " *" : "");
 	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(host, "id"));
-	table_cell(table, COLOR_NONE, "%s", text_or(host, "address", "-"));
+	table_cell(table, COLOR_NONE, "%s", json_text_or(host, "address", "-"));
 	table_cell(table, state_color(state), "%s", state);
 	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(host, "staged"));
 	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(host, "active"));
@@ -43,7 +36,7 @@ static void host_row(struct table *table, const json_t *host)
 		   json_is_true(json_object_get(host, "writer")) ? "writer" : "",
 		   json_is_true(json_object_get(host, "writer")) && operates ? ", " : "",
 		   operates ? "operator" : "");
-	table_cell(table, COLOR_YELLOW, "%s", text_or(host, "error", ""));
+	table_cell(table, COLOR_YELLOW, "%s", json_text_or(host, "error", ""));
 }
 
 static enum exit_status print_hosts(const struct invocation *call, const json_t *hosts)
@@ -71,10 +64,10 @@ static void print_etcd(const json_t *etcd)
 	if (!json_is_object(etcd))
 		return;
 	if (json_is_true(json_object_get(etcd, "reachable")))
-		printf("etcd at %s\n", text_or(etcd, "endpoint", "?"));
+		printf("etcd at %s\n", json_text_or(etcd, "endpoint", "?"));
 	else
 		printf("etcd has not answered for %.0f s, the policy stays as it is: %s\n", seconds,
-		       text_or(etcd, "error", "?"));
+		       json_text_or(etcd, "error", "?"));
 }
 
 static void print_summary(const json_t *status)
@@ -85,8 +78,8 @@ static void print_summary(const json_t *status)
 	printf("generation %" JSON_INTEGER_FORMAT, json_number(status, "generation"));
 	if (staged)
 		printf(", staging %" JSON_INTEGER_FORMAT, staged);
-	printf("; store %s, writer %s; ", text_or(status, "store", "?"),
-	       text_or(status, "writer", "none"));
+	printf("; store %s, writer %s; ", json_text_or(status, "store", "?"),
+	       json_text_or(status, "writer", "none"));
 	if (json_is_number(skew))
 		printf("skew of the last flip %.1f ms (+/- %.1f)\n", json_number_value(skew),
 		       json_number_value(json_object_get(status, "skew_error_ms")));
@@ -125,7 +118,7 @@ enum exit_status run_cluster_takeover(const struct invocation *call)
 	if (call->json)
 		return print_json(json_incref(result));
 	printf("host %s is the writer of the policy, in term %" JSON_INTEGER_FORMAT "\n",
-	       text_or(result, "writer", "?"), json_number(result, "term"));
+	       json_text_or(result, "writer", "?"), json_number(result, "term"));
 	return EXIT_DONE;
 }
 

@@ -17,25 +17,6 @@
 #include "output.h"
 #include "sync/secure/invitation.h"
 
-#define _cleanup_authority_  _cleanup_(cleanup_authority)
-#define _cleanup_identity_   _cleanup_(cleanup_identity)
-#define _cleanup_invitation_ _cleanup_(cleanup_invitation)
-
-static void cleanup_authority(struct authority **authority)
-{
-	authority_free(*authority);
-}
-
-static void cleanup_identity(struct identity **identity)
-{
-	identity_free(*identity);
-}
-
-static void cleanup_invitation(struct invitation **invitation)
-{
-	invitation_free(*invitation);
-}
-
 /* ---- init ------------------------------------------------------------------------------------ */
 
 /* The machine's name up to its first dot, unless another one is given. */

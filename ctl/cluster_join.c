@@ -13,19 +13,6 @@
 #include "json.h"
 #include "output.h"
 
-#define _cleanup_identity_   _cleanup_(cleanup_identity)
-#define _cleanup_invitation_ _cleanup_(cleanup_invitation)
-
-static void cleanup_identity(struct identity **identity)
-{
-	identity_free(*identity);
-}
-
-static void cleanup_invitation(struct invitation **invitation)
-{
-	invitation_free(*invitation);
-}
-
 /* ---- request --------------------------------------------------------------------------------- */
 
 /* A key that waits for its certificate is used again: the request may have been lost. */

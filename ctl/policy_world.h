@@ -35,10 +35,4 @@ enum exit_status world_compile(const struct policy_world *world, const struct po
 struct policy_member *world_members(const struct policy_world *world, const struct policy *policy,
 				    size_t *nr);
 
-static inline void cleanup_compiled(struct compiled **compiled)
-{
-	compiled_free(*compiled);
-}
-#define _cleanup_compiled_ _cleanup_(cleanup_compiled)
-
 #endif

@@ -58,17 +58,10 @@ static int subscribe_to_watch(const struct invocation *call, bool *everything)
 
 /* ---- A line for people ----------------------------------------------------------------------- */
 
-static const char *text_or(const json_t *event, const char *key, const char *other)
-{
-	const char *text = json_text(event, key);
-
-	return text ? text : other;
-}
-
 static const char *ends_text(const json_t *event, const char *address_key, const char *port_key,
 			     char *text)
 {
-	const char *address = text_or(event, address_key, "");
+	const char *address = json_text_or(event, address_key, "");
 	json_int_t port = json_number(event, port_key);
 
 	if (!port)
@@ -134,7 +127,7 @@ static void print_rest(const json_t *event)
 /* "12:34:56.789" of "2026-01-31T12:34:56.789012Z". */
 static void print_time(const json_t *event)
 {
-	const char *time = strchr(text_or(event, "time", ""), 'T');
+	const char *time = strchr(json_text_or(event, "time", ""), 'T');
 
 	printf("%-12.12s", time ? time + 1 : "");
 }
@@ -144,9 +137,10 @@ static void print_event(const struct invocation *call, const json_t *event)
 	char source[ENDPOINT_TEXT_LEN], destination[ENDPOINT_TEXT_LEN];
 
 	print_time(event);
-	printf(call->color ? "  \033[1m%-14s\033[0m" : "  %-14s", text_or(event, "event", "?"));
-	printf("  %-12s  %-3s  %-5s", text_or(event, "vport", "-"),
-	       text_or(event, "direction", "-"), text_or(event, "proto", "-"));
+	printf(call->color ? "  \033[1m%-14s\033[0m" : "  %-14s",
+	       json_text_or(event, "event", "?"));
+	printf("  %-12s  %-3s  %-5s", json_text_or(event, "vport", "-"),
+	       json_text_or(event, "direction", "-"), json_text_or(event, "proto", "-"));
 	if (json_text(event, "src"))
 		printf("  %21s > %-21s", ends_text(event, "src", "sport", source),
 		       ends_text(event, "dst", "dport", destination));
@@ -173,7 +167,7 @@ static void look_for_watch_gap(struct subscriber *listener, const json_t *event)
 static bool is_unwanted(const struct subscriber *listener, const json_t *event)
 {
 	return !listener->everything && !given(listener->call, "--verdicts") &&
-	       strcmp(text_or(event, "reason", ""), reason_name(DFW_REASON_PASSED)) == 0;
+	       strcmp(json_text_or(event, "reason", ""), reason_name(DFW_REASON_PASSED)) == 0;
 }
 
 /* Whether the message was an event that is wanted. */

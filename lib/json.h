@@ -19,6 +19,14 @@ static inline const char *json_text(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key));
 }
 
+/* Like json_text(), but returns `other` instead of NULL. */
+static inline const char *json_text_or(const json_t *object, const char *key, const char *other)
+{
+	const char *text = json_text(object, key);
+
+	return text ? text : other;
+}
+
 /* Returns an integer member, or 0 if it is missing. */
 static inline json_int_t json_number(const json_t *object, const char *key)
 {

@@ -871,11 +871,6 @@ static int compile_policy(struct compiler *compiler)
 	return copy_vports(compiler);
 }
 
-static void cleanup_compiled(struct compiled **compiled)
-{
-	compiled_free(*compiled);
-}
-
 void compiler_free(struct compiler *compiler)
 {
 	if (!compiler)

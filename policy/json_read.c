@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "build.h"
+#include "json.h"
 #include "parser.h"
 #include "util.h"
 
@@ -14,11 +15,6 @@ struct json_reader {
 	struct parser *parser;
 	const char *file;
 };
-
-static void cleanup_json(json_t **json)
-{
-	json_decref(*json);
-}
 
 static struct arena *arena(struct json_reader *reader)
 {

@@ -7,6 +7,7 @@
 
 #include "addr.h"
 #include "build.h"
+#include "json.h"
 #include "model.h"
 #include "policy.h"
 #include "util.h"
@@ -345,11 +346,6 @@ static json_t *write_defaults(struct json_writer *writer, const struct policy *p
 		writer_set(writer, object, names[i], value);
 	}
 	return object;
-}
-
-static void cleanup_json(json_t **json)
-{
-	json_decref(*json);
 }
 
 int policy_to_json(const struct policy *policy, char **json)

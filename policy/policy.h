@@ -264,6 +264,13 @@ static inline int policy_compile(const struct policy *policy, const struct polic
 }
 void compiled_free(struct compiled *compiled);
 
+#define _cleanup_compiled_ _cleanup_(cleanup_compiled)
+
+static inline void cleanup_compiled(struct compiled **compiled)
+{
+	compiled_free(*compiled);
+}
+
 /* ---- Changes of membership ------------------------------------------------------------------- */
 
 /* An addition to a rule set: a reference, and its chunks if they are new. */

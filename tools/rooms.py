@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
 """Checks the order of the rooms: which folder may use which, by the calls that the linker sees and
-by includes.
+by includes. Also checks that no two files define functions of the same name.
 
 Needs the objects of `make all`. Prints a line for each use that breaks a rule, and exits with 1 if
 there is any.
@@ -25,6 +25,10 @@ ROOMS = [
 # Files of these folders call each other in no circle, so that each can be read and tested after the
 # ones that it uses. sync/etcd is missing: its list of jobs runs functions that go back to the list.
 WITHOUT_CIRCLES = ROOMS + ["lib", "policy", "ctl", "sync", "sync/daemon", "export"]
+# A function's name stands for one function in all of these folders.
+WITH_UNIQUE_NAMES = ["client", "ctl", "export", "lib", "loader", "policy", "sync"]
+# A definition as clang-format writes it: the head and the opening brace each begin a line.
+DEFINITION = re.compile(r"^(?=\w)[^\n(]*?(\w+)\((?:.*\n[ \t])*.*\)\n\{", re.MULTILINE)
 
 
 def sources(folder):
@@ -54,7 +58,7 @@ def symbols():
 
 
 def calls():
-    """(caller, callee, function) of all files. Programs may have functions of the same name: the
+    """(caller, callee, function) of all files. Tests may have functions of the same name: the
     nearest counts."""
     defined, wanted = symbols()
     for source, name in wanted:
@@ -69,6 +73,21 @@ def includes():
             for name in re.findall(r'^#include "([^"]+)"', file.read(), re.MULTILINE):
                 beside = os.path.join(os.path.dirname(source), name)
                 yield source, beside if os.path.exists(beside) else name
+
+
+def repeated_names():
+    """(function, files) for each name that several files define. Reads the sources, since the
+    objects lack inlined functions."""
+    files = {}
+    for folder in WITH_UNIQUE_NAMES:
+        for source in sources(folder):
+            with open(source, encoding="utf-8") as file:
+                text = re.sub(r"__attribute__\(\((?:[^()]|\([^()]*\))*\)\) ?", "", file.read())
+            for name in DEFINITION.findall(text):
+                files.setdefault(name, set()).add(source)
+    for name in sorted(files):
+        if len(files[name]) > 1 and name != "main":
+            yield name, sorted(files[name])
 
 
 def goes_up(user, used):
@@ -103,6 +122,8 @@ def main():
     for user, used in includes():
         if goes_up(user, used):
             errors.append(f"{user} includes {used}: {rule}")
+    for name, files in repeated_names():
+        errors.append(f"{name}() is defined in {' and '.join(files)}: rename one, or share it")
     circles = [circle for circle in (find_circle(uses, file) for file in sorted(uses)) if circle]
     if circles:
         circle = min(circles, key=len)

@@ -10,6 +10,7 @@
 #include "file.h"
 #include "log.h"
 #include "sync/etcd/client.h"
+#include "util.h"
 
 #define READ_MS		  10000 /* the manifest is read this often, even if the watch is silent */
 #define COMMIT_TIMEOUT_MS 10000
@@ -437,21 +438,16 @@ void etcd_serve(struct etcd *etcd, int64_t now_ms)
 	jobs_serve(etcd);
 }
 
-static int64_t sooner(int64_t a, int64_t b)
-{
-	return a < b ? a : b;
-}
-
 int64_t etcd_next(const struct etcd *etcd)
 {
-	int64_t next = sooner(http_next(etcd->http), watch_next(etcd));
+	int64_t next = sooner_of(http_next(etcd->http), watch_next(etcd));
 
 	if (!is_pending(etcd, JOB_READ))
-		next = sooner(next, etcd->read_ms);
+		next = sooner_of(next, etcd->read_ms);
 	if (etcd->commit.wanted && etcd->job != JOB_COMMIT)
-		next = sooner(next, etcd->commit.deadline_ms);
+		next = sooner_of(next, etcd->commit.deadline_ms);
 	if (etcd->due && etcd->job == JOB_NONE)
-		next = sooner(next, etcd->retry_ms);
+		next = sooner_of(next, etcd->retry_ms);
 	return next;
 }
 

@@ -7,6 +7,7 @@
 
 #include "sync/hostmap.h"
 #include "sync/secure/channels.h"
+#include "util.h"
 
 #define SLOT_BITS 14 /* for sessions and handshakes: three per host, and spares */
 #define SLOTS	  (1U << SLOT_BITS)
@@ -173,11 +174,6 @@ static void wake_channel(struct channels *channels, struct channel *channel, int
 		channel->next_ms = at;
 	if (at < channels->next_ms)
 		channels->next_ms = at;
-}
-
-static int64_t sooner(int64_t a, int64_t b)
-{
-	return a < b ? a : b;
 }
 
 static struct randomness randomness(const struct channels *channels)
@@ -725,7 +721,7 @@ static void follow_charter(struct channels *channels)
 			close_channel(channels, channel);
 	}
 	channels->spread_ms = channels->now;
-	channels->next_ms = sooner(channels->next_ms, channels->spread_ms);
+	channels->next_ms = sooner_of(channels->next_ms, channels->spread_ms);
 }
 
 /* Adopts a copy of `charter`, which charter_open has verified, if it follows ours. */
@@ -1644,15 +1640,15 @@ static void tick_channel(struct channels *channels, struct channel *channel)
 	channel->next_ms = NEVER;
 	if (channel->handshake)
 		channel->next_ms = channel->retry_ms;
-	channel->next_ms = sooner(channel->next_ms, channel->ack_ms);
+	channel->next_ms = sooner_of(channel->next_ms, channel->ack_ms);
 	if (channel->unanswered_ms != NEVER)
-		channel->next_ms = sooner(channel->next_ms, channel->ask_ms);
-	channel->next_ms = sooner(channel->next_ms, channel->frames_ack_ms);
-	channel->next_ms = sooner(channel->next_ms, channel->poll_ms);
+		channel->next_ms = sooner_of(channel->next_ms, channel->ask_ms);
+	channel->next_ms = sooner_of(channel->next_ms, channel->frames_ack_ms);
+	channel->next_ms = sooner_of(channel->next_ms, channel->poll_ms);
 	if (channel->charter_due)
-		channel->next_ms = sooner(channel->next_ms, now + FRAME_POLL_MS);
+		channel->next_ms = sooner_of(channel->next_ms, now + FRAME_POLL_MS);
 	if (channel->bulk_wanted && channel->current && under_way(channel) < CHANNEL_WINDOW)
-		channel->next_ms = sooner(channel->next_ms, now + PUSH_MS);
+		channel->next_ms = sooner_of(channel->next_ms, now + PUSH_MS);
 }
 
 /* Keys that will not be used any more do not stay in memory. */
@@ -1675,7 +1671,7 @@ void channels_tick(struct channels *channels, int64_t now)
 		channels->sweep_ms = channels->now + SWEEP_MS;
 	if (channels->now >= channels->spread_ms)
 		spread_charter(channels);
-	channels->next_ms = sooner(channels->sweep_ms, channels->spread_ms);
+	channels->next_ms = sooner_of(channels->sweep_ms, channels->spread_ms);
 	for (size_t i = 0; i < channels->map.nr + channels->nr_seeds; i++) {
 		struct channel *channel = i < channels->map.nr
 						  ? channels->map.things[i]
@@ -1685,7 +1681,7 @@ void channels_tick(struct channels *channels, int64_t now)
 			sweep_channel(channels, channel);
 		if (channels->now >= channel->next_ms)
 			tick_channel(channels, channel);
-		channels->next_ms = sooner(channels->next_ms, channel->next_ms);
+		channels->next_ms = sooner_of(channels->next_ms, channel->next_ms);
 	}
 }
 

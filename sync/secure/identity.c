@@ -19,13 +19,6 @@
 #define RENEWALS_FILE	 "renewals"
 #define RENEWALS_MAX	 (4 << 20)
 
-#define _cleanup_identity_ _cleanup_(cleanup_identity)
-
-static void cleanup_identity(struct identity **identity)
-{
-	identity_free(*identity);
-}
-
 void identity_free(struct identity *identity)
 {
 	if (!identity)

@@ -26,6 +26,14 @@ struct identity {
  * issuer is no longer trusted. -EKEYREVOKED: this host is revoked. */
 int identity_load(const char *directory, struct identity **identity);
 void identity_free(struct identity *identity); /* wipes the key */
+
+#define _cleanup_identity_ _cleanup_(cleanup_identity)
+
+static inline void cleanup_identity(struct identity **identity)
+{
+	identity_free(*identity);
+}
+
 int identity_load_charter(const char *directory, struct charter *charter);
 
 int identity_keep_charter(const char *directory, const struct charter *charter);

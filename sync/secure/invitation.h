@@ -47,4 +47,11 @@ int invitation_write(const struct invitation *invitation, char **text);
 int invitation_read(struct invitation *invitation, const char *text, size_t nr);
 void invitation_free(struct invitation *invitation); /* wipes the key */
 
+#define _cleanup_invitation_ _cleanup_(cleanup_invitation)
+
+static inline void cleanup_invitation(struct invitation **invitation)
+{
+	invitation_free(*invitation);
+}
+
 #endif
