@@ -275,7 +275,7 @@ static void consume(struct dfwd *d)
 {
 	events_consume(d);
 	if (learn_tick(d))
-		survey(d);
+		survey(d->learn, &d->object, d->ports, d->nr_ports);
 }
 
 static void handle_tick(struct dfwd *d)
@@ -289,7 +289,7 @@ static void handle_tick(struct dfwd *d)
 	bridge_guard_tick(d);
 	sweep_some(d);
 	realise_tidy(d);
-	live_tidy(d);
+	live_tidy(d->live, &d->object);
 	policies_tick(d);
 	if (now < d->slow_ns)
 		return;

@@ -271,7 +271,7 @@ int main(int argc, char **argv)
 										  : EXIT_SUCCESS;
 	r = set_directories(&d, &arguments);
 	if (r == 0 && arguments.keep) {
-		if (!keeper_wait(&d, arguments.keep))
+		if (!keeper_wait(d.instance, d.run_dir, d.state_dir, arguments.keep))
 			return EXIT_SUCCESS;
 		d.once = true;
 	} else if (r == 0) {

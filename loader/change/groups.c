@@ -141,7 +141,8 @@ static int enforce_selection(struct dfwd *d, const struct selection *selection, 
 		live_forget(d->live);
 		return vports_realise(d);
 	}
-	r = live_change_members(d, selection->members, selection->nr, in, &changed);
+	r = live_change_members(d->live, &d->object, selection->members, selection->nr, in,
+				&changed);
 
 	if (r == 0) {
 		d->changes.in_place++;

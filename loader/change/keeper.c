@@ -10,7 +10,6 @@
 
 #include "file.h"
 #include "keeper.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/trial.h"
 #include "log.h"
 #include "view.h"
@@ -67,24 +66,24 @@ void keeper_start(uint32_t generation, uint64_t until_ms)
 
 /* ---- In the keeper --------------------------------------------------------------------------- */
 
-static bool still_runs(const struct dfwd *d, uint32_t generation)
+static bool still_runs(const char *instance, const char *state_dir, uint32_t generation)
 {
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 	size_t bytes;
 
-	if (access(pin_path(d->instance, NULL, path), F_OK) < 0)
+	if (access(pin_path(instance, NULL, path), F_OK) < 0)
 		return false;
-	snprintf(path, sizeof(path), "%s/policy/active", d->state_dir);
+	snprintf(path, sizeof(path), "%s/policy/active", state_dir);
 	return file_read(path, 64, &text, &bytes) == 0 && strtoul(text, NULL, 10) == generation;
 }
 
-static bool is_served(const struct dfwd *d)
+static bool is_served(const char *run_dir)
 {
 	_cleanup_close_ int fd = -1;
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/dfwd.lock", d->run_dir);
+	snprintf(path, sizeof(path), "%s/dfwd.lock", run_dir);
 	fd = open(path, O_RDWR | O_CLOEXEC);
 	return fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0;
 }
@@ -96,7 +95,8 @@ static void keeper_sleep_ms(uint64_t ms)
 	nanosleep(&time, NULL);
 }
 
-bool keeper_wait(const struct dfwd *d, const char *value)
+bool keeper_wait(const char *instance, const char *run_dir, const char *state_dir,
+		 const char *value)
 {
 	uint32_t generation;
 	uint64_t until, now;
@@ -107,12 +107,12 @@ bool keeper_wait(const struct dfwd *d, const char *value)
 		log_errno(-errno, "if dfwd dies now, nothing will take the policy back");
 	while ((now = boot_ms()) < until) {
 		keeper_sleep_ms(until - now < LOOK_MS ? until - now : LOOK_MS);
-		if (!still_runs(d, generation))
+		if (!still_runs(instance, state_dir, generation))
 			return false;
 	}
-	if (is_served(d))
+	if (is_served(run_dir))
 		keeper_sleep_ms(PATIENCE_MS);
-	if (is_served(d) || !still_runs(d, generation))
+	if (is_served(run_dir) || !still_runs(instance, state_dir, generation))
 		return false;
 	log_notice("dfwd does not run, and nobody has confirmed policy generation %" PRIu32
 		   ": taking it back",

@@ -5,8 +5,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct dfwd;
-
 /*
  * The keeper reverts a policy on trial even if dfwd dies. It is a separate process: dfwd with one
  * more option. If no dfwd serves the instance at the deadline, the keeper runs as dfwd just long
@@ -23,7 +21,8 @@ void keeper_arguments(int argc, char **argv);
 void keeper_start(uint32_t generation, uint64_t until_ms);
 
 /* In the keeper, waits for the deadline in the option's value. Returns true if the keeper must
- * revert the policy. Uses only the instance name and directories of *d. */
-bool keeper_wait(const struct dfwd *d, const char *value);
+ * revert the policy. */
+bool keeper_wait(const char *instance, const char *run_dir, const char *state_dir,
+		 const char *value);
 
 #endif

@@ -65,12 +65,12 @@ static struct dfw_limit_key question_key(uint32_t slot, const struct dfw_addr *a
 	return (struct dfw_limit_key){.source = *address, .slot = slot, .rule = which};
 }
 
-static void set_question(const struct dfwd *d, uint32_t slot, const struct dfw_addr *address,
+static void set_question(const struct object *object, uint32_t slot, const struct dfw_addr *address,
 			 uint32_t which, uint64_t state)
 {
 	const struct dfw_limit_key key = question_key(slot, address, which);
 	const struct dfw_limit question = {.bucket_ns = state};
-	int r = map_put(d->object.limits, &key, &question);
+	int r = map_put(object->limits, &key, &question);
 
 	if (r < 0)
 		log_errno(r, "cannot record a question about an address");
@@ -131,24 +131,26 @@ static struct address_question question_of(const struct port *port, const struct
 }
 
 /* Asks a vport's VM about one of its addresses, or about an address that it sends from. */
-static void ask_port(struct dfwd *d, const struct port *port, const struct dfw_addr *address,
-		     uint16_t vlan)
+static void ask_port(struct learn *learn, const struct object *object, const struct port *port,
+		     const struct dfw_addr *address, uint16_t vlan)
 {
 	struct address_question question = {
 		.ifindex = port->ifindex, .vlan = vlan, .address = *address};
 
 	if (!port->ifindex)
 		return;
-	question.probes = may_probe(d->learn, address);
-	set_question(d, port->slot, address, DFW_QUESTION_TO_VM, DFW_QUESTION_OPEN);
+	question.probes = may_probe(learn, address);
+	set_question(object, port->slot, address, DFW_QUESTION_TO_VM, DFW_QUESTION_OPEN);
 	if (ask_vm(&question) < 0)
 		log_debug("vport %s: cannot ask its VM for an address", port->spec->name);
 }
 
-void learn_ask(struct dfwd *d, const struct port *port, const struct dfw_addr *address)
+void learn_ask(struct learn *learn, const struct object *object, const struct port *port,
+	       const struct dfw_addr *address)
 {
 	if (!spec_has(port->spec, address))
-		ask_port(d, port, address, port->spec->nr_vlans ? port->spec->vlans[0] : 0);
+		ask_port(learn, object, port, address,
+			 port->spec->nr_vlans ? port->spec->vlans[0] : 0);
 }
 
 /* ---- Learned addresses ----------------------------------------------------------------------- */
@@ -305,7 +307,7 @@ static void ask_others(struct dfwd *d, const struct port *port, struct claim *cl
 	if (learner && learner != port) {
 		claim->kept = is_probing(find_kept_address(learner, &claim->address));
 		if (!claim->kept)
-			ask_port(d, learner, &claim->address, claim->vlan);
+			ask_port(d->learn, &d->object, learner, &claim->address, claim->vlan);
 	}
 	if (claim->what == DFW_CLAIM_ASKED)
 		return;
@@ -365,7 +367,7 @@ void learn_note(struct dfwd *d, const struct dfw_event *event)
 		break;
 	case DFW_CLAIM_SENT:
 		/* A router sends from many addresses, but answers only for its own. */
-		ask_port(d, port, &event->key.local, event->key.vlan);
+		ask_port(d->learn, &d->object, port, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_TAKEN:
 		note_taken(d, event);
@@ -650,7 +652,8 @@ static void set_free(struct dfwd *d, const struct claim *claim)
 			return;
 	if (remote_ports_owner(&d->remote, &claim->address, port->spec->uuid))
 		return;
-	set_question(d, claim->slot, &claim->address, DFW_QUESTION_OF_VM, DFW_QUESTION_FREE);
+	set_question(&d->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
+		     DFW_QUESTION_FREE);
 }
 
 /* Marks a refused address as taken, or announces a learned one to the network. */
@@ -663,7 +666,7 @@ static void settle_claim(struct dfwd *d, const struct claim *claim,
 	if (decision->outcome == OUTCOME_NONE || !port)
 		return;
 	if (decision->outcome != OUTCOME_LEARNED && decision->outcome != OUTCOME_MOVED) {
-		set_question(d, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
+		set_question(&d->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
 			     DFW_QUESTION_TAKEN);
 		return;
 	}
@@ -681,7 +684,7 @@ static int decide_all(struct dfwd *d, const struct claim *claims, size_t nr_clai
 		      struct claim_decision *decisions)
 {
 	size_t nr, index;
-	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
+	struct wanted_port *wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
 	bool learned = false;
 	int r = wanted ? 0 : -ENOMEM;
 
@@ -762,7 +765,8 @@ static bool has_ended(struct dfwd *d, struct port *port, const struct dfw_addr *
 		return true;
 	}
 	kept->asked_ns = now;
-	ask_port(d, port, address, port->spec->nr_vlans ? port->spec->vlans[0] : 0);
+	ask_port(d->learn, &d->object, port, address,
+		 port->spec->nr_vlans ? port->spec->vlans[0] : 0);
 	return false;
 }
 
@@ -823,7 +827,7 @@ static void end_silent(struct dfwd *d)
 		any |= d->ports[i]->spec->nr_learned && any_ended(d, d->ports[i]);
 	if (!any)
 		return;
-	wanted = wanted_list(d, NULL, NULL, &nr, &index);
+	wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
 	r = wanted ? 0 : -ENOMEM;
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = forget_ended(d, &wanted[i]);

@@ -17,6 +17,8 @@
  */
 
 struct dfwd;
+struct learn;
+struct object;
 struct port;
 
 #define LEARN_CLAIMS 1024
@@ -66,7 +68,8 @@ void learn_note(struct dfwd *d, const struct dfw_event *event);
 bool learn_tick(struct dfwd *d);
 
 /* Asks the vport's VM whether it has the address. If so, the vport learns it. */
-void learn_ask(struct dfwd *d, const struct port *port, const struct dfw_addr *address);
+void learn_ask(struct learn *learn, const struct object *object, const struct port *port,
+	       const struct dfw_addr *address);
 
 /* Called when remote vports change. Our vports forget addresses that a remote vport was given. Our
  * VMs must confirm addresses that a remote vport has learned. */

@@ -103,7 +103,7 @@ static int prepare_policy(struct dfwd *d, const struct policy *policy, uint32_t 
 			  struct revision **revision, struct policy_errors *errors)
 {
 	size_t nr, index;
-	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
+	struct wanted_port *wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
 
 	return revision_prepare(d, policy, generation, wanted, nr, revision, errors);
 }

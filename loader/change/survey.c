@@ -8,7 +8,7 @@
 #include "addr.h"
 #include "learn.h"
 #include "loader/kernel/netlink.h"
-#include "loader/state/dfwd.h"
+#include "loader/kernel/port.h"
 #include "log.h"
 #include "survey.h"
 
@@ -21,7 +21,10 @@ struct station {
 };
 
 struct stations {
-	struct dfwd *d;
+	struct learn *learn;
+	const struct object *object;
+	struct port *const *ports;
+	size_t nr_ports;
 	struct station list[SURVEY_STATIONS];
 	size_t nr;
 };
@@ -90,8 +93,8 @@ static int take_station(const struct nlmsghdr *header, void *data)
 	const struct neighbour neighbour = read_neighbour(header);
 	struct stations *stations = data;
 
-	for (size_t i = 0; neighbour.has_mac && i < stations->d->nr_ports; i++) {
-		struct port *port = stations->d->ports[i];
+	for (size_t i = 0; neighbour.has_mac && i < stations->nr_ports; i++) {
+		struct port *port = stations->ports[i];
 
 		if (port->surveys && !port->spec->nr_macs && port->ifindex == neighbour.ifindex)
 			add_station(stations, port, neighbour.mac);
@@ -106,7 +109,8 @@ static int take_address(const struct nlmsghdr *header, void *data)
 
 	for (size_t i = 0; neighbour.has_mac && neighbour.has_address && i < stations->nr; i++)
 		if (memcmp(stations->list[i].mac, neighbour.mac, sizeof(neighbour.mac)) == 0)
-			learn_ask(stations->d, stations->list[i].port, &neighbour.address);
+			learn_ask(stations->learn, stations->object, stations->list[i].port,
+				  &neighbour.address);
 	return MNL_CB_OK;
 }
 
@@ -127,12 +131,12 @@ static void dump(uint8_t family, mnl_cb_t take, struct stations *stations)
 }
 
 /* Marks the vports to be surveyed. Returns false if there are none. */
-static bool choose(struct dfwd *d)
+static bool choose(struct port *const *ports, size_t nr_ports)
 {
 	bool any = false;
 
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		struct port *port = d->ports[i];
+	for (size_t i = 0; i < nr_ports; i++) {
+		struct port *port = ports[i];
 		const struct dfw_port_config *config = &port->config;
 
 		port->surveys = !port->surveyed && port->ifindex &&
@@ -144,17 +148,21 @@ static bool choose(struct dfwd *d)
 	return any;
 }
 
-void survey(struct dfwd *d)
+void survey(struct learn *learn, const struct object *object, struct port *const *ports,
+	    size_t nr_ports)
 {
 	static struct stations stations;
 
-	if (!choose(d))
+	if (!choose(ports, nr_ports))
 		return;
-	stations.d = d;
+	stations.learn = learn;
+	stations.object = object;
+	stations.ports = ports;
+	stations.nr_ports = nr_ports;
 	stations.nr = 0;
-	for (size_t i = 0; i < d->nr_ports; i++)
-		for (size_t k = 0; d->ports[i]->surveys && k < d->ports[i]->spec->nr_macs; k++)
-			add_station(&stations, d->ports[i], d->ports[i]->spec->macs[k].bytes);
+	for (size_t i = 0; i < nr_ports; i++)
+		for (size_t k = 0; ports[i]->surveys && k < ports[i]->spec->nr_macs; k++)
+			add_station(&stations, ports[i], ports[i]->spec->macs[k].bytes);
 	dump(AF_BRIDGE, take_station, &stations);
 	dump(AF_INET, take_address, &stations);
 	dump(AF_INET6, take_address, &stations);

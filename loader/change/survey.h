@@ -2,11 +2,16 @@
 #ifndef DFW_LOADER_SURVEY_H
 #define DFW_LOADER_SURVEY_H
 
-struct dfwd;
+#include <stddef.h>
+
+struct learn;
+struct object;
+struct port;
 
 /* A VM that already runs when its vport is created may stay silent for long. So for each learning
  * vport, this looks up likely addresses once in the neighbour and bridge tables, and asks the VM
  * about them. */
-void survey(struct dfwd *d);
+void survey(struct learn *learn, const struct object *object, struct port *const *ports,
+	    size_t nr_ports);
 
 #endif

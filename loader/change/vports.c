@@ -41,7 +41,7 @@ static int prepare_change(struct dfwd *d, const struct port *changed, const stru
 			  struct policy_errors *errors)
 {
 	size_t nr;
-	struct wanted_port *wanted = wanted_list(d, changed, spec, &nr, index);
+	struct wanted_port *wanted = wanted_list(d->ports, d->nr_ports, changed, spec, &nr, index);
 	int r = wanted ? 0 : fail_errno(-ENOMEM, "cannot list the vports");
 
 	if (r == 0 && spec)
@@ -58,7 +58,7 @@ static int prepare_change(struct dfwd *d, const struct port *changed, const stru
 static int prepare_all(struct dfwd *d, struct revision **revision, struct policy_errors *errors)
 {
 	size_t nr, index;
-	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
+	struct wanted_port *wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
 
 	return revision_prepare(d, d->policy, d->policy ? d->store.active : 0, wanted, nr, revision,
 				errors);
@@ -115,7 +115,7 @@ static struct wanted_port *wanted_with(const struct dfwd *d, struct new_port *ne
 				       size_t *nr)
 {
 	size_t index;
-	struct wanted_port *list = wanted_list(d, NULL, NULL, nr, &index);
+	struct wanted_port *list = wanted_list(d->ports, d->nr_ports, NULL, NULL, nr, &index);
 	struct wanted_port *longer =
 		list ? realloc(list, (*nr + nr_new + 1) * sizeof(*list)) : NULL;
 

@@ -42,7 +42,7 @@ int addition_create(const struct dfwd *d, struct vport_spec **spec, uint32_t slo
 int addition_commit(struct dfwd *d, struct port *port, const struct compiled_vport *fit)
 {
 	const struct policy_vport vport = vport_of_spec(port->spec);
-	int r = live_add_vport(d, &vport, fit);
+	int r = live_add_vport(d->live, &d->object, &vport, fit);
 
 	if (r == 0)
 		r = revision_bump(d);

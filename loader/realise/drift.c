@@ -157,7 +157,7 @@ int drift_check(struct dfwd *d, json_t **result)
 	struct drift drift = {.d = d, .drifted = drifted};
 	struct policy_errors errors = {};
 	size_t nr, index;
-	struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
+	struct wanted_port *wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
 	int r = revision_prepare(d, d->policy, d->revision.generation, wanted, nr, &revision,
 				 &errors);
 

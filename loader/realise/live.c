@@ -6,7 +6,7 @@
 
 #include "live.h"
 #include "loader/kernel/maps.h"
-#include "loader/state/dfwd.h"
+#include "loader/kernel/object.h"
 #include "log.h"
 #include "revision.h"
 #include "view_pins.h"
@@ -109,41 +109,38 @@ uint32_t *live_rulesets(const struct live *live)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-static int open_tables(struct dfwd *d)
+static int open_tables(struct live *live, const struct object *object)
 {
-	struct live *live = d->live;
-
 	if (live->exact < 0)
-		live->exact = table_exact_open(&d->object, live->tables);
+		live->exact = table_exact_open(object, live->tables);
 	if (live->prefix < 0)
-		live->prefix = table_prefix_open(&d->object, live->tables);
+		live->prefix = table_prefix_open(object, live->tables);
 	return live->exact < 0 ? live->exact : live->prefix < 0 ? live->prefix : 0;
 }
 
-static int open_v4(struct dfwd *d)
+static int open_v4(struct live *live, const struct object *object)
 {
 	_cleanup_close_ int map = -1;
-	struct live *live = d->live;
 
 	if (live->v4)
 		return 0;
-	map = table_prefix4_open(&d->object, live->tables);
+	map = table_prefix4_open(object, live->tables);
 	if (map < 0)
 		return map;
 	live->v4 = v4_nodes_map(map, live->compiled->room_v4_nodes);
 	return live->v4 ? 0 : -errno;
 }
 
-static int write_rows(struct dfwd *d, const struct row_changes *changes)
+static int write_rows(struct live *live, const struct object *object,
+		      const struct row_changes *changes)
 {
-	struct live *live = d->live;
 	int r = 0;
 
 	for (size_t i = 0; i < changes->nr && r == 0; i++) {
 		const struct row_change *change = &changes->items[i];
 		struct row_maps *maps = &live->maps[change->ruleset];
 
-		r = row_maps_open(&d->object, live->rulesets[change->ruleset], maps);
+		r = row_maps_open(object, live->rulesets[change->ruleset], maps);
 		if (r == 0)
 			r = row_write(maps, &live->compiled->rulesets[change->ruleset], change);
 	}
@@ -156,11 +153,11 @@ static void store_v4(const struct live *live, const struct v4_change *change, ui
 	__atomic_store_n(&live->v4[change->node].entries[change->entry], value, __ATOMIC_RELEASE);
 }
 
-static int write_v4(struct dfwd *d, const struct v4_changes *changes)
+static int write_v4(struct live *live, const struct object *object,
+		    const struct v4_changes *changes)
 {
-	struct live *live = d->live;
 	const struct compiled *compiled = live->compiled;
-	int r = changes->nr ? open_v4(d) : 0;
+	int r = changes->nr ? open_v4(live, object) : 0;
 
 	if (r < 0 || changes->nr == 0)
 		return r;
@@ -193,9 +190,10 @@ static bool is_reclassed(const struct address_change *change)
 }
 
 /* Writes as many changes from `first` on as one request takes. Returns their number or an errno. */
-static int write_classes(struct dfwd *d, const struct address_change *first, size_t nr)
+static int write_classes(struct live *live, const struct object *object,
+			 const struct address_change *first, size_t nr)
 {
-	struct dfw_reclass_request request = {.tables = d->live->tables};
+	struct dfw_reclass_request request = {.tables = live->tables};
 	int r;
 
 	while (request.nr < nr && request.nr < DFW_RECLASS_MOST &&
@@ -204,7 +202,7 @@ static int write_classes(struct dfwd *d, const struct address_change *first, siz
 			.address = first[request.nr].address, .class = first[request.nr].class};
 		request.nr++;
 	}
-	r = object_reclass(&d->object, &request);
+	r = object_reclass(object, &request);
 	return r < 0 ? r : (int)request.nr;
 }
 
@@ -217,24 +215,26 @@ static int write_one(const struct live *live, const struct address_change *chang
 }
 
 /* *done counts the changes written. After an error, some later ones may be written too. */
-static int write_addresses(struct dfwd *d, const struct address_changes *changes, size_t *done)
+static int write_addresses(struct live *live, const struct object *object,
+			   const struct address_changes *changes, size_t *done)
 {
-	int r = open_tables(d);
+	int r = open_tables(live, object);
 
 	for (*done = 0; *done < changes->nr && r >= 0; *done += r > 0 ? (size_t)r : 0) {
 		const struct address_change *change = &changes->items[*done];
 
 		if (is_reclassed(change)) {
-			r = write_classes(d, change, changes->nr - *done);
+			r = write_classes(live, object, change, changes->nr - *done);
 		} else {
-			r = write_one(d->live, change);
+			r = write_one(live, change);
 			r = r < 0 ? r : 1;
 		}
 	}
 	return r < 0 ? r : 0;
 }
 
-static void undo_addresses(struct dfwd *d, const struct address_changes *changes, size_t done)
+static void undo_addresses(struct live *live, const struct object *object,
+			   const struct address_changes *changes, size_t done)
 {
 	/* Include the request that may be partly written. Rewriting a former class is harmless. */
 	size_t nr = done + DFW_RECLASS_MOST < changes->nr ? done + DFW_RECLASS_MOST : changes->nr;
@@ -250,82 +250,84 @@ static void undo_addresses(struct dfwd *d, const struct address_changes *changes
 		};
 
 		if (is_reclassed(&back))
-			write_classes(d, &back, 1);
+			write_classes(live, object, &back, 1);
 		else if (nr < done)
-			write_one(d->live, &back);
+			write_one(live, &back);
 	}
 	/* A removed element must not be reused while a packet may still read it. */
-	object_grace_period(&d->object);
+	object_grace_period(object);
 }
 
 /* Writes the rows first, so that no element ever names a class that a rule set lacks. */
-static int write_changes(struct dfwd *d, const struct compiled_changes *changes)
+static int write_changes(struct live *live, const struct object *object,
+			 const struct compiled_changes *changes)
 {
 	size_t done = 0;
-	int r = write_rows(d, &changes->rows);
+	int r = write_rows(live, object, &changes->rows);
 
 	if (r == 0)
-		r = write_v4(d, &changes->v4);
+		r = write_v4(live, object, &changes->v4);
 	if (r == 0)
-		r = write_addresses(d, &changes->addresses, &done);
+		r = write_addresses(live, object, &changes->addresses, &done);
 	if (r < 0) {
-		undo_addresses(d, &changes->addresses, done);
-		undo_v4(d->live, &changes->v4);
+		undo_addresses(live, object, &changes->addresses, done);
+		undo_v4(live, &changes->v4);
 		return fail_errno(r, "cannot change the tables in force");
 	}
-	d->live->touched |= changes->rows.nr || changes->addresses.nr || changes->v4.nr;
-	d->live->changed_ns = monotonic_ns();
+	live->touched |= changes->rows.nr || changes->addresses.nr || changes->v4.nr;
+	live->changed_ns = monotonic_ns();
 	return 0;
 }
 
 /* Writes the changes if `r`, the compiler's result, is 0. Always frees them. */
-static int finish(struct dfwd *d, struct compiled_changes *changes, int r, bool *changed)
+static int finish(struct live *live, const struct object *object, struct compiled_changes *changes,
+		  int r, bool *changed)
 {
 	if (r == 0)
-		r = write_changes(d, changes);
+		r = write_changes(live, object, changes);
 	*changed = r == 0 && (changes->addresses.nr || changes->v4.nr);
 	compiled_changes_free(changes);
 	if (r < 0)
-		live_forget(d->live);
+		live_forget(live);
 	return r;
 }
 
-int live_change_members(struct dfwd *d, const struct policy_member *members, size_t nr, bool in,
-			bool *changed)
+int live_change_members(struct live *live, const struct object *object,
+			const struct policy_member *members, size_t nr, bool in, bool *changed)
 {
 	struct compiled_changes changes;
 	int r = -ENOTSUP;
 
 	*changed = false;
-	if (!d->live->compiled)
+	if (!live->compiled)
 		return r;
-	r = compiled_change_members(d->live->compiled, members, nr, in, &changes);
-	return finish(d, &changes, r, changed);
+	r = compiled_change_members(live->compiled, members, nr, in, &changes);
+	return finish(live, object, &changes, r, changed);
 }
 
-int live_change_ports(struct dfwd *d, const struct policy_vport *ports, size_t nr, bool *changed)
+int live_change_ports(struct live *live, const struct object *object,
+		      const struct policy_vport *ports, size_t nr, bool *changed)
 {
 	struct compiled_changes changes;
-	int r = compiled_change_vports(d->live->compiled, ports, nr, &changes);
+	int r = compiled_change_vports(live->compiled, ports, nr, &changes);
 
-	return finish(d, &changes, r, changed);
+	return finish(live, object, &changes, r, changed);
 }
 
-int live_add_vport(struct dfwd *d, const struct policy_vport *vport,
+int live_add_vport(struct live *live, const struct object *object, const struct policy_vport *vport,
 		   const struct compiled_vport *fit)
 {
 	struct compiled_changes changes;
-	int r = compiled_add_vport(d->live->compiled, vport, fit, &changes);
+	int r = compiled_add_vport(live->compiled, vport, fit, &changes);
 	bool changed;
 
-	return finish(d, &changes, r, &changed);
+	return finish(live, object, &changes, r, &changed);
 }
 
 /* ---- Freeing memory -------------------------------------------------------------------------- */
 
-void live_tidy(struct dfwd *d)
+void live_tidy(struct live *live, const struct object *object)
 {
-	struct live *live = d->live;
 	struct compiled_changes changes;
 	size_t graves = live->compiled ? compiled_graves(live->compiled) : 0;
 	int r;
@@ -334,7 +336,7 @@ void live_tidy(struct dfwd *d)
 		return;
 	r = compiled_bury(live->compiled, MOST_REMOVED, &changes);
 	if (r == 0)
-		r = open_tables(d);
+		r = open_tables(live, object);
 	for (size_t i = 0; i < changes.addresses.nr && r == 0; i++)
 		r = map_remove(live->exact, &changes.addresses.items[i].address);
 	compiled_changes_free(&changes);
@@ -344,6 +346,6 @@ void live_tidy(struct dfwd *d)
 		return;
 	}
 	/* The kernel reuses a removed element at once, but a packet may still be reading it. */
-	object_grace_period(&d->object);
+	object_grace_period(object);
 	live->touched = true;
 }

@@ -12,7 +12,6 @@
  * then compiled and staged.
  */
 
-struct dfwd;
 struct revision;
 
 struct live {
@@ -44,13 +43,14 @@ uint32_t *live_rulesets(const struct live *live);
 
 /* After -ENOSPC or -ENOTSUP, the caller must compile and stage. *changed: address entries were
  * written, so flows must be decided again. */
-int live_change_members(struct dfwd *d, const struct policy_member *members, size_t nr, bool in,
-			bool *changed);
-int live_change_ports(struct dfwd *d, const struct policy_vport *ports, size_t nr, bool *changed);
-int live_add_vport(struct dfwd *d, const struct policy_vport *vport,
+int live_change_members(struct live *live, const struct object *object,
+			const struct policy_member *members, size_t nr, bool in, bool *changed);
+int live_change_ports(struct live *live, const struct object *object,
+		      const struct policy_vport *ports, size_t nr, bool *changed);
+int live_add_vport(struct live *live, const struct object *object, const struct policy_vport *vport,
 		   const struct compiled_vport *fit);
 
 /* Frees the entries of addresses that are in no group, once there are many or changes pause. */
-void live_tidy(struct dfwd *d);
+void live_tidy(struct live *live, const struct object *object);
 
 #endif

@@ -137,7 +137,7 @@ int realised_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr)
 	if (!all)
 		return -ENOMEM;
 	all->d = d;
-	all->wanted = wanted_list(d, NULL, NULL, &all->nr, &index);
+	all->wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &all->nr, &index);
 	r = all->wanted ? list_revision_ports(all) : -ENOMEM;
 	if (r < 0)
 		return r;
@@ -428,7 +428,8 @@ static int commit_in_place(struct revision *revision)
 	if (r == 0 && revision->changed)
 		r = stage_in_kernel(revision);
 	if (r == 0)
-		r = live_change_ports(d, revision->ports, revision->nr_ports, &changed);
+		r = live_change_ports(d->live, &d->object, revision->ports, revision->nr_ports,
+				      &changed);
 	if (r < 0)
 		return r;
 	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(d) : 0;

@@ -277,7 +277,8 @@ void ports_save(struct dfwd *d)
 {
 	_cleanup_staged_ struct staged_file file = {};
 	size_t nr, index;
-	_cleanup_free_ struct wanted_port *wanted = wanted_list(d, NULL, NULL, &nr, &index);
+	_cleanup_free_ struct wanted_port *wanted =
+		wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
 	int r = wanted ? ports_stage_file(d, wanted, nr, &file) : -ENOMEM;
 
 	if (r == 0)

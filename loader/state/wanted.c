@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "dfwd.h"
 #include "wanted.h"
 
 static const struct dfw_profile default_profile = {
@@ -37,16 +36,17 @@ void wanted_free(struct wanted_port *wanted, size_t nr)
 	free(wanted);
 }
 
-struct wanted_port *wanted_list(const struct dfwd *d, const struct port *changed,
-				const struct vport_spec *spec, size_t *nr, size_t *index)
+struct wanted_port *wanted_list(struct port *const *ports, size_t nr_ports,
+				const struct port *changed, const struct vport_spec *spec,
+				size_t *nr, size_t *index)
 {
-	struct wanted_port *list = calloc(d->nr_ports + 1, sizeof(*list));
+	struct wanted_port *list = calloc(nr_ports + 1, sizeof(*list));
 	bool add = spec && !changed;
 
 	*nr = 0;
 	*index = 0;
-	for (size_t i = 0; list && i < d->nr_ports; i++) {
-		struct port *port = d->ports[i];
+	for (size_t i = 0; list && i < nr_ports; i++) {
+		struct port *port = ports[i];
 
 		if (add && strcmp(spec->name, port->spec->name) < 0) {
 			*index = *nr;

@@ -8,8 +8,6 @@
 
 /* The vports as they will be after a change: the input of the compiler and of vports.json. */
 
-struct dfwd;
-
 struct wanted_port {
 	struct port *port; /* for a new vport, may be NULL until the commit */
 	const struct vport_spec *spec;
@@ -19,13 +17,14 @@ struct wanted_port {
 
 void wanted_free(struct wanted_port *wanted, size_t nr);
 
-/* Lists the current vports for revision_prepare, with at most one change:
+/* Lists `ports` for revision_prepare, with at most one change:
  *   - `changed` and `spec` are set: `spec` replaces the spec of `changed`
  *   - only `spec` is set: it is added
  *   - only `changed` is set: it is omitted
  * *index gets the position of `spec`. Returns NULL without memory. */
-struct wanted_port *wanted_list(const struct dfwd *d, const struct port *changed,
-				const struct vport_spec *spec, size_t *nr, size_t *index);
+struct wanted_port *wanted_list(struct port *const *ports, size_t nr_ports,
+				const struct port *changed, const struct vport_spec *spec,
+				size_t *nr, size_t *index);
 /* Returns a private copy of the entry's spec, for the caller to change. NULL: no memory. */
 struct vport_spec *wanted_change(struct wanted_port *wanted);
 
