@@ -105,6 +105,10 @@ int attach_begin(const struct hooks *hooks, const struct port *port, uint32_t if
 	r = slot_put(hooks->object, ifindex, port->slot);
 	if (r == 0)
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
+	if (r == -EEXIST && attaching->former == port->slot + 1) {
+		hooks_gather(hooks, &owner, ifindex);
+		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
+	}
 	if (r < 0)
 		attach_drop(attaching);
 	return r;

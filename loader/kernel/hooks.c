@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -91,6 +92,36 @@ static int former_link(const struct hooks *hooks, const struct hook_owner *owner
 	return pin_open(pin_path(pins_former(hooks->object->instance, name), part, path));
 }
 
+/* Returns zeros if the kernel does not answer. */
+static struct bpf_link_info tcx_link_info(int link)
+{
+	struct bpf_link_info info = {};
+	uint32_t bytes = sizeof(info);
+
+	bpf_obj_get_info_by_fd(link, &info, &bytes);
+	return info;
+}
+
+/* The kernel attaches a program to a hook only once, and our programs outlive a restart. So this
+ * opens the link that an interrupted attach or detach has left on the device. */
+static int tcx_link_left(const struct hooks *hooks, const struct hook_owner *owner,
+			 const struct hook_side *side, uint32_t ifindex)
+{
+	static const char *const suffixes[] = {PIN_TEMPORARY, ""};
+	char path[PATH_MAX + sizeof(PIN_TEMPORARY)];
+	const size_t length = strlen(side_path(hooks, owner, side, path));
+
+	for (size_t i = 0; i < ARRAY_SIZE(suffixes); i++) {
+		_cleanup_close_ int link = -1;
+
+		snprintf(path + length, sizeof(PIN_TEMPORARY), "%s", suffixes[i]);
+		link = pin_open(path);
+		if (link >= 0 && tcx_link_info(link).xdp.ifindex == ifindex)
+			return TAKE_FD(link);
+	}
+	return -EEXIST;
+}
+
 static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
 		    const struct hook_side *side, uint32_t ifindex)
 {
@@ -106,6 +137,8 @@ static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
 	};
 	int link = (int)syscall(SYS_bpf, BPF_LINK_CREATE, &create, sizeof(create));
 
+	if (link < 0 && errno == EEXIST)
+		return tcx_link_left(hooks, owner, side, ifindex);
 	return link < 0 ? -errno : link;
 }
 
@@ -135,7 +168,7 @@ static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *own
 	side_path(hooks, owner, side, path);
 	former = pin_open(path);
 	r = pin_replace(link, path);
-	if (r == 0 && former >= 0)
+	if (r == 0 && former >= 0 && tcx_link_info(former).id != tcx_link_info(link).id)
 		bpf_link_detach(former);
 	return r;
 }
@@ -398,6 +431,28 @@ int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 		return r;
 	}
 	return 0;
+}
+
+void hooks_gather(const struct hooks *hooks, const struct hook_owner *to, uint32_t ifindex)
+{
+	const char *instance = hooks->object->instance;
+	char old[PATH_MAX], new[PATH_MAX];
+	DIR *vports = opendir(pin_path(instance, "vports", old));
+	const struct dirent *entry;
+
+	while (vports && (entry = readdir(vports))) {
+		for (size_t i = 0; i < HOOK_SIDES; i++) {
+			const struct hook_side *side = &to->sides[i];
+			_cleanup_close_ int link =
+				pin_open(pin_vport_path(instance, entry->d_name, side->pin, old));
+
+			if (link >= 0 && tcx_link_info(link).xdp.ifindex == ifindex &&
+			    rename(old, side_path(hooks, to, side, new)) < 0)
+				log_errno(-errno, "cannot rename %s to %s", old, new);
+		}
+	}
+	if (vports)
+		closedir(vports);
 }
 
 void hooks_unpin(const struct hooks *hooks, const struct hook_owner *owner)

@@ -61,6 +61,8 @@ int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint
 /* Transfers the hooks of `from` to `to`, which must have none and use the same programs. */
 int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 	       const struct hook_owner *to);
+/* Finishes a hooks_pass that a crash has interrupted: takes the device's links from any vport. */
+void hooks_gather(const struct hooks *hooks, const struct hook_owner *to, uint32_t ifindex);
 /* Unpins stale links that a crashed daemon has left with the owner. */
 void hooks_unpin(const struct hooks *hooks, const struct hook_owner *owner);
 

@@ -168,7 +168,8 @@ int pin_replace(int fd, const char *path)
 	int r;
 
 	/* Names in bpffs may not hold a dot. */
-	if (snprintf(temporary, sizeof(temporary), "%s_new", path) >= (int)sizeof(temporary))
+	if (snprintf(temporary, sizeof(temporary), "%s" PIN_TEMPORARY, path) >=
+	    (int)sizeof(temporary))
 		return -ENAMETOOLONG;
 	r = pin_remove(temporary);
 	if (r < 0)

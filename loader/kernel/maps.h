@@ -35,6 +35,8 @@ uint32_t map_inner_id(int outer, uint32_t index); /* 0: none */
 int pin_open(const char *path);
 /* Pins `fd` at `path`, atomically replacing any pin there. */
 int pin_replace(int fd, const char *path);
+/* The suffix of the pin that pin_replace makes first. A crash may leave it. */
+#define PIN_TEMPORARY "_new"
 /* A missing pin is not an error. */
 int pin_remove(const char *path);
 

@@ -71,6 +71,16 @@ with_dead() {
         because "$FAIL_REASON $(ctl vport list)"
 }
 it "...also when dfwd was dead at that time" with_dead
+# dfwd gives a device the other slot first, and then moves its links.
+died_after_slot() {
+    local ifindex slot
+    ifindex=$(ctl -j vport show vm1 | jq .ifindex) slot=$(ctl -j vport show other | jq .slot)
+    dfwd_end KILL && rename tap1 tapB &&
+        bpftool map update pinned "$PINS/port_slots" key "$ifindex" 0 0 0 value "$slot" 0 0 0 &&
+        dfwd_start && attached other && not attached vm1 && not grep 'cannot attach' "$LOG" &&
+        rename tapB tap1 && until_true 30 attached vm1 && guarded
+}
+it "...or died before it moved the links: the start attaches at its first try" died_after_slot
 died_within() {
     local ifindex
     ifindex=$(ctl -j vport show vm1 | jq .ifindex)

@@ -103,9 +103,10 @@ ended() {
 no_flows() { (($(flows) == 0)); }
 it "all flows end" ended
 
-# Prints the collector's passed flows: protocol, ends, packets, bytes.
+# Prints the collector's passed flows: protocol, ends, packets, bytes. The MLD reports of
+# the wire's start are denied, too.
 pmacct_sums() {
-    jq -rs 'map(select(.port_dst != 81 and .port_dst != 9) |
+    jq -rs 'map(select(.port_dst != 81 and .port_dst != 9 and .ip_dst != "ff02::16") |
             .key = [.ip_proto, .ip_src, .port_src, .ip_dst, .port_dst]) | group_by(.key)[] |
         .[0].key + [(map(.packets) | add), (map(.bytes) | add)] | join(" ")' "$TMP/pmacct.json" |
         sed 's/^tcp/6/; s/^udp/17/; s/^icmp /1 /; s/^ipv6-icmp/58/' | sort
@@ -116,7 +117,7 @@ it "pmacct's sums match the VM's capture, to the byte" stored_by_pmacct
 
 nfdump_sums() {
     nfdump -q -N -6 -R "$TMP/nfcapd.d" -o 'fmt:%pr %sa %sp %da %dp %pkt %byt' \
-        'not (dst port 81 or dst port 9)' |
+        'not (dst port 81 or dst port 9 or dst ip ff02::16)' |
         awk '{ if ($1 == 1 || $1 == 58) $5 = 0; flow = $1 " " $2 " " $3 " " $4 " " $5 }
             { packets[flow] += $6; bytes[flow] += $7 }
             END { for (flow in packets) print flow, packets[flow], bytes[flow] }' | sort

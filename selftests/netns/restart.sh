@@ -87,6 +87,18 @@ same_build() {
     [[ $(program_id) == "$old" ]] || because "the programs were loaded again"
 }
 it "a restart of the same build keeps its programs" same_build
+half_attached() {
+    local pins=$PINS/vports/vm1
+    dfwd_end KILL && bpftool link detach pinned "$pins/link_in" && rm "$pins/link_in" &&
+        dfwd_start && decides || return 1
+    dfwd_end KILL && mv "$pins/link_in" "$pins/link_in_new" && dfwd_start && dfwd_end KILL &&
+        [[ -e $pins/link_in ]] && decides && dfwd_start
+}
+if [[ -e $PINS/vports/vm1/link_in ]]; then
+    it "...and completes a device that a crash has left with one link" half_attached
+else
+    skip "a start completes a device that has one link" "this kernel has no tcx"
+fi
 other_programs() {
     local old
     old=$(program_id)
