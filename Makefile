@@ -39,6 +39,7 @@ CLANG ?= $(if $(shell command -v clang-19),clang-19,clang)
 BPFTOOL ?= bpftool
 BISON ?= bison
 FLEX ?= flex
+OBJCOPY ?= objcopy
 B := build
 
 # Debian installs bpftool outside an ordinary user's PATH.
@@ -98,7 +99,8 @@ HOOKS := $(addprefix contrib/hooks/,libvirt proxmox lxc incus)
 UNITS := $(wildcard loader/*.service.in sync/*.service.in export/*.service.in)
 SIM := $(wildcard selftests/sim/*.c)
 TESTLIB := $(wildcard selftests/lib/*.c)
-UNIT_TESTS := $(patsubst %.c,$(B)/%,$(wildcard selftests/unit/*.c)) \
+WORLD_TESTS := $(addprefix $(B)/selftests/unit/world_,hosts moves)
+UNIT_TESTS := $(patsubst %.c,$(B)/%,$(wildcard selftests/unit/*.c)) $(WORLD_TESTS) \
 	$(patsubst selftests/bpf/%.c,$(B)/selftests/unit/bpf_%,$(wildcard selftests/bpf/*.c))
 # The datapath's headers, compiled for this machine's CPU.
 HOST_FLAGS := -DDFW_HOST -Iselftests/host -fno-strict-aliasing
@@ -278,7 +280,7 @@ $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 QUICK_TESTS := addr_text ctl_rule_names datapath_share dfwd_dies dfwd_hosts dfwd_starts \
 	etcd_client flow_io group_members import_formats log_limit policy_forms \
 	policy_notes secure_certificates secure_channels sync_flows sync_pull \
-	sync_share sync_store sync_wire tcp_twin vport_forms xport_loopback
+	sync_share sync_store sync_wire tcp_twin vport_forms world_replay xport_loopback
 test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## tests without root, in under a minute
 	@DFW_KILL_STEP=61 selftests/run -j 2 unit $(QUICK_TESTS)
 	@$(B)/sim --seeds 1..200
@@ -364,6 +366,27 @@ $(B)/selftests/unit/dfwd_%: $(B)/san/selftests/unit/dfwd_%.o $(call san,$(KERNEL
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS) $(SANITIZE) -o $@ $^ $(TEST_LIBS)
+# world_NAME is the test dfwd_NAME with all its programs in one process: selftests/world/world.h.
+WORLD := $(wildcard selftests/world/*.c)
+WORLD_PROGRAMS := $(patsubst %,$(B)/selftests/world/%.o,dfwd dfwsyncd dfwctl)
+$(B)/selftests/world/dfwd.o: $(call obj,$(LOADER))
+$(B)/selftests/world/dfwsyncd.o: $(call obj,$(SYNCD) $(SECURE) $(ETCD) $(SYNC))
+$(B)/selftests/world/dfwctl.o: $(call obj,$(CTL) $(SECURE) sync/wire.c $(CLIENT))
+$(WORLD_PROGRAMS): $(B)/selftests/world/%.o: selftests/world/statics.ld $(call obj,$(COMMON))
+	$(call say,LINK,$@)
+	@mkdir -p $(@D)
+	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^)
+	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main --rename-section statics=$*_statics $@
+$(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
+$(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
+$(WORLD_TESTS): $(B)/selftests/unit/world_%: $(B)/obj/selftests/unit/dfwd_%.o $(WORLD_PROGRAMS) \
+		$(call obj,$(WORLD) $(KERNEL) $(COMMON)) | $(B)/selftests/kernel.so $(BPF_OBJECTS)
+	$(call say,LINK,$@)
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ \
+		$$(sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)) \
+		$(filter-out -lnanomsg,$(DFWD_LIBS) $(DFWSYNCD_LIBS) $(DFWCTL_LIBS))
+$(B)/selftests/unit/world_replay: | $(B)/selftests/unit/world_hosts
 $(B)/selftests/unit/datapath_named: TEST_LIBS += -lresolv
 $(B)/selftests/unit/bpf_same_kernel: TEST_LIBS += -lmnl
 $(B)/selftests/unit/bpf_same_kernel: $(call san,$(KERNEL))

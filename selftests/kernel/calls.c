@@ -542,7 +542,7 @@ static long pin(const union bpf_attr *attr)
 
 	if (to != path || strchr(strrchr(to, '/'), '.'))
 		return -EPERM;
-	snprintf(from, sizeof(from), "/proc/self/fd/%u", attr->bpf_fd);
+	snprintf(from, sizeof(from), "/proc/thread-self/fd/%u", attr->bpf_fd);
 	return linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW) < 0 ? -errno : 0;
 }
 

@@ -23,8 +23,8 @@
 #include "calls.h"
 #include "kernel.h"
 
-struct world *world;
-static int64_t *calls_left;
+PER_PROCESS struct world *world;
+static PER_PROCESS int64_t *calls_left;
 
 static const char *const folders[] = {"/sys/fs/bpf", "/sys/kernel/btf", "/run/dfw", "/var/lib/dfw",
 				      "/etc/dfw"};
@@ -64,7 +64,7 @@ static void open_world(void)
 	world = map_file(path, sizeof(*world));
 }
 
-__attribute__((constructor)) static void begin(void)
+__attribute__((constructor)) void kernel_begin(void)
 {
 	if (getenv(KERNEL_FOLDER)) {
 		open_world();

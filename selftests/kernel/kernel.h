@@ -112,8 +112,15 @@ struct handle {
 	struct bpf_insn *program; /* with this process's addresses */
 };
 
-extern struct world *world;
+/* In selftests/world/ a process is a thread, and the Makefile defines this as _Thread_local. */
+#ifndef PER_PROCESS
+#define PER_PROCESS
+#endif
 
+extern PER_PROCESS struct world *world;
+
+/* Reads DFW_KERNEL and DIE_AT. It runs when a process starts. */
+void kernel_begin(void);
 /* Redirects a path of the kernel or of an instance into DFW_KERNEL. Returns others unchanged. */
 const char *kernel_path(const char *path, char *buffer);
 void kernel_lock(void);

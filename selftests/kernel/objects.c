@@ -15,8 +15,8 @@
 #include "calls.h"
 #include "kernel.h"
 
-static struct handle **handles; /* by id */
-static uint32_t nr_handles;
+static PER_PROCESS struct handle **handles; /* by id */
+static PER_PROCESS uint32_t nr_handles;
 
 static const char *object_path(uint32_t id, char *path)
 {

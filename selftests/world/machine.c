@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The seed and the trace. This file also hides the real machine, see <world.h>. */
+#include <inttypes.h>
+#include <pwd.h>
+#include <sodium.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "random.h"
+#include "world.h"
+
+static uint64_t trace_hash = 0xcbf29ce484222325; /* FNV-1a */
+static const char *trace_path;
+
+void world_fail(const char *reason)
+{
+	fprintf(stderr, "Bail out! %s: %s\n", self->name, reason);
+	abort();
+}
+
+void *must(void *pointer)
+{
+	if (!pointer)
+		world_fail("the world has no room left");
+	return pointer;
+}
+
+/* ---- The trace ------------------------------------------------------------------------------- */
+
+static void mix(const void *data, size_t bytes)
+{
+	for (size_t i = 0; i < bytes; i++)
+		trace_hash = (trace_hash ^ ((const uint8_t *)data)[i]) * 0x100000001b3;
+}
+
+void world_trace(const char *event, const void *data, size_t bytes)
+{
+	/* The processes share no descriptor, so each line opens the file. */
+	FILE *file = trace_path ? fopen(trace_path, "ae") : NULL;
+
+	mix(&world_ns, sizeof(world_ns));
+	mix(&self->pid, sizeof(self->pid));
+	mix(data, bytes);
+	if (!file)
+		return;
+	fprintf(file, "%" PRId64 " %016" PRIx64 " %s[%d] %s\n", world_ns, trace_hash, self->name,
+		self->pid, event);
+	fclose(file);
+}
+
+/* ---- Random numbers -------------------------------------------------------------------------- */
+
+uint32_t world_below(uint32_t limit)
+{
+	return below(limit);
+}
+
+int64_t world_delay(void)
+{
+	return 1 + below(one_in(64) ? 20 * MILLISECOND : 200 * MICROSECOND);
+}
+
+static uint32_t random_word(void)
+{
+	return random_next(&random_state);
+}
+
+static void random_fill(void *data, size_t bytes)
+{
+	for (size_t i = 0; i < bytes; i++)
+		((uint8_t *)data)[i] = (uint8_t)random_word();
+}
+
+REPLACE(getrandom, ssize_t, void *data, size_t bytes, unsigned int flags UNUSED)
+{
+	random_fill(data, bytes);
+	return (ssize_t)bytes;
+}
+
+REPLACE(main, int, int argc, char **argv)
+{
+	static randombytes_implementation seeded = {.random = random_word, .buf = random_fill};
+	const char *seed = argc > 1 ? argv[1] : getenv("DFW_SEED");
+	int status;
+
+	random_state = (seed ? strtoull(seed, NULL, 0) : 1) * 0xd1342543de82ef96 + 1;
+	randombytes_set_implementation(&seeded);
+	srandom(random_word());
+	trace_path = getenv("DFW_TRACE");
+	sem_init(&self->turn, 0, 0);
+	status = REAL(main)(argc, argv);
+	printf("# trace %016" PRIx64 "\n", trace_hash);
+	return status;
+}
+
+/* ---- Helper threads run at once, to their end ------------------------------------------------ */
+
+REPLACE(pthread_create, int, pthread_t *thread, void *options UNUSED, void *(*run)(void *),
+	void *data)
+{
+	*thread = pthread_self();
+	run(data);
+	return 0;
+}
+
+REPLACE(pthread_join, int, pthread_t thread UNUSED, void **result UNUSED)
+{
+	return 0;
+}
+
+/* ---- The real machine ------------------------------------------------------------------------ */
+
+/* A policy records its author and the author's host. */
+REPLACE(getpwuid, struct passwd *, uid_t user UNUSED)
+{
+	return REAL(getpwuid)(0);
+}
+
+REPLACE(gethostname, int, char *name, size_t room)
+{
+	snprintf(name, room, "world");
+	return 0;
+}
+
+REPLACE(setpriority, int, int kind UNUSED, id_t id UNUSED, int priority UNUSED)
+{
+	return 0;
+}
+
+REPLACE(sched_setscheduler, int, pid_t pid UNUSED, int policy UNUSED, const void *options UNUSED)
+{
+	return 0;
+}
+
+REPLACE(sched_setaffinity, int, pid_t pid UNUSED, size_t bytes UNUSED, const void *cpus UNUSED)
+{
+	return 0;
+}
+
+/* The seccomp filter of dfwsyncd would apply to the whole world. */
+REPLACE(syscall, long, long number, ...)
+{
+	va_list list;
+	long a[6];
+
+	va_start(list, number);
+	for (int i = 0; i < 6; i++)
+		a[i] = va_arg(list, long);
+	va_end(list);
+	return number == SYS_seccomp ? 0
+				     : REAL(syscall)(number, a[0], a[1], a[2], a[3], a[4], a[5]);
+}

@@ -1,0 +1,320 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Threads that behave as processes, see <world.h>. A killed process leaks its heap. */
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "selftests/kernel/calls.h"
+#include "selftests/kernel/kernel.h"
+#include "world.h"
+
+#define FIRST_PID 5000000 /* above the pids of Linux */
+
+struct process processes[MOST_PROCESSES] = {{.pid = FIRST_PID, .name = "test"}};
+_Thread_local struct process *self = processes;
+
+/* ---- Static variables ------------------------------------------------------------------------ */
+
+/* The Makefile renames each program's main(), and gathers its variables in one section. */
+#define PROGRAMS(X) X(dfwd) X(dfwsyncd) X(dfwctl)
+#define DECLARE(name)                           \
+	int name##_main(int argc, char **argv); \
+	extern char __start_##name##_statics[], __stop_##name##_statics[];
+#define DESCRIBE(name) \
+	{#name, name##_main, __start_##name##_statics, __stop_##name##_statics, NULL, NULL},
+PROGRAMS(DECLARE)
+
+static struct program {
+	const char *name;
+	int (*main)(int argc, char **argv);
+	char *statics, *end;
+	void *initial;
+	struct process *loaded; /* the section has the values of this process */
+} programs[] = {PROGRAMS(DESCRIBE)};
+
+static struct program *program_named(const char *name)
+{
+	for (size_t i = 0; i < sizeof(programs) / sizeof(programs[0]); i++)
+		if (strcmp(programs[i].name, name) == 0)
+			return &programs[i];
+	return NULL;
+}
+
+static void *fresh_statics(struct program *program)
+{
+	const size_t bytes = (size_t)(program->end - program->statics);
+
+	if (!program->initial)
+		program->initial = memcpy(must(malloc(bytes)), program->statics, bytes);
+	return memcpy(must(malloc(bytes)), program->initial, bytes);
+}
+
+void process_load_statics(void)
+{
+	struct program *program = self->program;
+	size_t bytes;
+
+	if (!program || program->loaded == self)
+		return;
+	bytes = (size_t)(program->end - program->statics);
+	if (program->loaded)
+		memcpy(program->loaded->statics, program->statics, bytes);
+	memcpy(program->statics, self->statics, bytes);
+	program->loaded = self;
+}
+
+/* All processes share libbpf's variables. A second handler would move the first, while another dfwd
+ * may point to it. */
+REPLACE(libbpf_register_prog_handler, int, const char *section, int type, int attach, void *options)
+{
+	static int handler;
+
+	if (!handler)
+		handler = REAL(libbpf_register_prog_handler)(section, type, attach, options);
+	return handler;
+}
+
+/* ---- Mapped files ---------------------------------------------------------------------------- */
+
+/* A mapping holds its BPF map, so it must end with the process. libbpf maps too, and REPLACE would
+ * not reach it. */
+static _Thread_local struct mapping {
+	struct mapping *next;
+	void *at;
+	size_t bytes;
+} *mappings;
+
+void *mmap(void *at, size_t bytes, int protection, int flags, int fd, off_t offset)
+{
+	at = NEXT(mmap)(at, bytes, protection, flags, fd, offset);
+	if (at != MAP_FAILED && fd >= 0) {
+		struct mapping *new = must(malloc(sizeof(*new)));
+
+		*new = (struct mapping){mappings, at, bytes};
+		mappings = new;
+	}
+	return at;
+}
+
+void *mmap64(void *at, size_t bytes, int protection, int flags, int fd, off64_t offset)
+{
+	return mmap(at, bytes, protection, flags, fd, offset);
+}
+
+int munmap(void *at, size_t bytes)
+{
+	for (struct mapping **link = &mappings, *one; (one = *link);)
+		if (one->at == at) {
+			*link = one->next;
+			free(one);
+		} else {
+			link = &one->next;
+		}
+	return NEXT(munmap)(at, bytes);
+}
+
+/* ---- Beginning and end ----------------------------------------------------------------------- */
+
+static _Noreturn void end_with(int status)
+{
+	self->status = status;
+	longjmp(self->end, 1);
+}
+
+static void run_main(void)
+{
+	int argc = 0;
+
+	/* This gives the thread its own table of descriptors. */
+	if (close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE) < 0)
+		world_fail("close_range(2) is not available");
+	close(STDOUT_FILENO);
+	dup2(open(self->output, O_WRONLY | O_CREAT | O_APPEND, 0600), STDOUT_FILENO);
+	dup2(STDOUT_FILENO, STDERR_FILENO);
+	kernel_begin();
+	process_take_signal();
+	process_load_statics();
+	while (self->arguments[argc])
+		argc++;
+	optind = 0;
+	world_trace("starts", NULL, 0);
+	self->status = W_EXITCODE(self->program->main(argc, self->arguments), 0);
+}
+
+static void *live(void *process)
+{
+	self = process;
+	turn_take();
+	if (setjmp(self->end) == 0)
+		run_main();
+	world_trace(self->status == SIGKILL ? "dies" : "ends", &self->status, sizeof(self->status));
+	nanomsg_close_all();
+	objects_forget();
+	while (mappings)
+		munmap(mappings->at, mappings->bytes);
+	close_range(STDERR_FILENO + 1, ~0U, 0);
+	if (self->program->loaded == self)
+		self->program->loaded = NULL;
+	self->ended = true;
+	turn_leave();
+	return NULL;
+}
+
+static struct process *process_of(pid_t pid)
+{
+	for (size_t i = 0; i < MOST_PROCESSES; i++)
+		if (processes[i].pid == pid)
+			return &processes[i];
+	return NULL;
+}
+
+static void copy_words(char **to, char *const *from)
+{
+	for (size_t i = 0; i < MOST_WORDS - 1 && from[i]; i++)
+		to[i] = must(strdup(from[i]));
+}
+
+/* The test opens one file for a new process: its output. */
+static _Thread_local const char *next_output;
+
+REPLACE(posix_spawn_file_actions_addopen, int, void *actions, int fd, const char *path, int flags,
+	mode_t mode)
+{
+	next_output = path;
+	return REAL(posix_spawn_file_actions_addopen)(actions, fd, path, flags, mode);
+}
+
+REPLACE(posix_spawn, int, pid_t *pid, const char *path, void *actions UNUSED, void *options UNUSED,
+	char *const *arguments, char *const *environment)
+{
+	static pid_t last_pid = FIRST_PID;
+	struct program *program = program_named(basename(path));
+	struct process *new = must(process_of(0));
+
+	if (!program)
+		world_fail("only dfwd, dfwsyncd and dfwctl can be started");
+	*pid = ++last_pid;
+	*new = (struct process){.pid = *pid,
+				.name = program->name,
+				.program = program,
+				.output = must(strdup(next_output)),
+				.statics = fresh_statics(program),
+				.turn_ns = world_ns + world_delay()};
+	copy_words(new->arguments, arguments);
+	copy_words(new->environment, environment);
+	sem_init(&new->turn, 0, 0);
+	return NEXT(pthread_create)(&new->thread, NULL, live, new);
+}
+
+REPLACE(exit, void, int code)
+{
+	if (self->program)
+		end_with(W_EXITCODE(code, 0));
+	REAL(exit)(code);
+}
+
+static void reap(struct process *child)
+{
+	NEXT(pthread_join)(child->thread, NULL);
+	for (size_t i = 0; i < MOST_WORDS; i++) {
+		free(child->arguments[i]);
+		free(child->environment[i]);
+	}
+	free(child->output);
+	free(child->statics);
+	*child = (struct process){};
+}
+
+static bool has_ended(void *process)
+{
+	return ((struct process *)process)->ended;
+}
+
+REPLACE(waitpid, pid_t, pid_t pid, int *status, int options)
+{
+	struct process *child = pid ? process_of(pid) : NULL;
+
+	if (!child)
+		return REAL(waitpid)(pid, status, options);
+	if (child->stopped && options & WUNTRACED)
+		return pid;
+	if (!child->ended && options & WNOHANG)
+		return 0;
+	if (!child->ended)
+		turn_wait(has_ended, child, NEVER);
+	if (status)
+		*status = child->status;
+	reap(child);
+	return pid;
+}
+
+REPLACE(getpid, pid_t, void)
+{
+	return self->pid;
+}
+
+REPLACE(getenv, char *, const char *name)
+{
+	const size_t length = strlen(name);
+
+	for (char **word = self->environment; *word; word++)
+		if (strncmp(*word, name, length) == 0 && (*word)[length] == '=')
+			return *word + length + 1;
+	return self->program ? NULL : REAL(getenv)(name);
+}
+
+/* ---- Signals --------------------------------------------------------------------------------- */
+
+REPLACE(kill, int, pid_t pid, int signal)
+{
+	struct process *target = pid ? process_of(pid) : NULL;
+
+	if (!target) {
+		errno = ESRCH;
+		return -1;
+	}
+	if (signal == SIGSTOP) {
+		target->stopped = true;
+	} else if (signal) {
+		target->stopped = false;
+		target->signal = signal == SIGCONT ? target->signal : signal;
+		target->turn_ns = world_ns;
+	}
+	return 0;
+}
+
+/* The simulated kernel calls this when the counter of DIE_AT runs out. */
+REPLACE(raise, int, int signal)
+{
+	world_trace("reaches its last call", NULL, 0);
+	end_with(signal);
+}
+
+REPLACE(signalfd, int, int fd UNUSED, const sigset_t *set UNUSED, int flags)
+{
+	int ends[2];
+
+	if (pipe2(ends, flags) < 0)
+		return -1;
+	self->signal_fd = ends[1];
+	return ends[0];
+}
+
+void process_take_signal(void)
+{
+	const struct signalfd_siginfo info = {.ssi_signo = (uint32_t)self->signal};
+
+	if (!self->signal)
+		return;
+	if (self->signal == SIGKILL || !self->signal_fd)
+		end_with(self->signal);
+	if (write(self->signal_fd, &info, sizeof(info)) < 0)
+		world_fail("cannot deliver a signal");
+	self->signal = 0;
+}

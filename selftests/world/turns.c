@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: GPL-2.0
+/* One process runs at a time. When it waits, the clock jumps to the earliest turn of any process.
+ * See <world.h>. */
+#include <poll.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "world.h"
+
+#define BOOT_NS	       (1800000000 * SECOND) /* since 1970 */
+#define PREEMPT_ONE_IN 16
+
+int64_t world_ns = 1000 * SECOND;
+
+/* ---- Turns ----------------------------------------------------------------------------------- */
+
+void turn_take(void)
+{
+	while (sem_wait(&self->turn) < 0)
+		;
+}
+
+static void turn_give(void)
+{
+	struct process *next = processes;
+
+	for (struct process *one = processes; one < processes + MOST_PROCESSES; one++)
+		if (one->pid && !one->ended && !one->stopped && one->turn_ns < next->turn_ns)
+			next = one;
+	if (next->turn_ns == NEVER)
+		world_fail("all processes wait for ever");
+	world_ns = MAX(world_ns, next->turn_ns);
+	sem_post(&next->turn);
+}
+
+/* Only a process itself can poll its descriptors. So each listener gets a turn to look. */
+static void show_work(void)
+{
+	fflush(stdout); /* all processes share its buffer */
+	for (struct process *one = processes; one < processes + MOST_PROCESSES; one++)
+		if (one->listens) {
+			const int64_t soon = world_ns + world_delay();
+
+			one->turn_ns = MIN(one->turn_ns, soon);
+			one->listens = false;
+		}
+}
+
+void turn_leave(void)
+{
+	show_work();
+	turn_give();
+}
+
+/* Makes the descriptors readable whose time has come. Returns the next such time. */
+static int64_t deliver(void)
+{
+	const int64_t network_ns = nanomsg_work();
+
+	if (!self->interval_ns)
+		return network_ns;
+	for (; self->tick_ns <= world_ns; self->tick_ns += self->interval_ns)
+		eventfd_write(self->timer_fd, 1);
+	return MIN(network_ns, self->tick_ns);
+}
+
+bool turn_wait(bool (*holds)(void *data), void *data, int64_t deadline_ns)
+{
+	bool held;
+
+	show_work();
+	self->turn_ns = world_ns + world_delay();
+	do {
+		int64_t next_ns;
+
+		turn_give();
+		turn_take();
+		process_take_signal();
+		next_ns = deliver();
+		held = holds && holds(data);
+		self->turn_ns = MIN(deadline_ns, next_ns);
+		self->listens = holds;
+	} while (!held && world_ns < deadline_ns);
+	self->listens = false;
+	process_load_statics();
+	world_trace("runs", NULL, 0);
+	return held;
+}
+
+/* A program may lose its turn before any bpf(2), so the others see its work half done. */
+REPLACE(kernel_lock, void, void)
+{
+	if (self->program && world_below(PREEMPT_ONE_IN) == 0)
+		turn_wait(NULL, NULL, world_ns);
+	REAL(kernel_lock)();
+}
+
+/* ---- Calls that wait ------------------------------------------------------------------------- */
+
+struct polled {
+	struct pollfd *fds;
+	nfds_t nr;
+};
+
+static bool is_ready(void *data)
+{
+	const struct polled *polled = data;
+
+	return ppoll(polled->fds, polled->nr, &(struct timespec){}, NULL) != 0;
+}
+
+static void wait_ready(struct pollfd *fds, nfds_t nr, int ms)
+{
+	turn_wait(nr ? is_ready : NULL, &(struct polled){fds, nr},
+		  ms < 0 ? NEVER : world_ns + ms * MILLISECOND);
+}
+
+REPLACE(poll, int, struct pollfd *fds, nfds_t nr, int ms)
+{
+	if (ms)
+		wait_ready(fds, nr, ms);
+	return REAL(poll)(fds, nr, 0);
+}
+
+REPLACE(epoll_wait, int, int epoll, struct epoll_event *events, int room, int ms)
+{
+	wait_ready(&(struct pollfd){.fd = epoll, .events = POLLIN}, 1, ms);
+	return REAL(epoll_wait)(epoll, events, room, 0);
+}
+
+/* No caller blocks without MSG_WAITALL. */
+REPLACE(recv, ssize_t, int fd, void *data, size_t bytes, int flags)
+{
+	if (!(flags & MSG_WAITALL))
+		return REAL(recv)(fd, data, bytes, flags);
+	for (size_t done = 0; done < bytes;) {
+		ssize_t got;
+
+		wait_ready(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, -1);
+		got = REAL(recv)(fd, (char *)data + done, bytes - done, MSG_DONTWAIT);
+		if (got <= 0)
+			return got;
+		done += (size_t)got;
+	}
+	return (ssize_t)bytes;
+}
+
+static int64_t ns_of(const struct timespec *time)
+{
+	return time->tv_sec * SECOND + time->tv_nsec;
+}
+
+REPLACE(nanosleep, int, const struct timespec *time, struct timespec *left UNUSED)
+{
+	turn_wait(NULL, NULL, world_ns + ns_of(time));
+	return 0;
+}
+
+REPLACE(usleep, int, useconds_t us)
+{
+	turn_wait(NULL, NULL, world_ns + us * MICROSECOND);
+	return 0;
+}
+
+/* ---- The clock ------------------------------------------------------------------------------- */
+
+/* Each reading takes time, so a loop that watches the clock ends. */
+static struct timespec read_clock(clockid_t clock)
+{
+	const int64_t ns = world_ns + (clock == CLOCK_REALTIME ? BOOT_NS : 0);
+
+	world_ns += MICROSECOND;
+	return (struct timespec){ns / SECOND, ns % SECOND};
+}
+
+REPLACE(clock_gettime, int, clockid_t clock, struct timespec *now)
+{
+	*now = read_clock(clock);
+	return 0;
+}
+
+REPLACE(time, time_t, time_t *copy)
+{
+	const time_t now = read_clock(CLOCK_REALTIME).tv_sec;
+
+	if (copy)
+		*copy = now;
+	return now;
+}
+
+/* The daemons read the times of their files. */
+REPLACE(write, ssize_t, int fd, const void *data, size_t bytes)
+{
+	const struct timespec now = read_clock(CLOCK_REALTIME);
+	const ssize_t written = REAL(write)(fd, data, bytes);
+
+	if (written > 0)
+		futimens(fd, (struct timespec[]){now, now});
+	return written;
+}
+
+REPLACE(timerfd_create, int, int clock UNUSED, int flags)
+{
+	return eventfd(0, flags);
+}
+
+REPLACE(timerfd_settime, int, int fd, int flags, const struct itimerspec *to, void *old)
+{
+	if (self->interval_ns || !ns_of(&to->it_interval) || flags || old)
+		world_fail("a process can only have one periodic timer");
+	self->timer_fd = fd;
+	self->tick_ns = world_ns + ns_of(&to->it_value);
+	self->interval_ns = ns_of(&to->it_interval);
+	return 0;
+}

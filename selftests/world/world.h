@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef SELFTESTS_WORLD_H
+#define SELFTESTS_WORLD_H
+
+/*
+ * A world of hosts in one process. A seed decides all timing and all random numbers, so a run
+ * repeats exactly, also in a debugger.
+ *
+ * The Makefile links an unchanged test of a cluster with the objects of dfwd, dfwsyncd and dfwctl,
+ * and with the simulated kernel. The files here replace the calls that would make two runs differ:
+ *
+ *	turns.c		the clock, and the order in which processes run
+ *	processes.c	a process is a thread with its own descriptors, environment and statics
+ *	machine.c	random numbers, helper threads, properties of the real machine
+ *	nanomsg.c	the network and the control sockets
+ *
+ * The seed is the test's first argument, or DFW_SEED. The last line of output is a hash of all
+ * turns and messages. DFW_TRACE=FILE appends a line for each.
+ */
+
+#include <pthread.h>
+#include <semaphore.h>
+#include <setjmp.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+/* Defines the function that our objects call instead of `name`. Shared libraries keep the real one.
+ * The Makefile finds these lines and passes --wrap to the linker. */
+#define REPLACE(name, type, parameters...) \
+	type __real_##name(parameters);    \
+	type __wrap_##name(parameters);    \
+	type __wrap_##name(parameters)
+#define REAL(name) __real_##name
+#define UNUSED	   __attribute__((unused))
+
+#define MICROSECOND 1000LL
+#define MILLISECOND 1000000LL
+#define SECOND	    1000000000LL
+#define NEVER	    INT64_MAX
+
+#define MOST_PROCESSES 32
+#define MOST_WORDS     32
+
+struct process {
+	pid_t pid; /* 0: the place is free */
+	const char *name;
+	struct program *program; /* NULL: the test */
+	char *arguments[MOST_WORDS], *environment[MOST_WORDS], *output;
+	void *statics; /* saved here while another process runs the same program */
+	pthread_t thread;
+	jmp_buf end;
+	bool stopped, ended;
+	int status;    /* for waitpid */
+	int signal;    /* pending */
+	int signal_fd; /* writes to its signalfd; 0: none */
+
+	sem_t turn;
+	int64_t turn_ns;
+	bool listens; /* the work of another process may end its wait */
+	int timer_fd;
+	int64_t tick_ns, interval_ns;
+};
+
+extern struct process processes[MOST_PROCESSES];
+extern _Thread_local struct process *self;
+extern int64_t world_ns;
+
+_Noreturn void world_fail(const char *reason);
+/* Returns `pointer`, or fails if it is NULL. */
+void *must(void *pointer);
+void world_trace(const char *event, const void *data, size_t bytes);
+uint32_t world_below(uint32_t limit);
+/* Returns a random time in ns. It is mostly short. */
+int64_t world_delay(void);
+
+/* Lets other processes run until `holds`, or until the deadline. Returns false at the deadline. */
+bool turn_wait(bool (*holds)(void *data), void *data, int64_t deadline_ns);
+void turn_take(void);
+/* Ends the last turn of this process. */
+void turn_leave(void);
+
+void process_load_statics(void);
+/* Does not return if the signal ends the process. */
+void process_take_signal(void);
+
+/* Does the work of nanomsg's threads for this process. Returns the time of the next work. */
+int64_t nanomsg_work(void);
+void nanomsg_close_all(void);
+
+#endif
