@@ -107,6 +107,19 @@ static bool has_policy(void)
 	return opens(VM, allowed) && !opens(VM, allowed == 7001 ? 7002 : 7001);
 }
 
+static inline bool all_have_a_policy(void)
+{
+	for (int i = 0; i < HOSTS; i++) {
+		_cleanup_json_ json_t *reply = NULL;
+
+		on(i);
+		reply = host_request("status", NULL);
+		if (json_number(json_object_get(reply, "result"), "generation") < 1)
+			return false;
+	}
+	return true;
+}
+
 static bool sees_all(void)
 {
 	_cleanup_json_ json_t *status = NULL;
@@ -258,6 +271,14 @@ static void cluster_begin(void)
 		CHECK(until(has_policy));
 		CHECK(connects());
 	}
+#ifdef IN_WORLD
+	/* A move does not wait for its target's policy. In the world it can overtake the first
+	 * policy, and the target then ends the VM's connection. */
+	TEST("the policy reaches every host")
+	{
+		CHECK(until(all_have_a_policy));
+	}
+#endif
 }
 
 static int cluster_end(void)

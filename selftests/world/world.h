@@ -6,7 +6,7 @@
  * A world of hosts in one process. A seed decides all timing and all random numbers, so a run
  * repeats exactly, also in a debugger.
  *
- * The Makefile links an unchanged test of a cluster with the objects of dfwd, dfwsyncd and dfwctl,
+ * The Makefile links a test of a cluster with the unchanged objects of dfwd, dfwsyncd and dfwctl,
  * and with the simulated kernel. The files here replace the calls that would make two runs differ:
  *
  *	turns.c		the clock, and the order in which processes run
