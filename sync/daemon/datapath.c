@@ -838,6 +838,8 @@ void datapath_on_hello(struct syncd *d, const struct link_packet *packet)
 {
 	int r = packet->nr_fds == 5 ? 0 : -EBADMSG;
 
+	/* Flows that arrived in this turn still wait in the exchange. */
+	datapath_flush(d);
 	close_kernel(d);
 	if (r == 0)
 		r = open_kernel(d, packet->fds);
