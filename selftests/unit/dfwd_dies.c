@@ -398,6 +398,38 @@ static bool each_call_of_a_start(void)
 	return true;
 }
 
+static bool is_attached(void)
+{
+	uint32_t ids[16];
+
+	return device_programs(host->taps[2], false, ids, 16) == 1 &&
+	       device_programs(host->taps[2], true, ids, 16) == 1;
+}
+
+/* dfwd answers only after it has pinned the links. */
+static bool is_attached_or_dead(void)
+{
+	return dfwd_gone() || (is_attached() && host_is_ready());
+}
+
+/* A VM restarts, and dfwd dies while it attaches to the new device. */
+static bool each_call_of_a_new_device(void)
+{
+	bool died = true;
+
+	for (unsigned int call = first_call; died; call += kill_step) {
+		kernel_remove_device(host->taps[2]);
+		*host->calls_left = call;
+		host->taps[2] = kernel_add_device("tap2");
+		until(is_attached_or_dead);
+		died = dfwd_died();
+		if ((died && !dfwd_start()) || !is_attached() || harm())
+			return complain("a new device", call, "it is not enforced both ways");
+		kernel_collect();
+	}
+	return true;
+}
+
 /* dfwd starts on the pins of another build, whose maps it cannot reuse, and dies. Then the same
  * build starts again, or with `back` the former build. */
 static bool dies_in_upgrade(unsigned int call, const char *to, bool back, bool *died)
@@ -535,6 +567,12 @@ int main(int argc, char **argv)
 		die(one);
 	if (!only || strstr("with an uplink", only))
 		die_with_uplink();
+	if (!host->real && (!only || strstr("a new device", only))) {
+		TEST("a new device")
+		{
+			CHECK(each_call_of_a_new_device());
+		}
+	}
 	if (only)
 		return host_end();
 	TEST("an upgrade, which the next start completes")
