@@ -71,10 +71,11 @@ with_dead() {
         because "$FAIL_REASON $(ctl vport list)"
 }
 it "...also when dfwd was dead at that time" with_dead
+index_of() { ip -n "$HOST" -j link show tap1 | jq '.[0].ifindex'; }
 # dfwd gives a device the other slot first, and then moves its links.
 died_after_slot() {
     local ifindex slot
-    ifindex=$(ctl -j vport show vm1 | jq .ifindex) slot=$(ctl -j vport show other | jq .slot)
+    ifindex=$(index_of) slot=$(ctl -j vport show other | jq .slot)
     dfwd_end KILL && rename tap1 tapB &&
         bpftool map update pinned "$PINS/port_slots" key "$ifindex" 0 0 0 value "$slot" 0 0 0 &&
         dfwd_start && attached other && not attached vm1 && not grep 'cannot attach' "$LOG" &&
@@ -82,15 +83,12 @@ died_after_slot() {
 }
 it "...or died before it moved the links: the start attaches at its first try" died_after_slot
 died_within() {
-    local ifindex
-    ifindex=$(ctl -j vport show vm1 | jq .ifindex)
+    local links
     dfwd_end KILL && rename tap1 tapB &&
         mv "$PINS/vports/vm1/link_in" "$PINS/vports/other/link_in" && dfwd_start &&
         attached other && not attached vm1 || because "$FAIL_REASON $(ctl vport list)" || return 1
-    [[ $(bpftool -j link show |
-            jq --argjson i "$ifindex" \
-                '[.[] | select(.ifindex == $i and .type == "tcx")] | length') -le 2 ]] ||
-        because "programs are left: $(bpftool -j link show)" || return 1
+    links=$(find "$PINS/vports" -name 'link_*' | wc -l)
+    ((links == 2)) || because "$links links are pinned" || return 1
     rename tapB tap1 && until_true 30 attached vm1 && guarded
 }
 it "...or died in the middle of it: nothing is left twice" died_within
@@ -107,7 +105,6 @@ plug_as() {
     ip -n "${VM[1]}" addr add "${VM_IP[1]}/24" dev eth0
     ip -n "${VM[1]}" link set eth0 up
 }
-index_of() { ip -n "$HOST" -j link show tap1 | jq '.[0].ifindex'; }
 # The listeners outlive the cable.
 moved() {
     local index

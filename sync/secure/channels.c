@@ -7,7 +7,6 @@
 
 #include "sync/hostmap.h"
 #include "sync/secure/channels.h"
-#include "util.h"
 
 #define SLOT_BITS 14 /* for sessions and handshakes: three per host, and spares */
 #define SLOTS	  (1U << SLOT_BITS)
