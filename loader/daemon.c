@@ -43,6 +43,68 @@
 
 /* ---- Start ----------------------------------------------------------------------------------- */
 
+/* Gives each part the other parts that it uses. */
+static void connect_parts(struct dfwd *d)
+{
+	d->ports.instance = &d->instance;
+	d->ports.object = &d->object;
+	d->ports.hooks = &d->hooks;
+	d->ports.former = &d->takeover.former;
+	d->ports.uplinks = d->uplinks.list;
+	d->events.instance = &d->instance;
+	d->events.object = &d->object;
+	d->events.ports = &d->ports;
+	d->realised.instance = &d->instance;
+	d->realised.object = &d->object;
+	d->realised.ports = &d->ports;
+	d->realised.events = &d->events;
+	d->realised.store = &d->policies.store;
+	d->sweep.instance = &d->instance;
+	d->sweep.object = &d->object;
+	d->sweep.ports = &d->ports;
+	d->takeover.instance = &d->instance;
+	d->takeover.object = &d->object;
+	d->takeover.hooks = &d->hooks;
+	d->takeover.ports = &d->ports;
+	d->bridges.object = &d->object;
+	d->bridges.ports = &d->ports;
+	d->bridge_guard.instance = &d->instance;
+	d->bridge_guard.ports = &d->ports;
+	d->bridge_guard.bridges = &d->bridges;
+	d->uplinks.instance = &d->instance;
+	d->uplinks.object = &d->object;
+	d->uplinks.hooks = &d->hooks;
+	d->uplinks.ports = &d->ports;
+	d->uplinks.events = &d->events;
+	d->uplinks.bridges = &d->bridges;
+	d->enforcer.hooks = &d->hooks;
+	d->enforcer.ports = &d->ports;
+	d->enforcer.events = &d->events;
+	d->enforcer.bridges = &d->bridges;
+	d->policies.instance = &d->instance;
+	d->policies.realised = &d->realised;
+	d->learn.object = &d->object;
+	d->learn.ports = &d->ports;
+	d->learn.realised = &d->realised;
+	d->editor.instance = &d->instance;
+	d->editor.object = &d->object;
+	d->editor.ports = &d->ports;
+	d->editor.events = &d->events;
+	d->editor.realised = &d->realised;
+	d->editor.bridges = &d->bridges;
+	d->editor.bridge_guard = &d->bridge_guard;
+	d->editor.enforcer = &d->enforcer;
+	d->guard.instance = &d->instance;
+	d->guard.hooks = &d->hooks;
+	d->guard.ports = &d->ports;
+	d->guard.editor = &d->editor;
+	d->devices.ports = &d->ports;
+	d->devices.enforcer = &d->enforcer;
+	d->devices.uplinks = &d->uplinks;
+	d->devices.editor = &d->editor;
+	d->devices.guard = &d->guard;
+}
+
 /* Updates the links before the program pins, so that a new program is pinned only once attached. */
 static int upgrade(struct dfwd *d)
 {
@@ -50,12 +112,12 @@ static int upgrade(struct dfwd *d)
 
 	if (!d->object.adopted)
 		return 0;
-	r = attach_upgrade(&d->hooks, d->ports, d->nr_ports);
+	r = attach_upgrade(&d->hooks, d->ports.list, d->ports.nr);
 	if (r < 0)
 		return r;
-	r = uplinks_upgrade(d);
+	r = uplinks_upgrade(&d->uplinks);
 	if (r < 0)
-		attach_go_back(&d->hooks, d->ports, d->nr_ports);
+		attach_go_back(&d->hooks, d->ports.list, d->ports.nr);
 	return r < 0 ? r : object_pin_programs(&d->object);
 }
 
@@ -64,55 +126,55 @@ static int start_kernel(struct dfwd *d)
 	int r;
 
 	object_hear_libbpf();
-	d->object.instance = d->instance;
-	r = hooks_init(&d->hooks, &d->object, d->run_dir, d->config.clsact);
+	d->object.instance = d->instance.name;
+	r = hooks_init(&d->hooks, &d->object, d->instance.run_dir, d->instance.config.clsact);
 	if (r == 0)
-		r = former_settle(d->instance, d->run_dir);
+		r = former_settle(d->instance.name, d->instance.run_dir);
 	if (r < 0)
 		return r;
-	guard_shut(d);
-	r = object_open(&d->object, d->instance, ports_fit, former_finish);
+	guard_shut(&d->guard);
+	r = object_open(&d->object, d->instance.name, ports_fit, former_finish);
 	if (r < 0)
-		refusal_tell(&d->object, d->state_dir, r);
+		refusal_tell(&d->object, d->instance.state_dir, r);
 	else
-		refusal_forget(d->state_dir);
+		refusal_forget(d->instance.state_dir);
 	if (r == 0)
-		r = takeover_begin(d);
+		r = takeover_begin(&d->takeover);
 	if (r == 0)
-		r = realised_read(d);
-	return r < 0 ? r : events_open(d, listeners);
+		r = realised_read(&d->realised);
+	return r < 0 ? r : events_open(&d->events, listeners_of(d));
 }
 
 /* Enforces every known device before the policy is read; new vports deny. So a start that fails on
  * a damaged file leaves no device open. */
 static int start_ports(struct dfwd *d)
 {
-	int r = ports_restore(d);
+	int r = ports_restore(&d->realised);
 
 	if (r < 0)
 		return r;
-	r = takeover_hold(d);
+	r = takeover_hold(&d->takeover);
 	if (r < 0)
 		return r;
-	ports_remove_strangers(d);
-	guard_ports(d);
-	r = uplinks_restore(d);
+	ports_remove_strangers(&d->realised);
+	guard_ports(&d->guard);
+	r = uplinks_restore(&d->uplinks);
 	if (r == 0)
-		guard_matching(d);
+		guard_matching(&d->guard);
 	if (r == 0)
-		guard_open(d);
+		guard_open(&d->guard);
 	return r;
 }
 
 static int start_policy(struct dfwd *d)
 {
-	int r = store_open(&d->store, d->state_dir);
+	int r = store_open(&d->policies.store, d->instance.state_dir);
 
 	if (r == 0)
-		r = policies_restore(d);
+		r = policies_restore(&d->policies);
 	if (r == 0)
-		r = remote_ports_restore(&d->remote, d->state_dir);
-	return r < 0 ? r : groups_restore(d);
+		r = remote_ports_restore(&d->realised.remote, d->instance.state_dir);
+	return r < 0 ? r : groups_restore(&d->realised);
 }
 
 static int start_devices(struct dfwd *d)
@@ -120,20 +182,20 @@ static int start_devices(struct dfwd *d)
 	int r = upgrade(d);
 
 	if (r == 0)
-		r = links_open(&d->links);
+		r = links_open(&d->devices.links);
 	if (r == 0)
-		uplinks_configure(d);
+		uplinks_configure(&d->uplinks);
 	if (r == 0)
-		r = devices_scan(d);
+		r = devices_scan(&d->devices);
 	if (r == 0)
-		devices_forget_former(d);
+		devices_forget_former(&d->ports);
 	if (r == 0)
-		r = vports_realise(d);
+		r = vports_realise(&d->realised);
 	if (r == 0)
-		r = takeover_finish(d);
+		r = takeover_finish(&d->takeover);
 	if (r == 0)
-		r = bridges_open(d);
-	return r < 0 ? r : bridge_guard_open(d);
+		r = bridges_open(&d->bridges);
+	return r < 0 ? r : bridge_guard_open(&d->bridge_guard);
 }
 
 static int watch_in_epoll(struct dfwd *d, int fd)
@@ -178,11 +240,11 @@ static int open_loop(struct dfwd *d)
 	if (r == 0)
 		r = watch_in_epoll(d, d->timer);
 	if (r == 0)
-		r = watch_in_epoll(d, d->links.fd);
+		r = watch_in_epoll(d, d->devices.links.fd);
 	if (r == 0)
-		r = watch_in_epoll(d, d->bridges->fd);
+		r = watch_in_epoll(d, d->bridges.fd);
 	if (r == 0)
-		r = watch_in_epoll(d, events_fd(d));
+		r = watch_in_epoll(d, events_fd(&d->events));
 	if (r == 0)
 		r = watch_in_epoll(d, control_fd(d));
 	return r < 0 ? fail_errno(r, "cannot watch for events") : 0;
@@ -190,11 +252,12 @@ static int open_loop(struct dfwd *d)
 
 static void become_ready(struct dfwd *d)
 {
-	if (d->ready || !devices_enforced(d))
+	if (d->instance.ready || !devices_enforced(&d->devices))
 		return;
-	d->ready = true;
+	d->instance.ready = true;
 	notify("READY=1");
-	log_info("ready: %zu vports, policy generation %u%s", d->nr_ports, d->revision.generation,
+	log_info("ready: %zu vports, policy generation %u%s", d->ports.nr,
+		 d->realised.revision.generation,
 		 d->object.adopted ? ", taken over from the kernel" : "");
 }
 
@@ -202,14 +265,15 @@ int daemon_start(struct dfwd *d)
 {
 	int r = open_dfwd_signals(d);
 
+	connect_parts(d);
 	if (r < 0)
 		return fail_errno(r, "cannot block signals");
-	d->started_ns = d->active_since_ns = monotonic_ns();
-	d->untidy = true; /* the previous dfwd may not have tidied up */
+	d->started_ns = d->realised.active_since_ns = monotonic_ns();
+	d->realised.untidy = true; /* the previous dfwd may not have tidied up */
 	cluster_link_init(d);
-	r = directory_make(d->state_dir, 0711);
+	r = directory_make(d->instance.state_dir, 0711);
 	if (r < 0)
-		return fail_errno(r, "%s", d->state_dir);
+		return fail_errno(r, "%s", d->instance.state_dir);
 	r = start_kernel(d);
 	if (r == 0)
 		r = start_ports(d);
@@ -218,7 +282,7 @@ int daemon_start(struct dfwd *d)
 	if (r == 0)
 		r = start_devices(d);
 	if (r == 0)
-		rule_history_open(d);
+		rule_history_open(&d->ports);
 	if (r == 0)
 		r = control_open(d);
 	if (r == 0)
@@ -236,24 +300,24 @@ static void reload(struct dfwd *d)
 	bool others;
 
 	notify("RELOADING=1");
-	if (config_read(d->config_path, d->config_wanted, &config) < 0) {
+	if (config_read(d->instance.config_path, d->instance.config_wanted, &config) < 0) {
 		log_error("the configuration stays as it was");
 	} else {
-		others = (config.management || d->config.management) &&
-			 !json_equal(config.management, d->config.management);
-		config_free(&d->config);
-		d->config = config;
+		others = (config.management || d->instance.config.management) &&
+			 !json_equal(config.management, d->instance.config.management);
+		config_free(&d->instance.config);
+		d->instance.config = config;
 		/* The compiled tables have the former management addresses. */
-		if (others && (config.management || d->policy)) {
-			live_forget(d->live);
-			vports_realise(d);
+		if (others && (config.management || d->realised.policy)) {
+			live_forget(&d->realised.live);
+			vports_realise(&d->realised);
 		}
-		uplinks_configure(d);
-		bridges_changed(d);
+		uplinks_configure(&d->uplinks);
+		bridges_changed(&d->bridges);
 		/* New patterns may match existing devices. A vport whose pattern was removed stays
 		 * as long as its device. */
-		devices_scan(d);
-		bridge_guard_configure(d);
+		devices_scan(&d->devices);
+		bridge_guard_configure(&d->bridge_guard);
 		log_notice("configuration read again");
 	}
 	notify("READY=1");
@@ -273,39 +337,39 @@ static void handle_signals(struct dfwd *d)
 
 static void consume(struct dfwd *d)
 {
-	events_consume(d);
-	if (learn_tick(d))
-		survey(d->learn, &d->object, d->ports, d->nr_ports);
+	events_consume(&d->events);
+	if (learn_tick(&d->learn))
+		survey(&d->learn, &d->object, d->ports.list, d->ports.nr);
 }
 
 static void handle_tick(struct dfwd *d)
 {
 	uint64_t expirations, now = monotonic_ns();
 
-	if (read(d->timer, &expirations, sizeof(expirations)) < 0 || d->detached)
+	if (read(d->timer, &expirations, sizeof(expirations)) < 0 || d->instance.detached)
 		return;
 	consume(d);
-	bridges_tick(d);
-	bridge_guard_tick(d);
-	sweep_some(d);
-	realise_tidy(d);
-	live_tidy(d->live, &d->object);
-	policies_tick(d);
+	bridges_tick(&d->bridges);
+	bridge_guard_tick(&d->bridge_guard);
+	sweep_some(&d->sweep);
+	realise_tidy(&d->realised);
+	live_tidy(&d->realised.live, &d->object);
+	policies_tick(&d->policies);
 	if (now < d->slow_ns)
 		return;
 	d->slow_ns = now + SECOND_NS;
-	events_tick(d);
-	long_flows_tell(d);
-	rule_history_tick(d);
+	events_tick(&d->events);
+	long_flows_tell(&d->events);
+	rule_history_tick(&d->ports, d->realised.policy);
 	trace_tick();
 	log_tell_left_out();
-	moves_tick(d);
-	groups_tick(d);
-	policies_follow_time(d);
-	link_macs_update(&d->link_macs);
-	devices_retry(d);
-	guard_open(d);
-	uplinks_retry(d);
+	moves_tick(&d->ports);
+	groups_tick(&d->realised);
+	policies_follow_time(&d->realised);
+	link_macs_update(&d->enforcer.link_macs);
+	devices_retry(&d->devices);
+	guard_open(&d->guard);
+	uplinks_retry(&d->uplinks);
 	become_ready(d);
 }
 
@@ -315,15 +379,15 @@ static void handle_ready(struct dfwd *d, int fd)
 		handle_signals(d);
 	else if (fd == d->timer)
 		handle_tick(d);
-	else if (d->detached)
+	else if (d->instance.detached)
 		return;
-	else if (fd == d->links.fd)
-		devices_read(d);
-	else if (fd == d->bridges->fd)
-		bridges_read(d);
-	else if (fd == events_fd(d))
+	else if (fd == d->devices.links.fd)
+		devices_read(&d->devices);
+	else if (fd == d->bridges.fd)
+		bridges_read(&d->bridges);
+	else if (fd == events_fd(&d->events))
 		consume(d);
-	else if (fd == d->cluster->link.fd)
+	else if (fd == d->cluster.link.fd)
 		cluster_link_serve(d);
 	else
 		control_serve(d);
@@ -340,12 +404,12 @@ int daemon_run(struct dfwd *d)
 			return fail_errno(-errno, "epoll_wait");
 		for (int i = 0; i < nr; i++)
 			handle_ready(d, ready[i].data.fd);
-		if (!d->detached)
+		if (!d->instance.detached)
 			cluster_link_turn(d);
 	}
 	notify("STOPPING=1");
-	log_info(d->detached ? "enforcement has ended; nothing is left in the kernel"
-			     : "leaving; enforcement goes on");
+	log_info(d->instance.detached ? "enforcement has ended; nothing is left in the kernel"
+				      : "leaving; enforcement goes on");
 	return 0;
 }
 
@@ -355,28 +419,28 @@ void daemon_stop(struct dfwd *d)
 {
 	control_close(d);
 	cluster_link_close(d);
-	rule_history_close(d);
+	rule_history_close(&d->ports, d->realised.policy);
 	long_flows_close();
 	trace_close();
-	events_close(d);
-	links_close(&d->links);
-	link_macs_close(&d->link_macs);
-	bridges_close(d);
-	bridge_guard_close(d);
+	events_close(&d->events);
+	links_close(&d->devices.links);
+	link_macs_close(&d->enforcer.link_macs);
+	bridges_close(&d->bridges);
+	bridge_guard_close(&d->bridge_guard);
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
-		free(d->uplinks[i]);
-	for (size_t i = 0; i < d->nr_ports; i++)
-		port_free(d->ports[i]);
-	free(d->ports);
-	members_sync(&d->members);
-	members_close(&d->members);
-	live_forget(d->live);
-	policy_free(d->policy);
-	policies_unstage(d);
-	remote_ports_free(&d->remote);
+		free(d->uplinks.list[i]);
+	for (size_t i = 0; i < d->ports.nr; i++)
+		port_free(d->ports.list[i]);
+	free(d->ports.list);
+	members_sync(&d->realised.members);
+	members_close(&d->realised.members);
+	live_forget(&d->realised.live);
+	policy_free(d->realised.policy);
+	policies_unstage(&d->policies);
+	remote_ports_free(&d->realised.remote);
 	object_close(&d->object);
-	takeover_end(d);
-	config_free(&d->config);
+	takeover_end(&d->takeover);
+	config_free(&d->instance.config);
 	cleanup_close(&d->epoll);
 	cleanup_close(&d->signals);
 	cleanup_close(&d->timer);

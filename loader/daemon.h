@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_DAEMON_H
 #define DFW_LOADER_DAEMON_H
 
-#include "loader/state/dfwd.h"
+#include "loader/serve/dfwd.h"
 
 /* Loads or adopts the datapath, enforces every vport whose device exists, and opens the control
  * socket. Errors are logged. */

@@ -1,23 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The table of listeners, in the order in which they get events. */
+#include <string.h>
+
 #include "listeners.h"
 #include "loader/change/candidate.h"
 #include "loader/change/learn.h"
 #include "loader/change/moves.h"
-#include "loader/state/dfwd.h"
+#include "loader/serve/dfwd.h"
 #include "loader/state/listener.h"
 
-static void learn_from_event(struct dfwd *d, const struct event_view *view)
+static void learn_from_event(void *learn, const struct event_view *view)
 {
-	learn_note(d, view->event);
+	learn_note(learn, view->event);
 }
 
-static void see(struct dfwd *d, const struct event_view *view)
+static void see(void *part, const struct event_view *view)
 {
-	struct port *port = d->slots[view->event->slot];
+	struct ports *ports = part;
+	struct port *port = ports->slots[view->event->slot];
 
 	if (port)
-		moves_seen(d, port);
+		moves_seen(ports, port);
 }
 
 static const struct listener learning = {
@@ -31,7 +34,19 @@ static const struct listener moves = {
 	.take = see,
 };
 
-const struct listener *const listeners[] = {
-	&listener_verdict_log, &listener_drop_log,    &learning,	   &moves,
-	&listener_candidate,   &listener_subscribers, &listener_exporters, NULL,
-};
+const struct listening *listeners_of(struct dfwd *d)
+{
+	const struct listening table[] = {
+		{&listener_verdict_log, &d->instance},
+		{&listener_drop_log, &d->instance},
+		{&learning, &d->learn},
+		{&moves, &d->ports},
+		{&listener_candidate, &d->realised},
+		{&listener_subscribers, &d->instance},
+		{&listener_exporters, &d->instance},
+		{}, /* the end */
+	};
+	static struct listening kept[ARRAY_SIZE(table)];
+
+	return memcpy(kept, table, sizeof(table));
+}

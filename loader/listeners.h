@@ -2,9 +2,10 @@
 #ifndef DFW_LOADER_LISTENERS_H
 #define DFW_LOADER_LISTENERS_H
 
-struct listener;
+struct dfwd;
+struct listening;
 
-/* All listeners, NULL-terminated. See <loader/state/listener.h>. */
-extern const struct listener *const listeners[];
+/* All listeners with their parts, for events_open(). See <loader/state/listener.h>. */
+const struct listening *listeners_of(struct dfwd *d);
 
 #endif

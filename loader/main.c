@@ -13,17 +13,13 @@
 #include "daemon.h"
 #include "file.h"
 #include "loader/change/bridge_guard.h"
-#include "loader/change/bridges.h"
 #include "loader/change/guard.h"
 #include "loader/change/keeper.h"
-#include "loader/change/learn.h"
 #include "loader/kernel/attach.h"
 #include "loader/kernel/former.h"
 #include "loader/kernel/namespace.h"
 #include "loader/kernel/pins_lock.h"
 #include "loader/kernel/shut.h"
-#include "loader/realise/live.h"
-#include "loader/serve/cluster_link.h"
 #include "loader/state/refusal.h"
 #include "lock.h"
 #include "log.h"
@@ -168,31 +164,31 @@ static void come_first(void)
 }
 
 /* Runs early, so that a wrong configuration or a missing bpffs leaves no folders behind. */
-static int check_surroundings(struct dfwd *d)
+static int check_surroundings(struct instance *instance)
 {
-	int r = config_read(d->config_path, d->config_wanted, &d->config);
+	int r = config_read(instance->config_path, instance->config_wanted, &instance->config);
 
 	return r < 0 ? r : object_check_bpffs();
 }
 
 /* ---- Main ------------------------------------------------------------------------------------ */
 
-static int set_directories(struct dfwd *d, const struct arguments *arguments)
+static int set_directories(struct instance *instance, const struct arguments *arguments)
 {
 	int run, state;
 
-	run = arguments->run_dir
-		      ? snprintf(d->run_dir, sizeof(d->run_dir), "%s", arguments->run_dir)
-		      : snprintf(d->run_dir, sizeof(d->run_dir), CONTROL_RUN_DIR "/%s",
-				 d->instance);
-	state = arguments->state_dir
-			? snprintf(d->state_dir, sizeof(d->state_dir), "%s", arguments->state_dir)
-			: snprintf(d->state_dir, sizeof(d->state_dir), CONTROL_STATE_DIR "/%s",
-				   d->instance);
-	if (run < (int)sizeof(d->run_dir) && state < (int)sizeof(d->state_dir))
+	run = arguments->run_dir ? snprintf(instance->run_dir, sizeof(instance->run_dir), "%s",
+					    arguments->run_dir)
+				 : snprintf(instance->run_dir, sizeof(instance->run_dir),
+					    CONTROL_RUN_DIR "/%s", instance->name);
+	state = arguments->state_dir ? snprintf(instance->state_dir, sizeof(instance->state_dir),
+						"%s", arguments->state_dir)
+				     : snprintf(instance->state_dir, sizeof(instance->state_dir),
+						CONTROL_STATE_DIR "/%s", instance->name);
+	if (run < (int)sizeof(instance->run_dir) && state < (int)sizeof(instance->state_dir))
 		return 0;
 	return fail(-ENAMETOOLONG, "--run-dir and --state-dir: at most %zu characters",
-		    sizeof(d->run_dir) - 1);
+		    sizeof(instance->run_dir) - 1);
 }
 
 static int serve_instance(struct dfwd *d)
@@ -202,55 +198,44 @@ static int serve_instance(struct dfwd *d)
 	if (r == 0 && !d->once)
 		r = daemon_run(d);
 	else if (refusal_lasts(&d->object, r))
-		r = guard_stay(d);
+		r = guard_stay(&d->guard, &d->devices.links, d->signals);
 	daemon_stop(d);
 	return r;
 }
 
 /* Ends enforcement without a daemon, for pins on which no daemon can start. */
-static int detach_instance(const struct dfwd *d)
+static int detach_instance(const struct instance *instance)
 {
 	_cleanup_close_ int pins = -1;
-	int r = namespace_check(d->instance);
+	int r = namespace_check(instance->name);
 
 	if (r == 0)
-		r = former_end(d->instance, d->run_dir);
+		r = former_end(instance->name, instance->run_dir);
 	if (r == 0)
-		r = bridge_guard_end(d->instance, d->run_dir);
+		r = bridge_guard_end(instance->name, instance->run_dir);
 	if (r == 0)
-		r = shut_end(d->instance, d->run_dir, NULL, NULL);
+		r = shut_end(instance->name, instance->run_dir, NULL, NULL);
 	if (r == 0)
-		r = pins_lock(d->instance, &pins);
+		r = pins_lock(instance->name, &pins);
 	if (r == -ENOENT)
 		r = 0;
 	if (r == 0)
-		r = attach_end_all(d->instance, d->run_dir);
+		r = attach_end_all(instance->name, instance->run_dir);
 	if (r == 0)
-		r = uplinks_end_all(d->instance, d->run_dir);
+		r = uplinks_end_all(instance->name, instance->run_dir);
 	if (r == 0)
-		r = object_unpin(d->instance);
+		r = object_unpin(instance->name);
 	if (r == 0)
-		r = directory_clear(d->run_dir, "sync");
+		r = directory_clear(instance->run_dir, "sync");
 	if (r == 0)
-		log_notice("detached: enforcement of instance %s has ended", d->instance);
+		log_notice("detached: enforcement of instance %s has ended", instance->name);
 	return r;
 }
 
 int main(int argc, char **argv)
 {
-	static struct bridges bridges;
-	static struct cluster_link cluster;
-	static struct learn learn;
-	static struct live live;
-	static struct vport_index index;
-	static struct dfwd d = {.bridges = &bridges,
-				.cluster = &cluster,
-				.index = &index,
-				.learn = &learn,
-				.live = &live,
-				.epoll = -1,
-				.signals = -1,
-				.timer = -1};
+	static struct dfwd d;
+	struct instance *instance = &d.instance;
 	struct arguments arguments = {.instance = DFW_DEFAULT_INSTANCE};
 	_cleanup_close_ int lock = -1;
 	char config[PATH_MAX];
@@ -261,17 +246,21 @@ int main(int argc, char **argv)
 	umask(0077);
 	if (parse_dfwd_arguments(argc, argv, &arguments) < 0)
 		return EXIT_USAGE;
-	d.instance = arguments.instance;
-	snprintf(config, sizeof(config), CONFIG_DIR "/%s.conf", d.instance);
-	d.config_path = arguments.config ? arguments.config : config;
-	d.config_wanted = arguments.config != NULL;
+	d.epoll = d.signals = d.timer = -1;
+	instance->name = arguments.instance;
+	snprintf(config, sizeof(config), CONFIG_DIR "/%s.conf", instance->name);
+	instance->config_path = arguments.config ? arguments.config : config;
+	instance->config_wanted = arguments.config != NULL;
 
 	if (arguments.check)
-		return config_read(d.config_path, d.config_wanted, &d.config) < 0 ? EXIT_FAILURE
-										  : EXIT_SUCCESS;
-	r = set_directories(&d, &arguments);
+		return config_read(instance->config_path, instance->config_wanted,
+				   &instance->config) < 0
+			       ? EXIT_FAILURE
+			       : EXIT_SUCCESS;
+	r = set_directories(instance, &arguments);
 	if (r == 0 && arguments.keep) {
-		if (!keeper_wait(d.instance, d.run_dir, d.state_dir, arguments.keep))
+		if (!keeper_wait(instance->name, instance->run_dir, instance->state_dir,
+				 arguments.keep))
 			return EXIT_SUCCESS;
 		d.once = true;
 	} else if (r == 0) {
@@ -280,17 +269,17 @@ int main(int argc, char **argv)
 	if (r == 0)
 		r = check_privileges();
 	if (r == 0 && !arguments.detach)
-		r = check_surroundings(&d);
+		r = check_surroundings(instance);
 	if (r == 0)
-		r = daemon_lock(d.run_dir, "dfwd", d.instance, &lock);
+		r = daemon_lock(instance->run_dir, "dfwd", instance->name, &lock);
 	if (r == -EBUSY && arguments.detach)
 		log_error("--detach is for a dead dfwd; while one runs, `dfwctl -i %s shutdown "
 			  "--detach` ends it and all filtering",
-			  d.instance);
+			  instance->name);
 	if (r < 0)
 		return EXIT_FAILURE;
 	if (arguments.detach)
-		return detach_instance(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+		return detach_instance(instance) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
 	raise_limits();
 	come_first();
 	return serve_instance(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;

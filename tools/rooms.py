@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
-"""Checks the order of the rooms: which folder may use which, by the calls that the linker sees and
-by includes. Also checks that no two files define functions of the same name.
+"""Checks the order of the rooms: which folder may use which, by the calls that the linker sees, by
+includes, and by the structs that a file names. Also checks that no two files define functions of
+the same name.
 
 Needs the objects of `make all`. Prints a line for each use that breaks a rule, and exits with 1 if
 there is any.
@@ -75,6 +76,20 @@ def includes():
                 yield source, beside if os.path.exists(beside) else name
 
 
+def named_structs():
+    """(user, header, name) for each struct of dfwd's headers that a file names. A pointer to a
+    struct needs no include, so includes() would miss it."""
+    homes, named = {}, set()
+    for source in sources("loader"):
+        with open(source, encoding="utf-8") as file:
+            text = file.read()
+        own = set(re.findall(r"\bstruct (\w+) \{", text))
+        if source.endswith(".h"):
+            homes.update(dict.fromkeys(own, source))
+        named |= {(source, name) for name in set(re.findall(r"\bstruct (\w+)", text)) - own}
+    return [(user, homes[name], name) for user, name in sorted(named) if name in homes]
+
+
 def repeated_names():
     """(function, files) for each name that several files define. Reads the sources, since the
     objects lack inlined functions."""
@@ -122,6 +137,9 @@ def main():
     for user, used in includes():
         if goes_up(user, used):
             errors.append(f"{user} includes {used}: {rule}")
+    for user, header, name in named_structs():
+        if goes_up(user, header):
+            errors.append(f"{user} names struct {name} of {header}: {rule}")
     for name, files in repeated_names():
         errors.append(f"{name}() is defined in {' and '.join(files)}: rename one, or share it")
     circles = [circle for circle in (find_circle(uses, file) for file in sorted(uses)) if circle]

@@ -18,6 +18,7 @@
 #include "json.h"
 #include "loader/kernel/links.h"
 #include "loader/kernel/netlink.h"
+#include "loader/kernel/uplink.h"
 #include "loader/state/ports.h"
 #include "loader/state/state_file.h"
 #include "loader/state/uplink_list.h"
@@ -26,28 +27,28 @@
 
 #define LOOK_NS 1000000000ULL /* check the table so often: other tools may flush it */
 
-static const char *list_path(const struct dfwd *d, char *path)
+static const char *list_path(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/bridges.json", d->state_dir);
+	snprintf(path, PATH_MAX, "%s/bridges.json", instance->state_dir);
 	return path;
 }
 
-static const char *boot_path(const struct dfwd *d, char *path)
+static const char *boot_path(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/guard.nft", d->state_dir);
+	snprintf(path, PATH_MAX, "%s/guard.nft", instance->state_dir);
 	return path;
 }
 
 /* ---- Guarded bridges and open devices -------------------------------------------------------- */
 
 /* Merges the bridges from commands and from the configuration: {"br0": ["eth0"]}. */
-static json_t *wanted_bridges(const struct dfwd *d)
+static json_t *wanted_bridges(const struct bridge_guard *guard)
 {
-	json_t *all = json_deep_copy(d->bridges->guarded), *known;
+	json_t *all = json_deep_copy(guard->guarded), *known;
 	const char *bridge;
 	json_t *trusted;
 
-	json_object_foreach (d->config.bridges, bridge, trusted) {
+	json_object_foreach (guard->instance->config.bridges, bridge, trusted) {
 		known = json_object_get(all, bridge);
 		if (known)
 			json_array_extend(known, trusted);
@@ -81,10 +82,10 @@ static int compare_index(const void *a, const void *b)
 }
 
 /* Returns the sorted indices of all open devices, malloc'd. NULL: no memory. */
-static uint32_t *list_open(const struct dfwd *d, const json_t *bridges, size_t *nr)
+static uint32_t *list_open(const struct ports *ports, const json_t *bridges, size_t *nr)
 {
 	uint32_t *list;
-	size_t room = d->nr_ports + DFW_MAX_UPLINKS + 1;
+	size_t room = ports->nr + DFW_MAX_UPLINKS + 1;
 	const char *bridge;
 	json_t *trusted;
 
@@ -92,12 +93,12 @@ static uint32_t *list_open(const struct dfwd *d, const json_t *bridges, size_t *
 		room += json_array_size(trusted);
 	list = calloc(room, sizeof(*list));
 	*nr = 0;
-	for (size_t i = 0; list && i < d->nr_ports; i++)
-		if (d->ports[i]->ifindex)
-			list[(*nr)++] = d->ports[i]->ifindex;
+	for (size_t i = 0; list && i < ports->nr; i++)
+		if (ports->list[i]->ifindex)
+			list[(*nr)++] = ports->list[i]->ifindex;
 	for (size_t i = 0; list && i < DFW_MAX_UPLINKS; i++)
-		if (d->uplinks[i] && d->uplinks[i]->ifindex)
-			list[(*nr)++] = d->uplinks[i]->ifindex;
+		if (ports->uplinks[i] && ports->uplinks[i]->ifindex)
+			list[(*nr)++] = ports->uplinks[i]->ifindex;
 	json_object_foreach ((json_t *)bridges, bridge, trusted) {
 		const json_t *name;
 		size_t i;
@@ -155,15 +156,15 @@ static void write_indices(FILE *file, const uint32_t *list, size_t nr)
 	"\t}\n"                                                        \
 	"}\n"
 
-static char *table_text(const struct dfwd *d, const json_t *bridges, const uint32_t *list,
-			size_t nr)
+static char *table_text(const struct bridge_guard *guard, const json_t *bridges,
+			const uint32_t *list, size_t nr)
 {
 	_cleanup_json_ json_t *trusted = json_object();
 	char *text = NULL;
 	size_t bytes, i;
 	FILE *file = open_memstream(&text, &bytes);
-	const char *in = d->bridges->guards_all ? "" : "meta ibrname @bridges ";
-	const char *out = d->bridges->guards_all ? "" : "meta obrname @bridges ";
+	const char *in = guard->guards_all ? "" : "meta ibrname @bridges ";
+	const char *out = guard->guards_all ? "" : "meta obrname @bridges ";
 	const char *bridge;
 	json_t *names;
 	const json_t *name;
@@ -174,12 +175,13 @@ static char *table_text(const struct dfwd *d, const json_t *bridges, const uint3
 		json_array_foreach (names, i, name)
 			json_object_set_new(trusted, json_string_value(name), json_true());
 	for (size_t uplink = 0; uplink < DFW_MAX_UPLINKS; uplink++)
-		if (d->uplinks[uplink])
-			json_object_set_new(trusted, d->uplinks[uplink]->name, json_true());
+		if (guard->ports->uplinks[uplink])
+			json_object_set_new(trusted, guard->ports->uplinks[uplink]->name,
+					    json_true());
 	fprintf(file,
 		"# dfwd writes this: dfwctl(8), bridge guard.\n"
 		"table bridge dfw-%s\ndelete table bridge dfw-%s\ntable bridge dfw-%s {\n",
-		d->instance, d->instance, d->instance);
+		guard->instance->name, guard->instance->name, guard->instance->name);
 	write_names(file, "bridges", bridges);
 	write_names(file, "trusted", trusted);
 	fprintf(file, "\tset open { type iface_index; size 16384;%s", nr ? " elements = {" : "");
@@ -256,166 +258,165 @@ int bridge_guard_end(const char *instance, const char *run_dir)
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
-static int write_boot_file(const struct dfwd *d, const json_t *bridges)
+static int write_boot_file(const struct bridge_guard *guard, const json_t *bridges)
 {
-	_cleanup_free_ char *text = table_text(d, bridges, NULL, 0);
+	_cleanup_free_ char *text = table_text(guard, bridges, NULL, 0);
 	char path[PATH_MAX];
-	int r = text ? file_replace(boot_path(d, path), text, strlen(text)) : -ENOMEM;
+	int r = text ? file_replace(boot_path(guard->instance, path), text, strlen(text)) : -ENOMEM;
 
-	return r < 0 ? fail_errno(r, "%s", boot_path(d, path)) : 0;
+	return r < 0 ? fail_errno(r, "%s", boot_path(guard->instance, path)) : 0;
 }
 
-static int try_table(const struct dfwd *d, const json_t *bridges, const uint32_t *list, size_t nr)
+static int try_table(const struct bridge_guard *guard, const json_t *bridges, const uint32_t *list,
+		     size_t nr)
 {
-	_cleanup_free_ char *text = table_text(d, bridges, list, nr);
+	_cleanup_free_ char *text = table_text(guard, bridges, list, nr);
 
-	return text ? run_nft(d->run_dir, text, !d->bridges->guards_all) : -ENOMEM;
+	return text ? run_nft(guard->instance->run_dir, text, !guard->guards_all) : -ENOMEM;
 }
 
-static int load_table(struct dfwd *d, const json_t *bridges)
+static int load_table(struct bridge_guard *guard, const json_t *bridges)
 {
 	size_t nr;
-	_cleanup_free_ uint32_t *list = list_open(d, bridges, &nr);
-	int r = list ? try_table(d, bridges, list, nr) : -ENOMEM;
+	_cleanup_free_ uint32_t *list = list_open(guard->ports, bridges, &nr);
+	int r = list ? try_table(guard, bridges, list, nr) : -ENOMEM;
 
-	if (r == -EIO && !d->bridges->guards_all) {
-		d->bridges->guards_all = true;
-		r = try_table(d, bridges, list, nr);
+	if (r == -EIO && !guard->guards_all) {
+		guard->guards_all = true;
+		r = try_table(guard, bridges, list, nr);
 		if (r == 0)
 			log_warning("this kernel's nftables does not know bridges by name "
 				    "(CONFIG_NFT_BRIDGE_META): all bridges are guarded");
 		else
-			d->bridges->guards_all = false;
+			guard->guards_all = false;
 	}
 	if (r == 0)
-		r = write_boot_file(d, bridges);
+		r = write_boot_file(guard, bridges);
 	if (r < 0)
 		return r;
-	free(d->bridges->open);
-	d->bridges->open = TAKE_PTR(list);
-	d->bridges->nr_open = nr;
+	free(guard->open);
+	guard->open = TAKE_PTR(list);
+	guard->nr_open = nr;
 	return 0;
 }
 
-static int guard_all(struct dfwd *d)
+static int guard_all(struct bridge_guard *guard)
 {
-	_cleanup_json_ json_t *bridges = wanted_bridges(d);
+	_cleanup_json_ json_t *bridges = wanted_bridges(guard);
 	char path[PATH_MAX];
 
 	if (json_object_size(bridges))
-		return load_table(d, bridges);
+		return load_table(guard, bridges);
 	/* A dfwd that died may have left a table that is listed nowhere. */
-	unlink(boot_path(d, path));
-	return bridge_guard_end(d->instance, d->run_dir);
+	unlink(boot_path(guard->instance, path));
+	return bridge_guard_end(guard->instance->name, guard->instance->run_dir);
 }
 
-static int update_open(struct dfwd *d, const json_t *bridges)
+static int update_open(struct bridge_guard *guard, const json_t *bridges)
 {
 	size_t nr, bytes;
-	_cleanup_free_ uint32_t *list = list_open(d, bridges, &nr);
+	_cleanup_free_ uint32_t *list = list_open(guard->ports, bridges, &nr);
 	_cleanup_free_ char *text = NULL;
 	FILE *file;
 	int r;
 
 	if (!list)
 		return -ENOMEM;
-	if (nr == d->bridges->nr_open &&
-	    (!nr || memcmp(list, d->bridges->open, nr * sizeof(*list)) == 0))
+	if (nr == guard->nr_open && (!nr || memcmp(list, guard->open, nr * sizeof(*list)) == 0))
 		return 0;
 	file = open_memstream(&text, &bytes);
 	if (!file)
 		return -ENOMEM;
-	fprintf(file, "flush set bridge dfw-%s open\n", d->instance);
+	fprintf(file, "flush set bridge dfw-%s open\n", guard->instance->name);
 	if (nr) {
-		fprintf(file, "add element bridge dfw-%s open {", d->instance);
+		fprintf(file, "add element bridge dfw-%s open {", guard->instance->name);
 		write_indices(file, list, nr);
 		fputs(" }\n", file);
 	}
 	fclose(file);
-	r = text ? run_nft(d->run_dir, text, false) : -ENOMEM;
+	r = text ? run_nft(guard->instance->run_dir, text, false) : -ENOMEM;
 	if (r < 0)
 		return r;
-	free(d->bridges->open);
-	d->bridges->open = TAKE_PTR(list);
-	d->bridges->nr_open = nr;
+	free(guard->open);
+	guard->open = TAKE_PTR(list);
+	guard->nr_open = nr;
 	return 0;
 }
 
-void bridge_guard_tick(struct dfwd *d)
+void bridge_guard_tick(struct bridge_guard *guard)
 {
-	struct bridges *state = d->bridges;
 	uint64_t now_ns = monotonic_ns();
 	_cleanup_json_ json_t *bridges = NULL;
 
-	if (!state->guard_dirty && now_ns < state->guard_ns)
+	if (!guard->bridges->guard_dirty && now_ns < guard->check_ns)
 		return;
-	state->guard_ns = now_ns + LOOK_NS;
-	bridges = wanted_bridges(d);
+	guard->check_ns = now_ns + LOOK_NS;
+	bridges = wanted_bridges(guard);
 	if (!json_object_size(bridges)) {
-		state->guard_dirty = false;
-	} else if (!table_is_there(d->instance)) {
+		guard->bridges->guard_dirty = false;
+	} else if (!table_is_there(guard->instance->name)) {
 		log_warning("somebody has removed the guard of bridges: dfwd restores it");
-		state->guard_dirty = guard_all(d) < 0;
-	} else if (state->guard_dirty) {
-		state->guard_dirty = update_open(d, bridges) < 0;
+		guard->bridges->guard_dirty = guard_all(guard) < 0;
+	} else if (guard->bridges->guard_dirty) {
+		guard->bridges->guard_dirty = update_open(guard, bridges) < 0;
 	}
 }
 
-void bridge_guard_configure(struct dfwd *d)
+void bridge_guard_configure(struct bridge_guard *guard)
 {
-	guard_all(d);
+	guard_all(guard);
 }
 
-int bridge_guard_open(struct dfwd *d)
+int bridge_guard_open(struct bridge_guard *guard)
 {
 	char path[PATH_MAX];
-	int r = state_file_read(list_path(d, path), &d->bridges->guarded);
+	int r = state_file_read(list_path(guard->instance, path), &guard->guarded);
 
 	if (r == -ENOENT)
-		d->bridges->guarded = json_object();
+		guard->guarded = json_object();
 	else if (r < 0)
 		return r;
 	/* Without nft the vports are enforced all the same. */
-	d->bridges->guard_dirty = guard_all(d) < 0;
+	guard->bridges->guard_dirty = guard_all(guard) < 0;
 	return 0;
 }
 
-void bridge_guard_close(struct dfwd *d)
+void bridge_guard_close(struct bridge_guard *guard)
 {
-	json_decref(d->bridges->guarded);
-	free(d->bridges->open);
-	d->bridges->guarded = NULL;
-	d->bridges->open = NULL;
+	json_decref(guard->guarded);
+	free(guard->open);
+	guard->guarded = NULL;
+	guard->open = NULL;
 }
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
 /* Loads the table first, so that a change that nft refuses is not saved. */
-static int change_guarded(struct dfwd *d, json_t *guarded)
+static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 {
-	json_t *former = d->bridges->guarded;
+	json_t *former = guard->guarded;
 	_cleanup_free_ char *text = json_dumps(guarded, JSON_INDENT(1));
 	char path[PATH_MAX];
 	int r;
 
-	d->bridges->guarded = guarded;
-	r = text ? guard_all(d) : -ENOMEM;
+	guard->guarded = guarded;
+	r = text ? guard_all(guard) : -ENOMEM;
 	if (r == 0) {
-		r = file_replace(list_path(d, path), text, strlen(text));
+		r = file_replace(list_path(guard->instance, path), text, strlen(text));
 		r = r < 0 ? fail_errno(r, "%s", path) : 0;
 	}
 	if (r == 0) {
 		json_decref(former);
 		return 0;
 	}
-	d->bridges->guarded = former;
+	guard->guarded = former;
 	json_decref(guarded);
-	guard_all(d);
+	guard_all(guard);
 	return r;
 }
 
 struct own_device {
-	const struct dfwd *d;
+	const struct bridge_guard *guard;
 	const json_t *bridges;
 	uint32_t bridge;
 	char name[IF_NAMESIZE];
@@ -427,13 +428,14 @@ static void find_own(const struct link_event *event, void *data)
 	struct own_device *own = data;
 
 	if (event->bridge == own->bridge && event->host &&
-	    !uplinks_find(own->d->uplinks, event->name) && !is_trusted(own->bridges, event->name))
+	    !uplinks_find(own->guard->ports->uplinks, event->name) &&
+	    !is_trusted(own->bridges, event->name))
 		snprintf(own->name, sizeof(own->name), "%s", event->name);
 }
 
-static int check_own(const struct dfwd *d, const char *bridge, const json_t *bridges)
+static int check_own(const struct bridge_guard *guard, const char *bridge, const json_t *bridges)
 {
-	struct own_device own = {.d = d, .bridges = bridges, .bridge = links_index(bridge)};
+	struct own_device own = {.guard = guard, .bridges = bridges, .bridge = links_index(bridge)};
 	int r = own.bridge ? links_list(find_own, &own) : 0;
 
 	if (r < 0 || !own.name[0])
@@ -444,9 +446,9 @@ static int check_own(const struct dfwd *d, const char *bridge, const json_t *bri
 		    own.name, bridge, own.name);
 }
 
-int bridge_guard(struct dfwd *d, const char *bridge, const json_t *trusted)
+int bridge_guard(struct bridge_guard *guard, const char *bridge, const json_t *trusted)
 {
-	json_t *guarded = json_deep_copy(d->bridges->guarded);
+	json_t *guarded = json_deep_copy(guard->guarded);
 	const json_t *name;
 	size_t i;
 	int r;
@@ -457,34 +459,34 @@ int bridge_guard(struct dfwd *d, const char *bridge, const json_t *trusted)
 			return fail(-EINVAL, "trust: not the name of a network device");
 		}
 	json_object_set_new(guarded, bridge, trusted ? json_deep_copy(trusted) : json_array());
-	r = check_own(d, bridge, guarded);
+	r = check_own(guard, bridge, guarded);
 	if (r < 0) {
 		json_decref(guarded);
 		return r;
 	}
-	return change_guarded(d, guarded);
+	return change_guarded(guard, guarded);
 }
 
-int bridge_open(struct dfwd *d, const char *bridge)
+int bridge_open(struct bridge_guard *guard, const char *bridge)
 {
 	json_t *guarded;
 
-	if (json_object_get(d->config.bridges, bridge)) {
+	if (json_object_get(guard->instance->config.bridges, bridge)) {
 		return fail(-EINVAL, "bridge %s is guarded by %s: change it there, and reload dfwd",
-			    bridge, d->config_path);
+			    bridge, guard->instance->config_path);
 	}
-	if (!json_object_get(d->bridges->guarded, bridge)) {
+	if (!json_object_get(guard->guarded, bridge)) {
 		return fail(-EINVAL, "bridge \"%s\" is not guarded", bridge);
 	}
-	guarded = json_deep_copy(d->bridges->guarded);
+	guarded = json_deep_copy(guard->guarded);
 	json_object_del(guarded, bridge);
-	return change_guarded(d, guarded);
+	return change_guarded(guard, guarded);
 }
 
 /* ---- Unguarded bridge ports ------------------------------------------------------------------ */
 
 struct missing {
-	struct dfwd *d;
+	struct bridge_guard *guard;
 	json_t *bridges;
 	json_t *list;
 };
@@ -494,8 +496,9 @@ static void add_missing(const struct link_event *event, void *data)
 	struct missing *missing = data;
 	char bridge[IF_NAMESIZE];
 
-	if (!event->bridge || event->host || ports_find_ifindex(missing->d, event->ifindex) ||
-	    uplinks_find(missing->d->uplinks, event->name) ||
+	if (!event->bridge || event->host ||
+	    ports_find_ifindex(missing->guard->ports, event->ifindex) ||
+	    uplinks_find(missing->guard->ports->uplinks, event->name) ||
 	    is_trusted(missing->bridges, event->name) || !if_indextoname(event->bridge, bridge))
 		return;
 	json_array_append_new(missing->list,
@@ -503,9 +506,10 @@ static void add_missing(const struct link_event *event, void *data)
 					"shut", json_object_get(missing->bridges, bridge) != NULL));
 }
 
-json_t *bridge_guard_missing(struct dfwd *d)
+json_t *bridge_guard_missing(struct bridge_guard *guard)
 {
-	struct missing missing = {.d = d, .bridges = wanted_bridges(d), .list = json_array()};
+	struct missing missing = {
+		.guard = guard, .bridges = wanted_bridges(guard), .list = json_array()};
 
 	if (links_list(add_missing, &missing) < 0)
 		log_error("cannot list the devices");
@@ -513,16 +517,16 @@ json_t *bridge_guard_missing(struct dfwd *d)
 	return missing.list;
 }
 
-bool device_is_open(struct dfwd *d, const char *device)
+bool device_is_open(struct bridge_guard *guard, const char *device)
 {
 	_cleanup_json_ json_t *missing = NULL;
 	const json_t *entry;
 	size_t i;
 
 	/* The bridge must stop forwarding for the device as soon as its vport is gone. */
-	d->bridges->guard_dirty = true;
-	bridge_guard_tick(d);
-	missing = bridge_guard_missing(d);
+	guard->bridges->guard_dirty = true;
+	bridge_guard_tick(guard);
+	missing = bridge_guard_missing(guard);
 	json_array_foreach (missing, i, entry)
 		if (strcmp(json_text(entry, "device"), device) == 0)
 			return !json_is_true(json_object_get(entry, "shut"));

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_BRIDGE_GUARD_H
 #define DFW_LOADER_BRIDGE_GUARD_H
 
-#include "loader/state/dfwd.h"
+#include "loader/state/ports.h"
 
 /*
  * A guarded bridge forwards frames only on bridge ports that a vport enforces or that are trusted.
@@ -11,25 +11,37 @@
  * state directory restores the table before dfwd starts.
  */
 
+struct bridge_guard {
+	const struct instance *instance;
+	const struct ports *ports;
+	struct bridges *bridges;
+
+	json_t *guarded; /* set by commands; bridges and trusted devices: {"br0": ["eth0"]} */
+	uint32_t *open;	 /* indices of the devices that the table lets through */
+	size_t nr_open;
+	bool guards_all;   /* the kernel cannot tell one bridge from another */
+	uint64_t check_ns; /* when to check next that the table exists */
+};
+
 /* Reads bridges.json and brings the table into force. 0 or a negative errno, logged. */
-int bridge_guard_open(struct dfwd *d);
-void bridge_guard_close(struct dfwd *d);
+int bridge_guard_open(struct bridge_guard *guard);
+void bridge_guard_close(struct bridge_guard *guard);
 /* Many times a second: tells the table which devices are enforced, if that has changed. */
-void bridge_guard_tick(struct dfwd *d);
+void bridge_guard_tick(struct bridge_guard *guard);
 /* Rebuilds the table after the configuration or the uplinks have changed. */
-void bridge_guard_configure(struct dfwd *d);
+void bridge_guard_configure(struct bridge_guard *guard);
 
 /* Guards the bridge, which need not be there yet. `trusted`: an array of names of devices. -EINVAL:
  * wrong input. */
-int bridge_guard(struct dfwd *d, const char *bridge, const json_t *trusted);
+int bridge_guard(struct bridge_guard *guard, const char *bridge, const json_t *trusted);
 /* Stops guarding the bridge. */
-int bridge_open(struct dfwd *d, const char *bridge);
+int bridge_open(struct bridge_guard *guard, const char *bridge);
 
 /* Lists the bridge ports that are neither enforced nor trusted: [{"device","bridge","shut"}]. */
-json_t *bridge_guard_missing(struct dfwd *d);
+json_t *bridge_guard_missing(struct bridge_guard *guard);
 /* Whether the device exists and is neither filtered nor shut, now that its vport is gone. Updates
  * the table first, so that a guarded bridge shuts the device. */
-bool device_is_open(struct dfwd *d, const char *device);
+bool device_is_open(struct bridge_guard *guard, const char *device);
 
 /* Takes the table away until the next start, whether a daemon runs or not. 0 or a negative errno,
  * logged. */

@@ -14,7 +14,8 @@
 #include "bridges.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/netlink.h"
-#include "loader/state/dfwd.h"
+#include "loader/kernel/uplink.h"
+#include "loader/state/ports.h"
 #include "log.h"
 #include "paths.h"
 #include "stations.h"
@@ -332,7 +333,7 @@ static uint64_t xmit_until(const struct survey *survey, const struct facts *fact
 	return facts->is_tap ? UINT64_MAX : now_ns + LEASE_NS;
 }
 
-static struct dfw_device describe(const struct dfwd *d, const struct survey *survey,
+static struct dfw_device describe(const struct instance *instance, const struct survey *survey,
 				  uint32_t ifindex, const struct uplink *uplink, uint64_t now_ns)
 {
 	const struct facts *facts = facts_of(survey, ifindex);
@@ -341,7 +342,7 @@ static struct dfw_device describe(const struct dfwd *d, const struct survey *sur
 	struct dfw_device device = {.place = uplink ? DFW_WAY_PLACE_UPLINK(uplink->number)
 						    : DFW_WAY_PLACE_PORTS};
 
-	if (d->config.fast_path && (!uplink || uplink->fast))
+	if (instance->config.fast_path && (!uplink || uplink->fast))
 		device.flags |= DFW_DEVICE_FAST;
 	if (!bridge || !bridge->is_bridge)
 		return device;
@@ -365,27 +366,27 @@ static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 	       !a->xmit_until_ns == !b->xmit_until_ns;
 }
 
-static struct bridged_device *list_devices(const struct dfwd *d, const struct survey *survey,
+static struct bridged_device *list_devices(const struct ports *ports, const struct survey *survey,
 					   size_t *nr)
 {
-	struct bridged_device *list = calloc(d->nr_ports + DFW_MAX_UPLINKS, sizeof(*list));
+	struct bridged_device *list = calloc(ports->nr + DFW_MAX_UPLINKS, sizeof(*list));
 	uint64_t now_ns = monotonic_ns();
 
 	*nr = 0;
 	for (size_t i = 0; list && i < DFW_MAX_UPLINKS; i++) {
-		const struct uplink *uplink = d->uplinks[i];
+		const struct uplink *uplink = ports->uplinks[i];
 
 		if (uplink && uplink->ifindex)
 			list[(*nr)++] = (struct bridged_device){
 				uplink->ifindex,
-				describe(d, survey, uplink->ifindex, uplink, now_ns)};
+				describe(ports->instance, survey, uplink->ifindex, uplink, now_ns)};
 	}
-	for (size_t i = 0; list && *nr && i < d->nr_ports; i++) {
-		uint32_t ifindex = d->ports[i]->ifindex;
+	for (size_t i = 0; list && *nr && i < ports->nr; i++) {
+		uint32_t ifindex = ports->list[i]->ifindex;
 
 		if (ifindex)
 			list[(*nr)++] = (struct bridged_device){
-				ifindex, describe(d, survey, ifindex, NULL, now_ns)};
+				ifindex, describe(ports->instance, survey, ifindex, NULL, now_ns)};
 	}
 	if (*nr)
 		qsort(list, *nr, sizeof(*list), compare_ifindex);
@@ -393,25 +394,26 @@ static struct bridged_device *list_devices(const struct dfwd *d, const struct su
 }
 
 /* Paths end before a device gains a capability, and after it loses one. */
-static int write_devices(struct dfwd *d, struct bridged_device *list, size_t nr, bool *changed)
+static int write_devices(struct bridges *bridges, struct bridged_device *list, size_t nr,
+			 bool *changed)
 {
 	int r = 0;
 
-	for (size_t i = 0; i < d->bridges->nr_known && r == 0; i++) {
-		uint32_t ifindex = d->bridges->known[i].ifindex;
+	for (size_t i = 0; i < bridges->nr_known && r == 0; i++) {
+		uint32_t ifindex = bridges->known[i].ifindex;
 
 		if (bridged_device_find(list, nr, ifindex))
 			continue;
-		r = map_remove(d->object.devices, &ifindex);
+		r = map_remove(bridges->object->devices, &ifindex);
 		*changed = true;
 	}
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		const struct bridged_device *known = bridged_device_find(
-			d->bridges->known, d->bridges->nr_known, list[i].ifindex);
+		const struct bridged_device *known =
+			bridged_device_find(bridges->known, bridges->nr_known, list[i].ifindex);
 
 		if (known && memcmp(&known->value, &list[i].value, sizeof(known->value)) == 0)
 			continue;
-		r = map_put(d->object.devices, &list[i].ifindex, &list[i].value);
+		r = map_put(bridges->object->devices, &list[i].ifindex, &list[i].value);
 		*changed |= !known || !same_device(&known->value, &list[i].value);
 	}
 	return r;
@@ -421,20 +423,20 @@ static int write_devices(struct dfwd *d, struct bridged_device *list, size_t nr,
 
 /* Also forgets the stations: the datapath may have learned some that the bridge refused, for
  * example in a VLAN that the bridge port lacked. */
-static void end_all(struct dfwd *d)
+static void end_all(struct bridges *bridges)
 {
-	if (d->bridges->state)
-		__atomic_fetch_add(&d->bridges->state->stations_epoch, 1, __ATOMIC_SEQ_CST);
-	paths_end(d->bridges);
+	if (bridges->state)
+		__atomic_fetch_add(&bridges->state->stations_epoch, 1, __ATOMIC_SEQ_CST);
+	paths_end(bridges);
 }
 
-static void switch_paths(const struct dfwd *d, bool any)
+static void switch_paths(const struct bridges *bridges, bool any)
 {
-	__atomic_store_n(&d->bridges->state->on, any, __ATOMIC_SEQ_CST);
+	__atomic_store_n(&bridges->state->on, any, __ATOMIC_SEQ_CST);
 }
 
 /* Scans all devices and updates `devices`. Sets *changed if any differ. */
-static int refresh_devices(struct dfwd *d, bool *changed)
+static int refresh_devices(struct bridges *bridges, bool *changed)
 {
 	struct survey survey = {};
 	struct bridged_device *list = NULL;
@@ -446,56 +448,56 @@ static int refresh_devices(struct dfwd *d, bool *changed)
 	if (r == 0)
 		r = survey_features(&survey);
 	if (r == 0) {
-		list = list_devices(d, &survey, &nr);
-		r = list ? write_devices(d, list, nr, changed) : -ENOMEM;
+		list = list_devices(bridges->ports, &survey, &nr);
+		r = list ? write_devices(bridges, list, nr, changed) : -ENOMEM;
 	}
 	free(survey.facts);
 	if (r < 0) {
 		free(list);
 		return fail_errno(r, "cannot read which bridges the devices are in");
 	}
-	free(d->bridges->known);
-	d->bridges->known = list;
-	d->bridges->nr_known = nr;
-	switch_paths(d, nr != 0);
+	free(bridges->known);
+	bridges->known = list;
+	bridges->nr_known = nr;
+	switch_paths(bridges, nr != 0);
 	return 0;
 }
 
-static bool any_uplink(const struct dfwd *d)
+static bool any_uplink(const struct ports *ports)
 {
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
-		if (d->uplinks[i] && d->uplinks[i]->ifindex)
+		if (ports->uplinks[i] && ports->uplinks[i]->ifindex)
 			return true;
 	return false;
 }
 
-void bridges_changed(struct dfwd *d)
+void bridges_changed(struct bridges *bridges)
 {
-	end_all(d);
-	d->bridges->dirty = d->bridges->guard_dirty = true;
+	end_all(bridges);
+	bridges->dirty = bridges->guard_dirty = true;
 }
 
-void bridges_tick(struct dfwd *d)
+void bridges_tick(struct bridges *bridges)
 {
-	struct bridges *bridges = d->bridges;
 	uint64_t now_ns = monotonic_ns();
 	bool changed = bridges->dirty;
 
-	if (!bridges->state || (!changed && (now_ns < bridges->renew_ns || !any_uplink(d))))
+	if (!bridges->state ||
+	    (!changed && (now_ns < bridges->renew_ns || !any_uplink(bridges->ports))))
 		return;
 	/* Paths need an uplink. Without one, a survey of all devices would change nothing. */
-	if (!any_uplink(d) && !bridges->nr_known) {
-		switch_paths(d, false);
+	if (!any_uplink(bridges->ports) && !bridges->nr_known) {
+		switch_paths(bridges, false);
 		bridges->dirty = false;
 		return;
 	}
 	bridges->renew_ns = now_ns + RENEW_NS;
-	bridges->dirty = refresh_devices(d, &changed) < 0;
+	bridges->dirty = refresh_devices(bridges, &changed) < 0;
 	if (!changed)
 		return;
 	/* End the paths again: a packet in flight during the change may have added one. */
-	end_all(d);
-	stations_survey(d->bridges, d->object.stations);
+	end_all(bridges);
+	stations_survey(bridges, bridges->object->stations);
 }
 
 /* ---- Netlink messages ------------------------------------------------------------------------ */
@@ -511,14 +513,14 @@ static bool concerns_us(const struct bridges *bridges, uint32_t ifindex)
 
 static int take_news(const struct nlmsghdr *header, void *data)
 {
-	struct dfwd *d = data;
+	struct bridges *bridges = data;
 	uint32_t ifindex = 0;
 
 	switch (header->nlmsg_type) {
 	case RTM_NEWNEIGH:
 	case RTM_DELNEIGH:
 		if (((const struct ndmsg *)mnl_nlmsg_get_payload(header))->ndm_family == AF_BRIDGE)
-			stations_news(d->bridges, d->object.stations, header);
+			stations_news(bridges, bridges->object->stations, header);
 		return MNL_CB_OK;
 	case RTM_NEWLINK:
 	case RTM_DELLINK:
@@ -535,17 +537,17 @@ static int take_news(const struct nlmsghdr *header, void *data)
 		ifindex = ((const struct br_vlan_msg *)mnl_nlmsg_get_payload(header))->ifindex;
 		break;
 	}
-	if (concerns_us(d->bridges, ifindex))
-		bridges_changed(d);
+	if (concerns_us(bridges, ifindex))
+		bridges_changed(bridges);
 	return MNL_CB_OK;
 }
 
-void bridges_read(struct dfwd *d)
+void bridges_read(struct bridges *bridges)
 {
-	int r = netlink_read(d->bridges->socket, take_news, d);
+	int r = netlink_read(bridges->socket, take_news, bridges);
 
 	if (r == -ENOBUFS) {
-		bridges_changed(d);
+		bridges_changed(bridges);
 		r = 0;
 	}
 	if (r < 0)
@@ -554,19 +556,19 @@ void bridges_read(struct dfwd *d)
 
 /* ---- Start and stop -------------------------------------------------------------------------- */
 
-static int map_state(struct dfwd *d)
+static int map_state(struct bridges *bridges)
 {
 	void *state = mmap(NULL, (size_t)getpagesize(), PROT_READ | PROT_WRITE, MAP_SHARED,
-			   d->object.path_state, 0);
+			   bridges->object->path_state, 0);
 
 	if (state == MAP_FAILED)
 		return -errno;
-	d->bridges->state = state;
+	bridges->state = state;
 	return 0;
 }
 
 /* Reads the entries that the previous dfwd left in `devices`. */
-static int read_known(struct dfwd *d)
+static int read_known(struct bridges *bridges)
 {
 	uint32_t ifindex, *from = NULL;
 	struct bridged_device *known =
@@ -574,18 +576,18 @@ static int read_known(struct dfwd *d)
 
 	if (!known)
 		return -ENOMEM;
-	d->bridges->known = known;
-	while (d->bridges->nr_known < DFW_MAX_PORTS + DFW_MAX_UPLINKS &&
-	       bpf_map_get_next_key(d->object.devices, from, &ifindex) == 0) {
-		struct bridged_device *device = &known[d->bridges->nr_known];
+	bridges->known = known;
+	while (bridges->nr_known < DFW_MAX_PORTS + DFW_MAX_UPLINKS &&
+	       bpf_map_get_next_key(bridges->object->devices, from, &ifindex) == 0) {
+		struct bridged_device *device = &known[bridges->nr_known];
 
 		device->ifindex = ifindex;
 		from = &device->ifindex;
-		if (map_get(d->object.devices, from, &device->value) == 0)
-			d->bridges->nr_known++;
+		if (map_get(bridges->object->devices, from, &device->value) == 0)
+			bridges->nr_known++;
 	}
-	if (d->bridges->nr_known)
-		qsort(known, d->bridges->nr_known, sizeof(*known), compare_ifindex);
+	if (bridges->nr_known)
+		qsort(known, bridges->nr_known, sizeof(*known), compare_ifindex);
 	return 0;
 }
 
@@ -599,13 +601,12 @@ static int join_vlans(const struct bridges *bridges)
 		       : 0;
 }
 
-int bridges_open(struct dfwd *d)
+int bridges_open(struct bridges *bridges)
 {
-	struct bridges *bridges = d->bridges;
-	int r = map_state(d);
+	int r = map_state(bridges);
 
 	if (r == 0)
-		r = read_known(d);
+		r = read_known(bridges);
 	if (r == 0)
 		r = netlink_watch(RTMGRP_LINK | RTMGRP_NEIGH | RTMGRP_TC, &bridges->socket);
 	if (r == 0)
@@ -613,15 +614,13 @@ int bridges_open(struct dfwd *d)
 	if (r < 0)
 		return fail_errno(r, "cannot watch the bridges");
 	bridges->fd = mnl_socket_get_fd(bridges->socket);
-	bridges_changed(d);
-	bridges_tick(d);
+	bridges_changed(bridges);
+	bridges_tick(bridges);
 	return 0;
 }
 
-void bridges_close(struct dfwd *d)
+void bridges_close(struct bridges *bridges)
 {
-	struct bridges *bridges = d->bridges;
-
 	if (bridges->state)
 		munmap(bridges->state, (size_t)getpagesize());
 	bridges->state = NULL;

@@ -16,9 +16,10 @@
  * change. Without dfwd, paths only age out.
  */
 
-struct dfwd;
-
 struct bridges {
+	const struct object *object;
+	const struct ports *ports;
+
 	struct mnl_socket *socket; /* rtnetlink: links, bridges' tables, queueing disciplines */
 	int fd;
 	struct dfw_path_state *state; /* the mapped value of `path_state` */
@@ -26,24 +27,17 @@ struct bridges {
 	size_t nr_known;
 	bool dirty;	   /* something has changed since the last full scan */
 	uint64_t renew_ns; /* when leases are due */
-
-	/* The state of <bridge_guard.h>. */
-	json_t *guarded; /* set by commands; bridges and trusted devices: {"br0": ["eth0"]} */
-	uint32_t *open;	 /* indices of the devices that the table lets through */
-	size_t nr_open;
-	bool guards_all; /* the kernel cannot tell one bridge from another */
-	bool guard_dirty;
-	uint64_t guard_ns; /* when to check next that the table exists */
+	bool guard_dirty;  /* the table of <bridge_guard.h> must follow a change */
 };
 
-int bridges_open(struct dfwd *d);
-void bridges_close(struct dfwd *d);
+int bridges_open(struct bridges *bridges);
+void bridges_close(struct bridges *bridges);
 
 /* Ends all paths and schedules a full scan. */
-void bridges_changed(struct dfwd *d);
+void bridges_changed(struct bridges *bridges);
 /* Handles the pending rtnetlink messages. */
-void bridges_read(struct dfwd *d);
+void bridges_read(struct bridges *bridges);
 /* Called many times a second. Runs the scan that bridges_changed has scheduled. */
-void bridges_tick(struct dfwd *d);
+void bridges_tick(struct bridges *bridges);
 
 #endif

@@ -15,7 +15,7 @@
 #include "json_text.h"
 #include "loader/realise/beside.h"
 #include "loader/realise/realise.h"
-#include "loader/state/dfwd.h"
+#include "loader/realise/realised.h"
 #include "loader/state/group_list.h"
 #include "loader/state/state_file.h"
 #include "loader/state/trial.h"
@@ -85,8 +85,9 @@ static struct verdict_difference *find_difference(const struct dfw_difference_ke
 static void take_difference(void *data, const struct dfw_difference_key *key,
 			    const struct dfw_difference *sum)
 {
-	const struct dfwd *d = data;
-	const struct port *port = key->slot < DFW_MAX_PORTS ? d->slots[key->slot] : NULL;
+	const struct realised *realised = data;
+	const struct port *port =
+		key->slot < DFW_MAX_PORTS ? realised->ports->slots[key->slot] : NULL;
 	struct verdict_difference *difference = find_difference(key);
 
 	if (!key->before) {
@@ -100,33 +101,33 @@ static void take_difference(void *data, const struct dfw_difference_key *key,
 		*difference = (struct verdict_difference){.key = *key, .samples = json_array()};
 		snprintf(difference->vport, sizeof(difference->vport), "%s", port->spec->name);
 		snprintf(difference->before, sizeof(difference->before), "%s",
-			 events_rule_name(&d->events, key->before));
+			 events_rule_name(realised->events, key->before));
 		snprintf(difference->after, sizeof(difference->after), "%s", name_after_key(key));
 	}
 	difference->packets = sum->packets;
 	difference->flows = sum->flows;
 }
 
-static void read_differences(struct dfwd *d)
+static void read_differences(struct realised *realised)
 {
-	int r = beside_differences(d, take_difference, d);
+	int r = beside_differences(realised->object, take_difference, realised);
 
 	if (r < 0)
 		log_errno(r, "cannot read the differences of the staged policy");
 }
 
 /* Freezes the differences of removed vports, so that a new vport does not inherit their counts. */
-static void settle_gone(struct dfwd *d)
+static void settle_gone(const struct ports *ports)
 {
 	for (size_t i = 0; i < candidate.nr_differences; i++) {
 		struct verdict_difference *difference = &candidate.differences[i];
-		const struct port *port = d->slots[difference->key.slot];
+		const struct port *port = ports->slots[difference->key.slot];
 
 		if (difference->settled ||
 		    (port && strcmp(port->spec->name, difference->vport) == 0))
 			continue;
 		difference->settled = true;
-		beside_forget(d, &difference->key.slot);
+		beside_forget(ports->object, &difference->key.slot);
 	}
 }
 
@@ -155,7 +156,7 @@ static void candidate_take_flow(const struct event_view *view)
 	json_array_append_new(candidate.flows, flow);
 }
 
-static void candidate_take(struct dfwd *d, const struct event_view *view)
+static void candidate_take(void *realised, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
 	struct dfw_difference_key key = {
@@ -173,7 +174,7 @@ static void candidate_take(struct dfwd *d, const struct event_view *view)
 	}
 	difference = find_difference(&key);
 	if (!difference) {
-		read_differences(d);
+		read_differences(realised);
 		difference = find_difference(&key);
 	}
 	if (!difference)
@@ -186,7 +187,7 @@ static void candidate_take(struct dfwd *d, const struct event_view *view)
 /* ---- Compiling ------------------------------------------------------------------------------- */
 
 /* Compiles the policy for the current vports and members, and installs it. */
-static int realise_candidate(struct dfwd *d, const struct policy *policy,
+static int realise_candidate(struct realised *realised, const struct policy *policy,
 			     struct policy_errors *errors)
 {
 	_cleanup_free_ const struct compiled_vport **of_slot =
@@ -195,21 +196,23 @@ static int realise_candidate(struct dfwd *d, const struct policy *policy,
 	_cleanup_free_ struct policy_vport *ports = NULL;
 	struct compiled *compiled = NULL;
 	size_t nr = 0, nr_members = 0;
-	int r = of_slot ? policies_ports(d, &ports, &nr) : -ENOMEM;
+	int r = of_slot ? policies_ports(realised, &ports, &nr) : -ENOMEM;
 
 	if (r == 0)
-		r = groups_members(&d->members, &d->config, policy, &members, &nr_members);
+		r = groups_members(&realised->members, &realised->instance->config, policy,
+				   &members, &nr_members);
 	if (r == 0)
 		r = policy_compile_with(policy, ports, nr, members, nr_members, &compiled, errors);
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
-		const struct port *port = ports_find(d, ports[compiled->vports[i].vport].name);
+		const struct port *port =
+			ports_find(realised->ports, ports[compiled->vports[i].vport].name);
 
 		if (port)
 			of_slot[port->slot] = &compiled->vports[i];
 	}
-	r = beside_put(d, compiled, of_slot);
+	r = beside_put(realised, compiled, of_slot);
 	if (r < 0) {
 		compiled_free(compiled);
 		return r;
@@ -218,7 +221,7 @@ static int realise_candidate(struct dfwd *d, const struct policy *policy,
 	free(candidate.of_slot);
 	candidate.compiled = compiled;
 	candidate.of_slot = TAKE_PTR(of_slot);
-	candidate.revision = d->revision;
+	candidate.revision = realised->revision;
 	return 0;
 }
 
@@ -239,7 +242,8 @@ static void forget_candidate(void)
 	memset(&candidate, 0, sizeof(candidate));
 }
 
-static int try(struct dfwd *d, const json_t *bundle, time_t staged_at, struct policy_errors *errors)
+static int try(struct realised *realised, const json_t *bundle, time_t staged_at,
+	       struct policy_errors *errors)
 {
 	struct policy *policy = NULL;
 	int r = bundle_parse(bundle, &policy, errors);
@@ -248,7 +252,7 @@ static int try(struct dfwd *d, const json_t *bundle, time_t staged_at, struct po
 		return fail(r, BUNDLE_FORM_TEXT);
 	if (r < 0)
 		return r;
-	r = realise_candidate(d, policy, errors);
+	r = realise_candidate(realised, policy, errors);
 	if (r < 0) {
 		policy_free(policy);
 		return r;
@@ -259,25 +263,26 @@ static int try(struct dfwd *d, const json_t *bundle, time_t staged_at, struct po
 	return 0;
 }
 
-static const char *candidate_path(const struct dfwd *d, char *path)
+static const char *candidate_path(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/" CANDIDATE_FILE, d->state_dir);
+	snprintf(path, PATH_MAX, "%s/" CANDIDATE_FILE, instance->state_dir);
 	return path;
 }
 
-int candidate_stage(struct dfwd *d, const json_t *bundle, struct policy_errors *errors)
+int candidate_stage(struct realised *realised, const json_t *bundle, struct policy_errors *errors)
 {
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
-	int r = try(d, bundle, time(NULL), errors);
+	int r = try(realised, bundle, time(NULL), errors);
 
 	if (r < 0)
 		return r;
 	forget_differences();
-	beside_forget(d, NULL);
+	beside_forget(realised->object, NULL);
 	text = json_dumps(bundle, JSON_INDENT(1));
-	r = text ? file_replace(candidate_path(d, path), text, strlen(text)) : -ENOMEM;
-	return r < 0 ? fail_errno(r, "%s", candidate_path(d, path)) : 0;
+	r = text ? file_replace(candidate_path(realised->instance, path), text, strlen(text))
+		 : -ENOMEM;
+	return r < 0 ? fail_errno(r, "%s", candidate_path(realised->instance, path)) : 0;
 }
 
 /* A policy that arrives in parts. All hosts have all of it before any host stages it. Meanwhile
@@ -320,7 +325,7 @@ static int coming_add(const json_t *part)
 	return 0;
 }
 
-int candidate_part(struct dfwd *d, const json_t *part, struct policy_errors *errors)
+int candidate_part(struct realised *realised, const json_t *part, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *whole = NULL;
 	json_int_t id = json_number(part, "sender");
@@ -343,61 +348,63 @@ int candidate_part(struct dfwd *d, const json_t *part, struct policy_errors *err
 			return fail(-EINVAL,
 				    "a part of the policy is missing here: stage it again");
 		whole = json_text_read(coming.bundle, coming.used, NULL);
-		r = candidate_stage(d, whole, errors);
+		r = candidate_stage(realised, whole, errors);
 	}
 	coming_end();
 	return r;
 }
 
-int candidate_discard(struct dfwd *d)
+int candidate_discard(struct realised *realised)
 {
 	char path[PATH_MAX];
 	int r;
 
 	if (!candidate.policy)
 		return 0;
-	r = beside_end(d);
+	r = beside_end(realised);
 	if (r < 0)
 		return r;
-	beside_forget(d, NULL);
+	beside_forget(realised->object, NULL);
 	forget_candidate();
-	return unlink(candidate_path(d, path)) < 0 && errno != ENOENT
+	return unlink(candidate_path(realised->instance, path)) < 0 && errno != ENOENT
 		       ? fail_errno(-errno, "%s", path)
 		       : 1;
 }
 
 /* Resumes the saved candidate after a start, with its counts. */
-static int go_on(struct dfwd *d, struct policy_errors *errors)
+static int go_on(struct realised *realised, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	struct stat stat_of_file;
 	char path[PATH_MAX];
 
-	if (state_file_read(candidate_path(d, path), &bundle) == 0 &&
+	if (state_file_read(candidate_path(realised->instance, path), &bundle) == 0 &&
 	    stat(path, &stat_of_file) == 0)
-		return try(d, bundle, stat_of_file.st_mtime, errors);
-	return beside_end(d);
+		return try(realised, bundle, stat_of_file.st_mtime, errors);
+	return beside_end(realised);
 }
 
 /* Recompiles the candidate when vports, members or timed rules have changed. */
-static void candidate_tick(struct dfwd *d)
+static void candidate_tick(void *part)
 {
+	struct realised *realised = part;
 	static bool begun;
 	struct policy_errors errors = {};
 	int64_t now = time(NULL);
 	int r = 0;
 
-	if (!begun && d->ready) {
+	if (!begun && realised->instance->ready) {
 		begun = true;
-		r = go_on(d, &errors);
+		r = go_on(realised, &errors);
 	} else if (candidate.policy && now >= candidate.looked + LOOK_SECONDS) {
 		bool other = policy_set_time(candidate.policy, &host_zones, 0, now);
 
 		candidate.looked = now;
-		if (other || memcmp(&candidate.revision, &d->revision, sizeof(d->revision)) != 0) {
-			read_differences(d);
-			settle_gone(d);
-			r = realise_candidate(d, candidate.policy, &errors);
+		if (other || memcmp(&candidate.revision, &realised->revision,
+				    sizeof(realised->revision)) != 0) {
+			read_differences(realised);
+			settle_gone(realised->ports);
+			r = realise_candidate(realised, candidate.policy, &errors);
 		}
 	}
 	if (r < 0)
@@ -414,7 +421,7 @@ static int by_packets(const void *a, const void *b)
 	return (left->packets < right->packets) - (left->packets > right->packets);
 }
 
-int candidate_report(struct dfwd *d, json_t **report)
+int candidate_report(struct realised *realised, json_t **report)
 {
 	_cleanup_json_ json_t *flows = NULL;
 	json_int_t all_ends = 0;
@@ -423,16 +430,16 @@ int candidate_report(struct dfwd *d, json_t **report)
 
 	if (!candidate.policy)
 		return fail(-EINVAL, "no policy is staged");
-	read_differences(d);
+	read_differences(realised);
 	for (size_t i = 0; i < candidate.nr_differences; i++)
 		candidate.differences[i].flows_before = candidate.differences[i].flows;
 	candidate.flows = json_array();
-	r = beside_sweep(d, events_consume);
+	r = beside_sweep(realised->events);
 	flows = candidate.flows;
 	candidate.flows = NULL;
 	if (r < 0)
 		return r;
-	read_differences(d);
+	read_differences(realised);
 	list = json_array();
 	qsort(candidate.differences, candidate.nr_differences, sizeof(*candidate.differences),
 	      by_packets);
@@ -461,15 +468,14 @@ int candidate_report(struct dfwd *d, json_t **report)
 	return *report ? 0 : -ENOMEM;
 }
 
-static bool candidate_is_there(const struct dfwd *d)
+static bool candidate_is_there(void)
 {
-	(void)d;
 	return candidate.policy;
 }
 
-static void close_candidate(struct dfwd *d)
+static void close_candidate(void *realised)
 {
-	(void)d;
+	(void)realised;
 	forget_candidate();
 }
 

@@ -7,7 +7,7 @@
 #include "loader/state/listener.h"
 #include "policy/policy.h"
 
-struct dfwd;
+struct realised;
 
 /*
  * A candidate policy runs beside the active one and decides nothing. The datapath checks each
@@ -19,19 +19,19 @@ struct dfwd;
 /* in the state directory: a bundle, see <bundle.h> */
 #define CANDIDATE_FILE "policy/candidate.json"
 
-extern const struct listener listener_candidate;
+extern const struct listener listener_candidate; /* its part is a struct realised */
 
 /* Stages the candidate, replacing any former one. Policy errors return -EINVAL and fill *errors. */
-int candidate_stage(struct dfwd *d, const json_t *bundle, struct policy_errors *errors);
+int candidate_stage(struct realised *realised, const json_t *bundle, struct policy_errors *errors);
 /* Like candidate_stage, but takes the bundle in parts, since requests from other hosts are short.
  * The parts come in order, each as {"sender": an id, "offset", "bytes": total size, "text"}. Then
  * {"sender", "stage": true} stages the bundle; false discards it. -EBUSY: another sender's bundle
  * is arriving. */
-int candidate_part(struct dfwd *d, const json_t *part, struct policy_errors *errors);
+int candidate_part(struct realised *realised, const json_t *part, struct policy_errors *errors);
 /* {"staged_at", "decided", "missed", "differences": [{"vport", "direction", "before": {"rule",
  * "allowed"}, "after": the same, "packets", "samples": [as events]}]}. -EINVAL: there is none. */
-int candidate_report(struct dfwd *d, json_t **report);
+int candidate_report(struct realised *realised, json_t **report);
 /* Returns 1, or 0 if there was no candidate. */
-int candidate_discard(struct dfwd *d);
+int candidate_discard(struct realised *realised);
 
 #endif

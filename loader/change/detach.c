@@ -8,29 +8,30 @@
 #include "log.h"
 #include "uplinks.h"
 
-int instance_detach(struct dfwd *d)
+int instance_detach(struct instance *instance, const struct ports *ports, struct uplinks *uplinks,
+		    const struct policy *policy)
 {
 	int r = 0, one;
 
-	rule_history_settle(d);
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		one = d->ports[i]->ifindex ? detach_device(&d->hooks, d->ports[i]) : 0;
+	rule_history_settle(ports, policy);
+	for (size_t i = 0; i < ports->nr; i++) {
+		one = ports->list[i]->ifindex ? detach_device(ports->hooks, ports->list[i]) : 0;
 		r = r < 0 ? r : one;
 	}
-	one = uplinks_detach(d);
+	one = uplinks_detach(uplinks);
 	r = r < 0 ? r : one;
 	if (r == 0)
-		r = bridge_guard_end(d->instance, d->run_dir);
+		r = bridge_guard_end(instance->name, instance->run_dir);
 	if (r == 0)
-		r = shut_end(d->instance, d->run_dir, NULL, NULL);
+		r = shut_end(instance->name, instance->run_dir, NULL, NULL);
 	if (r == 0)
-		r = object_unpin(d->instance);
+		r = object_unpin(instance->name);
 	if (r == 0)
-		r = directory_clear(d->run_dir, "sync");
+		r = directory_clear(instance->run_dir, "sync");
 	if (r < 0)
 		return r;
-	d->detached = true;
-	d->ready = false;
+	instance->detached = true;
+	instance->ready = false;
 	log_notice("detached: enforcement has ended");
 	return 0;
 }

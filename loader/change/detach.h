@@ -2,9 +2,10 @@
 #ifndef DFW_LOADER_DETACH_H
 #define DFW_LOADER_DETACH_H
 
-#include "loader/state/dfwd.h"
+#include "uplinks.h"
 
 /* Ends enforcement and removes every trace of the instance in the kernel, and its run directory. */
-int instance_detach(struct dfwd *d);
+int instance_detach(struct instance *instance, const struct ports *ports, struct uplinks *uplinks,
+		    const struct policy *policy);
 
 #endif

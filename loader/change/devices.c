@@ -18,23 +18,23 @@
 #include "vports.h"
 
 /* A pattern's vport ends with its device, unless it is arriving ahead of its device in a move. */
-static void end_pattern(struct dfwd *d, struct port *port)
+static void end_pattern(struct vport_editor *editor, struct port *port)
 {
 	struct policy_errors errors = {};
 
 	if (port->spec->pattern[0] && !port->spec->arriving &&
-	    remote_ports_end(d, port, &errors) < 0)
+	    remote_ports_end(editor, port, &errors) < 0)
 		log_warning("vport %s: cannot be removed now", port->spec->name);
 	policy_errors_free(&errors);
 }
 
-static void let_go(struct dfwd *d, struct port *port, const char *why)
+static void let_go(struct vport_editor *editor, struct port *port, const char *why)
 {
-	detach_device(&d->hooks, port);
+	detach_device(editor->ports->hooks, port);
 	port->ifindex = 0;
 	port->attach_failed = false;
-	device_tell(d, port, why);
-	end_pattern(d, port);
+	device_tell(editor->enforcer, port, why);
+	end_pattern(editor, port);
 }
 
 /*
@@ -49,81 +49,82 @@ static bool device_is_over(uint32_t ifindex, const char *name)
 }
 
 /* A device that cannot be enforced stays unguarded. That is logged and retried. */
-static void belongs_to_owner(struct dfwd *d, struct port *owner, const struct link_event *event)
+static void belongs_to_owner(struct enforcer *enforcer, struct port *owner,
+			     const struct link_event *event)
 {
 	int r;
 
-	device_note_name(d, owner, event->name);
+	device_note_name(enforcer->ports, owner, event->name);
 	r = event->unfit ? device_refuse(owner, event->unfit)
-			 : device_attach(d, owner, event->ifindex);
+			 : device_attach(enforcer, owner, event->ifindex);
 	owner->attach_failed = r < 0;
 }
 
 /* Adding a vport takes time. Shut the device meanwhile, or unfiltered packets would queue in it. */
-static void add_by_pattern(struct dfwd *d, const struct link_event *event)
+static void add_by_pattern(struct devices *devices, const struct link_event *event)
 {
-	guard_shut_new(d, event);
-	if (vport_add_by_pattern(d, event->name) < 0)
-		d->unmade.any = true;
-	guard_open(d);
+	guard_shut_new(devices->guard, event);
+	if (vport_add_by_pattern(devices->editor, event->name) < 0)
+		devices->unmade.any = true;
+	guard_open(devices->guard);
 }
 
-static void seen(struct dfwd *d, const struct link_event *event)
+static void seen(struct devices *devices, const struct link_event *event)
 {
-	struct port *holder = ports_find_ifindex(d, event->ifindex);
-	struct port *owner = ports_find_owner(d, event);
+	struct port *holder = ports_find_ifindex(devices->ports, event->ifindex);
+	struct port *owner = ports_find_owner(devices->ports, event);
 
 	/* Mostly nothing has changed, and the kernel need not be asked. */
 	if (holder && holder == owner && strcmp(holder->spec->dev, event->name) == 0 &&
-	    !uplinks_find(d->uplinks, event->name) &&
-	    !uplinks_find_ifindex(d->uplinks, event->ifindex))
+	    !uplinks_find(devices->uplinks->list, event->name) &&
+	    !uplinks_find_ifindex(devices->uplinks->list, event->ifindex))
 		return;
 	if (device_is_over(event->ifindex, event->name))
 		return;
-	if (holder && uplinks_find(d->uplinks, event->name)) {
-		let_go(d, holder, "has another name now");
+	if (holder && uplinks_find(devices->uplinks->list, event->name)) {
+		let_go(devices->editor, holder, "has another name now");
 		holder = NULL;
 	}
-	if (uplinks_seen(d, event->ifindex, event->name))
+	if (uplinks_seen(devices->uplinks, event->ifindex, event->name))
 		return;
 	/* A tap that was found by its MAC stays its guest's, also with another MAC. */
 	if (holder && !owner && holder->spec->found)
 		owner = holder;
 	if (holder && holder == owner) {
-		device_note_name(d, owner, event->name);
+		device_note_name(devices->ports, owner, event->name);
 		return;
 	}
 	if (owner && owner->ifindex)
-		let_go(d, owner, "went, and came again");
-	owner = ports_find_owner(d, event);
+		let_go(devices->editor, owner, "went, and came again");
+	owner = ports_find_owner(devices->ports, event);
 	if (owner)
-		belongs_to_owner(d, owner, event);
+		belongs_to_owner(devices->enforcer, owner, event);
 	else if (!event->unfit)
-		add_by_pattern(d, event);
+		add_by_pattern(devices, event);
 	/* The device was renamed. Its new vport, if any, has already taken it over. */
 	if (holder && holder->ifindex)
-		let_go(d, holder, "has another name now");
+		let_go(devices->editor, holder, "has another name now");
 	else if (holder)
-		end_pattern(d, holder);
+		end_pattern(devices->editor, holder);
 }
 
-static void gone(struct dfwd *d, uint32_t ifindex)
+static void gone(struct devices *devices, uint32_t ifindex)
 {
-	struct port *port = ports_find_ifindex(d, ifindex);
+	struct port *port = ports_find_ifindex(devices->ports, ifindex);
 
 	if (port)
-		let_go(d, port, "has gone");
-	uplinks_gone(d, ifindex);
+		let_go(devices->editor, port, "has gone");
+	uplinks_gone(devices->uplinks, ifindex);
 }
 
 static void handle_link_event(const struct link_event *event, void *data)
 {
-	struct dfwd *d = data;
+	struct devices *devices = data;
 
 	if (event->gone)
-		gone(d, event->ifindex);
+		gone(devices, event->ifindex);
 	else
-		seen(d, event);
+		seen(devices, event);
 }
 
 /* ---- All of them ----------------------------------------------------------------------------- */
@@ -159,14 +160,13 @@ static bool is_in_scan(const struct scan *scan, uint32_t ifindex)
 	       bsearch(&ifindex, scan->found, scan->nr, sizeof(*scan->found), compare_ifindex);
 }
 
-static bool has_lost(const struct dfwd *d, const struct port *port, const struct scan *scan)
+static bool has_lost(const struct hooks *hooks, const struct port *port, const struct scan *scan)
 {
-	return port->ifindex &&
-	       (!is_in_scan(scan, port->ifindex) || !attach_lives(&d->hooks, port));
+	return port->ifindex && (!is_in_scan(scan, port->ifindex) || !attach_lives(hooks, port));
 }
 
 /* Takes a snapshot first, since handling a device may change the list of vports. */
-int devices_scan(struct dfwd *d)
+int devices_scan(struct devices *devices)
 {
 	struct scan scan = {};
 	int r = links_list(remember, &scan);
@@ -176,78 +176,79 @@ int devices_scan(struct dfwd *d)
 	if (scan.nr)
 		qsort(scan.found, scan.nr, sizeof(*scan.found), compare_ifindex);
 	if (r == 0) {
-		for (size_t i = d->nr_ports; i > 0; i--)
-			if (i <= d->nr_ports && has_lost(d, d->ports[i - 1], &scan))
-				let_go(d, d->ports[i - 1], "has gone");
+		for (size_t i = devices->ports->nr; i > 0; i--)
+			if (i <= devices->ports->nr &&
+			    has_lost(devices->ports->hooks, devices->ports->list[i - 1], &scan))
+				let_go(devices->editor, devices->ports->list[i - 1], "has gone");
 		for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
-			if (d->uplinks[i] && d->uplinks[i]->ifindex &&
-			    !is_in_scan(&scan, d->uplinks[i]->ifindex))
-				gone(d, d->uplinks[i]->ifindex);
+			if (devices->uplinks->list[i] && devices->uplinks->list[i]->ifindex &&
+			    !is_in_scan(&scan, devices->uplinks->list[i]->ifindex))
+				gone(devices, devices->uplinks->list[i]->ifindex);
 		for (size_t i = 0; i < scan.nr; i++)
-			handle_link_event(&scan.found[i], d);
+			handle_link_event(&scan.found[i], devices);
 	}
 	free(scan.found);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : 0;
 }
 
-void devices_read(struct dfwd *d)
+void devices_read(struct devices *devices)
 {
-	int r = links_read(&d->links, handle_link_event, d);
+	int r = links_read(&devices->links, handle_link_event, devices);
 
 	if (r == -ENOBUFS) {
 		log_info("the kernel dropped messages about devices: looking at all of them");
-		r = devices_scan(d);
+		r = devices_scan(devices);
 	}
 	if (r < 0)
 		log_errno(r, "cannot read the kernel's messages about devices");
 }
 
-void devices_forget_former(const struct dfwd *d)
+void devices_forget_former(const struct ports *ports)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (!d->ports[i]->ifindex)
-			attach_forget(&d->hooks, d->ports[i]);
+	for (size_t i = 0; i < ports->nr; i++)
+		if (!ports->list[i]->ifindex)
+			attach_forget(ports->hooks, ports->list[i]);
 }
 
 /* Whether a pattern vport's device went while no daemon ran, or now belongs to another vport. */
-static bool is_left_over(const struct dfwd *d, const struct port *port)
+static bool is_left_over(const struct ports *ports, const struct port *port)
 {
 	uint32_t ifindex;
 
 	if (port->ifindex || !port->spec->pattern[0] || port->spec->arriving)
 		return false;
 	ifindex = links_index(port->spec->dev);
-	return !ifindex || ports_find_ifindex(d, ifindex);
+	return !ifindex || ports_find_ifindex(ports, ifindex);
 }
 
 /* Retries devices whose pattern vport failed. Backs off, since the cause may last and is logged. */
-static void retry_patterns(struct dfwd *d)
+static void retry_patterns(struct devices *devices)
 {
-	if (!d->unmade.any || d->unmade.wait-- > 0)
+	if (!devices->unmade.any || devices->unmade.wait-- > 0)
 		return;
-	d->unmade.any = false;
-	devices_scan(d);
-	d->unmade.pause = d->unmade.any ? 2 * d->unmade.pause % 64 + 1 : 0;
-	d->unmade.wait = d->unmade.pause;
+	devices->unmade.any = false;
+	devices_scan(devices);
+	devices->unmade.pause = devices->unmade.any ? 2 * devices->unmade.pause % 64 + 1 : 0;
+	devices->unmade.wait = devices->unmade.pause;
 }
 
-void devices_retry(struct dfwd *d)
+void devices_retry(struct devices *devices)
 {
-	for (size_t i = d->nr_ports; i > 0; i--) {
-		struct port *port = d->ports[i - 1];
+	for (size_t i = devices->ports->nr; i > 0; i--) {
+		struct port *port = devices->ports->list[i - 1];
 
 		if (port->attach_failed)
-			port->attach_failed = device_enforce(d, port) < 0;
-		else if (is_left_over(d, port))
-			let_go(d, port, "has gone");
+			port->attach_failed = device_enforce(devices->enforcer, port) < 0;
+		else if (is_left_over(devices->ports, port))
+			let_go(devices->editor, port, "has gone");
 	}
-	retry_patterns(d);
+	retry_patterns(devices);
 }
 
-bool devices_enforced(const struct dfwd *d)
+bool devices_enforced(const struct devices *devices)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (d->ports[i]->attach_failed)
+	for (size_t i = 0; i < devices->ports->nr; i++)
+		if (devices->ports->list[i]->attach_failed)
 			return false;
-	return !d->unmade.any;
+	return !devices->unmade.any;
 }

@@ -2,20 +2,36 @@
 #ifndef DFW_LOADER_DEVICES_H
 #define DFW_LOADER_DEVICES_H
 
-#include "loader/state/dfwd.h"
+#include "loader/state/ports.h"
 
 /* Tracks the vports' devices as they appear, disappear and are renamed. */
 
+struct devices {
+	struct ports *ports;
+	struct enforcer *enforcer;
+	struct uplinks *uplinks;
+	struct vport_editor *editor;
+	struct guard *guard;
+
+	struct links links;
+	/* Devices for which a pattern could make no vport. */
+	struct {
+		bool any;
+		int pause; /* seconds between two attempts */
+		int wait;
+	} unmade;
+};
+
 /* Scans all devices. Enforces those that belong to a vport, and forgets those that have gone. */
-int devices_scan(struct dfwd *d);
+int devices_scan(struct devices *devices);
 /* Handles the pending netlink messages. */
-void devices_read(struct dfwd *d);
+void devices_read(struct devices *devices);
 /* Retries failed attachments, and removes pattern vports whose devices have gone unnoticed. */
-void devices_retry(struct dfwd *d);
+void devices_retry(struct devices *devices);
 /* Whether every existing device of a vport is enforced. */
-bool devices_enforced(const struct dfwd *d);
+bool devices_enforced(const struct devices *devices);
 
 /* Unpins the links of vports without a device. Call it at a start, after devices_scan. */
-void devices_forget_former(const struct dfwd *d);
+void devices_forget_former(const struct ports *ports);
 
 #endif

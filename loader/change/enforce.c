@@ -5,40 +5,41 @@
 #include "addr.h"
 #include "bridges.h"
 #include "enforce.h"
+#include "loader/state/events.h"
 #include "loader/state/ports.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "takeover.h"
 
-void device_tell(struct dfwd *d, const struct port *port, const char *change)
+void device_tell(struct enforcer *enforcer, const struct port *port, const char *change)
 {
 	log_info("vport %s: device %s %s", port->spec->name, port->spec->dev, change);
-	bridges_changed(d);
-	d->news.vports = true;
-	events_publish(d, EVENT_TOPIC_DAEMON, "device",
+	bridges_changed(enforcer->bridges);
+	enforcer->ports->news.vports = true;
+	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",
 		       json_pack("{s:s, s:s, s:s}", "change", change, "vport", port->spec->name,
 				 "dev", port->spec->dev));
 }
 
 /* A renamed device may still be attached to another vport. Its hooks are then transferred. */
-int device_attach(struct dfwd *d, struct port *port, uint32_t ifindex)
+int device_attach(struct enforcer *enforcer, struct port *port, uint32_t ifindex)
 {
-	struct port *holder = ports_find_ifindex(d, ifindex);
+	struct port *holder = ports_find_ifindex(enforcer->ports, ifindex);
 	int r;
 
 	if (holder == port)
 		return 0;
-	r = takeover_meet(d, port, ifindex);
+	r = takeover_meet(enforcer->ports, port, ifindex);
 	if (r == 0)
-		r = holder ? attach_pass(&d->hooks, holder, port)
-			   : attach_device(&d->hooks, port, ifindex);
+		r = holder ? attach_pass(enforcer->hooks, holder, port)
+			   : attach_device(enforcer->hooks, port, ifindex);
 	if (r < 0)
 		return r;
 	port->attach_failed = false;
-	ports_reindex(d, port);
+	ports_reindex(enforcer->ports, port);
 	if (holder)
-		device_tell(d, holder, "has another name now");
-	device_tell(d, port, "is enforced");
+		device_tell(enforcer, holder, "has another name now");
+	device_tell(enforcer, port, "is enforced");
 	return 0;
 }
 
@@ -50,38 +51,39 @@ int device_refuse(const struct port *port, const char *unfit)
 	return -EINVAL;
 }
 
-int device_enforce(struct dfwd *d, struct port *port)
+int device_enforce(struct enforcer *enforcer, struct port *port)
 {
 	uint32_t ifindex = links_index(port->spec->dev);
 	struct link_event link;
 
 	if (!ifindex)
 		return 0;
-	if (links_get(ifindex, &link) == 0 && ports_find_owner(d, &link) != port)
+	if (links_get(ifindex, &link) == 0 && ports_find_owner(enforcer->ports, &link) != port)
 		return 0;
-	return link.unfit ? device_refuse(port, link.unfit) : device_attach(d, port, ifindex);
+	return link.unfit ? device_refuse(port, link.unfit)
+			  : device_attach(enforcer, port, ifindex);
 }
 
 /* ---- Finding the device ---------------------------------------------------------------------- */
 
-void device_note_name(struct dfwd *d, struct port *port, const char *name)
+void device_note_name(struct ports *ports, struct port *port, const char *name)
 {
 	if (strcmp(port->spec->dev, name) == 0)
 		return;
 	strcpy(port->spec->dev, name);
 	port->spec->found = true;
-	ports_reindex(d, port);
-	d->news.vports = d->news.save_vports = true;
+	ports_reindex(ports, port);
+	ports->news.vports = ports->news.save_vports = true;
 }
 
 /* Hands on the devices that may have one of the vport's MACs, or be the tap of its guest. */
-static int list_by_macs(struct dfwd *d, const struct vport_spec *spec, link_handler handler,
-			void *data)
+static int list_by_macs(struct enforcer *enforcer, const struct vport_spec *spec,
+			link_handler handler, void *data)
 {
 	int r = 0;
 
 	for (size_t i = 0; i < spec->nr_macs && r == 0; i++)
-		r = link_macs_find(&d->link_macs, spec->macs[i].bytes, handler, data);
+		r = link_macs_find(&enforcer->link_macs, spec->macs[i].bytes, handler, data);
 	return r;
 }
 
@@ -95,7 +97,7 @@ static void find_tap(const struct link_event *link, void *data)
 	spec->found = true;
 }
 
-int device_find(struct dfwd *d, struct vport_spec *spec)
+int device_find(struct enforcer *enforcer, struct vport_spec *spec)
 {
 	int r;
 
@@ -103,7 +105,7 @@ int device_find(struct dfwd *d, struct vport_spec *spec)
 		return fail(-EINVAL, "a vport needs the MAC of its VM, or the name of its device");
 	if (!spec->nr_macs || (spec_names_device(spec) && links_index(spec->dev)))
 		return 0;
-	r = list_by_macs(d, spec, find_tap, spec);
+	r = list_by_macs(enforcer, spec, find_tap, spec);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : 0;
 }
 
@@ -136,10 +138,10 @@ static void check_link_mac(const struct link_event *link, void *data)
 	}
 }
 
-int device_check_macs(struct dfwd *d, const struct vport_spec *spec)
+int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec)
 {
 	struct mac_check check = {.spec = spec};
-	int r = list_by_macs(d, spec, check_link_mac, &check);
+	int r = list_by_macs(enforcer, spec, check_link_mac, &check);
 	uint32_t ifindex = spec->nr_macs && !spec_names_device(spec) ? links_index(spec->dev) : 0;
 	struct link_event named;
 
@@ -162,19 +164,19 @@ int device_check(const char *name)
 	return fail(-EINVAL, "dev: %s %s: it cannot be a vport's", name, link.unfit);
 }
 
-const char *device_of_host(const struct dfwd *d, const char *name)
+const char *device_of_host(const struct ports *ports, const char *name)
 {
 	uint32_t ifindex = links_index(name);
 	const char *why = NULL;
 
-	if (uplinks_find(d->uplinks, name))
+	if (uplinks_find(ports->uplinks, name))
 		return "is an uplink, which leads to the other hosts";
 	return ifindex && links_host(ifindex, &why) == 0 ? why : NULL;
 }
 
-int device_check_guest(const struct dfwd *d, const char *name)
+int device_check_guest(const struct ports *ports, const char *name)
 {
-	const char *why = device_of_host(d, name);
+	const char *why = device_of_host(ports, name);
 
 	if (!why)
 		return 0;
@@ -185,17 +187,17 @@ int device_check_guest(const struct dfwd *d, const char *name)
 		name, why);
 }
 
-int device_begin(struct dfwd *d, const struct port *port, const char *name,
+int device_begin(const struct ports *ports, const struct port *port, const char *name,
 		 struct attaching *attaching)
 {
 	uint32_t ifindex = links_index(name);
 	int r;
 
-	if (ifindex && ports_find_ifindex(d, ifindex)) {
+	if (ifindex && ports_find_ifindex(ports, ifindex)) {
 		return fail(-EBUSY, "dev: %s belonged to another vport a moment ago: try again",
 			    name);
 	}
-	r = attach_begin(&d->hooks, port, ifindex, attaching);
+	r = attach_begin(ports->hooks, port, ifindex, attaching);
 	return r < 0 ? fail_errno(r, "vport %s: cannot attach to device %s", port->spec->name, name)
 		     : 0;
 }

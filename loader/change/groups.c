@@ -10,68 +10,69 @@
 #include "json.h"
 #include "loader/realise/live.h"
 #include "loader/realise/realise.h"
-#include "loader/state/dfwd.h"
+#include "loader/realise/realised.h"
 #include "log.h"
 #include "vports.h"
 
 /* ---- Existing members ------------------------------------------------------------------------ */
 
-void groups_settle(struct dfwd *d)
+void groups_settle(struct realised *realised)
 {
-	if (!d->policy)
+	if (!realised->policy)
 		return;
-	for (size_t i = 0; i < d->members.nr_groups; i++) {
-		const char *name = d->members.groups[i].name;
-		size_t nr = d->members.groups[i].nr;
+	for (size_t i = 0; i < realised->members.nr_groups; i++) {
+		const char *name = realised->members.groups[i].name;
+		size_t nr = realised->members.groups[i].nr;
 		int r;
 
-		if (nr == 0 || policy_group(d->policy, name))
+		if (nr == 0 || policy_group(realised->policy, name))
 			continue;
 		log_notice("group %s is not in the new policy; its %zu members that were added at "
 			   "run time are gone, too",
 			   name, nr);
-		r = members_remove_group(&d->members, name);
+		r = members_remove_group(&realised->members, name);
 		if (r < 0)
 			log_errno(r, "group %s: cannot forget its members", name);
 	}
 }
 
-int groups_restore(struct dfwd *d)
+int groups_restore(struct realised *realised)
 {
 	char path[PATH_MAX];
 	int r;
 
-	snprintf(path, sizeof(path), "%s/" GROUP_MEMBERS_FILE, d->state_dir);
-	r = members_open(&d->members, path);
+	snprintf(path, sizeof(path), "%s/" GROUP_MEMBERS_FILE, realised->instance->state_dir);
+	r = members_open(&realised->members, path);
 	if (r == 0)
-		groups_settle(d);
+		groups_settle(realised);
 	return r;
 }
 
 /* Removes the expired members. */
-static void end_members(struct dfwd *d)
+static void end_members(struct realised *realised)
 {
 	for (;;) {
 		_cleanup_free_ struct group_prefix *prefixes = NULL;
 		const char *group;
 		size_t nr, changed;
-		int r = members_ended(&d->members, (uint32_t)time(NULL), &group, &prefixes, &nr);
+		int r = members_ended(&realised->members, (uint32_t)time(NULL), &group, &prefixes,
+				      &nr);
 
 		if (r < 0 || nr == 0)
 			return;
-		if (groups_change(d, group, prefixes, nr, false, &changed) < 0) {
+		if (groups_change(realised, group, prefixes, nr, false, &changed) < 0) {
 			log_error("group %s: cannot remove %zu members whose time is over", group,
 				  nr);
-			d->members.next_end = (uint32_t)time(NULL) + 1;
+			realised->members.next_end = (uint32_t)time(NULL) + 1;
 			return;
 		}
 	}
 }
 
-void groups_tick(struct dfwd *d)
+void groups_tick(struct realised *realised)
 {
-	end_members(d);
-	members_sync(&d->members);
+	end_members(realised);
+	members_sync(&realised->members);
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */
@@ -99,11 +100,11 @@ static int no_member(const char *group, const struct group_prefix *prefix)
 		    group, prefix_format(&prefix->address, prefix->bits, text));
 }
 
-static int select_prefixes(const struct dfwd *d, const char *group,
+static int select_prefixes(const struct realised *realised, const char *group,
 			   const struct group_prefix *prefixes, size_t nr, bool in,
 			   struct selection *selection)
 {
-	const struct group *found = policy_group(d->policy, group);
+	const struct group *found = policy_group(realised->policy, group);
 
 	selection->prefixes = calloc(nr + 1, sizeof(*selection->prefixes));
 	selection->members = calloc(nr + 1, sizeof(*selection->members));
@@ -113,7 +114,8 @@ static int select_prefixes(const struct dfwd *d, const char *group,
 	qsort(selection->prefixes, nr, sizeof(*prefixes), group_prefix_compare);
 	for (size_t i = 0; i < nr; i++) {
 		struct group_prefix prefix = selection->prefixes[i];
-		const struct group_prefix *there = members_lookup(&d->members, group, &prefix);
+		const struct group_prefix *there =
+			members_lookup(&realised->members, group, &prefix);
 
 		if (!in && !there && !group_built_in(found))
 			return no_member(group, &prefix);
@@ -132,67 +134,68 @@ static int select_prefixes(const struct dfwd *d, const char *group,
 }
 
 /* Returns 0 once the change is in force. */
-static int enforce_selection(struct dfwd *d, const struct selection *selection, bool in)
+static int enforce_selection(struct realised *realised, const struct selection *selection, bool in)
 {
 	bool changed;
 	int r;
 
-	if (d->live->compiled && !compiled_knows(d->live->compiled, selection->members[0].group)) {
-		live_forget(d->live);
-		return vports_realise(d);
+	if (realised->live.compiled &&
+	    !compiled_knows(realised->live.compiled, selection->members[0].group)) {
+		live_forget(&realised->live);
+		return vports_realise(realised);
 	}
-	r = live_change_members(d->live, &d->object, selection->members, selection->nr, in,
-				&changed);
+	r = live_change_members(&realised->live, realised->object, selection->members,
+				selection->nr, in, &changed);
 
 	if (r == 0) {
-		d->changes.in_place++;
-		return changed ? revision_bump(d) : 0;
+		realised->changes.in_place++;
+		return changed ? revision_bump(realised) : 0;
 	}
-	d->changes.no_room += r == -ENOSPC;
+	realised->changes.no_room += r == -ENOSPC;
 	/* The live tables are forgotten now, so this compiles them. */
-	return vports_realise(d);
+	return vports_realise(realised);
 }
 
-static void report_group(struct dfwd *d, const char *group, size_t nr, bool in)
+static void report_group(struct events *events, const char *group, size_t nr, bool in)
 {
 	log_debug("group %s: %zu members %s", group, nr, in ? "added" : "removed");
-	events_publish(d, EVENT_TOPIC_DAEMON, "group",
+	events_publish(events, EVENT_TOPIC_DAEMON, "group",
 		       json_pack("{s:s, s:s, s:I}", "change", in ? "added" : "removed", "group",
 				 group, "members", (json_int_t)nr));
 }
 
-int groups_change(struct dfwd *d, const char *group, const struct group_prefix *prefixes, size_t nr,
-		  bool in, size_t *changed)
+int groups_change(struct realised *realised, const char *group, const struct group_prefix *prefixes,
+		  size_t nr, bool in, size_t *changed)
 {
 	_cleanup_(selection_free) struct selection selection = {};
 	int r;
 
 	*changed = 0;
-	if (!d->policy || !policy_group(d->policy, group)) {
+	if (!realised->policy || !policy_group(realised->policy, group)) {
 		return fail(-EINVAL, "there is no group \"%s\" in the policy in force", group);
 	}
-	r = select_prefixes(d, group, prefixes, nr, in, &selection);
+	r = select_prefixes(realised, group, prefixes, nr, in, &selection);
 	if (r < 0 || (selection.nr == 0 && !in))
 		return r;
 	/* Existing members may get a new expiry time. */
-	r = members_change(&d->members, group, in ? prefixes : selection.prefixes,
+	r = members_change(&realised->members, group, in ? prefixes : selection.prefixes,
 			   in ? nr : selection.nr, in);
-	if (r == -ENOSPC && d->members.nr + selection.nr > GROUP_MEMBERS_MOST) {
+	if (r == -ENOSPC && realised->members.nr + selection.nr > GROUP_MEMBERS_MOST) {
 		return fail(
 			r,
 			"all groups together have at most %u members that were added at run time",
 			GROUP_MEMBERS_MOST);
 	}
 	if (r < 0)
-		return fail_errno(r, "cannot write %s", d->members.path);
+		return fail_errno(r, "cannot write %s", realised->members.path);
 	if (selection.nr == 0)
 		return 0;
-	r = enforce_selection(d, &selection, in);
+	r = enforce_selection(realised, &selection, in);
 	if (r < 0) {
-		members_change(&d->members, group, selection.prefixes, selection.nr, !in);
+		members_change(&realised->members, group, selection.prefixes, selection.nr, !in);
 		return r;
 	}
 	*changed = selection.nr;
-	report_group(d, group, selection.nr, in);
+	report_group(realised->events, group, selection.nr, in);
 	return 0;
 }

@@ -7,20 +7,20 @@
 #include "group_members.h"
 #include "policy/policy.h"
 
-struct dfwd;
+struct realised;
 
 /* Members of groups that come and go at run time: `dfwctl group add`, `group del`. */
 
 /* Reads the journal; groups that the policy in force does not know lose their members. */
-int groups_restore(struct dfwd *d);
+int groups_restore(struct realised *realised);
 /* After a change of policy: forgets the members of groups that are gone. */
-void groups_settle(struct dfwd *d);
+void groups_settle(struct realised *realised);
 /* Once a second. */
-void groups_tick(struct dfwd *d);
+void groups_tick(struct realised *realised);
 
 /* Adds prefixes to the group (`in`) or removes them, all or nothing. *changed counts those really
  * added or removed. -EINVAL: no such group, or no such member to remove. Errors are logged. */
-int groups_change(struct dfwd *d, const char *group, const struct group_prefix *prefixes, size_t nr,
-		  bool in, size_t *changed);
+int groups_change(struct realised *realised, const char *group, const struct group_prefix *prefixes,
+		  size_t nr, bool in, size_t *changed);
 
 #endif

@@ -23,7 +23,7 @@
 /* ---- Before there is a datapath -------------------------------------------------------------- */
 
 struct shutting {
-	struct dfwd *d;
+	struct guard *guard;
 	json_t *devices;	       /* of the vports, by name */
 	json_t *taps;		       /* their MACs, without the first byte */
 	json_t *uplinks;	       /* NULL: not known, so a pattern might shut one */
@@ -67,20 +67,20 @@ static bool is_tap(const struct shutting *shutting, const struct link_event *eve
 	       json_object_get(shutting->taps, mac_format(event->mac, text) + 2);
 }
 
-static void shutting_begin(struct dfwd *d, struct shutting *shutting)
+static void shutting_begin(struct guard *guard, struct shutting *shutting)
 {
 	_cleanup_json_ json_t *vports = NULL, *uplinks = NULL;
 	char path[PATH_MAX];
 	int r;
 
-	state_file_read(ports_file(d, path), &vports);
+	state_file_read(ports_file(guard->instance, path), &vports);
 	*shutting = (struct shutting){
-		.d = d,
+		.guard = guard,
 		.program = -1,
 		.devices = collect_names(json_object_get(vports, "vports"), "dev"),
 		.taps = collect_taps(json_object_get(vports, "vports")),
 	};
-	r = state_file_read(uplinks_file(d, path), &uplinks);
+	r = state_file_read(uplinks_file(guard->instance, path), &uplinks);
 	if (r == 0 || r == -ENOENT)
 		shutting->uplinks = collect_names(json_object_get(uplinks, "uplinks"), "name");
 }
@@ -96,7 +96,7 @@ static void shutting_end(struct shutting *shutting)
 /* Whether vport_guard_by_pattern() would take the device. */
 static bool link_matches(const struct shutting *shutting, const struct link_event *event)
 {
-	const struct config *config = &shutting->d->config;
+	const struct config *config = &shutting->guard->instance->config;
 
 	return config_match(config, event->name) && !config_uplink(config, event->name) &&
 	       shutting->uplinks && !json_object_get(shutting->uplinks, event->name) &&
@@ -106,7 +106,7 @@ static bool link_matches(const struct shutting *shutting, const struct link_even
 static void shut_link(const struct link_event *event, void *data)
 {
 	struct shutting *shutting = data;
-	struct dfwd *d = shutting->d;
+	struct guard *guard = shutting->guard;
 	int r;
 
 	if (event->gone || event->unfit ||
@@ -115,13 +115,13 @@ static void shut_link(const struct link_event *event, void *data)
 	    hooks_enforced(event->ifindex, shutting->datapath))
 		return;
 	if (shutting->program < 0)
-		shutting->program = shut_program(d->instance);
+		shutting->program = shut_program(guard->instance->name);
 	r = shutting->program < 0 ? shutting->program
-				  : shut_device(&d->hooks, event->ifindex, shutting->program);
+				  : shut_device(guard->hooks, event->ifindex, shutting->program);
 	if (r < 0)
 		log_errno(r, "device %s: cannot be shut until the datapath is loaded", event->name);
 	else
-		d->shut = true;
+		guard->shut = true;
 }
 
 static void shut_all(struct shutting *shutting)
@@ -132,11 +132,11 @@ static void shut_all(struct shutting *shutting)
 		log_errno(r, "cannot list the devices, to shut those of vports");
 }
 
-void guard_shut(struct dfwd *d)
+void guard_shut(struct guard *guard)
 {
 	struct shutting shutting;
 
-	shutting_begin(d, &shutting);
+	shutting_begin(guard, &shutting);
 	shut_all(&shutting);
 	shutting_end(&shutting);
 }
@@ -151,23 +151,23 @@ static bool asked_to_end(int signals)
 	return end;
 }
 
-int guard_stay(struct dfwd *d)
+int guard_stay(struct guard *guard, struct links *links, int signals)
 {
 	struct shutting shutting;
-	int r = links_open(&d->links);
+	int r = links_open(links);
 
 	if (r < 0)
 		return r;
-	shutting_begin(d, &shutting);
+	shutting_begin(guard, &shutting);
 	shut_all(&shutting);
 	/* Units that wait for dfwd may start now. */
 	notify("READY=1\nSTATUS=The kernel refuses the datapath; vports without one are kept shut");
-	while (!asked_to_end(d->signals)) {
-		struct pollfd ready[] = {{.fd = d->signals, .events = POLLIN},
-					 {.fd = d->links.fd, .events = POLLIN}};
+	while (!asked_to_end(signals)) {
+		struct pollfd ready[] = {{.fd = signals, .events = POLLIN},
+					 {.fd = links->fd, .events = POLLIN}};
 
 		poll(ready, ARRAY_SIZE(ready), -1);
-		if (links_read(&d->links, shut_link, &shutting) < 0)
+		if (links_read(links, shut_link, &shutting) < 0)
 			shut_all(&shutting);
 	}
 	shutting_end(&shutting);
@@ -179,80 +179,83 @@ int guard_stay(struct dfwd *d)
 
 static bool waits(uint32_t ifindex, void *data)
 {
-	const struct dfwd *d = data;
+	const struct guard *guard = data;
 
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (d->ports[i]->attach_failed && links_index(d->ports[i]->spec->dev) == ifindex)
+	for (size_t i = 0; i < guard->ports->nr; i++)
+		if (guard->ports->list[i]->attach_failed &&
+		    links_index(guard->ports->list[i]->spec->dev) == ifindex)
 			return true;
 	return false;
 }
 
-void guard_open(struct dfwd *d)
+void guard_open(struct guard *guard)
 {
-	if (d->shut)
-		d->shut = shut_end(d->instance, d->run_dir, waits, d) != 0;
+	if (guard->shut)
+		guard->shut = shut_end(guard->instance->name, guard->instance->run_dir, waits,
+				       guard) != 0;
 }
 
-void guard_shut_new(struct dfwd *d, const struct link_event *event)
+void guard_shut_new(struct guard *guard, const struct link_event *event)
 {
 	_cleanup_close_ int program = -1;
 	int r;
 
-	if (!config_match(&d->config, event->name) || device_of_host(d, event->name))
+	if (!config_match(&guard->instance->config, event->name) ||
+	    device_of_host(guard->ports, event->name))
 		return;
-	program = shut_program(d->instance);
-	r = program < 0 ? program : shut_device(&d->hooks, event->ifindex, program);
+	program = shut_program(guard->instance->name);
+	r = program < 0 ? program : shut_device(guard->hooks, event->ifindex, program);
 	if (r < 0)
 		log_errno(r, "device %s: cannot be shut until it has its vport", event->name);
-	d->shut = true;
+	guard->shut = true;
 }
 
 static void guard_owned(const struct link_event *link, void *data)
 {
-	struct dfwd *d = data;
-	struct port *port = ports_find_owner(d, link);
+	struct guard *guard = data;
+	struct port *port = ports_find_owner(guard->ports, link);
 
 	/* A renamed device is still guarded by its former vport. */
-	if (!port || port->ifindex || ports_find_ifindex(d, link->ifindex))
+	if (!port || port->ifindex || ports_find_ifindex(guard->ports, link->ifindex))
 		return;
-	device_note_name(d, port, link->name);
-	port->attach_failed = device_enforce(d, port) < 0;
+	device_note_name(guard->ports, port, link->name);
+	port->attach_failed = device_enforce(guard->editor->enforcer, port) < 0;
 }
 
-static bool any_lacks_device(const struct dfwd *d)
+static bool any_lacks_device(const struct ports *ports)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (!d->ports[i]->ifindex)
+	for (size_t i = 0; i < ports->nr; i++)
+		if (!ports->list[i]->ifindex)
 			return true;
 	return false;
 }
 
-void guard_ports(struct dfwd *d)
+void guard_ports(struct guard *guard)
 {
-	int r = any_lacks_device(d) ? links_list(guard_owned, d) : 0;
+	int r = any_lacks_device(guard->ports) ? links_list(guard_owned, guard) : 0;
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");
 }
 
-static void guard(const struct link_event *event, void *data)
+static void guard_unowned(const struct link_event *event, void *data)
 {
-	struct dfwd *d = data;
+	struct guard *guard = data;
 
-	if (!event->unfit && !ports_find_owner(d, event) &&
-	    !ports_find_ifindex(d, event->ifindex) &&
-	    !uplinks_wanted(d->uplinks, &d->config, event->name))
-		vport_guard_by_pattern(d, event->name);
+	if (!event->unfit && !ports_find_owner(guard->ports, event) &&
+	    !ports_find_ifindex(guard->ports, event->ifindex) &&
+	    !uplinks_wanted(guard->ports->uplinks, &guard->instance->config, event->name))
+		vport_guard_by_pattern(guard->editor, event->name);
 }
 
-void guard_matching(struct dfwd *d)
+void guard_matching(struct guard *guard)
 {
-	const size_t before = d->nr_ports;
-	int r = d->config.nr_patterns ? links_list(guard, d) : 0;
+	const size_t before = guard->ports->nr;
+	int r = guard->instance->config.nr_patterns ? links_list(guard_unowned, guard) : 0;
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");
 	/* Save the vports, or a restart would remove them as leftovers of a crash. */
-	if (d->nr_ports != before)
-		ports_save(d);
+	if (guard->ports->nr != before)
+		ports_save(guard->ports);
 }

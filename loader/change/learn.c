@@ -11,7 +11,6 @@
 #include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/realise.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/ports.h"
 #include "loader/state/wanted.h"
 #include "log.h"
@@ -77,13 +76,13 @@ static void set_question(const struct object *object, uint32_t slot, const struc
 }
 
 /* Returns the state of the VM's question; 0: there is no question. */
-static uint64_t read_question(const struct dfwd *d, const struct claim *claim)
+static uint64_t read_question(const struct object *object, const struct claim *claim)
 {
 	const struct dfw_limit_key key =
 		question_key(claim->slot, &claim->address, DFW_QUESTION_OF_VM);
 	struct dfw_limit question;
 
-	return map_get(d->object.limits, &key, &question) == 0 ? question.bucket_ns : 0;
+	return map_get(object->limits, &key, &question) == 0 ? question.bucket_ns : 0;
 }
 
 /* Returns the address's entry, evicting an old one. NULL: another address has used it recently. */
@@ -173,11 +172,11 @@ static struct kept_address *find_kept_address(struct port *port, const struct df
 	return unused;
 }
 
-static struct port *find_learner(const struct dfwd *d, const struct dfw_addr *address)
+static struct port *find_learner(const struct ports *ports, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (spec_has_learned(d->ports[i]->spec, address))
-			return d->ports[i];
+	for (size_t i = 0; i < ports->nr; i++)
+		if (spec_has_learned(ports->list[i]->spec, address))
+			return ports->list[i];
 	return NULL;
 }
 
@@ -207,23 +206,23 @@ static int compare_learned(const void *a, const void *b)
 }
 
 /* Lists all learned addresses, sorted. NULL: there are none, or no memory. */
-static struct learned_here *list_learned(const struct dfwd *d, size_t *nr)
+static struct learned_here *list_learned(const struct ports *ports, size_t *nr)
 {
 	struct learned_here *list;
 	size_t room = 0;
 
 	*nr = 0;
-	for (size_t i = 0; i < d->nr_ports; i++)
-		room += d->ports[i]->spec->nr_learned;
+	for (size_t i = 0; i < ports->nr; i++)
+		room += ports->list[i]->spec->nr_learned;
 	list = room ? calloc(room, sizeof(*list)) : NULL;
-	for (size_t i = 0; list && i < d->nr_ports; i++)
-		for (size_t k = 0; k < d->ports[i]->spec->nr_learned; k++) {
-			const struct dfw_addr *address = &d->ports[i]->spec->learned[k];
+	for (size_t i = 0; list && i < ports->nr; i++)
+		for (size_t k = 0; k < ports->list[i]->spec->nr_learned; k++) {
+			const struct dfw_addr *address = &ports->list[i]->spec->learned[k];
 
-			struct kept_address *kept = find_kept_address(d->ports[i], address);
+			struct kept_address *kept = find_kept_address(ports->list[i], address);
 
 			list[(*nr)++] =
-				(struct learned_here){*address, d->ports[i], kept->contested};
+				(struct learned_here){*address, ports->list[i], kept->contested};
 			kept->contested = kept->overruled = false;
 		}
 	if (list)
@@ -254,13 +253,13 @@ static void compare_remote_port(const struct remote_port *remote, struct learned
 	}
 }
 
-void learn_compare(struct dfwd *d)
+void learn_compare(struct realised *realised)
 {
 	size_t nr;
-	_cleanup_free_ struct learned_here *list = list_learned(d, &nr);
+	_cleanup_free_ struct learned_here *list = list_learned(realised->ports, &nr);
 
-	for (size_t i = 0; i < d->remote.nr && list; i++)
-		compare_remote_port(&d->remote.list[i], list, nr);
+	for (size_t i = 0; i < realised->remote.nr && list; i++)
+		compare_remote_port(&realised->remote.list[i], list, nr);
 }
 
 /* ---- Noting ---------------------------------------------------------------------------------- */
@@ -283,7 +282,7 @@ static size_t count_claims(const struct learn *learn, uint32_t slot)
 	return nr;
 }
 
-static void note_kept(struct dfwd *d, struct port *port, const struct dfw_addr *address)
+static void note_kept(struct learn *learn, struct port *port, const struct dfw_addr *address)
 {
 	if (spec_has_learned(port->spec, address)) {
 		struct kept_address *kept = find_kept_address(port, address);
@@ -291,34 +290,33 @@ static void note_kept(struct dfwd *d, struct port *port, const struct dfw_addr *
 		kept->kept_ns = monotonic_ns();
 		kept->doubted_ns = kept->given_ns = 0;
 	}
-	for (size_t i = 0; i < d->learn->nr; i++)
-		if (d->learn->claims[i].slot != port->slot &&
-		    same_address(&d->learn->claims[i].address, address))
-			d->learn->claims[i].kept = true;
+	for (size_t i = 0; i < learn->nr; i++)
+		if (learn->claims[i].slot != port->slot &&
+		    same_address(&learn->claims[i].address, address))
+			learn->claims[i].kept = true;
 }
 
 /* Asks the possible owners of the address. Asks the network unless the VM has done so. Asks the
  * vport that has learned the address directly, since the network may not reach it. */
-static void ask_others(struct dfwd *d, const struct port *port, struct claim *claim)
+static void ask_others(struct learn *learn, const struct port *port, struct claim *claim)
 {
 	struct address_question question = question_of(port, claim);
-	struct port *learner = find_learner(d, &claim->address);
+	struct port *learner = find_learner(learn->ports, &claim->address);
 
 	if (learner && learner != port) {
 		claim->kept = is_probing(find_kept_address(learner, &claim->address));
 		if (!claim->kept)
-			ask_port(d->learn, &d->object, learner, &claim->address, claim->vlan);
+			ask_port(learn, learn->object, learner, &claim->address, claim->vlan);
 	}
 	if (claim->what == DFW_CLAIM_ASKED)
 		return;
-	question.probes = may_probe(d->learn, &claim->address);
+	question.probes = may_probe(learn, &claim->address);
 	if (ask_network(&question) < 0)
 		log_debug("vport %s: cannot ask the network for an address", port->spec->name);
 }
 
-static void note_claim(struct dfwd *d, const struct port *port, const struct dfw_event *event)
+static void note_claim(struct learn *learn, const struct port *port, const struct dfw_event *event)
 {
-	struct learn *learn = d->learn;
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
 	uint64_t now = monotonic_ns();
 
@@ -340,40 +338,40 @@ static void note_claim(struct dfwd *d, const struct port *port, const struct dfw
 	};
 	memcpy(claim->mac, event->mac, sizeof(claim->mac));
 	if (event->reason != DFW_CLAIM_FREE)
-		ask_others(d, port, claim);
+		ask_others(learn, port, claim);
 }
 
-static void note_taken(struct dfwd *d, const struct dfw_event *event)
+static void note_taken(struct learn *learn, const struct dfw_event *event)
 {
-	struct claim *claim = find_claim(d->learn, event->slot, &event->key.local);
-	struct asked_address *asked = find_asked_address(d->learn, &event->key.local);
+	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
+	struct asked_address *asked = find_asked_address(learn, &event->key.local);
 
 	if (claim)
 		memcpy(claim->taken_by, event->mac, sizeof(claim->taken_by));
-	if (asked && !find_learner(d, &event->key.local))
+	if (asked && !find_learner(learn->ports, &event->key.local))
 		asked->taken_ns = monotonic_ns();
 }
 
-void learn_note(struct dfwd *d, const struct dfw_event *event)
+void learn_note(struct learn *learn, const struct dfw_event *event)
 {
-	struct port *port = d->slots[event->slot];
+	struct port *port = learn->ports->slots[event->slot];
 
 	/* Ignore events of an earlier vport in this slot. */
 	if (!port || event->time_ns < port->made_ns)
 		return;
 	switch (event->reason) {
 	case DFW_CLAIM_KEPT:
-		note_kept(d, port, &event->key.local);
+		note_kept(learn, port, &event->key.local);
 		break;
 	case DFW_CLAIM_SENT:
 		/* A router sends from many addresses, but answers only for its own. */
-		ask_port(d->learn, &d->object, port, &event->key.local, event->key.vlan);
+		ask_port(learn, learn->object, port, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_TAKEN:
-		note_taken(d, event);
+		note_taken(learn, event);
 		break;
 	default:
-		note_claim(d, port, event);
+		note_claim(learn, port, event);
 	}
 }
 
@@ -448,7 +446,7 @@ static bool may_learn(const struct port *port, const struct dfw_addr *address)
 }
 
 /* Decides whether the address moves from `owner`. `taken`: a host has answered for it. */
-static int take_over(struct dfwd *d, const struct claim *claim, bool taken,
+static int take_over(struct learn *learn, const struct claim *claim, bool taken,
 		     struct wanted_port *owner, struct claim_decision *decision)
 {
 	struct vport_spec *next;
@@ -458,7 +456,7 @@ static int take_over(struct dfwd *d, const struct claim *claim, bool taken,
 	if (taken || claim->kept || !spec_has_learned(owner->spec, &claim->address))
 		return 0;
 	decision->outcome = OUTCOME_UNSTEADY;
-	if (moves_too_often(d->learn, &claim->address))
+	if (moves_too_often(learn, &claim->address))
 		return 0;
 	next = wanted_change(owner);
 	if (!next)
@@ -475,10 +473,10 @@ static void doubt_all(struct port *port)
 		doubt(find_kept_address(port, &port->spec->learned[i]));
 }
 
-static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const struct claim *claim,
-		  struct claim_decision *decision)
+static int decide(struct learn *learn, struct wanted_port *wanted, size_t nr,
+		  const struct claim *claim, struct claim_decision *decision)
 {
-	struct port *port = d->slots[claim->slot];
+	struct port *port = learn->ports->slots[claim->slot];
 	struct wanted_port *claimant = port ? find_wanted_by_port(wanted, nr, port) : NULL, *owner;
 	const struct remote_port *elsewhere;
 	struct vport_spec *next;
@@ -489,14 +487,15 @@ static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const s
 	if (!claimant || spec_has(claimant->spec, &claim->address) ||
 	    !may_learn(port, &claim->address))
 		return 0;
-	taken = read_question(d, claim) == DFW_QUESTION_TAKEN ||
-		was_taken(d->learn, &claim->address);
+	taken = read_question(learn->object, claim) == DFW_QUESTION_TAKEN ||
+		was_taken(learn, &claim->address);
 	owner = find_address_owner(wanted, nr, claimant, &claim->address);
 	if (taken && !owner) {
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
 	}
-	elsewhere = remote_ports_owner(&d->remote, &claim->address, claimant->spec->uuid);
+	elsewhere =
+		remote_ports_owner(&learn->realised->remote, &claim->address, claimant->spec->uuid);
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->name);
 		decision->outcome = OUTCOME_TAKEN;
@@ -507,7 +506,7 @@ static int decide(struct dfwd *d, struct wanted_port *wanted, size_t nr, const s
 		doubt_all(port);
 		return 0;
 	}
-	r = owner ? take_over(d, claim, taken, owner, decision) : 0;
+	r = owner ? take_over(learn, claim, taken, owner, decision) : 0;
 	if (r < 0 || (owner && decision->outcome != OUTCOME_MOVED))
 		return r;
 	next = wanted_change(claimant);
@@ -570,10 +569,10 @@ static void tell_refusal(struct port *port, const struct claim *claim,
 	log_refusal(port, address, why);
 }
 
-static void report_claim(struct dfwd *d, const struct claim *claim,
+static void report_claim(struct events *events, const struct claim *claim,
 			 const struct claim_decision *decision)
 {
-	struct port *port = d->slots[claim->slot];
+	struct port *port = events->ports->slots[claim->slot];
 	char address[ADDR_TEXT_LEN], mac[MAC_TEXT_LEN];
 	json_t *json;
 
@@ -596,24 +595,25 @@ static void report_claim(struct dfwd *d, const struct claim *claim,
 	default:
 		tell_refusal(port, claim, decision, address, json);
 	}
-	events_publish(d, EVENT_TOPIC_ADDRESS, "address", json);
+	events_publish(events, EVENT_TOPIC_ADDRESS, "address", json);
 }
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
 /* Takes `wanted` over. */
-static int realise_learned(struct dfwd *d, struct wanted_port *wanted, size_t nr)
+static int realise_learned(struct realised *realised, struct wanted_port *wanted, size_t nr)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_staged_ struct staged_file file = {};
 	struct policy_errors errors = {};
-	int r = ports_stage_file(d, wanted, nr, &file);
+	int r = ports_stage_file(realised->instance, wanted, nr, &file);
 
 	if (r < 0) {
 		wanted_free(wanted, nr);
 		return r;
 	}
-	r = revision_prepare(d, d->policy, d->revision.generation, wanted, nr, &revision, &errors);
+	r = revision_prepare(realised, realised->policy, realised->revision.generation, wanted, nr,
+			     &revision, &errors);
 	for (size_t i = 0; i < errors.nr; i++)
 		log_error("%s: %s", errors.list[i].file ? errors.list[i].file : "policy",
 			  errors.list[i].text);
@@ -621,7 +621,7 @@ static int realise_learned(struct dfwd *d, struct wanted_port *wanted, size_t nr
 	if (r == 0)
 		r = revision_commit(revision);
 	if (r == 0)
-		r = ports_commit_file(d, &file);
+		r = ports_commit_file(realised->ports, &file);
 	return r;
 }
 
@@ -638,35 +638,35 @@ static void wait_after(struct learn *learn, int r)
 
 /* No host has answered the VM's own question. So the VM may use the address from its first packet
  * on, unless an operator has given it to another vport. */
-static void set_free(struct dfwd *d, const struct claim *claim)
+static void set_free(struct realised *realised, const struct claim *claim)
 {
-	const struct port *port = d->slots[claim->slot];
+	const struct port *port = realised->ports->slots[claim->slot];
 
-	if (!port || claim->kept || read_question(d, claim) != DFW_QUESTION_OPEN)
+	if (!port || claim->kept || read_question(realised->object, claim) != DFW_QUESTION_OPEN)
 		return;
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (d->ports[i] != port &&
-		    (has_by_prefix(d->ports[i], &claim->address) ||
-		     (spec_has(d->ports[i]->spec, &claim->address) &&
-		      !spec_has_learned(d->ports[i]->spec, &claim->address))))
+	for (size_t i = 0; i < realised->ports->nr; i++)
+		if (realised->ports->list[i] != port &&
+		    (has_by_prefix(realised->ports->list[i], &claim->address) ||
+		     (spec_has(realised->ports->list[i]->spec, &claim->address) &&
+		      !spec_has_learned(realised->ports->list[i]->spec, &claim->address))))
 			return;
-	if (remote_ports_owner(&d->remote, &claim->address, port->spec->uuid))
+	if (remote_ports_owner(&realised->remote, &claim->address, port->spec->uuid))
 		return;
-	set_question(&d->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
+	set_question(realised->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
 		     DFW_QUESTION_FREE);
 }
 
 /* Marks a refused address as taken, or announces a learned one to the network. */
-static void settle_claim(struct dfwd *d, const struct claim *claim,
+static void settle_claim(const struct ports *ports, const struct claim *claim,
 			 const struct claim_decision *decision)
 {
-	struct port *port = d->slots[claim->slot];
+	struct port *port = ports->slots[claim->slot];
 	struct address_question question;
 
 	if (decision->outcome == OUTCOME_NONE || !port)
 		return;
 	if (decision->outcome != OUTCOME_LEARNED && decision->outcome != OUTCOME_MOVED) {
-		set_question(&d->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
+		set_question(ports->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
 			     DFW_QUESTION_TAKEN);
 		return;
 	}
@@ -680,29 +680,29 @@ static void settle_claim(struct dfwd *d, const struct claim *claim,
 		log_debug("vport %s: cannot announce an address", port->spec->name);
 }
 
-static int decide_all(struct dfwd *d, const struct claim *claims, size_t nr_claims,
+static int decide_all(struct learn *learn, const struct claim *claims, size_t nr_claims,
 		      struct claim_decision *decisions)
 {
 	size_t nr, index;
-	struct wanted_port *wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
+	struct wanted_port *wanted =
+		wanted_list(learn->ports->list, learn->ports->nr, NULL, NULL, &nr, &index);
 	bool learned = false;
 	int r = wanted ? 0 : -ENOMEM;
 
 	for (size_t i = 0; i < nr_claims && r == 0; i++) {
-		r = decide(d, wanted, nr, &claims[i], &decisions[i]);
+		r = decide(learn, wanted, nr, &claims[i], &decisions[i]);
 		learned |= decisions[i].outcome == OUTCOME_LEARNED ||
 			   decisions[i].outcome == OUTCOME_MOVED;
 	}
 	if (r == 0 && learned)
-		return realise_learned(d, wanted, nr);
+		return realise_learned(learn->realised, wanted, nr);
 	wanted_free(wanted, nr);
 	return r;
 }
 
 /* Moves the due claims from the list to `due`. */
-static size_t take_due(struct dfwd *d, struct claim *due)
+static size_t take_due(struct learn *learn, struct claim *due)
 {
-	struct learn *learn = d->learn;
 	size_t nr = 0, kept = 0;
 	uint64_t now = monotonic_ns();
 
@@ -712,7 +712,7 @@ static size_t take_due(struct dfwd *d, struct claim *due)
 		if (claim->due_ns > now)
 			learn->claims[kept++] = *claim;
 		else if (claim->what == DFW_CLAIM_ASKED)
-			set_free(d, claim);
+			set_free(learn->realised, claim);
 		else
 			due[nr++] = *claim;
 	}
@@ -720,30 +720,30 @@ static size_t take_due(struct dfwd *d, struct claim *due)
 	return nr;
 }
 
-static void decide_due(struct dfwd *d)
+static void decide_due(struct learn *learn)
 {
 	static struct claim due[LEARN_CLAIMS];
 	static struct claim_decision decisions[LEARN_CLAIMS];
-	size_t nr = d->learn->nr ? take_due(d, due) : 0;
+	size_t nr = learn->nr ? take_due(learn, due) : 0;
 	int r;
 
-	if (nr == 0 || monotonic_ns() < d->learn->wait_ns)
+	if (nr == 0 || monotonic_ns() < learn->wait_ns)
 		return;
 	memset(decisions, 0, nr * sizeof(*decisions));
-	r = decide_all(d, due, nr, decisions);
-	wait_after(d->learn, r);
+	r = decide_all(learn, due, nr, decisions);
+	wait_after(learn, r);
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		settle_claim(d, &due[i], &decisions[i]);
-		report_claim(d, &due[i], &decisions[i]);
+		settle_claim(learn->ports, &due[i], &decisions[i]);
+		report_claim(learn->realised->events, &due[i], &decisions[i]);
 	}
-	if (r == 0 && d->remote.nr)
-		learn_compare(d);
+	if (r == 0 && learn->realised->remote.nr)
+		learn_compare(learn->realised);
 }
 
 /* ---- Expiry ---------------------------------------------------------------------------------- */
 
 /* Asks the VM when it is time to. True: it has not answered for too long. */
-static bool has_ended(struct dfwd *d, struct port *port, const struct dfw_addr *address)
+static bool has_ended(struct learn *learn, struct port *port, const struct dfw_addr *address)
 {
 	struct kept_address *kept = find_kept_address(port, address);
 	const uint64_t life =
@@ -765,25 +765,25 @@ static bool has_ended(struct dfwd *d, struct port *port, const struct dfw_addr *
 		return true;
 	}
 	kept->asked_ns = now;
-	ask_port(d->learn, &d->object, port, address,
+	ask_port(learn, learn->object, port, address,
 		 port->spec->nr_vlans ? port->spec->vlans[0] : 0);
 	return false;
 }
 
-static void tell_end(struct dfwd *d, const struct port *port, const struct dfw_addr *address)
+static void tell_end(struct events *events, const struct port *port, const struct dfw_addr *address)
 {
 	char text[ADDR_TEXT_LEN];
 
 	addr_format(address, text);
 	log_notice("vport %s: address %s has ended: its VM does not answer for it",
 		   port->spec->name, text);
-	events_publish(d, EVENT_TOPIC_ADDRESS, "address",
+	events_publish(events, EVENT_TOPIC_ADDRESS, "address",
 		       json_pack("{s:s, s:s, s:s}", "vport", port->spec->name, "address", text,
 				 "outcome", outcome_names[OUTCOME_ENDED]));
 }
 
 /* Marks the vport's addresses that have ended, and asks about the others when due. */
-static bool any_ended(struct dfwd *d, struct port *port)
+static bool any_ended(struct learn *learn, struct port *port)
 {
 	bool any = false;
 
@@ -791,13 +791,13 @@ static bool any_ended(struct dfwd *d, struct port *port)
 		const struct dfw_addr *address = &port->spec->learned[i];
 		struct kept_address *kept = find_kept_address(port, address);
 
-		kept->ended = has_ended(d, port, address);
+		kept->ended = has_ended(learn, port, address);
 		any |= kept->ended;
 	}
 	return any;
 }
 
-static int forget_ended(struct dfwd *d, struct wanted_port *wanted)
+static int forget_ended(struct events *events, struct wanted_port *wanted)
 {
 	struct port *port = wanted->port;
 	struct vport_spec *next = NULL;
@@ -811,41 +811,42 @@ static int forget_ended(struct dfwd *d, struct wanted_port *wanted)
 		if (!next)
 			return -ENOMEM;
 		spec_forget(next, address);
-		tell_end(d, port, address);
+		tell_end(events, port, address);
 	}
 	return 0;
 }
 
-static void end_silent(struct dfwd *d)
+static void end_silent(struct learn *learn)
 {
 	struct wanted_port *wanted;
 	size_t nr, index;
 	bool any = false;
 	int r;
 
-	for (size_t i = 0; i < d->nr_ports; i++)
-		any |= d->ports[i]->spec->nr_learned && any_ended(d, d->ports[i]);
+	for (size_t i = 0; i < learn->ports->nr; i++)
+		any |= learn->ports->list[i]->spec->nr_learned &&
+		       any_ended(learn, learn->ports->list[i]);
 	if (!any)
 		return;
-	wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
+	wanted = wanted_list(learn->ports->list, learn->ports->nr, NULL, NULL, &nr, &index);
 	r = wanted ? 0 : -ENOMEM;
 	for (size_t i = 0; i < nr && r == 0; i++)
-		r = forget_ended(d, &wanted[i]);
+		r = forget_ended(learn->realised->events, &wanted[i]);
 	if (r == 0)
-		r = realise_learned(d, wanted, nr);
+		r = realise_learned(learn->realised, wanted, nr);
 	else
 		wanted_free(wanted, nr);
-	wait_after(d->learn, r);
+	wait_after(learn, r);
 }
 
-bool learn_tick(struct dfwd *d)
+bool learn_tick(struct learn *learn)
 {
 	uint64_t now = monotonic_ns();
 
-	decide_due(d);
-	if (now < d->learn->tick_ns || now < d->learn->wait_ns)
+	decide_due(learn);
+	if (now < learn->tick_ns || now < learn->wait_ns)
 		return false;
-	d->learn->tick_ns = now + SECOND_NS;
-	end_silent(d);
+	learn->tick_ns = now + SECOND_NS;
+	end_silent(learn);
 	return true;
 }

@@ -8,6 +8,8 @@
 
 #include <dfw/event.h>
 
+#include "loader/realise/realised.h"
+
 /*
  * Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
  * invariants; bpf/claim.h is the datapath's part.
@@ -15,11 +17,6 @@
  * Each report of the datapath becomes a claim, which waits until possible owners have had time to
  * answer. Then the vport gets the address, or the claim ends. One revision decides all due claims.
  */
-
-struct dfwd;
-struct learn;
-struct object;
-struct port;
 
 #define LEARN_CLAIMS 1024
 #define LEARN_MOVES  64
@@ -52,6 +49,10 @@ struct asked_address {
 };
 
 struct learn {
+	const struct object *object;
+	struct ports *ports;
+	struct realised *realised;
+
 	struct asked_address asked[LEARN_ASKED];
 	struct claim claims[LEARN_CLAIMS]; /* one per vport and address */
 	size_t nr;
@@ -61,11 +62,11 @@ struct learn {
 };
 
 /* Records a DFW_EVENT_ADDRESS. Drops it if there are too many claims; the VM will repeat it. */
-void learn_note(struct dfwd *d, const struct dfw_event *event);
+void learn_note(struct learn *learn, const struct dfw_event *event);
 
 /* Decides the due claims, and reports each outcome to subscribers and the log. Once a second it
  * also asks VMs about their learned addresses, ends unanswered ones, and returns true. */
-bool learn_tick(struct dfwd *d);
+bool learn_tick(struct learn *learn);
 
 /* Asks the vport's VM whether it has the address. If so, the vport learns it. */
 void learn_ask(struct learn *learn, const struct object *object, const struct port *port,
@@ -73,6 +74,6 @@ void learn_ask(struct learn *learn, const struct object *object, const struct po
 
 /* Called when remote vports change. Our vports forget addresses that a remote vport was given. Our
  * VMs must confirm addresses that a remote vport has learned. */
-void learn_compare(struct dfwd *d);
+void learn_compare(struct realised *realised);
 
 #endif

@@ -8,7 +8,6 @@
 
 #include "enforce.h"
 #include "json.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/ports.h"
 #include "loader/state/switches.h"
 #include "log.h"
@@ -18,13 +17,13 @@
 #include "view_pins.h"
 #include "vports.h"
 
-static int find_moved_port(const struct dfwd *d, const struct link_packet *packet,
+static int find_moved_port(const struct ports *ports, const struct link_packet *packet,
 			   struct port **port)
 {
 	const char *text = json_text(packet->json, "uuid");
 	uint8_t uuid[16];
 
-	*port = text && uuid_parse(text, uuid) == 0 ? ports_find_uuid(d, uuid) : NULL;
+	*port = text && uuid_parse(text, uuid) == 0 ? ports_find_uuid(ports, uuid) : NULL;
 	if (*port)
 		return 0;
 	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text ? text : "");
@@ -32,11 +31,12 @@ static int find_moved_port(const struct dfwd *d, const struct link_packet *packe
 
 /* ---- Holding --------------------------------------------------------------------------------- */
 
-int run_port_hold(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_hold(struct vport_editor *editor, const struct link_packet *packet,
+		  struct cluster_reply *reply)
 {
 	struct port *port;
 	bool held;
-	int r = find_moved_port(d, packet, &port);
+	int r = find_moved_port(editor->ports, packet, &port);
 
 	(void)reply;
 	if (r < 0)
@@ -44,19 +44,20 @@ int run_port_hold(struct dfwd *d, const struct link_packet *packet, struct clust
 	held = port->config.flags & DFW_PORT_HELD;
 	port->answer_ns = 0;
 	port->seen &= held;
-	r = switches_set(&d->object, port, DFW_PORT_HELD, 0);
+	r = switches_set(editor->object, port, DFW_PORT_HELD, 0);
 	if (r == 0)
 		port->pulled = json_is_true(json_object_get(packet->json, "pull"));
 	if (r == 0 && !held)
 		log_info("vport %s: is held", port->spec->name);
-	d->news.vports = true;
+	editor->ports->news.vports = true;
 	return r;
 }
 
-int run_port_copied(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_copied(struct vport_editor *editor, const struct link_packet *packet,
+		    struct cluster_reply *reply)
 {
 	struct port *port;
-	int r = find_moved_port(d, packet, &port);
+	int r = find_moved_port(editor->ports, packet, &port);
 
 	(void)reply;
 	if (r < 0)
@@ -64,24 +65,26 @@ int run_port_copied(struct dfwd *d, const struct link_packet *packet, struct clu
 	/* Only a vport created for a move qualifies: it has seen no VM before this one. */
 	if (!port->spec->arriving || !(port->config.flags & DFW_PORT_HELD))
 		return fail(-EINVAL, "vport %s: no move brings it to this host", port->spec->name);
-	return switches_set(&d->object, port, DFW_PORT_COPIED, 0);
+	return switches_set(editor->object, port, DFW_PORT_COPIED, 0);
 }
 
-int run_port_quiet(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_quiet(struct vport_editor *editor, const struct link_packet *packet,
+		   struct cluster_reply *reply)
 {
 	(void)packet;
 	(void)reply;
 	/* A VM is paused meanwhile, so use the faster wait. */
-	return object_packets_end(&d->object);
+	return object_packets_end(editor->object);
 }
 
-int run_port_activate(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_activate(struct vport_editor *editor, const struct link_packet *packet,
+		      struct cluster_reply *reply)
 {
 	json_int_t epoch = json_number(packet->json, "epoch");
 	struct dfw_port_config next;
 	struct port *port;
 	bool held;
-	int r = find_moved_port(d, packet, &port);
+	int r = find_moved_port(editor->ports, packet, &port);
 
 	(void)reply;
 	if (r < 0)
@@ -93,7 +96,7 @@ int run_port_activate(struct dfwd *d, const struct link_packet *packet, struct c
 	held = next.flags & DFW_PORT_HELD;
 	next.flags &= ~(uint32_t)(DFW_PORT_HELD | DFW_PORT_COPIED);
 	next.epoch = (uint64_t)epoch;
-	r = switches_write(&d->object, port, &next);
+	r = switches_write(editor->object, port, &next);
 	if (r < 0)
 		return r;
 	/* Packets flow again. Saving that to disk can wait. */
@@ -102,24 +105,25 @@ int run_port_activate(struct dfwd *d, const struct link_packet *packet, struct c
 	if (port->spec->arriving || port->spec->epoch != (uint64_t)epoch) {
 		port->spec->arriving = false;
 		port->spec->epoch = (uint64_t)epoch;
-		d->news.save_vports = true;
+		editor->ports->news.save_vports = true;
 	}
 	if (held)
 		log_info("vport %s: is in force here, epoch %" JSON_INTEGER_FORMAT,
 			 port->spec->name, epoch);
-	d->news.vports = true;
+	editor->ports->news.vports = true;
 	return 0;
 }
 
-int run_port_watch(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_watch(struct vport_editor *editor, const struct link_packet *packet,
+		   struct cluster_reply *reply)
 {
 	bool on = json_is_true(json_object_get(packet->json, "on"));
 	struct port *port;
-	int r = find_moved_port(d, packet, &port);
+	int r = find_moved_port(editor->ports, packet, &port);
 
 	(void)reply;
 	return r < 0 ? r
-		     : switches_set(&d->object, port, on ? DFW_PORT_WATCHED : 0,
+		     : switches_set(editor->object, port, on ? DFW_PORT_WATCHED : 0,
 				    on ? 0 : DFW_PORT_WATCHED);
 }
 
@@ -146,14 +150,14 @@ static int check_room(const struct port *port, json_int_t flows)
 }
 
 /* A pattern's vport ends with its device here too, even if no local pattern matches. */
-static void take_pattern(const struct dfwd *d, struct vport_spec *spec, bool by_pattern)
+static void take_pattern(const struct instance *instance, struct vport_spec *spec, bool by_pattern)
 {
-	const struct vport_pattern *pattern = config_match(&d->config, spec->dev);
+	const struct vport_pattern *pattern = config_match(&instance->config, spec->dev);
 
 	strcpy(spec->pattern, !by_pattern ? "" : pattern ? pattern->pattern : "*");
 }
 
-static int make_held(struct dfwd *d, struct vport_spec **spec, bool by_pattern,
+static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool by_pattern,
 		     struct cluster_reply *reply, struct port **port)
 {
 	char name[DFW_PORT_NAME_LEN];
@@ -161,20 +165,21 @@ static int make_held(struct dfwd *d, struct vport_spec **spec, bool by_pattern,
 
 	strcpy(name, (*spec)->name);
 	(*spec)->arriving = true;
-	take_pattern(d, *spec, by_pattern);
+	take_pattern(editor->instance, *spec, by_pattern);
 	/* The tap's name on the other host means nothing here. */
 	if (!spec_names_device(*spec))
 		(*spec)->dev[0] = '\0';
-	device_find(d, *spec);
-	r = vport_add(d, spec, &reply->errors);
+	device_find(editor->enforcer, *spec);
+	r = vport_add(editor, spec, &reply->errors);
 	if (r == 0)
-		*port = ports_find(d, name);
+		*port = ports_find(editor->ports, name);
 	else if (reply->errors.nr)
 		refuse_errors(&reply->errors, name);
 	return r;
 }
 
-int run_port_prepare(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_prepare(struct vport_editor *editor, const struct link_packet *packet,
+		     struct cluster_reply *reply)
 {
 	const json_t *description = json_object_get(packet->json, "vport");
 	_cleanup_spec_ struct vport_spec *spec = NULL;
@@ -184,12 +189,13 @@ int run_port_prepare(struct dfwd *d, const struct link_packet *packet, struct cl
 
 	if (r < 0)
 		return r;
-	port = ports_find_uuid(d, spec->uuid);
+	port = ports_find_uuid(editor->ports, spec->uuid);
 	if (port) {
-		r = switches_set(&d->object, port, DFW_PORT_HELD, 0);
+		r = switches_set(editor->object, port, DFW_PORT_HELD, 0);
 	} else {
-		r = make_held(d, &spec, json_is_true(json_object_get(description, "by_pattern")),
-			      reply, &port);
+		r = make_held(editor, &spec,
+			      json_is_true(json_object_get(description, "by_pattern")), reply,
+			      &port);
 		made = r == 0;
 	}
 	if (r == 0)
@@ -197,56 +203,58 @@ int run_port_prepare(struct dfwd *d, const struct link_packet *packet, struct cl
 	if (r < 0 && made) {
 		struct policy_errors errors = {};
 
-		vport_del(d, port, &errors);
+		vport_del(editor, port, &errors);
 		policy_errors_free(&errors);
 	}
 	if (r < 0)
 		return r;
 	port->answer_ns = 0;
 	reply->result = json_pack("{s:I}", "slot", (json_int_t)port->slot);
-	d->news.vports = true;
+	editor->ports->news.vports = true;
 	return 0;
 }
 
-int run_port_release(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_release(struct vport_editor *editor, const struct link_packet *packet,
+		     struct cluster_reply *reply)
 {
 	const char *host = json_text(packet->json, "host");
 	struct port *port;
-	int r = find_moved_port(d, packet, &port);
+	int r = find_moved_port(editor->ports, packet, &port);
 
 	if (r < 0)
 		return r;
 	/* Hold the vport first, so that it denies even if its removal fails. */
-	r = switches_set(&d->object, port, DFW_PORT_HELD, 0);
+	r = switches_set(editor->object, port, DFW_PORT_HELD, 0);
 	if (r < 0)
 		return r;
-	return host ? remote_ports_give(d, port, host, &reply->errors)
-		    : vport_del(d, port, &reply->errors);
+	return host ? remote_ports_give(editor, port, host, &reply->errors)
+		    : vport_del(editor, port, &reply->errors);
 }
 
 /* ---- Descriptors ----------------------------------------------------------------------------- */
 
 /* The receiver of this fd cannot write to the map. */
-static int open_read_only(const struct dfwd *d, const struct port *port, const char *pin)
+static int open_read_only(const struct instance *instance, const struct port *port, const char *pin)
 {
 	LIBBPF_OPTS(bpf_obj_get_opts, options, .file_flags = BPF_F_RDONLY);
 	char path[PATH_MAX];
 
-	pin_vport_path(d->instance, port->spec->name, pin, path);
+	pin_vport_path(instance->name, port->spec->name, pin, path);
 	return bpf_obj_get_opts(path, &options);
 }
 
-int run_port_maps(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_port_maps(struct vport_editor *editor, const struct link_packet *packet,
+		  struct cluster_reply *reply)
 {
 	static const char *const pins[] = {"flows", "more_flows", "half_open", "state"};
 	struct port *port;
-	int r = find_moved_port(d, packet, &port);
+	int r = find_moved_port(editor->ports, packet, &port);
 
 	/* The kernel would write beyond the buffers of a reader of another layout. */
 	if (r == 0 && json_number(packet->json, "layout") != DFW_FLOWS_SINCE)
 		return fail(-ESTALE, "dfwsyncd is of another version than dfwd: restart both");
 	for (size_t i = 0; i < ARRAY_SIZE(pins) && r == 0; i++) {
-		int map = open_read_only(d, port, pins[i]);
+		int map = open_read_only(editor->instance, port, pins[i]);
 
 		if (map < 0)
 			r = fail_errno(map, "vport %s: %s", port->spec->name, pins[i]);
@@ -258,53 +266,54 @@ int run_port_maps(struct dfwd *d, const struct link_packet *packet, struct clust
 	return r;
 }
 
-int moves_hello_fds(const struct dfwd *d, int fds[HELLO_FDS])
+int moves_hello_fds(const struct object *object, int fds[HELLO_FDS])
 {
-	fds[0] = d->object.changes;
-	fds[1] = d->object.change_losses;
-	fds[2] = d->object.programs.exchange;
-	fds[3] = d->object.exchange;
-	fds[4] = d->object.graves;
+	fds[0] = object->changes;
+	fds[1] = object->change_losses;
+	fds[2] = object->programs.exchange;
+	fds[3] = object->exchange;
+	fds[4] = object->graves;
 	return HELLO_FDS;
 }
 
 /* ---- New vports in a cluster ----------------------------------------------------------------- */
 
-int run_member(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int run_member(struct vport_editor *editor, const struct link_packet *packet,
+	       struct cluster_reply *reply)
 {
 	(void)reply;
-	d->cluster_member = json_is_true(json_object_get(packet->json, "member"));
+	editor->cluster_member = json_is_true(json_object_get(packet->json, "member"));
 	return 0;
 }
 
-static void give_up_port(struct dfwd *d, struct port *port)
+static void give_up_port(struct ports *ports, struct port *port)
 {
 	port->answer_ns = 0;
-	if (switches_set(&d->object, port, 0, DFW_PORT_HELD) == 0)
+	if (switches_set(ports->object, port, 0, DFW_PORT_HELD) == 0)
 		log_notice("vport %s: dfwsyncd does not say whether another host has it; it is in "
 			   "force here",
 			   port->spec->name);
-	d->news.vports = true;
+	ports->news.vports = true;
 }
 
-void moves_tick(struct dfwd *d)
+void moves_tick(struct ports *ports)
 {
 	uint64_t now = monotonic_ns();
 
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (d->ports[i]->answer_ns && d->ports[i]->answer_ns <= now)
-			give_up_port(d, d->ports[i]);
+	for (size_t i = 0; i < ports->nr; i++)
+		if (ports->list[i]->answer_ns && ports->list[i]->answer_ns <= now)
+			give_up_port(ports, ports->list[i]);
 }
 
-void moves_link_lost(struct dfwd *d)
+void moves_link_lost(struct vport_editor *editor)
 {
-	d->cluster_member = false;
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		struct port *port = d->ports[i];
+	editor->cluster_member = false;
+	for (size_t i = 0; i < editor->ports->nr; i++) {
+		struct port *port = editor->ports->list[i];
 
-		switches_set(&d->object, port, 0, DFW_PORT_WATCHED);
+		switches_set(editor->object, port, 0, DFW_PORT_WATCHED);
 		if (port->answer_ns)
-			give_up_port(d, port);
+			give_up_port(editor->ports, port);
 	}
 }
 
@@ -319,12 +328,12 @@ static const char *held_why(const struct port *port)
 	return "it is handed over to another host, or a move has not ended";
 }
 
-json_t *moves_held_json(const struct dfwd *d)
+json_t *moves_held_json(const struct ports *ports)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		const struct port *port = d->ports[i];
+	for (size_t i = 0; i < ports->nr; i++) {
+		const struct port *port = ports->list[i];
 		uint64_t since = port->spec->arriving ? port->made_ns : port->held_ns;
 
 		if (!(port->config.flags & DFW_PORT_HELD))
@@ -340,10 +349,10 @@ json_t *moves_held_json(const struct dfwd *d)
 }
 
 /* A silent VM may not send again for long, so the vport remembers the packet. */
-void moves_seen(struct dfwd *d, struct port *port)
+void moves_seen(struct ports *ports, struct port *port)
 {
 	if (port->seen || !(port->config.flags & DFW_PORT_HELD))
 		return;
 	port->seen = true;
-	d->news.vports = true;
+	ports->news.vports = true;
 }

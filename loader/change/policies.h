@@ -5,9 +5,23 @@
 #include <jansson.h>
 
 #include "loader/realise/realise.h"
-#include "loader/state/dfwd.h"
+#include "loader/realise/realised.h"
 
 /* Activates generations. Policy errors return -EINVAL and fill *errors; other errors are logged. */
+
+struct policies {
+	const struct instance *instance;
+	struct realised *realised;
+
+	struct policy_store store;
+	/* The cluster's next generation, ready to be flipped to. */
+	struct {
+		struct new_generation new; /* number 0: none */
+		struct policy *policy;
+		char cause[64];
+		char object[POLICY_OBJECT_LEN];
+	} staged;
+};
 
 struct applied {
 	uint32_t generation;
@@ -18,35 +32,36 @@ struct applied {
 };
 
 /* Applies a bundle as a new generation. store_begin() describes the bundle. */
-int policies_apply(struct dfwd *d, const json_t *bundle, const char *cause, struct applied *applied,
-		   struct policy_errors *errors);
+int policies_apply(struct policies *policies, const json_t *bundle, const char *cause,
+		   struct applied *applied, struct policy_errors *errors);
 /* Lists valid but probably unintended parts of the active policy; see policy_notes(). */
-int policies_notes(struct dfwd *d, struct policy_errors *notes);
+int policies_notes(struct realised *realised, struct policy_errors *notes);
 /* The vports that a new policy would be for, as realised_ports(). */
-int policies_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr);
+int policies_ports(struct realised *realised, struct policy_vport **ports, size_t *nr);
 /* Whether the same texts are already in force on every vport. Sets applied->generation. */
-bool policies_in_force(const struct dfwd *d, const json_t *bundle, struct applied *applied);
+bool policies_in_force(const struct policies *policies, const json_t *bundle,
+		       struct applied *applied);
 /* Applies the texts of an old generation as a new one; *from gets the old number. `generation` 0
  * means the one before the active one. A rollback counts as its target, so a second rollback goes
  * further back. `notes` may have the new generation's author, "comment" and "confirm". */
-int policies_rollback(struct dfwd *d, uint32_t generation, const json_t *notes,
+int policies_rollback(struct policies *policies, uint32_t generation, const json_t *notes,
 		      struct applied *applied, uint32_t *from, struct policy_errors *errors);
 /* Reverts a policy on trial (see <bundle.h>) at its deadline. */
-void policies_tick(struct dfwd *d);
+void policies_tick(struct policies *policies);
 /* Called each second. Switches timed rules on and off. */
-void policies_follow_time(struct dfwd *d);
+void policies_follow_time(struct realised *realised);
 
 /* policies_apply in steps, for a cluster's generation. policies_check tests whether this host would
  * accept it. policies_stage does all work that can be done in advance. policies_flip activates it;
  * -ESTALE: that generation is not staged. */
-int policies_check(struct dfwd *d, const json_t *bundle, struct policy_errors *errors);
-int policies_stage(struct dfwd *d, uint32_t generation, const json_t *bundle,
+int policies_check(struct realised *realised, const json_t *bundle, struct policy_errors *errors);
+int policies_stage(struct policies *policies, uint32_t generation, const json_t *bundle,
 		   struct policy_errors *errors);
-int policies_flip(struct dfwd *d, uint32_t generation, struct applied *applied,
+int policies_flip(struct policies *policies, uint32_t generation, struct applied *applied,
 		  struct policy_errors *errors);
-void policies_unstage(struct dfwd *d);
+void policies_unstage(struct policies *policies);
 
 /* Reconciles the disk with the kernel's generation, and reads the active one. */
-int policies_restore(struct dfwd *d);
+int policies_restore(struct policies *policies);
 
 #endif

@@ -8,7 +8,6 @@
 #include "file.h"
 #include "json.h"
 #include "learn.h"
-#include "loader/state/dfwd.h"
 #include "log.h"
 #include "remote_ports.h"
 #include "uuid.h"
@@ -57,7 +56,7 @@ static bool is_claimed(const json_t *claims, const json_t *port)
 
 /* Keeps the vports of hosts that dfwsyncd has not heard from since its start, unless another vport
  * has taken their name or address. */
-static int keep_others(const struct dfwd *d, const json_t *told, json_t *list)
+static int keep_others(const struct realised *realised, const json_t *told, json_t *list)
 {
 	const json_t *hosts = json_object_get(told, "hosts");
 	_cleanup_json_ json_t *claims = json_object();
@@ -66,31 +65,32 @@ static int keep_others(const struct dfwd *d, const json_t *told, json_t *list)
 
 	json_array_foreach (list, i, entry)
 		take_claims(claims, entry);
-	json_array_foreach (d->remote.json, i, entry)
+	json_array_foreach (realised->remote.json, i, entry)
 		if (!has_text(hosts, json_text(entry, "host")) && !is_claimed(claims, entry) &&
 		    json_array_append(list, entry) < 0)
 			return -ENOMEM;
 	return 0;
 }
 
-/* Keeps the new d->remote if `r` says that the kernel took it; else restores `former`. Returns
+/* Keeps the new list if `r` says that the kernel took it; else restores `former`. Returns
  * r. */
-static int keep_or_restore(struct dfwd *d, struct remote_ports *former, int r)
+static int keep_or_restore(struct realised *realised, struct remote_ports *former, int r)
 {
 	if (r < 0) {
-		remote_ports_free(&d->remote);
-		d->remote = *former;
+		remote_ports_free(&realised->remote);
+		realised->remote = *former;
 		return r;
 	}
 	remote_ports_free(former);
-	d->news.save_remote = true;
+	realised->ports->news.save_remote = true;
 	return 0;
 }
 
-int remote_ports_set(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
+int remote_ports_set(struct vport_editor *editor, const struct link_packet *packet,
+		     struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *told = NULL, *list = NULL;
-	struct remote_ports former = d->remote, next;
+	struct remote_ports former = editor->realised->remote, next;
 	int r = link_packet_text(packet, &told);
 
 	(void)reply;
@@ -98,37 +98,38 @@ int remote_ports_set(struct dfwd *d, const struct link_packet *packet, struct cl
 	if (r == 0 && json_array_extend(list, json_object_get(told, "vports")) < 0)
 		r = -EBADMSG;
 	if (r == 0 && !json_is_true(json_object_get(told, "whole")))
-		r = keep_others(d, told, list);
+		r = keep_others(editor->realised, told, list);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports of other hosts");
-	if (json_equal(list, d->remote.json)) {
-		learn_compare(d);
+	if (json_equal(list, editor->realised->remote.json)) {
+		learn_compare(editor->realised);
 		return 0;
 	}
 	r = remote_ports_read(list, &next);
 	if (r < 0)
 		return r;
-	d->remote = next;
-	r = keep_or_restore(d, &former, vports_realise(d));
-	learn_compare(d);
+	editor->realised->remote = next;
+	r = keep_or_restore(editor->realised, &former, vports_realise(editor->realised));
+	learn_compare(editor->realised);
 	return r;
 }
 
 /* ---- A vport moves to another host ----------------------------------------------------------- */
 
-static bool is_known(const struct dfwd *d, const struct vport_spec *spec)
+static bool is_known(const struct realised *realised, const struct vport_spec *spec)
 {
-	for (size_t i = 0; i < d->remote.nr; i++)
-		if (memcmp(d->remote.list[i].uuid, spec->uuid, sizeof(spec->uuid)) == 0)
+	for (size_t i = 0; i < realised->remote.nr; i++)
+		if (memcmp(realised->remote.list[i].uuid, spec->uuid, sizeof(spec->uuid)) == 0)
 			return true;
 	return false;
 }
 
 /* Builds the list with `spec` as a vport of `host`. */
-static int read_with(const struct dfwd *d, const struct vport_spec *spec, const char *host,
-		     struct remote_ports *next)
+static int read_with(const struct realised *realised, const struct vport_spec *spec,
+		     const char *host, struct remote_ports *next)
 {
-	_cleanup_json_ json_t *list = d->remote.json ? json_copy(d->remote.json) : json_array();
+	_cleanup_json_ json_t *list =
+		realised->remote.json ? json_copy(realised->remote.json) : json_array();
 	json_t *port = spec_to_json(spec);
 
 	if (!list || !port || json_object_set_new(port, "host", json_string(host)) < 0 ||
@@ -140,30 +141,30 @@ static int read_with(const struct dfwd *d, const struct vport_spec *spec, const 
 	return remote_ports_read(list, next);
 }
 
-int remote_ports_give(struct dfwd *d, struct port *port, const char *host,
+int remote_ports_give(struct vport_editor *editor, struct port *port, const char *host,
 		      struct policy_errors *errors)
 {
-	struct remote_ports former = d->remote, next;
+	struct remote_ports former = editor->realised->remote, next;
 	int r;
 
-	if (is_known(d, port->spec))
-		return vport_del(d, port, errors);
-	r = read_with(d, port->spec, host, &next);
+	if (is_known(editor->realised, port->spec))
+		return vport_del(editor, port, errors);
+	r = read_with(editor->realised, port->spec, host, &next);
 	if (r < 0)
 		return r;
-	d->remote = next;
-	return keep_or_restore(d, &former, vport_del(d, port, errors));
+	editor->realised->remote = next;
+	return keep_or_restore(editor->realised, &former, vport_del(editor, port, errors));
 }
 
 /* Builds the list without this vport. */
-static int read_without(const struct dfwd *d, const struct vport_spec *spec,
+static int read_without(const struct realised *realised, const struct vport_spec *spec,
 			struct remote_ports *next)
 {
 	_cleanup_json_ json_t *list = json_array();
 	json_t *entry;
 	size_t i;
 
-	json_array_foreach (d->remote.json, i, entry) {
+	json_array_foreach (realised->remote.json, i, entry) {
 		uint8_t uuid[16];
 
 		if (uuid_parse(json_text(entry, "uuid"), uuid) == 0 &&
@@ -175,17 +176,17 @@ static int read_without(const struct dfwd *d, const struct vport_spec *spec,
 	return remote_ports_read(list, next);
 }
 
-int remote_ports_end(struct dfwd *d, struct port *port, struct policy_errors *errors)
+int remote_ports_end(struct vport_editor *editor, struct port *port, struct policy_errors *errors)
 {
-	struct remote_ports former = d->remote, next;
+	struct remote_ports former = editor->realised->remote, next;
 	int r;
 
 	/* A held vport still belongs to another host. */
-	if (!is_known(d, port->spec) || port->config.flags & DFW_PORT_HELD)
-		return vport_del(d, port, errors);
-	r = read_without(d, port->spec, &next);
+	if (!is_known(editor->realised, port->spec) || port->config.flags & DFW_PORT_HELD)
+		return vport_del(editor, port, errors);
+	r = read_without(editor->realised, port->spec, &next);
 	if (r < 0)
 		return r;
-	d->remote = next;
-	return keep_or_restore(d, &former, vport_del(d, port, errors));
+	editor->realised->remote = next;
+	return keep_or_restore(editor->realised, &former, vport_del(editor, port, errors));
 }

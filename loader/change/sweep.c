@@ -20,13 +20,13 @@ static bool has_flows(const struct port *port)
 	return map_get(port->state, &zero, &state) < 0 || state.flows > 0 || state.overflows;
 }
 
-static void sweep_port(const struct dfwd *d, const struct port *port)
+static void sweep_port(const struct object *object, const struct port *port)
 {
 	int r;
 
 	if (!has_flows(port))
 		return;
-	r = object_sweep(&d->object, port->slot, DFW_SWEEP_EXPIRED);
+	r = object_sweep(object, port->slot, DFW_SWEEP_EXPIRED);
 	if (r < 0)
 		log_errno(r, "vport %s: cannot sweep its flows", port->spec->name);
 }
@@ -34,35 +34,36 @@ static void sweep_port(const struct dfwd *d, const struct port *port)
 #define GRAVES_NS (DFW_GRAVE_SECONDS * SECOND_NS / 10)
 
 /* Removes graves older than DFW_GRAVE_SECONDS, at most a tenth of that time late. */
-static void sweep_graves(const struct dfwd *d, uint64_t now)
+static void sweep_graves(const struct object *object, uint64_t now)
 {
 	struct dfw_grave_key key, next;
 	struct dfw_grave grave;
-	int r = bpf_map_get_next_key(d->object.graves, NULL, &next);
+	int r = bpf_map_get_next_key(object->graves, NULL, &next);
 
 	while (r == 0) {
 		key = next;
-		r = bpf_map_get_next_key(d->object.graves, &key, &next);
-		if (map_get(d->object.graves, &key, &grave) == 0 &&
+		r = bpf_map_get_next_key(object->graves, &key, &next);
+		if (map_get(object->graves, &key, &grave) == 0 &&
 		    now >= grave.dug_ns + DFW_GRAVE_SECONDS * SECOND_NS)
-			map_remove(d->object.graves, &key);
+			map_remove(object->graves, &key);
 	}
 }
 
-void sweep_some(struct dfwd *d)
+void sweep_some(struct sweep *sweep)
 {
 	uint64_t now = monotonic_ns();
-	uint64_t each = d->config.sweep_interval * SECOND_NS / (d->nr_ports ? d->nr_ports : 1);
+	uint64_t each = sweep->instance->config.sweep_interval * SECOND_NS /
+			(sweep->ports->nr ? sweep->ports->nr : 1);
 
-	for (int i = 0; i < MAX_DEBT_PORTS && d->nr_ports && d->sweep_ns <= now; i++) {
-		sweep_port(d, d->ports[d->sweep_next++ % d->nr_ports]);
-		d->sweep_ns += each;
+	for (int i = 0; i < MAX_DEBT_PORTS && sweep->ports->nr && sweep->due_ns <= now; i++) {
+		sweep_port(sweep->object, sweep->ports->list[sweep->next++ % sweep->ports->nr]);
+		sweep->due_ns += each;
 	}
-	if (now - d->graves_ns >= GRAVES_NS) {
-		sweep_graves(d, now);
-		d->graves_ns = now;
+	if (now - sweep->graves_ns >= GRAVES_NS) {
+		sweep_graves(sweep->object, now);
+		sweep->graves_ns = now;
 	}
 	/* Do not catch up after a long pause. */
-	if (d->sweep_ns + SECOND_NS < now || d->nr_ports == 0)
-		d->sweep_ns = now;
+	if (sweep->due_ns + SECOND_NS < now || sweep->ports->nr == 0)
+		sweep->due_ns = now;
 }

@@ -2,11 +2,21 @@
 #ifndef DFW_LOADER_SWEEP_H
 #define DFW_LOADER_SWEEP_H
 
-#include "loader/state/dfwd.h"
+#include "loader/state/ports.h"
+
+struct sweep {
+	const struct instance *instance;
+	const struct object *object;
+	const struct ports *ports;
+
+	size_t next;	    /* index in the list of vports */
+	uint64_t due_ns;    /* when the next sweep is due */
+	uint64_t graves_ns; /* when `graves` was swept last */
+};
 
 /* Removes expired flows, from a few vports per call, so that each vport is swept once per
  * config.sweep_interval. Expired flows match no packet anyway: the sweep frees their memory and
  * reports their end. */
-void sweep_some(struct dfwd *d);
+void sweep_some(struct sweep *sweep);
 
 #endif

@@ -41,10 +41,10 @@ static int copy_element(const void *key, const void *value, void *data)
 }
 
 /* Copies a map of graves or proven senders. If its format has changed, the new map stays empty. */
-static void copy_memory(struct dfwd *d, const char *pin, int to)
+static void copy_memory(struct takeover *takeover, const char *pin, int to)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int from = pin_open(pin_path(d->former.instance, pin, path));
+	_cleanup_close_ int from = pin_open(pin_path(takeover->former.instance, pin, path));
 	struct copy copy = {.to = to};
 	struct bpf_map_info old, new;
 	int r = from < 0 ? from : map_info(from, &old);
@@ -61,45 +61,47 @@ static void copy_memory(struct dfwd *d, const char *pin, int to)
 		log_errno(r, "%s is not taken over", path);
 }
 
-int takeover_begin(struct dfwd *d)
+int takeover_begin(struct takeover *takeover)
 {
-	int r = former_open(&d->former, &d->hooks);
+	int r = former_open(&takeover->former, takeover->hooks);
 
 	if (r == -ENOENT)
 		return 0;
-	if (r < 0 || !d->object.joins)
+	if (r < 0 || !takeover->object->joins)
 		return r;
 	/* The next start may choose another kind of hook. */
-	former_choose_hook(&d->former, &d->hooks);
-	d->former.hooks.hook = d->hooks.hook;
-	copy_memory(d, "graves", d->object.graves);
-	copy_memory(d, "proven", d->object.proven);
-	r = former_end_fast_path(&d->former);
-	return r < 0 ? r : object_packets_end(&d->object);
+	former_choose_hook(&takeover->former, takeover->hooks);
+	takeover->former.hooks.hook = takeover->hooks->hook;
+	copy_memory(takeover, "graves", takeover->object->graves);
+	copy_memory(takeover, "proven", takeover->object->proven);
+	r = former_end_fast_path(&takeover->former);
+	return r < 0 ? r : object_packets_end(takeover->object);
 }
 
-int takeover_hold(struct dfwd *d)
+int takeover_hold(struct takeover *takeover)
 {
 	int r = 0;
 
-	for (size_t i = 0; d->object.joins && i < d->nr_ports && r == 0; i++) {
-		const struct port *theirs = former_find(&d->former, d->ports[i]->spec->name);
+	for (size_t i = 0; takeover->object->joins && i < takeover->ports->nr && r == 0; i++) {
+		const struct port *theirs =
+			former_find(&takeover->former, takeover->ports->list[i]->spec->name);
 
 		if (theirs && theirs->config.flags & DFW_PORT_HELD)
-			r = switches_set(&d->object, d->ports[i], DFW_PORT_HELD, 0);
-		d->ports[i]->held_ns = 0;
+			r = switches_set(takeover->object, takeover->ports->list[i], DFW_PORT_HELD,
+					 0);
+		takeover->ports->list[i]->held_ns = 0;
 	}
 	return r;
 }
 
-int takeover_meet(struct dfwd *d, struct port *port, uint32_t ifindex)
+int takeover_meet(const struct ports *ports, struct port *port, uint32_t ifindex)
 {
-	bool joins = d->object.joins && former_find_device(&d->former, ifindex);
+	bool joins = ports->object->joins && former_find_device(ports->former, ifindex);
 
 	if (joins == !!(port->config.flags & DFW_PORT_JOINING))
 		return 0;
-	return joins ? switches_set(&d->object, port, DFW_PORT_JOINING, 0)
-		     : switches_set(&d->object, port, 0, DFW_PORT_JOINING);
+	return joins ? switches_set(ports->object, port, DFW_PORT_JOINING, 0)
+		     : switches_set(ports->object, port, 0, DFW_PORT_JOINING);
 }
 
 /* The time in the unit of struct dfw_flow's created_cs. */
@@ -261,8 +263,8 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
  * datapaths track each flow alike, and a second pass adds the updates that the first missed. The
  * passes end when one finds no new flow.
  */
-static int carry_passes(struct dfwd *d, struct carrying *carrying, const struct port *theirs,
-			struct flow_list *old, struct flow_list *new)
+static int carry_passes(struct takeover *takeover, struct carrying *carrying,
+			const struct port *theirs, struct flow_list *old, struct flow_list *new)
 {
 	size_t put = 1;
 	int r = 0;
@@ -273,19 +275,19 @@ static int carry_passes(struct dfwd *d, struct carrying *carrying, const struct 
 		*old = *new;
 		*new = swap;
 		new->nr = 0;
-		r = former_flows(&d->former, theirs, list_former_flow, new);
+		r = former_flows(&takeover->former, theirs, list_former_flow, new);
 		if (r == 0 && new->nr)
 			qsort(new->flows, new->nr, sizeof(*new->flows), compare_known);
 		if (r == 0)
 			r = carry_changes(carrying, old, new, &put);
 		if (r == 0)
-			r = object_packets_end(&d->object);
+			r = object_packets_end(takeover->object);
 		put += pass == 0;
 	}
 	return r;
 }
 
-static int carry_port(struct dfwd *d, struct carrying *carrying, const struct port *port,
+static int carry_port(struct takeover *takeover, struct carrying *carrying, const struct port *port,
 		      const struct port *theirs, uint32_t before_cs)
 {
 	struct flow_list old = {.before_cs = before_cs}, new = old;
@@ -293,7 +295,7 @@ static int carry_port(struct dfwd *d, struct carrying *carrying, const struct po
 
 	carrying->slot = port->slot;
 	carrying->lost = 0;
-	r = carry_passes(d, carrying, theirs, &old, &new);
+	r = carry_passes(takeover, carrying, theirs, &old, &new);
 	free(old.flows);
 	free(new.flows);
 	if (r < 0)
@@ -309,25 +311,27 @@ static int carry_port(struct dfwd *d, struct carrying *carrying, const struct po
 /* Time for the rest of datagrams whose first fragment passed before we knew their flow. */
 #define FRAGMENTS_UNDER_WAY_US 20000
 
-static int carry_all(struct dfwd *d)
+static int carry_all(struct takeover *takeover)
 {
 	const size_t bytes = DFW_EXCHANGE_MAX * sizeof(struct dfw_exchange);
-	struct carrying carrying = {.object = &d->object};
+	struct carrying carrying = {.object = takeover->object};
 	uint32_t before_cs;
-	int r = object_packets_end(&d->object);
+	int r = object_packets_end(takeover->object);
 
 	if (r < 0)
 		return r;
 	before_cs = now_cs() + 1;
-	carrying.places =
-		mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, d->object.exchange, 0);
+	carrying.places = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED,
+			       takeover->object->exchange, 0);
 	if (carrying.places == MAP_FAILED)
 		return fail_errno(-errno, "cannot map the tables of flows");
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++) {
-		const struct port *theirs = former_find(&d->former, d->ports[i]->spec->name);
+	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++) {
+		const struct port *theirs =
+			former_find(&takeover->former, takeover->ports->list[i]->spec->name);
 
 		if (theirs)
-			r = carry_port(d, &carrying, d->ports[i], theirs, before_cs);
+			r = carry_port(takeover, &carrying, takeover->ports->list[i], theirs,
+				       before_cs);
 	}
 	munmap(carrying.places, bytes);
 	usleep(FRAGMENTS_UNDER_WAY_US);
@@ -337,17 +341,18 @@ static int carry_all(struct dfwd *d)
 /* ---- Lead ------------------------------------------------------------------------------------ */
 
 /* The counters continue from the former datapath's values. */
-static void take_counters(struct dfwd *d, const struct port *port, const struct port *theirs)
+static void take_counters(struct takeover *takeover, const struct port *port,
+			  const struct port *theirs)
 {
 	int cpus = libbpf_num_possible_cpus(), r = cpus;
 	_cleanup_free_ struct dfw_direction_counters *counters =
 		cpus > 0 ? calloc((size_t)cpus, sizeof(*counters)) : NULL;
-	_cleanup_close_ int map = port_open_map(&d->object, port, "counters");
+	_cleanup_close_ int map = port_open_map(takeover->object, port, "counters");
 
 	if (cpus > 0)
 		r = !counters ? -ENOMEM : map < 0 ? map : 0;
 	for (uint32_t direction = 0; r == 0 && direction < DFW_DIRECTIONS; direction++) {
-		r = former_counters(&d->former, theirs, direction, counters, cpus);
+		r = former_counters(&takeover->former, theirs, direction, counters, cpus);
 		if (r == 0)
 			r = map_put(map, &direction, counters);
 	}
@@ -355,11 +360,12 @@ static void take_counters(struct dfwd *d, const struct port *port, const struct 
 		log_errno(r, "vport %s: its counters start from 0 again", port->spec->name);
 }
 
-static int unmark(struct dfwd *d)
+static int unmark(const struct ports *ports)
 {
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		const struct port *port = d->ports[i];
-		int r = port->config.flags & DFW_PORT_BESIDE ? attach_unmark(&d->hooks, port) : 0;
+	for (size_t i = 0; i < ports->nr; i++) {
+		const struct port *port = ports->list[i];
+		int r = port->config.flags & DFW_PORT_BESIDE ? attach_unmark(ports->hooks, port)
+							     : 0;
 
 		if (r < 0)
 			return fail_errno(r, "vport %s: cannot attach behind the former programs",
@@ -368,79 +374,79 @@ static int unmark(struct dfwd *d)
 	return 0;
 }
 
-static int lead_port(struct dfwd *d, struct port *port)
+static int lead_port(struct takeover *takeover, struct port *port)
 {
-	const struct port *theirs = former_find_device(&d->former, port->ifindex);
+	const struct port *theirs = former_find_device(&takeover->former, port->ifindex);
 	struct dfw_port_config next = port->config;
 
 	if (!(port->config.flags & DFW_PORT_JOINING))
 		return 0;
 	if (theirs)
-		take_counters(d, port, theirs);
+		take_counters(takeover, port, theirs);
 	next.flags = (next.flags | DFW_PORT_LEADING) & ~DFW_PORT_JOINING;
 	next.led_since_cs = now_cs() ?: 1;
-	return switches_write(&d->object, port, &next);
+	return switches_write(takeover->object, port, &next);
 }
 
-static int succeed_port(struct dfwd *d, struct port *port)
+static int succeed_port(struct takeover *takeover, struct port *port)
 {
-	const struct port *theirs = former_find_device(&d->former, port->ifindex);
+	const struct port *theirs = former_find_device(&takeover->former, port->ifindex);
 	int r = 0;
 
 	if (theirs && port->config.flags & DFW_PORT_LEADING)
-		r = attach_succeed(&d->hooks, port, &d->former.hooks, theirs);
+		r = attach_succeed(takeover->hooks, port, &takeover->former.hooks, theirs);
 	if (r == 0 && port->config.flags & DFW_PORT_BESIDE)
-		r = switches_set(&d->object, port, 0, DFW_PORT_BESIDE);
+		r = switches_set(takeover->object, port, 0, DFW_PORT_BESIDE);
 	return r < 0 ? fail_errno(r, "vport %s: cannot take the former programs away",
 				  port->spec->name)
 		     : 0;
 }
 
 /* The next start can repeat each step if this start is interrupted. */
-static int lead(struct dfwd *d)
+static int lead(struct takeover *takeover)
 {
-	int r = unmark(d);
+	int r = unmark(takeover->ports);
 
 	if (r == 0)
-		r = former_mark_led(d->instance);
+		r = former_mark_led(takeover->instance->name);
 	if (r < 0)
 		return r;
-	d->object.joins = false;
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		r = lead_port(d, d->ports[i]);
+	takeover->object->joins = false;
+	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++)
+		r = lead_port(takeover, takeover->ports->list[i]);
 	/* Wait for the packets that the former datapath has begun to decide. */
 	if (r == 0)
-		r = object_packets_end(&d->object);
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		r = succeed_port(d, d->ports[i]);
+		r = object_packets_end(takeover->object);
+	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++)
+		r = succeed_port(takeover, takeover->ports->list[i]);
 	if (r == 0)
-		r = object_packets_end(&d->object);
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		attach_unmark_end(&d->hooks, d->ports[i]);
-	return r < 0 ? r : former_remove(&d->former);
+		r = object_packets_end(takeover->object);
+	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++)
+		attach_unmark_end(takeover->hooks, takeover->ports->list[i]);
+	return r < 0 ? r : former_remove(&takeover->former);
 }
 
-int takeover_finish(struct dfwd *d)
+int takeover_finish(struct takeover *takeover)
 {
 	uint64_t since = monotonic_ns();
 	int r = 0;
 
-	if (!d->former.object.instance)
+	if (!takeover->former.object.instance)
 		return 0;
-	if (d->object.joins)
-		r = carry_all(d);
+	if (takeover->object->joins)
+		r = carry_all(takeover);
 	if (r == 0)
-		r = lead(d);
-	former_close(&d->former);
+		r = lead(takeover);
+	former_close(&takeover->former);
 	if (r == 0)
 		log_notice("the upgrade took %llu ms; its flows and vports are in the new maps",
 			   (unsigned long long)(monotonic_ns() - since) / 1000000);
 	return r;
 }
 
-void takeover_end(struct dfwd *d)
+void takeover_end(struct takeover *takeover)
 {
-	former_close(&d->former);
-	if (d->object.joins)
-		former_settle(d->instance, d->run_dir);
+	former_close(&takeover->former);
+	if (takeover->object->joins)
+		former_settle(takeover->instance->name, takeover->instance->run_dir);
 }

@@ -8,6 +8,7 @@
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/maps.h"
+#include "loader/state/events.h"
 #include "loader/state/ports.h"
 #include "loader/state/state_file.h"
 #include "loader/state/uplink_list.h"
@@ -17,20 +18,20 @@
 
 /* ---- uplinks.json ---------------------------------------------------------------------------- */
 
-const char *uplinks_file(const struct dfwd *d, char *path)
+const char *uplinks_file(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/uplinks.json", d->state_dir);
+	snprintf(path, PATH_MAX, "%s/uplinks.json", instance->state_dir);
 	return path;
 }
 
 /* Returns the list with `changed` replaced by `as`, or omitted if `as` is NULL. */
-static json_t *uplink_list_json(const struct dfwd *d, const struct uplink *changed,
+static json_t *uplink_list_json(const struct uplinks *uplinks, const struct uplink *changed,
 				const struct uplink *as)
 {
 	_cleanup_json_ json_t *list = json_array();
 
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
-		const struct uplink *uplink = d->uplinks[i];
+		const struct uplink *uplink = uplinks->list[i];
 
 		if (uplink && uplink == changed)
 			uplink = as;
@@ -47,15 +48,16 @@ static json_t *uplink_list_json(const struct dfwd *d, const struct uplink *chang
 }
 
 /* Writes a temporary file, which commit_file() renames. */
-static int stage_file(const struct dfwd *d, const struct uplink *changed, const struct uplink *as,
-		      struct staged_file *file)
+static int stage_file(const struct uplinks *uplinks, const struct uplink *changed,
+		      const struct uplink *as, struct staged_file *file)
 {
-	_cleanup_json_ json_t *json = uplink_list_json(d, changed, as);
+	_cleanup_json_ json_t *json = uplink_list_json(uplinks, changed, as);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_stage(uplinks_file(d, path), text, strlen(text), file) : -ENOMEM;
+	int r = text ? file_stage(uplinks_file(uplinks->instance, path), text, strlen(text), file)
+		     : -ENOMEM;
 
-	return r < 0 ? fail_errno(r, "cannot write %s", uplinks_file(d, path)) : 0;
+	return r < 0 ? fail_errno(r, "cannot write %s", uplinks_file(uplinks->instance, path)) : 0;
 }
 
 static int commit_file(struct staged_file *file)
@@ -65,10 +67,10 @@ static int commit_file(struct staged_file *file)
 	return r < 0 ? fail_errno(r, "cannot rename %s into its place", file->temporary) : 0;
 }
 
-static int write_uplinks_file(const struct dfwd *d)
+static int write_uplinks_file(const struct uplinks *uplinks)
 {
 	_cleanup_staged_ struct staged_file file = {};
-	int r = stage_file(d, NULL, NULL, &file);
+	int r = stage_file(uplinks, NULL, NULL, &file);
 
 	return r < 0 ? r : commit_file(&file);
 }
@@ -89,30 +91,30 @@ static int read_uplink(const json_t *json, struct uplink *uplink)
 	return 0;
 }
 
-static int restore_uplink(struct dfwd *d, const json_t *json)
+static int restore_uplink(struct uplinks *uplinks, const json_t *json)
 {
 	_cleanup_free_ struct uplink *uplink = calloc(1, sizeof(*uplink));
 	int r = uplink ? read_uplink(json, uplink) : -ENOMEM;
 
-	if (r == 0 && (d->uplinks[uplink->number] || uplinks_find(d->uplinks, uplink->name)))
+	if (r == 0 && (uplinks->list[uplink->number] || uplinks_find(uplinks->list, uplink->name)))
 		r = -EBADMSG;
 	if (r == 0)
-		r = uplink_find(&d->hooks, uplink);
+		r = uplink_find(uplinks->hooks, uplink);
 	if (r == 0) {
 		uint32_t number = uplink->number;
 
-		d->uplinks[number] = TAKE_PTR(uplink);
+		uplinks->list[number] = TAKE_PTR(uplink);
 	}
 	return r;
 }
 
-int uplinks_restore(struct dfwd *d)
+int uplinks_restore(struct uplinks *uplinks)
 {
 	_cleanup_json_ json_t *json = NULL;
 	const json_t *list, *entry;
 	char path[PATH_MAX];
 	size_t i;
-	int r = state_file_read(uplinks_file(d, path), &json);
+	int r = state_file_read(uplinks_file(uplinks->instance, path), &json);
 
 	if (r == -ENOENT)
 		return 0;
@@ -123,21 +125,21 @@ int uplinks_restore(struct dfwd *d)
 		return fail(-EBADMSG, "%s: has no list \"uplinks\"", path);
 	}
 	json_array_foreach (list, i, entry) {
-		r = restore_uplink(d, entry);
+		r = restore_uplink(uplinks, entry);
 		if (r < 0)
 			return fail_errno(r, "%s: uplink %zu of the list", path, i + 1);
 	}
 	return 0;
 }
 
-int uplinks_upgrade(struct dfwd *d)
+int uplinks_upgrade(struct uplinks *uplinks)
 {
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
-		int r = d->uplinks[i] ? uplink_upgrade(&d->hooks, d->uplinks[i]) : 0;
+		int r = uplinks->list[i] ? uplink_upgrade(uplinks->hooks, uplinks->list[i]) : 0;
 
 		for (size_t k = 0; r < 0 && k <= i; k++)
-			if (d->uplinks[k])
-				uplink_go_back(&d->hooks, d->uplinks[k]);
+			if (uplinks->list[k])
+				uplink_go_back(uplinks->hooks, uplinks->list[k]);
 		if (r < 0)
 			return r;
 	}
@@ -146,14 +148,14 @@ int uplinks_upgrade(struct dfwd *d)
 
 /* ---- Devices --------------------------------------------------------------------------------- */
 
-static void report_uplink(struct dfwd *d, const struct uplink *uplink, const char *change)
+static void report_uplink(struct events *events, const struct uplink *uplink, const char *change)
 {
 	log_info("uplink %s: %s", uplink->name, change);
-	events_publish(d, EVENT_TOPIC_DAEMON, "uplink",
+	events_publish(events, EVENT_TOPIC_DAEMON, "uplink",
 		       json_pack("{s:s, s:s}", "change", change, "uplink", uplink->name));
 }
 
-static int attach_uplink(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
+static int attach_uplink(struct uplinks *uplinks, struct uplink *uplink, uint32_t ifindex)
 {
 	static const char *const done[] = {
 		[DFW_UPLINK_NONE] = "",
@@ -161,73 +163,73 @@ static int attach_uplink(struct dfwd *d, struct uplink *uplink, uint32_t ifindex
 		[DFW_UPLINK_NATIVE] = "attached in XDP, at the driver",
 		[DFW_UPLINK_GENERIC] = "attached in XDP, on skbs",
 	};
-	int r = uplink_attach(&d->hooks, uplink, ifindex);
+	int r = uplink_attach(uplinks->hooks, uplink, ifindex);
 
 	uplink->attach_failed = r < 0;
 	if (r == 0)
-		report_uplink(d, uplink, done[uplink->hook]);
-	bridges_changed(d);
+		report_uplink(uplinks->events, uplink, done[uplink->hook]);
+	bridges_changed(uplinks->bridges);
 	return r;
 }
 
 /* Saves whether the device stripped tags, so that a later dfwd can restore that. */
-static void attach_and_note(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
+static void attach_and_note(struct uplinks *uplinks, struct uplink *uplink, uint32_t ifindex)
 {
 	bool strips = uplink->strips;
 
-	if (attach_uplink(d, uplink, ifindex) == 0 && strips != uplink->strips)
-		write_uplinks_file(d);
+	if (attach_uplink(uplinks, uplink, ifindex) == 0 && strips != uplink->strips)
+		write_uplinks_file(uplinks);
 }
 
-bool uplinks_seen(struct dfwd *d, uint32_t ifindex, const char *name)
+bool uplinks_seen(struct uplinks *uplinks, uint32_t ifindex, const char *name)
 {
-	struct uplink *holder = uplinks_find_ifindex(d->uplinks, ifindex);
-	struct uplink *owner = uplinks_find(d->uplinks, name);
+	struct uplink *holder = uplinks_find_ifindex(uplinks->list, ifindex);
+	struct uplink *owner = uplinks_find(uplinks->list, name);
 
 	if (holder == owner)
 		return owner != NULL;
 	if (holder) { /* renamed */
-		uplink_detach(&d->hooks, holder);
-		report_uplink(d, holder, "its device has another name now");
+		uplink_detach(uplinks->hooks, holder);
+		report_uplink(uplinks->events, holder, "its device has another name now");
 	}
 	if (owner && owner->ifindex)
-		uplinks_gone(d, owner->ifindex);
+		uplinks_gone(uplinks, owner->ifindex);
 	if (owner)
-		attach_and_note(d, owner, ifindex);
-	bridges_changed(d);
+		attach_and_note(uplinks, owner, ifindex);
+	bridges_changed(uplinks->bridges);
 	return owner != NULL;
 }
 
-void uplinks_gone(struct dfwd *d, uint32_t ifindex)
+void uplinks_gone(struct uplinks *uplinks, uint32_t ifindex)
 {
-	struct uplink *uplink = uplinks_find_ifindex(d->uplinks, ifindex);
+	struct uplink *uplink = uplinks_find_ifindex(uplinks->list, ifindex);
 
 	if (!uplink)
 		return;
-	uplink_forget(&d->hooks, uplink);
+	uplink_forget(uplinks->hooks, uplink);
 	uplink->attach_failed = false;
-	bridges_changed(d);
-	report_uplink(d, uplink, "its device has gone");
+	bridges_changed(uplinks->bridges);
+	report_uplink(uplinks->events, uplink, "its device has gone");
 }
 
-void uplinks_retry(struct dfwd *d)
+void uplinks_retry(struct uplinks *uplinks)
 {
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
-		struct uplink *uplink = d->uplinks[i];
+		struct uplink *uplink = uplinks->list[i];
 		uint32_t ifindex = uplink && uplink->attach_failed ? links_index(uplink->name) : 0;
 
 		if (ifindex)
-			attach_and_note(d, uplink, ifindex);
+			attach_and_note(uplinks, uplink, ifindex);
 	}
 }
 
-int uplinks_detach(struct dfwd *d)
+int uplinks_detach(struct uplinks *uplinks)
 {
 	int r = 0;
 
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
-		struct uplink *uplink = d->uplinks[i];
-		int one = uplink && uplink->ifindex ? uplink_detach(&d->hooks, uplink) : 0;
+		struct uplink *uplink = uplinks->list[i];
+		int one = uplink && uplink->ifindex ? uplink_detach(uplinks->hooks, uplink) : 0;
 
 		r = r < 0 ? r : one;
 	}
@@ -236,28 +238,28 @@ int uplinks_detach(struct dfwd *d)
 
 /* ---- Add, set, del --------------------------------------------------------------------------- */
 
-int uplink_must_be_ours(const struct dfwd *d, const struct uplink *uplink)
+int uplink_must_be_ours(const struct uplinks *uplinks, const struct uplink *uplink)
 {
 	if (!uplink->configured)
 		return 0;
 	return fail(-EINVAL, "uplink %s is made by %s: change it there, and reload dfwd",
-		    uplink->name, d->config_path);
+		    uplink->name, uplinks->instance->config_path);
 }
 
-static int free_number(const struct dfwd *d, uint32_t *number)
+static int free_number(const struct uplinks *uplinks, uint32_t *number)
 {
 	for (*number = 0; *number < DFW_MAX_UPLINKS; (*number)++)
-		if (!d->uplinks[*number])
+		if (!uplinks->list[*number])
 			return 0;
 	return fail(-ENOSPC, "there are %d uplinks already, which is the limit for a host",
 		    DFW_MAX_UPLINKS);
 }
 
-static int check_wish(const struct dfwd *d, const struct uplink_wish *wish)
+static int check_wish(const struct uplinks *uplinks, const struct uplink_wish *wish)
 {
-	const struct port *port = ports_find_device(d, wish->name);
+	const struct port *port = ports_find_device(uplinks->ports, wish->name);
 
-	if (uplinks_find(d->uplinks, wish->name)) {
+	if (uplinks_find(uplinks->list, wish->name)) {
 		return fail(-EEXIST, "there is an uplink %s already", wish->name);
 	}
 	if (port) {
@@ -267,62 +269,63 @@ static int check_wish(const struct dfwd *d, const struct uplink_wish *wish)
 }
 
 /* Clears the counts of an earlier uplink with this number. */
-static int clear_counters(const struct dfwd *d, uint32_t number)
+static int clear_counters(const struct object *object, uint32_t number)
 {
 	const uint32_t places[] = {DFW_WAY_PLACE_UPLINK(number), DFW_WAY_PLACE_XDP(number)};
 	int r = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(places) && r == 0; i++)
-		r = map_clear_percpu(d->object.path_ways, &places[i],
+		r = map_clear_percpu(object->path_ways, &places[i],
 				     sizeof(struct dfw_way_counters));
 	return r < 0 ? fail_errno(r, "cannot clear the counters of the uplink") : 0;
 }
 
-static void remove_uplink(struct dfwd *d, struct uplink *uplink)
+static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
 {
 	char part[IF_NAMESIZE + 16], path[PATH_MAX];
 
 	if (uplink->ifindex)
-		uplink_detach(&d->hooks, uplink);
-	uplink_unpublish(&d->object, uplink);
+		uplink_detach(uplinks->hooks, uplink);
+	uplink_unpublish(uplinks->object, uplink);
 	snprintf(part, sizeof(part), "uplinks/%s", uplink->name);
-	directory_remove(pin_path(d->instance, part, path));
-	d->uplinks[uplink->number] = NULL;
+	directory_remove(pin_path(uplinks->instance->name, part, path));
+	uplinks->list[uplink->number] = NULL;
 	free(uplink);
-	bridges_changed(d);
+	bridges_changed(uplinks->bridges);
 }
 
 /* Updates the fast path now, since a change must be in force when its command returns. */
-static void refresh_bridges(struct dfwd *d)
+static void refresh_bridges(struct bridges *bridges)
 {
-	bridges_changed(d);
-	bridges_tick(d);
+	bridges_changed(bridges);
+	bridges_tick(bridges);
 }
 
 /* Writes the list first, so that a start after a crash finds the attached uplink. */
-static int list_and_attach(struct dfwd *d, struct uplink *uplink, uint32_t ifindex)
+static int list_and_attach(struct uplinks *uplinks, struct uplink *uplink, uint32_t ifindex)
 {
-	int r = write_uplinks_file(d), attached;
+	int r = write_uplinks_file(uplinks), attached;
 
 	if (r < 0)
 		return r;
-	attached = ifindex ? attach_uplink(d, uplink, ifindex) : uplink_publish(&d->object, uplink);
+	attached = ifindex ? attach_uplink(uplinks, uplink, ifindex)
+			   : uplink_publish(uplinks->object, uplink);
 	if (uplink->strips)
-		r = write_uplinks_file(d);
+		r = write_uplinks_file(uplinks);
 	/* A configured uplink stays in the list even if it cannot be attached yet. */
 	return attached < 0 && !uplink->configured ? attached : r;
 }
 
-int uplink_add(struct dfwd *d, const struct uplink_wish *wish, bool configured)
+int uplink_add(struct uplinks *uplinks, const struct uplink_wish *wish, bool configured)
 {
 	struct uplink *uplink;
 	uint32_t number = 0, ifindex = links_index(wish->name);
-	int r = check_wish(d, wish);
+	int r = check_wish(uplinks, wish);
 
 	if (r == 0)
-		r = free_number(d, &number);
+		r = free_number(uplinks, &number);
 	if (r == 0)
-		r = clear_counters(d, number);
+		r = clear_counters(uplinks->object, number);
 	if (r < 0)
 		return r;
 	uplink = calloc(1, sizeof(*uplink));
@@ -331,18 +334,18 @@ int uplink_add(struct dfwd *d, const struct uplink_wish *wish, bool configured)
 	*uplink = (struct uplink){
 		.mode = wish->mode, .fast = wish->fast, .configured = configured, .number = number};
 	strcpy(uplink->name, wish->name);
-	d->uplinks[number] = uplink;
-	r = list_and_attach(d, uplink, ifindex);
+	uplinks->list[number] = uplink;
+	r = list_and_attach(uplinks, uplink, ifindex);
 	if (r < 0) {
-		remove_uplink(d, uplink);
-		write_uplinks_file(d);
+		remove_uplink(uplinks, uplink);
+		write_uplinks_file(uplinks);
 	}
-	refresh_bridges(d);
+	refresh_bridges(uplinks->bridges);
 	return r;
 }
 
 /* A device that does not take the new mode goes back to the old one. */
-static int change_mode(struct dfwd *d, struct uplink *uplink, enum uplink_mode mode)
+static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum uplink_mode mode)
 {
 	enum uplink_mode former = uplink->mode;
 	uint32_t ifindex = uplink->ifindex;
@@ -351,36 +354,36 @@ static int change_mode(struct dfwd *d, struct uplink *uplink, enum uplink_mode m
 	if (mode == former)
 		return 0;
 	if (ifindex)
-		r = uplink_detach(&d->hooks, uplink);
+		r = uplink_detach(uplinks->hooks, uplink);
 	if (r < 0)
 		return r;
 	uplink->mode = mode;
-	r = ifindex ? attach_uplink(d, uplink, ifindex) : 0;
+	r = ifindex ? attach_uplink(uplinks, uplink, ifindex) : 0;
 	if (r < 0) {
 		uplink->mode = former;
-		attach_uplink(d, uplink, ifindex);
+		attach_uplink(uplinks, uplink, ifindex);
 	}
 	return r;
 }
 
 /* Applies the change and commits the staged file, which only a broken disk prevents. */
-static int enforce_uplink(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *wish,
-			  struct staged_file *file)
+static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
+			  const struct uplink_wish *wish, struct staged_file *file)
 {
 	bool strips = uplink->strips;
-	int r = change_mode(d, uplink, wish->mode);
+	int r = change_mode(uplinks, uplink, wish->mode);
 
 	if (r < 0)
 		return r;
 	uplink->fast = wish->fast;
-	r = uplink_publish(&d->object, uplink);
+	r = uplink_publish(uplinks->object, uplink);
 	/* Only now do we know whether the device strips tags. */
 	if (r == 0 && strips != uplink->strips)
-		r = stage_file(d, NULL, NULL, file);
+		r = stage_file(uplinks, NULL, NULL, file);
 	return r < 0 ? r : commit_file(file);
 }
 
-int uplink_set(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *wish)
+int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_wish *wish)
 {
 	_cleanup_staged_ struct staged_file file = {};
 	const struct uplink former = *uplink;
@@ -389,56 +392,57 @@ int uplink_set(struct dfwd *d, struct uplink *uplink, const struct uplink_wish *
 
 	next.mode = wish->mode;
 	next.fast = wish->fast;
-	r = stage_file(d, uplink, &next, &file);
+	r = stage_file(uplinks, uplink, &next, &file);
 	if (r < 0)
 		return r;
-	r = enforce_uplink(d, uplink, wish, &file);
+	r = enforce_uplink(uplinks, uplink, wish, &file);
 	if (r < 0) {
-		change_mode(d, uplink, former.mode);
+		change_mode(uplinks, uplink, former.mode);
 		uplink->fast = former.fast;
-		uplink_publish(&d->object, uplink);
+		uplink_publish(uplinks->object, uplink);
 	}
-	refresh_bridges(d);
+	refresh_bridges(uplinks->bridges);
 	return r;
 }
 
-int uplink_del(struct dfwd *d, struct uplink *uplink)
+int uplink_del(struct uplinks *uplinks, struct uplink *uplink)
 {
 	_cleanup_staged_ struct staged_file file = {};
-	int r = stage_file(d, uplink, NULL, &file);
+	int r = stage_file(uplinks, uplink, NULL, &file);
 
 	if (r < 0)
 		return r;
-	report_uplink(d, uplink, "removed");
-	remove_uplink(d, uplink);
-	refresh_bridges(d);
+	report_uplink(uplinks->events, uplink, "removed");
+	remove_uplink(uplinks, uplink);
+	refresh_bridges(uplinks->bridges);
 	return commit_file(&file);
 }
 
 /* ---- The configuration ----------------------------------------------------------------------- */
 
-void uplinks_configure(struct dfwd *d)
+void uplinks_configure(struct uplinks *uplinks)
 {
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
-		struct uplink *uplink = d->uplinks[i];
+		struct uplink *uplink = uplinks->list[i];
 
-		if (uplink && uplink->configured && !config_uplink(&d->config, uplink->name))
-			uplink_del(d, uplink);
+		if (uplink && uplink->configured &&
+		    !config_uplink(&uplinks->instance->config, uplink->name))
+			uplink_del(uplinks, uplink);
 	}
-	for (size_t i = 0; i < d->config.nr_uplinks; i++) {
-		const struct uplink_wish *wish = &d->config.uplinks[i];
-		struct uplink *uplink = uplinks_find(d->uplinks, wish->name);
+	for (size_t i = 0; i < uplinks->instance->config.nr_uplinks; i++) {
+		const struct uplink_wish *wish = &uplinks->instance->config.uplinks[i];
+		struct uplink *uplink = uplinks_find(uplinks->list, wish->name);
 
 		if (!uplink) {
-			uplink_add(d, wish, true);
+			uplink_add(uplinks, wish, true);
 			continue;
 		}
 		if (uplink->configured && uplink->mode == wish->mode &&
 		    uplink->fast == wish->fast) {
-			uplink_publish(&d->object, uplink);
+			uplink_publish(uplinks->object, uplink);
 			continue;
 		}
 		uplink->configured = true;
-		uplink_set(d, uplink, wish);
+		uplink_set(uplinks, uplink, wish);
 	}
 }

@@ -60,9 +60,9 @@ static void inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec_settle(spec);
 }
 
-const struct port *vport_equal(const struct dfwd *d, const struct vport_spec *wanted)
+const struct port *vport_equal(const struct ports *ports, const struct vport_spec *wanted)
 {
-	const struct port *port = ports_find(d, wanted->name);
+	const struct port *port = ports_find(ports, wanted->name);
 	_cleanup_spec_ struct vport_spec *same = port ? spec_copy(wanted) : NULL;
 
 	if (!same)
@@ -88,17 +88,18 @@ static int read_vport_entry(const json_t *entry, struct vport_spec **spec)
 	return r;
 }
 
-static int check_entry(struct dfwd *d, const struct vport_list *list, const struct plan *plan)
+static int check_entry(struct realised *realised, const struct vport_list *list,
+		       const struct plan *plan)
 {
-	int r = plan->port ? vport_must_be_ours(d, plan->port)
-			   : remote_ports_conflict(&d->remote, plan->spec);
+	int r = plan->port ? vport_must_be_ours(realised->instance, plan->port)
+			   : remote_ports_conflict(&realised->remote, plan->spec);
 
 	if (r == 0)
-		r = ports_conflict(d, plan->spec, plan->port);
+		r = ports_conflict(realised->ports, plan->spec, plan->port);
 	if (r == 0)
 		r = device_check(plan->spec->dev);
 	if (r == 0 && !list->force)
-		r = device_check_guest(d, plan->spec->dev);
+		r = device_check_guest(realised->ports, plan->spec->dev);
 	return r;
 }
 
@@ -117,28 +118,28 @@ static int plans_conflict(const struct plans *plans, const struct vport_spec *sp
 	return r;
 }
 
-static int plan_entry(struct dfwd *d, const struct vport_list *list, const json_t *entry,
-		      struct plans *plans)
+static int plan_entry(struct vport_editor *editor, const struct vport_list *list,
+		      const json_t *entry, struct plans *plans)
 {
 	struct plan plan = {};
 	int r = read_vport_entry(entry, &plan.spec);
 
 	if (r < 0)
 		return r;
-	if (vport_equal(d, plan.spec)) {
+	if (vport_equal(editor->ports, plan.spec)) {
 		plans->unchanged++;
 		spec_free(plan.spec);
 		return 0;
 	}
-	plan.port = ports_find(d, plan.spec->name);
+	plan.port = ports_find(editor->ports, plan.spec->name);
 	if (plan.port) {
 		inherit(plan.spec, plan.port->spec);
 		/* An existing vport must keep its device throughout. New vports find theirs in one
 		 * scan, after all are created. */
-		r = device_find(d, plan.spec);
+		r = device_find(editor->enforcer, plan.spec);
 	}
 	if (r == 0)
-		r = check_entry(d, list, &plan);
+		r = check_entry(editor->realised, list, &plan);
 	if (r == 0)
 		r = plans_conflict(plans, plan.spec);
 	vport_index_set(plans->index, (uint32_t)plans->nr, plan.spec, 0);
@@ -146,27 +147,29 @@ static int plan_entry(struct dfwd *d, const struct vport_list *list, const json_
 	return r;
 }
 
-static void plan_removals(struct dfwd *d, const struct vport_list *list, struct plans *plans)
+static void plan_removals(const struct ports *ports, const struct vport_list *list,
+			  struct plans *plans)
 {
 	bool listed[DFW_MAX_PORTS] = {};
 	const json_t *entry;
 	size_t i;
 
 	json_array_foreach (list->entries, i, entry) {
-		const struct port *port = ports_find(d, json_text(entry, "name"));
+		const struct port *port = ports_find(ports, json_text(entry, "name"));
 
 		if (port)
 			listed[port->slot] = true;
 	}
-	for (i = 0; i < d->nr_ports; i++) {
-		struct port *port = d->ports[i];
+	for (i = 0; i < ports->nr; i++) {
+		struct port *port = ports->list[i];
 
 		if (!port->spec->pattern[0] && !port->spec->arriving && !listed[port->slot])
 			plans->list[plans->nr++] = (struct plan){.port = port};
 	}
 }
 
-static int make_plans(struct dfwd *d, const struct vport_list *list, struct plans *plans)
+static int make_plans(struct vport_editor *editor, const struct vport_list *list,
+		      struct plans *plans)
 {
 	const json_t *entry;
 	size_t i;
@@ -178,20 +181,20 @@ static int make_plans(struct dfwd *d, const struct vport_list *list, struct plan
 		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
 			    DFW_MAX_PORTS, json_array_size(list->entries));
 	plans->index = calloc(1, sizeof(*plans->index));
-	plans->list =
-		calloc(json_array_size(list->entries) + d->nr_ports + 1, sizeof(*plans->list));
+	plans->list = calloc(json_array_size(list->entries) + editor->ports->nr + 1,
+			     sizeof(*plans->list));
 	if (!plans->list || !plans->index)
 		return fail_errno(-ENOMEM, "vport-apply");
 	json_array_foreach (list->entries, i, entry) {
 		const char *name = json_text(entry, "name");
-		int r = plan_entry(d, list, entry, plans);
+		int r = plan_entry(editor, list, entry, plans);
 
 		if (r < 0)
 			return fail_errno(r, "vport %s, entry %zu of the list", name ? name : "?",
 					  i + 1);
 	}
 	if (list->prune)
-		plan_removals(d, list, plans);
+		plan_removals(editor->ports, list, plans);
 	return 0;
 }
 
@@ -214,7 +217,7 @@ static json_t *tell_plans(const struct plans *plans)
 
 /* ---- Applying the plans ---------------------------------------------------------------------- */
 
-static int add_new(struct dfwd *d, struct plans *plans, struct policy_errors *errors)
+static int add_new(struct vport_editor *editor, struct plans *plans, struct policy_errors *errors)
 {
 	_cleanup_free_ struct vport_spec **specs =
 		calloc(plans->nr + 1, sizeof(struct vport_spec *));
@@ -226,7 +229,7 @@ static int add_new(struct dfwd *d, struct plans *plans, struct policy_errors *er
 	for (size_t i = 0; i < plans->nr; i++)
 		if (!plans->list[i].port)
 			specs[nr++] = TAKE_PTR(plans->list[i].spec);
-	r = vports_add(d, specs, nr, errors);
+	r = vports_add(editor, specs, nr, errors);
 	/* Free the specs that no vport has taken over. */
 	for (size_t i = 0; i < nr; i++)
 		spec_free(specs[i]);
@@ -234,7 +237,7 @@ static int add_new(struct dfwd *d, struct plans *plans, struct policy_errors *er
 }
 
 /* `opened` gets the devices that nothing filters any more. */
-static int remove_port(struct dfwd *d, struct port *port, json_t *opened,
+static int remove_port(struct vport_editor *editor, struct port *port, json_t *opened,
 		       struct policy_errors *errors)
 {
 	char device[IF_NAMESIZE] = "";
@@ -242,13 +245,13 @@ static int remove_port(struct dfwd *d, struct port *port, json_t *opened,
 
 	if (port->ifindex)
 		strcpy(device, port->spec->dev);
-	r = remote_ports_end(d, port, errors);
-	if (r == 0 && device_is_open(d, device))
+	r = remote_ports_end(editor, port, errors);
+	if (r == 0 && device_is_open(editor->bridge_guard, device))
 		json_array_append_new(opened, json_string(device));
 	return r;
 }
 
-static int change_old(struct dfwd *d, struct plans *plans, json_t *opened,
+static int change_old(struct vport_editor *editor, struct plans *plans, json_t *opened,
 		      struct policy_errors *errors)
 {
 	int r = 0;
@@ -258,28 +261,29 @@ static int change_old(struct dfwd *d, struct plans *plans, json_t *opened,
 
 		if (!plan->port)
 			continue;
-		r = plan->spec ? vport_set(d, plan->port, &plan->spec, errors)
-			       : remove_port(d, plan->port, opened, errors);
+		r = plan->spec ? vport_set(editor, plan->port, &plan->spec, errors)
+			       : remove_port(editor, plan->port, opened, errors);
 	}
 	return r;
 }
 
-int vports_apply(struct dfwd *d, const struct vport_list *list, json_t **told,
+int vports_apply(struct devices *devices, const struct vport_list *list, json_t **told,
 		 struct policy_errors *errors)
 {
 	_cleanup_plans_ struct plans plans = {};
 	_cleanup_json_ json_t *names = NULL;
-	int r = make_plans(d, list, &plans);
+	int r = make_plans(devices->editor, list, &plans);
 
 	if (r < 0)
 		return r;
 	names = tell_plans(&plans);
 	if (!list->dry_run) {
-		r = add_new(d, &plans, errors);
+		r = add_new(devices->editor, &plans, errors);
 		if (r == 0)
-			r = change_old(d, &plans, json_object_get(names, "opened"), errors);
+			r = change_old(devices->editor, &plans, json_object_get(names, "opened"),
+				       errors);
 		if (r == 0 && plans.nr)
-			r = devices_scan(d);
+			r = devices_scan(devices);
 	}
 	if (r == 0)
 		*told = TAKE_PTR(names);

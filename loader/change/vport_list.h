@@ -6,11 +6,11 @@
 
 #include <jansson.h>
 
-#include "loader/state/dfwd.h"
 #include "policy/policy.h"
+#include "vports.h"
 
 /* Returns the vport that already equals `wanted`, or NULL. */
-const struct port *vport_equal(const struct dfwd *d, const struct vport_spec *wanted);
+const struct port *vport_equal(const struct ports *ports, const struct vport_spec *wanted);
 
 struct vport_list {
 	const json_t *entries; /* an array of objects as vport-add has them */
@@ -22,7 +22,7 @@ struct vport_list {
 /* Makes the vports match the list. Checks the whole list before any change, and adds all new vports
  * or none. *told is {"added": names, "changed": names, "removed": names, "opened": devices,
  * "unchanged": number}. -EINVAL and -EEXIST: the list is wrong; the log names the vport. */
-int vports_apply(struct dfwd *d, const struct vport_list *list, json_t **told,
+int vports_apply(struct devices *devices, const struct vport_list *list, json_t **told,
 		 struct policy_errors *errors);
 
 #endif

@@ -2,31 +2,46 @@
 #ifndef DFW_LOADER_VPORTS_H
 #define DFW_LOADER_VPORTS_H
 
-#include "loader/state/dfwd.h"
+#include "loader/realise/realised.h"
 #include "policy/policy.h"
 
 /* Changes to the list of vports. Each is all or nothing in the kernel, in the list and on disk.
  * -EINVAL and -EEXIST mean wrong input. Policy errors go to *errors; other errors are logged. */
 
+/* The parts that a change of a vport touches. */
+struct vport_editor {
+	const struct instance *instance;
+	const struct object *object;
+	struct ports *ports;
+	struct events *events;
+	struct realised *realised;
+	struct bridges *bridges;
+	struct bridge_guard *bridge_guard;
+	struct enforcer *enforcer;
+
+	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
+};
+
 /* Takes ownership of the spec and sets *spec to NULL. After an error, *spec may still be set. */
-int vport_add(struct dfwd *d, struct vport_spec **spec, struct policy_errors *errors);
+int vport_add(struct vport_editor *editor, struct vport_spec **spec, struct policy_errors *errors);
 /* Adds all the vports in one revision, or none. They must not conflict with each other. */
-int vports_add(struct dfwd *d, struct vport_spec **specs, size_t nr, struct policy_errors *errors);
-int vport_set(struct dfwd *d, struct port *port, struct vport_spec **spec,
+int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr,
+	       struct policy_errors *errors);
+int vport_set(struct vport_editor *editor, struct port *port, struct vport_spec **spec,
 	      struct policy_errors *errors);
-int vport_del(struct dfwd *d, struct port *port, struct policy_errors *errors);
+int vport_del(struct vport_editor *editor, struct port *port, struct policy_errors *errors);
 
 /* Adds a vport if a pattern of the configuration matches the device. If the policy refuses the
  * vport, it denies everything. Errors are logged, and leave the device unguarded. */
-int vport_add_by_pattern(struct dfwd *d, const char *device);
+int vport_add_by_pattern(struct vport_editor *editor, const char *device);
 /* Like vport_add_by_pattern, before the policy is read. The vport denies until vports_realise(),
  * and is not on disk until ports_save(). */
-void vport_guard_by_pattern(struct dfwd *d, const char *device);
+void vport_guard_by_pattern(struct vport_editor *editor, const char *device);
 /* Returns -EINVAL (logged) if a pattern of the configuration owns the vport and its device
  * exists. */
-int vport_must_be_ours(const struct dfwd *d, const struct port *port);
+int vport_must_be_ours(const struct instance *instance, const struct port *port);
 
 /* Applies the active policy to all current vports. Does nothing if nothing differs. */
-int vports_realise(struct dfwd *d);
+int vports_realise(struct realised *realised);
 
 #endif

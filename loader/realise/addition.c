@@ -9,29 +9,31 @@
 #include "log.h"
 #include "revision.h"
 
-bool addition_fits(const struct dfwd *d, const struct vport_spec *spec, struct compiled_vport *fit)
+bool addition_fits(const struct realised *realised, const struct vport_spec *spec,
+		   struct compiled_vport *fit)
 {
 	const struct policy_vport vport = vport_of_spec(spec);
 
-	if (!d->policy || !d->live->compiled || ports_must_unlearn(d, spec))
+	if (!realised->policy || !realised->live.compiled ||
+	    ports_must_unlearn(realised->ports, spec))
 		return false;
 	/* The first reserved address sets a flag in every vport. */
-	if (vport_has_reserved(&vport) && !d->live->reserved)
+	if (vport_has_reserved(&vport) && !realised->live.reserved)
 		return false;
-	return compiled_fit_new_vport(d->live->compiled, &vport, fit) == 0;
+	return compiled_fit_new_vport(realised->live.compiled, &vport, fit) == 0;
 }
 
-int addition_create(const struct dfwd *d, struct vport_spec **spec, uint32_t slot,
+int addition_create(const struct realised *realised, struct vport_spec **spec, uint32_t slot,
 		    const struct compiled_vport *fit, struct port **port)
 {
 	struct staged_port staged = {.config = port_deny_config(*spec, slot, &fit->profile)};
-	int r = stage_fill_new(d->live, *spec, fit, &staged);
+	int r = stage_fill_new(&realised->live, *spec, fit, &staged);
 	_cleanup_free_ struct dfw_rule_total_key *rules = staged.rules;
 
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	staged.config.flags &= ~DFW_PORT_READY;
-	r = port_create_with(&d->object, spec, &staged.config, port);
+	r = port_create_with(realised->object, spec, &staged.config, port);
 	if (r < 0)
 		return r;
 	(*port)->rules = TAKE_PTR(rules);
@@ -39,16 +41,16 @@ int addition_create(const struct dfwd *d, struct vport_spec **spec, uint32_t slo
 	return 0;
 }
 
-int addition_commit(struct dfwd *d, struct port *port, const struct compiled_vport *fit)
+int addition_commit(struct realised *realised, struct port *port, const struct compiled_vport *fit)
 {
 	const struct policy_vport vport = vport_of_spec(port->spec);
-	int r = live_add_vport(d->live, &d->object, &vport, fit);
+	int r = live_add_vport(&realised->live, realised->object, &vport, fit);
 
 	if (r == 0)
-		r = revision_bump(d);
+		r = revision_bump(realised);
 	if (r == 0)
-		r = switches_set(&d->object, port, DFW_PORT_READY, 0);
-	d->changes.in_place += r == 0;
-	d->changes.no_room += r == -ENOSPC;
+		r = switches_set(realised->object, port, DFW_PORT_READY, 0);
+	realised->changes.in_place += r == 0;
+	realised->changes.no_room += r == -ENOSPC;
 	return r;
 }

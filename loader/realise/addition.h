@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_ADDITION_H
 #define DFW_LOADER_ADDITION_H
 
-#include "loader/state/dfwd.h"
+#include "realised.h"
 
 /*
  * Brings one new vport into force without a look at the others, and without a flip of the banks.
@@ -12,14 +12,15 @@
 
 /* Whether the vport can use rule sets in force, and changes no other vport's configuration. Fills
  * *fit for the next steps. */
-bool addition_fits(const struct dfwd *d, const struct vport_spec *spec, struct compiled_vport *fit);
+bool addition_fits(const struct realised *realised, const struct vport_spec *spec,
+		   struct compiled_vport *fit);
 
 /* As port_create(). The vport has its final maps, but denies until addition_commit(). */
-int addition_create(const struct dfwd *d, struct vport_spec **spec, uint32_t slot,
+int addition_create(const struct realised *realised, struct vport_spec **spec, uint32_t slot,
 		    const struct compiled_vport *fit, struct port **port);
 
 /* Adds the vport's addresses to the tables in force, and lets the vport use its rules. -ENOSPC or
  * -ENOTSUP: the vport needs a whole revision after all. Other errors are logged. */
-int addition_commit(struct dfwd *d, struct port *port, const struct compiled_vport *fit);
+int addition_commit(struct realised *realised, struct port *port, const struct compiled_vport *fit);
 
 #endif

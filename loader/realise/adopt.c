@@ -11,23 +11,23 @@
 #include "loader/kernel/attach.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/tables.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/ports.h"
 #include "loader/state/state_file.h"
 #include "loader/state/wanted.h"
 #include "log.h"
+#include "realised.h"
 #include "view.h"
 
-int realised_read(struct dfwd *d)
+int realised_read(struct realised *realised)
 {
 	const uint32_t zero = 0;
-	int r = map_get(d->object.active, &zero, &d->revision);
+	int r = map_get(realised->object->active, &zero, &realised->revision);
 
-	if (r == 0 && d->revision.bank >= DFW_BANKS)
+	if (r == 0 && realised->revision.bank >= DFW_BANKS)
 		r = -EBADMSG;
 	if (r < 0)
 		return fail_errno(r, "cannot read which revision is in force");
-	r = decisions_last_serial(&d->object, &d->serial);
+	r = decisions_last_serial(realised->object, &realised->serial);
 	return r < 0 ? fail_errno(r, "cannot read which former rule sets are remembered") : 0;
 }
 
@@ -89,53 +89,55 @@ static int read_found_rules(const struct object *object, struct found *found,
 
 /* The pin `rules` still names the former bank's map when a daemon died between the flip and
  * hits_fold. */
-static int fold_left_over(struct dfwd *d, struct found *found, struct port *port)
+static int fold_left_over(struct realised *realised, struct found *found, struct port *port)
 {
-	_cleanup_close_ int pinned = port_open_map(&d->object, port, "rules");
-	_cleanup_close_ int config_map =
-		map_open_inner(d->object.configs.fd, bank_index(port->slot, !d->revision.bank));
+	_cleanup_close_ int pinned = port_open_map(realised->object, port, "rules");
+	_cleanup_close_ int config_map = map_open_inner(
+		realised->object->configs.fd, bank_index(port->slot, !realised->revision.bank));
 	_cleanup_free_ struct dfw_rule_total_key *rules = NULL;
 	struct dfw_port_config former;
 	const uint32_t zero = 0;
-	uint32_t in_force =
-		map_inner_id(d->object.hits.fd, bank_index(port->slot, d->revision.bank));
-	uint32_t other = map_inner_id(d->object.hits.fd, bank_index(port->slot, !d->revision.bank));
+	uint32_t in_force = map_inner_id(realised->object->hits.fd,
+					 bank_index(port->slot, realised->revision.bank));
+	uint32_t other = map_inner_id(realised->object->hits.fd,
+				      bank_index(port->slot, !realised->revision.bank));
 	int r;
 
 	if (pinned < 0 || config_map < 0 || map_id(pinned) == in_force || map_id(pinned) != other)
 		return 0;
 	r = map_get(config_map, &zero, &former);
 	if (r == 0)
-		r = read_found_rules(&d->object, found, &former, &rules);
-	return r < 0 ? r : hits_fold(&d->object, port, pinned, rules, former.hits_count);
+		r = read_found_rules(realised->object, found, &former, &rules);
+	return r < 0 ? r : hits_fold(realised->object, port, pinned, rules, former.hits_count);
 }
 
-static bool is_active(const struct dfwd *d, const struct outer_map *outer, uint32_t slot, int map)
+static bool is_active(const struct realised *realised, const struct outer_map *outer, uint32_t slot,
+		      int map)
 {
 	uint32_t id = map_id(map);
 
-	return id && id == map_inner_id(outer->fd, bank_index(slot, d->revision.bank));
+	return id && id == map_inner_id(outer->fd, bank_index(slot, realised->revision.bank));
 }
 
-static bool rules_pin_is_active(const struct dfwd *d, const struct port *port)
+static bool rules_pin_is_active(const struct realised *realised, const struct port *port)
 {
-	_cleanup_close_ int pinned = port_open_map(&d->object, port, "rules");
+	_cleanup_close_ int pinned = port_open_map(realised->object, port, "rules");
 
-	return pinned >= 0 && is_active(d, &d->object.hits, port->slot, pinned);
+	return pinned >= 0 && is_active(realised, &realised->object->hits, port->slot, pinned);
 }
 
-static int adopt_port(struct dfwd *d, struct found *found, struct port *port)
+static int adopt_port(struct realised *realised, struct found *found, struct port *port)
 {
-	int r = read_found_rules(&d->object, found, &port->config, &port->rules);
+	int r = read_found_rules(realised->object, found, &port->config, &port->rules);
 
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot read its rules", port->spec->name);
-	if (found->pin_is_active[port->slot] && rules_pin_is_active(d, port))
+	if (found->pin_is_active[port->slot] && rules_pin_is_active(realised, port))
 		return 0;
-	r = fold_left_over(d, found, port);
+	r = fold_left_over(realised, found, port);
 	if (r < 0)
 		log_warning("vport %s: the hits of its former rules are lost", port->spec->name);
-	return port_pin_bank(&d->object, port, d->revision.bank);
+	return port_pin_bank(realised->object, port, realised->revision.bank);
 }
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
@@ -153,12 +155,13 @@ static int note_config(struct found *found, uint32_t slot, const struct dfw_port
 }
 
 /* Notes the active config of the folder's slot. -ENOENT: the vport is incomplete. */
-static int read_folder(const struct dfwd *d, const char *name, struct found *found)
+static int read_folder(const struct realised *realised, const char *name, struct found *found)
 {
 	struct dfw_port_config config;
 	const uint32_t zero = 0;
 	char path[PATH_MAX];
-	_cleanup_close_ int pinned = pin_open(pin_vport_path(d->instance, name, "config", path));
+	_cleanup_close_ int pinned =
+		pin_open(pin_vport_path(realised->instance->name, name, "config", path));
 	int r = pinned < 0 ? pinned : map_get(pinned, &zero, &config);
 	uint32_t slot;
 
@@ -167,10 +170,10 @@ static int read_folder(const struct dfwd *d, const char *name, struct found *fou
 	slot = config.slot;
 	if (slot >= DFW_MAX_PORTS)
 		return -ESTALE;
-	found->pin_is_active[slot] = is_active(d, &d->object.configs, slot, pinned);
+	found->pin_is_active[slot] = is_active(realised, &realised->object->configs, slot, pinned);
 	if (!found->pin_is_active[slot]) {
-		_cleanup_close_ int active =
-			map_open_inner(d->object.configs.fd, bank_index(slot, d->revision.bank));
+		_cleanup_close_ int active = map_open_inner(
+			realised->object->configs.fd, bank_index(slot, realised->revision.bank));
 
 		r = active < 0 ? active : map_get(active, &zero, &config);
 	}
@@ -179,7 +182,7 @@ static int read_folder(const struct dfwd *d, const char *name, struct found *fou
 
 /* Reads the vports that dfwd does not have yet. Finds the slots through the vports' folders: before
  * Linux 6.8, each lookup in a map of maps waits for a grace period. */
-static int read_kernel_state(const struct dfwd *d, struct found **found)
+static int read_kernel_state(const struct realised *realised, struct found **found)
 {
 	_cleanup_found_ struct found *read = calloc(1, sizeof(*read));
 	struct dirent *entry;
@@ -190,14 +193,14 @@ static int read_kernel_state(const struct dfwd *d, struct found **found)
 	if (!read)
 		return fail_errno(-ENOMEM, "cannot read the vports in the kernel");
 	read->slots = json_object();
-	r = attach_read_devices(&d->hooks, &read->devices);
-	dir = opendir(pin_path(d->instance, "vports", path));
+	r = attach_read_devices(realised->ports->hooks, &read->devices);
+	dir = opendir(pin_path(realised->instance->name, "vports", path));
 	while (dir && r == 0 && (entry = readdir(dir))) {
 		const char *name = entry->d_name;
 
-		if (name[0] == '.' || !port_name_valid(name) || ports_find(d, name))
+		if (name[0] == '.' || !port_name_valid(name) || ports_find(realised->ports, name))
 			continue;
-		r = read_folder(d, name, read);
+		r = read_folder(realised, name, read);
 		if (r == -ENOENT)
 			r = 0;
 		if (r < 0)
@@ -217,7 +220,7 @@ static const struct dfw_port_config *find_config(const struct found *found, cons
 	return slot ? &found->configs[json_integer_value(slot)] : NULL;
 }
 
-static int restore_adopted(struct dfwd *d, struct found *found, struct vport_spec **spec,
+static int restore_adopted(struct realised *realised, struct found *found, struct vport_spec **spec,
 			   const struct dfw_port_config *config, struct port **port)
 {
 	int r;
@@ -225,18 +228,18 @@ static int restore_adopted(struct dfwd *d, struct found *found, struct vport_spe
 	/* The kernel is authoritative for the outcome of a move; the file is written later. */
 	(*spec)->epoch = config->epoch;
 	(*spec)->arriving &= (config->flags & DFW_PORT_HELD) != 0;
-	r = port_adopt(&d->object, spec, config, port);
+	r = port_adopt(realised->object, spec, config, port);
 	if (r == 0)
-		r = adopt_port(d, found, *port);
+		r = adopt_port(realised, found, *port);
 	if (r == 0)
-		r = attach_find(&d->hooks, &found->devices, *port);
+		r = attach_find(realised->ports->hooks, &found->devices, *port);
 	/* We no longer know since when a vport that waits for its VM has been enforced. */
 	if (r == 0 && (*port)->ifindex && (*port)->config.flags & DFW_PORT_HELD)
 		(*port)->late = attach_is_late((*port)->ifindex);
 	return r;
 }
 
-static int restore_one(struct dfwd *d, const json_t *entry, struct found *found)
+static int restore_one(struct realised *realised, const json_t *entry, struct found *found)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	_cleanup_port_ struct port *port = NULL;
@@ -246,16 +249,16 @@ static int restore_one(struct dfwd *d, const json_t *entry, struct found *found)
 	int r = spec_from_json(entry, &spec);
 
 	if (r == 0)
-		r = ports_conflict(d, spec, NULL);
+		r = ports_conflict(realised->ports, spec, NULL);
 	if (r < 0)
 		return r;
-	config = d->object.joins ? NULL : find_config(found, spec->name);
+	config = realised->object->joins ? NULL : find_config(found, spec->name);
 	if (config) {
-		r = restore_adopted(d, found, &spec, config, &port);
+		r = restore_adopted(realised, found, &spec, config, &port);
 	} else {
-		const struct port *former = former_find(&d->former, spec->name);
+		const struct port *former = former_find(realised->ports->former, spec->name);
 
-		while (slot < DFW_MAX_PORTS && (found->taken[slot] || d->slots[slot]))
+		while (slot < DFW_MAX_PORTS && (found->taken[slot] || realised->ports->slots[slot]))
 			slot++;
 		if (former)
 			slot = former->slot;
@@ -265,38 +268,38 @@ static int restore_one(struct dfwd *d, const json_t *entry, struct found *found)
 		/* Unless a former datapath has it, the vport was not in force: its flows are lost,
 		 * and another host may own it by now. */
 		spec->epoch = former ? former->config.epoch : 1;
-		r = port_create(&d->object, &spec, slot, &profile, &port);
+		r = port_create(realised->object, &spec, slot, &profile, &port);
 		if (r == 0 && !former)
 			r = attach_adopts(port);
 	}
 	if (r == 0)
-		r = port_set_listed(&d->object, port, true);
+		r = port_set_listed(realised->object, port, true);
 	if (r == 0)
-		r = ports_insert(d, port);
+		r = ports_insert(realised->ports, port);
 	if (r == 0)
 		TAKE_PTR(port);
 	return r;
 }
 
-static int restore_all(struct dfwd *d, const json_t *list, struct found *found)
+static int restore_all(struct realised *realised, const json_t *list, struct found *found)
 {
 	_cleanup_free_ struct port **made = NULL;
 	size_t nr = 0, i;
 	const json_t *entry;
 
 	json_array_foreach (list, i, entry) {
-		int r = restore_one(d, entry, found);
+		int r = restore_one(realised, entry, found);
 
 		if (r < 0)
 			return r;
 	}
-	made = calloc(d->nr_ports + 1, sizeof(struct port *));
+	made = calloc(realised->ports->nr + 1, sizeof(struct port *));
 	if (!made)
 		return fail_errno(-ENOMEM, "cannot restore the vports");
-	for (i = 0; i < d->nr_ports; i++)
-		if (d->ports[i]->made_ns)
-			made[nr++] = d->ports[i];
-	return ports_install(&d->object, made, nr);
+	for (i = 0; i < realised->ports->nr; i++)
+		if (realised->ports->list[i]->made_ns)
+			made[nr++] = realised->ports->list[i];
+	return ports_install(realised->object, made, nr);
 }
 
 /* Counts the vports that the kernel has and `list` (may be NULL) lacks, except those whose addition
@@ -324,54 +327,57 @@ static size_t count_missing(const char *instance, const json_t *list, const stru
 #define WHAT_TO_DO "Restore the file, or end enforcement by `dfwd -i %s --detach`"
 
 /* `json` is the parsed file, or NULL if the file is missing. */
-static int check_list(const struct dfwd *d, const json_t *json, const struct found *found)
+static int check_list(const struct ports *ports, const json_t *json, const struct found *found)
 {
 	const json_t *list = json_object_get(json, "vports");
 	char path[PATH_MAX];
 	const char *name = NULL;
 	size_t missing;
 
-	ports_file(d, path);
+	ports_file(ports->instance, path);
 	if (json && !json_is_array(list)) {
 		return fail(-EBADMSG, "%s: has no list \"vports\"", path);
 	}
-	missing = count_missing(d->object.joins ? d->former.instance : d->instance, list, found,
-				&name);
+	missing = count_missing(ports->object->joins ? ports->former->instance
+						     : ports->instance->name,
+				list, found, &name);
 	if (missing && !json)
 		fail(-ESTALE,
 		     "%s is missing, but the kernel enforces %zu vports. They stay "
 		     "enforced. " WHAT_TO_DO,
-		     path, missing, d->instance);
+		     path, missing, ports->instance->name);
 	else if (missing)
 		fail(-ESTALE,
 		     "%s lacks %zu of the vports that the kernel enforces: %s is one. They stay "
 		     "enforced. " WHAT_TO_DO,
-		     path, missing, name, d->instance);
+		     path, missing, name, ports->instance->name);
 	return missing ? -ESTALE : 0;
 }
 
-int ports_restore(struct dfwd *d)
+int ports_restore(struct realised *realised)
 {
 	_cleanup_found_ struct found *found = NULL;
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
-	int r = read_kernel_state(d, &found);
+	int r = read_kernel_state(realised, &found);
 
-	for (size_t n = 0; r == 0 && d->object.joins && n < d->former.nr_ports; n++)
-		r = note_config(found, d->former.ports[n]->slot, &d->former.ports[n]->config);
+	for (size_t n = 0;
+	     r == 0 && realised->object->joins && n < realised->ports->former->nr_ports; n++)
+		r = note_config(found, realised->ports->former->ports[n]->slot,
+				&realised->ports->former->ports[n]->config);
 	if (r == 0)
-		r = state_file_read(ports_file(d, path), &json);
+		r = state_file_read(ports_file(realised->instance, path), &json);
 	if (r == 0 || r == -ENOENT)
-		r = check_list(d, json, found);
+		r = check_list(realised->ports, json, found);
 	if (r < 0)
 		return r;
-	r = restore_all(d, json_object_get(json, "vports"), found);
+	r = restore_all(realised, json_object_get(json, "vports"), found);
 	if (r < 0)
-		log_error("cannot restore the vports of %s", ports_file(d, path));
+		log_error("cannot restore the vports of %s", ports_file(realised->instance, path));
 	return r;
 }
 
-static void remove_stranger(struct dfwd *d, const struct found *found,
+static void remove_stranger(const struct ports *ports, const struct found *found,
 			    const struct dfw_port_config *config)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
@@ -384,34 +390,34 @@ static void remove_stranger(struct dfwd *d, const struct found *found,
 	log_notice("vport %s: dfwd had ended while it was added or removed; it is removed",
 		   config->name);
 	*port = (struct port){.slot = config->slot, .spec = TAKE_PTR(spec), .state = -1};
-	attach_find(&d->hooks, &found->devices, port);
-	port_remove(d, port);
+	attach_find(ports->hooks, &found->devices, port);
+	port_remove(ports, port);
 }
 
 /* Removes the folders of incomplete vports. */
-static void remove_folders(struct dfwd *d)
+static void remove_folders(const struct ports *ports)
 {
 	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(d->instance, "vports", path));
+	DIR *dir = opendir(pin_path(ports->instance->name, "vports", path));
 	struct dirent *entry;
 
 	while (dir && (entry = readdir(dir))) {
-		if (entry->d_name[0] == '.' || ports_find(d, entry->d_name))
+		if (entry->d_name[0] == '.' || ports_find(ports, entry->d_name))
 			continue;
-		directory_remove(pin_vport_path(d->instance, entry->d_name, NULL, path));
+		directory_remove(pin_vport_path(ports->instance->name, entry->d_name, NULL, path));
 	}
 	if (dir)
 		closedir(dir);
 }
 
-void ports_remove_strangers(struct dfwd *d)
+void ports_remove_strangers(struct realised *realised)
 {
 	_cleanup_found_ struct found *found = NULL;
 
-	if (read_kernel_state(d, &found) < 0)
+	if (read_kernel_state(realised, &found) < 0)
 		return;
 	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++)
-		if (found->taken[slot] && !ports_find(d, found->configs[slot].name))
-			remove_stranger(d, found, &found->configs[slot]);
-	remove_folders(d);
+		if (found->taken[slot] && !ports_find(realised->ports, found->configs[slot].name))
+			remove_stranger(realised->ports, found, &found->configs[slot]);
+	remove_folders(realised->ports);
 }

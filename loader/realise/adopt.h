@@ -4,17 +4,17 @@
 
 /* At a start, adopts the previous dfwd's revision, and the vports of the kernel and vports.json. */
 
-struct dfwd;
+struct realised;
 
-/* Reads the active revision from the kernel into d->revision. */
-int realised_read(struct dfwd *d);
+/* Reads the active revision from the kernel into realised->revision. */
+int realised_read(struct realised *realised);
 
 /* Reads vports.json. Adopts the vports that the kernel has, and creates the others, which deny
  * everything. -ESTALE (logged): the file lacks vports that the kernel has. */
-int ports_restore(struct dfwd *d);
+int ports_restore(struct realised *realised);
 
 /* Removes from the kernel the vports that vports.json lacks: the previous dfwd ended while adding
  * or removing them. Call it before adding a vport, which could get one of their slots. */
-void ports_remove_strangers(struct dfwd *d);
+void ports_remove_strangers(struct realised *realised);
 
 #endif

@@ -17,7 +17,7 @@
 
 /* ---- Tables ---------------------------------------------------------------------------------- */
 
-static int make_ruleset(struct dfwd *d, const struct compiled_ruleset *ruleset,
+static int make_ruleset(struct realised *realised, const struct compiled_ruleset *ruleset,
 			struct index_use *use, uint32_t tables, struct outer_batch *batch,
 			uint32_t *index)
 {
@@ -27,78 +27,83 @@ static int make_ruleset(struct dfwd *d, const struct compiled_ruleset *ruleset,
 	if (r < 0)
 		return r;
 	use->rulesets[*index] = true;
-	r = ruleset_make(&d->object, ruleset,
-			 &(struct ruleset_place){
-				 .index = *index, .tables = tables, .serial = next_serial(d)},
+	r = ruleset_make(realised->object, ruleset,
+			 &(struct ruleset_place){.index = *index,
+						 .tables = tables,
+						 .serial = next_serial(realised)},
 			 batch, &maps);
 	row_maps_close(&maps);
 	return r;
 }
 
 /* `rulesets` gets the kernel's index of each compiled rule set. */
-static int make_tables(struct dfwd *d, const struct compiled *compiled, uint32_t *rulesets)
+static int make_tables(struct realised *realised, const struct compiled *compiled,
+		       uint32_t *rulesets)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
 	struct index_use use;
 	uint32_t tables = 0;
-	int r = stage_find_use(d, &use);
+	int r = stage_find_use(realised, &use);
 
 	if (r == 0)
 		r = free_index(use.tables, DFW_MAX_TABLES, &tables);
 	if (r == 0)
-		r = tables_make(&d->object, tables, compiled, &batch);
+		r = tables_make(realised->object, tables, compiled, &batch);
 	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
-		r = make_ruleset(d, &compiled->rulesets[i], &use, tables, &batch, &rulesets[i]);
+		r = make_ruleset(realised, &compiled->rulesets[i], &use, tables, &batch,
+				 &rulesets[i]);
 	return r == 0 ? outer_batch_put(&batch) : r;
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int set_candidate(struct dfwd *d, struct port *port, const struct compiled_vport *compiled,
-			 const uint32_t *rulesets)
+static int set_candidate(const struct object *object, struct port *port,
+			 const struct compiled_vport *compiled, const uint32_t *rulesets)
 {
 	struct dfw_candidate candidate;
 	int r;
 
 	if (!compiled)
-		return switches_set(&d->object, port, 0, DFW_PORT_CANDIDATE);
+		return switches_set(object, port, 0, DFW_PORT_CANDIDATE);
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 		candidate.ruleset[direction] = rulesets[compiled->ruleset[direction]];
-	r = map_put(d->object.staged_rulesets, &port->slot, &candidate);
-	return r < 0 ? r : switches_set(&d->object, port, DFW_PORT_CANDIDATE, 0);
+	r = map_put(object->staged_rulesets, &port->slot, &candidate);
+	return r < 0 ? r : switches_set(object, port, DFW_PORT_CANDIDATE, 0);
 }
 
 /* Makes the next realise_tidy free the tables that are now unused. */
-static void leave_former(struct dfwd *d)
+static void leave_former(struct realised *realised)
 {
-	d->untidy = true;
-	d->unwatched = false;
+	realised->untidy = true;
+	realised->unwatched = false;
 }
 
-int beside_put(struct dfwd *d, const struct compiled *compiled,
+int beside_put(struct realised *realised, const struct compiled *compiled,
 	       const struct compiled_vport *const of_slot[DFW_MAX_PORTS])
 {
 	_cleanup_free_ uint32_t *rulesets = calloc(compiled->nr_rulesets + 1, sizeof(*rulesets));
-	int r = rulesets ? realise_tidy(d) : -ENOMEM;
+	int r = rulesets ? realise_tidy(realised) : -ENOMEM;
 
 	if (r == 0 && compiled->nr_vports)
-		r = make_tables(d, compiled, rulesets);
-	leave_former(d);
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		r = set_candidate(d, d->ports[i], of_slot[d->ports[i]->slot], rulesets);
+		r = make_tables(realised, compiled, rulesets);
+	leave_former(realised);
+	for (size_t i = 0; i < realised->ports->nr && r == 0; i++)
+		r = set_candidate(realised->object, realised->ports->list[i],
+				  of_slot[realised->ports->list[i]->slot], rulesets);
 	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
 }
 
-int beside_end(struct dfwd *d)
+int beside_end(struct realised *realised)
 {
 	int r = 0;
 
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		int ended = switches_set(&d->object, d->ports[i], 0, DFW_PORT_CANDIDATE);
+	for (size_t i = 0; i < realised->ports->nr; i++) {
+		int ended = switches_set(realised->object, realised->ports->list[i], 0,
+					 DFW_PORT_CANDIDATE);
 
 		r = r < 0 ? r : ended;
 	}
-	leave_former(d);
+	leave_former(realised);
 	return r;
 }
 
@@ -119,18 +124,18 @@ static bool is_shared(const struct bpf_map *map)
 	       strcmp(name, "questions") != 0 && strcmp(name, "decisions") != 0;
 }
 
-static int load_living(const struct dfwd *d, struct dfw_living *living)
+static int load_living(const struct object *object, struct dfw_living *living)
 {
 	struct bpf_map *map;
 	int r = 0, loaded;
 
-	object_keep_secret(&d->object, living->rodata->flow_hash_secret);
+	object_keep_secret(object, living->rodata->flow_hash_secret);
 	bpf_object__for_each_map(map, living->obj)
 	{
 		if (r == 0 && is_shared(map))
-			r = bpf_map__reuse_fd(
-				map, bpf_object__find_map_fd_by_name(d->object.skeleton->obj,
-								     bpf_map__name(map)));
+			r = bpf_map__reuse_fd(map,
+					      bpf_object__find_map_fd_by_name(object->skeleton->obj,
+									      bpf_map__name(map)));
 	}
 	if (r == 0)
 		r = dfw_living__load(living);
@@ -148,16 +153,16 @@ static int sweep_port_beside(const struct dfw_living *living, const struct port 
 	return bpf_prog_test_run_opts(bpf_program__fd(living->progs.dfw_living), &options);
 }
 
-int beside_sweep(struct dfwd *d, void (*told)(struct dfwd *d))
+int beside_sweep(struct events *events)
 {
 	_cleanup_living_ struct dfw_living *living = dfw_living__open();
-	int r = living ? load_living(d, living) : -errno;
+	int r = living ? load_living(events->object, living) : -errno;
 
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++) {
-		if (!(d->ports[i]->config.flags & DFW_PORT_CANDIDATE))
+	for (size_t i = 0; i < events->ports->nr && r == 0; i++) {
+		if (!(events->ports->list[i]->config.flags & DFW_PORT_CANDIDATE))
 			continue;
-		r = sweep_port_beside(living, d->ports[i]);
-		told(d);
+		r = sweep_port_beside(living, events->ports->list[i]);
+		events_consume(events);
 	}
 	return r < 0 ? fail_errno(r, "cannot check the existing flows against the staged policy")
 		     : 0;
@@ -175,12 +180,12 @@ static void add_cpus(struct dfw_difference *sum, const struct dfw_difference *va
 	}
 }
 
-int beside_differences(const struct dfwd *d,
+int beside_differences(const struct object *object,
 		       void (*each)(void *data, const struct dfw_difference_key *key,
 				    const struct dfw_difference *sum),
 		       void *data)
 {
-	int map = d->object.disagreements, cpus = libbpf_num_possible_cpus();
+	int map = object->disagreements, cpus = libbpf_num_possible_cpus();
 	_cleanup_free_ struct dfw_difference *values =
 		cpus < 0 ? NULL : calloc((size_t)cpus, sizeof(*values));
 	struct dfw_difference_key key, next;
@@ -198,9 +203,9 @@ int beside_differences(const struct dfwd *d,
 	return r == -ENOENT ? 0 : r;
 }
 
-int beside_forget(const struct dfwd *d, const uint32_t *slot)
+int beside_forget(const struct object *object, const uint32_t *slot)
 {
-	int map = d->object.disagreements;
+	int map = object->disagreements;
 	struct dfw_difference_key key, next;
 	int r = bpf_map_get_next_key(map, NULL, &next);
 

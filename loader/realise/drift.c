@@ -7,15 +7,15 @@
 #include "json.h"
 #include "live.h"
 #include "loader/kernel/maps.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/wanted.h"
 #include "log.h"
 #include "policy/hash.h"
+#include "realised.h"
 #include "revision.h"
 #include "view.h"
 
 struct drift {
-	struct dfwd *d;
+	struct realised *realised;
 	const struct revision *revision;
 	json_t *drifted;
 	uint64_t found, wanted; /* hashes */
@@ -32,10 +32,10 @@ static void add_drift(const struct drift *drift, const struct port *port, const 
 static int read_port_config(const struct drift *drift, const struct port *port,
 			    struct dfw_port_config *config)
 {
-	const struct dfwd *d = drift->d;
+	const struct realised *realised = drift->realised;
 	const uint32_t zero = 0;
-	_cleanup_close_ int map =
-		map_open_inner(d->object.configs.fd, bank_index(port->slot, d->revision.bank));
+	_cleanup_close_ int map = map_open_inner(realised->object->configs.fd,
+						 bank_index(port->slot, realised->revision.bank));
 
 	return map < 0 ? map : map_get(map, &zero, config);
 }
@@ -62,7 +62,7 @@ static int compare_port_rules(struct drift *drift, const struct port *port,
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
 		uint64_t found = 0;
 
-		r = ruleset_hash(&drift->d->object, config->ruleset[direction], &found);
+		r = ruleset_hash(drift->realised->object, config->ruleset[direction], &found);
 		r = compare_hashes(
 			drift, r, found,
 			compiled_ruleset_hash(&compiled->rulesets[wanted->ruleset[direction]]),
@@ -78,7 +78,7 @@ static int compare_port_rows(struct drift *drift, const struct port *port,
 			     const struct dfw_port_config *config,
 			     const struct compiled_vport *wanted)
 {
-	const struct live *live = drift->d->live;
+	const struct live *live = &drift->realised->live;
 	bool differ = false;
 	int r = 0;
 
@@ -87,7 +87,7 @@ static int compare_port_rows(struct drift *drift, const struct port *port,
 			&live->compiled->rulesets[wanted->ruleset[direction]];
 		uint64_t found = 0;
 
-		r = rows_hash(&drift->d->object, config->ruleset[direction], ruleset, &found);
+		r = rows_hash(drift->realised->object, config->ruleset[direction], ruleset, &found);
 		r = compare_hashes(drift, r, found, compiled_rows_hash(ruleset, live->tables),
 				   &differ);
 	}
@@ -101,9 +101,9 @@ static int compare_port_rows(struct drift *drift, const struct port *port,
 /* All vports share these tables. */
 static int compare_tables(struct drift *drift)
 {
-	const struct live *live = drift->d->live;
+	const struct live *live = &drift->realised->live;
 	uint64_t found = 0;
-	int r = tables_hash(&drift->d->object, live->tables, live->compiled, &found);
+	int r = tables_hash(drift->realised->object, live->tables, live->compiled, &found);
 
 	return compare_hashes(drift, r, found, compiled_tables_hash(live->compiled, live->services),
 			      &drift->tables_differ);
@@ -125,7 +125,8 @@ static int compare_port(struct drift *drift, size_t i)
 	if (r < 0)
 		return r;
 	if (port->ifindex &&
-	    (view_vport(drift->d->instance, port->spec->name, &view) < 0 || !view.enforcing))
+	    (view_vport(drift->realised->instance->name, port->spec->name, &view) < 0 ||
+	     !view.enforcing))
 		add_drift(drift, port, "its device is not enforced");
 	if (!wanted != !(config.flags & DFW_PORT_READY)) {
 		add_drift(drift, port, wanted ? "it has no rules" : "it has rules of no policy");
@@ -139,27 +140,28 @@ static int compare_port(struct drift *drift, size_t i)
 
 static json_t *drift_result_json(const struct drift *drift, size_t nr)
 {
-	const struct dfwd *d = drift->d;
+	const struct realised *realised = drift->realised;
 	char found[17], wanted[17];
 
 	snprintf(found, sizeof(found), "%016" PRIx64, drift->found);
 	snprintf(wanted, sizeof(wanted), "%016" PRIx64, drift->wanted);
 	return json_pack("{s:I, s:s, s:I, s:s, s:s, s:O}", "generation",
-			 (json_int_t)d->revision.generation, "object", d->policy_object, "vports",
-			 (json_int_t)nr, "hash", found, "wanted", wanted, "drifted",
-			 drift->drifted);
+			 (json_int_t)realised->revision.generation, "object",
+			 realised->policy_object, "vports", (json_int_t)nr, "hash", found, "wanted",
+			 wanted, "drifted", drift->drifted);
 }
 
-int drift_check(struct dfwd *d, json_t **result)
+int drift_check(struct realised *realised, json_t **result)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_json_ json_t *drifted = json_array();
-	struct drift drift = {.d = d, .drifted = drifted};
+	struct drift drift = {.realised = realised, .drifted = drifted};
 	struct policy_errors errors = {};
 	size_t nr, index;
-	struct wanted_port *wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &nr, &index);
-	int r = revision_prepare(d, d->policy, d->revision.generation, wanted, nr, &revision,
-				 &errors);
+	struct wanted_port *wanted =
+		wanted_list(realised->ports->list, realised->ports->nr, NULL, NULL, &nr, &index);
+	int r = revision_prepare(realised, realised->policy, realised->revision.generation, wanted,
+				 nr, &revision, &errors);
 
 	policy_errors_free(&errors);
 	drift.revision = revision;

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-struct dfwd;
+struct realised;
 
 /*
  * Reads the kernel's tables back and compares them with the active policy: each vport's rules and
@@ -15,6 +15,6 @@ struct dfwd;
  * are not comparable, since their vports differ. Rows and classes are compared only while dfwd
  * knows the active tables (<live.h>), that is, until a write to them fails. Errors are logged.
  */
-int drift_check(struct dfwd *d, json_t **result);
+int drift_check(struct realised *realised, json_t **result);
 
 #endif

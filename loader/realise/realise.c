@@ -96,15 +96,15 @@ static size_t count_prefixes(const struct revision *revision)
 
 	for (size_t i = 0; i < revision->nr; i++)
 		nr += revision->wanted[i].spec->nr_prefixes;
-	for (size_t i = 0; i < revision->d->remote.nr; i++)
-		nr += revision->d->remote.list[i].nr_prefixes;
+	for (size_t i = 0; i < revision->realised->remote.nr; i++)
+		nr += revision->realised->remote.list[i].nr_prefixes;
 	return nr;
 }
 
 /* One allocation holds the local vports, then other hosts' vports, then all prefixes. */
 static int list_revision_ports(struct revision *revision)
 {
-	size_t room = revision->nr + revision->d->remote.nr + 1;
+	size_t room = revision->nr + revision->realised->remote.nr + 1;
 	size_t nr_prefixes = count_prefixes(revision);
 	int r;
 
@@ -121,14 +121,14 @@ static int list_revision_ports(struct revision *revision)
 		revision->wanted_of[revision->nr_ports] = i;
 		revision->ports[revision->nr_ports++] = vport_of_spec(spec);
 	}
-	r = remote_ports_append(&revision->d->remote, revision->ports, &revision->nr_ports);
+	r = remote_ports_append(&revision->realised->remote, revision->ports, &revision->nr_ports);
 	find_reserved(revision);
 	if (r == 0 && nr_prefixes)
 		settle_prefixes(revision, (struct policy_prefix *)(revision->ports + room));
 	return r;
 }
 
-int realised_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr)
+int realised_ports(struct realised *realised, struct policy_vport **ports, size_t *nr)
 {
 	_cleanup_revision_ struct revision *all = calloc(1, sizeof(*all));
 	size_t index;
@@ -136,8 +136,9 @@ int realised_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr)
 
 	if (!all)
 		return -ENOMEM;
-	all->d = d;
-	all->wanted = wanted_list(d->ports, d->nr_ports, NULL, NULL, &all->nr, &index);
+	all->realised = realised;
+	all->wanted = wanted_list(realised->ports->list, realised->ports->nr, NULL, NULL, &all->nr,
+				  &index);
 	r = all->wanted ? list_revision_ports(all) : -ENOMEM;
 	if (r < 0)
 		return r;
@@ -157,8 +158,8 @@ static int compile_revision(struct revision *revision, struct policy_errors *err
 	_cleanup_free_ struct policy_member *members = NULL;
 	size_t nr_members = 0;
 	uint64_t since = monotonic_ns();
-	int r = groups_members(&revision->d->members, &revision->d->config, revision->policy,
-			       &members, &nr_members);
+	int r = groups_members(&revision->realised->members, &revision->realised->instance->config,
+			       revision->policy, &members, &nr_members);
 
 	if (r == 0)
 		r = policy_compile_with(revision->policy, revision->ports, revision->nr_ports,
@@ -172,14 +173,14 @@ static int compile_revision(struct revision *revision, struct policy_errors *err
 /* Returns 0 if the active tables can be changed in place, -ENOTSUP if not. */
 static int fit(struct revision *revision)
 {
-	const struct dfwd *d = revision->d;
+	const struct realised *realised = revision->realised;
 	size_t nr = 0;
 	int r;
 
-	if (!d->live->compiled || revision->policy != d->policy ||
-	    revision->generation != d->revision.generation)
+	if (!realised->live.compiled || revision->policy != realised->policy ||
+	    revision->generation != realised->revision.generation)
 		return -ENOTSUP;
-	r = compiled_fit_vports(d->live->compiled, revision->ports, revision->nr_ports,
+	r = compiled_fit_vports(realised->live.compiled, revision->ports, revision->nr_ports,
 				&revision->fit, &nr);
 	if (r < 0)
 		return r;
@@ -203,7 +204,7 @@ static int prepare_revision(struct revision *revision, struct policy_errors *err
 	return r == -ENOMEM ? fail_errno(r, "cannot compile the policy") : r;
 }
 
-int revision_prepare(struct dfwd *d, const struct policy *policy, uint32_t generation,
+int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
 		     struct wanted_port *wanted, size_t nr, struct revision **revision,
 		     struct policy_errors *errors)
 {
@@ -214,7 +215,7 @@ int revision_prepare(struct dfwd *d, const struct policy *policy, uint32_t gener
 		wanted_free(wanted, nr);
 		return fail_errno(-ENOMEM, "cannot prepare a revision");
 	}
-	new->d = d;
+	new->realised = realised;
 	new->policy = policy;
 	new->generation = generation;
 	new->wanted = wanted;
@@ -234,60 +235,60 @@ int revision_prepare(struct dfwd *d, const struct policy *policy, uint32_t gener
 
 /* Revision numbers wrap after 65535. A flow that was idle for so long must not mistake its old
  * verdict for a current one, so all flows forget their verdicts. */
-static int forget_verdicts(const struct dfwd *d)
+static int forget_verdicts(const struct ports *ports)
 {
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		int r = object_sweep(&d->object, d->ports[i]->slot, DFW_SWEEP_STALE);
+	for (size_t i = 0; i < ports->nr; i++) {
+		int r = object_sweep(ports->object, ports->list[i]->slot, DFW_SWEEP_STALE);
 
 		if (r < 0)
 			return fail_errno(r, "vport %s: cannot mark its flows stale",
-					  d->ports[i]->spec->name);
+					  ports->list[i]->spec->name);
 	}
 	return 0;
 }
 
 /* Brings a bank into force as the next revision. */
-static int activate(struct dfwd *d, uint32_t generation, uint16_t bank)
+static int activate(struct realised *realised, uint32_t generation, uint16_t bank)
 {
 	struct dfw_revision next = {.generation = generation,
-				    .revision = (uint16_t)(d->revision.revision + 1),
+				    .revision = (uint16_t)(realised->revision.revision + 1),
 				    .bank = bank};
 	int r = 0;
 
 	if (!next.revision) {
 		next.revision = 1;
-		r = forget_verdicts(d);
+		r = forget_verdicts(realised->ports);
 	}
 	if (r < 0)
 		return r;
-	object_activate(&d->object, next);
-	d->revision = next;
-	d->active_since_ns = monotonic_ns();
+	object_activate(realised->object, next);
+	realised->revision = next;
+	realised->active_since_ns = monotonic_ns();
 	return 0;
 }
 
 static int flip_revision(struct revision *revision)
 {
-	struct dfwd *d = revision->d;
-	int r = activate(d, revision->generation, !d->revision.bank);
+	struct realised *realised = revision->realised;
+	int r = activate(realised, revision->generation, !realised->revision.bank);
 
 	if (r < 0)
 		return fail_errno(r, "cannot bring the revision into force");
-	d->untidy = true;
-	d->unwatched = false;
+	realised->untidy = true;
+	realised->unwatched = false;
 	return 0;
 }
 
-int revision_bump(struct dfwd *d)
+int revision_bump(struct realised *realised)
 {
-	int r = activate(d, d->revision.generation, d->revision.bank);
+	int r = activate(realised, realised->revision.generation, realised->revision.bank);
 
 	return r < 0 ? fail_errno(r, "cannot have flows decided again by the new rules") : 0;
 }
 
 /* ---- After the flip -------------------------------------------------------------------------- */
 
-static void settle_port(struct dfwd *d, struct port *port, struct staged_port *staged)
+static void settle_port(struct realised *realised, struct port *port, struct staged_port *staged)
 {
 	struct port former = *port;
 
@@ -295,15 +296,17 @@ static void settle_port(struct dfwd *d, struct port *port, struct staged_port *s
 	port->config = staged->config;
 	port->rules = TAKE_PTR(staged->rules);
 	if (!staged->same_rules) {
-		_cleanup_close_ int hits = map_open_inner(
-			d->object.hits.fd, bank_index(port->slot, !d->revision.bank));
+		_cleanup_close_ int hits =
+			map_open_inner(realised->object->hits.fd,
+				       bank_index(port->slot, !realised->revision.bank));
 
 		if (hits >= 0 && former.rules)
-			hits_fold(&d->object, port, hits, former.rules, former.config.hits_count);
+			hits_fold(realised->object, port, hits, former.rules,
+				  former.config.hits_count);
 	}
 	free(former.rules);
 	if (!staged->same_config || !staged->same_rules)
-		port_pin_bank(&d->object, port, d->revision.bank);
+		port_pin_bank(realised->object, port, realised->revision.bank);
 }
 
 static bool counts_move(const struct revision *revision)
@@ -316,20 +319,20 @@ static bool counts_move(const struct revision *revision)
 
 static void settle(struct revision *revision)
 {
-	struct dfwd *d = revision->d;
+	struct realised *realised = revision->realised;
 
 	/* Programs that began before the flip may still count in the former maps. */
 	if (counts_move(revision))
-		d->unwatched = object_grace_period(&d->object) == 0;
+		realised->unwatched = object_grace_period(realised->object) == 0;
 	for (size_t i = 0; i < revision->nr; i++)
-		settle_port(d, revision->wanted[i].port, &revision->staged[i]);
+		settle_port(realised, revision->wanted[i].port, &revision->staged[i]);
 	if (revision->compiled)
-		events_set_rules(&d->events, revision->compiled);
+		events_set_rules(realised->events, revision->compiled);
 }
 
 static void take_specs(struct revision *revision)
 {
-	revision->d->news.vports = true;
+	revision->realised->ports->news.vports = true;
 	for (size_t i = 0; i < revision->nr; i++) {
 		struct wanted_port *wanted = &revision->wanted[i];
 
@@ -337,7 +340,7 @@ static void take_specs(struct revision *revision)
 			continue;
 		spec_free(wanted->port->spec);
 		wanted->port->spec = TAKE_PTR(wanted->next);
-		ports_reindex(revision->d, wanted->port);
+		ports_reindex(revision->realised->ports, wanted->port);
 	}
 }
 
@@ -346,7 +349,7 @@ static void take_specs(struct revision *revision)
 static int resize_ports(struct revision *revision)
 {
 	for (size_t i = 0; i < revision->nr; i++) {
-		int r = port_resize(&revision->d->object, revision->wanted[i].port,
+		int r = port_resize(revision->realised->object, revision->wanted[i].port,
 				    revision_profile(revision, i));
 
 		if (r < 0)
@@ -359,8 +362,8 @@ static int resize_ports(struct revision *revision)
 static void undo(struct revision *revision)
 {
 	outer_batch_clear(&revision->batch);
-	if (stage_find_use(revision->d, &revision->use) == 0)
-		tables_collect(&revision->d->object, &revision->use);
+	if (stage_find_use(revision->realised, &revision->use) == 0)
+		tables_collect(revision->realised->object, &revision->use);
 }
 
 static int stage_in_kernel(struct revision *revision)
@@ -383,12 +386,12 @@ static int stage_in_kernel(struct revision *revision)
 /* Builds the new tables beside the active ones, then flips. */
 static int commit_beside(struct revision *revision)
 {
-	struct dfwd *d = revision->d;
+	struct realised *realised = revision->realised;
 	uint64_t since = monotonic_ns();
-	int r = realise_tidy(d);
+	int r = realise_tidy(realised);
 
 	if (r == 0)
-		r = stage_find_use(d, &revision->use);
+		r = stage_find_use(realised, &revision->use);
 	if (r == 0)
 		r = stage_compiled(revision);
 	if (r == 0)
@@ -406,8 +409,8 @@ static int commit_beside(struct revision *revision)
 	if (revision->changed)
 		settle(revision);
 	else if (revision->compiled)
-		events_set_rules(&d->events, revision->compiled);
-	live_take(d->live, revision);
+		events_set_rules(realised->events, revision->compiled);
+	live_take(&realised->live, revision);
 	take_specs(revision);
 	took(&revision->took.settle_us, &since);
 	return 0;
@@ -418,28 +421,28 @@ static int commit_beside(struct revision *revision)
  * vports' rules about its addresses. */
 static int commit_in_place(struct revision *revision)
 {
-	struct dfwd *d = revision->d;
+	struct realised *realised = revision->realised;
 	bool changed = false;
 	int r;
 
-	revision->rulesets = live_rulesets(d->live);
+	revision->rulesets = live_rulesets(&realised->live);
 	r = revision->rulesets ? stage_fill(revision)
 			       : fail_errno(-ENOMEM, "cannot stage the vports");
 	if (r == 0 && revision->changed)
 		r = stage_in_kernel(revision);
 	if (r == 0)
-		r = live_change_ports(d->live, &d->object, revision->ports, revision->nr_ports,
-				      &changed);
+		r = live_change_ports(&realised->live, realised->object, revision->ports,
+				      revision->nr_ports, &changed);
 	if (r < 0)
 		return r;
-	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(d) : 0;
+	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(realised) : 0;
 	if (r < 0)
 		return r;
 	if (revision->changed)
 		settle(revision);
 	take_specs(revision);
-	d->live->reserved = revision->reserved;
-	d->changes.in_place++;
+	realised->live.reserved = revision->reserved;
+	realised->changes.in_place++;
 	return 0;
 }
 
@@ -466,36 +469,36 @@ static int compile_after_all(struct revision *revision)
 
 int revision_commit(struct revision *revision)
 {
-	struct dfwd *d = revision->d;
+	struct realised *realised = revision->realised;
 	int r;
 
 	if (revision->in_place) {
 		r = commit_in_place(revision);
 		if (r != -ENOSPC && r != -ENOTSUP)
 			return r;
-		d->changes.no_room += r == -ENOSPC;
+		realised->changes.no_room += r == -ENOSPC;
 		r = compile_after_all(revision);
 		if (r < 0)
 			return r;
 	}
-	if (revision->policy && revision->policy == d->policy)
-		d->changes.staged++;
+	if (revision->policy && revision->policy == realised->policy)
+		realised->changes.staged++;
 	return commit_beside(revision);
 }
 
-int realise_tidy(struct dfwd *d)
+int realise_tidy(struct realised *realised)
 {
 	struct index_use use;
 	int r;
 
-	if (!d->untidy)
+	if (!realised->untidy)
 		return 0;
 	/* Packets from before the flip may still read the former tables. */
-	if (!d->unwatched)
-		object_grace_period(&d->object);
-	r = stage_find_use(d, &use);
+	if (!realised->unwatched)
+		object_grace_period(realised->object);
+	r = stage_find_use(realised, &use);
 	if (r == 0)
-		r = tables_collect(&d->object, &use);
-	d->untidy = r < 0;
+		r = tables_collect(realised->object, &use);
+	realised->untidy = r < 0;
 	return r;
 }

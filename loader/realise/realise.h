@@ -29,7 +29,7 @@
  * only from staging until then.
  */
 
-struct dfwd;
+struct realised;
 struct revision;
 
 /* Where the time of a revision went, microseconds. */
@@ -49,7 +49,7 @@ static inline void revision_cleanup(struct revision **revision)
 
 /* If `policy` is NULL, every vport denies. `wanted` is malloc'd and sorted by name; the call takes
  * ownership. -EINVAL: *errors is filled. */
-int revision_prepare(struct dfwd *d, const struct policy *policy, uint32_t generation,
+int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
 		     struct wanted_port *wanted, size_t nr, struct revision **revision,
 		     struct policy_errors *errors);
 
@@ -65,12 +65,12 @@ size_t revision_rules(const struct revision *revision);
 int revision_commit(struct revision *revision);
 
 /* After a change in place, makes the rules decide each flow again on its next packet. */
-int revision_bump(struct dfwd *d);
+int revision_bump(struct realised *realised);
 /* Frees the tables that only the former revision used. Waits for grace periods. */
-int realise_tidy(struct dfwd *d);
+int realise_tidy(struct realised *realised);
 
 /* Lists the policy's vports, local ones first. The caller frees the list, but not the names and
  * tags in it. */
-int realised_ports(struct dfwd *d, struct policy_vport **ports, size_t *nr);
+int realised_ports(struct realised *realised, struct policy_vport **ports, size_t *nr);
 
 #endif

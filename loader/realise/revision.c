@@ -31,7 +31,7 @@ void revision_free(struct revision *revision)
 
 const struct compiled *revision_tables(const struct revision *revision)
 {
-	return revision->compiled ? revision->compiled : revision->d->live->compiled;
+	return revision->compiled ? revision->compiled : revision->realised->live.compiled;
 }
 
 const struct dfw_profile *revision_profile(const struct revision *revision, size_t index)

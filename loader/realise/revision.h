@@ -3,8 +3,8 @@
 #define DFW_LOADER_REVISION_H
 
 #include "loader/kernel/tables.h"
-#include "loader/state/dfwd.h"
 #include "realise.h"
+#include "realised.h"
 
 /* The inside of a revision, for the files that make one: realise.c and stage.c. */
 
@@ -17,7 +17,7 @@ struct staged_port {
 };
 
 struct revision {
-	struct dfwd *d;
+	struct realised *realised;
 	const struct policy *policy; /* NULL: none */
 	uint32_t generation;
 	struct wanted_port *wanted;
@@ -54,12 +54,12 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec);
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
 /* Marks the indices that the active bank and the live tables use. */
-int stage_find_use(const struct dfwd *d, struct index_use *use);
+int stage_find_use(const struct realised *realised, struct index_use *use);
 /* -ENOSPC: all are used. */
 int free_index(const bool *used, uint32_t nr, uint32_t *index);
 /* Returns the serial for a new rule set. Once serials run out, returns 0: its decisions are not
  * cached. */
-uint32_t next_serial(struct dfwd *d);
+uint32_t next_serial(struct realised *realised);
 /* Creates the tables and rule sets, or reuses equal active ones. */
 int stage_compiled(struct revision *revision);
 /* Computes each vport's new state, and whether anything changes. */

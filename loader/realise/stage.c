@@ -13,14 +13,14 @@
 
 /* ---- Tables and rule sets -------------------------------------------------------------------- */
 
-static int use_ruleset(const struct dfwd *d, struct index_use *use, uint32_t index)
+static int use_ruleset(const struct object *object, struct index_use *use, uint32_t index)
 {
 	struct dfw_ruleset header;
 	int r;
 
 	if (use->rulesets[index])
 		return 0;
-	r = map_get(d->object.rulesets, &index, &header);
+	r = map_get(object->rulesets, &index, &header);
 	if (r < 0)
 		return fail_errno(r, "cannot read rule set %u", index);
 	use->rulesets[index] = true;
@@ -28,33 +28,33 @@ static int use_ruleset(const struct dfwd *d, struct index_use *use, uint32_t ind
 	return 0;
 }
 
-static int use_rulesets(const struct dfwd *d, struct index_use *use,
+static int use_rulesets(const struct object *object, struct index_use *use,
 			const uint32_t rulesets[DFW_DIRECTIONS])
 {
 	int r = 0;
 
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
-		r = use_ruleset(d, use, rulesets[direction]);
+		r = use_ruleset(object, use, rulesets[direction]);
 	return r;
 }
 
-int stage_find_use(const struct dfwd *d, struct index_use *use)
+int stage_find_use(const struct realised *realised, struct index_use *use)
 {
 	memset(use, 0, sizeof(*use));
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		const struct dfw_port_config *config = &d->ports[i]->config;
+	for (size_t i = 0; i < realised->ports->nr; i++) {
+		const struct dfw_port_config *config = &realised->ports->list[i]->config;
 		struct dfw_candidate candidate;
 		int r = 0;
 
 		if (config->flags & DFW_PORT_READY)
-			r = use_rulesets(d, use, config->ruleset);
+			r = use_rulesets(realised->object, use, config->ruleset);
 		if (r == 0 && config->flags & DFW_PORT_CANDIDATE)
-			r = map_get(d->object.staged_rulesets, &config->slot, &candidate)
-				    ?: use_rulesets(d, use, candidate.ruleset);
+			r = map_get(realised->object->staged_rulesets, &config->slot, &candidate)
+				    ?: use_rulesets(realised->object, use, candidate.ruleset);
 		if (r < 0)
 			return r;
 	}
-	live_find_use(d->live, use);
+	live_find_use(&realised->live, use);
 	return 0;
 }
 
@@ -69,7 +69,7 @@ int free_index(const bool *used, uint32_t nr, uint32_t *index)
 /* Looks for active tables that equal the compiled ones. Returns 1 if found, 0 if not. */
 static int find_tables(struct revision *revision)
 {
-	const struct live *live = revision->d->live;
+	const struct live *live = &revision->realised->live;
 
 	if (live->compiled) {
 		revision->tables = live->tables;
@@ -78,7 +78,7 @@ static int find_tables(struct revision *revision)
 	/* After a start, only the kernel has the tables. */
 	for (uint32_t i = 0; i < DFW_MAX_TABLES; i++) {
 		int r = revision->use.tables[i]
-				? tables_equal(&revision->d->object, i, revision->compiled)
+				? tables_equal(revision->realised->object, i, revision->compiled)
 				: 0;
 
 		revision->tables = i;
@@ -100,20 +100,20 @@ static int stage_tables(struct revision *revision)
 	if (r < 0)
 		return fail_errno(r, "no slot is free for another set of tables");
 	revision->use.tables[revision->tables] = true;
-	return tables_make(&revision->d->object, revision->tables, revision->compiled,
+	return tables_make(revision->realised->object, revision->tables, revision->compiled,
 			   &revision->batch);
 }
 
-uint32_t next_serial(struct dfwd *d)
+uint32_t next_serial(struct realised *realised)
 {
-	return d->serial < UINT32_MAX ? ++d->serial : 0;
+	return realised->serial < UINT32_MAX ? ++realised->serial : 0;
 }
 
 /* Gives a new serial to a rule set that we know only from the kernel. Its cached decisions may name
  * classes that are gone, and whose numbers will be reused. */
 static int renew_ruleset(struct revision *revision, uint32_t index)
 {
-	int r = ruleset_renew(&revision->d->object, index, next_serial(revision->d));
+	int r = ruleset_renew(revision->realised->object, index, next_serial(revision->realised));
 
 	revision->renewed = true;
 	return r < 0 ? fail_errno(r, "cannot renew rule set %u", index) : 1;
@@ -124,14 +124,14 @@ static int find_revision_ruleset(struct revision *revision, const struct index_u
 				 size_t i)
 {
 	const struct compiled_ruleset *ruleset = &revision->compiled->rulesets[i];
-	const struct live *live = revision->d->live;
+	const struct live *live = &revision->realised->live;
 	uint32_t *index = &revision->rulesets[i];
 
 	if (live->compiled)
 		return live_find_ruleset(live, ruleset, i, index, &revision->maps[i]);
 	for (*index = 0; *index < DFW_MAX_RULESETS; (*index)++) {
 		int equal = in_force->rulesets[*index]
-				    ? ruleset_equal(&revision->d->object, *index, ruleset)
+				    ? ruleset_equal(revision->realised->object, *index, ruleset)
 				    : 0;
 
 		if (equal)
@@ -155,11 +155,11 @@ static int stage_ruleset(struct revision *revision, const struct index_use *in_f
 			"the vports have more than %d different rule sets, those in force included",
 			DFW_MAX_RULESETS);
 	revision->use.rulesets[*index] = true;
-	return ruleset_make(&revision->d->object, &revision->compiled->rulesets[i],
+	return ruleset_make(revision->realised->object, &revision->compiled->rulesets[i],
 			    &(struct ruleset_place){
 				    .index = *index,
 				    .tables = revision->tables,
-				    .serial = next_serial(revision->d),
+				    .serial = next_serial(revision->realised),
 			    },
 			    &revision->batch, &revision->maps[i]);
 }
@@ -178,7 +178,7 @@ static int stage_rulesets(struct revision *revision, bool share)
 		revision->maps[i] = (struct row_maps){-1, -1};
 	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
 		r = stage_ruleset(revision, &in_force, share, i);
-	return r == 0 && revision->renewed ? object_grace_period(&revision->d->object) : r;
+	return r == 0 && revision->renewed ? object_grace_period(revision->realised->object) : r;
 }
 
 int stage_compiled(struct revision *revision)
@@ -292,8 +292,8 @@ static int fill_port(struct revision *revision, size_t i)
 
 int stage_fill(struct revision *revision)
 {
-	revision->changed = revision->nr != revision->d->nr_ports ||
-			    revision->generation != revision->d->revision.generation;
+	revision->changed = revision->nr != revision->realised->ports->nr ||
+			    revision->generation != revision->realised->revision.generation;
 	for (size_t i = 0; i < revision->nr; i++) {
 		int r = fill_port(revision, i);
 
@@ -315,34 +315,34 @@ int stage_fill_new(const struct live *live, const struct vport_spec *spec,
 /* Returns an fd of the vport's map for the new bank: the active bank's map, or a new one. */
 static int open_config(const struct revision *revision, size_t i)
 {
-	const struct dfwd *d = revision->d;
+	const struct realised *realised = revision->realised;
 	const struct staged_port *staged = &revision->staged[i];
 
 	if (staged->same_config)
-		return map_open_inner(d->object.configs.fd,
-				      bank_index(staged->config.slot, d->revision.bank));
-	return port_make_config(&d->object, &staged->config);
+		return map_open_inner(realised->object->configs.fd,
+				      bank_index(staged->config.slot, realised->revision.bank));
+	return port_make_config(realised->object, &staged->config);
 }
 
 static int open_hits(const struct revision *revision, size_t i)
 {
-	const struct dfwd *d = revision->d;
+	const struct realised *realised = revision->realised;
 	const struct staged_port *staged = &revision->staged[i];
 
 	if (staged->same_rules)
-		return map_open_inner(d->object.hits.fd,
-				      bank_index(staged->config.slot, d->revision.bank));
-	return port_make_hits(&d->object, "rules", staged->config.hits_count);
+		return map_open_inner(realised->object->hits.fd,
+				      bank_index(staged->config.slot, realised->revision.bank));
+	return port_make_hits(realised->object, "rules", staged->config.hits_count);
 }
 
 int stage_ports(struct revision *revision)
 {
-	const struct object *object = &revision->d->object;
+	const struct object *object = revision->realised->object;
 	int r = 0;
 
 	for (size_t i = 0; i < revision->nr && r == 0; i++) {
 		const struct staged_port *staged = &revision->staged[i];
-		uint32_t key = bank_index(staged->config.slot, !revision->d->revision.bank);
+		uint32_t key = bank_index(staged->config.slot, !revision->realised->revision.bank);
 
 		if (staged->same_config && staged->same_rules &&
 		    revision->wanted[i].port->same_banks)

@@ -4,10 +4,10 @@
 
 #include "cluster_link.h"
 #include "cluster_requests.h"
+#include "dfwd.h"
 #include "json.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_ports.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/ports.h"
 #include "log.h"
 #include "view_pins.h"
@@ -18,7 +18,7 @@
 
 static void watch_link(struct dfwd *d, int operation, uint32_t events)
 {
-	int fd = d->cluster->link.fd;
+	int fd = d->cluster.link.fd;
 	struct epoll_event event = {.events = events, .data.fd = fd};
 
 	if (epoll_ctl(d->epoll, operation, fd, &event) < 0)
@@ -27,13 +27,13 @@ static void watch_link(struct dfwd *d, int operation, uint32_t events)
 
 static void disconnect_dfwsyncd(struct dfwd *d, const char *why)
 {
-	if (d->cluster->link.fd < 0)
+	if (d->cluster.link.fd < 0)
 		return;
 	log_notice("dfwsyncd: %s; enforcement goes on with the last known state of other hosts",
 		   why);
-	sync_link_close(&d->cluster->link);
-	moves_link_lost(d);
-	d->cluster->retry_ns = monotonic_ns() + RETRY_NS;
+	sync_link_close(&d->cluster.link);
+	moves_link_lost(&d->editor);
+	d->cluster.retry_ns = monotonic_ns() + RETRY_NS;
 }
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
@@ -48,15 +48,15 @@ static void check_sent(struct dfwd *d, int r)
 
 void cluster_link_tell(struct dfwd *d, json_t *notice, const int *fds, size_t nr_fds)
 {
-	check_sent(d, sync_link_send(&d->cluster->link, notice, fds, nr_fds));
+	check_sent(d, sync_link_send(&d->cluster.link, notice, fds, nr_fds));
 }
 
 static json_t *vports_json(const struct dfwd *d)
 {
 	_cleanup_json_ json_t *list = json_array();
 
-	for (size_t i = 0; i < d->nr_ports; i++) {
-		const struct port *port = d->ports[i];
+	for (size_t i = 0; i < d->ports.nr; i++) {
+		const struct port *port = d->ports.list[i];
 		json_t *json = spec_to_json(port->spec);
 
 		json_object_set_new(json, "slot", json_integer(port->slot));
@@ -79,21 +79,22 @@ static void tell_vports(struct dfwd *d)
 {
 	_cleanup_json_ json_t *list = vports_json(d);
 
-	d->news.vports = false;
-	check_sent(d, list ? sync_link_send_text(&d->cluster->link,
+	d->ports.news.vports = false;
+	check_sent(d, list ? sync_link_send_text(&d->cluster.link,
 						 json_pack("{s:s}", "notice", "vports"), list)
 			   : -ENOMEM);
 }
 
 static void tell_hello(struct dfwd *d)
 {
-	int fds[HELLO_FDS], nr = moves_hello_fds(d, fds);
+	int fds[HELLO_FDS], nr = moves_hello_fds(&d->object, fds);
 
 	cluster_link_tell(d,
 			  json_pack("{s:s, s:s, s:s, s:I, s:I, s:s}", "notice", "hello", "instance",
-				    d->instance, "version", DFW_VERSION, "generation",
-				    (json_int_t)d->revision.generation, "last",
-				    (json_int_t)d->store.last, "object", d->policy_object),
+				    d->instance.name, "version", DFW_VERSION, "generation",
+				    (json_int_t)d->realised.revision.generation, "last",
+				    (json_int_t)d->policies.store.last, "object",
+				    d->realised.policy_object),
 			  fds, (size_t)nr);
 }
 
@@ -101,26 +102,26 @@ static void tell_hello(struct dfwd *d)
 
 static void try_connect(struct dfwd *d)
 {
-	int r = sync_link_connect(d->run_dir, &d->cluster->link.fd);
+	int r = sync_link_connect(d->instance.run_dir, &d->cluster.link.fd);
 
-	d->cluster->retry_ns = monotonic_ns() + RETRY_NS;
-	if (r < 0 && r != -ENOENT && r != -ECONNREFUSED && r != -EAGAIN && !d->cluster->refused) {
+	d->cluster.retry_ns = monotonic_ns() + RETRY_NS;
+	if (r < 0 && r != -ENOENT && r != -ECONNREFUSED && r != -EAGAIN && !d->cluster.refused) {
 		log_errno(r, "cannot connect to dfwsyncd");
-		d->cluster->refused = true;
+		d->cluster.refused = true;
 	}
 	if (r < 0)
 		return;
-	d->cluster->refused = d->cluster->watches_room = false;
+	d->cluster.refused = d->cluster.watches_room = false;
 	watch_link(d, EPOLL_CTL_ADD, EPOLLIN);
 	log_info("connected to dfwsyncd");
 	tell_hello(d);
-	d->news.vports = true;
+	d->ports.news.vports = true;
 }
 
 static bool any_is_held(const struct dfwd *d)
 {
-	for (size_t i = 0; i < d->nr_ports; i++)
-		if (d->ports[i]->config.flags & DFW_PORT_HELD)
+	for (size_t i = 0; i < d->ports.nr; i++)
+		if (d->ports.list[i]->config.flags & DFW_PORT_HELD)
 			return true;
 	return false;
 }
@@ -130,47 +131,47 @@ static bool any_is_held(const struct dfwd *d)
  * dfwsyncd resends the remote vports. */
 static void save_lists(struct dfwd *d)
 {
-	struct cluster_link *cluster = d->cluster;
+	struct cluster_link *cluster = &d->cluster;
 
-	if (!d->news.save_vports && !d->news.save_remote)
+	if (!d->ports.news.save_vports && !d->ports.news.save_remote)
 		return;
 	if (!cluster->save_ns)
 		cluster->save_ns = monotonic_ns() + SAVE_NS;
 	if (any_is_held(d) && monotonic_ns() < cluster->save_ns)
 		return;
-	if (d->news.save_vports)
-		ports_save(d);
-	if (d->news.save_remote)
-		remote_ports_save(&d->remote, d->state_dir);
-	d->news.save_vports = d->news.save_remote = false;
+	if (d->ports.news.save_vports)
+		ports_save(&d->ports);
+	if (d->ports.news.save_remote)
+		remote_ports_save(&d->realised.remote, d->instance.state_dir);
+	d->ports.news.save_vports = d->ports.news.save_remote = false;
 	cluster->save_ns = 0;
 }
 
 void cluster_link_turn(struct dfwd *d)
 {
-	if (d->cluster->link.fd < 0 && monotonic_ns() >= d->cluster->retry_ns)
+	if (d->cluster.link.fd < 0 && monotonic_ns() >= d->cluster.retry_ns)
 		try_connect(d);
-	if (d->cluster->link.fd >= 0 && d->news.vports)
+	if (d->cluster.link.fd >= 0 && d->ports.news.vports)
 		tell_vports(d);
 	save_lists(d);
-	if (d->cluster->link.fd >= 0 &&
-	    sync_link_waits(&d->cluster->link) != d->cluster->watches_room) {
-		d->cluster->watches_room = !d->cluster->watches_room;
-		watch_link(d, EPOLL_CTL_MOD, EPOLLIN | (d->cluster->watches_room ? EPOLLOUT : 0U));
+	if (d->cluster.link.fd >= 0 &&
+	    sync_link_waits(&d->cluster.link) != d->cluster.watches_room) {
+		d->cluster.watches_room = !d->cluster.watches_room;
+		watch_link(d, EPOLL_CTL_MOD, EPOLLIN | (d->cluster.watches_room ? EPOLLOUT : 0U));
 	}
 }
 
 void cluster_link_init(struct dfwd *d)
 {
-	d->cluster->link.fd = -1;
+	d->cluster.link.fd = -1;
 }
 
 void cluster_link_close(struct dfwd *d)
 {
-	d->cluster->save_ns = 1;
-	if (!d->detached)
+	d->cluster.save_ns = 1;
+	if (!d->instance.detached)
 		save_lists(d);
-	sync_link_close(&d->cluster->link);
+	sync_link_close(&d->cluster.link);
 }
 
 /* ---- Serving --------------------------------------------------------------------------------- */
@@ -183,18 +184,18 @@ static void serve_packet(struct dfwd *d, const struct link_packet *packet)
 
 	if (id)
 		json_object_set(json, "id", (json_t *)id);
-	check_sent(d, sync_link_send(&d->cluster->link, json, reply.fds, reply.nr_fds));
+	check_sent(d, sync_link_send(&d->cluster.link, json, reply.fds, reply.nr_fds));
 	cluster_reply_clear(&reply);
 }
 
 void cluster_link_serve(struct dfwd *d)
 {
-	int r = sync_link_flush(&d->cluster->link);
+	int r = sync_link_flush(&d->cluster.link);
 
 	for (int i = 0; i < SERVE_AT_ONCE && r == 0; i++) {
 		struct link_packet packet;
 
-		r = sync_link_receive(&d->cluster->link, &packet);
+		r = sync_link_receive(&d->cluster.link, &packet);
 		if (r < 0)
 			break;
 		serve_packet(d, &packet);

@@ -6,12 +6,12 @@
 
 #include "cluster_questions.h"
 #include "control.h"
+#include "dfwd.h"
 #include "drop_log.h"
 #include "event_text.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/realise/drift.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/ports.h"
 #include "loader/state/state_file.h"
 #include "log.h"
@@ -42,7 +42,7 @@ static int port_rules_read(const struct dfwd *d, const char *vport, struct port_
 	*rules = (struct port_rules){};
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		struct dfw_ruleset header;
-		int r = view_rules(d->instance, vport, direction, &rules->list[direction],
+		int r = view_rules(d->instance.name, vport, direction, &rules->list[direction],
 				   &rules->nr[direction], &header);
 
 		if (r < 0)
@@ -109,7 +109,7 @@ static int search_port(const struct port *port, const struct flow_filter *filter
 	search->vport = port->spec->name;
 	search->rules = (struct port_rules){};
 	search->rules_read = false;
-	r = view_flows(search->d->instance, search->vport, filter, add_asked_flow, search);
+	r = view_flows(search->d->instance.name, search->vport, filter, add_asked_flow, search);
 	port_rules_free(&search->rules);
 	return r < 0 ? fail_errno(r, "vport %s: cannot read its flows", search->vport) : 0;
 }
@@ -127,9 +127,9 @@ int cluster_flow_find(struct dfwd *d, const struct link_packet *packet, struct c
 	struct flow_filter filter;
 	int r = flows_read_filter(packet->json, &filter);
 
-	for (size_t i = 0; i < d->nr_ports && r == 0 && !search.more; i++)
-		if (!vport || strcmp(vport, d->ports[i]->spec->name) == 0)
-			r = search_port(d->ports[i], &filter, &search);
+	for (size_t i = 0; i < d->ports.nr && r == 0 && !search.more; i++)
+		if (!vport || strcmp(vport, d->ports.list[i]->spec->name) == 0)
+			r = search_port(d->ports.list[i], &filter, &search);
 	if (r == 0)
 		reply->text = json_pack("{s:O, s:b}", "flows", flows, "more", search.more);
 	return r;
@@ -137,7 +137,7 @@ int cluster_flow_find(struct dfwd *d, const struct link_packet *packet, struct c
 
 int cluster_flow_kill(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
 {
-	return flows_kill_matching(d, packet->json, &reply->text);
+	return flows_kill_matching(&d->ports, packet->json, &reply->text);
 }
 
 /* ---- drops ----------------------------------------------------------------------------------- */
@@ -163,7 +163,7 @@ int cluster_drops(struct dfwd *d, const struct link_packet *packet, struct clust
 	char path[PATH_MAX];
 	int r = flows_read_filter(packet->json, &filter.flow);
 
-	snprintf(path, sizeof(path), "%s/" DROP_LOG_FILE, d->run_dir);
+	snprintf(path, sizeof(path), "%s/" DROP_LOG_FILE, d->instance.run_dir);
 	if (r == 0)
 		r = drop_log_read(path, &filter, add_asked_drop, drops, &left_out);
 	if (r == 0)
@@ -207,7 +207,7 @@ int cluster_counters(struct dfwd *d, const struct link_packet *packet, struct cl
 {
 	_cleanup_free_ struct survey_vport *vports = NULL;
 	size_t nr = 0;
-	int r = view_survey(d->instance, &vports, &nr);
+	int r = view_survey(d->instance.name, &vports, &nr);
 
 	(void)packet;
 	reply->text = json_array();
@@ -227,8 +227,8 @@ static json_t *rules_json(const struct dfwd *d, const struct port_rules *rules)
 			const struct view_rule *rule = &rules->list[direction][i];
 			_cleanup_free_ char *text = NULL;
 
-			if (d->policy)
-				policy_rule_text(d->policy, rule->info.id, &text);
+			if (d->realised.policy)
+				policy_rule_text(d->realised.policy, rule->info.id, &text);
 			json_array_append_new(
 				list, rule_to_json(direction, i, rule, text, monotonic_ns()));
 		}
@@ -257,8 +257,9 @@ static void add_texts(const struct dfwd *d, json_t *sums)
 	json_object_foreach (sums, key, sum) {
 		_cleanup_free_ char *text = NULL;
 
-		if (d->policy)
-			policy_rule_text(d->policy, (uint32_t)json_number(sum, "id"), &text);
+		if (d->realised.policy)
+			policy_rule_text(d->realised.policy, (uint32_t)json_number(sum, "id"),
+					 &text);
 		if (text)
 			json_object_set_new(sum, "text", json_string(text));
 	}
@@ -290,9 +291,9 @@ static int add_sums(const struct dfwd *d, const char *vport, json_t *list)
 	const char *key;
 	int r = 0;
 
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		if (!vport || strcmp(vport, d->ports[i]->spec->name) == 0)
-			r = sum_port(d, d->ports[i], sums);
+	for (size_t i = 0; i < d->ports.nr && r == 0; i++)
+		if (!vport || strcmp(vport, d->ports.list[i]->spec->name) == 0)
+			r = sum_port(d, d->ports.list[i], sums);
 	add_texts(d, sums);
 	json_object_foreach (sums, key, sum)
 		json_array_append(rules, sum);
@@ -306,7 +307,7 @@ static void add_asked_history(const struct dfwd *d, json_t *list)
 	_cleanup_json_ json_t *history = NULL;
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/" CONTROL_RULE_HITS_FILE, d->state_dir);
+	snprintf(path, sizeof(path), "%s/" CONTROL_RULE_HITS_FILE, d->instance.state_dir);
 	if (state_file_read(path, &history) == 0)
 		json_array_append_new(
 			list, json_pack("{s:O}", "history", json_object_get(history, "rules")));
@@ -321,9 +322,9 @@ int cluster_rules(struct dfwd *d, const struct link_packet *packet, struct clust
 	if (json_is_true(json_object_get(packet->json, "sum")))
 		r = add_sums(d, vport, reply->text);
 	else
-		for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-			if (!vport || strcmp(vport, d->ports[i]->spec->name) == 0)
-				r = add_asked_rules(d, d->ports[i], reply->text);
+		for (size_t i = 0; i < d->ports.nr && r == 0; i++)
+			if (!vport || strcmp(vport, d->ports.list[i]->spec->name) == 0)
+				r = add_asked_rules(d, d->ports.list[i], reply->text);
 	if (r == 0 && !vport)
 		add_asked_history(d, reply->text);
 	return r;
@@ -335,8 +336,8 @@ int cluster_trace(struct dfwd *d, const struct link_packet *packet, struct clust
 {
 	const char *vport = json_text(packet->json, "vport");
 
-	if (vport && ports_find(d, vport))
-		return trace_run(d, packet->json, &reply->text);
+	if (vport && ports_find(&d->ports, vport))
+		return trace_run(&d->realised, packet->json, &reply->text);
 	reply->text = json_object();
 	return 0;
 }
@@ -346,5 +347,5 @@ int cluster_trace(struct dfwd *d, const struct link_packet *packet, struct clust
 int cluster_drift(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
 {
 	(void)packet;
-	return drift_check(d, &reply->text);
+	return drift_check(&d->realised, &reply->text);
 }

@@ -6,11 +6,11 @@
 #include "cluster_questions.h"
 #include "cluster_requests.h"
 #include "commands.h"
+#include "dfwd.h"
 #include "json.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_ports.h"
-#include "loader/state/dfwd.h"
 #include "log.h"
 #include "view_pins.h"
 
@@ -36,7 +36,7 @@ static int serve_cluster_check(struct dfwd *d, const struct link_packet *packet,
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
 
-	return r < 0 ? r : policies_check(d, bundle, &reply->errors);
+	return r < 0 ? r : policies_check(&d->realised, bundle, &reply->errors);
 }
 
 static int serve_cluster_stage(struct dfwd *d, const struct link_packet *packet,
@@ -45,19 +45,22 @@ static int serve_cluster_stage(struct dfwd *d, const struct link_packet *packet,
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
 
-	return r < 0 ? r : policies_stage(d, generation_of_packet(packet), bundle, &reply->errors);
+	return r < 0 ? r
+		     : policies_stage(&d->policies, generation_of_packet(packet), bundle,
+				      &reply->errors);
 }
 
 static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
 			   struct cluster_reply *reply)
 {
 	struct applied applied;
-	int r = policies_flip(d, generation_of_packet(packet), &applied, &reply->errors);
+	int r = policies_flip(&d->policies, generation_of_packet(packet), &applied, &reply->errors);
 
 	if (r == 0)
-		reply->result = json_pack("{s:I, s:I, s:I}", "vports", (json_int_t)applied.vports,
-					  "rules", (json_int_t)applied.rules, "ago_us",
-					  (json_int_t)(monotonic_ns() - d->active_since_ns) / 1000);
+		reply->result = json_pack(
+			"{s:I, s:I, s:I}", "vports", (json_int_t)applied.vports, "rules",
+			(json_int_t)applied.rules, "ago_us",
+			(json_int_t)(monotonic_ns() - d->realised.active_since_ns) / 1000);
 	return r;
 }
 
@@ -86,34 +89,36 @@ static int run_command(struct dfwd *d, const struct link_packet *packet,
 
 static const struct request_handler {
 	const char *name;
-	/* 0 or a negative errno, with its text: see fail(). */
+	/* One of these is set. It returns 0 or a negative errno, with its text: see fail(). */
 	int (*run)(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply);
+	int (*edit)(struct vport_editor *editor, const struct link_packet *packet,
+		    struct cluster_reply *reply);
 } requests[] = {
-	{"remote-vports", remote_ports_set},
-	{"policy-check", serve_cluster_check},
-	{"policy-stage", serve_cluster_stage},
-	{"policy-flip", run_policy_flip},
-	{"port-prepare", run_port_prepare},
-	{"port-hold", run_port_hold},
-	{"port-quiet", run_port_quiet},
-	{"port-activate", run_port_activate},
-	{"port-release", run_port_release},
-	{"port-watch", run_port_watch},
-	{"port-copied", run_port_copied},
-	{"port-maps", run_port_maps},
-	{"member", run_member},
-	{"flow-find", cluster_flow_find},
-	{"counters", cluster_counters},
-	{"drops", cluster_drops},
-	{"flow-kill", cluster_flow_kill},
-	{"rules", cluster_rules},
-	{"trace", cluster_trace},
-	{"drift", cluster_drift},
-	{"group-add", run_command},
-	{"group-del", run_command},
-	{"stage-part", run_command},
-	{"stage-report", run_command},
-	{"stage-discard", run_command},
+	{"remote-vports", .edit = remote_ports_set},
+	{"policy-check", .run = serve_cluster_check},
+	{"policy-stage", .run = serve_cluster_stage},
+	{"policy-flip", .run = run_policy_flip},
+	{"port-prepare", .edit = run_port_prepare},
+	{"port-hold", .edit = run_port_hold},
+	{"port-quiet", .edit = run_port_quiet},
+	{"port-activate", .edit = run_port_activate},
+	{"port-release", .edit = run_port_release},
+	{"port-watch", .edit = run_port_watch},
+	{"port-copied", .edit = run_port_copied},
+	{"port-maps", .edit = run_port_maps},
+	{"member", .edit = run_member},
+	{"flow-find", .run = cluster_flow_find},
+	{"counters", .run = cluster_counters},
+	{"drops", .run = cluster_drops},
+	{"flow-kill", .run = cluster_flow_kill},
+	{"rules", .run = cluster_rules},
+	{"trace", .run = cluster_trace},
+	{"drift", .run = cluster_drift},
+	{"group-add", .run = run_command},
+	{"group-del", .run = run_command},
+	{"stage-part", .run = run_command},
+	{"stage-report", .run = run_command},
+	{"stage-discard", .run = run_command},
 };
 
 static json_t *answer_dfwsyncd(int r, struct cluster_reply *reply)
@@ -139,9 +144,15 @@ json_t *cluster_request_run(struct dfwd *d, const struct link_packet *packet,
 	const char *name = json_text(packet->json, "request");
 
 	failure_forget();
-	for (size_t i = 0; i < ARRAY_SIZE(requests); i++)
-		if (name && strcmp(requests[i].name, name) == 0)
-			return answer_dfwsyncd(requests[i].run(d, packet, reply), reply);
+	for (size_t i = 0; i < ARRAY_SIZE(requests); i++) {
+		int r;
+
+		if (!name || strcmp(requests[i].name, name) != 0)
+			continue;
+		r = requests[i].run ? requests[i].run(d, packet, reply)
+				    : requests[i].edit(&d->editor, packet, reply);
+		return answer_dfwsyncd(r, reply);
+	}
 	return answer_dfwsyncd(fail(-ENOSYS,
 				    "dfwsyncd asks for \"%s\", which this dfwd does not know",
 				    name ? name : ""),

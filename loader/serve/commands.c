@@ -56,12 +56,12 @@ static int64_t ago_ms(uint64_t then_ns)
 static void count_ports(const struct dfwd *d, json_int_t *attached, json_int_t *flows)
 {
 	*attached = *flows = 0;
-	for (size_t i = 0; i < d->nr_ports; i++) {
+	for (size_t i = 0; i < d->ports.nr; i++) {
 		struct dfw_port_state state;
 		const uint32_t zero = 0;
 
-		*attached += d->ports[i]->ifindex != 0;
-		if (map_get(d->ports[i]->state, &zero, &state) == 0)
+		*attached += d->ports.list[i]->ifindex != 0;
+		if (map_get(d->ports.list[i]->state, &zero, &state) == 0)
 			*flows += state.flows;
 	}
 }
@@ -75,18 +75,22 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 	reply->result = json_pack(
 		"{s:s, s:s, s:i, s:b, s:I, s:I, s:I, s:i, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
 		"s:I, s:b, s:o, s:o}",
-		"instance", d->instance, "version", DFW_VERSION, "pid", (int)getpid(), "ready",
-		d->ready && devices_enforced(d), "uptime_ms", (json_int_t)ago_ms(d->started_ns),
-		"generation", (json_int_t)d->revision.generation, "trial_s",
-		(json_int_t)(d->store.trial_ms ? trial_seconds_left(d->store.trial_ms) : 0),
-		"revision", (int)d->revision.revision, "active_since_ms",
-		(json_int_t)ago_ms(d->active_since_ns), "vports", (json_int_t)d->nr_ports,
+		"instance", d->instance.name, "version", DFW_VERSION, "pid", (int)getpid(), "ready",
+		d->instance.ready && devices_enforced(&d->devices), "uptime_ms",
+		(json_int_t)ago_ms(d->started_ns), "generation",
+		(json_int_t)d->realised.revision.generation, "trial_s",
+		(json_int_t)(d->policies.store.trial_ms
+				     ? trial_seconds_left(d->policies.store.trial_ms)
+				     : 0),
+		"revision", (int)d->realised.revision.revision, "active_since_ms",
+		(json_int_t)ago_ms(d->realised.active_since_ns), "vports", (json_int_t)d->ports.nr,
 		"attached", attached, "flows", flows, "events_lost", (json_int_t)d->events.losses,
 		"log_suppressed", (json_int_t)verdict_log_suppressed(), "changes_in_place",
-		(json_int_t)d->changes.in_place, "changes_staged", (json_int_t)d->changes.staged,
-		"changes_no_room", (json_int_t)d->changes.no_room, "dfwsyncd",
-		d->cluster->link.fd >= 0, "held", moves_held_json(d), "unguarded",
-		bridge_guard_missing(d));
+		(json_int_t)d->realised.changes.in_place, "changes_staged",
+		(json_int_t)d->realised.changes.staged, "changes_no_room",
+		(json_int_t)d->realised.changes.no_room, "dfwsyncd", d->cluster.link.fd >= 0,
+		"held", moves_held_json(&d->ports), "unguarded",
+		bridge_guard_missing(&d->bridge_guard));
 	return 0;
 }
 
@@ -107,7 +111,7 @@ static int find_named_vport(struct dfwd *d, const json_t *arguments, struct port
 {
 	const char *name = json_text(arguments, "name");
 
-	*port = name ? ports_find(d, name) : NULL;
+	*port = name ? ports_find(&d->ports, name) : NULL;
 	if (*port)
 		return 0;
 	return fail(-EINVAL, "there is no vport \"%s\"", name ? name : "");
@@ -129,9 +133,10 @@ static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json
 
 	if (json_is_true(json_object_get(arguments, "force")))
 		return 0;
-	r = dev && dev[0] ? device_check_guest(d, dev) : 0;
-	return r == 0 && (dev || json_object_get(arguments, "macs")) ? device_check_macs(d, spec)
-								     : r;
+	r = dev && dev[0] ? device_check_guest(&d->ports, dev) : 0;
+	return r == 0 && (dev || json_object_get(arguments, "macs"))
+		       ? device_check_macs(&d->enforcer, spec)
+		       : r;
 }
 
 static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -147,10 +152,10 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (r == 0)
 		r = spec_read(spec, arguments);
 	if (r == 0)
-		r = device_find(d, spec);
+		r = device_find(&d->enforcer, spec);
 	if (r < 0)
 		return r;
-	equal = vport_equal(d, spec);
+	equal = vport_equal(&d->ports, spec);
 	if (equal) {
 		reply->result = changed_json(equal, false);
 		return 0;
@@ -159,17 +164,17 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (r < 0)
 		return r;
 	if (json_is_true(json_object_get(arguments, "moved")))
-		r = remote_ports_adopt(&d->remote, spec);
+		r = remote_ports_adopt(&d->realised.remote, spec);
 	else
-		r = remote_ports_conflict(&d->remote, spec);
+		r = remote_ports_conflict(&d->realised.remote, spec);
 	if (r < 0)
 		return r;
 	if (json_object_get(arguments, "adopt"))
 		spec->adopt_seconds = (uint32_t)json_number(arguments, "adopt");
 	strcpy(name, spec->name);
-	r = vport_add(d, &spec, &reply->errors);
+	r = vport_add(&d->editor, &spec, &reply->errors);
 	if (r == 0)
-		reply->result = changed_json(ports_find(d, name), true);
+		reply->result = changed_json(ports_find(&d->ports, name), true);
 	return r;
 }
 
@@ -212,21 +217,21 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 		return fail_errno(-ENOMEM, "vport-set");
 	r = spec_read(spec, arguments);
 	if (r == 0 && (json_object_get(arguments, "dev") || json_object_get(arguments, "macs")))
-		r = device_find(d, spec);
+		r = device_find(&d->enforcer, spec);
 	if (r == 0)
 		r = forget_learned(spec, json_object_get(arguments, "forget"));
-	if (r == 0 && !json_object_get(arguments, "forget") && vport_equal(d, spec)) {
+	if (r == 0 && !json_object_get(arguments, "forget") && vport_equal(&d->ports, spec)) {
 		reply->result = changed_json(port, false);
 		return 0;
 	}
 	if (r == 0)
 		r = check_guest(d, spec, arguments);
 	if (r == 0)
-		r = vport_set(d, port, &spec, &reply->errors);
+		r = vport_set(&d->editor, port, &spec, &reply->errors);
 	if (r < 0)
 		return r;
 	reply->result = changed_json(port, true);
-	if (strcmp(device, port->spec->dev) != 0 && device_is_open(d, device))
+	if (strcmp(device, port->spec->dev) != 0 && device_is_open(&d->bridge_guard, device))
 		json_object_set_new(reply->result, "opened", json_string(device));
 	return r;
 }
@@ -238,15 +243,15 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 	int r = find_named_vport(d, arguments, &port);
 
 	if (r == 0)
-		r = vport_must_be_ours(d, port);
+		r = vport_must_be_ours(&d->instance, port);
 	if (r < 0)
 		return r;
 	if (port->ifindex)
 		strcpy(device, port->spec->dev);
-	r = remote_ports_end(d, port, &reply->errors);
+	r = remote_ports_end(&d->editor, port, &reply->errors);
 	if (r == 0)
 		reply->result = json_pack("{s:s?, s:b}", "device", device[0] ? device : NULL,
-					  "open", device_is_open(d, device));
+					  "open", device_is_open(&d->bridge_guard, device));
 	return r;
 }
 
@@ -259,7 +264,7 @@ static int serve_vport_apply(struct dfwd *d, const json_t *arguments, struct rep
 		.force = json_is_true(json_object_get(arguments, "force")),
 	};
 
-	return vports_apply(d, &list, &reply->result, &reply->errors);
+	return vports_apply(&d->devices, &list, &reply->result, &reply->errors);
 }
 
 /* ---- uplink-* -------------------------------------------------------------------------------- */
@@ -275,9 +280,9 @@ static int find_uplink(struct dfwd *d, const json_t *arguments, struct uplink **
 {
 	const char *name = json_text(arguments, "name");
 
-	*uplink = name ? uplinks_find(d->uplinks, name) : NULL;
+	*uplink = name ? uplinks_find(d->uplinks.list, name) : NULL;
 	if (*uplink)
-		return uplink_must_be_ours(d, *uplink);
+		return uplink_must_be_ours(&d->uplinks, *uplink);
 	return fail(-EINVAL, "there is no uplink \"%s\"", name ? name : "");
 }
 
@@ -311,11 +316,11 @@ static int serve_uplink_add(struct dfwd *d, const json_t *arguments, struct repl
 	strcpy(wish.name, name);
 	r = read_wish(arguments, &wish);
 	if (r == 0)
-		r = uplink_add(d, &wish, false);
+		r = uplink_add(&d->uplinks, &wish, false);
 	if (r == 0)
-		bridge_guard_configure(d);
+		bridge_guard_configure(&d->bridge_guard);
 	if (r == 0)
-		reply->result = uplink_status_json(uplinks_find(d->uplinks, wish.name));
+		reply->result = uplink_status_json(uplinks_find(d->uplinks.list, wish.name));
 	return r;
 }
 
@@ -332,7 +337,7 @@ static int serve_uplink_set(struct dfwd *d, const json_t *arguments, struct repl
 	wish.fast = uplink->fast;
 	r = read_wish(arguments, &wish);
 	if (r == 0)
-		r = uplink_set(d, uplink, &wish);
+		r = uplink_set(&d->uplinks, uplink, &wish);
 	if (r == 0)
 		reply->result = uplink_status_json(uplink);
 	return r;
@@ -345,9 +350,9 @@ static int serve_uplink_del(struct dfwd *d, const json_t *arguments, struct repl
 
 	(void)reply;
 	if (r == 0)
-		r = uplink_del(d, uplink);
+		r = uplink_del(&d->uplinks, uplink);
 	if (r == 0)
-		bridge_guard_configure(d);
+		bridge_guard_configure(&d->bridge_guard);
 	return r;
 }
 
@@ -360,7 +365,7 @@ static int serve_bridge_guard(struct dfwd *d, const json_t *arguments, struct re
 
 	(void)reply;
 	if (device_name_valid(name) && (!trusted || json_is_array(trusted)))
-		return bridge_guard(d, name, trusted);
+		return bridge_guard(&d->bridge_guard, name, trusted);
 	return fail(-EINVAL, "name: \"%s\" is not the name of a bridge", name ? name : "");
 }
 
@@ -369,7 +374,7 @@ static int serve_bridge_open(struct dfwd *d, const json_t *arguments, struct rep
 	const char *name = json_text(arguments, "name");
 
 	(void)reply;
-	return bridge_open(d, name ? name : "");
+	return bridge_open(&d->bridge_guard, name ? name : "");
 }
 
 /* ---- group-* --------------------------------------------------------------------------------- */
@@ -412,11 +417,11 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 	for (size_t i = 0; i < nr && seconds > 0; i++)
 		prefixes[i].until = (uint32_t)(time(NULL) + seconds);
 	if (r == 0)
-		r = groups_change(d, name, prefixes, nr, in, &changed);
+		r = groups_change(&d->realised, name, prefixes, nr, in, &changed);
 	if (r == 0)
 		reply->result = json_pack("{s:s, s:I, s:I}", "group", name,
 					  in ? "added" : "removed", (json_int_t)changed, "members",
-					  (json_int_t)members_count(&d->members, name));
+					  (json_int_t)members_count(&d->realised.members, name));
 	return r;
 }
 
@@ -437,7 +442,7 @@ static int refuse_in_cluster(const struct dfwd *d)
 {
 	char path[PATH_MAX];
 
-	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, d->state_dir);
+	snprintf(path, sizeof(path), "%s/" CONTROL_CLUSTER_FILE, d->instance.state_dir);
 	if (access(path, F_OK) < 0)
 		return 0;
 	return fail(-EINVAL,
@@ -458,7 +463,7 @@ static int check_confirmed(const struct dfwd *d, const json_t *arguments)
 {
 	json_int_t confirms = json_number(arguments, "confirms");
 
-	if (!confirms || (d->store.trial_ms && confirms == d->store.active))
+	if (!confirms || (d->policies.store.trial_ms && confirms == d->policies.store.active))
 		return 0;
 	return fail(-EINVAL,
 		    "generation %lld is not on trial any more: the policy before it is in force",
@@ -471,7 +476,7 @@ static void add_notes(struct dfwd *d, json_t *result)
 {
 	struct policy_errors notes = {};
 
-	if (policies_notes(d, &notes) == 0)
+	if (policies_notes(&d->realised, &notes) == 0)
 		json_object_set_new(result, "notes", policy_errors_json(&notes));
 	policy_errors_free(&notes);
 }
@@ -485,14 +490,15 @@ static int serve_policy_apply(struct dfwd *d, const json_t *arguments, struct re
 
 	if (r == 0)
 		r = check_confirmed(d, arguments);
-	if (r == 0 && policies_in_force(d, arguments, &applied)) {
+	if (r == 0 && policies_in_force(&d->policies, arguments, &applied)) {
 		reply->result = json_pack("{s:I, s:b}", "generation",
 					  (json_int_t)applied.generation, "changed", false);
 		add_notes(d, reply->result);
 		return 0;
 	}
 	if (r == 0)
-		r = policies_apply(d, arguments, cause ? cause : "apply", &applied, &reply->errors);
+		r = policies_apply(&d->policies, arguments, cause ? cause : "apply", &applied,
+				   &reply->errors);
 	if (r == 0)
 		reply->result = json_pack(
 			"{s:I, s:b, s:I, s:I, s:o}", "generation", (json_int_t)applied.generation,
@@ -506,7 +512,7 @@ static int serve_policy_apply(struct dfwd *d, const json_t *arguments, struct re
 static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	struct policy_errors notes = {};
-	int r = policies_notes(d, &notes);
+	int r = policies_notes(&d->realised, &notes);
 
 	(void)arguments;
 	if (r == 0)
@@ -534,36 +540,36 @@ static int serve_policy_vports(struct dfwd *d, const json_t *arguments, struct r
 	_cleanup_free_ struct policy_vport *ports = NULL;
 	json_t *list = json_array();
 	size_t nr = 0;
-	int r = policies_ports(d, &ports, &nr);
+	int r = policies_ports(&d->realised, &ports, &nr);
 
 	(void)arguments;
 	for (size_t i = 0; i < nr && r == 0; i++)
 		if (json_array_append_new(list, policy_port_json(&ports[i])) < 0)
 			r = -ENOMEM;
-	reply->result =
-		json_pack("{s:o, s:O*}", "vports", list, "management", d->config.management);
+	reply->result = json_pack("{s:o, s:O*}", "vports", list, "management",
+				  d->instance.config.management);
 	return r;
 }
 
 static int serve_policy_stage(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	return candidate_stage(d, arguments, &reply->errors);
+	return candidate_stage(&d->realised, arguments, &reply->errors);
 }
 
 static int serve_stage_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	return candidate_part(d, arguments, &reply->errors);
+	return candidate_part(&d->realised, arguments, &reply->errors);
 }
 
 static int serve_stage_report(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	(void)arguments;
-	return candidate_report(d, &reply->result);
+	return candidate_report(&d->realised, &reply->result);
 }
 
 static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	int r = candidate_discard(d);
+	int r = candidate_discard(&d->realised);
 
 	(void)arguments;
 	reply->result = r < 0 ? NULL : json_pack("{s:b}", "discarded", r);
@@ -587,8 +593,8 @@ static int serve_policy_rollback(struct dfwd *d, const json_t *arguments, struct
 	notes = json_pack("{s:O*, s:O*, s:O*}", "who", json_object_get(arguments, "who"), "comment",
 			  json_object_get(arguments, "comment"), "confirm",
 			  json_object_get(arguments, "confirm"));
-	r = policies_rollback(d, (uint32_t)json_integer_value(generation), notes, &applied, &from,
-			      &reply->errors);
+	r = policies_rollback(&d->policies, (uint32_t)json_integer_value(generation), notes,
+			      &applied, &from, &reply->errors);
 	if (r == 0)
 		reply->result = json_pack("{s:I, s:I}", "generation",
 					  (json_int_t)applied.generation, "from", (json_int_t)from);
@@ -599,21 +605,23 @@ static int serve_policy_rollback(struct dfwd *d, const json_t *arguments, struct
 
 static int serve_flow_kill(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	return flows_kill_matching(d, arguments, &reply->result);
+	return flows_kill_matching(&d->ports, arguments, &reply->result);
 }
 
 /* ---- trace ----------------------------------------------------------------------------------- */
 
 static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	return trace_run(d, arguments, &reply->result);
+	return trace_run(&d->realised, arguments, &reply->result);
 }
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
 static int serve_shutdown(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	int r = json_is_true(json_object_get(arguments, "detach")) ? instance_detach(d) : 0;
+	int r = json_is_true(json_object_get(arguments, "detach"))
+			? instance_detach(&d->instance, &d->ports, &d->uplinks, d->realised.policy)
+			: 0;
 
 	(void)reply;
 	if (r < 0)

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "loader/state/dfwd.h"
+#include "dfwd.h"
 
 /* Runs a request of the control protocol; returns the reply, NULL without memory. */
 json_t *command_run(struct dfwd *d, const json_t *request);

@@ -33,7 +33,7 @@ int control_open(struct dfwd *d)
 	if (!control)
 		return fail_errno(-ENOMEM, "cannot open the control socket");
 	d->control = control;
-	snprintf(address, sizeof(address), "ipc://%s/control.sock", d->run_dir);
+	snprintf(address, sizeof(address), "ipc://%s/control.sock", d->instance.run_dir);
 	control->socket = nn_socket(AF_SP, NN_REP);
 	if (control->socket < 0 ||
 	    nn_setsockopt(control->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, &longest,
@@ -50,7 +50,7 @@ void control_close(struct dfwd *d)
 {
 	/* After a detach another daemon may have taken the socket's place: closing would remove its
 	 * file. */
-	if (d->control && d->control->socket >= 0 && !d->detached)
+	if (d->control && d->control->socket >= 0 && !d->instance.detached)
 		nn_close(d->control->socket);
 	free(d->control);
 	d->control = NULL;
@@ -84,7 +84,7 @@ static json_t *answer_request(struct dfwd *d, const char *message, size_t bytes)
 
 void control_serve(struct dfwd *d)
 {
-	for (int i = 0; i < SERVE_AT_ONCE && !d->detached; i++) {
+	for (int i = 0; i < SERVE_AT_ONCE && !d->instance.detached; i++) {
 		_cleanup_json_ json_t *reply = NULL;
 		void *message = NULL;
 		int bytes = nn_recv(d->control->socket, &message, NN_MSG, NN_DONTWAIT);

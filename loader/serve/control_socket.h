@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_CONTROL_SOCKET_H
 #define DFW_LOADER_CONTROL_SOCKET_H
 
-#include "loader/state/dfwd.h"
+#include "dfwd.h"
 
 /* The control socket: requests in, replies out, one at a time. <control.h> has the protocol. */
 

@@ -8,7 +8,6 @@
 #include "flow_table.h"
 #include "flows.h"
 #include "json.h"
-#include "loader/state/dfwd.h"
 #include "loader/state/ports.h"
 #include "log.h"
 #include "util.h"
@@ -115,24 +114,24 @@ int flows_read_filter(const json_t *arguments, struct flow_filter *filter)
 	return 0;
 }
 
-static int kill_matching(struct dfwd *d, const json_t *arguments, struct kills *kills)
+static int kill_matching(const struct ports *ports, const json_t *arguments, struct kills *kills)
 {
 	const char *vport = json_text(arguments, "vport");
 	struct flow_filter filter;
 	int r = flows_read_filter(arguments, &filter);
 
-	if (r == 0 && vport && !ports_find(d, vport))
+	if (r == 0 && vport && !ports_find(ports, vport))
 		r = fail(-EINVAL, "there is no vport \"%s\"", vport);
-	for (size_t i = 0; i < d->nr_ports && r == 0; i++)
-		if (!vport || strcmp(d->ports[i]->spec->name, vport) == 0)
-			r = flows_kill(&d->object, d->ports[i], &filter, kills);
+	for (size_t i = 0; i < ports->nr && r == 0; i++)
+		if (!vport || strcmp(ports->list[i]->spec->name, vport) == 0)
+			r = flows_kill(ports->object, ports->list[i], &filter, kills);
 	return r;
 }
 
-int flows_kill_matching(struct dfwd *d, const json_t *arguments, json_t **result)
+int flows_kill_matching(const struct ports *ports, const json_t *arguments, json_t **result)
 {
 	struct kills kills = {};
-	int r = kill_matching(d, arguments, &kills);
+	int r = kill_matching(ports, arguments, &kills);
 
 	if (r == 0)
 		*result = json_pack("{s:I, s:I}", "killed", (json_int_t)kills.killed, "busy",

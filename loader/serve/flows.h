@@ -10,7 +10,8 @@
 #include "loader/kernel/port.h"
 #include "view.h"
 
-struct dfwd;
+struct object;
+struct ports;
 
 struct kills {
 	size_t killed;
@@ -25,6 +26,6 @@ int flows_kill(const struct object *object, const struct port *port,
 /* {"proto", "addr", "port"}, each optional. -EINVAL: logged. */
 int flows_read_filter(const json_t *arguments, struct flow_filter *filter);
 /* Kills the flows that match such a filter, of "vport" or of all. *result: {"killed", "busy"}. */
-int flows_kill_matching(struct dfwd *d, const json_t *arguments, json_t **result);
+int flows_kill_matching(const struct ports *ports, const json_t *arguments, json_t **result);
 
 #endif

@@ -9,7 +9,7 @@
 #include "json.h"
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
-#include "loader/state/dfwd.h"
+#include "loader/realise/realised.h"
 #include "loader/state/ports.h"
 #include "log.h"
 #include "trace.h"
@@ -98,14 +98,15 @@ static json_t *flow_json(const struct dry_flow *flow)
 }
 
 /* Adds the rule's name, text and position in the policy. */
-static void add_traced_rule(const struct dfwd *d, const struct dry_result *result, json_t *json)
+static void add_traced_rule(const struct realised *realised, const struct dry_result *result,
+			    json_t *json)
 {
 	struct policy_rule rule = {};
 	char *text = NULL;
 
-	if (!result->rule.rule || !d->policy)
+	if (!result->rule.rule || !realised->policy)
 		return;
-	if (policy_find_rule(d->policy, result->rule.rule, &rule)) {
+	if (policy_find_rule(realised->policy, result->rule.rule, &rule)) {
 		json_object_set_new(json, "rule", json_sprintf("%s/%s", rule.tier, rule.name));
 		json_object_set_new(json, "tier", json_string(rule.tier));
 		if (strcmp(rule.tier, POLICY_FIRST_TIER) != 0) {
@@ -117,7 +118,7 @@ static void add_traced_rule(const struct dfwd *d, const struct dry_result *resul
 			json, "rule",
 			json_sprintf("default %s", direction_name(result->rule.direction)));
 	}
-	if (policy_rule_text(d->policy, result->rule.rule, &text) == 0)
+	if (policy_rule_text(realised->policy, result->rule.rule, &text) == 0)
 		json_object_set_new(json, "text", json_string(text));
 	free(text);
 }
@@ -152,22 +153,22 @@ static int is_member(void *data, const char *group, const struct group_prefix *p
 }
 
 /* Names of the groups that the address is in. */
-static json_t *groups_json(const struct dfwd *d, const struct world *world,
+static json_t *groups_json(const struct realised *realised, const struct world *world,
 			   const struct dfw_addr *address)
 {
 	const struct policy_vport *owner = find_owner_in_world(world, address);
 	json_t *names = json_array();
 	const struct group *group;
 
-	for (size_t i = 0; d->policy && (group = policy_nth_group(d->policy, i)); i++)
+	for (size_t i = 0; realised->policy && (group = policy_nth_group(realised->policy, i)); i++)
 		if (policy_group_has(group, address, owner) ||
-		    members_each(&d->members, group_name(group), is_member, (void *)address))
+		    members_each(&realised->members, group_name(group), is_member, (void *)address))
 			json_array_append_new(names, json_string(group_name(group)));
 	return names;
 }
 
 /* An end of the packet: its address, the vport that has it, its groups. */
-static json_t *end_json(const struct dfwd *d, const struct world *world,
+static json_t *end_json(const struct realised *realised, const struct world *world,
 			const struct dfw_addr *address, uint16_t port)
 {
 	const struct policy_vport *owner = find_owner_in_world(world, address);
@@ -175,11 +176,11 @@ static json_t *end_json(const struct dfwd *d, const struct world *world,
 
 	return json_pack("{s:s, s:i, s:s?, s:o}", "address", addr_format(address, text), "port",
 			 port, "vport", owner ? owner->name : NULL, "groups",
-			 groups_json(d, world, address));
+			 groups_json(realised, world, address));
 }
 
-static void add_ends(const struct dfwd *d, const struct world *world, enum dfw_direction direction,
-		     const struct dry_result *result, json_t *json)
+static void add_ends(const struct realised *realised, const struct world *world,
+		     enum dfw_direction direction, const struct dry_result *result, json_t *json)
 {
 	const struct dfw_flow_key *key = &result->key;
 	char protocol[16];
@@ -191,14 +192,14 @@ static void add_ends(const struct dfwd *d, const struct world *world, enum dfw_d
 		 key->protocol == IPPROTO_SCTP;
 	json_object_set_new(json, "proto", json_string(protocol_name(key->protocol, protocol)));
 	json_object_set_new(json, direction == DFW_OUT ? "source" : "destination",
-			    end_json(d, world, &key->local, ported ? key->local_port : 0));
+			    end_json(realised, world, &key->local, ported ? key->local_port : 0));
 	json_object_set_new(json, direction == DFW_OUT ? "destination" : "source",
-			    end_json(d, world, &key->remote, ported ? key->remote_port : 0));
+			    end_json(realised, world, &key->remote, ported ? key->remote_port : 0));
 }
 
 /* ---- All ------------------------------------------------------------------------------------- */
 
-static json_t *trace_result_json(const struct dfwd *d, const struct dry_result *result)
+static json_t *trace_result_json(const struct realised *realised, const struct dry_result *result)
 {
 	json_t *json = json_pack("{s:s, s:s, s:n, s:n, s:n, s:n, s:n, s:o, s:o}", "verdict",
 				 verdict_name(result->reason), "reason",
@@ -206,7 +207,7 @@ static json_t *trace_result_json(const struct dfwd *d, const struct dry_result *
 				 "line", "text", "flow_before", flow_json(&result->before),
 				 "flow_after", flow_json(&result->after));
 
-	add_traced_rule(d, result, json);
+	add_traced_rule(realised, result, json);
 	return json;
 }
 
@@ -220,12 +221,12 @@ static enum dfw_direction direction_of(const struct port *port, const uint8_t *f
 	return DFW_IN;
 }
 
-static int find_traced_port(struct dfwd *d, const json_t *arguments, struct port **port,
+static int find_traced_port(const struct ports *ports, const json_t *arguments, struct port **port,
 			    unsigned int *direction)
 {
 	const char *name = json_text(arguments, "vport"), *way = json_text(arguments, "direction");
 
-	*port = name ? ports_find(d, name) : NULL;
+	*port = name ? ports_find(ports, name) : NULL;
 	if (!*port)
 		return fail(-EINVAL, "there is no vport \"%s\"", name ? name : "");
 	if (way && strcmp(way, "in") != 0 && strcmp(way, "out") != 0)
@@ -234,7 +235,7 @@ static int find_traced_port(struct dfwd *d, const json_t *arguments, struct port
 	return 0;
 }
 
-int trace_run(struct dfwd *d, const json_t *arguments, json_t **result)
+int trace_run(struct realised *realised, const json_t *arguments, json_t **result)
 {
 	bool crafted = json_is_true(json_object_get(arguments, "crafted"));
 	bool goes_on = json_is_true(json_object_get(arguments, "goes_on"));
@@ -244,15 +245,15 @@ int trace_run(struct dfwd *d, const json_t *arguments, json_t **result)
 	_cleanup_(trace_world_free) struct world world = {};
 	struct port *port;
 	size_t i;
-	int r = find_traced_port(d, arguments, &port, &wanted);
+	int r = find_traced_port(realised->ports, arguments, &port, &wanted);
 
 	if (r == 0 && json_array_size(frames) > MOST_FRAMES)
 		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MOST_FRAMES);
 	if (r == 0)
-		r = policies_ports(d, &world.ports, &world.nr);
+		r = policies_ports(realised, &world.ports, &world.nr);
 	asked_ns = monotonic_ns();
 	if (r == 0 && !(goes_on && dry_run_go_on(dry, port)))
-		r = dry_run_begin(&d->object, port, &dry);
+		r = dry_run_begin(realised->object, port, &dry);
 	if (r > 0) {
 		*result = json_pack("{s:b}", "loading", 1);
 		return 0;
@@ -274,13 +275,13 @@ int trace_run(struct dfwd *d, const json_t *arguments, json_t **result)
 		r = dry_run_frame(dry, direction, frame, bytes, &found);
 		if (r < 0)
 			return r;
-		json = trace_result_json(d, &found);
+		json = trace_result_json(realised, &found);
 		json_object_set_new(json, "direction", json_string(direction_name(direction)));
-		add_ends(d, &world, direction, &found, json);
+		add_ends(realised, &world, direction, &found, json);
 		json_array_append_new(list, json);
 	}
 	if (r == 0)
 		*result = json_pack("{s:s, s:I, s:O}", "vport", port->spec->name, "generation",
-				    (json_int_t)d->revision.generation, "frames", list);
+				    (json_int_t)realised->revision.generation, "frames", list);
 	return r;
 }

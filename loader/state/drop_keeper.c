@@ -3,36 +3,37 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "dfwd.h"
 #include "drop_log.h"
+#include "instance.h"
 #include "listener.h"
 #include "log.h"
 
 static struct drop_log *drops;
 
 /* A failure is not fatal: enforcement does not depend on this log. */
-static int open_drops(struct dfwd *d)
+static int open_drops(void *part)
 {
+	const struct instance *instance = part;
 	char path[PATH_MAX];
 	int r;
 
-	snprintf(path, sizeof(path), "%s/" DROP_LOG_FILE, d->run_dir);
+	snprintf(path, sizeof(path), "%s/" DROP_LOG_FILE, instance->run_dir);
 	r = drop_log_create(path, &drops);
 	if (r < 0)
 		log_errno(r, "%s: dropped packets are not kept for `dfwctl drops`", path);
 	return 0;
 }
 
-static void take_drop(struct dfwd *d, const struct event_view *view)
+static void take_drop(void *instance, const struct event_view *view)
 {
-	(void)d;
+	(void)instance;
 	if (drops && view->packet && view->event->reason != DFW_REASON_PASSED)
 		drop_log_add(drops, view->time_us, view->vport, view->rule, view->packet);
 }
 
-static void close_drops(struct dfwd *d)
+static void close_drops(void *instance)
 {
-	(void)d;
+	(void)instance;
 	drop_log_close(drops);
 	drops = NULL;
 }

@@ -6,12 +6,13 @@
 
 #include <bpf/libbpf.h>
 
-#include "dfwd.h"
 #include "event_text.h"
+#include "events.h"
 #include "listener.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "policy/sort.h"
+#include "ports.h"
 #include "view_pins.h"
 
 #define CONSUME_AT_ONCE 8192 /* events, before other things have their turn */
@@ -86,18 +87,17 @@ const char *events_rule_name(const struct events *events, uint32_t id)
 	 HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED))
 
 /* There are no listeners before events_open(). */
-#define EACH_LISTENER(d, listener)                                                \
-	for (const struct listener *const *at = (d)->events.listeners, *listener; \
-	     at && (listener = *at); at++)
+#define EACH_LISTENER(events, at) \
+	for (const struct listening *at = (events)->listeners; at && at->listener; at++)
 
-static bool listener_is_there(const struct dfwd *d, const struct listener *listener)
+static bool listener_is_there(const struct listener *listener)
 {
-	return !listener->is_there || listener->is_there(d);
+	return !listener->is_there || listener->is_there();
 }
 
-void events_tell(struct dfwd *d, const struct dfw_event *event, size_t bytes)
+void events_tell(struct events *events, const struct dfw_event *event, size_t bytes)
 {
-	const struct port *port = d->slots[event->slot];
+	const struct port *port = events->ports->slots[event->slot];
 	const struct event_view view = {
 		.event = event,
 		.packet = bytes < sizeof(struct dfw_packet_event)
@@ -105,31 +105,31 @@ void events_tell(struct dfwd *d, const struct dfw_event *event, size_t bytes)
 				  : (const struct dfw_packet_event *)event,
 		.time_us = event_time_us(event->time_ns),
 		.vport = port ? port->spec->name : "",
-		.rule = events_rule_name(&d->events, event->rule),
+		.rule = events_rule_name(events, event->rule),
 	};
 
-	EACH_LISTENER(d, listener)
-	if (listener->types & HEARS(event->type) && listener_is_there(d, listener))
-		listener->take(d, &view);
+	EACH_LISTENER(events, at)
+	if (at->listener->types & HEARS(event->type) && listener_is_there(at->listener))
+		at->listener->take(at->part, &view);
 }
 
-void events_publish(struct dfwd *d, char topic, const char *name, json_t *json)
+void events_publish(struct events *events, char topic, const char *name, json_t *json)
 {
 	char time[EVENT_TIME_LEN];
 
 	event_time(event_time_us(monotonic_ns()), time);
 	json_object_set_new(json, "time", json_string(time));
 	json_object_set_new(json, "event", json_string(name));
-	EACH_LISTENER(d, listener)
-	if (listener->take_own && listener_is_there(d, listener))
-		listener->take_own(d, topic, json);
+	EACH_LISTENER(events, at)
+	if (at->listener->take_own && listener_is_there(at->listener))
+		at->listener->take_own(at->part, topic, json);
 	json_decref(json);
 }
 
 /* ---- From the datapath ----------------------------------------------------------------------- */
 
 static struct consumer {
-	struct dfwd *d;
+	struct events *events;
 	unsigned int left;
 } consumer; /* libbpf fixes the callback's context when the ring is opened */
 
@@ -140,104 +140,106 @@ static int consume_one(void *data, void *record, size_t bytes)
 	(void)data;
 	if (bytes < sizeof(*event) || event->slot >= DFW_MAX_PORTS || event->type >= 32)
 		return 0;
-	events_tell(consumer.d, event, bytes);
+	events_tell(consumer.events, event, bytes);
 	/* An error ends the round; this event counts as taken. */
 	return --consumer.left ? 0 : -EAGAIN;
 }
 
-static uint32_t heard_of_flows(const struct dfwd *d)
+static uint32_t heard_of_flows(const struct events *events)
 {
 	uint32_t types = 0;
 
-	EACH_LISTENER(d, listener)
-	if (listener->types & FLOW_EVENTS && listener_is_there(d, listener))
-		types |= listener->types & FLOW_EVENTS;
+	EACH_LISTENER(events, at)
+	if (at->listener->types & FLOW_EVENTS && listener_is_there(at->listener))
+		types |= at->listener->types & FLOW_EVENTS;
 	return types;
 }
 
 /* Tells the datapath which flow events are wanted: each costs more than the flow itself. */
-static void tell_datapath_heard(struct dfwd *d)
+static void tell_datapath_heard(struct events *events)
 {
-	const uint32_t zero = 0, heard = heard_of_flows(d);
+	const uint32_t zero = 0, heard = heard_of_flows(events);
 	int r;
 
-	if (d->events.heard == heard && d->events.heard_told)
+	if (events->heard == heard && events->heard_told)
 		return;
-	r = map_put(d->object.listeners, &zero, &heard);
-	d->events.heard = heard;
-	d->events.heard_told = r == 0;
+	r = map_put(events->object->listeners, &zero, &heard);
+	events->heard = heard;
+	events->heard_told = r == 0;
 	if (r < 0)
 		log_errno(r, "cannot tell the datapath whether anybody reads its events");
 }
 
-void events_consume(struct dfwd *d)
+void events_consume(struct events *events)
 {
 	consumer.left = CONSUME_AT_ONCE;
-	tell_datapath_heard(d);
-	ring_buffer__consume(d->events.ring);
+	tell_datapath_heard(events);
+	ring_buffer__consume(events->ring);
 }
 
-static uint64_t read_losses(const struct dfwd *d)
+static uint64_t read_losses(const struct object *object)
 {
 	int cpus = libbpf_num_possible_cpus();
 	uint64_t sum = 0, *parts = cpus > 0 ? calloc((size_t)cpus, sizeof(*parts)) : NULL;
 	const uint32_t zero = 0;
 
-	if (parts && map_get(d->object.event_losses, &zero, parts) == 0)
+	if (parts && map_get(object->event_losses, &zero, parts) == 0)
 		for (int i = 0; i < cpus; i++)
 			sum += parts[i];
 	free(parts);
 	return sum;
 }
 
-void events_tick(struct dfwd *d)
+void events_tick(struct events *events)
 {
-	struct events *events = &d->events;
-	uint64_t losses = read_losses(d), lost = losses - events->losses;
+	uint64_t losses = read_losses(events->object), lost = losses - events->losses;
 
 	if (losses > events->losses) {
 		log_warning("%llu events of the datapath were lost: they came faster than they "
 			    "were read",
 			    (unsigned long long)lost);
-		events_publish(d, EVENT_TOPIC_DAEMON, "events-lost",
+		events_publish(events, EVENT_TOPIC_DAEMON, "events-lost",
 			       json_pack("{s:I, s:I}", "lost", (json_int_t)lost, "total",
 					 (json_int_t)losses));
 	}
 	events->losses = losses;
-	EACH_LISTENER(d, listener)
-	if (listener->tick)
-		listener->tick(d);
+	EACH_LISTENER(events, at)
+	if (at->listener->tick)
+		at->listener->tick(at->part);
 }
 
-int events_fd(const struct dfwd *d)
+int events_fd(const struct events *events)
 {
-	return ring_buffer__epoll_fd(d->events.ring);
+	return ring_buffer__epoll_fd(events->ring);
 }
 
-int events_open(struct dfwd *d, const struct listener *const *listeners)
+int events_open(struct events *events, const struct listening *listeners)
 {
 	int r = 0;
 
-	d->events.listeners = listeners;
-	consumer.d = d;
-	d->events.ring = ring_buffer__new(d->object.events, consume_one, NULL, NULL);
-	if (!d->events.ring)
+	events->listeners = listeners;
+	consumer.events = events;
+	events->ring = ring_buffer__new(events->object->events, consume_one, NULL, NULL);
+	if (!events->ring)
 		return fail_errno(-errno, "cannot read the datapath's events");
-	d->events.losses = d->events.losses_first = read_losses(d);
-	EACH_LISTENER(d, listener)
-	if (r == 0 && listener->open)
-		r = listener->open(d);
+	events->losses = events->losses_first = read_losses(events->object);
+	EACH_LISTENER(events, at)
+	if (r == 0 && at->listener->open)
+		r = at->listener->open(at->part);
 	return r;
 }
 
-void events_close(struct dfwd *d)
+void events_close(struct events *events)
 {
-	if (!d->events.ring)
+	if (!events->ring)
 		return;
-	ring_buffer__free(d->events.ring);
-	EACH_LISTENER(d, listener)
-	if (listener->close)
-		listener->close(d);
-	free(d->events.rules);
-	d->events = (struct events){};
+	ring_buffer__free(events->ring);
+	EACH_LISTENER(events, at)
+	if (at->listener->close)
+		at->listener->close(at->part);
+	free(events->rules);
+	events->ring = NULL;
+	events->listeners = NULL;
+	events->rules = NULL;
+	events->nr_rules = 0;
 }

@@ -13,8 +13,7 @@
 /* Delivers the events of the datapath and of dfwd itself to the listeners of listener.h. */
 
 struct dfw_event;
-struct dfwd;
-struct listener;
+struct listening;
 
 /* Topics of dfwd's own events. */
 #define EVENT_TOPIC_ADDRESS 'a'
@@ -26,9 +25,13 @@ struct rule_name {
 };
 
 struct events {
+	const struct instance *instance;
+	const struct object *object;
+	const struct ports *ports;
+
 	struct ring_buffer *ring;
-	const struct listener *const *listeners; /* NULL-terminated */
-	struct rule_name *rules;		 /* the active revision's, sorted by id */
+	const struct listening *listeners; /* ends with an empty entry */
+	struct rule_name *rules;	   /* the active revision's, sorted by id */
 	size_t nr_rules;
 	uint64_t losses;       /* the datapath's count of lost events at the last tick */
 	uint64_t losses_first; /* ... and at our start */
@@ -36,17 +39,17 @@ struct events {
 	bool heard_told;       /* the datapath has the current `heard` */
 };
 
-int events_open(struct dfwd *d, const struct listener *const *listeners);
-void events_close(struct dfwd *d);
-int events_fd(const struct dfwd *d);
+int events_open(struct events *events, const struct listening *listeners);
+void events_close(struct events *events);
+int events_fd(const struct events *events);
 
 /* Delivers a bounded number of events from the ring buffer. The next call continues. */
-void events_consume(struct dfwd *d);
+void events_consume(struct events *events);
 /* Called each second. Reports lost events and ticks the listeners. */
-void events_tick(struct dfwd *d);
+void events_tick(struct events *events);
 /* Delivers an event to the listeners of its type. `bytes` is the record's size; a record with a
  * frame is a struct dfw_packet_event. */
-void events_tell(struct dfwd *d, const struct dfw_event *event, size_t bytes);
+void events_tell(struct events *events, const struct dfw_event *event, size_t bytes);
 
 /* Names for the ids of rules. */
 void events_set_rules(struct events *events, const struct compiled *compiled);
@@ -54,6 +57,6 @@ void events_set_rules(struct events *events, const struct compiled *compiled);
 const char *events_rule_name(const struct events *events, uint32_t id);
 
 /* Publishes one of dfwd's own events, {"time", "event": name, ...}. Takes ownership of `json`. */
-void events_publish(struct dfwd *d, char topic, const char *name, json_t *json);
+void events_publish(struct events *events, char topic, const char *name, json_t *json);
 
 #endif

@@ -17,27 +17,31 @@
  * separate process that subscribes to events.sock.
  */
 
-struct dfwd;
-
 #define HEARS(type) (1U << (type)) /* enum dfw_event_type */
 
-/* Callbacks that are NULL are skipped. */
+/* Callbacks that are NULL are skipped. `part` is the part of dfwd that the table gives it. */
 struct listener {
 	const char *name;
-	uint32_t types;		     /* which events it hears: HEARS(..) | .. */
-	int (*open)(struct dfwd *d); /* at the start; an error from fail() ends dfwd */
+	uint32_t types;		 /* which events it hears: HEARS(..) | .. */
+	int (*open)(void *part); /* at the start; an error from fail() ends dfwd */
 	/* Whether the listener wants events now; NULL: always. The datapath reports the start and
 	 * end of flows only while a listener wants them. */
-	bool (*is_there)(const struct dfwd *d);
-	void (*take)(struct dfwd *d,
+	bool (*is_there)(void);
+	void (*take)(void *part,
 		     const struct event_view *view); /* `view` is valid only during the call. */
 	/* Takes dfwd's own events. `event` has "time", "event" and more; events.h has the
 	 * topics. */
-	void (*take_own)(struct dfwd *d, char topic, const json_t *event);
-	void (*tick)(struct dfwd *d); /* each second */
-	void (*close)(struct dfwd *d);
+	void (*take_own)(void *part, char topic, const json_t *event);
+	void (*tick)(void *part); /* each second */
+	void (*close)(void *part);
 };
 
+struct listening {
+	const struct listener *listener;
+	void *part;
+};
+
+/* Their part is the instance. */
 extern const struct listener listener_verdict_log;
 extern const struct listener listener_drop_log;
 extern const struct listener listener_subscribers;

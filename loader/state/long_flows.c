@@ -2,11 +2,12 @@
 #include <stdint.h>
 #include <unistd.h>
 
-#include "dfwd.h"
+#include "events.h"
 #include "flow_walk.h"
 #include "listener.h"
 #include "log.h"
 #include "long_flows.h"
+#include "ports.h"
 #include "view_pins.h"
 
 #define PARTS_AT_ONCE 64 /* parts of FLOW_WALK_PART flows per call */
@@ -37,10 +38,10 @@ void long_flows_close(void)
 }
 
 /* Opens its own descriptors, since the vport may be removed during the walk. */
-static int enter_port(const struct dfwd *d, const struct port *port)
+static int enter_port(const struct object *object, const struct port *port)
 {
-	int table = port_open_map(&d->object, port, "flows");
-	int more = port_open_map(&d->object, port, "more_flows");
+	int table = port_open_map(object, port, "flows");
+	int more = port_open_map(object, port, "more_flows");
 	int r = table < 0 ? table : flow_walk_begin(&tour.walk, table, more);
 
 	if (r < 0) {
@@ -51,7 +52,7 @@ static int enter_port(const struct dfwd *d, const struct port *port)
 	return r;
 }
 
-static void report_long_flow(struct dfwd *d, const struct dfw_flow_entry *entry)
+static void report_long_flow(struct events *events, const struct dfw_flow_entry *entry)
 {
 	const struct dfw_flow *flow = &entry->flow;
 	struct dfw_event event = {
@@ -73,41 +74,41 @@ static void report_long_flow(struct dfwd *d, const struct dfw_flow_entry *entry)
 		event.packets[leg] = flow->legs[leg].packets;
 		event.bytes[leg] = flow->legs[leg].bytes;
 	}
-	events_tell(d, &event, sizeof(event));
+	events_tell(events, &event, sizeof(event));
 }
 
-static void tell_part(struct dfwd *d)
+static void tell_part(struct events *events)
 {
 	const uint32_t begin_cs = (uint32_t)(tour.begin_ns / DFW_NS_PER_CS);
 	const int32_t interval_cs =
-		(int32_t)(d->config.flow_interval * (SECOND_NS / DFW_NS_PER_CS));
+		(int32_t)(events->instance->config.flow_interval * (SECOND_NS / DFW_NS_PER_CS));
 
 	for (uint32_t i = 0; i < tour.walk.nr; i++) {
 		const struct dfw_flow_entry *entry = tour.walk.entries[i];
 
 		if ((int32_t)(begin_cs - entry->flow.created_cs) >= interval_cs &&
 		    entry->flow.state != DFW_FLOW_DEAD)
-			report_long_flow(d, entry);
+			report_long_flow(events, entry);
 	}
 }
 
 /* False: the round is over. */
-static bool find_walked_port(const struct dfwd *d)
+static bool find_walked_port(const struct ports *ports)
 {
-	while (tour.slot < DFW_MAX_PORTS && !tour.walks && !d->slots[tour.slot])
+	while (tour.slot < DFW_MAX_PORTS && !tour.walks && !ports->slots[tour.slot])
 		tour.slot++;
 	return tour.slot < DFW_MAX_PORTS;
 }
 
 /* Reports the next part of the vport's flows. */
-static void step(struct dfwd *d)
+static void step(struct events *events)
 {
-	int r = tour.walks ? 0 : enter_port(d, d->slots[tour.slot]);
+	int r = tour.walks ? 0 : enter_port(events->object, events->ports->slots[tour.slot]);
 
 	if (r == 0)
 		r = flow_walk_next(&tour.walk);
 	if (r >= 0)
-		tell_part(d);
+		tell_part(events);
 	if (r > 0)
 		return;
 	if (r < 0)
@@ -116,16 +117,17 @@ static void step(struct dfwd *d)
 	tour.slot++;
 }
 
-void long_flows_tell(struct dfwd *d)
+void long_flows_tell(struct events *events)
 {
-	const uint64_t now = monotonic_ns(), interval_ns = d->config.flow_interval * SECOND_NS;
+	const uint64_t now = monotonic_ns(),
+		       interval_ns = events->instance->config.flow_interval * SECOND_NS;
 
-	if (!interval_ns || !d->events.heard)
+	if (!interval_ns || !events->heard)
 		return;
 	if (tour.slot == DFW_MAX_PORTS && now - tour.begin_ns >= interval_ns) {
 		tour.begin_ns = now;
 		tour.slot = 0;
 	}
-	for (int part = 0; part < PARTS_AT_ONCE && find_walked_port(d); part++)
-		step(d);
+	for (int part = 0; part < PARTS_AT_ONCE && find_walked_port(events->ports); part++)
+		step(events);
 }

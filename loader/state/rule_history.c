@@ -7,11 +7,11 @@
 #include <time.h>
 
 #include "control.h"
-#include "dfwd.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
+#include "ports.h"
 #include "rule_history.h"
 #include "state_file.h"
 #include "view.h"
@@ -125,9 +125,9 @@ static void subtract_count(uint64_t *from, uint64_t number)
 
 /* ---- The file -------------------------------------------------------------------------------- */
 
-static const char *history_path(const struct dfwd *d, char path[PATH_MAX])
+static const char *history_path(const struct instance *instance, char path[PATH_MAX])
 {
-	snprintf(path, PATH_MAX, "%s/" CONTROL_RULE_HITS_FILE, d->state_dir);
+	snprintf(path, PATH_MAX, "%s/" CONTROL_RULE_HITS_FILE, instance->state_dir);
 	return path;
 }
 
@@ -151,7 +151,7 @@ static struct counts read_counts(const json_t *json)
 	};
 }
 
-static void save(struct dfwd *d)
+static void save(const struct instance *instance)
 {
 	_cleanup_json_ json_t *rules = json_array(), *json = NULL;
 	_cleanup_free_ char *text = NULL;
@@ -170,9 +170,9 @@ static void save(struct dfwd *d)
 	}
 	json = json_pack("{s:O}", "rules", rules);
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
-	r = text ? file_replace(history_path(d, path), text, strlen(text)) : -ENOMEM;
+	r = text ? file_replace(history_path(instance, path), text, strlen(text)) : -ENOMEM;
 	if (r < 0)
-		log_errno(r, "%s: the hits of rules are not kept", history_path(d, path));
+		log_errno(r, "%s: the hits of rules are not kept", history_path(instance, path));
 	history.unsaved = false;
 }
 
@@ -210,11 +210,11 @@ static int look_at_total(const void *key, const void *value, void *data)
 }
 
 /* Uses the vport's pins, since a vport that is being removed is not in the active revision. */
-static void look_at_port(const struct dfwd *d, const struct port *port, take_counts *take)
+static void look_at_port(const struct object *object, const struct port *port, take_counts *take)
 {
 	struct look look = {.take = take, .now_ns = monotonic_ns(), .now_ms = now_ms()};
-	_cleanup_close_ int totals = port_open_map(&d->object, port, "rule_totals");
-	_cleanup_close_ int rules = port_open_map(&d->object, port, "rules");
+	_cleanup_close_ int totals = port_open_map(object, port, "rule_totals");
+	_cleanup_close_ int rules = port_open_map(object, port, "rules");
 	_cleanup_free_ struct dfw_rule_hits *hits = NULL;
 	uint32_t count = port->config.hits_count;
 	struct bpf_map_info info;
@@ -250,11 +250,11 @@ static void begin_round(void)
 }
 
 /* Keeps an entry for each rule of the policy, even if no vport has the rule. */
-static void want_rules(struct dfwd *d)
+static void want_rules(const struct policy *policy)
 {
 	struct policy_rule rule;
 
-	for (size_t i = 0; d->policy && policy_nth_rule(d->policy, i, &rule); i++)
+	for (size_t i = 0; policy && policy_nth_rule(policy, i, &rule); i++)
 		for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			const struct dfw_rule_total_key key = {rule.id, direction};
 			struct history_entry *entry =
@@ -278,54 +278,54 @@ static void forget_former(void)
 	fill_places();
 }
 
-static void end_round(struct dfwd *d)
+static void end_round(const struct instance *instance, const struct policy *policy)
 {
 	for (size_t i = 0; i < history.nr; i++)
 		history.entries[i].wanted = false;
-	want_rules(d);
+	want_rules(policy);
 	if (history.nr == MOST_ENTRIES) {
 		forget_former();
-		want_rules(d);
+		want_rules(policy);
 	}
 	for (size_t i = 0; i < history.nr; i++)
 		history.entries[i].now = history.entries[i].coming;
-	save(d);
+	save(instance);
 	begin_round();
 }
 
-void rule_history_take(struct dfwd *d, const struct port *port)
+void rule_history_take(const struct object *object, const struct port *port)
 {
 	if (!history.open)
 		return;
-	look_at_port(d, port, take_for_good);
+	look_at_port(object, port, take_for_good);
 	begin_round();
 	history.pause = 0;
 	history.unsaved = true;
 }
 
-void rule_history_tick(struct dfwd *d)
+void rule_history_tick(const struct ports *ports, const struct policy *policy)
 {
-	size_t some = d->nr_ports / ROUND_SECONDS + 1;
+	size_t some = ports->nr / ROUND_SECONDS + 1;
 
 	if (!history.open)
 		return;
 	if (history.unsaved)
-		save(d);
+		save(ports->instance);
 	if (history.pause) {
 		history.pause--;
 		return;
 	}
-	while (some-- && history.next < d->nr_ports)
-		look_at_port(d, d->ports[history.next++], take_in_round);
-	if (history.next < d->nr_ports)
+	while (some-- && history.next < ports->nr)
+		look_at_port(ports->object, ports->list[history.next++], take_in_round);
+	if (history.next < ports->nr)
 		return;
-	end_round(d);
-	history.pause = d->nr_ports < ROUND_SECONDS ? ROUND_SECONDS - (unsigned int)d->nr_ports : 0;
+	end_round(ports->instance, policy);
+	history.pause = ports->nr < ROUND_SECONDS ? ROUND_SECONDS - (unsigned int)ports->nr : 0;
 }
 
 /* ---- Start and stop -------------------------------------------------------------------------- */
 
-void rule_history_open(struct dfwd *d)
+void rule_history_open(const struct ports *ports)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
@@ -333,7 +333,7 @@ void rule_history_open(struct dfwd *d)
 	size_t i;
 
 	history.open = true;
-	state_file_read(history_path(d, path), &json);
+	state_file_read(history_path(ports->instance, path), &json);
 	json_array_foreach (json_object_get(json, "rules"), i, rule) {
 		const char *way = json_text(rule, "direction");
 		const struct dfw_rule_total_key key = {
@@ -348,7 +348,7 @@ void rule_history_open(struct dfwd *d)
 		entry->gone = read_counts(json_object_get(rule, "gone"));
 		entry->now = read_counts(json_object_get(rule, "now"));
 		/* The kernel's counts have restarted from zero. */
-		if (!d->object.adopted) {
+		if (!ports->object->adopted) {
 			add_counts(&entry->gone, &entry->now);
 			entry->now = (struct counts){};
 			history.unsaved = true;
@@ -356,20 +356,20 @@ void rule_history_open(struct dfwd *d)
 	}
 }
 
-void rule_history_settle(struct dfwd *d)
+void rule_history_settle(const struct ports *ports, const struct policy *policy)
 {
 	if (!history.open)
 		return;
 	begin_round();
-	for (size_t i = 0; i < d->nr_ports; i++)
-		look_at_port(d, d->ports[i], take_in_round);
-	end_round(d);
+	for (size_t i = 0; i < ports->nr; i++)
+		look_at_port(ports->object, ports->list[i], take_in_round);
+	end_round(ports->instance, policy);
 }
 
-void rule_history_close(struct dfwd *d)
+void rule_history_close(const struct ports *ports, const struct policy *policy)
 {
-	if (!d->detached)
-		rule_history_settle(d);
+	if (!ports->instance->detached)
+		rule_history_settle(ports, policy);
 	free(history.entries);
 	free(history.places);
 	memset(&history, 0, sizeof(history));

@@ -8,18 +8,20 @@
  * minutes at most, so a crash of the machine loses no more than that.
  */
 
-struct dfwd;
+struct object;
+struct policy;
 struct port;
+struct ports;
 
 /* Reads the file. Call it once the policy and vports exist. After an error, which is logged, the
  * history starts empty. */
-void rule_history_open(struct dfwd *d);
+void rule_history_open(const struct ports *ports);
 /* Called each second. Reads some vports, and writes the file after a full round. */
-void rule_history_tick(struct dfwd *d);
+void rule_history_tick(const struct ports *ports, const struct policy *policy);
 /* Saves a vport's hits before its maps are removed. */
-void rule_history_take(struct dfwd *d, const struct port *port);
+void rule_history_take(const struct object *object, const struct port *port);
 /* Reads all vports and writes the file now, before the kernel may lose the counts. */
-void rule_history_settle(struct dfwd *d);
-void rule_history_close(struct dfwd *d);
+void rule_history_settle(const struct ports *ports, const struct policy *policy);
+void rule_history_close(const struct ports *ports, const struct policy *policy);
 
 #endif

@@ -8,8 +8,8 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
-#include "dfwd.h"
 #include "event_text.h"
+#include "instance.h"
 #include "json.h"
 #include "listener.h"
 #include "log.h"
@@ -48,56 +48,55 @@ static void publish_event(struct publisher *publisher, const struct event_view *
 	publish_text(publisher, text, event_json(&numbered, text));
 }
 
-static int open_publisher(const struct dfwd *d, struct publisher *publisher)
+static int open_publisher(const struct instance *instance, struct publisher *publisher)
 {
 	const int bytes = QUEUE_BYTES;
 	char address[300];
 
-	snprintf(address, sizeof(address), "ipc://%s/%s", d->run_dir, publisher->file);
+	snprintf(address, sizeof(address), "ipc://%s/%s", instance->run_dir, publisher->file);
 	publisher->socket = nn_socket(AF_SP, NN_PUB);
 	if (publisher->socket >= 0)
 		nn_setsockopt(publisher->socket, NN_SOL_SOCKET, NN_SNDBUF, &bytes, sizeof(bytes));
 	if (publisher->socket < 0 || nn_bind(publisher->socket, address) < 0)
-		return fail_errno(-errno, "cannot publish events at %s/%s", d->run_dir,
+		return fail_errno(-errno, "cannot publish events at %s/%s", instance->run_dir,
 				  publisher->file);
 	return 0;
 }
 
-static void close_publisher(const struct dfwd *d, struct publisher *publisher)
+static void close_publisher(const struct instance *instance, struct publisher *publisher)
 {
 	/* After a detach another daemon may have taken the socket's place: closing would remove its
 	 * file. */
-	if (publisher->socket >= 0 && !d->detached)
+	if (publisher->socket >= 0 && !instance->detached)
 		nn_close(publisher->socket);
 	publisher->socket = -1;
 }
 
 /* ---- Everything ------------------------------------------------------------------------------ */
 
-static int open_all(struct dfwd *d)
+static int open_all(void *instance)
 {
-	return open_publisher(d, &all);
+	return open_publisher(instance, &all);
 }
 
-static bool hears_all(const struct dfwd *d)
+static bool hears_all(void)
 {
-	(void)d;
 	return is_subscribed(&all);
 }
 
-static void take_all(struct dfwd *d, const struct event_view *view)
+static void take_all(void *instance, const struct event_view *view)
 {
-	(void)d;
+	(void)instance;
 	publish_event(&all, view);
 }
 
-static void take_own(struct dfwd *d, char topic, const json_t *event)
+static void take_own(void *instance, char topic, const json_t *event)
 {
 	_cleanup_json_ json_t *numbered = json_copy((json_t *)event);
 	_cleanup_free_ char *text = NULL;
 	char *message;
 
-	(void)d;
+	(void)instance;
 	json_object_set_new(numbered, "seq", json_integer((json_int_t)++all.sequence));
 	text = json_dumps(numbered, JSON_COMPACT);
 	if (!text || asprintf(&message, "%c %s", topic, text) < 0)
@@ -106,9 +105,9 @@ static void take_own(struct dfwd *d, char topic, const json_t *event)
 	free(message);
 }
 
-static void close_all(struct dfwd *d)
+static void close_all(void *instance)
 {
-	close_publisher(d, &all);
+	close_publisher(instance, &all);
 }
 
 const struct listener listener_subscribers = {
@@ -125,26 +124,25 @@ const struct listener listener_subscribers = {
 
 /* ---- Ends of flows --------------------------------------------------------------------------- */
 
-static int open_ends(struct dfwd *d)
+static int open_ends(void *instance)
 {
-	return open_publisher(d, &ends);
+	return open_publisher(instance, &ends);
 }
 
-static bool hears_ends(const struct dfwd *d)
+static bool hears_ends(void)
 {
-	(void)d;
 	return is_subscribed(&ends);
 }
 
-static void take_end(struct dfwd *d, const struct event_view *view)
+static void take_end(void *instance, const struct event_view *view)
 {
-	(void)d;
+	(void)instance;
 	publish_event(&ends, view);
 }
 
-static void close_ends(struct dfwd *d)
+static void close_ends(void *instance)
 {
-	close_publisher(d, &ends);
+	close_publisher(instance, &ends);
 }
 
 const struct listener listener_exporters = {

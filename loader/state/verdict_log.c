@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Verdicts of rules with `log`, a line each in dfwd's log. */
-#include "dfwd.h"
 #include "event_text.h"
+#include "instance.h"
 #include "listener.h"
 #include "log.h"
 #include "rate.h"
@@ -16,9 +16,10 @@ uint64_t verdict_log_suppressed(void)
 	return suppressed;
 }
 
-static void verdict_log_take(struct dfwd *d, const struct event_view *view)
+static void verdict_log_take(void *part, const struct event_view *view)
 {
-	const double limit = d->config.log_limit;
+	const struct instance *instance = part;
+	const double limit = instance->config.log_limit;
 	char text[EVENT_TEXT_LEN];
 
 	if (!rate_take(&rate, monotonic_ns(), limit, limit)) {
@@ -29,11 +30,13 @@ static void verdict_log_take(struct dfwd *d, const struct event_view *view)
 	log_unlimited(LOG_NOTICE, text);
 }
 
-static void verdict_log_tick(struct dfwd *d)
+static void verdict_log_tick(void *part)
 {
+	const struct instance *instance = part;
+
 	if (suppressed > told)
 		log_notice("%llu logged verdicts left out: more than %u a second",
-			   (unsigned long long)(suppressed - told), d->config.log_limit);
+			   (unsigned long long)(suppressed - told), instance->config.log_limit);
 	told = suppressed;
 }
 

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_REALISED_H
+#define DFW_LOADER_REALISED_H
+
+#include "group_members.h"
+#include "live.h"
+#include "loader/state/events.h"
+#include "loader/state/policy_store.h"
+#include "loader/state/ports.h"
+#include "loader/state/remote_list.h"
+
+/* The state in force: the active revision in the kernel, and its inputs. */
+struct realised {
+	const struct instance *instance;
+	const struct object *object;
+	struct ports *ports;
+	struct events *events;
+	const struct policy_store *store;
+
+	struct dfw_revision revision;
+	uint64_t active_since_ns;
+	struct policy *policy; /* NULL: none, every vport denies */
+	struct live live;
+	uint32_t serial; /* the newest rule set's */
+	bool untidy;	 /* the kernel still holds the former revision's tables */
+	bool unwatched;	 /* a grace period has passed since that revision was active */
+	/* Changes of groups and vports since the start. */
+	struct {
+		uint64_t in_place;
+		uint64_t staged;
+		uint64_t no_room; /* staged for lack of space */
+	} changes;
+	struct group_members members;	       /* added to groups at run time */
+	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
+	struct remote_ports remote;
+};
+
+#endif

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_DFWD_H
+#define DFW_LOADER_DFWD_H
+
+#include "cluster_link.h"
+#include "loader/change/bridge_guard.h"
+#include "loader/change/bridges.h"
+#include "loader/change/devices.h"
+#include "loader/change/enforce.h"
+#include "loader/change/guard.h"
+#include "loader/change/learn.h"
+#include "loader/change/policies.h"
+#include "loader/change/sweep.h"
+#include "loader/change/takeover.h"
+#include "loader/change/uplinks.h"
+#include "loader/change/vports.h"
+
+/* The process: all parts, the lowest first, and the loop. A single thread runs it all. The rooms
+ * below this one take only parts; see docs/ARCHITECTURE.md. */
+struct dfwd {
+	struct object object;
+	struct hooks hooks;
+	struct instance instance;
+	struct ports ports;
+	struct events events;
+	struct realised realised;
+	struct sweep sweep;
+	struct takeover takeover;
+	struct bridges bridges;
+	struct bridge_guard bridge_guard;
+	struct uplinks uplinks;
+	struct enforcer enforcer;
+	struct policies policies;
+	struct learn learn;
+	struct vport_editor editor;
+	struct guard guard;
+	struct devices devices;
+
+	struct control *control;
+	struct cluster_link cluster;
+	uint64_t started_ns;
+	bool stop;
+	bool once;	  /* start, apply due changes, and exit: see <keeper.h> */
+	uint64_t stop_ns; /* when to exit; leaves time for the last reply */
+	uint64_t slow_ns; /* when the once-a-second tasks are due */
+	int epoll;
+	int signals;
+	int timer;
+};
+
+#endif
