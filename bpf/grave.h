@@ -36,29 +36,53 @@ static __always_inline bool grave_is_old(const struct dfw_grave *grave, __u64 no
 	return now_ns >= grave->dug_ns + DFW_GRAVE_SECONDS * 1000000000ULL;
 }
 
-/* Buries the flows of this key up to `life`. A repeated report does not renew the grave. */
+/* Counts a grave that found no room, and returns the vport's state. The caller lends a `zero`,
+ * because port_state would need more stack. */
+static __always_inline struct dfw_port_state *grave_lost(const struct dfw_port_config *config,
+							 const __u32 *zero)
+{
+	void *inner = bpf_map_lookup_elem(&states, &config->slot);
+	struct dfw_port_state *state = inner ? bpf_map_lookup_elem(inner, zero) : NULL;
+
+	if (state)
+		__sync_fetch_and_add(&state->graves_lost, 1);
+	return state;
+}
+
+/* Buries the flows of this key up to `life`. A repeated report does not renew the grave. Without
+ * room the vport stops adopting, or the flow's next segment would bring it back. */
 DFW_STAGE int grave_dig(const struct dfw_port_config *config, const struct dfw_flow_key *key,
 			__u32 life, __u64 now_ns)
 {
 	struct dfw_grave grave = {.dug_ns = now_ns, .life = life}, *there;
 	struct dfw_grave_key *name = grave_name(config, key);
+	struct dfw_port_state *state;
 
 	if (!name)
 		return 0;
 	there = bpf_map_lookup_elem(&graves, name);
 	if (there && there->life >= life && !grave_is_old(there, now_ns))
 		return 0;
-	return bpf_map_update_elem(&graves, name, &grave, BPF_ANY);
+	if (bpf_map_update_elem(&graves, name, &grave, BPF_ANY) == 0)
+		return 0;
+	state = grave_lost(config, &grave.zero);
+	if (state)
+		state->adopts_until_ns = 0;
+	return 0;
 }
 
-/* Like grave_dig, with less stack, for a vport without a share group: `life` is always 0 there. */
+/* Like grave_dig, with less stack, for a vport without a share group: `life` is always 0 there.
+ * The flow has only expired, so adoption goes on even without room. */
 DFW_STAGE int grave_dig_first(const struct dfw_port_config *config, const struct dfw_flow_key *key,
 			      __u64 now_ns)
 {
 	struct dfw_grave grave = {.dug_ns = now_ns};
 	const struct dfw_grave_key *name = grave_name(config, key);
 
-	return name ? bpf_map_update_elem(&graves, name, &grave, BPF_NOEXIST) : 0;
+	if (name && !bpf_map_lookup_elem(&graves, name) &&
+	    bpf_map_update_elem(&graves, name, &grave, BPF_NOEXIST))
+		grave_lost(config, &grave.zero);
+	return 0;
 }
 
 /* The life of a flow that begins with that key. */

@@ -560,6 +560,8 @@ static const struct field_spec vport_show_fields[] = {
 	{"slot", "its index in the kernel's maps; null: it is not in the kernel"},
 	{"flows", "confirmed flows; null as above"},
 	{"max_flows", "the limit of its flows; null as above"},
+	{"graves_lost", "ended flows that the kernel had no room to remember; a killed one among "
+			"them ends `adopts`; null as above"},
 };
 
 static const struct field_spec cluster_status_fields[] = {

@@ -249,6 +249,7 @@ static void add_kernel(json_t *json, const struct vport *vport)
 		{"slot", view->config.slot},
 		{"flows", view->state.flows},
 		{"max_flows", view->config.profile.max_flows},
+		{"graves_lost", (json_int_t)view->state.graves_lost},
 	};
 
 	json_object_set_new(json, "attached", json_boolean(vport->realised && view->enforcing));

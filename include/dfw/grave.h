@@ -10,7 +10,7 @@
  * listening. Otherwise another member's late report would bring the flow back (law H4 in
  * docs/sync-design.md). The map `graves` outlives every process. It holds the highest buried life
  * of a key. A new flow with that key gets the next life, and a flow from outside must have a higher
- * one. dfwd removes old graves.
+ * one. dfwd removes old graves. A full map takes no new ones, and `graves_lost` counts them.
  */
 struct dfw_grave_key {
 	__u8 port[16]; /* the vport's uuid */

@@ -168,7 +168,8 @@ struct dfw_port_state {
 	__s64 over;		/* how many of `flows` are over; they count towards no limit */
 	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
 	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
-	__u64 room[6];
+	__u64 graves_lost;	/* graves that found no room, see <dfw/grave.h> */
+	__u64 room[5];
 };
 DFW_ASSERT_SIZE(struct dfw_port_state, 128);
 

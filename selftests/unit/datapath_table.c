@@ -526,6 +526,31 @@ static void test_growth_at_random(void)
 	}
 }
 
+static void test_full_graves(void)
+{
+	const struct dfw_flow_key key = nth(1), other = nth(2);
+
+	host_forget(0);
+	for (uint64_t i = 0; i < DFW_MAX_GRAVES; i++)
+		host_map_update(&graves, &(struct dfw_grave_key){.epoch = i}, &(struct dfw_grave){},
+				BPF_ANY);
+	port_numbers()->adopts_until_ns = UINT64_MAX;
+	TEST("an expired flow without room for its grave is counted, and adoption goes on")
+	{
+		CHECK(connects(&other, 100));
+		sweep_after(30 * 86400);
+		CHECK(port_numbers()->graves_lost == 1 && port_numbers()->adopts_until_ns);
+	}
+	TEST("a killed flow without room for its grave is counted, and is not adopted again")
+	{
+		CHECK(connects(&key, 100));
+		CHECK(host_sweep(0, DFW_SWEEP_KILL, &key) == 1);
+		CHECK(say(&key, true, TH_ACK, 101, 7001) == DFW_REASON_TCP_NO_FLOW);
+		CHECK(port_numbers()->graves_lost == 2);
+	}
+	host_map_clear(&graves);
+}
+
 int main(void)
 {
 	struct policy *policy = must_parse(policy_text);
@@ -545,6 +570,7 @@ int main(void)
 	test_over();
 	test_growth();
 	test_growth_at_random();
+	test_full_graves();
 	compiled_free(compiled);
 	policy_free(policy);
 	return check_done();
