@@ -379,7 +379,6 @@ $(WORLD_PROGRAMS): $(B)/selftests/world/%.o: selftests/world/statics.ld $(call o
 	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
 $(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
-$(B)/obj/selftests/unit/dfwd_%.o: CPPFLAGS += -DIN_WORLD
 $(WORLD_TESTS): $(B)/selftests/unit/world_%: $(B)/obj/selftests/unit/dfwd_%.o $(WORLD_PROGRAMS) \
 		$(call obj,$(WORLD) $(KERNEL) $(COMMON)) | $(B)/selftests/kernel.so $(BPF_OBJECTS)
 	$(call say,LINK,$@)

@@ -1587,7 +1587,8 @@ const struct command commands[] = {
 	 .help = "begin to move a vport, while its VM runs",
 	 .details = "The destination makes the vport, and the flows are copied there. The new "
 		    "vport denies everything until it is activated. The command works on every "
-		    "host of the cluster.",
+		    "host of the cluster. It fails if the destination still lacks the cluster's "
+		    "policy after 10 seconds.",
 	 .json = "An object:",
 	 FIELDS(migrate_fields),
 	 .run = run_migrate_prepare},

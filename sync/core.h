@@ -103,6 +103,8 @@ struct move {
 	bool have_final;
 	bool refused; /* a pull: the owner says that the VM is still there */
 	bool pulled;  /* source: the destination asked for it, without a PREPARE */
+	/* source: PREPARE waits until the destination has the policy */
+	bool awaits_policy;
 	uint32_t peer;
 	uint32_t attempts;
 	uint64_t id;
@@ -328,6 +330,8 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 /* store.c */
 void policy_init(struct sync *sync);
 void policy_tick(struct sync *sync);
+/* Has the host yet to report that the cluster's generation is in force there? */
+bool policy_lags_on(const struct sync *sync, uint32_t host);
 void policy_on_entry(struct sync *sync, const struct entry *entry);
 
 /* objects.c */

@@ -3,11 +3,13 @@
 
 #include "sync/core.h"
 
-/* A move is the promotion of a replica; see "Move" and V1-V10 in docs/sync-design.md. */
+/* A move is the promotion of a replica; see "Move" and V1-V12 in docs/sync-design.md. */
 
 #define SEND_MS		   100	/* retransmits an unanswered message */
 #define SEND_SLOW_MS	   1000 /* repeats an answered FINAL, as a keepalive */
 #define PREPARE_TIMEOUT_MS 5000
+#define POLICY_TIMEOUT_MS  10000
+#define POLICY_ASK_MS	   200
 #define PAUSE_TIMEOUT_MS   5000
 #define ROLLBACK_ASK_MS	   1000
 /* A prepared vport is given up after this long without messages, or without its VM's device. */
@@ -313,11 +315,28 @@ static void stop_move(struct sync *sync, struct sync_port *port, enum move_resul
 	sync->members_changed = true;
 }
 
+/* V12. A comparison delivers the manifest or the destination's report, if a rumour was lost. */
+static void await_policy(struct sync *sync, struct move *move)
+{
+	if (policy_lags_on(sync, move->peer)) {
+		antientropy_contact(sync, move->peer, NULL);
+		move->send_ms = sync->now + POLICY_ASK_MS;
+		return;
+	}
+	move->awaits_policy = false;
+	move->deadline_ms = sync->now + PREPARE_TIMEOUT_MS;
+}
+
 /* Returns 0 or the ledger's error. */
 static int prepare_move(struct sync *sync, struct sync_port *port)
 {
-	int r = intend_offer(sync, port);
+	int r;
 
+	if (port->move.awaits_policy)
+		await_policy(sync, &port->move);
+	if (port->move.awaits_policy)
+		return 0;
+	r = intend_offer(sync, port);
 	if (r == 0)
 		send_prepare(sync, port);
 	else
@@ -341,7 +360,8 @@ int sync_move_begin(struct sync *sync, struct uuid id, uint32_t to, bool strict)
 		.id = env_of(sync)->random(env_of(sync)->data) | 1,
 		.peer = to,
 		.strict = strict,
-		.deadline_ms = sync->now + PREPARE_TIMEOUT_MS,
+		.awaits_policy = true,
+		.deadline_ms = sync->now + POLICY_TIMEOUT_MS,
 	};
 	r = prepare_move(sync, port);
 	if (r < 0)
@@ -661,7 +681,7 @@ static void tick_source(struct sync *sync, struct sync_port *port)
 	switch (move->state) {
 	case MOVE_PREPARING:
 		if (sync->now >= move->deadline_ms) {
-			stop_move(sync, port, MOVE_TIMEOUT);
+			stop_move(sync, port, move->awaits_policy ? MOVE_NO_POLICY : MOVE_TIMEOUT);
 			return;
 		}
 		if (due && prepare_move(sync, port) < 0) {

@@ -251,6 +251,14 @@ static bool reported(const struct sync *sync, uint32_t host)
 				       : info.active == manifest->active.number;
 }
 
+bool policy_lags_on(const struct sync *sync, uint32_t host)
+{
+	struct host_info info;
+	uint32_t active = sync_host_info(sync, host, &info) ? 0 : info.active;
+
+	return active < sync->policy.manifest.active.number;
+}
+
 static bool all_reported(const struct sync *sync)
 {
 	const struct hostmap *map = &sync->members.map;

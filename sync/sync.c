@@ -314,7 +314,9 @@ size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, s
 			.peer = peer->host,
 			.changes = port->flows.head - peer->acked,
 			.ms = peer_lag_ms(sync, port, peer),
-			.safe = peer_is_close(sync, port, peer),
+			.safe = peer_is_close(sync, port, peer) &&
+				!(peer->host == port->move.peer &&
+				  policy_lags_on(sync, peer->host)),
 			.shares = peer->shares,
 			.status = peer->status,
 		};

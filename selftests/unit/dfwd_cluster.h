@@ -107,19 +107,6 @@ static bool has_policy(void)
 	return opens(VM, allowed) && !opens(VM, allowed == 7001 ? 7002 : 7001);
 }
 
-static inline bool all_have_a_policy(void)
-{
-	for (int i = 0; i < HOSTS; i++) {
-		_cleanup_json_ json_t *reply = NULL;
-
-		on(i);
-		reply = host_request("status", NULL);
-		if (json_number(json_object_get(reply, "result"), "generation") < 1)
-			return false;
-	}
-	return true;
-}
-
 static bool sees_all(void)
 {
 	_cleanup_json_ json_t *status = NULL;
@@ -168,10 +155,8 @@ static void unplug(void)
 }
 
 /* Moves the VM as a hypervisor does: its device is on one host at a time. */
-static bool move(void)
+static bool finish_move(void)
 {
-	if (!until(ready_to_leave))
-		return false;
 	unplug();
 	if (!until(starts_to_leave))
 		return false;
@@ -179,6 +164,11 @@ static bool move(void)
 	on(home);
 	host->taps[VM] = kernel_add_device("tap1");
 	return until(arrives) && until(is_closed);
+}
+
+static bool move(void)
+{
+	return until(ready_to_leave) && finish_move();
 }
 
 static bool applies_policy(void)
@@ -271,14 +261,6 @@ static void cluster_begin(void)
 		CHECK(until(has_policy));
 		CHECK(connects());
 	}
-#ifdef IN_WORLD
-	/* A move does not wait for its target's policy. In the world it can overtake the first
-	 * policy, and the target then ends the VM's connection. */
-	TEST("the policy reaches every host")
-	{
-		CHECK(until(all_have_a_policy));
-	}
-#endif
 }
 
 static int cluster_end(void)

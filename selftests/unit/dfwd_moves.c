@@ -4,6 +4,8 @@
  * disk, and starts again. The VM gets only allowed packets, and its connection survives. Most calls
  * come at the end and are alike, so the steps grow unless DFW_KILL_STEP is set.
  */
+#include <sys/stat.h>
+
 #include "dfwd_cluster.h"
 
 static bool holds_at_home(void)
@@ -43,9 +45,47 @@ static bool each_call(int where)
 	return true;
 }
 
+static bool is_safe(void)
+{
+	_cleanup_json_ json_t *status = NULL;
+
+	on(home);
+	if (ctl("-j migrate status vm1"))
+		status = json_load_file("/etc/dfw/said", 0, NULL);
+	return json_is_true(json_object_get(status, "safe"));
+}
+
+static void test_lagging_host(void)
+{
+	/* A folder with this name keeps dfwd from saving the second generation. */
+	static const char obstacle[] = "/var/lib/dfw/t/policy/2.json";
+
+	TEST("a move to a host that cannot get the policy fails, and changes nothing")
+	{
+		on(1);
+		mkdir("/var/lib/dfw/t/policy", 0700);
+		CHECK(mkdir(obstacle, 0700) == 0);
+		CHECK(say(apply_policy()) && until(has_policy));
+		CHECK(say(!ready_to_leave() && strstr(said, "the cluster's policy")));
+		CHECK(holds_at_home());
+		on(1);
+		CHECK(access("/sys/fs/bpf/dfw/t/vports/vm1", F_OK) < 0);
+	}
+	TEST("a move waits until the host has the policy")
+	{
+		on(0);
+		CHECK(say(ctl("migrate prepare vm1 --to h1 --wait 0")));
+		on(1);
+		CHECK(rmdir(obstacle) == 0);
+		CHECK(say(until(is_safe) && finish_move()));
+		CHECK(holds_at_home());
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
+	test_lagging_host();
 	TEST("the dfwd that the VM leaves dies at each call")
 	{
 		CHECK(each_call(0));

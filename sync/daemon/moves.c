@@ -30,6 +30,8 @@ static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_PEER_DEAD] = "the other host is not alive",
 	[MOVE_NO_STATE] = "nobody has the flows",
 	[MOVE_ABORTED] = "taken back",
+	[MOVE_NO_POLICY] =
+		"the destination lacks the cluster's policy: see `dfwctl cluster status`",
 };
 
 static const char *const phase_names[] = {
