@@ -391,6 +391,9 @@ $(B)/selftests/unit/datapath_named: TEST_LIBS += -lresolv
 $(B)/selftests/unit/bpf_same_kernel: TEST_LIBS += -lmnl
 $(B)/selftests/unit/bpf_same_kernel: $(call san,$(KERNEL))
 $(B)/selftests/unit/vport_forms: $(call san,sync/daemon/vport_text.c $(SYNC))
+$(B)/selftests/unit/syncd_datapath: TEST_LIBS += -lcurl -lsodium
+$(B)/selftests/unit/syncd_datapath: \
+		$(call obj,$(filter-out %/main.c,$(SYNCD)) $(SECURE) $(ETCD) $(SYNC))
 $(B)/selftests/unit/import_formats: $(call san,$(IMPORT))
 $(B)/selftests/unit/ctl_client: $(call san,$(addprefix ctl/,complain.c instance.c output.c table.c))
 $(B)/selftests/unit/bpf_%: $(B)/san/selftests/bpf/%.o $(call san,$(COMMON) $(TESTLIB)) | \

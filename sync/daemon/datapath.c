@@ -18,6 +18,10 @@
 #define SETTLE_MS    1000   /* between activating and comparing */
 #define LEFT_OVER_MS 120000 /* until an unwanted prepared vport of an earlier start is removed */
 
+/* The first and the longest wait after dfwd has refused a request. */
+#define RETRY_FIRST_MS 10
+#define RETRY_MOST_MS  1000
+
 static const char *name_of_port(const struct syncd *d, struct uuid id)
 {
 	const struct local_vport *vport = vports_find(d, id);
@@ -162,6 +166,43 @@ static void tell_failure(const struct syncd *d, const struct datapath_port *port
 		  text ? text : strerror(-status));
 }
 
+/* Delays the next request after a refusal, and logs each new reason once. */
+static void note_answer(const struct syncd *d, struct datapath_port *port,
+			enum retried_request request, int status, const struct link_packet *packet)
+{
+	static const char *const texts[RETRIES] = {
+		[RETRY_MAPS] = "hand over its maps",
+		[RETRY_WATCH] = "watch it",
+		[RETRY_HOLD] = "hold it",
+		[RETRY_ACTIVATE] = "bring it into force",
+	};
+	struct retry *retry = &port->retries[request];
+
+	if (status == 0 || status == -ECONNRESET) {
+		*retry = (struct retry){};
+		return;
+	}
+	if (status != retry->status)
+		tell_failure(d, port, texts[request], status, packet);
+	retry->status = status;
+	retry->wait_ms = retry->wait_ms ? 2 * retry->wait_ms : RETRY_FIRST_MS;
+	if (retry->wait_ms > RETRY_MOST_MS)
+		retry->wait_ms = RETRY_MOST_MS;
+	retry->due_ms = d->loop.now_ms + retry->wait_ms;
+}
+
+/* May the request be sent now? If not, the loop wakes when it may. */
+static bool request_is_due(struct syncd *d, const struct datapath_port *port,
+			   enum retried_request request)
+{
+	const int64_t due_ms = port->retries[request].due_ms;
+
+	if (d->loop.now_ms >= due_ms)
+		return true;
+	loop_wake(&d->loop, due_ms);
+	return false;
+}
+
 /* ---- Watching -------------------------------------------------------------------------------- */
 
 static void on_maps(void *data, int status, const struct link_packet *packet)
@@ -172,11 +213,11 @@ static void on_maps(void *data, int status, const struct link_packet *packet)
 	if (!port)
 		return;
 	port->maps_asked = false;
-	if (status < 0 || packet->nr_fds < 4) {
-		if (status != -ECONNRESET)
-			tell_failure(d, port, "hand over its maps", status, packet);
+	if (status == 0 && packet->nr_fds < 4)
+		status = -EBADMSG;
+	note_answer(d, port, RETRY_MAPS, status, packet);
+	if (status < 0)
 		return;
-	}
 	close_maps(port);
 	take_slot(d, port, json_number(packet->json, "slot"));
 	port->flows_map = dup(packet->fds[0]);
@@ -188,7 +229,8 @@ static void on_maps(void *data, int status, const struct link_packet *packet)
 
 static void want_maps(struct syncd *d, struct datapath_port *port)
 {
-	if (port->flows_map >= 0 || port->maps_asked || !port->here)
+	if (port->flows_map >= 0 || port->maps_asked || !port->here ||
+	    !request_is_due(d, port, RETRY_MAPS))
 		return;
 	port->maps_asked = ask_about_port(d, port,
 					  json_pack("{s:s, s:i}", "request", "port-maps", "layout",
@@ -203,8 +245,7 @@ static void on_watched(void *data, int status, const struct link_packet *packet)
 
 	if (!port || port->watch != WATCH_ASKED)
 		return;
-	if (status < 0 && status != -ECONNRESET)
-		tell_failure(d, port, "watch it", status, packet);
+	note_answer(d, port, RETRY_WATCH, status, packet);
 	port->watch = status < 0 ? WATCH_OFF : WATCH_ON;
 	port->scan_wanted = status == 0;
 	/* Kills from before the watch are not in the ring. */
@@ -227,7 +268,7 @@ static void follow_watch(struct syncd *d, struct datapath_port *port)
 		return;
 	if (wanted)
 		want_maps(d, port);
-	if (wanted && port->watch == WATCH_OFF &&
+	if (wanted && port->watch == WATCH_OFF && request_is_due(d, port, RETRY_WATCH) &&
 	    ask_about_port(d, port, json_pack("{s:s, s:b}", "request", "port-watch", "on", 1),
 			   on_watched) == 0)
 		port->watch = WATCH_ASKED;
@@ -259,7 +300,7 @@ static void on_held(void *data, int status, const struct link_packet *packet)
 	if (!port || port->pause != PAUSE_ASKED)
 		return;
 	if (status < 0) {
-		tell_failure(d, port, "hold it", status, packet);
+		note_answer(d, port, RETRY_HOLD, status, packet);
 		pause_fails(d, port, status);
 		return;
 	}
@@ -275,9 +316,9 @@ static void on_quiet(void *data, int status, const struct link_packet *packet)
 	struct syncd *d;
 	struct datapath_port *port = answered(data, &d);
 
-	(void)packet;
 	if (!port || port->pause != PAUSE_HELD)
 		return;
+	note_answer(d, port, RETRY_HOLD, status, packet);
 	if (status < 0)
 		pause_fails(d, port, status);
 	else
@@ -343,7 +384,7 @@ static void end_pause(struct syncd *d, struct datapath_port *port)
 
 static void follow_pause(struct syncd *d, struct datapath_port *port)
 {
-	if (port->pause == PAUSE_WANTED)
+	if (port->pause == PAUSE_WANTED && request_is_due(d, port, RETRY_HOLD))
 		begin_pause(d, port);
 	if (port->pause == PAUSE_QUIET)
 		end_pause(d, port);
@@ -378,12 +419,9 @@ static void on_activated(void *data, int status, const struct link_packet *packe
 	if (!port)
 		return;
 	port->activate_asked = false;
-	if (status == -ECONNRESET)
-		return; /* retried when dfwd is back */
-	if (status < 0) {
-		tell_failure(d, port, "bring it into force", status, packet);
+	note_answer(d, port, RETRY_ACTIVATE, status, packet);
+	if (status < 0)
 		return;
-	}
 	port->was_in_force = port->epoch;
 	port->epoch = 0;
 	port->held = port->arriving = false;
@@ -395,7 +433,8 @@ static void follow_activate(struct syncd *d, struct datapath_port *port)
 {
 	bool followed = sync_port_followed(d->cluster.sync, port->id);
 
-	if (!port->epoch || port->activate_asked || !dfwd_connected(d) || !port->here)
+	if (!port->epoch || port->activate_asked || !dfwd_connected(d) || !port->here ||
+	    !request_is_due(d, port, RETRY_ACTIVATE))
 		return;
 	/* A held vport is already watched. A followed one must be, before its flows change. */
 	if (followed && port->watch == WATCH_OFF)
@@ -848,8 +887,12 @@ void datapath_on_hello(struct syncd *d, const struct link_packet *packet)
 		close_kernel(d);
 	}
 	d->datapath.member_told = false;
-	for (size_t i = 0; i < d->datapath.nr_ports; i++)
-		close_maps(d->datapath.ports[i]);
+	for (size_t i = 0; i < d->datapath.nr_ports; i++) {
+		struct datapath_port *port = d->datapath.ports[i];
+
+		close_maps(port);
+		memset(port->retries, 0, sizeof(port->retries));
+	}
 }
 
 void datapath_on_link_lost(struct syncd *d)

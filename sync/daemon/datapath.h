@@ -46,6 +46,15 @@ struct key_queue {
 	size_t begin, end, room;
 };
 
+/* Requests that are repeated until dfwd grants them. */
+enum retried_request { RETRY_MAPS, RETRY_WATCH, RETRY_HOLD, RETRY_ACTIVATE, RETRIES };
+
+struct retry {
+	int status;	 /* of the last refusal; 0: none */
+	int64_t wait_ms; /* doubles with each refusal */
+	int64_t due_ms;
+};
+
 /* A vport of this host, or one that is about to arrive. */
 struct datapath_port {
 	struct uuid id;
@@ -87,6 +96,8 @@ struct datapath_port {
 	struct key_queue touched; /* packets have passed */
 	/* Flows that could not be ended because another CPU held them. Collecting waits. */
 	struct key_queue unended;
+
+	struct retry retries[RETRIES];
 
 	int8_t result; /* enum move_result of the last event of a move, -1: none */
 
