@@ -24,8 +24,8 @@ ROOMS = [
     "loader/kernel",
 ]
 # Files of these folders call each other in no circle, so that each can be read and tested after the
-# ones that it uses. sync/etcd is missing: its list of jobs runs functions that go back to the list.
-WITHOUT_CIRCLES = ROOMS + ["lib", "policy", "ctl", "sync", "sync/daemon", "export"]
+# ones that it uses.
+WITHOUT_CIRCLES = ROOMS + ["lib", "policy", "ctl", "sync", "sync/daemon", "sync/etcd", "export"]
 # A function's name stands for one function in all of these folders.
 WITH_UNIQUE_NAMES = ["client", "ctl", "export", "lib", "loader", "policy", "sync"]
 # A definition as clang-format writes it: the head and the opening brace each begin a line.

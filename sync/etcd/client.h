@@ -45,6 +45,7 @@ struct commit {
 	size_t object;	 /* index of the current object */
 	uint32_t put;	 /* a bit for each object that this commit uploaded */
 	uint32_t offset; /* in the current object */
+	void (*uploaded)(struct etcd *etcd);
 	int64_t deadline_ms;
 };
 
@@ -113,7 +114,6 @@ struct etcd {
 
 /* ---- jobs.c: requests, endpoints and their errors -------------------------------------------- */
 
-void jobs_serve(struct etcd *etcd);
 /* Posts the next request of the job; takes the reference of `request`, NULL: no memory. */
 void job_post(struct etcd *etcd, const char *path, json_t *request, etcd_answered *answered);
 /* The job is done. */
@@ -123,30 +123,20 @@ void job_fail(struct etcd *etcd, uint64_t *counter, const char *text);
 void want_job(struct etcd *etcd, enum job job);
 /* Returns the pause in ms after that many failures in a row. */
 int64_t backoff(struct etcd *etcd, unsigned int failures);
-
-/* etcd.c */
 void key_of(const struct etcd *etcd, char key[KEY_LEN], const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-void read_begin(struct etcd *etcd);
-/* Law E6: returns why the answering store must not be read, or NULL if it may. */
-const char *store_foreign(struct etcd *etcd, const struct etcd_answer *answer);
-/* Gives the store an identity if it has none, and reads on. */
-void store_name(struct etcd *etcd);
-void commit_begin(struct etcd *etcd);
 void commit_end(struct etcd *etcd, int result);
-void login_begin(struct etcd *etcd);
+void watch_end(struct etcd *etcd);
 
 /* watch.c */
 void watch_serve(struct etcd *etcd);
 int64_t watch_next(const struct etcd *etcd);
-void watch_end(struct etcd *etcd);
 
 /* objects.c */
 void object_keys(const struct etcd *etcd, const struct digest *name, char key[KEY_LEN],
 		 char end[KEY_LEN]);
-/* Uploads the commit's objects that the store lacks, then calls swap_begin. */
-void upload_begin(struct etcd *etcd);
-void swap_begin(struct etcd *etcd);
+/* Uploads the commit's objects that the store lacks, then calls `uploaded`. */
+void upload_begin(struct etcd *etcd, void (*uploaded)(struct etcd *etcd));
 void download_begin(struct etcd *etcd);
 /* After a failed write: schedules deleting its objects, unless a generation names them. */
 void upload_void(struct etcd *etcd);

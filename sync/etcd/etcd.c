@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <sodium.h>
-#include <stdarg.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -17,16 +16,6 @@
 #define COMMIT_ROUNDS	  3 /* objects that vanish between upload and swap: twice is bad luck */
 #define PASSWORD_FILE_MAX 1024
 #define IDENTITY_LEN	  17
-
-void key_of(const struct etcd *etcd, char key[KEY_LEN], const char *format, ...)
-{
-	int nr = snprintf(key, KEY_LEN, "%s", etcd->prefix);
-	va_list arguments;
-
-	va_start(arguments, format);
-	vsnprintf(key + nr, (size_t)(KEY_LEN - nr), format, arguments);
-	va_end(arguments);
-}
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
@@ -91,6 +80,8 @@ static void learn_pair(struct etcd *etcd, const struct etcd_pair *pair)
 						 : (struct slice){pair->value, (uint16_t)pair->nr});
 }
 
+static void store_name(struct etcd *etcd);
+
 static void on_read(struct etcd *etcd, const struct etcd_answer *answer)
 {
 	const struct etcd_pair *pair;
@@ -122,7 +113,7 @@ static void read_post(struct etcd *etcd)
 	etcd->reads_store = true;
 }
 
-void read_begin(struct etcd *etcd)
+static void read_begin(struct etcd *etcd)
 {
 	etcd->naming = false;
 	read_post(etcd);
@@ -136,16 +127,6 @@ static const char *identity_text(uint64_t store, char text[IDENTITY_LEN])
 	return text;
 }
 
-static uint64_t identity_in(const struct etcd *etcd, const struct etcd_answer *answer)
-{
-	const struct etcd_pair *pair;
-	char key[KEY_LEN];
-
-	key_of(etcd, key, "identity");
-	pair = etcd_answer_find(answer, key);
-	return pair ? strtoull((const char *)pair->value, NULL, 16) : 0;
-}
-
 /* Another host may have been first: the next answer tells. */
 static void on_named(struct etcd *etcd, const struct etcd_answer *answer)
 {
@@ -153,7 +134,8 @@ static void on_named(struct etcd *etcd, const struct etcd_answer *answer)
 	read_post(etcd);
 }
 
-void store_name(struct etcd *etcd)
+/* Gives the store an identity if it has none, and reads on. */
+static void store_name(struct etcd *etcd)
 {
 	const uint64_t drawn = etcd->config.random(etcd->config.data);
 	char key[KEY_LEN], text[IDENTITY_LEN];
@@ -166,24 +148,6 @@ void store_name(struct etcd *etcd)
 	txn_if_revision(&txn, key, 0);
 	txn_put(&txn, key, text, strlen(text));
 	job_post(etcd, "/v3/kv/txn", txn.object, on_named);
-}
-
-const char *store_foreign(struct etcd *etcd, const struct etcd_answer *answer)
-{
-	const uint64_t store = identity_in(etcd, answer);
-	const uint64_t others =
-		etcd->config.others_read ? etcd->config.others_read(etcd->config.data) : 0;
-
-	if (store && others && others < store)
-		return "holds another policy store than the one that other hosts read";
-	/* If all endpoints agree, the store has lost its data or was replaced. */
-	if (etcd->store && store != etcd->store && ++etcd->strangers < http_endpoints(etcd->http))
-		return "holds another policy store than before";
-	etcd->strangers = 0;
-	etcd->store = store;
-	if (etcd->config.reads)
-		etcd->config.reads(etcd->config.data, store);
-	return NULL;
 }
 
 /* ---- Writing --------------------------------------------------------------------------------- */
@@ -204,28 +168,6 @@ static int prepare_commit(struct etcd *etcd)
 	if (r == 0)
 		r = record_end((struct slice){signature, nr}, commit->record, &commit->nr);
 	return r;
-}
-
-void commit_begin(struct etcd *etcd)
-{
-	struct commit *commit = &etcd->commit;
-	int r = commit->prepared ? 0 : prepare_commit(etcd);
-
-	if (r < 0) {
-		commit_end(etcd, r);
-		job_end(etcd);
-		return;
-	}
-	commit->prepared = true;
-	upload_begin(etcd);
-}
-
-void commit_end(struct etcd *etcd, int result)
-{
-	etcd->commit.wanted = false;
-	etcd->due &= ~JOB_BIT(JOB_COMMIT);
-	etcd->counters.unknown_writes += result == -ETIMEDOUT;
-	etcd->config.committed(etcd->config.data, result);
 }
 
 static void commit_done(struct etcd *etcd, uint64_t revision)
@@ -270,7 +212,7 @@ static void on_swap(struct etcd *etcd, const struct etcd_answer *answer)
 }
 
 /* Law E4. */
-void swap_begin(struct etcd *etcd)
+static void swap_begin(struct etcd *etcd)
 {
 	const struct commit *commit = &etcd->commit;
 	const struct generation *generations[] = {&commit->next.active, &commit->next.staged};
@@ -305,6 +247,20 @@ void swap_begin(struct etcd *etcd)
 	job_post(etcd, "/v3/kv/txn", txn.object, on_swap);
 }
 
+static void commit_begin(struct etcd *etcd)
+{
+	struct commit *commit = &etcd->commit;
+	int r = commit->prepared ? 0 : prepare_commit(etcd);
+
+	if (r < 0) {
+		commit_end(etcd, r);
+		job_end(etcd);
+		return;
+	}
+	commit->prepared = true;
+	upload_begin(etcd, swap_begin);
+}
+
 int etcd_commit(struct etcd *etcd, uint64_t revision, const struct manifest *next)
 {
 	if (etcd->commit.wanted)
@@ -329,7 +285,7 @@ static void on_login(struct etcd *etcd, const struct etcd_answer *answer)
 	job_end(etcd);
 }
 
-void login_begin(struct etcd *etcd)
+static void login_begin(struct etcd *etcd)
 {
 	http_authorize(etcd->http, NULL);
 	job_post(etcd, "/v3/auth/authenticate", etcd_authenticate(etcd->user, etcd->password),
@@ -421,6 +377,23 @@ int etcd_fd(const struct etcd *etcd)
 static bool is_pending(const struct etcd *etcd, enum job job)
 {
 	return etcd->job == job || etcd->due & JOB_BIT(job);
+}
+
+/* Runs jobs in the order of enum job. A write needs the login, and would outdate an earlier
+ * read. */
+static void jobs_serve(struct etcd *etcd)
+{
+	static void (*const begin[JOBS])(struct etcd *etcd) = {
+		[JOB_LOGIN] = login_begin,     [JOB_COMMIT] = commit_begin,
+		[JOB_READ] = read_begin,       [JOB_WANT] = download_begin,
+		[JOB_HISTORY] = history_begin, [JOB_PRUNE] = prune_begin,
+	};
+
+	while (etcd->job == JOB_NONE && etcd->due && etcd->now_ms >= etcd->retry_ms) {
+		etcd->job = (enum job)__builtin_ctz(etcd->due);
+		etcd->due &= ~JOB_BIT(etcd->job);
+		begin[etcd->job](etcd);
+	}
 }
 
 void etcd_serve(struct etcd *etcd, int64_t now_ms)

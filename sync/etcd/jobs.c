@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
+#include <stdarg.h>
 #include <string.h>
 
 #include "log.h"
@@ -25,21 +26,19 @@ void job_end(struct etcd *etcd)
 	etcd->swapping = false;
 }
 
-/* Runs jobs in the order of enum job. A write needs the login, and would outdate an earlier
- * read. */
-void jobs_serve(struct etcd *etcd)
+void commit_end(struct etcd *etcd, int result)
 {
-	static void (*const begin[JOBS])(struct etcd *etcd) = {
-		[JOB_LOGIN] = login_begin,     [JOB_COMMIT] = commit_begin,
-		[JOB_READ] = read_begin,       [JOB_WANT] = download_begin,
-		[JOB_HISTORY] = history_begin, [JOB_PRUNE] = prune_begin,
-	};
+	etcd->commit.wanted = false;
+	etcd->due &= ~JOB_BIT(JOB_COMMIT);
+	etcd->counters.unknown_writes += result == -ETIMEDOUT;
+	etcd->config.committed(etcd->config.data, result);
+}
 
-	while (etcd->job == JOB_NONE && etcd->due && etcd->now_ms >= etcd->retry_ms) {
-		etcd->job = (enum job)__builtin_ctz(etcd->due);
-		etcd->due &= ~JOB_BIT(etcd->job);
-		begin[etcd->job](etcd);
-	}
+void watch_end(struct etcd *etcd)
+{
+	http_cancel(etcd->watch.call);
+	etcd->watch.call = NULL;
+	etcd->watch.over = true;
 }
 
 /* ---- Endpoints ------------------------------------------------------------------------------- */
@@ -230,6 +229,45 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 }
 
 /* ---- Requests -------------------------------------------------------------------------------- */
+
+void key_of(const struct etcd *etcd, char key[KEY_LEN], const char *format, ...)
+{
+	int nr = snprintf(key, KEY_LEN, "%s", etcd->prefix);
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(key + nr, (size_t)(KEY_LEN - nr), format, arguments);
+	va_end(arguments);
+}
+
+static uint64_t identity_in(const struct etcd *etcd, const struct etcd_answer *answer)
+{
+	const struct etcd_pair *pair;
+	char key[KEY_LEN];
+
+	key_of(etcd, key, "identity");
+	pair = etcd_answer_find(answer, key);
+	return pair ? strtoull((const char *)pair->value, NULL, 16) : 0;
+}
+
+/* Law E6: returns why the answering store must not be read, or NULL if it may. */
+static const char *store_foreign(struct etcd *etcd, const struct etcd_answer *answer)
+{
+	const uint64_t store = identity_in(etcd, answer);
+	const uint64_t others =
+		etcd->config.others_read ? etcd->config.others_read(etcd->config.data) : 0;
+
+	if (store && others && others < store)
+		return "holds another policy store than the one that other hosts read";
+	/* If all endpoints agree, the store has lost its data or was replaced. */
+	if (etcd->store && store != etcd->store && ++etcd->strangers < http_endpoints(etcd->http))
+		return "holds another policy store than before";
+	etcd->strangers = 0;
+	etcd->store = store;
+	if (etcd->config.reads)
+		etcd->config.reads(etcd->config.data, store);
+	return NULL;
+}
 
 static void on_job_done(void *data, const struct http_result *result)
 {

@@ -137,7 +137,7 @@ static void look_for_object(struct etcd *etcd)
 	char key[KEY_LEN], end[KEY_LEN];
 
 	if (!name) {
-		swap_begin(etcd);
+		etcd->commit.uploaded(etcd);
 		return;
 	}
 	object_keys(etcd, name, key, end);
@@ -156,8 +156,9 @@ void upload_void(struct etcd *etcd)
 		want_job(etcd, JOB_HISTORY);
 }
 
-void upload_begin(struct etcd *etcd)
+void upload_begin(struct etcd *etcd, void (*uploaded)(struct etcd *etcd))
 {
+	etcd->commit.uploaded = uploaded;
 	etcd->commit.object = 0;
 	look_for_object(etcd);
 }

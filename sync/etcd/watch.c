@@ -42,13 +42,6 @@ static void on_watch_done(void *data, const struct http_result *result)
 	etcd->counters.oversized += result->error == -EMSGSIZE;
 }
 
-void watch_end(struct etcd *etcd)
-{
-	http_cancel(etcd->watch.call);
-	etcd->watch.call = NULL;
-	etcd->watch.over = true;
-}
-
 static void begin_watch(struct etcd *etcd)
 {
 	struct watch *watch = &etcd->watch;
