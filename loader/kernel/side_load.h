@@ -5,7 +5,7 @@
 /*
  * Loads programs in parallel. Verification takes most of a start and uses one CPU per program, but
  * libbpf loads programs one after the other. So a thread loads each program while libbpf loads a
- * two-instruction stub. The real program then takes over the stub's descriptor.
+ * placeholder program of two instructions. The real program then takes over its descriptor.
  */
 
 /* Call it before the object is opened. Returns 0 or a negative errno. */

@@ -20,7 +20,7 @@ static void usage(FILE *out)
 	      out);
 	for (size_t i = 0; i < SCENARIOS; i++)
 		fprintf(out, ", %s", scenario_names[i]);
-	fputs(", spread, idle and apply (measured, default 1000 hosts and 10000 ports)\n", out);
+	fputs(", spread, idle and apply (measured, default 1000 hosts and 10000 vports)\n", out);
 }
 
 struct options {
@@ -57,7 +57,7 @@ static bool run_seed(uint64_t seed, const struct options *options, uint64_t *eve
 	scenario_run(world, scenario);
 	ok = !world->failure[0];
 	if (!ok)
-		printf("not ok seed %" PRIu64 " (%s, %u hosts, %u ports): %s\n"
+		printf("not ok seed %" PRIu64 " (%s, %u hosts, %u vports): %s\n"
 		       "# replay: sim --seed %" PRIu64 "%s%s --hosts %u --ports %u --verbose\n",
 		       seed, scenario_names[scenario], hosts, ports, world->failure, seed,
 		       options->scenario < SCENARIOS ? " --scenario " : "",
@@ -110,7 +110,7 @@ int main(int argc, char **argv)
 			if (sscanf(optarg, "%" SCNu64 "..%" SCNu64, &options.first,
 				   &options.last) != 2 ||
 			    options.last < options.first) {
-				fprintf(stderr, "sim: --seeds wants A..B\n");
+				fprintf(stderr, "sim: --seeds needs a range A..B\n");
 				return EXIT_FAILURE;
 			}
 			break;
@@ -159,11 +159,11 @@ int main(int argc, char **argv)
 			return measure_idle(&measure);
 		if (!strcmp(measured, "apply"))
 			return measure_apply(&measure);
-		fprintf(stderr, "sim: no scenario \"%s\"\n", measured);
+		fprintf(stderr, "sim: there is no scenario \"%s\"\n", measured);
 		return EXIT_FAILURE;
 	}
 	if (options.hosts > 64) {
-		fprintf(stderr, "sim: at most 64 hosts in this scenario\n");
+		fprintf(stderr, "sim: this scenario allows at most 64 hosts\n");
 		return EXIT_FAILURE;
 	}
 	return run_seeds(&options);

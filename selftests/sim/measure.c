@@ -55,9 +55,9 @@ static struct world *large_world(const struct measure *measure)
 
 	world->loss = measure->loss;
 	together = come_together(world);
-	printf("# %u hosts, %u ports, %.0f%% loss\n", measure->hosts, measure->ports,
+	printf("# %u hosts, %u vports, %.0f%% loss\n", measure->hosts, measure->ports,
 	       measure->loss * 100);
-	printf("%s all hosts and ports known everywhere %.1f s after all started at once\n",
+	printf("%s each host knows all hosts and vports %.1f s after their common start\n",
 	       together >= 0 ? "ok" : "not ok", (double)together / 1000);
 	fflush(stdout);
 	if (together >= 0)
@@ -122,7 +122,7 @@ int measure_spread(const struct measure *measure)
 	       "%d)\n",
 	       ok ? "ok" : "not ok", (double)most[RUMOURS / 2] / ROUND_MS,
 	       (double)most[RUMOURS * 99 / 100 - 1] / ROUND_MS, TARGET_ROUNDS);
-	printf("%s and all hosts within %.1f s p50, %.1f s at most (target %d)\n",
+	printf("%s a rumour reaches all hosts within %.1f s p50, %.1f s at most (target %d)\n",
 	       all[RUMOURS - 1] < TARGET_ALL_MS ? "ok" : "not ok", (double)all[RUMOURS / 2] / 1000,
 	       (double)all[RUMOURS - 1] / 1000, TARGET_ALL_MS / 1000);
 	ok &= all[RUMOURS - 1] < TARGET_ALL_MS;
@@ -153,7 +153,7 @@ int measure_idle(const struct measure *measure)
 		packets += host->packets_out;
 	}
 	ok = most <= TARGET_IDLE_KBITS;
-	printf("%s idle: %.1f kb/s a host in and out together, %.1f at most, %.1f packets/s out "
+	printf("%s an idle host exchanges %.1f kb/s, %.1f at most, and sends %.1f packets/s "
 	       "(target %d)\n",
 	       ok ? "ok" : "not ok", sum / world->nr_hosts, most,
 	       (double)packets / world->nr_hosts * 1000 / IDLE_MS, TARGET_IDLE_KBITS);
@@ -218,14 +218,15 @@ int measure_apply(const struct measure *measure)
 		     apply_often(world, took + nr, alike + nr, at_once);
 		if (!ok)
 			printf("# seed %" PRIu64 ": %s\n", next.seed,
-			       world->failure[0] ? world->failure : "not everywhere in time");
+			       world->failure[0] ? world->failure : "a host got the policy late");
 		world_free(world);
 	}
 	if (ok) {
 		printf("# %u hosts, %.0f%% loss, %u generations applied\n", measure->hosts,
 		       measure->loss * 100, nr);
-		print_times("every host knows that every host has realised it", alike, nr);
-		print_times("every host has realised it", took, nr);
+		print_times("every host knows that all hosts have realised the generation", alike,
+			    nr);
+		print_times("every host has realised the generation", took, nr);
 		ok = took[nr * 99 / 100 - 1] <= TARGET_APPLY_MS;
 	}
 	printf("%s 99 of 100 generations are realised everywhere within %d ms\n",

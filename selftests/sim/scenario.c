@@ -46,7 +46,7 @@ static void appear(struct world *world, uint32_t index)
 		sync_move_activate(host->sync, port->id);
 		break;
 	default:
-		world_log(world, "vm %u shows up on host %u", index, host->id);
+		world_log(world, "VM %u appears on host %u", index, host->id);
 		port->orderly = false;
 		sync_port_add(host->sync, port->id, description_of(port), false);
 	}
@@ -84,13 +84,13 @@ static void hook(struct world *world, uint32_t index)
 		/* The machine itself arrives, or its migration fails and it goes on at the
 		 * source. */
 		if (!port->failed && usable(world, to) && world_chance(world, 0.8)) {
-			world_log(world, "vm %u resumes on host %u", index, port->to);
+			world_log(world, "VM %u resumes on host %u", index, port->to);
 			port->vm = port->to;
 			port->state = VM_RUNNING;
 			port->since = world->now;
 			appear(world, index);
 		} else if (usable(world, source) && (port->failed || world_chance(world, 0.3))) {
-			world_log(world, "vm %u stays on host %u", index, port->vm);
+			world_log(world, "VM %u stays on host %u", index, port->vm);
 			sync_move_rollback(source->sync, port->id);
 			host_schedule(world, source);
 			port->state = VM_RUNNING;
@@ -111,7 +111,7 @@ static void begin_move(struct world *world)
 		return;
 	if (sync_move_begin(source->sync, port->id, to, world_chance(world, 0.5)))
 		return;
-	world_log(world, "move of port %u from host %u to %u begins", index, port->vm, to);
+	world_log(world, "vport %u begins to move from host %u to %u", index, port->vm, to);
 	world->forgetful = true;
 	port->state = VM_PREPARING;
 	port->to = to;
@@ -129,7 +129,7 @@ static void jump_vm(struct world *world)
 
 	if (port->state != VM_RUNNING || to == port->vm || world->now < 4000)
 		return;
-	world_log(world, "vm %u jumps from host %u to %u", index, port->vm, to);
+	world_log(world, "VM %u moves unannounced from host %u to %u", index, port->vm, to);
 	world->forgetful = true;
 	port->vm = to;
 	port->orderly = false;
@@ -221,7 +221,8 @@ static void do_one_way(struct world *world, struct trouble *trouble)
 	world->one_way_from = any_host(world) + 1;
 	world->one_way_to = any_host(world) + 1;
 	trouble->one_way_ms = some_time(world, 10000);
-	world_log(world, "host %u is deaf to host %u", world->one_way_to, world->one_way_from);
+	world_log(world, "host %u receives nothing from host %u", world->one_way_to,
+		  world->one_way_from);
 }
 
 static void do_pause(struct world *world, struct trouble *trouble)
@@ -232,7 +233,7 @@ static void do_pause(struct world *world, struct trouble *trouble)
 	host->paused_until = some_time(world, 10000);
 	host->tick_at = 0;
 	host_schedule(world, host);
-	world_log(world, "host %u stands still", host->id);
+	world_log(world, "host %u is paused", host->id);
 }
 
 static void do_clock(struct world *world, struct trouble *trouble)
@@ -245,7 +246,7 @@ static void do_clock(struct world *world, struct trouble *trouble)
 	 * earlier one (H4). */
 	world->forgetful = true;
 	host->skew += (int64_t)world_below(world, 20000) - 10000;
-	world_log(world, "the clock of host %u leaps", host->id);
+	world_log(world, "the clock of host %u jumps", host->id);
 	host->tick_at = 0;
 	host_schedule(world, host);
 }
@@ -266,7 +267,7 @@ static void do_store(struct world *world, struct trouble *trouble)
 	case 0:
 		world->store.down = true;
 		trouble->store_ms = some_time(world, 10000);
-		world_log(world, "the store is away");
+		world_log(world, "the store is unreachable");
 		break;
 	case 1:
 		store_back_up(world);
@@ -383,20 +384,20 @@ static const char *port_unsettled(const struct world *world, uint32_t index)
 	size_t nr;
 
 	if (port->state != VM_RUNNING)
-		return "its VM does not run";
+		return "the VM does not run";
 	if (sync_port_role(owner->sync, port->id, &epoch) != PORT_ACTIVE ||
 	    !owner->twins[index]->active)
-		return "it is not active where its VM is";
+		return "the vport is not active on the VM's host";
 	sync_flows(owner->sync, port->id, &mine);
 	for (size_t i = 0; i < WORLD_KEYS; i++)
 		count += owner->twins[index]->flows[i].present;
 	if (count != mine.count)
-		return "its owner's core and datapath differ";
+		return "the owner's core and datapath differ";
 	for (uint32_t i = 0; i < world->nr_hosts; i++) {
 		const struct sim_host *host = &world->hosts[i];
 
 		if (host != owner && host->twins[index] && host->twins[index]->active)
-			return "it is active on two hosts";
+			return "the vport is active on two hosts";
 		if (sync_port_find(host->sync, port->id, &vport) || vport.host != owner->id ||
 		    vport.epoch != epoch)
 			return "the registry names another owner";
@@ -404,7 +405,7 @@ static const char *port_unsettled(const struct world *world, uint32_t index)
 	nr = sync_lag(owner->sync, port->id, lag, 8);
 	if (!world->shares &&
 	    nr != (world->nr_hosts - 1 < world->replicas ? world->nr_hosts - 1 : world->replicas))
-		return "it has another number of buddies";
+		return "the vport has the wrong number of buddies";
 	for (size_t i = 0; i < nr; i++) {
 		if (!lag[i].safe)
 			return "a buddy lags";
@@ -460,7 +461,8 @@ const char *world_unsettled(const struct world *world, char text[128])
 			return text;
 		}
 		if (sync_hash(host->sync) != hash) {
-			snprintf(text, 128, "host %u knows other things than host 1", host->id);
+			snprintf(text, 128, "host %u and host 1 have different registries",
+				 host->id);
 			return text;
 		}
 		if (!world->store.used && sync_policy_active(host->sync) != world->generation) {
@@ -477,7 +479,7 @@ const char *world_unsettled(const struct world *world, char text[128])
 		const char *reason = port_unsettled(world, i);
 
 		if (reason) {
-			snprintf(text, 128, "port %u: %s", i, reason);
+			snprintf(text, 128, "vport %u: %s", i, reason);
 			return text;
 		}
 	}
@@ -505,7 +507,7 @@ void world_boot(struct world *world)
 
 		if (sync_port_add(host->sync, world->ports[i].id, description_of(&world->ports[i]),
 				  false))
-			world_fail(world, "port %u cannot be added", i);
+			world_fail(world, "vport %u cannot be added", i);
 		host_schedule(world, host);
 	}
 }
@@ -538,7 +540,7 @@ void scenario_run(struct world *world, enum scenario scenario)
 		}
 	}
 
-	world_log(world, "all is well again");
+	world_log(world, "all faults have ended");
 	world->trap_type = 0;
 	world->refuse_room = false;
 	while (!world->failure[0] && world->now < TROUBLE_MS + PATIENCE_MS) {
@@ -552,5 +554,6 @@ void scenario_run(struct world *world, enum scenario scenario)
 			return;
 	}
 	if (!world->failure[0] && world_unsettled(world, text))
-		world_fail(world, "not settled after %d s: %s", PATIENCE_MS / 1000, text);
+		world_fail(world, "the cluster has not settled after %d s: %s", PATIENCE_MS / 1000,
+			   text);
 }

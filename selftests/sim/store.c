@@ -34,7 +34,7 @@ int store_env_commit(void *data, uint64_t revision, const struct manifest *next)
 	struct store_client *client = &host->client;
 
 	if (client->commit_at || client->answer_at)
-		world_fail(host->world, "host %u writes to the store twice at once", host->id);
+		world_fail(host->world, "host %u has two pending writes to the store", host->id);
 	client->revision = revision;
 	client->next = *next;
 	client->commit_at = soon(host->world, 50);
@@ -199,7 +199,7 @@ static void applied(void *caller, int result)
 	struct sim_host *host = caller;
 	struct sim_store *store = &host->world->store;
 
-	world_log(host->world, "host %u: apply of generation %u: %d", host->id,
+	world_log(host->world, "host %u: applying generation %u returns %d", host->id,
 		  host->client.applying, result);
 	if (result == 0 && host->client.applying > store->acknowledged)
 		store->acknowledged = host->client.applying;
@@ -238,7 +238,7 @@ void store_rewind(struct world *world)
 {
 	world->store.now = world->store.backup;
 	world->store.rewound = true;
-	world_log(world, "the store is taken back: active %u, staged %u",
+	world_log(world, "the store is restored from its backup: active %u, staged %u",
 		  world->store.now.manifest.active.number, world->store.now.manifest.staged.number);
 	store_changed(world);
 }
@@ -253,10 +253,10 @@ const char *store_unsettled(const struct world *world)
 	for (uint32_t i = 0; i < world->nr_hosts; i++) {
 		lost |= world->hosts[i].disk_lost;
 		if (sync_policy_active(world->hosts[i].sync) != manifest->active.number)
-			return "a host is at another generation than the store";
+			return "a host's generation differs from the store's";
 	}
 	/* A generation may be lost only if the rewound store had the only copy. */
 	if (!(lost && world->store.rewound) && manifest->active.number < world->store.acknowledged)
-		return "a generation that was acknowledged is lost";
+		return "an acknowledged generation is lost";
 	return NULL;
 }

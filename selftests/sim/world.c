@@ -202,7 +202,7 @@ static void inspect_claimed(struct world *world, struct sim_host *host, struct r
 		return;
 	twin = host_twin(host, port_index(world, claimed.port));
 	if (!twin->active && host->ledgers[port_index(world, claimed.port)].role != PORT_ACTIVE)
-		world_fail(world, "host %u tells of a claim of port %u that is not in force",
+		world_fail(world, "host %u announces a claim to vport %u that is not in force",
 			   host->id, port_index(world, claimed.port));
 }
 
@@ -355,7 +355,7 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 	if (port->state == VM_PAUSED && port->orderly && !port->failed && !world->crashed &&
 	    (host->id == port->vm || host->id == port->to))
 		world_fail(world,
-			   "host %u writes role %u of port %u to disk while its VM stands still",
+			   "host %u writes role %u of vport %u to disk while its VM is paused",
 			   host->id, ledger->role, index);
 	if (host->disk_full)
 		return -ENOSPC;
@@ -559,8 +559,8 @@ static void tell_killed(struct world *world, struct sim_host *host, uint32_t por
 		r = sync_flow_kill(host->sync, world->ports[port].id, &name, flow->buried - 1,
 				   flow->gone_version);
 		if (r)
-			world_fail(world, "host %u refused an end on port %u: %d", host->id, port,
-				   r);
+			world_fail(world, "host %u refused the end of a flow on vport %u: %d",
+				   host->id, port, r);
 	}
 }
 
@@ -591,7 +591,8 @@ static void end_flow(struct world *world, struct sim_host *host, uint32_t port, 
 		return;
 	r = sync_flow_remove(host->sync, world->ports[port].id, &name, flow->version);
 	if (r)
-		world_fail(world, "host %u refused an end on port %u: %d", host->id, port, r);
+		world_fail(world, "host %u refused the end of a flow on vport %u: %d", host->id,
+			   port, r);
 }
 
 void flow_change(struct world *world, struct sim_host *host, uint32_t port)
@@ -625,7 +626,7 @@ void flow_change(struct world *world, struct sim_host *host, uint32_t port)
 	record = shared_record(world, key, flow);
 	r = sync_flow_update(host->sync, world->ports[port].id, &record);
 	if (r)
-		world_fail(world, "host %u refused its own datapath's report on port %u: %d",
+		world_fail(world, "host %u refused its own datapath's report on vport %u: %d",
 			   host->id, port, r);
 }
 
@@ -636,7 +637,7 @@ static int env_port_prepare(void *data, struct uuid id, struct slice description
 
 	(void)flows;
 	if (description.nr != host->world->ports[port].description_nr)
-		world_fail(host->world, "host %u got another description of port %u", host->id,
+		world_fail(host->world, "host %u got a wrong description of vport %u", host->id,
 			   port);
 	if (host->world->refuse_room && world_chance(host->world, 0.1))
 		return -ENOSPC;
@@ -699,7 +700,7 @@ static void pause_port(struct world *world, struct sim_host *host, uint32_t port
 	}
 	twin->active = false;
 	twin->paused = true;
-	world_log(world, "host %u pauses port %u", host->id, port);
+	world_log(world, "host %u pauses vport %u", host->id, port);
 }
 
 static bool end_activation(struct world *world, struct sim_host *host, uint32_t port);
@@ -772,14 +773,14 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 	struct twin *twin = host_twin(host, index);
 	bool rewritten;
 
-	world_log(world, "host %u activates port %u in epoch %llx%s", host->id, index,
+	world_log(world, "host %u activates vport %u in epoch %llx%s", host->id, index,
 		  (unsigned long long)epoch, resync ? ", resync" : "");
 	if (epoch_host(epoch) != host->id)
 		world_fail(world, "host %u is active in an epoch of host %u", host->id,
 			   epoch_host(epoch));
 	if (epoch < twin->epoch || epoch < twin->accepted)
-		world_fail(world, "host %u is active on port %u in epoch %llx after %llx", host->id,
-			   index, (unsigned long long)epoch,
+		world_fail(world, "host %u is active on vport %u in epoch %llx after %llx",
+			   host->id, index, (unsigned long long)epoch,
 			   (unsigned long long)(twin->epoch > twin->accepted ? twin->epoch
 									     : twin->accepted));
 	if (twin->late && !resync && holds_flows(twin))
@@ -795,7 +796,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 		if (other == twin || !other || !other->active)
 			continue;
 		if (port->orderly || other->epoch == epoch)
-			world_fail(world, "port %u is active on hosts %u and %u", index, host->id,
+			world_fail(world, "vport %u is active on hosts %u and %u", index, host->id,
 				   world->hosts[i].id);
 	}
 	/* An orderly move activates exactly the flows that the source had when it paused. */
@@ -807,7 +808,8 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 			if (here->present != there->present ||
 			    (here->present && here->version != there->version))
 				world_fail(world,
-					   "port %u: flow %zu on host %u is %d/%llu, the source's "
+					   "vport %u: flow %zu on host %u is %d/%llu, but the "
+					   "source has "
 					   "%d/%llu",
 					   index, i, host->id, here->present,
 					   (unsigned long long)here->version, there->present,
@@ -873,7 +875,7 @@ static void env_port_release(void *data, struct uuid id)
 	uint32_t port = port_index(host->world, id);
 	struct twin *twin = host_twin(host, port);
 
-	world_log(host->world, "host %u releases port %u", host->id, port);
+	world_log(host->world, "host %u releases vport %u", host->id, port);
 	/* A destination that aborts a move discards its copy, and forgets the deletes too (V8). */
 	for (uint32_t key = 0; key < WORLD_KEYS && !twin->active && !twin->paused; key++)
 		twin->flows[key].gone_owner = 0;
@@ -934,7 +936,7 @@ static void env_flow_apply(void *data, struct uuid id, const struct flow_record 
 
 	sync_port_role(host->sync, id, &owner);
 	if (twin->active || !twin->attached)
-		world_fail(host->world, "host %u: flows applied to port %u that is %s", host->id,
+		world_fail(host->world, "host %u applied flows to vport %u, which is %s", host->id,
 			   port, twin->active ? "active" : "not attached");
 	if (record->flags & FLOW_GONE) {
 		/* A removal by the sweep is not a delete: it carries the flow's own version. */
@@ -950,7 +952,7 @@ static void env_flow_apply(void *data, struct uuid id, const struct flow_record 
 	    (owner == flow->gone_owner &&
 	     (record->epoch < flow->gone_epoch ||
 	      (record->epoch == flow->gone_epoch && record->version <= flow->gone_version))))
-		world_fail(host->world, "host %u: flow %u of port %u came back from the dead",
+		world_fail(host->world, "host %u: flow %u of vport %u reappeared after its end",
 			   host->id, key, port);
 	flow->present = true;
 	flow->epoch = record->epoch;
@@ -969,7 +971,7 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 	struct twin_flow *flow = &twin->flows[key];
 
 	if (!twin->active)
-		world_fail(world, "host %u: a flow is shared with port %u, which is not active",
+		world_fail(world, "host %u: a flow is shared with vport %u, which is not active",
 			   host->id, port);
 	/* A restarted host is above its own earlier versions, but not above those from other
 	 * hosts. */
@@ -1005,7 +1007,7 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 	flow->life = record->life;
 	flow->present = true;
 	if (flow->birth && flow->birth == flow->killed && !world->forgetful)
-		world_fail(world, "host %u: flow %u of port %u came back from the dead", host->id,
+		world_fail(world, "host %u: flow %u of vport %u reappeared after its end", host->id,
 			   key, port);
 }
 
@@ -1024,7 +1026,8 @@ static void env_move_event(void *data, struct uuid id, enum move_result result)
 	uint32_t index = port_index(host->world, id);
 	struct sim_port *port = &host->world->ports[index];
 
-	world_log(host->world, "host %u: move of port %u: result %d", host->id, index, (int)result);
+	world_log(host->world, "host %u: the move of vport %u ends with result %d", host->id, index,
+		  (int)result);
 	if (port->vm == host->id && result != MOVE_OK)
 		port->failed = true;
 }
@@ -1088,7 +1091,7 @@ static void restore_port(struct world *world, struct sim_host *host, uint32_t in
 	}
 	if (sync_port_add(host->sync, port->id,
 			  (struct slice){port->description, port->description_nr}, false))
-		world_fail(world, "host %u cannot add its port %u again", host->id, index);
+		world_fail(world, "host %u cannot add its vport %u again", host->id, index);
 	twin->pausing = false;
 	twin->unreported = true;
 	for (uint32_t key = 0; key < WORLD_KEYS; key++)
@@ -1168,7 +1171,7 @@ static void check_known(struct world *world, struct sim_host *host)
 		bool found = sync_port_find(host->sync, world->ports[i].id, &vport) == 0;
 
 		if (host->known[i] && !found && !world->crashed)
-			world_fail(world, "host %u does not know port %u any more", host->id, i);
+			world_fail(world, "host %u has forgotten vport %u", host->id, i);
 		host->known[i] = found;
 	}
 }
