@@ -43,15 +43,8 @@ static int compare_entries(const void *a, const void *b)
 /* A name that does not fit in memory is shown as its id. */
 static void list_add(struct name_list *list, uint32_t id, const char *name)
 {
-	if (list->nr == list->room) {
-		size_t room = list->room ? 2 * list->room : 64;
-		struct rule_entry *more = realloc(list->entries, room * sizeof(*more));
-
-		if (!more)
-			return;
-		list->entries = more;
-		list->room = room;
-	}
+	if (ARRAY_GROW(&list->entries, list->nr, &list->room, 64) < 0)
+		return;
 	list->entries[list->nr].id = id;
 	snprintf(list->entries[list->nr].name, sizeof(list->entries->name), "%s", name);
 	list->nr++;

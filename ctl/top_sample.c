@@ -36,15 +36,8 @@ static struct top_row *new_row(struct top_sample *sample)
 		sample->more = true;
 		return NULL;
 	}
-	if (sample->nr == sample->room) {
-		size_t room = sample->room ? 2 * sample->room : 64;
-		struct top_row *rows = realloc(sample->rows, room * sizeof(*rows));
-
-		if (!rows)
-			return NULL;
-		sample->rows = rows;
-		sample->room = room;
-	}
+	if (ARRAY_GROW(&sample->rows, sample->nr, &sample->room, 64) < 0)
+		return NULL;
 	sample->rows[sample->nr] = (struct top_row){.time_ns = sample->time_ns};
 	return &sample->rows[sample->nr++];
 }

@@ -51,16 +51,13 @@ static const char *text_or_dash(const json_t *object, const char *key)
 	return text && text[0] ? text : "-";
 }
 
-static void print_row(struct table *table, const struct vport *vport)
+static void vport_cells(struct table *table, const json_t *json, const char *state,
+			enum color color)
 {
-	_cleanup_json_ json_t *json = vport_json(vport);
 	_cleanup_free_ char *macs = joined(json_object_get(json, "macs"));
 	_cleanup_free_ char *ips = joined(json_object_get(json, "ips"));
 	_cleanup_free_ char *tags = joined_tags(json_object_get(json, "tags"));
-	enum color color;
-	const char *state = vport_state(vport, &color);
 
-	table_cell(table, COLOR_BOLD, "%s", vport->name);
 	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "dev"));
 	table_cell(table, color, "%s", state);
 	table_cell(table, COLOR_NONE, "%s", macs ? macs : "?");
@@ -68,6 +65,16 @@ static void print_row(struct table *table, const struct vport *vport)
 	table_cell(table, COLOR_NONE, "%s", tags ? tags : "?");
 	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "profile"));
 	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "share"));
+}
+
+static void print_row(struct table *table, const struct vport *vport)
+{
+	_cleanup_json_ json_t *json = vport_json(vport);
+	enum color color;
+	const char *state = vport_state(vport, &color);
+
+	table_cell(table, COLOR_BOLD, "%s", vport->name);
+	vport_cells(table, json, state, color);
 	if (vport->realised)
 		table_cell(table, COLOR_NONE, "%lld", (long long)vport->view.state.flows);
 	else
@@ -245,21 +252,12 @@ static const char *remote_state(const json_t *vport, enum color *color)
 
 static void remote_row(struct table *table, const json_t *json)
 {
-	_cleanup_free_ char *macs = joined(json_object_get(json, "macs"));
-	_cleanup_free_ char *ips = joined(json_object_get(json, "ips"));
-	_cleanup_free_ char *tags = joined_tags(json_object_get(json, "tags"));
 	enum color color;
 	const char *state = remote_state(json, &color);
 
 	table_cell(table, COLOR_BOLD, "%s", text_or_dash(json, "name"));
 	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "host"));
-	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "dev"));
-	table_cell(table, color, "%s", state);
-	table_cell(table, COLOR_NONE, "%s", macs ? macs : "?");
-	table_cell(table, COLOR_NONE, "%s", ips ? ips : "?");
-	table_cell(table, COLOR_NONE, "%s", tags ? tags : "?");
-	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "profile"));
-	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "share"));
+	vport_cells(table, json, state, color);
 }
 
 static enum exit_status list_cluster(const struct invocation *call)

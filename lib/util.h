@@ -2,11 +2,13 @@
 #ifndef DFW_UTIL_H
 #define DFW_UTIL_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 /*
@@ -53,6 +55,25 @@ static inline void cleanup_fclose(FILE **file)
 	if (*file)
 		fclose(*file);
 }
+
+static inline int array_double(void *pointer, size_t *room, size_t first, size_t bytes)
+{
+	size_t more = *room ? 2 * *room : first;
+	void *moved;
+
+	memcpy(&moved, pointer, sizeof(moved));
+	moved = reallocarray(moved, more, bytes);
+	if (!moved)
+		return -ENOMEM;
+	memcpy(pointer, &moved, sizeof(moved));
+	*room = more;
+	return 0;
+}
+
+/* Makes room for one more element in the malloc'd *array, which holds nr of *room. An empty array
+ * gets `first` elements, and a full one doubles. Returns 0, or -ENOMEM with nothing changed. */
+#define ARRAY_GROW(array, nr, room, first) \
+	((nr) < *(room) ? 0 : array_double(array, room, first, sizeof(__typeof__(**(array)))))
 
 static inline int64_t sooner_of(int64_t a, int64_t b)
 {

@@ -146,15 +146,8 @@ static int add_region(struct regions *regions, const struct compiled_address *pr
 			: around != REGION_NONE
 				? regions->address_classes.items[items[around].class].classes[i]
 				: 0;
-	if (index == *left_room) {
-		size_t room = *left_room ? 2 * *left_room : 1024;
-		unsigned __int128 *moved = realloc(*left, room * sizeof(*moved));
-
-		if (!moved)
-			return -ENOMEM;
-		*left = moved;
-		*left_room = room;
-	}
+	if (ARRAY_GROW(left, index, left_room, 1024) < 0)
+		return -ENOMEM;
 	(*left)[index] = prefix_size(prefix->prefix_bits);
 	if (around != REGION_NONE)
 		(*left)[around] -= prefix_size(prefix->prefix_bits);

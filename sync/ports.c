@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "sync/core.h"
+#include "util.h"
 
 /* The vports that this host knows, and the core's clock. */
 
@@ -51,15 +52,8 @@ struct sync_port *port_get(struct sync *sync, struct uuid id)
 
 	if (at < sync->nr_ports && !memcmp(&sync->ports[at]->id, &id, sizeof(id)))
 		return sync->ports[at];
-	if (sync->nr_ports == sync->ports_room) {
-		size_t room = sync->ports_room ? 2 * sync->ports_room : 8;
-		struct sync_port **ports = realloc(sync->ports, room * sizeof(*ports));
-
-		if (!ports)
-			return NULL;
-		sync->ports = ports;
-		sync->ports_room = room;
-	}
+	if (ARRAY_GROW(&sync->ports, sync->nr_ports, &sync->ports_room, 8) < 0)
+		return NULL;
 	port = calloc(1, sizeof(*port));
 	if (!port)
 		return NULL;

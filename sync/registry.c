@@ -192,15 +192,8 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	struct entry *entry;
 	size_t at;
 
-	if (origin->nr == origin->room) {
-		size_t room = origin->room ? 2 * origin->room : 4;
-		struct entry **entries = realloc(origin->entries, room * sizeof(struct entry *));
-
-		if (!entries)
-			return NULL;
-		origin->entries = entries;
-		origin->room = room;
-	}
+	if (ARRAY_GROW(&origin->entries, origin->nr, &origin->room, 4) < 0)
+		return NULL;
 	entry = calloc(1, sizeof(*entry) + record->value.nr + record->signature.nr);
 	if (!entry)
 		return NULL;

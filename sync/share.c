@@ -7,6 +7,7 @@
 
 #include "sync/core.h"
 #include "sync/hash.h"
+#include "util.h"
 
 /* Share groups; see H1-H8 in docs/sync-design.md. */
 
@@ -41,15 +42,9 @@ static void add_share_member(void *data, const struct sync_vport *vport)
 	    !members_living(&members->sync->members, vport->host) ||
 	    vport_text(vport->description, VPORT_SHARE, share) < 0 || !share[0])
 		return;
-	if (members->nr == members->room) {
-		size_t room = members->room ? 2 * members->room : 16;
-		struct share_member *list = realloc(members->list, room * sizeof(*list));
-
-		members->sync->counters.no_memory += !list;
-		if (!list)
-			return;
-		members->list = list;
-		members->room = room;
+	if (ARRAY_GROW(&members->list, members->nr, &members->room, 16) < 0) {
+		members->sync->counters.no_memory++;
+		return;
 	}
 	members->list[members->nr++] = (struct share_member){group_hash(share), vport->host};
 }

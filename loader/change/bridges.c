@@ -156,16 +156,9 @@ static int take_link(const struct nlmsghdr *header, void *data)
 
 	if (header->nlmsg_type != RTM_NEWLINK)
 		return MNL_CB_OK;
-	if (survey->nr == survey->room) {
-		size_t room = survey->room ? 2 * survey->room : 64;
-
-		facts = realloc(survey->facts, room * sizeof(*facts));
-		if (!facts) {
-			errno = ENOMEM;
-			return MNL_CB_ERROR;
-		}
-		survey->facts = facts;
-		survey->room = room;
+	if (ARRAY_GROW(&survey->facts, survey->nr, &survey->room, 64) < 0) {
+		errno = ENOMEM;
+		return MNL_CB_ERROR;
 	}
 	facts = &survey->facts[survey->nr++];
 	*facts = (struct facts){.ifindex = (uint32_t)info->ifi_index,

@@ -140,16 +140,9 @@ static void remember(const struct link_event *event, void *data)
 {
 	struct scan *scan = data;
 
-	if (scan->nr == scan->room) {
-		size_t room = scan->room ? 2 * scan->room : 64;
-		struct link_event *found = realloc(scan->found, room * sizeof(*found));
-
-		if (!found) {
-			scan->failed = true;
-			return;
-		}
-		scan->found = found;
-		scan->room = room;
+	if (ARRAY_GROW(&scan->found, scan->nr, &scan->room, 64) < 0) {
+		scan->failed = true;
+		return;
 	}
 	scan->found[scan->nr++] = *event;
 }

@@ -140,15 +140,8 @@ static int list_former_flow(const struct dfw_flow_key *key, const struct dfw_flo
 {
 	struct flow_list *list = data;
 
-	if (list->nr == list->room) {
-		size_t room = list->room ? 2 * list->room : 1024;
-		struct known *flows = realloc(list->flows, room * sizeof(*flows));
-
-		if (!flows)
-			return -ENOMEM;
-		list->flows = flows;
-		list->room = room;
-	}
+	if (ARRAY_GROW(&list->flows, list->nr, &list->room, 1024) < 0)
+		return -ENOMEM;
 	list->flows[list->nr++] =
 		(struct known){.key = *key,
 			       .flow = *flow,

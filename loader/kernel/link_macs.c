@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "link_macs.h"
+#include "util.h"
 
 /* Entries are so small that a walk over 10,000 takes a few microseconds. */
 struct link_mac {
@@ -15,16 +16,9 @@ static void append_link(const struct link_event *link, void *data)
 {
 	struct link_macs *macs = data;
 
-	if (macs->nr == macs->room) {
-		size_t room = macs->room ? 2 * macs->room : 64;
-		struct link_mac *list = realloc(macs->list, room * sizeof(*list));
-
-		if (!list) {
-			macs->incomplete = true;
-			return;
-		}
-		macs->list = list;
-		macs->room = room;
+	if (ARRAY_GROW(&macs->list, macs->nr, &macs->room, 64) < 0) {
+		macs->incomplete = true;
+		return;
 	}
 	macs->list[macs->nr].ifindex = link->ifindex;
 	memcpy(macs->list[macs->nr++].mac, link->mac, sizeof(link->mac));

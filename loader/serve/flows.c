@@ -23,15 +23,8 @@ static int list_one(const struct view_flow *flow, void *data)
 {
 	struct kill_list *list = data;
 
-	if (list->nr == list->room) {
-		size_t room = list->room ? 2 * list->room : 64;
-		struct dfw_flow_key *keys = realloc(list->keys, room * sizeof(*keys));
-
-		if (!keys)
-			return -ENOMEM;
-		list->keys = keys;
-		list->room = room;
-	}
+	if (ARRAY_GROW(&list->keys, list->nr, &list->room, 64) < 0)
+		return -ENOMEM;
 	list->keys[list->nr++] = flow->key;
 	return 0;
 }

@@ -9,6 +9,7 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/datapath.h"
 #include "view_pins.h"
+#include "util.h"
 
 #define RING_MS		10   /* changes wait this long to be batched */
 #define RING_AT_ONCE	8192 /* records, before other things have their turn */
@@ -32,15 +33,8 @@ struct queued_key {
 
 static int queue_put(struct key_queue *queue, struct queued_key queued)
 {
-	if (queue->end == queue->room) {
-		size_t room = queue->room ? 2 * queue->room : 256;
-		struct queued_key *keys = realloc(queue->keys, room * sizeof(*keys));
-
-		if (!keys)
-			return -ENOMEM;
-		queue->keys = keys;
-		queue->room = room;
-	}
+	if (ARRAY_GROW(&queue->keys, queue->end, &queue->room, 256) < 0)
+		return -ENOMEM;
 	queue->keys[queue->end++] = queued;
 	return 0;
 }

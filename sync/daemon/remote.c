@@ -40,15 +40,9 @@ static void collect_remote(void *data, const struct sync_vport *found)
 
 	if (signatures_revoked(d, found->host))
 		return;
-	if (collection->nr == collection->room) {
-		size_t room = collection->room ? 2 * collection->room : 64;
-		struct remote_found *list = realloc(collection->list, room * sizeof(*list));
-
-		collection->failed |= !list;
-		if (!list)
-			return;
-		collection->list = list;
-		collection->room = room;
+	if (ARRAY_GROW(&collection->list, collection->nr, &collection->room, 64) < 0) {
+		collection->failed = true;
+		return;
 	}
 	r = vport_to_json(found->port, found->epoch, found->description, &json);
 	collection->failed |= r == -ENOMEM;
