@@ -74,14 +74,15 @@ DFWSYNCD_LIBS := -lbpf -lelf -lz -lnanomsg -lsodium -lcurl -ljansson -lm
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
 EXPORT_LIBS = -lbpf -lelf -lz -lnanomsg -ljansson -lmicrohttpd -lfixbuf \
 	$(shell pkg-config --libs glib-2.0)
-DFWCTL_LIBS := -lbpf -lelf -lz -lnanomsg -lsodium -ljansson -lncursesw -ltinfo -lm
+DFWCTL_FIRST_LIBS := -lbpf -ljansson
+DFWCTL_LIBS := $(DFWCTL_FIRST_LIBS) -lnanomsg -lsodium -lncursesw -ltinfo
 TEST_LIBS := -lbpf -lelf -lz -lnanomsg -ljansson -lm -lpthread
 
 POLICY := $(wildcard policy/*.c) $(patsubst %.y,$(B)/%.tab.c,$(wildcard policy/*.y)) \
 	$(patsubst %.l,$(B)/%.lex.c,$(wildcard policy/*.l))
 COMMON := $(wildcard lib/*.c) $(POLICY)
 LOADER := $(wildcard loader/*.c loader/*/*.c)
-CTL := $(wildcard ctl/*.c ctl/*/*.c)
+CTL := $(filter-out ctl/libraries.c,$(wildcard ctl/*.c ctl/*/*.c))
 # Import without its command, for tests.
 IMPORT := $(filter-out %/import.c,$(wildcard ctl/import/*.c)) \
 	$(addprefix ctl/,complain.c input.c instance.c output.c table.c)
@@ -167,9 +168,18 @@ $(B)/dfwsyncd: $(call obj,$(SYNCD) $(SECURE) $(ETCD) $(SYNC) $(COMMON))
 $(B)/libdfw.a: $(call obj,$(CLIENT))
 	$(call say,AR,$@)
 	$(Q)rm -f $@ && $(AR) rcs $@ $^
-$(B)/dfwctl: $(call obj,$(CTL) $(SECURE) sync/wire.c $(COMMON)) $(B)/libdfw.a
+DFWCTL_OBJECTS := $(call obj,$(CTL) $(SECURE) sync/wire.c $(COMMON)) $(B)/libdfw.a
+$(B)/dfwctl: $(call obj,ctl/libraries.c) $(DFWCTL_OBJECTS)
+	$(call say,LINK,$@)
+	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWCTL_FIRST_LIBS)
+# dfwctl loads some libraries late (ctl/libraries.c). A copy that is linked with all of them gives
+# their names, and the dependencies of the Debian package.
+$(B)/obj/dfwctl: $(DFWCTL_OBJECTS)
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWCTL_LIBS)
+$(B)/sonames.h: $(B)/obj/dfwctl
+	$(Q)readelf -d $< | sed -n 's/.*\[\(lib\([a-z]*\)\.so.*\)\]/#define SONAME_\2 "\1"/p' >$@
+$(call obj,ctl/libraries.c): $(B)/sonames.h
 
 # web.c embeds the page.
 $(call obj,export/web.c): $(wildcard export/page/*)
@@ -350,9 +360,10 @@ $(B)/selftests/later/%.o: %.c | $(SKELETONS) $(GENERATED_HEADERS)
 $(B)/selftests/later/dfwd: $(call later,$(LOADER) $(COMMON))
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWD_LIBS)
-$(B)/selftests/later/dfwctl: $(call later,$(CTL) $(SECURE) sync/wire.c $(COMMON)) $(B)/libdfw.a
+$(B)/selftests/later/dfwctl: $(call later,ctl/libraries.c $(CTL) $(SECURE) sync/wire.c $(COMMON)) \
+		$(B)/libdfw.a
 	$(call say,LINK,$@)
-	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWCTL_LIBS)
+	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWCTL_FIRST_LIBS)
 # dfwd itself runs in a simulated kernel: selftests/kernel/kernel.h.
 KERNEL := $(wildcard selftests/kernel/*.c)
 $(B)/selftests/kernel.so: $(KERNEL) $(wildcard selftests/kernel/*.h)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <bpf/libbpf.h>
 #include <errno.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -41,10 +40,6 @@ int main(int argc, char **argv)
 	enum exit_status status = parse_command_line(argc, argv, &call);
 
 	call.parse = parse_command_line;
-	if (sodium_init() < 0) {
-		complain("libsodium does not work on this machine");
-		return EXIT_FAILED;
-	}
 	/* dfwctl reports errors of pins and maps itself. */
 	libbpf_set_print(NULL);
 	if (status == EXIT_DONE)

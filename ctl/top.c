@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* top: a live view of vports, flows, rules and drops. */
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 #include "view_pins.h"
 
 /* Must come after table.h: its macros clash with names there. */
+#define NCURSES_NOMACROS
 #include <curses.h>
 
 #define ESCAPE	     27
@@ -25,6 +25,7 @@
 
 struct top {
 	const struct invocation *call;
+	WINDOW *window;	  /* the whole screen */
 	const char *host; /* NULL: this host if `local`, else all */
 	bool local;
 	size_t view;
@@ -66,6 +67,17 @@ static unsigned int count_columns(const struct top_view *view)
 
 /* ---- The screen ------------------------------------------------------------------------------ */
 
+__attribute__((format(printf, 4, 5))) static void print_at(const struct top *top, int y, int x,
+							   const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	if (wmove(top->window, y, x) == OK)
+		vw_printw(top->window, format, list);
+	va_end(list);
+}
+
 static void number_cell_text(const struct top_row *row, const struct top_view *view, unsigned int i,
 			     char *text, size_t room)
 {
@@ -75,7 +87,7 @@ static void number_cell_text(const struct top_row *row, const struct top_view *v
 		duration_text(row->numbers[i] == UINT64_MAX ? -1 : (int64_t)row->numbers[i],
 			      quantity);
 	else
-		quantity_text((uint64_t)llround(row->values[i]), quantity);
+		quantity_text((uint64_t)(2 * row->values[i] + 1) / 2, quantity);
 	snprintf(text, room, "%s", quantity);
 }
 
@@ -85,7 +97,8 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 {
 	const struct top_view *view = view_of(top);
 	unsigned int texts = count_texts(view), widest;
-	int room = COLS - (int)(count_columns(view) - texts) * (NUMBER_WIDTH + 1) - (int)texts;
+	int room = getmaxx(top->window) - (int)(count_columns(view) - texts) * (NUMBER_WIDTH + 1) -
+		   (int)texts;
 
 	for (unsigned int i = 0; i < texts; i++) {
 		size_t width = strlen(view->texts[i]);
@@ -117,7 +130,7 @@ static void draw_row(const struct top *top, int line, const struct top_row *row)
 	unsigned int texts = count_texts(view);
 	int x = 0;
 
-	for (unsigned int i = 0; i < count_columns(view) && x < COLS; i++) {
+	for (unsigned int i = 0; i < count_columns(view) && x < getmaxx(top->window); i++) {
 		int width = i < texts ? top->widths[i] : NUMBER_WIDTH;
 		char number[32];
 		const char *text = number;
@@ -128,13 +141,14 @@ static void draw_row(const struct top *top, int line, const struct top_row *row)
 			number_cell_text(row, view, i - texts, number, sizeof(number));
 		else
 			text = view->numbers[i - texts].title;
-		if (width > COLS - x)
-			width = COLS - x;
+		if (width > getmaxx(top->window) - x)
+			width = getmaxx(top->window) - x;
 		if (!row && i == top->column)
-			attron(A_REVERSE);
-		mvprintw(line, x, i < texts ? "%-*.*s" : "%*.*s", width, width, text ? text : "-");
+			wattron(top->window, A_REVERSE);
+		print_at(top, line, x, i < texts ? "%-*.*s" : "%*.*s", width, width,
+			 text ? text : "-");
 		if (!row && i == top->column)
-			attroff(A_REVERSE);
+			wattroff(top->window, A_REVERSE);
 		x += width + 1;
 	}
 }
@@ -144,43 +158,44 @@ static void draw_head(const struct top *top, size_t nr)
 	char line[256];
 	int used = 0;
 
-	for (size_t i = 0; i < TOP_VIEWS && used < COLS; i++) {
+	for (size_t i = 0; i < TOP_VIEWS && used < getmaxx(top->window); i++) {
 		if (i == top->view)
-			attron(A_BOLD | A_UNDERLINE);
-		mvprintw(0, used, "%zu %s", i + 1, top_views[i].name);
-		attroff(A_BOLD | A_UNDERLINE);
+			wattron(top->window, A_BOLD | A_UNDERLINE);
+		print_at(top, 0, used, "%zu %s", i + 1, top_views[i].name);
+		wattroff(top->window, A_BOLD | A_UNDERLINE);
 		used += (int)strlen(top_views[i].name) + 4;
 	}
 	snprintf(line, sizeof(line), "%zu%s%s%s%s%s", nr, top->sample.more ? "+" : "",
 		 top->filter[0] || top->typing ? "  /" : "", top->filter, top->typing ? "_" : "",
 		 top->paused ? "  paused" : "");
-	if (used < COLS)
-		mvprintw(0, used, "%.*s", COLS - used, line);
-	attron(A_BOLD);
+	if (used < getmaxx(top->window))
+		print_at(top, 0, used, "%.*s", getmaxx(top->window) - used, line);
+	wattron(top->window, A_BOLD);
 	draw_row(top, 1, NULL);
-	attroff(A_BOLD);
+	wattroff(top->window, A_BOLD);
 }
 
 static void draw(struct top *top)
 {
 	size_t nr = top_arrange(view_of(top), &top->sample, top->filter, top->column, top->reverse);
-	size_t lines = LINES > HEAD_LINES + 1 ? (size_t)LINES - HEAD_LINES - 1 : 0;
+	const int height = getmaxy(top->window), width = getmaxx(top->window);
+	size_t lines = height > HEAD_LINES + 1 ? (size_t)height - HEAD_LINES - 1 : 0;
 
 	if (top->first + lines > nr)
 		top->first = nr > lines ? nr - lines : 0;
 	choose_widths(top, top->first, nr - top->first < lines ? nr - top->first : lines);
-	erase();
+	werase(top->window);
 	draw_head(top, nr);
 	for (size_t i = 0; i < lines && top->first + i < nr; i++)
 		draw_row(top, HEAD_LINES + (int)i, &top->sample.rows[top->first + i]);
-	attron(A_REVERSE);
-	mvprintw(LINES - 1, 0, "%-*.*s", COLS, COLS,
+	wattron(top->window, A_REVERSE);
+	print_at(top, height - 1, 0, "%-*.*s", width, width,
 		 top->missing ? top->missing
 		 : top->error
 			 ? strerror(-top->error)
 			 : "1-4 view  h hosts  < > sort by  r reverse  / filter  p pause  q quit");
-	attroff(A_REVERSE);
-	refresh();
+	wattroff(top->window, A_REVERSE);
+	wrefresh(top->window);
 }
 
 /* ---- Keys ------------------------------------------------------------------------------------ */
@@ -262,10 +277,10 @@ static bool take_pressed_key(struct top *top, int key)
 		scroll_by(top, 1);
 		break;
 	case KEY_PPAGE:
-		scroll_by(top, -LINES / 2);
+		scroll_by(top, -getmaxy(top->window) / 2);
 		break;
 	case KEY_NPAGE:
-		scroll_by(top, LINES / 2);
+		scroll_by(top, getmaxy(top->window) / 2);
 		break;
 	case KEY_HOME:
 		top->first = 0;
@@ -308,8 +323,8 @@ static void watch_top(struct top *top)
 			due = now + (due > took * REST ? due : took * REST);
 		}
 		draw(top);
-		timeout(top->paused || due <= now ? top->wait_ms : (int)(due - now));
-		key = getch();
+		wtimeout(top->window, top->paused || due <= now ? top->wait_ms : (int)(due - now));
+		key = wgetch(top->window);
 	} while (key == ERR || take_pressed_key(top, key));
 }
 
@@ -354,14 +369,15 @@ enum exit_status run_top(const struct invocation *call)
 		return top.local ? view_failed(call, NULL, error) : EXIT_FAILED;
 	complaints_free();
 	screen = newterm(NULL, stdout, stdin);
-	if (!screen) {
+	top.window = screen ? newwin(0, 0, 0, 0) : NULL;
+	if (!top.window) {
 		complain("top: the terminal \"%s\" is not known here: try TERM=xterm",
 			 getenv("TERM") ? getenv("TERM") : "");
 		return EXIT_FAILED;
 	}
 	cbreak();
 	noecho();
-	keypad(stdscr, true);
+	keypad(top.window, true);
 	curs_set(0);
 	set_escdelay(50);
 	complain_quietly(true);
