@@ -355,6 +355,7 @@ static void handle_tick(struct dfwd *d)
 	realise_tidy(&d->realised);
 	live_tidy(&d->realised.live, &d->object);
 	policies_tick(&d->policies);
+	ports_renew_spare(&d->ports);
 	if (now < d->slow_ns)
 		return;
 	d->slow_ns = now + SECOND_NS;

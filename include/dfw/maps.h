@@ -51,6 +51,7 @@
  *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, rules,
  *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
  *                     `unlisted`
+ *   spare/            the same maps, for the next vport
  *
  * A revision (rules, groups, profiles, vports' identities) is staged in the bank that is not active
  * and comes into force by one store into `active`.

@@ -167,6 +167,7 @@ static int create_port(const struct realised *realised, struct new_port *new,
 		return r;
 	if (new->fit)
 		return addition_create(realised, new->spec, slot, new->fit, &new->port);
+	spare_drop(realised->object, &realised->ports->spare);
 	return port_create(realised->object, new->spec, slot,
 			   revision ? revision_profile(revision, new->index) : profile_default(),
 			   &new->port);

@@ -147,55 +147,62 @@ int port_make_config(const struct object *object, const struct dfw_port_config *
 
 /* ---- Creating a vport ------------------------------------------------------------------------ */
 
-/* While its maps are created, the folder has a name that no vport can have. */
-static const char *unfinished_path(const struct object *object, const char *name, const char *pin,
-				   char *path)
+static const char *part_path(const char *folder, const char *pin, char *path)
 {
-	char folder[DFW_PORT_NAME_LEN + sizeof("%new")];
-
-	snprintf(folder, sizeof(folder), "%s%%new", name);
-	return pin_vport_path(object->instance, folder, pin, path);
+	snprintf(path, PATH_MAX, "%.*s/%s", PATH_MAX / 2, folder, pin);
+	return path;
 }
 
-static int pin_part(const struct object *object, const struct port *port, const char *pin, int map)
+/* Pins a new map, and closes it. */
+static int pin_part(const char *folder, const char *pin, int made)
 {
+	_cleanup_close_ int map = made;
 	char path[PATH_MAX];
 	int r;
 
-	if (map < 0)
-		return fail_errno(map, "vport %s: cannot make its %s map", port->spec->name, pin);
-	r = bpf_obj_pin(map, unfinished_path(object, port->spec->name, pin, path));
-	return r < 0 ? fail_errno(r, "%s", path) : 0;
+	part_path(folder, pin, path);
+	r = map < 0 ? map : bpf_obj_pin(map, path);
+	return r < 0 ? fail_errno(r, "cannot make the map %s", path) : 0;
 }
 
-static int make_part(const struct object *object, const struct port *port, const struct part *part,
-		     const struct dfw_profile *profile)
+static int make_part(const struct object *object, const struct part *part,
+		     const struct dfw_port_config *config)
 {
-	_cleanup_close_ int map = -1;
-
 	if (part->outer == offsetof(struct object, configs))
-		map = port_make_config(object, &port->config);
-	else if (part->outer == offsetof(struct object, hits))
-		map = port_make_hits(object, part->pin, port->config.hits_count);
-	else
-		map = part_make_map(object, part, profile);
-	return pin_part(object, port, part->pin, map);
+		return port_make_config(object, config);
+	if (part->outer == offsetof(struct object, hits))
+		return port_make_hits(object, part->pin, config->hits_count);
+	return part_make_map(object, part, &config->profile);
 }
 
-static int make_parts(const struct object *object, const struct port *port,
-		      const struct dfw_profile *profile)
+static int make_parts(const struct object *object, const char *folder,
+		      const struct dfw_port_config *config)
 {
-	_cleanup_close_ int totals = -1;
+	char path[PATH_MAX];
+	int r = directory_remove(folder);
 
-	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
-		int r = make_part(object, port, &parts[i], profile);
-
-		if (r < 0)
-			return r;
-	}
+	if (r == 0)
+		r = directory_make(part_path(folder, UNLISTED, path), 0700);
+	if (r < 0)
+		return fail_errno(r, "%s", folder);
+	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)
+		r = pin_part(folder, parts[i].pin, make_part(object, &parts[i], config));
 	/* The datapath does not use this map. */
-	totals = object_make_map(object, &object->rule_totals, "rule_totals", RULE_TOTALS);
-	return pin_part(object, port, "rule_totals", totals);
+	if (r == 0)
+		r = pin_part(
+			folder, "rule_totals",
+			object_make_map(object, &object->rule_totals, "rule_totals", RULE_TOTALS));
+	return r;
+}
+
+bool port_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b)
+{
+	for (const struct part *part = parts; part < parts + ARRAY_SIZE(parts); part++)
+		if (part_entries(part, a) != part_entries(part, b) ||
+		    (part_is_table(part) && part_table_size(part, a).overflow.pages !=
+						    part_table_size(part, b).overflow.pages))
+			return false;
+	return true;
 }
 
 struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
@@ -231,23 +238,19 @@ static int port_new(struct vport_spec **spec, const struct dfw_port_config *conf
 }
 
 static int make_port_folder(const struct object *object, const struct port *port,
-			    const struct dfw_profile *profile)
+			    const char *prepared)
 {
-	const char *name = port->spec->name;
-	char unfinished[PATH_MAX], unlisted[PATH_MAX], path[PATH_MAX];
-	int r;
+	char path[PATH_MAX], unfinished[PATH_MAX + sizeof("%new")];
+	const char *folder = prepared ? prepared : unfinished;
+	int r = directory_remove(pin_vport_path(object->instance, port->spec->name, NULL, path));
 
-	unfinished_path(object, name, NULL, unfinished);
-	r = directory_remove(unfinished);
-	if (r == 0)
-		r = directory_remove(pin_vport_path(object->instance, name, NULL, path));
-	if (r == 0)
-		r = directory_make(unfinished_path(object, name, UNLISTED, unlisted), 0700);
 	if (r < 0)
-		return fail_errno(r, "%s", unfinished);
-	r = make_parts(object, port, profile);
-	if (r == 0 && rename(unfinished, path) < 0)
-		r = fail_errno(-errno, "cannot rename %s to %s", unfinished, path);
+		return fail_errno(r, "%s", path);
+	/* While its maps are created, the folder has a name that no vport can have. */
+	snprintf(unfinished, sizeof(unfinished), "%s%%new", path);
+	r = prepared ? 0 : make_parts(object, unfinished, &port->config);
+	if (r == 0 && rename(folder, path) < 0)
+		r = fail_errno(-errno, "cannot rename %s to %s", folder, path);
 	if (r < 0)
 		directory_remove(unfinished);
 	return r;
@@ -258,11 +261,11 @@ int port_create(const struct object *object, struct vport_spec **spec, uint32_t 
 {
 	const struct dfw_port_config config = port_deny_config(*spec, slot, profile);
 
-	return port_create_with(object, spec, &config, port);
+	return port_create_with(object, spec, &config, NULL, port);
 }
 
 int port_create_with(const struct object *object, struct vport_spec **spec,
-		     const struct dfw_port_config *config, struct port **port)
+		     const struct dfw_port_config *config, const char *prepared, struct port **port)
 {
 	_cleanup_port_ struct port *new = NULL;
 	int r;
@@ -271,7 +274,8 @@ int port_create_with(const struct object *object, struct vport_spec **spec,
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	new->made_ns = monotonic_ns();
-	r = make_port_folder(object, new, &config->profile);
+	new->installed = prepared;
+	r = make_port_folder(object, new, prepared);
 	if (r == 0) {
 		new->state = port_open_map(object, new, "state");
 		r = new->state < 0 ? fail_errno(new->state, "vport %s", new->spec->name) : 0;
@@ -311,33 +315,54 @@ bool port_is_listed(const char *instance, const char *name)
 
 /* ---- Installing the maps --------------------------------------------------------------------- */
 
-static int install_part(const struct object *object, const struct part *part,
-			const struct port *port, struct outer_batch *batch)
+static int install_parts(const struct object *object, const char *folder, uint32_t slot,
+			 struct outer_batch *batch)
 {
-	int outer = part_outer(object, part)->fd, r = 0;
+	char path[PATH_MAX];
 
-	for (uint32_t bank = 0; bank < (part->banked ? DFW_BANKS : 1) && r == 0; bank++)
-		r = outer_batch_add(batch, outer,
-				    part->banked ? bank_index(port->slot, bank) : port->slot,
-				    port_open_map(object, port, part->pin));
-	return r < 0 ? fail_errno(r, "cannot install the %s map of vport %s", part->pin,
-				  port->spec->name)
-		     : 0;
+	for (const struct part *part = parts; part < parts + ARRAY_SIZE(parts); part++)
+		for (uint32_t bank = 0; bank < (part->banked ? DFW_BANKS : 1); bank++) {
+			int r = outer_batch_add(batch, part_outer(object, part)->fd,
+						part->banked ? bank_index(slot, bank) : slot,
+						pin_open(part_path(folder, part->pin, path)));
+
+			if (r < 0)
+				return fail_errno(r, "cannot install the map %s", path);
+		}
+	return 0;
+}
+
+static int install_batch(struct outer_batch *batch)
+{
+	int r = outer_batch_put(batch);
+
+	return r < 0 ? fail_errno(r, "cannot install the maps of vports") : 0;
 }
 
 int ports_install(const struct object *object, struct port *const *ports, size_t nr)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
-	int r;
+	char folder[PATH_MAX];
+	int r = 0;
 
-	for (size_t i = 0; i < nr * ARRAY_SIZE(parts); i++) {
-		r = install_part(object, &parts[i % ARRAY_SIZE(parts)],
-				 ports[i / ARRAY_SIZE(parts)], &batch);
-		if (r < 0)
-			return r;
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		pin_vport_path(object->instance, ports[i]->spec->name, NULL, folder);
+		if (!ports[i]->installed)
+			r = install_parts(object, folder, ports[i]->slot, &batch);
+		ports[i]->installed = true;
 	}
-	r = outer_batch_put(&batch);
-	return r < 0 ? fail_errno(r, "cannot install the maps of vports") : 0;
+	return r < 0 ? r : install_batch(&batch);
+}
+
+int port_prepare_folder(const struct object *object, const char *folder,
+			const struct dfw_port_config *config)
+{
+	_cleanup_outer_batch_ struct outer_batch batch = {};
+	int r = make_parts(object, folder, config);
+
+	if (r == 0)
+		r = install_parts(object, folder, config->slot, &batch);
+	return r < 0 ? r : install_batch(&batch);
 }
 
 /* The three maps of flows fit only together. New ones are first pinned as NAME%next, in this order.
@@ -416,6 +441,8 @@ int port_adopt(const struct object *object, struct vport_spec **spec,
 		if (r < 0)
 			return r;
 	}
+	/* A dfwd that died while it installed the maps never made the vport ready. */
+	new->installed = config->flags & DFW_PORT_READY;
 	r = check_part(object, new, &object->rule_totals, "rule_totals");
 	if (r == 0)
 		r = install_next_tables(object, new);

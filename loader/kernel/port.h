@@ -36,6 +36,7 @@ struct port {
 	bool late;	    /* its VM sent before the device was enforced; not in force since */
 	bool left_out;	 /* made by a pattern, refused by the policy: denies until the next one */
 	bool listed;	 /* see port_set_listed */
+	bool installed;	 /* its maps are in the outer maps */
 	bool same_banks; /* both banks have the same config and rules */
 	bool sized;	 /* its maps have the sizes that its profile gives them */
 	struct dfw_port_config config;	  /* the active bank's */
@@ -67,14 +68,22 @@ static inline void port_cleanup(struct port **port)
  * logged. */
 int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		const struct dfw_profile *profile, struct port **port);
-/* port_create() in two steps, for a caller that adds to the config in between. */
+/* port_create() in two steps, for a caller that adds to the config in between. `prepared`: NULL,
+ * or a folder from port_prepare_folder() that already has this config. The vport takes it over. */
 struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
 					const struct dfw_profile *profile);
 int port_create_with(const struct object *object, struct vport_spec **spec,
-		     const struct dfw_port_config *config, struct port **port);
+		     const struct dfw_port_config *config, const char *prepared,
+		     struct port **port);
 
-/* Puts the maps of new vports into the outer maps. Uses one batch, since each update of a map of
- * maps waits for a grace period. */
+/* Makes, pins and installs the maps for a config before there is a vport. Errors are logged. */
+int port_prepare_folder(const struct object *object, const char *folder,
+			const struct dfw_port_config *config);
+/* Whether two profiles give a vport's maps the same sizes. */
+bool port_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b);
+
+/* Puts the maps of those vports into the outer maps that are not `installed`. Uses one batch, since
+ * each update of a map of maps waits for a grace period. */
 int ports_install(const struct object *object, struct port *const *ports, size_t nr);
 
 /* Adopts a vport that the kernel has; `config` is its active config. -ESTALE: its maps do not have

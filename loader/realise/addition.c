@@ -33,7 +33,8 @@ int addition_create(const struct realised *realised, struct vport_spec **spec, u
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	staged.config.flags &= ~DFW_PORT_READY;
-	r = port_create_with(realised->object, spec, &staged.config, port);
+	r = spare_create_port(realised->object, &realised->ports->spare, spec, &staged.config,
+			      port);
 	if (r < 0)
 		return r;
 	(*port)->rules = TAKE_PTR(rules);

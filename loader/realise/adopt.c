@@ -132,7 +132,8 @@ static int adopt_port(struct realised *realised, struct found *found, struct por
 
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot read its rules", port->spec->name);
-	if (found->pin_is_active[port->slot] && rules_pin_is_active(realised, port))
+	if (found->pin_is_active[port->slot] &&
+	    (!port->installed || rules_pin_is_active(realised, port)))
 		return 0;
 	r = fold_left_over(realised, found, port);
 	if (r < 0)
@@ -177,6 +178,9 @@ static int read_folder(const struct realised *realised, const char *name, struct
 
 		r = active < 0 ? active : map_get(active, &zero, &config);
 	}
+	/* The slot still has the maps of a spare. */
+	if (r == 0 && strncmp(config.name, name, sizeof(config.name)) != 0)
+		return -ENOENT;
 	return r < 0 ? r : note_config(found, slot, &config);
 }
 
@@ -283,9 +287,8 @@ static int restore_one(struct realised *realised, const json_t *entry, struct fo
 
 static int restore_all(struct realised *realised, const json_t *list, struct found *found)
 {
-	_cleanup_free_ struct port **made = NULL;
-	size_t nr = 0, i;
 	const json_t *entry;
+	size_t i;
 
 	json_array_foreach (list, i, entry) {
 		int r = restore_one(realised, entry, found);
@@ -293,13 +296,7 @@ static int restore_all(struct realised *realised, const json_t *list, struct fou
 		if (r < 0)
 			return r;
 	}
-	made = calloc(realised->ports->nr + 1, sizeof(struct port *));
-	if (!made)
-		return fail_errno(-ENOMEM, "cannot restore the vports");
-	for (i = 0; i < realised->ports->nr; i++)
-		if (realised->ports->list[i]->made_ns)
-			made[nr++] = realised->ports->list[i];
-	return ports_install(realised->object, made, nr);
+	return ports_install(realised->object, realised->ports->list, realised->ports->nr);
 }
 
 /* Counts the vports that the kernel has and `list` (may be NULL) lacks, except those whose addition

@@ -144,12 +144,21 @@ int ports_check_room(const struct ports *ports, size_t nr_new)
 
 int ports_free_slot(const struct ports *ports, uint32_t *slot)
 {
-	int r = ports_check_room(ports, 1);
+	const int spare = spare_slot(ports->object), r = ports_check_room(ports, 1);
 
-	*slot = 0;
+	*slot = spare >= 0 && !ports->slots[spare] ? (uint32_t)spare : 0;
 	while (r == 0 && ports->slots[*slot])
 		(*slot)++;
 	return r;
+}
+
+void ports_renew_spare(struct ports *ports)
+{
+	uint32_t slot;
+
+	if (ports->spare.state == SPARE_WANTED && ports->nr < DFW_MAX_PORTS &&
+	    ports_free_slot(ports, &slot) == 0)
+		spare_make(ports->object, &ports->spare, slot, profile_default());
 }
 
 void ports_reindex(struct ports *ports, const struct port *port)

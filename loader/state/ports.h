@@ -9,6 +9,7 @@
 #include "loader/kernel/hooks.h"
 #include "loader/kernel/links.h"
 #include "loader/kernel/port.h"
+#include "loader/kernel/spare.h"
 #include "news.h"
 #include "vport_index.h"
 #include "wanted.h"
@@ -27,6 +28,7 @@ struct ports {
 	struct port *slots[DFW_MAX_PORTS];
 	struct vport_index index; /* of `slots`: see ports_reindex() */
 	bool unsaved;		  /* the last write of vports.json has failed */
+	struct spare spare;
 	struct news news;
 };
 
@@ -47,8 +49,10 @@ bool ports_must_unlearn(const struct ports *ports, const struct vport_spec *spec
 /* -ENOSPC (logged): the host cannot take that many more vports. */
 int ports_check_room(const struct ports *ports, size_t nr_new);
 
-/* -ENOSPC: logged. */
+/* Finds the slot for the next vport: the spare's, or else the first free one. -ENOSPC: logged. */
 int ports_free_slot(const struct ports *ports, uint32_t *slot);
+/* Makes a new spare if the last vport has asked for one. */
+void ports_renew_spare(struct ports *ports);
 
 /* Inserts the vport. The list takes ownership. */
 int ports_insert(struct ports *ports, struct port *port);

@@ -67,10 +67,29 @@ static bool del(void)
 	return host_asks("vport-del", json_pack("{s:s}", "name", "vm3"));
 }
 
+static bool has_spare_or_is_dead(void)
+{
+	return dfwd_gone() || host_has_spare();
+}
+
+/* dfwd makes the next spare after its answer, and may die there, too. */
+static bool add_and_renew(void)
+{
+	return add() && until(has_spare_or_is_dead);
+}
+
+/* A dfwd has a spare only after it has added a vport. */
+static bool del_and_renew(void)
+{
+	return del() && add_and_renew() && del();
+}
+
 /* A device without a vport passes everything. */
 static enum state added_by_packets(void)
 {
-	return opens(3, FORBIDDEN) ? BEFORE : AFTER;
+	if (opens(3, FORBIDDEN))
+		return BEFORE;
+	return !host->dfwd || opens(3, 7000) ? AFTER : WRONG;
 }
 
 static enum state added_by_files(void)
@@ -398,6 +417,28 @@ static bool each_call_of_a_start(void)
 	return true;
 }
 
+/* dfwd dies in its first start after a boot, when it makes all vports from its files. */
+static bool each_call_of_a_boot(void)
+{
+	const unsigned int step = (upgrade_step + 1) / 2;
+	unsigned int call = first_call;
+
+	for (bool died = true; died; call += step) {
+		if (!host_asks("shutdown", json_pack("{s:b}", "detach", true)))
+			return complain("a boot", call, "dfwd does not detach");
+		dfwd_end(SIGTERM);
+		kernel_collect();
+		*host->calls_left = call;
+		dfwd_start();
+		died = dfwd_died();
+		if ((died && !dfwd_start()) || !connects() || harm() ||
+		    policy_by_packets() != BEFORE)
+			return complain("a boot", call, "the policy is not in force");
+	}
+	printf("# a boot: less than %u calls\n", call - step);
+	return true;
+}
+
 static bool is_attached(void)
 {
 	uint32_t ids[16];
@@ -481,6 +522,7 @@ static const struct scenario scenarios[] = {
 	{"uplink add", uplink, no_uplink, uplink_by_packets, uplink_by_files},
 	{"uplink del", no_uplink, uplink, no_uplink_by_packets, no_uplink_by_files},
 	{"bridge guard", guard, no_guard, guarded_by_packets, guarded_by_files},
+	{"vport add with a spare", add_and_renew, del_and_renew, added_by_packets, added_by_files},
 };
 
 static const struct scenario *const all = scenarios, *const end = scenarios +
@@ -571,6 +613,12 @@ int main(int argc, char **argv)
 		TEST("a new device")
 		{
 			CHECK(each_call_of_a_new_device());
+		}
+	}
+	if (!host->real && (!only || strstr("a boot", only))) {
+		TEST("a boot")
+		{
+			CHECK(each_call_of_a_boot());
 		}
 	}
 	if (only)

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <limits.h>
+
+#include "file.h"
+#include "maps.h"
+#include "spare.h"
+#include "view_pins.h"
+
+#define FOLDER "spare"
+
+int spare_slot(const struct object *object)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int map = pin_open(pin_path(object->instance, FOLDER "/config", path));
+	struct dfw_port_config config;
+	const uint32_t zero = 0;
+	int r;
+
+	if (map < 0 || !map_has_shape(map, &object->configs.inner))
+		return -ENOENT;
+	r = map_get(map, &zero, &config);
+	return r < 0 ? r : config.slot < DFW_MAX_PORTS ? (int)config.slot : -ESTALE;
+}
+
+void spare_make(const struct object *object, struct spare *spare, uint32_t slot,
+		const struct dfw_profile *profile)
+{
+	const struct dfw_port_config config = {
+		.slot = slot, .hits_count = spare->hits_count, .profile = *profile};
+	char path[PATH_MAX];
+	int r = port_prepare_folder(object, pin_path(object->instance, FOLDER, path), &config);
+
+	spare->profile = *profile;
+	spare->state = r < 0 ? SPARE_NONE : SPARE_READY;
+}
+
+void spare_drop(const struct object *object, struct spare *spare)
+{
+	char path[PATH_MAX];
+
+	spare->state = SPARE_NONE;
+	directory_remove(pin_path(object->instance, FOLDER, path));
+}
+
+static int replace_spare_rules(const struct object *object, const struct dfw_port_config *config)
+{
+	_cleanup_close_ int map = port_make_hits(object, "rules", config->hits_count);
+	const uint32_t keys[DFW_BANKS] = {bank_index(config->slot, 0), bank_index(config->slot, 1)};
+	const int maps[DFW_BANKS] = {map, map};
+	char path[PATH_MAX];
+	int r = map < 0 ? map : pin_replace(map, pin_path(object->instance, FOLDER "/rules", path));
+
+	return r < 0 ? r : map_put_batch(object->hits.fd, keys, maps, sizeof(map), DFW_BANKS);
+}
+
+/* Gives the spare the vport's config. False: the vport needs maps of its own. */
+static bool adapt_spare(const struct object *object, const struct spare *spare,
+			const struct dfw_port_config *config)
+{
+	_cleanup_close_ int map = -1;
+	const uint32_t zero = 0;
+	char path[PATH_MAX];
+
+	if (spare->state != SPARE_READY || spare_slot(object) != (int)config->slot ||
+	    !port_sizes_equal(&spare->profile, &config->profile))
+		return false;
+	if (spare->hits_count != config->hits_count && replace_spare_rules(object, config) < 0)
+		return false;
+	map = pin_open(pin_path(object->instance, FOLDER "/config", path));
+	return map >= 0 && map_put(map, &zero, config) == 0;
+}
+
+int spare_create_port(const struct object *object, struct spare *spare, struct vport_spec **spec,
+		      const struct dfw_port_config *config, struct port **port)
+{
+	const char *prepared = NULL;
+	char path[PATH_MAX];
+
+	if (adapt_spare(object, spare, config))
+		prepared = pin_path(object->instance, FOLDER, path);
+	else
+		spare_drop(object, spare);
+	*spare = (struct spare){.state = SPARE_WANTED, .hits_count = config->hits_count};
+	return port_create_with(object, spec, config, prepared, port);
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_SPARE_H
+#define DFW_LOADER_SPARE_H
+
+#include "port.h"
+
+/*
+ * The spare is a set of maps for the next vport. dfwd makes and installs it between requests, so a
+ * starting VM waits neither for memory nor for a grace period. Invariants:
+ *
+ *   - The spare's config denies everything, and no device leads to its slot.
+ *   - The next vport gets the spare's slot, even if it needs other maps. So no maps stay behind.
+ *   - Only the dfwd that made a spare uses its maps. A later one just reads the slot from its pins.
+ */
+struct spare {
+	enum { SPARE_NONE, SPARE_WANTED, SPARE_READY } state;
+	uint32_t hits_count; /* the size of its `rules` map: that of the last vport */
+	struct dfw_profile profile;
+};
+
+/* Returns the slot of the pinned spare, or a negative errno. The caller checks that it is free. */
+int spare_slot(const struct object *object);
+
+/* Makes the spare in a free slot, with the table sizes of `profile`. An error is logged, and the
+ * next vport then makes its own maps. */
+void spare_make(const struct object *object, struct spare *spare, uint32_t slot,
+		const struct dfw_profile *profile);
+
+/* As port_create_with(), but with the spare's maps if they fit. Afterwards there is no spare. */
+int spare_create_port(const struct object *object, struct spare *spare, struct vport_spec **spec,
+		      const struct dfw_port_config *config, struct port **port);
+
+/* Unpins the spare, because a vport with other maps takes its slot. */
+void spare_drop(const struct object *object, struct spare *spare);
+
+#endif
