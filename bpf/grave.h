@@ -36,14 +36,17 @@ static __always_inline bool grave_is_old(const struct dfw_grave *grave, __u64 no
 	return now_ns >= grave->dug_ns + DFW_GRAVE_SECONDS * 1000000000ULL;
 }
 
-/* Counts a grave that found no room, and returns the vport's state. The caller lends a `zero`,
- * because port_state would need more stack. */
+/* Counts a grave that found no room, and returns the vport's state. The grave's memory serves as
+ * the keys of both lookups, because port_state would need more stack. */
 static __always_inline struct dfw_port_state *grave_lost(const struct dfw_port_config *config,
-							 const __u32 *zero)
+							 struct dfw_grave *grave)
 {
-	void *inner = bpf_map_lookup_elem(&states, &config->slot);
-	struct dfw_port_state *state = inner ? bpf_map_lookup_elem(inner, zero) : NULL;
+	struct dfw_port_state *state;
+	void *inner;
 
+	grave->life = config->slot; /* see port_map */
+	inner = bpf_map_lookup_elem(&states, &grave->life);
+	state = inner ? bpf_map_lookup_elem(inner, &grave->zero) : NULL;
 	if (state)
 		__sync_fetch_and_add(&state->graves_lost, 1);
 	return state;
@@ -65,7 +68,7 @@ DFW_STAGE int grave_dig(const struct dfw_port_config *config, const struct dfw_f
 		return 0;
 	if (bpf_map_update_elem(&graves, name, &grave, BPF_ANY) == 0)
 		return 0;
-	state = grave_lost(config, &grave.zero);
+	state = grave_lost(config, &grave);
 	if (state)
 		state->adopts_until_ns = 0;
 	return 0;
@@ -81,7 +84,7 @@ DFW_STAGE int grave_dig_first(const struct dfw_port_config *config, const struct
 
 	if (name && !bpf_map_lookup_elem(&graves, name) &&
 	    bpf_map_update_elem(&graves, name, &grave, BPF_NOEXIST))
-		grave_lost(config, &grave.zero);
+		grave_lost(config, &grave);
 	return 0;
 }
 
