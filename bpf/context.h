@@ -23,7 +23,7 @@
 #define ETH_P_802_3_MIN 0x0600
 #endif
 
-/* Branch hints keep the code for the common packets contiguous. */
+/* Branch hints. clang moves few cold blocks of a BPF program aside, so they gain little. */
 #define likely(condition)   __builtin_expect(!!(condition), 1)
 #define unlikely(condition) __builtin_expect(!!(condition), 0)
 
@@ -70,7 +70,7 @@ static __always_inline __u64 context_now_ns(void)
 {
 	__u64 tick = bpf_jiffies64(), now_ns;
 
-	if (coarse_clock.tick == tick)
+	if (likely(coarse_clock.tick == tick))
 		return coarse_clock.now_ns;
 	now_ns = bpf_ktime_get_coarse_ns();
 	coarse_clock.now_ns = now_ns;
@@ -208,7 +208,7 @@ static __always_inline __u32 context_gso_segs(context_t *ctx)
 static __always_inline bool context_tag(context_t *ctx, __u16 *vlan)
 {
 	*vlan = 0;
-	if (!ctx->vlan_present)
+	if (likely(!ctx->vlan_present))
 		return false;
 	*vlan = ctx->vlan_proto == bpf_htons(ETH_P_8021Q) ? ctx->vlan_tci & VLAN_VID_MASK
 							  : VLAN_FOREIGN;

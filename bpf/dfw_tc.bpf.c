@@ -703,7 +703,7 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 	if (direction == DFW_IN && unlikely(path_marked(ctx)))
 		path_learn(ctx, slot);
 	p = packet_enter(PACKET_PLACE_TRAFFIC, direction, slot);
-	if (!p)
+	if (unlikely(!p))
 		return TC_ACT_SHOT;
 	config = port_config(slot, p->bank);
 	if (unlikely(!config)) {
@@ -712,13 +712,14 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		count_reason(p, DFW_REASON_NOT_READY);
 		return TC_ACT_SHOT;
 	}
-	if ((config->flags & (DFW_PORT_READY | DFW_PORT_HELD | DFW_PORT_BESIDE)) ==
-		    DFW_PORT_READY &&
-	    lane_parse(ctx, &lane, p, config, direction) && lane_sum_ok(ctx, &lane, p, config)) {
-		struct dfw_flow_entry *entry = lane_find(&lane, p);
+	if (likely((config->flags & (DFW_PORT_READY | DFW_PORT_HELD | DFW_PORT_BESIDE)) ==
+			   DFW_PORT_READY &&
+		   lane_parse(ctx, &lane, p, config, direction) &&
+		   lane_sum_ok(ctx, &lane, p, config))) {
+		struct dfw_flow_entry *entry = lane_find(&lane, p, direction);
 
 		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))
-			return go_on(ctx, p, TC_ACT_UNSPEC);
+			return direction == DFW_OUT ? path_take(ctx, p->now_ns) : TC_ACT_UNSPEC;
 		/* The lane has read the whole key, and reads neither fragments nor ICMP. */
 		if (!dhcp_server_speaks(p)) {
 			lane_leave(ctx, p);

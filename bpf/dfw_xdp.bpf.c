@@ -45,13 +45,14 @@ static __always_inline bool may_answer(const struct packet *p)
 }
 
 /* Turns the SYN into a challenge. On false the frame is unchanged. */
-static __always_inline bool ask(struct xdp_md *ctx, struct packet *p)
+DFW_STAGE bool ask(struct xdp_md *ctx, struct packet *p)
 {
-	__u32 bytes = ETHERNET_BYTES + answer_ip_bytes(p) + sizeof(struct tcp);
 	struct answer_frame frame = {};
+	__u32 bytes;
 
-	if (!context_load(ctx, 0, &frame.ethernet, sizeof(frame.ethernet)))
+	if (!p || !answerable(p) || !context_load(ctx, 0, &frame.ethernet, sizeof(frame.ethernet)))
 		return false;
+	bytes = ETHERNET_BYTES + answer_ip_bytes(p) + sizeof(struct tcp);
 	answer_turn(&frame);
 	answer_fill_ip(p, &frame, true, sizeof(struct tcp));
 	answer_place_tcp(p, &frame, false);
@@ -62,47 +63,66 @@ static __always_inline bool ask(struct xdp_md *ctx, struct packet *p)
 	return true;
 }
 
-/* Decides a frame without a flow. `whole`: no tag was stripped from the frame. */
-static __always_inline enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p,
-					       const struct dfw_port_config *config, bool whole)
+/* Returns the vport's config, or NULL if the vport passes no packets now. */
+static __always_inline const struct dfw_port_config *ready_config(const struct packet *p)
 {
-	const struct lane_ruling ruling = lane_judge(p, config);
-	bool asks = ruling.reason == DFW_REASON_SYN_CHALLENGE;
+	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;
 
+	return config && (config->flags & (DFW_PORT_READY | DFW_PORT_HELD)) == DFW_PORT_READY
+		       ? config
+		       : NULL;
+}
+
+/* Decides a frame without a flow. `whole`: no tag was stripped from the frame. */
+DFW_STAGE enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
+{
+	const struct dfw_port_config *config = ready_config(p);
+	struct lane_ruling ruling;
+	bool asks;
+
+	if (!config)
+		return DFW_WAY_NOT_READY;
+	ruling = lane_judge(p, config);
+	asks = ruling.reason == DFW_REASON_SYN_CHALLENGE;
 	if (ruling.reason == DFW_REASON_PASSED || (asks && !(whole && may_answer(p))) ||
 	    !lane_refuse(ctx, p, config, &ruling))
 		return DFW_WAY_UNDECIDED;
-	return asks && answerable(p) && ask(ctx, p) ? DFW_WAY_ASKED : DFW_WAY_DROPPED;
+	return asks && ask(ctx, p) ? DFW_WAY_ASKED : DFW_WAY_DROPPED;
 }
 
-/* Decides a frame for the path's vport. DIRECT, DROPPED and ASKED are verdicts. Any other result
- * means that nothing has changed. */
-static __always_inline enum dfw_way decide(struct xdp_md *ctx, struct packet *p,
-					   const struct dfw_path *path, bool whole)
+/* Parses a frame, and decides it by its flow. Returns a way, or STAGE_GO_ON if there is no flow. */
+DFW_STAGE int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags)
 {
-	const struct dfw_port_config *config = port_config(p->slot, p->bank);
+	const struct dfw_port_config *config = ready_config(p);
 	struct dfw_flow_entry *entry;
 	struct lane lane;
 
-	if (!config || (config->flags & (DFW_PORT_READY | DFW_PORT_HELD)) != DFW_PORT_READY)
+	if (!config)
 		return DFW_WAY_NOT_READY;
 	if (!lane_parse(ctx, &lane, p, config, DFW_IN))
 		return DFW_WAY_NOT_PLAIN;
-	entry = lane_find(&lane, p);
-	if (!entry) {
-		if (!lane_sum_ok(ctx, &lane, p, config))
-			return DFW_WAY_NOT_PLAIN;
-		return decide_new(ctx, p, config, whole);
-	}
-	if (!(path->flags & DFW_PATH_FAST))
+	entry = lane_find(&lane, p, DFW_IN);
+	if (!entry)
+		return lane_sum_ok(ctx, &lane, p, config) ? STAGE_GO_ON : DFW_WAY_NOT_PLAIN;
+	if (!(path_flags & DFW_PATH_FAST))
 		return DFW_WAY_OFF;
-	if (!(path->flags & DFW_PATH_XMIT))
+	if (!(path_flags & DFW_PATH_XMIT))
 		return DFW_WAY_NO_XMIT;
 	if (is_bulk(p, &entry->flow))
 		return DFW_WAY_BULK;
 	if (!lane_sum_ok(ctx, &lane, p, config))
 		return DFW_WAY_NOT_PLAIN;
 	return lane_pass(&lane, p, entry, config, DFW_IN) ? DFW_WAY_DIRECT : DFW_WAY_UNDECIDED;
+}
+
+/* Decides a frame for the path's vport. DIRECT, DROPPED and ASKED are verdicts. Any other result
+ * means that nothing has changed. The stages run one after the other, so they share the stack. */
+static __always_inline enum dfw_way decide(struct xdp_md *ctx, struct packet *p,
+					   const struct dfw_path *path, bool whole)
+{
+	const int way = decide_known(ctx, p, path->flags);
+
+	return way == STAGE_GO_ON ? decide_new(ctx, p, whole) : (enum dfw_way)way;
 }
 
 /* Like decide, for a frame whose tag the bridge would strip. Strips the tag first. */

@@ -49,6 +49,7 @@ struct lane {
 	bool v6;
 
 	struct bucket bucket; /* of the flow's key */
+	__u64 tops;	      /* its tags that match */
 };
 
 /* Looks up the vport's maps first, as the frame may miss the cache. False: a map is missing. */
@@ -58,7 +59,7 @@ static __always_inline bool lane_enter(struct lane *lane, const struct packet *p
 	lane->flows = port_map(&flows, p);
 	lane->hits = port_hits(p);
 	lane->of_direction = port_counters(p->slot, direction);
-	return lane->flows && lane->hits && lane->of_direction;
+	return likely(lane->flows && lane->hits && lane->of_direction);
 }
 
 /* The MAC at this place of the frame, see mac_number. */
@@ -78,6 +79,13 @@ static __always_inline bool lane_macs(const struct ethernet *ethernet,
 		return false;
 	if (!config->nr_macs || !(config->profile.flags & DFW_PROFILE_GUARD_MAC))
 		return true;
+	if (likely(config->nr_macs == 1)) {
+		const __u64 own = *(const __u64 *)&config->macs[0];
+
+		return direction == DFW_OUT ? lane_mac(ethernet->source) == own
+					    : lane_mac(ethernet->destination) == own &&
+						      lane_mac(ethernet->source) != own;
+	}
 	if (direction == DFW_OUT)
 		return port_owns_number(config, lane_mac(ethernet->source));
 	return port_owns_number(config, lane_mac(ethernet->destination)) &&
@@ -110,7 +118,7 @@ static __always_inline bool lane_read_link(context_t *ctx, struct lane *lane, st
 		lane->vlan = bpf_ntohs(tag->tci) & VLAN_VID_MASK;
 		type = tag->type;
 	}
-	if (unlikely((lane->vlan && !port_owns_vlan(config, lane->vlan)) ||
+	if (unlikely((unlikely(lane->vlan) && !port_owns_vlan(config, lane->vlan)) ||
 		     !lane_macs(ethernet, config, direction)))
 		return false;
 	lane->v6 = type == bpf_htons(ETH_P_IPV6);
@@ -159,7 +167,8 @@ static __always_inline bool lane_read(context_t *ctx, struct lane *lane, struct 
 	const struct udp *ports; /* TCP has them in the same place */
 
 	if (!lane_read_link(ctx, lane, p, config, direction) ||
-	    !(lane->v6 ? lane_read_ip6(lane, p, direction) : lane_read_ip4(lane, p, direction)) ||
+	    !(unlikely(lane->v6) ? lane_read_ip6(lane, p, direction)
+				 : lane_read_ip4(lane, p, direction)) ||
 	    (lane->protocol != PROTOCOL_UDP && lane->protocol != PROTOCOL_TCP))
 		return false;
 	ports = lane->transport;
@@ -170,9 +179,9 @@ static __always_inline bool lane_read(context_t *ctx, struct lane *lane, struct 
 		lane->protocol);
 	p->hash = flow_hash(&p->key);
 	lane->bucket = table_bucket(lane->flows, p->hash);
-	if (!lane->bucket.page)
+	if (unlikely(!lane->bucket.page))
 		return false;
-	bucket_approach(lane->bucket, p->hash);
+	lane->tops = bucket_approach(lane->flows, lane->bucket, p->hash);
 	return true;
 }
 
@@ -239,7 +248,8 @@ static __always_inline bool lane_check_udp(context_t *ctx, const struct lane *la
 static __always_inline bool lane_check(context_t *ctx, const struct lane *lane, struct packet *p,
 				       const struct dfw_port_config *config)
 {
-	if (unlikely(!(lane->v6 ? lane_check_ip6(lane->ip, p) : lane_check_ip4(lane->ip, p)) ||
+	if (unlikely(!(unlikely(lane->v6) ? lane_check_ip6(lane->ip, p)
+					  : lane_check_ip4(lane->ip, p)) ||
 		     p->l3_offset + p->bytes > context_bytes(ctx)))
 		return false;
 	p->l4_bytes = p->l3_offset + p->bytes - p->l4_offset;
@@ -274,12 +284,14 @@ static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 }
 
 /* Returns a guess at the confirmed flow of an ordinary packet (see flow_guess). Changes nothing. */
-static __always_inline struct dfw_flow_entry *lane_find(const struct lane *lane, struct packet *p)
+static __always_inline struct dfw_flow_entry *lane_find(const struct lane *lane, struct packet *p,
+							const __u32 direction)
 {
-	if (p->key.protocol == PROTOCOL_TCP ? p->tcp_flags & (TCP_SYN | TCP_FIN | TCP_RST)
-					    : dhcp_server_speaks(p))
+	if (unlikely(lane->protocol == PROTOCOL_TCP
+			     ? p->tcp_flags & (TCP_SYN | TCP_FIN | TCP_RST)
+			     : direction == DFW_OUT && dhcp_server_speaks(p)))
 		return NULL;
-	return flow_guess(lane->bucket, p->slot, &p->key, p->hash);
+	return flow_guess(lane->bucket, lane->tops, p);
 }
 
 /* Tracks the packet and returns true if the locked flow passes it. */
@@ -291,7 +303,7 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
 		return false;
 	/* The first change of a watched flow must be reported. */
-	if (watched && !(flow->flags & DFW_FLOW_TOUCHED))
+	if (unlikely(watched) && !(flow->flags & DFW_FLOW_TOUCHED))
 		return false;
 	if (p->key.protocol == PROTOCOL_TCP) {
 		struct tcp_segment segment;
@@ -299,10 +311,11 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 		packet_segment(p, &segment);
 		return tcp_track_plain(flow, &segment, from);
 	}
-	if (flow->state != DFW_FLOW_UDP_STREAM && (watched || flow->state != DFW_FLOW_UDP_REPLIED))
+	if (unlikely(flow->state != DFW_FLOW_UDP_STREAM) &&
+	    (watched || flow->state != DFW_FLOW_UDP_REPLIED))
 		return false;
 	/* The full path revives a flow that was over (flow_turn) and parses payload (named.h). */
-	if (flow->flags & (DFW_FLOW_OVER | DFW_FLOW_HELPER) &&
+	if (unlikely(flow->flags & (DFW_FLOW_OVER | DFW_FLOW_HELPER)) &&
 	    (flow_helper(flow) == DFW_HELPER_SIP || flow_helper(flow) == DFW_HELPER_DNS ||
 	     (flow->flags & DFW_FLOW_OVER &&
 	      (from == DFW_REPLY || flow_age_cs(flow, p->now_ns) > UDP_STREAM_CS))))

@@ -59,7 +59,7 @@ static __always_inline struct dfw_flow_page *overflow_page(__u32 slot, __u32 num
 {
 	void *more = bpf_map_lookup_elem(&more_flows, &slot);
 
-	return more ? bpf_map_lookup_elem(more, &number) : NULL;
+	return likely(more) ? bpf_map_lookup_elem(more, &number) : NULL;
 }
 
 /* Locks a page that was looked up by this number. False: it is busy, or has been freed. */
@@ -174,20 +174,36 @@ DFW_STAGE int chain_place(__u32 slot, struct dfw_flow_page *head, __u32 home,
 	return NO_PLACE;
 }
 
+/* While a page of the array has sent so many flows on, most flows that are missing in their bucket
+ * are in the same bucket of the first overflow page. */
+#define CHAIN_SHORT_LEAST 4
+#define CHAIN_SHORT_MOST  80
+
+/* As bucket_guess, in the first overflow page of a short chain. */
+static __always_inline struct dfw_flow_entry *chain_guess_short(__u32 slot, struct bucket head,
+								const struct dfw_flow_key *key,
+								__u64 hash)
+{
+	struct dfw_flow_page *page;
+	struct bucket bucket;
+
+	if (head.page->elsewhere - CHAIN_SHORT_LEAST > CHAIN_SHORT_MOST - CHAIN_SHORT_LEAST)
+		return NULL;
+	page = overflow_page(slot, dfw_overflow_page(&head.page->overflow, hash, 0));
+	if (unlikely(!page))
+		return NULL;
+	bucket = page_bucket(page, head.number);
+	return bucket_guess(bucket, bucket_tops(bucket, hash), key);
+}
+
 #define CHAIN_GUESS_DEPTH 3
-/* The XDP program has two lanes, which the verifier of Linux 6.1 finds large enough. */
-#ifdef DFW_XDP
-#define CHAIN_GUESS_CALL __noinline
-#else
-#define CHAIN_GUESS_CALL __always_inline
-#endif
 
 /* Returns an entry that is probably the key's, with fewer calls than chain_place. In a full table
  * it misses about one flow in a hundred, which the full path then finds. */
-static CHAIN_GUESS_CALL struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
-							   __u32 home,
-							   const struct dfw_flow_key *key,
-							   __u64 hash)
+static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
+							  __u32 home,
+							  const struct dfw_flow_key *key,
+							  __u64 hash)
 {
 	struct dfw_flow_entry *entry = page_guess(head, key, hash);
 	struct dfw_flow_page *page = head;

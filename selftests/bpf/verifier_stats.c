@@ -139,6 +139,9 @@ static int measure_program(const char *path, const struct bpf_object *loaded, st
 		stats->states = number_behind(log, "peak_states ");
 		stats->microseconds = number_behind(log, "verification time ");
 		stats->stack = stack_of(log);
+		if (stats->error)
+			fprintf(stderr, "not ok %s, %s: %.*s\n", path, stats->name,
+				(int)strcspn(log, "\n"), log);
 	}
 	bpf_object__close(object);
 	return r;
