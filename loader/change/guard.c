@@ -120,8 +120,6 @@ static void shut_link(const struct link_event *event, void *data)
 				  : shut_device(guard->hooks, event->ifindex, shutting->program);
 	if (r < 0)
 		log_errno(r, "device %s: cannot be shut until the datapath is loaded", event->name);
-	else
-		guard->shut = true;
 }
 
 static void shut_all(struct shutting *shutting)
@@ -136,6 +134,8 @@ void guard_shut(struct guard *guard)
 {
 	struct shutting shutting;
 
+	/* The previous dfwd may have died before it opened the devices that it enforced. */
+	guard->shut = true;
 	shutting_begin(guard, &shutting);
 	shut_all(&shutting);
 	shutting_end(&shutting);

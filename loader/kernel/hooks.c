@@ -161,13 +161,19 @@ static int tcx_begin(const struct hooks *hooks, const struct hook_owner *owner,
 static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *owner,
 			 const struct hook_side *side, int link)
 {
-	char path[PATH_MAX];
-	_cleanup_close_ int former = -1;
+	char path[PATH_MAX], temporary[PATH_MAX + sizeof(PIN_TEMPORARY)];
+	_cleanup_close_ int former = -1, left = -1;
 	int r;
 
 	side_path(hooks, owner, side, path);
 	former = pin_open(path);
-	r = pin_replace(link, path);
+	/* A link from tcx_link_left may have only its temporary pin, which pin_replace removes. */
+	snprintf(temporary, sizeof(temporary), "%s" PIN_TEMPORARY, path);
+	left = pin_open(temporary);
+	if (left >= 0 && tcx_link_info(left).id == tcx_link_info(link).id)
+		r = rename(temporary, path) < 0 ? -errno : 0;
+	else
+		r = pin_replace(link, path);
 	if (r == 0 && former >= 0 && tcx_link_info(former).id != tcx_link_info(link).id)
 		bpf_link_detach(former);
 	return r;
