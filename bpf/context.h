@@ -23,7 +23,7 @@
 #define ETH_P_802_3_MIN 0x0600
 #endif
 
-/* Branch hints. clang moves few cold blocks of a BPF program aside, so they gain little. */
+/* Branch hints. They gain little: see findings/clang-bpf-leaves-cold-code-in-line.sh. */
 #define likely(condition)   __builtin_expect(!!(condition), 1)
 #define unlikely(condition) __builtin_expect(!!(condition), 0)
 
