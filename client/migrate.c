@@ -81,6 +81,12 @@ int dfw_move_prepare(const char *instance, const char *vport, const char *to, un
 					   (int)(left < WAIT_SLICE_MS ? left : WAIT_SLICE_MS)),
 				 move);
 	}
+	if (r == 0 && wait_ms && !move->safe && !move->behind) {
+		snprintf(move->error, sizeof(move->error),
+			 "the destination is not ready, and may have an older policy: see `dfwctl "
+			 "cluster status`");
+		return -EAGAIN;
+	}
 	if (r == 0 && wait_ms && !move->safe) {
 		snprintf(move->error, sizeof(move->error),
 			 "%llu changes of flows are still to be copied, the oldest %lld ms old",

@@ -330,7 +330,7 @@ void move_on_pull(struct sync *sync, uint32_t from, const struct move_pull *mess
 /* store.c */
 void policy_init(struct sync *sync);
 void policy_tick(struct sync *sync);
-/* Has the host yet to report that the cluster's generation is in force there? */
+/* Does the host report an older generation than both the cluster's and ours? */
 bool policy_lags_on(const struct sync *sync, uint32_t host);
 void policy_on_entry(struct sync *sync, const struct entry *entry);
 

@@ -256,7 +256,8 @@ bool policy_lags_on(const struct sync *sync, uint32_t host)
 	struct host_info info;
 	uint32_t active = sync_host_info(sync, host, &info) ? 0 : info.active;
 
-	return active < sync->policy.manifest.active.number;
+	return active < sync->policy.manifest.active.number &&
+	       (!sync->policy.active || active < sync->policy.active);
 }
 
 static bool all_reported(const struct sync *sync)

@@ -66,7 +66,9 @@ static void test_lagging_host(void)
 		mkdir("/var/lib/dfw/t/policy", 0700);
 		CHECK(mkdir(obstacle, 0700) == 0);
 		CHECK(say(apply_policy()) && until(has_policy));
-		CHECK(say(!ready_to_leave() && strstr(said, "the cluster's policy")));
+		/* The hook for libvirt looks for these words. */
+		CHECK(say(!ready_to_leave() &&
+			  strstr(said, "the destination lacks the cluster's policy")));
 		CHECK(holds_at_home());
 		on(1);
 		CHECK(access("/sys/fs/bpf/dfw/t/vports/vm1", F_OK) < 0);
