@@ -256,6 +256,15 @@ static int make_port_folder(const struct object *object, const struct port *port
 	return r;
 }
 
+static int write_first_config(const struct object *object, const struct port *port)
+{
+	_cleanup_close_ int map = port_open_map(object, port, "config");
+	const uint32_t zero = 0;
+	int r = map < 0 ? map : map_put(map, &zero, &port->config);
+
+	return r < 0 ? fail_errno(r, "vport %s: cannot write its config", port->spec->name) : 0;
+}
+
 int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		const struct dfw_profile *profile, struct port **port)
 {
@@ -276,6 +285,8 @@ int port_create_with(const struct object *object, struct vport_spec **spec,
 	new->made_ns = monotonic_ns();
 	new->installed = prepared;
 	r = make_port_folder(object, new, prepared);
+	if (r == 0 && prepared)
+		r = write_first_config(object, new);
 	if (r == 0) {
 		new->state = port_open_map(object, new, "state");
 		r = new->state < 0 ? fail_errno(new->state, "vport %s", new->spec->name) : 0;

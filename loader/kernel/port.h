@@ -69,7 +69,7 @@ static inline void port_cleanup(struct port **port)
 int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		const struct dfw_profile *profile, struct port **port);
 /* port_create() in two steps, for a caller that adds to the config in between. `prepared`: NULL,
- * or a folder from port_prepare_folder() that already has this config. The vport takes it over. */
+ * or a folder from port_prepare_folder() with maps of the right sizes. The vport takes it over. */
 struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
 					const struct dfw_profile *profile);
 int port_create_with(const struct object *object, struct vport_spec **spec,

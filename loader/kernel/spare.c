@@ -29,10 +29,11 @@ void spare_make(const struct object *object, struct spare *spare, uint32_t slot,
 	const struct dfw_port_config config = {
 		.slot = slot, .hits_count = spare->hits_count, .profile = *profile};
 	char path[PATH_MAX];
-	int r = port_prepare_folder(object, pin_path(object->instance, FOLDER, path), &config);
 
-	spare->profile = *profile;
-	spare->state = r < 0 ? SPARE_NONE : SPARE_READY;
+	spare->state = SPARE_NONE;
+	if (port_sizes_equal(&spare->profile, profile) &&
+	    port_prepare_folder(object, pin_path(object->instance, FOLDER, path), &config) == 0)
+		spare->state = SPARE_READY;
 }
 
 void spare_drop(const struct object *object, struct spare *spare)
@@ -54,21 +55,14 @@ static int replace_spare_rules(const struct object *object, const struct dfw_por
 	return r < 0 ? r : map_put_batch(object->hits.fd, keys, maps, sizeof(map), DFW_BANKS);
 }
 
-/* Gives the spare the vport's config. False: the vport needs maps of its own. */
+/* Gives the spare room for the vport's rules. False: the vport needs maps of its own. */
 static bool adapt_spare(const struct object *object, const struct spare *spare,
 			const struct dfw_port_config *config)
 {
-	_cleanup_close_ int map = -1;
-	const uint32_t zero = 0;
-	char path[PATH_MAX];
-
 	if (spare->state != SPARE_READY || spare_slot(object) != (int)config->slot ||
 	    !port_sizes_equal(&spare->profile, &config->profile))
 		return false;
-	if (spare->hits_count != config->hits_count && replace_spare_rules(object, config) < 0)
-		return false;
-	map = pin_open(pin_path(object->instance, FOLDER "/config", path));
-	return map >= 0 && map_put(map, &zero, config) == 0;
+	return spare->hits_count == config->hits_count || replace_spare_rules(object, config) == 0;
 }
 
 int spare_create_port(const struct object *object, struct spare *spare, struct vport_spec **spec,
@@ -81,6 +75,6 @@ int spare_create_port(const struct object *object, struct spare *spare, struct v
 		prepared = pin_path(object->instance, FOLDER, path);
 	else
 		spare_drop(object, spare);
-	*spare = (struct spare){.state = SPARE_WANTED, .hits_count = config->hits_count};
+	*spare = (struct spare){SPARE_WANTED, config->hits_count, config->profile};
 	return port_create_with(object, spec, config, prepared, port);
 }

@@ -190,6 +190,7 @@ int main(void)
 		CHECK(takes_spare("{}"));
 		CHECK(takes_spare("{\"tags\": {\"role\": \"db\"}}"));
 		CHECK(!takes_spare("{\"profile\": \"small\"}"));
+		CHECK(add("{}") == SHORT);
 		CHECK(takes_spare("{\"profile\": \"loose\"}"));
 		check_against_restart();
 	}
