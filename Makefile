@@ -172,6 +172,8 @@ DFWCTL_OBJECTS := $(call obj,$(CTL) $(SECURE) sync/wire.c $(COMMON)) $(B)/libdfw
 $(B)/dfwctl: $(call obj,ctl/libraries.c) $(DFWCTL_OBJECTS)
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWCTL_FIRST_LIBS)
+# Its tables have thousands of pointers, which the loader reads faster in the packed form.
+$(B)/dfwctl: private LDFLAGS += -Wl,-z,pack-relative-relocs
 # dfwctl loads some libraries late (ctl/libraries.c). A copy that is linked with all of them gives
 # their names, and the dependencies of the Debian package.
 $(B)/obj/dfwctl: $(DFWCTL_OBJECTS)

@@ -53,15 +53,16 @@ int device_refuse(const struct port *port, const char *unfit)
 
 int device_enforce(struct enforcer *enforcer, struct port *port)
 {
-	uint32_t ifindex = links_index(port->spec->dev);
 	struct link_event link;
+	int r = links_find(port->spec->dev, &link);
 
-	if (!ifindex)
-		return 0;
-	if (links_get(ifindex, &link) == 0 && ports_find_owner(enforcer->ports, &link) != port)
+	if (r < 0)
+		return r == -ENODEV ? 0
+				    : fail_errno(r, "cannot ask for device %s", port->spec->dev);
+	if (ports_find_owner(enforcer->ports, &link) != port)
 		return 0;
 	return link.unfit ? device_refuse(port, link.unfit)
-			  : device_attach(enforcer, port, ifindex);
+			  : device_attach(enforcer, port, link.ifindex);
 }
 
 /* ---- Finding the device ---------------------------------------------------------------------- */
@@ -142,10 +143,9 @@ int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec)
 {
 	struct mac_check check = {.spec = spec};
 	int r = list_by_macs(enforcer, spec, check_link_mac, &check);
-	uint32_t ifindex = spec->nr_macs && !spec_names_device(spec) ? links_index(spec->dev) : 0;
 	struct link_event named;
 
-	if (ifindex && links_get(ifindex, &named) == 0)
+	if (spec->nr_macs && !spec_names_device(spec) && links_find(spec->dev, &named) == 0)
 		check_link_mac(&named, &check);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : check.r;
 }
@@ -154,24 +154,22 @@ int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec)
 
 int device_check(const char *name)
 {
-	uint32_t ifindex = links_index(name);
 	struct link_event link;
 
-	if (!ifindex)
+	if (links_find(name, &link) < 0)
 		return links_check_name(name);
-	if (links_get(ifindex, &link) < 0 || !link.unfit)
+	if (!link.unfit)
 		return 0;
 	return fail(-EINVAL, "dev: %s %s: it cannot be a vport's", name, link.unfit);
 }
 
 const char *device_of_host(const struct ports *ports, const char *name)
 {
-	uint32_t ifindex = links_index(name);
-	const char *why = NULL;
+	struct link_event link;
 
 	if (uplinks_find(ports->uplinks, name))
 		return "is an uplink, which leads to the other hosts";
-	return ifindex && links_host(ifindex, &why) == 0 ? why : NULL;
+	return links_find(name, &link) == 0 ? link.host : NULL;
 }
 
 int device_check_guest(const struct ports *ports, const char *name)

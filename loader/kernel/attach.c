@@ -12,6 +12,7 @@
 #include "links.h"
 #include "log.h"
 #include "maps.h"
+#include "shut.h"
 #include "util.h"
 #include "view.h"
 #include "view_pins.h"
@@ -53,20 +54,28 @@ static int slot_remove(const struct object *object, uint32_t ifindex)
 
 bool attach_is_late(uint32_t ifindex)
 {
-	uint64_t packets;
+	struct link_event link;
 
 	/* If the count is unreadable, assume that the VM has sent. */
-	return links_received(ifindex, &packets) < 0 || packets;
+	return links_get(ifindex, &link) < 0 || link.received;
+}
+
+static bool is_in_use(const char *device)
+{
+	struct link_event link;
+	int r = links_find(device, &link);
+
+	return r < 0 ? r != -ENODEV : link.received > 0;
 }
 
 int attach_adopts(const struct port *port)
 {
 	const struct vport_spec *spec = port->spec;
-	uint32_t seconds = spec->adopt_seconds, ifindex = links_index(spec->dev), zero = 0;
+	uint32_t seconds = spec->adopt_seconds, zero = 0;
 	struct dfw_port_state state = {};
 
 	if (seconds == ADOPT_IF_BUSY)
-		seconds = ifindex && !spec->arriving && attach_is_late(ifindex) ? ADOPT_SECONDS : 0;
+		seconds = !spec->arriving && is_in_use(spec->dev) ? ADOPT_SECONDS : 0;
 	if (!seconds)
 		return 0;
 	log_notice("vport %s: device %s is in use: for %u s the vport adopts existing connections "
@@ -149,11 +158,35 @@ int attach_keep(struct attaching *attaching, struct port *port)
 	return 0;
 }
 
+/* Gives the links of a shut device the datapath's programs. To add links and to remove the guard's
+ * would wait for two to four grace periods a device. False: the device needs new links. */
+static bool take_shut_links(const struct hooks *hooks, struct port *port, uint32_t ifindex)
+{
+	const struct hook_owner owner = owner_of_port(port), shut = shut_owner(hooks, ifindex);
+	uint32_t found;
+
+	if (port->ifindex || owner.front || hooks->hook != HOOK_TCX ||
+	    hooks_find(hooks, &shut, 0, &found) < 0 || found != ifindex ||
+	    slot_of(hooks->object, ifindex))
+		return false;
+	/* The pins move first, or a crash would leave the datapath among the guard's links. */
+	if (slot_put(hooks->object, ifindex, port->slot) < 0 ||
+	    hooks_pass(hooks, &shut, &owner) < 0 ||
+	    hooks_update(hooks, &owner, ifindex, &hooks->object->programs) < 0)
+		return false;
+	port->ifindex = ifindex;
+	port->late = attach_is_late(ifindex);
+	return true;
+}
+
 int attach_device(const struct hooks *hooks, struct port *port, uint32_t ifindex)
 {
-	_cleanup_attaching_ struct attaching attaching;
-	int r = attach_begin(hooks, port, ifindex, &attaching);
+	_cleanup_attaching_ struct attaching attaching = {};
+	int r;
 
+	if (take_shut_links(hooks, port, ifindex))
+		return 0;
+	r = attach_begin(hooks, port, ifindex, &attaching);
 	if (r == 0)
 		r = attach_keep(&attaching, port);
 	if (r < 0 && !port->attach_failed)

@@ -58,7 +58,7 @@ int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint
 /* The device may have gone. */
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
-/* Transfers the hooks of `from` to `to`, which must have none and use the same programs. */
+/* Transfers the hooks of `from` to `to`, which must have none. They keep their programs. */
 int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,
 	       const struct hook_owner *to);
 /* Finishes a hooks_pass that a crash has interrupted: takes the device's links from any vport. */

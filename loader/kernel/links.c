@@ -92,6 +92,16 @@ static uint32_t bridge_of(const struct nlmsghdr *header)
 	return 0;
 }
 
+static uint64_t received_packets(const struct nlmsghdr *header)
+{
+	const struct nlattr *stats = find_attribute(header, IFLA_STATS64);
+
+	_Static_assert(offsetof(struct rtnl_link_stats64, rx_packets) == 0, "the first counter");
+	return stats && mnl_attr_get_payload_len(stats) >= sizeof(uint64_t)
+		       ? mnl_attr_get_u64(stats)
+		       : 0;
+}
+
 static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
@@ -114,6 +124,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	if (mac && mnl_attr_get_payload_len(mac) == sizeof(event->mac))
 		memcpy(event->mac, mnl_attr_get_payload(mac), sizeof(event->mac));
 	event->host = why_host(header);
+	event->received = received_packets(header);
 	event->bridge = bridge_of(header);
 	return true;
 }
@@ -167,29 +178,39 @@ int links_check_name(const char *name)
 		    name, now);
 }
 
-/* Asks for one device. */
-static int request_link(uint32_t ifindex, mnl_cb_t callback, void *data)
-{
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct ifinfomsg *info;
-
-	request->nlmsg_type = RTM_GETLINK;
-	info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
-	info->ifi_index = (int)ifindex;
-	return netlink_ask(NETLINK_ROUTE, request, callback, data);
-}
-
 static int read_one(const struct nlmsghdr *header, void *data)
 {
 	read_link(header, data);
 	return MNL_CB_OK;
 }
 
+/* Asks for a device by its name or, if that is NULL, by its index. */
+static int request_link(uint32_t ifindex, const char *name, struct link_event *link)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
+
+	*link = (struct link_event){};
+	if (name && (!name[0] || strlen(name) >= IF_NAMESIZE))
+		return -ENODEV;
+	request->nlmsg_type = RTM_GETLINK;
+	info->ifi_index = (int)ifindex;
+	if (name)
+		mnl_attr_put_strz(request, IFLA_IFNAME, name);
+	return netlink_ask(NETLINK_ROUTE, request, read_one, link);
+}
+
 int links_get(uint32_t ifindex, struct link_event *link)
 {
-	*link = (struct link_event){};
-	return request_link(ifindex, read_one, link);
+	return request_link(ifindex, NULL, link);
+}
+
+int links_find(const char *name, struct link_event *link)
+{
+	int r = request_link(0, name, link);
+
+	return r == 0 && strcmp(link->name, name) != 0 ? -ENODEV : r;
 }
 
 /* Devices whose frames are the host's own, by the kernel's name of their kind. */
@@ -226,36 +247,6 @@ static const char *why_host(const struct nlmsghdr *header)
 		if (strcmp(kind, host_kinds[i].kind) == 0)
 			return host_kinds[i].why;
 	return NULL;
-}
-
-static int read_host(const struct nlmsghdr *header, void *data)
-{
-	*(const char **)data = why_host(header);
-	return MNL_CB_OK;
-}
-
-int links_host(uint32_t ifindex, const char **why)
-{
-	return request_link(ifindex, read_host, why);
-}
-
-static int read_received(const struct nlmsghdr *header, void *data)
-{
-	struct rtnl_link_stats64 stats = {};
-	const struct nlattr *attribute = find_attribute(header, IFLA_STATS64);
-	size_t bytes = attribute ? mnl_attr_get_payload_len(attribute) : 0;
-
-	/* The struct's size varies between kernels. */
-	if (bytes)
-		memcpy(&stats, mnl_attr_get_payload(attribute),
-		       bytes < sizeof(stats) ? bytes : sizeof(stats));
-	*(uint64_t *)data = stats.rx_packets;
-	return MNL_CB_OK;
-}
-
-int links_received(uint32_t ifindex, uint64_t *packets)
-{
-	return request_link(ifindex, read_received, packets);
 }
 
 static int count_filter(const struct nlmsghdr *header, void *data)

@@ -14,7 +14,8 @@ struct link_event {
 	uint8_t mac[6];
 	bool tap;	   /* a program such as QEMU is behind it */
 	const char *unfit; /* why it cannot be a vport's; NULL: it can */
-	const char *host;  /* why it carries the host's own frames, see links_host() */
+	const char *host;  /* why it carries the host's own frames, or NULL */
+	uint64_t received; /* packets; links_list() may leave them out */
 	uint32_t bridge;   /* ifindex of its bridge, or 0 */
 	bool gone;
 };
@@ -45,13 +46,8 @@ int links_check_name(const char *name);
 
 /* The device as it is now. 0 or a negative errno. */
 int links_get(uint32_t ifindex, struct link_event *link);
-
-/* *why: why the device carries the host's own frames and not those of one VM, NULL: it does not. 0
- * or a negative errno. */
-int links_host(uint32_t ifindex, const char **why);
-
-/* Reads how many packets the device has received, that is, how many its VM has sent. */
-int links_received(uint32_t ifindex, uint64_t *packets);
+/* The same by the name. -ENODEV also if that is only an alternative name. */
+int links_find(const char *name, struct link_event *link);
 
 /* 1: the clsact qdisc of the device has filters; 0: none. */
 int links_clsact_used(uint32_t ifindex);

@@ -55,12 +55,17 @@ int netlink_read(struct mnl_socket *socket, mnl_cb_t callback, void *data)
 	}
 }
 
+/* Most requests go to rtnetlink, so one socket stays open for them. A request takes it away, since
+ * its callback may ask, too. After an error the socket is closed, since answers may be left in it. */
+static struct mnl_socket *idle_socket;
+
 static int request_all(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data)
 {
-	_cleanup_mnl_ struct mnl_socket *socket = NULL;
+	_cleanup_mnl_ struct mnl_socket *socket =
+		bus == NETLINK_ROUTE ? TAKE_PTR(idle_socket) : NULL;
 	char message[MESSAGE_BYTES];
 	ssize_t bytes;
-	int r = open_netlink_socket(bus, 0, &socket);
+	int r = socket ? 0 : open_netlink_socket(bus, 0, &socket);
 
 	if (r < 0)
 		return r;
@@ -77,6 +82,8 @@ static int request_all(int bus, struct nlmsghdr *request, mnl_cb_t callback, voi
 		if (r < 0)
 			return -errno;
 	} while (r > MNL_CB_STOP);
+	if (bus == NETLINK_ROUTE && !idle_socket)
+		idle_socket = TAKE_PTR(socket);
 	return 0;
 }
 

@@ -181,8 +181,9 @@ static int make_parts(const struct object *object, const char *folder,
 	char path[PATH_MAX];
 	int r = directory_remove(folder);
 
-	if (r == 0)
-		r = directory_make(part_path(folder, UNLISTED, path), 0700);
+	if (r == 0 &&
+	    (mkdir(folder, 0755) < 0 || mkdir(part_path(folder, UNLISTED, path), 0700) < 0))
+		r = -errno;
 	if (r < 0)
 		return fail_errno(r, "%s", folder);
 	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)

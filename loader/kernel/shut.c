@@ -88,6 +88,15 @@ int shut_device(const struct hooks *hooks, uint32_t ifindex, int program)
 	return r < 0 ? r : hooks_shut(hooks, path, sides, ifindex, program);
 }
 
+struct hook_owner shut_owner(const struct hooks *hooks, uint32_t ifindex)
+{
+	struct hook_owner owner = {.sides = sides};
+
+	snprintf(owner.folder, sizeof(owner.folder), "../%s%s/%u", hooks->object->instance,
+		 DFW_SHUT_SUFFIX, ifindex);
+	return owner;
+}
+
 int shut_end(const char *instance, const char *run_dir, bool (*stays)(uint32_t ifindex, void *data),
 	     void *data)
 {

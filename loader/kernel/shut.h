@@ -19,6 +19,9 @@ int shut_program(const char *instance);
 /* `hooks`: its object need not be open. */
 int shut_device(const struct hooks *hooks, uint32_t ifindex, int program);
 
+/* The owner of a shut device's links. */
+struct hook_owner shut_owner(const struct hooks *hooks, uint32_t ifindex);
+
 /* Opens the devices for which `stays` says false; NULL: all. Returns how many stay shut, or a
  * negative errno, logged. */
 int shut_end(const char *instance, const char *run_dir, bool (*stays)(uint32_t ifindex, void *data),

@@ -140,7 +140,10 @@ static void answer_filters(const struct mnl_socket *mnl, const struct nlmsghdr *
 static int answer_link(const struct mnl_socket *mnl, const struct nlmsghdr *request)
 {
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(request);
-	const struct device *device = device_of((uint32_t)info->ifi_index);
+	const struct nlattr *name = mnl_nlmsg_get_payload_offset(request, sizeof(*info));
+	const struct device *device =
+		device_of(info->ifi_index ? (uint32_t)info->ifi_index
+					  : if_nametoindex(mnl_attr_get_str(name)));
 	char buffer[MESSAGE_BYTES];
 
 	if (!device)
