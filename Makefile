@@ -74,8 +74,8 @@ DFWSYNCD_LIBS := -lbpf -lelf -lz -lnanomsg -lsodium -lcurl -ljansson -lm
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
 EXPORT_LIBS = -lbpf -lelf -lz -lnanomsg -ljansson -lmicrohttpd -lfixbuf \
 	$(shell pkg-config --libs glib-2.0)
-DFWCTL_FIRST_LIBS := -lbpf -ljansson
-DFWCTL_LIBS := $(DFWCTL_FIRST_LIBS) -lnanomsg -lsodium -lncursesw -ltinfo
+DFWCTL_FIRST_LIBS := -ljansson
+DFWCTL_LIBS := $(DFWCTL_FIRST_LIBS) -lbpf -lnanomsg -lsodium -lncursesw -ltinfo
 TEST_LIBS := -lbpf -lelf -lz -lnanomsg -ljansson -lm -lpthread
 
 POLICY := $(wildcard policy/*.c) $(patsubst %.y,$(B)/%.tab.c,$(wildcard policy/*.y)) \

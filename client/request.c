@@ -302,6 +302,8 @@ static int send_request(const struct connection *to, const json_t *request)
 	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
 }
 
+void (*daemon_meanwhile)(void);
+
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
 		   json_t *arguments, json_t **reply)
 {
@@ -311,6 +313,8 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 	const struct connection to = {instance, daemon, fd};
 	int r = fd < 0 ? fd : send_request(&to, request);
 
+	if (r == 0 && daemon_meanwhile)
+		daemon_meanwhile();
 	return r < 0 ? r : receive_reply(&to, reply);
 }
 

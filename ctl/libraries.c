@@ -7,6 +7,8 @@
  * it against the library's header, and the linker names any that is missing. dfwctl has one thread.
  */
 #define NCURSES_NOMACROS
+#include <bpf/bpf.h>
+#include <bpf/libbpf.h>
 #include <curses.h>
 #include <dlfcn.h>
 #include <nanomsg/nn.h>
@@ -23,6 +25,14 @@ struct library {
 	void *handle;
 };
 
+/* dfwctl reports errors of pins and maps itself. */
+static int silence_libbpf(void)
+{
+	libbpf_set_print(NULL);
+	return 0;
+}
+
+static struct library bpf = {.soname = SONAME_bpf, .init = silence_libbpf};
 static struct library curses = {.soname = SONAME_ncursesw};
 static struct library nanomsg = {.soname = SONAME_nanomsg};
 static struct library sodium = {.soname = SONAME_sodium, .init = sodium_init};
@@ -59,6 +69,22 @@ typedef unsigned char *output;
 typedef unsigned long long length;
 
 /* clang-format off */
+int FORWARD(bpf, bpf_map_get_fd_by_id, (__u32 id), id)
+int FORWARD(bpf, bpf_map_get_next_key, (int map, const void *key, void *next), map, key, next)
+int FORWARD(bpf, bpf_map_lookup_batch,
+	    (int map, void *from, void *next, void *keys, void *values, __u32 *nr,
+	     const struct bpf_map_batch_opts *options),
+	    map, from, next, keys, values, nr, options)
+int FORWARD(bpf, bpf_map_lookup_elem, (int map, const void *key, void *value), map, key, value)
+int FORWARD(bpf, bpf_map_update_elem, (int map, const void *key, const void *value, __u64 flags),
+	    map, key, value, flags)
+int FORWARD(bpf, bpf_obj_get, (const char *path), path)
+int FORWARD(bpf, bpf_obj_get_info_by_fd, (int fd, void *info, __u32 *bytes), fd, info, bytes)
+int FORWARD(bpf, bpf_prog_test_run_opts, (int fd, struct bpf_test_run_opts *options), fd, options)
+__u32 FORWARD(bpf, libbpf_major_version, (void))
+int FORWARD(bpf, libbpf_num_possible_cpus, (void))
+libbpf_print_fn_t FORWARD(bpf, libbpf_set_print, (libbpf_print_fn_t print), print)
+
 int FORWARD(curses, cbreak, (void))
 int FORWARD(curses, curs_set, (int visibility), visibility)
 void FORWARD(curses, delscreen, (SCREEN *screen), screen)

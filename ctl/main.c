@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <bpf/libbpf.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -40,8 +39,6 @@ int main(int argc, char **argv)
 	enum exit_status status = parse_command_line(argc, argv, &call);
 
 	call.parse = parse_command_line;
-	/* dfwctl reports errors of pins and maps itself. */
-	libbpf_set_print(NULL);
 	if (status == EXIT_DONE)
 		status = run_invocation(&call);
 	if (status != EXIT_DONE && call.json)

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <bpf/libbpf.h>
+
 #include "client.h"
 #include "input.h"
 #include "instance.h"
@@ -216,6 +218,12 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	return EXIT_DONE;
 }
 
+/* print_changed() needs libbpf, and any call loads it: see libraries.c. */
+static void load_libbpf(void)
+{
+	libbpf_major_version();
+}
+
 static enum exit_status request_vport_change(const struct invocation *call, const char *command,
 					     const char *done)
 {
@@ -225,6 +233,7 @@ static enum exit_status request_vport_change(const struct invocation *call, cons
 
 	if (!arguments)
 		return no_memory();
+	daemon_meanwhile = load_libbpf;
 	status = vport_arguments(call, arguments);
 	if (status == EXIT_DONE)
 		status = client_call(call, command, json_incref(arguments), &result);
