@@ -9,6 +9,7 @@
 
 #include "ethtool.h"
 #include "file.h"
+#include "links.h"
 #include "log.h"
 #include "maps.h"
 #include "uplink.h"
@@ -375,7 +376,8 @@ int uplink_unpublish(const struct object *object, const struct uplink *uplink)
 
 /* ---- After a daemon that is dead ------------------------------------------------------------- */
 
-static int end_uplink(const char *instance, const char *run_dir, const struct dfw_uplink *uplink)
+static int end_uplink(const char *instance, const char *run_dir, int paths,
+		      const struct dfw_uplink *uplink)
 {
 	char part[DFW_DEVICE_NAME_LEN + 16], path[PATH_MAX];
 	int r;
@@ -386,21 +388,41 @@ static int end_uplink(const char *instance, const char *run_dir, const struct df
 		return r;
 	if (r == 0)
 		r = hooks_end_filters(run_dir, uplink->ifindex);
-	snprintf(part, sizeof(part), "uplinks/%.15s/xdp", uplink->name);
 	if (r == 0)
-		r = xdp_end(uplink->ifindex, pin_path(instance, part, path));
+		r = xdp_end(paths, uplink->ifindex);
 	return r < 0 ? fail_errno(r, "uplink %.15s: cannot detach", uplink->name) : 0;
+}
+
+/* A dfwd that died while it attached has made the uplink's folder, but has not listed its device. */
+static int end_unlisted(const char *instance, int paths)
+{
+	char path[PATH_MAX];
+	DIR *dir = opendir(pin_path(instance, "uplinks", path));
+	const struct dirent *entry;
+	int r = 0;
+
+	while (dir && r == 0 && (entry = readdir(dir))) {
+		const uint32_t ifindex = links_index(entry->d_name);
+
+		r = ifindex ? xdp_end(paths, ifindex) : 0;
+		if (r < 0)
+			fail_errno(r, "uplink %s: cannot detach", entry->d_name);
+	}
+	if (dir)
+		closedir(dir);
+	return r;
 }
 
 int uplinks_end_all(const char *instance, const char *run_dir)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map = pin_open(pin_path(instance, "uplink_list", path));
+	_cleanup_close_ int paths = pin_open(pin_path(instance, "paths", path));
 	struct dfw_uplink uplink;
 	int r = 0;
 
 	for (uint32_t i = 0; map >= 0 && i < DFW_MAX_UPLINKS && r == 0; i++)
 		if (map_get(map, &i, &uplink) == 0 && uplink.name[0])
-			r = end_uplink(instance, run_dir, &uplink);
-	return r;
+			r = end_uplink(instance, run_dir, paths, &uplink);
+	return r < 0 ? r : end_unlisted(instance, paths);
 }

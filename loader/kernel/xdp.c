@@ -104,11 +104,11 @@ static int detach_program(const struct xdp_multiprog *programs, struct xdp_progr
 	return xdp_program__detach(program, (int)ifindex, xdp_multiprog__attach_mode(programs), 0);
 }
 
-static struct xdp_program *find_ours(const struct object *object,
-				     const struct xdp_multiprog *programs)
+/* Our program is the one that uses our map `paths`. A crash may have kept it from being pinned. */
+static struct xdp_program *find_ours(int paths, const struct xdp_multiprog *programs)
 {
 	struct xdp_program *program = NULL;
-	uint32_t map = map_id(object->paths);
+	uint32_t map = map_id(paths);
 
 	while (programs && (program = next_program(programs, program)))
 		if (uses_map(program, map))
@@ -124,7 +124,7 @@ int xdp_find(const struct object *object, uint32_t ifindex, struct xdp_state *st
 	*state = (struct xdp_state){};
 	if (r < 0)
 		return r;
-	state->attached = find_ours(object, programs) != NULL;
+	state->attached = find_ours(object->paths, programs) != NULL;
 	if (state->attached) {
 		state->generic = xdp_multiprog__attach_mode(programs) == XDP_MODE_SKB;
 		if (!program_is_alone(programs))
@@ -219,7 +219,7 @@ static int attach_to_hook(const struct object *object, const struct xdp_hook *ho
 		r = open_xdp_skeleton(object, hook, &skeleton);
 	if (r < 0)
 		return r;
-	former = find_ours(object, programs);
+	former = find_ours(object->paths, programs);
 	if (former && xdp_multiprog__attach_mode(programs) != mode_of(hook)) {
 		r = detach_program(programs, former, hook->ifindex);
 		former = NULL;
@@ -251,15 +251,19 @@ int xdp_attach(const struct object *object, const struct xdp_hook *hook)
 
 /* ---- Detaching ------------------------------------------------------------------------------- */
 
-int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin)
+int xdp_end(int paths, uint32_t ifindex)
 {
 	_cleanup_programs_ struct xdp_multiprog *programs = NULL;
-	struct xdp_program *ours;
 	int r = programs_of(ifindex, &programs);
+	struct xdp_program *ours = r < 0 ? NULL : find_ours(paths, programs);
 
-	ours = r < 0 ? NULL : find_ours(object, programs);
-	if (ours)
-		r = detach_program(programs, ours, ifindex);
+	return ours ? detach_program(programs, ours, ifindex) : r;
+}
+
+int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin)
+{
+	int r = xdp_end(object->paths, ifindex);
+
 	return r < 0 ? r : pin_remove(pin);
 }
 
@@ -273,24 +277,4 @@ void xdp_forget(uint32_t ifindex, uint32_t dispatcher, const char *pin)
 	if (dispatcher)
 		directory_remove(path);
 	pin_remove(pin);
-}
-
-int xdp_end(uint32_t ifindex, const char *pin)
-{
-	_cleanup_programs_ struct xdp_multiprog *programs = NULL;
-	_cleanup_close_ int fd = pin_open(pin);
-	struct xdp_program *program = NULL;
-	struct bpf_prog_info info = {};
-	uint32_t bytes = sizeof(info);
-	int r;
-
-	if (fd == -ENOENT)
-		return 0;
-	r = fd < 0 ? fd : bpf_obj_get_info_by_fd(fd, &info, &bytes);
-	if (r == 0)
-		r = programs_of(ifindex, &programs);
-	while (r == 0 && programs && (program = next_program(programs, program)))
-		if (xdp_program__id(program) == info.id)
-			return detach_program(programs, program, ifindex);
-	return r;
 }
