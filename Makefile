@@ -300,7 +300,7 @@ test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## tests without root, in 
 check: all unit-tests $(B)/sim deb ## all tests, or those of ARGS, see selftests/run (root)
 	@selftests/run $(or $(ARGS),-j 3)
 
-LONG_TESTS := $(addprefix $(B)/selftests/unit/,datapath_soak dfwd_dies)
+LONG_TESTS := $(addprefix $(B)/selftests/unit/,datapath_soak dfwd_dies world_moves)
 check-long: all $(LONG_TESTS) ## twenty hosts, bare machines, days of traffic (root)
 	@selftests/run long
 

@@ -388,6 +388,9 @@ static void remove_stranger(const struct ports *ports, const struct found *found
 		   config->name);
 	*port = (struct port){.slot = config->slot, .spec = TAKE_PTR(spec), .state = -1};
 	attach_find(ports->hooks, &found->devices, port);
+	/* A single filter does not count as attached, but it must go, too. */
+	if (!port->ifindex)
+		port->ifindex = found->devices.ifindex[port->slot];
 	port_remove(ports, port);
 }
 

@@ -645,10 +645,10 @@ int main(int argc, char **argv)
 		dfwd_end(SIGTERM);
 		prepare(true);
 		CHECK(access("/sys/fs/bpf/dfw/t/vports/vm1/link_in", F_OK) < 0);
-		kill_step = upgrade_step;
 	}
 	die(&all[0]);
 	die(&all[1]);
+	kill_step = upgrade_step;
 	die_in_starts();
 	return host_end();
 }

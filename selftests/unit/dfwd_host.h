@@ -446,6 +446,9 @@ static inline struct tcp_fields new_syn(uint16_t port)
 {
 	static uint16_t source = 20000;
 
+	/* A long run uses all ports, and the datapath drops port 0. */
+	if (source == UINT16_MAX)
+		source = 20000;
 	return (struct tcp_fields){
 		.source = ++source, .destination = port, .seq = 1, .flags = TH_SYN, .window = 1000};
 }
