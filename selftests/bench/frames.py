@@ -3,7 +3,7 @@
 import statistics
 import subprocess
 import sys
-from place import Dfw, Host, nft, rules_of, sh, ID, OUTSIDE
+from place import CLONES, Dfw, Host, nft, rules_of, sh, ID, OUTSIDE
 
 FLOWS = {"1": 1, "1k": 1 << 10, "100k": 1 << 17, "1M": 1 << 20}   # powers of two: see inject.bpf.c
 RULES = {"1": 1, "10": 10, "100": 100, "1k": 1000, "10k": 10000}
@@ -123,9 +123,11 @@ class Frames:
         self.add(
             "bridge alone, flood of SYNs", host, "a", "bridge", "denied", syns=True, udp=DENIED
         )
-        self.add(
-            "XDP redirect, no checks", host, "a", "redirect-xdp", "in", target="tapa", flows=many
-        )
+        name = "XDP redirect, no checks"
+        if not CLONES:
+            self.add(name, host, "a", "redirect-xdp", "in", target="tapa", flows=many)
+        elif self.options.only in name:
+            self.skipped.append(f"{name}: it needs live frames, which this kernel refuses")
         straight = Host("rd", ["a"])
         straight.inject("forward", "a", target="tapa")
         self.add("tc redirect, no checks", straight, "a", "redirect-tc", "in", flows=many)
