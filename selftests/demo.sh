@@ -99,11 +99,10 @@ until_true 10 in_vm 1 bash -c 'ss -tln | grep -q ":80 "'
 knows_six() { (($(ctl_on b -j vport list | jq length) == 6)); }
 until_true 10 knows_six
 on_host b vport list
-words "" "A port without a policy denies: nothing fails open."
+words "" "A vport without a policy denies: nothing fails open."
 expect NO "outside opens the web page of web1" fetch "$OUT" 10.77.0.1
 
 step "One policy, applied once: groups by tag reach over all hosts, and the first match decides"
-    "decides"
 cat >"$TMP/policy.dfw" <<'EOP'
 group web   { tag app=web }
 group db    { tag app=db }

@@ -393,7 +393,7 @@ static int end_uplink(const char *instance, const char *run_dir, int paths,
 	return r < 0 ? fail_errno(r, "uplink %.15s: cannot detach", uplink->name) : 0;
 }
 
-/* A dfwd that died while it attached has made the uplink's folder, but has not listed its device. */
+/* A dfwd that died while it attached has made the uplink's folder, but not listed its device. */
 static int end_unlisted(const char *instance, int paths)
 {
 	char path[PATH_MAX];

@@ -127,7 +127,7 @@ class Frames:
         if not CLONES:
             self.add(name, host, "a", "redirect-xdp", "in", target="tapa", flows=many)
         elif self.options.only in name:
-            self.skipped.append(f"{name}: it needs live frames, which this kernel refuses")
+            self.skipped.append((name, "it needs live frames, which this kernel refuses"))
         straight = Host("rd", ["a"])
         straight.inject("forward", "a", target="tapa")
         self.add("tc redirect, no checks", straight, "a", "redirect-tc", "in", flows=many)
