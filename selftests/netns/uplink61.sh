@@ -10,9 +10,10 @@ DISPATCHER=$(ldconfig -p | awk '/libxdp\.so\.1 / { print $NF; exit }')
 LIBXDP=$(readlink -f "${DISPATCHER:-/}")
 DISPATCHER=$(dirname "$LIBXDP")/bpf/xdp-dispatcher.o
 # Since Linux 6.12 a program that changes packets may only stand in for one that does, too. The
-# dispatcher of libxdp 1.3 has no such slot.
+# dispatcher of libxdp 1.3 has no such slot. The guest then tests dfw alone on the device.
+: >"$TMP/alone"
 [[ ${DFW_GUEST_KERNEL:-6.1} == 6.1 ]] || printf '%s\n' 1.5 "${LIBXDP##*.so.}" | sort -VC ||
-    skip_all "Linux $DFW_GUEST_KERNEL lets dfw not share a device by libxdp ${LIBXDP##*.so.}"
+    echo "this kernel lets dfw share no device by libxdp ${LIBXDP##*.so.}" >"$TMP/alone"
 reason=$(DFW_BUILD=$BUILD "$GUEST" need) || skip_all "$reason"
 [[ -x $DFWD && -x $DFWCTL ]] || skip_all "dfwd and dfwctl are not built in $BUILD"
 command -v xdp-loader >/dev/null && [[ -f $DISPATCHER ]] ||
@@ -48,7 +49,7 @@ PROGRAMS=(bash bpftool bridge ethtool ip jq mountpoint nc nsenter ping sysctl tc
 MODULES=(8021q bridge cls_bpf sch_ingress veth)
 "$GUEST" image "$TMP/image" "$HERE/qemu/uplink61.guest" "${PROGRAMS[@]/#/-p}" "${MODULES[@]/#/-m}" \
     -f "$HERE/lib.sh:/dfw/selftests/lib.sh" -f "$TMP/other.o:/dfw/other.o" \
-        -f "$DISPATCHER:$DISPATCHER" -p "$DFWD" -p "$DFWCTL" ||
+        -f "$TMP/alone:/dfw/alone" -f "$DISPATCHER:$DISPATCHER" -p "$DFWD" -p "$DFWCTL" ||
     exit 1
 
 run_guest "$TMP/image"
