@@ -16,7 +16,7 @@
 
 /*
  * The only description of a vport: a struct and a table of its fields. The table generates the JSON
- * (vports.json, the control protocol, the link to dfwsyncd), the wire form (<vport_wire.h>), and
+ * (vports.json, the control protocol, the link to dfwsyncd), the wire form (vport_text.c), and
  * the options of `vport add` and `vport set` with their checks, help and man page.
  *
  * A new field needs a line in VPORT_FIELDS, a member of struct vport_spec, and its effect on the
