@@ -7,6 +7,8 @@
 
 #include <bpf/bpf.h>
 
+#include <dfw/merge.h>
+
 #include "flow_io.h"
 #include "flow_table.h"
 #include "util.h"
@@ -107,6 +109,15 @@ static bool state_fits(uint8_t state, uint8_t protocol)
 	return false;
 }
 
+/* Returns the edge of the sender's window, without the allowance of an earlier mark_resync.
+ * Allowances must not add up: 128 of them would wrap, and put the edge behind the sender. */
+static uint32_t offered_end(const struct dfw_leg *sender, const struct dfw_leg *receiver)
+{
+	uint32_t most = merge_sequence(sender->end, receiver->ack + receiver->max_window);
+
+	return (int32_t)(sender->max_end - most) > 0 ? most : sender->max_end;
+}
+
 /* The ends may have sent more since the copy was made: allow up to DFW_RESYNC_WINDOW. */
 static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 {
@@ -114,7 +125,8 @@ static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 		if (!(flow->leg_flags[leg] & DFW_LEG_SYN))
 			continue;
 		flow->leg_flags[leg] |= DFW_LEG_RESYNC;
-		flow->legs[leg].max_end += DFW_RESYNC_WINDOW;
+		flow->legs[leg].max_end =
+			offered_end(&flow->legs[leg], &flow->legs[!leg]) + DFW_RESYNC_WINDOW;
 	}
 	flow->created_cs = (uint32_t)(now_ns / DFW_NS_PER_CS);
 }

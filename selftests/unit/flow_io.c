@@ -33,8 +33,18 @@ static struct dfw_flow established(void)
 		.created_cs = (uint32_t)((NOW_NS - 60000 * MS_NS) / DFW_NS_PER_CS),
 		.rule_slot = 3,
 		.revision = 12,
-		.legs = {{.packets = 10, .bytes = 1000, .end = 5000, .max_end = 9000, .ack = 70},
-			 {.packets = 8, .bytes = 900, .end = 71, .max_end = 4000, .ack = 5000}},
+		.legs = {{.packets = 10,
+			  .bytes = 1000,
+			  .end = 5000,
+			  .max_end = 9000,
+			  .ack = 70,
+			  .max_window = 8000},
+			 {.packets = 8,
+			  .bytes = 900,
+			  .end = 71,
+			  .max_end = 4000,
+			  .ack = 5000,
+			  .max_window = 4000}},
 	};
 }
 
@@ -79,6 +89,16 @@ static void test_there_and_back(void)
 			CHECK(back.legs[leg].end == flow.legs[leg].end);
 		}
 		CHECK(back.created_cs == OTHER_NS / DFW_NS_PER_CS);
+	}
+	TEST("the windows of a quiet connection do not grow with each such move")
+	{
+		for (int move = 0; move < 200; move++) {
+			flow_to_record(&key, &back, false, OTHER_NS, &record);
+			record.flags = FLOW_RESYNC;
+			CHECK(flow_from_record(&record, OTHER_NS, &back) == 0);
+		}
+		CHECK(back.legs[DFW_ORIG].max_end == 5000 + 4000 + DFW_RESYNC_WINDOW);
+		CHECK(back.legs[DFW_REPLY].max_end == 70 + 8000 + DFW_RESYNC_WINDOW);
 	}
 }
 
