@@ -23,9 +23,17 @@
 #define ETH_P_802_3_MIN 0x0600
 #endif
 
-/* Branch hints. They gain little: see findings/clang-bpf-leaves-cold-code-in-line.sh. */
-#define likely(condition)   __builtin_expect(!!(condition), 1)
-#define unlikely(condition) __builtin_expect(!!(condition), 0)
+/* Branch hints. For BPF, clang keeps a conditional jump together with the block that follows it in
+ * the source, whatever it is told to expect (findings/clang-bpf-leaves-cold-code-in-line.sh). The
+ * empty statement is such a block for the usual case. So the usual case takes no jump, and the
+ * other moves out of its cache lines. */
+#define likely(condition)                        \
+	(__builtin_expect(!!(condition), 1) ? ({ \
+		__asm__ volatile("");            \
+		true;                            \
+	})                                       \
+					    : false)
+#define unlikely(condition) (!likely(!(condition)))
 
 #ifdef DFW_HOST
 #include "host_context.h"

@@ -191,7 +191,7 @@ DFW_STAGE int decide_new(struct packet *p, const struct dfw_port_config *config)
 	most = info->max_flows;
 	if (most && p->flags & PACKET_QUIET)
 		most++; /* the new flow would replace a counted one */
-	if (most || info->new_flows || config->profile.new_per_second) {
+	if (unlikely(most || info->new_flows || config->profile.new_per_second)) {
 		reason = flow_limits(p, rule_step_ns(info), info->burst, most,
 				     info->flags & DFW_RULE_LIMIT_SOURCE);
 		if (reason)
@@ -244,7 +244,7 @@ DFW_STAGE int end_new(context_t *ctx, struct packet *p, const struct dfw_port_co
 		result = flow_begin(p, config);
 		p->new_flows = result == STAGE_PASS;
 	}
-	if (p->adopted)
+	if (unlikely(p->adopted))
 		packet_restore_view(p);
 	return result;
 }
@@ -255,7 +255,7 @@ static __always_inline int begin_new(context_t *ctx, struct packet *p,
 {
 	int result = flow_may_begin(ctx, p);
 
-	if (result == DFW_REASON_TCP_NO_FLOW)
+	if (unlikely(result == DFW_REASON_TCP_NO_FLOW))
 		result = stateless_allows(p) ? STAGE_PASS : adopt(p);
 	if (result == STAGE_GO_ON)
 		result = decide_new(p, config);
@@ -333,6 +333,13 @@ static __always_inline int decide_step(enum decide_step step, int result)
 	return (int)step | (__u16)result;
 }
 
+/* Has decide_after_flow nothing to do for this packet, if its flow passes it? */
+static __always_inline bool tracking_is_all(const struct packet *p)
+{
+	return !(p->flags & (PACKET_QUIET | PACKET_FRAGMENT_FIRST)) && !p->helper &&
+	       !p->named_port && p->key.protocol != PROTOCOL_SCTP;
+}
+
 /* Decides the packet by its flow, if it has one. Returns a step with a result. It is a stage, so
  * that the verifier checks it once and not for each retry. */
 DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_port_config *config)
@@ -349,7 +356,7 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 		if (config->flags & DFW_PORT_EXPECTS &&
 		    (p->key.protocol == PROTOCOL_UDP || packet_is_syn(p)))
 			changed = expected_begin(p);
-		else if (p->key.protocol == PROTOCOL_SCTP)
+		else if (unlikely(p->key.protocol == PROTOCOL_SCTP))
 			changed = association_search(ctx, p);
 		return decide_step(changed ? DECIDE_AGAIN : DECIDE_GO_ON, TRACK_RESTART);
 	}
@@ -358,7 +365,7 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 		if (result)
 			return decide_step(DECIDE_OVER, result);
 	}
-	if (!flow_stamped(p, &entry->flow)) {
+	if (unlikely(!flow_stamped(p, &entry->flow))) {
 		result = revalidate_begin(p, entry);
 		if (result == STAGE_GO_ON) {
 			int slot = classify_named(p, config, local_is_own(p, config));
@@ -369,30 +376,33 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 			return decide_step(result == TRACK_RETRY ? DECIDE_AGAIN : DECIDE_OVER,
 					   result);
 	}
-	if (p->flags & PACKET_ERROR)
+	if (unlikely(p->flags & PACKET_ERROR))
 		return decide_step(DECIDE_OVER, icmp_error_fits(p, &entry->flow));
-	if (p->key.protocol == PROTOCOL_SCTP) {
+	if (unlikely(p->key.protocol == PROTOCOL_SCTP)) {
 		result = sctp_parse(ctx, p);
 		if (result)
 			return decide_step(DECIDE_OVER, result);
 	}
-	if (p->key.protocol == PROTOCOL_TCP &&
-	    (entry->flow.leg_flags[DFW_ORIG] | entry->flow.leg_flags[DFW_REPLY]) & DFW_LEG_LINE) {
+	if (unlikely(p->key.protocol == PROTOCOL_TCP &&
+		     (entry->flow.leg_flags[DFW_ORIG] | entry->flow.leg_flags[DFW_REPLY]) &
+			     DFW_LEG_LINE)) {
 		if (flow_helper(&entry->flow) == DFW_HELPER_DNS)
 			dns_begins(ctx, p, entry);
 		else
 			text_look(ctx, p, entry);
 	}
 	result = track(p, entry);
+	if (result == TRACK_CONFIRM)
+		result = flow_confirm(p, entry);
+	if (likely(result == STAGE_PASS && tracking_is_all(p)))
+		return decide_step(DECIDE_OVER, STAGE_PASS);
 	if ((result == DFW_REASON_SCTP_TAG || result == DFW_REASON_SCTP_NO_FLOW) &&
 	    association_join(p))
 		return decide_step(DECIDE_AGAIN, result);
-	if (result == TRACK_CONFIRM)
-		result = flow_confirm(p, entry);
 	if ((result > STAGE_PASS || p->flags & PACKET_QUIET) && packet_answers_syn(p) &&
 	    !(p->flags & PACKET_HALF_OPEN) && flow_give_way(p))
 		return decide_step(DECIDE_AGAIN, result);
-	if (result == TRACK_FULL)
+	if (unlikely(result == TRACK_FULL))
 		return decide_step(reclaim(p) ? DECIDE_AGAIN : DECIDE_OVER, DFW_REASON_FLOW_LIMIT);
 	if (result == TRACK_RESTART && !(p->flags & PACKET_HALF_OPEN)) {
 		p->flags |= PACKET_STALE;
@@ -411,9 +421,9 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
 	if (result == TRACK_RESTART) {
-		if (p->flags & PACKET_ERROR)
+		if (unlikely(p->flags & PACKET_ERROR))
 			return icmp_error_without_flow(p);
-		if (p->flags & PACKET_REPLY)
+		if (unlikely(p->flags & PACKET_REPLY))
 			return flow_may_begin(ctx, p) == STAGE_GO_ON && stateless_allows(p)
 				       ? STAGE_PASS
 				       : DFW_REASON_ICMP_NO_FLOW;
@@ -425,22 +435,21 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 	}
 	if (result < 0)
 		return DFW_REASON_FLOW_BUSY;
-	if (result == STAGE_PASS && p->key.protocol == PROTOCOL_SCTP && association_told(p)) {
+	if (likely(result != STAGE_PASS || tracking_is_all(p)))
+		return result;
+	if (p->key.protocol == PROTOCOL_SCTP && association_told(p)) {
 		association_note(p, p->sctp.tag, p->direction);
 		association_note(p, p->sctp.init_tag, !p->direction);
 	}
-	if (result == STAGE_PASS && p->helper == DFW_HELPER_DNS)
+	if (p->helper == DFW_HELPER_DNS)
 		dns_look_all(ctx, p);
-	else if (result == STAGE_PASS && p->helper == DFW_HELPER_SIP)
+	else if (p->helper == DFW_HELPER_SIP)
 		sip_expect(ctx, p);
-	else if (result == STAGE_PASS && p->named_port && !(p->flags & PACKET_QUIET))
+	else if (p->named_port && !(p->flags & PACKET_QUIET))
 		ftp_expect(p);
-	else if (result == STAGE_PASS && p->helper == DFW_HELPER_TFTP &&
-		 p->destination_port == p->asked_port)
+	else if (p->helper == DFW_HELPER_TFTP && p->destination_port == p->asked_port)
 		expect_answer(p);
-	if (result == STAGE_PASS && p->flags & PACKET_FRAGMENT_FIRST)
-		result = remember_fragments(p);
-	return result;
+	return p->flags & PACKET_FRAGMENT_FIRST ? remember_fragments(p) : STAGE_PASS;
 }
 
 /* Decides a parsed IP packet. The stages run in turn, not nested: Linux 6.1 allows a call depth of
@@ -452,7 +461,7 @@ static __always_inline int decide_packet(context_t *ctx, struct packet *p,
 
 	for (int tries = 0; tries < 3; tries++) {
 		step = decide_by_flow(ctx, p, config);
-		if (!(step & DECIDE_AGAIN))
+		if (likely(!(step & DECIDE_AGAIN)))
 			break;
 	}
 	return step & DECIDE_OVER ? (__s16)step : decide_after_flow(ctx, p, config, (__s16)step);
@@ -587,23 +596,22 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 		return TC_ACT_UNSPEC;
 	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
 	count_rule(p, config);
-	if (p->wanted)
+	if (unlikely(p->wanted))
 		event_wanted(ctx, p, reason);
 	else if (reason != DFW_REASON_PASSED)
 		event_decision(ctx, p, DFW_EVENT_DROP, reason);
-	if (reason == DFW_REASON_REJECTED)
+	if (unlikely(reason == DFW_REASON_REJECTED))
 		action = reject(ctx, p, config, &reason);
-	else if (reason == DFW_REASON_SYN_CHALLENGE)
+	else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE))
 		action = challenge(ctx, p);
 	count_reason(p, reason);
 	return action;
 }
 
 /* Sends an allowed packet from the VM along the fast path, if there is one. */
-static __always_inline int go_on(context_t *ctx, const struct packet *p, int action)
+static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 direction)
 {
-	return p->direction == DFW_OUT && action == TC_ACT_UNSPEC ? path_take(ctx, p->now_ns)
-								  : action;
+	return direction == DFW_OUT && path_state_on() ? path_take(ctx, p->now_ns) : TC_ACT_UNSPEC;
 }
 
 /* Runs the full path, allowing for another build's datapath behind this one. */
@@ -613,7 +621,7 @@ static __always_inline int handle_beside(context_t *ctx, struct packet *p,
 	int action = handle_fully(ctx, p, config);
 
 	if (likely(!(config->flags & DFW_PORT_BESIDE)))
-		return go_on(ctx, p, action);
+		return likely(action == TC_ACT_UNSPEC) ? go_on(ctx, p, p->direction) : action;
 	if (config->flags & DFW_PORT_LEADING && action == TC_ACT_UNSPEC)
 		ctx->mark = REJECT_MARK;
 	return action;
@@ -719,7 +727,7 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		struct dfw_flow_entry *entry = lane_find(&lane, p, direction);
 
 		if (likely(entry && lane_pass(&lane, p, entry, config, direction)))
-			return direction == DFW_OUT ? path_take(ctx, p->now_ns) : TC_ACT_UNSPEC;
+			return go_on(ctx, p, direction);
 		/* The lane has read the whole key, and reads neither fragments nor ICMP. */
 		if (!dhcp_server_speaks(p)) {
 			lane_leave(ctx, p);

@@ -76,7 +76,7 @@ static __always_inline bool guards_addresses(const struct dfw_port_config *confi
 static __always_inline bool cast_to_many(const struct packet *p,
 					 const struct dfw_port_config *config)
 {
-	return p->direction == DFW_IN && p->flags & PACKET_LINK_CAST &&
+	return unlikely(p->flags & PACKET_LINK_CAST) && p->direction == DFW_IN &&
 	       !addr_multicast(&p->key.local) && port_owns(config, &p->key.local);
 }
 

@@ -333,7 +333,6 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 	__u32 from, initiator, rule_slot;
 	struct dfw_leg *leg;
 
-	flow_expect(entry);
 	if (unlikely(flow_hold(entry, &p->key) != STAGE_PASS))
 		return false;
 	initiator = flow->initiator;
@@ -354,6 +353,31 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 	return true;
 }
 
+/* Like tcp_syn_scale. The options of Linux and of Windows need no walk. They are:
+ *   MSS, SACK permitted, timestamps, NOP, scale
+ *   MSS, NOP, scale, NOP, NOP, SACK permitted */
+DFW_STAGE int lane_syn_scale(context_t *ctx, struct packet *p)
+{
+	const __be32 sack_and_stamps = bpf_htonl(0x0402080a), padded_sack = bpf_htonl(0x01010402);
+	const __u32 mss = 0x0204, padded_scale = 0x01030300;
+	__u32 offset, bytes, scale = 0;
+	__be32 words[5] __attribute__((aligned(8))) = {};
+
+	if (!p)
+		return TCP_NO_SCALE;
+	offset = p->l4_offset + sizeof(struct tcp);
+	bytes = p->tcp_header_bytes - sizeof(struct tcp);
+	if (likely(bytes == 20 && context_load(ctx, offset, words, 20) &&
+		   words[1] == sack_and_stamps))
+		scale = bpf_ntohl(words[4]);
+	else if (bytes == 12 && context_load(ctx, offset, words, 12) && words[2] == padded_sack)
+		scale = bpf_ntohl(words[1]);
+	scale -= padded_scale;
+	if (likely(scale <= TCP_MAX_SCALE && bpf_ntohl(words[0]) >> 16 == mss))
+		return scale;
+	return tcp_syn_scale(ctx, p);
+}
+
 /* Prepares `p` for the full path after a successful lane_parse. */
 static __always_inline void lane_leave(context_t *ctx, struct packet *p)
 {
@@ -361,7 +385,7 @@ static __always_inline void lane_leave(context_t *ctx, struct packet *p)
 	p->ethertype = p->flags & PACKET_V6 ? ETH_P_IPV6 : ETH_P_IP;
 	context_load(ctx, sizeof(p->source_mac), p->source_mac, sizeof(p->source_mac));
 	if (p->key.protocol == PROTOCOL_TCP)
-		p->tcp_scale = p->tcp_flags & TCP_SYN ? tcp_syn_scale(ctx, p) : TCP_NO_SCALE;
+		p->tcp_scale = p->tcp_flags & TCP_SYN ? lane_syn_scale(ctx, p) : TCP_NO_SCALE;
 }
 
 /* The rules' answer for a packet without a flow. */

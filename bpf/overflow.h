@@ -36,10 +36,19 @@ static const struct dfw_flow_page locked_page = {.lock = 1};
 /* Returns the bucket of a hash in the array of the vport's confirmed or half-open flows. */
 static __always_inline struct bucket flow_bucket(__u32 slot, __u64 hash, bool half_opened)
 {
-	void *table = half_opened ? bpf_map_lookup_elem(&half_open, &slot)
-				  : bpf_map_lookup_elem(&flows, &slot);
+	struct bucket bucket = {};
+	void *table;
 
-	return table ? table_bucket(table, hash) : (struct bucket){};
+	if (!half_opened) {
+		table = bpf_map_lookup_elem(&flows, &slot);
+		return likely(table) ? table_bucket(table, hash) : bucket;
+	}
+	table = bpf_map_lookup_elem(&half_open, &slot);
+	if (likely(table))
+		bucket = table_bucket(table, hash);
+	/* Keeps the two cases apart. A lookup that serves two maps is a slow, indirect call. */
+	barrier();
+	return bucket;
 }
 
 static __always_inline bool page_overflows(const struct dfw_flow_page *page)

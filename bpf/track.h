@@ -94,7 +94,7 @@ static __always_inline void bound_resync(const struct packet *p, struct dfw_flow
 {
 	const struct dfw_port_config *config;
 
-	if (!((flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_RESYNC))
+	if (likely(!((flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_RESYNC)))
 		return;
 	config = port_config(p->slot, p->bank);
 	if (config && flow_age_cs(flow, p->now_ns) <= config->profile.resync_seconds * 100)
@@ -337,15 +337,15 @@ DFW_STAGE int flow_begin(struct packet *p, const struct dfw_port_config *config)
 		flow->legs[DFW_ORIG].asked_port = p->asked_port;
 	}
 	flow->legs[from & 1].bytes = p->bytes;
-	if (p->flags & PACKET_SHARED)
+	if (unlikely(p->flags & PACKET_SHARED))
 		flow->life = grave_next_life(config, &p->key);
 	/* The answer may come through another member of the share group. */
 	told = (p->flags & (PACKET_WATCHED | PACKET_SHARED)) == (PACKET_WATCHED | PACKET_SHARED);
-	if (told)
+	if (unlikely(told))
 		flow->flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
 	if (!half_open_put(p, scratch))
 		return DFW_REASON_FLOW_BUSY;
-	if (told)
+	if (unlikely(told))
 		change_tell(&p->key, p->slot, DFW_CHANGE_STATE, 0);
 	event_flow(p, DFW_EVENT_FLOW_NEW, DFW_REASON_PASSED, flow);
 	return STAGE_PASS;

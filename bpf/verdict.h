@@ -47,7 +47,7 @@ static __always_inline struct dfw_direction_counters *port_counters(__u32 slot, 
 	void *inner = bpf_map_lookup_elem(&counters, &slot);
 
 	direction &= 1;
-	return inner ? bpf_map_lookup_elem(inner, &direction) : NULL;
+	return likely(inner) ? bpf_map_lookup_elem(inner, &direction) : NULL;
 }
 
 static __always_inline void count_packets(struct dfw_direction_counters *of_direction, __u32 reason,

@@ -9,6 +9,7 @@
 #include "selftests/host/frames.h"
 #include "policy_files.h"
 #include "random.h"
+#include "util.h"
 
 #define CONVERSATIONS 6000
 #define STEPS	      60
@@ -234,9 +235,30 @@ static struct frame talk_ip(const struct talk *talk, bool asked, uint8_t protoco
 			protocol);
 }
 
+/* Writes the options of a SYN: those of Linux, of Windows, or others, at times with a wrong bit.
+ * Returns their length. */
+static uint32_t syn_options(uint8_t *options)
+{
+	static const struct {
+		uint32_t bytes;
+		uint8_t list[20];
+	} kinds[] = {
+		{20, {2, 4, 5, 0xb4, 4, 2, 8, 10, 1, 3, 3, 2, 0, 0, 0, 0, 1, 3, 3, 7}},
+		{12, {2, 4, 5, 0xb4, 1, 3, 3, 8, 1, 1, 4, 2}},
+		{12, {2, 4, 5, 0xb4, 1, 3, 3, 8, 1, 3, 3, 2}},
+		{8, {1, 3, 3, 7, 2, 4, 5, 0xb4}},
+	};
+	const uint32_t kind = below(ARRAY_SIZE(kinds));
+
+	memcpy(options, kinds[kind].list, kinds[kind].bytes);
+	if (one_in(3))
+		options[below(kinds[kind].bytes)] ^= (uint8_t)(1 << below(8));
+	return kinds[kind].bytes;
+}
+
 static void tcp_say(struct talk *talk, bool asked, uint8_t flags, uint32_t bytes)
 {
-	static const uint8_t scale[] = {1, 3, 3, 7, 2, 4, 5, 0xb4}, stamps[12] = {1, 1, 8, 10};
+	uint8_t options[20] = {1, 1, 8, 10}; /* timestamps, 12 bytes */
 	struct frame f = talk_ip(talk, asked, 6);
 	struct tcp_fields tcp = {
 		.source = asked ? talk->asked : talk->asking,
@@ -245,8 +267,8 @@ static void tcp_say(struct talk *talk, bool asked, uint8_t flags, uint32_t bytes
 		.ack = flags & TH_ACK ? talk->got[asked] : 0,
 		.flags = flags,
 		.window = (uint16_t)(one_in(20) ? below(3) : 500 + below(65000)),
-		.options = flags & TH_SYN ? scale : stamps,
-		.option_bytes = flags & TH_SYN ? sizeof(scale) : sizeof(stamps) * below(2),
+		.options = options,
+		.option_bytes = flags & TH_SYN ? syn_options(options) : 12 * below(2),
 		.bytes = bytes,
 	};
 
