@@ -292,6 +292,40 @@ int nothing(struct __sk_buff *skb)
 	return TC_ACT_OK;
 }
 
+struct ends {
+	__be32 addresses;
+	__u32 ports;
+};
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 65536);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct ends);
+	__type(value, __u64);
+} connections SEC(".maps");
+
+/* Counts the packets of each connection, and has neither rules nor checks. Any stateful firewall on
+ * this hook has more to do. */
+SEC("tc")
+int tally(struct __sk_buff *skb)
+{
+	const struct frame *frame = (void *)(long)skb->data;
+	__u64 *packets, first = 1;
+	struct ends ends;
+
+	if ((void *)frame + offsetof(struct frame, tcp.seq) > (void *)(long)skb->data_end)
+		return TC_ACT_UNSPEC;
+	ends = (struct ends){frame->ip.saddr ^ frame->ip.daddr,
+			     frame->tcp.source ^ frame->tcp.dest};
+	packets = bpf_map_lookup_elem(&connections, &ends);
+	if (packets)
+		__sync_fetch_and_add(packets, 1);
+	else
+		bpf_map_update_elem(&connections, &ends, &first, BPF_NOEXIST);
+	return TC_ACT_UNSPEC;
+}
+
 /* Redirects past the bridge without reading the frame. */
 SEC("tc")
 int forward(struct __sk_buff *skb)

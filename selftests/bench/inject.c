@@ -12,6 +12,7 @@
  *   sink        pins `sink`, an XDP program that counts and drops frames, and its map `arrived` in
  *               the folder --pin
  *   forward     from now on redirects frames from --dev straight to --target, in tc
+ *   tally       from now on counts the packets of each connection at --dev, in tc
  *   way         prints how this kernel lets frames be injected: "live frames", or "clones"
  *
  *   --dev IF          frames from outside come in here
@@ -410,17 +411,34 @@ static void make_sink(struct injector *injector, const struct options *options)
 	pin(map_of(injector, "arrived"), options->pin, "arrived");
 }
 
-static void forward(struct injector *injector, const struct options *options)
+static void add_filter(const struct injector *injector, const struct options *options,
+		       enum bpf_tc_attach_point side)
 {
-	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)options->device,
-		    .attach_point = BPF_TC_INGRESS);
+	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)options->device, .attach_point = side);
 	LIBBPF_OPTS(bpf_tc_opts, filter, .prog_fd = injector->program);
-	int r;
+	int r = bpf_tc_hook_create(&hook);
 
-	configure(injector, &options->config);
-	r = bpf_tc_hook_create(&hook);
 	if ((r < 0 && r != -EEXIST) || bpf_tc_attach(&hook, &filter) < 0)
 		fail("cannot attach to the device");
+}
+
+static void forward(struct injector *injector, const struct options *options)
+{
+	configure(injector, &options->config);
+	add_filter(injector, options, BPF_TC_INGRESS);
+}
+
+/* The headers of Linux 6.1 lack these attach types. */
+#define ATTACH_TCX_INGRESS 46
+#define ATTACH_TCX_EGRESS  47
+
+/* Uses the hooks that dfw would use: tcx, or filters before Linux 6.6. */
+static void attach_both(struct injector *injector, const struct options *options)
+{
+	if (bpf_prog_attach(injector->program, (int)options->device, ATTACH_TCX_INGRESS, 0) < 0)
+		add_filter(injector, options, BPF_TC_INGRESS);
+	if (bpf_prog_attach(injector->program, (int)options->device, ATTACH_TCX_EGRESS, 0) < 0)
+		add_filter(injector, options, BPF_TC_EGRESS);
 }
 
 /* ---- Main ------------------------------------------------------------------------------------ */
@@ -433,6 +451,7 @@ static const struct command {
 	{"measure", "inject", measure},	 {"establish", "inject", establish},
 	{"flood", "inject", flood},	 {"sink", "sink", make_sink},
 	{"forward", "forward", forward}, {"way", "inject", tell_way},
+	{"tally", "tally", attach_both},
 };
 
 static void parse_options(int argc, char **argv, struct options *options)

@@ -10,21 +10,45 @@ import sys
 from frames import FLOWS, progress
 from place import Dfw, Host, RealHost, nft, rules_of, sh, inside, BUILD, ROOT, STREAM, TALK, TOOLS
 
-STREAM_HOSTS = ["bridge", "bridge, once more", "nft, 1 rules", "dfw, 1 rules", "dfw fast path"]
+STREAM_HOSTS = ["bridge", "bridge, once more", "tc, only counting", "nft, 1 rules", "dfw, 1 rules",
+                "dfw fast path"]
 STREAM_ROUNDS, STREAM_BYTES = 30, "2G"
+CONNECT_ROUNDS, CONNECT_SECONDS = 60, 0.1
+
+
+def in_turns(what, hosts, rounds, measure):
+    """Returns {name: figures} of measure(host), as a share of no firewall, too.
+
+    A rate depends on where the scheduler places the ends, and all rates drift within a minute. So
+    rounds are many and short, and only ratios within a round are compared. Two hosts have no
+    firewall: their difference shows the noise."""
+    names = list(hosts)
+    got = {name: [] for name in names}
+    for i in range(rounds):
+        progress(f"{what}, round {i + 1}")
+        # Rotate the order, because the first host of a round finds a colder machine.
+        for name in names[i % len(names):] + names[:i % len(names)]:
+            got[name].append(measure(hosts[name]))
+    bridges = [(one + other) / 2 for one, other in zip(got["bridge"], got["bridge, once more"])]
+    return {
+        name: {
+            "median": round(statistics.median(runs), 2),
+            "runs": runs,
+            "ratio_bridge": round(statistics.median(a / b for a, b in zip(runs, bridges)), 3),
+        }
+        for name, runs in got.items()
+    }
 
 
 class Real:
     """The same ends behind no firewall, nftables and dfw."""
 
     def __init__(self, options):
-        self.options, self.hosts, self.out = (
-            options,
-            {},
-            {"connections": {}, "stream": {}, "latency": {}},
-        )
+        self.options, self.hosts = options, {}
         rules = [1] if options.quick else [1, 100, 1000]
-        self.hosts["bridge"], self.again = RealHost("sb"), RealHost("sa")
+        self.hosts["bridge"], self.hosts["bridge, once more"] = RealHost("sb"), RealHost("sa")
+        host = self.hosts["tc, only counting"] = RealHost("st")
+        inside(host.space, TOOLS + "/inject", TOOLS + "/inject.bpf.o", "tally", "--dev", "taps")
         for nr in rules:
             host = self.hosts[f"nft, {nr} rules"] = RealHost(f"sn{nr}")
             nft(host, rules_of(nr, "tcp", TALK) + [(None, "tcp", STREAM)])
@@ -38,6 +62,7 @@ class Real:
             host.serve(TOOLS + "/talk", "serve", str(TALK))
 
     def stream(self, host):
+        """Returns the Gbit/s of a new connection with cubic, which does not pace."""
         server = subprocess.Popen(
             ["nsenter", "--net=/run/netns/" + host.vm, "iperf3", "-s", "-1", "-p", str(STREAM)],
             stdout=subprocess.DEVNULL,
@@ -68,29 +93,29 @@ class Real:
             server.kill()
             server.wait()
 
-    def talk(self, host, what):
-        return [
-            float(n)
-            for n in inside(
-                host.wire, TOOLS + "/talk", what, host.ip("s"), str(TALK), str(self.seconds)
-            ).split()
-        ]
+    @staticmethod
+    def talk(host, what, seconds):
+        said = inside(host.wire, TOOLS + "/talk", what, host.ip("s"), str(TALK), str(seconds))
+        return [float(number) for number in said.split()]
 
-    def streams(self):
-        """Returns the Gbit/s of each round, by host.
+    def connections(self):
+        # Closed connections stay in a firewall's table, so it is filled first.
+        for host in self.hosts.values():
+            self.talk(host, "connect", 2)
+        return in_turns("connections", self.hosts, CONNECT_ROUNDS,
+                        lambda host: self.talk(host, "connect", CONNECT_SECONDS)[0])
 
-        One connection reaches 10 Gbit/s and the next 30, depending on where the scheduler places
-        its ends, and all rates drift within a minute. So rounds are many and short, and only ratios
-        within a round are compared. Each host gets a new connection each round, with cubic, which
-        does not pace. Two hosts have no firewall: their difference shows the noise."""
-        hosts = self.hosts | {"bridge, once more": self.again}
-        got = {name: [] for name in STREAM_HOSTS}
-        for i in range(STREAM_ROUNDS):
-            progress(f"streams, round {i + 1}")
-            # Rotate the order, because the first host of a round finds a colder machine.
-            for name in STREAM_HOSTS[i % len(STREAM_HOSTS):] + STREAM_HOSTS[:i % len(STREAM_HOSTS)]:
-                got[name].append(self.stream(hosts[name]))
-        return got
+    def latency(self):
+        got = {name: [] for name in self.hosts}
+        for i in range(min(5, self.options.rounds)):
+            progress(f"requests, round {i + 1}")
+            for name, host in self.hosts.items():
+                got[name].append(self.talk(host, "ask", 1 if self.options.quick else 2))
+        return {
+            name: {"p50_us": statistics.median(run[0] for run in runs),
+                   "p99_us": statistics.median(run[1] for run in runs)}
+            for name, runs in got.items()
+        }
 
     def share(self):
         """Returns the share of a stream's time spent in dfw's tc programs, including the cost of
@@ -112,35 +137,14 @@ class Real:
         return (run_ns() - before) * gbits / (8 * 2**30 * int(STREAM_BYTES[:-1]))
 
     def run(self):
-        self.seconds = 1 if self.options.quick else 2
-        got = {what: {name: [] for name in self.hosts} for what in ("connections", "latency")}
-        for i in range(min(5, self.options.rounds)):
-            progress(f"real ends, round {i + 1}")
-            for name, host in self.hosts.items():
-                got["connections"][name].append(self.talk(host, "connect")[0])
-                got["latency"][name].append(self.talk(host, "ask"))
-        base = statistics.median(got["connections"]["bridge"])
-        for name, runs in got["connections"].items():
-            self.out["connections"][name] = {
-                "median": round(statistics.median(runs), 2),
-                "runs": runs,
-                "ratio_bridge": round(statistics.median(runs) / base, 3),
-            }
-        streams = self.streams()
-        bridges = [
-            (one + other) / 2 for one, other in zip(streams["bridge"], streams["bridge, once more"])
-        ]
-        for name, runs in streams.items():
-            ratios = [run / bridge for run, bridge in zip(runs, bridges)]
-            self.out["stream"][name] = {"median": round(statistics.median(runs), 2), "runs": runs,
-                                        "ratio_bridge": round(statistics.median(ratios), 3)}
-        self.out["stream_share"] = round(statistics.median(self.share() for _ in range(3)), 4)
-        for name, runs in got["latency"].items():
-            self.out["latency"][name] = {
-                "p50_us": statistics.median(r[0] for r in runs),
-                "p99_us": statistics.median(r[1] for r in runs),
-            }
-        return self.out
+        streaming = {name: self.hosts[name] for name in STREAM_HOSTS}
+        # Connections come last, so that the other rows find empty tables.
+        return {
+            "stream": in_turns("streams", streaming, STREAM_ROUNDS, self.stream),
+            "stream_share": round(statistics.median(self.share() for _ in range(3)), 4),
+            "latency": self.latency(),
+            "connections": self.connections(),
+        }
 
 
 def memlock(folder):

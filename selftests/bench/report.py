@@ -89,10 +89,10 @@ def figures(out):
             "ratio_bridge"
         ], 1, False
         for name in [n for n in real["connections"] if n.startswith("dfw, ")]:
-            nft = real["connections"][name.replace("dfw", "nft")]["median"]
-            yield f"connections a second, {name[5:]} / nft", real["connections"][name][
-                "median"
-            ] / nft, 1, False
+            share = real["connections"][name]["ratio_bridge"]
+            nft = real["connections"][name.replace("dfw", "nft")]["ratio_bridge"]
+            yield f"connections a second, {name[5:]} / no firewall", share, 0.96, False
+            yield f"connections a second, {name[5:]} / nft", share / nft, 1, False
     costs = out.get("costs")
     if costs:
         yield f"bytes a flow, of {costs['flows']}", costs["bytes_a_flow_maps"], 200, True
