@@ -352,16 +352,21 @@ hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) |
 
 # ---- former builds -------------------------------------------------------------------------------
 
-# build_of COMMIT: builds the commit's dfwd and dfwctl once, and prints their folder
+# build_of COMMIT: builds the commit's daemons and dfwctl once, and prints their folder
 build_of() {
     local folder=$BUILD/former/$1
-    if [[ ! -x $folder/build/dfwd ]]; then
+    if [[ ! -x $folder/build/dfwsyncd ]]; then
         rm -rf "$folder" && mkdir -p "$folder" &&
             git -C "$ROOT" archive "$1" | tar x -C "$folder" || return 1
-        make -s -C "$folder" build/dfwd build/dfwctl >"$TMP/make" 2>&1 ||
+        make -s -C "$folder" build/dfwd build/dfwctl build/dfwsyncd >"$TMP/make" 2>&1 ||
             { tail -n 5 "$TMP/make" >&2; return 1; }
     fi
     echo "$folder/build"
+}
+# Prints the last release, or nothing if the repository's history has none.
+last_release() {
+    git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null ||
+        git -C "$ROOT" log -1 --format=%h --grep='^Release [0-9.]*$' 2>/dev/null
 }
 # Prints the oldest commit that can be upgraded, or nothing without the repository's history.
 oldest_commit() {

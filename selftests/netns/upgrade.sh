@@ -17,8 +17,7 @@ later_build() {
 }
 # The oldest build that can be upgraded, and the last release. A shallow clone has neither.
 oldest=$(oldest_commit)
-release=$(git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null ||
-    git -C "$ROOT" log -1 --format=%h --grep='^Release [0-9.]*$' 2>/dev/null)
+release=$(last_release)
 
 host_up
 vm_up 1

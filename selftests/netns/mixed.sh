@@ -1,0 +1,72 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# A cluster in the middle of an upgrade: one host runs a former build, and the other runs this tree.
+# A VM moves both ways with its connections. The former build is the last release, or else the
+# oldest build that can be upgraded. DFW_FORMER names another commit.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+commit=${DFW_FORMER:-$(last_release)}
+commit=${commit:-$(oldest_commit)}
+[[ $commit ]] || skip_all "needs the repository's history (git fetch --unshallow)"
+FORMER=$(build_of "$commit") || { it "the build of $commit" false; exit 1; }
+
+# Each host is operated with the dfwctl of its own build.
+declare -A BUILDS=([a]=$FORMER [b]=$FORMER)
+ctl_on() { on "$1" "${BUILDS[$1]}/dfwctl" -i "${HOST_INSTANCE[$1]}" "${@:2}"; }
+runs() { ctl_on "$@" >"$TMP/out" 2>&1 || because "on $*: $(cat "$TMP/out")"; }
+
+# policy PORT: the tag and the addresses must be understood on both hosts.
+policy() {
+    apply_on a --wait 60 <<END
+group web { tag app=web }
+group clients { tag app=client }
+default in drop
+default out allow
+tier mixed {
+    web: allow in to web service tcp $1
+    clients: allow in from clients service tcp 7000
+}
+END
+}
+# decides OPEN CLOSED
+decides() {
+    talks wire && talks neighbour && opens "${VM[2]}" "${VM_IP[1]}" 7000 &&
+        opens "$WIRE" "${VM_IP[1]}" "$1" && closed "$WIRE" "${VM_IP[1]}" "$2"
+}
+is_active() {
+    ctl_on "$1" -j vport list |
+        jq -e --arg host "$1" 'any(.name == "vm1" and .host == $host and (.held | not))'
+}
+arrives() {
+    vm_cable "$1" 1 && in_vm 1 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 &&
+        until_true 30 is_active "$1" || because "$(ctl_on "$1" migrate status vm1 2>&1)"
+}
+# moves FROM TO OPEN CLOSED: the destination asks, as the hook for libvirt does.
+moves() {
+    runs "$2" migrate prepare vm1 --to "$2" && ip -n "${VM[1]}" link del eth0 &&
+        runs "$1" migrate start vm1 && arrives "$2" && decides "$3" "$4"
+}
+upgrades() {
+    syncd_end_on "$1" TERM && dfwd_end_on "$1" TERM && BUILDS[$1]=$BUILD && host_rise "$1" &&
+        cluster_whole && decides "$2" "$3"
+}
+
+begin() {
+    local port
+    DFWD=$FORMER/dfwd DFWSYNCD=$FORMER/dfwsyncd cluster_up a b && vm_on a 1 --tag app=web &&
+        vm_on b 2 --tag app=client && policy 7001 && listen "$WIRE" 7000 || return 1
+    for port in 7000 7001 7002; do
+        listen "${VM[1]}" "$port" || return 1
+    done
+    talk wire "${VM[1]}" "$WIRE_IP" 7000 && talk neighbour "${VM[2]}" "${VM_IP[1]}" 7000 &&
+        decides 7001 7002
+}
+must "two hosts run $commit, and a VM has connections" begin
+must "one host is upgraded, and stays in the cluster" upgrades b 7001 7002
+must "the VM moves from the former build to this one" moves a b 7001 7002
+applies() { policy 7002 && decides 7002 7001; }
+must "a policy from the former build comes into force on this one" applies
+must "the VM moves from this build to the former one" moves b a 7002 7001
+finishes() { upgrades a 7002 7001 && moves a b 7002 7001; }
+it "the other host is upgraded under the VM, and the VM moves again" finishes
