@@ -1,0 +1,39 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Tests which migrations the hook for libvirt refuses. The cluster is real; the test plays libvirt.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+[[ -x $DFWSYNCD ]] || skip_all "dfwsyncd is not built in $BUILD"
+
+# A folder with this name keeps the dfwd of host b from saving the first generation.
+OBSTACLE=${HOST_STATE[b]}/policy/1.json
+
+# hook STRICT: vm1 begins to migrate to host b
+hook() {
+    on b env DFW_HOOK_SETTINGS=/dev/null DFW_HOOK_LOG="$TMP/no-log" DFW_HOOK_STRICT="$1" \
+        DFW_HOOK_INSTANCE="${HOST_INSTANCE[b]}" DFW_HOOK_DFWCTL="$DFWCTL" \
+        "$ROOT/contrib/hooks/libvirt" vm1 migrate begin - <<END
+<domain><name>vm1</name><devices>
+  <interface type='bridge'><mac address='${VM_MAC[1]}'/></interface>
+</devices></domain>
+END
+}
+b_knows_vport() { ctl_on b vport list | grep -q vm1; }
+has_policy() { [[ $(generation_of "$1") == 1 ]]; }
+
+begin() {
+    cluster_up a b && vm_on a 1 && mkdir -p "$OBSTACLE" && apply_on a <<<"default in drop" &&
+        until_true 30 has_policy a && until_true 30 b_knows_vport
+}
+must "vm1 runs on host a, and host b cannot get the policy" begin
+for strict in yes no; do
+    it "STRICT=$strict: the hook refuses a migration to a host without the policy" \
+        refuses 1 "lacks the cluster's policy" hook "$strict"
+done
+accepts() { rmdir "$OBSTACLE" && until_true 60 has_policy b && hook yes; }
+it "the hook accepts the migration once the host has the policy" accepts
+other_failure() {
+    syncd_end_on b TERM && refuses 1 "migrate begin" hook yes && refuses 0 "migrate begin" hook no
+}
+it "another failure stops a migration only with STRICT=yes" other_failure
