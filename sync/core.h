@@ -60,7 +60,7 @@ struct stream_reading {
 	uint32_t source; /* 0: nothing */
 	uint32_t starts;
 	uint32_t stream;
-	uint32_t pass; /* counts the streams read; entries carry the one that named them last */
+	uint32_t pass; /* the stream's mark; entries that it has named carry it */
 	uint64_t position;
 	bool complete; /* has caught up once in this stream */
 	bool ever;     /* has caught up in any stream */
@@ -147,7 +147,8 @@ struct sync_port {
 	int64_t still_ms;   /* when the VM was paused, if it is */
 	bool doubtful;	    /* HANDOVER after a restart: FINAL may never have left (V1a) */
 	uint64_t aborted;   /* id of a move that was aborted and must not begin again */
-	uint32_t scan;	    /* counts the scans; entries carry the one that saw them last */
+	uint32_t marks;	    /* counts streams read and scans together: an entry has one mark */
+	uint32_t scan;	    /* the last scan's mark; entries that it has seen carry it */
 	bool scanning;
 	int64_t expires_ms;  /* RELEASED and NONE: when to forget the vport */
 	int64_t withdraw_ms; /* when to delete our registry entry (R8); 0: never */

@@ -565,7 +565,7 @@ static bool open_stream(struct sync *sync, struct sync_port *port, uint32_t from
 		.source = from,
 		.starts = head->starts,
 		.stream = head->stream,
-		.pass = reading->pass + 1,
+		.pass = ++port->marks,
 		.ever = reading->ever,
 	};
 	port->epoch = head->epoch;

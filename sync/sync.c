@@ -270,7 +270,7 @@ int sync_scan_begin(struct sync *sync, struct uuid id)
 
 	if (!takes_reports(port))
 		return -ENOENT;
-	port->scan++;
+	port->scan = ++port->marks;
 	port->scanning = true;
 	return 0;
 }

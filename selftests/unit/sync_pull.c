@@ -208,6 +208,41 @@ static void claimed_by_owner(uint64_t claimed)
 	sync_on_message(sync, now, OWNER, bytes, writer_used(&packet));
 }
 
+/* Begins a pull, in which the owner has sent the flows 0 to 3. */
+static void begin_with_flows(const struct ledger *ledger, uint8_t flags)
+{
+	struct flow_record records[4];
+
+	begin(ledger);
+	asked = 0;
+	for (int i = 0; i < 200 && !asked; i++)
+		run(100);
+	for (uint32_t i = 0; i < 4; i++) {
+		records[i] = flow(i, false);
+		records[i].flags = flags;
+	}
+	tell(OWNER, 1, 0, records, 4, 4);
+	sequence = 4;
+	CHECK(is_here(0) && is_here(3));
+}
+
+static void own_and_scan(void)
+{
+	become_owner(sync, port_find(sync, id), 6ULL << 24 | HOST, false);
+	CHECK(sync_scan_begin(sync, id) == 0 && sync_scan_end(sync, id, ++version) == 0);
+}
+
+static void test_first_scan(const struct ledger *ledger)
+{
+	TEST("the first scan after a move removes the flows that the datapath no longer has")
+	{
+		begin_with_flows(ledger, 0);
+		own_and_scan();
+		CHECK(!is_here(0));
+		sync_free(sync);
+	}
+}
+
 int main(void)
 {
 	const struct ledger released = {.port = id, .role = PORT_RELEASED, .epoch = epoch};
@@ -283,5 +318,6 @@ int main(void)
 		CHECK(sync_counters(sync)->ledger_errors > 100);
 		sync_free(sync);
 	}
+	test_first_scan(&released);
 	return check_done();
 }
