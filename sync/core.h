@@ -131,7 +131,6 @@ struct sync_port {
 	char share[WIRE_TEXT_LEN];
 	struct flow_table flows;
 	struct flow_table graves; /* share group: flows that were killed, for GRAVE_MS */
-	uint32_t half_open;	  /* share group: number of half-open entries in `flows` */
 	/* share group: highest version that was reported, or assigned to an imported flow */
 	uint64_t version;
 	uint64_t fed;	/* share group: identifies the local member that was fed these flows */
@@ -308,8 +307,6 @@ void share_mourn(struct sync *sync, struct sync_port *port);
 /* Adapts a report of the local datapath for the share group. False: do not log it. */
 bool share_report(struct sync *sync, struct sync_port *port, const struct flow_entry *old,
 		  struct flow_record *record);
-int share_put(struct sync *sync, struct sync_port *port, const struct flow_record *record,
-	      struct flow_entry **entry);
 void share_tick(struct sync *sync, struct sync_port *port);
 
 /* move.c */

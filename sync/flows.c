@@ -42,6 +42,15 @@ bool flow_record_same(const struct flow_record *a, const struct flow_record *b, 
 	       !memcmp(&a->key, &b->key, sizeof(a->key));
 }
 
+struct flow_record flow_record_at(const struct flow_entry *entry, int64_t now)
+{
+	struct flow_record record = entry->record;
+
+	record.idle_ms += (uint64_t)(now - entry->changed_ms);
+	record.age_ms += (uint64_t)(now - entry->changed_ms);
+	return record;
+}
+
 /* A sum, not an exclusive or: a flow that is there twice must show. */
 static void account(struct flow_table *table, const struct flow_entry *entry, int sign)
 {
@@ -49,6 +58,8 @@ static void account(struct flow_table *table, const struct flow_entry *entry, in
 		table->dead += (uint64_t)sign;
 	} else {
 		table->count += (uint64_t)sign;
+		if (entry->record.flags & FLOW_HALF_OPEN)
+			table->half_open += (uint64_t)sign;
 		table->hash += (uint64_t)sign * entry->hash;
 	}
 }

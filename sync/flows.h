@@ -45,6 +45,7 @@ struct flow_table {
 	uint64_t floor; /* tombstones up to here are gone: a peer below must restart at 0 */
 	uint64_t count; /* live flows, the young ones too */
 	uint64_t young;
+	uint64_t half_open;
 	uint64_t dead; /* tombstones */
 	/* The newest dropped tombstone. A missing flow that is no newer may have been deleted. */
 	uint64_t buried_epoch, buried_version;
@@ -55,6 +56,9 @@ struct flow_table {
 uint64_t flow_record_hash(const struct flow_record *record);
 /* Compares all but the ages and flags. Epoch and version count only if `order` is set. */
 bool flow_record_same(const struct flow_record *a, const struct flow_record *b, bool order);
+
+/* Returns the entry's record, with its ages advanced to `now` in ms. */
+struct flow_record flow_record_at(const struct flow_entry *entry, int64_t now);
 
 /* Hashing a key costs as much as a lookup, so the functions below reuse one hash. */
 uint64_t flow_key_hash(const struct dfw_flow_key *key);

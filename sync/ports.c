@@ -74,7 +74,6 @@ void port_clear_flows(struct sync *sync, struct sync_port *port)
 		sync->replica_flows -= port->flows.count;
 	flows_free(&port->flows);
 	flows_free(&port->graves);
-	port->half_open = 0;
 	port->reading = (struct stream_reading){.source = port->reading.source,
 						.starts = port->reading.starts,
 						.stream = port->reading.stream,

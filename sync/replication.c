@@ -5,7 +5,7 @@
 #include "sync/core.h"
 #include "sync/hash.h"
 
-/* Each vport's log goes to its peers in frames; see F1-F7 in docs/sync-design.md. */
+/* Each vport's log goes to its peers in frames; see F1-F8 in docs/sync-design.md. */
 
 #define COALESCE_MS	20   /* changes wait this long to be batched */
 #define TIMEOUT_MS	300  /* retransmission timeout; it doubles ... */
@@ -106,11 +106,8 @@ static void put_frame(const struct sync *sync, const struct sync_port *port,
 
 	put_flows_head(packet, &head);
 	for (; entry; entry = flows_next(flows, entry)) {
-		struct flow_record record = entry->record;
-		uint64_t since = (uint64_t)(sync->now - entry->changed_ms);
+		struct flow_record record = flow_record_at(entry, sync->now);
 
-		record.idle_ms += since;
-		record.age_ms += since;
 		if (!put_flow_record(packet, &record, entry->sequence))
 			break;
 		head.to = entry->sequence;
@@ -384,9 +381,15 @@ static bool in_datapath(const struct sync_port *port)
 void port_feed(struct sync *sync, struct sync_port *port)
 {
 	for (struct flow_entry *entry = flows_after(&port->flows, 0); entry;
-	     entry = flows_next(&port->flows, entry))
-		if (!(entry->record.flags & FLOW_GONE))
-			sync->env->flow_apply(sync->env->data, port->id, &entry->record);
+	     entry = flows_next(&port->flows, entry)) {
+		/* The owner reports the expiry of confirmed flows only. */
+		const struct flow_record record = entry->record.flags & FLOW_HALF_OPEN
+							  ? flow_record_at(entry, sync->now)
+							  : entry->record;
+
+		if (!(record.flags & FLOW_GONE))
+			sync->env->flow_apply(sync->env->data, port->id, &record);
+	}
 }
 
 static void apply_gone(struct sync *sync, const struct sync_port *port,
@@ -394,7 +397,7 @@ static void apply_gone(struct sync *sync, const struct sync_port *port,
 {
 	struct flow_record gone = entry->record;
 
-	gone.flags = FLOW_GONE;
+	gone.flags = FLOW_GONE | (gone.flags & FLOW_HALF_OPEN);
 	if (in_datapath(port))
 		sync->env->flow_apply(sync->env->data, port->id, &gone);
 }
@@ -456,6 +459,10 @@ static int apply_flow_record(struct sync *sync, struct sync_port *port, struct s
 		}
 		return 0;
 	}
+	/* A record reaches only one of the datapath's two tables. */
+	if (entry && !(entry->record.flags & FLOW_GONE) &&
+	    (entry->record.flags ^ record->flags) & FLOW_HALF_OPEN)
+		apply_gone(sync, port, entry);
 	r = flows_put_found(&port->flows, sync->now, record, key_hash, false, &entry);
 	if (r < 0)
 		return r;

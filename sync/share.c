@@ -142,29 +142,6 @@ static bool is_half_open(const struct flow_record *record)
 	return (record->flags & (FLOW_GONE | FLOW_HALF_OPEN)) == FLOW_HALF_OPEN;
 }
 
-int share_put(struct sync *sync, struct sync_port *port, const struct flow_record *record,
-	      struct flow_entry **entry)
-{
-	uint32_t before = *entry && is_half_open(&(*entry)->record);
-	int r = flows_put_found(&port->flows, sync->now, record, flow_key_hash(&record->key), false,
-				entry);
-
-	if (r == 0)
-		port->half_open += (uint32_t)is_half_open(record) - before;
-	return r;
-}
-
-/* Copies the entry's record, with its ages advanced to the present. */
-static void bring_up_to_date(const struct sync *sync, const struct flow_entry *entry,
-			     struct flow_record *record)
-{
-	uint64_t since = (uint64_t)(sync->now - entry->changed_ms);
-
-	*record = entry->record;
-	record->idle_ms += since;
-	record->age_ms += since;
-}
-
 static struct dfw_flow flow_of(const struct flow_record *record)
 {
 	struct dfw_flow flow = {
@@ -224,7 +201,8 @@ static void put_and_tell(struct sync *sync, struct sync_port *port, struct flow_
 			 struct flow_entry *here, enum share_how how)
 {
 	take_version(sync, port, record);
-	if (share_put(sync, port, record, &here)) {
+	if (flows_put_found(&port->flows, sync->now, record, flow_key_hash(&record->key), false,
+			    &here)) {
 		sync->counters.no_memory++;
 		return;
 	}
@@ -252,7 +230,7 @@ static bool is_reborn(const struct sync *sync, const struct flow_entry *old,
 	if (begins && old->record.state == DFW_FLOW_TCP_SYN_SENT &&
 	    record->legs[DFW_ORIG].end != old->record.legs[DFW_ORIG].end)
 		return true;
-	bring_up_to_date(sync, old, &before);
+	before = flow_record_at(old, sync->now);
 	return before.age_ms > record->age_ms + REBORN_MS;
 }
 
@@ -304,7 +282,7 @@ bool share_report(struct sync *sync, struct sync_port *port, const struct flow_e
 		merge_records(record, &old->record);
 		record->idle_ms = idle_ms;
 	}
-	if (!is_half_open(record) || is_alive(old) || port->half_open < HALF_OPEN_MOST)
+	if (!is_half_open(record) || is_alive(old) || port->flows.half_open < HALF_OPEN_MOST)
 		return true;
 	sync->counters.share_full++;
 	return false;
@@ -355,7 +333,7 @@ static void remind(struct sync *sync, struct sync_port *port, const struct flow_
 
 	sync->counters.buried++;
 	if (is_alive(here))
-		bring_up_to_date(sync, here, &last);
+		last = flow_record_at(here, sync->now);
 	put_and_tell(sync, port, &last, here, SHARE_JOIN);
 }
 
@@ -393,13 +371,13 @@ void share_take(struct sync *sync, struct sync_port *port, const struct flow_rec
 	if (here && record->life < here->record.life)
 		return;
 	if (known && record->life == here->record.life) {
-		bring_up_to_date(sync, here, &next);
+		next = flow_record_at(here, sync->now);
 		merge_records(&next, record);
 		if (flow_record_same(&here->record, &next, false) &&
 		    next.flags == here->record.flags)
 			return;
 	}
-	if (!known && is_half_open(&next) && port->half_open >= HALF_OPEN_MOST) {
+	if (!known && is_half_open(&next) && port->flows.half_open >= HALF_OPEN_MOST) {
 		sync->counters.share_full++;
 		return;
 	}
@@ -440,9 +418,8 @@ void share_feed(struct sync *sync)
 		port_wake(sync, port, sync->now);
 		for (struct flow_entry *entry = flows_after(&port->flows, 0); mate && entry;
 		     entry = flows_next(&port->flows, entry)) {
-			struct flow_record record;
+			struct flow_record record = flow_record_at(entry, sync->now);
 
-			bring_up_to_date(sync, entry, &record);
 			share_take(sync, mate, &record);
 		}
 	}
@@ -457,12 +434,10 @@ static void prune(struct sync *sync, struct sync_port *port)
 	uint64_t head = port->flows.head;
 	struct flow_entry *entry, *next;
 
-	port->half_open = 0;
 	for (entry = flows_after(&port->flows, 0); entry && entry->sequence <= head; entry = next) {
 		next = flows_next(&port->flows, entry);
 		if (!is_half_open(&entry->record))
 			continue;
-		port->half_open++;
 		if (sync->now - entry->changed_ms > HALF_OPEN_MS) {
 			struct flow_record end = entry->record;
 

@@ -160,11 +160,10 @@ static bool known_as_it_is(const struct flow_entry *old, const struct flow_recor
 static int put_report(struct sync *sync, struct sync_port *port, const struct flow_record *record,
 		      uint64_t key_hash, struct flow_entry **entry)
 {
-	bool young = port->move.state == MOVE_IDLE && record->age_ms < sync->config.min_age_ms;
-
 	/* No flow waits in a share group: another member may see its next packet. */
-	if (port->share[0])
-		return share_put(sync, port, record, entry);
+	bool young = !port->share[0] && port->move.state == MOVE_IDLE &&
+		     record->age_ms < sync->config.min_age_ms;
+
 	return flows_put_found(&port->flows, sync->now, record, key_hash, young, entry);
 }
 
@@ -200,6 +199,9 @@ int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record
 
 	if (!takes_reports(port))
 		return -ENOENT;
+	/* F8. A confirmed flow that had this key has ended. */
+	if (record->flags & FLOW_HALF_OPEN && !port->share[0] && port->move.state != MOVE_PAUSING)
+		return sync_flow_remove(sync, id, &record->key, record->version);
 	mine.epoch = port->epoch;
 	mine.flags &= (uint8_t)~FLOW_GONE;
 	return flow_report(sync, port, &mine);
@@ -244,6 +246,8 @@ int sync_flow_kill(struct sync *sync, struct uuid id, const struct dfw_flow_key 
  * stops at the old head. */
 static int bury_unseen(struct sync *sync, struct sync_port *port, uint64_t version)
 {
+	/* A scan does not cover the half-open table. Only a share group keeps those flows (F8). */
+	const uint8_t spared = FLOW_GONE | (port->share[0] ? FLOW_HALF_OPEN : 0);
 	uint64_t head = port->flows.head;
 	struct flow_entry *entry, *next;
 	int r = 0;
@@ -256,9 +260,7 @@ static int bury_unseen(struct sync *sync, struct sync_port *port, uint64_t versi
 	for (entry = flows_after(&port->flows, 0); entry && entry->sequence <= head && r == 0;
 	     entry = next) {
 		next = flows_next(&port->flows, entry);
-		/* A scan does not cover the half-open table. */
-		if (entry->stream != port->scan &&
-		    !(entry->record.flags & (FLOW_GONE | FLOW_HALF_OPEN)))
+		if (entry->stream != port->scan && !(entry->record.flags & spared))
 			r = sync_flow_remove(sync, port->id, &entry->record.key, version);
 	}
 	return r;
@@ -298,8 +300,9 @@ int sync_flows(const struct sync *sync, struct uuid id, struct sync_flows *flows
 
 	if (!port)
 		return -ENOENT;
-	*flows = (struct sync_flows){
-		.count = port->flows.count, .hash = port->flows.hash, .half_open = port->half_open};
+	*flows = (struct sync_flows){.count = port->flows.count,
+				     .hash = port->flows.hash,
+				     .half_open = port->flows.half_open};
 	return 0;
 }
 

@@ -176,7 +176,7 @@ const char *sync_port_share(const struct sync *sync, struct uuid port);
 struct sync_flows {
 	uint64_t count;
 	uint64_t hash;
-	/* share group: how many of `count` are half-open */
+	/* how many of `count` are half-open */
 	uint64_t half_open;
 };
 int sync_flows(const struct sync *sync, struct uuid port, struct sync_flows *flows);

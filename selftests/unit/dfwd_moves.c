@@ -84,10 +84,50 @@ static void test_lagging_host(void)
 	}
 }
 
+static bool some_host_logged(const char *words)
+{
+	for (int i = 0; i < HOSTS; i++) {
+		_cleanup_free_ char *text = NULL;
+		size_t bytes;
+
+		if (file_read(hosts[i].log, 1 << 24, &text, &bytes) == 0 && strstr(text, words))
+			return true;
+	}
+	return false;
+}
+
+static bool lists_flow(uint16_t port)
+{
+	_cleanup_json_ json_t *flows = NULL;
+
+	CHECK(say(ctl("-j flow list --vport vm1 --port %u", port)));
+	flows = json_load_file("/etc/dfw/said", 0, NULL);
+	return json_array_size(flows) > 0;
+}
+
+static void test_half_open(void)
+{
+	const struct tcp_fields kept = new_syn(7000), killed = new_syn(7000);
+
+	TEST("a half-open flow follows its VM from host to host, but a killed one does not")
+	{
+		on(home);
+		CHECK(tcp_passes(VM, true, kept) && tcp_passes(VM, true, killed));
+		CHECK(say(move()) && until(holds_at_home) && lists_flow(killed.source));
+		CHECK(say(ctl("flow kill --vport vm1 --port %u", killed.source)));
+		CHECK(!lists_flow(killed.source));
+		CHECK(say(move()) && until(holds_at_home));
+		CHECK(lists_flow(kept.source));
+		CHECK(!lists_flow(killed.source));
+		CHECK(!some_host_logged("its kernel counts"));
+	}
+}
+
 int main(void)
 {
 	cluster_begin();
 	test_lagging_host();
+	test_half_open();
 	TEST("the dfwd that the VM leaves dies at each call")
 	{
 		CHECK(each_call(0));

@@ -77,6 +77,23 @@ static int env_port_activate(void *data, struct uuid port, uint64_t claimed, boo
 	return 0;
 }
 
+/* The datapath's two tables, for the flows with the lowest numbers. */
+static struct slot {
+	bool used;
+	uint64_t idle_ms;
+} confirmed[4], half_open[4];
+
+static void env_flow_apply(void *data, struct uuid port, const struct flow_record *record)
+{
+	struct slot *table = record->flags & FLOW_HALF_OPEN ? half_open : confirmed;
+
+	(void)data;
+	(void)port;
+	if (record->key.local_port < 4)
+		table[record->key.local_port] =
+			(struct slot){!(record->flags & FLOW_GONE), record->idle_ms};
+}
+
 static const struct sync_env env = {
 	.random = env_random,
 	.send = env_send,
@@ -95,7 +112,7 @@ static const struct sync_env env = {
 	.port_in_force = idle_no,
 	.port_gone = idle_no,
 	.move_event = idle_move_event,
-	.flow_apply = idle_flow_apply,
+	.flow_apply = env_flow_apply,
 };
 
 static void run(int64_t ms)
@@ -243,6 +260,51 @@ static void test_first_scan(const struct ledger *ledger)
 	}
 }
 
+static void test_half_open(const struct ledger *ledger)
+{
+	struct sync_flows flows;
+
+	TEST("half-open flows that arrive are counted as half-open")
+	{
+		begin_with_flows(ledger, FLOW_HALF_OPEN);
+		CHECK(sync_flows(sync, id, &flows) == 0 && flows.half_open == 4);
+	}
+	TEST("a half-open flow of a copy grows older until the datapath gets it")
+	{
+		run(100);
+		port_feed(sync, port_find(sync, id));
+		CHECK(half_open[0].used && half_open[0].idle_ms >= 80);
+	}
+	TEST("a flow leaves the half-open table if it ends, is confirmed, or is in no new stream")
+	{
+		struct flow_record last = flow(3, false);
+
+		owner_tells(0, 1, true);
+		CHECK(!half_open[0].used);
+		owner_tells(1, 1, false);
+		CHECK(!half_open[1].used && confirmed[1].used);
+		last.flags = FLOW_HALF_OPEN;
+		tell(OWNER, 2, 0, &last, 1, 1);
+		CHECK(!half_open[2].used && half_open[3].used);
+	}
+	TEST("the new owner's core forgets half-open flows, and its datapath keeps them")
+	{
+		own_and_scan();
+		CHECK(sync_flows(sync, id, &flows) == 0 && !flows.count && !flows.half_open);
+		CHECK(half_open[3].used);
+	}
+	TEST("...and keeps no half-open flow that is reported before the next pause")
+	{
+		struct flow_record record = flow(1, false);
+
+		CHECK(sync_flow_update(sync, id, &record) == 0 && is_here(1));
+		record = flow(1, false);
+		record.flags = FLOW_HALF_OPEN;
+		CHECK(sync_flow_update(sync, id, &record) == 0 && !is_here(1));
+	}
+	sync_free(sync);
+}
+
 int main(void)
 {
 	const struct ledger released = {.port = id, .role = PORT_RELEASED, .epoch = epoch};
@@ -319,5 +381,6 @@ int main(void)
 		sync_free(sync);
 	}
 	test_first_scan(&released);
+	test_half_open(&released);
 	return check_done();
 }

@@ -352,7 +352,7 @@ static bool compare_with_kernel(struct syncd *d, struct datapath_port *port)
 	}
 	log_warning("vport %s: its kernel counts %llu flows, %llu are there",
 		    name_of_port(d, port->id), (unsigned long long)kernel,
-		    (unsigned long long)known.count);
+		    (unsigned long long)(known.count - known.half_open));
 	return true;
 }
 
