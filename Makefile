@@ -289,8 +289,8 @@ $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 ##@ Test
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # Tests that are quick, and need neither root nor a package beyond those of the build.
-QUICK_TESTS := addr_text ctl_rule_names datapath_share dfwd_dies dfwd_hosts dfwd_starts \
-	etcd_client flow_io group_members import_formats log_limit policy_forms \
+QUICK_TESTS := addr_text ctl_rule_names datapath_share dfwd_dies dfwd_hosts dfwd_pins \
+	dfwd_starts etcd_client flow_io group_members import_formats log_limit policy_forms \
 	policy_notes secure_certificates secure_channels sync_flows sync_pull \
 	sync_share sync_store sync_wire tcp_twin vport_forms world_replay xport_loopback
 test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## tests without root, in under a minute

@@ -410,6 +410,8 @@ int uplink_del(struct uplinks *uplinks, struct uplink *uplink)
 	_cleanup_staged_ struct staged_file file = {};
 	int r = stage_file(uplinks, uplink, NULL, &file);
 
+	if (r == 0 && uplink->ifindex)
+		r = uplink_detach(uplinks->hooks, uplink);
 	if (r < 0)
 		return r;
 	report_uplink(uplinks->events, uplink, "removed");

@@ -346,9 +346,9 @@ int attach_succeed(const struct hooks *hooks, const struct port *port, const str
 static int end_vports(const char *instance)
 {
 	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(instance, "vports", path));
+	DIR *dir;
 	struct dirent *entry;
-	int r = 0;
+	int r = pin_folder_open_optional(pin_path(instance, "vports", path), &dir);
 
 	while (dir && (entry = readdir(dir))) {
 		int one = entry->d_name[0] == '.'
@@ -367,10 +367,12 @@ static int end_vports(const char *instance)
 int attach_end_front(const char *instance)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int port_slots = pin_open(pin_path(instance, "port_slots", path));
+	_cleanup_close_ int port_slots = -1;
 	uint32_t ifindex, *from = NULL;
-	int r = end_vports(instance);
+	int r = pin_open_optional(pin_path(instance, "port_slots", path), &port_slots);
 
+	if (r == 0)
+		r = end_vports(instance);
 	while (r == 0 && port_slots >= 0 && bpf_map_get_next_key(port_slots, from, &ifindex) == 0) {
 		r = hooks_end_front(ifindex);
 		from = &ifindex;
@@ -381,10 +383,12 @@ int attach_end_front(const char *instance)
 int attach_end_all(const char *instance, const char *run_dir)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int port_slots = pin_open(pin_path(instance, "port_slots", path));
+	_cleanup_close_ int port_slots = -1;
 	uint32_t ifindex, *from = NULL;
-	int r = end_vports(instance);
+	int r = pin_open_optional(pin_path(instance, "port_slots", path), &port_slots);
 
+	if (r == 0)
+		r = end_vports(instance);
 	libbpf_set_print(NULL); /* libbpf complains if there is no clsact qdisc */
 	while (r == 0 && port_slots >= 0 && bpf_map_get_next_key(port_slots, from, &ifindex) == 0) {
 		r = hooks_end_filters(run_dir, ifindex);

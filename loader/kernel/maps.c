@@ -10,6 +10,7 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
+#include "log.h"
 #include "maps.h"
 #include "util.h"
 
@@ -160,6 +161,18 @@ int map_open_inner(int outer, uint32_t index)
 int pin_open(const char *path)
 {
 	return bpf_obj_get(path);
+}
+
+int pin_open_optional(const char *path, int *fd)
+{
+	*fd = pin_open(path);
+	return *fd >= 0 || *fd == -ENOENT ? 0 : fail_errno(*fd, "cannot open %s", path);
+}
+
+int pin_folder_open_optional(const char *path, DIR **dir)
+{
+	*dir = opendir(path);
+	return *dir || errno == ENOENT ? 0 : fail_errno(-errno, "cannot open %s", path);
 }
 
 int pin_replace(int fd, const char *path)

@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_MAPS_H
 #define DFW_LOADER_MAPS_H
 
+#include <dirent.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -33,6 +34,10 @@ int map_open_inner(int outer, uint32_t index);
 uint32_t map_inner_id(int outer, uint32_t index); /* 0: none */
 
 int pin_open(const char *path);
+/* Open a pin, or a folder of pins, that may be missing. Then *fd is negative, or *dir is NULL.
+ * They return 0 or a negative errno, and log the error. */
+int pin_open_optional(const char *path, int *fd);
+int pin_folder_open_optional(const char *path, DIR **dir);
 /* Pins `fd` at `path`, atomically replacing any pin there. */
 int pin_replace(int fd, const char *path);
 /* The suffix of the pin that pin_replace makes first. A crash may leave it. */

@@ -101,9 +101,9 @@ int shut_end(const char *instance, const char *run_dir, bool (*stays)(uint32_t i
 	     void *data)
 {
 	char path[PATH_MAX], part[16];
-	DIR *dir = opendir(shut_path(instance, NULL, path));
+	DIR *dir;
 	struct dirent *entry;
-	int left = 0, r = 0;
+	int left = 0, r = pin_folder_open_optional(shut_path(instance, NULL, path), &dir);
 
 	while (dir && (entry = readdir(dir))) {
 		uint32_t ifindex = (uint32_t)strtoul(entry->d_name, NULL, 10);

@@ -217,14 +217,15 @@ static int choose_hook(const struct hooks *hooks, struct uplink *uplink, uint32_
 
 /* ---- Attaching ------------------------------------------------------------------------------- */
 
-static void detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
+static int detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
 {
 	char path[PATH_MAX];
 	int r = xdp_detach(hooks->object, ifindex, pin_of(hooks, uplink, "xdp", path));
 
 	if (r < 0)
-		log_errno(r, "uplink %s: cannot take the XDP program away", uplink->name);
+		return fail_errno(r, "uplink %s: cannot take the XDP program away", uplink->name);
 	hide_tags(uplink);
+	return 0;
 }
 
 int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
@@ -262,9 +263,10 @@ static void has_no_device(const struct hooks *hooks, struct uplink *uplink)
 int uplink_detach(const struct hooks *hooks, struct uplink *uplink)
 {
 	const struct hook_owner owner = owner_of_uplink(uplink);
-	int r;
+	int r = detach_xdp(hooks, uplink, uplink->ifindex);
 
-	detach_xdp(hooks, uplink, uplink->ifindex);
+	if (r < 0)
+		return r;
 	r = hooks_detach(hooks, &owner, uplink->ifindex);
 	if (r < 0)
 		return fail_errno(r, "uplink %s: cannot detach from the device", uplink->name);
@@ -397,9 +399,9 @@ static int end_uplink(const char *instance, const char *run_dir, int paths,
 static int end_unlisted(const char *instance, int paths)
 {
 	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(instance, "uplinks", path));
+	DIR *dir;
 	const struct dirent *entry;
-	int r = 0;
+	int r = pin_folder_open_optional(pin_path(instance, "uplinks", path), &dir);
 
 	while (dir && r == 0 && (entry = readdir(dir))) {
 		const uint32_t ifindex = links_index(entry->d_name);
@@ -416,11 +418,12 @@ static int end_unlisted(const char *instance, int paths)
 int uplinks_end_all(const char *instance, const char *run_dir)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int map = pin_open(pin_path(instance, "uplink_list", path));
-	_cleanup_close_ int paths = pin_open(pin_path(instance, "paths", path));
+	_cleanup_close_ int map = -1, paths = -1;
 	struct dfw_uplink uplink;
-	int r = 0;
+	int r = pin_open_optional(pin_path(instance, "uplink_list", path), &map);
 
+	if (r == 0)
+		r = pin_open_optional(pin_path(instance, "paths", path), &paths);
 	for (uint32_t i = 0; map >= 0 && i < DFW_MAX_UPLINKS && r == 0; i++)
 		if (map_get(map, &i, &uplink) == 0 && uplink.name[0])
 			r = end_uplink(instance, run_dir, paths, &uplink);

@@ -83,6 +83,7 @@ static struct xdp_program *next_program(const struct xdp_multiprog *programs,
 	return xdp_multiprog__next_prog(program, programs);
 }
 
+/* Is this a program of dfw that uses the map? The id 0 stands for any map. */
 static bool uses_map(const struct xdp_program *program, uint32_t map)
 {
 	uint32_t maps[PROGRAM_MAPS] = {};
@@ -93,7 +94,7 @@ static bool uses_map(const struct xdp_program *program, uint32_t map)
 	    strcmp(info.name, PROGRAM_NAME) != 0)
 		return false;
 	for (uint32_t i = 0; i < info.nr_map_ids && i < PROGRAM_MAPS; i++)
-		if (maps[i] == map)
+		if (maps[i] == map || !map)
 			return true;
 	return false;
 }
@@ -257,6 +258,12 @@ int xdp_end(int paths, uint32_t ifindex)
 	int r = programs_of(ifindex, &programs);
 	struct xdp_program *ours = r < 0 ? NULL : find_ours(paths, programs);
 
+	if (ours && !map_id(paths))
+		return fail(-ESTALE,
+			    "device %u: the pin `paths` is lost, so its program " PROGRAM_NAME
+			    " may be another instance's. Remove the program with "
+			    "`ip link set DEVICE xdp off` or `xdpgeneric off`, and try again",
+			    ifindex);
 	return ours ? detach_program(programs, ours, ifindex) : r;
 }
 

@@ -40,7 +40,8 @@ int xdp_detach(const struct object *object, uint32_t ifindex, const char *pin);
 /* Removes our pin and libxdp's pins after the device has gone. */
 void xdp_forget(uint32_t ifindex, uint32_t dispatcher, const char *pin);
 
-/* Detaches the program of the instance that has this map `paths`. Needs no loaded object. */
+/* Detaches the program of the instance that has this map `paths`. Needs no loaded object.
+ * -ESTALE: `paths` is not a map, and the device has a program of some instance. */
 int xdp_end(int paths, uint32_t ifindex);
 
 #endif
