@@ -68,6 +68,31 @@ static void test_xdp_stays(void)
 	}
 }
 
+/* Leaves the link as a dfwd does that dies between pinning and renaming it. */
+static bool starts_on_temporary_pin(int64_t dies_at)
+{
+	dfwd_end(SIGTERM);
+	CHECK(rename(PINS "vports/vm1/link_in", PINS "vports/vm1/link_in_new") == 0);
+	*host->calls_left = dies_at;
+	return dfwd_start();
+}
+
+static void test_temporary_pin(void)
+{
+	TEST("a link that has only its temporary pin stays, wherever the next dfwd dies")
+	{
+		for (int64_t call = 1; !starts_on_temporary_pin(call); call++) {
+			*host->calls_left = 0;
+			kernel_collect();
+			if (!CHECK(!opens(1, 7000)) || !CHECK(dfwd_start()))
+				break;
+		}
+		*host->calls_left = 0;
+		CHECK(access(PINS "vports/vm1/link_in", F_OK) == 0);
+		CHECK(access(PINS "vports/vm1/link_in_new", F_OK) < 0);
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -75,6 +100,7 @@ int main(void)
 	{
 		CHECK(dfwd_start() && host_asks("vport-add", host_vport(1)) && !opens(1, 7000));
 	}
+	test_temporary_pin();
 	dfwd_end(SIGTERM);
 	test_unreadable(PINS "port_slots");
 	test_unreadable(PINS "vports");
