@@ -1667,8 +1667,9 @@ const struct command commands[] = {
 	 OPTIONS(shutdown_options),
 	 .help = "end dfwd; enforcement goes on",
 	 .details = "Returns when dfwd has ended. With --detach everything is taken out of the "
-		    "kernel: "
-		    "flows are lost, and nothing is filtered any more.",
+		    "kernel: flows are lost, and nothing is filtered any more. Since Linux 6.6 "
+		    "that takes about 30 ms a device, because the kernel removes one link at a "
+		    "time. dfwctl waits as long as dfwd works.",
 	 .json = "An object:",
 	 FIELDS(shutdown_fields),
 	 .run = run_shutdown},
