@@ -72,14 +72,12 @@ static long checksum_part(__u64 index __attribute__((unused)), void *data)
 		return 1;
 	part = last + 1;
 	/* The sum reads whole 32-bit words: clear an older packet's bytes from the last one. */
-	*(__u32 *)(walk->scratch->bytes + (last & (SCRATCH_BYTES - 4))) = 0;
+	padded = (last & (SCRATCH_BYTES - 4)) + 4;
+	*(__u32 *)(walk->scratch->bytes + padded - 4) = 0;
 	if (context_load_bytes(walk->ctx, walk->offset, walk->scratch->bytes, part) < 0) {
 		walk->sum = -1;
 		return 1;
 	}
-	padded = (part + 3) & ~3U;
-	if (padded > SCRATCH_BYTES)
-		return 1;
 	walk->sum =
 		bpf_csum_diff(NULL, 0, (__be32 *)walk->scratch->bytes, padded, (__u32)walk->sum);
 	walk->offset += part;
