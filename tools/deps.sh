@@ -21,11 +21,13 @@ declare -A PACKAGES=(
     # libclang-rt: fuzzers. busybox to xdp-tools: the machine with another kernel,
     # selftests/qemu/guest.sh. mmdebstrap, systemd-container: bare machines,
     # selftests/machine/machine.sh. libvirt without its service: netns/libvirt.sh. lxc: netns/lxc.sh
+    # bc to pahole: kernel modules that Debian has dropped, selftests/qemu/debian.sh
     [test]="conntrack curl etcd-client etcd-server ethtool iperf3 iproute2 iputils-ping jq kmod
         lftp libclang-rt-19-dev netcat-openbsd nftables procps python3 python3-pyftpdlib
         python3-scapy sip-tester tcpdump tmux util-linux xz-utils
         dhcpcd-base dnsmasq-base ipxe isc-dhcp-client keepalived libusrsctp-dev ovmf
         busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
+        bc dpkg-dev libssl-dev pahole
         mmdebstrap systemd-container
         ipset iptables ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc rpm
         chromium fail2ban knot-resolver libfixbuf-tools nfdump pmacct prometheus unbound vsftpd"

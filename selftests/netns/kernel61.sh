@@ -5,7 +5,7 @@
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 GUEST=$HERE/qemu/guest.sh
-reason=$(DFW_BUILD=$BUILD "$GUEST" need) || skip_all "$reason"
+reason=$(DFW_BUILD=$BUILD "$GUEST" need) || { (($? == 77)) && skip_all "$reason"; exit 1; }
 [[ -x $DFWD && -x $DFWCTL ]] || skip_all "dfwd and dfwctl are not built in $BUILD"
 
 export DFW_BUILD=$BUILD

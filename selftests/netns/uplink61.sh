@@ -14,7 +14,7 @@ DISPATCHER=$(dirname "$LIBXDP")/bpf/xdp-dispatcher.o
 : >"$TMP/alone"
 [[ ${DFW_GUEST_KERNEL:-6.1} == 6.1 ]] || printf '%s\n' 1.5 "${LIBXDP##*.so.}" | sort -VC ||
     echo "this kernel lets dfw share no device by libxdp ${LIBXDP##*.so.}" >"$TMP/alone"
-reason=$(DFW_BUILD=$BUILD "$GUEST" need) || skip_all "$reason"
+reason=$(DFW_BUILD=$BUILD "$GUEST" need) || { (($? == 77)) && skip_all "$reason"; exit 1; }
 [[ -x $DFWD && -x $DFWCTL ]] || skip_all "dfwd and dfwctl are not built in $BUILD"
 command -v xdp-loader >/dev/null && [[ -f $DISPATCHER ]] ||
     skip_all "needs xdp-loader and libxdp's dispatcher (packages xdp-tools libxdp1)"

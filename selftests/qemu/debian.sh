@@ -7,6 +7,8 @@
 # debian.sh kernel SERIES     the newest cloud kernel of that series (6.1, 7.0, ..). Prints a folder
 #                             with the image `vmlinuz`, its name in `release` and, where Debian
 #                             lists them, lib/modules
+# debian.sh modules SERIES    builds a few network modules into that folder, from Debian's source of
+#                             the kernel. It takes some minutes and 2 GB of disk
 # debian.sh clangs            prints the versions of clang that are newer than 19, one a line
 # debian.sh clang VERSION     prints the path of that clang
 # debian.sh programs SUITE PACKAGE..
@@ -26,6 +28,9 @@ unavailable() {
     exit 77
 }
 
+# quietly COMMAND..: shows its output only if it fails. depmod and kbuild print harmless warnings.
+quietly() { "$@" >"$WORK/log" 2>&1 || { tail -n 20 "$WORK/log" >&2; return 1; }; }
+
 # ---- apt -----------------------------------------------------------------------------------------
 
 # Prints the mirror that this machine's apt uses for that label.
@@ -34,7 +39,8 @@ mirror_of() {
         head -n 1
 }
 
-# suites NAME SUITE..: from now on `own` asks these. The lists are at most a day old.
+# suites NAME SUITE..: from now on `own` asks these. The lists are at most a day old. With
+# TYPE=deb-src they list source packages.
 suites() {
     local suite main security
     STATE=$CACHE/apt/$1
@@ -49,9 +55,9 @@ suites() {
     : >"$STATE/status"
     for suite; do
         if [[ $suite != *-security ]]; then
-            echo "deb [arch=amd64 signed-by=$KEYS] $main $suite main"
+            echo "${TYPE:-deb} [arch=amd64 signed-by=$KEYS] $main $suite main"
         elif [[ -n $security ]]; then
-            echo "deb [arch=amd64 signed-by=$KEYS] $security $suite main"
+            echo "${TYPE:-deb} [arch=amd64 signed-by=$KEYS] $security $suite main"
         fi
     done >"$STATE/etc/sources.list"
     # Expired lists will do, because the tests want old kernels.
@@ -118,8 +124,41 @@ kernel() {
     [[ -f $tree/vmlinuz ]] || unavailable "package $image has no kernel where one is looked for"
     echo "$release" >"$tree/release"
     [[ -d $tree/lib/modules/$release/kernel ]] || return 0
-    # depmod warns of lists that the packages of some kernels lack.
-    depmod -b "$tree" "$release" 2>"$WORK/depmod.log" || { cat "$WORK/depmod.log" >&2; return 1; }
+    quietly depmod -b "$tree" "$release"
+}
+
+# netns/kernel61.sh and netns/uplink61.sh load these.
+MODULES=(drivers/net/veth.ko net/802/{garp,mrp,stp}.ko net/8021q/8021q.ko net/bridge/bridge.ko
+    net/llc/llc.ko net/sched/{cls_bpf,sch_ingress}.ko)
+
+# build_modules RELEASE: runs in Debian's source tree. The structs must match those of the kernel,
+# so the configuration is Debian's. Without pahole it would lose BTF, and struct module some fields.
+build_modules() {
+    local make=(env -u MAKEFLAGS make -s -j"$(nproc)" KERNELRELEASE="$1")
+    cat debian/config/{config,amd64/config,config.cloud,amd64/config.cloud-amd64} >.config &&
+        "${make[@]}" olddefconfig && "${make[@]}" modules_prepare || return 1
+    # vmlinux is not built. So modpost cannot resolve its symbols, and the modules get no BTF.
+    "${make[@]}" KBUILD_MODPOST_WARN=1 CONFIG_DEBUG_INFO_BTF_MODULES= KCFLAGS=-g0 "${MODULES[@]}"
+}
+
+# modules FOLDER: Debian lists the source of a kernel as long as it lists the kernel.
+modules() {
+    local tree=$1 release version program
+    read -r release <"$tree/release" || return 1
+    [[ ! -f $tree/lib/modules/$release/modules.dep.bin ]] || return 0
+    for program in bc dpkg-source pahole; do
+        command -v "$program" >/dev/null ||
+            unavailable "needs $program to build modules (packages bc dpkg-dev libssl-dev pahole)"
+    done
+    # The image's header has the version of its source package.
+    version=$(grep -a -o -m 1 -P '#1 SMP \S+ Debian \K\S+' "$tree/vmlinuz") || return 1
+    TYPE=deb-src suites source trixie-backports sid
+    cd "$WORK" || return 1
+    own apt-get source -qq --only-source "linux=$version" >apt.log 2>&1 ||
+        unavailable "cannot download the source of Linux $version: $(tail -n 1 apt.log)"
+    cd linux-*/ && quietly build_modules "$release" &&
+        install -D -m 644 -t "$(realpath -m "$tree/lib/modules/$release/kernel")" "${MODULES[@]}" &&
+        quietly depmod -b "$tree" "$release"
 }
 
 # ---- compilers -----------------------------------------------------------------------------------
@@ -207,12 +246,13 @@ trap 'exit 143' INT TERM HUP
 exec 3>&1
 case "${1:-} $#" in
 "kernel 2") kept kernel "$2" ;;
+"modules 2") folder=$(kept kernel "$2") && modules "$folder" || exit $? ;;
 "clang 2") folder=$(kept clang "$2") && echo "$folder/clang" || exit $? ;;
 "clangs 1") clangs ;;
 "programs "[3-9]) folder=$(kept programs "$(IFS=, && echo "${*:2}")") && echo "$folder/programs" ||
     exit $? ;;
 *)
-    echo "debian.sh: kernel SERIES, clangs, clang VERSION or programs SUITE PACKAGE.." >&2
+    echo "debian.sh: kernel|modules SERIES, clangs, clang VERSION or programs SUITE PACKAGE.." >&2
     exit 2
     ;;
 esac

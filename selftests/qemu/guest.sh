@@ -7,7 +7,7 @@
 #
 # guest.sh need [alone]
 #     gets the kernel if it is not here, with its modules or alone. Exit status 77 and a reason if
-#     that is impossible
+#     that is impossible. If Debian lists no modules any more, a few are built from source
 # guest.sh image FILE SCRIPT [-m MODULE].. [-p PROGRAM].. [-f FROM:TO]..
 #     makes an initramfs that runs SCRIPT once its modules are loaded. A PROGRAM (a name or a path)
 #     comes to /bin with its libraries, a file FROM of the host to TO
@@ -54,7 +54,7 @@ need() {
     kernel_find || "$HERE/debian.sh" kernel "$SERIES" >"$WORK" || { cat "$WORK"; exit 77; }
     kernel_find
     [[ ${1:-} == alone || -f $ROOT/lib/modules/$RELEASE/modules.dep.bin ]] ||
-        { echo "Debian lists no modules for Linux $SERIES any more"; exit 77; }
+        "$HERE/debian.sh" modules "$SERIES"
 }
 
 # ---- image ---------------------------------------------------------------------------------------
