@@ -457,8 +457,10 @@ fuzz: $(addprefix $(B)/fuzz/,$(FUZZERS)) ## run every fuzzer for FUZZ_SECONDS
 		mkdir -p $(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name; \
 		$(B)/fuzz/$$name -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 \
 			-artifact_prefix=$(B)/fuzz/found-$$name/ \
-			$(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name 2>&1 | \
-			tail -n 12 || exit 1; \
+			$(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name \
+			>$(B)/fuzz/$$name.log 2>&1 || \
+			{ tail -n 80 $(B)/fuzz/$$name.log; exit 1; }; \
+		tail -n 12 $(B)/fuzz/$$name.log; \
 	done
 
 lint: ## formatting, prose, static analysis, shellcheck, man pages
