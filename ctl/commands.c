@@ -1669,7 +1669,7 @@ const struct command commands[] = {
 	 .details = "Returns when dfwd has ended. With --detach everything is taken out of the "
 		    "kernel: flows are lost, and nothing is filtered any more. Since Linux 6.6 "
 		    "that takes about 30 ms a device, because the kernel removes one link at a "
-		    "time. dfwctl waits as long as dfwd works.",
+		    "time. dfwctl waits until dfwd has finished.",
 	 .json = "An object:",
 	 FIELDS(shutdown_fields),
 	 .run = run_shutdown},

@@ -189,7 +189,7 @@ bool uplinks_seen(struct uplinks *uplinks, uint32_t ifindex, const char *name)
 	if (holder == owner)
 		return owner != NULL;
 	if (holder) { /* renamed */
-		uplink_detach(uplinks->hooks, holder);
+		uplink_leave(uplinks->hooks, holder);
 		report_uplink(uplinks->events, holder, "its device has another name now");
 	}
 	if (owner && owner->ifindex)
@@ -285,7 +285,7 @@ static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
 	char part[IF_NAMESIZE + 16], path[PATH_MAX];
 
 	if (uplink->ifindex)
-		uplink_detach(uplinks->hooks, uplink);
+		uplink_leave(uplinks->hooks, uplink);
 	uplink_unpublish(uplinks->object, uplink);
 	snprintf(part, sizeof(part), "uplinks/%s", uplink->name);
 	directory_remove(pin_path(uplinks->instance->name, part, path));

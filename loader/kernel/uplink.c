@@ -265,13 +265,24 @@ int uplink_detach(const struct hooks *hooks, struct uplink *uplink)
 	const struct hook_owner owner = owner_of_uplink(uplink);
 	int r = detach_xdp(hooks, uplink, uplink->ifindex);
 
-	if (r < 0)
+	/* libxdp may fail to read a foreign program. That must not keep an uplink in tc. */
+	if (r < 0 && uplink->hook != DFW_UPLINK_TC)
 		return r;
 	r = hooks_detach(hooks, &owner, uplink->ifindex);
 	if (r < 0)
 		return fail_errno(r, "uplink %s: cannot detach from the device", uplink->name);
 	has_no_device(hooks, uplink);
 	return 0;
+}
+
+void uplink_leave(const struct hooks *hooks, struct uplink *uplink)
+{
+	const struct hook_owner owner = owner_of_uplink(uplink);
+
+	if (uplink_detach(hooks, uplink) == 0)
+		return;
+	hooks_detach(hooks, &owner, uplink->ifindex);
+	has_no_device(hooks, uplink);
 }
 
 void uplink_forget(const struct hooks *hooks, struct uplink *uplink)

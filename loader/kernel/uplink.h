@@ -54,6 +54,8 @@ int uplink_mode_parse(const char *text, enum uplink_mode *mode);
  * previous attempt failed too. */
 int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex);
 int uplink_detach(const struct hooks *hooks, struct uplink *uplink);
+/* Like uplink_detach, for a caller that cannot try again: it gives up the device in any case. */
+void uplink_leave(const struct hooks *hooks, struct uplink *uplink);
 /* Cleans up after the device has gone. */
 void uplink_forget(const struct hooks *hooks, struct uplink *uplink);
 

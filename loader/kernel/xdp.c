@@ -262,8 +262,8 @@ int xdp_end(int paths, uint32_t ifindex)
 		return fail(-ESTALE,
 			    "device %u: the pin `paths` is lost, so its program " PROGRAM_NAME
 			    " may be another instance's. Remove the program with "
-			    "`ip link set DEVICE xdp off` or `xdpgeneric off`, and try again",
-			    ifindex);
+			    "`xdp-loader unload DEVICE --id %u`, and try again",
+			    ifindex, xdp_program__id(ours));
 	return ours ? detach_program(programs, ours, ifindex) : r;
 }
 
