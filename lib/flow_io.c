@@ -258,6 +258,7 @@ static int exchange_append(struct flow_exchange *exchange, uint32_t slot,
 	if (record->flags & FLOW_GONE) {
 		place->op = DFW_EXCHANGE_REMOVE;
 		place->flow.life = (uint32_t)record->life;
+		place->flow.state = record->state;
 	} else {
 		int bad = flow_from_record(record, now_ns, &place->flow);
 

@@ -382,7 +382,7 @@ void port_feed(struct sync *sync, struct sync_port *port)
 {
 	for (struct flow_entry *entry = flows_after(&port->flows, 0); entry;
 	     entry = flows_next(&port->flows, entry)) {
-		/* The owner reports the expiry of confirmed flows only. */
+		/* The owner reports the expiry of confirmed flows only, so the others age here. */
 		const struct flow_record record = entry->record.flags & FLOW_HALF_OPEN
 							  ? flow_record_at(entry, sync->now)
 							  : entry->record;
@@ -400,6 +400,20 @@ static void apply_gone(struct sync *sync, const struct sync_port *port,
 	gone.flags = FLOW_GONE | (gone.flags & FLOW_HALF_OPEN);
 	if (in_datapath(port))
 		sync->env->flow_apply(sync->env->data, port->id, &gone);
+}
+
+/* Prepares a record that replaces a live entry in the datapath. A record reaches only one of the
+ * two tables. A tombstone describes the flow that it ends, since a VM that already runs may have
+ * begun another with that key (V11). */
+static void supersede(struct sync *sync, const struct sync_port *port,
+		      const struct flow_entry *entry, struct flow_record *record)
+{
+	if (record->flags & FLOW_GONE) {
+		record->flags |= entry->record.flags & FLOW_HALF_OPEN;
+		record->state = entry->record.state;
+	} else if ((entry->record.flags ^ record->flags) & FLOW_HALF_OPEN) {
+		apply_gone(sync, port, entry);
+	}
 }
 
 /* The stream has caught up, so the flows that it did not name were deleted (F2). A pulling host
@@ -432,6 +446,7 @@ static int apply_flow_record(struct sync *sync, struct sync_port *port, struct s
 			     const struct flow_record *record, uint64_t key_hash)
 {
 	struct flow_entry *entry = flows_find_hashed(&port->flows, &record->key, key_hash);
+	struct flow_record applied = *record;
 	int r;
 
 	if (record->epoch > port->epoch)
@@ -459,10 +474,8 @@ static int apply_flow_record(struct sync *sync, struct sync_port *port, struct s
 		}
 		return 0;
 	}
-	/* A record reaches only one of the datapath's two tables. */
-	if (entry && !(entry->record.flags & FLOW_GONE) &&
-	    (entry->record.flags ^ record->flags) & FLOW_HALF_OPEN)
-		apply_gone(sync, port, entry);
+	if (entry && !(entry->record.flags & FLOW_GONE))
+		supersede(sync, port, entry, &applied);
 	r = flows_put_found(&port->flows, sync->now, record, key_hash, false, &entry);
 	if (r < 0)
 		return r;
@@ -470,7 +483,7 @@ static int apply_flow_record(struct sync *sync, struct sync_port *port, struct s
 		entry->stream = port->reading.pass;
 	port->version = higher(port->version, record->version);
 	if (in_datapath(port))
-		sync->env->flow_apply(sync->env->data, port->id, record);
+		sync->env->flow_apply(sync->env->data, port->id, &applied);
 	if (mate)
 		share_take(sync, mate, record);
 	return 0;

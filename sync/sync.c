@@ -154,6 +154,7 @@ static bool takes_reports(const struct sync_port *port)
 static bool known_as_it_is(const struct flow_entry *old, const struct flow_record *record)
 {
 	return old && !((old->record.flags | record->flags) & FLOW_GONE) &&
+	       !((old->record.flags ^ record->flags) & FLOW_RESYNC) &&
 	       flow_record_same(&old->record, record, false);
 }
 
@@ -199,7 +200,7 @@ int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record
 
 	if (!takes_reports(port))
 		return -ENOENT;
-	/* F8. A confirmed flow that had this key has ended. */
+	/* F8. Any confirmed flow with this key has ended. */
 	if (record->flags & FLOW_HALF_OPEN && !port->share[0] && port->move.state != MOVE_PAUSING)
 		return sync_flow_remove(sync, id, &record->key, record->version);
 	mine.epoch = port->epoch;

@@ -18,7 +18,8 @@
  *	join	is like put in a share group, but only merges: an ended flow stays ended. The
  *		existing flow takes the higher life.
  *	remove	removes a flow from a held vport, or from a share group's, where a flow with a
- *		higher life stays. `killed` buries the flow, even if it is absent.
+ *		higher life stays. `killed` buries the flow, even if it is absent. If the VM of a
+ *		copied vport runs, the removal of a closed connection spares an open one.
  *
  * With DFW_PORT_JOINING, put works as in a held vport and join as in a share group.
  */

@@ -702,7 +702,34 @@ static void test_put(struct dfw_exchange *places)
 	}
 }
 
-/* Updates from another member of the vport's share group, while packets pass. */
+static void test_ports_used_again(struct dfw_exchange *places)
+{
+	const struct dfw_flow_key key = {.local = {VM_V4},
+					 .remote = {PEER_V4},
+					 .local_port = 7210,
+					 .remote_port = 7000,
+					 .protocol = 6};
+	struct frame f = udp(&vm, &peer, 7210, 7000);
+
+	TEST("the end of a closed connection on the old host spares the running VM's new one")
+	{
+		set_switches(PORT_VM, DFW_PORT_HELD | DFW_PORT_COPIED);
+		expect(DFW_OUT, &f, "passed");
+		places[0] = (struct dfw_exchange){
+			.key = key, .op = DFW_EXCHANGE_PUT, .flow.state = DFW_FLOW_TCP_ESTABLISHED};
+		CHECK(run_exchange(PORT_VM, 1) == 1);
+		places[0].op = DFW_EXCHANGE_REMOVE;
+		places[0].flow.state = DFW_FLOW_TCP_TIME_WAIT;
+		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+	}
+	TEST("...but an open connection that is killed there ends here, too")
+	{
+		places[0].flow.state = DFW_FLOW_TCP_ESTABLISHED;
+		CHECK(run_exchange(PORT_VM, 1) == 1);
+		set_switches(PORT_VM, 0);
+	}
+}
+
 /* Returns the life of the vport's flow with this key, or -1 if there is none. */
 static int64_t life_of(struct dfw_exchange *places, const struct dfw_flow_key *key)
 {
@@ -930,6 +957,7 @@ static void test_watched(void)
 		expect(DFW_OUT, &f, "passed");
 	}
 	test_put(places);
+	test_ports_used_again(places);
 	munmap(places, DFW_EXCHANGE_MAX * sizeof(*places));
 }
 

@@ -81,6 +81,7 @@ static int env_port_activate(void *data, struct uuid port, uint64_t claimed, boo
 static struct slot {
 	bool used;
 	uint64_t idle_ms;
+	uint8_t state;
 } confirmed[4], half_open[4];
 
 static void env_flow_apply(void *data, struct uuid port, const struct flow_record *record)
@@ -91,7 +92,7 @@ static void env_flow_apply(void *data, struct uuid port, const struct flow_recor
 	(void)port;
 	if (record->key.local_port < 4)
 		table[record->key.local_port] =
-			(struct slot){!(record->flags & FLOW_GONE), record->idle_ms};
+			(struct slot){!(record->flags & FLOW_GONE), record->idle_ms, record->state};
 }
 
 static const struct sync_env env = {
@@ -258,6 +259,29 @@ static void test_first_scan(const struct ledger *ledger)
 		CHECK(!is_here(0));
 		sync_free(sync);
 	}
+	TEST("a scan takes the mark RESYNC from a flow that has not changed")
+	{
+		struct flow_record record;
+
+		begin_with_flows(ledger, FLOW_RESYNC);
+		become_owner(sync, port_find(sync, id), 6ULL << 24 | HOST, false);
+		record = flow(0, false);
+		CHECK(sync_scan_begin(sync, id) == 0 && sync_flow_update(sync, id, &record) == 0);
+		CHECK(!flows_find(&port_find(sync, id)->flows, &record.key)->record.flags);
+		sync_free(sync);
+	}
+	TEST("a tombstone tells the datapath the last state of its flow")
+	{
+		struct flow_record record;
+
+		begin_with_flows(ledger, 0);
+		record = flow(0, false);
+		record.state = DFW_FLOW_TCP_TIME_WAIT;
+		tell(OWNER, 1, 4, &record, 1, ++sequence);
+		owner_tells(0, 1, true);
+		CHECK(!confirmed[0].used && confirmed[0].state == DFW_FLOW_TCP_TIME_WAIT);
+		sync_free(sync);
+	}
 }
 
 static void test_half_open(const struct ledger *ledger)
@@ -279,8 +303,9 @@ static void test_half_open(const struct ledger *ledger)
 	{
 		struct flow_record last = flow(3, false);
 
+		confirmed[0].used = true; /* by a VM that runs already */
 		owner_tells(0, 1, true);
-		CHECK(!half_open[0].used);
+		CHECK(!half_open[0].used && confirmed[0].used);
 		owner_tells(1, 1, false);
 		CHECK(!half_open[1].used && confirmed[1].used);
 		last.flags = FLOW_HALF_OPEN;
