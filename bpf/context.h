@@ -24,9 +24,9 @@
 #endif
 
 /* Branch hints. For BPF, clang keeps a conditional jump together with the block that follows it in
- * the source, whatever it is told to expect (findings/clang-bpf-leaves-cold-code-in-line.sh). The
- * empty statement is such a block for the usual case. So the usual case takes no jump, and the
- * other moves out of its cache lines. */
+ * the source, regardless of any hint (findings/clang-bpf-leaves-cold-code-in-line.sh). The
+ * empty statement is such a block for the usual case. It lets clang move the rare case out of
+ * line, though clang does not always do so. */
 #define likely(condition)                        \
 	(__builtin_expect(!!(condition), 1) ? ({ \
 		__asm__ volatile("");            \

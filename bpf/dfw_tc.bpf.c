@@ -334,7 +334,7 @@ static __always_inline int decide_step(enum decide_step step, int result)
 }
 
 /* Has decide_after_flow nothing to do for this packet, if its flow passes it? */
-static __always_inline bool tracking_is_all(const struct packet *p)
+static __always_inline bool needs_only_tracking(const struct packet *p)
 {
 	return !(p->flags & (PACKET_QUIET | PACKET_FRAGMENT_FIRST)) && !p->helper &&
 	       !p->named_port && p->key.protocol != PROTOCOL_SCTP;
@@ -394,7 +394,7 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 	result = track(p, entry);
 	if (result == TRACK_CONFIRM)
 		result = flow_confirm(p, entry);
-	if (likely(result == STAGE_PASS && tracking_is_all(p)))
+	if (likely(result == STAGE_PASS && needs_only_tracking(p)))
 		return decide_step(DECIDE_OVER, STAGE_PASS);
 	if ((result == DFW_REASON_SCTP_TAG || result == DFW_REASON_SCTP_NO_FLOW) &&
 	    association_join(p))
@@ -435,7 +435,7 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 	}
 	if (result < 0)
 		return DFW_REASON_FLOW_BUSY;
-	if (likely(result != STAGE_PASS || tracking_is_all(p)))
+	if (likely(result != STAGE_PASS || needs_only_tracking(p)))
 		return result;
 	if (p->key.protocol == PROTOCOL_SCTP && association_told(p)) {
 		association_note(p, p->sctp.tag, p->direction);
@@ -608,7 +608,8 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	return action;
 }
 
-/* Sends an allowed packet from the VM along the fast path, if there is one. */
+/* Sends an allowed packet from the VM along the fast path, if there is one. The switch is read
+ * here, too, which saves a call on hosts without a fast path. */
 static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 direction)
 {
 	return direction == DFW_OUT && path_state_on() ? path_take(ctx, p->now_ns) : TC_ACT_UNSPEC;

@@ -281,7 +281,8 @@ void uplink_leave(const struct hooks *hooks, struct uplink *uplink)
 
 	if (uplink_detach(hooks, uplink) == 0)
 		return;
-	hooks_detach(hooks, &owner, uplink->ifindex);
+	if (hooks_detach(hooks, &owner, uplink->ifindex) < 0)
+		log_warning("uplink %s: its programs stay on the device", uplink->name);
 	has_no_device(hooks, uplink);
 }
 

@@ -20,6 +20,6 @@ ask() {
     if ((status == 77)); then skip "$name" "$(tail -n 1 "$TMP/out")"; else it "$name" taken; fi
 }
 ask "Linux 6.1 takes every program within the budget" -k 6.1
-# kernel61.sh cannot run there: Debian lists the kernel, but not its modules.
+# Only long/kernels.sh runs dfwd there, because the modules must be built first.
 ask "Linux 7.0 does, and decides packets as it should" -k 7.0 -r
 ask "Linux 7.3 takes every program within the budget" -k 7.3
