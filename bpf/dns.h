@@ -55,7 +55,7 @@ enum dns_state {
 	DNS_POINTER,   /* at the second byte of a compression pointer */
 	DNS_FIXED,     /* type, class, time to live, length: ten bytes */
 	DNS_DATA,
-	DNS_PRIORITY, /* of a service binding, then its target, then its parameters */
+	DNS_PRIORITY, /* a service binding's priority, then its target and parameters */
 	DNS_TARGET,
 	DNS_PARAMETER,
 	DNS_VALUE,

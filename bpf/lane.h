@@ -48,7 +48,7 @@ struct lane {
 	__u8 protocol;
 	bool v6;
 
-	struct bucket bucket; /* of the flow's key */
+	struct bucket bucket; /* the bucket for the flow's key */
 	__u64 tops;	      /* its tags that match */
 };
 

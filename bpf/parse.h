@@ -27,7 +27,7 @@ struct ip4 {
 
 struct vlan_tag {
 	__be16 tci;
-	__be16 type; /* of the payload */
+	__be16 type; /* the EtherType of the payload */
 };
 
 #define IP4_MORE		0x2000
@@ -248,9 +248,9 @@ static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 pro
 
 /* Where an IPv6 header chain ends. */
 struct ip6_chain {
-	__u32 offset; /* of the upper-layer header, in the frame */
+	__u32 offset; /* the upper-layer header's offset in the frame */
 	__u32 fragment_id;
-	__u16 fragment_offset; /* of that header in its datagram, bytes */
+	__u16 fragment_offset; /* that header's offset in its datagram, bytes */
 	__u16 flags;	       /* enum packet_flag */
 	__u8 protocol;
 	__u8 routing_headers; /* a count; the verifier does not track it here */

@@ -26,8 +26,8 @@ struct tcp_segment {
 	__u32 window; /* as in the header, not scaled */
 	__u32 bytes;  /* payload */
 	__u8 flags;   /* enum tcp_flag */
-	__u8 scale;  /* of a SYN: the window scale option, at most TCP_MAX_SCALE, or TCP_NO_SCALE */
-	__u8 shared; /* another share group member or build passes segments, too */
+	__u8 scale;   /* a SYN's window scale option, at most TCP_MAX_SCALE, or TCP_NO_SCALE */
+	__u8 shared;  /* another share group member or build passes segments, too */
 };
 
 #define TCP_MAX_SCALE 14 /* RFC 7323 2.3: more counts as this */

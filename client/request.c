@@ -163,7 +163,7 @@ struct connection {
 
 struct message_head {
 	uint8_t kind;
-	uint64_t bytes;	  /* of `request` and the text; big endian */
+	uint64_t bytes;	  /* the length of `request` and the text; big endian */
 	uint32_t request; /* big endian */
 } __attribute__((packed));
 

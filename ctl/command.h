@@ -98,7 +98,7 @@ struct invocation {
 	const char *group;	       /* "vport" of a lone "vport"; NULL otherwise */
 	const char *instance;
 	bool json;
-	bool color; /* of stdout */
+	bool color; /* stdout gets colours */
 	bool help;
 	struct given_option *options;
 	size_t nr_options;

@@ -18,8 +18,8 @@
 
 #define MOST_ADDRESSES 8    /* named in a rule; more become prefixes */
 #define MOST_PREFIXES  16   /* more become any */
-#define MOST_PORTS     8    /* of one service; more become a range */
-#define FIRST_HIGH     1024 /* of that range */
+#define MOST_PORTS     8    /* ports of one service; more become a range */
+#define FIRST_HIGH     1024 /* the first port of that range */
 
 /*
  * JSON objects serve as maps that keep the order of insertion:

@@ -25,8 +25,8 @@ struct name_list {
 struct rule_names {
 	char *instance;
 	const char *vport;	 /* its names are read at the first lookup; NULL: already read */
-	struct name_list kernel; /* of one vport */
-	struct name_list former; /* of the generations that were read */
+	struct name_list kernel; /* the rule names of one vport */
+	struct name_list former; /* the rule names of the generations that were read */
 	uint32_t *read;		 /* those generations, sorted, including missing ones */
 	size_t nr_read;
 	char id_text[ID_TEXT_LEN];

@@ -10,7 +10,7 @@
 struct reason_field {
 	const char *name;
 	const char *help;
-	size_t offset; /* of the counter in struct dfw_direction_counters */
+	size_t offset; /* the counter's offset in struct dfw_direction_counters */
 };
 
 static const struct reason_field reasons[] = {

@@ -37,7 +37,7 @@ struct top {
 	size_t first; /* row on the screen */
 	int widths[TOP_TEXTS];
 	struct top_sample sample;
-	int error;     /* of the last reading */
+	int error;     /* the result of the last reading */
 	char *missing; /* complaints about hosts that do not answer */
 	int wait_ms;
 };

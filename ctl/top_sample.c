@@ -421,7 +421,7 @@ const struct top_view top_hosts_views[TOP_VIEWS] = {
 
 static struct {
 	const char *filter;
-	unsigned int names; /* of the view */
+	unsigned int names; /* the number of the view's name columns */
 	unsigned int texts;
 	unsigned int column;
 	int sign;

@@ -56,9 +56,9 @@ struct top_sample {
 #define TOP_MOST_ROWS 100000
 
 #define TOP_VIEWS 4
-extern const struct top_view top_views[TOP_VIEWS]; /* of this host */
+extern const struct top_view top_views[TOP_VIEWS]; /* the views of this host */
 extern const struct top_view
-	top_hosts_views[TOP_VIEWS]; /* of other hosts, with a column for the host */
+	top_hosts_views[TOP_VIEWS]; /* the views of other hosts, with a column for the host */
 
 /* Reads a sample of the view, with rates since *before, which may be empty. A view of other hosts
  * asks `host`, or all if it is NULL. Returns 0 or a negative errno. Complains about hosts that do

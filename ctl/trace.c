@@ -333,7 +333,7 @@ static enum exit_status follow_trace(struct trace *trace)
 
 struct capture {
 	json_t *frames;
-	json_t *numbers; /* of those packets in the file */
+	json_t *numbers; /* the numbers of those packets in the file */
 	json_int_t at;
 	json_int_t left_out;
 };

@@ -38,7 +38,7 @@ struct subscriber {
 	const struct invocation *call;
 	int nn;
 	bool everything;     /* no topic was chosen */
-	json_int_t sequence; /* of the last event, 0: none yet */
+	json_int_t sequence; /* the number of the last event, 0: none yet */
 	bool running;	     /* dfwd was running at the last check */
 };
 

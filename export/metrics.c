@@ -23,7 +23,7 @@
 
 static const struct {
 	const char *name;
-	size_t offset; /* of the counter in struct dfw_direction_counters */
+	size_t offset; /* the counter's offset in struct dfw_direction_counters */
 } reasons[] = {
 #define REASON(symbol, field, name, help, advice) \
 	{name, offsetof(struct dfw_direction_counters, field)},

@@ -93,7 +93,7 @@ struct told {
 };
 
 static GHashTable *told_flows;
-static int64_t begin_ms; /* of this process */
+static int64_t begin_ms; /* the start of this process */
 
 static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
 {

@@ -18,7 +18,7 @@ struct told_flow {
 	bool lives; /* still active; the counters are those since the last report */
 	bool to_vm; /* direction of the first packet */
 	uint8_t protocol;
-	uint8_t icmp_type; /* of the request */
+	uint8_t icmp_type; /* the type of the request */
 	uint16_t vlan;
 	uint16_t source_port; /* for ICMP: the identifier */
 	uint16_t destination_port;
@@ -27,7 +27,7 @@ struct told_flow {
 	int64_t start_ms; /* since 1970 */
 	int64_t end_ms;
 	uint64_t packets[DFW_LEGS];
-	uint64_t bytes[DFW_LEGS]; /* of IP packets */
+	uint64_t bytes[DFW_LEGS]; /* the bytes of IP packets */
 };
 
 /* Returns false for an event that is not exported, such as a passing verdict within a flow, or a

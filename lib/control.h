@@ -89,7 +89,7 @@
 #define CONTROL_REFUSAL_FILE "refusal.json"
 /* In the state directory of a host that is in a cluster. */
 #define CONTROL_CLUSTER_FILE   "cluster/cluster.json"
-#define CONTROL_MAX_BYTES      (64 << 20) /* of a request or reply */
+#define CONTROL_MAX_BYTES      (64 << 20) /* the size of a request or reply */
 #define CONTROL_POLICY_HISTORY 100	  /* generations kept on disk */
 
 #endif

@@ -15,7 +15,7 @@
 #define FLOW_PAGE_ENTRIES (DFW_PAGE_BUCKETS * DFW_BUCKET_ENTRIES)
 
 struct flow_table_size {
-	uint32_t pages; /* of the array */
+	uint32_t pages; /* the size of the array */
 	struct dfw_overflow overflow;
 };
 

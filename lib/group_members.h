@@ -18,11 +18,11 @@
 #include <dfw/types.h>
 
 #define GROUP_MEMBERS_FILE "groups.journal" /* in the state directory */
-#define GROUP_MEMBERS_MOST (1U << 20)	    /* of all groups together */
+#define GROUP_MEMBERS_MOST (1U << 20)	    /* members of all groups together */
 
 struct group_prefix {
 	struct dfw_addr address;
-	uint32_t bits;	/* of 128 */
+	uint32_t bits;	/* the prefix length, out of 128 */
 	uint32_t until; /* expiry in seconds since 1970; 0: never */
 };
 

@@ -70,9 +70,9 @@
 #include <stddef.h>
 
 #define SYNC_LINK_SOCKET   "sync.sock"
-#define SYNC_LINK_BYTES	   60000      /* of a packet's JSON */
+#define SYNC_LINK_BYTES	   60000      /* the size of a packet's JSON */
 #define SYNC_LINK_FDS	   8	      /* descriptors per packet */
-#define SYNC_LINK_TEXT_MAX (64 << 20) /* of a text in a memfd */
+#define SYNC_LINK_TEXT_MAX (64 << 20) /* the size of a text in a memfd */
 #define SYNC_LINK_WAITING  4096	      /* queued packets; with more, the link is given up */
 
 /* A packet that came, or waits to be sent; owns its descriptors. */

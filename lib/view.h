@@ -71,9 +71,9 @@ int view_rules(const char *instance, const char *vport, enum dfw_direction direc
 struct flow_filter {
 	uint8_t protocol; /* 0: any */
 	bool has_address;
-	struct dfw_addr address; /* of either end, */
+	struct dfw_addr address; /* an address at either end, */
 	uint32_t prefix_bits;	 /* within this prefix, of 128; below 96: of IPv6 alone */
-	uint16_t port;		 /* of either end, 0: any */
+	uint16_t port;		 /* a port at either end, 0: any */
 };
 
 struct view_flow {

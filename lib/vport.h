@@ -24,7 +24,7 @@
  */
 
 #define SPEC_TAGS	 64
-#define SPEC_TAG_BYTES	 256 /* of a key or value, with the NUL */
+#define SPEC_TAG_BYTES	 256 /* the size of a key or value, with the NUL */
 #define SPEC_PROFILE_LEN 64
 #define DEFAULT_PROFILE	 "default"
 
@@ -58,7 +58,7 @@
 /* An address, or a prefix. */
 struct vport_address {
 	struct dfw_addr address;
-	uint8_t bits; /* of 128; 0: the address alone */
+	uint8_t bits; /* the prefix length, out of 128; 0: the address alone */
 	uint8_t zero[7];
 };
 
@@ -91,7 +91,7 @@ struct vport_spec {
 	bool found;    /* `dev` is the last name of the guest's tap, not configured */
 	/* How long a new vport adopts older connections, or ADOPT_IF_BUSY. Not in JSON. */
 	uint32_t adopt_seconds;
-	/* of the configuration's section that made it; "": made by vport-add */
+	/* The pattern of the configuration's section that made the vport; "": vport-add made it. */
 	char pattern[IF_NAMESIZE];
 };
 
@@ -147,7 +147,7 @@ void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other);
 /* Describes a field, for code that iterates over all fields. */
 struct vport_field {
 	const char *key;    /* in JSON */
-	const char *option; /* of dfwctl; NULL: the operator cannot set it */
+	const char *option; /* dfwctl's option; NULL: the operator cannot set the field */
 	const struct vport_kind *kind;
 	uint8_t wire;	 /* the field's number on the wire */
 	uint32_t most;	 /* the capacity of a list; 0: not a list */
@@ -159,7 +159,7 @@ struct vport_field {
 struct vport_kind {
 	const char *noun; /* singular */
 	const char *plural;
-	size_t bytes;	   /* of an element of a list, in memory */
+	size_t bytes;	   /* the size of an element of a list, in memory */
 	size_t wire_bytes; /* on the wire, if the remaining bytes are zero */
 	size_t wire_most;  /* on the wire otherwise; 0: they are always zero */
 	/* Convert from JSON (logs -EINVAL for a bad value) and to JSON (a new reference). */

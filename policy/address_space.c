@@ -13,7 +13,7 @@
 struct prefix {
 	uint64_t high;
 	uint64_t low;
-	uint32_t bits; /* of 128; the remaining bits are 0 */
+	uint32_t bits; /* the prefix length, out of 128; the remaining bits are 0 */
 };
 
 /* A set that names a prefix, with a reference count. A set can name it several times: through two

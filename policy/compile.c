@@ -143,7 +143,7 @@ static int match_vports(struct compiler *compiler, const struct operand_list *li
 
 struct lists_builder {
 	struct compiler *compiler;
-	struct entry_list *lists; /* of compiled vport p: p * DFW_DIRECTIONS + direction */
+	struct entry_list *lists; /* compiled vport p has p * DFW_DIRECTIONS + direction */
 	struct vports_match local;
 	struct vports_match applied;
 };

@@ -132,7 +132,7 @@ struct address_sets {
 
 /* The addresses of a group. */
 struct compiled_group {
-	bool has_addresses;	 /* of the policy, or at run time */
+	bool has_addresses;	 /* addresses come from the policy, or at run time */
 	struct set_list sets;	 /* the sets that contain all its addresses */
 	struct set_list present; /* its members at run time, by index in compiler.members */
 };

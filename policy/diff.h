@@ -14,7 +14,7 @@
 /* The innermost prefix of the same family that holds an address decides about it. */
 struct diff_prefix {
 	struct dfw_addr address;
-	uint32_t bits;	  /* of 128 */
+	uint32_t bits;	  /* the prefix length, out of 128 */
 	bool out;	  /* its addresses are excluded */
 	const char *fqdn; /* the host name from policy_diff_name(); NULL: a plain address */
 };

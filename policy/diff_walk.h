@@ -19,7 +19,7 @@ struct row_set {
 };
 
 struct diff_box {
-	enum box_protocol protocol;		       /* of `sources` */
+	enum box_protocol protocol;		       /* the protocol of `sources` */
 	const struct row_set *services[BOX_PROTOCOLS]; /* NULL: none */
 	const struct row_set *sources;
 	const struct row_set *remote;

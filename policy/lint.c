@@ -47,7 +47,7 @@ struct linter {
 	struct policy_lint *out;
 	struct arena arena;
 	struct regions regions;
-	struct rule_record *records; /* of all rules, in their order, and one for the defaults */
+	struct rule_record *records; /* one for each rule, in order, and one for the defaults */
 	struct hash_table record_by_id;
 	struct users *users; /* by rule set */
 	size_t work;

@@ -23,7 +23,7 @@
 
 #define MODEL_MAX_NAME	  63 /* bytes of a name */
 #define MODEL_MAX_NESTING 32 /* groups in groups, services in services */
-#define MODEL_MAX_DEPTH	  64 /* of a tag expression */
+#define MODEL_MAX_DEPTH	  64 /* the depth of a tag expression */
 
 /* A position for errors: a line and column in a text, or a path in a JSON document. */
 struct place {
@@ -239,7 +239,7 @@ struct rule {
 	bool names; /* it uses host names */
 };
 
-#define RULE_MAX_LIMIT 1000000000 /* of limit, burst and max-flows */
+#define RULE_MAX_LIMIT 1000000000 /* the maximum of limit, burst and max-flows */
 
 struct tier {
 	const char *name;

@@ -19,10 +19,10 @@ struct parser {
 	struct policy *policy;
 	struct policy_errors *errors;
 	const struct policy_reader *reader;
-	size_t bytes; /* of all texts so far */
+	size_t bytes; /* the size of all texts so far */
 	bool no_memory;
 	bool incomplete; /* an error lost a definition, so unknown names may be defined */
-	struct tier *implicit_tier; /* of rules outside of tiers */
+	struct tier *implicit_tier; /* the tier for rules outside of tiers */
 	struct {
 		struct parser_file *items;
 		size_t nr;

@@ -19,7 +19,7 @@
 #include <dfw/ruleset.h>
 #include <dfw/types.h>
 
-#define POLICY_MAX_BYTES	 (16U << 20) /* of all texts of one policy together */
+#define POLICY_MAX_BYTES	 (16U << 20) /* the size of all texts of one policy together */
 #define POLICY_MAX_ERRORS	 20	     /* reported in one run; more are counted */
 #define POLICY_MAX_INCLUDE_DEPTH 16
 
@@ -171,7 +171,7 @@ bool policy_group_has(const struct group *group, const struct dfw_addr *address,
 struct policy_member {
 	const struct group *group;
 	struct dfw_addr address;
-	uint32_t prefix_bits; /* of 128 */
+	uint32_t prefix_bits; /* the prefix length, out of 128 */
 };
 
 struct policy_tag {
@@ -182,7 +182,7 @@ struct policy_tag {
 /* A prefix of a vport. Other vports may have the same addresses. */
 struct policy_prefix {
 	struct dfw_addr address;
-	uint8_t bits; /* of 128 */
+	uint8_t bits; /* the prefix length, out of 128 */
 	uint8_t zero[7];
 };
 
@@ -219,7 +219,7 @@ struct compiled_vport {
 
 struct compiled_address {
 	struct dfw_addr address;
-	uint32_t prefix_bits; /* of 128 */
+	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	uint32_t class;
 };
 
@@ -246,7 +246,7 @@ struct compiled {
 	size_t nr_rulesets;
 	struct compiled_vport *vports; /* those with `here`, in the order given */
 	size_t nr_vports;
-	uint8_t hash[16];	   /* of the tables, as header.hash is of a rule set */
+	uint8_t hash[16];	   /* the tables' hash, like header.hash of a rule set */
 	struct compiler *compiler; /* state for later changes; points into the policy */
 };
 
@@ -291,7 +291,7 @@ struct row_changes {
 /* An element (an address or an IPv6 prefix) to write, or to delete if it is not `listed`. */
 struct address_change {
 	struct dfw_addr address;
-	uint32_t prefix_bits; /* of 128 */
+	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	uint32_t class;
 	uint32_t former; /* the old class, if `was_listed` */
 	bool listed;

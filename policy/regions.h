@@ -31,7 +31,7 @@ struct joint_classes {
 /* A prefix from either policy. Its class holds for the addresses that are in no inner region. */
 struct region {
 	struct dfw_addr address;
-	uint32_t bits;	 /* of 128 */
+	uint32_t bits;	 /* the prefix length, out of 128 */
 	uint32_t around; /* index of the innermost region around it, REGION_NONE: none */
 	uint32_t class;
 	bool real; /* inner regions do not cover it completely */

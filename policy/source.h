@@ -11,8 +11,8 @@
 #define SOURCE_MAX_PARENTHESES 64
 
 struct token {
-	int kind;	  /* of grammar.y, '\n' at the end of a line */
-	const char *text; /* of tokens that carry one; strings without their quotes */
+	int kind;	  /* a token of grammar.y, '\n' at the end of a line */
+	const char *text; /* the token's text, if any; strings without their quotes */
 	struct place place;
 };
 
@@ -25,12 +25,12 @@ struct source {
 	bool has_ahead;
 	int given;		/* the kind the grammar got last, */
 	const char *token_text; /* and its text, NULL: none */
-	unsigned int line;	/* of the lexer */
+	unsigned int line;	/* the lexer's line */
 	unsigned int column;
 	unsigned int braces; /* open ones */
 	unsigned int brace_line;
 	unsigned int parentheses;
-	unsigned int rule_column; /* of the name of the rule being read, 0: none */
+	unsigned int rule_column; /* the column of the current rule's name, 0: none */
 	bool bad_statement;	  /* the rest of it is skipped, with its block */
 	struct tier *tier;	  /* the tier, profile and rule being parsed */
 	struct profile *profile;

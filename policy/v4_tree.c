@@ -13,7 +13,7 @@
 /* A prefix that has an element. */
 struct item {
 	uint32_t address;
-	uint32_t bits; /* of 32 */
+	uint32_t bits; /* the prefix length, out of 32 */
 	uint32_t class;
 };
 

@@ -13,7 +13,7 @@ struct vports {
 	struct arena *arena;
 	const struct policy_vport *items;
 	size_t nr;
-	size_t words;		    /* of a bitmap */
+	size_t words;		    /* the length of a bitmap */
 	struct hash_table by_name;  /* name -> policy_vport */
 	struct hash_table by_tag;   /* "key" and "key=value" -> vport_indices */
 	struct hash_table patterns; /* pattern -> bitmap */

@@ -123,7 +123,7 @@ struct sync_port {
 	struct uuid id;
 	uint8_t role;	/* enum port_role */
 	bool attached;	/* the datapath knows it: port_prepare or port_activate */
-	uint64_t epoch; /* of the flows that are here */
+	uint64_t epoch; /* the epoch of the flows that are here */
 	uint64_t fence; /* highest seen; never below epoch */
 	uint8_t *description;
 	uint16_t description_nr;

@@ -16,7 +16,7 @@ struct flow_entry {
 	uint32_t spread;	   /* low bits of the key's hash: they select the bucket */
 	uint32_t stream;	   /* last stream (replicas) or scan (owner) that saw it */
 	struct flow_record record; /* idle_ms and age_ms as of changed_ms */
-	uint64_t hash;		   /* of a live record */
+	uint64_t hash;		   /* the hash of a live record */
 	uint64_t sequence;	   /* in the log, 0: too young to be there */
 	size_t place;		   /* index in the log */
 	int64_t changed_ms;
@@ -49,7 +49,7 @@ struct flow_table {
 	uint64_t dead; /* tombstones */
 	/* The newest dropped tombstone. A missing flow that is no newer may have been deleted. */
 	uint64_t buried_epoch, buried_version;
-	uint64_t hash; /* of the live flows, independent of their order */
+	uint64_t hash; /* the hash of the live flows, independent of their order */
 };
 
 /* The hash that two hosts compare. It leaves out the ages, the flags and the life. */

@@ -78,7 +78,7 @@ struct digest {
 #define FIELDS_MOVE_ABORT(F) \
 	F(uuid, port)        \
 	F(u64, move)         \
-	F(u64, epoch) /* of the source */
+	F(u64, epoch) /* the source's epoch */
 #define FIELDS_MOVE_PULL(F) \
 	F(uuid, port)       \
 	F(u64, move)        \
@@ -233,7 +233,7 @@ enum flow_record_flag {
 
 struct flow_record {
 	struct dfw_flow_key key;
-	uint64_t epoch; /* of the owner that made the last change */
+	uint64_t epoch; /* the epoch of the owner that made the last change */
 	uint64_t version;
 	uint64_t idle_ms;
 	uint64_t age_ms;
@@ -253,11 +253,11 @@ struct flow_record {
 struct flows_head {
 	struct uuid port;
 	uint64_t epoch;
-	uint32_t starts; /* of the host that sends the log */
+	uint32_t starts; /* the starts of the host that sends the log */
 	uint32_t stream; /* counts the streams since that start */
 	uint64_t from;	 /* "all changes in (from, to]" */
 	uint64_t to;
-	uint64_t head; /* of the log, now */
+	uint64_t head; /* the log's current head */
 };
 
 enum flows_status {

@@ -26,7 +26,7 @@ struct sync_config {
 	uint32_t replicas;     /* 0..2 */
 	uint32_t min_age_ms;   /* buddies get only flows of at least this age */
 	uint64_t replica_room; /* most flows that this host keeps for others */
-	bool writer;	       /* of the policy, in the local store */
+	bool writer;	       /* this host writes the policy, in the local store */
 	bool shared_store;     /* the manifest is in a store that all hosts share (S1-S5) */
 };
 

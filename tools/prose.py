@@ -18,6 +18,8 @@ RULES = [
     (PRONOUN, 'name the noun instead of "{}"'),
     (r"\bOf(?=\s)", 'begin the sentence with its subject, not with "{}"'),
 ]
+# A comment that begins with "of". A line that continues the comment above it may do so.
+GENITIVE = r"(?:/\*[\s*]*|//\s*|#\s*)(of)\s"
 # Code inside prose: `code`, a {field}, a single quoted word, an escape, a man page's literal.
 CODE = r"""`[^`\n]*`|\{[^{}\s]*\}|(\\?["'])\w+\1|\\[nt]|\b(?:Li|Ic|Cm|Fl) \w+|\\fB\w+"""
 
@@ -52,10 +54,23 @@ def language_of(path, text):
     return None
 
 
+def continues_comment(text, start):
+    """Is the comment at `start` alone on its line, below a line of the same kind?"""
+    *_, above, before = ["", *text[:start].rsplit("\n", 2)]
+    marker = "#" if text[start] == "#" else "//"
+    return (text.startswith(marker, start) and not before.strip()
+            and above.lstrip().startswith(marker + " "))
+
+
 def check_words(path, text):
-    for part in re.finditer("|".join(TEXTS[language_of(path, text)]), text):
+    language = language_of(path, text)
+    for part in re.finditer("|".join(TEXTS[language]), text):
         if not re.search(r"\s", part[0]):
             continue
+        genitive = language != "document" and re.match(GENITIVE, part[0])
+        if genitive and not continues_comment(text, part.start()):
+            line = text.count("\n", 0, part.start() + genitive.start(1)) + 1
+            yield line, 'begin the comment with its subject, not with "of"'
         group = part.lastgroup or 0
         prose = re.sub(CODE, lambda code: " " * len(code[0]), part[group])
         for pattern, rule in RULES:

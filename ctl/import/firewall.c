@@ -251,7 +251,7 @@ bool match_rest(struct firewall *firewall, const struct import_match *all,
 		const struct import_match *part, struct import_match *rest)
 {
 	size_t differ = 0;
-	uint8_t family = 0; /* of the addresses that differ */
+	uint8_t family = 0; /* the family of the addresses that differ */
 
 	*rest = *all;
 	for (enum match_field field = 0; field < MATCH_FIELDS; field++) {

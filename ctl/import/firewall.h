@@ -104,7 +104,7 @@ struct import_rule {
 	} matches; /* one of them must hold; none: every packet */
 	uint8_t states;
 	enum verdict verdict;
-	const char *target; /* of a jump */
+	const char *target; /* the chain that a jump leads to */
 	bool log;
 	struct limit limit;
 	uint32_t max_flows;  /* 0: any number */

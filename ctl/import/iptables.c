@@ -25,7 +25,7 @@ struct iptables_reader {
 	struct import_rule *rule;
 	bool negated;
 	bool target_read;
-	uint32_t seconds; /* of `recent` */
+	uint32_t seconds; /* the --seconds of `recent` */
 	uint32_t hitcount;
 };
 

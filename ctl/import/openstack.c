@@ -21,7 +21,7 @@
 struct openstack_reader {
 	struct firewall *firewall;
 	const char *file;
-	const json_t *groups; /* of the API; NULL: their names are not known */
+	const json_t *groups; /* the API's groups; NULL: their names are not known */
 };
 
 /* Both forms have the same fields, under other names. */

@@ -32,8 +32,8 @@ struct import_writer {
 	json_t *tiers;
 	json_t *defaults;
 	struct ranges everywhere[2];
-	const struct subject *subject; /* of the tiers being written; NULL: all vports */
-	json_t *names;		       /* of rules, by tier */
+	const struct subject *subject; /* the current tiers' subject; NULL: all vports */
+	json_t *names;		       /* the names of rules, by tier */
 	bool others_allowed; /* some rule allows packets for addresses that are not the VM's own */
 	bool stateless;
 };

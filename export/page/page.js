@@ -6,7 +6,7 @@
 // Polling intervals. The server caches slow answers.
 const VPORTS_MS = 1000;
 const OTHERS_MS = 3000;
-const MOST_FLOWS = 20000; // of all hosts together
+const MOST_FLOWS = 20000; // flows of all hosts together
 const MOST_GROUPS = 60; // with cards of their own, the largest ones
 const MOST_NAMES = 8; // vports named in a card; a larger group shows its size
 const MOVED_MS = 30000; // how long a move is shown

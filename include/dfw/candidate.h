@@ -19,7 +19,7 @@ DFW_ASSERT_SIZE(struct dfw_candidate, 8);
 /* The key of `disagreements`: an active and a staged rule that decide a packet differently. The
  * all-zero key holds the total of the packets that both policies decided. */
 struct dfw_difference_key {
-	__u32 slot;	/* of the vport */
+	__u32 slot;	/* the vport's slot */
 	__u32 before;	/* stable id of the rule in force */
 	__u32 after;	/* id of the staged rule; 0: any change kills the flow */
 	__u8 direction; /* enum dfw_direction */

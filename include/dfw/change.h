@@ -25,7 +25,7 @@ enum dfw_change_kind {
 /* One record of `changes`. `change_losses` counts overflows; the reader must then scan all
  * flows. */
 struct dfw_change {
-	__u32 slot; /* of the vport */
+	__u32 slot; /* the vport's slot */
 	__u32 kind; /* enum dfw_change_kind */
 	struct dfw_flow_key key;
 	__u32 life; /* the flow's, when it was ended */

@@ -32,7 +32,7 @@ enum dfw_claim {
 /* One record of the ring buffer `events`. `event_losses` counts overflows. */
 struct dfw_event {
 	__u64 time_ns; /* CLOCK_MONOTONIC */
-	__u32 slot;    /* of the vport */
+	__u32 slot;    /* the vport's slot */
 	__u32 rule;    /* stable id, 0 when no rule was asked */
 	__u32 generation;
 	__u32 suppressed; /* rate limited events before this one that were left out */
@@ -49,7 +49,7 @@ struct dfw_event {
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];
-	__u32 created_cs;     /* of a flow, as in struct dfw_flow */
+	__u32 created_cs;     /* a flow's start, as in struct dfw_flow */
 	__u32 last_seen_cs;   /* the flow's last packet, by the same clock; 0: unknown */
 	__u32 candidate_rule; /* DFW_EVENT_DIFFERS: stable id of the staged policy's rule */
 	__u32 room;
@@ -62,7 +62,7 @@ DFW_ASSERT_SIZE(struct dfw_event, 128);
 /* The record of DFW_EVENT_VERDICT, _DROP and _DIFFERS, which includes the frame's start. */
 struct dfw_packet_event {
 	struct dfw_event event;
-	__u32 frame_bytes; /* of the whole frame; GSO: before it is cut */
+	__u32 frame_bytes; /* the whole frame's length; GSO: before it is cut */
 	__u32 captured;	   /* valid bytes of `frame` */
 	__u8 frame[DFW_EVENT_FRAME_BYTES];
 };

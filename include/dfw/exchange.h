@@ -56,7 +56,7 @@ DFW_ASSERT_SIZE(struct dfw_exchange, 48 + sizeof(struct dfw_flow));
 /* BPF_PROG_RUN passes this struct as the packet's first bytes. The program returns how many
  * requests were done. Only one user may run it at a time. */
 struct dfw_exchange_request {
-	__u32 slot; /* of the vport */
+	__u32 slot; /* the vport's slot */
 	__u32 nr;   /* requests at the start of `exchange` */
 };
 DFW_ASSERT_SIZE(struct dfw_exchange_request, 8);

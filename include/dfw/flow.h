@@ -91,7 +91,7 @@ struct dfw_leg {
 			__u32 init_tag; /* proposed by this end's INIT, not yet confirmed */
 			__u32 sctp_zero[2];
 		};
-		struct dfw_addr address; /* of an association's flow, bpf/association.h */
+		struct dfw_addr address; /* an association's address, bpf/association.h */
 	};
 };
 DFW_ASSERT_SIZE(struct dfw_leg, 32);

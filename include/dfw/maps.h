@@ -96,7 +96,7 @@ DFW_ASSERT_SIZE(struct dfw_layout, 64);
  * revision) is decided again. The struct is read and written as one word, so that no packet mixes
  * two configurations. */
 struct dfw_revision {
-	__u32 generation; /* of the policy */
+	__u32 generation; /* the policy's generation */
 	__u16 revision;
 	__u16 bank;
 } __attribute__((aligned(8)));
@@ -152,7 +152,7 @@ DFW_ASSERT_SIZE(struct dfw_fragment_key, 40);
 /* The token bucket of a rule that limits the rate of new flows, see struct dfw_port_state. */
 struct dfw_limit_key {
 	struct dfw_addr source; /* zero unless the limit is per source */
-	__u32 slot;		/* of the vport */
+	__u32 slot;		/* the vport's slot */
 	__u32 rule;
 };
 DFW_ASSERT_SIZE(struct dfw_limit_key, 24);

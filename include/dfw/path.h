@@ -20,7 +20,7 @@ struct dfw_path_key {
 	__u16 vlan; /* VLAN id at ingress, 0 for untagged */
 	__u8 source[6];
 	__u16 zero;
-	__u32 ifindex; /* of the ingress device */
+	__u32 ifindex; /* the ingress device */
 	__u32 zero_too;
 } __attribute__((aligned(8)));
 DFW_ASSERT_SIZE(struct dfw_path_key, 24);
@@ -36,10 +36,10 @@ enum dfw_path_flag {
 struct dfw_path {
 	struct dfw_path_key key;
 	__u64 learnt_ns; /* CLOCK_MONOTONIC */
-	__u32 epoch;	 /* of struct dfw_path_state when it was learnt */
-	__u32 ifindex;	 /* of the device where the bridge sends the frame out */
-	__u32 slot;	 /* of that device's vport; DFW_MAX_PORTS: it is an uplink */
-	__u32 mtu;	 /* of that device */
+	__u32 epoch;	 /* dfw_path_state's epoch when the path was learnt */
+	__u32 ifindex;	 /* the device where the bridge sends the frame out */
+	__u32 slot;	 /* that device's vport; DFW_MAX_PORTS: it is an uplink */
+	__u32 mtu;	 /* that device's MTU */
 	__u16 vlan;	 /* VLAN id of the frame's tag there, 0 for untagged */
 	__u8 flags;	 /* enum dfw_path_flag */
 	__u8 place;	 /* index in `path_ways` for frames from key.ifindex */
@@ -49,7 +49,7 @@ struct dfw_path {
 DFW_ASSERT_SIZE(struct dfw_path, 64);
 
 #define DFW_PATH_SETS 16384
-#define DFW_PATH_WAYS 2 /* of a set */
+#define DFW_PATH_WAYS 2 /* paths in a set */
 #define DFW_MAX_PATHS (DFW_PATH_SETS * DFW_PATH_WAYS)
 
 /* Returns the index of the key's set. Multiplication spreads similar MACs over the upper bits. */

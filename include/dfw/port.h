@@ -140,7 +140,7 @@ struct dfw_port_config {
 	struct dfw_profile profile;
 	__u16 vlans[DFW_PORT_VLANS];
 	struct dfw_addr addresses[DFW_PORT_ADDRESSES];
-	__u64 epoch; /* of the vport's ownership, grows with each move */
+	__u64 epoch; /* counts the vport's owners, grows with each move */
 	__u8 uuid[16];
 	char name[DFW_PORT_NAME_LEN];
 	/* When this datapath took over from another build's, in the unit of created_cs; 0: there

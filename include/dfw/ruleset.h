@@ -76,7 +76,7 @@ struct dfw_ruleset {
 	__u32 nr_classes[DFW_DIMENSIONS]; /* a class beyond it has an empty row */
 	__u32 nr_tiers;
 	__u32 serial;  /* unique among all rule sets ever made; 0: cache no decisions */
-	__u8 hash[16]; /* of the rules: equal rule sets are shared; also for drift checks */
+	__u8 hash[16]; /* the rules' hash: equal rule sets are shared; also for drift checks */
 	__u64 room[3];
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
@@ -84,13 +84,13 @@ DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 /* A cached decision for a combination of classes. Each CPU keeps the last two that hash to a place.
  * A class keeps its meaning while the rule set keeps its serial, so no entry goes stale. */
 struct dfw_decision {
-	__u32 serial; /* of the rule set; 0: free */
+	__u32 serial; /* the rule set's serial; 0: free */
 	__u32 remote; /* classes */
 	__u32 local;
 	__u32 l4;
 	__u32 source_port;
 	__u16 own;
-	__u16 slot; /* of the rule */
+	__u16 slot; /* the rule's slot */
 };
 DFW_ASSERT_SIZE(struct dfw_decision, 24);
 
@@ -161,7 +161,7 @@ struct dfw_rule_total_key {
 DFW_ASSERT_SIZE(struct dfw_rule_total_key, 8);
 
 struct dfw_prefix_key {
-	__u32 prefix_bits; /* of the 128 */
+	__u32 prefix_bits; /* the prefix length, out of 128 */
 	__u8 bytes[16];
 };
 DFW_ASSERT_SIZE(struct dfw_prefix_key, 20);

@@ -33,7 +33,7 @@ struct facts {
 	uint32_t ifindex;
 	uint32_t master;
 	uint64_t ageing_ns;    /* how long a bridge remembers a station */
-	uint64_t xdp_features; /* of the driver */
+	uint64_t xdp_features; /* the driver's features */
 	uint16_t pvid;
 	bool up;
 	bool is_bridge;

@@ -288,7 +288,7 @@ int candidate_stage(struct realised *realised, const json_t *bundle, struct poli
 /* A policy that arrives in parts. All hosts have all of it before any host stages it. Meanwhile
  * they refuse other policies, so hosts never try different ones. */
 static struct {
-	json_int_t id; /* of the dfwctl that sends it */
+	json_int_t id; /* identifies the dfwctl that sends the policy */
 	char *bundle;  /* NULL: there is none */
 	size_t used;
 	size_t room;

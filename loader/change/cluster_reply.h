@@ -9,7 +9,7 @@
 struct cluster_reply {
 	json_t *result;		     /* members of the answer; NULL: none */
 	json_t *text;		     /* sent as a memfd, of any length; NULL: none */
-	struct policy_errors errors; /* of the policy */
+	struct policy_errors errors; /* the policy's errors */
 	int fds[SYNC_LINK_FDS];	     /* owned: closed when they are sent */
 	size_t nr_fds;
 };

@@ -24,11 +24,11 @@
 
 struct shutting {
 	struct guard *guard;
-	json_t *devices;	       /* of the vports, by name */
+	json_t *devices;	       /* the vports' devices, by name */
 	json_t *taps;		       /* their MACs, without the first byte */
 	json_t *uplinks;	       /* NULL: not known, so a pattern might shut one */
 	uint32_t datapath[HOOK_SIDES]; /* for hooks_enforced() */
-	int program;		       /* of shut_program(), -1: not loaded yet */
+	int program;		       /* the result of shut_program(), -1: not loaded yet */
 };
 
 /* The set of the values of `key` in the entries of a list. It leaves out a name that was found by a

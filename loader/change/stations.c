@@ -13,7 +13,7 @@
 #include "stations.h"
 #include "view_pins.h"
 
-#define TICK_NS 10000000ULL /* of nda_cacheinfo: the kernel's USER_HZ is 100 */
+#define TICK_NS 10000000ULL /* a tick of nda_cacheinfo: the kernel's USER_HZ is 100 */
 
 /* An entry of a bridge's table. */
 struct fdb_entry {

@@ -24,7 +24,7 @@ struct plans {
 	struct plan *list;
 	size_t nr;
 	size_t unchanged;
-	struct vport_index *index; /* of `list` */
+	struct vport_index *index; /* the index of `list` */
 };
 
 static void plans_free(struct plans *plans)

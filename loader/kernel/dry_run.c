@@ -72,7 +72,7 @@ struct dry_run {
 	uint32_t now_offset;
 	int cpus;
 
-	const struct port *port; /* of dry_run_begin() */
+	const struct port *port; /* the vport given to dry_run_begin() */
 	uint32_t port_maps;	 /* its `maps` then */
 	uint32_t slot;		 /* the vport that the copies are for; DFW_MAX_PORTS: none */
 	int maps[PARTS];

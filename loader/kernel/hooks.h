@@ -24,7 +24,7 @@ struct hooks {
 #define HOOK_SIDES 2
 
 struct hook_side {
-	const char *pin; /* of its link */
+	const char *pin; /* the pin of its link */
 	size_t program;	 /* offset in struct programs */
 	bool egress;
 };

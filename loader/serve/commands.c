@@ -42,7 +42,7 @@ enum reply_status {
 
 struct reply {
 	json_t *result;		     /* NULL: {} */
-	struct policy_errors errors; /* of the policy */
+	struct policy_errors errors; /* the policy's errors */
 };
 
 /* ---- status ---------------------------------------------------------------------------------- */

@@ -28,9 +28,9 @@ struct config_reader {
 	const char *line_start; /* to count columns from */
 	struct config *config;
 	enum section section;	       /* the current one */
-	struct vport_pattern *pattern; /* of SECTION_VPORTS */
-	struct uplink_wish *uplink;    /* of SECTION_UPLINKS */
-	json_t *trusted;	       /* of SECTION_BRIDGES */
+	struct vport_pattern *pattern; /* the current section, if SECTION_VPORTS */
+	struct uplink_wish *uplink;    /* the current section, if SECTION_UPLINKS */
+	json_t *trusted;	       /* the current list, if SECTION_BRIDGES */
 	unsigned int given; /* bits of settings[]: of [daemon], and of the section we are in */
 	bool failed;	    /* the rest is still read, for its errors */
 };

@@ -26,7 +26,7 @@ struct ports {
 	struct port **list; /* sorted by name, so that equal input compiles to equal tables */
 	size_t nr;
 	struct port *slots[DFW_MAX_PORTS];
-	struct vport_index index; /* of `slots`: see ports_reindex() */
+	struct vport_index index; /* the index of `slots`: see ports_reindex() */
 	bool unsaved;		  /* the last write of vports.json has failed */
 	struct spare spare;
 	struct news news;

@@ -30,7 +30,7 @@ struct vport_index {
 	uint8_t nr_keys[DFW_MAX_PORTS];
 };
 
-uint32_t key_of_name(const char *name); /* of a vport or a device */
+uint32_t key_of_name(const char *name); /* the name of a vport or a device */
 uint32_t key_of_ifindex(uint32_t ifindex);
 /* A guest and its tap have the same key: see spec_is_tap(). */
 uint32_t key_of_mac(const uint8_t mac[6]);
@@ -47,7 +47,7 @@ void vport_index_remove(struct vport_index *index, uint32_t number);
 struct vport_search {
 	uint32_t key;
 	uint32_t place;
-	uint32_t number; /* of the vport found */
+	uint32_t number; /* the number of the vport found */
 };
 
 /* Finds the next vport, or returns false. */

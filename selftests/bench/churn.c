@@ -42,7 +42,7 @@ struct churn {
 	bool clear;
 	int socket;
 	bool *present;
-	uint32_t *times_us; /* of each round trip */
+	uint32_t *times_us; /* the time of each round trip */
 	size_t nr;
 	uint64_t random;
 };

@@ -306,7 +306,7 @@ static struct {
 	struct found flows[4096];
 	size_t nr;
 	uint64_t packets;
-	size_t over;		  /* of the confirmed ones */
+	size_t over;		  /* confirmed flows that are over */
 	size_t overflow_pages[2]; /* confirmed, half-open */
 } seen;
 

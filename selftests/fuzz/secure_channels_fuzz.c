@@ -30,7 +30,7 @@ bool __wrap_signature_right(enum signed_thing thing, const void *bytes, size_t n
 /* How a step's bytes are used. */
 enum step {
 	RAW,	       /* bytes of the datagram plane */
-	RAW_FRAME,     /* of the bulk plane */
+	RAW_FRAME,     /* bytes of the bulk plane */
 	HANDSHAKE,     /* inside the gate */
 	ANSWER,	       /* inside the gate */
 	SEALED,	       /* in the session of host 1 */

@@ -79,7 +79,7 @@ struct strict {
 
 struct strict_options {
 	bool gso;	     /* the frame is not segmented yet */
-	bool trust_checksum; /* of the transport */
+	bool trust_checksum; /* the transport's checksum is not verified */
 };
 
 static inline uint32_t pseudo_sum(const struct strict *s, size_t bytes)
@@ -528,7 +528,7 @@ struct tcp_fields {
 	uint16_t window;
 	const uint8_t *options;
 	size_t option_bytes; /* a multiple of 4 */
-	size_t bytes;	     /* of payload */
+	size_t bytes;	     /* the payload's length */
 };
 
 static inline void frame_tcp(struct frame *f, const struct tcp_fields *tcp)

@@ -63,11 +63,11 @@ struct __sk_buff {
 	__u32 ifindex;
 	__u32 vlan_present; /* the tag was taken out of the frame */
 	__u32 vlan_tci;
-	__u32 vlan_proto; /* of that tag, in network byte order */
+	__u32 vlan_proto; /* that tag's EtherType, in network byte order */
 	__u32 protocol;	  /* the EtherType behind it, in network byte order */
 	__u32 tc_index;
 	__u32 ingress_ifindex;
-	__u32 mtu; /* of the device that it leaves by */
+	__u32 mtu; /* the egress device's MTU */
 	__u32 gso_segs;
 	__u32 gso_size;
 	enum ip_summed ip_summed;

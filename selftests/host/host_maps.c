@@ -18,7 +18,7 @@ void (*host_ring_seen)(const void *record);
 enum { FAILED_FULL = -7, FAILED_EXISTS = -17, FAILED_NONE = -2, FAILED_INVALID = -22 };
 
 struct element {
-	struct element *next; /* of the bucket */
+	struct element *next; /* the next element in the bucket */
 	struct element *older, *newer;
 	uint32_t bucket;
 	uint8_t *value;

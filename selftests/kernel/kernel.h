@@ -87,7 +87,7 @@ struct object {
 			uint32_t btf, btf_key, btf_value;
 			struct {
 				uint32_t type, key_bytes, value_bytes, entries, flags;
-			} inner;	  /* of a map of maps */
+			} inner;	  /* the template of a map of maps */
 			uint32_t count;	  /* elements in a hash */
 			uint32_t highest; /* slots that have been in use */
 			uint32_t free;	  /* the first free slot below `highest`, plus 1 */

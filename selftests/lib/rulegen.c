@@ -52,11 +52,11 @@ static uint32_t get_v4(const struct dfw_addr *addr)
 static const struct shape {
 	uint32_t any_source; /* 0.0.0.0/0 */
 	uint32_t any_destination;
-	uint32_t host; /* of the others: a full address */
+	uint32_t host; /* the others' share with a full address */
 	uint32_t any_protocol;
-	uint32_t tcp;	      /* of the others; the rest are UDP and a few ICMP */
+	uint32_t tcp;	      /* the others' share; the rest are UDP and a few ICMP */
 	uint32_t source_port; /* given at all */
-	uint32_t exact_port;  /* of the destination ports: one port, the others are ranges */
+	uint32_t exact_port;  /* the share of single destination ports; the others are ranges */
 	uint32_t networks;    /* a rule set uses one /16 for this many rules */
 } shapes[] = {
 	[RULEGEN_ACL] = {1, 3, 55, 8, 85, 0, 75, 60},

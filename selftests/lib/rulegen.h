@@ -18,7 +18,7 @@
 struct rulegen_rule {
 	struct dfw_addr source;
 	struct dfw_addr destination;
-	uint32_t source_bits; /* of 128 */
+	uint32_t source_bits; /* the prefix length, out of 128 */
 	uint32_t destination_bits;
 	uint16_t source_low; /* ports, host byte order; of TCP and UDP only */
 	uint16_t source_high;

@@ -4,7 +4,7 @@
 # made of it. The same ones pass.
 # shellcheck source=selftests/import_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../import_lib.sh"
-PACKETS=400 # of each kind
+PACKETS=400 # packets of each kind
 SEED=${DFW_SEED:-1}
 OWN=("${VM_IP[1]}" "${VM_IP6[1]}")
 

@@ -310,7 +310,7 @@ static void do_policy(struct world *world, struct trouble *trouble)
 
 struct action {
 	void (*run)(struct world *world, struct trouble *trouble);
-	unsigned int weight[SCENARIOS]; /* of 1000 */
+	unsigned int weight[SCENARIOS]; /* the weights, in thousandths */
 };
 
 /* Weights by scenario: calm, move, crash, partition, pause, disk, unannounced, store, share,

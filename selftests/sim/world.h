@@ -93,7 +93,7 @@ struct sim_host {
 	int64_t skew; /* its clock minus the world's */
 	int64_t paused_until;
 	int64_t tick_at;
-	uint32_t side; /* of the partition */
+	uint32_t side; /* the host's side of the partition */
 	bool disk_full;
 	bool disk_lost;			    /* something of the policy was not kept */
 	bool certified[WORLD_SIGNED_HOSTS]; /* by host id: its certificate is known */

@@ -65,7 +65,7 @@ static const char *const policies[DFW_BANKS] = {
 static const uint8_t untouched[6] = {0xde, 0xad, 0xbe, 0xef, 0xde, 0xad};
 
 static uint64_t frames, passed, by_lane;
-static unsigned int nr_events; /* of the path that runs */
+static unsigned int nr_events; /* the events of the path that runs */
 static char where[256];
 
 static void count_event(const void *record)

@@ -136,7 +136,7 @@ struct end {
 /* Two ends that talk by one pair of ports, one conversation after the other. ends[0] begins. */
 struct talk {
 	struct end ends[2];
-	uint32_t number;  /* of the conversation */
+	uint32_t number;  /* the conversation's number */
 	uint32_t sent[2]; /* packets, so that each has its own fate */
 	uint8_t protocol;
 	bool v6, by_vm, one_way;
@@ -475,7 +475,7 @@ static void hear_tcp(struct talk *t, int me, const struct segment *s)
 
 /* ---- The applications ------------------------------------------------------------------------ */
 
-enum { STEPS = 4 }; /* of a conversation: start, two exchanges, end */
+enum { STEPS = 4 }; /* the steps of a conversation: start, two exchanges, end */
 
 /* When the next step comes: soon, mostly; now and then after minutes or hours. */
 static uint64_t pause_us(const struct talk *t, uint32_t step)
@@ -577,7 +577,7 @@ static void act(struct talk *t, uint32_t number)
 static const struct {
 	uint8_t protocol;
 	bool v6, by_vm, one_way;
-	uint32_t pairs;	 /* of ends */
+	uint32_t pairs;	 /* pairs of ends */
 	uint32_t each_s; /* seconds between conversations */
 } traffic[] = {
 	{6, false, true, false, 60, 40},  {6, true, true, false, 20, 70},

@@ -157,7 +157,7 @@ static void server_serve(struct server *server)
 
 struct host {
 	struct etcd *etcd;
-	int64_t leap; /* of its clock */
+	int64_t leap; /* the leap of its clock */
 	unsigned int learned, empty, committed, came;
 	uint64_t revision;
 	struct manifest manifest;

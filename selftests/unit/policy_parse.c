@@ -492,7 +492,7 @@ static void test_ids(void)
 
 	TEST("a rule's id is FNV-1a of tier/name")
 	{
-		CHECK(policy_rule_id("", "") == 0x2a0c975e); /* of "/" */
+		CHECK(policy_rule_id("", "") == 0x2a0c975e); /* the hash of "/" */
 		CHECK(policy_rule_id("app", "web") != policy_rule_id("web", "app"));
 	}
 	TEST("a rule is shown by its id")

@@ -25,7 +25,7 @@ struct world_host {
 	uint32_t starts;
 	char address[WIRE_TEXT_LEN];
 	uint64_t datagrams, frames;
-	uint64_t next_number; /* of a row of numbered messages */
+	uint64_t next_number; /* the next in a row of numbered messages */
 	uint64_t disorder;
 	uint32_t from;
 	uint64_t ready;

@@ -24,7 +24,7 @@ struct host {
 	uint32_t id;
 	struct uuid port;
 	uint64_t version;
-	/* of the datapath's flow, or of the next one; above the buried lives */
+	/* The life of the datapath's flow, or of the next one; above the buried lives. */
 	uint64_t life;
 	uint64_t buried; /* lower lives are buried */
 	struct ledger ledger;

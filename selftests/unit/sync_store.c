@@ -9,7 +9,7 @@ struct host {
 	struct sync *sync;
 	int64_t now;
 	unsigned int commits;
-	uint64_t revision; /* of the last commit */
+	uint64_t revision; /* the revision of the last commit */
 	struct manifest next;
 	bool no_stage; /* the datapath does not take it */
 	unsigned int wanted;

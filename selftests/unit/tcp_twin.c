@@ -403,7 +403,7 @@ struct end {
 	uint32_t edge;	  /* how far it may send */
 	uint32_t offered; /* how far it lets the other */
 	uint32_t syn_bytes;
-	uint16_t syn_window;	/* of its SYN, and of the repeats */
+	uint16_t syn_window;	/* the window of its SYN, and of the repeats */
 	int scale, other_scale; /* -1: not offered */
 	uint32_t largest_buffer;
 	bool owes; /* an answer that it gives at once */

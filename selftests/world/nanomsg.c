@@ -33,7 +33,7 @@
 struct message {
 	struct message *next;
 	int64_t arrives_ns;
-	uint64_t key; /* of its connection; for a request, the descriptor */
+	uint64_t key; /* the connection's key; for a request, the descriptor */
 	size_t bytes;
 	char data[];
 };
@@ -44,10 +44,10 @@ static struct nn {
 	char address[ADDRESS_LEN]; /* if it is bound */
 	int fd;			   /* NN_RCVFD, or NN_SNDFD of a PUSH socket */
 	bool ready;		   /* `fd` is readable */
-	int listener;		   /* of a REP socket */
+	int listener;		   /* the listener of a REP socket */
 	int redial_ms;
 	uint64_t accepted;
-	uint64_t last_key; /* of the last message received */
+	uint64_t last_key; /* the key of the last message received */
 	struct message *queue;
 } sockets[MOST];
 

@@ -25,7 +25,7 @@
 struct queued_key {
 	struct dfw_flow_key key;
 	int64_t at_ms;
-	uint32_t life; /* of the flow that was killed, or must end */
+	uint32_t life; /* the life of the flow that was killed, or must end */
 	bool killed;
 };
 

@@ -24,7 +24,7 @@ struct syncd_control {
 /* A raw socket gives us the asker's header, so that we can answer at any later time. */
 struct asker {
 	int socket;
-	void *header; /* of nanomsg */
+	void *header; /* nanomsg's header */
 };
 
 static int set_control_option(int socket, int option, int value)

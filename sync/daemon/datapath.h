@@ -50,7 +50,7 @@ struct key_queue {
 enum retried_request { RETRY_MAPS, RETRY_WATCH, RETRY_HOLD, RETRY_ACTIVATE, RETRIES };
 
 struct retry {
-	int status;	 /* of the last refusal; 0: none */
+	int status;	 /* the status of the last refusal; 0: none */
 	int64_t wait_ms; /* doubles with each refusal */
 	int64_t due_ms;
 };

@@ -14,7 +14,7 @@
 #define OBJECT_MAX  (16 << 20) /* the largest object that the core transfers */
 #define PATIENCE_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
 #define AGAIN_MS    50
-#define LONGEST_MS  20000 /* of one wait; a caller may ask again */
+#define LONGEST_MS  20000 /* the length of one wait; a caller may ask again */
 
 /* ---- Steps of the core ----------------------------------------------------------------------- */
 

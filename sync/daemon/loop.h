@@ -15,7 +15,7 @@ struct loop {
 	int epoll;
 	struct loop_source *sources; /* by descriptor */
 	int nr_sources;
-	int64_t now_ms;	 /* of this turn */
+	int64_t now_ms;	 /* the time of this turn */
 	int64_t next_ms; /* deadline of the next turn */
 	bool stop;
 };

@@ -144,7 +144,7 @@ struct move_call {
 	enum wait_for wait;
 	uint64_t began_ns;
 	int64_t deadline_ms;
-	int result; /* of an event that ends it, -1: none */
+	int result; /* the result of an event that ends it, -1: none */
 };
 
 static int wait_for_move(struct syncd *d, struct control_call *call,

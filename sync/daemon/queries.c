@@ -31,7 +31,7 @@ struct query {
 	int64_t took_us;
 	int64_t again_ms;
 	int64_t deadline_ms;
-	char *text; /* of the answer, as far as it is here */
+	char *text; /* the answer, as far as it is here */
 	uint32_t nr;
 	uint32_t total;
 	bool ended;

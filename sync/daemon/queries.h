@@ -16,8 +16,8 @@ struct syncd;
  * is answered from memory, so nothing is done twice.
  */
 
-#define QUERY_BYTES   32768	 /* of a question */
-#define QUERY_LARGEST (8U << 20) /* of an answer */
+#define QUERY_BYTES   32768	 /* the size of a question */
+#define QUERY_LARGEST (8U << 20) /* the size of an answer */
 
 struct peer_question;
 
@@ -26,7 +26,7 @@ struct queries {
 	struct query *asked;						 /* by this host */
 	struct peer_question *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
-	size_t kept_bytes; /* of answers that are remembered */
+	size_t kept_bytes; /* the size of answers that are remembered */
 	/* questions that were too many, or that the asker's certificate does not allow */
 	uint64_t refused;
 	uint64_t timeouts; /* unanswered queries */

@@ -15,7 +15,7 @@ struct syncd;
  * the policy.
  */
 struct signatures {
-	struct hostmap certificates; /* of origins, from their entries */
+	struct hostmap certificates; /* the origins' certificates, from their entries */
 };
 
 int signatures_sign(void *data, const void *bytes, size_t nr, uint8_t signature[ENTRY_SIGNATURE]);

@@ -61,8 +61,8 @@ struct peer_route {
 	bool doubted; /* it brings no answers: another connection may replace it */
 	bool has_spare;
 	struct pipe_key key;
-	struct pipe_key spare;	/* of another connection whose hello names the same address */
-	struct pipe_key banned; /* of a connection that brought no answers */
+	struct pipe_key spare;	/* another connection whose hello names the same address */
+	struct pipe_key banned; /* a connection that brought no answers */
 	uint32_t host;
 	uint32_t starts;
 	int64_t used_ms;

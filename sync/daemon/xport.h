@@ -95,7 +95,7 @@ const struct xport_counters *xport_counters(struct xport *xport);
 
 /* For status: false when there is no session with the host. */
 struct xport_session {
-	int64_t age_ms;	  /* of the keys in use */
+	int64_t age_ms;	  /* the age of the keys in use */
 	int64_t heard_ms; /* since something was received */
 	uint32_t window;  /* bulk frames under way */
 };

@@ -40,7 +40,7 @@ struct commit {
 	struct manifest next;
 	uint8_t record[RECORD_MAX];
 	uint16_t nr;
-	uint32_t rounds; /* of looking for the objects */
+	uint32_t rounds; /* counts the searches for the objects */
 	size_t tries;	 /* without having sent the swap */
 	size_t object;	 /* index of the current object */
 	uint32_t put;	 /* a bit for each object that this commit uploaded */
@@ -93,8 +93,8 @@ struct etcd {
 	bool swapping; /* the request that is under way is the swap */
 
 	/* the store's content */
-	uint64_t store_revision; /* of the whole store */
-	uint64_t revision;	 /* of the manifest */
+	uint64_t store_revision; /* the revision of the whole store */
+	uint64_t revision;	 /* the revision of the manifest */
 	uint8_t record[RECORD_MAX];
 	uint16_t record_nr;	  /* 0: none, or too long to be one */
 	struct manifest manifest; /* last reported to the core */

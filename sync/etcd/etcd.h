@@ -91,7 +91,7 @@ struct etcd_status {
 	bool reachable;	      /* its last answer was valid */
 	bool watching;
 	int64_t since_ms;  /* when `reachable` last changed */
-	uint64_t revision; /* of the manifest, 0: there is none */
+	uint64_t revision; /* the manifest's revision, 0: there is none */
 	const char *error; /* the last one, "" when there was none since it is reachable */
 };
 

@@ -13,8 +13,8 @@
  */
 
 #define HTTP_URLS_MAX	8
-#define HTTP_ANSWER_MAX (2U << 20)  /* of a call */
-#define HTTP_LINE_MAX	(64U << 10) /* of a stream */
+#define HTTP_ANSWER_MAX (2U << 20)  /* bytes in the answer to a call */
+#define HTTP_LINE_MAX	(64U << 10) /* bytes in a line of a stream */
 
 struct http_config {
 	const char *const *urls; /* http://HOST:PORT or https://HOST:PORT, no path */

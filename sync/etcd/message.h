@@ -48,7 +48,7 @@ void txn_else_range(struct etcd_txn *txn, const char *key);
 
 struct etcd_pair {
 	char key[ETCD_KEY_MAX];
-	uint64_t revision; /* of its last change */
+	uint64_t revision; /* the revision of its last change */
 	uint8_t *value;
 	size_t nr;
 };
@@ -56,9 +56,9 @@ struct etcd_pair {
 /* The answer to a range, a transaction or an authentication. */
 struct etcd_answer {
 	uint64_t cluster;
-	uint64_t revision; /* of the whole store */
+	uint64_t revision; /* the revision of the whole store */
 	bool succeeded;	   /* a transaction: its conditions held */
-	char *token;	   /* of an authentication, or NULL */
+	char *token;	   /* the token from an authentication, or NULL */
 	struct etcd_pair *pairs;
 	size_t nr_pairs;
 };
@@ -80,7 +80,7 @@ struct etcd_error {
 /* One line of a watch. */
 struct etcd_event {
 	uint64_t cluster;
-	uint64_t revision; /* of the store; of the newest change when there are some */
+	uint64_t revision; /* the store's revision, or the newest change's if there are some */
 	bool created;	   /* the watch is in force from now on */
 	bool changed;	   /* something happened to the key */
 	bool canceled;

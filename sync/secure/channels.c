@@ -14,7 +14,7 @@
 
 #define QUEUE_MAX     8 /* datagrams that wait for a session, per host */
 #define QUEUE_MS      2000
-#define RETRY_MS      300 /* of a handshake, doubled from the third time on */
+#define RETRY_MS      300 /* a handshake's retry, doubled from the third time on */
 #define RETRY_MAX_MS  3000
 #define WANTED_MS     10000 /* a handshake is retried this long after the last attempt to send */
 #define ACK_MS	      500   /* longest delay of an acknowledgement */
@@ -46,13 +46,13 @@
  * kind, u64 stream, u32 sequence, the rest. Never renumber. */
 enum message_kind {
 	KIND_EMPTY = 0,	      /* only the acknowledgement */
-	KIND_DATA = 1,	      /* of the layer above */
+	KIND_DATA = 1,	      /* a message of the layer above */
 	KIND_ASK = 2,	      /* acknowledge at once */
 	KIND_FRAMES_ACK = 3,  /* u64 stream, u32 next expected sequence, u8 gap */
 	KIND_FRAMES_POLL = 4, /* u64 stream: asks for KIND_FRAMES_ACK */
 	KIND_VERSION = 5,     /* u64 version of the charter */
 	KIND_CHARTER = 6,
-	KIND_CERTIFICATE = 7, /* of the receiver, renewed */
+	KIND_CERTIFICATE = 7, /* the receiver's renewed certificate */
 };
 
 #define DATAGRAM_HEAD 5
@@ -84,7 +84,7 @@ struct channel {
 	char address[WIRE_TEXT_LEN];
 	bool address_told; /* by the host itself, in a handshake */
 	uint32_t starts;
-	uint64_t stamp;			 /* of its last handshake */
+	uint64_t stamp;			 /* the stamp of its last handshake */
 	uint64_t charter;		 /* version that it has */
 	int64_t charter_told_ms;	 /* when we last sent it our charter */
 	struct certificate *certificate; /* NULL: never met */

@@ -15,7 +15,7 @@
 struct channels;
 
 #define CHANNELS_MAX	   4096 /* peer hosts */
-#define CHANNEL_PACKET_MAX 1280 /* of the datagram plane, sealed */
+#define CHANNEL_PACKET_MAX 1280 /* bytes in a sealed packet of the datagram plane */
 #define CHANNEL_FRAME_MAX  (WIRE_FRAME + 64)
 #define CHANNEL_WINDOW	   32	  /* bulk frames under way to one host */
 #define CHANNEL_REKEY_MS   600000 /* keys of this age are replaced */
@@ -92,7 +92,7 @@ struct channels_config {
 	uint32_t starts;
 	const char *address;
 	int64_t rekey_ms;	 /* 0: CHANNEL_REKEY_MS */
-	uint64_t rekey_messages; /* of one plane; 0: 2^30 */
+	uint64_t rekey_messages; /* messages on one plane; 0: 2^30 */
 };
 
 /* NULL: no memory. `env` is copied. */

@@ -52,7 +52,7 @@ int gate_open(const struct gate *gate, uint8_t *packet, size_t nr, struct reader
 struct handshake {
 	uint32_t index;
 	uint8_t secret[32];
-	uint8_t hash[64]; /* of HANDSHAKE */
+	uint8_t hash[64]; /* the hash of HANDSHAKE */
 };
 
 /* The data that a host sends about itself. */

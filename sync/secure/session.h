@@ -44,7 +44,7 @@ struct session {
 	struct session_key seal[PLANES];
 	struct session_key open[PLANES];
 	uint64_t sent[PLANES];
-	uint64_t highest[PLANES]; /* of the counters that were received */
+	uint64_t highest[PLANES]; /* the highest counter that was received */
 	uint64_t window[REPLAY_WORDS];
 	int64_t made_ms;
 };
