@@ -16,7 +16,7 @@
  *                   "active_since_ms","vports","attached","flows","events_lost","log_suppressed",
  *                   "changes_in_place","changes_staged","changes_no_room",
  *                   "unguarded":[{"device","bridge","shut"}]}
- * vport-add         {"name","dev","macs":[..],"ips":[..],"tags":{k:v},"profile","share"}
+ * vport-add         "name" and the keys of VPORT_FIELDS in lib/vport.h
  *                   -> the vport. "moved": true: the vport of that name comes from another host.
  * vport-set         "name" and the new values; lists are replaced as a whole. -> the vport
  * vport-apply       {"vports": as vport-add has them,"prune","dry_run","force"}
@@ -75,8 +75,8 @@
  *   bridges.json                  {"br0":["eth0"]}: guarded bridges and their trusted bridge
  *                                 ports; guard.nft, see loader/change/bridge_guard.h
  *   groups.journal                members of groups at run time, see <group_members.h>
- *   vports.json                   {"vports":[{"name","dev","macs","ips","learned","vlans","tags",
- *                                 "profile","share","uuid","epoch","pattern"}]}
+ *   vports.json                   {"vports":[..]}: each has the keys of VPORT_FIELDS and those
+ *                                 that spec_to_json() adds, see lib/vport.h
  */
 #define CONTROL_RUN_DIR	  "/run/dfw"
 #define CONTROL_STATE_DIR "/var/lib/dfw"

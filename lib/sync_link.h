@@ -18,9 +18,9 @@
  *                  hash). Descriptors: the maps changes and change_losses, the program exchange,
  *                  the maps exchange and graves (see <dfw/change.h>, <dfw/exchange.h>,
  *                  <dfw/grave.h>). This is the first packet.
- *   vports         memfd: [{"name", "uuid", "epoch", "dev", "macs", "ips", "learned", "vlans",
- *                  "tags", "profile", "share", "slot", "maps", "attached", "ready", "held", "seen",
- *                  "late", "asks", "arriving"}], all of them, at hello and after each change.
+ *   vports         memfd: an array of all vports, at hello and after each change. Each has the
+ *                  keys of VPORT_FIELDS (lib/vport.h), and "name", "uuid", "epoch", "learned",
+ *                  "slot", "maps", "attached", "ready", "held", "seen", "late", "asks", "arriving".
  *                  "maps" changes when the vport's maps are replaced; "seen": held,
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
