@@ -42,7 +42,7 @@ static int take_reply(struct dfw_move *move, const json_t *reply)
 		return -EINVAL;
 	default:
 		snprintf(move->error, sizeof(move->error), "%s",
-			 error ? error : "dfwsyncd does not say why");
+			 error ? error : "dfwsyncd gave no reason");
 		return -EIO;
 	}
 }

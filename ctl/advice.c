@@ -181,6 +181,7 @@ char *drop_advice(const json_t *drop)
 
 	/* In the built-in first tier, only the group of `block` drops packets. */
 	if (rule && strncmp(rule, POLICY_FIRST_TIER "/", strlen(POLICY_FIRST_TIER "/")) == 0)
-		return fill_in("the address is blocked: `dfwctl unblock ADDR` ends that", &seen);
+		return fill_in("the address is blocked: `dfwctl unblock ADDR` removes the block",
+			       &seen);
 	return fill_in(reason_texts[reason].advice, &seen);
 }

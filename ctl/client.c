@@ -66,12 +66,12 @@ enum exit_status daemon_failed(const char *instance, enum daemon_id daemon, cons
 	case ENOTCONN:
 		if (daemon == DFWD && complain_refused(instance))
 			return EXIT_UNREACHABLE;
-		complain("%s: %s of instance '%s' runs but takes no connection: is it starting?",
+		complain("%s: %s of instance '%s' runs but accepts no connection: is it starting?",
 			 command, name, instance);
 		return EXIT_UNREACHABLE;
 	case ETIMEDOUT:
 		complain("%s: %s of instance '%s' runs but does not answer; it may or may not have "
-			 "done it",
+			 "carried out the command",
 			 command, name, instance);
 		return EXIT_UNREACHABLE;
 	case EPERM:
@@ -80,8 +80,8 @@ enum exit_status daemon_failed(const char *instance, enum daemon_id daemon, cons
 			 instance);
 		return EXIT_FAILED;
 	case EBADMSG:
-		complain("%s: the answer of %s is not understood: is it of another version?",
-			 command, name);
+		complain("%s: the answer of %s is not understood: do the versions differ?", command,
+			 name);
 		return EXIT_FAILED;
 	case EMSGSIZE:
 		complain("%s: the request is longer than %d MiB", command, CONTROL_MAX_BYTES >> 20);
@@ -116,7 +116,7 @@ static enum exit_status reply_failed(enum daemon_id daemon, const char *command,
 	if (error)
 		complain("%s: %s", command, error);
 	else if (json_array_size(errors) == 0)
-		complain("%s: failed, %s does not say why", command, daemon_name(daemon));
+		complain("%s: failed, and %s gave no reason", command, daemon_name(daemon));
 	return json_number(reply, "status") == EXIT_INPUT ? EXIT_INPUT : EXIT_FAILED;
 }
 

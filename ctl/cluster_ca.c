@@ -65,7 +65,7 @@ static enum exit_status refuse_member(const char *directory)
 {
 	if (!cluster_folder_is_member(directory))
 		return EXIT_DONE;
-	complain("this host is in a cluster already: `cluster leave` ends that");
+	complain("this host is in a cluster already: run `cluster leave` first");
 	return EXIT_FAILED;
 }
 

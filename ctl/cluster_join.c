@@ -106,7 +106,7 @@ static enum exit_status take_host_key(const char *directory, const struct invita
 	if (certificate_fits(identity_next_secret(directory, &secret), &secret, certificate) ||
 	    certificate_fits(identity_secret(directory, &secret), &secret, certificate))
 		return EXIT_DONE;
-	complain("the invitation is for another key than `cluster request` has made here");
+	complain("the invitation is not for the key that `cluster request` made on this host");
 	return EXIT_INPUT;
 }
 
@@ -144,12 +144,12 @@ static enum exit_status check_member(const char *directory, const struct invitat
 		return cluster_folder_failed(directory, r);
 	if (memcmp(&self->charter.cluster, &certificate->cluster, sizeof(struct uuid)) != 0 ||
 	    self->certificate.host != certificate->host) {
-		complain("this host is %s of a cluster already: `cluster leave` ends that",
+		complain("this host is %s of a cluster already: run `cluster leave` first",
 			 self->certificate.name);
 		return EXIT_FAILED;
 	}
 	if (certificate->serial <= self->certificate.serial) {
-		complain("this host has a certificate that is as new, or newer");
+		complain("this host already has this certificate, or a newer one");
 		return EXIT_INPUT;
 	}
 	return EXIT_DONE;

@@ -162,7 +162,7 @@ static const struct option_spec flow_options[] = {
 	 .check = check_flow_state},
 	{.name = "--rule",
 	 .argument = "RULE",
-	 .help = "only by this rule: \"tier/name\", or its name"},
+	 .help = "only flows allowed by this rule: \"tier/name\", or its name"},
 	{.name = "--older",
 	 .argument = "TIME",
 	 .help = "only flows older than this: 90s, 10m, 2h, 3d",
@@ -194,7 +194,7 @@ static const struct option_spec drops_options[] = {
 	 .check = check_count},
 	{.name = "--since",
 	 .argument = "TIME",
-	 .help = "not older than 90s, 10m, 2h, 3d",
+	 .help = "only drops not older than this: 90s, 10m, 2h, 3d",
 	 .check = check_duration},
 	{.name = "--vport",
 	 .argument = "V",
@@ -204,7 +204,7 @@ static const struct option_spec drops_options[] = {
 	FLOW_FILTER_OPTIONS,
 	{.name = "--rule",
 	 .argument = "RULE",
-	 .help = "only by this rule: \"tier/name\", or its name"},
+	 .help = "only flows allowed by this rule: \"tier/name\", or its name"},
 	{.name = "--reason",
 	 .argument = "REASON",
 	 .help = "only for this reason",
@@ -278,7 +278,7 @@ static const struct option_spec flow_find_options[] = {
 	FLOW_FILTER_OPTIONS,
 	{.name = "--most",
 	 .argument = "N",
-	 .help = "not more than N flows of each host (5000)",
+	 .help = "at most N flows of each host (5000)",
 	 .check = check_count},
 };
 
@@ -344,17 +344,17 @@ static const struct option_spec cluster_invite_options[] = {
 
 static const struct option_spec cluster_join_options[] = {
 	OWN_ADDRESS(false), REPLICAS,
-	OWN_STORE("where the policy is kept, if that is not where the inviting host keeps it"),
-	STORE_OPTIONS};
+	OWN_STORE("where the policy is kept (default: as on the inviting host)"), STORE_OPTIONS};
 
 static const struct option_spec cluster_revoke_options[] = {
 	{.name = "--old", .help = "revoke only its former certificates; it stays a member"},
 };
 
 static const struct option_spec cluster_rotate_options[] = {
-	{.name = "--ca", .help = "a new key of the CA, and new certificates for all hosts"},
-	{.name = "--retire", .help = "with --ca: trust the newest key of the CA only"},
-	{.name = "--force", .help = "with --retire: even if hosts have no new certificate yet"},
+	{.name = "--ca", .help = "make a new key for the CA, and new certificates for all hosts"},
+	{.name = "--retire", .help = "with --ca: trust only the CA's newest key"},
+	{.name = "--force",
+	 .help = "with --retire: go on even if hosts have no new certificate yet"},
 };
 
 static const struct option_spec cluster_store_options[] = {STORE_OPTIONS};
@@ -394,16 +394,16 @@ static const struct option_spec policy_confirm_options[] = {APPLY_WAIT};
 static const struct option_spec policy_new_options[] = {
 	APPLY_WAIT,
 	TRIAL_OPTIONS,
-	{.name = "--force", .help = "apply it even without any rule or default"},
+	{.name = "--force", .help = "apply the policy even if it has no rule and no default"},
 	DRY_RUN,
 };
 
 static const struct option_spec policy_suggest_options[] = {
 	{.name = "--from-flows",
-	 .help = "from the living flows of all hosts, the only source so far"},
+	 .help = "use the living flows of all hosts; there is no other source yet"},
 	{.name = "--for",
 	 .argument = "DURATION",
-	 .help = "also from flows of this host that end within this time from now (10m)",
+	 .help = "also use flows of this host that end within this time from now (10m)",
 	 .check = check_duration},
 };
 
@@ -548,20 +548,20 @@ static const struct field_spec vport_show_fields[] = {
 	{"pattern", "the device name pattern of dfwd's configuration that made it; empty: made by "
 		    "`vport add`"},
 	{"uuid", "its id on all hosts"},
-	{"epoch", "counts its owners: grows with each move"},
+	{"epoch", "counts the vport's owners, so it grows with each move"},
 	{"attached", "true: its device is there and filtered in both directions"},
-	{"ready", "true: a policy is realised; until then everything is dropped"},
+	{"ready", "true: a policy is in force on the vport; until then everything is dropped"},
 	{"held", "true: everything is dropped until it has moved, see "
 		 "Vports that are held in dfwsyncd(8)"},
 	{"adopts", "true: TCP connections that are older than the vport may still go on"},
 	{"held_ms", "how long it has been held; null: not held, held before dfwd started, or dfwd "
-		    "is not running (only in `vport show`, like the next)"},
-	{"held_why", "the reason, in words; null as above"},
+		    "is not running (this field and the next are only in `vport show`)"},
+	{"held_why", "the reason for the hold, in words; null when held_ms is null"},
 	{"slot", "its index in the kernel's maps; null: it is not in the kernel"},
-	{"flows", "confirmed flows; null as above"},
-	{"max_flows", "the limit of its flows; null as above"},
-	{"graves_lost", "ended flows that the kernel had no room to remember; a killed one among "
-			"them ends `adopts`; null as above"},
+	{"flows", "number of confirmed flows; null: the vport is not in the kernel"},
+	{"max_flows", "the limit of its flows; null: the vport is not in the kernel"},
+	{"graves_lost", "number of ended flows that the kernel had no room to remember; if one was "
+			"killed, `adopts` ends; null: the vport is not in the kernel"},
 };
 
 static const struct field_spec cluster_status_fields[] = {
@@ -576,9 +576,9 @@ static const struct field_spec cluster_status_fields[] = {
 	{"term", "number of writers so far"},
 	{"generation", "the policy generation in force in the cluster, 0: none"},
 	{"staged", "the generation that is on its way to all hosts, 0: none"},
-	{"skew_ms", "time between the first and the last host that brought the generation into "
-		    "force; null: fewer than two hosts know"},
-	{"skew_error_ms", "the error of skew_ms"},
+	{"skew_ms", "time from the first to the last host that brought the generation into force; "
+		    "null: the time is known for fewer than two hosts"},
+	{"skew_error_ms", "the uncertainty of skew_ms"},
 	{"conflicts", "vports that claim a name or an address of another one"},
 	{"hosts", "array, this host first"},
 	{"hosts[].host", "its name, or its id if the name is not known yet"},
@@ -589,15 +589,15 @@ static const struct field_spec cluster_status_fields[] = {
 	{"hosts[].writer", "true: it writes the policy"},
 	{"hosts[].staged", "the generation that is ready on it"},
 	{"hosts[].active", "the generation in force on it"},
-	{"hosts[].behind", "how many generations that is behind the cluster's (LAG)"},
+	{"hosts[].behind", "number of generations that the host is behind the cluster (LAG)"},
 	{"hosts[].heard_ms", "time since its last message; null: there was none"},
 	{"hosts[].certificate", "name, serial, operator, issuer; null: no session yet"},
-	{"hosts[].version",
-	 "version of its dfwsyncd; missing, like the rest, if the host does not answer"},
+	{"hosts[].version", "version of its dfwsyncd; this field and the following ones are "
+			    "missing if the host does not answer"},
 	{"hosts[].life", "number of starts of its dfwsyncd"},
 	{"hosts[].uptime_ms", "time since dfwsyncd started"},
 	{"hosts[].dfwd", "true: its dfwd is running"},
-	{"hosts[].error", "why it does not follow or answer; null: all is well"},
+	{"hosts[].error", "why the host does not follow or answer; null: there is no problem"},
 };
 
 static const struct field_spec cluster_init_fields[] = {
@@ -612,8 +612,8 @@ static const struct field_spec cluster_join_fields[] = {
 };
 
 static const struct field_spec charter_fields[] = {
-	{"charter", "version of the new charter; rotate without --ca has the field host instead, "
-		    "the name of this host"},
+	{"charter", "version of the new charter; rotate without --ca returns this host's name in "
+		    "the field host instead"},
 };
 
 static const struct field_spec store_fields[] = {
@@ -639,7 +639,7 @@ static const struct field_spec sync_status_fields[] = {
 	{"vports", "array, the vports of this host"},
 	{"vports[].vport", "its name"},
 	{"vports[].role", "as in `migrate status`; so are phase, flows, peer, safe, behind"},
-	{"vports[].epoch", "counts its owners: grows with each move"},
+	{"vports[].epoch", "counts the vport's owners, so it grows with each move"},
 	{"vports[].share", "its share group; \"\": none"},
 	{"vports[].strict", "true: the move is refused if a flow would be lost"},
 	{"vports[].held", "true: it denies everything"},
@@ -723,8 +723,8 @@ static const struct field_spec uplink_stats_fields[] = {
 	{"ways", "array of the ways that frames took"},
 	{"ways[].way", "name of the way, see UPLINKS"},
 	{"ways[].kind",
-	 "taken: the frame bypassed the bridge; normal: it took the bridge, for this reason; "
-	 "learnt: the result of learning its path where it left the bridge"},
+	 "taken: the frame bypassed the bridge; normal: the frame took the bridge, and the way's "
+	 "name says why; learnt: the result of learning its path where it left the bridge"},
 	{"ways[].frames", "number of frames; merged frames count once"},
 };
 
@@ -735,12 +735,12 @@ static const struct field_spec uplink_del_fields[] = {
 static const struct field_spec group_fields[] = {
 	{"name", "name of the group"},
 	{"policy", "members that the policy names"},
-	{"added", "members that group add has put in"},
+	{"added", "members that `group add` has added"},
 };
 
 static const struct field_spec member_fields[] = {
 	{"member", "an address, a prefix, or another member in the policy's language"},
-	{"added", "true: by group add; false: the policy names it"},
+	{"added", "true: `group add` added it; false: the policy names it"},
 	{"left_s", "seconds until it expires; null: it stays"},
 };
 
@@ -778,17 +778,17 @@ static const struct field_spec apply_fields[] = {
 	{"took_us.make", "creating their maps"},
 	{"took_us.put", "installing the maps, with a wait for packets in flight"},
 	{"took_us.settle", "after the switch: another wait, counters, pins"},
-	{"realised",
-	 "in a cluster only; true: this host, or with --wait every living host, has it in force"},
+	{"realised", "true: the policy is in force on this host, or with --wait on every living "
+		     "host; only in a cluster"},
 	{"hosts", "in a cluster: array of the hosts that were checked"},
 	{"hosts[].host", "its name"},
 	{"hosts[].active", "the generation it has in force"},
 	{"hosts[].realised", "true: it has the new generation, or a later one"},
-	{"hosts[].error", "the reason if not, as far as it is known"},
+	{"hosts[].error", "why the host lacks the generation, if that is known"},
 };
 
 static const struct field_spec diff_fields[] = {
-	{"changes", "array of sets of packets whose verdict changes; none is in two of them"},
+	{"changes", "array of sets of packets whose verdict changes; the sets do not overlap"},
 	{"changes[].vports", "names of the vports"},
 	{"changes[].direction", "\"in\": to the VM, \"out\": from it"},
 	{"changes[].remote",
@@ -800,7 +800,7 @@ static const struct field_spec diff_fields[] = {
 	{"changes[].before.rule", "name of the rule that decides them in A"},
 	{"changes[].before.action", "action of that rule"},
 	{"changes[].after", "rule and action in B"},
-	{"complete", "false: there is more than is listed"},
+	{"complete", "false: the list is incomplete"},
 	{"flows", "living flows that would end: objects of `flow list`, in a cluster with host; "
 		  "missing unless A is in force"},
 	{"flows[].after.rule", "name of the rule that would decide it"},
@@ -900,8 +900,8 @@ static const struct field_spec drop_fields[] = {
 	{"dst", "destination address"},
 	{"dport", "destination port"},
 	{"reason", "the reason, see REASONS"},
-	{"rule", "\"tier/name\" of the rule that decided; \"\": none was asked"},
-	{"suppressed", "number of packets before it that came too fast to be kept"},
+	{"rule", "\"tier/name\" of the rule that decided; \"\": no rule was consulted"},
+	{"suppressed", "number of earlier drops that came too fast to be recorded"},
 	{"frame_bytes", "length of the frame"},
 	{"frame", "its first bytes, in hexadecimal"},
 };
@@ -931,19 +931,18 @@ static const struct field_spec trace_fields[] = {
 static const struct field_spec flow_fields[] = {
 	{"vport", "name of the vport"},
 	{"proto", "tcp, udp, icmp, icmp6, sctp, ... or the number of the protocol"},
-	{"initiator", "\"out\": the VM began it, \"in\": the other end"},
-	{"src", "address of the end that began it"},
-	{"sport", "its port; 0 for ICMP and protocols without ports"},
+	{"initiator", "\"out\": the VM began the flow, \"in\": the other end began it"},
+	{"src", "address of the end that began the flow"},
+	{"sport", "port of that end; 0 for ICMP and protocols without ports"},
 	{"dst", "address of the other end"},
-	{"dport", "its port; 0 as above"},
+	{"dport", "port of the other end; 0 for ICMP and protocols without ports"},
 	{"state", "state of the connection, e.g. tcp-established, udp-new"},
-	{"rule",
-	 "\"tier/name\" of the rule that allowed it; \"#\" and its id in hex when no policy at "
-	 "hand knows it any more"},
+	{"rule", "\"tier/name\" of the rule that allowed it; \"#\" and its id in hex if no stored "
+		 "policy has the rule any more"},
 	{"generation", "the policy generation that decided it"},
-	{"packets.orig", "packets of the end that began it"},
+	{"packets.orig", "packets of the end that began the flow"},
 	{"packets.reply", "packets of the other end"},
-	{"bytes.orig", "IP bytes of the end that began it"},
+	{"bytes.orig", "IP bytes of the end that began the flow"},
 	{"bytes.reply", "IP bytes of the other end"},
 	{"age_ms", "time since its first packet"},
 	{"idle_ms", "time since its last packet"},
@@ -952,12 +951,12 @@ static const struct field_spec flow_fields[] = {
 	 "average bits a second, both directions together; only with --state, --rule, --older, "
 	 "--younger, --min-rate, --host or --sort, or for another host's flow"},
 	{"host", "its host, with --host"},
-	{"icmp_id", "identifier of an ICMP query; with ICMP and ICMPv6 only"},
-	{"icmp_type", "type of the request; with ICMP and ICMPv6 only"},
-	{"vlan", "VLAN id; with tagged frames only"},
-	{"helper",
-	 "\"tftp\", \"ftp\", \"ftp-active\", \"sip\", \"sip-stream\", \"sip-answer\": the protocol "
-	 "that the flow belongs to, whose data come on another port; with such flows only"},
+	{"icmp_id", "identifier of an ICMP query; only for ICMP and ICMPv6"},
+	{"icmp_type", "type of the request; only for ICMP and ICMPv6"},
+	{"vlan", "VLAN id; only for tagged frames"},
+	{"helper", "the flow's helper, for a protocol that sends its data on another port: "
+		   "\"tftp\", \"ftp\", \"ftp-active\", \"sip\", \"sip-stream\" or \"sip-answer\"; "
+		   "missing for other flows"},
 	{"asked_proto", "for a flow with a helper: the protocol of the request"},
 	{"asked_port",
 	 "the port of the request: the flow's own, or that of the flow that announced it"},
@@ -965,7 +964,7 @@ static const struct field_spec flow_fields[] = {
 
 static const struct field_spec find_fields[] = {
 	{"proto", "protocol, as in `flow list`"},
-	{"src", "address of the end that began it"},
+	{"src", "address of the end that began the flow"},
 	{"sport", "its port"},
 	{"dst", "address of the other end"},
 	{"dport", "its port"},
@@ -976,9 +975,8 @@ static const struct field_spec find_fields[] = {
 
 static const struct field_spec kill_fields[] = {
 	{"killed", "number of flows"},
-	{"busy",
-	 "number of flows that could not be killed, since other CPUs held them all the time: "
-	 "they go on, and the exit status is 1"},
+	{"busy", "number of flows that could not be killed because other CPUs kept them locked; "
+		 "these flows continue, and the exit status is 1"},
 };
 
 static const struct field_spec stats_fields[] = {
@@ -1177,7 +1175,7 @@ const struct command commands[] = {
 	{.name = "group list",
 	 .help = "the groups of the policy in force",
 	 .details = "POLICY counts the members that the policy names, ADDED the addresses and "
-		    "prefixes that `group add` has put in.",
+		    "prefixes that `group add` has added.",
 	 .json = "An array of objects, in the order of the policy:",
 	 FIELDS(group_fields),
 	 .run = run_group_list},
@@ -1250,11 +1248,11 @@ const struct command commands[] = {
 	 OPTIONS(policy_new_options),
 	 .help = "bring a policy into force",
 	 .details = "The file and all that it includes are checked here, then sent to dfwd, which "
-		    "realises them as a new generation. Every packet sees either the old policy or "
-		    "the new one. After an error nothing has changed.\n"
-		    "In a cluster run the command on the writer. If the policy is stored in etcd, "
-		    "any operator's host will do. All hosts stage the new generation first, and "
-		    "then bring it into force together.",
+		    "brings them into force as a new generation. Every packet sees either the old "
+		    "policy or the new one. After an error nothing has changed.\nIn a cluster run "
+		    "the command on the writer. If the policy is stored in etcd, any operator's "
+		    "host will do. All hosts stage the new generation first, and then bring it "
+		    "into force together.",
 	 .json = "An object; for an invalid policy that of `policy check`:",
 	 FIELDS(apply_fields),
 	 .run = run_policy_apply},
@@ -1422,12 +1420,13 @@ const struct command commands[] = {
 		      .optional = true},
 	 OPTIONS(rules_options),
 	 .help = "the rules in force, read back from the kernel, with hits",
-	 .details = "Rules are listed in the order of evaluation, the default last. Hits of former "
-		    "generations of the same rule are included. A vport without a policy has no "
-		    "rules. For a vport of another host, that host is asked.\n"
-		    "Without VPORT each rule of the policy is shown once, with its hits on all "
-		    "vports, in a cluster those of all hosts. VPORTS 0 says that no vport has it. "
-		    "These hits are kept when vports are deleted or move, and across a reboot.",
+	 .details =
+		 "Rules are listed in the order of evaluation, the default last. Hits of former "
+		 "generations of the same rule are included. A vport without a policy has no "
+		 "rules. For a vport of another host, that host is asked.\n"
+		 "Without VPORT each rule of the policy is shown once, with its hits on all "
+		 "vports, in a cluster those of all hosts. VPORTS 0 means that no vport has the "
+		 "rule. These hits are kept when vports are deleted or move, and across a reboot.",
 	 .json = "An array of objects. Without VPORT, or with --hits, they have the field vports, "
 		 "and lack slot, on_change, log, stateless and the limits:",
 	 FIELDS(rules_fields),
@@ -1531,7 +1530,7 @@ const struct command commands[] = {
 		      .check = check_file,
 		      .completion = COMPLETE_FILE},
 	 OPTIONS(cluster_join_options),
-	 .help = "become a member by an invitation",
+	 .help = "join a cluster with an invitation",
 	 .details = "A host that is a member already takes the new certificate; it needs no "
 		    "--address.",
 	 .json = "An object:",
@@ -1549,7 +1548,7 @@ const struct command commands[] = {
 	 .run = run_cluster_revoke},
 	{.name = "cluster rotate",
 	 OPTIONS(cluster_rotate_options),
-	 .help = "new keys, without downtime",
+	 .help = "replace keys without downtime",
 	 .details = "Without --ca this host gets a new key. If the CA is on another host, the "
 		    "command prints the steps instead. With --ca, on the CA's host, the CA gets a "
 		    "new key beside the old one. Each host gets a new certificate as soon as it is "

@@ -71,8 +71,8 @@ static enum exit_status look_here(const struct invocation *call, struct findings
 	if (r == 0)
 		return EXIT_DONE;
 	if (r == -ENOENT && instance_exists(call->instance)) {
-		complain("drops: nothing was written down since this machine started: dfwd of "
-			 "instance '%s' has not run",
+		complain("drops: nothing was recorded since this machine started: dfwd of instance "
+			 "'%s' has not run",
 			 call->instance);
 		return EXIT_UNREACHABLE;
 	}
@@ -284,8 +284,8 @@ static enum exit_status print_drop_findings(const struct invocation *call,
 		return print_json(json_incref(findings->drops));
 	status = print_drops(call, findings->drops, hosts);
 	if (findings->left_out)
-		printf("%" JSON_INTEGER_FORMAT " more came too fast to be written down; "
-		       "`dfwctl stats` counts them all.\n",
+		printf("%" JSON_INTEGER_FORMAT
+		       " more came too fast to be recorded; `dfwctl stats` counts them all.\n",
 		       findings->left_out);
 	if (given(call, "--verbose"))
 		explain_drops(findings->drops);

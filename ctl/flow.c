@@ -138,9 +138,9 @@ static enum exit_status collect_from_hosts(const struct invocation *call, json_t
 			json_array_append(flows, flow);
 		}
 		if (json_is_true(json_object_get(found, "more")))
-			complain("flow list: host %s has more flows than it sends: narrow the "
-				 "search",
-				 json_text(answer, "host"));
+			complain(
+				"flow list: host %s sent only some of its flows: narrow the search",
+				json_text(answer, "host"));
 	}
 	return status;
 }
@@ -303,8 +303,8 @@ enum exit_status run_flow_kill(const struct invocation *call)
 		       plural(kills.killed));
 	if (!kills.busy)
 		return status;
-	complain("%" JSON_INTEGER_FORMAT " flow%s could not be killed, other CPUs held %s all the "
-		 "time: try again",
+	complain("%" JSON_INTEGER_FORMAT
+		 " flow%s could not be killed, because other CPUs kept %s locked: try again",
 		 kills.busy, plural(kills.busy), kills.busy == 1 ? "it" : "them");
 	return EXIT_FAILED;
 }

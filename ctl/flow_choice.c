@@ -30,9 +30,9 @@ static size_t find_order(const char *name)
 
 const char *check_flow_order(const char *value)
 {
-	return find_order(value) < ARRAY_SIZE(orders)
-		       ? NULL
-		       : "is none of rate, bytes, age, idle, state, rule, vport, host, src and dst";
+	return find_order(value) < ARRAY_SIZE(orders) ? NULL
+						      : "is not one of rate, bytes, age, idle, "
+							"state, rule, vport, host, src and dst";
 }
 
 /* Accepts any prefix of a state: "tcp", "tcp-established". */

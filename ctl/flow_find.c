@@ -72,7 +72,7 @@ static json_t *join_answers(const struct invocation *call, const json_t *answers
 		json_array_foreach (json_object_get(found, "flows"), j, flow)
 			add_flow_to_pair(pairs, by_key, host, flow);
 		if (json_is_true(json_object_get(found, "more")) && !given(call, "--most"))
-			complain("%s: host %s has more matching flows than it sends: narrow the "
+			complain("%s: host %s sent only some of its matching flows: narrow the "
 				 "search",
 				 call->command->name, host);
 	}

@@ -357,7 +357,7 @@ static enum exit_status request_group_change(const struct invocation *call, cons
 
 	if (given(call, "--follow")) {
 		if (given(call, "--file") || call->nr_arguments > !name) {
-			complain("%s: --follow takes addresses from the standard input alone",
+			complain("%s: --follow takes addresses only from the standard input",
 				 call->command->name);
 			return EXIT_INPUT;
 		}

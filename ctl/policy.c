@@ -164,7 +164,7 @@ static enum exit_status print_applied(const struct invocation *call, const json_
 	}
 	if (vports == 0)
 		printf("generation %" JSON_INTEGER_FORMAT
-		       ": in force for each vport that comes, see `dfwctl vport add`\n",
+		       ": in force for each vport that is added, see `dfwctl vport add`\n",
 		       json_number(result, "generation"));
 	else
 		printf("generation %" JSON_INTEGER_FORMAT ": %" JSON_INTEGER_FORMAT

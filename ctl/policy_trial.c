@@ -40,7 +40,7 @@ static enum exit_status add_former(const struct invocation *call, json_t *trial)
 	if (status != EXIT_DONE)
 		return status;
 	if (!generation) {
-		complain("%s: --confirm: there is no policy yet that it could go back to",
+		complain("%s: --confirm: there is no earlier policy to roll back to",
 			 call->command->name);
 		return EXIT_INPUT;
 	}
@@ -84,5 +84,6 @@ void trial_print(const struct invocation *call)
 	const char *confirm = given_value(call, "--confirm");
 
 	if (confirm)
-		printf("it goes back in %s unless `dfwctl policy confirm` comes\n", confirm);
+		printf("the policy is rolled back in %s unless you run `dfwctl policy confirm`\n",
+		       confirm);
 }

@@ -148,7 +148,7 @@ enum exit_status run_rules(const struct invocation *call)
 	if (!call->json && !table)
 		return no_memory();
 	if (vport && given(call, "--unused")) {
-		complain("rules: --unused is about the whole policy: leave the vport out");
+		complain("rules: --unused applies to the whole policy: omit the vport");
 		return EXIT_INPUT;
 	}
 	if (!vport || given(call, "--hits"))

@@ -66,7 +66,7 @@ enum exit_status run_shutdown(const struct invocation *call)
 	if (reply && json_number(reply, "status") != EXIT_DONE) {
 		const char *error = json_text(reply, "error");
 
-		complain("shutdown: %s", error ? error : "failed, dfwd does not say why");
+		complain("shutdown: %s", error ? error : "failed, and dfwd gave no reason");
 		return EXIT_FAILED;
 	}
 	status = wait_gone(call->instance, detach);

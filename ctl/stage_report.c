@@ -45,7 +45,7 @@ static enum exit_status print_differences(const struct invocation *call, const j
 	printf("%" JSON_INTEGER_FORMAT " packets without a flow were decided by both since %s",
 	       json_number(report, "decided"), json_text(report, "staged_at"));
 	if (json_number(report, "missed"))
-		printf(", %" JSON_INTEGER_FORMAT " of them by more rules than are counted",
+		printf(" (%" JSON_INTEGER_FORMAT " not counted: too many pairs of rules disagree)",
 		       json_number(report, "missed"));
 	puts(json_array_size(differences) ? ":" : ": no difference");
 	json_array_foreach (differences, i, difference) {

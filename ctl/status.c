@@ -33,7 +33,7 @@ static void held_lines(struct table *table, const json_t *status)
 			   vport ? vport : "?", held_for(held, time), why ? why : "?",
 			   json_is_true(json_object_get(status, "dfwsyncd"))
 				   ? ""
-				   : "; dfwsyncd, which would end that, does not run");
+				   : "; only dfwsyncd can release the vport, and it does not run");
 	}
 }
 
@@ -86,7 +86,7 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	number_line(table, "log lines left out", status, "log_suppressed");
 	number_line(table, "changes in place", status, "changes_in_place");
 	number_line(table, "changes staged", status, "changes_staged");
-	number_line(table, "  for want of room", status, "changes_no_room");
+	number_line(table, "  for lack of room", status, "changes_no_room");
 	return finish_table(table);
 }
 
@@ -96,7 +96,7 @@ static enum exit_status show_status(const struct invocation *call, const json_t 
 	const char *error = json_text(reply, "error");
 
 	if (json_number(reply, "status") != EXIT_DONE) {
-		complain("status: %s", error ? error : "failed, dfwd does not say why");
+		complain("status: %s", error ? error : "failed, and dfwd gave no reason");
 		return EXIT_FAILED;
 	}
 	return call->json ? print_json(json_incref((json_t *)status)) : print_status(call, status);

@@ -102,7 +102,7 @@ static enum exit_status choose_addresses(struct trace *trace, bool v6_only)
 	for (int v6 = v6_only; v6 < 2; v6++)
 		if (choose_address(&trace->from, !v6) && choose_address(&trace->to, !v6))
 			return EXIT_DONE;
-	complain("trace: %s and %s have no addresses of one family; name one in place of the vport",
+	complain("trace: %s and %s have no IP version in common; name one in place of the vport",
 		 trace->from.given, trace->to.given);
 	return EXIT_INPUT;
 }
@@ -271,7 +271,8 @@ static enum exit_status ask_once(const struct trace *trace, const json_t *vport,
 		return EXIT_DONE;
 	}
 	if (status == EXIT_DONE)
-		complain("trace: no host that answers has vport %s", json_text(vport, "name"));
+		complain("trace: none of the hosts that answer has vport %s",
+			 json_text(vport, "name"));
 	return EXIT_FAILED;
 }
 

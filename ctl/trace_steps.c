@@ -186,10 +186,11 @@ static json_t *explain_hop(const json_t *hop, const json_t *frame)
 		{STAGE_VPORT, "vport",
 		 json_sprintf("policy generation %" JSON_INTEGER_FORMAT " is in force",
 			      json_number(hop, "generation"))},
-		{STAGE_HEADERS, "headers", json_string("are right")},
-		{STAGE_GUARD, "SpoofGuard", json_string("nobody pretends to be another")},
+		{STAGE_HEADERS, "headers", json_string("are valid")},
+		{STAGE_GUARD, "SpoofGuard", json_string("no MAC or address is forged")},
 		{STAGE_RULE, "rule",
-		 json_text(frame, "rule") ? said_of_rule(frame) : json_string("none is asked")},
+		 json_text(frame, "rule") ? said_of_rule(frame)
+					  : json_string("no rule is consulted")},
 		{STAGE_STATE, "state", said_of_state(frame)},
 	};
 

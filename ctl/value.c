@@ -94,7 +94,7 @@ const char *check_prefix(const char *value)
 	if (r == -ERANGE)
 		return "has a prefix length that is too long: at most 32 for IPv4, 128 for IPv6";
 	if (r == -EDOM)
-		return "has bits set behind its prefix length";
+		return "has bits set beyond its prefix length";
 	return r < 0 ? "is not an IP address or prefix such as 10.0.0.0/8 or 2001:db8::1" : NULL;
 }
 

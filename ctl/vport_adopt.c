@@ -140,7 +140,7 @@ enum exit_status run_vport_adopt(const struct invocation *call)
 	asked = ask_managers(call, vports, &lines);
 	nr = json_array_size(vports);
 	if (!call->json)
-		fputs(nr || asked != EXIT_DONE ? lines : "# each machine that runs has its vport\n",
+		fputs(nr || asked != EXIT_DONE ? lines : "# each running machine has a vport\n",
 		      stdout);
 	if (nr && wanted(call, nr))
 		status = add_adopted_vports(call, vports, &result);

@@ -202,14 +202,14 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	printf("vport %s %s: %s\n", name, changed ? what : "unchanged",
 	       vport_state(&vport, &color));
 	if (changed && strcmp(what, "added") == 0 && vport_adopts_seconds(&vport))
-		printf("its VM runs already: for %lld s connections go on that the policy "
-		       "allows%s\n",
+		printf("its VM runs already: for %lld s the vport adopts connections that the "
+		       "policy allows%s\n",
 		       (long long)vport_adopts_seconds(&vport),
 		       vport.view.config.flags & DFW_PORT_READY
 			       ? ""
 			       : ", once there is one: `dfwctl policy apply FILE`");
 	if (opened)
-		printf("nothing filters %s any more, the device that it had\n", opened);
+		printf("nothing filters %s any more, the vport's former device\n", opened);
 	if (vport.realised && !vport.view.config.nr_addresses)
 		fprintf(stderr,
 			"note: %s has no IP address, so it may send from any, unless its profile "
@@ -265,7 +265,7 @@ static bool may_cut_off(const struct invocation *call)
 	    json_number(json_object_get(reply, "result"), "generation"))
 		return true;
 	printf("There is no policy yet, so the VM behind %s will be cut off until `dfwctl policy "
-	       "apply FILE`.\nAdd the vport all the same? [y/N] ",
+	       "apply FILE`.\nAdd the vport anyway? [y/N] ",
 	       device);
 	return input_yes();
 }

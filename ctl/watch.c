@@ -218,7 +218,7 @@ static void look_after_dfwd(struct subscriber *listener)
 
 	if (now != listener->running)
 		complain(now ? "watch: dfwd runs again"
-			     : "watch: dfwd has ended; waiting for the next");
+			     : "watch: dfwd has ended; waiting for it to start again");
 	if (!now)
 		listener->sequence = 0;
 	listener->running = now;

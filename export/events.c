@@ -81,8 +81,7 @@ static void look_for_gap(const json_t *event)
 
 	if (last && sequence > last + 1)
 		log_warning("%" JSON_INTEGER_FORMAT
-			    " events were missed: they came faster than they "
-			    "were taken",
+			    " events were missed: they came faster than they were read",
 			    sequence - last - 1);
 	last = sequence;
 }

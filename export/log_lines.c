@@ -101,11 +101,11 @@ static void log_lines_take(void *data, const json_t *event)
 	fclose(out);
 	if (send(target->fd, line, (size_t)bytes, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) {
 		if (!target->refused++)
-			log_warning("a line was not taken: %s", strerror(errno));
+			log_warning("a log line was not delivered: %s", strerror(errno));
 		return;
 	}
 	if (target->refused)
-		log_notice("lines are taken again; %llu were not",
+		log_notice("log lines are delivered again; %llu were lost",
 			   (unsigned long long)target->refused);
 	target->refused = 0;
 }

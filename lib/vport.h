@@ -40,20 +40,20 @@
  */
 #define VPORT_FIELDS(TEXT, LIST, TAGS)                                                       \
 	TEXT(device, dev, "dev", 4, "--dev", "IF", DEVICE, false,                            \
-	     "the VM's network device, if its name stays the same; it may appear later")     \
+	     "the VM's network device, if its name is stable; it need not exist yet")        \
 	LIST(mac, macs, "macs", 7, "--mac", "MAC", NOTHING, true, "a MAC address of the VM") \
 	LIST(address, ips, "ips", 3, "--ip", "ADDR", NOTHING, false,                         \
 	     "an IP address of the VM, or a prefix: the VM may use all addresses in it")     \
 	LIST(address, shared_ips, "shared_ips", 11, "--shared-ip", "ADDR", NOTHING, false,   \
-	     "an IP address that other vports have, too, as with keepalived; '': none")      \
+	     "an IP address shared with other vports, as with keepalived; '' for none")      \
 	LIST(vlan, vlans, "vlans", 8, "--vlan", "ID", NOTHING, false,                        \
-	     "a VLAN whose tag the VM may use (a trunk); '': none")                          \
+	     "a VLAN whose tag the VM may use (a trunk); '' for none")                       \
 	TAGS(tag, tags, "tags", 2, "--tag", "K=V", NOTHING, false,                           \
-	     "a tag, for the groups of the policy; several with commas")                     \
+	     "a tag for the policy's groups; separate several tags with commas")             \
 	TEXT(profile, profile, "profile", 5, "--profile", "P", PROFILE, false,               \
-	     "the profile of the policy that it follows (\"default\")")                      \
+	     "the vport's profile in the policy (\"default\")")                              \
 	TEXT(share, share, "share", 10, "--share", "GROUP", NOTHING, false,                  \
-	     "in a cluster: its share group; '': none")
+	     "in a cluster: the vport's share group; '' for none")
 
 /* An address, or a prefix. */
 struct vport_address {

@@ -698,7 +698,7 @@ static int tell_linted_rule(struct linter *linter, const struct rule_record *rec
 		return add_finding(
 			linter, LINT_SHADOWED, &rule->place, name,
 			record->hidden_by
-				? arena_printf(arena, "%s stands before it and decides all of it",
+				? arena_printf(arena, "%s comes before it and decides all of it",
 					       record->hidden_by->name)
 				: "rules before it together decide all of it");
 	if (!record->needed && !record->unsure)
@@ -708,7 +708,7 @@ static int tell_linted_rule(struct linter *linter, const struct rule_record *rec
 		r = add_finding(
 			linter, LINT_CONFLICT, &rule->place, name,
 			arena_printf(arena,
-				     "%s stands before it and decides part of it differently (%s); "
+				     "%s comes before it and decides part of it differently (%s); "
 				     "neither is an exception of the other, so their order matters",
 				     record->conflict->name,
 				     word_name(action_words, record->conflict->action)));

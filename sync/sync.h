@@ -35,16 +35,16 @@ struct sync_config {
 	X(malformed, "messages that could not be decoded")                                       \
 	X(too_new, "messages of a version that this host cannot read")                           \
 	X(unknown, "TLVs of unknown types, skipped")                                             \
-	X(no_memory, "messages not applied for want of memory")                                  \
+	X(no_memory, "messages not applied for lack of memory")                                  \
 	X(crowded, "hosts and registry entries beyond the limits, refused")                      \
 	X(fenced, "writes below the epoch, refused")                                             \
 	X(not_owner, "flows from a host that does not own the vport, refused")                   \
-	X(no_room, "frames refused for want of room")                                            \
+	X(no_room, "frames refused for lack of room")                                            \
 	X(gaps, "frames that came too early")                                                    \
 	X(resyncs, "streams started or restarted")                                               \
 	X(stale_flows, "outdated changes of flows, refused")                                     \
 	X(shared, "flows made or changed by another member of a share group")                    \
-	X(tombstones_dropped, "tombstones dropped for want of room during a pull")               \
+	X(tombstones_dropped, "tombstones dropped for lack of room during a pull")               \
 	X(flows_doubted, "flows from a buddy that may have ended already, not taken")            \
 	X(buried, "killed flows that a member of a share group still reported, refused")         \
 	X(share_full, "members of a share group, or half-open flows, beyond the limits")         \

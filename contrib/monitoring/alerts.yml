@@ -52,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            packets drop on {{ $labels.instance }} for want of memory or time
+            packets drop on {{ $labels.instance }} for lack of memory or time
             ({{ $labels.reason }})
           description: No rule caused these drops. dfwctl(8), REASONS, gives advice.
       - alert: DfwEventsLost

@@ -488,11 +488,12 @@ static void remark_unsaid(struct import_writer *writer, const struct decision *d
 	if (!decision->match.unsaid || !decision->rule)
 		return;
 	if (decision->verdict == VERDICT_ACCEPT)
-		remark(writer->firewall, decision->rule->place, "left out: no policy can say: %s",
-		       decision->match.unsaid);
+		remark(writer->firewall, decision->rule->place,
+		       "left out: a policy cannot express: %s", decision->match.unsaid);
 	else
 		remark(writer->firewall, decision->rule->place,
-		       "drops more than before: no policy can say: %s", decision->match.unsaid);
+		       "drops more than before: a policy cannot express: %s",
+		       decision->match.unsaid);
 }
 
 static void write_imported_rule(struct import_writer *writer, json_t *rules, json_t *names,

@@ -10,65 +10,67 @@
  * packet's values. `passed` is first; all others are drops. Append only: the order is the layout of
  * the counters' map. */
 #define DFW_REASONS(X)                                                                             \
-	X(PASSED, passed, "passed", "forwarded", "nothing: the packet went on")                    \
+	X(PASSED, passed, "passed", "forwarded", "no action is needed: the packet went on")        \
 	X(NO_PORT, no_port, "no-port", "the device belongs to no vport",                           \
-	  "add a vport for the device, or leave it alone: a vport's device was just taken away")   \
-	X(NOT_READY, not_ready, "not-ready", "the vport has no realised policy yet",               \
+	  "add a vport for the device; no action is needed if the device has just left its vport") \
+	X(NOT_READY, not_ready, "not-ready", "no policy is in force on the vport yet",             \
 	  "apply a policy; `dfwctl status` tells why none is in force")                            \
 	X(RULE, rule, "rule", "a rule says drop",                                                  \
 	  "look at the rule in `dfwctl rules VPORT`; put an allow rule before it if the packet "   \
 	  "is wanted")                                                                             \
 	X(DEFAULT, default_, "default", "no rule allows it",                                       \
-	  "if it is wanted, let a rule allow it, such as `RULE`, or find out why the intended "    \
-	  "rule "                                                                                  \
-	  "has not matched: `dfwctl rules VPORT`")                                                 \
+	  "if the packet is wanted, add a rule such as `RULE`, or find out why the intended rule " \
+	  "did not match: `dfwctl rules VPORT`")                                                   \
 	X(REJECTED, rejected, "rejected", "refused with an answer",                                \
-	  "look at the rule in `dfwctl rules VPORT`; its sender was told")                         \
+	  "look at the rule in `dfwctl rules VPORT`; the sender got an answer")                    \
 	X(REJECT_LIMIT, reject_limit, "reject-limit",                                              \
 	  "refused, without an answer: answers are rate limited",                                  \
-	  "nothing: the packet was refused as the policy says, only its sender was not told")      \
+	  "no action is needed: the policy refuses the packet; only the answer to the sender was " \
+	  "left out")                                                                              \
 	X(REJECT_SILENT, reject_silent, "reject-silent",                                           \
 	  "refused, without an answer: RFCs forbid one",                                           \
-	  "nothing: the packet was refused as the policy says, only its sender was not told")      \
+	  "no action is needed: the policy refuses the packet; only the answer to the sender was " \
+	  "left out")                                                                              \
 	X(TRUNCATED, truncated, "truncated", "the frame ends within a header",                     \
 	  "look for a broken driver or offload at the sender; no working stack sends this")        \
-	X(ETHERTYPE, ethertype, "ethertype", "an EtherType that is not decided by rules",          \
+	X(ETHERTYPE, ethertype, "ethertype", "an EtherType that rules do not decide",              \
 	  "if the guest needs it, put `ethertype TYPE` into the vport's profile")                  \
-	X(LLC, llc, "llc", "802.3 length instead of an EtherType (LLC, SNAP)",                     \
-	  "nothing for spanning tree; a profile with `ethertype llc` lets such frames pass")       \
+	X(LLC, llc, "llc", "an 802.3 length instead of an EtherType (LLC, SNAP)",                  \
+	  "no action is needed for spanning tree; a profile with `ethertype llc` lets such "       \
+	  "frames pass")                                                                           \
 	X(VLAN, vlan, "vlan", "a VLAN tag that the vport does not own",                            \
 	  "if the guest may use the VLAN: `dfwctl vport set VPORT --vlan +VLAN`")                  \
 	X(SOURCE_MAC, source_mac, "source-mac", "the VM sends from a MAC that is not its own",     \
 	  "if the guest may use the MAC: `dfwctl vport set VPORT --mac +MAC`")                     \
 	X(DESTINATION_MAC, destination_mac, "destination-mac", "a frame for another station",      \
-	  "nothing if it is rare: a bridge floods frames whose receiver it does not know")         \
-	X(OWN_MAC, own_mac, "own-mac", "somebody else sends from the VM's MAC",                    \
+	  "no action is needed if this is rare: a bridge floods frames for unknown receivers")     \
+	X(OWN_MAC, own_mac, "own-mac", "another machine sends from the VM's MAC",                  \
 	  "look for a second machine with the MAC `MAC`, or for a loop in the network")            \
 	X(SOURCE_ADDRESS, source_address, "source-address",                                        \
 	  "the VM sends from an address that is not its own",                                      \
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
-	X(OWN_ADDRESS, own_address, "own-address", "somebody else sends from the VM's address",    \
+	X(OWN_ADDRESS, own_address, "own-address", "another machine sends from the VM's address",  \
 	  "look for a second machine with the address `ADDR`; its MAC is `MAC`")                   \
 	X(MARTIAN, martian, "martian",                                                             \
-	  "an address that may not be there (loopback, multicast source, ...)",                    \
+	  "an address that is not valid in this place (loopback, multicast source, ...)",          \
 	  "look at the sender's routes and addresses: no network forwards this")                   \
 	X(LAND, land, "land", "source and destination are the same",                               \
-	  "nothing: no working stack sends this; it is an old attack")                             \
+	  "no action is needed: this is an old attack, and no working stack sends such packets")   \
 	X(ARP, arp, "arp", "malformed ARP or RARP, or of a kind that is not allowed",              \
 	  "look at the sender: no working stack sends this")                                       \
-	X(ARP_SPOOF, arp_spoof, "arp-spoof", "ARP that claims an address or MAC of another",       \
+	X(ARP_SPOOF, arp_spoof, "arp-spoof", "ARP that claims another machine's address or MAC",   \
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
 	X(ND, nd, "nd", "neighbour discovery: malformed, not allowed, or not for this VM",         \
-	  "look at the sender: a message from another link, or for another machine")               \
+	  "look at the sender: the message may come from another link, or be for another machine") \
 	X(ND_SPOOF, nd_spoof, "nd-spoof",                                                          \
-	  "neighbour discovery that claims an address or MAC of another",                          \
+	  "neighbour discovery that claims another machine's address or MAC",                      \
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
 	X(ROUTER_ADVERTISEMENT, router_advertisement, "router-advertisement",                      \
 	  "a router's message from a VM",                                                          \
 	  "use a profile with `guard-ra off` if this guest is a router")                           \
 	X(DHCP_SERVER, dhcp_server, "dhcp-server", "a DHCP server's message from a VM",            \
 	  "use a profile with `guard-dhcp off` if this guest is a DHCP server")                    \
-	X(IP_HEADER, ip_header, "ip-header", "version or header length is wrong",                  \
+	X(IP_HEADER, ip_header, "ip-header", "the IP version or header length is wrong",           \
 	  "look at the sender: no working stack sends this")                                       \
 	X(IP_LENGTH, ip_length, "ip-length", "the IP length does not fit the frame",               \
 	  "look for a broken driver or offload at the sender")                                     \
@@ -82,14 +84,17 @@
 	X(PROTOCOL, protocol, "protocol", "an IP protocol that cannot be decided",                 \
 	  "look at the sender: no rule can allow this protocol")                                   \
 	X(FRAGMENT, fragment, "fragment",                                                          \
-	  "a malformed fragment: tiny first, wrong length, beyond 64 kB, a SYN on a live flow",    \
+	  "a malformed fragment: a tiny first one, a wrong length, beyond 64 kB, or a SYN on a "   \
+	  "live flow",                                                                             \
 	  "look at the sender; lower its MTU so that it need not fragment")                        \
 	X(FRAGMENT_ORPHAN, fragment_orphan, "fragment-orphan",                                     \
-	  "a fragment whose first was not seen or not allowed",                                    \
-	  "nothing if it is rare: the first fragment was lost or dropped, look for its reason")    \
+	  "a later fragment whose first fragment was not seen or not allowed",                     \
+	  "no action is needed if this is rare: the first fragment was lost or dropped; if it "    \
+	  "was dropped, look at the reason for that drop")                                         \
 	X(FRAGMENT_OVERLAP, fragment_overlap, "fragment-overlap", "fragments that overlap",        \
-	  "look at the sender: no working stack sends this, evasion tools do")                     \
-	X(L4_HEADER, l4_header, "l4-header", "the transport header is cut or its length is wrong", \
+	  "look at the sender: evasion tools send this, but no working stack does")                \
+	X(L4_HEADER, l4_header, "l4-header",                                                       \
+	  "the transport header is truncated or its length is wrong",                              \
 	  "look at the sender: no working stack sends this")                                       \
 	X(L4_CHECKSUM, l4_checksum, "l4-checksum", "wrong transport checksum",                     \
 	  "look for a broken driver or offload at the sender: try `ethtool -K DEVICE tx off`")     \
@@ -99,60 +104,64 @@
 	  "look at the sender: scanners send this")                                                \
 	X(TCP_NO_FLOW, tcp_no_flow, "tcp-no-flow",                                                 \
 	  "TCP that opens no connection and belongs to none",                                      \
-	  "nothing if it is rare: the connection had ended; else look for packets that take "      \
-	  "another way around the vport")                                                          \
+	  "no action is needed if this is rare: the connection had ended; otherwise look for "     \
+	  "packets that bypass the vport")                                                         \
 	X(TCP_WINDOW, tcp_window, "tcp-window", "a TCP segment outside the window",                \
-	  "look for packets of the connection that take another way around the vport")             \
+	  "look for packets of the connection that bypass the vport")                              \
 	X(TCP_ACK, tcp_ack, "tcp-ack",                                                             \
 	  "a TCP acknowledgement of data that was never sent, or far too old",                     \
-	  "look for packets of the connection that take another way around the vport")             \
+	  "look for packets of the connection that bypass the vport")                              \
 	X(TCP_RST, tcp_rst, "tcp-rst", "a RST outside of its receiver's window",                   \
-	  "nothing if it is rare; many are an attack on the connection")                           \
+	  "no action is needed if this is rare; many such drops indicate an attack on the "        \
+	  "connection")                                                                            \
 	X(TCP_STATE, tcp_state, "tcp-state", "a TCP segment that the connection's state forbids",  \
-	  "nothing if it is rare: a packet overtook another")                                      \
+	  "no action is needed if this is rare: a packet overtook another")                        \
 	X(SCTP_CHUNK, sctp_chunk, "sctp-chunk", "malformed or forbidden SCTP chunks",              \
 	  "look at the sender: no working stack sends this")                                       \
 	X(SCTP_NO_FLOW, sctp_no_flow, "sctp-no-flow",                                              \
 	  "SCTP that opens no association and belongs to none",                                    \
-	  "nothing if it is rare: the association had ended")                                      \
+	  "no action is needed if this is rare: the association had ended")                        \
 	X(SCTP_TAG, sctp_tag, "sctp-tag", "a wrong SCTP verification tag",                         \
-	  "nothing if it is rare; many are an attack on the association")                          \
+	  "no action is needed if this is rare; many such drops indicate an attack on the "        \
+	  "association")                                                                           \
 	X(ICMP_TYPE, icmp_type, "icmp-type", "an ICMP message that is never forwarded",            \
-	  "nothing: no network of today needs such messages")                                      \
+	  "no action is needed: such messages are obsolete")                                       \
 	X(ICMP_NO_FLOW, icmp_no_flow, "icmp-no-flow", "an ICMP reply without a request",           \
-	  "nothing if it is rare: the answer came late")                                           \
+	  "no action is needed if this is rare: the answer came late")                             \
 	X(ICMP_ERROR, icmp_error, "icmp-error",                                                    \
 	  "an ICMP error that quotes no live flow, or quotes it wrongly",                          \
-	  "nothing if it is rare: the flow had ended")                                             \
+	  "no action is needed if this is rare: the flow had ended")                               \
 	X(FLOW_KILLED, flow_killed, "flow-killed",                                                 \
 	  "the flow was ended by a policy change or by the operator",                              \
-	  "nothing: its ends begin a new flow if the policy allows one")                           \
+	  "no action is needed: the two ends begin a new flow if the policy allows one")           \
 	X(FLOW_LIMIT, flow_limit, "flow-limit", "the vport's quota of flows is full",              \
 	  "look at the vport's flows for a scan; raise `max-flows` in its profile if the load is " \
 	  "wanted")                                                                                \
 	X(FLOW_MEMORY, flow_memory, "flow-memory", "the kernel had no memory for a flow",          \
-	  "look at the host's memory")                                                             \
+	  "check whether the host is short of memory")                                             \
 	X(FLOW_BUSY, flow_busy, "flow-busy", "another CPU held the flow for too long",             \
-	  "report it if it is not rare: the host's processors are overloaded")                     \
-	X(RATE_LIMIT, rate_limit, "rate-limit", "the vport's limit of new flows a second",         \
+	  "report this if it happens often: the host's processors are overloaded")                 \
+	X(RATE_LIMIT, rate_limit, "rate-limit",                                                    \
+	  "the vport has reached its limit of new flows a second",                                 \
 	  "look at the vport's flows for a scan; raise `new-per-second` in its profile if the "    \
 	  "load is wanted")                                                                        \
-	X(RULE_LIMIT, rule_limit, "rule-limit", "the rule's limit of flows",                       \
+	X(RULE_LIMIT, rule_limit, "rule-limit", "the rule has reached its limit of flows",         \
 	  "raise `limit` in the rule if the load is wanted")                                       \
-	X(SOURCE_LIMIT, source_limit, "source-limit", "the rule's limit of flows of one source",   \
+	X(SOURCE_LIMIT, source_limit, "source-limit",                                              \
+	  "one source has reached the rule's limit of flows",                                      \
 	  "raise `limit` in the rule if the load of this source is wanted")                        \
 	X(SYN_CHALLENGE, syn_challenge, "syn-challenge",                                           \
-	  "a SYN of a flood: its sender was asked whether it exists",                              \
-	  "nothing: real senders answer and get through")                                          \
+	  "a SYN during a flood: the sender got a challenge, to prove that it exists",             \
+	  "no action is needed: real senders answer and get through")                              \
 	X(SYN_PROVEN, syn_proven, "syn-proven",                                                    \
 	  "the answer to a SYN challenge: its sender's next SYN passes",                           \
-	  "nothing: the sender's next SYN passes")                                                 \
+	  "no action is needed: the sender's next SYN passes")                                     \
 	X(INTERNAL, internal, "internal",                                                          \
 	  "a map of the datapath is missing: a bug, or somebody removed it",                       \
-	  "start dfwd again and report it")                                                        \
+	  "restart dfwd, and report the fault")                                                    \
 	X(MOVING, moving, "moving", "the vport moves between hosts and is not in force here",      \
-	  "nothing: the vport comes into force when the move ends; `dfwctl status` names moves "   \
-	  "that hang")
+	  "no action is needed: the vport comes into force when the move ends; `dfwctl status` "   \
+	  "lists moves that are stuck")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

@@ -130,12 +130,11 @@ static void check_link_mac(const struct link_event *link, void *data)
 		}
 	if (check->r == 0 && !spec->found && !spec_names_device(spec) && link->tap &&
 	    strcmp(link->name, spec->dev) == 0 && link->mac[0] == 0xfe) {
-		check->r =
-			fail(-EINVAL,
-			     "dev: %s is the tap of a VM whose MAC ends as %s does, which is none "
-			     "of this vport's. Correct --mac, or leave --dev out: the tap is found "
-			     "by the MAC",
-			     spec->dev, mac_format(link->mac, text));
+		check->r = fail(-EINVAL,
+				"dev: %s is the tap of a VM whose MAC ends as %s does, which is "
+				"not a MAC of this vport. Correct --mac, or leave --dev out: the "
+				"tap is found by the MAC",
+				spec->dev, mac_format(link->mac, text));
 	}
 }
 
@@ -178,11 +177,10 @@ int device_check_guest(const struct ports *ports, const char *name)
 
 	if (!why)
 		return 0;
-	return fail(
-		-EINVAL,
-		"dev: %s %s: as a vport it would shut out the host. If there is a VM behind it all "
-		"the same, add --force",
-		name, why);
+	return fail(-EINVAL,
+		    "dev: %s %s: as a vport it would shut out the host. If a VM really is behind "
+		    "the device, add --force",
+		    name, why);
 }
 
 int device_begin(const struct ports *ports, const struct port *port, const char *name,

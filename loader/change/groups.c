@@ -61,7 +61,7 @@ static void end_members(struct realised *realised)
 		if (r < 0 || nr == 0)
 			return;
 		if (groups_change(realised, group, prefixes, nr, false, &changed) < 0) {
-			log_error("group %s: cannot remove %zu members whose time is over", group,
+			log_error("group %s: cannot remove %zu members that have expired", group,
 				  nr);
 			realised->members.next_end = (uint32_t)time(NULL) + 1;
 			return;

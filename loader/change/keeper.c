@@ -61,7 +61,7 @@ void keeper_start(uint32_t generation, uint64_t until_ms)
 	if (r == 0 && waitpid(pid, NULL, 0) < 0)
 		r = -errno;
 	if (r < 0)
-		log_errno(r, "if dfwd dies now, nothing will take the policy back");
+		log_errno(r, "if dfwd dies now, the policy will not be rolled back");
 }
 
 /* ---- In the keeper --------------------------------------------------------------------------- */
@@ -104,7 +104,7 @@ bool keeper_wait(const char *instance, const char *run_dir, const char *state_di
 	if (sscanf(value, "%" SCNu32 ":%" SCNu64, &generation, &until) != 2)
 		return false;
 	if (daemon(0, 1) < 0)
-		log_errno(-errno, "if dfwd dies now, nothing will take the policy back");
+		log_errno(-errno, "if dfwd dies now, the policy will not be rolled back");
 	while ((now = boot_ms()) < until) {
 		keeper_sleep_ms(until - now < LOOK_MS ? until - now : LOOK_MS);
 		if (!still_runs(instance, state_dir, generation))

@@ -252,7 +252,7 @@ int run_port_maps(struct vport_editor *editor, const struct link_packet *packet,
 
 	/* The kernel would write beyond the buffers of a reader of another layout. */
 	if (r == 0 && json_number(packet->json, "layout") != DFW_FLOWS_SINCE)
-		return fail(-ESTALE, "dfwsyncd is of another version than dfwd: restart both");
+		return fail(-ESTALE, "dfwsyncd and dfwd have different versions: restart both");
 	for (size_t i = 0; i < ARRAY_SIZE(pins) && r == 0; i++) {
 		int map = open_read_only(editor->instance, port, pins[i]);
 
@@ -290,8 +290,8 @@ static void give_up_port(struct ports *ports, struct port *port)
 {
 	port->answer_ns = 0;
 	if (switches_set(ports->object, port, 0, DFW_PORT_HELD) == 0)
-		log_notice("vport %s: dfwsyncd does not say whether another host has it; it is in "
-			   "force here",
+		log_notice("vport %s: dfwsyncd has not reported whether another host has the "
+			   "vport, so the vport comes into force here",
 			   port->spec->name);
 	ports->news.vports = true;
 }

@@ -41,7 +41,8 @@ static void report_policy(struct policies *policies, const char *cause,
 	log_notice("policy generation %u is in force (%s): %zu rules on %zu vports",
 		   applied->generation, cause, applied->rules, applied->vports);
 	if (policies->store.trial_ms)
-		log_notice("it goes back in %llu s unless you run `dfwctl policy confirm`",
+		log_notice("the policy is rolled back in %llu s unless you run `dfwctl policy "
+			   "confirm`",
 			   (unsigned long long)trial_seconds_left(policies->store.trial_ms));
 	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
 		       json_pack("{s:I, s:s}", "generation", (json_int_t)applied->generation,

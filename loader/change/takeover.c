@@ -390,7 +390,7 @@ static int succeed_port(struct takeover *takeover, struct port *port)
 		r = attach_succeed(takeover->hooks, port, &takeover->former.hooks, theirs);
 	if (r == 0 && port->config.flags & DFW_PORT_BESIDE)
 		r = switches_set(takeover->object, port, 0, DFW_PORT_BESIDE);
-	return r < 0 ? fail_errno(r, "vport %s: cannot take the former programs away",
+	return r < 0 ? fail_errno(r, "vport %s: cannot detach the former programs",
 				  port->spec->name)
 		     : 0;
 }

@@ -263,7 +263,7 @@ static int check_wish(const struct uplinks *uplinks, const struct uplink_wish *w
 		return fail(-EEXIST, "there is an uplink %s already", wish->name);
 	}
 	if (port) {
-		return fail(-EEXIST, "device %s is that of vport %s", wish->name, port->spec->name);
+		return fail(-EEXIST, "device %s belongs to vport %s", wish->name, port->spec->name);
 	}
 	return links_check_name(wish->name);
 }

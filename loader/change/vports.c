@@ -405,7 +405,7 @@ static int add_left_out(struct vport_editor *editor, struct vport_spec **spec)
 	/* Save the vport, or a restart would remove it as the leftover of a crash. */
 	ports_save(editor->ports);
 	log_warning("vport %s: %s; it denies everything", port->spec->name,
-		    editor->realised->policy ? "the policy does not take it"
+		    editor->realised->policy ? "the policy does not accept it"
 					     : "there is no policy yet");
 	return 0;
 }

@@ -264,8 +264,8 @@ static int clsact_make(const struct hooks *hooks, uint32_t ifindex)
 		return r;
 	fd = open(clsact_mark(hooks->run_dir, ifindex, path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
-		log_warning("%s: %m; the clsact qdisc of device %u will stay when dfw goes", path,
-			    ifindex);
+		log_warning("%s: %m; the clsact qdisc of device %u will remain after dfw detaches",
+			    path, ifindex);
 	cleanup_close(&fd);
 	return 0;
 }
@@ -693,7 +693,7 @@ int hooks_end_filters(const char *run_dir, uint32_t ifindex)
 		r = clsact_end(run_dir, ifindex, CLSACT_BEHIND);
 	if (r == 0)
 		r = clsact_end(run_dir, ifindex, CLSACT_MAIN);
-	return r < 0 ? fail_errno(r, "cannot take the filters away from device %u", ifindex) : 0;
+	return r < 0 ? fail_errno(r, "cannot remove the filters from device %u", ifindex) : 0;
 }
 
 int hooks_end_front(uint32_t ifindex)

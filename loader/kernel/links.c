@@ -174,7 +174,7 @@ int links_check_name(const char *name)
 
 	if (!ifindex || !if_indextoname(ifindex, now) || strcmp(now, name) == 0)
 		return 0;
-	return fail(-EINVAL, "dev: %s is another name of device %s; dfw goes by that one only",
+	return fail(-EINVAL, "dev: %s is another name of device %s; dfw accepts only that name",
 		    name, now);
 }
 

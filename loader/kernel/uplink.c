@@ -223,7 +223,7 @@ static int detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t
 	int r = xdp_detach(hooks->object, ifindex, pin_of(hooks, uplink, "xdp", path));
 
 	if (r < 0)
-		return fail_errno(r, "uplink %s: cannot take the XDP program away", uplink->name);
+		return fail_errno(r, "uplink %s: cannot detach the XDP program", uplink->name);
 	hide_tags(uplink);
 	return 0;
 }

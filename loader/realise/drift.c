@@ -129,7 +129,8 @@ static int compare_port(struct drift *drift, size_t i)
 	     !view.enforcing))
 		add_drift(drift, port, "its device is not enforced");
 	if (!wanted != !(config.flags & DFW_PORT_READY)) {
-		add_drift(drift, port, wanted ? "it has no rules" : "it has rules of no policy");
+		add_drift(drift, port,
+			  wanted ? "it has no rules" : "it has rules that belong to no policy");
 		return 0;
 	}
 	if (!wanted)

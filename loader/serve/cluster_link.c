@@ -43,7 +43,7 @@ static void check_sent(struct dfwd *d, int r)
 	if (r == 0 || r == -ENOTCONN)
 		return;
 	log_errno(r, "cannot tell dfwsyncd");
-	disconnect_dfwsyncd(d, "the link is given up");
+	disconnect_dfwsyncd(d, "the link is closed");
 }
 
 void cluster_link_tell(struct dfwd *d, json_t *notice, const int *fds, size_t nr_fds)

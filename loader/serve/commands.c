@@ -392,8 +392,8 @@ static int read_prefixes(const json_t *list, struct group_prefix *prefixes)
 		if (r == 0)
 			continue;
 		return fail(-EINVAL, "\"%s\" is not an address or prefix%s", text ? text : "",
-			    r == -EDOM	   ? ": bits are set behind its length"
-			    : r == -ERANGE ? ": its length is too long"
+			    r == -EDOM	   ? ": bits are set beyond its prefix length"
+			    : r == -ERANGE ? ": its prefix length is too long"
 					   : "");
 	}
 	return 0;

@@ -226,7 +226,7 @@ static int read_setting(struct config_reader *reader, char *line)
 	if (reader->section == SECTION_FAULTY)
 		return 0;
 	if (!reader->section)
-		return complain(reader, line, "stands before the first section: " SECTIONS);
+		return complain(reader, line, "comes before the first section: " SECTIONS);
 	*equals = '\0';
 	value = skip_blanks(equals + 1);
 	cut_blanks(line);

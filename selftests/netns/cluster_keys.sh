@@ -61,7 +61,7 @@ asks() {
         return 1
     jq -e '.invitation | has("certificate") and (has("secret") | not)' "$TMP/for-c" >/dev/null ||
         because "a secret left host a" || return 1
-    refuses 2 "another key" ctl_on d cluster join "$TMP/for-c" --address "${HOST_ADDRESS[d]}" ||
+    refuses 2 "not for the key" ctl_on d cluster join "$TMP/for-c" --address "${HOST_ADDRESS[d]}" ||
         return 1
     ctl_on c cluster join "$TMP/for-c" --address "${HOST_ADDRESS[c]}" >"$TMP/out" 2>&1 ||
         because "$(cat "$TMP/out")"
@@ -177,7 +177,7 @@ other_key() {
         ctl_on b cluster join "$TMP/for-b" >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" ||
         return 1
     cmp -s "$TMP/old-key" "$(folder b)/host.key" && because "the key is the old one" && return 1
-    refuses 2 "as new, or newer" ctl_on b cluster join "$TMP/for-b" || return 1
+    refuses 2 "or a newer one" ctl_on b cluster join "$TMP/for-b" || return 1
     newer() { [[ $(shown a b serial) -gt $before && $(shown c b serial) -gt $before ]]; }
     until_true 30 newer || because "the others still see certificate $(shown a b serial)" ||
         return 1

@@ -244,7 +244,7 @@ it "so is an invalid address" unchanged refuses 2 "10.1.1.300" ctl group add gue
     10.1.1.300
 it "...in a file, by its line" unchanged refuses 2 ":2: '10.1.1.0/33'" ctl group add guests \
     --file <(printf '10.1.1.1\n10.1.1.0/33\n')
-it "...and bits beyond the length" unchanged refuses 2 "behind its prefix length" ctl group add \
+it "...and bits beyond the length" unchanged refuses 2 "beyond its prefix length" ctl group add \
     guests 10.1.1.1/24
 it "no address at all" unchanged refuses 2 "no address is given" ctl group add guests
 it "removing a non-member fails, and removes no other member" unchanged refuses 2 \

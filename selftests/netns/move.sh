@@ -269,7 +269,7 @@ held_alone() {
         "[false,[[\"vm1\",true,\"$why\"]]]" ]] ||
         because "$(ctl_on c -j status)" || return 1
     ctl_on c status |
-            grep -q 'vm1 denies everything for .*dfwsyncd, which would end that, does not run' ||
+            grep -q 'vm1 denies everything for .*only dfwsyncd can release the vport.*not run' ||
         because "$(ctl_on c status)" || return 1
     [[ $(ctl_on c -j vport show vm1 |
         jq -c '[.held, .held_ms > 4000, .held_why]') == "[true,true,\"$why\"]" ]] &&

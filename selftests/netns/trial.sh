@@ -15,7 +15,7 @@ policy() { # PORT: the one that is open
 begin() {
     policy 7000 && policy 7001 && dfwd_start && vport_add 1 && listen "${VM[1]}" 7000 &&
         listen "${VM[1]}" 7001 || return 1
-    refuses 2 "no policy yet" ctl policy apply --confirm 60s "$TMP/7000.dfw" &&
+    refuses 2 "no earlier policy" ctl policy apply --confirm 60s "$TMP/7000.dfw" &&
         ctl policy apply "$TMP/7000.dfw" >/dev/null &&
         opens "$WIRE" "${VM_IP[1]}" 7000
 }

@@ -28,7 +28,7 @@ it "an uplink that is not there cannot be changed" refuses 2 "no uplink" ctl upl
     --fast-path off
 it "...nor removed" refuses 2 "no uplink" ctl uplink del up0
 it "a vport's device cannot be an uplink" \
-    unchanged refuses 2 "that of vport vm1" ctl uplink add tap1
+    unchanged refuses 2 "belongs to vport vm1" ctl uplink add tap1
 it "uplink add" ctl uplink add up0
 it "adding it twice is refused" refuses 2 "already" ctl uplink add up0
 it "an uplink cannot be a vport's device" \

@@ -181,7 +181,7 @@ static void test_replies(void)
 	      "status 1 is exit 1, with dfwd's words");
 	check(call_server(&input, &result) == EXIT_INPUT && complained_of("wrong"),
 	      "status 2 is exit 2");
-	check(call_server(&strange, &result) == EXIT_FAILED && complained_of("does not say why"),
+	check(call_server(&strange, &result) == EXIT_FAILED && complained_of("gave no reason"),
 	      "an unknown status is exit 1, with words");
 	check(call_server(&garbage, &result) == EXIT_FAILED && complained_of("not understood"),
 	      "half a reply is exit 1");

@@ -119,7 +119,7 @@ static void test_half_open(void)
 		CHECK(say(move()) && until(holds_at_home));
 		CHECK(lists_flow(kept.source));
 		CHECK(!lists_flow(killed.source));
-		CHECK(!some_host_logged("its kernel counts"));
+		CHECK(!some_host_logged("the kernel counts"));
 	}
 }
 

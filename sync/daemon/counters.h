@@ -15,7 +15,7 @@
 	  "flows from other members of share groups that the kernel did not take")          \
 	X(questions_unanswered, queries.timeouts, "questions to hosts that did not answer") \
 	X(questions_refused, queries.refused,                                               \
-	  "questions of hosts that may not ask them, or too many, refused")
+	  "questions refused because the host may not ask them, or asks too many")
 
 struct control_call;
 struct syncd;

@@ -350,7 +350,7 @@ static bool compare_with_kernel(struct syncd *d, struct datapath_port *port)
 		port->compared = port->scan_wanted = true;
 		return false;
 	}
-	log_warning("vport %s: its kernel counts %llu flows, %llu are there",
+	log_warning("vport %s: the kernel counts %llu flows, but dfwsyncd has found %llu",
 		    name_of_port(d, port->id), (unsigned long long)kernel,
 		    (unsigned long long)(known.count - known.half_open));
 	return true;
@@ -674,7 +674,7 @@ void datapath_add(struct syncd *d, const struct local_vport *vport)
 		return;
 	r = datapath_here(d, vport, false);
 	if (r < 0)
-		log_errno(r, "vport %s: the cluster cannot be told", vport->name);
+		log_errno(r, "vport %s: cannot announce the vport to the cluster", vport->name);
 }
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
@@ -988,7 +988,8 @@ static void follow_doubt(struct syncd *d, const struct datapath_port *port)
 
 	if (port->held && port->seen && sync_move_status(d->cluster.sync, port->id, &move) == 0 &&
 	    move.doubtful && sync_move_rollback(d->cluster.sync, port->id) == 0)
-		log_notice("vport %s: its VM sends here: it is taken back",
+		log_notice("vport %s: its VM is sending on this host, so this host takes the vport "
+			   "back",
 			   name_of_port(d, port->id));
 }
 
@@ -999,7 +1000,8 @@ static void follow_return(struct syncd *d, struct datapath_port *port)
 
 	if (offered && port->went && port->attached &&
 	    sync_move_rollback(d->cluster.sync, port->id) == 0)
-		log_notice("vport %s: its VM has been started here again: it is taken back",
+		log_notice("vport %s: its VM was restarted on this host, so this host takes the "
+			   "vport back",
 			   name_of_port(d, port->id));
 	port->went = offered && !port->attached;
 }

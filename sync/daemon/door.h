@@ -29,10 +29,13 @@
 #define DOOR_STRANGER	 2    /* ... from any other address */
 #define DOOR_STRANGER_MS 5000 /* lifetime of a stranger's connection */
 
-#define DOOR_COUNTERS(X)                                                             \
-	X(strangers_refused, "connections from unknown addresses, too many, closed") \
-	X(strangers_expired, "connections from unknown addresses, too old, closed")  \
-	X(connections_refused, "connections from a host's address, more than it needs, closed")
+#define DOOR_COUNTERS(X)                                                            \
+	X(strangers_refused,                                                        \
+	  "connections from unknown addresses, closed because there were too many") \
+	X(strangers_expired,                                                        \
+	  "connections from unknown addresses, closed because they were too old")   \
+	X(connections_refused,                                                      \
+	  "connections from a host's address, closed because it had more than it needs")
 
 struct door_counters {
 #define DOOR_COUNTER(name, help) uint64_t name;

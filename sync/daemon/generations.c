@@ -37,8 +37,7 @@ static void remember_error(struct syncd *d, uint32_t generation, const struct li
 	/* The step is retried each second, so log only a new error. */
 	if (generations->failed != generation || !json_equal(generations->error, error))
 		log_error("policy generation %u: %s", generation,
-			  json_is_string(error) ? json_string_value(error)
-						: "dfwd does not say why");
+			  json_is_string(error) ? json_string_value(error) : "dfwd gave no reason");
 	forget_error(generations);
 	generations->failed = generation;
 	generations->error = error;
@@ -192,7 +191,7 @@ const char *generations_error(const struct syncd *d)
 	if (!generations->failed)
 		return NULL;
 	return json_is_string(generations->error) ? json_string_value(generations->error)
-						  : "dfwd does not say why";
+						  : "dfwd gave no reason";
 }
 
 int64_t generations_flipped_ago_us(const struct syncd *d)
@@ -442,7 +441,7 @@ static void commit(struct apply *apply)
 		apply->again_ms = d->loop.now_ms + AGAIN_MS;
 	} else {
 		if (r == -EAGAIN || r == -EBUSY)
-			fail(r, "another generation is on its way; nothing was changed");
+			fail(r, "another generation is being distributed; nothing was changed");
 		else
 			shared_store_explain(d, r);
 		apply_fail(apply, r);
@@ -493,7 +492,7 @@ static int keep_object(struct syncd *d, const json_t *object, struct digest *nam
 	if (!text)
 		return fail_errno(-ENOMEM, "the policy");
 	if (nr > OBJECT_MAX) {
-		return fail(-EINVAL, "the policy is longer than the %d MiB that a cluster takes",
+		return fail(-EINVAL, "the policy is longer than the %d MiB that a cluster accepts",
 			    OBJECT_MAX >> 20);
 	}
 	*name = object_digest(text, nr);
@@ -540,8 +539,8 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object,
 			      on_policy_checked, apply);
 	if (r == -ENOTCONN)
-		fail(r, "dfwd of this host does not run: nothing can tell whether the policy is "
-			"right");
+		fail(r,
+		     "dfwd of this host does not run, so the policy cannot be checked: start dfwd");
 	if (r < 0)
 		return r;
 	apply->next_apply = d->generations.applies;

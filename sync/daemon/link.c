@@ -163,7 +163,7 @@ static void on_notice(struct syncd *d, const char *name, const struct link_packe
 		notice->run(d, packet);
 		return;
 	}
-	log_debug("dfwd tells \"%s\", which this dfwsyncd does not know", name);
+	log_debug("dfwd sent the notice \"%s\", which this dfwsyncd does not know", name);
 }
 
 static void on_packet(struct syncd *d, const struct link_packet *packet)

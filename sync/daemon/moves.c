@@ -23,7 +23,7 @@ static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_REFUSED] = "refused: the datapath failed, or the VM is still there",
 	[MOVE_UNKNOWN] = "the destination knows of no such move any more",
 	[MOVE_FENCED] = "another host has taken the vport over",
-	[MOVE_MISMATCH] = "the destination's flows are not those of the source",
+	[MOVE_MISMATCH] = "the destination's flows differ from the source's",
 	[MOVE_CLAIMED] = "too late: the destination has the vport",
 	[MOVE_DISK] = "the ledger on disk could not be written",
 	[MOVE_TIMEOUT] = "the other host did not answer in time",
@@ -237,7 +237,7 @@ static void give_up_call(const struct move_call *call, bool late)
 
 	snprintf(text, sizeof(text), "vport %s %s: %s%s", call->name, wanted[call->wait],
 		 call->result >= 0 ? result_texts[call->result]
-		 : late		   ? "it takes too long, and goes on"
+		 : late		   ? "it is taking too long, but continues"
 				   : "the move has ended",
 		 call->wait == WAIT_HANDED_OVER
 			 ? "; `migrate rollback` brings it into force here again"

@@ -21,7 +21,7 @@
 #elif defined(__riscv) && __riscv_xlen == 64
 #define OUR_ARCH AUDIT_ARCH_RISCV64
 #else
-#error "seccomp: this architecture's number of calls is not known"
+#error "seccomp: this architecture's AUDIT_ARCH is not known"
 #endif
 
 #define FIELD(name)	    ((__u32)offsetof(struct seccomp_data, name))

@@ -53,7 +53,7 @@ struct channels;
 	X(charters_followed, "newer charters taken over")                                        \
 	X(charters_refused, "charters refused: signed by no trusted key, or of another cluster") \
 	X(renewals_refused, "renewed certificates for this host that do not fit it, refused")    \
-	X(no_memory, "messages dropped for want of memory")
+	X(no_memory, "messages dropped for lack of memory")
 
 struct channel_counters {
 #define CHANNEL_COUNTER(name, help) uint64_t name;
