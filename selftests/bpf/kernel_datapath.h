@@ -23,10 +23,12 @@
 
 #include "flow_table.h"
 #include "policy/policy.h"
+#include "templates.h"
 
 #define LOOPBACK 1 /* the device of a frame in BPF_PROG_RUN */
 
 static struct bpf_object *object;
+static struct templates templates;
 static int program[DFW_DIRECTIONS], nr_cpus;
 
 /* ---- Maps ------------------------------------------------------------------------------------ */
@@ -47,64 +49,22 @@ static inline int fd_of(const char *name)
 	return fd;
 }
 
-/* libbpf forgets the templates of the inner maps when it has loaded the object. */
-static struct shape {
-	const char *outer;
-	enum bpf_map_type type;
-	uint32_t key_bytes, value_bytes, entries, flags;
-} shapes[24]; /* ends with one whose `outer` is NULL */
-
-static inline void note_shapes(void)
-{
-	struct bpf_map *map;
-	size_t nr = 0;
-
-	bpf_object__for_each_map(map, object)
-	{
-		const struct bpf_map *inner = bpf_map__inner_map(map);
-
-		if (inner && nr + 1 < sizeof(shapes) / sizeof(shapes[0]))
-			shapes[nr++] = (struct shape){
-				bpf_map__name(map),	     bpf_map__type(inner),
-				bpf_map__key_size(inner),    bpf_map__value_size(inner),
-				bpf_map__max_entries(inner), bpf_map__map_flags(inner)};
-	}
-}
-
 /* Makes the inner map of `outer` at `index`, of `entries` (0: as the template), with `values`, if
  * given. */
 static inline int make_inner(const char *outer, uint32_t index, uint32_t entries,
 			     const void *values, uint32_t nr)
 {
-	LIBBPF_OPTS(bpf_map_create_opts, options);
-	const struct shape *shape = shapes;
-	int fd;
+	int fd = templates_make(&templates, outer, index, entries);
 
-	while (shape->outer && strcmp(shape->outer, outer) != 0)
-		shape++;
-	must(shape->outer, outer);
-	options.map_flags = shape->flags;
-	fd = bpf_map_create(shape->type, outer, shape->key_bytes, shape->value_bytes,
-			    entries ? entries : shape->entries, &options);
 	must(fd >= 0, outer);
-	for (uint32_t i = 0; values && i < nr; i++)
-		must(bpf_map_update_elem(fd, &i,
-					 (const char *)values + (size_t)i * shape->value_bytes,
-					 BPF_ANY) == 0,
-		     outer);
-	must(bpf_map_update_elem(fd_of(outer), &index, &fd, BPF_ANY) == 0, outer);
+	must(array_fill(fd, values, nr) == 0, outer);
 	return fd;
-}
-
-static inline uint32_t at_least_one(size_t nr)
-{
-	return nr ? (uint32_t)nr : 1;
 }
 
 static inline void load_tables(const struct compiled *compiled)
 {
-	int exact = make_inner("addr_exact", 0, at_least_one(compiled->nr_exact), NULL, 0);
-	int prefix = make_inner("addr_prefix", 0, at_least_one(compiled->nr_prefixes), NULL, 0);
+	int exact = make_inner("addr_exact", 0, (uint32_t)compiled->nr_exact, NULL, 0);
+	int prefix = make_inner("addr_prefix", 0, (uint32_t)compiled->nr_prefixes, NULL, 0);
 
 	for (size_t i = 0; i < compiled->nr_exact; i++)
 		must(bpf_map_update_elem(exact, &compiled->exact[i].address,
@@ -129,9 +89,9 @@ static inline void load_tables(const struct compiled *compiled)
 		     "rulesets");
 		close(make_inner("rule_infos", i, r->header.nr_rules + 1, r->rules,
 				 r->header.nr_rules + 1));
-		close(make_inner("row_refs", i, at_least_one(r->nr_refs), r->refs,
+		close(make_inner("row_refs", i, (uint32_t)r->nr_refs, r->refs,
 				 (uint32_t)r->nr_refs));
-		close(make_inner("row_chunks", i, at_least_one(r->nr_chunks), r->chunks,
+		close(make_inner("row_chunks", i, (uint32_t)r->nr_chunks, r->chunks,
 				 (uint32_t)r->nr_chunks));
 	}
 }
@@ -189,7 +149,7 @@ static inline void load_object(const char *given)
 	nr_cpus = libbpf_num_possible_cpus();
 	object = bpf_object__open_file(path, NULL);
 	must(object, path);
-	note_shapes();
+	templates_note(&templates, object);
 	must(bpf_object__load(object) == 0, path);
 	for (uint32_t i = 0; i < DFW_FULL_PATH_PROGRAMS; i++) {
 		static const char *const names[] = DFW_FULL_PATH_NAMES;

@@ -8,24 +8,12 @@
 #include <bpf/libbpf.h>
 
 #include "classifier.h"
+#include "templates.h"
 #include "util.h"
-
-#define MAX_SHAPES 32
-
-/* libbpf forgets the templates of inner maps when it loads. */
-struct shape {
-	const char *outer;
-	enum bpf_map_type type;
-	uint32_t key_bytes;
-	uint32_t value_bytes;
-	uint32_t entries;
-	uint32_t flags;
-};
 
 struct classifier {
 	struct bpf_object *object;
-	struct shape shapes[MAX_SHAPES];
-	size_t nr_shapes;
+	struct templates templates;
 	const struct compiled *compiled;
 	size_t nr; /* headers */
 };
@@ -56,74 +44,20 @@ static int map_of(const struct classifier *classifier, const char *name)
 
 /* ---- Tables ---------------------------------------------------------------------------------- */
 
-static void note_shapes(struct classifier *classifier)
-{
-	struct bpf_map *map;
-
-	bpf_object__for_each_map(map, classifier->object)
-	{
-		const struct bpf_map *inner = bpf_map__inner_map(map);
-
-		if (inner && classifier->nr_shapes < MAX_SHAPES)
-			classifier->shapes[classifier->nr_shapes++] = (struct shape){
-				.outer = bpf_map__name(map),
-				.type = bpf_map__type(inner),
-				.key_bytes = bpf_map__key_size(inner),
-				.value_bytes = bpf_map__value_size(inner),
-				.entries = bpf_map__max_entries(inner),
-				.flags = bpf_map__map_flags(inner),
-			};
-	}
-}
-
-/* Makes the inner map of `outer` at `index`, and returns its fd. */
-static int make_inner(const struct classifier *classifier, const char *outer, uint32_t index,
-		      size_t entries)
-{
-	const struct shape *shape = classifier->shapes, *end = shape + classifier->nr_shapes;
-	LIBBPF_OPTS(bpf_map_create_opts, options);
-	_cleanup_close_ int fd = -1;
-	int r;
-
-	while (shape < end && strcmp(shape->outer, outer) != 0)
-		shape++;
-	if (shape == end)
-		return -ENOENT;
-	options.map_flags = shape->flags;
-	fd = bpf_map_create(shape->type, outer, shape->key_bytes, shape->value_bytes,
-			    entries ? (uint32_t)entries : 1, &options);
-	if (fd < 0)
-		return fd;
-	r = bpf_map_update_elem(map_of(classifier, outer), &index, &fd, BPF_ANY);
-	return r < 0 ? r : TAKE_FD(fd);
-}
-
-static int put_array(int map, const void *values, size_t nr)
-{
-	_cleanup_free_ uint32_t *keys = calloc(nr + 1, sizeof(*keys));
-	LIBBPF_OPTS(bpf_map_batch_opts, options);
-	uint32_t count = (uint32_t)nr;
-
-	if (!keys)
-		return -ENOMEM;
-	for (uint32_t i = 0; i < nr; i++)
-		keys[i] = i;
-	return nr ? bpf_map_update_batch(map, keys, values, &count, &options) : 0;
-}
-
 static int make_array(const struct classifier *classifier, const char *outer, uint32_t index,
 		      const void *values, size_t nr)
 {
-	_cleanup_close_ int fd = make_inner(classifier, outer, index, nr);
+	_cleanup_close_ int fd = templates_make(&classifier->templates, outer, index, (uint32_t)nr);
 
-	return fd < 0 ? fd : put_array(fd, values, nr);
+	return fd < 0 ? fd : array_fill(fd, values, nr);
 }
 
 static int make_addresses(const struct classifier *classifier, const struct compiled *compiled)
 {
-	_cleanup_close_ int exact = make_inner(classifier, "addr_exact", 0, compiled->nr_exact);
-	_cleanup_close_ int prefix =
-		make_inner(classifier, "addr_prefix", 0, compiled->nr_prefixes);
+	_cleanup_close_ int exact = templates_make(&classifier->templates, "addr_exact", 0,
+						   (uint32_t)compiled->nr_exact);
+	_cleanup_close_ int prefix = templates_make(&classifier->templates, "addr_prefix", 0,
+						    (uint32_t)compiled->nr_prefixes);
 	int r = exact < 0 ? exact : prefix < 0 ? prefix : 0;
 
 	if (r == 0)
@@ -183,7 +117,7 @@ int classifier_open(const struct compiled *compiled, struct classifier **classif
 	new->object = bpf_object__open_file(path, NULL);
 	if (!new->object)
 		return complain(path, -errno);
-	note_shapes(new);
+	templates_note(&new->templates, new->object);
 	r = bpf_object__load(new->object);
 	if (r < 0)
 		return complain("the kernel does not take the classifier", r);
@@ -201,7 +135,7 @@ int classifier_headers(struct classifier *classifier, const struct classify_head
 		       size_t nr)
 {
 	int r = nr > CLASSIFY_HEADERS ? -E2BIG
-				      : put_array(map_of(classifier, "headers"), headers, nr);
+				      : array_fill(map_of(classifier, "headers"), headers, nr);
 
 	if (r < 0)
 		return complain("headers", r);

@@ -19,7 +19,7 @@ ask() {
     sed 's/^/# /' "$TMP/out"
     if ((status == 77)); then skip "$name" "$(tail -n 1 "$TMP/out")"; else it "$name" taken; fi
 }
-ask "Linux 6.1 takes every program within the budget" -k 6.1
+ask "Linux 6.1 takes every program within the budget, and decides packets as it should" -k 6.1 -r
 # Only long/kernels.sh runs dfwd there, because the modules must be built first.
-ask "Linux 7.0 does, and decides packets as it should" -k 7.0 -r
+ask "Linux 7.0 does both, too" -k 7.0 -r
 ask "Linux 7.3 takes every program within the budget" -k 7.3
