@@ -68,7 +68,7 @@ struct {
 
 DFW_INNER_ARRAY(config_map, struct dfw_port_config, 1, 0);
 DFW_INNER_ARRAY(state_map, struct dfw_port_state, 1, 0);
-DFW_INNER_ARRAY(rules_map, struct dfw_rule_hits, 1, BPF_F_INNER_MAP);
+DFW_INNER_ARRAY(hits_map, struct dfw_rule_hits, 1, BPF_F_INNER_MAP);
 DFW_INNER_ARRAY(rule_info_map, struct dfw_rule_info, 1, BPF_F_INNER_MAP);
 /* dfwd fills the large maps through mmap: ten thousand rules have 100,000 chunks. */
 DFW_INNER_ARRAY(row_ref_map, struct dfw_row_ref, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
@@ -149,7 +149,7 @@ struct dfw_btf_types {
 const struct dfw_btf_types *dfw_btf_types;
 
 DFW_OUTER(configs, struct config_map, DFW_MAX_PORTS *DFW_BANKS);
-DFW_OUTER(hits, struct rules_map, DFW_MAX_PORTS *DFW_BANKS);
+DFW_OUTER(hits, struct hits_map, DFW_MAX_PORTS *DFW_BANKS);
 DFW_OUTER(flows, struct flow_table, DFW_MAX_PORTS);
 DFW_OUTER(more_flows, struct more_flows_map, DFW_MAX_PORTS);
 DFW_OUTER(half_open, struct flow_table, DFW_MAX_PORTS);

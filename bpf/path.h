@@ -85,7 +85,7 @@ static __always_inline enum dfw_way path_judge(const struct dfw_path *path,
 	if (path->epoch != state->epoch)
 		return DFW_WAY_ENDED;
 	/* The clock is coarse: another CPU's timestamp may be ahead of now_ns. */
-	if ((__s64)(now_ns - path->learnt_ns) > (__s64)DFW_PATH_LIFE_NS)
+	if ((__s64)(now_ns - path->learnt_ns) > (__s64)DFW_PATH_LIFETIME_NS)
 		return DFW_WAY_EXPIRED;
 	return DFW_WAY_DIRECT;
 }

@@ -594,7 +594,7 @@ static const struct field_spec cluster_status_fields[] = {
 	{"hosts[].certificate", "name, serial, operator, issuer; null: no session yet"},
 	{"hosts[].version", "version of its dfwsyncd; this field and the following ones are "
 			    "missing if the host does not answer"},
-	{"hosts[].life", "number of starts of its dfwsyncd"},
+	{"hosts[].starts", "number of starts of its dfwsyncd"},
 	{"hosts[].uptime_ms", "time since dfwsyncd started"},
 	{"hosts[].dfwd", "true: its dfwd is running"},
 	{"hosts[].error", "why the host does not follow or answer; null: there is no problem"},

@@ -62,7 +62,7 @@ static int read_rule_infos(const char *instance, uint32_t ruleset, struct rules_
 	return fd < 0 ? fd : map_each(fd, take_info, reader);
 }
 
-/* Each CPU has its own part of the vport's `rules` map; see <dfw/ruleset.h>. */
+/* Each CPU has its own part of the vport's `hits` map; see <dfw/ruleset.h>. */
 static int read_hits(const char *instance, uint32_t slot, uint32_t bank,
 		     struct rules_reader *reader)
 {

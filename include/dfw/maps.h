@@ -48,7 +48,7 @@
  *   programs/         out, in, sweep, exchange, wire_in, wire_out, reclass
  *   builds/HASH/      the same programs, and their PROG_ARRAY full_path
  *   uplinks/NAME/     xdp (the program), link_in, link_out
- *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, rules,
+ *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, hits,
  *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
  *                     `unlisted`
  *   spare/            the same maps, for the next vport
@@ -66,7 +66,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `room` (see <dfw/types.h>)
  * needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 12
+#define DFW_LAYOUT_VERSION 13
 #endif
 /* The oldest layout that stores flows as this one does. */
 #define DFW_FLOWS_SINCE 12

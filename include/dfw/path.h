@@ -7,9 +7,9 @@
 /*
  * A path records where the bridge sends frames from a device. It is learnt from packets that went
  * through the bridge. A packet with a known path may go straight to the path's device. Only the
- * bridge chooses that device: after DFW_PATH_LIFE_NS, one packet must go through the bridge again.
+ * bridge chooses that device: after DFW_PATH_LIFETIME_NS, one packet must go through the bridge again.
  */
-#define DFW_PATH_LIFE_NS 1000000000ULL
+#define DFW_PATH_LIFETIME_NS 1000000000ULL
 
 #define DFW_MAX_STATIONS 16384
 #define DFW_MAX_UPLINKS	 16

@@ -130,7 +130,7 @@ struct dfw_port_config {
 	__u32 slot;
 	__u32 flags;		       /* enum dfw_port_flag */
 	__u32 ruleset[DFW_DIRECTIONS]; /* index of the rule set of each direction */
-	/* The index of each direction's first rule in a CPU's part of `rules`. */
+	/* The index of each direction's first rule in a CPU's part of `hits`. */
 	__u32 hits_base[DFW_DIRECTIONS];
 	__u32 nr_macs;
 	__u32 nr_addresses;

@@ -142,7 +142,7 @@ struct dfw_rule_info {
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 112);
 
-/* In a vport's `rules` map, at cpu * hits_count + hits_base[direction] + rule slot: each CPU writes
+/* In a vport's `hits` map, at cpu * hits_count + hits_base[direction] + rule slot: each CPU writes
  * its own part. (A PERCPU_ARRAY inside an outer map cannot differ in size from vport to vport.) */
 struct dfw_rule_hits {
 	__u64 packets;

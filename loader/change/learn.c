@@ -746,7 +746,7 @@ static void decide_due(struct learn *learn)
 static bool has_ended(struct learn *learn, struct port *port, const struct dfw_addr *address)
 {
 	struct kept_address *kept = find_kept_address(port, address);
-	const uint64_t life =
+	const uint64_t lifetime =
 		kept->contested ? CONTESTED_NS : port->config.profile.learned_seconds * SECOND_NS;
 	const uint64_t now = monotonic_ns(), silent = now - kept->kept_ns;
 
@@ -759,9 +759,9 @@ static bool has_ended(struct learn *learn, struct port *port, const struct dfw_a
 	if (kept->doubted_ns) {
 		if (now - kept->doubted_ns >= DOUBT_NS)
 			return true;
-	} else if (!life || silent < life / 4 || now - kept->asked_ns < life / 16) {
+	} else if (!lifetime || silent < lifetime / 4 || now - kept->asked_ns < lifetime / 16) {
 		return false;
-	} else if (silent >= life) {
+	} else if (silent >= lifetime) {
 		return true;
 	}
 	kept->asked_ns = now;

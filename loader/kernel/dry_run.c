@@ -49,7 +49,7 @@ static const struct {
 	[FRAGMENTS] = {"fragments", "fragments"},
 	[COUNTERS] = {"counters", "counters"},
 	[STATE] = {"state", "states"},
-	[HITS] = {"rules", "hits"},
+	[HITS] = {"hits", "hits"},
 };
 
 /* The flows of a table before the next frame. */

@@ -50,7 +50,7 @@ static uint32_t fragments_entries(const struct dfw_profile *profile)
 
 static const struct part parts[] = {
 	{PART("config", configs), .banked = true},
-	{PART("rules", hits), .banked = true},
+	{PART("hits", hits), .banked = true},
 	{PART("flows", flows), .entries = flows_entries},
 	{PART("more_flows", more_flows), .entries = flow_table_more},
 	{PART("half_open", half_open), .entries = half_open_entries},

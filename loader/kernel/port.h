@@ -40,7 +40,7 @@ struct port {
 	bool same_banks; /* both banks have the same config and rules */
 	bool sized;	 /* its maps have the sizes that its profile gives them */
 	struct dfw_port_config config;	  /* the active bank's */
-	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `rules` map */
+	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
 	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: adopted. Earlier, the slot was another vport's. */
 	uint64_t made_ns;
@@ -112,7 +112,7 @@ int port_resize(const struct object *object, struct port *port, const struct dfw
 /* Pins the maps of `bank` as config and rules. */
 int port_pin_bank(const struct object *object, const struct port *port, uint32_t bank);
 
-/* Creates a `rules` map for hits_count rules. Returns its fd. */
+/* Creates a `hits` map for hits_count rules. Returns its fd. */
 int port_make_hits(const struct object *object, const char *name, uint32_t hits_count);
 int port_make_config(const struct object *object, const struct dfw_port_config *config);
 

@@ -46,7 +46,7 @@ void spare_drop(const struct object *object, struct spare *spare)
 
 static int replace_spare_rules(const struct object *object, const struct dfw_port_config *config)
 {
-	_cleanup_close_ int map = port_make_hits(object, "rules", config->hits_count);
+	_cleanup_close_ int map = port_make_hits(object, "hits", config->hits_count);
 	const uint32_t keys[DFW_BANKS] = {bank_index(config->slot, 0), bank_index(config->slot, 1)};
 	const int maps[DFW_BANKS] = {map, map};
 	char path[PATH_MAX];

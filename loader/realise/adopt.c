@@ -56,7 +56,7 @@ static void found_cleanup(struct found **found)
 }
 #define _cleanup_found_ _cleanup_(found_cleanup)
 
-/* All rules that a config refers to, in the order of the `rules` map. */
+/* All rules that a config refers to, in the order of the `hits` map. */
 static int read_found_rules(const struct object *object, struct found *found,
 			    const struct dfw_port_config *config, struct dfw_rule_total_key **rules)
 {
@@ -87,11 +87,11 @@ static int read_found_rules(const struct object *object, struct found *found,
 	return 0;
 }
 
-/* The pin `rules` still names the former bank's map when a daemon died between the flip and
+/* The pin `hits` still names the former bank's map when a daemon died between the flip and
  * hits_fold. */
 static int fold_left_over(struct realised *realised, struct found *found, struct port *port)
 {
-	_cleanup_close_ int pinned = port_open_map(realised->object, port, "rules");
+	_cleanup_close_ int pinned = port_open_map(realised->object, port, "hits");
 	_cleanup_close_ int config_map = map_open_inner(
 		realised->object->configs.fd, bank_index(port->slot, !realised->revision.bank));
 	_cleanup_free_ struct dfw_rule_total_key *rules = NULL;
@@ -119,9 +119,9 @@ static bool is_active(const struct realised *realised, const struct outer_map *o
 	return id && id == map_inner_id(outer->fd, bank_index(slot, realised->revision.bank));
 }
 
-static bool rules_pin_is_active(const struct realised *realised, const struct port *port)
+static bool hits_pin_is_active(const struct realised *realised, const struct port *port)
 {
-	_cleanup_close_ int pinned = port_open_map(realised->object, port, "rules");
+	_cleanup_close_ int pinned = port_open_map(realised->object, port, "hits");
 
 	return pinned >= 0 && is_active(realised, &realised->object->hits, port->slot, pinned);
 }
@@ -133,7 +133,7 @@ static int adopt_port(struct realised *realised, struct found *found, struct por
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot read its rules", port->spec->name);
 	if (found->pin_is_active[port->slot] &&
-	    (!port->installed || rules_pin_is_active(realised, port)))
+	    (!port->installed || hits_pin_is_active(realised, port)))
 		return 0;
 	r = fold_left_over(realised, found, port);
 	if (r < 0)

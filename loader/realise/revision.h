@@ -13,7 +13,7 @@ struct staged_port {
 	struct dfw_port_config config;
 	struct dfw_rule_total_key *rules;
 	bool same_config; /* the active config map is reused */
-	bool same_rules;  /* the active `rules` map is reused, with its counts */
+	bool same_rules;  /* the active `hits` map is reused, with its counts */
 };
 
 struct revision {

@@ -332,7 +332,7 @@ static int open_hits(const struct revision *revision, size_t i)
 	if (staged->same_rules)
 		return map_open_inner(realised->object->hits.fd,
 				      bank_index(staged->config.slot, realised->revision.bank));
-	return port_make_hits(realised->object, "rules", staged->config.hits_count);
+	return port_make_hits(realised->object, "hits", staged->config.hits_count);
 }
 
 int stage_ports(struct revision *revision)

@@ -214,15 +214,15 @@ static void look_at_port(const struct object *object, const struct port *port, t
 {
 	struct look look = {.take = take, .now_ns = monotonic_ns(), .now_ms = now_ms()};
 	_cleanup_close_ int totals = port_open_map(object, port, "rule_totals");
-	_cleanup_close_ int rules = port_open_map(object, port, "rules");
+	_cleanup_close_ int map = port_open_map(object, port, "hits");
 	_cleanup_free_ struct dfw_rule_hits *hits = NULL;
 	uint32_t count = port->config.hits_count;
 	struct bpf_map_info info;
 
 	if (totals >= 0)
 		map_each(totals, look_at_total, &look);
-	if (rules < 0 || !count || map_info(rules, &info) < 0 ||
-	    map_read_array(rules, info.max_entries, sizeof(*hits), (void **)&hits) < 0)
+	if (map < 0 || !count || map_info(map, &info) < 0 ||
+	    map_read_array(map, info.max_entries, sizeof(*hits), (void **)&hits) < 0)
 		return;
 	for (uint32_t i = 0; i < info.max_entries; i++)
 		if (hits[i].packets || i < count)

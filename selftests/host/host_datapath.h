@@ -231,7 +231,7 @@ static inline void host_load_port(uint32_t bank, uint32_t slot, const struct hos
 	}
 	host_array(&configs, slot * DFW_BANKS + bank, HOST_INNER(config_map, 0), &config,
 		   sizeof(config), 1);
-	host_replace(&hits, slot * DFW_BANKS + bank, HOST_INNER(rules_map, config.hits_count));
+	host_replace(&hits, slot * DFW_BANKS + bank, HOST_INNER(hits_map, config.hits_count));
 }
 
 /* Copies a vport's configuration to another slot. Call it after host_policy. */
@@ -244,7 +244,7 @@ static inline void host_twin(uint32_t bank, uint32_t slot, uint32_t twin)
 	config.slot = twin;
 	host_array(&configs, twin * DFW_BANKS + bank, HOST_INNER(config_map, 0), &config,
 		   sizeof(config), 1);
-	host_replace(&hits, twin * DFW_BANKS + bank, HOST_INNER(rules_map, config.hits_count));
+	host_replace(&hits, twin * DFW_BANKS + bank, HOST_INNER(hits_map, config.hits_count));
 }
 
 /* Compiles a policy for the vports in slots 0 .. nr - 1 and loads it into the bank. The caller owns

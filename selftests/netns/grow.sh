@@ -18,7 +18,7 @@ must "a vport with the default sizes" begin
 
 # Prints the KiB of the vport's maps, except the two whose size depends on the number of CPUs.
 locked() {
-    find "$PINS/vports/vm1" -type f ! -name 'link_*' ! -name counters ! -name rules \
+    find "$PINS/vports/vm1" -type f ! -name 'link_*' ! -name counters ! -name hits \
         -exec bpftool -j map show pinned {} \; | jq -s 'map(.bytes_memlock) | add / 1024 | floor'
 }
 small() { (($(locked) <= 195)) || because "$(locked) KiB"; }

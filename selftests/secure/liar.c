@@ -19,7 +19,7 @@
 #include "sync/secure/signature.h"
 #include "sync/sync.h"
 
-#define LIFE	    1000 /* above the host's true number */
+#define STARTS	    1000 /* above the host's true number */
 #define INVENTED    (MEMBERS_MOST + 5000)
 #define FIRST_GHOST 100000
 
@@ -195,12 +195,12 @@ static void start(const char *folder, const char *address, const char *const *se
 		.entry_verify = env_entry_verify,
 		.member_changed = env_member_changed,
 	};
-	struct xport_config network = {.starts = LIFE,
+	struct xport_config network = {.starts = STARTS,
 				       .address = address,
 				       .on_datagram = on_message,
 				       .on_frame = on_message};
 	struct sync_config config = {
-		.starts = LIFE, .address = address, .seeds = seeds, .nr_seeds = 1};
+		.starts = STARTS, .address = address, .seeds = seeds, .nr_seeds = 1};
 	static struct certificate certificate; /* the core keeps its name */
 
 	if (sodium_init() < 0 || identity_load(folder, &network.identity) < 0) {

@@ -237,7 +237,7 @@ static bool may_go_direct(const struct wire_frame *f, const context_t *skb,
 		return false;
 	if (!alive)
 		return shown_of(f, to)->at_ns && shown_of(f, to)->tag == tag &&
-		       host_now_ns - shown_of(f, to)->at_ns <= DFW_PATH_LIFE_NS;
+		       host_now_ns - shown_of(f, to)->at_ns <= DFW_PATH_LIFETIME_NS;
 	return decision->to == to && decision->tag[to] == tag && devices_of_model[to].fast &&
 	       devices_of_model[f->device].fast && f->bytes <= devices_of_model[to].mtu + 18;
 }

@@ -140,7 +140,7 @@ static bool takes_spare(const char *fields)
 	spare = pinned_map("spare", "flows").id;
 	CHECK(add(fields) == SHORT);
 	CHECK(vport_config(host->instance, basename(folder), &config, &bank) == 0);
-	CHECK(pinned_map(folder, "rules").max_entries ==
+	CHECK(pinned_map(folder, "hits").max_entries ==
 	      config.hits_count * (uint32_t)libbpf_num_possible_cpus());
 	return pinned_map(folder, "flows").id == spare;
 }

@@ -809,9 +809,9 @@ static void test_frames(void)
 	{
 		world_begin(72, 2);
 		meet(1, 2);
-		world.no_lanes = true;
+		world.no_bulk = true;
 		CHECK(push_number(1, 2, 0) == -EAGAIN);
-		world.no_lanes = false;
+		world.no_bulk = false;
 		run_world(100);
 		CHECK(A->ready >= 1);
 		CHECK(push_number(1, 2, 0) == 0);

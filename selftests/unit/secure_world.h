@@ -43,7 +43,7 @@ static struct {
 	uint64_t random;
 	uint32_t lose, twice; /* in percent */
 	bool no_way;	      /* nothing can be sent */
-	bool no_lanes;	      /* no frames are taken */
+	bool no_bulk;	      /* no frames are taken */
 	int64_t rekey_ms;
 	uint64_t rekey_messages;
 } world;
@@ -182,10 +182,10 @@ static inline bool world_push(void *data, const char *address, void *frame, size
 	(void)data;
 	if (nr > CHANNEL_FRAME_MAX)
 		abort();
-	if (!world.no_lanes)
+	if (!world.no_bulk)
 		post_letter(address, true, frame, nr);
 	free(frame);
-	return !world.no_lanes;
+	return !world.no_bulk;
 }
 
 static inline void world_silent(void *data, const char *address)
@@ -323,7 +323,7 @@ static inline void world_begin_in(const struct test_cluster *cluster, uint64_t s
 	world.now = 1000;
 	world.random = seed;
 	world.lose = world.twice = 0;
-	world.no_way = world.no_lanes = false;
+	world.no_way = world.no_bulk = false;
 	world.rekey_ms = 0;
 	world.rekey_messages = 0;
 	for (uint32_t id = 1; id <= hosts; id++)

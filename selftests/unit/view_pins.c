@@ -170,7 +170,7 @@ static int make_hits(void)
 	struct dfw_rule_total_key key = {.rule = RULE_WEB, .direction = DFW_IN};
 	int outer, totals, r = 0;
 
-	web1_hits = make_array("vports/" VPORT "/rules", sizeof(total), cpus * 3);
+	web1_hits = make_array("vports/" VPORT "/hits", sizeof(total), cpus * 3);
 	outer = make(BPF_MAP_TYPE_ARRAY_OF_MAPS, "hits", 4, 4, 32, web1_hits);
 	for (uint32_t cpu = 0; cpu < cpus; cpu++) {
 		struct dfw_rule_hits hits = {
@@ -306,7 +306,7 @@ static void remove_instance(void)
 {
 	static const char *const parts[] = {
 		"vports/" VPORT "/config",
-		"vports/" VPORT "/rules",
+		"vports/" VPORT "/hits",
 		"vports/" VPORT "/rule_totals",
 		"vports/" VPORT "/flows",
 		"vports/" VPORT "/more_flows",

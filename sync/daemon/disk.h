@@ -12,7 +12,7 @@ struct syncd;
 /*
  * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
  *
- *	life		the number of starts
+ *	life		the number of starts; the name stays, because former builds count there too
  *	ledger		this host's role for each vport, see ledger.h
  *	manifest	the last manifest that was followed, and its writer
  *	objects/HASH	policy objects: the bundle of each generation

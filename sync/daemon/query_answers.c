@@ -15,7 +15,7 @@ static void answer_host(struct syncd *d, struct peer_question *question)
 {
 	question_answer(
 		question,
-		json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION, "life",
+		json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION, "starts",
 			  (json_int_t)d->cluster.starts, "uptime_ms",
 			  (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd", dfwd_connected(d),
 			  "flipped_ago_us", (json_int_t)generations_flipped_ago_us(d), "error",

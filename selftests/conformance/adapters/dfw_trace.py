@@ -53,9 +53,7 @@ def look():
     if NN.nn_connect(SOCKET, f"ipc:///run/dfw/{dfw.INSTANCE}/control.sock".encode()) < 0:
         raise RuntimeError("no way to dfwd")
     pins = f"/sys/fs/bpf/dfw/{dfw.INSTANCE}/vports/{dfw.VPORT}/"
-    COUNTERS, HITS = BPF.bpf_obj_get((pins + "counters").encode()), BPF.bpf_obj_get(
-        (pins + "rules").encode()
-    )
+    COUNTERS, HITS = (BPF.bpf_obj_get((pins + pin).encode()) for pin in ("counters", "hits"))
     RULES = [r["name"] for r in json.loads(dfw.ctl_run("-j", "rules", dfw.VPORT).stdout)]
 
 def read(fd, key, size):
