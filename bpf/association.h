@@ -63,14 +63,14 @@ DFW_STAGE int association_note(struct packet *p, __u32 tag, __u32 direction)
  * no such flow besides the packet's own, or if the addresses are not allowed. */
 DFW_STAGE bool association_find(struct packet *p)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dfw_flow_entry *entry;
 	struct dfw_flow_key key;
 	__u64 hash;
 
 	if (!p || !p->sctp.tag)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	key = p->key;
 	association_key(&key, p->sctp.tag, p->flags & PACKET_ERROR ? !p->direction : p->direction);
 	entry = flow_search(p->slot, &key, flow_hash(&key), true);
@@ -98,13 +98,13 @@ DFW_STAGE bool association_find(struct packet *p)
 /* Do the rules allow the packet in that view? */
 DFW_STAGE bool association_allowed(struct packet *p)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dfw_rule_info *info;
 	int slot;
 
 	if (!p)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
 	info = rule_of_packet(p, config, &slot);

@@ -23,7 +23,7 @@ static __always_inline struct dfw_difference *difference_of(const struct dfw_dif
 
 /* Compares the active rule at slot `before` with the staged rule at `after`, and counts the result.
  * A sample of the disagreements is also reported as events. */
-DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_port_config *config, int before,
+DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_vport_config *config, int before,
 				__u32 ruleset, int after)
 {
 	struct dfw_difference_key key = {};
@@ -62,29 +62,29 @@ DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_port_config *
 
 /* Returns the slot of the staged rule that decides the packet. Host names match only if the active
  * policy uses them, too. */
-static __always_inline int classify_staged(struct packet *p, const struct dfw_port_config *config,
+static __always_inline int classify_staged(struct packet *p, const struct dfw_vport_config *config,
 					   __u32 ruleset, __u32 own)
 {
 	int slot = classify(p, ruleset, own);
 
-	return config->flags & DFW_PORT_NAMES ? classify_names(p, ruleset, own, slot) : slot;
+	return config->flags & DFW_VPORT_NAMES ? classify_names(p, ruleset, own, slot) : slot;
 }
 
 /* Like classify_named, for a packet that may begin a flow. Also asks a staged policy. */
-static __always_inline int classify_new(struct packet *p, const struct dfw_port_config *config,
+static __always_inline int classify_new(struct packet *p, const struct dfw_vport_config *config,
 					__u32 own)
 {
-	__u32 direction = p->direction & 1, slot_of_port = p->slot;
+	__u32 direction = p->direction & 1, slot_of_vport = p->slot;
 	int slot = classify(p, config->ruleset[direction], own);
 	const struct dfw_candidate *candidate;
 
-	if (likely(!(config->flags & (DFW_PORT_NAMES | DFW_PORT_CANDIDATE))))
+	if (likely(!(config->flags & (DFW_VPORT_NAMES | DFW_VPORT_CANDIDATE))))
 		return slot;
-	if (config->flags & DFW_PORT_NAMES)
+	if (config->flags & DFW_VPORT_NAMES)
 		slot = classify_names(p, config->ruleset[direction], own, slot);
-	if (!(config->flags & DFW_PORT_CANDIDATE))
+	if (!(config->flags & DFW_VPORT_CANDIDATE))
 		return slot;
-	candidate = bpf_map_lookup_elem(&staged_rulesets, &slot_of_port);
+	candidate = bpf_map_lookup_elem(&staged_rulesets, &slot_of_vport);
 	if (candidate) {
 		__u32 ruleset = candidate->ruleset[direction];
 

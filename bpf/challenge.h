@@ -121,9 +121,9 @@ static __always_inline bool challenge_proven(const struct packet *p)
 
 /* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, takes a
  * token, unless `ahead` says that the full path will take it later. */
-DFW_STAGE bool challenge_due(struct packet *p, const struct dfw_port_config *config, bool ahead)
+DFW_STAGE bool challenge_due(struct packet *p, const struct dfw_vport_config *config, bool ahead)
 {
-	struct dfw_port_state *state;
+	struct dfw_vport_state *state;
 	__u64 due;
 	struct dfw_secrets *secret;
 	__u32 most;
@@ -131,7 +131,7 @@ DFW_STAGE bool challenge_due(struct packet *p, const struct dfw_port_config *con
 	if (!p || !config || p->direction != DFW_IN || p->key.protocol != PROTOCOL_TCP ||
 	    !(config->profile.flags & DFW_PROFILE_SYN_CHALLENGE))
 		return false;
-	state = port_state(p->slot);
+	state = vport_state(p->slot);
 	most = config->profile.max_half_open;
 	if (!state || most < 2 * CHALLENGE_SECONDS)
 		return false;
@@ -154,8 +154,8 @@ DFW_STAGE bool challenge_due(struct packet *p, const struct dfw_port_config *con
 /* Returns the token of an inbound handshake that has finished. */
 static __always_inline void challenge_finished(const struct packet *p)
 {
-	const struct dfw_port_config *config = port_config(p->slot, p->bank);
-	struct dfw_port_state *state = port_state(p->slot);
+	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);
+	struct dfw_vport_state *state = vport_state(p->slot);
 	__u32 most = config ? config->profile.max_half_open : 0;
 
 	if (state && most >= 2 * CHALLENGE_SECONDS && state->bucket_syn_ns > p->now_ns)
@@ -163,7 +163,7 @@ static __always_inline void challenge_finished(const struct packet *p)
 }
 
 /* Is this RST, which belongs to no flow, the answer to a challenge? Then its sender is proven. */
-DFW_STAGE bool challenge_answered(struct packet *p, const struct dfw_port_config *config)
+DFW_STAGE bool challenge_answered(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_secrets *secret;
 	struct dfw_proven *place;

@@ -23,25 +23,25 @@
 #define CLAIMS_PER_SECOND 20
 #define CLAIMS_BURST	  40
 
-static __always_inline bool port_learns(const struct dfw_port_config *config)
+static __always_inline bool vport_learns(const struct dfw_vport_config *config)
 {
 	return config->profile.flags & DFW_PROFILE_LEARN;
 }
 
-static __always_inline bool port_may_claim(const struct dfw_port_config *config,
-					   const struct dfw_addr *addr)
+static __always_inline bool vport_may_claim(const struct dfw_vport_config *config,
+					    const struct dfw_addr *addr)
 {
 	if (addr_unspecified(addr) || addr_multicast(addr) || addr_broadcast(addr))
 		return false;
-	return port_learns(config) ||
-	       (config->flags & DFW_PORT_LINK_LOCAL && addr_link_local(addr)) ||
-	       port_owned(config, addr) & (OWNED_ONCE_USED | OWNED_WITHIN);
+	return vport_learns(config) ||
+	       (config->flags & DFW_VPORT_LINK_LOCAL && addr_link_local(addr)) ||
+	       vport_owned(config, addr) & (OWNED_ONCE_USED | OWNED_WITHIN);
 }
 
 /* Reports the address to dfwd. These events have a rate limit per vport. */
 static __always_inline void claim_tell(struct packet *p, const struct dfw_addr *addr, __u32 claim)
 {
-	struct dfw_port_state *state = port_state(p->slot);
+	struct dfw_vport_state *state = vport_state(p->slot);
 	struct dfw_addr local = p->key.local;
 
 	if (!state ||
@@ -99,13 +99,13 @@ static __always_inline bool question_is_free(const struct packet *p, const struc
  * reported. */
 DFW_STAGE bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	bool is_free;
 
 	if (!p || !addr)
 		return false;
-	config = port_config(p->slot, p->bank);
-	if (!config || !port_may_claim(config, addr))
+	config = vport_config(p->slot, p->bank);
+	if (!config || !vport_may_claim(config, addr))
 		return false;
 	is_free = question_is_free(p, addr);
 	claim_tell(p, addr, is_free ? DFW_CLAIM_FREE : as);
@@ -116,10 +116,10 @@ DFW_STAGE bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
  * learned yet, so dfwd asks the VM. */
 DFW_STAGE int claim_called(struct packet *p)
 {
-	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
-	if (config && port_learns(config) && p->direction == DFW_IN &&
-	    !(p->flags & PACKET_LINK_CAST) && !port_owns(config, &p->key.local))
+	if (config && vport_learns(config) && p->direction == DFW_IN &&
+	    !(p->flags & PACKET_LINK_CAST) && !vport_owns(config, &p->key.local))
 		claim(p, &p->key.local, DFW_CLAIM_SENT);
 	return 0;
 }

@@ -12,7 +12,7 @@
 
 /* Would a new policy revalidate the flow? If so, makes `p` look like the flow's first packet, see
  * revalidate_begin. */
-DFW_STAGE int living_begin(struct packet *p, const struct dfw_port_config *config,
+DFW_STAGE int living_begin(struct packet *p, const struct dfw_vport_config *config,
 			   const struct dfw_flow_entry *entry)
 {
 	const struct dfw_flow *flow;
@@ -33,7 +33,7 @@ DFW_STAGE int living_begin(struct packet *p, const struct dfw_port_config *confi
 }
 
 /* Counts and reports the flow if the staged rule at `slot` would end it, see revalidate_end. */
-DFW_STAGE int living_end(struct packet *p, const struct dfw_port_config *config,
+DFW_STAGE int living_end(struct packet *p, const struct dfw_vport_config *config,
 			 struct dfw_flow_entry *entry, __u32 ruleset, int slot)
 {
 	struct dfw_difference_key key = {};
@@ -73,7 +73,7 @@ DFW_STAGE int living_end(struct packet *p, const struct dfw_port_config *config,
 }
 
 /* Not a stage: Linux 6.1 limits the call depth to 8. */
-static __always_inline void living_look(struct packet *p, const struct dfw_port_config *config,
+static __always_inline void living_look(struct packet *p, const struct dfw_vport_config *config,
 					struct dfw_flow_entry *entry,
 					const struct dfw_candidate *candidate)
 {
@@ -86,7 +86,7 @@ static __always_inline void living_look(struct packet *p, const struct dfw_port_
 		   classify_staged(p, config, ruleset, local_is_own(p, config)));
 }
 
-DFW_STAGE int living_page(struct packet *p, const struct dfw_port_config *config,
+DFW_STAGE int living_page(struct packet *p, const struct dfw_vport_config *config,
 			  struct dfw_flow_page *page, const struct dfw_candidate *candidate)
 {
 	if (!p || !config || !page || !candidate)
@@ -103,7 +103,7 @@ DFW_STAGE int living_page(struct packet *p, const struct dfw_port_config *config
 
 struct living {
 	struct packet *packet;
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dfw_candidate *candidate;
 };
 
@@ -132,13 +132,13 @@ int dfw_living(struct __sk_buff *skb)
 	if (!living.packet || !living.candidate)
 		return 0;
 	packet_clear(living.packet);
-	living.config = port_config(slot, living.packet->bank);
-	if (!living.config || !(living.config->flags & DFW_PORT_CANDIDATE))
+	living.config = vport_config(slot, living.packet->bank);
+	if (!living.config || !(living.config->flags & DFW_VPORT_CANDIDATE))
 		return 0;
-	table = port_map(&flows, living.packet);
+	table = vport_map(&flows, living.packet);
 	if (table)
 		bpf_for_each_map_elem(table, each_page, &living, 0);
-	table = port_map(&more_flows, living.packet);
+	table = vport_map(&more_flows, living.packet);
 	if (table)
 		bpf_for_each_map_elem(table, each_page, &living, 0);
 	return living.packet->swept;

@@ -30,7 +30,7 @@
 
 /* Reads the link-layer header: addresses, tag, EtherType. */
 static __always_inline int parse_frame(context_t *ctx, struct packet *p,
-				       const struct dfw_port_config *config)
+				       const struct dfw_vport_config *config)
 {
 	struct ethernet ethernet;
 	bool tagged;
@@ -43,7 +43,7 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 	p->ethertype = bpf_ntohs(ethernet.type);
 	p->bytes = context_bytes(ctx) - ETHERNET_BYTES;
 	/* Clustered servers may share a multicast MAC as their own address. */
-	if (ethernet.destination[0] & 1 && !port_owns_mac(config, ethernet.destination))
+	if (ethernet.destination[0] & 1 && !vport_owns_mac(config, ethernet.destination))
 		p->flags |= PACKET_LINK_CAST;
 	tagged = context_tag(ctx, &vlan);
 	if (p->ethertype == ETH_P_8021Q) {
@@ -61,19 +61,19 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 	    p->ethertype == ETH_P_QINQ1)
 		return DFW_REASON_VLAN;
 	/* VLAN 0 is a priority, not a VLAN: the frame is judged as if untagged. */
-	if (vlan && !port_owns_vlan(config, vlan))
+	if (vlan && !vport_owns_vlan(config, vlan))
 		return DFW_REASON_VLAN;
 	p->key.vlan = vlan;
 
 	if (p->direction == DFW_OUT) {
 		if (ethernet.source[0] & 1 ||
 		    (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC &&
-		     !port_owns_mac(config, ethernet.source)))
+		     !vport_owns_mac(config, ethernet.source)))
 			return DFW_REASON_SOURCE_MAC;
 	} else if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC) {
-		if (port_owns_mac(config, ethernet.source) && !mac_shared(ethernet.source))
+		if (vport_owns_mac(config, ethernet.source) && !mac_shared(ethernet.source))
 			return DFW_REASON_OWN_MAC;
-		if (!(ethernet.destination[0] & 1) && !port_owns_mac(config, ethernet.destination))
+		if (!(ethernet.destination[0] & 1) && !vport_owns_mac(config, ethernet.destination))
 			return DFW_REASON_DESTINATION_MAC;
 	}
 	return STAGE_PASS;
@@ -130,15 +130,15 @@ static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
  * table at most once a second. Returns true if the caller should try again. */
 DFW_STAGE int reclaim(struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct dfw_flow_entry *kept; /* the stack has no space for it */
-	struct dfw_port_state *state;
+	struct dfw_vport_state *state;
 	int removed = 0;
 
 	if (!p)
 		return 0;
-	config = port_config(p->slot, p->bank);
-	state = port_state(p->slot);
+	config = vport_config(p->slot, p->bank);
+	state = vport_state(p->slot);
 	kept = scratch_entry();
 	if (!config || !state || !kept)
 		return 0;
@@ -148,7 +148,7 @@ DFW_STAGE int reclaim(struct packet *p)
 		removed = flow_sweep(p, DFW_SWEEP_OVER);
 		p->key = kept->key;
 	}
-	if (removed <= 0 && !port_is_full(config, state, 0)) {
+	if (removed <= 0 && !vport_is_full(config, state, 0)) {
 		removed = flow_make_room(p);
 		p->key = kept->key;
 	}
@@ -156,7 +156,7 @@ DFW_STAGE int reclaim(struct packet *p)
 }
 
 /* Asks the rules about a packet that has no flow but may begin one. STAGE_GO_ON: begin it. */
-DFW_STAGE int decide_new(struct packet *p, const struct dfw_port_config *config)
+DFW_STAGE int decide_new(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_rule_info *info;
 	__u32 ruleset, most;
@@ -220,9 +220,9 @@ DFW_STAGE int adopt(struct packet *p)
 {
 	bool by_vm, by_other;
 
-	if (!p || !port_adopts(p) || p->flags & PACKET_STALE ||
+	if (!p || !vport_adopts(p) || p->flags & PACKET_STALE ||
 	    p->tcp_flags & (TCP_SYN | TCP_RST) ||
-	    grave_next_life(port_config(p->slot, p->bank), &p->key))
+	    grave_next_life(vport_config(p->slot, p->bank), &p->key))
 		return DFW_REASON_TCP_NO_FLOW;
 	by_vm = p->key.local_port >= CALLER_PORTS;
 	by_other = p->key.remote_port >= CALLER_PORTS;
@@ -233,7 +233,7 @@ DFW_STAGE int adopt(struct packet *p)
 }
 
 /* Begins the flow if `result`, the answer of the rules, allows it. */
-DFW_STAGE int end_new(context_t *ctx, struct packet *p, const struct dfw_port_config *config,
+DFW_STAGE int end_new(context_t *ctx, struct packet *p, const struct dfw_vport_config *config,
 		      int result)
 {
 	if (!p)
@@ -251,7 +251,7 @@ DFW_STAGE int end_new(context_t *ctx, struct packet *p, const struct dfw_port_co
 
 /* Begins a flow for a packet that has none, if the rules allow it. */
 static __always_inline int begin_new(context_t *ctx, struct packet *p,
-				     const struct dfw_port_config *config)
+				     const struct dfw_vport_config *config)
 {
 	int result = flow_may_begin(ctx, p);
 
@@ -261,7 +261,7 @@ static __always_inline int begin_new(context_t *ctx, struct packet *p,
 		result = decide_new(p, config);
 	if (result == STAGE_GO_ON || p->adopted)
 		result = end_new(ctx, p, config, result);
-	if (result > STAGE_PASS && port_learns(config))
+	if (result > STAGE_PASS && vport_learns(config))
 		claim_called(p);
 	return result;
 }
@@ -269,7 +269,7 @@ static __always_inline int begin_new(context_t *ctx, struct packet *p,
 /* Begins a half-open flow for a SYN that a live flow has passed, if the rules still allow it. A
  * retransmitted SYN has one already. The live flow's verdict stands. */
 static __always_inline void begin_beside(context_t *ctx, struct packet *p,
-					 const struct dfw_port_config *config)
+					 const struct dfw_vport_config *config)
 {
 	struct dfw_flow_entry *entry = flow_search(p->slot, &p->key, p->hash, true);
 	__u32 rule = p->rule;
@@ -302,7 +302,7 @@ static __always_inline int remember_fragments(struct packet *p)
 
 /* Runs the checks that precede the flow lookup. Returns a result or STAGE_GO_ON. */
 DFW_STAGE int decide_before_flow(context_t *ctx, struct packet *p,
-				 const struct dfw_port_config *config)
+				 const struct dfw_vport_config *config)
 {
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
@@ -342,7 +342,8 @@ static __always_inline bool needs_only_tracking(const struct packet *p)
 
 /* Decides the packet by its flow, if it has one. Returns a step with a result. It is a stage, so
  * that the verifier checks it once and not for each retry. */
-DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_port_config *config)
+DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p,
+			     const struct dfw_vport_config *config)
 {
 	struct dfw_flow_entry *entry;
 	int result;
@@ -353,7 +354,7 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 	if (!entry) {
 		bool changed = false;
 
-		if (config->flags & DFW_PORT_EXPECTS &&
+		if (config->flags & DFW_VPORT_EXPECTS &&
 		    (p->key.protocol == PROTOCOL_UDP || packet_is_syn(p)))
 			changed = expected_begin(p);
 		else if (unlikely(p->key.protocol == PROTOCOL_SCTP))
@@ -406,7 +407,7 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 		return decide_step(reclaim(p) ? DECIDE_AGAIN : DECIDE_OVER, DFW_REASON_FLOW_LIMIT);
 	if (result == TRACK_RESTART && !(p->flags & PACKET_HALF_OPEN)) {
 		p->flags |= PACKET_STALE;
-		if (config->flags & DFW_PORT_EXPECTS && packet_is_syn(p) && expected_begin(p)) {
+		if (config->flags & DFW_VPORT_EXPECTS && packet_is_syn(p) && expected_begin(p)) {
 			flow_remove(p, false, DFW_REASON_PASSED);
 			return decide_step(DECIDE_AGAIN, result);
 		}
@@ -416,7 +417,7 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_
 
 /* Finishes the decision, given the result of decide_by_flow. */
 DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
-				const struct dfw_port_config *config, int result)
+				const struct dfw_vport_config *config, int result)
 {
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
@@ -455,7 +456,7 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 /* Decides a parsed IP packet. The stages run in turn, not nested: Linux 6.1 allows a call depth of
  * 8 and 512 bytes of stack in all. */
 static __always_inline int decide_packet(context_t *ctx, struct packet *p,
-					 const struct dfw_port_config *config)
+					 const struct dfw_vport_config *config)
 {
 	int step = DECIDE_GO_ON;
 
@@ -480,28 +481,28 @@ static __always_inline int decide_unready(context_t *ctx, struct packet *p)
 }
 
 /* May a held vport pass packets? Its VM may arrive before the old host's last changes do. */
-static __always_inline bool vm_has_come(struct packet *p, const struct dfw_port_config *config)
+static __always_inline bool vm_has_come(struct packet *p, const struct dfw_vport_config *config)
 {
 	if (p->direction == DFW_OUT)
 		event_seen(p);
-	return config->flags & DFW_PORT_COPIED && port_was_seen(p->slot);
+	return config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot);
 }
 
 /* Parses the packet's headers. Returns STAGE_GO_ON or a final result. */
 DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	int result;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	result = parse_frame(ctx, p, config);
 	if (result)
 		return result;
-	if (config->flags & DFW_PORT_HELD && !vm_has_come(p, config))
+	if (config->flags & DFW_VPORT_HELD && !vm_has_come(p, config))
 		return DFW_REASON_MOVING;
 	switch (p->ethertype) {
 	case ETH_P_IP:
@@ -523,8 +524,8 @@ DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 		if (result)
 			return result;
 		if (p->flags & PACKET_FRAGMENT_LATER)
-			return config->flags & DFW_PORT_READY ? fragment_follow(p)
-							      : DFW_REASON_NOT_READY;
+			return config->flags & DFW_VPORT_READY ? fragment_follow(p)
+							       : DFW_REASON_NOT_READY;
 	}
 	result = parse_transport(ctx, p, config->profile.flags);
 	if (result)
@@ -532,23 +533,23 @@ DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 	return p->key.protocol == PROTOCOL_IGMP ? guard_igmp(ctx, p) : STAGE_GO_ON;
 }
 
-/* Returns the slot of the device's vport, or DFW_MAX_PORTS. */
-static __always_inline __u32 port_slot(__u32 ifindex)
+/* Returns the slot of the device's vport, or DFW_MAX_VPORTS. */
+static __always_inline __u32 vport_slot(__u32 ifindex)
 {
 	__u32 *slot = bpf_map_lookup_elem(&near_slots, &ifindex);
 
 	if (likely(slot && *slot))
 		return *slot - 1;
 	slot = bpf_map_lookup_elem(&port_slots, &ifindex);
-	return slot ? *slot : DFW_MAX_PORTS;
+	return slot ? *slot : DFW_MAX_VPORTS;
 }
 
 /* Does another build's datapath decide, or did it until recently? It may have passed a packet that
  * this one missed because the flow's lock was busy. The tracker must allow for that, or the
  * connection would stall forever. */
-static __always_inline bool port_is_behind(const struct dfw_port_config *config, __u64 now_ns)
+static __always_inline bool vport_is_behind(const struct dfw_vport_config *config, __u64 now_ns)
 {
-	if (config->flags & DFW_PORT_BESIDE)
+	if (config->flags & DFW_VPORT_BESIDE)
 		return true;
 	if (likely(!config->led_since_cs))
 		return false;
@@ -558,20 +559,20 @@ static __always_inline bool port_is_behind(const struct dfw_port_config *config,
 }
 
 static __always_inline void packet_take_switches(struct packet *p,
-						 const struct dfw_port_config *config)
+						 const struct dfw_vport_config *config)
 {
-	if (config->flags & DFW_PORT_WATCHED)
+	if (config->flags & DFW_VPORT_WATCHED)
 		p->flags |= PACKET_WATCHED;
 	/* The old host of a copied vport has passed packets, and may still receive some. */
-	if (config->flags & (DFW_PORT_SHARED | DFW_PORT_COPIED))
+	if (config->flags & (DFW_VPORT_SHARED | DFW_VPORT_COPIED))
 		p->flags |= PACKET_SHARED;
-	if (unlikely(port_is_behind(config, p->now_ns)))
+	if (unlikely(vport_is_behind(config, p->now_ns)))
 		p->flags |= PACKET_BEHIND;
 }
 
 /* Parses the packet, and decides it if that needs no flow. STAGE_GO_ON: it does. */
 static __always_inline int parse_fully(context_t *ctx, struct packet *p,
-				       const struct dfw_port_config *config)
+				       const struct dfw_vport_config *config)
 {
 	int result;
 
@@ -581,18 +582,18 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 	result = parse_packet(ctx, p);
 	if (result != STAGE_GO_ON)
 		return result;
-	return config->flags & DFW_PORT_READY ? decide_before_flow(ctx, p, config)
-					      : decide_unready(ctx, p);
+	return config->flags & DFW_VPORT_READY ? decide_before_flow(ctx, p, config)
+					       : decide_unready(ctx, p);
 }
 
 /* The full path: decides, counts and reports the packet. */
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
-					const struct dfw_port_config *config)
+					const struct dfw_vport_config *config)
 {
 	int result = p->parsed == STAGE_GO_ON ? decide_packet(ctx, p, config) : p->parsed, action;
 	__u32 reason = result < 0 ? DFW_REASON_INTERNAL : result;
 
-	if (unlikely(config->flags & DFW_PORT_JOINING))
+	if (unlikely(config->flags & DFW_VPORT_JOINING))
 		return TC_ACT_UNSPEC;
 	action = reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT;
 	count_rule(p, config);
@@ -617,13 +618,13 @@ static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 d
 
 /* Runs the full path, allowing for another build's datapath behind this one. */
 static __always_inline int handle_beside(context_t *ctx, struct packet *p,
-					 const struct dfw_port_config *config)
+					 const struct dfw_vport_config *config)
 {
 	int action = handle_fully(ctx, p, config);
 
-	if (likely(!(config->flags & DFW_PORT_BESIDE)))
+	if (likely(!(config->flags & DFW_VPORT_BESIDE)))
 		return likely(action == TC_ACT_UNSPEC) ? go_on(ctx, p, p->direction) : action;
-	if (config->flags & DFW_PORT_LEADING && action == TC_ACT_UNSPEC)
+	if (config->flags & DFW_VPORT_LEADING && action == TC_ACT_UNSPEC)
 		ctx->mark = REJECT_MARK;
 	return action;
 }
@@ -631,13 +632,13 @@ static __always_inline int handle_beside(context_t *ctx, struct packet *p,
 /* Passes one of dfw's own answers. The mark stays if another build's datapath follows. */
 static __always_inline int let_through(context_t *ctx)
 {
-	__u32 slot = port_slot(ctx->ifindex);
-	const struct dfw_port_config *config = NULL;
+	__u32 slot = vport_slot(ctx->ifindex);
+	const struct dfw_vport_config *config = NULL;
 	struct dfw_revision in_force;
 
-	if (slot < DFW_MAX_PORTS && read_in_force(&in_force))
-		config = port_config(slot, in_force.bank & 1);
-	if (!config || !(config->flags & DFW_PORT_BESIDE))
+	if (slot < DFW_MAX_VPORTS && read_in_force(&in_force))
+		config = vport_config(slot, in_force.bank & 1);
+	if (!config || !(config->flags & DFW_VPORT_BESIDE))
 		ctx->mark = 0;
 	return TC_ACT_UNSPEC;
 }
@@ -664,7 +665,7 @@ struct {
 static __always_inline int hand_over(context_t *ctx, struct packet *p, const __u32 program)
 {
 	context_tail_call(ctx, &full_path, program);
-	count_packets(port_counters(p->slot, p->direction), DFW_REASON_INTERNAL, 1,
+	count_packets(vport_counters(p->slot, p->direction), DFW_REASON_INTERNAL, 1,
 		      context_bytes(ctx));
 	return TC_ACT_SHOT;
 }
@@ -680,7 +681,7 @@ SEC("tc")
 int dfw_decide(struct __sk_buff *skb)
 {
 	struct packet *p = packet_handed_over();
-	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
 	return config ? handle_beside(skb, p, config) : TC_ACT_SHOT;
 }
@@ -689,7 +690,7 @@ SEC("tc")
 int dfw_parse(struct __sk_buff *skb)
 {
 	struct packet *p = packet_handed_over();
-	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
 	if (!config)
 		return TC_ACT_SHOT;
@@ -699,30 +700,30 @@ int dfw_parse(struct __sk_buff *skb)
 
 static __always_inline int handle(context_t *ctx, const __u32 direction)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	struct packet *p;
 	struct lane lane;
 	__u32 slot;
 
 	if (unlikely((ctx->mark | 1) == DFW_MARK_PASS))
 		return handle_own(ctx, direction);
-	slot = port_slot(ctx->ifindex);
-	if (unlikely(slot >= DFW_MAX_PORTS))
+	slot = vport_slot(ctx->ifindex);
+	if (unlikely(slot >= DFW_MAX_VPORTS))
 		return TC_ACT_SHOT;
 	if (direction == DFW_IN && unlikely(path_marked(ctx)))
 		path_learn(ctx, slot);
 	p = packet_enter(PACKET_PLACE_TRAFFIC, direction, slot);
 	if (unlikely(!p))
 		return TC_ACT_SHOT;
-	config = port_config(slot, p->bank);
+	config = vport_config(slot, p->bank);
 	if (unlikely(!config)) {
 		packet_clear(p);
 		p->segments = context_segments(ctx, context_gso_size(ctx), 0);
 		count_reason(p, DFW_REASON_NOT_READY);
 		return TC_ACT_SHOT;
 	}
-	if (likely((config->flags & (DFW_PORT_READY | DFW_PORT_HELD | DFW_PORT_BESIDE)) ==
-			   DFW_PORT_READY &&
+	if (likely((config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_BESIDE)) ==
+			   DFW_VPORT_READY &&
 		   lane_parse(ctx, &lane, p, config, direction) &&
 		   lane_sum_ok(ctx, &lane, p, config))) {
 		struct dfw_flow_entry *entry = lane_find(&lane, p, direction);
@@ -781,7 +782,7 @@ SEC("tc")
 int dfw_wire_out(struct __sk_buff *skb)
 {
 	if (path_marked(skb))
-		path_learn(skb, DFW_MAX_PORTS);
+		path_learn(skb, DFW_MAX_VPORTS);
 	return TC_ACT_UNSPEC;
 }
 
@@ -791,7 +792,7 @@ SEC("tc")
 int dfw_sweep(struct __sk_buff *skb)
 {
 	struct dfw_sweep_request request;
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct packet *p;
 
 	if (!context_load(skb, 0, &request, sizeof(request)))
@@ -800,7 +801,7 @@ int dfw_sweep(struct __sk_buff *skb)
 	if (!p)
 		return 0;
 	packet_clear(p);
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (config)
 		packet_take_switches(p, config);
 	if (request.op == DFW_SWEEP_KILL) {

@@ -64,11 +64,11 @@ DFW_STAGE bool ask(struct xdp_md *ctx, struct packet *p)
 }
 
 /* Returns the vport's config, or NULL if the vport passes no packets now. */
-static __always_inline const struct dfw_port_config *ready_config(const struct packet *p)
+static __always_inline const struct dfw_vport_config *ready_config(const struct packet *p)
 {
-	const struct dfw_port_config *config = p ? port_config(p->slot, p->bank) : NULL;
+	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
-	return config && (config->flags & (DFW_PORT_READY | DFW_PORT_HELD)) == DFW_PORT_READY
+	return config && (config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD)) == DFW_VPORT_READY
 		       ? config
 		       : NULL;
 }
@@ -76,7 +76,7 @@ static __always_inline const struct dfw_port_config *ready_config(const struct p
 /* Decides a frame without a flow. `whole`: no tag was stripped from the frame. */
 DFW_STAGE enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
 {
-	const struct dfw_port_config *config = ready_config(p);
+	const struct dfw_vport_config *config = ready_config(p);
 	struct lane_ruling ruling;
 	bool asks;
 
@@ -93,7 +93,7 @@ DFW_STAGE enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool who
 /* Parses a frame, and decides it by its flow. Returns a way, or STAGE_GO_ON if there is no flow. */
 DFW_STAGE int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags)
 {
-	const struct dfw_port_config *config = ready_config(p);
+	const struct dfw_vport_config *config = ready_config(p);
 	struct dfw_flow_entry *entry;
 	struct lane lane;
 
@@ -184,7 +184,7 @@ static __always_inline enum dfw_way choose_way(struct xdp_md *ctx,
 		return DFW_WAY_ETHERTYPE;
 	}
 	key = path_key(uplink_ifindex, vlan, &ethernet);
-	if (!path_find(&key, path) || path->slot >= DFW_MAX_PORTS)
+	if (!path_find(&key, path) || path->slot >= DFW_MAX_VPORTS)
 		return DFW_WAY_UNLEARNT;
 	p = packet_enter(PACKET_PLACE_TRAFFIC, DFW_IN, path->slot);
 	if (!p)

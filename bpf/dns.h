@@ -198,13 +198,13 @@ static long dns_each_byte_back(__u64 i, void *data)
 DFW_STAGE int dns_read_name(context_t *ctx, const struct packet *p, __u32 offset, __u32 bytes)
 {
 	struct dns_walk walk = {.dns = dns_message()};
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dfw_ruleset *header;
 	__u32 ruleset, last = (bytes < DNS_NAME_ROOM ? bytes : DNS_NAME_ROOM) - 1;
 
 	if (!p || !walk.dns)
 		return 0;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return 0;
 	ruleset = config->ruleset[DFW_OUT];
@@ -383,12 +383,12 @@ DFW_STAGE int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
 DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dns *dns = dns_message();
 
 	if (!p || !about || !scratch || !dns)
 		return 0;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return 0;
 	expect_fill(p, &scratch->flow, DFW_OUT, 0, DFW_HELPER_NONE, 0);
@@ -408,13 +408,13 @@ DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 por
 /* Has the VM asked for this name, from this port and with this id? */
 DFW_STAGE bool dns_asked(const struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dfw_flow_entry *entry;
 	struct dfw_flow_key key;
 
 	if (!p || !about)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
 	known_key(&key, config, about, port, id);
@@ -523,7 +523,7 @@ static __always_inline void dns_look_all(context_t *ctx, struct packet *p)
 DFW_STAGE bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
 {
 	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	struct dfw_flow_entry *entry;
 	struct dfw_flow_key key;
 	__u32 tables;
@@ -531,7 +531,7 @@ DFW_STAGE bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
 
 	if (!p || !header)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	tables = header->tables;
 	exact = bpf_map_lookup_elem(&addr_exact, &tables);
 	if (!config || !exact)
@@ -567,14 +567,14 @@ static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32
 }
 
 /* Like classify, but also uses the names that the VM has resolved. */
-static __always_inline int classify_named(struct packet *p, const struct dfw_port_config *config,
+static __always_inline int classify_named(struct packet *p, const struct dfw_vport_config *config,
 					  __u32 own)
 {
 	__u32 ruleset = config->ruleset[p->direction & 1];
 	int slot = classify(p, ruleset, own);
 
-	return likely(!(config->flags & DFW_PORT_NAMES)) ? slot
-							 : classify_names(p, ruleset, own, slot);
+	return likely(!(config->flags & DFW_VPORT_NAMES)) ? slot
+							  : classify_names(p, ruleset, own, slot);
 }
 
 #endif

@@ -10,13 +10,13 @@
  * pass, both ways. SNAP never does: it would carry IP past the rules (CVE-2021-27854). */
 DFW_STAGE int decide_ethertype(context_t *ctx, struct packet *p)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	__u16 wanted;
 	int reason;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	wanted = p->ethertype;
@@ -32,7 +32,7 @@ DFW_STAGE int decide_ethertype(context_t *ctx, struct packet *p)
 	}
 	for (int i = 0; i < DFW_PROFILE_ETHERTYPES; i++)
 		if (config->profile.ethertypes[i] == wanted)
-			return config->flags & DFW_PORT_READY ? STAGE_PASS : DFW_REASON_NOT_READY;
+			return config->flags & DFW_VPORT_READY ? STAGE_PASS : DFW_REASON_NOT_READY;
 	return reason;
 }
 

@@ -61,10 +61,9 @@ DFW_STAGE int expect_answer(struct packet *p)
 
 /* Returns the expectation for `key` in the packet's direction, or NULL. `key` becomes the
  * expectation's key. */
-static __always_inline struct dfw_flow_entry *expectation_find(const struct packet *p,
-							       const struct dfw_port_config *config,
-							       struct dfw_flow_key *key,
-							       __u64 *hash)
+static __always_inline struct dfw_flow_entry *expectation_find(
+	const struct packet *p, const struct dfw_vport_config *config, struct dfw_flow_key *key,
+	__u64 *hash)
 {
 	struct dfw_flow_entry *entry;
 
@@ -77,13 +76,13 @@ static __always_inline struct dfw_flow_entry *expectation_find(const struct pack
 /* Does an expectation match this packet, which has no flow? */
 DFW_STAGE bool expected(const struct packet *p)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	struct dfw_flow_key key;
 	__u64 hash;
 
 	if (!p)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	key = p->key;
 	return config && expectation_find(p, config, &key, &hash);
 }
@@ -92,12 +91,12 @@ DFW_STAGE bool expected(const struct packet *p)
 DFW_STAGE bool expected_begin(struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry(), *entry;
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	__u64 hash;
 
 	if (!p || !scratch)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
 	scratch->key = p->key;

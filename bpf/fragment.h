@@ -90,7 +90,7 @@ DFW_STAGE int fragment_first_seen(struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	inner = port_map(&fragments, p);
+	inner = vport_map(&fragments, p);
 	if (!inner)
 		return DFW_REASON_INTERNAL;
 	fragment_key(p, &key);
@@ -125,7 +125,7 @@ static long fragment_forget(void *map, const void *key, void *record, void *befo
 /* Forgets datagrams that began before that time. */
 DFW_STAGE int fragments_forget(struct packet *p, __u64 before_ns)
 {
-	void *inner = p ? port_map(&fragments, p) : NULL;
+	void *inner = p ? vport_map(&fragments, p) : NULL;
 	__u64 before = before_ns;
 
 	if (inner)
@@ -143,7 +143,7 @@ DFW_STAGE int fragment_begin(struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	inner = port_map(&fragments, p);
+	inner = vport_map(&fragments, p);
 	if (!inner)
 		return DFW_REASON_INTERNAL;
 	fragment_key(p, &key);
@@ -255,7 +255,7 @@ static __always_inline void fragment_segment(const struct packet *p,
  * datagram's record. */
 DFW_STAGE int fragment_follow(struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct dfw_fragment_key key = {};
 	struct tcp_segment segment = {};
 	struct dfw_fragment *record;
@@ -266,8 +266,8 @@ DFW_STAGE int fragment_follow(struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
-	inner = port_map(&fragments, p);
+	config = vport_config(p->slot, p->bank);
+	inner = vport_map(&fragments, p);
 	if (!config || !inner)
 		return DFW_REASON_INTERNAL;
 	reason = guard_groups(p, config);

@@ -17,7 +17,7 @@ struct {
 	__type(value, struct dfw_grave_key);
 } grave_names SEC(".maps");
 
-static __always_inline struct dfw_grave_key *grave_name(const struct dfw_port_config *config,
+static __always_inline struct dfw_grave_key *grave_name(const struct dfw_vport_config *config,
 							const struct dfw_flow_key *key)
 {
 	__u32 zero = 0;
@@ -25,7 +25,7 @@ static __always_inline struct dfw_grave_key *grave_name(const struct dfw_port_co
 
 	if (!config || !key || !name)
 		return NULL;
-	__builtin_memcpy(name->port, config->uuid, sizeof(name->port));
+	__builtin_memcpy(name->vport, config->uuid, sizeof(name->vport));
 	name->epoch = config->epoch;
 	__builtin_memcpy(&name->flow, key, sizeof(name->flow));
 	return name;
@@ -37,14 +37,14 @@ static __always_inline bool grave_is_old(const struct dfw_grave *grave, __u64 no
 }
 
 /* Counts a grave that found no room, and returns the vport's state. The grave's memory serves as
- * the keys of both lookups, because port_state would need more stack. */
-static __always_inline struct dfw_port_state *grave_lost(const struct dfw_port_config *config,
-							 struct dfw_grave *grave)
+ * the keys of both lookups, because vport_state would need more stack. */
+static __always_inline struct dfw_vport_state *grave_lost(const struct dfw_vport_config *config,
+							  struct dfw_grave *grave)
 {
-	struct dfw_port_state *state;
+	struct dfw_vport_state *state;
 	void *inner;
 
-	grave->life = config->slot; /* see port_map */
+	grave->life = config->slot; /* see vport_map */
 	inner = bpf_map_lookup_elem(&states, &grave->life);
 	state = inner ? bpf_map_lookup_elem(inner, &grave->zero) : NULL;
 	if (state)
@@ -54,12 +54,12 @@ static __always_inline struct dfw_port_state *grave_lost(const struct dfw_port_c
 
 /* Buries the flows of this key up to `life`. A repeated report does not renew the grave. Without
  * room the vport stops adopting, or the flow's next segment would bring it back. */
-DFW_STAGE int grave_dig(const struct dfw_port_config *config, const struct dfw_flow_key *key,
+DFW_STAGE int grave_dig(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
 			__u32 life, __u64 now_ns)
 {
 	struct dfw_grave grave = {.dug_ns = now_ns, .life = life}, *there;
 	struct dfw_grave_key *name = grave_name(config, key);
-	struct dfw_port_state *state;
+	struct dfw_vport_state *state;
 
 	if (!name)
 		return 0;
@@ -76,7 +76,7 @@ DFW_STAGE int grave_dig(const struct dfw_port_config *config, const struct dfw_f
 
 /* Like grave_dig, with less stack, for a vport without a share group: `life` is always 0 there.
  * The flow has only expired, so adoption goes on even without room. */
-DFW_STAGE int grave_dig_first(const struct dfw_port_config *config, const struct dfw_flow_key *key,
+DFW_STAGE int grave_dig_first(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
 			      __u64 now_ns)
 {
 	struct dfw_grave grave = {.dug_ns = now_ns};
@@ -89,7 +89,7 @@ DFW_STAGE int grave_dig_first(const struct dfw_port_config *config, const struct
 }
 
 /* The life of a flow that begins with that key. */
-DFW_STAGE int grave_next_life(const struct dfw_port_config *config, const struct dfw_flow_key *key)
+DFW_STAGE int grave_next_life(const struct dfw_vport_config *config, const struct dfw_flow_key *key)
 {
 	const struct dfw_grave_key *name = grave_name(config, key);
 	const struct dfw_grave *grave = name ? bpf_map_lookup_elem(&graves, name) : NULL;
@@ -98,7 +98,7 @@ DFW_STAGE int grave_next_life(const struct dfw_port_config *config, const struct
 }
 
 /* Is a flow of that key and life buried? */
-DFW_STAGE int grave_holds(const struct dfw_port_config *config, const struct dfw_flow_key *key,
+DFW_STAGE int grave_holds(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
 			  __u32 life, __u64 now_ns)
 {
 	const struct dfw_grave_key *name = grave_name(config, key);

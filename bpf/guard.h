@@ -25,18 +25,18 @@ static __always_inline bool icmp6_is_mld(__u8 type)
 	return (type >= ICMP6_MLD_QUERY && type <= ICMP6_MLD_DONE) || type == ICMP6_MLD2_REPORT;
 }
 
-/* 240.0.0.0/4 is reserved (RFC 1112 4). Networks that use it anyway set DFW_PORT_RESERVED. */
-static __always_inline bool address_reserved(const struct dfw_port_config *config,
+/* 240.0.0.0/4 is reserved (RFC 1112 4). Networks that use it anyway set DFW_VPORT_RESERVED. */
+static __always_inline bool address_reserved(const struct dfw_vport_config *config,
 					     const struct dfw_addr *addr)
 {
 	return addr->bytes[12] >= 240 &&
-	       (!(config->flags & DFW_PORT_RESERVED) || addr_broadcast(addr));
+	       (!(config->flags & DFW_VPORT_RESERVED) || addr_broadcast(addr));
 }
 
 /* Addresses that no packet on a wire may have (RFC 1122 3.2.1.3, RFC 1812 5.3.7, RFC 4291 2.5.2,
  * 2.5.3, 2.7). Those that look like IPv4 inside IPv6 would be taken for IPv4 here. */
 static __always_inline bool address_never_source(const struct packet *p,
-						 const struct dfw_port_config *config,
+						 const struct dfw_vport_config *config,
 						 const struct dfw_addr *addr)
 {
 	const __u64 *half = (const __u64 *)addr->bytes;
@@ -51,7 +51,7 @@ static __always_inline bool address_never_source(const struct packet *p,
 }
 
 static __always_inline bool address_never_destination(const struct packet *p,
-						      const struct dfw_port_config *config,
+						      const struct dfw_vport_config *config,
 						      const struct dfw_addr *addr)
 {
 	const __u64 *half = (const __u64 *)addr->bytes;
@@ -66,7 +66,7 @@ static __always_inline bool address_never_destination(const struct packet *p,
 }
 
 /* Is the VM restricted to its vport's addresses? A learning vport begins with none. */
-static __always_inline bool guards_addresses(const struct dfw_port_config *config)
+static __always_inline bool guards_addresses(const struct dfw_vport_config *config)
 {
 	return (config->nr_addresses || config->profile.flags & DFW_PROFILE_LEARN) &&
 	       config->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
@@ -74,17 +74,17 @@ static __always_inline bool guards_addresses(const struct dfw_port_config *confi
 
 /* RFC 1122 3.3.6: a unicast packet must not come in a multicast or broadcast frame. */
 static __always_inline bool cast_to_many(const struct packet *p,
-					 const struct dfw_port_config *config)
+					 const struct dfw_vport_config *config)
 {
 	return unlikely(p->flags & PACKET_LINK_CAST) && p->direction == DFW_IN &&
-	       !addr_multicast(&p->key.local) && port_owns(config, &p->key.local);
+	       !addr_multicast(&p->key.local) && vport_owns(config, &p->key.local);
 }
 
 /* Drops such frames, and packets with a multicast or broadcast source (RFC 1122 3.2.1.3), even if
  * they match a flow. The lane can skip this check: it takes no multicast frames, and a flow to a
  * multicast address is never answered, so never confirmed. */
 static __always_inline int guard_groups(const struct packet *p,
-					const struct dfw_port_config *config)
+					const struct dfw_vport_config *config)
 {
 	if (cast_to_many(p, config))
 		return DFW_REASON_DESTINATION_MAC;
@@ -106,7 +106,7 @@ static __always_inline bool membership_from_nobody(struct packet *p)
 }
 
 /* Checks the addresses of a packet that has no flow. */
-static __always_inline int guard_addresses(struct packet *p, const struct dfw_port_config *config)
+static __always_inline int guard_addresses(struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_addr *source = packet_source(p), *destination = packet_destination(p);
 
@@ -121,16 +121,16 @@ static __always_inline int guard_addresses(struct packet *p, const struct dfw_po
 		return DFW_REASON_DESTINATION_MAC;
 	if (!guards_addresses(config))
 		return STAGE_PASS;
-	if (p->direction == DFW_OUT && !port_owns(config, source))
+	if (p->direction == DFW_OUT && !vport_owns(config, source))
 		return DFW_REASON_SOURCE_ADDRESS;
-	if (p->direction == DFW_IN && port_owns_alone(config, source))
+	if (p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_OWN_ADDRESS;
 	return STAGE_PASS;
 }
 
 /* Like guard_addresses, for a packet that may begin a flow: the VM may be claiming its source. */
 static __always_inline int guard_new_addresses(struct packet *p,
-					       const struct dfw_port_config *config)
+					       const struct dfw_vport_config *config)
 {
 	int reason = guard_addresses(p, config);
 
@@ -142,7 +142,7 @@ static __always_inline int guard_new_addresses(struct packet *p,
 
 /* Like guard_addresses, for a flow: ignores the current frame's destination MAC. */
 static __always_inline int guard_flow_addresses(struct packet *p,
-						const struct dfw_port_config *config)
+						const struct dfw_vport_config *config)
 {
 	__u16 flags = p->flags;
 	int reason;
@@ -155,25 +155,25 @@ static __always_inline int guard_flow_addresses(struct packet *p,
 
 /* Does the local address count as the vport's own, for rules that name no local address? */
 static __always_inline bool local_is_own(const struct packet *p,
-					 const struct dfw_port_config *config)
+					 const struct dfw_vport_config *config)
 {
 	if (config->nr_addresses == 0 && !(config->profile.flags & DFW_PROFILE_LEARN))
 		return true;
 	if (p->direction == DFW_OUT && (!(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS) ||
 					addr_unspecified(&p->key.local)))
 		return true;
-	return p->flags & PACKET_CLAIMS || port_owns(config, &p->key.local);
+	return p->flags & PACKET_CLAIMS || vport_owns(config, &p->key.local);
 }
 
 /* May the VM announce this address by ARP or ND? */
-static __always_inline bool guard_use(struct packet *p, const struct dfw_port_config *config,
+static __always_inline bool guard_use(struct packet *p, const struct dfw_vport_config *config,
 				      const struct dfw_addr *addr)
 {
 	int owned;
 
 	if (!guards_addresses(config))
 		return true;
-	owned = port_owned(config, addr);
+	owned = vport_owned(config, addr);
 	if (owned & (OWNED_ALONE | OWNED_TOO))
 		claim_keep(p, addr);
 	else if (!claim(p, addr, DFW_CLAIM_USED))
@@ -209,14 +209,14 @@ static __always_inline __be32 arp_ip(const __u8 *bytes)
 /* ARP (RFC 826, RFC 5227) and the RARP announcement that QEMU sends for a VM that has moved. */
 DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct dfw_addr sender, target;
 	struct arp arp;
 	bool guard;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	if (!context_load(ctx, p->l3_offset, &arp, sizeof(arp)))
@@ -233,13 +233,13 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 	if (p->ethertype == ETH_P_RARP) {
 		if (p->direction != DFW_OUT || arp.operation != bpf_htons(RARP_REQUEST))
 			return DFW_REASON_ARP;
-		if (guard && (!port_owns_mac(config, arp.sender_mac) ||
-			      !port_owns_mac(config, arp.target_mac)))
+		if (guard && (!vport_owns_mac(config, arp.sender_mac) ||
+			      !vport_owns_mac(config, arp.target_mac)))
 			return DFW_REASON_ARP_SPOOF;
 		/* QEMU's announcement has no address. Any other must name the VM's own. */
 		if (guards_addresses(config) &&
-		    ((!addr_unspecified(&sender) && !port_owns(config, &sender)) ||
-		     (!addr_unspecified(&target) && !port_owns(config, &target))))
+		    ((!addr_unspecified(&sender) && !vport_owns(config, &sender)) ||
+		     (!addr_unspecified(&target) && !vport_owns(config, &target))))
 			return DFW_REASON_ARP_SPOOF;
 		return STAGE_PASS;
 	}
@@ -251,9 +251,9 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 	    arp.sender_ip[0] == 127 || address_reserved(config, &sender))
 		return DFW_REASON_ARP;
 	if (p->direction == DFW_OUT) {
-		if (arp.sender_mac[0] & 1 && !port_owns_mac(config, arp.sender_mac))
+		if (arp.sender_mac[0] & 1 && !vport_owns_mac(config, arp.sender_mac))
 			return DFW_REASON_ARP;
-		if (guard && !port_owns_mac(config, arp.sender_mac))
+		if (guard && !vport_owns_mac(config, arp.sender_mac))
 			return DFW_REASON_ARP_SPOOF;
 		/* A probe (RFC 5227 2.1.1) has no sender address and asks whether the target is
 		 * free. It claims nothing: the VM may learn that another host has the address. */
@@ -263,20 +263,21 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 				return STAGE_PASS;
 			if (arp.operation != bpf_htons(ARP_REQUEST))
 				return DFW_REASON_ARP_SPOOF;
-			if (port_owns(config, &target))
+			if (vport_owns(config, &target))
 				return STAGE_PASS;
-			if (!port_may_claim(config, &target))
+			if (!vport_may_claim(config, &target))
 				return DFW_REASON_ARP_SPOOF;
 			question_ask(p, &target);
 			return STAGE_PASS;
 		}
 		return guard_use(p, config, &sender) ? STAGE_PASS : DFW_REASON_ARP_SPOOF;
 	}
-	if (port_learns(config))
+	if (vport_learns(config))
 		question_hear(p, &sender);
 	/* The VM must see conflicts over a learned address (RFC 5227 2.4). */
-	if ((guard && port_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
-	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS && port_owns_alone(config, &sender)))
+	if ((guard && vport_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
+	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS &&
+	     vport_owns_alone(config, &sender)))
 		return DFW_REASON_ARP_SPOOF;
 	return STAGE_PASS;
 }
@@ -297,7 +298,7 @@ static __always_inline bool nd_solicited(context_t *ctx, const struct packet *p)
 
 struct nd_walk {
 	context_t *ctx;
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	__u32 offset;
 	__u32 end;
 	int reason;
@@ -325,10 +326,10 @@ static long nd_option(__u64 index __attribute__((unused)), void *data)
 	if (option.type == ND_OPTION_SOURCE_LINK && walk->unspecified)
 		return 1;
 	if (option.type == ND_OPTION_SOURCE_LINK || option.type == ND_OPTION_TARGET_LINK) {
-		const struct dfw_port_config *config = walk->config;
+		const struct dfw_vport_config *config = walk->config;
 
 		if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC &&
-		    port_owns_mac(config, option.link) != (walk->direction == DFW_OUT) &&
+		    vport_owns_mac(config, option.link) != (walk->direction == DFW_OUT) &&
 		    (walk->direction == DFW_OUT || !mac_shared(option.link))) {
 			walk->reason = DFW_REASON_ND_SPOOF;
 			return 1;
@@ -340,7 +341,7 @@ static long nd_option(__u64 index __attribute__((unused)), void *data)
 
 /* Checks the format of the options and the MACs that they name. */
 static __always_inline int nd_options(context_t *ctx, struct packet *p,
-				      const struct dfw_port_config *config, __u32 header,
+				      const struct dfw_vport_config *config, __u32 header,
 				      bool unspecified)
 {
 	struct nd_walk walk = {
@@ -362,14 +363,14 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 {
 	const struct dfw_addr *source, *destination;
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct dfw_addr target;
 	bool guard, unspecified;
 	__u32 header = 8;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	source = packet_source(p);
@@ -395,7 +396,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 				return DFW_REASON_ND;
 			if (p->icmp_type != ICMP6_MLD_QUERY && unspecified)
 				return STAGE_PASS;
-			return addr_link_local(source) && !port_owns(config, source)
+			return addr_link_local(source) && !vport_owns(config, source)
 				       ? STAGE_PASS
 				       : DFW_REASON_ND;
 		}
@@ -446,7 +447,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 	if (p->direction == DFW_OUT && !unspecified && !guard_use(p, config, source))
 		return DFW_REASON_ND_SPOOF;
 	/* The VM must see conflicts over a learned address (RFC 4862 5.4.4). */
-	if (guard && p->direction == DFW_IN && port_owns_alone(config, source))
+	if (guard && p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_ND_SPOOF;
 
 	switch (p->icmp_type) {
@@ -466,14 +467,14 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 			break;
 		/* RFC 4861 7.2.3: discard solicitations for other nodes. But a VM that probes an
 		 * address must see others probing the same one (RFC 4862 5.4.3). */
-		if (port_owns(config, &target))
+		if (vport_owns(config, &target))
 			break;
-		if (p->direction == DFW_IN && !port_may_claim(config, &target))
+		if (p->direction == DFW_IN && !vport_may_claim(config, &target))
 			return DFW_REASON_ND;
 		if (p->direction == DFW_IN || !unspecified)
 			break;
 		/* Duplicate detection claims nothing (RFC 4862 5.1). */
-		if (!port_may_claim(config, &target))
+		if (!vport_may_claim(config, &target))
 			return DFW_REASON_ND_SPOOF;
 		question_ask(p, &target);
 		break;
@@ -486,9 +487,9 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 				return DFW_REASON_ND_SPOOF;
 			break;
 		}
-		if (port_may_claim(config, &target))
+		if (vport_may_claim(config, &target))
 			question_hear(p, &target);
-		if (guard && port_owns_alone(config, &target))
+		if (guard && vport_owns_alone(config, &target))
 			return DFW_REASON_ND_SPOOF;
 		break;
 	}
@@ -538,7 +539,7 @@ struct bootp {
 /* Is this an answer to the VM's client? Without configured MACs, the frame's destination
  * decides. */
 static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p,
-					  const struct dfw_port_config *config,
+					  const struct dfw_vport_config *config,
 					  const struct bootp *bootp)
 {
 	struct ethernet ethernet;
@@ -546,7 +547,7 @@ static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p
 	if (bootp->op != BOOTP_REPLY)
 		return false;
 	if (config->nr_macs)
-		return port_owns_mac(config, bootp->client_mac);
+		return vport_owns_mac(config, bootp->client_mac);
 	return !(p->flags & PACKET_LINK_CAST) &&
 	       context_load(ctx, 0, &ethernet, sizeof(ethernet)) &&
 	       mac_equal(ethernet.destination, bootp->client_mac);
@@ -567,7 +568,7 @@ static __always_inline bool dhcp_acknowledges(context_t *ctx, __u32 offset)
 
 /* A learning vport also reports the lease to dfwd (RFC 2131 4.3.1). */
 static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
-					    const struct dfw_port_config *config)
+					    const struct dfw_vport_config *config)
 {
 	__u32 offset = p->l4_offset + sizeof(struct udp);
 	struct dfw_addr yours;
@@ -577,7 +578,7 @@ static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
 	    !dhcp_names_us(ctx, p, config, &bootp))
 		return false;
 	addr_from_v4(&yours, arp_ip(bootp.your_ip));
-	if (port_learns(config) && !port_owns(config, &yours) && dhcp_acknowledges(ctx, offset)) {
+	if (vport_learns(config) && !vport_owns(config, &yours) && dhcp_acknowledges(ctx, offset)) {
 		__builtin_memcpy(p->source_mac, bootp.client_mac, sizeof(p->source_mac));
 		claim(p, &yours, DFW_CLAIM_GIVEN);
 	}
@@ -593,12 +594,12 @@ enum dhcp6_message {
 /* DHCPv6 fixes the client's port, but not the server's source port (RFC 8415 7.2). A server that
  * accepts unicast answers from a global address (21.12). */
 static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p,
-					  const struct dfw_port_config *config)
+					  const struct dfw_vport_config *config)
 {
 	__u8 type = 0;
 
-	if (!port_owns(config, &p->key.local) &&
-	    !(port_may_claim(config, &p->key.local) && question_is_free(p, &p->key.local)))
+	if (!vport_owns(config, &p->key.local) &&
+	    !(vport_may_claim(config, &p->key.local) && question_is_free(p, &p->key.local)))
 		return false;
 	return context_load(ctx, p->l4_offset + sizeof(struct udp), &type, sizeof(type)) &&
 	       (type == DHCP6_ADVERTISE || type == DHCP6_REPLY || type == DHCP6_RECONFIGURE);
@@ -608,7 +609,7 @@ static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p
  * addresses are not settled yet (RFC 2131 4.1, RFC 8415 7). A server may send its answer to the
  * address that it offers. */
 static __always_inline bool dhcp_client_speaks(context_t *ctx, struct packet *p,
-					       const struct dfw_port_config *config)
+					       const struct dfw_vport_config *config)
 {
 	bool v6 = p->flags & PACKET_V6, names_us;
 	__u16 client = v6 ? DHCP6_CLIENT : DHCP_CLIENT, server = v6 ? DHCP6_SERVER : DHCP_SERVER;
@@ -625,15 +626,15 @@ static __always_inline bool dhcp_client_speaks(context_t *ctx, struct packet *p,
 		       (local_is_own(p, config) || (v6 && claim(p, &p->key.local, DFW_CLAIM_SENT)));
 	}
 	if (p->destination_port != client || address_never_source(p, config, &p->key.remote) ||
-	    port_owns_alone(config, &p->key.remote))
+	    vport_owns_alone(config, &p->key.remote))
 		return false;
 	if (v6)
 		return dhcp6_answers(ctx, p, config);
 	if (p->source_port != server)
 		return false;
 	names_us = dhcp_answers_us(ctx, p, config) &&
-		   (port_learns(config) || !guards_addresses(config));
-	return names_us || addr_broadcast(&p->key.local) || port_owns(config, &p->key.local);
+		   (vport_learns(config) || !guards_addresses(config));
+	return names_us || addr_broadcast(&p->key.local) || vport_owns(config, &p->key.local);
 }
 
 #endif

@@ -196,7 +196,7 @@ DFW_STAGE __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 end)
  * up; else the reason to drop. */
 DFW_STAGE int icmp_error(context_t *ctx, struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct dfw_flow_key key = {};
 	__u8 quoted_direction;
 	__u32 at, end;
@@ -204,7 +204,7 @@ DFW_STAGE int icmp_error(context_t *ctx, struct packet *p)
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	reason = guard_addresses(p, config);

@@ -24,12 +24,12 @@ enum igmp_type {
 /* STAGE_GO_ON: rules decide; else PASSED, or a reason to drop. */
 DFW_STAGE int guard_igmp(context_t *ctx, struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	__u8 type;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	/* RFC 2236 2, RFC 3376 4: no message leaves its link. */

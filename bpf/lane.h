@@ -56,9 +56,9 @@ struct lane {
 static __always_inline bool lane_enter(struct lane *lane, const struct packet *p,
 				       const __u32 direction)
 {
-	lane->flows = port_map(&flows, p);
-	lane->hits = port_hits(p);
-	lane->of_direction = port_counters(p->slot, direction);
+	lane->flows = vport_map(&flows, p);
+	lane->hits = vport_hits(p);
+	lane->of_direction = vport_counters(p->slot, direction);
 	return likely(lane->flows && lane->hits && lane->of_direction);
 }
 
@@ -73,7 +73,7 @@ static __always_inline __u64 lane_mac(const __u8 *mac)
 
 /* Checks the MACs like parse_frame, but refuses multicast, which has no connections. */
 static __always_inline bool lane_macs(const struct ethernet *ethernet,
-				      const struct dfw_port_config *config, const __u32 direction)
+				      const struct dfw_vport_config *config, const __u32 direction)
 {
 	if (unlikely(ethernet->destination[0] & 1 || ethernet->source[0] & 1))
 		return false;
@@ -87,14 +87,14 @@ static __always_inline bool lane_macs(const struct ethernet *ethernet,
 						      lane_mac(ethernet->source) != own;
 	}
 	if (direction == DFW_OUT)
-		return port_owns_number(config, lane_mac(ethernet->source));
-	return port_owns_number(config, lane_mac(ethernet->destination)) &&
-	       !port_owns_number(config, lane_mac(ethernet->source));
+		return vport_owns_number(config, lane_mac(ethernet->source));
+	return vport_owns_number(config, lane_mac(ethernet->destination)) &&
+	       !vport_owns_number(config, lane_mac(ethernet->source));
 }
 
 /* Parses the link header. Here and below, false means that the packet is not for the lane. */
 static __always_inline bool lane_read_link(context_t *ctx, struct lane *lane, struct packet *p,
-					   const struct dfw_port_config *config,
+					   const struct dfw_vport_config *config,
 					   const __u32 direction)
 {
 	const void *at = context_data(ctx);
@@ -118,7 +118,7 @@ static __always_inline bool lane_read_link(context_t *ctx, struct lane *lane, st
 		lane->vlan = bpf_ntohs(tag->tci) & VLAN_VID_MASK;
 		type = tag->type;
 	}
-	if (unlikely((unlikely(lane->vlan) && !port_owns_vlan(config, lane->vlan)) ||
+	if (unlikely((unlikely(lane->vlan) && !vport_owns_vlan(config, lane->vlan)) ||
 		     !lane_macs(ethernet, config, direction)))
 		return false;
 	lane->v6 = type == bpf_htons(ETH_P_IPV6);
@@ -162,7 +162,7 @@ static __always_inline bool lane_read_ip6(struct lane *lane, struct packet *p,
 
 /* Reads the key and prefetches its flow. */
 static __always_inline bool lane_read(context_t *ctx, struct lane *lane, struct packet *p,
-				      const struct dfw_port_config *config, const __u32 direction)
+				      const struct dfw_vport_config *config, const __u32 direction)
 {
 	const struct udp *ports; /* TCP has them in the same place */
 
@@ -227,7 +227,7 @@ static __always_inline bool lane_check_tcp(context_t *ctx, const struct lane *la
 }
 
 static __always_inline bool lane_check_udp(context_t *ctx, const struct lane *lane,
-					   struct packet *p, const struct dfw_port_config *config)
+					   struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct udp *udp = lane->transport;
 	__u32 bytes = bpf_ntohs(udp->bytes), gso_size = context_gso_size(ctx);
@@ -246,7 +246,7 @@ static __always_inline bool lane_check_udp(context_t *ctx, const struct lane *la
 
 /* Validates the fields that lane_read has skipped. */
 static __always_inline bool lane_check(context_t *ctx, const struct lane *lane, struct packet *p,
-				       const struct dfw_port_config *config)
+				       const struct dfw_vport_config *config)
 {
 	if (unlikely(!(unlikely(lane->v6) ? lane_check_ip6(lane->ip, p)
 					  : lane_check_ip4(lane->ip, p)) ||
@@ -259,7 +259,7 @@ static __always_inline bool lane_check(context_t *ctx, const struct lane *lane, 
 
 /* Parses the frame's headers. On false, the header fields of `p` are undefined. */
 static __always_inline bool lane_parse(context_t *ctx, struct lane *lane, struct packet *p,
-				       const struct dfw_port_config *config, const __u32 direction)
+				       const struct dfw_vport_config *config, const __u32 direction)
 {
 	return lane_enter(lane, p, direction) && lane_read(ctx, lane, p, config, direction) &&
 	       lane_check(ctx, lane, p, config);
@@ -269,7 +269,7 @@ static __always_inline bool lane_parse(context_t *ctx, struct lane *lane, struct
  * packet is faster. */
 static __always_inline bool lane_sum_ok(context_t *ctx, const struct lane *lane,
 					const struct packet *p,
-					const struct dfw_port_config *config)
+					const struct dfw_vport_config *config)
 {
 	const struct udp *udp = lane->transport;
 
@@ -296,9 +296,9 @@ static __always_inline struct dfw_flow_entry *lane_find(const struct lane *lane,
 
 /* Tracks the packet and returns true if the locked flow passes it. */
 static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *flow,
-				       const struct dfw_port_config *config, const __u32 from)
+				       const struct dfw_vport_config *config, const __u32 from)
 {
-	bool watched = config->flags & DFW_PORT_WATCHED;
+	bool watched = config->flags & DFW_VPORT_WATCHED;
 
 	if (unlikely(!flow_stamped(p, flow) || flow_expired(config, flow, p->now_ns)))
 		return false;
@@ -327,7 +327,7 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 /* Lets the packet pass, if its flow does. False: nothing has changed. */
 static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 				      struct dfw_flow_entry *entry,
-				      const struct dfw_port_config *config, const __u32 direction)
+				      const struct dfw_vport_config *config, const __u32 direction)
 {
 	struct dfw_flow *flow = &entry->flow;
 	__u32 from, initiator, rule_slot;
@@ -410,7 +410,7 @@ static __always_inline __u16 lane_reason(const struct packet *p, const struct df
 
 /* Asks the rules. Changes nothing. */
 static __always_inline struct lane_ruling lane_judge(struct packet *p,
-						     const struct dfw_port_config *config)
+						     const struct dfw_vport_config *config)
 {
 	struct lane_ruling ruling = {.reason = DFW_REASON_PASSED};
 	__u32 ruleset = config->ruleset[p->direction & 1];
@@ -422,11 +422,11 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
 		    ? dhcp_ports(p)
 		    : (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) != TCP_SYN)
 		return ruling;
-	if (config->flags & (DFW_PORT_NAMES | DFW_PORT_CANDIDATE))
+	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_CANDIDATE))
 		return ruling;
 	own = local_is_own(p, config);
 	/* See claim_called. */
-	if (!own && port_learns(config))
+	if (!own && vport_learns(config))
 		return ruling;
 	slot = classify(p, ruleset, own);
 	ruling.info = slot < 0 ? NULL : rule_info(ruleset, slot);
@@ -441,13 +441,13 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
  * path would, with no other effect than counters and rationed events. For SYN_CHALLENGE it sets
  * p->challenge. On false nothing has changed. */
 static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
-					const struct dfw_port_config *config,
+					const struct dfw_vport_config *config,
 					const struct lane_ruling *ruling)
 {
 	/* The other order could miss a flow that is being confirmed. */
 	if (flow_search(p->slot, &p->key, p->hash, true) ||
 	    flow_search(p->slot, &p->key, p->hash, false) ||
-	    (config->flags & DFW_PORT_EXPECTS && expected(p)) ||
+	    (config->flags & DFW_VPORT_EXPECTS && expected(p)) ||
 	    flow_may_begin(ctx, p) != STAGE_GO_ON ||
 	    (ruling->reason == DFW_REASON_SYN_CHALLENGE && !challenge_due(p, config, true)))
 		return false;

@@ -10,7 +10,7 @@
 #include <dfw/grave.h>
 #include <dfw/maps.h>
 #include <dfw/path.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
@@ -53,7 +53,7 @@ struct {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, DFW_MAX_PORTS);
+	__uint(max_entries, DFW_MAX_VPORTS);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	__type(key, __u32);
 	__type(value, __u32);
@@ -66,8 +66,8 @@ struct {
 	__type(value, __u32);
 } near_slots SEC(".maps");
 
-DFW_INNER_ARRAY(config_map, struct dfw_port_config, 1, 0);
-DFW_INNER_ARRAY(state_map, struct dfw_port_state, 1, 0);
+DFW_INNER_ARRAY(config_map, struct dfw_vport_config, 1, 0);
+DFW_INNER_ARRAY(state_map, struct dfw_vport_state, 1, 0);
 DFW_INNER_ARRAY(hits_map, struct dfw_rule_hits, 1, BPF_F_INNER_MAP);
 DFW_INNER_ARRAY(rule_info_map, struct dfw_rule_info, 1, BPF_F_INNER_MAP);
 /* dfwd fills the large maps through mmap: ten thousand rules have 100,000 chunks. */
@@ -123,8 +123,8 @@ struct addr_prefix_map {
 /* clang leaves the types that only inner maps name as forward declarations; a global of each makes
  * it write them out, for libbpf and for bpftool's dumps. */
 struct dfw_btf_types {
-	struct dfw_port_config config;
-	struct dfw_port_state state;
+	struct dfw_vport_config config;
+	struct dfw_vport_state state;
 	struct dfw_rule_hits hits;
 	struct dfw_rule_total_key rule_total_key;
 	struct dfw_rule_info rule_info;
@@ -148,14 +148,14 @@ struct dfw_btf_types {
 };
 const struct dfw_btf_types *dfw_btf_types;
 
-DFW_OUTER(configs, struct config_map, DFW_MAX_PORTS *DFW_BANKS);
-DFW_OUTER(hits, struct hits_map, DFW_MAX_PORTS *DFW_BANKS);
-DFW_OUTER(flows, struct flow_table, DFW_MAX_PORTS);
-DFW_OUTER(more_flows, struct more_flows_map, DFW_MAX_PORTS);
-DFW_OUTER(half_open, struct flow_table, DFW_MAX_PORTS);
-DFW_OUTER(fragments, struct fragment_map, DFW_MAX_PORTS);
-DFW_OUTER(counters, struct counter_map, DFW_MAX_PORTS);
-DFW_OUTER(states, struct state_map, DFW_MAX_PORTS);
+DFW_OUTER(configs, struct config_map, DFW_MAX_VPORTS *DFW_BANKS);
+DFW_OUTER(hits, struct hits_map, DFW_MAX_VPORTS *DFW_BANKS);
+DFW_OUTER(flows, struct flow_table, DFW_MAX_VPORTS);
+DFW_OUTER(more_flows, struct more_flows_map, DFW_MAX_VPORTS);
+DFW_OUTER(half_open, struct flow_table, DFW_MAX_VPORTS);
+DFW_OUTER(fragments, struct fragment_map, DFW_MAX_VPORTS);
+DFW_OUTER(counters, struct counter_map, DFW_MAX_VPORTS);
+DFW_OUTER(states, struct state_map, DFW_MAX_VPORTS);
 
 /* dfwd changes serials in use, by plain stores. */
 struct {
@@ -176,7 +176,7 @@ DFW_OUTER(l4_classes, struct l4_class_map, DFW_MAX_TABLES);
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, DFW_MAX_PORTS);
+	__uint(max_entries, DFW_MAX_VPORTS);
 	__type(key, __u32);
 	__type(value, struct dfw_candidate);
 } staged_rulesets SEC(".maps");
@@ -278,7 +278,7 @@ struct {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, DFW_MAX_PORTS + DFW_MAX_UPLINKS);
+	__uint(max_entries, DFW_MAX_VPORTS + DFW_MAX_UPLINKS);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	__type(key, __u32);
 	__type(value, struct dfw_device);

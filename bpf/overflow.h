@@ -102,7 +102,7 @@ DFW_STAGE int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owne
 {
 	void *more = bpf_map_lookup_elem(&more_flows, &slot);
 	int r = more ? bpf_map_update_elem(more, &number, &locked_page, BPF_NOEXIST) : ERRNO_FULL;
-	struct dfw_port_state *state;
+	struct dfw_vport_state *state;
 	struct dfw_flow_page *page;
 
 	if (r)
@@ -111,7 +111,7 @@ DFW_STAGE int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owne
 	if (!page)
 		return ERRNO_BUSY;
 	page->number = number;
-	state = port_state(slot);
+	state = vport_state(slot);
 	if (state)
 		state->overflows = 1;
 	if (owner) {
@@ -276,7 +276,7 @@ DFW_STAGE int chain_put_at(__u32 slot, __u32 number, __u32 home, const struct df
 /* Has the vport as many entries as its table is made for? More would make all chains long. */
 static __always_inline bool chains_are_full(__u32 slot, const struct dfw_flow_page *head)
 {
-	const struct dfw_port_state *state = port_state(slot);
+	const struct dfw_vport_state *state = vport_state(slot);
 	void *table = bpf_map_lookup_elem(&flows, &slot);
 
 	return !state || !table || !head->overflow.pages ||

@@ -296,7 +296,7 @@ static __always_inline void path_keep(struct dfw_path *path, const struct dfw_pa
 }
 
 /* Learns the path of a marked frame and clears the mark. `slot`: the vport at this device, or
- * DFW_MAX_PORTS. */
+ * DFW_MAX_VPORTS. */
 DFW_STAGE int path_learn(struct __sk_buff *skb, __u32 slot)
 {
 	struct dfw_path_state *state = path_state_on();

@@ -124,9 +124,9 @@ static __always_inline int challenge(context_t *ctx, struct packet *p)
 
 /* Answers the packet if that is allowed. Returns the tc action, and sets the *reason to count. */
 static __always_inline int reject(context_t *ctx, struct packet *p,
-				  const struct dfw_port_config *config, __u32 *reason)
+				  const struct dfw_vport_config *config, __u32 *reason)
 {
-	struct dfw_port_state *state = port_state(p->slot);
+	struct dfw_vport_state *state = vport_state(p->slot);
 	__u32 per_second = config->profile.reject_per_second;
 	__u8 direction = p->direction;
 

@@ -12,7 +12,7 @@
 
 /* Returns the rule that decides the packet, or NULL if the rule set is missing. */
 static __always_inline struct dfw_rule_info *rule_of_packet(struct packet *p,
-							    const struct dfw_port_config *config,
+							    const struct dfw_vport_config *config,
 							    int *slot)
 {
 	__u32 ruleset = config->ruleset[p->direction & 1];
@@ -35,13 +35,13 @@ static __always_inline void pass_without_flow(struct packet *p, const struct dfw
 /* Does a stateless rule allow this packet, which cannot open a flow? If not, nothing changes. */
 DFW_STAGE bool stateless_allows(struct packet *p)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dfw_rule_info *info;
 	int slot;
 
 	if (!p)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
 	info = rule_of_packet(p, config, &slot);
@@ -53,7 +53,7 @@ DFW_STAGE bool stateless_allows(struct packet *p)
 
 /* Would a stateless rule let a packet of p->key pass that goes in p->direction? */
 static __always_inline bool stateless_carries(struct packet *p,
-					      const struct dfw_port_config *config)
+					      const struct dfw_vport_config *config)
 {
 	const struct dfw_rule_info *info;
 	int slot;
@@ -68,13 +68,13 @@ static __always_inline bool stateless_carries(struct packet *p,
  * key has the request's type. */
 DFW_STAGE bool stateless_carries_quoted(struct packet *p)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	__u8 type, code;
 	bool carries;
 
 	if (!p)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
 	type = p->icmp_type;
@@ -94,7 +94,7 @@ DFW_STAGE bool stateless_carries_quoted(struct packet *p)
  * because the call depth is limited to 8. */
 DFW_STAGE bool error_allowed(struct packet *p)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 	const struct dfw_rule_info *info;
 	struct dfw_addr quoted;
 	__u8 protocol;
@@ -102,7 +102,7 @@ DFW_STAGE bool error_allowed(struct packet *p)
 
 	if (!p)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return false;
 	/* The key has the error's destination already. Put the reporter in as its source. */

@@ -92,11 +92,11 @@ static __always_inline bool flow_confirmed(const struct dfw_flow *flow, __u32 fr
  * profile's `resync` says. */
 static __always_inline void bound_resync(const struct packet *p, struct dfw_flow *flow)
 {
-	const struct dfw_port_config *config;
+	const struct dfw_vport_config *config;
 
 	if (likely(!((flow->leg_flags[DFW_ORIG] | flow->leg_flags[DFW_REPLY]) & DFW_LEG_RESYNC)))
 		return;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (config && flow_age_cs(flow, p->now_ns) <= config->profile.resync_seconds * 100)
 		return;
 	flow->leg_flags[DFW_ORIG] &= ~DFW_LEG_RESYNC;
@@ -216,15 +216,15 @@ static __always_inline struct dfw_flow_entry *scratch_entry(void)
 /* Copies a locked half-open flow into the confirmed flows. Returns 0 or a negative errno. */
 static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_entry *entry)
 {
-	const struct dfw_port_config *config = port_config(p->slot, p->bank);
-	const struct dfw_port_state *state = port_state(p->slot);
+	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);
+	const struct dfw_vport_state *state = vport_state(p->slot);
 	struct dfw_flow_entry *copy = scratch_entry();
 	bool over = flow_is_over(&entry->flow);
 	int r;
 
 	if (!config || !state || !copy)
 		return -1;
-	if (!over && port_is_full(config, state, 0))
+	if (!over && vport_is_full(config, state, 0))
 		return ERRNO_FULL;
 	__builtin_memcpy(copy, entry, sizeof(*copy));
 	copy->flow.lock = 0;
@@ -235,7 +235,7 @@ static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_ent
 		copy->flow.flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
 	r = flow_put(p->slot, copy, p->hash, 0);
 	if (r == 0) {
-		port_flows_add(p, 1, over);
+		vport_flows_add(p, 1, over);
 		if (p->flags & PACKET_WATCHED)
 			change_tell(&p->key, p->slot, DFW_CHANGE_STATE, 0);
 		event_flow(p, DFW_EVENT_FLOW_CONFIRMED, DFW_REASON_PASSED, &copy->flow);
@@ -283,7 +283,7 @@ static __always_inline bool half_open_put(struct packet *p, struct dfw_flow_entr
 }
 
 /* Begins a flow for a packet that its rule allows. PASSED or a reason to drop. */
-DFW_STAGE int flow_begin(struct packet *p, const struct dfw_port_config *config)
+DFW_STAGE int flow_begin(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
 	struct tcp_segment segment = {};
@@ -364,14 +364,14 @@ DFW_STAGE int flow_begin(struct packet *p, const struct dfw_port_config *config)
  * the live flow ends. Returns true if the caller must look the key up again. */
 DFW_STAGE bool flow_give_way(struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct tcp_segment segment = {};
 	struct dfw_flow_entry *entry;
 	bool gone = false;
 
 	if (!p)
 		return false;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	entry = flow_search(p->slot, &p->key, p->hash, true);
 	if (!config || !entry || flow_expired(config, &entry->flow, p->now_ns))
 		return false;
@@ -399,13 +399,13 @@ static __always_inline __u64 rule_step_ns(const struct dfw_rule_info *info)
 DFW_STAGE int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max_flows,
 			  bool per_source)
 {
-	struct dfw_port_config *config;
-	struct dfw_port_state *state;
+	struct dfw_vport_config *config;
+	struct dfw_vport_state *state;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
-	state = port_state(p->slot);
+	config = vport_config(p->slot, p->bank);
+	state = vport_state(p->slot);
 	if (!config || !state)
 		return DFW_REASON_INTERNAL;
 	if (max_flows) {
@@ -432,12 +432,12 @@ DFW_STAGE int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 ma
 /* Checks whether a packet may open a flow at all. STAGE_GO_ON: ask the rules. */
 DFW_STAGE int flow_may_begin(context_t *ctx, struct packet *p)
 {
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	int reason;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	if (p->key.protocol == PROTOCOL_UDP && dhcp_client_speaks(ctx, p, config))
@@ -493,13 +493,13 @@ static __always_inline void packet_view_flow(struct packet *p, const struct dfw_
 DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct dfw_flow *flow;
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	int reason;
 
 	if (!p || !entry)
 		return DFW_REASON_INTERNAL;
 	flow = &entry->flow;
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	if (flow->on_change == DFW_ON_CHANGE_KEEP) {
@@ -576,7 +576,7 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 DFW_STAGE int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int slot)
 {
 	struct dfw_flow *flow;
-	struct dfw_port_config *config;
+	struct dfw_vport_config *config;
 	struct dfw_rule_info *info;
 	__u32 asker;
 	bool expected;
@@ -588,7 +588,7 @@ DFW_STAGE int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int
 		return DFW_REASON_INTERNAL;
 	flow = &entry->flow;
 	packet_restore_view(p);
-	config = port_config(p->slot, p->bank);
+	config = vport_config(p->slot, p->bank);
 	if (!config || slot < 0)
 		return DFW_REASON_INTERNAL;
 	asker = flow_asker(flow);

@@ -42,7 +42,7 @@ static __always_inline bool bucket_take(__u64 *bucket, __u64 now, __u64 per_seco
 }
 
 /* Returns the vport's counters by reason for one direction. */
-static __always_inline struct dfw_direction_counters *port_counters(__u32 slot, __u32 direction)
+static __always_inline struct dfw_direction_counters *vport_counters(__u32 slot, __u32 direction)
 {
 	void *inner = bpf_map_lookup_elem(&counters, &slot);
 
@@ -65,11 +65,11 @@ static __always_inline void count_packets(struct dfw_direction_counters *of_dire
 
 static __always_inline void count_reason(struct packet *p, __u32 reason)
 {
-	count_packets(port_counters(p->slot, p->direction), reason, p->segments, p->bytes);
+	count_packets(vport_counters(p->slot, p->direction), reason, p->segments, p->bytes);
 }
 
 /* Returns the vport's map of hits by rule. */
-static __always_inline void *port_hits(const struct packet *p)
+static __always_inline void *vport_hits(const struct packet *p)
 {
 	__u32 index = p->slot * DFW_BANKS + (p->bank & 1);
 
@@ -77,18 +77,18 @@ static __always_inline void *port_hits(const struct packet *p)
 }
 
 /* Counts a hit of the rule at `rule_slot`. `new_flows`: how many flows the packet has begun. */
-static __always_inline void count_hit(void *hits_of_port, const struct packet *p,
-				      const struct dfw_port_config *config, __u32 direction,
+static __always_inline void count_hit(void *hits_of_vport, const struct packet *p,
+				      const struct dfw_vport_config *config, __u32 direction,
 				      __u32 rule_slot, __u32 new_flows)
 {
 	struct dfw_rule_hits *of_rule;
 	__u32 index;
 
-	if (!hits_of_port || rule_slot == NO_RULE_SLOT)
+	if (!hits_of_vport || rule_slot == NO_RULE_SLOT)
 		return;
 	index = bpf_get_smp_processor_id() * config->hits_count + config->hits_base[direction & 1] +
 		rule_slot;
-	of_rule = bpf_map_lookup_elem(hits_of_port, &index);
+	of_rule = bpf_map_lookup_elem(hits_of_vport, &index);
 	if (!of_rule)
 		return;
 	of_rule->packets += p->segments;
@@ -97,9 +97,10 @@ static __always_inline void count_hit(void *hits_of_port, const struct packet *p
 	of_rule->last_hit_ns = p->now_ns;
 }
 
-static __always_inline void count_rule(const struct packet *p, const struct dfw_port_config *config)
+static __always_inline void count_rule(const struct packet *p,
+				       const struct dfw_vport_config *config)
 {
-	count_hit(port_hits(p), p, config, p->rule_direction, p->rule_slot, p->new_flows);
+	count_hit(vport_hits(p), p, config, p->rule_direction, p->rule_slot, p->new_flows);
 }
 
 /* Counts an event that was lost to a full ring. */
@@ -281,7 +282,7 @@ static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reaso
 /* Reports that the VM of a held vport sends. A move waits for this sign that the VM runs here. */
 static __always_inline void event_seen(struct packet *p)
 {
-	struct dfw_port_state *state = port_state(p->slot);
+	struct dfw_vport_state *state = vport_state(p->slot);
 
 	if (!state || p->now_ns - state->seen_ns < SEEN_EVENT_NS)
 		return;

@@ -151,7 +151,7 @@ static json_t *change_json(const struct policy_world *world, const struct diff_c
 
 	for (size_t i = 0; i < change->vports.nr; i++)
 		json_array_append_new(vports,
-				      json_string(world->ports[change->vports.items[i]].name));
+				      json_string(world->vports[change->vports.items[i]].name));
 	return json_pack("{s:o, s:s, s:s, s:s, s:b, s:s, s:s, s:o, s:o}", "vports", vports,
 			 "direction", direction_name(change->direction), "remote", remote, "local",
 			 local, "own", change->own, "service", services, "source_ports", sources,
@@ -181,12 +181,12 @@ static void print_names(const struct policy_world *world, const struct diff_chan
 		return;
 	}
 	for (size_t i = 0; i < most; i++)
-		printf("%s%s", i ? ", " : "", world->ports[change->vports.items[i]].name);
+		printf("%s%s", i ? ", " : "", world->vports[change->vports.items[i]].name);
 	if (most < nr)
 		printf(" and %zu more", nr - most);
 }
 
-static bool same_ports(const struct diff_change *a, const struct diff_change *b)
+static bool same_vports(const struct diff_change *a, const struct diff_change *b)
 {
 	return a->direction == b->direction && a->vports.nr == b->vports.nr &&
 	       memcmp(a->vports.items, b->vports.items, a->vports.nr * sizeof(*a->vports.items)) ==
@@ -241,7 +241,7 @@ static void print_changes(const struct invocation *call, const struct policy_wor
 		print_names(world, first);
 		printf(", %s:\n", first->direction == DFW_IN ? "to the VM" : "from the VM");
 		for (size_t j = i; j < diff->changes.nr; j++) {
-			if (done[j] || !same_ports(first, diff->changes.items[j]))
+			if (done[j] || !same_vports(first, diff->changes.items[j]))
 				continue;
 			done[j] = true;
 			print_change(call, diff->changes.items[j]);
@@ -268,7 +268,7 @@ enum exit_status diff_policies(const struct invocation *call, const char *before
 		status = read_side(call, after, file, &world, &then);
 	if (status != EXIT_DONE)
 		return status;
-	if (policy_diff(now.compiled, then.compiled, world.ports, &diff) < 0 ||
+	if (policy_diff(now.compiled, then.compiled, world.vports, &diff) < 0 ||
 	    policy_diff_name(diff, now.policy, then.policy) < 0)
 		return no_memory();
 	/* Living flows were allowed by the policy in force. */

@@ -36,17 +36,17 @@ struct ends_search {
 
 /* ---- One flow -------------------------------------------------------------------------------- */
 
-static bool is_own(const struct policy_vport *port, const struct dfw_addr *address)
+static bool is_own(const struct policy_vport *vport, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < port->nr_addresses; i++)
-		if (memcmp(&port->addresses[i], address, sizeof(*address)) == 0)
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
 			return true;
-	return port->nr_addresses == 0;
+	return vport->nr_addresses == 0;
 }
 
 /* Builds the packet by which the datapath revalidates the flow under a new generation: the first
  * packet of the initiator, or of the end that asked for the flow. */
-static int first_packet(const json_t *flow, const struct policy_vport *port,
+static int first_packet(const json_t *flow, const struct policy_vport *vport,
 			enum dfw_direction direction, struct policy_packet *packet)
 {
 	const char *asked = json_text(flow, "asked_proto");
@@ -65,14 +65,14 @@ static int first_packet(const json_t *flow, const struct policy_vport *port,
 		.destination_port = (uint16_t)json_number(flow, asked ? "asked_port" : "dport"),
 		.icmp_type = (uint8_t)json_number(flow, "icmp_type"),
 	};
-	packet->local_is_own = is_own(port, &packet->local);
+	packet->local_is_own = is_own(vport, &packet->local);
 	return 0;
 }
 
-static const struct compiled_ruleset *ruleset_of(const struct compiled *compiled, size_t port,
+static const struct compiled_ruleset *ruleset_of(const struct compiled *compiled, size_t vport,
 						 enum dfw_direction direction)
 {
-	return &compiled->rulesets[compiled->vports[port].ruleset[direction]];
+	return &compiled->rulesets[compiled->vports[vport].ruleset[direction]];
 }
 
 /* Returns the on-change setting of the flow's rule; revalidate if the rule is gone. */
@@ -98,7 +98,7 @@ static void look_at_flow(struct ends_search *search, const char *host, json_t *f
 	const char *initiator = json_text(flow, "initiator"), *rule = json_text(flow, "rule");
 	bool by_vm = initiator && strcmp(initiator, "out") == 0;
 	enum dfw_direction direction = by_vm != asked_by_other(flow) ? DFW_OUT : DFW_IN;
-	size_t port = world_find(search->world, json_text(flow, "vport"));
+	size_t vport = world_find(search->world, json_text(flow, "vport"));
 	const struct compiled_ruleset *ruleset;
 	const struct dfw_rule_info *after;
 	enum dfw_on_change change;
@@ -108,11 +108,11 @@ static void look_at_flow(struct ends_search *search, const char *host, json_t *f
 		search->each(search->data, flow);
 		return;
 	}
-	if (port == search->world->nr || flow_is_over(flow) ||
-	    first_packet(flow, &search->world->ports[port], direction, &packet) < 0)
+	if (vport == search->world->nr || flow_is_over(flow) ||
+	    first_packet(flow, &search->world->vports[vport], direction, &packet) < 0)
 		return;
-	change = rule_on_change(ruleset_of(search->before, port, direction), rule);
-	ruleset = ruleset_of(search->after, port, direction);
+	change = rule_on_change(ruleset_of(search->before, vport, direction), rule);
+	ruleset = ruleset_of(search->after, vport, direction);
 	after = &ruleset->rules[compiled_lookup(search->after, ruleset, &packet)];
 	if (change == DFW_ON_CHANGE_KEEP ||
 	    (change != DFW_ON_CHANGE_KILL && after->action == DFW_ACTION_ALLOW))
@@ -187,7 +187,7 @@ static enum exit_status search_vports(struct ends_search *search, const json_t *
 	enum exit_status status = EXIT_DONE;
 
 	for (size_t i = 0; i < search->world->nr && status == EXIT_DONE; i++) {
-		const char *vport = search->world->ports[i].name;
+		const char *vport = search->world->vports[i].name;
 		_cleanup_json_ json_t *answers = NULL;
 
 		status = ask_hosts(search->call, host, "flow-find",

@@ -71,7 +71,7 @@ enum exit_status run_policy_lint(const struct invocation *call)
 		return status;
 	members = world_members(&world, policy, &nr);
 	if (!members ||
-	    policy_lint(policy, compiled, world.ports, world.nr, members, nr, &lint) < 0)
+	    policy_lint(policy, compiled, world.vports, world.nr, members, nr, &lint) < 0)
 		return no_memory();
 	return call->json ? print_findings_json(lint) : print_lint_findings(lint);
 }

@@ -56,11 +56,11 @@ static json_int_t increase(json_t *object, const char *name, json_int_t more)
 }
 
 /* "web-12" -> "web"; "12" stays. */
-static const char *stem(const char *vport, char text[DFW_PORT_NAME_LEN])
+static const char *stem(const char *vport, char text[DFW_VPORT_NAME_LEN])
 {
 	size_t length;
 
-	snprintf(text, DFW_PORT_NAME_LEN, "%s", vport);
+	snprintf(text, DFW_VPORT_NAME_LEN, "%s", vport);
 	length = strlen(text);
 	while (length > 1 &&
 	       (isdigit((unsigned char)text[length - 1]) || strchr("-_.", text[length - 1])))
@@ -70,15 +70,15 @@ static const char *stem(const char *vport, char text[DFW_PORT_NAME_LEN])
 
 static void list_suggested_vports(struct suggestion_of_policy *made)
 {
-	char text[ADDR_TEXT_LEN], name[DFW_PORT_NAME_LEN];
+	char text[ADDR_TEXT_LEN], name[DFW_VPORT_NAME_LEN];
 
 	for (size_t i = 0; i < made->world->nr; i++) {
-		const struct policy_vport *port = &made->world->ports[i];
+		const struct policy_vport *vport = &made->world->vports[i];
 
-		for (size_t j = 0; j < port->nr_addresses; j++)
-			json_object_set_new(made->vport_of, addr_format(&port->addresses[j], text),
-					    json_string(port->name));
-		json_object_set_new(entry(made->groups, stem(port->name, name)), port->name,
+		for (size_t j = 0; j < vport->nr_addresses; j++)
+			json_object_set_new(made->vport_of, addr_format(&vport->addresses[j], text),
+					    json_string(vport->name));
+		json_object_set_new(entry(made->groups, stem(vport->name, name)), vport->name,
 				    json_true());
 	}
 }
@@ -105,7 +105,7 @@ static void suggest_from_flow(void *data, const json_t *flow)
 	struct suggestion_of_policy *made = data;
 	const char *ends[2] = {json_text(flow, "src"), json_text(flow, "dst")}, *vports[2],
 		   *names[2];
-	char stems[2][DFW_PORT_NAME_LEN], key[2 * DFW_PORT_NAME_LEN + 4], service[48], pair[160];
+	char stems[2][DFW_VPORT_NAME_LEN], key[2 * DFW_VPORT_NAME_LEN + 4], service[48], pair[160];
 	json_t *rule, *seen;
 
 	if (!ends[0] || !ends[1] || !json_text(flow, "proto") ||

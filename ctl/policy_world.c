@@ -14,7 +14,7 @@
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 /* Names and tags stay in the JSON text, addresses and the lists are malloc'd. */
-static int read_world_port(const json_t *json, struct policy_vport *port)
+static int read_world_vport(const json_t *json, struct policy_vport *vport)
 {
 	json_t *tags = json_object_get(json, "tags"), *value;
 	const json_t *addresses = json_object_get(json, "ips"), *address;
@@ -23,7 +23,7 @@ static int read_world_port(const json_t *json, struct policy_vport *port)
 	const char *key;
 	size_t i;
 
-	*port = (struct policy_vport){
+	*vport = (struct policy_vport){
 		.name = json_text(json, "name"),
 		.profile = json_text(json, "profile"),
 		.tags = tag,
@@ -33,28 +33,28 @@ static int read_world_port(const json_t *json, struct policy_vport *port)
 	if (!tag || !own)
 		return -ENOMEM;
 	json_object_foreach (tags, key, value)
-		tag[port->nr_tags++] = (struct policy_tag){key, json_string_value(value)};
+		tag[vport->nr_tags++] = (struct policy_tag){key, json_string_value(value)};
 	json_array_foreach (addresses, i, address)
-		if (addr_parse(json_string_value(address), &own[port->nr_addresses++]) < 0)
+		if (addr_parse(json_string_value(address), &own[vport->nr_addresses++]) < 0)
 			return -EBADMSG;
-	return port->name ? 0 : -EBADMSG;
+	return vport->name ? 0 : -EBADMSG;
 }
 
-static int read_world_ports(struct policy_world *world)
+static int read_world_vports(struct policy_world *world)
 {
 	const json_t *list = json_object_get(world->told, "vports"), *entry;
 	size_t i;
 	int r = 0;
 
-	world->ports = calloc(json_array_size(list) + 1, sizeof(*world->ports));
+	world->vports = calloc(json_array_size(list) + 1, sizeof(*world->vports));
 	world->by_name = json_object();
-	if (!world->ports || !world->by_name)
+	if (!world->vports || !world->by_name)
 		return -ENOMEM;
 	json_array_foreach (list, i, entry) {
 		if (r == 0)
-			r = read_world_port(entry, &world->ports[world->nr++]);
+			r = read_world_vport(entry, &world->vports[world->nr++]);
 		if (r == 0)
-			json_object_set_new(world->by_name, world->ports[i].name,
+			json_object_set_new(world->by_name, world->vports[i].name,
 					    json_integer((json_int_t)i));
 	}
 	return r;
@@ -70,7 +70,7 @@ enum exit_status world_read(const struct invocation *call, struct policy_world *
 	status = client_call(call, "policy-vports", NULL, &world->told);
 	if (status != EXIT_DONE)
 		return status;
-	r = read_world_ports(world);
+	r = read_world_vports(world);
 	if (r == 0)
 		r = members_read(&world->members,
 				 state_path(call->instance, GROUP_MEMBERS_FILE, path));
@@ -83,10 +83,10 @@ enum exit_status world_read(const struct invocation *call, struct policy_world *
 void world_free(struct policy_world *world)
 {
 	for (size_t i = 0; i < world->nr; i++) {
-		free((void *)world->ports[i].tags);
-		free((void *)world->ports[i].addresses);
+		free((void *)world->vports[i].tags);
+		free((void *)world->vports[i].addresses);
 	}
-	free(world->ports);
+	free(world->vports);
 	json_decref(world->by_name);
 	json_decref(world->told);
 	members_close(&world->members);
@@ -118,7 +118,7 @@ enum exit_status world_compile(const struct policy_world *world, const struct po
 
 	if (!members)
 		return no_memory();
-	r = policy_compile_with(policy, world->ports, world->nr, members, nr, compiled, &errors);
+	r = policy_compile_with(policy, world->vports, world->nr, members, nr, compiled, &errors);
 	policy_errors_print(&errors, stderr);
 	policy_errors_free(&errors);
 	if (r == -ENOMEM)

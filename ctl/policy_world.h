@@ -12,7 +12,7 @@
 
 struct policy_world {
 	json_t *told; /* dfwd's answer; owns the names and tags */
-	struct policy_vport *ports;
+	struct policy_vport *vports;
 	size_t nr;
 	json_t *by_name; /* name -> index */
 	struct group_members members;

@@ -28,7 +28,7 @@ static enum stage stage_of(uint32_t reason)
 	switch (reason) {
 	case DFW_REASON_PASSED:
 		return STAGE_END;
-	case DFW_REASON_NO_PORT:
+	case DFW_REASON_NO_VPORT:
 	case DFW_REASON_NOT_READY:
 	case DFW_REASON_MOVING:
 	case DFW_REASON_INTERNAL:

@@ -242,7 +242,7 @@ static int show_ways(const struct invocation *call, uint32_t place, const char *
 		ways_rows(table, from, hook, &counters);
 	else
 		json_stream_add(stream, json_pack("{s:s*, s:s, s:o}", "uplink",
-						  place == DFW_WAY_PLACE_PORTS ? NULL : from,
+						  place == DFW_WAY_PLACE_VPORTS ? NULL : from,
 						  "hook", hook, "ways", ways_json(&counters)));
 	return 0;
 }
@@ -280,7 +280,7 @@ enum exit_status run_uplink_stats(const struct invocation *call)
 		r = show_uplink(call, &uplinks[i], i, table, &stream);
 	}
 	if (r == 0 && !asked_for)
-		r = show_ways(call, DFW_WAY_PLACE_PORTS, "vports", "tc", table, &stream);
+		r = show_ways(call, DFW_WAY_PLACE_VPORTS, "vports", "tc", table, &stream);
 	if (r < 0)
 		return view_failed(call, NULL, r);
 	if (!found) {

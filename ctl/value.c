@@ -27,7 +27,7 @@ const char *check_instance(const char *value)
 
 const char *check_vport(const char *value)
 {
-	if (port_name_valid(value))
+	if (vport_name_valid(value))
 		return NULL;
 	return "is not a valid vport name: letters, digits, '_', '-' and ':', at most 63";
 }
@@ -173,7 +173,7 @@ const char *check_profile(const char *value)
 
 const char *check_share(const char *value)
 {
-	if (!value[0] || port_name_valid(value))
+	if (!value[0] || vport_name_valid(value))
 		return NULL;
 	return "is not a valid share group name: letters, digits, '_', '-' and ':', at most 63";
 }

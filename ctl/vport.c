@@ -43,17 +43,18 @@ enum exit_status vports_stored(const struct invocation *call, json_t **stored)
 	return *stored ? EXIT_DONE : no_memory();
 }
 
-int vport_read(const char *instance, const char *name, const json_t *stored, struct vport *vport)
+int vport_read(const char *instance, const char *name, const json_t *stored,
+	       struct shown_vport *vport)
 {
 	int r;
 
-	*vport = (struct vport){.name = name, .stored = json_object_get(stored, name)};
+	*vport = (struct shown_vport){.name = name, .stored = json_object_get(stored, name)};
 	r = view_vport(instance, name, &vport->view);
 	vport->realised = r == 0;
 	return r == -ENOENT && vport->stored && bpffs_mounted() ? 0 : r;
 }
 
-const char *vport_state(const struct vport *vport, enum color *color)
+const char *vport_state_text(const struct shown_vport *vport, enum color *color)
 {
 	*color = COLOR_YELLOW;
 	if (!vport->realised)
@@ -70,16 +71,16 @@ const char *vport_state(const struct vport *vport, enum color *color)
 	return "enforcing";
 }
 
-static json_t *macs_json(const struct vport *vport)
+static json_t *macs_json(const struct shown_vport *vport)
 {
-	const struct dfw_port_config *config = &vport->view.config;
+	const struct dfw_vport_config *config = &vport->view.config;
 	char text[MAC_TEXT_LEN];
 	json_t *list;
 
 	if (!vport->realised)
 		return json_deep_copy(json_object_get(vport->stored, "macs"));
 	list = json_array();
-	for (uint32_t i = 0; i < config->nr_macs && i < DFW_PORT_MACS; i++)
+	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++)
 		json_array_append_new(list, json_string(mac_format(config->macs[i].bytes, text)));
 	return list;
 }
@@ -92,7 +93,7 @@ enum address_source {
 	SOURCE_LEARNED,
 };
 
-static bool is_stored(const struct vport *vport, const char *key, const char *text)
+static bool is_stored(const struct shown_vport *vport, const char *key, const char *text)
 {
 	const json_t *entry;
 	size_t i;
@@ -103,9 +104,9 @@ static bool is_stored(const struct vport *vport, const char *key, const char *te
 	return false;
 }
 
-static bool is_of_mac(const struct dfw_port_config *config, const struct dfw_addr *addr)
+static bool is_of_mac(const struct dfw_vport_config *config, const struct dfw_addr *addr)
 {
-	for (uint32_t i = 0; i < config->nr_macs && i < DFW_PORT_MACS; i++) {
+	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++) {
 		const struct dfw_addr of_mac = addr_of_mac(config->macs[i].bytes);
 
 		if (memcmp(&of_mac, addr, sizeof(of_mac)) == 0)
@@ -114,8 +115,8 @@ static bool is_of_mac(const struct dfw_port_config *config, const struct dfw_add
 	return false;
 }
 
-static enum address_source address_source(const struct vport *vport, const struct dfw_addr *addr,
-					  const char *text)
+static enum address_source address_source(const struct shown_vport *vport,
+					  const struct dfw_addr *addr, const char *text)
 {
 	if (is_stored(vport, "ips", text))
 		return SOURCE_GIVEN;
@@ -126,17 +127,17 @@ static enum address_source address_source(const struct vport *vport, const struc
 	return is_of_mac(&vport->view.config, addr) ? SOURCE_DERIVED : SOURCE_GIVEN;
 }
 
-static json_t *addresses_json(const struct vport *vport, enum address_source source,
+static json_t *addresses_json(const struct shown_vport *vport, enum address_source source,
 			      const char *stored)
 {
-	const struct dfw_port_config *config = &vport->view.config;
+	const struct dfw_vport_config *config = &vport->view.config;
 	char text[PREFIX_TEXT_LEN];
 	json_t *list;
 
 	if (!vport->realised)
 		return json_deep_copy(json_object_get(vport->stored, stored));
 	list = json_array();
-	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_PORT_ADDRESSES; i++) {
+	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++) {
 		const struct dfw_addr *address = &config->addresses[i];
 		const uint8_t bits = config->address_bits[i];
 
@@ -147,20 +148,20 @@ static json_t *addresses_json(const struct vport *vport, enum address_source sou
 	return list;
 }
 
-static json_t *vlans_json(const struct vport *vport)
+static json_t *vlans_json(const struct shown_vport *vport)
 {
-	const struct dfw_port_config *config = &vport->view.config;
+	const struct dfw_vport_config *config = &vport->view.config;
 	json_t *list;
 
 	if (!vport->realised)
 		return json_deep_copy(json_object_get(vport->stored, "vlans"));
 	list = json_array();
-	for (uint32_t i = 0; i < config->nr_vlans && i < DFW_PORT_VLANS; i++)
+	for (uint32_t i = 0; i < config->nr_vlans && i < DFW_VPORT_VLANS; i++)
 		json_array_append_new(list, json_integer(config->vlans[i]));
 	return list;
 }
 
-static json_t *uuid_json(const struct vport *vport)
+static json_t *uuid_json(const struct shown_vport *vport)
 {
 	char text[UUID_TEXT_LEN];
 
@@ -182,23 +183,23 @@ static json_t *or_empty(json_t *json, json_t *empty)
 	return json;
 }
 
-static json_int_t vport_epoch(const struct vport *vport)
+static json_int_t vport_epoch(const struct shown_vport *vport)
 {
 	return vport->realised ? (json_int_t)vport->view.config.epoch
 			       : json_number(vport->stored, "epoch");
 }
 
-bool vport_ready(const struct vport *vport)
+bool vport_ready(const struct shown_vport *vport)
 {
-	return vport->realised && (vport->view.config.flags & DFW_PORT_READY);
+	return vport->realised && (vport->view.config.flags & DFW_VPORT_READY);
 }
 
-bool vport_held(const struct vport *vport)
+bool vport_held(const struct shown_vport *vport)
 {
-	return vport->realised && (vport->view.config.flags & DFW_PORT_HELD);
+	return vport->realised && (vport->view.config.flags & DFW_VPORT_HELD);
 }
 
-json_int_t vport_adopts_seconds(const struct vport *vport)
+json_int_t vport_adopts_seconds(const struct shown_vport *vport)
 {
 	const uint64_t until = vport->view.state.adopts_until_ns, now = monotonic_ns();
 
@@ -207,7 +208,7 @@ json_int_t vport_adopts_seconds(const struct vport *vport)
 }
 
 /* Adds the fields from dfwd's file; null if the vport is not in it. */
-static void add_stored(json_t *json, const struct vport *vport)
+static void add_stored(json_t *json, const struct shown_vport *vport)
 {
 	static const char *const keys[] = {"dev", "profile", "share", "pattern"};
 
@@ -219,7 +220,7 @@ static void add_stored(json_t *json, const struct vport *vport)
 		or_empty(json_deep_copy(json_object_get(vport->stored, "tags")), json_object()));
 }
 
-static void add_identity(json_t *json, const struct vport *vport)
+static void add_identity(json_t *json, const struct shown_vport *vport)
 {
 	json_object_set_new(json, "macs", or_empty(macs_json(vport), json_array()));
 	json_object_set_new(json, "ips",
@@ -239,7 +240,7 @@ static void add_identity(json_t *json, const struct vport *vport)
 }
 
 /* Adds the fields from the kernel; null if the vport is not in it. */
-static void add_kernel(json_t *json, const struct vport *vport)
+static void add_kernel(json_t *json, const struct shown_vport *vport)
 {
 	const struct view_vport *view = &vport->view;
 	const struct {
@@ -263,7 +264,7 @@ static void add_kernel(json_t *json, const struct vport *vport)
 }
 
 /* Fields of <lib/vport.h> that have no place above. */
-static void add_others(json_t *json, const struct vport *vport)
+static void add_others(json_t *json, const struct shown_vport *vport)
 {
 	for (size_t i = 0; i < nr_vport_fields; i++) {
 		const char *key = vport_fields[i].key;
@@ -275,7 +276,7 @@ static void add_others(json_t *json, const struct vport *vport)
 	}
 }
 
-json_t *vport_json(const struct vport *vport)
+json_t *vport_json(const struct shown_vport *vport)
 {
 	json_t *json = json_pack("{s:s}", "name", vport->name);
 

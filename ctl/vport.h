@@ -11,7 +11,7 @@
 #include "view.h"
 
 /* A vport: as dfwd keeps it on disk, and as the kernel has it. One of the two may be missing. */
-struct vport {
+struct shown_vport {
 	const char *name;
 	const json_t *stored; /* borrowed */
 	struct view_vport view;
@@ -23,18 +23,19 @@ enum exit_status vports_stored(const struct invocation *call, json_t **stored);
 
 /* Looks up a vport in the kernel and in `stored`, which must outlive *vport. -ENOENT: it is in
  * neither, or no bpffs is mounted. */
-int vport_read(const char *instance, const char *name, const json_t *stored, struct vport *vport);
+int vport_read(const char *instance, const char *name, const json_t *stored,
+	       struct shown_vport *vport);
 
 /* A policy is realised for it. */
-bool vport_ready(const struct vport *vport);
+bool vport_ready(const struct shown_vport *vport);
 
 /* It denies everything until a move has ended. */
-bool vport_held(const struct vport *vport);
+bool vport_held(const struct shown_vport *vport);
 /* Seconds for which the vport still picks up connections older than itself. */
-json_int_t vport_adopts_seconds(const struct vport *vport);
+json_int_t vport_adopts_seconds(const struct shown_vport *vport);
 
 /* "enforcing", "no policy", ... and the colour to say it in. */
-const char *vport_state(const struct vport *vport, enum color *color);
+const char *vport_state_text(const struct shown_vport *vport, enum color *color);
 
 /* The arguments of the request vport-add from the options of `vport add`. Complains. */
 enum exit_status vport_arguments(const struct invocation *call, json_t *arguments);
@@ -47,6 +48,6 @@ enum exit_status vport_lines(const struct invocation *call, const char *file, ch
 void vports_tell_applied(const struct invocation *call, const json_t *result);
 
 /* Returns the object that `vport show -j` prints. */
-json_t *vport_json(const struct vport *vport);
+json_t *vport_json(const struct shown_vport *vport);
 
 #endif

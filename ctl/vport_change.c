@@ -188,7 +188,7 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	const char *name = given_argument(call);
 	/* The reply has the vport's entry of vports.json, so the whole file need not be read. */
 	_cleanup_json_ json_t *stored = json_pack("{s:O?}", name, result);
-	struct vport vport;
+	struct shown_vport vport;
 	enum color color;
 	int r;
 
@@ -200,12 +200,12 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	if (call->json)
 		return print_json(with_changed(vport_json(&vport), changed));
 	printf("vport %s %s: %s\n", name, changed ? what : "unchanged",
-	       vport_state(&vport, &color));
+	       vport_state_text(&vport, &color));
 	if (changed && strcmp(what, "added") == 0 && vport_adopts_seconds(&vport))
 		printf("its VM runs already: for %lld s the vport adopts connections that the "
 		       "policy allows%s\n",
 		       (long long)vport_adopts_seconds(&vport),
-		       vport.view.config.flags & DFW_PORT_READY
+		       vport.view.config.flags & DFW_VPORT_READY
 			       ? ""
 			       : ", once there is one: `dfwctl policy apply FILE`");
 	if (opened)

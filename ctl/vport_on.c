@@ -17,7 +17,7 @@
 /* Finds the vport of each device; a name is empty if there is none. Retries until each device has
  * one, or until `wait_ns` (CLOCK_MONOTONIC). Returns 0 or a negative errno. */
 static int find_all(const struct invocation *call, uint64_t wait_ns,
-		    char (*names)[DFW_PORT_NAME_LEN], size_t *missing)
+		    char (*names)[DFW_VPORT_NAME_LEN], size_t *missing)
 {
 	for (;;) {
 		*missing = 0;
@@ -35,7 +35,8 @@ static int find_all(const struct invocation *call, uint64_t wait_ns,
 	}
 }
 
-static enum exit_status print_found(const struct invocation *call, char (*names)[DFW_PORT_NAME_LEN])
+static enum exit_status print_found(const struct invocation *call,
+				    char (*names)[DFW_VPORT_NAME_LEN])
 {
 	static const struct column columns[] = {COLUMN("DEVICE"), COLUMN("VPORT")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
@@ -58,7 +59,8 @@ static enum exit_status print_found(const struct invocation *call, char (*names)
 enum exit_status run_vport_on(const struct invocation *call)
 {
 	const char *wait = given_value(call, "--wait");
-	_cleanup_free_ char(*names)[DFW_PORT_NAME_LEN] = calloc(call->nr_arguments, sizeof(*names));
+	_cleanup_free_ char(*names)[DFW_VPORT_NAME_LEN] =
+		calloc(call->nr_arguments, sizeof(*names));
 	uint64_t end = monotonic_ns() + (uint64_t)((wait ? seconds_value(wait) : 0) * 1e9);
 	enum exit_status status;
 	size_t missing;

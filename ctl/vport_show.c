@@ -67,11 +67,11 @@ static void vport_cells(struct table *table, const json_t *json, const char *sta
 	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "share"));
 }
 
-static void print_row(struct table *table, const struct vport *vport)
+static void print_row(struct table *table, const struct shown_vport *vport)
 {
 	_cleanup_json_ json_t *json = vport_json(vport);
 	enum color color;
-	const char *state = vport_state(vport, &color);
+	const char *state = vport_state_text(vport, &color);
 
 	table_cell(table, COLOR_BOLD, "%s", vport->name);
 	vport_cells(table, json, state, color);
@@ -89,7 +89,7 @@ static void print_labelled(struct table *table, const char *label, const char *v
 }
 
 /* Returns a held vport's entry in dfwd's status. NULL: it has none, or dfwd is not running. */
-static json_t *held_told(const struct invocation *call, const struct vport *vport)
+static json_t *held_told(const struct invocation *call, const struct shown_vport *vport)
 {
 	_cleanup_json_ json_t *reply = NULL;
 	const json_t *entry;
@@ -114,7 +114,7 @@ static void print_held(struct table *table, const json_t *told)
 	print_labelled(table, "  since", json_text(told, "why"), COLOR_NONE);
 }
 
-static enum exit_status show_json(const struct invocation *call, const struct vport *vport)
+static enum exit_status show_json(const struct invocation *call, const struct shown_vport *vport)
 {
 	_cleanup_json_ json_t *told = held_told(call, vport);
 	json_t *json = vport_json(vport);
@@ -124,7 +124,8 @@ static enum exit_status show_json(const struct invocation *call, const struct vp
 	return print_json(json);
 }
 
-static enum exit_status print_details(const struct invocation *call, const struct vport *vport)
+static enum exit_status print_details(const struct invocation *call,
+				      const struct shown_vport *vport)
 {
 	static const struct column columns[] = {{}, {}};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
@@ -138,7 +139,7 @@ static enum exit_status print_details(const struct invocation *call, const struc
 	_cleanup_free_ char *tags = joined_tags(json_object_get(json, "tags"));
 	_cleanup_json_ json_t *told = held_told(call, vport);
 	enum color color;
-	const char *state = vport_state(vport, &color);
+	const char *state = vport_state_text(vport, &color);
 
 	if (!table || !json)
 		return no_memory();
@@ -196,7 +197,7 @@ static enum exit_status list_vports_json(const struct invocation *call, const ch
 					 size_t nr, const json_t *stored)
 {
 	struct json_stream stream = {};
-	struct vport vport;
+	struct shown_vport vport;
 
 	for (size_t i = 0; i < nr; i++) {
 		int r = vport_read(call->instance, names[i], stored, &vport);
@@ -217,7 +218,7 @@ static enum exit_status list_table(const struct invocation *call, const char **n
 		COLUMN("TAGS"), COLUMN("PROFILE"), COLUMN("SHARE"), NUMBERS("FLOWS"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	struct vport vport;
+	struct shown_vport vport;
 
 	if (!table)
 		return no_memory();
@@ -325,7 +326,7 @@ enum exit_status run_vport_show(const struct invocation *call)
 	_cleanup_json_ json_t *stored = NULL;
 	const char *name = given_argument(call);
 	enum exit_status status = vports_stored(call, &stored);
-	struct vport vport;
+	struct shown_vport vport;
 	int r;
 
 	if (status != EXIT_DONE)

@@ -35,7 +35,7 @@ static bool is_enforced(const struct survey_vport *vport)
 {
 	const uint32_t flags = vport->config.flags;
 
-	return vport->has_device && (flags & DFW_PORT_READY) && !(flags & DFW_PORT_HELD);
+	return vport->has_device && (flags & DFW_VPORT_READY) && !(flags & DFW_VPORT_HELD);
 }
 
 static void print_attached(FILE *out, const struct survey_vport *vport)

@@ -107,6 +107,7 @@ for series in 6.1 6.12; do
         -kernel boot/vmlinuz-"$series".* -append 'console=ttyS0 quiet panic=-1' </dev/null |
         tr -d '\r' | sed -n "s/^put/$series/p"
 done | tee out
-[[ $(grep -c ': Success$' out) == 5 ]] && grep -qx '6.1 struct, no BTF: Invalid argument' out && exit
-echo "Linux compares inner maps differently now"
-exit 1
+if [[ $(grep -c ': Success$' out) != 5 ]] || ! grep -q '^6.1 struct, no BTF: Invalid arg' out; then
+    echo "Linux compares inner maps differently now"
+    exit 1
+fi

@@ -12,7 +12,7 @@
 #include <jansson.h>
 
 #include <dfw/event.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 #include <dfw/ruleset.h>
 
 #include "view.h"
@@ -23,7 +23,7 @@
 struct drop_record {
 	uint64_t sequence; /* from 1 on; 0: none, or it is being written */
 	int64_t time_us;   /* since 1970, UTC */
-	char vport[DFW_PORT_NAME_LEN];
+	char vport[DFW_VPORT_NAME_LEN];
 	char rule[DFW_RULE_NAME_LEN]; /* "": none was asked */
 	struct dfw_packet_event packet;
 };

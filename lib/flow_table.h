@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include <dfw/flow.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 /* Tables of flows (bpf/table.h, bpf/overflow.h) as user space sees them. `table` is a descriptor of
  * a vport's `flows` or `half_open`, and `more` one of its `more_flows`. Functions return 0 or a

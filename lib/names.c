@@ -130,7 +130,7 @@ int instance_name_check(const char *name)
 }
 
 /* No dots: bpffs keeps such names for itself and refuses them with EPERM. */
-bool port_name_valid(const char *name)
+bool vport_name_valid(const char *name)
 {
-	return name_valid_with(name, "_-:", DFW_PORT_NAME_LEN);
+	return name_valid_with(name, "_-:", DFW_VPORT_NAME_LEN);
 }

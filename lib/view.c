@@ -54,7 +54,7 @@ static int read_names(const char *path, char ***names, size_t *nr)
 		return errno == ENOENT ? 0 : errno == EACCES ? -EPERM : -errno;
 	while ((entry = readdir(dir))) {
 		/* dfwd makes a vport's folder under a name that begins with '.' and renames it. */
-		if (!port_name_valid(entry->d_name))
+		if (!vport_name_valid(entry->d_name))
 			continue;
 		r = names_add(names, nr, entry->d_name);
 		if (r < 0)
@@ -139,7 +139,7 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 	_cleanup_close_ int state_fd = -1;
 	struct view_vport read = {};
 	uint32_t bank;
-	int r = vport_config(instance, name, &read.config, &bank);
+	int r = vport_read_config(instance, name, &read.config, &bank);
 
 	if (r < 0)
 		return r;
@@ -157,29 +157,30 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 	return 0;
 }
 
-static int find_vport_slot(const char *instance, uint32_t slot, char name[DFW_PORT_NAME_LEN])
+static int find_vport_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN])
 {
 	char **names = NULL;
 	size_t nr = 0;
 	int r = view_vports(instance, &names, &nr);
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		struct dfw_port_config config;
+		struct dfw_vport_config config;
 		uint32_t bank;
 
 		/* Skip a vport that is being removed. */
-		if (vport_config(instance, names[i], &config, &bank) < 0 || config.slot != slot)
+		if (vport_read_config(instance, names[i], &config, &bank) < 0 ||
+		    config.slot != slot)
 			continue;
 		r = is_enforcing(instance, names[i], slot);
 		if (r > 0)
-			snprintf(name, DFW_PORT_NAME_LEN, "%s", names[i]);
+			snprintf(name, DFW_VPORT_NAME_LEN, "%s", names[i]);
 		break;
 	}
 	names_free(names, nr);
 	return r < 0 ? r : name[0] ? 0 : -ENOENT;
 }
 
-int view_device(const char *instance, uint32_t ifindex, char name[DFW_PORT_NAME_LEN])
+int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN])
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
 	uint32_t slot;
@@ -209,7 +210,7 @@ int view_counters(const char *instance, const char *vport,
 
 	if (cpus < 0)
 		return cpus;
-	if (!port_name_valid(vport))
+	if (!vport_name_valid(vport))
 		return -ENOENT;
 	fd = vport_map_open(instance, vport, "counters", sizeof(*parts));
 	if (fd < 0)

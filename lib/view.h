@@ -15,7 +15,7 @@
 #include <dfw/flow.h>
 #include <dfw/maps.h>
 #include <dfw/path.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
@@ -24,8 +24,8 @@
 /* Checks the argument of -i: letters, digits, '_' and '-'. */
 bool instance_name_valid(const char *name);
 int instance_name_check(const char *name); /* for the option -i: 0, or -EINVAL by fail() */
-/* See DFW_PORT_NAME_LEN. */
-bool port_name_valid(const char *name);
+/* See DFW_VPORT_NAME_LEN. */
+bool vport_name_valid(const char *name);
 
 /* "/sys/fs/bpf/dfw/INSTANCE/PART" (PART may be NULL). Returns `path`, which has room for
  * PATH_MAX. */
@@ -34,8 +34,8 @@ const char *pin_path(const char *instance, const char *part, char *path);
 const char *pin_vport_path(const char *instance, const char *vport, const char *part, char *path);
 
 struct view_vport {
-	struct dfw_port_config config;
-	struct dfw_port_state state;
+	struct dfw_vport_config config;
+	struct dfw_vport_state state;
 	bool enforcing; /* both links are pinned */
 };
 
@@ -47,7 +47,7 @@ int view_vports(const char *instance, char ***names, size_t *nr);
 void names_free(char **names, size_t nr);
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
 /* The vport that is enforced on the device of this index. -ENOENT: none is, and *name is empty. */
-int view_device(const char *instance, uint32_t ifindex, char name[DFW_PORT_NAME_LEN]);
+int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN]);
 
 /* Sums over CPUs. */
 int view_counters(const char *instance, const char *vport,

@@ -90,7 +90,7 @@ static int walk_table(const char *instance, const char *vport, const char *pin,
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,
 	       int (*each)(const struct view_flow *flow, void *data), void *data)
 {
-	struct dfw_port_config config;
+	struct dfw_vport_config config;
 	uint32_t bank;
 	struct filtered_walk walk = {
 		.filter = filter,
@@ -98,7 +98,7 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 		.each = each,
 		.data = data,
 	};
-	int r = vport_config(instance, vport, &config, &bank);
+	int r = vport_read_config(instance, vport, &config, &bank);
 
 	if (r < 0)
 		return r;

@@ -236,7 +236,7 @@ static int revision_in_force(const char *instance, struct dfw_revision *revision
 
 /* Reads the map that the datapath uses. The vport's own pin may lag behind a flip. */
 static int config_in_force(const char *instance, uint32_t slot, uint32_t bank,
-			   struct dfw_port_config *config)
+			   struct dfw_vport_config *config)
 {
 	_cleanup_close_ int outer = instance_map_open(instance, "configs", sizeof(uint32_t));
 	_cleanup_close_ int fd = -1;
@@ -247,15 +247,15 @@ static int config_in_force(const char *instance, uint32_t slot, uint32_t bank,
 	return fd < 0 ? fd : array_read(fd, 0, config);
 }
 
-int vport_config(const char *instance, const char *vport, struct dfw_port_config *config,
-		 uint32_t *bank)
+int vport_read_config(const char *instance, const char *vport, struct dfw_vport_config *config,
+		      uint32_t *bank)
 {
 	_cleanup_close_ int fd = -1;
-	struct dfw_port_config active;
+	struct dfw_vport_config active;
 	struct dfw_revision revision;
 	int r;
 
-	if (!port_name_valid(vport))
+	if (!vport_name_valid(vport))
 		return -ENOENT;
 	r = revision_in_force(instance, &revision);
 	if (r < 0)

@@ -28,8 +28,8 @@ int array_read(int fd, uint32_t index, void *value);
 int map_each(int fd, int (*each)(const void *key, const void *value, void *data), void *data);
 
 /* Reads the vport's active configuration and the number of its bank. */
-int vport_config(const char *instance, const char *vport, struct dfw_port_config *config,
-		 uint32_t *bank);
+int vport_read_config(const char *instance, const char *vport, struct dfw_vport_config *config,
+		      uint32_t *bank);
 
 /* CLOCK_MONOTONIC in nanoseconds: the clock of the datapath's times. */
 uint64_t monotonic_ns(void);

@@ -112,9 +112,9 @@ static int read_vport_rules(const char *instance, const char *vport, enum dfw_di
 {
 	_cleanup_free_ struct view_rule *read = NULL;
 	struct rules_reader reader;
-	struct dfw_port_config config;
+	struct dfw_vport_config config;
 	uint32_t bank;
-	int r = vport_config(instance, vport, &config, &bank);
+	int r = vport_read_config(instance, vport, &config, &bank);
 
 	if (r < 0)
 		return r;
@@ -122,7 +122,7 @@ static int read_vport_rules(const char *instance, const char *vport, enum dfw_di
 	*nr = 0;
 	memset(header, 0, sizeof(*header));
 	/* No policy yet: everything drops, and no rule did it. */
-	if (!(config.flags & DFW_PORT_READY))
+	if (!(config.flags & DFW_VPORT_READY))
 		return 0;
 	r = read_header(instance, config.ruleset[direction], header);
 	if (r < 0)

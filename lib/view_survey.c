@@ -81,7 +81,7 @@ static int keep_device(const void *key, const void *value, void *data)
 
 	(void)key;
 	memcpy(&slot, value, sizeof(slot));
-	if (slot < DFW_MAX_PORTS)
+	if (slot < DFW_MAX_VPORTS)
 		devices[slot] = true;
 	return 0;
 }
@@ -90,7 +90,7 @@ static int read_devices(const char *instance, struct pin_survey *survey)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
 
-	survey->devices = calloc(DFW_MAX_PORTS, sizeof(*survey->devices));
+	survey->devices = calloc(DFW_MAX_VPORTS, sizeof(*survey->devices));
 	return fd < 0 ? fd : survey->devices ? map_each(fd, keep_device, survey->devices) : -ENOMEM;
 }
 
@@ -109,13 +109,13 @@ static int survey_begin(const char *instance, struct pin_survey *survey)
 	survey->parts = calloc((size_t)survey->cpus, sizeof(*survey->parts));
 	r = survey->parts ? read_devices(instance, survey) : -ENOMEM;
 	if (r == 0)
-		r = read_ids(instance, "configs", DFW_MAX_PORTS * DFW_BANKS,
-			     sizeof(struct dfw_port_config), &survey->configs);
+		r = read_ids(instance, "configs", DFW_MAX_VPORTS * DFW_BANKS,
+			     sizeof(struct dfw_vport_config), &survey->configs);
 	if (r == 0)
-		r = read_ids(instance, "states", DFW_MAX_PORTS, sizeof(struct dfw_port_state),
+		r = read_ids(instance, "states", DFW_MAX_VPORTS, sizeof(struct dfw_vport_state),
 			     &survey->states);
 	if (r == 0)
-		r = read_ids(instance, "counters", DFW_MAX_PORTS,
+		r = read_ids(instance, "counters", DFW_MAX_VPORTS,
 			     sizeof(struct dfw_direction_counters), &survey->counters);
 	return r;
 }
@@ -179,12 +179,12 @@ static int read_surveyed_vports(const struct pin_survey *survey, struct survey_v
 	_cleanup_free_ struct survey_vport *list = NULL;
 	size_t room = 0, taken = 0;
 
-	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++)
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
 		room += survey->configs.ids[slot * DFW_BANKS + survey->bank] != 0;
 	list = calloc(room + 1, sizeof(*list));
 	if (!list)
 		return -ENOMEM;
-	for (uint32_t slot = 0; slot < DFW_MAX_PORTS && taken < room; slot++) {
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS && taken < room; slot++) {
 		int r = read_surveyed_vport(survey, slot, &list[taken]);
 
 		if (r == 0)

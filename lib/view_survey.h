@@ -10,8 +10,8 @@
 struct survey_vport {
 	const char *name; /* valid until the survey is freed */
 	bool has_device;
-	struct dfw_port_config config;
-	struct dfw_port_state state;
+	struct dfw_vport_config config;
+	struct dfw_vport_state state;
 	struct dfw_direction_counters counters[DFW_DIRECTIONS]; /* sums over CPUs */
 };
 

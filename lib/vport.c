@@ -67,10 +67,10 @@ struct vport_spec *spec_copy(const struct vport_spec *spec)
 
 int spec_set_name(struct vport_spec *spec, const char *name)
 {
-	if (!name || !port_name_valid(name))
+	if (!name || !vport_name_valid(name))
 		return wrong("name \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
 			     "of a vport",
-			     name ? name : "", DFW_PORT_NAME_LEN - 1);
+			     name ? name : "", DFW_VPORT_NAME_LEN - 1);
 	if (strchr(name, '.'))
 		return wrong("name \"%s\": bpffs takes no names with a dot", name);
 	strcpy(spec->name, name);
@@ -113,11 +113,11 @@ static int read_share(const json_t *json, void *place)
 {
 	const char *share = json_string_value(json);
 
-	if (!share || (share[0] && !port_name_valid(share)))
+	if (!share || (share[0] && !vport_name_valid(share)))
 		return wrong(
 			"share \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
 			"of a share group",
-			share ? share : "", DFW_PORT_NAME_LEN - 1);
+			share ? share : "", DFW_VPORT_NAME_LEN - 1);
 	strcpy(place, share);
 	return 0;
 }
@@ -131,7 +131,7 @@ static int read_mac(const json_t *json, void *place)
 {
 	static const uint8_t none[6];
 	const char *text = json_string_value(json);
-	struct dfw_port_mac *mac = place;
+	struct dfw_vport_mac *mac = place;
 
 	if (!text || mac_parse(text, mac->bytes) < 0)
 		return wrong("mac \"%s\": not a MAC address, which would be like 52:54:00:12:34:56",
@@ -147,7 +147,7 @@ static json_t *mac_json(const void *mac)
 {
 	char text[MAC_TEXT_LEN];
 
-	return json_string(mac_format(((const struct dfw_port_mac *)mac)->bytes, text));
+	return json_string(mac_format(((const struct dfw_vport_mac *)mac)->bytes, text));
 }
 
 static bool addr_is_unicast(const struct dfw_addr *addr)
@@ -229,7 +229,7 @@ static const struct vport_kind kind_share = {.read = read_share, .json = text_js
 static const struct vport_kind kind_mac = {
 	.noun = "mac",
 	.plural = "MACs",
-	.bytes = sizeof(struct dfw_port_mac),
+	.bytes = sizeof(struct dfw_vport_mac),
 	.wire_bytes = 6,
 	.read = read_mac,
 	.json = mac_json,
@@ -338,7 +338,7 @@ static size_t nr_claimed(const struct vport_spec *spec)
 /* False: it is there already, or no room is left. */
 static bool add_spec_address(struct vport_spec *spec, const struct dfw_addr *addr)
 {
-	if (spec->nr_addresses + spec->nr_prefixes == DFW_PORT_ADDRESSES || spec_has(spec, addr))
+	if (spec->nr_addresses + spec->nr_prefixes == DFW_VPORT_ADDRESSES || spec_has(spec, addr))
 		return false;
 	spec->addresses[spec->nr_addresses++] = *addr;
 	return true;
@@ -346,7 +346,7 @@ static bool add_spec_address(struct vport_spec *spec, const struct dfw_addr *add
 
 static void add_prefix(struct vport_spec *spec, const struct vport_address *address)
 {
-	if (spec->nr_prefixes == DFW_PORT_ADDRESSES)
+	if (spec->nr_prefixes == DFW_VPORT_ADDRESSES)
 		return;
 	spec->prefixes[spec->nr_prefixes++] = (struct policy_prefix){
 		.address = address->address,
@@ -645,8 +645,8 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 		r = change_tags(spec, changes);
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
 		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
-	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_PORT_ADDRESSES)
-		r = wrong("ips: a vport has at most %d addresses", DFW_PORT_ADDRESSES);
+	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)
+		r = wrong("ips: a vport has at most %d addresses", DFW_VPORT_ADDRESSES);
 	if (r == 0)
 		spec_settle(spec);
 	return r;

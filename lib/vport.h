@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_VPORT_H
-#define DFW_VPORT_H
+#ifndef DFW_LIB_VPORT_H
+#define DFW_LIB_VPORT_H
 
 #include <net/if.h>
 #include <stdbool.h>
@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "policy/policy.h"
 #include "util.h"
@@ -63,28 +63,28 @@ struct vport_address {
 };
 
 struct vport_spec {
-	char name[DFW_PORT_NAME_LEN];
+	char name[DFW_VPORT_NAME_LEN];
 	char dev[IF_NAMESIZE];
-	struct dfw_port_mac macs[DFW_PORT_MACS];
+	struct dfw_vport_mac macs[DFW_VPORT_MACS];
 	size_t nr_macs;
-	struct vport_address ips[DFW_PORT_ADDRESSES]; /* set by the operator */
+	struct vport_address ips[DFW_VPORT_ADDRESSES]; /* set by the operator */
 	size_t nr_ips;
-	struct vport_address shared_ips[DFW_PORT_ADDRESSES]; /* other vports have them, too */
+	struct vport_address shared_ips[DFW_VPORT_ADDRESSES]; /* other vports have them, too */
 	size_t nr_shared_ips;
-	struct dfw_addr learned[DFW_PORT_ADDRESSES]; /* in the order in which they came */
+	struct dfw_addr learned[DFW_VPORT_ADDRESSES]; /* in the order in which they came */
 	size_t nr_learned;
 	/* The exclusive addresses: those of `ips`, those that spec_settle derives, `learned`. */
-	struct dfw_addr addresses[DFW_PORT_ADDRESSES];
+	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 	size_t nr_addresses;
 	/* The addresses that others may share: the prefixes of `ips`, and `shared_ips`. */
-	struct policy_prefix prefixes[DFW_PORT_ADDRESSES];
+	struct policy_prefix prefixes[DFW_VPORT_ADDRESSES];
 	size_t nr_prefixes;
-	uint16_t vlans[DFW_PORT_VLANS];
+	uint16_t vlans[DFW_VPORT_VLANS];
 	size_t nr_vlans;
 	struct policy_tag tags[SPEC_TAGS]; /* malloc'd strings */
 	size_t nr_tags;
 	char profile[SPEC_PROFILE_LEN];
-	char share[DFW_PORT_NAME_LEN]; /* its share group, "": none */
+	char share[DFW_VPORT_NAME_LEN]; /* its share group, "": none */
 	uint8_t uuid[16];
 	uint64_t epoch;
 	bool arriving; /* made for an unfinished move; denies until the move ends */
@@ -170,7 +170,7 @@ struct vport_kind {
 
 /* An element of any list. */
 union vport_element {
-	struct dfw_port_mac mac;
+	struct dfw_vport_mac mac;
 	struct vport_address address;
 	uint16_t vlan;
 };

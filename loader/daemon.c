@@ -22,7 +22,7 @@
 #include "loader/change/sweep.h"
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
-#include "loader/change/vports.h"
+#include "loader/change/vport_editor.h"
 #include "loader/kernel/attach.h"
 #include "loader/kernel/former.h"
 #include "loader/realise/adopt.h"
@@ -46,49 +46,49 @@
 /* Gives each part the other parts that it uses. */
 static void connect_parts(struct dfwd *d)
 {
-	d->ports.instance = &d->instance;
-	d->ports.object = &d->object;
-	d->ports.hooks = &d->hooks;
-	d->ports.former = &d->takeover.former;
-	d->ports.uplinks = d->uplinks.list;
+	d->vports.instance = &d->instance;
+	d->vports.object = &d->object;
+	d->vports.hooks = &d->hooks;
+	d->vports.former = &d->takeover.former;
+	d->vports.uplinks = d->uplinks.list;
 	d->events.instance = &d->instance;
 	d->events.object = &d->object;
-	d->events.ports = &d->ports;
+	d->events.vports = &d->vports;
 	d->realised.instance = &d->instance;
 	d->realised.object = &d->object;
-	d->realised.ports = &d->ports;
+	d->realised.vports = &d->vports;
 	d->realised.events = &d->events;
 	d->realised.store = &d->policies.store;
 	d->sweep.instance = &d->instance;
 	d->sweep.object = &d->object;
-	d->sweep.ports = &d->ports;
+	d->sweep.vports = &d->vports;
 	d->takeover.instance = &d->instance;
 	d->takeover.object = &d->object;
 	d->takeover.hooks = &d->hooks;
-	d->takeover.ports = &d->ports;
+	d->takeover.vports = &d->vports;
 	d->bridges.object = &d->object;
-	d->bridges.ports = &d->ports;
+	d->bridges.vports = &d->vports;
 	d->bridge_guard.instance = &d->instance;
-	d->bridge_guard.ports = &d->ports;
+	d->bridge_guard.vports = &d->vports;
 	d->bridge_guard.bridges = &d->bridges;
 	d->uplinks.instance = &d->instance;
 	d->uplinks.object = &d->object;
 	d->uplinks.hooks = &d->hooks;
-	d->uplinks.ports = &d->ports;
+	d->uplinks.vports = &d->vports;
 	d->uplinks.events = &d->events;
 	d->uplinks.bridges = &d->bridges;
 	d->enforcer.hooks = &d->hooks;
-	d->enforcer.ports = &d->ports;
+	d->enforcer.vports = &d->vports;
 	d->enforcer.events = &d->events;
 	d->enforcer.bridges = &d->bridges;
 	d->policies.instance = &d->instance;
 	d->policies.realised = &d->realised;
 	d->learn.object = &d->object;
-	d->learn.ports = &d->ports;
+	d->learn.vports = &d->vports;
 	d->learn.realised = &d->realised;
 	d->editor.instance = &d->instance;
 	d->editor.object = &d->object;
-	d->editor.ports = &d->ports;
+	d->editor.vports = &d->vports;
 	d->editor.events = &d->events;
 	d->editor.realised = &d->realised;
 	d->editor.bridges = &d->bridges;
@@ -96,9 +96,9 @@ static void connect_parts(struct dfwd *d)
 	d->editor.enforcer = &d->enforcer;
 	d->guard.instance = &d->instance;
 	d->guard.hooks = &d->hooks;
-	d->guard.ports = &d->ports;
+	d->guard.vports = &d->vports;
 	d->guard.editor = &d->editor;
-	d->devices.ports = &d->ports;
+	d->devices.vports = &d->vports;
 	d->devices.enforcer = &d->enforcer;
 	d->devices.uplinks = &d->uplinks;
 	d->devices.editor = &d->editor;
@@ -112,12 +112,12 @@ static int upgrade(struct dfwd *d)
 
 	if (!d->object.adopted)
 		return 0;
-	r = attach_upgrade(&d->hooks, d->ports.list, d->ports.nr);
+	r = attach_upgrade(&d->hooks, d->vports.list, d->vports.nr);
 	if (r < 0)
 		return r;
 	r = uplinks_upgrade(&d->uplinks);
 	if (r < 0)
-		attach_go_back(&d->hooks, d->ports.list, d->ports.nr);
+		attach_go_back(&d->hooks, d->vports.list, d->vports.nr);
 	return r < 0 ? r : object_pin_programs(&d->object);
 }
 
@@ -133,7 +133,7 @@ static int start_kernel(struct dfwd *d)
 	if (r < 0)
 		return r;
 	guard_shut(&d->guard);
-	r = object_open(&d->object, d->instance.name, ports_fit, former_finish);
+	r = object_open(&d->object, d->instance.name, vports_fit, former_finish);
 	if (r < 0)
 		refusal_tell(&d->object, d->instance.state_dir, r);
 	else
@@ -147,17 +147,17 @@ static int start_kernel(struct dfwd *d)
 
 /* Enforces every known device before the policy is read; new vports deny. So a start that fails on
  * a damaged file leaves no device open. */
-static int start_ports(struct dfwd *d)
+static int start_vports(struct dfwd *d)
 {
-	int r = ports_restore(&d->realised);
+	int r = vports_restore(&d->realised);
 
 	if (r < 0)
 		return r;
 	r = takeover_hold(&d->takeover);
 	if (r < 0)
 		return r;
-	ports_remove_strangers(&d->realised);
-	guard_ports(&d->guard);
+	vports_remove_strangers(&d->realised);
+	guard_vports(&d->guard);
 	r = uplinks_restore(&d->uplinks);
 	if (r == 0)
 		guard_matching(&d->guard);
@@ -173,7 +173,7 @@ static int start_policy(struct dfwd *d)
 	if (r == 0)
 		r = policies_restore(&d->policies);
 	if (r == 0)
-		r = remote_ports_restore(&d->realised.remote, d->instance.state_dir);
+		r = remote_vports_restore(&d->realised.remote, d->instance.state_dir);
 	return r < 0 ? r : groups_restore(&d->realised);
 }
 
@@ -188,7 +188,7 @@ static int start_devices(struct dfwd *d)
 	if (r == 0)
 		r = devices_scan(&d->devices);
 	if (r == 0)
-		devices_forget_former(&d->ports);
+		devices_forget_former(&d->vports);
 	if (r == 0)
 		r = vports_realise(&d->realised);
 	if (r == 0)
@@ -256,7 +256,7 @@ static void become_ready(struct dfwd *d)
 		return;
 	d->instance.ready = true;
 	notify("READY=1");
-	log_info("ready: %zu vports, policy generation %u%s", d->ports.nr,
+	log_info("ready: %zu vports, policy generation %u%s", d->vports.nr,
 		 d->realised.revision.generation,
 		 d->object.adopted ? ", taken over from the kernel" : "");
 }
@@ -276,13 +276,13 @@ int daemon_start(struct dfwd *d)
 		return fail_errno(r, "%s", d->instance.state_dir);
 	r = start_kernel(d);
 	if (r == 0)
-		r = start_ports(d);
+		r = start_vports(d);
 	if (r == 0)
 		r = start_policy(d);
 	if (r == 0)
 		r = start_devices(d);
 	if (r == 0)
-		rule_history_open(&d->ports);
+		rule_history_open(&d->vports);
 	if (r == 0)
 		r = control_open(d);
 	if (r == 0)
@@ -339,7 +339,7 @@ static void consume(struct dfwd *d)
 {
 	events_consume(&d->events);
 	if (learn_tick(&d->learn))
-		survey(&d->learn, &d->object, d->ports.list, d->ports.nr);
+		survey(&d->learn, &d->object, d->vports.list, d->vports.nr);
 }
 
 static void handle_tick(struct dfwd *d)
@@ -355,16 +355,16 @@ static void handle_tick(struct dfwd *d)
 	realise_tidy(&d->realised);
 	live_tidy(&d->realised.live, &d->object);
 	policies_tick(&d->policies);
-	ports_renew_spare(&d->ports);
+	vports_renew_spare(&d->vports);
 	if (now < d->slow_ns)
 		return;
 	d->slow_ns = now + SECOND_NS;
 	events_tick(&d->events);
 	long_flows_tell(&d->events);
-	rule_history_tick(&d->ports, d->realised.policy);
+	rule_history_tick(&d->vports, d->realised.policy);
 	trace_tick();
 	log_tell_left_out();
-	moves_tick(&d->ports);
+	moves_tick(&d->vports);
 	groups_tick(&d->realised);
 	policies_follow_time(&d->realised);
 	link_macs_update(&d->enforcer.link_macs);
@@ -420,7 +420,7 @@ void daemon_stop(struct dfwd *d)
 {
 	control_close(d);
 	cluster_link_close(d);
-	rule_history_close(&d->ports, d->realised.policy);
+	rule_history_close(&d->vports, d->realised.policy);
 	long_flows_close();
 	trace_close();
 	events_close(&d->events);
@@ -430,15 +430,15 @@ void daemon_stop(struct dfwd *d)
 	bridge_guard_close(&d->bridge_guard);
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
 		free(d->uplinks.list[i]);
-	for (size_t i = 0; i < d->ports.nr; i++)
-		port_free(d->ports.list[i]);
-	free(d->ports.list);
+	for (size_t i = 0; i < d->vports.nr; i++)
+		vport_free(d->vports.list[i]);
+	free(d->vports.list);
 	members_sync(&d->realised.members);
 	members_close(&d->realised.members);
 	live_forget(&d->realised.live);
 	policy_free(d->realised.policy);
 	policies_unstage(&d->policies);
-	remote_ports_free(&d->realised.remote);
+	remote_vports_free(&d->realised.remote);
 	object_close(&d->object);
 	takeover_end(&d->takeover);
 	config_free(&d->instance.config);

@@ -16,11 +16,11 @@ static void learn_from_event(void *learn, const struct event_view *view)
 
 static void see(void *part, const struct event_view *view)
 {
-	struct ports *ports = part;
-	struct port *port = ports->slots[view->event->slot];
+	struct vports *vports = part;
+	struct vport *vport = vports->slots[view->event->slot];
 
-	if (port)
-		moves_seen(ports, port);
+	if (vport)
+		moves_seen(vports, vport);
 }
 
 static const struct listener learning = {
@@ -40,7 +40,7 @@ const struct listening *listeners_of(struct dfwd *d)
 		{&listener_verdict_log, &d->instance},
 		{&listener_drop_log, &d->instance},
 		{&learning, &d->learn},
-		{&moves, &d->ports},
+		{&moves, &d->vports},
 		{&listener_candidate, &d->realised},
 		{&listener_subscribers, &d->instance},
 		{&listener_exporters, &d->instance},

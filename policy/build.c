@@ -184,9 +184,9 @@ bool build_pattern(struct parser *parser, const struct place *place, const char 
 			     pattern);
 		return false;
 	}
-	if (!*pattern || strlen(pattern) >= DFW_PORT_NAME_LEN) {
+	if (!*pattern || strlen(pattern) >= DFW_VPORT_NAME_LEN) {
 		parser_error(parser, place, "the name of a vport is 1 to %d letters long",
-			     DFW_PORT_NAME_LEN - 1);
+			     DFW_VPORT_NAME_LEN - 1);
 		return false;
 	}
 	return true;

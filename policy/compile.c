@@ -12,7 +12,7 @@
 
 /*
  * The compiler's steps, in order:
- *   - Find the vports that each rule selects (vports.c).
+ *   - Find the vports that each rule selects (vport_bitmaps.c).
  *   - Build each vport's list of rules; equal lists are shared.
  *   - Collect the sets that these rules use. A rule in no list of this host gets no sets.
  *   - Derive the classes of addresses and values (address_space.c, value_classes.c).
@@ -129,7 +129,7 @@ static int match_vports(struct compiler *compiler, const struct operand_list *li
 		}
 		if (operand->kind == OPERAND_PREFIX)
 			continue;
-		more = vports_of(&compiler->vport_index, operand);
+		more = vport_bitmap_of(&compiler->vport_index, operand);
 		if (!more)
 			return -ENOMEM;
 		for (size_t word = 0; word < words; word++)
@@ -539,7 +539,7 @@ static int add_group(struct compiler *compiler, const struct group *group)
 
 static int add_vports(struct compiler *compiler, const struct address_set *set)
 {
-	const uint64_t *vports = vports_of(&compiler->vport_index, set->operand);
+	const uint64_t *vports = vport_bitmap_of(&compiler->vport_index, set->operand);
 	int r = 0;
 
 	if (!vports)
@@ -839,8 +839,8 @@ bool compiled_knows(const struct compiled *compiled, const struct group *group)
 static int compile_policy(struct compiler *compiler)
 {
 	size_t again = 0;
-	int r = vports_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
-			    compiler->vports, compiler->nr_vports, &again);
+	int r = vport_bitmaps_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
+				   compiler->vports, compiler->nr_vports, &again);
 
 	if (r == -EEXIST) {
 		vport_error(compiler, compiler->vports[again].name,
@@ -907,7 +907,7 @@ static void release_inputs(struct compiler *compiler)
 	compiler->values_by_content = compiler->sources_by_content = (struct hash_table){};
 	compiler->values = compiler->sources = (struct value_sets){};
 	compiler->classes = (struct classes){};
-	compiler->vport_index = (struct vports){};
+	compiler->vport_index = (struct vport_bitmaps){};
 	for (size_t i = 0; i < compiler->policy->groups.nr; i++)
 		compiler->groups[i].present = (struct set_list){};
 	arena_free(&compiler->scratch);

@@ -12,7 +12,7 @@
 #include "table.h"
 #include "v4_tree.h"
 #include "value_classes.h"
-#include "vports.h"
+#include "vport_bitmaps.h"
 
 #define ANY_SET UINT32_MAX
 
@@ -163,7 +163,7 @@ struct compiler {
 	struct policy_errors *errors;
 	struct arena arena;   /* lasts as long as the tables */
 	struct arena scratch; /* freed after the compile */
-	struct vports vport_index;
+	struct vport_bitmaps vport_index;
 	struct rule_match *matches; /* one for each rule in force, in order */
 	const struct rule **rules;  /* parallel to `matches` */
 	size_t nr_rules;

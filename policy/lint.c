@@ -740,15 +740,16 @@ static int lint_groups(struct linter *linter, size_t nr_vports, const struct pol
 		       size_t nr_members)
 {
 	const struct policy *policy = linter->policy;
-	struct vports vports;
+	struct vport_bitmaps vports;
 	size_t again;
-	int r = vports_init(&vports, &linter->arena, policy, linter->vports, nr_vports, &again);
+	int r = vport_bitmaps_init(&vports, &linter->arena, policy, linter->vports, nr_vports,
+				   &again);
 
 	for (size_t i = 0; i < policy->groups.nr && r == 0; i++) {
 		const struct group *group = policy->groups.items[i];
 		const struct operand operand = {.kind = OPERAND_GROUP,
 						.group = (struct group *)group};
-		const uint64_t *bits = vports_of(&vports, &operand);
+		const uint64_t *bits = vport_bitmap_of(&vports, &operand);
 		bool empty = !group_has_address(group, members, nr_members);
 
 		if (!bits)

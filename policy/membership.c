@@ -2,7 +2,7 @@
 /* Tests whether an address is in a group, one group at a time, for output to people. The datapath
  * uses the compiled tables instead. */
 #include "lib/addr.h"
-#include "vports.h"
+#include "vport_bitmaps.h"
 
 bool policy_group_has(const struct group *group, const struct dfw_addr *address,
 		      const struct policy_vport *vport)

@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "parser.h"
-#include "vports.h"
+#include "vport_bitmaps.h"
 #include "words.h"
 
 struct notes {
 	const struct policy *policy;
 	struct policy_errors *errors;
-	struct vports vports;
+	struct vport_bitmaps vports;
 	struct arena arena;
 	bool no_memory;
 };
@@ -48,7 +48,7 @@ static bool means_nobody(struct notes *notes, const struct operand *operand)
 	if (operand->kind == OPERAND_GROUP &&
 	    (operand->group->has_addresses || !operand->group->members.nr))
 		return false;
-	bits = vports_of(&notes->vports, operand);
+	bits = vport_bitmap_of(&notes->vports, operand);
 	notes->no_memory |= !bits;
 	return bits && !has_bit(notes, bits);
 }
@@ -166,7 +166,7 @@ int policy_notes(const struct policy *policy, const struct policy_vport *vports,
 
 	look_at_defaults(&notes);
 	if (vports)
-		r = vports_init(&notes.vports, &notes.arena, policy, vports, nr, &again);
+		r = vport_bitmaps_init(&notes.vports, &notes.arena, policy, vports, nr, &again);
 	for (size_t i = 0; vports && r == 0 && i < policy->groups.nr; i++)
 		look_at_members(&notes, &policy->groups.items[i]->members);
 	for (size_t i = 0; vports && r == 0 && i < policy->tiers.nr; i++)

@@ -15,7 +15,7 @@
 #include <time.h>
 
 #include <dfw/flow.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 #include <dfw/ruleset.h>
 #include <dfw/types.h>
 

@@ -53,7 +53,7 @@ static void overlay(struct dfw_profile *complete, const struct profile *profile)
 			complete->timeouts_ns[i] = profile->timeouts_ns[i];
 }
 
-/* A missing setting comes from the policy's profile "default", or else from <dfw/port.h>. */
+/* A missing setting comes from the policy's profile "default", or else from <dfw/vport.h>. */
 int profile_complete(const struct policy *policy, const char *name, struct dfw_profile *complete)
 {
 	const struct profile *base = find_profile(policy, "default"), *profile;

@@ -7,7 +7,7 @@
 #include "hash.h"
 #include "rows.h"
 #include "util.h"
-#include "vports.h"
+#include "vport_bitmaps.h"
 
 #define NONE UINT32_MAX
 

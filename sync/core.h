@@ -119,10 +119,10 @@ struct move {
 	uint32_t candidate;
 };
 
-struct sync_port {
+struct core_vport {
 	struct uuid id;
-	uint8_t role;	/* enum port_role */
-	bool attached;	/* the datapath knows it: port_prepare or port_activate */
+	uint8_t role;	/* enum vport_role */
+	bool attached;	/* the datapath knows it: vport_prepare or vport_activate */
 	uint64_t epoch; /* the epoch of the flows that are here */
 	uint64_t fence; /* highest seen; never below epoch */
 	uint8_t *description;
@@ -155,9 +155,9 @@ struct sync_port {
 };
 
 /* Are the flows here a copy of another host's log? */
-static inline bool is_copy(const struct sync_port *port)
+static inline bool is_copy(const struct core_vport *vport)
 {
-	return port->role >= PORT_REPLICA && port->role <= PORT_PULLING;
+	return vport->role >= VPORT_REPLICA && vport->role <= VPORT_PULLING;
 }
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
@@ -215,9 +215,9 @@ struct sync {
 	uint32_t agree;	   /* "equal" answers still needed before the long interval */
 	/* From this time on, a vport without an owner in the registry counts as new. */
 	int64_t ready_ms;
-	struct sync_port **ports; /* by id */
-	size_t nr_ports;
-	size_t ports_room;
+	struct core_vport **vports; /* by id */
+	size_t nr_vports;
+	size_t vports_room;
 	uint32_t last_stream;
 	uint64_t replica_flows;
 	bool shares;	      /* a vport of this host is, or was, in a share group */
@@ -233,23 +233,23 @@ static inline void wake(struct sync *sync, int64_t at)
 	sync->next = earlier(sync->next, at);
 }
 
-static inline void port_wake(struct sync *sync, struct sync_port *port, int64_t at)
+static inline void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at)
 {
-	port->next_ms = earlier(port->next_ms, at);
-	wake(sync, port->next_ms);
+	vport->next_ms = earlier(vport->next_ms, at);
+	wake(sync, vport->next_ms);
 }
 
-/* ports.c */
+/* vport_roles.c */
 void advance(struct sync *sync, int64_t wall);
-struct sync_port *port_find(const struct sync *sync, struct uuid id);
-struct sync_port *port_get(struct sync *sync, struct uuid id); /* NULL: no memory */
-void port_forget(struct sync *sync, struct sync_port *port);   /* frees it */
-int port_describe(struct sync_port *port, struct slice description);
-void port_clear_flows(struct sync *sync, struct sync_port *port);
+struct core_vport *vport_find(const struct sync *sync, struct uuid id);
+struct core_vport *vport_get(struct sync *sync, struct uuid id); /* NULL: no memory */
+void vport_forget(struct sync *sync, struct core_vport *vport);	 /* frees it */
+int vport_describe(struct core_vport *vport, struct slice description);
+void vport_clear_flows(struct sync *sync, struct core_vport *vport);
 /* Ends the vport's move, successful or not. */
-void port_move_end(struct sync_port *port);
+void vport_move_end(struct core_vport *vport);
 /* Destination: gives up the vport after a failed move. */
-void port_leave(struct sync *sync, struct sync_port *port);
+void vport_leave(struct sync *sync, struct core_vport *vport);
 
 /* known.c */
 int host_info_publish(struct sync *sync);
@@ -262,23 +262,25 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 int antientropy_on_digest(struct sync *sync, uint32_t from, struct reader reader);
 
 /* replication.c */
-void replica_drop(struct sync *sync, struct sync_port *port);
-struct peer *peer_find(struct sync_port *port, uint32_t host);
-struct peer *peer_add(struct sync *sync, struct sync_port *port, uint32_t host, bool pinned);
-void peer_drop(struct sync *sync, struct sync_port *port, struct peer *peer);
-void peer_restart(struct sync *sync, struct sync_port *port, struct peer *peer);
+void replica_drop(struct sync *sync, struct core_vport *vport);
+struct peer *peer_find(struct core_vport *vport, uint32_t host);
+struct peer *peer_add(struct sync *sync, struct core_vport *vport, uint32_t host, bool pinned);
+void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer);
+void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer);
 /* Has the peer caught up far enough for a move to pause now? */
-bool peer_is_close(const struct sync *sync, const struct sync_port *port, const struct peer *peer);
-int64_t peer_lag_ms(const struct sync *sync, const struct sync_port *port, const struct peer *peer);
+bool peer_is_close(const struct sync *sync, const struct core_vport *vport,
+		   const struct peer *peer);
+int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
+		    const struct peer *peer);
 /* Destination: passes the flows that are already here to the datapath. */
-void port_feed(struct sync *sync, struct sync_port *port);
-uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without, uint32_t *hosts,
+void vport_feed(struct sync *sync, struct core_vport *vport);
+uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
 		    uint32_t room);
-void replication_tick(struct sync *sync, struct sync_port *port);
+void replication_tick(struct sync *sync, struct core_vport *vport);
 void replication_choose(struct sync *sync);
 /* Sets *applied to the vport if the frame was applied; otherwise leaves it unchanged. */
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
-			 struct sync_port **applied);
+			 struct core_vport **applied);
 void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack *ack);
 void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_drop *drop);
 
@@ -291,33 +293,33 @@ struct share_member {
  * missing, which is counted. */
 struct share_member *share_members(struct sync *sync, size_t *nr);
 /* Fills `hosts` with the other hosts of the vport's share group. Returns their number. */
-uint32_t share_hosts(struct sync *sync, const struct sync_port *port,
+uint32_t share_hosts(struct sync *sync, const struct core_vport *vport,
 		     const struct share_member *members, size_t nr,
 		     uint32_t hosts[SHARE_MEMBERS - 1]);
 /* Looks up the share group of another host's vport in the registry. */
-void share_learn(struct sync *sync, struct sync_port *port);
-/* Returns the local vport in the same share group as the remote `port`, or NULL. */
-struct sync_port *share_mate(const struct sync *sync, const struct sync_port *port);
-/* Applies another member's record to the local `port`: creates, joins or ends the flow (H1-H6). */
-void share_take(struct sync *sync, struct sync_port *port, const struct flow_record *record);
+void share_learn(struct sync *sync, struct core_vport *vport);
+/* Returns the local vport in the same share group as the remote `vport`, or NULL. */
+struct core_vport *share_mate(const struct sync *sync, const struct core_vport *vport);
+/* Applies another member's record to the local `vport`: creates, joins or ends the flow (H1-H6). */
+void share_take(struct sync *sync, struct core_vport *vport, const struct flow_record *record);
 /* Gives local members the flows of other members that they have not received yet. */
 void share_feed(struct sync *sync);
 /* Puts all graves into the log, for a member that begins to listen. */
-void share_mourn(struct sync *sync, struct sync_port *port);
+void share_mourn(struct sync *sync, struct core_vport *vport);
 /* Adapts a report of the local datapath for the share group. False: do not log it. */
-bool share_report(struct sync *sync, struct sync_port *port, const struct flow_entry *old,
+bool share_report(struct sync *sync, struct core_vport *vport, const struct flow_entry *old,
 		  struct flow_record *record);
-void share_tick(struct sync *sync, struct sync_port *port);
+void share_tick(struct sync *sync, struct core_vport *vport);
 
 /* move.c */
-void become_owner(struct sync *sync, struct sync_port *port, uint64_t epoch, bool resync);
-void move_tick(struct sync *sync, struct sync_port *port);
+void become_owner(struct sync *sync, struct core_vport *vport, uint64_t epoch, bool resync);
+void move_tick(struct sync *sync, struct core_vport *vport);
 /* Finds the outcome of an intent that was written before this start (V1a). */
-void move_restore(struct sync *sync, struct sync_port *port);
-void move_resume(struct sync *sync, struct sync_port *port); /* an offer from before this start */
-void move_pull(struct sync *sync, struct sync_port *port, bool strict);
-void move_progress(struct sync *sync, struct sync_port *port); /* frames were applied */
-void move_higher_epoch(struct sync *sync, struct sync_port *port, uint64_t epoch, uint32_t host);
+void move_restore(struct sync *sync, struct core_vport *vport);
+void move_resume(struct sync *sync, struct core_vport *vport); /* an offer from before this start */
+void move_pull(struct sync *sync, struct core_vport *vport, bool strict);
+void move_progress(struct sync *sync, struct core_vport *vport); /* frames were applied */
+void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epoch, uint32_t host);
 void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare *message);
 void move_on_answer(struct sync *sync, uint32_t from, const struct move_answer *message);
 void move_on_final(struct sync *sync, uint32_t from, const struct move_final *message);

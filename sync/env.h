@@ -26,26 +26,26 @@ static inline uint64_t epoch_next(uint64_t epoch, uint32_t steps, uint32_t host)
 #define VERSION_STARTS_BIT 33
 
 /* This host's role for a vport. Values are on disk: append, never renumber. */
-enum port_role {
-	PORT_NONE = 0,
-	PORT_ACTIVE = 1,   /* owner; its datapath decides */
-	PORT_HANDOVER = 2, /* has offered it to `peer`: denies until a claim or a rollback */
-	PORT_RELEASED = 3, /* another host owns it: epochs below `epoch` are refused */
-	PORT_REPLICA = 4,  /* a buddy's copy of the flows, not in the datapath */
-	PORT_PREPARED = 5, /* destination of a move: attached, denies */
-	PORT_STAGED = 6,   /* destination, holds exactly the flows that FINAL described */
-	PORT_PULLING = 7,  /* destination of an unannounced move */
-	PORT_OFFERING = 8, /* in the ledger only: owner, may have offered it to `peer` */
+enum vport_role {
+	VPORT_NONE = 0,
+	VPORT_ACTIVE = 1,   /* owner; its datapath decides */
+	VPORT_HANDOVER = 2, /* has offered it to `peer`: denies until a claim or a rollback */
+	VPORT_RELEASED = 3, /* another host owns it: epochs below `epoch` are refused */
+	VPORT_REPLICA = 4,  /* a buddy's copy of the flows, not in the datapath */
+	VPORT_PREPARED = 5, /* destination of a move: attached, denies */
+	VPORT_STAGED = 6,   /* destination, holds exactly the flows that FINAL described */
+	VPORT_PULLING = 7,  /* destination of an unannounced move */
+	VPORT_OFFERING = 8, /* in the ledger only: owner, may have offered it to `peer` */
 };
 
 /* A vport's record on disk. The role is a state (ACTIVE, HANDOVER, RELEASED) or an intent (V1):
  * OFFERING on the source, PREPARED on the destination. An intent has the source's epoch. */
 struct ledger {
-	struct uuid port;
+	struct uuid vport;
 	uint64_t epoch;
 	uint64_t move;
 	uint32_t peer;
-	uint32_t role; /* enum port_role */
+	uint32_t role; /* enum vport_role */
 };
 
 /* Why a move ended or stalled. Values are on the wire. */
@@ -77,7 +77,7 @@ enum share_how {
 
 /*
  * The callbacks through which the core acts. All get `data`. None may call back into the core,
- * except that `port_pause` may report the last changes by sync_flow_update and sync_flow_remove.
+ * except that `vport_pause` may report the last changes by sync_flow_update and sync_flow_remove.
  */
 struct sync_env {
 	void *data;
@@ -95,49 +95,50 @@ struct sync_env {
 
 	/* Durable before it returns; 0 or a negative errno. */
 	int (*ledger_write)(void *data, const struct ledger *ledger);
-	void (*ledger_drop)(void *data, struct uuid port);
+	void (*ledger_drop)(void *data, struct uuid vport);
 
 	/* The datapath of a vport. */
 	/* Destination: checks for room and a policy, then attaches the vport and holds it. Returns
 	 * 0 or a negative errno. -ENOSPC: no room. -EINPROGRESS: the core must ask again. */
-	int (*port_prepare)(void *data, struct uuid port, struct slice description, uint64_t flows);
+	int (*vport_prepare)(void *data, struct uuid vport, struct slice description,
+			     uint64_t flows);
 	/* Source: holds the vport, then reports all pending changes (after a restart, all flows).
-	 * Returns 0 or a negative errno. -EINPROGRESS: sync_port_paused follows. */
-	int (*port_pause)(void *data, struct uuid port);
+	 * Returns 0 or a negative errno. -EINPROGRESS: sync_vport_paused follows. */
+	int (*vport_pause)(void *data, struct uuid vport);
 	/* Brings the vport into force with the flows from flow_apply. `resync`: the legs may lag
-	 * behind the endpoints. Returns 0 if it is in force, or -EINPROGRESS if sync_port_activated
-	 * follows. After any other error the vport denies. */
-	int (*port_activate)(void *data, struct uuid port, uint64_t epoch, bool resync);
+	 * behind the endpoints. Returns 0 if it is in force, or -EINPROGRESS if
+	 * sync_vport_activated follows. After any other error the vport denies. */
+	int (*vport_activate)(void *data, struct uuid vport, uint64_t epoch, bool resync);
 	/* Denies and detaches: another host has the vport, or the move failed. */
-	void (*port_release)(void *data, struct uuid port);
+	void (*vport_release)(void *data, struct uuid vport);
 	/* How many flows the datapath has. */
-	uint64_t (*port_flows)(void *data, struct uuid port);
+	uint64_t (*vport_flows)(void *data, struct uuid vport);
 	/* Destination: may the VM have exchanged packets here that the datapath has not seen? */
-	bool (*port_late)(void *data, struct uuid port);
+	bool (*vport_late)(void *data, struct uuid vport);
 	/* Is the vport held, and has its VM sent unseen packets? Then the ledger may be stale. */
-	bool (*port_stranded)(void *data, struct uuid port);
+	bool (*vport_stranded)(void *data, struct uuid vport);
 	/* Returns the last epoch in which the vport was in force since it was created here. If
 	 * there is none, the value matches no epoch. */
-	uint64_t (*port_epoch)(void *data, struct uuid port);
+	uint64_t (*vport_epoch)(void *data, struct uuid vport);
 	/* Is the vport in force now? */
-	bool (*port_in_force)(void *data, struct uuid port);
+	bool (*vport_in_force)(void *data, struct uuid vport);
 	/* Has the VM left this host? Decides whether a pull is granted. */
-	bool (*port_gone)(void *data, struct uuid port);
+	bool (*vport_gone)(void *data, struct uuid vport);
 	/* Adds, changes or removes (FLOW_GONE) one flow of a prepared or pulled vport. */
-	void (*flow_apply)(void *data, struct uuid port, const struct flow_record *record);
+	void (*flow_apply)(void *data, struct uuid vport, const struct flow_record *record);
 	/* Imports another member's news of a flow into an active vport of a share group.
 	 *   - FLOW_GONE ends the flow, unless its life is higher than the record's.
 	 *   - FLOW_KILLED leaves a grave that outlasts this core and refuses lives up to this one.
 	 *   - SHARE_JOIN may raise the flow's life. Later reports carry the new life.
 	 * The core may call this during a report. The next report's version must be above the
 	 * record's. */
-	void (*flow_share)(void *data, struct uuid port, const struct flow_record *record,
+	void (*flow_share)(void *data, struct uuid vport, const struct flow_record *record,
 			   enum share_how how);
 	/* Destination: does the datapath hold all flows from flow_apply? Returns 0, -ENOSPC if they
 	 * did not fit, or another negative errno if some were refused or failed. */
-	int (*flows_held)(void *data, struct uuid port);
+	int (*flows_held)(void *data, struct uuid vport);
 	/* A move has ended or stalled. For logs, hooks and `migrate status`. */
-	void (*move_event)(void *data, struct uuid port, enum move_result result);
+	void (*move_event)(void *data, struct uuid vport, enum move_result result);
 
 	/* Policy objects, by hash. object_get returns NULL if the object is not here. object_put
 	 * returns 0, -EBADMSG for a wrong hash, or -ENOSPC. */
@@ -166,7 +167,7 @@ struct sync_env {
 	/* Another host is new, or its state or address changed. May be NULL. */
 	void (*member_changed)(void *data, const struct member_record *member);
 	/* A vport in the registry is new, changed or gone. May be NULL. */
-	void (*vport_changed)(void *data, uint32_t host, struct uuid port);
+	void (*vport_changed)(void *data, uint32_t host, struct uuid vport);
 
 	/* Shared store only. Begins to replace the manifest that was read at `revision` (0: none).
 	 * Returns 0, and sync_policy_committed follows later; or a negative errno, and nothing has

@@ -45,22 +45,22 @@ size_t sync_living(const struct sync *sync)
 	return sync->members.nr_alive;
 }
 
-int sync_port_find(const struct sync *sync, struct uuid id, struct sync_vport *vport)
+int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *found)
 {
 	const struct entry *owner = registry_owner(&sync->registry, id);
-	const struct sync_port *port = port_find(sync, id);
+	const struct core_vport *vport = vport_find(sync, id);
 
 	if (!owner)
 		return -ENOENT;
-	*vport = (struct sync_vport){.port = id,
+	*found = (struct sync_vport){.vport = id,
 				     .host = owner->origin->host,
 				     .epoch = owner->epoch,
 				     .description = entry_value(owner),
 				     .ended = registry_ended(&sync->registry, id) > owner->epoch};
 	/* R8: we gave the vport away, and the new owner's entry has not arrived yet. */
-	if (owner->origin == sync->registry.own && port && port->withdraw_ms) {
-		vport->host = epoch_host(port->fence);
-		vport->epoch = port->fence;
+	if (owner->origin == sync->registry.own && vport && vport->withdraw_ms) {
+		found->host = epoch_host(vport->fence);
+		found->epoch = vport->fence;
 	}
 	return 0;
 }
@@ -76,7 +76,7 @@ void sync_each_vport(const struct sync *sync,
 			struct sync_vport vport;
 
 			if (registry_owner(registry, entry->id) == entry &&
-			    !sync_port_find(sync, entry->id, &vport))
+			    !sync_vport_find(sync, entry->id, &vport))
 				each(data, &vport);
 		}
 	}

@@ -144,7 +144,7 @@ bool get_entry_record(struct reader *reader, struct entry_record *record)
 
 void put_flows_head(struct writer *writer, const struct flows_head *head)
 {
-	put_uuid(writer, head->port);
+	put_uuid(writer, head->vport);
 	put_u64(writer, head->epoch);
 	put_u32(writer, head->starts);
 	put_u32(writer, head->stream);
@@ -155,7 +155,7 @@ void put_flows_head(struct writer *writer, const struct flows_head *head)
 
 void get_flows_head(struct reader *reader, struct flows_head *head)
 {
-	get_uuid(reader, &head->port);
+	get_uuid(reader, &head->vport);
 	get_u64(reader, &head->epoch);
 	get_u32(reader, &head->starts);
 	get_u32(reader, &head->stream);

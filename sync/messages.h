@@ -3,7 +3,7 @@
 #define SYNC_MESSAGES_H
 
 #include <dfw/flow.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "sync/wire.h"
 
@@ -36,7 +36,7 @@ struct digest {
 	F(u8, answer) /* replies to a COMPARE with the same hash */
 
 #define FIELDS_FLOWS_ACK(F)                                           \
-	F(uuid, port)                                                 \
+	F(uuid, vport)                                                \
 	F(u64, epoch)                                                 \
 	F(u32, starts)                                                \
 	F(u32, stream)                                                \
@@ -44,25 +44,25 @@ struct digest {
 	F(u32, credit)	     /* frames that may be under way */       \
 	F(u8, status)	     /* enum flows_status */
 #define FIELDS_FLOWS_DROP(F) /* you are no longer a peer of this log */ \
-	F(uuid, port)                                                   \
+	F(uuid, vport)                                                  \
 	F(u64, epoch)
 
 #define FIELDS_MOVE_PREPARE(F) \
-	F(uuid, port)          \
+	F(uuid, vport)         \
 	F(u64, move)           \
 	F(u64, epoch)          \
 	F(u64, flows)          \
 	F(u8, flags)           \
 	F(slice, description)
 #define FIELDS_MOVE_ANSWER(F)                               \
-	F(uuid, port)                                       \
+	F(uuid, vport)                                      \
 	F(u64, move)                                        \
 	F(u8, step)   /* enum move_step that is answered */ \
 	F(u8, result) /* enum move_result */                \
 	F(u64, position)                                    \
 	F(u64, count)
 #define FIELDS_MOVE_FINAL(F) \
-	F(uuid, port)        \
+	F(uuid, vport)       \
 	F(u64, move)         \
 	F(u64, epoch)        \
 	F(u32, starts)       \
@@ -72,15 +72,15 @@ struct digest {
 	F(u64, hash)         \
 	F(slice, description)
 #define FIELDS_MOVE_CLAIMED(F) \
-	F(uuid, port)          \
+	F(uuid, vport)         \
 	F(u64, move)           \
 	F(u64, epoch) /* the new one */
 #define FIELDS_MOVE_ABORT(F) \
-	F(uuid, port)        \
+	F(uuid, vport)       \
 	F(u64, move)         \
 	F(u64, epoch) /* the source's epoch */
 #define FIELDS_MOVE_PULL(F) \
-	F(uuid, port)       \
+	F(uuid, vport)      \
 	F(u64, move)        \
 	F(u8, flags)
 
@@ -251,7 +251,7 @@ struct flow_record {
 };
 
 struct flows_head {
-	struct uuid port;
+	struct uuid vport;
 	uint64_t epoch;
 	uint32_t starts; /* the starts of the host that sends the log */
 	uint32_t stream; /* counts the streams since that start */

@@ -88,24 +88,24 @@ static void unindex_entry(struct registry *registry, struct entry *entry)
 	registry->nr_vports--;
 }
 
-const struct entry *registry_owner(const struct registry *registry, struct uuid port)
+const struct entry *registry_owner(const struct registry *registry, struct uuid vport)
 {
 	const struct entry *owner = NULL;
 
-	for (const struct entry *at = *bucket_of(registry, port); at; at = at->next_in_bucket)
-		if (!at->deleted && !memcmp(&at->id, &port, sizeof(port)) &&
+	for (const struct entry *at = *bucket_of(registry, vport); at; at = at->next_in_bucket)
+		if (!at->deleted && !memcmp(&at->id, &vport, sizeof(vport)) &&
 		    epoch_host(at->epoch) == at->origin->host &&
 		    (!owner || at->epoch > owner->epoch))
 			owner = at;
 	return owner;
 }
 
-uint64_t registry_ended(const struct registry *registry, struct uuid port)
+uint64_t registry_ended(const struct registry *registry, struct uuid vport)
 {
 	uint64_t epoch = 0;
 
-	for (const struct entry *at = *bucket_of(registry, port); at; at = at->next_in_bucket)
-		if (at->deleted && !memcmp(&at->id, &port, sizeof(port)) && at->epoch > epoch &&
+	for (const struct entry *at = *bucket_of(registry, vport); at; at = at->next_in_bucket)
+		if (at->deleted && !memcmp(&at->id, &vport, sizeof(vport)) && at->epoch > epoch &&
 		    epoch_host(at->epoch) == at->origin->host)
 			epoch = at->epoch;
 	return epoch;

@@ -21,15 +21,15 @@
 
 /* ---- Writing: the owner, or a buddy that answers a pull -------------------------------------- */
 
-struct peer *peer_find(struct sync_port *port, uint32_t host)
+struct peer *peer_find(struct core_vport *vport, uint32_t host)
 {
-	for (size_t i = 0; i < port->nr_peers; i++)
-		if (port->peers[i].host == host)
-			return &port->peers[i];
+	for (size_t i = 0; i < vport->nr_peers; i++)
+		if (vport->peers[i].host == host)
+			return &vport->peers[i];
 	return NULL;
 }
 
-void peer_restart(struct sync *sync, struct sync_port *port, struct peer *peer)
+void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
 	peer->stream = ++sync->last_stream;
 	peer->sent = peer->acked = 0;
@@ -42,61 +42,62 @@ void peer_restart(struct sync *sync, struct sync_port *port, struct peer *peer)
 	peer->idle_ms = sync->now; /* send even an empty log, so that the peer catches up */
 	sync->counters.resyncs++;
 	if (peer->shares)
-		share_mourn(sync, port);
-	port_wake(sync, port, sync->now);
+		share_mourn(sync, vport);
+	vport_wake(sync, vport, sync->now);
 }
 
-struct peer *peer_add(struct sync *sync, struct sync_port *port, uint32_t host, bool pinned)
+struct peer *peer_add(struct sync *sync, struct core_vport *vport, uint32_t host, bool pinned)
 {
-	struct peer *peer = peer_find(port, host);
+	struct peer *peer = peer_find(vport, host);
 
 	if (!peer) {
-		if (port->nr_peers == PEERS_MAX)
+		if (vport->nr_peers == PEERS_MAX)
 			return NULL;
-		peer = &port->peers[port->nr_peers++];
+		peer = &vport->peers[vport->nr_peers++];
 		*peer = (struct peer){.host = host};
-		peer_restart(sync, port, peer);
+		peer_restart(sync, vport, peer);
 	}
 	peer->pinned |= pinned;
 	return peer;
 }
 
-void peer_drop(struct sync *sync, struct sync_port *port, struct peer *peer)
+void peer_drop(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_flows_drop(&packet, &(struct flows_drop){.port = port->id, .epoch = port->epoch});
+	put_flows_drop(&packet, &(struct flows_drop){.vport = vport->id, .epoch = vport->epoch});
 	sync->env->send(sync->env->data, peer->host, bytes, writer_used(&packet));
-	*peer = port->peers[--port->nr_peers];
+	*peer = vport->peers[--vport->nr_peers];
 }
 
-bool peer_is_close(const struct sync *sync, const struct sync_port *port, const struct peer *peer)
+bool peer_is_close(const struct sync *sync, const struct core_vport *vport, const struct peer *peer)
 {
 	/* A stream that was never acknowledged says nothing about the peer, even when the log is
 	 * empty. */
 	return peer->status == FLOWS_OK && peer->answered &&
-	       peer_lag_ms(sync, port, peer) <= SAFE_LAG_MS;
+	       peer_lag_ms(sync, vport, peer) <= SAFE_LAG_MS;
 }
 
-int64_t peer_lag_ms(const struct sync *sync, const struct sync_port *port, const struct peer *peer)
+int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
+		    const struct peer *peer)
 {
-	const struct flow_entry *oldest = flows_after(&port->flows, peer->acked);
+	const struct flow_entry *oldest = flows_after(&vport->flows, peer->acked);
 
 	return oldest ? sync->now - oldest->logged_ms : 0;
 }
 
 /* Writes as many unsent changes as fit one frame. *to is the last sequence that it covers. */
-static void put_frame(const struct sync *sync, const struct sync_port *port,
+static void put_frame(const struct sync *sync, const struct core_vport *vport,
 		      const struct peer *peer, struct writer *packet, uint64_t *to)
 {
-	const struct flow_table *flows = &port->flows;
+	const struct flow_table *flows = &vport->flows;
 	struct flow_entry *entry = flows_after(flows, peer->sent);
 	uint8_t *begin = tlv_begin(packet, MESSAGE_FLOWS), *head_at = packet->at, *end;
 	struct flows_head head = {
-		.port = port->id,
-		.epoch = port->epoch,
+		.vport = vport->id,
+		.epoch = vport->epoch,
 		.starts = sync->config.starts,
 		.stream = peer->stream,
 		.from = peer->sent,
@@ -123,14 +124,14 @@ static void put_frame(const struct sync *sync, const struct sync_port *port,
 	*to = head.to;
 }
 
-static bool send_flow_frame(struct sync *sync, struct sync_port *port, struct peer *peer)
+static bool send_flow_frame(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
 	uint8_t bytes[WIRE_FRAME];
 	struct writer packet;
 	uint64_t to;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_frame(sync, port, peer, &packet, &to);
+	put_frame(sync, vport, peer, &packet, &to);
 	if (sync->env->bulk(sync->env->data, peer->host, bytes, writer_used(&packet)))
 		return false;
 	if (!peer->nr_in_way)
@@ -141,15 +142,15 @@ static bool send_flow_frame(struct sync *sync, struct sync_port *port, struct pe
 	return true;
 }
 
-static void peer_tick(struct sync *sync, struct sync_port *port, struct peer *peer)
+static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *peer)
 {
-	const struct flow_table *flows = &port->flows;
+	const struct flow_table *flows = &vport->flows;
 	int64_t due = sync->now;
 
 	if (peer->status == FLOWS_NO_ROOM) {
 		if (sync->now >= peer->progress_ms + NO_ROOM_MS)
-			peer_restart(sync, port, peer);
-		port_wake(sync, port, peer->progress_ms + NO_ROOM_MS);
+			peer_restart(sync, vport, peer);
+		vport_wake(sync, vport, peer->progress_ms + NO_ROOM_MS);
 		return;
 	}
 	if (peer->nr_in_way && sync->now >= peer->progress_ms + peer->timeout_ms) {
@@ -160,7 +161,7 @@ static void peer_tick(struct sync *sync, struct sync_port *port, struct peer *pe
 	}
 	/* The peer has missed tombstones that are gone: send the whole set again (F4). */
 	if (peer->sent && peer->sent < flows->floor)
-		peer_restart(sync, port, peer);
+		peer_restart(sync, vport, peer);
 
 	/* A change waits briefly to be batched with others. A move does not wait. Nor does a share
 	 * group, since the next packet may already be at another member. */
@@ -171,28 +172,28 @@ static void peer_tick(struct sync *sync, struct sync_port *port, struct peer *pe
 			due = first->logged_ms + COALESCE_MS;
 	}
 	if (due > sync->now && sync->now < peer->idle_ms) {
-		port_wake(sync, port, due);
+		vport_wake(sync, vport, due);
 	} else {
 		while ((peer->sent < flows->head || sync->now >= peer->idle_ms) &&
 		       peer->nr_in_way < peer->credit && peer->nr_in_way < FRAMES_IN_WAY)
-			if (!send_flow_frame(sync, port, peer)) {
-				port_wake(sync, port, sync->now + COALESCE_MS);
+			if (!send_flow_frame(sync, vport, peer)) {
+				vport_wake(sync, vport, sync->now + COALESCE_MS);
 				break;
 			}
 	}
 	if (peer->nr_in_way)
-		port_wake(sync, port, peer->progress_ms + peer->timeout_ms);
-	port_wake(sync, port, peer->idle_ms > sync->now ? peer->idle_ms : sync->now + TIMEOUT_MS);
+		vport_wake(sync, vport, peer->progress_ms + peer->timeout_ms);
+	vport_wake(sync, vport, peer->idle_ms > sync->now ? peer->idle_ms : sync->now + TIMEOUT_MS);
 }
 
-static void trim_tombstones(struct sync_port *port)
+static void trim_tombstones(struct core_vport *vport)
 {
-	struct flow_table *flows = &port->flows;
+	struct flow_table *flows = &vport->flows;
 	uint64_t least = flows->head;
 
-	for (size_t i = 0; i < port->nr_peers; i++)
-		if (port->peers[i].acked < least)
-			least = port->peers[i].acked;
+	for (size_t i = 0; i < vport->nr_peers; i++)
+		if (vport->peers[i].acked < least)
+			least = vport->peers[i].acked;
 	/* A slow peer may not hold back more tombstones than flows. It gets the whole set later. */
 	if (flows->dead > flows->count + 1024)
 		least = flows->head;
@@ -205,15 +206,15 @@ static void trim_tombstones(struct sync_port *port)
  * the table remembers the highest dropped (epoch, version). That shows which of a buddy's flows may
  * have been deleted.
  */
-static void trim_reader(struct sync *sync, struct sync_port *port)
+static void trim_reader(struct sync *sync, struct core_vport *vport)
 {
-	struct flow_table *flows = &port->flows;
+	struct flow_table *flows = &vport->flows;
 	uint64_t dead = flows->dead;
 
-	if (port->nr_peers)
+	if (vport->nr_peers)
 		return;
-	if (port->role != PORT_PULLING) {
-		trim_tombstones(port);
+	if (vport->role != VPORT_PULLING) {
+		trim_tombstones(vport);
 	} else if (dead > flows->count + PULL_TOMBSTONES) {
 		flows_trim_oldest(flows, (flows->count + PULL_TOMBSTONES) / 2);
 		sync->counters.tombstones_dropped += dead - flows->dead;
@@ -222,11 +223,11 @@ static void trim_reader(struct sync *sync, struct sync_port *port)
 
 void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack *ack)
 {
-	struct sync_port *port = port_find(sync, ack->port);
-	struct peer *peer = port ? peer_find(port, from) : NULL;
+	struct core_vport *vport = vport_find(sync, ack->vport);
+	struct peer *peer = vport ? peer_find(vport, from) : NULL;
 	uint32_t left = 0;
 
-	if (!peer || ack->epoch != port->epoch || ack->starts != sync->config.starts ||
+	if (!peer || ack->epoch != vport->epoch || ack->starts != sync->config.starts ||
 	    ack->stream != peer->stream || ack->position > peer->sent)
 		return;
 	peer->status = ack->status;
@@ -237,7 +238,7 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 	case FLOWS_GAP:
 		peer->status = FLOWS_OK;
 		if (!ack->position || ack->position < peer->acked) {
-			peer_restart(sync, port, peer);
+			peer_restart(sync, vport, peer);
 		} else if (ack->position != peer->gap || sync->now >= peer->gap_ms + TIMEOUT_MS) {
 			/* Each frame after a lost one reports the gap. React to the first only. */
 			peer->gap = ack->position;
@@ -246,17 +247,17 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 			peer->nr_in_way = 0;
 			peer->idle_ms = sync->now;
 		}
-		port_wake(sync, port, sync->now);
+		vport_wake(sync, vport, sync->now);
 		return;
 	case FLOWS_FENCED:
 		/* Only the registry can name another owner, so bring it up to date. */
 		antientropy_contact(sync, from, NULL);
-		port_wake(sync, port, sync->now + TIMEOUT_MS);
+		vport_wake(sync, vport, sync->now + TIMEOUT_MS);
 		return;
 	default:
 		peer->nr_in_way = 0;
 		peer->progress_ms = sync->now;
-		port_wake(sync, port, sync->now);
+		vport_wake(sync, vport, sync->now);
 		return;
 	}
 	peer->answered = true;
@@ -267,18 +268,18 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 		if (peer->in_way[i] > ack->position)
 			peer->in_way[left++] = peer->in_way[i];
 	peer->nr_in_way = left;
-	trim_tombstones(port);
-	port_wake(sync, port, sync->now);
+	trim_tombstones(vport);
+	vport_wake(sync, vport, sync->now);
 }
 
 void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host)
 {
 	advance(sync, now_ms);
-	for (size_t i = 0; i < sync->nr_ports; i++) {
-		const struct peer *peer = peer_find(sync->ports[i], host);
+	for (size_t i = 0; i < sync->nr_vports; i++) {
+		const struct peer *peer = peer_find(sync->vports[i], host);
 
-		if (peer && peer->sent < sync->ports[i]->flows.head)
-			port_wake(sync, sync->ports[i], sync->now);
+		if (peer && peer->sent < sync->vports[i]->flows.head)
+			vport_wake(sync, sync->vports[i], sync->now);
 	}
 }
 
@@ -305,11 +306,11 @@ static void rank_insert(struct rank *ranks, uint32_t room, uint32_t *nr, struct 
 
 /* Highest random weight (Thaler, Ravishankar 1998): when a host dies, only the vports that had it
  * as a buddy choose another. */
-uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without, uint32_t *hosts,
+uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
 		    uint32_t room)
 {
 	const struct hostmap *map = &sync->members.map;
-	uint64_t seed = sync_hash_bytes(&port, sizeof(port), 2);
+	uint64_t seed = sync_hash_bytes(&vport, sizeof(vport), 2);
 	struct rank ranks[PULL_CANDIDATES];
 	uint32_t nr = 0;
 
@@ -329,31 +330,31 @@ uint32_t rendezvous(const struct sync *sync, struct uuid port, uint32_t without,
 	return nr;
 }
 
-static void choose_peers(struct sync *sync, struct sync_port *port,
+static void choose_peers(struct sync *sync, struct core_vport *vport,
 			 const struct share_member *members, size_t nr_members)
 {
 	uint32_t buddies[PULL_CANDIDATES], sharers[SHARE_MEMBERS - 1];
 	uint32_t nr_buddies =
-		rendezvous(sync, port->id, sync->config.host, buddies, sync->config.replicas);
-	uint32_t nr_sharers = share_hosts(sync, port, members, nr_members, sharers);
+		rendezvous(sync, vport->id, sync->config.host, buddies, sync->config.replicas);
+	uint32_t nr_sharers = share_hosts(sync, vport, members, nr_members, sharers);
 
-	for (size_t i = port->nr_peers; i-- > 0;) {
-		struct peer *peer = &port->peers[i];
+	for (size_t i = vport->nr_peers; i-- > 0;) {
+		struct peer *peer = &vport->peers[i];
 
 		peer->shares &= has_host(sharers, nr_sharers, peer->host);
 		if (!peer->pinned && !peer->shares && !has_host(buddies, nr_buddies, peer->host))
-			peer_drop(sync, port, peer);
+			peer_drop(sync, vport, peer);
 	}
 	for (uint32_t i = 0; i < nr_buddies; i++)
-		peer_add(sync, port, buddies[i], false);
+		peer_add(sync, vport, buddies[i], false);
 	for (uint32_t i = 0; i < nr_sharers; i++) {
-		struct peer *peer = peer_add(sync, port, sharers[i], false);
+		struct peer *peer = peer_add(sync, vport, sharers[i], false);
 
 		if (!peer || peer->shares)
 			continue;
 		peer->shares = true;
-		share_mourn(sync, port);
-		port_wake(sync, port, sync->now);
+		share_mourn(sync, vport);
+		vport_wake(sync, vport, sync->now);
 	}
 }
 
@@ -362,75 +363,75 @@ void replication_choose(struct sync *sync)
 	size_t nr_members;
 	struct share_member *members = share_members(sync, &nr_members);
 
-	for (size_t i = 0; i < sync->nr_ports; i++)
-		if (sync->ports[i]->role == PORT_ACTIVE &&
-		    sync->ports[i]->move.state != MOVE_CLAIMING)
-			choose_peers(sync, sync->ports[i], members, nr_members);
+	for (size_t i = 0; i < sync->nr_vports; i++)
+		if (sync->vports[i]->role == VPORT_ACTIVE &&
+		    sync->vports[i]->move.state != MOVE_CLAIMING)
+			choose_peers(sync, sync->vports[i], members, nr_members);
 	free(members);
 	share_feed(sync);
 }
 
 /* ---- Reading: a buddy, or the destination of a move ------------------------------------------ */
 
-static bool in_datapath(const struct sync_port *port)
+static bool in_datapath(const struct core_vport *vport)
 {
-	return port->role == PORT_PREPARED || port->role == PORT_STAGED ||
-	       port->role == PORT_PULLING;
+	return vport->role == VPORT_PREPARED || vport->role == VPORT_STAGED ||
+	       vport->role == VPORT_PULLING;
 }
 
-void port_feed(struct sync *sync, struct sync_port *port)
+void vport_feed(struct sync *sync, struct core_vport *vport)
 {
-	for (struct flow_entry *entry = flows_after(&port->flows, 0); entry;
-	     entry = flows_next(&port->flows, entry)) {
+	for (struct flow_entry *entry = flows_after(&vport->flows, 0); entry;
+	     entry = flows_next(&vport->flows, entry)) {
 		/* The owner reports the expiry of confirmed flows only, so the others age here. */
 		const struct flow_record record = entry->record.flags & FLOW_HALF_OPEN
 							  ? flow_record_at(entry, sync->now)
 							  : entry->record;
 
 		if (!(record.flags & FLOW_GONE))
-			sync->env->flow_apply(sync->env->data, port->id, &record);
+			sync->env->flow_apply(sync->env->data, vport->id, &record);
 	}
 }
 
-static void apply_gone(struct sync *sync, const struct sync_port *port,
+static void apply_gone(struct sync *sync, const struct core_vport *vport,
 		       const struct flow_entry *entry)
 {
 	struct flow_record gone = entry->record;
 
 	gone.flags = FLOW_GONE | (gone.flags & FLOW_HALF_OPEN);
-	if (in_datapath(port))
-		sync->env->flow_apply(sync->env->data, port->id, &gone);
+	if (in_datapath(vport))
+		sync->env->flow_apply(sync->env->data, vport->id, &gone);
 }
 
 /* Prepares a record that replaces a live entry in the datapath. A record reaches only one of the
  * two tables. A tombstone describes the flow that it ends, since a VM that already runs may have
  * begun another with that key (V11). */
-static void supersede(struct sync *sync, const struct sync_port *port,
+static void supersede(struct sync *sync, const struct core_vport *vport,
 		      const struct flow_entry *entry, struct flow_record *record)
 {
 	if (record->flags & FLOW_GONE) {
 		record->flags |= entry->record.flags & FLOW_HALF_OPEN;
 		record->state = entry->record.state;
 	} else if ((entry->record.flags ^ record->flags) & FLOW_HALF_OPEN) {
-		apply_gone(sync, port, entry);
+		apply_gone(sync, vport, entry);
 	}
 }
 
 /* The stream has caught up, so the flows that it did not name were deleted (F2). A pulling host
  * keeps its tombstones, since it may yet ask a buddy that has missed them. */
-static void sweep_flows(struct sync *sync, struct sync_port *port)
+static void sweep_flows(struct sync *sync, struct core_vport *vport)
 {
 	struct flow_entry *entry, *next;
 
-	for (entry = flows_after(&port->flows, 0); entry; entry = next) {
+	for (entry = flows_after(&vport->flows, 0); entry; entry = next) {
 		bool gone = entry->record.flags & FLOW_GONE;
 
-		next = flows_next(&port->flows, entry);
-		if (entry->stream == port->reading.pass || (gone && port->role == PORT_PULLING))
+		next = flows_next(&vport->flows, entry);
+		if (entry->stream == vport->reading.pass || (gone && vport->role == VPORT_PULLING))
 			continue;
 		if (!gone)
-			apply_gone(sync, port, entry);
-		flows_remove(&port->flows, entry);
+			apply_gone(sync, vport, entry);
+		flows_remove(&vport->flows, entry);
 	}
 }
 
@@ -442,163 +443,164 @@ static bool is_older(const struct flow_record *a, const struct flow_record *b)
 /* Applies one change. It is new in the writer's newest stream, so it replaces the local record
  * (F2). Only a buddy that answers a pull may send older records than the owner did. Returns 0,
  * -ENOMEM or -EBADMSG. */
-static int apply_flow_record(struct sync *sync, struct sync_port *port, struct sync_port *mate,
+static int apply_flow_record(struct sync *sync, struct core_vport *vport, struct core_vport *mate,
 			     const struct flow_record *record, uint64_t key_hash)
 {
-	struct flow_entry *entry = flows_find_hashed(&port->flows, &record->key, key_hash);
+	struct flow_entry *entry = flows_find_hashed(&vport->flows, &record->key, key_hash);
 	struct flow_record applied = *record;
 	int r;
 
-	if (record->epoch > port->epoch)
+	if (record->epoch > vport->epoch)
 		return -EBADMSG;
 	/* A new stream repeats known records. */
 	if (entry && entry->record.flags == record->flags &&
 	    flow_record_same(&entry->record, record, true)) {
-		entry->stream = port->reading.pass;
+		entry->stream = vport->reading.pass;
 		if (mate)
 			share_take(sync, mate, record);
 		return 0;
 	}
-	if (entry && port->reading.source != epoch_host(port->epoch) &&
+	if (entry && vport->reading.source != epoch_host(vport->epoch) &&
 	    is_older(record, &entry->record)) {
-		entry->stream = port->reading.pass;
-		port->reading.kept++;
+		entry->stream = vport->reading.pass;
+		vport->reading.kept++;
 		return 0;
 	}
 	/* A buddy's record may also be older than a tombstone that was dropped. */
-	if (!entry && port->reading.source != epoch_host(port->epoch) &&
-	    flows_buried(&port->flows, record)) {
+	if (!entry && vport->reading.source != epoch_host(vport->epoch) &&
+	    flows_buried(&vport->flows, record)) {
 		if (!(record->flags & FLOW_GONE)) {
 			sync->counters.flows_doubted++;
-			port->reading.kept++;
+			vport->reading.kept++;
 		}
 		return 0;
 	}
 	if (entry && !(entry->record.flags & FLOW_GONE))
-		supersede(sync, port, entry, &applied);
-	r = flows_put_found(&port->flows, sync->now, record, key_hash, false, &entry);
+		supersede(sync, vport, entry, &applied);
+	r = flows_put_found(&vport->flows, sync->now, record, key_hash, false, &entry);
 	if (r < 0)
 		return r;
 	if (entry)
-		entry->stream = port->reading.pass;
-	port->version = higher(port->version, record->version);
-	if (in_datapath(port))
-		sync->env->flow_apply(sync->env->data, port->id, &applied);
+		entry->stream = vport->reading.pass;
+	vport->version = higher(vport->version, record->version);
+	if (in_datapath(vport))
+		sync->env->flow_apply(sync->env->data, vport->id, &applied);
 	if (mate)
 		share_take(sync, mate, record);
 	return 0;
 }
 
-static void send_flow_ack(struct sync *sync, const struct sync_port *port, uint32_t to,
+static void send_flow_ack(struct sync *sync, const struct core_vport *vport, uint32_t to,
 			  const struct flows_head *head, enum flows_status status)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
-	bool same = port->reading.source == to && port->reading.starts == head->starts &&
-		    port->reading.stream == head->stream;
+	bool same = vport->reading.source == to && vport->reading.starts == head->starts &&
+		    vport->reading.stream == head->stream;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_flows_ack(&packet, &(struct flows_ack){.port = head->port,
+	put_flows_ack(&packet, &(struct flows_ack){.vport = head->vport,
 						   .epoch = head->epoch,
 						   .starts = head->starts,
 						   .stream = head->stream,
-						   .position = same ? port->reading.position : 0,
+						   .position = same ? vport->reading.position : 0,
 						   .credit = FRAMES_IN_WAY,
 						   .status = (uint8_t)status});
 	sync->env->send(sync->env->data, to, bytes, writer_used(&packet));
 }
 
-static void ask_anew(struct sync *sync, const struct sync_port *port)
+static void ask_anew(struct sync *sync, const struct core_vport *vport)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
 
-	if (!port->reading.source)
+	if (!vport->reading.source)
 		return;
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_flows_ack(&packet, &(struct flows_ack){.port = port->id,
-						   .epoch = port->epoch,
-						   .starts = port->reading.starts,
-						   .stream = port->reading.stream,
+	put_flows_ack(&packet, &(struct flows_ack){.vport = vport->id,
+						   .epoch = vport->epoch,
+						   .starts = vport->reading.starts,
+						   .stream = vport->reading.stream,
 						   .credit = FRAMES_IN_WAY,
 						   .status = FLOWS_GAP});
-	sync->env->send(sync->env->data, port->reading.source, bytes, writer_used(&packet));
+	sync->env->send(sync->env->data, vport->reading.source, bytes, writer_used(&packet));
 }
 
 /* Law F3. Returns false when the frame must not be read. */
-static bool may_write_flows(struct sync *sync, struct sync_port *port, uint32_t from,
+static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_t from,
 			    const struct flows_head *head)
 {
-	const struct entry *owner = registry_owner(&sync->registry, port->id);
-	bool asked = port->role == PORT_PULLING && from == port->move.peer;
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
+	bool asked = vport->role == VPORT_PULLING && from == vport->move.peer;
 
 	if (epoch_host(head->epoch) != from && !asked) {
 		sync->counters.not_owner++;
 		return false;
 	}
 	if (owner)
-		port->fence = higher(port->fence, owner->epoch);
+		vport->fence = higher(vport->fence, owner->epoch);
 	/* This also stops a pull from a host that has missed the last claim. */
-	if (head->epoch < port->fence) {
+	if (head->epoch < vport->fence) {
 		sync->counters.fenced++;
-		send_flow_ack(sync, port, from, head, FLOWS_FENCED);
+		send_flow_ack(sync, vport, from, head, FLOWS_FENCED);
 		return false;
 	}
-	switch (port->role) {
-	case PORT_ACTIVE:
-	case PORT_HANDOVER:
+	switch (vport->role) {
+	case VPORT_ACTIVE:
+	case VPORT_HANDOVER:
 		/* The registry decides which host owns a vport; the sender does not. */
 		sync->counters.fenced++;
 		return false;
-	case PORT_PREPARED:
-	case PORT_STAGED:
-		if (head->epoch > port->epoch)
-			port_leave(sync, port);
+	case VPORT_PREPARED:
+	case VPORT_STAGED:
+		if (head->epoch > vport->epoch)
+			vport_leave(sync, vport);
 		/* A set that matched FINAL must not change. The passive source has no news. */
-		return port->role != PORT_STAGED;
+		return vport->role != VPORT_STAGED;
 	}
 	return true;
 }
 
 /* True when `head` begins, or goes on with, the newest stream of its writer. */
-static bool open_stream(struct sync *sync, struct sync_port *port, uint32_t from,
+static bool open_stream(struct sync *sync, struct core_vport *vport, uint32_t from,
 			const struct flows_head *head)
 {
-	struct stream_reading *reading = &port->reading;
-	bool same_log = reading->source == from && head->epoch == port->epoch &&
+	struct stream_reading *reading = &vport->reading;
+	bool same_log = reading->source == from && head->epoch == vport->epoch &&
 			head->starts == reading->starts;
 
 	if (same_log && head->stream == reading->stream) {
 		if (reading->closed)
-			send_flow_ack(sync, port, from, head, FLOWS_GAP);
+			send_flow_ack(sync, vport, from, head, FLOWS_GAP);
 		return !reading->closed;
 	}
 	if (same_log && head->stream < reading->stream)
 		return false;
-	if (reading->source == from && head->epoch == port->epoch && head->starts < reading->starts)
+	if (reading->source == from && head->epoch == vport->epoch &&
+	    head->starts < reading->starts)
 		return false;
 	if (head->from) {
-		send_flow_ack(sync, port, from, head, FLOWS_GAP);
+		send_flow_ack(sync, vport, from, head, FLOWS_GAP);
 		return false;
 	}
 	*reading = (struct stream_reading){
 		.source = from,
 		.starts = head->starts,
 		.stream = head->stream,
-		.pass = ++port->marks,
+		.pass = ++vport->marks,
 		.ever = reading->ever,
 	};
-	port->epoch = head->epoch;
-	port->fence = higher(port->fence, head->epoch);
-	share_learn(sync, port);
+	vport->epoch = head->epoch;
+	vport->fence = higher(vport->fence, head->epoch);
+	share_learn(sync, vport);
 	return true;
 }
 
-static int read_flow_frame(struct sync *sync, struct sync_port *port, const struct flows_head *head,
-			   struct reader *reader)
+static int read_flow_frame(struct sync *sync, struct core_vport *vport,
+			   const struct flows_head *head, struct reader *reader)
 {
-	struct stream_reading *reading = &port->reading;
-	struct sync_port *mate = share_mate(sync, port);
+	struct stream_reading *reading = &vport->reading;
+	struct core_vport *mate = share_mate(sync, vport);
 	struct flow_record records[READ_AHEAD];
 	uint64_t sequences[READ_AHEAD], hashes[READ_AHEAD];
 	size_t nr;
@@ -608,16 +610,16 @@ static int read_flow_frame(struct sync *sync, struct sync_port *port, const stru
 		nr = 0;
 		while (nr < READ_AHEAD && get_flow_record(reader, &records[nr], &sequences[nr])) {
 			hashes[nr] = flow_key_hash(&records[nr].key);
-			flows_prefetch_far(&port->flows, hashes[nr++]);
+			flows_prefetch_far(&vport->flows, hashes[nr++]);
 		}
 		for (size_t i = 0; i < nr; i++)
-			flows_prefetch_near(&port->flows, hashes[i]);
+			flows_prefetch_near(&vport->flows, hashes[i]);
 		for (size_t i = 0; i < nr; i++) {
 			if (sequences[i] <= head->from || sequences[i] > head->to)
 				return -EBADMSG;
 			if (sequences[i] <= reading->position)
 				continue;
-			r = apply_flow_record(sync, port, mate, &records[i], hashes[i]);
+			r = apply_flow_record(sync, vport, mate, &records[i], hashes[i]);
 			if (r < 0)
 				return r;
 		}
@@ -626,122 +628,122 @@ static int read_flow_frame(struct sync *sync, struct sync_port *port, const stru
 		return -EBADMSG;
 	reading->position = higher(reading->position, head->to);
 	if (head->to == head->head && !reading->complete) {
-		sweep_flows(sync, port);
+		sweep_flows(sync, vport);
 		reading->complete = reading->ever = true;
 	}
 	return 0;
 }
 
 int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
-			 struct sync_port **applied)
+			 struct core_vport **applied)
 {
 	struct flows_head head;
-	struct sync_port *port;
+	struct core_vport *vport;
 	uint64_t before;
 	int r;
 
 	get_flows_head(&reader, &head);
 	if (reader.bad)
 		return -EBADMSG;
-	port = port_get(sync, head.port);
-	if (!port)
+	vport = vport_get(sync, head.vport);
+	if (!vport)
 		return -ENOMEM;
-	if (!may_write_flows(sync, port, from, &head))
+	if (!may_write_flows(sync, vport, from, &head))
 		return 0;
-	if (port->role == PORT_NONE || port->role == PORT_RELEASED) {
-		port->role = PORT_REPLICA;
-		sync->replica_flows += port->flows.count;
+	if (vport->role == VPORT_NONE || vport->role == VPORT_RELEASED) {
+		vport->role = VPORT_REPLICA;
+		sync->replica_flows += vport->flows.count;
 	}
-	if (!open_stream(sync, port, from, &head))
+	if (!open_stream(sync, vport, from, &head))
 		return 0;
-	port->reading.heard_ms = sync->now;
-	if (head.from > port->reading.position) {
+	vport->reading.heard_ms = sync->now;
+	if (head.from > vport->reading.position) {
 		sync->counters.gaps++;
-		send_flow_ack(sync, port, from, &head, FLOWS_GAP);
+		send_flow_ack(sync, vport, from, &head, FLOWS_GAP);
 		return 0;
 	}
-	if (port->role == PORT_REPLICA && sync->replica_flows >= sync->config.replica_room &&
+	if (vport->role == VPORT_REPLICA && sync->replica_flows >= sync->config.replica_room &&
 	    reader_left(&reader)) {
 		sync->counters.no_room++;
-		send_flow_ack(sync, port, from, &head, FLOWS_NO_ROOM);
+		send_flow_ack(sync, vport, from, &head, FLOWS_NO_ROOM);
 		return 0;
 	}
 
-	before = port->flows.count;
-	r = read_flow_frame(sync, port, &head, &reader);
-	if (port->role == PORT_REPLICA)
-		sync->replica_flows += port->flows.count - before;
+	before = vport->flows.count;
+	r = read_flow_frame(sync, vport, &head, &reader);
+	if (vport->role == VPORT_REPLICA)
+		sync->replica_flows += vport->flows.count - before;
 	if (r < 0)
 		return r;
-	trim_reader(sync, port);
-	send_flow_ack(sync, port, from, &head, FLOWS_OK);
-	port_wake(sync, port, sync->now + REPLICA_LOOK_MS);
-	*applied = port;
+	trim_reader(sync, vport);
+	send_flow_ack(sync, vport, from, &head, FLOWS_OK);
+	vport_wake(sync, vport, sync->now + REPLICA_LOOK_MS);
+	*applied = vport;
 	return 0;
 }
 
-void replica_drop(struct sync *sync, struct sync_port *port)
+void replica_drop(struct sync *sync, struct core_vport *vport)
 {
-	port->nr_peers = 0;
-	port->move = (struct move){.state = MOVE_IDLE};
-	port_clear_flows(sync, port);
-	port->role = PORT_NONE;
-	port->expires_ms = sync->now + RELEASED_MS;
-	port_wake(sync, port, sync->now);
+	vport->nr_peers = 0;
+	vport->move = (struct move){.state = MOVE_IDLE};
+	vport_clear_flows(sync, vport);
+	vport->role = VPORT_NONE;
+	vport->expires_ms = sync->now + RELEASED_MS;
+	vport_wake(sync, vport, sync->now);
 }
 
 void replication_on_drop(struct sync *sync, uint32_t from, const struct flows_drop *drop)
 {
-	struct sync_port *port = port_find(sync, drop->port);
+	struct core_vport *vport = vport_find(sync, drop->vport);
 
-	if (!port || port->role != PORT_REPLICA || port->reading.source != from ||
-	    port->epoch != drop->epoch)
+	if (!vport || vport->role != VPORT_REPLICA || vport->reading.source != from ||
+	    vport->epoch != drop->epoch)
 		return;
-	replica_drop(sync, port);
+	replica_drop(sync, vport);
 }
 
 /* A copy is kept while its owner is dead: it may be the only one left. */
-static bool replica_is_useless(const struct sync *sync, const struct sync_port *port)
+static bool replica_is_useless(const struct sync *sync, const struct core_vport *vport)
 {
-	const struct entry *owner = registry_owner(&sync->registry, port->id);
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 
-	if (sync->now - port->reading.heard_ms < REPLICA_KEPT_MS)
+	if (sync->now - vport->reading.heard_ms < REPLICA_KEPT_MS)
 		return false;
-	return !owner || owner->epoch > port->epoch ||
+	return !owner || owner->epoch > vport->epoch ||
 	       members_living(&sync->members, owner->origin->host);
 }
 
 /* A new local member of a share group needs the whole log. Asks until a new stream begins. */
-static void renew(struct sync *sync, struct sync_port *port)
+static void renew(struct sync *sync, struct core_vport *vport)
 {
-	if (!port->renew)
+	if (!vport->renew)
 		return;
-	if (!is_copy(port) || port->renew != port->reading.stream) {
-		port->renew = 0;
+	if (!is_copy(vport) || vport->renew != vport->reading.stream) {
+		vport->renew = 0;
 		return;
 	}
-	ask_anew(sync, port);
-	port_wake(sync, port, sync->now + RENEW_MS);
+	ask_anew(sync, vport);
+	vport_wake(sync, vport, sync->now + RENEW_MS);
 }
 
-void replication_tick(struct sync *sync, struct sync_port *port)
+void replication_tick(struct sync *sync, struct core_vport *vport)
 {
-	if (port->role == PORT_REPLICA) {
-		if (replica_is_useless(sync, port))
-			replica_drop(sync, port);
-		port_wake(sync, port, sync->now + REPLICA_LOOK_MS);
+	if (vport->role == VPORT_REPLICA) {
+		if (replica_is_useless(sync, vport))
+			replica_drop(sync, vport);
+		vport_wake(sync, vport, sync->now + REPLICA_LOOK_MS);
 	}
-	renew(sync, port);
-	if (port->role == PORT_ACTIVE) {
-		bool waits = port->move.state == MOVE_IDLE && !port->share[0];
+	renew(sync, vport);
+	if (vport->role == VPORT_ACTIVE) {
+		bool waits = vport->move.state == MOVE_IDLE && !vport->share[0];
 		int64_t min_age = waits ? sync->config.min_age_ms : INT32_MIN;
 
-		if (flows_admit(&port->flows, sync->now, min_age))
+		if (flows_admit(&vport->flows, sync->now, min_age))
 			sync->counters.no_memory++;
-		port_wake(sync, port, flows_admit_ms(&port->flows, min_age));
-		share_tick(sync, port);
+		vport_wake(sync, vport, flows_admit_ms(&vport->flows, min_age));
+		share_tick(sync, vport);
 	}
-	for (size_t i = 0; i < port->nr_peers; i++)
-		peer_tick(sync, port, &port->peers[i]);
-	trim_reader(sync, port);
+	for (size_t i = 0; i < vport->nr_peers; i++)
+		peer_tick(sync, vport, &vport->peers[i]);
+	trim_reader(sync, vport);
 }

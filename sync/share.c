@@ -59,14 +59,14 @@ struct share_member *share_members(struct sync *sync, size_t *nr)
 	return members.list;
 }
 
-uint32_t share_hosts(struct sync *sync, const struct sync_port *port,
+uint32_t share_hosts(struct sync *sync, const struct core_vport *vport,
 		     const struct share_member *members, size_t nr_members,
 		     uint32_t hosts[SHARE_MEMBERS - 1])
 {
-	uint64_t group = group_hash(port->share);
+	uint64_t group = group_hash(vport->share);
 	uint32_t nr = 0;
 
-	for (size_t i = 0; port->share[0] && i < nr_members; i++) {
+	for (size_t i = 0; vport->share[0] && i < nr_members; i++) {
 		if (members[i].group != group || has_host(hosts, nr, members[i].host))
 			continue;
 		if (nr < SHARE_MEMBERS - 1)
@@ -77,23 +77,23 @@ uint32_t share_hosts(struct sync *sync, const struct sync_port *port,
 	return nr;
 }
 
-void share_learn(struct sync *sync, struct sync_port *port)
+void share_learn(struct sync *sync, struct core_vport *vport)
 {
-	const struct entry *owner = registry_owner(&sync->registry, port->id);
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 
 	if (!owner || owner->origin->host == sync->config.host)
 		return;
 	/* A value that cannot be decoded means no share group. */
-	vport_text(entry_value(owner), VPORT_SHARE, port->share);
+	vport_text(entry_value(owner), VPORT_SHARE, vport->share);
 }
 
-struct sync_port *share_mate(const struct sync *sync, const struct sync_port *port)
+struct core_vport *share_mate(const struct sync *sync, const struct core_vport *vport)
 {
-	for (size_t i = 0; port->share[0] && i < sync->nr_ports; i++) {
-		struct sync_port *mate = sync->ports[i];
+	for (size_t i = 0; vport->share[0] && i < sync->nr_vports; i++) {
+		struct core_vport *mate = sync->vports[i];
 
-		if (mate != port && mate->role == PORT_ACTIVE && mate->attached &&
-		    strcmp(mate->share, port->share) == 0)
+		if (mate != vport && mate->role == VPORT_ACTIVE && mate->attached &&
+		    strcmp(mate->share, vport->share) == 0)
 			return mate;
 	}
 	return NULL;
@@ -101,14 +101,14 @@ struct sync_port *share_mate(const struct sync *sync, const struct sync_port *po
 
 /* ---- Graves ---------------------------------------------------------------------------------- */
 
-static void dig_up_old(struct sync *sync, struct sync_port *port)
+static void dig_up_old(struct sync *sync, struct core_vport *vport)
 {
 	struct flow_entry *oldest;
 
-	while ((oldest = flows_after(&port->graves, 0)) &&
-	       (port->graves.dead > GRAVES_MOST || sync->now - oldest->logged_ms > GRAVE_MS))
-		flows_remove(&port->graves, oldest);
-	flows_trim(&port->graves, 0);
+	while ((oldest = flows_after(&vport->graves, 0)) &&
+	       (vport->graves.dead > GRAVES_MOST || sync->now - oldest->logged_ms > GRAVE_MS))
+		flows_remove(&vport->graves, oldest);
+	flows_trim(&vport->graves, 0);
 }
 
 static bool is_buried(const struct flow_entry *grave, const struct flow_record *record)
@@ -117,16 +117,17 @@ static bool is_buried(const struct flow_entry *grave, const struct flow_record *
 }
 
 /* False: it is buried already. */
-static bool bury_shared(struct sync *sync, struct sync_port *port, const struct flow_record *record)
+static bool bury_shared(struct sync *sync, struct core_vport *vport,
+			const struct flow_record *record)
 {
 	const struct flow_record grave = {
 		.key = record->key, .life = record->life, .flags = FLOW_GONE | FLOW_KILLED};
 
-	if (is_buried(flows_find(&port->graves, &record->key), record))
+	if (is_buried(flows_find(&vport->graves, &record->key), record))
 		return false;
-	if (flows_put(&port->graves, sync->now, &grave, false, NULL))
+	if (flows_put(&vport->graves, sync->now, &grave, false, NULL))
 		sync->counters.no_memory++;
-	dig_up_old(sync, port);
+	dig_up_old(sync, vport);
 	return true;
 }
 
@@ -179,38 +180,38 @@ static void merge_records(struct flow_record *record, const struct flow_record *
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
 /* Stamps the record like a report of the datapath, above all versions of earlier starts. */
-static void take_version(const struct sync *sync, struct sync_port *port,
+static void take_version(const struct sync *sync, struct core_vport *vport,
 			 struct flow_record *record)
 {
-	record->epoch = port->epoch;
-	port->version =
-		higher(port->version, (uint64_t)sync->config.starts << VERSION_STARTS_BIT) + 1;
-	record->version = port->version;
+	record->epoch = vport->epoch;
+	vport->version =
+		higher(vport->version, (uint64_t)sync->config.starts << VERSION_STARTS_BIT) + 1;
+	record->version = vport->version;
 }
 
-static void tell_datapath_shared(struct sync *sync, struct sync_port *port,
+static void tell_datapath_shared(struct sync *sync, struct core_vport *vport,
 				 struct flow_record *record)
 {
-	if (port->role != PORT_ACTIVE)
+	if (vport->role != VPORT_ACTIVE)
 		return;
-	take_version(sync, port, record);
-	sync->env->flow_share(sync->env->data, port->id, record, SHARE_JOIN);
+	take_version(sync, vport, record);
+	sync->env->flow_share(sync->env->data, vport->id, record, SHARE_JOIN);
 }
 
-static void put_and_tell(struct sync *sync, struct sync_port *port, struct flow_record *record,
+static void put_and_tell(struct sync *sync, struct core_vport *vport, struct flow_record *record,
 			 struct flow_entry *here, enum share_how how)
 {
-	take_version(sync, port, record);
-	if (flows_put_found(&port->flows, sync->now, record, flow_key_hash(&record->key), false,
+	take_version(sync, vport, record);
+	if (flows_put_found(&vport->flows, sync->now, record, flow_key_hash(&record->key), false,
 			    &here)) {
 		sync->counters.no_memory++;
 		return;
 	}
 	if (here)
-		here->stream = port->scan;
+		here->stream = vport->scan;
 	sync->counters.shared++;
-	port_wake(sync, port, sync->now);
-	sync->env->flow_share(sync->env->data, port->id, record, how);
+	vport_wake(sync, vport, sync->now);
+	sync->env->flow_share(sync->env->data, vport->id, record, how);
 }
 
 /* ---- The vport's own reports ----------------------------------------------------------------- */
@@ -248,31 +249,31 @@ static uint64_t life_of(const struct sync *sync, const struct flow_entry *old,
 }
 
 /* Ends a buried flow that the datapath still has, because the previous core stopped too soon. */
-static void end_buried(struct sync *sync, struct sync_port *port, const struct flow_entry *grave)
+static void end_buried(struct sync *sync, struct core_vport *vport, const struct flow_entry *grave)
 {
 	struct flow_record end = grave->record;
 
 	sync->counters.buried++;
-	tell_datapath_shared(sync, port, &end);
+	tell_datapath_shared(sync, vport, &end);
 }
 
-bool share_report(struct sync *sync, struct sync_port *port, const struct flow_entry *old,
+bool share_report(struct sync *sync, struct core_vport *vport, const struct flow_entry *old,
 		  struct flow_record *record)
 {
-	const struct flow_entry *grave = flows_find(&port->graves, &record->key);
+	const struct flow_entry *grave = flows_find(&vport->graves, &record->key);
 	const uint64_t life = record->life;
 
-	port->version = higher(port->version, record->version);
+	vport->version = higher(vport->version, record->version);
 	if (!(record->flags & FLOW_GONE) && is_buried(grave, record)) {
-		end_buried(sync, port, grave);
+		end_buried(sync, vport, grave);
 		return false;
 	}
 	record->life = life_of(sync, old, record);
 	/* The datapath outlives this core, and needs the right life for a later kill. */
 	if (record->life > life && (record->flags & FLOW_KILLED || !(record->flags & FLOW_GONE)))
-		tell_datapath_shared(sync, port, record);
+		tell_datapath_shared(sync, vport, record);
 	if (record->flags & FLOW_KILLED)
-		bury_shared(sync, port, record);
+		bury_shared(sync, vport, record);
 	if (record->flags & FLOW_GONE)
 		return is_alive(old) || record->flags & FLOW_KILLED;
 	/* Keep the state from other members, which may not have reached the kernel yet. */
@@ -282,7 +283,7 @@ bool share_report(struct sync *sync, struct sync_port *port, const struct flow_e
 		merge_records(record, &old->record);
 		record->idle_ms = idle_ms;
 	}
-	if (!is_half_open(record) || is_alive(old) || port->flows.half_open < HALF_OPEN_MOST)
+	if (!is_half_open(record) || is_alive(old) || vport->flows.half_open < HALF_OPEN_MOST)
 		return true;
 	sync->counters.share_full++;
 	return false;
@@ -290,7 +291,7 @@ bool share_report(struct sync *sync, struct sync_port *port, const struct flow_e
 
 /* ---- Other members' reports ------------------------------------------------------------------ */
 
-static void take_shared_end(struct sync *sync, struct sync_port *port,
+static void take_shared_end(struct sync *sync, struct core_vport *vport,
 			    const struct flow_record *record, struct flow_entry *here)
 {
 	struct flow_record end = {
@@ -299,34 +300,34 @@ static void take_shared_end(struct sync *sync, struct sync_port *port,
 		.flags = FLOW_GONE | FLOW_KILLED,
 	};
 
-	if (!bury_shared(sync, port, record))
+	if (!bury_shared(sync, vport, record))
 		return;
 	if (is_alive(here) && here->record.life <= record->life)
-		put_and_tell(sync, port, &end, here, SHARE_JOIN);
+		put_and_tell(sync, vport, &end, here, SHARE_JOIN);
 	else
-		tell_datapath_shared(sync, port, &end);
+		tell_datapath_shared(sync, vport, &end);
 }
 
 int sync_flow_buried(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
 		     uint64_t life)
 {
 	struct flow_record end = {.key = *key, .life = life, .flags = FLOW_GONE | FLOW_KILLED};
-	struct sync_port *port = port_find(sync, id);
+	struct core_vport *vport = vport_find(sync, id);
 	struct flow_entry *here;
 
-	if (!port || port->role != PORT_ACTIVE || !port->share[0])
+	if (!vport || vport->role != VPORT_ACTIVE || !vport->share[0])
 		return -ENOENT;
-	if (!bury_shared(sync, port, &end))
+	if (!bury_shared(sync, vport, &end))
 		return 0;
-	here = flows_find(&port->flows, key);
+	here = flows_find(&vport->flows, key);
 	if (!here || here->record.life <= life)
-		put_and_tell(sync, port, &end, here, SHARE_JOIN);
+		put_and_tell(sync, vport, &end, here, SHARE_JOIN);
 	return 0;
 }
 
 /* A member that still reports a killed flow has missed the tombstone, which has left the log. Logs
  * the tombstone again, or the flow that has reused the key. */
-static void remind(struct sync *sync, struct sync_port *port, const struct flow_entry *grave,
+static void remind(struct sync *sync, struct core_vport *vport, const struct flow_entry *grave,
 		   struct flow_entry *here)
 {
 	struct flow_record last = grave->record;
@@ -334,38 +335,38 @@ static void remind(struct sync *sync, struct sync_port *port, const struct flow_
 	sync->counters.buried++;
 	if (is_alive(here))
 		last = flow_record_at(here, sync->now);
-	put_and_tell(sync, port, &last, here, SHARE_JOIN);
+	put_and_tell(sync, vport, &last, here, SHARE_JOIN);
 }
 
-void share_mourn(struct sync *sync, struct sync_port *port)
+void share_mourn(struct sync *sync, struct core_vport *vport)
 {
 	/* A set that was offered to another host must not change. */
-	if (port->role != PORT_ACTIVE)
+	if (vport->role != VPORT_ACTIVE)
 		return;
-	for (struct flow_entry *grave = flows_after(&port->graves, 0); grave;
-	     grave = flows_next(&port->graves, grave)) {
+	for (struct flow_entry *grave = flows_after(&vport->graves, 0); grave;
+	     grave = flows_next(&vport->graves, grave)) {
 		struct flow_record end = grave->record;
 
-		if (!flows_find(&port->flows, &end.key))
-			put_and_tell(sync, port, &end, NULL, SHARE_JOIN);
+		if (!flows_find(&vport->flows, &end.key))
+			put_and_tell(sync, vport, &end, NULL, SHARE_JOIN);
 	}
 }
 
-void share_take(struct sync *sync, struct sync_port *port, const struct flow_record *record)
+void share_take(struct sync *sync, struct core_vport *vport, const struct flow_record *record)
 {
-	struct flow_entry *here = flows_find(&port->flows, &record->key);
-	const struct flow_entry *grave = flows_find(&port->graves, &record->key);
+	struct flow_entry *here = flows_find(&vport->flows, &record->key);
+	const struct flow_entry *grave = flows_find(&vport->graves, &record->key);
 	struct flow_record next = *record;
 	bool known = is_alive(here);
 	enum share_how how = SHARE_MAKE;
 
 	if (record->flags & FLOW_GONE) {
 		if (record->flags & FLOW_KILLED)
-			take_shared_end(sync, port, record, here);
+			take_shared_end(sync, vport, record, here);
 		return;
 	}
 	if (is_buried(grave, record)) {
-		remind(sync, port, grave, here);
+		remind(sync, vport, grave, here);
 		return;
 	}
 	if (here && record->life < here->record.life)
@@ -377,7 +378,7 @@ void share_take(struct sync *sync, struct sync_port *port, const struct flow_rec
 		    next.flags == here->record.flags)
 			return;
 	}
-	if (!known && is_half_open(&next) && port->flows.half_open >= HALF_OPEN_MOST) {
+	if (!known && is_half_open(&next) && vport->flows.half_open >= HALF_OPEN_MOST) {
 		sync->counters.share_full++;
 		return;
 	}
@@ -387,10 +388,10 @@ void share_take(struct sync *sync, struct sync_port *port, const struct flow_rec
 		how = SHARE_REPLACE;
 	else if (known && is_half_open(&here->record) == is_half_open(&next))
 		how = SHARE_JOIN;
-	put_and_tell(sync, port, &next, here, how);
+	put_and_tell(sync, vport, &next, here, how);
 }
 
-static uint64_t feeding(const struct sync_port *mate)
+static uint64_t feeding(const struct core_vport *mate)
 {
 	return mate ? sync_hash_bytes(mate->share, strlen(mate->share),
 				      sync_hash_bytes(&mate->id, sizeof(mate->id), mate->epoch)) |
@@ -400,24 +401,24 @@ static uint64_t feeding(const struct sync_port *mate)
 
 void share_feed(struct sync *sync)
 {
-	for (size_t i = 0; sync->shares && i < sync->nr_ports; i++) {
-		struct sync_port *port = sync->ports[i], *mate;
+	for (size_t i = 0; sync->shares && i < sync->nr_vports; i++) {
+		struct core_vport *vport = sync->vports[i], *mate;
 		uint64_t fed;
 
-		if (!is_copy(port))
+		if (!is_copy(vport))
 			continue;
-		share_learn(sync, port);
-		mate = share_mate(sync, port);
+		share_learn(sync, vport);
+		mate = share_mate(sync, vport);
 		fed = feeding(mate);
-		if (fed == port->fed)
+		if (fed == vport->fed)
 			continue;
-		port->fed = fed;
+		vport->fed = fed;
 		/* Feed the local copy now, since its owner may be dead. Ask for a new stream too,
 		 * since only the owner knows which flows have ended. */
-		port->renew = mate ? port->reading.stream : 0;
-		port_wake(sync, port, sync->now);
-		for (struct flow_entry *entry = flows_after(&port->flows, 0); mate && entry;
-		     entry = flows_next(&port->flows, entry)) {
+		vport->renew = mate ? vport->reading.stream : 0;
+		vport_wake(sync, vport, sync->now);
+		for (struct flow_entry *entry = flows_after(&vport->flows, 0); mate && entry;
+		     entry = flows_next(&vport->flows, entry)) {
 			struct flow_record record = flow_record_at(entry, sync->now);
 
 			share_take(sync, mate, &record);
@@ -429,32 +430,33 @@ void share_feed(struct sync *sync)
 
 /* Half-open flows are evicted or expire without a report, so they are aged out here. Their
  * tombstones are appended to the log, so the walk stops at the old head. */
-static void prune(struct sync *sync, struct sync_port *port)
+static void prune(struct sync *sync, struct core_vport *vport)
 {
-	uint64_t head = port->flows.head;
+	uint64_t head = vport->flows.head;
 	struct flow_entry *entry, *next;
 
-	for (entry = flows_after(&port->flows, 0); entry && entry->sequence <= head; entry = next) {
-		next = flows_next(&port->flows, entry);
+	for (entry = flows_after(&vport->flows, 0); entry && entry->sequence <= head;
+	     entry = next) {
+		next = flows_next(&vport->flows, entry);
 		if (!is_half_open(&entry->record))
 			continue;
 		if (sync->now - entry->changed_ms > HALF_OPEN_MS) {
 			struct flow_record end = entry->record;
 
 			end.flags = FLOW_GONE;
-			put_and_tell(sync, port, &end, entry, SHARE_JOIN);
+			put_and_tell(sync, vport, &end, entry, SHARE_JOIN);
 		}
 	}
 }
 
-void share_tick(struct sync *sync, struct sync_port *port)
+void share_tick(struct sync *sync, struct core_vport *vport)
 {
-	if (!port->share[0])
+	if (!vport->share[0])
 		return;
-	if (sync->now >= port->prune_ms) {
-		port->prune_ms = sync->now + PRUNE_MS;
-		prune(sync, port);
-		dig_up_old(sync, port);
+	if (sync->now >= vport->prune_ms) {
+		vport->prune_ms = sync->now + PRUNE_MS;
+		prune(sync, vport);
+		dig_up_old(sync, vport);
 	}
-	port_wake(sync, port, port->prune_ms);
+	vport_wake(sync, vport, vport->prune_ms);
 }

@@ -12,120 +12,120 @@
 
 int sync_restore(struct sync *sync, const struct ledger *ledger)
 {
-	bool known = (ledger->role >= PORT_ACTIVE && ledger->role <= PORT_RELEASED) ||
-		     ledger->role == PORT_PREPARED || ledger->role == PORT_OFFERING;
-	struct sync_port *port;
+	bool known = (ledger->role >= VPORT_ACTIVE && ledger->role <= VPORT_RELEASED) ||
+		     ledger->role == VPORT_PREPARED || ledger->role == VPORT_OFFERING;
+	struct core_vport *vport;
 
 	if (sync->started || !known)
 		return -EINVAL;
-	port = port_get(sync, ledger->port);
-	if (!port)
+	vport = vport_get(sync, ledger->vport);
+	if (!vport)
 		return -ENOMEM;
-	port->role = (uint8_t)ledger->role;
-	port->epoch = port->fence = ledger->epoch;
-	port->move.peer = ledger->peer;
-	port->move.id = ledger->move;
-	port->disk = *ledger;
-	move_restore(sync, port);
+	vport->role = (uint8_t)ledger->role;
+	vport->epoch = vport->fence = ledger->epoch;
+	vport->move.peer = ledger->peer;
+	vport->move.id = ledger->move;
+	vport->disk = *ledger;
+	move_restore(sync, vport);
 	return 0;
 }
 
 /* Can the ledger's ACTIVE be trusted? A full disk may have failed to record that the vport left. If
  * the VM has returned since, its vport is not in force, as a really active one would be. */
-static bool ledger_stands(const struct sync *sync, const struct sync_port *port)
+static bool ledger_stands(const struct sync *sync, const struct core_vport *vport)
 {
-	return port->attached || !sync->env->port_stranded(sync->env->data, port->id);
+	return vport->attached || !sync->env->vport_stranded(sync->env->data, vport->id);
 }
 
-int sync_port_add(struct sync *sync, struct uuid id, struct slice description, bool strict)
+int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, bool strict)
 {
 	const struct entry *owner = registry_owner(&sync->registry, id);
-	struct sync_port *port;
+	struct core_vport *vport;
 	int r;
 
 	if (description.nr > ENTRY_VALUE_MAX)
 		return -EMSGSIZE;
-	port = port_get(sync, id);
-	if (!port)
+	vport = vport_get(sync, id);
+	if (!vport)
 		return -ENOMEM;
-	r = port_describe(port, description);
+	r = vport_describe(vport, description);
 	if (r < 0)
 		return r;
-	sync->shares |= port->share[0] != '\0';
+	sync->shares |= vport->share[0] != '\0';
 	if (owner)
-		port->fence = higher(port->fence, owner->epoch);
-	if (port->role == PORT_ACTIVE && !ledger_stands(sync, port)) {
-		port->attached = true;
-		move_pull(sync, port, strict);
+		vport->fence = higher(vport->fence, owner->epoch);
+	if (vport->role == VPORT_ACTIVE && !ledger_stands(sync, vport)) {
+		vport->attached = true;
+		move_pull(sync, vport, strict);
 		return 0;
 	}
 
-	switch (port->role) {
-	case PORT_ACTIVE:
+	switch (vport->role) {
+	case VPORT_ACTIVE:
 		sync->members_changed = true; /* its share group may have changed */
 		wake(sync, sync->now);
-		if (port->move.state == MOVE_CLAIMING)
+		if (vport->move.state == MOVE_CLAIMING)
 			return 0;
-		if (port->attached)
-			return registry_put(&sync->registry, ENTRY_VPORT, id, port->epoch,
+		if (vport->attached)
+			return registry_put(&sync->registry, ENTRY_VPORT, id, vport->epoch,
 					    description);
-		become_owner(sync, port, port->epoch, false);
+		become_owner(sync, vport, vport->epoch, false);
 		return 0;
-	case PORT_HANDOVER:
-		port->attached = true;
-		return registry_put(&sync->registry, ENTRY_VPORT, id, port->epoch, description);
-	case PORT_PREPARED:
-	case PORT_STAGED:
-	case PORT_PULLING:
+	case VPORT_HANDOVER:
+		vport->attached = true;
+		return registry_put(&sync->registry, ENTRY_VPORT, id, vport->epoch, description);
+	case VPORT_PREPARED:
+	case VPORT_STAGED:
+	case VPORT_PULLING:
 		return sync_move_activate(sync, id);
 	default:
 		/* The vport denies until its owner is known and its flows are here. */
-		r = sync->env->port_prepare(sync->env->data, id, description, port->flows.count);
+		r = sync->env->vport_prepare(sync->env->data, id, description, vport->flows.count);
 		if (r < 0)
 			return r;
-		port->attached = true;
-		move_pull(sync, port, strict);
+		vport->attached = true;
+		move_pull(sync, vport, strict);
 		return 0;
 	}
 }
 
-int sync_port_remove(struct sync *sync, struct uuid id)
+int sync_vport_remove(struct sync *sync, struct uuid id)
 {
-	struct sync_port *port = port_find(sync, id);
+	struct core_vport *vport = vport_find(sync, id);
 
-	if (!port)
+	if (!vport)
 		return -ENOENT;
-	while (port->nr_peers)
-		peer_drop(sync, port, &port->peers[0]);
-	if (port->attached)
-		sync->env->port_release(sync->env->data, id);
+	while (vport->nr_peers)
+		peer_drop(sync, vport, &vport->peers[0]);
+	if (vport->attached)
+		sync->env->vport_release(sync->env->data, id);
 	sync->env->ledger_drop(sync->env->data, id);
-	port_forget(sync, port);
+	vport_forget(sync, vport);
 	return registry_delete(&sync->registry, ENTRY_VPORT, id);
 }
 
-enum port_role sync_port_role(const struct sync *sync, struct uuid id, uint64_t *epoch)
+enum vport_role sync_vport_role(const struct sync *sync, struct uuid id, uint64_t *epoch)
 {
-	const struct sync_port *port = port_find(sync, id);
+	const struct core_vport *vport = vport_find(sync, id);
 
 	if (epoch)
-		*epoch = port ? port->epoch : 0;
-	return port ? port->role : PORT_NONE;
+		*epoch = vport ? vport->epoch : 0;
+	return vport ? vport->role : VPORT_NONE;
 }
 
 void sync_flow_prefetch(const struct sync *sync, struct uuid id,
 			const struct dfw_flow_key *const *keys, size_t nr)
 {
-	const struct sync_port *port = port_find(sync, id);
+	const struct core_vport *vport = vport_find(sync, id);
 	uint64_t hashes[SYNC_PREFETCH];
 
 	nr = nr < SYNC_PREFETCH ? nr : SYNC_PREFETCH;
-	for (size_t i = 0; port && i < nr; i++) {
+	for (size_t i = 0; vport && i < nr; i++) {
 		hashes[i] = flow_key_hash(keys[i]);
-		flows_prefetch_far(&port->flows, hashes[i]);
+		flows_prefetch_far(&vport->flows, hashes[i]);
 	}
-	for (size_t i = 0; port && i < nr; i++)
-		flows_prefetch_near(&port->flows, hashes[i]);
+	for (size_t i = 0; vport && i < nr; i++)
+		flows_prefetch_near(&vport->flows, hashes[i]);
 }
 
 void sync_clock(struct sync *sync, int64_t now_ms)
@@ -133,22 +133,22 @@ void sync_clock(struct sync *sync, int64_t now_ms)
 	advance(sync, now_ms);
 }
 
-bool sync_port_followed(const struct sync *sync, struct uuid id)
+bool sync_vport_followed(const struct sync *sync, struct uuid id)
 {
-	const struct sync_port *port = port_find(sync, id);
+	const struct core_vport *vport = vport_find(sync, id);
 
-	if (!port || port->role != PORT_ACTIVE)
+	if (!vport || vport->role != VPORT_ACTIVE)
 		return false;
-	return port->nr_peers > 0 ||
-	       (port->move.state >= MOVE_PREPARING && port->move.state <= MOVE_PAUSING);
+	return vport->nr_peers > 0 ||
+	       (vport->move.state >= MOVE_PREPARING && vport->move.state <= MOVE_PAUSING);
 }
 
 /* The owner's datapath reports until the vport is offered. After a restart it reports the flows of
  * an offered vport once more. */
-static bool takes_reports(const struct sync_port *port)
+static bool takes_reports(const struct core_vport *vport)
 {
-	return port && (port->role == PORT_ACTIVE ||
-			(port->role == PORT_HANDOVER && port->move.state == MOVE_PAUSING));
+	return vport && (vport->role == VPORT_ACTIVE ||
+			 (vport->role == VPORT_HANDOVER && vport->move.state == MOVE_PAUSING));
 }
 
 static bool known_as_it_is(const struct flow_entry *old, const struct flow_record *record)
@@ -158,60 +158,60 @@ static bool known_as_it_is(const struct flow_entry *old, const struct flow_recor
 	       flow_record_same(&old->record, record, false);
 }
 
-static int put_report(struct sync *sync, struct sync_port *port, const struct flow_record *record,
+static int put_report(struct sync *sync, struct core_vport *vport, const struct flow_record *record,
 		      uint64_t key_hash, struct flow_entry **entry)
 {
 	/* No flow waits in a share group: another member may see its next packet. */
-	bool young = !port->share[0] && port->move.state == MOVE_IDLE &&
+	bool young = !vport->share[0] && vport->move.state == MOVE_IDLE &&
 		     record->age_ms < sync->config.min_age_ms;
 
-	return flows_put_found(&port->flows, sync->now, record, key_hash, young, entry);
+	return flows_put_found(&vport->flows, sync->now, record, key_hash, young, entry);
 }
 
-static int flow_report(struct sync *sync, struct sync_port *port, struct flow_record *record)
+static int flow_report(struct sync *sync, struct core_vport *vport, struct flow_record *record)
 {
 	uint64_t key_hash = flow_key_hash(&record->key);
-	struct flow_entry *old = flows_find_hashed(&port->flows, &record->key, key_hash);
+	struct flow_entry *old = flows_find_hashed(&vport->flows, &record->key, key_hash);
 	int r;
 
-	if (port->share[0] && !share_report(sync, port, old, record))
+	if (vport->share[0] && !share_report(sync, vport, old, record))
 		return 0;
-	if (port->scanning && known_as_it_is(old, record)) {
-		old->stream = port->scan;
+	if (vport->scanning && known_as_it_is(old, record)) {
+		old->stream = vport->scan;
 		return 0;
 	}
 
-	if (old && (old->record.epoch > port->epoch ||
-		    (old->record.epoch == port->epoch && old->record.version >= record->version))) {
+	if (old && (old->record.epoch > vport->epoch || (old->record.epoch == vport->epoch &&
+							 old->record.version >= record->version))) {
 		sync->counters.stale_flows++;
 		return -ESTALE;
 	}
-	r = put_report(sync, port, record, key_hash, &old);
+	r = put_report(sync, vport, record, key_hash, &old);
 	if (old)
-		old->stream = port->scan;
-	port_wake(sync, port, sync->now);
+		old->stream = vport->scan;
+	vport_wake(sync, vport, sync->now);
 	return r;
 }
 
 int sync_flow_update(struct sync *sync, struct uuid id, const struct flow_record *record)
 {
-	struct sync_port *port = port_find(sync, id);
+	struct core_vport *vport = vport_find(sync, id);
 	struct flow_record mine = *record;
 
-	if (!takes_reports(port))
+	if (!takes_reports(vport))
 		return -ENOENT;
 	/* F8. Any confirmed flow with this key has ended. */
-	if (record->flags & FLOW_HALF_OPEN && !port->share[0] && port->move.state != MOVE_PAUSING)
+	if (record->flags & FLOW_HALF_OPEN && !vport->share[0] && vport->move.state != MOVE_PAUSING)
 		return sync_flow_remove(sync, id, &record->key, record->version);
-	mine.epoch = port->epoch;
+	mine.epoch = vport->epoch;
 	mine.flags &= (uint8_t)~FLOW_GONE;
-	return flow_report(sync, port, &mine);
+	return flow_report(sync, vport, &mine);
 }
 
 bool sync_flow_confirmed(const struct sync *sync, struct uuid id, const struct dfw_flow_key *key)
 {
-	const struct sync_port *port = port_find(sync, id);
-	const struct flow_entry *entry = port ? flows_find(&port->flows, key) : NULL;
+	const struct core_vport *vport = vport_find(sync, id);
+	const struct flow_entry *entry = vport ? flows_find(&vport->flows, key) : NULL;
 
 	return entry && !(entry->record.flags & (FLOW_GONE | FLOW_HALF_OPEN));
 }
@@ -219,13 +219,13 @@ bool sync_flow_confirmed(const struct sync *sync, struct uuid id, const struct d
 static int flow_end(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
 		    uint64_t life, uint64_t version, uint8_t flags)
 {
-	struct sync_port *port = port_find(sync, id);
+	struct core_vport *vport = vport_find(sync, id);
 
-	if (!takes_reports(port))
+	if (!takes_reports(vport))
 		return -ENOENT;
-	return flow_report(sync, port,
+	return flow_report(sync, vport,
 			   &(struct flow_record){.key = *key,
-						 .epoch = port->epoch,
+						 .epoch = vport->epoch,
 						 .version = version,
 						 .life = life,
 						 .flags = flags});
@@ -245,141 +245,141 @@ int sync_flow_kill(struct sync *sync, struct uuid id, const struct dfw_flow_key 
 
 /* Removes the flows that the scan did not find. Tombstones are appended to the log, so the walk
  * stops at the old head. */
-static int bury_unseen(struct sync *sync, struct sync_port *port, uint64_t version)
+static int bury_unseen(struct sync *sync, struct core_vport *vport, uint64_t version)
 {
 	/* A scan does not cover the half-open table. Only a share group keeps those flows (F8). */
-	const uint8_t spared = FLOW_GONE | (port->share[0] ? FLOW_HALF_OPEN : 0);
-	uint64_t head = port->flows.head;
+	const uint8_t spared = FLOW_GONE | (vport->share[0] ? FLOW_HALF_OPEN : 0);
+	uint64_t head = vport->flows.head;
 	struct flow_entry *entry, *next;
 	int r = 0;
 
-	for (entry = port->flows.young_first; entry; entry = next) {
+	for (entry = vport->flows.young_first; entry; entry = next) {
 		next = entry->younger;
-		if (entry->stream != port->scan)
-			flows_remove(&port->flows, entry);
+		if (entry->stream != vport->scan)
+			flows_remove(&vport->flows, entry);
 	}
-	for (entry = flows_after(&port->flows, 0); entry && entry->sequence <= head && r == 0;
+	for (entry = flows_after(&vport->flows, 0); entry && entry->sequence <= head && r == 0;
 	     entry = next) {
-		next = flows_next(&port->flows, entry);
-		if (entry->stream != port->scan && !(entry->record.flags & spared))
-			r = sync_flow_remove(sync, port->id, &entry->record.key, version);
+		next = flows_next(&vport->flows, entry);
+		if (entry->stream != vport->scan && !(entry->record.flags & spared))
+			r = sync_flow_remove(sync, vport->id, &entry->record.key, version);
 	}
 	return r;
 }
 
 int sync_scan_begin(struct sync *sync, struct uuid id)
 {
-	struct sync_port *port = port_find(sync, id);
+	struct core_vport *vport = vport_find(sync, id);
 
-	if (!takes_reports(port))
+	if (!takes_reports(vport))
 		return -ENOENT;
-	port->scan = ++port->marks;
-	port->scanning = true;
+	vport->scan = ++vport->marks;
+	vport->scanning = true;
 	return 0;
 }
 
 int sync_scan_end(struct sync *sync, struct uuid id, uint64_t version)
 {
-	struct sync_port *port = port_find(sync, id);
+	struct core_vport *vport = vport_find(sync, id);
 
-	if (!takes_reports(port) || !port->scanning)
+	if (!takes_reports(vport) || !vport->scanning)
 		return -ENOENT;
-	port->scanning = false;
-	return bury_unseen(sync, port, version);
+	vport->scanning = false;
+	return bury_unseen(sync, vport, version);
 }
 
-const char *sync_port_share(const struct sync *sync, struct uuid id)
+const char *sync_vport_share(const struct sync *sync, struct uuid id)
 {
-	const struct sync_port *port = port_find(sync, id);
+	const struct core_vport *vport = vport_find(sync, id);
 
-	return port ? port->share : "";
+	return vport ? vport->share : "";
 }
 
 int sync_flows(const struct sync *sync, struct uuid id, struct sync_flows *flows)
 {
-	const struct sync_port *port = port_find(sync, id);
+	const struct core_vport *vport = vport_find(sync, id);
 
-	if (!port)
+	if (!vport)
 		return -ENOENT;
-	*flows = (struct sync_flows){.count = port->flows.count,
-				     .hash = port->flows.hash,
-				     .half_open = port->flows.half_open};
+	*flows = (struct sync_flows){.count = vport->flows.count,
+				     .hash = vport->flows.hash,
+				     .half_open = vport->flows.half_open};
 	return 0;
 }
 
 size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, size_t room)
 {
-	const struct sync_port *port = port_find(sync, id);
+	const struct core_vport *vport = vport_find(sync, id);
 
-	for (size_t i = 0; port && i < port->nr_peers && i < room; i++) {
-		const struct peer *peer = &port->peers[i];
+	for (size_t i = 0; vport && i < vport->nr_peers && i < room; i++) {
+		const struct peer *peer = &vport->peers[i];
 
 		lag[i] = (struct sync_lag){
 			.peer = peer->host,
-			.changes = port->flows.head - peer->acked,
-			.ms = peer_lag_ms(sync, port, peer),
-			.safe = peer_is_close(sync, port, peer) &&
-				!(peer->host == port->move.peer &&
+			.changes = vport->flows.head - peer->acked,
+			.ms = peer_lag_ms(sync, vport, peer),
+			.safe = peer_is_close(sync, vport, peer) &&
+				!(peer->host == vport->move.peer &&
 				  policy_lags_on(sync, peer->host)),
 			.shares = peer->shares,
 			.status = peer->status,
 		};
 	}
-	return port ? port->nr_peers : 0;
+	return vport ? vport->nr_peers : 0;
 }
 
 /* RELEASED and NONE hold a fence, and perhaps flows, until the registry can be relied on to hold
  * it. */
-static bool port_expired(struct sync *sync, struct sync_port *port)
+static bool vport_expired(struct sync *sync, struct core_vport *vport)
 {
-	const struct entry *owner = registry_owner(&sync->registry, port->id);
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
 
-	if (port->role != PORT_NONE && port->role != PORT_RELEASED)
+	if (vport->role != VPORT_NONE && vport->role != VPORT_RELEASED)
 		return false;
-	if (sync->now < port->expires_ms)
-		port_wake(sync, port, port->expires_ms);
-	else if (port->owes) /* the ledger must be written first */
+	if (sync->now < vport->expires_ms)
+		vport_wake(sync, vport, vport->expires_ms);
+	else if (vport->owes) /* the ledger must be written first */
 		return false;
-	else if (owner && owner->epoch < port->fence)
-		port->expires_ms = sync->now + RELEASED_MS;
+	else if (owner && owner->epoch < vport->fence)
+		vport->expires_ms = sync->now + RELEASED_MS;
 	else
 		return true;
 	return false;
 }
 
 /* R8: deletes our registry entry of a vport that we gave away. */
-static void withdraw(struct sync *sync, struct sync_port *port)
+static void withdraw(struct sync *sync, struct core_vport *vport)
 {
-	port->withdraw_ms = 0;
-	if (registry_delete(&sync->registry, ENTRY_VPORT, port->id))
+	vport->withdraw_ms = 0;
+	if (registry_delete(&sync->registry, ENTRY_VPORT, vport->id))
 		sync->counters.no_memory++;
 }
 
-static bool port_tick(struct sync *sync, struct sync_port *port)
+static bool vport_tick(struct sync *sync, struct core_vport *vport)
 {
-	port->next_ms = INT64_MAX;
-	if (port->withdraw_ms && sync->now >= port->withdraw_ms)
-		withdraw(sync, port);
-	else if (port->withdraw_ms)
-		port_wake(sync, port, port->withdraw_ms);
-	if (port_expired(sync, port)) {
-		sync->env->ledger_drop(sync->env->data, port->id);
-		port_forget(sync, port);
+	vport->next_ms = INT64_MAX;
+	if (vport->withdraw_ms && sync->now >= vport->withdraw_ms)
+		withdraw(sync, vport);
+	else if (vport->withdraw_ms)
+		vport_wake(sync, vport, vport->withdraw_ms);
+	if (vport_expired(sync, vport)) {
+		sync->env->ledger_drop(sync->env->data, vport->id);
+		vport_forget(sync, vport);
 		return false;
 	}
-	replication_tick(sync, port);
-	move_tick(sync, port);
+	replication_tick(sync, vport);
+	move_tick(sync, vport);
 	return true;
 }
 
-static void ports_tick(struct sync *sync)
+static void vports_tick(struct sync *sync)
 {
-	for (size_t i = 0; i < sync->nr_ports;) {
-		struct sync_port *port = sync->ports[i];
+	for (size_t i = 0; i < sync->nr_vports;) {
+		struct core_vport *vport = sync->vports[i];
 
-		if (port->next_ms <= sync->now && !port_tick(sync, port))
+		if (vport->next_ms <= sync->now && !vport_tick(sync, vport))
 			continue;
-		wake(sync, port->next_ms);
+		wake(sync, vport->next_ms);
 		i++;
 	}
 	if (sync->members_changed && sync->now >= sync->choose_ms) {
@@ -411,16 +411,16 @@ static void member_changed(void *data, const struct member *member)
 static void entry_changed(void *data, const struct entry *entry)
 {
 	struct sync *sync = data;
-	struct sync_port *port;
+	struct core_vport *vport;
 
 	switch (entry->kind) {
 	case ENTRY_VPORT:
-		port = port_find(sync, entry->id);
-		if (port && !entry->deleted)
-			move_higher_epoch(sync, port, entry->epoch, entry->origin->host);
+		vport = vport_find(sync, entry->id);
+		if (vport && !entry->deleted)
+			move_higher_epoch(sync, vport, entry->epoch, entry->origin->host);
 		/* The new owner has removed the vport. */
-		else if (port && port->withdraw_ms && entry->epoch >= port->fence)
-			withdraw(sync, port);
+		else if (vport && vport->withdraw_ms && entry->epoch >= vport->fence)
+			withdraw(sync, vport);
 		/* The vport may have joined or left a share group. */
 		if (sync->shares) {
 			sync->members_changed = true;
@@ -483,7 +483,7 @@ static int on_entries(struct sync *sync, struct reader reader)
 
 static int on_flows(struct sync *sync, uint32_t from, struct reader reader)
 {
-	struct sync_port *applied = NULL;
+	struct core_vport *applied = NULL;
 	int r = replication_on_flows(sync, from, reader, &applied);
 
 	if (applied)
@@ -542,7 +542,7 @@ void sync_tick(struct sync *sync, int64_t wall)
 	sync->next = members_tick(&sync->members, sync->now);
 	if (sync->started && !sync->members.leaving)
 		antientropy_tick(sync);
-	ports_tick(sync);
+	vports_tick(sync);
 	policy_tick(sync);
 	if (sync->gossip.nr)
 		wake(sync, members_gossip_ms(&sync->members));
@@ -592,9 +592,9 @@ void sync_free(struct sync *sync)
 {
 	if (!sync)
 		return;
-	while (sync->nr_ports)
-		port_forget(sync, sync->ports[0]);
-	free(sync->ports);
+	while (sync->nr_vports)
+		vport_forget(sync, sync->vports[0]);
+	free(sync->vports);
 	objects_free(sync);
 	members_free(&sync->members);
 	registry_free(&sync->registry);
@@ -611,9 +611,9 @@ int sync_start(struct sync *sync)
 	if (r < 0)
 		return r;
 	sync->started = true;
-	for (size_t i = 0; i < sync->nr_ports; i++)
-		if (sync->ports[i]->role == PORT_HANDOVER)
-			move_resume(sync, sync->ports[i]);
+	for (size_t i = 0; i < sync->nr_vports; i++)
+		if (sync->vports[i]->role == VPORT_HANDOVER)
+			move_resume(sync, sync->vports[i]);
 	wake(sync, sync->now);
 	return 0;
 }

@@ -8,7 +8,7 @@
  * One host of the distributed firewall as a state machine. docs/sync-design.md lists the
  * invariants. The order of calls is:
  *
- *	sync_new; sync_restore for each record on disk; sync_port_add for each local vport;
+ *	sync_new; sync_restore for each record on disk; sync_vport_add for each local vport;
  *	sync_start; then sync_on_message for each message, and sync_tick at sync_next.
  *
  * Functions return 0 or a negative errno. Times are milliseconds of any clock of the caller.
@@ -99,7 +99,7 @@ size_t sync_living(const struct sync *sync); /* including this host */
 uint64_t sync_hash(const struct sync *sync);
 
 struct sync_vport {
-	struct uuid port;
+	struct uuid vport;
 	uint32_t host;
 	uint64_t epoch;
 	struct slice description;
@@ -107,7 +107,7 @@ struct sync_vport {
 };
 /* Looks up a vport's owner in the registry. If this host gave the vport away and the registry is
  * behind, names the host that claimed it. -ENOENT: no owner. */
-int sync_port_find(const struct sync *sync, struct uuid port, struct sync_vport *vport);
+int sync_vport_find(const struct sync *sync, struct uuid vport, struct sync_vport *found);
 /* Calls `each` with the owner's entry of every vport in the registry, local ones too. */
 void sync_each_vport(const struct sync *sync,
 		     void (*each)(void *data, const struct sync_vport *vport), void *data);
@@ -124,16 +124,16 @@ int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *inf
  *   - If another host owns it, this is an unannounced move. The vport denies until its flows are
  *     pulled. With `strict` it never becomes active without them.
  *   - If a move has prepared the vport, this call activates it.
- * Passes on the errors of port_prepare, such as -ENOSPC. */
-int sync_port_add(struct sync *sync, struct uuid port, struct slice description, bool strict);
+ * Passes on the errors of vport_prepare, such as -ENOSPC. */
+int sync_vport_add(struct sync *sync, struct uuid vport, struct slice description, bool strict);
 /* The VM is gone for good. */
-int sync_port_remove(struct sync *sync, struct uuid port);
+int sync_vport_remove(struct sync *sync, struct uuid vport);
 
-enum port_role sync_port_role(const struct sync *sync, struct uuid port, uint64_t *epoch);
+enum vport_role sync_vport_role(const struct sync *sync, struct uuid vport, uint64_t *epoch);
 
 /* Prefetches up to SYNC_PREFETCH flows that the caller is about to report. */
 #define SYNC_PREFETCH 16
-void sync_flow_prefetch(const struct sync *sync, struct uuid port,
+void sync_flow_prefetch(const struct sync *sync, struct uuid vport,
 			const struct dfw_flow_key *const *keys, size_t nr);
 
 /* Sets the time. Call it before a batch of reports. */
@@ -141,36 +141,37 @@ void sync_clock(struct sync *sync, int64_t now_ms);
 
 /* Does a peer read the vport's log, or is one about to? Without one, flows need not be reported.
  * When the first appears, all flows must be reported (sync_scan_begin). */
-bool sync_port_followed(const struct sync *sync, struct uuid port);
+bool sync_vport_followed(const struct sync *sync, struct uuid vport);
 
 /* Reports a new or changed flow. -ESTALE: the version is not above the known one. -ENOENT: the
  * vport is not active here. */
-int sync_flow_update(struct sync *sync, struct uuid port, const struct flow_record *record);
-int sync_flow_remove(struct sync *sync, struct uuid port, const struct dfw_flow_key *key,
+int sync_flow_update(struct sync *sync, struct uuid vport, const struct flow_record *record);
+int sync_flow_remove(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 		     uint64_t version);
 
 /* Is a confirmed flow of that key known? Then do not report a half-open flow of the same key. */
-bool sync_flow_confirmed(const struct sync *sync, struct uuid port, const struct dfw_flow_key *key);
+bool sync_flow_confirmed(const struct sync *sync, struct uuid vport,
+			 const struct dfw_flow_key *key);
 
 /* Reports a flow that a command killed. In a share group it ends on all members for good. `life` is
  * the datapath's value. */
-int sync_flow_kill(struct sync *sync, struct uuid port, const struct dfw_flow_key *key,
+int sync_flow_kill(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 		   uint64_t life, uint64_t version);
 
 /* Reports a grave of the datapath: flows of the key were killed up to `life`, while no daemon
  * listened. Call it before the vport's flows are reported; repeats are harmless. -ENOENT: the vport
  * is not active here, or in no share group. */
-int sync_flow_buried(struct sync *sync, struct uuid port, const struct dfw_flow_key *key,
+int sync_flow_buried(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
 		     uint64_t life);
 
 /* A scan recovers from lost changes. Between these two calls the caller reports every flow of an
  * active vport. Unchanged flows stay as they are. sync_scan_end removes the flows that were not
  * reported, with `version`. */
-int sync_scan_begin(struct sync *sync, struct uuid port);
-int sync_scan_end(struct sync *sync, struct uuid port, uint64_t version);
+int sync_scan_begin(struct sync *sync, struct uuid vport);
+int sync_scan_end(struct sync *sync, struct uuid vport, uint64_t version);
 
 /* Returns the share group of a local vport, or "". */
-const char *sync_port_share(const struct sync *sync, struct uuid port);
+const char *sync_vport_share(const struct sync *sync, struct uuid vport);
 
 /* Sums up a vport's flows on this host, owned or copied. -ENOENT: unknown vport. */
 struct sync_flows {
@@ -179,7 +180,7 @@ struct sync_flows {
 	/* how many of `count` are half-open */
 	uint64_t half_open;
 };
-int sync_flows(const struct sync *sync, struct uuid port, struct sync_flows *flows);
+int sync_flows(const struct sync *sync, struct uuid vport, struct sync_flows *flows);
 
 /* How far a peer of a vport is behind. */
 struct sync_lag {
@@ -191,7 +192,7 @@ struct sync_lag {
 	uint8_t status; /* enum flows_status of its last answer */
 };
 /* Fills up to `room` elements. Returns the number of peers. */
-size_t sync_lag(const struct sync *sync, struct uuid port, struct sync_lag *lag, size_t room);
+size_t sync_lag(const struct sync *sync, struct uuid vport, struct sync_lag *lag, size_t room);
 
 /* Reports that `bulk` accepts frames for the host again. The core also retries by itself. */
 void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host);
@@ -200,20 +201,20 @@ void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host);
 
 /* Source: begins a move. -ENOENT: not active here. -EALREADY: a move is under way. -EHOSTUNREACH:
  * `to` is not alive. Other errors come from writing the intent to the ledger. */
-int sync_move_begin(struct sync *sync, struct uuid port, uint32_t to, bool strict);
+int sync_move_begin(struct sync *sync, struct uuid vport, uint32_t to, bool strict);
 /* Source: the VM is paused. Holds the vport, collects the last changes and offers it. -EAGAIN: the
  * destination is not prepared yet. After an error of the datapath nothing has changed. After 0 the
  * datapath may still fail to pause: then the vport continues here, and move_event reports it. */
-int sync_move_pause(struct sync *sync, struct uuid port);
-/* Completes a port_pause that returned -EINPROGRESS. All changes must have been reported. */
-void sync_port_paused(struct sync *sync, int64_t now_ms, struct uuid port, int result);
-/* Completes a port_activate that returned -EINPROGRESS. */
-void sync_port_activated(struct sync *sync, int64_t now_ms, struct uuid port, uint64_t epoch);
+int sync_move_pause(struct sync *sync, struct uuid vport);
+/* Completes a vport_pause that returned -EINPROGRESS. All changes must have been reported. */
+void sync_vport_paused(struct sync *sync, int64_t now_ms, struct uuid vport, int result);
+/* Completes a vport_activate that returned -EINPROGRESS. */
+void sync_vport_activated(struct sync *sync, int64_t now_ms, struct uuid vport, uint64_t epoch);
 /* Source: the VM continues here. move_event reports the outcome. -ENOENT: no move. */
-int sync_move_rollback(struct sync *sync, struct uuid port);
+int sync_move_rollback(struct sync *sync, struct uuid vport);
 /* Destination: the VM runs here, as a command or its first RARP, GARP or NA shows. The vport
  * becomes active as soon as its flows are here. -ENOENT: neither prepared nor known. */
-int sync_move_activate(struct sync *sync, struct uuid port);
+int sync_move_activate(struct sync *sync, struct uuid vport);
 
 /* Where a move stands. M(enumerator, name) */
 #define MOVE_PHASES(M)                                                                            \
@@ -243,7 +244,7 @@ struct sync_move {
 	bool doubtful; /* source: has restarted, and may never have offered the vport */
 };
 /* -ENOENT: the vport is not known here. */
-int sync_move_status(const struct sync *sync, struct uuid port, struct sync_move *status);
+int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_move *status);
 
 /* ---- Policy ---- */
 

@@ -6,11 +6,11 @@
 
 /*
  * A candidate is a policy that `policy stage` tries alongside the active one. Its tables and rule
- * sets are in the same maps, under their own indices. For a vport with DFW_PORT_CANDIDATE, the
+ * sets are in the same maps, under their own indices. For a vport with DFW_VPORT_CANDIDATE, the
  * datapath asks both policies about each packet that may begin a flow, and counts disagreements.
  */
 
-/* A value of `staged_rulesets`, by slot. It is valid while the vport has DFW_PORT_CANDIDATE. */
+/* A value of `staged_rulesets`, by slot. It is valid while the vport has DFW_VPORT_CANDIDATE. */
 struct dfw_candidate {
 	__u32 ruleset[DFW_DIRECTIONS];
 };

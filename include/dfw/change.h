@@ -8,12 +8,12 @@
 /*
  * The log of changes lets user space keep a copy of a vport's flows.
  *
- * On a watched vport (DFW_PORT_WATCHED), a flow's first change sets a flag in the flow and puts its
- * key into the ring buffer `changes`. Further changes find the flag and cost nothing. The reader
- * collects the flows of these keys (<dfw/exchange.h>), which copies them and clears their flags. So
- * any later change is reported again, and the reader lacks only the keys that it has not collected.
- * A record does not describe the change: a removed flow is simply not found. Only vports of a share
- * group report half-open flows.
+ * On a watched vport (DFW_VPORT_WATCHED), a flow's first change sets a flag in the flow and puts
+ * its key into the ring buffer `changes`. Further changes find the flag and cost nothing. The
+ * reader collects the flows of these keys (<dfw/exchange.h>), which copies them and clears their
+ * flags. So any later change is reported again, and the reader lacks only the keys that it has not
+ * collected. A record does not describe the change: a removed flow is simply not found. Only vports
+ * of a share group report half-open flows.
  */
 
 enum dfw_change_kind {

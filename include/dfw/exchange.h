@@ -21,7 +21,7 @@
  *		higher life stays. `killed` buries the flow, even if it is absent. If the VM of a
  *		copied vport runs, the removal of a closed connection spares an open one.
  *
- * With DFW_PORT_JOINING, put works as in a held vport and join as in a share group.
+ * With DFW_VPORT_JOINING, put works as in a held vport and join as in a share group.
  */
 
 enum dfw_exchange_op {

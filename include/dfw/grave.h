@@ -13,8 +13,8 @@
  * one. dfwd removes old graves. A full map takes no new ones, and `graves_lost` counts them.
  */
 struct dfw_grave_key {
-	__u8 port[16]; /* the vport's uuid */
-	__u64 epoch;   /* the vport's epoch at that time */
+	__u8 vport[16]; /* the vport's uuid */
+	__u64 epoch;	/* the vport's epoch at that time */
 	struct dfw_flow_key flow;
 };
 DFW_ASSERT_SIZE(struct dfw_grave_key, 64);

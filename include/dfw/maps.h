@@ -71,7 +71,7 @@
 /* The oldest layout that stores flows as this one does. */
 #define DFW_FLOWS_SINCE 12
 
-#define DFW_MAX_PORTS	 10000
+#define DFW_MAX_VPORTS	 10000
 #define DFW_NEAR_SLOTS	 65536
 #define DFW_BANKS	 2
 #define DFW_MAX_RULESETS 10000
@@ -149,7 +149,7 @@ struct dfw_fragment_key {
 };
 DFW_ASSERT_SIZE(struct dfw_fragment_key, 40);
 
-/* The token bucket of a rule that limits the rate of new flows, see struct dfw_port_state. */
+/* The token bucket of a rule that limits the rate of new flows, see struct dfw_vport_state. */
 struct dfw_limit_key {
 	struct dfw_addr source; /* zero unless the limit is per source */
 	__u32 slot;		/* the vport's slot */

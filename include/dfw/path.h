@@ -7,7 +7,8 @@
 /*
  * A path records where the bridge sends frames from a device. It is learnt from packets that went
  * through the bridge. A packet with a known path may go straight to the path's device. Only the
- * bridge chooses that device: after DFW_PATH_LIFETIME_NS, one packet must go through the bridge again.
+ * bridge chooses that device: after DFW_PATH_LIFETIME_NS, one packet must go through the bridge
+ * again.
  */
 #define DFW_PATH_LIFETIME_NS 1000000000ULL
 
@@ -38,7 +39,7 @@ struct dfw_path {
 	__u64 learnt_ns; /* CLOCK_MONOTONIC */
 	__u32 epoch;	 /* dfw_path_state's epoch when the path was learnt */
 	__u32 ifindex;	 /* the device where the bridge sends the frame out */
-	__u32 slot;	 /* that device's vport; DFW_MAX_PORTS: it is an uplink */
+	__u32 slot;	 /* that device's vport; DFW_MAX_VPORTS: it is an uplink */
 	__u32 mtu;	 /* that device's MTU */
 	__u16 vlan;	 /* VLAN id of the frame's tag there, 0 for untagged */
 	__u8 flags;	 /* enum dfw_path_flag */
@@ -217,7 +218,7 @@ struct dfw_way_counters {
 DFW_ASSERT_SIZE(struct dfw_way_counters, DFW_WAY_ROOM * 8);
 
 /* Indices in `path_ways`: frames from VMs, from uplink n in tc, and from uplink n in XDP. */
-#define DFW_WAY_PLACE_PORTS	0
+#define DFW_WAY_PLACE_VPORTS	0
 #define DFW_WAY_PLACE_UPLINK(n) (1 + (n))
 #define DFW_WAY_PLACE_XDP(n)	(1 + DFW_MAX_UPLINKS + (n))
 #define DFW_WAY_PLACES		(1 + 2 * DFW_MAX_UPLINKS)

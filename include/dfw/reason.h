@@ -11,7 +11,7 @@
  * the counters' map. */
 #define DFW_REASONS(X)                                                                             \
 	X(PASSED, passed, "passed", "forwarded", "no action is needed: the packet went on")        \
-	X(NO_PORT, no_port, "no-port", "the device belongs to no vport",                           \
+	X(NO_VPORT, no_vport, "no-vport", "the device belongs to no vport",                        \
 	  "add a vport for the device; no action is needed if the device has just left its vport") \
 	X(NOT_READY, not_ready, "not-ready", "no policy is in force on the vport yet",             \
 	  "apply a policy; `dfwctl status` tells why none is in force")                            \

@@ -19,7 +19,7 @@
 #include "loader/kernel/links.h"
 #include "loader/kernel/netlink.h"
 #include "loader/kernel/uplink.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/state_file.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
@@ -82,10 +82,10 @@ static int compare_index(const void *a, const void *b)
 }
 
 /* Returns the sorted indices of all open devices, malloc'd. NULL: no memory. */
-static uint32_t *list_open(const struct ports *ports, const json_t *bridges, size_t *nr)
+static uint32_t *list_open(const struct vports *vports, const json_t *bridges, size_t *nr)
 {
 	uint32_t *list;
-	size_t room = ports->nr + DFW_MAX_UPLINKS + 1;
+	size_t room = vports->nr + DFW_MAX_UPLINKS + 1;
 	const char *bridge;
 	json_t *trusted;
 
@@ -93,12 +93,12 @@ static uint32_t *list_open(const struct ports *ports, const json_t *bridges, siz
 		room += json_array_size(trusted);
 	list = calloc(room, sizeof(*list));
 	*nr = 0;
-	for (size_t i = 0; list && i < ports->nr; i++)
-		if (ports->list[i]->ifindex)
-			list[(*nr)++] = ports->list[i]->ifindex;
+	for (size_t i = 0; list && i < vports->nr; i++)
+		if (vports->list[i]->ifindex)
+			list[(*nr)++] = vports->list[i]->ifindex;
 	for (size_t i = 0; list && i < DFW_MAX_UPLINKS; i++)
-		if (ports->uplinks[i] && ports->uplinks[i]->ifindex)
-			list[(*nr)++] = ports->uplinks[i]->ifindex;
+		if (vports->uplinks[i] && vports->uplinks[i]->ifindex)
+			list[(*nr)++] = vports->uplinks[i]->ifindex;
 	json_object_foreach ((json_t *)bridges, bridge, trusted) {
 		const json_t *name;
 		size_t i;
@@ -175,8 +175,8 @@ static char *table_text(const struct bridge_guard *guard, const json_t *bridges,
 		json_array_foreach (names, i, name)
 			json_object_set_new(trusted, json_string_value(name), json_true());
 	for (size_t uplink = 0; uplink < DFW_MAX_UPLINKS; uplink++)
-		if (guard->ports->uplinks[uplink])
-			json_object_set_new(trusted, guard->ports->uplinks[uplink]->name,
+		if (guard->vports->uplinks[uplink])
+			json_object_set_new(trusted, guard->vports->uplinks[uplink]->name,
 					    json_true());
 	fprintf(file,
 		"# dfwd writes this: dfwctl(8), bridge guard.\n"
@@ -278,7 +278,7 @@ static int try_table(const struct bridge_guard *guard, const json_t *bridges, co
 static int load_table(struct bridge_guard *guard, const json_t *bridges)
 {
 	size_t nr;
-	_cleanup_free_ uint32_t *list = list_open(guard->ports, bridges, &nr);
+	_cleanup_free_ uint32_t *list = list_open(guard->vports, bridges, &nr);
 	int r = list ? try_table(guard, bridges, list, nr) : -ENOMEM;
 
 	if (r == -EIO && !guard->guards_all) {
@@ -315,7 +315,7 @@ static int guard_all(struct bridge_guard *guard)
 static int update_open(struct bridge_guard *guard, const json_t *bridges)
 {
 	size_t nr, bytes;
-	_cleanup_free_ uint32_t *list = list_open(guard->ports, bridges, &nr);
+	_cleanup_free_ uint32_t *list = list_open(guard->vports, bridges, &nr);
 	_cleanup_free_ char *text = NULL;
 	FILE *file;
 	int r;
@@ -428,7 +428,7 @@ static void find_own(const struct link_event *event, void *data)
 	struct own_device *own = data;
 
 	if (event->bridge == own->bridge && event->host &&
-	    !uplinks_find(own->guard->ports->uplinks, event->name) &&
+	    !uplinks_find(own->guard->vports->uplinks, event->name) &&
 	    !is_trusted(own->bridges, event->name))
 		snprintf(own->name, sizeof(own->name), "%s", event->name);
 }
@@ -497,8 +497,8 @@ static void add_missing(const struct link_event *event, void *data)
 	char bridge[IF_NAMESIZE];
 
 	if (!event->bridge || event->host ||
-	    ports_find_ifindex(missing->guard->ports, event->ifindex) ||
-	    uplinks_find(missing->guard->ports->uplinks, event->name) ||
+	    vports_find_ifindex(missing->guard->vports, event->ifindex) ||
+	    uplinks_find(missing->guard->vports->uplinks, event->name) ||
 	    is_trusted(missing->bridges, event->name) || !if_indextoname(event->bridge, bridge))
 		return;
 	json_array_append_new(missing->list,

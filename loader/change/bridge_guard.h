@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_BRIDGE_GUARD_H
 #define DFW_LOADER_BRIDGE_GUARD_H
 
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 
 /*
  * A guarded bridge forwards frames only on bridge ports that a vport enforces or that are trusted.
@@ -13,7 +13,7 @@
 
 struct bridge_guard {
 	const struct instance *instance;
-	const struct ports *ports;
+	const struct vports *vports;
 	struct bridges *bridges;
 
 	json_t *guarded; /* set by commands; bridges and trusted devices: {"br0": ["eth0"]} */

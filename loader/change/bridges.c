@@ -15,7 +15,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/kernel/netlink.h"
 #include "loader/kernel/uplink.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "log.h"
 #include "paths.h"
 #include "stations.h"
@@ -120,7 +120,7 @@ static void read_bridge_port(const struct nlattr *data, struct facts *facts)
 
 static void read_info(const struct nlattr *info, struct facts *facts)
 {
-	const struct nlattr *attribute, *data = NULL, *port = NULL;
+	const struct nlattr *attribute, *data = NULL, *vport = NULL;
 	bool bridged = false;
 
 	mnl_attr_for_each_nested(attribute, info)
@@ -137,14 +137,14 @@ static void read_info(const struct nlattr *info, struct facts *facts)
 			bridged = text_is(attribute, "bridge");
 			break;
 		case IFLA_INFO_SLAVE_DATA:
-			port = attribute;
+			vport = attribute;
 			break;
 		}
 	}
 	if (facts->is_bridge && data)
 		read_bridge(data, facts);
-	if (bridged && port)
-		read_bridge_port(port, facts);
+	if (bridged && vport)
+		read_bridge_port(vport, facts);
 }
 
 static int take_link(const struct nlmsghdr *header, void *data)
@@ -333,7 +333,7 @@ static struct dfw_device describe(const struct instance *instance, const struct 
 	const struct facts *bridge =
 		facts && facts->master ? facts_of(survey, facts->master) : NULL;
 	struct dfw_device device = {.place = uplink ? DFW_WAY_PLACE_UPLINK(uplink->number)
-						    : DFW_WAY_PLACE_PORTS};
+						    : DFW_WAY_PLACE_VPORTS};
 
 	if (instance->config.fast_path && (!uplink || uplink->fast))
 		device.flags |= DFW_DEVICE_FAST;
@@ -359,27 +359,27 @@ static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 	       !a->xmit_until_ns == !b->xmit_until_ns;
 }
 
-static struct bridged_device *list_devices(const struct ports *ports, const struct survey *survey,
+static struct bridged_device *list_devices(const struct vports *vports, const struct survey *survey,
 					   size_t *nr)
 {
-	struct bridged_device *list = calloc(ports->nr + DFW_MAX_UPLINKS, sizeof(*list));
+	struct bridged_device *list = calloc(vports->nr + DFW_MAX_UPLINKS, sizeof(*list));
 	uint64_t now_ns = monotonic_ns();
 
 	*nr = 0;
 	for (size_t i = 0; list && i < DFW_MAX_UPLINKS; i++) {
-		const struct uplink *uplink = ports->uplinks[i];
+		const struct uplink *uplink = vports->uplinks[i];
 
 		if (uplink && uplink->ifindex)
 			list[(*nr)++] = (struct bridged_device){
-				uplink->ifindex,
-				describe(ports->instance, survey, uplink->ifindex, uplink, now_ns)};
+				uplink->ifindex, describe(vports->instance, survey, uplink->ifindex,
+							  uplink, now_ns)};
 	}
-	for (size_t i = 0; list && *nr && i < ports->nr; i++) {
-		uint32_t ifindex = ports->list[i]->ifindex;
+	for (size_t i = 0; list && *nr && i < vports->nr; i++) {
+		uint32_t ifindex = vports->list[i]->ifindex;
 
 		if (ifindex)
 			list[(*nr)++] = (struct bridged_device){
-				ifindex, describe(ports->instance, survey, ifindex, NULL, now_ns)};
+				ifindex, describe(vports->instance, survey, ifindex, NULL, now_ns)};
 	}
 	if (*nr)
 		qsort(list, *nr, sizeof(*list), compare_ifindex);
@@ -441,7 +441,7 @@ static int refresh_devices(struct bridges *bridges, bool *changed)
 	if (r == 0)
 		r = survey_features(&survey);
 	if (r == 0) {
-		list = list_devices(bridges->ports, &survey, &nr);
+		list = list_devices(bridges->vports, &survey, &nr);
 		r = list ? write_devices(bridges, list, nr, changed) : -ENOMEM;
 	}
 	free(survey.facts);
@@ -456,10 +456,10 @@ static int refresh_devices(struct bridges *bridges, bool *changed)
 	return 0;
 }
 
-static bool any_uplink(const struct ports *ports)
+static bool any_uplink(const struct vports *vports)
 {
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
-		if (ports->uplinks[i] && ports->uplinks[i]->ifindex)
+		if (vports->uplinks[i] && vports->uplinks[i]->ifindex)
 			return true;
 	return false;
 }
@@ -476,10 +476,10 @@ void bridges_tick(struct bridges *bridges)
 	bool changed = bridges->dirty;
 
 	if (!bridges->state ||
-	    (!changed && (now_ns < bridges->renew_ns || !any_uplink(bridges->ports))))
+	    (!changed && (now_ns < bridges->renew_ns || !any_uplink(bridges->vports))))
 		return;
 	/* Paths need an uplink. Without one, a survey of all devices would change nothing. */
-	if (!any_uplink(bridges->ports) && !bridges->nr_known) {
+	if (!any_uplink(bridges->vports) && !bridges->nr_known) {
 		switch_paths(bridges, false);
 		bridges->dirty = false;
 		return;
@@ -565,12 +565,12 @@ static int read_known(struct bridges *bridges)
 {
 	uint32_t ifindex, *from = NULL;
 	struct bridged_device *known =
-		calloc(DFW_MAX_PORTS + DFW_MAX_UPLINKS, sizeof(struct bridged_device));
+		calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(struct bridged_device));
 
 	if (!known)
 		return -ENOMEM;
 	bridges->known = known;
-	while (bridges->nr_known < DFW_MAX_PORTS + DFW_MAX_UPLINKS &&
+	while (bridges->nr_known < DFW_MAX_VPORTS + DFW_MAX_UPLINKS &&
 	       bpf_map_get_next_key(bridges->object->devices, from, &ifindex) == 0) {
 		struct bridged_device *device = &known[bridges->nr_known];
 

@@ -18,7 +18,7 @@
 
 struct bridges {
 	const struct object *object;
-	const struct ports *ports;
+	const struct vports *vports;
 
 	struct mnl_socket *socket; /* rtnetlink: links, bridges' tables, queueing disciplines */
 	int fd;

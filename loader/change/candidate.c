@@ -20,7 +20,7 @@
 #include "loader/state/state_file.h"
 #include "loader/state/trial.h"
 #include "log.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "policies.h"
 #include "view.h"
 #include "view_pins.h"
@@ -33,7 +33,7 @@
 struct verdict_difference {
 	struct dfw_difference_key key;
 	bool settled; /* frozen: its vport has gone, and another may have the slot */
-	char vport[DFW_PORT_NAME_LEN];
+	char vport[DFW_VPORT_NAME_LEN];
 	char before[DFW_RULE_NAME_LEN];
 	char after[DFW_RULE_NAME_LEN];
 	uint64_t packets;
@@ -59,11 +59,11 @@ static struct candidate {
 
 static const char *name_after_key(const struct dfw_difference_key *key)
 {
-	const struct compiled_vport *port =
+	const struct compiled_vport *vport =
 		key->after && candidate.of_slot ? candidate.of_slot[key->slot] : NULL;
 
 	const struct compiled_ruleset *ruleset =
-		port ? &candidate.compiled->rulesets[port->ruleset[key->direction]] : NULL;
+		vport ? &candidate.compiled->rulesets[vport->ruleset[key->direction]] : NULL;
 
 	for (uint32_t i = 0; ruleset && i <= ruleset->header.nr_rules; i++)
 		if (ruleset->rules[i].id == key->after)
@@ -86,8 +86,8 @@ static void take_difference(void *data, const struct dfw_difference_key *key,
 			    const struct dfw_difference *sum)
 {
 	const struct realised *realised = data;
-	const struct port *port =
-		key->slot < DFW_MAX_PORTS ? realised->ports->slots[key->slot] : NULL;
+	const struct vport *vport =
+		key->slot < DFW_MAX_VPORTS ? realised->vports->slots[key->slot] : NULL;
 	struct verdict_difference *difference = find_difference(key);
 
 	if (!key->before) {
@@ -95,11 +95,11 @@ static void take_difference(void *data, const struct dfw_difference_key *key,
 		return;
 	}
 	if (!difference) {
-		if (!port || candidate.nr_differences == DFW_MAX_DIFFERENCES)
+		if (!vport || candidate.nr_differences == DFW_MAX_DIFFERENCES)
 			return;
 		difference = &candidate.differences[candidate.nr_differences++];
 		*difference = (struct verdict_difference){.key = *key, .samples = json_array()};
-		snprintf(difference->vport, sizeof(difference->vport), "%s", port->spec->name);
+		snprintf(difference->vport, sizeof(difference->vport), "%s", vport->spec->name);
 		snprintf(difference->before, sizeof(difference->before), "%s",
 			 events_rule_name(realised->events, key->before));
 		snprintf(difference->after, sizeof(difference->after), "%s", name_after_key(key));
@@ -117,17 +117,17 @@ static void read_differences(struct realised *realised)
 }
 
 /* Freezes the differences of removed vports, so that a new vport does not inherit their counts. */
-static void settle_gone(const struct ports *ports)
+static void settle_gone(const struct vports *vports)
 {
 	for (size_t i = 0; i < candidate.nr_differences; i++) {
 		struct verdict_difference *difference = &candidate.differences[i];
-		const struct port *port = ports->slots[difference->key.slot];
+		const struct vport *vport = vports->slots[difference->key.slot];
 
 		if (difference->settled ||
-		    (port && strcmp(port->spec->name, difference->vport) == 0))
+		    (vport && strcmp(vport->spec->name, difference->vport) == 0))
 			continue;
 		difference->settled = true;
-		beside_forget(ports->object, &difference->key.slot);
+		beside_forget(vports->object, &difference->key.slot);
 	}
 }
 
@@ -191,26 +191,26 @@ static int realise_candidate(struct realised *realised, const struct policy *pol
 			     struct policy_errors *errors)
 {
 	_cleanup_free_ const struct compiled_vport **of_slot =
-		calloc(DFW_MAX_PORTS, sizeof(const struct compiled_vport *));
+		calloc(DFW_MAX_VPORTS, sizeof(const struct compiled_vport *));
 	_cleanup_free_ struct policy_member *members = NULL;
-	_cleanup_free_ struct policy_vport *ports = NULL;
+	_cleanup_free_ struct policy_vport *vports = NULL;
 	struct compiled *compiled = NULL;
 	size_t nr = 0, nr_members = 0;
-	int r = of_slot ? policies_ports(realised, &ports, &nr) : -ENOMEM;
+	int r = of_slot ? policies_vports(realised, &vports, &nr) : -ENOMEM;
 
 	if (r == 0)
 		r = groups_members(&realised->members, &realised->instance->config, policy,
 				   &members, &nr_members);
 	if (r == 0)
-		r = policy_compile_with(policy, ports, nr, members, nr_members, &compiled, errors);
+		r = policy_compile_with(policy, vports, nr, members, nr_members, &compiled, errors);
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
-		const struct port *port =
-			ports_find(realised->ports, ports[compiled->vports[i].vport].name);
+		const struct vport *vport =
+			vports_find(realised->vports, vports[compiled->vports[i].vport].name);
 
-		if (port)
-			of_slot[port->slot] = &compiled->vports[i];
+		if (vport)
+			of_slot[vport->slot] = &compiled->vports[i];
 	}
 	r = beside_put(realised, compiled, of_slot);
 	if (r < 0) {
@@ -403,7 +403,7 @@ static void candidate_tick(void *part)
 		if (other || memcmp(&candidate.revision, &realised->revision,
 				    sizeof(realised->revision)) != 0) {
 			read_differences(realised);
-			settle_gone(realised->ports);
+			settle_gone(realised->vports);
 			r = realise_candidate(realised, candidate.policy, &errors);
 		}
 	}

@@ -8,14 +8,14 @@
 #include "log.h"
 #include "uplinks.h"
 
-int instance_detach(struct instance *instance, const struct ports *ports, struct uplinks *uplinks,
+int instance_detach(struct instance *instance, const struct vports *vports, struct uplinks *uplinks,
 		    const struct policy *policy)
 {
 	int r = 0, one;
 
-	rule_history_settle(ports, policy);
-	for (size_t i = 0; i < ports->nr; i++) {
-		one = ports->list[i]->ifindex ? detach_device(ports->hooks, ports->list[i]) : 0;
+	rule_history_settle(vports, policy);
+	for (size_t i = 0; i < vports->nr; i++) {
+		one = vports->list[i]->ifindex ? detach_device(vports->hooks, vports->list[i]) : 0;
 		r = r < 0 ? r : one;
 	}
 	one = uplinks_detach(uplinks);

@@ -5,7 +5,7 @@
 #include "uplinks.h"
 
 /* Ends enforcement and removes every trace of the instance in the kernel, and its run directory. */
-int instance_detach(struct instance *instance, const struct ports *ports, struct uplinks *uplinks,
+int instance_detach(struct instance *instance, const struct vports *vports, struct uplinks *uplinks,
 		    const struct policy *policy);
 
 #endif

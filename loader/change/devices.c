@@ -9,32 +9,32 @@
 #include "guard.h"
 #include "json.h"
 #include "loader/kernel/attach.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "paths.h"
-#include "remote_ports.h"
+#include "remote_vports.h"
 #include "uplinks.h"
-#include "vports.h"
+#include "vport_editor.h"
 
 /* A pattern's vport ends with its device, unless it is arriving ahead of its device in a move. */
-static void end_pattern(struct vport_editor *editor, struct port *port)
+static void end_pattern(struct vport_editor *editor, struct vport *vport)
 {
 	struct policy_errors errors = {};
 
-	if (port->spec->pattern[0] && !port->spec->arriving &&
-	    remote_ports_end(editor, port, &errors) < 0)
-		log_warning("vport %s: cannot be removed now", port->spec->name);
+	if (vport->spec->pattern[0] && !vport->spec->arriving &&
+	    remote_vports_end(editor, vport, &errors) < 0)
+		log_warning("vport %s: cannot be removed now", vport->spec->name);
 	policy_errors_free(&errors);
 }
 
-static void let_go(struct vport_editor *editor, struct port *port, const char *why)
+static void let_go(struct vport_editor *editor, struct vport *vport, const char *why)
 {
-	detach_device(editor->ports->hooks, port);
-	port->ifindex = 0;
-	port->attach_failed = false;
-	device_tell(editor->enforcer, port, why);
-	end_pattern(editor, port);
+	detach_device(editor->vports->hooks, vport);
+	vport->ifindex = 0;
+	vport->attach_failed = false;
+	device_tell(editor->enforcer, vport, why);
+	end_pattern(editor, vport);
 }
 
 /*
@@ -49,12 +49,12 @@ static bool device_is_over(uint32_t ifindex, const char *name)
 }
 
 /* A device that cannot be enforced stays unguarded. That is logged and retried. */
-static void belongs_to_owner(struct enforcer *enforcer, struct port *owner,
+static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 			     const struct link_event *event)
 {
 	int r;
 
-	device_note_name(enforcer->ports, owner, event->name);
+	device_note_name(enforcer->vports, owner, event->name);
 	r = event->unfit ? device_refuse(owner, event->unfit)
 			 : device_attach(enforcer, owner, event->ifindex);
 	owner->attach_failed = r < 0;
@@ -71,8 +71,8 @@ static void add_by_pattern(struct devices *devices, const struct link_event *eve
 
 static void seen(struct devices *devices, const struct link_event *event)
 {
-	struct port *holder = ports_find_ifindex(devices->ports, event->ifindex);
-	struct port *owner = ports_find_owner(devices->ports, event);
+	struct vport *holder = vports_find_ifindex(devices->vports, event->ifindex);
+	struct vport *owner = vports_find_owner(devices->vports, event);
 
 	/* Mostly nothing has changed, and the kernel need not be asked. */
 	if (holder && holder == owner && strcmp(holder->spec->dev, event->name) == 0 &&
@@ -91,12 +91,12 @@ static void seen(struct devices *devices, const struct link_event *event)
 	if (holder && !owner && holder->spec->found)
 		owner = holder;
 	if (holder && holder == owner) {
-		device_note_name(devices->ports, owner, event->name);
+		device_note_name(devices->vports, owner, event->name);
 		return;
 	}
 	if (owner && owner->ifindex)
 		let_go(devices->editor, owner, "went, and came again");
-	owner = ports_find_owner(devices->ports, event);
+	owner = vports_find_owner(devices->vports, event);
 	if (owner)
 		belongs_to_owner(devices->enforcer, owner, event);
 	else if (!event->unfit)
@@ -110,10 +110,10 @@ static void seen(struct devices *devices, const struct link_event *event)
 
 static void gone(struct devices *devices, uint32_t ifindex)
 {
-	struct port *port = ports_find_ifindex(devices->ports, ifindex);
+	struct vport *vport = vports_find_ifindex(devices->vports, ifindex);
 
-	if (port)
-		let_go(devices->editor, port, "has gone");
+	if (vport)
+		let_go(devices->editor, vport, "has gone");
 	uplinks_gone(devices->uplinks, ifindex);
 }
 
@@ -153,9 +153,9 @@ static bool is_in_scan(const struct scan *scan, uint32_t ifindex)
 	       bsearch(&ifindex, scan->found, scan->nr, sizeof(*scan->found), compare_ifindex);
 }
 
-static bool has_lost(const struct hooks *hooks, const struct port *port, const struct scan *scan)
+static bool has_lost(const struct hooks *hooks, const struct vport *vport, const struct scan *scan)
 {
-	return port->ifindex && (!is_in_scan(scan, port->ifindex) || !attach_lives(hooks, port));
+	return vport->ifindex && (!is_in_scan(scan, vport->ifindex) || !attach_lives(hooks, vport));
 }
 
 /* Takes a snapshot first, since handling a device may change the list of vports. */
@@ -169,10 +169,10 @@ int devices_scan(struct devices *devices)
 	if (scan.nr)
 		qsort(scan.found, scan.nr, sizeof(*scan.found), compare_ifindex);
 	if (r == 0) {
-		for (size_t i = devices->ports->nr; i > 0; i--)
-			if (i <= devices->ports->nr &&
-			    has_lost(devices->ports->hooks, devices->ports->list[i - 1], &scan))
-				let_go(devices->editor, devices->ports->list[i - 1], "has gone");
+		for (size_t i = devices->vports->nr; i > 0; i--)
+			if (i <= devices->vports->nr &&
+			    has_lost(devices->vports->hooks, devices->vports->list[i - 1], &scan))
+				let_go(devices->editor, devices->vports->list[i - 1], "has gone");
 		for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
 			if (devices->uplinks->list[i] && devices->uplinks->list[i]->ifindex &&
 			    !is_in_scan(&scan, devices->uplinks->list[i]->ifindex))
@@ -196,22 +196,22 @@ void devices_read(struct devices *devices)
 		log_errno(r, "cannot read the kernel's messages about devices");
 }
 
-void devices_forget_former(const struct ports *ports)
+void devices_forget_former(const struct vports *vports)
 {
-	for (size_t i = 0; i < ports->nr; i++)
-		if (!ports->list[i]->ifindex)
-			attach_forget(ports->hooks, ports->list[i]);
+	for (size_t i = 0; i < vports->nr; i++)
+		if (!vports->list[i]->ifindex)
+			attach_forget(vports->hooks, vports->list[i]);
 }
 
 /* Whether a pattern vport's device went while no daemon ran, or now belongs to another vport. */
-static bool is_left_over(const struct ports *ports, const struct port *port)
+static bool is_left_over(const struct vports *vports, const struct vport *vport)
 {
 	uint32_t ifindex;
 
-	if (port->ifindex || !port->spec->pattern[0] || port->spec->arriving)
+	if (vport->ifindex || !vport->spec->pattern[0] || vport->spec->arriving)
 		return false;
-	ifindex = links_index(port->spec->dev);
-	return !ifindex || ports_find_ifindex(ports, ifindex);
+	ifindex = links_index(vport->spec->dev);
+	return !ifindex || vports_find_ifindex(vports, ifindex);
 }
 
 /* Retries devices whose pattern vport failed. Backs off, since the cause may last and is logged. */
@@ -227,21 +227,21 @@ static void retry_patterns(struct devices *devices)
 
 void devices_retry(struct devices *devices)
 {
-	for (size_t i = devices->ports->nr; i > 0; i--) {
-		struct port *port = devices->ports->list[i - 1];
+	for (size_t i = devices->vports->nr; i > 0; i--) {
+		struct vport *vport = devices->vports->list[i - 1];
 
-		if (port->attach_failed)
-			port->attach_failed = device_enforce(devices->enforcer, port) < 0;
-		else if (is_left_over(devices->ports, port))
-			let_go(devices->editor, port, "has gone");
+		if (vport->attach_failed)
+			vport->attach_failed = device_enforce(devices->enforcer, vport) < 0;
+		else if (is_left_over(devices->vports, vport))
+			let_go(devices->editor, vport, "has gone");
 	}
 	retry_patterns(devices);
 }
 
 bool devices_enforced(const struct devices *devices)
 {
-	for (size_t i = 0; i < devices->ports->nr; i++)
-		if (devices->ports->list[i]->attach_failed)
+	for (size_t i = 0; i < devices->vports->nr; i++)
+		if (devices->vports->list[i]->attach_failed)
 			return false;
 	return !devices->unmade.any;
 }

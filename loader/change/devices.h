@@ -2,12 +2,12 @@
 #ifndef DFW_LOADER_DEVICES_H
 #define DFW_LOADER_DEVICES_H
 
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 
 /* Tracks the vports' devices as they appear, disappear and are renamed. */
 
 struct devices {
-	struct ports *ports;
+	struct vports *vports;
 	struct enforcer *enforcer;
 	struct uplinks *uplinks;
 	struct vport_editor *editor;
@@ -32,6 +32,6 @@ void devices_retry(struct devices *devices);
 bool devices_enforced(const struct devices *devices);
 
 /* Unpins the links of vports without a device. Call it at a start, after devices_scan. */
-void devices_forget_former(const struct ports *ports);
+void devices_forget_former(const struct vports *vports);
 
 #endif

@@ -6,75 +6,75 @@
 #include "bridges.h"
 #include "enforce.h"
 #include "loader/state/events.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "takeover.h"
 
-void device_tell(struct enforcer *enforcer, const struct port *port, const char *change)
+void device_tell(struct enforcer *enforcer, const struct vport *vport, const char *change)
 {
-	log_info("vport %s: device %s %s", port->spec->name, port->spec->dev, change);
+	log_info("vport %s: device %s %s", vport->spec->name, vport->spec->dev, change);
 	bridges_changed(enforcer->bridges);
-	enforcer->ports->news.vports = true;
+	enforcer->vports->news.vports = true;
 	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",
-		       json_pack("{s:s, s:s, s:s}", "change", change, "vport", port->spec->name,
-				 "dev", port->spec->dev));
+		       json_pack("{s:s, s:s, s:s}", "change", change, "vport", vport->spec->name,
+				 "dev", vport->spec->dev));
 }
 
 /* A renamed device may still be attached to another vport. Its hooks are then transferred. */
-int device_attach(struct enforcer *enforcer, struct port *port, uint32_t ifindex)
+int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex)
 {
-	struct port *holder = ports_find_ifindex(enforcer->ports, ifindex);
+	struct vport *holder = vports_find_ifindex(enforcer->vports, ifindex);
 	int r;
 
-	if (holder == port)
+	if (holder == vport)
 		return 0;
-	r = takeover_meet(enforcer->ports, port, ifindex);
+	r = takeover_meet(enforcer->vports, vport, ifindex);
 	if (r == 0)
-		r = holder ? attach_pass(enforcer->hooks, holder, port)
-			   : attach_device(enforcer->hooks, port, ifindex);
+		r = holder ? attach_pass(enforcer->hooks, holder, vport)
+			   : attach_device(enforcer->hooks, vport, ifindex);
 	if (r < 0)
 		return r;
-	port->attach_failed = false;
-	ports_reindex(enforcer->ports, port);
+	vport->attach_failed = false;
+	vports_reindex(enforcer->vports, vport);
 	if (holder)
 		device_tell(enforcer, holder, "has another name now");
-	device_tell(enforcer, port, "is enforced");
+	device_tell(enforcer, vport, "is enforced");
 	return 0;
 }
 
-int device_refuse(const struct port *port, const char *unfit)
+int device_refuse(const struct vport *vport, const char *unfit)
 {
-	if (!port->attach_failed)
-		fail(-EINVAL, "vport %s: device %s %s: it cannot be a vport's", port->spec->name,
-		     port->spec->dev, unfit);
+	if (!vport->attach_failed)
+		fail(-EINVAL, "vport %s: device %s %s: it cannot be a vport's", vport->spec->name,
+		     vport->spec->dev, unfit);
 	return -EINVAL;
 }
 
-int device_enforce(struct enforcer *enforcer, struct port *port)
+int device_enforce(struct enforcer *enforcer, struct vport *vport)
 {
 	struct link_event link;
-	int r = links_find(port->spec->dev, &link);
+	int r = links_find(vport->spec->dev, &link);
 
 	if (r < 0)
 		return r == -ENODEV ? 0
-				    : fail_errno(r, "cannot ask for device %s", port->spec->dev);
-	if (ports_find_owner(enforcer->ports, &link) != port)
+				    : fail_errno(r, "cannot ask for device %s", vport->spec->dev);
+	if (vports_find_owner(enforcer->vports, &link) != vport)
 		return 0;
-	return link.unfit ? device_refuse(port, link.unfit)
-			  : device_attach(enforcer, port, link.ifindex);
+	return link.unfit ? device_refuse(vport, link.unfit)
+			  : device_attach(enforcer, vport, link.ifindex);
 }
 
 /* ---- Finding the device ---------------------------------------------------------------------- */
 
-void device_note_name(struct ports *ports, struct port *port, const char *name)
+void device_note_name(struct vports *vports, struct vport *vport, const char *name)
 {
-	if (strcmp(port->spec->dev, name) == 0)
+	if (strcmp(vport->spec->dev, name) == 0)
 		return;
-	strcpy(port->spec->dev, name);
-	port->spec->found = true;
-	ports_reindex(ports, port);
-	ports->news.vports = ports->news.save_vports = true;
+	strcpy(vport->spec->dev, name);
+	vport->spec->found = true;
+	vports_reindex(vports, vport);
+	vports->news.vports = vports->news.save_vports = true;
 }
 
 /* Hands on the devices that may have one of the vport's MACs, or be the tap of its guest. */
@@ -162,18 +162,18 @@ int device_check(const char *name)
 	return fail(-EINVAL, "dev: %s %s: it cannot be a vport's", name, link.unfit);
 }
 
-const char *device_of_host(const struct ports *ports, const char *name)
+const char *device_of_host(const struct vports *vports, const char *name)
 {
 	struct link_event link;
 
-	if (uplinks_find(ports->uplinks, name))
+	if (uplinks_find(vports->uplinks, name))
 		return "is an uplink, which leads to the other hosts";
 	return links_find(name, &link) == 0 ? link.host : NULL;
 }
 
-int device_check_guest(const struct ports *ports, const char *name)
+int device_check_guest(const struct vports *vports, const char *name)
 {
-	const char *why = device_of_host(ports, name);
+	const char *why = device_of_host(vports, name);
 
 	if (!why)
 		return 0;
@@ -183,17 +183,18 @@ int device_check_guest(const struct ports *ports, const char *name)
 		    name, why);
 }
 
-int device_begin(const struct ports *ports, const struct port *port, const char *name,
+int device_begin(const struct vports *vports, const struct vport *vport, const char *name,
 		 struct attaching *attaching)
 {
 	uint32_t ifindex = links_index(name);
 	int r;
 
-	if (ifindex && ports_find_ifindex(ports, ifindex)) {
+	if (ifindex && vports_find_ifindex(vports, ifindex)) {
 		return fail(-EBUSY, "dev: %s belonged to another vport a moment ago: try again",
 			    name);
 	}
-	r = attach_begin(ports->hooks, port, ifindex, attaching);
-	return r < 0 ? fail_errno(r, "vport %s: cannot attach to device %s", port->spec->name, name)
+	r = attach_begin(vports->hooks, vport, ifindex, attaching);
+	return r < 0 ? fail_errno(r, "vport %s: cannot attach to device %s", vport->spec->name,
+				  name)
 		     : 0;
 }

@@ -4,13 +4,13 @@
 
 #include "loader/kernel/attach.h"
 #include "loader/kernel/link_macs.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 
 /* Finds, checks and enforces the device of a vport. */
 
 struct enforcer {
 	const struct hooks *hooks;
-	struct ports *ports;
+	struct vports *vports;
 	struct events *events;
 	struct bridges *bridges;
 
@@ -18,32 +18,32 @@ struct enforcer {
 };
 
 /* Enforces the vport if its device exists. */
-int device_enforce(struct enforcer *enforcer, struct port *port);
+int device_enforce(struct enforcer *enforcer, struct vport *vport);
 /* Finds the tap by the guest's MAC, unless the device that the operator named exists; see
- * ports_find_owner. Without such a tap, `dev` stays unchanged. Returns 0 or a negative errno. */
+ * vports_find_owner. Without such a tap, `dev` stays unchanged. Returns 0 or a negative errno. */
 int device_find(struct enforcer *enforcer, struct vport_spec *spec);
 /* Returns -EINVAL (logged) if the spec has another guest's tap, or the MAC of a host device. */
 int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec);
 /* Records the current name of the vport's device. */
-void device_note_name(struct ports *ports, struct port *port, const char *name);
+void device_note_name(struct vports *vports, struct vport *vport, const char *name);
 /* Returns -EINVAL (logged) if the device exists but is unfit for a vport, or the name is an
  * altname. */
 int device_check(const char *name);
 /* Says why a vport on this device would lock out the host: it is a bridge, a network card or an
  * uplink. NULL: the device is none of these, or does not exist. */
-const char *device_of_host(const struct ports *ports, const char *name);
+const char *device_of_host(const struct vports *vports, const char *name);
 /* Returns -EINVAL (logged) if device_of_host gives a reason. */
-int device_check_guest(const struct ports *ports, const char *name);
+int device_check_guest(const struct vports *vports, const char *name);
 /* Also enforces the vport on the named device, if it exists; see attach_begin. Errors are
  * logged. */
-int device_begin(const struct ports *ports, const struct port *port, const char *name,
+int device_begin(const struct vports *vports, const struct vport *vport, const char *name,
 		 struct attaching *attaching);
 
 /* Enforces the vport on the device with this index. */
-int device_attach(struct enforcer *enforcer, struct port *port, uint32_t ifindex);
+int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex);
 /* Logs once why the device is unfit for a vport. Returns -EINVAL. */
-int device_refuse(const struct port *port, const char *unfit);
+int device_refuse(const struct vport *vport, const char *unfit);
 /* Reports a change of the vport's device to the log, subscribers and dfwsyncd. */
-void device_tell(struct enforcer *enforcer, const struct port *port, const char *change);
+void device_tell(struct enforcer *enforcer, const struct vport *vport, const char *change);
 
 #endif

@@ -12,7 +12,7 @@
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
 #include "log.h"
-#include "vports.h"
+#include "vport_editor.h"
 
 /* ---- Existing members ------------------------------------------------------------------------ */
 

@@ -12,13 +12,13 @@
 #include "json.h"
 #include "loader/kernel/links.h"
 #include "loader/kernel/shut.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/state_file.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "notify.h"
 #include "uplinks.h"
-#include "vports.h"
+#include "vport_editor.h"
 
 /* ---- Before there is a datapath -------------------------------------------------------------- */
 
@@ -73,7 +73,7 @@ static void shutting_begin(struct guard *guard, struct shutting *shutting)
 	char path[PATH_MAX];
 	int r;
 
-	state_file_read(ports_file(guard->instance, path), &vports);
+	state_file_read(vports_file(guard->instance, path), &vports);
 	*shutting = (struct shutting){
 		.guard = guard,
 		.program = -1,
@@ -181,9 +181,9 @@ static bool waits(uint32_t ifindex, void *data)
 {
 	const struct guard *guard = data;
 
-	for (size_t i = 0; i < guard->ports->nr; i++)
-		if (guard->ports->list[i]->attach_failed &&
-		    links_index(guard->ports->list[i]->spec->dev) == ifindex)
+	for (size_t i = 0; i < guard->vports->nr; i++)
+		if (guard->vports->list[i]->attach_failed &&
+		    links_index(guard->vports->list[i]->spec->dev) == ifindex)
 			return true;
 	return false;
 }
@@ -201,7 +201,7 @@ void guard_shut_new(struct guard *guard, const struct link_event *event)
 	int r;
 
 	if (!config_match(&guard->instance->config, event->name) ||
-	    device_of_host(guard->ports, event->name))
+	    device_of_host(guard->vports, event->name))
 		return;
 	program = shut_program(guard->instance->name);
 	r = program < 0 ? program : shut_device(guard->hooks, event->ifindex, program);
@@ -213,26 +213,26 @@ void guard_shut_new(struct guard *guard, const struct link_event *event)
 static void guard_owned(const struct link_event *link, void *data)
 {
 	struct guard *guard = data;
-	struct port *port = ports_find_owner(guard->ports, link);
+	struct vport *vport = vports_find_owner(guard->vports, link);
 
 	/* A renamed device is still guarded by its former vport. */
-	if (!port || port->ifindex || ports_find_ifindex(guard->ports, link->ifindex))
+	if (!vport || vport->ifindex || vports_find_ifindex(guard->vports, link->ifindex))
 		return;
-	device_note_name(guard->ports, port, link->name);
-	port->attach_failed = device_enforce(guard->editor->enforcer, port) < 0;
+	device_note_name(guard->vports, vport, link->name);
+	vport->attach_failed = device_enforce(guard->editor->enforcer, vport) < 0;
 }
 
-static bool any_lacks_device(const struct ports *ports)
+static bool any_lacks_device(const struct vports *vports)
 {
-	for (size_t i = 0; i < ports->nr; i++)
-		if (!ports->list[i]->ifindex)
+	for (size_t i = 0; i < vports->nr; i++)
+		if (!vports->list[i]->ifindex)
 			return true;
 	return false;
 }
 
-void guard_ports(struct guard *guard)
+void guard_vports(struct guard *guard)
 {
-	int r = any_lacks_device(guard->ports) ? links_list(guard_owned, guard) : 0;
+	int r = any_lacks_device(guard->vports) ? links_list(guard_owned, guard) : 0;
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");
@@ -242,20 +242,20 @@ static void guard_unowned(const struct link_event *event, void *data)
 {
 	struct guard *guard = data;
 
-	if (!event->unfit && !ports_find_owner(guard->ports, event) &&
-	    !ports_find_ifindex(guard->ports, event->ifindex) &&
-	    !uplinks_wanted(guard->ports->uplinks, &guard->instance->config, event->name))
+	if (!event->unfit && !vports_find_owner(guard->vports, event) &&
+	    !vports_find_ifindex(guard->vports, event->ifindex) &&
+	    !uplinks_wanted(guard->vports->uplinks, &guard->instance->config, event->name))
 		vport_guard_by_pattern(guard->editor, event->name);
 }
 
 void guard_matching(struct guard *guard)
 {
-	const size_t before = guard->ports->nr;
+	const size_t before = guard->vports->nr;
 	int r = guard->instance->config.nr_patterns ? links_list(guard_unowned, guard) : 0;
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");
 	/* Save the vports, or a restart would remove them as leftovers of a crash. */
-	if (guard->ports->nr != before)
-		ports_save(guard->ports);
+	if (guard->vports->nr != before)
+		vports_save(guard->vports);
 }

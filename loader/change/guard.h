@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_GUARD_H
 #define DFW_LOADER_GUARD_H
 
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 
 /* Guards devices early in a start, before any possibly damaged file is read, so that a failed start
  * leaves no device open. New vports deny; adopted ones keep the active policy. devices_scan() does
@@ -11,7 +11,7 @@
 struct guard {
 	const struct instance *instance;
 	const struct hooks *hooks;
-	struct ports *ports;
+	struct vports *vports;
 	struct vport_editor *editor;
 
 	bool shut; /* some devices are shut */
@@ -30,7 +30,7 @@ void guard_shut_new(struct guard *guard, const struct link_event *event);
 void guard_open(struct guard *guard);
 
 /* Enforces the unattached vports whose devices exist. */
-void guard_ports(struct guard *guard);
+void guard_vports(struct guard *guard);
 /* Creates vports for unowned devices that match a pattern. The uplinks must be known. */
 void guard_matching(struct guard *guard);
 

@@ -11,7 +11,7 @@
 #include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
 #include "loader/realise/realise.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/wanted.h"
 #include "log.h"
 #include "view_pins.h"
@@ -48,7 +48,7 @@ static const char *const outcome_names[] = {
 
 struct claim_decision {
 	enum claim_outcome outcome;
-	char owner[DFW_PORT_NAME_LEN]; /* OUTCOME_TAKEN, OUTCOME_MOVED, OUTCOME_UNSTEADY */
+	char owner[DFW_VPORT_NAME_LEN]; /* OUTCOME_TAKEN, OUTCOME_MOVED, OUTCOME_UNSTEADY */
 };
 
 static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
@@ -120,51 +120,51 @@ static bool was_taken(struct learn *learn, const struct dfw_addr *address)
 	return asked && asked->taken_ns && monotonic_ns() - asked->taken_ns < PROBING_NS;
 }
 
-static struct address_question question_of(const struct port *port, const struct claim *claim)
+static struct address_question question_of(const struct vport *vport, const struct claim *claim)
 {
 	struct address_question question = {
-		.ifindex = port->ifindex, .vlan = claim->vlan, .address = claim->address};
+		.ifindex = vport->ifindex, .vlan = claim->vlan, .address = claim->address};
 
 	memcpy(question.mac, claim->mac, sizeof(question.mac));
 	return question;
 }
 
 /* Asks a vport's VM about one of its addresses, or about an address that it sends from. */
-static void ask_port(struct learn *learn, const struct object *object, const struct port *port,
-		     const struct dfw_addr *address, uint16_t vlan)
+static void ask_vport(struct learn *learn, const struct object *object, const struct vport *vport,
+		      const struct dfw_addr *address, uint16_t vlan)
 {
 	struct address_question question = {
-		.ifindex = port->ifindex, .vlan = vlan, .address = *address};
+		.ifindex = vport->ifindex, .vlan = vlan, .address = *address};
 
-	if (!port->ifindex)
+	if (!vport->ifindex)
 		return;
 	question.probes = may_probe(learn, address);
-	set_question(object, port->slot, address, DFW_QUESTION_TO_VM, DFW_QUESTION_OPEN);
+	set_question(object, vport->slot, address, DFW_QUESTION_TO_VM, DFW_QUESTION_OPEN);
 	if (ask_vm(&question) < 0)
-		log_debug("vport %s: cannot ask its VM for an address", port->spec->name);
+		log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
 }
 
-void learn_ask(struct learn *learn, const struct object *object, const struct port *port,
+void learn_ask(struct learn *learn, const struct object *object, const struct vport *vport,
 	       const struct dfw_addr *address)
 {
-	if (!spec_has(port->spec, address))
-		ask_port(learn, object, port, address,
-			 port->spec->nr_vlans ? port->spec->vlans[0] : 0);
+	if (!spec_has(vport->spec, address))
+		ask_vport(learn, object, vport, address,
+			  vport->spec->nr_vlans ? vport->spec->vlans[0] : 0);
 }
 
 /* ---- Learned addresses ----------------------------------------------------------------------- */
 
 /* Finds or creates the state of a learned address. */
-static struct kept_address *find_kept_address(struct port *port, const struct dfw_addr *address)
+static struct kept_address *find_kept_address(struct vport *vport, const struct dfw_addr *address)
 {
 	struct kept_address *unused = NULL;
 
-	for (size_t i = 0; i < ARRAY_SIZE(port->kept); i++) {
-		struct kept_address *kept = &port->kept[i];
+	for (size_t i = 0; i < ARRAY_SIZE(vport->kept); i++) {
+		struct kept_address *kept = &vport->kept[i];
 
 		if (same_address(&kept->address, address))
 			return kept;
-		if (!unused && !spec_has_learned(port->spec, &kept->address))
+		if (!unused && !spec_has_learned(vport->spec, &kept->address))
 			unused = kept;
 	}
 	/* A free entry exists: the array is as large as the limit of learned addresses. */
@@ -172,11 +172,11 @@ static struct kept_address *find_kept_address(struct port *port, const struct df
 	return unused;
 }
 
-static struct port *find_learner(const struct ports *ports, const struct dfw_addr *address)
+static struct vport *find_learner(const struct vports *vports, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < ports->nr; i++)
-		if (spec_has_learned(ports->list[i]->spec, address))
-			return ports->list[i];
+	for (size_t i = 0; i < vports->nr; i++)
+		if (spec_has_learned(vports->list[i]->spec, address))
+			return vports->list[i];
 	return NULL;
 }
 
@@ -196,7 +196,7 @@ static void doubt(struct kept_address *kept)
 /* One of our learned addresses. */
 struct learned_here {
 	struct dfw_addr address;
-	struct port *port;
+	struct vport *vport;
 	bool contested; /* before this comparison */
 };
 
@@ -206,23 +206,23 @@ static int compare_learned(const void *a, const void *b)
 }
 
 /* Lists all learned addresses, sorted. NULL: there are none, or no memory. */
-static struct learned_here *list_learned(const struct ports *ports, size_t *nr)
+static struct learned_here *list_learned(const struct vports *vports, size_t *nr)
 {
 	struct learned_here *list;
 	size_t room = 0;
 
 	*nr = 0;
-	for (size_t i = 0; i < ports->nr; i++)
-		room += ports->list[i]->spec->nr_learned;
+	for (size_t i = 0; i < vports->nr; i++)
+		room += vports->list[i]->spec->nr_learned;
 	list = room ? calloc(room, sizeof(*list)) : NULL;
-	for (size_t i = 0; list && i < ports->nr; i++)
-		for (size_t k = 0; k < ports->list[i]->spec->nr_learned; k++) {
-			const struct dfw_addr *address = &ports->list[i]->spec->learned[k];
+	for (size_t i = 0; list && i < vports->nr; i++)
+		for (size_t k = 0; k < vports->list[i]->spec->nr_learned; k++) {
+			const struct dfw_addr *address = &vports->list[i]->spec->learned[k];
 
-			struct kept_address *kept = find_kept_address(ports->list[i], address);
+			struct kept_address *kept = find_kept_address(vports->list[i], address);
 
 			list[(*nr)++] =
-				(struct learned_here){*address, ports->list[i], kept->contested};
+				(struct learned_here){*address, vports->list[i], kept->contested};
 			kept->contested = kept->overruled = false;
 		}
 	if (list)
@@ -231,8 +231,8 @@ static struct learned_here *list_learned(const struct ports *ports, size_t *nr)
 }
 
 /* A moving vport is also in the remote list, but does not conflict with itself. */
-static void compare_remote_port(const struct remote_port *remote, struct learned_here *list,
-				size_t nr)
+static void compare_remote_vport(const struct remote_vport *remote, struct learned_here *list,
+				 size_t nr)
 {
 	for (size_t i = 0; i < remote->nr_addresses; i++) {
 		const struct learned_here *here =
@@ -240,9 +240,9 @@ static void compare_remote_port(const struct remote_port *remote, struct learned
 		struct kept_address *kept;
 
 		if (!here ||
-		    memcmp(here->port->spec->uuid, remote->uuid, sizeof(remote->uuid)) == 0)
+		    memcmp(here->vport->spec->uuid, remote->uuid, sizeof(remote->uuid)) == 0)
 			continue;
-		kept = find_kept_address(here->port, &here->address);
+		kept = find_kept_address(here->vport, &here->address);
 		if (i < remote->nr_addresses - remote->nr_learned) {
 			kept->overruled = true;
 			continue;
@@ -256,10 +256,10 @@ static void compare_remote_port(const struct remote_port *remote, struct learned
 void learn_compare(struct realised *realised)
 {
 	size_t nr;
-	_cleanup_free_ struct learned_here *list = list_learned(realised->ports, &nr);
+	_cleanup_free_ struct learned_here *list = list_learned(realised->vports, &nr);
 
 	for (size_t i = 0; i < realised->remote.nr && list; i++)
-		compare_remote_port(&realised->remote.list[i], list, nr);
+		compare_remote_vport(&realised->remote.list[i], list, nr);
 }
 
 /* ---- Noting ---------------------------------------------------------------------------------- */
@@ -282,40 +282,41 @@ static size_t count_claims(const struct learn *learn, uint32_t slot)
 	return nr;
 }
 
-static void note_kept(struct learn *learn, struct port *port, const struct dfw_addr *address)
+static void note_kept(struct learn *learn, struct vport *vport, const struct dfw_addr *address)
 {
-	if (spec_has_learned(port->spec, address)) {
-		struct kept_address *kept = find_kept_address(port, address);
+	if (spec_has_learned(vport->spec, address)) {
+		struct kept_address *kept = find_kept_address(vport, address);
 
 		kept->kept_ns = monotonic_ns();
 		kept->doubted_ns = kept->given_ns = 0;
 	}
 	for (size_t i = 0; i < learn->nr; i++)
-		if (learn->claims[i].slot != port->slot &&
+		if (learn->claims[i].slot != vport->slot &&
 		    same_address(&learn->claims[i].address, address))
 			learn->claims[i].kept = true;
 }
 
 /* Asks the possible owners of the address. Asks the network unless the VM has done so. Asks the
  * vport that has learned the address directly, since the network may not reach it. */
-static void ask_others(struct learn *learn, const struct port *port, struct claim *claim)
+static void ask_others(struct learn *learn, const struct vport *vport, struct claim *claim)
 {
-	struct address_question question = question_of(port, claim);
-	struct port *learner = find_learner(learn->ports, &claim->address);
+	struct address_question question = question_of(vport, claim);
+	struct vport *learner = find_learner(learn->vports, &claim->address);
 
-	if (learner && learner != port) {
+	if (learner && learner != vport) {
 		claim->kept = is_probing(find_kept_address(learner, &claim->address));
 		if (!claim->kept)
-			ask_port(learn, learn->object, learner, &claim->address, claim->vlan);
+			ask_vport(learn, learn->object, learner, &claim->address, claim->vlan);
 	}
 	if (claim->what == DFW_CLAIM_ASKED)
 		return;
 	question.probes = may_probe(learn, &claim->address);
 	if (ask_network(&question) < 0)
-		log_debug("vport %s: cannot ask the network for an address", port->spec->name);
+		log_debug("vport %s: cannot ask the network for an address", vport->spec->name);
 }
 
-static void note_claim(struct learn *learn, const struct port *port, const struct dfw_event *event)
+static void note_claim(struct learn *learn, const struct vport *vport,
+		       const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
 	uint64_t now = monotonic_ns();
@@ -338,7 +339,7 @@ static void note_claim(struct learn *learn, const struct port *port, const struc
 	};
 	memcpy(claim->mac, event->mac, sizeof(claim->mac));
 	if (event->reason != DFW_CLAIM_FREE)
-		ask_others(learn, port, claim);
+		ask_others(learn, vport, claim);
 }
 
 static void note_taken(struct learn *learn, const struct dfw_event *event)
@@ -348,30 +349,30 @@ static void note_taken(struct learn *learn, const struct dfw_event *event)
 
 	if (claim)
 		memcpy(claim->taken_by, event->mac, sizeof(claim->taken_by));
-	if (asked && !find_learner(learn->ports, &event->key.local))
+	if (asked && !find_learner(learn->vports, &event->key.local))
 		asked->taken_ns = monotonic_ns();
 }
 
 void learn_note(struct learn *learn, const struct dfw_event *event)
 {
-	struct port *port = learn->ports->slots[event->slot];
+	struct vport *vport = learn->vports->slots[event->slot];
 
 	/* Ignore events of an earlier vport in this slot. */
-	if (!port || event->time_ns < port->made_ns)
+	if (!vport || event->time_ns < vport->made_ns)
 		return;
 	switch (event->reason) {
 	case DFW_CLAIM_KEPT:
-		note_kept(learn, port, &event->key.local);
+		note_kept(learn, vport, &event->key.local);
 		break;
 	case DFW_CLAIM_SENT:
 		/* A router sends from many addresses, but answers only for its own. */
-		ask_port(learn, learn->object, port, &event->key.local, event->key.vlan);
+		ask_vport(learn, learn->object, vport, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_TAKEN:
 		note_taken(learn, event);
 		break;
 	default:
-		note_claim(learn, port, event);
+		note_claim(learn, vport, event);
 	}
 }
 
@@ -402,52 +403,52 @@ static bool moves_too_often(struct learn *learn, const struct dfw_addr *address)
 /* ---- Deciding -------------------------------------------------------------------------------- */
 
 /* Whether the vport was given the address through an exclusive prefix, or as a shared address. */
-static bool has_by_prefix(const struct port *port, const struct dfw_addr *address)
+static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *address)
 {
-	for (uint32_t i = 0; port && i < port->config.nr_addresses; i++) {
-		const uint8_t bits = port->config.address_bits[i];
+	for (uint32_t i = 0; vport && i < vport->config.nr_addresses; i++) {
+		const uint8_t bits = vport->config.address_bits[i];
 		struct dfw_addr masked = *address;
 
 		addr_mask(&masked, bits);
-		if (bits && !(port->config.address_flags[i] & DFW_ADDRESS_ONCE_USED) &&
-		    same_address(&masked, &port->config.addresses[i]))
+		if (bits && !(vport->config.address_flags[i] & DFW_ADDRESS_ONCE_USED) &&
+		    same_address(&masked, &vport->config.addresses[i]))
 			return true;
 	}
 	return false;
 }
 
 /* Finds a vport other than the claimant that has the address. */
-static struct wanted_port *find_address_owner(struct wanted_port *wanted, size_t nr,
-					      const struct wanted_port *claimant,
-					      const struct dfw_addr *address)
+static struct wanted_vport *find_address_owner(struct wanted_vport *wanted, size_t nr,
+					       const struct wanted_vport *claimant,
+					       const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < nr; i++)
 		if (&wanted[i] != claimant &&
-		    (spec_has(wanted[i].spec, address) || has_by_prefix(wanted[i].port, address)))
+		    (spec_has(wanted[i].spec, address) || has_by_prefix(wanted[i].vport, address)))
 			return &wanted[i];
 	return NULL;
 }
 
-static struct wanted_port *find_wanted_by_port(struct wanted_port *wanted, size_t nr,
-					       const struct port *port)
+static struct wanted_vport *find_wanted_by_vport(struct wanted_vport *wanted, size_t nr,
+						 const struct vport *vport)
 {
 	for (size_t i = 0; i < nr; i++)
-		if (wanted[i].port == port)
+		if (wanted[i].vport == vport)
 			return &wanted[i];
 	return NULL;
 }
 
 /* Whether the vport may learn this address. */
-static bool may_learn(const struct port *port, const struct dfw_addr *address)
+static bool may_learn(const struct vport *vport, const struct dfw_addr *address)
 {
-	return port->config.profile.flags & DFW_PROFILE_LEARN ||
-	       (port->config.flags & DFW_PORT_LINK_LOCAL && addr_is_link_local6(address)) ||
-	       spec_has_within(port->spec, address);
+	return vport->config.profile.flags & DFW_PROFILE_LEARN ||
+	       (vport->config.flags & DFW_VPORT_LINK_LOCAL && addr_is_link_local6(address)) ||
+	       spec_has_within(vport->spec, address);
 }
 
 /* Decides whether the address moves from `owner`. `taken`: a host has answered for it. */
 static int take_over(struct learn *learn, const struct claim *claim, bool taken,
-		     struct wanted_port *owner, struct claim_decision *decision)
+		     struct wanted_vport *owner, struct claim_decision *decision)
 {
 	struct vport_spec *next;
 
@@ -467,25 +468,26 @@ static int take_over(struct learn *learn, const struct claim *claim, bool taken,
 }
 
 /* Doubts all learned addresses of the vport, so that unanswered ones free their entries. */
-static void doubt_all(struct port *port)
+static void doubt_all(struct vport *vport)
 {
-	for (size_t i = 0; i < port->spec->nr_learned; i++)
-		doubt(find_kept_address(port, &port->spec->learned[i]));
+	for (size_t i = 0; i < vport->spec->nr_learned; i++)
+		doubt(find_kept_address(vport, &vport->spec->learned[i]));
 }
 
-static int decide(struct learn *learn, struct wanted_port *wanted, size_t nr,
+static int decide(struct learn *learn, struct wanted_vport *wanted, size_t nr,
 		  const struct claim *claim, struct claim_decision *decision)
 {
-	struct port *port = learn->ports->slots[claim->slot];
-	struct wanted_port *claimant = port ? find_wanted_by_port(wanted, nr, port) : NULL, *owner;
-	const struct remote_port *elsewhere;
+	struct vport *vport = learn->vports->slots[claim->slot];
+	struct wanted_vport *claimant = vport ? find_wanted_by_vport(wanted, nr, vport) : NULL,
+			    *owner;
+	const struct remote_vport *elsewhere;
 	struct vport_spec *next;
 	bool taken;
 	int r;
 
 	*decision = (struct claim_decision){};
 	if (!claimant || spec_has(claimant->spec, &claim->address) ||
-	    !may_learn(port, &claim->address))
+	    !may_learn(vport, &claim->address))
 		return 0;
 	taken = read_question(learn->object, claim) == DFW_QUESTION_TAKEN ||
 		was_taken(learn, &claim->address);
@@ -494,16 +496,16 @@ static int decide(struct learn *learn, struct wanted_port *wanted, size_t nr,
 		decision->outcome = OUTCOME_IN_USE;
 		return 0;
 	}
-	elsewhere =
-		remote_ports_owner(&learn->realised->remote, &claim->address, claimant->spec->uuid);
+	elsewhere = remote_vports_owner(&learn->realised->remote, &claim->address,
+					claimant->spec->uuid);
 	if (elsewhere) {
 		strcpy(decision->owner, elsewhere->name);
 		decision->outcome = OUTCOME_TAKEN;
 		return 0;
 	}
-	if (claimant->spec->nr_learned >= port->config.profile.max_learned) {
+	if (claimant->spec->nr_learned >= vport->config.profile.max_learned) {
 		decision->outcome = OUTCOME_LIMIT;
-		doubt_all(port);
+		doubt_all(vport);
 		return 0;
 	}
 	r = owner ? take_over(learn, claim, taken, owner, decision) : 0;
@@ -523,33 +525,33 @@ static int decide(struct learn *learn, struct wanted_port *wanted, size_t nr,
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
 /* A VM can make claims at any rate, so log at most one line per second and vport. */
-static void log_refusal(struct port *port, const char *address, const char *why)
+static void log_refusal(struct vport *vport, const char *address, const char *why)
 {
 	uint64_t now = monotonic_ns();
 	char untold[48] = "";
 
-	if (port->refused_ns && now - port->refused_ns < SECOND_NS) {
-		port->refused_untold++;
+	if (vport->refused_ns && now - vport->refused_ns < SECOND_NS) {
+		vport->refused_untold++;
 		return;
 	}
-	if (port->refused_untold)
+	if (vport->refused_untold)
 		snprintf(untold, sizeof(untold), " (%" PRIu32 " refusals before were left out)",
-			 port->refused_untold);
-	log_notice("vport %s: address %s is not learned: %s%s", port->spec->name, address, why,
+			 vport->refused_untold);
+	log_notice("vport %s: address %s is not learned: %s%s", vport->spec->name, address, why,
 		   untold);
-	port->refused_ns = now;
-	port->refused_untold = 0;
+	vport->refused_ns = now;
+	vport->refused_untold = 0;
 }
 
-static void tell_refusal(struct port *port, const struct claim *claim,
+static void tell_refusal(struct vport *vport, const struct claim *claim,
 			 const struct claim_decision *decision, const char *address, json_t *json)
 {
-	char why[DFW_PORT_NAME_LEN + 96], mac[MAC_TEXT_LEN];
+	char why[DFW_VPORT_NAME_LEN + 96], mac[MAC_TEXT_LEN];
 
 	switch (decision->outcome) {
 	case OUTCOME_LIMIT:
 		snprintf(why, sizeof(why), "it has %zu learned ones and %zu in all",
-			 port->spec->nr_learned, port->spec->nr_addresses);
+			 vport->spec->nr_learned, vport->spec->nr_addresses);
 		break;
 	case OUTCOME_IN_USE:
 		mac_format(claim->taken_by, mac);
@@ -566,13 +568,13 @@ static void tell_refusal(struct port *port, const struct claim *claim,
 		json_object_set_new(json, "owner", json_string(decision->owner));
 		snprintf(why, sizeof(why), "it belongs to vport %s", decision->owner);
 	}
-	log_refusal(port, address, why);
+	log_refusal(vport, address, why);
 }
 
 static void report_claim(struct events *events, const struct claim *claim,
 			 const struct claim_decision *decision)
 {
-	struct port *port = events->ports->slots[claim->slot];
+	struct vport *vport = events->vports->slots[claim->slot];
 	char address[ADDR_TEXT_LEN], mac[MAC_TEXT_LEN];
 	json_t *json;
 
@@ -580,20 +582,20 @@ static void report_claim(struct events *events, const struct claim *claim,
 		return;
 	addr_format(&claim->address, address);
 	mac_format(claim->mac, mac);
-	json = json_pack("{s:s, s:s, s:s, s:s}", "vport", port->spec->name, "address", address,
+	json = json_pack("{s:s, s:s, s:s, s:s}", "vport", vport->spec->name, "address", address,
 			 "mac", mac, "outcome", outcome_names[decision->outcome]);
 	switch (decision->outcome) {
 	case OUTCOME_LEARNED:
-		log_notice("vport %s: learned address %s of %s", port->spec->name, address, mac);
+		log_notice("vport %s: learned address %s of %s", vport->spec->name, address, mac);
 		break;
 	case OUTCOME_MOVED:
 		json_object_set_new(json, "from", json_string(decision->owner));
 		log_notice("vport %s: learned address %s of %s, which vport %s does not have any "
 			   "more",
-			   port->spec->name, address, mac, decision->owner);
+			   vport->spec->name, address, mac, decision->owner);
 		break;
 	default:
-		tell_refusal(port, claim, decision, address, json);
+		tell_refusal(vport, claim, decision, address, json);
 	}
 	events_publish(events, EVENT_TOPIC_ADDRESS, "address", json);
 }
@@ -601,12 +603,12 @@ static void report_claim(struct events *events, const struct claim *claim,
 /* ---- Applying -------------------------------------------------------------------------------- */
 
 /* Takes `wanted` over. */
-static int realise_learned(struct realised *realised, struct wanted_port *wanted, size_t nr)
+static int realise_learned(struct realised *realised, struct wanted_vport *wanted, size_t nr)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_staged_ struct staged_file file = {};
 	struct policy_errors errors = {};
-	int r = ports_stage_file(realised->instance, wanted, nr, &file);
+	int r = vports_stage_file(realised->instance, wanted, nr, &file);
 
 	if (r < 0) {
 		wanted_free(wanted, nr);
@@ -621,7 +623,7 @@ static int realise_learned(struct realised *realised, struct wanted_port *wanted
 	if (r == 0)
 		r = revision_commit(revision);
 	if (r == 0)
-		r = ports_commit_file(realised->ports, &file);
+		r = vports_commit_file(realised->vports, &file);
 	return r;
 }
 
@@ -640,52 +642,52 @@ static void wait_after(struct learn *learn, int r)
  * on, unless an operator has given it to another vport. */
 static void set_free(struct realised *realised, const struct claim *claim)
 {
-	const struct port *port = realised->ports->slots[claim->slot];
+	const struct vport *vport = realised->vports->slots[claim->slot];
 
-	if (!port || claim->kept || read_question(realised->object, claim) != DFW_QUESTION_OPEN)
+	if (!vport || claim->kept || read_question(realised->object, claim) != DFW_QUESTION_OPEN)
 		return;
-	for (size_t i = 0; i < realised->ports->nr; i++)
-		if (realised->ports->list[i] != port &&
-		    (has_by_prefix(realised->ports->list[i], &claim->address) ||
-		     (spec_has(realised->ports->list[i]->spec, &claim->address) &&
-		      !spec_has_learned(realised->ports->list[i]->spec, &claim->address))))
+	for (size_t i = 0; i < realised->vports->nr; i++)
+		if (realised->vports->list[i] != vport &&
+		    (has_by_prefix(realised->vports->list[i], &claim->address) ||
+		     (spec_has(realised->vports->list[i]->spec, &claim->address) &&
+		      !spec_has_learned(realised->vports->list[i]->spec, &claim->address))))
 			return;
-	if (remote_ports_owner(&realised->remote, &claim->address, port->spec->uuid))
+	if (remote_vports_owner(&realised->remote, &claim->address, vport->spec->uuid))
 		return;
 	set_question(realised->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
 		     DFW_QUESTION_FREE);
 }
 
 /* Marks a refused address as taken, or announces a learned one to the network. */
-static void settle_claim(const struct ports *ports, const struct claim *claim,
+static void settle_claim(const struct vports *vports, const struct claim *claim,
 			 const struct claim_decision *decision)
 {
-	struct port *port = ports->slots[claim->slot];
+	struct vport *vport = vports->slots[claim->slot];
 	struct address_question question;
 
-	if (decision->outcome == OUTCOME_NONE || !port)
+	if (decision->outcome == OUTCOME_NONE || !vport)
 		return;
 	if (decision->outcome != OUTCOME_LEARNED && decision->outcome != OUTCOME_MOVED) {
-		set_question(ports->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
+		set_question(vports->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
 			     DFW_QUESTION_TAKEN);
 		return;
 	}
-	*find_kept_address(port, &claim->address) = (struct kept_address){
+	*find_kept_address(vport, &claim->address) = (struct kept_address){
 		.address = claim->address,
 		.kept_ns = monotonic_ns(),
 		.given_ns = claim->what == DFW_CLAIM_GIVEN ? monotonic_ns() : 0,
 	};
-	question = question_of(port, claim);
+	question = question_of(vport, claim);
 	if (claim->what == DFW_CLAIM_USED && ask_announce(&question) < 0)
-		log_debug("vport %s: cannot announce an address", port->spec->name);
+		log_debug("vport %s: cannot announce an address", vport->spec->name);
 }
 
 static int decide_all(struct learn *learn, const struct claim *claims, size_t nr_claims,
 		      struct claim_decision *decisions)
 {
 	size_t nr, index;
-	struct wanted_port *wanted =
-		wanted_list(learn->ports->list, learn->ports->nr, NULL, NULL, &nr, &index);
+	struct wanted_vport *wanted =
+		wanted_list(learn->vports->list, learn->vports->nr, NULL, NULL, &nr, &index);
 	bool learned = false;
 	int r = wanted ? 0 : -ENOMEM;
 
@@ -733,7 +735,7 @@ static void decide_due(struct learn *learn)
 	r = decide_all(learn, due, nr, decisions);
 	wait_after(learn, r);
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		settle_claim(learn->ports, &due[i], &decisions[i]);
+		settle_claim(learn->vports, &due[i], &decisions[i]);
 		report_claim(learn->realised->events, &due[i], &decisions[i]);
 	}
 	if (r == 0 && learn->realised->remote.nr)
@@ -743,11 +745,11 @@ static void decide_due(struct learn *learn)
 /* ---- Expiry ---------------------------------------------------------------------------------- */
 
 /* Asks the VM when it is time to. True: it has not answered for too long. */
-static bool has_ended(struct learn *learn, struct port *port, const struct dfw_addr *address)
+static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw_addr *address)
 {
-	struct kept_address *kept = find_kept_address(port, address);
+	struct kept_address *kept = find_kept_address(vport, address);
 	const uint64_t lifetime =
-		kept->contested ? CONTESTED_NS : port->config.profile.learned_seconds * SECOND_NS;
+		kept->contested ? CONTESTED_NS : vport->config.profile.learned_seconds * SECOND_NS;
 	const uint64_t now = monotonic_ns(), silent = now - kept->kept_ns;
 
 	if (kept->overruled)
@@ -765,70 +767,71 @@ static bool has_ended(struct learn *learn, struct port *port, const struct dfw_a
 		return true;
 	}
 	kept->asked_ns = now;
-	ask_port(learn, learn->object, port, address,
-		 port->spec->nr_vlans ? port->spec->vlans[0] : 0);
+	ask_vport(learn, learn->object, vport, address,
+		  vport->spec->nr_vlans ? vport->spec->vlans[0] : 0);
 	return false;
 }
 
-static void tell_end(struct events *events, const struct port *port, const struct dfw_addr *address)
+static void tell_end(struct events *events, const struct vport *vport,
+		     const struct dfw_addr *address)
 {
 	char text[ADDR_TEXT_LEN];
 
 	addr_format(address, text);
 	log_notice("vport %s: address %s has ended: its VM does not answer for it",
-		   port->spec->name, text);
+		   vport->spec->name, text);
 	events_publish(events, EVENT_TOPIC_ADDRESS, "address",
-		       json_pack("{s:s, s:s, s:s}", "vport", port->spec->name, "address", text,
+		       json_pack("{s:s, s:s, s:s}", "vport", vport->spec->name, "address", text,
 				 "outcome", outcome_names[OUTCOME_ENDED]));
 }
 
 /* Marks the vport's addresses that have ended, and asks about the others when due. */
-static bool any_ended(struct learn *learn, struct port *port)
+static bool any_ended(struct learn *learn, struct vport *vport)
 {
 	bool any = false;
 
-	for (size_t i = 0; i < port->spec->nr_learned; i++) {
-		const struct dfw_addr *address = &port->spec->learned[i];
-		struct kept_address *kept = find_kept_address(port, address);
+	for (size_t i = 0; i < vport->spec->nr_learned; i++) {
+		const struct dfw_addr *address = &vport->spec->learned[i];
+		struct kept_address *kept = find_kept_address(vport, address);
 
-		kept->ended = has_ended(learn, port, address);
+		kept->ended = has_ended(learn, vport, address);
 		any |= kept->ended;
 	}
 	return any;
 }
 
-static int forget_ended(struct events *events, struct wanted_port *wanted)
+static int forget_ended(struct events *events, struct wanted_vport *wanted)
 {
-	struct port *port = wanted->port;
+	struct vport *vport = wanted->vport;
 	struct vport_spec *next = NULL;
 
-	for (size_t i = 0; i < port->spec->nr_learned; i++) {
-		const struct dfw_addr *address = &port->spec->learned[i];
+	for (size_t i = 0; i < vport->spec->nr_learned; i++) {
+		const struct dfw_addr *address = &vport->spec->learned[i];
 
-		if (!find_kept_address(port, address)->ended)
+		if (!find_kept_address(vport, address)->ended)
 			continue;
 		next = wanted_change(wanted);
 		if (!next)
 			return -ENOMEM;
 		spec_forget(next, address);
-		tell_end(events, port, address);
+		tell_end(events, vport, address);
 	}
 	return 0;
 }
 
 static void end_silent(struct learn *learn)
 {
-	struct wanted_port *wanted;
+	struct wanted_vport *wanted;
 	size_t nr, index;
 	bool any = false;
 	int r;
 
-	for (size_t i = 0; i < learn->ports->nr; i++)
-		any |= learn->ports->list[i]->spec->nr_learned &&
-		       any_ended(learn, learn->ports->list[i]);
+	for (size_t i = 0; i < learn->vports->nr; i++)
+		any |= learn->vports->list[i]->spec->nr_learned &&
+		       any_ended(learn, learn->vports->list[i]);
 	if (!any)
 		return;
-	wanted = wanted_list(learn->ports->list, learn->ports->nr, NULL, NULL, &nr, &index);
+	wanted = wanted_list(learn->vports->list, learn->vports->nr, NULL, NULL, &nr, &index);
 	r = wanted ? 0 : -ENOMEM;
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = forget_ended(learn->realised->events, &wanted[i]);

@@ -50,7 +50,7 @@ struct asked_address {
 
 struct learn {
 	const struct object *object;
-	struct ports *ports;
+	struct vports *vports;
 	struct realised *realised;
 
 	struct asked_address asked[LEARN_ASKED];
@@ -69,7 +69,7 @@ void learn_note(struct learn *learn, const struct dfw_event *event);
 bool learn_tick(struct learn *learn);
 
 /* Asks the vport's VM whether it has the address. If so, the vport learns it. */
-void learn_ask(struct learn *learn, const struct object *object, const struct port *port,
+void learn_ask(struct learn *learn, const struct object *object, const struct vport *vport,
 	       const struct dfw_addr *address);
 
 /* Called when remote vports change. Our vports forget addresses that a remote vport was given. Our

@@ -8,68 +8,68 @@
 
 #include "enforce.h"
 #include "json.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/switches.h"
 #include "log.h"
 #include "moves.h"
-#include "remote_ports.h"
+#include "remote_vports.h"
 #include "uuid.h"
 #include "view_pins.h"
-#include "vports.h"
+#include "vport_editor.h"
 
-static int find_moved_port(const struct ports *ports, const struct link_packet *packet,
-			   struct port **port)
+static int find_moving_vport(const struct vports *vports, const struct link_packet *packet,
+			     struct vport **vport)
 {
 	const char *text = json_text(packet->json, "uuid");
 	uint8_t uuid[16];
 
-	*port = text && uuid_parse(text, uuid) == 0 ? ports_find_uuid(ports, uuid) : NULL;
-	if (*port)
+	*vport = text && uuid_parse(text, uuid) == 0 ? vports_find_uuid(vports, uuid) : NULL;
+	if (*vport)
 		return 0;
 	return fail(-ENOENT, "there is no vport with the uuid \"%s\"", text ? text : "");
 }
 
 /* ---- Holding --------------------------------------------------------------------------------- */
 
-int run_port_hold(struct vport_editor *editor, const struct link_packet *packet,
-		  struct cluster_reply *reply)
+int run_vport_hold(struct vport_editor *editor, const struct link_packet *packet,
+		   struct cluster_reply *reply)
 {
-	struct port *port;
+	struct vport *vport;
 	bool held;
-	int r = find_moved_port(editor->ports, packet, &port);
+	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	(void)reply;
 	if (r < 0)
 		return r;
-	held = port->config.flags & DFW_PORT_HELD;
-	port->answer_ns = 0;
-	port->seen &= held;
-	r = switches_set(editor->object, port, DFW_PORT_HELD, 0);
+	held = vport->config.flags & DFW_VPORT_HELD;
+	vport->answer_ns = 0;
+	vport->seen &= held;
+	r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
 	if (r == 0)
-		port->pulled = json_is_true(json_object_get(packet->json, "pull"));
+		vport->pulled = json_is_true(json_object_get(packet->json, "pull"));
 	if (r == 0 && !held)
-		log_info("vport %s: is held", port->spec->name);
-	editor->ports->news.vports = true;
+		log_info("vport %s: is held", vport->spec->name);
+	editor->vports->news.vports = true;
 	return r;
 }
 
-int run_port_copied(struct vport_editor *editor, const struct link_packet *packet,
-		    struct cluster_reply *reply)
+int run_vport_copied(struct vport_editor *editor, const struct link_packet *packet,
+		     struct cluster_reply *reply)
 {
-	struct port *port;
-	int r = find_moved_port(editor->ports, packet, &port);
+	struct vport *vport;
+	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	(void)reply;
 	if (r < 0)
 		return r;
 	/* Only a vport created for a move qualifies: it has seen no VM before this one. */
-	if (!port->spec->arriving || !(port->config.flags & DFW_PORT_HELD))
-		return fail(-EINVAL, "vport %s: no move brings it to this host", port->spec->name);
-	return switches_set(editor->object, port, DFW_PORT_COPIED, 0);
+	if (!vport->spec->arriving || !(vport->config.flags & DFW_VPORT_HELD))
+		return fail(-EINVAL, "vport %s: no move brings it to this host", vport->spec->name);
+	return switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
 }
 
-int run_port_quiet(struct vport_editor *editor, const struct link_packet *packet,
-		   struct cluster_reply *reply)
+int run_vport_quiet(struct vport_editor *editor, const struct link_packet *packet,
+		    struct cluster_reply *reply)
 {
 	(void)packet;
 	(void)reply;
@@ -77,54 +77,54 @@ int run_port_quiet(struct vport_editor *editor, const struct link_packet *packet
 	return object_packets_end(editor->object);
 }
 
-int run_port_activate(struct vport_editor *editor, const struct link_packet *packet,
-		      struct cluster_reply *reply)
+int run_vport_activate(struct vport_editor *editor, const struct link_packet *packet,
+		       struct cluster_reply *reply)
 {
 	json_int_t epoch = json_number(packet->json, "epoch");
-	struct dfw_port_config next;
-	struct port *port;
+	struct dfw_vport_config next;
+	struct vport *vport;
 	bool held;
-	int r = find_moved_port(editor->ports, packet, &port);
+	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	(void)reply;
 	if (r < 0)
 		return r;
 	if (epoch < 1) {
-		return fail(-EINVAL, "vport %s: its epoch is missing", port->spec->name);
+		return fail(-EINVAL, "vport %s: its epoch is missing", vport->spec->name);
 	}
-	next = port->config;
-	held = next.flags & DFW_PORT_HELD;
-	next.flags &= ~(uint32_t)(DFW_PORT_HELD | DFW_PORT_COPIED);
+	next = vport->config;
+	held = next.flags & DFW_VPORT_HELD;
+	next.flags &= ~(uint32_t)(DFW_VPORT_HELD | DFW_VPORT_COPIED);
 	next.epoch = (uint64_t)epoch;
-	r = switches_write(editor->object, port, &next);
+	r = switches_write(editor->object, vport, &next);
 	if (r < 0)
 		return r;
 	/* Packets flow again. Saving that to disk can wait. */
-	port->answer_ns = 0;
-	port->seen = port->late = false;
-	if (port->spec->arriving || port->spec->epoch != (uint64_t)epoch) {
-		port->spec->arriving = false;
-		port->spec->epoch = (uint64_t)epoch;
-		editor->ports->news.save_vports = true;
+	vport->answer_ns = 0;
+	vport->seen = vport->late = false;
+	if (vport->spec->arriving || vport->spec->epoch != (uint64_t)epoch) {
+		vport->spec->arriving = false;
+		vport->spec->epoch = (uint64_t)epoch;
+		editor->vports->news.save_vports = true;
 	}
 	if (held)
 		log_info("vport %s: is in force here, epoch %" JSON_INTEGER_FORMAT,
-			 port->spec->name, epoch);
-	editor->ports->news.vports = true;
+			 vport->spec->name, epoch);
+	editor->vports->news.vports = true;
 	return 0;
 }
 
-int run_port_watch(struct vport_editor *editor, const struct link_packet *packet,
-		   struct cluster_reply *reply)
+int run_vport_watch(struct vport_editor *editor, const struct link_packet *packet,
+		    struct cluster_reply *reply)
 {
 	bool on = json_is_true(json_object_get(packet->json, "on"));
-	struct port *port;
-	int r = find_moved_port(editor->ports, packet, &port);
+	struct vport *vport;
+	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	(void)reply;
 	return r < 0 ? r
-		     : switches_set(editor->object, port, on ? DFW_PORT_WATCHED : 0,
-				    on ? 0 : DFW_PORT_WATCHED);
+		     : switches_set(editor->object, vport, on ? DFW_VPORT_WATCHED : 0,
+				    on ? 0 : DFW_VPORT_WATCHED);
 }
 
 /* ---- Arriving and leaving -------------------------------------------------------------------- */
@@ -137,16 +137,16 @@ static int refuse_errors(const struct policy_errors *errors, const char *name)
 	return -EINVAL;
 }
 
-static int check_room(const struct port *port, json_int_t flows)
+static int check_room(const struct vport *vport, json_int_t flows)
 {
-	uint32_t room = port->config.profile.max_flows;
+	uint32_t room = vport->config.profile.max_flows;
 
 	if (flows <= (json_int_t)room)
 		return 0;
 	return fail(-ENOSPC,
 		    "vport %s: its profile has room for %u flows here, but it has "
 		    "%" JSON_INTEGER_FORMAT,
-		    port->spec->name, room, flows);
+		    vport->spec->name, room, flows);
 }
 
 /* A pattern's vport ends with its device here too, even if no local pattern matches. */
@@ -158,9 +158,9 @@ static void take_pattern(const struct instance *instance, struct vport_spec *spe
 }
 
 static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool by_pattern,
-		     struct cluster_reply *reply, struct port **port)
+		     struct cluster_reply *reply, struct vport **vport)
 {
-	char name[DFW_PORT_NAME_LEN];
+	char name[DFW_VPORT_NAME_LEN];
 	int r;
 
 	strcpy(name, (*spec)->name);
@@ -172,97 +172,98 @@ static int make_held(struct vport_editor *editor, struct vport_spec **spec, bool
 	device_find(editor->enforcer, *spec);
 	r = vport_add(editor, spec, &reply->errors);
 	if (r == 0)
-		*port = ports_find(editor->ports, name);
+		*vport = vports_find(editor->vports, name);
 	else if (reply->errors.nr)
 		refuse_errors(&reply->errors, name);
 	return r;
 }
 
-int run_port_prepare(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply)
+int run_vport_prepare(struct vport_editor *editor, const struct link_packet *packet,
+		      struct cluster_reply *reply)
 {
 	const json_t *description = json_object_get(packet->json, "vport");
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	struct port *port;
+	struct vport *vport;
 	bool made = false;
 	int r = spec_from_json(description, &spec);
 
 	if (r < 0)
 		return r;
-	port = ports_find_uuid(editor->ports, spec->uuid);
-	if (port) {
-		r = switches_set(editor->object, port, DFW_PORT_HELD, 0);
+	vport = vports_find_uuid(editor->vports, spec->uuid);
+	if (vport) {
+		r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
 	} else {
 		r = make_held(editor, &spec,
 			      json_is_true(json_object_get(description, "by_pattern")), reply,
-			      &port);
+			      &vport);
 		made = r == 0;
 	}
 	if (r == 0)
-		r = check_room(port, json_number(packet->json, "flows"));
+		r = check_room(vport, json_number(packet->json, "flows"));
 	if (r < 0 && made) {
 		struct policy_errors errors = {};
 
-		vport_del(editor, port, &errors);
+		vport_del(editor, vport, &errors);
 		policy_errors_free(&errors);
 	}
 	if (r < 0)
 		return r;
-	port->answer_ns = 0;
-	reply->result = json_pack("{s:I}", "slot", (json_int_t)port->slot);
-	editor->ports->news.vports = true;
+	vport->answer_ns = 0;
+	reply->result = json_pack("{s:I}", "slot", (json_int_t)vport->slot);
+	editor->vports->news.vports = true;
 	return 0;
 }
 
-int run_port_release(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply)
+int run_vport_release(struct vport_editor *editor, const struct link_packet *packet,
+		      struct cluster_reply *reply)
 {
 	const char *host = json_text(packet->json, "host");
-	struct port *port;
-	int r = find_moved_port(editor->ports, packet, &port);
+	struct vport *vport;
+	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	if (r < 0)
 		return r;
 	/* Hold the vport first, so that it denies even if its removal fails. */
-	r = switches_set(editor->object, port, DFW_PORT_HELD, 0);
+	r = switches_set(editor->object, vport, DFW_VPORT_HELD, 0);
 	if (r < 0)
 		return r;
-	return host ? remote_ports_give(editor, port, host, &reply->errors)
-		    : vport_del(editor, port, &reply->errors);
+	return host ? remote_vports_give(editor, vport, host, &reply->errors)
+		    : vport_del(editor, vport, &reply->errors);
 }
 
 /* ---- Descriptors ----------------------------------------------------------------------------- */
 
 /* The receiver of this fd cannot write to the map. */
-static int open_read_only(const struct instance *instance, const struct port *port, const char *pin)
+static int open_read_only(const struct instance *instance, const struct vport *vport,
+			  const char *pin)
 {
 	LIBBPF_OPTS(bpf_obj_get_opts, options, .file_flags = BPF_F_RDONLY);
 	char path[PATH_MAX];
 
-	pin_vport_path(instance->name, port->spec->name, pin, path);
+	pin_vport_path(instance->name, vport->spec->name, pin, path);
 	return bpf_obj_get_opts(path, &options);
 }
 
-int run_port_maps(struct vport_editor *editor, const struct link_packet *packet,
-		  struct cluster_reply *reply)
+int run_vport_maps(struct vport_editor *editor, const struct link_packet *packet,
+		   struct cluster_reply *reply)
 {
 	static const char *const pins[] = {"flows", "more_flows", "half_open", "state"};
-	struct port *port;
-	int r = find_moved_port(editor->ports, packet, &port);
+	struct vport *vport;
+	int r = find_moving_vport(editor->vports, packet, &vport);
 
 	/* The kernel would write beyond the buffers of a reader of another layout. */
 	if (r == 0 && json_number(packet->json, "layout") != DFW_FLOWS_SINCE)
 		return fail(-ESTALE, "dfwsyncd and dfwd have different versions: restart both");
 	for (size_t i = 0; i < ARRAY_SIZE(pins) && r == 0; i++) {
-		int map = open_read_only(editor->instance, port, pins[i]);
+		int map = open_read_only(editor->instance, vport, pins[i]);
 
 		if (map < 0)
-			r = fail_errno(map, "vport %s: %s", port->spec->name, pins[i]);
+			r = fail_errno(map, "vport %s: %s", vport->spec->name, pins[i]);
 		else
 			reply->fds[reply->nr_fds++] = map;
 	}
 	if (r == 0)
-		reply->result = json_pack("{s:I}", "slot", (json_int_t)port->slot);
+		reply->result = json_pack("{s:I}", "slot", (json_int_t)vport->slot);
 	return r;
 }
 
@@ -286,73 +287,73 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 	return 0;
 }
 
-static void give_up_port(struct ports *ports, struct port *port)
+static void give_up_vport(struct vports *vports, struct vport *vport)
 {
-	port->answer_ns = 0;
-	if (switches_set(ports->object, port, 0, DFW_PORT_HELD) == 0)
+	vport->answer_ns = 0;
+	if (switches_set(vports->object, vport, 0, DFW_VPORT_HELD) == 0)
 		log_notice("vport %s: dfwsyncd has not reported whether another host has the "
 			   "vport, so the vport comes into force here",
-			   port->spec->name);
-	ports->news.vports = true;
+			   vport->spec->name);
+	vports->news.vports = true;
 }
 
-void moves_tick(struct ports *ports)
+void moves_tick(struct vports *vports)
 {
 	uint64_t now = monotonic_ns();
 
-	for (size_t i = 0; i < ports->nr; i++)
-		if (ports->list[i]->answer_ns && ports->list[i]->answer_ns <= now)
-			give_up_port(ports, ports->list[i]);
+	for (size_t i = 0; i < vports->nr; i++)
+		if (vports->list[i]->answer_ns && vports->list[i]->answer_ns <= now)
+			give_up_vport(vports, vports->list[i]);
 }
 
 void moves_link_lost(struct vport_editor *editor)
 {
 	editor->cluster_member = false;
-	for (size_t i = 0; i < editor->ports->nr; i++) {
-		struct port *port = editor->ports->list[i];
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		struct vport *vport = editor->vports->list[i];
 
-		switches_set(editor->object, port, 0, DFW_PORT_WATCHED);
-		if (port->answer_ns)
-			give_up_port(editor->ports, port);
+		switches_set(editor->object, vport, 0, DFW_VPORT_WATCHED);
+		if (vport->answer_ns)
+			give_up_vport(editor->vports, vport);
 	}
 }
 
-static const char *held_why(const struct port *port)
+static const char *held_why(const struct vport *vport)
 {
-	if (port->answer_ns)
+	if (vport->answer_ns)
 		return "it is new, and may be on another host";
-	if (port->spec->arriving)
+	if (vport->spec->arriving)
 		return "a move to this host has not ended";
-	if (port->pulled)
+	if (vport->pulled)
 		return "it has come from another host, which has not given it up yet";
 	return "it is handed over to another host, or a move has not ended";
 }
 
-json_t *moves_held_json(const struct ports *ports)
+json_t *moves_held_json(const struct vports *vports)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < ports->nr; i++) {
-		const struct port *port = ports->list[i];
-		uint64_t since = port->spec->arriving ? port->made_ns : port->held_ns;
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+		uint64_t since = vport->spec->arriving ? vport->made_ns : vport->held_ns;
 
-		if (!(port->config.flags & DFW_PORT_HELD))
+		if (!(vport->config.flags & DFW_VPORT_HELD))
 			continue;
 		json_array_append_new(
-			list, json_pack("{s:s, s:o, s:s}", "vport", port->spec->name, "ms",
+			list, json_pack("{s:s, s:o, s:s}", "vport", vport->spec->name, "ms",
 					since ? json_integer((json_int_t)((monotonic_ns() - since) /
 									  1000000))
 					      : json_null(),
-					"why", held_why(port)));
+					"why", held_why(vport)));
 	}
 	return list;
 }
 
 /* A silent VM may not send again for long, so the vport remembers the packet. */
-void moves_seen(struct ports *ports, struct port *port)
+void moves_seen(struct vports *vports, struct vport *vport)
 {
-	if (port->seen || !(port->config.flags & DFW_PORT_HELD))
+	if (vport->seen || !(vport->config.flags & DFW_VPORT_HELD))
 		return;
-	port->seen = true;
-	ports->news.vports = true;
+	vport->seen = true;
+	vports->news.vports = true;
 }

@@ -3,26 +3,26 @@
 #define DFW_LOADER_MOVES_H
 
 #include "cluster_reply.h"
-#include "vports.h"
+#include "vport_editor.h"
 
 /* Requests of dfwsyncd to move a vport or copy its flows. <sync_link.h> has the protocol. */
 
-int run_port_prepare(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply);
-int run_port_hold(struct vport_editor *editor, const struct link_packet *packet,
-		  struct cluster_reply *reply);
-int run_port_copied(struct vport_editor *editor, const struct link_packet *packet,
-		    struct cluster_reply *reply);
-int run_port_quiet(struct vport_editor *editor, const struct link_packet *packet,
-		   struct cluster_reply *reply);
-int run_port_activate(struct vport_editor *editor, const struct link_packet *packet,
+int run_vport_prepare(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply);
-int run_port_release(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply);
-int run_port_watch(struct vport_editor *editor, const struct link_packet *packet,
+int run_vport_hold(struct vport_editor *editor, const struct link_packet *packet,
 		   struct cluster_reply *reply);
-int run_port_maps(struct vport_editor *editor, const struct link_packet *packet,
-		  struct cluster_reply *reply);
+int run_vport_copied(struct vport_editor *editor, const struct link_packet *packet,
+		     struct cluster_reply *reply);
+int run_vport_quiet(struct vport_editor *editor, const struct link_packet *packet,
+		    struct cluster_reply *reply);
+int run_vport_activate(struct vport_editor *editor, const struct link_packet *packet,
+		       struct cluster_reply *reply);
+int run_vport_release(struct vport_editor *editor, const struct link_packet *packet,
+		      struct cluster_reply *reply);
+int run_vport_watch(struct vport_editor *editor, const struct link_packet *packet,
+		    struct cluster_reply *reply);
+int run_vport_maps(struct vport_editor *editor, const struct link_packet *packet,
+		   struct cluster_reply *reply);
 int run_member(struct vport_editor *editor, const struct link_packet *packet,
 	       struct cluster_reply *reply);
 
@@ -31,16 +31,16 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 
-void moves_tick(struct ports *ports);
+void moves_tick(struct vports *vports);
 /* Called when dfwsyncd has gone. Stops recording changes, and releases new vports that wait for
  * it. */
 void moves_link_lost(struct vport_editor *editor);
 
 /* Lists the held vports as [{"vport", "ms", "why"}]. "ms" is the time held, or null if the hold
  * began before dfwd started. */
-json_t *moves_held_json(const struct ports *ports);
+json_t *moves_held_json(const struct vports *vports);
 
 /* Records that the VM of a held vport has sent a packet. */
-void moves_seen(struct ports *ports, struct port *port);
+void moves_seen(struct vports *vports, struct vport *vport);
 
 #endif

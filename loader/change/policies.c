@@ -14,25 +14,25 @@
 #include "policy/hash.h"
 #include "policies.h"
 #include "view_pins.h"
-#include "vports.h"
+#include "vport_editor.h"
 #include "zones.h"
 
 #define AGAIN_MS 1000
 
 /* Gives another chance to the pattern vports that the former policy refused. */
-static void include_all(const struct ports *ports)
+static void include_all(const struct vports *vports)
 {
-	for (size_t i = 0; i < ports->nr; i++)
-		ports->list[i]->left_out = false;
+	for (size_t i = 0; i < vports->nr; i++)
+		vports->list[i]->left_out = false;
 }
 
 /* The active policy stays, so the vports that it refused stay left out. */
 static void leave_out_again(struct realised *realised)
 {
-	for (size_t i = 0; i < realised->ports->nr; i++)
-		if (!(realised->ports->list[i]->config.flags & DFW_PORT_READY))
-			realised->ports->list[i]->left_out =
-				realised->policy && realised->ports->list[i]->spec->pattern[0];
+	for (size_t i = 0; i < realised->vports->nr; i++)
+		if (!(realised->vports->list[i]->config.flags & DFW_VPORT_READY))
+			realised->vports->list[i]->left_out =
+				realised->policy && realised->vports->list[i]->spec->pattern[0];
 }
 
 static void report_policy(struct policies *policies, const char *cause,
@@ -62,7 +62,7 @@ static int bring_into_force(struct policies *policies, struct new_generation *ne
 		return r;
 	}
 	applied->generation = new->number;
-	applied->vports = policies->realised->ports->nr;
+	applied->vports = policies->realised->vports->nr;
 	applied->rules = revision_rules(revision);
 	applied->took = *revision_took(revision);
 	return store_commit(&policies->store, new);
@@ -107,8 +107,8 @@ static int prepare_policy(struct realised *realised, const struct policy *policy
 			  struct policy_errors *errors)
 {
 	size_t nr, index;
-	struct wanted_port *wanted =
-		wanted_list(realised->ports->list, realised->ports->nr, NULL, NULL, &nr, &index);
+	struct wanted_vport *wanted =
+		wanted_list(realised->vports->list, realised->vports->nr, NULL, NULL, &nr, &index);
 
 	return revision_prepare(realised, policy, generation, wanted, nr, revision, errors);
 }
@@ -147,7 +147,7 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	}
 	if (r < 0)
 		return r;
-	include_all(policies->realised->ports);
+	include_all(policies->realised->vports);
 	r = store_begin(&policies->store, 0, bundle, cause, &new);
 	if (r == 0)
 		r = prepare_policy(policies->realised, policy, new.number, &revision, errors);
@@ -164,19 +164,19 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 
 int policies_notes(struct realised *realised, struct policy_errors *notes)
 {
-	_cleanup_free_ struct policy_vport *ports = NULL;
+	_cleanup_free_ struct policy_vport *vports = NULL;
 	size_t nr;
-	int r = realised->policy ? realised_ports(realised, &ports, &nr) : 0;
+	int r = realised->policy ? realised_vports(realised, &vports, &nr) : 0;
 
-	return r == 0 && realised->policy ? policy_notes(realised->policy, ports, nr, notes) : r;
+	return r == 0 && realised->policy ? policy_notes(realised->policy, vports, nr, notes) : r;
 }
 
-int policies_ports(struct realised *realised, struct policy_vport **ports, size_t *nr)
+int policies_vports(struct realised *realised, struct policy_vport **vports, size_t *nr)
 {
 	int r;
 
-	include_all(realised->ports);
-	r = realised_ports(realised, ports, nr);
+	include_all(realised->vports);
+	r = realised_vports(realised, vports, nr);
 	leave_out_again(realised);
 	return r;
 }
@@ -190,8 +190,8 @@ bool policies_in_force(const struct policies *policies, const json_t *bundle,
 	if (!policies->realised->policy || !policies->store.active ||
 	    policies->realised->revision.generation != policies->store.active)
 		return false;
-	for (size_t i = 0; i < policies->realised->ports->nr; i++)
-		if (!(policies->realised->ports->list[i]->config.flags & DFW_PORT_READY))
+	for (size_t i = 0; i < policies->realised->vports->nr; i++)
+		if (!(policies->realised->vports->list[i]->config.flags & DFW_VPORT_READY))
 			return false;
 	/* The hash spares reading the active texts, which takes a tenth of an apply. */
 	if (policies->store.texts && policies->store.texts != texts_hash(bundle))
@@ -214,7 +214,7 @@ int policies_check(struct realised *realised, const json_t *bundle, struct polic
 
 	if (r < 0)
 		return r;
-	include_all(realised->ports);
+	include_all(realised->vports);
 	r = prepare_policy(realised, policy, 0, &revision, errors);
 	leave_out_again(realised);
 	policy_free(policy);
@@ -265,7 +265,7 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 	if (!generation || policies->staged.new.number != generation) {
 		return fail(-ESTALE, "policy generation %u is not staged here", generation);
 	}
-	include_all(policies->realised->ports);
+	include_all(policies->realised->vports);
 	r = prepare_policy(policies->realised, policies->staged.policy, generation, &revision,
 			   errors);
 	if (r == 0)
@@ -320,7 +320,7 @@ static int go_back(struct policies *policies)
 	if (r == 0)
 		r = parse_bundle(saved, &policy, &errors);
 	if (r == 0) {
-		include_all(policies->realised->ports);
+		include_all(policies->realised->vports);
 		r = prepare_policy(policies->realised, policy, policies->store.active, &revision,
 				   &errors);
 	}

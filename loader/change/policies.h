@@ -36,8 +36,8 @@ int policies_apply(struct policies *policies, const json_t *bundle, const char *
 		   struct applied *applied, struct policy_errors *errors);
 /* Lists valid but probably unintended parts of the active policy; see policy_notes(). */
 int policies_notes(struct realised *realised, struct policy_errors *notes);
-/* The vports that a new policy would be for, as realised_ports(). */
-int policies_ports(struct realised *realised, struct policy_vport **ports, size_t *nr);
+/* The vports that a new policy would be for, as realised_vports(). */
+int policies_vports(struct realised *realised, struct policy_vport **vports, size_t *nr);
 /* Whether the same texts are already in force on every vport. Sets applied->generation. */
 bool policies_in_force(const struct policies *policies, const json_t *bundle,
 		       struct applied *applied);

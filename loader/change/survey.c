@@ -8,7 +8,7 @@
 #include "addr.h"
 #include "learn.h"
 #include "loader/kernel/netlink.h"
-#include "loader/kernel/port.h"
+#include "loader/kernel/vport_maps.h"
 #include "log.h"
 #include "survey.h"
 
@@ -17,26 +17,26 @@
 /* A MAC behind a vport whose VM is to be asked. */
 struct station {
 	uint8_t mac[6];
-	struct port *port;
+	struct vport *vport;
 };
 
 struct stations {
 	struct learn *learn;
 	const struct object *object;
-	struct port *const *ports;
-	size_t nr_ports;
+	struct vport *const *vports;
+	size_t nr_vports;
 	struct station list[SURVEY_STATIONS];
 	size_t nr;
 };
 
-static void add_station(struct stations *stations, struct port *port, const uint8_t mac[6])
+static void add_station(struct stations *stations, struct vport *vport, const uint8_t mac[6])
 {
 	struct station *station = &stations->list[stations->nr];
 
 	if (stations->nr == SURVEY_STATIONS)
 		return;
 	memcpy(station->mac, mac, sizeof(station->mac));
-	station->port = port;
+	station->vport = vport;
 	stations->nr++;
 }
 
@@ -93,11 +93,11 @@ static int take_station(const struct nlmsghdr *header, void *data)
 	const struct neighbour neighbour = read_neighbour(header);
 	struct stations *stations = data;
 
-	for (size_t i = 0; neighbour.has_mac && i < stations->nr_ports; i++) {
-		struct port *port = stations->ports[i];
+	for (size_t i = 0; neighbour.has_mac && i < stations->nr_vports; i++) {
+		struct vport *vport = stations->vports[i];
 
-		if (port->surveys && !port->spec->nr_macs && port->ifindex == neighbour.ifindex)
-			add_station(stations, port, neighbour.mac);
+		if (vport->surveys && !vport->spec->nr_macs && vport->ifindex == neighbour.ifindex)
+			add_station(stations, vport, neighbour.mac);
 	}
 	return MNL_CB_OK;
 }
@@ -109,7 +109,7 @@ static int take_address(const struct nlmsghdr *header, void *data)
 
 	for (size_t i = 0; neighbour.has_mac && neighbour.has_address && i < stations->nr; i++)
 		if (memcmp(stations->list[i].mac, neighbour.mac, sizeof(neighbour.mac)) == 0)
-			learn_ask(stations->learn, stations->object, stations->list[i].port,
+			learn_ask(stations->learn, stations->object, stations->list[i].vport,
 				  &neighbour.address);
 	return MNL_CB_OK;
 }
@@ -131,38 +131,38 @@ static void dump(uint8_t family, mnl_cb_t take, struct stations *stations)
 }
 
 /* Marks the vports to be surveyed. Returns false if there are none. */
-static bool choose(struct port *const *ports, size_t nr_ports)
+static bool choose(struct vport *const *vports, size_t nr_vports)
 {
 	bool any = false;
 
-	for (size_t i = 0; i < nr_ports; i++) {
-		struct port *port = ports[i];
-		const struct dfw_port_config *config = &port->config;
+	for (size_t i = 0; i < nr_vports; i++) {
+		struct vport *vport = vports[i];
+		const struct dfw_vport_config *config = &vport->config;
 
-		port->surveys = !port->surveyed && port->ifindex &&
-				config->flags & DFW_PORT_READY &&
-				config->profile.flags & DFW_PROFILE_LEARN;
-		port->surveyed |= port->surveys;
-		any |= port->surveys;
+		vport->surveys = !vport->surveyed && vport->ifindex &&
+				 config->flags & DFW_VPORT_READY &&
+				 config->profile.flags & DFW_PROFILE_LEARN;
+		vport->surveyed |= vport->surveys;
+		any |= vport->surveys;
 	}
 	return any;
 }
 
-void survey(struct learn *learn, const struct object *object, struct port *const *ports,
-	    size_t nr_ports)
+void survey(struct learn *learn, const struct object *object, struct vport *const *vports,
+	    size_t nr_vports)
 {
 	static struct stations stations;
 
-	if (!choose(ports, nr_ports))
+	if (!choose(vports, nr_vports))
 		return;
 	stations.learn = learn;
 	stations.object = object;
-	stations.ports = ports;
-	stations.nr_ports = nr_ports;
+	stations.vports = vports;
+	stations.nr_vports = nr_vports;
 	stations.nr = 0;
-	for (size_t i = 0; i < nr_ports; i++)
-		for (size_t k = 0; ports[i]->surveys && k < ports[i]->spec->nr_macs; k++)
-			add_station(&stations, ports[i], ports[i]->spec->macs[k].bytes);
+	for (size_t i = 0; i < nr_vports; i++)
+		for (size_t k = 0; vports[i]->surveys && k < vports[i]->spec->nr_macs; k++)
+			add_station(&stations, vports[i], vports[i]->spec->macs[k].bytes);
 	dump(AF_BRIDGE, take_station, &stations);
 	dump(AF_INET, take_address, &stations);
 	dump(AF_INET6, take_address, &stations);

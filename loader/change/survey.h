@@ -6,12 +6,12 @@
 
 struct learn;
 struct object;
-struct port;
+struct vport;
 
 /* A VM that already runs when its vport is created may stay silent for long. So for each learning
  * vport, this looks up likely addresses once in the neighbour and bridge tables, and asks the VM
  * about them. */
-void survey(struct learn *learn, const struct object *object, struct port *const *ports,
-	    size_t nr_ports);
+void survey(struct learn *learn, const struct object *object, struct vport *const *vports,
+	    size_t nr_vports);
 
 #endif

@@ -8,27 +8,27 @@
 #include "sweep.h"
 #include "view_pins.h"
 
-#define SECOND_NS      1000000000ULL
-#define MAX_DEBT_PORTS 64 /* at once, however late we are */
+#define SECOND_NS	1000000000ULL
+#define MAX_DEBT_VPORTS 64 /* at once, however late we are */
 
 /* Checking the count spares the sweep of an empty table. */
-static bool has_flows(const struct port *port)
+static bool has_flows(const struct vport *vport)
 {
-	struct dfw_port_state state;
+	struct dfw_vport_state state;
 	const uint32_t zero = 0;
 
-	return map_get(port->state, &zero, &state) < 0 || state.flows > 0 || state.overflows;
+	return map_get(vport->state, &zero, &state) < 0 || state.flows > 0 || state.overflows;
 }
 
-static void sweep_port(const struct object *object, const struct port *port)
+static void sweep_vport(const struct object *object, const struct vport *vport)
 {
 	int r;
 
-	if (!has_flows(port))
+	if (!has_flows(vport))
 		return;
-	r = object_sweep(object, port->slot, DFW_SWEEP_EXPIRED);
+	r = object_sweep(object, vport->slot, DFW_SWEEP_EXPIRED);
 	if (r < 0)
-		log_errno(r, "vport %s: cannot sweep its flows", port->spec->name);
+		log_errno(r, "vport %s: cannot sweep its flows", vport->spec->name);
 }
 
 #define GRAVES_NS (DFW_GRAVE_SECONDS * SECOND_NS / 10)
@@ -53,10 +53,10 @@ void sweep_some(struct sweep *sweep)
 {
 	uint64_t now = monotonic_ns();
 	uint64_t each = sweep->instance->config.sweep_interval * SECOND_NS /
-			(sweep->ports->nr ? sweep->ports->nr : 1);
+			(sweep->vports->nr ? sweep->vports->nr : 1);
 
-	for (int i = 0; i < MAX_DEBT_PORTS && sweep->ports->nr && sweep->due_ns <= now; i++) {
-		sweep_port(sweep->object, sweep->ports->list[sweep->next++ % sweep->ports->nr]);
+	for (int i = 0; i < MAX_DEBT_VPORTS && sweep->vports->nr && sweep->due_ns <= now; i++) {
+		sweep_vport(sweep->object, sweep->vports->list[sweep->next++ % sweep->vports->nr]);
 		sweep->due_ns += each;
 	}
 	if (now - sweep->graves_ns >= GRAVES_NS) {
@@ -64,6 +64,6 @@ void sweep_some(struct sweep *sweep)
 		sweep->graves_ns = now;
 	}
 	/* Do not catch up after a long pause. */
-	if (sweep->due_ns + SECOND_NS < now || sweep->ports->nr == 0)
+	if (sweep->due_ns + SECOND_NS < now || sweep->vports->nr == 0)
 		sweep->due_ns = now;
 }

@@ -2,12 +2,12 @@
 #ifndef DFW_LOADER_SWEEP_H
 #define DFW_LOADER_SWEEP_H
 
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 
 struct sweep {
 	const struct instance *instance;
 	const struct object *object;
-	const struct ports *ports;
+	const struct vports *vports;
 
 	size_t next;	    /* index in the list of vports */
 	uint64_t due_ns;    /* when the next sweep is due */

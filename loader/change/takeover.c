@@ -82,26 +82,26 @@ int takeover_hold(struct takeover *takeover)
 {
 	int r = 0;
 
-	for (size_t i = 0; takeover->object->joins && i < takeover->ports->nr && r == 0; i++) {
-		const struct port *theirs =
-			former_find(&takeover->former, takeover->ports->list[i]->spec->name);
+	for (size_t i = 0; takeover->object->joins && i < takeover->vports->nr && r == 0; i++) {
+		const struct vport *theirs =
+			former_find(&takeover->former, takeover->vports->list[i]->spec->name);
 
-		if (theirs && theirs->config.flags & DFW_PORT_HELD)
-			r = switches_set(takeover->object, takeover->ports->list[i], DFW_PORT_HELD,
-					 0);
-		takeover->ports->list[i]->held_ns = 0;
+		if (theirs && theirs->config.flags & DFW_VPORT_HELD)
+			r = switches_set(takeover->object, takeover->vports->list[i],
+					 DFW_VPORT_HELD, 0);
+		takeover->vports->list[i]->held_ns = 0;
 	}
 	return r;
 }
 
-int takeover_meet(const struct ports *ports, struct port *port, uint32_t ifindex)
+int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifindex)
 {
-	bool joins = ports->object->joins && former_find_device(ports->former, ifindex);
+	bool joins = vports->object->joins && former_find_device(vports->former, ifindex);
 
-	if (joins == !!(port->config.flags & DFW_PORT_JOINING))
+	if (joins == !!(vport->config.flags & DFW_VPORT_JOINING))
 		return 0;
-	return joins ? switches_set(ports->object, port, DFW_PORT_JOINING, 0)
-		     : switches_set(ports->object, port, 0, DFW_PORT_JOINING);
+	return joins ? switches_set(vports->object, vport, DFW_VPORT_JOINING, 0)
+		     : switches_set(vports->object, vport, 0, DFW_VPORT_JOINING);
 }
 
 /* The time in the unit of struct dfw_flow's created_cs. */
@@ -257,7 +257,7 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
  * passes end when one finds no new flow.
  */
 static int carry_passes(struct takeover *takeover, struct carrying *carrying,
-			const struct port *theirs, struct flow_list *old, struct flow_list *new)
+			const struct vport *theirs, struct flow_list *old, struct flow_list *new)
 {
 	size_t put = 1;
 	int r = 0;
@@ -280,25 +280,25 @@ static int carry_passes(struct takeover *takeover, struct carrying *carrying,
 	return r;
 }
 
-static int carry_port(struct takeover *takeover, struct carrying *carrying, const struct port *port,
-		      const struct port *theirs, uint32_t before_cs)
+static int carry_vport(struct takeover *takeover, struct carrying *carrying,
+		       const struct vport *vport, const struct vport *theirs, uint32_t before_cs)
 {
 	struct flow_list old = {.before_cs = before_cs}, new = old;
 	int r;
 
-	carrying->slot = port->slot;
+	carrying->slot = vport->slot;
 	carrying->lost = 0;
 	r = carry_passes(takeover, carrying, theirs, &old, &new);
 	free(old.flows);
 	free(new.flows);
 	if (r < 0)
-		return fail_errno(r, "vport %s: cannot take its flows over", port->spec->name);
+		return fail_errno(r, "vport %s: cannot take its flows over", vport->spec->name);
 	if (!carrying->lost)
 		return 0;
 	return fail(
 		-ENOSPC,
 		"vport %s: %zu of its flows find no room in the new maps; the former ones go on",
-		port->spec->name, carrying->lost);
+		vport->spec->name, carrying->lost);
 }
 
 /* Time for the rest of datagrams whose first fragment passed before we knew their flow. */
@@ -318,13 +318,13 @@ static int carry_all(struct takeover *takeover)
 			       takeover->object->exchange, 0);
 	if (carrying.places == MAP_FAILED)
 		return fail_errno(-errno, "cannot map the tables of flows");
-	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++) {
-		const struct port *theirs =
-			former_find(&takeover->former, takeover->ports->list[i]->spec->name);
+	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++) {
+		const struct vport *theirs =
+			former_find(&takeover->former, takeover->vports->list[i]->spec->name);
 
 		if (theirs)
-			r = carry_port(takeover, &carrying, takeover->ports->list[i], theirs,
-				       before_cs);
+			r = carry_vport(takeover, &carrying, takeover->vports->list[i], theirs,
+					before_cs);
 	}
 	munmap(carrying.places, bytes);
 	usleep(FRAGMENTS_UNDER_WAY_US);
@@ -334,13 +334,13 @@ static int carry_all(struct takeover *takeover)
 /* ---- Lead ------------------------------------------------------------------------------------ */
 
 /* The counters continue from the former datapath's values. */
-static void take_counters(struct takeover *takeover, const struct port *port,
-			  const struct port *theirs)
+static void take_counters(struct takeover *takeover, const struct vport *vport,
+			  const struct vport *theirs)
 {
 	int cpus = libbpf_num_possible_cpus(), r = cpus;
 	_cleanup_free_ struct dfw_direction_counters *counters =
 		cpus > 0 ? calloc((size_t)cpus, sizeof(*counters)) : NULL;
-	_cleanup_close_ int map = port_open_map(takeover->object, port, "counters");
+	_cleanup_close_ int map = vport_open_map(takeover->object, vport, "counters");
 
 	if (cpus > 0)
 		r = !counters ? -ENOMEM : map < 0 ? map : 0;
@@ -350,72 +350,72 @@ static void take_counters(struct takeover *takeover, const struct port *port,
 			r = map_put(map, &direction, counters);
 	}
 	if (r < 0)
-		log_errno(r, "vport %s: its counters start from 0 again", port->spec->name);
+		log_errno(r, "vport %s: its counters start from 0 again", vport->spec->name);
 }
 
-static int unmark(const struct ports *ports)
+static int unmark(const struct vports *vports)
 {
-	for (size_t i = 0; i < ports->nr; i++) {
-		const struct port *port = ports->list[i];
-		int r = port->config.flags & DFW_PORT_BESIDE ? attach_unmark(ports->hooks, port)
-							     : 0;
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+		int r = vport->config.flags & DFW_VPORT_BESIDE ? attach_unmark(vports->hooks, vport)
+							       : 0;
 
 		if (r < 0)
 			return fail_errno(r, "vport %s: cannot attach behind the former programs",
-					  port->spec->name);
+					  vport->spec->name);
 	}
 	return 0;
 }
 
-static int lead_port(struct takeover *takeover, struct port *port)
+static int lead_vport(struct takeover *takeover, struct vport *vport)
 {
-	const struct port *theirs = former_find_device(&takeover->former, port->ifindex);
-	struct dfw_port_config next = port->config;
+	const struct vport *theirs = former_find_device(&takeover->former, vport->ifindex);
+	struct dfw_vport_config next = vport->config;
 
-	if (!(port->config.flags & DFW_PORT_JOINING))
+	if (!(vport->config.flags & DFW_VPORT_JOINING))
 		return 0;
 	if (theirs)
-		take_counters(takeover, port, theirs);
-	next.flags = (next.flags | DFW_PORT_LEADING) & ~DFW_PORT_JOINING;
+		take_counters(takeover, vport, theirs);
+	next.flags = (next.flags | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING;
 	next.led_since_cs = now_cs() ?: 1;
-	return switches_write(takeover->object, port, &next);
+	return switches_write(takeover->object, vport, &next);
 }
 
-static int succeed_port(struct takeover *takeover, struct port *port)
+static int succeed_vport(struct takeover *takeover, struct vport *vport)
 {
-	const struct port *theirs = former_find_device(&takeover->former, port->ifindex);
+	const struct vport *theirs = former_find_device(&takeover->former, vport->ifindex);
 	int r = 0;
 
-	if (theirs && port->config.flags & DFW_PORT_LEADING)
-		r = attach_succeed(takeover->hooks, port, &takeover->former.hooks, theirs);
-	if (r == 0 && port->config.flags & DFW_PORT_BESIDE)
-		r = switches_set(takeover->object, port, 0, DFW_PORT_BESIDE);
+	if (theirs && vport->config.flags & DFW_VPORT_LEADING)
+		r = attach_succeed(takeover->hooks, vport, &takeover->former.hooks, theirs);
+	if (r == 0 && vport->config.flags & DFW_VPORT_BESIDE)
+		r = switches_set(takeover->object, vport, 0, DFW_VPORT_BESIDE);
 	return r < 0 ? fail_errno(r, "vport %s: cannot detach the former programs",
-				  port->spec->name)
+				  vport->spec->name)
 		     : 0;
 }
 
 /* The next start can repeat each step if this start is interrupted. */
 static int lead(struct takeover *takeover)
 {
-	int r = unmark(takeover->ports);
+	int r = unmark(takeover->vports);
 
 	if (r == 0)
 		r = former_mark_led(takeover->instance->name);
 	if (r < 0)
 		return r;
 	takeover->object->joins = false;
-	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++)
-		r = lead_port(takeover, takeover->ports->list[i]);
+	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
+		r = lead_vport(takeover, takeover->vports->list[i]);
 	/* Wait for the packets that the former datapath has begun to decide. */
 	if (r == 0)
 		r = object_packets_end(takeover->object);
-	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++)
-		r = succeed_port(takeover, takeover->ports->list[i]);
+	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
+		r = succeed_vport(takeover, takeover->vports->list[i]);
 	if (r == 0)
 		r = object_packets_end(takeover->object);
-	for (size_t i = 0; i < takeover->ports->nr && r == 0; i++)
-		attach_unmark_end(takeover->hooks, takeover->ports->list[i]);
+	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
+		attach_unmark_end(takeover->hooks, takeover->vports->list[i]);
 	return r < 0 ? r : former_remove(&takeover->former);
 }
 

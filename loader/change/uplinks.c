@@ -9,7 +9,7 @@
 #include "json.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/events.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/state_file.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
@@ -257,13 +257,14 @@ static int free_number(const struct uplinks *uplinks, uint32_t *number)
 
 static int check_wish(const struct uplinks *uplinks, const struct uplink_wish *wish)
 {
-	const struct port *port = ports_find_device(uplinks->ports, wish->name);
+	const struct vport *vport = vports_find_device(uplinks->vports, wish->name);
 
 	if (uplinks_find(uplinks->list, wish->name)) {
 		return fail(-EEXIST, "there is an uplink %s already", wish->name);
 	}
-	if (port) {
-		return fail(-EEXIST, "device %s belongs to vport %s", wish->name, port->spec->name);
+	if (vport) {
+		return fail(-EEXIST, "device %s belongs to vport %s", wish->name,
+			    vport->spec->name);
 	}
 	return links_check_name(wish->name);
 }

@@ -3,7 +3,7 @@
 #define DFW_LOADER_UPLINKS_H
 
 #include "loader/kernel/uplink.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 
 /* The uplinks of an instance: the list, its file uplinks.json, their devices. */
 
@@ -11,7 +11,7 @@ struct uplinks {
 	const struct instance *instance;
 	const struct object *object;
 	const struct hooks *hooks;
-	const struct ports *ports;
+	const struct vports *vports;
 	struct events *events;
 	struct bridges *bridges;
 

@@ -8,16 +8,16 @@
 #include "devices.h"
 #include "enforce.h"
 #include "json.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "log.h"
-#include "remote_ports.h"
+#include "remote_vports.h"
 #include "vport_list.h"
-#include "vports.h"
+#include "vport_editor.h"
 
 /* The planned change of one vport. */
 struct plan {
 	struct vport_spec *spec; /* NULL: remove the vport */
-	struct port *port;	 /* NULL: add a vport */
+	struct vport *vport;	 /* NULL: add a vport */
 };
 
 struct plans {
@@ -60,15 +60,15 @@ static void inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec_settle(spec);
 }
 
-const struct port *vport_equal(const struct ports *ports, const struct vport_spec *wanted)
+const struct vport *vport_equal(const struct vports *vports, const struct vport_spec *wanted)
 {
-	const struct port *port = ports_find(ports, wanted->name);
-	_cleanup_spec_ struct vport_spec *same = port ? spec_copy(wanted) : NULL;
+	const struct vport *vport = vports_find(vports, wanted->name);
+	_cleanup_spec_ struct vport_spec *same = vport ? spec_copy(wanted) : NULL;
 
 	if (!same)
 		return NULL;
-	inherit(same, port->spec);
-	return specs_equal(same, port->spec) ? port : NULL;
+	inherit(same, vport->spec);
+	return specs_equal(same, vport->spec) ? vport : NULL;
 }
 
 static int read_vport_entry(const json_t *entry, struct vport_spec **spec)
@@ -91,15 +91,15 @@ static int read_vport_entry(const json_t *entry, struct vport_spec **spec)
 static int check_entry(struct realised *realised, const struct vport_list *list,
 		       const struct plan *plan)
 {
-	int r = plan->port ? vport_must_be_ours(realised->instance, plan->port)
-			   : remote_ports_conflict(&realised->remote, plan->spec);
+	int r = plan->vport ? vport_must_be_ours(realised->instance, plan->vport)
+			    : remote_vports_conflict(&realised->remote, plan->spec);
 
 	if (r == 0)
-		r = ports_conflict(realised->ports, plan->spec, plan->port);
+		r = vports_conflict(realised->vports, plan->spec, plan->vport);
 	if (r == 0)
 		r = device_check(plan->spec->dev);
 	if (r == 0 && !list->force)
-		r = device_check_guest(realised->ports, plan->spec->dev);
+		r = device_check_guest(realised->vports, plan->spec->dev);
 	return r;
 }
 
@@ -126,14 +126,14 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 
 	if (r < 0)
 		return r;
-	if (vport_equal(editor->ports, plan.spec)) {
+	if (vport_equal(editor->vports, plan.spec)) {
 		plans->unchanged++;
 		spec_free(plan.spec);
 		return 0;
 	}
-	plan.port = ports_find(editor->ports, plan.spec->name);
-	if (plan.port) {
-		inherit(plan.spec, plan.port->spec);
+	plan.vport = vports_find(editor->vports, plan.spec->name);
+	if (plan.vport) {
+		inherit(plan.spec, plan.vport->spec);
 		/* An existing vport must keep its device throughout. New vports find theirs in one
 		 * scan, after all are created. */
 		r = device_find(editor->enforcer, plan.spec);
@@ -147,24 +147,24 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 	return r;
 }
 
-static void plan_removals(const struct ports *ports, const struct vport_list *list,
+static void plan_removals(const struct vports *vports, const struct vport_list *list,
 			  struct plans *plans)
 {
-	bool listed[DFW_MAX_PORTS] = {};
+	bool listed[DFW_MAX_VPORTS] = {};
 	const json_t *entry;
 	size_t i;
 
 	json_array_foreach (list->entries, i, entry) {
-		const struct port *port = ports_find(ports, json_text(entry, "name"));
+		const struct vport *vport = vports_find(vports, json_text(entry, "name"));
 
-		if (port)
-			listed[port->slot] = true;
+		if (vport)
+			listed[vport->slot] = true;
 	}
-	for (i = 0; i < ports->nr; i++) {
-		struct port *port = ports->list[i];
+	for (i = 0; i < vports->nr; i++) {
+		struct vport *vport = vports->list[i];
 
-		if (!port->spec->pattern[0] && !port->spec->arriving && !listed[port->slot])
-			plans->list[plans->nr++] = (struct plan){.port = port};
+		if (!vport->spec->pattern[0] && !vport->spec->arriving && !listed[vport->slot])
+			plans->list[plans->nr++] = (struct plan){.vport = vport};
 	}
 }
 
@@ -177,11 +177,11 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 	if (!json_is_array(list->entries)) {
 		return fail(-EINVAL, "vports: must be a list");
 	}
-	if (json_array_size(list->entries) > DFW_MAX_PORTS)
+	if (json_array_size(list->entries) > DFW_MAX_VPORTS)
 		return fail(-ENOSPC, "a host can have at most %d vports: the list has %zu",
-			    DFW_MAX_PORTS, json_array_size(list->entries));
+			    DFW_MAX_VPORTS, json_array_size(list->entries));
 	plans->index = calloc(1, sizeof(*plans->index));
-	plans->list = calloc(json_array_size(list->entries) + editor->ports->nr + 1,
+	plans->list = calloc(json_array_size(list->entries) + editor->vports->nr + 1,
 			     sizeof(*plans->list));
 	if (!plans->list || !plans->index)
 		return fail_errno(-ENOMEM, "vport-apply");
@@ -194,7 +194,7 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 					  i + 1);
 	}
 	if (list->prune)
-		plan_removals(editor->ports, list, plans);
+		plan_removals(editor->vports, list, plans);
 	return 0;
 }
 
@@ -204,11 +204,11 @@ static json_t *tell_plans(const struct plans *plans)
 
 	for (size_t i = 0; i < plans->nr; i++) {
 		const struct plan *plan = &plans->list[i];
-		const struct vport_spec *spec = plan->spec ? plan->spec : plan->port->spec;
+		const struct vport_spec *spec = plan->spec ? plan->spec : plan->vport->spec;
 
-		json_array_append_new(!plan->spec  ? removed
-				      : plan->port ? changed
-						   : added,
+		json_array_append_new(!plan->spec   ? removed
+				      : plan->vport ? changed
+						    : added,
 				      json_string(spec->name));
 	}
 	return json_pack("{s:o, s:o, s:o, s:[], s:I}", "added", added, "changed", changed,
@@ -227,7 +227,7 @@ static int add_new(struct vport_editor *editor, struct plans *plans, struct poli
 	if (!specs)
 		return fail_errno(-ENOMEM, "vport-apply");
 	for (size_t i = 0; i < plans->nr; i++)
-		if (!plans->list[i].port)
+		if (!plans->list[i].vport)
 			specs[nr++] = TAKE_PTR(plans->list[i].spec);
 	r = vports_add(editor, specs, nr, errors);
 	/* Free the specs that no vport has taken over. */
@@ -237,15 +237,15 @@ static int add_new(struct vport_editor *editor, struct plans *plans, struct poli
 }
 
 /* `opened` gets the devices that nothing filters any more. */
-static int remove_port(struct vport_editor *editor, struct port *port, json_t *opened,
-		       struct policy_errors *errors)
+static int remove_vport(struct vport_editor *editor, struct vport *vport, json_t *opened,
+			struct policy_errors *errors)
 {
 	char device[IF_NAMESIZE] = "";
 	int r;
 
-	if (port->ifindex)
-		strcpy(device, port->spec->dev);
-	r = remote_ports_end(editor, port, errors);
+	if (vport->ifindex)
+		strcpy(device, vport->spec->dev);
+	r = remote_vports_end(editor, vport, errors);
 	if (r == 0 && device_is_open(editor->bridge_guard, device))
 		json_array_append_new(opened, json_string(device));
 	return r;
@@ -259,10 +259,10 @@ static int change_old(struct vport_editor *editor, struct plans *plans, json_t *
 	for (size_t i = 0; i < plans->nr && r == 0; i++) {
 		struct plan *plan = &plans->list[i];
 
-		if (!plan->port)
+		if (!plan->vport)
 			continue;
-		r = plan->spec ? vport_set(editor, plan->port, &plan->spec, errors)
-			       : remove_port(editor, plan->port, opened, errors);
+		r = plan->spec ? vport_set(editor, plan->vport, &plan->spec, errors)
+			       : remove_vport(editor, plan->vport, opened, errors);
 	}
 	return r;
 }

@@ -7,10 +7,10 @@
 #include <jansson.h>
 
 #include "policy/policy.h"
-#include "vports.h"
+#include "vport_editor.h"
 
 /* Returns the vport that already equals `wanted`, or NULL. */
-const struct port *vport_equal(const struct ports *ports, const struct vport_spec *wanted);
+const struct vport *vport_equal(const struct vports *vports, const struct vport_spec *wanted);
 
 struct vport_list {
 	const json_t *entries; /* an array of objects as vport-add has them */

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "addr.h"
 #include "ask.h"

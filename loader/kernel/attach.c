@@ -23,11 +23,12 @@ static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_out", offsetof(struct programs, out), .egress = false},
 };
 
-static struct hook_owner owner_of_port(const struct port *port)
+static struct hook_owner owner_of_vport(const struct vport *vport)
 {
-	struct hook_owner owner = {.sides = sides, .front = port->config.flags & DFW_PORT_JOINING};
+	struct hook_owner owner = {.sides = sides,
+				   .front = vport->config.flags & DFW_VPORT_JOINING};
 
-	snprintf(owner.folder, sizeof(owner.folder), "vports/%s", port->spec->name);
+	snprintf(owner.folder, sizeof(owner.folder), "vports/%s", vport->spec->name);
 	return owner;
 }
 
@@ -68,11 +69,11 @@ static bool is_in_use(const char *device)
 	return r < 0 ? r != -ENODEV : link.received > 0;
 }
 
-int attach_adopts(const struct port *port)
+int attach_adopts(const struct vport *vport)
 {
-	const struct vport_spec *spec = port->spec;
+	const struct vport_spec *spec = vport->spec;
 	uint32_t seconds = spec->adopt_seconds, zero = 0;
-	struct dfw_port_state state = {};
+	struct dfw_vport_state state = {};
 
 	if (seconds == ADOPT_IF_BUSY)
 		seconds = !spec->arriving && is_in_use(spec->dev) ? ADOPT_SECONDS : 0;
@@ -82,7 +83,7 @@ int attach_adopts(const struct port *port)
 		   "if the policy allows them",
 		   spec->name, spec->dev, seconds);
 	state.adopts_until_ns = monotonic_ns() + seconds * 1000000000ULL;
-	return map_put(port->state, &zero, &state);
+	return map_put(vport->state, &zero, &state);
 }
 
 static uint32_t slot_of(const struct object *object, uint32_t ifindex)
@@ -100,10 +101,10 @@ static void slot_back(const struct object *object, uint32_t ifindex, uint32_t fo
 		slot_remove(object, ifindex);
 }
 
-int attach_begin(const struct hooks *hooks, const struct port *port, uint32_t ifindex,
+int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t ifindex,
 		 struct attaching *attaching)
 {
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 	int r;
 
 	*attaching = (struct attaching){.hooks = hooks, .owner = owner};
@@ -111,10 +112,10 @@ int attach_begin(const struct hooks *hooks, const struct port *port, uint32_t if
 		return 0;
 	attaching->ifindex = ifindex;
 	attaching->former = slot_of(hooks->object, ifindex);
-	r = slot_put(hooks->object, ifindex, port->slot);
+	r = slot_put(hooks->object, ifindex, vport->slot);
 	if (r == 0)
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
-	if (r == -EEXIST && attaching->former == port->slot + 1) {
+	if (r == -EEXIST && attaching->former == vport->slot + 1) {
 		hooks_gather(hooks, &owner, ifindex);
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
 	}
@@ -134,70 +135,70 @@ void attach_drop(struct attaching *attaching)
 	slot_back(hooks->object, attaching->ifindex, attaching->former);
 }
 
-int attach_keep(struct attaching *attaching, struct port *port)
+int attach_keep(struct attaching *attaching, struct vport *vport)
 {
 	const struct hooks *hooks = attaching->hooks;
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 	int r;
 
 	if (!attaching->ifindex) {
 		attaching->hooks = NULL;
-		return port->ifindex ? detach_device(hooks, port) : 0;
+		return vport->ifindex ? detach_device(hooks, vport) : 0;
 	}
-	r = hooks_keep(hooks, &owner, &attaching->hooked, port->ifindex);
-	if (port->ifindex && port->ifindex != attaching->ifindex &&
-	    slot_remove(hooks->object, port->ifindex) < 0)
+	r = hooks_keep(hooks, &owner, &attaching->hooked, vport->ifindex);
+	if (vport->ifindex && vport->ifindex != attaching->ifindex &&
+	    slot_remove(hooks->object, vport->ifindex) < 0)
 		log_warning("vport %s: its former device %u is still recorded as its own",
-			    port->spec->name, port->ifindex);
-	port->ifindex = 0;
+			    vport->spec->name, vport->ifindex);
+	vport->ifindex = 0;
 	if (r < 0)
 		return r;
 	attaching->hooks = NULL;
-	port->ifindex = attaching->ifindex;
-	port->late = attach_is_late(port->ifindex);
+	vport->ifindex = attaching->ifindex;
+	vport->late = attach_is_late(vport->ifindex);
 	return 0;
 }
 
 /* Gives the links of a shut device the datapath's programs. To add links and to remove the guard's
  * would wait for two to four grace periods a device. False: the device needs new links. */
-static bool take_shut_links(const struct hooks *hooks, struct port *port, uint32_t ifindex)
+static bool take_shut_links(const struct hooks *hooks, struct vport *vport, uint32_t ifindex)
 {
-	const struct hook_owner owner = owner_of_port(port), shut = shut_owner(hooks, ifindex);
+	const struct hook_owner owner = owner_of_vport(vport), shut = shut_owner(hooks, ifindex);
 	uint32_t found;
 
-	if (port->ifindex || owner.front || hooks->hook != HOOK_TCX ||
+	if (vport->ifindex || owner.front || hooks->hook != HOOK_TCX ||
 	    hooks_find(hooks, &shut, 0, &found) < 0 || found != ifindex ||
 	    slot_of(hooks->object, ifindex))
 		return false;
 	/* The pins move first, or a crash would leave the datapath among the guard's links. */
-	if (slot_put(hooks->object, ifindex, port->slot) < 0 ||
+	if (slot_put(hooks->object, ifindex, vport->slot) < 0 ||
 	    hooks_pass(hooks, &shut, &owner) < 0 ||
 	    hooks_update(hooks, &owner, ifindex, &hooks->object->programs) < 0)
 		return false;
-	port->ifindex = ifindex;
-	port->late = attach_is_late(ifindex);
+	vport->ifindex = ifindex;
+	vport->late = attach_is_late(ifindex);
 	return true;
 }
 
-int attach_device(const struct hooks *hooks, struct port *port, uint32_t ifindex)
+int attach_device(const struct hooks *hooks, struct vport *vport, uint32_t ifindex)
 {
 	_cleanup_attaching_ struct attaching attaching = {};
 	int r;
 
-	if (take_shut_links(hooks, port, ifindex))
+	if (take_shut_links(hooks, vport, ifindex))
 		return 0;
-	r = attach_begin(hooks, port, ifindex, &attaching);
+	r = attach_begin(hooks, vport, ifindex, &attaching);
 	if (r == 0)
-		r = attach_keep(&attaching, port);
-	if (r < 0 && !port->attach_failed)
-		fail_errno(r, "vport %s: cannot attach to device %s", port->spec->name,
-			   port->spec->dev);
+		r = attach_keep(&attaching, vport);
+	if (r < 0 && !vport->attach_failed)
+		fail_errno(r, "vport %s: cannot attach to device %s", vport->spec->name,
+			   vport->spec->dev);
 	return r;
 }
 
-int attach_pass(const struct hooks *hooks, struct port *from, struct port *to)
+int attach_pass(const struct hooks *hooks, struct vport *from, struct vport *to)
 {
-	const struct hook_owner old = owner_of_port(from), new = owner_of_port(to);
+	const struct hook_owner old = owner_of_vport(from), new = owner_of_vport(to);
 	uint32_t ifindex = from->ifindex;
 	int r = slot_put(hooks->object, ifindex, to->slot);
 
@@ -214,18 +215,18 @@ int attach_pass(const struct hooks *hooks, struct port *from, struct port *to)
 	return 0;
 }
 
-int detach_device(const struct hooks *hooks, struct port *port)
+int detach_device(const struct hooks *hooks, struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_port(port);
-	uint32_t ifindex = port->ifindex;
+	const struct hook_owner owner = owner_of_vport(vport);
+	uint32_t ifindex = vport->ifindex;
 	int r = hooks_detach(hooks, &owner, ifindex);
 	int one = slot_remove(hooks->object, ifindex);
 
 	r = r < 0 ? r : one;
 	if (r < 0)
-		return fail_errno(r, "vport %s: cannot detach from device %s", port->spec->name,
-				  port->spec->dev);
-	port->ifindex = 0;
+		return fail_errno(r, "vport %s: cannot detach from device %s", vport->spec->name,
+				  vport->spec->dev);
+	vport->ifindex = 0;
 	return 0;
 }
 
@@ -235,7 +236,7 @@ static int note_device(const void *ifindex, const void *value, void *data)
 	uint32_t slot = *(const uint32_t *)value;
 	struct slot_devices *devices = data;
 
-	if (slot < DFW_MAX_PORTS && !devices->ifindex[slot])
+	if (slot < DFW_MAX_VPORTS && !devices->ifindex[slot])
 		devices->ifindex[slot] = *(const uint32_t *)ifindex;
 	return 0;
 }
@@ -250,66 +251,66 @@ int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices)
 }
 
 /* port_slots decides which vport has a device: a daemon may have died before it moved the links. */
-int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct port *port)
+int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 	uint32_t linked;
 	int r = hooks_find(hooks, &owner, 0, &linked);
 
-	port->ifindex = 0;
+	vport->ifindex = 0;
 	if (r < 0)
 		return r;
-	if (linked && slot_of(hooks->object, linked) == port->slot + 1) {
-		port->ifindex = linked;
+	if (linked && slot_of(hooks->object, linked) == vport->slot + 1) {
+		vport->ifindex = linked;
 		return 0;
 	}
-	return hooks_find(hooks, &owner, devices->ifindex[port->slot], &port->ifindex);
+	return hooks_find(hooks, &owner, devices->ifindex[vport->slot], &vport->ifindex);
 }
 
-bool attach_lives(const struct hooks *hooks, const struct port *port)
+bool attach_lives(const struct hooks *hooks, const struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 	uint32_t ifindex;
 
-	return hooks_find(hooks, &owner, port->ifindex, &ifindex) < 0 || ifindex == port->ifindex;
+	return hooks_find(hooks, &owner, vport->ifindex, &ifindex) < 0 || ifindex == vport->ifindex;
 }
 
-void attach_forget(const struct hooks *hooks, const struct port *port)
+void attach_forget(const struct hooks *hooks, const struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 
 	hooks_unpin(hooks, &owner);
 }
 
 /* ---- Upgrade --------------------------------------------------------------------------------- */
 
-static int update_port(const struct hooks *hooks, const struct port *port,
-		       const struct programs *programs)
+static int update_vport(const struct hooks *hooks, const struct vport *vport,
+			const struct programs *programs)
 {
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 
-	return port->ifindex ? hooks_update(hooks, &owner, port->ifindex, programs) : 0;
+	return vport->ifindex ? hooks_update(hooks, &owner, vport->ifindex, programs) : 0;
 }
 
-void attach_go_back(const struct hooks *hooks, struct port *const *ports, size_t nr)
+void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
-		if (update_port(hooks, ports[i], &hooks->object->former) < 0)
+		if (update_vport(hooks, vports[i], &hooks->object->former) < 0)
 			log_error("vport %s: cannot return to the former programs",
-				  ports[i]->spec->name);
+				  vports[i]->spec->name);
 }
 
-int attach_upgrade(const struct hooks *hooks, struct port *const *ports, size_t nr)
+int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++) {
-		int r = update_port(hooks, ports[i], &hooks->object->programs);
+		int r = update_vport(hooks, vports[i], &hooks->object->programs);
 
 		if (r == 0)
 			continue;
 		fail_errno(r,
 			   "vport %s: cannot update its programs; all go back to the former ones",
-			   ports[i]->spec->name);
-		attach_go_back(hooks, ports, i + 1);
+			   vports[i]->spec->name);
+		attach_go_back(hooks, vports, i + 1);
 		return r;
 	}
 	return 0;
@@ -317,28 +318,28 @@ int attach_upgrade(const struct hooks *hooks, struct port *const *ports, size_t 
 
 /* ---- Another build's datapath beside ours ---------------------------------------------------- */
 
-int attach_unmark(const struct hooks *hooks, const struct port *port)
+int attach_unmark(const struct hooks *hooks, const struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 
-	return port->ifindex ? hooks_unmark(hooks, &owner, port->ifindex) : 0;
+	return vport->ifindex ? hooks_unmark(hooks, &owner, vport->ifindex) : 0;
 }
 
-void attach_unmark_end(const struct hooks *hooks, const struct port *port)
+void attach_unmark_end(const struct hooks *hooks, const struct vport *vport)
 {
-	const struct hook_owner owner = owner_of_port(port);
+	const struct hook_owner owner = owner_of_vport(vport);
 
-	if (port->ifindex)
-		hooks_unmark_end(hooks, &owner, port->ifindex);
+	if (vport->ifindex)
+		hooks_unmark_end(hooks, &owner, vport->ifindex);
 }
 
-int attach_succeed(const struct hooks *hooks, const struct port *port, const struct hooks *former,
-		   const struct port *theirs)
+int attach_succeed(const struct hooks *hooks, const struct vport *vport, const struct hooks *former,
+		   const struct vport *theirs)
 {
-	const struct hook_owner owner = owner_of_port(port), their_owner = owner_of_port(theirs);
+	const struct hook_owner owner = owner_of_vport(vport), their_owner = owner_of_vport(theirs);
 
-	return port->ifindex ? hooks_succeed(hooks, &owner, former, &their_owner, port->ifindex)
-			     : 0;
+	return vport->ifindex ? hooks_succeed(hooks, &owner, former, &their_owner, vport->ifindex)
+			      : 0;
 }
 
 /* ---- After a daemon that is dead ------------------------------------------------------------- */

@@ -6,13 +6,13 @@
 #include <stdint.h>
 
 #include "hooks.h"
-#include "port.h"
+#include "vport_maps.h"
 
 /* Attaches vports to their devices. */
 
 /* Enforces the vport on a device. Its maps must be complete, since the first packet may come at
- * once. An error leaves nothing attached. It is logged unless port->attach_failed is set. */
-int attach_device(const struct hooks *hooks, struct port *port, uint32_t ifindex);
+ * once. An error leaves nothing attached. It is logged unless vport->attach_failed is set. */
+int attach_device(const struct hooks *hooks, struct vport *vport, uint32_t ifindex);
 
 /* attach_device in two steps, for callers that may fail in between. After attach_begin, the vport
  * is enforced on both the new and the old device. attach_keep detaches the old one, attach_drop the
@@ -24,30 +24,30 @@ struct attaching {
 	uint32_t ifindex;
 	uint32_t former; /* the device's previous slot + 1; 0: none */
 };
-int attach_begin(const struct hooks *hooks, const struct port *port, uint32_t ifindex,
+int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t ifindex,
 		 struct attaching *attaching);
-int attach_keep(struct attaching *attaching, struct port *port);
+int attach_keep(struct attaching *attaching, struct vport *vport);
 void attach_drop(struct attaching *attaching);
 #define _cleanup_attaching_ _cleanup_(attach_drop)
 
 /* Transfers a renamed device to `to`, which has no device. The device stays enforced throughout. */
-int attach_pass(const struct hooks *hooks, struct port *from, struct port *to);
+int attach_pass(const struct hooks *hooks, struct vport *from, struct vport *to);
 
-int detach_device(const struct hooks *hooks, struct port *port);
+int detach_device(const struct hooks *hooks, struct vport *vport);
 
 /* The device of each slot as the map port_slots has it, or 0. */
 struct slot_devices {
-	uint32_t ifindex[DFW_MAX_PORTS];
+	uint32_t ifindex[DFW_MAX_VPORTS];
 };
 int attach_read_devices(const struct hooks *hooks, struct slot_devices *devices);
 
-/* Sets port->ifindex to the device that the previous dfwd attached, or to 0. */
-int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct port *port);
+/* Sets vport->ifindex to the device that the previous dfwd attached, or to 0. */
+int attach_find(const struct hooks *hooks, const struct slot_devices *devices, struct vport *vport);
 /* Whether the vport is still attached. Its ifindex may belong to another device by now. */
-bool attach_lives(const struct hooks *hooks, const struct port *port);
+bool attach_lives(const struct hooks *hooks, const struct vport *vport);
 /* Unpins the stale links of a vport without a device. They remain if the previous dfwd died in
  * attach_pass. */
-void attach_forget(const struct hooks *hooks, const struct port *port);
+void attach_forget(const struct hooks *hooks, const struct vport *vport);
 
 /* Whether a VM has sent anything through the device. Call it once the device is enforced, so that
  * no packet slips through after the check. */
@@ -55,18 +55,18 @@ bool attach_is_late(uint32_t ifindex);
 
 /* Lets a new vport adopt a running VM's connections if the policy allows them, for the time in its
  * spec. Call it before the device is enforced. */
-int attach_adopts(const struct port *port);
+int attach_adopts(const struct vport *vport);
 
 /* Replaces the former programs with ours on every device. Any error restores the former ones. */
-int attach_upgrade(const struct hooks *hooks, struct port *const *ports, size_t nr);
-void attach_go_back(const struct hooks *hooks, struct port *const *ports, size_t nr);
+int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_t nr);
+void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 
 /* hooks_unmark and hooks_succeed for a vport during an upgrade; see former.h. `theirs` is the same
  * vport in the former build's pins. */
-int attach_unmark(const struct hooks *hooks, const struct port *port);
-void attach_unmark_end(const struct hooks *hooks, const struct port *port);
-int attach_succeed(const struct hooks *hooks, const struct port *port, const struct hooks *former,
-		   const struct port *theirs);
+int attach_unmark(const struct hooks *hooks, const struct vport *vport);
+void attach_unmark_end(const struct hooks *hooks, const struct vport *vport);
+int attach_succeed(const struct hooks *hooks, const struct vport *vport, const struct hooks *former,
+		   const struct vport *theirs);
 /* Detaches our programs in front of another build's, and leaves that build's attached. */
 int attach_end_front(const char *instance);
 

@@ -72,9 +72,9 @@ struct dry_run {
 	uint32_t now_offset;
 	int cpus;
 
-	const struct port *port; /* the vport given to dry_run_begin() */
-	uint32_t port_maps;	 /* its `maps` then */
-	uint32_t slot;		 /* the vport that the copies are for; DFW_MAX_PORTS: none */
+	const struct vport *vport; /* the vport given to dry_run_begin() */
+	uint32_t vport_maps;	   /* its `maps` then */
+	uint32_t slot;		   /* the vport that the copies are for; DFW_MAX_VPORTS: none */
 	int maps[PARTS];
 	uint32_t entries[PARTS];
 	struct snapshot before[HALF_OPEN + 1];
@@ -226,7 +226,7 @@ static void drop_maps(struct dry_run *dry)
 	}
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&dry->maps[i]);
-	dry->slot = DFW_MAX_PORTS;
+	dry->slot = DFW_MAX_VPORTS;
 }
 
 static const struct map_shape *part_shape(const struct object *object, size_t part)
@@ -245,37 +245,37 @@ static const struct map_shape *part_shape(const struct object *object, size_t pa
 }
 
 /* Puts the map into the twin's outer map. dry->maps keeps its own descriptor. */
-static int install(struct dry_run *dry, struct outer_batch *batch, const struct port *port,
+static int install(struct dry_run *dry, struct outer_batch *batch, const struct vport *vport,
 		   size_t part)
 {
 	int outer = twin_map(dry, parts[part].outer), map = dry->maps[part], r = 0;
 
 	if (part != HITS)
-		return outer_batch_add(batch, outer, port->slot, fcntl(map, F_DUPFD_CLOEXEC, 0));
+		return outer_batch_add(batch, outer, vport->slot, fcntl(map, F_DUPFD_CLOEXEC, 0));
 	for (uint32_t bank = 0; bank < DFW_BANKS && r == 0; bank++)
-		r = outer_batch_add(batch, outer, bank_index(port->slot, bank),
+		r = outer_batch_add(batch, outer, bank_index(vport->slot, bank),
 				    fcntl(map, F_DUPFD_CLOEXEC, 0));
 	return r;
 }
 
-static int make_maps(struct dry_run *dry, const struct port *port)
+static int make_maps(struct dry_run *dry, const struct vport *vport)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
-	const uint32_t loopback = LOOPBACK, place = port->slot + 1;
+	const uint32_t loopback = LOOPBACK, place = vport->slot + 1;
 	int r = 0;
 
 	drop_maps(dry);
 	for (size_t i = 0; i < PARTS && r == 0; i++) {
 		dry->maps[i] = object_make_map(dry->object, part_shape(dry->object, i),
 					       parts[i].pin, dry->entries[i]);
-		r = dry->maps[i] < 0 ? dry->maps[i] : install(dry, &batch, port, i);
+		r = dry->maps[i] < 0 ? dry->maps[i] : install(dry, &batch, vport, i);
 	}
 	if (r == 0)
 		r = outer_batch_put(&batch);
 	if (r == 0)
 		r = map_put(twin_map(dry, "near_slots"), &loopback, &place);
 	if (r == 0)
-		dry->slot = port->slot;
+		dry->slot = vport->slot;
 	return r;
 }
 
@@ -305,48 +305,48 @@ static void clear_hash(int map)
 
 struct map_copying {
 	int to;
-	const struct port *port;
-	bool (*wanted)(const struct port *port, const void *key);
+	const struct vport *vport;
+	bool (*wanted)(const struct vport *vport, const void *key);
 };
 
 static int copy_map_entry(const void *key, const void *value, void *data)
 {
 	const struct map_copying *copying = data;
 
-	return copying->wanted && !copying->wanted(copying->port, key)
+	return copying->wanted && !copying->wanted(copying->vport, key)
 		       ? 0
 		       : map_put(copying->to, key, value);
 }
 
 /* Replaces the contents of the hash map `to` with the wanted elements of `from`. */
-static int copy_hash(int to, int from, const struct port *port,
-		     bool (*wanted)(const struct port *port, const void *key))
+static int copy_hash(int to, int from, const struct vport *vport,
+		     bool (*wanted)(const struct vport *vport, const void *key))
 {
-	struct map_copying copying = {.to = to, .port = port, .wanted = wanted};
+	struct map_copying copying = {.to = to, .vport = vport, .wanted = wanted};
 
 	clear_hash(to);
 	return map_each(from, copy_map_entry, &copying);
 }
 
-static bool is_limit_of(const struct port *port, const void *key)
+static bool is_limit_of(const struct vport *vport, const void *key)
 {
-	return ((const struct dfw_limit_key *)key)->slot == port->slot;
+	return ((const struct dfw_limit_key *)key)->slot == vport->slot;
 }
 
-static bool is_number_of(const struct port *port, const void *key)
+static bool is_number_of(const struct vport *vport, const void *key)
 {
-	return ((const struct dfw_rule_flows_key *)key)->slot == port->slot;
+	return ((const struct dfw_rule_flows_key *)key)->slot == vport->slot;
 }
 
-static bool is_grave_of(const struct port *port, const void *key)
+static bool is_grave_of(const struct vport *vport, const void *key)
 {
 	const struct dfw_grave_key *grave = key;
 
-	return memcmp(grave->port, port->config.uuid, sizeof(grave->port)) == 0;
+	return memcmp(grave->vport, vport->config.uuid, sizeof(grave->vport)) == 0;
 }
 
 /* Copies the senders that have answered a challenge. They matter only during a flood. */
-static int copy_proven(const struct dry_run *dry, const struct dfw_port_state *state)
+static int copy_proven(const struct dry_run *dry, const struct dfw_vport_state *state)
 {
 	_cleanup_free_ struct dfw_proven *proven = NULL;
 	_cleanup_free_ uint32_t *places = NULL;
@@ -364,12 +364,12 @@ static int copy_proven(const struct dry_run *dry, const struct dfw_port_state *s
 			     DFW_MAX_PROVEN);
 }
 
-static int copy_maps(struct dry_run *dry, const struct port *port, const int from[PARTS])
+static int copy_maps(struct dry_run *dry, const struct vport *vport, const int from[PARTS])
 {
 	static const enum dry_part order[] = {HALF_OPEN, MORE_FLOWS, FLOWS};
 	const struct object *object = dry->object;
 	const uint32_t zero = 0;
-	struct dfw_port_state state;
+	struct dfw_vport_state state;
 	int r = 0;
 
 	/* In this order, a flow that leaves the half-open array meanwhile is not missed. */
@@ -377,15 +377,15 @@ static int copy_maps(struct dry_run *dry, const struct port *port, const int fro
 	for (size_t i = 0; i < ARRAY_SIZE(order) && r == 0; i++)
 		r = map_each(from[order[i]], copy_page, &dry->maps[order[i]]);
 	if (r == 0)
-		r = copy_hash(dry->maps[FRAGMENTS], from[FRAGMENTS], port, NULL);
+		r = copy_hash(dry->maps[FRAGMENTS], from[FRAGMENTS], vport, NULL);
 	if (r == 0)
-		r = copy_hash(twin_map(dry, "limits"), object->limits, port, is_limit_of);
+		r = copy_hash(twin_map(dry, "limits"), object->limits, vport, is_limit_of);
 	if (r == 0)
-		r = copy_hash(twin_map(dry, "rule_flows"), object->rule_flows, port, is_number_of);
+		r = copy_hash(twin_map(dry, "rule_flows"), object->rule_flows, vport, is_number_of);
 	if (r == 0)
-		r = copy_hash(twin_map(dry, "graves"), object->graves, port, is_grave_of);
+		r = copy_hash(twin_map(dry, "graves"), object->graves, vport, is_grave_of);
 	if (r == 0)
-		r = map_get(port->state, &zero, &state);
+		r = map_get(vport->state, &zero, &state);
 	if (r == 0)
 		r = map_put(dry->maps[STATE], &zero, &state);
 	return r < 0 ? r : copy_proven(dry, &state);
@@ -421,29 +421,29 @@ static int take_snapshots(struct dry_run *dry)
 	return r;
 }
 
-static int take_copies(struct dry_run *dry, const struct port *port)
+static int take_copies(struct dry_run *dry, const struct vport *vport)
 {
 	int from[PARTS] = {-1, -1, -1, -1, -1, -1, -1}, r = 0;
-	bool same = dry->slot == port->slot;
+	bool same = dry->slot == vport->slot;
 
 	for (size_t i = 0; i < PARTS && r == 0; i++) {
 		struct bpf_map_info info;
 
-		from[i] = port_open_map(dry->object, port, parts[i].pin);
+		from[i] = vport_open_map(dry->object, vport, parts[i].pin);
 		r = from[i] < 0 ? from[i] : map_info(from[i], &info);
 		same &= r == 0 && info.max_entries == dry->entries[i];
 		dry->entries[i] = r == 0 ? info.max_entries : 0;
 	}
 	if (r == 0 && !same)
-		r = make_maps(dry, port);
+		r = make_maps(dry, vport);
 	if (r == 0)
-		r = copy_maps(dry, port, from);
+		r = copy_maps(dry, vport, from);
 	if (r == 0)
 		r = take_snapshots(dry);
 	for (size_t i = 0; i < PARTS; i++)
 		cleanup_close(&from[i]);
 	return r < 0 ? fail_errno(r, "vport %s: cannot copy its maps for the trace",
-				  port->spec->name)
+				  vport->spec->name)
 		     : 0;
 }
 
@@ -464,7 +464,7 @@ static int begin_loading(const struct object *object, struct dry_run **dry)
 	if (!new)
 		return fail_errno(-ENOMEM, "trace");
 	new->object = object;
-	new->slot = DFW_MAX_PORTS;
+	new->slot = DFW_MAX_VPORTS;
 	for (size_t i = 0; i < PARTS; i++)
 		new->maps[i] = -1;
 	if (pthread_create(&new->loader, NULL, load_dry_run, new) != 0) {
@@ -494,7 +494,7 @@ static int end_loading(struct dry_run **dry)
 		       : fail_errno(r, "cannot load the programs a second time");
 }
 
-int dry_run_begin(const struct object *object, const struct port *port, struct dry_run **dry)
+int dry_run_begin(const struct object *object, const struct vport *vport, struct dry_run **dry)
 {
 	int r = 0;
 
@@ -504,16 +504,16 @@ int dry_run_begin(const struct object *object, const struct port *port, struct d
 		r = end_loading(dry);
 	if (r != 0)
 		return r;
-	(*dry)->port = port;
-	(*dry)->port_maps = port->maps;
-	return take_copies(*dry, port);
+	(*dry)->vport = vport;
+	(*dry)->vport_maps = vport->maps;
+	return take_copies(*dry, vport);
 }
 
-bool dry_run_go_on(struct dry_run *dry, const struct port *port)
+bool dry_run_go_on(struct dry_run *dry, const struct vport *vport)
 {
-	if (!dry || dry->loading || dry->slot != port->slot || dry->port_maps != port->maps)
+	if (!dry || dry->loading || dry->slot != vport->slot || dry->vport_maps != vport->maps)
 		return false;
-	dry->port = port;
+	dry->vport = vport;
 	return true;
 }
 
@@ -538,7 +538,7 @@ static int read_reason(const struct dry_run *dry, uint32_t direction, uint32_t *
 		calloc((size_t)dry->cpus, sizeof(*each));
 	int r = each ? map_get(dry->maps[COUNTERS], &direction, each) : -ENOMEM;
 
-	*reason = DFW_REASON_NO_PORT;
+	*reason = DFW_REASON_NO_VPORT;
 	for (int cpu = 0; cpu < dry->cpus && r == 0; cpu++)
 		for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 			if (((const struct dfw_reason_counter *)&each[cpu])[i].packets)
@@ -550,13 +550,13 @@ static int read_matched_rule(const struct dry_run *dry, struct dry_result *resul
 {
 	static const struct dfw_rule_hits none;
 	_cleanup_free_ struct dfw_rule_hits *hits = NULL;
-	uint32_t rules = dry->port->config.hits_count;
+	uint32_t rules = dry->vport->config.hits_count;
 	int r = map_read_array(dry->maps[HITS], dry->entries[HITS], sizeof(*hits), (void **)&hits);
 
 	for (uint32_t i = 0; i < dry->entries[HITS] && r == 0; i++) {
 		if (!hits[i].packets || rules == 0)
 			continue;
-		result->rule = dry->port->rules[i % rules];
+		result->rule = dry->vport->rules[i % rules];
 		r = map_put(dry->maps[HITS], &i, &none);
 	}
 	return r;

@@ -11,7 +11,7 @@
 #include <dfw/ruleset.h>
 
 #include "object.h"
-#include "port.h"
+#include "vport_maps.h"
 
 /*
  * Runs a frame through the datapath without side effects. The programs are loaded a second time.
@@ -42,10 +42,10 @@ struct dry_result {
 
 /* Copies the vport's state. Returns 0, or 1 while the programs are loading (retry shortly), or an
  * error from fail(). -ESTALE: the active datapath is another build's. */
-int dry_run_begin(const struct object *object, const struct port *port, struct dry_run **dry);
+int dry_run_begin(const struct object *object, const struct vport *vport, struct dry_run **dry);
 
 /* Replaces dry_run_begin, to continue with the previous copies. False: this vport has none. */
-bool dry_run_go_on(struct dry_run *dry, const struct port *port);
+bool dry_run_go_on(struct dry_run *dry, const struct vport *vport);
 
 /* Runs a frame of at most DFW_DRY_FRAME_BYTES through the vport's program. The vport must still
  * exist. */

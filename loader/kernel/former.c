@@ -134,7 +134,7 @@ static void take_member(const struct former *former, const struct btf_type *type
 	take_member(former, type, #member, value, &config->member, sizeof(config->member))
 
 static int read_former_config(struct former *former, const char *name,
-			      struct dfw_port_config *config)
+			      struct dfw_vport_config *config)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map = pin_open(pin_vport_path(former->instance, name, "config", path));
@@ -145,23 +145,23 @@ static int read_former_config(struct former *former, const char *name,
 
 	if (r < 0)
 		return r;
-	*config = (struct dfw_port_config){};
+	*config = (struct dfw_vport_config){};
 	TAKE(slot);
 	TAKE(flags);
 	TAKE(epoch);
 	TAKE(uuid);
 	TAKE(name);
-	config->name[DFW_PORT_NAME_LEN - 1] = '\0';
-	config->flags &= DFW_PORT_READY | DFW_PORT_HELD | DFW_PORT_SHARED;
-	return config->slot < DFW_MAX_PORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
+	config->name[DFW_VPORT_NAME_LEN - 1] = '\0';
+	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED;
+	return config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
 }
 
-int former_counters(struct former *former, const struct port *port, uint32_t direction,
+int former_counters(struct former *former, const struct vport *vport, uint32_t direction,
 		    struct dfw_direction_counters *counters, int cpus)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map =
-		pin_open(pin_vport_path(former->instance, port->spec->name, "counters", path));
+		pin_open(pin_vport_path(former->instance, vport->spec->name, "counters", path));
 	const struct btf_type *type = map < 0 ? NULL : value_type(former, map);
 	_cleanup_free_ char *values = type ? calloc((size_t)cpus, (type->size + 7) & ~7U) : NULL;
 	int r = map < 0 ? map : !values ? -ENOENT : map_get(map, &direction, values);
@@ -179,33 +179,34 @@ int former_counters(struct former *former, const struct port *port, uint32_t dir
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int list_port(struct former *former, const struct slot_devices *devices, const char *name)
+static int list_former_vport(struct former *former, const struct slot_devices *devices,
+			     const char *name)
 {
-	struct port **ports =
-		realloc(former->ports, (former->nr_ports + 1) * sizeof(struct port *));
-	_cleanup_port_ struct port *port = calloc(1, sizeof(*port));
+	struct vport **vports =
+		realloc(former->vports, (former->nr_vports + 1) * sizeof(struct vport *));
+	_cleanup_vport_ struct vport *vport = calloc(1, sizeof(*vport));
 	int r;
 
-	if (ports)
-		former->ports = ports;
-	if (!ports || !port)
+	if (vports)
+		former->vports = vports;
+	if (!vports || !vport)
 		return -ENOMEM;
-	port->state = -1;
-	port->spec = spec_new();
-	r = port->spec ? spec_set_name(port->spec, name) : -ENOMEM;
+	vport->state = -1;
+	vport->spec = spec_new();
+	r = vport->spec ? spec_set_name(vport->spec, name) : -ENOMEM;
 	if (r == 0)
-		r = read_former_config(former, name, &port->config);
+		r = read_former_config(former, name, &vport->config);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vport %s of the former pins", name);
-	port->slot = port->config.slot;
-	port->listed = port_is_listed(former->instance, name);
-	r = attach_find(&former->hooks, devices, port);
+	vport->slot = vport->config.slot;
+	vport->listed = vport_is_listed(former->instance, name);
+	r = attach_find(&former->hooks, devices, vport);
 	if (r == 0)
-		ports[former->nr_ports++] = TAKE_PTR(port);
+		vports[former->nr_vports++] = TAKE_PTR(vport);
 	return r;
 }
 
-static int list_former_ports(struct former *former)
+static int list_former_vports(struct former *former)
 {
 	char path[PATH_MAX];
 	DIR *dir = opendir(pin_path(former->instance, "vports", path));
@@ -214,14 +215,14 @@ static int list_former_ports(struct former *former)
 	int r = attach_read_devices(&former->hooks, &devices);
 
 	while (dir && r == 0 && (entry = readdir(dir)))
-		if (entry->d_name[0] != '.' && port_name_valid(entry->d_name))
-			r = list_port(former, &devices, entry->d_name);
+		if (entry->d_name[0] != '.' && vport_name_valid(entry->d_name))
+			r = list_former_vport(former, &devices, entry->d_name);
 	if (dir)
 		closedir(dir);
 	return r;
 }
 
-static int open_ports(struct former *former, const struct hooks *hooks)
+static int open_vports(struct former *former, const struct hooks *hooks)
 {
 	char path[PATH_MAX];
 
@@ -231,7 +232,7 @@ static int open_ports(struct former *former, const struct hooks *hooks)
 		return fail_errno(former->object.port_slots, "%s", path);
 	former->hooks = *hooks;
 	former->hooks.object = &former->object;
-	return list_former_ports(former);
+	return list_former_vports(former);
 }
 
 int former_open(struct former *former, const struct hooks *hooks)
@@ -239,18 +240,19 @@ int former_open(struct former *former, const struct hooks *hooks)
 	char path[PATH_MAX];
 
 	pins_former(hooks->object->instance, former->instance);
-	return access(pin_path(former->instance, NULL, path), F_OK) < 0 ? -ENOENT
-									: open_ports(former, hooks);
+	return access(pin_path(former->instance, NULL, path), F_OK) < 0
+		       ? -ENOENT
+		       : open_vports(former, hooks);
 }
 
 void former_choose_hook(const struct former *former, struct hooks *hooks)
 {
-	for (size_t i = 0; i < former->nr_ports; i++) {
+	for (size_t i = 0; i < former->nr_vports; i++) {
 		char path[PATH_MAX];
 
-		if (!former->ports[i]->ifindex)
+		if (!former->vports[i]->ifindex)
 			continue;
-		pin_vport_path(former->instance, former->ports[i]->spec->name, "link_in", path);
+		pin_vport_path(former->instance, former->vports[i]->spec->name, "link_in", path);
 		hooks->hook = access(path, F_OK) == 0 ? HOOK_TCX : HOOK_CLSACT;
 		return;
 	}
@@ -258,28 +260,28 @@ void former_choose_hook(const struct former *former, struct hooks *hooks)
 
 void former_close(struct former *former)
 {
-	for (size_t i = 0; i < former->nr_ports; i++)
-		port_free(former->ports[i]);
-	free(former->ports);
+	for (size_t i = 0; i < former->nr_vports; i++)
+		vport_free(former->vports[i]);
+	free(former->vports);
 	btf__free(former->btf);
 	if (former->object.instance)
 		cleanup_close(&former->object.port_slots);
 	*former = (struct former){};
 }
 
-struct port *former_find(const struct former *former, const char *name)
+struct vport *former_find(const struct former *former, const char *name)
 {
-	for (size_t i = 0; i < former->nr_ports; i++)
-		if (strcmp(former->ports[i]->spec->name, name) == 0)
-			return former->ports[i];
+	for (size_t i = 0; i < former->nr_vports; i++)
+		if (strcmp(former->vports[i]->spec->name, name) == 0)
+			return former->vports[i];
 	return NULL;
 }
 
-struct port *former_find_device(const struct former *former, uint32_t ifindex)
+struct vport *former_find_device(const struct former *former, uint32_t ifindex)
 {
-	for (size_t i = 0; i < former->nr_ports; i++)
-		if (ifindex && former->ports[i]->ifindex == ifindex)
-			return former->ports[i];
+	for (size_t i = 0; i < former->nr_vports; i++)
+		if (ifindex && former->vports[i]->ifindex == ifindex)
+			return former->vports[i];
 	return NULL;
 }
 
@@ -319,11 +321,11 @@ int former_remove(struct former *former)
 /* ---- Another build's interrupted upgrade ----------------------------------------------------- */
 
 /* With `lead`, a joining vport starts to lead. Without it, the vport is marked as running alone. */
-static int switch_port(struct former *led, const struct port *port, bool lead)
+static int switch_vport(struct former *led, const struct vport *vport, bool lead)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map =
-		pin_open(pin_vport_path(led->instance, port->spec->name, "config", path));
+		pin_open(pin_vport_path(led->instance, vport->spec->name, "config", path));
 	const struct btf_type *type = map < 0 ? NULL : value_type(led, map);
 	_cleanup_free_ char *value = type ? calloc(1, type->size) : NULL;
 	const uint32_t zero = 0, now_cs = (uint32_t)(monotonic_ns() / DFW_NS_PER_CS);
@@ -339,21 +341,22 @@ static int switch_port(struct former *led, const struct port *port, bool lead)
 	if (!flags || !since)
 		return -ESTALE;
 	memcpy(&is, flags, sizeof(is));
-	if (lead && !(is & DFW_PORT_JOINING))
+	if (lead && !(is & DFW_VPORT_JOINING))
 		return 0;
-	is = lead ? (is | DFW_PORT_LEADING) & ~DFW_PORT_JOINING : is & ~DFW_PORT_BESIDE;
+	is = lead ? (is | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING : is & ~DFW_VPORT_BESIDE;
 	memcpy(flags, &is, sizeof(is));
 	if (lead)
 		memcpy(since, &now_cs, sizeof(now_cs));
 	return map_put(map, &zero, value);
 }
 
-static int succeed_former(struct former *led, const struct former *former, const struct port *port)
+static int succeed_former(struct former *led, const struct former *former,
+			  const struct vport *vport)
 {
-	const struct port *theirs = former_find_device(former, port->ifindex);
-	int r = theirs ? attach_succeed(&led->hooks, port, &former->hooks, theirs) : 0;
+	const struct vport *theirs = former_find_device(former, vport->ifindex);
+	int r = theirs ? attach_succeed(&led->hooks, vport, &former->hooks, theirs) : 0;
 
-	return r < 0 ? r : switch_port(led, port, false);
+	return r < 0 ? r : switch_vport(led, vport, false);
 }
 
 /* The steps that takeover.c takes for our own vports. */
@@ -361,16 +364,16 @@ static int lead_on(const struct object *object, struct former *led, const struct
 {
 	int r = 0;
 
-	for (size_t i = 0; i < led->nr_ports && r == 0; i++)
-		r = switch_port(led, led->ports[i], true);
+	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
+		r = switch_vport(led, led->vports[i], true);
 	if (r == 0)
 		r = object_packets_end(object);
-	for (size_t i = 0; i < led->nr_ports && r == 0; i++)
-		r = succeed_former(led, former, led->ports[i]);
+	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
+		r = succeed_former(led, former, led->vports[i]);
 	if (r == 0)
 		r = object_packets_end(object);
-	for (size_t i = 0; i < led->nr_ports && r == 0; i++)
-		attach_unmark_end(&led->hooks, led->ports[i]);
+	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
+		attach_unmark_end(&led->hooks, led->vports[i]);
 	return r;
 }
 
@@ -388,7 +391,7 @@ int former_finish(const struct object *object)
 	former_choose_hook(&former, &hooks);
 	former.hooks.hook = hooks.hook;
 	if (r == 0)
-		r = open_ports(&led, &hooks);
+		r = open_vports(&led, &hooks);
 	led.object.programs.in = pin_open(pin_path(led.instance, "programs/in", path));
 	led.object.programs.out = pin_open(pin_path(led.instance, "programs/out", path));
 	if (r == 0)

@@ -11,7 +11,7 @@
 
 #include "hooks.h"
 #include "pins_lock.h"
-#include "port.h"
+#include "vport_maps.h"
 
 /*
  * Upgrade from a build whose maps ours cannot use.
@@ -39,8 +39,8 @@ struct former {
 	char instance[FORMER_NAME_LEN];
 	struct btf *btf; /* from the map that was read last */
 	uint32_t btf_id;
-	struct port **ports; /* only spec->name, slot, ifindex and part of `config` are set */
-	size_t nr_ports;
+	struct vport **vports; /* only spec->name, slot, ifindex and part of `config` are set */
+	size_t nr_vports;
 };
 
 /* Can we read flows of that layout? */
@@ -64,8 +64,8 @@ void former_choose_hook(const struct former *former, struct hooks *hooks);
 int former_end_fast_path(struct former *former);
 
 /* NULL: the former datapath has no vport of that name, or on that device. */
-struct port *former_find(const struct former *former, const char *name);
-struct port *former_find_device(const struct former *former, uint32_t ifindex);
+struct vport *former_find(const struct former *former, const char *name);
+struct vport *former_find_device(const struct former *former, uint32_t ifindex);
 
 /* Records that our datapath leads. The upgrade cannot be rolled back after this. */
 int former_mark_led(const char *instance);
@@ -79,13 +79,13 @@ int former_finish(const struct object *object);
 
 /* Calls `each` for the flows of a vport, half-open ones first. A flow that changes meanwhile may be
  * torn or reported twice. */
-int former_flows(const struct former *former, const struct port *port,
+int former_flows(const struct former *former, const struct vport *vport,
 		 int (*each)(const struct dfw_flow_key *key, const struct dfw_flow *flow,
 			     bool half_open, void *data),
 		 void *data);
 
 /* Reads a vport's counters of one direction, for `cpus` CPUs. -ENOENT: its build had none. */
-int former_counters(struct former *former, const struct port *port, uint32_t direction,
+int former_counters(struct former *former, const struct vport *vport, uint32_t direction,
 		    struct dfw_direction_counters *counters, int cpus);
 
 #endif

@@ -109,7 +109,7 @@ static int read_more9(const void *key, const void *value, void *data)
 	return read_entry9(value, data);
 }
 
-static int read_port9(const char *instance, const char *name, struct reading *reading)
+static int read_vport9(const char *instance, const char *name, struct reading *reading)
 {
 	static const struct {
 		const char *pin;
@@ -146,7 +146,7 @@ static int read_entry12(const struct dfw_flow_entry *entry, void *data)
 	return read_entry9(&copy, data);
 }
 
-static int read_port12(const char *instance, const char *name, struct reading *reading)
+static int read_vport12(const char *instance, const char *name, struct reading *reading)
 {
 	const size_t bytes = sizeof(struct dfw_flow_page);
 	_cleanup_close_ int more = vport_map_open(instance, name, "more_flows", bytes);
@@ -169,8 +169,8 @@ static const struct {
 	uint32_t last;
 	int (*read)(const char *instance, const char *name, struct reading *reading);
 } readers[] = {
-	{9, 11, read_port9},
-	{12, 12, read_port12},
+	{9, 11, read_vport9},
+	{12, 12, read_vport12},
 };
 
 /* A layout newer than ours names the version whose flow format it uses. */
@@ -189,7 +189,7 @@ bool former_readable(const struct dfw_layout *layout)
 	return find_reader(layout) < ARRAY_SIZE(readers);
 }
 
-int former_flows(const struct former *former, const struct port *port,
+int former_flows(const struct former *former, const struct vport *vport,
 		 int (*each)(const struct dfw_flow_key *key, const struct dfw_flow *flow,
 			     bool half_open, void *data),
 		 void *data)
@@ -204,6 +204,6 @@ int former_flows(const struct former *former, const struct port *port,
 	if (r < 0)
 		return r;
 	return former_readable(&layout) ? readers[find_reader(&layout)].read(
-						  former->instance, port->spec->name, &reading)
+						  former->instance, vport->spec->name, &reading)
 					: -ESTALE;
 }

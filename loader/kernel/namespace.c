@@ -10,7 +10,7 @@
 
 #include <dfw/maps.h>
 #include <dfw/path.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "log.h"
 #include "maps.h"
@@ -94,7 +94,7 @@ static enum attached folder_attached(const char *instance, const char *folder, b
 static bool has_slot(const char *instance, const char *folder, int port_slots)
 {
 	char part[NAME_MAX + 32];
-	struct dfw_port_config config;
+	struct dfw_vport_config config;
 	uint32_t ifindex, *from = NULL, slot;
 	const uint32_t zero = 0;
 	_cleanup_close_ int map = -1;

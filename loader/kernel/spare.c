@@ -13,26 +13,26 @@ int spare_slot(const struct object *object)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map = pin_open(pin_path(object->instance, FOLDER "/config", path));
-	struct dfw_port_config config;
+	struct dfw_vport_config config;
 	const uint32_t zero = 0;
 	int r;
 
 	if (map < 0 || !map_has_shape(map, &object->configs.inner))
 		return -ENOENT;
 	r = map_get(map, &zero, &config);
-	return r < 0 ? r : config.slot < DFW_MAX_PORTS ? (int)config.slot : -ESTALE;
+	return r < 0 ? r : config.slot < DFW_MAX_VPORTS ? (int)config.slot : -ESTALE;
 }
 
 void spare_make(const struct object *object, struct spare *spare, uint32_t slot,
 		const struct dfw_profile *profile)
 {
-	const struct dfw_port_config config = {
+	const struct dfw_vport_config config = {
 		.slot = slot, .hits_count = spare->hits_count, .profile = *profile};
 	char path[PATH_MAX];
 
 	spare->state = SPARE_NONE;
-	if (port_sizes_equal(&spare->profile, profile) &&
-	    port_prepare_folder(object, pin_path(object->instance, FOLDER, path), &config) == 0)
+	if (vport_sizes_equal(&spare->profile, profile) &&
+	    vport_prepare_folder(object, pin_path(object->instance, FOLDER, path), &config) == 0)
 		spare->state = SPARE_READY;
 }
 
@@ -44,9 +44,9 @@ void spare_drop(const struct object *object, struct spare *spare)
 	directory_remove(pin_path(object->instance, FOLDER, path));
 }
 
-static int replace_spare_rules(const struct object *object, const struct dfw_port_config *config)
+static int replace_spare_rules(const struct object *object, const struct dfw_vport_config *config)
 {
-	_cleanup_close_ int map = port_make_hits(object, "hits", config->hits_count);
+	_cleanup_close_ int map = vport_make_hits(object, "hits", config->hits_count);
 	const uint32_t keys[DFW_BANKS] = {bank_index(config->slot, 0), bank_index(config->slot, 1)};
 	const int maps[DFW_BANKS] = {map, map};
 	char path[PATH_MAX];
@@ -57,16 +57,16 @@ static int replace_spare_rules(const struct object *object, const struct dfw_por
 
 /* Gives the spare room for the vport's rules. False: the vport needs maps of its own. */
 static bool adapt_spare(const struct object *object, const struct spare *spare,
-			const struct dfw_port_config *config)
+			const struct dfw_vport_config *config)
 {
 	if (spare->state != SPARE_READY || spare_slot(object) != (int)config->slot ||
-	    !port_sizes_equal(&spare->profile, &config->profile))
+	    !vport_sizes_equal(&spare->profile, &config->profile))
 		return false;
 	return spare->hits_count == config->hits_count || replace_spare_rules(object, config) == 0;
 }
 
-int spare_create_port(const struct object *object, struct spare *spare, struct vport_spec **spec,
-		      const struct dfw_port_config *config, struct port **port)
+int spare_create_vport(const struct object *object, struct spare *spare, struct vport_spec **spec,
+		       const struct dfw_vport_config *config, struct vport **vport)
 {
 	const char *prepared = NULL;
 	char path[PATH_MAX];
@@ -76,5 +76,5 @@ int spare_create_port(const struct object *object, struct spare *spare, struct v
 	else
 		spare_drop(object, spare);
 	*spare = (struct spare){SPARE_WANTED, config->hits_count, config->profile};
-	return port_create_with(object, spec, config, prepared, port);
+	return vport_create_with(object, spec, config, prepared, vport);
 }

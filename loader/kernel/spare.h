@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_SPARE_H
 #define DFW_LOADER_SPARE_H
 
-#include "port.h"
+#include "vport_maps.h"
 
 /*
  * The spare is a set of maps for the next vport. dfwd makes and installs it between requests, so a
@@ -28,9 +28,9 @@ int spare_slot(const struct object *object);
 void spare_make(const struct object *object, struct spare *spare, uint32_t slot,
 		const struct dfw_profile *profile);
 
-/* As port_create_with(), but with the spare's maps if they fit. Afterwards there is no spare. */
-int spare_create_port(const struct object *object, struct spare *spare, struct vport_spec **spec,
-		      const struct dfw_port_config *config, struct port **port);
+/* As vport_create_with(), but with the spare's maps if they fit. Afterwards there is no spare. */
+int spare_create_vport(const struct object *object, struct spare *spare, struct vport_spec **spec,
+		       const struct dfw_vport_config *config, struct vport **vport);
 
 /* Unpins the spare, because a vport with other maps takes its slot. */
 void spare_drop(const struct object *object, struct spare *spare);

@@ -4,7 +4,7 @@
 
 #include "addition.h"
 #include "live.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/switches.h"
 #include "log.h"
 #include "revision.h"
@@ -15,7 +15,7 @@ bool addition_fits(const struct realised *realised, const struct vport_spec *spe
 	const struct policy_vport vport = vport_of_spec(spec);
 
 	if (!realised->policy || !realised->live.compiled ||
-	    ports_must_unlearn(realised->ports, spec))
+	    vports_must_unlearn(realised->vports, spec))
 		return false;
 	/* The first reserved address sets a flag in every vport. */
 	if (vport_has_reserved(&vport) && !realised->live.reserved)
@@ -24,33 +24,34 @@ bool addition_fits(const struct realised *realised, const struct vport_spec *spe
 }
 
 int addition_create(const struct realised *realised, struct vport_spec **spec, uint32_t slot,
-		    const struct compiled_vport *fit, struct port **port)
+		    const struct compiled_vport *fit, struct vport **vport)
 {
-	struct staged_port staged = {.config = port_deny_config(*spec, slot, &fit->profile)};
+	struct staged_vport staged = {.config = vport_deny_config(*spec, slot, &fit->profile)};
 	int r = stage_fill_new(&realised->live, *spec, fit, &staged);
 	_cleanup_free_ struct dfw_rule_total_key *rules = staged.rules;
 
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
-	staged.config.flags &= ~DFW_PORT_READY;
-	r = spare_create_port(realised->object, &realised->ports->spare, spec, &staged.config,
-			      port);
+	staged.config.flags &= ~DFW_VPORT_READY;
+	r = spare_create_vport(realised->object, &realised->vports->spare, spec, &staged.config,
+			       vport);
 	if (r < 0)
 		return r;
-	(*port)->rules = TAKE_PTR(rules);
-	(*port)->same_banks = true;
+	(*vport)->rules = TAKE_PTR(rules);
+	(*vport)->same_banks = true;
 	return 0;
 }
 
-int addition_commit(struct realised *realised, struct port *port, const struct compiled_vport *fit)
+int addition_commit(struct realised *realised, struct vport *vport,
+		    const struct compiled_vport *fit)
 {
-	const struct policy_vport vport = vport_of_spec(port->spec);
-	int r = live_add_vport(&realised->live, realised->object, &vport, fit);
+	const struct policy_vport added = vport_of_spec(vport->spec);
+	int r = live_add_vport(&realised->live, realised->object, &added, fit);
 
 	if (r == 0)
 		r = revision_bump(realised);
 	if (r == 0)
-		r = switches_set(realised->object, port, DFW_PORT_READY, 0);
+		r = switches_set(realised->object, vport, DFW_VPORT_READY, 0);
 	realised->changes.in_place += r == 0;
 	realised->changes.no_room += r == -ENOSPC;
 	return r;

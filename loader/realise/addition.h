@@ -15,12 +15,13 @@
 bool addition_fits(const struct realised *realised, const struct vport_spec *spec,
 		   struct compiled_vport *fit);
 
-/* As port_create(). The vport has its final maps, but denies until addition_commit(). */
+/* As vport_create(). The vport has its final maps, but denies until addition_commit(). */
 int addition_create(const struct realised *realised, struct vport_spec **spec, uint32_t slot,
-		    const struct compiled_vport *fit, struct port **port);
+		    const struct compiled_vport *fit, struct vport **vport);
 
 /* Adds the vport's addresses to the tables in force, and lets the vport use its rules. -ENOSPC or
  * -ENOTSUP: the vport needs a whole revision after all. Other errors are logged. */
-int addition_commit(struct realised *realised, struct port *port, const struct compiled_vport *fit);
+int addition_commit(struct realised *realised, struct vport *vport,
+		    const struct compiled_vport *fit);
 
 #endif

@@ -11,7 +11,7 @@
 #include "loader/kernel/attach.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/tables.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/state_file.h"
 #include "loader/state/wanted.h"
 #include "log.h"
@@ -34,9 +34,9 @@ int realised_read(struct realised *realised)
 /* The vports that the kernel has, read once for all entries of the list. */
 struct found {
 	json_t *slots; /* by the vports' names */
-	bool taken[DFW_MAX_PORTS];
-	bool pin_is_active[DFW_MAX_PORTS]; /* the pin `config` names the active bank's map */
-	struct dfw_port_config configs[DFW_MAX_PORTS];
+	bool taken[DFW_MAX_VPORTS];
+	bool pin_is_active[DFW_MAX_VPORTS]; /* the pin `config` names the active bank's map */
+	struct dfw_vport_config configs[DFW_MAX_VPORTS];
 	struct slot_devices devices;
 	/* Many vports share a rule set. */
 	struct rule_ids {
@@ -58,7 +58,8 @@ static void found_cleanup(struct found **found)
 
 /* All rules that a config refers to, in the order of the `hits` map. */
 static int read_found_rules(const struct object *object, struct found *found,
-			    const struct dfw_port_config *config, struct dfw_rule_total_key **rules)
+			    const struct dfw_vport_config *config,
+			    struct dfw_rule_total_key **rules)
 {
 	_cleanup_free_ struct dfw_rule_total_key *read =
 		calloc(config->hits_count + 1, sizeof(*read));
@@ -89,18 +90,18 @@ static int read_found_rules(const struct object *object, struct found *found,
 
 /* The pin `hits` still names the former bank's map when a daemon died between the flip and
  * hits_fold. */
-static int fold_left_over(struct realised *realised, struct found *found, struct port *port)
+static int fold_left_over(struct realised *realised, struct found *found, struct vport *vport)
 {
-	_cleanup_close_ int pinned = port_open_map(realised->object, port, "hits");
+	_cleanup_close_ int pinned = vport_open_map(realised->object, vport, "hits");
 	_cleanup_close_ int config_map = map_open_inner(
-		realised->object->configs.fd, bank_index(port->slot, !realised->revision.bank));
+		realised->object->configs.fd, bank_index(vport->slot, !realised->revision.bank));
 	_cleanup_free_ struct dfw_rule_total_key *rules = NULL;
-	struct dfw_port_config former;
+	struct dfw_vport_config former;
 	const uint32_t zero = 0;
 	uint32_t in_force = map_inner_id(realised->object->hits.fd,
-					 bank_index(port->slot, realised->revision.bank));
+					 bank_index(vport->slot, realised->revision.bank));
 	uint32_t other = map_inner_id(realised->object->hits.fd,
-				      bank_index(port->slot, !realised->revision.bank));
+				      bank_index(vport->slot, !realised->revision.bank));
 	int r;
 
 	if (pinned < 0 || config_map < 0 || map_id(pinned) == in_force || map_id(pinned) != other)
@@ -108,7 +109,7 @@ static int fold_left_over(struct realised *realised, struct found *found, struct
 	r = map_get(config_map, &zero, &former);
 	if (r == 0)
 		r = read_found_rules(realised->object, found, &former, &rules);
-	return r < 0 ? r : hits_fold(realised->object, port, pinned, rules, former.hits_count);
+	return r < 0 ? r : hits_fold(realised->object, vport, pinned, rules, former.hits_count);
 }
 
 static bool is_active(const struct realised *realised, const struct outer_map *outer, uint32_t slot,
@@ -119,38 +120,38 @@ static bool is_active(const struct realised *realised, const struct outer_map *o
 	return id && id == map_inner_id(outer->fd, bank_index(slot, realised->revision.bank));
 }
 
-static bool hits_pin_is_active(const struct realised *realised, const struct port *port)
+static bool hits_pin_is_active(const struct realised *realised, const struct vport *vport)
 {
-	_cleanup_close_ int pinned = port_open_map(realised->object, port, "hits");
+	_cleanup_close_ int pinned = vport_open_map(realised->object, vport, "hits");
 
-	return pinned >= 0 && is_active(realised, &realised->object->hits, port->slot, pinned);
+	return pinned >= 0 && is_active(realised, &realised->object->hits, vport->slot, pinned);
 }
 
-static int adopt_port(struct realised *realised, struct found *found, struct port *port)
+static int adopt_vport(struct realised *realised, struct found *found, struct vport *vport)
 {
-	int r = read_found_rules(realised->object, found, &port->config, &port->rules);
+	int r = read_found_rules(realised->object, found, &vport->config, &vport->rules);
 
 	if (r < 0)
-		return fail_errno(r, "vport %s: cannot read its rules", port->spec->name);
-	if (found->pin_is_active[port->slot] &&
-	    (!port->installed || hits_pin_is_active(realised, port)))
+		return fail_errno(r, "vport %s: cannot read its rules", vport->spec->name);
+	if (found->pin_is_active[vport->slot] &&
+	    (!vport->installed || hits_pin_is_active(realised, vport)))
 		return 0;
-	r = fold_left_over(realised, found, port);
+	r = fold_left_over(realised, found, vport);
 	if (r < 0)
-		log_warning("vport %s: the hits of its former rules are lost", port->spec->name);
-	return port_pin_bank(realised->object, port, realised->revision.bank);
+		log_warning("vport %s: the hits of its former rules are lost", vport->spec->name);
+	return vport_pin_bank(realised->object, vport, realised->revision.bank);
 }
 
 /* ---- The list of vports ---------------------------------------------------------------------- */
 
 /* Returns 0 or -ENOMEM. */
-static int note_config(struct found *found, uint32_t slot, const struct dfw_port_config *config)
+static int note_config(struct found *found, uint32_t slot, const struct dfw_vport_config *config)
 {
 	char *name = found->configs[slot].name;
 
 	found->configs[slot] = *config;
 	found->taken[slot] = true;
-	name[DFW_PORT_NAME_LEN - 1] = '\0';
+	name[DFW_VPORT_NAME_LEN - 1] = '\0';
 	return json_object_set_new_nocheck(found->slots, name, json_integer(slot)) < 0 ? -ENOMEM
 										       : 0;
 }
@@ -158,7 +159,7 @@ static int note_config(struct found *found, uint32_t slot, const struct dfw_port
 /* Notes the active config of the folder's slot. -ENOENT: the vport is incomplete. */
 static int read_folder(const struct realised *realised, const char *name, struct found *found)
 {
-	struct dfw_port_config config;
+	struct dfw_vport_config config;
 	const uint32_t zero = 0;
 	char path[PATH_MAX];
 	_cleanup_close_ int pinned =
@@ -169,7 +170,7 @@ static int read_folder(const struct realised *realised, const char *name, struct
 	if (r < 0)
 		return r;
 	slot = config.slot;
-	if (slot >= DFW_MAX_PORTS)
+	if (slot >= DFW_MAX_VPORTS)
 		return -ESTALE;
 	found->pin_is_active[slot] = is_active(realised, &realised->object->configs, slot, pinned);
 	if (!found->pin_is_active[slot]) {
@@ -197,12 +198,13 @@ static int read_kernel_state(const struct realised *realised, struct found **fou
 	if (!read)
 		return fail_errno(-ENOMEM, "cannot read the vports in the kernel");
 	read->slots = json_object();
-	r = attach_read_devices(realised->ports->hooks, &read->devices);
+	r = attach_read_devices(realised->vports->hooks, &read->devices);
 	dir = opendir(pin_path(realised->instance->name, "vports", path));
 	while (dir && r == 0 && (entry = readdir(dir))) {
 		const char *name = entry->d_name;
 
-		if (name[0] == '.' || !port_name_valid(name) || ports_find(realised->ports, name))
+		if (name[0] == '.' || !vport_name_valid(name) ||
+		    vports_find(realised->vports, name))
 			continue;
 		r = read_folder(realised, name, read);
 		if (r == -ENOENT)
@@ -217,7 +219,7 @@ static int read_kernel_state(const struct realised *realised, struct found **fou
 	return r;
 }
 
-static const struct dfw_port_config *find_config(const struct found *found, const char *name)
+static const struct dfw_vport_config *find_config(const struct found *found, const char *name)
 {
 	const json_t *slot = json_object_get(found->slots, name);
 
@@ -225,63 +227,64 @@ static const struct dfw_port_config *find_config(const struct found *found, cons
 }
 
 static int restore_adopted(struct realised *realised, struct found *found, struct vport_spec **spec,
-			   const struct dfw_port_config *config, struct port **port)
+			   const struct dfw_vport_config *config, struct vport **vport)
 {
 	int r;
 
 	/* The kernel is authoritative for the outcome of a move; the file is written later. */
 	(*spec)->epoch = config->epoch;
-	(*spec)->arriving &= (config->flags & DFW_PORT_HELD) != 0;
-	r = port_adopt(realised->object, spec, config, port);
+	(*spec)->arriving &= (config->flags & DFW_VPORT_HELD) != 0;
+	r = vport_adopt(realised->object, spec, config, vport);
 	if (r == 0)
-		r = adopt_port(realised, found, *port);
+		r = adopt_vport(realised, found, *vport);
 	if (r == 0)
-		r = attach_find(realised->ports->hooks, &found->devices, *port);
+		r = attach_find(realised->vports->hooks, &found->devices, *vport);
 	/* We no longer know since when a vport that waits for its VM has been enforced. */
-	if (r == 0 && (*port)->ifindex && (*port)->config.flags & DFW_PORT_HELD)
-		(*port)->late = attach_is_late((*port)->ifindex);
+	if (r == 0 && (*vport)->ifindex && (*vport)->config.flags & DFW_VPORT_HELD)
+		(*vport)->late = attach_is_late((*vport)->ifindex);
 	return r;
 }
 
 static int restore_one(struct realised *realised, const json_t *entry, struct found *found)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	_cleanup_port_ struct port *port = NULL;
-	const struct dfw_port_config *config;
+	_cleanup_vport_ struct vport *vport = NULL;
+	const struct dfw_vport_config *config;
 	struct dfw_profile profile;
 	uint32_t slot = 0;
 	int r = spec_from_json(entry, &spec);
 
 	if (r == 0)
-		r = ports_conflict(realised->ports, spec, NULL);
+		r = vports_conflict(realised->vports, spec, NULL);
 	if (r < 0)
 		return r;
 	config = realised->object->joins ? NULL : find_config(found, spec->name);
 	if (config) {
-		r = restore_adopted(realised, found, &spec, config, &port);
+		r = restore_adopted(realised, found, &spec, config, &vport);
 	} else {
-		const struct port *former = former_find(realised->ports->former, spec->name);
+		const struct vport *former = former_find(realised->vports->former, spec->name);
 
-		while (slot < DFW_MAX_PORTS && (found->taken[slot] || realised->ports->slots[slot]))
+		while (slot < DFW_MAX_VPORTS &&
+		       (found->taken[slot] || realised->vports->slots[slot]))
 			slot++;
 		if (former)
 			slot = former->slot;
-		if (slot == DFW_MAX_PORTS)
+		if (slot == DFW_MAX_VPORTS)
 			return fail_errno(-ENOSPC, "vport %s: no slot is free", spec->name);
 		profile = *profile_default();
 		/* Unless a former datapath has it, the vport was not in force: its flows are lost,
 		 * and another host may own it by now. */
 		spec->epoch = former ? former->config.epoch : 1;
-		r = port_create(realised->object, &spec, slot, &profile, &port);
+		r = vport_create(realised->object, &spec, slot, &profile, &vport);
 		if (r == 0 && !former)
-			r = attach_adopts(port);
+			r = attach_adopts(vport);
 	}
 	if (r == 0)
-		r = port_set_listed(realised->object, port, true);
+		r = vport_set_listed(realised->object, vport, true);
 	if (r == 0)
-		r = ports_insert(realised->ports, port);
+		r = vports_insert(realised->vports, vport);
 	if (r == 0)
-		TAKE_PTR(port);
+		TAKE_PTR(vport);
 	return r;
 }
 
@@ -296,7 +299,7 @@ static int restore_all(struct realised *realised, const json_t *list, struct fou
 		if (r < 0)
 			return r;
 	}
-	return ports_install(realised->object, realised->ports->list, realised->ports->nr);
+	return vports_install(realised->object, realised->vports->list, realised->vports->nr);
 }
 
 /* Counts the vports that the kernel has and `list` (may be NULL) lacks, except those whose addition
@@ -311,9 +314,9 @@ static size_t count_missing(const char *instance, const json_t *list, const stru
 	json_array_foreach (list, i, entry)
 		if (json_text(entry, "name"))
 			json_object_set_new(listed, json_text(entry, "name"), json_true());
-	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++) {
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++) {
 		if (!found->taken[slot] || json_object_get(listed, found->configs[slot].name) ||
-		    !port_is_listed(instance, found->configs[slot].name))
+		    !vport_is_listed(instance, found->configs[slot].name))
 			continue;
 		*name = found->configs[slot].name;
 		nr++;
@@ -324,34 +327,34 @@ static size_t count_missing(const char *instance, const json_t *list, const stru
 #define WHAT_TO_DO "Restore the file, or end enforcement by `dfwd -i %s --detach`"
 
 /* `json` is the parsed file, or NULL if the file is missing. */
-static int check_list(const struct ports *ports, const json_t *json, const struct found *found)
+static int check_list(const struct vports *vports, const json_t *json, const struct found *found)
 {
 	const json_t *list = json_object_get(json, "vports");
 	char path[PATH_MAX];
 	const char *name = NULL;
 	size_t missing;
 
-	ports_file(ports->instance, path);
+	vports_file(vports->instance, path);
 	if (json && !json_is_array(list)) {
 		return fail(-EBADMSG, "%s: has no list \"vports\"", path);
 	}
-	missing = count_missing(ports->object->joins ? ports->former->instance
-						     : ports->instance->name,
+	missing = count_missing(vports->object->joins ? vports->former->instance
+						      : vports->instance->name,
 				list, found, &name);
 	if (missing && !json)
 		fail(-ESTALE,
 		     "%s is missing, but the kernel enforces %zu vports. They stay "
 		     "enforced. " WHAT_TO_DO,
-		     path, missing, ports->instance->name);
+		     path, missing, vports->instance->name);
 	else if (missing)
 		fail(-ESTALE,
 		     "%s lacks %zu of the vports that the kernel enforces: %s is one. They stay "
 		     "enforced. " WHAT_TO_DO,
-		     path, missing, name, ports->instance->name);
+		     path, missing, name, vports->instance->name);
 	return missing ? -ESTALE : 0;
 }
 
-int ports_restore(struct realised *realised)
+int vports_restore(struct realised *realised)
 {
 	_cleanup_found_ struct found *found = NULL;
 	_cleanup_json_ json_t *json = NULL;
@@ -359,65 +362,65 @@ int ports_restore(struct realised *realised)
 	int r = read_kernel_state(realised, &found);
 
 	for (size_t n = 0;
-	     r == 0 && realised->object->joins && n < realised->ports->former->nr_ports; n++)
-		r = note_config(found, realised->ports->former->ports[n]->slot,
-				&realised->ports->former->ports[n]->config);
+	     r == 0 && realised->object->joins && n < realised->vports->former->nr_vports; n++)
+		r = note_config(found, realised->vports->former->vports[n]->slot,
+				&realised->vports->former->vports[n]->config);
 	if (r == 0)
-		r = state_file_read(ports_file(realised->instance, path), &json);
+		r = state_file_read(vports_file(realised->instance, path), &json);
 	if (r == 0 || r == -ENOENT)
-		r = check_list(realised->ports, json, found);
+		r = check_list(realised->vports, json, found);
 	if (r < 0)
 		return r;
 	r = restore_all(realised, json_object_get(json, "vports"), found);
 	if (r < 0)
-		log_error("cannot restore the vports of %s", ports_file(realised->instance, path));
+		log_error("cannot restore the vports of %s", vports_file(realised->instance, path));
 	return r;
 }
 
-static void remove_stranger(const struct ports *ports, const struct found *found,
-			    const struct dfw_port_config *config)
+static void remove_stranger(const struct vports *vports, const struct found *found,
+			    const struct dfw_vport_config *config)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
-	struct port *port = calloc(1, sizeof(*port));
+	struct vport *vport = calloc(1, sizeof(*vport));
 
-	if (!spec || !port || spec_set_name(spec, config->name) < 0) {
-		free(port);
+	if (!spec || !vport || spec_set_name(spec, config->name) < 0) {
+		free(vport);
 		return;
 	}
 	log_notice("vport %s: dfwd had ended while it was added or removed; it is removed",
 		   config->name);
-	*port = (struct port){.slot = config->slot, .spec = TAKE_PTR(spec), .state = -1};
-	attach_find(ports->hooks, &found->devices, port);
+	*vport = (struct vport){.slot = config->slot, .spec = TAKE_PTR(spec), .state = -1};
+	attach_find(vports->hooks, &found->devices, vport);
 	/* A single filter does not count as attached, but it must go, too. */
-	if (!port->ifindex)
-		port->ifindex = found->devices.ifindex[port->slot];
-	port_remove(ports, port);
+	if (!vport->ifindex)
+		vport->ifindex = found->devices.ifindex[vport->slot];
+	vport_remove(vports, vport);
 }
 
 /* Removes the folders of incomplete vports. */
-static void remove_folders(const struct ports *ports)
+static void remove_folders(const struct vports *vports)
 {
 	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(ports->instance->name, "vports", path));
+	DIR *dir = opendir(pin_path(vports->instance->name, "vports", path));
 	struct dirent *entry;
 
 	while (dir && (entry = readdir(dir))) {
-		if (entry->d_name[0] == '.' || ports_find(ports, entry->d_name))
+		if (entry->d_name[0] == '.' || vports_find(vports, entry->d_name))
 			continue;
-		directory_remove(pin_vport_path(ports->instance->name, entry->d_name, NULL, path));
+		directory_remove(pin_vport_path(vports->instance->name, entry->d_name, NULL, path));
 	}
 	if (dir)
 		closedir(dir);
 }
 
-void ports_remove_strangers(struct realised *realised)
+void vports_remove_strangers(struct realised *realised)
 {
 	_cleanup_found_ struct found *found = NULL;
 
 	if (read_kernel_state(realised, &found) < 0)
 		return;
-	for (uint32_t slot = 0; slot < DFW_MAX_PORTS; slot++)
-		if (found->taken[slot] && !ports_find(realised->ports, found->configs[slot].name))
-			remove_stranger(realised->ports, found, &found->configs[slot]);
-	remove_folders(realised->ports);
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
+		if (found->taken[slot] && !vports_find(realised->vports, found->configs[slot].name))
+			remove_stranger(realised->vports, found, &found->configs[slot]);
+	remove_folders(realised->vports);
 }

@@ -11,10 +11,10 @@ int realised_read(struct realised *realised);
 
 /* Reads vports.json. Adopts the vports that the kernel has, and creates the others, which deny
  * everything. -ESTALE (logged): the file lacks vports that the kernel has. */
-int ports_restore(struct realised *realised);
+int vports_restore(struct realised *realised);
 
 /* Removes from the kernel the vports that vports.json lacks: the previous dfwd ended while adding
  * or removing them. Call it before adding a vport, which could get one of their slots. */
-void ports_remove_strangers(struct realised *realised);
+void vports_remove_strangers(struct realised *realised);
 
 #endif

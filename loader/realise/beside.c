@@ -57,18 +57,18 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int set_candidate(const struct object *object, struct port *port,
+static int set_candidate(const struct object *object, struct vport *vport,
 			 const struct compiled_vport *compiled, const uint32_t *rulesets)
 {
 	struct dfw_candidate candidate;
 	int r;
 
 	if (!compiled)
-		return switches_set(object, port, 0, DFW_PORT_CANDIDATE);
+		return switches_set(object, vport, 0, DFW_VPORT_CANDIDATE);
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 		candidate.ruleset[direction] = rulesets[compiled->ruleset[direction]];
-	r = map_put(object->staged_rulesets, &port->slot, &candidate);
-	return r < 0 ? r : switches_set(object, port, DFW_PORT_CANDIDATE, 0);
+	r = map_put(object->staged_rulesets, &vport->slot, &candidate);
+	return r < 0 ? r : switches_set(object, vport, DFW_VPORT_CANDIDATE, 0);
 }
 
 /* Makes the next realise_tidy free the tables that are now unused. */
@@ -79,7 +79,7 @@ static void leave_former(struct realised *realised)
 }
 
 int beside_put(struct realised *realised, const struct compiled *compiled,
-	       const struct compiled_vport *const of_slot[DFW_MAX_PORTS])
+	       const struct compiled_vport *const of_slot[DFW_MAX_VPORTS])
 {
 	_cleanup_free_ uint32_t *rulesets = calloc(compiled->nr_rulesets + 1, sizeof(*rulesets));
 	int r = rulesets ? realise_tidy(realised) : -ENOMEM;
@@ -87,9 +87,9 @@ int beside_put(struct realised *realised, const struct compiled *compiled,
 	if (r == 0 && compiled->nr_vports)
 		r = make_tables(realised, compiled, rulesets);
 	leave_former(realised);
-	for (size_t i = 0; i < realised->ports->nr && r == 0; i++)
-		r = set_candidate(realised->object, realised->ports->list[i],
-				  of_slot[realised->ports->list[i]->slot], rulesets);
+	for (size_t i = 0; i < realised->vports->nr && r == 0; i++)
+		r = set_candidate(realised->object, realised->vports->list[i],
+				  of_slot[realised->vports->list[i]->slot], rulesets);
 	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
 }
 
@@ -97,9 +97,9 @@ int beside_end(struct realised *realised)
 {
 	int r = 0;
 
-	for (size_t i = 0; i < realised->ports->nr; i++) {
-		int ended = switches_set(realised->object, realised->ports->list[i], 0,
-					 DFW_PORT_CANDIDATE);
+	for (size_t i = 0; i < realised->vports->nr; i++) {
+		int ended = switches_set(realised->object, realised->vports->list[i], 0,
+					 DFW_VPORT_CANDIDATE);
 
 		r = r < 0 ? r : ended;
 	}
@@ -143,13 +143,13 @@ static int load_living(const struct object *object, struct dfw_living *living)
 	return r < 0 ? r : loaded;
 }
 
-static int sweep_port_beside(const struct dfw_living *living, const struct port *port)
+static int sweep_vport_beside(const struct dfw_living *living, const struct vport *vport)
 {
 	uint8_t packet[64] = {}; /* an Ethernet frame at least */
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
 		    .repeat = 1);
 
-	memcpy(packet, &port->slot, sizeof(port->slot));
+	memcpy(packet, &vport->slot, sizeof(vport->slot));
 	return bpf_prog_test_run_opts(bpf_program__fd(living->progs.dfw_living), &options);
 }
 
@@ -158,10 +158,10 @@ int beside_sweep(struct events *events)
 	_cleanup_living_ struct dfw_living *living = dfw_living__open();
 	int r = living ? load_living(events->object, living) : -errno;
 
-	for (size_t i = 0; i < events->ports->nr && r == 0; i++) {
-		if (!(events->ports->list[i]->config.flags & DFW_PORT_CANDIDATE))
+	for (size_t i = 0; i < events->vports->nr && r == 0; i++) {
+		if (!(events->vports->list[i]->config.flags & DFW_VPORT_CANDIDATE))
 			continue;
-		r = sweep_port_beside(living, events->ports->list[i]);
+		r = sweep_vport_beside(living, events->vports->list[i]);
 		events_consume(events);
 	}
 	return r < 0 ? fail_errno(r, "cannot check the existing flows against the staged policy")

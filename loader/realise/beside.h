@@ -22,7 +22,7 @@ struct realised;
 /* Installs the candidate in place of any former one. `of_slot` has each vport's compiled rules, or
  * NULL. After an error, which is logged, the former candidate stays. */
 int beside_put(struct realised *realised, const struct compiled *compiled,
-	       const struct compiled_vport *const of_slot[DFW_MAX_PORTS]);
+	       const struct compiled_vport *const of_slot[DFW_MAX_VPORTS]);
 /* Stops checking packets against the candidate. */
 int beside_end(struct realised *realised);
 

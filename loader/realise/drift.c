@@ -22,20 +22,20 @@ struct drift {
 	bool tables_differ;
 };
 
-static void add_drift(const struct drift *drift, const struct port *port, const char *what)
+static void add_drift(const struct drift *drift, const struct vport *vport, const char *what)
 {
 	json_array_append_new(drift->drifted,
-			      json_pack("{s:s, s:s}", "vport", port->spec->name, "what", what));
+			      json_pack("{s:s, s:s}", "vport", vport->spec->name, "what", what));
 }
 
 /* Reads the kernel's map, not our copy. */
-static int read_port_config(const struct drift *drift, const struct port *port,
-			    struct dfw_port_config *config)
+static int read_vport_config(const struct drift *drift, const struct vport *vport,
+			     struct dfw_vport_config *config)
 {
 	const struct realised *realised = drift->realised;
 	const uint32_t zero = 0;
 	_cleanup_close_ int map = map_open_inner(realised->object->configs.fd,
-						 bank_index(port->slot, realised->revision.bank));
+						 bank_index(vport->slot, realised->revision.bank));
 
 	return map < 0 ? map : map_get(map, &zero, config);
 }
@@ -51,9 +51,9 @@ static int compare_hashes(struct drift *drift, int r, uint64_t found, uint64_t w
 	return 0;
 }
 
-static int compare_port_rules(struct drift *drift, const struct port *port,
-			      const struct dfw_port_config *config,
-			      const struct compiled_vport *wanted)
+static int compare_vport_rules(struct drift *drift, const struct vport *vport,
+			       const struct dfw_vport_config *config,
+			       const struct compiled_vport *wanted)
 {
 	const struct compiled *compiled = revision_tables(drift->revision);
 	bool differ = false;
@@ -69,14 +69,14 @@ static int compare_port_rules(struct drift *drift, const struct port *port,
 			&differ);
 	}
 	if (differ)
-		add_drift(drift, port, "the rules differ");
+		add_drift(drift, vport, "the rules differ");
 	return r;
 }
 
 /* Packets are really looked up in the rows. Their layout is known only for the live tables. */
-static int compare_port_rows(struct drift *drift, const struct port *port,
-			     const struct dfw_port_config *config,
-			     const struct compiled_vport *wanted)
+static int compare_vport_rows(struct drift *drift, const struct vport *vport,
+			      const struct dfw_vport_config *config,
+			      const struct compiled_vport *wanted)
 {
 	const struct live *live = &drift->realised->live;
 	bool differ = false;
@@ -92,9 +92,9 @@ static int compare_port_rows(struct drift *drift, const struct port *port,
 				   &differ);
 	}
 	if (differ)
-		add_drift(drift, port, "the rows of its rules differ");
+		add_drift(drift, vport, "the rows of its rules differ");
 	if (drift->tables_differ)
-		add_drift(drift, port, "the classes of addresses or services differ");
+		add_drift(drift, vport, "the classes of addresses or services differ");
 	return r;
 }
 
@@ -109,34 +109,34 @@ static int compare_tables(struct drift *drift)
 			      &drift->tables_differ);
 }
 
-static int compare_port(struct drift *drift, size_t i)
+static int compare_vport(struct drift *drift, size_t i)
 {
 	const struct revision *revision = drift->revision;
-	const struct port *port = revision->wanted[i].port;
-	const struct compiled_vport *wanted = revision->of_port[i];
-	struct dfw_port_config config;
-	int r = read_port_config(drift, port, &config);
+	const struct vport *vport = revision->wanted[i].vport;
+	const struct compiled_vport *wanted = revision->of_vport[i];
+	struct dfw_vport_config config;
+	int r = read_vport_config(drift, vport, &config);
 	struct view_vport view;
 
 	if (r == -ENOENT) {
-		add_drift(drift, port, "it is not in the kernel");
+		add_drift(drift, vport, "it is not in the kernel");
 		return 0;
 	}
 	if (r < 0)
 		return r;
-	if (port->ifindex &&
-	    (view_vport(drift->realised->instance->name, port->spec->name, &view) < 0 ||
+	if (vport->ifindex &&
+	    (view_vport(drift->realised->instance->name, vport->spec->name, &view) < 0 ||
 	     !view.enforcing))
-		add_drift(drift, port, "its device is not enforced");
-	if (!wanted != !(config.flags & DFW_PORT_READY)) {
-		add_drift(drift, port,
+		add_drift(drift, vport, "its device is not enforced");
+	if (!wanted != !(config.flags & DFW_VPORT_READY)) {
+		add_drift(drift, vport,
 			  wanted ? "it has no rules" : "it has rules that belong to no policy");
 		return 0;
 	}
 	if (!wanted)
 		return 0;
-	r = compare_port_rules(drift, port, &config, wanted);
-	return r == 0 && revision->in_place ? compare_port_rows(drift, port, &config, wanted) : r;
+	r = compare_vport_rules(drift, vport, &config, wanted);
+	return r == 0 && revision->in_place ? compare_vport_rows(drift, vport, &config, wanted) : r;
 }
 
 static json_t *drift_result_json(const struct drift *drift, size_t nr)
@@ -159,8 +159,8 @@ int drift_check(struct realised *realised, json_t **result)
 	struct drift drift = {.realised = realised, .drifted = drifted};
 	struct policy_errors errors = {};
 	size_t nr, index;
-	struct wanted_port *wanted =
-		wanted_list(realised->ports->list, realised->ports->nr, NULL, NULL, &nr, &index);
+	struct wanted_vport *wanted =
+		wanted_list(realised->vports->list, realised->vports->nr, NULL, NULL, &nr, &index);
 	int r = revision_prepare(realised, realised->policy, realised->revision.generation, wanted,
 				 nr, &revision, &errors);
 
@@ -169,7 +169,7 @@ int drift_check(struct realised *realised, json_t **result)
 	if (r == 0 && revision->in_place)
 		r = compare_tables(&drift);
 	for (size_t i = 0; i < nr && r == 0; i++)
-		r = compare_port(&drift, i);
+		r = compare_vport(&drift, i);
 	if (r < 0)
 		return fail_errno(r, "cannot compare the kernel with the policy");
 	*result = drift_result_json(&drift, nr);

@@ -33,7 +33,7 @@ static int copy_total(const void *rule, const void *total, void *to)
 
 /* Builds a larger rule_totals with the totals of the vport's current and previous rules. Totals of
  * older rules are dropped, so that the map stays bounded. */
-static int remake_totals(const struct object *object, const struct port *port, int former,
+static int remake_totals(const struct object *object, const struct vport *vport, int former,
 			 const struct dfw_rule_total_key *rules, uint32_t hits_count)
 {
 	_cleanup_close_ int new = -1;
@@ -45,16 +45,16 @@ static int remake_totals(const struct object *object, const struct port *port, i
 	if (r < 0)
 		return r;
 	new = object_make_map(object, &object->rule_totals, "rule_totals",
-			      2 * (hits_count + port->config.hits_count) +
+			      2 * (hits_count + vport->config.hits_count) +
 				      (keeps ? 2 * info.max_entries : info.max_entries / 2));
 	if (new < 0)
 		return new;
 	r = keeps ? map_each(former, copy_total, &new) : 0;
 	if (r < 0)
 		return r;
-	for (uint32_t i = 0; i < hits_count + port->config.hits_count; i++) {
+	for (uint32_t i = 0; i < hits_count + vport->config.hits_count; i++) {
 		const struct dfw_rule_total_key *rule =
-			i < hits_count ? &rules[i] : &port->rules[i - hits_count];
+			i < hits_count ? &rules[i] : &vport->rules[i - hits_count];
 		struct dfw_rule_hits total;
 
 		if (map_get(former, rule, &total) < 0)
@@ -64,7 +64,7 @@ static int remake_totals(const struct object *object, const struct port *port, i
 			return r;
 	}
 	r = pin_replace(new,
-			pin_vport_path(object->instance, port->spec->name, "rule_totals", path));
+			pin_vport_path(object->instance, vport->spec->name, "rule_totals", path));
 	return r < 0 ? r : TAKE_FD(new);
 }
 
@@ -82,7 +82,7 @@ static int fold_rule(int totals, const struct dfw_rule_total_key *rule,
 	return map_put(totals, rule, &total);
 }
 
-static int fold_all(const struct object *object, const struct port *port, int *totals,
+static int fold_all(const struct object *object, const struct vport *vport, int *totals,
 		    const struct dfw_rule_hits *hits, const struct dfw_rule_total_key *rules,
 		    uint32_t hits_count)
 {
@@ -94,7 +94,7 @@ static int fold_all(const struct object *object, const struct port *port, int *t
 							 : 0;
 
 		if (r == -E2BIG && !remade) {
-			int new = remake_totals(object, port, *totals, rules, hits_count);
+			int new = remake_totals(object, vport, *totals, rules, hits_count);
 
 			if (new < 0)
 				return new;
@@ -127,10 +127,10 @@ static int sum_cpus(int hits, uint32_t hits_count, struct dfw_rule_hits **sums)
 	return 0;
 }
 
-int hits_fold(const struct object *object, const struct port *port, int former_hits,
+int hits_fold(const struct object *object, const struct vport *vport, int former_hits,
 	      const struct dfw_rule_total_key *rules, uint32_t hits_count)
 {
-	_cleanup_close_ int totals = port_open_map(object, port, "rule_totals");
+	_cleanup_close_ int totals = vport_open_map(object, vport, "rule_totals");
 	_cleanup_free_ struct dfw_rule_hits *sums = NULL;
 	int r;
 
@@ -138,8 +138,8 @@ int hits_fold(const struct object *object, const struct port *port, int former_h
 		return 0;
 	r = totals < 0 ? totals : sum_cpus(former_hits, hits_count, &sums);
 	if (r == 0)
-		r = fold_all(object, port, &totals, sums, rules, hits_count);
+		r = fold_all(object, vport, &totals, sums, rules, hits_count);
 	return r < 0 ? fail_errno(r, "vport %s: the hits of its former rules are lost",
-				  port->spec->name)
+				  vport->spec->name)
 		     : 0;
 }

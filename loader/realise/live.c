@@ -305,11 +305,11 @@ int live_change_members(struct live *live, const struct object *object,
 	return finish(live, object, &changes, r, changed);
 }
 
-int live_change_ports(struct live *live, const struct object *object,
-		      const struct policy_vport *ports, size_t nr, bool *changed)
+int live_change_vports(struct live *live, const struct object *object,
+		       const struct policy_vport *vports, size_t nr, bool *changed)
 {
 	struct compiled_changes changes;
-	int r = compiled_change_vports(live->compiled, ports, nr, &changes);
+	int r = compiled_change_vports(live->compiled, vports, nr, &changes);
 
 	return finish(live, object, &changes, r, changed);
 }

@@ -45,8 +45,8 @@ uint32_t *live_rulesets(const struct live *live);
  * written, so flows must be decided again. */
 int live_change_members(struct live *live, const struct object *object,
 			const struct policy_member *members, size_t nr, bool in, bool *changed);
-int live_change_ports(struct live *live, const struct object *object,
-		      const struct policy_vport *ports, size_t nr, bool *changed);
+int live_change_vports(struct live *live, const struct object *object,
+		       const struct policy_vport *vports, size_t nr, bool *changed);
 int live_add_vport(struct live *live, const struct object *object, const struct policy_vport *vport,
 		   const struct compiled_vport *fit);
 

@@ -8,7 +8,7 @@
 #include "live.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/group_list.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/wanted.h"
 #include "log.h"
 #include "realise.h"
@@ -26,9 +26,9 @@ static void took(uint64_t *us, uint64_t *since)
 
 /* ---- Prepare --------------------------------------------------------------------------------- */
 
-static bool takes_part(const struct wanted_port *wanted)
+static bool takes_part(const struct wanted_vport *wanted)
 {
-	return !wanted->port || !wanted->port->left_out;
+	return !wanted->vport || !wanted->vport->left_out;
 }
 
 static bool within_prefix(const struct policy_prefix *prefix, const struct dfw_addr *address)
@@ -40,14 +40,14 @@ static bool within_prefix(const struct policy_prefix *prefix, const struct dfw_a
 }
 
 /* Whether an address or a prefix of the vport overlaps this prefix. */
-static bool reaches_into(const struct policy_vport *port, const struct policy_prefix *prefix)
+static bool reaches_into(const struct policy_vport *vport, const struct policy_prefix *prefix)
 {
-	for (size_t i = 0; i < port->nr_addresses; i++)
-		if (within_prefix(prefix, &port->addresses[i]))
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (within_prefix(prefix, &vport->addresses[i]))
 			return true;
-	for (size_t i = 0; i < port->nr_prefixes; i++)
-		if (within_prefix(prefix, &port->prefixes[i].address) ||
-		    within_prefix(&port->prefixes[i], &prefix->address))
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (within_prefix(prefix, &vport->prefixes[i].address) ||
+		    within_prefix(&vport->prefixes[i], &prefix->address))
 			return true;
 	return false;
 }
@@ -55,8 +55,8 @@ static bool reaches_into(const struct policy_vport *port, const struct policy_pr
 static bool prefix_is_alone(const struct revision *revision, size_t index,
 			    const struct policy_prefix *prefix)
 {
-	for (size_t i = 0; i < revision->nr_ports; i++)
-		if (i != index && reaches_into(&revision->ports[i], prefix))
+	for (size_t i = 0; i < revision->nr_vports; i++)
+		if (i != index && reaches_into(&revision->vports[i], prefix))
 			return false;
 	return true;
 }
@@ -65,29 +65,29 @@ static bool prefix_is_alone(const struct revision *revision, size_t index,
  * the vports' lists. `kept` must have space for all prefixes. */
 static void settle_prefixes(struct revision *revision, struct policy_prefix *kept)
 {
-	_cleanup_free_ size_t *nr = calloc(revision->nr_ports + 1, sizeof(*nr));
+	_cleanup_free_ size_t *nr = calloc(revision->nr_vports + 1, sizeof(*nr));
 	struct policy_prefix *next = kept;
 
-	for (size_t i = 0; i < revision->nr_ports; i++) {
-		const struct policy_vport *port = &revision->ports[i];
+	for (size_t i = 0; i < revision->nr_vports; i++) {
+		const struct policy_vport *vport = &revision->vports[i];
 
-		for (size_t k = 0; k < port->nr_prefixes && nr; k++)
-			if (port->prefixes[k].bits == DFW_ADDR_BITS ||
-			    prefix_is_alone(revision, i, &port->prefixes[k])) {
-				*next++ = port->prefixes[k];
+		for (size_t k = 0; k < vport->nr_prefixes && nr; k++)
+			if (vport->prefixes[k].bits == DFW_ADDR_BITS ||
+			    prefix_is_alone(revision, i, &vport->prefixes[k])) {
+				*next++ = vport->prefixes[k];
 				nr[i]++;
 			}
 	}
-	for (size_t i = 0; i < revision->nr_ports; kept += nr ? nr[i] : 0, i++) {
-		revision->ports[i].prefixes = kept;
-		revision->ports[i].nr_prefixes = nr ? nr[i] : 0;
+	for (size_t i = 0; i < revision->nr_vports; kept += nr ? nr[i] : 0, i++) {
+		revision->vports[i].prefixes = kept;
+		revision->vports[i].nr_prefixes = nr ? nr[i] : 0;
 	}
 }
 
 static void find_reserved(struct revision *revision)
 {
-	for (size_t i = 0; i < revision->nr_ports && !revision->reserved; i++)
-		revision->reserved = vport_has_reserved(&revision->ports[i]);
+	for (size_t i = 0; i < revision->nr_vports && !revision->reserved; i++)
+		revision->reserved = vport_has_reserved(&revision->vports[i]);
 }
 
 static size_t count_prefixes(const struct revision *revision)
@@ -102,33 +102,34 @@ static size_t count_prefixes(const struct revision *revision)
 }
 
 /* One allocation holds the local vports, then other hosts' vports, then all prefixes. */
-static int list_revision_ports(struct revision *revision)
+static int list_revision_vports(struct revision *revision)
 {
 	size_t room = revision->nr + revision->realised->remote.nr + 1;
 	size_t nr_prefixes = count_prefixes(revision);
 	int r;
 
-	revision->ports = calloc(1, room * sizeof(*revision->ports) +
-					    nr_prefixes * sizeof(struct policy_prefix));
+	revision->vports = calloc(1, room * sizeof(*revision->vports) +
+					     nr_prefixes * sizeof(struct policy_prefix));
 	revision->wanted_of = calloc(room, sizeof(*revision->wanted_of));
-	if (!revision->ports || !revision->wanted_of)
+	if (!revision->vports || !revision->wanted_of)
 		return -ENOMEM;
 	for (size_t i = 0; i < revision->nr; i++) {
 		const struct vport_spec *spec = revision->wanted[i].spec;
 
 		if (!takes_part(&revision->wanted[i]))
 			continue;
-		revision->wanted_of[revision->nr_ports] = i;
-		revision->ports[revision->nr_ports++] = vport_of_spec(spec);
+		revision->wanted_of[revision->nr_vports] = i;
+		revision->vports[revision->nr_vports++] = vport_of_spec(spec);
 	}
-	r = remote_ports_append(&revision->realised->remote, revision->ports, &revision->nr_ports);
+	r = remote_vports_append(&revision->realised->remote, revision->vports,
+				 &revision->nr_vports);
 	find_reserved(revision);
 	if (r == 0 && nr_prefixes)
-		settle_prefixes(revision, (struct policy_prefix *)(revision->ports + room));
+		settle_prefixes(revision, (struct policy_prefix *)(revision->vports + room));
 	return r;
 }
 
-int realised_ports(struct realised *realised, struct policy_vport **ports, size_t *nr)
+int realised_vports(struct realised *realised, struct policy_vport **vports, size_t *nr)
 {
 	_cleanup_revision_ struct revision *all = calloc(1, sizeof(*all));
 	size_t index;
@@ -137,20 +138,20 @@ int realised_ports(struct realised *realised, struct policy_vport **ports, size_
 	if (!all)
 		return -ENOMEM;
 	all->realised = realised;
-	all->wanted = wanted_list(realised->ports->list, realised->ports->nr, NULL, NULL, &all->nr,
-				  &index);
-	r = all->wanted ? list_revision_ports(all) : -ENOMEM;
+	all->wanted = wanted_list(realised->vports->list, realised->vports->nr, NULL, NULL,
+				  &all->nr, &index);
+	r = all->wanted ? list_revision_vports(all) : -ENOMEM;
 	if (r < 0)
 		return r;
-	*ports = TAKE_PTR(all->ports);
-	*nr = all->nr_ports;
+	*vports = TAKE_PTR(all->vports);
+	*nr = all->nr_vports;
 	return 0;
 }
 
-static void note_ports(struct revision *revision, const struct compiled_vport *ports, size_t nr)
+static void note_vports(struct revision *revision, const struct compiled_vport *vports, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
-		revision->of_port[revision->wanted_of[ports[i].vport]] = &ports[i];
+		revision->of_vport[revision->wanted_of[vports[i].vport]] = &vports[i];
 }
 
 static int compile_revision(struct revision *revision, struct policy_errors *errors)
@@ -162,10 +163,10 @@ static int compile_revision(struct revision *revision, struct policy_errors *err
 			       revision->policy, &members, &nr_members);
 
 	if (r == 0)
-		r = policy_compile_with(revision->policy, revision->ports, revision->nr_ports,
+		r = policy_compile_with(revision->policy, revision->vports, revision->nr_vports,
 					members, nr_members, &revision->compiled, errors);
 	if (r == 0)
-		note_ports(revision, revision->compiled->vports, revision->compiled->nr_vports);
+		note_vports(revision, revision->compiled->vports, revision->compiled->nr_vports);
 	took(&revision->took.compile_us, &since);
 	return r;
 }
@@ -180,12 +181,12 @@ static int fit(struct revision *revision)
 	if (!realised->live.compiled || revision->policy != realised->policy ||
 	    revision->generation != realised->revision.generation)
 		return -ENOTSUP;
-	r = compiled_fit_vports(realised->live.compiled, revision->ports, revision->nr_ports,
+	r = compiled_fit_vports(realised->live.compiled, revision->vports, revision->nr_vports,
 				&revision->fit, &nr);
 	if (r < 0)
 		return r;
 	revision->in_place = true;
-	note_ports(revision, revision->fit, nr);
+	note_vports(revision, revision->fit, nr);
 	return 0;
 }
 
@@ -196,7 +197,7 @@ static int prepare_revision(struct revision *revision, struct policy_errors *err
 	*errors = (struct policy_errors){};
 	if (!revision->policy)
 		return 0;
-	r = list_revision_ports(revision);
+	r = list_revision_vports(revision);
 	if (r == 0)
 		r = fit(revision);
 	if (r == -ENOTSUP)
@@ -205,7 +206,7 @@ static int prepare_revision(struct revision *revision, struct policy_errors *err
 }
 
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
-		     struct wanted_port *wanted, size_t nr, struct revision **revision,
+		     struct wanted_vport *wanted, size_t nr, struct revision **revision,
 		     struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *new = calloc(1, sizeof(*new));
@@ -220,9 +221,9 @@ int revision_prepare(struct realised *realised, const struct policy *policy, uin
 	new->generation = generation;
 	new->wanted = wanted;
 	new->nr = nr;
-	new->of_port = calloc(nr + 1, sizeof(*new->of_port));
+	new->of_vport = calloc(nr + 1, sizeof(*new->of_vport));
 	new->staged = calloc(nr + 1, sizeof(*new->staged));
-	if (!new->of_port || !new->staged)
+	if (!new->of_vport || !new->staged)
 		return fail_errno(-ENOMEM, "cannot prepare a revision");
 	r = prepare_revision(new, errors);
 	if (r < 0)
@@ -235,14 +236,14 @@ int revision_prepare(struct realised *realised, const struct policy *policy, uin
 
 /* Revision numbers wrap after 65535. A flow that was idle for so long must not mistake its old
  * verdict for a current one, so all flows forget their verdicts. */
-static int forget_verdicts(const struct ports *ports)
+static int forget_verdicts(const struct vports *vports)
 {
-	for (size_t i = 0; i < ports->nr; i++) {
-		int r = object_sweep(ports->object, ports->list[i]->slot, DFW_SWEEP_STALE);
+	for (size_t i = 0; i < vports->nr; i++) {
+		int r = object_sweep(vports->object, vports->list[i]->slot, DFW_SWEEP_STALE);
 
 		if (r < 0)
 			return fail_errno(r, "vport %s: cannot mark its flows stale",
-					  ports->list[i]->spec->name);
+					  vports->list[i]->spec->name);
 	}
 	return 0;
 }
@@ -257,7 +258,7 @@ static int activate(struct realised *realised, uint32_t generation, uint16_t ban
 
 	if (!next.revision) {
 		next.revision = 1;
-		r = forget_verdicts(realised->ports);
+		r = forget_verdicts(realised->vports);
 	}
 	if (r < 0)
 		return r;
@@ -288,25 +289,26 @@ int revision_bump(struct realised *realised)
 
 /* ---- After the flip -------------------------------------------------------------------------- */
 
-static void settle_port(struct realised *realised, struct port *port, struct staged_port *staged)
+static void settle_vport(struct realised *realised, struct vport *vport,
+			 struct staged_vport *staged)
 {
-	struct port former = *port;
+	struct vport former = *vport;
 
-	port->same_banks = staged->same_config && staged->same_rules;
-	port->config = staged->config;
-	port->rules = TAKE_PTR(staged->rules);
+	vport->same_banks = staged->same_config && staged->same_rules;
+	vport->config = staged->config;
+	vport->rules = TAKE_PTR(staged->rules);
 	if (!staged->same_rules) {
 		_cleanup_close_ int hits =
 			map_open_inner(realised->object->hits.fd,
-				       bank_index(port->slot, !realised->revision.bank));
+				       bank_index(vport->slot, !realised->revision.bank));
 
 		if (hits >= 0 && former.rules)
-			hits_fold(realised->object, port, hits, former.rules,
+			hits_fold(realised->object, vport, hits, former.rules,
 				  former.config.hits_count);
 	}
 	free(former.rules);
 	if (!staged->same_config || !staged->same_rules)
-		port_pin_bank(realised->object, port, realised->revision.bank);
+		vport_pin_bank(realised->object, vport, realised->revision.bank);
 }
 
 static bool counts_move(const struct revision *revision)
@@ -325,32 +327,32 @@ static void settle(struct revision *revision)
 	if (counts_move(revision))
 		realised->unwatched = object_grace_period(realised->object) == 0;
 	for (size_t i = 0; i < revision->nr; i++)
-		settle_port(realised, revision->wanted[i].port, &revision->staged[i]);
+		settle_vport(realised, revision->wanted[i].vport, &revision->staged[i]);
 	if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
 }
 
 static void take_specs(struct revision *revision)
 {
-	revision->realised->ports->news.vports = true;
+	revision->realised->vports->news.vports = true;
 	for (size_t i = 0; i < revision->nr; i++) {
-		struct wanted_port *wanted = &revision->wanted[i];
+		struct wanted_vport *wanted = &revision->wanted[i];
 
 		if (!wanted->next)
 			continue;
-		spec_free(wanted->port->spec);
-		wanted->port->spec = TAKE_PTR(wanted->next);
-		ports_reindex(revision->realised->ports, wanted->port);
+		spec_free(wanted->vport->spec);
+		wanted->vport->spec = TAKE_PTR(wanted->next);
+		vports_reindex(revision->realised->vports, wanted->vport);
 	}
 }
 
 /* ---- Commit ---------------------------------------------------------------------------------- */
 
-static int resize_ports(struct revision *revision)
+static int resize_vports(struct revision *revision)
 {
 	for (size_t i = 0; i < revision->nr; i++) {
-		int r = port_resize(revision->realised->object, revision->wanted[i].port,
-				    revision_profile(revision, i));
+		int r = vport_resize(revision->realised->object, revision->wanted[i].vport,
+				     revision_profile(revision, i));
 
 		if (r < 0)
 			return r;
@@ -369,10 +371,10 @@ static void undo(struct revision *revision)
 static int stage_in_kernel(struct revision *revision)
 {
 	uint64_t since = monotonic_ns();
-	int r = resize_ports(revision);
+	int r = resize_vports(revision);
 
 	if (r == 0)
-		r = stage_ports(revision);
+		r = stage_vports(revision);
 	took(&revision->took.make_us, &since);
 	if (r == 0) {
 		r = outer_batch_put(&revision->batch);
@@ -431,8 +433,8 @@ static int commit_in_place(struct revision *revision)
 	if (r == 0 && revision->changed)
 		r = stage_in_kernel(revision);
 	if (r == 0)
-		r = live_change_ports(&realised->live, realised->object, revision->ports,
-				      revision->nr_ports, &changed);
+		r = live_change_vports(&realised->live, realised->object, revision->vports,
+				       revision->nr_vports, &changed);
 	if (r < 0)
 		return r;
 	r = revision->changed ? flip_revision(revision) : changed ? revision_bump(realised) : 0;
@@ -454,8 +456,8 @@ static int compile_after_all(struct revision *revision)
 
 	for (size_t i = 0; i < revision->nr; i++) {
 		free(revision->staged[i].rules);
-		revision->staged[i] = (struct staged_port){};
-		revision->of_port[i] = NULL;
+		revision->staged[i] = (struct staged_vport){};
+		revision->of_vport[i] = NULL;
 	}
 	free(revision->rulesets);
 	revision->rulesets = NULL;

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "loader/kernel/port.h"
+#include "loader/kernel/vport_maps.h"
 #include "loader/state/wanted.h"
 #include "policy/policy.h"
 #include "util.h"
@@ -50,13 +50,13 @@ static inline void revision_cleanup(struct revision **revision)
 /* If `policy` is NULL, every vport denies. `wanted` is malloc'd and sorted by name; the call takes
  * ownership. -EINVAL: *errors is filled. */
 int revision_prepare(struct realised *realised, const struct policy *policy, uint32_t generation,
-		     struct wanted_port *wanted, size_t nr, struct revision **revision,
+		     struct wanted_vport *wanted, size_t nr, struct revision **revision,
 		     struct policy_errors *errors);
 
 /* The profile of wanted[index]. */
 const struct dfw_profile *revision_profile(const struct revision *revision, size_t index);
 /* Sets the vport of wanted[index], if it was created after revision_prepare. */
-void revision_set_port(struct revision *revision, size_t index, struct port *port);
+void revision_set_vport(struct revision *revision, size_t index, struct vport *vport);
 const struct took *revision_took(const struct revision *revision);
 /* Counts the rules of all vports in both directions, without the defaults. */
 size_t revision_rules(const struct revision *revision);
@@ -71,6 +71,6 @@ int realise_tidy(struct realised *realised);
 
 /* Lists the policy's vports, local ones first. The caller frees the list, but not the names and
  * tags in it. */
-int realised_ports(struct realised *realised, struct policy_vport **ports, size_t *nr);
+int realised_vports(struct realised *realised, struct policy_vport **vports, size_t *nr);
 
 #endif

@@ -6,14 +6,14 @@
 #include "live.h"
 #include "loader/state/events.h"
 #include "loader/state/policy_store.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/remote_list.h"
 
 /* The state in force: the active revision in the kernel, and its inputs. */
 struct realised {
 	const struct instance *instance;
 	const struct object *object;
-	struct ports *ports;
+	struct vports *vports;
 	struct events *events;
 	const struct policy_store *store;
 
@@ -32,7 +32,7 @@ struct realised {
 	} changes;
 	struct group_members members;	       /* added to groups at run time */
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */
-	struct remote_ports remote;
+	struct remote_vports remote;
 };
 
 #endif

@@ -18,10 +18,10 @@ void revision_free(struct revision *revision)
 		row_maps_close(&revision->maps[i]);
 	outer_batch_clear(&revision->batch);
 	compiled_free(revision->compiled);
-	free(revision->ports);
+	free(revision->vports);
 	free(revision->wanted_of);
 	free(revision->fit);
-	free(revision->of_port);
+	free(revision->of_vport);
 	free(revision->staged);
 	wanted_free(revision->wanted, revision->nr);
 	free(revision->rulesets);
@@ -36,12 +36,12 @@ const struct compiled *revision_tables(const struct revision *revision)
 
 const struct dfw_profile *revision_profile(const struct revision *revision, size_t index)
 {
-	return revision->of_port[index] ? &revision->of_port[index]->profile : profile_default();
+	return revision->of_vport[index] ? &revision->of_vport[index]->profile : profile_default();
 }
 
-void revision_set_port(struct revision *revision, size_t index, struct port *port)
+void revision_set_vport(struct revision *revision, size_t index, struct vport *vport)
 {
-	revision->wanted[index].port = port;
+	revision->wanted[index].vport = vport;
 }
 
 const struct took *revision_took(const struct revision *revision)
@@ -54,10 +54,10 @@ size_t revision_rules(const struct revision *revision)
 	size_t rules = 0;
 
 	for (size_t i = 0; i < revision->nr; i++)
-		for (int direction = 0; revision->of_port[i] && direction < DFW_DIRECTIONS;
+		for (int direction = 0; revision->of_vport[i] && direction < DFW_DIRECTIONS;
 		     direction++)
 			rules += revision_tables(revision)
-					 ->rulesets[revision->of_port[i]->ruleset[direction]]
+					 ->rulesets[revision->of_vport[i]->ruleset[direction]]
 					 .header.nr_rules;
 	return rules;
 }
@@ -65,12 +65,12 @@ size_t revision_rules(const struct revision *revision)
 bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
 			 const struct policy_prefix *prefix)
 {
-	for (size_t i = 0; i < revision->nr_ports; i++) {
-		const struct policy_vport *port = &revision->ports[i];
+	for (size_t i = 0; i < revision->nr_vports; i++) {
+		const struct policy_vport *vport = &revision->vports[i];
 
-		for (size_t k = 0; strcmp(port->name, spec->name) == 0 && k < port->nr_prefixes;
+		for (size_t k = 0; strcmp(vport->name, spec->name) == 0 && k < vport->nr_prefixes;
 		     k++)
-			if (memcmp(&port->prefixes[k], prefix, sizeof(*prefix)) == 0)
+			if (memcmp(&vport->prefixes[k], prefix, sizeof(*prefix)) == 0)
 				return true;
 	}
 	return false;

@@ -9,8 +9,8 @@
 /* The inside of a revision, for the files that make one: realise.c and stage.c. */
 
 /* A vport's state after the bank has flipped. */
-struct staged_port {
-	struct dfw_port_config config;
+struct staged_vport {
+	struct dfw_vport_config config;
 	struct dfw_rule_total_key *rules;
 	bool same_config; /* the active config map is reused */
 	bool same_rules;  /* the active `hits` map is reused, with its counts */
@@ -20,18 +20,18 @@ struct revision {
 	struct realised *realised;
 	const struct policy *policy; /* NULL: none */
 	uint32_t generation;
-	struct wanted_port *wanted;
+	struct wanted_vport *wanted;
 	size_t nr;
-	struct policy_vport *ports; /* the policy's vports, including other hosts' */
-	size_t nr_ports;
+	struct policy_vport *vports; /* the policy's vports, including other hosts' */
+	size_t nr_vports;
 	bool reserved;	   /* a vport has an address in 240.0.0.0/4 */
-	size_t *wanted_of; /* for each local entry of ports[], its index in wanted[] */
+	size_t *wanted_of; /* for each local entry of vports[], its index in wanted[] */
 
-	bool in_place;			       /* the active tables can be changed in place */
-	struct compiled *compiled;	       /* NULL: no policy, or in place */
-	struct compiled_vport *fit;	       /* in place: stands in for the compiler's vports */
-	const struct compiled_vport **of_port; /* indexed like wanted[]; NULL: denies */
-	struct staged_port *staged;
+	bool in_place;				/* the active tables can be changed in place */
+	struct compiled *compiled;		/* NULL: no policy, or in place */
+	struct compiled_vport *fit;		/* in place: stands in for the compiler's vports */
+	const struct compiled_vport **of_vport; /* indexed like wanted[]; NULL: denies */
+	struct staged_vport *staged;
 
 	struct index_use use; /* indices used by the active bank or by this revision */
 	uint32_t tables;
@@ -43,7 +43,7 @@ struct revision {
 	struct took took;
 };
 
-/* Returns the tables that of_port refers to. These are the active ones for a change in place, and
+/* Returns the tables that of_vport refers to. These are the active ones for a change in place, and
  * after the commit. */
 const struct compiled *revision_tables(const struct revision *revision);
 /* Whether this prefix of the vport belongs to it alone. */
@@ -67,8 +67,8 @@ int stage_fill(struct revision *revision);
 /* Like stage_fill(), for a new vport without prefixes that fits the tables in force. Adds to
  * staged->config, and allocates staged->rules. Returns 0 or -ENOMEM. */
 int stage_fill_new(const struct live *live, const struct vport_spec *spec,
-		   const struct compiled_vport *fit, struct staged_port *staged);
+		   const struct compiled_vport *fit, struct staged_vport *staged);
 /* Queues the maps that the inactive bank lacks. */
-int stage_ports(struct revision *revision);
+int stage_vports(struct revision *revision);
 
 #endif

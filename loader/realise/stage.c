@@ -41,14 +41,14 @@ static int use_rulesets(const struct object *object, struct index_use *use,
 int stage_find_use(const struct realised *realised, struct index_use *use)
 {
 	memset(use, 0, sizeof(*use));
-	for (size_t i = 0; i < realised->ports->nr; i++) {
-		const struct dfw_port_config *config = &realised->ports->list[i]->config;
+	for (size_t i = 0; i < realised->vports->nr; i++) {
+		const struct dfw_vport_config *config = &realised->vports->list[i]->config;
 		struct dfw_candidate candidate;
 		int r = 0;
 
-		if (config->flags & DFW_PORT_READY)
+		if (config->flags & DFW_VPORT_READY)
 			r = use_rulesets(realised->object, use, config->ruleset);
-		if (r == 0 && config->flags & DFW_PORT_CANDIDATE)
+		if (r == 0 && config->flags & DFW_VPORT_CANDIDATE)
 			r = map_get(realised->object->staged_rulesets, &config->slot, &candidate)
 				    ?: use_rulesets(realised->object, use, candidate.ruleset);
 		if (r < 0)
@@ -193,7 +193,7 @@ int stage_compiled(struct revision *revision)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static void fill_identity(struct dfw_port_config *config, const struct vport_spec *spec)
+static void fill_identity(struct dfw_vport_config *config, const struct vport_spec *spec)
 {
 	memcpy(config->name, spec->name, sizeof(config->name));
 	memcpy(config->uuid, spec->uuid, sizeof(config->uuid));
@@ -203,7 +203,7 @@ static void fill_identity(struct dfw_port_config *config, const struct vport_spe
 	config->nr_addresses = (uint32_t)spec->nr_addresses;
 	memcpy(config->addresses, spec->addresses, spec->nr_addresses * sizeof(spec->addresses[0]));
 	if (spec_takes_link_local(spec))
-		config->flags |= DFW_PORT_LINK_LOCAL;
+		config->flags |= DFW_VPORT_LINK_LOCAL;
 	/* `addresses` ends with the learned ones. */
 	for (size_t i = spec->nr_addresses - spec->nr_learned; i < spec->nr_addresses; i++)
 		config->address_flags[i] |= DFW_ADDRESS_LEARNED;
@@ -211,11 +211,11 @@ static void fill_identity(struct dfw_port_config *config, const struct vport_spe
 	memcpy(config->vlans, spec->vlans, spec->nr_vlans * sizeof(spec->vlans[0]));
 }
 
-static void fill_port_prefixes(const struct revision *revision, struct dfw_port_config *config,
-			       const struct vport_spec *spec)
+static void fill_vport_prefixes(const struct revision *revision, struct dfw_vport_config *config,
+				const struct vport_spec *spec)
 {
 	if (revision->reserved)
-		config->flags |= DFW_PORT_RESERVED;
+		config->flags |= DFW_VPORT_RESERVED;
 	for (size_t i = 0; i < spec->nr_prefixes; i++) {
 		const struct policy_prefix *prefix = &spec->prefixes[i];
 		uint32_t place = config->nr_addresses++;
@@ -228,63 +228,64 @@ static void fill_port_prefixes(const struct revision *revision, struct dfw_port_
 }
 
 static int fill_rules(const struct compiled *tables, const uint32_t *rulesets,
-		      const struct compiled_vport *port, struct staged_port *staged)
+		      const struct compiled_vport *vport, struct staged_vport *staged)
 {
-	struct dfw_port_config *config = &staged->config;
+	struct dfw_vport_config *config = &staged->config;
 	uint32_t next = 0;
 
-	config->flags |= DFW_PORT_READY;
+	config->flags |= DFW_VPORT_READY;
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		config->ruleset[direction] = rulesets[port->ruleset[direction]];
+		config->ruleset[direction] = rulesets[vport->ruleset[direction]];
 		config->hits_base[direction] = config->hits_count;
 		config->hits_count +=
-			tables->rulesets[port->ruleset[direction]].header.nr_rules + 1;
+			tables->rulesets[vport->ruleset[direction]].header.nr_rules + 1;
 	}
 	staged->rules = calloc(config->hits_count, sizeof(*staged->rules));
 	if (!staged->rules)
 		return -ENOMEM;
 	for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		const struct compiled_ruleset *ruleset =
-			&tables->rulesets[port->ruleset[direction]];
+			&tables->rulesets[vport->ruleset[direction]];
 
 		for (uint32_t i = 0; i <= ruleset->header.nr_rules; i++) {
 			staged->rules[next++] = (struct dfw_rule_total_key){
 				.rule = ruleset->rules[i].id, .direction = direction};
 			if (ruleset->rules[i].flags & DFW_RULE_HELPERS)
-				config->flags |= DFW_PORT_EXPECTS;
+				config->flags |= DFW_VPORT_EXPECTS;
 			if (ruleset->rules[i].flags & DFW_RULE_NAMES)
-				config->flags |= DFW_PORT_NAMES;
+				config->flags |= DFW_VPORT_NAMES;
 		}
 	}
 	return 0;
 }
 
-static int fill_port(struct revision *revision, size_t i)
+static int fill_vport(struct revision *revision, size_t i)
 {
-	const struct port *port = revision->wanted[i].port;
-	struct staged_port *staged = &revision->staged[i];
-	struct dfw_port_config *config = &staged->config;
+	const struct vport *vport = revision->wanted[i].vport;
+	struct staged_vport *staged = &revision->staged[i];
+	struct dfw_vport_config *config = &staged->config;
 	int r = 0;
 
-	config->slot = port->slot;
-	config->flags = port->config.flags & DFW_PORT_SWITCHES;
-	config->led_since_cs = port->config.led_since_cs;
+	config->slot = vport->slot;
+	config->flags = vport->config.flags & DFW_VPORT_SWITCHES;
+	config->led_since_cs = vport->config.led_since_cs;
 	config->profile = *revision_profile(revision, i);
 	fill_identity(config, revision->wanted[i].spec);
-	fill_port_prefixes(revision, config, revision->wanted[i].spec);
-	if (revision->of_port[i])
-		r = fill_rules(revision_tables(revision), revision->rulesets, revision->of_port[i],
+	fill_vport_prefixes(revision, config, revision->wanted[i].spec);
+	if (revision->of_vport[i])
+		r = fill_rules(revision_tables(revision), revision->rulesets, revision->of_vport[i],
 			       staged);
 	if (r < 0)
-		return fail_errno(r, "vport %s", port->spec->name);
+		return fail_errno(r, "vport %s", vport->spec->name);
 
-	staged->same_config = memcmp(config, &port->config, sizeof(*config)) == 0;
+	staged->same_config = memcmp(config, &vport->config, sizeof(*config)) == 0;
 	staged->same_rules =
-		port->config.hits_count == config->hits_count &&
-		memcmp(port->config.hits_base, config->hits_base, sizeof(config->hits_base)) == 0 &&
+		vport->config.hits_count == config->hits_count &&
+		memcmp(vport->config.hits_base, config->hits_base, sizeof(config->hits_base)) ==
+			0 &&
 		(config->hits_count == 0 ||
-		 (port->rules && memcmp(port->rules, staged->rules,
-					config->hits_count * sizeof(port->rules[0])) == 0));
+		 (vport->rules && memcmp(vport->rules, staged->rules,
+					 config->hits_count * sizeof(vport->rules[0])) == 0));
 	if (!staged->same_config || !staged->same_rules)
 		revision->changed = true;
 	return 0;
@@ -292,10 +293,10 @@ static int fill_port(struct revision *revision, size_t i)
 
 int stage_fill(struct revision *revision)
 {
-	revision->changed = revision->nr != revision->realised->ports->nr ||
+	revision->changed = revision->nr != revision->realised->vports->nr ||
 			    revision->generation != revision->realised->revision.generation;
 	for (size_t i = 0; i < revision->nr; i++) {
-		int r = fill_port(revision, i);
+		int r = fill_vport(revision, i);
 
 		if (r < 0)
 			return r;
@@ -304,11 +305,11 @@ int stage_fill(struct revision *revision)
 }
 
 int stage_fill_new(const struct live *live, const struct vport_spec *spec,
-		   const struct compiled_vport *fit, struct staged_port *staged)
+		   const struct compiled_vport *fit, struct staged_vport *staged)
 {
 	fill_identity(&staged->config, spec);
 	if (live->reserved)
-		staged->config.flags |= DFW_PORT_RESERVED;
+		staged->config.flags |= DFW_VPORT_RESERVED;
 	return fill_rules(live->compiled, live->rulesets, fit, staged);
 }
 
@@ -316,36 +317,36 @@ int stage_fill_new(const struct live *live, const struct vport_spec *spec,
 static int open_config(const struct revision *revision, size_t i)
 {
 	const struct realised *realised = revision->realised;
-	const struct staged_port *staged = &revision->staged[i];
+	const struct staged_vport *staged = &revision->staged[i];
 
 	if (staged->same_config)
 		return map_open_inner(realised->object->configs.fd,
 				      bank_index(staged->config.slot, realised->revision.bank));
-	return port_make_config(realised->object, &staged->config);
+	return vport_make_config(realised->object, &staged->config);
 }
 
 static int open_hits(const struct revision *revision, size_t i)
 {
 	const struct realised *realised = revision->realised;
-	const struct staged_port *staged = &revision->staged[i];
+	const struct staged_vport *staged = &revision->staged[i];
 
 	if (staged->same_rules)
 		return map_open_inner(realised->object->hits.fd,
 				      bank_index(staged->config.slot, realised->revision.bank));
-	return port_make_hits(realised->object, "hits", staged->config.hits_count);
+	return vport_make_hits(realised->object, "hits", staged->config.hits_count);
 }
 
-int stage_ports(struct revision *revision)
+int stage_vports(struct revision *revision)
 {
 	const struct object *object = revision->realised->object;
 	int r = 0;
 
 	for (size_t i = 0; i < revision->nr && r == 0; i++) {
-		const struct staged_port *staged = &revision->staged[i];
+		const struct staged_vport *staged = &revision->staged[i];
 		uint32_t key = bank_index(staged->config.slot, !revision->realised->revision.bank);
 
 		if (staged->same_config && staged->same_rules &&
-		    revision->wanted[i].port->same_banks)
+		    revision->wanted[i].vport->same_banks)
 			continue;
 		r = outer_batch_add(&revision->batch, object->configs.fd, key,
 				    open_config(revision, i));

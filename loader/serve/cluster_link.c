@@ -7,8 +7,8 @@
 #include "dfwd.h"
 #include "json.h"
 #include "loader/change/moves.h"
-#include "loader/change/remote_ports.h"
-#include "loader/state/ports.h"
+#include "loader/change/remote_vports.h"
+#include "loader/state/vports.h"
 #include "log.h"
 #include "view_pins.h"
 
@@ -55,20 +55,21 @@ static json_t *vports_json(const struct dfwd *d)
 {
 	_cleanup_json_ json_t *list = json_array();
 
-	for (size_t i = 0; i < d->ports.nr; i++) {
-		const struct port *port = d->ports.list[i];
-		json_t *json = spec_to_json(port->spec);
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		const struct vport *vport = d->vports.list[i];
+		json_t *json = spec_to_json(vport->spec);
 
-		json_object_set_new(json, "slot", json_integer(port->slot));
-		json_object_set_new(json, "maps", json_integer(port->maps));
-		json_object_set_new(json, "attached", json_boolean(port->ifindex));
-		json_object_set_new(json, "seen", json_boolean(port->seen));
-		json_object_set_new(json, "late", json_boolean(port->late));
-		json_object_set_new(json, "asks", json_boolean(port->answer_ns));
-		json_object_set_new(json, "held", json_boolean(port->config.flags & DFW_PORT_HELD));
-		json_object_set_new(json, "by_pattern", json_boolean(port->spec->pattern[0]));
+		json_object_set_new(json, "slot", json_integer(vport->slot));
+		json_object_set_new(json, "maps", json_integer(vport->maps));
+		json_object_set_new(json, "attached", json_boolean(vport->ifindex));
+		json_object_set_new(json, "seen", json_boolean(vport->seen));
+		json_object_set_new(json, "late", json_boolean(vport->late));
+		json_object_set_new(json, "asks", json_boolean(vport->answer_ns));
+		json_object_set_new(json, "held",
+				    json_boolean(vport->config.flags & DFW_VPORT_HELD));
+		json_object_set_new(json, "by_pattern", json_boolean(vport->spec->pattern[0]));
 		json_object_set_new(json, "ready",
-				    json_boolean(port->config.flags & DFW_PORT_READY));
+				    json_boolean(vport->config.flags & DFW_VPORT_READY));
 		if (json_array_append_new(list, json) < 0)
 			return NULL;
 	}
@@ -79,7 +80,7 @@ static void tell_vports(struct dfwd *d)
 {
 	_cleanup_json_ json_t *list = vports_json(d);
 
-	d->ports.news.vports = false;
+	d->vports.news.vports = false;
 	check_sent(d, list ? sync_link_send_text(&d->cluster.link,
 						 json_pack("{s:s}", "notice", "vports"), list)
 			   : -ENOMEM);
@@ -115,13 +116,13 @@ static void try_connect(struct dfwd *d)
 	watch_link(d, EPOLL_CTL_ADD, EPOLLIN);
 	log_info("connected to dfwsyncd");
 	tell_hello(d);
-	d->ports.news.vports = true;
+	d->vports.news.vports = true;
 }
 
 static bool any_is_held(const struct dfwd *d)
 {
-	for (size_t i = 0; i < d->ports.nr; i++)
-		if (d->ports.list[i]->config.flags & DFW_PORT_HELD)
+	for (size_t i = 0; i < d->vports.nr; i++)
+		if (d->vports.list[i]->config.flags & DFW_VPORT_HELD)
 			return true;
 	return false;
 }
@@ -133,17 +134,17 @@ static void save_lists(struct dfwd *d)
 {
 	struct cluster_link *cluster = &d->cluster;
 
-	if (!d->ports.news.save_vports && !d->ports.news.save_remote)
+	if (!d->vports.news.save_vports && !d->vports.news.save_remote)
 		return;
 	if (!cluster->save_ns)
 		cluster->save_ns = monotonic_ns() + SAVE_NS;
 	if (any_is_held(d) && monotonic_ns() < cluster->save_ns)
 		return;
-	if (d->ports.news.save_vports)
-		ports_save(&d->ports);
-	if (d->ports.news.save_remote)
-		remote_ports_save(&d->realised.remote, d->instance.state_dir);
-	d->ports.news.save_vports = d->ports.news.save_remote = false;
+	if (d->vports.news.save_vports)
+		vports_save(&d->vports);
+	if (d->vports.news.save_remote)
+		remote_vports_save(&d->realised.remote, d->instance.state_dir);
+	d->vports.news.save_vports = d->vports.news.save_remote = false;
 	cluster->save_ns = 0;
 }
 
@@ -151,7 +152,7 @@ void cluster_link_turn(struct dfwd *d)
 {
 	if (d->cluster.link.fd < 0 && monotonic_ns() >= d->cluster.retry_ns)
 		try_connect(d);
-	if (d->cluster.link.fd >= 0 && d->ports.news.vports)
+	if (d->cluster.link.fd >= 0 && d->vports.news.vports)
 		tell_vports(d);
 	save_lists(d);
 	if (d->cluster.link.fd >= 0 &&

@@ -12,7 +12,7 @@
 #include "flows.h"
 #include "json.h"
 #include "loader/realise/drift.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/state_file.h"
 #include "log.h"
 #include "rule_sums.h"
@@ -26,20 +26,20 @@
 
 /* ---- Rules of a vport ------------------------------------------------------------------------ */
 
-struct port_rules {
+struct vport_rules {
 	struct view_rule *list[DFW_DIRECTIONS];
 	size_t nr[DFW_DIRECTIONS];
 };
 
-static void port_rules_free(struct port_rules *rules)
+static void vport_rules_free(struct vport_rules *rules)
 {
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 		free(rules->list[direction]);
 }
 
-static int port_rules_read(const struct dfwd *d, const char *vport, struct port_rules *rules)
+static int vport_rules_read(const struct dfwd *d, const char *vport, struct vport_rules *rules)
 {
-	*rules = (struct port_rules){};
+	*rules = (struct vport_rules){};
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		struct dfw_ruleset header;
 		int r = view_rules(d->instance.name, vport, direction, &rules->list[direction],
@@ -52,7 +52,7 @@ static int port_rules_read(const struct dfwd *d, const char *vport, struct port_
 }
 
 /* "tier/name", or "#" and the id in hex when the rule is gone. */
-static void name_rule(const struct port_rules *rules, uint32_t id, char *name, size_t room)
+static void name_rule(const struct vport_rules *rules, uint32_t id, char *name, size_t room)
 {
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		for (size_t i = 0; i < rules->nr[direction]; i++) {
@@ -71,7 +71,7 @@ static void name_rule(const struct port_rules *rules, uint32_t id, char *name, s
 
 struct flow_search {
 	const struct dfwd *d;
-	struct port_rules rules;
+	struct vport_rules rules;
 	bool rules_read; /* rules are read only when the vport has a matching flow */
 	const char *vport;
 	json_t *flows;
@@ -90,7 +90,7 @@ static int add_asked_flow(const struct view_flow *flow, void *data)
 		return 1;
 	}
 	if (!search->rules_read) {
-		int r = port_rules_read(search->d, search->vport, &search->rules);
+		int r = vport_rules_read(search->d, search->vport, &search->rules);
 
 		search->rules_read = true;
 		if (r < 0)
@@ -101,16 +101,16 @@ static int add_asked_flow(const struct view_flow *flow, void *data)
 	return json_array_append_new(search->flows, json) < 0 ? -ENOMEM : 0;
 }
 
-static int search_port(const struct port *port, const struct flow_filter *filter,
-		       struct flow_search *search)
+static int search_vport(const struct vport *vport, const struct flow_filter *filter,
+			struct flow_search *search)
 {
 	int r;
 
-	search->vport = port->spec->name;
-	search->rules = (struct port_rules){};
+	search->vport = vport->spec->name;
+	search->rules = (struct vport_rules){};
 	search->rules_read = false;
 	r = view_flows(search->d->instance.name, search->vport, filter, add_asked_flow, search);
-	port_rules_free(&search->rules);
+	vport_rules_free(&search->rules);
 	return r < 0 ? fail_errno(r, "vport %s: cannot read its flows", search->vport) : 0;
 }
 
@@ -127,9 +127,9 @@ int cluster_flow_find(struct dfwd *d, const struct link_packet *packet, struct c
 	struct flow_filter filter;
 	int r = flows_read_filter(packet->json, &filter);
 
-	for (size_t i = 0; i < d->ports.nr && r == 0 && !search.more; i++)
-		if (!vport || strcmp(vport, d->ports.list[i]->spec->name) == 0)
-			r = search_port(d->ports.list[i], &filter, &search);
+	for (size_t i = 0; i < d->vports.nr && r == 0 && !search.more; i++)
+		if (!vport || strcmp(vport, d->vports.list[i]->spec->name) == 0)
+			r = search_vport(d->vports.list[i], &filter, &search);
 	if (r == 0)
 		reply->text = json_pack("{s:O, s:b}", "flows", flows, "more", search.more);
 	return r;
@@ -137,7 +137,7 @@ int cluster_flow_find(struct dfwd *d, const struct link_packet *packet, struct c
 
 int cluster_flow_kill(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
 {
-	return flows_kill_matching(&d->ports, packet->json, &reply->text);
+	return flows_kill_matching(&d->vports, packet->json, &reply->text);
 }
 
 /* ---- drops ----------------------------------------------------------------------------------- */
@@ -218,7 +218,7 @@ int cluster_counters(struct dfwd *d, const struct link_packet *packet, struct cl
 
 /* ---- rules ----------------------------------------------------------------------------------- */
 
-static json_t *rules_json(const struct dfwd *d, const struct port_rules *rules)
+static json_t *rules_json(const struct dfwd *d, const struct vport_rules *rules)
 {
 	json_t *list = json_array();
 
@@ -236,16 +236,16 @@ static json_t *rules_json(const struct dfwd *d, const struct port_rules *rules)
 	return list;
 }
 
-static int add_asked_rules(const struct dfwd *d, const struct port *port, json_t *list)
+static int add_asked_rules(const struct dfwd *d, const struct vport *vport, json_t *list)
 {
-	struct port_rules rules;
-	int r = port_rules_read(d, port->spec->name, &rules);
+	struct vport_rules rules;
+	int r = vport_rules_read(d, vport->spec->name, &rules);
 
 	if (r == 0)
-		json_array_append_new(list, json_pack("{s:s, s:o}", "vport", port->spec->name,
+		json_array_append_new(list, json_pack("{s:s, s:o}", "vport", vport->spec->name,
 						      "rules", rules_json(d, &rules)));
-	port_rules_free(&rules);
-	return r < 0 ? fail_errno(r, "vport %s: cannot read its rules", port->spec->name) : 0;
+	vport_rules_free(&rules);
+	return r < 0 ? fail_errno(r, "vport %s: cannot read its rules", vport->spec->name) : 0;
 }
 
 /* Formatting a rule is slow, so it is done once per sum, not once per vport. */
@@ -265,10 +265,10 @@ static void add_texts(const struct dfwd *d, json_t *sums)
 	}
 }
 
-static int sum_port(const struct dfwd *d, const struct port *port, json_t *sums)
+static int sum_vport(const struct dfwd *d, const struct vport *vport, json_t *sums)
 {
-	struct port_rules rules;
-	int r = port_rules_read(d, port->spec->name, &rules);
+	struct vport_rules rules;
+	int r = vport_rules_read(d, vport->spec->name, &rules);
 
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
 		for (size_t i = 0; i < rules.nr[direction]; i++) {
@@ -279,8 +279,8 @@ static int sum_port(const struct dfwd *d, const struct port *port, json_t *sums)
 				rule_sums_add(sums, rule);
 		}
 	}
-	port_rules_free(&rules);
-	return r < 0 ? fail_errno(r, "vport %s: cannot read its rules", port->spec->name) : 0;
+	vport_rules_free(&rules);
+	return r < 0 ? fail_errno(r, "vport %s: cannot read its rules", vport->spec->name) : 0;
 }
 
 /* Adds the sums in the form of one vport that has all rules. */
@@ -291,9 +291,9 @@ static int add_sums(const struct dfwd *d, const char *vport, json_t *list)
 	const char *key;
 	int r = 0;
 
-	for (size_t i = 0; i < d->ports.nr && r == 0; i++)
-		if (!vport || strcmp(vport, d->ports.list[i]->spec->name) == 0)
-			r = sum_port(d, d->ports.list[i], sums);
+	for (size_t i = 0; i < d->vports.nr && r == 0; i++)
+		if (!vport || strcmp(vport, d->vports.list[i]->spec->name) == 0)
+			r = sum_vport(d, d->vports.list[i], sums);
 	add_texts(d, sums);
 	json_object_foreach (sums, key, sum)
 		json_array_append(rules, sum);
@@ -322,9 +322,9 @@ int cluster_rules(struct dfwd *d, const struct link_packet *packet, struct clust
 	if (json_is_true(json_object_get(packet->json, "sum")))
 		r = add_sums(d, vport, reply->text);
 	else
-		for (size_t i = 0; i < d->ports.nr && r == 0; i++)
-			if (!vport || strcmp(vport, d->ports.list[i]->spec->name) == 0)
-				r = add_asked_rules(d, d->ports.list[i], reply->text);
+		for (size_t i = 0; i < d->vports.nr && r == 0; i++)
+			if (!vport || strcmp(vport, d->vports.list[i]->spec->name) == 0)
+				r = add_asked_rules(d, d->vports.list[i], reply->text);
 	if (r == 0 && !vport)
 		add_asked_history(d, reply->text);
 	return r;
@@ -336,7 +336,7 @@ int cluster_trace(struct dfwd *d, const struct link_packet *packet, struct clust
 {
 	const char *vport = json_text(packet->json, "vport");
 
-	if (vport && ports_find(&d->ports, vport))
+	if (vport && vports_find(&d->vports, vport))
 		return trace_run(&d->realised, packet->json, &reply->text);
 	reply->text = json_object();
 	return 0;

@@ -10,7 +10,7 @@
 #include "json.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
-#include "loader/change/remote_ports.h"
+#include "loader/change/remote_vports.h"
 #include "log.h"
 #include "view_pins.h"
 
@@ -94,18 +94,18 @@ static const struct request_handler {
 	int (*edit)(struct vport_editor *editor, const struct link_packet *packet,
 		    struct cluster_reply *reply);
 } requests[] = {
-	{"remote-vports", .edit = remote_ports_set},
+	{"remote-vports", .edit = remote_vports_set},
 	{"policy-check", .run = serve_cluster_check},
 	{"policy-stage", .run = serve_cluster_stage},
 	{"policy-flip", .run = run_policy_flip},
-	{"port-prepare", .edit = run_port_prepare},
-	{"port-hold", .edit = run_port_hold},
-	{"port-quiet", .edit = run_port_quiet},
-	{"port-activate", .edit = run_port_activate},
-	{"port-release", .edit = run_port_release},
-	{"port-watch", .edit = run_port_watch},
-	{"port-copied", .edit = run_port_copied},
-	{"port-maps", .edit = run_port_maps},
+	{"port-prepare", .edit = run_vport_prepare},
+	{"port-hold", .edit = run_vport_hold},
+	{"port-quiet", .edit = run_vport_quiet},
+	{"port-activate", .edit = run_vport_activate},
+	{"port-release", .edit = run_vport_release},
+	{"port-watch", .edit = run_vport_watch},
+	{"port-copied", .edit = run_vport_copied},
+	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
 	{"flow-find", .run = cluster_flow_find},
 	{"counters", .run = cluster_counters},

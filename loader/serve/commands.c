@@ -18,12 +18,12 @@
 #include "loader/change/groups.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
-#include "loader/change/remote_ports.h"
+#include "loader/change/remote_vports.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_list.h"
-#include "loader/change/vports.h"
+#include "loader/change/vport_editor.h"
 #include "loader/kernel/maps.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "loader/state/trial.h"
 #include "loader/state/uplink_list.h"
 #include "loader/state/verdict_log.h"
@@ -53,15 +53,15 @@ static int64_t ago_ms(uint64_t then_ns)
 }
 
 /* Sums the attached devices and the flows of all vports. */
-static void count_ports(const struct dfwd *d, json_int_t *attached, json_int_t *flows)
+static void count_vports(const struct dfwd *d, json_int_t *attached, json_int_t *flows)
 {
 	*attached = *flows = 0;
-	for (size_t i = 0; i < d->ports.nr; i++) {
-		struct dfw_port_state state;
+	for (size_t i = 0; i < d->vports.nr; i++) {
+		struct dfw_vport_state state;
 		const uint32_t zero = 0;
 
-		*attached += d->ports.list[i]->ifindex != 0;
-		if (map_get(d->ports.list[i]->state, &zero, &state) == 0)
+		*attached += d->vports.list[i]->ifindex != 0;
+		if (map_get(d->vports.list[i]->state, &zero, &state) == 0)
 			*flows += state.flows;
 	}
 }
@@ -71,7 +71,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 	json_int_t attached, flows;
 
 	(void)arguments;
-	count_ports(d, &attached, &flows);
+	count_vports(d, &attached, &flows);
 	reply->result = json_pack(
 		"{s:s, s:s, s:i, s:b, s:I, s:I, s:I, s:i, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
 		"s:I, s:b, s:o, s:o}",
@@ -83,43 +83,43 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 				     ? trial_seconds_left(d->policies.store.trial_ms)
 				     : 0),
 		"revision", (int)d->realised.revision.revision, "active_since_ms",
-		(json_int_t)ago_ms(d->realised.active_since_ns), "vports", (json_int_t)d->ports.nr,
+		(json_int_t)ago_ms(d->realised.active_since_ns), "vports", (json_int_t)d->vports.nr,
 		"attached", attached, "flows", flows, "events_lost", (json_int_t)d->events.losses,
 		"log_suppressed", (json_int_t)verdict_log_suppressed(), "changes_in_place",
 		(json_int_t)d->realised.changes.in_place, "changes_staged",
 		(json_int_t)d->realised.changes.staged, "changes_no_room",
 		(json_int_t)d->realised.changes.no_room, "dfwsyncd", d->cluster.link.fd >= 0,
-		"held", moves_held_json(&d->ports), "unguarded",
+		"held", moves_held_json(&d->vports), "unguarded",
 		bridge_guard_missing(&d->bridge_guard));
 	return 0;
 }
 
 /* ---- vport-* --------------------------------------------------------------------------------- */
 
-static json_t *vport_status_json(const struct port *port)
+static json_t *vport_status_json(const struct vport *vport)
 {
-	json_t *json = spec_to_json(port->spec);
+	json_t *json = spec_to_json(vport->spec);
 
-	json_object_set_new(json, "slot", json_integer(port->slot));
-	json_object_set_new(json, "ifindex", json_integer(port->ifindex));
-	json_object_set_new(json, "attached", json_boolean(port->ifindex));
-	json_object_set_new(json, "ready", json_boolean(port->config.flags & DFW_PORT_READY));
+	json_object_set_new(json, "slot", json_integer(vport->slot));
+	json_object_set_new(json, "ifindex", json_integer(vport->ifindex));
+	json_object_set_new(json, "attached", json_boolean(vport->ifindex));
+	json_object_set_new(json, "ready", json_boolean(vport->config.flags & DFW_VPORT_READY));
 	return json;
 }
 
-static int find_named_vport(struct dfwd *d, const json_t *arguments, struct port **port)
+static int find_named_vport(struct dfwd *d, const json_t *arguments, struct vport **vport)
 {
 	const char *name = json_text(arguments, "name");
 
-	*port = name ? ports_find(&d->ports, name) : NULL;
-	if (*port)
+	*vport = name ? vports_find(&d->vports, name) : NULL;
+	if (*vport)
 		return 0;
 	return fail(-EINVAL, "there is no vport \"%s\"", name ? name : "");
 }
 
-static json_t *changed_json(const struct port *port, bool changed)
+static json_t *changed_json(const struct vport *vport, bool changed)
 {
-	json_t *json = vport_status_json(port);
+	json_t *json = vport_status_json(vport);
 
 	json_object_set_new(json, "changed", json_boolean(changed));
 	return json;
@@ -133,7 +133,7 @@ static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json
 
 	if (json_is_true(json_object_get(arguments, "force")))
 		return 0;
-	r = dev && dev[0] ? device_check_guest(&d->ports, dev) : 0;
+	r = dev && dev[0] ? device_check_guest(&d->vports, dev) : 0;
 	return r == 0 && (dev || json_object_get(arguments, "macs"))
 		       ? device_check_macs(&d->enforcer, spec)
 		       : r;
@@ -142,8 +142,8 @@ static int check_guest(struct dfwd *d, const struct vport_spec *spec, const json
 static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_spec_ struct vport_spec *spec = spec_new();
-	char name[DFW_PORT_NAME_LEN];
-	const struct port *equal;
+	char name[DFW_VPORT_NAME_LEN];
+	const struct vport *equal;
 	int r;
 
 	if (!spec)
@@ -155,7 +155,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 		r = device_find(&d->enforcer, spec);
 	if (r < 0)
 		return r;
-	equal = vport_equal(&d->ports, spec);
+	equal = vport_equal(&d->vports, spec);
 	if (equal) {
 		reply->result = changed_json(equal, false);
 		return 0;
@@ -164,9 +164,9 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (r < 0)
 		return r;
 	if (json_is_true(json_object_get(arguments, "moved")))
-		r = remote_ports_adopt(&d->realised.remote, spec);
+		r = remote_vports_adopt(&d->realised.remote, spec);
 	else
-		r = remote_ports_conflict(&d->realised.remote, spec);
+		r = remote_vports_conflict(&d->realised.remote, spec);
 	if (r < 0)
 		return r;
 	if (json_object_get(arguments, "adopt"))
@@ -174,7 +174,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	strcpy(name, spec->name);
 	r = vport_add(&d->editor, &spec, &reply->errors);
 	if (r == 0)
-		reply->result = changed_json(ports_find(&d->ports, name), true);
+		reply->result = changed_json(vports_find(&d->vports, name), true);
 	return r;
 }
 
@@ -206,13 +206,13 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	char device[IF_NAMESIZE];
-	struct port *port;
-	int r = find_named_vport(d, arguments, &port);
+	struct vport *vport;
+	int r = find_named_vport(d, arguments, &vport);
 
 	if (r < 0)
 		return r;
-	strcpy(device, port->spec->dev);
-	spec = spec_copy(port->spec);
+	strcpy(device, vport->spec->dev);
+	spec = spec_copy(vport->spec);
 	if (!spec)
 		return fail_errno(-ENOMEM, "vport-set");
 	r = spec_read(spec, arguments);
@@ -220,18 +220,18 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 		r = device_find(&d->enforcer, spec);
 	if (r == 0)
 		r = forget_learned(spec, json_object_get(arguments, "forget"));
-	if (r == 0 && !json_object_get(arguments, "forget") && vport_equal(&d->ports, spec)) {
-		reply->result = changed_json(port, false);
+	if (r == 0 && !json_object_get(arguments, "forget") && vport_equal(&d->vports, spec)) {
+		reply->result = changed_json(vport, false);
 		return 0;
 	}
 	if (r == 0)
 		r = check_guest(d, spec, arguments);
 	if (r == 0)
-		r = vport_set(&d->editor, port, &spec, &reply->errors);
+		r = vport_set(&d->editor, vport, &spec, &reply->errors);
 	if (r < 0)
 		return r;
-	reply->result = changed_json(port, true);
-	if (strcmp(device, port->spec->dev) != 0 && device_is_open(&d->bridge_guard, device))
+	reply->result = changed_json(vport, true);
+	if (strcmp(device, vport->spec->dev) != 0 && device_is_open(&d->bridge_guard, device))
 		json_object_set_new(reply->result, "opened", json_string(device));
 	return r;
 }
@@ -239,16 +239,16 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	char device[IF_NAMESIZE] = "";
-	struct port *port;
-	int r = find_named_vport(d, arguments, &port);
+	struct vport *vport;
+	int r = find_named_vport(d, arguments, &vport);
 
 	if (r == 0)
-		r = vport_must_be_ours(&d->instance, port);
+		r = vport_must_be_ours(&d->instance, vport);
 	if (r < 0)
 		return r;
-	if (port->ifindex)
-		strcpy(device, port->spec->dev);
-	r = remote_ports_end(&d->editor, port, &reply->errors);
+	if (vport->ifindex)
+		strcpy(device, vport->spec->dev);
+	r = remote_vports_end(&d->editor, vport, &reply->errors);
 	if (r == 0)
 		reply->result = json_pack("{s:s?, s:b}", "device", device[0] ? device : NULL,
 					  "open", device_is_open(&d->bridge_guard, device));
@@ -521,30 +521,30 @@ static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct re
 	return r;
 }
 
-static json_t *policy_port_json(const struct policy_vport *port)
+static json_t *policy_vport_json(const struct policy_vport *vport)
 {
 	json_t *tags = json_object(), *addresses = json_array();
 	char text[ADDR_TEXT_LEN];
 
-	for (size_t i = 0; i < port->nr_tags; i++)
-		json_object_set_new(tags, port->tags[i].key, json_string(port->tags[i].value));
-	for (size_t i = 0; i < port->nr_addresses; i++)
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		json_object_set_new(tags, vport->tags[i].key, json_string(vport->tags[i].value));
+	for (size_t i = 0; i < vport->nr_addresses; i++)
 		json_array_append_new(addresses,
-				      json_string(addr_format(&port->addresses[i], text)));
-	return json_pack("{s:s, s:o, s:o, s:s?}", "name", port->name, "tags", tags, "ips",
-			 addresses, "profile", port->profile);
+				      json_string(addr_format(&vport->addresses[i], text)));
+	return json_pack("{s:s, s:o, s:o, s:s?}", "name", vport->name, "tags", tags, "ips",
+			 addresses, "profile", vport->profile);
 }
 
 static int serve_policy_vports(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	_cleanup_free_ struct policy_vport *ports = NULL;
+	_cleanup_free_ struct policy_vport *vports = NULL;
 	json_t *list = json_array();
 	size_t nr = 0;
-	int r = policies_ports(&d->realised, &ports, &nr);
+	int r = policies_vports(&d->realised, &vports, &nr);
 
 	(void)arguments;
 	for (size_t i = 0; i < nr && r == 0; i++)
-		if (json_array_append_new(list, policy_port_json(&ports[i])) < 0)
+		if (json_array_append_new(list, policy_vport_json(&vports[i])) < 0)
 			r = -ENOMEM;
 	reply->result = json_pack("{s:o, s:O*}", "vports", list, "management",
 				  d->instance.config.management);
@@ -605,7 +605,7 @@ static int serve_policy_rollback(struct dfwd *d, const json_t *arguments, struct
 
 static int serve_flow_kill(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	return flows_kill_matching(&d->ports, arguments, &reply->result);
+	return flows_kill_matching(&d->vports, arguments, &reply->result);
 }
 
 /* ---- trace ----------------------------------------------------------------------------------- */
@@ -620,7 +620,7 @@ static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *re
 static int serve_shutdown(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	int r = json_is_true(json_object_get(arguments, "detach"))
-			? instance_detach(&d->instance, &d->ports, &d->uplinks, d->realised.policy)
+			? instance_detach(&d->instance, &d->vports, &d->uplinks, d->realised.policy)
 			: 0;
 
 	(void)reply;

@@ -13,7 +13,7 @@
 #include "loader/change/sweep.h"
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
-#include "loader/change/vports.h"
+#include "loader/change/vport_editor.h"
 
 /* The process: all parts, the lowest first, and the loop. A single thread runs it all. The rooms
  * below this one take only parts; see docs/ARCHITECTURE.md. */
@@ -21,7 +21,7 @@ struct dfwd {
 	struct object object;
 	struct hooks hooks;
 	struct instance instance;
-	struct ports ports;
+	struct vports vports;
 	struct events events;
 	struct realised realised;
 	struct sweep sweep;

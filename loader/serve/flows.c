@@ -8,7 +8,7 @@
 #include "flow_table.h"
 #include "flows.h"
 #include "json.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "log.h"
 #include "util.h"
 #include "view_pins.h"
@@ -33,14 +33,14 @@ static int list_one(const struct view_flow *flow, void *data)
 #define KILL_TRY_AGAIN_US 200 /* doubled each time; a CPU holds a flow for one packet */
 
 /* Kills the listed flows. Flows that another CPU holds stay in the list. */
-static int kill_listed(const struct object *object, const struct port *port, struct kill_list *list,
-		       size_t *killed)
+static int kill_listed(const struct object *object, const struct vport *vport,
+		       struct kill_list *list, size_t *killed)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->nr; i++) {
 		/* The datapath does it, since it counts its flows and reports their end. */
-		int r = object_kill_flow(object, port->slot, &list->keys[i]);
+		int r = object_kill_flow(object, vport->slot, &list->keys[i]);
 
 		if (r < 0 && r != -EBUSY)
 			return r;
@@ -52,17 +52,17 @@ static int kill_listed(const struct object *object, const struct port *port, str
 	return 0;
 }
 
-int flows_kill(const struct object *object, const struct port *port,
+int flows_kill(const struct object *object, const struct vport *vport,
 	       const struct flow_filter *filter, struct kills *kills)
 {
-	const char *name = port->spec->name;
+	const char *name = vport->spec->name;
 	struct kill_list list = {};
 	int r = view_flows(object->instance, name, filter, list_one, &list);
 
 	for (int try = 0; r >= 0 && list.nr && try < KILL_TRIES; try++) {
 		if (try)
 			usleep(KILL_TRY_AGAIN_US << try);
-		r = kill_listed(object, port, &list, &kills->killed);
+		r = kill_listed(object, vport, &list, &kills->killed);
 	}
 	if (r >= 0 && list.nr) {
 		kills->busy += list.nr;
@@ -107,24 +107,24 @@ int flows_read_filter(const json_t *arguments, struct flow_filter *filter)
 	return 0;
 }
 
-static int kill_matching(const struct ports *ports, const json_t *arguments, struct kills *kills)
+static int kill_matching(const struct vports *vports, const json_t *arguments, struct kills *kills)
 {
 	const char *vport = json_text(arguments, "vport");
 	struct flow_filter filter;
 	int r = flows_read_filter(arguments, &filter);
 
-	if (r == 0 && vport && !ports_find(ports, vport))
+	if (r == 0 && vport && !vports_find(vports, vport))
 		r = fail(-EINVAL, "there is no vport \"%s\"", vport);
-	for (size_t i = 0; i < ports->nr && r == 0; i++)
-		if (!vport || strcmp(ports->list[i]->spec->name, vport) == 0)
-			r = flows_kill(ports->object, ports->list[i], &filter, kills);
+	for (size_t i = 0; i < vports->nr && r == 0; i++)
+		if (!vport || strcmp(vports->list[i]->spec->name, vport) == 0)
+			r = flows_kill(vports->object, vports->list[i], &filter, kills);
 	return r;
 }
 
-int flows_kill_matching(const struct ports *ports, const json_t *arguments, json_t **result)
+int flows_kill_matching(const struct vports *vports, const json_t *arguments, json_t **result)
 {
 	struct kills kills = {};
-	int r = kill_matching(ports, arguments, &kills);
+	int r = kill_matching(vports, arguments, &kills);
 
 	if (r == 0)
 		*result = json_pack("{s:I, s:I}", "killed", (json_int_t)kills.killed, "busy",

@@ -7,11 +7,11 @@
 #include <jansson.h>
 
 #include "loader/kernel/object.h"
-#include "loader/kernel/port.h"
+#include "loader/kernel/vport_maps.h"
 #include "view.h"
 
 struct object;
-struct ports;
+struct vports;
 
 struct kills {
 	size_t killed;
@@ -20,12 +20,12 @@ struct kills {
 
 /* Kills the matching flows of a vport; their next packet counts as a first packet. Adds to *kills,
  * even on an error. */
-int flows_kill(const struct object *object, const struct port *port,
+int flows_kill(const struct object *object, const struct vport *vport,
 	       const struct flow_filter *filter, struct kills *kills);
 
 /* {"proto", "addr", "port"}, each optional. -EINVAL: logged. */
 int flows_read_filter(const json_t *arguments, struct flow_filter *filter);
 /* Kills the flows that match such a filter, of "vport" or of all. *result: {"killed", "busy"}. */
-int flows_kill_matching(const struct ports *ports, const json_t *arguments, json_t **result);
+int flows_kill_matching(const struct vports *vports, const json_t *arguments, json_t **result);
 
 #endif

@@ -10,7 +10,7 @@
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
 #include "loader/realise/realised.h"
-#include "loader/state/ports.h"
+#include "loader/state/vports.h"
 #include "log.h"
 #include "trace.h"
 #include "view.h"
@@ -54,10 +54,10 @@ static int read_traced_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYT
 }
 
 /* Gives a crafted frame the vport's MAC and VLAN. */
-static void address_frame(const struct port *port, enum dfw_direction direction, uint8_t *frame,
+static void address_frame(const struct vport *vport, enum dfw_direction direction, uint8_t *frame,
 			  size_t *bytes)
 {
-	const struct dfw_port_config *config = &port->config;
+	const struct dfw_vport_config *config = &vport->config;
 
 	if (config->nr_macs)
 		memcpy(frame + (direction == DFW_OUT ? 6 : 0), config->macs[0].bytes, 6);
@@ -127,22 +127,22 @@ static void add_traced_rule(const struct realised *realised, const struct dry_re
 
 /* The vports of all hosts. */
 struct world {
-	struct policy_vport *ports;
+	struct policy_vport *vports;
 	size_t nr;
 };
 
 static void trace_world_free(struct world *world)
 {
-	free(world->ports);
+	free(world->vports);
 }
 
 static const struct policy_vport *find_owner_in_world(const struct world *world,
 						      const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < world->nr; i++)
-		for (size_t k = 0; k < world->ports[i].nr_addresses; k++)
-			if (memcmp(&world->ports[i].addresses[k], address, sizeof(*address)) == 0)
-				return &world->ports[i];
+		for (size_t k = 0; k < world->vports[i].nr_addresses; k++)
+			if (memcmp(&world->vports[i].addresses[k], address, sizeof(*address)) == 0)
+				return &world->vports[i];
 	return NULL;
 }
 
@@ -213,21 +213,21 @@ static json_t *trace_result_json(const struct realised *realised, const struct d
 
 #define BY_MAC DFW_DIRECTIONS /* a frame from the vport's own MAC goes out, any other in */
 
-static enum dfw_direction direction_of(const struct port *port, const uint8_t *frame)
+static enum dfw_direction direction_of(const struct vport *vport, const uint8_t *frame)
 {
-	for (uint32_t i = 0; i < port->config.nr_macs; i++)
-		if (memcmp(port->config.macs[i].bytes, frame + 6, 6) == 0)
+	for (uint32_t i = 0; i < vport->config.nr_macs; i++)
+		if (memcmp(vport->config.macs[i].bytes, frame + 6, 6) == 0)
 			return DFW_OUT;
 	return DFW_IN;
 }
 
-static int find_traced_port(const struct ports *ports, const json_t *arguments, struct port **port,
-			    unsigned int *direction)
+static int find_traced_vport(const struct vports *vports, const json_t *arguments,
+			     struct vport **vport, unsigned int *direction)
 {
 	const char *name = json_text(arguments, "vport"), *way = json_text(arguments, "direction");
 
-	*port = name ? ports_find(ports, name) : NULL;
-	if (!*port)
+	*vport = name ? vports_find(vports, name) : NULL;
+	if (!*vport)
 		return fail(-EINVAL, "there is no vport \"%s\"", name ? name : "");
 	if (way && strcmp(way, "in") != 0 && strcmp(way, "out") != 0)
 		return fail(-EINVAL, "direction: must be \"in\" or \"out\"");
@@ -243,17 +243,17 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	_cleanup_json_ json_t *list = json_array();
 	unsigned int wanted = BY_MAC;
 	_cleanup_(trace_world_free) struct world world = {};
-	struct port *port;
+	struct vport *vport;
 	size_t i;
-	int r = find_traced_port(realised->ports, arguments, &port, &wanted);
+	int r = find_traced_vport(realised->vports, arguments, &vport, &wanted);
 
 	if (r == 0 && json_array_size(frames) > MOST_FRAMES)
 		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MOST_FRAMES);
 	if (r == 0)
-		r = policies_ports(realised, &world.ports, &world.nr);
+		r = policies_vports(realised, &world.vports, &world.nr);
 	asked_ns = monotonic_ns();
-	if (r == 0 && !(goes_on && dry_run_go_on(dry, port)))
-		r = dry_run_begin(realised->object, port, &dry);
+	if (r == 0 && !(goes_on && dry_run_go_on(dry, vport)))
+		r = dry_run_begin(realised->object, vport, &dry);
 	if (r > 0) {
 		*result = json_pack("{s:b}", "loading", 1);
 		return 0;
@@ -269,9 +269,9 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 			r = read_traced_frame(entry, frame, &bytes);
 		if (r < 0)
 			return r;
-		direction = wanted == BY_MAC ? direction_of(port, frame) : wanted;
+		direction = wanted == BY_MAC ? direction_of(vport, frame) : wanted;
 		if (crafted)
-			address_frame(port, direction, frame, &bytes);
+			address_frame(vport, direction, frame, &bytes);
 		r = dry_run_frame(dry, direction, frame, bytes, &found);
 		if (r < 0)
 			return r;
@@ -281,7 +281,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 		json_array_append_new(list, json);
 	}
 	if (r == 0)
-		*result = json_pack("{s:s, s:I, s:O}", "vport", port->spec->name, "generation",
+		*result = json_pack("{s:s, s:I, s:O}", "vport", vport->spec->name, "generation",
 				    (json_int_t)realised->revision.generation, "frames", list);
 	return r;
 }

@@ -12,7 +12,7 @@
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "policy/sort.h"
-#include "ports.h"
+#include "vports.h"
 #include "view_pins.h"
 
 #define CONSUME_AT_ONCE 8192 /* events, before other things have their turn */
@@ -97,14 +97,14 @@ static bool listener_is_there(const struct listener *listener)
 
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes)
 {
-	const struct port *port = events->ports->slots[event->slot];
+	const struct vport *vport = events->vports->slots[event->slot];
 	const struct event_view view = {
 		.event = event,
 		.packet = bytes < sizeof(struct dfw_packet_event)
 				  ? NULL
 				  : (const struct dfw_packet_event *)event,
 		.time_us = event_time_us(event->time_ns),
-		.vport = port ? port->spec->name : "",
+		.vport = vport ? vport->spec->name : "",
 		.rule = events_rule_name(events, event->rule),
 	};
 
@@ -138,7 +138,7 @@ static int consume_one(void *data, void *record, size_t bytes)
 	const struct dfw_event *event = record;
 
 	(void)data;
-	if (bytes < sizeof(*event) || event->slot >= DFW_MAX_PORTS || event->type >= 32)
+	if (bytes < sizeof(*event) || event->slot >= DFW_MAX_VPORTS || event->type >= 32)
 		return 0;
 	events_tell(consumer.events, event, bytes);
 	/* An error ends the round; this event counts as taken. */

@@ -27,7 +27,7 @@ struct rule_name {
 struct events {
 	const struct instance *instance;
 	const struct object *object;
-	const struct ports *ports;
+	const struct vports *vports;
 
 	struct ring_buffer *ring;
 	const struct listening *listeners; /* ends with an empty entry */

@@ -7,7 +7,7 @@
 #include "listener.h"
 #include "log.h"
 #include "long_flows.h"
-#include "ports.h"
+#include "vports.h"
 #include "view_pins.h"
 
 #define PARTS_AT_ONCE 64 /* parts of FLOW_WALK_PART flows per call */
@@ -16,12 +16,12 @@
 /* A round visits the vports by slot, and reports flows that were an interval old when it began. */
 static struct {
 	uint64_t begin_ns; /* 0: there was none yet */
-	uint32_t slot;	   /* DFW_MAX_PORTS: the round is over */
+	uint32_t slot;	   /* DFW_MAX_VPORTS: the round is over */
 	bool walks;	   /* the walk of that vport has begun */
 	struct flow_walk walk;
-} tour = {.slot = DFW_MAX_PORTS};
+} tour = {.slot = DFW_MAX_VPORTS};
 
-static void leave_port(void)
+static void leave_vport(void)
 {
 	if (!tour.walks)
 		return;
@@ -33,15 +33,15 @@ static void leave_port(void)
 
 void long_flows_close(void)
 {
-	leave_port();
-	tour.slot = DFW_MAX_PORTS;
+	leave_vport();
+	tour.slot = DFW_MAX_VPORTS;
 }
 
 /* Opens its own descriptors, since the vport may be removed during the walk. */
-static int enter_port(const struct object *object, const struct port *port)
+static int enter_vport(const struct object *object, const struct vport *vport)
 {
-	int table = port_open_map(object, port, "flows");
-	int more = port_open_map(object, port, "more_flows");
+	int table = vport_open_map(object, vport, "flows");
+	int more = vport_open_map(object, vport, "more_flows");
 	int r = table < 0 ? table : flow_walk_begin(&tour.walk, table, more);
 
 	if (r < 0) {
@@ -93,17 +93,17 @@ static void tell_part(struct events *events)
 }
 
 /* False: the round is over. */
-static bool find_walked_port(const struct ports *ports)
+static bool find_walked_vport(const struct vports *vports)
 {
-	while (tour.slot < DFW_MAX_PORTS && !tour.walks && !ports->slots[tour.slot])
+	while (tour.slot < DFW_MAX_VPORTS && !tour.walks && !vports->slots[tour.slot])
 		tour.slot++;
-	return tour.slot < DFW_MAX_PORTS;
+	return tour.slot < DFW_MAX_VPORTS;
 }
 
 /* Reports the next part of the vport's flows. */
 static void step(struct events *events)
 {
-	int r = tour.walks ? 0 : enter_port(events->object, events->ports->slots[tour.slot]);
+	int r = tour.walks ? 0 : enter_vport(events->object, events->vports->slots[tour.slot]);
 
 	if (r == 0)
 		r = flow_walk_next(&tour.walk);
@@ -113,7 +113,7 @@ static void step(struct events *events)
 		return;
 	if (r < 0)
 		log_errno(r, "cannot report the long-lived flows");
-	leave_port();
+	leave_vport();
 	tour.slot++;
 }
 
@@ -124,10 +124,10 @@ void long_flows_tell(struct events *events)
 
 	if (!interval_ns || !events->heard)
 		return;
-	if (tour.slot == DFW_MAX_PORTS && now - tour.begin_ns >= interval_ns) {
+	if (tour.slot == DFW_MAX_VPORTS && now - tour.begin_ns >= interval_ns) {
 		tour.begin_ns = now;
 		tour.slot = 0;
 	}
-	for (int part = 0; part < PARTS_AT_ONCE && find_walked_port(events->ports); part++)
+	for (int part = 0; part < PARTS_AT_ONCE && find_walked_vport(events->vports); part++)
 		step(events);
 }

@@ -11,87 +11,87 @@
 #include "state_file.h"
 #include "vport.h"
 
-static void clear_port(struct remote_port *port)
+static void clear_vport(struct remote_vport *vport)
 {
-	for (size_t i = 0; i < port->nr_tags; i++) {
-		free((char *)port->tags[i].key);
-		free((char *)port->tags[i].value);
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		free((char *)vport->tags[i].key);
+		free((char *)vport->tags[i].value);
 	}
-	free(port->tags);
-	free(port->addresses);
-	free(port->prefixes);
-	free(port->own);
+	free(vport->tags);
+	free(vport->addresses);
+	free(vport->prefixes);
+	free(vport->own);
 }
 
 /* Moves ownership of the tags' strings from the spec to the vport. */
-static int take_spec(struct remote_port *port, struct vport_spec *spec)
+static int take_spec(struct remote_vport *vport, struct vport_spec *spec)
 {
-	port->tags = calloc(spec->nr_tags + 1, sizeof(*port->tags));
-	port->addresses = calloc(spec->nr_addresses + 1, sizeof(*port->addresses));
-	port->prefixes = calloc(spec->nr_prefixes + 1, sizeof(*port->prefixes));
-	port->own = calloc(spec->nr_addresses + 1, sizeof(*port->own));
-	if (!port->tags || !port->addresses || !port->prefixes || !port->own)
+	vport->tags = calloc(spec->nr_tags + 1, sizeof(*vport->tags));
+	vport->addresses = calloc(spec->nr_addresses + 1, sizeof(*vport->addresses));
+	vport->prefixes = calloc(spec->nr_prefixes + 1, sizeof(*vport->prefixes));
+	vport->own = calloc(spec->nr_addresses + 1, sizeof(*vport->own));
+	if (!vport->tags || !vport->addresses || !vport->prefixes || !vport->own)
 		return -ENOMEM;
-	memcpy(port->name, spec->name, sizeof(port->name));
-	memcpy(port->uuid, spec->uuid, sizeof(port->uuid));
-	memcpy(port->share, spec->share, sizeof(port->share));
-	memcpy(port->tags, spec->tags, spec->nr_tags * sizeof(*port->tags));
-	memcpy(port->addresses, spec->addresses, spec->nr_addresses * sizeof(*port->addresses));
-	port->nr_tags = spec->nr_tags;
-	memcpy(port->prefixes, spec->prefixes, spec->nr_prefixes * sizeof(*port->prefixes));
-	port->nr_addresses = spec->nr_addresses;
-	port->nr_learned = spec->nr_learned;
-	port->nr_prefixes = spec->nr_prefixes;
+	memcpy(vport->name, spec->name, sizeof(vport->name));
+	memcpy(vport->uuid, spec->uuid, sizeof(vport->uuid));
+	memcpy(vport->share, spec->share, sizeof(vport->share));
+	memcpy(vport->tags, spec->tags, spec->nr_tags * sizeof(*vport->tags));
+	memcpy(vport->addresses, spec->addresses, spec->nr_addresses * sizeof(*vport->addresses));
+	vport->nr_tags = spec->nr_tags;
+	memcpy(vport->prefixes, spec->prefixes, spec->nr_prefixes * sizeof(*vport->prefixes));
+	vport->nr_addresses = spec->nr_addresses;
+	vport->nr_learned = spec->nr_learned;
+	vport->nr_prefixes = spec->nr_prefixes;
 	spec->nr_tags = 0;
 	return 0;
 }
 
-static int read_remote_port(const json_t *json, struct remote_port *port)
+static int read_remote_vport(const json_t *json, struct remote_vport *vport)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
 	const char *host = json_text(json, "host");
 	int r = spec_from_json(json, &spec);
 
-	*port = (struct remote_port){};
+	*vport = (struct remote_vport){};
 	if (r < 0)
 		return r;
-	if (!host || !host[0] || strlen(host) >= sizeof(port->host)) {
+	if (!host || !host[0] || strlen(host) >= sizeof(vport->host)) {
 		return fail(-EINVAL, "vport %s: \"host\" is missing or too long", spec->name);
 	}
-	strcpy(port->host, host);
-	port->ended = json_is_true(json_object_get(json, "ended"));
-	r = take_spec(port, spec);
+	strcpy(vport->host, host);
+	vport->ended = json_is_true(json_object_get(json, "ended"));
+	r = take_spec(vport, spec);
 	if (r < 0)
-		clear_port(port);
+		clear_vport(vport);
 	return r;
 }
 
-void remote_ports_free(struct remote_ports *remote)
+void remote_vports_free(struct remote_vports *remote)
 {
 	for (size_t i = 0; i < remote->nr; i++)
-		clear_port(&remote->list[i]);
+		clear_vport(&remote->list[i]);
 	free(remote->list);
 	json_decref(remote->json);
-	*remote = (struct remote_ports){};
+	*remote = (struct remote_vports){};
 }
 
 /* An invalid entry comes from a faulty host. Only that entry is skipped: otherwise one such host
  * would keep all others from learning each other's vports. */
-int remote_ports_read(json_t *json, struct remote_ports *remote)
+int remote_vports_read(json_t *json, struct remote_vports *remote)
 {
 	const json_t *entry;
 	size_t i, left_out = 0;
 
-	*remote = (struct remote_ports){};
+	*remote = (struct remote_vports){};
 	remote->list = calloc(json_array_size(json) + 1, sizeof(*remote->list));
 	if (!remote->list)
 		return fail_errno(-ENOMEM, "cannot save the vports of other hosts");
 	remote->json = json_incref(json);
 	json_array_foreach (json, i, entry) {
-		int r = read_remote_port(entry, &remote->list[remote->nr]);
+		int r = read_remote_vport(entry, &remote->list[remote->nr]);
 
 		if (r == -ENOMEM) {
-			remote_ports_free(remote);
+			remote_vports_free(remote);
 			return r;
 		}
 		left_out += r < 0;
@@ -110,7 +110,7 @@ static const char *remote_file_path(const char *state_dir, char *path)
 }
 
 /* A failure affects only the next start, which would use an outdated list. */
-void remote_ports_save(const struct remote_ports *remote, const char *state_dir)
+void remote_vports_save(const struct remote_vports *remote, const char *state_dir)
 {
 	_cleanup_json_ json_t *json = json_pack("{s:O}", "vports", remote->json);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
@@ -122,7 +122,7 @@ void remote_ports_save(const struct remote_ports *remote, const char *state_dir)
 		log_errno(r, "cannot write %s", remote_file_path(state_dir, path));
 }
 
-int remote_ports_restore(struct remote_ports *remote, const char *state_dir)
+int remote_vports_restore(struct remote_vports *remote, const char *state_dir)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
@@ -130,7 +130,7 @@ int remote_ports_restore(struct remote_ports *remote, const char *state_dir)
 
 	if (r == -ENOENT)
 		return 0;
-	return r < 0 ? r : remote_ports_read(json_object_get(json, "vports"), remote);
+	return r < 0 ? r : remote_vports_read(json_object_get(json, "vports"), remote);
 }
 
 /* ---- For policies ---------------------------------------------------------------------------- */
@@ -145,18 +145,18 @@ static int compare_remote_addresses(const void *a, const void *b)
 	return memcmp(a, b, sizeof(struct dfw_addr));
 }
 
-static int local_addresses(const struct policy_vport *ports, size_t nr, struct claims *claims)
+static int local_addresses(const struct policy_vport *vports, size_t nr, struct claims *claims)
 {
 	size_t room = 0;
 
 	for (size_t i = 0; i < nr; i++)
-		room += ports[i].nr_addresses;
+		room += vports[i].nr_addresses;
 	*claims = (struct claims){.list = calloc(room + 1, sizeof(struct dfw_addr))};
 	if (!claims->list)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++)
-		for (size_t j = 0; j < ports[i].nr_addresses; j++)
-			claims->list[claims->nr++] = ports[i].addresses[j];
+		for (size_t j = 0; j < vports[i].nr_addresses; j++)
+			claims->list[claims->nr++] = vports[i].addresses[j];
 	qsort(claims->list, claims->nr, sizeof(*claims->list), compare_remote_addresses);
 	return 0;
 }
@@ -167,35 +167,35 @@ static bool is_claimed_here(const struct claims *claims, const struct dfw_addr *
 		       compare_remote_addresses);
 }
 
-static size_t nr_given(const struct remote_port *port)
+static size_t nr_given(const struct remote_vport *vport)
 {
-	return port->nr_addresses - port->nr_learned;
+	return vport->nr_addresses - vport->nr_learned;
 }
 
-static bool has_claim(const struct remote_port *port, const struct claims *claims)
+static bool has_claim(const struct remote_vport *vport, const struct claims *claims)
 {
-	for (size_t i = 0; i < nr_given(port); i++)
-		if (is_claimed_here(claims, &port->addresses[i]))
+	for (size_t i = 0; i < nr_given(vport); i++)
+		if (is_claimed_here(claims, &vport->addresses[i]))
 			return true;
 	return false;
 }
 
-static bool remote_has_address(const struct remote_port *port, const struct dfw_addr *address)
+static bool remote_has_address(const struct remote_vport *vport, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < port->nr_addresses; i++)
-		if (memcmp(&port->addresses[i], address, sizeof(*address)) == 0)
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
 			return true;
 	return false;
 }
 
-static bool has_given(const struct remote_port *port, const struct dfw_addr *address)
+static bool has_given(const struct remote_vport *vport, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < nr_given(port); i++)
-		if (memcmp(&port->addresses[i], address, sizeof(*address)) == 0)
+	for (size_t i = 0; i < nr_given(vport); i++)
+		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
 			return true;
-	for (size_t i = 0; i < port->nr_prefixes; i++)
-		if (port->prefixes[i].bits == DFW_ADDR_BITS &&
-		    memcmp(&port->prefixes[i].address, address, sizeof(*address)) == 0)
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (vport->prefixes[i].bits == DFW_ADDR_BITS &&
+		    memcmp(&vport->prefixes[i].address, address, sizeof(*address)) == 0)
 			return true;
 	return false;
 }
@@ -204,30 +204,30 @@ static bool has_given(const struct remote_port *port, const struct dfw_addr *add
  * address moves between them. The policy assigns it to the first vport, local ones first. The other
  * vport keeps its other addresses. Without them, keepalived's VMs could not hear each other, and
  * neither would give up the address. */
-static void leave_claimed(struct remote_ports *remote, size_t index, const struct claims *claims)
+static void leave_claimed(struct remote_vports *remote, size_t index, const struct claims *claims)
 {
-	struct remote_port *port = &remote->list[index];
+	struct remote_vport *vport = &remote->list[index];
 
-	port->nr_own = 0;
-	for (size_t i = 0; i < port->nr_addresses; i++) {
-		bool taken = is_claimed_here(claims, &port->addresses[i]);
+	vport->nr_own = 0;
+	for (size_t i = 0; i < vport->nr_addresses; i++) {
+		bool taken = is_claimed_here(claims, &vport->addresses[i]);
 
-		for (size_t k = 0; k < index && port->share[0] && !taken; k++)
-			taken = strcmp(remote->list[k].share, port->share) == 0 &&
-				remote_has_address(&remote->list[k], &port->addresses[i]);
+		for (size_t k = 0; k < index && vport->share[0] && !taken; k++)
+			taken = strcmp(remote->list[k].share, vport->share) == 0 &&
+				remote_has_address(&remote->list[k], &vport->addresses[i]);
 		if (!taken)
-			port->own[port->nr_own++] = port->addresses[i];
+			vport->own[vport->nr_own++] = vport->addresses[i];
 	}
 }
 
-/* `ports` are sorted by name. */
-static bool remote_has_name(const struct policy_vport *ports, size_t nr, const char *name)
+/* `vports` are sorted by name. */
+static bool remote_has_name(const struct policy_vport *vports, size_t nr, const char *name)
 {
 	size_t low = 0, high = nr;
 
 	while (low < high) {
 		size_t middle = (low + high) / 2;
-		int order = strcmp(ports[middle].name, name);
+		int order = strcmp(vports[middle].name, name);
 
 		if (order == 0)
 			return true;
@@ -239,61 +239,62 @@ static bool remote_has_name(const struct policy_vport *ports, size_t nr, const c
 	return false;
 }
 
-int remote_ports_append(struct remote_ports *remote, struct policy_vport *ports, size_t *nr)
+int remote_vports_append(struct remote_vports *remote, struct policy_vport *vports, size_t *nr)
 {
 	const size_t nr_local = *nr;
 	struct claims claims;
-	int r = local_addresses(ports, nr_local, &claims);
+	int r = local_addresses(vports, nr_local, &claims);
 
 	for (size_t i = 0; i < remote->nr && r == 0; i++) {
-		const struct remote_port *port = &remote->list[i];
+		const struct remote_vport *vport = &remote->list[i];
 
-		if (remote_has_name(ports, nr_local, port->name) ||
-		    (!port->share[0] && has_claim(port, &claims)))
+		if (remote_has_name(vports, nr_local, vport->name) ||
+		    (!vport->share[0] && has_claim(vport, &claims)))
 			continue;
 		leave_claimed(remote, i, &claims);
-		ports[(*nr)++] = (struct policy_vport){
-			.name = port->name,
-			.tags = port->tags,
-			.nr_tags = port->nr_tags,
-			.addresses = port->own,
-			.nr_addresses = port->nr_own,
-			.prefixes = port->prefixes,
-			.nr_prefixes = port->nr_prefixes,
+		vports[(*nr)++] = (struct policy_vport){
+			.name = vport->name,
+			.tags = vport->tags,
+			.nr_tags = vport->nr_tags,
+			.addresses = vport->own,
+			.nr_addresses = vport->nr_own,
+			.prefixes = vport->prefixes,
+			.nr_prefixes = vport->nr_prefixes,
 		};
 	}
 	free(claims.list);
 	return r;
 }
 
-const struct remote_port *remote_ports_owner(const struct remote_ports *remote,
-					     const struct dfw_addr *address, const uint8_t uuid[16])
+const struct remote_vport *remote_vports_owner(const struct remote_vports *remote,
+					       const struct dfw_addr *address,
+					       const uint8_t uuid[16])
 {
 	for (size_t i = 0; i < remote->nr; i++) {
-		const struct remote_port *port = &remote->list[i];
+		const struct remote_vport *vport = &remote->list[i];
 
-		if (!port->ended && has_given(port, address) &&
-		    memcmp(port->uuid, uuid, sizeof(port->uuid)) != 0)
-			return port;
+		if (!vport->ended && has_given(vport, address) &&
+		    memcmp(vport->uuid, uuid, sizeof(vport->uuid)) != 0)
+			return vport;
 	}
 	return NULL;
 }
 
-int remote_ports_conflict(const struct remote_ports *remote, const struct vport_spec *spec)
+int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec)
 {
 	for (size_t i = 0; i < remote->nr; i++) {
-		const struct remote_port *port = &remote->list[i];
+		const struct remote_vport *vport = &remote->list[i];
 
-		if (port->ended || strcmp(port->name, spec->name) != 0 ||
-		    memcmp(port->uuid, spec->uuid, sizeof(port->uuid)) == 0)
+		if (vport->ended || strcmp(vport->name, spec->name) != 0 ||
+		    memcmp(vport->uuid, spec->uuid, sizeof(vport->uuid)) == 0)
 			continue;
-		return fail(-EEXIST, "there is a vport %s already, on host %s", port->name,
-			    port->host);
+		return fail(-EEXIST, "there is a vport %s already, on host %s", vport->name,
+			    vport->host);
 	}
 	return 0;
 }
 
-int remote_ports_adopt(const struct remote_ports *remote, struct vport_spec *spec)
+int remote_vports_adopt(const struct remote_vports *remote, struct vport_spec *spec)
 {
 	for (size_t i = 0; i < remote->nr; i++) {
 		if (strcmp(remote->list[i].name, spec->name) != 0)

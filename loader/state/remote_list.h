@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "policy/policy.h"
 
@@ -17,11 +17,11 @@ struct vport_spec;
 #define REMOTE_HOST_LEN 64
 
 /* Another host's vport, with the fields that the policy's groups need. */
-struct remote_port {
-	char name[DFW_PORT_NAME_LEN];
+struct remote_vport {
+	char name[DFW_VPORT_NAME_LEN];
 	char host[REMOTE_HOST_LEN];
 	uint8_t uuid[16];
-	char share[DFW_PORT_NAME_LEN];
+	char share[DFW_VPORT_NAME_LEN];
 	bool ended;		 /* its last owner has removed it; `host` does not know yet */
 	struct policy_tag *tags; /* owned, with their strings */
 	size_t nr_tags;
@@ -30,41 +30,41 @@ struct remote_port {
 	size_t nr_learned;
 	struct policy_prefix *prefixes; /* owned */
 	size_t nr_prefixes;
-	struct dfw_addr *own; /* owned; addresses unique to it, see remote_ports_append */
+	struct dfw_addr *own; /* owned; addresses unique to it, see remote_vports_append */
 	size_t nr_own;
 };
 
 /* The last list from dfwsyncd. It is saved in remote-vports.json, so that groups keep their meaning
  * while dfwsyncd is down. */
-struct remote_ports {
-	struct remote_port *list;
+struct remote_vports {
+	struct remote_vport *list;
 	size_t nr;
 	json_t *json; /* the source of the list */
 };
 
 /* Reads the file. Errors are logged. */
-int remote_ports_restore(struct remote_ports *remote, const char *state_dir);
-void remote_ports_free(struct remote_ports *remote);
+int remote_vports_restore(struct remote_vports *remote, const char *state_dir);
+void remote_vports_free(struct remote_vports *remote);
 /* Writes the file. */
-void remote_ports_save(const struct remote_ports *remote, const char *state_dir);
+void remote_vports_save(const struct remote_vports *remote, const char *state_dir);
 /* Builds the list from dfwsyncd's JSON. Errors are logged. */
-int remote_ports_read(json_t *json, struct remote_ports *remote);
+int remote_vports_read(json_t *json, struct remote_vports *remote);
 
-/* Appends the remote vports to the *nr local ones; `ports` needs space for remote.nr more. Omits a
+/* Appends the remote vports to the *nr local ones; `vports` needs space for remote.nr more. Omits a
  * vport whose name or given address a local vport has. If the conflicting address is learned or
  * shared, omits only that address. */
-int remote_ports_append(struct remote_ports *remote, struct policy_vport *ports, size_t *nr);
+int remote_vports_append(struct remote_vports *remote, struct policy_vport *vports, size_t *nr);
 
 /* Returns the remote vport that was given the address, or NULL. Skips the vport `uuid`, which may
  * be moving here. */
-const struct remote_port *remote_ports_owner(const struct remote_ports *remote,
-					     const struct dfw_addr *address,
-					     const uint8_t uuid[16]);
+const struct remote_vport *remote_vports_owner(const struct remote_vports *remote,
+					       const struct dfw_addr *address,
+					       const uint8_t uuid[16]);
 
 /* Returns -EEXIST (logged) if a remote vport has the name. */
-int remote_ports_conflict(const struct remote_ports *remote, const struct vport_spec *spec);
+int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec);
 
 /* Gives the spec the uuid of the remote vport of that name. -EINVAL (logged): there is none. */
-int remote_ports_adopt(const struct remote_ports *remote, struct vport_spec *spec);
+int remote_vports_adopt(const struct remote_vports *remote, struct vport_spec *spec);
 
 #endif

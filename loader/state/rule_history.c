@@ -11,7 +11,7 @@
 #include "json.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
-#include "ports.h"
+#include "vports.h"
 #include "rule_history.h"
 #include "state_file.h"
 #include "view.h"
@@ -210,13 +210,13 @@ static int look_at_total(const void *key, const void *value, void *data)
 }
 
 /* Uses the vport's pins, since a vport that is being removed is not in the active revision. */
-static void look_at_port(const struct object *object, const struct port *port, take_counts *take)
+static void look_at_vport(const struct object *object, const struct vport *vport, take_counts *take)
 {
 	struct look look = {.take = take, .now_ns = monotonic_ns(), .now_ms = now_ms()};
-	_cleanup_close_ int totals = port_open_map(object, port, "rule_totals");
-	_cleanup_close_ int map = port_open_map(object, port, "hits");
+	_cleanup_close_ int totals = vport_open_map(object, vport, "rule_totals");
+	_cleanup_close_ int map = vport_open_map(object, vport, "hits");
 	_cleanup_free_ struct dfw_rule_hits *hits = NULL;
-	uint32_t count = port->config.hits_count;
+	uint32_t count = vport->config.hits_count;
 	struct bpf_map_info info;
 
 	if (totals >= 0)
@@ -226,7 +226,7 @@ static void look_at_port(const struct object *object, const struct port *port, t
 		return;
 	for (uint32_t i = 0; i < info.max_entries; i++)
 		if (hits[i].packets || i < count)
-			look_at_rule_hits(&look, &port->rules[i % count], &hits[i]);
+			look_at_rule_hits(&look, &vport->rules[i % count], &hits[i]);
 }
 
 static void take_in_round(struct history_entry *entry, const struct counts *counts)
@@ -293,39 +293,39 @@ static void end_round(const struct instance *instance, const struct policy *poli
 	begin_round();
 }
 
-void rule_history_take(const struct object *object, const struct port *port)
+void rule_history_take(const struct object *object, const struct vport *vport)
 {
 	if (!history.open)
 		return;
-	look_at_port(object, port, take_for_good);
+	look_at_vport(object, vport, take_for_good);
 	begin_round();
 	history.pause = 0;
 	history.unsaved = true;
 }
 
-void rule_history_tick(const struct ports *ports, const struct policy *policy)
+void rule_history_tick(const struct vports *vports, const struct policy *policy)
 {
-	size_t some = ports->nr / ROUND_SECONDS + 1;
+	size_t some = vports->nr / ROUND_SECONDS + 1;
 
 	if (!history.open)
 		return;
 	if (history.unsaved)
-		save(ports->instance);
+		save(vports->instance);
 	if (history.pause) {
 		history.pause--;
 		return;
 	}
-	while (some-- && history.next < ports->nr)
-		look_at_port(ports->object, ports->list[history.next++], take_in_round);
-	if (history.next < ports->nr)
+	while (some-- && history.next < vports->nr)
+		look_at_vport(vports->object, vports->list[history.next++], take_in_round);
+	if (history.next < vports->nr)
 		return;
-	end_round(ports->instance, policy);
-	history.pause = ports->nr < ROUND_SECONDS ? ROUND_SECONDS - (unsigned int)ports->nr : 0;
+	end_round(vports->instance, policy);
+	history.pause = vports->nr < ROUND_SECONDS ? ROUND_SECONDS - (unsigned int)vports->nr : 0;
 }
 
 /* ---- Start and stop -------------------------------------------------------------------------- */
 
-void rule_history_open(const struct ports *ports)
+void rule_history_open(const struct vports *vports)
 {
 	_cleanup_json_ json_t *json = NULL;
 	char path[PATH_MAX];
@@ -333,7 +333,7 @@ void rule_history_open(const struct ports *ports)
 	size_t i;
 
 	history.open = true;
-	state_file_read(history_path(ports->instance, path), &json);
+	state_file_read(history_path(vports->instance, path), &json);
 	json_array_foreach (json_object_get(json, "rules"), i, rule) {
 		const char *way = json_text(rule, "direction");
 		const struct dfw_rule_total_key key = {
@@ -348,7 +348,7 @@ void rule_history_open(const struct ports *ports)
 		entry->gone = read_counts(json_object_get(rule, "gone"));
 		entry->now = read_counts(json_object_get(rule, "now"));
 		/* The kernel's counts have restarted from zero. */
-		if (!ports->object->adopted) {
+		if (!vports->object->adopted) {
 			add_counts(&entry->gone, &entry->now);
 			entry->now = (struct counts){};
 			history.unsaved = true;
@@ -356,20 +356,20 @@ void rule_history_open(const struct ports *ports)
 	}
 }
 
-void rule_history_settle(const struct ports *ports, const struct policy *policy)
+void rule_history_settle(const struct vports *vports, const struct policy *policy)
 {
 	if (!history.open)
 		return;
 	begin_round();
-	for (size_t i = 0; i < ports->nr; i++)
-		look_at_port(ports->object, ports->list[i], take_in_round);
-	end_round(ports->instance, policy);
+	for (size_t i = 0; i < vports->nr; i++)
+		look_at_vport(vports->object, vports->list[i], take_in_round);
+	end_round(vports->instance, policy);
 }
 
-void rule_history_close(const struct ports *ports, const struct policy *policy)
+void rule_history_close(const struct vports *vports, const struct policy *policy)
 {
-	if (!ports->instance->detached)
-		rule_history_settle(ports, policy);
+	if (!vports->instance->detached)
+		rule_history_settle(vports, policy);
 	free(history.entries);
 	free(history.places);
 	memset(&history, 0, sizeof(history));

@@ -10,18 +10,18 @@
 
 struct object;
 struct policy;
-struct port;
-struct ports;
+struct vport;
+struct vports;
 
 /* Reads the file. Call it once the policy and vports exist. After an error, which is logged, the
  * history starts empty. */
-void rule_history_open(const struct ports *ports);
+void rule_history_open(const struct vports *vports);
 /* Called each second. Reads some vports, and writes the file after a full round. */
-void rule_history_tick(const struct ports *ports, const struct policy *policy);
+void rule_history_tick(const struct vports *vports, const struct policy *policy);
 /* Saves a vport's hits before its maps are removed. */
-void rule_history_take(const struct object *object, const struct port *port);
+void rule_history_take(const struct object *object, const struct vport *vport);
 /* Reads all vports and writes the file now, before the kernel may lose the counts. */
-void rule_history_settle(const struct ports *ports, const struct policy *policy);
-void rule_history_close(const struct ports *ports, const struct policy *policy);
+void rule_history_settle(const struct vports *vports, const struct policy *policy);
+void rule_history_close(const struct vports *vports, const struct policy *policy);
 
 #endif

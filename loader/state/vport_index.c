@@ -33,7 +33,7 @@ size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS])
 		keys[nr++] = key_of_name(spec->dev);
 	for (size_t i = 0; i < spec->nr_macs; i++)
 		keys[nr++] = key_of_mac(spec->macs[i].bytes);
-	/* spec_settle() keeps both lists together within DFW_PORT_ADDRESSES. */
+	/* spec_settle() keeps both lists together within DFW_VPORT_ADDRESSES. */
 	for (size_t i = 0; i < spec->nr_addresses; i++)
 		keys[nr++] = key_of_address(&spec->addresses[i]);
 	for (size_t i = 0; i < spec->nr_prefixes; i++)
@@ -44,7 +44,7 @@ size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS])
 /* Most vports have few keys, so most pages of `entries` are never touched. */
 static uint32_t place_of_key(uint32_t number, uint32_t nth_key)
 {
-	return 1 + nth_key * DFW_MAX_PORTS + number;
+	return 1 + nth_key * DFW_MAX_VPORTS + number;
 }
 
 void vport_index_remove(struct vport_index *index, uint32_t number)
@@ -88,6 +88,6 @@ bool vport_index_next(const struct vport_index *index, struct vport_search *sear
 	if (!place)
 		return false;
 	search->place = place;
-	search->number = (place - 1) % DFW_MAX_PORTS;
+	search->number = (place - 1) % DFW_MAX_VPORTS;
 	return true;
 }

@@ -12,13 +12,13 @@
 /*
  * Finds vports by name, device, MAC or address, in a time that does not depend on their number.
  *
- * The index knows a vport by a number below DFW_MAX_PORTS, and stores only hashes. So a search
+ * The index knows a vport by a number below DFW_MAX_VPORTS, and stores only hashes. So a search
  * yields every vport that has the key, and possibly others: the caller checks each one. A zeroed
  * index is empty. No function allocates memory or fails.
  */
 
 /* The name, the device's name and index, the MACs and the addresses. */
-#define VPORT_KEYS	    (3 + DFW_PORT_MACS + DFW_PORT_ADDRESSES)
+#define VPORT_KEYS	    (3 + DFW_VPORT_MACS + DFW_VPORT_ADDRESSES)
 #define VPORT_INDEX_BUCKETS 32768
 
 struct vport_index {
@@ -26,8 +26,8 @@ struct vport_index {
 	struct {
 		uint32_t key;
 		uint32_t next;
-	} entries[1 + VPORT_KEYS * DFW_MAX_PORTS];
-	uint8_t nr_keys[DFW_MAX_PORTS];
+	} entries[1 + VPORT_KEYS * DFW_MAX_VPORTS];
+	uint8_t nr_keys[DFW_MAX_VPORTS];
 };
 
 uint32_t key_of_name(const char *name); /* the name of a vport or a device */

@@ -29,36 +29,36 @@ const struct dfw_profile *profile_default(void)
 	return &default_profile;
 }
 
-void wanted_free(struct wanted_port *wanted, size_t nr)
+void wanted_free(struct wanted_vport *wanted, size_t nr)
 {
 	for (size_t i = 0; wanted && i < nr; i++)
 		spec_free(wanted[i].next);
 	free(wanted);
 }
 
-struct wanted_port *wanted_list(struct port *const *ports, size_t nr_ports,
-				const struct port *changed, const struct vport_spec *spec,
-				size_t *nr, size_t *index)
+struct wanted_vport *wanted_list(struct vport *const *vports, size_t nr_vports,
+				 const struct vport *changed, const struct vport_spec *spec,
+				 size_t *nr, size_t *index)
 {
-	struct wanted_port *list = calloc(nr_ports + 1, sizeof(*list));
+	struct wanted_vport *list = calloc(nr_vports + 1, sizeof(*list));
 	bool add = spec && !changed;
 
 	*nr = 0;
 	*index = 0;
-	for (size_t i = 0; list && i < nr_ports; i++) {
-		struct port *port = ports[i];
+	for (size_t i = 0; list && i < nr_vports; i++) {
+		struct vport *vport = vports[i];
 
-		if (add && strcmp(spec->name, port->spec->name) < 0) {
+		if (add && strcmp(spec->name, vport->spec->name) < 0) {
 			*index = *nr;
 			list[(*nr)++].spec = spec;
 			add = false;
 		}
-		if (port == changed && !spec)
+		if (vport == changed && !spec)
 			continue;
-		if (port == changed)
+		if (vport == changed)
 			*index = *nr;
-		list[*nr].port = port;
-		list[(*nr)++].spec = port == changed ? spec : port->spec;
+		list[*nr].vport = vport;
+		list[(*nr)++].spec = vport == changed ? spec : vport->spec;
 	}
 	if (list && add) {
 		*index = *nr;
@@ -67,7 +67,7 @@ struct wanted_port *wanted_list(struct port *const *ports, size_t nr_ports,
 	return list;
 }
 
-struct vport_spec *wanted_change(struct wanted_port *wanted)
+struct vport_spec *wanted_change(struct wanted_vport *wanted)
 {
 	if (!wanted->next)
 		wanted->next = spec_copy(wanted->spec);

@@ -61,13 +61,13 @@ static const struct compiled_ruleset *ruleset_of(const struct subject *subject)
 static int compile(struct subject *subject)
 {
 	struct dfw_addr address;
-	const struct policy_vport port = {
+	const struct policy_vport vport = {
 		.name = "bench", .addresses = &address, .nr_addresses = 1, .here = true};
 	struct policy_errors errors = {};
 	int r;
 
 	addr_parse("192.0.2.1", &address);
-	r = policy_compile(subject->policy, &port, 1, &subject->compiled, &errors);
+	r = policy_compile(subject->policy, &vport, 1, &subject->compiled, &errors);
 	policy_errors_print(&errors, stderr);
 	policy_errors_free(&errors);
 	return r;

@@ -26,7 +26,7 @@
 #include <dfw/flow.h>
 #include <dfw/maps.h>
 #include <dfw/migrate.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "selftests/host/frames.h"
 #include "util.h"
@@ -183,7 +183,7 @@ static void put_flows(const struct host *host, const char *vport, uint32_t flows
 	int map = open_pin(host, vport, "flows"), more = open_pin(host, vport, "more_flows"),
 	    state_map = open_pin(host, vport, "state"), secrets;
 	struct flow_filler filler;
-	struct dfw_port_state state;
+	struct dfw_vport_state state;
 	struct dfw_secrets secret;
 	const uint32_t zero = 0;
 	char path[4096];

@@ -24,7 +24,7 @@ static struct compiled *compile(const struct rulegen_rule *rules, size_t nr, str
 	struct policy_errors errors = {};
 	struct compiled *compiled = NULL;
 	struct dfw_addr address;
-	const struct policy_vport port = {
+	const struct policy_vport vport = {
 		.name = "p", .addresses = &address, .nr_addresses = 1, .here = true};
 
 	addr_parse("192.0.2.1", &address);
@@ -32,7 +32,7 @@ static struct compiled *compile(const struct rulegen_rule *rules, size_t nr, str
 		abort();
 	*policy = must_parse(text);
 	if (*policy)
-		policy_compile(*policy, &port, 1, &compiled, &errors);
+		policy_compile(*policy, &vport, 1, &compiled, &errors);
 	policy_errors_print(&errors, stdout);
 	policy_errors_free(&errors);
 	return compiled;

@@ -31,7 +31,7 @@
 
 /* RESTLESS: flows come and go. CROWDED: half-open flows evict each other from one bucket. STEADY:
  * flows stay, and so do their counters. */
-enum { PORT_RESTLESS, PORT_CROWDED, PORT_STEADY, PORT_GROWING, NR_PORTS };
+enum { VPORT_RESTLESS, VPORT_CROWDED, VPORT_STEADY, VPORT_GROWING, NR_VPORTS };
 
 static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
@@ -138,9 +138,9 @@ static void *hammer(void *data)
 }
 
 /* Returns the number of flows ended, or a negative errno. */
-static int run_sweep(uint32_t port, uint32_t op, struct dfw_flow_key key)
+static int run_sweep(uint32_t vport, uint32_t op, struct dfw_flow_key key)
 {
-	struct dfw_sweep_request request = {.slot = port, .op = op, .key = key};
+	struct dfw_sweep_request request = {.slot = vport, .op = op, .key = key};
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = &request,
 		    .data_size_in = sizeof(request), .repeat = 1);
 	int fd = bpf_program__fd(bpf_object__find_program_by_name(object, "dfw_sweep"));
@@ -149,12 +149,12 @@ static int run_sweep(uint32_t port, uint32_t op, struct dfw_flow_key key)
 	return r < 0 ? r : (int)options.retval;
 }
 
-static int inner_of(const char *outer, uint32_t port)
+static int inner_of(const char *outer, uint32_t vport)
 {
 	uint32_t id;
 	int fd;
 
-	must(bpf_map_lookup_elem(fd_of(outer), &port, &id) == 0, outer);
+	must(bpf_map_lookup_elem(fd_of(outer), &vport, &id) == 0, outer);
 	fd = bpf_map_get_fd_by_id(id);
 	must(fd >= 0, outer);
 	return fd;
@@ -230,19 +230,20 @@ static bool have_begun(const volatile struct hammerer *hammerers, int nr)
 }
 
 /* Sends packets of `flows` from every CPU for a while, and sweeps the restless vport. */
-static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uint32_t nr_flows,
+static bool hammer_for(double seconds, uint32_t vport, const uint32_t *flows, uint32_t nr_flows,
 		       bool answers)
 {
 	struct hammerer hammerers[MAX_THREADS] = {};
 	uint32_t ifindex = LOOPBACK;
 	int nr = nr_cpus < MAX_THREADS ? nr_cpus : MAX_THREADS;
-	const struct dfw_flow_page *page = map_page(inner_of("half_open", port));
+	const struct dfw_flow_page *page = map_page(inner_of("half_open", vport));
 	struct timespec pause = {.tv_nsec = 2000000};
 	uint64_t random = 7;
 	unsigned int wrong = 0;
 	bool failed = false;
 
-	must(bpf_map_update_elem(fd_of("port_slots"), &ifindex, &port, BPF_ANY) == 0, "port_slots");
+	must(bpf_map_update_elem(fd_of("port_slots"), &ifindex, &vport, BPF_ANY) == 0,
+	     "port_slots");
 	over = false;
 	for (int i = 0; i < nr; i++) {
 		hammerers[i] = (struct hammerer){.random = 77 + (uint64_t)i,
@@ -255,12 +256,12 @@ static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uin
 	}
 	/* On a busy machine a thread may start late. */
 	for (int i = 0; i < (int)(seconds * 500) || !have_begun(hammerers, nr); i++) {
-		for (int look = 0; look < 20000 && port == PORT_CROWDED; look++)
+		for (int look = 0; look < 20000 && vport == VPORT_CROWDED; look++)
 			wrong += wrongs(page);
 		nanosleep(&pause, NULL);
-		if (port == PORT_RESTLESS || port == PORT_GROWING) {
+		if (vport == VPORT_RESTLESS || vport == VPORT_GROWING) {
 			uint32_t op = i % 7 == 0 ? DFW_SWEEP_EXPIRED : DFW_SWEEP_KILL;
-			int r = run_sweep(port, op, key_of(flows[draw_below(&random, nr_flows)]));
+			int r = run_sweep(vport, op, key_of(flows[draw_below(&random, nr_flows)]));
 
 			failed |= r < 0 && r != -EBUSY;
 			ended[op] += r > 0 ? (unsigned int)r : 0;
@@ -279,12 +280,13 @@ static bool hammer_for(double seconds, uint32_t port, const uint32_t *flows, uin
 }
 
 /* Sends a packet from each end of each flow, one flow after the other. */
-static bool begin_flows(uint32_t port, uint32_t nr_flows)
+static bool begin_flows(uint32_t vport, uint32_t nr_flows)
 {
 	uint32_t ifindex = LOOPBACK;
 	bool failed = false;
 
-	must(bpf_map_update_elem(fd_of("port_slots"), &ifindex, &port, BPF_ANY) == 0, "port_slots");
+	must(bpf_map_update_elem(fd_of("port_slots"), &ifindex, &vport, BPF_ANY) == 0,
+	     "port_slots");
 	for (uint32_t i = 0; i < 2 * nr_flows; i++) {
 		struct frame f = packet(!(i & 1), i / 2);
 		LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = f.bytes,
@@ -337,9 +339,9 @@ static int note_each(const struct dfw_flow_entry *entry, void *half_open)
 	return 0;
 }
 
-static void check_table(uint32_t port, const char *name, bool half_open)
+static void check_table(uint32_t vport, const char *name, bool half_open)
 {
-	int maps[] = {inner_of(name, port), inner_of("more_flows", port)};
+	int maps[] = {inner_of(name, vport), inner_of("more_flows", vport)};
 	struct flow_table_size size;
 
 	must(flow_table_read_size(maps[0], &size) == 0, name);
@@ -350,17 +352,17 @@ static void check_table(uint32_t port, const char *name, bool half_open)
 }
 
 /* Checks all flows of a vport. Returns how many are confirmed. */
-static size_t check_port(uint32_t port)
+static size_t check_tables(uint32_t vport)
 {
-	struct dfw_port_state state;
+	struct dfw_vport_state state;
 	uint32_t zero = 0;
 	size_t confirmed;
-	int fd = inner_of("states", port);
+	int fd = inner_of("states", vport);
 
 	memset(&seen, 0, sizeof(seen));
-	check_table(port, "flows", false);
+	check_table(vport, "flows", false);
 	confirmed = seen.nr;
-	check_table(port, "half_open", true);
+	check_table(vport, "half_open", true);
 	must(bpf_map_lookup_elem(fd, &zero, &state) == 0, "states");
 	CHECK((size_t)state.flows == confirmed && (size_t)state.over == seen.over);
 	close(fd);
@@ -368,11 +370,11 @@ static size_t check_port(uint32_t port)
 }
 
 /* Sweeps until the vport has no overflow page, for a minute at most. */
-static bool shrinks(uint32_t port)
+static bool shrinks(uint32_t vport)
 {
 	for (int i = 0; i < 600; i++) {
-		run_sweep(port, DFW_SWEEP_EXPIRED, key_of(0));
-		check_port(port);
+		run_sweep(vport, DFW_SWEEP_EXPIRED, key_of(0));
+		check_tables(vport);
 		if (!seen.overflow_pages[0] && !seen.overflow_pages[1])
 			return true;
 		usleep(100000);
@@ -380,11 +382,11 @@ static bool shrinks(uint32_t port)
 	return false;
 }
 
-static struct dfw_reason_counter count(uint32_t port, size_t offset)
+static struct dfw_reason_counter count(uint32_t vport, size_t offset)
 {
 	struct dfw_direction_counters *each = calloc((size_t)nr_cpus, sizeof(*each));
 	struct dfw_reason_counter sum = {};
-	int fd = inner_of("counters", port);
+	int fd = inner_of("counters", vport);
 
 	for (uint32_t direction = 0; each && direction < DFW_DIRECTIONS; direction++) {
 		must(bpf_map_lookup_elem(fd, &direction, each) == 0, "counters");
@@ -397,18 +399,18 @@ static struct dfw_reason_counter count(uint32_t port, size_t offset)
 	return sum;
 }
 
-#define COUNTED(port, reason) count(port, offsetof(struct dfw_direction_counters, reason)).packets
+#define COUNTED(vport, reason) count(vport, offsetof(struct dfw_direction_counters, reason)).packets
 
 int main(int argc, char **argv)
 {
-	const struct policy_vport ports[NR_PORTS] = {
+	const struct policy_vport vports[NR_VPORTS] = {
 		{.name = "restless", .profile = "restless", .here = true},
 		{.name = "crowded", .profile = "crowded", .here = true},
 		{.name = "steady", .profile = "steady", .here = true},
 		{.name = "growing", .profile = "growing", .here = true},
 	};
-	const struct dfw_port_config config = {
-		.flags = DFW_PORT_READY, .nr_macs = 1, .macs = {{VM_MAC, {0}}}};
+	const struct dfw_vport_config config = {
+		.flags = DFW_VPORT_READY, .nr_macs = 1, .macs = {{VM_MAC, {0}}}};
 	double seconds = argc > 2 ? atof(argv[2]) : 2;
 	struct policy_errors errors = {};
 	struct compiled *compiled = NULL;
@@ -419,63 +421,63 @@ int main(int argc, char **argv)
 		return EXIT_SUCCESS;
 	}
 	policy = must_parse(policy_text);
-	if (!policy || policy_compile(policy, ports, NR_PORTS, &compiled, &errors) < 0) {
+	if (!policy || policy_compile(policy, vports, NR_VPORTS, &compiled, &errors) < 0) {
 		policy_errors_print(&errors, stderr);
 		return EXIT_FAILURE;
 	}
 	choose_flows();
 	load_object(argc > 1 ? argv[1] : NULL);
 	load_tables(compiled);
-	for (uint32_t port = 0; port < NR_PORTS; port++)
-		load_port(compiled, port, config);
+	for (uint32_t vport = 0; vport < NR_VPORTS; vport++)
+		load_vport(compiled, vport, config);
 	flip(2);
 
 	TEST("flows that start, end and are evicted on all CPUs are stored once, and found")
 	{
-		CHECK(hammer_for(seconds, PORT_RESTLESS, everyone, NR_FLOWS, true));
-		check_port(PORT_RESTLESS);
+		CHECK(hammer_for(seconds, VPORT_RESTLESS, everyone, NR_FLOWS, true));
+		check_tables(VPORT_RESTLESS);
 		CHECK(ended[DFW_SWEEP_KILL] > 0);
 		printf("# %u flows were killed, %u swept away\n", ended[DFW_SWEEP_KILL],
 		       ended[DFW_SWEEP_EXPIRED]);
 		printf("# %llu packets passed, %llu found no place, %llu a busy flow; %zu flows "
 		       "are left\n",
-		       (unsigned long long)COUNTED(PORT_RESTLESS, passed),
-		       (unsigned long long)COUNTED(PORT_RESTLESS, flow_limit),
-		       (unsigned long long)COUNTED(PORT_RESTLESS, flow_busy), seen.nr);
+		       (unsigned long long)COUNTED(VPORT_RESTLESS, passed),
+		       (unsigned long long)COUNTED(VPORT_RESTLESS, flow_limit),
+		       (unsigned long long)COUNTED(VPORT_RESTLESS, flow_busy), seen.nr);
 	}
 	TEST("half-open flows that evict each other are stored once")
 	{
 		for (int round = 0; round < 20; round++) {
-			CHECK(hammer_for(seconds / 20, PORT_CROWDED, crowd, CROWD, false));
-			CHECK(check_port(PORT_CROWDED) == 0 && seen.nr == DFW_BUCKET_ENTRIES);
+			CHECK(hammer_for(seconds / 20, VPORT_CROWDED, crowd, CROWD, false));
+			CHECK(check_tables(VPORT_CROWDED) == 0 && seen.nr == DFW_BUCKET_ENTRIES);
 		}
 		printf("# %llu packets of %u flows in %u places\n",
-		       (unsigned long long)COUNTED(PORT_CROWDED, passed), CROWD,
+		       (unsigned long long)COUNTED(VPORT_CROWDED, passed), CROWD,
 		       DFW_BUCKET_ENTRIES);
 	}
 	TEST("flows that stay count every packet")
 	{
 		/* If two CPUs start the same flow at once, one replaces the other's entry. */
-		CHECK(begin_flows(PORT_STEADY, 6));
+		CHECK(begin_flows(VPORT_STEADY, 6));
 		/* Few enough that none is evicted before it is confirmed. */
-		CHECK(hammer_for(seconds, PORT_STEADY, everyone, 6, true));
-		CHECK(check_port(PORT_STEADY) == 6);
-		CHECK(seen.packets == COUNTED(PORT_STEADY, passed));
+		CHECK(hammer_for(seconds, VPORT_STEADY, everyone, 6, true));
+		CHECK(check_tables(VPORT_STEADY) == 6);
+		CHECK(seen.packets == COUNTED(VPORT_STEADY, passed));
 		printf("# %llu packets of 6 flows, %llu found a busy flow\n",
-		       (unsigned long long)COUNTED(PORT_STEADY, passed),
-		       (unsigned long long)COUNTED(PORT_STEADY, flow_busy));
+		       (unsigned long long)COUNTED(VPORT_STEADY, passed),
+		       (unsigned long long)COUNTED(VPORT_STEADY, flow_busy));
 	}
 	TEST("tables grow on all CPUs at once, give their pages back, and grow again")
 	{
 		for (int round = 0; round < 2; round++) {
-			CHECK(hammer_for(seconds / 2, PORT_GROWING, everyone, MANY_FLOWS, true));
-			check_port(PORT_GROWING);
+			CHECK(hammer_for(seconds / 2, VPORT_GROWING, everyone, MANY_FLOWS, true));
+			check_tables(VPORT_GROWING);
 			CHECK(seen.overflow_pages[0] && seen.overflow_pages[1]);
 			printf("# %zu flows, %zu and %zu overflow pages; %llu packets passed, %llu "
 			       "found a busy flow\n",
 			       seen.nr, seen.overflow_pages[0], seen.overflow_pages[1],
-			       COUNTED(PORT_GROWING, passed), COUNTED(PORT_GROWING, flow_busy));
-			CHECK(shrinks(PORT_GROWING));
+			       COUNTED(VPORT_GROWING, passed), COUNTED(VPORT_GROWING, flow_busy));
+			CHECK(shrinks(VPORT_GROWING));
 		}
 	}
 	policy_errors_free(&errors);

@@ -17,7 +17,7 @@
 #include <bpf/libbpf.h>
 
 #include <dfw/maps.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
@@ -97,12 +97,12 @@ static inline void load_tables(const struct compiled *compiled)
 }
 
 /* Makes the maps of a vport. `config` gives everything except its rules and its profile. */
-static inline void load_port(const struct compiled *compiled, uint32_t port,
-			     struct dfw_port_config config)
+static inline void load_vport(const struct compiled *compiled, uint32_t vport,
+			      struct dfw_vport_config config)
 {
-	const struct compiled_vport *made = &compiled->vports[port];
+	const struct compiled_vport *made = &compiled->vports[vport];
 
-	config.slot = port;
+	config.slot = vport;
 	config.profile = made->profile;
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		config.ruleset[direction] = (uint32_t)made->ruleset[direction];
@@ -111,21 +111,21 @@ static inline void load_port(const struct compiled *compiled, uint32_t port,
 			compiled->rulesets[made->ruleset[direction]].header.nr_rules + 1;
 	}
 	for (uint32_t bank = 0; bank < DFW_BANKS; bank++) {
-		close(make_inner("configs", port * DFW_BANKS + bank, 0, &config, 1));
-		close(make_inner("hits", port * DFW_BANKS + bank,
+		close(make_inner("configs", vport * DFW_BANKS + bank, 0, &config, 1));
+		close(make_inner("hits", vport * DFW_BANKS + bank,
 				 (uint32_t)nr_cpus * config.hits_count, NULL, 0));
 	}
 	for (int half = 0; half < 2; half++) {
 		const struct flow_table_size size = flow_table_size(&made->profile, half);
-		int table = make_inner(half ? "half_open" : "flows", port, size.pages, NULL, 0);
+		int table = make_inner(half ? "half_open" : "flows", vport, size.pages, NULL, 0);
 
 		must(flow_table_init(table, size) == 0, "a table");
 		close(table);
 	}
-	close(make_inner("more_flows", port, flow_table_more(&made->profile), NULL, 0));
-	close(make_inner("fragments", port, made->profile.max_fragments, NULL, 0));
-	close(make_inner("counters", port, 0, NULL, 0));
-	close(make_inner("states", port, 0, NULL, 0));
+	close(make_inner("more_flows", vport, flow_table_more(&made->profile), NULL, 0));
+	close(make_inner("fragments", vport, made->profile.max_fragments, NULL, 0));
+	close(make_inner("counters", vport, 0, NULL, 0));
+	close(make_inner("states", vport, 0, NULL, 0));
 }
 
 static inline void flip(uint16_t revision)

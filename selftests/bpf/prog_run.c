@@ -22,7 +22,7 @@
 #include <dfw/exchange.h>
 #include <dfw/maps.h>
 #include <dfw/path.h>
-#include <dfw/port.h>
+#include <dfw/vport.h>
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
@@ -32,7 +32,7 @@
 #include "policy_files.h"
 #include "selftests/host/frames.h"
 
-enum { PORT_VM, PORT_TIGHT, PORT_UNREADY, PORT_FLOODED, NR_PORTS };
+enum { VPORT_VM, VPORT_TIGHT, VPORT_UNREADY, VPORT_FLOODED, NR_VPORTS };
 
 #define VM_MAC	{0x02, 0, 0, 0, 0, 0x02}
 #define VM_V4	{[10] = 0xff, 0xff, 10, 0, 0, 2}
@@ -72,11 +72,11 @@ static const char *const names[] = {
 static uint32_t slot;
 static bool seen[DFW_REASON_COUNT];
 
-static void use_port(uint32_t port)
+static void use_vport(uint32_t vport)
 {
 	uint32_t ifindex = LOOPBACK;
 
-	slot = port;
+	slot = vport;
 	must(bpf_map_update_elem(fd_of("port_slots"), &ifindex, &slot, BPF_ANY) == 0, "port_slots");
 }
 
@@ -419,12 +419,12 @@ static void test_rules(void)
 		expect(DFW_OUT, &f, "rejected");
 		f = udp(&vm, &everyone, 4100, 25);
 		expect(DFW_OUT, &f, "reject-silent");
-		use_port(PORT_TIGHT);
+		use_vport(VPORT_TIGHT);
 		f = udp(&vm, &peer, 4100, 25);
 		for (int i = 0; i < 4; i++)
 			run(DFW_OUT, &f, 0);
 		expect(DFW_OUT, &f, "reject-limit");
-		use_port(PORT_VM);
+		use_vport(VPORT_VM);
 	}
 	TEST("rule-limit, source-limit, flow-limit, rate-limit")
 	{
@@ -441,7 +441,7 @@ static void test_rules(void)
 		g = udp(&stranger, &vm, 5200, 6001);
 		expect(DFW_IN, &g, "passed");
 
-		use_port(PORT_TIGHT);
+		use_vport(VPORT_TIGHT);
 		for (uint16_t port = 0; port < 2; port++) {
 			f = tcp(true, 5300 + port, 7000, TH_SYN, 1000, 0, 0);
 			expect(DFW_OUT, &f, "passed");
@@ -454,7 +454,7 @@ static void test_rules(void)
 		}
 		f = udp(&vm, &peer, 5500, 7000);
 		expect(DFW_OUT, &f, "rate-limit");
-		use_port(PORT_VM);
+		use_vport(VPORT_VM);
 	}
 	TEST("syn-challenge, syn-proven: the number in the answer, and no other, proves its sender")
 	{
@@ -465,7 +465,7 @@ static void test_rules(void)
 			uint8_t offset, flags;
 		} *asked = (const void *)answer;
 
-		use_port(PORT_FLOODED);
+		use_vport(VPORT_FLOODED);
 		for (uint16_t port = 0; port < 16; port++) {
 			f = tcp(false, 80, 6100 + port, TH_SYN, 1, 0, 0);
 			run(DFW_IN, &f, 0);
@@ -480,7 +480,7 @@ static void test_rules(void)
 		g = tcp(false, 80, 6200, TH_RST, ntohl(asked->ack), 0, 0);
 		expect(DFW_IN, &g, "syn-proven");
 		expect(DFW_IN, &f, "passed");
-		use_port(PORT_VM);
+		use_vport(VPORT_VM);
 	}
 	TEST("flow-killed, not-ready; a device without a vport is dropped")
 	{
@@ -490,36 +490,36 @@ static void test_rules(void)
 		expect(DFW_OUT, &f, "passed");
 		flip(3);
 		expect(DFW_OUT, &f, "flow-killed");
-		use_port(PORT_UNREADY);
+		use_vport(VPORT_UNREADY);
 		expect(DFW_OUT, &f, "not-ready");
 		must(bpf_map_delete_elem(fd_of("port_slots"), &ifindex) == 0, "port_slots");
 		CHECK(run(DFW_OUT, &f, 0) == TC_ACT_SHOT);
-		use_port(PORT_VM);
+		use_vport(VPORT_VM);
 	}
 }
 
 /* ---- Watched and held vports ----------------------------------------------------------------- */
 
-static void change_config(uint32_t port, uint32_t switches, uint64_t epoch)
+static void change_config(uint32_t vport, uint32_t switches, uint64_t epoch)
 {
 	for (uint32_t bank = 0; bank < DFW_BANKS; bank++) {
-		uint32_t index = port * DFW_BANKS + bank, zero = 0, id;
-		struct dfw_port_config config;
+		uint32_t index = vport * DFW_BANKS + bank, zero = 0, id;
+		struct dfw_vport_config config;
 		int fd;
 
 		must(bpf_map_lookup_elem(fd_of("configs"), &index, &id) == 0, "configs");
 		fd = bpf_map_get_fd_by_id(id);
 		must(fd >= 0 && bpf_map_lookup_elem(fd, &zero, &config) == 0, "config");
-		config.flags = (config.flags & ~(uint32_t)DFW_PORT_SWITCHES) | switches;
+		config.flags = (config.flags & ~(uint32_t)DFW_VPORT_SWITCHES) | switches;
 		config.epoch = epoch;
 		must(bpf_map_update_elem(fd, &zero, &config, BPF_ANY) == 0, "config");
 		close(fd);
 	}
 }
 
-static void set_switches(uint32_t port, uint32_t switches)
+static void set_switches(uint32_t vport, uint32_t switches)
 {
-	change_config(port, switches, 0);
+	change_config(vport, switches, 0);
 }
 
 static struct dfw_change changes[16];
@@ -555,9 +555,9 @@ static void read_ring(const char *name, ring_buffer_sample_fn each)
 
 /* Runs the first `nr` entries of `exchange` as user nobody, with the descriptors but no
  * capability. */
-static int run_exchange(uint32_t port, uint32_t nr)
+static int run_exchange(uint32_t vport, uint32_t nr)
 {
-	const struct dfw_exchange_request request = {.slot = port, .nr = nr};
+	const struct dfw_exchange_request request = {.slot = vport, .nr = nr};
 	uint8_t packet[64] = {};
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
 		    .repeat = 1);
@@ -580,13 +580,13 @@ static int run_exchange(uint32_t port, uint32_t nr)
 	return WEXITSTATUS(status);
 }
 
-static int64_t flows_of(uint32_t port)
+static int64_t flows_of(uint32_t vport)
 {
-	struct dfw_port_state state;
+	struct dfw_vport_state state;
 	uint32_t zero = 0, id;
 	int fd;
 
-	must(bpf_map_lookup_elem(fd_of("states"), &port, &id) == 0, "states");
+	must(bpf_map_lookup_elem(fd_of("states"), &vport, &id) == 0, "states");
 	fd = bpf_map_get_fd_by_id(id);
 	must(fd >= 0 && bpf_map_lookup_elem(fd, &zero, &state) == 0, "state");
 	close(fd);
@@ -598,10 +598,10 @@ static void hold_flow(const struct dfw_flow_key *key, uint32_t lock)
 {
 	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
 	struct dfw_flow_page page;
-	uint32_t index, next, port = PORT_VM, id;
+	uint32_t index, next, vport = VPORT_VM, id;
 	int fd, r;
 
-	must(bpf_map_lookup_elem(fd_of("flows"), &port, &id) == 0, "flows");
+	must(bpf_map_lookup_elem(fd_of("flows"), &vport, &id) == 0, "flows");
 	fd = bpf_map_get_fd_by_id(id);
 	must(fd >= 0, "a table");
 	for (r = bpf_map_get_next_key(fd, NULL, &next); r == 0;
@@ -621,7 +621,7 @@ static void hold_flow(const struct dfw_flow_key *key, uint32_t lock)
 /* Kills a flow as dfwd does. */
 static int kill_flow(const struct dfw_flow_key *key)
 {
-	const struct dfw_sweep_request kill = {.slot = PORT_VM, .op = DFW_SWEEP_KILL, .key = *key};
+	const struct dfw_sweep_request kill = {.slot = VPORT_VM, .op = DFW_SWEEP_KILL, .key = *key};
 	int sweep = bpf_program__fd(bpf_object__find_program_by_name(object, "dfw_sweep"));
 	uint8_t packet[64] = {};
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
@@ -645,34 +645,34 @@ static void test_put(struct dfw_exchange *places)
 					    .generation = 1,
 					    .on_change = DFW_ON_CHANGE_KEEP,
 					    .last_seen_ns = UINT64_MAX / 2}};
-	int64_t before = flows_of(PORT_VM);
+	int64_t before = flows_of(VPORT_VM);
 	struct frame f = udp(&peer, &vm, 7000, 7200);
 
 	TEST("a vport that is not held refuses writes")
 	{
 		places[0] = put;
-		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
 		expect(DFW_IN, &f, "default");
 	}
-	set_switches(PORT_VM, DFW_PORT_HELD);
+	set_switches(VPORT_VM, DFW_VPORT_HELD);
 	TEST("a held vport accepts only flows that contain one of its addresses")
 	{
 		places[0] = places[1] = places[2] = put;
 		places[1].key.local.bytes[15] = 9;
 		places[2].flow.state = DFW_FLOW_STATES;
-		CHECK(run_exchange(PORT_VM, 3) == 1 && places[0].result == DFW_EXCHANGE_DONE);
+		CHECK(run_exchange(VPORT_VM, 3) == 1 && places[0].result == DFW_EXCHANGE_DONE);
 		CHECK(places[1].result == DFW_EXCHANGE_REFUSED);
 		CHECK(places[2].result == DFW_EXCHANGE_REFUSED);
-		CHECK(flows_of(PORT_VM) == before + 1);
+		CHECK(flows_of(VPORT_VM) == before + 1);
 		places[0] = put;
-		CHECK(run_exchange(PORT_VM, 1) == 1 && flows_of(PORT_VM) == before + 1);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 1);
 	}
-	set_switches(PORT_VM, 0);
+	set_switches(VPORT_VM, 0);
 	TEST("a flow that was put passes packets, decided by the active policy")
 	{
 		expect(DFW_IN, &f, "passed");
 		places[0] = (struct dfw_exchange){.key = put.key};
-		CHECK(run_exchange(PORT_VM, 1) == 1);
+		CHECK(run_exchange(VPORT_VM, 1) == 1);
 		CHECK(places[0].flow.generation == 1 && places[0].flow.rule != 0);
 		CHECK(places[0].flow.on_change == DFW_ON_CHANGE_REVALIDATE);
 	}
@@ -680,25 +680,25 @@ static void test_put(struct dfw_exchange *places)
 	{
 		struct frame g = udp(&peer, &vm, 23, 7201);
 
-		set_switches(PORT_VM, DFW_PORT_HELD);
+		set_switches(VPORT_VM, DFW_VPORT_HELD);
 		places[0] = put;
 		places[0].key.local_port = 7201;
 		places[0].key.remote_port = 23;
 		places[0].key.protocol = 17;
 		places[0].flow.initiator = DFW_IN;
-		CHECK(run_exchange(PORT_VM, 1) == 1);
-		set_switches(PORT_VM, 0);
+		CHECK(run_exchange(VPORT_VM, 1) == 1);
+		set_switches(VPORT_VM, 0);
 		expect(DFW_IN, &g, "default");
-		CHECK(flows_of(PORT_VM) == before + 1);
+		CHECK(flows_of(VPORT_VM) == before + 1);
 	}
 	TEST("flows can be removed from a held vport, but not from a live one")
 	{
 		places[0] = (struct dfw_exchange){.key = put.key, .op = DFW_EXCHANGE_REMOVE};
-		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
-		set_switches(PORT_VM, DFW_PORT_HELD);
-		CHECK(run_exchange(PORT_VM, 1) == 1 && flows_of(PORT_VM) == before);
-		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
-		set_switches(PORT_VM, 0);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
+		set_switches(VPORT_VM, DFW_VPORT_HELD);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		set_switches(VPORT_VM, 0);
 	}
 }
 
@@ -713,20 +713,20 @@ static void test_ports_used_again(struct dfw_exchange *places)
 
 	TEST("the end of a closed connection on the old host spares the running VM's new one")
 	{
-		set_switches(PORT_VM, DFW_PORT_HELD | DFW_PORT_COPIED);
+		set_switches(VPORT_VM, DFW_VPORT_HELD | DFW_VPORT_COPIED);
 		expect(DFW_OUT, &f, "passed");
 		places[0] = (struct dfw_exchange){
 			.key = key, .op = DFW_EXCHANGE_PUT, .flow.state = DFW_FLOW_TCP_ESTABLISHED};
-		CHECK(run_exchange(PORT_VM, 1) == 1);
+		CHECK(run_exchange(VPORT_VM, 1) == 1);
 		places[0].op = DFW_EXCHANGE_REMOVE;
 		places[0].flow.state = DFW_FLOW_TCP_TIME_WAIT;
-		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
 	}
 	TEST("...but an open connection that is killed there ends here, too")
 	{
 		places[0].flow.state = DFW_FLOW_TCP_ESTABLISHED;
-		CHECK(run_exchange(PORT_VM, 1) == 1);
-		set_switches(PORT_VM, 0);
+		CHECK(run_exchange(VPORT_VM, 1) == 1);
+		set_switches(VPORT_VM, 0);
 	}
 }
 
@@ -734,14 +734,14 @@ static void test_ports_used_again(struct dfw_exchange *places)
 static int64_t life_of(struct dfw_exchange *places, const struct dfw_flow_key *key)
 {
 	places[0] = (struct dfw_exchange){.key = *key};
-	return run_exchange(PORT_VM, 1) == 1 ? (int64_t)places[0].flow.life : -1;
+	return run_exchange(VPORT_VM, 1) == 1 ? (int64_t)places[0].flow.life : -1;
 }
 
 static bool takes(struct dfw_exchange *places, struct dfw_exchange what, uint32_t life)
 {
 	what.flow.life = life;
 	places[0] = what;
-	return run_exchange(PORT_VM, 1) == 1;
+	return run_exchange(VPORT_VM, 1) == 1;
 }
 
 /* `put` is a flow of the vport that does not exist now. */
@@ -761,9 +761,9 @@ static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
 		expect(DFW_OUT, &f, "passed");
 		expect(DFW_IN, &g, "passed");
 		CHECK(life_of(places, &put.key) == 0);
-		set_switches(PORT_VM, DFW_PORT_SHARED);
+		set_switches(VPORT_VM, DFW_VPORT_SHARED);
 		CHECK(kill_flow(&put.key) == 1 && life_of(places, &put.key) == -1);
-		set_switches(PORT_VM, DFW_PORT_WATCHED | DFW_PORT_SHARED);
+		set_switches(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED);
 		CHECK(!takes(places, put, 0) && places[0].result == DFW_EXCHANGE_NONE);
 		CHECK(takes(places, put, 1) && life_of(places, &put.key) == 1);
 		read_ring("changes", on_change);
@@ -797,9 +797,9 @@ static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
 	TEST("...in another epoch the vport has none of these graves")
 	{
 		put.key = killed.key;
-		change_config(PORT_VM, DFW_PORT_WATCHED | DFW_PORT_SHARED, 9);
+		change_config(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED, 9);
 		CHECK(takes(places, put, 0) && kill_flow(&put.key) == 1);
-		change_config(PORT_VM, DFW_PORT_WATCHED | DFW_PORT_SHARED, 0);
+		change_config(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED, 0);
 	}
 }
 
@@ -807,9 +807,9 @@ static void test_shared(struct dfw_exchange *places)
 {
 	struct frame f = udp(&vm, &peer, 7300, 7000), g = udp(&peer, &vm, 7000, 7300);
 	struct dfw_exchange known = {.op = DFW_EXCHANGE_JOIN}, other;
-	int64_t before = flows_of(PORT_VM);
+	int64_t before = flows_of(VPORT_VM);
 
-	set_switches(PORT_VM, DFW_PORT_WATCHED | DFW_PORT_SHARED);
+	set_switches(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED);
 	read_ring("changes", on_change);
 	TEST("in a share group a flow is reported from its first packet on, and collected")
 	{
@@ -818,7 +818,7 @@ static void test_shared(struct dfw_exchange *places)
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_STATE &&
 		      changes[0].key.local_port == 7300);
 		places[0] = (struct dfw_exchange){.key = changes[0].key};
-		CHECK(run_exchange(PORT_VM, 1) == 1 && places[0].half_open == 1);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].half_open == 1);
 		known.key = changes[0].key;
 		known.flow = places[0].flow;
 	}
@@ -827,9 +827,9 @@ static void test_shared(struct dfw_exchange *places)
 		known.flow.state = DFW_FLOW_UDP_REPLIED;
 		known.flow.legs[DFW_REPLY].packets = 9;
 		places[0] = known;
-		CHECK(run_exchange(PORT_VM, 1) == 1 && flows_of(PORT_VM) == before + 1);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 1);
 		places[0] = (struct dfw_exchange){.key = known.key};
-		CHECK(run_exchange(PORT_VM, 1) == 1 && places[0].half_open == 0);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].half_open == 0);
 		CHECK(places[0].flow.state == DFW_FLOW_UDP_REPLIED &&
 		      places[0].flow.legs[DFW_ORIG].packets == 1 &&
 		      places[0].flow.legs[DFW_REPLY].packets == 9);
@@ -840,9 +840,9 @@ static void test_shared(struct dfw_exchange *places)
 		known.flow.state = DFW_FLOW_UDP_NEW;
 		known.flow.legs[DFW_REPLY].packets = 0;
 		places[0] = known;
-		CHECK(run_exchange(PORT_VM, 1) == 1 && flows_of(PORT_VM) == before + 1);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 1);
 		places[0] = (struct dfw_exchange){.key = known.key};
-		CHECK(run_exchange(PORT_VM, 1) == 1);
+		CHECK(run_exchange(VPORT_VM, 1) == 1);
 		CHECK(places[0].flow.state == DFW_FLOW_UDP_REPLIED &&
 		      places[0].flow.legs[DFW_REPLY].packets == 10);
 	}
@@ -852,35 +852,35 @@ static void test_shared(struct dfw_exchange *places)
 		other.key.local_port = 7301;
 		other.flow.state = DFW_FLOW_UDP_REPLIED;
 		places[0] = other;
-		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
 		other.op = DFW_EXCHANGE_PUT;
 		places[0] = other;
-		CHECK(run_exchange(PORT_VM, 1) == 1 && flows_of(PORT_VM) == before + 2);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 2);
 		places[0] = (struct dfw_exchange){.key = other.key};
-		CHECK(run_exchange(PORT_VM, 1) == 1 && places[0].flow.generation == 0);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].flow.generation == 0);
 		g = udp(&peer, &vm, 7000, 7301);
 		expect(DFW_IN, &g, "passed");
 		places[0] = (struct dfw_exchange){.key = other.key};
-		CHECK(run_exchange(PORT_VM, 1) == 1 && places[0].flow.generation != 0);
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].flow.generation != 0);
 	}
 	TEST("...a flow without an address of the vport is refused")
 	{
 		places[0] = other;
 		places[0].key.local.bytes[15] = 9;
-		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
 	}
 	TEST("...and a flow that ends elsewhere ends here")
 	{
 		places[0] = (struct dfw_exchange){.key = known.key, .op = DFW_EXCHANGE_REMOVE};
 		places[1] = (struct dfw_exchange){.key = other.key, .op = DFW_EXCHANGE_REMOVE};
-		CHECK(run_exchange(PORT_VM, 2) == 2 && flows_of(PORT_VM) == before);
+		CHECK(run_exchange(VPORT_VM, 2) == 2 && flows_of(VPORT_VM) == before);
 		g = udp(&peer, &vm, 7000, 7300);
 		expect(DFW_IN, &g, "default");
 	}
-	set_switches(PORT_VM, DFW_PORT_WATCHED | DFW_PORT_SHARED);
+	set_switches(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED);
 	test_graves(places, other);
 	read_ring("changes", on_change);
-	set_switches(PORT_VM, 0);
+	set_switches(VPORT_VM, 0);
 }
 
 static void test_watched(void)
@@ -896,7 +896,7 @@ static void test_watched(void)
 	{
 		CHECK(nr_changes == 0);
 	}
-	set_switches(PORT_VM, DFW_PORT_WATCHED);
+	set_switches(VPORT_VM, DFW_VPORT_WATCHED);
 	f = udp(&vm, &peer, 7100, 7000);
 	g = udp(&peer, &vm, 7000, 7100);
 	TEST("a flow is reported when it is confirmed, and only once until it is collected")
@@ -908,7 +908,7 @@ static void test_watched(void)
 		expect(DFW_OUT, &f, "passed");
 		expect(DFW_IN, &g, "passed");
 		read_ring("changes", on_change);
-		CHECK(nr_changes == 1 && changes[0].slot == PORT_VM &&
+		CHECK(nr_changes == 1 && changes[0].slot == VPORT_VM &&
 		      changes[0].kind == DFW_CHANGE_STATE && changes[0].key.local_port == 7100);
 	}
 	TEST("collecting a flow needs only the descriptors; then it is reported again")
@@ -916,7 +916,7 @@ static void test_watched(void)
 		places[0] = (struct dfw_exchange){.key = changes[0].key};
 		places[1] = (struct dfw_exchange){.key = changes[0].key, .result = 9};
 		places[1].key.local_port++;
-		CHECK(run_exchange(PORT_VM, 2) == 1);
+		CHECK(run_exchange(VPORT_VM, 2) == 1);
 		CHECK(places[0].result == DFW_EXCHANGE_DONE);
 		CHECK(places[0].flow.state == DFW_FLOW_UDP_REPLIED);
 		CHECK(places[0].flow.legs[DFW_ORIG].packets == 2);
@@ -933,18 +933,18 @@ static void test_watched(void)
 		hold_flow(&key, 1);
 		CHECK(kill_flow(&key) == -EBUSY);
 		read_ring("changes", on_change);
-		CHECK(nr_changes == 0 && run_exchange(PORT_VM, 1) == 0 &&
+		CHECK(nr_changes == 0 && run_exchange(VPORT_VM, 1) == 0 &&
 		      places[0].result == DFW_EXCHANGE_BUSY);
 		hold_flow(&key, 0);
 		CHECK(kill_flow(&key) == 1);
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_KILLED);
-		CHECK(run_exchange(PORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
 	}
 	test_shared(places);
 	TEST("a held vport drops everything, and reports once that its VM sends")
 	{
-		set_switches(PORT_VM, DFW_PORT_HELD);
+		set_switches(VPORT_VM, DFW_VPORT_HELD);
 		read_ring("events", on_event);
 		expect(DFW_IN, &g, "moving");
 		read_ring("events", on_event);
@@ -953,7 +953,7 @@ static void test_watched(void)
 		expect(DFW_OUT, &f, "moving");
 		read_ring("events", on_event);
 		CHECK(nr_seen == 1);
-		set_switches(PORT_VM, 0);
+		set_switches(VPORT_VM, 0);
 		expect(DFW_OUT, &f, "passed");
 	}
 	test_put(places);
@@ -1101,10 +1101,10 @@ static void test_xdp_kinds(void)
 		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
 		f = tcp(false, 7400, 7401, TH_SYN, 1, 0, 0);
 		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
-		use_port(PORT_UNREADY);
+		use_vport(VPORT_UNREADY);
 		put_path(0, DFW_PATH_FAST | DFW_PATH_XMIT, 1500);
 		expect_way(&f, XDP_PASS, DFW_WAY_NOT_READY, NULL);
-		use_port(PORT_VM);
+		use_vport(VPORT_VM);
 		put_path(0, 0, 1500);
 		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
 	}
@@ -1179,13 +1179,13 @@ static void test_xdp(void)
 int main(int argc, char **argv)
 {
 	static const struct dfw_addr addresses[] = {VM_ADDRESSES};
-	const struct policy_vport ports[NR_PORTS] = {
+	const struct policy_vport vports[NR_VPORTS] = {
 		{.name = "vm", .addresses = addresses, .nr_addresses = 3, .here = true},
 		{.name = "tight", .profile = "tight", .here = true},
 		{.name = "unready", .here = true},
 		{.name = "flooded", .profile = "flooded", .here = true},
 	};
-	struct dfw_port_config config = {
+	struct dfw_vport_config config = {
 		.nr_macs = 1,
 		.macs = {{VM_MAC, {0}}},
 		.addresses = {VM_ADDRESSES},
@@ -1204,18 +1204,18 @@ int main(int argc, char **argv)
 		return EXIT_SUCCESS;
 	}
 	policy = must_parse(policy_text);
-	if (!policy || policy_compile(policy, ports, NR_PORTS, &compiled, &errors) < 0) {
+	if (!policy || policy_compile(policy, vports, NR_VPORTS, &compiled, &errors) < 0) {
 		policy_errors_print(&errors, stderr);
 		return EXIT_FAILURE;
 	}
 	load_object(argc == 2 ? argv[1] : NULL);
 	load_tables(compiled);
-	for (uint32_t port = 0; port < NR_PORTS; port++) {
-		config.flags = port == PORT_UNREADY ? 0 : DFW_PORT_READY;
-		load_port(compiled, port, config);
+	for (uint32_t vport = 0; vport < NR_VPORTS; vport++) {
+		config.flags = vport == VPORT_UNREADY ? 0 : DFW_VPORT_READY;
+		load_vport(compiled, vport, config);
 	}
 	flip(2);
-	use_port(PORT_VM);
+	use_vport(VPORT_VM);
 
 	test_link();
 	test_network();
@@ -1226,7 +1226,7 @@ int main(int argc, char **argv)
 	TEST("every reason that a frame can cause was seen by its name")
 	{
 		for (size_t i = 0; i < DFW_REASON_COUNT; i++)
-			if (!seen[i] && i != DFW_REASON_NO_PORT && i != DFW_REASON_FLOW_MEMORY &&
+			if (!seen[i] && i != DFW_REASON_NO_VPORT && i != DFW_REASON_FLOW_MEMORY &&
 			    i != DFW_REASON_FLOW_BUSY && i != DFW_REASON_INTERNAL) {
 				CHECK(seen[i]);
 				printf("# %s\n", names[i]);

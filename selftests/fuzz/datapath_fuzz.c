@@ -70,7 +70,7 @@ static const uint64_t pauses[16] = {
 
 /* ---- Vports and policies --------------------------------------------------------------------- */
 
-enum { PORT_STRICT, PORT_OPEN, PORT_TRUNK, PORT_TINY, NR_PORTS };
+enum { VPORT_STRICT, VPORT_OPEN, VPORT_TRUNK, VPORT_TINY, NR_VPORTS };
 
 #define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
 #define VM_IP4	 {10, 0, 0, 2}
@@ -90,21 +90,21 @@ static const struct side nobody = {VM_MAC, {0}, {0}};
 	.macs = {{VM_MAC, {0}}}, .nr_macs = 1, .nr_addresses = 3, \
 	.addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 2}}, {VM_IP6}, {LINK_IP6}}
 
-static const struct host_port ports[NR_PORTS] = {
-	[PORT_STRICT] = {.name = "strict", GUARDED},
-	[PORT_OPEN] = {.name = "open", .profile = "open"},
-	[PORT_TRUNK] = {.name = "trunk",
-			.profile = "trunk",
-			.macs = {{VM_MAC, {0}}},
-			.nr_macs = 1,
-			.addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 3}}},
-			.nr_addresses = 1,
-			.vlans = {10, 20},
-			.nr_vlans = 2},
-	[PORT_TINY] = {.name = "tiny",
-		       .profile = "tiny",
-		       .addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 4}}},
-		       .nr_addresses = 1},
+static const struct hosted_vport vports[NR_VPORTS] = {
+	[VPORT_STRICT] = {.name = "strict", GUARDED},
+	[VPORT_OPEN] = {.name = "open", .profile = "open"},
+	[VPORT_TRUNK] = {.name = "trunk",
+			 .profile = "trunk",
+			 .macs = {{VM_MAC, {0}}},
+			 .nr_macs = 1,
+			 .addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 3}}},
+			 .nr_addresses = 1,
+			 .vlans = {10, 20},
+			 .nr_vlans = 2},
+	[VPORT_TINY] = {.name = "tiny",
+			.profile = "tiny",
+			.addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 4}}},
+			.nr_addresses = 1},
 };
 
 #define PROFILES                                                                                 \
@@ -145,13 +145,13 @@ static const char *const policies[DFW_BANKS] = {
 static const struct {
 	size_t max_flows, max_half_open, max_fragments;
 	bool strict, checksum;
-} limits_of[NR_PORTS] = {
-	[PORT_STRICT] = {DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN,
-			 DFW_DEFAULT_MAX_FRAGMENTS, true, true},
-	[PORT_OPEN] = {6, 6, 4, false, true},
-	[PORT_TRUNK] = {DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN, DFW_DEFAULT_MAX_FRAGMENTS,
-			true, false},
-	[PORT_TINY] = {3, 3, 2, true, true},
+} limits_of[NR_VPORTS] = {
+	[VPORT_STRICT] = {DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN,
+			  DFW_DEFAULT_MAX_FRAGMENTS, true, true},
+	[VPORT_OPEN] = {6, 6, 4, false, true},
+	[VPORT_TRUNK] = {DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN,
+			 DFW_DEFAULT_MAX_FRAGMENTS, true, false},
+	[VPORT_TINY] = {3, 3, 2, true, true},
 };
 
 static struct compiled *compiled[DFW_BANKS];
@@ -187,7 +187,7 @@ static void load_policies(void)
 			policy_errors_print(&errors, stderr);
 			exit(1);
 		}
-		compiled[i] = host_policy(i, policy, ports, NR_PORTS);
+		compiled[i] = host_policy(i, policy, vports, NR_VPORTS);
 		if (!compiled[i])
 			exit(1);
 		policy_free(policy);
@@ -303,7 +303,7 @@ static long check_fragment(void *map, const void *key, void *value, void *data)
 static void check_maps(void)
 {
 	struct census confirmed = {}, half = {.half_open = true};
-	const struct dfw_port_state *state;
+	const struct dfw_vport_state *state;
 	uint32_t zero = 0;
 
 	host_flows_each(slot, false, check_flow, &confirmed);
@@ -410,7 +410,7 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 	}
 	HOLDS(reason < DFW_REASON_COUNT, "a frame that is not counted");
 	HOLDS(reason != DFW_REASON_INTERNAL && reason != DFW_REASON_FLOW_BUSY &&
-		      reason != DFW_REASON_NOT_READY && reason != DFW_REASON_NO_PORT,
+		      reason != DFW_REASON_NOT_READY && reason != DFW_REASON_NO_VPORT,
 	      "reason %s", host_reason_names[reason]);
 	HOLDS(action == (reason == DFW_REASON_PASSED	 ? TC_ACT_UNSPEC
 			 : reason == DFW_REASON_REJECTED ? TC_ACT_REDIRECT
@@ -557,7 +557,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (size < 1)
 		return -1;
-	slot = data[0] % NR_PORTS;
+	slot = data[0] % NR_VPORTS;
 	host_now_ns = 1000 * NS_PER_SECOND;
 	host_ring_full = false;
 	nr_syns = 0;
@@ -582,11 +582,11 @@ struct seed {
 static struct seed seeds[64];
 static size_t nr_seeds;
 
-static struct seed *seed_begin(uint8_t port)
+static struct seed *seed_begin(uint8_t vport)
 {
 	struct seed *seed = &seeds[nr_seeds++];
 
-	seed->bytes[seed->len++] = port;
+	seed->bytes[seed->len++] = vport;
 	return seed;
 }
 
@@ -624,9 +624,9 @@ static void seed_tcp_step(struct seed *seed, bool out, uint8_t flags, int seq, i
 }
 
 /* A conversation of a UDP-like protocol and an error about it. */
-static void seed_udp(uint8_t port, bool v6, bool vm_asks, uint16_t service)
+static void seed_udp(uint8_t vport, bool v6, bool vm_asks, uint16_t service)
 {
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 	const struct side *a = vm_asks ? &vm : &peer, *b = vm_asks ? &peer : &vm;
 	struct frame f = frame_ip(a, b, v6, 17), g = frame_ip(b, a, v6, 17), error;
 
@@ -644,7 +644,7 @@ static void seed_udp(uint8_t port, bool v6, bool vm_asks, uint16_t service)
 	seed_frame(seed, vm_asks, 0, &f);
 }
 
-static void seed_tcp(uint8_t port, bool v6, bool vm_asks, uint16_t service)
+static void seed_tcp(uint8_t vport, bool v6, bool vm_asks, uint16_t service)
 {
 	static const uint8_t options[] = {2, 4, 5, 0xb4, 4, 2, 8, 10, 0, 0,
 					  0, 1, 0, 0,	 0, 0, 1, 3,  3, 7};
@@ -658,7 +658,7 @@ static void seed_tcp(uint8_t port, bool v6, bool vm_asks, uint16_t service)
 		{1, TH_ACK | TH_FIN, 0}, {0, TH_ACK, 0},
 		{0, TH_SYN, 0},		 {1, TH_RST | TH_ACK, 0},
 	};
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 	uint32_t next[2] = {0xffffff00, 5000};
 
 	for (size_t i = 0; i < sizeof(talk) / sizeof(talk[0]); i++) {
@@ -691,9 +691,9 @@ static void seed_tcp(uint8_t port, bool v6, bool vm_asks, uint16_t service)
 	}
 }
 
-static void seed_tcp_steps(uint8_t port)
+static void seed_tcp_steps(uint8_t vport)
 {
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 
 	seed_tcp_step(seed, false, TH_SYN, 7, 0, 0, 1);
 	seed_tcp_step(seed, true, TH_SYN | TH_ACK, 99, 0, 0, 1);
@@ -708,7 +708,7 @@ static void seed_tcp_steps(uint8_t port)
 	seed_tcp_step(seed, false, TH_SYN, 1000, 0, 0, 1);
 }
 
-static void seed_sctp(uint8_t port, bool v6)
+static void seed_sctp(uint8_t vport, bool v6)
 {
 	static const uint8_t init[16] = {0x11, 0x22, 0x33, 0x44, 0, 1, 0, 0,
 					 0,    4,    0,	   4,	 0, 0, 0, 1};
@@ -734,7 +734,7 @@ static void seed_sctp(uint8_t port, bool v6)
 		{true, 1, 0, init, 16},
 		{false, 6, 0x11223344, NULL, 0},
 	};
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 
 	for (size_t i = 0; i < sizeof(talk) / sizeof(talk[0]); i++) {
 		struct frame f =
@@ -747,9 +747,9 @@ static void seed_sctp(uint8_t port, bool v6)
 	}
 }
 
-static void seed_icmp(uint8_t port, bool v6)
+static void seed_icmp(uint8_t vport, bool v6)
 {
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 	struct frame f = frame_ip(&peer, &vm, v6, v6 ? 58 : 1),
 		     g = frame_ip(&vm, &peer, v6, v6 ? 58 : 1), error;
 
@@ -764,9 +764,9 @@ static void seed_icmp(uint8_t port, bool v6)
 	seed_frame(seed, true, 5, &error);
 }
 
-static void seed_fragments(uint8_t port, bool v6)
+static void seed_fragments(uint8_t vport, bool v6)
 {
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 	struct frame whole = frame_ip(&vm, &peer, v6, 17), f;
 
 	frame_udp(&whole, 40000, 5000, 992);
@@ -781,9 +781,9 @@ static void seed_fragments(uint8_t port, bool v6)
 	seed_frame(seed, true, 4, &f);
 }
 
-static void seed_extensions(uint8_t port)
+static void seed_extensions(uint8_t vport)
 {
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 
 	for (int kind = 0; kind < 6; kind++) {
 		struct frame f = frame_ip(&vm, &peer, true, 17);
@@ -804,14 +804,14 @@ static void seed_extensions(uint8_t port)
 	}
 }
 
-static void seed_options(uint8_t port)
+static void seed_options(uint8_t vport)
 {
 	static const uint8_t lists[][12] = {{1, 1, 1, 0},
 					    {148, 4, 0, 0},
 					    {7, 7, 4, 0, 0, 0, 0, 0},
 					    {68, 12, 5, 0, 1, 2, 3, 4},
 					    {131, 3, 4, 0}};
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 
 	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
 		struct frame f = frame_ip(&vm, &peer, false, 17);
@@ -823,10 +823,10 @@ static void seed_options(uint8_t port)
 	}
 }
 
-static void seed_arp(uint8_t port)
+static void seed_arp(uint8_t vport)
 {
 	static const uint8_t zero[6];
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 	struct frame f = frame_ethernet(&vm, &everyone, 0x0806);
 
 	frame_arp(&f, 1, vm.mac, vm.ip4, zero, link_peer.ip4);
@@ -842,11 +842,11 @@ static void seed_arp(uint8_t port)
 	seed_frame(seed, true, 0, &f);
 }
 
-static void seed_nd(uint8_t port)
+static void seed_nd(uint8_t vport)
 {
 	static const uint8_t link[8] = {1, 1, 0x02, 0, 0, 0, 0, 0x02};
 	uint8_t types[] = {133, 134, 135, 136, 137};
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 
 	for (size_t i = 0; i < sizeof(types); i++)
 		for (int out = 0; out < 2; out++) {
@@ -877,9 +877,9 @@ static void seed_nd(uint8_t port)
 	seed_frame(seed, false, 0, &f);
 }
 
-static void seed_dhcp(uint8_t port)
+static void seed_dhcp(uint8_t vport)
 {
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 	struct frame f = frame_ip(&nobody, &everyone, false, 17);
 
 	frame_udp(&f, 68, 67, 240);
@@ -900,10 +900,10 @@ static void seed_dhcp(uint8_t port)
 	seed_frame(seed, false, 0, &f);
 }
 
-static void seed_others(uint8_t port)
+static void seed_others(uint8_t vport)
 {
 	static const uint8_t protocols[] = {47, 50, 51, 94, 2, 136, 33, 255};
-	struct seed *seed = seed_begin(port);
+	struct seed *seed = seed_begin(vport);
 	struct frame f;
 
 	for (size_t i = 0; i < sizeof(protocols); i++) {
@@ -926,26 +926,26 @@ static void seed_others(uint8_t port)
 
 static void make_seeds(void)
 {
-	for (uint8_t port = 0; port < NR_PORTS; port++) {
-		seed_udp(port, port & 1, !(port & 1), 5000);
-		seed_tcp(port, !(port & 1), port & 1, 5000);
-		seed_tcp_steps(port);
-		seed_sctp(port, port & 1);
-		seed_icmp(port, port & 1);
-		seed_fragments(port, port & 1);
+	for (uint8_t vport = 0; vport < NR_VPORTS; vport++) {
+		seed_udp(vport, vport & 1, !(vport & 1), 5000);
+		seed_tcp(vport, !(vport & 1), vport & 1, 5000);
+		seed_tcp_steps(vport);
+		seed_sctp(vport, vport & 1);
+		seed_icmp(vport, vport & 1);
+		seed_fragments(vport, vport & 1);
 	}
-	for (uint8_t port = 0; port < 2; port++) {
-		seed_tcp(port, false, port & 1, port ? 113 : 23);
-		seed_tcp(port, true, true, 443);
-		seed_udp(port, true, true, 514);
-		seed_extensions(port);
-		seed_options(port);
-		seed_arp(port);
-		seed_nd(port);
-		seed_dhcp(port);
-		seed_others(port);
+	for (uint8_t vport = 0; vport < 2; vport++) {
+		seed_tcp(vport, false, vport & 1, vport ? 113 : 23);
+		seed_tcp(vport, true, true, 443);
+		seed_udp(vport, true, true, 514);
+		seed_extensions(vport);
+		seed_options(vport);
+		seed_arp(vport);
+		seed_nd(vport);
+		seed_dhcp(vport);
+		seed_others(vport);
 	}
-	seed_others(PORT_TRUNK);
+	seed_others(VPORT_TRUNK);
 }
 
 static void write_seeds(const char *directory)
@@ -969,9 +969,10 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
 
 	host_begin();
 	load_policies();
-	for (uint32_t i = 0; i < NR_PORTS; i++)
-		host_port(i, (uint32_t)limits_of[i].max_flows, (uint32_t)limits_of[i].max_half_open,
-			  (uint32_t)limits_of[i].max_fragments);
+	for (uint32_t i = 0; i < NR_VPORTS; i++)
+		hosted_vport(i, (uint32_t)limits_of[i].max_flows,
+			     (uint32_t)limits_of[i].max_half_open,
+			     (uint32_t)limits_of[i].max_fragments);
 	bank = 1;
 	flip();
 	make_seeds();

@@ -81,7 +81,7 @@ static void check_tables(const struct policy *policy)
 {
 	struct dfw_addr addresses[2];
 	const struct policy_tag tags[] = {{"app", "web"}, {"env", "test"}};
-	const struct policy_vport ports[] = {
+	const struct policy_vport vports[] = {
 		{.name = "db-1", .addresses = addresses, .nr_addresses = 2, .here = true},
 		{.name = "web", .tags = tags, .nr_tags = 2, .here = true},
 	};
@@ -91,7 +91,7 @@ static void check_tables(const struct policy *policy)
 
 	addr_parse("10.0.0.1", &addresses[0]);
 	addr_parse("2001:db8::1", &addresses[1]);
-	if (policy_compile(policy, ports, ARRAY_SIZE(ports), &compiled, &errors) == 0)
+	if (policy_compile(policy, vports, ARRAY_SIZE(vports), &compiled, &errors) == 0)
 		for (size_t i = 0; i < compiled->nr_rulesets; i++)
 			if (compiled_lookup(compiled, &compiled->rulesets[i], &packet) >
 			    compiled->rulesets[i].header.nr_rules)

@@ -43,62 +43,62 @@ static int world_bulk(void *data, uint32_t to, const void *bytes, size_t nr)
 	return 0;
 }
 
-static int port_prepare(void *data, struct uuid port, struct slice description, uint64_t flows)
+static int vport_prepare(void *data, struct uuid vport, struct slice description, uint64_t flows)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	(void)description;
 	return flows > 1000 ? -ENOSPC : 0;
 }
 
-static int port_activate(void *data, struct uuid port, uint64_t epoch, bool resync)
+static int vport_activate(void *data, struct uuid vport, uint64_t epoch, bool resync)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	(void)resync;
 	if (epoch_host(epoch) != 1)
 		abort();
 	return 0;
 }
 
-static int port_pause(void *data, struct uuid port)
+static int vport_pause(void *data, struct uuid vport)
 {
 	(void)data;
-	return port.bytes[2] & 1 ? -EINPROGRESS : 0;
+	return vport.bytes[2] & 1 ? -EINPROGRESS : 0;
 }
 
-static int flows_held(void *data, struct uuid port)
+static int flows_held(void *data, struct uuid vport)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	return 0;
 }
 
-static bool port_late(void *data, struct uuid port)
+static bool vport_late(void *data, struct uuid vport)
 {
 	(void)data;
-	return port.bytes[1] & 2;
+	return vport.bytes[1] & 2;
 }
 
-static bool port_gone(void *data, struct uuid port)
+static bool vport_gone(void *data, struct uuid vport)
 {
 	(void)data;
-	return port.bytes[1] & 1;
+	return vport.bytes[1] & 1;
 }
 
-static void flow_apply(void *data, struct uuid port, const struct flow_record *record)
+static void flow_apply(void *data, struct uuid vport, const struct flow_record *record)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	if (record->state >= DFW_FLOW_STATES)
 		abort();
 }
 
-static void flow_share(void *data, struct uuid port, const struct flow_record *record,
+static void flow_share(void *data, struct uuid vport, const struct flow_record *record,
 		       enum share_how how)
 {
 	(void)how;
-	flow_apply(data, port, record);
+	flow_apply(data, vport, record);
 }
 
 static const uint8_t *object_get(void *data, const struct digest *name, uint32_t *nr)
@@ -135,17 +135,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 		.send_seed = world_send_seed,
 		.bulk = world_bulk,
 		.ledger_write = idle_ledger_write,
-		.ledger_drop = idle_on_port,
-		.port_prepare = port_prepare,
-		.port_pause = port_pause,
-		.port_activate = port_activate,
-		.port_release = idle_on_port,
-		.port_flows = idle_none,
-		.port_late = port_late,
-		.port_stranded = port_late,
-		.port_epoch = idle_none,
-		.port_in_force = port_late,
-		.port_gone = port_gone,
+		.ledger_drop = idle_on_vport,
+		.vport_prepare = vport_prepare,
+		.vport_pause = vport_pause,
+		.vport_activate = vport_activate,
+		.vport_release = idle_on_vport,
+		.vport_flows = idle_none,
+		.vport_late = vport_late,
+		.vport_stranded = vport_late,
+		.vport_epoch = idle_none,
+		.vport_in_force = vport_late,
+		.vport_gone = vport_gone,
 		.flow_apply = flow_apply,
 		.flow_share = flow_share,
 		.flows_held = flows_held,
@@ -166,7 +166,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 	struct sync *sync = sync_new(&config, &env, 0);
 	int64_t now = 0;
 
-	if (!sync || sync_port_add(sync, (struct uuid){{1}}, (struct slice){0}, false) ||
+	if (!sync || sync_vport_add(sync, (struct uuid){{1}}, (struct slice){0}, false) ||
 	    sync_start(sync))
 		abort();
 	while (nr > 3) {

@@ -6,7 +6,7 @@
  * The whole datapath, compiled for user space. One file of a test includes it, with -DDFW_HOST.
  *
  *	host_begin();                           makes the maps
- *	host_port(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
+ *	hosted_vport(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
  *	host_policy(bank, policy, ports, nr);   compiles and loads, as loader/realise/stage.c and
  *	                                        loader/kernel/tables.c do
  *	host_flip(bank);                        activates the bank
@@ -21,13 +21,13 @@
 #define HOST_IFINDEX 100
 #define HOST_SLOTS   8
 
-struct host_port {
+struct hosted_vport {
 	const char *name;
-	struct dfw_port_mac macs[DFW_PORT_MACS];
+	struct dfw_vport_mac macs[DFW_VPORT_MACS];
 	uint32_t nr_macs;
-	struct dfw_addr addresses[DFW_PORT_ADDRESSES];
+	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 	uint32_t nr_addresses;
-	uint16_t vlans[DFW_PORT_VLANS];
+	uint16_t vlans[DFW_VPORT_VLANS];
 	uint32_t nr_vlans;
 	const char *profile;
 };
@@ -135,8 +135,8 @@ static inline void host_tables(uint32_t slot, uint32_t flow_table, uint32_t max_
 }
 
 /* Makes the maps that a vport keeps under any policy. A size of 0 stands for a default. */
-static inline void host_port(uint32_t slot, uint32_t max_flows, uint32_t max_half_open,
-			     uint32_t max_fragments)
+static inline void hosted_vport(uint32_t slot, uint32_t max_flows, uint32_t max_half_open,
+				uint32_t max_fragments)
 {
 	uint32_t ifindex = HOST_IFINDEX + slot;
 
@@ -150,9 +150,9 @@ static inline void host_port(uint32_t slot, uint32_t max_flows, uint32_t max_hal
 }
 
 /* Makes the maps of a vport of the default profile. */
-static inline void host_usual_port(uint32_t slot)
+static inline void host_usual_vport(uint32_t slot)
 {
-	host_port(slot, 0, 0, 100);
+	hosted_vport(slot, 0, 0, 100);
 	host_tables(slot, DFW_DEFAULT_FLOW_TABLE, DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN);
 }
 
@@ -196,22 +196,22 @@ static inline void host_load_ruleset(uint32_t bank, uint32_t index,
 		   ruleset->chunks, sizeof(*ruleset->chunks), ruleset->nr_chunks);
 }
 
-static inline void host_load_port(uint32_t bank, uint32_t slot, const struct host_port *port,
-				  const struct compiled *compiled,
-				  const struct compiled_vport *made)
+static inline void host_load_vport(uint32_t bank, uint32_t slot, const struct hosted_vport *vport,
+				   const struct compiled *compiled,
+				   const struct compiled_vport *made)
 {
-	struct dfw_port_config config = {
+	struct dfw_vport_config config = {
 		.slot = slot,
-		.flags = DFW_PORT_READY,
-		.nr_macs = port->nr_macs,
-		.nr_addresses = port->nr_addresses,
-		.nr_vlans = port->nr_vlans,
+		.flags = DFW_VPORT_READY,
+		.nr_macs = vport->nr_macs,
+		.nr_addresses = vport->nr_addresses,
+		.nr_vlans = vport->nr_vlans,
 		.profile = made->profile,
 	};
 
-	memcpy(config.macs, port->macs, sizeof(config.macs));
-	memcpy(config.addresses, port->addresses, sizeof(config.addresses));
-	memcpy(config.vlans, port->vlans, sizeof(config.vlans));
+	memcpy(config.macs, vport->macs, sizeof(config.macs));
+	memcpy(config.addresses, vport->addresses, sizeof(config.addresses));
+	memcpy(config.vlans, vport->vlans, sizeof(config.vlans));
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		config.ruleset[direction] =
 			bank * HOST_RULESETS + (uint32_t)made->ruleset[direction];
@@ -224,9 +224,9 @@ static inline void host_load_port(uint32_t bank, uint32_t slot, const struct hos
 						.flags;
 
 			if (flags & DFW_RULE_HELPERS)
-				config.flags |= DFW_PORT_EXPECTS;
+				config.flags |= DFW_VPORT_EXPECTS;
 			if (flags & DFW_RULE_NAMES)
-				config.flags |= DFW_PORT_NAMES;
+				config.flags |= DFW_VPORT_NAMES;
 		}
 	}
 	host_array(&configs, slot * DFW_BANKS + bank, HOST_INNER(config_map, 0), &config,
@@ -238,7 +238,7 @@ static inline void host_load_port(uint32_t bank, uint32_t slot, const struct hos
 static inline void host_twin(uint32_t bank, uint32_t slot, uint32_t twin)
 {
 	uint32_t zero = 0;
-	struct dfw_port_config config = *(struct dfw_port_config *)host_map_lookup(
+	struct dfw_vport_config config = *(struct dfw_vport_config *)host_map_lookup(
 		host_inner(&configs, slot * DFW_BANKS + bank), &zero);
 
 	config.slot = twin;
@@ -250,7 +250,7 @@ static inline void host_twin(uint32_t bank, uint32_t slot, uint32_t twin)
 /* Compiles a policy for the vports in slots 0 .. nr - 1 and loads it into the bank. The caller owns
  * the result. On failure, prints the errors to stderr and returns NULL. */
 static inline struct compiled *host_policy(uint32_t bank, const struct policy *policy,
-					   const struct host_port *ports, size_t nr)
+					   const struct hosted_vport *vports, size_t nr)
 {
 	struct policy_vport wanted[HOST_SLOTS] = {};
 	struct policy_errors errors = {};
@@ -258,10 +258,10 @@ static inline struct compiled *host_policy(uint32_t bank, const struct policy *p
 
 	for (size_t i = 0; i < nr; i++)
 		wanted[i] = (struct policy_vport){
-			.name = ports[i].name,
-			.addresses = ports[i].addresses,
-			.nr_addresses = ports[i].nr_addresses,
-			.profile = ports[i].profile,
+			.name = vports[i].name,
+			.addresses = vports[i].addresses,
+			.nr_addresses = vports[i].nr_addresses,
+			.profile = vports[i].profile,
 			.here = true,
 		};
 	if (policy_compile(policy, wanted, nr, &compiled, &errors) < 0 ||
@@ -275,8 +275,8 @@ static inline struct compiled *host_policy(uint32_t bank, const struct policy *p
 	for (uint32_t i = 0; i < compiled->nr_rulesets; i++)
 		host_load_ruleset(bank, bank * HOST_RULESETS + i, &compiled->rulesets[i]);
 	for (uint32_t i = 0; i < compiled->nr_vports; i++)
-		host_load_port(bank, (uint32_t)compiled->vports[i].vport,
-			       &ports[compiled->vports[i].vport], compiled, &compiled->vports[i]);
+		host_load_vport(bank, (uint32_t)compiled->vports[i].vport,
+				&vports[compiled->vports[i].vport], compiled, &compiled->vports[i]);
 	return compiled;
 }
 
@@ -309,8 +309,8 @@ static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, co
 
 	skb->ifindex = HOST_IFINDEX + slot;
 	host_current = skb;
-	p->parsed = parse_fully(skb, p, port_config(slot, p->bank));
-	return handle_fully(skb, p, port_config(slot, p->bank));
+	p->parsed = parse_fully(skb, p, vport_config(slot, p->bank));
+	return handle_fully(skb, p, vport_config(slot, p->bank));
 }
 
 /* Returns the name of the first map in which two vports differ, or NULL. The maps of hits belong to

@@ -19,64 +19,64 @@ IDLE int idle_ledger_write(void *data, const struct ledger *ledger)
 	return 0;
 }
 
-IDLE void idle_on_port(void *data, struct uuid port)
+IDLE void idle_on_vport(void *data, struct uuid vport)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 }
 
-IDLE int idle_port_prepare(void *data, struct uuid port, struct slice description, uint64_t flows)
+IDLE int idle_vport_prepare(void *data, struct uuid vport, struct slice description, uint64_t flows)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	(void)description;
 	(void)flows;
 	return 0;
 }
 
-IDLE int idle_port_pause(void *data, struct uuid port)
+IDLE int idle_vport_pause(void *data, struct uuid vport)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	return 0;
 }
 
-IDLE int idle_port_activate(void *data, struct uuid port, uint64_t epoch, bool resync)
+IDLE int idle_vport_activate(void *data, struct uuid vport, uint64_t epoch, bool resync)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	(void)epoch;
 	(void)resync;
 	return 0;
 }
 
 /* For callbacks that return a vport's number of flows, or its epoch. */
-IDLE uint64_t idle_none(void *data, struct uuid port)
+IDLE uint64_t idle_none(void *data, struct uuid vport)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	return 0;
 }
 
 /* For callbacks that answer yes or no about a vport. */
-IDLE bool idle_no(void *data, struct uuid port)
+IDLE bool idle_no(void *data, struct uuid vport)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	return false;
 }
 
-IDLE void idle_move_event(void *data, struct uuid port, enum move_result result)
+IDLE void idle_move_event(void *data, struct uuid vport, enum move_result result)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	(void)result;
 }
 
-IDLE void idle_flow_apply(void *data, struct uuid port, const struct flow_record *record)
+IDLE void idle_flow_apply(void *data, struct uuid vport, const struct flow_record *record)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	(void)record;
 }
 

@@ -15,7 +15,7 @@
 static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {GW_MAC, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 
-static const struct host_port ports[] = {
+static const struct hosted_vport vports[] = {
 	{.name = "vm",
 	 .macs = {{VM_MAC, {0}}},
 	 .nr_macs = 1,
@@ -25,7 +25,7 @@ static const struct host_port ports[] = {
 
 static inline void enforce(const char *text)
 {
-	enforce_for(ports, text);
+	enforce_for(vports, text);
 }
 
 /* Copies the payload into the room at the frame's end. Returns whether the frame passes. */

@@ -119,7 +119,7 @@ static void tell_vport(uint8_t number, const char *name, const char *tag, size_t
 {
 	enum { TAG = 2, DEVICE = 4, MAC = 7 }; /* as <vport.h> numbers them */
 	const uint8_t mac[6] = {2, 0, 0, 0, 0x66, number};
-	struct ledger ledger = {.port = {{0x66, number}}, .role = PORT_ACTIVE};
+	struct ledger ledger = {.vport = {{0x66, number}}, .role = VPORT_ACTIVE};
 	uint8_t value[ENTRY_VALUE_MAX];
 	struct writer writer;
 	uint16_t nr;
@@ -131,8 +131,8 @@ static void tell_vport(uint8_t number, const char *name, const char *tag, size_t
 	put_value(&writer, MAC, mac, sizeof(mac));
 	put_value(&writer, TAG, tag, nr_tag);
 	if (value_end(&writer, &nr) < 0 || sync_restore(liar.sync, &ledger) < 0 ||
-	    sync_port_add(liar.sync, ledger.port, (struct slice){.bytes = value, .nr = nr}, false) <
-		    0)
+	    sync_vport_add(liar.sync, ledger.vport, (struct slice){.bytes = value, .nr = nr},
+			   false) < 0)
 		abort();
 }
 
@@ -176,16 +176,16 @@ static void start(const char *folder, const char *address, const char *const *se
 		.send_seed = env_send_seed,
 		.bulk = env_bulk,
 		.ledger_write = idle_ledger_write,
-		.ledger_drop = idle_on_port,
-		.port_activate = idle_port_activate,
-		.port_release = idle_on_port,
-		.port_late = idle_no,
-		.port_stranded = idle_no,
-		.port_epoch = idle_none,
-		.port_in_force = idle_no,
-		.port_gone = idle_no,
+		.ledger_drop = idle_on_vport,
+		.vport_activate = idle_vport_activate,
+		.vport_release = idle_on_vport,
+		.vport_late = idle_no,
+		.vport_stranded = idle_no,
+		.vport_epoch = idle_none,
+		.vport_in_force = idle_no,
+		.vport_gone = idle_no,
 		.move_event = idle_move_event,
-		.port_flows = idle_none,
+		.vport_flows = idle_none,
 		.object_get = env_object_get,
 		.object_put = idle_object_put,
 		.policy_stage = idle_policy_stage,

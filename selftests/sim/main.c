@@ -11,7 +11,7 @@
 
 static void usage(FILE *out)
 {
-	fputs("sim [--seeds A..B | --seed S [--verbose]] [--hosts N] [--ports M] [--loss P] "
+	fputs("sim [--seeds A..B | --seed S [--verbose]] [--hosts N] [--vports M] [--loss P] "
 	      "[--scenario X]\n"
 	      "\n"
 	      "Runs clusters of the distribution core in simulated time and checks the\n"
@@ -25,7 +25,7 @@ static void usage(FILE *out)
 
 struct options {
 	uint64_t first, last;
-	uint32_t hosts, ports;
+	uint32_t hosts, vports;
 	double loss;  /* below 0: drawn */
 	int scenario; /* SCENARIOS: each in turn */
 	bool verbose;
@@ -47,8 +47,8 @@ static bool run_seed(uint64_t seed, const struct options *options, uint64_t *eve
 {
 	/* The size is drawn too, where it is not given. */
 	uint32_t hosts = options->hosts ? options->hosts : 2 + (uint32_t)(seed * 7 % 4);
-	uint32_t ports = options->ports ? options->ports : 1 + (uint32_t)(seed * 5 % 3);
-	struct world *world = world_new(seed, hosts, ports);
+	uint32_t vports = options->vports ? options->vports : 1 + (uint32_t)(seed * 5 % 3);
+	struct world *world = world_new(seed, hosts, vports);
 	enum scenario scenario = options->scenario < SCENARIOS ? (enum scenario)options->scenario
 							       : (enum scenario)(seed % SCENARIOS);
 	bool ok;
@@ -58,10 +58,11 @@ static bool run_seed(uint64_t seed, const struct options *options, uint64_t *eve
 	ok = !world->failure[0];
 	if (!ok)
 		printf("not ok seed %" PRIu64 " (%s, %u hosts, %u vports): %s\n"
-		       "# replay: sim --seed %" PRIu64 "%s%s --hosts %u --ports %u --verbose\n",
-		       seed, scenario_names[scenario], hosts, ports, world->failure, seed,
+		       "# replay: sim --seed %" PRIu64 "%s%s --hosts %u --vports %u --verbose\n",
+		       seed, scenario_names[scenario], hosts, vports, world->failure, seed,
 		       options->scenario < SCENARIOS ? " --scenario " : "",
-		       options->scenario < SCENARIOS ? scenario_names[scenario] : "", hosts, ports);
+		       options->scenario < SCENARIOS ? scenario_names[scenario] : "", hosts,
+		       vports);
 	*events += world->nr_events;
 	world_free(world);
 	return ok;
@@ -93,7 +94,7 @@ int main(int argc, char **argv)
 		{"seeds", required_argument, NULL, 's'},
 		{"seed", required_argument, NULL, 'S'},
 		{"hosts", required_argument, NULL, 'n'},
-		{"ports", required_argument, NULL, 'm'},
+		{"vports", required_argument, NULL, 'm'},
 		{"loss", required_argument, NULL, 'l'},
 		{"scenario", required_argument, NULL, 'x'},
 		{"verbose", no_argument, NULL, 'v'},
@@ -121,7 +122,7 @@ int main(int argc, char **argv)
 			options.hosts = (uint32_t)strtoul(optarg, NULL, 0);
 			break;
 		case 'm':
-			options.ports = (uint32_t)strtoul(optarg, NULL, 0);
+			options.vports = (uint32_t)strtoul(optarg, NULL, 0);
 			break;
 		case 'l':
 			options.loss = strtod(optarg, NULL) / 100;
@@ -149,7 +150,7 @@ int main(int argc, char **argv)
 		struct measure measure = {
 			.seed = options.first,
 			.hosts = options.hosts ? options.hosts : 1000,
-			.ports = options.ports ? options.ports : 10000,
+			.vports = options.vports ? options.vports : 10000,
 			.loss = options.loss >= 0 ? options.loss : 0.1,
 		};
 

@@ -50,12 +50,12 @@ static int64_t come_together(struct world *world)
 
 static struct world *large_world(const struct measure *measure)
 {
-	struct world *world = world_new(measure->seed, measure->hosts, measure->ports);
+	struct world *world = world_new(measure->seed, measure->hosts, measure->vports);
 	int64_t together;
 
 	world->loss = measure->loss;
 	together = come_together(world);
-	printf("# %u hosts, %u vports, %.0f%% loss\n", measure->hosts, measure->ports,
+	printf("# %u hosts, %u vports, %.0f%% loss\n", measure->hosts, measure->vports,
 	       measure->loss * 100);
 	printf("%s each host knows all hosts and vports %.1f s after their common start\n",
 	       together >= 0 ? "ok" : "not ok", (double)together / 1000);
@@ -208,7 +208,7 @@ int measure_apply(const struct measure *measure)
 	bool ok = true;
 
 	for (; ok && nr < APPLIES; nr += at_once, next.seed++) {
-		struct world *world = world_new(next.seed, next.hosts, next.ports);
+		struct world *world = world_new(next.seed, next.hosts, next.vports);
 
 		at_once =
 			APPLIES - nr < WORLD_GENERATIONS - 1 ? APPLIES - nr : WORLD_GENERATIONS - 1;

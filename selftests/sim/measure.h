@@ -6,7 +6,7 @@
 
 struct measure {
 	uint64_t seed;
-	uint32_t hosts, ports;
+	uint32_t hosts, vports;
 	double loss;
 };
 

@@ -13,9 +13,9 @@
 
 /* ---- The hypervisor: knows where each VM runs, and calls the hooks --------------------------- */
 
-static struct slice description_of(const struct sim_port *port)
+static struct slice description_of(const struct sim_vport *vport)
 {
-	return (struct slice){port->description, port->description_nr};
+	return (struct slice){vport->description, vport->description_nr};
 }
 
 static bool usable(const struct world *world, const struct sim_host *host)
@@ -26,55 +26,55 @@ static bool usable(const struct world *world, const struct sim_host *host)
 /* The VM shows itself on its host: by RARP, GARP or NA. */
 static void appear(struct world *world, uint32_t index)
 {
-	struct sim_port *port = &world->ports[index];
-	struct sim_host *host = world_host(world, port->vm);
-	enum port_role role = sync_port_role(host->sync, port->id, NULL);
+	struct sim_vport *vport = &world->vports[index];
+	struct sim_host *host = world_host(world, vport->vm);
+	enum vport_role role = sync_vport_role(host->sync, vport->id, NULL);
 	struct twin *twin = host_twin(host, index);
 
 	/* The VM may have sent packets before its device was enforced. */
 	if (!twin->active && !twin->paused && !twin->activating)
 		twin->late |= world_chance(world, 0.3);
 	switch (role) {
-	case PORT_ACTIVE:
+	case VPORT_ACTIVE:
 		return;
-	case PORT_HANDOVER:
-		sync_move_rollback(host->sync, port->id);
+	case VPORT_HANDOVER:
+		sync_move_rollback(host->sync, vport->id);
 		break;
-	case PORT_PREPARED:
-	case PORT_STAGED:
-	case PORT_PULLING:
-		sync_move_activate(host->sync, port->id);
+	case VPORT_PREPARED:
+	case VPORT_STAGED:
+	case VPORT_PULLING:
+		sync_move_activate(host->sync, vport->id);
 		break;
 	default:
 		world_log(world, "VM %u appears on host %u", index, host->id);
-		port->orderly = false;
-		sync_port_add(host->sync, port->id, description_of(port), false);
+		vport->orderly = false;
+		sync_vport_add(host->sync, vport->id, description_of(vport), false);
 	}
 	host_schedule(world, host);
 }
 
 static void hook(struct world *world, uint32_t index)
 {
-	struct sim_port *port = &world->ports[index];
-	struct sim_host *source = world_host(world, port->vm), *to = world_host(world, port->to);
-	int64_t elapsed = world->now - port->since;
+	struct sim_vport *vport = &world->vports[index];
+	struct sim_host *source = world_host(world, vport->vm), *to = world_host(world, vport->to);
+	int64_t elapsed = world->now - vport->since;
 
-	switch (port->state) {
+	switch (vport->state) {
 	case VM_RUNNING:
 		if (elapsed >= GRATUITOUS_MS && usable(world, source)) {
-			port->since = world->now;
+			vport->since = world->now;
 			appear(world, index);
 		}
 		return;
 	case VM_PREPARING:
 		if (!usable(world, source))
 			return;
-		if (port->failed || elapsed > PRECOPY_MAX_MS) {
-			sync_move_rollback(source->sync, port->id);
-			port->state = VM_RUNNING;
-		} else if (elapsed > 300 && sync_move_pause(source->sync, port->id) == 0) {
-			port->state = VM_PAUSED;
-			port->since = world->now;
+		if (vport->failed || elapsed > PRECOPY_MAX_MS) {
+			sync_move_rollback(source->sync, vport->id);
+			vport->state = VM_RUNNING;
+		} else if (elapsed > 300 && sync_move_pause(source->sync, vport->id) == 0) {
+			vport->state = VM_PAUSED;
+			vport->since = world->now;
 		}
 		host_schedule(world, source);
 		return;
@@ -83,18 +83,18 @@ static void hook(struct world *world, uint32_t index)
 			return;
 		/* The machine itself arrives, or its migration fails and it goes on at the
 		 * source. */
-		if (!port->failed && usable(world, to) && world_chance(world, 0.8)) {
-			world_log(world, "VM %u resumes on host %u", index, port->to);
-			port->vm = port->to;
-			port->state = VM_RUNNING;
-			port->since = world->now;
+		if (!vport->failed && usable(world, to) && world_chance(world, 0.8)) {
+			world_log(world, "VM %u resumes on host %u", index, vport->to);
+			vport->vm = vport->to;
+			vport->state = VM_RUNNING;
+			vport->since = world->now;
 			appear(world, index);
-		} else if (usable(world, source) && (port->failed || world_chance(world, 0.3))) {
-			world_log(world, "VM %u stays on host %u", index, port->vm);
-			sync_move_rollback(source->sync, port->id);
+		} else if (usable(world, source) && (vport->failed || world_chance(world, 0.3))) {
+			world_log(world, "VM %u stays on host %u", index, vport->vm);
+			sync_move_rollback(source->sync, vport->id);
 			host_schedule(world, source);
-			port->state = VM_RUNNING;
-			port->since = world->now;
+			vport->state = VM_RUNNING;
+			vport->since = world->now;
 		}
 		return;
 	}
@@ -102,38 +102,38 @@ static void hook(struct world *world, uint32_t index)
 
 static void begin_move(struct world *world)
 {
-	uint32_t index = (uint32_t)world_below(world, world->nr_ports);
-	struct sim_port *port = &world->ports[index];
-	struct sim_host *source = world_host(world, port->vm);
+	uint32_t index = (uint32_t)world_below(world, world->nr_vports);
+	struct sim_vport *vport = &world->vports[index];
+	struct sim_host *source = world_host(world, vport->vm);
 	uint32_t to = (uint32_t)world_below(world, world->nr_hosts) + 1;
 
-	if (port->state != VM_RUNNING || to == port->vm || !usable(world, source))
+	if (vport->state != VM_RUNNING || to == vport->vm || !usable(world, source))
 		return;
-	if (sync_move_begin(source->sync, port->id, to, world_chance(world, 0.5)))
+	if (sync_move_begin(source->sync, vport->id, to, world_chance(world, 0.5)))
 		return;
-	world_log(world, "vport %u begins to move from host %u to %u", index, port->vm, to);
+	world_log(world, "vport %u begins to move from host %u to %u", index, vport->vm, to);
 	world->forgetful = true;
-	port->state = VM_PREPARING;
-	port->to = to;
-	port->since = world->now;
-	port->failed = false;
+	vport->state = VM_PREPARING;
+	vport->to = to;
+	vport->since = world->now;
+	vport->failed = false;
 	host_schedule(world, source);
 }
 
 /* The VM is elsewhere all of a sudden: no hook was called. */
 static void jump_vm(struct world *world)
 {
-	uint32_t index = (uint32_t)world_below(world, world->nr_ports);
-	struct sim_port *port = &world->ports[index];
+	uint32_t index = (uint32_t)world_below(world, world->nr_vports);
+	struct sim_vport *vport = &world->vports[index];
 	uint32_t to = (uint32_t)world_below(world, world->nr_hosts) + 1;
 
-	if (port->state != VM_RUNNING || to == port->vm || world->now < 4000)
+	if (vport->state != VM_RUNNING || to == vport->vm || world->now < 4000)
 		return;
-	world_log(world, "VM %u moves unannounced from host %u to %u", index, port->vm, to);
+	world_log(world, "VM %u moves unannounced from host %u to %u", index, vport->vm, to);
 	world->forgetful = true;
-	port->vm = to;
-	port->orderly = false;
-	port->since = world->now - GRATUITOUS_MS;
+	vport->vm = to;
+	vport->orderly = false;
+	vport->since = world->now - GRATUITOUS_MS;
 }
 
 /* ---- Trouble --------------------------------------------------------------------------------- */
@@ -162,11 +162,11 @@ static void do_flow(struct world *world, struct trouble *trouble)
 {
 	(void)trouble;
 	for (size_t i = 0; i < 3; i++) {
-		uint32_t port = (uint32_t)world_below(world, world->nr_ports);
-		struct sim_host *host = world_host(world, world->ports[port].vm);
+		uint32_t vport = (uint32_t)world_below(world, world->nr_vports);
+		struct sim_host *host = world_host(world, world->vports[vport].vm);
 
 		if (!host->sync || host->paused_until <= world->now)
-			flow_change(world, host, port);
+			flow_change(world, host, vport);
 		host_schedule(world, host);
 	}
 }
@@ -373,22 +373,22 @@ static void heal(struct world *world, struct trouble *trouble, bool all)
 
 /* ---- The end --------------------------------------------------------------------------------- */
 
-static const char *port_unsettled(const struct world *world, uint32_t index)
+static const char *vport_unsettled(const struct world *world, uint32_t index)
 {
-	const struct sim_port *port = &world->ports[index];
-	const struct sim_host *owner = &world->hosts[port->vm - 1];
+	const struct sim_vport *vport = &world->vports[index];
+	const struct sim_host *owner = &world->hosts[vport->vm - 1];
 	struct sync_flows mine, theirs;
 	struct sync_lag lag[8];
-	struct sync_vport vport;
+	struct sync_vport found;
 	uint64_t epoch, count = 0;
 	size_t nr;
 
-	if (port->state != VM_RUNNING)
+	if (vport->state != VM_RUNNING)
 		return "the VM does not run";
-	if (sync_port_role(owner->sync, port->id, &epoch) != PORT_ACTIVE ||
+	if (sync_vport_role(owner->sync, vport->id, &epoch) != VPORT_ACTIVE ||
 	    !owner->twins[index]->active)
 		return "the vport is not active on the VM's host";
-	sync_flows(owner->sync, port->id, &mine);
+	sync_flows(owner->sync, vport->id, &mine);
 	for (size_t i = 0; i < WORLD_KEYS; i++)
 		count += owner->twins[index]->flows[i].present;
 	if (count != mine.count)
@@ -398,18 +398,18 @@ static const char *port_unsettled(const struct world *world, uint32_t index)
 
 		if (host != owner && host->twins[index] && host->twins[index]->active)
 			return "the vport is active on two hosts";
-		if (sync_port_find(host->sync, port->id, &vport) || vport.host != owner->id ||
-		    vport.epoch != epoch)
+		if (sync_vport_find(host->sync, vport->id, &found) || found.host != owner->id ||
+		    found.epoch != epoch)
 			return "the registry names another owner";
 	}
-	nr = sync_lag(owner->sync, port->id, lag, 8);
+	nr = sync_lag(owner->sync, vport->id, lag, 8);
 	if (!world->shares &&
 	    nr != (world->nr_hosts - 1 < world->replicas ? world->nr_hosts - 1 : world->replicas))
 		return "the vport has the wrong number of buddies";
 	for (size_t i = 0; i < nr; i++) {
 		if (!lag[i].safe)
 			return "a buddy lags";
-		if (sync_flows(world->hosts[lag[i].peer - 1].sync, port->id, &theirs) ||
+		if (sync_flows(world->hosts[lag[i].peer - 1].sync, vport->id, &theirs) ||
 		    theirs.count != mine.count || theirs.hash != mine.hash)
 			return "a buddy's copy differs";
 	}
@@ -421,7 +421,7 @@ static const char *port_unsettled(const struct world *world, uint32_t index)
 static bool represents(const struct world *world, uint32_t index)
 {
 	for (uint32_t i = 0; i < index; i++)
-		if (world->ports[i].vm == world->ports[index].vm)
+		if (world->vports[i].vm == world->vports[index].vm)
 			return false;
 	return true;
 }
@@ -429,10 +429,10 @@ static bool represents(const struct world *world, uint32_t index)
 /* All members of a share group have the same flows, and none that was killed. */
 static const char *share_unsettled(const struct world *world)
 {
-	const struct twin *first = world->hosts[world->ports[0].vm - 1].twins[0];
+	const struct twin *first = world->hosts[world->vports[0].vm - 1].twins[0];
 
-	for (uint32_t i = 0; world->shares && i < world->nr_ports; i++) {
-		const struct twin *twin = world->hosts[world->ports[i].vm - 1].twins[i];
+	for (uint32_t i = 0; world->shares && i < world->nr_vports; i++) {
+		const struct twin *twin = world->hosts[world->vports[i].vm - 1].twins[i];
 
 		if (!represents(world, i))
 			continue;
@@ -475,8 +475,8 @@ const char *world_unsettled(const struct world *world, char text[128])
 		snprintf(text, 128, "%s", store_unsettled(world));
 		return text;
 	}
-	for (uint32_t i = 0; i < world->nr_ports; i++) {
-		const char *reason = port_unsettled(world, i);
+	for (uint32_t i = 0; i < world->nr_vports; i++) {
+		const char *reason = vport_unsettled(world, i);
 
 		if (reason) {
 			snprintf(text, 128, "vport %u: %s", i, reason);
@@ -502,11 +502,11 @@ void world_boot(struct world *world)
 {
 	for (uint32_t i = 0; i < world->nr_hosts; i++)
 		host_start(world, &world->hosts[i]);
-	for (uint32_t i = 0; i < world->nr_ports; i++) {
-		struct sim_host *host = world_host(world, world->ports[i].vm);
+	for (uint32_t i = 0; i < world->nr_vports; i++) {
+		struct sim_host *host = world_host(world, world->vports[i].vm);
 
-		if (sync_port_add(host->sync, world->ports[i].id, description_of(&world->ports[i]),
-				  false))
+		if (sync_vport_add(host->sync, world->vports[i].id,
+				   description_of(&world->vports[i]), false))
 			world_fail(world, "vport %u cannot be added", i);
 		host_schedule(world, host);
 	}
@@ -531,7 +531,7 @@ void scenario_run(struct world *world, enum scenario scenario)
 		if (world->now >= trouble.hook_ms) {
 			trouble.hook_ms = world->now + HOOK_MS;
 			heal(world, &trouble, false);
-			for (uint32_t i = 0; i < world->nr_ports; i++)
+			for (uint32_t i = 0; i < world->nr_vports; i++)
 				hook(world, i);
 		}
 		if (world->now >= trouble.act_ms) {
@@ -548,7 +548,7 @@ void scenario_run(struct world *world, enum scenario scenario)
 		run_until(world, world->now + HOOK_MS);
 		if (world->failure[0])
 			return;
-		for (uint32_t i = 0; i < world->nr_ports; i++)
+		for (uint32_t i = 0; i < world->nr_vports; i++)
 			hook(world, i);
 		if (world->now % 500 < HOOK_MS && !world_unsettled(world, text))
 			return;

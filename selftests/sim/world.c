@@ -172,14 +172,14 @@ static bool reachable(const struct world *world, const struct sim_host *from,
 	return !(world->one_way_from == from->id && world->one_way_to == to->id);
 }
 
-static uint32_t port_index(const struct world *world, struct uuid id)
+static uint32_t sim_vport_index(const struct world *world, struct uuid id)
 {
-	uint32_t port;
+	uint32_t vport;
 
-	memcpy(&port, id.bytes, sizeof(port));
-	if (port >= world->nr_ports)
+	memcpy(&vport, id.bytes, sizeof(vport));
+	if (vport >= world->nr_vports)
 		abort();
-	return port;
+	return vport;
 }
 
 static void trap(struct world *world, uint16_t type, uint32_t victim)
@@ -200,10 +200,11 @@ static void inspect_claimed(struct world *world, struct sim_host *host, struct r
 
 	if (get_move_claimed(reader, &claimed))
 		return;
-	twin = host_twin(host, port_index(world, claimed.port));
-	if (!twin->active && host->ledgers[port_index(world, claimed.port)].role != PORT_ACTIVE)
+	twin = host_twin(host, sim_vport_index(world, claimed.vport));
+	if (!twin->active &&
+	    host->ledgers[sim_vport_index(world, claimed.vport)].role != VPORT_ACTIVE)
 		world_fail(world, "host %u announces a claim to vport %u that is not in force",
-			   host->id, port_index(world, claimed.port));
+			   host->id, sim_vport_index(world, claimed.vport));
 }
 
 /* Law F3 seen from outside: no host acknowledges a write of an epoch below one that it has
@@ -227,7 +228,7 @@ static void inspect(struct world *world, struct sim_host *host, uint32_t to, con
 		if (type != MESSAGE_FLOWS_ACK || get_flows_ack(value, &ack) ||
 		    ack.status != FLOWS_OK)
 			continue;
-		struct twin *twin = host_twin(host, port_index(world, ack.port));
+		struct twin *twin = host_twin(host, sim_vport_index(world, ack.vport));
 
 		if (ack.epoch < twin->accepted)
 			world_fail(world, "host %u accepted a write of epoch %llx below %llx",
@@ -348,12 +349,12 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 {
 	struct sim_host *host = data;
 	struct world *world = host->world;
-	uint32_t index = port_index(world, ledger->port);
-	const struct sim_port *port = &world->ports[index];
+	uint32_t index = sim_vport_index(world, ledger->vport);
+	const struct sim_vport *vport = &world->vports[index];
 
 	/* Law V1: an orderly move writes nothing to disk while the VM is paused. */
-	if (port->state == VM_PAUSED && port->orderly && !port->failed && !world->crashed &&
-	    (host->id == port->vm || host->id == port->to))
+	if (vport->state == VM_PAUSED && vport->orderly && !vport->failed && !world->crashed &&
+	    (host->id == vport->vm || host->id == vport->to))
 		world_fail(world,
 			   "host %u writes role %u of vport %u to disk while its VM is paused",
 			   host->id, ledger->role, index);
@@ -364,11 +365,11 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 	return 0;
 }
 
-static void env_ledger_drop(void *data, struct uuid port)
+static void env_ledger_drop(void *data, struct uuid vport)
 {
 	struct sim_host *host = data;
 
-	host->ledgers[port_index(host->world, port)].role = PORT_NONE;
+	host->ledgers[sim_vport_index(host->world, vport)].role = VPORT_NONE;
 }
 
 static int env_policy_keep(void *data, const struct manifest *manifest, uint32_t writer)
@@ -464,13 +465,13 @@ static int env_policy_flip(void *data, uint32_t generation)
 
 /* ---- Datapath -------------------------------------------------------------------------------- */
 
-struct twin *host_twin(struct sim_host *host, uint32_t port)
+struct twin *host_twin(struct sim_host *host, uint32_t vport)
 {
-	if (!host->twins[port])
-		host->twins[port] = calloc(1, sizeof(struct twin));
-	if (!host->twins[port])
+	if (!host->twins[vport])
+		host->twins[vport] = calloc(1, sizeof(struct twin));
+	if (!host->twins[vport])
 		abort();
-	return host->twins[port];
+	return host->twins[vport];
 }
 
 static void twin_clear(struct twin *twin)
@@ -533,20 +534,20 @@ static void begin_flow(struct world *world, struct twin_flow *flow)
 
 /* True if a daemon reads the vport's reports. For a share group the daemon begins some time after
  * its start, and may hear from other members before that. */
-static bool is_read(const struct world *world, const struct sim_host *host, uint32_t port)
+static bool is_read(const struct world *world, const struct sim_host *host, uint32_t vport)
 {
-	const struct twin *twin = host->twins[port];
+	const struct twin *twin = host->twins[vport];
 
 	return host->sync && !(world->shares && twin && twin->unreported);
 }
 
 /* The daemon reads kills in order, before any other report of the vport. */
-static void tell_killed(struct world *world, struct sim_host *host, uint32_t port)
+static void tell_killed(struct world *world, struct sim_host *host, uint32_t vport)
 {
-	struct twin *twin = host->twins[port];
+	struct twin *twin = host->twins[vport];
 
 	for (uint32_t key = 0;
-	     twin && twin->active && is_read(world, host, port) && key < WORLD_KEYS; key++) {
+	     twin && twin->active && is_read(world, host, vport) && key < WORLD_KEYS; key++) {
 		struct twin_flow *flow = &twin->flows[key];
 		struct dfw_flow_key name = flow_key(key);
 		int r;
@@ -556,32 +557,32 @@ static void tell_killed(struct world *world, struct sim_host *host, uint32_t por
 		flow->untold = false;
 		flow->gone_epoch = flow->gone_owner = twin->epoch;
 		flow->gone_version = ++twin->version;
-		r = sync_flow_kill(host->sync, world->ports[port].id, &name, flow->buried - 1,
+		r = sync_flow_kill(host->sync, world->vports[vport].id, &name, flow->buried - 1,
 				   flow->gone_version);
 		if (r)
 			world_fail(world, "host %u refused the end of a flow on vport %u: %d",
-				   host->id, port, r);
+				   host->id, vport, r);
 	}
 }
 
 /* The kernel keeps a grave. The daemon learns of the kill if it lives to read the ring. */
-static void kill_flow(struct world *world, struct sim_host *host, uint32_t port, uint32_t key)
+static void kill_flow(struct world *world, struct sim_host *host, uint32_t vport, uint32_t key)
 {
-	struct twin_flow *flow = &host_twin(host, port)->flows[key];
+	struct twin_flow *flow = &host_twin(host, vport)->flows[key];
 
 	flow->present = false;
 	flow->killed = flow->birth;
 	if (flow->buried <= flow->life)
 		flow->buried = flow->life + 1;
 	world->ended[flow->birth] = flow->birth;
-	flow->untold = is_read(world, host, port);
+	flow->untold = is_read(world, host, vport);
 	if (flow->untold && world_chance(world, 0.7))
-		tell_killed(world, host, port);
+		tell_killed(world, host, vport);
 }
 
-static void end_flow(struct world *world, struct sim_host *host, uint32_t port, uint32_t key)
+static void end_flow(struct world *world, struct sim_host *host, uint32_t vport, uint32_t key)
 {
-	struct twin_flow *flow = &host_twin(host, port)->flows[key];
+	struct twin_flow *flow = &host_twin(host, vport)->flows[key];
 	struct dfw_flow_key name = flow_key(key);
 	int r;
 
@@ -589,15 +590,15 @@ static void end_flow(struct world *world, struct sim_host *host, uint32_t port, 
 	flow->gone_version = flow->version;
 	if (!host->sync)
 		return;
-	r = sync_flow_remove(host->sync, world->ports[port].id, &name, flow->version);
+	r = sync_flow_remove(host->sync, world->vports[vport].id, &name, flow->version);
 	if (r)
 		world_fail(world, "host %u refused the end of a flow on vport %u: %d", host->id,
-			   port, r);
+			   vport, r);
 }
 
-void flow_change(struct world *world, struct sim_host *host, uint32_t port)
+void flow_change(struct world *world, struct sim_host *host, uint32_t vport)
 {
-	struct twin *twin = host_twin(host, port);
+	struct twin *twin = host_twin(host, vport);
 	uint32_t key = (uint32_t)world_below(world, WORLD_KEYS);
 	struct twin_flow *flow = &twin->flows[key];
 	bool remove = flow->present && world_chance(world, 0.3);
@@ -606,52 +607,52 @@ void flow_change(struct world *world, struct sim_host *host, uint32_t port)
 
 	if (!twin->active)
 		return;
-	tell_killed(world, host, port);
+	tell_killed(world, host, vport);
 	/* Flows of a share group end by command, other flows by age. */
 	if (remove && world->shares) {
-		kill_flow(world, host, port, key);
+		kill_flow(world, host, vport, key);
 		return;
 	}
 	begin_flow(world, flow);
 	flow->epoch = twin->epoch;
-	if (!world->shares || is_read(world, host, port))
+	if (!world->shares || is_read(world, host, vport))
 		flow->version = ++twin->version;
 	flow->present = !remove;
 	if (remove) {
-		end_flow(world, host, port, key);
+		end_flow(world, host, vport, key);
 		return;
 	}
-	if (!is_read(world, host, port))
+	if (!is_read(world, host, vport))
 		return;
 	record = shared_record(world, key, flow);
-	r = sync_flow_update(host->sync, world->ports[port].id, &record);
+	r = sync_flow_update(host->sync, world->vports[vport].id, &record);
 	if (r)
 		world_fail(world, "host %u refused its own datapath's report on vport %u: %d",
-			   host->id, port, r);
+			   host->id, vport, r);
 }
 
-static int env_port_prepare(void *data, struct uuid id, struct slice description, uint64_t flows)
+static int env_vport_prepare(void *data, struct uuid id, struct slice description, uint64_t flows)
 {
 	struct sim_host *host = data;
-	uint32_t port = port_index(host->world, id);
+	uint32_t vport = sim_vport_index(host->world, id);
 
 	(void)flows;
-	if (description.nr != host->world->ports[port].description_nr)
+	if (description.nr != host->world->vports[vport].description_nr)
 		world_fail(host->world, "host %u got a wrong description of vport %u", host->id,
-			   port);
+			   vport);
 	if (host->world->refuse_room && world_chance(host->world, 0.1))
 		return -ENOSPC;
 	/* A datapath may answer a move's request later. */
-	if (host->world->ports[port].vm != host->id && world_chance(host->world, 0.3))
+	if (host->world->vports[vport].vm != host->id && world_chance(host->world, 0.3))
 		return -EINPROGRESS;
-	host_twin(host, port)->attached = true;
+	host_twin(host, vport)->attached = true;
 	return 0;
 }
 
 /* The kernel knows versions, but not their epoch. From now on they belong to this epoch. */
-static void report_all(struct world *world, struct sim_host *host, uint32_t port)
+static void report_all(struct world *world, struct sim_host *host, uint32_t vport)
 {
-	struct twin *twin = host_twin(host, port);
+	struct twin *twin = host_twin(host, vport);
 
 	twin->unreported = false;
 	for (uint32_t key = 0; key < WORLD_KEYS; key++) {
@@ -659,7 +660,7 @@ static void report_all(struct world *world, struct sim_host *host, uint32_t port
 		struct dfw_flow_key name = flow_key(key);
 
 		if (flow->buried)
-			sync_flow_buried(host->sync, world->ports[port].id, &name,
+			sync_flow_buried(host->sync, world->vports[vport].id, &name,
 					 flow->buried - 1);
 	}
 	for (uint32_t key = 0; key < WORLD_KEYS; key++) {
@@ -677,60 +678,60 @@ static void report_all(struct world *world, struct sim_host *host, uint32_t port
 		record = shared_record(world, key, flow);
 		/* The core does not listen between offer and rollback. Report again when the vport
 		 * is active. */
-		if (sync_flow_update(host->sync, world->ports[port].id, &record) == -ENOENT)
+		if (sync_flow_update(host->sync, world->vports[vport].id, &record) == -ENOENT)
 			twin->unreported = true;
 	}
 }
 
-static void pause_port(struct world *world, struct sim_host *host, uint32_t port)
+static void pause_vport(struct world *world, struct sim_host *host, uint32_t vport)
 {
-	struct twin *twin = host_twin(host, port);
+	struct twin *twin = host_twin(host, vport);
 
 	twin->pausing = false;
 	if (!twin->active || twin->unreported)
-		report_all(world, host, port);
+		report_all(world, host, vport);
 	/* Changes since the last report. */
 	for (size_t i = 0; i < 3; i++)
-		flow_change(world, host, port);
-	tell_killed(world, host, port);
+		flow_change(world, host, vport);
+	tell_killed(world, host, vport);
 	/* A restarted host may not know that the vport has moved. */
-	if (twin->active || twin->epoch == world->ports[port].final_epoch) {
-		memcpy(world->ports[port].final, twin->flows, sizeof(twin->flows));
-		world->ports[port].final_epoch = twin->epoch;
+	if (twin->active || twin->epoch == world->vports[vport].final_epoch) {
+		memcpy(world->vports[vport].final, twin->flows, sizeof(twin->flows));
+		world->vports[vport].final_epoch = twin->epoch;
 	}
 	twin->active = false;
 	twin->paused = true;
-	world_log(world, "host %u pauses vport %u", host->id, port);
+	world_log(world, "host %u pauses vport %u", host->id, vport);
 }
 
-static bool end_activation(struct world *world, struct sim_host *host, uint32_t port);
+static bool end_activation(struct world *world, struct sim_host *host, uint32_t vport);
 
-static int env_port_pause(void *data, struct uuid id)
+static int env_vport_pause(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
 	struct world *world = host->world;
-	uint32_t port = port_index(world, id);
+	uint32_t vport = sim_vport_index(world, id);
 
-	end_activation(world, host, port);
+	end_activation(world, host, vport);
 	trap(world, TRAP_PAUSE, host->id);
 	if (world_chance(world, 0.5)) {
-		host_twin(host, port)->pausing = true;
+		host_twin(host, vport)->pausing = true;
 		return -EINPROGRESS;
 	}
-	pause_port(world, host, port);
+	pause_vport(world, host, vport);
 	return 0;
 }
 
 /* Completes delayed requests to the datapath. Some fail, and leave the vport unchanged. */
 static void end_pauses(struct world *world, struct sim_host *host)
 {
-	for (uint32_t i = 0; i < world->nr_ports; i++) {
+	for (uint32_t i = 0; i < world->nr_vports; i++) {
 		struct twin *twin = host->twins[i];
 		bool fails = twin && twin->pausing && world_chance(world, 0.1);
 
 		if (twin && end_activation(world, host, i))
-			sync_port_activated(host->sync, host_clock(host), world->ports[i].id,
-					    twin->epoch);
+			sync_vport_activated(host->sync, host_clock(host), world->vports[i].id,
+					     twin->epoch);
 		if (twin && twin->active && twin->unreported &&
 		    (!world->shares || world_chance(world, 0.1)))
 			report_all(world, host, i);
@@ -738,9 +739,9 @@ static void end_pauses(struct world *world, struct sim_host *host)
 			continue;
 		twin->pausing = false;
 		if (!fails)
-			pause_port(world, host, i);
-		sync_port_paused(host->sync, host_clock(host), world->ports[i].id,
-				 fails ? -EIO : 0);
+			pause_vport(world, host, i);
+		sync_vport_paused(host->sync, host_clock(host), world->vports[i].id,
+				  fails ? -EIO : 0);
 		twin->pausing = fails && twin->paused; /* passive: it tries again */
 	}
 }
@@ -754,22 +755,22 @@ static bool holds_flows(const struct twin *twin)
 }
 
 /* True if the twin has the flows that the source had when it paused. */
-static bool is_final(const struct sim_port *port, const struct twin *twin)
+static bool is_final(const struct sim_vport *vport, const struct twin *twin)
 {
 	for (size_t i = 0; i < WORLD_KEYS; i++) {
-		const struct twin_flow *here = &twin->flows[i], *there = &port->final[i];
+		const struct twin_flow *here = &twin->flows[i], *there = &vport->final[i];
 
 		if (here->present != there->present ||
 		    (here->present && here->version != there->version))
 			return false;
 	}
-	return port->final_epoch;
+	return vport->final_epoch;
 }
 
 static void activate(struct world *world, struct sim_host *host, uint32_t index, uint64_t epoch,
 		     bool resync)
 {
-	struct sim_port *port = &world->ports[index];
+	struct sim_vport *vport = &world->vports[index];
 	struct twin *twin = host_twin(host, index);
 	bool rewritten;
 
@@ -788,22 +789,22 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 			   "host %u keeps the windows of vport %u, although it missed packets of "
 			   "the VM",
 			   host->id, index);
-	if (resync && !(twin->late && is_final(port, twin)))
-		port->orderly = false;
+	if (resync && !(twin->late && is_final(vport, twin)))
+		vport->orderly = false;
 	for (uint32_t i = 0; i < world->nr_hosts && world->nr_hosts < 100; i++) {
 		const struct twin *other = world->hosts[i].twins[index];
 
 		if (other == twin || !other || !other->active)
 			continue;
-		if (port->orderly || other->epoch == epoch)
+		if (vport->orderly || other->epoch == epoch)
 			world_fail(world, "vport %u is active on hosts %u and %u", index, host->id,
 				   world->hosts[i].id);
 	}
 	/* An orderly move activates exactly the flows that the source had when it paused. */
-	if (!resync && port->orderly && epoch > twin->epoch && port->final_epoch &&
-	    epoch_host(port->final_epoch) != host->id) {
+	if (!resync && vport->orderly && epoch > twin->epoch && vport->final_epoch &&
+	    epoch_host(vport->final_epoch) != host->id) {
 		for (size_t i = 0; i < WORLD_KEYS; i++) {
-			const struct twin_flow *here = &twin->flows[i], *there = &port->final[i];
+			const struct twin_flow *here = &twin->flows[i], *there = &vport->final[i];
 
 			if (here->present != there->present ||
 			    (here->present && here->version != there->version))
@@ -829,34 +830,34 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 		if (twin->flows[i].version > twin->version)
 			twin->version = twin->flows[i].version;
 	}
-	if (epoch > port->top_epoch)
-		port->top_epoch = epoch;
+	if (epoch > vport->top_epoch)
+		vport->top_epoch = epoch;
 	/* The vport resumes where it paused, so the final snapshot is void. */
-	if (epoch == port->final_epoch)
-		port->final_epoch = 0;
+	if (epoch == vport->final_epoch)
+		vport->final_epoch = 0;
 	twin->attached = twin->active = true;
 	twin->paused = twin->pausing = twin->late = false;
 	twin->epoch = twin->accepted = twin->was_in_force = epoch;
 }
 
 /* Completes a pending activation. */
-static bool end_activation(struct world *world, struct sim_host *host, uint32_t port)
+static bool end_activation(struct world *world, struct sim_host *host, uint32_t vport)
 {
-	struct twin *twin = host_twin(host, port);
+	struct twin *twin = host_twin(host, vport);
 	uint64_t epoch = twin->activating;
 
 	twin->activating = 0;
 	if (epoch && (!twin->active || twin->epoch != epoch))
-		activate(world, host, port, epoch, twin->activating_resync);
+		activate(world, host, vport, epoch, twin->activating_resync);
 	return epoch;
 }
 
 /* A datapath may be slow to activate, or only slow to answer. */
-static int env_port_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
+static int env_vport_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 {
 	struct sim_host *host = data;
 	struct world *world = host->world;
-	uint32_t index = port_index(world, id);
+	uint32_t index = sim_vport_index(world, id);
 	struct twin *twin = host_twin(host, index);
 	bool slow = world_chance(world, 0.5);
 
@@ -869,75 +870,75 @@ static int env_port_activate(void *data, struct uuid id, uint64_t epoch, bool re
 	return slow ? -EINPROGRESS : 0;
 }
 
-static void env_port_release(void *data, struct uuid id)
+static void env_vport_release(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
-	uint32_t port = port_index(host->world, id);
-	struct twin *twin = host_twin(host, port);
+	uint32_t vport = sim_vport_index(host->world, id);
+	struct twin *twin = host_twin(host, vport);
 
-	world_log(host->world, "host %u releases vport %u", host->id, port);
+	world_log(host->world, "host %u releases vport %u", host->id, vport);
 	/* A destination that aborts a move discards its copy, and forgets the deletes too (V8). */
 	for (uint32_t key = 0; key < WORLD_KEYS && !twin->active && !twin->paused; key++)
 		twin->flows[key].gone_owner = 0;
 	twin_clear(twin);
 }
 
-static uint64_t env_port_flows(void *data, struct uuid id)
+static uint64_t env_vport_flows(void *data, struct uuid id)
 {
 	(void)data;
 	(void)id;
 	return 0;
 }
 
-static bool env_port_late(void *data, struct uuid id)
+static bool env_vport_late(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
 
-	return host_twin(host, port_index(host->world, id))->late;
+	return host_twin(host, sim_vport_index(host->world, id))->late;
 }
 
-static bool env_port_stranded(void *data, struct uuid id)
+static bool env_vport_stranded(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
-	const struct twin *twin = host_twin(host, port_index(host->world, id));
+	const struct twin *twin = host_twin(host, sim_vport_index(host->world, id));
 
 	return twin->late && !twin->active;
 }
 
-static uint64_t env_port_epoch(void *data, struct uuid id)
+static uint64_t env_vport_epoch(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
 
-	return host_twin(host, port_index(host->world, id))->was_in_force;
+	return host_twin(host, sim_vport_index(host->world, id))->was_in_force;
 }
 
-static bool env_port_in_force(void *data, struct uuid id)
+static bool env_vport_in_force(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
 
-	return host_twin(host, port_index(host->world, id))->active;
+	return host_twin(host, sim_vport_index(host->world, id))->active;
 }
 
-static bool env_port_gone(void *data, struct uuid id)
+static bool env_vport_gone(void *data, struct uuid id)
 {
 	const struct sim_host *host = data;
-	const struct sim_port *port = &host->world->ports[port_index(host->world, id)];
+	const struct sim_vport *vport = &host->world->vports[sim_vport_index(host->world, id)];
 
-	return port->vm != host->id;
+	return vport->vm != host->id;
 }
 
 static void env_flow_apply(void *data, struct uuid id, const struct flow_record *record)
 {
 	struct sim_host *host = data;
-	uint32_t port = port_index(host->world, id), key = record->key.remote.bytes[15];
-	struct twin *twin = host_twin(host, port);
+	uint32_t vport = sim_vport_index(host->world, id), key = record->key.remote.bytes[15];
+	struct twin *twin = host_twin(host, vport);
 	struct twin_flow *flow = &twin->flows[key];
 	uint64_t owner;
 
-	sync_port_role(host->sync, id, &owner);
+	sync_vport_role(host->sync, id, &owner);
 	if (twin->active || !twin->attached)
 		world_fail(host->world, "host %u applied flows to vport %u, which is %s", host->id,
-			   port, twin->active ? "active" : "not attached");
+			   vport, twin->active ? "active" : "not attached");
 	if (record->flags & FLOW_GONE) {
 		/* A removal by the sweep is not a delete: it carries the flow's own version. */
 		if (record->epoch > flow->epoch || record->version > flow->version) {
@@ -953,7 +954,7 @@ static void env_flow_apply(void *data, struct uuid id, const struct flow_record 
 	     (record->epoch < flow->gone_epoch ||
 	      (record->epoch == flow->gone_epoch && record->version <= flow->gone_version))))
 		world_fail(host->world, "host %u: flow %u of vport %u reappeared after its end",
-			   host->id, key, port);
+			   host->id, key, vport);
 	flow->present = true;
 	flow->epoch = record->epoch;
 	flow->version = record->version;
@@ -966,20 +967,20 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 {
 	struct sim_host *host = data;
 	struct world *world = host->world;
-	uint32_t port = port_index(world, id), key = record->key.remote.bytes[15];
-	struct twin *twin = host_twin(host, port);
+	uint32_t vport = sim_vport_index(world, id), key = record->key.remote.bytes[15];
+	struct twin *twin = host_twin(host, vport);
 	struct twin_flow *flow = &twin->flows[key];
 
 	if (!twin->active)
 		world_fail(world, "host %u: a flow is shared with vport %u, which is not active",
-			   host->id, port);
+			   host->id, vport);
 	/* A restarted host is above its own earlier versions, but not above those from other
 	 * hosts. */
 	if (record->epoch != twin->epoch || (record->version <= twin->version && !world->forgetful))
 		world_fail(world,
 			   "host %u: a flow shared with vport %u has the wrong epoch or "
 			   "an old version",
-			   host->id, port);
+			   host->id, vport);
 	if (record->version > twin->version)
 		twin->version = record->version;
 	if (record->flags & FLOW_GONE) {
@@ -1008,7 +1009,7 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 	flow->present = true;
 	if (flow->birth && flow->birth == flow->killed && !world->forgetful)
 		world_fail(world, "host %u: flow %u of vport %u reappeared after its end", host->id,
-			   key, port);
+			   key, vport);
 }
 
 /* The flows are checked at activation. */
@@ -1023,13 +1024,13 @@ static int env_flows_held(void *data, struct uuid id)
 static void env_move_event(void *data, struct uuid id, enum move_result result)
 {
 	struct sim_host *host = data;
-	uint32_t index = port_index(host->world, id);
-	struct sim_port *port = &host->world->ports[index];
+	uint32_t index = sim_vport_index(host->world, id);
+	struct sim_vport *vport = &host->world->vports[index];
 
 	world_log(host->world, "host %u: the move of vport %u ends with result %d", host->id, index,
 		  (int)result);
-	if (port->vm == host->id && result != MOVE_OK)
-		port->failed = true;
+	if (vport->vm == host->id && result != MOVE_OK)
+		vport->failed = true;
 }
 
 static const struct sync_env env_template = {
@@ -1039,16 +1040,16 @@ static const struct sync_env env_template = {
 	.bulk = env_bulk,
 	.ledger_write = env_ledger_write,
 	.ledger_drop = env_ledger_drop,
-	.port_prepare = env_port_prepare,
-	.port_pause = env_port_pause,
-	.port_activate = env_port_activate,
-	.port_release = env_port_release,
-	.port_flows = env_port_flows,
-	.port_late = env_port_late,
-	.port_stranded = env_port_stranded,
-	.port_epoch = env_port_epoch,
-	.port_in_force = env_port_in_force,
-	.port_gone = env_port_gone,
+	.vport_prepare = env_vport_prepare,
+	.vport_pause = env_vport_pause,
+	.vport_activate = env_vport_activate,
+	.vport_release = env_vport_release,
+	.vport_flows = env_vport_flows,
+	.vport_late = env_vport_late,
+	.vport_stranded = env_vport_stranded,
+	.vport_epoch = env_vport_epoch,
+	.vport_in_force = env_vport_in_force,
+	.vport_gone = env_vport_gone,
 	.flow_apply = env_flow_apply,
 	.flow_share = env_flow_share,
 	.flows_held = env_flows_held,
@@ -1065,32 +1066,32 @@ static const struct sync_env env_template = {
 /* ---- Hosts ----------------------------------------------------------------------------------- */
 
 /* Restores a vport at the daemon's start, from the disk and the kernel. */
-static void restore_port(struct world *world, struct sim_host *host, uint32_t index)
+static void restore_vport(struct world *world, struct sim_host *host, uint32_t index)
 {
-	struct sim_port *port = &world->ports[index];
+	struct sim_vport *vport = &world->vports[index];
 	const struct ledger *ledger = &host->ledgers[index];
 	struct twin *twin = host->twins[index];
-	enum port_role role;
+	enum vport_role role;
 	uint64_t epoch;
 
 	if (ledger->role)
 		sync_restore(host->sync, ledger);
 	if (!twin)
 		return;
-	role = sync_port_role(host->sync, port->id, &epoch);
-	twin->accepted = role == PORT_ACTIVE || role == PORT_HANDOVER ? epoch : 0;
+	role = sync_vport_role(host->sync, vport->id, &epoch);
+	twin->accepted = role == VPORT_ACTIVE || role == VPORT_HANDOVER ? epoch : 0;
 	/* The daemon has forgotten other hosts' flows. It has also forgotten a later owner's
 	 * deletes, if a full disk left an earlier epoch in the ledger. */
 	for (uint32_t key = 0; key < WORLD_KEYS; key++)
 		if (twin->flows[key].gone_owner > twin->accepted)
 			twin->flows[key].gone_owner = 0;
-	if (role != PORT_ACTIVE && role != PORT_HANDOVER) {
+	if (role != VPORT_ACTIVE && role != VPORT_HANDOVER) {
 		world->forgetful = true;
 		twin_clear(twin);
 		return;
 	}
-	if (sync_port_add(host->sync, port->id,
-			  (struct slice){port->description, port->description_nr}, false))
+	if (sync_vport_add(host->sync, vport->id,
+			   (struct slice){vport->description, vport->description_nr}, false))
 		world_fail(world, "host %u cannot add its vport %u again", host->id, index);
 	twin->pausing = false;
 	twin->unreported = true;
@@ -1131,9 +1132,9 @@ void host_start(struct world *world, struct sim_host *host)
 	    sync_certificate(host->sync, (struct slice){(const uint8_t *)"certificate", 11}))
 		abort();
 	store_started(host);
-	for (uint32_t i = 0; i < world->nr_ports; i++)
+	for (uint32_t i = 0; i < world->nr_vports; i++)
 		if (host->ledgers[i].role || host->twins[i])
-			restore_port(world, host, i);
+			restore_vport(world, host, i);
 	if (host->manifest.term)
 		sync_policy_restore(host->sync, &host->manifest, host->manifest_writer);
 	if (sync_start(host->sync))
@@ -1149,10 +1150,10 @@ void host_crash(struct world *world, struct sim_host *host)
 	world->crashed = true;
 	/* The datapath still completes pending requests, unless it dies too. A claim that is not in
 	 * the ledger tolerates that. */
-	for (uint32_t i = 0; i < world->nr_ports; i++) {
+	for (uint32_t i = 0; i < world->nr_vports; i++) {
 		if (!host->twins[i])
 			continue;
-		if (host->ledgers[i].role == PORT_ACTIVE || world_chance(world, 0.5))
+		if (host->ledgers[i].role == VPORT_ACTIVE || world_chance(world, 0.5))
 			end_activation(world, host, i);
 		host->twins[i]->activating = 0;
 	}
@@ -1167,8 +1168,8 @@ static void check_known(struct world *world, struct sim_host *host)
 {
 	struct sync_vport vport;
 
-	for (uint32_t i = 0; host->sync && i < world->nr_ports; i++) {
-		bool found = sync_port_find(host->sync, world->ports[i].id, &vport) == 0;
+	for (uint32_t i = 0; host->sync && i < world->nr_vports; i++) {
+		bool found = sync_vport_find(host->sync, world->vports[i].id, &vport) == 0;
 
 		if (host->known[i] && !found && !world->crashed)
 			world_fail(world, "host %u has forgotten vport %u", host->id, i);
@@ -1210,7 +1211,7 @@ bool world_step(struct world *world, int64_t until)
 		host = world_host(world, event.host);
 		if (host->sync && host->tick_at == event.at) {
 			store_tick(host);
-			for (uint32_t i = 0; i < world->nr_ports; i++)
+			for (uint32_t i = 0; i < world->nr_vports; i++)
 				tell_killed(world, host, i);
 			if (host->bulk_refused && world_chance(world, 0.5))
 				sync_bulk_ready(host->sync, host_clock(host), host->bulk_refused);
@@ -1233,7 +1234,7 @@ bool world_step(struct world *world, int64_t until)
 	return true;
 }
 
-static void describe(struct sim_port *port, uint32_t index, const char *share)
+static void describe(struct sim_vport *vport, uint32_t index, const char *share)
 {
 	enum { TAG = 2, ADDRESS = 3 }; /* as <vport.h> numbers them */
 	const uint8_t address[16] = {};
@@ -1241,17 +1242,17 @@ static void describe(struct sim_port *port, uint32_t index, const char *share)
 	char name[32];
 
 	snprintf(name, sizeof(name), "vm-%u", index);
-	writer_init(&writer, port->description, sizeof(port->description));
+	writer_init(&writer, vport->description, sizeof(vport->description));
 	put_text_value(&writer, VPORT_NAME, name);
 	if (share[0])
 		put_text_value(&writer, VPORT_SHARE, share);
 	put_value(&writer, TAG, "app\0web", 7);
 	put_value(&writer, ADDRESS, address, sizeof(address));
-	if (value_end(&writer, &port->description_nr) < 0)
+	if (value_end(&writer, &vport->description_nr) < 0)
 		abort();
 }
 
-struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_ports)
+struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_vports)
 {
 	struct world *world = calloc(1, sizeof(*world));
 
@@ -1261,22 +1262,22 @@ struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_ports)
 	world->random[0] = sync_hash_mix(seed);
 	world->random[1] = sync_hash_mix(seed + 1) | 1;
 	world->nr_hosts = nr_hosts;
-	world->nr_ports = nr_ports;
+	world->nr_vports = nr_vports;
 	world->replicas = 1;
 	world->delay_min = 1;
 	world->delay_max = 5;
 	world->hosts = calloc(nr_hosts, sizeof(*world->hosts));
-	world->ports = calloc(nr_ports + 1, sizeof(*world->ports));
-	if (!world->hosts || !world->ports)
+	world->vports = calloc(nr_vports + 1, sizeof(*world->vports));
+	if (!world->hosts || !world->vports)
 		abort();
 	for (uint32_t i = 0; i < nr_hosts; i++) {
 		struct sim_host *host = &world->hosts[i];
 
 		host->id = i + 1;
 		host->world = world;
-		host->ledgers = calloc(nr_ports + 1, sizeof(*host->ledgers));
-		host->twins = calloc(nr_ports + 1, sizeof(struct twin *));
-		host->known = calloc(nr_ports + 1, sizeof(*host->known));
+		host->ledgers = calloc(nr_vports + 1, sizeof(*host->ledgers));
+		host->twins = calloc(nr_vports + 1, sizeof(struct twin *));
+		host->known = calloc(nr_vports + 1, sizeof(*host->known));
 		if (!host->ledgers || !host->twins || !host->known)
 			abort();
 		snprintf(host->address, sizeof(host->address), "h%u", host->id);
@@ -1284,13 +1285,13 @@ struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_ports)
 	for (uint32_t i = 0; i < nr_hosts; i++)
 		for (uint32_t j = 0; j < 3 && j < nr_hosts; j++)
 			world->hosts[i].seeds[world->hosts[i].nr_seeds++] = world->hosts[j].address;
-	for (uint32_t i = 0; i < nr_ports; i++) {
-		struct sim_port *port = &world->ports[i];
+	for (uint32_t i = 0; i < nr_vports; i++) {
+		struct sim_vport *vport = &world->vports[i];
 
-		memcpy(port->id.bytes, &i, sizeof(i));
-		describe(port, i, "");
-		port->vm = i % nr_hosts + 1;
-		port->orderly = true;
+		memcpy(vport->id.bytes, &i, sizeof(i));
+		describe(vport, i, "");
+		vport->vm = i % nr_hosts + 1;
+		vport->orderly = true;
 	}
 	return world;
 }
@@ -1298,8 +1299,8 @@ struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_ports)
 void world_share(struct world *world)
 {
 	world->shares = true;
-	for (uint32_t i = 0; i < world->nr_ports; i++)
-		describe(&world->ports[i], i, "pair");
+	for (uint32_t i = 0; i < world->nr_vports; i++)
+		describe(&world->vports[i], i, "pair");
 }
 
 void world_free(struct world *world)
@@ -1321,14 +1322,14 @@ void world_free(struct world *world)
 		struct sim_host *host = &world->hosts[i];
 
 		sync_free(host->sync);
-		for (uint32_t j = 0; j < world->nr_ports; j++)
+		for (uint32_t j = 0; j < world->nr_vports; j++)
 			free(host->twins[j]);
 		free(host->twins);
 		free(host->known);
 		free(host->ledgers);
 	}
 	free(world->hosts);
-	free(world->ports);
+	free(world->vports);
 	free(world->heap);
 	free(world);
 }

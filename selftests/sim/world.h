@@ -63,7 +63,7 @@ enum vm_state {
 	VM_PAUSED,    /* its source has been asked to hand over */
 };
 
-struct sim_port {
+struct sim_vport {
 	struct uuid id;
 	uint8_t description[64];
 	uint16_t description_nr;
@@ -140,15 +140,15 @@ struct world {
 
 	struct sim_host *hosts; /* ids 1..nr_hosts at index 0.. */
 	uint32_t nr_hosts;
-	struct sim_port *ports;
-	uint32_t nr_ports;
+	struct sim_vport *vports;
+	uint32_t nr_vports;
 	uint32_t replicas;
 
 	double loss, duplicate;
 	int64_t delay_min, delay_max;
 	bool partitioned;
 	uint32_t one_way_from, one_way_to; /* 0: none */
-	bool refuse_room;		   /* port_prepare refuses now and then */
+	bool refuse_room;		   /* vport_prepare refuses now and then */
 
 	/* A trap. When a message of this type is sent, its sender or receiver dies. For an enum
 	 * trap, the host that reaches that step dies. 0: none */
@@ -169,7 +169,7 @@ struct world {
 	char failure[256]; /* first violation, "" while all is well */
 };
 
-struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_ports);
+struct world *world_new(uint64_t seed, uint32_t nr_hosts, uint32_t nr_vports);
 void world_free(struct world *world);
 /* Makes all vports members of one share group. Call it before world_boot. */
 void world_share(struct world *world);
@@ -189,10 +189,10 @@ void host_start(struct world *world, struct sim_host *host);
 void host_crash(struct world *world, struct sim_host *host);
 /* After a call into the host's core from outside: its next tick may be earlier. */
 void host_schedule(struct world *world, struct sim_host *host);
-struct twin *host_twin(struct sim_host *host, uint32_t port);
+struct twin *host_twin(struct sim_host *host, uint32_t vport);
 struct dfw_flow_key flow_key(uint32_t key);
 /* Changes a random flow of the vport, in the kernel of the host that runs it. */
-void flow_change(struct world *world, struct sim_host *host, uint32_t port);
+void flow_change(struct world *world, struct sim_host *host, uint32_t vport);
 struct digest object_name(uint32_t generation);
 const uint8_t *object_bytes(uint32_t generation, uint32_t *nr);
 

@@ -22,7 +22,7 @@ static const struct side all_nodes = {
 static const struct side everyone = {
 	{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, {255, 255, 255, 255}, {0}};
 
-static const struct host_port ports[] = {
+static const struct hosted_vport vports[] = {
 	{.name = "vm",
 	 .macs = {{VM_MAC, {0}}},
 	 .nr_macs = 1,
@@ -696,7 +696,7 @@ static void test_classifier(void)
 			char *text = random_policy();
 			struct policy *policy = text ? must_parse(text) : NULL;
 			struct compiled *compiled =
-				policy ? host_policy(1, policy, ports, 1) : NULL;
+				policy ? host_policy(1, policy, vports, 1) : NULL;
 			int differences = 0;
 
 			if (!CHECK(compiled))
@@ -750,7 +750,7 @@ static void open_connection(uint16_t port, uint32_t isn)
 
 static int64_t flows_counted(void)
 {
-	const struct dfw_port_state *state =
+	const struct dfw_vport_state *state =
 		host_map_lookup(host_inner(&states, 0), &(uint32_t){0});
 
 	return state->flows;
@@ -810,7 +810,7 @@ static void test_lost_connections(void)
 	{
 		static const char denies[] = "default in drop\ndefault out drop\n";
 		struct policy *policy = must_parse(denies);
-		struct compiled *compiled = host_policy(1, policy, ports, 1);
+		struct compiled *compiled = host_policy(1, policy, vports, 1);
 
 		open_connection(82, 1000);
 		host_flip(1, 2, 2);
@@ -833,7 +833,7 @@ static void test_flows(void)
 		static const char denies[] =
 			"default in drop\ndefault out drop\nudp: allow out service udp 6000\n";
 		struct policy *policy = must_parse(denies);
-		struct compiled *compiled = host_policy(1, policy, ports, 1);
+		struct compiled *compiled = host_policy(1, policy, vports, 1);
 		struct frame kept = udp_frame(&vm, &peer, false, 4300, 6000, 8),
 			     stopped = udp_frame(&vm, &peer, false, 4300, 5999, 8);
 		struct frame answered = udp_frame(&peer, &vm, false, 5999, 4300, 8);
@@ -864,7 +864,7 @@ static void test_flows(void)
 	}
 	TEST("the sweep removes an expired flow and lowers the count")
 	{
-		const struct dfw_port_state *state;
+		const struct dfw_vport_state *state;
 		uint32_t zero = 0;
 
 		host_now_ns += 1000 * NS_PER_SECOND;
@@ -913,7 +913,7 @@ static void web_connect(uint16_t port)
 static void test_takeover(void)
 {
 	uint32_t zero = 0;
-	struct dfw_port_config *config = host_map_lookup(host_inner(&configs, 0), &zero);
+	struct dfw_vport_config *config = host_map_lookup(host_inner(&configs, 0), &zero);
 
 	TEST("an answer to data that has passed unseen drops")
 	{
@@ -928,9 +928,9 @@ static void test_takeover(void)
 			     next = web_frame(false, 5101, 101, 51, TH_ACK, 100);
 
 		web_connect(5101);
-		config->flags |= DFW_PORT_JOINING;
+		config->flags |= DFW_VPORT_JOINING;
 		send_skb(0, DFW_OUT, &answered, NULL); /* without a verdict */
-		config->flags &= ~DFW_PORT_JOINING;
+		config->flags &= ~DFW_VPORT_JOINING;
 		CHECK_TEXT(in(&next), "passed");
 	}
 	TEST("...and for as long as `resync` says after that")
@@ -957,11 +957,11 @@ int main(int argc, char **argv)
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
 	policy = must_parse(policy_text);
-	compiled = policy ? host_policy(0, policy, ports, 2) : NULL;
+	compiled = policy ? host_policy(0, policy, vports, 2) : NULL;
 	if (!compiled)
 		return EXIT_FAILURE;
 	for (uint32_t slot = 0; slot < 2; slot++)
-		host_port(slot, 0, 0, 0);
+		hosted_vport(slot, 0, 0, 0);
 	host_flip(0, 1, 1);
 
 	test_checksums();

@@ -14,21 +14,21 @@
 #define CONVERSATIONS 6000
 #define STEPS	      60
 
-enum { PORT_STRICT, PORT_OPEN, PORT_TRUNK, NR_PORTS };
+enum { VPORT_STRICT, VPORT_OPEN, VPORT_TRUNK, NR_VPORTS };
 
 /* The vport's twin, which never sees the lane. */
-#define TWIN(port) ((port) + NR_PORTS)
+#define TWIN(vport) ((vport) + NR_VPORTS)
 
 #define VM_MAC	 {0x02, 0, 0, 0, 0, 0x02}
 #define LINK_IP6 {0xfe, 0x80, [15] = 2}
 
-static const struct side vms[NR_PORTS] = {{VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}},
-					  {VM_MAC, {10, 0, 0, 3}, {0xfd, 0, [15] = 3}},
-					  {VM_MAC, {10, 0, 0, 4}, {0xfd, 0, [15] = 4}}};
+static const struct side vms[NR_VPORTS] = {{VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}},
+					   {VM_MAC, {10, 0, 0, 3}, {0xfd, 0, [15] = 3}},
+					   {VM_MAC, {10, 0, 0, 4}, {0xfd, 0, [15] = 4}}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 static const struct side stranger = {{0x02, 0, 0, 0, 0, 0x09}, {10, 1, 0, 9}, {0xfd, 1, [15] = 9}};
 
-static const struct host_port ports[NR_PORTS] = {
+static const struct hosted_vport vports[NR_VPORTS] = {
 	{.name = "strict",
 	 .macs = {{VM_MAC, {0}}},
 	 .nr_macs = 1,
@@ -78,7 +78,7 @@ static void tell_counters(uint32_t slot, enum dfw_direction direction)
 {
 	const struct dfw_reason_counter *counter = (void *)host_counters(slot, direction);
 
-	printf("# %s:", slot < NR_PORTS ? "lane" : "full path");
+	printf("# %s:", slot < NR_VPORTS ? "lane" : "full path");
 	for (uint32_t i = 0; i < DFW_REASON_COUNT; i++)
 		if (counter[i].packets)
 			printf(" %s %llu/%llu", host_reason_names[i],
@@ -88,7 +88,7 @@ static void tell_counters(uint32_t slot, enum dfw_direction direction)
 }
 
 /* Whether the frame passed. */
-static bool send_both(uint32_t port, bool out, const struct frame *f, const context_t *how)
+static bool send_both(uint32_t vport, bool out, const struct frame *f, const context_t *how)
 {
 	uint32_t place = PACKET_PLACE_TRAFFIC;
 	enum dfw_direction direction = out ? DFW_OUT : DFW_IN;
@@ -103,23 +103,23 @@ static bool send_both(uint32_t port, bool out, const struct frame *f, const cont
 	host_skb_put(&other, f->bytes, (uint32_t)f->len, (uint32_t)f->len);
 	memcpy(p->source_mac, untouched, sizeof(untouched)); /* which only the full path writes */
 	nr_events = 0;
-	action = host_run(port, direction, &one);
+	action = host_run(vport, direction, &one);
 	events_of_one = nr_events;
 	frames++;
 	passed += action == TC_ACT_UNSPEC;
 	by_lane += memcmp(p->source_mac, untouched, sizeof(untouched)) == 0;
 	nr_events = 0;
 	host_map_clear(&event_rations);
-	wanted = host_run_fully(TWIN(port), direction, &other);
+	wanted = host_run_fully(TWIN(vport), direction, &other);
 	host_map_clear(&event_rations);
-	difference = host_difference(port, TWIN(port));
+	difference = host_difference(vport, TWIN(vport));
 	same = action == wanted && nr_events == events_of_one && one.len == other.len &&
 	       memcmp(one.bytes, other.bytes, one.len) == 0;
 	host_skb_drop(&one);
 	host_skb_drop(&other);
 	if (!CHECK(same) || !CHECK(!difference)) {
-		tell_counters(port, direction);
-		tell_counters(TWIN(port), direction);
+		tell_counters(vport, direction);
+		tell_counters(TWIN(vport), direction);
 		printf("# %s: action %d, not %d; %u events, not %u; they differ in %s\n", where,
 		       action, wanted, events_of_one, nr_events,
 		       difference ? difference : "nothing");
@@ -183,12 +183,12 @@ static void damage(struct frame *f)
 }
 
 /* The tag that the vport's frames carry, in the frame or beside it. */
-static void tag(uint32_t port, struct frame *f, context_t *how)
+static void tag(uint32_t vport, struct frame *f, context_t *how)
 {
 	static const uint16_t tags[] = {0, 10, 20, 30, 40, 0x600a};
-	uint16_t tci = port == PORT_TRUNK && !one_in(20) ? 10 : tags[below(6)];
+	uint16_t tci = vport == VPORT_TRUNK && !one_in(20) ? 10 : tags[below(6)];
 
-	if (port != PORT_TRUNK && !one_in(40))
+	if (vport != VPORT_TRUNK && !one_in(40))
 		return;
 	if (one_in(2) || one_in(50)) {
 		how->vlan_present = 1;
@@ -201,25 +201,25 @@ static void tag(uint32_t port, struct frame *f, context_t *how)
 		frame_tag(f, one_in(60) ? 0x88a8 : 0x8100, tci);
 }
 
-static bool send_one(uint32_t port, bool out, struct frame *f)
+static bool send_one(uint32_t vport, bool out, struct frame *f)
 {
 	context_t how = {.ip_summed = one_in(4) ? below(4) : 0};
 
 	frame_done(f);
 	if (one_in(12))
 		damage(f);
-	tag(port, f, &how);
+	tag(vport, f, &how);
 	if (one_in(15)) {
 		how.gso_size = 100 + below(1400);
 		how.gso_segs = one_in(2) ? 1 + below(40) : 0;
 	}
-	return send_both(port, out, f, &how);
+	return send_both(vport, out, f, &how);
 }
 
 /* ---- Conversations --------------------------------------------------------------------------- */
 
 struct talk {
-	uint32_t port;
+	uint32_t vport;
 	bool v6;
 	bool vm_asks;
 	uint16_t asking, asked;
@@ -231,7 +231,7 @@ static struct frame talk_ip(const struct talk *talk, bool asked, uint8_t protoco
 {
 	bool out = talk->vm_asks != asked;
 
-	return frame_ip(out ? &vms[talk->port] : &peer, out ? &peer : &vms[talk->port], talk->v6,
+	return frame_ip(out ? &vms[talk->vport] : &peer, out ? &peer : &vms[talk->vport], talk->v6,
 			protocol);
 }
 
@@ -283,7 +283,7 @@ static void tcp_say(struct talk *talk, bool asked, uint8_t flags, uint32_t bytes
 	if (one_in(30))
 		tcp.flags ^= (uint8_t)(1 << below(8));
 	frame_tcp(&f, &tcp);
-	if (send_one(talk->port, talk->vm_asks != asked, &f)) {
+	if (send_one(talk->vport, talk->vm_asks != asked, &f)) {
 		uint32_t end = tcp.seq + bytes + !!(tcp.flags & TH_SYN) + !!(tcp.flags & TH_FIN);
 
 		if (tcp.flags & TH_SYN || (int32_t)(end - talk->next[asked]) > 0) {
@@ -327,7 +327,7 @@ static void udp_step(struct talk *talk)
 
 	frame_udp(&f, asked ? talk->asked : talk->asking, asked ? talk->asking : talk->asked,
 		  below(one_in(2) ? 90 : 1400));
-	send_one(talk->port, talk->vm_asks != asked, &f);
+	send_one(talk->vport, talk->vm_asks != asked, &f);
 }
 
 static void forget_news(struct dfw_flow_entry *entry, void *data)
@@ -337,25 +337,25 @@ static void forget_news(struct dfw_flow_entry *entry, void *data)
 }
 
 /* Simulates a reader of the vport's flow changes: it starts, collects, or stops. */
-static void watch(uint32_t port, bool watched)
+static void watch(uint32_t vport, bool watched)
 {
-	const uint32_t slots[] = {port, TWIN(port)};
+	const uint32_t slots[] = {vport, TWIN(vport)};
 
 	for (uint32_t i = 0; i < 2; i++) {
 		for (uint32_t bank = 0; bank < DFW_BANKS; bank++) {
 			uint32_t zero = 0;
-			struct dfw_port_config *config = host_map_lookup(
+			struct dfw_vport_config *config = host_map_lookup(
 				host_inner(&configs, slots[i] * DFW_BANKS + bank), &zero);
 
-			config->flags &= ~(uint32_t)DFW_PORT_WATCHED;
-			config->flags |= watched ? DFW_PORT_WATCHED : 0;
+			config->flags &= ~(uint32_t)DFW_VPORT_WATCHED;
+			config->flags |= watched ? DFW_VPORT_WATCHED : 0;
 		}
 		host_flows_each(slots[i], false, forget_news, NULL);
 	}
 }
 
 /* Makes random events happen between packets. */
-static void happen(uint32_t port)
+static void happen(uint32_t vport)
 {
 	static const uint64_t pauses[] = {1000,	       1000000,	     100000000,	   2100000000,
 					  31000000000, 121000000000, 901000000000, 432001000000000};
@@ -368,20 +368,20 @@ static void happen(uint32_t port)
 		host_flip(bank, 1 + below(2), ++revision);
 	}
 	if (one_in(30))
-		watch(port, one_in(3));
+		watch(vport, one_in(3));
 	if (one_in(80)) {
 		enum dfw_sweep_op op = one_in(2) ? DFW_SWEEP_EXPIRED : DFW_SWEEP_STALE;
 
-		host_sweep(port, op, NULL);
-		host_sweep(TWIN(port), op, NULL);
+		host_sweep(vport, op, NULL);
+		host_sweep(TWIN(vport), op, NULL);
 	}
 }
 
-static void converse(uint32_t port)
+static void converse(uint32_t vport)
 {
 	static const uint16_t services[] = {80, 22, 113, 5000, 67, 547, 6000, 0};
 	struct talk talk = {
-		.port = port,
+		.vport = vport,
 		.v6 = below(2),
 		.vm_asks = below(2),
 		.asking = (uint16_t)(one_in(10) ? 67 + below(2) : 40000 + below(3)),
@@ -393,17 +393,17 @@ static void converse(uint32_t port)
 	if (tcp)
 		tcp_open(&talk);
 	for (uint32_t step = 0; step < STEPS; step++) {
-		snprintf(where, sizeof(where), "port %u, %s, IPv%d, step %u", port,
+		snprintf(where, sizeof(where), "vport %u, %s, IPv%d, step %u", vport,
 			 tcp ? "TCP" : "UDP", talk.v6 ? 6 : 4, step);
 		if (one_in(6))
-			happen(port);
+			happen(vport);
 		if (tcp)
 			tcp_step(&talk);
 		else
 			udp_step(&talk);
 	}
-	host_forget(port);
-	host_forget(TWIN(port));
+	host_forget(vport);
+	host_forget(TWIN(vport));
 }
 
 int main(int argc, char **argv)
@@ -419,23 +419,23 @@ int main(int argc, char **argv)
 	for (uint32_t bank = 0; bank < DFW_BANKS; bank++) {
 		policy[bank] = must_parse(policies[bank]);
 		compiled[bank] =
-			policy[bank] ? host_policy(bank, policy[bank], ports, NR_PORTS) : NULL;
+			policy[bank] ? host_policy(bank, policy[bank], vports, NR_VPORTS) : NULL;
 		if (!compiled[bank])
 			return EXIT_FAILURE;
-		for (uint32_t port = 0; port < NR_PORTS; port++)
-			host_twin(bank, port, TWIN(port));
+		for (uint32_t vport = 0; vport < NR_VPORTS; vport++)
+			host_twin(bank, vport, TWIN(vport));
 	}
-	for (uint32_t slot = 0; slot < TWIN(NR_PORTS); slot++) {
-		bool small = slot % NR_PORTS == PORT_TRUNK;
+	for (uint32_t slot = 0; slot < TWIN(NR_VPORTS); slot++) {
+		bool small = slot % NR_VPORTS == VPORT_TRUNK;
 
-		host_port(slot, small ? 4 : 0, small ? 8 : 0, 0);
+		hosted_vport(slot, small ? 4 : 0, small ? 8 : 0, 0);
 	}
 	host_flip(0, 1, 1);
 
 	TEST("the lane changes flows and counters exactly as the full path does")
 	{
 		for (uint32_t i = 0; i < CONVERSATIONS; i++)
-			converse(i % NR_PORTS);
+			converse(i % NR_VPORTS);
 	}
 	TEST("the lane handles a good part of the passed frames")
 	{

@@ -203,7 +203,7 @@ static void goes_out(const struct wire_frame *f, const context_t *in, uint32_t d
 	skb.tc_index = in->tc_index;
 	skb.mtu = devices_of_model[device].mtu;
 	if (path_marked(&skb))
-		path_learn(&skb, device == UPLINK ? DFW_MAX_PORTS : device);
+		path_learn(&skb, device == UPLINK ? DFW_MAX_VPORTS : device);
 	CHECK(skb.tc_index == 0);
 	host_skb_drop(&skb);
 }

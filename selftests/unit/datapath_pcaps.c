@@ -14,17 +14,17 @@
 #include "selftests/host/frames.h"
 #include "policy_files.h"
 
-enum { PORT_GUARDED, PORT_OPEN, NR_PORTS };
+enum { VPORT_GUARDED, VPORT_OPEN, NR_VPORTS };
 
 static const uint8_t vm_mac[6] = {0x02, 0, 0, 0, 0, 0x02}, peer_mac[6] = {0x02, 0, 0, 0, 0, 0x01};
 
-static const struct host_port ports[NR_PORTS] = {
-	[PORT_GUARDED] = {.name = "guarded",
-			  .macs = {{{0x02, 0, 0, 0, 0, 0x02}, {0}}},
-			  .nr_macs = 1,
-			  .addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 2}}},
-			  .nr_addresses = 1},
-	[PORT_OPEN] = {.name = "open", .profile = "open"},
+static const struct hosted_vport vports[NR_VPORTS] = {
+	[VPORT_GUARDED] = {.name = "guarded",
+			   .macs = {{{0x02, 0, 0, 0, 0, 0x02}, {0}}},
+			   .nr_macs = 1,
+			   .addresses = {{{[10] = 0xff, 0xff, 10, 0, 0, 2}}},
+			   .nr_addresses = 1},
+	[VPORT_OPEN] = {.name = "open", .profile = "open"},
 };
 
 static const char policy_text[] =
@@ -154,7 +154,7 @@ static void play(const struct capture *capture, size_t packet, const uint8_t *fr
 			 reason < DFW_REASON_COUNT ? host_reason_names[reason] : "never");
 	if (s.wrong && reason == DFW_REASON_PASSED)
 		complain(&nothing_leaked, capture->name, packet, side, "passed:", s.wrong);
-	for (size_t i = 0; is_control && slot == PORT_OPEN &&
+	for (size_t i = 0; is_control && slot == VPORT_OPEN &&
 			   i < sizeof(malformed_reasons) / sizeof(malformed_reasons[0]);
 	     i++)
 		if (reason == malformed_reasons[i])
@@ -202,7 +202,7 @@ static void play_capture(const struct capture *capture)
 				memcpy(frame + 14, data, bytes);
 				length = bytes + 14;
 			}
-			for (uint32_t slot = 0; slot < NR_PORTS; slot++)
+			for (uint32_t slot = 0; slot < NR_VPORTS; slot++)
 				for (int on_a_flow = 0; on_a_flow < 2; on_a_flow++)
 					play(capture, packet, frame, length, slot,
 					     (enum dfw_direction)direction, on_a_flow);
@@ -245,12 +245,12 @@ int main(void)
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
 	policy = must_parse(policy_text);
-	compiled = policy ? host_policy(0, policy, ports, NR_PORTS) : NULL;
+	compiled = policy ? host_policy(0, policy, vports, NR_VPORTS) : NULL;
 	directory = opendir(folder);
 	if (!compiled || !directory)
 		return EXIT_FAILURE;
-	for (uint32_t slot = 0; slot < NR_PORTS; slot++)
-		host_port(slot, 0, 0, 0);
+	for (uint32_t slot = 0; slot < NR_VPORTS; slot++)
+		hosted_vport(slot, 0, 0, 0);
 	host_flip(0, 1, 1);
 
 	while ((entry = readdir(directory))) {

@@ -15,7 +15,7 @@ static const struct side vm = {VM_MAC, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {GW_MAC, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 static const struct side router = {GW_MAC, {192, 0, 2, 1}, {0x20, 1, 0xd, 0xb8, [15] = 1}};
 
-static const struct host_port ports[] = {
+static const struct hosted_vport vports[] = {
 	{.name = "vm",
 	 .macs = {{VM_MAC, {0}}},
 	 .nr_macs = 1,
@@ -28,7 +28,7 @@ static const struct host_port ports[] = {
 
 static void enforce(const char *text)
 {
-	enforce_for(ports, text);
+	enforce_for(vports, text);
 }
 
 /* Sends a frame and returns the one reason that is counted for it. */
@@ -707,7 +707,7 @@ int main(void)
 {
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
-	host_port(0, 0, 0, 0);
+	hosted_vport(0, 0, 0, 0);
 	test_stateless();
 	test_groups();
 	test_sums();

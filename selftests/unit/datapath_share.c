@@ -202,7 +202,7 @@ static void stream_within_bounds(void)
 	}
 }
 
-static void port_alone(void)
+static void vport_alone(void)
 {
 	TEST("outside a share group neither passes")
 	{
@@ -252,7 +252,7 @@ int main(void)
 	both_established();
 	one_sided_scale();
 	stream_within_bounds();
-	port_alone();
+	vport_alone();
 	reset_is_exact();
 	closes_on_both();
 	return check_done();

@@ -21,7 +21,7 @@
 static const struct side vm = {{0x02, 0, 0, 0, 0, 0x02}, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 
-static const struct host_port ports[] = {
+static const struct hosted_vport vports[] = {
 	{.name = "vm",
 	 .macs = {{{0x02, 0, 0, 0, 0, 0x02}, {0}}},
 	 .nr_macs = 1,
@@ -695,10 +695,10 @@ int main(int argc, char **argv)
 		loud = (uint32_t)strtoul(argv[3], NULL, 0);
 	host_begin();
 	policy = must_parse(policy_text);
-	compiled = policy ? host_policy(0, policy, ports, 1) : NULL;
+	compiled = policy ? host_policy(0, policy, vports, 1) : NULL;
 	if (!compiled || !hours)
 		return EXIT_FAILURE;
-	host_usual_port(0);
+	host_usual_vport(0);
 	host_flip(0, 1, 1);
 
 	for (size_t i = 0; i < KINDS_OF_TRAFFIC; i++)

@@ -9,7 +9,7 @@
 static const struct side vm = {{0x02, 0, 0, 0, 0, 0x02}, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};
 
-static const struct host_port ports[] = {
+static const struct hosted_vport vports[] = {
 	{.name = "vm",
 	 .macs = {{{0x02, 0, 0, 0, 0, 0x02}, {0}}},
 	 .nr_macs = 1,
@@ -291,7 +291,7 @@ static unsigned int connect_and_end(const struct dfw_flow_key *key, bool by_vm, 
 	return lost;
 }
 
-static struct dfw_port_state *port_numbers(void)
+static struct dfw_vport_state *vport_numbers(void)
 {
 	uint32_t zero = 0;
 
@@ -305,7 +305,7 @@ static struct dfw_port_state *port_numbers(void)
 
 static void test_over(void)
 {
-	host_usual_port(0);
+	host_usual_vport(0);
 	TEST("90,000 connections in a row pass, however they end, and no live one is evicted")
 	{
 		unsigned int lost = 0;
@@ -329,7 +329,7 @@ static void test_over(void)
 
 			CHECK(say(&key, false, TH_ACK, 7001, 101) == DFW_REASON_PASSED);
 		}
-		CHECK(port_numbers()->flows - port_numbers()->over == LIVING);
+		CHECK(vport_numbers()->flows - vport_numbers()->over == LIVING);
 	}
 	TEST("and so do 90,000 questions with their answers, of each protocol that has such")
 	{
@@ -353,14 +353,14 @@ static void test_over(void)
 			if (!CHECK(lost == 0))
 				printf("# %u packets of %s dropped\n", lost, asked[kind].name);
 		}
-		CHECK(port_numbers()->flows - port_numbers()->over == LIVING);
+		CHECK(vport_numbers()->flows - vport_numbers()->over == LIVING);
 	}
 	TEST("a conversation counts from its third answer on")
 	{
 		host_forget(0);
 		for (int i = 1; i <= 5; i++) {
 			CHECK(passes(&asked[2], 999, false) && passes(&asked[2], 999, true));
-			CHECK(port_numbers()->flows == 1 && port_numbers()->over == (i <= 2));
+			CHECK(vport_numbers()->flows == 1 && vport_numbers()->over == (i <= 2));
 		}
 	}
 	TEST("only live flows count towards a rule's max-flows")
@@ -383,7 +383,7 @@ static void test_over(void)
 	{
 		host_now_ns += 1000000 * NS_PER_SECOND;
 		host_sweep(0, DFW_SWEEP_EXPIRED, NULL);
-		CHECK(port_numbers()->flows == 0 && port_numbers()->over == 0);
+		CHECK(vport_numbers()->flows == 0 && vport_numbers()->over == 0);
 		CHECK(host_flows_each(0, false, NULL, NULL) == 0);
 	}
 }
@@ -430,7 +430,7 @@ static void test_growth(void)
 {
 	struct dfw_flow_key key;
 
-	host_usual_port(0);
+	host_usual_vport(0);
 	TEST("without dfwd a vport grows to max-flows, finds each flow, and refuses one more")
 	{
 		size_t lost = 0;
@@ -470,10 +470,10 @@ static void test_growth(void)
 	{
 		sweep_after(0);
 		sweep_after(1);
-		CHECK(checked_pages() > 0 && port_numbers()->overflows);
+		CHECK(checked_pages() > 0 && vport_numbers()->overflows);
 		sweep_after(2);
 		sweep_after(0);
-		CHECK(checked_pages() == 0 && !port_numbers()->overflows);
+		CHECK(checked_pages() == 0 && !vport_numbers()->overflows);
 	}
 }
 
@@ -517,7 +517,7 @@ static void test_growth_at_random(void)
 			unsigned int seed = 1;
 			bool lives[KEYS] = {};
 
-			host_port(0, KEYS, 400, 100);
+			hosted_vport(0, KEYS, 400, 100);
 			if (starved)
 				host_replace(&more_flows, 0, HOST_INNER(more_flows_map, 12));
 			for (size_t i = 0; i < sizeof(percent_open) / sizeof(percent_open[0]); i++)
@@ -534,19 +534,19 @@ static void test_full_graves(void)
 	for (uint64_t i = 0; i < DFW_MAX_GRAVES; i++)
 		host_map_update(&graves, &(struct dfw_grave_key){.epoch = i}, &(struct dfw_grave){},
 				BPF_ANY);
-	port_numbers()->adopts_until_ns = UINT64_MAX;
+	vport_numbers()->adopts_until_ns = UINT64_MAX;
 	TEST("an expired flow without room for its grave is counted, and adoption goes on")
 	{
 		CHECK(connects(&other, 100));
 		sweep_after(30 * 86400);
-		CHECK(port_numbers()->graves_lost == 1 && port_numbers()->adopts_until_ns);
+		CHECK(vport_numbers()->graves_lost == 1 && vport_numbers()->adopts_until_ns);
 	}
 	TEST("a killed flow without room for its grave is counted, and is not adopted again")
 	{
 		CHECK(connects(&key, 100));
 		CHECK(host_sweep(0, DFW_SWEEP_KILL, &key) == 1);
 		CHECK(say(&key, true, TH_ACK, 101, 7001) == DFW_REASON_TCP_NO_FLOW);
-		CHECK(port_numbers()->graves_lost == 2);
+		CHECK(vport_numbers()->graves_lost == 2);
 	}
 	host_map_clear(&graves);
 }
@@ -558,8 +558,8 @@ int main(void)
 
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
-	host_port(0, 1000, DFW_DEFAULT_MAX_HALF_OPEN, 100);
-	compiled = policy ? host_policy(0, policy, ports, 1) : NULL;
+	hosted_vport(0, 1000, DFW_DEFAULT_MAX_HALF_OPEN, 100);
+	compiled = policy ? host_policy(0, policy, vports, 1) : NULL;
 	if (!compiled)
 		return EXIT_FAILURE;
 	host_flip(0, 1, 1);

@@ -5,7 +5,7 @@
  */
 #include <sys/stat.h>
 
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "dfwd_host.h"
 #include "view_pins.h"
@@ -51,7 +51,7 @@ static const struct {
 static uint8_t nr_vms;
 
 struct picture {
-	struct dfw_port_config configs[MOST_VMS];
+	struct dfw_vport_config configs[MOST_VMS];
 	bool reaches[MOST_VMS][TAPS][SERVICES];
 };
 
@@ -74,10 +74,10 @@ static void take_picture(struct picture *picture)
 {
 	for (int i = 0; i < nr_vms; i++) {
 		_cleanup_free_ char *name = host_text("vm%d", i + 1);
-		struct dfw_port_config *config = &picture->configs[i];
+		struct dfw_vport_config *config = &picture->configs[i];
 		uint32_t bank;
 
-		CHECK(vport_config(host->instance, name, config, &bank) == 0);
+		CHECK(vport_read_config(host->instance, name, config, &bank) == 0);
 		/* The same rules may be stored at another index. */
 		memset(config->ruleset, 0, sizeof(config->ruleset));
 		for (int to = 0; to < TAPS; to++)
@@ -133,13 +133,13 @@ static struct bpf_map_info pinned_map(const char *folder, const char *pin)
 static bool takes_spare(const char *fields)
 {
 	_cleanup_free_ char *folder = host_text("vports/vm%d", nr_vms + 1);
-	struct dfw_port_config config;
+	struct dfw_vport_config config;
 	uint32_t spare, bank;
 
 	CHECK(until(host_has_spare));
 	spare = pinned_map("spare", "flows").id;
 	CHECK(add(fields) == SHORT);
-	CHECK(vport_config(host->instance, basename(folder), &config, &bank) == 0);
+	CHECK(vport_read_config(host->instance, basename(folder), &config, &bank) == 0);
 	CHECK(pinned_map(folder, "hits").max_entries ==
 	      config.hits_count * (uint32_t)libbpf_num_possible_cpus());
 	return pinned_map(folder, "flows").id == spare;

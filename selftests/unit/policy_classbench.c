@@ -72,7 +72,7 @@ static void test_rules(const char *name, const struct rulegen_rule *rules, size_
 {
 	_cleanup_free_ char *text = NULL;
 	struct dfw_addr address;
-	const struct policy_vport port = {
+	const struct policy_vport vport = {
 		.name = "p", .addresses = &address, .nr_addresses = 1, .here = true};
 	struct policy_errors errors = {0};
 	struct compiled *compiled = NULL;
@@ -95,7 +95,7 @@ static void test_rules(const char *name, const struct rulegen_rule *rules, size_
 		if (!policy)
 			continue;
 		parsed = cpu_ms();
-		CHECK(policy_compile(policy, &port, 1, &compiled, &errors) == 0);
+		CHECK(policy_compile(policy, &vport, 1, &compiled, &errors) == 0);
 		done = cpu_ms();
 		policy_errors_print(&errors, stdout);
 		policy_errors_free(&errors);

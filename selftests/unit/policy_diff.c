@@ -271,14 +271,14 @@ static bool ranges_hold(const struct diff_ranges *ranges, uint32_t value)
 	return ranges->all;
 }
 
-static bool change_holds(const struct diff_change *change, uint32_t port,
+static bool change_holds(const struct diff_change *change, uint32_t vport,
 			 enum dfw_direction direction, const struct policy_packet *packet)
 {
 	uint32_t type = (uint32_t)packet->icmp_type << 8 | packet->icmp_code, value, source = 0;
 	bool concerned = false;
 
 	for (size_t i = 0; i < change->vports.nr; i++)
-		concerned |= change->vports.items[i] == port;
+		concerned |= change->vports.items[i] == vport;
 	switch (packet->protocol) {
 	case IPPROTO_TCP:
 		value = DFW_L4_TCP + packet->destination_port;
@@ -307,13 +307,13 @@ static bool change_holds(const struct diff_change *change, uint32_t port,
 	       ranges_hold(&change->services, value) && ranges_hold(&change->sources, source);
 }
 
-static void tell(const struct policy_vport *port, enum dfw_direction direction,
+static void tell(const struct policy_vport *vport, enum dfw_direction direction,
 		 const struct policy_packet *packet, const struct dfw_rule_info *const *rules)
 {
 	char local[ADDR_TEXT_LEN], remote[ADDR_TEXT_LEN];
 
 	printf("# %s %s local %s%s remote %s protocol %d ports %d -> %d type %d/%d: %s, then %s\n",
-	       port->name, direction == DFW_IN ? "in" : "out", addr_format(&packet->local, local),
+	       vport->name, direction == DFW_IN ? "in" : "out", addr_format(&packet->local, local),
 	       packet->local_is_own ? " (own)" : "", addr_format(&packet->remote, remote),
 	       packet->protocol, packet->source_port, packet->destination_port, packet->icmp_type,
 	       packet->icmp_code, rules[0]->name, rules[1]->name);
@@ -339,8 +339,8 @@ static void show_changes(const struct policy_diff *diff)
 }
 
 /* The packet is in one change when its verdict changes, and in none when it does not. */
-static bool right(const struct compiled *const *compiled, const struct policy_vport *ports,
-		  const struct policy_diff *diff, uint32_t port, enum dfw_direction direction,
+static bool right(const struct compiled *const *compiled, const struct policy_vport *vports,
+		  const struct policy_diff *diff, uint32_t vport, enum dfw_direction direction,
 		  const struct policy_packet *packet, size_t *changed)
 {
 	const struct dfw_rule_info *rules[2];
@@ -349,7 +349,7 @@ static bool right(const struct compiled *const *compiled, const struct policy_vp
 
 	for (size_t i = 0; i < 2; i++) {
 		const struct compiled_ruleset *ruleset =
-			&compiled[i]->rulesets[compiled[i]->vports[port].ruleset[direction]];
+			&compiled[i]->rulesets[compiled[i]->vports[vport].ruleset[direction]];
 
 		rules[i] = &ruleset->rules[compiled_lookup(compiled[i], ruleset, packet)];
 	}
@@ -358,7 +358,7 @@ static bool right(const struct compiled *const *compiled, const struct policy_vp
 	for (size_t i = 0; i < diff->changes.nr; i++) {
 		const struct diff_change *change = diff->changes.items[i];
 
-		if (!change_holds(change, port, direction, packet))
+		if (!change_holds(change, vport, direction, packet))
 			continue;
 		found++;
 		named = strcmp(change->before->name, rules[0]->name) == 0 &&
@@ -367,38 +367,38 @@ static bool right(const struct compiled *const *compiled, const struct policy_vp
 	if (found == wanted && named)
 		return true;
 	printf("# in %zu changes, not %zu%s\n", found, wanted, named ? "" : ", of other rules");
-	tell(&ports[port], direction, packet, rules);
+	tell(&vports[vport], direction, packet, rules);
 	return false;
 }
 
-static bool is_own(const struct policy_vport *port, const struct dfw_addr *local)
+static bool is_own(const struct policy_vport *vport, const struct dfw_addr *local)
 {
-	for (size_t i = 0; i < port->nr_addresses; i++)
-		if (memcmp(&port->addresses[i], local, sizeof(*local)) == 0)
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (memcmp(&vport->addresses[i], local, sizeof(*local)) == 0)
 			return true;
-	return port->nr_addresses == 0;
+	return vport->nr_addresses == 0;
 }
 
-static bool all_right(const struct compiled *const *compiled, const struct policy_vport *ports,
+static bool all_right(const struct compiled *const *compiled, const struct policy_vport *vports,
 		      const struct policy_diff *diff, size_t *changed)
 {
 	struct policy_packet packets[64];
 	size_t nr = make_services(packets);
 
-	for (uint32_t port = 0; port < compiled[0]->nr_vports; port++)
+	for (uint32_t vport = 0; vport < compiled[0]->nr_vports; vport++)
 		for (size_t i = 0; i < DFW_DIRECTIONS * nr_space * nr_space; i++) {
 			enum dfw_direction direction = i & 1 ? DFW_OUT : DFW_IN;
 			const struct dfw_addr *local = &space[i / 2 % nr_space];
-			bool own = is_own(&ports[port], local);
+			bool own = is_own(&vports[vport], local);
 
 			/* SpoofGuard drops it before the rules see it. */
-			if (direction == DFW_OUT && !own && !ports[port].profile)
+			if (direction == DFW_OUT && !own && !vports[vport].profile)
 				continue;
 			for (size_t j = 0; j < nr; j++) {
 				packets[j].local = *local;
 				packets[j].remote = space[i / 2 / nr_space];
 				packets[j].local_is_own = own;
-				if (!right(compiled, ports, diff, port, direction, &packets[j],
+				if (!right(compiled, vports, diff, vport, direction, &packets[j],
 					   changed))
 					return false;
 			}
@@ -408,26 +408,26 @@ static bool all_right(const struct compiled *const *compiled, const struct polic
 
 /* ---- Pairs ----------------------------------------------------------------------------------- */
 
-static struct compiled *compile(const struct policy *policy, const struct policy_vport *ports,
+static struct compiled *compile(const struct policy *policy, const struct policy_vport *vports,
 				size_t nr)
 {
 	struct policy_errors errors = {};
 	struct compiled *compiled = NULL;
 
-	if (policy && policy_compile(policy, ports, nr, &compiled, &errors) < 0)
+	if (policy && policy_compile(policy, vports, nr, &compiled, &errors) < 0)
 		policy_errors_print(&errors, stdout);
 	policy_errors_free(&errors);
 	return compiled;
 }
 
 /* Vports with and without addresses, one of them a router. */
-#define NR_PORTS 4
+#define NR_VPORTS 4
 
-static const struct policy_vport *make_ports(void)
+static const struct policy_vport *make_vports(void)
 {
 	static const struct policy_tag tags[] = {{"app", "x"}};
 	static struct dfw_addr own[5];
-	static const struct policy_vport ports[NR_PORTS] = {
+	static const struct policy_vport vports[NR_VPORTS] = {
 		{.name = "a", .addresses = own, .nr_addresses = 3, .here = true},
 		{.name = "b", .tags = tags, .nr_tags = 1, .here = true},
 		{.name = "c",
@@ -448,12 +448,12 @@ static const struct policy_vport *make_ports(void)
 	own[2] = address("2001:db8::1");
 	own[3] = address("10.0.0.2");
 	own[4] = address("10.0.0.6");
-	return ports;
+	return vports;
 }
 
 static bool test_pair(size_t *changed)
 {
-	const struct policy_vport *ports = make_ports();
+	const struct policy_vport *vports = make_vports();
 	struct text texts[2];
 	struct policy *policies[2];
 	struct compiled *compiled[2];
@@ -468,11 +468,11 @@ static bool test_pair(size_t *changed)
 		make_text(&texts[1]);
 	for (size_t i = 0; i < 2; i++) {
 		policies[i] = parse(&texts[i]);
-		compiled[i] = compile(policies[i], ports, NR_PORTS);
+		compiled[i] = compile(policies[i], vports, NR_VPORTS);
 	}
 	ok = compiled[0] && compiled[1] &&
-	     policy_diff(compiled[0], compiled[1], ports, &diff) == 0 && !diff->cut &&
-	     all_right((const struct compiled *const *)compiled, ports, diff, changed);
+	     policy_diff(compiled[0], compiled[1], vports, &diff) == 0 && !diff->cut &&
+	     all_right((const struct compiled *const *)compiled, vports, diff, changed);
 	if (!ok) {
 		for (size_t i = 0; i < 2; i++) {
 			printf("# g1 %s, g2 %s, tier two from r%d, defaults %s %s\n",
@@ -495,20 +495,21 @@ static bool test_pair(size_t *changed)
 /* ---- Lint ------------------------------------------------------------------------------------ */
 
 /* Which rules decide a packet of the space: used[i] is that of r<i>. */
-static void find_used(const struct compiled *compiled, const struct policy_vport *ports, bool *used)
+static void find_used(const struct compiled *compiled, const struct policy_vport *vports,
+		      bool *used)
 {
 	struct policy_packet packets[64];
 	size_t nr = make_services(packets);
 
-	for (size_t i = 0; i < NR_PORTS * DFW_DIRECTIONS * nr_space * nr_space; i++) {
-		size_t port = i % NR_PORTS, rest = i / NR_PORTS;
+	for (size_t i = 0; i < NR_VPORTS * DFW_DIRECTIONS * nr_space * nr_space; i++) {
+		size_t vport = i % NR_VPORTS, rest = i / NR_VPORTS;
 		enum dfw_direction direction = rest & 1 ? DFW_OUT : DFW_IN;
 		const struct compiled_ruleset *ruleset =
-			&compiled->rulesets[compiled->vports[port].ruleset[direction]];
+			&compiled->rulesets[compiled->vports[vport].ruleset[direction]];
 		const struct dfw_addr *local = &space[rest / 2 % nr_space];
-		bool own = is_own(&ports[port], local);
+		bool own = is_own(&vports[vport], local);
 
-		for (size_t j = 0; j < nr && (own || direction == DFW_IN || ports[port].profile);
+		for (size_t j = 0; j < nr && (own || direction == DFW_IN || vports[vport].profile);
 		     j++) {
 			uint32_t rule;
 
@@ -524,12 +525,12 @@ static void find_used(const struct compiled *compiled, const struct policy_vport
 
 static bool differ(const struct text *one, const struct text *other)
 {
-	const struct policy_vport *ports = make_ports();
+	const struct policy_vport *vports = make_vports();
 	struct policy *policies[2] = {parse(one), parse(other)};
-	struct compiled *compiled[2] = {compile(policies[0], ports, NR_PORTS),
-					compile(policies[1], ports, NR_PORTS)};
+	struct compiled *compiled[2] = {compile(policies[0], vports, NR_VPORTS),
+					compile(policies[1], vports, NR_VPORTS)};
 	struct policy_diff *diff = NULL;
-	bool differs = policy_diff(compiled[0], compiled[1], ports, &diff) < 0 || diff->changes.nr;
+	bool differs = policy_diff(compiled[0], compiled[1], vports, &diff) < 0 || diff->changes.nr;
 
 	policy_diff_free(diff);
 	for (size_t i = 0; i < 2; i++) {
@@ -572,7 +573,7 @@ static bool rule_right(const struct text *text, const struct policy_lint *lint, 
 
 static bool test_lint(void)
 {
-	const struct policy_vport *ports = make_ports();
+	const struct policy_vport *vports = make_vports();
 	struct policy_lint *lint = NULL;
 	struct compiled *compiled;
 	struct policy *policy;
@@ -581,11 +582,11 @@ static bool test_lint(void)
 
 	make_text(&text);
 	policy = parse(&text);
-	compiled = compile(policy, ports, NR_PORTS);
-	ok = compiled && policy_lint(policy, compiled, ports, NR_PORTS, NULL, 0, &lint) == 0 &&
+	compiled = compile(policy, vports, NR_VPORTS);
+	ok = compiled && policy_lint(policy, compiled, vports, NR_VPORTS, NULL, 0, &lint) == 0 &&
 	     !lint->nr_unsure;
 	if (ok)
-		find_used(compiled, ports, used);
+		find_used(compiled, vports, used);
 	for (int i = 0; i < text.nr_rules && ok; i++)
 		ok = rule_right(&text, lint, i, used[i]);
 	for (int i = 0; i < text.nr_rules && !ok; i++)
@@ -639,7 +640,7 @@ static double cpu_ms(void)
 
 static int compare_large(const char *const *files, size_t every)
 {
-	const struct policy_vport port = {.name = "p", .here = true};
+	const struct policy_vport vport = {.name = "p", .here = true};
 	struct policy *policies[2] = {};
 	struct compiled *compiled[2];
 	struct policy_diff *diff = NULL;
@@ -659,12 +660,12 @@ static int compare_large(const char *const *files, size_t every)
 			rules[below((uint32_t)nr)] = rules[below((uint32_t)nr)];
 		if (rulegen_text(rules, nr, &text) == 0)
 			policies[i] = must_parse(text);
-		compiled[i] = compile(policies[i], &port, 1);
+		compiled[i] = compile(policies[i], &vport, 1);
 		if (!compiled[i])
 			return EXIT_FAILURE;
 	}
 	start = cpu_ms();
-	if (policy_diff(compiled[0], compiled[1], &port, &diff) < 0)
+	if (policy_diff(compiled[0], compiled[1], &vport, &diff) < 0)
 		return EXIT_FAILURE;
 	printf("%zu changes%s, %.0f ms of CPU\n", diff->changes.nr, diff->cut ? " and more" : "",
 	       cpu_ms() - start);
@@ -672,7 +673,7 @@ static int compare_large(const char *const *files, size_t every)
 		show_changes(diff);
 	policy_diff_free(diff);
 	start = cpu_ms();
-	if (policy_lint(policies[1], compiled[1], &port, 1, NULL, 0, &lint) < 0)
+	if (policy_lint(policies[1], compiled[1], &vport, 1, NULL, 0, &lint) < 0)
 		return EXIT_FAILURE;
 	for (size_t i = 0; i < lint->findings.nr; i++)
 		kinds[lint->findings.items[i].kind]++;

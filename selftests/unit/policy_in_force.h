@@ -16,11 +16,11 @@ static struct {
 
 /* Brings a policy into force for the vport in slot 0, using the inactive bank. Ends the test
  * program if it cannot be compiled. */
-static inline void enforce_for(const struct host_port *port, const char *text)
+static inline void enforce_for(const struct hosted_vport *vport, const char *text)
 {
 	struct policy *policy = must_parse(text);
 	uint32_t bank = ++in_force.generation & 1;
-	struct compiled *compiled = policy ? host_policy(bank, policy, port, 1) : NULL;
+	struct compiled *compiled = policy ? host_policy(bank, policy, vport, 1) : NULL;
 
 	if (!compiled)
 		exit(EXIT_FAILURE);

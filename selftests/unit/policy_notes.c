@@ -4,7 +4,7 @@
 #include "policy_files.h"
 
 static const struct policy_tag web[] = {{"app", "web"}, {"site", "a"}};
-static const struct policy_vport ports[] = {
+static const struct policy_vport vports[] = {
 	{.name = "web1", .tags = web, .nr_tags = 2, .here = true},
 	{.name = "db1", .here = true},
 };
@@ -16,7 +16,7 @@ static bool notes(const char *source, const char *text)
 	struct policy_errors found = {};
 	bool right = !text;
 
-	if (!policy || !CHECK(policy_notes(policy, ports, 2, &found) == 0))
+	if (!policy || !CHECK(policy_notes(policy, vports, 2, &found) == 0))
 		return false;
 	for (size_t i = 0; i < found.nr; i++)
 		right = text ? right || strstr(found.list[i].text, text) : false;

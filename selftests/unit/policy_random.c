@@ -27,7 +27,7 @@ static bool chance(uint32_t percent)
 
 /* ---- A policy, as the definition has it ------------------------------------------------------ */
 
-enum { MAX_GROUPS = 6, MAX_SERVICES = 5, MAX_TIERS = 3, MAX_RULES = 12, MAX_PORTS = 8 };
+enum { MAX_GROUPS = 6, MAX_SERVICES = 5, MAX_TIERS = 3, MAX_RULES = 12, MAX_VPORTS = 8 };
 enum { MAX_MEMBERS = 12, MAX_ELEMENTS = 128, MAX_NODES = 16384 };
 
 struct tag {
@@ -92,7 +92,7 @@ static struct {
 	int nr_tiers;
 } model;
 
-struct port {
+struct random_vport {
 	const char *name;
 	struct policy_tag tags[2];
 	int tag_values[2]; /* -1: the vport has no such tag */
@@ -101,11 +101,11 @@ struct port {
 	bool here;
 };
 
-static struct port ports[MAX_PORTS];
-static int nr_ports;
+static struct random_vport vports[MAX_VPORTS];
+static int nr_vports;
 
-static const char *const port_names[MAX_PORTS] = {"web-1", "web-2", "db-1", "db-2",
-						  "lb",	   "web-x", "a.b",  "d"};
+static const char *const vport_names[MAX_VPORTS] = {"web-1", "web-2", "db-1", "db-2",
+						    "lb",    "web-x", "a.b",  "d"};
 static const char *const keys[] = {"app", "env"};
 static const char *const values[] = {"web", "db", "test"};
 static const char *const patterns[] = {"*",    "web-*", "db-?", "web-1", "*-1",
@@ -282,54 +282,54 @@ static void random_model(void)
 
 static bool host_taken(const struct dfw_addr *addr)
 {
-	for (int i = 0; i < nr_ports; i++)
-		for (int j = 0; j < ports[i].nr_addresses; j++)
-			if (memcmp(&ports[i].addresses[j], addr, sizeof(*addr)) == 0)
+	for (int i = 0; i < nr_vports; i++)
+		for (int j = 0; j < vports[i].nr_addresses; j++)
+			if (memcmp(&vports[i].addresses[j], addr, sizeof(*addr)) == 0)
 				return true;
 	return false;
 }
 
-static void random_tags(struct port *port)
+static void random_tags(struct random_vport *vport)
 {
 	for (int key = 0; key < 2; key++)
-		port->tag_values[key] = chance(60) ? (int)below(3) : -1;
+		vport->tag_values[key] = chance(60) ? (int)below(3) : -1;
 }
 
-static void random_addresses(struct port *port)
+static void random_addresses(struct random_vport *vport)
 {
-	port->nr_addresses = 0;
+	vport->nr_addresses = 0;
 	for (uint32_t wanted = below(4); wanted > 0; wanted--) {
 		struct dfw_addr addr;
 
 		addr_parse(hosts[below(ARRAY_SIZE(hosts))], &addr);
 		if (!host_taken(&addr))
-			port->addresses[port->nr_addresses++] = addr;
+			vport->addresses[vport->nr_addresses++] = addr;
 	}
 }
 
-static void random_port(void)
+static void random_vport(void)
 {
-	struct port *port = &ports[nr_ports];
+	struct random_vport *vport = &vports[nr_vports];
 	int name = 0;
 
 	/* The first name that nobody has. */
-	for (int i = 0; i < nr_ports; i++)
-		if (strcmp(ports[i].name, port_names[name]) == 0) {
+	for (int i = 0; i < nr_vports; i++)
+		if (strcmp(vports[i].name, vport_names[name]) == 0) {
 			name++;
 			i = -1;
 		}
-	*port = (struct port){.name = port_names[name], .here = chance(70)};
-	nr_ports++;
-	random_tags(port);
-	random_addresses(port);
+	*vport = (struct random_vport){.name = vport_names[name], .here = chance(70)};
+	nr_vports++;
+	random_tags(vport);
+	random_addresses(vport);
 }
 
-static void random_ports(void)
+static void random_vports(void)
 {
-	int nr = (int)below(MAX_PORTS + 1);
+	int nr = (int)below(MAX_VPORTS + 1);
 
-	for (nr_ports = 0; nr_ports < nr;)
-		random_port();
+	for (nr_vports = 0; nr_vports < nr;)
+		random_vport();
 }
 
 /* ---- Writing it down ------------------------------------------------------------------------- */
@@ -496,24 +496,24 @@ static bool glob(const char *pattern, const char *name)
 	return (*pattern == '?' || *pattern == *name) && glob(pattern + 1, name + 1);
 }
 
-static bool tag_holds(const struct tag *tag, const struct port *port)
+static bool tag_holds(const struct tag *tag, const struct random_vport *vport)
 {
 	switch (tag->kind) {
 	case TAG_PRESENT:
-		return port->tag_values[tag->key] >= 0;
+		return vport->tag_values[tag->key] >= 0;
 	case TAG_EQUALS:
-		return port->tag_values[tag->key] == tag->value;
+		return vport->tag_values[tag->key] == tag->value;
 	case TAG_NOT:
-		return !tag_holds(tag->left, port);
+		return !tag_holds(tag->left, vport);
 	case TAG_AND:
-		return tag_holds(tag->left, port) && tag_holds(tag->right, port);
+		return tag_holds(tag->left, vport) && tag_holds(tag->right, vport);
 	case TAG_OR:
-		return tag_holds(tag->left, port) || tag_holds(tag->right, port);
+		return tag_holds(tag->left, vport) || tag_holds(tag->right, vport);
 	}
 	return false;
 }
 
-static bool means_port(const struct what *what, const struct port *port)
+static bool means_vport(const struct what *what, const struct random_vport *vport)
 {
 	switch (what->kind) {
 	case ANY:
@@ -522,12 +522,12 @@ static bool means_port(const struct what *what, const struct port *port)
 	case PREFIX:
 		return false;
 	case VPORT:
-		return glob(what->pattern, port->name);
+		return glob(what->pattern, vport->name);
 	case TAG:
-		return tag_holds(what->tag, port);
+		return tag_holds(what->tag, vport);
 	case GROUP:
 		for (int i = 0; i < model.groups[what->group].nr; i++)
-			if (means_port(&model.groups[what->group].list[i], port))
+			if (means_vport(&model.groups[what->group].list[i], vport))
 				return true;
 	}
 	return false;
@@ -548,10 +548,10 @@ static bool names_address(const struct what *what, const struct dfw_addr *addr)
 	return false;
 }
 
-static bool owns(const struct port *port, const struct dfw_addr *addr)
+static bool owns(const struct random_vport *vport, const struct dfw_addr *addr)
 {
-	for (int i = 0; i < port->nr_addresses; i++)
-		if (addr_equal(&port->addresses[i], addr))
+	for (int i = 0; i < vport->nr_addresses; i++)
+		if (addr_equal(&vport->addresses[i], addr))
 			return true;
 	return false;
 }
@@ -560,22 +560,22 @@ static bool means_remote(const struct what *what, const struct dfw_addr *addr)
 {
 	if (what->kind == ANY || names_address(what, addr))
 		return true;
-	for (int i = 0; i < nr_ports; i++)
-		if (means_port(what, &ports[i]) && owns(&ports[i], addr))
+	for (int i = 0; i < nr_vports; i++)
+		if (means_vport(what, &vports[i]) && owns(&vports[i], addr))
 			return true;
 	return false;
 }
 
-static bool means_local(const struct what *what, const struct port *port,
+static bool means_local(const struct what *what, const struct random_vport *vport,
 			const struct dfw_addr *addr)
 {
-	bool own = owns(port, addr) || port->nr_addresses == 0;
+	bool own = owns(vport, addr) || vport->nr_addresses == 0;
 
-	return (own && means_port(what, port)) || names_address(what, addr);
+	return (own && means_vport(what, vport)) || names_address(what, addr);
 }
 
 /* A list that is empty, or has only exclusions, starts from `any`. */
-static bool side_matches(const struct whats *whats, const struct port *port,
+static bool side_matches(const struct whats *whats, const struct random_vport *vport,
 			 const struct dfw_addr *addr, bool local)
 {
 	static const struct what any = {.kind = ANY};
@@ -583,7 +583,7 @@ static bool side_matches(const struct whats *whats, const struct port *port,
 
 	for (int i = 0; i < whats->nr; i++) {
 		const struct what *what = &whats->list[i];
-		bool means = local ? means_local(what, port, addr) : means_remote(what, addr);
+		bool means = local ? means_local(what, vport, addr) : means_remote(what, addr);
 
 		if (what->negated && means)
 			return false;
@@ -592,20 +592,20 @@ static bool side_matches(const struct whats *whats, const struct port *port,
 	}
 	if (positive)
 		return matches;
-	return local ? means_local(&any, port, addr) : true;
+	return local ? means_local(&any, vport, addr) : true;
 }
 
-static bool applies(const struct whats *whats, const struct port *port)
+static bool applies(const struct whats *whats, const struct random_vport *vport)
 {
 	bool positive = false, applied = false;
 
 	for (int i = 0; i < whats->nr; i++) {
 		const struct what *what = &whats->list[i];
 
-		if (what->negated && means_port(what, port))
+		if (what->negated && means_vport(what, vport))
 			return false;
 		positive |= !what->negated;
-		applied |= !what->negated && means_port(what, port);
+		applied |= !what->negated && means_vport(what, vport);
 	}
 	return applied || !positive;
 }
@@ -639,28 +639,28 @@ static bool items_match(const struct items *items, const struct policy_packet *p
 	return items->nr == 0;
 }
 
-static bool rule_matches(const struct rule *rule, const struct port *port,
+static bool rule_matches(const struct rule *rule, const struct random_vport *vport,
 			 enum dfw_direction direction, const struct policy_packet *packet)
 {
 	const struct whats *remote = direction == DFW_IN ? &rule->from : &rule->to;
 	const struct whats *local = direction == DFW_IN ? &rule->to : &rule->from;
 
 	return (rule->direction < 0 || rule->direction == (int)direction) &&
-	       applies(&rule->applied, port) &&
-	       side_matches(remote, port, &packet->remote, false) &&
-	       side_matches(local, port, &packet->local, true) &&
+	       applies(&rule->applied, vport) &&
+	       side_matches(remote, vport, &packet->remote, false) &&
+	       side_matches(local, vport, &packet->local, true) &&
 	       items_match(&rule->services, packet);
 }
 
 /* The name of the rule that decides. */
-static void decide(const struct port *port, enum dfw_direction direction,
+static void decide(const struct random_vport *vport, enum dfw_direction direction,
 		   const struct policy_packet *packet, char *name, size_t room)
 {
 	for (int tier = 0; tier < model.nr_tiers; tier++) {
 		for (int i = 0; i < model.nr_rules[tier]; i++) {
 			const struct rule *rule = &model.rules[tier][i];
 
-			if (!rule_matches(rule, port, direction, packet))
+			if (!rule_matches(rule, vport, direction, packet))
 				continue;
 			if (rule->action == DFW_ACTION_PASS)
 				break;
@@ -678,7 +678,7 @@ static uint16_t random_port_number(void)
 	return (uint16_t)(chance(80) ? (uint32_t)random_edge() : below(65536));
 }
 
-static struct policy_packet random_packet(const struct port *port)
+static struct policy_packet random_packet(const struct random_vport *vport)
 {
 	static const uint8_t protocols[] = {
 		IPPROTO_TCP,	IPPROTO_TCP, IPPROTO_UDP, IPPROTO_UDP, IPPROTO_SCTP, IPPROTO_ICMP,
@@ -693,29 +693,31 @@ static struct policy_packet random_packet(const struct port *port)
 
 	addr_parse(hosts[below(ARRAY_SIZE(hosts))], &packet.remote);
 	addr_parse(hosts[below(ARRAY_SIZE(hosts))], &packet.local);
-	if (port->nr_addresses && chance(60))
-		packet.local = port->addresses[below((uint32_t)port->nr_addresses)];
-	packet.local_is_own = owns(port, &packet.local);
+	if (vport->nr_addresses && chance(60))
+		packet.local = vport->addresses[below((uint32_t)vport->nr_addresses)];
+	packet.local_is_own = owns(vport, &packet.local);
 	return packet;
 }
 
-static void print_failure(const char *text, const struct port *port, enum dfw_direction direction,
-			  const struct policy_packet *packet, const char *is, const char *wanted)
+static void print_failure(const char *text, const struct random_vport *vport,
+			  enum dfw_direction direction, const struct policy_packet *packet,
+			  const char *is, const char *wanted)
 {
 	char local[ADDR_TEXT_LEN], remote[ADDR_TEXT_LEN];
 
 	printf("%s", text);
-	for (int i = 0; i < nr_ports; i++) {
-		printf("# port %s:", ports[i].name);
+	for (int i = 0; i < nr_vports; i++) {
+		printf("# vport %s:", vports[i].name);
 		for (int key = 0; key < 2; key++)
-			if (ports[i].tag_values[key] >= 0)
-				printf(" %s=%s", keys[key], values[ports[i].tag_values[key]]);
-		for (int j = 0; j < ports[i].nr_addresses; j++)
-			printf(" %s", addr_format(&ports[i].addresses[j], local));
+			if (vports[i].tag_values[key] >= 0)
+				printf(" %s=%s", keys[key], values[vports[i].tag_values[key]]);
+		for (int j = 0; j < vports[i].nr_addresses; j++)
+			printf(" %s", addr_format(&vports[i].addresses[j], local));
 		printf("\n");
 	}
-	printf("# port %s %s local %s remote %s protocol %d port %d -> %d icmp %d/%d: %s, not %s\n",
-	       port->name, direction == DFW_IN ? "in" : "out", addr_format(&packet->local, local),
+	printf("# vport %s %s local %s remote %s protocol %d port %d -> %d icmp %d/%d: %s, not "
+	       "%s\n",
+	       vport->name, direction == DFW_IN ? "in" : "out", addr_format(&packet->local, local),
 	       addr_format(&packet->remote, remote), packet->protocol, packet->source_port,
 	       packet->destination_port, packet->icmp_type, packet->icmp_code, is, wanted);
 }
@@ -723,20 +725,20 @@ static void print_failure(const char *text, const struct port *port, enum dfw_di
 static bool compare(const char *text, const struct compiled *compiled, int nr_packets)
 {
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
-		const struct port *port = &ports[compiled->vports[i].vport];
+		const struct random_vport *vport = &vports[compiled->vports[i].vport];
 
 		for (int n = 0; n < nr_packets; n++) {
 			enum dfw_direction direction = (enum dfw_direction)below(2);
-			const struct policy_packet packet = random_packet(port);
+			const struct policy_packet packet = random_packet(vport);
 			const struct compiled_ruleset *ruleset =
 				&compiled->rulesets[compiled->vports[i].ruleset[direction]];
 			uint32_t rule = compiled_lookup(compiled, ruleset, &packet);
 			char wanted[32];
 
-			decide(port, direction, &packet, wanted, sizeof(wanted));
+			decide(vport, direction, &packet, wanted, sizeof(wanted));
 			if (strcmp(ruleset->rules[rule].name, wanted) == 0)
 				continue;
-			print_failure(text, port, direction, &packet, ruleset->rules[rule].name,
+			print_failure(text, vport, direction, &packet, ruleset->rules[rule].name,
 				      wanted);
 			return false;
 		}
@@ -746,24 +748,24 @@ static bool compare(const char *text, const struct compiled *compiled, int nr_pa
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-static struct policy_vport list[MAX_PORTS];
+static struct policy_vport list[MAX_VPORTS];
 static struct policy_member members[MAX_MEMBERS];
 
-static void list_ports(void)
+static void list_random_vports(void)
 {
 	memset(list, 0, sizeof(list));
-	for (int i = 0; i < nr_ports; i++) {
-		struct port *port = &ports[i];
+	for (int i = 0; i < nr_vports; i++) {
+		struct random_vport *vport = &vports[i];
 
 		for (int key = 0; key < 2; key++)
-			if (port->tag_values[key] >= 0)
-				port->tags[list[i].nr_tags++] = (struct policy_tag){
-					keys[key], values[port->tag_values[key]]};
-		list[i].name = port->name;
-		list[i].tags = port->tags;
-		list[i].addresses = port->addresses;
-		list[i].nr_addresses = (size_t)port->nr_addresses;
-		list[i].here = port->here;
+			if (vport->tag_values[key] >= 0)
+				vport->tags[list[i].nr_tags++] = (struct policy_tag){
+					keys[key], values[vport->tag_values[key]]};
+		list[i].name = vport->name;
+		list[i].tags = vport->tags;
+		list[i].addresses = vport->addresses;
+		list[i].nr_addresses = (size_t)vport->nr_addresses;
+		list[i].here = vport->here;
 	}
 }
 
@@ -887,9 +889,9 @@ static void begin_watch(struct watch *watch, const struct compiled *compiled,
 	watch->nr = 0;
 	for (int i = 0; i < WATCHED && compiled->nr_vports; i++) {
 		size_t at = below((uint32_t)compiled->nr_vports);
-		const struct port *port = &ports[compiled->vports[at].vport];
+		const struct random_vport *vport = &vports[compiled->vports[at].vport];
 
-		watch->packets[i] = random_packet(port);
+		watch->packets[i] = random_packet(vport);
 		watch->rulesets[i] =
 			&compiled->rulesets[compiled->vports[at].ruleset[below(DFW_DIRECTIONS)]];
 		watch->before[i] = verdict(watch, i, compiled, elements);
@@ -957,10 +959,10 @@ static bool write_changes(struct elements *elements, const struct compiled *comp
 static bool elements_fit(const struct elements *elements, const struct compiled *compiled)
 {
 	for (size_t i = 0; i < compiled->nr_vports; i++) {
-		const struct port *port = &ports[compiled->vports[i].vport];
+		const struct random_vport *vport = &vports[compiled->vports[i].vport];
 
 		for (int n = 0; n < 20; n++) {
-			const struct policy_packet packet = random_packet(port);
+			const struct policy_packet packet = random_packet(vport);
 			const struct compiled_ruleset *ruleset =
 				&compiled->rulesets[compiled->vports[i].ruleset[DFW_IN]];
 
@@ -981,10 +983,10 @@ static int compile_anew(const struct policy *policy, struct compiled **compiled,
 	int r;
 
 	compiled_free(*compiled);
-	list_ports();
+	list_random_vports();
 	for (int i = 0; i < model.nr_members; i++)
 		members[i] = member_of(policy, i);
-	r = policy_compile_with(policy, list, (size_t)nr_ports, members, (size_t)model.nr_members,
+	r = policy_compile_with(policy, list, (size_t)nr_vports, members, (size_t)model.nr_members,
 				compiled, &errors);
 	policy_errors_print(&errors, stdout);
 	policy_errors_free(&errors);
@@ -1038,26 +1040,26 @@ static int random_member_change(const struct policy *policy, struct compiled *co
 	return change_member(policy, compiled, true, nr, changes);
 }
 
-static void random_port_change(void)
+static void random_vport_change(void)
 {
-	int i = nr_ports ? (int)below((uint32_t)nr_ports) : 0;
+	int i = nr_vports ? (int)below((uint32_t)nr_vports) : 0;
 
 	switch (below(5)) {
 	case 0:
-		if (nr_ports < MAX_PORTS)
-			random_port();
+		if (nr_vports < MAX_VPORTS)
+			random_vport();
 		break;
 	case 1:
-		if (nr_ports)
-			ports[i] = ports[--nr_ports];
+		if (nr_vports)
+			vports[i] = vports[--nr_vports];
 		break;
 	case 2:
-		if (nr_ports)
-			random_addresses(&ports[i]);
+		if (nr_vports)
+			random_addresses(&vports[i]);
 		break;
 	default:
-		if (nr_ports)
-			random_tags(&ports[i]);
+		if (nr_vports)
+			random_tags(&vports[i]);
 	}
 }
 
@@ -1067,30 +1069,30 @@ static int add_alone(struct compiled *compiled, struct compiled_changes *changes
 	const struct compiled_vport *whole = &compiled->vports[compiled->nr_vports - 1];
 	struct compiled_vport fit;
 
-	if (compiled_fit_new_vport(compiled, &list[nr_ports - 1], &fit) < 0 ||
+	if (compiled_fit_new_vport(compiled, &list[nr_vports - 1], &fit) < 0 ||
 	    memcmp(fit.ruleset, whole->ruleset, sizeof(fit.ruleset)) != 0 ||
 	    memcmp(&fit.profile, &whole->profile, sizeof(fit.profile)) != 0)
 		return -EINVAL;
 	added_alone++;
-	return compiled_add_vport(compiled, &list[nr_ports - 1], &fit, changes);
+	return compiled_add_vport(compiled, &list[nr_vports - 1], &fit, changes);
 }
 
-static int change_ports(struct compiled *compiled, struct compiled_changes *changes)
+static int change_vports(struct compiled *compiled, struct compiled_changes *changes)
 {
 	struct compiled_vport *fit = NULL;
 	size_t nr_fit;
-	int before = nr_ports, r;
+	int before = nr_vports, r;
 
-	random_port_change();
-	list_ports();
-	r = compiled_fit_vports(compiled, list, (size_t)nr_ports, &fit, &nr_fit);
+	random_vport_change();
+	list_random_vports();
+	r = compiled_fit_vports(compiled, list, (size_t)nr_vports, &fit, &nr_fit);
 	if (r == 0) {
 		free(compiled->vports);
 		compiled->vports = fit;
 		compiled->nr_vports = nr_fit;
-		if (nr_ports > before && list[before].here && chance(50))
+		if (nr_vports > before && list[before].here && chance(50))
 			return add_alone(compiled, changes);
-		r = compiled_change_vports(compiled, list, (size_t)nr_ports, changes);
+		r = compiled_change_vports(compiled, list, (size_t)nr_vports, changes);
 	}
 	return r;
 }
@@ -1107,7 +1109,7 @@ static bool change_once(const char *text, const struct policy *policy, struct co
 	if (chance(60)) {
 		r = random_member_change(policy, *compiled, &changes);
 	} else {
-		r = change_ports(*compiled, &changes);
+		r = change_vports(*compiled, &changes);
 	}
 	if (r == -ENOTSUP || r == -ENOSPC) {
 		anew++;
@@ -1171,10 +1173,10 @@ static int run(uint64_t seed)
 
 	random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
 	random_model();
-	random_ports();
+	random_vports();
 	write_model(out);
 	fclose(out);
-	list_ports();
+	list_random_vports();
 
 	result = parse_text(text, &policy, &errors);
 	if (result < 0) {
@@ -1186,7 +1188,7 @@ static int run(uint64_t seed)
 		policy_errors_free(&errors);
 		policy = reformed(policy, seed);
 		result = policy &&
-			 policy_compile(policy, list, (size_t)nr_ports, &compiled, &errors) == 0 &&
+			 policy_compile(policy, list, (size_t)nr_vports, &compiled, &errors) == 0 &&
 			 compare(text, compiled, 200) && change(text, policy, &compiled);
 	}
 	if (result == 0) {

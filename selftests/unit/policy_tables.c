@@ -26,13 +26,13 @@ struct world {
 	int result;
 };
 
-static struct world world_make(const char *text, const struct policy_vport *ports, size_t nr)
+static struct world world_make(const char *text, const struct policy_vport *vports, size_t nr)
 {
 	struct world world = {.policy = must_parse(text)};
 
 	if (!world.policy)
 		abort();
-	world.result = policy_compile(world.policy, ports, nr, &world.compiled, &world.errors);
+	world.result = policy_compile(world.policy, vports, nr, &world.compiled, &world.errors);
 	return world;
 }
 
@@ -45,17 +45,17 @@ static void world_free(struct world *world)
 
 #define _cleanup_world_ _cleanup_(world_free)
 
-static const struct compiled_ruleset *ruleset(const struct world *world, size_t port,
+static const struct compiled_ruleset *ruleset(const struct world *world, size_t vport,
 					      enum dfw_direction direction)
 {
-	return &world->compiled->rulesets[world->compiled->vports[port].ruleset[direction]];
+	return &world->compiled->rulesets[world->compiled->vports[vport].ruleset[direction]];
 }
 
 /* The name of the rule that decides about a TCP packet to port 80. */
-static const char *decides(const struct world *world, size_t port, enum dfw_direction direction,
+static const char *decides(const struct world *world, size_t vport, enum dfw_direction direction,
 			   const char *remote, const char *local, bool own)
 {
-	const struct compiled_ruleset *rules = ruleset(world, port, direction);
+	const struct compiled_ruleset *rules = ruleset(world, vport, direction);
 	const struct policy_packet packet = {
 		.local = addr(local),
 		.remote = addr(remote),
@@ -86,7 +86,7 @@ static void test_addresses(void)
 	const struct dfw_addr own[] = {addr("10.0.0.1"), addr("2001:db8::1")};
 	const struct dfw_addr there[] = {addr("10.9.9.9")};
 	const struct policy_tag tags[] = {{"app", "web"}};
-	const struct policy_vport ports[] = {
+	const struct policy_vport vports[] = {
 		{.name = "a",
 		 .addresses = own,
 		 .nr_addresses = 2,
@@ -99,7 +99,7 @@ static void test_addresses(void)
 
 	TEST("a rule that says nothing of the local side is for the vport's own addresses")
 	{
-		_cleanup_world_ struct world world = world_make("r: allow", ports, 3);
+		_cleanup_world_ struct world world = world_make("r: allow", vports, 3);
 
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true), "default/r");
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "224.0.0.1", false), "default in");
@@ -108,7 +108,7 @@ static void test_addresses(void)
 	TEST("a rule that names a local address is for that address, regardless of its owner")
 	{
 		_cleanup_world_ struct world world =
-			world_make("r: allow in to 224.0.0.0/8, 10.0.0.1", ports, 3);
+			world_make("r: allow in to 224.0.0.0/8, 10.0.0.1", vports, 3);
 
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "224.0.0.1", false), "default/r");
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true), "default/r");
@@ -117,7 +117,7 @@ static void test_addresses(void)
 	TEST("a vport without addresses counts every local address as its own")
 	{
 		_cleanup_world_ struct world world =
-			world_make("r: allow in to vport bare", ports, 3);
+			world_make("r: allow in to vport bare", vports, 3);
 
 		CHECK_TEXT(decides(&world, 1, DFW_IN, "1.2.3.4", "8.8.8.8", false), "default/r");
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true), "default in");
@@ -126,7 +126,7 @@ static void test_addresses(void)
 	TEST("the addresses of a group's vports count as remote ones, also on other hosts")
 	{
 		_cleanup_world_ struct world world =
-			world_make("r: allow in from tag app=web", ports, 3);
+			world_make("r: allow in from tag app=web", vports, 3);
 
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.9.9.9", "10.0.0.1", true), "default/r");
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "2001:db8::1", "10.0.0.1", true),
@@ -137,7 +137,7 @@ static void test_addresses(void)
 	TEST("a rule from a tag that no vport has stays in the list, and matches nothing")
 	{
 		_cleanup_world_ struct world world =
-			world_make("r: allow in from tag app=none", ports, 3);
+			world_make("r: allow in from tag app=none", vports, 3);
 
 		CHECK(ruleset(&world, 0, DFW_IN)->header.nr_rules == 1);
 		CHECK(ruleset(&world, 0, DFW_IN)->header.nr_classes[DFW_DIM_REMOTE] > 1);
@@ -146,8 +146,8 @@ static void test_addresses(void)
 	TEST("0.0.0.0/0 is all of IPv4 and ::/0 all of IPv6")
 	{
 		_cleanup_world_ struct world four =
-			world_make("r: allow in from 0.0.0.0/0", ports, 3);
-		_cleanup_world_ struct world six = world_make("r: allow in from ::/0", ports, 3);
+			world_make("r: allow in from 0.0.0.0/0", vports, 3);
+		_cleanup_world_ struct world six = world_make("r: allow in from ::/0", vports, 3);
 
 		CHECK_TEXT(decides(&four, 0, DFW_IN, "1.2.3.4", "10.0.0.1", true), "default/r");
 		CHECK_TEXT(decides(&four, 0, DFW_IN, "::1", "10.0.0.1", true), "default in");
@@ -160,7 +160,7 @@ static void test_addresses(void)
 	{
 		_cleanup_world_ struct world world = world_make(
 			"a: allow in from 10.0.0.5 service udp\nb: allow in from 10.0.0.0/24",
-			ports, 3);
+			vports, 3);
 
 		CHECK(world.compiled->nr_exact == 1 && world.compiled->nr_prefixes4 == 1);
 		CHECK(world.compiled->exact[0].prefix_bits == 128);
@@ -169,7 +169,7 @@ static void test_addresses(void)
 	TEST("a redundant inner prefix has an entry, so that the outer one may be removed")
 	{
 		_cleanup_world_ struct world world = world_make(
-			"group g { 10.0.0.0/8, 10.1.0.0/16, 10.1.1.1 }\nr: allow in from g", ports,
+			"group g { 10.0.0.0/8, 10.1.0.0/16, 10.1.1.1 }\nr: allow in from g", vports,
 			3);
 
 		CHECK(world.compiled->nr_exact == 1 && world.compiled->nr_prefixes4 == 2);
@@ -181,7 +181,7 @@ static void test_addresses(void)
 static void test_rules(void)
 {
 	const struct dfw_addr one[] = {addr("10.0.0.1")}, two[] = {addr("10.0.0.2")};
-	const struct policy_vport ports[] = {
+	const struct policy_vport vports[] = {
 		{.name = "a", .addresses = one, .nr_addresses = 1, .here = true},
 		{.name = "b", .addresses = two, .nr_addresses = 1, .here = true},
 	};
@@ -189,7 +189,7 @@ static void test_rules(void)
 	TEST("vports with equal rules share them")
 	{
 		_cleanup_world_ struct world world =
-			world_make("r: allow in to vport a, vport b\ns: drop out", ports, 2);
+			world_make("r: allow in to vport a, vport b\ns: drop out", vports, 2);
 
 		CHECK(world.compiled->nr_rulesets == 2);
 		CHECK(ruleset(&world, 0, DFW_IN) == ruleset(&world, 1, DFW_IN));
@@ -198,16 +198,17 @@ static void test_rules(void)
 	TEST("vports with other rules do not")
 	{
 		_cleanup_world_ struct world world = world_make(
-			"r: allow in to vport a\ns: drop out applied-to vport b", ports, 2);
+			"r: allow in to vport a\ns: drop out applied-to vport b", vports, 2);
 
 		CHECK(world.compiled->nr_rulesets == 4);
 	}
 	TEST("the hash tells equal rules from others")
 	{
-		_cleanup_world_ struct world a = world_make("r: allow in", ports, 2);
-		_cleanup_world_ struct world b = world_make("r: allow in\n", ports, 2);
-		_cleanup_world_ struct world c = world_make("r: allow in log", ports, 2);
-		_cleanup_world_ struct world d = world_make("r: allow in service tcp 80", ports, 2);
+		_cleanup_world_ struct world a = world_make("r: allow in", vports, 2);
+		_cleanup_world_ struct world b = world_make("r: allow in\n", vports, 2);
+		_cleanup_world_ struct world c = world_make("r: allow in log", vports, 2);
+		_cleanup_world_ struct world d =
+			world_make("r: allow in service tcp 80", vports, 2);
 
 		CHECK(memcmp(ruleset(&a, 0, DFW_IN)->header.hash,
 			     ruleset(&b, 0, DFW_IN)->header.hash, 16) == 0);
@@ -236,9 +237,9 @@ static void test_rules(void)
 		struct world worlds[ARRAY_SIZE(policies)];
 
 		for (size_t i = 0; i < ARRAY_SIZE(policies); i++) {
-			_cleanup_world_ struct world again = world_make(policies[i], ports, 2);
+			_cleanup_world_ struct world again = world_make(policies[i], vports, 2);
 
-			worlds[i] = world_make(policies[i], ports, 2);
+			worlds[i] = world_make(policies[i], vports, 2);
 			CHECK(memcmp(worlds[i].compiled->hash, again.compiled->hash, 16) == 0);
 			for (size_t j = 0; j < i; j++)
 				CHECK(memcmp(worlds[i].compiled->hash, worlds[j].compiled->hash,
@@ -255,7 +256,7 @@ static void test_rules(void)
 			"tier a-name-of-a-tier-as-long-as-names-may-be { "
 			"and-a-name-of-a-rule-that-is-just-as-long-: allow stateless }\n"
 			"default in reject log",
-			ports, 2);
+			vports, 2);
 		const struct dfw_rule_info *rules = ruleset(&world, 0, DFW_IN)->rules;
 
 		CHECK_TEXT(rules[0].name, "t/r");
@@ -279,7 +280,7 @@ static void test_rules(void)
 			world_make("tier a { r: pass in from 10.0.0.0/8\n s: drop in }\n"
 				   "tier b { r: allow in to vport b }\n"
 				   "tier c { r: allow in from 10.0.0.0/9\n s: pass in }\n",
-				   ports, 2);
+				   vports, 2);
 		const struct compiled_ruleset *rules = ruleset(&world, 0, DFW_IN);
 
 		CHECK(rules->header.nr_rules == 4);
@@ -292,7 +293,7 @@ static void test_rules(void)
 	TEST("dimensions that tell nothing apart are left out")
 	{
 		_cleanup_world_ struct world world =
-			world_make("r: allow in service tcp 80", ports, 2);
+			world_make("r: allow in service tcp 80", vports, 2);
 		const struct dfw_ruleset *header = &ruleset(&world, 0, DFW_IN)->header;
 
 		CHECK(header->base[DFW_DIM_REMOTE] == DFW_DIM_UNUSED);
@@ -304,7 +305,7 @@ static void test_rules(void)
 	TEST("rows with equal bits are stored once")
 	{
 		_cleanup_world_ struct world world =
-			world_make("r: allow in from 10.0.0.0/8 service tcp 80\n", ports, 2);
+			world_make("r: allow in from 10.0.0.0/8 service tcp 80\n", vports, 2);
 
 		CHECK(ruleset(&world, 0, DFW_IN)->nr_chunks == 1);
 	}
@@ -334,7 +335,7 @@ static int change(struct world *world, const char *group, const char *prefix, bo
 static void test_changes(void)
 {
 	const struct dfw_addr one[] = {addr("10.0.0.1")};
-	const struct policy_vport ports[] = {
+	const struct policy_vport vports[] = {
 		{.name = "a", .addresses = one, .nr_addresses = 1, .here = true},
 	};
 	char text[4096] = "", prefix[32];
@@ -343,7 +344,7 @@ static void test_changes(void)
 	TEST("an address joins a group and leaves it, and its class with it")
 	{
 		_cleanup_world_ struct world world =
-			world_make("group g { }\nr: allow in from g", ports, 1);
+			world_make("group g { }\nr: allow in from g", vports, 1);
 
 		CHECK(change(&world, "g", "10.1.1.1", true) == 0);
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.1.1.1", "10.0.0.1", true), "default/r");
@@ -354,14 +355,14 @@ static void test_changes(void)
 	TEST("a group that has vports only is not made one of addresses in place")
 	{
 		_cleanup_world_ struct world world =
-			world_make("group g { tag app=web }\nr: allow in from g", ports, 1);
+			world_make("group g { tag app=web }\nr: allow in from g", vports, 1);
 
 		CHECK(change(&world, "g", "10.1.1.1", true) == -ENOTSUP);
 	}
 	TEST("a member that the policy names stays when it is added and removed at run time")
 	{
 		_cleanup_world_ struct world world = world_make(
-			"group g { 10.1.1.1 }\ngroup h { g }\nr: allow in from h", ports, 1);
+			"group g { 10.1.1.1 }\ngroup h { g }\nr: allow in from h", vports, 1);
 
 		CHECK(change(&world, "h", "10.1.1.1", true) == 0);
 		CHECK(change(&world, "h", "10.1.1.1", false) == 0);
@@ -373,7 +374,7 @@ static void test_changes(void)
 			snprintf(text + strlen(text), sizeof(text) - strlen(text),
 				 "group g%d { }\nr%d: allow in from g%d service tcp %d\n", i, i, i,
 				 80 + i);
-		_cleanup_world_ struct world world = world_make(text, ports, 1);
+		_cleanup_world_ struct world world = world_make(text, vports, 1);
 
 		/* The n-th address goes into the groups that the bits of n name: each is a class of
 		 * its own. */
@@ -390,7 +391,7 @@ static void test_changes(void)
 	TEST("addresses for which there is no room are refused")
 	{
 		_cleanup_world_ struct world world =
-			world_make("group g { }\nr: allow in from g", ports, 1);
+			world_make("group g { }\nr: allow in from g", vports, 1);
 
 		for (r = nr = 0; r == 0 && nr < 100000; nr++) {
 			snprintf(prefix, sizeof(prefix), "10.%d.%d.%d", nr >> 16, nr >> 8 & 255,
@@ -402,7 +403,7 @@ static void test_changes(void)
 	TEST("and the nodes that prefixes need; one that comes and goes needs them once")
 	{
 		_cleanup_world_ struct world world =
-			world_make("group g { }\nr: allow in from g", ports, 1);
+			world_make("group g { }\nr: allow in from g", vports, 1);
 		size_t room = world.compiled->room_v4_nodes;
 
 		for (int i = 0; i < 10000; i++)
@@ -420,7 +421,7 @@ static void test_changes(void)
 
 static void test_profiles(void)
 {
-	const struct policy_vport ports[] = {
+	const struct policy_vport vports[] = {
 		{.name = "a", .here = true},
 		{.name = "b", .profile = "slow", .here = true},
 	};
@@ -430,7 +431,7 @@ static void test_profiles(void)
 		_cleanup_world_ struct world world = world_make(
 			"profile default { max-flows 10; strict off; timeout udp-new 7s }\n"
 			"profile slow { max-flows 20; learn-addresses on; resync 5s }\n",
-			ports, 2);
+			vports, 2);
 		const struct dfw_profile *a = &world.compiled->vports[0].profile;
 		const struct dfw_profile *b = &world.compiled->vports[1].profile;
 
@@ -449,7 +450,7 @@ static void test_profiles(void)
 static void test_errors(void)
 {
 	const struct dfw_addr same[] = {addr("10.0.0.1")};
-	const struct policy_vport ports[] = {
+	const struct policy_vport vports[] = {
 		{.name = "a", .addresses = same, .nr_addresses = 1, .here = true},
 		{.name = "b", .addresses = same, .nr_addresses = 1},
 		{.name = "c", .profile = "nosuch", .here = true},
@@ -461,7 +462,7 @@ static void test_errors(void)
 
 	TEST("an address belongs to one vport, and a profile must be there")
 	{
-		_cleanup_world_ struct world world = world_make("", ports, 3);
+		_cleanup_world_ struct world world = world_make("", vports, 3);
 
 		CHECK(world.result == -EINVAL && world.errors.nr == 2 && !world.compiled);
 		CHECK_TEXT(world.errors.list[0].file, "b");
@@ -483,7 +484,7 @@ static void test_errors(void)
 			fprintf(out, "r%d: allow in\n", i);
 		fclose(out);
 
-		_cleanup_world_ struct world world = world_make(text, ports, 1);
+		_cleanup_world_ struct world world = world_make(text, vports, 1);
 
 		CHECK(world.result == -EINVAL && world.errors.nr == 1);
 		CHECK_TEXT(world.errors.list[0].text, "65535 rules apply to this vport in, a vport "
@@ -503,7 +504,7 @@ static double cpu_ms(void)
 /* The bounds leave room for sanitizers. They must only catch quadratic work. */
 #define BOUND_MS 10000
 
-static void test_size(const char *name, const char *text, const struct policy_vport *ports,
+static void test_size(const char *name, const char *text, const struct policy_vport *vports,
 		      size_t nr)
 {
 	TEST(name)
@@ -515,7 +516,7 @@ static void test_size(const char *name, const char *text, const struct policy_vp
 
 		parsed = cpu_ms();
 		if (CHECK(policy))
-			CHECK(policy_compile(policy, ports, nr, &compiled, &errors) == 0);
+			CHECK(policy_compile(policy, vports, nr, &compiled, &errors) == 0);
 		done = cpu_ms();
 		policy_errors_print(&errors, stdout);
 		printf("# parsed in %.1f ms of CPU, compiled in %.1f ms\n", parsed - start,
@@ -529,8 +530,8 @@ static void test_size(const char *name, const char *text, const struct policy_vp
 
 static void test_sizes(void)
 {
-	enum { NR_PORTS = 200, NR_FAR = 10000 };
-	struct policy_vport *ports = calloc(NR_FAR, sizeof(*ports));
+	enum { NR_VPORTS = 200, NR_FAR = 10000 };
+	struct policy_vport *vports = calloc(NR_FAR, sizeof(*vports));
 	struct dfw_addr *addresses = calloc(NR_FAR, sizeof(*addresses));
 	struct policy_tag *tags = calloc(NR_FAR, sizeof(*tags));
 	char(*names)[32] = calloc(NR_FAR, sizeof(*names));
@@ -538,19 +539,19 @@ static void test_sizes(void)
 	size_t bytes = 0;
 	FILE *out;
 
-	if (!ports || !addresses || !tags || !names)
+	if (!vports || !addresses || !tags || !names)
 		abort();
 	for (int i = 0; i < NR_FAR; i++) {
 		snprintf(names[i], sizeof(names[i]), "10.100.%d.%d", i / 250, i % 250);
 		addresses[i] = addr(names[i]);
 		snprintf(names[i], sizeof(names[i]), "vm-%d", i);
 		tags[i] = (struct policy_tag){"app", i % 10 ? "web" : "db"};
-		ports[i] = (struct policy_vport){.name = names[i],
-						 .addresses = &addresses[i],
-						 .nr_addresses = 1,
-						 .tags = &tags[i],
-						 .nr_tags = 1,
-						 .here = i < NR_PORTS};
+		vports[i] = (struct policy_vport){.name = names[i],
+						  .addresses = &addresses[i],
+						  .nr_addresses = 1,
+						  .tags = &tags[i],
+						  .nr_tags = 1,
+						  .here = i < NR_VPORTS};
 	}
 
 	out = open_memstream(&text, &bytes);
@@ -561,14 +562,14 @@ static void test_sizes(void)
 		fprintf(out, "}\nr%d: allow in from g%d\n", g, g);
 	}
 	fclose(out);
-	test_size("100,000 addresses in groups", text, ports, 1);
+	test_size("100,000 addresses in groups", text, vports, 1);
 	free(text);
 
 	out = open_memstream(&text, &bytes);
 	for (int i = 0; i < DFW_MAX_RULES; i++)
 		fprintf(out, "r%d: allow in service tcp %d-%d\n", i, i, i + 1);
 	fclose(out);
-	test_size("65,534 distinct port ranges in as many rules", text, ports, 1);
+	test_size("65,534 distinct port ranges in as many rules", text, vports, 1);
 	free(text);
 
 	out = open_memstream(&text, &bytes);
@@ -579,7 +580,7 @@ static void test_sizes(void)
 	for (int i = 0; i < 1000; i++)
 		fprintf(out, "r%d: allow in service s\n", i);
 	fclose(out);
-	test_size("65,535 port ranges in a service of 1,000 rules", text, ports, 1);
+	test_size("65,535 port ranges in a service of 1,000 rules", text, vports, 1);
 	free(text);
 
 	out = open_memstream(&text, &bytes);
@@ -587,7 +588,7 @@ static void test_sizes(void)
 		fprintf(out, "r%d: allow from tag app=web to vport \"vm-%d*\" service tcp %d\n", i,
 			i, i);
 	fclose(out);
-	test_size("10,000 ports, 200 of them here, each with rules of its own", text, ports,
+	test_size("10,000 vports, 200 of them here, each with rules of its own", text, vports,
 		  NR_FAR);
 	free(text);
 
@@ -596,7 +597,7 @@ static void test_sizes(void)
 		fprintf(out, "r%d: allow in from 172.%d.%d.0/%d to any service tcp %d\n", i,
 			16 + i % 16, i / 16 % 256, 24, i % 1000);
 	fclose(out);
-	test_size("10,000 rules on 200 ports that share them", text, ports, NR_PORTS);
+	test_size("10,000 rules on 200 vports that share them", text, vports, NR_VPORTS);
 	free(text);
 
 	out = open_memstream(&text, &bytes);
@@ -607,10 +608,10 @@ static void test_sizes(void)
 	fprintf(out,
 		"group g31 { tag app=web }\nservice s31 { udp 5 }\nr: allow from g0 service s0\n");
 	fclose(out);
-	test_size("groups and services that are reached by 2^31 ways", text, ports, 10);
+	test_size("groups and services that are reached by 2^31 ways", text, vports, 10);
 	free(text);
 
-	free(ports);
+	free(vports);
 	free(addresses);
 	free(tags);
 	free(names);

@@ -16,7 +16,7 @@ static int64_t utc(const char *text)
 /* Whether a rule with these clauses is compiled at that time, when it was applied at `begin`. */
 static bool holds_since(const char *clauses, const char *begin, const char *now)
 {
-	static const struct policy_vport port = {.name = "web1", .here = true};
+	static const struct policy_vport vport = {.name = "web1", .here = true};
 	char source[256];
 	struct policy_errors errors = {};
 	struct compiled *compiled = NULL;
@@ -28,7 +28,7 @@ static bool holds_since(const char *clauses, const char *begin, const char *now)
 	if (!policy || !CHECK(policy_check_zones(policy, &host_zones, &errors) == 0))
 		return false;
 	policy_set_time(policy, &host_zones, utc(begin), utc(now));
-	if (CHECK(policy_compile(policy, &port, 1, &compiled, &errors) == 0))
+	if (CHECK(policy_compile(policy, &vport, 1, &compiled, &errors) == 0))
 		holds = compiled->rulesets[compiled->vports[0].ruleset[DFW_IN]].header.nr_rules ==
 			1;
 	compiled_free(compiled);

@@ -67,10 +67,10 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 	return 0;
 }
 
-static int env_port_activate(void *data, struct uuid port, uint64_t claimed, bool resync)
+static int env_vport_activate(void *data, struct uuid vport, uint64_t claimed, bool resync)
 {
 	(void)data;
-	(void)port;
+	(void)vport;
 	(void)claimed;
 	(void)resync;
 	active = true;
@@ -84,12 +84,12 @@ static struct slot {
 	uint8_t state;
 } confirmed[4], half_open[4];
 
-static void env_flow_apply(void *data, struct uuid port, const struct flow_record *record)
+static void env_flow_apply(void *data, struct uuid vport, const struct flow_record *record)
 {
 	struct slot *table = record->flags & FLOW_HALF_OPEN ? half_open : confirmed;
 
 	(void)data;
-	(void)port;
+	(void)vport;
 	if (record->key.local_port < 4)
 		table[record->key.local_port] =
 			(struct slot){!(record->flags & FLOW_GONE), record->idle_ms, record->state};
@@ -101,17 +101,17 @@ static const struct sync_env env = {
 	.send_seed = env_send_seed,
 	.bulk = env_bulk,
 	.ledger_write = env_ledger_write,
-	.ledger_drop = idle_on_port,
-	.port_prepare = idle_port_prepare,
-	.port_pause = idle_port_pause,
-	.port_activate = env_port_activate,
-	.port_release = idle_on_port,
-	.port_flows = idle_none,
-	.port_late = idle_no,
-	.port_stranded = idle_no,
-	.port_epoch = idle_none,
-	.port_in_force = idle_no,
-	.port_gone = idle_no,
+	.ledger_drop = idle_on_vport,
+	.vport_prepare = idle_vport_prepare,
+	.vport_pause = idle_vport_pause,
+	.vport_activate = env_vport_activate,
+	.vport_release = idle_on_vport,
+	.vport_flows = idle_none,
+	.vport_late = idle_no,
+	.vport_stranded = idle_no,
+	.vport_epoch = idle_none,
+	.vport_in_force = idle_no,
+	.vport_gone = idle_no,
 	.move_event = idle_move_event,
 	.flow_apply = env_flow_apply,
 };
@@ -151,7 +151,7 @@ static struct flow_record flow(uint32_t number, bool gone)
 static void tell(uint32_t from, uint32_t stream, uint64_t before, const struct flow_record *records,
 		 size_t nr, uint64_t head)
 {
-	struct flows_head about = {.port = id,
+	struct flows_head about = {.vport = id,
 				   .epoch = epoch,
 				   .starts = 1,
 				   .stream = stream,
@@ -189,7 +189,7 @@ static void owner_tells(uint32_t first, uint32_t nr, bool gone)
 static bool is_here(uint32_t number)
 {
 	const struct flow_record record = flow(number, false);
-	const struct flow_entry *entry = flows_find(&port_find(sync, id)->flows, &record.key);
+	const struct flow_entry *entry = flows_find(&vport_find(sync, id)->flows, &record.key);
 
 	return entry && !(entry->record.flags & FLOW_GONE);
 }
@@ -213,7 +213,7 @@ static void begin(const struct ledger *ledger)
 	writer_init(&writer, value, sizeof(value));
 	put_text_value(&writer, VPORT_NAME, "vm");
 	CHECK(value_end(&writer, &nr) == 0);
-	CHECK(sync_port_add(sync, id, (struct slice){value, nr}, false) == 0);
+	CHECK(sync_vport_add(sync, id, (struct slice){value, nr}, false) == 0);
 }
 
 static void claimed_by_owner(uint64_t claimed)
@@ -222,7 +222,7 @@ static void claimed_by_owner(uint64_t claimed)
 	struct writer packet;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_move_claimed(&packet, &(struct move_claimed){.port = id, .move = 9, .epoch = claimed});
+	put_move_claimed(&packet, &(struct move_claimed){.vport = id, .move = 9, .epoch = claimed});
 	sync_on_message(sync, now, OWNER, bytes, writer_used(&packet));
 }
 
@@ -246,7 +246,7 @@ static void begin_with_flows(const struct ledger *ledger, uint8_t flags)
 
 static void own_and_scan(void)
 {
-	become_owner(sync, port_find(sync, id), 6ULL << 24 | HOST, false);
+	become_owner(sync, vport_find(sync, id), 6ULL << 24 | HOST, false);
 	CHECK(sync_scan_begin(sync, id) == 0 && sync_scan_end(sync, id, ++version) == 0);
 }
 
@@ -264,10 +264,10 @@ static void test_first_scan(const struct ledger *ledger)
 		struct flow_record record;
 
 		begin_with_flows(ledger, FLOW_RESYNC);
-		become_owner(sync, port_find(sync, id), 6ULL << 24 | HOST, false);
+		become_owner(sync, vport_find(sync, id), 6ULL << 24 | HOST, false);
 		record = flow(0, false);
 		CHECK(sync_scan_begin(sync, id) == 0 && sync_flow_update(sync, id, &record) == 0);
-		CHECK(!flows_find(&port_find(sync, id)->flows, &record.key)->record.flags);
+		CHECK(!flows_find(&vport_find(sync, id)->flows, &record.key)->record.flags);
 		sync_free(sync);
 	}
 	TEST("a tombstone tells the datapath the last state of its flow")
@@ -296,7 +296,7 @@ static void test_half_open(const struct ledger *ledger)
 	TEST("a half-open flow of a copy grows older until the datapath gets it")
 	{
 		run(100);
-		port_feed(sync, port_find(sync, id));
+		vport_feed(sync, vport_find(sync, id));
 		CHECK(half_open[0].used && half_open[0].idle_ms >= 80);
 	}
 	TEST("a flow leaves the half-open table if it ends, is confirmed, or is in no new stream")
@@ -332,9 +332,9 @@ static void test_half_open(const struct ledger *ledger)
 
 int main(void)
 {
-	const struct ledger released = {.port = id, .role = PORT_RELEASED, .epoch = epoch};
-	const struct ledger offered = {.port = id,
-				       .role = PORT_HANDOVER,
+	const struct ledger released = {.vport = id, .role = VPORT_RELEASED, .epoch = epoch};
+	const struct ledger offered = {.vport = id,
+				       .role = VPORT_HANDOVER,
 				       .epoch = 4ULL << 24 | HOST,
 				       .move = 9,
 				       .peer = OWNER};
@@ -348,7 +348,7 @@ int main(void)
 		for (int i = 0; i < 200 && !asked; i++)
 			run(100);
 		CHECK(asked == OWNER && !active);
-		CHECK(port_find(sync, id)->role == PORT_PULLING);
+		CHECK(vport_find(sync, id)->role == VPORT_PULLING);
 	}
 	TEST("...and keeps a bounded number of tombstones, however long it waits")
 	{
@@ -359,11 +359,11 @@ int main(void)
 		for (uint32_t wave = 0; wave < WAVES; wave++) {
 			owner_tells(1000 + wave * KEYS, KEYS, false);
 			owner_tells(1000 + wave * KEYS, KEYS, true);
-			if (port_find(sync, id)->flows.dead > most)
-				most = port_find(sync, id)->flows.dead;
+			if (vport_find(sync, id)->flows.dead > most)
+				most = vport_find(sync, id)->flows.dead;
 		}
-		CHECK(port_find(sync, id)->role == PORT_PULLING);
-		CHECK(port_find(sync, id)->flows.count == 50);
+		CHECK(vport_find(sync, id)->role == VPORT_PULLING);
+		CHECK(vport_find(sync, id)->flows.count == 50);
 		CHECK(most < MOST);
 		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MOST);
 	}
@@ -396,12 +396,12 @@ int main(void)
 		written = offered;
 		disk_full = true;
 		claimed_by_owner(epoch);
-		CHECK(port_find(sync, id)->role == PORT_RELEASED);
+		CHECK(vport_find(sync, id)->role == VPORT_RELEASED);
 		run(300000);
-		CHECK(written.role == PORT_HANDOVER);
+		CHECK(written.role == VPORT_HANDOVER);
 		disk_full = false;
 		run(2000);
-		CHECK(written.role == PORT_RELEASED && written.epoch == epoch);
+		CHECK(written.role == VPORT_RELEASED && written.epoch == epoch);
 		CHECK(sync_counters(sync)->ledger_errors > 100);
 		sync_free(sync);
 	}

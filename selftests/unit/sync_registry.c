@@ -49,14 +49,14 @@ static void host_init(struct host *host, uint32_t id)
 	host->registry.data = &host->changes;
 }
 
-static struct uuid port(uint8_t number)
+static struct uuid vport(uint8_t number)
 {
 	return (struct uuid){{number}};
 }
 
 static void put(struct host *host, uint8_t number, uint64_t counter, uint32_t id)
 {
-	registry_put(&host->registry, ENTRY_VPORT, port(number), epoch_next(counter << 24, 0, id),
+	registry_put(&host->registry, ENTRY_VPORT, vport(number), epoch_next(counter << 24, 0, id),
 		     (struct slice){(const uint8_t *)"x", 1});
 }
 
@@ -94,7 +94,7 @@ static void delta_once(void)
 		put(&a, 2, 1, 1);
 		CHECK(pass(&a, &b, 1, 0));
 		CHECK(known(&b, 1) == known(&a, 1));
-		CHECK(registry_owner(&b.registry, port(2)) && b.changes == 2);
+		CHECK(registry_owner(&b.registry, vport(2)) && b.changes == 2);
 		CHECK(pass(&a, &b, 1, 0) && b.changes == 2);
 		CHECK(!pass(&a, &b, 1, known(&b, 1)));
 	}
@@ -110,10 +110,10 @@ static void early_entries(void)
 		gap = known(&a, 1);
 		put(&a, 4, 1, 1);
 		CHECK(pass(&a, &b, 1, gap));
-		CHECK(registry_owner(&b.registry, port(4)) && known(&b, 1) == before);
-		CHECK(!registry_owner(&b.registry, port(3)));
+		CHECK(registry_owner(&b.registry, vport(4)) && known(&b, 1) == before);
+		CHECK(!registry_owner(&b.registry, vport(3)));
 		CHECK(pass(&a, &b, 1, before));
-		CHECK(known(&b, 1) == known(&a, 1) && registry_owner(&b.registry, port(3)));
+		CHECK(known(&b, 1) == known(&a, 1) && registry_owner(&b.registry, vport(3)));
 	}
 }
 
@@ -121,11 +121,11 @@ static void deletes(void)
 {
 	TEST("a delete reaches hosts that have the entry and hosts that never had it")
 	{
-		registry_delete(&a.registry, ENTRY_VPORT, port(1));
+		registry_delete(&a.registry, ENTRY_VPORT, vport(1));
 		host_init(&c, 3);
 		CHECK(pass(&a, &b, 1, known(&b, 1)) && pass(&b, &c, 1, 0));
-		CHECK(!registry_owner(&b.registry, port(1)) &&
-		      !registry_owner(&c.registry, port(1)));
+		CHECK(!registry_owner(&b.registry, vport(1)) &&
+		      !registry_owner(&c.registry, vport(1)));
 		CHECK(known(&c, 1) == known(&a, 1));
 	}
 }
@@ -137,16 +137,16 @@ static void rebase_forgets(void)
 		registry_put(&a.registry, ENTRY_HOST, (struct uuid){0}, 0, (struct slice){0});
 		CHECK(pass(&a, &b, 1, known(&b, 1)));
 		for (uint8_t i = 2; i <= 4; i++)
-			registry_delete(&a.registry, ENTRY_VPORT, port(i));
+			registry_delete(&a.registry, ENTRY_VPORT, vport(i));
 		put(&a, 9, 1, 1);
 		CHECK(registry_rebase(&a.registry) == 0);
 		CHECK(registry_origin(&a.registry, 1)->nr == 2);
 		/* b hears nothing of the deletes: their tombstones are gone. */
 		CHECK(pass(&a, &b, 1, known(&b, 1)));
 		CHECK(registry_origin(&b.registry, 1)->nr == 2 &&
-		      registry_owner(&b.registry, port(9)));
-		CHECK(!registry_owner(&b.registry, port(2)) &&
-		      !registry_owner(&b.registry, port(4)));
+		      registry_owner(&b.registry, vport(9)));
+		CHECK(!registry_owner(&b.registry, vport(2)) &&
+		      !registry_owner(&b.registry, vport(4)));
 	}
 }
 
@@ -158,8 +158,8 @@ static void higher_epoch(void)
 		host_init(&c, 3);
 		put(&c, 9, 2, 3);
 		CHECK(pass(&c, &a, 3, 0) && pass(&c, &b, 3, 0));
-		CHECK(registry_owner(&a.registry, port(9))->origin->host == 3);
-		CHECK(registry_owner(&b.registry, port(9))->origin->host == 3);
+		CHECK(registry_owner(&a.registry, vport(9))->origin->host == 3);
+		CHECK(registry_owner(&b.registry, vport(9))->origin->host == 3);
 	}
 }
 
@@ -167,10 +167,10 @@ static void foreign_epoch(void)
 {
 	TEST("an epoch that names a host other than its origin is ignored")
 	{
-		registry_put(&c.registry, ENTRY_VPORT, port(9), epoch_next(100ULL << 24, 0, 1),
+		registry_put(&c.registry, ENTRY_VPORT, vport(9), epoch_next(100ULL << 24, 0, 1),
 			     (struct slice){0});
 		CHECK(pass(&c, &b, 3, known(&b, 3)));
-		CHECK(registry_owner(&b.registry, port(9))->origin->host == 1);
+		CHECK(registry_owner(&b.registry, vport(9))->origin->host == 1);
 	}
 }
 
@@ -253,10 +253,10 @@ static void removed_later(void)
 		put(&first, 1, 1, 1);
 		put(&second, 1, 2, 2);
 		CHECK(pass(&first, &second, 1, 0) &&
-		      registry_ended(&second.registry, port(1)) == 0);
-		registry_delete(&second.registry, ENTRY_VPORT, port(1));
-		CHECK(registry_owner(&second.registry, port(1))->origin->host == 1);
-		CHECK(registry_ended(&second.registry, port(1)) == epoch_next(2 << 24, 0, 2));
+		      registry_ended(&second.registry, vport(1)) == 0);
+		registry_delete(&second.registry, ENTRY_VPORT, vport(1));
+		CHECK(registry_owner(&second.registry, vport(1))->origin->host == 1);
+		CHECK(registry_ended(&second.registry, vport(1)) == epoch_next(2 << 24, 0, 2));
 		registry_free(&first.registry);
 		registry_free(&second.registry);
 	}

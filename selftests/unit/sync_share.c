@@ -22,7 +22,7 @@ struct told {
 struct host {
 	struct sync *sync;
 	uint32_t id;
-	struct uuid port;
+	struct uuid vport;
 	uint64_t version;
 	/* The life of the datapath's flow, or of the next one; above the buried lives. */
 	uint64_t life;
@@ -75,20 +75,20 @@ static int ledger_write(void *data, const struct ledger *ledger)
 	return 0;
 }
 
-static uint64_t port_epoch(void *data, struct uuid port)
+static uint64_t vport_epoch(void *data, struct uuid vport)
 {
 	const struct host *host = data;
 
-	(void)port;
+	(void)vport;
 	return host->ledger.epoch;
 }
 
-static void flow_share(void *data, struct uuid port, const struct flow_record *record,
+static void flow_share(void *data, struct uuid vport, const struct flow_record *record,
 		       enum share_how how)
 {
 	struct host *host = data;
 
-	(void)port;
+	(void)vport;
 	if (record->version > host->version)
 		host->version = record->version;
 	if (record->flags & FLOW_KILLED && record->life >= host->buried)
@@ -143,7 +143,7 @@ static void join(struct host *host, const char *share)
 	if (share[0])
 		put_text_value(&writer, VPORT_SHARE, share);
 	CHECK(value_end(&writer, &nr) == 0);
-	CHECK(sync_port_add(host->sync, host->port, (struct slice){value, nr}, false) == 0);
+	CHECK(sync_vport_add(host->sync, host->vport, (struct slice){value, nr}, false) == 0);
 }
 
 static void start(struct host *host, uint32_t starts)
@@ -167,7 +167,7 @@ static void start(struct host *host, uint32_t starts)
 static void begin(void)
 {
 	for (uint32_t i = 0; i < 2; i++) {
-		hosts[i] = (struct host){.id = i + 1, .port.bytes = {(uint8_t)(i + 1)}};
+		hosts[i] = (struct host){.id = i + 1, .vport.bytes = {(uint8_t)(i + 1)}};
 		envs[i] = (struct sync_env){
 			.data = &hosts[i],
 			.random = random_number,
@@ -175,13 +175,13 @@ static void begin(void)
 			.send_seed = send_seed,
 			.bulk = bulk,
 			.ledger_write = ledger_write,
-			.ledger_drop = idle_on_port,
-			.port_prepare = idle_port_prepare,
-			.port_activate = idle_port_activate,
-			.port_release = idle_on_port,
-			.port_flows = idle_none,
-			.port_stranded = idle_no,
-			.port_epoch = port_epoch,
+			.ledger_drop = idle_on_vport,
+			.vport_prepare = idle_vport_prepare,
+			.vport_activate = idle_vport_activate,
+			.vport_release = idle_on_vport,
+			.vport_flows = idle_none,
+			.vport_stranded = idle_no,
+			.vport_epoch = vport_epoch,
 			.move_event = idle_move_event,
 			.flow_share = flow_share,
 		};
@@ -221,7 +221,7 @@ static void report(struct host *host, uint8_t state, uint32_t number)
 
 	record.version = ++host->version;
 	record.life = host->life;
-	CHECK(sync_flow_update(host->sync, host->port, &record) == 0);
+	CHECK(sync_flow_update(host->sync, host->vport, &record) == 0);
 }
 
 static void kill_unheard(struct host *host)
@@ -232,7 +232,7 @@ static void kill_unheard(struct host *host)
 static void kill(struct host *host)
 {
 	kill_unheard(host);
-	CHECK(sync_flow_kill(host->sync, host->port, &key, host->life - 1, ++host->version) == 0);
+	CHECK(sync_flow_kill(host->sync, host->vport, &key, host->life - 1, ++host->version) == 0);
 }
 
 static const struct told *last_told(const struct host *host)
@@ -244,7 +244,7 @@ static uint64_t count_of(const struct host *host)
 {
 	struct sync_flows flows = {};
 
-	sync_flows(host->sync, host->port, &flows);
+	sync_flows(host->sync, host->vport, &flows);
 	return flows.count;
 }
 
@@ -257,9 +257,11 @@ static void members_are_peers(void)
 		struct sync_lag lag[4];
 
 		begin();
-		CHECK(sync_lag(a->sync, a->port, lag, 4) == 1 && lag[0].peer == 2 && lag[0].shares);
-		CHECK(sync_lag(b->sync, b->port, lag, 4) == 1 && lag[0].peer == 1 && lag[0].shares);
-		CHECK(strcmp(sync_port_share(a->sync, a->port), "pair") == 0);
+		CHECK(sync_lag(a->sync, a->vport, lag, 4) == 1 && lag[0].peer == 2 &&
+		      lag[0].shares);
+		CHECK(sync_lag(b->sync, b->vport, lag, 4) == 1 && lag[0].peer == 1 &&
+		      lag[0].shares);
+		CHECK(strcmp(sync_vport_share(a->sync, a->vport), "pair") == 0);
 	}
 }
 
@@ -311,18 +313,18 @@ static void confirmed_until_gone(void)
 		record.key.local_port++;
 		record.flags = FLOW_HALF_OPEN;
 		record.version = ++a->version;
-		CHECK(sync_flow_confirmed(a->sync, a->port, &key));
-		CHECK(!sync_flow_confirmed(a->sync, a->port, &record.key));
-		CHECK(sync_flow_update(a->sync, a->port, &record) == 0);
-		CHECK(!sync_flow_confirmed(a->sync, a->port, &record.key));
+		CHECK(sync_flow_confirmed(a->sync, a->vport, &key));
+		CHECK(!sync_flow_confirmed(a->sync, a->vport, &record.key));
+		CHECK(sync_flow_update(a->sync, a->vport, &record) == 0);
+		CHECK(!sync_flow_confirmed(a->sync, a->vport, &record.key));
 		record.flags = 0;
 		record.version = ++a->version;
-		CHECK(sync_flow_update(a->sync, a->port, &record) == 0);
-		CHECK(sync_flow_confirmed(a->sync, a->port, &record.key));
-		CHECK(sync_flow_remove(a->sync, a->port, &record.key, ++a->version) == 0);
-		CHECK(!sync_flow_confirmed(a->sync, a->port, &record.key));
+		CHECK(sync_flow_update(a->sync, a->vport, &record) == 0);
+		CHECK(sync_flow_confirmed(a->sync, a->vport, &record.key));
+		CHECK(sync_flow_remove(a->sync, a->vport, &record.key, ++a->version) == 0);
+		CHECK(!sync_flow_confirmed(a->sync, a->vport, &record.key));
 		run(100);
-		CHECK(sync_flow_remove(b->sync, b->port, &record.key, ++b->version) == 0);
+		CHECK(sync_flow_remove(b->sync, b->vport, &record.key, ++b->version) == 0);
 		run(100);
 	}
 }
@@ -331,7 +333,7 @@ static void expires_on_one(void)
 {
 	TEST("a flow that expires here lives on there")
 	{
-		CHECK(sync_flow_remove(a->sync, a->port, &key, ++a->version) == 0);
+		CHECK(sync_flow_remove(a->sync, a->vport, &key, ++a->version) == 0);
 		run(100);
 		CHECK(count_of(a) == 0 && count_of(b) == 1);
 		CHECK(!(last_told(b)->record.flags & FLOW_GONE));
@@ -420,7 +422,7 @@ static void killed_unheard(void)
 		kill_unheard(a);
 		start(a, 2);
 		join(a, "pair");
-		CHECK(sync_flow_buried(a->sync, a->port, &key, a->life - 1) == 0);
+		CHECK(sync_flow_buried(a->sync, a->vport, &key, a->life - 1) == 0);
 		run(20000);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
 		CHECK(last_told(b)->record.flags & FLOW_KILLED);

@@ -92,7 +92,7 @@ int main(void)
 {
 	static const struct sync_env env = {.random = env_random};
 	const struct sync_config config = {.host = 1, .starts = 1, .name = "host", .address = "h"};
-	struct datapath_port *port;
+	struct datapath_vport *vport;
 
 	strcpy(d.run_dir, "/tmp/dfw-syncd.XXXXXX");
 	datapath_init(&d);
@@ -102,9 +102,9 @@ int main(void)
 		return EXIT_FAILURE;
 	directory_remove(d.run_dir);
 	datapath_activate(&d, id, 2, false);
-	port = datapath_find(&d, id);
-	port->here = port->held = true;
-	port->slot = 0;
+	vport = datapath_find(&d, id);
+	vport->here = vport->held = true;
+	vport->slot = 0;
 
 	TEST("a request that dfwd refuses is repeated, but seldom")
 	{

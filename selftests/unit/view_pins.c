@@ -92,11 +92,11 @@ static int make_global(void)
 	return r;
 }
 
-static struct dfw_port_config config_of(uint32_t max_flows)
+static struct dfw_vport_config config_of(uint32_t max_flows)
 {
-	struct dfw_port_config config = {
+	struct dfw_vport_config config = {
 		.slot = SLOT,
-		.flags = DFW_PORT_READY,
+		.flags = DFW_VPORT_READY,
 		.ruleset = {RULESET, RULESET + 1},
 		.hits_base = {0, 2},
 		.hits_count = 3,
@@ -117,7 +117,7 @@ static struct dfw_port_config config_of(uint32_t max_flows)
 /* The pin belongs to the other bank. The view must use the active bank. */
 static int make_config(void)
 {
-	struct dfw_port_config old = config_of(1000), active = config_of(2000);
+	struct dfw_vport_config old = config_of(1000), active = config_of(2000);
 	int outer, r;
 
 	web1_config[!BANK] = make_array("vports/" VPORT "/config", sizeof(old), 1);
@@ -272,7 +272,7 @@ static int make_counters(void)
 	int fd = make(BPF_MAP_TYPE_PERCPU_ARRAY, "vports/" VPORT "/counters", 4,
 		      sizeof(struct dfw_direction_counters), DFW_DIRECTIONS, -1);
 	struct dfw_direction_counters *parts = calloc((size_t)cpus, sizeof(*parts));
-	struct dfw_port_state state = {.flows = ESTABLISHED + 1};
+	struct dfw_vport_state state = {.flows = ESTABLISHED + 1};
 	int r;
 
 	for (int cpu = 0; parts && cpu < cpus; cpu++) {
@@ -346,8 +346,8 @@ static void test_names(void)
 	check(!instance_name_valid("../x") && !instance_name_valid("") &&
 		      instance_name_valid("a_B-9"),
 	      "an instance's name cannot be a path");
-	check(!port_name_valid("..") && !port_name_valid("a/b") && !port_name_valid("a.b") &&
-		      port_name_valid("vm:12_x-y"),
+	check(!vport_name_valid("..") && !vport_name_valid("a/b") && !vport_name_valid("a.b") &&
+		      vport_name_valid("vm:12_x-y"),
 	      "a vport's name cannot be a path");
 }
 
@@ -476,7 +476,7 @@ static void test_flows(void)
 
 static void test_not_ready(void)
 {
-	struct dfw_port_config denying = config_of(2000), former = denying;
+	struct dfw_vport_config denying = config_of(2000), former = denying;
 	struct view_rule *rules = NULL;
 	struct dfw_ruleset header;
 	size_t nr = 9;

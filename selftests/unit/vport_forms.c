@@ -194,7 +194,7 @@ int main(void)
 	{
 		json_t *many = json_array();
 
-		for (int i = 1; i <= DFW_PORT_VLANS + 1; i++)
+		for (int i = 1; i <= DFW_VPORT_VLANS + 1; i++)
 			json_array_append_new(many, json_integer(i));
 		CHECK(read_with("vlans", many) == -EINVAL);
 		CHECK(read_with("vlans", json_pack("[i, i]", 7, 7)) == -EINVAL);

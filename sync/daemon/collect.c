@@ -72,21 +72,21 @@ static void queue_free(struct key_queue *queue)
 	*queue = (struct key_queue){};
 }
 
-void collect_forget(struct datapath_port *port)
+void collect_forget(struct datapath_vport *vport)
 {
-	queue_free(&port->urgent);
-	queue_free(&port->touched);
-	queue_free(&port->unended);
-	if (port->scanning)
-		flow_walk_end(&port->walk);
-	port->scanning = port->scan_wanted = false;
+	queue_free(&vport->urgent);
+	queue_free(&vport->touched);
+	queue_free(&vport->unended);
+	if (vport->scanning)
+		flow_walk_end(&vport->walk);
+	vport->scanning = vport->scan_wanted = false;
 }
 
 /* ---- Writes to the kernel -------------------------------------------------------------------- */
 
 /* Queues a share group's flows that could not be ended because other CPUs held them. Otherwise they
  * would be reported as alive. */
-static void keep_unended(struct syncd *d, struct datapath_port *port)
+static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
 
@@ -94,7 +94,7 @@ static void keep_unended(struct syncd *d, struct datapath_port *port)
 		const struct dfw_exchange *place = &exchange->places[i];
 
 		if (place->op != DFW_EXCHANGE_REMOVE ||
-		    key_queue_end(&port->unended, &place->key, place->flow.life) < 0)
+		    key_queue_end(&vport->unended, &place->key, place->flow.life) < 0)
 			continue;
 		exchange->failed--;
 		d->datapath.ended_late++;
@@ -105,18 +105,18 @@ static void keep_unended(struct syncd *d, struct datapath_port *port)
 static void charge_failures(struct syncd *d)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
-	struct datapath_port *port =
-		exchange->slot < DFW_MAX_PORTS ? d->datapath.by_slot[exchange->slot] : NULL;
+	struct datapath_vport *vport =
+		exchange->slot < DFW_MAX_VPORTS ? d->datapath.by_slot[exchange->slot] : NULL;
 
-	if (port && !port->held && sync_port_share(d->cluster.sync, port->id)[0]) {
-		keep_unended(d, port);
+	if (vport && !vport->held && sync_vport_share(d->cluster.sync, vport->id)[0]) {
+		keep_unended(d, vport);
 		d->datapath.not_shared += exchange->full + exchange->refused + exchange->failed;
 	}
 	exchange->left = 0;
-	if (port) {
-		port->full += exchange->full;
-		port->refused += exchange->refused;
-		port->failed += exchange->failed;
+	if (vport) {
+		vport->full += exchange->full;
+		vport->refused += exchange->refused;
+		vport->failed += exchange->failed;
 	}
 	exchange->full = exchange->refused = exchange->failed = 0;
 }
@@ -132,25 +132,25 @@ void datapath_flush(struct syncd *d)
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
 /* Returns a version above all earlier ones, including those of earlier starts and former owners. */
-static uint64_t next_version(struct syncd *d, struct datapath_port *port)
+static uint64_t next_version(struct syncd *d, struct datapath_vport *vport)
 {
 	uint64_t version =
 		((uint64_t)d->cluster.starts << VERSION_STARTS_BIT) + ++d->datapath.reports;
 
-	port->version = version > port->version ? version : port->version + 1;
-	return port->version;
+	vport->version = version > vport->version ? version : vport->version + 1;
+	return vport->version;
 }
 
 struct report {
 	struct syncd *d;
-	struct datapath_port *port;
+	struct datapath_vport *vport;
 	uint64_t now_ns;
 	bool half_open;
 };
 
-static struct report report_begin(struct syncd *d, struct datapath_port *port)
+static struct report report_begin(struct syncd *d, struct datapath_vport *vport)
 {
-	const struct report report = {.d = d, .port = port, .now_ns = monotonic_ns()};
+	const struct report report = {.d = d, .vport = vport, .now_ns = monotonic_ns()};
 
 	sync_clock(d->cluster.sync, (int64_t)(report.now_ns / 1000000));
 	return report;
@@ -162,8 +162,8 @@ static void report_flow(const struct report *report, const struct dfw_flow_key *
 	struct flow_record record = {};
 
 	flow_to_record(key, flow, half_open, report->now_ns, &record);
-	record.version = next_version(report->d, report->port);
-	sync_flow_update(report->d->cluster.sync, report->port->id, &record);
+	record.version = next_version(report->d, report->vport);
+	sync_flow_update(report->d->cluster.sync, report->vport->id, &record);
 }
 
 static void report_place(const struct report *report, const struct dfw_exchange *place)
@@ -173,10 +173,10 @@ static void report_place(const struct report *report, const struct dfw_exchange 
 	if (place->result == DFW_EXCHANGE_DONE)
 		report_flow(report, &place->key, &place->flow, place->half_open);
 	else if (place->result == DFW_EXCHANGE_NONE)
-		sync_flow_remove(d->cluster.sync, report->port->id, &place->key,
-				 next_version(d, report->port));
-	else if (queue_changed(&report->port->urgent, &place->key, d->loop.now_ms) < 0)
-		report->port->scan_wanted = true;
+		sync_flow_remove(d->cluster.sync, report->vport->id, &place->key,
+				 next_version(d, report->vport));
+	else if (queue_changed(&report->vport->urgent, &place->key, d->loop.now_ms) < 0)
+		report->vport->scan_wanted = true;
 }
 
 /* A kill is reported even if a new flow has the key by now. The core may reuse the exchange's
@@ -193,11 +193,11 @@ static void report_places(const struct report *report, const struct queued_key *
 
 			for (size_t k = 0; k < ahead; k++)
 				keys[k] = &places[i + k].key;
-			sync_flow_prefetch(report->d->cluster.sync, report->port->id, keys, ahead);
+			sync_flow_prefetch(report->d->cluster.sync, report->vport->id, keys, ahead);
 		}
 		if (queued[i].killed)
-			sync_flow_kill(report->d->cluster.sync, report->port->id, &places[i].key,
-				       queued[i].life, next_version(report->d, report->port));
+			sync_flow_kill(report->d->cluster.sync, report->vport->id, &places[i].key,
+				       queued[i].life, next_version(report->d, report->vport));
 		report_place(report, &places[i]);
 	}
 }
@@ -207,18 +207,18 @@ static void report_places(const struct report *report, const struct queued_key *
 static void on_flow_change(void *data, const struct dfw_change *change)
 {
 	struct syncd *d = data;
-	struct datapath_port *port =
-		change->slot < DFW_MAX_PORTS ? d->datapath.by_slot[change->slot] : NULL;
+	struct datapath_vport *vport =
+		change->slot < DFW_MAX_VPORTS ? d->datapath.by_slot[change->slot] : NULL;
 	struct key_queue *queue;
 
-	if (!port || port->watch == WATCH_OFF)
+	if (!vport || vport->watch == WATCH_OFF)
 		return;
-	queue = change->kind == DFW_CHANGE_TOUCHED ? &port->touched : &port->urgent;
+	queue = change->kind == DFW_CHANGE_TOUCHED ? &vport->touched : &vport->urgent;
 	if (queue_put(queue, (struct queued_key){.key = change->key,
 						 .at_ms = d->loop.now_ms,
 						 .life = change->life,
 						 .killed = change->kind == DFW_CHANGE_KILLED}) < 0)
-		port->scan_wanted = d->datapath.graves_wanted = true;
+		vport->scan_wanted = d->datapath.graves_wanted = true;
 }
 
 /* A change that the ring lost is still marked in its flow, so a scan finds it. */
@@ -234,9 +234,9 @@ static void check_losses(struct syncd *d)
 	datapath->losses = losses;
 	datapath->losses_told++;
 	datapath->graves_wanted = true;
-	for (size_t i = 0; i < datapath->nr_ports; i++)
-		if (datapath->ports[i]->watch != WATCH_OFF)
-			datapath->ports[i]->scan_wanted = true;
+	for (size_t i = 0; i < datapath->nr_vports; i++)
+		if (datapath->vports[i]->watch != WATCH_OFF)
+			datapath->vports[i]->scan_wanted = true;
 }
 
 void collect_ring(struct syncd *d)
@@ -254,8 +254,8 @@ static void on_grave(void *data, const struct dfw_grave_key *key, uint32_t life)
 	struct uuid id;
 	uint64_t epoch;
 
-	memcpy(&id, key->port, sizeof(id));
-	sync_port_role(d->cluster.sync, id, &epoch);
+	memcpy(&id, key->vport, sizeof(id));
+	sync_vport_role(d->cluster.sync, id, &epoch);
 	if (epoch == key->epoch)
 		sync_flow_buried(d->cluster.sync, id, &key->flow, life);
 }
@@ -275,7 +275,7 @@ void collect_graves(struct syncd *d)
 
 /* ---- Collecting ------------------------------------------------------------------------------ */
 
-static size_t collect_keys(struct syncd *d, struct datapath_port *port, struct key_queue *queue,
+static size_t collect_keys(struct syncd *d, struct datapath_vport *vport, struct key_queue *queue,
 			   size_t most, int64_t before_ms)
 {
 	struct dfw_flow_key keys[DFW_EXCHANGE_MAX];
@@ -285,7 +285,7 @@ static size_t collect_keys(struct syncd *d, struct datapath_port *port, struct k
 
 	if (queue->begin == queue->end)
 		return 0;
-	report = report_begin(d, port);
+	report = report_begin(d, vport);
 	/* Busy flows are queued again at the end. This round stops before them. */
 	most = most < queue->end - queue->begin ? most : queue->end - queue->begin;
 	while (done < most && queue->keys[queue->begin].at_ms <= before_ms) {
@@ -300,74 +300,76 @@ static size_t collect_keys(struct syncd *d, struct datapath_port *port, struct k
 			nr++;
 		}
 		key_queue_drop(queue, nr);
-		r = flow_exchange_collect(&d->datapath.exchange, port->slot, keys, nr);
+		r = flow_exchange_collect(&d->datapath.exchange, vport->slot, keys, nr);
 		if (r < 0) {
 			log_errno(r, "cannot collect changed flows");
-			port->scan_wanted = d->datapath.graves_wanted = true;
+			vport->scan_wanted = d->datapath.graves_wanted = true;
 			break;
 		}
 		report_places(&report, queued, nr);
 		done += nr;
 		/* While a VM is paused, send the collected flows without waiting for the rest. */
-		if (port->pause != PAUSE_NONE)
+		if (vport->pause != PAUSE_NONE)
 			sync_tick(d->cluster.sync, d->loop.now_ms);
 	}
 	return done;
 }
 
-static bool is_ending(const struct datapath_port *port)
+static bool is_ending(const struct datapath_vport *vport)
 {
-	return port->unended.begin < port->unended.end;
+	return vport->unended.begin < vport->unended.end;
 }
 
 /* A move needs every change at once. A buddy needs mere traffic only now and then. */
-static bool in_a_hurry(const struct syncd *d, const struct datapath_port *port)
+static bool in_a_hurry(const struct syncd *d, const struct datapath_vport *vport)
 {
 	struct sync_move move;
 
-	return port->pause != PAUSE_NONE ||
-	       (sync_move_status(d->cluster.sync, port->id, &move) == 0 &&
+	return vport->pause != PAUSE_NONE ||
+	       (sync_move_status(d->cluster.sync, vport->id, &move) == 0 &&
 		move.phase != PHASE_NONE);
 }
 
-static int64_t touched_ms(const struct syncd *d, const struct datapath_port *port)
+static int64_t touched_ms(const struct syncd *d, const struct datapath_vport *vport)
 {
-	if (!sync_port_share(d->cluster.sync, port->id)[0])
+	if (!sync_vport_share(d->cluster.sync, vport->id)[0])
 		return TOUCHED_MS;
-	return port->touched.end - port->touched.begin > SHARED_MANY ? SHARED_MANY_MS : SHARED_MS;
+	return vport->touched.end - vport->touched.begin > SHARED_MANY ? SHARED_MANY_MS : SHARED_MS;
 }
 
-void collect_due(struct syncd *d, struct datapath_port *port, bool all)
+void collect_due(struct syncd *d, struct datapath_vport *vport, bool all)
 {
 	int64_t now = d->loop.now_ms;
-	bool hurry = all || in_a_hurry(d, port);
+	bool hurry = all || in_a_hurry(d, vport);
 
 	datapath_flush(d);
-	if (!d->datapath.open || port->slot >= DFW_MAX_PORTS || is_ending(port))
+	if (!d->datapath.open || vport->slot >= DFW_MAX_VPORTS || is_ending(vport))
 		return;
-	collect_keys(d, port, &port->urgent, all ? SIZE_MAX : COLLECT_AT_ONCE, INT64_MAX);
+	collect_keys(d, vport, &vport->urgent, all ? SIZE_MAX : COLLECT_AT_ONCE, INT64_MAX);
 	if (hurry)
-		collect_keys(d, port, &port->touched, all ? SIZE_MAX : COLLECT_AT_ONCE, INT64_MAX);
+		collect_keys(d, vport, &vport->touched, all ? SIZE_MAX : COLLECT_AT_ONCE,
+			     INT64_MAX);
 	else
-		collect_keys(d, port, &port->touched, TOUCHED_AT_ONCE, now - touched_ms(d, port));
+		collect_keys(d, vport, &vport->touched, TOUCHED_AT_ONCE,
+			     now - touched_ms(d, vport));
 }
 
-int64_t collect_next(const struct syncd *d, const struct datapath_port *port)
+int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport)
 {
-	const struct key_queue *touched = &port->touched;
+	const struct key_queue *touched = &vport->touched;
 	int64_t now = d->loop.now_ms, due;
 
-	if (is_ending(port))
+	if (is_ending(vport))
 		return now + RING_MS;
-	if (port->flows_map >= 0 && collect_scans(d, port))
+	if (vport->flows_map >= 0 && collect_scans(d, vport))
 		return now;
-	if (port->urgent.begin < port->urgent.end)
+	if (vport->urgent.begin < vport->urgent.end)
 		return now;
 	if (touched->begin == touched->end)
-		return port->scan_wanted && port->flows_map >= 0 ? port->scan_ms : INT64_MAX;
-	if (in_a_hurry(d, port))
+		return vport->scan_wanted && vport->flows_map >= 0 ? vport->scan_ms : INT64_MAX;
+	if (in_a_hurry(d, vport))
 		return now;
-	due = touched->keys[touched->begin].at_ms + touched_ms(d, port);
+	due = touched->keys[touched->begin].at_ms + touched_ms(d, vport);
 	return due > now + RING_MS ? due : now + RING_MS;
 }
 
@@ -380,13 +382,13 @@ static void report_walked(const struct report *report, const struct dfw_flow_ent
 		return;
 	/* A SYN on a live connection may be forged. Report only the connection. */
 	if (report->half_open &&
-	    sync_flow_confirmed(report->d->cluster.sync, report->port->id, &entry->key))
+	    sync_flow_confirmed(report->d->cluster.sync, report->vport->id, &entry->key))
 		return;
 	report_flow(report, &entry->key, &entry->flow, report->half_open);
 	if (entry->flow.flags & (DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED) &&
-	    report->port->watch != WATCH_OFF &&
-	    queue_changed(&report->port->urgent, &entry->key, report->d->loop.now_ms) < 0)
-		report->port->scan_wanted = true;
+	    report->vport->watch != WATCH_OFF &&
+	    queue_changed(&report->vport->urgent, &entry->key, report->d->loop.now_ms) < 0)
+		report->vport->scan_wanted = true;
 }
 
 /* Reports the next part of a walk. Returns the result of flow_walk_next. */
@@ -401,7 +403,7 @@ static int report_part(const struct report *report, struct flow_walk *walk)
 
 			for (size_t k = 0; k < ahead; k++)
 				keys[k] = &walk->entries[i + k]->key;
-			sync_flow_prefetch(report->d->cluster.sync, report->port->id, keys, ahead);
+			sync_flow_prefetch(report->d->cluster.sync, report->vport->id, keys, ahead);
 		}
 		report_walked(report, walk->entries[i]);
 	}
@@ -409,47 +411,47 @@ static int report_part(const struct report *report, struct flow_walk *walk)
 }
 
 /* A move needs all flows, so it does not wait for scan_ms. */
-bool collect_scans(const struct syncd *d, const struct datapath_port *port)
+bool collect_scans(const struct syncd *d, const struct datapath_vport *vport)
 {
-	return !is_ending(port) &&
-	       (port->scanning ||
-		(port->scan_wanted && (d->loop.now_ms >= port->scan_ms || in_a_hurry(d, port))));
+	return !is_ending(vport) &&
+	       (vport->scanning ||
+		(vport->scan_wanted && (d->loop.now_ms >= vport->scan_ms || in_a_hurry(d, vport))));
 }
 
-static int scan_begin(struct syncd *d, struct datapath_port *port)
+static int scan_begin(struct syncd *d, struct datapath_vport *vport)
 {
-	int r = sync_scan_begin(d->cluster.sync, port->id);
+	int r = sync_scan_begin(d->cluster.sync, vport->id);
 
 	if (r == 0)
-		r = flow_walk_begin(&port->walk, port->flows_map, port->more_flows_map);
-	port->scanning = r == 0;
+		r = flow_walk_begin(&vport->walk, vport->flows_map, vport->more_flows_map);
+	vport->scanning = r == 0;
 	return r;
 }
 
-void collect_scan(struct syncd *d, struct datapath_port *port)
+void collect_scan(struct syncd *d, struct datapath_vport *vport)
 {
-	struct report report = report_begin(d, port);
+	struct report report = report_begin(d, vport);
 	int r = 1;
 
 	datapath_flush(d);
-	if (port->flows_map < 0 || is_ending(port))
+	if (vport->flows_map < 0 || is_ending(vport))
 		return;
-	if (!port->scanning) {
-		port->scan_wanted = false;
-		if (scan_begin(d, port) < 0)
+	if (!vport->scanning) {
+		vport->scan_wanted = false;
+		if (scan_begin(d, vport) < 0)
 			return;
 	}
 	for (int i = 0; i < SCAN_AT_ONCE && r > 0; i++)
-		r = report_part(&report, &port->walk);
+		r = report_part(&report, &vport->walk);
 	if (r > 0)
 		return;
-	port->scanning = false;
-	flow_walk_end(&port->walk);
+	vport->scanning = false;
+	flow_walk_end(&vport->walk);
 	if (r == 0)
-		r = sync_scan_end(d->cluster.sync, port->id, next_version(d, port));
+		r = sync_scan_end(d->cluster.sync, vport->id, next_version(d, vport));
 	if (r < 0 && r != -ENOENT) {
 		log_errno(r, "cannot read all flows of a vport");
-		port->scan_wanted = true;
+		vport->scan_wanted = true;
 	}
 }
 
@@ -459,10 +461,10 @@ static int report_each(const struct dfw_flow_entry *entry, void *report)
 	return 0;
 }
 
-int collect_half_open(struct syncd *d, struct datapath_port *port)
+int collect_half_open(struct syncd *d, struct datapath_vport *vport)
 {
-	struct report report = report_begin(d, port);
+	struct report report = report_begin(d, vport);
 
 	report.half_open = true;
-	return flow_table_each(port->half_open_map, port->more_flows_map, report_each, &report);
+	return flow_table_each(vport->half_open_map, vport->more_flows_map, report_each, &report);
 }

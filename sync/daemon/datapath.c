@@ -22,9 +22,9 @@
 #define RETRY_FIRST_MS 10
 #define RETRY_MOST_MS  1000
 
-static const char *name_of_port(const struct syncd *d, struct uuid id)
+static const char *name_of_vport(const struct syncd *d, struct uuid id)
 {
-	const struct local_vport *vport = vports_find(d, id);
+	const struct local_vport *vport = find_local_vport(d, id);
 
 	return vport ? vport->name : "(arriving)";
 }
@@ -33,12 +33,12 @@ static const char *name_of_port(const struct syncd *d, struct uuid id)
 
 static size_t lower(const struct datapath *datapath, const struct uuid *id)
 {
-	size_t low = 0, high = datapath->nr_ports;
+	size_t low = 0, high = datapath->nr_vports;
 
 	while (low < high) {
 		size_t middle = (low + high) / 2;
 
-		if (memcmp(&datapath->ports[middle]->id, id, sizeof(*id)) < 0)
+		if (memcmp(&datapath->vports[middle]->id, id, sizeof(*id)) < 0)
 			low = middle + 1;
 		else
 			high = middle;
@@ -46,77 +46,77 @@ static size_t lower(const struct datapath *datapath, const struct uuid *id)
 	return low;
 }
 
-struct datapath_port *datapath_find(const struct syncd *d, struct uuid id)
+struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id)
 {
 	size_t at = lower(&d->datapath, &id);
 
-	if (at < d->datapath.nr_ports && memcmp(&d->datapath.ports[at]->id, &id, sizeof(id)) == 0)
-		return d->datapath.ports[at];
+	if (at < d->datapath.nr_vports && memcmp(&d->datapath.vports[at]->id, &id, sizeof(id)) == 0)
+		return d->datapath.vports[at];
 	return NULL;
 }
 
-static struct datapath_port *get(struct syncd *d, struct uuid id)
+static struct datapath_vport *get(struct syncd *d, struct uuid id)
 {
 	struct datapath *datapath = &d->datapath;
-	struct datapath_port *port = datapath_find(d, id), **ports;
+	struct datapath_vport *vport = datapath_find(d, id), **vports;
 	size_t at = lower(datapath, &id);
 
-	if (port)
-		return port;
-	ports = realloc(datapath->ports, (datapath->nr_ports + 1) * sizeof(*ports));
-	if (!ports)
+	if (vport)
+		return vport;
+	vports = realloc(datapath->vports, (datapath->nr_vports + 1) * sizeof(*vports));
+	if (!vports)
 		return NULL;
-	datapath->ports = ports;
-	port = calloc(1, sizeof(*port));
-	if (!port)
+	datapath->vports = vports;
+	vport = calloc(1, sizeof(*vport));
+	if (!vport)
 		return NULL;
-	port->id = id;
-	port->slot = DFW_MAX_PORTS;
-	port->result = -1;
-	port->flows_map = port->more_flows_map = port->half_open_map = port->state_map = -1;
-	memmove(ports + at + 1, ports + at, (datapath->nr_ports - at) * sizeof(*ports));
-	ports[at] = port;
-	datapath->nr_ports++;
-	return port;
+	vport->id = id;
+	vport->slot = DFW_MAX_VPORTS;
+	vport->result = -1;
+	vport->flows_map = vport->more_flows_map = vport->half_open_map = vport->state_map = -1;
+	memmove(vports + at + 1, vports + at, (datapath->nr_vports - at) * sizeof(*vports));
+	vports[at] = vport;
+	datapath->nr_vports++;
+	return vport;
 }
 
-static void close_maps(struct datapath_port *port)
+static void close_maps(struct datapath_vport *vport)
 {
-	cleanup_close(&port->flows_map);
-	cleanup_close(&port->more_flows_map);
-	cleanup_close(&port->half_open_map);
-	cleanup_close(&port->state_map);
-	port->flows_map = port->more_flows_map = port->half_open_map = port->state_map = -1;
+	cleanup_close(&vport->flows_map);
+	cleanup_close(&vport->more_flows_map);
+	cleanup_close(&vport->half_open_map);
+	cleanup_close(&vport->state_map);
+	vport->flows_map = vport->more_flows_map = vport->half_open_map = vport->state_map = -1;
 }
 
-static void leave_slot(struct syncd *d, struct datapath_port *port)
+static void leave_slot(struct syncd *d, struct datapath_vport *vport)
 {
-	if (port->slot < DFW_MAX_PORTS && d->datapath.by_slot[port->slot] == port)
-		d->datapath.by_slot[port->slot] = NULL;
-	port->slot = DFW_MAX_PORTS;
+	if (vport->slot < DFW_MAX_VPORTS && d->datapath.by_slot[vport->slot] == vport)
+		d->datapath.by_slot[vport->slot] = NULL;
+	vport->slot = DFW_MAX_VPORTS;
 }
 
-static void take_slot(struct syncd *d, struct datapath_port *port, json_int_t slot)
+static void take_slot(struct syncd *d, struct datapath_vport *vport, json_int_t slot)
 {
-	if (slot < 0 || slot >= DFW_MAX_PORTS || port->slot == (uint32_t)slot)
+	if (slot < 0 || slot >= DFW_MAX_VPORTS || vport->slot == (uint32_t)slot)
 		return;
-	leave_slot(d, port);
-	port->slot = (uint32_t)slot;
-	d->datapath.by_slot[slot] = port;
+	leave_slot(d, vport);
+	vport->slot = (uint32_t)slot;
+	d->datapath.by_slot[slot] = vport;
 }
 
-static void forget_port(struct syncd *d, struct datapath_port *port)
+static void forget_vport(struct syncd *d, struct datapath_vport *vport)
 {
 	struct datapath *datapath = &d->datapath;
-	size_t at = lower(datapath, &port->id);
+	size_t at = lower(datapath, &vport->id);
 
-	leave_slot(d, port);
-	collect_forget(port);
-	close_maps(port);
-	free(port);
-	datapath->nr_ports--;
-	memmove(datapath->ports + at, datapath->ports + at + 1,
-		(datapath->nr_ports - at) * sizeof(*datapath->ports));
+	leave_slot(d, vport);
+	collect_forget(vport);
+	close_maps(vport);
+	free(vport);
+	datapath->nr_vports--;
+	memmove(datapath->vports + at, datapath->vports + at + 1,
+		(datapath->nr_vports - at) * sizeof(*datapath->vports));
 }
 
 /* ---- Asking dfwd ----------------------------------------------------------------------------- */
@@ -127,8 +127,8 @@ struct asked {
 	struct uuid id;
 };
 
-static int ask_about_port(struct syncd *d, const struct datapath_port *port, json_t *request,
-			  dfwd_answer *answer)
+static int ask_about_vport(struct syncd *d, const struct datapath_vport *vport, json_t *request,
+			   dfwd_answer *answer)
 {
 	struct asked *asked = malloc(sizeof(*asked));
 	char uuid[UUID_TEXT_LEN];
@@ -139,8 +139,8 @@ static int ask_about_port(struct syncd *d, const struct datapath_port *port, jso
 		json_decref(request);
 		return -ENOMEM;
 	}
-	*asked = (struct asked){d, port->id};
-	json_object_set_new(request, "uuid", json_string(uuid_format(port->id.bytes, uuid)));
+	*asked = (struct asked){d, vport->id};
+	json_object_set_new(request, "uuid", json_string(uuid_format(vport->id.bytes, uuid)));
 	r = dfwd_request(d, request, NULL, 0, answer, asked);
 	if (r < 0)
 		free(asked);
@@ -148,7 +148,7 @@ static int ask_about_port(struct syncd *d, const struct datapath_port *port, jso
 }
 
 /* Returns the vport that the answer is for, or NULL if it has gone. Frees `data`. */
-static struct datapath_port *answered(void *data, struct syncd **d)
+static struct datapath_vport *answered(void *data, struct syncd **d)
 {
 	struct asked asked = *(struct asked *)data;
 
@@ -157,17 +157,17 @@ static struct datapath_port *answered(void *data, struct syncd **d)
 	return datapath_find(asked.d, asked.id);
 }
 
-static void tell_failure(const struct syncd *d, const struct datapath_port *port, const char *what,
-			 int status, const struct link_packet *packet)
+static void tell_failure(const struct syncd *d, const struct datapath_vport *vport,
+			 const char *what, int status, const struct link_packet *packet)
 {
 	const char *text = packet ? json_text(packet->json, "error") : NULL;
 
-	log_error("vport %s: dfwd cannot %s: %s", name_of_port(d, port->id), what,
+	log_error("vport %s: dfwd cannot %s: %s", name_of_vport(d, vport->id), what,
 		  text ? text : strerror(-status));
 }
 
 /* Delays the next request after a refusal, and logs each new reason once. */
-static void note_answer(const struct syncd *d, struct datapath_port *port,
+static void note_answer(const struct syncd *d, struct datapath_vport *vport,
 			enum retried_request request, int status, const struct link_packet *packet)
 {
 	static const char *const texts[RETRIES] = {
@@ -176,14 +176,14 @@ static void note_answer(const struct syncd *d, struct datapath_port *port,
 		[RETRY_HOLD] = "hold it",
 		[RETRY_ACTIVATE] = "bring it into force",
 	};
-	struct retry *retry = &port->retries[request];
+	struct retry *retry = &vport->retries[request];
 
 	if (status == 0 || status == -ECONNRESET) {
 		*retry = (struct retry){};
 		return;
 	}
 	if (status != retry->status)
-		tell_failure(d, port, texts[request], status, packet);
+		tell_failure(d, vport, texts[request], status, packet);
 	retry->status = status;
 	retry->wait_ms = retry->wait_ms ? 2 * retry->wait_ms : RETRY_FIRST_MS;
 	if (retry->wait_ms > RETRY_MOST_MS)
@@ -192,10 +192,10 @@ static void note_answer(const struct syncd *d, struct datapath_port *port,
 }
 
 /* May the request be sent now? If not, the loop wakes when it may. */
-static bool request_is_due(struct syncd *d, const struct datapath_port *port,
+static bool request_is_due(struct syncd *d, const struct datapath_vport *vport,
 			   enum retried_request request)
 {
-	const int64_t due_ms = port->retries[request].due_ms;
+	const int64_t due_ms = vport->retries[request].due_ms;
 
 	if (d->loop.now_ms >= due_ms)
 		return true;
@@ -208,48 +208,48 @@ static bool request_is_due(struct syncd *d, const struct datapath_port *port,
 static void on_maps(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d;
-	struct datapath_port *port = answered(data, &d);
+	struct datapath_vport *vport = answered(data, &d);
 
-	if (!port)
+	if (!vport)
 		return;
-	port->maps_asked = false;
+	vport->maps_asked = false;
 	if (status == 0 && packet->nr_fds < 4)
 		status = -EBADMSG;
-	note_answer(d, port, RETRY_MAPS, status, packet);
+	note_answer(d, vport, RETRY_MAPS, status, packet);
 	if (status < 0)
 		return;
-	close_maps(port);
-	take_slot(d, port, json_number(packet->json, "slot"));
-	port->flows_map = dup(packet->fds[0]);
-	port->more_flows_map = dup(packet->fds[1]);
-	port->half_open_map = dup(packet->fds[2]);
-	port->state_map = dup(packet->fds[3]);
-	port->scan_wanted = true;
+	close_maps(vport);
+	take_slot(d, vport, json_number(packet->json, "slot"));
+	vport->flows_map = dup(packet->fds[0]);
+	vport->more_flows_map = dup(packet->fds[1]);
+	vport->half_open_map = dup(packet->fds[2]);
+	vport->state_map = dup(packet->fds[3]);
+	vport->scan_wanted = true;
 }
 
-static void want_maps(struct syncd *d, struct datapath_port *port)
+static void want_maps(struct syncd *d, struct datapath_vport *vport)
 {
-	if (port->flows_map >= 0 || port->maps_asked || !port->here ||
-	    !request_is_due(d, port, RETRY_MAPS))
+	if (vport->flows_map >= 0 || vport->maps_asked || !vport->here ||
+	    !request_is_due(d, vport, RETRY_MAPS))
 		return;
-	port->maps_asked = ask_about_port(d, port,
-					  json_pack("{s:s, s:i}", "request", "port-maps", "layout",
-						    DFW_FLOWS_SINCE),
-					  on_maps) == 0;
+	vport->maps_asked = ask_about_vport(d, vport,
+					    json_pack("{s:s, s:i}", "request", "port-maps",
+						      "layout", DFW_FLOWS_SINCE),
+					    on_maps) == 0;
 }
 
 static void on_watched(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d;
-	struct datapath_port *port = answered(data, &d);
+	struct datapath_vport *vport = answered(data, &d);
 
-	if (!port || port->watch != WATCH_ASKED)
+	if (!vport || vport->watch != WATCH_ASKED)
 		return;
-	note_answer(d, port, RETRY_WATCH, status, packet);
-	port->watch = status < 0 ? WATCH_OFF : WATCH_ON;
-	port->scan_wanted = status == 0;
+	note_answer(d, vport, RETRY_WATCH, status, packet);
+	vport->watch = status < 0 ? WATCH_OFF : WATCH_ON;
+	vport->scan_wanted = status == 0;
 	/* Kills from before the watch are not in the ring. */
-	if (status == 0 && d->cluster.sync && sync_port_share(d->cluster.sync, port->id)[0])
+	if (status == 0 && d->cluster.sync && sync_vport_share(d->cluster.sync, vport->id)[0])
 		d->datapath.graves_wanted = true;
 }
 
@@ -260,152 +260,153 @@ static void ignore_answer(void *data, int status, const struct link_packet *pack
 	free(data);
 }
 
-static void follow_watch(struct syncd *d, struct datapath_port *port)
+static void follow_watch(struct syncd *d, struct datapath_vport *vport)
 {
-	bool wanted = port->here && (port->held || sync_port_followed(d->cluster.sync, port->id));
+	bool wanted =
+		vport->here && (vport->held || sync_vport_followed(d->cluster.sync, vport->id));
 
 	if (!dfwd_connected(d))
 		return;
 	if (wanted)
-		want_maps(d, port);
-	if (wanted && port->watch == WATCH_OFF && request_is_due(d, port, RETRY_WATCH) &&
-	    ask_about_port(d, port, json_pack("{s:s, s:b}", "request", "port-watch", "on", 1),
-			   on_watched) == 0)
-		port->watch = WATCH_ASKED;
-	if (!wanted && port->watch == WATCH_ON) {
-		ask_about_port(d, port, json_pack("{s:s, s:b}", "request", "port-watch", "on", 0),
-			       ignore_answer);
-		port->watch = WATCH_OFF;
-		collect_forget(port);
+		want_maps(d, vport);
+	if (wanted && vport->watch == WATCH_OFF && request_is_due(d, vport, RETRY_WATCH) &&
+	    ask_about_vport(d, vport, json_pack("{s:s, s:b}", "request", "port-watch", "on", 1),
+			    on_watched) == 0)
+		vport->watch = WATCH_ASKED;
+	if (!wanted && vport->watch == WATCH_ON) {
+		ask_about_vport(d, vport, json_pack("{s:s, s:b}", "request", "port-watch", "on", 0),
+				ignore_answer);
+		vport->watch = WATCH_OFF;
+		collect_forget(vport);
 	}
 }
 
 /* ---- Pausing --------------------------------------------------------------------------------- */
 
-static void pause_fails(struct syncd *d, struct datapath_port *port, int status)
+static void pause_fails(struct syncd *d, struct datapath_vport *vport, int status)
 {
 	/* A vport that was offered before this start stays passive. Retry when dfwd is back. */
-	bool again = sync_port_role(d->cluster.sync, port->id, NULL) == PORT_HANDOVER;
+	bool again = sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER;
 
-	port->pause = again ? PAUSE_WANTED : PAUSE_NONE;
+	vport->pause = again ? PAUSE_WANTED : PAUSE_NONE;
 	if (!again)
-		sync_port_paused(d->cluster.sync, d->loop.now_ms, port->id, status);
+		sync_vport_paused(d->cluster.sync, d->loop.now_ms, vport->id, status);
 }
 
 static void on_held(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d;
-	struct datapath_port *port = answered(data, &d);
+	struct datapath_vport *vport = answered(data, &d);
 
-	if (!port || port->pause != PAUSE_ASKED)
+	if (!vport || vport->pause != PAUSE_ASKED)
 		return;
 	if (status < 0) {
-		note_answer(d, port, RETRY_HOLD, status, packet);
-		pause_fails(d, port, status);
+		note_answer(d, vport, RETRY_HOLD, status, packet);
+		pause_fails(d, vport, status);
 		return;
 	}
 	/* Send nearly all changes now, while the last packets drain. */
-	port->held = true;
-	port->pause = PAUSE_HELD;
+	vport->held = true;
+	vport->pause = PAUSE_HELD;
 	collect_ring(d);
-	collect_due(d, port, true);
+	collect_due(d, vport, true);
 }
 
 static void on_quiet(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d;
-	struct datapath_port *port = answered(data, &d);
+	struct datapath_vport *vport = answered(data, &d);
 
-	if (!port || port->pause != PAUSE_HELD)
+	if (!vport || vport->pause != PAUSE_HELD)
 		return;
-	note_answer(d, port, RETRY_HOLD, status, packet);
+	note_answer(d, vport, RETRY_HOLD, status, packet);
 	if (status < 0)
-		pause_fails(d, port, status);
+		pause_fails(d, vport, status);
 	else
-		port->pause = PAUSE_QUIET;
+		vport->pause = PAUSE_QUIET;
 }
 
-static void begin_pause(struct syncd *d, struct datapath_port *port)
+static void begin_pause(struct syncd *d, struct datapath_vport *vport)
 {
-	if (!dfwd_connected(d) || !port->here)
+	if (!dfwd_connected(d) || !vport->here)
 		return;
-	if (ask_about_port(d, port, json_pack("{s:s}", "request", "port-hold"), on_held) < 0)
+	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "port-hold"), on_held) < 0)
 		return;
-	port->pause = PAUSE_ASKED;
-	if (ask_about_port(d, port, json_pack("{s:s}", "request", "port-quiet"), on_quiet) < 0)
-		port->pause = PAUSE_WANTED;
+	vport->pause = PAUSE_ASKED;
+	if (ask_about_vport(d, vport, json_pack("{s:s}", "request", "port-quiet"), on_quiet) < 0)
+		vport->pause = PAUSE_WANTED;
 }
 
 /* FINAL describes the core's flows, so their number must match the kernel's. Returns false if a
  * scan must run first. */
-static bool compare_with_kernel(struct syncd *d, struct datapath_port *port)
+static bool compare_with_kernel(struct syncd *d, struct datapath_vport *vport)
 {
-	uint64_t kernel = datapath_flows(d, port->id);
+	uint64_t kernel = datapath_flows(d, vport->id);
 	struct sync_flows known = {};
 
-	sync_flows(d->cluster.sync, port->id, &known);
+	sync_flows(d->cluster.sync, vport->id, &known);
 	if (kernel == known.count - known.half_open)
 		return true;
-	if (!port->compared) {
-		port->compared = port->scan_wanted = true;
+	if (!vport->compared) {
+		vport->compared = vport->scan_wanted = true;
 		return false;
 	}
 	log_warning("vport %s: the kernel counts %llu flows, but dfwsyncd has found %llu",
-		    name_of_port(d, port->id), (unsigned long long)kernel,
+		    name_of_vport(d, vport->id), (unsigned long long)kernel,
 		    (unsigned long long)(known.count - known.half_open));
 	return true;
 }
 
 /* The vport is quiet. Finishes the scan, then collects the last changes and the half-open flows. */
-static void end_pause(struct syncd *d, struct datapath_port *port)
+static void end_pause(struct syncd *d, struct datapath_vport *vport)
 {
 	int r;
 
-	want_maps(d, port);
-	if (port->flows_map < 0)
+	want_maps(d, vport);
+	if (vport->flows_map < 0)
 		return;
 	collect_ring(d);
-	if (port->scan_wanted || port->scanning)
+	if (vport->scan_wanted || vport->scanning)
 		return;
-	collect_due(d, port, true);
+	collect_due(d, vport, true);
 	/* Some flows are still missing: try again in the next turn. */
-	if (port->scan_wanted || collect_queued(port) || !compare_with_kernel(d, port))
+	if (vport->scan_wanted || collect_queued(vport) || !compare_with_kernel(d, vport))
 		return;
-	r = collect_half_open(d, port);
+	r = collect_half_open(d, vport);
 	if (r < 0) {
 		log_errno(r, "vport %s: cannot read its half-open flows",
-			  name_of_port(d, port->id));
-		pause_fails(d, port, r);
+			  name_of_vport(d, vport->id));
+		pause_fails(d, vport, r);
 		return;
 	}
-	port->pause = PAUSE_NONE;
-	sync_port_paused(d->cluster.sync, d->loop.now_ms, port->id, 0);
+	vport->pause = PAUSE_NONE;
+	sync_vport_paused(d->cluster.sync, d->loop.now_ms, vport->id, 0);
 }
 
-static void follow_pause(struct syncd *d, struct datapath_port *port)
+static void follow_pause(struct syncd *d, struct datapath_vport *vport)
 {
-	if (port->pause == PAUSE_WANTED && request_is_due(d, port, RETRY_HOLD))
-		begin_pause(d, port);
-	if (port->pause == PAUSE_QUIET)
-		end_pause(d, port);
+	if (vport->pause == PAUSE_WANTED && request_is_due(d, vport, RETRY_HOLD))
+		begin_pause(d, vport);
+	if (vport->pause == PAUSE_QUIET)
+		end_pause(d, vport);
 }
 
 int datapath_pause(void *data, struct uuid id)
 {
 	struct syncd *d = data;
-	struct datapath_port *port = get(d, id);
+	struct datapath_vport *vport = get(d, id);
 
-	if (!port)
+	if (!vport)
 		return -ENOMEM;
-	if (sync_port_role(d->cluster.sync, id, NULL) == PORT_ACTIVE &&
-	    (!dfwd_connected(d) || !port->here))
+	if (sync_vport_role(d->cluster.sync, id, NULL) == VPORT_ACTIVE &&
+	    (!dfwd_connected(d) || !vport->here))
 		return -ENOTCONN;
 	/* Scan all flows if the vport was not watched, or is offered again after a restart. */
-	if (port->watch != WATCH_ON || sync_port_role(d->cluster.sync, id, NULL) != PORT_ACTIVE)
-		port->scan_wanted = true;
-	port->pause = PAUSE_WANTED;
-	port->compared = false;
-	begin_pause(d, port);
+	if (vport->watch != WATCH_ON || sync_vport_role(d->cluster.sync, id, NULL) != VPORT_ACTIVE)
+		vport->scan_wanted = true;
+	vport->pause = PAUSE_WANTED;
+	vport->compared = false;
+	begin_pause(d, vport);
 	return -EINPROGRESS;
 }
 
@@ -414,57 +415,58 @@ int datapath_pause(void *data, struct uuid id)
 static void on_activated(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d;
-	struct datapath_port *port = answered(data, &d);
+	struct datapath_vport *vport = answered(data, &d);
 
-	if (!port)
+	if (!vport)
 		return;
-	port->activate_asked = false;
-	note_answer(d, port, RETRY_ACTIVATE, status, packet);
+	vport->activate_asked = false;
+	note_answer(d, vport, RETRY_ACTIVATE, status, packet);
 	if (status < 0)
 		return;
-	port->was_in_force = port->epoch;
-	port->epoch = 0;
-	port->held = port->arriving = false;
+	vport->was_in_force = vport->epoch;
+	vport->epoch = 0;
+	vport->held = vport->arriving = false;
 	if (d->cluster.sync)
-		sync_port_activated(d->cluster.sync, d->loop.now_ms, port->id, port->was_in_force);
+		sync_vport_activated(d->cluster.sync, d->loop.now_ms, vport->id,
+				     vport->was_in_force);
 }
 
-static void follow_activate(struct syncd *d, struct datapath_port *port)
+static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 {
-	bool followed = sync_port_followed(d->cluster.sync, port->id);
+	bool followed = sync_vport_followed(d->cluster.sync, vport->id);
 
-	if (!port->epoch || port->activate_asked || !dfwd_connected(d) || !port->here ||
-	    !request_is_due(d, port, RETRY_ACTIVATE))
+	if (!vport->epoch || vport->activate_asked || !dfwd_connected(d) || !vport->here ||
+	    !request_is_due(d, vport, RETRY_ACTIVATE))
 		return;
 	/* A held vport is already watched. A followed one must be, before its flows change. */
-	if (followed && port->watch == WATCH_OFF)
-		follow_watch(d, port);
-	port->activate_asked = ask_about_port(d, port,
-					      json_pack("{s:s, s:I}", "request", "port-activate",
-							"epoch", (json_int_t)port->epoch),
-					      on_activated) == 0;
+	if (followed && vport->watch == WATCH_OFF)
+		follow_watch(d, vport);
+	vport->activate_asked = ask_about_vport(d, vport,
+						json_pack("{s:s, s:I}", "request", "port-activate",
+							  "epoch", (json_int_t)vport->epoch),
+						on_activated) == 0;
 }
 
 int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 {
 	struct syncd *d = data;
-	struct datapath_port *port = get(d, id);
+	struct datapath_vport *vport = get(d, id);
 
-	if (!port) {
+	if (!vport) {
 		return fail(-ENOMEM, "no memory to bring a vport into force: it denies everything");
 	}
-	port->pause = PAUSE_NONE;
-	port->release_wanted = false;
-	port->prepare = PREPARE_NONE;
-	port->left_over_ms = 0;
-	port->epoch = epoch;
+	vport->pause = PAUSE_NONE;
+	vport->release_wanted = false;
+	vport->prepare = PREPARE_NONE;
+	vport->left_over_ms = 0;
+	vport->epoch = epoch;
 	datapath_flush(d);
 	/* Compare the core's flows with the kernel's once, after a moved VM has settled. */
-	port->scan_wanted = true;
-	port->scan_ms = d->loop.now_ms + SETTLE_MS;
-	follow_activate(d, port);
-	if (port->held)
-		log_notice("vport %s: active here, epoch %llu%s", name_of_port(d, id),
+	vport->scan_wanted = true;
+	vport->scan_ms = d->loop.now_ms + SETTLE_MS;
+	follow_activate(d, vport);
+	if (vport->held)
+		log_notice("vport %s: active here, epoch %llu%s", name_of_vport(d, id),
 			   (unsigned long long)epoch,
 			   resync ? "; its flows may anchor their windows again" : "");
 	return -EINPROGRESS;
@@ -473,18 +475,18 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 static void on_released(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d;
-	struct datapath_port *port = answered(data, &d);
+	struct datapath_vport *vport = answered(data, &d);
 
-	if (!port)
+	if (!vport)
 		return;
-	port->release_asked = false;
+	vport->release_asked = false;
 	if (status == -ECONNRESET)
 		return;
-	port->release_wanted = false;
+	vport->release_wanted = false;
 	if (status < 0 && status != -ENOENT)
-		tell_failure(d, port, "remove it", status, packet);
+		tell_failure(d, vport, "remove it", status, packet);
 	else
-		port->here = false; /* dfwd's new list follows this answer */
+		vport->here = false; /* dfwd's new list follows this answer */
 }
 
 /* If another host owns the vport now, the request names that host, so that the vport stays in its
@@ -495,34 +497,34 @@ static json_t *release_request(const struct syncd *d, struct uuid id)
 	char name[WIRE_TEXT_LEN];
 	struct sync_vport vport;
 
-	if (!sync || sync_port_find(sync, id, &vport) < 0 || vport.host == d->cluster.host)
+	if (!sync || sync_vport_find(sync, id, &vport) < 0 || vport.host == d->cluster.host)
 		return json_pack("{s:s}", "request", "port-release");
 	return json_pack("{s:s, s:s}", "request", "port-release", "host",
 			 cluster_host_name(d, vport.host, name));
 }
 
-static void follow_release(struct syncd *d, struct datapath_port *port)
+static void follow_release(struct syncd *d, struct datapath_vport *vport)
 {
-	if (port->release_wanted && !port->release_asked && dfwd_connected(d))
-		port->release_asked =
-			ask_about_port(d, port, release_request(d, port->id), on_released) == 0;
+	if (vport->release_wanted && !vport->release_asked && dfwd_connected(d))
+		vport->release_asked =
+			ask_about_vport(d, vport, release_request(d, vport->id), on_released) == 0;
 }
 
 void datapath_release(void *data, struct uuid id)
 {
 	struct syncd *d = data;
-	struct datapath_port *port = get(d, id);
+	struct datapath_vport *vport = get(d, id);
 
-	if (!port)
+	if (!vport)
 		return;
 	/* dfwd works in order, so it finishes a pending prepare before it removes the vport. */
-	port->release_wanted = port->here || port->prepare != PREPARE_NONE;
-	port->pause = PAUSE_NONE;
-	port->epoch = 0;
-	port->prepare = PREPARE_NONE;
-	port->left_over_ms = 0;
-	collect_forget(port);
-	follow_release(d, port);
+	vport->release_wanted = vport->here || vport->prepare != PREPARE_NONE;
+	vport->pause = PAUSE_NONE;
+	vport->epoch = 0;
+	vport->prepare = PREPARE_NONE;
+	vport->left_over_ms = 0;
+	collect_forget(vport);
+	follow_release(d, vport);
 }
 
 /* ---- Preparing ------------------------------------------------------------------------------- */
@@ -530,117 +532,117 @@ void datapath_release(void *data, struct uuid id)
 static void on_prepared(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d;
-	struct datapath_port *port = answered(data, &d);
+	struct datapath_vport *vport = answered(data, &d);
 
-	if (!port || port->prepare != PREPARE_ASKED)
+	if (!vport || vport->prepare != PREPARE_ASKED)
 		return;
 	if (status < 0)
-		tell_failure(d, port, "prepare it", status, packet);
+		tell_failure(d, vport, "prepare it", status, packet);
 	else
-		take_slot(d, port, json_number(packet->json, "slot"));
-	port->prepare = PREPARE_DONE;
-	port->prepared = status;
-	port->prepared_ms = d->loop.now_ms;
+		take_slot(d, vport, json_number(packet->json, "slot"));
+	vport->prepare = PREPARE_DONE;
+	vport->prepared = status;
+	vport->prepared_ms = d->loop.now_ms;
 }
 
-static int ask_prepare(struct syncd *d, struct datapath_port *port, struct slice description,
+static int ask_prepare(struct syncd *d, struct datapath_vport *vport, struct slice description,
 		       uint64_t flows)
 {
-	json_t *vport = NULL;
-	int r = vport_to_json(port->id, 1, description, &vport);
+	json_t *spec = NULL;
+	int r = vport_to_json(vport->id, 1, description, &spec);
 
 	if (r == 0)
-		r = ask_about_port(d, port,
-				   json_pack("{s:s, s:I, s:o}", "request", "port-prepare", "flows",
-					     (json_int_t)flows, "vport", vport),
-				   on_prepared);
+		r = ask_about_vport(d, vport,
+				    json_pack("{s:s, s:I, s:o}", "request", "port-prepare", "flows",
+					      (json_int_t)flows, "vport", spec),
+				    on_prepared);
 	if (r < 0)
 		return fail_errno(r, "cannot ask dfwd to prepare a vport");
-	port->prepare = PREPARE_ASKED;
-	port->full = port->refused = port->failed = 0;
+	vport->prepare = PREPARE_ASKED;
+	vport->full = vport->refused = vport->failed = 0;
 	return -EINPROGRESS;
 }
 
 int datapath_prepare(void *data, struct uuid id, struct slice description, uint64_t flows)
 {
 	struct syncd *d = data;
-	struct datapath_port *port = get(d, id);
+	struct datapath_vport *vport = get(d, id);
 
-	if (!port)
+	if (!vport)
 		return -ENOMEM;
 	/* The vport is new to the cluster, but not to dfwd, which holds it if it was just added. */
-	if (port->here && !port->release_wanted && port->prepare == PREPARE_NONE &&
-	    (!port->arriving || d->datapath.adding)) {
-		port->full = port->refused = port->failed = 0;
+	if (vport->here && !vport->release_wanted && vport->prepare == PREPARE_NONE &&
+	    (!vport->arriving || d->datapath.adding)) {
+		vport->full = vport->refused = vport->failed = 0;
 		/* Hold it until its owner is known. After a reboot it starts out in force. */
-		if (port->asks || !port->held)
-			ask_about_port(d, port,
-				       json_pack("{s:s, s:b}", "request", "port-hold", "pull", 1),
-				       ignore_answer);
+		if (vport->asks || !vport->held)
+			ask_about_vport(d, vport,
+					json_pack("{s:s, s:b}", "request", "port-hold", "pull", 1),
+					ignore_answer);
 		return 0;
 	}
-	switch (port->prepare) {
+	switch (vport->prepare) {
 	case PREPARE_NONE:
-		return ask_prepare(d, port, description, flows);
+		return ask_prepare(d, vport, description, flows);
 	case PREPARE_ASKED:
 		return -EINPROGRESS;
 	}
-	port->prepare = PREPARE_NONE;
-	port->left_over_ms = 0;
-	port->here |= port->prepared == 0;
-	return port->prepared;
+	vport->prepare = PREPARE_NONE;
+	vport->left_over_ms = 0;
+	vport->here |= vport->prepared == 0;
+	return vport->prepared;
 }
 
 /* Removes a prepared vport whose source has given up. */
-static void follow_prepare(struct syncd *d, struct datapath_port *port)
+static void follow_prepare(struct syncd *d, struct datapath_vport *vport)
 {
-	enum port_role role = sync_port_role(d->cluster.sync, port->id, NULL);
+	enum vport_role role = sync_vport_role(d->cluster.sync, vport->id, NULL);
 	int64_t now = d->loop.now_ms;
 
-	if (port->prepare == PREPARE_DONE && now >= port->prepared_ms + PREPARED_MS) {
-		bool made = port->prepared == 0;
+	if (vport->prepare == PREPARE_DONE && now >= vport->prepared_ms + PREPARED_MS) {
+		bool made = vport->prepared == 0;
 
-		port->prepare = PREPARE_NONE;
-		port->release_wanted |= made && role != PORT_ACTIVE && role != PORT_HANDOVER;
+		vport->prepare = PREPARE_NONE;
+		vport->release_wanted |= made && role != VPORT_ACTIVE && role != VPORT_HANDOVER;
 	}
-	if (port->left_over_ms && now >= port->left_over_ms) {
+	if (vport->left_over_ms && now >= vport->left_over_ms) {
 		log_notice("vport %s: removed; it belongs to a move that was abandoned before this "
 			   "dfwsyncd started",
-			   name_of_port(d, port->id));
-		port->left_over_ms = 0;
-		port->release_wanted = true;
+			   name_of_vport(d, vport->id));
+		vport->left_over_ms = 0;
+		vport->release_wanted = true;
 	}
 }
 
 /* Lets the VM's packets pass before the source has seen the VM go (V11). With libvirt that takes
  * longer than the rest of the move. */
-static void follow_copy(struct syncd *d, struct datapath_port *port)
+static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 {
 	struct sync_move move = {};
 
-	if (port->copied || !port->held || !port->arriving || !dfwd_connected(d) ||
-	    sync_move_status(d->cluster.sync, port->id, &move) < 0 || !move.copied)
+	if (vport->copied || !vport->held || !vport->arriving || !dfwd_connected(d) ||
+	    sync_move_status(d->cluster.sync, vport->id, &move) < 0 || !move.copied)
 		return;
 	datapath_flush(d);
-	port->copied = ask_about_port(d, port, json_pack("{s:s}", "request", "port-copied"),
-				      ignore_answer) == 0;
+	vport->copied = ask_about_vport(d, vport, json_pack("{s:s}", "request", "port-copied"),
+					ignore_answer) == 0;
 }
 
 /* Must the vport stay out of the core for now? If a move created it, only traffic shows that its VM
  * runs here. */
-static bool keeps_off(struct syncd *d, struct datapath_port *port, enum port_role role)
+static bool keeps_off(struct syncd *d, struct datapath_vport *vport, enum vport_role role)
 {
-	if (!port->held || port->seen || port->asks)
+	if (!vport->held || vport->seen || vport->asks)
 		return false;
-	if (!port->arriving) {
+	if (!vport->arriving) {
 		/* It was given to another host while dfwd was away. */
-		if (role == PORT_RELEASED)
-			datapath_release(d, port->id);
-		return role == PORT_RELEASED;
+		if (role == VPORT_RELEASED)
+			datapath_release(d, vport->id);
+		return role == VPORT_RELEASED;
 	}
 	/* A PREPARE is under way, or was before this start. The source will ask again. */
-	if (port->prepare == PREPARE_NONE && !port->left_over_ms)
-		port->left_over_ms = d->loop.now_ms + LEFT_OVER_MS;
+	if (vport->prepare == PREPARE_NONE && !vport->left_over_ms)
+		vport->left_over_ms = d->loop.now_ms + LEFT_OVER_MS;
 	return true;
 }
 
@@ -650,31 +652,31 @@ int datapath_here(struct syncd *d, const struct local_vport *vport, bool strict)
 	int r;
 
 	d->datapath.adding = true;
-	r = sync_port_add(d->cluster.sync, vport->id, description, strict);
+	r = sync_vport_add(d->cluster.sync, vport->id, description, strict);
 	d->datapath.adding = false;
 	return r;
 }
 
-void datapath_add(struct syncd *d, const struct local_vport *vport)
+void datapath_add(struct syncd *d, const struct local_vport *local)
 {
-	enum port_role role = sync_port_role(d->cluster.sync, vport->id, NULL);
-	struct datapath_port *port = datapath_find(d, vport->id);
+	enum vport_role role = sync_vport_role(d->cluster.sync, local->id, NULL);
+	struct datapath_vport *vport = datapath_find(d, local->id);
 	int r;
 
-	if (!port)
+	if (!vport)
 		return;
-	if (role == PORT_PREPARED || role == PORT_STAGED) {
-		if (port->seen) {
-			log_info("vport %s: its VM sends", vport->name);
-			sync_move_activate(d->cluster.sync, vport->id);
+	if (role == VPORT_PREPARED || role == VPORT_STAGED) {
+		if (vport->seen) {
+			log_info("vport %s: its VM sends", local->name);
+			sync_move_activate(d->cluster.sync, local->id);
 		}
 		return;
 	}
-	if (role == PORT_PULLING || keeps_off(d, port, role))
+	if (role == VPORT_PULLING || keeps_off(d, vport, role))
 		return;
-	r = datapath_here(d, vport, false);
+	r = datapath_here(d, local, false);
 	if (r < 0)
-		log_errno(r, "vport %s: cannot announce the vport to the cluster", vport->name);
+		log_errno(r, "vport %s: cannot announce the vport to the cluster", local->name);
 }
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
@@ -693,19 +695,19 @@ static void end_flow(struct syncd *d, uint32_t slot, const struct dfw_flow_key *
 }
 
 /* Retries ending the flows that other CPUs held in the last turn. */
-static void end_unended(struct syncd *d, struct datapath_port *port)
+static void end_unended(struct syncd *d, struct datapath_vport *vport)
 {
-	size_t nr = port->unended.end - port->unended.begin;
+	size_t nr = vport->unended.end - vport->unended.begin;
 
-	if (nr == 0 || !d->datapath.open || port->slot >= DFW_MAX_PORTS)
+	if (nr == 0 || !d->datapath.open || vport->slot >= DFW_MAX_VPORTS)
 		return;
 	datapath_flush(d);
 	for (size_t i = 0; i < nr; i++) {
 		uint32_t life;
-		struct dfw_flow_key key = key_queue_first(&port->unended, &life);
+		struct dfw_flow_key key = key_queue_first(&vport->unended, &life);
 
-		key_queue_drop(&port->unended, 1);
-		end_flow(d, port->slot, &key, life);
+		key_queue_drop(&vport->unended, 1);
+		end_flow(d, vport->slot, &key, life);
 	}
 	datapath_flush(d);
 }
@@ -714,21 +716,21 @@ static void change_flow(struct syncd *d, struct uuid id, const struct flow_recor
 			int (*put)(struct flow_exchange *exchange, uint32_t slot,
 				   const struct flow_record *record, uint64_t now_ns))
 {
-	struct datapath_port *port = datapath_find(d, id);
+	struct datapath_vport *vport = datapath_find(d, id);
 	struct flow_exchange *exchange = &d->datapath.exchange;
 
-	if (!port)
+	if (!vport)
 		return;
-	if (record->version > port->version)
-		port->version = record->version;
-	if (!d->datapath.open || port->slot >= DFW_MAX_PORTS) {
-		port->failed++;
+	if (record->version > vport->version)
+		vport->version = record->version;
+	if (!d->datapath.open || vport->slot >= DFW_MAX_VPORTS) {
+		vport->failed++;
 		return;
 	}
-	if (exchange->nr == DFW_EXCHANGE_MAX || (exchange->nr && exchange->slot != port->slot))
+	if (exchange->nr == DFW_EXCHANGE_MAX || (exchange->nr && exchange->slot != vport->slot))
 		datapath_flush(d);
-	if (put(exchange, port->slot, record, (uint64_t)d->loop.now_ms * 1000000) < 0)
-		port->refused++;
+	if (put(exchange, vport->slot, record, (uint64_t)d->loop.now_ms * 1000000) < 0)
+		vport->refused++;
 }
 
 void datapath_flow_apply(void *data, struct uuid id, const struct flow_record *record)
@@ -759,32 +761,32 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 int datapath_flows_held(void *data, struct uuid id)
 {
 	struct syncd *d = data;
-	struct datapath_port *port = datapath_find(d, id);
+	struct datapath_vport *vport = datapath_find(d, id);
 
-	if (!port)
+	if (!vport)
 		return -ENOENT;
 	datapath_flush(d);
-	if (port->full || port->refused || port->failed)
+	if (vport->full || vport->refused || vport->failed)
 		log_error("vport %s: %llu flows found no room, %llu are not of this vport or "
 			  "malformed, %llu could not be written",
-			  name_of_port(d, id), (unsigned long long)port->full,
-			  (unsigned long long)port->refused, (unsigned long long)port->failed);
-	if (port->full)
+			  name_of_vport(d, id), (unsigned long long)vport->full,
+			  (unsigned long long)vport->refused, (unsigned long long)vport->failed);
+	if (vport->full)
 		return -ENOSPC;
-	if (port->refused)
+	if (vport->refused)
 		return -EPERM;
-	return port->failed ? -EIO : 0;
+	return vport->failed ? -EIO : 0;
 }
 
 uint64_t datapath_flows(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
-	const struct datapath_port *port = datapath_find(d, id);
-	struct dfw_port_state state;
+	const struct datapath_vport *vport = datapath_find(d, id);
+	struct dfw_vport_state state;
 	const uint32_t zero = 0;
 
-	if (!port || port->state_map < 0 ||
-	    bpf_map_lookup_elem(port->state_map, &zero, &state) < 0 || state.flows < 0)
+	if (!vport || vport->state_map < 0 ||
+	    bpf_map_lookup_elem(vport->state_map, &zero, &state) < 0 || state.flows < 0)
 		return 0;
 	return (uint64_t)state.flows;
 }
@@ -792,41 +794,41 @@ uint64_t datapath_flows(void *data, struct uuid id)
 bool datapath_late(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
-	const struct datapath_port *port = datapath_find(d, id);
+	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return !port || !port->attached || port->late;
+	return !vport || !vport->attached || vport->late;
 }
 
 bool datapath_stranded(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
-	const struct datapath_port *port = datapath_find(d, id);
+	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return port && port->held && port->attached && port->late;
+	return vport && vport->held && vport->attached && vport->late;
 }
 
 uint64_t datapath_epoch(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
-	const struct datapath_port *port = datapath_find(d, id);
+	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return port && port->here ? port->was_in_force : 0;
+	return vport && vport->here ? vport->was_in_force : 0;
 }
 
 bool datapath_in_force(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
-	const struct datapath_port *port = datapath_find(d, id);
+	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return port && port->here && !port->held;
+	return vport && vport->here && !vport->held;
 }
 
 bool datapath_gone(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
-	const struct datapath_port *port = datapath_find(d, id);
+	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return !port || !port->here || !port->attached;
+	return !vport || !vport->here || !vport->attached;
 }
 
 /* ---- dfwd's notices -------------------------------------------------------------------------- */
@@ -887,69 +889,69 @@ void datapath_on_hello(struct syncd *d, const struct link_packet *packet)
 		close_kernel(d);
 	}
 	d->datapath.member_told = false;
-	for (size_t i = 0; i < d->datapath.nr_ports; i++) {
-		struct datapath_port *port = d->datapath.ports[i];
+	for (size_t i = 0; i < d->datapath.nr_vports; i++) {
+		struct datapath_vport *vport = d->datapath.vports[i];
 
-		close_maps(port);
-		memset(port->retries, 0, sizeof(port->retries));
+		close_maps(vport);
+		memset(vport->retries, 0, sizeof(vport->retries));
 	}
 }
 
 void datapath_on_link_lost(struct syncd *d)
 {
-	for (size_t i = 0; i < d->datapath.nr_ports; i++) {
-		d->datapath.ports[i]->watch = WATCH_OFF;
-		d->datapath.ports[i]->copied = false;
+	for (size_t i = 0; i < d->datapath.nr_vports; i++) {
+		d->datapath.vports[i]->watch = WATCH_OFF;
+		d->datapath.vports[i]->copied = false;
 	}
 	d->datapath.member_told = false;
 }
 
 /* Resets a vport whose maps were replaced, or that was created again with the same id. */
-static void begin_anew(struct datapath_port *port)
+static void begin_anew(struct datapath_vport *vport)
 {
-	collect_forget(port);
-	close_maps(port);
-	port->watch = WATCH_OFF;
-	port->copied = false;
+	collect_forget(vport);
+	close_maps(vport);
+	vport->watch = WATCH_OFF;
+	vport->copied = false;
 }
 
-static void on_vport(struct syncd *d, const struct local_vport *vport)
+static void on_vport(struct syncd *d, const struct local_vport *local)
 {
-	struct datapath_port *port = get(d, vport->id);
-	uint32_t maps = (uint32_t)json_number(vport->json, "maps");
+	struct datapath_vport *vport = get(d, local->id);
+	uint32_t maps = (uint32_t)json_number(local->json, "maps");
 
-	if (!port)
+	if (!vport)
 		return;
-	port->here = true;
-	port->attached = json_is_true(json_object_get(vport->json, "attached"));
-	port->held = json_is_true(json_object_get(vport->json, "held"));
-	port->seen = vport->seen;
-	port->late = json_is_true(json_object_get(vport->json, "late"));
-	port->asks = json_is_true(json_object_get(vport->json, "asks"));
-	port->arriving = json_is_true(json_object_get(vport->json, "arriving"));
-	port->was_in_force = (uint64_t)json_number(vport->json, "epoch");
-	if (port->maps != maps)
-		begin_anew(port);
-	port->maps = maps;
-	take_slot(d, port, json_number(vport->json, "slot"));
+	vport->here = true;
+	vport->attached = json_is_true(json_object_get(local->json, "attached"));
+	vport->held = json_is_true(json_object_get(local->json, "held"));
+	vport->seen = local->seen;
+	vport->late = json_is_true(json_object_get(local->json, "late"));
+	vport->asks = json_is_true(json_object_get(local->json, "asks"));
+	vport->arriving = json_is_true(json_object_get(local->json, "arriving"));
+	vport->was_in_force = (uint64_t)json_number(local->json, "epoch");
+	if (vport->maps != maps)
+		begin_anew(vport);
+	vport->maps = maps;
+	take_slot(d, vport, json_number(local->json, "slot"));
 }
 
 void datapath_on_vports(struct syncd *d)
 {
 	struct datapath *datapath = &d->datapath;
 
-	for (size_t i = 0; i < datapath->nr_ports; i++)
-		datapath->ports[i]->here = false;
+	for (size_t i = 0; i < datapath->nr_vports; i++)
+		datapath->vports[i]->here = false;
 	for (size_t i = 0; i < d->vports.nr; i++)
 		on_vport(d, &d->vports.list[i]);
-	for (size_t i = datapath->nr_ports; i > 0; i--) {
-		struct datapath_port *port = datapath->ports[i - 1];
+	for (size_t i = datapath->nr_vports; i > 0; i--) {
+		struct datapath_vport *vport = datapath->vports[i - 1];
 
-		if (port->here)
+		if (vport->here)
 			continue;
-		begin_anew(port);
-		if (port->prepare == PREPARE_NONE && port->pause == PAUSE_NONE)
-			forget_port(d, port);
+		begin_anew(vport);
+		if (vport->prepare == PREPARE_NONE && vport->pause == PAUSE_NONE)
+			forget_vport(d, vport);
 	}
 }
 
@@ -982,48 +984,49 @@ static void read_ring(struct syncd *d)
 }
 
 /* Takes the vport back if its VM runs here and the offer may never have left (V1a). */
-static void follow_doubt(struct syncd *d, const struct datapath_port *port)
+static void follow_doubt(struct syncd *d, const struct datapath_vport *vport)
 {
 	struct sync_move move;
 
-	if (port->held && port->seen && sync_move_status(d->cluster.sync, port->id, &move) == 0 &&
-	    move.doubtful && sync_move_rollback(d->cluster.sync, port->id) == 0)
+	if (vport->held && vport->seen &&
+	    sync_move_status(d->cluster.sync, vport->id, &move) == 0 && move.doubtful &&
+	    sync_move_rollback(d->cluster.sync, vport->id) == 0)
 		log_notice("vport %s: its VM is sending on this host, so this host takes the vport "
 			   "back",
-			   name_of_port(d, port->id));
+			   name_of_vport(d, vport->id));
 }
 
 /* Takes an offered vport back if its VM has been started here again. */
-static void follow_return(struct syncd *d, struct datapath_port *port)
+static void follow_return(struct syncd *d, struct datapath_vport *vport)
 {
-	bool offered = sync_port_role(d->cluster.sync, port->id, NULL) == PORT_HANDOVER;
+	bool offered = sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER;
 
-	if (offered && port->went && port->attached &&
-	    sync_move_rollback(d->cluster.sync, port->id) == 0)
+	if (offered && vport->went && vport->attached &&
+	    sync_move_rollback(d->cluster.sync, vport->id) == 0)
 		log_notice("vport %s: its VM was restarted on this host, so this host takes the "
 			   "vport back",
-			   name_of_port(d, port->id));
-	port->went = offered && !port->attached;
+			   name_of_vport(d, vport->id));
+	vport->went = offered && !vport->attached;
 }
 
-static void port_turn(struct syncd *d, struct datapath_port *port)
+static void vport_turn(struct syncd *d, struct datapath_vport *vport)
 {
-	follow_return(d, port);
-	follow_doubt(d, port);
-	follow_prepare(d, port);
-	follow_release(d, port);
-	follow_watch(d, port);
-	follow_copy(d, port);
-	follow_activate(d, port);
-	end_unended(d, port);
-	if (port->flows_map >= 0 &&
-	    ((port->pause == PAUSE_QUIET && (port->scan_wanted || port->scanning)) ||
-	     (port->watch == WATCH_ON && collect_scans(d, port))))
-		collect_scan(d, port);
-	collect_due(d, port, false);
-	follow_pause(d, port);
-	if (port->watch == WATCH_ON || port->pause == PAUSE_QUIET)
-		loop_wake(&d->loop, collect_next(d, port));
+	follow_return(d, vport);
+	follow_doubt(d, vport);
+	follow_prepare(d, vport);
+	follow_release(d, vport);
+	follow_watch(d, vport);
+	follow_copy(d, vport);
+	follow_activate(d, vport);
+	end_unended(d, vport);
+	if (vport->flows_map >= 0 &&
+	    ((vport->pause == PAUSE_QUIET && (vport->scan_wanted || vport->scanning)) ||
+	     (vport->watch == WATCH_ON && collect_scans(d, vport))))
+		collect_scan(d, vport);
+	collect_due(d, vport, false);
+	follow_pause(d, vport);
+	if (vport->watch == WATCH_ON || vport->pause == PAUSE_QUIET)
+		loop_wake(&d->loop, collect_next(d, vport));
 }
 
 void datapath_turn(struct syncd *d)
@@ -1033,8 +1036,8 @@ void datapath_turn(struct syncd *d)
 		return;
 	read_ring(d);
 	collect_graves(d);
-	for (size_t i = 0; i < d->datapath.nr_ports; i++)
-		port_turn(d, d->datapath.ports[i]);
+	for (size_t i = 0; i < d->datapath.nr_vports; i++)
+		vport_turn(d, d->datapath.vports[i]);
 	datapath_flush(d);
 }
 
@@ -1052,22 +1055,22 @@ void datapath_start(struct syncd *d)
 
 void datapath_stop(struct syncd *d)
 {
-	for (size_t i = 0; i < d->datapath.nr_ports; i++) {
-		struct datapath_port *port = d->datapath.ports[i];
+	for (size_t i = 0; i < d->datapath.nr_vports; i++) {
+		struct datapath_vport *vport = d->datapath.vports[i];
 
-		collect_forget(port);
-		port->pause = PAUSE_NONE;
-		port->prepare = PREPARE_NONE;
-		port->epoch = 0;
-		port->release_wanted = false;
-		port->left_over_ms = 0;
+		collect_forget(vport);
+		vport->pause = PAUSE_NONE;
+		vport->prepare = PREPARE_NONE;
+		vport->epoch = 0;
+		vport->release_wanted = false;
+		vport->left_over_ms = 0;
 	}
 }
 
 void datapath_close(struct syncd *d)
 {
-	while (d->datapath.nr_ports)
-		forget_port(d, d->datapath.ports[0]);
-	free(d->datapath.ports);
+	while (d->datapath.nr_vports)
+		forget_vport(d, d->datapath.vports[0]);
+	free(d->datapath.vports);
 	close_kernel(d);
 }

@@ -56,9 +56,9 @@ struct retry {
 };
 
 /* A vport of this host, or one that is about to arrive. */
-struct datapath_port {
+struct datapath_vport {
 	struct uuid id;
-	uint32_t slot; /* DFW_MAX_PORTS: not known */
+	uint32_t slot; /* DFW_MAX_VPORTS: not known */
 	uint32_t maps; /* dfwd changes this number when it replaces the maps */
 	bool here;     /* dfwd has reported it */
 	bool attached;
@@ -106,9 +106,9 @@ struct datapath_port {
 };
 
 struct datapath {
-	struct datapath_port **ports; /* by id */
-	size_t nr_ports;
-	struct datapath_port *by_slot[DFW_MAX_PORTS];
+	struct datapath_vport **vports; /* by id */
+	size_t nr_vports;
+	struct datapath_vport *by_slot[DFW_MAX_VPORTS];
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
 	struct change_ring ring;
@@ -147,7 +147,7 @@ void datapath_add(struct syncd *d, const struct local_vport *vport);
 /* Tells the core that the VM runs here, without checking. */
 int datapath_here(struct syncd *d, const struct local_vport *vport, bool strict);
 
-struct datapath_port *datapath_find(const struct syncd *d, struct uuid id);
+struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id);
 
 /* ---- collect.c: from the kernel to the core -------------------------------------------------- */
 
@@ -163,37 +163,37 @@ struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *lif
 /* Takes the first keys out. */
 void key_queue_drop(struct key_queue *queue, size_t nr);
 /* Collects the changed flows that are due, or with `all` every queued one. */
-void collect_due(struct syncd *d, struct datapath_port *port, bool all);
+void collect_due(struct syncd *d, struct datapath_vport *vport, bool all);
 /* Is a scan under way, or due? */
-bool collect_scans(const struct syncd *d, const struct datapath_port *port);
+bool collect_scans(const struct syncd *d, const struct datapath_vport *vport);
 /* Runs the next part of the vport's scan. */
-void collect_scan(struct syncd *d, struct datapath_port *port);
+void collect_scan(struct syncd *d, struct datapath_vport *vport);
 /* Reports the half-open flows of a quiet vport. */
-int collect_half_open(struct syncd *d, struct datapath_port *port);
-static inline size_t collect_queued(const struct datapath_port *port)
+int collect_half_open(struct syncd *d, struct datapath_vport *vport);
+static inline size_t collect_queued(const struct datapath_vport *vport)
 {
-	return port->urgent.end - port->urgent.begin + port->touched.end - port->touched.begin +
-	       port->unended.end - port->unended.begin;
+	return vport->urgent.end - vport->urgent.begin + vport->touched.end - vport->touched.begin +
+	       vport->unended.end - vport->unended.begin;
 }
-void collect_forget(struct datapath_port *port); /* empties the queues, ends the scan */
+void collect_forget(struct datapath_vport *vport); /* empties the queues, ends the scan */
 /* When the next keys are due. */
-int64_t collect_next(const struct syncd *d, const struct datapath_port *port);
+int64_t collect_next(const struct syncd *d, const struct datapath_vport *vport);
 
 /* ---- The core's callbacks, see <sync/env.h>; `data` is the daemon ---------------------------- */
 
-int datapath_prepare(void *data, struct uuid port, struct slice description, uint64_t flows);
-int datapath_pause(void *data, struct uuid port);
-int datapath_activate(void *data, struct uuid port, uint64_t epoch, bool resync);
-void datapath_release(void *data, struct uuid port);
-uint64_t datapath_flows(void *data, struct uuid port);
-bool datapath_late(void *data, struct uuid port);
-bool datapath_stranded(void *data, struct uuid port);
-uint64_t datapath_epoch(void *data, struct uuid port);
-bool datapath_in_force(void *data, struct uuid port);
-bool datapath_gone(void *data, struct uuid port);
-void datapath_flow_apply(void *data, struct uuid port, const struct flow_record *record);
-void datapath_flow_share(void *data, struct uuid port, const struct flow_record *record,
+int datapath_prepare(void *data, struct uuid vport, struct slice description, uint64_t flows);
+int datapath_pause(void *data, struct uuid vport);
+int datapath_activate(void *data, struct uuid vport, uint64_t epoch, bool resync);
+void datapath_release(void *data, struct uuid vport);
+uint64_t datapath_flows(void *data, struct uuid vport);
+bool datapath_late(void *data, struct uuid vport);
+bool datapath_stranded(void *data, struct uuid vport);
+uint64_t datapath_epoch(void *data, struct uuid vport);
+bool datapath_in_force(void *data, struct uuid vport);
+bool datapath_gone(void *data, struct uuid vport);
+void datapath_flow_apply(void *data, struct uuid vport, const struct flow_record *record);
+void datapath_flow_share(void *data, struct uuid vport, const struct flow_record *record,
 			 enum share_how how);
-int datapath_flows_held(void *data, struct uuid port);
+int datapath_flows_held(void *data, struct uuid vport);
 
 #endif

@@ -140,7 +140,7 @@ static void collect_record(void *data, const struct ledger *record)
 {
 	struct disk *disk = data;
 
-	ledger_drop(&disk->ledger, record->port);
+	ledger_drop(&disk->ledger, record->vport);
 }
 
 void disk_forget(struct disk *disk)

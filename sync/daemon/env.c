@@ -52,10 +52,10 @@ static void env_member_changed(void *data, const struct member_record *member)
 	remote_changed(d);
 }
 
-static void env_vport_changed(void *data, uint32_t host, struct uuid port)
+static void env_vport_changed(void *data, uint32_t host, struct uuid vport)
 {
 	(void)host;
-	(void)port;
+	(void)vport;
 	remote_changed(data);
 }
 
@@ -69,10 +69,10 @@ static int env_ledger_write(void *data, const struct ledger *record)
 	return r < 0 ? fail_errno(r, "cannot write the ledger") : 0;
 }
 
-static void env_ledger_drop(void *data, struct uuid port)
+static void env_ledger_drop(void *data, struct uuid vport)
 {
 	struct syncd *d = data;
-	int r = ledger_drop(&d->disk.ledger, port);
+	int r = ledger_drop(&d->disk.ledger, vport);
 
 	if (r < 0)
 		log_errno(r, "cannot write the ledger");
@@ -111,9 +111,9 @@ static int env_policy_flip(void *data, uint32_t generation)
 	return generations_flip(data, generation);
 }
 
-static void env_move_event(void *data, struct uuid port, enum move_result result)
+static void env_move_event(void *data, struct uuid vport, enum move_result result)
 {
-	moves_on_event(data, port, result);
+	moves_on_event(data, vport, result);
 }
 
 const struct sync_env cluster_env = {
@@ -136,16 +136,16 @@ const struct sync_env cluster_env = {
 	.policy_flip = env_policy_flip,
 	.policy_commit = shared_store_commit,
 	.object_want = shared_store_want,
-	.port_prepare = datapath_prepare,
-	.port_pause = datapath_pause,
-	.port_activate = datapath_activate,
-	.port_release = datapath_release,
-	.port_flows = datapath_flows,
-	.port_late = datapath_late,
-	.port_stranded = datapath_stranded,
-	.port_epoch = datapath_epoch,
-	.port_in_force = datapath_in_force,
-	.port_gone = datapath_gone,
+	.vport_prepare = datapath_prepare,
+	.vport_pause = datapath_pause,
+	.vport_activate = datapath_activate,
+	.vport_release = datapath_release,
+	.vport_flows = datapath_flows,
+	.vport_late = datapath_late,
+	.vport_stranded = datapath_stranded,
+	.vport_epoch = datapath_epoch,
+	.vport_in_force = datapath_in_force,
+	.vport_gone = datapath_gone,
 	.flow_apply = datapath_flow_apply,
 	.flow_share = datapath_flow_share,
 	.flows_held = datapath_flows_held,

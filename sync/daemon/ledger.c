@@ -20,18 +20,18 @@
 struct ledger_record {
 	uint64_t magic;
 	uint64_t sequence; /* the higher one of a pair is current */
-	struct uuid port;
+	struct uuid vport;
 	uint64_t epoch;
 	uint64_t move;
 	uint32_t peer;
-	uint32_t role; /* PORT_NONE: the vport has gone */
+	uint32_t role; /* VPORT_NONE: the vport has gone */
 	uint8_t zero[56];
 	uint8_t checksum[16];
 };
 _Static_assert(sizeof(struct ledger_record) == 128, "a record is part of one sector");
 
 struct ledger_place {
-	struct ledger_record record; /* role PORT_NONE: the pair is free */
+	struct ledger_record record; /* role VPORT_NONE: the pair is free */
 	uint8_t next;		     /* which of the two is to be written */
 };
 
@@ -132,11 +132,11 @@ void ledger_close(struct ledger_file *file)
 	*file = (struct ledger_file){.fd = -1};
 }
 
-static struct ledger_place *find_record(const struct ledger_file *file, struct uuid port)
+static struct ledger_place *find_record(const struct ledger_file *file, struct uuid vport)
 {
 	for (size_t i = 0; i < file->nr; i++)
-		if (file->places[i].record.role != PORT_NONE &&
-		    !memcmp(&file->places[i].record.port, &port, sizeof(port)))
+		if (file->places[i].record.role != VPORT_NONE &&
+		    !memcmp(&file->places[i].record.vport, &vport, sizeof(vport)))
 			return &file->places[i];
 	return NULL;
 }
@@ -144,7 +144,7 @@ static struct ledger_place *find_record(const struct ledger_file *file, struct u
 static struct ledger_place *find_free(const struct ledger_file *file)
 {
 	for (size_t i = 0; i < file->nr; i++)
-		if (file->places[i].record.role == PORT_NONE)
+		if (file->places[i].record.role == VPORT_NONE)
 			return &file->places[i];
 	return NULL;
 }
@@ -171,7 +171,7 @@ static int store_record(struct ledger_file *file, struct ledger_place *place,
 
 int ledger_write(struct ledger_file *file, const struct ledger *record)
 {
-	struct ledger_place *place = find_record(file, record->port);
+	struct ledger_place *place = find_record(file, record->vport);
 	int r = 0;
 
 	if (!place)
@@ -183,7 +183,7 @@ int ledger_write(struct ledger_file *file, const struct ledger *record)
 	if (!place)
 		place = find_free(file);
 	return store_record(file, place,
-			    &(struct ledger_record){.port = record->port,
+			    &(struct ledger_record){.vport = record->vport,
 						    .epoch = record->epoch,
 						    .move = record->move,
 						    .peer = record->peer,
@@ -191,11 +191,12 @@ int ledger_write(struct ledger_file *file, const struct ledger *record)
 			    true);
 }
 
-int ledger_drop(struct ledger_file *file, struct uuid port)
+int ledger_drop(struct ledger_file *file, struct uuid vport)
 {
-	struct ledger_place *place = find_record(file, port);
+	struct ledger_place *place = find_record(file, vport);
 
-	return place ? store_record(file, place, &(struct ledger_record){.port = port}, false) : 0;
+	return place ? store_record(file, place, &(struct ledger_record){.vport = vport}, false)
+		     : 0;
 }
 
 void ledger_each(const struct ledger_file *file,
@@ -204,8 +205,8 @@ void ledger_each(const struct ledger_file *file,
 	for (size_t i = 0; i < file->nr; i++) {
 		const struct ledger_record *record = &file->places[i].record;
 
-		if (record->role != PORT_NONE)
-			each(data, &(struct ledger){.port = record->port,
+		if (record->role != VPORT_NONE)
+			each(data, &(struct ledger){.vport = record->vport,
 						    .epoch = record->epoch,
 						    .move = record->move,
 						    .peer = record->peer,

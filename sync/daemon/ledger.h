@@ -24,7 +24,7 @@ void ledger_close(struct ledger_file *file);
 /* Durable when it returns. */
 int ledger_write(struct ledger_file *file, const struct ledger *record);
 /* Removes the vport's record. It does not sync, since a stale record is harmless. */
-int ledger_drop(struct ledger_file *file, struct uuid port);
+int ledger_drop(struct ledger_file *file, struct uuid vport);
 /* Calls `each` for every vport's record. */
 void ledger_each(const struct ledger_file *file,
 		 void (*each)(void *data, const struct ledger *record), void *data);

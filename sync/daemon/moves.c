@@ -41,19 +41,19 @@ static const char *const phase_names[] = {
 };
 
 static const char *const role_names[] = {
-	[PORT_NONE] = "none",	      [PORT_ACTIVE] = "active",	  [PORT_HANDOVER] = "handover",
-	[PORT_RELEASED] = "released", [PORT_REPLICA] = "replica", [PORT_PREPARED] = "prepared",
-	[PORT_STAGED] = "staged",     [PORT_PULLING] = "pulling", [PORT_OFFERING] = "offering",
+	[VPORT_NONE] = "none",	       [VPORT_ACTIVE] = "active",   [VPORT_HANDOVER] = "handover",
+	[VPORT_RELEASED] = "released", [VPORT_REPLICA] = "replica", [VPORT_PREPARED] = "prepared",
+	[VPORT_STAGED] = "staged",     [VPORT_PULLING] = "pulling", [VPORT_OFFERING] = "offering",
 };
 
 /* ---- Status of replication ------------------------------------------------------------------- */
 
-static json_t *lag_json(const struct syncd *d, const struct datapath_port *port,
+static json_t *lag_json(const struct syncd *d, const struct datapath_vport *vport,
 			const struct sync_lag *lag)
 {
 	char name[WIRE_TEXT_LEN];
-	uint64_t behind = lag->changes + (port ? collect_queued(port) : 0);
-	bool scans = port && (port->scan_wanted || port->scanning);
+	uint64_t behind = lag->changes + (vport ? collect_queued(vport) : 0);
+	bool scans = vport && (vport->scan_wanted || vport->scanning);
 
 	return json_pack("{s:s, s:I, s:I, s:b, s:b, s:b}", "host",
 			 cluster_host_name(d, lag->peer, name), "changes", (json_int_t)behind, "ms",
@@ -105,25 +105,25 @@ static void add_peer(const struct syncd *d, struct uuid id, uint32_t peer, json_
 
 static json_t *move_json(const struct syncd *d, const char *name, struct uuid id)
 {
-	const struct datapath_port *port = datapath_find(d, id);
+	const struct datapath_vport *vport = datapath_find(d, id);
 	struct sync_flows flows = {};
 	struct sync_move move = {};
 	uint64_t epoch;
-	enum port_role role = sync_port_role(d->cluster.sync, id, &epoch);
+	enum vport_role role = sync_vport_role(d->cluster.sync, id, &epoch);
 	json_t *json;
 
 	sync_flows(d->cluster.sync, id, &flows);
 	sync_move_status(d->cluster.sync, id, &move);
 	json = json_pack("{s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:b, s:b, s:o}", "vport", name,
-			 "share", sync_port_share(d->cluster.sync, id), "host",
+			 "share", sync_vport_share(d->cluster.sync, id), "host",
 			 d->cluster.config.name, "role", role_names[role], "phase",
 			 phase_names[move.phase], "epoch", (json_int_t)epoch, "flows",
-			 (json_int_t)flows.count, "strict", move.strict, "held", port && port->held,
-			 "peers", peers_json(d, id));
+			 (json_int_t)flows.count, "strict", move.strict, "held",
+			 vport && vport->held, "peers", peers_json(d, id));
 	if (move.phase != PHASE_NONE && move.peer)
 		add_peer(d, id, move.peer, json);
-	if (port && port->result >= 0)
-		json_object_set_new(json, "result", json_string(result_texts[port->result]));
+	if (vport && vport->result >= 0)
+		json_object_set_new(json, "result", json_string(result_texts[vport->result]));
 	return json;
 }
 
@@ -140,7 +140,7 @@ struct move_call {
 	struct move_call *next;
 	struct control_call *call;
 	struct uuid id;
-	char name[DFW_PORT_NAME_LEN];
+	char name[DFW_VPORT_NAME_LEN];
 	enum wait_for wait;
 	uint64_t began_ns;
 	int64_t deadline_ms;
@@ -170,17 +170,17 @@ static int wait_for_move(struct syncd *d, struct control_call *call,
 
 void moves_on_event(struct syncd *d, struct uuid id, enum move_result result)
 {
-	struct datapath_port *port = datapath_find(d, id);
-	const struct local_vport *vport = vports_find(d, id);
+	struct datapath_vport *vport = datapath_find(d, id);
+	const struct local_vport *local = find_local_vport(d, id);
 
 	if (result >= MOVE_RESULTS)
 		return;
-	if (port)
-		port->result = (int8_t)result;
-	if (vport && result == MOVE_OK)
-		log_info("vport %s: its move is done", vport->name);
-	else if (vport)
-		log_notice("vport %s: its move: %s", vport->name, result_texts[result]);
+	if (vport)
+		vport->result = (int8_t)result;
+	if (local && result == MOVE_OK)
+		log_info("vport %s: its move is done", local->name);
+	else if (local)
+		log_notice("vport %s: its move: %s", local->name, result_texts[result]);
 	for (struct move_call *call = d->moves.waiting; call; call = call->next)
 		if (memcmp(&call->id, &id, sizeof(id)) == 0)
 			call->result = (int)result;
@@ -189,8 +189,8 @@ void moves_on_event(struct syncd *d, struct uuid id, enum move_result result)
 /* Has the awaited state been reached? 1: yes; 0: not yet; negative: it never will be. */
 static int arrived(struct syncd *d, const struct move_call *call)
 {
-	enum port_role role = sync_port_role(d->cluster.sync, call->id, NULL);
-	const struct datapath_port *port = datapath_find(d, call->id);
+	enum vport_role role = sync_vport_role(d->cluster.sync, call->id, NULL);
+	const struct datapath_vport *vport = datapath_find(d, call->id);
 	struct sync_move move = {};
 	bool failed = call->result > MOVE_OK;
 
@@ -201,17 +201,17 @@ static int arrived(struct syncd *d, const struct move_call *call)
 			return is_safe(d, call->id, move.peer);
 		return move.phase == PHASE_PREPARING ? 0 : -1;
 	case WAIT_HANDED_OVER:
-		if (move.phase == PHASE_HANDED_OVER || role == PORT_RELEASED)
+		if (move.phase == PHASE_HANDED_OVER || role == VPORT_RELEASED)
 			return 1;
-		return failed || role == PORT_NONE ? -1 : 0;
+		return failed || role == VPORT_NONE ? -1 : 0;
 	case WAIT_ACTIVE:
-		if (role == PORT_ACTIVE)
-			return port && !port->epoch;
-		return role == PORT_NONE || role == PORT_RELEASED ? -1 : 0;
+		if (role == VPORT_ACTIVE)
+			return vport && !vport->epoch;
+		return role == VPORT_NONE || role == VPORT_RELEASED ? -1 : 0;
 	case WAIT_BACK:
-		if (call->result == MOVE_CLAIMED || role == PORT_RELEASED || role == PORT_NONE)
+		if (call->result == MOVE_CLAIMED || role == VPORT_RELEASED || role == VPORT_NONE)
 			return -1;
-		return role == PORT_ACTIVE && move.phase == PHASE_NONE && port && !port->epoch;
+		return role == VPORT_ACTIVE && move.phase == PHASE_NONE && vport && !vport->epoch;
 	}
 	return -1;
 }
@@ -301,10 +301,10 @@ static int find_moved_vport(struct syncd *d, const json_t *arguments,
 
 static void forget_result(const struct syncd *d, struct uuid id)
 {
-	struct datapath_port *port = datapath_find(d, id);
+	struct datapath_vport *vport = datapath_find(d, id);
 
-	if (port)
-		port->result = -1;
+	if (vport)
+		vport->result = -1;
 }
 
 static int find_named_host(struct syncd *d, const json_t *arguments, uint32_t *host)
@@ -385,7 +385,7 @@ int moves_activate(struct syncd *d, struct control_call *call, const json_t *arg
 
 	if (r < 0)
 		return r;
-	if (sync_port_role(d->cluster.sync, vport->id, NULL) == PORT_HANDOVER) {
+	if (sync_vport_role(d->cluster.sync, vport->id, NULL) == VPORT_HANDOVER) {
 		return fail(-EINVAL,
 			    "vport %s was handed over from this host: `migrate rollback` brings it "
 			    "back",
@@ -450,17 +450,17 @@ bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 
 int moves_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
-	json_t *ports = json_array();
+	json_t *vports = json_array();
 	int r = cluster_ready(d);
 
 	(void)arguments;
 	for (size_t i = 0; i < d->vports.nr && r == 0; i++)
-		json_array_append_new(ports,
+		json_array_append_new(vports,
 				      move_json(d, d->vports.list[i].name, d->vports.list[i].id));
 	if (r < 0) {
-		json_decref(ports);
+		json_decref(vports);
 		return r;
 	}
-	control_done(call, json_pack("{s:o, s:o}", "vports", ports, "counters", counters_core(d)));
+	control_done(call, json_pack("{s:o, s:o}", "vports", vports, "counters", counters_core(d)));
 	return 0;
 }

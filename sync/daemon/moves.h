@@ -32,6 +32,6 @@ void moves_turn(struct syncd *d);
 void moves_stop(struct syncd *d);
 
 /* The core reports that a move has ended or stalled. */
-void moves_on_event(struct syncd *d, struct uuid port, enum move_result result);
+void moves_on_event(struct syncd *d, struct uuid vport, enum move_result result);
 
 #endif

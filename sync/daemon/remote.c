@@ -44,7 +44,7 @@ static void collect_remote(void *data, const struct sync_vport *found)
 		collection->failed = true;
 		return;
 	}
-	r = vport_to_json(found->port, found->epoch, found->description, &json);
+	r = vport_to_json(found->vport, found->epoch, found->description, &json);
 	collection->failed |= r == -ENOMEM;
 	if (r < 0)
 		return;
@@ -82,29 +82,29 @@ static int remote_by_name(const void *a, const void *b)
 
 /* Claims a name or an address for the vport. Returns NULL, or the host that already holds it.
  * Members of a share group may have the same addresses. */
-static const char *add_claim(json_t *claims, const char *what, json_t *port, bool may_share)
+static const char *add_claim(json_t *claims, const char *what, json_t *vport, bool may_share)
 {
 	const json_t *holder = json_object_get(claims, what);
-	const char *share = json_text(port, "share");
+	const char *share = json_text(vport, "share");
 
 	if (!holder)
-		json_object_set(claims, what, port);
+		json_object_set(claims, what, vport);
 	if (!holder || (may_share && share[0] && strcmp(share, json_text(holder, "share")) == 0))
 		return NULL;
 	return json_text(holder, "host");
 }
 
-static const char *claim_all(json_t *claims, json_t *port)
+static const char *claim_all(json_t *claims, json_t *vport)
 {
-	const char *holder = add_claim(claims, json_text(port, "name"), port, false);
+	const char *holder = add_claim(claims, json_text(vport, "name"), vport, false);
 	const json_t *address;
 	size_t i;
 
-	json_array_foreach (json_object_get(port, "ips"), i, address) {
+	json_array_foreach (json_object_get(vport, "ips"), i, address) {
 		const char *text = json_string_value(address), *other;
 
 		/* Several vports may be given the same prefix. */
-		other = holder || strchr(text, '/') ? NULL : add_claim(claims, text, port, true);
+		other = holder || strchr(text, '/') ? NULL : add_claim(claims, text, vport, true);
 
 		holder = other ? other : holder;
 	}
@@ -198,16 +198,16 @@ static void add_settled(void *data, const struct member_record *member)
 static json_t *others(const struct syncd *d, uint64_t *conflicts)
 {
 	_cleanup_json_ json_t *all = remote_all(d);
-	json_t *list = all ? json_array() : NULL, *port;
+	json_t *list = all ? json_array() : NULL, *vport;
 	size_t i;
 
 	*conflicts = 0;
-	json_array_foreach (all, i, port) {
-		bool conflict = json_is_string(json_object_get(port, "conflict"));
+	json_array_foreach (all, i, vport) {
+		bool conflict = json_is_string(json_object_get(vport, "conflict"));
 
 		*conflicts += conflict;
-		if (!conflict && strcmp(json_text(port, "host"), d->cluster.config.name) != 0)
-			json_array_append(list, port);
+		if (!conflict && strcmp(json_text(vport, "host"), d->cluster.config.name) != 0)
+			json_array_append(list, vport);
 	}
 	return list;
 }

@@ -23,7 +23,7 @@ const struct local_vport *vports_find_in(const struct local_vports *vports, stru
 			  : NULL;
 }
 
-const struct local_vport *vports_find(const struct syncd *d, struct uuid id)
+const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id)
 {
 	return vports_find_in(&d->vports, id);
 }

@@ -176,11 +176,11 @@ static void get_state(struct reader *value, json_t *json)
 }
 
 /* Returns the defaults for the fields that a value leaves out. */
-static json_t *empty_json(struct uuid port, uint64_t epoch)
+static json_t *empty_json(struct uuid vport, uint64_t epoch)
 {
 	char uuid[UUID_TEXT_LEN];
 	json_t *json = json_pack("{s:s, s:s, s:I}", "name", "", "uuid",
-				 uuid_format(port.bytes, uuid), "epoch", (json_int_t)epoch);
+				 uuid_format(vport.bytes, uuid), "epoch", (json_int_t)epoch);
 
 	for (size_t i = 0; i < nr_vport_fields; i++)
 		json_object_set_new(json, vport_fields[i].key,
@@ -193,9 +193,9 @@ static json_t *empty_json(struct uuid port, uint64_t epoch)
 	return json;
 }
 
-int vport_to_json(struct uuid port, uint64_t epoch, struct slice slice, json_t **json)
+int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t **json)
 {
-	_cleanup_json_ json_t *read = empty_json(port, epoch);
+	_cleanup_json_ json_t *read = empty_json(vport, epoch);
 	struct reader reader, value;
 	uint8_t number;
 	int r = read ? 0 : -ENOMEM;

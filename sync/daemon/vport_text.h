@@ -12,6 +12,6 @@
 /* -EINVAL: malformed. -EMSGSIZE: too large for the registry. */
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);
 /* Adds "uuid" and "epoch", so that dfwd can create the vport. Errors: -EBADMSG, -ENOMEM. */
-int vport_to_json(struct uuid port, uint64_t epoch, struct slice value, json_t **json);
+int vport_to_json(struct uuid vport, uint64_t epoch, struct slice value, json_t **json);
 
 #endif

@@ -11,10 +11,10 @@
 /* A vport that was released to another host stays until its fence and flows expire. */
 static void drop_vport(struct syncd *d, struct uuid id)
 {
-	enum port_role role = sync_port_role(d->cluster.sync, id, NULL);
+	enum vport_role role = sync_vport_role(d->cluster.sync, id, NULL);
 
-	if (role != PORT_NONE && role != PORT_RELEASED && role != PORT_REPLICA)
-		sync_port_remove(d->cluster.sync, id);
+	if (role != VPORT_NONE && role != VPORT_RELEASED && role != VPORT_REPLICA)
+		sync_vport_remove(d->cluster.sync, id);
 }
 
 static bool same(const struct local_vport *a, const struct local_vport *b)
@@ -25,7 +25,7 @@ static bool same(const struct local_vport *a, const struct local_vport *b)
 static void tell_differences(struct syncd *d, const struct local_vports *former)
 {
 	for (size_t i = 0; i < former->nr; i++)
-		if (!vports_find(d, former->list[i].id))
+		if (!find_local_vport(d, former->list[i].id))
 			drop_vport(d, former->list[i].id);
 	for (size_t i = 0; i < d->vports.nr; i++) {
 		const struct local_vport *old = vports_find_in(former, d->vports.list[i].id);
@@ -40,10 +40,10 @@ static void drop_missing(void *data, const struct ledger *record)
 {
 	struct syncd *d = data;
 
-	bool owned = record->role == PORT_ACTIVE || record->role == PORT_OFFERING;
+	bool owned = record->role == VPORT_ACTIVE || record->role == VPORT_OFFERING;
 
-	if (owned && !vports_find(d, record->port))
-		sync_port_remove(d->cluster.sync, record->port);
+	if (owned && !find_local_vport(d, record->vport))
+		sync_vport_remove(d->cluster.sync, record->vport);
 }
 
 void vports_start(struct syncd *d)

@@ -13,7 +13,7 @@ struct syncd;
 
 struct local_vport {
 	struct uuid id;
-	char name[DFW_PORT_NAME_LEN];
+	char name[DFW_VPORT_NAME_LEN];
 	json_t *json; /* as dfwd reported it */
 	bool seen;    /* held, and its VM sends */
 	uint8_t value[ENTRY_VALUE_MAX];
@@ -42,7 +42,7 @@ void vports_free(struct local_vports *vports);
 /* NULL: there is none. */
 const struct local_vport *vports_find_in(const struct local_vports *vports, struct uuid id);
 /* Like vports_find_in, in this host's current list. */
-const struct local_vport *vports_find(const struct syncd *d, struct uuid id);
+const struct local_vport *find_local_vport(const struct syncd *d, struct uuid id);
 const struct local_vport *vports_find_name(const struct syncd *d, const char *name);
 
 #endif

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_PORT_H
-#define DFW_PORT_H
+#ifndef DFW_VPORT_H
+#define DFW_VPORT_H
 
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
 /* Includes the NUL. A name has letters, digits, '_', '-' and ':'. */
-#define DFW_PORT_NAME_LEN  64
-#define DFW_PORT_MACS	   4
-#define DFW_PORT_ADDRESSES 32
-#define DFW_PORT_VLANS	   8
+#define DFW_VPORT_NAME_LEN  64
+#define DFW_VPORT_MACS	    4
+#define DFW_VPORT_ADDRESSES 32
+#define DFW_VPORT_VLANS	    8
 
 /* The switches of a profile. X(enumerator, name in the policy language, default, meaning when
  * on) */
@@ -77,25 +77,25 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_ROOM);
 #define DFW_DEFAULT_LEARNED_SECONDS   1800
 #define DFW_DEFAULT_RESYNC_SECONDS    30
 
-enum dfw_port_flag {
-	DFW_PORT_READY = 1 << 0,   /* a policy is realised; without it everything drops */
-	DFW_PORT_HELD = 1 << 1,	   /* another host may own the vport: all drops, but see COPIED */
-	DFW_PORT_WATCHED = 1 << 2, /* flow changes have a reader, see <dfw/change.h> */
-	DFW_PORT_SHARED = 1 << 3,  /* in a share group: its flows also pass other members */
-	DFW_PORT_EXPECTS = 1 << 4, /* a rule has a helper: flows may be expected */
+enum dfw_vport_flag {
+	DFW_VPORT_READY = 1 << 0,   /* a policy is realised; without it everything drops */
+	DFW_VPORT_HELD = 1 << 1,    /* another host may own the vport: all drops, but see COPIED */
+	DFW_VPORT_WATCHED = 1 << 2, /* flow changes have a reader, see <dfw/change.h> */
+	DFW_VPORT_SHARED = 1 << 3,  /* in a share group: its flows also pass other members */
+	DFW_VPORT_EXPECTS = 1 << 4, /* a rule has a helper: flows may be expected */
 	/* Held, with a recent copy of all the owner's flows. Packets pass once the VM sends
 	 * here. */
-	DFW_PORT_COPIED = 1 << 5,
-	DFW_PORT_NAMES = 1 << 6,     /* a rule uses host names: DNS answers are parsed */
-	DFW_PORT_CANDIDATE = 1 << 7, /* a staged policy is asked, too, see <dfw/candidate.h> */
+	DFW_VPORT_COPIED = 1 << 5,
+	DFW_VPORT_NAMES = 1 << 6,     /* a rule uses host names: DNS answers are parsed */
+	DFW_VPORT_CANDIDATE = 1 << 7, /* a staged policy is asked, too, see <dfw/candidate.h> */
 
 	/* While another build's datapath is attached behind this one (loader/kernel/former.h): */
-	DFW_PORT_JOINING = 1 << 8,     /* the other decides; this one tracks the flows */
-	DFW_PORT_LEADING = 1 << 9,     /* this one decides; the other passes marked packets */
-	DFW_PORT_LINK_LOCAL = 1 << 16, /* the VM may claim IPv6 link-local addresses (claim.h) */
-	DFW_PORT_RESERVED = 1 << 17,   /* 240.0.0.0/4 counts as ordinary addresses */
+	DFW_VPORT_JOINING = 1 << 8,	/* the other decides; this one tracks the flows */
+	DFW_VPORT_LEADING = 1 << 9,	/* this one decides; the other passes marked packets */
+	DFW_VPORT_LINK_LOCAL = 1 << 16, /* the VM may claim IPv6 link-local addresses (claim.h) */
+	DFW_VPORT_RESERVED = 1 << 17,	/* 240.0.0.0/4 counts as ordinary addresses */
 };
-#define DFW_PORT_BESIDE (DFW_PORT_JOINING | DFW_PORT_LEADING)
+#define DFW_VPORT_BESIDE (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 
 /* skb->mark of frames that dfw itself has made. The hook of a vport's device clears it. The two
  * values differ in the last bit. */
@@ -106,9 +106,9 @@ enum dfw_port_flag {
 #define DFW_NEUTRAL_IP4 0xc0000008
 
 /* The flags that are switched in place. All other flags belong to a revision. */
-#define DFW_PORT_SWITCHES                                                       \
-	(DFW_PORT_HELD | DFW_PORT_WATCHED | DFW_PORT_SHARED | DFW_PORT_COPIED | \
-	 DFW_PORT_CANDIDATE | DFW_PORT_BESIDE)
+#define DFW_VPORT_SWITCHES                                                          \
+	(DFW_VPORT_HELD | DFW_VPORT_WATCHED | DFW_VPORT_SHARED | DFW_VPORT_COPIED | \
+	 DFW_VPORT_CANDIDATE | DFW_VPORT_BESIDE)
 
 enum dfw_address_flag {
 	DFW_ADDRESS_LEARNED = 1 << 0, /* learned from traffic: another host may claim it, too */
@@ -117,7 +117,7 @@ enum dfw_address_flag {
 	DFW_ADDRESS_ONCE_USED = 1 << 1,
 };
 
-struct dfw_port_mac {
+struct dfw_vport_mac {
 	__u8 bytes[6];
 	__u8 zero[2];
 };
@@ -126,9 +126,9 @@ struct dfw_port_mac {
  * `flags`, a single word, change in place. Any other change makes a new map and swaps it into the
  * outer map, so that no packet sees half of the change. The members that packets of known flows
  * need come first, to fit in few cache lines. */
-struct dfw_port_config {
+struct dfw_vport_config {
 	__u32 slot;
-	__u32 flags;		       /* enum dfw_port_flag */
+	__u32 flags;		       /* enum dfw_vport_flag */
 	__u32 ruleset[DFW_DIRECTIONS]; /* index of the rule set of each direction */
 	/* The index of each direction's first rule in a CPU's part of `hits`. */
 	__u32 hits_base[DFW_DIRECTIONS];
@@ -136,28 +136,28 @@ struct dfw_port_config {
 	__u32 nr_addresses;
 	__u32 nr_vlans;	  /* 0: untagged frames only */
 	__u32 hits_count; /* rules of both directions, defaults included: a CPU's part of the map */
-	struct dfw_port_mac macs[DFW_PORT_MACS];
+	struct dfw_vport_mac macs[DFW_VPORT_MACS];
 	struct dfw_profile profile;
-	__u16 vlans[DFW_PORT_VLANS];
-	struct dfw_addr addresses[DFW_PORT_ADDRESSES];
+	__u16 vlans[DFW_VPORT_VLANS];
+	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 	__u64 epoch; /* counts the vport's owners, grows with each move */
 	__u8 uuid[16];
-	char name[DFW_PORT_NAME_LEN];
+	char name[DFW_VPORT_NAME_LEN];
 	/* When this datapath took over from another build's, in the unit of created_cs; 0: there
 	 * was no other. It may have missed packets of older flows. bpf/track.h allows for that
 	 * during the profile's `resync` time. */
 	__u32 led_since_cs;
 	/* Below 128: a prefix length. 128: other vports may share the address. 0: exclusive. */
-	__u8 address_bits[DFW_PORT_ADDRESSES];
-	__u8 address_flags[DFW_PORT_ADDRESSES]; /* enum dfw_address_flag */
+	__u8 address_bits[DFW_VPORT_ADDRESSES];
+	__u8 address_flags[DFW_VPORT_ADDRESSES]; /* enum dfw_address_flag */
 	__u32 room[15];
 };
-DFW_ASSERT_SIZE(struct dfw_port_config,
+DFW_ASSERT_SIZE(struct dfw_vport_config,
 		40 + 32 + sizeof(struct dfw_profile) + 16 + 512 + 8 + 16 + 64 + 128);
 
 /* The state that the datapath itself changes, by atomic operations: the only value of a vport's
  * `state` map. */
-struct dfw_port_state {
+struct dfw_vport_state {
 	__u64 bucket_new_ns; /* token bucket (GCRA, ITU-T I.371): when the next packet conforms */
 	__u64 bucket_reject_ns; /* token bucket of rejects; both use CLOCK_MONOTONIC */
 	__u64 reclaimed_ns;	/* when a full table was last searched for expired flows */
@@ -171,6 +171,6 @@ struct dfw_port_state {
 	__u64 graves_lost;	/* graves that found no room, see <dfw/grave.h> */
 	__u64 room[5];
 };
-DFW_ASSERT_SIZE(struct dfw_port_state, 128);
+DFW_ASSERT_SIZE(struct dfw_vport_state, 128);
 
 #endif

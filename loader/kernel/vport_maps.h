@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_PORT_H
-#define DFW_LOADER_PORT_H
+#ifndef DFW_LOADER_VPORT_MAPS_H
+#define DFW_LOADER_VPORT_MAPS_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <dfw/port.h>
+#include <dfw/vport.h>
 #include <dfw/ruleset.h>
 
 #include "object.h"
@@ -26,7 +26,7 @@ struct kept_address {
 };
 
 /* A vport in the kernel: a slot, and a folder of pinned maps. */
-struct port {
+struct vport {
 	struct vport_spec *spec;
 	uint32_t slot;
 	uint32_t maps;	    /* serial number; changes when the maps are replaced */
@@ -35,11 +35,11 @@ struct port {
 	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
 	bool late;	    /* its VM sent before the device was enforced; not in force since */
 	bool left_out;	 /* made by a pattern, refused by the policy: denies until the next one */
-	bool listed;	 /* see port_set_listed */
+	bool listed;	 /* see vport_set_listed */
 	bool installed;	 /* its maps are in the outer maps */
 	bool same_banks; /* both banks have the same config and rules */
 	bool sized;	 /* its maps have the sizes that its profile gives them */
-	struct dfw_port_config config;	  /* the active bank's */
+	struct dfw_vport_config config;	  /* the active bank's */
 	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
 	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: adopted. Earlier, the slot was another vport's. */
@@ -50,74 +50,75 @@ struct port {
 	bool pulled;	     /* held while the previous host is asked to give it up */
 	uint64_t refused_ns; /* when a refused address was last logged */
 	uint32_t refused_untold; /* refusals since then */
-	struct kept_address kept[DFW_PORT_ADDRESSES];
+	struct kept_address kept[DFW_VPORT_ADDRESSES];
 	bool surveys, surveyed; /* in progress, done; see loader/change/survey.h */
 };
 
-#define _cleanup_port_ _cleanup_(port_cleanup)
+#define _cleanup_vport_ _cleanup_(vport_cleanup)
 
 /* Frees the memory; the kernel's side stays. */
-void port_free(struct port *port);
-static inline void port_cleanup(struct port **port)
+void vport_free(struct vport *vport);
+static inline void vport_cleanup(struct vport **vport)
 {
-	port_free(*port);
+	vport_free(*vport);
 }
 
 /* Creates the folder and the maps of a new vport, sized by the profile, with a config that denies
  * everything. The vport is not listed yet. Takes ownership of the spec on success. Errors are
  * logged. */
-int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
-		const struct dfw_profile *profile, struct port **port);
-/* port_create() in two steps, for a caller that adds to the config in between. `prepared`: NULL,
- * or a folder from port_prepare_folder() with maps of the right sizes. The vport takes it over. */
-struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
-					const struct dfw_profile *profile);
-int port_create_with(const struct object *object, struct vport_spec **spec,
-		     const struct dfw_port_config *config, const char *prepared,
-		     struct port **port);
+int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
+		 const struct dfw_profile *profile, struct vport **vport);
+/* vport_create() in two steps, for a caller that adds to the config in between. `prepared`: NULL,
+ * or a folder from vport_prepare_folder() with maps of the right sizes. The vport takes it over. */
+struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_t slot,
+					  const struct dfw_profile *profile);
+int vport_create_with(const struct object *object, struct vport_spec **spec,
+		      const struct dfw_vport_config *config, const char *prepared,
+		      struct vport **vport);
 
 /* Makes, pins and installs the maps for a config before there is a vport. Errors are logged. */
-int port_prepare_folder(const struct object *object, const char *folder,
-			const struct dfw_port_config *config);
+int vport_prepare_folder(const struct object *object, const char *folder,
+			 const struct dfw_vport_config *config);
 /* Whether two profiles give a vport's maps the same sizes. */
-bool port_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b);
+bool vport_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b);
 
 /* Puts the maps of those vports into the outer maps that are not `installed`. Uses one batch, since
  * each update of a map of maps waits for a grace period. */
-int ports_install(const struct object *object, struct port *const *ports, size_t nr);
+int vports_install(const struct object *object, struct vport *const *vports, size_t nr);
 
 /* Adopts a vport that the kernel has; `config` is its active config. -ESTALE: its maps do not have
  * this build's shape. */
-int port_adopt(const struct object *object, struct vport_spec **spec,
-	       const struct dfw_port_config *config, struct port **port);
+int vport_adopt(const struct object *object, struct vport_spec **spec,
+		const struct dfw_vport_config *config, struct vport **vport);
 
 /* Whether the pinned vports' maps have this build's shape. Checks only one vport, since the same
  * build made them all. */
-bool ports_fit(const struct object *object);
+bool vports_fit(const struct object *object);
 
 /* While a vport is added or removed, the kernel may have it although vports.json does not. Its pin
  * folder is marked as unlisted for that time. At a start, only unlisted vports may be missing from
  * the file. */
-int port_set_listed(const struct object *object, struct port *port, bool listed);
-bool port_is_listed(const char *instance, const char *name);
+int vport_set_listed(const struct object *object, struct vport *vport, bool listed);
+bool vport_is_listed(const char *instance, const char *name);
 
 /* Removes a vport's folder and maps. The vport must be detached. */
-int port_destroy(const struct object *object, const char *name, uint32_t slot);
+int vport_destroy(const struct object *object, const char *name, uint32_t slot);
 
 /* Resizes the vport's maps as the profile says, and keeps the flows. This is safe only while the
  * vport is detached or denies everything: flows that change during the copy would be lost or
  * outdated. In any other state, it logs a notice and changes nothing. */
-int port_resize(const struct object *object, struct port *port, const struct dfw_profile *profile);
+int vport_resize(const struct object *object, struct vport *vport,
+		 const struct dfw_profile *profile);
 
 /* Pins the maps of `bank` as config and rules. */
-int port_pin_bank(const struct object *object, const struct port *port, uint32_t bank);
+int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank);
 
 /* Creates a `hits` map for hits_count rules. Returns its fd. */
-int port_make_hits(const struct object *object, const char *name, uint32_t hits_count);
-int port_make_config(const struct object *object, const struct dfw_port_config *config);
+int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count);
+int vport_make_config(const struct object *object, const struct dfw_vport_config *config);
 
 /* Opens a map of the vport by its pin's name. Returns its fd. */
-int port_open_map(const struct object *object, const struct port *port, const char *pin);
+int vport_open_map(const struct object *object, const struct vport *vport, const char *pin);
 
 static inline uint32_t bank_index(uint32_t slot, uint32_t bank)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_VPORTS_H
-#define DFW_LOADER_VPORTS_H
+#ifndef DFW_LOADER_VPORT_EDITOR_H
+#define DFW_LOADER_VPORT_EDITOR_H
 
 #include "loader/realise/realised.h"
 #include "policy/policy.h"
@@ -12,7 +12,7 @@
 struct vport_editor {
 	const struct instance *instance;
 	const struct object *object;
-	struct ports *ports;
+	struct vports *vports;
 	struct events *events;
 	struct realised *realised;
 	struct bridges *bridges;
@@ -27,19 +27,19 @@ int vport_add(struct vport_editor *editor, struct vport_spec **spec, struct poli
 /* Adds all the vports in one revision, or none. They must not conflict with each other. */
 int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr,
 	       struct policy_errors *errors);
-int vport_set(struct vport_editor *editor, struct port *port, struct vport_spec **spec,
+int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors);
-int vport_del(struct vport_editor *editor, struct port *port, struct policy_errors *errors);
+int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors);
 
 /* Adds a vport if a pattern of the configuration matches the device. If the policy refuses the
  * vport, it denies everything. Errors are logged, and leave the device unguarded. */
 int vport_add_by_pattern(struct vport_editor *editor, const char *device);
 /* Like vport_add_by_pattern, before the policy is read. The vport denies until vports_realise(),
- * and is not on disk until ports_save(). */
+ * and is not on disk until vports_save(). */
 void vport_guard_by_pattern(struct vport_editor *editor, const char *device);
 /* Returns -EINVAL (logged) if a pattern of the configuration owns the vport and its device
  * exists. */
-int vport_must_be_ours(const struct instance *instance, const struct port *port);
+int vport_must_be_ours(const struct instance *instance, const struct vport *vport);
 
 /* Applies the active policy to all current vports. Does nothing if nothing differs. */
 int vports_realise(struct realised *realised);

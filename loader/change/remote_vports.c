@@ -9,9 +9,9 @@
 #include "json.h"
 #include "learn.h"
 #include "log.h"
-#include "remote_ports.h"
+#include "remote_vports.h"
 #include "uuid.h"
-#include "vports.h"
+#include "vport_editor.h"
 
 /* ---- From dfwsyncd --------------------------------------------------------------------------- */
 
@@ -26,29 +26,29 @@ static bool has_text(const json_t *list, const char *text)
 	return false;
 }
 
-static void take_claims(json_t *claims, const json_t *port)
+static void take_claims(json_t *claims, const json_t *vport)
 {
 	static const char *const keys[] = {"uuid", "name"};
 	const json_t *address;
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(keys); i++)
-		if (json_text(port, keys[i]))
-			json_object_set_new(claims, json_text(port, keys[i]), json_true());
-	json_array_foreach (json_object_get(port, "ips"), i, address)
+		if (json_text(vport, keys[i]))
+			json_object_set_new(claims, json_text(vport, keys[i]), json_true());
+	json_array_foreach (json_object_get(vport, "ips"), i, address)
 		if (json_is_string(address) && !strchr(json_string_value(address), '/'))
 			json_object_set_new(claims, json_string_value(address), json_true());
 }
 
-static bool is_claimed(const json_t *claims, const json_t *port)
+static bool is_claimed(const json_t *claims, const json_t *vport)
 {
 	const json_t *address;
 	size_t i;
 
-	if (json_object_get(claims, json_text(port, "uuid")) ||
-	    json_object_get(claims, json_text(port, "name")))
+	if (json_object_get(claims, json_text(vport, "uuid")) ||
+	    json_object_get(claims, json_text(vport, "name")))
 		return true;
-	json_array_foreach (json_object_get(port, "ips"), i, address)
+	json_array_foreach (json_object_get(vport, "ips"), i, address)
 		if (json_object_get(claims, json_string_value(address)))
 			return true;
 	return false;
@@ -74,23 +74,23 @@ static int keep_others(const struct realised *realised, const json_t *told, json
 
 /* Keeps the new list if `r` says that the kernel took it; else restores `former`. Returns
  * r. */
-static int keep_or_restore(struct realised *realised, struct remote_ports *former, int r)
+static int keep_or_restore(struct realised *realised, struct remote_vports *former, int r)
 {
 	if (r < 0) {
-		remote_ports_free(&realised->remote);
+		remote_vports_free(&realised->remote);
 		realised->remote = *former;
 		return r;
 	}
-	remote_ports_free(former);
-	realised->ports->news.save_remote = true;
+	remote_vports_free(former);
+	realised->vports->news.save_remote = true;
 	return 0;
 }
 
-int remote_ports_set(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply)
+int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
+		      struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *told = NULL, *list = NULL;
-	struct remote_ports former = editor->realised->remote, next;
+	struct remote_vports former = editor->realised->remote, next;
 	int r = link_packet_text(packet, &told);
 
 	(void)reply;
@@ -105,7 +105,7 @@ int remote_ports_set(struct vport_editor *editor, const struct link_packet *pack
 		learn_compare(editor->realised);
 		return 0;
 	}
-	r = remote_ports_read(list, &next);
+	r = remote_vports_read(list, &next);
 	if (r < 0)
 		return r;
 	editor->realised->remote = next;
@@ -126,39 +126,39 @@ static bool is_known(const struct realised *realised, const struct vport_spec *s
 
 /* Builds the list with `spec` as a vport of `host`. */
 static int read_with(const struct realised *realised, const struct vport_spec *spec,
-		     const char *host, struct remote_ports *next)
+		     const char *host, struct remote_vports *next)
 {
 	_cleanup_json_ json_t *list =
 		realised->remote.json ? json_copy(realised->remote.json) : json_array();
-	json_t *port = spec_to_json(spec);
+	json_t *vport = spec_to_json(spec);
 
-	if (!list || !port || json_object_set_new(port, "host", json_string(host)) < 0 ||
-	    json_array_append(list, port) < 0) {
-		json_decref(port);
+	if (!list || !vport || json_object_set_new(vport, "host", json_string(host)) < 0 ||
+	    json_array_append(list, vport) < 0) {
+		json_decref(vport);
 		return fail_errno(-ENOMEM, "cannot save a vport that moves to another host");
 	}
-	json_decref(port);
-	return remote_ports_read(list, next);
+	json_decref(vport);
+	return remote_vports_read(list, next);
 }
 
-int remote_ports_give(struct vport_editor *editor, struct port *port, const char *host,
-		      struct policy_errors *errors)
+int remote_vports_give(struct vport_editor *editor, struct vport *vport, const char *host,
+		       struct policy_errors *errors)
 {
-	struct remote_ports former = editor->realised->remote, next;
+	struct remote_vports former = editor->realised->remote, next;
 	int r;
 
-	if (is_known(editor->realised, port->spec))
-		return vport_del(editor, port, errors);
-	r = read_with(editor->realised, port->spec, host, &next);
+	if (is_known(editor->realised, vport->spec))
+		return vport_del(editor, vport, errors);
+	r = read_with(editor->realised, vport->spec, host, &next);
 	if (r < 0)
 		return r;
 	editor->realised->remote = next;
-	return keep_or_restore(editor->realised, &former, vport_del(editor, port, errors));
+	return keep_or_restore(editor->realised, &former, vport_del(editor, vport, errors));
 }
 
 /* Builds the list without this vport. */
 static int read_without(const struct realised *realised, const struct vport_spec *spec,
-			struct remote_ports *next)
+			struct remote_vports *next)
 {
 	_cleanup_json_ json_t *list = json_array();
 	json_t *entry;
@@ -173,20 +173,21 @@ static int read_without(const struct realised *realised, const struct vport_spec
 		if (json_array_append(list, entry) < 0)
 			return fail_errno(-ENOMEM, "cannot save the vports of other hosts");
 	}
-	return remote_ports_read(list, next);
+	return remote_vports_read(list, next);
 }
 
-int remote_ports_end(struct vport_editor *editor, struct port *port, struct policy_errors *errors)
+int remote_vports_end(struct vport_editor *editor, struct vport *vport,
+		      struct policy_errors *errors)
 {
-	struct remote_ports former = editor->realised->remote, next;
+	struct remote_vports former = editor->realised->remote, next;
 	int r;
 
 	/* A held vport still belongs to another host. */
-	if (!is_known(editor->realised, port->spec) || port->config.flags & DFW_PORT_HELD)
-		return vport_del(editor, port, errors);
-	r = read_without(editor->realised, port->spec, &next);
+	if (!is_known(editor->realised, vport->spec) || vport->config.flags & DFW_VPORT_HELD)
+		return vport_del(editor, vport, errors);
+	r = read_without(editor->realised, vport->spec, &next);
 	if (r < 0)
 		return r;
 	editor->realised->remote = next;
-	return keep_or_restore(editor->realised, &former, vport_del(editor, port, errors));
+	return keep_or_restore(editor->realised, &former, vport_del(editor, vport, errors));
 }

@@ -17,11 +17,11 @@
 #include "log.h"
 #include "maps.h"
 #include "outer_batch.h"
-#include "port.h"
+#include "vport_maps.h"
 #include "view_pins.h"
 
 #define RULE_TOTALS 16	       /* at first; the map is replaced by a larger one when it is full */
-#define UNLISTED    "unlisted" /* a subfolder of a vport, see port_set_listed */
+#define UNLISTED    "unlisted" /* a subfolder of a vport, see vport_set_listed */
 
 /* The maps of a vport, by the names of their pins. */
 struct part {
@@ -105,24 +105,24 @@ static int part_make_map(const struct object *object, const struct part *part,
 	return r < 0 ? r : TAKE_FD(map);
 }
 
-void port_free(struct port *port)
+void vport_free(struct vport *vport)
 {
-	if (!port)
+	if (!vport)
 		return;
-	spec_free(port->spec);
-	free(port->rules);
-	cleanup_close(&port->state);
-	free(port);
+	spec_free(vport->spec);
+	free(vport->rules);
+	cleanup_close(&vport->state);
+	free(vport);
 }
 
-int port_open_map(const struct object *object, const struct port *port, const char *pin)
+int vport_open_map(const struct object *object, const struct vport *vport, const char *pin)
 {
 	char path[PATH_MAX];
 
-	return pin_open(pin_vport_path(object->instance, port->spec->name, pin, path));
+	return pin_open(pin_vport_path(object->instance, vport->spec->name, pin, path));
 }
 
-int port_make_hits(const struct object *object, const char *name, uint32_t hits_count)
+int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count)
 {
 	int cpus = libbpf_num_possible_cpus();
 
@@ -133,7 +133,7 @@ int port_make_hits(const struct object *object, const char *name, uint32_t hits_
 			       hits_count ? (uint32_t)cpus * hits_count : 1);
 }
 
-int port_make_config(const struct object *object, const struct dfw_port_config *config)
+int vport_make_config(const struct object *object, const struct dfw_vport_config *config)
 {
 	_cleanup_close_ int map = object_make_map(object, &object->configs.inner, "port_config", 1);
 	const uint32_t zero = 0;
@@ -166,17 +166,17 @@ static int pin_part(const char *folder, const char *pin, int made)
 }
 
 static int make_part(const struct object *object, const struct part *part,
-		     const struct dfw_port_config *config)
+		     const struct dfw_vport_config *config)
 {
 	if (part->outer == offsetof(struct object, configs))
-		return port_make_config(object, config);
+		return vport_make_config(object, config);
 	if (part->outer == offsetof(struct object, hits))
-		return port_make_hits(object, part->pin, config->hits_count);
+		return vport_make_hits(object, part->pin, config->hits_count);
 	return part_make_map(object, part, &config->profile);
 }
 
 static int make_parts(const struct object *object, const char *folder,
-		      const struct dfw_port_config *config)
+		      const struct dfw_vport_config *config)
 {
 	char path[PATH_MAX];
 	int r = directory_remove(folder);
@@ -196,7 +196,7 @@ static int make_parts(const struct object *object, const char *folder,
 	return r;
 }
 
-bool port_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b)
+bool vport_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b)
 {
 	for (const struct part *part = parts; part < parts + ARRAY_SIZE(parts); part++)
 		if (part_entries(part, a) != part_entries(part, b) ||
@@ -206,13 +206,13 @@ bool port_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b)
 	return true;
 }
 
-struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t slot,
-					const struct dfw_profile *profile)
+struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_t slot,
+					  const struct dfw_profile *profile)
 {
-	struct dfw_port_config config = {
+	struct dfw_vport_config config = {
 		.slot = slot,
-		.flags = (spec->arriving ? DFW_PORT_HELD : 0) |
-			 (spec->share[0] ? DFW_PORT_SHARED : 0),
+		.flags = (spec->arriving ? DFW_VPORT_HELD : 0) |
+			 (spec->share[0] ? DFW_VPORT_SHARED : 0),
 		.epoch = spec->epoch,
 		.profile = *profile,
 	};
@@ -222,10 +222,10 @@ struct dfw_port_config port_deny_config(const struct vport_spec *spec, uint32_t 
 	return config;
 }
 
-static int port_new(struct vport_spec **spec, const struct dfw_port_config *config,
-		    struct port **port)
+static int vport_new(struct vport_spec **spec, const struct dfw_vport_config *config,
+		     struct vport **vport)
 {
-	struct port *new = calloc(1, sizeof(*new));
+	struct vport *new = calloc(1, sizeof(*new));
 
 	if (!new)
 		return -ENOMEM;
@@ -234,22 +234,22 @@ static int port_new(struct vport_spec **spec, const struct dfw_port_config *conf
 	new->slot = config->slot;
 	new->config = *config;
 	new->spec = TAKE_PTR(*spec);
-	*port = new;
+	*vport = new;
 	return 0;
 }
 
-static int make_port_folder(const struct object *object, const struct port *port,
-			    const char *prepared)
+static int make_vport_folder(const struct object *object, const struct vport *vport,
+			     const char *prepared)
 {
 	char path[PATH_MAX], unfinished[PATH_MAX + sizeof("%new")];
 	const char *folder = prepared ? prepared : unfinished;
-	int r = directory_remove(pin_vport_path(object->instance, port->spec->name, NULL, path));
+	int r = directory_remove(pin_vport_path(object->instance, vport->spec->name, NULL, path));
 
 	if (r < 0)
 		return fail_errno(r, "%s", path);
 	/* While its maps are created, the folder has a name that no vport can have. */
 	snprintf(unfinished, sizeof(unfinished), "%s%%new", path);
-	r = prepared ? 0 : make_parts(object, unfinished, &port->config);
+	r = prepared ? 0 : make_parts(object, unfinished, &vport->config);
 	if (r == 0 && rename(folder, path) < 0)
 		r = fail_errno(-errno, "cannot rename %s to %s", folder, path);
 	if (r < 0)
@@ -257,68 +257,69 @@ static int make_port_folder(const struct object *object, const struct port *port
 	return r;
 }
 
-static int write_first_config(const struct object *object, const struct port *port)
+static int write_first_config(const struct object *object, const struct vport *vport)
 {
-	_cleanup_close_ int map = port_open_map(object, port, "config");
+	_cleanup_close_ int map = vport_open_map(object, vport, "config");
 	const uint32_t zero = 0;
-	int r = map < 0 ? map : map_put(map, &zero, &port->config);
+	int r = map < 0 ? map : map_put(map, &zero, &vport->config);
 
-	return r < 0 ? fail_errno(r, "vport %s: cannot write its config", port->spec->name) : 0;
+	return r < 0 ? fail_errno(r, "vport %s: cannot write its config", vport->spec->name) : 0;
 }
 
-int port_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
-		const struct dfw_profile *profile, struct port **port)
+int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
+		 const struct dfw_profile *profile, struct vport **vport)
 {
-	const struct dfw_port_config config = port_deny_config(*spec, slot, profile);
+	const struct dfw_vport_config config = vport_deny_config(*spec, slot, profile);
 
-	return port_create_with(object, spec, &config, NULL, port);
+	return vport_create_with(object, spec, &config, NULL, vport);
 }
 
-int port_create_with(const struct object *object, struct vport_spec **spec,
-		     const struct dfw_port_config *config, const char *prepared, struct port **port)
+int vport_create_with(const struct object *object, struct vport_spec **spec,
+		      const struct dfw_vport_config *config, const char *prepared,
+		      struct vport **vport)
 {
-	_cleanup_port_ struct port *new = NULL;
+	_cleanup_vport_ struct vport *new = NULL;
 	int r;
 
-	r = port_new(spec, config, &new);
+	r = vport_new(spec, config, &new);
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	new->made_ns = monotonic_ns();
 	new->installed = prepared;
-	r = make_port_folder(object, new, prepared);
+	r = make_vport_folder(object, new, prepared);
 	if (r == 0 && prepared)
 		r = write_first_config(object, new);
 	if (r == 0) {
-		new->state = port_open_map(object, new, "state");
+		new->state = vport_open_map(object, new, "state");
 		r = new->state < 0 ? fail_errno(new->state, "vport %s", new->spec->name) : 0;
 	}
 	if (r < 0) {
 		*spec = TAKE_PTR(new->spec);
 		return r;
 	}
-	*port = TAKE_PTR(new);
+	*vport = TAKE_PTR(new);
 	return 0;
 }
 
 /* ---- The list on disk ------------------------------------------------------------------------ */
 
-int port_set_listed(const struct object *object, struct port *port, bool listed)
+int vport_set_listed(const struct object *object, struct vport *vport, bool listed)
 {
 	char path[PATH_MAX];
 	int r;
 
-	pin_vport_path(object->instance, port->spec->name, UNLISTED, path);
+	pin_vport_path(object->instance, vport->spec->name, UNLISTED, path);
 	if (listed)
 		r = rmdir(path) < 0 && errno != ENOENT ? -errno : 0;
 	else
 		r = mkdir(path, 0700) < 0 && errno != EEXIST && errno != ENOENT ? -errno : 0;
 	if (r < 0)
 		return fail_errno(r, "%s", path);
-	port->listed = listed;
+	vport->listed = listed;
 	return 0;
 }
 
-bool port_is_listed(const char *instance, const char *name)
+bool vport_is_listed(const char *instance, const char *name)
 {
 	char path[PATH_MAX];
 
@@ -351,23 +352,23 @@ static int install_batch(struct outer_batch *batch)
 	return r < 0 ? fail_errno(r, "cannot install the maps of vports") : 0;
 }
 
-int ports_install(const struct object *object, struct port *const *ports, size_t nr)
+int vports_install(const struct object *object, struct vport *const *vports, size_t nr)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
 	char folder[PATH_MAX];
 	int r = 0;
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
-		pin_vport_path(object->instance, ports[i]->spec->name, NULL, folder);
-		if (!ports[i]->installed)
-			r = install_parts(object, folder, ports[i]->slot, &batch);
-		ports[i]->installed = true;
+		pin_vport_path(object->instance, vports[i]->spec->name, NULL, folder);
+		if (!vports[i]->installed)
+			r = install_parts(object, folder, vports[i]->slot, &batch);
+		vports[i]->installed = true;
 	}
 	return r < 0 ? r : install_batch(&batch);
 }
 
-int port_prepare_folder(const struct object *object, const char *folder,
-			const struct dfw_port_config *config)
+int vport_prepare_folder(const struct object *object, const char *folder,
+			 const struct dfw_vport_config *config)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
 	int r = make_parts(object, folder, config);
@@ -381,31 +382,31 @@ int port_prepare_folder(const struct object *object, const char *folder,
  * If the last of those pins exists, the change is finished, also after a crash. */
 static const char *const table_pins[] = {"flows", "half_open", "more_flows"};
 
-static const char *next_path(const struct object *object, const struct port *port, size_t table,
+static const char *next_path(const struct object *object, const struct vport *vport, size_t table,
 			     char *path)
 {
 	char pin[32];
 
 	snprintf(pin, sizeof(pin), "%s%%next", table_pins[table]);
-	return pin_vport_path(object->instance, port->spec->name, pin, path);
+	return pin_vport_path(object->instance, vport->spec->name, pin, path);
 }
 
-static int install_next_tables(const struct object *object, struct port *port)
+static int install_next_tables(const struct object *object, struct vport *vport)
 {
 	char next[PATH_MAX], path[PATH_MAX];
 	int r = 0;
 
-	if (access(next_path(object, port, ARRAY_SIZE(table_pins) - 1, next), F_OK) < 0)
+	if (access(next_path(object, vport, ARRAY_SIZE(table_pins) - 1, next), F_OK) < 0)
 		return 0;
-	port->maps = ++last_maps;
+	vport->maps = ++last_maps;
 	for (size_t i = 0; i < ARRAY_SIZE(table_pins) && r == 0; i++) {
-		_cleanup_close_ int map = pin_open(next_path(object, port, i, next));
+		_cleanup_close_ int map = pin_open(next_path(object, vport, i, next));
 		const int outer = part_outer(object, find_part(table_pins[i]))->fd;
 
 		if (map == -ENOENT)
 			continue;
-		r = map < 0 ? map : map_put(outer, &port->slot, &map);
-		pin_vport_path(object->instance, port->spec->name, table_pins[i], path);
+		r = map < 0 ? map : map_put(outer, &vport->slot, &map);
+		pin_vport_path(object->instance, vport->spec->name, table_pins[i], path);
 		if (r == 0 && rename(next, path) < 0)
 			r = -errno;
 	}
@@ -414,13 +415,13 @@ static int install_next_tables(const struct object *object, struct port *port)
 
 /* ---- Taking over ----------------------------------------------------------------------------- */
 
-static int check_part(const struct object *object, const struct port *port,
+static int check_part(const struct object *object, const struct vport *vport,
 		      const struct map_shape *shape, const char *pin)
 {
-	_cleanup_close_ int map = port_open_map(object, port, pin);
+	_cleanup_close_ int map = vport_open_map(object, vport, pin);
 	char path[PATH_MAX];
 
-	pin_vport_path(object->instance, port->spec->name, pin, path);
+	pin_vport_path(object->instance, vport->spec->name, pin, path);
 	if (map == -ENOENT) {
 		return fail(-ESTALE,
 			    "%s is missing: somebody removed it; enforcement goes on as it is. "
@@ -439,13 +440,13 @@ static int check_part(const struct object *object, const struct port *port,
 	return 0;
 }
 
-int port_adopt(const struct object *object, struct vport_spec **spec,
-	       const struct dfw_port_config *config, struct port **port)
+int vport_adopt(const struct object *object, struct vport_spec **spec,
+		const struct dfw_vport_config *config, struct vport **vport)
 {
-	_cleanup_port_ struct port *new = NULL;
+	_cleanup_vport_ struct vport *new = NULL;
 	int r;
 
-	r = port_new(spec, config, &new);
+	r = vport_new(spec, config, &new);
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
@@ -454,20 +455,20 @@ int port_adopt(const struct object *object, struct vport_spec **spec,
 			return r;
 	}
 	/* A dfwd that died while it installed the maps never made the vport ready. */
-	new->installed = config->flags & DFW_PORT_READY;
+	new->installed = config->flags & DFW_VPORT_READY;
 	r = check_part(object, new, &object->rule_totals, "rule_totals");
 	if (r == 0)
 		r = install_next_tables(object, new);
 	if (r < 0)
 		return r;
-	new->state = port_open_map(object, new, "state");
+	new->state = vport_open_map(object, new, "state");
 	if (new->state < 0)
 		return fail_errno(new->state, "vport %s", new->spec->name);
-	*port = TAKE_PTR(new);
+	*vport = TAKE_PTR(new);
 	return 0;
 }
 
-static bool port_fits(const struct object *object, const char *name)
+static bool vport_fits(const struct object *object, const char *name)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
 		char path[PATH_MAX];
@@ -480,7 +481,7 @@ static bool port_fits(const struct object *object, const char *name)
 	return true;
 }
 
-bool ports_fit(const struct object *object)
+bool vports_fit(const struct object *object)
 {
 	char path[PATH_MAX];
 	DIR *dir = opendir(pin_path(object->instance, "vports", path));
@@ -488,8 +489,8 @@ bool ports_fit(const struct object *object)
 	bool fit = true;
 
 	while (dir && (entry = readdir(dir)))
-		if (entry->d_name[0] != '.' && port_name_valid(entry->d_name)) {
-			fit = port_fits(object, entry->d_name);
+		if (entry->d_name[0] != '.' && vport_name_valid(entry->d_name)) {
+			fit = vport_fits(object, entry->d_name);
 			break;
 		}
 	if (dir)
@@ -499,7 +500,7 @@ bool ports_fit(const struct object *object)
 
 /* ---- Removal --------------------------------------------------------------------------------- */
 
-int port_destroy(const struct object *object, const char *name, uint32_t slot)
+int vport_destroy(const struct object *object, const char *name, uint32_t slot)
 {
 	char path[PATH_MAX];
 	int r = 0, one;
@@ -521,7 +522,7 @@ int port_destroy(const struct object *object, const char *name, uint32_t slot)
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 
-int port_pin_bank(const struct object *object, const struct port *port, uint32_t bank)
+int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
 		_cleanup_close_ int map = -1;
@@ -531,8 +532,8 @@ int port_pin_bank(const struct object *object, const struct port *port, uint32_t
 		if (!parts[i].banked)
 			continue;
 		map = map_open_inner(part_outer(object, &parts[i])->fd,
-				     bank_index(port->slot, bank));
-		pin_vport_path(object->instance, port->spec->name, parts[i].pin, path);
+				     bank_index(vport->slot, bank));
+		pin_vport_path(object->instance, vport->spec->name, parts[i].pin, path);
 		r = map < 0 ? map : pin_replace(map, path);
 		if (r < 0)
 			return fail_errno(r, "%s", path);
@@ -554,44 +555,45 @@ static void resized_close(struct resized *resized)
 }
 #define _cleanup_resized_ __attribute__((cleanup(resized_close)))
 
-static int resize_begin(const struct object *object, const struct port *port, const char *pin,
+static int resize_begin(const struct object *object, const struct vport *vport, const char *pin,
 			const struct dfw_profile *profile, struct resized *resized)
 {
 	*resized = (struct resized){.part = find_part(pin), .old = -1, .new = -1};
-	resized->old = port_open_map(object, port, pin);
+	resized->old = vport_open_map(object, vport, pin);
 	if (resized->old < 0)
 		return resized->old;
 	resized->new = part_make_map(object, resized->part, profile);
 	return resized->new < 0 ? resized->new : 0;
 }
 
-static int resize_end(const struct object *object, struct port *port, const struct resized *resized)
+static int resize_end(const struct object *object, struct vport *vport,
+		      const struct resized *resized)
 {
 	const char *pin = resized->part->pin;
 	char path[PATH_MAX];
-	int r = map_put(part_outer(object, resized->part)->fd, &port->slot, &resized->new);
+	int r = map_put(part_outer(object, resized->part)->fd, &vport->slot, &resized->new);
 
 	if (r < 0)
 		return r;
-	port->maps = ++last_maps;
+	vport->maps = ++last_maps;
 	return pin_replace(resized->new,
-			   pin_vport_path(object->instance, port->spec->name, pin, path));
+			   pin_vport_path(object->instance, vport->spec->name, pin, path));
 }
 
 /* A flow's place depends on the size of its table, and both tables share `more_flows`. So all three
  * maps are replaced. */
-static int resize_flows(const struct object *object, struct port *port,
+static int resize_flows(const struct object *object, struct vport *vport,
 			const struct dfw_profile *profile)
 {
 	_cleanup_resized_ struct resized table = {.old = -1, .new = -1}, half = table, more = table;
 	const struct resized *const all[] = {&table, &half, &more};
 	char path[PATH_MAX];
-	int r = resize_begin(object, port, "flows", profile, &table);
+	int r = resize_begin(object, vport, "flows", profile, &table);
 
 	if (r == 0)
-		r = resize_begin(object, port, "half_open", profile, &half);
+		r = resize_begin(object, vport, "half_open", profile, &half);
 	if (r == 0)
-		r = resize_begin(object, port, "more_flows", profile, &more);
+		r = resize_begin(object, vport, "more_flows", profile, &more);
 	if (r == 0)
 		r = flows_copy(object, (struct flow_maps){table.old, more.old},
 			       (struct flow_maps){table.new, more.new});
@@ -599,26 +601,26 @@ static int resize_flows(const struct object *object, struct port *port,
 		r = flows_copy(object, (struct flow_maps){half.old, more.old},
 			       (struct flow_maps){half.new, more.new});
 	for (size_t i = 0; i < ARRAY_SIZE(all) && r == 0; i++)
-		r = pin_replace(all[i]->new, next_path(object, port, i, path));
-	return r < 0 ? r : install_next_tables(object, port);
+		r = pin_replace(all[i]->new, next_path(object, vport, i, path));
+	return r < 0 ? r : install_next_tables(object, vport);
 }
 
 /* Fragments are not copied: they live for seconds, and their map evicts the oldest anyway. */
-static int resize_fragments(const struct object *object, struct port *port,
+static int resize_fragments(const struct object *object, struct vport *vport,
 			    const struct dfw_profile *profile)
 {
 	_cleanup_resized_ struct resized map = {.old = -1, .new = -1};
-	int r = resize_begin(object, port, "fragments", profile, &map);
+	int r = resize_begin(object, vport, "fragments", profile, &map);
 
-	return r < 0 ? r : resize_end(object, port, &map);
+	return r < 0 ? r : resize_end(object, vport, &map);
 }
 
 /* Compares the map's size with the profile. Returns 1: equal; 2: different, but it cannot be
  * resized now; 0: different, and it can be resized. */
-static int has_size(const struct object *object, const struct port *port, const char *pin,
+static int has_size(const struct object *object, const struct vport *vport, const char *pin,
 		    const struct dfw_profile *profile)
 {
-	_cleanup_close_ int map = port_open_map(object, port, pin);
+	_cleanup_close_ int map = vport_open_map(object, vport, pin);
 	const struct part *part = find_part(pin);
 	uint32_t wanted = part_entries(part, profile), overflow = 0;
 	struct flow_table_size size = {};
@@ -630,56 +632,57 @@ static int has_size(const struct object *object, const struct port *port, const 
 		r = flow_table_read_size(map, &size);
 	}
 	if (r < 0)
-		return fail_errno(r, "vport %s: %s", port->spec->name, pin);
+		return fail_errno(r, "vport %s: %s", vport->spec->name, pin);
 	if (info.max_entries == wanted && size.overflow.pages == overflow)
 		return 1;
-	if (!port->ifindex || !(port->config.flags & DFW_PORT_READY))
+	if (!vport->ifindex || !(vport->config.flags & DFW_VPORT_READY))
 		return 0;
 	log_notice(
 		"vport %s: its %s map keeps its %u entries (the profile says %u) while the device "
 		"is there: flows that change while they are copied would be lost",
-		port->spec->name, pin, info.max_entries + size.overflow.pages, wanted + overflow);
+		vport->spec->name, pin, info.max_entries + size.overflow.pages, wanted + overflow);
 	return 2;
 }
 
 static const struct {
 	const char *pins[3]; /* maps that are resized together */
-	int (*resize)(const struct object *object, struct port *port,
+	int (*resize)(const struct object *object, struct vport *vport,
 		      const struct dfw_profile *profile);
 } sized[] = {
 	{{"flows", "half_open", "more_flows"}, resize_flows},
 	{{"fragments"}, resize_fragments},
 };
 
-int port_resize(const struct object *object, struct port *port, const struct dfw_profile *profile)
+int vport_resize(const struct object *object, struct vport *vport,
+		 const struct dfw_profile *profile)
 {
 	bool fits = true;
 	int r;
 
-	if (port->sized && memcmp(profile, &port->config.profile, sizeof(*profile)) == 0)
+	if (vport->sized && memcmp(profile, &vport->config.profile, sizeof(*profile)) == 0)
 		return 0;
-	port->sized = false;
-	r = install_next_tables(object, port);
+	vport->sized = false;
+	r = install_next_tables(object, vport);
 	if (r < 0)
 		return r;
 	for (size_t i = 0; i < ARRAY_SIZE(sized); i++) {
 		r = 1;
 		for (size_t k = 0; k < ARRAY_SIZE(sized[i].pins) && sized[i].pins[k] && r == 1; k++)
-			r = has_size(object, port, sized[i].pins[k], profile);
+			r = has_size(object, vport, sized[i].pins[k], profile);
 		fits &= r == 1;
 		if (r == 0)
-			r = sized[i].resize(object, port, profile);
+			r = sized[i].resize(object, vport, profile);
 		if (r == -E2BIG || r == -ENOSPC) {
 			log_notice("vport %s: its %s map keeps its size: more flows than the "
 				   "profile allows "
 				   "are in use",
-				   port->spec->name, sized[i].pins[0]);
+				   vport->spec->name, sized[i].pins[0]);
 			continue;
 		}
 		if (r < 0)
-			return fail_errno(r, "vport %s: cannot resize its %s map", port->spec->name,
-					  sized[i].pins[0]);
+			return fail_errno(r, "vport %s: cannot resize its %s map",
+					  vport->spec->name, sized[i].pins[0]);
 	}
-	port->sized = fits;
+	vport->sized = fits;
 	return 0;
 }

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "vports.h"
+#include "vport_bitmaps.h"
 
 struct vport_indices {
 	size_t *items;
@@ -10,7 +10,7 @@ struct vport_indices {
 	size_t room;
 };
 
-static int index_tag(struct vports *vports, const char *key, size_t vport)
+static int index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)
 {
 	struct vport_indices *list = table_find_name(&vports->by_tag, key);
 	size_t *slot;
@@ -27,10 +27,11 @@ static int index_tag(struct vports *vports, const char *key, size_t vport)
 	return 0;
 }
 
-int vports_init(struct vports *vports, struct arena *arena, const struct policy *policy,
-		const struct policy_vport *items, size_t nr, size_t *again)
+int vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
+		       const struct policy *policy, const struct policy_vport *items, size_t nr,
+		       size_t *again)
 {
-	*vports = (struct vports){
+	*vports = (struct vport_bitmaps){
 		.arena = arena,
 		.items = items,
 		.nr = nr,
@@ -62,7 +63,7 @@ int vports_init(struct vports *vports, struct arena *arena, const struct policy 
 	return 0;
 }
 
-static uint64_t *new_bitmap(struct vports *vports)
+static uint64_t *new_bitmap(struct vport_bitmaps *vports)
 {
 	return arena_alloc(vports->arena, vports->words * sizeof(uint64_t));
 }
@@ -92,7 +93,7 @@ static bool glob_match(const char *pattern, const char *name)
 	return !*pattern;
 }
 
-static uint64_t *vports_of_pattern(struct vports *vports, const char *pattern)
+static uint64_t *vports_of_pattern(struct vport_bitmaps *vports, const char *pattern)
 {
 	uint64_t *bits = table_find_name(&vports->patterns, pattern);
 	const struct policy_vport *vport;
@@ -114,7 +115,7 @@ static uint64_t *vports_of_pattern(struct vports *vports, const char *pattern)
 	return table_add_name(vports->arena, &vports->patterns, pattern, bits);
 }
 
-static uint64_t *all_vports(struct vports *vports)
+static uint64_t *all_vports(struct vport_bitmaps *vports)
 {
 	uint64_t *bits = new_bitmap(vports);
 
@@ -124,7 +125,7 @@ static uint64_t *all_vports(struct vports *vports)
 }
 
 /* Sets in `bits` the vports that the expression selects, a whole word at a time. */
-static int vports_of_tag(struct vports *vports, const struct tag_expr *expr, uint64_t *bits)
+static int vports_of_tag(struct vport_bitmaps *vports, const struct tag_expr *expr, uint64_t *bits)
 {
 	const struct vport_indices *list = NULL;
 	const char *both;
@@ -168,7 +169,7 @@ static int vports_of_tag(struct vports *vports, const struct tag_expr *expr, uin
 	return 0;
 }
 
-static const uint64_t *vports_of_group(struct vports *vports, const struct group *group)
+static const uint64_t *vports_of_group(struct vport_bitmaps *vports, const struct group *group)
 {
 	uint64_t *bits = vports->groups[group->index];
 
@@ -183,7 +184,7 @@ static const uint64_t *vports_of_group(struct vports *vports, const struct group
 
 		if (member->kind == OPERAND_PREFIX)
 			continue;
-		more = vports_of(vports, member);
+		more = vport_bitmap_of(vports, member);
 		if (!more)
 			return NULL;
 		for (size_t word = 0; word < vports->words; word++)
@@ -193,7 +194,7 @@ static const uint64_t *vports_of_group(struct vports *vports, const struct group
 	return bits;
 }
 
-const uint64_t *vports_of(struct vports *vports, const struct operand *operand)
+const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand)
 {
 	uint64_t *bits;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef POLICY_VPORTS_H
-#define POLICY_VPORTS_H
+#ifndef POLICY_VPORT_BITMAPS_H
+#define POLICY_VPORT_BITMAPS_H
 
 /* Which vports a group, a pattern or a tag expression means: bitmaps over the list of vports given
  * to policy_compile. */
@@ -9,7 +9,7 @@
 #include "policy.h"
 #include "table.h"
 
-struct vports {
+struct vport_bitmaps {
 	struct arena *arena;
 	const struct policy_vport *items;
 	size_t nr;
@@ -21,11 +21,12 @@ struct vports {
 };
 
 /* Returns 0, -ENOMEM, or -EEXIST with *again set to the index of a vport with a duplicate name. */
-int vports_init(struct vports *vports, struct arena *arena, const struct policy *policy,
-		const struct policy_vport *items, size_t nr, size_t *again);
+int vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
+		       const struct policy *policy, const struct policy_vport *items, size_t nr,
+		       size_t *again);
 
 /* The vports an operand of kind any-vport, vport, tag or group means. NULL: no memory. */
-const uint64_t *vports_of(struct vports *vports, const struct operand *operand);
+const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand);
 
 /* Asks whether an operand of kind any-vport, vport, tag or group selects one vport, without a list
  * of vports. `known` caches the answers for groups and must start zeroed. */

@@ -1,34 +1,35 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_REMOTE_PORTS_H
-#define DFW_LOADER_REMOTE_PORTS_H
+#ifndef DFW_LOADER_REMOTE_VPORTS_H
+#define DFW_LOADER_REMOTE_VPORTS_H
 
 #include <jansson.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include <dfw/port.h>
+#include <dfw/vport.h>
 
 #include "policy/policy.h"
 
 struct cluster_reply;
 struct link_packet;
 struct policy_errors;
-struct port;
+struct vport;
 struct vport_editor;
 struct vport_spec;
 
 /* Serves the request remote-vports: replaces the list and realises the policy, or changes
  * nothing. */
-int remote_ports_set(struct vport_editor *editor, const struct link_packet *packet,
-		     struct cluster_reply *reply);
+int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
+		      struct cluster_reply *reply);
 
 /* Hands a local vport over to `host`. One revision removes it here and makes it a remote vport, so
  * it stays in its groups without waiting for dfwsyncd. Returns as vport_del does. */
-int remote_ports_give(struct vport_editor *editor, struct port *port, const char *host,
-		      struct policy_errors *errors);
+int remote_vports_give(struct vport_editor *editor, struct vport *vport, const char *host,
+		       struct policy_errors *errors);
 
 /* Removes a local vport. If it has just arrived, the remote list may still have it; that entry is
  * removed too, to free the name. Returns as vport_del does. */
-int remote_ports_end(struct vport_editor *editor, struct port *port, struct policy_errors *errors);
+int remote_vports_end(struct vport_editor *editor, struct vport *vport,
+		      struct policy_errors *errors);
 
 #endif

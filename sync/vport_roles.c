@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <stdlib.h>
+
+#include "sync/core.h"
+#include "util.h"
+
+/* The vports that this host knows, and the core's clock. */
+
+#define STEP_MAX_MS 1000 /* own time advances by at most this in one call */
+
+/* The core's clock never runs backwards and never leaps (see "Time" in the design). */
+void advance(struct sync *sync, int64_t wall)
+{
+	int64_t step = wall - sync->wall;
+
+	sync->wall = wall;
+	if (step < 0)
+		sync->ticked = earlier(sync->ticked, wall); /* the clock was set back */
+	if (step > 0)
+		sync->now += step < STEP_MAX_MS ? step : STEP_MAX_MS;
+}
+
+static size_t vport_lower(const struct sync *sync, const struct uuid *id)
+{
+	size_t low = 0, high = sync->nr_vports;
+
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+
+		if (memcmp(&sync->vports[middle]->id, id, sizeof(*id)) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+struct core_vport *vport_find(const struct sync *sync, struct uuid id)
+{
+	size_t at = vport_lower(sync, &id);
+
+	if (at < sync->nr_vports && !memcmp(&sync->vports[at]->id, &id, sizeof(id)))
+		return sync->vports[at];
+	return NULL;
+}
+
+struct core_vport *vport_get(struct sync *sync, struct uuid id)
+{
+	size_t at = vport_lower(sync, &id);
+	struct core_vport *vport;
+
+	if (at < sync->nr_vports && !memcmp(&sync->vports[at]->id, &id, sizeof(id)))
+		return sync->vports[at];
+	if (ARRAY_GROW(&sync->vports, sync->nr_vports, &sync->vports_room, 8) < 0)
+		return NULL;
+	vport = calloc(1, sizeof(*vport));
+	if (!vport)
+		return NULL;
+	vport->id = id;
+	vport->expires_ms = sync->now + RELEASED_MS;
+	vport->next_ms = sync->now;
+	memmove(sync->vports + at + 1, sync->vports + at,
+		(sync->nr_vports - at) * sizeof(*sync->vports));
+	sync->vports[at] = vport;
+	sync->nr_vports++;
+	wake(sync, sync->now);
+	return vport;
+}
+
+void vport_clear_flows(struct sync *sync, struct core_vport *vport)
+{
+	if (vport->role == VPORT_REPLICA)
+		sync->replica_flows -= vport->flows.count;
+	flows_free(&vport->flows);
+	flows_free(&vport->graves);
+	vport->reading = (struct stream_reading){.source = vport->reading.source,
+						 .starts = vport->reading.starts,
+						 .stream = vport->reading.stream,
+						 .pass = vport->reading.pass,
+						 .closed = true};
+}
+
+void vport_forget(struct sync *sync, struct core_vport *vport)
+{
+	size_t at = vport_lower(sync, &vport->id);
+
+	memmove(sync->vports + at, sync->vports + at + 1,
+		(sync->nr_vports - at - 1) * sizeof(*sync->vports));
+	sync->nr_vports--;
+	vport_clear_flows(sync, vport);
+	free(vport->description);
+	free(vport);
+}
+
+int vport_describe(struct core_vport *vport, struct slice description)
+{
+	uint8_t *copy = malloc(description.nr + 1U);
+
+	if (!copy)
+		return -ENOMEM;
+	if (description.nr)
+		memcpy(copy, description.bytes, description.nr);
+	free(vport->description);
+	vport->description = copy;
+	vport->description_nr = description.nr;
+	/* A description that cannot be decoded means no share group. */
+	vport_text(description, VPORT_SHARE, vport->share);
+	return 0;
+}
+
+void vport_move_end(struct core_vport *vport)
+{
+	for (size_t i = 0; i < vport->nr_peers; i++)
+		vport->peers[i].pinned = false;
+	vport->move = (struct move){.state = MOVE_IDLE};
+}
+
+void vport_leave(struct sync *sync, struct core_vport *vport)
+{
+	if (vport->attached)
+		sync->env->vport_release(sync->env->data, vport->id);
+	vport->attached = false;
+	vport_clear_flows(sync, vport);
+	vport->role = VPORT_NONE;
+	vport->expires_ms = sync->now + RELEASED_MS;
+	vport_move_end(vport);
+	vport_wake(sync, vport, vport->expires_ms);
+}
