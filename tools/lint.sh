@@ -161,9 +161,10 @@ check_first_line() {
         END { exit failed }' "${files[@]}"
 }
 
-# Open tasks belong in the tracker, not in the code.
+# Open tasks belong in the tracker, not in the code. Tests get outside data through variables.
 check_leftovers() {
-    ! grep -nwE 'TO[D]O|FIX[M]E|XX[X]' "${FILES[@]}"
+    ! grep -nwE 'TO[D]O|FIX[M]E|XX[X]' "${FILES[@]}" &&
+        ! grep -nw --exclude=.ci/run '\.\./share[d]' "${FILES[@]}"
 }
 
 for check in "${@:-${CHECKS[@]}}"; do

@@ -202,15 +202,13 @@ def costs(options):
 
 
 def classifier(options):
-    """Nanoseconds a decision in the kernel, for the ClassBench sets if they are present."""
-    sets = sorted(
-        glob.glob(
-            os.path.join(os.environ.get("CLASSBENCH", ROOT + "/../shared/classbench"), "*.rules")
-        )
-    )
+    """Nanoseconds a decision in the kernel, for the ClassBench sets in DFW_CLASSBENCH."""
+    folder = os.environ.get("DFW_CLASSBENCH")
+    sets = sorted(glob.glob(os.path.join(folder, "*.rules"))) if folder else []
     if options.quick:
         sets = sets[:2]
     if not sets:
+        progress("the classifier is left out: DFW_CLASSBENCH names no folder of *.rules")
         return []
     subprocess.run(
         ["make", "-s", "-C", ROOT, "build/selftests/bench/classify"], check=True, stdout=sys.stderr

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Compares the classifier in the kernel with a linear scan of the rules. It uses generated rule
- * sets of ClassBench's shape, and ClassBench's own if they are present.
- *
- * DFW_CLASSBENCH is the folder of ClassBench's *.rules (../shared/classbench).
+ * sets of ClassBench's shape, and ClassBench's own if DFW_CLASSBENCH names a folder of *.rules.
  */
 #include <errno.h>
 #include <glob.h>
@@ -120,6 +118,9 @@ static void test_generated(void)
 		{"access list", RULEGEN_ACL, 1500},
 		{"firewall", RULEGEN_FW, 3000},
 		{"chain", RULEGEN_IPC, 1025},
+		{"large access list", RULEGEN_ACL, 10000},
+		{"large firewall", RULEGEN_FW, 10000},
+		{"large chain", RULEGEN_IPC, 10000},
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(sets); i++) {
@@ -140,7 +141,11 @@ static void test_classbench(void)
 	char pattern[4096];
 	glob_t files;
 
-	snprintf(pattern, sizeof(pattern), "%s/*.rules", folder ? folder : "../shared/classbench");
+	if (!folder) {
+		printf("# ClassBench's own rule sets are left out: DFW_CLASSBENCH is not set\n");
+		return;
+	}
+	snprintf(pattern, sizeof(pattern), "%s/*.rules", folder);
 	if (glob(pattern, 0, NULL, &files) != 0) {
 		printf("# %s: ClassBench's rule sets are not at hand\n", pattern);
 		return;

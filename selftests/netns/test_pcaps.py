@@ -8,27 +8,20 @@ stand between a frame and the other side.  `malformed` below is a strict parser 
 from the RFCs. A frame that it calls malformed must not come out, and the control captures must not
 be called malformed.  Frames in = passed + dropped.
 
-The captures are those of DFW_PCAPS, or of shared/pcaps beside the checkout."""
+The captures are in the folder DFW_PCAPS."""
 import glob, os, struct, sys
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.normpath(os.path.join(HERE, "../.."))
 sys.path.insert(0, os.path.join(HERE, "../conformance"))
 
-def pcaps():
-    for d in (
-        os.environ.get("DFW_PCAPS"),
-        os.path.join(ROOT, "../shared/pcaps"),
-        os.path.join(ROOT, "shared/pcaps"),
-    ):
-        if d and glob.glob(os.path.join(d, "*.pcap")):
-            return d
-    return None
 def leave(why): print(f"ok - hostile captures # SKIP {why}"); sys.exit(0)
-DIR = pcaps()
+DIR = os.environ.get("DFW_PCAPS")
 if os.getuid():
     leave("needs root")
 if not DIR:
-    leave("no captures: set DFW_PCAPS")
+    leave("DFW_PCAPS names no folder")
+if not glob.glob(os.path.join(DIR, "*.pcap")):
+    sys.exit(f"{DIR} has no captures")
 if not os.path.exists((os.environ.get("DFW_BUILD") or ROOT + "/build") + "/dfwd"):
     leave("dfwd is not built")
 try:

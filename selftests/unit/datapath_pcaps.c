@@ -5,7 +5,7 @@
  * on one that guards nothing. A packet that the strict reader calls malformed must not pass. Each
  * frame must be counted once, and the control captures must parse.
  *
- * The captures are in DFW_PCAPS, or in shared/pcaps beside the checkout.
+ * The captures are in the folder DFW_PCAPS.
  */
 #include <dirent.h>
 
@@ -210,44 +210,29 @@ static void play_capture(const struct capture *capture)
 	}
 }
 
-static bool find_captures(char *path, size_t room)
-{
-	const char *given = getenv("DFW_PCAPS");
-	const char *const candidates[] = {given, "../shared/pcaps", "shared/pcaps"};
-
-	for (size_t i = 0; i < sizeof(candidates) / sizeof(candidates[0]); i++) {
-		DIR *directory = candidates[i] ? opendir(candidates[i]) : NULL;
-
-		if (!directory)
-			continue;
-		closedir(directory);
-		snprintf(path, room, "%s", candidates[i]);
-		return true;
-	}
-	return false;
-}
-
 int main(void)
 {
+	const char *folder = getenv("DFW_PCAPS");
 	static struct capture capture;
 	struct compiled *compiled;
 	struct policy *policy;
 	unsigned int nr_captures = 0;
 	struct dirent *entry;
-	char folder[2048];
-	DIR *directory;
+	DIR *directory = folder ? opendir(folder) : NULL;
 
-	if (!find_captures(folder, sizeof(folder))) {
-		printf("ok 1 - hostile captures # SKIP no captures: DFW_PCAPS says where they "
-		       "are\n1..1\n");
+	if (!folder) {
+		printf("ok 1 - hostile captures # SKIP DFW_PCAPS names no folder\n1..1\n");
 		return EXIT_SUCCESS;
+	}
+	if (!directory) {
+		printf("# %s: %m; DFW_PCAPS names the folder of the captures\n", folder);
+		return EXIT_FAILURE;
 	}
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
 	policy = must_parse(policy_text);
 	compiled = policy ? host_policy(0, policy, vports, NR_VPORTS) : NULL;
-	directory = opendir(folder);
-	if (!compiled || !directory)
+	if (!compiled)
 		return EXIT_FAILURE;
 	for (uint32_t slot = 0; slot < NR_VPORTS; slot++)
 		hosted_vport(slot, 0, 0, 0);
