@@ -201,6 +201,11 @@ static enum state friends_by_packets(void)
 	return one != two ? WRONG : one ? AFTER : BEFORE;
 }
 
+static enum state parted_by_packets(void)
+{
+	return other(friends_by_packets());
+}
+
 /* An uplink has two filters or links, and an XDP program. */
 static bool uplink(void)
 {
@@ -519,6 +524,7 @@ static const struct scenario scenarios[] = {
 	 readdressed_by_files},
 	{"policy apply", policy_b, policy_a, policy_by_packets, NULL},
 	{"group add", befriend, part, friends_by_packets, NULL},
+	{"group del", part, befriend, parted_by_packets, NULL},
 	{"uplink add", uplink, no_uplink, uplink_by_packets, uplink_by_files},
 	{"uplink del", no_uplink, uplink, no_uplink_by_packets, no_uplink_by_files},
 	{"bridge guard", guard, no_guard, guarded_by_packets, guarded_by_files},
