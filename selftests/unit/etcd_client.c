@@ -838,6 +838,17 @@ static void writing(void)
 		CHECK(host.result == -ENOSPC && etcd_counters(host.etcd)->refused >= 1);
 		close_both(&server, &host);
 	}
+	TEST("a write that the user has no permission for is reported")
+	{
+		open_both(&server, &host);
+		server.range = manifest_answer(12, &five, 3);
+		UNTIL(30000, &server, &host, host.learned);
+		server.txn = refusal_of(7, "etcdserver: permission denied");
+		etcd_commit(host.etcd, 12, &six);
+		UNTIL(30000, &server, &host, host.committed);
+		CHECK(host.result == -EACCES && etcd_counters(host.etcd)->refused >= 1);
+		close_both(&server, &host);
+	}
 	TEST("an object that is here goes up in chunks, its size last, before the swap names it")
 	{
 		struct manifest next = six;
