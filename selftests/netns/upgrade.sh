@@ -15,6 +15,21 @@ later_build() {
         { tail -n 5 "$TMP/make" >&2; return 1; }
     echo "$ROOT/build/selftests/later"
 }
+# Builds a copy of this tree with one more drop reason, which its datapath gives instead of
+# "default". To save time, only the files that depend on the number of reasons are compiled again.
+reason_build() (
+    local line='X(ONE_MORE, one_more, "one-more", "a test", "nothing")'
+    mkdir -p "$TMP/tree/build" && cd "$TMP/tree" &&
+        cp -a "$ROOT"/{Makefile,bpf,client,ctl,export,include,lib,loader,packaging,policy,sync} . &&
+        cp -a "$ROOT"/build/{bpf,obj,policy} build/ &&
+        sed -i "/^#define DFW_REASONS/,/[^\\]\$/ s/[^\\]\$/& $line/" include/dfw/reason.h &&
+        touch -r "$ROOT/include/dfw/reason.h" include/dfw/reason.h &&
+        grep -rlE 'DFW_REASONS|DFW_REASON_COUNT' bpf ctl lib loader | xargs touch &&
+        sed -i 's/DFW_REASON_DEFAULT/DFW_REASON_ONE_MORE/' bpf/* || return 1
+    make -s -j 2 build/dfwd build/dfwctl >"$TMP/make" 2>&1 ||
+        { tail -n 5 "$TMP/make" >&2; return 1; }
+    echo "$PWD/build"
+)
 # The oldest build that can be upgraded, and the last release. A shallow clone has neither.
 oldest=$(oldest_commit)
 release=$(last_release)
@@ -34,8 +49,8 @@ streams() {
 # Drops of the two vports, but for those that the closed port is meant to cause.
 drops() {
     ctl -j stats |
-        jq '[.. | objects | select(.reason? and .reason != "passed" and .reason != "default") |
-            .packets] | add // 0'
+        jq '[.. | objects | select(.reason? // "passed" | IN("passed", "default", "one-more") |
+            not) | .packets] | add // 0'
 }
 
 traffic() {
@@ -103,7 +118,24 @@ back_and_again() { [[ $1 ]] && changes_to "$1" && changes_to "$TREE"; }
 if [[ $release ]]; then
     it "back to $release, and again: no connection is lost, no packet decided wrongly" \
         back_and_again "$(build_of "$release")"
+else
+    skip "back to the last release, and again" "the repository's history has no release"
 fi
+
+flows_map() { bpftool -j map show pinned "$PINS/flows" | jq .id; }
+one_more_reason() {
+    local build map
+    build=$(reason_build) || because "the build fails" || return 1
+    map=$(flows_map)
+    changes_to "$build" || return 1
+    ctl -j stats | jq -e 'any(.. | objects; .reason == "one-more" and .packets > 0)' >/dev/null ||
+        because "the new reason counts nothing: $(ctl stats | grep -v ' 0 ')" || return 1
+    changes_to "$TREE" || return 1
+    [[ $(flows_map) == "$map" ]] || because "dfwd has replaced the maps"
+}
+it "to one more drop reason and back, on the same maps: nothing is lost or decided wrongly" \
+    one_more_reason
+
 later=$(later_build)
 there_and_back() { back_and_again "$later" && back_and_again "$later"; }
 it "to a later layout, back, and again: no connection is lost, no packet decided wrongly" \
