@@ -157,6 +157,29 @@ early() {
         because "before the network was up: $(on cat /run/early | sort | uniq -c | tr '\n' ' ')"
 }
 
+# Makes a namespace, wire, with the address 10.0.0.1 behind the bridge port up0.
+wire_there() {
+    saying on sh -ec 'ip netns add wire
+        ip link add eth0 netns wire type veth peer name up0
+        ip -n wire addr add 10.0.0.1/24 dev eth0
+        ip -n wire link set eth0 up
+        ip link set up0 master br0 up'
+}
+from_wire() { on ip netns exec wire "$@" >/dev/null; }
+only_trusted_there() {
+    not on systemctl --quiet is-active dfwd || because "dfwd runs" || return 1
+    wire_there || return 1
+    from_wire ping -c 1 -w 10 10.0.0.254 || because "the trusted bridge port is shut" || return 1
+    not from_wire nc -z -w 1 10.0.0.11 80 && not on nc -z -w 1 10.0.0.11 80 &&
+        not on ip netns exec web1 ping -q -c 1 -w 1 10.0.0.1 >/dev/null ||
+        because "the VM is open: $(on systemctl status dfw-guard 2>&1 | tail -n 3 | tr '\n' ' ')"
+}
+guard_gives_way() {
+    saying on systemctl unmask dfwd && saying on systemctl start dfwd && ready || return 1
+    until_true 30 from_wire nc -z -w 1 10.0.0.11 80 || because "the VM stays shut" || return 1
+    enforced_there
+}
+
 # A connection to port 80 that says something all the time: `talk_there` begins it, `talks_there`
 # hears it go on.
 talk_there() {

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Tests the packages on a machine of this Debian, or of DFW_SUITE, that systemd boots: their
-# dependencies, the start of the units at the first and second boot, and the VMs' traffic meanwhile.
+# dependencies, the start of the units at each boot, and the VMs' traffic meanwhile.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -39,8 +39,8 @@ installed() {
     others=$(sed -n 's/^Setting up \([^ :]*\).*/\1/p' "$TMP/out" | grep -v '^dfw' | grep -v '^lib')
     [[ -z $others ]] || because "more than libraries came along: $others"
 }
-# Other packages that the README assumes: its hooks need python3.
-READER=${DFW_READER:-python3}
+# Other packages that the README assumes: its hooks need python3, and a guarded bridge nftables.
+READER="${DFW_READER:-python3} nftables"
 must "the packages install, and bring nothing but libraries" installed
 echo "# $came packages with those of dfw"
 reader() {
@@ -67,7 +67,18 @@ it "kill -9: enforced meanwhile, and systemd starts it again" fails
 it "an upgrade to a newer package: the connection goes on" upgrades "${PACKAGES[@]}"
 
 again() { "$MACHINE" off "$M" && boots; }
-must "the second boot, without pins: no unit fails" again
+# nftables.service flushes all rules at a boot, so the guard must come after it.
+guards() {
+    wire_there && saying on dfwctl bridge guard br0 --trust up0 &&
+        saying on systemctl enable nftables && saying on systemctl mask dfwd && again
+}
+must "a guarded bridge, and a boot in which dfwd cannot start: no unit fails" guards
+it "the guard shut the VM before the network came up" early
+it "the VM's bridge port passes nothing, and the trusted one passes" only_trusted_there
+it "dfwd starts after all: the bridge forwards as the policy says" guard_gives_way
+must "the bridge is opened" saying on dfwctl bridge open br0
+
+must "another boot, without pins: no unit fails" again
 it "the VM was shut before the network came up" early
 it "and has its policy" enforced_there
 
