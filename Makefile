@@ -288,12 +288,12 @@ $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 
 ##@ Test
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
-# Tests that are quick, and need neither root nor a package beyond those of the build.
-QUICK_TESTS := addr_text ctl_rule_names datapath_share dfwd_dies dfwd_hosts dfwd_pins \
-	dfwd_starts etcd_client flow_io group_members import_formats log_limit policy_forms \
-	policy_notes secure_certificates secure_channels sync_flows sync_pull \
-	sync_share sync_store sync_wire tcp_twin vport_forms world_replay xport_loopback
-test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## tests without root, in under a minute
+# `make test` runs every unit test but these. None needs a package beyond those of the build.
+ROOT_TESTS := bpf_% ctl_client view_pins
+SLOW_TESTS := datapath_lane datapath_soak datapath_table dfwd_moves policy_classbench policy_diff \
+	policy_random policy_tables sync_registry world_moves
+QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
+test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## quick tests without root: under a minute
 	@DFW_KILL_STEP=61 selftests/run -j 2 unit $(QUICK_TESTS)
 	@$(B)/sim --seeds 1..200
 
