@@ -87,6 +87,10 @@ class Frames:
                 self.dfw(name, mode)
             except RuntimeError as error:
                 self.skipped.append((f"dfw {name}", str(error)))
+        try:
+            self.guarded()
+        except RuntimeError as error:
+            self.skipped.append(("dfw, guarded bridge", str(error)))
         self.rows = [
             row
             for row in self.rows
@@ -262,6 +266,17 @@ class Frames:
         for port, count in deep.items():
             host.inject("establish", port, flows=count)
         return host
+
+    def guarded(self):
+        """dfw in tc on a guarded bridge. The guard costs the difference from the row without it."""
+        many = FLOWS["1k"]
+        hosts = [Host(f"gd{i}", ["a"]) for i in range(DRAWS)]
+        for host in hosts:
+            daemon = Dfw(host, {"a": rules_of(1)}, {"a": many})
+            daemon.ctl("bridge", "guard", "br0", "--trust", "up0")
+            host.inject("establish", "a", flows=many)
+        name = "dfw, guarded bridge, established, 1k flows"
+        self.add(name, hosts, "a", "dfw-guarded", "in", "1k", flows=many)
 
     # ---- all of them ----
 
