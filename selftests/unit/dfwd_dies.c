@@ -375,6 +375,13 @@ static bool dies_at(const struct scenario *scenario, unsigned int call, bool ans
 	return true;
 }
 
+/* A request that never reaches the disk has no call there to die at. Only a restart shows it. */
+static bool outlives_dfwd(const struct scenario *scenario)
+{
+	dfwd_end(SIGKILL);
+	return dfwd_start() && settled(scenario, true);
+}
+
 static bool each_call(const struct scenario *scenario)
 {
 	bool died = true;
@@ -389,6 +396,8 @@ static bool each_call(const struct scenario *scenario)
 			return false;
 		if (!settled(scenario, true))
 			return complain(scenario->name, call, "it has not happened");
+		if (!died && !outlives_dfwd(scenario))
+			return complain(scenario->name, call, "it is lost after its answer");
 		if (!scenario->undo())
 			return complain(scenario->name, call, "it cannot be undone");
 		if (!died)
