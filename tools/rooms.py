@@ -26,11 +26,11 @@ ROOMS = [
 # Files of these folders call each other in no circle, so that each can be read and tested after the
 # ones that it uses.
 WITHOUT_CIRCLES = ROOMS + [
-    "client", "ctl", "export", "lib", "policy",
+    "client", "ctl", "ctl/import", "export", "lib", "policy",
     "sync", "sync/daemon", "sync/etcd", "sync/secure",
 ]
 # A function's name stands for one function in all of these folders.
-WITH_UNIQUE_NAMES = ["client", "ctl", "export", "lib", "loader", "policy", "sync"]
+WITH_UNIQUE_NAMES = ["client", "ctl", "ctl/import", "export", "lib", "loader", "policy", "sync"]
 # A definition as clang-format writes it: the head and the opening brace each begin a line.
 DEFINITION = re.compile(r"^(?=\w)[^\n(]*?(\w+)\((?:.*\n[ \t])*.*\)\n\{", re.MULTILINE)
 

@@ -402,6 +402,31 @@ void rule_unsaid(struct firewall *firewall, struct import_rule *rule, const char
 	narrow_rule(firewall, rule, &by);
 }
 
+void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
+		const char *text, bool negated)
+{
+	_cleanup_free_ char *list = must_have(strdup(text));
+	struct ranges *set = take(&firewall->arena, sizeof(*set));
+	char *rest = list, *word;
+
+	while ((word = strsep(&rest, ","))) {
+		char *colon = strchr(word, ':');
+		unsigned int low = 0, high = UINT16_MAX;
+
+		if (colon)
+			*colon++ = '\0';
+		if ((*word && port_number(word, &low) < 0) ||
+		    (colon ? *colon && port_number(colon, &high) < 0 : !*word) ||
+		    (colon && high < low)) {
+			rule_unsaid(firewall, rule, import_text(firewall, "the ports %s", text));
+			return;
+		}
+		ranges_add(&firewall->arena, set, low, colon ? high : low);
+	}
+	ranges_tidy(set);
+	rule_field(firewall, rule, field, set, negated);
+}
+
 void rule_states(struct import_rule *rule, uint8_t states)
 {
 	rule->states &= states;

@@ -185,28 +185,3 @@ int icmp_parse(const char *text, bool v6, struct number_range *range)
 	range->high = slash ? range->low : range->low | UINT8_MAX;
 	return 0;
 }
-
-void rule_ports(struct firewall *firewall, struct import_rule *rule, enum match_field field,
-		const char *text, bool negated)
-{
-	_cleanup_free_ char *list = must_have(strdup(text));
-	struct ranges *set = take(&firewall->arena, sizeof(*set));
-	char *rest = list, *word;
-
-	while ((word = strsep(&rest, ","))) {
-		char *colon = strchr(word, ':');
-		unsigned int low = 0, high = UINT16_MAX;
-
-		if (colon)
-			*colon++ = '\0';
-		if ((*word && port_number(word, &low) < 0) ||
-		    (colon ? *colon && port_number(colon, &high) < 0 : !*word) ||
-		    (colon && high < low)) {
-			rule_unsaid(firewall, rule, import_text(firewall, "the ports %s", text));
-			return;
-		}
-		ranges_add(&firewall->arena, set, low, colon ? high : low);
-	}
-	ranges_tidy(set);
-	rule_field(firewall, rule, field, set, negated);
-}
