@@ -20,9 +20,10 @@ class Row:
     so several `hosts` may take turns."""
 
     def __init__(
-        self, name, hosts, port, engine, load, size=None, frames=1.0, after=None, **options
+        self, name, hosts, vport, engine, load, size=None, frames=1.0, after=None, **options
     ):
-        self.name, self.hosts, self.port = name, hosts if isinstance(hosts, list) else [hosts], port
+        self.name, self.vport = name, vport
+        self.hosts = hosts if isinstance(hosts, list) else [hosts]
         self.engine, self.load, self.size = engine, load, size
         self.share, self.after, self.options = frames, after, options
         self.runs, self.bridges, self.turn = [], [], 0
@@ -34,7 +35,7 @@ class Row:
             options["begin"] = round_number * 400000
         host = self.hosts[self.turn % len(self.hosts)]
         self.turn += 1
-        ns, *_ = host.inject("measure", self.port, frames=count, **options)
+        ns, *_ = host.inject("measure", self.vport, frames=count, **options)
         if self.after:
             self.after()
         return ns
@@ -114,7 +115,7 @@ class Frames:
             "bridge alone, out", host, "a", "bridge", "out", dev="tapa", from_vm=True, flows=many
         )
         self.add(
-            "bridge alone, port to port",
+            "bridge alone, vport to vport",
             host,
             "a",
             "bridge",
@@ -182,7 +183,7 @@ class Frames:
         deep = {"e" + label: count for label, count in self.flows.items()}
         new = ["n" + label for label in self.rules] if way == "tc" else []
         host = Host(way, [*deep, "b", "d"] + new)
-        rules = {port: rules_of(1) for port in [*deep, "b", "d"]}
+        rules = {vport: rules_of(1) for vport in [*deep, "b", "d"]}
         rules |= (
             {"n" + label: rules_of(count) for label, count in self.rules.items()} if new else {}
         )
@@ -229,7 +230,7 @@ class Frames:
                 flows=many,
             )
             self.add(
-                f"{said}, port to port, 1k flows",
+                f"{said}, vport to vport, 1k flows",
                 host,
                 "e1k",
                 engine,
@@ -240,7 +241,7 @@ class Frames:
                 from_=host.ip("b"),
                 flows=many,
             )
-        for label in [port[1:] for port in new]:
+        for label in [vport[1:] for vport in new]:
             self.add(
                 f"{said}, new flows, {label} rules",
                 host,
@@ -262,9 +263,9 @@ class Frames:
         """One more host with dfw, in tc."""
         deep = {"e" + label: FLOWS[label] for label in SEVERAL}
         host = Host(name, [*deep, "b"])
-        Dfw(host, {port: rules_of(1) for port in host.ports}, deep)
-        for port, count in deep.items():
-            host.inject("establish", port, flows=count)
+        Dfw(host, {vport: rules_of(1) for vport in host.vports}, deep)
+        for vport, count in deep.items():
+            host.inject("establish", vport, flows=count)
         return host
 
     def guarded(self):

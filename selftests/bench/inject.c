@@ -16,7 +16,7 @@
  *   way         prints how this kernel lets frames be injected: "live frames", or "clones"
  *
  *   --dev IF          frames from outside come in here
- *   --port IF         the VM's device on the host: its answers come in here (establish)
+ *   --vport IF        the VM's device on the host: its answers come in here (establish)
  *   --outside MAC     --mac MAC --ip ADDRESS --udp PORT    the two ends, outside and VM
  *   --from ADDRESS    first address outside
  *   --flows N         that many flows in turn; 0: each frame starts a new flow
@@ -33,7 +33,7 @@
  *   --target IF       to this device; a veth hands them to the XDP hook of its peer
  *   --drop            nowhere
  *
- * --clones sends clones of a packet out of --dev (and --port), which then name the peers of the
+ * --clones sends clones of a packet out of --dev (and --vport), which then name the peers of the
  * receiving devices. This works on every kernel; --hook then has no effect, and --target is
  * refused.
  */
@@ -71,7 +71,7 @@ struct options {
 	const char *arrived;
 	struct inject_config config;
 	unsigned int device;
-	unsigned int port;
+	unsigned int vport;
 	unsigned int frames;
 	unsigned int seconds;
 	unsigned long long rate;
@@ -351,7 +351,7 @@ static void establish(struct injector *injector, const struct options *options)
 			config.from_vm = 0;
 			run(injector, &config, options->device, count);
 			config.from_vm = 1;
-			run(injector, &config, options->port, count);
+			run(injector, &config, options->vport, count);
 		}
 	}
 	printf("%u\n", config.flows);
@@ -458,7 +458,7 @@ static void parse_options(int argc, char **argv, struct options *options)
 {
 	static const struct option names[] = {
 		{"dev", required_argument, NULL, 'd'},
-		{"port", required_argument, NULL, 'p'},
+		{"vport", required_argument, NULL, 'p'},
 		{"outside", required_argument, NULL, 'o'},
 		{"mac", required_argument, NULL, 'm'},
 		{"ip", required_argument, NULL, 'i'},
@@ -489,7 +489,7 @@ static void parse_options(int argc, char **argv, struct options *options)
 			options->device = parse_device(optarg);
 			break;
 		case 'p':
-			options->port = parse_device(optarg);
+			options->vport = parse_device(optarg);
 			break;
 		case 'o':
 			parse_mac(optarg, config->outside_mac);

@@ -62,15 +62,15 @@ class Host:
     """A bridge with an uplink and the devices of its vports. The veth peers are in another
     namespace, where the frames end."""
 
-    def __init__(self, name, ports):
+    def __init__(self, name, vports):
         self.name, self.space, self.far = name, f"{ID}{name}", f"{ID}{name}f"
-        self.ports = {port: i for i, port in enumerate(ports)}
+        self.vports = {vport: i for i, vport in enumerate(vports)}
         for space in (self.space, self.far):
             space_make(space)
         self.bridge()
         self.cable("up0", "w0", OUTSIDE)
-        for port in ports:
-            self.cable("tap" + port, "v" + port, self.mac(port))
+        for vport in vports:
+            self.cable("tap" + vport, "v" + vport, self.mac(vport))
 
     def bridge(self):
         # Once br_netfilter is loaded, each bridge of each new namespace goes through its hooks.
@@ -102,21 +102,21 @@ class Host:
         sh(f"ip -n {self.space} link set {near} master br0 up")
         sh(f"bridge -n {self.space} fdb replace {mac} dev {near} master static")
 
-    def mac(self, port):
-        return f"02:00:00:00:98:{self.ports[port] + 1:02x}"
+    def mac(self, vport):
+        return f"02:00:00:00:98:{self.vports[vport] + 1:02x}"
 
-    def ip(self, port):
-        return f"10.98.0.{self.ports[port] + 1}"
+    def ip(self, vport):
+        return f"10.98.0.{self.vports[vport] + 1}"
 
-    def inject(self, command, port, **options):
+    def inject(self, command, vport, **options):
         """Calls the injector for a vport; options as inject.c says. Returns the numbers that it
         prints."""
         words = dict(
             dev="up0",
-            port="tap" + port,
+            vport="tap" + vport,
             outside=OUTSIDE,
-            mac=self.mac(port),
-            ip=self.ip(port),
+            mac=self.mac(vport),
+            ip=self.ip(vport),
             udp=UDP,
         )
         words["from"] = "10.90.0.1"
@@ -127,7 +127,7 @@ class Host:
             space = self.far
             words |= {
                 "dev": self.far_end(words["dev"]),
-                "port": self.far_end(words["port"]),
+                "vport": self.far_end(words["vport"]),
                 "clones": True,
             }
         line = [
@@ -155,7 +155,7 @@ class RealHost(Host):
 
     def __init__(self, name):
         self.name, self.space = name, f"{ID}{name}"
-        self.ports, self.vm, self.wire = {"s": 0}, f"{ID}{name}v", f"{ID}{name}w"
+        self.vports, self.vm, self.wire = {"s": 0}, f"{ID}{name}v", f"{ID}{name}w"
         for space in (self.space, self.vm, self.wire):
             space_make(space)
         self.bridge()
@@ -216,8 +216,8 @@ table inet fw {{
 
 
 class Dfw:
-    """A dfwd of its own instance in a host's namespace, and a policy: rules {port: its rules}, deep
-    {port: flows}: ports with many. `build`: the folder of dfwd and dfwctl."""
+    """A dfwd of its own instance in a host's namespace, with a policy. `rules`: {vport: its rules}.
+    `deep`: {vport: flows} for vports with many flows. `build`: the folder of dfwd and dfwctl."""
 
     def __init__(self, host, rules, deep=None, build=BUILD):
         self.host, self.instance, self.deep, self.build = host, ID + host.name, deep or {}, build
@@ -241,19 +241,19 @@ class Dfw:
         self.ctl("status", "--wait", "30")
         # Profiles come first: a vport's table is sized by its profile when the vport is added.
         self.policy({})
-        for port in host.ports:
+        for vport in host.vports:
             self.ctl(
                 "vport",
                 "add",
-                port,
+                vport,
                 "--dev",
-                "tap" + port,
+                "tap" + vport,
                 "--mac",
-                host.mac(port),
+                host.mac(vport),
                 "--ip",
-                host.ip(port),
+                host.ip(vport),
                 "--profile",
-                f"deep-{self.deep[port]}" if port in self.deep else "default",
+                f"deep-{self.deep[vport]}" if vport in self.deep else "default",
             )
         self.policy(rules)
 
@@ -272,11 +272,11 @@ class Dfw:
                 f"    timeout {state} 600s" for state in ("udp-new", "udp-replied", "udp-stream")
             ] + ["}"]
         text += ["default in drop", "default out drop", "tier bench {"]
-        for port, of_port in rules.items():
-            for i, (source, proto, number) in enumerate(of_port):
+        for vport, of_vport in rules.items():
+            for i, (source, proto, number) in enumerate(of_vport):
                 text.append(
-                    f"    {port}-{i}: allow in{f' from {source}' if source else ''} "
-                    f"service {proto} {number} applied-to vport {port}"
+                    f"    {vport}-{i}: allow in{f' from {source}' if source else ''} "
+                    f"service {proto} {number} applied-to vport {vport}"
                 )
         text += ["    answers: allow out", "}", ""]
         path = self.work + "/policy.dfw"

@@ -189,7 +189,7 @@ def costs(options):
     # The map's preallocated pages count as memory of the flows, too.
     out = {"flows": alive, "bytes_a_flow_maps": round(after / alive, 1),
            "bytes_a_flow_slab": round((after_slab - before_slab + before) / alive, 1),
-           "bytes_a_port": sum(memlock(folder + "n").values())}
+           "bytes_a_vport": sum(memlock(folder + "n").values())}
     apply = []
     for i in range(3 if options.quick else 7):
         apply.append(1000 * daemon.policy({"n": rules_of(10000 + i), "m": rules_of(1)}))

@@ -45,7 +45,7 @@ cpu_ns() {
 before=$(cpu_ns "${SYNCD_PIDS[a]}")
 before_other=$(cpu_ns "${SYNCD_PIDS[b]}")
 background flows on a taskset -c 0 "$TOOLS/inject" "$TOOLS/inject.bpf.o" establish --dev up0 \
-    --port tap1 --outside "$WIRE_MAC" --mac "${VM_MAC[1]}" \
+    --vport tap1 --outside "$WIRE_MAC" --mac "${VM_MAC[1]}" \
     --ip "${VM_IP[1]}" --udp 4000 --from 10.90.0.1 --flows $((RATE * SECONDS_LONG)) --rate "$RATE"
 injector=$LAST
 began=$(date +%s%N)

@@ -40,7 +40,7 @@ def table(out):
             f"{costs['bytes_a_flow_maps']:8.0f} bytes of its map, "
             f"{costs['bytes_a_flow_slab']:.0f} of slabs"
         )
-        print(f"{'memory of a port without flows':46} {costs['bytes_a_port']:8.0f} bytes")
+        print(f"{'memory of a vport without flows':46} {costs['bytes_a_vport']:8.0f} bytes")
         print(f"{'policy apply, 10,000 rules':46} {costs['apply_10k_rules_ms']['median']:8.1f} ms")
     for one in out.get("classifier", []):
         print(
@@ -63,14 +63,14 @@ def figures(out):
     def above(engine, load, size):
         return by.get((engine, load, size), {}).get("above_bridge")
 
-    yield "established, uplink to port, XDP, 1k flows / bridge", ratio(
+    yield "established, uplink to vport, XDP, 1k flows / bridge", ratio(
         "dfw-xdp", "in", "1k"
     ), 0.35, True
     yield "the same, 100k flows / bridge", ratio("dfw-xdp", "in", "100k"), 0.5, True
-    yield "established, port to uplink, tc fast path, 1k flows / bridge", ratio(
+    yield "established, vport to uplink, tc fast path, 1k flows / bridge", ratio(
         "dfw-fast", "out", "1k"
     ), 0.6, True
-    yield "established, port to port, tc fast path, 1k flows / bridge", ratio(
+    yield "established, vport to vport, tc fast path, 1k flows / bridge", ratio(
         "dfw-fast", "p2p", "1k"
     ), 0.6, True
     yield "established, tc only, 1k flows - bridge, ns", above("dfw", "in", "1k"), 100, True

@@ -970,9 +970,9 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
 	host_begin();
 	load_policies();
 	for (uint32_t i = 0; i < NR_VPORTS; i++)
-		hosted_vport(i, (uint32_t)limits_of[i].max_flows,
-			     (uint32_t)limits_of[i].max_half_open,
-			     (uint32_t)limits_of[i].max_fragments);
+		host_put_vport(i, (uint32_t)limits_of[i].max_flows,
+			       (uint32_t)limits_of[i].max_half_open,
+			       (uint32_t)limits_of[i].max_fragments);
 	bank = 1;
 	flip();
 	make_seeds();

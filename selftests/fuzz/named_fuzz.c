@@ -20,7 +20,7 @@ int LLVMFuzzerInitialize(int *argc, char ***argv)
 	(void)argv;
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
-	hosted_vport(0, 0, 0, 0);
+	host_put_vport(0, 0, 0, 0);
 	named_begin();
 	return 0;
 }

@@ -6,7 +6,7 @@
  * The whole datapath, compiled for user space. One file of a test includes it, with -DDFW_HOST.
  *
  *	host_begin();                           makes the maps
- *	hosted_vport(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
+ *	host_put_vport(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
  *	host_policy(bank, policy, ports, nr);   compiles and loads, as loader/realise/stage.c and
  *	                                        loader/kernel/tables.c do
  *	host_flip(bank);                        activates the bank
@@ -135,8 +135,8 @@ static inline void host_tables(uint32_t slot, uint32_t flow_table, uint32_t max_
 }
 
 /* Makes the maps that a vport keeps under any policy. A size of 0 stands for a default. */
-static inline void hosted_vport(uint32_t slot, uint32_t max_flows, uint32_t max_half_open,
-				uint32_t max_fragments)
+static inline void host_put_vport(uint32_t slot, uint32_t max_flows, uint32_t max_half_open,
+				  uint32_t max_fragments)
 {
 	uint32_t ifindex = HOST_IFINDEX + slot;
 
@@ -152,7 +152,7 @@ static inline void hosted_vport(uint32_t slot, uint32_t max_flows, uint32_t max_
 /* Makes the maps of a vport of the default profile. */
 static inline void host_usual_vport(uint32_t slot)
 {
-	hosted_vport(slot, 0, 0, 100);
+	host_put_vport(slot, 0, 0, 100);
 	host_tables(slot, DFW_DEFAULT_FLOW_TABLE, DFW_DEFAULT_MAX_FLOWS, DFW_DEFAULT_MAX_HALF_OPEN);
 }
 

@@ -961,7 +961,7 @@ int main(int argc, char **argv)
 	if (!compiled)
 		return EXIT_FAILURE;
 	for (uint32_t slot = 0; slot < 2; slot++)
-		hosted_vport(slot, 0, 0, 0);
+		host_put_vport(slot, 0, 0, 0);
 	host_flip(0, 1, 1);
 
 	test_checksums();

@@ -428,7 +428,7 @@ int main(int argc, char **argv)
 	for (uint32_t slot = 0; slot < TWIN(NR_VPORTS); slot++) {
 		bool small = slot % NR_VPORTS == VPORT_TRUNK;
 
-		hosted_vport(slot, small ? 4 : 0, small ? 8 : 0, 0);
+		host_put_vport(slot, small ? 4 : 0, small ? 8 : 0, 0);
 	}
 	host_flip(0, 1, 1);
 

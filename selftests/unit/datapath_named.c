@@ -864,7 +864,7 @@ int main(void)
 {
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
-	hosted_vport(0, 0, 0, 0);
+	host_put_vport(0, 0, 0, 0);
 	test_passive();
 	test_active();
 	test_forgery();

@@ -235,7 +235,7 @@ int main(void)
 	if (!compiled)
 		return EXIT_FAILURE;
 	for (uint32_t slot = 0; slot < NR_VPORTS; slot++)
-		hosted_vport(slot, 0, 0, 0);
+		host_put_vport(slot, 0, 0, 0);
 	host_flip(0, 1, 1);
 
 	while ((entry = readdir(directory))) {

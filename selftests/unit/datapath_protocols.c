@@ -707,7 +707,7 @@ int main(void)
 {
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
-	hosted_vport(0, 0, 0, 0);
+	host_put_vport(0, 0, 0, 0);
 	test_stateless();
 	test_groups();
 	test_sums();

@@ -517,7 +517,7 @@ static void test_growth_at_random(void)
 			unsigned int seed = 1;
 			bool lives[KEYS] = {};
 
-			hosted_vport(0, KEYS, 400, 100);
+			host_put_vport(0, KEYS, 400, 100);
 			if (starved)
 				host_replace(&more_flows, 0, HOST_INNER(more_flows_map, 12));
 			for (size_t i = 0; i < sizeof(percent_open) / sizeof(percent_open[0]); i++)
@@ -558,7 +558,7 @@ int main(void)
 
 	host_begin();
 	host_now_ns = 1000 * NS_PER_SECOND;
-	hosted_vport(0, 1000, DFW_DEFAULT_MAX_HALF_OPEN, 100);
+	host_put_vport(0, 1000, DFW_DEFAULT_MAX_HALF_OPEN, 100);
 	compiled = policy ? host_policy(0, policy, vports, 1) : NULL;
 	if (!compiled)
 		return EXIT_FAILURE;
