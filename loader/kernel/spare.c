@@ -44,13 +44,13 @@ void spare_drop(const struct object *object, struct spare *spare)
 	directory_remove(pin_path(object->instance, FOLDER, path));
 }
 
-static int replace_spare_rules(const struct object *object, const struct dfw_vport_config *config)
+static int replace_spare_hits(const struct object *object, const struct dfw_vport_config *config)
 {
 	_cleanup_close_ int map = vport_make_hits(object, "hits", config->hits_count);
 	const uint32_t keys[DFW_BANKS] = {bank_index(config->slot, 0), bank_index(config->slot, 1)};
 	const int maps[DFW_BANKS] = {map, map};
 	char path[PATH_MAX];
-	int r = map < 0 ? map : pin_replace(map, pin_path(object->instance, FOLDER "/rules", path));
+	int r = map < 0 ? map : pin_replace(map, pin_path(object->instance, FOLDER "/hits", path));
 
 	return r < 0 ? r : map_put_batch(object->hits.fd, keys, maps, sizeof(map), DFW_BANKS);
 }
@@ -62,7 +62,7 @@ static bool adapt_spare(const struct object *object, const struct spare *spare,
 	if (spare->state != SPARE_READY || spare_slot(object) != (int)config->slot ||
 	    !vport_sizes_equal(&spare->profile, &config->profile))
 		return false;
-	return spare->hits_count == config->hits_count || replace_spare_rules(object, config) == 0;
+	return spare->hits_count == config->hits_count || replace_spare_hits(object, config) == 0;
 }
 
 int spare_create_vport(const struct object *object, struct spare *spare, struct vport_spec **spec,
