@@ -204,7 +204,7 @@ static const struct option_spec drops_options[] = {
 	FLOW_FILTER_OPTIONS,
 	{.name = "--rule",
 	 .argument = "RULE",
-	 .help = "only flows allowed by this rule: \"tier/name\", or its name"},
+	 .help = "only drops by this rule: \"tier/name\", or its name"},
 	{.name = "--reason",
 	 .argument = "REASON",
 	 .help = "only for this reason",
@@ -592,7 +592,7 @@ static const struct field_spec cluster_status_fields[] = {
 	{"hosts[].behind", "number of generations that the host is behind the cluster (LAG)"},
 	{"hosts[].heard_ms", "time since its last message; null: there was none"},
 	{"hosts[].certificate", "name, serial, operator, issuer; null: no session yet"},
-	{"hosts[].version", "version of its dfwsyncd; this field and the following ones are "
+	{"hosts[].version", "version of its dfwsyncd; this field and the next three are "
 			    "missing if the host does not answer"},
 	{"hosts[].starts", "number of starts of its dfwsyncd"},
 	{"hosts[].uptime_ms", "time since dfwsyncd started"},

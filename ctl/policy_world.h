@@ -26,7 +26,7 @@ void world_free(struct policy_world *world);
 /* Index of the vport, or world->nr: there is none. */
 size_t world_find(const struct policy_world *world, const char *name);
 
-/* Compiles the policy for every vport, wherever it is: ports[i] is that of compiled->vports[i].
+/* Compiles the policy for every vport, wherever it is: vports[i] matches compiled->vports[i].
  * Complains. */
 enum exit_status world_compile(const struct policy_world *world, const struct policy *policy,
 			       struct compiled **compiled);

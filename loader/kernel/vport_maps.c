@@ -135,7 +135,8 @@ int vport_make_hits(const struct object *object, const char *name, uint32_t hits
 
 int vport_make_config(const struct object *object, const struct dfw_vport_config *config)
 {
-	_cleanup_close_ int map = object_make_map(object, &object->configs.inner, "port_config", 1);
+	_cleanup_close_ int map =
+		object_make_map(object, &object->configs.inner, "vport_config", 1);
 	const uint32_t zero = 0;
 	int r;
 
