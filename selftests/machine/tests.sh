@@ -177,7 +177,8 @@ only_trusted_there() {
 guard_gives_way() {
     saying on systemctl unmask dfwd && saying on systemctl start dfwd && ready || return 1
     until_true 30 from_wire nc -z -w 1 10.0.0.11 80 || because "the VM stays shut" || return 1
-    enforced_there
+    # The guard has dropped the host's ARP requests. The next connection would fail with them.
+    saying on ip neigh flush dev br0 && enforced_there
 }
 
 # A connection to port 80 that says something all the time: `talk_there` begins it, `talks_there`
