@@ -170,7 +170,7 @@ static const struct {
 	int (*read)(const char *instance, const char *name, struct reading *reading);
 } readers[] = {
 	{9, 11, read_vport9},
-	{12, 12, read_vport12},
+	{DFW_FLOWS_SINCE, DFW_LAYOUT_VERSION, read_vport12},
 };
 
 /* A layout newer than ours names the version whose flow format it uses. */
