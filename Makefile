@@ -290,8 +290,8 @@ $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := bpf_% ctl_client view_pins
-SLOW_TESTS := datapath_lane datapath_soak datapath_table dfwd_moves policy_classbench policy_diff \
-	policy_random policy_tables sync_registry world_moves
+SLOW_TESTS := datapath_lane datapath_soak datapath_table dfwd_hosts dfwd_moves policy_classbench \
+	policy_diff policy_parse policy_random policy_tables sync_registry world_moves
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
 test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## quick tests without root: under a minute
 	@DFW_KILL_STEP=61 selftests/run -j 2 unit $(QUICK_TESTS)
