@@ -266,6 +266,12 @@ static void check_flow(struct dfw_flow_entry *entry, void *data)
 	HOLDS(host_flow(slot, key, census->half_open) == entry, "a flow that is not found");
 	census->alive++;
 	census->over += !!(flow->flags & DFW_FLOW_OVER);
+	/* Such an entry is no flow. It leads from an SCTP tag to a flow (bpf/association.h). */
+	if (key->vlan & DFW_KEY_EXPECTED) {
+		HOLDS(census->half_open && key->protocol == 132,
+		      "an entry that no flow has caused");
+		return;
+	}
 	HOLDS(flow->legs[DFW_ORIG].packets > 0, "a flow without a packet of its initiator");
 	if (key->protocol == 6 && limits_of[slot].strict)
 		HOLDS(syn_was_seen(key), "a TCP flow without a SYN");
