@@ -158,6 +158,14 @@ int main(void)
 		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
 		CHECK(strcmp(json_text(read, "name"), "vm") == 0);
 	}
+	TEST("an empty profile is the default one")
+	{
+		_cleanup_json_ json_t *read = NULL;
+		uint8_t value[] = {5, 1, 0};
+
+		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
+		CHECK(strcmp(json_text(read, "profile"), DEFAULT_PROFILE) == 0);
+	}
 	TEST("a prefix is sent under a number of its own, which former hosts leave out")
 	{
 		_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;

@@ -187,7 +187,6 @@ static json_t *empty_json(struct uuid vport, uint64_t epoch)
 				    !vport_fields[i].kind  ? json_object()
 				    : vport_fields[i].most ? json_array()
 							   : json_string(""));
-	json_object_set_new(json, "profile", json_string(DEFAULT_PROFILE));
 	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
 		json_object_set_new(json, states[i].key, json_false());
 	return json;
@@ -215,6 +214,10 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	}
 	if (r < 0 || reader.bad)
 		return r < 0 ? r : -EBADMSG;
+	/* An empty text means the same as none, as in put_text_field(). */
+	if (!json_string_length(json_object_get(read, "profile")) &&
+	    json_object_set_new(read, "profile", json_string(DEFAULT_PROFILE)) < 0)
+		return -ENOMEM;
 	*json = json_incref(read);
 	return 0;
 }
