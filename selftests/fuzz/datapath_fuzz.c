@@ -374,7 +374,8 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 	const struct dfw_reason_counter *now = (void *)host_counters(slot, direction);
 	struct dfw_direction_counters before = *host_counters(slot, direction);
 	const struct dfw_reason_counter *then = (void *)&before;
-	struct strict_options how = {.gso = op & OP_GSO};
+	struct strict_options how = {.gso = op & OP_GSO,
+				     .udp6_unsummed = !limits_of[slot].checksum};
 	struct strict s;
 	context_t skb = {
 		.ip_summed = (op >> OP_SUMMED_SHIFT) & 3,

@@ -80,6 +80,7 @@ struct strict {
 struct strict_options {
 	bool gso;	     /* the frame is not segmented yet */
 	bool trust_checksum; /* the transport's checksum is not verified */
+	bool udp6_unsummed;  /* the profile lets UDP over IPv6 pass without a checksum */
 };
 
 static inline uint32_t pseudo_sum(const struct strict *s, size_t bytes)
@@ -170,7 +171,7 @@ static inline const char *strict_transport(struct strict *s, const uint8_t *b, s
 		if (how->gso && !s->fragment)
 			length = n;
 		if (!get16(b + 6))
-			return s->v6 ? "UDP without a checksum" : NULL;
+			return s->v6 && !how->udp6_unsummed ? "UDP without a checksum" : NULL;
 		if (sum && internet_sum(pseudo_sum(s, length), b, length) != 0xffff)
 			return "UDP checksum";
 		return NULL;
