@@ -353,8 +353,10 @@ hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) |
 # ---- former builds -------------------------------------------------------------------------------
 
 # build_of COMMIT: builds the commit's daemons and dfwctl once, and prints their folder
-build_of() {
+build_of() (
     local folder=$BUILD/former/$1
+    # Two tests may want the same build at once.
+    mkdir -p "$BUILD/former" && exec 9>"$folder.lock" && flock 9 || return 1
     if [[ ! -x $folder/build/dfwsyncd ]]; then
         rm -rf "$folder" && mkdir -p "$folder" &&
             git -C "$ROOT" archive "$1" | tar x -C "$folder" || return 1
@@ -362,7 +364,7 @@ build_of() {
             { tail -n 5 "$TMP/make" >&2; return 1; }
     fi
     echo "$folder/build"
-}
+)
 # Prints the last release, or nothing if the repository's history has none.
 last_release() {
     git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null ||
