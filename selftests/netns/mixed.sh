@@ -6,8 +6,12 @@
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
-commit=${DFW_FORMER:-$(last_release)}
-commit=${commit:-$(oldest_commit)}
+release=$(last_release)
+# A release with this tree's daemons would make no mixed cluster.
+if [[ $release ]] && git -C "$ROOT" diff --quiet "$release" -- bpf include lib loader policy sync
+then release=
+fi
+commit=${DFW_FORMER:-${release:-$(oldest_commit)}}
 [[ $commit ]] || skip_all "needs the repository's history (git fetch --unshallow)"
 FORMER=$(build_of "$commit") || { it "the build of $commit" false; exit 1; }
 
