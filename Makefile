@@ -70,13 +70,13 @@ GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-para
 	-Wno-sign-compare
 
 DFWD_LIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson
-DFWSYNCD_LIBS := -lbpf -lelf -lz -lnanomsg -lsodium -lcurl -ljansson -lm
+DFWSYNCD_LIBS := -lbpf -lelf -lz -lnanomsg -lmnl -lsodium -lcurl -ljansson -lm
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
-EXPORT_LIBS = -lbpf -lelf -lz -lnanomsg -ljansson -lmicrohttpd -lfixbuf \
+EXPORT_LIBS = -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lmicrohttpd -lfixbuf \
 	$(shell pkg-config --libs glib-2.0)
-DFWCTL_FIRST_LIBS := -ljansson
+DFWCTL_FIRST_LIBS := -ljansson -lmnl
 DFWCTL_LIBS := $(DFWCTL_FIRST_LIBS) -lbpf -lnanomsg -lsodium -lncursesw -ltinfo
-TEST_LIBS := -lbpf -lelf -lz -lnanomsg -ljansson -lm -lpthread
+TEST_LIBS := -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lm -lpthread
 
 POLICY := $(wildcard policy/*.c) $(patsubst %.y,$(B)/%.tab.c,$(wildcard policy/*.y)) \
 	$(patsubst %.l,$(B)/%.lex.c,$(wildcard policy/*.l))
@@ -280,7 +280,7 @@ $(B)/selftests/bench/moves: $(call obj,selftests/bench/moves.c $(COMMON)) $(B)/l
 $(B)/selftests/bench/xport: $(call obj,selftests/bench/xport.c $(XPORT) $(SECURE) $(SYNC) $(COMMON))
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lbpf -lelf -lz -lnanomsg -lsodium -ljansson -lm
+	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lbpf -lelf -lz -lnanomsg -lmnl -lsodium -ljansson -lm
 $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
@@ -373,7 +373,6 @@ $(B)/selftests/kernel.so: $(KERNEL) $(wildcard selftests/kernel/*.h)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CPPFLAGS) $(filter-out -MMD -MP,$(CFLAGS)) -shared -fPIC -o $@ \
 		$(KERNEL) -lmnl -lpthread
-$(call tests,dfwd): TEST_LIBS += -lmnl
 $(B)/selftests/unit/dfwd_%: $(B)/san/selftests/unit/dfwd_%.o $(call san,$(KERNEL) $(COMMON)) | \
 		$(B)/selftests/kernel.so $(B)/selftests/later/dfwd $(addprefix $(B)/,$(PROGRAMS))
 	$(call say,LINK,$@)
@@ -401,7 +400,6 @@ $(WORLD_TESTS): $(B)/selftests/unit/world_%: $(B)/obj/selftests/unit/dfwd_%.o $(
 		$(filter-out -lnanomsg,$(DFWD_LIBS) $(DFWSYNCD_LIBS) $(DFWCTL_LIBS))
 $(B)/selftests/unit/world_replay: | $(B)/selftests/unit/world_hosts
 $(B)/selftests/unit/datapath_named: TEST_LIBS += -lresolv
-$(B)/selftests/unit/bpf_same_kernel: TEST_LIBS += -lmnl
 $(B)/selftests/unit/bpf_same_kernel: $(call san,$(KERNEL))
 $(B)/selftests/unit/vport_forms: $(call san,sync/daemon/vport_text.c $(SYNC))
 $(B)/selftests/unit/syncd_datapath: TEST_LIBS += -lcurl -lsodium
@@ -450,7 +448,7 @@ $(B)/fuzz/%: selftests/fuzz/%_fuzz.c $(COMMON) $(SYNC) $(ETCD) $(SECURE) $(wildc
 	$(call say,FUZZ,$@)
 	@mkdir -p $(@D) $(B)/fuzz/found-$*
 	$(Q)$(CLANG) $(CPPFLAGS) -Ipolicy $(FUZZ_CFLAGS) -o $@ $< $(FUZZ_$*) $(FUZZ_COMMON) \
-		-lbpf -lelf -lz -ljansson -lm
+		-lbpf -lelf -lz -lmnl -ljansson -lm
 fuzz: $(addprefix $(B)/fuzz/,$(FUZZERS)) ## run every fuzzer for FUZZ_SECONDS
 	@for name in $(FUZZERS); do \
 		echo "== $$name, $(FUZZ_SECONDS) s"; \

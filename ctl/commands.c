@@ -520,11 +520,12 @@ static const struct field_spec status_fields[] = {
 	{"held[].vport", "name of the vport"},
 	{"held[].ms", "how long it has been held; null: it was held before dfwd started"},
 	{"held[].why", "the reason, in words"},
-	{"unguarded", "array of the bridge ports that have no vport and are not trusted, except "
-		      "the host's own devices"},
+	{"unguarded", "array of the guests' devices that have no vport and are not trusted"},
 	{"unguarded[].device", "name of the device"},
-	{"unguarded[].bridge", "name of the bridge"},
-	{"unguarded[].shut", "true: the bridge is guarded, and forwards nothing from and to it"},
+	{"unguarded[].on", "only without a Linux bridge: openvswitch, socket (another switch in "
+			   "user space), macvtap or routed"},
+	{"unguarded[].bridge", "name of its Linux bridge; empty: it has none"},
+	{"unguarded[].shut", "true: a guard drops all frames from and to the device"},
 };
 
 static const struct field_spec vport_on_fields[] = {

@@ -37,6 +37,21 @@ static void held_lines(struct table *table, const json_t *status)
 	}
 }
 
+static const char *wiring_text(const char *on)
+{
+	static const char *const texts[][2] = {
+		{"openvswitch", "on Open vSwitch"},
+		{"socket", "on a switch in user space"},
+		{"macvtap", "(macvtap)"},
+		{"routed", "(routed)"},
+	};
+
+	for (size_t i = 0; on && i < ARRAY_SIZE(texts); i++)
+		if (strcmp(on, texts[i][0]) == 0)
+			return texts[i][1];
+	return "on bridge ";
+}
+
 static void unguarded_lines(struct table *table, const json_t *status)
 {
 	const json_t *port;
@@ -47,8 +62,8 @@ static void unguarded_lines(struct table *table, const json_t *status)
 		bool shut = json_is_true(json_object_get(port, "shut"));
 
 		table_cell(table, COLOR_NONE, shut ? "shut" : "unguarded");
-		table_cell(table, COLOR_YELLOW, "%s on bridge %s has no vport%s",
-			   device ? device : "?", bridge ? bridge : "?",
+		table_cell(table, COLOR_YELLOW, "%s %s%s has no vport%s", device ? device : "?",
+			   wiring_text(json_text(port, "on")), bridge ? bridge : "",
 			   shut ? "" : ": nothing is enforced there");
 	}
 }

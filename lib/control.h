@@ -15,7 +15,7 @@
  * status            -> {"instance","version","pid","ready","uptime_ms","generation","revision",
  *                   "active_since_ms","vports","attached","flows","events_lost","log_suppressed",
  *                   "changes_in_place","changes_staged","changes_no_room",
- *                   "unguarded":[{"device","bridge","shut"}]}
+ *                   "unguarded":[{"device","on","bridge","shut"}]}
  * vport-add         "name" and the keys of VPORT_FIELDS in lib/vport.h
  *                   -> the vport. "moved": true: the vport of that name comes from another host.
  * vport-set         "name" and the new values; lists are replaced as a whole. -> the vport

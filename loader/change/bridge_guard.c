@@ -16,8 +16,8 @@
 #include "bridges.h"
 #include "file.h"
 #include "json.h"
-#include "loader/kernel/links.h"
-#include "loader/kernel/netlink.h"
+#include "links.h"
+#include "netlink.h"
 #include "loader/kernel/uplink.h"
 #include "loader/state/vports.h"
 #include "loader/state/state_file.h"
@@ -483,52 +483,13 @@ int bridge_open(struct bridge_guard *guard, const char *bridge)
 	return change_guarded(guard, guarded);
 }
 
-/* ---- Unguarded bridge ports ------------------------------------------------------------------ */
-
-struct missing {
-	struct bridge_guard *guard;
-	json_t *bridges;
-	json_t *list;
-};
-
-static void add_missing(const struct link_event *event, void *data)
+enum guard_verdict bridge_guard_verdict(const struct bridge_guard *guard, struct link_table *table,
+					const struct link_event *link)
 {
-	struct missing *missing = data;
-	char bridge[IF_NAMESIZE];
+	_cleanup_json_ json_t *bridges = wanted_bridges(guard);
+	const struct link_event *bridge = link_table_find(table, link->bridge);
 
-	if (!event->bridge || event->host ||
-	    vports_find_ifindex(missing->guard->vports, event->ifindex) ||
-	    uplinks_find(missing->guard->vports->uplinks, event->name) ||
-	    is_trusted(missing->bridges, event->name) || !if_indextoname(event->bridge, bridge))
-		return;
-	json_array_append_new(missing->list,
-			      json_pack("{s:s, s:s, s:b}", "device", event->name, "bridge", bridge,
-					"shut", json_object_get(missing->bridges, bridge) != NULL));
-}
-
-json_t *bridge_guard_missing(struct bridge_guard *guard)
-{
-	struct missing missing = {
-		.guard = guard, .bridges = wanted_bridges(guard), .list = json_array()};
-
-	if (links_list(add_missing, &missing) < 0)
-		log_error("cannot list the devices");
-	json_decref(missing.bridges);
-	return missing.list;
-}
-
-bool device_is_open(struct bridge_guard *guard, const char *device)
-{
-	_cleanup_json_ json_t *missing = NULL;
-	const json_t *entry;
-	size_t i;
-
-	/* The bridge must stop forwarding for the device as soon as its vport is gone. */
-	guard->bridges->guard_dirty = true;
-	bridge_guard_tick(guard);
-	missing = bridge_guard_missing(guard);
-	json_array_foreach (missing, i, entry)
-		if (strcmp(json_text(entry, "device"), device) == 0)
-			return !json_is_true(json_object_get(entry, "shut"));
-	return links_index(device) != 0;
+	if (is_trusted(bridges, link->name))
+		return GUARD_TRUSTS;
+	return bridge && json_object_get(bridges, bridge->name) ? GUARD_SHUTS : GUARD_NONE;
 }

@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_BRIDGE_GUARD_H
 #define DFW_LOADER_BRIDGE_GUARD_H
 
+#include "link_table.h"
 #include "loader/state/vports.h"
 
 /*
@@ -37,11 +38,14 @@ int bridge_guard(struct bridge_guard *guard, const char *bridge, const json_t *t
 /* Stops guarding the bridge. */
 int bridge_open(struct bridge_guard *guard, const char *bridge);
 
-/* Lists the bridge ports that are neither enforced nor trusted: [{"device","bridge","shut"}]. */
-json_t *bridge_guard_missing(struct bridge_guard *guard);
-/* Whether the device exists and is neither filtered nor shut, now that its vport is gone. Updates
- * the table first, so that a guarded bridge shuts the device. */
-bool device_is_open(struct bridge_guard *guard, const char *device);
+enum guard_verdict {
+	GUARD_NONE,
+	GUARD_SHUTS,
+	GUARD_TRUSTS,
+};
+/* The guard's effect on a device of the table that has no vport. */
+enum guard_verdict bridge_guard_verdict(const struct bridge_guard *guard, struct link_table *table,
+					const struct link_event *link);
 
 /* Takes the table away until the next start, whether a daemon runs or not. 0 or a negative errno,
  * logged. */

@@ -13,7 +13,7 @@
 
 #include "bridges.h"
 #include "loader/kernel/maps.h"
-#include "loader/kernel/netlink.h"
+#include "netlink.h"
 #include "loader/kernel/uplink.h"
 #include "loader/state/vports.h"
 #include "log.h"

@@ -10,7 +10,7 @@
 #include "enforce.h"
 #include "guard.h"
 #include "json.h"
-#include "loader/kernel/links.h"
+#include "links.h"
 #include "loader/kernel/shut.h"
 #include "loader/state/vports.h"
 #include "loader/state/state_file.h"

@@ -7,7 +7,7 @@
 
 #include "bridges.h"
 #include "loader/kernel/maps.h"
-#include "loader/kernel/netlink.h"
+#include "netlink.h"
 #include "log.h"
 #include "paths.h"
 #include "stations.h"

@@ -7,7 +7,7 @@
 
 #include "addr.h"
 #include "learn.h"
-#include "loader/kernel/netlink.h"
+#include "netlink.h"
 #include "loader/kernel/vport_maps.h"
 #include "log.h"
 #include "survey.h"

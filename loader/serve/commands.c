@@ -19,6 +19,7 @@
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
+#include "loader/change/unguarded.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_list.h"
 #include "loader/change/vport_editor.h"
@@ -68,9 +69,12 @@ static void count_vports(const struct dfwd *d, json_int_t *attached, json_int_t 
 
 static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
+	json_t *unguarded = unguarded_devices(&d->bridge_guard);
 	json_int_t attached, flows;
 
 	(void)arguments;
+	if (!unguarded)
+		return -EIO;
 	count_vports(d, &attached, &flows);
 	reply->result = json_pack(
 		"{s:s, s:s, s:i, s:b, s:I, s:I, s:I, s:i, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
@@ -89,8 +93,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		(json_int_t)d->realised.changes.in_place, "changes_staged",
 		(json_int_t)d->realised.changes.staged, "changes_no_room",
 		(json_int_t)d->realised.changes.no_room, "dfwsyncd", d->cluster.link.fd >= 0,
-		"held", moves_held_json(&d->vports), "unguarded",
-		bridge_guard_missing(&d->bridge_guard));
+		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	return 0;
 }
 

@@ -7,7 +7,7 @@
 #include "list_file.h"
 #include "loader/kernel/former.h"
 #include "loader/kernel/hooks.h"
-#include "loader/kernel/links.h"
+#include "links.h"
 #include "loader/kernel/vport_maps.h"
 #include "loader/kernel/spare.h"
 #include "news.h"

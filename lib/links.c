@@ -48,58 +48,60 @@ static const struct nlattr *find_attribute(const struct nlmsghdr *header, uint16
 	return NULL;
 }
 
-/* The kernel's name for the kind of a virtual device; NULL: the device is not virtual. */
-static const char *kind_of_link(const struct nlmsghdr *header)
+static const struct nlattr *find_nested(const struct nlmsghdr *header, uint16_t nest, uint16_t type)
 {
-	const struct nlattr *info = find_attribute(header, IFLA_LINKINFO);
-	const char *kind = NULL;
+	const struct nlattr *outer = find_attribute(header, nest);
 	struct nlattr *attribute;
 
-	if (info)
-		mnl_attr_for_each_nested(attribute,
-					 info) if (mnl_attr_get_type(attribute) == IFLA_INFO_KIND)
-			kind = mnl_attr_get_str(attribute);
-	return kind;
+	if (!outer)
+		return NULL;
+	mnl_attr_for_each_nested(attribute, outer)
+	{
+		if (mnl_attr_get_type(attribute) == type)
+			return attribute;
+	}
+	return NULL;
 }
 
-/* On these devices, ingress goes to the guest and egress comes from it: the reverse of a tap. */
-static bool is_reversed(const char *kind)
+/* The kernel's name for the kind of a virtual device, or of its master. Empty: there is none. */
+static const char *kind_of_link(const struct nlmsghdr *header, uint16_t type)
 {
-	static const char *const kinds[] = {"macvlan", "macvtap", "ipvlan", "ipvtap"};
+	const struct nlattr *kind = find_nested(header, IFLA_LINKINFO, type);
 
-	for (size_t i = 0; kind && i < ARRAY_SIZE(kinds); i++)
-		if (strcmp(kind, kinds[i]) == 0)
-			return true;
-	return false;
+	return kind ? mnl_attr_get_str(kind) : "";
 }
 
 static const char *why_host(const struct nlmsghdr *header);
 
-static uint32_t bridge_of(const struct nlmsghdr *header)
+static void read_wiring(const struct nlmsghdr *header, struct link_event *event)
 {
-	const struct nlattr *info = find_attribute(header, IFLA_LINKINFO),
-			    *master = find_attribute(header, IFLA_MASTER);
-	struct nlattr *attribute;
+	const struct nlattr *master = find_attribute(header, IFLA_MASTER),
+			    *lower = find_attribute(header, IFLA_LINK),
+			    *xdp = find_nested(header, IFLA_XDP, IFLA_XDP_ATTACHED);
+	const char *kind = kind_of_link(header, IFLA_INFO_SLAVE_KIND);
 
-	if (!info || !master)
-		return 0;
-	mnl_attr_for_each_nested(attribute, info)
-	{
-		if (mnl_attr_get_type(attribute) == IFLA_INFO_SLAVE_KIND &&
-		    strcmp(mnl_attr_get_str(attribute), "bridge") == 0)
-			return mnl_attr_get_u32(master);
-	}
-	return 0;
+	event->master = master ? mnl_attr_get_u32(master) : 0;
+	/* A device in a VRF is routed like one without a master. */
+	event->on = !master || strcmp(kind, "vrf") == 0 ? LINK_ALONE
+		    : strcmp(kind, "bridge") == 0	? LINK_ON_BRIDGE
+		    : strcmp(kind, "openvswitch") == 0	? LINK_ON_OVS
+							: LINK_ON_OTHER;
+	event->bridge = event->on == LINK_ON_BRIDGE ? event->master : 0;
+	if (lower && !find_attribute(header, IFLA_LINK_NETNSID))
+		event->lower = mnl_attr_get_u32(lower);
+	event->xdp = xdp && mnl_attr_get_u8(xdp) != XDP_ATTACHED_NONE;
+	event->switchdev = !event->kind[0] && find_attribute(header, IFLA_PHYS_SWITCH_ID);
 }
 
-static uint64_t received_packets(const struct nlmsghdr *header)
+static uint64_t received_packets(const struct nlmsghdr *header, bool reversed)
 {
-	const struct nlattr *stats = find_attribute(header, IFLA_STATS64);
+	const struct nlattr *attribute = find_attribute(header, IFLA_STATS64);
+	struct rtnl_link_stats64 stats = {};
+	const size_t bytes = offsetof(struct rtnl_link_stats64, rx_bytes);
 
-	_Static_assert(offsetof(struct rtnl_link_stats64, rx_packets) == 0, "the first counter");
-	return stats && mnl_attr_get_payload_len(stats) >= sizeof(uint64_t)
-		       ? mnl_attr_get_u64(stats)
-		       : 0;
+	if (attribute && mnl_attr_get_payload_len(attribute) >= bytes)
+		memcpy(&stats, mnl_attr_get_payload(attribute), bytes);
+	return reversed ? stats.tx_packets : stats.rx_packets;
 }
 
 static bool read_link(const struct nlmsghdr *header, struct link_event *event)
@@ -107,25 +109,31 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	const struct ifinfomsg *info = mnl_nlmsg_get_payload(header);
 	const struct nlattr *name = find_attribute(header, IFLA_IFNAME),
 			    *mac = find_attribute(header, IFLA_ADDRESS);
-	const char *kind = kind_of_link(header);
+	const char *kind = kind_of_link(header, IFLA_INFO_KIND);
 
 	/* Skip messages about bridge ports. They have their own family, and their RTM_DELLINK only
 	 * means that a device left the bridge. */
 	if (info->ifi_family != AF_UNSPEC || !name)
 		return false;
-	*event = (struct link_event){.ifindex = (uint32_t)info->ifi_index,
-				     .gone = header->nlmsg_type == RTM_DELLINK,
-				     .tap = kind && strcmp(kind, "tun") == 0};
+	*event = (struct link_event){
+		.ifindex = (uint32_t)info->ifi_index,
+		.gone = header->nlmsg_type == RTM_DELLINK,
+		.ethernet = info->ifi_type == ARPHRD_ETHER,
+		.tap = strcmp(kind, "tun") == 0,
+		.reversed = strcmp(kind, "macvtap") == 0 || strcmp(kind, "macvlan") == 0,
+		.promiscuous = info->ifi_flags & IFF_PROMISC,
+	};
 	snprintf(event->name, sizeof(event->name), "%s", mnl_attr_get_str(name));
-	if (info->ifi_type != ARPHRD_ETHER)
+	snprintf(event->kind, sizeof(event->kind), "%s", kind);
+	if (!event->ethernet)
 		event->unfit = "has no Ethernet frames";
-	else if (is_reversed(kind))
+	else if (event->reversed || strcmp(kind, "ipvlan") == 0 || strcmp(kind, "ipvtap") == 0)
 		event->unfit = "is a macvlan or ipvlan, which has ingress and egress reversed";
 	if (mac && mnl_attr_get_payload_len(mac) == sizeof(event->mac))
 		memcpy(event->mac, mnl_attr_get_payload(mac), sizeof(event->mac));
 	event->host = why_host(header);
-	event->received = received_packets(header);
-	event->bridge = bridge_of(header);
+	event->received = received_packets(header, event->reversed);
+	read_wiring(header, event);
 	return true;
 }
 
@@ -225,6 +233,16 @@ static const struct {
 	{"vrf", "is a routing domain of the host"},
 	{"vxlan", "is a tunnel between hosts"},
 	{"geneve", "is a tunnel between hosts"},
+	{"gretap", "is a tunnel between hosts"},
+	{"ip6gretap", "is a tunnel between hosts"},
+	{"erspan", "is a tunnel between hosts"},
+	{"ip6erspan", "is a tunnel between hosts"},
+	{"vlan", "is a VLAN device of the host"},
+	{"macsec", "is an encrypting device of the host"},
+	{"macvlan", "is a macvlan in the host's own namespace"},
+	{"ipvlan", "is an ipvlan in the host's own namespace"},
+	{"dsa", "is a network card of the host"},
+	{"ifb", "has no VM behind it"},
 	{"dummy", "has no VM behind it"},
 };
 
@@ -239,9 +257,9 @@ static bool is_representor(const struct nlmsghdr *header)
 
 static const char *why_host(const struct nlmsghdr *header)
 {
-	const char *kind = kind_of_link(header);
+	const char *kind = kind_of_link(header, IFLA_INFO_KIND);
 
-	if (!kind)
+	if (!kind[0])
 		return is_representor(header) ? NULL : "is a network card of the host";
 	for (size_t i = 0; i < ARRAY_SIZE(host_kinds); i++)
 		if (strcmp(kind, host_kinds[i].kind) == 0)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_LINKS_H
-#define DFW_LOADER_LINKS_H
+#ifndef DFW_LINKS_H
+#define DFW_LINKS_H
 
 #include <net/if.h>
 #include <stdbool.h>
@@ -8,15 +8,31 @@
 
 /* The devices of this network namespace, by rtnetlink. */
 
+enum link_master {
+	LINK_ALONE,
+	LINK_ON_BRIDGE,
+	LINK_ON_OVS,   /* the kernel's datapath of Open vSwitch; the master is ovs-system */
+	LINK_ON_OTHER, /* a bond or a team */
+};
+
 struct link_event {
 	uint32_t ifindex;
 	char name[IF_NAMESIZE];
+	char kind[16]; /* as `ip -d link` names it; empty: hardware */
 	uint8_t mac[6];
+	bool ethernet;
 	bool tap;	   /* a program such as QEMU is behind it */
+	bool reversed;	   /* ingress goes to the guest and egress comes from it: a macvtap */
+	bool promiscuous;  /* by its flag, which a capture does not set */
+	bool xdp;	   /* it has an XDP program */
+	bool switchdev;	   /* a port of a switch in hardware */
 	const char *unfit; /* why it cannot be a vport's; NULL: it can */
 	const char *host;  /* why it carries the host's own frames, or NULL */
-	uint64_t received; /* packets; links_list() may leave them out */
-	uint32_t bridge;   /* ifindex of its bridge, or 0 */
+	uint64_t received; /* packets from the guest; links_list() may leave them out */
+	enum link_master on;
+	uint32_t master; /* ifindex, or 0 */
+	uint32_t bridge; /* the master if that is a Linux bridge, or 0 */
+	uint32_t lower;	 /* its lower device or veth peer, if that is in this namespace; or 0 */
 	bool gone;
 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_NETLINK_H
-#define DFW_LOADER_NETLINK_H
+#ifndef DFW_NETLINK_H
+#define DFW_NETLINK_H
 
 #include <libmnl/libmnl.h>
 

@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <sys/socket.h>
+
+#include <linux/if_ether.h>
+#include <linux/rtnetlink.h>
+
+#include "link_table.h"
+#include "netlink.h"
+
+#define DUMP_TRIES 50 /* a change during a dump ends it with -EINTR */
+
+/* Also compares structs that begin with an index. */
+static int compare_first_index(const void *a, const void *b)
+{
+	const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+	return (x > y) - (x < y);
+}
+
+static void note_table_error(struct link_table *table, int r)
+{
+	if (r < 0 && !table->error)
+		table->error = r;
+}
+
+/* The place of the index in the set, or the place where it belongs. */
+static size_t ifindex_place(const struct ifindex_set *set, uint32_t ifindex)
+{
+	size_t low = 0, high = set->nr;
+
+	while (low < high) {
+		const size_t middle = (low + high) / 2;
+
+		if (set->list[middle] < ifindex)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static bool ifindex_in(const struct ifindex_set *set, uint32_t ifindex)
+{
+	const size_t place = ifindex_place(set, ifindex);
+
+	return place < set->nr && set->list[place] == ifindex;
+}
+
+static void ifindex_add(struct link_table *table, struct ifindex_set *set, uint32_t ifindex)
+{
+	const size_t place = ifindex_place(set, ifindex);
+
+	if (ifindex_in(set, ifindex))
+		return;
+	if (ARRAY_GROW(&set->list, set->nr, &set->room, 16) < 0) {
+		note_table_error(table, -ENOMEM);
+		return;
+	}
+	memmove(&set->list[place + 1], &set->list[place], (set->nr++ - place) * sizeof(ifindex));
+	set->list[place] = ifindex;
+}
+
+/* ---- Devices --------------------------------------------------------------------------------- */
+
+static void add_to_link_table(const struct link_event *link, void *data)
+{
+	struct link_table *table = data;
+
+	if (ARRAY_GROW(&table->links, table->nr, &table->room, 64) < 0)
+		note_table_error(table, -ENOMEM);
+	else
+		table->links[table->nr++] = *link;
+	table->ovs_in_user_space |= link->tap && strcmp(link->name, "ovs-netdev") == 0;
+}
+
+int link_table_read(struct link_table *table)
+{
+	int r = -EINTR;
+
+	for (int i = 0; i < DUMP_TRIES && r == -EINTR; i++) {
+		table->nr = 0;
+		r = links_list(add_to_link_table, table);
+	}
+	note_table_error(table, r);
+	if (table->nr)
+		qsort(table->links, table->nr, sizeof(*table->links), compare_first_index);
+	return table->error;
+}
+
+void link_table_free(struct link_table *table)
+{
+	free(table->links);
+	free(table->sockets.list);
+	free(table->routed.list);
+	free(table->gateways.list);
+	*table = (struct link_table){};
+}
+
+const struct link_event *link_table_find(const struct link_table *table, uint32_t ifindex)
+{
+	return table->nr ? bsearch(&ifindex, table->links, table->nr, sizeof(*table->links),
+				   compare_first_index)
+			 : NULL;
+}
+
+/* ---- Sockets and routes ---------------------------------------------------------------------- */
+
+static const struct ifindex_set *devices_with_sockets(struct link_table *table)
+{
+	_cleanup_fclose_ FILE *file = NULL;
+	unsigned int type, protocol, ifindex;
+	char line[256];
+
+	if (table->has_sockets)
+		return &table->sockets;
+	table->has_sockets = true;
+	/* The file is missing while the kernel has no packet sockets at all. */
+	file = fopen("/proc/thread-self/net/packet", "re");
+	if (!file && errno != ENOENT)
+		note_table_error(table, -errno);
+	while (file && fgets(line, sizeof(line), file))
+		if (sscanf(line, "%*x %*u %u %x %u", &type, &protocol, &ifindex) == 3 &&
+		    type == SOCK_RAW && protocol == ETH_P_ALL && ifindex)
+			ifindex_add(table, &table->sockets, ifindex);
+	return &table->sockets;
+}
+
+static void note_next_hop(struct link_table *table, const struct rtmsg *route, uint32_t ifindex)
+{
+	ifindex_add(table, &table->routed, ifindex);
+	if (route->rtm_dst_len == 0)
+		ifindex_add(table, &table->gateways, ifindex);
+}
+
+static void note_next_hops(struct link_table *table, const struct rtmsg *route,
+			   const struct nlattr *attribute)
+{
+	struct rtnexthop *hop = mnl_attr_get_payload(attribute);
+	int left = mnl_attr_get_payload_len(attribute);
+
+	for (; left >= (int)sizeof(*hop) && RTNH_OK(hop, left); hop = RTNH_NEXT(hop)) {
+		note_next_hop(table, route, (uint32_t)hop->rtnh_ifindex);
+		left -= RTNH_ALIGN(hop->rtnh_len);
+	}
+}
+
+/* Every device with IPv6 has routes for fe80::/10 and for multicast. They show no use. */
+static bool is_link_route(const struct rtmsg *route, const struct nlattr *destination)
+{
+	const uint8_t *bytes = mnl_attr_get_payload(destination);
+
+	return route->rtm_family == AF_INET6 &&
+	       (bytes[0] == 0xff || (bytes[0] == 0xfe && (bytes[1] & 0xc0) == 0x80));
+}
+
+static int note_route(const struct nlmsghdr *header, void *data)
+{
+	const struct rtmsg *route = mnl_nlmsg_get_payload(header);
+	struct nlattr *attribute;
+
+	if (route->rtm_family != AF_INET && route->rtm_family != AF_INET6)
+		return MNL_CB_OK;
+	/* The kernel puts the destination before the next hops. */
+	mnl_attr_for_each(attribute, header, sizeof(*route))
+	{
+		const uint16_t type = mnl_attr_get_type(attribute);
+
+		if (type == RTA_DST && is_link_route(route, attribute))
+			break;
+		if (type == RTA_OIF)
+			note_next_hop(data, route, mnl_attr_get_u32(attribute));
+		else if (type == RTA_MULTIPATH)
+			note_next_hops(data, route, attribute);
+	}
+	return MNL_CB_OK;
+}
+
+static struct link_table *with_routes(struct link_table *table)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	int r = -EINTR;
+
+	if (table->has_routes)
+		return table;
+	table->has_routes = true;
+	request->nlmsg_type = RTM_GETROUTE;
+	mnl_nlmsg_put_extra_header(request, sizeof(struct rtmsg));
+	for (int i = 0; i < DUMP_TRIES && r == -EINTR; i++)
+		r = netlink_dump(NETLINK_ROUTE, request, note_route, table);
+	note_table_error(table, r);
+	return table;
+}
+
+/* ---- Roles ----------------------------------------------------------------------------------- */
+
+bool link_on_socket(struct link_table *table, const struct link_event *link)
+{
+	return link->on == LINK_ALONE && !link->reversed &&
+	       ifindex_in(devices_with_sockets(table), link->ifindex) &&
+	       !ifindex_in(&with_routes(table)->routed, link->ifindex);
+}
+
+static bool is_on_switch(struct link_table *table, const struct link_event *link)
+{
+	return link->on == LINK_ON_BRIDGE || link->on == LINK_ON_OVS || link_on_socket(table, link);
+}
+
+static const struct link_event *veth_peer(const struct link_table *table,
+					  const struct link_event *link)
+{
+	return strcmp(link->kind, "veth") == 0 ? link_table_find(table, link->lower) : NULL;
+}
+
+bool link_joins_switches(struct link_table *table, const struct link_event *link)
+{
+	const struct link_event *peer = veth_peer(table, link);
+
+	return peer && is_on_switch(table, link) && is_on_switch(table, peer);
+}
+
+/* The user-space datapath has a tap for itself and for each internal port. It makes all its ports
+ * promiscuous, and reads these without a socket. */
+static bool is_internal_port(struct link_table *table, const struct link_event *link)
+{
+	return table->ovs_in_user_space && link->tap && link->promiscuous &&
+	       link->on == LINK_ALONE && !ifindex_in(devices_with_sockets(table), link->ifindex);
+}
+
+bool link_is_guest(struct link_table *table, const struct link_event *link)
+{
+	const struct link_event *peer = veth_peer(table, link);
+
+	if (link->host || !link->ethernet || link->on == LINK_ON_OTHER ||
+	    link_joins_switches(table, link) || is_internal_port(table, link))
+		return false;
+	/* The host itself uses the other end of such a pair if it has an address there. */
+	if (peer)
+		return is_on_switch(table, link) &&
+		       !ifindex_in(&with_routes(table)->routed, peer->ifindex);
+	/* A macvtap gets a default route from router advertisements that are meant for its VM. */
+	return link->on != LINK_ALONE || link->lower ||
+	       !ifindex_in(&with_routes(table)->gateways, link->ifindex);
+}

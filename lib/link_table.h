@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LINK_TABLE_H
+#define DFW_LINK_TABLE_H
+
+#include "links.h"
+#include "util.h"
+
+/* The devices of this network namespace at one moment, and their roles. */
+
+struct ifindex_set {
+	uint32_t *list; /* sorted */
+	size_t nr;
+	size_t room;
+};
+
+/* Starts as zeros. Sockets and routes are read when a function first needs them. */
+struct link_table {
+	struct link_event *links; /* sorted by index */
+	size_t nr;
+	size_t room;
+	int error; /* the first read that failed, as a negative errno */
+
+	bool ovs_in_user_space;
+	bool has_sockets, has_routes;
+	struct ifindex_set sockets;  /* a packet socket gets all their frames */
+	struct ifindex_set routed;   /* the host has an address or a route there */
+	struct ifindex_set gateways; /* a default route of the host leads through them */
+};
+
+/* Reads all devices. Returns 0 or a negative errno. */
+int link_table_read(struct link_table *table);
+void link_table_free(struct link_table *table);
+#define _cleanup_link_table_ _cleanup_(link_table_free)
+
+/* NULL: the table has no such device. */
+const struct link_event *link_table_find(const struct link_table *table, uint32_t ifindex);
+
+/* Whether a program forwards the device's frames through a packet socket, as the user-space
+ * datapath of Open vSwitch does. A capture looks alike. So the socket counts only if neither a
+ * switch of the kernel nor a route uses the device. Needs no link_table_read(). */
+bool link_on_socket(struct link_table *table, const struct link_event *link);
+
+/* Whether the device is one end of a veth pair between two switches of this host, such as fwpr and
+ * fwln of Proxmox VE. */
+bool link_joins_switches(struct link_table *table, const struct link_event *link);
+
+/* Whether a VM or a container is behind the device, as far as the kernel shows that. */
+bool link_is_guest(struct link_table *table, const struct link_event *link);
+
+#endif
