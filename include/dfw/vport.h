@@ -102,6 +102,9 @@ enum dfw_vport_flag {
 #define DFW_MARK_PASS	 0xdf3e7ec7 /* passes regardless of the vport's rules */
 #define DFW_MARK_FROM_VM 0xdf3e7ec6 /* sent to the device, but meant as if the VM had sent it */
 
+/* This bit turns the index of a vport's device into that of its detour: loader/kernel/detour.h. */
+#define DFW_DETOUR_INDEX 0x40000000U
+
 /* 192.0.0.8, the dummy address (RFC 7600 4.8): an ARP request from it claims nothing. */
 #define DFW_NEUTRAL_IP4 0xc0000008
 

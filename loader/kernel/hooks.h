@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "hook_state.h"
 #include "object.h"
 
 /* The hooks at a device's two sides: pinned tcx links since Linux 6.6, otherwise clsact filters. */
@@ -87,8 +88,6 @@ int hooks_unmark(const struct hooks *hooks, const struct hook_owner *owner, uint
 void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 		  const struct hooks *theirs, const struct hook_owner *former, uint32_t ifindex);
-
-#define SHUT_PROGRAM "dfw_shut"
 
 /* For shut.h. hooks_enforced checks that a dfw datapath runs on both sides of the device.
  * hooks_shut attaches SHUT_PROGRAM to both sides and pins the links in `folder`, an absolute path.

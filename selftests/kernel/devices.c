@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Network devices as rtnetlink reports them. This file replaces libmnl's sockets, see
  * <kernel.h>. */
+#include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <net/if.h>
@@ -18,9 +19,11 @@
 
 #include <libmnl/libmnl.h>
 #include <bpf/libbpf.h>
+#include <linux/if_ether.h>
 #include <linux/if_link.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
+#include <linux/pkt_cls.h>
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 #include <linux/sockios.h>
@@ -114,7 +117,40 @@ static void answer_links(const struct mnl_socket *mnl, const struct nlmsghdr *re
 		}
 }
 
-/* dfwd only asks whether a filter exists, so the answers have no attributes. */
+static struct nlmsghdr *put_tc_filter(char *buffer, const struct filter *filter)
+{
+	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+	struct tcmsg *tc = mnl_nlmsg_put_extra_header(message, sizeof(*tc));
+	struct nlattr *options;
+
+	message->nlmsg_type = RTM_NEWTFILTER;
+	message->nlmsg_flags = NLM_F_MULTI;
+	tc->tcm_handle = filter->handle;
+	tc->tcm_info = TC_H_MAKE(filter->priority << 16, htons(ETH_P_ALL));
+	mnl_attr_put_strz(message, TCA_KIND, "bpf");
+	options = mnl_attr_nest_start(message, TCA_OPTIONS);
+	mnl_attr_put_u32(message, TCA_BPF_ID, filter->program);
+	mnl_attr_put_u32(message, TCA_BPF_FLAGS, TCA_BPF_FLAG_ACT_DIRECT);
+	mnl_attr_nest_end(message, options);
+	return message;
+}
+
+static int answer_qdisc(const struct mnl_socket *mnl, const struct nlmsghdr *request)
+{
+	const struct tcmsg *asked = mnl_nlmsg_get_payload(request);
+	const struct device *device = device_of((uint32_t)asked->tcm_ifindex);
+	char buffer[MESSAGE_BYTES];
+	struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+
+	if (!device || !device->clsact)
+		return device ? -ENOENT : -ENODEV;
+	message->nlmsg_type = RTM_NEWQDISC;
+	mnl_nlmsg_put_extra_header(message, sizeof(*asked));
+	mnl_attr_put_strz(message, TCA_KIND, "clsact");
+	answer(mnl, message, request->nlmsg_seq);
+	return 0;
+}
+
 static void answer_filters(const struct mnl_socket *mnl, const struct nlmsghdr *request)
 {
 	const struct tcmsg *asked = mnl_nlmsg_get_payload(request);
@@ -123,18 +159,10 @@ static void answer_filters(const struct mnl_socket *mnl, const struct nlmsghdr *
 				       : BPF_TC_EGRESS;
 	char buffer[MESSAGE_BYTES];
 
-	for (size_t i = 0; i < MOST_LINKS; i++) {
-		struct nlmsghdr *one;
-
-		if (world->filters[i].ifindex != (uint32_t)asked->tcm_ifindex ||
-		    world->filters[i].point != point)
-			continue;
-		one = mnl_nlmsg_put_header(buffer);
-		mnl_nlmsg_put_extra_header(one, sizeof(*asked));
-		one->nlmsg_type = RTM_NEWTFILTER;
-		one->nlmsg_flags = NLM_F_MULTI;
-		answer(mnl, one, request->nlmsg_seq);
-	}
+	for (size_t i = 0; i < MOST_LINKS; i++)
+		if (world->filters[i].ifindex == (uint32_t)asked->tcm_ifindex &&
+		    world->filters[i].point == point)
+			answer(mnl, put_tc_filter(buffer, &world->filters[i]), request->nlmsg_seq);
 }
 
 static int answer_link(const struct mnl_socket *mnl, const struct nlmsghdr *request)
@@ -260,6 +288,8 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 			error = answer_link(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETTFILTER) {
 		answer_filters(mnl, header);
+	} else if (header->nlmsg_type == RTM_GETQDISC && header->nlmsg_flags & NLM_F_ECHO) {
+		error = answer_qdisc(mnl, header);
 	} else if (header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE)) {
 		error = kernel_has_table() ? 0 : -ENOENT;
 	} else if ((header->nlmsg_flags & NLM_F_DUMP) != NLM_F_DUMP) {

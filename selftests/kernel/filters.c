@@ -88,6 +88,22 @@ int bpf_tc_hook_destroy(struct bpf_tc_hook *hook)
 	return unlocked(r == -EINVAL ? -ENOENT : r);
 }
 
+/* Keeps the list in the order in which filters see a packet. In a priority, the newest is first. */
+static struct filter *insert_filter(uint32_t priority)
+{
+	struct filter *list = world->filters;
+	size_t nr = 0, place = 0;
+
+	for (size_t i = 0; i < MOST_LINKS; i++)
+		if (list[i].ifindex)
+			list[nr++] = list[i];
+	memset(list + nr, 0, (MOST_LINKS - nr) * sizeof(*list));
+	while (place < nr && list[place].priority < priority)
+		place++;
+	memmove(list + place + 1, list + place, (nr - place) * sizeof(*list));
+	return list + place;
+}
+
 static int put_filter(const struct bpf_tc_hook *hook, struct bpf_tc_opts *wanted)
 {
 	struct filter *filter = find_filter(hook, wanted);
@@ -99,8 +115,7 @@ static int put_filter(const struct bpf_tc_hook *hook, struct bpf_tc_opts *wanted
 	if (filter && !(wanted->flags & BPF_TC_F_REPLACE))
 		return -EEXIST;
 	if (!filter)
-		for (filter = world->filters; filter->ifindex; filter++)
-			;
+		filter = insert_filter(wanted->priority);
 	*filter = (struct filter){.ifindex = (uint32_t)hook->ifindex,
 				  .point = hook->attach_point,
 				  .priority = wanted->priority,

@@ -1,0 +1,469 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <arpa/inet.h>
+#include <errno.h>
+#include <limits.h>
+#include <net/if.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <bpf/bpf.h>
+#include <linux/if_ether.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/pkt_cls.h>
+#include <linux/pkt_sched.h>
+#include <linux/rtnetlink.h>
+
+#include "hook_state.h"
+#include "netlink.h"
+#include "util.h"
+#include "view.h"
+
+static const struct {
+	const char *name;
+	const char *text;
+} hook_faults[] = {
+	[HOOK_OK] = {"ok", "dfw's programs are in place"},
+	[HOOK_MISSING] = {"missing", "a program of dfw is not attached"},
+	[HOOK_REPLACED] = {"replaced", "dfw's filter has another program"},
+	[HOOK_NOT_FIRST] = {"not-first", "a program or filter of other software runs before dfw's"},
+	[HOOK_WRONG_QDISC] = {"wrong-qdisc",
+			      "an ingress qdisc has the place of dfw's clsact qdisc"},
+	[HOOK_NO_FORWARDING] = {"no-forwarding", "the detour to dfw's programs is interrupted"},
+	[HOOK_SHUT] = {"shut", "dfw drops all frames until the datapath is attached"},
+};
+
+const char *hook_fault_name(enum hook_fault fault)
+{
+	return hook_faults[fault].name;
+}
+
+const char *hook_fault_text(enum hook_fault fault)
+{
+	return hook_faults[fault].text;
+}
+
+/* Returns the attribute of that type in a range of attributes, or NULL. */
+static const struct nlattr *attribute_within(const void *start, const void *end, uint16_t type)
+{
+	for (const struct nlattr *one = start;
+	     mnl_attr_ok(one, (int)((const char *)end - (const char *)one));
+	     one = mnl_attr_next(one))
+		if (mnl_attr_get_type(one) == type)
+			return one;
+	return NULL;
+}
+
+static const struct nlattr *attribute_after(const struct nlmsghdr *message, size_t header_bytes,
+					    uint16_t type)
+{
+	return attribute_within(mnl_nlmsg_get_payload_offset(message, header_bytes),
+				mnl_nlmsg_get_payload_tail(message), type);
+}
+
+static const struct nlattr *attribute_below(const struct nlattr *nest, uint16_t type)
+{
+	return nest ? attribute_within(mnl_attr_get_payload(nest),
+				       (const char *)nest + nest->nla_len, type)
+		    : NULL;
+}
+
+static uint32_t attribute_number(const struct nlattr *attribute)
+{
+	return attribute ? mnl_attr_get_u32(attribute) : 0;
+}
+
+static bool attribute_says(const struct nlattr *attribute, const char *text)
+{
+	return attribute && strcmp(mnl_attr_get_str(attribute), text) == 0;
+}
+
+/* ---- tcx and filters ------------------------------------------------------------------------- */
+
+int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
+{
+	int r;
+
+	programs->nr = ARRAY_SIZE(programs->ids);
+	r = bpf_prog_query((int)ifindex, TCX_SIDE(egress), 0, NULL, programs->ids, &programs->nr);
+	if (r < 0)
+		programs->nr = 0;
+	return r == -EINVAL || r == -EOPNOTSUPP ? 0 : r;
+}
+
+static enum filter_role role_of_filter(uint32_t priority, uint32_t handle)
+{
+	/* Up to release 0.2.0, all filters have one handle, and the priority tells them apart. */
+	if (handle == FILTER_MAIN && priority >= FILTER_FRONT && priority <= FILTER_SHUT)
+		return (enum filter_role)priority;
+	if (handle == FILTER_MAIN_AGAIN)
+		return FILTER_MAIN;
+	return handle >= FILTER_FRONT && handle <= FILTER_LEAVE ? (enum filter_role)handle
+								: FILTER_FOREIGN;
+}
+
+/* Each classifier nests its actions in its own way, but an action's kind is always this text. */
+static bool has_action(const struct nlattr *options, const char *kind)
+{
+	return options && memmem(options, options->nla_len, kind, strlen(kind) + 1);
+}
+
+/* Returns false if frames do not meet the filter, unless another one sends them there. */
+static bool read_tc_filter(const struct nlmsghdr *message, struct tc_filter *filter)
+{
+	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
+	const struct nlattr *options = attribute_after(message, sizeof(*tc), TCA_OPTIONS);
+	const bool bpf = attribute_says(attribute_after(message, sizeof(*tc), TCA_KIND), "bpf");
+	const uint32_t chain = attribute_number(attribute_after(message, sizeof(*tc), TCA_CHAIN));
+
+	*filter = (struct tc_filter){
+		.priority = TC_H_MAJ(tc->tcm_info) >> 16,
+		.handle = tc->tcm_handle,
+		.shares = bpf && TC_H_MIN(tc->tcm_info) == htons(ETH_P_ALL),
+	};
+	if (bpf && !tc->tcm_handle)
+		return false; /* the heading of a priority */
+	if (filter->shares && !chain)
+		filter->role = role_of_filter(filter->priority, filter->handle);
+	if (filter->shares &&
+	    attribute_number(attribute_below(options, TCA_BPF_FLAGS)) & TCA_BPF_FLAG_ACT_DIRECT)
+		filter->program = attribute_number(attribute_below(options, TCA_BPF_ID));
+	filter->redirects = filter->role == FILTER_FOREIGN &&
+			    (bpf || has_action(options, "mirred") || has_action(options, "bpf"));
+	return !chain;
+}
+
+bool filter_redirects(const struct nlmsghdr *message)
+{
+	struct tc_filter filter;
+
+	read_tc_filter(message, &filter);
+	return filter.redirects;
+}
+
+static int collect_tc_filter(const struct nlmsghdr *message, void *data)
+{
+	struct tc_filters *filters = data;
+	struct tc_filter filter;
+	const bool met = read_tc_filter(message, &filter);
+	const size_t room = ARRAY_SIZE(filters->list) - (filter.role == FILTER_FOREIGN ? 16 : 0);
+
+	filters->redirects |= filter.redirects;
+	if (met && filters->nr < room)
+		filters->list[filters->nr++] = filter;
+	return MNL_CB_OK;
+}
+
+int filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+
+	filters->nr = 0;
+	filters->redirects = false;
+	request->nlmsg_type = RTM_GETTFILTER;
+	tc->tcm_ifindex = (int)ifindex;
+	tc->tcm_parent = TC_H_MAKE(TC_H_CLSACT, egress ? TC_H_MIN_EGRESS : TC_H_MIN_INGRESS);
+	return netlink_dump(NETLINK_ROUTE, request, collect_tc_filter, filters);
+}
+
+const struct tc_filter *filters_find(const struct tc_filters *filters, enum filter_role role)
+{
+	for (size_t i = 0; i < filters->nr; i++)
+		if (filters->list[i].role == role)
+			return &filters->list[i];
+	return NULL;
+}
+
+static int read_qdisc_kind(const struct nlmsghdr *message, void *data)
+{
+	const struct nlattr *kind = attribute_after(message, sizeof(struct tcmsg), TCA_KIND);
+
+	*(int *)data = attribute_says(kind, "clsact")	 ? QDISC_CLSACT
+		       : attribute_says(kind, "ingress") ? QDISC_INGRESS
+							 : QDISC_NONE;
+	return MNL_CB_OK;
+}
+
+int ingress_qdisc_of(uint32_t ifindex)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	int kind = QDISC_NONE, r;
+
+	request->nlmsg_type = RTM_GETQDISC;
+	request->nlmsg_flags = NLM_F_ECHO;
+	tc->tcm_ifindex = (int)ifindex;
+	tc->tcm_handle = TC_H_MAJ(TC_H_INGRESS);
+	r = netlink_ask(NETLINK_ROUTE, request, read_qdisc_kind, &kind);
+	return r < 0 && r != -ENOENT ? r : kind;
+}
+
+/* ---- The detour ------------------------------------------------------------------------------ */
+
+const char *const detour_chains[2] = {"out", "in"};
+
+const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN])
+{
+	snprintf(name, DETOUR_TABLE_LEN, "dfw.detour.%u", ifindex);
+	return name;
+}
+
+struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags)
+{
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct nfgenmsg *header = mnl_nlmsg_put_extra_header(request, sizeof(*header));
+
+	request->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | type;
+	request->nlmsg_flags = NLM_F_REQUEST | flags;
+	header->nfgen_family = NFPROTO_NETDEV;
+	return request;
+}
+
+bool detour_exists(uint32_t ifindex)
+{
+	char name[IF_NAMESIZE];
+
+	return ifindex && if_indextoname(ifindex | DFW_DETOUR_INDEX, name);
+}
+
+/* Counts the parts of a table that are as they shall be. */
+struct table_parts {
+	char device[IF_NAMESIZE];
+	unsigned int nr;
+};
+
+static int count_table_part(const struct nlmsghdr *message, void *data)
+{
+	const size_t bytes = sizeof(struct nfgenmsg);
+	struct table_parts *parts = data;
+
+	switch (NFNL_MSG_TYPE(message->nlmsg_type)) {
+	case NFT_MSG_NEWTABLE:
+		parts->nr += !attribute_number(attribute_after(message, bytes, NFTA_TABLE_FLAGS));
+		break;
+	case NFT_MSG_NEWCHAIN:
+		parts->nr += attribute_says(
+			attribute_below(attribute_after(message, bytes, NFTA_CHAIN_HOOK),
+					NFTA_HOOK_DEV),
+			parts->device);
+		break;
+	default:
+		parts->nr++;
+	}
+	return MNL_CB_OK;
+}
+
+/* Asks for the table, for one of its chains, or for all its rules. */
+static int count_table_parts(uint32_t ifindex, uint16_t type, const char *chain,
+			     struct table_parts *parts)
+{
+	char buffer[256] = {}, table[DETOUR_TABLE_LEN];
+	struct nlmsghdr *request = detour_request(buffer, type, 0);
+
+	/* NFTA_CHAIN_TABLE and NFTA_RULE_TABLE have the same value. */
+	mnl_attr_put_strz(request, NFTA_TABLE_NAME, detour_table(ifindex, table));
+	if (chain)
+		mnl_attr_put_strz(request, NFTA_CHAIN_NAME, chain);
+	return (type == NFT_MSG_GETRULE ? netlink_dump : netlink_ask)(NETLINK_NETFILTER, request,
+								      count_table_part, parts);
+}
+
+int detour_forwards(uint32_t ifindex)
+{
+	struct table_parts parts = {}, rules = {};
+	int r = if_indextoname(ifindex, parts.device) ? 0 : -ENODEV;
+
+	if (r == 0)
+		r = count_table_parts(ifindex, NFT_MSG_GETTABLE, NULL, &parts);
+	for (size_t i = 0; i < ARRAY_SIZE(detour_chains) && r == 0; i++)
+		r = count_table_parts(ifindex, NFT_MSG_GETCHAIN, detour_chains[i], &parts);
+	if (r == 0)
+		r = count_table_parts(ifindex, NFT_MSG_GETRULE, NULL, &rules);
+	if (r < 0)
+		return r == -ENOENT ? 0 : r;
+	return parts.nr == 1 + ARRAY_SIZE(detour_chains) && rules.nr == DETOUR_RULES;
+}
+
+/* ---- Are our programs in place? -------------------------------------------------------------- */
+
+int hook_probe_init(struct hook_probe *probe, const char *instance)
+{
+	/* A vport's programs use the first map, and an uplink's the second. */
+	static const char *const pins[] = {"port_slots", "path_state"};
+	char path[PATH_MAX], former[INSTANCE_NAME_LEN + sizeof("%former")];
+	int r = 0;
+
+	*probe = (struct hook_probe){};
+	/* During an upgrade, a device may have only the former build's programs. */
+	snprintf(former, sizeof(former), "%s%%former", instance);
+	for (size_t i = 0; i < ARRAY_SIZE(probe->maps) && r == 0; i++) {
+		const bool ours = i < ARRAY_SIZE(pins);
+		_cleanup_close_ int map = bpf_obj_get(
+			pin_path(ours ? instance : former, pins[i % ARRAY_SIZE(pins)], path));
+		struct bpf_map_info info = {};
+		uint32_t bytes = sizeof(info);
+
+		if (map >= 0)
+			r = bpf_obj_get_info_by_fd(map, &info, &bytes);
+		else if (ours)
+			r = map;
+		probe->maps[i] = info.id;
+	}
+	return r;
+}
+
+struct program_facts {
+	char name[BPF_OBJ_NAME_LEN];
+	uint32_t maps[64]; /* MAX_USED_MAPS */
+};
+
+/* A program that has gone meanwhile has no name. */
+static int read_program_facts(uint32_t id, struct program_facts *facts)
+{
+	_cleanup_close_ int fd = bpf_prog_get_fd_by_id(id);
+	struct bpf_prog_info info = {.nr_map_ids = ARRAY_SIZE(facts->maps),
+				     .map_ids = (uintptr_t)facts->maps};
+	uint32_t bytes = sizeof(info);
+	int r;
+
+	*facts = (struct program_facts){};
+	r = fd < 0 ? fd : bpf_obj_get_info_by_fd(fd, &info, &bytes);
+	memcpy(facts->name, info.name, sizeof(facts->name));
+	return r == -ENOENT ? 0 : r;
+}
+
+static bool has_prefix(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+bool program_is_named(uint32_t id, const char *prefix)
+{
+	struct program_facts facts;
+
+	return read_program_facts(id, &facts) == 0 && has_prefix(facts.name, prefix);
+}
+
+static bool uses_instance(const struct hook_probe *probe, const struct program_facts *facts)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(facts->maps) && facts->maps[i]; i++)
+		for (size_t k = 0; k < ARRAY_SIZE(probe->maps); k++)
+			if (facts->maps[i] == probe->maps[k])
+				return true;
+	return false;
+}
+
+/* Follows a frame through the programs of one side. */
+struct side_walk {
+	struct hook_probe *probe;
+	enum hook_layout layout;
+	bool egress;
+	bool behind; /* the frame has met other software */
+};
+
+/* Returns HOOK_MISSING if the walk goes on. */
+static int meet_program(struct side_walk *walk, uint32_t id)
+{
+	static const char *const names[HOOK_LAYOUTS][2] = {
+		[HOOKS_VPORT] = {"dfw_out", "dfw_in"},
+		[HOOKS_REVERSED] = {"dfw_in", "dfw_out"},
+		[HOOKS_UPLINK] = {"dfw_wire_in", "dfw_wire_out"},
+	};
+	uint32_t *known = &walk->probe->known[walk->layout][walk->egress];
+	struct program_facts facts = {};
+	int r = id && id != *known ? read_program_facts(id, &facts) : 0;
+
+	if (r < 0)
+		return r;
+	if (strcmp(facts.name, names[walk->layout][walk->egress]) == 0 &&
+	    uses_instance(walk->probe, &facts))
+		*known = id;
+	if (id && id == *known)
+		return walk->behind ? HOOK_NOT_FIRST : HOOK_OK;
+	if (!walk->behind && strcmp(facts.name, SHUT_PROGRAM) == 0)
+		return HOOK_SHUT;
+	walk->behind |= !has_prefix(facts.name, OWN_PROGRAMS);
+	return HOOK_MISSING;
+}
+
+static int walk_tcx(struct side_walk *walk, uint32_t ifindex)
+{
+	struct tcx_programs programs;
+	int r = tcx_list(ifindex, walk->egress, &programs), fault = HOOK_MISSING;
+
+	for (uint32_t i = 0; i < programs.nr && fault == HOOK_MISSING; i++)
+		fault = meet_program(walk, programs.ids[i]);
+	return r < 0 ? r : fault;
+}
+
+static int walk_filters(struct side_walk *walk, uint32_t ifindex, struct tc_filters *filters)
+{
+	int r = filters_list(ifindex, walk->egress, filters), fault = HOOK_MISSING;
+
+	for (size_t i = 0; i < filters->nr && fault == HOOK_MISSING; i++)
+		fault = meet_program(walk, filters->list[i].program);
+	if (fault == HOOK_MISSING && filters_find(filters, FILTER_MAIN))
+		fault = HOOK_REPLACED;
+	return r < 0 ? r : fault;
+}
+
+/* A policer may precede the detour, since the frames that it passes still reach our program. */
+static int check_shortcut(struct side_walk *walk, uint32_t ifindex)
+{
+	const struct tc_filter *leave;
+	struct tc_filters filters;
+	int r = filters_list(ifindex, false, &filters);
+
+	if (r < 0 || filters.redirects)
+		return r < 0 ? r : HOOK_NOT_FIRST;
+	leave = filters_find(&filters, FILTER_LEAVE);
+	if (!leave || !filters_find(&filters, FILTER_ENTER))
+		return HOOK_OK;
+	return leave == filters.list ? HOOK_MISSING : meet_program(walk, leave[-1].program);
+}
+
+static int walk_detour(struct side_walk *walk, uint32_t ifindex)
+{
+	struct tc_filters filters;
+	int r = walk_filters(walk, ifindex | DFW_DETOUR_INDEX, &filters);
+
+	if (r != HOOK_OK)
+		return r;
+	if (!filters_find(&filters, FILTER_RETURN))
+		return HOOK_NO_FORWARDING;
+	if (!walk->egress)
+		return check_shortcut(walk, ifindex);
+	r = detour_forwards(ifindex);
+	return r < 0 ? r : r ? HOOK_OK : HOOK_NO_FORWARDING;
+}
+
+static int check_hook_side(struct side_walk *walk, uint32_t ifindex)
+{
+	struct tc_filters filters;
+	int r = walk_tcx(walk, ifindex);
+
+	if (r != HOOK_MISSING)
+		return r;
+	if (detour_exists(ifindex))
+		return walk_detour(walk, ifindex);
+	r = walk_filters(walk, ifindex, &filters);
+	if (r > HOOK_OK && r != HOOK_SHUT && ingress_qdisc_of(ifindex) == QDISC_INGRESS)
+		return HOOK_WRONG_QDISC;
+	return r;
+}
+
+int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layout)
+{
+	struct side_walk egress = {probe, layout, .egress = true};
+	struct side_walk ingress = {probe, layout, .egress = false};
+	int r = check_hook_side(&egress, ifindex), other;
+
+	if (r != HOOK_OK && r != HOOK_SHUT)
+		return r;
+	other = check_hook_side(&ingress, ifindex);
+	return other == HOOK_OK ? r : other;
+}

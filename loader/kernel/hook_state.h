@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_HOOK_STATE_H
+#define DFW_HOOK_STATE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/*
+ * Reads from a device of this network namespace which programs its frames meet, and in which order.
+ * The caller needs CAP_NET_ADMIN and CAP_SYS_ADMIN. Functions return a negative errno if they
+ * cannot look, and log nothing.
+ */
+
+/* ---- Are our programs in place? -------------------------------------------------------------- */
+
+enum hook_fault {
+	HOOK_OK,
+	HOOK_MISSING,
+	HOOK_REPLACED,
+	HOOK_NOT_FIRST,
+	HOOK_WRONG_QDISC,
+	HOOK_NO_FORWARDING,
+	HOOK_SHUT,
+};
+
+/* A word for JSON, and a clause for people. */
+const char *hook_fault_name(enum hook_fault fault);
+const char *hook_fault_text(enum hook_fault fault);
+
+/* The programs that a device shall have. */
+enum hook_layout {
+	HOOKS_VPORT,	/* dfw_out at the ingress, dfw_in at the egress */
+	HOOKS_REVERSED, /* the same, swapped */
+	HOOKS_UPLINK,
+	HOOK_LAYOUTS,
+};
+
+/* Recognises an instance's programs, of any build, by their names and by the maps that they use. */
+struct hook_probe {
+	uint32_t maps[4];
+	uint32_t known[HOOK_LAYOUTS][2]; /* the programs found last, at ingress and egress */
+};
+
+/* -ENOENT: the instance has no pins. */
+int hook_probe_init(struct hook_probe *probe, const char *instance);
+
+/* Returns an enum hook_fault. It is HOOK_OK if the instance's programs see the frames of both
+ * directions before other software's programs and filters do. */
+int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layout);
+
+#define SHUT_PROGRAM "dfw_shut"
+/* Whether the name of the program with this id begins with `prefix`. */
+bool program_is_named(uint32_t id, const char *prefix);
+/* The prefix of all our programs. They hand on each frame that they pass. */
+#define OWN_PROGRAMS "dfw_"
+
+/* ---- tcx ------------------------------------------------------------------------------------- */
+
+/* enum bpf_attach_type of Linux 6.6; Debian 12 has the headers of 6.1. */
+#define TCX_SIDE(egress) ((enum bpf_attach_type)((egress) ? 47 : 46))
+
+struct tcx_programs {
+	uint32_t nr;
+	uint32_t ids[64]; /* BPF_MPROG_MAX */
+};
+
+/* Lists the programs of one side in their order. A kernel without tcx has none. */
+int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs);
+
+/* ---- Filters --------------------------------------------------------------------------------- */
+
+/* The purpose of a filter. The value is the filter's handle. */
+enum filter_role {
+	FILTER_FOREIGN,
+	FILTER_FRONT = 0xdef, /* before another build's filter */
+	FILTER_MAIN,
+	FILTER_BEHIND,	   /* after another build's filter */
+	FILTER_SHUT,	   /* while no datapath is attached */
+	FILTER_MAIN_AGAIN, /* only a handle: FILTER_MAIN needs a second one to change its place */
+	FILTER_RETURN,	   /* this and the rest: see detour.h */
+	FILTER_ENTER,
+	FILTER_SHORTCUT,
+	FILTER_LEAVE,
+};
+
+struct tc_filter {
+	enum filter_role role;
+	uint32_t priority;
+	uint32_t handle;
+	uint32_t program; /* its id; 0: the filter has no program that gives verdicts */
+	bool shares;	  /* a filter of ours can have the same priority */
+	bool redirects;	  /* it is foreign, and may send frames to another device */
+};
+
+/* A long list leaves out foreign filters, but never the first. */
+struct tc_filters {
+	size_t nr;
+	struct tc_filter list[64];
+	bool redirects; /* any of them, also in other chains */
+};
+
+/* Lists the filters of one side of a clsact qdisc in their order. An ingress qdisc gives its only
+ * list for both sides. A device that is gone has none. */
+int filters_list(uint32_t ifindex, bool egress, struct tc_filters *filters);
+/* Returns the first filter of that role, or NULL. */
+const struct tc_filter *filters_find(const struct tc_filters *filters, enum filter_role role);
+
+struct nlmsghdr;
+/* Whether a message RTM_NEWTFILTER describes a foreign filter that may redirect frames. */
+bool filter_redirects(const struct nlmsghdr *message);
+
+/* A device has one place for these two qdiscs. */
+enum ingress_qdisc {
+	QDISC_NONE,
+	QDISC_CLSACT,
+	QDISC_INGRESS,
+};
+
+/* Returns an enum ingress_qdisc. The kernel sends its answer, RTM_NEWQDISC, to all listeners. */
+int ingress_qdisc_of(uint32_t ifindex);
+
+/* ---- The detour: see detour.h ---------------------------------------------------------------- */
+
+#define DETOUR_TABLE_LEN 32
+#define DETOUR_RULES	 3
+
+/* Writes the name of the device's table of nftables into `name`, and returns that. */
+const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN]);
+/* The names of the table's chains: ingress, egress. */
+extern const char *const detour_chains[2];
+/* Starts a request to nftables in the zeroed `buffer`. `type` is an enum nf_tables_msg_types. */
+struct nlmsghdr *detour_request(void *buffer, uint16_t type, uint16_t flags);
+
+bool detour_exists(uint32_t ifindex);
+/* Returns 1 if nftables forwards the device's frames in both directions, or else 0. */
+int detour_forwards(uint32_t ifindex);
+
+#endif
