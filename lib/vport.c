@@ -185,6 +185,9 @@ static json_t *address_json(const void *place)
 	const struct vport_address *address = place;
 	char text[PREFIX_TEXT_LEN];
 
+	/* Only another host can send such a length. Its text would name another prefix. */
+	if (address->bits && address->bits < DFW_V4_PREFIX_BITS && addr_is_v4(&address->address))
+		return NULL;
 	return json_string(prefix_format(&address->address,
 					 address->bits ? address->bits : DFW_ADDR_BITS, text));
 }

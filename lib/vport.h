@@ -162,7 +162,8 @@ struct vport_kind {
 	size_t bytes;	   /* the size of an element of a list, in memory */
 	size_t wire_bytes; /* on the wire, if the remaining bytes are zero */
 	size_t wire_most;  /* on the wire otherwise; 0: they are always zero */
-	/* Convert from JSON (logs -EINVAL for a bad value) and to JSON (a new reference). */
+	/* Convert from JSON (logs -EINVAL for a bad value) and to JSON (a new reference, or NULL
+	 * for a value that has no text). */
 	int (*read)(const json_t *json, void *element);
 	json_t *(*json)(const void *element);
 	bool number; /* a number in JSON, not a string */

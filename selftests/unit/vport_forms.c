@@ -158,6 +158,16 @@ int main(void)
 		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
 		CHECK(strcmp(json_text(read, "name"), "vm") == 0);
 	}
+	TEST("a prefix that is shorter than all of IPv4 is refused, and not read as 10.0.0.0/8")
+	{
+		_cleanup_json_ json_t *read = NULL;
+		uint8_t value[] = {0x83, 17, [12] = 0xff, 0xff, 10, 0, 0, 0, 8};
+
+		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) ==
+		      -EBADMSG);
+		value[18] += DFW_V4_PREFIX_BITS;
+		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
+	}
 	TEST("an empty profile is the default one")
 	{
 		_cleanup_json_ json_t *read = NULL;
