@@ -74,15 +74,16 @@ static void check_keys(struct json_reader *reader, const struct place *place, js
 	json_object_foreach (object, key, value) {
 		struct suggestion suggestion = {.wanted = key};
 		char mean[SUGGESTION_TEXT_LEN];
-		bool known = false;
+		const char *const *one = keys;
 
-		for (const char *const *one = keys; *one; one++) {
-			known |= strcmp(key, *one) == 0;
+		while (*one && strcmp(key, *one) != 0)
+			one++;
+		if (*one)
+			continue;
+		for (one = keys; *one; one++)
 			suggestion_offer(&suggestion, *one);
-		}
-		if (!known)
-			parser_error(reader->parser, place, "unknown field '%.80s'%s", key,
-				     suggestion_text(&suggestion, mean));
+		parser_error(reader->parser, place, "unknown field '%.80s'%s", key,
+			     suggestion_text(&suggestion, mean));
 	}
 }
 

@@ -60,33 +60,32 @@ static void add_names(struct resolver *resolver)
 		policy->tiers.items[i]->index = i;
 }
 
-/* Parses the built-in services after the user's files, so that a user's service hides the built-in
- * service of the same name. */
-static void add_built_in_services(struct resolver *resolver)
+/* Parses a built-in service when the policy first uses it, so a user's service hides the built-in
+ * service of the same name. Returns NULL if there is none. */
+static struct service *add_built_in_service(struct resolver *resolver, const char *name)
 {
+	const struct built_in_service *known = built_in_services;
 	struct policy *policy = resolver->policy;
-	size_t first = policy->services.nr, nr = 0;
+	size_t nr = policy->services.nr;
+	struct service *service;
+	char *text;
 
-	for (const struct built_in_service *service = built_in_services; service->name; service++) {
-		char *text;
-
-		if (table_find_name(&resolver->services, service->name))
-			continue;
-		text = arena_printf(&policy->arena, "service %s { %s }", service->name,
-				    service->text);
-		if (!text) {
-			parser_no_memory(resolver->parser);
-			return;
-		}
+	while (known->name && strcmp(known->name, name) != 0)
+		known++;
+	if (!known->name)
+		return NULL;
+	text = arena_printf(&policy->arena, "service %s { %s }", name, known->text);
+	if (text)
 		text_read(resolver->parser, "built-in", text, strlen(text));
-	}
-	for (nr = first; nr < policy->services.nr; nr++) {
-		struct service *service = policy->services.items[nr];
-
-		service->built_in = true;
-		if (!table_add_name(&policy->arena, &resolver->services, service->name, service))
-			parser_no_memory(resolver->parser);
-	}
+	else
+		parser_no_memory(resolver->parser);
+	if (policy->services.nr == nr)
+		return NULL;
+	service = policy->services.items[nr];
+	service->built_in = true;
+	if (!table_add_name(&policy->arena, &resolver->services, service->name, service))
+		parser_no_memory(resolver->parser);
+	return service;
 }
 
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
@@ -182,10 +181,14 @@ static bool find_service(struct resolver *resolver, struct service_item *item)
 	char mean[SUGGESTION_TEXT_LEN];
 
 	item->service = table_find_name(&resolver->services, item->name);
+	if (!item->service)
+		item->service = add_built_in_service(resolver, item->name);
 	if (item->service)
 		return true;
 	for (size_t i = 0; i < policy->services.nr && !parser_errors_full(resolver->parser); i++)
 		suggestion_offer(&suggestion, policy->services.items[i]->name);
+	for (const struct built_in_service *known = built_in_services; known->name; known++)
+		suggestion_offer(&suggestion, known->name);
 	if (!suggestion.best && word_value(protocol_words, item->name) >= 0)
 		parser_error(resolver->parser, &item->place,
 			     "unknown service '%s', the protocol is written 'protocol %s'",
@@ -542,7 +545,6 @@ void policy_resolve(struct parser *parser)
 
 	add_first_tier(&resolver);
 	add_names(&resolver);
-	add_built_in_services(&resolver);
 	check_tiers(&resolver);
 	for (size_t i = 0; i < policy->groups.nr && !parser->no_memory; i++)
 		walk_group(&resolver, policy->groups.items[i], &policy->groups.items[i]->place);

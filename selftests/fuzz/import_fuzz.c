@@ -2,8 +2,9 @@
 /*
  * Fuzzes the importers. Each import must give a valid policy. The first letter selects the format:
  * 'i' iptables-save, 'n' nft's JSON, 'o' OpenStack's, 'p' cluster.fw and, after a line "---", the
- * file of a VM.
+ * file of a VM. The firewall is inside a VM; with a capital letter it is between VMs.
  */
+#include <ctype.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,21 +40,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 {
-	if (bytes < 2)
-		return -1;
-	for (size_t i = 0; i < 2; i++) {
-		struct firewall firewall = {.vport = i ? "*" : NULL};
-		_cleanup_free_ char *text = strndup((const char *)data + 1, bytes - 1);
-		_cleanup_free_ char *error = NULL;
-		_cleanup_free_ char *policy = NULL;
+	struct firewall firewall = {};
+	_cleanup_free_ char *text = NULL;
+	_cleanup_free_ char *error = NULL;
+	_cleanup_free_ char *policy = NULL;
 
-		read_any(&firewall, (char)data[0], text);
-		policy = write_policy(&firewall, &error);
-		if (error) {
-			fprintf(stderr, "not valid: %s\n", error);
-			abort();
-		}
-		firewall_free(&firewall);
+	if (bytes < 2 || !data[0] || !strchr("inopINOP", data[0]))
+		return -1;
+	firewall.vport = islower(data[0]) ? "*" : NULL;
+	text = strndup((const char *)data + 1, bytes - 1);
+	read_any(&firewall, (char)tolower(data[0]), text);
+	policy = write_policy(&firewall, &error);
+	if (error) {
+		fprintf(stderr, "not valid: %s\n", error);
+		abort();
 	}
+	firewall_free(&firewall);
 	return 0;
 }
