@@ -39,7 +39,7 @@ it() {
     local name=$1
     shift
     FAIL_REASON=
-    if "$@"; then
+    if "$@" && all_commands_known; then
         echo "ok - $name"
     else
         echo "not ok - $name"
@@ -48,6 +48,29 @@ it() {
         [[ -s $LOG ]] && tail -n 5 "$LOG" | sed 's/^/# dfwd: /'
     fi
     return 0
+}
+
+# An unknown command fails the step, or else the script, even if its status and its output are lost.
+# bash calls the handler in a process of its own, so a file carries the news.
+command_not_found_handle() {
+    echo "${BASH_SOURCE[1]:-$0}: line ${BASH_LINENO[0]}: $1: command not found" >>"$TMP/unknown"
+    echo "$1: command not found" >&2
+    return 127
+}
+all_commands_known() {
+    [[ -s $TMP/unknown ]] || return 0
+    FAIL_REASON=$(head -n 1 "$TMP/unknown")
+    : >"$TMP/unknown"
+    return 1
+}
+
+# command | as_number: prints the number. A missing one becomes "?", on which all arithmetic fails;
+# bash would take an empty word for 0.
+as_number() {
+    local word
+    read -r word
+    [[ $word =~ ^-?[0-9]+$ ]] || { echo '?'; return 1; }
+    echo "$word"
 }
 
 # Like `it`, but a failure ends the script.
@@ -105,6 +128,7 @@ is_child() {
 cleanup() {
     local status=$? pid space mount
     trap - EXIT INT TERM HUP
+    [[ ! -s $TMP/unknown ]] || it "all commands are known" true
     if [[ -n $DFWD_PID ]] && kill -0 "$DFWD_PID" 2>/dev/null; then
         ctl shutdown --detach >/dev/null 2>&1
         kill "$DFWD_PID" 2>/dev/null
@@ -136,8 +160,20 @@ trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM HUP
 
+# not command...: the command says no. A command that cannot run or that crashes says nothing, and
+# neither does a grep that cannot read its file.
 not() {
-    ! "$@"
+    "$@" && return 1
+    local status=$?
+    [[ $1 != grep || $status == 1 ]] && ((status < 126 || status > 128 + 31)) ||
+        because "exit status $status: $*"
+}
+
+# says_no PATTERN command...: the command succeeds and prints something, but nothing that matches
+says_no() {
+    local said
+    said=$("${@:2}") && [[ $said ]] || because "${*:2} says nothing" || return 1
+    not grep -q -- "$1" <<<"$said" || because "${*:2} says: $(grep -m 1 -- "$1" <<<"$said")"
 }
 
 # `grep -q` exits at the first match, and its writer then dies of SIGPIPE. With pipefail, the pipe
@@ -310,24 +346,24 @@ apply_open() {
 }
 
 generation() {
-    ctl -j status | jq -r .generation
+    ctl -j status | jq -r .generation | as_number
 }
 
 # dropped VPORT REASON: prints the number of dropped packets, of both directions
 dropped() {
     ctl -j stats "$1" |
-        jq --arg r "$2" '[.. | objects | select(.reason? == $r) | .packets] | add // 0'
+        jq --arg r "$2" '[.. | objects | select(.reason? == $r) | .packets] | add // 0' | as_number
 }
 
 flows() {
-    ctl -j flow list "$@" | jq length
+    ctl -j flow list "$@" | jq length | as_number
 }
 
 # ways FROM HOOK WAY: frames; FROM is an uplink or "vports", HOOK xdp or tc
 ways() {
     ctl -j uplink stats | jq --arg f "$1" --arg h "$2" --arg w "$3" \
         '[.[] | select((.uplink // "vports") == $f and .hook == $h) |
-            .ways[] | select(.way == $w) | .frames] | add // 0'
+            .ways[] | select(.way == $w) | .frames] | add // 0' | as_number
 }
 # grows FROM HOOK WAY command...: frames went that way meanwhile; stays: none did
 grows() {
@@ -352,19 +388,24 @@ hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) |
 
 # ---- former builds -------------------------------------------------------------------------------
 
-# build_of COMMIT: builds the commit's daemons and dfwctl once, and prints their folder
+# build_of COMMIT [-O0]: builds the commit's daemons and dfwctl once, and prints their folder. -O0
+# takes a third of the time, and leaves the datapath as it is.
 build_of() (
-    local folder=$BUILD/former/$1
+    local folder=$BUILD/former/$1${2:-}
     # Two tests may want the same build at once.
     mkdir -p "$BUILD/former" && exec 9>"$folder.lock" && flock 9 || return 1
     if [[ ! -x $folder/build/dfwsyncd ]]; then
         rm -rf "$folder" && mkdir -p "$folder" &&
             git -C "$ROOT" archive "$1" | tar x -C "$folder" || return 1
-        make -s -C "$folder" build/dfwd build/dfwctl build/dfwsyncd >"$TMP/make" 2>&1 ||
+        CFLAGS=${2:--O2} make -s -C "$folder" WERROR= ${2:+FORTIFY=} build/{dfwd,dfwctl,dfwsyncd} \
+            >"$TMP/make" 2>&1 ||
             { tail -n 5 "$TMP/make" >&2; return 1; }
     fi
     echo "$folder/build"
 )
+# Prints the commit of the oldest release that must be upgraded in place, or nothing without the
+# repository's history.
+first_release() { git -C "$ROOT" log -1 --format=%h --grep='^Release 0\.2\.0$' 2>/dev/null; }
 # Prints the last release, or nothing if the repository's history has none.
 last_release() {
     git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null ||
@@ -411,21 +452,58 @@ background() {
 watch_events() { background watch events_only "$@"; }
 events_only() { ctl -j watch "$@" 2>"$TMP/watch.said"; }
 
-# Does TCP from SPACE to ADDRESS PORT open? `refused` and `dropped` tell how it does not.
-opens() {
-    ip netns exec "$1" nc -z -w 10 "$2" "$3" >/dev/null 2>&1 || because "$1 cannot open $2:$3"
+# probe_says WORDS SPACE command...: the probe ends with these words. A neighbour request that began
+# earlier may run out meanwhile. The kernel then fails the probe unsent, so it runs once more.
+probe_says() {
+    local said _
+    for _ in 1 2; do
+        said=$(ip netns exec "$2" "${@:3}" 2>&1)
+        [[ $said != *"$1"* ]] || return 0
+        [[ $said == *"No route to host"* || $said == *" errors, "* ]] || break
+    done
+    because "$2: ${*:3}: not \"$1\", but: ${said//$'\n'/ }"
 }
+# opens SPACE ADDRESS PORT: a TCP connection opens. `closed` and `refused` tell how it does not.
+opens() { probe_says succeeded "$1" nc -nvz -w 10 "$2" "$3" && has_answered "$2"; }
+# knocks_at SPACE ADDRESS PORT: sends a SYN, and does not judge the outcome
+knocks_at() { ip netns exec "$1" nc -z -w 1 "$2" "$3" >/dev/null 2>&1 || :; }
+
+# Silence shows a firewall only if the address could answer. That is the control of `closed` and
+# `no_ping`: a namespace of the test has the address, and becomes OWNER. An address in a guest or
+# behind NAT must have answered before, which `has_answered ADDRESS` notes.
+has_answered() { echo "$1" >>"$TMP/answered-addresses"; }
+could_answer() {
+    for OWNER in ${SPACES[@]+"${SPACES[@]}"}; do
+        [[ -z $(ip -n "$OWNER" -o addr show up to "${1%\%*}" 2>/dev/null) ]] || return 0
+    done
+    OWNER=
+    grep -qsxF "$1" "$TMP/answered-addresses" ||
+        because "no namespace has $1, and it has never answered"
+}
+# tcp_listens SPACE PORT
+tcp_listens() {
+    local port
+    printf -v port %04X "$2"
+    ip netns exec "$1" grep -qs ":$port 0*:0000 0A" /proc/net/tcp /proc/net/tcp6
+}
+# closed SPACE ADDRESS PORT [option of nc].. : TCP times out although a server listens. If the test
+# has no server there, one runs meanwhile. A refusal or any other error fails.
 closed() {
-    ! ip netns exec "$1" nc -z -w 1 "$2" "$3" >/dev/null 2>&1 || because "$1 can open $2:$3"
+    local OWNER server='' status
+    could_answer "$2" || return 1
+    if [[ $OWNER ]] && ! tcp_listens "$OWNER" "$3"; then
+        ip netns exec "$OWNER" nc -dlkn "$2" "$3" >/dev/null 2>&1 &
+        server=$!
+        PIDS+=("$server")
+        until_true 30 tcp_listens "$OWNER" "$3" || because "nothing listens on $2:$3" || return 1
+    fi
+    probe_says "timed out" "$1" nc -nvz -w 1 "${@:4}" "$2" "$3"
+    status=$?
+    [[ -z $server ]] || { kill -9 "$server" && wait "$server"; } 2>/dev/null
+    return "$status"
 }
-refused() {
-    local said
-    said=$(ip netns exec "$1" nc -vz -w 10 "$2" "$3" 2>&1)
-    [[ $said == *refused* ]] || because "$1 to $2:$3: not refused but: $said"
-}
-pings() {
-    ip netns exec "$1" ping -n -q -c 1 -W 10 "$2" >/dev/null 2>&1 || because "$1 cannot ping $2"
-}
+refused() { probe_says refused "$1" nc -nvz -w 10 "$2" "$3"; }
+pings() { probe_says ", 1 received" "$1" ping -n -q -c 1 -W 10 "$2" && has_answered "$2"; }
 # resolves SPACE ADDRESS MAC: its neighbour discovery, ARP or ND, finds that MAC
 resolves() {
     # shellcheck disable=SC2317
@@ -435,8 +513,12 @@ resolves() {
     }
     until_true 30 found "$@" || because "$1 finds no MAC of $2: $(ip -n "$1" neigh show "$2")"
 }
+# no_ping SPACE ADDRESS [option of ping]..: the ping is sent, and neither an answer nor an error
+# comes back.
+NO_ECHO=" 0 received, 100% packet loss"
 no_ping() {
-    ! ip netns exec "$1" ping -n -q -c 1 -W 1 "$2" >/dev/null 2>&1 || because "$1 can ping $2"
+    local OWNER
+    could_answer "$2" && probe_says "$NO_ECHO" "$1" ping -n -q -c 1 -W 1 "${@:3}" "$2"
 }
 
 # listen SPACE PORT: a server that accepts, echoes and stays
@@ -451,9 +533,11 @@ listen() {
 talk() {
     background "talk-$1" exec ip netns exec "$2" /usr/bin/python3 "$HERE/netns/peer.py" talk "$3" \
         "$4"
-    until_true 30 grep -q . "$TMP/talk-$1" || because "no connection of $2 to $3:$4"
+    until_true 30 grep -qx 0 "$TMP/talk-$1" || because "no connection of $2 to $3:$4" || return 1
+    has_answered "$3"
 }
-count_of() { wc -l <"$TMP/talk-$1"; }
+# Counts the round trips, which are numbered lines. An error message is none.
+count_of() { { grep -c '^[0-9][0-9]*$' "$TMP/talk-$1" || :; } | as_number; }
 talks() {
     local before
     before=$(count_of "$1")
@@ -540,6 +624,7 @@ silent() {
     before=$(count_of "$1")
     sleep 1
     after=$(count_of "$1")
+    ((before > 0)) || because "connection $1 has never worked" || return 1
     ((before == after)) || because "connection $1 goes on: $before, then $after"
 }
 
@@ -611,7 +696,7 @@ enforced() {
 }
 unchanged() {
     local before after
-    before=$(enforced 2>&1)
+    before=$(enforced 2>&1) || because "the state cannot be read: $before" || return 1
     "$@" || return 1
     after=$(enforced 2>&1)
     [[ $before == "$after" ]] ||

@@ -35,3 +35,5 @@ for i in range(3):
 EOS
         because "nothing comes back"
 }
+# no_stream ADDRESS: the datagram is sent, and its answer times out
+no_stream() { refuses 1 "timed out" stream "$1"; }

@@ -70,7 +70,8 @@ device() { on incus config get web1 volatile.eth0.host_name; }
 decided() {
     [[ $(on dfwctl -j vport on "$(device)" | jq -r '.[0].vport') == web1 ]] ||
         because "$(device): $(on dfwctl vport list)" || return 1
-    until_true 30 on nc -z -w 2 10.0.0.11 7000 && ! on nc -z -w 1 10.0.0.11 7001 ||
+    until_true 30 on nc -z -w 2 10.0.0.11 7000 &&
+        [[ $(on nc -nvz -w 1 10.0.0.11 7001 2>&1) == *"timed out"* ]] ||
         because "$(on dfwctl stats web1)"
 }
 guarded() {

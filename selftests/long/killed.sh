@@ -25,7 +25,7 @@ all: allow in service tcp 7000, udp 7010, icmp-echo' || return 1
 }
 dies() {
     DFW_INSTANCE=$ID DFW_KILL_STEP=${KILL_STEP:-7} nsenter --net="/run/netns/$HOST" "$DIES" \
-        ${SCENARIO:+"$SCENARIO"} >"$TMP/dies" 2>&1 && ! grep '^not ok' "$TMP/dies"
+        ${SCENARIO:+"$SCENARIO"} >"$TMP/dies" 2>&1 && not grep '^not ok' "$TMP/dies"
     local status=$?
     sed 's/^/# /' "$TMP/dies"
     return $status

@@ -48,7 +48,7 @@ installs() {
         grep -q 'libxdp.so.1.*needed' "$TMP/out" ||
         because "rpm does not ask for libraries: $(head -n 3 "$TMP/out")" || return 1
     saying on sh -c 'rpm -i /root/*/machine-*.rpm && rpm -i /root/dfw-*-1.*.rpm &&
-        systemctl enable --now dfwd dfwsyncd' && ! grep -i -e warning -e failed "$TMP/out" ||
+        systemctl enable --now dfwd dfwsyncd' && not grep -i -e warning -e failed "$TMP/out" ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
 must "rpm installs them, with the libraries that they need" installs

@@ -148,8 +148,8 @@ reaches() {
         because "port $1 is shut: $(on dfwctl stats web1 2>&1 | tail -n 3 | tr '\n' ' ')"
 }
 shut() {
-    ! on nc -z -w 1 10.0.0.11 "$1" ||
-        because "port $1 is open: $(on dfwctl vport list 2>&1 | tail -n 2)"
+    [[ $(on nc -nvz -w 1 10.0.0.11 "$1" 2>&1) == *"timed out"* ]] ||
+        because "port $1 does not time out: $(on dfwctl vport list 2>&1 | tail -n 2)"
 }
 enforced_there() { reaches 80 && shut 22; }
 early() {
@@ -271,7 +271,7 @@ removed() {
         because "it does not say that enforcement stays: $(tail -n 3 "$TMP/out")" || return 1
     ! on sh -c 'command -v dfwd || command -v dfwctl' >/dev/null ||
         because "the programs are still there" || return 1
-    talks_there && on nc -z -w 5 10.0.0.11 80 && ! on nc -z -w 1 10.0.0.11 22 ||
+    talks_there && on nc -z -w 5 10.0.0.11 80 && shut 22 ||
         because "enforcement has ended"
 }
 purged() {

@@ -213,8 +213,7 @@ stranger() {
     ip -n "$WIRE" addr add 10.77.0.90/24 dev w0
     ip -n "${VM[2]}" addr add 10.77.0.90/24 dev eth0
     ip -n "${VM[2]}" neigh flush dev eth0
-    not in_vm 2 ping -n -q -c 3 -i 0.5 -W 1 -I 10.77.0.90 "$WIRE_IP" >/dev/null ||
-        because "it speaks from it" || return 1
+    no_ping "${VM[2]}" "$WIRE_IP" -c 3 -i 0.5 -I 10.77.0.90 || return 1
     told 10.77.0.90 in-use && lacks tap2 10.77.0.90 &&
         grep -q "\"used_by\":\"$WIRE_MAC\"" "$TMP/watch" || return 1
     ip -n "${VM[2]}" addr del 10.77.0.90/24 dev eth0

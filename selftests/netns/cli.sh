@@ -324,7 +324,9 @@ whole_policy() {
     ctl policy apply "$TMP/good.dfw" >/dev/null
 }
 it "rules without a vport: the whole policy in its order, including rules of no vport" whole_policy
-plain() { not grep -q $'\033' <(ctl vport list; ctl rules vm1; ctl status); }
+plain() {
+    says_no $'\033' ctl vport list && says_no $'\033' ctl rules vm1 && says_no $'\033' ctl status
+}
 it "no colour where there is no terminal" plain
 helps() {
     "$DFWCTL" --help | grep -q "vport add" && "$DFWD" --help | grep -q -- "-i" &&

@@ -45,7 +45,8 @@ web() {
 it "curl fetches a file whole, IPv4 and IPv6" web
 not_from() {
     ip -n "$WIRE" addr add 10.77.0.200/24 dev w0 &&
-        not in_wire curl -sf -m 1 --interface 10.77.0.200 -o /dev/null "http://${VM_IP[1]}/file"
+        refuses 28 "timed out|timeout" in_wire curl -sSf -m 1 --interface 10.77.0.200 \
+            "http://${VM_IP[1]}/file"
 }
 it "curl from an address outside the group does not" not_from
 both_ends() {

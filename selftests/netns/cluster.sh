@@ -111,7 +111,7 @@ new_tag() {
 it "a tag that changes on one host changes the groups of the others" new_tag
 gone_vport() {
     ctl_on b vport del vm4 >/dev/null || return 1
-    not_listed() { ! ctl_on a -j vport list | jq -e '.[] | select(.name == "vm4")' >/dev/null; }
+    not_listed() { [[ $(ctl_on a -j vport list | jq 'any(.name == "vm4")') == false ]]; }
     until_true 20 not_listed || because "vm4 is still in the list of host a" || return 1
     ctl_on b vport add vm4 --dev tap4 --mac "${VM_MAC[4]}" --ip "${VM_IP[4]}" --tag app=web \
         >/dev/null
@@ -158,7 +158,7 @@ it "nor does one that is wrong for the vports of this host; with -j that is an o
 rollback() {
     policy a 'more: allow service tcp 7777' && opens "${VM[1]}" "${VM_IP[2]}" 5432 || return 1
     ctl_on a policy rollback --wait 60 >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1
-    [[ $(generation_of c) == 3 ]] && ! ctl_on c rules vm3 | grep -q more ||
+    [[ $(generation_of c) == 3 ]] && says_no more ctl_on c rules vm3 ||
         because "host c has $(generation_of c)" || return 1
     ctl_on b -j policy history |
             jq -e '.[0].cause == "rollback to 1" and .[0].active and length == 3' >/dev/null ||
@@ -462,7 +462,7 @@ took_over() {
 left() {
     ctl_on c cluster leave >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1
     until_true 20 sees a c left || because "host a sees c as $(state_of a c)" || return 1
-    not_there() { ! ctl_on a -j vport list | jq -e '.[] | select(.name == "vm3")' >/dev/null; }
+    not_there() { [[ $(ctl_on a -j vport list | jq 'any(.name == "vm3")') == false ]]; }
     until_true 20 not_there || because "its vport is still known" || return 1
     talks lives && opens "${VM[1]}" "${VM_IP[2]}" 5432 || return 1
     ctl_on c vport list | grep -q vm3 && [[ $(generation_of c) == 7 ]] &&

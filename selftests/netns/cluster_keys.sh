@@ -136,7 +136,7 @@ EOP
     sleep 1
     pid_end "$pid" INT
     [[ $(stat -c %s "$TMP/wire.pcap") -gt 5000 ]] || because "nothing was captured" || return 1
-    ! grep -qa "$MARK" "$TMP/wire.pcap" || because "policy and vports can be read on the wire"
+    not grep -qa "$MARK" "$TMP/wire.pcap" || because "policy and vports can be read on the wire"
 }
 it "nothing crosses in plain text" plain
 

@@ -34,9 +34,8 @@ pings_from() {
         because "$1 cannot ping ${2:-}"
 }
 no_ping_from() {
-    ! in_wire taskset -c "$cpu" ping -n -q -c 1 -W 0.3 -I "$1" "${2:-${VM_IP[1]}}" >/dev/null \
-            2>&1 ||
-        because "$1 can ping ${2:-}"
+    probe_says "$NO_ECHO" "$WIRE" taskset -c "$cpu" ping -n -q -c 1 -W 0.3 -I "$1" \
+        "${2:-${VM_IP[1]}}"
 }
 # Decisions that some CPU remembers.
 remembered() {
@@ -82,13 +81,14 @@ members() {
     done
 }
 it "an address that joins and leaves a group is decided by its current groups" members
-knocks() { in_vm 2 taskset -c "$cpu" nc -z -w "$1" "${VM_IP[1]}" 7001; }
+knocks() { in_vm 2 taskset -c "$cpu" nc -z -w 10 "${VM_IP[1]}" 7001; }
 tags() {
     for _ in 1 2 3; do
-        ctl vport set vm2 --tag role=web >/dev/null && knocks 10 || because "not in by its tag" ||
+        ctl vport set vm2 --tag role=web >/dev/null && knocks || because "not in by its tag" ||
             return 1
-        ctl vport set vm2 --tag role=none >/dev/null && ! knocks 1 ||
-            because "still passes without its tag" || return 1
+        ctl vport set vm2 --tag role=none >/dev/null &&
+            probe_says "timed out" "${VM[2]}" taskset -c "$cpu" nc -nvz -w 1 "${VM_IP[1]}" 7001 ||
+            return 1
     done
 }
 it "so is a vport that gets a tag and loses it" tags

@@ -130,11 +130,9 @@ while time.time() < end:
 it "a flood at one vport does not hide another's drops, and omitted drops are counted" flood
 
 watched() {
-    watch_events --drops --seconds 5
-    nap 1
-    knock 22
-    knock 23
-    until_true 20 grep -q '"dport":23' "$TMP/watch" && grep -q '"dport":22' "$TMP/watch" ||
-        because "$(cat "$TMP/watch")"
+    watch_events --drops --seconds 120
+    # watch misses the events from before it has subscribed.
+    heard() { knock "$1" && grep -q "\"dport\":$1" "$TMP/watch"; }
+    until_true 30 heard 22 && until_true 30 heard 23 || because "$(cat "$TMP/watch")"
 }
 it "watch --drops shows the drops of rules, with and without log" watched

@@ -177,7 +177,7 @@ garbage() {
     until_true 20 settled && all_active "$GENERATION" 4
 }
 anybody_counts() { counts 1 "$1" || counts 2 "$1" || counts 4 "$1"; }
-readable() { ! etcdctl get "$PREFIX"manifest | grep -aq nonsense; }
+readable() { etcdctl get "$PREFIX"manifest >"$TMP/got" && not grep -aq nonsense "$TMP/got"; }
 it "garbage in the place of the manifest is counted and put right" garbage
 
 forged() {

@@ -36,21 +36,21 @@ guesses() {
         echo "$time vm1 sshd[$1$i]: Failed password for root from $2 port 4100$i ssh2"
     done >>"$TMP/auth.log"
 }
-from() { ip netns exec "$WIRE" nc -z -w 2 -s "$1" "$2" 22; }
+from() { ip netns exec "$WIRE" nc -z -w 10 -s "$1" "$2" 22; }
+not_from() { closed "$WIRE" "$2" 22 -s "$1"; }
 banned() { ctl group show dfw-blocked | grep -q "$1"; }
 shuts_out() {
     from "$GUESSER" "${VM_IP[1]}" && from "$GUESSER6" "${VM_IP6[1]}" ||
         because "not reached before" || return 1
     guesses 71 "$GUESSER" && guesses 72 "$GUESSER6" && until_true 60 banned "$GUESSER" &&
         until_true 60 banned "$GUESSER6" || because "$(tail -n 5 "$TMP/server")" || return 1
-    not from "$GUESSER" "${VM_IP[1]}" && not from "$GUESSER6" "${VM_IP6[1]}" ||
-        because "banned, and reaches the VM"
+    not_from "$GUESSER" "${VM_IP[1]}" && not_from "$GUESSER6" "${VM_IP6[1]}"
 }
 it "three wrong passwords shut an address out, by IPv4 and IPv6" shuts_out
 others() { from "$WIRE_IP" "${VM_IP[1]}"; }
 it "...and no other" others
 lets_in() {
     client unban "$GUESSER" >/dev/null && until_true 30 from "$GUESSER" "${VM_IP[1]}" &&
-        not from "$GUESSER6" "${VM_IP6[1]}" || because "$(tail -n 5 "$TMP/server")"
+        not_from "$GUESSER6" "${VM_IP6[1]}" || because "$(tail -n 5 "$TMP/server")"
 }
 it "an address that fail2ban lets in again is let in" lets_in

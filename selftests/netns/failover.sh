@@ -57,8 +57,7 @@ it "...the other host's VM when the master has ended" over
 it "...and the first one again when it is back" back
 stranger() {
     ip -n "${VM[3]}" addr add $VIRTUAL/24 dev eth0
-    not in_vm 3 ping -n -q -c 2 -i 0.3 -W 1 -I $VIRTUAL "$WIRE_IP" >/dev/null ||
-        because "vm3 speaks from it" || return 1
+    no_ping "${VM[3]}" "$WIRE_IP" -c 2 -i 0.3 -I $VIRTUAL || return 1
     ip -n "${VM[3]}" addr del $VIRTUAL/24 dev eth0
     serves 1
 }

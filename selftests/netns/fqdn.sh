@@ -45,7 +45,10 @@ gets() {
     ip netns exec "${VM[1]}" curl -sS "${@:2}" -m 20 -o /dev/null "http://$1:8000/" 2>"$TMP/said" ||
         because "$(cat "$TMP/said") $(ctl stats vm1)"
 }
-fails() { ! gets "$1" -m 1; }
+# fails HOST [N]: the connection of VM n times out. The name, if it is one, is resolved.
+fails() {
+    refuses 28 "connect.*time" ip netns exec "${VM[${2:-1}]}" curl -sS -m 1 "http://$1:8000/"
+}
 
 resolver "$WIRE_IP"
 it "no address of a name is reached before the VM has asked" fails 10.77.0.201
@@ -70,10 +73,7 @@ fi
 resolver "$WIRE_IP6"
 it "a resolver is asked by IPv6" gets a.repo.test -4
 
-others() {
-    ! ip netns exec "${VM[2]}" curl -sS -m 1 -o /dev/null http://10.77.0.201:8000/ 2>/dev/null ||
-        because "vm2 reaches an address that vm1 has resolved"
-}
+others() { fails 10.77.0.201 2; }
 it "one VM's answers open nothing for another" others
 
 # 40 addresses, each of which is this machine: more than an answer by UDP has room for.

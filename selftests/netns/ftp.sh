@@ -103,6 +103,7 @@ fi
 
 closed_without() {
     apply <<<"get: allow out service tcp 21, 2121" || return 1
-    ! got "${VM[1]}" "$1" -m 2 || because "the data came"
+    not got "${VM[1]}" "$1" -m 2 -v || because "the data came" || return 1
+    grep -q '^< 22[79] ' "$TMP/said" || because "no port for data is named: $(cat "$TMP/said")"
 }
 it "a rule without a helper opens nothing for data" closed_without "$WIRE_IP"

@@ -14,10 +14,7 @@ speaks() {
     until_true 15 in_vm "$1" ping -n -q -c 1 -W 1 -I "$2" "${3:-$WIRE_IP}" ||
         because "${VM[$1]} cannot speak from $2: $(ctl stats "vm$1")"
 }
-mute() {
-    not in_vm "$1" ping -n -q -c 2 -i 0.3 -W 1 -I "$2" "${3:-$WIRE_IP}" >/dev/null 2>&1 ||
-        because "${VM[$1]} can speak from $2"
-}
+mute() { no_ping "${VM[$1]}" "${3:-$WIRE_IP}" -c 2 -i 0.3 -I "$2"; }
 has6() { ip -n "${VM[$1]}" addr add "$2/64" dev eth0 nodad; }
 add() {
     local n=$1

@@ -41,9 +41,7 @@ staged() { status changes_staged; }
 pings_from() {
     in_wire ping -n -q -c 1 -W 10 -I "$1" "${VM_IP[1]}" >/dev/null 2>&1 || because "$1 cannot ping"
 }
-no_ping_from() {
-    ! in_wire ping -n -q -c 1 -W 1 -I "$1" "${VM_IP[1]}" >/dev/null 2>&1 || because "$1 can ping"
-}
+no_ping_from() { no_ping "$WIRE" "${VM_IP[1]}" -I "$1"; }
 # The wire uses ADDRESS as its source towards VM 1 from now on.
 speak_from() { ip -n "$WIRE" route replace "${VM_IP[1]}/32" dev w0 src "$1"; }
 group() { ctl group "$@" >"$TMP/out" 2>&1 || because "group $*: $(cat "$TMP/out")"; }
@@ -93,8 +91,7 @@ it "a change that packets could see half of is staged: a prefix with others in i
     both_ends
 six() {
     ip -n "$WIRE" addr add fd77::201/64 dev w0 nodad
-    ! in_wire ping -n -q -c 1 -W 1 -I fd77::201 "${VM_IP6[1]}" >/dev/null 2>&1 ||
-        because "passes before it was added" || return 1
+    no_ping "$WIRE" "${VM_IP6[1]}" -I fd77::201 || return 1
     quietly group add guests fd77::201 &&
         in_wire ping -n -q -c 1 -W 10 -I fd77::201 "${VM_IP6[1]}" >/dev/null 2>&1 ||
         because "fd77::201 cannot ping"
@@ -111,7 +108,7 @@ tags() {
 it "a tag that brings a vport into a group changes the tables in place" tags
 untagged() {
     quietly ctl vport set vm2 --tag role=none >/dev/null &&
-        ! in_vm 2 nc -z -w 1 "${VM_IP[1]}" 7001 || because "still in: ${FAIL_REASON:-}"
+        closed "${VM[2]}" "${VM_IP[1]}" 7001
 }
 it "...and the one that takes it out" untagged
 third() {
@@ -121,8 +118,7 @@ third() {
     in_wire nc -z -w 10 -s 10.77.0.204 "${VM_IP[1]}" 7001 ||
         because "its address is not in the group" || return 1
     quietly ctl vport del late >/dev/null &&
-        ! in_wire nc -z -w 1 -s 10.77.0.204 "${VM_IP[1]}" 7001 ||
-        because "still in: ${FAIL_REASON:-}"
+        closed "$WIRE" "${VM_IP[1]}" 7001 -s 10.77.0.204
 }
 it "a vport that comes and goes, with rules that others have, too" third
 

@@ -17,7 +17,7 @@ must "two vports, everything allowed" begin
 foreign_ip() {
     ip -n "${VM[1]}" addr add 10.77.0.77/24 dev eth0
     ip -n "$WIRE" neigh replace 10.77.0.77 lladdr "${VM_MAC[1]}" dev w0
-    not in_vm 1 ping -n -q -c 2 -i 0.2 -W 1 -I 10.77.0.77 "$WIRE_IP" >/dev/null 2>&1 &&
+    no_ping "${VM[1]}" "$WIRE_IP" -c 2 -i 0.2 -I 10.77.0.77 &&
         (($(dropped vm1 source-address) > 0)) ||
         because "it gets through, or is not counted: $(ctl stats vm1)"
 }
@@ -27,7 +27,7 @@ foreign_ip6() {
     before=$(dropped vm1 source-address)
     ip -n "${VM[1]}" addr add fd77::77/64 dev eth0 nodad
     ip -n "$WIRE" neigh replace fd77::77 lladdr "${VM_MAC[1]}" dev w0
-    not in_vm 1 ping -n -q -c 2 -i 0.2 -W 1 -I fd77::77 "$WIRE_IP6" >/dev/null 2>&1 &&
+    no_ping "${VM[1]}" "$WIRE_IP6" -c 2 -i 0.2 -I fd77::77 &&
         (($(dropped vm1 source-address) > before)) || because "$(ctl stats vm1)"
 }
 it "a foreign IPv6 address likewise" foreign_ip6

@@ -348,7 +348,7 @@ inexact() {
         cp "$TMP/rules.v4" "$RULES" && import iptables --vport '*' "$RULES"
 }
 it "a policy is made of rules that no policy can say exactly" inexact
-no_wider() { same "$ORIGINAL" "${VM[1]}" || ! grep -q '^>' "$TMP/differ"; }
+no_wider() { same "$ORIGINAL" "${VM[1]}" || not grep -q '^>' "$TMP/differ"; }
 narrower() {
     send_to_it && passes_some "${VM[1]}" &&
         { until_true 20 no_wider || because "seed $SEED: $(grep '^>' "$TMP/differ" | head)"; }

@@ -71,12 +71,12 @@ gets() {
         because "$(cat "$TMP/said")"
 }
 asks() {
-    ! gets 1 10.77.0.201 && gets 20 a.repo.test && background fetch fetch &&
+    closed "${VM[1]}" 10.77.0.201 8000 && gets 20 a.repo.test && background fetch fetch &&
         until_true 60 grep -q named "$TMP/fetch" || because "$(cat "$TMP/fetch")"
 }
 it "the VM resolves a name, and an FTP server names a data port" asks
 
-rings() { ! stream "$WIRE_IP" 2>/dev/null && calls "$WIRE_IP" 5080 "${VM_IP[1]}"; }
+rings() { no_stream "$WIRE_IP" && calls "$WIRE_IP" 5080 "${VM_IP[1]}"; }
 it "it makes a call, and the callee names a port for the stream" rings
 
 active_on_b() { [[ $(ctl_on b -j vport list | jq -r '.[] | "\(.host) \(.held)"') == "b false" ]]; }

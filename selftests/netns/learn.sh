@@ -40,10 +40,7 @@ speaks() {
     until_true 30 in_vm "$1" ping -n -q -c 1 -W 1 -I "$2" "$3" ||
         because "${VM[$1]} cannot ping $3 from $2: $(tail -n 2 "$LOG")"
 }
-mute() {
-    not in_vm "$1" ping -n -q -c 3 -i 0.3 -W 1 -I "$2" "$3" >/dev/null 2>&1 ||
-        because "${VM[$1]} can ping $3 from $2"
-}
+mute() { no_ping "${VM[$1]}" "$3" -c 3 -i 0.3 -I "$2"; }
 # outcomes ADDRESS: prints the distinct outcomes of the events about the address
 outcomes() {
     jq -r "select(.event == \"address\" and .address == \"$1\") | .outcome" "$TMP/watch" | sort -u |

@@ -53,7 +53,7 @@ states() {
 it "...and say which vport is in force" states
 no_spare() {
     until_true 30 test -d "$PINS/spare" && ctl status >/dev/null && scrape &&
-        ! grep -q 'vport=""' "$TMP/metrics"
+        not grep -q 'vport=""' "$TMP/metrics"
 }
 with_spare() {
     ctl vport add next --mac 02:00:00:00:99:02 --ip 10.77.0.98 >/dev/null && no_spare &&

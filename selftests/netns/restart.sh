@@ -71,7 +71,7 @@ upgrade() {
     new=$(bpftool prog show pinned "$program" | sed -n 1p)
     [[ $old != "$new" ]] ||
         { because "the programs are still those of the old build: $new"; return 1; }
-    not grep -q 0.0.0 <(bpftool map dump pinned "$PINS/layout") ||
+    says_no 0.0.0 bpftool map dump pinned "$PINS/layout" ||
         because "the layout still names build 0.0.0" || return 1
     opens "${VM[2]}" "${VM_IP[1]}" 7000 && closed "${VM[2]}" "${VM_IP[1]}" 7001 && survived
 }

@@ -270,7 +270,7 @@ revalidated() {
     local left
     left=$(flows_of a --proto tcp)
     policy || return 1
-    ! grep -q established <<<"$left" || because "a: $left"
+    not grep -q established <<<"$left" || because "a: $left"
 }
 it "a policy that does not allow it any more ends it on each member that sees its packets" \
     revalidated

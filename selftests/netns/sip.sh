@@ -20,12 +20,10 @@ begin() {
 }
 must "a vport that may call, and a server that answers" begin
 
-silent() { ! stream "$1" 2>/dev/null; }
-
 for address in "$WIRE_IP 5060 ${VM_IP[1]}" "$WIRE_IP6 5080 ${VM_IP6[1]}" \
     "$BY_TCP 5090 ${VM_IP[1]} -t t1"; do
     read -r to port own how <<<"$address"
-    it "$to: no stream passes before a call" silent "$to"
+    it "$to: no stream passes before a call" no_stream "$to"
     # shellcheck disable=SC2086
     it "...a call to port $port${how:+ by TCP}" calls "$to" "$port" "$own" $how
     it "...and its stream, both ways" stream "$to"

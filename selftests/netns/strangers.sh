@@ -225,7 +225,7 @@ unharmed() {
         sees "$host" a alive && sees "$host" b alive || return 1
     done
     for host in a b; do
-        ! LC_ALL=C grep -q '[[:cntrl:]]' "${HOST_LOG[$host]}" "${SYNCD_LOG[$host]}" ||
+        LC_ALL=C not grep -q '[[:cntrl:]]' "${HOST_LOG[$host]}" "${SYNCD_LOG[$host]}" ||
             because "a name got unescaped into the log of host $host" || return 1
         (($(cat "${HOST_LOG[$host]}" "${SYNCD_LOG[$host]}" | wc -l) < 3000)) ||
             because "the logs of host $host are too long" || return 1

@@ -19,10 +19,10 @@ begin() {
 must "a vport and a policy" begin
 # from ADDRESS PORT: whether TCP opens
 from() {
-    ip netns exec "$WIRE" nc -z -w "${3:-10}" -s "$1" "${VM_IP[1]}" "$2" >/dev/null 2>&1 ||
+    ip netns exec "$WIRE" nc -z -w 10 -s "$1" "${VM_IP[1]}" "$2" >/dev/null 2>&1 ||
         because "$1 cannot open port $2"
 }
-not_from() { not from "$1" "$2" 1 || because "$1 can open port $2"; }
+not_from() { closed "$WIRE" "${VM_IP[1]}" "$2" -s "$1"; }
 
 ends() {
     policy "a: allow in service tcp 7000 for 6s comment \"a window\"" \
@@ -60,7 +60,7 @@ blocks() {
         from "$OTHER" 7000 &&
         [[ $(ctl block "$OTHER" "$WIRE_IP") == "2 blocked, 2 blocked now" ]] &&
         not_from "$OTHER" 7000 && silent victim &&
-        not pings "${VM[1]}" "$OTHER" &&
+        no_ping "${VM[1]}" "$OTHER" &&
         ctl unblock "$WIRE_IP" 192.0.2.1 && from "$WIRE_IP" 7000 && not_from "$OTHER" 7000
 }
 it "block and unblock: new and living connections, both ways" blocks

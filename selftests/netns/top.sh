@@ -21,7 +21,7 @@ EOP
 must "two VMs behind a policy" up
 
 keys() { mux send-keys "$@"; }
-not_shown() { screen && ! grep -Eq "$1" "$TMP/screen"; }
+not_shown() { screen && not grep -Eq "$1" "$TMP/screen"; }
 
 # Pings until this script ends.
 background ping in_vm 1 ping -i 0.1 "${VM_IP[2]}"

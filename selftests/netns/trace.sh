@@ -5,8 +5,12 @@
 . "$(dirname "$0")/../lib.sh"
 need_root
 host_up
-vm_up 1
-vm_up 2
+# The VMs must be silent while their counters are compared. With IPv6 they would announce their
+# multicast groups.
+for n in 1 2; do
+    vm_up "$n" && in_vm "$n" sysctl -qw net.ipv6.conf.eth0.disable_ipv6=1
+done
+in_wire sysctl -qw net.ipv6.conf.w0.disable_ipv6=1
 
 up() {
     dfwd_start && vport_add 1 && vport_add 2 && apply <<EOP
@@ -59,7 +63,7 @@ maps() {
     local map
     for map in "$PINS"/vports/*/{flows,more_flows,half_open,fragments,counters,state,hits} \
         "$PINS"/{limits,rule_flows,graves,event_losses,path_ways}; do
-        bpftool -j map dump pinned "$map" | sha256sum
+        echo "${map#"$PINS"/} $(bpftool -j map dump pinned "$map" | sha256sum)"
     done
 }
 untouched() {
@@ -72,7 +76,7 @@ untouched() {
 it "a trace changes no flow, counter or limit" untouched
 limited() {
     traced '.[1].frames[0].verdict == "pass"' --from vm1 --to vm2 tcp 99 || return 1
-    for _ in 1 2 3; do closed "${VM[1]}" "${VM_IP[2]}" 99; done
+    for _ in 1 2 3; do knocks_at "${VM[1]}" "${VM_IP[2]}" 99; done
     traced '.[1].frames[0].reason == "rule-limit"' --from vm1 --to vm2 tcp 99
 }
 it "a limit that packets have used up is used up for a trace" limited
@@ -92,7 +96,7 @@ captured() {
         because "$(ctl trace --to vm2 --pcap "$TMP/seen.pcap" 2>&1)"
 }
 seen() {
-    closed "${VM[1]}" "${VM_IP[2]}" 5432 &&
+    knocks_at "${VM[1]}" "${VM_IP[2]}" 5432 &&
         [[ $(tcpdump -nr "$TMP/seen.pcap" 2>/dev/null | wc -l) -ge 2 ]]
 }
 it "--pcap follows the packets of a capture, and keeps state between them" captured

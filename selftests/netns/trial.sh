@@ -26,7 +26,7 @@ try() {
     ctl policy apply --confirm "$1" --comment "another port" "$TMP/7001.dfw" >"$TMP/out" &&
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
-lapses() { try 5s && closed "$WIRE" "${VM_IP[1]}" 7000 && old_again; }
+lapses() { try 8s && closed "$WIRE" "${VM_IP[1]}" 7000 && old_again; }
 it "without a confirmation the former policy is in force again" lapses
 of_active() {
     ctl -j policy history | jq -e ".[0] | $1" >/dev/null ||
@@ -67,12 +67,12 @@ it "dfwd dies meanwhile: the former policy comes back without it, and stays at i
 # Kills the trial's timer process. Then only dfwd's next start can notice that the trial is over.
 alone() { for pid in $(pgrep -f -- "-i $ID --keep-trial"); do kill "$pid"; done; }
 slept() {
-    try 3s && alone && dfwd_end KILL && sleep 3 && opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start &&
+    try 6s && alone && dfwd_end KILL && sleep 6 && opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start &&
         old_again
 }
 it "a trial that expired while no process ran is rolled back at the next start" slept
 rollback() {
-    ctl policy apply "$TMP/7001.dfw" >/dev/null && ctl policy rollback --confirm 3s >/dev/null &&
+    ctl policy apply "$TMP/7001.dfw" >/dev/null && ctl policy rollback --confirm 6s >/dev/null &&
         opens "$WIRE" "${VM_IP[1]}" 7000 &&
         until_true 60 opens "$WIRE" "${VM_IP[1]}" 7001
 }

@@ -99,8 +99,7 @@ mtu() {
 no_big_ping() {
     in_wire ping -n -q -c 1 -W 1 -s 100 "${VM_IP[1]}" >/dev/null || because "no small ping" ||
         return 1
-    ! in_wire ping -n -q -c 2 -W 1 -i 0.2 -s 1450 -M "do" "${VM_IP[1]}" >/dev/null ||
-        because "a packet above the MTU passes"
+    no_ping "$WIRE" "${VM_IP[1]}" -c 2 -i 0.2 -s 1450 -M "do"
 }
 it "a packet above the target's MTU meets the bridge, which drops it" mtu
 down() {

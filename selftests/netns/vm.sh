@@ -51,7 +51,9 @@ vm_opens() {
     vm_does /bin/nc.openbsd -z -w 20 "$1" "$2" >/dev/null || because "the VM cannot open $1:$2"
 }
 vm_closed() {
-    ! vm_does /bin/nc.openbsd -z -w 1 "$1" "$2" >/dev/null || because "the VM can open $1:$2"
+    local said
+    said=$(vm_does /bin/nc.openbsd -nvz -w 1 "$1" "$2")
+    [[ $said == *"timed out"* ]] || because "VM to $1:$2: no timeout, but: $said"
 }
 vm_refused() {
     local said
@@ -66,11 +68,15 @@ echo "# guest: $(vm_does uname -r), boots in $SECONDS s"
 
 # ---- its firewall --------------------------------------------------------------------------------
 
+answers_all() {
+    pings "$WIRE" "${VM_IP[1]}" && opens "$WIRE" "${VM_IP[1]}" 80 && vm_pings "$WIRE_IP"
+}
+must "without dfw, the VM answers and is answered" answers_all
 must "dfwd starts" dfwd_start
 must "the tap becomes a vport" vport_add 1
 denied() {
     no_ping "$WIRE" "${VM_IP[1]}" && closed "$WIRE" "${VM_IP[1]}" 80 &&
-        ! vm_does ping -c 1 -W 1 "$WIRE_IP" >/dev/null
+        [[ $(vm_does ping -c 1 -W 1 "$WIRE_IP") == *"100% packet loss"* ]]
 }
 it "no policy: the VM hears and says nothing" denied
 policy() {

@@ -47,7 +47,8 @@ must "dfwctl web serves the page" begins
 powerless() {
     local status
     status=$(cat "/proc/$(pgrep -P "$READER" -o)/status")
-    grep -q '^CapEff:[[:space:]]*0*$' <<<"$status" && ! grep -q '^Uid:[[:space:]]*0' <<<"$status" ||
+    grep -q '^CapEff:[[:space:]]*0*$' <<<"$status" &&
+        not grep -q '^Uid:[[:space:]]*0' <<<"$status" ||
         because "$status"
 }
 it "...by a process without a capability" powerless
