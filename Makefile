@@ -7,18 +7,20 @@ LISTS_deps := build
 LISTS_deb := build deb
 LISTS_demo := build demo
 LISTS_lint := build deb lint
-LISTS_check := build deb test
-LISTS_check-long := build deb test
+LISTS_check := build deb test lint
+LISTS_check-long := build deb test lint
 $(foreach goal,conformance bench bench-compare bench-groups bench-light,\
 	$(eval LISTS_$(goal) := build test))
 LISTS := $(sort $(foreach goal,$(MAKECMDGOALS),$(LISTS_$(goal))))
 ifneq ($(LISTS),)
+# The tests are built on all processors, unless -j says otherwise.
+PARALLEL = $(if $(filter check%,$(MAKECMDGOALS)),$(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc)))
 .PHONY: packages $(MAKECMDGOALS)
 $(MAKECMDGOALS): packages
 	@:
 packages:
 	@tools/deps.sh $(LISTS)
-	@$(MAKE) --no-print-directory LISTS= $(MAKECMDGOALS)
+	@$(MAKE) --no-print-directory LISTS= $(PARALLEL) $(MAKECMDGOALS)
 else
 
 # The version is written only in the packages' changelog.
@@ -54,7 +56,9 @@ say = @$(if $(V),true,printf '  %-7s %s\n' $(1) $(2))
 WARNINGS := -Wall -Wextra $(if $(WERROR),-Werror)
 CPPFLAGS += -Iinclude -I. -Ilib -Iselftests/unit -Iselftests/lib -I$(B) -I$(B)/bpf \
 	-D_GNU_SOURCE -DDFW_VERSION='"$(VERSION)"'
-CFLAGS ?= -O2 -g
+# -g1 keeps only the line numbers, and builds faster.
+DEBUG_INFO ?= -g
+CFLAGS ?= -O2 $(DEBUG_INFO)
 LDFLAGS ?= -Wl,-z,relro -Wl,-z,now
 # Not for builds with sanitizers, which cannot see through fortified calls.
 FORTIFY := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
@@ -103,6 +107,8 @@ TESTLIB := $(wildcard selftests/lib/*.c)
 WORLD_TESTS := $(addprefix $(B)/selftests/unit/world_,hosts moves)
 UNIT_TESTS := $(patsubst %.c,$(B)/%,$(wildcard selftests/unit/*.c)) $(WORLD_TESTS) \
 	$(patsubst selftests/bpf/%.c,$(B)/selftests/unit/bpf_%,$(wildcard selftests/bpf/*.c))
+FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
+REPLAYS := $(FUZZERS:%=$(B)/selftests/fuzz/%)
 # The datapath's headers, compiled for this machine's CPU.
 HOST_FLAGS := -DDFW_HOST -Iselftests/host -fno-strict-aliasing
 BPF_OBJECTS := $(patsubst %.bpf.c,$(B)/%.bpf.o,$(wildcard bpf/*.bpf.c))
@@ -280,7 +286,7 @@ $(B)/selftests/bench/moves: $(call obj,selftests/bench/moves.c $(COMMON)) $(B)/l
 $(B)/selftests/bench/xport: $(call obj,selftests/bench/xport.c $(XPORT) $(SECURE) $(SYNC) $(COMMON))
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lbpf -lelf -lz -lnanomsg -lmnl -lsodium -ljansson -lm
+	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(TEST_LIBS) -lsodium
 $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
@@ -292,20 +298,22 @@ $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 ROOT_TESTS := bpf_% ctl_client view_pins
 SLOW_TESTS := datapath_lane datapath_soak datapath_table dfwd_hosts dfwd_moves policy_classbench \
 	policy_diff policy_parse policy_random policy_tables sync_registry world_moves
+# `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
+LONG_TESTS := $(addprefix $(B)/selftests/unit/,dfwd_hosts dfwd_moves)
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
 test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## quick tests without root: under a minute
 	@DFW_KILL_STEP=61 selftests/run -j 2 unit $(QUICK_TESTS)
 	@$(B)/sim --seeds 1..200
 
-check: all unit-tests $(B)/sim deb ## all tests, or those of ARGS, see selftests/run (root)
-	@selftests/run $(or $(ARGS),-j 3)
+check: all unit-tests $(B)/sim deb ## tests and lint, or those of ARGS, see selftests/run (root)
+	@selftests/run $(or $(ARGS),-j $$(nproc))
 
-LONG_TESTS := $(addprefix $(B)/selftests/unit/,datapath_soak dfwd_dies world_moves)
-check-long: all $(LONG_TESTS) ## twenty hosts, bare machines, days of traffic (root)
-	@selftests/run long
+check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or those of ARGS (root)
+	@selftests/run long $(ARGS)
 
-unit-tests: $(UNIT_TESTS) ## build the unit tests (with ASan and UBSan)
-unit-tests: $(addprefix $(B)/selftests/,etcd_host handshakes liar verifier)
+unit-tests: $(filter-out $(LONG_TESTS),$(UNIT_TESTS)) ## build the unit tests (with ASan and UBSan)
+unit-tests: $(addprefix $(B)/selftests/,etcd_host handshakes liar verifier bench/churn later/dfwctl)
+unit-tests: $(REPLAYS)
 
 # For other kernels in qemu: standalone, and without sanitizers, which slow an emulated machine.
 $(B)/selftests/verifier: $(call obj,selftests/bpf/verifier_stats.c)
@@ -351,6 +359,10 @@ HOST_TESTS := $(patsubst selftests/unit/%.c,%,$(wildcard selftests/unit/datapath
 $(addprefix $(B)/selftests/unit/,$(HOST_TESTS)): $(B)/san/selftests/host/host_maps.o
 $(HOST_TESTS:%=$(B)/san/selftests/unit/%.o): CPPFLAGS += $(HOST_FLAGS)
 $(B)/san/selftests/host/host_maps.o: CPPFLAGS += $(HOST_FLAGS)
+# Each of them holds the whole datapath. To optimise it takes longer than most of them run.
+OPTIMISED_TESTS := datapath_lane datapath_soak datapath_table
+$(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
+	SANITIZE += -O0
 # A stand-in for the next release: this tree with a higher layout version for its maps.
 LATER := loader/kernel/object.c lib/view_pins.c ctl/instance.c
 later = $(call obj,$(filter-out $(LATER),$(1))) \
@@ -427,28 +439,39 @@ $(B)/sim: $(call obj,$(SIM) $(SYNC))
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lm -ljansson
 
-# A fuzzer is one program of selftests/fuzz/, built by clang together with the code that it tests.
-# Its seeds are in selftests/fuzz/corpus/NAME, and its findings go to build/fuzz/found-NAME.
+# A fuzzer is one program of selftests/fuzz/. Its corpus is selftests/fuzz/corpus/NAME, and its
+# findings go to build/fuzz/found-NAME. clang builds build/fuzz/NAME, which searches;
+# build/selftests/fuzz/NAME only replays files. All fuzzers share one archive of the tested code.
 FUZZ_SECONDS ?= 60
-FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
-FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all \
-	-Wno-unknown-warning-option
-FUZZ_datapath := $(HOST_FLAGS) selftests/host/host_maps.c
-FUZZ_named := $(HOST_FLAGS) selftests/host/host_maps.c -lresolv
-FUZZ_sync_values := sync/daemon/vport_text.c $(COMMON) -lnanomsg
-FUZZ_import := $(IMPORT) -lnanomsg
-FUZZ_etcd_answer := sync/etcd/message.c sync/etcd/record.c -lsodium
+FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -MMD -MP
+FUZZED := $(COMMON) $(SYNC) $(SECURE) $(IMPORT) sync/daemon/vport_text.c sync/etcd/message.c \
+	sync/etcd/record.c selftests/host/host_maps.c
+FUZZ_LIBS = $(TEST_LIBS) -lresolv -lsodium
 # A fuzzer would never get past a real signature check, so these fuzzers replace the check.
-FUZZ_secure_texts := -Wl,--wrap=signature_right -lsodium
-FUZZ_secure_channels := -Wl,--wrap=signature_right -lsodium
-FUZZ_COMMON = $(if $(filter sync% etcd%,$*),$(SYNC),\
-	$(COMMON) $(if $(filter secure%,$*),$(SECURE) sync/wire.c))
-$(B)/fuzz/%: selftests/fuzz/%_fuzz.c $(COMMON) $(SYNC) $(ETCD) $(SECURE) $(wildcard bpf/*) | \
-		$(GENERATED_HEADERS)
-	$(call say,FUZZ,$@)
-	@mkdir -p $(@D) $(B)/fuzz/found-$*
-	$(Q)$(CLANG) $(CPPFLAGS) -Ipolicy $(FUZZ_CFLAGS) -o $@ $< $(FUZZ_$*) $(FUZZ_COMMON) \
-		-lbpf -lelf -lz -lmnl -ljansson -lm
+$(B)/fuzz/secure_% $(B)/selftests/fuzz/secure_%: FUZZ_LIBS += -Wl,--wrap=signature_right
+fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
+HOST_FUZZERS := $(patsubst %,selftests/fuzz/%_fuzz.c,datapath named)
+$(call fuzzed,$(HOST_FUZZERS) selftests/host/host_maps.c): CPPFLAGS += $(HOST_FLAGS)
+$(call san,$(HOST_FUZZERS)): CPPFLAGS += $(HOST_FLAGS)
+$(call san,$(HOST_FUZZERS)): SANITIZE += -O0
+$(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
+	$(call say,FUZZ,$<)
+	@mkdir -p $(@D)
+	$(Q)$(CLANG) $(CPPFLAGS) -Ipolicy $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c $< -o $@
+$(B)/fuzz/obj/fuzzed.a: $(call fuzzed,$(FUZZED))
+$(B)/san/fuzzed.a: $(call san,$(FUZZED))
+$(B)/fuzz/obj/fuzzed.a $(B)/san/fuzzed.a:
+	$(call say,AR,$@)
+	$(Q)rm -f $@ && $(AR) qcsT $@ $^
+$(FUZZERS:%=$(B)/fuzz/%): $(B)/fuzz/%: $(B)/fuzz/obj/selftests/fuzz/%_fuzz.o $(B)/fuzz/obj/fuzzed.a
+	$(call say,LINK,$@)
+	@mkdir -p $(B)/fuzz/found-$*
+	$(Q)$(CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer -o $@ $^ $(FUZZ_LIBS)
+$(REPLAYS): $(B)/selftests/fuzz/%: $(B)/san/selftests/fuzz/%_fuzz.o \
+		$(B)/san/selftests/fuzz/replay.o $(B)/san/fuzzed.a
+	$(call say,LINK,$@)
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS) $(SANITIZE) -o $@ $^ $(FUZZ_LIBS)
 fuzz: $(addprefix $(B)/fuzz/,$(FUZZERS)) ## run every fuzzer for FUZZ_SECONDS
 	@for name in $(FUZZERS); do \
 		echo "== $$name, $(FUZZ_SECONDS) s"; \
@@ -473,5 +496,6 @@ help: ## this text
 	@awk 'BEGIN { FS = ":.*## " } /^##@/ { printf "\n%s\n", substr($$0, 5) } \
 		/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
--include $(shell find $(addprefix $(B)/,obj san bpf selftests) -type f -name '*.d' 2>/dev/null)
+-include $(shell find $(addprefix $(B)/,obj san bpf selftests fuzz/obj) \
+	-type f -name '*.d' 2>/dev/null)
 endif

@@ -4,6 +4,10 @@
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
 # with 1 if any fails. Without an argument it runs all: format columns prose rooms tidy sparse shell
 # man packages first-line leftovers.
+#
+# lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
+# make, so the programs and the packages must be there. And shellcheck does not read the files that
+# a script sources, which is nine tenths of its work; four of its warnings need them.
 # shellcheck disable=SC2317
 
 set -u -o pipefail
@@ -13,6 +17,7 @@ export LC_ALL=C
 CHECKS=(format columns prose rooms tidy sparse shell man packages first-line leftovers)
 JOBS=$(nproc)
 BUILD=build
+SHELLCHECK=(-n 8 shellcheck -x)
 FAILED=0
 OUT=$(mktemp /tmp/dfw-lint.XXXXXX)
 trap 'rm -f "$OUT"' EXIT
@@ -109,7 +114,7 @@ check_shell() {
     {
         named '*.sh'
         grep -lE '^#!.*\b(ba)?sh$' "${FILES[@]}"
-    } | sort -u | xargs -P "$JOBS" -n 8 shellcheck -x
+    } | sort -u | xargs -P "$JOBS" "${SHELLCHECK[@]}"
 }
 
 # dfwctl generates dfwctl.8, so the page must match this tree's dfwctl.
@@ -167,6 +172,14 @@ check_leftovers() {
         ! grep -nw --exclude=.ci/run '\.\./share[d]' "${FILES[@]}"
 }
 
+case ${1:-} in
+--list) echo "${CHECKS[*]}" && exit ;;
+--quick)
+    make() { :; }
+    SHELLCHECK=(-n 1 shellcheck "--exclude=SC1091,SC2034,SC2153,SC2154")
+    shift
+    ;;
+esac
 for check in "${@:-${CHECKS[@]}}"; do
     [[ " ${CHECKS[*]} " == *" $check "* ]] || {
         echo "lint.sh: there is no check \"$check\"; there are: ${CHECKS[*]}" >&2

@@ -31,9 +31,9 @@
 #ifndef __noinline
 #define __noinline __attribute__((noinline))
 #endif
-#ifndef __always_inline
-#define __always_inline inline __attribute__((always_inline))
-#endif
+/* Only the verifier needs the inlining. With sanitizers it makes the compiler many times slower. */
+#undef __always_inline
+#define __always_inline inline
 #define SEC(name)
 #define __uint(name, value)   int(*name)[value]
 #define __type(name, value)   __typeof__(value) *name

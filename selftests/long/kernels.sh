@@ -1,5 +1,5 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Runs dfw on the newest kernels. netns/kernels.sh checks in each `make check` that they load the
-# datapath at all.
+# Runs dfw on the newest kernels. netns/kernels.sh checks in each `make check` that the newest loads
+# the datapath at all.
 exec "$(dirname "$0")/../qemu/on_series.sh" 7.0 7.3

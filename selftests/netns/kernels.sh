@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The kernels on which the datapath is most likely to be refused: the oldest, the one whose verifier
-# counts highest, and the newest. The unit test bpf_verifier_stats covers the running kernel. `make
-# kernels` tests all kernels with each compiler.
+# The kernels on which the datapath is most likely to be refused: the oldest and the newest.
+# DFW_LONG asks the one whose verifier counts highest instead. The unit test bpf_verifier_stats
+# covers the running kernel. `make kernels` tests all kernels with each compiler.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 [[ -x $BUILD/selftests/verifier && -x $BUILD/selftests/unit/bpf_prog_run ]] ||
@@ -19,7 +19,10 @@ ask() {
     sed 's/^/# /' "$TMP/out"
     if ((status == 77)); then skip "$name" "$(tail -n 1 "$TMP/out")"; else it "$name" taken; fi
 }
-ask "Linux 6.1 takes every program within the budget, and decides packets as it should" -k 6.1 -r
-# Only long/kernels.sh runs dfwd there, because the modules must be built first.
-ask "Linux 7.0 does both, too" -k 7.0 -r
-ask "Linux 7.3 takes every program within the budget" -k 7.3
+TAKES="takes every program within the budget"
+if [[ ${DFW_LONG:-} ]]; then
+    ask "Linux 7.0 $TAKES, and decides packets as it should" -k 7.0 -r
+else
+    ask "Linux 6.1 $TAKES, and decides packets as it should" -k 6.1 -r
+    ask "Linux 7.3 $TAKES" -k 7.3
+fi

@@ -1,19 +1,14 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # A cluster in the middle of an upgrade: one host runs a former build, and the other runs this tree.
-# A VM moves both ways with its connections. The former build is the last release, or else the
-# oldest build that can be upgraded. DFW_FORMER names another commit.
+# A VM moves both ways with its connections. The former build is release 0.2.0, or the commit that
+# DFW_FORMER names.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
-release=$(last_release)
-# A release with this tree's daemons would make no mixed cluster.
-if [[ $release ]] && git -C "$ROOT" diff --quiet "$release" -- bpf include lib loader policy sync
-then release=
-fi
-commit=${DFW_FORMER:-${release:-$(oldest_commit)}}
+commit=${DFW_FORMER:-$(first_release)}
 [[ $commit ]] || skip_all "needs the repository's history (git fetch --unshallow)"
-FORMER=$(build_of "$commit") || { it "the build of $commit" false; exit 1; }
+FORMER=$(build_of "$commit" -O0) || { it "the build of $commit" false; exit 1; }
 
 # Each host is operated with the dfwctl of its own build.
 declare -A BUILDS=([a]=$FORMER [b]=$FORMER)

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Upgrade from builds that are in use, whose maps have another layout: under traffic no connection
-# is lost and no packet is decided wrongly. The former builds are made from the repository's
-# history.
+# Upgrade from release 0.2.0, and to maps with another layout: under traffic no connection is lost
+# and no packet is decided wrongly. DFW_LONG adds the oldest build that can be upgraded, the last
+# release, and a build with one more drop reason. Former builds come from the repository's history.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -30,9 +30,12 @@ reason_build() (
         { tail -n 5 "$TMP/make" >&2; return 1; }
     echo "$PWD/build"
 )
-# The oldest build that can be upgraded, and the last release. A shallow clone has neither.
-oldest=$(oldest_commit)
-release=$(last_release)
+# The traffic begins on the oldest build. A shallow clone has none of them.
+if [[ ${DFW_LONG:-} ]]; then
+    oldest=$(oldest_commit) release=$(last_release)
+else
+    oldest=$(first_release) release=$oldest
+fi
 
 host_up
 vm_up 1
@@ -104,11 +107,12 @@ refuses_to_go_back() {
         flows_go_on && dfwd_start && flows_go_on
 }
 if [[ $oldest ]]; then
-    OLDEST=$(build_of "$oldest") || { it "the build of $oldest" false; exit 1; }
+    OLDEST=$(build_of "$oldest" -O0) || { it "the build of $oldest" false; exit 1; }
     DFWD=$OLDEST/dfwd DFWCTL=$OLDEST/dfwctl
     must "$oldest: two vports, a policy, and traffic" begin
     it "$oldest: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
-    it "$oldest: a downgrade to it is refused, and no connection is lost" refuses_to_go_back
+    [[ -z ${DFW_LONG:-} ]] ||
+        it "$oldest: a downgrade to it is refused, and no connection is lost" refuses_to_go_back
 else
     skip "upgrades from former builds" "needs the repository's history (git fetch --unshallow)"
     must "two vports, a policy, and traffic" begin
@@ -117,7 +121,7 @@ fi
 back_and_again() { [[ $1 ]] && changes_to "$1" && changes_to "$TREE"; }
 if [[ $release ]]; then
     it "back to $release, and again: no connection is lost, no packet decided wrongly" \
-        back_and_again "$(build_of "$release")"
+        back_and_again "$(build_of "$release" -O0)"
 else
     skip "back to the last release, and again" "the repository's history has no release"
 fi
@@ -133,8 +137,9 @@ one_more_reason() {
     changes_to "$TREE" || return 1
     [[ $(flows_map) == "$map" ]] || because "dfwd has replaced the maps"
 }
-it "to one more drop reason and back, on the same maps: nothing is lost or decided wrongly" \
-    one_more_reason
+[[ -z ${DFW_LONG:-} ]] ||
+    it "to one more drop reason and back, on the same maps: nothing is lost or decided wrongly" \
+        one_more_reason
 
 later=$(later_build)
 there_and_back() { back_and_again "$later" && back_and_again "$later"; }

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Runs ipfix.sh with the nfdump, pmacct and libfixbuf of Debian 13.
+# Runs netns/ipfix.sh with the nfdump, pmacct and libfixbuf of Debian 13.
 # shellcheck disable=SC2317
 HERE=$(cd "$(dirname "$0")" && pwd)
 if [[ $(id -u) != 0 ]]; then
@@ -11,5 +11,5 @@ programs=$("$HERE/../qemu/debian.sh" programs trixie nfdump pmacct libfixbuf-too
     echo "ok - collectors of Debian 13 # SKIP $programs"
     exit 0
 }
-PATH=$programs:$PATH bash "$HERE/ipfix.sh" | sed 's/^\(ok\|not ok\) - /&Debian 13: /'
+PATH=$programs:$PATH bash "$HERE/../netns/ipfix.sh" | sed 's/^\(ok\|not ok\) - /&Debian 13: /'
 exit "${PIPESTATUS[0]}"

@@ -17,7 +17,7 @@ for suite in trixie sid; do
     number=$(version "$etcd")
     [[ $tried != *" $number "* ]] || continue
     tried+="$number "
-    DFW_ETCD=$etcd bash "$HERE/etcd.sh" | sed "s/^\(ok\|not ok\) - /&etcd $number: /"
+    DFW_ETCD=$etcd bash "$HERE/../netns/etcd.sh" | sed "s/^\(ok\|not ok\) - /&etcd $number: /"
     ((PIPESTATUS[0] == 0)) || status=1
 done
 exit "$status"
