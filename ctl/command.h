@@ -148,6 +148,8 @@ enum exit_status run_vport_on(const struct invocation *call);
 enum exit_status run_vport_show(const struct invocation *call);
 enum exit_status run_bridge_guard(const struct invocation *call);
 enum exit_status run_bridge_open(const struct invocation *call);
+enum exit_status run_routed_guard(const struct invocation *call);
+enum exit_status run_routed_open(const struct invocation *call);
 enum exit_status run_uplink_add(const struct invocation *call);
 enum exit_status run_uplink_set(const struct invocation *call);
 enum exit_status run_uplink_del(const struct invocation *call);

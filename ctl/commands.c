@@ -107,7 +107,7 @@ static const struct option_spec uplink_options[] = {
 static const struct option_spec bridge_options[] = {
 	{.name = "--trust",
 	 .argument = "IF",
-	 .help = "a bridge port that needs no vport: a network card, a tunnel",
+	 .help = "a device that needs no vport: a network card, a tunnel; or a shell pattern",
 	 .check = check_device,
 	 .completion = COMPLETE_DEVICE,
 	 .repeats = true},
@@ -470,8 +470,16 @@ static const struct option_spec shutdown_options[] = {
 	{.name = "NAME", .help = described, .check = check_vport, .completion = COMPLETE_VPORT}
 #define UPLINK_ARGUMENT(described) \
 	{.name = "IF", .help = described, .check = check_device, .completion = COMPLETE_DEVICE}
-#define BRIDGE_ARGUMENT \
-	{.name = "BR", .help = "the bridge", .check = check_device, .completion = COMPLETE_DEVICE}
+#define BRIDGE_ARGUMENT                                              \
+	{.name = "BR",                                               \
+	 .help = "the bridge, or a prefix and an asterisk: 'vmbr*'", \
+	 .check = check_device,                                      \
+	 .completion = COMPLETE_DEVICE}
+#define ROUTED_ARGUMENT                                             \
+	{.name = "IF",                                              \
+	 .help = "the device, or a prefix and an asterisk: 'tap*'", \
+	 .check = check_device,                                     \
+	 .completion = COMPLETE_DEVICE}
 #define GROUP_ARGUMENT                            \
 	{.name = "GROUP",                         \
 	 .help = "name of a group of the policy", \
@@ -520,6 +528,13 @@ static const struct field_spec status_fields[] = {
 	{"held[].vport", "name of the vport"},
 	{"held[].ms", "how long it has been held; null: it was held before dfwd started"},
 	{"held[].why", "the reason, in words"},
+	{"guards", "array of the guards, see GUARDS"},
+	{"guards[].name", "its bridge or device, or a pattern"},
+	{"guards[].kind", "\"bridge\", \"openvswitch\" or \"routed\""},
+	{"guards[].exists", "true: a device has such a name"},
+	{"guards[].trust", "array of the names and patterns that it trusts"},
+	{"guards[].fault", "why it has no effect, or shuts the host's own device; null: it works"},
+	{"guard_drops", "an object with the packets that guards have dropped, by their kind"},
 	{"unguarded", "array of the guests' devices that have no vport and are not trusted"},
 	{"unguarded[].device", "name of the device"},
 	{"unguarded[].on", "only without a Linux bridge: openvswitch, socket (another switch in "
@@ -1161,18 +1176,32 @@ const struct command commands[] = {
 	 OPTIONS(bridge_options),
 	 .help = "block bridge ports that are neither enforced nor trusted",
 	 .details =
-		 "The bridge forwards no frame from or to a bridge port until a vport enforces it. "
-		 "The bridge need not exist yet. Uplinks, the host itself and the devices of "
-		 "--trust are trusted. Running the command again replaces the list of --trust.\n"
-		 "The guard is the nftables table dfw-INSTANCE, so it works without dfwd. "
-		 "dfw-guard.service restores the table at boot. After a flush of all nftables "
-		 "rules, dfwd restores it within a second. Packets on the fast path bypass the "
-		 "table. `status` names unguarded bridge ports.",
+		 "The bridge forwards no frame from or to a bridge port until a vport filters it. "
+		 "BR is a Linux bridge, or a bridge of Open vSwitch's kernel datapath. It need not "
+		 "exist yet. Uplinks, the host itself and the devices of --trust are trusted. "
+		 "Running the command again replaces the list of --trust.\n"
+		 "The command refuses a guard that would have no effect, or that would shut a "
+		 "network card, bond, VLAN device or tunnel of the host. dfwctl(8), GUARDS, says "
+		 "how far each guard works without dfwd.",
+	 .json = "An object, as in `guards` of `status`.",
 	 .run = run_bridge_guard},
 	{.name = "bridge open",
 	 .argument = BRIDGE_ARGUMENT,
 	 .help = "stop guarding a bridge",
 	 .run = run_bridge_open},
+	{.name = "routed guard",
+	 .argument = ROUTED_ARGUMENT,
+	 OPTIONS(bridge_options),
+	 .help = "block routed devices that are neither enforced nor trusted",
+	 .details = "The equal of `bridge guard` for guests' devices that are on no switch. The "
+		    "host neither takes nor sends IP or ARP packets by a device of that name until "
+		    "a vport filters it. See dfwctl(8), GUARDS.",
+	 .json = "An object, as in `guards` of `status`.",
+	 .run = run_routed_guard},
+	{.name = "routed open",
+	 .argument = ROUTED_ARGUMENT,
+	 .help = "stop guarding routed devices",
+	 .run = run_routed_open},
 	{.name = "group list",
 	 .help = "the groups of the policy in force",
 	 .details = "POLICY counts the members that the policy names, ADDED the addresses and "

@@ -210,6 +210,7 @@ enum exit_status print_man_page(void)
 		print_command(&commands[i]);
 	fputs(man_events, stdout);
 	print_reasons();
+	fputs(man_guards, stdout);
 	print_uplinks();
 	fputs(man_conclusion, stdout);
 	return EXIT_DONE;

@@ -5,6 +5,7 @@
 /* The handwritten sections of dfwctl(8), in roff. */
 extern const char man_introduction[];
 extern const char man_events[];
+extern const char man_guards[];
 extern const char man_uplinks[];
 extern const char man_conclusion[];
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "bridge.h"
 #include "client.h"
 #include "drift.h"
 #include "json.h"
@@ -95,6 +96,7 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	number_line(table, "vports", status, "vports");
 	number_line(table, "attached", status, "attached");
 	held_lines(table, status);
+	guard_lines(table, status);
 	unguarded_lines(table, status);
 	number_line(table, "flows", status, "flows");
 	number_line(table, "events lost", status, "events_lost");

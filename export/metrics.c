@@ -3,6 +3,7 @@
  * never flows or addresses. */
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -12,6 +13,8 @@
 #include "endpoint.h"
 #include "exporter.h"
 #include "http.h"
+#include "lib/control.h"
+#include "lib/json.h"
 #include "lib/log.h"
 #include "lib/util.h"
 #include "lib/view_pins.h"
@@ -137,6 +140,23 @@ static uint64_t events_lost(const char *instance)
 	return sum;
 }
 
+static void print_guard_drops(FILE *out, const char *instance)
+{
+	_cleanup_json_ json_t *drops = NULL;
+	char path[PATH_MAX];
+	const char *kind;
+	json_t *packets;
+
+	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" CONTROL_GUARD_DROPS_FILE, instance);
+	drops = json_load_file(path, 0, NULL);
+	print_head(
+		out, "dfw_guard_dropped_packets_total", "counter",
+		"Packets that guards dropped at devices without a vport, as dfwd last read them.");
+	json_object_foreach (drops, kind, packets)
+		fprintf(out, "dfw_guard_dropped_packets_total{kind=\"%s\"} %lld\n", kind,
+			(long long)json_integer_value(packets));
+}
+
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)
 {
 	print_head(out, "dfw_build_info", "gauge", "The version of dfw; always 1.");
@@ -149,6 +169,7 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 	print_head(out, "dfw_events_lost_total", "counter",
 		   "Events that were lost. Their flows and drops are missing from the exports.");
 	fprintf(out, "dfw_events_lost_total %" PRIu64 "\n", events_lost(instance));
+	print_guard_drops(out, instance);
 }
 
 static int print_all(const char *instance, const struct dfw_revision *revision,

@@ -27,8 +27,10 @@
  *                   Only "name" is required.
  * uplink-set        "name" and the new values -> the uplink
  * uplink-del        {"name"}
- * bridge-guard      {"name","trust":["eth0"]}
+ * bridge-guard      {"name","trust":["eth0"]} -> the guard, as in "guards" of status
  * bridge-open       {"name"}
+ * routed-guard      as bridge-guard
+ * routed-open       {"name"}
  * group-add         {"name","members":["10.0.0.1","10.2.0.0/16"]} -> {"group","added","members"}
  *                   "seconds": the members leave by themselves after that time.
  * group-del         as group-add -> {"group","removed","members"}
@@ -72,14 +74,16 @@
  *   policy/active                 the number of the generation in force
  *   uplinks.json                  {"uplinks":[{"name","mode","fast_path","configured",
  *                                 "strips_tags","number"}]}
- *   bridges.json                  {"br0":["eth0"]}: guarded bridges and their trusted bridge
- *                                 ports; guard.nft, see loader/change/bridge_guard.h
+ *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;
+ *                                 guard.nft, see loader/change/bridge_guard.h
  *   groups.journal                members of groups at run time, see <group_members.h>
  *   vports.json                   {"vports":[..]}: each has the keys of VPORT_FIELDS and those
  *                                 that spec_to_json() adds, see lib/vport.h
  */
 #define CONTROL_RUN_DIR	  "/run/dfw"
 #define CONTROL_STATE_DIR "/var/lib/dfw"
+/* In the run directory while there are guards: "guard_drops" of status, renewed each second. */
+#define CONTROL_GUARD_DROPS_FILE "guard-drops.json"
 /* In the state directory: since when each rule exists, and the packets, bytes and flows that the
  * kernel has forgotten ("gone"). Times are milliseconds since 1970; 0: never.
  * {"rules":[{"id","direction","since","gone":{"packets","bytes","flows","last_hit"},"now"}]} */

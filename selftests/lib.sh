@@ -556,7 +556,7 @@ guest_ended() {
 }
 run_guest() {
     background console "$HERE/qemu/guest.sh" boot "$@"
-    until_true 800 guest_over
+    until_true "${GUEST_SECONDS:-800}" guest_over
     tr -d '\r' <"$TMP/console" | grep -v '^guest: exit 0$'
     FAILED=$(grep -c '^not ok' "$TMP/console")
     it "the guest ends by itself" guest_ended

@@ -1,31 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <fcntl.h>
-#include <net/if.h>
-#include <spawn.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
-#include <linux/netfilter.h>
-#include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
+#include <poll.h>
 
 #include "bridge_guard.h"
 #include "bridges.h"
+#include "control.h"
 #include "file.h"
 #include "json.h"
-#include "links.h"
-#include "netlink.h"
+#include "loader/kernel/nft.h"
 #include "loader/kernel/uplink.h"
-#include "loader/state/vports.h"
 #include "loader/state/state_file.h"
-#include "loader/state/uplink_list.h"
 #include "log.h"
 #include "view_pins.h"
 
-#define LOOK_NS 1000000000ULL /* check the table so often: other tools may flush it */
+#define LOOK_NS	  1000000000ULL	 /* check the rules so often: other tools may flush them */
+#define ANSWER_NS 10000000000ULL /* a command waits so long for Open vSwitch */
+#define KEY_BYTES (sizeof(CONFIG_ROUTED) + IF_NAMESIZE)
+
+static const char *const kind_names[GUARD_KINDS] = {
+	[GUARD_OF_BRIDGE] = "bridge",
+	[GUARD_OF_OVS] = "openvswitch",
+	[GUARD_OF_ROUTED] = "routed",
+};
 
 static const char *list_path(const struct instance *instance, char *path)
 {
@@ -33,338 +29,454 @@ static const char *list_path(const struct instance *instance, char *path)
 	return path;
 }
 
-static const char *boot_path(const struct instance *instance, char *path)
+static const char *guard_table_name(const char *instance, char *name)
 {
-	snprintf(path, PATH_MAX, "%s/guard.nft", instance->state_dir);
-	return path;
+	snprintf(name, NAME_MAX, "dfw-%s", instance);
+	return name;
 }
 
-/* ---- Guarded bridges and open devices -------------------------------------------------------- */
+/* ---- The survey ------------------------------------------------------------------------------ */
 
-/* Merges the bridges from commands and from the configuration: {"br0": ["eth0"]}. */
-static json_t *wanted_bridges(const struct bridge_guard *guard)
+/* Merges the guards from commands and from the configuration. */
+static json_t *wanted_guards(const struct bridge_guard *guard, const json_t *guarded)
 {
-	json_t *all = json_deep_copy(guard->guarded), *known;
-	const char *bridge;
-	json_t *trusted;
+	json_t *all = json_deep_copy(guarded), *known, *trusted;
+	const char *key;
 
-	json_object_foreach (guard->instance->config.bridges, bridge, trusted) {
-		known = json_object_get(all, bridge);
+	json_object_foreach (guard->instance->config.bridges, key, trusted) {
+		known = json_object_get(all, key);
 		if (known)
 			json_array_extend(known, trusted);
 		else
-			json_object_set_new(all, bridge, json_deep_copy(trusted));
+			json_object_set_new(all, key, json_deep_copy(trusted));
 	}
 	return all;
 }
 
-static bool is_trusted(const json_t *bridges, const char *device)
+static bool names_all_bridges(const json_t *guards)
 {
-	const char *bridge;
+	const char *key;
 	json_t *trusted;
 
-	json_object_foreach ((json_t *)bridges, bridge, trusted) {
-		const json_t *name;
-		size_t i;
+	json_object_foreach ((json_t *)guards, key, trusted)
+		if (guard_subject(key, false) && !nft_can_match(key))
+			return false;
+	return true;
+}
 
-		json_array_foreach (trusted, i, name)
-			if (strcmp(json_string_value(name), device) == 0)
-				return true;
+static struct ovs *find_switch(const struct bridge_guard *guard, const char *name)
+{
+	for (size_t i = 0; i < guard->nr_switches; i++)
+		if (strcmp(guard->switches[i]->name, name) == 0)
+			return guard->switches[i];
+	return NULL;
+}
+
+/* Begins to follow the guarded bridges of Open vSwitch, or with NULL for `guards` all of them. */
+static int add_switches(struct bridge_guard *guard, const char *instance,
+			const struct link_table *table, const json_t *guards)
+{
+	for (size_t i = 0; i < table->nr; i++) {
+		const struct link_event *link = &table->links[i];
+		struct ovs *ovs;
+
+		if (strcmp(link->kind, "openvswitch") != 0 || find_switch(guard, link->name) ||
+		    (guards && !guard_covering(guards, false, link->name)))
+			continue;
+		if (ARRAY_GROW(&guard->switches, guard->nr_switches, &guard->room_switches, 4) < 0)
+			return -ENOMEM;
+		ovs = ovs_new(instance, link->name);
+		if (!ovs)
+			return -ENOMEM;
+		guard->switches[guard->nr_switches++] = ovs;
+		ovs_ask(ovs);
 	}
+	return 0;
+}
+
+static int survey_guards(struct bridge_guard *guard, const json_t *guarded,
+			 struct guard_survey *survey)
+{
+	int r = 0;
+
+	guard_survey_free(survey);
+	survey->vports = guard->vports;
+	survey->guards = wanted_guards(guard, guarded);
+	survey->all_bridges = guard->no_bridge_names || !names_all_bridges(survey->guards);
+	survey->leaving = guard->leaving;
+	if (!survey->guards)
+		r = -ENOMEM;
+	else if (json_object_size(survey->guards))
+		r = link_table_read(&survey->table);
+	if (r == 0)
+		r = add_switches(guard, guard->instance->name, &survey->table, survey->guards);
+	if (r == 0)
+		r = guard_survey_run(survey, guard->switches, guard->nr_switches);
+	return r < 0 ? fail_errno(r, "cannot list the devices for the guard") : 0;
+}
+
+/* ---- Open vSwitch ---------------------------------------------------------------------------- */
+
+static bool switch_is_guarded(const struct bridge_guard *guard, const struct ovs *ovs)
+{
+	return guard_covering(guard->survey.guards, false, ovs->name);
+}
+
+/* A port without a device is a tunnel or a patch. */
+static bool port_is_open(const struct bridge_guard *guard, const struct ovs_port *port)
+{
+	const struct guard_survey *survey = &guard->survey;
+
+	for (size_t i = 0; i < survey->table.nr; i++)
+		if (strcmp(survey->table.links[i].name, port->name) == 0)
+			return survey->devices[i].open;
+	return port->name[0];
+}
+
+/* The survey must be younger than the switch's answer, so that it has all ports' devices. */
+static void write_switch(const struct bridge_guard *guard, struct ovs *ovs)
+{
+	for (size_t i = 0; i < ovs->ports.nr; i++)
+		ovs->ports.list[i].open = port_is_open(guard, &ovs->ports.list[i]);
+	ovs_write(ovs, switch_is_guarded(guard, ovs));
+}
+
+/* Returns whether a switch has finished a round. */
+static bool read_switches(struct bridge_guard *guard)
+{
+	bool any = false;
+
+	for (size_t i = 0; i < guard->nr_switches; i++)
+		any |= ovs_read(guard->switches[i]);
+	return any;
+}
+
+/* Waits a moment for an answer. Returns false if none is due, or the time is over. */
+static bool await_switch(const struct bridge_guard *guard, uint64_t until_ns)
+{
+	for (size_t i = 0; i < guard->nr_switches && monotonic_ns() < until_ns; i++)
+		if (guard->switches[i]->asking)
+			return poll(&(struct pollfd){guard->switches[i]->fd, POLLIN, 0}, 1, 100) >=
+			       0;
 	return false;
 }
 
-static int compare_index(const void *a, const void *b)
+/* Whether the switch has gone, or has neither a guard nor rules of one. */
+static bool switch_is_over(const struct bridge_guard *guard, const struct ovs *ovs)
 {
-	const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+	struct link_event link;
 
-	return (x > y) - (x < y);
+	if (ovs->error &&
+	    (links_find(ovs->name, &link) == -ENODEV || strcmp(link.kind, "openvswitch") != 0))
+		return true;
+	return !switch_is_guarded(guard, ovs) && !ovs->asking && !ovs->fresh &&
+	       (!ovs->answered || !ovs->ports.drops);
 }
 
-/* Returns the sorted indices of all open devices, malloc'd. NULL: no memory. */
-static uint32_t *list_open(const struct vports *vports, const json_t *bridges, size_t *nr)
+/* Call this just before a survey, since the latest one points to the switches' names. */
+static void drop_switches(struct bridge_guard *guard)
 {
-	uint32_t *list;
-	size_t room = vports->nr + DFW_MAX_UPLINKS + 1;
-	const char *bridge;
-	json_t *trusted;
-
-	json_object_foreach ((json_t *)bridges, bridge, trusted)
-		room += json_array_size(trusted);
-	list = calloc(room, sizeof(*list));
-	*nr = 0;
-	for (size_t i = 0; list && i < vports->nr; i++)
-		if (vports->list[i]->ifindex)
-			list[(*nr)++] = vports->list[i]->ifindex;
-	for (size_t i = 0; list && i < DFW_MAX_UPLINKS; i++)
-		if (vports->uplinks[i] && vports->uplinks[i]->ifindex)
-			list[(*nr)++] = vports->uplinks[i]->ifindex;
-	json_object_foreach ((json_t *)bridges, bridge, trusted) {
-		const json_t *name;
-		size_t i;
-
-		json_array_foreach (trusted, i, name) {
-			uint32_t ifindex = links_index(json_string_value(name));
-
-			if (list && ifindex)
-				list[(*nr)++] = ifindex;
-		}
+	for (size_t i = guard->nr_switches; i > 0; i--) {
+		if (!switch_is_over(guard, guard->switches[i - 1]))
+			continue;
+		ovs_free(guard->switches[i - 1]);
+		guard->switches[i - 1] = guard->switches[--guard->nr_switches];
 	}
-	if (*nr)
-		qsort(list, *nr, sizeof(*list), compare_index);
-	return list;
 }
 
-/* ---- The table ------------------------------------------------------------------------------- */
-
-static void write_names(FILE *file, const char *set, const json_t *names)
+static void note_switch_faults(const struct bridge_guard *guard, struct guard_survey *survey,
+			       bool must_drop)
 {
-	const char *separator = " elements = {", *name;
-	json_t *value;
+	char path[PATH_MAX];
 
-	fprintf(file, "\tset %s { type ifname;", set);
-	json_object_foreach ((json_t *)names, name, value) {
-		fprintf(file, "%s \"%s\"", separator, name);
-		separator = ",";
+	for (size_t i = 0; i < guard->nr_switches; i++) {
+		const struct ovs *ovs = guard->switches[i];
+		const char *key = guard_covering(survey->guards, false, ovs->name);
+
+		if (ovs->error == -EPROTO)
+			guard_note_fault(survey, key,
+					 "Open vSwitch refuses the guard of %s: its `protocols` "
+					 "must include OpenFlow13",
+					 ovs->name);
+		else if (ovs->error || !ovs->answered)
+			guard_note_fault(survey, key, "Open vSwitch does not answer at %s: %s",
+					 ovs_socket_path(ovs->name, path, sizeof(path)),
+					 strerror(ovs->error ? -ovs->error : ETIMEDOUT));
+		else if (must_drop && !ovs->ports.drops)
+			guard_note_fault(survey, key, "Open vSwitch has no rule for %s yet",
+					 ovs->name);
 	}
-	fprintf(file, "%s }\n", *separator == ',' ? " }" : "");
 }
 
-static void write_indices(FILE *file, const uint32_t *list, size_t nr)
+/* Whether the ports of a guarded switch are unknown. Those that are shut must then stay so. */
+static bool switch_is_unknown(const struct bridge_guard *guard)
 {
-	for (size_t i = 0; i < nr; i++)
-		if (i == 0 || list[i] != list[i - 1])
-			fprintf(file, "%s %u", i ? "," : "", list[i]);
+	for (size_t i = 0; i < guard->nr_switches; i++)
+		if (!guard->switches[i]->answered && switch_is_guarded(guard, guard->switches[i]))
+			return true;
+	return false;
 }
 
-/* The first rule accepts frames between two open devices without comparing names. Each %s tests
- * whether the bridge is guarded. */
-#define CHAINS                                                         \
-	"\tchain forward {\n"                                          \
-	"\t\ttype filter hook forward priority -310; policy accept;\n" \
-	"\t\tiif @open oif @open accept\n"                             \
-	"\t\t%siif != @open iifname != @trusted counter drop\n"        \
-	"\t\t%soif != @open oifname != @trusted counter drop\n"        \
-	"\t}\n"                                                        \
-	"\tchain input {\n"                                            \
-	"\t\ttype filter hook input priority -310; policy accept;\n"   \
-	"\t\t%siif != @open iifname != @trusted counter drop\n"        \
-	"\t}\n"                                                        \
-	"\tchain output {\n"                                           \
-	"\t\ttype filter hook output priority -310; policy accept;\n"  \
-	"\t\t%soif != @open oifname != @trusted counter drop\n"        \
-	"\t}\n"                                                        \
-	"}\n"
+/* ---- nftables -------------------------------------------------------------------------------- */
 
-static char *table_text(const struct bridge_guard *guard, const json_t *bridges,
-			const uint32_t *list, size_t nr)
+static int delete_guard_table(const struct guard_table *table, const char *instance,
+			      const char *run_dir)
 {
-	_cleanup_json_ json_t *trusted = json_object();
+	char name[NAME_MAX], text[2 * NAME_MAX];
+
+	if (!nft_has_table(table->protocol, guard_table_name(instance, name)))
+		return 0;
+	snprintf(text, sizeof(text), "delete table %s %s\n", table->family, name);
+	return nft_run(run_dir, text, false);
+}
+
+/* The text of one table, or with NULL that of all tables for a boot. NULL: no memory. */
+static char *guard_text(const struct bridge_guard *guard, const struct guard_table *only)
+{
 	char *text = NULL;
-	size_t bytes, i;
+	size_t bytes;
 	FILE *file = open_memstream(&text, &bytes);
-	const char *in = guard->guards_all ? "" : "meta ibrname @bridges ";
-	const char *out = guard->guards_all ? "" : "meta obrname @bridges ";
-	const char *bridge;
-	json_t *names;
-	const json_t *name;
 
 	if (!file)
 		return NULL;
-	json_object_foreach ((json_t *)bridges, bridge, names)
-		json_array_foreach (names, i, name)
-			json_object_set_new(trusted, json_string_value(name), json_true());
-	for (size_t uplink = 0; uplink < DFW_MAX_UPLINKS; uplink++)
-		if (guard->vports->uplinks[uplink])
-			json_object_set_new(trusted, guard->vports->uplinks[uplink]->name,
-					    json_true());
-	fprintf(file,
-		"# dfwd writes this: dfwctl(8), bridge guard.\n"
-		"table bridge dfw-%s\ndelete table bridge dfw-%s\ntable bridge dfw-%s {\n",
-		guard->instance->name, guard->instance->name, guard->instance->name);
-	write_names(file, "bridges", bridges);
-	write_names(file, "trusted", trusted);
-	fprintf(file, "\tset open { type iface_index; size 16384;%s", nr ? " elements = {" : "");
-	write_indices(file, list, nr);
-	fprintf(file, "%s }\n" CHAINS, nr ? " }" : "", in, in, in, out);
+	fputs("# dfwd writes this: dfwctl(8), GUARDS.\n", file);
+	for (const struct guard_table *table = guard_tables; table < guard_tables + GUARD_TABLES;
+	     table++)
+		if (only ? table == only
+			 : table->kind != GUARD_OF_OVS && guard_table_needed(table, &guard->survey))
+			guard_table_write(file, table, guard->instance->name, &guard->survey,
+					  !only);
 	return fclose(file) == 0 ? text : NULL;
 }
 
-/* `quiet` discards nft's error output. */
-static int spawn_nft(char *path, bool quiet)
+static int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
 {
-	char *arguments[] = {"nft", "-f", path, NULL};
-	posix_spawn_file_actions_t actions;
-	int r, status = 0;
-	pid_t child;
+	const struct guard_table *table = &guard_tables[i];
+	const bool needed = guard_table_needed(table, &guard->survey);
+	_cleanup_free_ char *text = needed ? guard_text(guard, table) : NULL;
+	int r = 0;
 
-	posix_spawn_file_actions_init(&actions);
-	if (quiet)
-		posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-	r = -posix_spawnp(&child, arguments[0], &actions, NULL, arguments, environ);
-	posix_spawn_file_actions_destroy(&actions);
-	if (r == 0 && waitpid(child, &status, 0) < 0)
-		r = -errno;
-	return r == 0 && status ? -EIO : r;
+	if (table->kind == GUARD_OF_OVS && switch_is_unknown(guard))
+		return 0;
+	if (!needed && !guard->tables[i].absent)
+		r = delete_guard_table(table, guard->instance->name, guard->instance->run_dir);
+	else if (needed && !text)
+		r = -ENOMEM;
+	else if (needed && (!guard->tables[i].text || strcmp(text, guard->tables[i].text) != 0))
+		r = nft_run(guard->instance->run_dir, text, quiet);
+	guard->tables[i].failed = r < 0;
+	guard->tables[i].absent = r == 0 && !needed;
+	free(guard->tables[i].text);
+	guard->tables[i].text = r == 0 ? TAKE_PTR(text) : NULL;
+	return r;
 }
 
-static int run_nft(const char *run_dir, const char *text, bool quiet)
+/* A refusal may mean that the kernel lacks the names of bridges. */
+static int update_bridge_table(struct bridge_guard *guard)
 {
-	char path[PATH_MAX];
-	int r;
+	int r = update_guard_table(guard, 0, !guard->survey.all_bridges);
 
-	snprintf(path, sizeof(path), "%s/guard.nft", run_dir);
-	r = file_replace(path, text, strlen(text));
+	if (r != -EIO || guard->survey.all_bridges)
+		return r;
+	guard->survey.all_bridges = true;
+	r = guard_survey_run(&guard->survey, guard->switches, guard->nr_switches);
+	if (r == 0)
+		r = update_guard_table(guard, 0, false);
+	guard->no_bridge_names = r == 0;
+	if (r == 0)
+		log_warning("this kernel's nftables does not know bridges by name "
+			    "(CONFIG_NFT_BRIDGE_META): a new port of any bridge waits for dfwd");
+	return r;
+}
+
+static int write_boot_file(struct bridge_guard *guard)
+{
+	_cleanup_free_ char *text = guard_text(guard, NULL);
+	char path[PATH_MAX];
+	int r = text ? 0 : -ENOMEM;
+
+	if (text && guard->boot_text && strcmp(text, guard->boot_text) == 0)
+		return 0;
+	snprintf(path, sizeof(path), "%s/guard.nft", guard->instance->state_dir);
+	if (!json_object_size(guard->survey.guards))
+		unlink(path);
+	else if (text)
+		r = file_replace(path, text, strlen(text));
 	if (r < 0)
 		return fail_errno(r, "%s", path);
-	r = spawn_nft(path, quiet);
-	unlink(path);
-	if (r == -ENOENT)
-		return fail_errno(r, "bridges are guarded by nft(8), which is not here: install "
-				     "nftables");
-	return r < 0 && !quiet ? fail_errno(r, "nft refuses the guard of bridges") : r;
-}
-
-static int ignore(const struct nlmsghdr *header, void *data)
-{
-	(void)header;
-	(void)data;
-	return MNL_CB_OK;
-}
-
-static bool table_is_there(const char *instance)
-{
-	char buffer[256] = {}, name[64];
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct nfgenmsg *message;
-
-	snprintf(name, sizeof(name), "dfw-%s", instance);
-	request->nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE;
-	message = mnl_nlmsg_put_extra_header(request, sizeof(*message));
-	message->nfgen_family = NFPROTO_BRIDGE;
-	mnl_attr_put_strz(request, NFTA_TABLE_NAME, name);
-	return netlink_ask(NETLINK_NETFILTER, request, ignore, NULL) == 0;
-}
-
-int bridge_guard_end(const char *instance, const char *run_dir)
-{
-	char text[128];
-
-	if (!table_is_there(instance))
-		return 0;
-	snprintf(text, sizeof(text), "delete table bridge dfw-%s\n", instance);
-	return run_nft(run_dir, text, false);
-}
-
-/* ---- Applying -------------------------------------------------------------------------------- */
-
-static int write_boot_file(const struct bridge_guard *guard, const json_t *bridges)
-{
-	_cleanup_free_ char *text = table_text(guard, bridges, NULL, 0);
-	char path[PATH_MAX];
-	int r = text ? file_replace(boot_path(guard->instance, path), text, strlen(text)) : -ENOMEM;
-
-	return r < 0 ? fail_errno(r, "%s", boot_path(guard->instance, path)) : 0;
-}
-
-static int try_table(const struct bridge_guard *guard, const json_t *bridges, const uint32_t *list,
-		     size_t nr)
-{
-	_cleanup_free_ char *text = table_text(guard, bridges, list, nr);
-
-	return text ? run_nft(guard->instance->run_dir, text, !guard->guards_all) : -ENOMEM;
-}
-
-static int load_table(struct bridge_guard *guard, const json_t *bridges)
-{
-	size_t nr;
-	_cleanup_free_ uint32_t *list = list_open(guard->vports, bridges, &nr);
-	int r = list ? try_table(guard, bridges, list, nr) : -ENOMEM;
-
-	if (r == -EIO && !guard->guards_all) {
-		guard->guards_all = true;
-		r = try_table(guard, bridges, list, nr);
-		if (r == 0)
-			log_warning("this kernel's nftables does not know bridges by name "
-				    "(CONFIG_NFT_BRIDGE_META): all bridges are guarded");
-		else
-			guard->guards_all = false;
-	}
-	if (r == 0)
-		r = write_boot_file(guard, bridges);
-	if (r < 0)
-		return r;
-	free(guard->open);
-	guard->open = TAKE_PTR(list);
-	guard->nr_open = nr;
+	free(guard->boot_text);
+	guard->boot_text = TAKE_PTR(text);
 	return 0;
 }
 
-static int guard_all(struct bridge_guard *guard)
+/* Forgets the tables that another program has flushed. Returns whether there is one. */
+static bool notice_flush(struct bridge_guard *guard)
 {
-	_cleanup_json_ json_t *bridges = wanted_bridges(guard);
-	char path[PATH_MAX];
+	char name[NAME_MAX];
+	bool any = false;
 
-	if (json_object_size(bridges))
-		return load_table(guard, bridges);
-	/* A dfwd that died may have left a table that is listed nowhere. */
-	unlink(boot_path(guard->instance, path));
-	return bridge_guard_end(guard->instance->name, guard->instance->run_dir);
+	guard_table_name(guard->instance->name, name);
+	for (size_t i = 0; i < GUARD_TABLES; i++) {
+		if (!guard->tables[i].text || nft_has_rules(guard_tables[i].protocol, name))
+			continue;
+		log_warning("somebody has flushed the guard's table %s %s: dfwd restores it",
+			    guard_tables[i].family, name);
+		free(TAKE_PTR(guard->tables[i].text));
+		any = true;
+	}
+	return any;
 }
 
-static int update_open(struct bridge_guard *guard, const json_t *bridges)
+/* ---- Drops ----------------------------------------------------------------------------------- */
+
+static json_t *guard_drops(const struct bridge_guard *guard)
 {
-	size_t nr, bytes;
-	_cleanup_free_ uint32_t *list = list_open(guard->vports, bridges, &nr);
+	uint64_t packets[GUARD_KINDS] = {};
+	json_t *drops = json_object();
+	char name[NAME_MAX];
+
+	guard_table_name(guard->instance->name, name);
+	for (size_t i = 0; i < GUARD_TABLES; i++)
+		if (!guard->tables[i].absent)
+			packets[guard_tables[i].kind] +=
+				nft_packets(guard_tables[i].protocol, name, GUARD_COUNTER);
+	for (size_t i = 0; i < guard->nr_switches; i++)
+		packets[GUARD_OF_OVS] += guard->switches[i]->ports.dropped;
+	for (size_t kind = GUARD_OF_BRIDGE; kind < GUARD_KINDS; kind++)
+		json_object_set_new(drops, kind_names[kind],
+				    json_integer((json_int_t)packets[kind]));
+	return drops;
+}
+
+/* dfw-export has no right to read nftables. */
+static void publish_drops(struct bridge_guard *guard)
+{
+	const bool any = json_object_size(guard->survey.guards);
+	_cleanup_json_ json_t *drops = any ? guard_drops(guard) : json_object();
 	_cleanup_free_ char *text = NULL;
-	FILE *file;
-	int r;
+	char path[PATH_MAX];
 
-	if (!list)
-		return -ENOMEM;
-	if (nr == guard->nr_open && (!nr || memcmp(list, guard->open, nr * sizeof(*list)) == 0))
-		return 0;
-	file = open_memstream(&text, &bytes);
-	if (!file)
-		return -ENOMEM;
-	fprintf(file, "flush set bridge dfw-%s open\n", guard->instance->name);
-	if (nr) {
-		fprintf(file, "add element bridge dfw-%s open {", guard->instance->name);
-		write_indices(file, list, nr);
-		fputs(" }\n", file);
-	}
-	fclose(file);
-	r = text ? run_nft(guard->instance->run_dir, text, false) : -ENOMEM;
+	if (json_equal(drops, guard->published_drops))
+		return;
+	snprintf(path, sizeof(path), "%s/" CONTROL_GUARD_DROPS_FILE, guard->instance->run_dir);
+	text = any ? json_dumps(drops, 0) : NULL;
+	if (!text)
+		unlink(path);
+	else if (file_replace(path, text, strlen(text)) < 0)
+		return;
+	json_decref(guard->published_drops);
+	guard->published_drops = TAKE_PTR(drops);
+}
+
+/* ---- Updating -------------------------------------------------------------------------------- */
+
+/* A table that fails does not hold up the others. */
+static int update_guards(struct bridge_guard *guard)
+{
+	_cleanup_json_ json_t *former = json_incref(guard->survey.faults);
+	json_t *fault;
+	const char *key;
+	int r, one;
+
+	drop_switches(guard);
+	r = survey_guards(guard, guard->guarded, &guard->survey);
+	guard->failed = r < 0;
 	if (r < 0)
 		return r;
-	free(guard->open);
-	guard->open = TAKE_PTR(list);
-	guard->nr_open = nr;
-	return 0;
+	r = update_bridge_table(guard);
+	for (size_t i = 1; i < GUARD_TABLES; i++) {
+		one = update_guard_table(guard, i, false);
+		r = r < 0 ? r : one;
+	}
+	for (size_t i = 0; i < guard->nr_switches; i++)
+		if (guard->switches[i]->fresh)
+			write_switch(guard, guard->switches[i]);
+	json_object_foreach (guard->survey.faults, key, fault)
+		if (!json_equal(fault, json_object_get(former, key)))
+			log_warning("guard %s: %s", key, json_string_value(fault));
+	/* The rules for a boot depend on the kernel, as the first table shows. */
+	one = guard->tables[0].failed ? 0 : write_boot_file(guard);
+	r = r < 0 ? r : one;
+	guard->failed = r < 0;
+	return r;
+}
+
+/* A switch that is not connected is tried at each tick: it has no rules after its restart. */
+static void ask_switches(struct bridge_guard *guard)
+{
+	const bool all = guard->ask_switches;
+
+	guard->ask_switches = false;
+	for (size_t i = 0; i < guard->nr_switches; i++) {
+		guard->ask_switches |= all && guard->switches[i]->asking;
+		if (all || guard->switches[i]->fd < 0)
+			ovs_ask(guard->switches[i]);
+	}
 }
 
 void bridge_guard_tick(struct bridge_guard *guard)
 {
-	uint64_t now_ns = monotonic_ns();
-	_cleanup_json_ json_t *bridges = NULL;
+	const uint64_t now_ns = monotonic_ns();
+	const bool due = now_ns >= guard->check_ns, dirty = guard->bridges->guard_dirty;
+	bool update = read_switches(guard) || (dirty && json_object_size(guard->survey.guards));
 
-	if (!guard->bridges->guard_dirty && now_ns < guard->check_ns)
-		return;
-	guard->check_ns = now_ns + LOOK_NS;
-	bridges = wanted_bridges(guard);
-	if (!json_object_size(bridges)) {
-		guard->bridges->guard_dirty = false;
-	} else if (!table_is_there(guard->instance->name)) {
-		log_warning("somebody has removed the guard of bridges: dfwd restores it");
-		guard->bridges->guard_dirty = guard_all(guard) < 0;
-	} else if (guard->bridges->guard_dirty) {
-		guard->bridges->guard_dirty = update_open(guard, bridges) < 0;
+	guard->bridges->guard_dirty = false;
+	if (due) {
+		guard->check_ns = now_ns + LOOK_NS;
+		update |= notice_flush(guard) || guard->failed || guard->nr_switches;
 	}
+	if (update)
+		update_guards(guard);
+	guard->ask_switches |= due || dirty;
+	ask_switches(guard);
+	if (due)
+		publish_drops(guard);
+}
+
+/* Updates, and waits for Open vSwitch to confirm it. */
+static int settle_guards(struct bridge_guard *guard, uint64_t patience_ns)
+{
+	const uint64_t until_ns = monotonic_ns() + patience_ns;
+	int r = update_guards(guard);
+
+	guard->ask_switches = true;
+	ask_switches(guard);
+	while (r == 0 && await_switch(guard, until_ns))
+		if (read_switches(guard))
+			r = update_guards(guard);
+	return r;
 }
 
 void bridge_guard_configure(struct bridge_guard *guard)
 {
-	guard_all(guard);
+	settle_guards(guard, LOOK_NS);
+}
+
+void bridge_guard_refresh(struct bridge_guard *guard)
+{
+	if (!json_object_size(guard->survey.guards))
+		return;
+	notice_flush(guard);
+	update_guards(guard);
+}
+
+void bridge_guard_shut(struct bridge_guard *guard, uint32_t ifindex)
+{
+	if (!ifindex)
+		return;
+	guard->leaving = ifindex;
+	bridge_guard_refresh(guard);
+	guard->leaving = 0;
+	guard->bridges->guard_dirty = true;
+}
+
+/* A dfwd that died may have left rules in a switch that is listed nowhere. */
+static int add_all_switches(struct bridge_guard *guard, const char *instance)
+{
+	_cleanup_link_table_ struct link_table table = {};
+	int r = link_table_read(&table);
+
+	return r < 0 ? r : add_switches(guard, instance, &table, NULL);
 }
 
 int bridge_guard_open(struct bridge_guard *guard)
@@ -376,120 +488,208 @@ int bridge_guard_open(struct bridge_guard *guard)
 		guard->guarded = json_object();
 	else if (r < 0)
 		return r;
+	r = add_all_switches(guard, guard->instance->name);
+	if (r < 0)
+		log_errno(r, "cannot list the bridges of Open vSwitch");
 	/* Without nft the vports are enforced all the same. */
-	guard->bridges->guard_dirty = guard_all(guard) < 0;
+	bridge_guard_configure(guard);
 	return 0;
 }
 
 void bridge_guard_close(struct bridge_guard *guard)
 {
-	json_decref(guard->guarded);
-	free(guard->open);
-	guard->guarded = NULL;
-	guard->open = NULL;
+	json_decref(TAKE_PTR(guard->guarded));
+	json_decref(TAKE_PTR(guard->published_drops));
+	guard_survey_free(&guard->survey);
+	for (size_t i = 0; i < GUARD_TABLES; i++)
+		free(TAKE_PTR(guard->tables[i].text));
+	free(TAKE_PTR(guard->boot_text));
+	while (guard->nr_switches)
+		ovs_free(guard->switches[--guard->nr_switches]);
+	free(TAKE_PTR(guard->switches));
+}
+
+int bridge_guard_end(const char *instance, const char *run_dir)
+{
+	_cleanup_(bridge_guard_close) struct bridge_guard none = {};
+	const uint64_t until_ns = monotonic_ns() + ANSWER_NS;
+	int r = 0;
+
+	for (size_t i = 0; i < GUARD_TABLES && r == 0; i++)
+		r = delete_guard_table(&guard_tables[i], instance, run_dir);
+	if (r == 0)
+		r = add_all_switches(&none, instance);
+	while (r == 0 && await_switch(&none, until_ns))
+		for (size_t i = 0; i < none.nr_switches; i++)
+			if (ovs_read(none.switches[i]))
+				ovs_write(none.switches[i], false);
+	for (size_t i = 0; i < none.nr_switches && r == 0; i++)
+		if (none.switches[i]->asking || none.switches[i]->ports.drops)
+			r = fail(-ETIMEDOUT,
+				 "Open vSwitch does not answer: %s may still be guarded",
+				 none.switches[i]->name);
+	return r < 0 ? fail_errno(r, "cannot end the guards") : 0;
+}
+
+/* ---- Reports --------------------------------------------------------------------------------- */
+
+static bool tables_in_force(const struct bridge_guard *guard, enum guard_kind kind)
+{
+	for (size_t i = 0; i < GUARD_TABLES; i++)
+		if (guard_tables[i].kind == kind && guard->tables[i].failed)
+			return false;
+	return true;
+}
+
+enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifindex)
+{
+	const struct surveyed_device *device = guard_survey_find(&guard->survey, ifindex);
+	const struct link_event *link = link_table_find(&guard->survey.table, ifindex);
+
+	if (device && device->trusted)
+		return GUARD_TRUSTS;
+	if (!device || !device->kind || device->open || !tables_in_force(guard, device->kind))
+		return GUARD_NONE;
+	if (device->kind == GUARD_OF_OVS && !nft_can_quote(link->name))
+		return GUARD_NONE;
+	/* A switch in user space takes the frames before any hook. */
+	return link_on_socket(&guard->survey.table, link) ? GUARD_NONE : GUARD_SHUTS;
+}
+
+static json_t *guard_json(const struct bridge_guard *guard, const char *key)
+{
+	const struct guard_survey *survey = &guard->survey;
+	const char *routed = guard_subject(key, true);
+	enum guard_kind kind = routed ? GUARD_OF_ROUTED : GUARD_OF_BRIDGE;
+	struct guard_survey faults = {.guards = survey->guards,
+				      .faults = json_copy(survey->faults)};
+	bool exists = false;
+	json_t *json;
+
+	for (size_t i = 0; i < survey->table.nr; i++) {
+		const char *name = survey->table.links[i].name;
+
+		if (!guard_covers(key, routed, name))
+			continue;
+		exists = true;
+		if (!routed && find_switch(guard, name))
+			kind = GUARD_OF_OVS;
+	}
+	note_switch_faults(guard, &faults, true);
+	if (!tables_in_force(guard, kind))
+		guard_note_fault(&faults, key, "nftables lacks its rules; dfwd's log says why");
+	json = json_pack("{s:s, s:s, s:b, s:O, s:O?}", "name", routed ? routed : key, "kind",
+			 kind_names[kind], "exists", exists, "trust",
+			 json_object_get(survey->guards, key), "fault",
+			 json_object_get(faults.faults, key));
+	json_decref(faults.faults);
+	return json;
+}
+
+void bridge_guard_status(struct bridge_guard *guard, json_t *status)
+{
+	json_t *list = json_array(), *trusted;
+	const char *key;
+
+	json_object_foreach (guard->survey.guards, key, trusted)
+		json_array_append_new(list, guard_json(guard, key));
+	json_object_set_new(status, "guards", list);
+	json_object_set_new(status, "guard_drops", guard_drops(guard));
 }
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-/* Loads the table first, so that a change that nft refuses is not saved. */
+/* Loads the rules first, so that a change that nft refuses is not saved. */
 static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 {
-	json_t *former = guard->guarded;
+	_cleanup_json_ json_t *former = guard->guarded;
 	_cleanup_free_ char *text = json_dumps(guarded, JSON_INDENT(1));
 	char path[PATH_MAX];
 	int r;
 
-	guard->guarded = guarded;
-	r = text ? guard_all(guard) : -ENOMEM;
+	guard->guarded = json_incref(guarded);
+	r = text ? settle_guards(guard, ANSWER_NS) : -ENOMEM;
 	if (r == 0) {
 		r = file_replace(list_path(guard->instance, path), text, strlen(text));
 		r = r < 0 ? fail_errno(r, "%s", path) : 0;
 	}
-	if (r == 0) {
-		json_decref(former);
+	if (r == 0)
 		return 0;
-	}
-	guard->guarded = former;
-	json_decref(guarded);
-	guard_all(guard);
+	json_decref(guard->guarded);
+	guard->guarded = TAKE_PTR(former);
+	settle_guards(guard, LOOK_NS);
 	return r;
 }
 
-struct own_device {
-	const struct bridge_guard *guard;
-	const json_t *bridges;
-	uint32_t bridge;
-	char name[IF_NAMESIZE];
-};
-
-/* Finds a network card of the host that the guard would shut. That is hardly ever intended. */
-static void find_own(const struct link_event *event, void *data)
+/* Refuses a guard that has a fault. The first survey finds the switches to ask. */
+static int check_guard(struct bridge_guard *guard, const json_t *guarded, const char *key)
 {
-	struct own_device *own = data;
+	_cleanup_guard_survey_ struct guard_survey survey = {};
+	const uint64_t until_ns = monotonic_ns() + ANSWER_NS;
+	int r = survey_guards(guard, guarded, &survey);
 
-	if (event->bridge == own->bridge && event->host &&
-	    !uplinks_find(own->guard->vports->uplinks, event->name) &&
-	    !is_trusted(own->bridges, event->name))
-		snprintf(own->name, sizeof(own->name), "%s", event->name);
-}
-
-static int check_own(const struct bridge_guard *guard, const char *bridge, const json_t *bridges)
-{
-	struct own_device own = {.guard = guard, .bridges = bridges, .bridge = links_index(bridge)};
-	int r = own.bridge ? links_list(find_own, &own) : 0;
-
-	if (r < 0 || !own.name[0])
+	guard->ask_switches = true;
+	ask_switches(guard);
+	while (r == 0 && await_switch(guard, until_ns))
+		read_switches(guard);
+	if (r == 0 && guard->nr_switches)
+		r = survey_guards(guard, guarded, &survey);
+	if (r < 0)
 		return r;
-	return fail(-EINVAL,
-		    "%s, a port of %s, carries the host's own frames, which would be dropped: add "
-		    "--trust %s",
-		    own.name, bridge, own.name);
+	note_switch_faults(guard, &survey, false);
+	return json_text(survey.faults, key) ? fail(-EINVAL, "%s", json_text(survey.faults, key))
+					     : 0;
 }
 
-int bridge_guard(struct bridge_guard *guard, const char *bridge, const json_t *trusted)
+static int guard_key(const char *name, bool routed, char *key)
 {
-	json_t *guarded = json_deep_copy(guard->guarded);
-	const json_t *name;
+	if (!device_name_valid(name))
+		return fail(-EINVAL, "name: \"%s\" is not the name of a network device",
+			    name ? name : "");
+	snprintf(key, KEY_BYTES, "%s%s", routed ? CONFIG_ROUTED : "", name);
+	return 0;
+}
+
+int bridge_guard(struct bridge_guard *guard, const char *name, bool routed, const json_t *trusted,
+		 json_t **result)
+{
+	_cleanup_json_ json_t *guarded = json_deep_copy(guard->guarded);
+	char key[KEY_BYTES];
+	const json_t *entry;
 	size_t i;
-	int r;
+	int r = guard_key(name, routed, key);
 
-	json_array_foreach (trusted, i, name)
-		if (!json_is_string(name) || !device_name_valid(json_string_value(name))) {
-			json_decref(guarded);
-			return fail(-EINVAL, "trust: not the name of a network device");
-		}
-	json_object_set_new(guarded, bridge, trusted ? json_deep_copy(trusted) : json_array());
-	r = check_own(guard, bridge, guarded);
-	if (r < 0) {
-		json_decref(guarded);
+	if (r < 0)
 		return r;
-	}
-	return change_guarded(guard, guarded);
+	if (routed && !config_routed_valid(name))
+		return fail(-EINVAL, "name: \"%s\" " CONFIG_ROUTED_ADVICE, name);
+	if (trusted && !json_is_array(trusted))
+		return fail(-EINVAL, "trust: not an array");
+	json_array_foreach (trusted, i, entry)
+		if (!device_name_valid(json_string_value(entry)))
+			return fail(-EINVAL, "trust: not the name of a network device");
+	json_object_set_new(guarded, key, trusted ? json_deep_copy(trusted) : json_array());
+	r = check_guard(guard, guarded, key);
+	if (r == 0)
+		r = change_guarded(guard, guarded);
+	if (r == 0)
+		*result = guard_json(guard, key);
+	return r;
 }
 
-int bridge_open(struct bridge_guard *guard, const char *bridge)
+int bridge_open(struct bridge_guard *guard, const char *name, bool routed)
 {
-	json_t *guarded;
+	_cleanup_json_ json_t *guarded = json_deep_copy(guard->guarded);
+	const char *sort = routed ? "routed device" : "bridge";
+	char key[KEY_BYTES];
+	int r = guard_key(name, routed, key);
 
-	if (json_object_get(guard->instance->config.bridges, bridge)) {
-		return fail(-EINVAL, "bridge %s is guarded by %s: change it there, and reload dfwd",
-			    bridge, guard->instance->config_path);
-	}
-	if (!json_object_get(guard->guarded, bridge)) {
-		return fail(-EINVAL, "bridge \"%s\" is not guarded", bridge);
-	}
-	guarded = json_deep_copy(guard->guarded);
-	json_object_del(guarded, bridge);
+	if (r < 0)
+		return r;
+	if (json_object_get(guard->instance->config.bridges, key))
+		return fail(-EINVAL, "%s %s is guarded by %s: change it there, and reload dfwd",
+			    sort, name, guard->instance->config_path);
+	if (json_object_del(guarded, key) < 0)
+		return fail(-EINVAL, "%s \"%s\" is not guarded", sort, name);
 	return change_guarded(guard, guarded);
-}
-
-enum guard_verdict bridge_guard_verdict(const struct bridge_guard *guard, struct link_table *table,
-					const struct link_event *link)
-{
-	_cleanup_json_ json_t *bridges = wanted_bridges(guard);
-	const struct link_event *bridge = link_table_find(table, link->bridge);
-
-	if (is_trusted(bridges, link->name))
-		return GUARD_TRUSTS;
-	return bridge && json_object_get(bridges, bridge->name) ? GUARD_SHUTS : GUARD_NONE;
 }

@@ -2,14 +2,16 @@
 #ifndef DFW_LOADER_BRIDGE_GUARD_H
 #define DFW_LOADER_BRIDGE_GUARD_H
 
-#include "link_table.h"
-#include "loader/state/vports.h"
+#include "guard_tables.h"
 
 /*
- * A guarded bridge forwards frames only on bridge ports that a vport enforces or that are trusted.
- * The nftables table dfw-INSTANCE of the bridge family ensures that, even while dfwd is dead. It
- * matches devices by index, so a new device with a known name is shut. At boot, guard.nft in the
- * state directory restores the table before dfwd starts.
+ * A guard shuts each device that no vport filters and that is not trusted, even while dfwd is dead.
+ * It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
+ *
+ * guard_survey.h decides which devices are open. guard_tables.h writes that for nftables, which
+ * knows open devices by index, so a new device with a known name is shut. At boot, guard.nft in the
+ * state directory restores the tables before dfwd starts. Open vSwitch calls no hook of netfilter:
+ * loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known shut port.
  */
 
 struct bridge_guard {
@@ -17,37 +19,57 @@ struct bridge_guard {
 	const struct vports *vports;
 	struct bridges *bridges;
 
-	json_t *guarded; /* set by commands; bridges and trusted devices: {"br0": ["eth0"]} */
-	uint32_t *open;	 /* indices of the devices that the table lets through */
-	size_t nr_open;
-	bool guards_all;   /* the kernel cannot tell one bridge from another */
-	uint64_t check_ns; /* when to check next that the table exists */
+	json_t *guarded;	    /* set by commands: {"br0": ["eth0"], "routed:tap*": []} */
+	struct guard_survey survey; /* the latest one */
+	struct {
+		char *text;  /* in the kernel; NULL: unknown, or no table */
+		bool absent; /* known not to exist */
+		bool failed; /* the kernel has another text than the survey asks for */
+	} tables[GUARD_TABLES];
+	char *boot_text;
+	struct ovs **switches;
+	size_t nr_switches, room_switches;
+	bool ask_switches;    /* their ports may have changed */
+	bool no_bridge_names; /* the kernel cannot tell one bridge from another */
+	bool failed;	      /* the latest update must be repeated */
+	uint32_t leaving;     /* see bridge_guard_shut() */
+	uint64_t check_ns;    /* when to check next that the rules exist */
+	json_t *published_drops;
 };
 
-/* Reads bridges.json and brings the table into force. 0 or a negative errno, logged. */
+/* Reads bridges.json and brings the guards into force. 0 or a negative errno, logged. */
 int bridge_guard_open(struct bridge_guard *guard);
 void bridge_guard_close(struct bridge_guard *guard);
-/* Many times a second: tells the table which devices are enforced, if that has changed. */
+/* Many times a second: tells the kernel which devices are open, if that has changed. */
 void bridge_guard_tick(struct bridge_guard *guard);
-/* Rebuilds the table after the configuration or the uplinks have changed. */
+/* Brings the guards and the reports below up to date with the devices and with nftables. */
+void bridge_guard_refresh(struct bridge_guard *guard);
+/* Updates the guards after the configuration or the uplinks have changed. */
 void bridge_guard_configure(struct bridge_guard *guard);
+/* Shuts a guarded device before its vport lets go of it. The next tick undoes that if the vport has
+ * kept the device. */
+void bridge_guard_shut(struct bridge_guard *guard, uint32_t ifindex);
 
-/* Guards the bridge, which need not be there yet. `trusted`: an array of names of devices. -EINVAL:
- * wrong input. */
-int bridge_guard(struct bridge_guard *guard, const char *bridge, const json_t *trusted);
-/* Stops guarding the bridge. */
-int bridge_open(struct bridge_guard *guard, const char *bridge);
+/* Guards a switch, or with `routed` the routed devices of that name. `name` may end in an asterisk,
+ * and need not exist yet. `trusted`: an array of names and patterns, or NULL. *result describes the
+ * guard as `status` does. -EINVAL: wrong input, or the guard would have no effect or shut the
+ * host's own device. */
+int bridge_guard(struct bridge_guard *guard, const char *name, bool routed, const json_t *trusted,
+		 json_t **result);
+/* Ends such a guard. */
+int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
 
 enum guard_verdict {
 	GUARD_NONE,
 	GUARD_SHUTS,
 	GUARD_TRUSTS,
 };
-/* The guard's effect on a device of the table that has no vport. */
-enum guard_verdict bridge_guard_verdict(const struct bridge_guard *guard, struct link_table *table,
-					const struct link_event *link);
+/* The guard's effect on a device that has no vport. */
+enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifindex);
+/* Adds "guards" and "guard_drops" to the result of `status`. */
+void bridge_guard_status(struct bridge_guard *guard, json_t *status);
 
-/* Takes the table away until the next start, whether a daemon runs or not. 0 or a negative errno,
+/* Takes all rules away until the next start, whether a daemon runs or not. 0 or a negative errno,
  * logged. */
 int bridge_guard_end(const char *instance, const char *run_dir);
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "unguarded.h"
-#include "bridges.h"
 #include "json.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
@@ -26,11 +25,12 @@ static json_t *unguarded_json(struct link_table *table, const struct link_event 
 			 shut);
 }
 
-json_t *unguarded_devices(const struct bridge_guard *guard)
+json_t *unguarded_devices(struct bridge_guard *guard)
 {
 	_cleanup_link_table_ struct link_table table = {};
 	_cleanup_json_ json_t *list = json_array();
 
+	bridge_guard_refresh(guard);
 	link_table_read(&table);
 	for (size_t i = 0; i < table.nr; i++) {
 		const struct link_event *link = &table.links[i];
@@ -41,7 +41,7 @@ json_t *unguarded_devices(const struct bridge_guard *guard)
 		    uplinks_find(guard->vports->uplinks, link->name) ||
 		    !link_is_guest(&table, link))
 			continue;
-		verdict = bridge_guard_verdict(guard, &table, link);
+		verdict = bridge_guard_verdict(guard, link->ifindex);
 		if (verdict != GUARD_TRUSTS)
 			json_array_append_new(list,
 					      unguarded_json(&table, link, verdict == GUARD_SHUTS));
@@ -54,16 +54,8 @@ json_t *unguarded_devices(const struct bridge_guard *guard)
 
 bool device_is_open(struct bridge_guard *guard, const char *device)
 {
-	_cleanup_link_table_ struct link_table table = {};
 	const uint32_t ifindex = links_index(device);
-	const struct link_event *link;
 
-	/* The bridge must stop forwarding for the device as soon as its vport is gone. */
-	guard->bridges->guard_dirty = true;
-	bridge_guard_tick(guard);
-	if (!ifindex)
-		return false;
-	link_table_read(&table);
-	link = link_table_find(&table, ifindex);
-	return !link || bridge_guard_verdict(guard, &table, link) != GUARD_SHUTS;
+	bridge_guard_refresh(guard);
+	return ifindex && bridge_guard_verdict(guard, ifindex) != GUARD_SHUTS;
 }

@@ -8,7 +8,7 @@
 
 /* Lists those that are neither uplinks nor trusted: [{"device","on","bridge","shut"}]. NULL: the
  * devices cannot be read; that is logged. */
-json_t *unguarded_devices(const struct bridge_guard *guard);
+json_t *unguarded_devices(struct bridge_guard *guard);
 
 /* Whether the device exists and is neither filtered nor shut, now that its vport is gone. Updates
  * the guard first, so that a guarded bridge shuts the device. */

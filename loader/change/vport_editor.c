@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "bridge_guard.h"
 #include "bridges.h"
 #include "enforce.h"
 #include "json.h"
@@ -340,8 +341,10 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	if (switches_share(editor->object, vport) < 0 && r == 0)
 		r = -EIO;
 	if (moves) {
-		int kept = attach_keep(&attaching, vport);
+		int kept;
 
+		bridge_guard_shut(editor->bridge_guard, vport->ifindex);
+		kept = attach_keep(&attaching, vport);
 		vport->attach_failed = kept < 0;
 		if (kept < 0)
 			r = fail_errno(kept, "vport %s: cannot keep device %s", vport->spec->name,
@@ -374,6 +377,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 		return r;
 	}
 	tell_of_vport(editor, "removed", vport);
+	bridge_guard_shut(editor->bridge_guard, vport->ifindex);
 	vports_take(editor->vports, vport);
 	vport_remove(editor->vports, vport);
 	return 0;

@@ -94,6 +94,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		(json_int_t)d->realised.changes.staged, "changes_no_room",
 		(json_int_t)d->realised.changes.no_room, "dfwsyncd", d->cluster.link.fd >= 0,
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
+	bridge_guard_status(&d->bridge_guard, reply->result);
 	return 0;
 }
 
@@ -359,25 +360,30 @@ static int serve_uplink_del(struct dfwd *d, const json_t *arguments, struct repl
 	return r;
 }
 
-/* ---- bridge-* -------------------------------------------------------------------------------- */
+/* ---- bridge-*, routed-* ---------------------------------------------------------------------- */
 
 static int serve_bridge_guard(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	const json_t *trusted = json_object_get(arguments, "trust");
-	const char *name = json_text(arguments, "name");
-
-	(void)reply;
-	if (device_name_valid(name) && (!trusted || json_is_array(trusted)))
-		return bridge_guard(&d->bridge_guard, name, trusted);
-	return fail(-EINVAL, "name: \"%s\" is not the name of a bridge", name ? name : "");
+	return bridge_guard(&d->bridge_guard, json_text(arguments, "name"), false,
+			    json_object_get(arguments, "trust"), &reply->result);
 }
 
 static int serve_bridge_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	const char *name = json_text(arguments, "name");
-
 	(void)reply;
-	return bridge_open(&d->bridge_guard, name ? name : "");
+	return bridge_open(&d->bridge_guard, json_text(arguments, "name"), false);
+}
+
+static int serve_routed_guard(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	return bridge_guard(&d->bridge_guard, json_text(arguments, "name"), true,
+			    json_object_get(arguments, "trust"), &reply->result);
+}
+
+static int serve_routed_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	(void)reply;
+	return bridge_open(&d->bridge_guard, json_text(arguments, "name"), true);
 }
 
 /* ---- group-* --------------------------------------------------------------------------------- */
@@ -650,6 +656,8 @@ static const struct dfwd_command {
 	{"uplink-del", serve_uplink_del},
 	{"bridge-guard", serve_bridge_guard},
 	{"bridge-open", serve_bridge_open},
+	{"routed-guard", serve_routed_guard},
+	{"routed-open", serve_routed_open},
 	{"group-add", serve_group_add},
 	{"group-del", serve_group_del},
 	{"policy-apply", serve_policy_apply},

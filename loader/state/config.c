@@ -9,6 +9,7 @@
 #include "addr.h"
 #include "config.h"
 #include "file.h"
+#include "loader/kernel/nft.h"
 #include "log.h"
 
 #define CONFIG_MAX_BYTES (1 << 20)
@@ -199,10 +200,12 @@ static const char *const section_settings[] = {
 		 "management"),
 	[SECTION_VPORTS] = "[vports]: it has profile and tag",
 	[SECTION_UPLINKS] = "[uplinks]: it has mode and fast-path",
-	[SECTION_BRIDGES] = "[bridges]: it has trust",
+	[SECTION_BRIDGES] = "[bridges] or [routed]: it has trust",
 };
 
-#define SECTIONS "[daemon], [vports \"PATTERN\"], [uplinks \"IF\"] or [bridges \"BRIDGE\"]"
+#define SECTIONS                                                                     \
+	"[daemon], [vports \"PATTERN\"], [uplinks \"IF\"], [bridges \"BRIDGE\"] or " \
+	"[routed \"IF\"]"
 
 /* ---- Lines ----------------------------------------------------------------------------------- */
 
@@ -347,18 +350,28 @@ static int add_uplink(struct config_reader *reader, const char *name, const char
 	return 0;
 }
 
-static int add_bridge(struct config_reader *reader, const char *name, const char *at)
+bool config_routed_valid(const char *name)
+{
+	return device_name_valid(name) && nft_can_match(name) && !strpbrk(name, "?[");
+}
+
+static int add_guard(struct config_reader *reader, const char *name, bool routed, const char *at)
 {
 	json_t **bridges = &reader->config->bridges;
+	char key[sizeof(CONFIG_ROUTED) + IF_NAMESIZE];
 
 	if (!device_name_valid(name))
 		return complain(reader, at, "\"%s\" is not the name of a network device", name);
-	if (json_object_get(*bridges, name))
-		return complain(reader, at, "there is a section [bridges \"%s\"] already", name);
+	if (routed && !config_routed_valid(name))
+		return complain(reader, at, "\"%s\" " CONFIG_ROUTED_ADVICE, name);
+	snprintf(key, sizeof(key), "%s%.*s", routed ? CONFIG_ROUTED : "", IF_NAMESIZE - 1, name);
+	if (json_object_get(*bridges, key))
+		return complain(reader, at, "there is a section [%s \"%s\"] already",
+				routed ? "routed" : "bridges", name);
 	if (!*bridges)
 		*bridges = json_object();
 	reader->trusted = json_array();
-	return json_object_set_new(*bridges, name, reader->trusted) < 0
+	return json_object_set_new(*bridges, key, reader->trusted) < 0
 		       ? complain(reader, at, "out of memory")
 		       : 0;
 }
@@ -390,7 +403,10 @@ static int read_section(struct config_reader *reader, char *line)
 		r = add_uplink(reader, name, line);
 		reader->section = SECTION_UPLINKS;
 	} else if (section_is(line, "[bridges \"", name)) {
-		r = add_bridge(reader, name, line);
+		r = add_guard(reader, name, false, line);
+		reader->section = SECTION_BRIDGES;
+	} else if (section_is(line, "[routed \"", name)) {
+		r = add_guard(reader, name, true, line);
 		reader->section = SECTION_BRIDGES;
 	} else {
 		r = complain(reader, line, "%s: must be " SECTIONS, line);

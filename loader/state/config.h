@@ -32,7 +32,7 @@ struct config {
 	struct vport_pattern patterns[CONFIG_PATTERNS];
 	size_t nr_patterns;
 	json_t *management; /* addresses and prefixes that no policy shuts out; NULL: none */
-	json_t *bridges;    /* guarded bridges and their trusted devices: {"br0": ["eth0"]} */
+	json_t *bridges;    /* guards and their trusted devices: {"br0": ["eth0"]} */
 };
 
 /* Reads the file. A missing file means defaults, unless it is `wanted`. Errors are logged as
@@ -45,5 +45,11 @@ const struct vport_pattern *config_match(const struct config *config, const char
 
 /* Returns the uplink's section, or NULL. */
 const struct uplink_wish *config_uplink(const struct config *config, const char *name);
+
+/* In `bridges`, this precedes the name of a routed guard. No device has a colon in its name. */
+#define CONFIG_ROUTED	     "routed:"
+#define CONFIG_ROUTED_ADVICE "is neither a device's name nor a prefix and an asterisk, as tap* is"
+/* Whether a routed guard can have this name: nftables must match the same devices as dfwd. */
+bool config_routed_valid(const char *name);
 
 #endif

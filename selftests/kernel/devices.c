@@ -21,6 +21,7 @@
 #include <bpf/libbpf.h>
 #include <linux/if_ether.h>
 #include <linux/if_link.h>
+#include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/pkt_cls.h>
@@ -180,6 +181,18 @@ static int answer_link(const struct mnl_socket *mnl, const struct nlmsghdr *requ
 	return 0;
 }
 
+/* Only the family bridge has a table. The request itself stands for the table or for a rule. */
+static int answer_nftables(const struct mnl_socket *mnl, const struct nlmsghdr *request)
+{
+	const struct nfgenmsg *message = mnl_nlmsg_get_payload(request);
+	char buffer[MESSAGE_BYTES];
+
+	if (message->nfgen_family != NFPROTO_BRIDGE || !kernel_has_table())
+		return -ENOENT;
+	answer(mnl, memcpy(buffer, request, request->nlmsg_len), request->nlmsg_seq);
+	return 0;
+}
+
 /* Ends an answer. Dumps of VLANs and neighbours consist of this end alone. */
 static void answer_end(const struct mnl_socket *mnl, const struct nlmsghdr *request, int error)
 {
@@ -290,8 +303,9 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 		answer_filters(mnl, header);
 	} else if (header->nlmsg_type == RTM_GETQDISC && header->nlmsg_flags & NLM_F_ECHO) {
 		error = answer_qdisc(mnl, header);
-	} else if (header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE)) {
-		error = kernel_has_table() ? 0 : -ENOENT;
+	} else if (header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE) ||
+		   header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETRULE)) {
+		error = answer_nftables(mnl, header);
 	} else if ((header->nlmsg_flags & NLM_F_DUMP) != NLM_F_DUMP) {
 		error = -ENOENT;
 	}

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_GUARD_SURVEY_H
+#define DFW_LOADER_GUARD_SURVEY_H
+
+#include "link_table.h"
+#include "loader/kernel/ovs.h"
+#include "loader/state/vports.h"
+
+/* Decides for each device whether a guard covers it, and whether it is open. See bridge_guard.h. */
+
+enum guard_kind {
+	GUARD_OF_NOTHING,
+	GUARD_OF_BRIDGE,
+	GUARD_OF_OVS,
+	GUARD_OF_ROUTED,
+	GUARD_KINDS,
+};
+
+struct surveyed_device {
+	enum guard_kind kind; /* the kind of its guard */
+	const char *under;    /* its guarded switch, the outermost one; if routed, its own name */
+	const char *ovs;      /* its guarded bridge of Open vSwitch, or NULL */
+	const char *behind;   /* a Linux bridge that is guarded: `under` of its ports */
+	bool filtered;	      /* by a vport */
+	bool trusted;
+	bool open;
+};
+
+struct guard_survey {
+	/* The caller sets these. */
+	const struct vports *vports;
+	json_t *guards;	  /* {"br0": ["eth0"], "routed:tap*": []}; the survey owns the reference */
+	bool all_bridges; /* nftables cannot tell the guarded bridges from others */
+	uint32_t leaving; /* a device that is about to lose its vport, or 0 */
+	struct link_table table;
+
+	struct surveyed_device *devices; /* in the order of the table */
+	json_t *faults; /* by key of `guards`: why it has no effect, or harms the host */
+};
+
+#define _cleanup_guard_survey_ _cleanup_(guard_survey_free)
+void guard_survey_free(struct guard_survey *survey);
+
+/* Fills `devices` and `faults`. `switches` names the ports of Open vSwitch. 0 or -ENOMEM. */
+int guard_survey_run(struct guard_survey *survey, struct ovs *const *switches, size_t nr);
+
+/* The result for a device; NULL: the survey has not seen it. */
+const struct surveyed_device *guard_survey_find(const struct guard_survey *survey,
+						uint32_t ifindex);
+/* Whether the guard covers a switch, or a routed device. A guard takes only the pattern that
+ * nftables has, too: an asterisk at the end. */
+bool guard_covers(const char *key, bool routed, const char *name);
+/* The key of the first guard that covers a switch, or a routed device; NULL: none does. */
+const char *guard_covering(const json_t *guards, bool routed, const char *name);
+/* The name or pattern in a key of `guards`; NULL if the guard is of the other sort. */
+const char *guard_subject(const char *key, bool routed);
+/* Notes a fault of the guard, unless it has one already. */
+void guard_note_fault(struct guard_survey *survey, const char *key, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+#endif

@@ -1,0 +1,278 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <linux/netfilter.h>
+
+#include "guard_tables.h"
+#include "loader/kernel/nft.h"
+#include "loader/kernel/uplink.h"
+
+#define DROP	      "counter name \"" GUARD_COUNTER "\" drop\n"
+#define CHAIN_DEVICES 255 /* the kernel's limit for one chain */
+#define DEVICE_CHAINS 16
+
+const struct guard_table guard_tables[GUARD_TABLES] = {
+	{"bridge", NFPROTO_BRIDGE, GUARD_OF_BRIDGE, {}},
+	{"inet", NFPROTO_INET, GUARD_OF_ROUTED, {"prerouting", "postrouting"}},
+	{"arp", NFPROTO_ARP, GUARD_OF_ROUTED, {"input", "output"}},
+	{"netdev", NFPROTO_NETDEV, GUARD_OF_OVS, {}},
+};
+
+/* The words of nft for a frame's two devices. */
+static const struct end {
+	const char *chain;
+	const char *index;
+	const char *name;
+	const char *bridge;
+	const char *hook;
+} ends[] = {
+	{"sender", "iif", "iifname", "meta ibrname", "ingress"},
+	{"receiver", "oif", "oifname", "meta obrname", "egress"},
+};
+
+struct table_writer {
+	FILE *file;
+	const struct guard_table *table;
+	const struct guard_survey *survey;
+	char name[80]; /* the family and the table */
+};
+
+bool guard_table_needed(const struct guard_table *table, const struct guard_survey *survey)
+{
+	const char *key;
+	json_t *trusted;
+
+	if (table->kind == GUARD_OF_OVS) {
+		for (size_t i = 0; i < survey->table.nr; i++)
+			if (survey->devices[i].ovs)
+				return true;
+		return false;
+	}
+	json_object_foreach (survey->guards, key, trusted)
+		if (guard_subject(key, table->kind == GUARD_OF_ROUTED))
+			return true;
+	return false;
+}
+
+/* ---- Sets ------------------------------------------------------------------------------------ */
+
+static void empty_set(const struct table_writer *out, const char *set)
+{
+	fprintf(out->file, "flush set %s %s\n", out->name, set);
+}
+
+static void add_set_name(const struct table_writer *out, const char *set, const char *name)
+{
+	if (device_name_valid(name) && nft_can_quote(name))
+		fprintf(out->file, "add element %s %s { \"%s\" }\n", out->name, set, name);
+}
+
+static void write_named_sets(const struct table_writer *out)
+{
+	const struct guard_survey *survey = out->survey;
+	const char *key;
+	json_t *trusted, *name;
+	size_t i;
+
+	empty_set(out, "bridges");
+	empty_set(out, "trusted");
+	json_object_foreach (survey->guards, key, trusted) {
+		add_set_name(out, "bridges", guard_subject(key, false));
+		json_array_foreach (trusted, i, name)
+			add_set_name(out, "trusted", json_string_value(name));
+	}
+	for (i = 0; i < DFW_MAX_UPLINKS; i++)
+		if (survey->vports->uplinks[i])
+			add_set_name(out, "trusted", survey->vports->uplinks[i]->name);
+}
+
+/* Whether the table must know the device as open. A filtered one may be plugged in at any time. */
+static bool is_open_in(const struct table_writer *out, size_t i)
+{
+	const struct surveyed_device *device = &out->survey->devices[i];
+
+	if (!device->open || device->filtered)
+		return device->open;
+	return out->table->kind == GUARD_OF_ROUTED ? device->kind == GUARD_OF_ROUTED
+						   : out->survey->table.links[i].bridge != 0;
+}
+
+static void write_device_sets(const struct table_writer *out)
+{
+	const struct guard_survey *survey = out->survey;
+	bool any = false;
+
+	empty_set(out, "inner");
+	for (size_t i = 0; i < survey->table.nr; i++)
+		if (survey->devices[i].behind &&
+		    survey->devices[i].behind != survey->table.links[i].name)
+			add_set_name(out, "inner", survey->table.links[i].name);
+	empty_set(out, "open");
+	for (size_t i = 0; i < survey->table.nr; i++) {
+		if (!is_open_in(out, i))
+			continue;
+		if (!any)
+			fprintf(out->file, "add element %s open {", out->name);
+		/* nft would take a bare 7 for the device named "7". No name has a blank. */
+		fprintf(out->file, " \" %u\",", survey->table.links[i].ifindex);
+		any = true;
+	}
+	fputs(any ? " }\n" : "", out->file);
+}
+
+/* ---- Chains ---------------------------------------------------------------------------------- */
+
+/* Whether nft reads the text as the same pattern as dfw does: a prefix and an asterisk. */
+static bool is_prefix_pattern(const char *text)
+{
+	return device_name_valid(text) && nft_can_match(text) && !nft_can_quote(text);
+}
+
+/* Writes `selector "subject"`, which limits a rule to one guard. */
+static void write_subject(const struct table_writer *out, const struct end *end,
+			  const char *subject)
+{
+	if (out->table->kind == GUARD_OF_ROUTED)
+		fprintf(out->file, "%s \"%s\" ", end->name, subject);
+	else if (!out->survey->all_bridges)
+		fprintf(out->file, "%s \"%s\" ", end->bridge, subject);
+}
+
+static const char *subject_in(const struct table_writer *out, const char *key)
+{
+	const char *subject = guard_subject(key, out->table->kind == GUARD_OF_ROUTED);
+
+	return device_name_valid(subject) &&
+			       (nft_can_match(subject) ||
+				(out->table->kind == GUARD_OF_BRIDGE && out->survey->all_bridges))
+		       ? subject
+		       : NULL;
+}
+
+/* Judges a device that is not open by its index. */
+static void write_judging_chain(const struct table_writer *out, const struct end *end)
+{
+	const char *key, *subject;
+	json_t *trusted, *entry;
+	size_t i;
+
+	fprintf(out->file, "\tchain %s {\n\t\t%s @trusted return\n", end->chain, end->name);
+	json_object_foreach (out->survey->guards, key, trusted) {
+		json_array_foreach (trusted, i, entry) {
+			const char *pattern = json_string_value(entry);
+
+			subject = subject_in(out, key);
+			if (!subject || !is_prefix_pattern(pattern) || strpbrk(pattern, "?["))
+				continue;
+			fputs("\t\t", out->file);
+			write_subject(out, end, subject);
+			fprintf(out->file, "%s \"%s\" return\n", end->name, pattern);
+		}
+	}
+	if (out->table->kind == GUARD_OF_ROUTED || out->survey->all_bridges) {
+		fputs("\t\t" DROP "\t}\n", out->file);
+		return;
+	}
+	fprintf(out->file, "\t\t%s @bridges " DROP "\t\t%s @inner " DROP, end->bridge, end->bridge);
+	json_object_foreach (out->survey->guards, key, trusted)
+		if (is_prefix_pattern(subject = subject_in(out, key)))
+			fprintf(out->file, "\t\t%s \"%s\" " DROP, end->bridge, subject);
+	fputs("\t}\n", out->file);
+}
+
+/* The first rule accepts frames between two open devices without comparing names. */
+static const char bridge_chains[] = "\tchain forward {\n"
+				    "\t\ttype filter hook forward priority -310; policy accept;\n"
+				    "\t\tiif @open oif @open accept\n"
+				    "\t\tiif != @open jump sender\n"
+				    "\t\toif != @open jump receiver\n"
+				    "\t}\n"
+				    "\tchain input {\n"
+				    "\t\ttype filter hook input priority -310; policy accept;\n"
+				    "\t\tiif != @open jump sender\n"
+				    "\t}\n"
+				    "\tchain output {\n"
+				    "\t\ttype filter hook output priority -310; policy accept;\n"
+				    "\t\toif != @open jump receiver\n"
+				    "\t}\n";
+
+/* The priority is before the reassembly of fragments. */
+static void write_routed_chain(const struct table_writer *out, const struct end *end,
+			       const char *hook)
+{
+	const char *key;
+	json_t *trusted;
+
+	fprintf(out->file, "\tchain %s {\n\t\ttype filter hook %s priority -460; policy accept;\n",
+		hook, hook);
+	json_object_foreach (out->survey->guards, key, trusted) {
+		if (!subject_in(out, key))
+			continue;
+		fputs("\t\t", out->file);
+		write_subject(out, end, subject_in(out, key));
+		fprintf(out->file, "%s != @open jump %s\n", end->index, end->chain);
+	}
+	fputs("\t}\n", out->file);
+}
+
+/* Hooks the next shut ports of Open vSwitch, from device *next on. The comments make the text
+ * differ when another device has taken a name. */
+static void write_port_chain(const struct table_writer *out, const struct end *end, size_t chain,
+			     size_t *next)
+{
+	const struct guard_survey *survey = out->survey;
+	size_t nr = 0;
+
+	fprintf(out->file, "add chain %s %s%zu\ndelete chain %s %s%zu\n", out->name, end->chain,
+		chain, out->name, end->chain, chain);
+	for (; *next < survey->table.nr && nr < CHAIN_DEVICES; ++*next) {
+		const struct link_event *link = &survey->table.links[*next];
+
+		if (!survey->devices[*next].ovs || survey->devices[*next].open ||
+		    !nft_can_quote(link->name))
+			continue;
+		if (!nr)
+			fprintf(out->file, "add chain %s %s%zu { type filter hook %s devices = {\n",
+				out->name, end->chain, chain, end->hook);
+		fprintf(out->file, "\t\"%s\", # %u\n", link->name, link->ifindex);
+		nr++;
+	}
+	if (nr)
+		fprintf(out->file, "} priority -310; }\nadd rule %s %s%zu jump shut\n", out->name,
+			end->chain, chain);
+}
+
+static void write_port_chains(const struct table_writer *out)
+{
+	fprintf(out->file, "table %s {\n\tchain shut {\n\t\t" DROP "\t}\n}\n", out->name);
+	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
+		for (size_t chain = 0, next = 0; chain < DEVICE_CHAINS; chain++)
+			write_port_chain(out, &ends[i], chain, &next);
+}
+
+void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
+		       const struct guard_survey *survey, bool boot)
+{
+	struct table_writer out = {.file = file, .table = table, .survey = survey};
+
+	snprintf(out.name, sizeof(out.name), "%s dfw-%s", table->family, instance);
+	fprintf(file, "table %s {\n\tcounter " GUARD_COUNTER " { }\n", out.name);
+	if (table->kind != GUARD_OF_OVS)
+		fputs("\tset bridges { type ifname; }\n\tset inner { type ifname; }\n"
+		      "\tset trusted { type ifname; }\n"
+		      "\tset open { type iface_index; size 16384; }\n",
+		      file);
+	fprintf(file, "}\nflush table %s\n", out.name);
+	if (table->kind == GUARD_OF_OVS) {
+		write_port_chains(&out);
+		return;
+	}
+	write_named_sets(&out);
+	if (!boot)
+		write_device_sets(&out);
+	fprintf(file, "table %s {\n", out.name);
+	for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
+		write_judging_chain(&out, &ends[i]);
+		if (table->kind == GUARD_OF_ROUTED)
+			write_routed_chain(&out, &ends[i], table->hooks[i]);
+	}
+	fprintf(file, "%s}\n", table->kind == GUARD_OF_BRIDGE ? bridge_chains : "");
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_GUARD_TABLES_H
+#define DFW_LOADER_GUARD_TABLES_H
+
+#include <stdio.h>
+
+#include "guard_survey.h"
+
+/* The guard's nftables tables as text. Each family has one, named dfw-INSTANCE. The text changes a
+ * table in place, so its counter goes on counting. */
+
+#define GUARD_TABLES  4
+#define GUARD_COUNTER "dropped"
+
+struct guard_table {
+	const char *family;
+	uint8_t protocol; /* the family as an NFPROTO_ constant */
+	enum guard_kind kind;
+	const char *hooks[2]; /* from and to a routed device */
+};
+
+extern const struct guard_table guard_tables[GUARD_TABLES];
+
+/* Whether the guards need the table. */
+bool guard_table_needed(const struct guard_table *table, const struct guard_survey *survey);
+
+/* Writes the commands that make or update the table. Those for a `boot` know no existing device:
+ * they open none by its index, and leave alone those that are open. */
+void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
+		       const struct guard_survey *survey, bool boot);
+
+#endif

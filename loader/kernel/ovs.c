@@ -1,0 +1,391 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The formats are those of the OpenFlow Switch Specification 1.3, section 7, and of Open vSwitch's
+ * extensions in ovs-fields(7) and ovs-actions(7). */
+#include <errno.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+#include "ovs.h"
+#include "util.h"
+
+#define OPENFLOW_13 4
+
+enum message_type {
+	OFPT_HELLO = 0,
+	OFPT_ERROR = 1,
+	OFPT_FLOW_MOD = 14,
+	OFPT_MULTIPART_REQUEST = 18,
+	OFPT_MULTIPART_REPLY = 19,
+	OFPT_BARRIER_REQUEST = 20,
+	OFPT_BARRIER_REPLY = 21,
+};
+enum { OFPMP_FLOW = 1, OFPMP_PORT_DESC = 13 };
+enum { OFPFC_ADD = 0, OFPFC_DELETE = 3 };
+enum { OFPIT_APPLY_ACTIONS = 4, NXAST_REG_LOAD = 7, NXAST_RESUBMIT_TABLE = 14 };
+
+#define OFP_ANY		 0xffffffffU
+#define OFPP_CONTROLLER	 0xfffffffdU
+#define OFPP_IN_PORT_10	 0xfff8 /* in the 16 bits of OpenFlow 1.0 */
+#define OXM_IN_PORT	 0x80000004U
+#define NXM_REG9	 0x00011204U
+#define NXM_REG9_MASKED	 0x00011308U
+#define NX_VENDOR	 0x2320
+#define PASSED_BIT	 31
+#define OWNER_MASK	 0xffffffff00000000ULL
+#define HEADER_BYTES	 8
+#define MULTIPART_BYTES	 16
+#define PORT_BYTES	 64
+#define RULE_BYTES	 48  /* without its match and instructions */
+#define CHANGES_AT_ONCE	 128 /* the socket's buffer holds these */
+#define FLOW_MOD_LONGEST 128
+
+/* ---- Requests -------------------------------------------------------------------------------- */
+
+struct requests {
+	uint8_t bytes[(CHANGES_AT_ONCE + 1) * FLOW_MOD_LONGEST];
+	size_t nr;
+	size_t begin; /* the offset of the current message */
+};
+
+/* Appends a big-endian number of up to 8 bytes. It also updates the length of the message. */
+static void put_big(struct requests *out, uint64_t value, size_t bytes)
+{
+	while (bytes--)
+		out->bytes[out->nr++] = (uint8_t)(value >> 8 * bytes);
+	out->bytes[out->begin + 2] = (uint8_t)((out->nr - out->begin) >> 8);
+	out->bytes[out->begin + 3] = (uint8_t)(out->nr - out->begin);
+}
+
+static void put_openflow_header(struct requests *out, enum message_type type)
+{
+	out->begin = out->nr;
+	put_big(out, OPENFLOW_13 << 24 | type << 16, 4);
+	put_big(out, 0, 4); /* transaction */
+}
+
+/* `bytes` of fields must follow, and padding to a multiple of 8. */
+static void put_match(struct requests *out, size_t bytes)
+{
+	put_big(out, 1, 2); /* OFPMT_OXM */
+	put_big(out, 4 + bytes, 2);
+}
+
+static void put_extension(struct requests *out, uint16_t subtype, size_t bytes)
+{
+	put_big(out, 0xffff, 2);
+	put_big(out, bytes, 2);
+	put_big(out, NX_VENDOR, 4);
+	put_big(out, subtype, 2);
+}
+
+static void put_flow_mod(struct requests *out, uint8_t command, uint64_t cookie, uint64_t mask,
+			 uint16_t priority)
+{
+	put_openflow_header(out, OFPT_FLOW_MOD);
+	put_big(out, cookie, 8);
+	put_big(out, mask, 8);
+	put_big(out, 0, 1); /* table */
+	put_big(out, command, 1);
+	put_big(out, 0, 4); /* timeouts */
+	put_big(out, priority, 2);
+	put_big(out, OFP_ANY, 4); /* buffer */
+	put_big(out, OFP_ANY, 4); /* port */
+	put_big(out, OFP_ANY, 4); /* group */
+	put_big(out, 0, 4);	  /* flags */
+}
+
+static void put_deletion(struct requests *out, uint64_t cookie, uint64_t mask)
+{
+	put_flow_mod(out, OFPFC_DELETE, cookie, mask, 0);
+	put_match(out, 0);
+	put_big(out, 0, 4);
+}
+
+static void put_not_passed(struct requests *out)
+{
+	put_big(out, NXM_REG9_MASKED, 4);
+	put_big(out, 0, 4);
+	put_big(out, 1U << PASSED_BIT, 4);
+}
+
+static void put_drop_rule(struct requests *out, uint64_t cookie)
+{
+	put_flow_mod(out, OFPFC_ADD, cookie, 0, 65534);
+	put_match(out, 12);
+	put_not_passed(out);
+}
+
+static void put_pass_rule(struct requests *out, uint64_t cookie, uint32_t port)
+{
+	put_flow_mod(out, OFPFC_ADD, cookie | port, 0, 65535);
+	put_match(out, 20);
+	put_big(out, OXM_IN_PORT, 4);
+	put_big(out, port, 4);
+	put_not_passed(out);
+
+	put_big(out, OFPIT_APPLY_ACTIONS, 2);
+	put_big(out, 8 + 24 + 16, 2);
+	put_big(out, 0, 4);
+	put_extension(out, NXAST_REG_LOAD, 24);
+	put_big(out, PASSED_BIT << 6, 2); /* the offset, and one bit */
+	put_big(out, NXM_REG9, 4);
+	put_big(out, 1, 8);
+	put_extension(out, NXAST_RESUBMIT_TABLE, 16);
+	put_big(out, OFPP_IN_PORT_10, 2);
+	put_big(out, 0, 4); /* table */
+}
+
+static void put_multipart(struct requests *out, uint16_t type)
+{
+	put_openflow_header(out, OFPT_MULTIPART_REQUEST);
+	put_big(out, type, 2);
+	put_big(out, 0, 6);
+}
+
+/* The barrier's reply ends the answers. */
+static void put_questions(struct requests *out, uint64_t cookie)
+{
+	put_multipart(out, OFPMP_PORT_DESC);
+	put_multipart(out, OFPMP_FLOW);
+	put_big(out, 0, 4);	  /* table */
+	put_big(out, OFP_ANY, 4); /* port */
+	put_big(out, OFP_ANY, 4); /* group */
+	put_big(out, 0, 4);
+	put_big(out, cookie, 8);
+	put_big(out, OWNER_MASK, 8);
+	put_match(out, 0);
+	put_big(out, 0, 4);
+	put_openflow_header(out, OFPT_BARRIER_REQUEST);
+}
+
+/* ---- The connection -------------------------------------------------------------------------- */
+
+struct ovs *ovs_new(const char *instance, const char *bridge)
+{
+	struct ovs *ovs = calloc(1, sizeof(*ovs));
+
+	if (!ovs)
+		return NULL;
+	snprintf(ovs->name, sizeof(ovs->name), "%s", bridge);
+	ovs->fd = -1;
+	for (; *instance; instance++)
+		ovs->owner = ovs->owner * 31 + (uint8_t)*instance;
+	ovs->owner = 0xdf000000 | (ovs->owner & 0xffffff);
+	return ovs;
+}
+
+void ovs_free(struct ovs *ovs)
+{
+	cleanup_close(&ovs->fd);
+	free(ovs->ports.list);
+	free(ovs->coming.list);
+	free(ovs);
+}
+
+const char *ovs_socket_path(const char *bridge, char *path, size_t bytes)
+{
+	const char *folder = getenv("OVS_RUNDIR");
+
+	snprintf(path, bytes, "%s/%s.mgmt", folder ? folder : "/run/openvswitch", bridge);
+	return path;
+}
+
+static void ovs_hang_up(struct ovs *ovs, int error)
+{
+	cleanup_close(&ovs->fd);
+	ovs->error = error;
+	ovs->asking = ovs->fresh = false;
+	ovs->nr_input = 0;
+}
+
+static int ovs_connect(struct ovs *ovs)
+{
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+	ovs_socket_path(ovs->name, address.sun_path, sizeof(address.sun_path));
+	ovs->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	return ovs->fd < 0 || connect(ovs->fd, (struct sockaddr *)&address, sizeof(address)) < 0
+		       ? -errno
+		       : 0;
+}
+
+static void ovs_send(struct ovs *ovs, const struct requests *out)
+{
+	ssize_t sent = send(ovs->fd, out->bytes, out->nr, MSG_NOSIGNAL);
+
+	if (sent != (ssize_t)out->nr)
+		ovs_hang_up(ovs, sent < 0 ? -errno : -ENOBUFS);
+}
+
+static int add_ovs_port(struct ovs_ports *ports, const struct ovs_port *port)
+{
+	if (ARRAY_GROW(&ports->list, ports->nr, &ports->room, 16) < 0)
+		return -ENOMEM;
+	ports->list[ports->nr++] = *port;
+	return 0;
+}
+
+void ovs_ask(struct ovs *ovs)
+{
+	struct requests out = {};
+	int r = 0;
+
+	if (ovs->asking)
+		return;
+	if (ovs->fd < 0) {
+		r = ovs_connect(ovs);
+		put_openflow_header(&out, OFPT_HELLO);
+		put_big(&out, 1 << 16 | 8, 4); /* a bitmap of versions follows */
+		put_big(&out, 1 << OPENFLOW_13, 4);
+	}
+	ovs->coming = (struct ovs_ports){.list = ovs->coming.list, .room = ovs->coming.room};
+	/* Packets that a controller sends have this port, which no switch lists. */
+	if (r == 0)
+		r = add_ovs_port(&ovs->coming, &(struct ovs_port){.number = OFPP_CONTROLLER,
+								  .name = ":controller"});
+	if (r < 0) {
+		ovs_hang_up(ovs, r);
+		return;
+	}
+	put_questions(&out, (uint64_t)ovs->owner << 32);
+	ovs->asking = true;
+	ovs->fresh = false;
+	ovs_send(ovs, &out);
+}
+
+void ovs_write(struct ovs *ovs, bool guarded)
+{
+	const uint64_t cookie = (uint64_t)ovs->owner << 32;
+	struct requests out = {};
+	size_t changes = 0;
+	bool any = ovs->ports.drops;
+
+	for (size_t i = 0; i < ovs->ports.nr && changes < CHANGES_AT_ONCE; i++) {
+		const struct ovs_port *port = &ovs->ports.list[i];
+
+		any |= port->has_rule;
+		if (!guarded || port->open == port->has_rule)
+			continue;
+		if (port->open)
+			put_pass_rule(&out, cookie, port->number);
+		else
+			put_deletion(&out, cookie | port->number, UINT64_MAX);
+		changes++;
+	}
+	/* The rule that drops comes last, so that no open port loses a packet. */
+	if (guarded && !ovs->ports.drops && changes < CHANGES_AT_ONCE)
+		put_drop_rule(&out, cookie);
+	if (!guarded && any)
+		put_deletion(&out, cookie, OWNER_MASK);
+	ovs->fresh = false;
+	if (!out.nr)
+		return;
+	ovs_send(ovs, &out);
+	if (ovs->fd >= 0)
+		ovs_ask(ovs);
+}
+
+/* ---- Answers --------------------------------------------------------------------------------- */
+
+static uint64_t field_at(const uint8_t *at, size_t bytes)
+{
+	uint64_t value = 0;
+
+	while (bytes--)
+		value = value << 8 | *at++;
+	return value;
+}
+
+static int read_ovs_ports(struct ovs_ports *ports, const uint8_t *at, size_t bytes)
+{
+	int r = 0;
+
+	for (; bytes >= PORT_BYTES && r == 0; at += PORT_BYTES, bytes -= PORT_BYTES) {
+		struct ovs_port port = {.number = (uint32_t)field_at(at, 4)};
+
+		memcpy(port.name, at + 16, sizeof(port.name) - 1);
+		r = add_ovs_port(ports, &port);
+	}
+	return r;
+}
+
+static int note_ovs_rule(struct ovs_ports *ports, uint32_t number, uint64_t packets)
+{
+	if (!number) {
+		ports->drops = true;
+		ports->dropped = packets;
+		return 0;
+	}
+	for (size_t i = 0; i < ports->nr; i++) {
+		if (ports->list[i].number != number)
+			continue;
+		ports->list[i].has_rule = true;
+		return 0;
+	}
+	return add_ovs_port(ports, &(struct ovs_port){.number = number, .has_rule = true});
+}
+
+static int read_ovs_rules(struct ovs_ports *ports, const uint8_t *at, size_t bytes)
+{
+	int r = 0;
+
+	while (bytes && r == 0) {
+		const size_t length = bytes < RULE_BYTES ? 0 : field_at(at, 2);
+
+		if (length < RULE_BYTES || length > bytes)
+			return -EPROTO;
+		/* The lower half of the cookie, and the count of packets. */
+		r = note_ovs_rule(ports, (uint32_t)field_at(at + 28, 4), field_at(at + 32, 8));
+		at += length;
+		bytes -= length;
+	}
+	return r;
+}
+
+/* Returns 1 for the last message of a round, 0 for another, or a negative errno. */
+static int read_openflow(struct ovs *ovs, const uint8_t *at, size_t bytes)
+{
+	if (bytes < HEADER_BYTES || at[1] == OFPT_ERROR)
+		return -EPROTO;
+	if (at[1] != OFPT_MULTIPART_REPLY || bytes < MULTIPART_BYTES)
+		return at[1] == OFPT_BARRIER_REPLY;
+	return (field_at(at + HEADER_BYTES, 2) == OFPMP_FLOW ? read_ovs_rules : read_ovs_ports)(
+		&ovs->coming, at + MULTIPART_BYTES, bytes - MULTIPART_BYTES);
+}
+
+/* Reads a header, or the rest of its message. Returns as read_openflow() does, or -EAGAIN. */
+static int receive_openflow(struct ovs *ovs)
+{
+	const size_t length =
+		ovs->nr_input < HEADER_BYTES ? HEADER_BYTES : field_at(ovs->input + 2, 2);
+	ssize_t bytes;
+
+	if (ovs->nr_input >= length) {
+		ovs->nr_input = 0;
+		return read_openflow(ovs, ovs->input, length);
+	}
+	bytes = recv(ovs->fd, ovs->input + ovs->nr_input, length - ovs->nr_input, 0);
+	if (bytes <= 0)
+		return bytes < 0 ? -errno : -ECONNRESET;
+	ovs->nr_input += (size_t)bytes;
+	return 0;
+}
+
+bool ovs_read(struct ovs *ovs)
+{
+	const struct ovs_ports former = ovs->ports;
+	int r = ovs->fd < 0 ? -EAGAIN : 0;
+
+	while (r == 0)
+		r = receive_openflow(ovs);
+	if (r < 0 && r != -EAGAIN)
+		ovs_hang_up(ovs, r);
+	if (r < 0)
+		return false;
+	ovs->ports = ovs->coming;
+	ovs->coming = former;
+	ovs->answered = ovs->fresh = true;
+	ovs->asking = false;
+	ovs->error = 0;
+	return true;
+}

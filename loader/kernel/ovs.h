@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_OVS_H
+#define DFW_LOADER_OVS_H
+
+#include <net/if.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/*
+ * The guard's rules in a bridge of Open vSwitch, by OpenFlow 1.3 on the bridge's management socket.
+ * They come before all other rules of table 0, and leave the forwarding to those:
+ *
+ *	priority=65535, reg9[31]=0, in_port=N   load:1->reg9[31], resubmit(,0)   for each open port
+ *	priority=65534, reg9[31]=0              drop
+ *
+ * A round is ovs_ask(), ovs_read() until it returns true, and ovs_write(). No call blocks.
+ */
+
+struct ovs_port {
+	uint32_t number;
+	char name[IF_NAMESIZE]; /* "": only a rule has this number */
+	bool has_rule;
+	bool open; /* the caller sets it before ovs_write() */
+};
+
+struct ovs_ports {
+	struct ovs_port *list;
+	size_t nr, room;
+	bool drops;	  /* the rule that drops exists */
+	uint64_t dropped; /* its packets */
+};
+
+struct ovs {
+	char name[IF_NAMESIZE];
+	uint32_t owner; /* the upper half of our rules' cookies; the lower half is the port */
+	int fd;		/* -1: not connected */
+	int error;	/* the negative errno of the latest round, or 0 */
+	bool asking;	/* a round has begun */
+	bool fresh;	/* `ports` awaits ovs_write() */
+	bool answered;	/* `ports` is from the switch, perhaps from before an error */
+	struct ovs_ports ports, coming;
+	uint8_t input[1 << 16];
+	size_t nr_input;
+};
+
+/* Returns NULL without memory. */
+struct ovs *ovs_new(const char *instance, const char *bridge);
+void ovs_free(struct ovs *ovs);
+
+/* Writes the path of the bridge's socket, of at most `bytes`, and returns it. As for Open vSwitch's
+ * own tools, OVS_RUNDIR overrides the folder. */
+const char *ovs_socket_path(const char *bridge, char *path, size_t bytes);
+
+/* Asks for the ports and our rules, unless a round has begun. Connects if necessary. */
+void ovs_ask(struct ovs *ovs);
+/* Reads pending answers. Returns true once, when `ports` has been renewed. */
+bool ovs_read(struct ovs *ovs);
+/* Makes the rules agree with the ports' `open`, or removes them all unless `guarded`. After a
+ * change it begins the next round, which reads the change back. */
+void ovs_write(struct ovs *ovs, bool guarded);
+
+#endif

@@ -1,0 +1,25 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Tests the host networks of shapes_lib.sh that this kernel can make. long/shapes61.sh has the
+# others. DFW_SHAPES="NAME.." chooses some.
+# shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../lib.sh"
+# shellcheck source=selftests/shapes_lib.sh
+. "$HERE/shapes_lib.sh"
+need_root
+command -v nft >/dev/null || skip_all "needs nftables"
+PROBE=$TMP/probe
+cc -O1 -o "$PROBE" "$HERE/netns/probe.c" || exit 1
+OVS=
+
+in_guide() {
+    grep -Eq "^\| $5 +\| yes +\| yes +\| $3 +\| $4 +\|" "$ROOT/docs/operating.md" || MISSING+=("$5")
+}
+guide_is_true() {
+    MISSING=()
+    each_shape in_guide
+    ((${#MISSING[@]} == 0)) || because "docs/operating.md differs for: ${MISSING[*]}"
+}
+it "the operating guide has the same table" guide_is_true
+must "dfwd starts" shapes_begin
+each_shape run_shape

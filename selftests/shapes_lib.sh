@@ -1,0 +1,466 @@
+# SPDX-License-Identifier: GPL-2.0
+# shellcheck shell=bash disable=SC2015,SC2119,SC2317
+#
+# The host networks that operators run, shape by check. docs/operating.md has the same table.
+# Source lib.sh first. PROBE is the program netns/probe.c; OVS is a folder with the programs of Open
+# vSwitch and its schema, or empty.
+#
+# A shape is a row of SHAPES and a function shape_NAME. The function starts from the plain host of
+# lib.sh without VMs, and may set the variables of defaults(). VMs 1 and 2 then get vports, and VM 3
+# gets none. A function also_NAME, if there is one, checks more while all that is in force.
+#
+#   needs   functions has_X. The shape is skipped if one fails
+#   guard   the kind of guard that works there; no: the command is refused
+#   fast    whether frames from the wire take the fast path after `uplink add`
+SHAPES='
+name     | needs       | guard       | fast | title
+bridge   |             | bridge      | yes  | Linux bridge
+vlans    | vlans bonds | bridge      | yes  | VLAN-aware bridge on a bond, access and trunk
+on_vlan  | vlans bonds | bridge      | yes  | bridge on a VLAN device of a bond
+proxmox  |             | bridge      | no   | Proxmox VE with fwbr, fwln and fwpr
+nat      |             | bridge      | no   | NAT network
+routed   |             | routed      | no   | routed, with proxy ARP
+vxlan    |             | bridge      | yes  | VXLAN with neigh_suppress
+ovs      | ovs_kernel  | openvswitch | no   | Open vSwitch, kernel datapath
+ovs_fwbr | ovs_kernel  | openvswitch | no   | Proxmox VE on Open vSwitch
+'
+
+POLICY='default in drop
+default out drop
+yes: allow service tcp 7000, udp 7000, ping
+no: reject service tcp 7002, udp 7002'
+
+# ---- the kernel and other software ---------------------------------------------------------------
+
+makes() { h link add name trial "$@" 2>/dev/null && h link del trial; }
+has_vlans() {
+    makes link up0 type vlan id 1 && makes type bridge vlan_filtering 1 ||
+        because "the kernel has no VLANs"
+}
+has_bonds() { makes type bond || because "the kernel has no bonds"; }
+has_ovs() { [[ $OVS ]] || because "Open vSwitch is not here"; }
+has_ovs_kernel() {
+    [[ -d /sys/module/openvswitch ]] || because "the kernel has no Open vSwitch" || return 1
+    has_ovs
+}
+
+# Unpacks Debian's Open vSwitch, and sets OVS. The libraries that this machine lacks lie there, too.
+ovs_fetch() {
+    local tree file libraries=usr/lib/x86_64-linux-gnu
+    OVS=
+    tree=$(DFW_BUILD=$BUILD "$HERE/qemu/debian.sh" programs bookworm openvswitch-{switch,common}) ||
+        return 1
+    tree=${tree%/*} OVS=$TMP/ovs
+    mkdir "$OVS" && ln -s -t "$OVS" "$tree"/usr/bin/{ovs-vsctl,ovs-ofctl,ovsdb-tool} \
+        "$tree"/usr/{sbin/ovsdb-server,lib/openvswitch-switch/ovs-vswitchd} \
+        "$tree/usr/share/openvswitch/vswitch.ovsschema" || exit 1
+    for file in "$tree/$libraries"/*.so*; do
+        [[ -e /$libraries/${file##*/} ]] || ln -s "$file" "$OVS"
+    done
+    export LD_LIBRARY_PATH=$OVS
+}
+vsctl() { in_host "$OVS/ovs-vsctl" --timeout=300 "$@"; }
+vswitchd_up() { background vswitchd in_host "$OVS/ovs-vswitchd" && VSWITCHD=$LAST; }
+# ovs_up DATAPATH: the bridge ovs0 takes the place of br0
+ovs_up() {
+    h link del br0 && rm -f "$TMP/conf.db" &&
+        "$OVS/ovsdb-tool" create "$TMP/conf.db" "$OVS/vswitch.ovsschema" || return 1
+    background ovsdb in_host "$OVS/ovsdb-server" "$TMP/conf.db" "--remote=punix:$TMP/db.sock"
+    OVSDB=$LAST
+    until_true 60 test -S "$TMP/db.sock" && vsctl --no-wait init && vswitchd_up &&
+        vsctl add-br ovs0 -- set bridge ovs0 "datapath_type=$1" -- add-port ovs0 up0 ||
+        because "no Open vSwitch: $(tail -n 2 "$TMP/vswitchd")" || return 1
+    GUARD=(bridge guard ovs0)
+}
+ovs_down() {
+    [[ $OVSDB ]] || return 0
+    vsctl del-br ovs0
+    kill "$VSWITCHD" "$OVSDB"
+    wait "$VSWITCHD" "$OVSDB"
+    OVSDB=
+}
+
+# ---- parts of shapes -----------------------------------------------------------------------------
+
+h() { ip -n "$HOST" "$@"; }
+# batch SPACE COMMAND..: commands of ip
+batch() { printf '%s\n' "${@:2}" | ip -n "$1" -batch -; }
+
+defaults() {
+    CABLE=veth                       # or tap
+    PLUG=on_bridge                   # gets N; connects tapN, and gives the VM its addresses
+    GUARD=(bridge guard br0)         # the command, without --trust
+    TRUST=(--trust up0)              # its option; without it the command is refused if OWN is set
+    OWN=                             # the host's device that the refusal names
+    UPLINK=up0                       # for the fast path
+    OUTSIDE=("$WIRE_IP" "$WIRE_IP6") # the wire, as VMs call it
+    PUBLIC=("${VM_IP[1]}" "${VM_IP6[1]}") # VM 1, as the wire calls it
+    OPTIONS=()                       # by N: more options of `vport add`
+}
+
+# addresses SPACE DEVICE IPV4 IPV6
+addresses() { batch "$1" "addr add $3/24 dev $2" "addr add $4/64 dev $2 nodad" "link set $2 up"; }
+vm_addresses() { addresses "${VM[$1]}" "${2:-eth0}" "${VM_IP[$1]}" "${VM_IP6[$1]}"; }
+on_bridge() { h link set "tap$1" master "${2:-br0}" && vm_addresses "$1"; }
+
+card() {
+    if [[ $CABLE == tap ]]; then
+        background "cable$1" "$PROBE" cable "$HOST" "tap$1" "${VM[$1]}" eth0
+        until_true 60 grep -q ready "$TMP/cable$1" || because "$(cat "$TMP/cable$1")" || return 1
+    else
+        h link add "tap$1" type veth peer name eth0 netns "${VM[$1]}" || return 1
+    fi
+    ip -n "${VM[$1]}" link set eth0 address "${VM_MAC[$1]}" up &&
+        h link set "tap$1" address "fe${VM_MAC[$1]#??}" up && "$PLUG" "$1"
+}
+
+# The wire's addresses move to another of its devices.
+wire_on() {
+    ip -n "$WIRE" addr flush dev w0 scope global && addresses "$WIRE" "$1" "$WIRE_IP" "$WIRE_IP6"
+}
+
+bond_up() {
+    batch "$HOST" "link add bond0 type bond mode active-backup" "link set up0 down nomaster" \
+        "link set up0 master bond0" "link set bond0 up" &&
+        ip -n "$WIRE" link add link w0 name w0.10 type vlan id 10 && wire_on w0.10
+}
+
+# The host routes between the VMs' network and another one on up0.
+router_up() {
+    OUTSIDE=(198.51.100.2 2001:db8::2)
+    h link set up0 nomaster && ip -n "$WIRE" addr flush dev w0 scope global &&
+        in_host sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
+            net.ipv6.conf.{all,default}.disable_ipv6=0 &&
+        addresses "$HOST" up0 198.51.100.1 2001:db8::1 && addresses "$WIRE" w0 "${OUTSIDE[@]}" &&
+        batch "$WIRE" "route add default via 198.51.100.1" "route add ::/0 via 2001:db8::1" &&
+        h route add default via 198.51.100.2
+}
+
+# ---- shapes --------------------------------------------------------------------------------------
+
+shape_bridge() { CABLE=tap; }
+also_bridge() {
+    refuses 1,2 "neither a Linux bridge" ctl bridge guard up0 && any_port_name && by_pattern &&
+        any_bridge_name && restored "table bridge dfw-$ID"
+}
+rename() { h link set dev "$1" down && h link set dev "$1" name "$2" up; }
+# nft reads a number as a name first: a port named after tap1's index must not get its rights.
+any_port_name() {
+    local name
+    for name in "$(h -j link show tap1 | jq '.[0].ifindex')" 'a"}\;#'; do
+        rename tap3 "$name" && ctl status >/dev/null && shut &&
+            did "${GUARD[@]}" "${TRUST[@]}" --trust "$name" && third open &&
+            did "${GUARD[@]}" "${TRUST[@]}" && rename "$name" tap3 ||
+            because "$name: $FAIL_REASON" || return 1
+    done
+}
+anew_open() { h link del tap3 && card 3 && third open; }
+by_pattern() {
+    did "${GUARD[@]}" "${TRUST[@]}" --trust 'tap*' && names '[]' && without_dfwd anew_open &&
+        did "${GUARD[@]}" "${TRUST[@]}" --trust 't?p[3-5]' && third open && fix_neighbours &&
+        did "${GUARD[@]}" "${TRUST[@]}" --trust 'tap4*' && shut
+}
+# A guard leaves other bridges alone, and takes a bridge of any name.
+any_bridge_name() {
+    local name
+    for name in br1 'b"r'; do
+        did bridge open br0 && rename br0 "$name" &&
+            did "${GUARD[@]}" && third open && did bridge guard "$name" "${TRUST[@]}" && shut &&
+            filters && did bridge open "$name" && rename "$name" br0 &&
+            did "${GUARD[@]}" "${TRUST[@]}" ||
+            because "$name: $FAIL_REASON" || return 1
+    done
+}
+# restored TEXT: dfwd notices `nft flush TEXT` by itself
+restored() { in_host nft "flush $1" && until_true 30 shut && filters; }
+
+shape_vlans() {
+    PLUG=on_vlans TRUST=(--trust bond0) OWN=bond0 UPLINK=bond0 OPTIONS=([2]="--vlan 10")
+    bond_up && h link set br0 type bridge vlan_filtering 1 && h link set bond0 master br0 &&
+        in_host bridge vlan add dev bond0 vid 10
+}
+# VM 2 is on a trunk.
+on_vlans() {
+    if (($1 != 2)); then
+        on_bridge "$1" && in_host bridge vlan add dev "tap$1" vid 10 pvid untagged
+        return
+    fi
+    h link set tap2 master br0 && in_host bridge vlan add dev tap2 vid 10 &&
+        ip -n "${VM[2]}" link add link eth0 name eth0.10 type vlan id 10 && vm_addresses 2 eth0.10
+}
+
+shape_on_vlan() {
+    TRUST=(--trust 'bond0.*') OWN=bond0.10 UPLINK=bond0.10
+    bond_up && h link add link bond0 name bond0.10 up master br0 type vlan id 10
+}
+
+shape_proxmox() { PLUG=on_fwbr; }
+on_fwbr() {
+    [[ $(h link show "fwbr$1" 2>/dev/null) ]] ||
+        batch "$HOST" "link add fwbr$1 up type bridge mcast_snooping 0" \
+            "link add fwln$1 up master fwbr$1 type veth peer name fwpr$1" \
+            "link set fwpr$1 up master br0" || return 1
+    on_bridge "$1" "fwbr$1"
+}
+
+shape_nat() {
+    PLUG=behind_nat TRUST=()
+    router_up && h link set br0 address 02:00:00:00:77:fa &&
+        addresses "$HOST" br0 10.77.0.250 fd77::fa && PUBLIC=(198.51.100.1 2001:db8::1) &&
+        in_host nft -f - <<END
+table inet nat {
+    chain forwarded {
+        type nat hook prerouting priority dstnat
+        ip daddr ${PUBLIC[0]} th dport 7000-7002 dnat ip to ${VM_IP[1]}
+        ip6 daddr ${PUBLIC[1]} th dport 7000-7002 dnat ip6 to ${VM_IP6[1]}
+    }
+    chain masqueraded {
+        type nat hook postrouting priority srcnat
+        oifname up0 masquerade
+        ip saddr ${VM_IP[1]} ip daddr ${VM_IP[1]} masquerade
+        ip6 saddr ${VM_IP6[1]} ip6 daddr ${VM_IP6[1]} masquerade
+    }
+}
+END
+}
+behind_nat() {
+    on_bridge "$1" &&
+        batch "${VM[$1]}" "route add default via 10.77.0.250" "route add ::/0 via fd77::fa"
+}
+
+shape_routed() {
+    CABLE=tap PLUG=by_route GUARD=(routed guard 'tap*') TRUST=()
+    h link del br0 && router_up
+}
+also_routed() {
+    refuses 1,2 "neither a device's name" ctl routed guard 't?p*' &&
+        refuses 1,2 "add --trust lo" ctl routed guard 'l*' && restored ruleset &&
+        without_dfwd boots && until_true 30 names '[["tap3", true]]' && filters
+}
+# Acts as dfw-guard.service. The host itself stays reachable, and learns no neighbour by ARP.
+boots() {
+    in_host nft flush ruleset && third open && in_host nft -f "$STATE/guard.nft" && shut &&
+        probe shut "$WIRE" "${VM[1]}" "${PUBLIC[@]}" && probe open "$WIRE" "$HOST" 198.51.100.1 &&
+        h neigh del "${VM_IP[3]}" dev tap3 && ip -n "${VM[3]}" neigh del 169.254.1.1 dev eth0 &&
+        probe shut "${VM[3]}" "$WIRE" "${OUTSIDE[0]}" &&
+        { [[ $(h neigh show "${VM_IP[3]}") != *lladdr* ]] || because "ARP passes"; } &&
+        in_host nft flush ruleset
+}
+by_route() {
+    in_host sysctl -qw "net.ipv4.conf.tap$1.proxy_arp=1" "net.ipv4.neigh.tap$1.proxy_delay=0" &&
+        batch "$HOST" "addr add fe80::1/64 dev tap$1 nodad" "route add ${VM_IP[$1]} dev tap$1" \
+            "route add ${VM_IP6[$1]} dev tap$1" &&
+        batch "${VM[$1]}" "addr add ${VM_IP[$1]}/32 dev eth0" \
+            "addr add ${VM_IP6[$1]}/128 dev eth0 nodad" "route add ::/0 via fe80::1 dev eth0" \
+            "route add default via 169.254.1.1 dev eth0 onlink"
+}
+
+# The wire is the other end of the tunnel.
+shape_vxlan() {
+    local tunnel=(mtu 1500 type vxlan id 10 dstport 4789)
+    TRUST=(--trust vni10) OWN=vni10 UPLINK=vni10
+    batch "$HOST" "link set up0 nomaster mtu 1600" "addr add 192.0.2.1/24 dev up0" \
+        "route add default via 192.0.2.2" \
+        "link add vni10 up master br0 ${tunnel[*]} local 192.0.2.1 remote 192.0.2.2" \
+        "link set vni10 type bridge_slave neigh_suppress on" &&
+        batch "$WIRE" "link set w0 mtu 1600" \
+            "link add vni10 ${tunnel[*]} local 192.0.2.2 remote 192.0.2.1" &&
+        wire_on vni10 && ip -n "$WIRE" addr add 192.0.2.2/24 dev w0
+}
+
+shape_ovs() { PLUG=on_ovs && ovs_up system; }
+on_ovs() { vsctl --if-exists del-port "tap$1" -- add-port ovs0 "tap$1" && vm_addresses "$1"; }
+ovs_guards() {
+    [[ $(in_host "$OVS/ovs-ofctl" dump-flows ovs0) == *priority=65534* ]] || because "no rule"
+}
+also_ovs() {
+    kill -9 "$VSWITCHD" && wait "$VSWITCHD" 2>/dev/null
+    until_true 30 says '.guards[0].fault | test("does not answer")' || return 1
+    without_dfwd vswitchd_anew && until_true 60 ovs_guards && filters && without_dfwd comes_again
+}
+# A port that dfwd has seen stays shut although the switch has lost its rules.
+vswitchd_anew() {
+    vswitchd_up && vsctl set bridge ovs0 other_config:anew=1 && not ovs_guards && shut
+}
+
+shape_ovs_fwbr() { PLUG=on_ovs_fwbr && ovs_up system; }
+on_ovs_fwbr() {
+    [[ $(h link show "fwbr$1" 2>/dev/null) ]] ||
+        { vsctl add-port ovs0 "fwln$1" -- set interface "fwln$1" type=internal &&
+            batch "$HOST" "link add fwbr$1 up type bridge mcast_snooping 0" \
+                "link set fwln$1 up master fwbr$1"; } || return 1
+    on_bridge "$1" "fwbr$1"
+}
+
+# ---- checks --------------------------------------------------------------------------------------
+
+probe() {
+    local said
+    said=$("$PROBE" "$@") || because "$1, from $2 to $3: $said"
+}
+# around open|filtered: from VM 1 to the wire and back, and between the VMs
+around() {
+    probe "$1" "${VM[1]}" "$WIRE" "${OUTSIDE[0]},10.77.0.99" "${OUTSIDE[1]},fd77::99" &&
+        probe "$1" "$WIRE" "${VM[1]}" "${PUBLIC[@]}" &&
+        probe "$1" "${VM[2]}" "${VM[1]}" "${VM_IP[1]},10.77.0.99" "${VM_IP6[1]},fd77::99"
+}
+filters() { around filtered; }
+# third open|shut: VM 3 and the wire
+third() {
+    probe "$1" "${VM[3]}" "$WIRE" "${OUTSIDE[@]}" &&
+        probe "$1" "$WIRE" "${VM[3]}" "${VM_IP[3]}" "${VM_IP6[3]}"
+}
+shut() { third shut; }
+
+# says FILTER: jq finds it true of the status
+says() {
+    ctl -j status >"$TMP/status"
+    jq -e "$1" "$TMP/status" >/dev/null || because "not $1: $(cat "$TMP/status")"
+}
+# names JSON: the unguarded devices. The uplink is a veth here, and may look like a guest's.
+names() { says "[.unguarded[] | select(.device != \"up0\") | [.device, .shut]] == $1"; }
+did() { ctl "$@" >"$TMP/out" 2>&1 || because "$*: $(cat "$TMP/out")"; }
+
+check_control() {
+    defaults && "shape_$1" && card 1 && card 2 && card 3 && around open && third open
+}
+
+check_verdicts() {
+    local n
+    for n in 1 2; do
+        # shellcheck disable=SC2086
+        vport_add "$n" ${OPTIONS[n]:-} || return 1
+    done
+    filters
+}
+
+check_status() {
+    names '[["tap3", false]]' || return 1
+    [[ $(ctl vport list | grep -c ' enforcing ') == 2 ]] || because "$(ctl vport list)"
+}
+
+# Prints commands that fix the neighbours of a namespace, so that packets leave without asking.
+neighbours() {
+    local address device mac
+    ip -n "$1" neigh show | while read -r address _ device _ mac _; do
+        [[ -z $mac ]] || echo "neigh replace $address dev $device lladdr $mac nud permanent"
+    done
+}
+fix_neighbours() {
+    local space
+    for space in "${VM[3]}" "$HOST" "$WIRE"; do
+        [[ ${1:-} == again ]] || neighbours "$space" >"$TMP/neighbours-$space"
+        ip -n "$space" -batch "$TMP/neighbours-$space" || return 1
+    done
+}
+without_dfwd() {
+    local status
+    kill -STOP "$DFWD_PID"
+    "$@"
+    status=$?
+    kill -CONT "$DFWD_PID"
+    return $status
+}
+# Open vSwitch floods frames to a port that dfwd has not seen.
+comes_again() {
+    h link del tap3 && card 3 && fix_neighbours again &&
+        probe shut "${VM[3]}" "$WIRE" "${OUTSIDE[@]}" &&
+        { [[ $PLUG == on_ovs ]] || shut; } && filters
+}
+# counted KIND COMMAND..: the guard has dropped the four datagrams of shut()
+counted() {
+    local before
+    before=$(ctl -j status | jq ".guard_drops.$1")
+    "${@:2}" && until_true 30 says ".guard_drops.$1 >= $before + ${DROPS:-4}"
+}
+check_guard() {
+    local kind=$1
+    [[ -z $OWN ]] || refuses 1,2 "add --trust $OWN" ctl "${GUARD[@]}" || return 1
+    third open && fix_neighbours && did "${GUARD[@]}" "${TRUST[@]}" &&
+        says ".guards | map([.kind, .fault]) == [[\"$kind\", null]]" &&
+        names '[["tap3", true]]' || return 1
+    # The tap behind an inner bridge is that bridge's port.
+    [[ $PLUG != on_ovs_fwbr ]] || kind=bridge
+    counted "$kind" shut && filters && DROPS=2 counted "$kind" without_dfwd comes_again &&
+        until_true 30 names '[["tap3", true]]' && shut &&
+        vport_add 3 && third filtered && did vport del vm3 && shut &&
+        says ".guard_drops.$kind >= 10"
+}
+
+direct() { echo $(($(ways "$UPLINK" tc direct) + $(ways "$UPLINK" xdp direct))); }
+goes_direct() {
+    filters && { (($(direct) > $1)) || because "no frame goes direct: $(ctl uplink list)"; }
+}
+check_fast() {
+    local before
+    did uplink add "$UPLINK" && before=$(direct) || return 1
+    if [[ $1 == yes ]]; then
+        until_true 30 goes_direct "$before"
+    else
+        filters && filters && { (($(direct) == before)) || because "$(ctl uplink stats)"; }
+    fi
+}
+
+check_opened() { did "${GUARD[0]}" open "${GUARD[2]}" && third open && names '[["tap3", false]]'; }
+
+# ---- the table -----------------------------------------------------------------------------------
+
+# Makes the plain host anew. All shapes share one dfwd, since its start costs more than a shape.
+tidy() {
+    local space name
+    for name in vm1 vm2 vm3; do ctl vport del "$name"; done
+    ctl uplink del "$UPLINK"
+    ctl "${GUARD[0]}" open "${GUARD[2]}"
+    ovs_down
+    in_host nft flush ruleset
+    for space in "$HOST" "$WIRE"; do
+        ip -n "$space" -br link | sed -n '/^lo /d; s/^\([^@ ]*\).*/link del \1/p' |
+            ip -n "$space" -force -batch -
+    done
+    in_host sysctl -qw net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0 \
+        net.ipv6.conf.{all,default}.disable_ipv6=1 net.bridge.bridge-nf-call-{ip,ip6}tables=0
+    batch "$HOST" "link add br0 up type bridge mcast_snooping 0" \
+        "link add up0 up master br0 type veth peer name w0 address $WIRE_MAC netns $WIRE"
+    addresses "$WIRE" w0 "$WIRE_IP" "$WIRE_IP6"
+} >/dev/null 2>&1
+
+shapes_begin() {
+    local space
+    export OVS_RUNDIR=$TMP OVS_LOGDIR=$TMP OVS_DBDIR=$TMP OVS_SYSCONFDIR=$TMP
+    for space in "$HOST" "$WIRE" "${VM[@]:1:3}"; do
+        space_add "$space"
+        ip netns exec "$space" sysctl -qw net.ipv4.conf.{all,default}.rp_filter=0
+    done
+    OVSDB=
+    defaults
+    # An emulated processor needs longer for the verifier than dfwd_start waits.
+    { dfwd_start || { until_true 900 dfwd_up_or_dead && ctl status >/dev/null; }; } &&
+        apply <<<"$POLICY" && { tidy; :; }
+}
+
+run_shape() {
+    local name=$1 needs=$2 guard=$3 fast=$4 title=$5 need before=$FAILED
+    for need in $needs; do
+        "has_$need" || { skip "$title" "$FAIL_REASON"; return; }
+    done
+    it "$title: without vports everything arrives" check_control "$name"
+    if ((FAILED == before)); then
+        it "$title: allowed packets pass; denied and forged ones stop" check_verdicts
+        it "$title: the status is true" check_status
+        it "$title: the guard shuts a device without a vport" check_guard "$guard"
+        [[ $(type -t "also_$name") != function ]] || it "$title: its own needs" "also_$name"
+        it "$title: the fast path changes no verdict; frames take it: $fast" check_fast "$fast"
+        it "$title: without the guard that device is open again" check_opened
+    fi
+    tidy
+}
+
+# each_shape FUNCTION: calls it with the columns of each row that DFW_SHAPES names, or of all rows
+each_shape() {
+    local name row needs guard fast title
+    for name in ${DFW_SHAPES:-$(sed '1,2d; s/|.*//' <<<"$SHAPES")}; do
+        row=$(grep "^$name *|" <<<"$SHAPES") || { echo "not ok - no shape $name" && exit 1; }
+        IFS='|' read -r _ needs guard fast title <<<"$row"
+        "$1" "$name" "$needs" "${guard// /}" "${fast// /}" "${title# }"
+    done
+}
