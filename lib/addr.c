@@ -43,7 +43,7 @@ int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits)
 {
 	const char *slash = strchr(text, '/');
 	char host[ADDR_TEXT_LEN];
-	struct dfw_addr parsed, masked;
+	struct dfw_addr parsed;
 	unsigned long length, longest;
 	size_t host_len = slash ? (size_t)(slash - text) : strlen(text);
 	char *end;
@@ -69,13 +69,10 @@ int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits)
 	}
 	length += DFW_ADDR_BITS - longest;
 
-	masked = parsed;
-	addr_mask(&masked, (uint32_t)length);
-	if (memcmp(&masked, &parsed, sizeof(masked)) != 0)
-		return -EDOM;
 	*addr = parsed;
 	*bits = (uint32_t)length;
-	return 0;
+	addr_mask(addr, *bits);
+	return memcmp(addr, &parsed, sizeof(parsed)) == 0 ? 0 : -EDOM;
 }
 
 int mac_parse(const char *text, uint8_t mac[6])

@@ -18,7 +18,8 @@
 int addr_parse(const char *text, struct dfw_addr *addr);
 
 /* Parses "10.0.0.0/8", "2001:db8::/32", or a single address. *bits is out of 128. -ERANGE: the
- * length does not fit the family; -EDOM: host bits are set. */
+ * length does not fit the family. -EDOM: host bits are set; *addr and *bits then hold the prefix
+ * without them. */
 int prefix_parse(const char *text, struct dfw_addr *addr, uint32_t *bits);
 int mac_parse(const char *text, uint8_t mac[6]);
 

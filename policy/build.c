@@ -84,10 +84,7 @@ static void prefix_error(struct parser *parser, const struct place *place, const
 	host[host_len] = '\0';
 
 	if (error == -EDOM) {
-		addr_parse(host, &addr);
-		bits = (uint32_t)strtoul(slash + 1, NULL, 10);
-		bits += addr_is_v4(&addr) ? DFW_V4_PREFIX_BITS : 0;
-		addr_mask(&addr, bits);
+		prefix_parse(text, &addr, &bits);
 		parser_error(parser, place,
 			     "%s has bits behind the prefix length, write %s, or %s alone", text,
 			     prefix_format(&addr, bits, right), host);

@@ -26,12 +26,13 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 	int r = prefix_parse(text, &address, &bits);
 	number free;
 
+	/* Other firewalls ignore host bits: 192.168.1.10/24 is 192.168.1.0/24. */
 	if (r < 0 && r != -EDOM)
 		return r;
 	*family = addr_is_v4(&address) ? FAMILY_V4 : FAMILY_V6;
 	/* A single shift by 128 bits would be undefined. */
 	free = bits == DFW_ADDR_BITS ? 0 : (((number)1 << (DFW_ADDR_BITS - 1 - bits)) - 1) << 1 | 1;
-	range->low = address_number(&address, *family == FAMILY_V4) & ~free;
+	range->low = address_number(&address, *family == FAMILY_V4);
 	range->high = range->low | free;
 	return 0;
 }

@@ -49,6 +49,36 @@ static void read_v4(const char *rules)
 	read_iptables_text(&firewall, "v4", FAMILY_V4, text);
 }
 
+static void test_host_bits(void)
+{
+	static const struct {
+		const char *given, *meant;
+	} cases[] = {
+		{"192.168.1.10/24", "from 192.168.1.0/24 "},
+		{"192.168.1.10/255.255.255.0", "from 192.168.1.0/24 "},
+		{"10.1.2.3/31", "from 10.1.2.2/31 "},
+	};
+
+	TEST("a prefix with host bits means its network, and no more")
+	{
+		uint8_t family;
+		struct number_range with, without;
+
+		for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+			char rules[256];
+
+			snprintf(rules, sizeof(rules),
+				 CLOSED FOLLOWS "-A INPUT -s %s -p tcp --dport 22 -j ACCEPT\n",
+				 cases[i].given);
+			read_v4(rules);
+			CHECK(gives(cases[i].meant));
+		}
+		CHECK(addresses_parse("2001:db8::/64", &family, &without) == 0);
+		CHECK(addresses_parse("2001:db8::10/64", &family, &with) == 0);
+		CHECK(family == FAMILY_V6 && with.low == without.low && with.high == without.high);
+	}
+}
+
 static void test_limits(void)
 {
 	TEST("a limit on accepted packets stays with the rule")
@@ -253,6 +283,7 @@ static void test_clouds(void)
 
 int main(void)
 {
+	test_host_bits();
 	test_limits();
 	test_states();
 	test_unsaid();
