@@ -38,12 +38,15 @@ static uint64_t shut_drops(const char *instance)
 bool complain_refused(const char *instance)
 {
 	_cleanup_json_ json_t *refusal = NULL;
+	char path[PATH_MAX];
 	const char *why;
 
-	if (state_json(instance, CONTROL_REFUSAL_FILE, &refusal) < 0)
+	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" CONTROL_REFUSAL_FILE, instance);
+	refusal = json_load_file(path, 0, NULL);
+	if (!refusal)
 		return false;
 	why = json_text(refusal, "why");
-	complain("%s", why ? why : "the kernel has refused the datapath");
+	complain("%s", why ? why : "dfwd cannot start");
 	if (json_is_true(json_object_get(refusal, "shut")))
 		complain("since then, they have dropped %llu packets",
 			 (unsigned long long)shut_drops(instance));

@@ -132,6 +132,7 @@ int file_read(const char *path, size_t longest, char **data, size_t *bytes)
 int directory_make(const char *path, mode_t mode)
 {
 	char part[PATH_MAX];
+	struct stat made;
 
 	if (snprintf(part, sizeof(part), "%s", path) >= (int)sizeof(part))
 		return -ENAMETOOLONG;
@@ -143,6 +144,9 @@ int directory_make(const char *path, mode_t mode)
 	}
 	if (mkdir(part, mode) < 0 && errno != EEXIST)
 		return -errno;
+	/* A read-only file system refuses even a chmod that changes nothing. */
+	if (stat(part, &made) == 0 && S_ISDIR(made.st_mode) && (made.st_mode & 07777) == mode)
+		return 0;
 	return chmod(part, mode) < 0 ? -errno : 0;
 }
 

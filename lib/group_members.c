@@ -256,6 +256,9 @@ int members_read(struct group_members *members, const char *path)
 		members->journal_bytes = (size_t)(end + 1 - text);
 		r = read_journal_line(members, line);
 	}
+	if (r == 0 && members->journal_bytes < bytes)
+		log_warning("%s ends within line %zu: later changes of groups and blocks are lost",
+			    path, members->journal_lines + 1);
 	if (r == -EBADMSG)
 		fail(r, "%s:%zu: neither \"+ ADDRESS GROUP\" nor \"- ADDRESS GROUP\"", path,
 		     members->journal_lines);

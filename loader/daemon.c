@@ -123,21 +123,10 @@ static int upgrade(struct dfwd *d)
 
 static int start_kernel(struct dfwd *d)
 {
-	int r;
+	int r = former_settle(d->instance.name, d->instance.run_dir);
 
-	object_hear_libbpf();
-	d->object.instance = d->instance.name;
-	r = hooks_init(&d->hooks, &d->object, d->instance.run_dir, d->instance.config.clsact);
 	if (r == 0)
-		r = former_settle(d->instance.name, d->instance.run_dir);
-	if (r < 0)
-		return r;
-	guard_shut(&d->guard);
-	r = object_open(&d->object, d->instance.name, vports_fit, former_finish);
-	if (r < 0)
-		refusal_tell(&d->object, d->instance.state_dir, r);
-	else
-		refusal_forget(d->instance.state_dir);
+		r = object_open(&d->object, d->instance.name, vports_fit, former_finish);
 	if (r == 0)
 		r = takeover_begin(&d->takeover);
 	if (r == 0)
@@ -145,8 +134,7 @@ static int start_kernel(struct dfwd *d)
 	return r < 0 ? r : events_open(&d->events, listeners_of(d));
 }
 
-/* Enforces every known device before the policy is read; new vports deny. So a start that fails on
- * a damaged file leaves no device open. */
+/* Enforces every known device before the policy is read; new vports deny. */
 static int start_vports(struct dfwd *d)
 {
 	int r = vports_restore(&d->realised);
@@ -261,13 +249,23 @@ static void become_ready(struct dfwd *d)
 		 d->object.adopted ? ", taken over from the kernel" : "");
 }
 
-int daemon_start(struct dfwd *d)
+int daemon_guard(struct dfwd *d, bool configured)
 {
 	int r = open_dfwd_signals(d);
 
 	connect_parts(d);
 	if (r < 0)
 		return fail_errno(r, "cannot block signals");
+	object_hear_libbpf();
+	d->object.instance = d->instance.name;
+	r = hooks_init(&d->hooks, &d->object, d->instance.run_dir, d->instance.config.clsact);
+	return r < 0 ? r : guard_begin(&d->guard, configured);
+}
+
+int daemon_start(struct dfwd *d)
+{
+	int r;
+
 	d->started_ns = d->realised.active_since_ns = monotonic_ns();
 	d->realised.untidy = true; /* the previous dfwd may not have tidied up */
 	cluster_link_init(d);
@@ -287,9 +285,12 @@ int daemon_start(struct dfwd *d)
 		r = control_open(d);
 	if (r == 0)
 		r = open_loop(d);
-	if (r == 0)
-		become_ready(d);
-	return r;
+	if (r < 0)
+		return r;
+	refusal_forget(&d->instance);
+	guard_update(&d->guard);
+	become_ready(d);
+	return 0;
 }
 
 /* ---- Run ------------------------------------------------------------------------------------- */
@@ -369,7 +370,6 @@ static void handle_tick(struct dfwd *d)
 	policies_follow_time(&d->realised);
 	link_macs_update(&d->enforcer.link_macs);
 	devices_retry(&d->devices);
-	guard_open(&d->guard);
 	uplinks_retry(&d->uplinks);
 	become_ready(d);
 }
@@ -403,8 +403,11 @@ int daemon_run(struct dfwd *d)
 
 		if (nr < 0 && errno != EINTR)
 			return fail_errno(-errno, "epoll_wait");
-		for (int i = 0; i < nr; i++)
+		for (int i = 0; i < nr; i++) {
 			handle_ready(d, ready[i].data.fd);
+			if (!d->instance.detached)
+				guard_update(&d->guard);
+		}
 		if (!d->instance.detached)
 			cluster_link_turn(d);
 	}
@@ -418,6 +421,7 @@ int daemon_run(struct dfwd *d)
 
 void daemon_stop(struct dfwd *d)
 {
+	guard_end(&d->guard);
 	control_close(d);
 	cluster_link_close(d);
 	rule_history_close(&d->vports, d->realised.policy);
@@ -443,6 +447,5 @@ void daemon_stop(struct dfwd *d)
 	takeover_end(&d->takeover);
 	config_free(&d->instance.config);
 	cleanup_close(&d->epoll);
-	cleanup_close(&d->signals);
 	cleanup_close(&d->timer);
 }

@@ -23,6 +23,7 @@
 #include "loader/state/refusal.h"
 #include "lock.h"
 #include "log.h"
+#include "notify.h"
 #include "view.h"
 
 #define CONFIG_DIR "/etc/dfw"
@@ -163,12 +164,10 @@ static void come_first(void)
 	setpriority(PRIO_PROCESS, 0, -20);
 }
 
-/* Runs early, so that a wrong configuration or a missing bpffs leaves no folders behind. */
-static int check_surroundings(struct instance *instance)
+/* Whether an earlier dfwd may have had vports, which a failed start must not leave open. */
+static bool has_run_before(const struct instance *instance)
 {
-	int r = config_read(instance->config_path, instance->config_wanted, &instance->config);
-
-	return r < 0 ? r : object_check_bpffs();
+	return access(instance->state_dir, F_OK) == 0 || errno != ENOENT;
 }
 
 /* ---- Main ------------------------------------------------------------------------------------ */
@@ -191,14 +190,60 @@ static int set_directories(struct instance *instance, const struct arguments *ar
 		    sizeof(instance->run_dir) - 1);
 }
 
+/* Keeps new devices shut after a start that has failed with `error`. */
+static int give_up(struct dfwd *d, int error, int *lock)
+{
+	const bool refused = refusal_lasts(&d->object, error);
+	/* The devices may be those of another dfwd. */
+	const bool ours = error != -EBUSY && namespace_is_ours(d->instance.name);
+	const bool guards = ours && !d->once && guest_devices_any(&d->guard.devices);
+
+	if (d->object.load_log)
+		refusal_tell(&d->object, &d->instance, error);
+	else if (guards)
+		refusal_tell_start(&d->instance, failure_text(error), d->guard.devices.unknown);
+	daemon_stop(d);
+	if (refused) {
+		/* Another start would fail alike. Units that wait for dfwd may start now. */
+		notify("READY=1\nSTATUS=The kernel refuses the datapath; vports without one are "
+		       "kept shut");
+		guard_stay(&d->guard, d->signals);
+		notify("STOPPING=1");
+		return 0;
+	}
+	if (guards)
+		guard_leave_process(&d->guard, d->signals, lock);
+	return error;
+}
+
+/* A damaged configuration or run directory ends the start only once the guard runs. */
 static int serve_instance(struct dfwd *d)
 {
-	int r = daemon_start(d);
+	struct instance *instance = &d->instance;
+	const bool configured =
+		config_read(instance->config_path, instance->config_wanted, &instance->config) == 0;
+	_cleanup_close_ int lock = -1;
+	/* A first start with a wrong configuration or without a bpffs leaves no folders behind. */
+	int locked, r = configured || has_run_before(instance) ? object_check_bpffs() : -EINVAL;
 
-	if (r == 0 && !d->once)
-		r = daemon_run(d);
-	else if (refusal_lasts(&d->object, r))
-		r = guard_stay(&d->guard, &d->devices.links, d->signals);
+	if (r < 0)
+		return r;
+	locked = daemon_lock(instance->run_dir, "dfwd", instance->name, &lock);
+	if (locked == -EBUSY)
+		return locked;
+	raise_limits();
+	come_first();
+	r = daemon_guard(d, configured);
+	if (r < 0)
+		return r;
+	if (!configured)
+		r = fail(-EINVAL, "%s cannot be used; `dfwd --check` says why",
+			 instance->config_path);
+	else
+		r = locked < 0 ? fail_errno(locked, "%s", instance->run_dir) : daemon_start(d);
+	if (r < 0)
+		return give_up(d, r, &lock);
+	r = d->once ? 0 : daemon_run(d);
 	daemon_stop(d);
 	return r;
 }
@@ -206,9 +251,17 @@ static int serve_instance(struct dfwd *d)
 /* Ends enforcement without a daemon, for pins on which no daemon can start. */
 static int detach_instance(const struct instance *instance)
 {
-	_cleanup_close_ int pins = -1;
-	int r = namespace_check(instance->name);
+	_cleanup_close_ int lock = -1, pins = -1;
+	int r = daemon_lock(instance->run_dir, "dfwd", instance->name, &lock);
 
+	if (r == -EBUSY)
+		log_error("--detach is for a dead dfwd; while one runs, `dfwctl -i %s shutdown "
+			  "--detach` ends it and all filtering",
+			  instance->name);
+	if (r == 0)
+		r = namespace_check(instance->name);
+	if (r == 0)
+		guard_dismiss(instance);
 	if (r == 0)
 		r = former_end(instance->name, instance->run_dir);
 	if (r == 0)
@@ -237,7 +290,6 @@ int main(int argc, char **argv)
 	static struct dfwd d;
 	struct instance *instance = &d.instance;
 	struct arguments arguments = {.instance = DFW_DEFAULT_INSTANCE};
-	_cleanup_close_ int lock = -1;
 	char config[PATH_MAX];
 	int r;
 
@@ -268,19 +320,7 @@ int main(int argc, char **argv)
 	}
 	if (r == 0)
 		r = check_privileges();
-	if (r == 0 && !arguments.detach)
-		r = check_surroundings(instance);
 	if (r == 0)
-		r = daemon_lock(instance->run_dir, "dfwd", instance->name, &lock);
-	if (r == -EBUSY && arguments.detach)
-		log_error("--detach is for a dead dfwd; while one runs, `dfwctl -i %s shutdown "
-			  "--detach` ends it and all filtering",
-			  instance->name);
-	if (r < 0)
-		return EXIT_FAILURE;
-	if (arguments.detach)
-		return detach_instance(instance) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
-	raise_limits();
-	come_first();
-	return serve_instance(&d) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+		r = arguments.detach ? detach_instance(instance) : serve_instance(&d);
+	return r < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
 }

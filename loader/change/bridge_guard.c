@@ -29,7 +29,7 @@
 
 static const char *list_path(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/bridges.json", instance->state_dir);
+	snprintf(path, PATH_MAX, "%s/" BRIDGES_FILE, instance->state_dir);
 	return path;
 }
 

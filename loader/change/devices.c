@@ -48,7 +48,7 @@ static bool device_is_over(uint32_t ifindex, const char *name)
 	return !if_indextoname(ifindex, now) || strcmp(now, name) != 0;
 }
 
-/* A device that cannot be enforced stays unguarded. That is logged and retried. */
+/* A device that cannot be enforced stays shut. That is logged and retried. */
 static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 			     const struct link_event *event)
 {
@@ -58,15 +58,6 @@ static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 	r = event->unfit ? device_refuse(owner, event->unfit)
 			 : device_attach(enforcer, owner, event->ifindex);
 	owner->attach_failed = r < 0;
-}
-
-/* Adding a vport takes time. Shut the device meanwhile, or unfiltered packets would queue in it. */
-static void add_by_pattern(struct devices *devices, const struct link_event *event)
-{
-	guard_shut_new(devices->guard, event);
-	if (vport_add_by_pattern(devices->editor, event->name) < 0)
-		devices->unmade.any = true;
-	guard_open(devices->guard);
 }
 
 static void seen(struct devices *devices, const struct link_event *event)
@@ -99,8 +90,8 @@ static void seen(struct devices *devices, const struct link_event *event)
 	owner = vports_find_owner(devices->vports, event);
 	if (owner)
 		belongs_to_owner(devices->enforcer, owner, event);
-	else if (!event->unfit)
-		add_by_pattern(devices, event);
+	else if (!event->unfit && vport_add_by_pattern(devices->editor, event->name) < 0)
+		devices->unmade.any = true;
 	/* The device was renamed. Its new vport, if any, has already taken it over. */
 	if (holder && holder->ifindex)
 		let_go(devices->editor, holder, "has another name now");
@@ -164,6 +155,7 @@ int devices_scan(struct devices *devices)
 	struct scan scan = {};
 	int r = links_list(remember, &scan);
 
+	guard_catch_up(devices->guard);
 	if (r == 0 && scan.failed)
 		r = -ENOMEM;
 	if (scan.nr)
@@ -186,8 +178,10 @@ int devices_scan(struct devices *devices)
 
 void devices_read(struct devices *devices)
 {
-	int r = links_read(&devices->links, handle_link_event, devices);
+	int r;
 
+	guard_catch_up(devices->guard);
+	r = links_read(&devices->links, handle_link_event, devices);
 	if (r == -ENOBUFS) {
 		log_info("the kernel dropped messages about devices: looking at all of them");
 		r = devices_scan(devices);

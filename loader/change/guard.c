@@ -1,145 +1,124 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/file.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
-#include "addr.h"
 #include "enforce.h"
 #include "guard.h"
-#include "json.h"
 #include "loader/kernel/links.h"
 #include "loader/kernel/shut.h"
-#include "loader/state/vports.h"
-#include "loader/state/state_file.h"
 #include "loader/state/uplink_list.h"
+#include "loader/state/vports.h"
 #include "log.h"
-#include "notify.h"
-#include "uplinks.h"
 #include "vport_editor.h"
 
-/* ---- Before there is a datapath -------------------------------------------------------------- */
+#define DISMISSED_MS 500 /* how soon a dismissed process ends */
+
+/* ---- Shutting -------------------------------------------------------------------------------- */
 
 struct shutting {
 	struct guard *guard;
-	json_t *devices;	       /* the vports' devices, by name */
-	json_t *taps;		       /* their MACs, without the first byte */
-	json_t *uplinks;	       /* NULL: not known, so a pattern might shut one */
 	uint32_t datapath[HOOK_SIDES]; /* for hooks_enforced() */
 	int program;		       /* the result of shut_program(), -1: not loaded yet */
 };
-
-/* The set of the values of `key` in the entries of a list. It leaves out a name that was found by a
- * MAC, since another guest may have that name now. */
-static json_t *collect_names(const json_t *list, const char *key)
-{
-	json_t *names = json_object();
-	const json_t *entry;
-	size_t i;
-
-	json_array_foreach (list, i, entry)
-		if (json_text(entry, key) && !json_is_true(json_object_get(entry, "found")))
-			json_object_set_new(names, json_text(entry, key), json_true());
-	return names;
-}
-
-/* See spec_is_tap(). */
-static json_t *collect_taps(const json_t *vports)
-{
-	json_t *taps = json_object();
-	const json_t *entry, *mac;
-	size_t i, k;
-
-	json_array_foreach (vports, i, entry)
-		json_array_foreach (json_object_get(entry, "macs"), k, mac)
-			if (json_string_length(mac) > 2)
-				json_object_set_new(taps, json_string_value(mac) + 2, json_true());
-	return taps;
-}
-
-static bool is_tap(const struct shutting *shutting, const struct link_event *event)
-{
-	char text[MAC_TEXT_LEN];
-
-	return event->tap && event->mac[0] == 0xfe &&
-	       json_object_get(shutting->taps, mac_format(event->mac, text) + 2);
-}
-
-static void shutting_begin(struct guard *guard, struct shutting *shutting)
-{
-	_cleanup_json_ json_t *vports = NULL, *uplinks = NULL;
-	char path[PATH_MAX];
-	int r;
-
-	state_file_read(vports_file(guard->instance, path), &vports);
-	*shutting = (struct shutting){
-		.guard = guard,
-		.program = -1,
-		.devices = collect_names(json_object_get(vports, "vports"), "dev"),
-		.taps = collect_taps(json_object_get(vports, "vports")),
-	};
-	r = state_file_read(uplinks_file(guard->instance, path), &uplinks);
-	if (r == 0 || r == -ENOENT)
-		shutting->uplinks = collect_names(json_object_get(uplinks, "uplinks"), "name");
-}
-
-static void shutting_end(struct shutting *shutting)
-{
-	cleanup_close(&shutting->program);
-	json_decref(shutting->devices);
-	json_decref(shutting->taps);
-	json_decref(shutting->uplinks);
-}
-
-/* Whether vport_guard_by_pattern() would take the device. */
-static bool link_matches(const struct shutting *shutting, const struct link_event *event)
-{
-	const struct config *config = &shutting->guard->instance->config;
-
-	return config_match(config, event->name) && !config_uplink(config, event->name) &&
-	       shutting->uplinks && !json_object_get(shutting->uplinks, event->name) &&
-	       !event->host;
-}
 
 static void shut_link(const struct link_event *event, void *data)
 {
 	struct shutting *shutting = data;
 	struct guard *guard = shutting->guard;
+	char name[IF_NAMESIZE];
 	int r;
 
-	if (event->gone || event->unfit ||
-	    (!json_object_get(shutting->devices, event->name) && !is_tap(shutting, event) &&
-	     !link_matches(shutting, event)) ||
+	if (event->gone || event->unfit || !guest_devices_have(&guard->devices, event) ||
 	    hooks_enforced(event->ifindex, shutting->datapath))
 		return;
 	if (shutting->program < 0)
 		shutting->program = shut_program(guard->instance->name);
 	r = shutting->program < 0 ? shutting->program
-				  : shut_device(guard->hooks, event->ifindex, shutting->program);
-	if (r < 0)
-		log_errno(r, "device %s: cannot be shut until the datapath is loaded", event->name);
+				  : shut_device(guard->hooks, guard->instance->name, event->ifindex,
+						shutting->program);
+	guard->shut = true;
+	if (r < 0 && if_indextoname(event->ifindex, name))
+		log_error("device %s: cannot be shut until it is enforced: %s", name, strerror(-r));
 }
 
-static void shut_all(struct shutting *shutting)
+/* Looks at the devices that have changed, or at `all`. */
+static void shut_links(struct guard *guard, bool all)
 {
-	int r = links_list(shut_link, shutting);
+	struct shutting shutting = {.guard = guard, .program = -1};
+	int r = 0;
 
+	pthread_mutex_lock(&guard->lock);
+	if (all || links_read(&guard->links, shut_link, &shutting) < 0)
+		r = links_list(shut_link, &shutting);
+	pthread_mutex_unlock(&guard->lock);
+	cleanup_close(&shutting.program);
 	if (r < 0)
-		log_errno(r, "cannot list the devices, to shut those of vports");
+		log_error("cannot list the devices, to shut those of vports: %s", strerror(-r));
 }
 
-void guard_shut(struct guard *guard)
+void guard_catch_up(struct guard *guard)
 {
-	struct shutting shutting;
+	shut_links(guard, false);
+}
 
+/* Waits for a change of devices, or at most `ms`. Returns false if `end` is readable. */
+static bool wait_for_links(const struct guard *guard, int end, int ms)
+{
+	struct pollfd ready[] = {{.fd = end, .events = POLLIN},
+				 {.fd = guard->links.fd, .events = POLLIN}};
+
+	return poll(ready, ARRAY_SIZE(ready), ms) < 0 ? errno != EINVAL : !ready[0].revents;
+}
+
+static void *run_guard(void *data)
+{
+	struct guard *guard = data;
+
+	while (wait_for_links(guard, guard->stop, -1))
+		guard_catch_up(guard);
+	return NULL;
+}
+
+int guard_begin(struct guard *guard, bool configured)
+{
+	_cleanup_close_ int stop = eventfd(0, EFD_CLOEXEC);
+	int r = stop < 0 ? fail_errno(-errno, "eventfd") : links_open(&guard->links);
+
+	if (r < 0)
+		return r;
+	pthread_mutex_init(&guard->lock, NULL);
 	/* The previous dfwd may have died before it opened the devices that it enforced. */
 	guard->shut = true;
-	shutting_begin(guard, &shutting);
-	shut_all(&shutting);
-	shutting_end(&shutting);
+	guest_devices_read(&guard->devices, guard->instance, configured);
+	guard_dismiss(guard->instance);
+	shut_links(guard, true);
+	guard->stop = stop;
+	r = -pthread_create(&guard->thread, NULL, run_guard, guard);
+	guard->stop = r < 0 ? 0 : TAKE_FD(stop);
+	return r < 0 ? fail_errno(r, "cannot start the thread that shuts new devices") : 0;
 }
+
+void guard_end(struct guard *guard)
+{
+	if (!guard->stop)
+		return;
+	eventfd_write(guard->stop, 1);
+	pthread_join(guard->thread, NULL);
+	close(guard->stop);
+	guard->stop = 0;
+}
+
+/* ---- After a failed start -------------------------------------------------------------------- */
 
 static bool asked_to_end(int signals)
 {
@@ -151,63 +130,133 @@ static bool asked_to_end(int signals)
 	return end;
 }
 
-int guard_stay(struct guard *guard, struct links *links, int signals)
+void guard_stay(struct guard *guard, int signals)
 {
-	struct shutting shutting;
-	int r = links_open(links);
+	while (wait_for_links(guard, signals, -1) || !asked_to_end(signals))
+		guard_catch_up(guard);
+}
 
-	if (r < 0)
-		return r;
-	shutting_begin(guard, &shutting);
-	shut_all(&shutting);
-	/* Units that wait for dfwd may start now. */
-	notify("READY=1\nSTATUS=The kernel refuses the datapath; vports without one are kept shut");
-	while (!asked_to_end(signals)) {
-		struct pollfd ready[] = {{.fd = signals, .events = POLLIN},
-					 {.fd = links->fd, .events = POLLIN}};
+/* The process lives as long as this file. It holds the file's lock while it shuts devices. */
+static const char *guard_pid_path(const struct instance *instance, char *path)
+{
+	snprintf(path, PATH_MAX, "%s/guard.pid", instance->run_dir);
+	return path;
+}
 
-		poll(ready, ARRAY_SIZE(ready), -1);
-		if (links_read(links, shut_link, &shutting) < 0)
-			shut_all(&shutting);
+static _Noreturn void stay_until_dismissed(struct guard *guard, int signals, int file)
+{
+	struct stat stat;
+
+	dprintf(file, "%d\n", (int)getpid());
+	while (flock(file, LOCK_EX) == 0 && fstat(file, &stat) == 0 && stat.st_nlink) {
+		guard_catch_up(guard);
+		flock(file, LOCK_UN);
+		if (!wait_for_links(guard, signals, DISMISSED_MS) && asked_to_end(signals))
+			break;
 	}
-	shutting_end(&shutting);
-	notify("STOPPING=1");
-	return 0;
+	_exit(EXIT_SUCCESS);
+}
+
+void guard_leave_process(struct guard *guard, int signals, int *lock)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int opened =
+		open(guard_pid_path(guard->instance, path),
+		     O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+	/* daemon() replaces the first three descriptors. */
+	_cleanup_close_ int file = opened < 0 ? -1 : fcntl(opened, F_DUPFD_CLOEXEC, 3);
+	const pid_t child = file < 0 ? -1 : fork();
+
+	if (child < 0) {
+		log_warning("%s: %m; dfwd itself keeps running, only to shut new devices", path);
+		guard_stay(guard, signals);
+	} else if (child > 0) {
+		waitpid(child, NULL, 0); /* it forks again at once */
+		log_notice("a process remains and shuts new devices until dfwd starts; see %s",
+			   path);
+	} else {
+		cleanup_close(lock);
+		/* A reader of dfwd's output must not have to wait for this process. */
+		if (daemon(0, getenv("JOURNAL_STREAM") != NULL) < 0)
+			log_errno(-errno, "cannot leave the terminal");
+		stay_until_dismissed(guard, signals, file);
+	}
+}
+
+void guard_dismiss(const struct instance *instance)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int file = open(guard_pid_path(instance, path), O_RDONLY | O_CLOEXEC);
+
+	if (file >= 0 && flock(file, LOCK_EX) == 0)
+		unlink(path);
 }
 
 /* ---- With a datapath ------------------------------------------------------------------------- */
 
+/* Whether a vport is meant for the device, and does not have it yet. */
 static bool waits(uint32_t ifindex, void *data)
 {
 	const struct guard *guard = data;
+	const struct config *config = &guard->instance->config;
+	struct link_event link;
+	int r;
 
-	for (size_t i = 0; i < guard->vports->nr; i++)
-		if (guard->vports->list[i]->attach_failed &&
-		    links_index(guard->vports->list[i]->spec->dev) == ifindex)
-			return true;
-	return false;
+	if (vports_find_ifindex(guard->vports, ifindex))
+		return false;
+	r = links_get(ifindex, &link);
+	if (r < 0)
+		return r != -ENODEV;
+	return vports_find_owner(guard->vports, &link) ||
+	       (config_match(config, link.name) && !link.host &&
+		!uplinks_wanted(guard->vports->uplinks, config, link.name));
 }
 
 void guard_open(struct guard *guard)
 {
+	pthread_mutex_lock(&guard->lock);
 	if (guard->shut)
 		guard->shut = shut_end(guard->instance->name, guard->instance->run_dir, waits,
 				       guard) != 0;
+	pthread_mutex_unlock(&guard->lock);
 }
 
-void guard_shut_new(struct guard *guard, const struct link_event *event)
+/* Takes over `devices`. */
+static void replace_devices(struct guard *guard, const struct guest_devices *devices)
 {
-	_cleanup_close_ int program = -1;
-	int r;
+	pthread_mutex_lock(&guard->lock);
+	guest_devices_free(&guard->devices);
+	guard->devices = *devices;
+	pthread_mutex_unlock(&guard->lock);
+}
 
-	if (!config_match(&guard->instance->config, event->name) ||
-	    device_of_host(guard->vports, event->name))
-		return;
-	program = shut_program(guard->instance->name);
-	r = program < 0 ? program : shut_device(guard->hooks, event->ifindex, program);
-	if (r < 0)
-		log_errno(r, "device %s: cannot be shut until it has its vport", event->name);
-	guard->shut = true;
+void guard_pause(struct guard *guard)
+{
+	replace_devices(guard, &(struct guest_devices){});
+	guard->vports_seen = 0;
+}
+
+void guard_update(struct guard *guard)
+{
+	const struct vports *vports = guard->vports;
+	struct guest_devices next;
+	struct device_names names;
+
+	guest_devices_names(&names, &guard->instance->config, vports->uplinks);
+	if ((guard->vports_seen != vports->changes + 1 ||
+	     memcmp(&names, &guard->devices.names, sizeof(names)) != 0) &&
+	    guest_devices_collect(&next, vports) == 0) {
+		const bool changed =
+			!guard->vports_seen || !guest_devices_equal(&next, &guard->devices);
+
+		replace_devices(guard, &next);
+		guard->vports_seen = vports->changes + 1;
+		if (changed) {
+			guest_devices_save(&next, guard->instance);
+			vports_note_saved(guard->instance);
+		}
+	}
+	guard_open(guard);
 }
 
 static void guard_owned(const struct link_event *link, void *data)

@@ -18,9 +18,9 @@
 
 /* ---- uplinks.json ---------------------------------------------------------------------------- */
 
-const char *uplinks_file(const struct instance *instance, char *path)
+static const char *uplinks_file(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/uplinks.json", instance->state_dir);
+	snprintf(path, PATH_MAX, "%s/" UPLINKS_FILE, instance->state_dir);
 	return path;
 }
 

@@ -27,8 +27,6 @@ int uplink_del(struct uplinks *uplinks, struct uplink *uplink);
 /* Returns -EINVAL (logged) if the uplink comes from the configuration and must be changed there. */
 int uplink_must_be_ours(const struct uplinks *uplinks, const struct uplink *uplink);
 
-/* The path of uplinks.json, in `path` of PATH_MAX bytes. */
-const char *uplinks_file(const struct instance *instance, char *path);
 /* Reads uplinks.json and finds out which uplinks are attached. */
 int uplinks_restore(struct uplinks *uplinks);
 /* Replaces the former programs with ours. Any error restores the former ones. */

@@ -124,6 +124,10 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	if (mac && mnl_attr_get_payload_len(mac) == sizeof(event->mac))
 		memcpy(event->mac, mnl_attr_get_payload(mac), sizeof(event->mac));
 	event->host = why_host(header);
+	/* A veth whose peer is in this namespace only joins two bridges. */
+	event->guest =
+		event->tap || (!kind && !event->host) ||
+		(kind && strcmp(kind, "veth") == 0 && find_attribute(header, IFLA_LINK_NETNSID));
 	event->received = received_packets(header);
 	event->bridge = bridge_of(header);
 	return true;

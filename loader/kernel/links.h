@@ -13,6 +13,7 @@ struct link_event {
 	char name[IF_NAMESIZE];
 	uint8_t mac[6];
 	bool tap;	   /* a program such as QEMU is behind it */
+	bool guest;	   /* a VM or a container may be behind it */
 	const char *unfit; /* why it cannot be a vport's; NULL: it can */
 	const char *host;  /* why it carries the host's own frames, or NULL */
 	uint64_t received; /* packets; links_list() may leave them out */

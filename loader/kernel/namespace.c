@@ -204,6 +204,13 @@ static int refuse_namespace(const char *instance, enum attached attached)
 	return -ESTALE;
 }
 
+bool namespace_is_ours(const char *instance)
+{
+	uint64_t pinned = pinned_cookie(instance), ours;
+
+	return !pinned || (namespace_cookie(&ours) == 0 && pinned == ours);
+}
+
 int namespace_check(const char *instance)
 {
 	_cleanup_close_ int port_slots = open_map(instance, "port_slots", sizeof(uint32_t));

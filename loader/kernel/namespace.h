@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_NAMESPACE_H
 #define DFW_LOADER_NAMESPACE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The network namespace of an instance's devices. Pins are visible in all namespaces, but their
@@ -10,6 +11,9 @@
 /* The cookie of the namespace that we are in, a number that no other gets until the next boot.
  * Errors are logged. */
 int namespace_cookie(uint64_t *cookie);
+
+/* Whether the instance has no pins, or has them in this namespace. Changes nothing. */
+bool namespace_is_ours(const char *instance);
 
 /* Call it before using the device indices in the pins. -ESTALE (logged): the pins belong to another
  * namespace, and programs may be attached there. If that namespace has gone with its devices, their

@@ -57,7 +57,7 @@ int netlink_read(struct mnl_socket *socket, mnl_cb_t callback, void *data)
 
 /* Most requests go to rtnetlink, so one socket stays open for them. A request takes it away, since
  * its callback may ask, too. An error closes the socket, since answers may be left in it. */
-static struct mnl_socket *idle_socket;
+static _Thread_local struct mnl_socket *idle_socket;
 
 static int request_all(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data)
 {

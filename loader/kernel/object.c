@@ -335,7 +335,7 @@ static int pin_first(struct object *object, int (*finish_former)(const struct ob
 
 /* Collects libbpf's warnings during the load, with the verifier's log. Its later warnings are about
  * errors that we expect. */
-static FILE *load_log;
+static _Thread_local FILE *load_log;
 
 static int print_libbpf(enum libbpf_print_level level, const char *format, va_list arguments)
 {

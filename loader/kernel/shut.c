@@ -78,13 +78,13 @@ int shut_program(const char *instance)
 	return r < 0 ? r : load_program(drops);
 }
 
-int shut_device(const struct hooks *hooks, uint32_t ifindex, int program)
+int shut_device(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program)
 {
 	char part[16], path[PATH_MAX];
 	int r;
 
 	snprintf(part, sizeof(part), "%u", ifindex);
-	r = directory_make(shut_path(hooks->object->instance, part, path), 0700);
+	r = directory_make(shut_path(instance, part, path), 0700);
 	return r < 0 ? r : hooks_shut(hooks, path, sides, ifindex, program);
 }
 

@@ -16,8 +16,8 @@
 
 /* Loads the program; its descriptor, or a negative errno. */
 int shut_program(const char *instance);
-/* `hooks`: its object need not be open. */
-int shut_device(const struct hooks *hooks, uint32_t ifindex, int program);
+/* `hooks`: its object is not used. */
+int shut_device(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program);
 
 /* The owner of a shut device's links. */
 struct hook_owner shut_owner(const struct hooks *hooks, uint32_t ifindex);

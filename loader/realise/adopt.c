@@ -351,6 +351,11 @@ static int check_list(const struct vports *vports, const json_t *json, const str
 		     "%s lacks %zu of the vports that the kernel enforces: %s is one. They stay "
 		     "enforced. " WHAT_TO_DO,
 		     path, missing, name, vports->instance->name);
+	else if (!json && vports_were_saved(vports->instance))
+		return fail(-ESTALE,
+			    "%s is missing. Restore the file, or remove " VPORTS_SAVED_FILE
+			    " beside it to start without vports",
+			    path);
 	return missing ? -ESTALE : 0;
 }
 

@@ -619,11 +619,13 @@ static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *re
 
 static int serve_shutdown(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	int r = json_is_true(json_object_get(arguments, "detach"))
-			? instance_detach(&d->instance, &d->vports, &d->uplinks, d->realised.policy)
-			: 0;
+	int r = 0;
 
 	(void)reply;
+	if (json_is_true(json_object_get(arguments, "detach"))) {
+		guard_pause(&d->guard);
+		r = instance_detach(&d->instance, &d->vports, &d->uplinks, d->realised.policy);
+	}
 	if (r < 0)
 		return r;
 	d->stop = true;

@@ -15,8 +15,8 @@
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_editor.h"
 
-/* The process: all parts, the lowest first, and the loop. A single thread runs it all. The rooms
- * below this one take only parts; see docs/ARCHITECTURE.md. */
+/* The process: all parts, the lowest first, and the loop. A single thread runs all but the
+ * guard. The rooms below this one take only parts; see docs/ARCHITECTURE.md. */
 struct dfwd {
 	struct object object;
 	struct hooks hooks;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <ctype.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -64,30 +65,48 @@ static void write_log(const char *state_dir, const char *text, char *path)
 		log_errno(r, "cannot write %s", path);
 }
 
-void refusal_tell(const struct object *object, const char *state_dir, int error)
+static void write_refusal(const struct instance *instance, const char *sentence, bool shut)
+{
+	_cleanup_json_ json_t *json = json_pack("{s:s, s:b}", "why", sentence, "shut", shut);
+	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
+	char path[PATH_MAX];
+
+	log_error("%s", sentence);
+	state_file_path(instance->run_dir, CONTROL_REFUSAL_FILE, path);
+	if (!text || file_replace(path, text, strlen(text)) < 0)
+		log_error("cannot write %s", path);
+}
+
+void refusal_tell_start(const struct instance *instance, const char *why, bool all)
+{
+	char sentence[PATH_MAX];
+
+	snprintf(sentence, sizeof(sentence), "dfwd cannot start: %s. %s", why,
+		 all ? "It cannot tell which devices had a vport, so the devices of all guests are "
+		       "shut"
+		     : "Vports that were enforced stay so, and the devices of all others are shut");
+	/* A damaged file may have put any bytes into the message, and JSON takes only UTF-8. */
+	for (char *letter = sentence; *letter; letter++)
+		if (!isascii(*letter))
+			*letter = '?';
+	write_refusal(instance, sentence, true);
+}
+
+void refusal_tell(const struct object *object, const struct instance *instance, int error)
 {
 	const bool shut = !object->adopted && !object->joins;
-	char program[PROGRAM_NAME_LEN], sentence[PATH_MAX + 512], log[PATH_MAX], path[PATH_MAX];
-	_cleanup_json_ json_t *json = NULL;
-	_cleanup_free_ char *text = NULL;
+	char program[PROGRAM_NAME_LEN], sentence[PATH_MAX + 512], log[PATH_MAX];
 	struct utsname kernel = {};
 
-	if (!object->load_log)
-		return;
 	find_program(object->load_log, program);
-	write_log(state_dir, object->load_log, log);
+	write_log(instance->state_dir, object->load_log, log);
 	uname(&kernel);
 	snprintf(sentence, sizeof(sentence),
 		 "kernel %s refuses %s, since %s; %s: boot the kernel that worked before, or "
 		 "install a dfw that is made for this one, and send %s to its developers",
 		 kernel.release, program, error_meaning(error),
 		 shut ? "the devices of all vports are shut" : "the former datapath goes on", log);
-	log_error("%s", sentence);
-	json = json_pack("{s:s, s:b}", "why", sentence, "shut", shut);
-	text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
-	if (!text || file_replace(state_file_path(state_dir, CONTROL_REFUSAL_FILE, path), text,
-				  strlen(text)) < 0)
-		log_error("cannot write %s", path);
+	write_refusal(instance, sentence, shut);
 }
 
 bool refusal_lasts(const struct object *object, int error)
@@ -95,10 +114,10 @@ bool refusal_lasts(const struct object *object, int error)
 	return object->load_log && error != -ENOMEM;
 }
 
-void refusal_forget(const char *state_dir)
+void refusal_forget(const struct instance *instance)
 {
 	char path[PATH_MAX];
 
-	unlink(state_file_path(state_dir, CONTROL_REFUSAL_FILE, path));
-	unlink(state_file_path(state_dir, VERIFIER_LOG, path));
+	unlink(state_file_path(instance->run_dir, CONTROL_REFUSAL_FILE, path));
+	unlink(state_file_path(instance->state_dir, VERIFIER_LOG, path));
 }

@@ -164,6 +164,7 @@ void vports_renew_spare(struct vports *vports)
 void vports_reindex(struct vports *vports, const struct vport *vport)
 {
 	vport_index_set(&vports->index, vport->slot, vport->spec, vport->ifindex);
+	vports->changes++;
 }
 
 /* Where the name belongs in the sorted list. */
@@ -211,6 +212,7 @@ void vports_take(struct vports *vports, struct vport *vport)
 	if (vports->slots[vport->slot] == vport) {
 		vports->slots[vport->slot] = NULL;
 		vport_index_remove(&vports->index, vport->slot);
+		vports->changes++;
 	}
 	vports->news.vports = true;
 }
@@ -230,6 +232,31 @@ const char *vports_file(const struct instance *instance, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/vports.json", instance->state_dir);
 	return path;
+}
+
+static const char *saved_path(const struct instance *instance, char *path)
+{
+	snprintf(path, PATH_MAX, "%s/" VPORTS_SAVED_FILE, instance->state_dir);
+	return path;
+}
+
+bool vports_were_saved(const struct instance *instance)
+{
+	char path[PATH_MAX];
+
+	return access(saved_path(instance, path), F_OK) == 0 || errno != ENOENT;
+}
+
+void vports_note_saved(const struct instance *instance)
+{
+	char path[PATH_MAX];
+	int r;
+
+	if (vports_were_saved(instance) || access(vports_file(instance, path), F_OK) < 0)
+		return;
+	r = file_replace(saved_path(instance, path), "", 0);
+	if (r < 0)
+		log_errno(r, "cannot write %s", path);
 }
 
 static json_t *wanted_list_json(const struct wanted_vport *wanted, size_t nr)

@@ -27,6 +27,7 @@ struct vports {
 	size_t nr;
 	struct vport *slots[DFW_MAX_VPORTS];
 	struct vport_index index; /* the index of `slots`: see vports_reindex() */
+	uint64_t changes;	  /* counts the changes of `index` */
 	bool unsaved;		  /* the last write of vports.json has failed */
 	struct spare spare;
 	struct news news;
@@ -64,6 +65,11 @@ void vports_reindex(struct vports *vports, const struct vport *vport);
 
 /* The path of vports.json, in `path` of PATH_MAX bytes. */
 const char *vports_file(const struct instance *instance, char *path);
+/* An empty file beside vports.json tells a lost list from one that was never written.
+ * vports_note_saved() makes it, if there is a list. */
+#define VPORTS_SAVED_FILE "vports.saved"
+void vports_note_saved(const struct instance *instance);
+bool vports_were_saved(const struct instance *instance);
 /* Writes `wanted` to a temporary file, which file_commit renames to vports.json. */
 int vports_stage_file(const struct instance *instance, const struct wanted_vport *wanted, size_t nr,
 		      struct staged_file *staged);

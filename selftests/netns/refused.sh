@@ -74,7 +74,7 @@ patterns() {
 it "so is one that only a pattern names; the host's own stay open" patterns
 it "refused once more: all stays shut" eval 'dfwd_end TERM && shut && start_refused && shut'
 tidy() {
-    [[ ! -e $PINS%shut && ! -e $STATE/verifier.log && ! -e $STATE/refusal.json ]] ||
+    [[ ! -e $PINS%shut && ! -e $STATE/verifier.log && ! -e /run/dfw/$ID/refusal.json ]] ||
         because "left: $(ls -d "$PINS"%* "$STATE"/*)"
 }
 it "a datapath that loads takes over, and nothing is left of the guard" eval \

@@ -102,7 +102,9 @@ REPLACE(pthread_create, int, pthread_t *thread, void *options UNUSED, void *(*ru
 	void *data)
 {
 	*thread = pthread_self();
+	self->in_helper = true;
 	run(data);
+	self->in_helper = false;
 	return 0;
 }
 

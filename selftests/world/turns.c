@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* One process runs at a time. When it waits, the clock jumps to the earliest turn of any process.
  * See <world.h>. */
+#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <sys/epoll.h>
@@ -122,6 +123,9 @@ static void wait_ready(struct pollfd *fds, nfds_t nr, int ms)
 
 REPLACE(poll, int, struct pollfd *fds, nfds_t nr, int ms)
 {
+	/* The guard's thread would wait for ever. It ends, and dfwd's own thread does its work. */
+	if (self->in_helper && ms < 0)
+		return errno = EINVAL, -1;
 	if (ms)
 		wait_ready(fds, nr, ms);
 	return REAL(poll)(fds, nr, 0);

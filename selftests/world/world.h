@@ -51,9 +51,10 @@ struct process {
 	pthread_t thread;
 	jmp_buf end;
 	bool stopped, ended;
-	int status;    /* for waitpid */
-	int signal;    /* pending */
-	int signal_fd; /* writes to its signalfd; 0: none */
+	bool in_helper; /* it runs a helper thread's function */
+	int status;	/* for waitpid */
+	int signal;	/* pending */
+	int signal_fd;	/* writes to its signalfd; 0: none */
 
 	sem_t turn;
 	int64_t turn_ns;

@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <fnmatch.h>
+#include <string.h>
+
+#include "control.h"
+#include "guest_devices.h"
+#include "json.h"
+#include "log.h"
+#include "state_file.h"
+
+static void set_device_key(struct device_key *key, const struct vport_spec *spec)
+{
+	memset(key, 0, sizeof(*key));
+	/* Another guest may have a name by now that was found by a MAC. */
+	if (!spec->found)
+		strcpy(key->name, spec->dev);
+	key->stable = spec_names_device(spec);
+	key->nr_macs = (uint8_t)spec->nr_macs;
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		memcpy(key->macs[i], spec->macs[i].bytes, sizeof(key->macs[i]));
+}
+
+static void add_uplink_name(struct device_names *names, const char *name)
+{
+	size_t i = 0;
+
+	while (i < ARRAY_SIZE(names->uplinks) && names->uplinks[i][0] &&
+	       strcmp(names->uplinks[i], name) != 0)
+		i++;
+	if (i < ARRAY_SIZE(names->uplinks))
+		snprintf(names->uplinks[i], IF_NAMESIZE, "%s", name);
+}
+
+void guest_devices_names(struct device_names *names, const struct config *config,
+			 struct uplink *const *uplinks)
+{
+	memset(names, 0, sizeof(*names));
+	for (size_t i = 0; i < config->nr_patterns; i++)
+		strcpy(names->patterns[i], config->patterns[i].pattern);
+	for (size_t i = 0; i < config->nr_uplinks; i++)
+		add_uplink_name(names, config->uplinks[i].name);
+	for (size_t i = 0; uplinks && i < DFW_MAX_UPLINKS; i++)
+		if (uplinks[i])
+			add_uplink_name(names, uplinks[i]->name);
+}
+
+int guest_devices_collect(struct guest_devices *list, const struct vports *vports)
+{
+	*list = (struct guest_devices){.keys = calloc(vports->nr + 1, sizeof(*list->keys))};
+	if (!list->keys)
+		return -ENOMEM;
+	guest_devices_names(&list->names, &vports->instance->config, vports->uplinks);
+	for (size_t i = 0; i < vports->nr; i++)
+		set_device_key(&list->keys[list->nr_keys++], vports->list[i]->spec);
+	return 0;
+}
+
+void guest_devices_free(struct guest_devices *list)
+{
+	free(list->keys);
+	json_decref(list->trusted);
+	*list = (struct guest_devices){};
+}
+
+/* ---- The copy: struct device_names, then the keys -------------------------------------------- */
+
+/* The sizes are in the name, so that a build with other structs does not read the file. */
+static const char *copy_path(const struct instance *instance, char *path)
+{
+	snprintf(path, PATH_MAX, "%s/devices-%zu-%zu", instance->run_dir,
+		 sizeof(struct device_names), sizeof(struct device_key));
+	return path;
+}
+
+void guest_devices_save(const struct guest_devices *list, const struct instance *instance)
+{
+	const size_t bytes = list->nr_keys * sizeof(*list->keys);
+	_cleanup_free_ char *data = malloc(sizeof(list->names) + bytes);
+	char path[PATH_MAX];
+	int r = -ENOMEM;
+
+	copy_path(instance, path);
+	if (data) {
+		memcpy(mempcpy(data, &list->names, sizeof(list->names)), list->keys, bytes);
+		r = file_replace(path, data, sizeof(list->names) + bytes);
+	}
+	if (r == 0)
+		return;
+	log_errno(r, "cannot write %s", path);
+	unlink(path);
+}
+
+static bool read_copy(struct guest_devices *list, const struct instance *instance)
+{
+	_cleanup_free_ char *data = NULL;
+	char path[PATH_MAX];
+	size_t bytes;
+
+	if (file_read(copy_path(instance, path), CONTROL_MAX_BYTES, &data, &bytes) < 0 ||
+	    bytes < sizeof(list->names) || (bytes - sizeof(list->names)) % sizeof(*list->keys))
+		return false;
+	memcpy(&list->names, data, sizeof(list->names));
+	bytes -= sizeof(list->names);
+	list->keys = memmove(data, data + sizeof(list->names), bytes);
+	list->nr_keys = bytes / sizeof(*list->keys);
+	TAKE_PTR(data);
+	return true;
+}
+
+/* ---- The state directory --------------------------------------------------------------------- */
+
+/* Adds the keys of vports.json. False: the file is damaged or lost. */
+static bool read_device_keys(struct guest_devices *list, const struct instance *instance)
+{
+	_cleanup_json_ json_t *file = NULL;
+	const json_t *vports, *entry;
+	struct device_key *keys;
+	char path[PATH_MAX];
+	size_t i;
+
+	if (state_file_read(vports_file(instance, path), &file) == -ENOENT)
+		return !vports_were_saved(instance);
+	vports = json_object_get(file, "vports");
+	keys = reallocarray(list->keys, list->nr_keys + json_array_size(vports) + 1, sizeof(*keys));
+	if (!keys)
+		return false;
+	list->keys = keys;
+	json_array_foreach (vports, i, entry) {
+		_cleanup_spec_ struct vport_spec *spec = NULL;
+
+		if (spec_from_json(entry, &spec) < 0)
+			return false;
+		set_device_key(&keys[list->nr_keys++], spec);
+	}
+	return json_is_array(vports);
+}
+
+/* NULL: the file is missing or damaged. */
+static json_t *read_optional_state(const struct instance *instance, const char *name)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", instance->state_dir, name);
+	return json_load_file(path, 0, NULL);
+}
+
+static void add_trusted(json_t *trusted, const json_t *bridges)
+{
+	const json_t *name;
+	const char *bridge;
+	json_t *names;
+	size_t i;
+
+	json_object_foreach ((json_t *)bridges, bridge, names)
+		json_array_foreach (names, i, name)
+			if (json_is_string(name))
+				json_object_set_new(trusted, json_string_value(name), json_true());
+}
+
+void guest_devices_read(struct guest_devices *list, const struct instance *instance,
+			bool configured)
+{
+	_cleanup_json_ json_t *uplinks = read_optional_state(instance, UPLINKS_FILE),
+			      *bridges = read_optional_state(instance, BRIDGES_FILE);
+	const json_t *entry;
+	bool copied, listed;
+	size_t i;
+
+	*list = (struct guest_devices){.trusted = json_object()};
+	copied = read_copy(list, instance);
+	listed = read_device_keys(list, instance);
+	list->unknown = !copied && !(listed && configured);
+	if (configured)
+		guest_devices_names(&list->names, &instance->config, NULL);
+	json_array_foreach (json_object_get(uplinks, "uplinks"), i, entry)
+		if (json_text(entry, "name"))
+			add_uplink_name(&list->names, json_text(entry, "name"));
+	add_trusted(list->trusted, bridges);
+	add_trusted(list->trusted, instance->config.bridges);
+}
+
+/* ---- Questions ------------------------------------------------------------------------------- */
+
+bool guest_devices_equal(const struct guest_devices *a, const struct guest_devices *b)
+{
+	return a->unknown == b->unknown && a->nr_keys == b->nr_keys &&
+	       memcmp(&a->names, &b->names, sizeof(a->names)) == 0 &&
+	       (!a->nr_keys || memcmp(a->keys, b->keys, a->nr_keys * sizeof(*a->keys)) == 0);
+}
+
+bool guest_devices_any(const struct guest_devices *list)
+{
+	return list->unknown || list->nr_keys || list->names.patterns[0][0];
+}
+
+static bool key_matches(const struct device_key *key, const struct link_event *link)
+{
+	const bool of_libvirt = link->tap && link->mac[0] == 0xfe;
+
+	for (size_t i = 0; of_libvirt && i < key->nr_macs && i < DFW_VPORT_MACS; i++)
+		if (memcmp(key->macs[i] + 1, link->mac + 1, 5) == 0)
+			return true;
+	return (key->stable || !of_libvirt) && strncmp(key->name, link->name, IF_NAMESIZE) == 0;
+}
+
+bool guest_devices_have(const struct guest_devices *list, const struct link_event *link)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(list->names.uplinks); i++)
+		if (strncmp(list->names.uplinks[i], link->name, IF_NAMESIZE) == 0)
+			return false;
+	for (size_t i = 0; i < list->nr_keys; i++)
+		if (key_matches(&list->keys[i], link))
+			return true;
+	for (size_t i = 0; !link->host && i < CONFIG_PATTERNS; i++)
+		if (fnmatch(list->names.patterns[i], link->name, 0) == 0)
+			return true;
+	return list->unknown && link->guest && !json_object_get(list->trusted, link->name);
+}

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_GUEST_DEVICES_H
+#define DFW_LOADER_GUEST_DEVICES_H
+
+#include "vports.h"
+
+/*
+ * Says which devices must never be open: those of vports and those that match a pattern. The list
+ * has no pointer into dfwd's other data, so another thread can use it. A copy in the run directory
+ * serves the next start if a file of the state directory is damaged.
+ */
+
+/* How the device of one vport is known; see vports_find_owner(). */
+struct device_key {
+	char name[IF_NAMESIZE]; /* "": by the MACs alone */
+	bool stable;		/* spec_names_device() */
+	uint8_t nr_macs;
+	uint8_t macs[DFW_VPORT_MACS][6];
+};
+
+/* Unused names are empty. */
+struct device_names {
+	char patterns[CONFIG_PATTERNS][IF_NAMESIZE];
+	char uplinks[2 * DFW_MAX_UPLINKS][IF_NAMESIZE];
+};
+
+struct guest_devices {
+	struct device_names names;
+	struct device_key *keys;
+	size_t nr_keys;
+	/* The files do not say which devices had a vport. So every guest's device counts, except
+	 * uplinks and the names in `trusted`. */
+	bool unknown;
+	json_t *trusted;
+};
+
+/* Fills the list from the files, before dfwd has its vports. It cannot fail: at worst the list is
+ * `unknown`. `configured` is false if the configuration could not be read. */
+void guest_devices_read(struct guest_devices *list, const struct instance *instance,
+			bool configured);
+/* Fills the list from dfwd's vports, uplinks and configuration. Returns 0 or -ENOMEM. */
+int guest_devices_collect(struct guest_devices *list, const struct vports *vports);
+void guest_devices_names(struct device_names *names, const struct config *config,
+			 struct uplink *const *uplinks);
+/* Writes the copy for the next start. Errors are logged. */
+void guest_devices_save(const struct guest_devices *list, const struct instance *instance);
+void guest_devices_free(struct guest_devices *list);
+
+bool guest_devices_equal(const struct guest_devices *a, const struct guest_devices *b);
+bool guest_devices_any(const struct guest_devices *list);
+bool guest_devices_have(const struct guest_devices *list, const struct link_event *link);
+
+#endif
