@@ -26,6 +26,7 @@ struct link_event {
 	bool promiscuous;  /* by its flag, which a capture does not set */
 	bool xdp;	   /* it has an XDP program */
 	bool switchdev;	   /* a port of a switch in hardware */
+	bool guest;	   /* a VM or a container may be behind it */
 	const char *unfit; /* why it cannot be a vport's; NULL: it can */
 	const char *host;  /* why it carries the host's own frames, or NULL */
 	uint64_t received; /* packets from the guest; links_list() may leave them out */

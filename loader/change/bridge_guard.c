@@ -25,7 +25,7 @@ static const char *const kind_names[GUARD_KINDS] = {
 
 static const char *list_path(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/bridges.json", instance->state_dir);
+	snprintf(path, PATH_MAX, "%s/" BRIDGES_FILE, instance->state_dir);
 	return path;
 }
 
