@@ -104,8 +104,9 @@ HOOKS := $(addprefix contrib/hooks/,libvirt proxmox lxc incus)
 UNITS := $(wildcard loader/*.service.in sync/*.service.in export/*.service.in)
 SIM := $(wildcard selftests/sim/*.c)
 TESTLIB := $(wildcard selftests/lib/*.c)
-WORLD_TESTS := $(addprefix $(B)/selftests/unit/world_,hosts moves)
-UNIT_TESTS := $(patsubst %.c,$(B)/%,$(wildcard selftests/unit/*.c)) $(WORLD_TESTS) \
+WORLD_TESTS := $(addprefix $(B)/selftests/unit/world_,hosts moves remote)
+UNIT_TESTS := $(filter-out %/dfwd_remote,$(patsubst %.c,$(B)/%,$(wildcard selftests/unit/*.c))) \
+	$(WORLD_TESTS) \
 	$(patsubst selftests/bpf/%.c,$(B)/selftests/unit/bpf_%,$(wildcard selftests/bpf/*.c))
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 REPLAYS := $(FUZZERS:%=$(B)/selftests/fuzz/%)
@@ -296,14 +297,19 @@ $(B)/selftests/bench/churn: $(call obj,selftests/bench/churn.c)
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := bpf_% ctl_client view_pins
-SLOW_TESTS := datapath_lane datapath_soak datapath_table dfwd_hosts dfwd_moves policy_classbench \
-	policy_diff policy_parse policy_random policy_tables sync_registry world_moves
+SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_moves policy_classbench world_moves
 # `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
 LONG_TESTS := $(addprefix $(B)/selftests/unit/,dfwd_hosts dfwd_moves)
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
+QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1
+QUICK_SEEDS := 1..200
 test: $(QUICK_TESTS:%=$(B)/selftests/unit/%) $(B)/sim ## quick tests without root: under a minute
-	@DFW_KILL_STEP=61 selftests/run -j 2 unit $(QUICK_TESTS)
-	@$(B)/sim --seeds 1..200
+	@$(QUICK_SETTINGS) selftests/run -j 2 unit $(QUICK_TESTS)
+	@$(B)/sim --seeds $(QUICK_SEEDS)
+
+.PHONY: mutants
+mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (ARGS=NAME..)
+	+@selftests/mutants/run $(ARGS)
 
 check: all unit-tests $(B)/sim deb ## tests and lint, or those of ARGS, see selftests/run (root)
 	@selftests/run $(or $(ARGS),-j $$(nproc))

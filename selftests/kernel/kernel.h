@@ -68,6 +68,7 @@ struct world {
 	pthread_mutex_t lock;
 	uint32_t last_id;
 	uint32_t last_ifindex;
+	uint32_t last_user, last_group; /* the ids to which a process has changed last */
 	struct device devices[MOST_DEVICES];
 	struct attached attached[MOST_LINKS];
 	uint32_t nr_attached;

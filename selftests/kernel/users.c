@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Every user is root in the simulated kernel. Calls that drop privileges succeed and do nothing. */
+/* Every user is root in the simulated kernel. Calls that drop privileges succeed, and are noted. */
 #include <grp.h>
 #include <stdarg.h>
 #include <sys/prctl.h>
@@ -20,11 +20,15 @@ int setgroups(size_t nr, const gid_t *groups)
 
 int setresgid(gid_t real, gid_t effective, gid_t saved)
 {
+	if (world)
+		world->last_group = effective;
 	return world ? 0 : NEXT(setresgid)(real, effective, saved);
 }
 
 int setresuid(uid_t real, uid_t effective, uid_t saved)
 {
+	if (world)
+		world->last_user = effective;
 	return world ? 0 : NEXT(setresuid)(real, effective, saved);
 }
 

@@ -51,6 +51,12 @@ static inline bool check_that(bool holds, const char *file, int line, const char
 	return holds;
 }
 
+/* `make test` sets DFW_QUICK. A slow test then runs fewer rounds, or leaves out its large cases. */
+static inline bool check_quickly(void)
+{
+	return getenv("DFW_QUICK");
+}
+
 /* Prints the plan; for `return` in main. */
 static inline int check_done(void)
 {

@@ -434,7 +434,7 @@ int main(int argc, char **argv)
 
 	TEST("the lane changes flows and counters exactly as the full path does")
 	{
-		for (uint32_t i = 0; i < CONVERSATIONS; i++)
+		for (uint32_t i = 0; i < CONVERSATIONS / (check_quickly() ? 8 : 1); i++)
 			converse(i % NR_VPORTS);
 	}
 	TEST("the lane handles a good part of the passed frames")

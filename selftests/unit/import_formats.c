@@ -192,6 +192,12 @@ static int read_nft_handles(struct firewall *into, const char *file, const json_
 	"\"expr\": [{\"match\": {\"op\": \"in\", \"left\": {\"ct\": {\"key\": \"state\"}}, "      \
 	"\"right\": \"established\"}}, {\"accept\": null}]}},"
 
+/* The beginning of a rule for TCP port 22. */
+#define NFT_SSH                                                                              \
+	"{\"rule\": {\"family\": \"inet\", \"table\": \"t\", \"chain\": \"in\", \"expr\": [" \
+	"{\"match\": {\"op\": \"==\", \"right\": 22, "                                       \
+	"\"left\": {\"payload\": {\"protocol\": \"tcp\", \"field\": \"dport\"}}}}, "
+
 static void test_nft(void)
 {
 	TEST("a set that changes at run time stays a group, also an empty one")
@@ -208,6 +214,15 @@ static void test_nft(void)
 			"{\"reject\": null}]}}]}",
 			read_nft_handles);
 		CHECK(gives("reject in from blocked"));
+	}
+	TEST("a rule of nftables that drops above a limit limits the later rules")
+	{
+		begin("*");
+		read_json(NFT_INPUT NFT_SSH
+			  "{\"limit\": {\"rate\": 9, \"burst\": 3, \"per\": \"minute\", "
+			  "\"inv\": true}}, {\"drop\": null}]}}," NFT_SSH "{\"accept\": null}]}}]}",
+			  read_nft_handles);
+		CHECK(gives("service tcp 22 limit 9/minute burst 3"));
 	}
 	TEST("an expression that is not known is named by the rule's handle")
 	{

@@ -517,6 +517,8 @@ int main(void)
 	test_includes();
 	test_bundles();
 	test_ids();
+	if (check_quickly())
+		return check_done();
 	test_chain();
 	test_large("a file of 50 MB is too much", "", "# 50 MB\n", 50U << 17, "", -EINVAL,
 		   "too many");

@@ -625,6 +625,7 @@ int main(void)
 	test_changes();
 	test_profiles();
 	test_errors();
-	test_sizes();
+	if (!check_quickly())
+		test_sizes();
 	return check_done();
 }

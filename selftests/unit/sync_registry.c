@@ -323,7 +323,8 @@ int main(void)
 	foreign_epoch();
 	forgotten_starts();
 	rebase_order();
-	most_entries();
+	if (!check_quickly())
+		most_entries();
 	removed_later();
 	most_members();
 	unproven_members();

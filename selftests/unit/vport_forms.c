@@ -141,6 +141,19 @@ int main(void)
 		for (size_t i = 0; i < ARRAY_SIZE(samples); i++)
 			check_sample(&samples[i]);
 	}
+	TEST("a vport learns a unicast address once, and no other address")
+	{
+		_cleanup_json_ json_t *entry = json_loads(file_entry, 0, NULL);
+		const struct dfw_addr one = {{0xfd, [15] = 7}}, many = {{0xff, 2, [15] = 1}};
+		_cleanup_spec_ struct vport_spec *spec = NULL;
+
+		CHECK(spec_from_json(entry, &spec) == 0);
+		CHECK(spec_learn(spec, &many) == -EINVAL && !spec_has(spec, &many));
+		CHECK(spec_learn(spec, &one) == 0 && spec_has(spec, &one));
+		CHECK(spec_learn(spec, &one) < 0 && spec->nr_learned == 2);
+		spec_forget(spec, &one);
+		CHECK(!spec_has_learned(spec, &one) && spec->nr_learned == 1);
+	}
 	TEST("each field has its own number on the wire")
 	{
 		bool taken[UINT8_MAX + 1] = {[VPORT_NAME] = true, [VPORT_STATE] = true};

@@ -197,6 +197,9 @@ REPLACE(posix_spawn, int, pid_t *pid, const char *path, void *actions UNUSED, vo
 	struct program *program = program_named(basename(path));
 	struct process *new = must(process_of(0));
 
+	/* A policy on trial has no keeper here, so dfwd alone rolls it back. */
+	if (strcmp(path, "/proc/self/exe") == 0)
+		return ENOSYS;
 	if (!program)
 		world_fail("only dfwd, dfwsyncd and dfwctl can be started");
 	*pid = ++last_pid;

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Tests the link between dfwd and dfwsyncd, on a pair of sockets. */
+#include <errno.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "check.h"
+#include "json.h"
+#include "sync_link.h"
+
+static struct sync_link ends[2];
+
+static int send_number(int number)
+{
+	return sync_link_send(&ends[0], json_pack("{s:i}", "n", number), NULL, 0);
+}
+
+/* Returns the next packet's number, or a negative errno. */
+static int receive_number(void)
+{
+	struct link_packet packet;
+	int r = sync_link_receive(&ends[1], &packet);
+
+	if (r == 0)
+		r = (int)json_number(packet.json, "n");
+	link_packet_clear(&packet);
+	return r;
+}
+
+int main(void)
+{
+	int fds[2], sent = 0, received = 0, r = 0;
+
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) < 0)
+		return EXIT_FAILURE;
+	ends[0].fd = fds[0];
+	ends[1].fd = fds[1];
+	TEST("packets keep their order while some wait for a slow reader")
+	{
+		while (!sync_link_waits(&ends[0]) && CHECK(send_number(sent++) == 0))
+			;
+		for (int i = 0; i < 100; i++)
+			CHECK(receive_number() == received++ && send_number(sent++) == 0);
+		while (received < sent && CHECK(sync_link_flush(&ends[0]) == 0) &&
+		       CHECK(receive_number() == received))
+			received++;
+		CHECK(!sync_link_waits(&ends[0]) && receive_number() == -EAGAIN);
+	}
+	TEST("a text that is longer than a packet comes beside it")
+	{
+		_cleanup_json_ json_t *text = json_array(), *read = NULL;
+		struct link_packet packet;
+
+		for (int i = 0; i < SYNC_LINK_BYTES; i++)
+			json_array_append_new(text, json_integer(i));
+		CHECK(sync_link_send(&ends[0], json_pack("{s:O}", "n", text), NULL, 0) ==
+		      -EMSGSIZE);
+		CHECK(sync_link_send_text(&ends[0], json_object(), text) == 0);
+		CHECK(sync_link_receive(&ends[1], &packet) == 0);
+		CHECK(link_packet_text(&packet, &read) == 0 && json_equal(read, text));
+		link_packet_clear(&packet);
+	}
+	TEST("a packet that is no object is refused")
+	{
+		CHECK(write(fds[0], "[1]", 3) == 3 && receive_number() == -EBADMSG);
+	}
+	TEST("only so many packets wait for a reader that has stopped")
+	{
+		for (int i = 0; i < 100 * SYNC_LINK_WAITING && r == 0; i++)
+			r = send_number(i);
+		CHECK(r == -ENOBUFS && ends[0].nr_waiting == SYNC_LINK_WAITING);
+	}
+	TEST("the reader notices the end of the link")
+	{
+		sync_link_close(&ends[0]);
+		while ((r = receive_number()) >= 0)
+			;
+		CHECK(r == -ECONNRESET && send_number(0) == -ENOTCONN);
+	}
+	sync_link_close(&ends[1]);
+	return check_done();
+}

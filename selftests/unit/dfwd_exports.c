@@ -1,0 +1,245 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks each exporter of the real dfw-export, and `dfwctl watch`, on known packets. */
+#include <arpa/inet.h>
+
+#include "dfwd_ctl.h"
+
+#define LOG_FILE "/etc/dfw/export.log"
+
+static pid_t exporter;
+static struct sockaddr_in place; /* where the exporter listens, or where it sends to */
+
+/* Returns a socket at a loopback address that no other test uses, and sets `place`. */
+static int bind_place(int type)
+{
+	const int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
+	socklen_t bytes = sizeof(place);
+
+	place = (struct sockaddr_in){.sin_family = AF_INET,
+				     .sin_addr = {htonl(127U << 24 | (uint32_t)getpid())}};
+	if (bind(fd, (struct sockaddr *)&place, bytes) < 0 ||
+	    getsockname(fd, (struct sockaddr *)&place, &bytes) < 0)
+		host_fail("cannot bind to a loopback address");
+	return fd;
+}
+
+static void export_start(const char *name)
+{
+	_cleanup_free_ char *words =
+		host_text("%s %s:%u", name, inet_ntoa(place.sin_addr), ntohs(place.sin_port));
+
+	exporter = spawn_words("dfw-export", words, LOG_FILE);
+}
+
+static void export_end(void)
+{
+	int status = -1;
+
+	kill(exporter, SIGTERM);
+	waitpid(exporter, &status, 0);
+	judge_end("dfw-export", status);
+}
+
+/* ---- Exporters that answer ------------------------------------------------------------------- */
+
+/* Leaves the whole answer in `printed`. */
+static bool http_has(const char *request, const char *name, const char *wanted)
+{
+	_cleanup_close_ int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	const size_t room = 1 << 20;
+
+	free(printed);
+	printed = calloc(1, room);
+	return connect(fd, (struct sockaddr *)&place, sizeof(place)) == 0 &&
+	       dprintf(fd, "%s HTTP/1.0\r\nHost: %s\r\n\r\n", request, name) > 0 &&
+	       recv(fd, printed, room - 1, MSG_WAITALL) > 0 &&
+	       (*wanted == '[' ? has_json : has_words)(printed, wanted);
+}
+
+static bool serves(const char *request, const char *wanted)
+{
+	return or_show(http_has(request, "localhost", wanted), request);
+}
+
+static bool soon_serves(const char *request, const char *wanted)
+{
+	PATIENTLY ()
+		if (http_has(request, "localhost", wanted))
+			return true;
+	return or_show(false, request);
+}
+
+static void test_metrics(void)
+{
+	close(bind_place(SOCK_STREAM));
+	export_start("metrics");
+	TEST("the metrics tell the policy, the flows and the counts of each vport")
+	{
+		static const char *const lines[] = {
+			"dfw_daemon_running 1 ",
+			"dfw_policy_generation 1 ",
+			"dfw_vport_enforced{vport=\"vm1\"} 1 ",
+			"dfw_vport_flows{vport=\"vm1\"} 1 ",
+			"dfw_vport_flows{vport=\"vm2\"} 0 ",
+			"passed_packets_total{vport=\"vm1\",direction=\"in\"} 2 ",
+			"passed_bytes_total{vport=\"vm1\",direction=\"out\"} 40 ",
+			"dropped_packets_total{vport=\"vm2\",direction=\"in\",reason=\"default\"} "
+			"1 ",
+		};
+
+		CHECK(soon_serves("GET /metrics", " 200 "));
+		for (size_t i = 0; i < ARRAY_SIZE(lines); i++)
+			CHECK(or_show(has_words(printed, lines[i]), lines[i]));
+		CHECK(serves("GET /other", " 404 ") && serves("POST /metrics", " 405 "));
+	}
+	TEST("the process on the network gives up root's user and group")
+	{
+		CHECK(world->last_user != 0 && world->last_group != 0);
+	}
+	export_end();
+}
+
+static void test_web(void)
+{
+	close(bind_place(SOCK_STREAM));
+	export_start("web");
+	TEST("the page and its data are served")
+	{
+		CHECK(soon_serves("GET /", " 200 *Content-Security-Policy*<html"));
+		CHECK(serves("GET /api/vports", "[{'name':'vm1'},{'name':'vm2'}]"));
+		CHECK(serves("GET /api/flows/10", "[{'vport':'vm1','dport':80}]"));
+		CHECK(soon_serves("GET /api/drops", "[{'vport':'vm2','dport':23}]"));
+		CHECK(serves("GET /api/rules/vm1", " 200 *default/www"));
+	}
+	TEST("the page takes no other question, no option, and no foreign host's name")
+	{
+		static const char *const foreign[] = {"example.org", "localhost.example.org",
+						      "127.0.0.1.example.org:9480"};
+
+		CHECK(serves("GET /api/shutdown", " 404 "));
+		CHECK(serves("GET /api/rules/--help", " 404 "));
+		CHECK(serves("GET /api/rules/vm1/more", " 404 "));
+		CHECK(serves("GET /api/rules/nobody", " 502 *nobody"));
+		CHECK(http_has("GET /", "127.0.0.1:9480", " 200 "));
+		for (size_t i = 0; i < ARRAY_SIZE(foreign); i++)
+			CHECK(http_has("GET /", foreign[i], " 403 "));
+	}
+	export_end();
+}
+
+/* ---- Exporters that send --------------------------------------------------------------------- */
+
+static uint8_t message[65536];
+
+/* Waits for a datagram with these bytes, and returns their place in `message`. An exporter misses
+ * the events before its subscription, so `cause` is repeated. */
+static const uint8_t *arrives(int fd, void (*cause)(void), const void *wanted, size_t nr)
+{
+	PATIENTLY () {
+		ssize_t bytes;
+
+		while ((bytes = recv(fd, message, sizeof(message) - 1, MSG_DONTWAIT)) > 0) {
+			const uint8_t *found = memmem(message, (size_t)bytes, wanted, nr);
+
+			message[bytes] = '\0';
+			if (found)
+				return found;
+		}
+		cause();
+	}
+	return NULL;
+}
+
+static void passes_and_is_denied(void)
+{
+	CHECK(reaches(30, 1, 80));
+	CHECK(!segment(
+		&(struct conversation){.vm = 1, .peer = 30, .vm_port = 23, .peer_port = 4000}, true,
+		TH_SYN, 0));
+}
+
+/* The peer sends 3 packets of 130 bytes in all, and the VM sends 2 of 90. */
+static void connects_and_ends(void)
+{
+	struct conversation c = {.vm = 1, .peer = 40, .vm_port = 80};
+
+	CHECK(handshake(&c) && goes_on(&c) && does("flow kill --addr 10.77.0.40"));
+}
+
+/* The answer confirms the flow. */
+static void asks_and_is_answered(void)
+{
+	struct conversation c = {.vm = 2, .peer = 53, .peer_port = 53};
+
+	CHECK(datagram(&c, false, 12) && datagram(&c, true, 72));
+}
+
+/* The addresses in a record of IPFIX come 16 bytes after octetDeltaCount and packetDeltaCount. */
+static bool has_counts(const uint8_t *addresses, uint32_t bytes, uint32_t packets)
+{
+	return addresses && get32(addresses - 12) == bytes && get32(addresses - 4) == packets;
+}
+
+static void test_senders(void)
+{
+	TEST("syslog gets the denied packets, and not those that passed")
+	{
+		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
+
+		export_start("syslog");
+		CHECK(arrives(fd, passes_and_is_denied, "SRC=", 4));
+		CHECK(has_words((char *)message,
+				"<132>1 *IN= OUT=vm1 SRC=10.77.0.30 DST=10.77.0.1 LEN=40 PROTO=TCP "
+				"SPT=4000 DPT=23 REASON=default *Port: 23 TCP Blocked"));
+		export_end();
+	}
+	TEST("IPFIX gets a record for each direction of a flow that has ended")
+	{
+		static const uint8_t to_vm[] = {10, 77, 0, 40, 10, 77, 0, 1},
+				     from_vm[] = {10, 77, 0, 1, 10, 77, 0, 40, 0, 80};
+		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
+
+		export_start("ipfix");
+		CHECK(has_counts(arrives(fd, connects_and_ends, to_vm, sizeof(to_vm)), 130, 3));
+		CHECK(has_counts(arrives(fd, connects_and_ends, from_vm, sizeof(from_vm)), 90, 2));
+		export_end();
+	}
+	TEST("`watch` names the ends of a flow as its first packet had them")
+	{
+		const pid_t watch = spawn_words("dfwctl", "-j watch --flows", PRINTED_FILE);
+		const char *line = NULL;
+
+		PATIENTLY () {
+			read_printed(PRINTED_FILE);
+			line = strstr(printed, "flow-confirmed");
+			if (line && strchr(line, '\n'))
+				break;
+			asks_and_is_answered();
+		}
+		while (line && line > printed && line[-1] != '\n')
+			line--;
+		CHECK(or_show(line && has_json(line, "{'vport':'vm2','direction':'out','dport':53,"
+						     "'dst':'10.77.0.53','rule':'default/dns',"
+						     "'bytes':{'orig':40,'reply':100}}"),
+			      "watch"));
+		kill(watch, SIGTERM);
+		waitpid(watch, NULL, 0);
+	}
+}
+
+int main(void)
+{
+	host_begin();
+	TEST("a vport has a flow, and another has denied a packet")
+	{
+		CHECK(dfwd_start() && enforces("www: allow in service tcp 80 log\n"
+					       "dns: allow out service udp 53\n"));
+		CHECK(adds_vport(1, "") && adds_vport(2, ""));
+		CHECK(handshake(&(struct conversation){.vm = 1, .vm_port = 80}));
+		CHECK(!reaches(20, 2, 23));
+	}
+	test_metrics();
+	test_web();
+	test_senders();
+	return host_end();
+}

@@ -1,0 +1,355 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks each part of a policy, and each way to change one, by its effect on packets. */
+#include <dfw/maps.h>
+
+#include "control.h"
+#include "dfwd_ctl.h"
+#include "view.h"
+
+#define OFFICE "group office { }\nr: allow in from office service tcp 80\n"
+
+/* ---- Rules ----------------------------------------------------------------------------------- */
+
+static bool sctp_begins(uint16_t from, uint16_t to)
+{
+	static const uint8_t init[16] = {0, 0, 0, 1, 0, 1, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1};
+	struct frame f = conversation_frame(&(struct conversation){.vm = 1}, true, IPPROTO_SCTP);
+
+	frame_sctp(&f, from, to, 0);
+	frame_chunk(&f, 1, 0, init, sizeof(init));
+	return frame_passes(1, true, &f);
+}
+
+static bool begins(uint8_t protocol, uint16_t from, uint16_t to)
+{
+	struct conversation c = {.vm = 1, .peer_port = from, .vm_port = to};
+
+	return protocol == IPPROTO_TCP	 ? segment(&c, true, TH_SYN, 0)
+	       : protocol == IPPROTO_UDP ? datagram(&c, true, 8)
+					 : sctp_begins(from, to);
+}
+
+static void test_matches(void)
+{
+	TEST("a rule tells source ports from destination ports, in each protocol")
+	{
+		static const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP, IPPROTO_SCTP};
+
+		CHECK(enforces("t: allow in service tcp 6 from-port 106\n"
+			       "u: allow in service udp 17 from-port 117\n"
+			       "s: allow in service sctp 132 from-port 232\n"));
+		for (size_t i = 0; i < ARRAY_SIZE(protocols); i++) {
+			const uint8_t one = protocols[i];
+
+			CHECK(begins(one, 100 + one, one));
+			CHECK(!begins(one, one, one) && !begins(one, one, 100 + one));
+			CHECK(!begins(protocols[(i + 1) % 3], 100 + one, one));
+		}
+	}
+	TEST("`not` excludes addresses, groups, vports and tags, at either end")
+	{
+		CHECK(enforces("group bad { 10.77.0.21 }\n"
+			       "a: allow in from not 10.77.0.20 service tcp 1\n"
+			       "b: allow in from 10.77.0.16/28, not bad service tcp 2\n"
+			       "c: allow in to not vport vm2 service tcp 3\n"
+			       "d: allow in from not tag app=db service tcp 4\n"));
+		CHECK(reaches(21, 1, 1) && !reaches(20, 1, 1));
+		CHECK(reaches(20, 1, 2) && !reaches(21, 1, 2) && !reaches(40, 1, 2));
+		CHECK(reaches(20, 1, 3) && !reaches(20, 2, 3));
+		CHECK(reaches(20, 1, 4) && !reaches(2, 1, 4));
+	}
+	TEST("the first rule decides, `pass` leaves its tier, and `applied-to` chooses vports")
+	{
+		CHECK(enforces(
+			"tier a {\n p: pass in service tcp 1, 2\n d: drop in service tcp 1-3\n}\n"
+			"tier b {\n x: drop in service tcp 2 applied-to vport vm2\n"
+			" y: allow in service tcp 1-4\n}\n"));
+		CHECK(reaches(20, 1, 1) && !reaches(20, 1, 3) && reaches(20, 1, 4));
+		CHECK(reaches(20, 1, 2) && !reaches(20, 2, 2));
+	}
+	TEST("a named service brings its helper along")
+	{
+		struct conversation asked = {.vm = 1, .peer_port = 69}, answer;
+		struct conversation plain = {.vm = 1, .peer_port = 70};
+
+		CHECK(enforces("service boot { tftp, udp 70 }\nr: allow out service boot\n"));
+		CHECK(datagram(&asked, false, 20) && datagram(&plain, false, 20));
+		answer = (struct conversation){.vm = 1, .vm_port = plain.vm_port};
+		CHECK(!datagram(&answer, true, 20));
+		answer = (struct conversation){.vm = 1, .vm_port = asked.vm_port};
+		CHECK(datagram(&answer, true, 20));
+	}
+	TEST("`stateless` makes no flow, and the limits of a rule hold")
+	{
+		struct conversation bare = {.vm = 1, .vm_port = 1}, one = {.vm = 1, .vm_port = 2};
+		int passed = 0;
+
+		CHECK(enforces("s: allow in service udp 1 stateless\n"
+			       "m: allow in service tcp 2 max-flows 1\n"
+			       "l: allow in service tcp 3 limit 1/hour burst 2 per source\n"));
+		CHECK(datagram(&bare, true, 8) && !datagram(&bare, false, 8));
+		CHECK(handshake(&one) && !reaches(20, 1, 2) && reaches(20, 2, 2));
+		for (int i = 0; i < 10; i++)
+			passed += reaches(20, 1, 3);
+		CHECK(passed >= 2 && passed <= 3 && reaches(21, 1, 3));
+	}
+	TEST("every one of many flows gets its answer, and no other port does")
+	{
+		unsigned int wrong = 0;
+
+		CHECK(enforces("r: allow out service udp\n"));
+		for (uint16_t port = 1000; port < 3000; port += 2) {
+			struct conversation c = {.vm = 2, .v6 = port & 2, .peer_port = port};
+
+			wrong += !datagram(&c, false, 1) || !datagram(&c, true, 1) ||
+				 !datagram(&c, true, 1);
+			c.peer_port++;
+			wrong += datagram(&c, true, 1);
+		}
+		CHECK(wrong == 0);
+	}
+}
+
+/* ---- Guards ---------------------------------------------------------------------------------- */
+
+static bool sent_as(struct side from, bool to_vm, bool v6, uint16_t source, uint16_t destination)
+{
+	const struct side to = dual_side(to_vm ? 1 : 0);
+	struct frame f = frame_ip(&from, &to, v6, IPPROTO_UDP);
+
+	frame_udp(&f, source ?: new_syn(0).source, destination, 8);
+	return frame_passes(1, to_vm, &f);
+}
+
+/* Each guard stops its packets if `on`. */
+static void check_guards(bool v6, bool on)
+{
+	const struct side vm = dual_side(1);
+	struct side other = vm;
+
+	CHECK(sent_as(vm, false, v6, 0, 53));
+	other.mac[5] = 9;
+	CHECK(sent_as(other, false, v6, 0, 53) == !on);
+	for (size_t byte = 1; byte < (v6 ? 16 : 4); byte++) {
+		other = vm;
+		(v6 ? other.ip6 : other.ip4)[byte] ^= 0x40;
+		CHECK(sent_as(other, false, v6, 0, 53) == !on);
+	}
+	CHECK(sent_as(vm, false, v6, v6 ? 547 : 67, 5000) == !on);
+	CHECK(sent_as(vm, false, v6, 0, v6 ? 546 : 68) == !on);
+}
+
+static void test_guards(void)
+{
+	TEST("a VM can neither forge its MAC or its address nor serve DHCP, over IPv4 and IPv6")
+	{
+		CHECK(enforces("r: allow\n"));
+		check_guards(false, true);
+		check_guards(true, true);
+	}
+	TEST("a VM can do all that with its guards off")
+	{
+		CHECK(enforces(
+			"profile default { guard-mac off; guard-address off; guard-dhcp off }\n"
+			"r: allow\n"));
+		check_guards(false, false);
+		check_guards(true, false);
+	}
+	TEST("a new vport adopts connections, and takes the end with the low port for the server")
+	{
+		for (int to_vm = 0; to_vm < 2; to_vm++) {
+			struct conversation served = {.vm = 3, .vm_port = 80, .peer_port = 40000};
+			struct conversation asked = {.vm = 3, .vm_port = 40000, .peer_port = 80};
+
+			CHECK(enforces("r: allow in service tcp 80\n") &&
+			      adds_vport(3, "--adopt 600"));
+			CHECK(segment(&served, to_vm, TH_ACK, 10));
+			CHECK(!segment(&asked, to_vm, TH_ACK, 10));
+			served.vm = 1;
+			CHECK(!segment(&served, to_vm, TH_ACK, 10));
+			CHECK(does("vport del vm3"));
+		}
+	}
+}
+
+/* ---- Changes --------------------------------------------------------------------------------- */
+
+static void test_changes(void)
+{
+	TEST("a new policy judges flows again, keeps them or kills them, as their rule says")
+	{
+		struct conversation c[5] = {};
+
+		CHECK(enforces("a: allow in service tcp 1, 2\n"
+			       "b: allow in service tcp 3 on-change keep\n"
+			       "c: allow in service tcp 4 on-change kill\n"));
+		for (uint16_t port = 1; port < 5; port++) {
+			c[port] = (struct conversation){.vm = 1, .vm_port = port};
+			CHECK(handshake(&c[port]) && goes_on(&c[port]));
+		}
+		CHECK(enforces("a: allow in service tcp 1\n"
+			       "c: allow in service tcp 4 on-change kill\n"));
+		CHECK(goes_on(&c[1]) && !goes_on(&c[2]));
+		CHECK(goes_on(&c[3]) && !reaches(0, 1, 3));
+		CHECK(!goes_on(&c[4]) && reaches(0, 1, 4));
+	}
+	TEST("a new policy may differ in a group's address alone")
+	{
+		for (int peer = 20; peer < 24; peer++) {
+			_cleanup_free_ char *text =
+				host_text("group g { 10.77.0.%d }\nr: allow in from g\n", peer);
+
+			CHECK(enforces(text) && reaches(peer, 1, 80) && !reaches(peer - 1, 1, 80));
+		}
+	}
+	TEST("another value of a tag moves a vport to other groups, at both ends")
+	{
+		CHECK(enforces("a: allow in to tag app=db service tcp 1\n"
+			       "b: allow in from tag app=db service tcp 2\n"));
+		CHECK(reaches(20, 2, 1) && reaches(2, 1, 2));
+		CHECK(does("vport set vm2 --tag app=mail"));
+		CHECK(!reaches(20, 2, 1) && !reaches(2, 1, 2));
+		CHECK(does("vport set vm2 --tag app=db"));
+		CHECK(reaches(20, 2, 1) && reaches(2, 1, 2));
+	}
+	TEST("a rule with `for` ends, and a restart does not renew it")
+	{
+		CHECK(enforces(
+			"a: allow in service tcp 1 for 2s\nb: allow in service tcp 2 for 1h\n"));
+		CHECK(soon_reaches(20, 1, 1, false) && dfwd_restarts());
+		CHECK(!reaches(20, 1, 1) && reaches(20, 1, 2));
+	}
+}
+
+static void test_members(void)
+{
+	struct conversation one = {.vm = 1, .peer = 20, .vm_port = 80};
+	struct conversation other = {.vm = 1, .peer = 33, .vm_port = 80};
+
+	TEST("a member that leaves a group loses its flows, and the other members keep theirs")
+	{
+		CHECK(enforces(OFFICE) && !reaches(20, 1, 80));
+		CHECK(does("group add office 10.77.0.20 10.77.0.32/28 10.77.0.50"));
+		CHECK(handshake(&one) && handshake(&other) && goes_on(&one) && goes_on(&other));
+		CHECK(does("group del office 10.77.0.20") && !goes_on(&one) && goes_on(&other));
+		CHECK(does("group del office 10.77.0.32/28") && !goes_on(&other));
+	}
+	TEST("added members outlive a restart and a new policy, but not their time")
+	{
+		CHECK(does("group add office 10.77.0.51 --for 1s") && dfwd_restarts());
+		CHECK(enforces(OFFICE "group dmz { 10.77.0.48/28, fd77::30/124 }\n"
+				      "d: allow in from dmz service tcp 81\n"));
+		CHECK(soon_reaches(51, 1, 80, false) && reaches(50, 1, 80) && !reaches(20, 1, 80));
+	}
+	TEST("an address that joins a group stays in the group of a prefix around it")
+	{
+		CHECK(does("group add office 10.77.0.52 fd77::34"));
+		for (int i = 0; i < 4; i++)
+			CHECK(handshake(&(struct conversation){
+				.vm = 1, .peer = 52, .v6 = i & 1, .vm_port = 80 + i / 2}));
+	}
+	TEST("`block` comes before all rules, and ends living flows")
+	{
+		one = (struct conversation){.vm = 1, .peer = 50, .vm_port = 80};
+		CHECK(handshake(&one) && does("block 10.77.0.50"));
+		CHECK(!goes_on(&one) && !reaches(50, 1, 80) && reaches(52, 1, 80));
+		CHECK(does("unblock 10.77.0.50") && reaches(50, 1, 80));
+	}
+}
+
+/* Does the work of many changes, while dfwd does not run. */
+static bool skips_to_last_revision(void)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int map = bpf_obj_get(pin_path(host->instance, "active", path));
+	struct dfw_revision in_force;
+
+	dfwd_end(SIGTERM);
+	if (bpf_map_lookup_elem(map, &(uint32_t){0}, &in_force) < 0)
+		return false;
+	in_force.revision = UINT16_MAX - 2;
+	return bpf_map_update_elem(map, &(uint32_t){0}, &in_force, BPF_ANY) == 0 && dfwd_start();
+}
+
+static void test_wrap(void)
+{
+	TEST("an idle flow is judged again although the revision's number has come round")
+	{
+		struct conversation gone = {.vm = 1, .peer = 20, .vm_port = 80};
+		struct conversation stays = {.vm = 1, .peer = 21, .vm_port = 80};
+		json_int_t judged, now = 0;
+
+		CHECK(enforces(OFFICE) && does("group add office 10.77.0.20 10.77.0.21"));
+		CHECK(handshake(&gone) && handshake(&stays));
+		judged = number_of("-j status", "revision");
+		CHECK(does("group del office 10.77.0.20") && skips_to_last_revision());
+		for (int i = 0; i < 30 && now != judged; i++) {
+			CHECK(does(i % 2 ? "group del office 10.9.9.9"
+					 : "group add office 10.9.9.9"));
+			now = number_of("-j status", "revision");
+		}
+		CHECK(now == judged);
+		CHECK(!goes_on(&gone) && goes_on(&stays));
+		CHECK(does("group del office 10.77.0.21"));
+	}
+}
+
+static bool tries(const char *command)
+{
+	return enforces("old: allow in service tcp 1\n") &&
+	       writes(POLICY_FILE, "new: allow in service tcp 2\n") && does(command);
+}
+
+static void test_generations(void)
+{
+	TEST("a restart keeps the deadline of `--confirm`, and `policy confirm` lifts it")
+	{
+		CHECK(tries("policy apply --confirm 1h " POLICY_FILE) && dfwd_restarts());
+		CHECK(number_of("-j status", "trial_s") > 0);
+		CHECK(reaches(20, 1, 2) && !reaches(20, 1, 1));
+		CHECK(does("policy confirm") && shows("-j status", "{'trial_s':0}"));
+		CHECK(reaches(20, 1, 2));
+	}
+	TEST("a policy that nobody confirms is rolled back")
+	{
+		CHECK(tries("policy apply --confirm 1s " POLICY_FILE));
+		CHECK(soon_reaches(20, 1, 1, true) && !reaches(20, 1, 2));
+	}
+	TEST("the history keeps the newest generations, and a rollback goes back through them")
+	{
+		for (int port = 1; port < CONTROL_POLICY_HISTORY + 4; port++) {
+			_cleanup_free_ char *text = host_text("r: allow in service tcp %d\n", port);
+
+			CHECK(applies(text));
+		}
+		CHECK(fails("policy show 1", 2, ""));
+		for (uint16_t port = CONTROL_POLICY_HISTORY + 2; port > CONTROL_POLICY_HISTORY;
+		     port--)
+			CHECK(does("policy rollback") && reaches(20, 1, port) &&
+			      !reaches(20, 1, port + 1));
+	}
+	TEST("a policy's included files are applied, too")
+	{
+		CHECK(writes("/etc/dfw/more.dfw", "b: allow in service tcp 2\n"));
+		CHECK(enforces("include \"more.dfw\"\n") && reaches(20, 1, 2));
+		CHECK(writes("/etc/dfw/more.dfw", "b: allow in service tcp 3\n"));
+		CHECK(does("policy apply " POLICY_FILE) && reaches(20, 1, 3) && !reaches(20, 1, 2));
+	}
+}
+
+int main(void)
+{
+	host_begin();
+	TEST("dfwd starts, and takes two vports")
+	{
+		CHECK(dfwd_start() && enforces("default in drop\n"));
+		CHECK(adds_vport(1, "") && adds_vport(2, "--tag app=db"));
+	}
+	test_wrap();
+	test_matches();
+	test_guards();
+	test_changes();
+	test_members();
+	test_generations();
+	return host_end();
+}

@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks the commands that reach other hosts of a cluster. Only h0 is an operator's host. */
+#include "dfwd_cluster.h"
+#include "dfwd_ctl.h"
+
+#define RULES                                          \
+	POLICY("7001")                                 \
+	"group db { tag app=db }\ngroup guests { }\n"  \
+	"from-db: allow in from db service tcp 5432\n" \
+	"guest: allow in from guests service tcp 80\n"
+
+/* vm1 is on h0, and vm2 on h1. */
+static struct conversation far = {.vm = 2, .peer = 20, .vm_port = 7000, .peer_port = 4000};
+
+static bool reaches_on(int number, int peer, int vm, uint16_t port)
+{
+	on(number);
+	return reaches(peer, vm, port);
+}
+
+static void test_vports(void)
+{
+	TEST("a vport is a member of its groups on every host, and its name is taken")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, RULES) && does("policy apply --wait 30 " POLICY_FILE));
+		CHECK(!reaches(2, VM, 5432));
+		on(1);
+		CHECK(adds_vport(2, "--tag app=db"));
+		on(0);
+		CHECK(soon_reaches(2, VM, 5432, true));
+		CHECK(shows("-j vport list",
+			    "[{'name':'vm1','host':'h0'},{'name':'vm2','host':'h1'}]"));
+		CHECK(fails("vport add vm2 --dev tap3 --mac 02:00:00:00:77:03", 2, "h1"));
+
+		CHECK(shows("-j status --drift", "[{'drifted':[]},{'drifted':[]},{'drifted':[]}]"));
+	}
+	TEST("dfwd knows the vports of other hosts after a restart without dfwsyncd")
+	{
+		poll(NULL, 0, 2000); /* dfwd saves them at its next tick */
+		syncd_end(0, SIGKILL);
+		CHECK(dfwd_restarts() && does("vport set vm1 --tag any=change"));
+		CHECK(reaches(2, VM, 5432));
+		syncd_start(0);
+		CHECK(until(sees_all));
+	}
+	TEST("a removed vport leaves its groups, and does not come back with dfwsyncd")
+	{
+		on(2);
+		CHECK(adds_vport(3, "--tag app=db"));
+		on(0);
+		CHECK(soon_reaches(3, VM, 5432, true));
+		on(2);
+		CHECK(does("vport del vm3"));
+		on(0);
+		CHECK(soon_reaches(3, VM, 5432, false));
+		on(2);
+		syncd_end(2, SIGKILL);
+		syncd_start(2);
+		CHECK(until(sees_all) && shows("-j sync status", "{'vports':[]}"));
+		CHECK(soon_shows("-j vport list", "[{'name':'vm1'},{'name':'vm2'}]"));
+		CHECK(!reaches_on(0, 3, VM, 5432));
+	}
+}
+
+static void test_questions(void)
+{
+	TEST("every host may read the flows, drops and rules of another, and trace there")
+	{
+		on(1);
+		CHECK(handshake(&far) && !reaches(21, 2, 23));
+		on(2);
+		CHECK(shows("-j flow list --host h1",
+			    "[{'vport':'vm2','sport':4000,'host':'h1'}]"));
+		CHECK(shows("-j flow find --port 4000",
+			    "[{'source':null,'destination':{'vport':'vm2','host':'h1'}}]"));
+		CHECK(soon_shows("-j drops --port 23", "[{'host':'h1','src':'10.77.0.21'}]"));
+		CHECK(shows("rules vm2", "default/all allow 3 120 1 "));
+		CHECK(shows("-j trace --from vm2 --to vm1 5432",
+			    "[{'host':'h1','frames':[{'verdict':'pass'}]},"
+			    "{'host':'h0','frames':[{'rule':'default/from-db'}]}]"));
+	}
+	TEST("a host that is no operator's changes nothing on other hosts")
+	{
+		on(2);
+		CHECK(fails("flow kill --host h1 --port 4000", 1, "operator"));
+		CHECK(fails("block 10.77.0.20 --host h1", 1, "operator"));
+		CHECK(fails("group add guests 10.77.0.22 --host h1", 1, "operator"));
+		CHECK(fails("migrate prepare vm2 --to h0", 1, "operator"));
+		CHECK(fails("cluster takeover", 2, "operator"));
+		CHECK(writes(POLICY_FILE, "r: allow\n") && dfwctl("policy apply " POLICY_FILE) > 0);
+		CHECK(!reaches_on(1, 22, 2, 80) && goes_on(&far));
+	}
+	TEST("an operator's host does, and hears of failures there")
+	{
+		on(0);
+		CHECK(does("group add guests 10.77.0.22 --host h1"));
+		CHECK(fails("group del guests 10.77.0.23 --host h1", 1, "10.77.0.23"));
+		CHECK(shows("-j flow kill --host h1 --port 4000", "{'killed':1}"));
+		CHECK(does("block 10.77.0.24 --everywhere") && !reaches(24, VM, 7000));
+		CHECK(!reaches(22, VM, 80) && reaches_on(1, 22, 2, 80));
+		CHECK(!reaches(24, 2, 7000) && !goes_on(&far));
+	}
+	TEST("a policy that nobody confirms is rolled back on every host")
+	{
+		on(0);
+		CHECK(writes(POLICY_FILE, RULES "new: allow in service tcp 81\n"));
+		CHECK(does("policy apply --wait 30 --confirm 10s " POLICY_FILE));
+		on(1);
+		CHECK(soon_reaches(20, 2, 81, false) && reaches(20, 2, 7000));
+		on(0);
+		CHECK(soon_reaches(20, VM, 81, false));
+	}
+}
+
+static void test_moves(void)
+{
+	TEST("a move that is rolled back, early or late, leaves the VM with its connection")
+	{
+		on(0);
+		CHECK(shows("-j migrate prepare vm1 --to h1 --strict",
+			    "{'safe':true,'peer':'h1'}"));
+		CHECK(shows("-j migrate status vm1", "{'phase':'precopy','strict':true}"));
+		CHECK(does("migrate rollback vm1") && goes_on_at_home());
+		CHECK(say(until(ready_to_leave)));
+		CHECK(shows("-j migrate status vm1", "{'strict':false}"));
+		CHECK(does("migrate start vm1") && !reaches(20, VM, 7000));
+		CHECK(does("migrate rollback vm1") && until(goes_on_at_home) && is_closed());
+	}
+	TEST("a finished move takes the connection along")
+	{
+		CHECK(say(move()) && until(goes_on_at_home));
+		collect();
+	}
+}
+
+static void test_members(void)
+{
+	TEST("`cluster status` tells which host does not answer")
+	{
+		on(2);
+		syncd_end(2, SIGKILL);
+		on(0);
+		CHECK(shows("cluster status", "h2 *does not answer"));
+		on(2);
+		syncd_start(2);
+		CHECK(until(sees_all));
+	}
+	TEST("a revoked host is no longer heard, and its vports leave their groups")
+	{
+		on(2);
+		CHECK(adds_vport(3, "--tag app=db"));
+		on(1);
+		CHECK(soon_reaches(3, 2, 5432, true));
+		on(0);
+		CHECK(does("cluster revoke h2"));
+		on(1);
+		CHECK(soon_reaches(3, 2, 5432, false));
+	}
+}
+
+int main(void)
+{
+	cluster_begin();
+	test_vports();
+	test_questions();
+	test_moves();
+	test_members();
+	return cluster_end();
+}
