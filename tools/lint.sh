@@ -3,7 +3,7 @@
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
 # with 1 if any fails. Without an argument it runs all: format columns prose rooms tidy sparse shell
-# man packages first-line leftovers.
+# man packages first-line leftovers faults.
 #
 # lint.sh --list prints those names. --quick, before the checks, is for `make check`. It runs no
 # make, so the programs and the packages must be there. And shellcheck does not read the files that
@@ -14,7 +14,7 @@ set -u -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-CHECKS=(format columns prose rooms tidy sparse shell man packages first-line leftovers)
+CHECKS=(format columns prose rooms tidy sparse shell man packages first-line leftovers faults)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -170,6 +170,11 @@ check_first_line() {
 check_leftovers() {
     ! grep -nwE 'TO[D]O|FIX[M]E|XX[X]' "${FILES[@]}" &&
         ! grep -nw --exclude=.ci/run '\.\./share[d]' "${FILES[@]}"
+}
+
+# Each fault of `make mutants` still fits the sources.
+check_faults() {
+    selftests/mutants/run --check
 }
 
 case ${1:-} in
