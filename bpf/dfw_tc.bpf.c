@@ -28,6 +28,13 @@
 #include "track.h"
 #include "verdict.h"
 
+/* Has the host turned a frame of the VM back to it? A bridge port in hairpin mode does so when the
+ * VM calls its own forwarded address. No other station's frame has come in by this device. */
+static __always_inline bool is_hairpin(const context_t *ctx, const struct ethernet *ethernet)
+{
+	return ctx->ingress_ifindex == ctx->ifindex && !(ethernet->destination[0] & 1);
+}
+
 /* Reads the link-layer header: addresses, tag, EtherType. */
 static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 				       const struct dfw_vport_config *config)
@@ -71,7 +78,8 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 		     !vport_owns_mac(config, ethernet.source)))
 			return DFW_REASON_SOURCE_MAC;
 	} else if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC) {
-		if (vport_owns_mac(config, ethernet.source) && !mac_shared(ethernet.source))
+		if (vport_owns_mac(config, ethernet.source) && !mac_shared(ethernet.source) &&
+		    !is_hairpin(ctx, &ethernet))
 			return DFW_REASON_OWN_MAC;
 		if (!(ethernet.destination[0] & 1) && !vport_owns_mac(config, ethernet.destination))
 			return DFW_REASON_DESTINATION_MAC;
@@ -492,6 +500,7 @@ static __always_inline bool vm_has_come(struct packet *p, const struct dfw_vport
 DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
+	bool held;
 	int result;
 
 	if (!p)
@@ -502,8 +511,7 @@ DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 	result = parse_frame(ctx, p, config);
 	if (result)
 		return result;
-	if (config->flags & DFW_VPORT_HELD && !vm_has_come(p, config))
-		return DFW_REASON_MOVING;
+	held = config->flags & DFW_VPORT_HELD && !vm_has_come(p, config);
 	switch (p->ethertype) {
 	case ETH_P_IP:
 		result = parse_ip4(ctx, p, config->profile.flags);
@@ -513,10 +521,13 @@ DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 		break;
 	case ETH_P_ARP:
 	case ETH_P_RARP:
-		return guard_arp(ctx, p);
+		return held ? DFW_REASON_MOVING : guard_arp(ctx, p);
 	default:
-		return decide_ethertype(ctx, p);
+		return held ? DFW_REASON_MOVING : decide_ethertype(ctx, p);
 	}
+	/* Only now, so that the report of the drop has the addresses. */
+	if (held)
+		return DFW_REASON_MOVING;
 	if (result)
 		return result;
 	if (p->flags & PACKET_FRAGMENT_HEADER) {

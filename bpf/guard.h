@@ -83,15 +83,32 @@ static __always_inline bool cast_to_many(const struct packet *p,
 /* Drops such frames, and packets with a multicast or broadcast source (RFC 1122 3.2.1.3), even if
  * they match a flow. The lane can skip this check: it takes no multicast frames, and a flow to a
  * multicast address is never answered, so never confirmed. */
-static __always_inline int guard_groups(const struct packet *p,
-					const struct dfw_vport_config *config)
+static __always_inline int guard_groups(struct packet *p, const struct dfw_vport_config *config)
 {
+	const struct dfw_addr *source = packet_source(p);
+
 	if (cast_to_many(p, config))
 		return DFW_REASON_DESTINATION_MAC;
-	if (p->direction == DFW_IN &&
-	    (addr_multicast(&p->key.remote) || addr_broadcast(&p->key.remote)))
-		return DFW_REASON_MARTIAN;
-	return STAGE_PASS;
+	return addr_multicast(source) || addr_broadcast(source) ? DFW_REASON_MARTIAN : STAGE_PASS;
+}
+
+enum dhcp_port {
+	DHCP_SERVER = 67,
+	DHCP_CLIENT = 68,
+	DHCP6_CLIENT = 546,
+	DHCP6_SERVER = 547,
+};
+
+/* Is this the broadcast of a DHCP client that has no address yet (RFC 2131 4.1)? Only a VM that may
+ * be a server or a relay needs those of others. */
+static __always_inline bool dhcp_from_nobody(struct packet *p,
+					     const struct dfw_vport_config *config)
+{
+	return p->key.protocol == PROTOCOL_UDP && p->destination_port == DHCP_SERVER &&
+	       !(p->flags & PACKET_V6) && addr_unspecified(packet_source(p)) &&
+	       addr_broadcast(packet_destination(p)) &&
+	       (p->direction == DFW_OUT ? p->source_port == DHCP_CLIENT
+					: !(config->profile.flags & DFW_PROFILE_GUARD_DHCP));
 }
 
 /* Is this IGMP or MLD from the unspecified address? A querying bridge has no address, and a VM may
@@ -110,7 +127,7 @@ static __always_inline int guard_addresses(struct packet *p, const struct dfw_vp
 {
 	const struct dfw_addr *source = packet_source(p), *destination = packet_destination(p);
 
-	if (membership_from_nobody(p))
+	if (membership_from_nobody(p) || dhcp_from_nobody(p, config))
 		return STAGE_PASS;
 	if (addr_equal(source, destination))
 		return DFW_REASON_LAND;
@@ -496,13 +513,6 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 	return nd_options(ctx, p, config, header, unspecified);
 }
 
-enum dhcp_port {
-	DHCP_SERVER = 67,
-	DHCP_CLIENT = 68,
-	DHCP6_CLIENT = 546,
-	DHCP6_SERVER = 547,
-};
-
 /* A VM must not act as a DHCP server, regardless of its rules (CVE-2016-5362, RFC 7610). Clients
  * check only an answer's destination port, not its source port. */
 static __always_inline bool dhcp_server_speaks(const struct packet *p)
@@ -536,8 +546,8 @@ struct bootp {
 #define DHCP_OPTION_MESSAGE 53
 #define DHCP_ACK	    5
 
-/* Is this an answer to the VM's client? Without configured MACs, the frame's destination
- * decides. */
+/* Is this an answer to the VM's client? If the VM may use any MAC, the frame's destination decides.
+ * But a vport with MACs learns no address from a flooded frame. */
 static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p,
 					  const struct dfw_vport_config *config,
 					  const struct bootp *bootp)
@@ -546,8 +556,10 @@ static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p
 
 	if (bootp->op != BOOTP_REPLY)
 		return false;
-	if (config->nr_macs)
-		return vport_owns_mac(config, bootp->client_mac);
+	if (vport_owns_mac(config, bootp->client_mac))
+		return true;
+	if (config->nr_macs && config->profile.flags & (DFW_PROFILE_GUARD_MAC | DFW_PROFILE_LEARN))
+		return false;
 	return !(p->flags & PACKET_LINK_CAST) &&
 	       context_load(ctx, 0, &ethernet, sizeof(ethernet)) &&
 	       mac_equal(ethernet.destination, bootp->client_mac);

@@ -288,7 +288,7 @@ static __always_inline bool icmp_quotes_sctp(const struct sctp_packet *sctp,
  * 4.1). No error changes the flow, not even a hard one (RFC 5382 REQ-10, RFC 6092 REC-37). */
 static __always_inline int icmp_error_fits(struct packet *p, const struct dfw_flow *flow)
 {
-	__u32 from = p->direction != flow->initiator ? DFW_ORIG : DFW_REPLY, lag;
+	__u32 from = p->direction != flow->initiator ? DFW_ORIG : DFW_REPLY;
 	const struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
 
 	p->rule = flow->rule;
@@ -298,9 +298,8 @@ static __always_inline int icmp_error_fits(struct packet *p, const struct dfw_fl
 		return icmp_quotes_sctp(&p->sctp, flow, from) ? STAGE_PASS : DFW_REASON_ICMP_ERROR;
 	if (p->key.protocol != PROTOCOL_TCP)
 		return STAGE_PASS;
-	lag = r->max_window > TCP_MIN_ACK_LAG ? r->max_window : TCP_MIN_ACK_LAG;
 	if (!(flow->leg_flags[from & 1] & DFW_LEG_SYN) || seq_after(p->tcp_seq, s->end) ||
-	    seq_before(p->tcp_seq, s->end - lag))
+	    seq_before(p->tcp_seq, tcp_oldest(r)))
 		return DFW_REASON_ICMP_ERROR;
 	return STAGE_PASS;
 }

@@ -17,7 +17,7 @@
  *   s->end         highest seq + length that s has sent (SYN and FIN count one each)
  *   s->max_end     highest ack + window that r has sent; no segment of s begins beyond it
  *   s->ack         highest acknowledgement that s has sent; at first r's initial sequence number
- *   s->max_window  bounds how far a segment of r, or an acknowledgement, may lag behind r->end
+ *   s->max_window  bounds how far a segment of r, or an acknowledgement, may lag behind s->ack
  */
 
 struct tcp_segment {
@@ -319,6 +319,14 @@ static __always_inline int tcp_early(const struct dfw_flow *flow, const struct t
 	return TCP_PASS_QUIET;
 }
 
+/* Returns the lowest number that the receiver `r` may be sent again. Its acknowledgements may be
+ * lost beyond the firewall, so the sender may be a whole window behind them. The margin is for a
+ * keep-alive or probe, which lies one byte lower, and for senders that overrun the window. */
+static __always_inline __u32 tcp_oldest(const struct dfw_leg *r)
+{
+	return r->ack - r->max_window - TCP_MIN_ACK_LAG;
+}
+
 /* Is the segment within the windows? Van Rooij's four bounds. `end` counts SYN and FIN. */
 static __always_inline int tcp_in_window(const struct dfw_flow *flow,
 					 const struct tcp_segment *segment, __u32 from, __u32 end)
@@ -331,11 +339,11 @@ static __always_inline int tcp_in_window(const struct dfw_flow *flow,
 	/* I: begins within the peer's window, or at its edge for a zero-window probe. */
 	if (seq_after(segment->seq, s->max_end + ahead))
 		return DFW_REASON_TCP_WINDOW;
-	/* II: ends at most one window back, as any retransmission does. */
-	if (seq_before(end, s->end - seq_max(r->max_window, 1)))
+	/* II: is no older than a retransmission can be. */
+	if (seq_before(end, tcp_oldest(r)))
 		return DFW_REASON_TCP_WINDOW;
-	/* III and IV: acknowledges data that was sent, and not too long ago. */
-	if (seq_after(segment->ack, r_end + ahead) || seq_before(segment->ack, r->end - lag))
+	/* III and IV: acknowledges data that was sent, and not too long ago (RFC 5961 5.2). */
+	if (seq_after(segment->ack, r_end + ahead) || seq_before(segment->ack, s->ack - lag))
 		return DFW_REASON_TCP_ACK;
 	/* The sender must acknowledge the peer's SYN, which proves that it has seen it. */
 	if (!(flow->leg_flags[!from] & DFW_LEG_SYN_ACKED) && !seq_after(segment->ack, s->ack))

@@ -45,7 +45,8 @@
 	X(DESTINATION_MAC, destination_mac, "destination-mac", "a frame for another station",      \
 	  "no action is needed if this is rare: a bridge floods frames for unknown receivers")     \
 	X(OWN_MAC, own_mac, "own-mac", "another machine sends from the VM's MAC",                  \
-	  "look for a second machine with the MAC `MAC`, or for a loop in the network")            \
+	  "look for a second machine with the MAC `MAC`, or for a loop in the network; a bridge "  \
+	  "port in hairpin mode returns the VM's own broadcasts, which is harmless")               \
 	X(SOURCE_ADDRESS, source_address, "source-address",                                        \
 	  "the VM sends from an address that is not its own",                                      \
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
@@ -53,7 +54,8 @@
 	  "look for a second machine with the address `ADDR`; its MAC is `MAC`")                   \
 	X(MARTIAN, martian, "martian",                                                             \
 	  "an address that is not valid in this place (loopback, multicast source, ...)",          \
-	  "look at the sender's routes and addresses: no network forwards this")                   \
+	  "look at the sender's routes and addresses: no network forwards this; a DHCP server "    \
+	  "needs `guard-dhcp off` to get requests from 0.0.0.0")                                   \
 	X(LAND, land, "land", "source and destination are the same",                               \
 	  "no action is needed: this is an old attack, and no working stack sends such packets")   \
 	X(ARP, arp, "arp", "malformed ARP or RARP, or of a kind that is not allowed",              \
@@ -63,7 +65,7 @@
 	X(ND, nd, "nd", "neighbour discovery: malformed, not allowed, or not for this VM",         \
 	  "look at the sender: the message may come from another link, or be for another machine") \
 	X(ND_SPOOF, nd_spoof, "nd-spoof",                                                          \
-	  "neighbour discovery that claims another machine's address or MAC",                      \
+	  "neighbour discovery with an address or MAC that its sender may not use",                \
 	  "if the guest may use the address: `dfwctl vport set VPORT --ip +ADDR`")                 \
 	X(ROUTER_ADVERTISEMENT, router_advertisement, "router-advertisement",                      \
 	  "a router's message from a VM",                                                          \

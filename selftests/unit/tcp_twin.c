@@ -40,9 +40,9 @@
  * at `end`:
  *   I    it begins at most at A.edge (RFC 9293 3.10.7.4: a segment is acceptable if it begins in
  *        the window)
- *   II   end >= A.high - B.window: it cannot be older than a window
+ *   II   end >= B.got - B.window - 66000: A may have heard none of a window's acknowledgements
  *   III  ack <= B.high: nothing is acknowledged that was not sent
- *   IV   ack >= B.high - max(A.window, 66000), his MAXACKWINDOW
+ *   IV   ack >= A.got - max(A.window, 66000), his MAXACKWINDOW (RFC 5961 5.2)
  */
 
 enum { MAX_ACK_LAG = 66000, LOOSE_WINDOW = 16 << 20, NO_SCALE = 0xff };
@@ -200,10 +200,10 @@ static enum verdict twin_begin(struct twin *t, const struct tcp_segment *segment
 static bool in_window(const struct fact *s, const struct fact *r, int64_t seq, int64_t end,
 		      int64_t ack)
 {
-	if (seq > s->edge || end < s->high - largest(r->window, 1))
+	if (seq > s->edge || end < r->got - r->window - MAX_ACK_LAG)
 		return false;
 	if (ack > (r->unheard ? r->edge : r->high) ||
-	    ack < r->high - largest(s->window, MAX_ACK_LAG))
+	    ack < s->got - largest(s->window, MAX_ACK_LAG))
 		return false;
 	/* RFC 9293 3.10.7.4: the first ACK that an end gets must cover its SYN. */
 	if (!r->syn_acked && ack <= r->isn)
@@ -542,10 +542,10 @@ static bool speak(struct end *e, struct tcp_segment *out)
 		if (e->fin_sent && out->bytes == room)
 			out->flags |= TCP_FIN;
 		break;
-	case 4: /* keep-alive, RFC 9293 3.8.4 */
-		if (e->una != e->next || e->fin_sent)
+	case 4: /* keep-alive (RFC 9293 3.8.4), or Linux's probe: below the unacknowledged data */
+		if (e->fin_sent)
 			break;
-		out->seq = e->next - 1;
+		out->seq = e->una - 1;
 		out->bytes = below(2);
 		break;
 	case 5: /* the probe of a closed window, RFC 9293 3.8.6.1 */
@@ -788,11 +788,11 @@ static uint32_t near_something(int from)
 				  s->high,
 				  s->edge,
 				  s->got,
-				  s->high - r->window,
+				  r->got - r->window - MAX_ACK_LAG,
 				  r->high,
 				  r->got,
 				  r->edge,
-				  r->high - largest(s->window, MAX_ACK_LAG),
+				  s->got - largest(s->window, MAX_ACK_LAG),
 				  ends[from].next};
 
 	return (uint32_t)places[below(10)] + below(5) - 2;
