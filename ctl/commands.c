@@ -48,7 +48,7 @@ const size_t nr_global_options = ARRAY_SIZE(global_options);
 	 .help = "take a device that carries the host's own traffic: a bridge, a network card"}
 
 static const struct option_spec vport_add_options[] = {
-	VPORT_FIELDS(VPORT_TEXT_ADD, VPORT_LIST_ADD,
+	VPORT_FIELDS(VPORT_TEXT_ADD, VPORT_LIST_ADD, VPORT_LIST_ADD,
 		     VPORT_LIST_ADD){.name = "--moved",
 				     .help = "in a cluster: the VM has come here from the host "
 					     "that still has the vport"},
@@ -60,7 +60,7 @@ static const struct option_spec vport_add_options[] = {
 	FORCE_DEVICE,
 };
 static const struct option_spec vport_set_options[] = {
-	VPORT_FIELDS(VPORT_TEXT_SET, VPORT_LIST_SET, VPORT_TAGS_SET){
+	VPORT_FIELDS(VPORT_TEXT_SET, VPORT_LIST_SET, VPORT_LIST_SET, VPORT_TAGS_SET){
 		.name = "--forget",
 		.argument = "ADDR",
 		.help = "forget a learned address, or \"all\"; an address in use is learned again",
@@ -557,7 +557,9 @@ static const struct field_spec vport_show_fields[] = {
 	{"derived_ips", "array of the link-local addresses derived from its MAC addresses"},
 	{"learned_ips", "array of the addresses that it has learned, see learn-addresses in "
 			"dfw-policy(5)"},
-	{"vlans", "array of the VLAN ids of a trunk port; empty: an access port"},
+	{"vlans",
+	 "array of the VLAN ids of a trunk port; empty: an access port. With more than 8 VLANs, "
+	 "a range is a text such as \"2-4094\""},
 	{"tags", "object of its tags"},
 	{"profile", "name of its profile"},
 	{"share", "the share group that it is a member of; \"\": none"},

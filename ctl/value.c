@@ -12,6 +12,7 @@
 
 #include "addr.h"
 #include "value.h"
+#include "vlans.h"
 #include "view.h"
 
 #define MAX_SECONDS 1e9
@@ -208,11 +209,11 @@ unsigned long number_value(const char *value)
 
 const char *check_vlan(const char *value)
 {
-	unsigned long vlan;
+	struct dfw_vlans vlans = {};
 
-	return !value[0] || (parse_number(value, 4094, &vlan) && vlan > 0)
+	return !value[0] || vlans_parse(value, true, &vlans) == 0
 		       ? NULL
-		       : "is not a VLAN id: a number from 1 to 4094";
+		       : "is not a VLAN id: a number from 1 to 4094, or a range such as 10-20";
 }
 
 const char *check_port(const char *value)

@@ -150,15 +150,8 @@ static json_t *addresses_json(const struct shown_vport *vport, enum address_sour
 
 static json_t *vlans_json(const struct shown_vport *vport)
 {
-	const struct dfw_vport_config *config = &vport->view.config;
-	json_t *list;
-
-	if (!vport->realised)
-		return json_deep_copy(json_object_get(vport->stored, "vlans"));
-	list = json_array();
-	for (uint32_t i = 0; i < config->nr_vlans && i < DFW_VPORT_VLANS; i++)
-		json_array_append_new(list, json_integer(config->vlans[i]));
-	return list;
+	return vport->realised ? vlans_to_json(&vport->view.config.vlans)
+			       : json_deep_copy(json_object_get(vport->stored, "vlans"));
 }
 
 static json_t *uuid_json(const struct shown_vport *vport)

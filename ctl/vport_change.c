@@ -28,8 +28,7 @@ static bool has_value(const json_t *list, const json_t *value)
 /* Returns the value in dfwd's canonical form, so that values can be compared. NULL: not UTF-8. */
 static json_t *value_json(const struct vport_field *field, const char *text)
 {
-	const bool number = field->kind->number && !is_change(text);
-	json_t *json = number ? json_integer((json_int_t)number_value(text)) : json_string(text);
+	json_t *json = json_string(text);
 	union vport_element element = {};
 
 	if (!field->most || !json || is_change(text) || field->kind->read(json, &element) < 0)
@@ -55,7 +54,7 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 		if (value)
 			json_array_append(list, value);
 	}
-	if (json_array_size(list) <= field->most)
+	if (field->kind->set || json_array_size(list) <= field->most)
 		return EXIT_DONE;
 	complain("%s: a vport has at most %u %s", field->option, field->most, field->kind->plural);
 	return EXIT_INPUT;
@@ -141,7 +140,8 @@ static enum exit_status take_field(const struct invocation *call, const struct v
 		return EXIT_DONE;
 	if (!field->kind)
 		return take_tags(call, arguments);
-	return (field->most ? take_list : take_field_text)(call, field, arguments);
+	return (field->most || field->kind->set ? take_list : take_field_text)(call, field,
+									       arguments);
 }
 
 static json_t *all_given(const struct invocation *call, const char *option)

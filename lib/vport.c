@@ -211,19 +211,14 @@ static json_t *learned_json(const void *address)
 	return json_string(addr_format(address, text));
 }
 
-static int read_vlan(const json_t *json, void *place)
+static int read_spec_vlans(const json_t *json, void *place)
 {
-	json_int_t vlan = json_integer_value(json);
-
-	if (vlan < 1 || vlan > 4094)
-		return wrong("vlans: a VLAN id is a number from 1 to 4094");
-	*(uint16_t *)place = (uint16_t)vlan;
-	return 0;
+	return vlans_read(json, place);
 }
 
-static json_t *vlan_json(const void *vlan)
+static json_t *spec_vlans_json(const void *vlans)
 {
-	return json_integer(*(const uint16_t *)vlan);
+	return vlans_to_json(vlans);
 }
 
 static const struct vport_kind kind_device = {.read = read_device, .json = text_json};
@@ -255,14 +250,7 @@ static const struct vport_kind kind_learned = {
 	.json = learned_json,
 };
 static const struct vport_kind kind_vlan = {
-	.noun = "vlan",
-	.plural = "VLANs",
-	.bytes = sizeof(uint16_t),
-	.wire_bytes = 2,
-	.read = read_vlan,
-	.json = vlan_json,
-	.number = true,
-};
+	.read = read_spec_vlans, .json = spec_vlans_json, .set = true};
 
 #define MEMBER_SIZE(member) sizeof(((struct vport_spec *)0)->member)
 #define TEXT_FIELD(value, member, key_, wire_, option_, ...) \
@@ -282,8 +270,9 @@ static const struct vport_kind kind_vlan = {
 #define TAGS_FIELD(value, member, key_, wire_, option_, ...) \
 	{.key = key_, .option = option_, .wire = wire_, .most = SPEC_TAGS},
 
-const struct vport_field vport_fields[] = {VPORT_FIELDS(
-	TEXT_FIELD, LIST_FIELD, TAGS_FIELD) LIST_FIELD(learned, learned, "learned", 9, NULL)};
+const struct vport_field vport_fields[] = {
+	VPORT_FIELDS(TEXT_FIELD, LIST_FIELD, TEXT_FIELD, TAGS_FIELD)
+		LIST_FIELD(learned, learned, "learned", 9, NULL)};
 const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
 
 static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr)
@@ -557,7 +546,7 @@ static int change_list(const struct vport_field *field, const json_t *entry, jso
 		return wrong("%s: +VALUE and -VALUE change single entries, plain values replace "
 			     "the list: use one of the two",
 			     field->key);
-	value = field->kind->number ? json_integer(atoi(text + 1)) : json_string(text + 1);
+	value = json_string(text + 1);
 	if (field->kind->read(value, &element) < 0)
 		return -EINVAL;
 	same = field->kind->json(&element);

@@ -13,6 +13,7 @@
 
 #include "policy/policy.h"
 #include "util.h"
+#include "vlans.h"
 
 /*
  * The only description of a vport: a struct and a table of its fields. The table generates the JSON
@@ -30,7 +31,7 @@
 
 /*
  * The fields that an operator sets. TEXT: a char array. LIST: an array, with its length in
- * nr_MEMBER. TAGS: a JSON object.
+ * nr_MEMBER. SET: like LIST for operators, but its kind reads the whole array. TAGS: a JSON object.
  *
  *	(kind of value, member, JSON key, number on the wire, option, its argument, its shell
  *	completion, needed by `vport add`, help)
@@ -38,7 +39,7 @@
  * dfwctl checks a value by check_KIND (ctl/value.h); dfwd and dfwsyncd parse it in lib/vport.c.
  * Never reuse a wire number. Hosts skip a field whose number they do not know.
  */
-#define VPORT_FIELDS(TEXT, LIST, TAGS)                                                       \
+#define VPORT_FIELDS(TEXT, LIST, SET, TAGS)                                                  \
 	TEXT(device, dev, "dev", 4, "--dev", "IF", DEVICE, false,                            \
 	     "the VM's network device, if its name is stable; it need not exist yet")        \
 	LIST(mac, macs, "macs", 7, "--mac", "MAC", NOTHING, true, "a MAC address of the VM") \
@@ -46,8 +47,8 @@
 	     "an IP address of the VM, or a prefix: the VM may use all addresses in it")     \
 	LIST(address, shared_ips, "shared_ips", 11, "--shared-ip", "ADDR", NOTHING, false,   \
 	     "an IP address shared with other vports, as with keepalived; '' for none")      \
-	LIST(vlan, vlans, "vlans", 8, "--vlan", "ID", NOTHING, false,                        \
-	     "a VLAN whose tag the VM may use (a trunk); '' for none")                       \
+	SET(vlan, vlans, "vlans", 8, "--vlan", "ID", NOTHING, false,                         \
+	    "VLANs whose tags the VM may use (a trunk), such as 10,20-29; '' for none")      \
 	TAGS(tag, tags, "tags", 2, "--tag", "K=V", NOTHING, false,                           \
 	     "a tag for the policy's groups; separate several tags with commas")             \
 	TEXT(profile, profile, "profile", 5, "--profile", "P", PROFILE, false,               \
@@ -79,8 +80,7 @@ struct vport_spec {
 	/* The addresses that others may share: the prefixes of `ips`, and `shared_ips`. */
 	struct policy_prefix prefixes[DFW_VPORT_ADDRESSES];
 	size_t nr_prefixes;
-	uint16_t vlans[DFW_VPORT_VLANS];
-	size_t nr_vlans;
+	struct dfw_vlans vlans;
 	struct policy_tag tags[SPEC_TAGS]; /* malloc'd strings */
 	size_t nr_tags;
 	char profile[SPEC_PROFILE_LEN];
@@ -166,14 +166,13 @@ struct vport_kind {
 	 * for a value that has no text). */
 	int (*read)(const json_t *json, void *element);
 	json_t *(*json)(const void *element);
-	bool number; /* a number in JSON, not a string */
+	bool set; /* the kind of a SET */
 };
 
 /* An element of any list. */
 union vport_element {
 	struct dfw_vport_mac mac;
 	struct vport_address address;
-	uint16_t vlan;
 };
 
 extern const struct vport_field vport_fields[];

@@ -13,6 +13,7 @@ int host_info_publish(struct sync *sync)
 
 	sync->info.staged = sync->policy.staged;
 	sync->info.active = sync->policy.active;
+	sync->info.features = HOST_MANY_VLANS;
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;

@@ -445,6 +445,7 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 	put_u32(&writer, info->staged);
 	put_u32(&writer, info->active);
 	put_u64(&writer, info->store);
+	put_u64(&writer, info->features);
 	return value_end(&writer, nr);
 }
 
@@ -456,9 +457,11 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_text(&reader, info->name);
 	get_u32(&reader, &info->staged);
 	get_u32(&reader, &info->active);
-	info->store = 0;
+	info->store = info->features = 0;
 	if (reader_left(&reader)) /* version 0.1.0 ends here */
 		get_u64(&reader, &info->store);
+	if (reader_left(&reader)) /* version 0.2 ends here */
+		get_u64(&reader, &info->features);
 	return reader.bad ? -EBADMSG : 0;
 }
 

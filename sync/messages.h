@@ -305,11 +305,16 @@ enum vport_state_bit {
 /* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
+enum host_feature {
+	HOST_MANY_VLANS = 1 << 0, /* reads vports with more than VLANS_FEW VLANs */
+};
+
 struct host_info {
 	char name[WIRE_TEXT_LEN];
-	uint32_t staged; /* policy generation that could be flipped to at once */
-	uint32_t active; /* policy generation that is realised */
-	uint64_t store;	 /* identity of the shared policy store that the host reads; 0: none */
+	uint32_t staged;   /* policy generation that could be flipped to at once */
+	uint32_t active;   /* policy generation that is realised */
+	uint64_t store;	   /* identity of the shared policy store that the host reads; 0: none */
+	uint64_t features; /* enum host_feature */
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);

@@ -99,15 +99,16 @@ def dfwctl(*arguments):
 class Card:
     """A network card of a machine, as its manager describes it."""
 
-    def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile=""):
+    def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=()):
         name = re.sub(r"[^A-Za-z0-9_:-]", "_", machine)
         self.name = name[:NAME_LENGTH] if number == 0 else f"{name[:NAME_LENGTH - 4]}:{number}"
         self.machine, self.mac, self.device = machine, mac.lower(), device
         self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
-        self.profile = profile or SETTINGS["PROFILE"]
+        self.profile, self.vlans = profile or SETTINGS["PROFILE"], list(vlans)
 
     def json(self):
-        return {"macs": [self.mac], "ips": self.ips, "tags": self.tags, "profile": self.profile}
+        return {"macs": [self.mac], "ips": self.ips, "tags": self.tags, "profile": self.profile,
+                "vlans": self.vlans}
 
 
 def heard_addresses(mac):
@@ -138,7 +139,9 @@ def options(vport, device):
     """The options of `vport add` for a card, or for a vport of another host."""
     tags = vport["tags"]
     tags = [f"{key}={value}" for key, value in tags.items()] if isinstance(tags, dict) else tags
+    vlans = ",".join(map(str, vport.get("vlans") or []))
     pairs = [("--mac", vport["macs"]), ("--ip", vport["ips"]), ("--tag", tags),
+             ("--vlan", [vlans] if vlans else []),
              ("--profile", [vport["profile"]] if vport.get("profile") else []),
              ("--dev", [device] if device and not found_by_mac(device) else [])]
     return [word for option, values in pairs for value in values for word in (option, value)]
@@ -161,8 +164,11 @@ def adopt(card):
     if here:
         if card.device and card.device != vport.get("dev") and not found_by_mac(card.device):
             dfwctl("vport", "set", vport["name"], "--dev", card.device)
+        if card.vlans:
+            dfwctl("vport", "set", vport["name"], "--vlan", ",".join(card.vlans))
         return
     if vport:
+        vport["vlans"] = card.vlans or vport.get("vlans")
         dfwctl("vport", "add", vport["name"], *options(vport, card.device), "--moved")
         tell(
             f"vport {vport['name']} has come from host {vport.get('host')} "

@@ -66,7 +66,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `room` (see <dfw/types.h>)
  * needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 13
+#define DFW_LAYOUT_VERSION 15
 #endif
 /* The oldest layout that stores flows as this one does. */
 #define DFW_FLOWS_SINCE 12

@@ -9,7 +9,6 @@
 #define DFW_VPORT_NAME_LEN  64
 #define DFW_VPORT_MACS	    4
 #define DFW_VPORT_ADDRESSES 32
-#define DFW_VPORT_VLANS	    8
 
 /* The switches of a profile. X(enumerator, name in the policy language, default, meaning when
  * on) */
@@ -125,6 +124,13 @@ struct dfw_vport_mac {
 	__u8 zero[2];
 };
 
+#define DFW_VLAN_LAST 4094
+
+/* A set of VLANs. VLAN n is the bit n % 64 of the word n / 64. */
+struct dfw_vlans {
+	__u64 words[64];
+};
+
 /* A vport as the datapath sees it: the only value of its `config` map. Only the switches in
  * `flags`, a single word, change in place. Any other change makes a new map and swaps it into the
  * outer map, so that no packet sees half of the change. The members that packets of known flows
@@ -141,7 +147,6 @@ struct dfw_vport_config {
 	__u32 hits_count; /* rules of both directions, defaults included: a CPU's part of the map */
 	struct dfw_vport_mac macs[DFW_VPORT_MACS];
 	struct dfw_profile profile;
-	__u16 vlans[DFW_VPORT_VLANS];
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 	__u64 epoch; /* counts the vport's owners, grows with each move */
 	__u8 uuid[16];
@@ -154,9 +159,10 @@ struct dfw_vport_config {
 	__u8 address_bits[DFW_VPORT_ADDRESSES];
 	__u8 address_flags[DFW_VPORT_ADDRESSES]; /* enum dfw_address_flag */
 	__u32 room[15];
+	struct dfw_vlans vlans;
 };
 DFW_ASSERT_SIZE(struct dfw_vport_config,
-		40 + 32 + sizeof(struct dfw_profile) + 16 + 512 + 8 + 16 + 64 + 128);
+		40 + 32 + sizeof(struct dfw_profile) + 512 + 8 + 16 + 64 + 128 + 512);
 
 /* The state that the datapath itself changes, by atomic operations: the only value of a vport's
  * `state` map. */

@@ -148,8 +148,7 @@ void learn_ask(struct learn *learn, const struct object *object, const struct vp
 	       const struct dfw_addr *address)
 {
 	if (!spec_has(vport->spec, address))
-		ask_vport(learn, object, vport, address,
-			  vport->spec->nr_vlans ? vport->spec->vlans[0] : 0);
+		ask_vport(learn, object, vport, address, vlans_next(&vport->spec->vlans, 0));
 }
 
 /* ---- Learned addresses ----------------------------------------------------------------------- */
@@ -767,8 +766,7 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 		return true;
 	}
 	kept->asked_ns = now;
-	ask_vport(learn, learn->object, vport, address,
-		  vport->spec->nr_vlans ? vport->spec->vlans[0] : 0);
+	ask_vport(learn, learn->object, vport, address, vlans_next(&vport->spec->vlans, 0));
 	return false;
 }
 

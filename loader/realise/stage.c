@@ -207,8 +207,8 @@ static void fill_identity(struct dfw_vport_config *config, const struct vport_sp
 	/* `addresses` ends with the learned ones. */
 	for (size_t i = spec->nr_addresses - spec->nr_learned; i < spec->nr_addresses; i++)
 		config->address_flags[i] |= DFW_ADDRESS_LEARNED;
-	config->nr_vlans = (uint32_t)spec->nr_vlans;
-	memcpy(config->vlans, spec->vlans, spec->nr_vlans * sizeof(spec->vlans[0]));
+	config->nr_vlans = vlans_count(&spec->vlans);
+	config->vlans = spec->vlans;
 }
 
 static void fill_vport_prefixes(const struct revision *revision, struct dfw_vport_config *config,

@@ -53,21 +53,22 @@ static int read_traced_frame(const json_t *json, uint8_t frame[DFW_DRY_FRAME_BYT
 	return 0;
 }
 
-/* Gives a crafted frame the vport's MAC and VLAN. */
+/* Gives a crafted frame the vport's MAC and its lowest VLAN. */
 static void address_frame(const struct vport *vport, enum dfw_direction direction, uint8_t *frame,
 			  size_t *bytes)
 {
 	const struct dfw_vport_config *config = &vport->config;
+	const uint16_t vlan = vlans_next(&config->vlans, 0);
 
 	if (config->nr_macs)
 		memcpy(frame + (direction == DFW_OUT ? 6 : 0), config->macs[0].bytes, 6);
-	if (!config->nr_vlans || *bytes + 4 > DFW_DRY_FRAME_BYTES)
+	if (!vlan || *bytes + 4 > DFW_DRY_FRAME_BYTES)
 		return;
 	memmove(frame + 16, frame + 12, *bytes - 12);
 	frame[12] = 0x81;
 	frame[13] = 0;
-	frame[14] = (uint8_t)(config->vlans[0] >> 8);
-	frame[15] = (uint8_t)config->vlans[0];
+	frame[14] = (uint8_t)(vlan >> 8);
+	frame[15] = (uint8_t)vlan;
 	*bytes += 4;
 }
 

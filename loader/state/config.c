@@ -152,6 +152,14 @@ static int add_tag(struct config_reader *reader, char *value)
 	return 0;
 }
 
+static int add_vlans(struct config_reader *reader, char *value)
+{
+	if (vlans_parse(value, true, &reader->pattern->template->vlans) < 0)
+		return complain(reader, value,
+				"\"%s\": VLANs from 1 to 4094 are written as 10,20-29", value);
+	return 0;
+}
+
 static int add_trusted(struct config_reader *reader, char *value)
 {
 	if (!device_name_valid(value))
@@ -189,6 +197,7 @@ static const struct setting {
 	{"management", SECTION_DAEMON, add_management, true},
 	{"profile", SECTION_VPORTS, set_profile, false},
 	{"tag", SECTION_VPORTS, add_tag, true},
+	{"vlan", SECTION_VPORTS, add_vlans, true},
 	{"mode", SECTION_UPLINKS, set_mode, false},
 	{"fast-path", SECTION_UPLINKS, set_uplink_fast_path, false},
 	{"trust", SECTION_BRIDGES, add_trusted, true},
@@ -198,7 +207,7 @@ static const char *const section_settings[] = {
 	[SECTION_DAEMON] =
 		("[daemon]: it has sweep-interval, log-limit, flow-interval, hook, fast-path and "
 		 "management"),
-	[SECTION_VPORTS] = "[vports]: it has profile and tag",
+	[SECTION_VPORTS] = "[vports]: it has profile, tag and vlan",
 	[SECTION_UPLINKS] = "[uplinks]: it has mode and fast-path",
 	[SECTION_BRIDGES] = "[bridges] or [routed]: it has trust",
 };

@@ -27,7 +27,7 @@ struct hosted_vport {
 	uint32_t nr_macs;
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 	uint32_t nr_addresses;
-	uint16_t vlans[DFW_VPORT_VLANS];
+	uint16_t vlans[8];
 	uint32_t nr_vlans;
 	const char *profile;
 };
@@ -211,7 +211,8 @@ static inline void host_load_vport(uint32_t bank, uint32_t slot, const struct ho
 
 	memcpy(config.macs, vport->macs, sizeof(config.macs));
 	memcpy(config.addresses, vport->addresses, sizeof(config.addresses));
-	memcpy(config.vlans, vport->vlans, sizeof(config.vlans));
+	for (uint32_t i = 0; i < vport->nr_vlans; i++)
+		config.vlans.words[vport->vlans[i] / 64] |= 1ULL << vport->vlans[i] % 64;
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		config.ruleset[direction] =
 			bank * HOST_RULESETS + (uint32_t)made->ruleset[direction];

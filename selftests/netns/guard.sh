@@ -93,6 +93,9 @@ trunk() {
         because "$(ctl -j flow list --vport vm1 --port 9) $(ctl stats vm1)" || return 1
     ctl vport set vm1 --vlan 200 >/dev/null && vlans "[200]" && ! passes 100 ||
         because "VLAN 100 is still the vport's" || return 1
+    ctl vport set vm1 --vlan +2-4094 --vlan -300 >/dev/null && vlans '["2-299","301-4094"]' &&
+        passes 2 && passes 4094 && ! passes 1 && ! passes 300 ||
+        because "${FAIL_REASON:-a range is not enforced}" || return 1
     ctl vport set vm1 --vlan '' >/dev/null && vlans "[]" && ! passes 200 ||
         because "there is still a trunk"
 }

@@ -66,6 +66,15 @@ must "one host is upgraded, and stays in the cluster" upgrades b 7001 7002
 must "the VM moves from the former build to this one" moves a b 7001 7002
 applies() { policy 7002 && decides 7002 7001; }
 must "a policy from the former build comes into force on this one" applies
+wide() {
+    runs b vport set vm1 --vlan 2-4094 || return 1
+    if ! ctl_on a vport add wide --dev none0 --mac 02:00:00:00:99:99 --vlan 2-4094 &>/dev/null; then
+        ! ctl_on a migrate prepare vm1 --to a >"$TMP/out" 2>&1 && grep -q upgrade "$TMP/out" ||
+            because "the move: $(cat "$TMP/out")" || return 1
+    fi
+    decides 7002 7001 && runs b vport set vm1 --vlan 10,20
+}
+must "a wide trunk does not move to a build that would lose its VLANs" wide
 must "the VM moves from this build to the former one" moves b a 7002 7001
 finishes() { upgrades a 7002 7001 && moves a b 7002 7001; }
 it "the other host is upgraded under the VM, and the VM moves again" finishes

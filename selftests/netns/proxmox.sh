@@ -13,7 +13,7 @@ boot: order=scsi0;net0
 ipconfig0: ip=10.77.0.1/24,gw=10.77.0.254,ip6=fd77::1/64
 name: web1
 net0: virtio=BC:24:11:00:77:01,bridge=vmbr0,firewall=1
-net1: virtio=BC:24:11:00:77:11,bridge=vmbr1
+net1: virtio=BC:24:11:00:77:11,bridge=vmbr1,trunks=10;20,mtu=1
 tags: app-web;prod
 
 [before-upgrade]
@@ -54,6 +54,15 @@ vm() {
         has web1:1 '["tap100i1",["bc:24:11:00:77:11"],[],{"app":"web"}]'
 }
 it "a VM has a vport for each card, by its configuration" vm
+trunks() {
+    vlans_are() {
+        [[ $(ctl -j vport show "$1" | jq -c .vlans) == "$2" ]] || because "$(ctl vport show "$1")"
+    }
+    vlans_are web1 '[]' && vlans_are web1:1 '[10,20]' &&
+        sed -i 's/trunks=10;20/trunks=2;100-4094/' "$TMP/pve/qemu-server/100.conf" &&
+        hook 100 pre-start && vlans_are web1:1 '[2,"100-4094"]'
+}
+it "the trunks of a card are the VLANs of its vport, also after a change" trunks
 container() {
     hook 101 pre-start && has db1 '["veth101i0",["bc:24:11:00:77:02"],["10.77.0.2"],{}]' ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"

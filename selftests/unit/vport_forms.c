@@ -123,8 +123,61 @@ static int read_with(const char *key, json_t *value)
 	return r;
 }
 
+/* Applies a list in JSON to the set, and compares the set's JSON with `wanted`. */
+static void check_vlans(struct dfw_vlans *vlans, const char *list, const char *wanted)
+{
+	_cleanup_json_ json_t *given = json_loads(list, 0, NULL), *json = NULL;
+	_cleanup_free_ char *text = NULL;
+
+	CHECK(vlans_read(given, vlans) == 0);
+	json = vlans_to_json(vlans);
+	text = json_dumps(json, JSON_COMPACT);
+	CHECK_TEXT(text, wanted);
+}
+
+/* Sends the set to another host. Returns how many VLANs a host of version 0.2.0 reads. */
+static size_t send_vlans(const struct dfw_vlans *vlans)
+{
+	_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
+	uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX];
+	uint16_t nr = 0;
+
+	add_later_states(told);
+	json_object_set_new(told, "vlans", vlans_to_json(vlans));
+	CHECK(vport_from_json(told, value, &nr) == 0);
+	CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
+	CHECK(json_equal(read, told));
+	return collect(value, nr, 8, found) / 4;
+}
+
+static void test_vlans(void)
+{
+	struct dfw_vlans vlans = {};
+
+	TEST("VLANs are given as ids and ranges, and a few are written as former versions do")
+	{
+		check_vlans(&vlans, "[30, \"10-12,11\"]", "[10,11,12,30]");
+		check_vlans(&vlans, "[\"+2-4094\"]", "[\"2-4094\"]");
+		check_vlans(&vlans, "[\"-3,64-127\", \"+100\"]", "[2,\"4-63\",100,\"128-4094\"]");
+		check_vlans(&vlans, "[]", "[]");
+	}
+	TEST("any set of VLANs reaches other hosts; former hosts read all of it or nothing")
+	{
+		check_vlans(&vlans, "[\"1-8\"]", "[1,2,3,4,5,6,7,8]");
+		CHECK(send_vlans(&vlans) == 8);
+		check_vlans(&vlans, "[\"+4094\"]", "[\"1-8\",4094]");
+		CHECK(send_vlans(&vlans) == 0);
+		check_vlans(&vlans, "[\"1-4094\"]", "[\"1-4094\"]");
+		CHECK(send_vlans(&vlans) == 0);
+		for (uint32_t i = 0; i < ARRAY_SIZE(vlans.words); i++)
+			vlans.words[i] &= 0x9e3779b97f4a7c15ULL * (i + 1);
+		CHECK(send_vlans(&vlans) == 0);
+	}
+}
+
 int main(void)
 {
+	test_vlans();
 	TEST("an entry of a former vports.json is read, and written as it was")
 	{
 		_cleanup_json_ json_t *former = json_loads(file_entry, 0, NULL), *again = NULL;
@@ -223,12 +276,18 @@ int main(void)
 	}
 	TEST("overlong lists, duplicates and invalid values are refused")
 	{
+		static const char *const vlans[] = {"0",    "0-5",	  "5-4095", "9-8", "5-",
+						    "5,",   ",5",	  "",	    "5 6", "5-6-7",
+						    "0x10", "4294967297", "+",	    "+-5"};
 		json_t *many = json_array();
 
-		for (int i = 1; i <= DFW_VPORT_VLANS + 1; i++)
-			json_array_append_new(many, json_integer(i));
-		CHECK(read_with("vlans", many) == -EINVAL);
-		CHECK(read_with("vlans", json_pack("[i, i]", 7, 7)) == -EINVAL);
+		for (int i = 1; i <= DFW_VPORT_MACS + 1; i++)
+			json_array_append_new(many, json_sprintf("02:00:00:00:00:%02x", i));
+		CHECK(read_with("macs", many) == -EINVAL);
+		for (size_t i = 0; i < ARRAY_SIZE(vlans); i++)
+			CHECK(read_with("vlans", json_pack("[s]", vlans[i])) == -EINVAL);
+		CHECK(read_with("vlans", json_pack("[s, i]", "+5", 7)) == -EINVAL);
+		CHECK(read_with("vlans", json_pack("[i]", -7)) == -EINVAL);
 		CHECK(read_with("vlans", json_pack("[i]", 4095)) == -EINVAL);
 		CHECK(read_with("macs", json_pack("[s]", "03:00:00:00:00:01")) == -EINVAL);
 		CHECK(read_with("ips", json_pack("[s, s]", "10.0.0.1", "10.0.0.1")) == -EINVAL);

@@ -9,6 +9,7 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/moves.h"
 #include "view_pins.h"
+#include "vlans.h"
 
 #define WAIT_MS	     10000
 #define WAIT_MOST_MS 20000 /* so that the caller notices a daemon that does not answer */
@@ -320,6 +321,21 @@ static int find_named_host(struct syncd *d, const json_t *arguments, uint32_t *h
 		    name ? name : "");
 }
 
+/* An older host would make the vport without its VLANs, and so cut off the VM. */
+static int check_host_vlans(struct syncd *d, const struct local_vport *vport, uint32_t host)
+{
+	const json_t *list = json_object_get(vport->json, "vlans");
+	struct dfw_vlans vlans = {};
+	struct host_info info;
+
+	if (!list || vlans_read(list, &vlans) < 0 || vlans_count(&vlans) <= VLANS_FEW ||
+	    sync_host_info(d->cluster.sync, host, &info) < 0 || info.features & HOST_MANY_VLANS)
+		return 0;
+	return fail(-EINVAL,
+		    "vport %s has %u VLANs, and the dfw of host %s takes %d: upgrade it first",
+		    vport->name, vlans_count(&vlans), info.name, VLANS_FEW);
+}
+
 static int64_t given_wait_ms(const json_t *arguments)
 {
 	json_int_t ms = json_number(arguments, "wait_ms");
@@ -335,6 +351,8 @@ int moves_prepare(struct syncd *d, struct control_call *call, const json_t *argu
 
 	if (r == 0)
 		r = find_named_host(d, arguments, &host);
+	if (r == 0)
+		r = check_host_vlans(d, vport, host);
 	if (r < 0)
 		return r;
 	forget_result(d, vport->id);

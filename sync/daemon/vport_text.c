@@ -60,6 +60,35 @@ static int put_list(struct writer *writer, const struct vport_field *field, cons
 	return 0;
 }
 
+/* A few VLANs are single elements. A larger set has NUMBER_WHOLE, and an attribute for each run of
+ * equal words of struct dfw_vlans: u8 first word, u8 last word, u64 bits. */
+static int put_vlans(struct writer *writer, const struct vport_field *field, const json_t *list)
+{
+	struct dfw_vlans vlans = {};
+	int r = list ? vlans_read(list, &vlans) : 0;
+
+	if (vlans_count(&vlans) <= VLANS_FEW) {
+		for (uint16_t vlan = 0; (vlan = vlans_next(&vlans, vlan));)
+			put_value(writer, field->wire, &vlan, sizeof(vlan));
+		return r;
+	}
+	for (uint8_t first = 0, last; first < ARRAY_SIZE(vlans.words); first = last + 1) {
+		uint8_t bytes[10];
+		struct writer run;
+
+		for (last = first; last + 1U < ARRAY_SIZE(vlans.words) &&
+				   vlans.words[last + 1] == vlans.words[first];)
+			last++;
+		writer_init(&run, bytes, sizeof(bytes));
+		put_u8(&run, first);
+		put_u8(&run, last);
+		put_u64(&run, vlans.words[first]);
+		if (vlans.words[first])
+			put_value(writer, field->wire | NUMBER_WHOLE, bytes, sizeof(bytes));
+	}
+	return 0;
+}
+
 /* A tag is its key, NUL, its value. */
 static int put_tags(struct writer *writer, const struct vport_field *field, json_t *tags)
 {
@@ -87,6 +116,8 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 {
 	if (!field->kind)
 		return put_tags(writer, field, value);
+	if (field->kind->set)
+		return put_vlans(writer, field, value);
 	return field->most ? put_list(writer, field, value)
 			   : put_text_field(writer, field->wire, json_string_value(value));
 }
@@ -117,7 +148,8 @@ static const struct vport_field *find_field(uint8_t number)
 {
 	for (size_t i = 0; i < nr_vport_fields; i++)
 		if (vport_fields[i].wire == number ||
-		    (vport_fields[i].kind && vport_fields[i].kind->wire_most &&
+		    (vport_fields[i].kind &&
+		     (vport_fields[i].kind->wire_most || vport_fields[i].kind->set) &&
 		     (vport_fields[i].wire | NUMBER_WHOLE) == number))
 			return &vport_fields[i];
 	return NULL;
@@ -140,6 +172,30 @@ static int get_element(struct reader *value, const struct vport_field *field, bo
 	return value->bad || json_array_size(list) == field->most
 		       ? -EBADMSG
 		       : json_array_append_new(list, field->kind->json(&element));
+}
+
+/* Adds the VLANs of one attribute, see put_vlans. */
+static int get_vlans(struct reader *value, bool whole, struct dfw_vlans *vlans)
+{
+	uint16_t vlan = 0;
+	uint8_t first, last;
+	uint64_t bits;
+
+	if (whole) {
+		get_u8(value, &first);
+		get_u8(value, &last);
+		get_u64(value, &bits);
+	} else {
+		get_bytes(value, &vlan, sizeof(vlan));
+		first = last = (uint8_t)(vlan / 64);
+		bits = 1ULL << vlan % 64;
+	}
+	if (value->bad || vlan > DFW_VLAN_LAST || last >= ARRAY_SIZE(vlans->words))
+		return -EBADMSG;
+	while (first <= last)
+		vlans->words[first++] |= bits;
+	/* 0 and 4095 are no VLANs. */
+	return vlans->words[0] & 1 || vlans->words[63] >> 63 ? -EBADMSG : 0;
 }
 
 static int get_tag(const struct reader *value, json_t *tags)
@@ -195,6 +251,7 @@ static json_t *empty_json(struct uuid vport, uint64_t epoch)
 int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t **json)
 {
 	_cleanup_json_ json_t *read = empty_json(vport, epoch);
+	struct dfw_vlans vlans = {};
 	struct reader reader, value;
 	uint8_t number;
 	int r = read ? 0 : -ENOMEM;
@@ -203,7 +260,9 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	while (r == 0 && next_value(&reader, &number, &value)) {
 		const struct vport_field *field = find_field(number);
 
-		if (field)
+		if (field && field->kind && field->kind->set)
+			r = get_vlans(&value, number & NUMBER_WHOLE, &vlans);
+		else if (field)
 			r = get_field(&value, field, number & NUMBER_WHOLE, read);
 		else if (number == VPORT_NAME)
 			r = get_text_field(&value, "name", read);
@@ -214,6 +273,8 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	}
 	if (r < 0 || reader.bad)
 		return r < 0 ? r : -EBADMSG;
+	if (json_object_set_new(read, "vlans", vlans_to_json(&vlans)) < 0)
+		return -ENOMEM;
 	/* An empty text means the same as none, as in put_text_field(). */
 	if (!json_string_length(json_object_get(read, "profile")) &&
 	    json_object_set_new(read, "profile", json_string(DEFAULT_PROFILE)) < 0)
