@@ -11,7 +11,8 @@
  *
  *	question_ask	the VM asks whether an address is free: an ARP probe (RFC 5227 2.1.1), or
  *			duplicate address detection (RFC 4862 5.4.2)
- *	question_hear	another station says that it has the address
+ *	question_hear	another station says that the address is in use. A proxy says so for
+ *			others, and may be wrong. So dfwd then asks the named station alone.
  *	claim		the VM uses an address that is not its own yet. It may, if it has asked,
  *			nobody has answered, and dfwd knows no other vport with the address.
  *			Otherwise the packet drops, and dfwd asks on the VM's behalf.
@@ -38,18 +39,20 @@ static __always_inline bool vport_may_claim(const struct dfw_vport_config *confi
 	       vport_owned(config, addr) & (OWNED_ONCE_USED | OWNED_WITHIN);
 }
 
-/* Reports the address to dfwd. These events have a rate limit per vport. */
-static __always_inline void claim_tell(struct packet *p, const struct dfw_addr *addr, __u32 claim)
+/* Reports the address to dfwd. These events have a rate limit per vport. False: not reported. */
+static __always_inline bool claim_tell(struct packet *p, const struct dfw_addr *addr, __u32 claim)
 {
 	struct dfw_vport_state *state = vport_state(p->slot);
 	struct dfw_addr local = p->key.local;
+	bool told;
 
 	if (!state ||
 	    !bucket_take(&state->bucket_claims_ns, p->now_ns, CLAIMS_PER_SECOND, CLAIMS_BURST))
-		return;
+		return false;
 	p->key.local = *addr;
-	event_packet(p, DFW_EVENT_ADDRESS, claim, NULL);
+	told = event_packet(p, DFW_EVENT_ADDRESS, claim, NULL);
 	p->key.local = local;
+	return told;
 }
 
 static __always_inline struct dfw_limit_key question_key(const struct packet *p,
@@ -63,7 +66,8 @@ DFW_STAGE int question_ask(struct packet *p, const struct dfw_addr *addr)
 	const struct dfw_limit open = {.bucket_ns = DFW_QUESTION_OPEN};
 	struct dfw_limit_key key;
 
-	if (!p || !addr)
+	/* A question to one station does not show that an address is free. */
+	if (!p || !addr || !(p->flags & PACKET_LINK_CAST))
 		return 0;
 	key = question_key(p, addr, DFW_QUESTION_OF_VM);
 	bpf_map_update_elem(&limits, &key, &open, BPF_ANY);
@@ -71,10 +75,12 @@ DFW_STAGE int question_ask(struct packet *p, const struct dfw_addr *addr)
 	return 0;
 }
 
-DFW_STAGE int question_hear(struct packet *p, const struct dfw_addr *addr)
+/* p->source_mac is the station that the answer names. `proves`: it may answer dfwd's check. */
+DFW_STAGE int question_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
 	struct dfw_limit_key key;
 	struct dfw_limit *question;
+	bool checking, told;
 
 	if (!p || !addr)
 		return 0;
@@ -82,8 +88,11 @@ DFW_STAGE int question_hear(struct packet *p, const struct dfw_addr *addr)
 	question = bpf_map_lookup_elem(&limits, &key);
 	if (!question || question->bucket_ns == DFW_QUESTION_TAKEN)
 		return 0;
-	question->bucket_ns = DFW_QUESTION_TAKEN;
-	claim_tell(p, addr, DFW_CLAIM_TAKEN);
+	checking = question->bucket_ns == DFW_QUESTION_CHECKING;
+	if (checking && !proves)
+		return 0;
+	told = claim_tell(p, addr, checking ? DFW_CLAIM_TAKEN : DFW_CLAIM_ANSWERED);
+	question->bucket_ns = told && !checking ? DFW_QUESTION_ANSWERED : DFW_QUESTION_TAKEN;
 	return 0;
 }
 

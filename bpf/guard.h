@@ -289,8 +289,11 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 		}
 		return guard_use(p, config, &sender) ? STAGE_PASS : DFW_REASON_ARP_SPOOF;
 	}
-	if (vport_learns(config))
-		question_hear(p, &sender);
+	if (vport_learns(config)) {
+		__builtin_memcpy(p->source_mac, arp.sender_mac, sizeof(p->source_mac));
+		/* Proxy ARP answers the neutral address, and late. */
+		question_hear(p, &sender, arp_ip(arp.target_ip) != bpf_htonl(DFW_NEUTRAL_IP4));
+	}
 	/* The VM must see conflicts over a learned address (RFC 5227 2.4). */
 	if ((guard && vport_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
 	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS &&
@@ -300,13 +303,13 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 }
 
 #define ND_FLAG_SOLICITED 0x40
+#define ND_FLAG_OVERRIDE  0x20
 
-static __always_inline bool nd_solicited(context_t *ctx, const struct packet *p)
+static __always_inline bool nd_has_flag(context_t *ctx, const struct packet *p, __u8 flag)
 {
 	__u8 flags = 0;
 
-	return context_load(ctx, p->l4_offset + 4, &flags, sizeof(flags)) &&
-	       flags & ND_FLAG_SOLICITED;
+	return context_load(ctx, p->l4_offset + 4, &flags, sizeof(flags)) && flags & flag;
 }
 
 #define ND_OPTION_SOURCE_LINK 1
@@ -375,13 +378,35 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 	return walk.reason;
 }
 
+/* Notes an advertisement to the VM. A proxy does not set Override (RFC 4861 7.2.8). Neither do the
+ * routers for the anycast address of their subnet (RFC 4291 2.6.1), but they do have it. */
+DFW_STAGE int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *target)
+{
+	__u8 option[8];
+
+	if (!p || !target || (!nd_has_flag(ctx, p, ND_FLAG_OVERRIDE) && addr_half(target, 1)))
+		return 0;
+	if (p->l4_bytes >= 32 && context_load(ctx, p->l4_offset + 24, option, sizeof(option)) &&
+	    option[0] == ND_OPTION_TARGET_LINK)
+		__builtin_memcpy(p->source_mac, option + 2, sizeof(p->source_mac));
+	return question_hear(p, target, true);
+}
+
+/* Is this a solicitation that claims no address? */
+static __always_inline bool nd_only_asks(const struct packet *p, const struct dfw_addr *source)
+{
+	return p->icmp_type == ICMP6_NEIGHBOUR_SOLICITATION &&
+	       addr_half(source, 0) == DFW_NEUTRAL_IP6_HIGH &&
+	       addr_half(source, 1) == DFW_NEUTRAL_IP6_LOW;
+}
+
 /* Checks neighbour discovery and MLD. RFC 4861 6.1 and 7.1 require hop limit 255, code 0 and no
  * empty option. RFC 6980 forbids fragments. STAGE_GO_ON: the rules decide. */
 DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 {
 	const struct dfw_addr *source, *destination;
 	struct dfw_vport_config *config;
-	struct dfw_addr target;
+	struct dfw_addr target = {};
 	bool guard, unspecified;
 	__u32 header = 8;
 
@@ -461,7 +486,9 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 	    !addr_multicast(destination))
 		return DFW_REASON_ND;
 
-	if (p->direction == DFW_OUT && !unspecified && !guard_use(p, config, source))
+	if (p->direction == DFW_OUT && !unspecified &&
+	    !(nd_only_asks(p, source) ? !guard || vport_may_claim(config, &target)
+				      : guard_use(p, config, source)))
 		return DFW_REASON_ND_SPOOF;
 	/* The VM must see conflicts over a learned address (RFC 4862 5.4.4). */
 	if (guard && p->direction == DFW_IN && vport_owns_alone(config, source))
@@ -497,7 +524,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		break;
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
 		/* RFC 4861 7.1.2: a solicited advertisement must be unicast. */
-		if (addr_multicast(destination) && nd_solicited(ctx, p))
+		if (addr_multicast(destination) && nd_has_flag(ctx, p, ND_FLAG_SOLICITED))
 			return DFW_REASON_ND;
 		if (p->direction == DFW_OUT) {
 			if (!guard_use(p, config, &target))
@@ -505,7 +532,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 			break;
 		}
 		if (vport_may_claim(config, &target))
-			question_hear(p, &target);
+			nd_hear(ctx, p, &target);
 		if (guard && vport_owns_alone(config, &target))
 			return DFW_REASON_ND_SPOOF;
 		break;

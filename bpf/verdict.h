@@ -165,7 +165,7 @@ static __always_inline void event_describe(struct dfw_event *event, const struct
 	event->key = p->key;
 }
 
-/* Writes an event about the packet and, when given, its flow. */
+/* Writes an event about the packet and, when given, its flow. Returns 1, or 0 if it is lost. */
 DFW_STAGE int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw_flow *flow)
 {
 	struct dfw_event *event;
@@ -199,7 +199,7 @@ DFW_STAGE int event_packet(struct packet *p, __u32 type, __u32 reason, struct df
 		}
 	}
 	event_submit(event);
-	return 0;
+	return 1;
 }
 
 /* Copies as much of the frame's start as fits. */

@@ -20,13 +20,14 @@ enum dfw_event_type {
 
 /* The `reason` of DFW_EVENT_ADDRESS. */
 enum dfw_claim {
-	DFW_CLAIM_ASKED = 1, /* the VM asks others whether the address is free */
-	DFW_CLAIM_TAKEN = 2, /* the station `mac` has answered */
-	DFW_CLAIM_FREE = 3,  /* the VM uses an address that it may take; passed */
-	DFW_CLAIM_USED = 4,  /* the VM announces an unprobed address by ARP or ND; dropped */
-	DFW_CLAIM_SENT = 5,  /* an IP packet from or to the address, perhaps only routed */
-	DFW_CLAIM_GIVEN = 6, /* a DHCP server has leased it to `mac`, the VM */
-	DFW_CLAIM_KEPT = 7,  /* the VM answers dfwd: it has the address */
+	DFW_CLAIM_ASKED = 1,	/* the VM asks others whether the address is free */
+	DFW_CLAIM_TAKEN = 2,	/* the station `mac` has shown that it has the address */
+	DFW_CLAIM_FREE = 3,	/* the VM uses an address that it may take; passed */
+	DFW_CLAIM_USED = 4,	/* the VM announces an unprobed address by ARP or ND; dropped */
+	DFW_CLAIM_SENT = 5,	/* an IP packet from or to the address, perhaps only routed */
+	DFW_CLAIM_GIVEN = 6,	/* a DHCP server has leased it to `mac`, the VM */
+	DFW_CLAIM_KEPT = 7,	/* the VM answers dfwd: it has the address */
+	DFW_CLAIM_ANSWERED = 8, /* an answer says that the station `mac` has the address */
 };
 
 /* One record of the ring buffer `events`. `event_losses` counts overflows. */

@@ -165,11 +165,13 @@ DFW_ASSERT_SIZE(struct dfw_limit, 8);
 
 /* The same map holds questions about addresses, see bpf/claim.h. `source` is the address, and
  * `rule` is one of two numbers that no rule has. bucket_ns holds the state of the question. */
-#define DFW_QUESTION_OF_VM 0U /* the VM asks others whether the address is free */
-#define DFW_QUESTION_TO_VM 1U /* dfwd asks the VM whether it has the address */
-#define DFW_QUESTION_OPEN  1ULL
-#define DFW_QUESTION_TAKEN 2ULL /* somebody has answered */
-#define DFW_QUESTION_FREE  3ULL /* set by dfwd: no answer, and no other vport has the address */
+#define DFW_QUESTION_OF_VM    0U /* the VM asks others whether the address is free */
+#define DFW_QUESTION_TO_VM    1U /* dfwd asks the VM whether it has the address */
+#define DFW_QUESTION_OPEN     1ULL
+#define DFW_QUESTION_TAKEN    2ULL /* another station has the address */
+#define DFW_QUESTION_FREE     3ULL /* set by dfwd: no answer, and no other vport has the address */
+#define DFW_QUESTION_ANSWERED 4ULL /* dfwd was told of each answer; they may be a proxy's */
+#define DFW_QUESTION_CHECKING 5ULL /* set by dfwd: it asks the stations that the answers name */
 
 /* Counts a vport's live confirmed flows for a rule that limits them. It is not in the LRU map of
  * the token buckets, where a flood could evict it. */

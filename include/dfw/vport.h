@@ -106,6 +106,9 @@ enum dfw_vport_flag {
 
 /* 192.0.0.8, the dummy address (RFC 7600 4.8): an ARP request from it claims nothing. */
 #define DFW_NEUTRAL_IP4 0xc0000008
+/* The same for neighbour solicitations: fe80::5efe:c000:8, its link-local form (RFC 5214 6.1). */
+#define DFW_NEUTRAL_IP6_HIGH 0xfe80000000000000ULL
+#define DFW_NEUTRAL_IP6_LOW  (0x5efeULL << 32 | DFW_NEUTRAL_IP4)
 
 /* The flags that are switched in place. All other flags belong to a revision. */
 #define DFW_VPORT_SWITCHES                                                          \

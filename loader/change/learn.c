@@ -28,6 +28,8 @@
 #define CONTESTED_NS (8 * SECOND_NS)
 #define MOVES_MOST   5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
 #define MOVES_NS     (180 * SECOND_NS)
+#define SEARCHES     2	/* of a trunk's VLANs: without probes, then with them */
+#define SEARCH_VLANS 64 /* a second */
 
 enum claim_outcome {
 	OUTCOME_NONE, /* the vport already has the address, or does not learn */
@@ -90,7 +92,8 @@ static struct asked_address *find_asked_address(struct learn *learn, const struc
 {
 	struct asked_address *asked =
 		&learn->asked[(address->bytes[15] | address->bytes[14] << 8) % LEARN_ASKED];
-	uint64_t last = asked->probed_ns > asked->taken_ns ? asked->probed_ns : asked->taken_ns;
+	uint64_t last =
+		asked->probed_ns > asked->answered_ns ? asked->probed_ns : asked->answered_ns;
 
 	if (same_address(&asked->address, address))
 		return asked;
@@ -110,14 +113,6 @@ static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 		return false;
 	asked->probed_ns = now;
 	return true;
-}
-
-/* Some hosts answer only probes, which we must not repeat soon. So a recent answer still counts. */
-static bool was_taken(struct learn *learn, const struct dfw_addr *address)
-{
-	const struct asked_address *asked = find_asked_address(learn, address);
-
-	return asked && asked->taken_ns && monotonic_ns() - asked->taken_ns < PROBING_NS;
 }
 
 static struct address_question question_of(const struct vport *vport, const struct claim *claim)
@@ -184,6 +179,30 @@ static struct vport *find_learner(const struct vports *vports, const struct dfw_
 static bool is_probing(const struct kept_address *kept)
 {
 	return kept->given_ns && monotonic_ns() - kept->given_ns < PROBING_NS;
+}
+
+/* A restart or a move loses the VLAN of a trunk's address. This asks the VM on the next few VLANs.
+ * False: the VLAN is known, or the search is over. */
+static bool search_vlans(struct learn *learn, const struct vport *vport, struct kept_address *kept)
+{
+	struct address_question question = {
+		.ifindex = vport->ifindex, .address = kept->address, .probes = kept->searches > 0};
+
+	if (!vport->config.nr_vlans || !vport->ifindex || kept->searches == SEARCHES)
+		return false;
+	set_question(learn->object, vport->slot, &kept->address, DFW_QUESTION_TO_VM,
+		     DFW_QUESTION_OPEN);
+	for (int i = 0; i < SEARCH_VLANS; i++) {
+		/* Untagged comes last. */
+		question.vlan = kept->vlan = vlans_next(&vport->spec->vlans, kept->vlan);
+		if (ask_vm(&question) < 0)
+			log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
+		if (!kept->vlan) {
+			kept->searches++;
+			break;
+		}
+	}
+	return true;
 }
 
 static void doubt(struct kept_address *kept)
@@ -281,13 +300,16 @@ static size_t count_claims(const struct learn *learn, uint32_t slot)
 	return nr;
 }
 
-static void note_kept(struct learn *learn, struct vport *vport, const struct dfw_addr *address)
+static void note_kept(struct learn *learn, struct vport *vport, const struct dfw_addr *address,
+		      uint16_t vlan)
 {
 	if (spec_has_learned(vport->spec, address)) {
 		struct kept_address *kept = find_kept_address(vport, address);
 
 		kept->kept_ns = monotonic_ns();
 		kept->doubted_ns = kept->given_ns = 0;
+		kept->vlan = vlan;
+		kept->searches = SEARCHES;
 	}
 	for (size_t i = 0; i < learn->nr; i++)
 		if (learn->claims[i].slot != vport->slot &&
@@ -303,9 +325,13 @@ static void ask_others(struct learn *learn, const struct vport *vport, struct cl
 	struct vport *learner = find_learner(learn->vports, &claim->address);
 
 	if (learner && learner != vport) {
-		claim->kept = is_probing(find_kept_address(learner, &claim->address));
+		const struct kept_address *kept = find_kept_address(learner, &claim->address);
+		const bool searched = !learner->config.nr_vlans || kept->searches == SEARCHES;
+
+		claim->kept = is_probing(kept);
 		if (!claim->kept)
-			ask_vport(learn, learn->object, learner, &claim->address, claim->vlan);
+			ask_vport(learn, learn->object, learner, &claim->address,
+				  searched ? kept->vlan : claim->vlan);
 	}
 	if (claim->what == DFW_CLAIM_ASKED)
 		return;
@@ -314,10 +340,22 @@ static void ask_others(struct learn *learn, const struct vport *vport, struct cl
 		log_debug("vport %s: cannot ask the network for an address", vport->spec->name);
 }
 
+static void note_station(struct claim *claim, const uint8_t mac[6])
+{
+	for (size_t i = 0; i < claim->nr_stations; i++)
+		if (memcmp(claim->stations[i], mac, sizeof(claim->stations[i])) == 0)
+			return;
+	if (claim->checking || claim->nr_stations == LEARN_STATIONS)
+		claim->taken = true;
+	else
+		memcpy(claim->stations[claim->nr_stations++], mac, sizeof(claim->stations[0]));
+}
+
 static void note_claim(struct learn *learn, const struct vport *vport,
 		       const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
+	const struct asked_address *asked;
 	uint64_t now = monotonic_ns();
 
 	if (claim) {
@@ -337,19 +375,29 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 		.due_ns = event->reason == DFW_CLAIM_FREE ? now : now + ANSWER_NS,
 	};
 	memcpy(claim->mac, event->mac, sizeof(claim->mac));
+	/* Some hosts answer only probes, which we must not broadcast again soon. */
+	asked = find_asked_address(learn, &claim->address);
+	if (asked && asked->answered_ns && now - asked->answered_ns < PROBING_NS)
+		note_station(claim, asked->station);
 	if (event->reason != DFW_CLAIM_FREE)
 		ask_others(learn, vport, claim);
 }
 
-static void note_taken(struct learn *learn, const struct dfw_event *event)
+static void note_answer(struct learn *learn, const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
 	struct asked_address *asked = find_asked_address(learn, &event->key.local);
 
-	if (claim)
-		memcpy(claim->taken_by, event->mac, sizeof(claim->taken_by));
-	if (asked && !find_learner(learn->vports, &event->key.local))
-		asked->taken_ns = monotonic_ns();
+	if (claim && event->reason == DFW_CLAIM_TAKEN) {
+		claim->taken = true;
+		memcpy(claim->stations[0], event->mac, sizeof(event->mac));
+	} else if (claim) {
+		note_station(claim, event->mac);
+	}
+	if (asked) {
+		asked->answered_ns = monotonic_ns();
+		memcpy(asked->station, event->mac, sizeof(asked->station));
+	}
 }
 
 void learn_note(struct learn *learn, const struct dfw_event *event)
@@ -361,14 +409,15 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 		return;
 	switch (event->reason) {
 	case DFW_CLAIM_KEPT:
-		note_kept(learn, vport, &event->key.local);
+		note_kept(learn, vport, &event->key.local, event->key.vlan);
 		break;
 	case DFW_CLAIM_SENT:
 		/* A router sends from many addresses, but answers only for its own. */
 		ask_vport(learn, learn->object, vport, &event->key.local, event->key.vlan);
 		break;
+	case DFW_CLAIM_ANSWERED:
 	case DFW_CLAIM_TAKEN:
-		note_taken(learn, event);
+		note_answer(learn, event);
 		break;
 	default:
 		note_claim(learn, vport, event);
@@ -473,6 +522,16 @@ static void doubt_all(struct vport *vport)
 		doubt(find_kept_address(vport, &vport->spec->learned[i]));
 }
 
+/* Whether another station has the address. An answer that was not checked counts, too. */
+static bool is_in_use(const struct learn *learn, const struct claim *claim)
+{
+	const uint64_t state = read_question(learn->object, claim);
+
+	return claim->taken ||
+	       (claim->checking ? state != DFW_QUESTION_CHECKING
+				: state == DFW_QUESTION_TAKEN || state == DFW_QUESTION_ANSWERED);
+}
+
 static int decide(struct learn *learn, struct wanted_vport *wanted, size_t nr,
 		  const struct claim *claim, struct claim_decision *decision)
 {
@@ -488,8 +547,7 @@ static int decide(struct learn *learn, struct wanted_vport *wanted, size_t nr,
 	if (!claimant || spec_has(claimant->spec, &claim->address) ||
 	    !may_learn(vport, &claim->address))
 		return 0;
-	taken = read_question(learn->object, claim) == DFW_QUESTION_TAKEN ||
-		was_taken(learn, &claim->address);
+	taken = is_in_use(learn, claim);
 	owner = find_address_owner(wanted, nr, claimant, &claim->address);
 	if (taken && !owner) {
 		decision->outcome = OUTCOME_IN_USE;
@@ -553,7 +611,7 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 			 vport->spec->nr_learned, vport->spec->nr_addresses);
 		break;
 	case OUTCOME_IN_USE:
-		mac_format(claim->taken_by, mac);
+		mac_format(claim->stations[0], mac);
 		json_object_set_new(json, "used_by", json_string(mac));
 		snprintf(why, sizeof(why), "%s has it", mac);
 		break;
@@ -675,6 +733,8 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 		.address = claim->address,
 		.kept_ns = monotonic_ns(),
 		.given_ns = claim->what == DFW_CLAIM_GIVEN ? monotonic_ns() : 0,
+		.vlan = claim->vlan,
+		.searches = SEARCHES,
 	};
 	question = question_of(vport, claim);
 	if (claim->what == DFW_CLAIM_USED && ask_announce(&question) < 0)
@@ -701,6 +761,26 @@ static int decide_all(struct learn *learn, const struct claim *claims, size_t nr
 	return r;
 }
 
+/* Asks the stations that the answers name, since a proxy's answer may be out of date or made up.
+ * False: there is nothing to check. */
+static bool check_stations(struct learn *learn, struct claim *claim)
+{
+	const struct vport *vport = learn->vports->slots[claim->slot];
+	struct address_question question;
+
+	if (!vport || claim->checking || claim->taken || !claim->nr_stations ||
+	    read_question(learn->object, claim) == DFW_QUESTION_TAKEN)
+		return false;
+	question = question_of(vport, claim);
+	set_question(learn->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
+		     DFW_QUESTION_CHECKING);
+	for (size_t i = 0; i < claim->nr_stations; i++)
+		claim->taken |= ask_station(&question, claim->stations[i]) < 0;
+	claim->checking = true;
+	claim->due_ns = monotonic_ns() + ANSWER_NS;
+	return true;
+}
+
 /* Moves the due claims from the list to `due`. */
 static size_t take_due(struct learn *learn, struct claim *due)
 {
@@ -708,9 +788,10 @@ static size_t take_due(struct learn *learn, struct claim *due)
 	uint64_t now = monotonic_ns();
 
 	for (size_t i = 0; i < learn->nr; i++) {
-		const struct claim *claim = &learn->claims[i];
+		struct claim *claim = &learn->claims[i];
 
-		if (claim->due_ns > now)
+		if (claim->due_ns > now ||
+		    (claim->what != DFW_CLAIM_ASKED && check_stations(learn, claim)))
 			learn->claims[kept++] = *claim;
 		else if (claim->what == DFW_CLAIM_ASKED)
 			set_free(learn->realised, claim);
@@ -753,8 +834,9 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 
 	if (kept->overruled)
 		return true;
-	if (is_probing(kept)) {
+	if (is_probing(kept) || search_vlans(learn, vport, kept)) {
 		kept->kept_ns = now;
+		kept->doubted_ns = kept->doubted_ns ? now : 0;
 		return false;
 	}
 	if (kept->doubted_ns) {
@@ -766,7 +848,7 @@ static bool has_ended(struct learn *learn, struct vport *vport, const struct dfw
 		return true;
 	}
 	kept->asked_ns = now;
-	ask_vport(learn, learn->object, vport, address, vlans_next(&vport->spec->vlans, 0));
+	ask_vport(learn, learn->object, vport, address, kept->vlan);
 	return false;
 }
 

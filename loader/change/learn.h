@@ -15,20 +15,26 @@
  * invariants; bpf/claim.h is the datapath's part.
  *
  * Each report of the datapath becomes a claim, which waits until possible owners have had time to
- * answer. Then the vport gets the address, or the claim ends. One revision decides all due claims.
+ * answer. The stations that the answers name are then asked alone, and get that time once more.
+ * Then the vport gets the address, or the claim ends. One revision decides all due claims.
  */
 
-#define LEARN_CLAIMS 1024
-#define LEARN_MOVES  64
+#define LEARN_CLAIMS   1024
+#define LEARN_MOVES    64
+#define LEARN_STATIONS 4
 
 struct claim {
 	uint32_t slot;
 	uint16_t vlan;
 	uint8_t mac[6]; /* the VM's */
 	struct dfw_addr address;
-	uint8_t what;	     /* enum dfw_claim */
-	bool kept;	     /* the vport that has learned the address still answers for it */
-	uint8_t taken_by[6]; /* MAC of another host that answered; zero: none known */
+	uint8_t what;  /* enum dfw_claim */
+	bool kept;     /* the vport that has learned the address still answers for it */
+	bool checking; /* `stations` were asked alone */
+	bool taken;    /* one of them has the address, or there are too many to ask */
+	uint8_t nr_stations;
+	uint8_t stations[LEARN_STATIONS]
+			[6]; /* named by answers; one that has the address is first */
 	uint64_t due_ns;
 };
 
@@ -41,11 +47,12 @@ struct address_move {
 
 #define LEARN_ASKED 1024
 
-/* An IPv4 address that we asked for. Its last two bytes index the table. */
+/* An address that we asked for. Its last two bytes index the table. */
 struct asked_address {
 	struct dfw_addr address;
-	uint64_t probed_ns; /* when a probe was last sent */
-	uint64_t taken_ns;  /* when a host without a vport last answered for it */
+	uint64_t probed_ns;   /* when a probe was last sent */
+	uint64_t answered_ns; /* when an answer last named `station` */
+	uint8_t station[6];
 };
 
 struct learn {

@@ -135,8 +135,10 @@ static int send_marked(const struct address_question *question, const struct pro
 {
 	const struct sockaddr_ll to = {.sll_family = AF_PACKET,
 				       .sll_ifindex = (int)question->ifindex};
-	_cleanup_close_ int fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	static int fd = -1; /* stays open: closing a packet socket takes milliseconds */
 
+	if (fd < 0)
+		fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_MARK, &mark, sizeof(mark)) < 0 ||
 	    sendto(fd, frame->bytes, frame->nr, 0, (const struct sockaddr *)&to, sizeof(to)) < 0)
 		return -errno;
@@ -177,6 +179,24 @@ int ask_network(const struct address_question *question)
 	if (addr_is_v4(&question->address))
 		return ask_arp(question, question->mac, DFW_MARK_FROM_VM);
 	put_nd(&frame, question, question->mac, ICMP6_SOLICITATION, &nobody, &group, NULL);
+	return send_marked(question, &frame, DFW_MARK_FROM_VM);
+}
+
+int ask_station(const struct address_question *question, const uint8_t station[6])
+{
+	const uint64_t halves[2] = {htobe64(DFW_NEUTRAL_IP6_HIGH), htobe64(DFW_NEUTRAL_IP6_LOW)};
+	const struct dfw_addr group = solicited_group(&question->address);
+	struct probe_frame frame = {};
+	struct dfw_addr neutral;
+
+	/* The answer to duplicate detection is multicast, which EVPN does not forward. */
+	memcpy(&neutral, halves, sizeof(neutral));
+	if (addr_is_v4(&question->address))
+		put_arp(&frame, question, question->mac, 0);
+	else
+		put_nd(&frame, question, question->mac, ICMP6_SOLICITATION, &neutral, &group,
+		       question->mac);
+	memcpy(frame.bytes, station, 6);
 	return send_marked(question, &frame, DFW_MARK_FROM_VM);
 }
 

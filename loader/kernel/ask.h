@@ -12,8 +12,8 @@
  * owner.
  *
  * IPv4 requests come from DFW_NEUTRAL_IP4. Hosts without a route to it do not answer, but every
- * host answers a probe (from 0.0.0.0). dhcpcd 9 treats a second probe within ten seconds as a
- * conflict, and gives up its address.
+ * host answers a probe (from 0.0.0.0). dhcpcd 9 treats a second broadcast probe within ten seconds
+ * as a conflict, and gives up its address.
  */
 
 struct address_question {
@@ -29,6 +29,9 @@ struct address_question {
 /* Asks the network, on the VM's behalf, whether the address is in use. The answer goes to the VM,
  * and the datapath records it. */
 int ask_network(const struct address_question *question);
+/* Like ask_network, but asks only `station`, and in a way that only the address's owner answers.
+ * Proxy ARP ignores a probe, and a bridge that suppresses ARP and ND forwards a unicast frame. */
+int ask_station(const struct address_question *question, const uint8_t station[6]);
 /* Asks the VM whether it has the address. */
 int ask_vm(const struct address_question *question);
 /* Announces the address on the VM's behalf. */

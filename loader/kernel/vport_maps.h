@@ -20,6 +20,8 @@ struct kept_address {
 	/* When the address, or its entry, was claimed; the VM must answer soon. 0: unclaimed. */
 	uint64_t doubted_ns;
 	uint64_t given_ns; /* when a DHCP server assigned it; 0 once the VM has used it */
+	uint16_t vlan;	   /* where the VM has it; during a search: the VLAN that was asked last */
+	uint8_t searches;  /* of a trunk's VLANs for it that are over, see search_vlans */
 	bool ended;	   /* the VM has not answered for too long */
 	bool contested;	   /* another host's vport has learned it, too */
 	bool overruled;	   /* another host's vport was given it */

@@ -6,7 +6,10 @@ neighbour.py probe DEVICE ADDRESS
     asks three times, from the unspecified address, whether ADDRESS is free (RFC 5227 2.1.1,
     RFC 4862 5.4.2); prints the MAC of each host that answers, or "free"
 neighbour.py announce DEVICE ADDRESS
-    says that the address is the device's own (RFC 5227 2.3, RFC 4861 7.2.6)"""
+    says that the address is the device's own (RFC 5227 2.3, RFC 4861 7.2.6)
+neighbour.py live DEVICE ADDRESS VLAN
+    announces the IPv4 address with that tag, then answers each request for it on that VLAN and
+    prints a line"""
 import ipaddress, socket, struct, sys, time
 
 ETH_ARP, ETH_IP6 = 0x0806, 0x86dd
@@ -85,5 +88,23 @@ def announce(device, address):
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as s:
         s.bind((device, 0)); s.send(announcement(own_mac(device), address))
 
-if len(sys.argv) != 4 or sys.argv[1] not in ("probe", "announce"): sys.exit(__doc__)
-{"probe": probe, "announce": announce}[sys.argv[1]](sys.argv[2], ipaddress.ip_address(sys.argv[3]))
+
+def live(device, address, vlan):
+    sol_packet, packet_auxdata = 263, 8  # the kernel hands over the tag beside the frame
+    plain = announcement(own_mac(device), address)
+    tagged = plain[:12] + struct.pack("!HH", 0x8100, int(vlan)) + plain[12:]
+    with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as s:
+        s.setsockopt(sol_packet, packet_auxdata, 1)
+        s.bind((device, 3))
+        s.send(tagged)
+        while True:
+            data, extras, _, _ = s.recvmsg(2048, 64)
+            tag = struct.unpack_from("H", extras[0][2], 16)[0]
+            if data[12:14] == plain[12:14] and data[38:42] == address.packed and tag == int(vlan):
+                s.send(tagged)
+                print("asked", flush=True)
+
+
+COMMANDS = {("probe", 4): probe, ("announce", 4): announce, ("live", 5): live}
+if len(sys.argv) < 2 or (sys.argv[1], len(sys.argv)) not in COMMANDS: sys.exit(__doc__)
+COMMANDS[sys.argv[1], len(sys.argv)](sys.argv[2], ipaddress.ip_address(sys.argv[3]), *sys.argv[4:])
