@@ -188,6 +188,7 @@ static const struct option_spec flow_options[] = {
 
 static const struct option_spec drops_options[] = {
 	NUMERIC_OPTION,
+	{.name = "--all", .help = "also the harmless drops of IPv6's start-up"},
 	{.name = "--last",
 	 .argument = "N",
 	 .help = "only the newest N (20; with --since all)",
@@ -920,6 +921,7 @@ static const struct field_spec drop_fields[] = {
 	{"reason", "the reason, see REASONS"},
 	{"rule", "\"tier/name\" of the rule that decided; \"\": no rule was consulted"},
 	{"suppressed", "number of earlier drops that came too fast to be recorded"},
+	{"harmless", "true: it is part of IPv6's start-up, and listed only by --all or --reason"},
 	{"frame_bytes", "length of the frame"},
 	{"frame", "its first bytes, in hexadecimal"},
 };
@@ -1505,7 +1507,12 @@ const struct command commands[] = {
 	 .help = "packets that were blocked, and why",
 	 .details =
 		 "In a cluster all hosts are asked. A host keeps the last 16384 drops, also across "
-		 "a restart of dfwd. In a flood it keeps some drops and counts the others.",
+		 "a restart of dfwd. In a flood it keeps some drops and counts the others. "
+		 "Every guest starts IPv6, even if its vport has no IPv6 address. These drops and "
+		 "the neighbours' solicitations and MLD reports are hidden and counted, unless "
+		 "--all "
+		 "or --reason is given. A VM that claims another machine's address is never "
+		 "hidden.",
 	 .json = "An array of objects, the oldest first:",
 	 FIELDS(drop_fields),
 	 .run = run_drops},

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* drops: the blocked packets of this host, or of the whole cluster. */
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +30,7 @@
 /* Objects of drop_json(), the oldest first. In a cluster they have "host". */
 struct findings {
 	json_t *drops;
-	json_int_t left_out;
+	struct unlisted_drops unlisted;
 	size_t last; /* number of drops wanted */
 };
 
@@ -40,6 +41,11 @@ static size_t wanted_last(const struct invocation *call)
 	if (last)
 		return number_value(last);
 	return given(call, "--since") || given(call, "--pcap") ? SIZE_MAX : USUAL_LAST;
+}
+
+static bool hides_harmless(const struct invocation *call)
+{
+	return !given(call, "--all") && !given(call, "--reason");
 }
 
 /* ---- From this host: dfwd need not run ------------------------------------------------------- */
@@ -59,15 +65,14 @@ static enum exit_status look_here(const struct invocation *call, struct findings
 		.since_us =
 			since ? event_time_us(monotonic_ns()) - duration_value_ms(since) * 1000 : 0,
 		.last = findings->last,
+		.hides = hides_harmless(call),
 	};
-	uint64_t left_out = 0;
 	char path[PATH_MAX];
 	int r;
 
 	filter_given(call, &filter.flow);
 	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" DROP_LOG_FILE, call->instance);
-	r = drop_log_read(path, &filter, add_local_drop, findings->drops, &left_out);
-	findings->left_out = (json_int_t)left_out;
+	r = drop_log_read(path, &filter, add_local_drop, findings->drops, &findings->unlisted);
 	if (r == 0)
 		return EXIT_DONE;
 	if (r == -ENOENT && instance_exists(call->instance)) {
@@ -97,6 +102,7 @@ static json_t *drops_question(const struct invocation *call, const struct findin
 		json_object_set_new(arguments, "rule", json_string(rule));
 	if (reason)
 		json_object_set_new(arguments, "reason", json_string(reason));
+	json_object_set_new(arguments, "hides", json_boolean(hides_harmless(call)));
 	if (findings->last < UINT32_MAX)
 		json_object_set_new(arguments, "last", json_integer((json_int_t)findings->last));
 	return arguments;
@@ -141,7 +147,8 @@ static enum exit_status look_everywhere(const struct invocation *call, struct fi
 	json_array_foreach (answers, i, answer) {
 		const json_t *found = json_object_get(answer, "answer");
 
-		findings->left_out += json_number(found, "left_out");
+		findings->unlisted.left_out += (uint64_t)json_number(found, "left_out");
+		findings->unlisted.hidden += (uint64_t)json_number(found, "hidden");
 		json_array_foreach (json_object_get(found, "drops"), j, drop) {
 			if (!json_text(drop, "time"))
 				continue;
@@ -275,6 +282,14 @@ static void explain_drops(const json_t *drops)
 	}
 }
 
+/* The web page reads the start of this line. */
+static void tell_hidden(FILE *out, const struct findings *findings)
+{
+	if (findings->unlisted.hidden)
+		fprintf(out, "%" PRIu64 " hidden as harmless IPv6 start-up; --all shows them.\n",
+			findings->unlisted.hidden);
+}
+
 static enum exit_status print_drop_findings(const struct invocation *call,
 					    const struct findings *findings, bool hosts)
 {
@@ -283,10 +298,11 @@ static enum exit_status print_drop_findings(const struct invocation *call,
 	if (call->json)
 		return print_json(json_incref(findings->drops));
 	status = print_drops(call, findings->drops, hosts);
-	if (findings->left_out)
-		printf("%" JSON_INTEGER_FORMAT
+	tell_hidden(stdout, findings);
+	if (findings->unlisted.left_out)
+		printf("%" PRIu64
 		       " more came too fast to be recorded; `dfwctl stats` counts them all.\n",
-		       findings->left_out);
+		       findings->unlisted.left_out);
 	if (given(call, "--verbose"))
 		explain_drops(findings->drops);
 	return status;
@@ -308,6 +324,8 @@ enum exit_status run_drops(const struct invocation *call)
 		printed = capture_write(pcap, findings.drops);
 	else
 		printed = print_drop_findings(call, &findings, everywhere);
+	if (pcap || call->json)
+		tell_hidden(stderr, &findings);
 	json_decref(findings.drops);
 	return printed != EXIT_DONE ? printed : status;
 }

@@ -116,7 +116,7 @@ void drop_log_close(struct drop_log *log)
 
 /* `sequence` is 0 during the write, so a reader can detect a torn copy. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
-		  const struct dfw_packet_event *packet)
+		  const struct dfw_packet_event *packet, bool harmless)
 {
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
 	struct drop_record *record = &log->file->records[sequence % DROP_LOG_RECORDS];
@@ -127,6 +127,7 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 	snprintf(record->vport, sizeof(record->vport), "%s", vport);
 	snprintf(record->rule, sizeof(record->rule), "%s", rule);
 	record->packet = *packet;
+	record->packet.event.harmless = harmless;
 	__atomic_store_n(&record->sequence, sequence, __ATOMIC_RELEASE);
 	atomic_store_explicit(&log->file->last, sequence, memory_order_release);
 }
@@ -172,9 +173,14 @@ static bool record_matches(const struct drop_record *record, const struct drop_f
 	       (event->key.protocol && view_flow_matches(&event->key, &filter->flow));
 }
 
+static bool record_is_hidden(const struct drop_record *record, const struct drop_filter *filter)
+{
+	return filter->hides && record->packet.event.harmless;
+}
+
 /* Returns the number of the oldest wanted record. Searches backwards until it has enough. */
 static uint64_t find_first(const struct drop_file *file, const struct drop_filter *filter,
-			   uint64_t last, uint64_t *left_out)
+			   uint64_t last, struct unlisted_drops *unlisted)
 {
 	uint64_t oldest = last > DROP_LOG_RECORDS ? last - DROP_LOG_RECORDS + 1 : 1;
 	uint64_t first = last + 1;
@@ -186,9 +192,13 @@ static uint64_t find_first(const struct drop_file *file, const struct drop_filte
 			continue;
 		if (record.time_us < filter->since_us)
 			break;
-		*left_out += record.packet.event.suppressed;
+		unlisted->left_out += record.packet.event.suppressed;
 		if (!record_matches(&record, filter))
 			continue;
+		if (record_is_hidden(&record, filter)) {
+			unlisted->hidden++;
+			continue;
+		}
 		first = i;
 		nr++;
 	}
@@ -197,9 +207,9 @@ static uint64_t find_first(const struct drop_file *file, const struct drop_filte
 
 int drop_log_read(const char *path, const struct drop_filter *filter,
 		  int (*each)(const struct drop_record *record, void *data), void *data,
-		  uint64_t *left_out)
+		  struct unlisted_drops *unlisted)
 {
-	uint64_t last, unwritten = 0;
+	uint64_t last;
 	struct drop_record record;
 	struct drop_file *file;
 	int r;
@@ -208,12 +218,11 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 	if (!file)
 		return r;
 	last = atomic_load_explicit(&file->last, memory_order_acquire);
-	for (uint64_t i = find_first(file, filter, last, &unwritten); i <= last && r == 0; i++)
-		if (copy_record(file, i, &record) && record_matches(&record, filter))
+	for (uint64_t i = find_first(file, filter, last, unlisted); i <= last && r == 0; i++)
+		if (copy_record(file, i, &record) && record_matches(&record, filter) &&
+		    !record_is_hidden(&record, filter))
 			r = each(&record, data);
 	munmap(file, sizeof(*file));
-	if (left_out)
-		*left_out = unwritten;
 	return r;
 }
 
@@ -251,5 +260,6 @@ json_t *drop_json(const struct drop_record *record)
 	write_hex(packet->frame, captured, hex);
 	json_object_set_new(json, "frame_bytes", json_integer(packet->frame_bytes));
 	json_object_set_new(json, "frame", json_string(hex));
+	json_object_set_new(json, "harmless", json_boolean(packet->event.harmless));
 	return json;
 }

@@ -35,9 +35,9 @@ struct drop_log;
 int drop_log_create(const char *path, struct drop_log **log);
 void drop_log_close(struct drop_log *log);
 
-/* Writes over the oldest record. `rule` may be "". */
+/* Writes over the oldest record. `rule` may be "". `harmless`: it is IPv6's ordinary start-up. */
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
-		  const struct dfw_packet_event *packet);
+		  const struct dfw_packet_event *packet, bool harmless);
 
 /* Selects records. A zeroed filter selects all. */
 struct drop_filter {
@@ -47,16 +47,22 @@ struct drop_filter {
 	struct flow_filter flow;
 	int64_t since_us; /* since 1970 */
 	size_t last;	  /* at most so many, the newest; 0: all that are kept */
+	bool hides;	  /* leaves out harmless drops */
+};
+
+/* The drops that are not listed, in the period of the selected records. */
+struct unlisted_drops {
+	uint64_t left_out; /* the datapath did not record them */
+	uint64_t hidden;   /* they match the filter, but are harmless */
 };
 
 /* Calls `each` for the matching records, oldest first, and stops at a nonzero result. Returns that
- * result, 0, -ENOENT (no file), -EBADMSG (another version) or another negative errno. *left_out
- * (may be NULL) gets the number of drops that the datapath did not record in that period. */
+ * result, 0, -ENOENT (no file), -EBADMSG (another version) or another negative errno. Adds to *unlisted. */
 int drop_log_read(const char *path, const struct drop_filter *filter,
 		  int (*each)(const struct drop_record *record, void *data), void *data,
-		  uint64_t *left_out);
+		  struct unlisted_drops *unlisted);
 
-/* Formats a record like an event, plus "frame" in hex and "frame_bytes". NULL: no memory. */
+/* Formats a record like an event, plus "frame" in hex, "frame_bytes" and "harmless". NULL: no memory. */
 json_t *drop_json(const struct drop_record *record);
 
 #endif

@@ -36,9 +36,10 @@ static const struct listener moves = {
 
 const struct listening *listeners_of(struct dfwd *d)
 {
+	static struct drop_keeper drop_keeper;
 	const struct listening table[] = {
 		{&listener_verdict_log, &d->instance},
-		{&listener_drop_log, &d->instance},
+		{&listener_drop_log, &drop_keeper},
 		{&learning, &d->learn},
 		{&moves, &d->vports},
 		{&listener_candidate, &d->realised},
@@ -48,5 +49,6 @@ const struct listening *listeners_of(struct dfwd *d)
 	};
 	static struct listening kept[ARRAY_SIZE(table)];
 
+	drop_keeper = (struct drop_keeper){&d->vports, &d->realised.remote};
 	return memcpy(kept, table, sizeof(table));
 }

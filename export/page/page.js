@@ -500,13 +500,17 @@ addEventListener('hashchange', () => {
 
 const notes = new Map(),
   tags = new Map();
+// dfwctl's note on hidden drops is no trouble.
+const HIDDEN = /(\d+) hidden as harmless IPv6 start-up[^.]*\.\s*/;
 function tell() {
+  const hidden = HIDDEN.exec(notes.get('drops') || '');
   const told = [
     vports && count(vports, 'vport'),
     flows && count(flows, 'flow'),
-    drops && drops.length + ' blocked lately'
+    drops && drops.length + ' blocked lately',
+    hidden && hidden[1] + ' of IPv6 start-up hidden'
   ];
-  const wrong = [...new Set([...notes.values()].filter(Boolean))];
+  const wrong = [...new Set([...notes.values()].map(note => note?.replace(HIDDEN, '').trim()))].filter(Boolean);
   $('state').textContent = [told.filter(Boolean).join(', '), ...wrong].filter(Boolean).join(' · ');
   $('state').className = wrong.length ? 'bad' : '';
 }

@@ -46,7 +46,7 @@ struct dfw_event {
 	__u8 initiator;	  /* enum dfw_direction of the flow's first packet */
 	__u8 mac[6];	  /* source MAC of the packet */
 	__u8 tcp_flags;
-	__u8 zero;
+	__u8 harmless; /* set by dfwd in its history of drops; 0 in the ring */
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];

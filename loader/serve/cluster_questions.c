@@ -157,18 +157,20 @@ int cluster_drops(struct dfwd *d, const struct link_packet *packet, struct clust
 		.reason = json_text(packet->json, "reason"),
 		.since_us = ago > 0 ? event_time_us(monotonic_ns()) - ago * 1000 : 0,
 		.last = last > 0 && last < MOST_DROPS ? (size_t)last : MOST_DROPS,
+		.hides = json_is_true(json_object_get(packet->json, "hides")),
 	};
 	_cleanup_json_ json_t *drops = json_array();
-	uint64_t left_out = 0;
+	struct unlisted_drops unlisted = {};
 	char path[PATH_MAX];
 	int r = flows_read_filter(packet->json, &filter.flow);
 
 	snprintf(path, sizeof(path), "%s/" DROP_LOG_FILE, d->instance.run_dir);
 	if (r == 0)
-		r = drop_log_read(path, &filter, add_asked_drop, drops, &left_out);
+		r = drop_log_read(path, &filter, add_asked_drop, drops, &unlisted);
 	if (r == 0)
-		reply->text =
-			json_pack("{s:O, s:I}", "drops", drops, "left_out", (json_int_t)left_out);
+		reply->text = json_pack("{s:O, s:I, s:I}", "drops", drops, "left_out",
+					(json_int_t)unlisted.left_out, "hidden",
+					(json_int_t)unlisted.hidden);
 	return r;
 }
 

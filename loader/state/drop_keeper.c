@@ -7,13 +7,16 @@
 #include "instance.h"
 #include "listener.h"
 #include "log.h"
+#include "remote_list.h"
+#include "start_up.h"
+#include "vports.h"
 
 static struct drop_log *drops;
 
 /* A failure is not fatal: enforcement does not depend on this log. */
 static int open_drops(void *part)
 {
-	const struct instance *instance = part;
+	const struct instance *instance = ((const struct drop_keeper *)part)->vports->instance;
 	char path[PATH_MAX];
 	int r;
 
@@ -24,16 +27,36 @@ static int open_drops(void *part)
 	return 0;
 }
 
-static void take_drop(void *instance, const struct event_view *view)
+static bool is_harmless(const struct drop_keeper *keeper, const struct dfw_packet_event *packet)
 {
-	(void)instance;
-	if (drops && view->packet && view->event->reason != DFW_REASON_PASSED)
-		drop_log_add(drops, view->time_us, view->vport, view->rule, view->packet);
+	const struct vport *vport = keeper->vports->slots[packet->event.slot];
+	struct vport_search search = {};
+	struct dfw_addr used;
+
+	if (!vport || !is_ipv6_start_up(packet, vport->spec, &used))
+		return false;
+	if (packet->event.direction == DFW_IN)
+		return true;
+	search.key = key_of_address(&used);
+	while (vport_index_next(&keeper->vports->index, &search)) {
+		const struct vport *other = keeper->vports->slots[search.number];
+
+		if (other && other != vport && spec_has(other->spec, &used))
+			return false;
+	}
+	return !remote_vports_owner(keeper->remote, &used, vport->spec->uuid);
 }
 
-static void close_drops(void *instance)
+static void take_drop(void *keeper, const struct event_view *view)
 {
-	(void)instance;
+	if (drops && view->packet && view->event->reason != DFW_REASON_PASSED)
+		drop_log_add(drops, view->time_us, view->vport, view->rule, view->packet,
+			     is_harmless(keeper, view->packet));
+}
+
+static void close_drops(void *keeper)
+{
+	(void)keeper;
 	drop_log_close(drops);
 	drops = NULL;
 }

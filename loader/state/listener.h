@@ -41,9 +41,16 @@ struct listening {
 	void *part;
 };
 
+struct drop_keeper {
+	const struct vports *vports;
+	const struct remote_vports *remote;
+};
+
+/* Its part is a struct drop_keeper. */
+extern const struct listener listener_drop_log;
+
 /* Their part is the instance. */
 extern const struct listener listener_verdict_log;
-extern const struct listener listener_drop_log;
 extern const struct listener listener_subscribers;
 extern const struct listener listener_exporters;
 

@@ -93,6 +93,26 @@ wrong() {
 }
 it "an unknown reason is an error" wrong
 
+# VM 3 has no IPv6 address in its vport, and starts IPv6 all the same.
+starts_up() {
+    vm_space 3 && ctl vport add vm3 --dev tap3 --mac "${VM_MAC[3]}" --ip "${VM_IP[3]}" >/dev/null &&
+        vm_plug 3 addr flush dev eth0 scope global && ctl vport on tap3 --wait 30 >/dev/null &&
+        in_vm 3 sysctl -qw net.ipv6.conf.eth0.{accept_dad=1,disable_ipv6=1,disable_ipv6=0} &&
+        in_wire sysctl -qw net.ipv6.conf.w0.{accept_dad=1,disable_ipv6=1,disable_ipv6=0} || return 1
+    heard() { drops --all --since 1h --vport vm3 | jq -e "any(.harmless and $1)"; }
+    until_true 30 heard '.direction == "out" and .src != "::"' &&
+        until_true 30 heard '.direction == "in"' || because "$(ctl drops --all)" || return 1
+    [[ $(drops --vport vm3 2>/dev/null | jq 'any(.ethertype == 34525)') == false ]] &&
+        ctl drops --vport vm3 | grep -Eq '^[0-9]+ hidden .*--all' || because "$(ctl drops)"
+}
+it "IPv6's start-up of a VM and of its neighbours is hidden and counted; --all lists it" starts_up
+claims() {
+    forge() { in_vm 3 /usr/bin/python3 -S "$HERE/netns/neighbour.py" "$1" eth0 "$2" >/dev/null; }
+    forge announce fe80::1 && found '.src == "fe80::1" and .reason == "nd-spoof"' --vport vm3 &&
+        forge probe "${VM_LL[1]}" && found '.src == "::" and .reason == "nd-spoof"' --vport vm3
+}
+it "...but not its claim to a router's address, or to another vport's" claims
+
 pcap() {
     ctl drops --port 22 --pcap "$TMP/drops.pcapng" || return 1
     tcpdump -nr "$TMP/drops.pcapng" >"$TMP/dump" 2>&1
