@@ -57,12 +57,14 @@ struct unlisted_drops {
 };
 
 /* Calls `each` for the matching records, oldest first, and stops at a nonzero result. Returns that
- * result, 0, -ENOENT (no file), -EBADMSG (another version) or another negative errno. Adds to *unlisted. */
+ * result, 0, -ENOENT (no file), -EBADMSG (another version) or another negative errno. Adds to
+ * *unlisted. */
 int drop_log_read(const char *path, const struct drop_filter *filter,
 		  int (*each)(const struct drop_record *record, void *data), void *data,
 		  struct unlisted_drops *unlisted);
 
-/* Formats a record like an event, plus "frame" in hex, "frame_bytes" and "harmless". NULL: no memory. */
+/* Formats a record like an event, plus "frame" in hex, "frame_bytes" and "harmless".
+ * NULL: no memory. */
 json_t *drop_json(const struct drop_record *record);
 
 #endif

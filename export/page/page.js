@@ -510,7 +510,8 @@ function tell() {
     drops && drops.length + ' blocked lately',
     hidden && hidden[1] + ' of IPv6 start-up hidden'
   ];
-  const wrong = [...new Set([...notes.values()].map(note => note?.replace(HIDDEN, '').trim()))].filter(Boolean);
+  const others = [...notes.values()].map(note => note?.replace(HIDDEN, '').trim());
+  const wrong = [...new Set(others.filter(Boolean))];
   $('state').textContent = [told.filter(Boolean).join(', '), ...wrong].filter(Boolean).join(' · ');
   $('state').className = wrong.length ? 'bad' : '';
 }

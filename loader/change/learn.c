@@ -28,7 +28,7 @@
 #define CONTESTED_NS (8 * SECOND_NS)
 #define MOVES_MOST   5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
 #define MOVES_NS     (180 * SECOND_NS)
-#define SEARCHES     2	/* of a trunk's VLANs: without probes, then with them */
+#define SEARCHES     2	/* rounds over a trunk's VLANs: without probes, then with them */
 #define SEARCH_VLANS 64 /* a second */
 
 enum claim_outcome {

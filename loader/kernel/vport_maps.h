@@ -21,7 +21,7 @@ struct kept_address {
 	uint64_t doubted_ns;
 	uint64_t given_ns; /* when a DHCP server assigned it; 0 once the VM has used it */
 	uint16_t vlan;	   /* where the VM has it; during a search: the VLAN that was asked last */
-	uint8_t searches;  /* of a trunk's VLANs for it that are over, see search_vlans */
+	uint8_t searches;  /* finished rounds of search_vlans; all if `vlan` is known */
 	bool ended;	   /* the VM has not answered for too long */
 	bool contested;	   /* another host's vport has learned it, too */
 	bool overruled;	   /* another host's vport was given it */

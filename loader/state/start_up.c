@@ -23,7 +23,7 @@ enum start_up_kind {
 struct start_up {
 	enum start_up_kind kind;
 	struct dfw_addr source;
-	struct dfw_addr target; /* of a solicitation or an advertisement */
+	struct dfw_addr target; /* in a solicitation or an advertisement */
 };
 
 static enum start_up_kind icmp6_start_up(uint8_t type, uint8_t hop_limit)

@@ -9,7 +9,8 @@ vm_up 1
 vm_up 2
 
 begin() {
-    dfwd_start && apply <<<'profile learns { learn-addresses on; learned-seconds 4 }' &&
+    dfwd_start &&
+        apply <<<'profile learns { learn-addresses on; learned-seconds 8 }; default in drop' &&
         vport_add 1 --profile learns --vlan 2-4094 && watch_events
 }
 must "a vport that learns" begin

@@ -80,8 +80,8 @@ relay() {
         "route add default via fd78::1" | ip -n "${VM[3]}" -batch -
     # dnsmasq relays from its address on the clients' network.
     policy off "$RULES
-        profile relay { guard-dhcp off; guard-address off }
-        relay: allow out from 10.0.0.0/8, fd00::/8 service dhcp, dhcp6 applied-to vport up" &&
+profile relay { guard-dhcp off; guard-address off }
+relay: allow out from 10.0.0.0/8, fd00::/8 service dhcp, dhcp6 applied-to vport up" &&
         ctl vport add up --dev tap1b --mac 02:00:00:00:78:01 --ip 10.78.0.1 --ip fd78::1 \
             --profile relay >/dev/null &&
         dnsmasq_in "${VM[3]}" eth0 "${RANGES[@]}" &&
@@ -92,7 +92,8 @@ it "a VM is a relay for DHCP and DHCPv6" relay
 
 hairpin() {
     local gateway=10.77.0.250 public=198.51.100.1
-    apply_open 7000 && listen "${VM[2]}" 7000 || return 1
+    policy off "profile relay { }; open: allow service tcp 7000, ping" &&
+        listen "${VM[2]}" 7000 || return 1
     in_host sysctl -qw net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1
     printf '%s\n' "addr add $gateway/24 dev br0" "link set tap2 type bridge_slave hairpin on" |
         ip -n "$HOST" -batch -
@@ -110,8 +111,9 @@ impostor() {
         ip -n "$WIRE" link set w0 address "${VM_MAC[2]}" &&
         ip -n "$WIRE" neigh replace "${VM_IP[2]}" lladdr "${VM_MAC[2]}" dev w0 &&
         no_ping "$WIRE" "${VM_IP[2]}" && talks own || return 1
-    ctl -j drops --reason own-mac --addr "$WIRE_IP" | jq -e 'any(.proto == "icmp")' >/dev/null ||
-        because "$(ctl drops)"
+    # The frame has the wire's address, then the VM's.
+    listed() { ctl -j drops --reason own-mac | grep -q 0a4d00fe0a4d0002; }
+    until_true 30 listed || because "$(ctl drops)"
 }
 if [[ -e /proc/sys/net/bridge ]]; then
     it "a VM reaches its own forwarded address through a hairpin" hairpin

@@ -444,7 +444,7 @@ static void test_hairpin(void)
 struct stream {
 	uint16_t port;
 	uint16_t window; /* the peer's, not scaled */
-	uint32_t end;	 /* of the VM's data */
+	uint32_t end;	 /* the end of the VM's data */
 };
 
 static struct frame stream_segment(const struct stream *stream, uint32_t seq, size_t bytes,
