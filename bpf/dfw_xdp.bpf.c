@@ -104,8 +104,6 @@ DFW_STAGE int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flag
 	entry = lane_find(&lane, p, DFW_IN);
 	if (!entry)
 		return lane_sum_ok(ctx, &lane, p, config) ? STAGE_GO_ON : DFW_WAY_NOT_PLAIN;
-	if (!(path_flags & DFW_PATH_FAST))
-		return DFW_WAY_OFF;
 	if (!(path_flags & DFW_PATH_XMIT))
 		return DFW_WAY_NO_XMIT;
 	if (is_bulk(p, &entry->flow))

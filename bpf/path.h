@@ -19,6 +19,7 @@
  *     one of its VLANs (a routed frame has the router's MACs).
  *   - A flooded frame makes no path: this bridge must have last heard the destination at that
  *     device.
+ *   - Neither device has an obstacle, as dfwd has seen within the last seconds.
  *   - A frame meets the same egress hook with or without a path, unless XDP has decided it.
  */
 
@@ -210,8 +211,6 @@ static __always_inline enum dfw_way path_choose(struct __sk_buff *skb,
 	way = path_judge(path, state, now_ns);
 	if (way != DFW_WAY_DIRECT)
 		return way;
-	if (!(path->flags & DFW_PATH_FAST))
-		return DFW_WAY_OFF;
 	return skb->gso_size || path_fits(path, skb->len) ? DFW_WAY_DIRECT : DFW_WAY_MTU;
 }
 
@@ -240,10 +239,11 @@ DFW_STAGE int path_take(struct __sk_buff *skb, __u64 now_ns)
 	device = bpf_map_lookup_elem(&devices, &ifindex);
 	if (!device)
 		return TC_ACT_UNSPEC;
-	count_way(device->place, way);
+	count_way(device->place, device->flags & DFW_DEVICE_FAST ? way : DFW_WAY_OFF);
 	if (way == DFW_WAY_TAGS)
 		return TC_ACT_UNSPEC;
-	skb->tc_index = PATH_MARK | vlan;
+	if (device->flags & DFW_DEVICE_FAST)
+		skb->tc_index = PATH_MARK | vlan;
 	station_heard(skb, state, device, vlan, &ethernet, now_ns);
 	return TC_ACT_UNSPEC;
 }
@@ -324,8 +324,11 @@ DFW_STAGE int path_learn(struct __sk_buff *skb, __u32 slot)
 		count_way(path.place, DFW_WAY_UNHEARD);
 		return 0;
 	}
-	if (in->flags & out->flags & DFW_DEVICE_FAST)
-		path.flags |= DFW_PATH_FAST;
+	if (!(in->flags & out->flags & DFW_DEVICE_FAST) ||
+	    !dfw_path_granted(state, path.learnt_ns)) {
+		count_way(path.place, DFW_WAY_REFUSED);
+		return 0;
+	}
 	if (out->xmit_until_ns > path.learnt_ns)
 		path.flags |= DFW_PATH_XMIT;
 	if (bpf_check_mtu(skb, 0, &mtu, 0, 0) < 0)

@@ -99,7 +99,9 @@ static const struct option_spec uplink_options[] = {
 	 .completion = COMPLETE_MODE},
 	{.name = "--fast-path",
 	 .argument = "on|off",
-	 .help = "whether packets to and from this uplink may bypass the bridge (\"on\")",
+	 .help = "whether packets may bypass the bridge (\"on\"). Packets between vports do so "
+		 "only "
+		 "while an uplink on their bridge has a fast path",
 	 .check = check_switch,
 	 .completion = COMPLETE_SWITCH},
 };
@@ -718,6 +720,8 @@ static const struct field_spec uplink_change_fields[] = {
 	{"name", "its network device"},
 	{"mode", "the requested mode: auto, native or generic"},
 	{"fast_path", "true: packets may bypass the bridge"},
+	{"obstacle", "the name of the reason why they may not, see UPLINKS"},
+	{"why", "that reason in words"},
 	{"configured", "true: dfwd's configuration made it"},
 	{"ifindex", "index of the device; 0: it is not there"},
 };
@@ -731,6 +735,10 @@ static const struct field_spec uplink_fields[] = {
 	{"cause", "why auto does not use XDP, see UPLINKS; with hook tc only"},
 	{"shared", "true: other XDP programs can share the device"},
 	{"fast_path", "true: packets may bypass the bridge"},
+	{"obstacle", "the name of the reason why they may not, see UPLINKS"},
+	{"why", "that reason in words"},
+	{"table", "the table of nftables that is the obstacle"},
+	{"excluded", "obstacle and why, by the name of each vport on its bridge that has one"},
 	{"direct", "frames that came in here and went straight to a vport's device"},
 	{"dropped", "frames that XDP dropped for their vport"},
 	{"normal", "frames that came in here and took the bridge"},
@@ -1142,7 +1150,8 @@ const struct command commands[] = {
 	 OPTIONS(uplink_options),
 	 .help = "filter frames at the wire, and let packets bypass the bridge",
 	 .details = "The device need not exist yet. An uplink enforces only the policy of the "
-		    "vports, and never changes a verdict: see UPLINKS.",
+		    "vports, and never changes a verdict. It has no fast path where other software "
+		    "would miss packets, and the command says so: see UPLINKS.",
 	 .json = "An object:",
 	 FIELDS(uplink_change_fields),
 	 .run = run_uplink_add},
@@ -1161,7 +1170,7 @@ const struct command commands[] = {
 	 FIELDS(uplink_del_fields),
 	 .run = run_uplink_del},
 	{.name = "uplink list",
-	 .help = "uplinks, and how much traffic bypasses the bridge",
+	 .help = "uplinks, and how much traffic bypasses the bridge, or why none does",
 	 .json = "An array of objects:",
 	 FIELDS(uplink_fields),
 	 .run = run_uplink_list},

@@ -7,6 +7,7 @@
 #include "man_text.h"
 #include "reasons.h"
 #include "util.h"
+#include "view.h"
 
 #include <dfw/path.h>
 #include <dfw/reason.h>
@@ -184,6 +185,11 @@ static void print_uplinks(void)
 	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
 		print_tagged(".B", ways[i].name);
 		print_man_line(ways[i].help);
+	}
+	puts(".SS \"Obstacles to the fast path\"");
+	for (enum dfw_obstacle i = DFW_OBSTACLE_NONE + 1; i < DFW_OBSTACLE_COUNT; i++) {
+		print_tagged(".B", obstacle_name(i));
+		print_man_line(obstacle_text(i));
 	}
 	puts(".SS \"Why auto does without XDP\"");
 	for (size_t i = 0; i < ARRAY_SIZE(causes); i++) {

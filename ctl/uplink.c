@@ -67,8 +67,12 @@ static enum exit_status change_uplink(const struct invocation *call, const char 
 		return status;
 	if (call->json)
 		return print_json(json_incref(result));
-	printf("uplink %s %s%s\n", given_argument(call), done,
-	       json_number(result, "ifindex") ? "" : ": no device");
+	printf("uplink %s %s", given_argument(call), done);
+	if (!json_number(result, "ifindex"))
+		printf(": no device");
+	else if (json_text(result, "why"))
+		printf(", without a fast path: %s", json_text(result, "why"));
+	putchar('\n');
 	return EXIT_DONE;
 }
 
@@ -136,27 +140,68 @@ static size_t cause_of(const struct dfw_uplink *uplink)
 	return uplink->cause < ARRAY_SIZE(causes) ? uplink->cause : 0;
 }
 
-static json_t *uplink_json(const struct dfw_uplink *uplink, const struct sums *sums)
+static void add_excluded(const char *vport, enum dfw_obstacle obstacle, void *by_vport)
+{
+	json_object_set_new(by_vport, vport,
+			    json_pack("{s:s, s:s}", "obstacle", obstacle_name(obstacle), "why",
+				      obstacle_text(obstacle)));
+}
+
+static json_t *uplink_json(const struct dfw_uplink *uplink, const struct sums *sums,
+			   enum dfw_obstacle obstacle, json_t *excluded)
 {
 	size_t cause = cause_of(uplink);
+	json_t *json = json_pack("{s:s, s:b, s:s, s:s*, s:b, s:b, s:s*, s:s*, s:O, s:I, s:I, s:I}",
+				 "name", uplink->name, "attached", uplink->ifindex != 0, "hook",
+				 hook_name(uplink), "cause", cause ? causes[cause].name : NULL,
+				 "shared", uplink->shared, "fast_path", !obstacle, "obstacle",
+				 obstacle ? obstacle_name(obstacle) : NULL, "why",
+				 obstacle ? obstacle_text(obstacle) : NULL, "excluded", excluded,
+				 "direct", (json_int_t)sums->direct, "dropped",
+				 (json_int_t)sums->dropped, "normal", (json_int_t)sums->normal);
 
-	return json_pack("{s:s, s:b, s:s, s:s*, s:b, s:b, s:I, s:I, s:I}", "name", uplink->name,
-			 "attached", uplink->ifindex != 0, "hook", hook_name(uplink), "cause",
-			 cause ? causes[cause].name : NULL, "shared", uplink->shared, "fast_path",
-			 uplink->fast, "direct", (json_int_t)sums->direct, "dropped",
-			 (json_int_t)sums->dropped, "normal", (json_int_t)sums->normal);
+	if (obstacle == uplink->obstacle && uplink->table[0])
+		json_object_set_new(json, "table", json_string(uplink->table));
+	return json;
+}
+
+#define VPORTS_NAMED 5
+
+/* Prints a line for each obstacle that vports have. */
+static void print_excluded(json_t *excluded)
+{
+	for (enum dfw_obstacle obstacle = 0; obstacle < DFW_OBSTACLE_COUNT; obstacle++) {
+		const char *vport;
+		size_t nr = 0;
+		json_t *one;
+
+		json_object_foreach (excluded, vport, one)
+			if (strcmp(json_text(one, "obstacle"), obstacle_name(obstacle)) == 0 &&
+			    nr++ < VPORTS_NAMED)
+				printf("%s%s", nr == 1 ? "No fast path for vport " : ", ", vport);
+		if (nr > VPORTS_NAMED)
+			printf(" and %zu more", nr - VPORTS_NAMED);
+		if (nr)
+			printf(": %s.\n", obstacle_text(obstacle));
+	}
 }
 
 static void uplink_row(struct table *table, const struct dfw_uplink *uplink,
-		       const struct sums *sums)
+		       const struct sums *sums, enum dfw_obstacle obstacle)
 {
+	const bool has_table = obstacle == uplink->obstacle && uplink->table[0];
 	char text[QUANTITY_TEXT_LEN];
 
 	table_cell(table, COLOR_BOLD, "%s", uplink->name);
 	table_cell(table, uplink->ifindex ? COLOR_GREEN : COLOR_YELLOW, "%s",
 		   uplink->ifindex ? "attached" : "no device");
 	table_cell(table, COLOR_NONE, "%s%s", hook_name(uplink), uplink->shared ? ", shared" : "");
-	table_cell(table, COLOR_NONE, "%s", uplink->fast ? "on" : "off");
+	if (obstacle == DFW_OBSTACLE_NONE || obstacle == DFW_OBSTACLE_OFF)
+		table_cell(table, COLOR_NONE, "%s", obstacle ? "off" : "on");
+	else
+		table_cell(table, COLOR_YELLOW, "no: %s%s%s%s", obstacle_text(obstacle),
+			   has_table ? " (table " : "", has_table ? uplink->table : "",
+			   has_table ? ")" : "");
 	table_cell(table, COLOR_NONE, "%s", quantity_text(sums->direct, text));
 	table_cell(table, COLOR_NONE, "%s", quantity_text(sums->dropped, text));
 	table_cell(table, COLOR_NONE, "%s", quantity_text(sums->normal, text));
@@ -172,25 +217,39 @@ enum exit_status run_uplink_list(const struct invocation *call)
 	_cleanup_table_ struct table *table =
 		call->json ? NULL : table_new(columns, ARRAY_SIZE(columns), call->color);
 	struct dfw_uplink uplinks[DFW_MAX_UPLINKS];
+	_cleanup_json_ json_t *all_excluded = json_object();
 	struct json_stream stream = {};
-	int r = view_uplinks(call->instance, uplinks);
+	enum exit_status status;
+	int r;
 
 	if (!call->json && !table)
 		return no_memory();
-	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++) {
+	view_await_obstacles(call->instance);
+	r = view_uplinks(call->instance, uplinks);
+	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r >= 0; i++) {
+		_cleanup_json_ json_t *excluded = json_object();
 		struct sums sums;
 
 		if (!uplinks[i].name[0])
 			continue;
 		r = read_sums(call->instance, i, &sums);
-		if (r == 0 && table)
-			uplink_row(table, &uplinks[i], &sums);
-		else if (r == 0)
-			json_stream_add(&stream, uplink_json(&uplinks[i], &sums));
+		if (r == 0)
+			r = view_excluded(call->instance, &uplinks[i], add_excluded, excluded);
+		if (r == 0)
+			r = view_obstacle(call->instance, &uplinks[i]);
+		if (r >= 0 && table)
+			uplink_row(table, &uplinks[i], &sums, r);
+		else if (r >= 0)
+			json_stream_add(&stream, uplink_json(&uplinks[i], &sums, r, excluded));
+		json_object_update(all_excluded, excluded);
 	}
 	if (r < 0)
 		return view_failed(call, NULL, r);
-	return table ? finish_table(table) : json_stream_end(&stream);
+	if (!table)
+		return json_stream_end(&stream);
+	status = finish_table(table);
+	print_excluded(all_excluded);
+	return status;
 }
 
 /* ---- Ways ------------------------------------------------------------------------------------ */

@@ -55,6 +55,16 @@ int view_counters(const char *instance, const char *vport,
 
 /* Reads the uplinks by number. An unused entry has an empty name. */
 int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS]);
+/* Waits at most two seconds while dfwd looks for obstacles after a change. */
+void view_await_obstacles(const char *instance);
+/* Returns the enum dfw_obstacle of the uplink's fast path, or a negative errno. */
+int view_obstacle(const char *instance, const struct dfw_uplink *uplink);
+/* Calls `each` for the vports on the uplink's bridge that have an obstacle of their own. */
+int view_excluded(const char *instance, const struct dfw_uplink *uplink,
+		  void (*each)(const char *vport, enum dfw_obstacle obstacle, void *data),
+		  void *data);
+const char *obstacle_name(enum dfw_obstacle obstacle);
+const char *obstacle_text(enum dfw_obstacle obstacle);
 /* A place of `path_ways`, summed over CPUs. */
 int view_ways(const char *instance, uint32_t place, struct dfw_way_counters *counters);
 

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
 #include "util.h"
@@ -22,8 +23,93 @@ int view_uplinks(const char *instance, struct dfw_uplink uplinks[DFW_MAX_UPLINKS
 	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++) {
 		r = array_read(fd, i, &uplinks[i]);
 		uplinks[i].name[DFW_DEVICE_NAME_LEN - 1] = '\0';
+		uplinks[i].table[DFW_TABLE_NAME_LEN - 1] = '\0';
 	}
 	return r;
+}
+
+static const struct {
+	const char *name;
+	const char *text;
+} obstacles[] = {
+#define OBSTACLE(symbol, name, help) {name, help},
+	DFW_OBSTACLES(OBSTACLE)
+#undef OBSTACLE
+};
+
+const char *obstacle_name(enum dfw_obstacle obstacle)
+{
+	return obstacle < DFW_OBSTACLE_COUNT ? obstacles[obstacle].name : "?";
+}
+
+const char *obstacle_text(enum dfw_obstacle obstacle)
+{
+	return obstacle < DFW_OBSTACLE_COUNT ? obstacles[obstacle].text : "?";
+}
+
+static int read_path_state(const char *instance, struct dfw_path_state *state)
+{
+	_cleanup_close_ int fd = instance_map_open(instance, "path_state", sizeof(*state));
+
+	return fd < 0 ? fd : array_read(fd, 0, state);
+}
+
+void view_await_obstacles(const char *instance)
+{
+	struct dfw_path_state state;
+
+	for (int i = 0; i < 200 && read_path_state(instance, &state) == 0 && !state.until_s; i++)
+		usleep(10000);
+}
+
+int view_obstacle(const char *instance, const struct dfw_uplink *uplink)
+{
+	struct dfw_path_state state;
+	int r = read_path_state(instance, &state);
+
+	if (r < 0)
+		return r;
+	if (!uplink->fast)
+		return DFW_OBSTACLE_OFF;
+	if (!uplink->ifindex)
+		return DFW_OBSTACLE_NO_DEVICE;
+	if (uplink->obstacle || dfw_path_granted(&state, monotonic_ns()))
+		return uplink->obstacle;
+	return DFW_OBSTACLE_UNWATCHED;
+}
+
+struct excluded_walk {
+	const char *instance;
+	uint32_t bridge;
+	void (*each)(const char *vport, enum dfw_obstacle obstacle, void *data);
+	void *data;
+};
+
+static int tell_excluded(const void *key, const void *value, void *data)
+{
+	const struct excluded_walk *walk = data;
+	const struct dfw_device *device = value;
+	char vport[DFW_VPORT_NAME_LEN];
+
+	if (device->bridge == walk->bridge && device->obstacle &&
+	    device->obstacle != DFW_OBSTACLE_NO_UPLINK &&
+	    view_device(walk->instance, *(const uint32_t *)key, vport) == 0)
+		walk->each(vport, device->obstacle, walk->data);
+	return 0;
+}
+
+int view_excluded(const char *instance, const struct dfw_uplink *uplink,
+		  void (*each)(const char *vport, enum dfw_obstacle obstacle, void *data),
+		  void *data)
+{
+	struct dfw_device device;
+	_cleanup_close_ int fd = instance_map_open(instance, "devices", sizeof(device));
+	int r = fd < 0 ? fd : bpf_map_lookup_elem(fd, &uplink->ifindex, &device);
+
+	if (r < 0)
+		return fd >= 0 && r == -ENOENT ? 0 : r;
+	return map_each(fd, tell_excluded,
+			&(struct excluded_walk){instance, device.bridge, each, data});
 }
 
 int view_ways(const char *instance, uint32_t place, struct dfw_way_counters *counters)

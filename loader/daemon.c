@@ -231,6 +231,8 @@ static int open_loop(struct dfwd *d)
 		r = watch_in_epoll(d, d->devices.links.fd);
 	if (r == 0)
 		r = watch_in_epoll(d, d->bridges.fd);
+	if (r == 0 && d->bridges.netfilter.socket)
+		r = watch_in_epoll(d, d->bridges.netfilter.fd);
 	if (r == 0)
 		r = watch_in_epoll(d, events_fd(&d->events));
 	if (r == 0)
@@ -386,6 +388,8 @@ static void handle_ready(struct dfwd *d, int fd)
 		devices_read(&d->devices);
 	else if (fd == d->bridges.fd)
 		bridges_read(&d->bridges);
+	else if (fd == d->bridges.netfilter.fd)
+		bridges_read_netfilter(&d->bridges);
 	else if (fd == events_fd(&d->events))
 		consume(d);
 	else if (fd == d->cluster.link.fd)

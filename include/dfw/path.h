@@ -27,7 +27,6 @@ struct dfw_path_key {
 DFW_ASSERT_SIZE(struct dfw_path_key, 24);
 
 enum dfw_path_flag {
-	DFW_PATH_FAST = 1 << 0, /* packets may take it; otherwise it only names the vport for XDP */
 	DFW_PATH_XMIT = 1 << 1, /* the device at its end takes frames from XDP */
 };
 
@@ -81,14 +80,49 @@ struct dfw_path_state {
 	__u32 stations_epoch;  /* incremented to forget all stations */
 	__u64 moves_bucket_ns; /* token bucket of the datapath's own steps of `epoch` */
 	__u32 on;	       /* 0: nothing is learnt, and nothing looked up */
-	__u32 zero;
+	__u32 until_s;	       /* paths are learnt before this second of CLOCK_MONOTONIC; 0: dfwd is
+				* about to look for obstacles */
 };
 DFW_ASSERT_SIZE(struct dfw_path_state, 24);
+
+/* Only dfwd sees a new obstacle. So it grants the fast path for a few seconds at a time. */
+static inline int dfw_path_granted(const struct dfw_path_state *state, __u64 now_ns)
+{
+	return now_ns < state->until_s * 1000000000ULL;
+}
+
+/* Why a device has no paths: its frames would miss something. X(enumerator, name, meaning) */
+#define DFW_OBSTACLES(X)                                                                           \
+	X(NONE, "", "")                                                                            \
+	X(OFF, "off", "it is switched off")                                                        \
+	X(NO_DEVICE, "no-device", "the device is not there")                                       \
+	X(UNWATCHED, "unwatched", "dfwd has ended or hangs, and would notice no new obstacle")     \
+	X(NO_BRIDGE, "no-bridge", "the device is not a port of a Linux bridge")                    \
+	X(DOWN, "down", "the device or its bridge is down")                                        \
+	X(PORT, "port",                                                                            \
+	  "the bridge port is blocked or locked, does not learn, or has hairpin or VLAN tunnels")  \
+	X(HUB, "hub", "the bridge forgets stations at once, and floods their frames")              \
+	X(PROMISCUOUS, "promiscuous", "the bridge is promiscuous: the host listens to all frames") \
+	X(BR_NETFILTER, "br-netfilter",                                                            \
+	  "br_netfilter shows bridged frames to the host's netfilter rules")                       \
+	X(BRIDGE_CHAIN, "bridge-chain", "nftables or ebtables has rules for bridges")              \
+	X(EBTABLES, "ebtables", "a table of ebtables-legacy is loaded")                            \
+	X(DEVICE_CHAIN, "device-chain", "nftables has a netdev or ingress chain on the device")    \
+	X(FILTER, "tc-filter", "the device has another tc filter or tcx program")                  \
+	X(NO_UPLINK, "no-uplink", "no uplink on the bridge has a fast path")                       \
+	X(NO_VPORT, "no-vport", "the bridge has no vport's device that can take it")
+
+enum dfw_obstacle {
+#define DFW_OBSTACLE_ENUM(symbol, name, help) DFW_OBSTACLE_##symbol,
+	DFW_OBSTACLES(DFW_OBSTACLE_ENUM)
+#undef DFW_OBSTACLE_ENUM
+		DFW_OBSTACLE_COUNT
+};
 
 enum dfw_device_flag {
 	DFW_DEVICE_FORWARDS = 1 << 0,	/* it is up, and its bridge forwards and learns there */
 	DFW_DEVICE_VLAN_AWARE = 1 << 1, /* its bridge filters VLANs */
-	DFW_DEVICE_FAST = 1 << 2,	/* its packets may leave the normal way */
+	DFW_DEVICE_FAST = 1 << 2,	/* it has no obstacle: paths may begin and end there */
 };
 
 /* How an uplink's frames meet dfw before the bridge sees them. */
@@ -119,6 +153,7 @@ enum dfw_uplink_cause {
 };
 
 #define DFW_DEVICE_NAME_LEN 16
+#define DFW_TABLE_NAME_LEN  32
 
 /* Element n of `uplink_list`: the state of uplink n, for tools that read the pins. */
 struct dfw_uplink {
@@ -127,8 +162,10 @@ struct dfw_uplink {
 	__u8 hook;			/* enum dfw_uplink_hook */
 	__u8 cause;			/* enum dfw_uplink_cause */
 	__u8 shared;			/* other XDP programs run there, too */
-	__u8 fast;			/* the fast path is on */
-	__u64 room[5];
+	__u8 fast;			/* the fast path is switched on */
+	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
+	__u8 obstacle;			/* enum dfw_obstacle */
+	__u8 room[7];
 };
 DFW_ASSERT_SIZE(struct dfw_uplink, 64);
 
@@ -140,7 +177,8 @@ struct dfw_device {
 	__u16 pvid;	     /* VLAN id that untagged frames belong to there, 0: none */
 	__u8 flags;	     /* enum dfw_device_flag */
 	__u8 place;	     /* index in `path_ways`: 0 for vports, 1 + n for uplink n */
-	__u64 room[2];
+	__u8 obstacle;	     /* enum dfw_obstacle */
+	__u8 room[15];
 };
 DFW_ASSERT_SIZE(struct dfw_device, 40);
 
@@ -183,7 +221,7 @@ enum dfw_way_kind {
 	X(EXPIRED, expired, "expired", NORMAL,                                                     \
 	  "the path is a second old: one packet renews it through the bridge")                     \
 	X(ENDED, ended, "ended", NORMAL, "a device, a station or a bridge has changed since")      \
-	X(OFF, off, "off", NORMAL, "the fast path is switched off")                                \
+	X(OFF, off, "off", NORMAL, "the device has no fast path: `uplink list` says why")          \
 	X(MTU, mtu, "mtu", NORMAL, "longer than the MTU at the path's end")                        \
 	X(NO_XMIT, no_xmit, "no-xmit", NORMAL, "the device takes no frames from XDP; tc forwards") \
 	X(PIECES, pieces, "pieces", NORMAL, "the frame spans several buffers")                     \
@@ -196,7 +234,9 @@ enum dfw_way_kind {
 	  "a bulk TCP stream: GRO merges its segments, then tc forwards")                          \
 	X(LEARNT, learnt, "learnt", LEARNT, "created or renewed a path")                           \
 	X(UNBRIDGED, unbridged, "unbridged", LEARNT, "did not go through one bridge and VLAN")     \
-	X(UNHEARD, unheard, "unheard", LEARNT, "flooded: the destination was not heard there")
+	X(UNHEARD, unheard, "unheard", LEARNT, "flooded: the destination was not heard there")     \
+	X(REFUSED, refused, "refused", LEARNT,                                                     \
+	  "the outgoing device has no fast path, or dfwd has not checked it lately")
 
 enum dfw_way {
 #define DFW_WAY_ENUM(symbol, field, name, kind, help) DFW_WAY_##symbol,

@@ -9,9 +9,11 @@
 #include <linux/genetlink.h>
 #include <linux/if_bridge.h>
 #include <linux/if_link.h>
+#include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 
 #include "bridges.h"
+#include "loader/kernel/hook_state.h"
 #include "loader/kernel/maps.h"
 #include "netlink.h"
 #include "loader/kernel/uplink.h"
@@ -23,8 +25,9 @@
 
 #define SECOND_NS 1000000000ULL
 /* A lease outlives some missed renewals, and a dead dfwd by seconds only. */
-#define RENEW_NS SECOND_NS
-#define LEASE_NS (5 * SECOND_NS)
+#define RENEW_NS    SECOND_NS
+#define LEASE_NS    (3 * SECOND_NS)
+#define LONG_AGO_NS 1
 /* Stations are forgotten a little before the bridge does it. */
 #define HEARD_MARGIN_NS (2 * SECOND_NS)
 
@@ -32,15 +35,19 @@
 struct facts {
 	uint32_t ifindex;
 	uint32_t master;
+	char name[IF_NAMESIZE];
 	uint64_t ageing_ns;    /* how long a bridge remembers a station */
 	uint64_t xdp_features; /* the driver's features */
 	uint16_t pvid;
+	uint8_t calls; /* a bridge's own switches for br_netfilter: enum netfilter_family */
 	bool up;
+	bool promiscuous;
 	bool is_bridge;
 	bool filters_vlans; /* a bridge */
 	bool forwards;	    /* a bridge port that forwards and learns as usual */
 	bool is_tap;
-	bool queues; /* its queueing discipline delays or limits frames */
+	bool queues;	  /* a queueing discipline may delay, limit or classify its frames */
+	bool has_filters; /* it has the discipline clsact or ingress */
 };
 
 struct survey {
@@ -64,18 +71,6 @@ static bool text_is(const struct nlattr *attribute, const char *text)
 	return strcmp(mnl_attr_get_str(attribute), text) == 0;
 }
 
-/* The plain disciplines send each frame as soon as the device takes it. */
-static bool discipline_queues(const char *kind)
-{
-	static const char *const plain[] = {"noqueue", "mq",	"pfifo_fast", "fq_codel",
-					    "fq",      "pfifo", "noop"};
-
-	for (size_t i = 0; i < ARRAY_SIZE(plain); i++)
-		if (strcmp(kind, plain[i]) == 0)
-			return false;
-	return true;
-}
-
 static void read_bridge(const struct nlattr *data, struct facts *facts)
 {
 	const struct nlattr *attribute;
@@ -85,6 +80,12 @@ static void read_bridge(const struct nlattr *data, struct facts *facts)
 		switch (mnl_attr_get_type(attribute)) {
 		case IFLA_BR_VLAN_FILTERING:
 			facts->filters_vlans = mnl_attr_get_u8(attribute);
+			break;
+		case IFLA_BR_NF_CALL_IPTABLES:
+			facts->calls |= mnl_attr_get_u8(attribute) ? NETFILTER_IP4 : 0;
+			break;
+		case IFLA_BR_NF_CALL_IP6TABLES:
+			facts->calls |= mnl_attr_get_u8(attribute) ? NETFILTER_IP6 : 0;
 			break;
 		case IFLA_BR_AGEING_TIME: /* hundredths of a second */
 			facts->ageing_ns = mnl_attr_get_u32(attribute) * (SECOND_NS / 100);
@@ -169,8 +170,12 @@ static int take_link(const struct nlmsghdr *header, void *data)
 		case IFLA_MASTER:
 			facts->master = mnl_attr_get_u32(attribute);
 			break;
-		case IFLA_QDISC:
-			facts->queues = discipline_queues(mnl_attr_get_str(attribute));
+		case IFLA_IFNAME:
+			snprintf(facts->name, sizeof(facts->name), "%s",
+				 mnl_attr_get_str(attribute));
+			break;
+		case IFLA_PROMISCUITY:
+			facts->promiscuous = mnl_attr_get_u32(attribute);
 			break;
 		case IFLA_LINKINFO:
 			read_info(attribute, facts);
@@ -231,6 +236,61 @@ static int survey_vlans(struct survey *survey)
 	info->ifi_family = AF_BRIDGE;
 	mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_BRVLAN_COMPRESSED);
 	return netlink_dump(NETLINK_ROUTE, request, take_vlans, survey);
+}
+
+/* ---- Traffic control ------------------------------------------------------------------------- */
+
+/* Only a discipline that somebody has set up has a handle, and can have limits or filters. */
+static int take_discipline(const struct nlmsghdr *header, void *data)
+{
+	const struct tcmsg *discipline = mnl_nlmsg_get_payload(header);
+	struct facts *facts = facts_of(data, (uint32_t)discipline->tcm_ifindex);
+	const struct nlattr *attribute;
+
+	if (!facts)
+		return MNL_CB_OK;
+	if (discipline->tcm_parent == TC_H_CLSACT) {
+		facts->has_filters = true;
+		return MNL_CB_OK;
+	}
+	mnl_attr_for_each(attribute, header, sizeof(*discipline))
+	{
+		if (mnl_attr_get_type(attribute) == TCA_KIND && discipline->tcm_handle &&
+		    !text_is(attribute, "noqueue") && !text_is(attribute, "mq"))
+			facts->queues = true;
+	}
+	return MNL_CB_OK;
+}
+
+static int survey_disciplines(struct survey *survey)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+
+	request->nlmsg_type = RTM_GETQDISC;
+	mnl_nlmsg_put_extra_header(request, sizeof(struct tcmsg));
+	return netlink_dump(NETLINK_ROUTE, request, take_discipline, survey);
+}
+
+/* Whether a side of the device has more filters and programs than our own. The kernel reports each
+ * change of a filter, but none of a tcx program. In doubt the answer is yes. */
+static bool shares_hooks(const struct facts *facts, struct bridged_device *device, uint32_t own)
+{
+	struct tcx_programs programs;
+	struct tc_filters filters;
+
+	for (int side = 0; side < 2 && !device->counted; side++) {
+		filters.nr = 0;
+		if (facts->has_filters && filters_list(facts->ifindex, side, &filters) < 0)
+			return true;
+		device->filters[side] = (uint32_t)filters.nr;
+	}
+	device->counted = true;
+	for (int side = 0; side < 2; side++)
+		if (tcx_list(facts->ifindex, side, &programs) < 0 ||
+		    programs.nr + device->filters[side] > own)
+			return true;
+	return false;
 }
 
 /* ---- Driver features ------------------------------------------------------------------------- */
@@ -308,6 +368,110 @@ static int survey_features(struct survey *survey)
 	return netlink_dump(NETLINK_GENERIC, request, take_features, survey);
 }
 
+/* ---- Obstacles ------------------------------------------------------------------------------- */
+
+static const struct facts *bridge_facts(const struct survey *survey, const struct facts *facts)
+{
+	const struct facts *master =
+		facts && facts->master ? facts_of(survey, facts->master) : NULL;
+
+	return master && master->is_bridge ? master : NULL;
+}
+
+/* Sets *table if the obstacle has one in nftables. */
+static enum dfw_obstacle port_obstacle(const struct bridges *bridges, const struct survey *survey,
+				       struct bridged_device *device, const char **table)
+{
+	const struct facts *facts = facts_of(survey, device->ifindex);
+	const struct facts *bridge = bridge_facts(survey, facts);
+
+	if (!bridge)
+		return DFW_OBSTACLE_NO_BRIDGE;
+	if (!facts->up || !bridge->up)
+		return DFW_OBSTACLE_DOWN;
+	if (!facts->forwards)
+		return DFW_OBSTACLE_PORT;
+	if (bridge->ageing_ns <= HEARD_MARGIN_NS)
+		return DFW_OBSTACLE_HUB;
+	if (bridge->promiscuous)
+		return DFW_OBSTACLE_PROMISCUOUS;
+	return netfilter_on_bridge(&bridges->netfilter, bridge->calls, table)
+		       ?: netfilter_on_device(&bridges->netfilter, facts->name, table)
+		       ?: shares_hooks(facts, device, 1) ? DFW_OBSTACLE_FILTER
+							 : DFW_OBSTACLE_NONE;
+}
+
+static enum dfw_obstacle uplink_obstacle(const struct bridges *bridges, const struct survey *survey,
+					 const struct uplink *uplink, struct bridged_device *device,
+					 const char **table)
+{
+	enum dfw_obstacle obstacle = bridges->vports->instance->config.fast_path && uplink->fast
+					     ? port_obstacle(bridges, survey, device, table)
+					     : DFW_OBSTACLE_OFF;
+
+	/* XDP on a bond runs before the hooks of the bond's members. */
+	for (size_t i = 0; !obstacle && uplink->hook == DFW_UPLINK_NATIVE && i < survey->nr; i++) {
+		const struct facts *member = &survey->facts[i];
+
+		if (member->master != uplink->ifindex)
+			continue;
+		obstacle = netfilter_on_device(&bridges->netfilter, member->name, table);
+		if (!obstacle && shares_hooks(member, &(struct bridged_device){}, 0))
+			obstacle = DFW_OBSTACLE_FILTER;
+	}
+	return obstacle;
+}
+
+/* Whether one of these devices is on the bridge, and has no obstacle. */
+static bool any_unhindered(const struct bridged_device *list, size_t nr, uint32_t bridge)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (list[i].value.bridge == bridge && !list[i].value.obstacle)
+			return true;
+	return false;
+}
+
+static void note_obstacle(const struct object *object, struct uplink *uplink,
+			  enum dfw_obstacle obstacle, const char *table)
+{
+	if (obstacle == uplink->obstacle && strcmp(table, uplink->table) == 0)
+		return;
+	uplink->obstacle = obstacle;
+	snprintf(uplink->table, sizeof(uplink->table), "%s", table);
+	uplink_publish(object, uplink);
+	log_info("uplink %s: %s%s", uplink->name, obstacle ? "no fast path: " : "fast path is on",
+		 obstacle_text(obstacle));
+}
+
+/* The list begins with the devices of `uplinks`. The rest are those of vports. */
+static void find_obstacles(const struct bridges *bridges, const struct survey *survey,
+			   struct uplink *const *uplinks, size_t nr_uplinks,
+			   struct bridged_device *list, size_t nr)
+{
+	const char *tables[DFW_MAX_UPLINKS], *unused;
+
+	for (size_t i = 0; i < nr_uplinks; i++) {
+		tables[i] = "";
+		list[i].value.obstacle =
+			uplink_obstacle(bridges, survey, uplinks[i], &list[i], &tables[i]);
+	}
+	for (size_t i = nr_uplinks; i < nr; i++)
+		list[i].value.obstacle = any_unhindered(list, nr_uplinks, list[i].value.bridge)
+						 ? port_obstacle(bridges, survey, &list[i], &unused)
+						 : DFW_OBSTACLE_NO_UPLINK;
+	for (size_t i = 0; i < nr_uplinks; i++) {
+		struct dfw_device *device = &list[i].value;
+
+		if (!device->obstacle &&
+		    !any_unhindered(list + nr_uplinks, nr - nr_uplinks, device->bridge))
+			device->obstacle = DFW_OBSTACLE_NO_VPORT;
+		note_obstacle(bridges->object, uplinks[i], device->obstacle, tables[i]);
+	}
+	for (size_t i = 0; i < nr; i++)
+		if (!list[i].value.obstacle)
+			list[i].value.flags |= DFW_DEVICE_FAST;
+}
+
 /* ---- The map `devices` ----------------------------------------------------------------------- */
 
 static bool takes_xdp_frames(const struct survey *survey, const struct facts *facts)
@@ -326,18 +490,14 @@ static uint64_t xmit_until(const struct survey *survey, const struct facts *fact
 	return facts->is_tap ? UINT64_MAX : now_ns + LEASE_NS;
 }
 
-static struct dfw_device describe(const struct instance *instance, const struct survey *survey,
-				  uint32_t ifindex, const struct uplink *uplink, uint64_t now_ns)
+static struct dfw_device describe(const struct survey *survey, uint32_t ifindex, uint8_t place,
+				  uint64_t now_ns)
 {
 	const struct facts *facts = facts_of(survey, ifindex);
-	const struct facts *bridge =
-		facts && facts->master ? facts_of(survey, facts->master) : NULL;
-	struct dfw_device device = {.place = uplink ? DFW_WAY_PLACE_UPLINK(uplink->number)
-						    : DFW_WAY_PLACE_VPORTS};
+	const struct facts *bridge = bridge_facts(survey, facts);
+	struct dfw_device device = {.place = place};
 
-	if (instance->config.fast_path && (!uplink || uplink->fast))
-		device.flags |= DFW_DEVICE_FAST;
-	if (!bridge || !bridge->is_bridge)
+	if (!bridge)
 		return device;
 	device.bridge = bridge->ifindex;
 	device.pvid = facts->pvid;
@@ -359,30 +519,46 @@ static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 	       !a->xmit_until_ns == !b->xmit_until_ns;
 }
 
-static struct bridged_device *list_devices(const struct vports *vports, const struct survey *survey,
-					   size_t *nr)
+static struct bridged_device list_entry(const struct bridges *bridges, const struct survey *survey,
+					uint32_t ifindex, uint8_t place, uint64_t now_ns)
 {
+	const struct bridged_device *known =
+		bridged_device_find(bridges->known, bridges->nr_known, ifindex);
+	struct bridged_device device = {.ifindex = ifindex};
+
+	if (known && !bridges->dirty)
+		device = *known;
+	device.value = describe(survey, ifindex, place, now_ns);
+	return device;
+}
+
+static struct bridged_device *list_devices(const struct bridges *bridges,
+					   const struct survey *survey, size_t *nr)
+{
+	const struct vports *vports = bridges->vports;
 	struct bridged_device *list = calloc(vports->nr + DFW_MAX_UPLINKS, sizeof(*list));
+	struct uplink *uplinks[DFW_MAX_UPLINKS];
 	uint64_t now_ns = monotonic_ns();
+	size_t nr_uplinks = 0;
 
-	*nr = 0;
 	for (size_t i = 0; list && i < DFW_MAX_UPLINKS; i++) {
-		const struct uplink *uplink = vports->uplinks[i];
+		struct uplink *uplink = vports->uplinks[i];
 
-		if (uplink && uplink->ifindex)
-			list[(*nr)++] = (struct bridged_device){
-				uplink->ifindex, describe(vports->instance, survey, uplink->ifindex,
-							  uplink, now_ns)};
+		if (!uplink || !uplink->ifindex)
+			continue;
+		uplinks[nr_uplinks] = uplink;
+		list[nr_uplinks++] = list_entry(bridges, survey, uplink->ifindex,
+						DFW_WAY_PLACE_UPLINK(uplink->number), now_ns);
 	}
-	for (size_t i = 0; list && *nr && i < vports->nr; i++) {
-		uint32_t ifindex = vports->list[i]->ifindex;
-
-		if (ifindex)
-			list[(*nr)++] = (struct bridged_device){
-				ifindex, describe(vports->instance, survey, ifindex, NULL, now_ns)};
-	}
-	if (*nr)
-		qsort(list, *nr, sizeof(*list), compare_ifindex);
+	*nr = nr_uplinks;
+	if (!nr_uplinks)
+		return list;
+	for (size_t i = 0; i < vports->nr; i++)
+		if (vports->list[i]->ifindex)
+			list[(*nr)++] = list_entry(bridges, survey, vports->list[i]->ifindex,
+						   DFW_WAY_PLACE_VPORTS, now_ns);
+	find_obstacles(bridges, survey, uplinks, nr_uplinks, list, *nr);
+	qsort(list, *nr, sizeof(*list), compare_ifindex);
 	return list;
 }
 
@@ -428,6 +604,14 @@ static void switch_paths(const struct bridges *bridges, bool any)
 	__atomic_store_n(&bridges->state->on, any, __ATOMIC_SEQ_CST);
 }
 
+/* See `until_s` of struct dfw_path_state. */
+static void grant_paths(const struct bridges *bridges, uint64_t until_ns)
+{
+	if (bridges->state)
+		__atomic_store_n(&bridges->state->until_s, (until_ns + SECOND_NS - 1) / SECOND_NS,
+				 __ATOMIC_SEQ_CST);
+}
+
 /* Scans all devices and updates `devices`. Sets *changed if any differ. */
 static int refresh_devices(struct bridges *bridges, bool *changed)
 {
@@ -439,15 +623,20 @@ static int refresh_devices(struct bridges *bridges, bool *changed)
 	if (r == 0)
 		r = survey_vlans(&survey);
 	if (r == 0)
+		r = survey_disciplines(&survey);
+	if (r == 0)
 		r = survey_features(&survey);
+	if (r == 0 && bridges->dirty)
+		r = netfilter_read_chains(&bridges->netfilter, bridges->vports->instance->name);
 	if (r == 0) {
-		list = list_devices(bridges->vports, &survey, &nr);
+		list = list_devices(bridges, &survey, &nr);
 		r = list ? write_devices(bridges, list, nr, changed) : -ENOMEM;
 	}
 	free(survey.facts);
 	if (r < 0) {
 		free(list);
-		return fail_errno(r, "cannot read which bridges the devices are in");
+		/* -EINTR: a list has changed while the kernel sent it. */
+		return r == -EINTR ? r : fail_errno(r, "cannot read the devices and their bridges");
 	}
 	free(bridges->known);
 	bridges->known = list;
@@ -464,39 +653,58 @@ static bool any_uplink(const struct vports *vports)
 	return false;
 }
 
+/* No path is learnt until the next scan has looked for obstacles. */
+static void suspend_paths(struct bridges *bridges)
+{
+	grant_paths(bridges, 0);
+	end_all(bridges);
+	bridges->dirty = true;
+}
+
 void bridges_changed(struct bridges *bridges)
 {
-	end_all(bridges);
-	bridges->dirty = bridges->guard_dirty = true;
+	suspend_paths(bridges);
+	bridges->guard_dirty = true;
 }
 
 void bridges_tick(struct bridges *bridges)
 {
+	const bool wanted = any_uplink(bridges->vports);
 	uint64_t now_ns = monotonic_ns();
-	bool changed = bridges->dirty;
+	bool changed;
 
-	if (!bridges->state ||
-	    (!changed && (now_ns < bridges->renew_ns || !any_uplink(bridges->vports))))
+	if (!bridges->state || netfilter_listen(&bridges->netfilter, wanted) < 0)
 		return;
 	/* Paths need an uplink. Without one, a survey of all devices would change nothing. */
-	if (!any_uplink(bridges->vports) && !bridges->nr_known) {
+	if (!wanted && !bridges->nr_known) {
 		switch_paths(bridges, false);
+		grant_paths(bridges, LONG_AGO_NS);
 		bridges->dirty = false;
 		return;
 	}
+	if (netfilter_read_switches(&bridges->netfilter))
+		suspend_paths(bridges);
+	changed = bridges->dirty;
+	if (!changed && now_ns < bridges->renew_ns)
+		return;
 	bridges->renew_ns = now_ns + RENEW_NS;
 	bridges->dirty = refresh_devices(bridges, &changed) < 0;
-	if (!changed)
-		return;
-	/* End the paths again: a packet in flight during the change may have added one. */
-	end_all(bridges);
-	stations_survey(bridges, bridges->object->stations);
+	if (changed) {
+		/* End the paths again: a packet in flight during the change may have added one. */
+		end_all(bridges);
+		stations_survey(bridges, bridges->object->stations);
+	}
+	if (!bridges->dirty)
+		grant_paths(bridges, now_ns + LEASE_NS);
 }
 
 /* ---- Netlink messages ------------------------------------------------------------------------ */
 
+/* Several devices can share a block of filters. Its messages name none of them. */
 static bool concerns_us(const struct bridges *bridges, uint32_t ifindex)
 {
+	if (ifindex == TCM_IFINDEX_MAGIC_BLOCK)
+		return bridges->nr_known;
 	for (size_t i = 0; i < bridges->nr_known; i++)
 		if (bridges->known[i].ifindex == ifindex ||
 		    bridges->known[i].value.bridge == ifindex)
@@ -522,6 +730,9 @@ static int take_news(const struct nlmsghdr *header, void *data)
 		break;
 	case RTM_NEWQDISC:
 	case RTM_DELQDISC:
+	case RTM_NEWTFILTER:
+	case RTM_DELTFILTER:
+	case RTM_DELCHAIN:
 		ifindex = (uint32_t)((const struct tcmsg *)mnl_nlmsg_get_payload(header))
 				  ->tcm_ifindex;
 		break;
@@ -545,6 +756,12 @@ void bridges_read(struct bridges *bridges)
 	}
 	if (r < 0)
 		log_errno(r, "cannot read the kernel's messages about bridges");
+}
+
+void bridges_read_netfilter(struct bridges *bridges)
+{
+	if (netfilter_news(&bridges->netfilter))
+		suspend_paths(bridges);
 }
 
 /* ---- Start and stop -------------------------------------------------------------------------- */
@@ -604,6 +821,8 @@ int bridges_open(struct bridges *bridges)
 		r = netlink_watch(RTMGRP_LINK | RTMGRP_NEIGH | RTMGRP_TC, &bridges->socket);
 	if (r == 0)
 		r = join_vlans(bridges);
+	if (r == 0)
+		r = netfilter_open(&bridges->netfilter);
 	if (r < 0)
 		return fail_errno(r, "cannot watch the bridges");
 	bridges->fd = mnl_socket_get_fd(bridges->socket);
@@ -614,6 +833,9 @@ int bridges_open(struct bridges *bridges)
 
 void bridges_close(struct bridges *bridges)
 {
+	grant_paths(bridges, LONG_AGO_NS);
+	paths_end(bridges);
+	netfilter_close(&bridges->netfilter);
 	if (bridges->state)
 		munmap(bridges->state, (size_t)getpagesize());
 	bridges->state = NULL;

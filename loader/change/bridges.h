@@ -10,10 +10,13 @@
 
 #include <dfw/path.h>
 
+#include "loader/kernel/netfilter.h"
+
 /*
  * dfwd's part of the fast path. The datapath learns paths by itself. dfwd lists the devices that
  * take part (`devices`), and ends all paths when a device, a bridge, its VLANs or its stations
- * change. Without dfwd, paths only age out.
+ * change. A device takes no part if its frames would miss something on a path: DFW_OBSTACLES.
+ * Without dfwd, the fast path ends after a few seconds.
  */
 
 struct bridges {
@@ -22,6 +25,7 @@ struct bridges {
 
 	struct mnl_socket *socket; /* rtnetlink: links, bridges' tables, queueing disciplines */
 	int fd;
+	struct netfilter netfilter;
 	struct dfw_path_state *state; /* the mapped value of `path_state` */
 	struct bridged_device *known; /* our copy of `devices` */
 	size_t nr_known;
@@ -37,6 +41,8 @@ void bridges_close(struct bridges *bridges);
 void bridges_changed(struct bridges *bridges);
 /* Handles the pending rtnetlink messages. */
 void bridges_read(struct bridges *bridges);
+/* Handles the pending messages of nftables, on `netfilter.fd`. */
+void bridges_read_netfilter(struct bridges *bridges);
 /* Called many times a second. Runs the scan that bridges_changed has scheduled. */
 void bridges_tick(struct bridges *bridges);
 

@@ -14,6 +14,8 @@ struct bridges;
 struct bridged_device {
 	uint32_t ifindex;
 	struct dfw_device value;
+	bool counted;	     /* `filters` holds until the kernel reports a change */
+	uint32_t filters[2]; /* the number of its tc filters, at ingress and egress */
 };
 
 /* Lists sorted by ifindex, which is the first member of their elements. */

@@ -372,10 +372,12 @@ int uplink_publish(const struct object *object, const struct uplink *uplink)
 		.cause = uplink->cause,
 		.shared = uplink->dispatcher != 0,
 		.fast = uplink->fast,
+		.obstacle = uplink->obstacle,
 	};
 	int r;
 
 	memcpy(shown.name, uplink->name, sizeof(shown.name));
+	memcpy(shown.table, uplink->table, sizeof(shown.table));
 	r = map_put(object->uplink_list, &uplink->number, &shown);
 	return r < 0 ? fail_errno(r, "uplink %s", uplink->name) : 0;
 }

@@ -40,6 +40,8 @@ struct uplink {
 	enum dfw_uplink_hook hook;
 	enum dfw_uplink_cause cause;
 	uint32_t dispatcher; /* see struct xdp_state */
+	enum dfw_obstacle obstacle;
+	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
 };
 
 /* Accepts the same names as the kernel's dev_valid_name(). */

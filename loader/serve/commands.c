@@ -275,8 +275,14 @@ static int serve_vport_apply(struct dfwd *d, const json_t *arguments, struct rep
 
 static json_t *uplink_status_json(const struct uplink *uplink)
 {
-	return json_pack("{s:s, s:s, s:b, s:b, s:I}", "name", uplink->name, "mode",
-			 uplink_mode_name(uplink->mode), "fast_path", uplink->fast, "configured",
+	const enum dfw_obstacle obstacle = !uplink->fast     ? DFW_OBSTACLE_OFF
+					   : uplink->ifindex ? uplink->obstacle
+							     : DFW_OBSTACLE_NO_DEVICE;
+
+	return json_pack("{s:s, s:s, s:b, s:s*, s:s*, s:b, s:I}", "name", uplink->name, "mode",
+			 uplink_mode_name(uplink->mode), "fast_path", !obstacle, "obstacle",
+			 obstacle ? obstacle_name(obstacle) : NULL, "why",
+			 obstacle ? obstacle_text(obstacle) : NULL, "configured",
 			 uplink->configured, "ifindex", (json_int_t)uplink->ifindex);
 }
 

@@ -1063,9 +1063,9 @@ static void test_xdp_kinds(void)
 		CHECK(run_xdp(&plain) == XDP_PASS);
 		switch_paths(true);
 		expect_way(&plain, XDP_PASS, DFW_WAY_UNLEARNT, NULL);
-		put_path(0, DFW_PATH_FAST | DFW_PATH_XMIT, 30);
+		put_path(0, DFW_PATH_XMIT, 30);
 		expect_way(&plain, XDP_PASS, DFW_WAY_MTU, NULL);
-		put_path(0, DFW_PATH_FAST | DFW_PATH_XMIT, 1500);
+		put_path(0, DFW_PATH_XMIT, 1500);
 		f = arp(&peer, peer.ip4, 1);
 		expect_way(&f, XDP_PASS, DFW_WAY_GROUP, NULL);
 		memcpy(f.bytes, vm.mac, 6);
@@ -1102,7 +1102,7 @@ static void test_xdp_kinds(void)
 		f = tcp(false, 7400, 7401, TH_SYN, 1, 0, 0);
 		expect_way(&f, XDP_DROP, DFW_WAY_DROPPED, "default");
 		use_vport(VPORT_UNREADY);
-		put_path(0, DFW_PATH_FAST | DFW_PATH_XMIT, 1500);
+		put_path(0, DFW_PATH_XMIT, 1500);
 		expect_way(&f, XDP_PASS, DFW_WAY_NOT_READY, NULL);
 		use_vport(VPORT_VM);
 		put_path(0, 0, 1500);
@@ -1122,27 +1122,25 @@ static void test_xdp_flows(void)
 		for (int i = 0; i < 3; i++)
 			expect(DFW_IN, &g, "passed");
 		put_path(0, 0, 1500);
-		expect_way(&g, XDP_PASS, DFW_WAY_OFF, NULL);
-		put_path(0, DFW_PATH_FAST, 1500);
 		expect_way(&g, XDP_PASS, DFW_WAY_NO_XMIT, NULL);
-		put_path(0, DFW_PATH_FAST | DFW_PATH_XMIT, 1500);
+		put_path(0, DFW_PATH_XMIT, 1500);
 		expect_way(&g, XDP_REDIRECT, DFW_WAY_DIRECT, "passed");
 		CHECK(answer_bytes == g.len && memcmp(answer, g.bytes, g.len) == 0);
 	}
 	TEST("XDP: a tag that the bridge takes off is taken off, and stays when the frame passes")
 	{
 		frame_tag(&tagged, 0x8100, VLAN);
-		put_path(VLAN, DFW_PATH_FAST | DFW_PATH_XMIT, 1500);
+		put_path(VLAN, DFW_PATH_XMIT, 1500);
 		expect_way(&tagged, XDP_REDIRECT, DFW_WAY_DIRECT, "passed");
 		CHECK(answer_bytes == g.len && memcmp(answer, g.bytes, g.len) == 0);
-		put_path(VLAN, DFW_PATH_FAST, 1500);
+		put_path(VLAN, 0, 1500);
 		expect_way(&tagged, XDP_PASS, DFW_WAY_NO_XMIT, NULL);
 	}
 	TEST("XDP: a stream of large segments is left to GRO, and its small ones, too")
 	{
 		uint32_t seq = 2;
 
-		put_path(0, DFW_PATH_FAST | DFW_PATH_XMIT, 1500);
+		put_path(0, DFW_PATH_XMIT, 1500);
 		f = tcp(false, 80, 7600, TH_SYN, 1, 0, 0);
 		expect(DFW_IN, &f, "passed");
 		f = tcp(true, 80, 7600, TH_SYN | TH_ACK, 9, 2, 0);

@@ -3,7 +3,7 @@
  * Compares the fast path (bpf/path.h) with a model bridge of one table and a loop. Frames are
  * random, stations move, and VLANs, MTUs and bridges change. A frame on the fast path must leave as
  * the bridge would send it now. If dfwd is dead, it must leave as the bridge has sent such a frame
- * within the last second. Usage: datapath_path [SEED]
+ * within the last second, and only until dfwd's last grant ends. Usage: datapath_path [SEED]
  */
 #include "check.h"
 #include "random.h"
@@ -17,6 +17,7 @@
 #define STATIONS 7
 #define VLANS	 4 /* VLAN ids 1 to 3 */
 #define AGEING	 300
+#define GRANT	 30 /* seconds */
 #define IFINDEX	 100
 
 #define SECOND 1000000000ULL
@@ -235,6 +236,8 @@ static bool may_go_direct(const struct wire_frame *f, const context_t *skb,
 
 	if (skb->tc_index || skb->redirect_flags || to >= PLAIN)
 		return false;
+	if (host_now_ns > paths_now()->until_s * SECOND + DFW_PATH_LIFETIME_NS)
+		return false;
 	if (!alive)
 		return shown_of(f, to)->at_ns && shown_of(f, to)->tag == tag &&
 		       host_now_ns - shown_of(f, to)->at_ns <= DFW_PATH_LIFETIME_NS;
@@ -375,6 +378,8 @@ static void live(void)
 		host_now_ns += one_in(300)  ? (uint64_t)below(2 * AGEING) * SECOND
 			       : one_in(10) ? (uint64_t)below(3000) * 1000000
 					    : (uint64_t)below(30) * 1000000;
+		if (alive || step == 0)
+			paths_now()->until_s = (uint32_t)(host_now_ns / SECOND + GRANT);
 		if (one_in(60))
 			home[below(STATIONS)] = below(DEVICES);
 		if (one_in(40))

@@ -47,7 +47,7 @@ static inline void write_path(int vm, const struct frame *frame, uint32_t epoch)
 				.epoch = epoch,
 				.ifindex = host->taps[vm],
 				.mtu = 1500,
-				.flags = DFW_PATH_FAST | DFW_PATH_XMIT};
+				.flags = DFW_PATH_XMIT};
 
 	if (bpf_map_lookup_elem(slots, &path.ifindex, &path.slot) < 0)
 		return;

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_NETFILTER_H
+#define DFW_LOADER_NETFILTER_H
+
+#include <net/if.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <dfw/path.h>
+
+/* The parts of other software's netfilter rules that see bridged frames. */
+
+enum netfilter_family {
+	NETFILTER_IP4 = 1 << 0,
+	NETFILTER_IP6 = 1 << 1,
+};
+
+/* The state that changes without a message from the kernel. */
+struct netfilter_switches {
+	bool br_netfilter; /* the module is loaded */
+	bool ebtables;	   /* a table of ebtables-legacy is loaded */
+	uint8_t called;	   /* enum netfilter_family: all bridges call these */
+	uint8_t legacy;	   /* enum netfilter_family: these have a table of iptables-legacy */
+};
+
+/* A base chain of nftables that has a rule, or whose policy is to drop. */
+struct netfilter_chain {
+	char table[DFW_TABLE_NAME_LEN]; /* with its family: "inet filter" */
+	char device[IF_NAMESIZE];	/* the device of its hook */
+	bool prefix;			/* `device` is the beginning of names */
+};
+
+struct netfilter {
+	struct mnl_socket *socket; /* changes of nftables; NULL: the kernel has no nfnetlink */
+	int fd;
+	bool listens;
+	struct netfilter_switches switches;
+	struct netfilter_chain bridge, ip4, ip6; /* the first chain of each; table "": none */
+	struct netfilter_chain *on_devices;
+	size_t nr_on_devices;
+	size_t room;
+};
+
+/* Returns 0 or a negative errno, like all functions here that return an int. */
+int netfilter_open(struct netfilter *netfilter);
+void netfilter_close(struct netfilter *netfilter);
+
+/* Begins or ends the messages on `fd`. The kernel changes nftables faster without a listener. */
+int netfilter_listen(struct netfilter *netfilter, bool on);
+/* Reads the pending messages. Returns true if a chain or a rule may have changed. */
+bool netfilter_news(struct netfilter *netfilter);
+
+/* Reads `switches` again. Returns true if they have changed. */
+bool netfilter_read_switches(struct netfilter *netfilter);
+/* Reads the chains again, except those in the tables of this instance's guard. -EINTR: they have
+ * changed meanwhile. */
+int netfilter_read_chains(struct netfilter *netfilter, const char *instance);
+
+/* Both return the part that sees the frames, and set *table if nftables has one for it. `called`:
+ * the bridge's own switches, as enum netfilter_family. */
+enum dfw_obstacle netfilter_on_bridge(const struct netfilter *netfilter, uint8_t called,
+				      const char **table);
+enum dfw_obstacle netfilter_on_device(const struct netfilter *netfilter, const char *device,
+				      const char **table);
+
+#endif
