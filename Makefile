@@ -67,8 +67,11 @@ SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fra
 # The architecture, as libbpf's headers name it.
 MACHINE = $(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
 BPF_ARCH = $(patsubst aarch64,arm64,$(patsubst x86_64,x86,$(MACHINE)))
+# A cross compiler may have its own root, with the headers of its architecture.
+SYSROOT = $(shell $(CC) -print-sysroot 2>/dev/null)
 BPF_CFLAGS = -g -O2 -target bpf -mcpu=v3 -fno-strict-aliasing $(WARNINGS) -Iinclude \
-	-I/usr/include/$(shell $(CC) -print-multiarch) -D__TARGET_ARCH_$(BPF_ARCH) -MMD -MP
+	$(SYSROOT:%=--sysroot=%) -I$(SYSROOT)/usr/include/$(shell $(CC) -print-multiarch) \
+	-D__TARGET_ARCH_$(BPF_ARCH) -MMD -MP
 # The output of flex and bison causes warnings.
 GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-parameter \
 	-Wno-sign-compare
@@ -179,8 +182,10 @@ DFWCTL_OBJECTS := $(call obj,$(CTL) $(SECURE) sync/wire.c $(COMMON)) $(B)/libdfw
 $(B)/dfwctl: $(call obj,ctl/libraries.c) $(DFWCTL_OBJECTS)
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(DFWCTL_FIRST_LIBS)
-# Its tables have thousands of pointers, which the loader reads faster in the packed form.
-$(B)/dfwctl: private LDFLAGS += -Wl,-z,pack-relative-relocs
+# Its tables have thousands of pointers, which the loader reads faster in the packed form. Debian
+# 12's linker has that form only for x86.
+$(B)/dfwctl: private LDFLAGS += $(if $(filter x86,$(BPF_ARCH)),$(PACKED))
+PACKED := -Wl,-z,pack-relative-relocs
 # dfwctl loads some libraries late (ctl/libraries.c). A copy that is linked with all of them gives
 # their names, and the dependencies of the Debian package.
 $(B)/obj/dfwctl: $(DFWCTL_OBJECTS)

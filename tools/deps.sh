@@ -26,7 +26,7 @@ declare -A PACKAGES=(
         lftp libclang-rt-19-dev netcat-openbsd nftables procps python3 python3-pyftpdlib
         python3-scapy sip-tester tcpdump tmux util-linux valgrind xz-utils
         dhcpcd-base dnsmasq-base ipxe isc-dhcp-client keepalived libusrsctp-dev ovmf
-        busybox-static cpio debian-archive-keyring qemu-system-x86 xdp-tools
+        busybox-static cpio debian-archive-keyring qemu-system-arm qemu-system-x86 xdp-tools
         bc dpkg-dev libssl-dev pahole
         mmdebstrap systemd-container
         ipset iptables ufw libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu lxc rpm

@@ -14,6 +14,8 @@
 # debian.sh programs SUITE PACKAGE..
 #                             the programs of these packages of that suite, with its own libraries.
 #                             Prints a folder for PATH
+# debian.sh arm64             Debian 12 for arm64. Prints a folder like that of `kernel`, which also
+#                             has the guests' programs, dfw's libraries and the cross compiler `cc`
 #
 # Downloads are cached. If something is unavailable, the script exits 77 with a reason. DFW_DEBIAN
 # overrides the mirror that this machine's apt uses.
@@ -22,6 +24,7 @@ set -u -o pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 CACHE=${DFW_BUILD:-$HERE/../../build}/debian
 KEYS=/usr/share/keyrings/debian-archive-keyring.gpg
+ARCH=amd64
 
 unavailable() {
     echo "$*"
@@ -44,6 +47,7 @@ mirror_of() {
 suites() {
     local suite main security
     STATE=$CACHE/apt/$1
+    [[ $ARCH == amd64 ]] || STATE+=-$ARCH
     shift
     main=${DFW_DEBIAN:-$(mirror_of Debian)}
     security=$(mirror_of Debian-Security)
@@ -55,9 +59,9 @@ suites() {
     : >"$STATE/status"
     for suite; do
         if [[ $suite != *-security ]]; then
-            echo "${TYPE:-deb} [arch=amd64 signed-by=$KEYS] $main $suite main"
+            echo "${TYPE:-deb} [arch=$ARCH signed-by=$KEYS] $main $suite main"
         elif [[ -n $security ]]; then
-            echo "${TYPE:-deb} [arch=amd64 signed-by=$KEYS] $security $suite main"
+            echo "${TYPE:-deb} [arch=$ARCH signed-by=$KEYS] $security $suite main"
         fi
     done >"$STATE/etc/sources.list"
     # Expired lists will do, because the tests want old kernels.
@@ -66,8 +70,8 @@ Dir::Etc "$STATE/etc/";
 Dir::State::Lists "$STATE/lists/";
 Dir::State::status "$STATE/status";
 Dir::Cache "$STATE/cache/";
-APT::Architecture "amd64";
-APT::Architectures { "amd64"; };
+APT::Architecture "$ARCH";
+APT::Architectures { "$ARCH"; };
 APT::Sandbox::User "root";
 Acquire::Languages "none";
 Acquire::GzipIndexes "true";
@@ -100,7 +104,7 @@ unpack_into() {
 
 newest_of() {
     own apt-cache pkgnames linux-image- |
-        grep -E "^linux-image-${1//./\\.}\.[0-9][^-]*(-[0-9]+)?-cloud-amd64$" | sort -V | tail -n 1
+        grep -E "^linux-image-${1//./\\.}\.[0-9][^-]*(-[0-9]+)?-cloud-$ARCH$" | sort -V | tail -n 1
 }
 
 kernel() {
@@ -222,6 +226,38 @@ END
     done
 }
 
+# ---- arm64 ---------------------------------------------------------------------------------------
+
+ARM64_PROGRAMS=(bash bpftool busybox-static iproute2 iputils-ping jq netcat-openbsd procps
+    util-linux)
+ARM64_HEADERS=(libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev libfixbuf-dev libglib2.0-dev
+    libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev libsodium-dev
+    libxdp-dev linux-libc-dev zlib1g-dev)
+CROSS_COMPILER=({binutils,cpp-12,gcc-12}-aarch64-linux-gnu libgcc-{12-dev,s1}-arm64-cross)
+
+# arm64 SERIES
+arm64() {
+    local tree=$WORK/tree libraries link
+    ARCH=arm64 kernel "$1" && ARCH=arm64 suites bookworm bookworm bookworm-security || return 1
+    mapfile -t libraries < <(needed_by "${ARM64_PROGRAMS[@]}" "${ARM64_HEADERS[@]}" |
+        grep -E '^(lib|zlib)' | grep -Ev 'perl|python')
+    unpack_into "$tree/root" "${ARM64_PROGRAMS[@]}" "${ARM64_HEADERS[@]}" "${libraries[@]}" &&
+        suites bookworm bookworm && unpack_into "$tree/cross" "${CROSS_COMPILER[@]}" || return 1
+    rm -r "$tree"/*.debs
+    ln -s nc.openbsd "$tree/root/bin/nc"
+    # An absolute link would lead to this machine's own files.
+    find "$tree/root" -lname '/*' | while read -r link; do
+        ln -s -f -n -r "$tree/root$(readlink "$link")" "$link"
+    done
+    cat >"$tree/cc" <<'END'
+#!/bin/bash
+tree=$(cd "$(dirname "$0")" && pwd)
+LD_LIBRARY_PATH=$tree/cross/usr/lib/x86_64-linux-gnu \
+    exec "$tree/cross/usr/bin/aarch64-linux-gnu-gcc-12" --sysroot="$tree/root" "$@"
+END
+    chmod +x "$tree/cc"
+}
+
 # ---- the cache -----------------------------------------------------------------------------------
 
 # kept KIND NAME: prints the cached folder, and runs the function KIND to make it if it is missing.
@@ -249,10 +285,12 @@ case "${1:-} $#" in
 "modules 2") folder=$(kept kernel "$2") && modules "$folder" || exit $? ;;
 "clang 2") folder=$(kept clang "$2") && echo "$folder/clang" || exit $? ;;
 "clangs 1") clangs ;;
+"arm64 1") kept arm64 6.1 ;;
 "programs "[3-9]) folder=$(kept programs "$(IFS=, && echo "${*:2}")") && echo "$folder/programs" ||
     exit $? ;;
 *)
-    echo "debian.sh: kernel|modules SERIES, clangs, clang VERSION or programs SUITE PACKAGE.." >&2
+    echo "debian.sh: kernel|modules SERIES, clangs, clang VERSION, arm64," \
+        "or programs SUITE PACKAGE.." >&2
     exit 2
     ;;
 esac

@@ -3,7 +3,8 @@
 #
 # A small machine with another kernel: one of Debian's cloud kernels and a handful of programs of
 # this host in an initramfs, under qemu without KVM. DFW_GUEST_KERNEL says of which series the
-# kernel is (6.1, 7.0, ..); without it, 6.1: the oldest that dfw runs on.
+# kernel is (6.1, 7.0, ..); without it, 6.1: the oldest that dfw runs on. With "arm64" the
+# machine is an arm64 with Linux 6.1, and programs that are given by name are Debian's for arm64.
 #
 # guest.sh need [alone]
 #     gets the kernel if it is not here, with its modules or alone. Exit status 77 and a reason if
@@ -15,6 +16,7 @@
 #     boots it: console on stdin and stdout; ends when SCRIPT does. The process becomes qemu, so the
 #     caller knows its number
 #
+# arm64 needs the package qemu-system-arm.
 # Packages: qemu-system-x86, busybox-static, cpio, kmod, xz-utils. debian.sh unpacks the kernel: to
 # install it would make it a kernel of this machine.
 
@@ -23,6 +25,7 @@ HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 KERNELS=${DFW_BUILD:-$HERE/../../build}/debian/kernel
 SERIES=${DFW_GUEST_KERNEL:-6.1}
 QEMU=qemu-system-x86_64
+[[ $SERIES != arm64 ]] || QEMU=qemu-system-aarch64
 WORK=
 trap '[[ -z $WORK ]] || rm -rf "$WORK"' EXIT
 trap 'exit 143' INT TERM HUP
@@ -37,12 +40,13 @@ die() {
 # KERNEL: its image, ROOT: the directory that has its lib/modules, RELEASE
 kernel_find() {
     ROOT=$KERNELS/$SERIES
+    [[ $SERIES != arm64 ]] || ROOT=$KERNELS/../arm64/6.1
     KERNEL=$ROOT/vmlinuz
     read -r RELEASE 2>/dev/null <"$ROOT/release"
 }
 
 need() {
-    local program missing=()
+    local program missing=() wanted=(kernel "$SERIES")
     WORK=$(mktemp /tmp/dfw-need.XXXXXX) || exit 1
     for program in $QEMU busybox cpio modprobe depmod xz; do
         command -v "$program" >/dev/null || missing+=("$program")
@@ -51,7 +55,8 @@ need() {
         echo "needs ${missing[*]} (packages qemu-system-x86 busybox-static cpio kmod xz-utils)"
         exit 77
     fi
-    kernel_find || "$HERE/debian.sh" kernel "$SERIES" >"$WORK" || { cat "$WORK"; exit 77; }
+    [[ $SERIES != arm64 ]] || wanted=(arm64)
+    kernel_find || "$HERE/debian.sh" "${wanted[@]}" >"$WORK" || { cat "$WORK"; exit 77; }
     kernel_find
     [[ ${1:-} == alone || -f $ROOT/lib/modules/$RELEASE/modules.dep.bin ]] ||
         "$HERE/debian.sh" modules "$SERIES"
@@ -68,8 +73,27 @@ modules_of() {
     done | awk '$1 == "insmod" && !seen[$2]++ { print $2 }'
 }
 
+# copy_arm64 NAME|PATH FOLDER: a program or library, and its libraries, which ldd cannot list here
+copy_arm64() {
+    local path library
+    for path in "$ROOT"/root/{,usr/}{bin,sbin,lib/aarch64-linux-gnu}/"$1" "$1" ""; do
+        [[ $path != */* || ! -f $path ]] || break
+    done
+    mkdir -p "$2"
+    cp -L --remove-destination "$path" "$2/" || die "no $1 for arm64"
+    for library in $(readelf -d "$path" 2>/dev/null | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'); do
+        [[ -e $WORK/lib/$library ]] || copy_arm64 "$library" "$WORK/lib"
+    done
+}
+
 copy_program() {
     local tree=$1 path library
+    if [[ $SERIES == arm64 ]]; then
+        copy_arm64 "$2" "$tree/bin"
+        # dfwctl loads some libraries late. Its copy in obj/ is linked with all of them.
+        [[ $2 != */dfwctl ]] || copy_arm64 "${2%/*}/obj/dfwctl" "$tree/lib"
+        return
+    fi
     path=$(command -v "$2") || die "no program $2"
     rm -f "$tree/bin/${path##*/}"
     cp -L "$path" "$tree/bin/" || exit 1
@@ -99,7 +123,7 @@ image() {
     ln -s bin "$tree/sbin"
     ln -s ../bin "$tree/usr/bin"
     ln -s ../bin "$tree/usr/sbin"
-    cp "$(command -v busybox)" "$tree/bin/busybox" || exit 1
+    copy_program "$tree" busybox
     for applet in $(busybox --list); do
         [[ $applet == busybox ]] || ln -s busybox "$tree/bin/$applet"
     done
@@ -130,6 +154,12 @@ boot() {
     local file=$1
     shift
     kernel_find || die "no kernel: guest.sh need"
+    # This processor has the atomic instructions of servers, and no costly pointer authentication.
+    [[ $SERIES != arm64 ]] ||
+        exec $QEMU -M virt -accel tcg,thread=multi -cpu neoverse-n1 -smp 2 -m 512 \
+            -nodefaults -no-user-config -display none -no-reboot \
+            -serial stdio -kernel "$KERNEL" -initrd "$file" \
+            -append "console=ttyAMA0 quiet loglevel=4 panic=-1 mitigations=off nokaslr" "$@"
     # Under TCG a boot is work: no devices but those asked for, no mitigations. A panic ends qemu.
     # The HPET is the clock: when this host is busy, the TSC's calibration goes wrong and the
     # guest's seconds become a fraction of ours. No fast string instructions: TCG carries them out

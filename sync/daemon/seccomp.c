@@ -95,7 +95,9 @@ static const struct sock_filter filter[] = {
 	ALLOW(renameat2),
 	ALLOW(unlinkat),
 	ALLOW(mkdirat),
+	ALLOW(faccessat),
 	ALLOW(fchmod),
+	ALLOW(fchmodat),
 	ALLOW(fchown),
 	ALLOW(getdents64),
 
