@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "device_name.h"
+
 enum exit_status {
 	EXIT_DONE = 0,
 	EXIT_FAILED = 1,
@@ -104,6 +106,7 @@ struct invocation {
 	size_t nr_options;
 	const char **arguments;
 	size_t nr_arguments;
+	char (*device_names)[DEVICE_NAME_LEN]; /* room for the spelling of each word */
 	/* parse_command_line(), for commands that read lines such as theirs from a file. */
 	enum exit_status (*parse)(int argc, char **argv, struct invocation *call);
 };

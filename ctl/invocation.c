@@ -35,4 +35,5 @@ void invocation_free(struct invocation *call)
 {
 	free(call->options);
 	free(call->arguments);
+	free(call->device_names);
 }

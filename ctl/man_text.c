@@ -219,6 +219,11 @@ const char man_uplinks[] =
 	"VLANs.\n";
 
 const char man_conclusion[] =
+	".SH NAMES OF DEVICES\n"
+	"A device may have any name that Linux allows.\n"
+	"A name that begins with a dash needs \\-\\- before it, unless it is an option's value.\n"
+	"dfw prints a byte that is not UTF\\-8 as a slash and two hexadecimal digits: tap/ff.\n"
+	"Commands and dfwd's configuration take the byte itself or this spelling.\n"
 	".SH EXIT STATUS\n"
 	".TP\n"
 	".B 0\n"

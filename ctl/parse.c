@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "command.h"
+#include "device_name.h"
 #include "habits.h"
 #include "suggest.h"
 #include "util.h"
@@ -149,6 +150,14 @@ static enum exit_status check_value(const char *where, value_check *check, const
 	return EXIT_INPUT;
 }
 
+/* Returns a device's name in dfw's spelling, and any other word as it is. */
+static const char *spell_word(struct argv_parser *parser, enum completion kind, const char *word)
+{
+	return word && kind == COMPLETE_DEVICE
+		       ? device_name_text(word, parser->call->device_names[parser->next - 1])
+		       : word;
+}
+
 static enum exit_status take_option(struct argv_parser *parser, const struct option_spec *spec,
 				    const char *value)
 {
@@ -170,6 +179,7 @@ static enum exit_status take_option(struct argv_parser *parser, const struct opt
 		complain("%s is given twice", spec->name);
 		return EXIT_INPUT;
 	}
+	value = spell_word(parser, spec->completion, value);
 	call->options[call->nr_options++] = (struct given_option){.spec = spec, .value = value};
 	return value ? check_value(spec->name, spec->check, value) : EXIT_DONE;
 }
@@ -240,6 +250,7 @@ static enum exit_status take_argument(struct argv_parser *parser, const char *wo
 	}
 	if (!spec->name || (before && !spec->repeats))
 		return unexpected_argument(call->command, word);
+	word = spell_word(parser, spec->completion, word);
 	call->arguments[call->nr_arguments++] = word;
 	return check_value(spec->name, spec->check, word);
 }
@@ -369,8 +380,9 @@ enum exit_status parse_command_line(int argc, char **argv, struct invocation *ca
 	*call = (struct invocation){
 		.options = calloc(most_options + 1, sizeof(*call->options)),
 		.arguments = calloc((size_t)argc + 1, sizeof(*call->arguments)),
+		.device_names = calloc((size_t)argc, sizeof(*call->device_names)),
 	};
-	if (!call->options || !call->arguments) {
+	if (!call->options || !call->arguments || !call->device_names) {
 		complain("no memory");
 		return EXIT_FAILED;
 	}

@@ -151,14 +151,16 @@ static json_t *uplink_json(const struct dfw_uplink *uplink, const struct sums *s
 			   enum dfw_obstacle obstacle, json_t *excluded)
 {
 	size_t cause = cause_of(uplink);
-	json_t *json = json_pack("{s:s, s:b, s:s, s:s*, s:b, s:b, s:s*, s:s*, s:O, s:I, s:I, s:I}",
-				 "name", uplink->name, "attached", uplink->ifindex != 0, "hook",
-				 hook_name(uplink), "cause", cause ? causes[cause].name : NULL,
-				 "shared", uplink->shared, "fast_path", !obstacle, "obstacle",
-				 obstacle ? obstacle_name(obstacle) : NULL, "why",
-				 obstacle ? obstacle_text(obstacle) : NULL, "excluded", excluded,
-				 "direct", (json_int_t)sums->direct, "dropped",
-				 (json_int_t)sums->dropped, "normal", (json_int_t)sums->normal);
+	char name[DEVICE_NAME_LEN];
+	json_t *json =
+		json_pack("{s:s, s:b, s:s, s:s*, s:b, s:b, s:s*, s:s*, s:O, s:I, s:I, s:I}", "name",
+			  device_name_text(uplink->name, name), "attached", uplink->ifindex != 0,
+			  "hook", hook_name(uplink), "cause", cause ? causes[cause].name : NULL,
+			  "shared", uplink->shared, "fast_path", !obstacle, "obstacle",
+			  obstacle ? obstacle_name(obstacle) : NULL, "why",
+			  obstacle ? obstacle_text(obstacle) : NULL, "excluded", excluded, "direct",
+			  (json_int_t)sums->direct, "dropped", (json_int_t)sums->dropped, "normal",
+			  (json_int_t)sums->normal);
 
 	if (obstacle == uplink->obstacle && uplink->table[0])
 		json_object_set_new(json, "table", json_string(uplink->table));
@@ -190,9 +192,9 @@ static void uplink_row(struct table *table, const struct dfw_uplink *uplink,
 		       const struct sums *sums, enum dfw_obstacle obstacle)
 {
 	const bool has_table = obstacle == uplink->obstacle && uplink->table[0];
-	char text[QUANTITY_TEXT_LEN];
+	char text[QUANTITY_TEXT_LEN], name[DEVICE_NAME_LEN];
 
-	table_cell(table, COLOR_BOLD, "%s", uplink->name);
+	table_cell(table, COLOR_BOLD, "%s", device_name_text(uplink->name, name));
 	table_cell(table, uplink->ifindex ? COLOR_GREEN : COLOR_YELLOW, "%s",
 		   uplink->ifindex ? "attached" : "no device");
 	table_cell(table, COLOR_NONE, "%s%s", hook_name(uplink), uplink->shared ? ", shared" : "");
@@ -306,14 +308,12 @@ static int show_ways(const struct invocation *call, uint32_t place, const char *
 	return 0;
 }
 
-static int show_uplink(const struct invocation *call, const struct dfw_uplink *uplink,
-		       uint32_t number, struct table *table, struct json_stream *stream)
+static int show_uplink(const struct invocation *call, const char *name, uint32_t number,
+		       struct table *table, struct json_stream *stream)
 {
-	int r = show_ways(call, DFW_WAY_PLACE_XDP(number), uplink->name, "xdp", table, stream);
+	int r = show_ways(call, DFW_WAY_PLACE_XDP(number), name, "xdp", table, stream);
 
-	return r < 0 ? r
-		     : show_ways(call, DFW_WAY_PLACE_UPLINK(number), uplink->name, "tc", table,
-				 stream);
+	return r < 0 ? r : show_ways(call, DFW_WAY_PLACE_UPLINK(number), name, "tc", table, stream);
 }
 
 enum exit_status run_uplink_stats(const struct invocation *call)
@@ -333,10 +333,13 @@ enum exit_status run_uplink_stats(const struct invocation *call)
 	if (!call->json && !table)
 		return no_memory();
 	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++) {
-		if (!uplinks[i].name[0] || (asked_for && strcmp(uplinks[i].name, asked_for) != 0))
+		char text[DEVICE_NAME_LEN];
+		const char *name = device_name_text(uplinks[i].name, text);
+
+		if (!name[0] || (asked_for && strcmp(name, asked_for) != 0))
 			continue;
 		found = true;
-		r = show_uplink(call, &uplinks[i], i, table, &stream);
+		r = show_uplink(call, name, i, table, &stream);
 	}
 	if (r == 0 && !asked_for)
 		r = show_ways(call, DFW_WAY_PLACE_VPORTS, "vports", "tc", table, &stream);

@@ -11,6 +11,7 @@
 #include <dfw/reason.h>
 
 #include "addr.h"
+#include "device_name.h"
 #include "value.h"
 #include "vlans.h"
 #include "view.h"
@@ -36,13 +37,9 @@ const char *check_vport(const char *value)
 /* Mirrors the kernel's dev_valid_name(). */
 const char *check_device(const char *value)
 {
-	bool valid = value[0] && strlen(value) < IF_NAMESIZE && strcmp(value, ".") != 0 &&
-		     strcmp(value, "..") != 0;
-
-	for (const char *c = value; valid && *c; c++)
-		valid = *c != '/' && *c != ':' && !isspace((unsigned char)*c);
-	return valid ? NULL
-		     : "is not a valid device name: 1 to 15 characters, no '/', ':' or space";
+	return device_name_valid(value)
+		       ? NULL
+		       : "is not a valid device name: 1 to 15 characters, no '/', ':' or space";
 }
 
 const char *check_uplink_mode(const char *value)

@@ -22,8 +22,11 @@ static int find_all(const struct invocation *call, uint64_t wait_ns,
 	for (;;) {
 		*missing = 0;
 		for (size_t i = 0; i < call->nr_arguments; i++) {
-			int r = view_device(call->instance, if_nametoindex(call->arguments[i]),
-					    names[i]);
+			char bytes[IF_NAMESIZE];
+			int r = view_device(
+				call->instance,
+				if_nametoindex(device_name_bytes(call->arguments[i], bytes)),
+				names[i]);
 
 			if (r < 0 && r != -ENOENT)
 				return r;

@@ -123,7 +123,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 		.reversed = strcmp(kind, "macvtap") == 0 || strcmp(kind, "macvlan") == 0,
 		.promiscuous = info->ifi_flags & IFF_PROMISC,
 	};
-	snprintf(event->name, sizeof(event->name), "%s", mnl_attr_get_str(name));
+	device_name_text(mnl_attr_get_str(name), event->name);
 	snprintf(event->kind, sizeof(event->kind), "%s", kind);
 	if (!event->ethernet)
 		event->unfit = "has no Ethernet frames";
@@ -171,20 +171,30 @@ int links_list(link_handler handler, void *data)
 	return netlink_dump(NETLINK_ROUTE, request, handle_message, &walk);
 }
 
+bool links_name(uint32_t ifindex, char name[DEVICE_NAME_LEN])
+{
+	char bytes[IF_NAMESIZE];
+
+	if (!if_indextoname(ifindex, bytes))
+		return false;
+	device_name_text(bytes, name);
+	return true;
+}
+
 uint32_t links_index(const char *name)
 {
-	uint32_t ifindex = if_nametoindex(name);
-	char now[IF_NAMESIZE];
+	char bytes[IF_NAMESIZE], now[DEVICE_NAME_LEN];
+	uint32_t ifindex = if_nametoindex(device_name_bytes(name, bytes));
 
-	return ifindex && if_indextoname(ifindex, now) && strcmp(now, name) == 0 ? ifindex : 0;
+	return ifindex && links_name(ifindex, now) && strcmp(now, name) == 0 ? ifindex : 0;
 }
 
 int links_check_name(const char *name)
 {
-	uint32_t ifindex = if_nametoindex(name);
-	char now[IF_NAMESIZE];
+	char bytes[IF_NAMESIZE], now[DEVICE_NAME_LEN];
+	uint32_t ifindex = if_nametoindex(device_name_bytes(name, bytes));
 
-	if (!ifindex || !if_indextoname(ifindex, now) || strcmp(now, name) == 0)
+	if (!ifindex || !links_name(ifindex, now) || strcmp(now, name) == 0)
 		return 0;
 	return fail(-EINVAL, "dev: %s is another name of device %s; dfw accepts only that name",
 		    name, now);
@@ -199,17 +209,17 @@ static int read_one(const struct nlmsghdr *header, void *data)
 /* Asks for a device by its name or, if that is NULL, by its index. */
 static int request_link(uint32_t ifindex, const char *name, struct link_event *link)
 {
-	char buffer[256] = {};
+	char buffer[256] = {}, bytes[IF_NAMESIZE];
 	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
 	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
 
 	*link = (struct link_event){};
-	if (name && (!name[0] || strlen(name) >= IF_NAMESIZE))
+	if (name && !*device_name_bytes(name, bytes))
 		return -ENODEV;
 	request->nlmsg_type = RTM_GETLINK;
 	info->ifi_index = (int)ifindex;
 	if (name)
-		mnl_attr_put_strz(request, IFLA_IFNAME, name);
+		mnl_attr_put_strz(request, IFLA_IFNAME, bytes);
 	return netlink_ask(NETLINK_ROUTE, request, read_one, link);
 }
 

@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "device_name.h"
+
 /* The devices of this network namespace, by rtnetlink. */
 
 enum link_master {
@@ -17,7 +19,7 @@ enum link_master {
 
 struct link_event {
 	uint32_t ifindex;
-	char name[IF_NAMESIZE];
+	char name[DEVICE_NAME_LEN];
 	char kind[16]; /* as `ip -d link` names it; empty: hardware */
 	uint8_t mac[6];
 	bool ethernet;
@@ -57,6 +59,9 @@ int links_list(link_handler handler, void *data);
 /* Returns the index of the named device, or 0. Unlike the kernel, it ignores altnames, since later
  * events carry only the primary name. */
 uint32_t links_index(const char *name);
+
+/* Writes the name of the device of this index. False: there is none. */
+bool links_name(uint32_t ifindex, char name[DEVICE_NAME_LEN]);
 
 /* -EINVAL, logged: the name is an altname. */
 int links_check_name(const char *name);

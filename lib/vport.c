@@ -87,8 +87,9 @@ static int read_device(const json_t *json, void *place)
 		*(char *)place = '\0';
 		return 0;
 	}
-	if (!dev || strlen(dev) >= IF_NAMESIZE || strchr(dev, '/') || strpbrk(dev, " \t\n") ||
-	    strcmp(dev, ".") == 0 || strcmp(dev, "..") == 0)
+	/* Files of release 0.2.0 may hold a name with a colon, which no device ever gets. */
+	if (!device_name_valid(dev) &&
+	    !(dev && strchr(dev, ':') && strlen(dev) < IF_NAMESIZE && !strpbrk(dev, "/ \t\n")))
 		return wrong("dev \"%s\": not the name of a device (1 to %d characters, no "
 			     "blanks, no '/')",
 			     dev ? dev : "", IF_NAMESIZE - 1);

@@ -11,6 +11,7 @@
 
 #include <dfw/vport.h>
 
+#include "device_name.h"
 #include "policy/policy.h"
 #include "util.h"
 #include "vlans.h"
@@ -65,7 +66,7 @@ struct vport_address {
 
 struct vport_spec {
 	char name[DFW_VPORT_NAME_LEN];
-	char dev[IF_NAMESIZE];
+	char dev[DEVICE_NAME_LEN];
 	struct dfw_vport_mac macs[DFW_VPORT_MACS];
 	size_t nr_macs;
 	struct vport_address ips[DFW_VPORT_ADDRESSES]; /* set by the operator */
@@ -92,7 +93,7 @@ struct vport_spec {
 	/* How long a new vport adopts older connections, or ADOPT_IF_BUSY. Not in JSON. */
 	uint32_t adopt_seconds;
 	/* The pattern of the configuration's section that made the vport; "": vport-add made it. */
-	char pattern[IF_NAMESIZE];
+	char pattern[DEVICE_NAME_LEN];
 };
 
 #define ADOPT_IF_BUSY UINT32_MAX /* ADOPT_SECONDS, if the device carries packets already */

@@ -83,6 +83,7 @@ def dfwctl(*arguments):
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
+            errors="replace",
             check=False,
             timeout=DFWCTL_SECONDS,
         )
@@ -96,13 +97,19 @@ def dfwctl(*arguments):
     return done.stdout
 
 
+def spelled(device):
+    """A device's name as dfw spells it: a byte that is not UTF-8 becomes "/ff"."""
+    text = os.fsencode(device).decode("utf-8", "surrogateescape")
+    return re.sub("[\udc80-\udcff]", lambda byte: f"/{ord(byte[0]) & 0xff:02x}", text)
+
+
 class Card:
     """A network card of a machine, as its manager describes it."""
 
     def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=()):
         name = re.sub(r"[^A-Za-z0-9_:-]", "_", machine)
         self.name = name[:NAME_LENGTH] if number == 0 else f"{name[:NAME_LENGTH - 4]}:{number}"
-        self.machine, self.mac, self.device = machine, mac.lower(), device
+        self.machine, self.mac, self.device = machine, mac.lower(), spelled(device)
         self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
         self.profile, self.vlans = profile or SETTINGS["PROFILE"], list(vlans)
 
@@ -113,7 +120,7 @@ class Card:
 
 def heard_addresses(mac):
     """The addresses that this host's ARP table has for a MAC."""
-    with open("/proc/net/arp", encoding="ascii") as file:
+    with open("/proc/net/arp", encoding="ascii", errors="replace") as file:
         return [words[0] for words in map(str.split, file) if words[3].lower() == mac]
 
 
@@ -179,7 +186,7 @@ def adopt(card):
 
 
 def exists(device):
-    return device in [name for _, name in socket.if_nameindex()]
+    return device in [spelled(name) for _, name in socket.if_nameindex()]
 
 
 def guard(cards):
@@ -205,7 +212,7 @@ def guard(cards):
 
 def enforced(devices, seconds):
     try:
-        dfwctl("vport", "on", *devices, "--wait", str(seconds))
+        dfwctl("vport", "on", "--wait", str(seconds), "--", *devices)
     except Refused:
         return False
     return True

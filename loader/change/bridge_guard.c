@@ -15,7 +15,7 @@
 
 #define LOOK_NS	  1000000000ULL	 /* check the rules so often: other tools may flush them */
 #define ANSWER_NS 10000000000ULL /* a command waits so long for Open vSwitch */
-#define KEY_BYTES (sizeof(CONFIG_ROUTED) + IF_NAMESIZE)
+#define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
 static const char *const kind_names[GUARD_KINDS] = {
 	[GUARD_OF_BRIDGE] = "bridge",

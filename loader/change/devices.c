@@ -43,9 +43,9 @@ static void let_go(struct vport_editor *editor, struct vport *vport, const char 
  */
 static bool device_is_over(uint32_t ifindex, const char *name)
 {
-	char now[IF_NAMESIZE];
+	char now[DEVICE_NAME_LEN];
 
-	return !if_indextoname(ifindex, now) || strcmp(now, name) != 0;
+	return !links_name(ifindex, now) || strcmp(now, name) != 0;
 }
 
 /* A device that cannot be enforced stays shut. That is logged and retried. */

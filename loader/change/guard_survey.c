@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <fnmatch.h>
 #include <limits.h>
 #include <stdarg.h>
 
@@ -56,7 +55,7 @@ static bool is_trusted(const struct guard_survey *survey, const char *name, cons
 			const char *text = json_string_value(entry);
 
 			if (text &&
-			    (strcmp(text, name) == 0 || (own && fnmatch(text, name, 0) == 0)))
+			    (strcmp(text, name) == 0 || (own && device_name_matches(text, name))))
 				return true;
 		}
 	}

@@ -9,6 +9,9 @@
 #define CHAIN_DEVICES 255 /* the kernel's limit for one chain */
 #define DEVICE_CHAINS 16
 
+/* nft needs the kernel's spelling of a name. */
+#define AS_BYTES(name) device_name_bytes(name, (char[IF_NAMESIZE]){})
+
 const struct guard_table guard_tables[GUARD_TABLES] = {
 	{"bridge", NFPROTO_BRIDGE, GUARD_OF_BRIDGE, {}},
 	{"inet", NFPROTO_INET, GUARD_OF_ROUTED, {"prerouting", "postrouting"}},
@@ -62,7 +65,8 @@ static void empty_set(const struct table_writer *out, const char *set)
 static void add_set_name(const struct table_writer *out, const char *set, const char *name)
 {
 	if (device_name_valid(name) && nft_can_quote(name))
-		fprintf(out->file, "add element %s %s { \"%s\" }\n", out->name, set, name);
+		fprintf(out->file, "add element %s %s { \"%s\" }\n", out->name, set,
+			AS_BYTES(name));
 }
 
 static void write_named_sets(const struct table_writer *out)
@@ -131,9 +135,9 @@ static void write_subject(const struct table_writer *out, const struct end *end,
 			  const char *subject)
 {
 	if (out->table->kind == GUARD_OF_ROUTED)
-		fprintf(out->file, "%s \"%s\" ", end->name, subject);
+		fprintf(out->file, "%s \"%s\" ", end->name, AS_BYTES(subject));
 	else if (!out->survey->all_bridges)
-		fprintf(out->file, "%s \"%s\" ", end->bridge, subject);
+		fprintf(out->file, "%s \"%s\" ", end->bridge, AS_BYTES(subject));
 }
 
 static const char *subject_in(const struct table_writer *out, const char *key)
@@ -164,7 +168,7 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 				continue;
 			fputs("\t\t", out->file);
 			write_subject(out, end, subject);
-			fprintf(out->file, "%s \"%s\" return\n", end->name, pattern);
+			fprintf(out->file, "%s \"%s\" return\n", end->name, AS_BYTES(pattern));
 		}
 	}
 	if (out->table->kind == GUARD_OF_ROUTED || out->survey->all_bridges) {
@@ -174,7 +178,7 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 	fprintf(out->file, "\t\t%s @bridges " DROP "\t\t%s @inner " DROP, end->bridge, end->bridge);
 	json_object_foreach (out->survey->guards, key, trusted)
 		if (is_prefix_pattern(subject = subject_in(out, key)))
-			fprintf(out->file, "\t\t%s \"%s\" " DROP, end->bridge, subject);
+			fprintf(out->file, "\t\t%s \"%s\" " DROP, end->bridge, AS_BYTES(subject));
 	fputs("\t}\n", out->file);
 }
 
@@ -232,7 +236,7 @@ static void write_port_chain(const struct table_writer *out, const struct end *e
 		if (!nr)
 			fprintf(out->file, "add chain %s %s%zu { type filter hook %s devices = {\n",
 				out->name, end->chain, chain, end->hook);
-		fprintf(out->file, "\t\"%s\", # %u\n", link->name, link->ifindex);
+		fprintf(out->file, "\t\"%s\", # %u\n", AS_BYTES(link->name), link->ifindex);
 		nr++;
 	}
 	if (nr)

@@ -283,13 +283,13 @@ static int clear_counters(const struct object *object, uint32_t number)
 
 static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
 {
-	char part[IF_NAMESIZE + 16], path[PATH_MAX];
+	char folder[UPLINK_FOLDER_LEN], path[PATH_MAX];
 
 	if (uplink->ifindex)
 		uplink_leave(uplinks->hooks, uplink);
 	uplink_unpublish(uplinks->object, uplink);
-	snprintf(part, sizeof(part), "uplinks/%s", uplink->name);
-	directory_remove(pin_path(uplinks->instance->name, part, path));
+	directory_remove(
+		pin_path(uplinks->instance->name, uplink_folder(uplink->name, folder), path));
 	uplinks->list[uplink->number] = NULL;
 	free(uplink);
 	bridges_changed(uplinks->bridges);

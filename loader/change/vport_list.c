@@ -240,7 +240,7 @@ static int add_new(struct vport_editor *editor, struct plans *plans, struct poli
 static int remove_vport(struct vport_editor *editor, struct vport *vport, json_t *opened,
 			struct policy_errors *errors)
 {
-	char device[IF_NAMESIZE] = "";
+	char device[DEVICE_NAME_LEN] = "";
 	int r;
 
 	if (vport->ifindex)

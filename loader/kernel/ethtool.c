@@ -9,6 +9,7 @@
 #include <linux/ethtool.h>
 #include <linux/sockios.h>
 
+#include "device_name.h"
 #include "ethtool.h"
 #include "util.h"
 
@@ -23,7 +24,7 @@ static int ethtool_ioctl(const char *device, void *command)
 
 	if (fd < 0)
 		return -errno;
-	snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", device);
+	device_name_bytes(device, request.ifr_name);
 	return ioctl(fd, SIOCETHTOOL, &request) < 0 ? -errno : 0;
 }
 

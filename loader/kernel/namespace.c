@@ -15,6 +15,7 @@
 #include "log.h"
 #include "maps.h"
 #include "namespace.h"
+#include "uplink.h"
 #include "util.h"
 #include "view.h"
 
@@ -138,13 +139,12 @@ static enum attached uplinks_attached(const char *instance, int uplink_list)
 	struct dfw_uplink uplink;
 
 	for (uint32_t i = 0; i < DFW_MAX_UPLINKS; i++) {
-		char folder[DFW_DEVICE_NAME_LEN + 16];
+		char folder[UPLINK_FOLDER_LEN];
 		enum attached one;
 
 		if (map_get(uplink_list, &i, &uplink) < 0 || !uplink.name[0])
 			continue;
-		snprintf(folder, sizeof(folder), "uplinks/%.15s", uplink.name);
-		one = folder_attached(instance, folder, uplink.ifindex);
+		one = folder_attached(instance, uplink_folder(uplink.name, folder), uplink.ifindex);
 		most = one > most ? one : most;
 	}
 	return most;

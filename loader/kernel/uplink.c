@@ -28,10 +28,18 @@ static const char *const mode_names[UPLINK_MODES] = {
 	[UPLINK_GENERIC] = "generic",
 };
 
-bool device_name_valid(const char *name)
+static char *replace_letter(char *text, char old, char new)
 {
-	return name && name[0] && strlen(name) < IF_NAMESIZE && !strpbrk(name, "/: \t\n\v\f\r") &&
-	       strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+	for (char *at = text; (at = strchr(at, old));)
+		*at = new;
+	return text;
+}
+
+/* bpffs refuses a dot in a name. A colon takes its place, since no device's name has one. */
+const char *uplink_folder(const char *name, char folder[UPLINK_FOLDER_LEN])
+{
+	device_name_bytes(name, stpcpy(folder, "uplinks/"));
+	return replace_letter(folder, '.', ':');
 }
 
 const char *uplink_mode_name(enum uplink_mode mode)
@@ -54,16 +62,16 @@ static struct hook_owner owner_of_uplink(const struct uplink *uplink)
 {
 	struct hook_owner owner = {.sides = sides};
 
-	snprintf(owner.folder, sizeof(owner.folder), "uplinks/%s", uplink->name);
+	uplink_folder(uplink->name, owner.folder);
 	return owner;
 }
 
 static const char *pin_of(const struct hooks *hooks, const struct uplink *uplink, const char *pin,
 			  char *path)
 {
-	char part[IF_NAMESIZE + 32];
+	char folder[UPLINK_FOLDER_LEN], part[UPLINK_FOLDER_LEN + 16];
 
-	snprintf(part, sizeof(part), "uplinks/%s%s%s", uplink->name, pin ? "/" : "",
+	snprintf(part, sizeof(part), "%s%s%s", uplink_folder(uplink->name, folder), pin ? "/" : "",
 		 pin ? pin : "");
 	return pin_path(hooks->object->instance, part, path);
 }
@@ -304,9 +312,11 @@ int uplink_find(const struct hooks *hooks, struct uplink *uplink)
 	const struct hook_owner owner = owner_of_uplink(uplink);
 	struct dfw_uplink known;
 	struct xdp_state state = {};
+	char bytes[IF_NAMESIZE];
 	int r = map_get(hooks->object->uplink_list, &uplink->number, &known);
 
-	if (r == 0 && strncmp(known.name, uplink->name, sizeof(known.name)) == 0)
+	if (r == 0 &&
+	    strncmp(known.name, device_name_bytes(uplink->name, bytes), sizeof(known.name)) == 0)
 		r = hooks_find(hooks, &owner, known.ifindex, &uplink->ifindex);
 	if (r == 0 && uplink->ifindex)
 		r = xdp_find(hooks->object, uplink->ifindex, &state);
@@ -376,7 +386,7 @@ int uplink_publish(const struct object *object, const struct uplink *uplink)
 	};
 	int r;
 
-	memcpy(shown.name, uplink->name, sizeof(shown.name));
+	device_name_bytes(uplink->name, shown.name);
 	memcpy(shown.table, uplink->table, sizeof(shown.table));
 	r = map_put(object->uplink_list, &uplink->number, &shown);
 	return r < 0 ? fail_errno(r, "uplink %s", uplink->name) : 0;
@@ -395,11 +405,10 @@ int uplink_unpublish(const struct object *object, const struct uplink *uplink)
 static int end_uplink(const char *instance, const char *run_dir, int paths,
 		      const struct dfw_uplink *uplink)
 {
-	char part[DFW_DEVICE_NAME_LEN + 16], path[PATH_MAX];
-	int r;
+	char folder[UPLINK_FOLDER_LEN], path[PATH_MAX];
+	int r = hooks_end_links(pin_path(instance, uplink_folder(uplink->name, folder), path),
+				sides);
 
-	snprintf(part, sizeof(part), "uplinks/%.15s", uplink->name);
-	r = hooks_end_links(pin_path(instance, part, path), sides);
 	if (!uplink->ifindex)
 		return r;
 	if (r == 0)
@@ -414,15 +423,17 @@ static int end_unlisted(const char *instance, int paths)
 {
 	char path[PATH_MAX];
 	DIR *dir;
-	const struct dirent *entry;
+	struct dirent *entry;
 	int r = pin_folder_open_optional(pin_path(instance, "uplinks", path), &dir);
 
 	while (dir && r == 0 && (entry = readdir(dir))) {
-		const uint32_t ifindex = links_index(entry->d_name);
+		char text[DEVICE_NAME_LEN];
+		const char *name = device_name_text(replace_letter(entry->d_name, ':', '.'), text);
+		const uint32_t ifindex = links_index(name);
 
 		r = ifindex ? xdp_end(paths, ifindex) : 0;
 		if (r < 0)
-			fail_errno(r, "uplink %s: cannot detach", entry->d_name);
+			fail_errno(r, "uplink %s: cannot detach", name);
 	}
 	if (dir)
 		closedir(dir);

@@ -8,6 +8,7 @@
 
 #include <dfw/path.h>
 
+#include "device_name.h"
 #include "hooks.h"
 
 /* An uplink is the device that leads to the wire. It enforces nothing that the vports would not. It
@@ -22,13 +23,13 @@ enum uplink_mode {
 
 /* An uplink's settings, from a command or the configuration. */
 struct uplink_wish {
-	char name[IF_NAMESIZE];
+	char name[DEVICE_NAME_LEN];
 	enum uplink_mode mode;
 	bool fast;
 };
 
 struct uplink {
-	char name[IF_NAMESIZE];
+	char name[DEVICE_NAME_LEN];
 	enum uplink_mode mode;
 	bool fast;	 /* the fast path, from here and to here */
 	bool configured; /* by dfwd's configuration, not by a command */
@@ -44,8 +45,9 @@ struct uplink {
 	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
 };
 
-/* Accepts the same names as the kernel's dev_valid_name(). */
-bool device_name_valid(const char *name);
+#define UPLINK_FOLDER_LEN (sizeof("uplinks/") + IF_NAMESIZE)
+/* The folder of an uplink's pins in that of the instance. `name` has either spelling. */
+const char *uplink_folder(const char *name, char folder[UPLINK_FOLDER_LEN]);
 
 /* The name of a mode; NULL: there is none of this number. */
 const char *uplink_mode_name(enum uplink_mode mode);

@@ -209,7 +209,7 @@ static int forget_learned(struct vport_spec *spec, const json_t *addresses)
 static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
-	char device[IF_NAMESIZE];
+	char device[DEVICE_NAME_LEN];
 	struct vport *vport;
 	int r = find_named_vport(d, arguments, &vport);
 
@@ -242,7 +242,7 @@ static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply
 
 static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	char device[IF_NAMESIZE] = "";
+	char device[DEVICE_NAME_LEN] = "";
 	struct vport *vport;
 	int r = find_named_vport(d, arguments, &vport);
 

@@ -162,9 +162,12 @@ static int add_vlans(struct config_reader *reader, char *value)
 
 static int add_trusted(struct config_reader *reader, char *value)
 {
-	if (!device_name_valid(value))
+	char text[DEVICE_NAME_LEN];
+	const char *name = device_name_text(value, text);
+
+	if (!device_name_valid(name))
 		return complain(reader, value, "\"%s\" is not the name of a network device", value);
-	return json_array_append_new(reader->trusted, json_string(value)) < 0
+	return json_array_append_new(reader->trusted, json_string(name)) < 0
 		       ? complain(reader, value, "out of memory")
 		       : 0;
 }
@@ -289,12 +292,13 @@ static const char *element_end(const char *element)
 /* Whether the pattern element matches any character that a device name may have. */
 static bool matches_some(const char *element, size_t length)
 {
-	char pattern[IF_NAMESIZE], name[] = "xx", *character = name + 1;
+	char pattern[IF_NAMESIZE], name[] = "xx", *character = name + 1, text[DEVICE_NAME_LEN];
 
 	snprintf(pattern, sizeof(pattern), "%.*s", (int)length, element);
 	for (int c = 1; c <= UCHAR_MAX; c++) {
 		*character = (char)c;
-		if (device_name_valid(name) && fnmatch(pattern, character, 0) == 0)
+		if (device_name_valid(device_name_text(name, text)) &&
+		    fnmatch(pattern, character, 0) == 0)
 			return true;
 	}
 	return false;
@@ -317,11 +321,12 @@ static int add_pattern(struct config_reader *reader, const char *pattern, const 
 {
 	struct config *config = reader->config;
 	struct vport_pattern *new = &config->patterns[config->nr_patterns];
+	char bytes[IF_NAMESIZE];
 
-	if (!pattern[0] || strlen(pattern) >= sizeof(new->pattern))
+	if (!*device_name_bytes(pattern, bytes))
 		return complain(reader, at, "\"%s\": a pattern has 1 to %zu characters", pattern,
-				sizeof(new->pattern) - 1);
-	if (!pattern_matches_some(pattern))
+				sizeof(bytes) - 1);
+	if (!pattern_matches_some(bytes))
 		return complain(reader, at, "\"%s\" matches no name that a device can have",
 				pattern);
 	for (size_t i = 0; i < config->nr_patterns; i++)
@@ -367,13 +372,14 @@ bool config_routed_valid(const char *name)
 static int add_guard(struct config_reader *reader, const char *name, bool routed, const char *at)
 {
 	json_t **bridges = &reader->config->bridges;
-	char key[sizeof(CONFIG_ROUTED) + IF_NAMESIZE];
+	char key[sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN];
 
 	if (!device_name_valid(name))
 		return complain(reader, at, "\"%s\" is not the name of a network device", name);
 	if (routed && !config_routed_valid(name))
 		return complain(reader, at, "\"%s\" " CONFIG_ROUTED_ADVICE, name);
-	snprintf(key, sizeof(key), "%s%.*s", routed ? CONFIG_ROUTED : "", IF_NAMESIZE - 1, name);
+	snprintf(key, sizeof(key), "%s%.*s", routed ? CONFIG_ROUTED : "", DEVICE_NAME_LEN - 1,
+		 name);
 	if (json_object_get(*bridges, key))
 		return complain(reader, at, "there is a section [%s \"%s\"] already",
 				routed ? "routed" : "bridges", name);
@@ -389,11 +395,14 @@ static int add_guard(struct config_reader *reader, const char *name, bool routed
 static bool section_is(const char *line, const char *begin, char *name)
 {
 	size_t length = strlen(line), skip = strlen(begin);
+	char text[DEVICE_NAME_LEN];
 
 	if (strncmp(line, begin, skip) != 0 || length < skip + 2 || length - skip - 2 > 63 ||
-	    strchr(line + skip, '"') != line + length - 2 || line[length - 1] != ']')
+	    strcmp(line + length - 2, "\"]") != 0)
 		return false;
 	snprintf(name, 64, "%.*s", (int)(length - skip - 2), line + skip);
+	if (device_name_text(name, text) == text)
+		strcpy(name, text);
 	return true;
 }
 
@@ -492,7 +501,7 @@ void config_free(struct config *config)
 const struct vport_pattern *config_match(const struct config *config, const char *device)
 {
 	for (size_t i = 0; i < config->nr_patterns; i++)
-		if (fnmatch(config->patterns[i].pattern, device, 0) == 0)
+		if (device_name_matches(config->patterns[i].pattern, device))
 			return &config->patterns[i];
 	return NULL;
 }

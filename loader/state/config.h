@@ -16,7 +16,7 @@
 
 /* Each device whose name matches the pattern gets a vport of that name. */
 struct vport_pattern {
-	char pattern[IF_NAMESIZE];
+	char pattern[DEVICE_NAME_LEN];
 	struct vport_spec *template; /* only its profile and tags are used */
 };
 

@@ -61,9 +61,9 @@ static bool link_is_named(const struct vport_spec *spec, const struct link_event
 
 static bool has_other_tap(const struct vport *vport, uint32_t ifindex)
 {
-	char name[IF_NAMESIZE];
+	char name[DEVICE_NAME_LEN];
 
-	return vport->ifindex && vport->ifindex != ifindex && if_indextoname(vport->ifindex, name);
+	return vport->ifindex && vport->ifindex != ifindex && links_name(vport->ifindex, name);
 }
 
 /* The answer must not depend on the order in which the vports were added. */

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <ctype.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "device_name.h"
+
+/* Returns the length of the UTF-8 character, or 0 if none begins here (RFC 3629 4). */
+static size_t character_bytes(const unsigned char *at)
+{
+	const size_t bytes = at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
+	const unsigned int least = at[0] == 0xe0 ? 0xa0 : at[0] == 0xf0 ? 0x90 : 0x80;
+	const unsigned int most = at[0] == 0xed ? 0x9f : at[0] == 0xf4 ? 0x8f : 0xbf;
+
+	if (at[0] < 0x80)
+		return 1;
+	if (at[0] < 0xc2 || at[0] > 0xf4 || at[1] < least || at[1] > most)
+		return 0;
+	for (size_t i = 2; i < bytes; i++)
+		if ((at[i] & 0xc0) != 0x80)
+			return 0;
+	return bytes;
+}
+
+const char *device_name_bytes(const char *name, char bytes[IF_NAMESIZE])
+{
+	size_t nr = 0;
+
+	for (; *name && nr < IF_NAMESIZE - 1; nr++) {
+		const bool spelled = name[0] == '/' && name[1] && strchr("89abcdef", name[1]) &&
+				     isxdigit((unsigned char)name[2]);
+
+		bytes[nr] = spelled ? (char)strtoul((char[]){name[1], name[2], '\0'}, NULL, 16)
+				    : name[0];
+		name += spelled ? 3 : 1;
+	}
+	bytes[*name ? 0 : nr] = '\0';
+	return bytes;
+}
+
+const char *device_name_text(const char *name, char text[DEVICE_NAME_LEN])
+{
+	char bytes[IF_NAMESIZE], *to = text;
+	const unsigned char *at = (const unsigned char *)device_name_bytes(name, bytes);
+
+	*to = '\0';
+	if (!*at && *name)
+		return name;
+	while (*at) {
+		const size_t length = character_bytes(at);
+
+		to += length ? sprintf(to, "%.*s", (int)length, at) : sprintf(to, "/%02x", *at);
+		at += length ?: 1;
+	}
+	return text;
+}
+
+bool device_name_matches(const char *pattern, const char *name)
+{
+	char wanted[IF_NAMESIZE], bytes[IF_NAMESIZE];
+
+	return fnmatch(device_name_bytes(pattern, wanted), device_name_bytes(name, bytes), 0) == 0;
+}
+
+bool device_name_valid(const char *name)
+{
+	char bytes[IF_NAMESIZE], text[DEVICE_NAME_LEN];
+
+	return name && *device_name_bytes(name, bytes) && !strpbrk(bytes, "/: \t\n\v\f\r") &&
+	       strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
+	       strcmp(name, device_name_text(name, text)) == 0;
+}
