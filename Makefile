@@ -305,10 +305,12 @@ check-long: all $(LONG_TESTS) ## twenty hosts, bare machines, days of traffic (r
 	@selftests/run long
 
 unit-tests: $(UNIT_TESTS) ## build the unit tests (with ASan and UBSan)
-unit-tests: $(addprefix $(B)/selftests/,etcd_host handshakes liar verifier)
+unit-tests: $(addprefix $(B)/selftests/,etcd_host handshakes liar senders verifier)
 
 # For other kernels in qemu: standalone, and without sanitizers, which slow an emulated machine.
+$(B)/selftests/senders: $(call obj,selftests/qemu/senders.c)
 $(B)/selftests/verifier: $(call obj,selftests/bpf/verifier_stats.c)
+$(B)/selftests/senders $(B)/selftests/verifier:
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lbpf -lelf -lz

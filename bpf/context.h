@@ -89,6 +89,10 @@ static __always_inline __u64 context_now_ns(void)
 /* Ends this program and runs another one. The caller goes on only if there is none. */
 #define context_tail_call	      bpf_tail_call_static
 
+/* Linux 6.10 has these, see preemption.h. */
+void bpf_preempt_disable(void) __ksym __weak;
+void bpf_preempt_enable(void) __ksym __weak;
+
 struct bpf_map {
 	__u32 max_entries;
 } __attribute__((preserve_access_index));

@@ -609,24 +609,38 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	return action;
 }
 
-/* Sends an allowed packet from the VM along the fast path, if there is one. The switch is read
- * here, too, which saves a call on hosts without a fast path. */
-static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 direction)
+/* Ends the use of the per-CPU struct packet, and returns the tc action. */
+static __always_inline int packet_leave(int action)
 {
-	return direction == DFW_OUT && path_state_on() ? path_take(ctx, p->now_ns) : TC_ACT_UNSPEC;
+	preemption_enable();
+	return action;
 }
 
-/* Runs the full path, allowing for another build's datapath behind this one. */
+/* Like packet_leave, for an allowed packet. Sends one from the VM along the fast path, if there is
+ * one. The switch is read here, too, which saves a call on hosts without a fast path. */
+static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 direction)
+{
+	__u64 now_ns;
+
+	if (direction != DFW_OUT || !path_state_on())
+		return packet_leave(TC_ACT_UNSPEC);
+	now_ns = p->now_ns;
+	preemption_enable();
+	return path_take(ctx, now_ns);
+}
+
+/* Runs the full path, allowing for another build's datapath behind this one. Leaves the packet. */
 static __always_inline int handle_beside(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
 {
 	int action = handle_fully(ctx, p, config);
 
 	if (likely(!(config->flags & DFW_VPORT_BESIDE)))
-		return likely(action == TC_ACT_UNSPEC) ? go_on(ctx, p, p->direction) : action;
+		return likely(action == TC_ACT_UNSPEC) ? go_on(ctx, p, p->direction)
+						       : packet_leave(action);
 	if (config->flags & DFW_VPORT_LEADING && action == TC_ACT_UNSPEC)
 		ctx->mark = REJECT_MARK;
-	return action;
+	return packet_leave(action);
 }
 
 /* Passes one of dfw's own answers. The mark stays if another build's datapath follows. */
@@ -661,13 +675,36 @@ struct {
 	__type(value, __u32);
 } full_path SEC(".maps");
 
-/* Goes on in another program. The packet drops if somebody has removed the map's pin. */
+/* Where packets nest, only these words of skb->cb survive a tail call. */
+enum handed_word { HANDED_SLOT, HANDED_DIRECTION };
+
+/* Leaves the packet, and goes on in another program. The packet drops if somebody has removed the
+ * map's pin. */
 static __always_inline int hand_over(context_t *ctx, struct packet *p, const __u32 program)
 {
+	if (packets_nest()) {
+		ctx->cb[HANDED_SLOT] = p->slot;
+		ctx->cb[HANDED_DIRECTION] = p->direction;
+		bpf_preempt_enable();
+	}
 	context_tail_call(ctx, &full_path, program);
+	if (packets_nest()) {
+		bpf_preempt_disable();
+		p->slot = ctx->cb[HANDED_SLOT];
+		p->direction = ctx->cb[HANDED_DIRECTION];
+	}
 	count_packets(vport_counters(p->slot, p->direction), DFW_REASON_INTERNAL, 1,
 		      context_bytes(ctx));
-	return TC_ACT_SHOT;
+	return packet_leave(TC_ACT_SHOT);
+}
+
+/* Drops and leaves a packet of a vport that has no configuration. */
+static __always_inline int drop_unready(context_t *ctx, struct packet *p)
+{
+	packet_clear(p);
+	p->segments = context_segments(ctx, context_gso_size(ctx), 0);
+	count_reason(p, DFW_REASON_NOT_READY);
+	return packet_leave(TC_ACT_SHOT);
 }
 
 static __always_inline struct packet *packet_handed_over(void)
@@ -698,6 +735,25 @@ int dfw_parse(struct __sk_buff *skb)
 	return hand_over(skb, p, DFW_FULL_PATH_DECIDE);
 }
 
+/* Takes the place of both programs where packets nest. No tail call is allowed while preemption is
+ * disabled, so this program begins the packet anew and decides it to the end. */
+SEC("?tc")
+int dfw_full(struct __sk_buff *skb)
+{
+	const struct dfw_vport_config *config;
+	struct packet *p;
+
+	preemption_disable();
+	p = packet_enter(PACKET_PLACE_TRAFFIC, skb->cb[HANDED_DIRECTION] & 1, skb->cb[HANDED_SLOT]);
+	if (!p)
+		return packet_leave(TC_ACT_SHOT);
+	config = vport_config(p->slot, p->bank);
+	if (!config)
+		return drop_unready(skb, p);
+	p->parsed = parse_fully(skb, p, config);
+	return handle_beside(skb, p, config);
+}
+
 static __always_inline int handle(context_t *ctx, const __u32 direction)
 {
 	const struct dfw_vport_config *config;
@@ -712,16 +768,13 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		return TC_ACT_SHOT;
 	if (direction == DFW_IN && unlikely(path_marked(ctx)))
 		path_learn(ctx, slot);
+	preemption_disable();
 	p = packet_enter(PACKET_PLACE_TRAFFIC, direction, slot);
 	if (unlikely(!p))
-		return TC_ACT_SHOT;
+		return packet_leave(TC_ACT_SHOT);
 	config = vport_config(slot, p->bank);
-	if (unlikely(!config)) {
-		packet_clear(p);
-		p->segments = context_segments(ctx, context_gso_size(ctx), 0);
-		count_reason(p, DFW_REASON_NOT_READY);
-		return TC_ACT_SHOT;
-	}
+	if (unlikely(!config))
+		return drop_unready(ctx, p);
 	if (likely((config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_BESIDE)) ==
 			   DFW_VPORT_READY &&
 		   lane_parse(ctx, &lane, p, config, direction) &&
@@ -786,6 +839,20 @@ int dfw_wire_out(struct __sk_buff *skb)
 	return TC_ACT_UNSPEC;
 }
 
+/* Ends the flow of p->key. Returns 1, 0 if there is none, or ERRNO_BUSY. */
+static __always_inline int sweep_kill(struct packet *p)
+{
+	int ended;
+
+	preemption_disable();
+	/* The other order could miss a flow that is being confirmed. */
+	ended = flow_remove(p, true, DFW_REASON_FLOW_KILLED);
+	if (ended >= 0)
+		ended |= flow_remove(p, false, DFW_REASON_FLOW_KILLED);
+	preemption_enable();
+	return ended;
+}
+
 /* Run by dfwd through BPF_PROG_RUN; the packet's bytes are a struct dfw_sweep_request. Returns the
  * number of flows removed, or ERRNO_BUSY if the flow to kill was locked. */
 SEC("tc")
@@ -794,6 +861,7 @@ int dfw_sweep(struct __sk_buff *skb)
 	struct dfw_sweep_request request;
 	struct dfw_vport_config *config;
 	struct packet *p;
+	int ended;
 
 	if (!context_load(skb, 0, &request, sizeof(request)))
 		return 0;
@@ -804,21 +872,15 @@ int dfw_sweep(struct __sk_buff *skb)
 	config = vport_config(p->slot, p->bank);
 	if (config)
 		packet_take_switches(p, config);
-	if (request.op == DFW_SWEEP_KILL) {
-		int ended;
-
-		p->key = request.key;
-		/* The other order could miss a flow that is being confirmed. */
-		ended = flow_remove(p, true, DFW_REASON_FLOW_KILLED);
-		if (ended < 0)
-			return ended;
-		return ended | flow_remove(p, false, DFW_REASON_FLOW_KILLED);
-	}
+	p->key = request.key;
+	p->process_runs = true;
 	if (request.op == DFW_SWEEP_EXPIRED) {
 		known_sweep(p);
 		flow_shrink(p);
 	}
-	return flow_sweep(p, request.op);
+	ended = request.op == DFW_SWEEP_KILL ? sweep_kill(p) : flow_sweep(p, request.op);
+	p->process_runs = false;
+	return ended;
 }
 
 /* Run by dfwsyncd through BPF_PROG_RUN; the packet's bytes are a struct dfw_exchange_request. */
@@ -826,11 +888,17 @@ SEC("tc")
 int dfw_exchange(struct __sk_buff *skb)
 {
 	struct dfw_exchange_request request;
+	__u8 *process_runs = process_mark();
 	struct dfw_revision in_force;
+	int done;
 
-	if (!read_in_force(&in_force) || !context_load(skb, 0, &request, sizeof(request)))
+	if (!process_runs || !read_in_force(&in_force) ||
+	    !context_load(skb, 0, &request, sizeof(request)))
 		return 0;
-	return exchange_all(&request, in_force.bank);
+	*process_runs = true;
+	done = exchange_all(&request, in_force.bank);
+	*process_runs = false;
+	return done;
 }
 
 /* Run by dfwd through BPF_PROG_RUN; the packet's bytes are a struct dfw_reclass_request. Returns

@@ -208,7 +208,9 @@ int dfw_xdp(struct xdp_md *ctx)
 
 	if (!state)
 		return XDP_PASS;
+	preemption_disable();
 	way = choose_way(ctx, state, &path);
+	preemption_enable();
 	count_way(uplink_place, way);
 	switch (way) {
 	case DFW_WAY_DIRECT:

@@ -17,11 +17,24 @@ struct {
 	__type(value, struct dfw_grave_key);
 } grave_names SEC(".maps");
 
+/* A packet may interrupt the sweep and the exchange, so these have keys of their own. Each of them
+ * runs once at a time. */
+enum grave_user { GRAVE_PACKET, GRAVE_SWEEP, GRAVE_EXCHANGE };
+static struct dfw_grave_key sweep_grave_name, exchange_grave_name;
+
+static __always_inline enum grave_user grave_user_of(const struct packet *p)
+{
+	return p->process_runs ? GRAVE_SWEEP : GRAVE_PACKET;
+}
+
 static __always_inline struct dfw_grave_key *grave_name(const struct dfw_vport_config *config,
-							const struct dfw_flow_key *key)
+							const struct dfw_flow_key *key, __u32 user)
 {
 	__u32 zero = 0;
-	struct dfw_grave_key *name = bpf_map_lookup_elem(&grave_names, &zero);
+	struct dfw_grave_key *name = user == GRAVE_SWEEP ? &sweep_grave_name
+				     : user == GRAVE_EXCHANGE
+					     ? &exchange_grave_name
+					     : bpf_map_lookup_elem(&grave_names, &zero);
 
 	if (!config || !key || !name)
 		return NULL;
@@ -55,10 +68,10 @@ static __always_inline struct dfw_vport_state *grave_lost(const struct dfw_vport
 /* Buries the flows of this key up to `life`. A repeated report does not renew the grave. Without
  * room the vport stops adopting, or the flow's next segment would bring it back. */
 DFW_STAGE int grave_dig(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
-			__u32 life, __u64 now_ns)
+			__u32 life, __u64 now_ns, __u32 user)
 {
 	struct dfw_grave grave = {.dug_ns = now_ns, .life = life}, *there;
-	struct dfw_grave_key *name = grave_name(config, key);
+	struct dfw_grave_key *name = grave_name(config, key, user);
 	struct dfw_vport_state *state;
 
 	if (!name)
@@ -77,10 +90,10 @@ DFW_STAGE int grave_dig(const struct dfw_vport_config *config, const struct dfw_
 /* Like grave_dig, with less stack, for a vport without a share group: `life` is always 0 there.
  * The flow has only expired, so adoption goes on even without room. */
 DFW_STAGE int grave_dig_first(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
-			      __u64 now_ns)
+			      __u64 now_ns, __u32 user)
 {
 	struct dfw_grave grave = {.dug_ns = now_ns};
-	const struct dfw_grave_key *name = grave_name(config, key);
+	const struct dfw_grave_key *name = grave_name(config, key, user);
 
 	if (name && !bpf_map_lookup_elem(&graves, name) &&
 	    bpf_map_update_elem(&graves, name, &grave, BPF_NOEXIST))
@@ -91,17 +104,17 @@ DFW_STAGE int grave_dig_first(const struct dfw_vport_config *config, const struc
 /* The life of a flow that begins with that key. */
 DFW_STAGE int grave_next_life(const struct dfw_vport_config *config, const struct dfw_flow_key *key)
 {
-	const struct dfw_grave_key *name = grave_name(config, key);
+	const struct dfw_grave_key *name = grave_name(config, key, GRAVE_PACKET);
 	const struct dfw_grave *grave = name ? bpf_map_lookup_elem(&graves, name) : NULL;
 
 	return !grave ? 0 : grave->life == LIFE_MOST ? LIFE_MOST : grave->life + 1;
 }
 
-/* Is a flow of that key and life buried? */
+/* Is a flow of that key and life buried? Only the exchange asks this. */
 DFW_STAGE int grave_holds(const struct dfw_vport_config *config, const struct dfw_flow_key *key,
 			  __u32 life, __u64 now_ns)
 {
-	const struct dfw_grave_key *name = grave_name(config, key);
+	const struct dfw_grave_key *name = grave_name(config, key, GRAVE_EXCHANGE);
 	const struct dfw_grave *grave = name ? bpf_map_lookup_elem(&graves, name) : NULL;
 
 	return grave && life <= grave->life && !grave_is_old(grave, now_ns);

@@ -314,7 +314,7 @@ struct {
 	__type(value, struct event_ration);
 } event_rations SEC(".maps");
 
-/* Space for data too large for the stack of 512 bytes. Programs do not nest on a CPU. */
+/* Space for data too large for the stack of 512 bytes. Packets do not nest, see preemption.h. */
 #define SCRATCH_BYTES 512
 struct scratch {
 	__u8 bytes[SCRATCH_BYTES + 8];

@@ -38,7 +38,12 @@ static __always_inline void count_way(__u32 place, __u32 way)
 	struct dfw_way_counters *of_place = bpf_map_lookup_elem(&path_ways, &place);
 
 	barrier_var(way); /* the verifier must see the bound on the register that is used */
-	if (of_place && way < DFW_WAY_COUNT)
+	if (!of_place || way >= DFW_WAY_COUNT)
+		return;
+	/* The fast path runs with preemption enabled, because a new tag may need memory. */
+	if (packets_nest())
+		__sync_fetch_and_add((__u64 *)of_place + way, 1);
+	else
 		((__u64 *)of_place)[way]++;
 }
 

@@ -104,6 +104,30 @@ DFW_STAGE int reject_write(context_t *ctx, struct packet *p)
 				   scratch->bytes, quote, 0);
 }
 
+#define REJECT_BYTES_MOST \
+	(ETHERNET_BYTES + sizeof(struct ip6) + sizeof(struct icmp) + REJECT_QUOTE_BYTES)
+
+/* Makes the frame linear, private and long enough for any answer, so that reject_write allocates
+ * nothing. This may sleep, and other packets may use `p` meanwhile. It is no stage, because a stage
+ * cannot enable its caller's preemption. Returns 0 or a negative errno. */
+static __noinline long reject_allocate(context_t *ctx, struct packet *p)
+{
+	struct packet kept = *p;
+	long r;
+
+	preemption_enable();
+	r = bpf_skb_change_tail(ctx, REJECT_BYTES_MOST, 0);
+	preemption_disable();
+	barrier();
+	*p = kept;
+	return r;
+}
+
+static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
+{
+	return (!packets_nest() || reject_allocate(ctx, p) == 0) && reject_write(ctx, p) == 0;
+}
+
 /* Sends the frame, which is its answer now, back where it came from. Returns the tc action. */
 static __always_inline int send_back(context_t *ctx, __u8 direction)
 {
@@ -117,7 +141,7 @@ static __always_inline int challenge(context_t *ctx, struct packet *p)
 {
 	__u8 direction = p->direction;
 
-	if (!answerable(p) || reject_write(ctx, p) != 0)
+	if (!answerable(p) || !reject_answer(ctx, p))
 		return TC_ACT_SHOT;
 	return send_back(ctx, direction);
 }
@@ -139,7 +163,7 @@ static __always_inline int reject(context_t *ctx, struct packet *p,
 		*reason = DFW_REASON_REJECT_LIMIT;
 		return TC_ACT_SHOT;
 	}
-	if (reject_write(ctx, p) != 0) {
+	if (!reject_answer(ctx, p)) {
 		*reason = DFW_REASON_REJECT_SILENT;
 		return TC_ACT_SHOT;
 	}

@@ -110,7 +110,7 @@ static __always_inline void event_lost(void)
 	__u64 *losses = bpf_map_lookup_elem(&event_losses, &zero);
 
 	if (losses)
-		++*losses;
+		__sync_fetch_and_add(losses, 1); /* a packet may interrupt a sweep */
 }
 
 /* Waking the reader costs more than writing the record, so it happens only when the ring begins to

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/utsname.h>
 
 #include "cpus.h"
 #include "file.h"
+#include "preemption.h"
 
 #define ONLINE	     "/sys/devices/system/cpu/online"
 #define ONLINE_BYTES 4096
@@ -44,13 +42,6 @@ static int online(cpu_set_t *cpus)
 	return r < 0 ? r : read_cpu_list(text, cpus);
 }
 
-static bool puts_packets_aside(void)
-{
-	struct utsname kernel;
-
-	return uname(&kernel) < 0 || strstr(kernel.version, "PREEMPT_RT");
-}
-
 static int visit_cpus(const cpu_set_t *cpus)
 {
 	for (size_t cpu = 0; cpu < CPU_SETSIZE; cpu++) {
@@ -74,7 +65,7 @@ int cpus_visit(void)
 	cpu_set_t cpus, allowed;
 	int policy = sched_getscheduler(0), r;
 
-	if (puts_packets_aside())
+	if (preemption_of_kernel() != DFW_PREEMPTION_NONE)
 		return -EOPNOTSUPP;
 	r = online(&cpus);
 	if (r < 0)

@@ -147,10 +147,9 @@ static int prepare_twin(const struct dry_run *dry)
 		const char *name = bpf_program__name(program);
 
 		bpf_program__set_autoload(program, strcmp(name, "dfw_in") == 0 ||
-							   strcmp(name, "dfw_out") == 0 ||
-							   strcmp(name, "dfw_parse") == 0 ||
-							   strcmp(name, "dfw_decide") == 0);
+							   strcmp(name, "dfw_out") == 0);
 	}
+	programs_choose(dry->twin, object_preemption(dry->object));
 	return r;
 }
 

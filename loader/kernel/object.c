@@ -27,6 +27,7 @@
 #include "object.h"
 #include "pins_lock.h"
 #include "policy/hash.h"
+#include "preemption.h"
 #include "side_load.h"
 #include "util.h"
 #include "view.h"
@@ -522,7 +523,11 @@ static int open_skeleton(struct object *object)
 	if (side_load_prepare() < 0)
 		log_debug("programs are loaded one after the other");
 	object->skeleton = dfw_tc__open();
-	return object->skeleton ? 0 : fail_errno(-errno, "cannot open the BPF object");
+	if (!object->skeleton)
+		return fail_errno(-errno, "cannot open the BPF object");
+	object->skeleton->rodata->preemption = preemption_of_kernel();
+	programs_choose(object->skeleton->obj, object_preemption(object));
+	return 0;
 }
 
 int object_open(struct object *object, const char *instance,
@@ -612,6 +617,11 @@ int object_pin_programs(struct object *object)
 		return r;
 	r = sign_layout(object);
 	return r < 0 ? fail_errno(r, "cannot sign the layout") : remove_other_builds(object, pins);
+}
+
+enum dfw_preemption object_preemption(const struct object *object)
+{
+	return object->skeleton->rodata->preemption;
 }
 
 int object_open_twin(const struct object *object, struct bpf_object **twin)

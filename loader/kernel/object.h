@@ -125,6 +125,9 @@ void object_keep_secret(const struct object *object, __u64 words[DFW_HASH_WORDS]
 
 struct bpf_object;
 
+/* The kind of kernel that the programs are loaded for. */
+enum dfw_preemption object_preemption(const struct object *object);
+
 /* Opens the same programs once more, with the same constants, to be loaded on other maps. The
  * caller closes *twin, also after an error. 0 or a negative errno. */
 int object_open_twin(const struct object *object, struct bpf_object **twin);

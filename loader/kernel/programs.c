@@ -54,13 +54,32 @@ void programs_close(struct programs *programs)
 		cleanup_close(program_fd(programs, i));
 }
 
+static const char *const full_path_names[] = DFW_FULL_PATH_NAMES;
+
+void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption)
+{
+	const bool nested = preemption == DFW_PREEMPTION_NESTED;
+	struct bpf_program *program;
+
+	bpf_object__for_each_program(program, opened)
+	{
+		const char *name = bpf_program__name(program);
+
+		if (strcmp(name, DFW_FULL_PATH_NESTED) == 0)
+			bpf_program__set_autoload(program, nested);
+		for (size_t i = 0; i < ARRAY_SIZE(full_path_names); i++)
+			if (strcmp(name, full_path_names[i]) == 0)
+				bpf_program__set_autoload(program, !nested);
+	}
+}
+
 int programs_link(const struct bpf_object *loaded)
 {
-	static const char *const names[] = DFW_FULL_PATH_NAMES;
 	int map = bpf_object__find_map_fd_by_name(loaded, DFW_FULL_PATH), r = map;
+	int whole = loaded_program(loaded, DFW_FULL_PATH_NESTED);
 
-	for (uint32_t i = 0; i < ARRAY_SIZE(names) && r >= 0; i++) {
-		int program = loaded_program(loaded, names[i]);
+	for (uint32_t i = 0; i < ARRAY_SIZE(full_path_names) && r >= 0; i++) {
+		int program = whole >= 0 ? whole : loaded_program(loaded, full_path_names[i]);
 
 		r = program < 0 ? program : map_put(map, &i, &program);
 	}

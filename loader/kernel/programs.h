@@ -14,6 +14,8 @@
  * `pins` is the instance's folder. Functions return 0 or a negative errno.
  */
 
+#include <dfw/preemption.h>
+
 struct bpf_object;
 
 /* Descriptors, or -1. */
@@ -30,6 +32,8 @@ struct programs {
 
 void programs_close(struct programs *programs);
 
+/* Chooses the programs of the full path that an opened object shall load. */
+void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption);
 /* Enters the programs of a loaded object's full path into its map. Returns the map's descriptor,
  * which the object owns. */
 int programs_link(const struct bpf_object *loaded);

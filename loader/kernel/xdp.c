@@ -151,6 +151,7 @@ static int open_xdp_skeleton(const struct object *object, const struct xdp_hook 
 		bpf_program__set_flags(new->progs.dfw_xdp, BPF_F_XDP_HAS_FRAGS);
 	new->rodata->uplink_ifindex = hook->ifindex;
 	new->rodata->uplink_place = hook->place;
+	new->rodata->preemption = object_preemption(object);
 	object_keep_secret(object, new->rodata->flow_hash_secret);
 	bpf_object__for_each_map(map, new->obj)
 	{

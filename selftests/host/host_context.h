@@ -66,6 +66,7 @@ struct __sk_buff {
 	__u32 vlan_proto; /* that tag's EtherType, in network byte order */
 	__u32 protocol;	  /* the EtherType behind it, in network byte order */
 	__u32 tc_index;
+	__u32 cb[5];
 	__u32 ingress_ifindex;
 	__u32 mtu; /* the egress device's MTU */
 	__u32 gso_segs;
@@ -117,6 +118,14 @@ static inline __u64 context_now_ns(void)
 static inline __u32 bpf_get_smp_processor_id(void)
 {
 	return 0;
+}
+
+static inline void bpf_preempt_disable(void)
+{
+}
+
+static inline void bpf_preempt_enable(void)
+{
 }
 
 static inline __u64 bpf_ktime_get_ns(void)

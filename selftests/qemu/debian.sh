@@ -4,9 +4,10 @@
 # Fetches kernels and compilers from any Debian suite. apt uses its own sources, lists and cache in
 # build/debian. Nothing is installed, and nothing in /etc/apt or /var/lib changes.
 #
-# debian.sh kernel SERIES     the newest cloud kernel of that series (6.1, 7.0, ..). Prints a folder
-#                             with the image `vmlinuz`, its name in `release` and, where Debian
-#                             lists them, lib/modules
+# debian.sh kernel SERIES     the newest cloud kernel of that series (6.1, 7.0, ..), or the newest
+#                             real-time kernel (6.1-rt, ..). Prints a folder with the image
+#                             `vmlinuz`, its name in `release` and, where Debian lists them,
+#                             lib/modules
 # debian.sh modules SERIES    builds a few network modules into that folder, from Debian's source of
 #                             the kernel. It takes some minutes and 2 GB of disk
 # debian.sh clangs            prints the versions of clang that are newer than 19, one a line
@@ -99,8 +100,11 @@ unpack_into() {
 # ---- kernels -------------------------------------------------------------------------------------
 
 newest_of() {
+    local number=${1%-rt} flavour=cloud
+    [[ $1 != *-rt ]] || flavour=rt
     own apt-cache pkgnames linux-image- |
-        grep -E "^linux-image-${1//./\\.}\.[0-9][^-]*(-[0-9]+)?-cloud-amd64$" | sort -V | tail -n 1
+        grep -E "^linux-image-${number//./\\.}\.[0-9][^-]*(-[0-9]+)?-$flavour-amd64$" |
+        sort -V | tail -n 1
 }
 
 kernel() {
@@ -108,7 +112,7 @@ kernel() {
     few_suites
     image=$(newest_of "$series")
     [[ -n $image ]] || { all_suites && image=$(newest_of "$series"); }
-    [[ -n $image ]] || unavailable "Debian has no cloud kernel $series"
+    [[ -n $image ]] || unavailable "Debian has no kernel $series"
     release=${image#linux-image-}
     unpack_into "$tree" "$image" || return 1
     # The modules are a package of their own since 6.19, and Debian drops old ones sooner than the
@@ -124,6 +128,10 @@ kernel() {
     [[ -f $tree/vmlinuz ]] || unavailable "package $image has no kernel where one is looked for"
     echo "$release" >"$tree/release"
     [[ -d $tree/lib/modules/$release/kernel ]] || return 0
+    # A real-time kernel has thousands of drivers, which no guest needs and depmod would unpack.
+    [[ $series != *-rt ]] ||
+        find "$tree/lib/modules/$release/kernel" -name '*.ko*' \
+            -regextype egrep ! -regex '.*/kernel/(net/.*|lib/.*|drivers/net/[^/]*)' -delete
     quietly depmod -b "$tree" "$release"
 }
 
