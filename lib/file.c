@@ -10,6 +10,8 @@
 
 #include "file.h"
 
+#define PROC_BYTES 4096
+
 static int write_all(int fd, const char *data, size_t bytes)
 {
 	while (bytes > 0) {
@@ -99,7 +101,7 @@ int file_read(const char *path, size_t longest, char **data, size_t *bytes)
 	_cleanup_free_ char *content = NULL;
 	_cleanup_close_ int fd = -1;
 	struct stat stat;
-	size_t used = 0;
+	size_t used = 0, size;
 
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0 || fstat(fd, &stat) < 0)
@@ -108,12 +110,13 @@ int file_read(const char *path, size_t longest, char **data, size_t *bytes)
 		return S_ISDIR(stat.st_mode) ? -EISDIR : -EINVAL;
 	if ((unsigned long long)stat.st_size > longest)
 		return -EFBIG;
-	content = malloc((size_t)stat.st_size + 1);
+	size = stat.st_size ? (size_t)stat.st_size : longest < PROC_BYTES ? longest : PROC_BYTES;
+	content = malloc(size + 1);
 	if (!content)
 		return -ENOMEM;
 
-	while (used < (size_t)stat.st_size) {
-		ssize_t got = read(fd, content + used, (size_t)stat.st_size - used);
+	while (used < size) {
+		ssize_t got = read(fd, content + used, size - used);
 
 		if (got < 0 && errno == EINTR)
 			continue;

@@ -28,7 +28,8 @@ void file_discard(struct staged_file *staged);
 /* file_stage and file_commit. */
 int file_replace(const char *path, const void *data, size_t bytes);
 
-/* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`. */
+/* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`.
+ * A file of /proc tells no size, and only its first 4 KiB are read. */
 int file_read(const char *path, size_t longest, char **data, size_t *bytes);
 
 /* Makes a directory and its missing parents. The directory gets `mode`, even if it existed. */
