@@ -204,6 +204,17 @@ static bool key_matches(const struct device_key *key, const struct link_event *l
 	return (key->stable || !of_libvirt) && strncmp(key->name, link->name, IF_NAMESIZE) == 0;
 }
 
+static bool is_trusted_name(const json_t *trusted, const char *name)
+{
+	const char *pattern;
+	json_t *value;
+
+	json_object_foreach ((json_t *)trusted, pattern, value)
+		if (strcmp(pattern, name) == 0 || fnmatch(pattern, name, 0) == 0)
+			return true;
+	return false;
+}
+
 bool guest_devices_have(const struct guest_devices *list, const struct link_event *link)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(list->names.uplinks); i++)
@@ -215,5 +226,5 @@ bool guest_devices_have(const struct guest_devices *list, const struct link_even
 	for (size_t i = 0; !link->host && i < CONFIG_PATTERNS; i++)
 		if (fnmatch(list->names.patterns[i], link->name, 0) == 0)
 			return true;
-	return list->unknown && link->guest && !json_object_get(list->trusted, link->name);
+	return list->unknown && link->guest && !is_trusted_name(list->trusted, link->name);
 }

@@ -29,7 +29,7 @@ struct guest_devices {
 	struct device_key *keys;
 	size_t nr_keys;
 	/* The files do not say which devices had a vport. So every guest's device counts, except
-	 * uplinks and the names in `trusted`. */
+	 * uplinks and the names and patterns in `trusted`. */
 	bool unknown;
 	json_t *trusted;
 };
