@@ -352,7 +352,7 @@ $(B)/selftests/etcd_host: $(B)/san/selftests/etcd/host.o $(call san,$(ETCD) $(SY
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS) $(SANITIZE) -o $@ $^ $(TEST_LIBS) -lcurl -lsodium
-# These play a stranger and a stolen host for selftests/netns/strangers.sh.
+# These play a stranger and a stolen host for selftests/long/strangers.sh.
 $(B)/selftests/handshakes $(B)/selftests/liar: $(B)/selftests/%: $(B)/san/selftests/secure/%.o \
 		$(call san,$(XPORT) $(SECURE) $(SYNC) $(COMMON))
 	$(call say,LINK,$@)

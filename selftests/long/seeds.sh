@@ -1,4 +1,4 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# 10,000 seeds of the simulator. `make check` runs the first 2,000.
-exec "${DFW_BUILD:-$(dirname "$0")/../../build}/sim" --seeds 1..10000
+# 1,500 random policies. `make check` runs the first 400.
+exec "${DFW_BUILD:-$(dirname "$0")/../../build}/selftests/unit/policy_random" 1 1500

@@ -1208,7 +1208,7 @@ int main(int argc, char **argv)
 	uint64_t nr = argc > 2		? strtoull(argv[2], NULL, 0)
 		      : argc > 1	? 1
 		      : check_quickly() ? 100
-					: 1500;
+					: 400;
 	uint64_t refused = 0, wrong = 0;
 
 	TEST("the first rule that matches by the definition is the one the tables find, and after "

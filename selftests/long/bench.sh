@@ -12,3 +12,9 @@ runs() {
         because "$(tail -n 5 "$TMP/rows")"
 }
 it "the bench measures frames, connections and a stream" runs
+figures() {
+    "$HERE/bench/groups" --addresses 1000 --vports 3 --seconds 1 >"$TMP/rows" 2>&1
+    grep -q '^pings of an allowed stream that were lost.* [0-9]\+  *yes$' "$TMP/rows" &&
+        not grep -q 'no figure\|not ok' "$TMP/rows" || because "$(tail -n 8 "$TMP/rows")"
+}
+it "the bench of groups has a figure for each target" figures
