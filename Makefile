@@ -122,7 +122,10 @@ obj = $(patsubst %.c,$(B)/obj/%.o,$(1))
 san = $(patsubst %.c,$(B)/san/%.o,$(1))
 
 .DEFAULT_GOAL := all
-.SECONDARY:
+# make removes no file that a rule names. .SECONDARY would hide that a header is gone.
+SOURCES := $(filter-out $(B)/% %.bpf.c,$(wildcard */*.c */*/*.c)) $(filter $(B)/%,$(POLICY))
+.PHONY: kept
+kept: $(call obj,$(SOURCES)) $(call san,$(SOURCES)) $(SOURCES) $(BPF_OBJECTS) $(SKELETONS)
 .DELETE_ON_ERROR:
 
 ##@ Build
