@@ -35,7 +35,7 @@ static void shut_link(const struct link_event *event, void *data)
 {
 	struct shutting *shutting = data;
 	struct guard *guard = shutting->guard;
-	char name[IF_NAMESIZE];
+	char name[DEVICE_NAME_LEN];
 	int r;
 
 	if (event->gone || event->unfit || !guest_devices_have(&guard->devices, event) ||
@@ -47,7 +47,7 @@ static void shut_link(const struct link_event *event, void *data)
 				  : shut_device(guard->hooks, guard->instance->name, event->ifindex,
 						shutting->program);
 	guard->shut = true;
-	if (r < 0 && if_indextoname(event->ifindex, name))
+	if (r < 0 && links_name(event->ifindex, name))
 		log_error("device %s: cannot be shut until it is enforced: %s", name, strerror(-r));
 }
 

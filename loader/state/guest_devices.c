@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <fnmatch.h>
 #include <string.h>
 
 #include "control.h"
@@ -29,7 +28,7 @@ static void add_uplink_name(struct device_names *names, const char *name)
 	       strcmp(names->uplinks[i], name) != 0)
 		i++;
 	if (i < ARRAY_SIZE(names->uplinks))
-		snprintf(names->uplinks[i], IF_NAMESIZE, "%s", name);
+		snprintf(names->uplinks[i], DEVICE_NAME_LEN, "%s", name);
 }
 
 void guest_devices_names(struct device_names *names, const struct config *config,
@@ -201,7 +200,7 @@ static bool key_matches(const struct device_key *key, const struct link_event *l
 	for (size_t i = 0; of_libvirt && i < key->nr_macs && i < DFW_VPORT_MACS; i++)
 		if (memcmp(key->macs[i] + 1, link->mac + 1, 5) == 0)
 			return true;
-	return (key->stable || !of_libvirt) && strncmp(key->name, link->name, IF_NAMESIZE) == 0;
+	return (key->stable || !of_libvirt) && strncmp(key->name, link->name, DEVICE_NAME_LEN) == 0;
 }
 
 static bool is_trusted_name(const json_t *trusted, const char *name)
@@ -210,7 +209,7 @@ static bool is_trusted_name(const json_t *trusted, const char *name)
 	json_t *value;
 
 	json_object_foreach ((json_t *)trusted, pattern, value)
-		if (strcmp(pattern, name) == 0 || fnmatch(pattern, name, 0) == 0)
+		if (strcmp(pattern, name) == 0 || device_name_matches(pattern, name))
 			return true;
 	return false;
 }
@@ -218,13 +217,13 @@ static bool is_trusted_name(const json_t *trusted, const char *name)
 bool guest_devices_have(const struct guest_devices *list, const struct link_event *link)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(list->names.uplinks); i++)
-		if (strncmp(list->names.uplinks[i], link->name, IF_NAMESIZE) == 0)
+		if (strncmp(list->names.uplinks[i], link->name, DEVICE_NAME_LEN) == 0)
 			return false;
 	for (size_t i = 0; i < list->nr_keys; i++)
 		if (key_matches(&list->keys[i], link))
 			return true;
 	for (size_t i = 0; !link->host && i < CONFIG_PATTERNS; i++)
-		if (fnmatch(list->names.patterns[i], link->name, 0) == 0)
+		if (device_name_matches(list->names.patterns[i], link->name))
 			return true;
 	return list->unknown && link->guest && !is_trusted_name(list->trusted, link->name);
 }

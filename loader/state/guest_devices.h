@@ -12,16 +12,16 @@
 
 /* How the device of one vport is known; see vports_find_owner(). */
 struct device_key {
-	char name[IF_NAMESIZE]; /* "": by the MACs alone */
-	bool stable;		/* spec_names_device() */
+	char name[DEVICE_NAME_LEN]; /* "": by the MACs alone */
+	bool stable;		    /* spec_names_device() */
 	uint8_t nr_macs;
 	uint8_t macs[DFW_VPORT_MACS][6];
 };
 
 /* Unused names are empty. */
 struct device_names {
-	char patterns[CONFIG_PATTERNS][IF_NAMESIZE];
-	char uplinks[2 * DFW_MAX_UPLINKS][IF_NAMESIZE];
+	char patterns[CONFIG_PATTERNS][DEVICE_NAME_LEN];
+	char uplinks[2 * DFW_MAX_UPLINKS][DEVICE_NAME_LEN];
 };
 
 struct guest_devices {
