@@ -98,7 +98,7 @@ copy_program() {
     rm -f "$tree/bin/${path##*/}"
     cp -L "$path" "$tree/bin/" || exit 1
     # Not an ELF file, or a static one: then there is nothing to copy.
-    ldd "$path" 2>/dev/null | grep -o '/[^ ]*' | while read -r library; do
+    { ldd "$path" 2>/dev/null | grep -o '/[^ ]*' || :; } | while read -r library; do
         mkdir -p "$tree$(dirname "$library")"
         cp -Lu "$library" "$tree$library" || exit 1
     done || exit 1
