@@ -172,6 +172,74 @@ static void test_guards(void)
 	}
 }
 
+/* ---- Vports and profiles --------------------------------------------------------------------- */
+
+/* Does vm1 get a datagram out, from the address of dual_side(number)? */
+static bool sends_from(int number)
+{
+	struct side side = dual_side(number);
+
+	side.mac[5] = 1;
+	return sent_as(side, false, false, 0, 53);
+}
+
+static bool sends_in_vlan(uint16_t vlan)
+{
+	struct frame f = conversation_frame(&(struct conversation){.vm = 1}, false, IPPROTO_UDP);
+
+	frame_udp(&f, 4000, 53, 8);
+	frame_done(&f);
+	frame_tag(&f, 0x8100, vlan);
+	return device_passes(host->taps[1], false, &f);
+}
+
+static bool answers_arp_for(int number)
+{
+	const struct side vm = dual_side(1), claimed = dual_side(number), wire = dual_side(0);
+	struct frame f = frame_ethernet(&vm, &wire, 0x0806);
+
+	frame_arp(&f, 2, vm.mac, claimed.ip4, wire.mac, wire.ip4);
+	return device_passes(host->taps[1], false, &f);
+}
+
+static void test_vports(void)
+{
+	TEST("a vport's prefixes, shared addresses and VLANs are in force until they are removed")
+	{
+		CHECK(enforces("r: allow\n"));
+		CHECK(does("vport set vm1 --ip +10.77.0.64/28 --shared-ip 10.77.0.100 --vlan 10"));
+		CHECK(dfwd_restarts() && does("vport set vm1 --vlan +12"));
+		CHECK(sends_from(79) && !sends_from(80) && sends_from(100));
+		CHECK(answers_arp_for(1) && answers_arp_for(100) && !answers_arp_for(2));
+		CHECK(sends_in_vlan(10) && !sends_in_vlan(11) && sends_in_vlan(12));
+		CHECK(does("vport set vm1 --ip -10.77.0.64/28 --shared-ip -10.77.0.100 --vlan -10 "
+			   "--vlan -12"));
+		CHECK(!sends_from(79) && !sends_from(100) && !sends_in_vlan(10) && sends_from(1));
+	}
+	TEST("a profile holds for the vports that name it")
+	{
+		CHECK(enforces("profile loose { strict off }\nr: allow\n"));
+		CHECK(does("vport set vm2 --profile loose"));
+		CHECK(segment(&(struct conversation){.vm = 2}, true, TH_ACK, 10));
+		CHECK(!segment(&(struct conversation){.vm = 1}, true, TH_ACK, 10));
+		CHECK(does("vport set vm2 --profile default"));
+		CHECK(!segment(&(struct conversation){.vm = 2}, true, TH_ACK, 10));
+	}
+	TEST("a vport has no more flows than its profile allows")
+	{
+		CHECK(enforces("profile small { max-flows 2 }\nr: allow\n"));
+		CHECK(adds_vport(3, "--profile small"));
+		for (int i = 0; i < 4; i++)
+			CHECK(handshake(&(struct conversation){.vm = 3}) == (i < 2));
+		CHECK(does("vport del vm3"));
+	}
+	TEST("the addresses of `management` reach every vport, even if they are blocked")
+	{
+		CHECK(enforces("default in drop\n") && does("block 10.77.0.200"));
+		CHECK(reaches(200, 1, 22) && !reaches(201, 1, 22));
+	}
+}
+
 /* ---- Changes --------------------------------------------------------------------------------- */
 
 static void test_changes(void)
@@ -340,6 +408,7 @@ static void test_generations(void)
 int main(void)
 {
 	host_begin();
+	host_configure("[daemon]\nmanagement = 10.77.0.200\n");
 	TEST("dfwd starts, and takes two vports")
 	{
 		CHECK(dfwd_start() && enforces("default in drop\n"));
@@ -348,6 +417,7 @@ int main(void)
 	test_wrap();
 	test_matches();
 	test_guards();
+	test_vports();
 	test_changes();
 	test_members();
 	test_generations();
