@@ -20,7 +20,7 @@ static struct table_slot *find_table_slot(const struct hash_table *table, const 
 		struct table_slot *slot = &table->slots[i];
 
 		if (!slot->thing || (slot->hash == hash && slot->bytes == bytes &&
-				     memcmp(slot->key, key, bytes) == 0))
+				     (bytes == 0 || memcmp(slot->key, key, bytes) == 0)))
 			return slot;
 	}
 }
