@@ -21,10 +21,8 @@ static void print_guarantee(const char *name, const json_t *guard)
 	else
 		printf("bridge %s forwards only for devices that are enforced or trusted\n", name);
 	if (guard_is(guard, "openvswitch"))
-		puts("on Open vSwitch, a new port gets flooded frames until dfwd has seen it, and "
-		     "a "
-		     "restart of\novs-vswitchd needs dfwd to guard new ports again: dfwctl(8), "
-		     "GUARDS");
+		puts("Open vSwitch floods frames to a new port until dfwd has seen it; "
+		     "see dfwctl(8), GUARDS");
 }
 
 static enum exit_status begin_guard(const struct invocation *call, const char *command)

@@ -14,6 +14,7 @@
 #include "file.h"
 #include "loader/change/bridge_guard.h"
 #include "loader/change/guard.h"
+#include "loader/change/guard_once.h"
 #include "loader/change/keeper.h"
 #include "loader/kernel/attach.h"
 #include "loader/kernel/former.h"
@@ -36,11 +37,12 @@ struct arguments {
 	const char *keep; /* see <keeper.h> */
 	bool detach;
 	bool check;
+	bool guard;
 };
 
 static const char usage_text[] =
-	"usage: dfwd [-i INSTANCE] [-c CONFIG] [--run-dir DIR] [--state-dir DIR] [-d] [--check | "
-	"--detach]\n"
+	"usage: dfwd [-i INSTANCE] [-c CONFIG] [--run-dir DIR] [--state-dir DIR] [-d]\n"
+	"            [--check | --detach | --guard]\n"
 	"\n"
 	"The firewall's agent: enforces policy on the vports of this host, in the network\n"
 	"namespace it is started in. Runs in the foreground.\n"
@@ -54,12 +56,13 @@ static const char usage_text[] =
 	"  -d, --debug           log more\n"
 	"      --check           check the configuration and exit\n"
 	"      --detach          end the enforcement of a dead dfwd of any version, and exit\n"
+	"      --guard           restore the guards of Open vSwitch for a dead dfwd, and exit\n"
 	"  -V, --version\n"
 	"  -h, --help\n";
 
 static int parse_dfwd_arguments(int argc, char **argv, struct arguments *arguments)
 {
-	enum { RUN_DIR = 256, STATE_DIR, CHECK, DETACH, KEEP };
+	enum { RUN_DIR = 256, STATE_DIR, CHECK, DETACH, GUARD, KEEP };
 	static const struct option options[] = {
 		{"instance", required_argument, NULL, 'i'},
 		{"config", required_argument, NULL, 'c'},
@@ -68,6 +71,7 @@ static int parse_dfwd_arguments(int argc, char **argv, struct arguments *argumen
 		{"debug", no_argument, NULL, 'd'},
 		{"check", no_argument, NULL, CHECK},
 		{"detach", no_argument, NULL, DETACH},
+		{"guard", no_argument, NULL, GUARD},
 		{KEEPER_OPTION, required_argument, NULL, KEEP},
 		{"version", no_argument, NULL, 'V'},
 		{"help", no_argument, NULL, 'h'},
@@ -100,6 +104,9 @@ static int parse_dfwd_arguments(int argc, char **argv, struct arguments *argumen
 			break;
 		case DETACH:
 			arguments->detach = true;
+			break;
+		case GUARD:
+			arguments->guard = true;
 			break;
 		case 'V':
 			puts("dfwd " DFW_VERSION);
@@ -320,6 +327,10 @@ int main(int argc, char **argv)
 	}
 	if (r == 0)
 		r = check_privileges();
+	if (r == 0 && arguments.guard) {
+		r = config_read(instance->config_path, instance->config_wanted, &instance->config);
+		return r < 0 || guard_once(instance) < 0 ? EXIT_FAILURE : EXIT_SUCCESS;
+	}
 	if (r == 0)
 		r = arguments.detach ? detach_instance(instance) : serve_instance(&d);
 	return r < 0 ? EXIT_FAILURE : EXIT_SUCCESS;

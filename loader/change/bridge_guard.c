@@ -433,6 +433,20 @@ void bridge_guard_tick(struct bridge_guard *guard)
 		publish_drops(guard);
 }
 
+/* Changes nothing. The first survey finds the switches, and the second knows their ports. */
+static int survey_with_switches(struct bridge_guard *guard, const json_t *guarded,
+				struct guard_survey *survey)
+{
+	const uint64_t until_ns = monotonic_ns() + ANSWER_NS;
+	int r = survey_guards(guard, guarded, survey);
+
+	guard->ask_switches = true;
+	ask_switches(guard);
+	while (r == 0 && await_switch(guard, until_ns))
+		read_switches(guard);
+	return r == 0 && guard->nr_switches ? survey_guards(guard, guarded, survey) : r;
+}
+
 /* Updates, and waits for Open vSwitch to confirm it. */
 static int settle_guards(struct bridge_guard *guard, uint64_t patience_ns)
 {
@@ -479,14 +493,43 @@ static int add_all_switches(struct bridge_guard *guard, const char *instance)
 	return r < 0 ? r : add_switches(guard, instance, &table, NULL);
 }
 
-int bridge_guard_open(struct bridge_guard *guard)
+static int read_guarded(struct bridge_guard *guard)
 {
 	char path[PATH_MAX];
 	int r = state_file_read(list_path(guard->instance, path), &guard->guarded);
 
 	if (r == -ENOENT)
 		guard->guarded = json_object();
-	else if (r < 0)
+	return r == -ENOENT ? 0 : r;
+}
+
+int bridge_guard_lacks_rules(struct bridge_guard *guard)
+{
+	int r = guard->guarded ? 0 : read_guarded(guard);
+
+	if (r == 0)
+		r = survey_with_switches(guard, guard->guarded, &guard->survey);
+	for (size_t i = 0; i < guard->nr_switches && r == 0; i++)
+		r = !guard->switches[i]->ports.drops;
+	return r;
+}
+
+int bridge_guard_restore(struct bridge_guard *guard)
+{
+	int r = settle_guards(guard, ANSWER_NS);
+
+	for (size_t i = 0; i < guard->nr_switches && r == 0; i++)
+		if (!guard->switches[i]->ports.drops)
+			r = fail(-EIO, "Open vSwitch has not taken the guard of %s",
+				 guard->switches[i]->name);
+	return r;
+}
+
+int bridge_guard_open(struct bridge_guard *guard)
+{
+	int r = read_guarded(guard);
+
+	if (r < 0)
 		return r;
 	r = add_all_switches(guard, guard->instance->name);
 	if (r < 0)
@@ -621,19 +664,12 @@ static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 	return r;
 }
 
-/* Refuses a guard that has a fault. The first survey finds the switches to ask. */
+/* Refuses a guard that has a fault. */
 static int check_guard(struct bridge_guard *guard, const json_t *guarded, const char *key)
 {
 	_cleanup_guard_survey_ struct guard_survey survey = {};
-	const uint64_t until_ns = monotonic_ns() + ANSWER_NS;
-	int r = survey_guards(guard, guarded, &survey);
+	int r = survey_with_switches(guard, guarded, &survey);
 
-	guard->ask_switches = true;
-	ask_switches(guard);
-	while (r == 0 && await_switch(guard, until_ns))
-		read_switches(guard);
-	if (r == 0 && guard->nr_switches)
-		r = survey_guards(guard, guarded, &survey);
 	if (r < 0)
 		return r;
 	note_switch_faults(guard, &survey, false);

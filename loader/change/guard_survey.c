@@ -72,7 +72,7 @@ void guard_note_fault(struct guard_survey *survey, const char *key, const char *
 	va_start(arguments, format);
 	vsnprintf(text, sizeof(text), format, arguments);
 	va_end(arguments);
-	/* The name of a device need not be UTF-8. */
+	/* A path need not be UTF-8. */
 	for (char *at = text;
 	     json_object_set_new(survey->faults, key, json_string(text)) < 0 && *at; at++)
 		*at = *at & 0x80 ? '?' : *at;

@@ -217,30 +217,31 @@ static void write_routed_chain(const struct table_writer *out, const struct end 
 	fputs("\t}\n", out->file);
 }
 
-/* Hooks the next shut ports of Open vSwitch, from device *next on. The comments make the text
- * differ when another device has taken a name. */
+static bool is_hooked_port(const struct guard_survey *survey, size_t i)
+{
+	return survey->devices[i].ovs && !survey->devices[i].open &&
+	       nft_can_quote(survey->table.links[i].name);
+}
+
+/* Replaces a chain by one that hooks the next shut ports of Open vSwitch, from device *next on. */
 static void write_port_chain(const struct table_writer *out, const struct end *end, size_t chain,
 			     size_t *next)
 {
-	const struct guard_survey *survey = out->survey;
 	size_t nr = 0;
 
 	fprintf(out->file, "add chain %s %s%zu\ndelete chain %s %s%zu\n", out->name, end->chain,
 		chain, out->name, end->chain, chain);
-	for (; *next < survey->table.nr && nr < CHAIN_DEVICES; ++*next) {
-		const struct link_event *link = &survey->table.links[*next];
-
-		if (!survey->devices[*next].ovs || survey->devices[*next].open ||
-		    !nft_can_quote(link->name))
+	for (; *next < out->survey->table.nr && nr < CHAIN_DEVICES; ++*next) {
+		if (!is_hooked_port(out->survey, *next))
 			continue;
 		if (!nr)
-			fprintf(out->file, "add chain %s %s%zu { type filter hook %s devices = {\n",
+			fprintf(out->file, "add chain %s %s%zu { type filter hook %s devices = {",
 				out->name, end->chain, chain, end->hook);
-		fprintf(out->file, "\t\"%s\", # %u\n", AS_BYTES(link->name), link->ifindex);
-		nr++;
+		fprintf(out->file, "%s \"%s\"", nr++ ? "," : "",
+			AS_BYTES(out->survey->table.links[*next].name));
 	}
 	if (nr)
-		fprintf(out->file, "} priority -310; }\nadd rule %s %s%zu jump shut\n", out->name,
+		fprintf(out->file, " } priority -600; }\nadd rule %s %s%zu jump shut\n", out->name,
 			end->chain, chain);
 }
 
@@ -250,6 +251,10 @@ static void write_port_chains(const struct table_writer *out)
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
 		for (size_t chain = 0, next = 0; chain < DEVICE_CHAINS; chain++)
 			write_port_chain(out, &ends[i], chain, &next);
+	/* The text must differ when another device has taken a name. */
+	for (size_t i = 0; i < out->survey->table.nr; i++)
+		if (is_hooked_port(out->survey, i))
+			fprintf(out->file, "# %u\n", out->survey->table.links[i].ifindex);
 }
 
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,

@@ -302,8 +302,10 @@ static int read_ovs_ports(struct ovs_ports *ports, const uint8_t *at, size_t byt
 
 	for (; bytes >= PORT_BYTES && r == 0; at += PORT_BYTES, bytes -= PORT_BYTES) {
 		struct ovs_port port = {.number = (uint32_t)field_at(at, 4)};
+		char name[IF_NAMESIZE] = "";
 
-		memcpy(port.name, at + 16, sizeof(port.name) - 1);
+		memcpy(name, at + 16, sizeof(name) - 1);
+		device_name_text(name, port.name);
 		r = add_ovs_port(ports, &port);
 	}
 	return r;

@@ -2,10 +2,11 @@
 #ifndef DFW_LOADER_OVS_H
 #define DFW_LOADER_OVS_H
 
-#include <net/if.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "device_name.h"
 
 /*
  * The guard's rules in a bridge of Open vSwitch, by OpenFlow 1.3 on the bridge's management socket.
@@ -19,7 +20,7 @@
 
 struct ovs_port {
 	uint32_t number;
-	char name[IF_NAMESIZE]; /* "": only a rule has this number */
+	char name[DEVICE_NAME_LEN]; /* "": only a rule has this number */
 	bool has_rule;
 	bool open; /* the caller sets it before ovs_write() */
 };
@@ -32,7 +33,7 @@ struct ovs_ports {
 };
 
 struct ovs {
-	char name[IF_NAMESIZE];
+	char name[DEVICE_NAME_LEN];
 	uint32_t owner; /* the upper half of our rules' cookies; the lower half is the port */
 	int fd;		/* -1: not connected */
 	int error;	/* the negative errno of the latest round, or 0 */

@@ -71,7 +71,7 @@ for package in dfw dfw-sync dfw-export libdfw-dev; do
     sed 's|^${env:UNITDIR}|%{_unitdir}|; s|^usr|/usr|; /share.man/s|$|*|' \
         %{lists}/$package.install >$package.files
 done
-disable='systemctl --no-reload disable --now dfwd.service dfw-guard.service'
+disable='systemctl --no-reload disable --now dfwd.service dfw-guard.service dfw-guard-ovs.service'
 # "$1" is the number of versions left installed. rpm would expand a single percent sign.
 sed 's|"$1" = remove|"$1" = 0|; s|purge the package, or run|run|
     s|^#DEBHELPER#|[ "$1" != 0 ] \|\| '"$disable"' \|\| :|
@@ -83,7 +83,7 @@ sed 's|"$1" = remove|"$1" = 0|; s|purge the package, or run|run|
 %post
 if [ "$1" = 1 ]; then
     rm -rf /var/lib/dfw/.removed
-    systemctl preset dfwd.service dfw-guard.service || :
+    systemctl preset dfwd.service dfw-guard.service dfw-guard-ovs.service || :
 else
     systemctl daemon-reload || :
 fi
