@@ -20,7 +20,9 @@
 #include "selftests/host/host_datapath.h"
 
 /* Only the datapath's own branches guide the fuzzer. */
+#ifdef __clang__
 #pragma clang attribute push(__attribute__((no_sanitize("coverage"))), apply_to = function)
+#endif
 
 #include "selftests/host/frames.h"
 
@@ -1075,4 +1077,6 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t room, unsigned
 	}
 }
 
+#ifdef __clang__
 #pragma clang attribute pop
+#endif

@@ -6,7 +6,9 @@
 #include "selftests/host/host_datapath.h"
 
 /* Only the datapath's own branches guide the fuzzer. */
+#ifdef __clang__
 #pragma clang attribute push(__attribute__((no_sanitize("coverage"))), apply_to = function)
+#endif
 
 #include "selftests/host/talks.h"
 #include "selftests/host/named_twin.h"
@@ -39,4 +41,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes)
 	return 0;
 }
 
+#ifdef __clang__
 #pragma clang attribute pop
+#endif

@@ -79,7 +79,7 @@ recovers() {
     local guard
     read -r guard <"$RUN/guard.pid" && cp -a "$TMP/good/." "$STATE" && dfwd_start -c "$CONFIG" &&
         works && [[ ! -e $PINS%shut && ! -e $RUN/refusal.json ]] || return 1
-    ended() { not grep -q '^State:.[^Z]' "/proc/$guard/status"; }
+    ended() { [[ ! -e /proc/$guard ]] || not grep -q '^State:.[^Z]' "/proc/$guard/status"; }
     until_true 30 ended || because "the guard's process $guard remains"
 }
 it "with the file restored, dfwd starts and opens the VM that has no vport" recovers

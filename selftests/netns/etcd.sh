@@ -275,6 +275,6 @@ tls() {
     echo nonsense >"$TMP/ca"
     host 9 --ca "$TMP/ca" -- "$URL"
     until_true 30 counts 9 bad_answers || because "a wrong CA is accepted" || return 1
-    ! reachable 9 || because "a wrong CA is accepted"
+    not reachable 9 || because "a wrong CA is accepted"
 }
 it "TLS: a server that the CA has not certified is refused" tls

@@ -101,7 +101,7 @@ it "...also when the other host starts again" started_again
 
 silent() {
     kill -STOP "${DFWD_PIDS[b]}"
-    ! said flow list --host all && says 'host b: ' && says '^a +vm1 +icmp'
+    not said flow list --host all && says 'host b: ' && says '^a +vm1 +icmp'
     local r=$?
     [[ ! -S $TMP/tmux ]] || { shows 'host b: ' && shows '^a +vm1 ' || r=1; }
     kill -CONT "${DFWD_PIDS[b]}"

@@ -76,7 +76,13 @@ vlans() {
     [[ $(ctl -j vport show vm1 | jq -c .vlans) == "$1" ]] ||
         because "vlans: $(ctl -j vport show vm1 | jq -c .vlans), not $1"
 }
-# passes VLAN: a frame of the VM with that tag; else it is counted as vlan
+# stopped VLAN, passes VLAN: a frame of the VM with that tag is counted as vlan, or makes a flow
+stopped() {
+    local before
+    before=$(dropped vm1 vlan)
+    in_vm 1 "$HERE/netns/tagged.py" eth0 "$1" "${VM_IP[1]}" "$WIRE_IP" &&
+        (($(dropped vm1 vlan) > before))
+}
 passes() {
     local before
     before=$(dropped vm1 vlan)
@@ -86,17 +92,17 @@ passes() {
             jq -s 'flatten | map(select(.vlan == '"$1"')) | length') == 1 ]]
 }
 trunk() {
-    ! passes 100 || because "an access port takes a tag" || return 1
+    stopped 100 || because "an access port takes a tag" || return 1
     ctl vport set vm1 --vlan 100 --vlan 200 >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" ||
         return 1
-    vlans "[100,200]" && passes 100 && passes 200 && ! passes 300 && pings "${VM[1]}" "$WIRE_IP" ||
+    vlans "[100,200]" && passes 100 && passes 200 && stopped 300 && pings "${VM[1]}" "$WIRE_IP" ||
         because "$(ctl -j flow list --vport vm1 --port 9) $(ctl stats vm1)" || return 1
-    ctl vport set vm1 --vlan 200 >/dev/null && vlans "[200]" && ! passes 100 ||
+    ctl vport set vm1 --vlan 200 >/dev/null && vlans "[200]" && stopped 100 ||
         because "VLAN 100 is still the vport's" || return 1
     ctl vport set vm1 --vlan +2-4094 --vlan -300 >/dev/null && vlans '["2-299","301-4094"]' &&
-        passes 2 && passes 4094 && ! passes 1 && ! passes 300 ||
+        passes 2 && passes 4094 && stopped 1 && stopped 300 ||
         because "${FAIL_REASON:-a range is not enforced}" || return 1
-    ctl vport set vm1 --vlan '' >/dev/null && vlans "[]" && ! passes 200 ||
+    ctl vport set vm1 --vlan '' >/dev/null && vlans "[]" && stopped 200 ||
         because "there is still a trunk"
 }
 it "a trunk has the VLANs that --vlan names, no others" trunk

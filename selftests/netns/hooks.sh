@@ -91,7 +91,7 @@ keeps() {
     fresh
     refusing "$step"
     qemus || return 1
-    ! migrate web-1 web-1b || because "goes on" || return 1
+    not migrate web-1 web-1b || because "goes on" || return 1
     grep -q "no room" "$TMP/err" || because "does not say why: $(cat "$TMP/err")" || return 1
     until_true 30 is source running || because "the source is $(status_of source)" || return 1
     calls "$expected"
@@ -109,7 +109,7 @@ no_way() {
     kill -9 "${QEMUS[destination]}" && wait "${QEMUS[destination]}" 2>/dev/null
     rm -f "$TMP/destination.qmp" "$TMP/destination.qmp2"
     qemu destination -S || return 1
-    ! migrate web-1 || because "goes on" || return 1
+    not migrate web-1 || because "goes on" || return 1
     until_true 30 is source running || because "the source is $(status_of source)" || return 1
     calls "migrate prepare web-1 --to h2 running|migrate rollback web-1 running|"
 }
@@ -119,10 +119,10 @@ not_activated() {
     fresh
     refusing activate
     qemus || return 1
-    ! migrate web-1 || because "says that all is well" || return 1
+    not migrate web-1 || because "says that all is well" || return 1
     grep -q "is at the destination" "$TMP/err" || because "says $(cat "$TMP/err")" || return 1
     is source postmigrate || because "the source is $(status_of source)" || return 1
-    ! is destination running || because "the guest runs"
+    not is destination running || because "the guest runs"
 }
 it "QEMU: a guest that has gone is not taken back; the script warns that its vports deny" \
     not_activated

@@ -43,7 +43,7 @@ other_name() {
 }
 it "...and has it again when libvirt gives the taps other names" other_name
 closed() {
-    stops a web && dfwd_end_on a KILL && ! starts a web &&
+    stops a web && dfwd_end_on a KILL && not starts a web &&
         grep -q 'no vport guards vnet[0-9]*:.*UNGUARDED=allow' "$TMP/out" && ! runs a web ||
         because "it runs: $(cat "$TMP/out")"
 }
@@ -90,7 +90,8 @@ back() {
 }
 it "...and back" back
 refused() {
-    syncd_end_on b KILL && ! migrates && grep -q "no vport guards vnet" "$TMP/out" && runs a web &&
+    syncd_end_on b KILL && not migrates && grep -q "no vport guards vnet" "$TMP/out" &&
+        runs a web &&
         is a web enforcing && guarded a web ||
         because "${FAIL_REASON:-it moves: $(cat "$TMP/out")}" || return 1
     FAIL_REASON=

@@ -73,7 +73,7 @@ started_again() {
 }
 it "...and when the machine starts again" started_again
 unused() {
-    until_true 30 unused_is 1s never && ! unused_is 1h never || because "$(ctl rules --unused 1s)"
+    until_true 30 unused_is 1s never && not unused_is 1h never || because "$(ctl rules --unused 1s)"
 }
 unused_is() { ctl -j rules --unused "$1" | jq -e "any(.name == \"app/$2\")" >/dev/null; }
 it "rules without recent hits are listed, if they are old enough" unused

@@ -134,9 +134,10 @@ it "migrate prepare on the destination: it denies, the source runs on, the move 
     prepared
 # The vport still denies on host b.
 not_by_others() {
-    ! migrate b start vm1 && grep -q "operators' hosts" "$TMP/out" || because "$(cat "$TMP/out")" ||
+    not migrate b start vm1 && grep -q "operators' hosts" "$TMP/out" ||
+        because "$(cat "$TMP/out")" ||
         return 1
-    ! migrate c rollback vm1 && role_is a 1 active && role_is b 1 prepared && talks tcp
+    not migrate c rollback vm1 && role_is a 1 active && role_is b 1 prepared && talks tcp
 }
 it "a host without the operator's role cannot start the handover, nor a third end the move" \
     not_by_others
@@ -202,7 +203,7 @@ started_again() {
 it "...and by itself when the VM, which did not move after all, is started there again" \
     started_again
 too_late() {
-    move a b 1 && ! migrate b rollback vm1 && all_alive_on b
+    move a b 1 && not migrate b rollback vm1 && all_alive_on b
 }
 it "rollback is refused once the destination has the vport" too_late
 by_itself() {
@@ -295,7 +296,8 @@ way_out() {
 it "...the operator's way out: the vport is removed and added again, or dfwsyncd started" \
     way_out
 refused_name() {
-    ! ctl_on c vport add vm1 --dev tapx --mac "${VM_MAC[9]}" --ip "${VM_IP[9]}" >"$TMP/out" 2>&1 &&
+    not ctl_on c vport add vm1 --dev tapx --mac "${VM_MAC[9]}" --ip "${VM_IP[9]}" \
+        >"$TMP/out" 2>&1 &&
         grep -q "host b" "$TMP/out" ||
         because "$(cat "$TMP/out")"
 }
@@ -357,7 +359,7 @@ it "the source's dfwd is killed and started again in the middle of a move" dfwd_
 
 tight() { ctl_on a vport set vm1 --profile tight >"$TMP/out" 2>&1 && policy 10; }
 no_room() {
-    ! migrate a prepare vm1 --to b --strict && grep -q "room" "$TMP/out" && role_is a 1 active &&
+    not migrate a prepare vm1 --to b --strict && grep -q "room" "$TMP/out" && role_is a 1 active &&
         talks tcp ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
