@@ -396,8 +396,13 @@ static void resolve_services(struct resolver *resolver, struct rule *rule)
 	for (size_t i = 0; i < rule->services.nr; i++) {
 		struct service_item *item = &rule->services.items[i];
 
-		if (item->kind == ITEM_SERVICE)
-			known &= find_service(resolver, item);
+		if (item->kind != ITEM_SERVICE)
+			continue;
+		/* A built-in service is new at its first use. */
+		if (find_service(resolver, item))
+			walk_service(resolver, item->service, &item->place);
+		else
+			known = false;
 	}
 	if (!known)
 		return;
