@@ -540,6 +540,7 @@ static __always_inline __u32 vport_slot(__u32 ifindex)
 
 	if (likely(slot && *slot))
 		return *slot - 1;
+	ifindex &= ~DFW_DETOUR_INDEX;
 	slot = bpf_map_lookup_elem(&port_slots, &ifindex);
 	return slot ? *slot : DFW_MAX_VPORTS;
 }

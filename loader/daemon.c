@@ -98,6 +98,14 @@ static void connect_parts(struct dfwd *d)
 	d->guard.hooks = &d->hooks;
 	d->guard.vports = &d->vports;
 	d->guard.editor = &d->editor;
+	d->repair.instance = &d->instance;
+	d->repair.object = &d->object;
+	d->repair.hooks = &d->hooks;
+	d->repair.vports = &d->vports;
+	d->repair.realised = &d->realised;
+	d->repair.events = &d->events;
+	d->repair.bridges = &d->bridges;
+	d->repair.uplinks = &d->uplinks;
 	d->devices.vports = &d->vports;
 	d->devices.enforcer = &d->enforcer;
 	d->devices.uplinks = &d->uplinks;
@@ -183,6 +191,8 @@ static int start_devices(struct dfwd *d)
 		r = takeover_finish(&d->takeover);
 	if (r == 0)
 		r = bridges_open(&d->bridges);
+	if (r == 0)
+		r = repair_open(&d->repair);
 	return r < 0 ? r : bridge_guard_open(&d->bridge_guard);
 }
 
@@ -232,6 +242,8 @@ static int open_loop(struct dfwd *d)
 	if (r == 0)
 		r = watch_in_epoll(d, d->bridges.fd);
 	if (r == 0)
+		r = watch_in_epoll(d, d->repair.fd);
+	if (r == 0)
 		r = watch_in_epoll(d, events_fd(&d->events));
 	if (r == 0)
 		r = watch_in_epoll(d, control_fd(d));
@@ -259,6 +271,8 @@ int daemon_guard(struct dfwd *d, bool configured)
 	object_hear_libbpf();
 	d->object.instance = d->instance.name;
 	r = hooks_init(&d->hooks, &d->object, d->instance.run_dir, d->instance.config.clsact);
+	d->hooks.state_dir = d->instance.state_dir;
+	d->hooks.rate_limits = d->instance.config.rate_limits;
 	return r < 0 ? r : guard_begin(&d->guard, configured);
 }
 
@@ -313,6 +327,7 @@ static void reload(struct dfwd *d)
 			live_forget(&d->realised.live);
 			vports_realise(&d->realised);
 		}
+		repair_configure(&d->repair);
 		uplinks_configure(&d->uplinks);
 		bridges_changed(&d->bridges);
 		/* New patterns may match existing devices. A vport whose pattern was removed stays
@@ -350,6 +365,7 @@ static void handle_tick(struct dfwd *d)
 	if (read(d->timer, &expirations, sizeof(expirations)) < 0 || d->instance.detached)
 		return;
 	consume(d);
+	repair_tick(&d->repair);
 	bridges_tick(&d->bridges);
 	bridge_guard_tick(&d->bridge_guard);
 	sweep_some(&d->sweep);
@@ -371,6 +387,7 @@ static void handle_tick(struct dfwd *d)
 	link_macs_update(&d->enforcer.link_macs);
 	devices_retry(&d->devices);
 	uplinks_retry(&d->uplinks);
+	repair_pins(&d->repair);
 	become_ready(d);
 }
 
@@ -384,6 +401,8 @@ static void handle_ready(struct dfwd *d, int fd)
 		return;
 	else if (fd == d->devices.links.fd)
 		devices_read(&d->devices);
+	else if (fd == d->repair.fd)
+		repair_read(&d->repair);
 	else if (fd == d->bridges.fd)
 		bridges_read(&d->bridges);
 	else if (fd == events_fd(&d->events))
@@ -430,6 +449,7 @@ void daemon_stop(struct dfwd *d)
 	events_close(&d->events);
 	links_close(&d->devices.links);
 	link_macs_close(&d->enforcer.link_macs);
+	repair_close(&d->repair);
 	bridges_close(&d->bridges);
 	bridge_guard_close(&d->bridge_guard);
 	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)

@@ -17,9 +17,11 @@ An environment variable DFW_HOOK_KEY overrides the file's KEY. `dfwctl vport ado
 instance this way.
 """
 
+import contextlib
 import json
 import logging.handlers
 import os
+import pathlib
 import re
 import shlex
 import socket
@@ -105,6 +107,7 @@ class Card:
         self.machine, self.mac, self.device = machine, mac.lower(), device
         self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
         self.profile = profile or SETTINGS["PROFILE"]
+        self.limited = False  # the manager limits the rate at which the machine sends
 
     def json(self):
         return {"macs": [self.mac], "ips": self.ips, "tags": self.tags, "profile": self.profile}
@@ -176,6 +179,19 @@ def exists(device):
     return device in [name for _, name in socket.if_nameindex()]
 
 
+def announce_rate_limits(cards):
+    """Before Linux 6.6, dfwd must know of a rate limit before the device appears; see dfwd(8).
+    Raises Refused if the limit cannot work."""
+    if not any(card.limited for card in cards):
+        return
+    refusal = pathlib.Path(f"/run/dfw/{SETTINGS['INSTANCE']}/rate-limits-refused")
+    if refusal.exists():
+        raise Refused(f"its rate limit cannot work beside dfw: {refusal.read_text('utf-8')}")
+    mark = pathlib.Path(f"/var/lib/dfw/{SETTINGS['INSTANCE']}/rate-limits")
+    with contextlib.suppress(OSError):  # then the manager fails to set the limit, and says so
+        mark.touch()
+
+
 def guard(cards):
     """Raises Refused unless a vport is enforced on the device of each card. Where the device is not
     there yet, it is enough that there is a vport, which is enforced as soon as the device comes."""
@@ -209,12 +225,13 @@ def open_ones(devices):
     return [device for device in devices if not enforced([device], 0)]
 
 
-def guard_or_allow(machine, find_cards):
+def guard_or_allow(machine, find_cards, early=False):
     """The exit status of a hook that may stop the machine from running. find_cards() returns the
-    machine's cards."""
+    machine's cards. An `early` call only announces their rate limits."""
     try:
         cards = find_cards()
-        if cards:
+        announce_rate_limits(cards)
+        if cards and not early:
             guard(cards)
     except (Refused, ValueError, KeyError, OSError) as reason:
         allowed = SETTINGS["UNGUARDED"] == "allow"

@@ -5,6 +5,7 @@
 #include "addr.h"
 #include "bridges.h"
 #include "enforce.h"
+#include "loader/kernel/filters.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
 #include "loader/state/uplink_list.h"
@@ -194,7 +195,7 @@ int device_begin(const struct vports *vports, const struct vport *vport, const c
 			    name);
 	}
 	r = attach_begin(vports->hooks, vport, ifindex, attaching);
-	return r < 0 ? fail_errno(r, "vport %s: cannot attach to device %s", vport->spec->name,
-				  name)
+	return r < 0 ? fail(r, "vport %s: cannot attach to device %s: %s", vport->spec->name, name,
+			    hooks_strerror(r))
 		     : 0;
 }

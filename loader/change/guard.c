@@ -14,6 +14,7 @@
 
 #include "enforce.h"
 #include "guard.h"
+#include "loader/kernel/filters.h"
 #include "loader/kernel/links.h"
 #include "loader/kernel/shut.h"
 #include "loader/state/uplink_list.h"
@@ -48,7 +49,8 @@ static void shut_link(const struct link_event *event, void *data)
 						shutting->program);
 	guard->shut = true;
 	if (r < 0 && if_indextoname(event->ifindex, name))
-		log_error("device %s: cannot be shut until it is enforced: %s", name, strerror(-r));
+		log_error("device %s: cannot be shut until it is enforced: %s", name,
+			  hooks_strerror(r));
 }
 
 /* Looks at the devices that have changed, or at `all`. */

@@ -9,6 +9,7 @@
 #include <bpf/libbpf.h>
 
 #include "attach.h"
+#include "filters.h"
 #include "links.h"
 #include "log.h"
 #include "maps.h"
@@ -30,6 +31,11 @@ static struct hook_owner owner_of_vport(const struct vport *vport)
 
 	snprintf(owner.folder, sizeof(owner.folder), "vports/%s", vport->spec->name);
 	return owner;
+}
+
+struct hook_owner attach_owner(const struct vport *vport)
+{
+	return owner_of_vport(vport);
 }
 
 /* The datapath looks into near_slots first: it is written last and cleared first. */
@@ -191,8 +197,8 @@ int attach_device(const struct hooks *hooks, struct vport *vport, uint32_t ifind
 	if (r == 0)
 		r = attach_keep(&attaching, vport);
 	if (r < 0 && !vport->attach_failed)
-		fail_errno(r, "vport %s: cannot attach to device %s", vport->spec->name,
-			   vport->spec->dev);
+		fail(r, "vport %s: cannot attach to device %s: %s", vport->spec->name,
+		     vport->spec->dev, hooks_strerror(r));
 	return r;
 }
 

@@ -10,6 +10,8 @@
 
 /* Attaches vports to their devices. */
 
+struct hook_owner attach_owner(const struct vport *vport);
+
 /* Enforces the vport on a device. Its maps must be complete, since the first packet may come at
  * once. An error leaves nothing attached. It is logged unless vport->attach_failed is set. */
 int attach_device(const struct hooks *hooks, struct vport *vport, uint32_t ifindex);

@@ -208,7 +208,7 @@ const char *const detour_chains[2] = {"out", "in"};
 
 const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN])
 {
-	snprintf(name, DETOUR_TABLE_LEN, "dfw.detour.%u", ifindex);
+	snprintf(name, DETOUR_TABLE_LEN, DETOUR_TABLE_PREFIX "%u", ifindex);
 	return name;
 }
 

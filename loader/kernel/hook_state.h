@@ -122,8 +122,9 @@ int ingress_qdisc_of(uint32_t ifindex);
 
 /* ---- The detour: see detour.h ---------------------------------------------------------------- */
 
-#define DETOUR_TABLE_LEN 32
-#define DETOUR_RULES	 3
+#define DETOUR_TABLE_PREFIX "dfw.detour."
+#define DETOUR_TABLE_LEN    32
+#define DETOUR_RULES	    3
 
 /* Writes the name of the device's table of nftables into `name`, and returns that. */
 const char *detour_table(uint32_t ifindex, char name[DETOUR_TABLE_LEN]);

@@ -10,9 +10,15 @@
 #include <unistd.h>
 
 #include <bpf/bpf.h>
-#include <bpf/libbpf.h>
+#include <linux/pkt_cls.h>
 
+#include <dfw/vport.h>
+
+#include "detour.h"
+#include "file.h"
+#include "filters.h"
 #include "hooks.h"
+#include "instructions.h"
 #include "links.h"
 #include "log.h"
 #include "maps.h"
@@ -20,15 +26,9 @@
 #include "util.h"
 #include "view.h"
 
-/* enum bpf_attach_type of Linux 6.6; Debian 12 has the headers of 6.1. */
-#define TCX_INGRESS ((enum bpf_attach_type)46)
-#define TCX_EGRESS  ((enum bpf_attach_type)47)
-
-/* The most that the kernel lets attach to one side of a device (BPF_MPROG_MAX). */
-#define TCX_MAX_PROGRAMS 64
-
 /* Flags and attributes of bpf(2) for a tcx link, since Linux 6.6. */
 #define TCX_BEFORE   (1U << 3)
+#define TCX_AFTER    (1U << 4)
 #define TCX_RELATIVE (1U << 13) /* `other` is a link */
 struct tcx_create {
 	uint32_t program;
@@ -39,14 +39,9 @@ struct tcx_create {
 	uint32_t zero[7];
 };
 
-/* Priorities of our clsact filters. They leave space for an operator's filters before and after. */
-enum clsact_priority {
-	CLSACT_FRONT = 0xdef, /* before another build's filter */
-	CLSACT_MAIN = 0xdf0,
-	CLSACT_BEHIND = 0xdf1,
-	CLSACT_SHUT = 0xdf2, /* while no datapath is attached */
-};
-#define CLSACT_HANDLE 0xdf0
+const char hooks_redirected[] = "a tc filter of other software may redirect frames past the "
+				"detour: remove the filters with "
+				"mirred or bpf from this host, or use Linux 6.6 or later";
 
 int hooks_init(struct hooks *hooks, const struct object *object, const char *run_dir, bool clsact)
 {
@@ -55,13 +50,16 @@ int hooks_init(struct hooks *hooks, const struct object *object, const char *run
 	int r;
 
 	*hooks = (struct hooks){.object = object, .run_dir = run_dir, .hook = HOOK_TCX};
-	r = clsact ? -EOPNOTSUPP : bpf_prog_query((int)loopback, TCX_INGRESS, 0, NULL, NULL, &nr);
+	r = clsact ? -EOPNOTSUPP
+		   : bpf_prog_query((int)loopback, TCX_SIDE(false), 0, NULL, NULL, &nr);
 	if (r == -EINVAL || r == -EOPNOTSUPP) {
 		hooks->hook = HOOK_CLSACT;
 		r = 0;
 	}
 	if (r < 0)
 		return fail_errno(r, "cannot ask the kernel for its tcx hooks");
+	if (hooks->hook == HOOK_CLSACT && filters_redirect_anywhere())
+		hooks->no_detour = hooks_redirected;
 	log_debug("hooks are %s", hooks->hook == HOOK_TCX ? "tcx" : "clsact");
 	return 0;
 }
@@ -69,6 +67,14 @@ int hooks_init(struct hooks *hooks, const struct object *object, const char *run
 static int side_program(const struct programs *programs, const struct hook_side *side)
 {
 	return *(const int *)((const char *)programs + side->program);
+}
+
+enum hook_layout hooks_layout(const struct hook_owner *owner)
+{
+	for (size_t i = 0; i < HOOK_SIDES; i++)
+		if (owner->sides[i].program == offsetof(struct programs, in))
+			return owner->sides[i].egress ? HOOKS_VPORT : HOOKS_REVERSED;
+	return HOOKS_UPLINK;
 }
 
 static const char *side_path(const struct hooks *hooks, const struct hook_owner *owner,
@@ -122,24 +128,30 @@ static int tcx_link_left(const struct hooks *hooks, const struct hook_owner *own
 	return -EEXIST;
 }
 
-static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
-		    const struct hook_side *side, uint32_t ifindex)
+/* Returns a new link. `place` is TCX_BEFORE or TCX_AFTER, and refers to the link `other` or, if
+ * that is negative, to all programs. */
+static int tcx_attach(uint32_t ifindex, bool egress, int program, uint32_t place, int other)
 {
-	_cleanup_close_ int other = owner->front ? former_link(hooks, owner, side) : -1;
 	const struct tcx_create create = {
-		.program = (uint32_t)side_program(&hooks->object->programs, side),
+		.program = (uint32_t)program,
 		.ifindex = ifindex,
-		.attach_type = side->egress ? TCX_EGRESS : TCX_INGRESS,
-		.flags = !owner->front ? 0
-			 : other < 0   ? TCX_BEFORE
-				       : TCX_BEFORE | TCX_RELATIVE,
+		.attach_type = TCX_SIDE(egress),
+		.flags = other < 0 ? place : place | TCX_RELATIVE,
 		.other = other < 0 ? 0 : (uint32_t)other,
 	};
 	int link = (int)syscall(SYS_bpf, BPF_LINK_CREATE, &create, sizeof(create));
 
-	if (link < 0 && errno == EEXIST)
-		return tcx_link_left(hooks, owner, side, ifindex);
 	return link < 0 ? -errno : link;
+}
+
+static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
+		    const struct hook_side *side, uint32_t ifindex)
+{
+	_cleanup_close_ int other = owner->front ? former_link(hooks, owner, side) : -1;
+	int link = tcx_attach(ifindex, side->egress, side_program(&hooks->object->programs, side),
+			      TCX_BEFORE, other);
+
+	return link == -EEXIST ? tcx_link_left(hooks, owner, side, ifindex) : link;
 }
 
 /* Creates both links before pinning either. Each link waits for the kernel's lock on devices, and
@@ -201,13 +213,11 @@ static int tcx_detach_side(const struct hooks *hooks, const struct hook_owner *o
  * another device here. */
 static bool tcx_is_there(uint32_t ifindex, const struct hook_side *side, uint32_t program)
 {
-	uint32_t ids[TCX_MAX_PROGRAMS], nr = TCX_MAX_PROGRAMS;
+	struct tcx_programs programs;
 
-	if (bpf_prog_query((int)ifindex, side->egress ? TCX_EGRESS : TCX_INGRESS, 0, NULL, ids,
-			   &nr) < 0)
-		return false;
-	for (uint32_t i = 0; i < nr; i++)
-		if (ids[i] == program)
+	tcx_list(ifindex, side->egress, &programs);
+	for (uint32_t i = 0; i < programs.nr; i++)
+		if (programs.ids[i] == program)
 			return true;
 	return false;
 }
@@ -243,7 +253,66 @@ static int tcx_update_side(const struct hooks *hooks, const struct hook_owner *o
 	return link < 0 ? link : bpf_link_update(link, program, NULL);
 }
 
-/* ---- clsact ---------------------------------------------------------------------------------- */
+/* Loads a program that runs the one in the map `programs`. It drops once the map is closed. */
+static int load_stand_in(int programs)
+{
+	const struct bpf_insn stand_in[] = {
+		INSN_SET_MAP(BPF_REG_2, programs),
+		INSN_SET(BPF_REG_3, 0),
+		INSN_CALL(BPF_FUNC_tail_call),
+		INSN_SET(BPF_REG_0, TC_ACT_SHOT),
+		INSN_EXIT,
+	};
+
+	return LOAD_INSTRUCTIONS("dfw_stand_in", stand_in);
+}
+
+/* A link cannot change its place, and a program cannot be attached twice. So the new link has a
+ * stand-in until the old link is detached. Meanwhile the program sees frames twice. */
+static int tcx_move_first(const struct hooks *hooks, const struct hook_owner *owner,
+			  const struct hook_side *side, uint32_t ifindex)
+{
+	const int program = side_program(&hooks->object->programs, side);
+	const uint32_t zero = 0;
+	_cleanup_close_ int programs = bpf_map_create(BPF_MAP_TYPE_PROG_ARRAY, "stand_in",
+						      sizeof(zero), sizeof(program), 1, NULL);
+	_cleanup_close_ int stand_in = -1, link = -1;
+	int r = programs < 0 ? programs : map_put(programs, &zero, &program);
+
+	if (r == 0)
+		r = stand_in = load_stand_in(programs);
+	if (r >= 0)
+		r = link = tcx_attach(ifindex, side->egress, stand_in, TCX_BEFORE, -1);
+	if (r >= 0)
+		r = tcx_keep_side(hooks, owner, side, link);
+	if (r == 0)
+		r = bpf_link_update(link, program, NULL);
+	return r < 0 ? r : object_packets_end(hooks->object);
+}
+
+static bool tcx_is_first(uint32_t ifindex, bool egress, uint32_t program)
+{
+	struct tcx_programs programs;
+
+	tcx_list(ifindex, egress, &programs);
+	for (uint32_t i = 0; i < programs.nr && programs.ids[i] != program; i++)
+		if (!program_is_named(programs.ids[i], OWN_PROGRAMS))
+			return false;
+	return true;
+}
+
+static int tcx_repair_side(const struct hooks *hooks, const struct hook_owner *owner,
+			   const struct hook_side *side, uint32_t ifindex)
+{
+	_cleanup_close_ int link = tcx_link(hooks, owner, side, ifindex);
+	int r = link < 0 ? link : tcx_keep_side(hooks, owner, side, link);
+
+	return r < 0 || tcx_is_first(ifindex, side->egress, tcx_link_info(link).prog_id)
+		       ? r
+		       : tcx_move_first(hooks, owner, side, ifindex);
+}
+
+/* ---- Filters --------------------------------------------------------------------------------- */
 
 static const char *clsact_mark(const char *run_dir, uint32_t ifindex, char *path)
 {
@@ -251,106 +320,324 @@ static const char *clsact_mark(const char *run_dir, uint32_t ifindex, char *path
 	return path;
 }
 
+static int create_mark(const char *path)
+{
+	_cleanup_close_ int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+
+	return fd < 0 ? -errno : 0;
+}
+
+static const char *rate_limits_mark(const struct hooks *hooks, char *path)
+{
+	snprintf(path, PATH_MAX, "%s/rate-limits", hooks->state_dir);
+	return path;
+}
+
+bool hooks_expect_rate_limits(const struct hooks *hooks)
+{
+	struct link_event open_vswitch;
+	char path[PATH_MAX];
+
+	if (hooks->rate_limits != RATE_LIMITS_AUTO)
+		return hooks->rate_limits == RATE_LIMITS_ON;
+	/* Open vSwitch sets a limit without notice, and does not report that it has failed. */
+	return (hooks->state_dir && access(rate_limits_mark(hooks, path), F_OK) == 0) ||
+	       links_find("ovs-system", &open_vswitch) == 0;
+}
+
+/* -EEXIST: other software was quicker, with an ingress qdisc. */
 static int clsact_make(const struct hooks *hooks, uint32_t ifindex)
 {
-	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)ifindex,
-		    .attach_point = BPF_TC_INGRESS | BPF_TC_EGRESS);
 	char path[PATH_MAX];
-	int fd, r = bpf_tc_hook_create(&hook);
+	int r = clsact_create(ifindex);
 
-	if (r == -EEXIST)
+	if (r == -EEXIST && ingress_qdisc_of(ifindex) == QDISC_CLSACT)
 		return 0;
-	if (r < 0)
-		return r;
-	fd = open(clsact_mark(hooks->run_dir, ifindex, path), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-	if (fd < 0)
+	if (r == 0 && create_mark(clsact_mark(hooks->run_dir, ifindex, path)) < 0)
 		log_warning("%s: %m; the clsact qdisc of device %u will remain after dfw detaches",
 			    path, ifindex);
-	cleanup_close(&fd);
+	return r;
+}
+
+/* Returns 1 if the device has a filter of a role other than `but`, 0, or a negative errno. */
+static int has_other_filter(uint32_t ifindex, int but)
+{
+	struct tc_filters filters;
+
+	for (int egress = 0; egress < HOOK_SIDES; egress++) {
+		int r = filters_list(ifindex, egress, &filters);
+
+		if (r < 0 || filters.redirects)
+			return r < 0 ? r : 1;
+		for (size_t i = 0; i < filters.nr; i++)
+			if ((int)filters.list[i].role != but)
+				return 1;
+	}
 	return 0;
 }
 
 /* Removes the qdisc if we created it and it has no filters left. */
 static int clsact_remove(const char *run_dir, uint32_t ifindex)
 {
-	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)ifindex,
-		    .attach_point = BPF_TC_INGRESS | BPF_TC_EGRESS);
 	char path[PATH_MAX];
 	int r;
 
-	if (access(clsact_mark(run_dir, ifindex, path), F_OK) < 0)
+	if (access(clsact_mark(run_dir, ifindex, path), F_OK) < 0 ||
+	    filter_exists(ifindex, true, FILTER_MAIN) || filter_exists(ifindex, true, FILTER_SHUT))
 		return 0;
-	r = links_clsact_used(ifindex);
-	if (r == 0)
-		r = bpf_tc_hook_destroy(&hook);
+	r = has_other_filter(ifindex, -1);
+	if (r == 0 && ingress_qdisc_of(ifindex) == QDISC_CLSACT)
+		r = ingress_qdisc_delete(ifindex);
 	unlink(path);
-	return r > 0 || r == -ENODEV || r == -ENOENT ? 0 : r;
+	return r > 0 ? 0 : r;
 }
 
-static enum bpf_tc_attach_point clsact_point(bool egress)
+static enum filter_role role_of_owner(const struct hook_owner *owner)
 {
-	return egress ? BPF_TC_EGRESS : BPF_TC_INGRESS;
+	return owner->front ? FILTER_FRONT : FILTER_MAIN;
 }
 
-static enum clsact_priority clsact_priority(const struct hook_owner *owner)
+/* The device that has our filters for `ifindex`. */
+static uint32_t filtering_device(uint32_t ifindex)
 {
-	return owner->front ? CLSACT_FRONT : CLSACT_MAIN;
+	return detour_exists(ifindex) ? ifindex | DFW_DETOUR_INDEX : ifindex;
 }
 
-static int clsact_set_side(bool egress, uint32_t ifindex, int program,
-			   enum clsact_priority priority)
+static bool has_filter(uint32_t ifindex, bool egress, enum filter_role role)
 {
-	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)ifindex,
-		    .attach_point = clsact_point(egress));
-	LIBBPF_OPTS(bpf_tc_opts, options, .handle = CLSACT_HANDLE, .priority = priority,
-		    .prog_fd = program, .flags = BPF_TC_F_REPLACE);
-
-	return bpf_tc_attach(&hook, &options);
+	return filter_exists(ifindex, egress, role) ||
+	       filter_exists(ifindex | DFW_DETOUR_INDEX, egress, role);
 }
 
-static bool clsact_has_side(bool egress, uint32_t ifindex, enum clsact_priority priority)
+static int remove_filter_pair(uint32_t device, enum filter_role role)
 {
-	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)ifindex,
-		    .attach_point = clsact_point(egress));
-	LIBBPF_OPTS(bpf_tc_opts, options, .handle = CLSACT_HANDLE, .priority = priority);
+	int ingress = filter_remove(device, false, role),
+	    egress = filter_remove(device, true, role);
 
-	return bpf_tc_query(&hook, &options) == 0;
+	return ingress < 0 ? ingress : egress;
 }
 
-static int clsact_detach_side(bool egress, uint32_t ifindex, enum clsact_priority priority)
-{
-	LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)ifindex,
-		    .attach_point = clsact_point(egress));
-	LIBBPF_OPTS(bpf_tc_opts, options, .handle = CLSACT_HANDLE, .priority = priority);
-	int r;
+/* A filter for each side of a device. */
+struct filter_pair {
+	enum filter_role role;
+	int programs[HOOK_SIDES]; /* ingress, egress */
+	bool uplink;
+};
 
-	if (!clsact_has_side(egress, ifindex, priority))
-		return 0;
-	r = bpf_tc_detach(&hook, &options);
-	return r == -ENODEV || r == -ENOENT ? 0 : r;
+static struct filter_pair filters_of_owner(const struct hooks *hooks,
+					   const struct hook_owner *owner)
+{
+	struct filter_pair pair = {role_of_owner(owner),
+				   .uplink = hooks_layout(owner) == HOOKS_UPLINK};
+
+	for (size_t i = 0; i < HOOK_SIDES; i++)
+		pair.programs[owner->sides[i].egress] =
+			side_program(&hooks->object->programs, &owner->sides[i]);
+	return pair;
+}
+
+static int set_filter_pair(uint32_t device, const struct filter_pair *pair)
+{
+	int r = 0;
+
+	for (int egress = HOOK_SIDES - 1; egress >= 0 && r == 0; egress--)
+		r = pair->role == FILTER_MAIN
+			    ? filter_set_first(device, egress, pair->programs[egress])
+			    : filter_set(device, egress, pair->role, pair->programs[egress]);
+	return r;
+}
+
+/* The shortcut ends, since it would bypass the new filters. */
+static int attach_by_detour(uint32_t ifindex, const struct filter_pair *pair)
+{
+	const bool existed = detour_exists(ifindex);
+	int r = detour_make(ifindex);
+
+	if (r == 0)
+		r = set_filter_pair(ifindex | DFW_DETOUR_INDEX, pair);
+	if (r == 0)
+		r = detour_connect(ifindex);
+	if (r == 0)
+		r = detour_shortcut_end(ifindex);
+	if (r < 0 && !existed)
+		detour_remove(ifindex);
+	return r;
+}
+
+/* A rate limit gives way if the firewall cannot work beside it. `why` names the obstacle. */
+static int attach_by_qdisc(const struct hooks *hooks, uint32_t ifindex,
+			   const struct filter_pair *pair, int qdisc, const char *why)
+{
+	char name[IF_NAMESIZE];
+	int r = 0;
+
+	if (qdisc == QDISC_INGRESS) {
+		log_warning("device %s: dfw deletes its ingress qdisc, and so any rate limit: %s",
+			    if_indextoname(ifindex, name) ?: "?", why);
+		r = ingress_qdisc_delete(ifindex);
+	}
+	if (r == 0 && qdisc != QDISC_CLSACT)
+		r = clsact_make(hooks, ifindex);
+	if (r == 0)
+		r = set_filter_pair(ifindex, pair);
+	if (r < 0 || pair->role != FILTER_MAIN || !detour_exists(ifindex))
+		return r;
+	r = object_packets_end(hooks->object);
+	return r < 0 ? r : detour_remove(ifindex);
+}
+
+static bool takes_detour(const struct hooks *hooks, uint32_t ifindex,
+			 const struct filter_pair *pair, int qdisc)
+{
+	if (pair->uplink)
+		return false;
+	if (detour_exists(ifindex))
+		return !hooks->no_detour || pair->role != FILTER_MAIN;
+	return !hooks->no_detour &&
+	       (qdisc == QDISC_INGRESS || (qdisc == QDISC_NONE && hooks_expect_rate_limits(hooks)));
+}
+
+static int attach_filters_once(const struct hooks *hooks, uint32_t ifindex,
+			       const struct filter_pair *pair)
+{
+	const int qdisc = ingress_qdisc_of(ifindex);
+	const char *why = hooks->no_detour;
+	char path[PATH_MAX];
+
+	if (qdisc < 0)
+		return qdisc;
+	if (qdisc == QDISC_INGRESS && pair->uplink)
+		return QDISC_TAKEN;
+	/* Without the mark, only devices that get their limit before we attach can have one. */
+	if (qdisc == QDISC_INGRESS && hooks->state_dir && hooks->rate_limits == RATE_LIMITS_AUTO)
+		create_mark(rate_limits_mark(hooks, path));
+	if (takes_detour(hooks, ifindex, pair, qdisc)) {
+		int r = attach_by_detour(ifindex, pair);
+
+		if (r == 0 || r == -ENODEV)
+			return r;
+		why = hooks_strerror(r);
+	}
+	return attach_by_qdisc(hooks, ifindex, pair, qdisc, why);
+}
+
+static int attach_filters(const struct hooks *hooks, uint32_t ifindex,
+			  const struct filter_pair *pair)
+{
+	int r = attach_filters_once(hooks, ifindex, pair);
+
+	return r == -EEXIST ? attach_filters_once(hooks, ifindex, pair) : r;
+}
+
+/* Removes the filters of a role. The qdisc and the detour go with the last of ours. */
+static int clsact_end(const char *run_dir, uint32_t ifindex, enum filter_role role)
+{
+	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
+	const bool last = role == FILTER_MAIN || role == FILTER_SHUT;
+	int r = remove_filter_pair(ifindex, role);
+
+	if (r == 0 && last)
+		r = clsact_remove(run_dir, ifindex);
+	if (r < 0 || !detour_exists(ifindex))
+		return r;
+	if (role == FILTER_MAIN)
+		r = detour_shortcut_end(ifindex);
+	if (r == 0)
+		r = remove_filter_pair(veth, role);
+	return r == 0 && !has_other_filter(veth, FILTER_RETURN) ? detour_remove(ifindex) : r;
+}
+
+bool hooks_need_detour(const struct hooks *hooks, uint32_t ifindex)
+{
+	char path[PATH_MAX];
+
+	if (hooks->no_detour || !filter_exists(ifindex, true, FILTER_MAIN))
+		return false;
+	return detour_exists(ifindex) ||
+	       (hooks_expect_rate_limits(hooks) && !has_other_filter(ifindex, FILTER_MAIN) &&
+		access(clsact_mark(hooks->run_dir, ifindex, path), F_OK) == 0);
+}
+
+int hooks_advance(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
+{
+	const struct filter_pair pair = filters_of_owner(hooks, owner);
+	const struct tc_filter *ours;
+	struct tc_filters filters;
+	int r = hooks->hook == HOOK_CLSACT ? filters_list(ifindex, false, &filters) : 1;
+
+	ours = r == 0 ? filters_find(&filters, FILTER_MAIN) : NULL;
+	return ours && ours->priority == FILTER_MAIN ? set_filter_pair(ifindex, &pair)
+						     : (r < 0 ? r : 0);
+}
+
+int hooks_divert(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
+{
+	const struct filter_pair pair = filters_of_owner(hooks, owner);
+
+	return attach_by_detour(ifindex, &pair);
+}
+
+int hooks_leave_qdisc(const struct hooks *hooks, uint32_t ifindex)
+{
+	int r = remove_filter_pair(ifindex, FILTER_MAIN);
+
+	return r < 0 ? r : clsact_remove(hooks->run_dir, ifindex);
+}
+
+int hooks_shorten(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
+{
+	return detour_exists(ifindex)
+		       ? detour_shortcut(ifindex, filters_of_owner(hooks, owner).programs[0])
+		       : 0;
 }
 
 /* ---- Both ------------------------------------------------------------------------------------ */
 
 static int clsact_begin(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
 {
-	int r = clsact_make(hooks, ifindex);
+	const struct filter_pair pair = filters_of_owner(hooks, owner);
 
-	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
-		r = clsact_set_side(owner->sides[i].egress, ifindex,
-				    side_program(&hooks->object->programs, &owner->sides[i]),
-				    clsact_priority(owner));
-	return r;
+	return attach_filters(hooks, ifindex, &pair);
 }
 
-static int clsact_end(const char *run_dir, uint32_t ifindex, enum clsact_priority priority)
+/* No filter can precede a tcx program, so such a program overrules the configuration. */
+static enum hook hook_for_device(const struct hooks *hooks, const struct hook_owner *owner,
+				 uint32_t ifindex)
 {
-	int ingress = clsact_detach_side(false, ifindex, priority);
-	int egress = clsact_detach_side(true, ifindex, priority);
-	/* The front and behind filters are never the qdisc's last ones. */
-	int r = priority == CLSACT_MAIN ? clsact_remove(run_dir, ifindex) : 0;
+	struct tcx_programs ingress, egress;
 
-	return ingress < 0 ? ingress : egress < 0 ? egress : r;
+	if (hooks->hook == HOOK_TCX || owner->front)
+		return hooks->hook;
+	tcx_list(ifindex, false, &ingress);
+	tcx_list(ifindex, true, &egress);
+	return ingress.nr || egress.nr ? HOOK_TCX : HOOK_CLSACT;
+}
+
+static bool is_first_taken(uint32_t device)
+{
+	struct tc_filters filters;
+
+	for (int egress = 0; egress < HOOK_SIDES; egress++)
+		if (filters_list(device, egress, &filters) == 0 && filters.nr &&
+		    !filters.list[0].shares)
+			return true;
+	return false;
+}
+
+int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
+{
+	char path[PATH_MAX];
+	int r;
+
+	if (hook_for_device(hooks, owner, ifindex) == HOOK_CLSACT) {
+		r = clsact_begin(hooks, owner, ifindex);
+		return r == 0 && is_first_taken(filtering_device(ifindex)) ? FIRST_TAKEN : r;
+	}
+	pin_path(hooks->object->instance, owner->folder, path);
+	r = access(path, F_OK) == 0 ? 0 : directory_make(path, 0700);
+	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
+		r = tcx_repair_side(hooks, owner, &owner->sides[i], ifindex);
+	return r < 0 ? r : clsact_end(hooks->run_dir, ifindex, FILTER_MAIN);
 }
 
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex)
@@ -361,7 +648,7 @@ int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint
 		one = tcx_detach_side(hooks, owner, &owner->sides[i]);
 		r = r < 0 ? r : one;
 	}
-	one = clsact_end(hooks->run_dir, ifindex, clsact_priority(owner));
+	one = clsact_end(hooks->run_dir, ifindex, role_of_owner(owner));
 	return r < 0 ? r : one;
 }
 
@@ -371,8 +658,9 @@ int hooks_begin(const struct hooks *hooks, const struct hook_owner *owner, uint3
 	int r;
 
 	*hooked = (struct hooked){.ifindex = ifindex, .links = {-1, -1}};
-	r = hooks->hook == HOOK_TCX ? tcx_begin(hooks, owner, hooked)
-				    : clsact_begin(hooks, owner, ifindex);
+	r = hook_for_device(hooks, owner, ifindex) == HOOK_TCX
+		    ? tcx_begin(hooks, owner, hooked)
+		    : clsact_begin(hooks, owner, ifindex);
 	if (r < 0)
 		hooks_drop(hooks, owner, hooked);
 	return r;
@@ -383,7 +671,7 @@ void hooks_drop(const struct hooks *hooks, const struct hook_owner *owner, struc
 	for (size_t i = 0; hooked->ifindex && i < HOOK_SIDES; i++)
 		cleanup_close(&hooked->links[i]);
 	if (hooked->ifindex && hooks->hook == HOOK_CLSACT)
-		clsact_end(hooks->run_dir, hooked->ifindex, clsact_priority(owner));
+		clsact_end(hooks->run_dir, hooked->ifindex, role_of_owner(owner));
 	hooked->ifindex = 0;
 }
 
@@ -481,7 +769,7 @@ int hooks_find(const struct hooks *hooks, const struct hook_owner *owner, uint32
 		if (r < 0)
 			return r;
 		if (!found[i] && known &&
-		    clsact_has_side(owner->sides[i].egress, known, clsact_priority(owner)))
+		    has_filter(known, owner->sides[i].egress, role_of_owner(owner)))
 			found[i] = known;
 	}
 	/* One attached side counts as none; the caller attaches both again. */
@@ -497,9 +785,16 @@ static int update_side(const struct hooks *hooks, const struct hook_owner *owner
 	int program = side_program(programs, side);
 	int r = tcx_update_side(hooks, owner, side, program);
 
-	return r == -ENOENT
-		       ? clsact_set_side(side->egress, ifindex, program, clsact_priority(owner))
-		       : r;
+	if (r != -ENOENT)
+		return r;
+	/* A missing filter is left to hooks_repair. During a change to the detour there are two. */
+	r = detour_shortcut_end(ifindex);
+	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
+		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);
+	ifindex |= DFW_DETOUR_INDEX;
+	if (r == 0 && filter_exists(ifindex, side->egress, role_of_owner(owner)))
+		r = filter_set(ifindex, side->egress, role_of_owner(owner), program);
+	return r;
 }
 
 int hooks_update(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex,
@@ -537,13 +832,16 @@ static enum hook hook_in_use(const struct hooks *hooks, const struct hook_owner 
 static int unmark_side(const struct hooks *hooks, const struct hook_owner *owner,
 		       const struct hook_side *side, uint32_t ifindex)
 {
-	_cleanup_close_ int link = -1;
+	_cleanup_close_ int theirs = former_link(hooks, owner, side), link = -1;
 	char path[PATH_MAX];
 
 	if (hook_in_use(hooks, owner) == HOOK_CLSACT)
-		return clsact_set_side(side->egress, ifindex, hooks->object->unmark, CLSACT_BEHIND);
-	link = bpf_link_create(hooks->object->unmark, (int)ifindex,
-			       side->egress ? TCX_EGRESS : TCX_INGRESS, NULL);
+		return filter_set(filtering_device(ifindex), side->egress, FILTER_BEHIND,
+				  hooks->object->unmark);
+	/* A foreign program could pass the frame on with its mark, so none may come before. */
+	if (theirs >= 0 && tcx_link_info(theirs).xdp.ifindex != ifindex)
+		cleanup_close(&theirs);
+	link = tcx_attach(ifindex, side->egress, hooks->object->unmark, TCX_AFTER, theirs);
 	return link < 0 ? link : pin_replace(link, unmark_path(hooks, owner, side, path));
 }
 
@@ -566,7 +864,7 @@ void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner,
 		if (link >= 0)
 			bpf_link_detach(link);
 		pin_remove(path);
-		clsact_detach_side(owner->sides[i].egress, ifindex, CLSACT_BEHIND);
+		filter_remove(filtering_device(ifindex), owner->sides[i].egress, FILTER_BEHIND);
 	}
 }
 
@@ -574,42 +872,31 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 		  const struct hooks *theirs, const struct hook_owner *former, uint32_t ifindex)
 {
 	const enum hook hook = hook_in_use(hooks, owner);
+	const uint32_t device = filtering_device(ifindex);
 	int r = 0;
 
-	/* Our filter takes over the priority of theirs. A link keeps its position. */
+	/* Our program takes over their filter. A link keeps its position. */
 	for (size_t i = 0; hook == HOOK_CLSACT && i < HOOK_SIDES && r == 0; i++)
-		r = clsact_set_side(owner->sides[i].egress, ifindex,
-				    side_program(&hooks->object->programs, &owner->sides[i]),
-				    CLSACT_MAIN);
+		r = filter_set(device, owner->sides[i].egress, FILTER_MAIN,
+			       side_program(&hooks->object->programs, &owner->sides[i]));
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
 		r = hook == HOOK_CLSACT
-			    ? clsact_detach_side(owner->sides[i].egress, ifindex, CLSACT_FRONT)
+			    ? filter_remove(device, owner->sides[i].egress, FILTER_FRONT)
 			    : tcx_detach_side(theirs, former, &former->sides[i]);
 	return r == -ENOLINK || r == -ENODEV ? 0 : r;
 }
 
 /* ---- Shut devices ---------------------------------------------------------------------------- */
 
-static bool program_has_name(uint32_t id, const char *name)
-{
-	_cleanup_close_ int fd = bpf_prog_get_fd_by_id(id);
-	struct bpf_prog_info info = {};
-	uint32_t bytes = sizeof(info);
-
-	return fd >= 0 && bpf_obj_get_info_by_fd(fd, &info, &bytes) == 0 &&
-	       strcmp(info.name, name) == 0;
-}
-
 /* *known is the id of the last program found under that name, or 0. */
 static bool tcx_has(uint32_t ifindex, bool egress, const char *name, uint32_t *known)
 {
-	uint32_t ids[TCX_MAX_PROGRAMS], nr = TCX_MAX_PROGRAMS;
+	struct tcx_programs programs;
 
-	if (bpf_prog_query((int)ifindex, egress ? TCX_EGRESS : TCX_INGRESS, 0, NULL, ids, &nr) < 0)
-		return false;
-	for (uint32_t i = 0; i < nr; i++)
-		if (ids[i] == *known || program_has_name(ids[i], name)) {
-			*known = ids[i];
+	tcx_list(ifindex, egress, &programs);
+	for (uint32_t i = 0; i < programs.nr; i++)
+		if (programs.ids[i] == *known || program_is_named(programs.ids[i], name)) {
+			*known = programs.ids[i];
 			return true;
 		}
 	return false;
@@ -618,7 +905,9 @@ static bool tcx_has(uint32_t ifindex, bool egress, const char *name, uint32_t *k
 static bool side_enforced(uint32_t ifindex, bool egress, uint32_t *known)
 {
 	return tcx_has(ifindex, egress, egress ? "dfw_in" : "dfw_out", known) ||
-	       clsact_has_side(egress, ifindex, CLSACT_MAIN);
+	       filter_exists(ifindex, egress, FILTER_MAIN) ||
+	       (filter_exists(ifindex | DFW_DETOUR_INDEX, egress, FILTER_MAIN) &&
+		detour_forwards(ifindex) > 0);
 }
 
 bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES])
@@ -626,29 +915,29 @@ bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES])
 	return side_enforced(ifindex, true, &known[0]) && side_enforced(ifindex, false, &known[1]);
 }
 
-static int shut_side(const struct hooks *hooks, const char *folder, const struct hook_side *side,
-		     uint32_t ifindex, int program)
+static int tcx_shut_side(const char *folder, const struct hook_side *side, uint32_t ifindex,
+			 int program)
 {
 	_cleanup_close_ int link = -1;
 	char path[PATH_MAX];
 
-	if (hooks->hook == HOOK_CLSACT)
-		return clsact_set_side(side->egress, ifindex, program, CLSACT_SHUT);
 	if (tcx_has(ifindex, side->egress, SHUT_PROGRAM, &(uint32_t){0}))
 		return 0;
 	snprintf(path, sizeof(path), "%s/%s", folder, side->pin);
-	link = bpf_link_create(program, (int)ifindex, side->egress ? TCX_EGRESS : TCX_INGRESS,
-			       NULL);
+	link = tcx_attach(ifindex, side->egress, program, TCX_BEFORE, -1);
 	return link < 0 ? link : pin_replace(link, path);
 }
 
 int hooks_shut(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
 	       uint32_t ifindex, int program)
 {
-	int r = hooks->hook == HOOK_CLSACT ? clsact_make(hooks, ifindex) : 0;
+	const struct filter_pair pair = {FILTER_SHUT, .programs = {program, program}};
+	int r = 0;
 
+	if (hooks->hook == HOOK_CLSACT)
+		return attach_filters(hooks, ifindex, &pair);
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
-		r = shut_side(hooks, folder, &sides[i], ifindex, program);
+		r = tcx_shut_side(folder, &sides[i], ifindex, program);
 	return r;
 }
 
@@ -657,12 +946,7 @@ int hooks_shut_end(const char *run_dir, const char *folder, const struct hook_si
 {
 	int r = hooks_end_links(folder, sides);
 
-	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
-		r = clsact_detach_side(sides[i].egress, ifindex, CLSACT_SHUT);
-	/* While the datapath's filters use the qdisc, it stays, and stays marked as ours. */
-	return r < 0 || clsact_has_side(true, ifindex, CLSACT_MAIN)
-		       ? r
-		       : clsact_remove(run_dir, ifindex);
+	return r < 0 ? r : clsact_end(run_dir, ifindex, FILTER_SHUT);
 }
 
 /* ---- After a daemon that is dead ------------------------------------------------------------- */
@@ -690,13 +974,13 @@ int hooks_end_filters(const char *run_dir, uint32_t ifindex)
 	int r = hooks_end_front(ifindex);
 
 	if (r == 0)
-		r = clsact_end(run_dir, ifindex, CLSACT_BEHIND);
+		r = clsact_end(run_dir, ifindex, FILTER_BEHIND);
 	if (r == 0)
-		r = clsact_end(run_dir, ifindex, CLSACT_MAIN);
+		r = clsact_end(run_dir, ifindex, FILTER_MAIN);
 	return r < 0 ? fail_errno(r, "cannot remove the filters from device %u", ifindex) : 0;
 }
 
 int hooks_end_front(uint32_t ifindex)
 {
-	return clsact_end(NULL, ifindex, CLSACT_FRONT);
+	return clsact_end(NULL, ifindex, FILTER_FRONT);
 }

@@ -9,18 +9,32 @@
 #include "hook_state.h"
 #include "object.h"
 
-/* The hooks at a device's two sides: pinned tcx links since Linux 6.6, otherwise clsact filters. */
+/* The hooks at a device's two sides: pinned tcx links since Linux 6.6, otherwise clsact filters.
+ * Ours come before those of other software. hooks_strerror() explains errors of attaching. */
 
 enum hook {
 	HOOK_TCX,
 	HOOK_CLSACT,
 };
 
+/* Whether the vports' devices shall have room for an ingress qdisc; see detour.h. */
+enum rate_limits {
+	RATE_LIMITS_AUTO, /* once this host is known to use rate limits */
+	RATE_LIMITS_ON,
+	RATE_LIMITS_OFF, /* only those that have the qdisc before we attach */
+};
+
 struct hooks {
 	const struct object *object;
-	const char *run_dir; /* remembers which clsact qdiscs are ours */
+	const char *run_dir;   /* remembers which clsact qdiscs are ours */
+	const char *state_dir; /* remembers that this host uses rate limits; may be NULL */
 	enum hook hook;
+	enum rate_limits rate_limits;
+	const char *no_detour; /* the reason why detours cannot be used, or NULL */
 };
+
+/* The reason in `no_detour` while foreign filters redirect. */
+extern const char hooks_redirected[];
 
 #define HOOK_SIDES 2
 
@@ -58,6 +72,26 @@ void hooks_drop(const struct hooks *hooks, const struct hook_owner *owner, struc
 int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 /* The device may have gone. */
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
+
+/* The programs that hook_check() shall find on the owner's device. */
+enum hook_layout hooks_layout(const struct hook_owner *owner);
+/* Attaches the programs that are missing, and moves them before other software's, without a gap. */
+int hooks_repair(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
+/* Moves filters from the priority that they have up to release 0.2.0 to the first. */
+int hooks_advance(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
+
+/*
+ * For rate limits without tcx; see detour.h.
+ *
+ *   - hooks_need_detour says whether our filters shall leave the device's own qdisc.
+ *   - hooks_divert adds the detour. hooks_leave_qdisc then removes those filters.
+ *   - hooks_shorten adds the shortcut, if the device has a detour and needs one.
+ */
+bool hooks_expect_rate_limits(const struct hooks *hooks);
+bool hooks_need_detour(const struct hooks *hooks, uint32_t ifindex);
+int hooks_divert(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
+int hooks_leave_qdisc(const struct hooks *hooks, uint32_t ifindex);
+int hooks_shorten(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
 /* Transfers the hooks of `from` to `to`, which must have none. They keep their programs. */
 int hooks_pass(const struct hooks *hooks, const struct hook_owner *from,

@@ -8,8 +8,9 @@
 
 #include <libmnl/libmnl.h>
 #include <linux/if_link.h>
-#include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
+
+#include <dfw/vport.h>
 
 #include "links.h"
 #include "log.h"
@@ -112,6 +113,9 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	/* Skip messages about bridge ports. They have their own family, and their RTM_DELLINK only
 	 * means that a device left the bridge. */
 	if (info->ifi_family != AF_UNSPEC || !name)
+		return false;
+	/* The veths of our detours belong to nobody else. */
+	if (info->ifi_index & DFW_DETOUR_INDEX && strncmp(mnl_attr_get_str(name), "dfw", 3) == 0)
 		return false;
 	*event = (struct link_event){.ifindex = (uint32_t)info->ifi_index,
 				     .gone = header->nlmsg_type == RTM_DELLINK,
@@ -251,34 +255,4 @@ static const char *why_host(const struct nlmsghdr *header)
 		if (strcmp(kind, host_kinds[i].kind) == 0)
 			return host_kinds[i].why;
 	return NULL;
-}
-
-static int count_filter(const struct nlmsghdr *header, void *data)
-{
-	(void)header;
-	*(int *)data = 1;
-	return MNL_CB_OK;
-}
-
-static int list_filters(uint32_t ifindex, uint32_t parent, int *used)
-{
-	char buffer[256] = {};
-	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-	struct tcmsg *filter;
-
-	request->nlmsg_type = RTM_GETTFILTER;
-	filter = mnl_nlmsg_put_extra_header(request, sizeof(*filter));
-	filter->tcm_ifindex = (int)ifindex;
-	filter->tcm_parent = parent;
-	return netlink_dump(NETLINK_ROUTE, request, count_filter, used);
-}
-
-int links_clsact_used(uint32_t ifindex)
-{
-	int used = 0;
-	int r = list_filters(ifindex, TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_INGRESS), &used);
-
-	if (r == 0)
-		r = list_filters(ifindex, TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_EGRESS), &used);
-	return r < 0 ? r : used;
 }

@@ -50,7 +50,4 @@ int links_get(uint32_t ifindex, struct link_event *link);
 /* The same by the name. -ENODEV also if that is only an alternative name. */
 int links_find(const char *name, struct link_event *link);
 
-/* 1: the clsact qdisc of the device has filters; 0: none. */
-int links_clsact_used(uint32_t ifindex);
-
 #endif

@@ -10,6 +10,7 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
+#include "file.h"
 #include "log.h"
 #include "maps.h"
 #include "util.h"
@@ -200,4 +201,20 @@ int pin_replace(int fd, const char *path)
 int pin_remove(const char *path)
 {
 	return unlink(path) < 0 && errno != ENOENT ? -errno : 0;
+}
+
+int pin_restore(int fd, const char *path)
+{
+	char folder[PATH_MAX];
+	int r;
+
+	if (access(path, F_OK) == 0 || errno != ENOENT)
+		return 0;
+	snprintf(folder, sizeof(folder), "%.*s", (int)(strrchr(path, '/') - path), path);
+	r = fd < 0 ? fd : access(folder, F_OK) == 0 ? 0 : directory_make(folder, 0700);
+	if (r == 0)
+		r = bpf_obj_pin(fd, path);
+	if (r < 0)
+		log_errno(r, "cannot restore the pin %s", path);
+	return r == 0;
 }

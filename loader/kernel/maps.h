@@ -42,6 +42,8 @@ int pin_folder_open_optional(const char *path, DIR **dir);
 int pin_replace(int fd, const char *path);
 /* The suffix of the pin that pin_replace makes first. A crash may leave it. */
 #define PIN_TEMPORARY "_new"
+/* Pins `fd` at `path` if that pin is missing. Returns 1 if it did, else 0. Errors are logged. */
+int pin_restore(int fd, const char *path);
 /* A missing pin is not an error. */
 int pin_remove(const char *path);
 

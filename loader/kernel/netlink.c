@@ -30,8 +30,13 @@ static int open_netlink_socket(int bus, unsigned int groups, struct mnl_socket *
 
 int netlink_watch(unsigned int groups, struct mnl_socket **socket)
 {
+	return netlink_watch_bus(NETLINK_ROUTE, groups, socket);
+}
+
+int netlink_watch_bus(int bus, unsigned int groups, struct mnl_socket **socket)
+{
 	const int bytes = RECEIVE_BYTES;
-	int r = open_netlink_socket(NETLINK_ROUTE, groups, socket);
+	int r = open_netlink_socket(bus, groups, socket);
 
 	/* Without the privilege the buffer keeps its default size, and -ENOBUFS comes earlier. */
 	if (r == 0)

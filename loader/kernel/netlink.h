@@ -9,6 +9,8 @@
 /* Subscribes to the rtnetlink groups in the mask. The buffer suffices for a thousand VMs that start
  * at once. */
 int netlink_watch(unsigned int groups, struct mnl_socket **socket);
+/* The same for the groups of another bus. */
+int netlink_watch_bus(int bus, unsigned int groups, struct mnl_socket **socket);
 void netlink_close(struct mnl_socket **socket);
 
 /* Passes the pending messages to the callback. -ENOBUFS: the kernel dropped some. */

@@ -624,6 +624,24 @@ enum dfw_preemption object_preemption(const struct object *object)
 	return object->skeleton->rodata->preemption;
 }
 
+int object_restore_pins(const struct object *object)
+{
+	const struct bpf_map *map;
+	char path[PATH_MAX];
+	int nr = programs_restore_pins(pin_path(object->instance, NULL, path), object->build,
+				       &object->programs);
+
+	bpf_object__for_each_map(map, object->skeleton->obj)
+	{
+		if (is_instance_map(map))
+			nr += pin_restore(bpf_map__fd(map),
+					  pin_path(object->instance, bpf_map__name(map), path));
+	}
+	if (access(pin_path(object->instance, "vports", path), F_OK) < 0)
+		nr += directory_make(path, 0700) == 0;
+	return nr;
+}
+
 int object_open_twin(const struct object *object, struct bpf_object **twin)
 {
 	LIBBPF_OPTS(bpf_object_open_opts, options, .object_name = "dfw_tc");

@@ -136,6 +136,9 @@ int object_open_twin(const struct object *object, struct bpf_object **twin);
  * hooks have ours. */
 int object_pin_programs(struct object *object);
 
+/* Restores deleted pins of the maps and the programs. Returns their number. */
+int object_restore_pins(const struct object *object);
+
 /* Activates a revision. Its bank must be complete. */
 void object_activate(const struct object *object, struct dfw_revision revision);
 

@@ -52,6 +52,7 @@ void programs_close(struct programs *programs)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++)
 		cleanup_close(program_fd(programs, i));
+	cleanup_close(&programs->full_path);
 }
 
 static const char *const full_path_names[] = DFW_FULL_PATH_NAMES;
@@ -112,8 +113,11 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 
 int programs_open(const char *pins, const char *build, struct programs *programs, char *path)
 {
-	if (build && access(program_path(pins, build, DFW_FULL_PATH, path), F_OK) < 0)
-		return -errno;
+	if (build) {
+		programs->full_path = pin_open(program_path(pins, build, DFW_FULL_PATH, path));
+		if (programs->full_path < 0)
+			return programs->full_path;
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
 		int fd = pin_open(program_path(pins, build, program_table[i].pin, path));
 
@@ -135,6 +139,20 @@ int programs_pin(const char *pins, const struct programs *programs)
 		r = pin_replace(*program_fd(programs, i),
 				program_path(pins, NULL, program_table[i].pin, path));
 	return r < 0 ? fail_errno(r, "cannot pin a program at %s", path) : 0;
+}
+
+int programs_restore_pins(const char *pins, const char *build, const struct programs *programs)
+{
+	char path[PATH_MAX];
+	int nr = pin_restore(programs->full_path, program_path(pins, build, DFW_FULL_PATH, path));
+
+	for (size_t i = 0; i < ARRAY_SIZE(program_table); i++) {
+		const int fd = *program_fd(programs, i);
+
+		nr += pin_restore(fd, program_path(pins, build, program_table[i].pin, path));
+		nr += pin_restore(fd, program_path(pins, NULL, program_table[i].pin, path));
+	}
+	return nr;
 }
 
 int programs_other_build(const char *pins, const char *build, char *path)

@@ -27,8 +27,9 @@ struct programs {
 	int wire_in; /* an uplink's ingress */
 	int wire_out;
 	int reclass;
+	int full_path; /* the map, so that it outlives a deleted pin; only for a build */
 };
-#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1}
+#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1}
 
 void programs_close(struct programs *programs);
 
@@ -46,6 +47,9 @@ int programs_keep(const struct bpf_object *loaded, const char *pins, const char 
 int programs_open(const char *pins, const char *build, struct programs *programs, char *path);
 /* Pins the programs as those in force. */
 int programs_pin(const char *pins, const struct programs *programs);
+
+/* Restores deleted pins of the build in force. Returns their number. */
+int programs_restore_pins(const char *pins, const char *build, const struct programs *programs);
 
 /* Writes the folder of some other build than `build` into `path`. Returns 1, or 0 without one. */
 int programs_other_build(const char *pins, const char *build, char *path);

@@ -9,6 +9,7 @@
 
 #include "ethtool.h"
 #include "file.h"
+#include "filters.h"
 #include "links.h"
 #include "log.h"
 #include "maps.h"
@@ -228,6 +229,11 @@ static int detach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t
 	return 0;
 }
 
+struct hook_owner uplink_owner(const struct uplink *uplink)
+{
+	return owner_of_uplink(uplink);
+}
+
 int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex)
 {
 	const struct hook_owner owner = owner_of_uplink(uplink);
@@ -238,7 +244,8 @@ int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifi
 		r = hooks_attach(hooks, &owner, ifindex);
 	if (r < 0) {
 		if (!uplink->attach_failed)
-			fail_errno(r, "uplink %s: cannot attach to the device", uplink->name);
+			fail(r, "uplink %s: cannot attach to the device: %s", uplink->name,
+			     hooks_strerror(r));
 		return r;
 	}
 	r = choose_hook(hooks, uplink, ifindex);

@@ -50,6 +50,8 @@ const char *uplink_mode_name(enum uplink_mode mode);
 /* -EINVAL: no such mode. */
 int uplink_mode_parse(const char *text, enum uplink_mode *mode);
 
+struct hook_owner uplink_owner(const struct uplink *uplink);
+
 /* Attaches to the device. After an error nothing is attached. Errors are logged, unless the
  * previous attempt failed too. */
 int uplink_attach(const struct hooks *hooks, struct uplink *uplink, uint32_t ifindex);

@@ -542,6 +542,32 @@ int vport_pin_bank(const struct object *object, const struct vport *vport, uint3
 	return 0;
 }
 
+int vport_restore_pins(const struct object *object, const struct vport *vport, uint32_t bank)
+{
+	char path[PATH_MAX];
+	int nr = 0;
+
+	for (size_t i = 0; vport->installed && i <= ARRAY_SIZE(parts); i++) {
+		const struct part *part = i < ARRAY_SIZE(parts) ? &parts[i] : NULL;
+		_cleanup_close_ int map = -1;
+
+		pin_vport_path(object->instance, vport->spec->name,
+			       part ? part->pin : "rule_totals", path);
+		if (access(path, F_OK) == 0)
+			continue;
+		/* Only its pin kept rule_totals alive. */
+		if (part)
+			map = map_open_inner(part_outer(object, part)->fd,
+					     part->banked ? bank_index(vport->slot, bank)
+							  : vport->slot);
+		else
+			map = object_make_map(object, &object->rule_totals, "rule_totals",
+					      RULE_TOTALS);
+		nr += pin_restore(map, path);
+	}
+	return nr;
+}
+
 /* A map of a vport, and its replacement in another size. */
 struct resized {
 	const struct part *part;

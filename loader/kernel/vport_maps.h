@@ -113,6 +113,9 @@ int vport_resize(const struct object *object, struct vport *vport,
 /* Pins the maps of `bank` as config and rules. */
 int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank);
 
+/* Restores deleted pins of the vport's maps, with `bank` in force. Returns their number. */
+int vport_restore_pins(const struct object *object, const struct vport *vport, uint32_t bank);
+
 /* Creates a `hits` map for hits_count rules. Returns its fd. */
 int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count);
 int vport_make_config(const struct object *object, const struct dfw_vport_config *config);

@@ -10,6 +10,7 @@
 #include "loader/change/guard.h"
 #include "loader/change/learn.h"
 #include "loader/change/policies.h"
+#include "loader/change/repair.h"
 #include "loader/change/sweep.h"
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
@@ -35,6 +36,7 @@ struct dfwd {
 	struct vport_editor editor;
 	struct guard guard;
 	struct devices devices;
+	struct repair repair;
 
 	struct control *control;
 	struct cluster_link cluster;

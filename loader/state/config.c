@@ -101,6 +101,19 @@ static int set_hook(struct config_reader *reader, char *value)
 	return 0;
 }
 
+static int set_rate_limits(struct config_reader *reader, char *value)
+{
+	static const char *const words[] = {
+		[RATE_LIMITS_AUTO] = "auto", [RATE_LIMITS_ON] = "on", [RATE_LIMITS_OFF] = "off"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+		if (strcmp(value, words[i]) == 0) {
+			reader->config->rate_limits = (enum rate_limits)i;
+			return 0;
+		}
+	return complain(reader, value, "\"%s\": must be `auto`, `on` or `off`", value);
+}
+
 static int read_switch(struct config_reader *reader, const char *value, bool *on)
 {
 	if (strcmp(value, "on") != 0 && strcmp(value, "off") != 0)
@@ -184,6 +197,7 @@ static const struct setting {
 	{"log-limit", SECTION_DAEMON, set_log_limit, false},
 	{"flow-interval", SECTION_DAEMON, set_flow_interval, false},
 	{"hook", SECTION_DAEMON, set_hook, false},
+	{"rate-limits", SECTION_DAEMON, set_rate_limits, false},
 	{"fast-path", SECTION_DAEMON, set_fast_path, false},
 	{"management", SECTION_DAEMON, add_management, true},
 	{"profile", SECTION_VPORTS, set_profile, false},
@@ -195,8 +209,8 @@ static const struct setting {
 
 static const char *const section_settings[] = {
 	[SECTION_DAEMON] =
-		("[daemon]: it has sweep-interval, log-limit, flow-interval, hook, fast-path and "
-		 "management"),
+		("[daemon]: it has sweep-interval, log-limit, flow-interval, hook, rate-limits, "
+		 "fast-path and management"),
 	[SECTION_VPORTS] = "[vports]: it has profile and tag",
 	[SECTION_UPLINKS] = "[uplinks]: it has mode and fast-path",
 	[SECTION_BRIDGES] = "[bridges]: it has trust",

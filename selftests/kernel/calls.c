@@ -17,6 +17,7 @@
 #define TCX_INGRESS  46
 #define TCX_EGRESS   47
 #define TCX_BEFORE   (1U << 3)
+#define TCX_AFTER    (1U << 4)
 #define TCX_RELATIVE (1U << 13)
 
 static void *user(uint64_t address)
@@ -332,13 +333,13 @@ static uint32_t place_of(const union bpf_attr *attr, uint32_t ifindex, uint32_t 
 			: NULL;
 	uint32_t i = 0;
 
-	if (!(attr->link_create.flags & TCX_BEFORE))
+	if (!(attr->link_create.flags & TCX_BEFORE) && !other)
 		return world->nr_attached;
 	while (i < world->nr_attached &&
 	       (world->attached[i].ifindex != ifindex || world->attached[i].type != type ||
 		(other && world->attached[i].link != other->object->id)))
 		i++;
-	return i;
+	return attr->link_create.flags & TCX_AFTER && i < world->nr_attached ? i + 1 : i;
 }
 
 static long create_link(const union bpf_attr *attr)

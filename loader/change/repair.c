@@ -1,0 +1,427 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/epoll.h>
+
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/pkt_sched.h>
+#include <linux/rtnetlink.h>
+
+#include "bridges.h"
+#include "file.h"
+#include "loader/kernel/attach.h"
+#include "loader/kernel/filters.h"
+#include "loader/kernel/netlink.h"
+#include "loader/realise/realised.h"
+#include "loader/state/events.h"
+#include "loader/state/uplink_list.h"
+#include "log.h"
+#include "paths.h"
+#include "repair.h"
+#include "uplinks.h"
+#include "view_pins.h"
+
+/* The devices that a tick checks without a cause. Filters cost more, and have their messages. */
+#define TCX_A_TICK     64
+#define FILTERS_A_TICK 4
+#define FOLDERS_A_TICK 4
+#define TURN_NS	       25000000 /* then other work has its turn */
+
+/* Another program may insist on being first, too. These limit the repairs of one device. */
+#define REPAIRS_IN_A_ROW 10
+#define REPAIR_PAUSE_NS	 1000000000ULL /* between further ones */
+#define ROW_ENDS_NS	 3000000000ULL /* after so long without one */
+
+#define REFUSAL_FILE "rate-limits-refused" /* in the run folder, for the hooks of VM managers */
+
+struct hook_health {
+	uint32_t ifindex;
+	bool suspect;	      /* to be checked in the next turn */
+	bool open;	      /* a repair has failed or had to wait, and that was reported */
+	bool contested;	      /* it has used up its repairs, and that was reported */
+	uint32_t repairs;     /* in a row */
+	uint64_t repaired_ns; /* when the last one ended */
+};
+
+/* The device of a vport or of an uplink. */
+struct hooked_device {
+	struct vport *vport; /* NULL: an uplink */
+	const char *name;
+	uint32_t ifindex;
+	struct hook_owner owner;
+	struct hook_health *health;
+};
+
+static void tell_hook_change(struct repair *repair, const struct hooked_device *device,
+			     const char *change, enum hook_fault fault, const char *outcome)
+{
+	json_t *event = json_pack("{s:s, s:s}", "change", change, "reason", hook_fault_name(fault));
+
+	if (device->vport) {
+		log_warning("vport %s: device %s %s: %s; %s", device->vport->spec->name,
+			    device->name, change, hook_fault_text(fault), outcome);
+		json_object_set_new(event, "vport", json_string(device->vport->spec->name));
+	} else {
+		log_warning("uplink %s %s: %s; %s", device->name, change, hook_fault_text(fault),
+			    outcome);
+	}
+	json_object_set_new(event, device->vport ? "dev" : "uplink", json_string(device->name));
+	events_publish(repair->events, EVENT_TOPIC_DAEMON, device->vport ? "device" : "uplink",
+		       event);
+}
+
+static bool may_repair(struct hook_health *health)
+{
+	const uint64_t quiet_ns = monotonic_ns() - health->repaired_ns;
+
+	if (quiet_ns > ROW_ENDS_NS) {
+		health->repairs = 0;
+		health->contested = false;
+	}
+	return health->repairs < REPAIRS_IN_A_ROW || quiet_ns > REPAIR_PAUSE_NS;
+}
+
+static void count_repair(struct hook_health *health)
+{
+	health->repairs++;
+	health->repaired_ns = monotonic_ns();
+}
+
+/* ---- Detours --------------------------------------------------------------------------------- */
+
+static void suspect_all(struct repair *repair)
+{
+	for (size_t i = 0; i < repair->vports->nr; i++)
+		repair->health[repair->vports->list[i]->slot].suspect = true;
+	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++)
+		repair->health[DFW_MAX_VPORTS + i].suspect = true;
+	repair->any_suspect = true;
+}
+
+/* `why` is NULL to allow detours. */
+static void refuse_detours(struct repair *repair, const char *why)
+{
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/" REFUSAL_FILE, repair->instance->run_dir);
+	if (why && file_replace(path, why, strlen(why)) < 0)
+		log_warning("cannot write %s", path);
+	if (!why && access(path, F_OK) == 0)
+		unlink(path);
+	if (why != repair->hooks->no_detour)
+		suspect_all(repair);
+	repair->hooks->no_detour = why;
+	repair->expects_limits = false; /* so that the next tick tells the consequence */
+}
+
+static void follow_rate_limits(struct repair *repair)
+{
+	const bool expects = hooks_expect_rate_limits(repair->hooks);
+
+	if (expects == repair->expects_limits)
+		return;
+	repair->expects_limits = expects;
+	if (!expects)
+		return;
+	if (repair->hooks->no_detour)
+		log_warning("rate limits cannot work beside dfw: %s", repair->hooks->no_detour);
+	else
+		log_notice(
+			"this host uses rate limits: frames of vports take a detour, which leaves "
+			"their devices' qdiscs free, but is slower and has no fast path");
+	suspect_all(repair);
+}
+
+/* The fast path and frames under way would miss the detour, so both end before our filters do. */
+static void take_detour(struct repair *repair, const struct hooked_device *device)
+{
+	int r = hooks_divert(repair->hooks, &device->owner, device->ifindex);
+
+	paths_end(repair->bridges);
+	if (r == 0)
+		r = object_packets_end(repair->object);
+	if (r == 0)
+		r = hooks_leave_qdisc(repair->hooks, device->ifindex);
+	count_repair(device->health);
+	if (r == NO_VETH || r == NO_NFTABLES)
+		refuse_detours(repair, hooks_strerror(r));
+	else if (r < 0 && r != -ENODEV)
+		log_warning("device %s: cannot make room for a rate limit: %s", device->name,
+			    hooks_strerror(r));
+}
+
+/* Brings a device whose programs are in place into the form that rate limits need. */
+static void suit_rate_limits(struct repair *repair, const struct hooked_device *device)
+{
+	if (!device->vport || repair->hooks->hook != HOOK_CLSACT)
+		return;
+	if (hooks_need_detour(repair->hooks, device->ifindex) && may_repair(device->health))
+		take_detour(repair, device);
+	/* After an error the frames still take the detour, and the next check tries again. */
+	hooks_shorten(repair->hooks, &device->owner, device->ifindex);
+}
+
+/* ---- One device ------------------------------------------------------------------------------ */
+
+static void restore_vport_pins(struct repair *repair, const struct vport *vport)
+{
+	if (vport_restore_pins(repair->object, vport, repair->realised->revision.bank) <= 0)
+		return;
+	log_warning("vport %s: pins were deleted, and are restored", vport->spec->name);
+	events_publish(repair->events, EVENT_TOPIC_DAEMON, "pins",
+		       json_pack("{s:s}", "vport", vport->spec->name));
+}
+
+static int find_hook_fault(struct repair *repair, const struct hooked_device *device)
+{
+	int fault = hook_check(&repair->probe, device->ifindex, hooks_layout(&device->owner));
+
+	if (fault == HOOK_OK && repair->hooks->no_detour && detour_exists(device->ifindex))
+		return HOOK_NOT_FIRST;
+	return fault;
+}
+
+static void mend_device(struct repair *repair, const struct hooked_device *device,
+			enum hook_fault fault)
+{
+	struct hook_health *health = device->health;
+	int r;
+
+	if (!may_repair(health)) {
+		if (!health->contested && !health->open)
+			tell_hook_change(repair, device, "is open", fault,
+					 "other software keeps undoing the repairs, which now come "
+					 "once a second");
+		health->contested = health->suspect = repair->any_suspect = true;
+		return;
+	}
+	if (device->vport)
+		restore_vport_pins(repair, device->vport);
+	r = hooks_repair(repair->hooks, &device->owner, device->ifindex);
+	paths_end(repair->bridges);
+	count_repair(health);
+	if (r == 0) {
+		if (!health->contested || health->open)
+			tell_hook_change(repair, device, "is repaired", fault,
+					 "dfw's programs are first again");
+		health->open = false;
+	} else if (!health->open && links_index(device->name) == device->ifindex) {
+		tell_hook_change(repair, device, "is open", fault, hooks_strerror(r));
+		health->open = true;
+	}
+	health->suspect = repair->any_suspect = true;
+}
+
+static void examine_device(struct repair *repair, const struct hooked_device *device)
+{
+	int fault = device->ifindex ? find_hook_fault(repair, device) : -ENODEV;
+
+	if (device->health->ifindex != device->ifindex)
+		*device->health = (struct hook_health){.ifindex = device->ifindex};
+	device->health->suspect = false;
+	if (fault == HOOK_OK) {
+		if (device->health->open)
+			tell_hook_change(repair, device, "is repaired", HOOK_OK,
+					 "the cause has gone");
+		device->health->open = false;
+		suit_rate_limits(repair, device);
+	} else if (fault > 0 && fault != HOOK_SHUT &&
+		   links_index(device->name) == device->ifindex) {
+		/* devices.c handles a device that has gone or has another name. */
+		mend_device(repair, device, (enum hook_fault)fault);
+	}
+}
+
+static void examine_vport(struct repair *repair, struct vport *vport)
+{
+	const struct hooked_device device = {vport, vport->spec->dev, vport->ifindex,
+					     attach_owner(vport), &repair->health[vport->slot]};
+
+	examine_device(repair, &device);
+}
+
+static void examine_uplinks(struct repair *repair, bool all)
+{
+	for (size_t i = 0; i < DFW_MAX_UPLINKS; i++) {
+		const struct uplink *uplink = repair->uplinks->list[i];
+		struct hook_health *health = &repair->health[DFW_MAX_VPORTS + i];
+
+		if (uplink && (all || health->suspect))
+			examine_device(repair,
+				       &(struct hooked_device){NULL, uplink->name, uplink->ifindex,
+							       uplink_owner(uplink), health});
+	}
+}
+
+/* ---- All devices ----------------------------------------------------------------------------- */
+
+static void examine_suspects(struct repair *repair, uint64_t until_ns)
+{
+	if (!repair->any_suspect)
+		return;
+	repair->any_suspect = false;
+	for (size_t i = 0; i < repair->vports->nr; i++) {
+		struct vport *vport =
+			repair->vports->list[(repair->next_hook + i) % repair->vports->nr];
+
+		if (!repair->health[vport->slot].suspect)
+			continue;
+		if (monotonic_ns() < until_ns)
+			examine_vport(repair, vport);
+		else
+			repair->any_suspect = true;
+	}
+	examine_uplinks(repair, false);
+}
+
+static void suspect_device(struct repair *repair, uint32_t ifindex)
+{
+	const struct vport *vport = vports_find_ifindex(repair->vports, ifindex);
+	const struct uplink *uplink = uplinks_find_ifindex(repair->uplinks->list, ifindex);
+
+	if (vport)
+		repair->health[vport->slot].suspect = repair->any_suspect = true;
+	if (uplink)
+		repair->health[DFW_MAX_VPORTS + uplink->number].suspect = repair->any_suspect =
+			true;
+}
+
+/* A new qdisc has no filters yet. Its message is ignored, since our own questions cause it, too. */
+static int hear_tc_change(const struct nlmsghdr *message, void *data)
+{
+	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
+	struct repair *repair = data;
+	const uint16_t type = message->nlmsg_type;
+
+	if (type != RTM_DELQDISC && type != RTM_NEWTFILTER && type != RTM_DELTFILTER &&
+	    type != RTM_DELCHAIN)
+		return MNL_CB_OK;
+	suspect_device(repair, (uint32_t)tc->tcm_ifindex & ~DFW_DETOUR_INDEX);
+	repair->filters_gone = true;
+	if (type == RTM_NEWTFILTER && repair->hooks->hook == HOOK_CLSACT &&
+	    !repair->hooks->no_detour && TC_H_MAJ(tc->tcm_parent) == TC_H_MAJ(TC_H_INGRESS) &&
+	    filter_redirects(message))
+		refuse_detours(repair, hooks_redirected);
+	return MNL_CB_OK;
+}
+
+/* The first attribute of each message about a table or its contents is the table's name. */
+static int hear_nftables_change(const struct nlmsghdr *message, void *data)
+{
+	const struct nlattr *table = mnl_nlmsg_get_payload_offset(message, sizeof(struct nfgenmsg));
+	const size_t prefix = strlen(DETOUR_TABLE_PREFIX);
+
+	if (mnl_attr_ok(table,
+			(int)((char *)mnl_nlmsg_get_payload_tail(message) - (const char *)table)) &&
+	    mnl_attr_validate(table, MNL_TYPE_NUL_STRING) == 0 &&
+	    strncmp(mnl_attr_get_str(table), DETOUR_TABLE_PREFIX, prefix) == 0)
+		suspect_device(data, (uint32_t)strtoul(mnl_attr_get_str(table) + prefix, NULL, 10));
+	return MNL_CB_OK;
+}
+
+static void look_for_redirection(struct repair *repair)
+{
+	repair->filters_gone = false;
+	refuse_detours(repair, repair->hooks->hook == HOOK_CLSACT && filters_redirect_anywhere()
+				       ? hooks_redirected
+				       : NULL);
+}
+
+void repair_read(struct repair *repair)
+{
+	if (netlink_read(repair->tc, hear_tc_change, repair) < 0) {
+		look_for_redirection(repair);
+		suspect_all(repair);
+	}
+	if (repair->nftables && netlink_read(repair->nftables, hear_nftables_change, repair) < 0)
+		suspect_all(repair);
+	examine_suspects(repair, monotonic_ns() + TURN_NS);
+}
+
+void repair_tick(struct repair *repair)
+{
+	const struct vports *vports = repair->vports;
+	const bool tcx = repair->hooks->hook == HOOK_TCX;
+	const uint64_t until_ns = monotonic_ns() + TURN_NS;
+
+	if (!tcx)
+		follow_rate_limits(repair);
+	examine_suspects(repair, until_ns);
+	for (size_t i = 0; i < (tcx ? TCX_A_TICK : FILTERS_A_TICK) && i < vports->nr &&
+			   (!i || monotonic_ns() < until_ns);
+	     i++)
+		examine_vport(repair, vports->list[repair->next_hook++ % vports->nr]);
+	for (size_t i = 0; i < FOLDERS_A_TICK && i < vports->nr; i++)
+		restore_vport_pins(repair, vports->list[repair->next_folder++ % vports->nr]);
+}
+
+void repair_pins(struct repair *repair)
+{
+	if (object_restore_pins(repair->object) > 0) {
+		log_warning("pins of the instance were deleted, and are restored");
+		events_publish(repair->events, EVENT_TOPIC_DAEMON, "pins", json_object());
+	}
+	examine_uplinks(repair, true);
+	if (repair->filters_gone && repair->hooks->no_detour == hooks_redirected &&
+	    filters_redirect_anywhere() == 0)
+		refuse_detours(repair, NULL);
+	repair->filters_gone = false;
+}
+
+void repair_configure(struct repair *repair)
+{
+	repair->hooks->rate_limits = repair->instance->config.rate_limits;
+	look_for_redirection(repair);
+}
+
+static int watch_messages(struct repair *repair, const struct mnl_socket *socket)
+{
+	struct epoll_event event = {.events = EPOLLIN};
+
+	return epoll_ctl(repair->fd, EPOLL_CTL_ADD, mnl_socket_get_fd(socket), &event) < 0 ? -errno
+											   : 0;
+}
+
+int repair_open(struct repair *repair)
+{
+	int r;
+
+	repair->health = calloc(DFW_MAX_VPORTS + DFW_MAX_UPLINKS, sizeof(*repair->health));
+	if (!repair->health)
+		return -ENOMEM;
+	repair->fd = epoll_create1(EPOLL_CLOEXEC);
+	r = repair->fd < 0 ? -errno : hook_probe_init(&repair->probe, repair->instance->name);
+	if (r == 0)
+		r = netlink_watch(RTMGRP_TC, &repair->tc);
+	if (r == 0)
+		r = watch_messages(repair, repair->tc);
+	/* A kernel without nftables has no detours either. */
+	if (r == 0 && repair->hooks->hook == HOOK_CLSACT &&
+	    netlink_watch_bus(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1), &repair->nftables) ==
+		    0)
+		r = watch_messages(repair, repair->nftables);
+	if (r < 0)
+		return fail_errno(r, "cannot watch the hooks of devices");
+	repair_configure(repair);
+	suspect_all(repair);
+	examine_suspects(repair, UINT64_MAX);
+	for (size_t i = 0; i < repair->vports->nr; i++) {
+		const struct vport *vport = repair->vports->list[i];
+		const struct hook_owner owner = attach_owner(vport);
+
+		if (vport->ifindex && hooks_advance(repair->hooks, &owner, vport->ifindex) < 0)
+			log_warning("vport %s: its filters keep their priority", vport->spec->name);
+	}
+	return 0;
+}
+
+void repair_close(struct repair *repair)
+{
+	if (!repair->health)
+		return;
+	netlink_close(&repair->tc);
+	netlink_close(&repair->nftables);
+	cleanup_close(&repair->fd);
+	free(repair->health);
+}

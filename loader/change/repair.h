@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_REPAIR_H
+#define DFW_LOADER_REPAIR_H
+
+#include "loader/state/vports.h"
+
+/*
+ * Keeps our programs attached and first, and our pins in place, when other software changes them.
+ * The kernel reports changes of qdiscs, filters and nftables. It reports none of tcx and of pins,
+ * so each tick checks some devices in turn.
+ */
+
+struct hook_health;
+
+struct repair {
+	const struct instance *instance;
+	struct object *object;
+	struct hooks *hooks;
+	struct vports *vports;
+	const struct realised *realised;
+	struct events *events;
+	struct bridges *bridges;
+	const struct uplinks *uplinks;
+
+	struct hook_probe probe;
+	struct mnl_socket *tc;
+	struct mnl_socket *nftables;   /* NULL with tcx */
+	int fd;			       /* readable if one of them is */
+	struct hook_health *health;    /* by slot, followed by the uplinks by number */
+	size_t next_hook, next_folder; /* places in the list of vports */
+	bool any_suspect;
+	bool expects_limits; /* the last answer of hooks_expect_rate_limits() */
+	bool filters_gone;   /* perhaps the last that redirected */
+};
+
+/* Subscribes to changes, and checks all devices. Errors are logged. */
+int repair_open(struct repair *repair);
+void repair_close(struct repair *repair);
+
+/* Handles the pending messages of the kernel. */
+void repair_read(struct repair *repair);
+void repair_tick(struct repair *repair);
+/* Restores the instance's own pins. Call it once a second. */
+void repair_pins(struct repair *repair);
+/* Takes the configuration's `rate-limits`, and tries detours again if they have failed. */
+void repair_configure(struct repair *repair);
+
+#endif

@@ -1,0 +1,374 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <arpa/inet.h>
+#include <net/if.h>
+#include <stdio.h>
+
+#include <bpf/bpf.h>
+#include <linux/if_ether.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/pkt_cls.h>
+#include <linux/rtnetlink.h>
+#include <linux/veth.h>
+
+#include <dfw/vport.h>
+
+#include "detour.h"
+#include "filters.h"
+#include "instructions.h"
+#include "netlink.h"
+#include "util.h"
+
+#define PEER_INDEX     (DFW_DETOUR_INDEX | DFW_DETOUR_INDEX >> 1)
+#define CHAIN_PRIORITY (-1000) /* before the priorities that nftables has names for */
+
+/* skb->mark of a frame from the VM, between the device's ingress qdisc and its ingress hook. */
+#define MARK_ENTERED 0x5f3e7ec0
+#define MARK_PASSED  0x5f3e7ec1
+
+/* ---- The veth -------------------------------------------------------------------------------- */
+
+/* The MTU is too small for IPv6, so the host sends nothing. No forwarded frame is held to it. */
+static void put_veth_end(struct nlmsghdr *request, uint32_t ifindex, bool peer)
+{
+	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
+	char name[IF_NAMESIZE];
+
+	info->ifi_index = (int)(ifindex | (peer ? PEER_INDEX : DFW_DETOUR_INDEX));
+	info->ifi_flags = IFF_NOARP | (peer ? 0 : IFF_UP);
+	info->ifi_change = IFF_NOARP | IFF_UP;
+	snprintf(name, sizeof(name), "dfw%u%s", ifindex, peer ? "p" : "");
+	mnl_attr_put_strz(request, IFLA_IFNAME, name);
+	mnl_attr_put_u32(request, IFLA_MTU, ETH_MIN_MTU);
+}
+
+/* An existing veth is only brought up. */
+static int make_detour_veth(uint32_t ifindex)
+{
+	char buffer[512] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct nlattr *info, *data, *peer;
+	int r;
+
+	request->nlmsg_type = RTM_NEWLINK;
+	put_veth_end(request, ifindex, false);
+	if (detour_exists(ifindex))
+		return netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
+	request->nlmsg_flags = NLM_F_CREATE | NLM_F_EXCL;
+	info = mnl_attr_nest_start(request, IFLA_LINKINFO);
+	mnl_attr_put_strz(request, IFLA_INFO_KIND, "veth");
+	data = mnl_attr_nest_start(request, IFLA_INFO_DATA);
+	peer = mnl_attr_nest_start(request, VETH_INFO_PEER);
+	put_veth_end(request, ifindex, true);
+	mnl_attr_nest_end(request, peer);
+	mnl_attr_nest_end(request, data);
+	mnl_attr_nest_end(request, info);
+	r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
+	return r == -EOPNOTSUPP ? NO_VETH : r == -EEXIST && detour_exists(ifindex) ? 0 : r;
+}
+
+int detour_make(uint32_t ifindex)
+{
+	int r = ifindex & PEER_INDEX ? -ERANGE : make_detour_veth(ifindex);
+
+	if (r == 0 && ingress_qdisc_of(ifindex | DFW_DETOUR_INDEX) == QDISC_INGRESS)
+		r = ingress_qdisc_delete(ifindex | DFW_DETOUR_INDEX);
+	if (r < 0)
+		return r;
+	r = clsact_create(ifindex | DFW_DETOUR_INDEX);
+	return r == -EEXIST ? 0 : r;
+}
+
+static int delete_detour_veth(uint32_t ifindex)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
+	int r;
+
+	request->nlmsg_type = RTM_DELLINK;
+	info->ifi_index = (int)(ifindex | DFW_DETOUR_INDEX);
+	r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
+	return r == -ENODEV ? 0 : r;
+}
+
+/* ---- The table ------------------------------------------------------------------------------- */
+
+/* One transaction of nftables. */
+struct table_batch {
+	char bytes[2048];
+	struct nlmsghdr *last;
+	char table[DETOUR_TABLE_LEN];
+};
+
+static void *batch_tail(struct table_batch *batch)
+{
+	return batch->last ? mnl_nlmsg_get_payload_tail(batch->last) : batch->bytes;
+}
+
+static void put_batch_border(struct table_batch *batch, uint16_t type)
+{
+	struct nfgenmsg *header;
+
+	batch->last = detour_request(batch_tail(batch), 0, 0);
+	batch->last->nlmsg_type = type;
+	header = mnl_nlmsg_get_payload(batch->last);
+	*header = (struct nfgenmsg){.res_id = htons(NFNL_SUBSYS_NFTABLES)};
+}
+
+/* The attribute for the table's name has the same number in all types of messages. */
+static struct nlmsghdr *put_table_message(struct table_batch *batch, uint16_t type, uint16_t flags)
+{
+	batch->last = detour_request(batch_tail(batch), type, flags);
+	mnl_attr_put_strz(batch->last, NFTA_TABLE_NAME, batch->table);
+	return batch->last;
+}
+
+/* Starts with the removal of the table. A table that was just created can always be deleted. */
+static void begin_table_batch(struct table_batch *batch, uint32_t ifindex)
+{
+	*batch = (struct table_batch){};
+	detour_table(ifindex, batch->table);
+	put_batch_border(batch, NFNL_MSG_BATCH_BEGIN);
+	put_table_message(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+	put_table_message(batch, NFT_MSG_DELTABLE, 0);
+}
+
+/* The kernel answers with the first error, or acknowledges the last message. */
+static int commit_table_batch(struct table_batch *batch)
+{
+	_cleanup_(netlink_close) struct mnl_socket *socket =
+		mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
+	char answer[4096];
+	ssize_t bytes = -1;
+
+	batch->last->nlmsg_flags |= NLM_F_ACK;
+	put_batch_border(batch, NFNL_MSG_BATCH_END);
+	if (socket && mnl_socket_sendto(socket, batch->bytes,
+					(size_t)((char *)batch_tail(batch) - batch->bytes)) > 0)
+		bytes = mnl_socket_recvfrom(socket, answer, sizeof(answer));
+	if (bytes > 0 && mnl_cb_run(answer, (size_t)bytes, 0, 0, NULL, NULL) >= 0)
+		return 0;
+	return errno == ENOENT || errno == EOPNOTSUPP || errno == EPROTONOSUPPORT ? NO_NFTABLES
+										  : -errno;
+}
+
+static void put_chain(struct table_batch *batch, bool egress, const char *device)
+{
+	struct nlmsghdr *chain = put_table_message(batch, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
+	struct nlattr *hook;
+
+	mnl_attr_put_strz(chain, NFTA_CHAIN_NAME, detour_chains[egress]);
+	mnl_attr_put_strz(chain, NFTA_CHAIN_TYPE, "filter");
+	mnl_attr_put_u32(chain, NFTA_CHAIN_POLICY, htonl(NF_DROP));
+	hook = mnl_attr_nest_start(chain, NFTA_CHAIN_HOOK);
+	mnl_attr_put_u32(chain, NFTA_HOOK_HOOKNUM,
+			 htonl(egress ? NF_NETDEV_EGRESS : NF_NETDEV_INGRESS));
+	mnl_attr_put_u32(chain, NFTA_HOOK_PRIORITY, htonl((uint32_t)CHAIN_PRIORITY));
+	mnl_attr_put_strz(chain, NFTA_HOOK_DEV, device);
+	mnl_attr_nest_end(chain, hook);
+}
+
+/* An expression of a rule, with up to two numbers and a value of 32 bits or a verdict. */
+struct expression {
+	const char *name;
+	struct {
+		uint16_t attribute;
+		uint32_t value;
+	} numbers[2], data;
+	bool verdict;
+};
+
+#define VALUE(v)                                                           \
+	{                                                                  \
+		"immediate", {{NFTA_IMMEDIATE_DREG, NFT_REG_1}}, .data = { \
+			NFTA_IMMEDIATE_DATA,                               \
+			v                                                  \
+		}                                                          \
+	}
+#define EQUALS(v)                                                                         \
+	{                                                                                 \
+		"cmp", {{NFTA_CMP_SREG, NFT_REG_1}, {NFTA_CMP_OP, NFT_CMP_EQ}}, .data = { \
+			NFTA_CMP_DATA,                                                    \
+			v                                                                 \
+		}                                                                         \
+	}
+#define GET_MARK                                                                                   \
+	{                                                                                          \
+		"meta", .numbers = { {NFTA_META_KEY, NFT_META_MARK}, {NFTA_META_DREG, NFT_REG_1} } \
+	}
+#define SET_MARK                                                                                   \
+	{                                                                                          \
+		"meta", .numbers = { {NFTA_META_KEY, NFT_META_MARK}, {NFTA_META_SREG, NFT_REG_1} } \
+	}
+#define FORWARD                                                      \
+	{                                                            \
+		"fwd", .numbers = { {NFTA_FWD_SREG_DEV, NFT_REG_1} } \
+	}
+#define ACCEPT                                     \
+	{"immediate",                              \
+	 {{NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT}}, \
+	 {NFTA_IMMEDIATE_DATA, NF_ACCEPT},         \
+	 true}
+
+static void put_expression_data(struct nlmsghdr *rule, const struct expression *expression)
+{
+	struct nlattr *data = mnl_attr_nest_start(rule, expression->data.attribute);
+
+	if (expression->verdict) {
+		struct nlattr *verdict = mnl_attr_nest_start(rule, NFTA_DATA_VERDICT);
+
+		mnl_attr_put_u32(rule, NFTA_VERDICT_CODE, htonl(expression->data.value));
+		mnl_attr_nest_end(rule, verdict);
+	} else {
+		mnl_attr_put_u32(rule, NFTA_DATA_VALUE, expression->data.value);
+	}
+	mnl_attr_nest_end(rule, data);
+}
+
+/* The list ends with an expression without a name. */
+static void put_chain_rule(struct table_batch *batch, bool egress, const struct expression *one)
+{
+	struct nlmsghdr *rule =
+		put_table_message(batch, NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
+	struct nlattr *list;
+
+	mnl_attr_put_strz(rule, NFTA_RULE_CHAIN, detour_chains[egress]);
+	list = mnl_attr_nest_start(rule, NFTA_RULE_EXPRESSIONS);
+	for (; one->name; one++) {
+		struct nlattr *element = mnl_attr_nest_start(rule, NFTA_LIST_ELEM), *data;
+
+		mnl_attr_put_strz(rule, NFTA_EXPR_NAME, one->name);
+		data = mnl_attr_nest_start(rule, NFTA_EXPR_DATA);
+		for (size_t i = 0; i < ARRAY_SIZE(one->numbers) && one->numbers[i].attribute; i++)
+			mnl_attr_put_u32(rule, one->numbers[i].attribute,
+					 htonl(one->numbers[i].value));
+		if (one->data.attribute)
+			put_expression_data(rule, one);
+		mnl_attr_nest_end(rule, data);
+		mnl_attr_nest_end(rule, element);
+	}
+	mnl_attr_nest_end(rule, list);
+}
+
+/* Both hooks forward to the veth's egress. There, dfw_in hands a frame with DFW_MARK_FROM_VM to the
+ * veth's ingress. */
+static int write_detour_table(uint32_t ifindex)
+{
+	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
+	const struct expression rules[DETOUR_RULES][6] = {
+		{GET_MARK, EQUALS(MARK_PASSED), VALUE(0), SET_MARK, ACCEPT},
+		{VALUE(DFW_MARK_FROM_VM), SET_MARK, VALUE(veth), FORWARD},
+		{VALUE(veth), FORWARD},
+	};
+	struct table_batch batch;
+	char device[IF_NAMESIZE];
+	int r;
+
+	if (!if_indextoname(ifindex, device))
+		return -ENODEV;
+	begin_table_batch(&batch, ifindex);
+	put_table_message(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+	put_chain(&batch, false, device);
+	put_chain(&batch, true, device);
+	for (size_t i = 0; i < DETOUR_RULES; i++)
+		put_chain_rule(&batch, i == DETOUR_RULES - 1, rules[i]);
+	r = commit_table_batch(&batch);
+	return r < 0 && !if_indextoname(ifindex, device) ? -ENODEV : r;
+}
+
+/* ---- The filters ----------------------------------------------------------------------------- */
+
+#define SET_SMALL_FILTER(ifindex, egress, role, name, program) \
+	set_small_filter(ifindex, egress, role, LOAD_INSTRUCTIONS(name, program))
+
+static int set_small_filter(uint32_t ifindex, bool egress, enum filter_role role, int loaded)
+{
+	_cleanup_close_ int program = loaded;
+
+	return program < 0 ? program : filter_set(ifindex, egress, role, program);
+}
+
+int detour_connect(uint32_t ifindex)
+{
+	const struct bpf_insn to_vm[] = {
+		INSN_SET(BPF_REG_1, ifindex),
+		INSN_SET(BPF_REG_2, 0),
+		INSN_CALL(BPF_FUNC_redirect),
+		INSN_EXIT,
+	};
+	const struct bpf_insn from_vm[] = {
+		INSN_SET(BPF_REG_2, MARK_PASSED), INSN_STORE_FIELD(mark, BPF_REG_2),
+		INSN_SET(BPF_REG_1, ifindex),	  INSN_SET(BPF_REG_2, BPF_F_INGRESS),
+		INSN_CALL(BPF_FUNC_redirect),	  INSN_EXIT,
+	};
+	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
+	int r = SET_SMALL_FILTER(veth, true, FILTER_RETURN, "dfw_return", to_vm);
+
+	if (r == 0)
+		r = SET_SMALL_FILTER(veth, false, FILTER_RETURN, "dfw_return", from_vm);
+	return r < 0 || detour_forwards(ifindex) > 0 ? r : write_detour_table(ifindex);
+}
+
+int detour_remove(uint32_t ifindex)
+{
+	struct table_batch batch;
+	int r = detour_shortcut_end(ifindex);
+
+	begin_table_batch(&batch, ifindex);
+	if (r == 0)
+		r = commit_table_batch(&batch);
+	return r < 0 && r != NO_NFTABLES ? r : delete_detour_veth(ifindex);
+}
+
+/* The owner of the qdisc may replace it at any time, so any first part of the filters may be lost.
+ * FILTER_LEAVE comes first, and passes only frames that have met FILTER_ENTER, which comes last. */
+static int add_shortcut(uint32_t ifindex, int program)
+{
+	const struct bpf_insn enter[] = {
+		INSN_SET(BPF_REG_0, TC_ACT_OK),
+		INSN_LOAD_FIELD(BPF_REG_2, mark),
+		INSN_SKIP(BPF_JEQ, BPF_REG_2, MARK_PASSED, 3), /* it comes back from the veth */
+		INSN_SET(BPF_REG_2, MARK_ENTERED),
+		INSN_STORE_FIELD(mark, BPF_REG_2),
+		INSN_SET(BPF_REG_0, TC_ACT_UNSPEC),
+		INSN_EXIT,
+	};
+	const struct bpf_insn leave[] = {
+		INSN_LOAD_FIELD(BPF_REG_2, mark),
+		INSN_SKIP(BPF_JNE, BPF_REG_2, MARK_ENTERED, 2),
+		INSN_SET(BPF_REG_2, MARK_PASSED),
+		INSN_STORE_FIELD(mark, BPF_REG_2),
+		INSN_SET(BPF_REG_2, 0),
+		INSN_STORE_FIELD(tc_index, BPF_REG_2), /* a fast path would bypass the policer */
+		INSN_SET(BPF_REG_0, TC_ACT_UNSPEC),
+		INSN_EXIT,
+	};
+	int r = SET_SMALL_FILTER(ifindex, false, FILTER_LEAVE, "dfw_leave", leave);
+
+	if (r == 0)
+		r = filter_set(ifindex, false, FILTER_SHORTCUT, program);
+	return r < 0 ? r : SET_SMALL_FILTER(ifindex, false, FILTER_ENTER, "dfw_enter", enter);
+}
+
+int detour_shortcut(uint32_t ifindex, int program)
+{
+	struct tc_filters filters;
+	int r = filters_list(ifindex, false, &filters);
+
+	if (r < 0 || !filters_find(&filters, FILTER_FOREIGN) ||
+	    (filters_find(&filters, FILTER_ENTER) && filters_find(&filters, FILTER_LEAVE)))
+		return r;
+	r = detour_shortcut_end(ifindex);
+	return r < 0 ? r : add_shortcut(ifindex, program);
+}
+
+int detour_shortcut_end(uint32_t ifindex)
+{
+	int r = filter_remove(ifindex, false, FILTER_LEAVE);
+
+	if (r == 0)
+		r = filter_remove(ifindex, false, FILTER_ENTER);
+	return r < 0 ? r : filter_remove(ifindex, false, FILTER_SHORTCUT);
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <string.h>
+
+#include <bpf/libbpf.h>
+#include <linux/pkt_sched.h>
+#include <linux/rtnetlink.h>
+
+#include "filters.h"
+#include "netlink.h"
+
+#define PRIORITY_FIRST 1
+#define PRIORITY_LAST  0xff00
+
+const char *hooks_strerror(int r)
+{
+	switch (r) {
+	case NO_SCH_INGRESS:
+		return "the kernel lacks the module sch_ingress: load it with modprobe";
+	case NO_CLS_BPF:
+		return "the kernel lacks the module cls_bpf: load it with modprobe";
+	case NO_VETH:
+		return "the kernel lacks the module veth: load it with modprobe";
+	case NO_NFTABLES:
+		return "the kernel lacks the module nf_tables or nft_fwd_netdev: load both with "
+		       "modprobe";
+	case FIRST_TAKEN:
+		return "give the other filter a priority above 1";
+	case QDISC_TAKEN:
+		return "an ingress qdisc has the place of dfw's clsact qdisc: delete it, or use "
+		       "Linux 6.6 or later";
+	}
+	return strerror(-r);
+}
+
+#define TC_HOOK(name, index, point) \
+	LIBBPF_OPTS(bpf_tc_hook, name, .ifindex = (int)(index), .attach_point = (point))
+#define TC_SIDE(egress) ((egress) ? BPF_TC_EGRESS : BPF_TC_INGRESS)
+
+int clsact_create(uint32_t ifindex)
+{
+	TC_HOOK(hook, ifindex, BPF_TC_INGRESS | BPF_TC_EGRESS);
+	int r = bpf_tc_hook_create(&hook);
+
+	return r == -ENOENT ? NO_SCH_INGRESS : r;
+}
+
+int ingress_qdisc_delete(uint32_t ifindex)
+{
+	TC_HOOK(hook, ifindex, BPF_TC_INGRESS | BPF_TC_EGRESS);
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	int r = bpf_tc_hook_destroy(&hook);
+
+	request->nlmsg_type = RTM_DELQDISC;
+	tc->tcm_ifindex = (int)ifindex;
+	tc->tcm_parent = TC_H_INGRESS;
+	if (r == -EINVAL) /* libbpf deletes only clsact */
+		r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
+	return r == -ENODEV || r == -ENOENT ? 0 : r;
+}
+
+static int attach_tc_filter(uint32_t ifindex, bool egress, const struct tc_filter *filter,
+			    int program)
+{
+	TC_HOOK(hook, ifindex, TC_SIDE(egress));
+	LIBBPF_OPTS(bpf_tc_opts, options, .handle = filter->handle, .priority = filter->priority,
+		    .prog_fd = program, .flags = BPF_TC_F_REPLACE);
+	int r = bpf_tc_attach(&hook, &options);
+
+	return r == -ENOENT ? NO_CLS_BPF : r;
+}
+
+/* Removes the listed filters of a role, except `kept`. */
+static int detach_tc_filters(uint32_t ifindex, bool egress, const struct tc_filters *filters,
+			     enum filter_role role, const struct tc_filter *kept)
+{
+	TC_HOOK(hook, ifindex, TC_SIDE(egress));
+	int r = 0;
+
+	for (const struct tc_filter *one = filters->list;
+	     one < filters->list + filters->nr && r == 0; one++) {
+		LIBBPF_OPTS(bpf_tc_opts, options, .handle = one->handle, .priority = one->priority);
+
+		if (one->role == role && one != kept)
+			r = bpf_tc_detach(&hook, &options);
+	}
+	return r == -ENODEV || r == -ENOENT ? 0 : r;
+}
+
+/* A priority belongs to one classifier and one protocol. Within it, the newest filter is first. */
+static uint32_t usable_priority(const struct tc_filters *filters, uint32_t priority)
+{
+	for (size_t i = 0; i < filters->nr; i++)
+		if (filters->list[i].priority == priority && !filters->list[i].shares)
+			priority++;
+	return priority;
+}
+
+static uint32_t priority_of_role(const struct tc_filters *filters, enum filter_role role)
+{
+	const struct tc_filter *theirs = filters_find(filters, FILTER_MAIN);
+
+	switch (role) {
+	case FILTER_FRONT:
+		return theirs ? theirs->priority : PRIORITY_FIRST;
+	case FILTER_BEHIND:
+		return (theirs ? theirs->priority : PRIORITY_FIRST) + 1;
+	case FILTER_RETURN:
+		return PRIORITY_LAST;
+	case FILTER_ENTER:
+	case FILTER_SHORTCUT:
+	case FILTER_LEAVE:
+		return PRIORITY_FIRST + 1; /* Open vSwitch needs the first for its policer */
+	default:
+		return PRIORITY_FIRST;
+	}
+}
+
+static int set_listed_filter(uint32_t ifindex, bool egress, const struct tc_filters *filters,
+			     enum filter_role role, int program)
+{
+	const struct tc_filter *old = filters_find(filters, role);
+	const struct tc_filter new = {
+		.handle = role,
+		.priority = usable_priority(filters, priority_of_role(filters, role)),
+	};
+	int r = attach_tc_filter(ifindex, egress, old ? old : &new, program);
+
+	return r < 0 ? r : detach_tc_filters(ifindex, egress, filters, role, old);
+}
+
+int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program)
+{
+	struct tc_filters filters;
+	int r = filters_list(ifindex, egress, &filters);
+
+	return r < 0 ? r : set_listed_filter(ifindex, egress, &filters, role, program);
+}
+
+/* Would a new filter at `priority` overtake a foreign filter that precedes `ours`? */
+static bool overtakes(const struct tc_filters *filters, const struct tc_filter *ours,
+		      uint32_t priority)
+{
+	for (const struct tc_filter *one = filters->list; one < ours; one++)
+		if (one->role == FILTER_FOREIGN && one->priority >= priority)
+			return true;
+	return false;
+}
+
+int filter_set_first(uint32_t ifindex, bool egress, int program)
+{
+	struct tc_filters filters;
+	const struct tc_filter *old;
+	struct tc_filter new = {};
+	int r = filters_list(ifindex, egress, &filters);
+
+	if (r == 0)
+		r = set_listed_filter(ifindex, egress, &filters, FILTER_MAIN, program);
+	old = filters_find(&filters, FILTER_MAIN);
+	if (r < 0 || !old)
+		return r;
+	new.priority = usable_priority(&filters, PRIORITY_FIRST);
+	new.handle = old->handle == FILTER_MAIN && old->priority == new.priority ? FILTER_MAIN_AGAIN
+										 : FILTER_MAIN;
+	if (new.priority >= old->priority && !overtakes(&filters, old, new.priority))
+		return 0;
+	r = attach_tc_filter(ifindex, egress, &new, program);
+	/* The new filter is the first of its role now, so this removes the old one. */
+	return r < 0 ? r : filter_set(ifindex, egress, FILTER_MAIN, program);
+}
+
+int filter_remove(uint32_t ifindex, bool egress, enum filter_role role)
+{
+	struct tc_filters filters;
+	int r = filters_list(ifindex, egress, &filters);
+
+	return r < 0 ? r : detach_tc_filters(ifindex, egress, &filters, role, NULL);
+}
+
+bool filter_exists(uint32_t ifindex, bool egress, enum filter_role role)
+{
+	struct tc_filters filters;
+
+	return filters_list(ifindex, egress, &filters) == 0 && filters_find(&filters, role);
+}
+
+static int look_for_redirects(const struct nlmsghdr *message, void *data)
+{
+	const struct tcmsg *qdisc = mnl_nlmsg_get_payload(message);
+	struct tc_filters filters;
+	int *found = data;
+
+	for (int egress = 0; qdisc->tcm_parent == TC_H_INGRESS && egress < 2 && !*found; egress++)
+		*found = filters_list((uint32_t)qdisc->tcm_ifindex, egress, &filters)
+				 ?: filters.redirects;
+	return MNL_CB_OK;
+}
+
+int filters_redirect_anywhere(void)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	int found = 0, r;
+
+	request->nlmsg_type = RTM_GETQDISC;
+	mnl_nlmsg_put_extra_header(request, sizeof(struct tcmsg));
+	r = netlink_dump(NETLINK_ROUTE, request, look_for_redirects, &found);
+	return r < 0 ? r : found;
+}

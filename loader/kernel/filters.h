@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_FILTERS_H
+#define DFW_LOADER_FILTERS_H
+
+#include <errno.h>
+
+#include "hook_state.h"
+
+/* Changes our filters and their qdisc. Functions return 0 or a negative errno, and log nothing. */
+
+/* The kernel answers -ENOENT or -EOPNOTSUPP if it lacks a module. These errors tell which one,
+ * or which place other software holds. */
+#define NO_SCH_INGRESS (-ENOPKG)
+#define NO_CLS_BPF     (-ELIBACC)
+#define NO_VETH	       (-ELIBBAD)
+#define NO_NFTABLES    (-ELIBSCN)
+#define FIRST_TAKEN    (-EBADSLT)
+#define QDISC_TAKEN    (-ENOTUNIQ)
+/* Like strerror(-r), but explains those errors. */
+const char *hooks_strerror(int r);
+
+/* -EEXIST: the device has a clsact or an ingress qdisc. */
+int clsact_create(uint32_t ifindex);
+/* Deletes the clsact or the ingress qdisc, with all filters. */
+int ingress_qdisc_delete(uint32_t ifindex);
+
+/* Gives the filter of that role the program. A new filter goes to the place of its role. */
+int filter_set(uint32_t ifindex, bool egress, enum filter_role role, int program);
+/* Like filter_set for FILTER_MAIN, but moves the filter before foreign ones, without a gap. It
+ * cannot precede a filter of another classifier that has priority 1. */
+int filter_set_first(uint32_t ifindex, bool egress, int program);
+/* The filter and the device may be missing. */
+int filter_remove(uint32_t ifindex, bool egress, enum filter_role role);
+bool filter_exists(uint32_t ifindex, bool egress, enum filter_role role);
+
+/* Returns 1 if a foreign filter on any device may redirect frames, or else 0. */
+int filters_redirect_anywhere(void);
+
+#endif
