@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Devices may have any name that Linux allows: uplinks, the devices of vports, and those of patterns.
+# Devices may have any name that Linux allows: uplinks, and the devices of vports and patterns.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
