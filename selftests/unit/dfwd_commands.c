@@ -100,10 +100,9 @@ static void test_vports(void)
 	}
 	TEST("uplinks are added, changed and removed")
 	{
-		CHECK(shows("-j uplink add up0", "{'name':'up0','mode':'auto','fast_path':true}"));
-		CHECK(does("uplink set up0 --fast-path off"));
-		CHECK(shows("-j uplink list",
-			    "[{'name':'up0','attached':true,'fast_path':false}]"));
+		CHECK(shows("-j uplink add up0", "{'name':'up0','mode':'auto'}"));
+		CHECK(does("uplink set up0 --mode generic"));
+		CHECK(shows("-j uplink list", "[{'name':'up0','attached':true,'hook':'generic'}]"));
 		CHECK(does("uplink del up0") && shows("-j uplink list", "[]"));
 	}
 }

@@ -67,6 +67,23 @@ static void test_matches(void)
 		CHECK(reaches(20, 1, 1) && !reaches(20, 1, 3) && reaches(20, 1, 4));
 		CHECK(reaches(20, 1, 2) && !reaches(20, 2, 2));
 	}
+	TEST("each of many rules matches its own packets")
+	{
+		FILE *file = fopen(POLICY_FILE, "we");
+
+		for (int port = 1; port <= 600; port++)
+			fprintf(file, "r%1$d: allow in from 10.77.0.%2$d service udp %1$d\n", port,
+				10 + port % 150);
+		fclose(file);
+		CHECK(does("policy apply " POLICY_FILE));
+		for (uint16_t port = 1; port <= 600 && check_state.ok; port++) {
+			struct conversation c = {.vm = 2, .peer = 10 + port % 150, .vm_port = port};
+
+			CHECK(datagram(&c, true, 8));
+			c.peer++;
+			CHECK(!datagram(&c, true, 8));
+		}
+	}
 	TEST("a named service brings its helper along")
 	{
 		struct conversation asked = {.vm = 1, .peer_port = 69}, answer;
