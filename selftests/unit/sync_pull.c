@@ -19,7 +19,7 @@ static const uint64_t epoch = 5ULL << 24 | OWNER;
 static int64_t now = 1;
 static bool active;
 static uint64_t version, sequence;
-static bool disk_full;
+static bool disk_full, slow_pause;
 static struct ledger written;
 static uint32_t asked; /* the target of the last pull */
 
@@ -67,6 +67,20 @@ static int env_ledger_write(void *data, const struct ledger *ledger)
 	return 0;
 }
 
+static void env_ledger_drop(void *data, struct uuid vport)
+{
+	(void)data;
+	written = (struct ledger){.vport = vport};
+}
+
+static int env_vport_pause(void *data, struct uuid vport)
+{
+	(void)data;
+	(void)vport;
+	active = false;
+	return slow_pause ? -EINPROGRESS : 0;
+}
+
 static int env_vport_activate(void *data, struct uuid vport, uint64_t claimed, bool resync)
 {
 	(void)data;
@@ -101,9 +115,9 @@ static const struct sync_env env = {
 	.send_seed = env_send_seed,
 	.bulk = env_bulk,
 	.ledger_write = env_ledger_write,
-	.ledger_drop = idle_on_vport,
+	.ledger_drop = env_ledger_drop,
 	.vport_prepare = idle_vport_prepare,
-	.vport_pause = idle_vport_pause,
+	.vport_pause = env_vport_pause,
 	.vport_activate = env_vport_activate,
 	.vport_release = idle_on_vport,
 	.vport_flows = idle_none,
@@ -330,6 +344,40 @@ static void test_half_open(const struct ledger *ledger)
 	sync_free(sync);
 }
 
+/* Begins a move to the buddy, whose pause the datapath does not finish. */
+static bool begins_to_pause(void)
+{
+	struct core_vport *vport = vport_find(sync, id);
+
+	vport->move = (struct move){.state = MOVE_PRECOPY, .id = 9, .peer = BUDDY};
+	peer_add(sync, vport, BUDDY, true);
+	peer_find(vport, BUDDY)->answered = true;
+	return sync_move_pause(sync, id) == 0 && !active;
+}
+
+static void test_owner(const struct ledger *ledger)
+{
+	begin(ledger);
+	own_and_scan();
+	slow_pause = true;
+	TEST("a vport passes packets again if its pause is rolled back, fails or takes too long")
+	{
+		CHECK(begins_to_pause() && sync_move_rollback(sync, id) == 0 && active);
+		CHECK(begins_to_pause());
+		sync_vport_paused(sync, now, id, -EIO);
+		CHECK(active && begins_to_pause());
+		run(60000);
+		CHECK(active);
+	}
+	TEST("a removed vport leaves the ledger")
+	{
+		written = (struct ledger){.vport = id, .role = VPORT_ACTIVE};
+		sync_vport_remove(sync, id);
+		CHECK(!vport_find(sync, id) && written.role == VPORT_NONE);
+	}
+	sync_free(sync);
+}
+
 int main(void)
 {
 	const struct ledger released = {.vport = id, .role = VPORT_RELEASED, .epoch = epoch};
@@ -407,5 +455,6 @@ int main(void)
 	}
 	test_first_scan(&released);
 	test_half_open(&released);
+	test_owner(&released);
 	return check_done();
 }
