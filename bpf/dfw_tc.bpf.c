@@ -615,7 +615,7 @@ static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 	if (unlikely(reason == DFW_REASON_REJECTED))
 		action = reject(ctx, p, config, &reason);
 	else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE))
-		action = challenge(ctx, p);
+		action = challenge(ctx, p, config);
 	count_reason(p, reason);
 	return action;
 }
@@ -654,8 +654,8 @@ static __always_inline int handle_beside(context_t *ctx, struct packet *p,
 	return packet_leave(action);
 }
 
-/* Passes one of dfw's own answers. The mark stays if another build's datapath follows. */
-static __always_inline int let_through(context_t *ctx)
+/* Returns the flags of the device's vport, or 0. */
+static __always_inline __u32 device_flags(context_t *ctx)
 {
 	__u32 slot = vport_slot(ctx->ifindex);
 	const struct dfw_vport_config *config = NULL;
@@ -663,16 +663,25 @@ static __always_inline int let_through(context_t *ctx)
 
 	if (slot < DFW_MAX_VPORTS && read_in_force(&in_force))
 		config = vport_config(slot, in_force.bank & 1);
-	if (!config || !(config->flags & DFW_VPORT_BESIDE))
-		ctx->mark = 0;
-	return TC_ACT_UNSPEC;
+	return config ? config->flags : 0;
 }
 
-/* Handles a frame made by dfw: an answer, or a question that dfwd asks on the VM's behalf. */
+/* Handles a frame made by dfw: an answer, or a question of dfwd. */
 static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 {
-	if (ctx->mark == DFW_MARK_PASS)
-		return let_through(ctx);
+	const __u32 flags = device_flags(ctx);
+
+	if (ctx->mark == DFW_MARK_PASS) {
+		/* The mark stays if another build's datapath follows. */
+		if (!(flags & DFW_VPORT_BESIDE))
+			ctx->mark = 0;
+		return TC_ACT_UNSPEC;
+	}
+	/* A macvtap's ingress leads to the VM. A question for the VM needs no rule. */
+	if (direction == DFW_OUT && flags & DFW_VPORT_REVERSED) {
+		ctx->mark = DFW_MARK_PASS;
+		return bpf_redirect(ctx->ifindex, BPF_F_INGRESS);
+	}
 	ctx->mark = 0;
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }

@@ -129,21 +129,25 @@ static __always_inline bool reject_answer(context_t *ctx, struct packet *p)
 }
 
 /* Sends the frame, which is its answer now, back where it came from. Returns the tc action. */
-static __always_inline int send_back(context_t *ctx, __u8 direction)
+static __always_inline int send_back(context_t *ctx, const struct dfw_vport_config *config,
+				     __u8 direction)
 {
+	const __u8 at_egress = config->flags & DFW_VPORT_REVERSED ? DFW_OUT : DFW_IN;
+
 	ctx->mark = REJECT_MARK;
-	return bpf_redirect(ctx->ifindex, direction == DFW_IN ? BPF_F_INGRESS : 0);
+	return bpf_redirect(ctx->ifindex, direction == at_egress ? BPF_F_INGRESS : 0);
 }
 
 /* Challenges the sender of a SYN. There is no rate limit: each SYN gets one short answer, whereas
  * the VM would send and repeat a SYN,ACK. */
-static __always_inline int challenge(context_t *ctx, struct packet *p)
+static __always_inline int challenge(context_t *ctx, struct packet *p,
+				     const struct dfw_vport_config *config)
 {
 	__u8 direction = p->direction;
 
 	if (!answerable(p) || !reject_answer(ctx, p))
 		return TC_ACT_SHOT;
-	return send_back(ctx, direction);
+	return send_back(ctx, config, direction);
 }
 
 /* Answers the packet if that is allowed. Returns the tc action, and sets the *reason to count. */
@@ -168,7 +172,7 @@ static __always_inline int reject(context_t *ctx, struct packet *p,
 		return TC_ACT_SHOT;
 	}
 	*reason = DFW_REASON_REJECTED;
-	return send_back(ctx, direction);
+	return send_back(ctx, config, direction);
 }
 
 #endif

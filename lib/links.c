@@ -127,8 +127,8 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 	snprintf(event->kind, sizeof(event->kind), "%s", kind);
 	if (!event->ethernet)
 		event->unfit = "has no Ethernet frames";
-	else if (event->reversed || strcmp(kind, "ipvlan") == 0 || strcmp(kind, "ipvtap") == 0)
-		event->unfit = "is a macvlan or ipvlan, which has ingress and egress reversed";
+	else if (strcmp(kind, "ipvlan") == 0 || strcmp(kind, "ipvtap") == 0)
+		event->unfit = "is an ipvlan or ipvtap, whose guests share one MAC";
 	if (mac && mnl_attr_get_payload_len(mac) == sizeof(event->mac))
 		memcpy(event->mac, mnl_attr_get_payload(mac), sizeof(event->mac));
 	event->host = why_host(header);

@@ -39,6 +39,13 @@ struct link_event {
 	bool gone;
 };
 
+/* Whether the device's MAC tells its guest. A macvtap has the guest's MAC. libvirt gives a tap that
+ * MAC with 0xfe as the first byte. */
+static inline bool link_shows_guest(const struct link_event *link)
+{
+	return link->reversed ? !link->host : link->tap && link->mac[0] == 0xfe;
+}
+
 typedef void (*link_handler)(const struct link_event *event, void *data);
 
 struct links {

@@ -286,19 +286,26 @@ static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_ad
 
 /* ---- Its device ------------------------------------------------------------------------------ */
 
-bool spec_is_tap(const struct vport_spec *spec, const uint8_t mac[6])
+bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
 {
-	for (size_t i = 0; i < spec->nr_macs && mac[0] == 0xfe; i++)
-		if (memcmp(spec->macs[i].bytes + 1, mac + 1, 5) == 0)
+	for (size_t i = 0; i < spec->nr_macs && link_shows_guest(link); i++)
+		if (memcmp(spec->macs[i].bytes + 1, link->mac + 1, 5) == 0 &&
+		    (!link->reversed || spec->macs[i].bytes[0] == link->mac[0]))
 			return true;
 	return false;
 }
 
+static bool is_numbered(const char *device, const char *prefix)
+{
+	const size_t length = strlen(prefix);
+
+	return strncmp(device, prefix, length) == 0 && device[length] &&
+	       !device[length + strspn(device + length, "0123456789")];
+}
+
 bool spec_names_device(const struct vport_spec *spec)
 {
-	const char *number = spec->dev + strlen("vnet");
-	bool changes = strncmp(spec->dev, "vnet", strlen("vnet")) == 0 && number[0] &&
-		       !number[strspn(number, "0123456789")];
+	const bool changes = is_numbered(spec->dev, "vnet") || is_numbered(spec->dev, "macvtap");
 
 	return spec->dev[0] && !spec->found && !(changes && spec->nr_macs);
 }

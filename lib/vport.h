@@ -12,6 +12,7 @@
 #include <dfw/vport.h>
 
 #include "device_name.h"
+#include "links.h"
 #include "policy/policy.h"
 #include "util.h"
 #include "vlans.h"
@@ -120,9 +121,9 @@ int spec_set_name(struct vport_spec *spec, const char *name);
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 
-/* Is a tap with this MAC the guest's? libvirt uses the guest's MAC with fe as the first byte. */
-bool spec_is_tap(const struct vport_spec *spec, const uint8_t mac[6]);
-/* Is `dev` a stable name? libvirt reassigns "vnet0", "vnet1".. at each start of a guest. */
+/* Is the device the tap or macvtap of this guest? See link_shows_guest(). */
+bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link);
+/* Is `dev` a stable name? libvirt reassigns "vnet0" and "macvtap0" at each start of a guest. */
 bool spec_names_device(const struct vport_spec *spec);
 
 /* Recomputes `addresses` after a change. An IPv6 station also uses a link-local address, which

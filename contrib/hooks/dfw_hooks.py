@@ -139,7 +139,7 @@ def print_missing(cards):
 
 def found_by_mac(device):
     """dfwd finds libvirt's devices itself, although their numbers change."""
-    return re.fullmatch(r"vnet\d+", device)
+    return re.fullmatch(r"(vnet|macvtap)\d+", device)
 
 
 def options(vport, device):

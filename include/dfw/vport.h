@@ -93,13 +93,15 @@ enum dfw_vport_flag {
 	DFW_VPORT_LEADING = 1 << 9,	/* this one decides; the other passes marked packets */
 	DFW_VPORT_LINK_LOCAL = 1 << 16, /* the VM may claim IPv6 link-local addresses (claim.h) */
 	DFW_VPORT_RESERVED = 1 << 17,	/* 240.0.0.0/4 counts as ordinary addresses */
+	/* Its device is a macvtap: dfw_out runs at the egress, and dfw_in at the ingress. */
+	DFW_VPORT_REVERSED = 1 << 24,
 };
 #define DFW_VPORT_BESIDE (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 
 /* skb->mark of frames that dfw itself has made. The hook of a vport's device clears it. The two
  * values differ in the last bit. */
-#define DFW_MARK_PASS	 0xdf3e7ec7 /* passes regardless of the vport's rules */
-#define DFW_MARK_FROM_VM 0xdf3e7ec6 /* sent to the device, but meant as if the VM had sent it */
+#define DFW_MARK_PASS 0xdf3e7ec7 /* passes regardless of the vport's rules */
+#define DFW_MARK_TURN 0xdf3e7ec6 /* sent to the device, but meant for its ingress */
 
 /* This bit turns the index of a vport's device into that of its detour: loader/kernel/detour.h. */
 #define DFW_DETOUR_INDEX 0x40000000U
@@ -113,7 +115,7 @@ enum dfw_vport_flag {
 /* The flags that are switched in place. All other flags belong to a revision. */
 #define DFW_VPORT_SWITCHES                                                          \
 	(DFW_VPORT_HELD | DFW_VPORT_WATCHED | DFW_VPORT_SHARED | DFW_VPORT_COPIED | \
-	 DFW_VPORT_CANDIDATE | DFW_VPORT_BESIDE)
+	 DFW_VPORT_CANDIDATE | DFW_VPORT_BESIDE | DFW_VPORT_REVERSED)
 
 enum dfw_address_flag {
 	DFW_ADDRESS_LEARNED = 1 << 0, /* learned from traffic: another host may claim it, too */

@@ -7,6 +7,7 @@
 #include "enforce.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
+#include "loader/state/switches.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "takeover.h"
@@ -21,6 +22,13 @@ void device_tell(struct enforcer *enforcer, const struct vport *vport, const cha
 				 "dev", vport->spec->dev));
 }
 
+int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifindex)
+{
+	const uint32_t flag = attach_is_reversed(ifindex) ? DFW_VPORT_REVERSED : 0;
+
+	return switches_set(vports->object, vport, flag, flag ^ DFW_VPORT_REVERSED);
+}
+
 /* A renamed device may still be attached to another vport. Its hooks are then transferred. */
 int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex)
 {
@@ -30,6 +38,8 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 	if (holder == vport)
 		return 0;
 	r = takeover_meet(enforcer->vports, vport, ifindex);
+	if (r == 0)
+		r = device_orient(enforcer->vports, vport, ifindex);
 	if (r == 0)
 		r = holder ? attach_pass(enforcer->hooks, holder, vport)
 			   : attach_device(enforcer->hooks, vport, ifindex);
@@ -92,7 +102,7 @@ static void find_tap(const struct link_event *link, void *data)
 {
 	struct vport_spec *spec = data;
 
-	if (!link->tap || !spec_is_tap(spec, link->mac))
+	if (!spec_is_tap(spec, link))
 		return;
 	strcpy(spec->dev, link->name);
 	spec->found = true;
@@ -112,6 +122,7 @@ int device_find(struct enforcer *enforcer, struct vport_spec *spec)
 
 struct mac_check {
 	const struct vport_spec *spec;
+	struct link_event own; /* the vport's device, or zeros */
 	int r;
 };
 
@@ -121,6 +132,10 @@ static void check_link_mac(const struct link_event *link, void *data)
 	const struct vport_spec *spec = check->spec;
 	char text[MAC_TEXT_LEN];
 
+	/* In the mode passthru the lower device takes the MAC of its macvtap. */
+	if (spec_is_tap(spec, link) ||
+	    (spec_is_tap(spec, &check->own) && link->ifindex == check->own.lower))
+		return;
 	for (size_t i = 0; i < spec->nr_macs && check->r == 0; i++)
 		if (memcmp(spec->macs[i].bytes, link->mac, sizeof(link->mac)) == 0) {
 			check->r = fail(-EINVAL,
@@ -128,8 +143,8 @@ static void check_link_mac(const struct link_event *link, void *data)
 					"the VM's network card, as the VM sees it",
 					mac_format(link->mac, text), link->name);
 		}
-	if (check->r == 0 && !spec->found && !spec_names_device(spec) && link->tap &&
-	    strcmp(link->name, spec->dev) == 0 && link->mac[0] == 0xfe) {
+	if (check->r == 0 && !spec->found && !spec_names_device(spec) && link_shows_guest(link) &&
+	    strcmp(link->name, spec->dev) == 0) {
 		check->r = fail(-EINVAL,
 				"dev: %s is the tap of a VM whose MAC ends as %s does, which is "
 				"not a MAC of this vport. Correct --mac, or leave --dev out: the "
@@ -141,11 +156,11 @@ static void check_link_mac(const struct link_event *link, void *data)
 int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec)
 {
 	struct mac_check check = {.spec = spec};
+	const bool exists = spec->nr_macs && links_find(spec->dev, &check.own) == 0;
 	int r = list_by_macs(enforcer, spec, check_link_mac, &check);
-	struct link_event named;
 
-	if (spec->nr_macs && !spec_names_device(spec) && links_find(spec->dev, &named) == 0)
-		check_link_mac(&named, &check);
+	if (exists && !spec_names_device(spec))
+		check_link_mac(&check.own, &check);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : check.r;
 }
 

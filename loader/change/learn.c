@@ -117,8 +117,10 @@ static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 
 static struct address_question question_of(const struct vport *vport, const struct claim *claim)
 {
-	struct address_question question = {
-		.ifindex = vport->ifindex, .vlan = claim->vlan, .address = claim->address};
+	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+					    .ifindex = vport->ifindex,
+					    .vlan = claim->vlan,
+					    .address = claim->address};
 
 	memcpy(question.mac, claim->mac, sizeof(question.mac));
 	return question;
@@ -128,8 +130,10 @@ static struct address_question question_of(const struct vport *vport, const stru
 static void ask_vport(struct learn *learn, const struct object *object, const struct vport *vport,
 		      const struct dfw_addr *address, uint16_t vlan)
 {
-	struct address_question question = {
-		.ifindex = vport->ifindex, .vlan = vlan, .address = *address};
+	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+					    .ifindex = vport->ifindex,
+					    .vlan = vlan,
+					    .address = *address};
 
 	if (!vport->ifindex)
 		return;

@@ -345,6 +345,8 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 
 		bridge_guard_shut(editor->bridge_guard, vport->ifindex);
 		kept = attach_keep(&attaching, vport);
+		if (kept == 0)
+			kept = device_orient(editor->vports, vport, vport->ifindex);
 		vport->attach_failed = kept < 0;
 		if (kept < 0)
 			r = fail_errno(kept, "vport %s: cannot keep device %s", vport->spec->name,

@@ -130,6 +130,17 @@ static struct dfw_addr solicited_group(const struct dfw_addr *address)
 
 /* ---- Sending --------------------------------------------------------------------------------- */
 
+/* A packet socket sends to the device's egress. That leads to the VM, except on a macvtap. */
+static uint32_t mark_from_vm(const struct address_question *question)
+{
+	return question->reversed ? 0 : DFW_MARK_TURN;
+}
+
+static uint32_t mark_to_vm(const struct address_question *question)
+{
+	return question->reversed ? DFW_MARK_TURN : DFW_MARK_PASS;
+}
+
 static int send_marked(const struct address_question *question, const struct probe_frame *frame,
 		       uint32_t mark)
 {
@@ -177,9 +188,9 @@ int ask_network(const struct address_question *question)
 	struct probe_frame frame = {};
 
 	if (addr_is_v4(&question->address))
-		return ask_arp(question, question->mac, DFW_MARK_FROM_VM);
+		return ask_arp(question, question->mac, mark_from_vm(question));
 	put_nd(&frame, question, question->mac, ICMP6_SOLICITATION, &nobody, &group, NULL);
-	return send_marked(question, &frame, DFW_MARK_FROM_VM);
+	return send_marked(question, &frame, mark_from_vm(question));
 }
 
 int ask_station(const struct address_question *question, const uint8_t station[6])
@@ -210,11 +221,14 @@ int ask_vm(const struct address_question *question)
 
 	if (r < 0)
 		return r;
+	/* A macvtap has the VM's own MAC, so ask from the MAC that its tap would have. */
+	if (question->reversed)
+		mac[0] = mac[0] == 0xfe ? 0xfa : 0xfe;
 	if (addr_is_v4(&question->address))
-		return ask_arp(question, mac, DFW_MARK_PASS);
+		return ask_arp(question, mac, mark_to_vm(question));
 	from = addr_of_mac(mac);
 	put_nd(&frame, question, mac, ICMP6_SOLICITATION, &from, &group, mac);
-	return send_marked(question, &frame, DFW_MARK_PASS);
+	return send_marked(question, &frame, mark_to_vm(question));
 }
 
 int ask_announce(const struct address_question *question)
@@ -229,5 +243,5 @@ int ask_announce(const struct address_question *question)
 	else
 		put_nd(&frame, question, question->mac, ICMP6_ADVERT, &question->address,
 		       &all_nodes, question->mac);
-	return send_marked(question, &frame, DFW_MARK_FROM_VM);
+	return send_marked(question, &frame, mark_from_vm(question));
 }

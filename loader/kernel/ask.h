@@ -17,6 +17,7 @@
  */
 
 struct address_question {
+	bool reversed;	  /* the device is a macvtap */
 	uint32_t ifindex; /* the vport's device */
 	uint16_t vlan;	  /* 0: untagged */
 	uint8_t mac[6];	  /* the VM's */

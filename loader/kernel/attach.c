@@ -23,10 +23,23 @@ static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_out", offsetof(struct programs, out), .egress = false},
 };
 
+static const struct hook_side reversed_sides[HOOK_SIDES] = {
+	{"link_in", offsetof(struct programs, in), .egress = false},
+	{"link_out", offsetof(struct programs, out), .egress = true},
+};
+
+bool attach_is_reversed(uint32_t ifindex)
+{
+	struct link_event link;
+
+	return ifindex && links_get(ifindex, &link) == 0 && link.reversed;
+}
+
 static struct hook_owner owner_of_vport(const struct vport *vport)
 {
-	struct hook_owner owner = {.sides = sides,
-				   .front = vport->config.flags & DFW_VPORT_JOINING};
+	struct hook_owner owner = {
+		.sides = vport->config.flags & DFW_VPORT_REVERSED ? reversed_sides : sides,
+		.front = vport->config.flags & DFW_VPORT_JOINING};
 
 	snprintf(owner.folder, sizeof(owner.folder), "vports/%s", vport->spec->name);
 	return owner;
@@ -104,9 +117,11 @@ static void slot_back(const struct object *object, uint32_t ifindex, uint32_t fo
 int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t ifindex,
 		 struct attaching *attaching)
 {
-	const struct hook_owner owner = owner_of_vport(vport);
+	struct hook_owner owner = owner_of_vport(vport);
 	int r;
 
+	/* The vport's flag may still describe its previous device. */
+	owner.sides = attach_is_reversed(ifindex) ? reversed_sides : sides;
 	*attaching = (struct attaching){.hooks = hooks, .owner = owner};
 	if (!ifindex)
 		return 0;
@@ -166,7 +181,7 @@ static bool take_shut_links(const struct hooks *hooks, struct vport *vport, uint
 	const struct hook_owner owner = owner_of_vport(vport), shut = shut_owner(hooks, ifindex);
 	uint32_t found;
 
-	if (vport->ifindex || owner.front || hooks->hook != HOOK_TCX ||
+	if (vport->ifindex || owner.front || owner.sides != sides || hooks->hook != HOOK_TCX ||
 	    hooks_find(hooks, &shut, 0, &found) < 0 || found != ifindex ||
 	    slot_of(hooks->object, ifindex))
 		return false;

@@ -49,6 +49,9 @@ bool attach_lives(const struct hooks *hooks, const struct vport *vport);
  * attach_pass. */
 void attach_forget(const struct hooks *hooks, const struct vport *vport);
 
+/* Whether the device's ingress leads to the VM; see DFW_VPORT_REVERSED. */
+bool attach_is_reversed(uint32_t ifindex);
+
 /* Whether a VM has sent anything through the device. Call it once the device is enforced, so that
  * no packet slips through after the check. */
 bool attach_is_late(uint32_t ifindex);

@@ -152,7 +152,7 @@ static int read_former_config(struct former *former, const char *name,
 	TAKE(uuid);
 	TAKE(name);
 	config->name[DFW_VPORT_NAME_LEN - 1] = '\0';
-	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED;
+	config->flags &= DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_SHARED | DFW_VPORT_REVERSED;
 	return config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
 }
 

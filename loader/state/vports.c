@@ -56,7 +56,7 @@ static bool link_is_named(const struct vport_spec *spec, const struct link_event
 	if (spec->found || strcmp(spec->dev, link->name) != 0)
 		return false;
 	/* libvirt may have given the name to another guest since. */
-	return spec_names_device(spec) || !link->tap || link->mac[0] != 0xfe;
+	return spec_names_device(spec) || !link_shows_guest(link);
 }
 
 static bool has_other_tap(const struct vport *vport, uint32_t ifindex)
@@ -78,8 +78,8 @@ struct vport *vports_find_owner(const struct vports *vports, const struct link_e
 	struct vport_search by_name = {.key = key_of_name(link->name)};
 	struct vport *vport, *owner = NULL;
 
-	while (link->tap && (vport = next_vport(vports, &by_mac)))
-		if (spec_is_tap(vport->spec, link->mac) && !has_other_tap(vport, link->ifindex))
+	while (link_shows_guest(link) && (vport = next_vport(vports, &by_mac)))
+		if (spec_is_tap(vport->spec, link) && !has_other_tap(vport, link->ifindex))
 			owner = first_by_name(owner, vport);
 	if (owner)
 		return owner;
