@@ -170,13 +170,15 @@ struct message_head {
 #define MESSAGE_IN_BAND 1
 #define FIRST_REQUEST	0x80000001
 
+long daemon_hurry_ms;
+
 /* The time in which dfwd works does not count: a change of 10,000 vports can take minutes. */
 static int wait_for_socket(const struct connection *to, short events, long limit_ms)
 {
 	struct pollfd ready = {.fd = to->fd, .events = events};
 	int64_t worked = 0;
 
-	for (long waited = 0; waited < limit_ms;) {
+	for (long waited = 0; waited < (daemon_hurry_ms ?: limit_ms);) {
 		int64_t before = worked;
 		int r = poll(&ready, 1, REPLY_SLICE_MS);
 
@@ -187,7 +189,7 @@ static int wait_for_socket(const struct connection *to, short events, long limit
 		if (daemon_running(to->instance, to->daemon) == 0)
 			return -ECONNRESET;
 		worked = daemon_worked_us(to->instance, to->daemon);
-		if (to->daemon != DFWD || !before || worked - before < BUSY_US)
+		if (daemon_hurry_ms || to->daemon != DFWD || !before || worked - before < BUSY_US)
 			waited += REPLY_SLICE_MS;
 	}
 	return -ETIMEDOUT;

@@ -25,6 +25,8 @@ int daemon_running(const char *instance, enum daemon_id daemon);
  * -EMSGSIZE: the request is too long. */
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
 		   json_t *arguments, json_t **reply);
+/* If it is set, daemon_request() waits only so long for a reply, even if the daemon works. */
+extern long daemon_hurry_ms;
 /* If it is set, daemon_request() calls this while the daemon works. */
 extern void (*daemon_meanwhile)(void);
 

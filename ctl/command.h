@@ -70,6 +70,13 @@ struct field_spec {
 
 struct invocation;
 
+/* The reaction of a command that has no effect at open vports. */
+enum if_open {
+	IF_OPEN_NOTHING,
+	IF_OPEN_WARNS, /* and fails if --vport names one */
+	IF_OPEN_FAILS, /* if this host has one */
+};
+
 struct command {
 	const char *name; /* "vport add" */
 	struct argument_spec argument;
@@ -81,6 +88,7 @@ struct command {
 	const char *json;    /* describes the output of -j; NULL: only the fields do */
 	const struct field_spec *fields;
 	size_t nr_fields;
+	enum if_open if_open;
 	enum exit_status (*run)(const struct invocation *call); /* NULL: `help` */
 };
 

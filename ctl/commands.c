@@ -510,7 +510,7 @@ static const struct field_spec status_fields[] = {
 	{"instance", "name of the instance"},
 	{"version", "version of dfwd"},
 	{"pid", "its process id"},
-	{"ready", "true: the policy is in force, and every existing device of a vport is filtered"},
+	{"ready", "true: dfwd has started, and its policy is in force"},
 	{"uptime_ms", "time since dfwd started"},
 	{"generation", "the policy generation in force, 0: none"},
 	{"trial_s",
@@ -519,6 +519,14 @@ static const struct field_spec status_fields[] = {
 	{"active_since_ms", "time since the last of these changes"},
 	{"vports", "number of vports"},
 	{"attached", "number of vports whose device exists and is filtered"},
+	{"open", "array of the vports that are open, see OPEN VPORTS"},
+	{"open[].vport", "name of the vport"},
+	{"open[].dev", "its device"},
+	{"open[].reason", "the reason, as a word"},
+	{"open[].why", "the reason, in words"},
+	{"shut", "array of the vports whose devices drop everything, since dfw cannot filter them"},
+	{"shut[].vport", "name of the vport"},
+	{"shut[].dev", "its device"},
 	{"flows", "number of confirmed flows, of all vports"},
 	{"events_lost", "number of events that did not fit into the ring buffer"},
 	{"log_suppressed", "number of log lines that the rate limit left out"},
@@ -549,6 +557,7 @@ static const struct field_spec status_fields[] = {
 static const struct field_spec vport_on_fields[] = {
 	{"dev", "the device"},
 	{"vport", "the vport that is enforced on it; null: none is"},
+	{"open", "the reason why the device's vport is open, see OPEN VPORTS; or null"},
 };
 
 static const struct field_spec vport_show_fields[] = {
@@ -571,6 +580,8 @@ static const struct field_spec vport_show_fields[] = {
 	{"uuid", "its id on all hosts"},
 	{"epoch", "counts the vport's owners, so it grows with each move"},
 	{"attached", "true: its device is there and filtered in both directions"},
+	{"open", "the reason why frames pass without a verdict, see OPEN VPORTS; null: none do"},
+	{"state", "its state, as `vport list` prints it"},
 	{"ready", "true: a policy is in force on the vport; until then everything is dropped"},
 	{"held", "true: everything is dropped until it has moved, see "
 		 "Vports that are held in dfwsyncd(8)"},
@@ -1032,9 +1043,11 @@ const struct command commands[] = {
 	{.name = "status",
 	 OPTIONS(status_options),
 	 .help = "whether dfwd is running, and which policy is in force",
-	 .details = "Without --wait the exit status is 3 if dfwd is not running. With --wait the "
-		    "command waits until dfwd is ready. When the time is over, the exit status is "
-		    "3 (not running) or 1 (not ready).",
+	 .details = "The exit status is 1 if a vport of this host is open, and 3 if dfwd is not "
+		    "running. Open vports are named in both cases. Guests' devices without a vport "
+		    "are named, but do not change the exit status.\n"
+		    "With --wait the command waits until dfwd is ready, and its exit status tells "
+		    "only that: 0, or when the time is over 3 (not running) or 1 (not ready).",
 	 .json = "An object with the fields below. With --drift, an array with one object per "
 		 "host: host, generation, object (the policy's hash), vports, hash (of the rules "
 		 "and tables in the kernel), wanted (the hash that the policy requires) and "
@@ -1090,6 +1103,7 @@ const struct command commands[] = {
 		    "that [vports] sections make are left alone.",
 	 .json = "An object:",
 	 FIELDS(vport_apply_fields),
+	 .if_open = IF_OPEN_FAILS,
 	 .run = run_vport_apply},
 	{.name = "vport adopt",
 	 OPTIONS(vport_adopt_options),
@@ -1101,6 +1115,7 @@ const struct command commands[] = {
 		    "`vport apply`. Connections of the machines go on, see `vport add --adopt`.",
 	 .json = "An object:",
 	 FIELDS(vport_adopt_fields),
+	 .if_open = IF_OPEN_FAILS,
 	 .run = run_vport_adopt},
 	{.name = "vport del",
 	 .argument = VPORT_ARGUMENT("name of the vport"),
@@ -1114,7 +1129,10 @@ const struct command commands[] = {
 	 OPTIONS(vport_list_options),
 	 .help = "all vports, of all hosts",
 	 .details = "In a cluster, lists the vports of all hosts, each with its host. STATE is "
-		    "\"enforcing\"; \"no policy\" (everything is dropped); \"no device\" (it waits "
+		    "\"enforcing\"; \"open\" (see OPEN VPORTS); \"shut\" (dfw cannot filter its "
+		    "device, and drops "
+		    "everything there); \"no policy\" (everything is dropped); \"no device\" (it "
+		    "waits "
 		    "for its device); \"not realised\" (known on disk, not in the kernel); "
 		    "\"moving\" (everything is dropped until it has moved); \"conflict\" (another "
 		    "vport has a better claim to the name or an address, so groups on other hosts "
@@ -1140,7 +1158,7 @@ const struct command commands[] = {
 	 OPTIONS(vport_on_options),
 	 .help = "which vport is enforced on a device",
 	 .details = "The kernel is asked, so this works without dfwd. Exits with 1 when a device "
-		    "has no vport: its traffic is not filtered. A program that starts VMs can use "
+		    "has no vport, or its vport is open or shut. A program that starts VMs can use "
 		    "--wait before it lets a VM run, as the hooks in share/dfw do.",
 	 .json = "An array of objects, in the order of the arguments:",
 	 FIELDS(vport_on_fields),
@@ -1239,6 +1257,7 @@ const struct command commands[] = {
 		    "when dfwd starts again.",
 	 .json = "An object:",
 	 FIELDS(group_add_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_group_add},
 	{.name = "group del",
 	 .argument = GROUP_ARGUMENT,
@@ -1249,6 +1268,7 @@ const struct command commands[] = {
 		    "policy names, change the policy.",
 	 .json = "An object:",
 	 FIELDS(group_del_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_group_del},
 	{.name = "block",
 	 .argument = MEMBER_ARGUMENTS("an address or a prefix"),
@@ -1266,6 +1286,7 @@ const struct command commands[] = {
 		    "write them to one `block --follow`.",
 	 .json = "An object:",
 	 FIELDS(group_add_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_block},
 	{.name = "unblock",
 	 .argument = MEMBER_ARGUMENTS("an address or a prefix, as it was blocked"),
@@ -1298,6 +1319,7 @@ const struct command commands[] = {
 		    "into force together.",
 	 .json = "An object; for an invalid policy that of `policy check`:",
 	 FIELDS(apply_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_policy_apply},
 	{.name = "policy diff",
 	 .argument = POLICY_SIDE("A"),
@@ -1375,6 +1397,7 @@ const struct command commands[] = {
 	 .help = "bring the staged policy into force",
 	 .json = "An object:",
 	 FIELDS(apply_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_stage_promote},
 	{.name = "stage discard",
 	 .help = "forget the staged policy",
@@ -1387,6 +1410,7 @@ const struct command commands[] = {
 	 .details = "The policy becomes a new generation, which is not rolled back.",
 	 .json = "An object:",
 	 FIELDS(apply_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_policy_confirm},
 	{.name = "policy history",
 	 .argument = {.name = "GENERATION",
@@ -1411,6 +1435,7 @@ const struct command commands[] = {
 		    "second rollback goes one policy further back.",
 	 .json = "An object:",
 	 FIELDS(rollback_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_policy_rollback},
 	{.name = "import",
 	 .argument = {.name = "FORMAT",
@@ -1500,6 +1525,7 @@ const struct command commands[] = {
 		    "hosts. They need a certificate with the operator's role.",
 	 .json = "An object:",
 	 FIELDS(kill_fields),
+	 .if_open = IF_OPEN_WARNS,
 	 .run = run_flow_kill},
 	{.name = "stats",
 	 .argument = {.name = "VPORT",

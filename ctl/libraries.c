@@ -80,6 +80,11 @@ int FORWARD(bpf, bpf_map_update_elem, (int map, const void *key, const void *val
 	    map, key, value, flags)
 int FORWARD(bpf, bpf_obj_get, (const char *path), path)
 int FORWARD(bpf, bpf_obj_get_info_by_fd, (int fd, void *info, __u32 *bytes), fd, info, bytes)
+int FORWARD(bpf, bpf_prog_get_fd_by_id, (__u32 id), id)
+int FORWARD(bpf, bpf_prog_query,
+	    (int target, enum bpf_attach_type type, __u32 flags, __u32 *attached, __u32 *ids,
+	     __u32 *nr),
+	    target, type, flags, attached, ids, nr)
 int FORWARD(bpf, bpf_prog_test_run_opts, (int fd, struct bpf_test_run_opts *options), fd, options)
 __u32 FORWARD(bpf, libbpf_major_version, (void))
 int FORWARD(bpf, libbpf_num_possible_cpus, (void))

@@ -6,6 +6,7 @@
 #include "command.h"
 #include "complain.h"
 #include "output.h"
+#include "vport.h"
 
 /* Fails if the output could not be written, for example to a full disk. */
 static enum exit_status flush_output(enum exit_status status)
@@ -18,6 +19,8 @@ static enum exit_status flush_output(enum exit_status status)
 
 static enum exit_status run_invocation(const struct invocation *call)
 {
+	enum exit_status status;
+
 	for (size_t i = 0; i < call->nr_options; i++) {
 		const char *name = call->options[i].spec->name;
 
@@ -30,7 +33,8 @@ static enum exit_status run_invocation(const struct invocation *call)
 		if (strcmp(name, "--bash-completion") == 0)
 			return print_bash_completion();
 	}
-	return call->command->run ? call->command->run(call) : run_help(call);
+	status = call->command->run ? call->command->run(call) : run_help(call);
+	return status == EXIT_DONE ? tell_open_vports(call) : status;
 }
 
 int main(int argc, char **argv)

@@ -5,6 +5,7 @@
 
 #include "command.h"
 #include "man_text.h"
+#include "open_reason.h"
 #include "reasons.h"
 #include "util.h"
 #include "view.h"
@@ -163,6 +164,16 @@ static void print_reasons(void)
 	}
 }
 
+static void print_open_vports(void)
+{
+	fputs(man_open_vports, stdout);
+#define OPEN_ENTRY(symbol, name, text) \
+	print_tagged(".B", name);      \
+	print_man_line(text);
+	OPEN_REASONS(OPEN_ENTRY)
+#undef OPEN_ENTRY
+}
+
 static void print_uplinks(void)
 {
 	static const struct {
@@ -217,6 +228,7 @@ enum exit_status print_man_page(void)
 	fputs(man_events, stdout);
 	print_reasons();
 	fputs(man_guards, stdout);
+	print_open_vports();
 	print_uplinks();
 	fputs(man_conclusion, stdout);
 	return EXIT_DONE;

@@ -108,6 +108,9 @@ const char man_events[] =
 	".B change, dev\n"
 	"with dfwd's events vport, device and uplink: the kind of change, and the device\n"
 	".TP\n"
+	".B reason\n"
+	"with dfwd's event device and the change \\(lqis open\\(rq: see OPEN VPORTS\n"
+	".TP\n"
 	".B change, group, members\n"
 	"with dfwd's event group: added or removed, the group, and the number of members\n"
 	".TP\n"
@@ -177,6 +180,24 @@ const char man_guards[] =
 	"dfwd needs OpenFlow 1.3 at /run/openvswitch/BR.mgmt; OVS_RUNDIR names another\n"
 	"folder.\n";
 
+const char man_open_vports[] =
+	".SH OPEN VPORTS\n"
+	"A vport is open if frames can pass its device without a verdict.\n"
+	"dfwctl reads that from the device, also while dfwd is not running.\n"
+	"The vports of other hosts show the last report of their dfwd.\n"
+	".PP\n"
+	"With an open vport on this host, status, vport apply and vport adopt exit with 1.\n"
+	"So do vport add, vport set, vport on and flow kill for that vport.\n"
+	"Commands that change the policy or a group name open vports on standard error.\n"
+	".PP\n"
+	"A packet socket counts as a switch only if no bridge and no route uses the device.\n"
+	"So a capture on a device in use does not make its vport open.\n"
+	"dfw cannot see that a program on another device redirects frames past the hooks,\n"
+	"as XDP and bpf_redirect_peer() can.\n"
+	"A vport counts as open also if only a guarded bridge stops its frames.\n"
+	".PP\n"
+	"The reasons:\n";
+
 const char man_uplinks[] =
 	".SH UPLINKS\n"
 	"An uplink is a bridge port that leads to the wire.\n"
@@ -232,8 +253,9 @@ const char man_conclusion[] =
 	"done\n"
 	".TP\n"
 	".B 1\n"
-	"failed; nothing was changed, with three exceptions.\n"
+	"failed; nothing was changed, with four exceptions.\n"
 	"If only the output could not be written, the command was carried out.\n"
+	"A change stays in force if its vport turns out to be open, see OPEN VPORTS.\n"
 	"flow kill may have ended some of the flows.\n"
 	"Changes that some hosts of a cluster have made are not undone.\n"
 	".TP\n"

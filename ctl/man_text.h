@@ -6,6 +6,7 @@
 extern const char man_introduction[];
 extern const char man_events[];
 extern const char man_guards[];
+extern const char man_open_vports[];
 extern const char man_uplinks[];
 extern const char man_conclusion[];
 

@@ -6,10 +6,12 @@
 #include "bridge.h"
 #include "client.h"
 #include "drift.h"
+#include "instance.h"
 #include "json.h"
 #include "output.h"
 #include "value.h"
 #include "view_pins.h"
+#include "vport.h"
 
 #define POLL_MS 100
 
@@ -35,6 +37,24 @@ static void held_lines(struct table *table, const json_t *status)
 			   json_is_true(json_object_get(status, "dfwsyncd"))
 				   ? ""
 				   : "; only dfwsyncd can release the vport, and it does not run");
+	}
+}
+
+static void open_lines(struct table *table, const json_t *status)
+{
+	const json_t *vport;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "open"), i, vport) {
+		table_cell(table, COLOR_NONE, "open");
+		table_cell(table, COLOR_RED, "vport %s on %s: %s", json_text(vport, "vport"),
+			   json_text_or(vport, "dev", "?"), json_text(vport, "why"));
+	}
+	json_array_foreach (json_object_get(status, "shut"), i, vport) {
+		table_cell(table, COLOR_NONE, "shut");
+		table_cell(table, COLOR_YELLOW,
+			   "vport %s drops everything: dfwd is not attached to %s",
+			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
 	}
 }
 
@@ -95,6 +115,7 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 		   duration_text(json_number(status, "active_since_ms"), time));
 	number_line(table, "vports", status, "vports");
 	number_line(table, "attached", status, "attached");
+	open_lines(table, status);
 	held_lines(table, status);
 	guard_lines(table, status);
 	unguarded_lines(table, status);
@@ -109,21 +130,29 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 
 static enum exit_status show_status(const struct invocation *call, const json_t *reply)
 {
-	const json_t *status = json_object_get(reply, "result");
+	json_t *status = json_object_get(reply, "result");
 	const char *error = json_text(reply, "error");
+	int r;
 
 	if (json_number(reply, "status") != EXIT_DONE) {
 		complain("status: %s", error ? error : "failed, and dfwd gave no reason");
 		return EXIT_FAILED;
 	}
-	return call->json ? print_json(json_incref((json_t *)status)) : print_status(call, status);
+	r = status_read_back(call, status);
+	if (r < 0)
+		return view_failed(call, NULL, r);
+	return call->json ? print_json(json_incref(status)) : print_status(call, status);
 }
 
 /* Also says whether the kernel still enforces a policy without the daemon. */
-static void complain_not_running(const char *instance)
+static void complain_not_running(const struct invocation *call)
 {
+	_cleanup_json_ json_t *status = json_object();
+	const char *instance = call->instance;
 	struct dfw_layout layout;
 	struct dfw_revision revision;
+	const json_t *vport;
+	size_t i;
 
 	if (view_active(instance, &layout, &revision) == 0)
 		complain("dfwd of instance '%s' does not run; the kernel goes on enforcing policy "
@@ -132,6 +161,10 @@ static void complain_not_running(const char *instance)
 	else
 		complain("dfwd of instance '%s' does not run", instance);
 	complain_refused(instance);
+	status_read_back(call, status);
+	json_array_foreach (json_object_get(status, "open"), i, vport)
+		complain_open(json_text(vport, "vport"), NULL,
+			      open_reason_parse(json_text(vport, "reason")));
 }
 
 static bool is_ready(const json_t *reply)
@@ -167,14 +200,18 @@ enum exit_status run_status(const struct invocation *call)
 		return print_drift(call);
 	r = wait_ready(call->instance, wait ? seconds_value(wait) : 0, &reply);
 	if (r == -ECONNREFUSED) {
-		complain_not_running(call->instance);
+		complain_not_running(call);
 		return EXIT_UNREACHABLE;
 	}
 	if (r < 0)
 		return client_failed(call->instance, "status", r);
 	status = show_status(call, reply);
-	if (status != EXIT_DONE || !wait || is_ready(reply))
+	if (status != EXIT_DONE || (wait && is_ready(reply)))
 		return status;
+	if (!wait)
+		return json_array_size(json_object_get(json_object_get(reply, "result"), "open"))
+			       ? EXIT_FAILED
+			       : EXIT_DONE;
 	complain("dfwd of instance '%s' is not ready after %s s", call->instance, wait);
 	return EXIT_FAILED;
 }

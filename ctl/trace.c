@@ -19,6 +19,7 @@
 #include "reasons.h"
 #include "trace_steps.h"
 #include "value.h"
+#include "vport.h"
 
 #define USUAL_PORT 50000 /* default source port */
 
@@ -319,7 +320,7 @@ static enum exit_status follow_trace(struct trace *trace)
 		if (status != EXIT_DONE)
 			return status;
 		json_array_append_new(trace->hops, hop);
-		if (!all_pass(hop))
+		if (!all_pass(hop) && !json_text(hop, "open"))
 			break;
 	}
 	return status;
@@ -427,6 +428,9 @@ static enum exit_status trace_capture(struct trace *trace, const char *file)
 		json_object_set(frame, "packet", json_array_get(capture.numbers, i));
 	if (hop)
 		json_array_append_new(trace->hops, hop);
+	if (json_text(hop, "open"))
+		complain_open(json_text(hop, "vport"), json_text(hop, "host"),
+			      open_reason_parse(json_text(hop, "open")));
 	json_decref(capture.numbers);
 	return status;
 }

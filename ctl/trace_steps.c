@@ -9,6 +9,7 @@
 #include "addr.h"
 #include "advice.h"
 #include "json.h"
+#include "open_reason.h"
 #include "output.h"
 #include "reasons.h"
 #include "trace_steps.h"
@@ -218,6 +219,11 @@ static json_t *explain_hop(const json_t *hop, const json_t *frame)
 					   reason_texts[reason].name, reason_texts[reason].help));
 	if (reason != DFW_REASON_PASSED)
 		append_step(steps, "advice", advice(hop, frame));
+	if (json_text(hop, "open"))
+		append_step(
+			steps, "open",
+			json_sprintf("the vport is open, so the packet may pass regardless: %s",
+				     open_reason_text(open_reason_parse(json_text(hop, "open")))));
 	return steps;
 }
 

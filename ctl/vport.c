@@ -43,23 +43,33 @@ enum exit_status vports_stored(const struct invocation *call, json_t **stored)
 	return *stored ? EXIT_DONE : no_memory();
 }
 
-int vport_read(const char *instance, const char *name, const json_t *stored,
+int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
 	       struct shown_vport *vport)
 {
 	int r;
 
 	*vport = (struct shown_vport){.name = name, .stored = json_object_get(stored, name)};
-	r = view_vport(instance, name, &vport->view);
+	r = view_vport(probe->instance, name, &vport->view);
 	vport->realised = r == 0;
-	return r == -ENOENT && vport->stored && bpffs_mounted() ? 0 : r;
+	if (r < 0 && (r != -ENOENT || !vport->stored || !bpffs_mounted()))
+		return r;
+	vport->device = device_probe_vport(
+		probe, name, vport->realised ? vport->view.config.slot : DFW_MAX_VPORTS,
+		vport->stored);
+	return 0;
 }
 
 const char *vport_state_text(const struct shown_vport *vport, enum color *color)
 {
+	*color = COLOR_RED;
+	if (vport->device.state == DEVICE_OPEN)
+		return "open";
+	if (vport->device.state == DEVICE_SHUT)
+		return "shut";
 	*color = COLOR_YELLOW;
 	if (!vport->realised)
 		return "not realised";
-	if (!vport->view.enforcing)
+	if (vport->device.state == DEVICE_ABSENT)
 		return "no device";
 	if (!vport_ready(vport)) {
 		*color = COLOR_RED;
@@ -245,8 +255,11 @@ static void add_kernel(json_t *json, const struct shown_vport *vport)
 		{"max_flows", view->config.profile.max_flows},
 		{"graves_lost", (json_int_t)view->state.graves_lost},
 	};
+	enum color color;
 
-	json_object_set_new(json, "attached", json_boolean(vport->realised && view->enforcing));
+	json_object_set_new(json, "attached", json_boolean(vport->device.state == DEVICE_FILTERED));
+	json_object_set_new(json, "open", json_pack("s?", open_reason_name(vport->device.open)));
+	json_object_set_new(json, "state", json_string(vport_state_text(vport, &color)));
 	json_object_set_new(json, "ready", json_boolean(vport_ready(vport)));
 	json_object_set_new(json, "held", json_boolean(vport_held(vport)));
 	json_object_set_new(json, "adopts", json_boolean(vport_adopts_seconds(vport) > 0));

@@ -9,12 +9,14 @@
 #include "command.h"
 #include "table.h"
 #include "view.h"
+#include "view_device.h"
 
 /* A vport: as dfwd keeps it on disk, and as the kernel has it. One of the two may be missing. */
 struct shown_vport {
 	const char *name;
 	const json_t *stored; /* borrowed */
 	struct view_vport view;
+	struct view_device device;
 	bool realised; /* `view` is valid */
 };
 
@@ -23,7 +25,7 @@ enum exit_status vports_stored(const struct invocation *call, json_t **stored);
 
 /* Looks up a vport in the kernel and in `stored`, which must outlive *vport. -ENOENT: it is in
  * neither, or no bpffs is mounted. */
-int vport_read(const char *instance, const char *name, const json_t *stored,
+int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
 	       struct shown_vport *vport);
 
 /* A policy is realised for it. */
@@ -49,5 +51,13 @@ void vports_tell_applied(const struct invocation *call, const json_t *result);
 
 /* Returns the object that `vport show -j` prints. */
 json_t *vport_json(const struct shown_vport *vport);
+
+/* Says on stderr that the vport is open. `host` may be NULL. */
+void complain_open(const char *vport, const char *host, enum open_reason reason);
+/* Examines the devices of all vports, and sets "attached", "open" and "shut" of the object that
+ * `status -j` prints. Returns 0 or a negative errno, as in view.h. */
+int status_read_back(const struct invocation *call, json_t *status);
+/* Follows a command that has succeeded: see enum if_open. */
+enum exit_status tell_open_vports(const struct invocation *call);
 
 #endif

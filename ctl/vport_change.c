@@ -12,6 +12,7 @@
 #include "lib/vport.h"
 #include "output.h"
 #include "value.h"
+#include "view_pins.h"
 #include "vport.h"
 
 static bool has_value(const json_t *list, const json_t *value)
@@ -179,13 +180,43 @@ static json_t *with_changed(json_t *json, bool changed)
 	return json;
 }
 
+#define ANSWER_MS 1000
+
+/* In a cluster a new vport is held until dfwsyncd knows that no other host owns it. */
+static int read_changed(const struct invocation *call, const json_t *stored, bool asks,
+			struct shown_vport *vport)
+{
+	const uint64_t end = monotonic_ns() + ANSWER_MS * 1000000ULL;
+	_cleanup_probe_ struct device_probe probe = {};
+	struct view_vport view;
+
+	while (asks && view_vport(call->instance, given_argument(call), &view) == 0 &&
+	       view.config.flags & DFW_VPORT_HELD && monotonic_ns() < end)
+		sleep_ms(2);
+	device_probe_open(&probe, call->instance);
+	return vport_read(&probe, given_argument(call), stored, vport);
+}
+
+static enum exit_status fail_unless_filtered(const struct shown_vport *vport)
+{
+	if (vport->device.state == DEVICE_OPEN)
+		complain_open(vport->name, NULL, vport->device.open);
+	else if (vport->device.state == DEVICE_SHUT)
+		complain("vport %s is shut: dfwd cannot attach to its device, and its log says why",
+			 vport->name);
+	else
+		return EXIT_DONE;
+	return EXIT_FAILED;
+}
+
 /* Reads the vport back and prints it. The fields are those of `vport show`. */
 static enum exit_status print_changed(const struct invocation *call, const char *what,
 				      const json_t *result)
 {
 	const bool changed = !json_is_false(json_object_get(result, "changed"));
+	const bool asks = json_is_true(json_object_get(result, "asks"));
 	const char *opened = json_text(result, "opened");
-	const char *name = given_argument(call);
+	const char *name = given_argument(call), *state;
 	/* The reply has the vport's entry of vports.json, so the whole file need not be read. */
 	_cleanup_json_ json_t *stored = json_pack("{s:O?}", name, result);
 	struct shown_vport vport;
@@ -194,13 +225,17 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 
 	if (!stored)
 		return no_memory();
-	r = vport_read(call->instance, name, stored, &vport);
+	r = read_changed(call, stored, asks && json_is_true(json_object_get(result, "attached")),
+			 &vport);
 	if (r < 0)
 		return view_failed(call, name, r);
 	if (call->json)
-		return print_json(with_changed(vport_json(&vport), changed));
-	printf("vport %s %s: %s\n", name, changed ? what : "unchanged",
-	       vport_state_text(&vport, &color));
+		return print_json(with_changed(vport_json(&vport), changed))
+			       ?: fail_unless_filtered(&vport);
+	state = vport_state_text(&vport, &color);
+	if (asks && strcmp(state, "moving") == 0)
+		state = "it denies everything until the cluster confirms that this host owns it";
+	printf("vport %s %s: %s\n", name, changed ? what : "unchanged", state);
 	if (changed && strcmp(what, "added") == 0 && vport_adopts_seconds(&vport))
 		printf("its VM runs already: for %lld s the vport adopts connections that the "
 		       "policy allows%s\n",
@@ -215,7 +250,7 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 			"note: %s has no IP address, so it may send from any, unless its profile "
 			"has learn-addresses on\n",
 			name);
-	return EXIT_DONE;
+	return fail_unless_filtered(&vport);
 }
 
 /* print_changed() needs libbpf, and any call loads it: see libraries.c. */

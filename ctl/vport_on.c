@@ -14,23 +14,50 @@
 
 #define POLL_MS 10
 
-/* Finds the vport of each device; a name is empty if there is none. Retries until each device has
- * one, or until `wait_ns` (CLOCK_MONOTONIC). Returns 0 or a negative errno. */
-static int find_all(const struct invocation *call, uint64_t wait_ns,
-		    char (*names)[DFW_VPORT_NAME_LEN], size_t *missing)
+struct found_vport {
+	char name[DFW_VPORT_NAME_LEN]; /* empty: the device has no vport */
+	struct view_device device;
+};
+
+static int find_on(struct device_probe *probe, const char *device, struct found_vport *found)
+{
+	struct link_event link;
+	char bytes[IF_NAMESIZE];
+	uint32_t slot;
+	int r = probe->error ?: links_get(if_nametoindex(device_name_bytes(device, bytes)), &link);
+
+	*found = (struct found_vport){};
+	if (r < 0)
+		return r == -ENODEV || r == -EINVAL ? 0 : r;
+	found->device = device_probe_link(probe, &link);
+	slot = device_probe_slot(probe, link.ifindex);
+	r = slot < DFW_MAX_VPORTS ? view_slot(probe->instance, slot, found->name) : 0;
+	return r == -ENOENT ? 0 : r;
+}
+
+static bool is_enforced_on(const struct found_vport *found)
+{
+	return found->name[0] && found->device.state == DEVICE_FILTERED;
+}
+
+/* Finds the vport of each device. Retries until all are enforced, or until `wait_ns`
+ * (CLOCK_MONOTONIC). Returns 0 or a negative errno. */
+static int find_all(const struct invocation *call, uint64_t wait_ns, struct found_vport *found,
+		    size_t *missing)
 {
 	for (;;) {
+		_cleanup_probe_ struct device_probe probe = {};
+
+		device_probe_open(&probe, call->instance);
+		if (probe.port_slots < 0 && probe.port_slots != -ENOENT)
+			return probe.port_slots;
 		*missing = 0;
 		for (size_t i = 0; i < call->nr_arguments; i++) {
-			char bytes[IF_NAMESIZE];
-			int r = view_device(
-				call->instance,
-				if_nametoindex(device_name_bytes(call->arguments[i], bytes)),
-				names[i]);
+			int r = find_on(&probe, call->arguments[i], &found[i]);
 
-			if (r < 0 && r != -ENOENT)
+			if (r < 0)
 				return r;
-			*missing += r == -ENOENT;
+			*missing += !is_enforced_on(&found[i]);
 		}
 		if (!*missing || monotonic_ns() >= wait_ns)
 			return 0;
@@ -38,23 +65,33 @@ static int find_all(const struct invocation *call, uint64_t wait_ns,
 	}
 }
 
-static enum exit_status print_found(const struct invocation *call,
-				    char (*names)[DFW_VPORT_NAME_LEN])
+static enum exit_status print_found_json(const struct invocation *call,
+					 const struct found_vport *found)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < call->nr_arguments; i++, found++)
+		json_array_append_new(
+			list,
+			json_pack("{s:s, s:s?, s:s?}", "dev", call->arguments[i], "vport",
+				  is_enforced_on(found) ? found->name : NULL, "open",
+				  found->name[0] ? open_reason_name(found->device.open) : NULL));
+	return print_json(list);
+}
+
+static enum exit_status print_found(const struct invocation *call, const struct found_vport *found)
 {
 	static const struct column columns[] = {COLUMN("DEVICE"), COLUMN("VPORT")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	json_t *list = json_array();
 
-	for (size_t i = 0; i < call->nr_arguments; i++)
-		json_array_append_new(list, json_pack("{s:s, s:s?}", "dev", call->arguments[i],
-						      "vport", names[i][0] ? names[i] : NULL));
-	if (call->json)
-		return print_json(list);
-	json_decref(list);
-	for (size_t i = 0; table && i < call->nr_arguments; i++) {
+	for (size_t i = 0; table && i < call->nr_arguments; i++, found++) {
 		table_cell(table, COLOR_NONE, "%s", call->arguments[i]);
-		table_cell(table, names[i][0] ? COLOR_BOLD : COLOR_RED, "%s",
-			   names[i][0] ? names[i] : "none: it is open");
+		if (is_enforced_on(found))
+			table_cell(table, COLOR_BOLD, "%s", found->name);
+		else
+			table_cell(table, COLOR_RED, "%s: it is %s",
+				   found->name[0] ? found->name : "none",
+				   found->device.state == DEVICE_SHUT ? "shut" : "open");
 	}
 	return table ? finish_table(table) : no_memory();
 }
@@ -62,15 +99,17 @@ static enum exit_status print_found(const struct invocation *call,
 enum exit_status run_vport_on(const struct invocation *call)
 {
 	const char *wait = given_value(call, "--wait");
-	_cleanup_free_ char(*names)[DFW_VPORT_NAME_LEN] =
-		calloc(call->nr_arguments, sizeof(*names));
+	_cleanup_free_ struct found_vport *found = calloc(call->nr_arguments, sizeof(*found));
 	uint64_t end = monotonic_ns() + (uint64_t)((wait ? seconds_value(wait) : 0) * 1e9);
 	enum exit_status status;
 	size_t missing;
-	int r = names ? find_all(call, end, names, &missing) : -ENOMEM;
+	int r = found ? find_all(call, end, found, &missing) : -ENOMEM;
 
 	if (r < 0)
 		return view_failed(call, NULL, r);
-	status = print_found(call, names);
+	status = (call->json ? print_found_json : print_found)(call, found);
+	for (size_t i = 0; i < call->nr_arguments; i++)
+		if (found[i].name[0] && found[i].device.open)
+			complain_open(found[i].name, NULL, found[i].device.open);
 	return status == EXIT_DONE && missing ? EXIT_FAILED : status;
 }

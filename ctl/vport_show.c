@@ -145,6 +145,8 @@ static enum exit_status print_details(const struct invocation *call,
 		return no_memory();
 	print_labelled(table, "vport", vport->name, COLOR_BOLD);
 	print_labelled(table, "state", state, color);
+	if (vport->device.open)
+		print_labelled(table, "  since", open_reason_text(vport->device.open), COLOR_RED);
 	print_held(table, told);
 	print_labelled(table, "device", text_or_dash(json, "dev"), COLOR_NONE);
 	print_labelled(table, "MAC addresses", macs, COLOR_NONE);
@@ -196,11 +198,13 @@ static size_t merge_names(char **kernel, size_t nr_kernel, const json_t *stored,
 static enum exit_status list_vports_json(const struct invocation *call, const char **names,
 					 size_t nr, const json_t *stored)
 {
+	_cleanup_probe_ struct device_probe probe = {};
 	struct json_stream stream = {};
 	struct shown_vport vport;
 
+	device_probe_open(&probe, call->instance);
 	for (size_t i = 0; i < nr; i++) {
-		int r = vport_read(call->instance, names[i], stored, &vport);
+		int r = vport_read(&probe, names[i], stored, &vport);
 
 		if (r == 0)
 			json_stream_add(&stream, vport_json(&vport));
@@ -218,17 +222,21 @@ static enum exit_status list_table(const struct invocation *call, const char **n
 		COLUMN("TAGS"), COLUMN("PROFILE"), COLUMN("SHARE"), NUMBERS("FLOWS"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	_cleanup_probe_ struct device_probe probe = {};
 	struct shown_vport vport;
 
 	if (!table)
 		return no_memory();
+	device_probe_open(&probe, call->instance);
 	for (size_t i = 0; i < nr; i++) {
-		int r = vport_read(call->instance, names[i], stored, &vport);
+		int r = vport_read(&probe, names[i], stored, &vport);
 
 		if (r == 0)
 			print_row(table, &vport);
 		else if (r != -ENOENT)
 			return view_failed(call, names[i], r);
+		if (r == 0 && vport.device.open)
+			complain_open(names[i], NULL, vport.device.open);
 	}
 	return finish_table(table);
 }
@@ -238,6 +246,10 @@ static enum exit_status list_table(const struct invocation *call, const char **n
 static const char *remote_state(const json_t *vport, enum color *color)
 {
 	*color = COLOR_RED;
+	if (json_text(vport, "open"))
+		return "open";
+	if (json_is_true(json_object_get(vport, "shut")))
+		return "shut";
 	if (json_is_string(json_object_get(vport, "conflict")))
 		return "conflict";
 	if (!json_is_true(json_object_get(vport, "ready")))
@@ -254,11 +266,40 @@ static const char *remote_state(const json_t *vport, enum color *color)
 static void remote_row(struct table *table, const json_t *json)
 {
 	enum color color;
-	const char *state = remote_state(json, &color);
+	const char *state = text_or_dash(json, "state");
 
+	remote_state(json, &color);
 	table_cell(table, COLOR_BOLD, "%s", text_or_dash(json, "name"));
 	table_cell(table, COLOR_NONE, "%s", text_or_dash(json, "host"));
 	vport_cells(table, json, state, color);
+	if (json_text(json, "open"))
+		complain_open(text_or_dash(json, "name"), text_or_dash(json, "host"),
+			      open_reason_parse(json_text(json, "open")));
+}
+
+/* dfwsyncd knows only dfwd's last report. For this host's vports the devices can be asked. */
+static void settle_states(const struct invocation *call, const json_t *result)
+{
+	_cleanup_probe_ struct device_probe probe = {};
+	_cleanup_json_ json_t *stored = NULL;
+	struct shown_vport vport;
+	enum color color;
+	json_t *json;
+	size_t i;
+
+	vports_stored(call, &stored);
+	device_probe_open(&probe, call->instance);
+	json_array_foreach (json_object_get(result, "vports"), i, json) {
+		if (json_equal(json_object_get(json, "host"), json_object_get(result, "host")) &&
+		    vport_read(&probe, text_or_dash(json, "name"), stored, &vport) == 0)
+			json_object_update_new(
+				json, json_pack("{s:b, s:b, s:s?}", "attached",
+						vport.device.state == DEVICE_FILTERED, "shut",
+						vport.device.state == DEVICE_SHUT, "open",
+						open_reason_name(vport.device.open)));
+		json_object_set_new(json, "state", json_string(remote_state(json, &color)));
+		json_object_del(json, "shut");
+	}
 }
 
 static enum exit_status list_cluster(const struct invocation *call)
@@ -275,6 +316,7 @@ static enum exit_status list_cluster(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
+	settle_states(call, result);
 	if (call->json)
 		return print_json(json_incref(json_object_get(result, "vports")));
 	if (!table)
@@ -326,12 +368,14 @@ enum exit_status run_vport_show(const struct invocation *call)
 	_cleanup_json_ json_t *stored = NULL;
 	const char *name = given_argument(call);
 	enum exit_status status = vports_stored(call, &stored);
+	_cleanup_probe_ struct device_probe probe = {};
 	struct shown_vport vport;
 	int r;
 
 	if (status != EXIT_DONE)
 		return status;
-	r = vport_read(call->instance, name, stored, &vport);
+	device_probe_open(&probe, call->instance);
+	r = vport_read(&probe, name, stored, &vport);
 	if (r < 0)
 		return view_failed(call, name, r);
 	return call->json ? show_json(call, &vport) : print_details(call, &vport);

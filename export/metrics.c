@@ -22,6 +22,8 @@
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
 
+#define DFWD_PATIENCE_MS 2000
+
 /* ---- The reader ------------------------------------------------------------------------------ */
 
 static const struct {
@@ -38,17 +40,28 @@ static bool is_enforced(const struct survey_vport *vport)
 {
 	const uint32_t flags = vport->config.flags;
 
-	return vport->has_device && (flags & DFW_VPORT_READY) && !(flags & DFW_VPORT_HELD);
+	return vport->device.state == DEVICE_FILTERED && (flags & DFW_VPORT_READY) &&
+	       !(flags & DFW_VPORT_HELD);
 }
 
 static void print_attached(FILE *out, const struct survey_vport *vport)
 {
-	fprintf(out, "dfw_vport_attached{vport=\"%s\"} %d\n", vport->name, vport->has_device);
+	fprintf(out, "dfw_vport_attached{vport=\"%s\"} %d\n", vport->name,
+		vport->device.state == DEVICE_FILTERED || vport->device.state == DEVICE_SHUT);
 }
 
 static void print_enforced(FILE *out, const struct survey_vport *vport)
 {
 	fprintf(out, "dfw_vport_enforced{vport=\"%s\"} %d\n", vport->name, is_enforced(vport));
+}
+
+static void print_open(FILE *out, const struct survey_vport *vport)
+{
+	if (vport->device.open)
+		fprintf(out, "dfw_vport_open{vport=\"%s\",reason=\"%s\"} 1\n", vport->name,
+			open_reason_name(vport->device.open));
+	else
+		fprintf(out, "dfw_vport_open{vport=\"%s\"} 0\n", vport->name);
 }
 
 static void print_flows(FILE *out, const struct survey_vport *vport)
@@ -102,10 +115,13 @@ static const struct family {
 	void (*print)(FILE *out, const struct survey_vport *vport);
 } families[] = {
 	{"dfw_vport_attached", "gauge",
-	 "Whether the vport has a device; the vport of a stopped VM has none.", print_attached},
+	 "Whether dfw is attached to the vport's device; a stopped VM has no device.",
+	 print_attached},
 	{"dfw_vport_enforced", "gauge",
 	 "Whether the policy decides at the device. If not, an attached vport drops everything.",
 	 print_enforced},
+	{"dfw_vport_open", "gauge", "Whether frames pass the vport's device without a verdict.",
+	 print_open},
 	{"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport.", print_flows},
 	{"dfw_vport_flows_limit", "gauge", "Flows that the profile of the vport allows.",
 	 print_max_flows},
@@ -157,6 +173,23 @@ static void print_guard_drops(FILE *out, const char *instance)
 			(long long)json_integer_value(packets));
 }
 
+/* Only dfwd knows which devices are trusted or guarded. Without its answer the metric is absent. */
+static void print_unguarded(FILE *out, const char *instance)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	const json_t *list, *device;
+	size_t i, nr = 0;
+
+	daemon_hurry_ms = DFWD_PATIENCE_MS;
+	daemon_request(instance, DFWD, "status", NULL, &reply);
+	list = json_object_get(json_object_get(reply, "result"), "unguarded");
+	json_array_foreach (list, i, device)
+		nr += !json_is_true(json_object_get(device, "shut"));
+	if (list)
+		print_gauge(out, "dfw_unguarded_devices",
+			    "Devices of guests that have no vport, and that no guard shuts.", nr);
+}
+
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)
 {
 	print_head(out, "dfw_build_info", "gauge", "The version of dfw; always 1.");
@@ -180,6 +213,7 @@ static int print_all(const char *instance, const struct dfw_revision *revision,
 	if (!out)
 		return -ENOMEM;
 	print_instance(out, instance, revision);
+	print_unguarded(out, instance);
 	for (size_t i = 0; i < ARRAY_SIZE(families); i++) {
 		print_head(out, families[i].name, families[i].type, families[i].help);
 		for (size_t vport = 0; vport < nr; vport++)

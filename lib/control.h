@@ -22,6 +22,7 @@
  * vport-apply       {"vports": as vport-add has them,"prune","dry_run","force"}
  *                   -> {"added","changed","removed","unchanged"}, and "opened": the devices
  *                   that nothing filters any more
+ * vport-open        -> {"vports":[{"name","open": the reason}]}: those that are open
  * vport-del         {"name"} -> {"device": or null,"open": nothing filters it any more}
  * uplink-add        {"name","mode": "auto","native","generic","fast_path": true} -> the uplink.
  *                   Only "name" is required.
@@ -52,7 +53,8 @@
  *                   POLICY_MANAGEMENT
  * flow-kill         {"vport","proto","addr","port"}, each optional -> {"killed": 12}
  * trace             {"vport","direction": "in" or "out","frames": ["hex"],"crafted"}: simulates
- *                   these frames, one after the other -> {"vport","generation","frames"},
+ *                   these frames, one after the other -> {"vport","generation","frames",
+ *                   "open": the reason, if the vport is open},
  *                   or {"loading": true}: ask again in a moment.
  *                   Without "direction" a frame from the vport's own MAC goes out.
  *                   "crafted": the frames get the vport's MAC and VLAN.

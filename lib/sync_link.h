@@ -20,7 +20,8 @@
  *                  <dfw/grave.h>). This is the first packet.
  *   vports         memfd: an array of all vports, at hello and after each change. Each has the
  *                  keys of VPORT_FIELDS (lib/vport.h), and "name", "uuid", "epoch", "learned",
- *                  "slot", "maps", "attached", "ready", "held", "seen", "late", "asks", "arriving".
+ *                  "slot", "maps", "attached", "ready", "held", "seen", "late", "asks", "arriving",
+ *                  and "open" if it is.
  *                  "maps" changes when the vport's maps are replaced; "seen": held,
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
  *                  enforced; "asks": new, held until port-activate says that no other host has it;

@@ -86,54 +86,6 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 	return 0;
 }
 
-enum link_state {
-	SIDE_NO_LINK,  /* nothing is pinned */
-	SIDE_DETACHED, /* the device has gone: the kernel leaves the link, with ifindex 0 */
-	SIDE_ATTACHED,
-};
-
-/* Returns an enum link_state or a negative errno. */
-static int link_side(const char *instance, const char *vport, const char *part)
-{
-	char path[PATH_MAX];
-	_cleanup_close_ int fd = bpf_obj_get(pin_vport_path(instance, vport, part, path));
-	struct bpf_link_info info = {};
-	uint32_t len = sizeof(info);
-
-	if (fd < 0)
-		return fd == -ENOENT ? SIDE_NO_LINK : fd == -EACCES ? -EPERM : fd;
-	/* The headers of Linux 6.1 lack the tcx member. Its ifindex has the offset of xdp's. */
-	if (bpf_obj_get_info_by_fd(fd, &info, &len) == 0 && info.xdp.ifindex == 0)
-		return SIDE_DETACHED;
-	return SIDE_ATTACHED;
-}
-
-static int same_slot(const void *key, const void *value, void *data)
-{
-	(void)key;
-	return memcmp(value, data, sizeof(uint32_t)) == 0;
-}
-
-/* Filters on a clsact qdisc (before Linux 6.6) have no links, so look for the vport's device. */
-static int has_device(const char *instance, uint32_t slot)
-{
-	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
-
-	return fd < 0 ? fd : map_each(fd, same_slot, &slot);
-}
-
-static int is_enforcing(const char *instance, const char *vport, uint32_t slot)
-{
-	int in = link_side(instance, vport, "link_in");
-	int out = in < 0 ? in : link_side(instance, vport, "link_out");
-
-	if (out < 0)
-		return out;
-	if (in == SIDE_NO_LINK && out == SIDE_NO_LINK)
-		return has_device(instance, slot);
-	return in == SIDE_ATTACHED && out == SIDE_ATTACHED;
-}
-
 int view_vport(const char *instance, const char *name, struct view_vport *vport)
 {
 	_cleanup_close_ int state_fd = -1;
@@ -149,45 +101,27 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 	r = array_read(state_fd, 0, &read.state);
 	if (r < 0)
 		return r;
-	r = is_enforcing(instance, name, read.config.slot);
-	if (r < 0)
-		return r;
-	read.enforcing = r;
 	*vport = read;
 	return 0;
 }
 
-static int find_vport_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN])
+int view_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN])
 {
-	char **names = NULL;
-	size_t nr = 0;
-	int r = view_vports(instance, &names, &nr);
+	_cleanup_close_ int configs = -1, map = -1;
+	struct dfw_vport_config config;
+	struct dfw_revision revision;
+	struct dfw_layout layout;
+	int r = view_active(instance, &layout, &revision);
 
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		struct dfw_vport_config config;
-		uint32_t bank;
-
-		/* Skip a vport that is being removed. */
-		if (vport_read_config(instance, names[i], &config, &bank) < 0 ||
-		    config.slot != slot)
-			continue;
-		r = is_enforcing(instance, names[i], slot);
-		if (r > 0)
-			snprintf(name, DFW_VPORT_NAME_LEN, "%s", names[i]);
-		break;
-	}
-	names_free(names, nr);
-	return r < 0 ? r : name[0] ? 0 : -ENOENT;
-}
-
-int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN])
-{
-	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
-	uint32_t slot;
-	int r = fd < 0 ? fd : bpf_map_lookup_elem(fd, &ifindex, &slot);
-
-	name[0] = '\0';
-	return r < 0 ? r : find_vport_slot(instance, slot, name);
+	if (r == 0)
+		r = configs = instance_map_open(instance, "configs", sizeof(uint32_t));
+	if (r >= 0)
+		r = map = inner_map_open(configs, slot * DFW_BANKS + revision.bank, sizeof(config));
+	if (r >= 0)
+		r = array_read(map, 0, &config);
+	if (r == 0)
+		snprintf(name, DFW_VPORT_NAME_LEN, "%.*s", DFW_VPORT_NAME_LEN - 1, config.name);
+	return r;
 }
 
 /* The counters' struct is made of u64 only. */

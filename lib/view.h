@@ -36,7 +36,6 @@ const char *pin_vport_path(const char *instance, const char *vport, const char *
 struct view_vport {
 	struct dfw_vport_config config;
 	struct dfw_vport_state state;
-	bool enforcing; /* both links are pinned */
 };
 
 /* Checks the layout and reads the active revision. */
@@ -46,8 +45,8 @@ int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revi
 int view_vports(const char *instance, char ***names, size_t *nr);
 void names_free(char **names, size_t nr);
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
-/* The vport that is enforced on the device of this index. -ENOENT: none is, and *name is empty. */
-int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN]);
+/* The name of the vport in this slot. */
+int view_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN]);
 
 /* Sums over CPUs. */
 int view_counters(const char *instance, const char *vport,

@@ -20,7 +20,6 @@ struct pin_survey {
 	struct inner_ids configs;  /* [slot * DFW_BANKS + bank] */
 	struct inner_ids states;   /* [slot] */
 	struct inner_ids counters; /* [slot] */
-	bool *devices;		   /* [slot] */
 	uint32_t bank;
 	int cpus;
 	struct dfw_direction_counters *parts; /* one per CPU */
@@ -31,7 +30,6 @@ static void survey_free(struct pin_survey *survey)
 	free(survey->configs.ids);
 	free(survey->states.ids);
 	free(survey->counters.ids);
-	free(survey->devices);
 	free(survey->parts);
 }
 
@@ -74,26 +72,6 @@ static int read_ids(const char *instance, const char *part, uint32_t places, siz
 	return r < 0 || !ids->first ? r : check_size(ids->first, value_size);
 }
 
-static int keep_device(const void *key, const void *value, void *data)
-{
-	bool *devices = data;
-	uint32_t slot;
-
-	(void)key;
-	memcpy(&slot, value, sizeof(slot));
-	if (slot < DFW_MAX_VPORTS)
-		devices[slot] = true;
-	return 0;
-}
-
-static int read_devices(const char *instance, struct pin_survey *survey)
-{
-	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
-
-	survey->devices = calloc(DFW_MAX_VPORTS, sizeof(*survey->devices));
-	return fd < 0 ? fd : survey->devices ? map_each(fd, keep_device, survey->devices) : -ENOMEM;
-}
-
 static int survey_begin(const char *instance, struct pin_survey *survey)
 {
 	struct dfw_revision revision;
@@ -107,7 +85,7 @@ static int survey_begin(const char *instance, struct pin_survey *survey)
 	if (survey->cpus < 0)
 		return survey->cpus;
 	survey->parts = calloc((size_t)survey->cpus, sizeof(*survey->parts));
-	r = survey->parts ? read_devices(instance, survey) : -ENOMEM;
+	r = survey->parts ? 0 : -ENOMEM;
 	if (r == 0)
 		r = read_ids(instance, "configs", DFW_MAX_VPORTS * DFW_BANKS,
 			     sizeof(struct dfw_vport_config), &survey->configs);
@@ -169,7 +147,6 @@ static int read_surveyed_vport(const struct pin_survey *survey, uint32_t slot,
 		r = read_map_value(survey->states.ids[slot], &vport->state);
 	if (r == 0)
 		r = read_counters(survey, survey->counters.ids[slot], vport->counters);
-	vport->has_device = survey->devices[slot];
 	return r;
 }
 
@@ -202,7 +179,15 @@ static int read_surveyed_vports(const struct pin_survey *survey, struct survey_v
 int view_survey(const char *instance, struct survey_vport **vports, size_t *nr)
 {
 	_cleanup_(survey_free) struct pin_survey survey = {};
+	_cleanup_probe_ struct device_probe probe = {};
 	int r = survey_begin(instance, &survey);
 
-	return r < 0 ? r : read_surveyed_vports(&survey, vports, nr);
+	if (r == 0)
+		r = read_surveyed_vports(&survey, vports, nr);
+	if (r < 0)
+		return r;
+	device_probe_open(&probe, instance);
+	for (struct survey_vport *one = *vports; one < *vports + *nr; one++)
+		one->device = device_probe_vport(&probe, one->name, one->config.slot, NULL);
+	return 0;
 }

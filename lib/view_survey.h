@@ -3,13 +3,14 @@
 #define DFW_VIEW_SURVEY_H
 
 #include "view.h"
+#include "view_device.h"
 
 /* Reads all vports at once, for callers that poll. It needs a third of the system calls of
  * view_vport() and view_counters(). */
 
 struct survey_vport {
 	const char *name; /* valid until the survey is freed */
-	bool has_device;
+	struct view_device device;
 	struct dfw_vport_config config;
 	struct dfw_vport_state state;
 	struct dfw_direction_counters counters[DFW_DIRECTIONS]; /* sums over CPUs */

@@ -8,6 +8,7 @@
 
 #include "addr.h"
 #include "json.h"
+#include "links.h"
 #include "log.h"
 #include "uuid.h"
 #include "view.h"
@@ -293,6 +294,14 @@ bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
 		    (!link->reversed || spec->macs[i].bytes[0] == link->mac[0]))
 			return true;
 	return false;
+}
+
+bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
+{
+	if (spec->found || strcmp(spec->dev, link->name) != 0)
+		return false;
+	/* libvirt may have given the name to another guest since. */
+	return spec_names_device(spec) || !link_shows_guest(link);
 }
 
 static bool is_numbered(const char *device, const char *prefix)

@@ -12,7 +12,6 @@
 #include <dfw/vport.h>
 
 #include "device_name.h"
-#include "links.h"
 #include "policy/policy.h"
 #include "util.h"
 #include "vlans.h"
@@ -121,8 +120,11 @@ int spec_set_name(struct vport_spec *spec, const char *name);
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 
+struct link_event;
 /* Is the device the tap or macvtap of this guest? See link_shows_guest(). */
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link);
+/* Is the device this vport's by its name? */
+bool spec_is_named(const struct vport_spec *spec, const struct link_event *link);
 /* Is `dev` a stable name? libvirt reassigns "vnet0" and "macvtap0" at each start of a guest. */
 bool spec_names_device(const struct vport_spec *spec);
 

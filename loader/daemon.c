@@ -15,6 +15,7 @@
 #include "loader/change/devices.h"
 #include "loader/change/groups.h"
 #include "loader/change/guard.h"
+#include "loader/change/inspect.h"
 #include "loader/change/learn.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
@@ -242,8 +243,6 @@ static int open_loop(struct dfwd *d)
 
 static void become_ready(struct dfwd *d)
 {
-	if (d->instance.ready || !devices_enforced(&d->devices))
-		return;
 	d->instance.ready = true;
 	notify("READY=1");
 	log_info("ready: %zu vports, policy generation %u%s", d->vports.nr,
@@ -373,7 +372,7 @@ static void handle_tick(struct dfwd *d)
 	link_macs_update(&d->enforcer.link_macs);
 	devices_retry(&d->devices);
 	uplinks_retry(&d->uplinks);
-	become_ready(d);
+	inspect_vports(&d->enforcer);
 }
 
 static void handle_ready(struct dfwd *d, int fd)

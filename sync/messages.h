@@ -301,6 +301,9 @@ enum vport_state_bit {
 	VPORT_HELD = 1 << 2,	   /* denies: in the middle of a move */
 	VPORT_BY_PATTERN = 1 << 3, /* a [vports] section made it: it ends with its device */
 };
+/* The upper bits are an enum open_reason. An open vport is not VPORT_ATTACHED, so that a host that
+ * ignores these bits does not show it as enforcing. */
+#define VPORT_OPEN_SHIFT 4
 
 /* Extracts one text attribute; "" if it is absent. Returns 0 or -EBADMSG. */
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);

@@ -204,6 +204,8 @@ def guard(cards):
         except Refused as reason:
             reasons.append(str(reason))
     missing = devices if devices and not enforced(devices, 0 if reasons else GUARD_SECONDS) else []
+    if missing and not reasons:
+        reasons = open_vports(missing)
     if missing or reasons:
         raise Refused(f"no vport guards {' '.join(open_ones(missing)) or 'its network card'}: " +
                       ("; ".join(reasons) or "`dfwctl vport add` makes one") +
@@ -216,6 +218,15 @@ def enforced(devices, seconds):
     except Refused:
         return False
     return True
+
+
+def open_vports(devices):
+    """dfwctl's words on those of the devices' vports that are open."""
+    try:
+        dfwctl("vport", "on", *devices)
+    except Refused as reason:
+        return [str(reason)] if " is open: " in str(reason) else []
+    return []
 
 
 def open_ones(devices):

@@ -12,6 +12,24 @@ groups:
           description: >-
             The kernel goes on enforcing the last policy. VMs that start get no vport. See
             `journalctl -u dfwd`.
+      - alert: DfwVportOpen
+        expr: dfw_vport_open == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: vport {{ $labels.vport }} on {{ $labels.instance }} is open
+          description: >-
+            Frames pass without a verdict ({{ $labels.reason }}). See `dfwctl status`, and OPEN
+            VPORTS in dfwctl(8).
+      - alert: DfwDeviceUnguarded
+        expr: dfw_unguarded_devices > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: guests on {{ $labels.instance }} have no firewall
+          description: >-
+            `dfwctl status` names their devices. Add vports, or trust the devices with
+            `dfwctl bridge guard`.
       - alert: DfwVportShut
         expr: dfw_vport_attached == 1 and dfw_vport_enforced == 0
         for: 5m
@@ -19,8 +37,8 @@ groups:
         annotations:
           summary: vport {{ $labels.vport }} on {{ $labels.instance }} drops everything
           description: >-
-            It has no policy, or its move has not ended. `dfwctl vport show {{ $labels.vport }}`
-            says which.
+            It has no policy, its move has not ended, or dfw cannot filter its device.
+            `dfwctl vport show {{ $labels.vport }}` says which.
       - alert: DfwVportFull
         expr: dfw_vport_flows > 0.9 * dfw_vport_flows_limit
         for: 5m

@@ -151,8 +151,9 @@ function collectEdges() {
 // ---- The picture --------------------------------------------------------------------------------
 
 function vportButton(v) {
-  const state =
-    !v.attached && v.attached !== undefined ? 'off' : v.held || v.ready === false ? 'shut' : '';
+  const off = !v.attached && v.attached !== undefined && v.state !== 'shut';
+  const shut = v.held || v.ready === false || v.state === 'shut';
+  const state = v.open ? 'open' : off ? 'off' : shut ? 'shut' : '';
   const wanted = $('find').value;
   const found =
     wanted && (v.name.includes(wanted) || (v.ips || []).includes(wanted)) ? ' found' : '';
@@ -421,6 +422,7 @@ async function showVport(v) {
       {className: 'dim'},
       [v.host && 'host ' + v.host, v.dev, (v.ips || []).join(' '), tags].filter(Boolean).join(' · ')
     ),
+    v.open ? make('p', {className: 'drop'}, `open (${v.open}): frames pass without a verdict`) : '',
     place,
     make('h2', {}, 'Flows'),
     flowTable((flows || []).filter(of).map(f => ({...(f.source || f.destination || f), ...f}))),
@@ -460,7 +462,8 @@ $('trace').onsubmit = async event => {
               `${frame.direction === 'out' ? 'out of' : 'into'} ${hop.vport}` +
                 `${hop.host ? ' on ' + hop.host : ''}: `,
               make('b', {className: frame.verdict === 'pass' ? 'pass' : 'drop'}, frame.verdict),
-              frame.rule ? ` by ${frame.rule}` : ` (${frame.reason})`
+              frame.rule ? ` by ${frame.rule}` : ` (${frame.reason})`,
+              hop.open ? make('b', {className: 'drop'}, ', but the vport is open') : ''
             ),
             make(
               'ol',
@@ -537,7 +540,7 @@ async function watch(wordsOf, everyMs, take) {
 
 function takeVports(list) {
   vports = list;
-  shape = JSON.stringify(vports.map(v => [v.name, v.host, v.tags, v.attached, v.ready, v.held]));
+  shape = JSON.stringify(vports.map(v => [v.name, v.host, v.tags, v.state]));
   index();
   offerTags();
   if (hostOf === null && new Set(vports.map(v => v.host)).size > MOST_HOSTS)

@@ -13,7 +13,7 @@
 #include <linux/rtnetlink.h>
 
 #include "bridges.h"
-#include "loader/kernel/hook_state.h"
+#include "hook_state.h"
 #include "loader/kernel/maps.h"
 #include "netlink.h"
 #include "loader/kernel/uplink.h"

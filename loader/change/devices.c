@@ -65,6 +65,8 @@ static void seen(struct devices *devices, const struct link_event *event)
 	struct vport *holder = vports_find_ifindex(devices->vports, event->ifindex);
 	struct vport *owner = vports_find_owner(devices->vports, event);
 
+	if (owner)
+		owner->inspected = false;
 	/* Mostly nothing has changed, and the kernel need not be asked. */
 	if (holder && holder == owner && strcmp(holder->spec->dev, event->name) == 0 &&
 	    !uplinks_find(devices->uplinks->list, event->name) &&
@@ -230,12 +232,4 @@ void devices_retry(struct devices *devices)
 			let_go(devices->editor, vport, "has gone");
 	}
 	retry_patterns(devices);
-}
-
-bool devices_enforced(const struct devices *devices)
-{
-	for (size_t i = 0; i < devices->vports->nr; i++)
-		if (devices->vports->list[i]->attach_failed)
-			return false;
-	return !devices->unmade.any;
 }

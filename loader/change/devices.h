@@ -28,8 +28,6 @@ int devices_scan(struct devices *devices);
 void devices_read(struct devices *devices);
 /* Retries failed attachments, and removes pattern vports whose devices have gone unnoticed. */
 void devices_retry(struct devices *devices);
-/* Whether every existing device of a vport is enforced. */
-bool devices_enforced(const struct devices *devices);
 
 /* Unpins the links of vports without a device. Call it at a start, after devices_scan. */
 void devices_forget_former(const struct vports *vports);

@@ -12,9 +12,10 @@
 #include "log.h"
 #include "takeover.h"
 
-void device_tell(struct enforcer *enforcer, const struct vport *vport, const char *change)
+void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change)
 {
 	log_info("vport %s: device %s %s", vport->spec->name, vport->spec->dev, change);
+	vport->inspected = false;
 	bridges_changed(enforcer->bridges);
 	enforcer->vports->news.vports = true;
 	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",

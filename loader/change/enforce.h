@@ -15,6 +15,8 @@ struct enforcer {
 	struct bridges *bridges;
 
 	struct link_macs link_macs;
+	size_t next;	  /* the vport whose turn it is to be inspected */
+	uint64_t turn_ns; /* the last such turn */
 };
 
 /* Enforces the vport if its device exists. */
@@ -46,6 +48,6 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 /* Logs once why the device is unfit for a vport. Returns -EINVAL. */
 int device_refuse(const struct vport *vport, const char *unfit);
 /* Reports a change of the vport's device to the log, subscribers and dfwsyncd. */
-void device_tell(struct enforcer *enforcer, const struct vport *vport, const char *change);
+void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change);
 
 #endif

@@ -100,6 +100,25 @@ static int no_member(const char *group, const struct group_prefix *prefix)
 		    group, prefix_format(&prefix->address, prefix->bits, text));
 }
 
+/* The removal of a part of a member would succeed, and change nothing. */
+static int check_not_within(const struct realised *realised, const char *group,
+			    const struct group_prefix *prefix)
+{
+	const uint32_t least = addr_is_v4(&prefix->address) ? DFW_ADDR_BITS - 32 : 0;
+	char text[PREFIX_TEXT_LEN], wider_text[PREFIX_TEXT_LEN];
+	struct group_prefix wider = *prefix;
+
+	while (wider.bits > least) {
+		addr_mask(&wider.address, --wider.bits);
+		if (members_lookup(&realised->members, group, &wider))
+			return fail(-EINVAL,
+				    "%s is part of %s, which stays in group %s: remove that",
+				    prefix_format(&prefix->address, prefix->bits, text),
+				    prefix_format(&wider.address, wider.bits, wider_text), group);
+	}
+	return 0;
+}
+
 static int select_prefixes(const struct realised *realised, const char *group,
 			   const struct group_prefix *prefixes, size_t nr, bool in,
 			   struct selection *selection)
@@ -119,6 +138,8 @@ static int select_prefixes(const struct realised *realised, const char *group,
 
 		if (!in && !there && !group_built_in(found))
 			return no_member(group, &prefix);
+		if (!in && !there && check_not_within(realised, group, &prefix) < 0)
+			return -EINVAL;
 		if (in == (there != NULL) ||
 		    (selection->nr &&
 		     group_prefix_compare(&selection->prefixes[selection->nr - 1], &prefix) == 0))

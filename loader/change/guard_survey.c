@@ -252,7 +252,7 @@ static void note_filtered(const struct guard_survey *survey)
 		struct surveyed_device *device =
 			surveyed(survey, link_table_find(&survey->table, vport->ifindex));
 
-		if (device && vport->ifindex != survey->leaving)
+		if (device && !vport->open && vport->ifindex != survey->leaving)
 			device->filtered = true;
 	}
 }

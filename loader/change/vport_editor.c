@@ -348,6 +348,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 		if (kept == 0)
 			kept = device_orient(editor->vports, vport, vport->ifindex);
 		vport->attach_failed = kept < 0;
+		vport->inspected = false;
 		if (kept < 0)
 			r = fail_errno(kept, "vport %s: cannot keep device %s", vport->spec->name,
 				       vport->spec->dev);

@@ -34,6 +34,8 @@ struct vport {
 	uint32_t maps;	    /* serial number; changes when the maps are replaced */
 	uint32_t ifindex;   /* the attached device; 0: the device does not exist */
 	bool attach_failed; /* the device exists but is not enforced; retried each second */
+	bool inspected;	    /* false: the next round of inspect.h takes it */
+	uint8_t open;	    /* enum open_reason; 0: it is not open */
 	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
 	bool late;	    /* its VM sent before the device was enforced; not in force since */
 	bool left_out;	 /* made by a pattern, refused by the policy: denies until the next one */

@@ -13,8 +13,10 @@
 #include "realised.h"
 #include "revision.h"
 #include "view.h"
+#include "view_device.h"
 
 struct drift {
+	struct device_probe *probe;
 	struct realised *realised;
 	const struct revision *revision;
 	json_t *drifted;
@@ -116,7 +118,7 @@ static int compare_vport(struct drift *drift, size_t i)
 	const struct compiled_vport *wanted = revision->of_vport[i];
 	struct dfw_vport_config config;
 	int r = read_vport_config(drift, vport, &config);
-	struct view_vport view;
+	struct view_device device;
 
 	if (r == -ENOENT) {
 		add_drift(drift, vport, "it is not in the kernel");
@@ -124,9 +126,10 @@ static int compare_vport(struct drift *drift, size_t i)
 	}
 	if (r < 0)
 		return r;
-	if (vport->ifindex &&
-	    (view_vport(drift->realised->instance->name, vport->spec->name, &view) < 0 ||
-	     !view.enforcing))
+	device = vport_examine(drift->realised->vports, drift->probe, vport);
+	if (device.open)
+		add_drift(drift, vport, open_reason_text(device.open));
+	else if (device.state != DEVICE_FILTERED && (vport->ifindex || device.state == DEVICE_SHUT))
 		add_drift(drift, vport, "its device is not enforced");
 	if (!wanted != !(config.flags & DFW_VPORT_READY)) {
 		add_drift(drift, vport,
@@ -156,7 +159,8 @@ int drift_check(struct realised *realised, json_t **result)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_json_ json_t *drifted = json_array();
-	struct drift drift = {.realised = realised, .drifted = drifted};
+	_cleanup_probe_ struct device_probe probe = {};
+	struct drift drift = {.probe = &probe, .realised = realised, .drifted = drifted};
 	struct policy_errors errors = {};
 	size_t nr, index;
 	struct wanted_vport *wanted =

@@ -10,6 +10,7 @@
 #include "loader/change/remote_vports.h"
 #include "loader/state/vports.h"
 #include "log.h"
+#include "open_reason.h"
 #include "view_pins.h"
 
 #define RETRY_NS      1000000000ULL
@@ -62,6 +63,9 @@ static json_t *vports_json(const struct dfwd *d)
 		json_object_set_new(json, "slot", json_integer(vport->slot));
 		json_object_set_new(json, "maps", json_integer(vport->maps));
 		json_object_set_new(json, "attached", json_boolean(vport->ifindex));
+		if (vport->open)
+			json_object_set_new(json, "open",
+					    json_string(open_reason_name(vport->open)));
 		json_object_set_new(json, "seen", json_boolean(vport->seen));
 		json_object_set_new(json, "late", json_boolean(vport->late));
 		json_object_set_new(json, "asks", json_boolean(vport->answer_ns));

@@ -16,6 +16,7 @@
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
 #include "loader/change/groups.h"
+#include "loader/change/inspect.h"
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
@@ -80,8 +81,7 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		"{s:s, s:s, s:i, s:b, s:I, s:I, s:I, s:i, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
 		"s:I, s:b, s:o, s:o}",
 		"instance", d->instance.name, "version", DFW_VERSION, "pid", (int)getpid(), "ready",
-		d->instance.ready && devices_enforced(&d->devices), "uptime_ms",
-		(json_int_t)ago_ms(d->started_ns), "generation",
+		d->instance.ready, "uptime_ms", (json_int_t)ago_ms(d->started_ns), "generation",
 		(json_int_t)d->realised.revision.generation, "trial_s",
 		(json_int_t)(d->policies.store.trial_ms
 				     ? trial_seconds_left(d->policies.store.trial_ms)
@@ -107,6 +107,7 @@ static json_t *vport_status_json(const struct vport *vport)
 	json_object_set_new(json, "slot", json_integer(vport->slot));
 	json_object_set_new(json, "ifindex", json_integer(vport->ifindex));
 	json_object_set_new(json, "attached", json_boolean(vport->ifindex));
+	json_object_set_new(json, "asks", json_boolean(vport->answer_ns));
 	json_object_set_new(json, "ready", json_boolean(vport->config.flags & DFW_VPORT_READY));
 	return json;
 }
@@ -269,6 +270,14 @@ static int serve_vport_apply(struct dfwd *d, const json_t *arguments, struct rep
 	};
 
 	return vports_apply(&d->devices, &list, &reply->result, &reply->errors);
+}
+
+static int serve_vport_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	(void)arguments;
+	inspect_vports(&d->enforcer);
+	reply->result = json_pack("{s:o}", "vports", open_vports_json(&d->vports));
+	return 0;
 }
 
 /* ---- uplink-* -------------------------------------------------------------------------------- */
@@ -659,6 +668,7 @@ static const struct dfwd_command {
 	{"vport-set", serve_vport_set},
 	{"vport-del", serve_vport_del},
 	{"vport-apply", serve_vport_apply},
+	{"vport-open", serve_vport_open},
 	{"uplink-add", serve_uplink_add},
 	{"uplink-set", serve_uplink_set},
 	{"uplink-del", serve_uplink_del},

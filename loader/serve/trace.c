@@ -13,6 +13,7 @@
 #include "loader/state/vports.h"
 #include "log.h"
 #include "trace.h"
+#include "view_device.h"
 #include "view.h"
 #include "view_pins.h"
 
@@ -242,6 +243,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	bool goes_on = json_is_true(json_object_get(arguments, "goes_on"));
 	const json_t *frames = json_object_get(arguments, "frames"), *entry;
 	_cleanup_json_ json_t *list = json_array();
+	_cleanup_probe_ struct device_probe probe = {};
 	unsigned int wanted = BY_MAC;
 	_cleanup_(trace_world_free) struct world world = {};
 	struct vport *vport;
@@ -282,7 +284,9 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 		json_array_append_new(list, json);
 	}
 	if (r == 0)
-		*result = json_pack("{s:s, s:I, s:O}", "vport", vport->spec->name, "generation",
-				    (json_int_t)realised->revision.generation, "frames", list);
+		*result = json_pack(
+			"{s:s, s:I, s:O, s:s*}", "vport", vport->spec->name, "generation",
+			(json_int_t)realised->revision.generation, "frames", list, "open",
+			open_reason_name(vport_examine(realised->vports, &probe, vport).open));
 	return r;
 }

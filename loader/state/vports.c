@@ -12,6 +12,7 @@
 #include "rule_history.h"
 #include "uplink_list.h"
 #include "view.h"
+#include "view_device.h"
 #include "wanted.h"
 
 /* ---- The list -------------------------------------------------------------------------------- */
@@ -51,14 +52,6 @@ struct vport *vports_find_device(const struct vports *vports, const char *device
 	return NULL;
 }
 
-static bool link_is_named(const struct vport_spec *spec, const struct link_event *link)
-{
-	if (spec->found || strcmp(spec->dev, link->name) != 0)
-		return false;
-	/* libvirt may have given the name to another guest since. */
-	return spec_names_device(spec) || !link_shows_guest(link);
-}
-
 static bool has_other_tap(const struct vport *vport, uint32_t ifindex)
 {
 	char name[DEVICE_NAME_LEN];
@@ -84,7 +77,7 @@ struct vport *vports_find_owner(const struct vports *vports, const struct link_e
 	if (owner)
 		return owner;
 	while ((vport = next_vport(vports, &by_name)))
-		if (link_is_named(vport->spec, link))
+		if (spec_is_named(vport->spec, link))
 			owner = first_by_name(owner, vport);
 	return owner;
 }
@@ -98,6 +91,23 @@ struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex)
 		if (vport->ifindex == ifindex)
 			return vport;
 	return NULL;
+}
+
+struct view_device vport_examine(const struct vports *vports, struct device_probe *probe,
+				 const struct vport *vport)
+{
+	struct link_event link;
+	int r = vport->ifindex	       ? links_get(vport->ifindex, &link)
+		: vport->attach_failed ? links_find(vport->spec->dev, &link)
+				       : -ENODEV;
+
+	if (r == -ENODEV)
+		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
+	if (r < 0)
+		return (struct view_device){DEVICE_OPEN, OPEN_UNKNOWN};
+	if (!probe->instance)
+		device_probe_open(probe, vports->instance->name);
+	return device_probe_link(probe, &link);
 }
 
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,

@@ -41,6 +41,11 @@ struct vport *vports_find_device(const struct vports *vports, const char *device
 struct vport *vports_find_owner(const struct vports *vports, const struct link_event *link);
 struct vport *vports_find_ifindex(const struct vports *vports, uint32_t ifindex);
 
+struct device_probe;
+/* Reads the state of the vport's device. `probe` starts as zeros, and is opened if necessary. */
+struct view_device vport_examine(const struct vports *vports, struct device_probe *probe,
+				 const struct vport *vport);
+
 /* Returns -EEXIST (logged) if the spec conflicts with an uplink or a vport other than `except`. */
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 		    const struct vport *except);

@@ -10,7 +10,6 @@ vm_up 1
 vm_space 2
 
 attached() { [[ $(ctl -j vport show "$1" 2>/dev/null | jq -r .attached) == true ]]; }
-ready() { [[ $(ctl -j status | jq -r .ready) == true ]]; }
 link() { ip -n "$HOST" link "$@"; }
 guarded() { opens "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[1]}" 7001; }
 begin() {
@@ -137,16 +136,7 @@ kinds() {
             --mac 02:00:00:00:88:78 --ip 10.88.0.78 &&
         unchanged refuses 2 "tun9 has no Ethernet" ctl vport set other --dev tun9
 }
-it "a tun and a macvlan are refused: one has no frames, one has them the wrong way round" kinds
-not_ready() {
-    ctl vport set other --dev tun8 >/dev/null && ready && ip -n "$HOST" tuntap add tun8 mode tun &&
-        until_true 30 not ready && not attached other &&
-        grep -q "device tun8 has no Ethernet frames" "$LOG" &&
-        link del tun8 && until_true 30 ready ||
-        because "$FAIL_REASON $(ctl status; tail -n 2 "$LOG")"
-}
-it "a later device with a vport's name is not enforced, and dfwd is not ready while it is there" \
-    not_ready
+it "a tun and a macvlan are refused: one has no frames, the other is the host's own" kinds
 
 # ---- patterns ------------------------------------------------------------------------------------
 

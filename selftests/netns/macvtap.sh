@@ -31,7 +31,7 @@ unplug() {
     kill "${RELAY[$1]}" && until_true 30 not is_child "${RELAY[$1]}" && ip -n "$HOST" link del "$2"
 }
 hook() {
-    in_host_with_pins env DFW_HOOK_SETTINGS=/dev/null DFW_HOOK_LOG="$TMP/no-log" \
+    nsenter --net="/run/netns/$HOST" env DFW_HOOK_SETTINGS=/dev/null DFW_HOOK_LOG="$TMP/no-log" \
         DFW_HOOK_INSTANCE="$ID" DFW_HOOK_DFWCTL="$DFWCTL" \
         "$ROOT/contrib/hooks/libvirt" "vm$1" start begin - <<END
 <domain><name>vm$1</name>
@@ -41,7 +41,6 @@ hook() {
   </interface></devices></domain>
 END
 }
-in_host_with_pins() { nsenter --net="/run/netns/$HOST" "$@"; }
 is_on() { [[ $(ctl -j vport on "$2" | jq -r '.[0].vport') == "$1" ]]; }
 on() { until_true 30 is_on "$@" || because "$(ctl vport list)"; }
 
@@ -68,14 +67,14 @@ named() {
 it "without vports all passes, and status names both devices" named
 
 by_mac() {
-    ctl vport add vm1 --mac "${VM_MAC[1]}" --ip "${VM_IP[1]}" --ip "${VM_IP6[1]}" >"$TMP/out" 2>&1 &&
+    ctl vport add vm1 --mac "${VM_MAC[1]}" --ip "${VM_IP[1]}" --ip "${VM_IP6[1]}" &>"$TMP/out" &&
         grep -q enforcing "$TMP/out" && on vm1 macvtap0 || because "$(cat "$TMP/out")"
 }
 must "a vport finds its macvtap by the MAC" by_mac
 by_hook() { hook 2 macvtap1 2>"$TMP/out" && on vm2 macvtap1 || because "$(cat "$TMP/out")"; }
 must "libvirt's hook makes the vport of an interface of type direct" by_hook
 
-# drops_grow DIRECTION REASON command...: vm1 counts a drop while the command runs in the background
+# counted DIRECTION REASON: the packets that vm1 has dropped
 counted() {
     ctl -j stats vm1 | jq --arg d "$1" --arg r "$2" \
         '[.. | objects | .[$d]?.reasons[]? | select(.reason == $r).packets] | add // 0'
@@ -93,7 +92,7 @@ neighbours() { opens "${VM[1]}" "${VM_IP[2]}" 7000 && closed "${VM[1]}" "${VM_IP
 it "...also between two macvtaps of one card" neighbours
 forged() {
     ip -n "${VM[1]}" addr add 10.77.0.99/24 dev eth0 &&
-        not in_vm 1 ping -n -q -c 1 -W 1 -I 10.77.0.99 "$WIRE_IP" >/dev/null &&
+        no_ping "${VM[1]}" "$WIRE_IP" -I 10.77.0.99 &&
         (($(counted out source-address) + $(counted out arp-spoof) > 0)) &&
         ip -n "${VM[1]}" addr del 10.77.0.99/24 dev eth0 || because "$(ctl stats vm1)"
 }
@@ -121,7 +120,9 @@ learns() {
 }
 it "a vport that learns asks its VM, and asks the network" learns
 
-goes_on() { talk kept "$WIRE" "${VM_IP[1]}" 7000 && "$@" && talks kept && kill "$LAST" && directions; }
+goes_on() {
+    talk kept "$WIRE" "${VM_IP[1]}" 7000 && "$@" && talks kept && kill "$LAST" && directions
+}
 restart() { dfwd_end KILL && dfwd_start && on vm1 macvtap0; }
 it "a restart keeps connections and rules" goes_on restart
 takes_over() { dfwd_takes_over && on vm1 macvtap0 && rejects; }

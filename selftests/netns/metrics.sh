@@ -75,7 +75,18 @@ tests:
       - {series: 'dfw_vport_enforced{vport="vm1"}', values: '0+0x20'}
       - {series: 'dfw_vport_attached{vport="off"}', values: '0+0x20'}
       - {series: 'dfw_vport_enforced{vport="off"}', values: '0+0x20'}
+      - {series: 'dfw_vport_open{vport="vm1"}', values: '0+0x20'}
+      - {series: 'dfw_vport_open{vport="vm2",reason="xdp"}', values: '1+0x20'}
     alert_rule_test:
+      - eval_time: 2m
+        alertname: DfwVportOpen
+        exp_alerts:
+          - exp_labels: {severity: critical, vport: vm2, reason: xdp}
+            exp_annotations:
+              summary: vport vm2 on  is open
+              description: >-
+                Frames pass without a verdict (xdp). See \`dfwctl status\`, and OPEN VPORTS in
+                dfwctl(8).
       - eval_time: 10m
         alertname: DfwVportShut
         exp_alerts:
@@ -83,7 +94,8 @@ tests:
             exp_annotations:
               summary: vport vm1 on  drops everything
               description: >-
-                It has no policy, or its move has not ended. \`dfwctl vport show vm1\` says which.
+                It has no policy, its move has not ended, or dfw cannot filter its device.
+                \`dfwctl vport show vm1\` says which.
 EOR
     promtool test rules "$TMP/alerts.yml" >"$TMP/said" 2>&1 || because "$(cat "$TMP/said")"
 }
@@ -96,7 +108,7 @@ known() {
 }
 if command -v promtool >/dev/null; then
     it "promtool accepts the metrics" silent_promtool
-    it "an attached vport without a policy is an alert, a VM that is off is not" rules
+    it "an open vport and one without a policy are alerts, a VM that is off is not" rules
 else
     skip "promtool accepts the metrics" "needs promtool (package prometheus)"
 fi

@@ -361,7 +361,6 @@ static void test_vport(void)
 	      "a vport's state is read");
 	check(vport.config.profile.max_flows == 2000,
 	      "a vport's config is that of the bank in force, not of the pin");
-	check(vport.enforcing, "without links, a device that leads to the vport means clsact");
 }
 
 static void test_counters(void)

@@ -89,6 +89,7 @@ static void add_later_states(json_t *told)
 {
 	add_later_fields(told);
 	json_object_set_new(told, "by_pattern", json_false());
+	json_object_set_new(told, "open", json_null());
 }
 
 /* Also adds the newer members that exist only in vports.json. */
@@ -178,6 +179,18 @@ static void test_vlans(void)
 int main(void)
 {
 	test_vlans();
+	TEST("an open vport is not attached on the wire, and has its reason")
+	{
+		_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
+		uint8_t value[ENTRY_VALUE_MAX], state[ENTRY_VALUE_MAX] = {};
+		uint16_t nr = 0;
+
+		json_object_set_new(told, "open", json_string("xdp"));
+		CHECK(vport_from_json(told, value, &nr) == 0);
+		CHECK(collect(value, nr, VPORT_STATE, state) == 3 && !(state[2] & VPORT_ATTACHED));
+		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
+		CHECK(json_equal(json_object_get(read, "open"), json_object_get(told, "open")));
+	}
 	TEST("an entry of a former vports.json is read, and written as it was")
 	{
 		_cleanup_json_ json_t *former = json_loads(file_entry, 0, NULL), *again = NULL;

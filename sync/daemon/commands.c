@@ -81,10 +81,9 @@ static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 	json_t *all;
 	int r = cluster_ready(d);
 
-	(void)arguments;
 	if (r < 0)
 		return r;
-	all = remote_all(d);
+	all = json_is_true(json_object_get(arguments, "open")) ? remote_open(d) : remote_all(d);
 	if (!all)
 		return fail_errno(-ENOMEM, "vport-list");
 	control_done(call, json_pack("{s:s, s:o}", "host", d->cluster.config.name, "vports", all));

@@ -125,12 +125,13 @@ static void find_conflicts(struct collection *collection)
 	}
 }
 
-json_t *remote_all(const struct syncd *d)
+static json_t *list_collected(const struct syncd *d,
+			      void (*collect)(void *data, const struct sync_vport *found))
 {
 	struct collection collection = {.d = d};
 	json_t *list = json_array();
 
-	sync_each_vport(d->cluster.sync, collect_remote, &collection);
+	sync_each_vport(d->cluster.sync, collect, &collection);
 	find_conflicts(&collection);
 	if (collection.nr)
 		qsort(collection.list, collection.nr, sizeof(*collection.list), remote_by_name);
@@ -141,6 +142,22 @@ json_t *remote_all(const struct syncd *d)
 		return list;
 	json_decref(list);
 	return NULL;
+}
+
+json_t *remote_all(const struct syncd *d)
+{
+	return list_collected(d, collect_remote);
+}
+
+static void collect_open(void *data, const struct sync_vport *found)
+{
+	if (vport_value_is_open(found->description))
+		collect_remote(data, found);
+}
+
+json_t *remote_open(const struct syncd *d)
+{
+	return list_collected(d, collect_open);
 }
 
 /* ---- Hosts whose list is whole --------------------------------------------------------------- */

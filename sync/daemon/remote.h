@@ -33,5 +33,7 @@ void remote_free(struct remote *remote);
  * plus "host" and "conflict". "conflict" is null, or the host with the better right to the name or
  * an address. */
 json_t *remote_all(const struct syncd *d);
+/* Like remote_all(), but only the open vports. */
+json_t *remote_open(const struct syncd *d);
 
 #endif

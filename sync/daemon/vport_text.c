@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "json.h"
+#include "open_reason.h"
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
 #include "vport.h"
@@ -125,6 +126,7 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
 	const char *name = json_text(json, "name");
+	const enum open_reason open = open_reason_parse(json_text(json, "open"));
 	struct writer writer;
 	uint8_t state = 0;
 	int r;
@@ -134,6 +136,8 @@ int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t
 	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
 		if (json_is_true(json_object_get(json, states[i].key)))
 			state |= states[i].bit;
+	if (open)
+		state = (uint8_t)((state & ~VPORT_ATTACHED) | open << VPORT_OPEN_SHIFT);
 	if (state)
 		put_value(&writer, VPORT_STATE, &state, sizeof(state));
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++)
@@ -227,8 +231,26 @@ static void get_state(struct reader *value, json_t *json)
 	uint8_t state;
 
 	get_u8(value, &state);
-	for (size_t i = 0; i < ARRAY_SIZE(states) && !value->bad; i++)
+	if (value->bad)
+		return;
+	json_object_set_new(json, "open",
+			    json_pack("s?", open_reason_name(state >> VPORT_OPEN_SHIFT)));
+	if (state >> VPORT_OPEN_SHIFT)
+		state &= (uint8_t)~VPORT_ATTACHED;
+	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
 		json_object_set_new(json, states[i].key, json_boolean(state & states[i].bit));
+}
+
+bool vport_value_is_open(struct slice slice)
+{
+	struct reader reader, value;
+	uint8_t number, state = 0;
+
+	reader_init(&reader, slice.bytes, slice.nr);
+	while (next_value(&reader, &number, &value))
+		if (number == VPORT_STATE)
+			get_u8(&value, &state);
+	return state >> VPORT_OPEN_SHIFT;
 }
 
 /* Returns the defaults for the fields that a value leaves out. */
@@ -245,6 +267,7 @@ static json_t *empty_json(struct uuid vport, uint64_t epoch)
 							   : json_string(""));
 	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
 		json_object_set_new(json, states[i].key, json_false());
+	json_object_set_new(json, "open", json_null());
 	return json;
 }
 

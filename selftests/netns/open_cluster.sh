@@ -1,0 +1,30 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# All hosts of a cluster show an open vport as open.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+[[ -x $DFWSYNCD ]] || skip_all "dfwsyncd is not built in $BUILD"
+
+listed() {
+    [[ $(ctl_on "$1" -j vport list | jq -r '.[0] | [.state, .open // empty] | join(" ")') == "$2" ]]
+}
+lists() { until_true 30 listed "$@" || because "$(ctl_on "$1" vport list)"; }
+
+begin() { cluster_up a b && apply_on a --wait <<<"default in drop" && vm_on a 1; }
+must "vm1 runs on host a" begin
+not_moving() { ! grep -q moving "$TMP/out" || because "$(cat "$TMP/out")"; }
+it "a new vport is not reported as moving" not_moving
+opens_up() {
+    lists b enforcing && ip -n "${HOST_SPACE[a]}" link set tap1 nomaster || return 1
+    background sockets exec ip netns exec "${HOST_SPACE[a]}" /usr/bin/python3 -S \
+        "$HERE/netns/open.py" tap1
+    lists b "open packet-socket" && refuses 1 "a switch in user space" ctl_on b status --drift &&
+        apply_on b <<<"default out drop" &&
+        grep -q "vport vm1 on host a is open" "$TMP/out" || because "$FAIL_REASON $(cat "$TMP/out")"
+}
+it "host b lists the open vport, and names it when a policy is applied" opens_up
+returns() { ip -n "${HOST_SPACE[a]}" link set tap1 master br0 && lists b enforcing; }
+it "...until it is enforcing again" returns
+without_dfwd() { dfwd_end_on a KILL && vm_cable a 1 && listed a "open missing"; }
+it "without dfwd, host a still asks its own devices" without_dfwd
