@@ -29,10 +29,13 @@
 #include "verdict.h"
 
 /* Has the host turned a frame of the VM back to it? A bridge port in hairpin mode does so when the
- * VM calls its own forwarded address. No other station's frame has come in by this device. */
-static __always_inline bool is_hairpin(const context_t *ctx, const struct ethernet *ethernet)
+ * VM calls its own forwarded address. No other station's frame has come in by this device, except
+ * on a macvtap: all frames for its VM have. */
+static __always_inline bool is_hairpin(const context_t *ctx, const struct dfw_vport_config *config,
+				       const struct ethernet *ethernet)
 {
-	return ctx->ingress_ifindex == ctx->ifindex && !(ethernet->destination[0] & 1);
+	return ctx->ingress_ifindex == ctx->ifindex && !(config->flags & DFW_VPORT_REVERSED) &&
+	       !(ethernet->destination[0] & 1);
 }
 
 /* Reads the link-layer header: addresses, tag, EtherType. */
@@ -79,7 +82,7 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 			return DFW_REASON_SOURCE_MAC;
 	} else if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC) {
 		if (vport_owns_mac(config, ethernet.source) && !mac_shared(ethernet.source) &&
-		    !is_hairpin(ctx, &ethernet))
+		    !is_hairpin(ctx, config, &ethernet))
 			return DFW_REASON_OWN_MAC;
 		if (!(ethernet.destination[0] & 1) && !vport_owns_mac(config, ethernet.destination))
 			return DFW_REASON_DESTINATION_MAC;

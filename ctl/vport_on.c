@@ -23,15 +23,13 @@ static int find_on(struct device_probe *probe, const char *device, struct found_
 {
 	struct link_event link;
 	char bytes[IF_NAMESIZE];
-	uint32_t slot;
 	int r = probe->error ?: links_get(if_nametoindex(device_name_bytes(device, bytes)), &link);
 
 	*found = (struct found_vport){};
 	if (r < 0)
 		return r == -ENODEV || r == -EINVAL ? 0 : r;
 	found->device = device_probe_link(probe, &link);
-	slot = device_probe_slot(probe, link.ifindex);
-	r = slot < DFW_MAX_VPORTS ? view_slot(probe->instance, slot, found->name) : 0;
+	r = view_device(probe->instance, link.ifindex, found->name);
 	return r == -ENOENT ? 0 : r;
 }
 
@@ -49,8 +47,6 @@ static int find_all(const struct invocation *call, uint64_t wait_ns, struct foun
 		_cleanup_probe_ struct device_probe probe = {};
 
 		device_probe_open(&probe, call->instance);
-		if (probe.port_slots < 0 && probe.port_slots != -ENOENT)
-			return probe.port_slots;
 		*missing = 0;
 		for (size_t i = 0; i < call->nr_arguments; i++) {
 			int r = find_on(&probe, call->arguments[i], &found[i]);

@@ -133,9 +133,8 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 		memcpy(event->mac, mnl_attr_get_payload(mac), sizeof(event->mac));
 	event->host = why_host(header);
 	/* A veth whose peer is in this namespace only joins two bridges. */
-	event->guest =
-		event->tap || (kind && strcmp(kind, "macvtap") == 0) || (!kind && !event->host) ||
-		(kind && strcmp(kind, "veth") == 0 && find_attribute(header, IFLA_LINK_NETNSID));
+	event->guest = event->tap || strcmp(kind, "macvtap") == 0 || (!kind[0] && !event->host) ||
+		       (strcmp(kind, "veth") == 0 && find_attribute(header, IFLA_LINK_NETNSID));
 	event->received = received_packets(header, event->reversed);
 	read_wiring(header, event);
 	return true;

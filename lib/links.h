@@ -5,6 +5,7 @@
 #include <net/if.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "device_name.h"
 
@@ -44,6 +45,13 @@ struct link_event {
 static inline bool link_shows_guest(const struct link_event *link)
 {
 	return link->reversed ? !link->host : link->tap && link->mac[0] == 0xfe;
+}
+
+/* Whether the device's MAC shows the guest with this MAC. */
+static inline bool link_has_guest(const struct link_event *link, const uint8_t mac[6])
+{
+	return link_shows_guest(link) && memcmp(link->mac + 1, mac + 1, 5) == 0 &&
+	       (!link->reversed || link->mac[0] == mac[0]);
 }
 
 typedef void (*link_handler)(const struct link_event *event, void *data);

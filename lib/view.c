@@ -105,7 +105,7 @@ int view_vport(const char *instance, const char *name, struct view_vport *vport)
 	return 0;
 }
 
-int view_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN])
+static int view_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN])
 {
 	_cleanup_close_ int configs = -1, map = -1;
 	struct dfw_vport_config config;
@@ -122,6 +122,16 @@ int view_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN]
 	if (r == 0)
 		snprintf(name, DFW_VPORT_NAME_LEN, "%.*s", DFW_VPORT_NAME_LEN - 1, config.name);
 	return r;
+}
+
+int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN])
+{
+	_cleanup_close_ int fd = instance_map_open(instance, "port_slots", sizeof(uint32_t));
+	uint32_t slot;
+	int r = fd < 0 ? fd : bpf_map_lookup_elem(fd, &ifindex, &slot);
+
+	name[0] = '\0';
+	return r < 0 ? r : view_slot(instance, slot, name);
 }
 
 /* The counters' struct is made of u64 only. */

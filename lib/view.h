@@ -45,8 +45,9 @@ int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revi
 int view_vports(const char *instance, char ***names, size_t *nr);
 void names_free(char **names, size_t nr);
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
-/* The name of the vport in this slot. */
-int view_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN]);
+/* The vport that the datapath has for the device of this index; view_device.h tells whether it is
+ * enforced there. -ENOENT: it has none, and *name is empty. */
+int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN]);
 
 /* Sums over CPUs. */
 int view_counters(const char *instance, const char *vport,

@@ -90,7 +90,8 @@ static struct view_device open_because(enum open_reason reason)
 	return (struct view_device){DEVICE_OPEN, reason};
 }
 
-uint32_t device_probe_slot(const struct device_probe *probe, uint32_t ifindex)
+/* Returns the slot of the vport that the datapath has for the device, or DFW_MAX_VPORTS. */
+static uint32_t device_probe_slot(const struct device_probe *probe, uint32_t ifindex)
 {
 	uint32_t slot;
 

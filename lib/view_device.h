@@ -50,7 +50,4 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 struct view_device device_probe_vport(struct device_probe *probe, const char *name, uint32_t slot,
 				      const json_t *stored);
 
-/* Returns the slot of the vport that the datapath has for the device, or DFW_MAX_VPORTS. */
-uint32_t device_probe_slot(const struct device_probe *probe, uint32_t ifindex);
-
 #endif

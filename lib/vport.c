@@ -289,9 +289,8 @@ static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_ad
 
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
 {
-	for (size_t i = 0; i < spec->nr_macs && link_shows_guest(link); i++)
-		if (memcmp(spec->macs[i].bytes + 1, link->mac + 1, 5) == 0 &&
-		    (!link->reversed || spec->macs[i].bytes[0] == link->mac[0]))
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		if (link_has_guest(link, spec->macs[i].bytes))
 			return true;
 	return false;
 }

@@ -31,6 +31,16 @@ struct shutting {
 	int program;		       /* the result of shut_program(), -1: not loaded yet */
 };
 
+static bool has_datapath(struct shutting *shutting, const struct link_event *link)
+{
+	struct hook_probe probe;
+
+	if (!link->reversed)
+		return hooks_enforced(link->ifindex, shutting->datapath);
+	hook_probe_init(&probe, shutting->guard->instance->name);
+	return hook_check(&probe, link->ifindex, HOOKS_REVERSED) == HOOK_OK;
+}
+
 static void shut_link(const struct link_event *event, void *data)
 {
 	struct shutting *shutting = data;
@@ -38,8 +48,8 @@ static void shut_link(const struct link_event *event, void *data)
 	char name[DEVICE_NAME_LEN];
 	int r;
 
-	if (event->gone || event->unfit || !guest_devices_have(&guard->devices, event) ||
-	    hooks_enforced(event->ifindex, shutting->datapath))
+	if (event->gone || !guest_devices_have(&guard->devices, event) ||
+	    has_datapath(shutting, event))
 		return;
 	if (shutting->program < 0)
 		shutting->program = shut_program(guard->instance->name);

@@ -189,8 +189,10 @@ static bool is_probing(const struct kept_address *kept)
  * False: the VLAN is known, or the search is over. */
 static bool search_vlans(struct learn *learn, const struct vport *vport, struct kept_address *kept)
 {
-	struct address_question question = {
-		.ifindex = vport->ifindex, .address = kept->address, .probes = kept->searches > 0};
+	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+					    .ifindex = vport->ifindex,
+					    .address = kept->address,
+					    .probes = kept->searches > 0};
 
 	if (!vport->config.nr_vlans || !vport->ifindex || kept->searches == SEARCHES)
 		return false;

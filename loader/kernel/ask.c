@@ -208,7 +208,7 @@ int ask_station(const struct address_question *question, const uint8_t station[6
 		put_nd(&frame, question, question->mac, ICMP6_SOLICITATION, &neutral, &group,
 		       question->mac);
 	memcpy(frame.bytes, station, 6);
-	return send_marked(question, &frame, DFW_MARK_FROM_VM);
+	return send_marked(question, &frame, mark_from_vm(question));
 }
 
 int ask_vm(const struct address_question *question)

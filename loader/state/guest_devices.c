@@ -195,10 +195,10 @@ bool guest_devices_any(const struct guest_devices *list)
 
 static bool key_matches(const struct device_key *key, const struct link_event *link)
 {
-	const bool of_libvirt = link->tap && link->mac[0] == 0xfe;
+	const bool of_libvirt = link_shows_guest(link);
 
-	for (size_t i = 0; of_libvirt && i < key->nr_macs && i < DFW_VPORT_MACS; i++)
-		if (memcmp(key->macs[i] + 1, link->mac + 1, 5) == 0)
+	for (size_t i = 0; i < key->nr_macs && i < DFW_VPORT_MACS; i++)
+		if (link_has_guest(link, key->macs[i]))
 			return true;
 	return (key->stable || !of_libvirt) && strncmp(key->name, link->name, DEVICE_NAME_LEN) == 0;
 }
@@ -222,6 +222,9 @@ bool guest_devices_have(const struct guest_devices *list, const struct link_even
 	for (size_t i = 0; i < list->nr_keys; i++)
 		if (key_matches(&list->keys[i], link))
 			return true;
+	/* Such a device is shut only if a vport names it. */
+	if (link->unfit)
+		return false;
 	for (size_t i = 0; !link->host && i < CONFIG_PATTERNS; i++)
 		if (device_name_matches(list->names.patterns[i], link->name))
 			return true;

@@ -106,17 +106,18 @@ rejects() {
 }
 it "a reject reaches the sender on either side" rejects
 
-learned() { [[ $(ctl -j vport show vm3 | jq -c .learned_ips) == "[\"${VM_IP[3]}\"]" ]]; }
+learned() { ctl -j vport show vm3 | jq -e --arg a "$1" 'any(.learned_ips[]; . == $a)' >/dev/null; }
 asked() { ip -n "${VM[3]}" neigh show 192.0.0.8 | grep -q "fe${VM_MAC[3]#??}"; }
 outcome() { grep -q "\"address\":\"$1\".*\"outcome\":\"$2\"" "$TMP/watch"; }
 learns() {
-    watch_events && ctl vport add vm3 --mac "${VM_MAC[3]}" --profile learns >/dev/null &&
-        plug 3 macvtap2 && ip -n "${VM[3]}" -6 addr flush dev eth0 && on vm3 macvtap2 &&
-        until_true 30 in_vm 3 ping -n -q -c 1 -W 1 "$WIRE_IP" && learned &&
+    watch_events && ctl vport add vm3 --mac "${VM_MAC[3]}" --profile learns &>/dev/null &&
+        plug 3 macvtap2 && on vm3 macvtap2 &&
+        until_true 30 in_vm 3 ping -n -q -c 1 -W 1 "$WIRE_IP" && learned "${VM_IP[3]}" &&
         until_true 30 asked || because "$(ctl vport show vm3; ip -n "${VM[3]}" neigh)" || return 1
     ip -n "$WIRE" addr add 10.77.0.98/24 dev w0 && ip -n "${VM[3]}" addr add 10.77.0.98/24 dev eth0
     in_vm 3 ping -n -q -c 1 -W 1 -I 10.77.0.98 "$WIRE_IP" >/dev/null
-    until_true 30 outcome 10.77.0.98 taken && learned || because "$(cat "$TMP/watch")"
+    until_true 30 outcome 10.77.0.98 taken &&
+        not learned 10.77.0.98 || because "$(cat "$TMP/watch")"
 }
 it "a vport that learns asks its VM, and asks the network" learns
 
