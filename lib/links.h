@@ -5,6 +5,7 @@
 #include <net/if.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "device_name.h"
 
@@ -38,6 +39,20 @@ struct link_event {
 	uint32_t lower;	 /* its lower device or veth peer, if that is in this namespace; or 0 */
 	bool gone;
 };
+
+/* Whether the device's MAC tells its guest. A macvtap has the guest's MAC. libvirt gives a tap that
+ * MAC with 0xfe as the first byte. */
+static inline bool link_shows_guest(const struct link_event *link)
+{
+	return link->reversed ? !link->host : link->tap && link->mac[0] == 0xfe;
+}
+
+/* Whether the device's MAC shows the guest with this MAC. */
+static inline bool link_has_guest(const struct link_event *link, const uint8_t mac[6])
+{
+	return link_shows_guest(link) && memcmp(link->mac + 1, mac + 1, 5) == 0 &&
+	       (!link->reversed || link->mac[0] == mac[0]);
+}
 
 typedef void (*link_handler)(const struct link_event *event, void *data);
 

@@ -8,6 +8,7 @@
 
 #include "addr.h"
 #include "json.h"
+#include "links.h"
 #include "log.h"
 #include "uuid.h"
 #include "view.h"
@@ -286,19 +287,33 @@ static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_ad
 
 /* ---- Its device ------------------------------------------------------------------------------ */
 
-bool spec_is_tap(const struct vport_spec *spec, const uint8_t mac[6])
+bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
 {
-	for (size_t i = 0; i < spec->nr_macs && mac[0] == 0xfe; i++)
-		if (memcmp(spec->macs[i].bytes + 1, mac + 1, 5) == 0)
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		if (link_has_guest(link, spec->macs[i].bytes))
 			return true;
 	return false;
 }
 
+bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
+{
+	if (spec->found || strcmp(spec->dev, link->name) != 0)
+		return false;
+	/* libvirt may have given the name to another guest since. */
+	return spec_names_device(spec) || !link_shows_guest(link);
+}
+
+static bool is_numbered(const char *device, const char *prefix)
+{
+	const size_t length = strlen(prefix);
+
+	return strncmp(device, prefix, length) == 0 && device[length] &&
+	       !device[length + strspn(device + length, "0123456789")];
+}
+
 bool spec_names_device(const struct vport_spec *spec)
 {
-	const char *number = spec->dev + strlen("vnet");
-	bool changes = strncmp(spec->dev, "vnet", strlen("vnet")) == 0 && number[0] &&
-		       !number[strspn(number, "0123456789")];
+	const bool changes = is_numbered(spec->dev, "vnet") || is_numbered(spec->dev, "macvtap");
 
 	return spec->dev[0] && !spec->found && !(changes && spec->nr_macs);
 }

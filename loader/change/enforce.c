@@ -8,18 +8,27 @@
 #include "loader/kernel/filters.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
+#include "loader/state/switches.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "takeover.h"
 
-void device_tell(struct enforcer *enforcer, const struct vport *vport, const char *change)
+void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change)
 {
 	log_info("vport %s: device %s %s", vport->spec->name, vport->spec->dev, change);
+	vport->inspected = false;
 	bridges_changed(enforcer->bridges);
 	enforcer->vports->news.vports = true;
 	events_publish(enforcer->events, EVENT_TOPIC_DAEMON, "device",
 		       json_pack("{s:s, s:s, s:s}", "change", change, "vport", vport->spec->name,
 				 "dev", vport->spec->dev));
+}
+
+int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifindex)
+{
+	const uint32_t flag = attach_is_reversed(ifindex) ? DFW_VPORT_REVERSED : 0;
+
+	return switches_set(vports->object, vport, flag, flag ^ DFW_VPORT_REVERSED);
 }
 
 /* A renamed device may still be attached to another vport. Its hooks are then transferred. */
@@ -31,6 +40,8 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 	if (holder == vport)
 		return 0;
 	r = takeover_meet(enforcer->vports, vport, ifindex);
+	if (r == 0)
+		r = device_orient(enforcer->vports, vport, ifindex);
 	if (r == 0)
 		r = holder ? attach_pass(enforcer->hooks, holder, vport)
 			   : attach_device(enforcer->hooks, vport, ifindex);
@@ -93,7 +104,7 @@ static void find_tap(const struct link_event *link, void *data)
 {
 	struct vport_spec *spec = data;
 
-	if (!link->tap || !spec_is_tap(spec, link->mac))
+	if (!spec_is_tap(spec, link))
 		return;
 	strcpy(spec->dev, link->name);
 	spec->found = true;
@@ -113,6 +124,7 @@ int device_find(struct enforcer *enforcer, struct vport_spec *spec)
 
 struct mac_check {
 	const struct vport_spec *spec;
+	struct link_event own; /* the vport's device, or zeros */
 	int r;
 };
 
@@ -122,6 +134,10 @@ static void check_link_mac(const struct link_event *link, void *data)
 	const struct vport_spec *spec = check->spec;
 	char text[MAC_TEXT_LEN];
 
+	/* In the mode passthru the lower device takes the MAC of its macvtap. */
+	if (spec_is_tap(spec, link) ||
+	    (spec_is_tap(spec, &check->own) && link->ifindex == check->own.lower))
+		return;
 	for (size_t i = 0; i < spec->nr_macs && check->r == 0; i++)
 		if (memcmp(spec->macs[i].bytes, link->mac, sizeof(link->mac)) == 0) {
 			check->r = fail(-EINVAL,
@@ -129,8 +145,8 @@ static void check_link_mac(const struct link_event *link, void *data)
 					"the VM's network card, as the VM sees it",
 					mac_format(link->mac, text), link->name);
 		}
-	if (check->r == 0 && !spec->found && !spec_names_device(spec) && link->tap &&
-	    strcmp(link->name, spec->dev) == 0 && link->mac[0] == 0xfe) {
+	if (check->r == 0 && !spec->found && !spec_names_device(spec) && link_shows_guest(link) &&
+	    strcmp(link->name, spec->dev) == 0) {
 		check->r = fail(-EINVAL,
 				"dev: %s is the tap of a VM whose MAC ends as %s does, which is "
 				"not a MAC of this vport. Correct --mac, or leave --dev out: the "
@@ -142,11 +158,11 @@ static void check_link_mac(const struct link_event *link, void *data)
 int device_check_macs(struct enforcer *enforcer, const struct vport_spec *spec)
 {
 	struct mac_check check = {.spec = spec};
+	const bool exists = spec->nr_macs && links_find(spec->dev, &check.own) == 0;
 	int r = list_by_macs(enforcer, spec, check_link_mac, &check);
-	struct link_event named;
 
-	if (spec->nr_macs && !spec_names_device(spec) && links_find(spec->dev, &named) == 0)
-		check_link_mac(&named, &check);
+	if (exists && !spec_names_device(spec))
+		check_link_mac(&check.own, &check);
 	return r < 0 ? fail_errno(r, "cannot list the devices") : check.r;
 }
 

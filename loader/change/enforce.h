@@ -15,6 +15,8 @@ struct enforcer {
 	struct bridges *bridges;
 
 	struct link_macs link_macs;
+	size_t next;	  /* the vport whose turn it is to be inspected */
+	uint64_t turn_ns; /* the last such turn */
 };
 
 /* Enforces the vport if its device exists. */
@@ -39,11 +41,13 @@ int device_check_guest(const struct vports *vports, const char *name);
 int device_begin(const struct vports *vports, const struct vport *vport, const char *name,
 		 struct attaching *attaching);
 
+/* Tells the datapath whether the vport's device is a macvtap. Errors are logged. */
+int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifindex);
 /* Enforces the vport on the device with this index. */
 int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex);
 /* Logs once why the device is unfit for a vport. Returns -EINVAL. */
 int device_refuse(const struct vport *vport, const char *unfit);
 /* Reports a change of the vport's device to the log, subscribers and dfwsyncd. */
-void device_tell(struct enforcer *enforcer, const struct vport *vport, const char *change);
+void device_tell(struct enforcer *enforcer, struct vport *vport, const char *change);
 
 #endif

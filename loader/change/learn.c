@@ -117,8 +117,10 @@ static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 
 static struct address_question question_of(const struct vport *vport, const struct claim *claim)
 {
-	struct address_question question = {
-		.ifindex = vport->ifindex, .vlan = claim->vlan, .address = claim->address};
+	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+					    .ifindex = vport->ifindex,
+					    .vlan = claim->vlan,
+					    .address = claim->address};
 
 	memcpy(question.mac, claim->mac, sizeof(question.mac));
 	return question;
@@ -128,8 +130,10 @@ static struct address_question question_of(const struct vport *vport, const stru
 static void ask_vport(struct learn *learn, const struct object *object, const struct vport *vport,
 		      const struct dfw_addr *address, uint16_t vlan)
 {
-	struct address_question question = {
-		.ifindex = vport->ifindex, .vlan = vlan, .address = *address};
+	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+					    .ifindex = vport->ifindex,
+					    .vlan = vlan,
+					    .address = *address};
 
 	if (!vport->ifindex)
 		return;
@@ -185,8 +189,10 @@ static bool is_probing(const struct kept_address *kept)
  * False: the VLAN is known, or the search is over. */
 static bool search_vlans(struct learn *learn, const struct vport *vport, struct kept_address *kept)
 {
-	struct address_question question = {
-		.ifindex = vport->ifindex, .address = kept->address, .probes = kept->searches > 0};
+	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+					    .ifindex = vport->ifindex,
+					    .address = kept->address,
+					    .probes = kept->searches > 0};
 
 	if (!vport->config.nr_vlans || !vport->ifindex || kept->searches == SEARCHES)
 		return false;
