@@ -154,7 +154,7 @@ static void take_detour(struct repair *repair, const struct hooked_device *devic
 /* Brings a device whose programs are in place into the form that rate limits need. */
 static void suit_rate_limits(struct repair *repair, const struct hooked_device *device)
 {
-	if (!device->vport || repair->hooks->hook != HOOK_CLSACT)
+	if (hooks_layout(&device->owner) != HOOKS_VPORT || repair->hooks->hook != HOOK_CLSACT)
 		return;
 	if (hooks_need_detour(repair->hooks, device->ifindex) && may_repair(device->health))
 		take_detour(repair, device);

@@ -252,14 +252,14 @@ static void put_chain_rule(struct table_batch *batch, bool egress, const struct 
 	mnl_attr_nest_end(rule, list);
 }
 
-/* Both hooks forward to the veth's egress. There, dfw_in hands a frame with DFW_MARK_FROM_VM to the
+/* Both hooks forward to the veth's egress. There, dfw_in hands a frame with DFW_MARK_TURN to the
  * veth's ingress. */
 static int write_detour_table(uint32_t ifindex)
 {
 	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
 	const struct expression rules[DETOUR_RULES][6] = {
 		{GET_MARK, EQUALS(MARK_PASSED), VALUE(0), SET_MARK, ACCEPT},
-		{VALUE(DFW_MARK_FROM_VM), SET_MARK, VALUE(veth), FORWARD},
+		{VALUE(DFW_MARK_TURN), SET_MARK, VALUE(veth), FORWARD},
 		{VALUE(veth), FORWARD},
 	};
 	struct table_batch batch;

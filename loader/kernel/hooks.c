@@ -421,14 +421,13 @@ static int remove_filter_pair(uint32_t device, enum filter_role role)
 struct filter_pair {
 	enum filter_role role;
 	int programs[HOOK_SIDES]; /* ingress, egress */
-	bool uplink;
+	enum hook_layout layout;
 };
 
 static struct filter_pair filters_of_owner(const struct hooks *hooks,
 					   const struct hook_owner *owner)
 {
-	struct filter_pair pair = {role_of_owner(owner),
-				   .uplink = hooks_layout(owner) == HOOKS_UPLINK};
+	struct filter_pair pair = {role_of_owner(owner), .layout = hooks_layout(owner)};
 
 	for (size_t i = 0; i < HOOK_SIDES; i++)
 		pair.programs[owner->sides[i].egress] =
@@ -489,7 +488,8 @@ static int attach_by_qdisc(const struct hooks *hooks, uint32_t ifindex,
 static bool takes_detour(const struct hooks *hooks, uint32_t ifindex,
 			 const struct filter_pair *pair, int qdisc)
 {
-	if (pair->uplink)
+	/* The datapath would take a reversed device's forwarded frames for dfwd's questions. */
+	if (pair->layout != HOOKS_VPORT)
 		return false;
 	if (detour_exists(ifindex))
 		return !hooks->no_detour || pair->role != FILTER_MAIN;
@@ -501,12 +501,12 @@ static int attach_filters_once(const struct hooks *hooks, uint32_t ifindex,
 			       const struct filter_pair *pair)
 {
 	const int qdisc = ingress_qdisc_of(ifindex);
-	const char *why = hooks->no_detour;
+	const char *why = hooks->no_detour ?: "a macvtap can have one only from Linux 6.6 on";
 	char path[PATH_MAX];
 
 	if (qdisc < 0)
 		return qdisc;
-	if (qdisc == QDISC_INGRESS && pair->uplink)
+	if (qdisc == QDISC_INGRESS && pair->layout == HOOKS_UPLINK)
 		return QDISC_TAKEN;
 	/* Without the mark, only devices that get their limit before we attach can have one. */
 	if (qdisc == QDISC_INGRESS && hooks->state_dir && hooks->rate_limits == RATE_LIMITS_AUTO)
@@ -931,7 +931,7 @@ static int tcx_shut_side(const char *folder, const struct hook_side *side, uint3
 int hooks_shut(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
 	       uint32_t ifindex, int program)
 {
-	const struct filter_pair pair = {FILTER_SHUT, .programs = {program, program}};
+	const struct filter_pair pair = {FILTER_SHUT, {program, program}, HOOKS_VPORT};
 	int r = 0;
 
 	if (hooks->hook == HOOK_CLSACT)
