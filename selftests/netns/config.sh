@@ -13,6 +13,8 @@ cat >"$TMP/dfwd.conf" <<'EOC'
 sweep-interval = 1
 [vports "tap*"]
 tag = app=web
+vlan = 10,100-4094
+vlan = 20
 EOC
 attached() { [[ $(ctl -j vport show "$1" 2>/dev/null | jq -r .attached) == true ]]; }
 matches() {
@@ -41,6 +43,11 @@ EOP
         because "$FAIL_REASON $(cat "$TMP/out")"
 }
 it "given its addresses it is decided by the policy, its tags by the configuration" given
+trunk() {
+    ctl -j vport show tap2 | jq -e '.vlans == [10, 20, "100-4094"]' >/dev/null ||
+        because "$(ctl vport show tap2)"
+}
+it "...with the section's VLANs" trunk
 listed() { ctl -j vport list | jq -e --arg n "$1" 'any(.[]; .name == $n)' >/dev/null; }
 tag_of() { ctl -j vport show "$1" | jq -r '.tags.app'; }
 reloaded() { # reloaded CONFIGURATION

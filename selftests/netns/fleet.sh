@@ -40,6 +40,13 @@ dropped_there() {
 }
 blocked() { until_true 30 dropped_there || because "$(cat "$TMP/said")"; }
 it "drops lists the other host's drops" blocked
+hidden() {
+    counted() { said drops --vport vm2 && grep -Eq '^[0-9]+ hidden ' "$TMP/said"; }
+    in_vm 1 /usr/bin/python3 -S "$HERE/netns/neighbour.py" probe eth0 "${VM_IP6[1]}" >/dev/null
+    until_true 30 counted && ! grep -q icmp6 "$TMP/said" || because "$(cat "$TMP/said")" || return 1
+    said drops --vport vm2 --all && says '^b .* vm2 +in +icmp6 .* nd '
+}
+it "...but only counts a neighbour's start-up of IPv6 there, unless asked" hidden
 
 top() {
     mux_runs 120 "nsenter --net=/run/netns/${HOST_SPACE[a]} $DFWCTL -i ${HOST_INSTANCE[a]} \
