@@ -41,11 +41,11 @@ static void on_dfwd(void *data, int status, const struct link_packet *packet)
 /* Only the listed JSON members of another host's question reach dfwd. */
 static void answer_by_dfwd(struct syncd *d, struct peer_question *question)
 {
-	static const char *const members[] = {"vport",	 "proto",   "addr", "port",	 "rule",
-					      "reason",	 "ago_ms",  "last", "direction", "frames",
-					      "crafted", "goes_on", "name", "members",	 "seconds",
-					      "offset",	 "bytes",   "text", "sum",	 "most",
-					      "sender",	 "stage"};
+	static const char *const members[] = {"vport",	 "proto",   "addr",    "port",	"rule",
+					      "reason",	 "ago_ms",  "last",    "hides", "direction",
+					      "frames",	 "crafted", "goes_on", "name",	"members",
+					      "seconds", "offset",  "bytes",   "text",	"sum",
+					      "most",	 "sender",  "stage"};
 	const json_t *text = question_text(question);
 	json_t *request = json_pack("{s:O}", "request", json_object_get(text, "what"));
 	int r;
