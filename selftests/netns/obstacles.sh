@@ -127,9 +127,25 @@ native() {
 }
 denied() { traffic && in_wire bash -c "echo >/dev/udp/${VM_IP[1]}/7001"; }
 it "beside an obstacle XDP drops nothing" native
+queued() {
+    listen "${VM[1]}" 7000 && talk in "$WIRE" "${VM_IP[1]}" 7000 &&
+        until_true 30 grows up0 xdp direct talks in &&
+        in_host tc qdisc add dev tap1 root pfifo limit 100 && told on &&
+        stays up0 xdp direct grows up0 tc direct talks in
+}
+it "a queueing discipline keeps XDP from the device, but not tc" queued
 
 dead() {
     dfwd_end "$1" && until_true 30 told unwatched && until_true 30 bridged traffic && dfwd_start &&
         fast
 }
 it "the fast path ends after a crash of dfwd, and returns with it" dead KILL
+
+# A legacy table stays until its namespace ends.
+legacy() {
+    in_host bash -c "$CALL=1" && fast && in_host iptables-legacy -A FORWARD &&
+        until_true 30 told br-netfilter && bridged traffic
+}
+if [[ ${CALL:-} && -e /proc/net/ip_tables_names ]] && command -v iptables-legacy >/dev/null; then
+    it "br_netfilter and iptables-legacy, which sends no message" legacy
+fi
