@@ -134,9 +134,9 @@ static void check_link_mac(const struct link_event *link, void *data)
 	const struct vport_spec *spec = check->spec;
 	char text[MAC_TEXT_LEN];
 
-	/* In the mode passthru the lower device takes the MAC of its macvtap. */
-	if (spec_is_tap(spec, link) ||
-	    (spec_is_tap(spec, &check->own) && link->ifindex == check->own.lower))
+	/* A macvtap has its guest's MAC. In the mode passthru its lower device has it, too. */
+	if (check->own.reversed && spec_is_tap(spec, &check->own) &&
+	    (link->ifindex == check->own.ifindex || link->ifindex == check->own.lower))
 		return;
 	for (size_t i = 0; i < spec->nr_macs && check->r == 0; i++)
 		if (memcmp(spec->macs[i].bytes, link->mac, sizeof(link->mac)) == 0) {
