@@ -72,3 +72,22 @@ bool device_name_valid(const char *name)
 	       strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
 	       strcmp(name, device_name_text(name, text)) == 0;
 }
+
+static char *replace_letter(char *text, char old, char new)
+{
+	for (char *at = text; (at = strchr(at, old));)
+		*at = new;
+	return text;
+}
+
+/* bpffs refuses a dot in a name. A colon takes its place, since no device's name has one. */
+const char *uplink_folder(const char *name, char folder[UPLINK_FOLDER_LEN])
+{
+	device_name_bytes(name, stpcpy(folder, "uplinks/"));
+	return replace_letter(folder, '.', ':');
+}
+
+const char *uplink_of_folder(char *folder, char text[DEVICE_NAME_LEN])
+{
+	return device_name_text(replace_letter(folder, ':', '.'), text);
+}

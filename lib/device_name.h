@@ -23,4 +23,10 @@ bool device_name_matches(const char *pattern, const char *name);
 /* Whether this is dfw's spelling of a name that the kernel accepts. `name` may be NULL. */
 bool device_name_valid(const char *name);
 
+#define UPLINK_FOLDER_LEN (sizeof("uplinks/") + IF_NAMESIZE)
+/* The folder of an uplink's pins in that of the instance. `name` has either spelling. */
+const char *uplink_folder(const char *name, char folder[UPLINK_FOLDER_LEN]);
+/* The uplink's name as text, from the last part of its folder, which is overwritten. */
+const char *uplink_of_folder(char *folder, char text[DEVICE_NAME_LEN]);
+
 #endif

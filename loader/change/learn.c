@@ -389,7 +389,7 @@ static void note_claim(struct learn *learn, const struct vport *vport,
 		ask_others(learn, vport, claim);
 }
 
-static void note_answer(struct learn *learn, const struct dfw_event *event)
+static void note_probe_answer(struct learn *learn, const struct dfw_event *event)
 {
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
 	struct asked_address *asked = find_asked_address(learn, &event->key.local);
@@ -423,7 +423,7 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 		break;
 	case DFW_CLAIM_ANSWERED:
 	case DFW_CLAIM_TAKEN:
-		note_answer(learn, event);
+		note_probe_answer(learn, event);
 		break;
 	default:
 		note_claim(learn, vport, event);
@@ -529,7 +529,7 @@ static void doubt_all(struct vport *vport)
 }
 
 /* Whether another station has the address. An answer that was not checked counts, too. */
-static bool is_in_use(const struct learn *learn, const struct claim *claim)
+static bool is_answered_for(const struct learn *learn, const struct claim *claim)
 {
 	const uint64_t state = read_question(learn->object, claim);
 
@@ -553,7 +553,7 @@ static int decide(struct learn *learn, struct wanted_vport *wanted, size_t nr,
 	if (!claimant || spec_has(claimant->spec, &claim->address) ||
 	    !may_learn(vport, &claim->address))
 		return 0;
-	taken = is_in_use(learn, claim);
+	taken = is_answered_for(learn, claim);
 	owner = find_address_owner(wanted, nr, claimant, &claim->address);
 	if (taken && !owner) {
 		decision->outcome = OUTCOME_IN_USE;

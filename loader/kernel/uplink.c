@@ -29,20 +29,6 @@ static const char *const mode_names[UPLINK_MODES] = {
 	[UPLINK_GENERIC] = "generic",
 };
 
-static char *replace_letter(char *text, char old, char new)
-{
-	for (char *at = text; (at = strchr(at, old));)
-		*at = new;
-	return text;
-}
-
-/* bpffs refuses a dot in a name. A colon takes its place, since no device's name has one. */
-const char *uplink_folder(const char *name, char folder[UPLINK_FOLDER_LEN])
-{
-	device_name_bytes(name, stpcpy(folder, "uplinks/"));
-	return replace_letter(folder, '.', ':');
-}
-
 const char *uplink_mode_name(enum uplink_mode mode)
 {
 	return mode < UPLINK_MODES ? mode_names[mode] : NULL;
@@ -435,7 +421,7 @@ static int end_unlisted(const char *instance, int paths)
 
 	while (dir && r == 0 && (entry = readdir(dir))) {
 		char text[DEVICE_NAME_LEN];
-		const char *name = device_name_text(replace_letter(entry->d_name, ':', '.'), text);
+		const char *name = uplink_of_folder(entry->d_name, text);
 		const uint32_t ifindex = links_index(name);
 
 		r = ifindex ? xdp_end(paths, ifindex) : 0;

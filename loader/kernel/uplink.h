@@ -45,10 +45,6 @@ struct uplink {
 	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
 };
 
-#define UPLINK_FOLDER_LEN (sizeof("uplinks/") + IF_NAMESIZE)
-/* The folder of an uplink's pins in that of the instance. `name` has either spelling. */
-const char *uplink_folder(const char *name, char folder[UPLINK_FOLDER_LEN]);
-
 /* The name of a mode; NULL: there is none of this number. */
 const char *uplink_mode_name(enum uplink_mode mode);
 /* -EINVAL: no such mode. */

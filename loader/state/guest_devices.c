@@ -144,7 +144,7 @@ static json_t *read_optional_state(const struct instance *instance, const char *
 	return json_load_file(path, 0, NULL);
 }
 
-static void add_trusted(json_t *trusted, const json_t *bridges)
+static void gather_trusted(json_t *trusted, const json_t *bridges)
 {
 	const json_t *name;
 	const char *bridge;
@@ -175,8 +175,8 @@ void guest_devices_read(struct guest_devices *list, const struct instance *insta
 	json_array_foreach (json_object_get(uplinks, "uplinks"), i, entry)
 		if (json_text(entry, "name"))
 			add_uplink_name(&list->names, json_text(entry, "name"));
-	add_trusted(list->trusted, bridges);
-	add_trusted(list->trusted, instance->config.bridges);
+	gather_trusted(list->trusted, bridges);
+	gather_trusted(list->trusted, instance->config.bridges);
 }
 
 /* ---- Questions ------------------------------------------------------------------------------- */

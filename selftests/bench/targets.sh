@@ -14,7 +14,7 @@ at_least() { target "$1, at least $2 $4" "$3" "$4" "$(in_order "$2" "$3")"; }
 # A figure or a limit that is no number misses the target.
 is_figure() { [[ $1 =~ ^-?[0-9]*\.?[0-9]+(e[-+]?[0-9]+)?$ ]]; }
 in_order() {
-    is_figure "$1" && is_figure "$2" || { echo "no figure"; return; }
+    { is_figure "$1" && is_figure "$2"; } || { echo "no figure"; return; }
     awk -v low="$1" -v high="$2" 'BEGIN { print (low <= high ? "yes" : "no") }'
 }
 target() {
