@@ -136,7 +136,7 @@ size_t group_size(const struct group *group)
 
 /* Whether `wanted` is `name` plus a number. "web1" is more likely a vport than a typo for the group
  * "web", which would match too much. */
-static bool is_numbered(const char *wanted, const char *name)
+static bool is_name_with_number(const char *wanted, const char *name)
 {
 	size_t len = strlen(name);
 
@@ -164,7 +164,7 @@ static bool find_group(struct resolver *resolver, struct operand *operand)
 			     "there is no group '%s', without quotes it would be the word of the "
 			     "language",
 			     operand->name);
-	else if (suggestion.best && is_numbered(operand->name, suggestion.best))
+	else if (suggestion.best && is_name_with_number(operand->name, suggestion.best))
 		parser_error(resolver->parser, &operand->place,
 			     "unknown group '%s'; the vport of that name is written 'vport %s'",
 			     operand->name, operand->name);
