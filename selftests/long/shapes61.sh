@@ -24,6 +24,10 @@ MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb ma
 [[ ${DFW_GUEST_KERNEL:-6.1} != 6.1 ]] || MODULES+=(nft_objref)
 FILES=("$HERE/lib.sh:/dfw/selftests/lib.sh" "$HERE/shapes_lib.sh:/dfw/selftests/shapes_lib.sh"
     "$TMP/chosen:/dfw/chosen" "$OVS/vswitch.ovsschema:/bin/vswitch.ovsschema")
+# The uplink's XDP program needs libxdp's dispatcher.
+for file in /usr/lib/*/bpf/xdp-dispatcher.o; do
+    FILES+=("$file:$file")
+done
 for library in $(ldd "$OVS"/ovs* | grep -o "$OVS/lib[^ ]*" | sort -u); do
     FILES+=("$library:/lib/x86_64-linux-gnu/${library##*/}")
 done

@@ -45,6 +45,15 @@ guarded() {
 }
 must "guarded: that VM reaches nobody and nobody reaches it; the others and the host speak" \
     guarded
+exported() {
+    in_host curl -s http://127.0.0.1:9479/metrics |
+        grep -q '^dfw_guard_dropped_packets_total{kind="bridge"} [1-9]'
+}
+counted() {
+    background export exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" -i "$ID" metrics
+    ctl status | grep -q '^dropped by guards  *[1-9]' && until_true 30 exported && kill "$LAST"
+}
+it "status and the metrics count the guard's drops" counted
 it "status shows it as shut" listed '[{"device":"tap3","bridge":"br0","shut":true}]' shut
 enforced_then() {
     vport_add 3 && apply_open 7000 && until_true 20 pings "$WIRE" "${VM_IP[3]}" && speaks 3
@@ -95,8 +104,9 @@ opened() {
 it "bridge open: the VM's traffic passes, and nothing is left in nftables" opened
 
 configured() {
-    printf '[bridges "br0"]\ntrust = up0\n' >"$TMP/bridge.conf"
+    printf '[bridges "br0"]\ntrust = up*\n[routed "cali*"]\ntrust = cali9\n' >"$TMP/bridge.conf"
     dfwd_end TERM && dfwd_start -c "$TMP/bridge.conf" && silent_vm 4 && speaks 1 &&
+        in_host nft list table inet "dfw-$ID" | grep -q 'iifname "cali\*"' &&
         refuses 1,2 "guarded by .*bridge.conf" ctl bridge open br0 || return 1
     : >"$TMP/bridge.conf"
     kill -HUP "$DFWD_PID" && until_true 20 pings "$WIRE" "${VM_IP[4]}"

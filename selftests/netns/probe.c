@@ -7,7 +7,12 @@
  *     rejected. A datagram to 7000 has the source FORGED. "open": everything must arrive.
  *     "filtered": only the allowed traffic. "shut": no datagram. Prints the first failure.
  * probe cable SPACE DEVICE SPACE DEVICE
- *     joins two new taps as QEMU joins a tap to a virtio card, with offloads.
+ *     joins two new taps as QEMU joins a tap to a virtio card, with offloads. The first DEVICE may
+ *     be the path of a macvtap.
+ * probe pass SPACE DEVICE
+ *     attaches a program that ends with TC_ACT_OK to both tcx hooks of the device.
+ * probe xdp SPACE DEVICE
+ *     keeps an XDP program that passes all on the device, until it is killed.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -23,8 +28,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
+#include <linux/bpf.h>
+#include <linux/if_link.h>
 #include <linux/if_tun.h>
 
 #define ALLOWED	     "7000"
@@ -243,7 +251,7 @@ static int open_tap(const char *space, const char *name)
 	int fd;
 
 	enter(space);
-	fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK);
+	fd = open(name[0] == '/' ? name : "/dev/net/tun", O_RDWR | O_NONBLOCK);
 	snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", name);
 	must(fd >= 0 && ioctl(fd, TUNSETIFF, &request) == 0 &&
 		     ioctl(fd, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6) == 0,
@@ -274,10 +282,62 @@ static int run_cable(char **names)
 	return 1;
 }
 
+/* ---- Another program ------------------------------------------------------------------------- */
+
+static unsigned int load_verdict(enum bpf_prog_type type, int verdict)
+{
+	const struct bpf_insn code[] = {{.code = BPF_ALU64 | BPF_MOV, .imm = verdict},
+					{.code = BPF_JMP | BPF_EXIT}};
+	union bpf_attr load;
+
+	memset(&load, 0, sizeof(load));
+	load.prog_type = type;
+	load.insn_cnt = 2;
+	load.insns = (uintptr_t)code;
+	load.license = (uintptr_t)"GPL";
+	return (unsigned int)syscall(SYS_bpf, BPF_PROG_LOAD, &load, sizeof(load));
+}
+
+static int hold_xdp(const char *space, const char *device)
+{
+	union bpf_attr link;
+
+	enter(space);
+	memset(&link, 0, sizeof(link));
+	link.link_create.prog_fd = load_verdict(BPF_PROG_TYPE_XDP, XDP_PASS);
+	link.link_create.target_ifindex = if_nametoindex(device);
+	link.link_create.attach_type = BPF_XDP;
+	link.link_create.flags = XDP_FLAGS_SKB_MODE;
+	must(syscall(SYS_bpf, BPF_LINK_CREATE, &link, sizeof(link)) >= 0, "no XDP");
+	return pause();
+}
+
+static int attach_passing(const char *space, const char *device)
+{
+	const unsigned int program = load_verdict(BPF_PROG_TYPE_SCHED_CLS, 0);
+
+	enter(space);
+	/* BPF_TCX_INGRESS and BPF_TCX_EGRESS, which the headers of Linux 6.1 lack. */
+	for (unsigned int side = 46; side <= 47; side++) {
+		union bpf_attr attach;
+
+		memset(&attach, 0, sizeof(attach));
+		attach.target_fd = if_nametoindex(device);
+		attach.attach_bpf_fd = program;
+		attach.attach_type = side;
+		must(syscall(SYS_bpf, BPF_PROG_ATTACH, &attach, sizeof(attach)) == 0, "no tcx");
+	}
+	return 0;
+}
+
 int main(int argc, char **argv)
 {
 	if (argc == 6 && strcmp(argv[1], "cable") == 0)
 		return run_cable(argv + 2);
+	if (argc == 4 && strcmp(argv[1], "pass") == 0)
+		return attach_passing(argv[2], argv[3]);
+	if (argc == 4 && strcmp(argv[1], "xdp") == 0)
+		return hold_xdp(argv[2], argv[3]);
 	must(argc >= 5, "too few arguments");
 	sender = argv[2];
 	receiver = argv[3];

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Tests the host networks of shapes_lib.sh that this kernel can make. long/shapes61.sh has the
+# Tests the host networks of shapes_lib.sh that this kernel can make. long/shapes*.sh have the
 # others. DFW_SHAPES="NAME.." chooses some.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
@@ -10,10 +10,10 @@ need_root
 command -v nft >/dev/null || skip_all "needs nftables"
 PROBE=$TMP/probe
 cc -O1 -o "$PROBE" "$HERE/netns/probe.c" || exit 1
-OVS=
+OVS= # fetching it takes too long here
 
 in_guide() {
-    grep -Eq "^\| $5 +\| yes +\| yes +\| $3 +\| $4 +\|" "$ROOT/docs/operating.md" || MISSING+=("$5")
+    grep -Eq "^\| $6 +\| $3 +\| yes +\| $4 +\| $5 +\|" "$ROOT/docs/operating.md" || MISSING+=("$6")
 }
 guide_is_true() {
     MISSING=()
