@@ -53,6 +53,8 @@ tells() {
     "$@" && until_true 20 told "$text" "$before" || because "dfwd does not say: $text"
 }
 repaired() { tells "tap1 is repaired" "$@" && { until_true 10 filtered 1 || filtered 1; }; }
+# dfwd stands still meanwhile, or it could restore a pin in a folder that rm is about to remove.
+remove() { kill -STOP "$DFWD_PID" && rm -r "$@"; kill -CONT "$DFWD_PID"; }
 other() {
     background other in_host "${OTHER[@]}" "$@" && until_true 30 grep -q ready "$TMP/other" &&
         OTHER_PID=$LAST
@@ -87,17 +89,17 @@ if other first tap1 "$OK"; then
     it "...and the other program still gets the packets that dfw passes" hands_on
     it "a deleted link is attached again" repaired rm "$PINS/vports/vm1/link_in"
     it "...and a detached one" repaired bpftool link detach pinned "$PINS/vports/vm1/link_out"
-    folder() { repaired rm -r "$PINS/vports/vm1" && until_true 20 ctl stats vm1; }
+    folder() { repaired remove "$PINS/vports/vm1" && until_true 20 ctl stats vm1; }
     it "a vport's deleted folder is restored" folder
     pins() {
-        tells "pins of the instance" rm -r "$PINS"/{port_slots,programs,builds} &&
+        tells "pins of the instance" remove "$PINS"/{port_slots,programs,builds} &&
             until_true 20 test -e "$PINS/port_slots" && filtered 1 && dfwd_end KILL &&
             dfwd_start && filtered 1
     }
     it "...and the instance's pins, so that dfwd can start again" pins
     fight() {
         other insist tap1 "$OK" && until_true 120 grep -q "keeps undoing" "$LOG" &&
-            ctl status >/dev/null && other_ends && filtered 1
+            ctl policy show >/dev/null && other_ends && until_true 20 filtered 1
     }
     it "a fight for the first place is limited and reported" fight
 else
@@ -118,10 +120,11 @@ overtaken() {
         [[ $(htc filter show dev tap1 egress | grep -c direct-action) == 2 ]]
 }
 it "dfw comes before a newer filter of its own priority, and leaves that one" overtaken
+try_vport() { vport_add "$1" || FAIL_REASON=; }
 second() {
     htc qdisc add dev tap2 clsact &&
         htc filter add dev tap2 egress prio 1 protocol all u32 match u32 0 0 flowid :1 &&
-        tells "tap2 is open" vport_add 2 && open 2 &&
+        tells "tap2 is open" try_vport 2 && open 2 &&
         tells "tap2 is repaired" htc filter del dev tap2 egress prio 1 && filtered 2 &&
         ctl vport del vm2 >/dev/null && htc qdisc del dev tap2 clsact
 }
