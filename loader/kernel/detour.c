@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <net/if.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <bpf/bpf.h>
 #include <linux/if_ether.h>
@@ -114,7 +115,8 @@ static void put_batch_border(struct table_batch *batch, uint16_t type)
 	batch->last = detour_request(batch_tail(batch), 0, 0);
 	batch->last->nlmsg_type = type;
 	header = mnl_nlmsg_get_payload(batch->last);
-	*header = (struct nfgenmsg){.res_id = htons(NFNL_SUBSYS_NFTABLES)};
+	*header = (struct nfgenmsg){};
+	memcpy(&header->res_id, &(uint16_t){htons(NFNL_SUBSYS_NFTABLES)}, sizeof(header->res_id));
 }
 
 /* The attribute for the table's name has the same number in all types of messages. */

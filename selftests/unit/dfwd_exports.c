@@ -83,8 +83,8 @@ static void test_metrics(void)
 			"dfw_vport_flows{vport=\"vm2\"} 0 ",
 			"passed_packets_total{vport=\"vm1\",direction=\"in\"} 2 ",
 			"passed_bytes_total{vport=\"vm1\",direction=\"out\"} 40 ",
-			"dropped_packets_total{vport=\"vm2\",direction=\"in\",reason=\"default\"} "
-			"1 ",
+			("dropped_packets_total{vport=\"vm2\",direction=\"in\",reason="
+			 "\"default\"} 1 "),
 		};
 
 		CHECK(soon_serves("GET /metrics", " 200 "));

@@ -73,7 +73,7 @@ static int put_vlans(struct writer *writer, const struct vport_field *field, con
 			put_value(writer, field->wire, &vlan, sizeof(vlan));
 		return r;
 	}
-	for (uint8_t first = 0, last; first < ARRAY_SIZE(vlans.words); first = last + 1) {
+	for (size_t first = 0, last; first < ARRAY_SIZE(vlans.words); first = last + 1) {
 		uint8_t bytes[10];
 		struct writer run;
 
