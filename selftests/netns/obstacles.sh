@@ -101,6 +101,15 @@ others() {
     in_host bash -c "$(unmirror tap1 egress)" && fast
 }
 it "one vport's obstacle leaves the others their paths" others
+tcx() {
+    local program
+    background other in_host /usr/bin/python3 -S "$HERE/netns/other_program.py" first tap1 -1
+    program=$LAST
+    until_true 30 told "on tc-filter" && bridged traffic && kill "$program" && fast
+}
+if grep -q ' tcx_prog_attach$' /proc/kallsyms; then
+    it "another tcx program, which sends no message" tcx
+fi
 
 off() {
     ctl uplink set up0 --fast-path off >/dev/null && told off && bridged traffic &&
