@@ -49,6 +49,7 @@ begin() {
         listen "${VM[2]}" 7000 && listen "${VM[2]}" 7001 && listen "$WIRE" 7000 &&
         listen "$WIRE" 7001 && dfwd_start && apply <<'END'
 profile learns { learn-addresses on; learned-seconds 4 }
+profile narrow { max-half-open 16 }
 default in drop
 default out drop
 inwards:  allow in service tcp 7000, ping
@@ -116,10 +117,29 @@ learns() {
         until_true 30 asked || because "$(ctl vport show vm3; ip -n "${VM[3]}" neigh)" || return 1
     ip -n "$WIRE" addr add 10.77.0.98/24 dev w0 && ip -n "${VM[3]}" addr add 10.77.0.98/24 dev eth0
     in_vm 3 ping -n -q -c 1 -W 1 -I 10.77.0.98 "$WIRE_IP" >/dev/null
-    until_true 30 outcome 10.77.0.98 taken &&
+    until_true 30 outcome 10.77.0.98 in-use &&
         not learned 10.77.0.98 || because "$(cat "$TMP/watch")"
 }
 it "a vport that learns asks its VM, and asks the network" learns
+
+# With room for 16 half-open flows, unanswered SYNs of a new address bring challenges.
+challenges() {
+    ip -n "$WIRE" addr add 10.77.0.97/24 dev w0 || return 1
+    ctl vport set vm2 --profile narrow >/dev/null && in_vm 2 nft -f - <<<"table ip t {
+chain c { type filter hook input priority 0; tcp sport 30000-30099 drop; }
+}" || return 1
+    in_wire /usr/bin/python3 -S -c "
+import socket, time
+for port in range(30000, 30100):
+    with socket.socket() as s:
+        s.setblocking(False); s.bind(('10.77.0.97', port))
+        s.connect_ex(('${VM_IP[2]}', 7000))
+        time.sleep(0.005)"
+    (($(dropped vm2 syn-challenge) > 0 && $(dropped vm2 syn-proven) > 0)) ||
+        because "$(ctl stats vm2)" || return 1
+    ctl vport set vm2 --profile default >/dev/null
+}
+it "a challenge reaches the sender of a SYN" challenges
 
 goes_on() {
     talk kept "$WIRE" "${VM_IP[1]}" 7000 && "$@" && talks kept && kill "$LAST" && directions
