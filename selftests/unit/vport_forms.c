@@ -176,6 +176,21 @@ static void test_vlans(void)
 	}
 }
 
+/* Does a vport with this one value conflict with the vport of `file_entry`? */
+static bool conflicts(const char *key, json_t *value)
+{
+	_cleanup_json_ json_t *first = json_loads(file_entry, 0, NULL);
+	_cleanup_json_ json_t *second =
+		json_pack("{s:i,s:s,s:s,s:s,s:[s]}", "epoch", 1, "uuid",
+			  "00112233-4455-4677-8899-aabbccddee00", "name", "other", "dev", "tap2",
+			  "macs", "52:54:00:00:00:02");
+	_cleanup_spec_ struct vport_spec *one = NULL, *other = NULL;
+
+	json_object_set_new(second, key, value);
+	return CHECK(spec_from_json(first, &one) == 0 && spec_from_json(second, &other) == 0) &&
+	       spec_conflict(one, other) < 0 && spec_conflict(other, one) < 0;
+}
+
 int main(void)
 {
 	test_vlans();
@@ -219,6 +234,15 @@ int main(void)
 		CHECK(spec_learn(spec, &one) < 0 && spec->nr_learned == 2);
 		spec_forget(spec, &one);
 		CHECK(!spec_has_learned(spec, &one) && spec->nr_learned == 1);
+	}
+	TEST("two vports cannot have one name, device, MAC or address")
+	{
+		CHECK(!conflicts("ips", json_pack("[s]", "10.77.0.2")));
+		CHECK(conflicts("name", json_string("web-1")) &&
+		      conflicts("dev", json_string("tap1")));
+		CHECK(conflicts("macs", json_pack("[s]", "52:54:00:12:34:57")));
+		CHECK(conflicts("ips", json_pack("[s]", "10.77.0.1")));
+		CHECK(conflicts("shared_ips", json_pack("[s]", "fd77::1")));
 	}
 	TEST("each field has its own number on the wire")
 	{
