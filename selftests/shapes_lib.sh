@@ -56,7 +56,7 @@ has_ifb() { makes type ifb || because "the kernel has no ifb"; }
 has_macvtap() { makes link br0 type macvtap || because "the kernel has no macvtap"; }
 has_netfilter() { [[ -d /proc/sys/net/bridge ]] || because "the kernel has no br_netfilter"; }
 has_tcx() { "$PROBE" pass "$WIRE" lo >/dev/null || because "the kernel has no tcx"; }
-has_dnsmasq() { command -v dnsmasq busybox >/dev/null || because "needs dnsmasq and busybox"; }
+has_dnsmasq() { type dnsmasq busybox &>/dev/null || because "needs dnsmasq and busybox"; }
 has_frr() { [[ ${FRR:-} ]] || because "FRR is not here"; }
 has_ovs() { [[ $OVS ]] || because "Open vSwitch is not here"; }
 has_ovs_kernel() {
