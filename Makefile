@@ -327,12 +327,13 @@ check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or thos
 
 unit-tests: $(filter-out $(LONG_TESTS),$(UNIT_TESTS)) ## build the unit tests (with ASan and UBSan)
 unit-tests: $(addprefix $(B)/selftests/,etcd_host handshakes liar verifier bench/churn later/dfwctl)
-unit-tests: $(B)/selftests/senders $(REPLAYS)
+unit-tests: $(B)/selftests/frame $(B)/selftests/senders $(REPLAYS)
 
 # For other kernels in qemu: standalone, and without sanitizers, which slow an emulated machine.
+$(B)/selftests/frame: $(call obj,selftests/qemu/frame.c)
 $(B)/selftests/senders: $(call obj,selftests/qemu/senders.c)
 $(B)/selftests/verifier: $(call obj,selftests/bpf/verifier_stats.c)
-$(B)/selftests/senders $(B)/selftests/verifier:
+$(addprefix $(B)/selftests/,frame senders verifier):
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -lbpf -lelf -lz

@@ -187,6 +187,42 @@ static __always_inline bool context_shows(void)
 	return bpf_cast_to_kern_ctx != NULL;
 }
 
+/* dfwd sets this if no helper may read the kernel's memory, as with lockdown=confidentiality. */
+const volatile bool kernel_is_hidden = false;
+
+/* Must ip_summed be inferred? Then context_begin leaves it in this word of skb->cb. */
+#define SUMMED_WORD 4
+static __always_inline bool context_infers(void)
+{
+	return unlikely(!context_shows() && kernel_is_hidden);
+}
+
+/* Infers ip_summed from the behaviour of two helpers. CHECKSUM_COMPLETE reads as CHECKSUM_NONE.
+ * bpf_l4_csum_replace changes any two bytes that it is told are a checksum, unless offload will
+ * compute the checksum. It makes a shared frame's headers private first. */
+static __always_inline enum ip_summed context_infer_summed(context_t *ctx)
+{
+	__u16 before, after;
+
+	if (bpf_csum_level(ctx, BPF_CSUM_LEVEL_QUERY) >= 0)
+		return CHECKSUM_UNNECESSARY;
+	if (bpf_skb_load_bytes(ctx, 0, &before, sizeof(before)) < 0 ||
+	    bpf_l4_csum_replace(ctx, 0, 0, 1, sizeof(before)) < 0)
+		return CHECKSUM_NONE;
+	if (bpf_skb_load_bytes(ctx, 0, &after, sizeof(after)) == 0 && after == before)
+		return CHECKSUM_PARTIAL;
+	/* The bytes are writable now, so this cannot fail. */
+	bpf_skb_store_bytes(ctx, 0, &before, sizeof(before), 0);
+	return CHECKSUM_NONE;
+}
+
+/* A hook calls this before it takes a pointer into the frame, which may move. */
+static __always_inline void context_begin(context_t *ctx)
+{
+	if (context_infers())
+		ctx->cb[SUMMED_WORD] = context_infer_summed(ctx);
+}
+
 static __always_inline enum ip_summed context_ip_summed(context_t *ctx)
 {
 	struct sk_buff *skb = (void *)ctx;
@@ -195,6 +231,8 @@ static __always_inline enum ip_summed context_ip_summed(context_t *ctx)
 		skb = bpf_cast_to_kern_ctx(ctx);
 		return BPF_CORE_READ_BITFIELD(skb, ip_summed);
 	}
+	if (kernel_is_hidden)
+		return ctx->cb[SUMMED_WORD];
 	return BPF_CORE_READ_BITFIELD_PROBED(skb, ip_summed);
 }
 

@@ -792,6 +792,7 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		return TC_ACT_SHOT;
 	if (direction == DFW_IN && unlikely(path_marked(ctx)))
 		path_learn(ctx, slot);
+	context_begin(ctx);
 	preemption_disable();
 	p = packet_enter(PACKET_PLACE_TRAFFIC, direction, slot);
 	if (unlikely(!p))

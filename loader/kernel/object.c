@@ -513,6 +513,14 @@ void object_hear_libbpf(void)
 	libbpf_set_strict_mode(LIBBPF_STRICT_ALL);
 }
 
+/* Does the kernel keep programs from reading its memory? Lockdown may begin at any time. It then
+ * applies to later loads. */
+static bool kernel_hides_memory(void)
+{
+	return libbpf_probe_bpf_helper(BPF_PROG_TYPE_SCHED_CLS, BPF_FUNC_probe_read_kernel, NULL) <=
+	       0;
+}
+
 static int open_skeleton(struct object *object)
 {
 	size_t bytes;
@@ -525,6 +533,7 @@ static int open_skeleton(struct object *object)
 	object->skeleton = dfw_tc__open();
 	if (!object->skeleton)
 		return fail_errno(-errno, "cannot open the BPF object");
+	object->skeleton->rodata->kernel_is_hidden = kernel_hides_memory();
 	object->skeleton->rodata->preemption = preemption_of_kernel();
 	programs_choose(object->skeleton->obj, object_preemption(object));
 	return 0;
@@ -646,6 +655,7 @@ int object_open_twin(const struct object *object, struct bpf_object **twin)
 {
 	LIBBPF_OPTS(bpf_object_open_opts, options, .object_name = "dfw_tc");
 	struct bpf_map *constants;
+	struct dfw_tc__rodata *copy;
 	const void *elf, *values;
 	size_t bytes;
 
@@ -655,7 +665,11 @@ int object_open_twin(const struct object *object, struct bpf_object **twin)
 		return -errno;
 	constants = bpf_object__find_map_by_name(*twin, ".rodata");
 	values = bpf_map__initial_value(object->skeleton->maps.rodata, &bytes);
-	return constants && values ? bpf_map__set_initial_value(constants, values, bytes) : -ENOENT;
+	if (!constants || !values || bpf_map__set_initial_value(constants, values, bytes) < 0)
+		return -ENOENT;
+	copy = (void *)bpf_map__initial_value(constants, &bytes);
+	copy->kernel_is_hidden = kernel_hides_memory();
+	return 0;
 }
 
 /* ---- In use ---------------------------------------------------------------------------------- */

@@ -8,6 +8,8 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include <bpf/libbpf.h>
+
 #include "control.h"
 #include "file.h"
 #include "json.h"
@@ -37,21 +39,38 @@ static void find_program(const char *text, char name[PROGRAM_NAME_LEN])
 		snprintf(name, PROGRAM_NAME_LEN, "%.*s", (int)(failed - begin), begin);
 }
 
-static const char *error_meaning(int error)
+/* A security module answers EACCES, as the verifier does. But the verifier also writes a log. */
+static bool is_forbidden(const char *text, int error)
 {
+	return error == -EPERM || (error == -EACCES && !strstr(text, "\nprocessed "));
+}
+
+static const char *error_meaning(const char *text, int error)
+{
+	if (is_forbidden(text, error))
+		return "dfwd is not permitted to load it";
 	switch (error) {
 	case -E2BIG:
 		return "it is too complex for this kernel's verifier";
 	case -EACCES:
 	case -EINVAL:
 		return "this kernel's verifier does not find it safe";
-	case -EPERM:
-		return "this kernel does not permit it: look for lockdown mode and security "
-		       "modules";
 	case -ENOMEM:
 		return "there is no memory";
 	}
 	return strerror(-error);
+}
+
+/* Returns advice that the path of the log completes. */
+static const char *error_remedy(const char *text, int error)
+{
+	if (is_forbidden(text, error))
+		return "let the security module or the seccomp filter allow dfwd to load BPF "
+		       "programs, and start it again; the details are in";
+	if (error == -ENOMEM)
+		return "free memory or raise dfwd's limit, and start it again; the details are in";
+	return "boot the kernel that worked before, or install a dfw that is made for this one, "
+	       "and send its developers";
 }
 
 static void write_log(const char *state_dir, const char *text, char *path)
@@ -94,18 +113,21 @@ void refusal_tell_start(const struct instance *instance, const char *why, bool a
 
 void refusal_tell(const struct object *object, const struct instance *instance, int error)
 {
-	const bool shut = !object->adopted && !object->joins;
+	const bool former = object->adopted || object->joins;
+	/* Shutting a device takes a program, too. */
+	const bool shut = !former && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, NULL) > 0;
+	const char *state = former ? "the former datapath goes on"
+			    : shut ? "the devices of all vports are shut"
+				   : "no program loads at all, so the devices of vports are OPEN";
 	char program[PROGRAM_NAME_LEN], sentence[PATH_MAX + 512], log[PATH_MAX];
 	struct utsname kernel = {};
 
 	find_program(object->load_log, program);
 	write_log(instance->state_dir, object->load_log, log);
 	uname(&kernel);
-	snprintf(sentence, sizeof(sentence),
-		 "kernel %s refuses %s, since %s; %s: boot the kernel that worked before, or "
-		 "install a dfw that is made for this one, and send %s to its developers",
-		 kernel.release, program, error_meaning(error),
-		 shut ? "the devices of all vports are shut" : "the former datapath goes on", log);
+	snprintf(sentence, sizeof(sentence), "kernel %s refuses %s, since %s; %s: %s %s",
+		 kernel.release, program, error_meaning(object->load_log, error), state,
+		 error_remedy(object->load_log, error), log);
 	write_refusal(instance, sentence, shut);
 }
 

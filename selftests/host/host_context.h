@@ -310,6 +310,10 @@ static __always_inline __u32 context_bytes(context_t *ctx)
 	return ctx->len;
 }
 
+static __always_inline void context_begin(context_t *ctx __attribute__((unused)))
+{
+}
+
 static __always_inline enum ip_summed context_ip_summed(context_t *ctx)
 {
 	return ctx->ip_summed;

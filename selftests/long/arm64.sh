@@ -15,6 +15,8 @@ builds() {
         PKG_CONFIG_LIBDIR=$ARM/root/usr/lib/aarch64-linux-gnu/pkgconfig \
         env -u MAKEFLAGS make -s -j2 -C "$ROOT" WERROR=1 CC="$ARM/cc" \
         B="$(realpath --relative-to="$ROOT" "$DFW_BUILD")" >"$TMP/make" 2>&1 &&
+        mkdir -p "$DFW_BUILD/selftests" &&
+        "$ARM/cc" -o "$DFW_BUILD/selftests/frame" "$HERE/qemu/frame.c" >"$TMP/make" 2>&1 &&
         "$ARM/cc" -D_GNU_SOURCE -I"$ROOT" -I"$ROOT/lib" -o "$TMP/syncd_seccomp" \
             "$HERE/unit/syncd_seccomp.c" >"$TMP/make" 2>&1 || because "$(tail "$TMP/make")"
 }

@@ -40,7 +40,7 @@ explained() {
     grep -q "$sentence" "$TMP/refused" ||
         because "the log does not say it: $(cat "$TMP/refused")" || return 1
     ctl status >"$TMP/status" 2>&1 && because "status finds nothing wrong" && return 1
-    grep -q "$sentence.*$1.*$log" "$TMP/status" ||
+    grep -q "$sentence.*$1: boot the kernel.*$log" "$TMP/status" ||
         because "status does not say it: $(cat "$TMP/status")" || return 1
     (($(wc -l <"$TMP/refused") < 12)) || because "the log is long: $(cat "$TMP/refused")" ||
         return 1
@@ -89,6 +89,22 @@ detached() {
     opens "$WIRE" "${VM_IP[1]}" 7001
 }
 it "dfwd --detach opens them" detached
+# forbidding ERRNO COMMAND..: runs it under a seccomp filter that fails each load of a program
+forbidding() {
+    exec nsenter --net="/run/netns/$HOST" /usr/bin/python3 "$HERE/netns/forbid_loads.py" "$@"
+}
+forbidden() {
+    local error
+    for error in EPERM EACCES; do
+        background forbidden forbidding "$error" "$DFWD" -i "$ID"
+        until_true 100 grep -q "not permitted.*OPEN: let the security module" "$TMP/forbidden" ||
+            because "$error: $(cat "$TMP/forbidden")" || return 1
+        kill "$LAST" && wait "$LAST"
+        : >"$TMP/forbidden"
+    done
+}
+it "if no program may be loaded, dfwd says that devices are open, and advises no other kernel" \
+    forbidden
 printf '[daemon]\nhook = clsact\n' >"$TMP/clsact.conf"
 older() {
     dfwd_start && after_reboot -c "$TMP/clsact.conf" && dfwd_end TERM &&
