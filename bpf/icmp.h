@@ -299,7 +299,7 @@ static __always_inline int icmp_error_fits(struct packet *p, const struct dfw_fl
 	if (p->key.protocol != PROTOCOL_TCP)
 		return STAGE_PASS;
 	if (!(flow->leg_flags[from & 1] & DFW_LEG_SYN) || seq_after(p->tcp_seq, s->end) ||
-	    seq_before(p->tcp_seq, tcp_oldest(r)))
+	    tcp_too_old(r, p->tcp_seq))
 		return DFW_REASON_ICMP_ERROR;
 	return STAGE_PASS;
 }

@@ -319,12 +319,13 @@ static __always_inline int tcp_early(const struct dfw_flow *flow, const struct t
 	return TCP_PASS_QUIET;
 }
 
-/* Returns the lowest number that the receiver `r` may be sent again. Its acknowledgements may be
- * lost beyond the firewall, so the sender may be a whole window behind them. The margin is for a
- * keep-alive or probe, which lies one byte lower, and for senders that overrun the window. */
-static __always_inline __u32 tcp_oldest(const struct dfw_leg *r)
+/* Is the number too old to be sent again to the receiver `r`? Its acknowledgements may be lost
+ * beyond the firewall, so the sender may be a whole window behind them. The margin is for a
+ * keep-alive or probe, which lies one byte lower, and for senders that overrun the window. This
+ * compares distances, because two windows and the margin may span more than 2^31. */
+static __always_inline bool tcp_too_old(const struct dfw_leg *r, __u32 seq)
 {
-	return r->ack - r->max_window - TCP_MIN_ACK_LAG;
+	return (__s32)(r->ack - seq) > (__s32)(r->max_window + TCP_MIN_ACK_LAG);
 }
 
 /* Is the segment within the windows? Van Rooij's four bounds. `end` counts SYN and FIN. */
@@ -340,7 +341,7 @@ static __always_inline int tcp_in_window(const struct dfw_flow *flow,
 	if (seq_after(segment->seq, s->max_end + ahead))
 		return DFW_REASON_TCP_WINDOW;
 	/* II: is no older than a retransmission can be. */
-	if (seq_before(end, tcp_oldest(r)))
+	if (tcp_too_old(r, end))
 		return DFW_REASON_TCP_WINDOW;
 	/* III and IV: acknowledges data that was sent, and not too long ago (RFC 5961 5.2). */
 	if (seq_after(segment->ack, r_end + ahead) || seq_before(segment->ack, s->ack - lag))

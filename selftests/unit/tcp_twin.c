@@ -202,6 +202,9 @@ static bool in_window(const struct fact *s, const struct fact *r, int64_t seq, i
 {
 	if (seq > s->edge || end < r->got - r->window - MAX_ACK_LAG)
 		return false;
+	/* On the wire, such a number lies beyond the edge. */
+	if (s->edge - seq > INT32_MAX)
+		return false;
 	if (ack > (r->unheard ? r->edge : r->high) ||
 	    ack < s->got - largest(s->window, MAX_ACK_LAG))
 		return false;
