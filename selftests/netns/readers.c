@@ -46,6 +46,9 @@ static void mark_written(long command, const union bpf_attr *attr)
 		mark_entries(attr->batch.map_fd, attr->batch.keys, attr->batch.values,
 			     attr->batch.count);
 		break;
+	case BPF_PROG_LOAD:
+		WRITTEN(attr->log_buf, attr->log_size);
+		break;
 	case BPF_PROG_QUERY:
 		WRITTEN(attr->query.prog_ids, attr->query.prog_cnt * sizeof(__u32));
 		break;
@@ -65,8 +68,8 @@ long syscall(long call, long a, long b, long c, long d, long e, long f)
 		return call == SYS_seccomp ? 0 : real(call, a, b, c, d, e, f);
 	VALGRIND_DISABLE_ERROR_REPORTING;
 	result = real(call, a, b, c);
-	/* The last part of a batch comes with ENOENT. */
-	if (result >= 0 || errno == ENOENT) {
+	/* The last part of a batch comes with ENOENT, and the verifier's log with any error. */
+	if (result >= 0 || errno == ENOENT || (int)a == BPF_PROG_LOAD) {
 		int error = errno;
 
 		mark_written((int)a, (const union bpf_attr *)b);
