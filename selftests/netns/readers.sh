@@ -85,9 +85,13 @@ tag = app=web
 [uplinks "none0"]
 fast-path = off
 END
+# A host refuses a policy until it is in its new cluster.
 begin() {
     cluster_hosts a b && dfwd_on a && syncd_on a && dfwd_on b && syncd_on b && cluster_init a &&
-        vm_on a 1 --tag app=web --vlan 5 && apply_on a --wait 60 <<END
+        vm_on a 1 --tag app=web --vlan 5 && until_true 60 policy
+}
+policy() {
+    apply_on a --wait 60 <<END
 group guests { }
 default in drop
 default out allow
