@@ -35,13 +35,20 @@ static __always_inline bool is_bulk(const struct packet *p, const struct dfw_flo
 	       leg->bytes > leg->packets * BULK_BYTES;
 }
 
+/* Some kernels whose packets nest do not guard their per-CPU queue of redirected frames (seen on
+ * 6.18). There XDP only drops, and leaves all other frames to tc. */
+static __always_inline bool may_redirect(void)
+{
+	return !packets_nest();
+}
+
 /* Does the device accept frames from XDP? A veth device does only while its peer is ready. */
 static __always_inline bool may_answer(const struct packet *p)
 {
 	__u32 ifindex = uplink_ifindex;
 	const struct dfw_device *device = bpf_map_lookup_elem(&devices, &ifindex);
 
-	return device && device->xmit_until_ns > p->now_ns;
+	return may_redirect() && device && device->xmit_until_ns > p->now_ns;
 }
 
 /* Turns the SYN into a challenge. On false the frame is unchanged. */
@@ -106,7 +113,7 @@ DFW_STAGE int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flag
 		return lane_sum_ok(ctx, &lane, p, config) ? STAGE_GO_ON : DFW_WAY_NOT_PLAIN;
 	if (!(path_flags & DFW_PATH_FAST))
 		return DFW_WAY_OFF;
-	if (!(path_flags & DFW_PATH_XMIT))
+	if (!(path_flags & DFW_PATH_XMIT) || !may_redirect())
 		return DFW_WAY_NO_XMIT;
 	if (is_bulk(p, &entry->flow))
 		return DFW_WAY_BULK;
