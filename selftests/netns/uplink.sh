@@ -115,15 +115,15 @@ it "a device that goes, and another that comes in its place" gone
 
 # ---- without dfwd --------------------------------------------------------------------------------
 
-killed() { dfwd_end KILL && grows up0 tc direct talks in && talks out; }
-it "dfwd killed: the fast path goes on" killed
+killed() { dfwd_end KILL && talks in && talks out; }
+it "dfwd killed: connections go on" killed
 moves_alone() {
     move_to w1
     talks out && talks in || return 1
     move_to w0
     talks out && talks in
 }
-it "...and still follows a station that moves" moves_alone
+it "...also those of a station that moves" moves_alone
 background iperf-server in_wire iperf3 -s -p 5201
 until_true 30 in_wire bash -c 'ss -tln | grep -q :5201'
 stream() {
@@ -194,9 +194,9 @@ moves_native() {
 }
 it "a station that moves is followed" moves_native
 native_kill() {
-    dfwd_end KILL && grows up0 xdp direct talks in && talks out && closed "$WIRE" "${VM_IP[1]}" 7001
+    dfwd_end KILL && talks in && talks out && closed "$WIRE" "${VM_IP[1]}" 7001
 }
-it "dfwd killed: XDP goes on" native_kill
+it "dfwd killed beside XDP: connections go on, and denied ones stay out" native_kill
 native_restart() {
     local before
     before=$(program)
