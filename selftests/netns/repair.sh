@@ -159,6 +159,7 @@ it "a change of the limit opens no gap, even without dfwd" dead
 it "flushed nftables are restored" repaired in_host nft flush ruleset
 veth=dfw$(in_host cat /sys/class/net/tap1/ifindex)
 it "...and a deleted veth of the detour" repaired ip -n "$HOST" link del "$veth"
+it "...and one that is set down" repaired ip -n "$HOST" link set "$veth" down
 upgraded() { dfwd_takes_over && filtered 1 && filtered 2; }
 redirected() {
     htc qdisc add dev up0 ingress && tells "tap2: dfw deletes its ingress qdisc" \
