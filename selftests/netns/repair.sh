@@ -160,7 +160,7 @@ it "flushed nftables are restored" repaired in_host nft flush ruleset
 veth=dfw$(in_host cat /sys/class/net/tap1/ifindex)
 it "...and a deleted veth of the detour" repaired ip -n "$HOST" link del "$veth"
 it "...and one that is set down" repaired ip -n "$HOST" link set "$veth" down
-upgraded() { dfwd_takes_over && filtered 1 && filtered 2; }
+upgraded() { dfwd_takes_over -c "$TMP/conf" && filtered 1 && filtered 2; }
 redirected() {
     htc qdisc add dev up0 ingress && tells "tap2: dfw deletes its ingress qdisc" \
         htc filter add dev up0 parent ffff: protocol ip u32 match ip dst "${VM_IP[2]}" \
@@ -201,3 +201,9 @@ tidy() {
         [[ -z $(in_host nft list tables) ]] && ! ip -n "$HOST" link | grep -q dfw
 }
 it "shutdown --detach leaves no detour behind" tidy
+to_tcx() {
+    limit tap1 && begin clsact && vport_add 1 && ip -n "$HOST" link | grep -q dfw &&
+        dfwd_end TERM && dfwd_start && filtered 1 && [[ -z $(in_host nft list tables) ]] &&
+        htc filter show dev tap1 ingress | grep -q u32
+}
+[[ -z ${OTHER_PID:-} ]] || it "a start with tcx ends the detour, and keeps the limit" to_tcx
