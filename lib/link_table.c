@@ -9,6 +9,9 @@
 
 #define DUMP_TRIES 50 /* a change during a dump ends it with -EINTR */
 
+/* The user-space datapath of Open vSwitch has this device. */
+#define OVS_USER_TAP "ovs-netdev"
+
 /* Also compares structs that begin with an index. */
 static int compare_first_index(const void *a, const void *b)
 {
@@ -70,7 +73,7 @@ static void add_to_link_table(const struct link_event *link, void *data)
 		note_table_error(table, -ENOMEM);
 	else
 		table->links[table->nr++] = *link;
-	table->ovs_in_user_space |= link->tap && strcmp(link->name, "ovs-netdev") == 0;
+	table->ovs_in_user_space |= link->tap && strcmp(link->name, OVS_USER_TAP) == 0;
 }
 
 int link_table_read(struct link_table *table)
@@ -128,7 +131,8 @@ static const struct ifindex_set *devices_with_sockets(struct link_table *table)
 static void note_next_hop(struct link_table *table, const struct rtmsg *route, uint32_t ifindex)
 {
 	ifindex_add(table, &table->routed, ifindex);
-	if (route->rtm_dst_len == 0)
+	/* Any guest that nobody filters can advertise itself as a router. */
+	if (route->rtm_dst_len == 0 && route->rtm_protocol != RTPROT_RA)
 		ifindex_add(table, &table->gateways, ifindex);
 }
 
@@ -196,8 +200,12 @@ static struct link_table *with_routes(struct link_table *table)
 
 bool link_on_socket(struct link_table *table, const struct link_event *link)
 {
-	return link->on == LINK_ALONE && !link->reversed &&
-	       ifindex_in(devices_with_sockets(table), link->ifindex) &&
+	if (link->on != LINK_ALONE || link->reversed ||
+	    !ifindex_in(devices_with_sockets(table), link->ifindex))
+		return false;
+	/* A port of Open vSwitch can have a stray route. It has IFF_PROMISC, which a capture does
+	 * not set. */
+	return (link->promiscuous && links_index(OVS_USER_TAP)) ||
 	       !ifindex_in(&with_routes(table)->routed, link->ifindex);
 }
 
@@ -238,7 +246,7 @@ bool link_is_guest(struct link_table *table, const struct link_event *link)
 	if (peer)
 		return is_on_switch(table, link) &&
 		       !ifindex_in(&with_routes(table)->routed, peer->ifindex);
-	/* A macvtap gets a default route from router advertisements that are meant for its VM. */
+	/* A macvtap may get a default route from router advertisements for its VM. */
 	return link->on != LINK_ALONE || link->lower ||
 	       !ifindex_in(&with_routes(table)->gateways, link->ifindex);
 }

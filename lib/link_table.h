@@ -37,7 +37,8 @@ const struct link_event *link_table_find(const struct link_table *table, uint32_
 
 /* Whether a program forwards the device's frames through a packet socket, as the user-space
  * datapath of Open vSwitch does. A capture looks alike. So the socket counts only if neither a
- * switch of the kernel nor a route uses the device. Needs no link_table_read(). */
+ * switch of the kernel nor a route uses the device. A port of Open vSwitch counts despite a route.
+ * Needs no link_table_read(). */
 bool link_on_socket(struct link_table *table, const struct link_event *link);
 
 /* Whether the device is one end of a veth pair between two switches of this host, such as fwpr and
