@@ -108,12 +108,13 @@ def spelled(device):
 class Card:
     """A network card of a machine, as its manager describes it."""
 
-    def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=()):
+    def __init__(self, machine, number, mac, device="", ips=(), tags=(), profile="", vlans=None):
         name = re.sub(r"[^A-Za-z0-9_:-]", "_", machine)
         self.name = name[:NAME_LENGTH] if number == 0 else f"{name[:NAME_LENGTH - 4]}:{number}"
         self.machine, self.mac, self.device = machine, mac.lower(), spelled(device)
         self.ips, self.tags = [ip.partition("/")[0] for ip in ips], list(tags)
-        self.profile, self.vlans = profile or SETTINGS["PROFILE"], list(vlans)
+        self.profile, self.vlans = profile or SETTINGS["PROFILE"], list(vlans or ())
+        self.no_trunk = vlans == []  # the manager knows of trunks, and this card is none
         self.limited = False  # the manager limits the rate at which the machine sends
 
     def json(self):
@@ -171,6 +172,10 @@ def adopt(card):
     here = vport and vport["name"] in [
         local["name"] for local in json.loads(dfwctl("-j", "vport", "list", "--local"))
     ]
+    if vport and vport.get("vlans") and card.no_trunk:
+        # An operator may have set them.
+        tell(f"vport {vport['name']} keeps its VLANs {','.join(map(str, vport['vlans']))}, "
+             "although its card has no trunks: `dfwctl vport set --vlan ''` removes them")
     if here:
         if card.device and card.device != vport.get("dev") and not found_by_mac(card.device):
             dfwctl("vport", "set", vport["name"], "--dev", card.device)

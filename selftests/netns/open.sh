@@ -31,7 +31,7 @@ hook() {
         DFW_HOOK_INSTANCE="$ID" DFW_HOOK_DFWCTL="$DFWCTL" \
         "$ROOT/contrib/hooks/libvirt" "vm$1" start begin - <<END
 <domain><name>vm$1</name><devices>
-  <interface type='bridge'><mac address='${VM_MAC[$1]}'/><target dev='tap$1'/></interface>
+  <interface type='${2:-bridge}'><mac address='${VM_MAC[$1]}'/><target dev='tap$1'/></interface>
 </devices></domain>
 END
 }
@@ -60,6 +60,14 @@ switched() {
         is vm1 "open packet-socket" && is vm2 enforcing
 }
 must "a switch in user space passes denied packets, and the vport is open" switched
+stray_route() {
+    ip -n "$HOST" tuntap add ovs-netdev mode tap && link set tap1 promisc on &&
+        ip -n "$HOST" route add 169.254.0.0/16 dev tap1 && is vm1 "open packet-socket"
+    local status=$?
+    ip -n "$HOST" route del 169.254.0.0/16 && link set tap1 promisc off && link del ovs-netdev &&
+        return $status
+}
+it "...also if a port of Open vSwitch has a route" stray_route
 
 in_status() {
     ctl status >"$TMP/out"
@@ -97,6 +105,8 @@ it "an address within a blocked prefix cannot be unblocked" \
     refuses 2 "192.0.2.0/24" ctl unblock 192.0.2.7
 starts() { refuses 1 "vport vm1 is open" hook 1 && hook 2; }
 it "the hook refuses to start that VM, but starts the other" starts
+unseen() { says "vm3 has a card of type vhostuser" hook 3 vhostuser; }
+it "the hook names a card that has no device on the host" unseen
 closes() {
     sockets_end && link set up0 master br0 && link set tap1 master br0 && is vm1 enforcing &&
         event '"change":"is no longer open"' && ctl status >/dev/null
@@ -147,6 +157,12 @@ END
     metric "dfw_unguarded_devices 4"
 }
 it "status names guests' devices without a vport, and none of the host's own" named
+advertised() {
+    in_host sysctl -qw net.ipv6.conf.box0.disable_ipv6=0 && link set box0 up &&
+        ip -n "$HOST" -6 route add default dev box0 proto ra &&
+        [[ $(unguarded) == *box0:routed ]] || because "$(unguarded)"
+}
+it "...also after a guest has advertised itself as the host's router" advertised
 
 # ---- without dfwd --------------------------------------------------------------------------------
 

@@ -63,6 +63,12 @@ trunks() {
         hook 100 pre-start && vlans_are web1:1 '[2,"100-4094"]'
 }
 it "the trunks of a card are the VLANs of its vport, also after a change" trunks
+no_trunks() {
+    not grep -q VLANs "$TMP/out" && sed -i 's/,trunks=[^,]*//' "$TMP/pve/qemu-server/100.conf" &&
+        hook 100 pre-start && grep -q "web1:1 keeps its VLANs 2,100-4094" "$TMP/out" ||
+        because "$(cat "$TMP/out")"
+}
+it "the hook names the VLANs that stay when a card has lost its trunks" no_trunks
 container() {
     hook 101 pre-start && has db1 '["veth101i0",["bc:24:11:00:77:02"],["10.77.0.2"],{}]' ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
