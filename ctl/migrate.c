@@ -11,6 +11,7 @@
 #include "client.h"
 #include "json.h"
 #include "output.h"
+#include "vport.h"
 
 #define PREPARE_SECONDS 60
 #define FOLLOW_MS	500
@@ -75,11 +76,28 @@ enum exit_status run_migrate_start(const struct invocation *call)
 	return finish_move(call, r, &move, "is handed over");
 }
 
+static bool arrived_open(const struct invocation *call)
+{
+	_cleanup_probe_ struct device_probe probe = {};
+	struct shown_vport vport;
+
+	device_probe_open(&probe, call->instance);
+	if (vport_read(&probe, given_argument(call), NULL, &vport) < 0 ||
+	    vport.device.state != DEVICE_OPEN)
+		return false;
+	complain_open(vport.name, NULL, vport.device.open);
+	return true;
+}
+
 enum exit_status run_migrate_activate(const struct invocation *call)
 {
 	struct dfw_move move;
 	int r = dfw_move_activate(call->instance, given_argument(call), &move);
 
+	if (r == 0 && arrived_open(call)) {
+		finish_move(call, r, &move, "is here, but open");
+		return EXIT_FAILED;
+	}
 	return finish_move(call, r, &move, "is in force here");
 }
 
