@@ -375,9 +375,18 @@ int moves_prepare(struct syncd *d, struct control_call *call, const json_t *argu
 int moves_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
+	const struct datapath_vport *known;
 	int r = find_moved_vport(d, arguments, &vport);
 
-	return r < 0 ? r : wait_for_move(d, call, vport, WAIT_SAFE, given_wait_ms(arguments));
+	if (r == 0)
+		r = wait_for_move(d, call, vport, WAIT_SAFE, given_wait_ms(arguments));
+	if (r < 0)
+		return r;
+	/* The caller needs the reason also if the move has ended between two of its waits. */
+	known = datapath_find(d, vport->id);
+	if (known && known->result > MOVE_OK)
+		d->moves.waiting->result = known->result;
+	return 0;
 }
 
 int moves_start(struct syncd *d, struct control_call *call, const json_t *arguments)
