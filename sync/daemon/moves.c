@@ -151,7 +151,6 @@ struct move_call {
 static int wait_for_move(struct syncd *d, struct control_call *call,
 			 const struct local_vport *vport, enum wait_for wait, int64_t ms)
 {
-	const struct datapath_vport *known = datapath_find(d, vport->id);
 	struct move_call *waiting = malloc(sizeof(*waiting));
 
 	if (!waiting)
@@ -163,8 +162,7 @@ static int wait_for_move(struct syncd *d, struct control_call *call,
 		.wait = wait,
 		.began_ns = monotonic_ns(),
 		.deadline_ms = d->loop.now_ms + ms,
-		/* A caller waits in slices, and the move may have failed between two of them. */
-		.result = known && wait == WAIT_SAFE ? known->result : -1,
+		.result = -1,
 	};
 	strcpy(waiting->name, vport->name);
 	d->moves.waiting = waiting;
