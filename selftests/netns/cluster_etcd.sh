@@ -119,7 +119,7 @@ it "another host may not" no_operator
 at_once() {
     local host pids=() status=0
     for host in a b; do
-        policy "$((8000 + HOST_NUMBER[$host]))" >"$TMP/at-once-$host.dfw"
+        policy "$((8000 + ${HOST_NUMBER[$host]}))" >"$TMP/at-once-$host.dfw"
     done
     for host in a b; do
         ctl_on "$host" policy apply "$TMP/at-once-$host.dfw" --wait 60 >"$TMP/at-once-$host" 2>&1 &

@@ -95,6 +95,8 @@ def live(device, address, vlan):
     tagged = plain[:12] + struct.pack("!HH", 0x8100, int(vlan)) + plain[12:]
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as s:
         s.setsockopt(sol_packet, packet_auxdata, 1)
+        # SO_RCVBUFFORCE: a search over a trunk's VLANs comes in bursts of hundreds of frames.
+        s.setsockopt(socket.SOL_SOCKET, 33, 16 << 20)
         s.bind((device, 3))
         s.send(tagged)
         while True:
