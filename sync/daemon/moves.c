@@ -383,7 +383,7 @@ int moves_wait(struct syncd *d, struct control_call *call, const json_t *argumen
 	/* The caller needs the reason also if the move has ended between two of its waits. */
 	known = datapath_find(d, vport->id);
 	if (known && known->result > MOVE_OK)
-		d->moves.waiting->result = known->result;
+		d->moves.waiting->result = (uint8_t)known->result;
 	return 0;
 }
 
