@@ -136,7 +136,8 @@ int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t 
 	r = slot_put(hooks->object, ifindex, vport->slot);
 	if (r == 0)
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
-	if (r == -EEXIST && attaching->former == vport->slot + 1) {
+	/* No vport has the device, so a dfwd has died while it passed the links on. */
+	if (r == -EEXIST && attaching->former) {
 		hooks_gather(hooks, &owner, ifindex);
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
 	}
