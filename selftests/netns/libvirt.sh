@@ -89,7 +89,11 @@ back() {
     is a web enforcing && guarded a web
 }
 it "...and back" back
+# Until b has released the vport of the last migration, it would take the guest.
+released() { ctl_on b -j vport list --local | jq -e 'all(.name != "web")'; }
 refused() {
+    until_true 60 released || because "b keeps the vport: $(ctl_on b vport list --local)" ||
+        return 1
     syncd_end_on b KILL && not migrates && grep -q "no vport guards vnet" "$TMP/out" &&
         runs a web &&
         is a web enforcing && guarded a web ||
