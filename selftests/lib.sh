@@ -384,7 +384,7 @@ dfwd_takes_over() {
     # `maps` of struct dfw_layout
     read -r -a layout < <(bpftool -j map lookup pinned "$PINS/layout" key 0 0 0 0 |
         jq -r '.value | .[4] = "0" | join(" ")')
-    bpftool map update pinned "$PINS/layout" key 0 0 0 0 value "${layout[@]}" && dfwd_start &&
+    bpftool map update pinned "$PINS/layout" key 0 0 0 0 value "${layout[@]}" && dfwd_start "$@" &&
         [[ $(bpftool -j map show pinned "$PINS/flows" | jq .id) != "$before" ]]
 }
 

@@ -177,7 +177,9 @@ static int find_hook_fault(struct repair *repair, const struct hooked_device *de
 {
 	int fault = hook_check(&repair->probe, device->ifindex, hooks_layout(&device->owner));
 
-	if (fault == HOOK_OK && repair->hooks->no_detour && detour_exists(device->ifindex))
+	/* With tcx, nothing watches for filters that redirect past a detour of an earlier start. */
+	if (fault == HOOK_OK && (repair->hooks->no_detour || repair->hooks->hook == HOOK_TCX) &&
+	    detour_exists(device->ifindex))
 		return HOOK_NOT_FIRST;
 	return fault;
 }

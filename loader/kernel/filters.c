@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include <bpf/libbpf.h>
+#include <linux/pkt_cls.h>
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 
@@ -207,4 +208,108 @@ int filters_redirect_anywhere(void)
 	mnl_nlmsg_put_extra_header(request, sizeof(struct tcmsg));
 	r = netlink_dump(NETLINK_ROUTE, request, look_for_redirects, &found);
 	return r < 0 ? r : found;
+}
+
+/* ---- Foreign filters that change their qdisc ------------------------------------------------- */
+
+#define PRIORITIES_KEPT 2	    /* for FILTER_MAIN and FILTER_BEHIND */
+#define U32_ROOT_TABLES 0x80000000U /* the kernel numbers its own tables from 800: on */
+
+/* A request must leave out the listed filter's table, state and counters. */
+static bool is_filter_setting(bool u32, uint16_t type)
+{
+	return u32 ? type != TCA_U32_HASH && type != TCA_U32_FLAGS && type != TCA_U32_PCNT
+		   : type != TCA_MATCHALL_FLAGS && type != TCA_MATCHALL_PCNT;
+}
+
+/* Appends the request that adds the listed filter to the ingress of a clsact qdisc. */
+static bool put_filter_copy(struct filter_copies *copies, const struct nlmsghdr *message,
+			    const char *kind, const struct nlattr *options)
+{
+	const struct tcmsg *listed = mnl_nlmsg_get_payload(message);
+	const bool u32 = strcmp(kind, "u32") == 0;
+	struct nlmsghdr *request = mnl_nlmsg_put_header(copies->requests + copies->bytes);
+	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+	const struct nlattr *one;
+	struct nlattr *nest;
+
+	request->nlmsg_type = RTM_NEWTFILTER;
+	request->nlmsg_flags = NLM_F_CREATE | NLM_F_EXCL;
+	tc->tcm_ifindex = listed->tcm_ifindex;
+	tc->tcm_parent = TC_H_MAKE(TC_H_CLSACT, TC_H_MIN_INGRESS);
+	tc->tcm_info = listed->tcm_info + (PRIORITIES_KEPT << 16);
+	mnl_attr_put_strz(request, TCA_KIND, kind);
+	nest = mnl_attr_nest_start(request, TCA_OPTIONS);
+	mnl_attr_for_each_nested(one, options)
+	{
+		if (u32 && mnl_attr_get_type(one) == TCA_U32_LINK)
+			return false;
+		if (is_filter_setting(u32, mnl_attr_get_type(one)))
+			mnl_attr_put(request, one->nla_type, mnl_attr_get_payload_len(one),
+				     mnl_attr_get_payload(one));
+	}
+	mnl_attr_nest_end(request, nest);
+	copies->bytes += request->nlmsg_len;
+	return tc->tcm_info > listed->tcm_info;
+}
+
+static int copy_tc_filter(const struct nlmsghdr *message, void *data)
+{
+	const struct tcmsg *tc = mnl_nlmsg_get_payload(message);
+	const struct nlattr *one, *options = NULL;
+	struct filter_copies *copies = data;
+	const char *kind = "";
+	uint32_t chain = 0;
+	bool u32;
+
+	mnl_attr_for_each(one, message, sizeof(*tc))
+	{
+		if (mnl_attr_get_type(one) == TCA_KIND)
+			kind = mnl_attr_get_str(one);
+		else if (mnl_attr_get_type(one) == TCA_OPTIONS)
+			options = one;
+		else if (mnl_attr_get_type(one) == TCA_CHAIN)
+			chain = mnl_attr_get_u32(one);
+	}
+	u32 = strcmp(kind, "u32") == 0;
+	/* Headings of priorities, tables of u32 and our shortcut are not copied. */
+	if (!options || (u32 && !TC_U32_NODE(tc->tcm_handle)) ||
+	    (strcmp(kind, "bpf") == 0 && tc->tcm_handle >= FILTER_ENTER &&
+	     tc->tcm_handle <= FILTER_LEAVE))
+		return MNL_CB_OK;
+	if (chain || (u32 ? tc->tcm_handle < U32_ROOT_TABLES : strcmp(kind, "matchall") != 0) ||
+	    message->nlmsg_len > sizeof(copies->requests) - copies->bytes ||
+	    !put_filter_copy(copies, message, kind, options)) {
+		errno = EOPNOTSUPP;
+		return MNL_CB_ERROR;
+	}
+	copies->redirects |= filter_redirects(message);
+	return MNL_CB_OK;
+}
+
+bool filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct tcmsg *tc = mnl_nlmsg_put_extra_header(request, sizeof(*tc));
+
+	*copies = (struct filter_copies){};
+	request->nlmsg_type = RTM_GETTFILTER;
+	tc->tcm_ifindex = (int)ifindex;
+	tc->tcm_parent = TC_H_MAJ(TC_H_INGRESS);
+	return netlink_dump(NETLINK_ROUTE, request, copy_tc_filter, copies) == 0 &&
+	       copies->redirects;
+}
+
+int filters_add_copies(struct filter_copies *copies)
+{
+	int r = 0;
+
+	for (size_t at = 0; at < copies->bytes && r == 0;) {
+		struct nlmsghdr *request = (void *)(copies->requests + at);
+
+		at += request->nlmsg_len;
+		r = netlink_ask(NETLINK_ROUTE, request, NULL, NULL);
+	}
+	return r;
 }

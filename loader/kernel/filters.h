@@ -36,4 +36,17 @@ bool filter_exists(uint32_t ifindex, bool egress, enum filter_role role);
 /* Returns 1 if a foreign filter on any device may redirect frames, or else 0. */
 int filters_redirect_anywhere(void);
 
+/* The foreign filters of an ingress qdisc, as requests to rtnetlink. */
+struct filter_copies {
+	size_t bytes;
+	char requests[8192];
+	bool redirects;
+};
+
+/* Reads the filters of the device's ingress qdisc. Returns true if one of them redirects or mirrors
+ * frames, and all can be copied: they are in chain 0, and are matchall or u32 without links. */
+bool filters_copy_shaper(uint32_t ifindex, struct filter_copies *copies);
+/* Adds them to the device's clsact qdisc, in their order and behind ours, up to the first error. */
+int filters_add_copies(struct filter_copies *copies);
+
 #endif

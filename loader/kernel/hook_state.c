@@ -230,6 +230,29 @@ bool detour_exists(uint32_t ifindex)
 	return ifindex && if_indextoname(ifindex | DFW_DETOUR_INDEX, name);
 }
 
+static int read_link_is_up(const struct nlmsghdr *message, void *data)
+{
+	const struct ifinfomsg *info = mnl_nlmsg_get_payload(message);
+
+	*(bool *)data = info->ifi_flags & IFF_UP;
+	return MNL_CB_OK;
+}
+
+/* Returns 1, 0 or a negative errno. A veth that is down drops all frames from the VM. */
+static int detour_is_up(uint32_t ifindex)
+{
+	char buffer[256] = {};
+	struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
+	struct ifinfomsg *info = mnl_nlmsg_put_extra_header(request, sizeof(*info));
+	bool up = false;
+	int r;
+
+	request->nlmsg_type = RTM_GETLINK;
+	info->ifi_index = (int)(ifindex | DFW_DETOUR_INDEX);
+	r = netlink_ask(NETLINK_ROUTE, request, read_link_is_up, &up);
+	return r < 0 ? r : up;
+}
+
 /* Counts the parts of a table that are as they shall be. */
 struct table_parts {
 	char device[IF_NAMESIZE];
@@ -438,6 +461,8 @@ static int walk_detour(struct side_walk *walk, uint32_t ifindex)
 	if (!walk->egress)
 		return check_shortcut(walk, ifindex);
 	r = detour_forwards(ifindex);
+	if (r > 0)
+		r = detour_is_up(ifindex);
 	return r < 0 ? r : r ? HOOK_OK : HOOK_NO_FORWARDING;
 }
 

@@ -464,22 +464,40 @@ static int attach_by_detour(uint32_t ifindex, const struct filter_pair *pair)
 	return r;
 }
 
-/* A rate limit gives way if the firewall cannot work beside it. `why` names the obstacle. */
+/* A shaper on an ifb moves to the clsact qdisc. Any other rate limit gives way, since the firewall
+ * cannot work beside it. `why` names the obstacle. */
+static int replace_ingress_qdisc(const struct hooks *hooks, uint32_t ifindex,
+				 const struct filter_pair *pair, const char *why)
+{
+	struct filter_copies copies;
+	const bool shaper = filters_copy_shaper(ifindex, &copies);
+	char buffer[IF_NAMESIZE];
+	const char *name = if_indextoname(ifindex, buffer) ? buffer : "?";
+	int r = ingress_qdisc_delete(ifindex);
+
+	if (r < 0)
+		return r;
+	r = clsact_make(hooks, ifindex);
+	if (r == 0)
+		r = set_filter_pair(ifindex, pair);
+	if (r == 0 && shaper && filters_add_copies(&copies) == 0)
+		log_notice("device %s: dfw replaces its ingress qdisc by clsact, and keeps the "
+			   "filters",
+			   name);
+	else
+		log_warning("device %s: dfw deletes its ingress qdisc, and so any rate limit: %s",
+			    name, why);
+	return r;
+}
+
 static int attach_by_qdisc(const struct hooks *hooks, uint32_t ifindex,
 			   const struct filter_pair *pair, int qdisc, const char *why)
 {
-	char name[IF_NAMESIZE];
-	int r = 0;
+	int r = qdisc == QDISC_NONE ? clsact_make(hooks, ifindex) : 0;
 
-	if (qdisc == QDISC_INGRESS) {
-		log_warning("device %s: dfw deletes its ingress qdisc, and so any rate limit: %s",
-			    if_indextoname(ifindex, name) ?: "?", why);
-		r = ingress_qdisc_delete(ifindex);
-	}
-	if (r == 0 && qdisc != QDISC_CLSACT)
-		r = clsact_make(hooks, ifindex);
 	if (r == 0)
-		r = set_filter_pair(ifindex, pair);
+		r = qdisc == QDISC_INGRESS ? replace_ingress_qdisc(hooks, ifindex, pair, why)
+					   : set_filter_pair(ifindex, pair);
 	if (r < 0 || pair->role != FILTER_MAIN || !detour_exists(ifindex))
 		return r;
 	r = object_packets_end(hooks->object);

@@ -159,7 +159,8 @@ it "a change of the limit opens no gap, even without dfwd" dead
 it "flushed nftables are restored" repaired in_host nft flush ruleset
 veth=dfw$(in_host cat /sys/class/net/tap1/ifindex)
 it "...and a deleted veth of the detour" repaired ip -n "$HOST" link del "$veth"
-upgraded() { dfwd_takes_over && filtered 1 && filtered 2; }
+it "...and one that is set down" repaired ip -n "$HOST" link set "$veth" down
+upgraded() { dfwd_takes_over -c "$TMP/conf" && filtered 1 && filtered 2; }
 redirected() {
     htc qdisc add dev up0 ingress && tells "tap2: dfw deletes its ingress qdisc" \
         htc filter add dev up0 parent ffff: protocol ip u32 match ip dst "${VM_IP[2]}" \
@@ -169,6 +170,24 @@ it "an upgrade into new maps keeps the detour" upgraded
 back() { dfwd_end TERM && dfwd_start -c "$TMP/conf" && filtered 2; }
 must "dfwd starts without tcx again" back
 it "beside a filter that redirects past the detour, the limit gives way" redirected
+shaper() {
+    local before ifb=/sys/class/net/ifb2/statistics/tx_packets
+    ctl vport del vm2 >/dev/null && { htc qdisc del dev tap2 clsact 2>/dev/null || true; } &&
+        ip -n "$HOST" link add ifb2 up type ifb && htc qdisc add dev tap2 ingress &&
+        htc filter add dev tap2 parent ffff: prio 1 protocol ip u32 match ip dport 7001 0xffff \
+            action mirred egress redirect dev ifb2 &&
+        htc filter add dev tap2 parent ffff: prio 2 protocol ip u32 match u32 0 0 \
+            action mirred egress redirect dev ifb2 &&
+        tells "tap2: .* keeps the filters" vport_add 2 && before=$(in_host cat $ifb) &&
+        filtered 2 && { (($(in_host cat $ifb) > before)) || because "the ifb misses frames"; } &&
+        [[ $(htc filter show dev tap2 ingress | grep -c mirred) == 2 ]] &&
+        htc qdisc del dev tap2 clsact && until_true 20 filtered 2
+}
+if ip -n "$HOST" link add trial type ifb 2>/dev/null; then
+    it "...but a shaper on an ifb stays, behind dfw" shaper
+else
+    skip "a shaper on an ifb" "the kernel has no ifb"
+fi
 refuses_vm() {
     mkdir -p "$TMP/pve/qemu-server" &&
         echo "net0: virtio=${VM_MAC[3]},bridge=br0,rate=0.5" >"$TMP/pve/qemu-server/103.conf" &&
@@ -182,3 +201,9 @@ tidy() {
         [[ -z $(in_host nft list tables) ]] && ! ip -n "$HOST" link | grep -q dfw
 }
 it "shutdown --detach leaves no detour behind" tidy
+to_tcx() {
+    limit tap1 && begin clsact && vport_add 1 && ip -n "$HOST" link | grep -q dfw &&
+        dfwd_end TERM && dfwd_start && filtered 1 && [[ -z $(in_host nft list tables) ]] &&
+        htc filter show dev tap1 ingress | grep -q u32
+}
+[[ -z ${OTHER_PID:-} ]] || it "a start with tcx ends the detour, and keeps the limit" to_tcx
