@@ -35,6 +35,7 @@ begin() {
     dfwd_start -c "$CONFIG" && ctl uplink add up0 >/dev/null && vport_add 1 &&
         printf 'default in drop\ndefault out drop\nr: allow in service tcp 7000\n' | apply &&
         ctl block 198.51.100.7 >/dev/null && listen "${VM[1]}" 7000 && works &&
+        ip -n "$HOST" link set br0 address 02:00:00:00:77:c8 &&
         ip -n "$HOST" addr add 10.77.0.200/24 dev br0
 }
 works() { opens "$WIRE" "${VM_IP[1]}" 7000 && is_open 2 && are_shut 1 3; }
