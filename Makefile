@@ -85,15 +85,15 @@ DFWCTL_FIRST_LIBS := -ljansson -lmnl
 DFWCTL_LIBS := $(DFWCTL_FIRST_LIBS) -lbpf -lnanomsg -lsodium -lncursesw -ltinfo
 TEST_LIBS := -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lm -lpthread
 
-POLICY := $(wildcard policy/*.c) $(patsubst %.y,$(B)/%.tab.c,$(wildcard policy/*.y)) \
-	$(patsubst %.l,$(B)/%.lex.c,$(wildcard policy/*.l))
-COMMON := $(wildcard lib/*.c) $(POLICY)
+POLICY := $(wildcard policy/*/*.c) $(patsubst %.y,$(B)/%.tab.c,$(wildcard policy/*/*.y)) \
+	$(patsubst %.l,$(B)/%.lex.c,$(wildcard policy/*/*.l))
+COMMON := $(wildcard lib/*.c api/model/*.c api/pins/*.c) api/control/sync_link.c $(POLICY)
 LOADER := $(wildcard loader/*.c loader/*/*.c)
 CTL := $(filter-out ctl/libraries.c,$(wildcard ctl/*.c ctl/*/*.c))
 # Import without its command, for tests.
 IMPORT := $(filter-out %/import.c,$(wildcard ctl/import/*.c)) \
-	$(addprefix ctl/,complain.c input.c instance.c output.c table.c)
-CLIENT := $(wildcard client/*.c) lib/json_text.c
+	$(addprefix ctl/cli/,complain.c input.c instance.c output.c table.c)
+CLIENT := api/control/request.c $(wildcard api/*.c api/ops/*.c) lib/json_text.c
 EXPORT := $(wildcard export/*.c)
 SYNC := $(wildcard sync/*.c)
 SYNCD := $(wildcard sync/daemon/*.c)
@@ -143,7 +143,7 @@ $(B)/obj/%.o: %.c
 $(B)/obj/$(B)/%.o: $(B)/%.c
 	$(call say,CC,$<)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(CPPFLAGS) $(FORTIFY) -Ipolicy $(CFLAGS) $(GENERATED_CFLAGS) -c $< -o $@
+	$(Q)$(CC) $(CPPFLAGS) $(FORTIFY) $(CFLAGS) $(GENERATED_CFLAGS) -c $< -o $@
 $(B)/san/%.o: %.c
 	$(call say,SAN,$<)
 	@mkdir -p $(@D)
@@ -151,7 +151,7 @@ $(B)/san/%.o: %.c
 $(B)/san/$(B)/%.o: $(B)/%.c
 	$(call say,SAN,$<)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(CPPFLAGS) -Ipolicy $(CFLAGS) $(GENERATED_CFLAGS) $(SANITIZE) -c $< -o $@
+	$(Q)$(CC) $(CPPFLAGS) $(CFLAGS) $(GENERATED_CFLAGS) $(SANITIZE) -c $< -o $@
 
 $(B)/policy/%.tab.c $(B)/policy/%.tab.h: policy/%.y
 	$(call say,BISON,$<)
@@ -381,7 +381,7 @@ OPTIMISED_TESTS := datapath_lane datapath_soak datapath_table
 $(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
 	SANITIZE += -O0
 # A stand-in for the next release: this tree with a higher layout version for its maps.
-LATER := loader/kernel/object.c lib/view_pins.c ctl/instance.c
+LATER := loader/kernel/object.c api/pins/view_pins.c ctl/cli/instance.c
 later = $(call obj,$(filter-out $(LATER),$(1))) \
 	$(patsubst %.c,$(B)/selftests/later/%.o,$(filter $(LATER),$(1)))
 $(B)/selftests/later/%.o: %.c | $(SKELETONS) $(GENERATED_HEADERS)
@@ -435,7 +435,8 @@ $(B)/selftests/unit/syncd_datapath: TEST_LIBS += -lcurl -lsodium
 $(B)/selftests/unit/syncd_datapath: \
 		$(call obj,$(filter-out %/main.c,$(SYNCD)) $(SECURE) $(ETCD) $(SYNC))
 $(B)/selftests/unit/import_formats: $(call san,$(IMPORT))
-$(B)/selftests/unit/ctl_client: $(call san,$(addprefix ctl/,complain.c instance.c output.c table.c))
+$(B)/selftests/unit/ctl_client: \
+		$(call san,$(addprefix ctl/cli/,complain.c instance.c output.c table.c))
 $(B)/selftests/unit/bpf_%: $(B)/san/selftests/bpf/%.o $(call san,$(COMMON) $(TESTLIB)) | \
 		$(BPF_OBJECTS) $(B)/selftests/bench/classify.bpf.o
 	$(call say,LINK,$@)
@@ -474,7 +475,7 @@ $(call san,$(HOST_FUZZERS)): SANITIZE += -O0
 $(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
 	$(call say,FUZZ,$<)
 	@mkdir -p $(@D)
-	$(Q)$(CLANG) $(CPPFLAGS) -Ipolicy $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c $< -o $@
+	$(Q)$(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c $< -o $@
 $(B)/fuzz/obj/fuzzed.a: $(call fuzzed,$(FUZZED))
 $(B)/san/fuzzed.a: $(call san,$(FUZZED))
 $(B)/fuzz/obj/fuzzed.a $(B)/san/fuzzed.a:

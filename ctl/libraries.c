@@ -15,8 +15,8 @@
 #include <sodium.h>
 #include <stdlib.h>
 
-#include "command.h"
-#include "complain.h"
+#include "ctl/cli/command.h"
+#include "ctl/cli/complain.h"
 #include "sonames.h"
 
 struct library {

@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "command.h"
-#include "complain.h"
-#include "output.h"
-#include "vport.h"
+#include "ctl/cli/command.h"
+#include "ctl/cli/complain.h"
+#include "ctl/cli/output.h"
+#include "ctl/commands/vport.h"
 
 /* Fails if the output could not be written, for example to a full disk. */
 static enum exit_status flush_output(enum exit_status status)

@@ -6,9 +6,9 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
-#include "client/request.h"
+#include "api/control/request.h"
 #include "events.h"
-#include "lib/event_text.h"
+#include "api/pins/event_text.h"
 #include "lib/json.h"
 #include "lib/log.h"
 

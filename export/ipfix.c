@@ -8,14 +8,14 @@
 
 #include <fixbuf/public.h>
 
-#include "client/request.h"
+#include "api/control/request.h"
 #include "endpoint.h"
 #include "events.h"
 #include "exporter.h"
 #include "lib/addr.h"
 #include "lib/log.h"
 #include "lib/util.h"
-#include "lib/view_pins.h"
+#include "api/pins/view_pins.h"
 #include "told_flow.h"
 
 #define TEMPLATES_NS 60000000000ULL /* interval for resending templates */

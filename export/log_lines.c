@@ -13,9 +13,9 @@
 #include "events.h"
 #include "exporter.h"
 #include "lib/addr.h"
-#include "lib/event_text.h"
+#include "api/pins/event_text.h"
 #include "lib/log.h"
-#include "lib/view.h"
+#include "api/pins/view.h"
 #include "told_flow.h"
 
 #define LINE_LEN 1024

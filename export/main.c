@@ -10,7 +10,7 @@
 #include "lib/log.h"
 #include "lib/notify.h"
 #include "lib/util.h"
-#include "lib/view.h"
+#include "api/pins/view.h"
 
 static const struct exporter *const exporters[] = {
 	&exporter_metrics, &exporter_ipfix, &exporter_syslog, &exporter_journal, &exporter_web,

@@ -9,16 +9,16 @@
 
 #include <bpf/libbpf.h>
 
-#include "client/request.h"
+#include "api/control/request.h"
 #include "endpoint.h"
 #include "exporter.h"
 #include "http.h"
-#include "lib/control.h"
+#include "api/control/control.h"
 #include "lib/json.h"
 #include "lib/log.h"
 #include "lib/util.h"
-#include "lib/view_pins.h"
-#include "lib/view_survey.h"
+#include "api/pins/view_pins.h"
+#include "api/pins/view_survey.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
 

@@ -8,7 +8,7 @@
 #include "lib/addr.h"
 #include "lib/json.h"
 #include "lib/log.h"
-#include "lib/view.h"
+#include "api/pins/view.h"
 #include "told_flow.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */

@@ -15,7 +15,7 @@
 #include "http.h"
 #include "lib/log.h"
 #include "lib/util.h"
-#include "lib/view_pins.h"
+#include "api/pins/view_pins.h"
 
 /* ---- The reader ------------------------------------------------------------------------------ */
 

@@ -37,7 +37,7 @@
 #include "loader/state/rule_history.h"
 #include "log.h"
 #include "notify.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define TICK_NS	  50000000 /* the datapath does not wake us for each event */
 #define SECOND_NS 1000000000ULL

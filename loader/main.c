@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "daemon.h"
 #include "file.h"
 #include "loader/change/bridge_guard.h"
@@ -25,7 +25,7 @@
 #include "lock.h"
 #include "log.h"
 #include "notify.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 #define CONFIG_DIR "/etc/dfw"
 

@@ -41,7 +41,7 @@ named() {
 }
 
 # The Makefile's flags. Generated headers count as system headers, which hides their warnings.
-INCLUDES=(-Iinclude -I. -Ilib -Ipolicy -Iselftests/unit -Iselftests/lib -Iselftests/host -isystem
+INCLUDES=(-Iinclude -I. -Ilib -Iselftests/unit -Iselftests/lib -Iselftests/host -isystem
     "$BUILD" -isystem "$BUILD/bpf")
 # libfixbuf needs GLib.
 read -r -a glib < <(pkg-config --cflags glib-2.0)
@@ -80,7 +80,7 @@ check_tidy() {
     local status=0
     # -DDFW_HOST is for the tests that run the datapath on the host, see
     # selftests/host/host_context.h.
-    named 'lib/*.c' 'ctl/*.c' 'export/*.c' 'loader/*.c' 'policy/*.c' 'sync/*.c' \
+    named 'lib/*.c' 'api/*.c' 'ctl/*.c' 'export/*.c' 'loader/*.c' 'policy/*.c' 'sync/*.c' \
         'selftests/unit/*.c' 'selftests/lib/*.c' \
         'selftests/sim/*.c' 'selftests/bench/*.c' 'selftests/host/*.c' | grep -v '\.bpf\.c$' |
         tidy -std=gnu17 -DDFW_HOST "${INCLUDES[@]}" "${DEFINES[@]}" || status=1
@@ -103,7 +103,7 @@ tidy() {
 # on the second file that includes GLib.
 check_sparse() {
     local found
-    found=$(named 'lib/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' |
+    found=$(named 'lib/*.c' 'api/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Wno-decl "${INCLUDES[@]/-isystem/-I}" \
         "${DEFINES[@]}" 2>&1 |
         grep -v -e "^$BUILD/" -e ': note: in included file')

@@ -26,11 +26,12 @@ ROOMS = [
 # Files of these folders call each other in no circle, so that each can be read and tested after the
 # ones that it uses.
 WITHOUT_CIRCLES = ROOMS + [
-    "client", "ctl", "ctl/import", "export", "lib", "policy",
+    "api", "api/control", "api/model", "api/ops", "api/pins", "ctl/ca", "ctl/commands",
+    "ctl/import", "export", "lib", "policy/analyse", "policy/compile", "policy/language",
     "sync", "sync/daemon", "sync/etcd", "sync/secure",
 ]
 # A function's name stands for one function in all of these folders.
-WITH_UNIQUE_NAMES = ["client", "ctl", "ctl/import", "export", "lib", "loader", "policy", "sync"]
+WITH_UNIQUE_NAMES = ["api", "ctl", "export", "lib", "loader", "policy", "sync"]
 # A definition as clang-format writes it: the head and the opening brace each begin a line.
 DEFINITION = re.compile(r"^(?=\w)[^\n(]*?(\w+)\((?:.*\n[ \t])*.*\)\n\{", re.MULTILINE)
 

@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/input.h"
+#include "ctl/cli/input.h"
 #include "firewall.h"
-#include "policy/words.h"
+#include "policy/language/words.h"
 #include "util.h"
 
 #define MOST_BYTES (64U << 20)

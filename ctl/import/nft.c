@@ -8,10 +8,10 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#include "ctl/input.h"
+#include "ctl/cli/input.h"
 #include "firewall.h"
 #include "json.h"
-#include "policy/words.h"
+#include "policy/language/words.h"
 #include "util.h"
 
 #define MOST_BYTES (64U << 20)

@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/input.h"
+#include "ctl/cli/input.h"
 #include "firewall.h"
 #include "json.h"
 #include "util.h"

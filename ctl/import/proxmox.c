@@ -6,10 +6,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "ctl/output.h"
+#include "ctl/cli/output.h"
 #include "file.h"
 #include "firewall.h"
-#include "policy/words.h"
+#include "policy/language/words.h"
 #include "util.h"
 
 #define MOST_BYTES (16U << 20)

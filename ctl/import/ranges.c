@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "ranges.h"
 
-#include "ctl/output.h"
+#include "ctl/cli/output.h"
 
 void *must_have(void *memory)
 {

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "policy/arena.h"
+#include "arena.h"
 
 typedef unsigned __int128 number;
 

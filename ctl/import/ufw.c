@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ctl/output.h"
+#include "ctl/cli/output.h"
 #include "file.h"
 #include "firewall.h"
 #include "util.h"

@@ -7,7 +7,7 @@
 
 #include "addr.h"
 #include "firewall.h"
-#include "policy/words.h"
+#include "policy/language/words.h"
 #include "util.h"
 
 static number address_number(const struct dfw_addr *address, bool v4)

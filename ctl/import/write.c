@@ -7,7 +7,7 @@
 #include "firewall.h"
 #include "json.h"
 #include "policy/policy.h"
-#include "policy/words.h"
+#include "policy/language/words.h"
 
 /*
  * A flow works only if its first packet, its later packets and its replies all pass. A policy

@@ -4,14 +4,14 @@
 
 #include "bridge_guard.h"
 #include "bridges.h"
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/nft.h"
 #include "loader/kernel/uplink.h"
 #include "loader/state/state_file.h"
 #include "log.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define LOOK_NS	  1000000000ULL	 /* check the rules so often: other tools may flush them */
 #define ANSWER_NS 10000000000ULL /* a command waits so long for Open vSwitch */

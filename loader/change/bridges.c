@@ -13,7 +13,7 @@
 #include <linux/rtnetlink.h>
 
 #include "bridges.h"
-#include "hook_state.h"
+#include "api/pins/hook_state.h"
 #include "loader/kernel/maps.h"
 #include "netlink.h"
 #include "loader/kernel/uplink.h"
@@ -21,7 +21,7 @@
 #include "log.h"
 #include "paths.h"
 #include "stations.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define SECOND_NS 1000000000ULL
 /* A lease outlives some missed renewals, and a dead dfwd by seconds only. */

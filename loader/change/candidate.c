@@ -7,9 +7,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "bundle.h"
+#include "api/model/bundle.h"
 #include "candidate.h"
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "json_text.h"
@@ -22,9 +22,9 @@
 #include "log.h"
 #include "loader/state/vports.h"
 #include "policies.h"
-#include "view.h"
-#include "view_pins.h"
-#include "zones.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
+#include "api/model/zones.h"
 
 #define MOST_SAMPLES 3
 #define LOOK_SECONDS 5 /* between checks for changed vports or groups */

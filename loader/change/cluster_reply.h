@@ -3,7 +3,7 @@
 #define DFW_LOADER_CLUSTER_REPLY_H
 
 #include "policy/policy.h"
-#include "sync_link.h"
+#include "api/control/sync_link.h"
 
 /* The answer to a request of dfwsyncd, beside its status. */
 struct cluster_reply {

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "group_members.h"
+#include "api/model/group_members.h"
 #include "policy/policy.h"
 
 struct realised;

@@ -2,7 +2,7 @@
 #include "guard_once.h"
 #include "bridge_guard.h"
 #include "json.h"
-#include "hook_state.h"
+#include "api/pins/hook_state.h"
 #include "loader/kernel/uplink.h"
 #include "loader/state/state_file.h"
 #include "lock.h"

@@ -4,8 +4,8 @@
 #include "json.h"
 #include "loader/state/events.h"
 #include "log.h"
-#include "view_device.h"
-#include "view_pins.h"
+#include "api/pins/view_device.h"
+#include "api/pins/view_pins.h"
 
 #define IN_TURN	    64	      /* vports in a round, beside those whose devices have changed */
 #define TURN_GAP_NS 200000000 /* between such rounds: commands may ask for many */

@@ -12,7 +12,7 @@
 #include "keeper.h"
 #include "loader/state/trial.h"
 #include "log.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 #define LOOK_MS	    1000 /* between checks that the trial still runs */
 #define PATIENCE_MS 2000 /* time for a running or restarting dfwd to revert */

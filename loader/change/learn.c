@@ -14,7 +14,7 @@
 #include "loader/state/vports.h"
 #include "loader/state/wanted.h"
 #include "log.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define SECOND_NS   1000000000ULL
 #define WAIT_NS	    (10 * SECOND_NS) /* after a failure: each try compiles the policy */

@@ -14,7 +14,7 @@
 #include "moves.h"
 #include "remote_vports.h"
 #include "uuid.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 #include "vport_editor.h"
 
 static int find_moving_vport(const struct vports *vports, const struct link_packet *packet,

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "bundle.h"
+#include "api/model/bundle.h"
 #include "groups.h"
 #include "json.h"
 #include "keeper.h"
@@ -11,11 +11,11 @@
 #include "loader/state/trial.h"
 #include "loader/state/wanted.h"
 #include "log.h"
-#include "policy/hash.h"
+#include "hash.h"
 #include "policies.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 #include "vport_editor.h"
-#include "zones.h"
+#include "api/model/zones.h"
 
 #define AGAIN_MS 1000
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "cluster_reply.h"
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "learn.h"

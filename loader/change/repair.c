@@ -20,7 +20,7 @@
 #include "paths.h"
 #include "repair.h"
 #include "uplinks.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 /* The devices that a tick checks without a cause. Filters cost more, and have their messages. */
 #define TCX_A_TICK     64

@@ -11,7 +11,7 @@
 #include "log.h"
 #include "paths.h"
 #include "stations.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define TICK_NS 10000000ULL /* a tick of nda_cacheinfo: the kernel's USER_HZ is 100 */
 

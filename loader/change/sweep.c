@@ -6,7 +6,7 @@
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "sweep.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define SECOND_NS	1000000000ULL
 #define MAX_DEBT_VPORTS 64 /* at once, however late we are */

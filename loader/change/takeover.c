@@ -18,8 +18,8 @@
 #include "loader/state/switches.h"
 #include "log.h"
 #include "takeover.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 /* ---- Begin ----------------------------------------------------------------------------------- */
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "bridges.h"
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/maps.h"
@@ -14,7 +14,7 @@
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "uplinks.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 /* ---- uplinks.json ---------------------------------------------------------------------------- */
 

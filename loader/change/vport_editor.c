@@ -15,7 +15,7 @@
 #include "loader/state/switches.h"
 #include "loader/state/wanted.h"
 #include "log.h"
-#include "view.h"
+#include "api/pins/view.h"
 #include "vport_editor.h"
 
 /* An address that the operator assigns overrides one learned from a VM. */

@@ -15,8 +15,8 @@
 #include "maps.h"
 #include "shut.h"
 #include "util.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 /* The two sides of a vport. The VM's packets arrive on the device's ingress. */
 static const struct hook_side sides[HOOK_SIDES] = {

@@ -15,13 +15,13 @@
 
 #include "dfw_dry.skel.h"
 #include "dry_run.h"
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "log.h"
 #include "maps.h"
 #include "outer_batch.h"
 #include "side_load.h"
 #include "util.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define LOOPBACK 1 /* the device that BPF_PROG_RUN gives a frame */
 

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "hook_state.h"
+#include "api/pins/hook_state.h"
 
 /* Changes our filters and their qdisc. Functions return 0 or a negative errno, and log nothing. */
 

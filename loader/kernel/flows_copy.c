@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "flows_copy.h"
 #include "util.h"
 

@@ -23,8 +23,8 @@
 #include "pins_lock.h"
 #include "uplink.h"
 #include "util.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 /* ---- Setting aside --------------------------------------------------------------------------- */
 

@@ -6,12 +6,12 @@
 #include <limits.h>
 #include <string.h>
 
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "former.h"
 #include "maps.h"
 #include "util.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 /* ---- Layouts 9 to 11: pages of four buckets, which overflow into more_flows ------------------ */
 

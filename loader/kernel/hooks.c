@@ -24,7 +24,7 @@
 #include "maps.h"
 #include "pins_lock.h"
 #include "util.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 /* Flags and attributes of bpf(2) for a tcx link, since Linux 6.6. */
 #define TCX_BEFORE   (1U << 3)

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "hook_state.h"
+#include "api/pins/hook_state.h"
 #include "object.h"
 
 /* The hooks at a device's two sides: pinned tcx links since Linux 6.6, otherwise clsact filters.

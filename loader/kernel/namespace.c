@@ -17,7 +17,7 @@
 #include "namespace.h"
 #include "uplink.h"
 #include "util.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 int namespace_cookie(uint64_t *cookie)
 {

@@ -26,11 +26,11 @@
 #include "namespace.h"
 #include "object.h"
 #include "pins_lock.h"
-#include "policy/hash.h"
+#include "hash.h"
 #include "preemption.h"
 #include "side_load.h"
 #include "util.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 /* The other maps belong to one load of the programs. */
 static bool is_instance_map(const struct bpf_map *map)

@@ -13,7 +13,7 @@
 #include "log.h"
 #include "pins_lock.h"
 #include "util.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 /* We retry when another process creates, renames or removes a folder between two of our steps. */
 #define TRIES 100

@@ -16,7 +16,7 @@
 #include "maps.h"
 #include "programs.h"
 #include "util.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define PROGRAM(name) {"dfw_" #name, #name, offsetof(struct programs, name)}
 

@@ -14,7 +14,7 @@
 #include "maps.h"
 #include "shut.h"
 #include "util.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 #define DROPS "drops"
 

@@ -5,7 +5,7 @@
 #include "file.h"
 #include "maps.h"
 #include "spare.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define FOLDER "spare"
 

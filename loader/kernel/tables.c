@@ -12,10 +12,10 @@
 #include "array_pool.h"
 #include "log.h"
 #include "maps.h"
-#include "policy/hash.h"
+#include "hash.h"
 #include "tables.h"
 #include "util.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 /* ---- Arrays ---------------------------------------------------------------------------------- */
 

@@ -15,7 +15,7 @@
 #include "maps.h"
 #include "uplink.h"
 #include "util.h"
-#include "view.h"
+#include "api/pins/view.h"
 #include "xdp.h"
 
 static const struct hook_side sides[HOOK_SIDES] = {

@@ -12,13 +12,13 @@
 #include <bpf/libbpf.h>
 
 #include "file.h"
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "flows_copy.h"
 #include "log.h"
 #include "maps.h"
 #include "outer_batch.h"
 #include "vport_maps.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define RULE_TOTALS 16	       /* at first; the map is replaced by a larger one when it is full */
 #define UNLISTED    "unlisted" /* a subfolder of a vport, see vport_set_listed */

@@ -9,7 +9,7 @@
 #include <dfw/ruleset.h>
 
 #include "object.h"
-#include "lib/vport.h"
+#include "api/model/vport.h"
 #include "util.h"
 
 /* The state of a learned address. Times are CLOCK_MONOTONIC. */

@@ -16,7 +16,7 @@
 #include "loader/state/wanted.h"
 #include "log.h"
 #include "realised.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 int realised_read(struct realised *realised)
 {

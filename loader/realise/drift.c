@@ -9,11 +9,11 @@
 #include "loader/kernel/maps.h"
 #include "loader/state/wanted.h"
 #include "log.h"
-#include "policy/hash.h"
+#include "hash.h"
 #include "realised.h"
 #include "revision.h"
-#include "view.h"
-#include "view_device.h"
+#include "api/pins/view.h"
+#include "api/pins/view_device.h"
 
 struct drift {
 	struct device_probe *probe;

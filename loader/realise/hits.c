@@ -11,8 +11,8 @@
 #include "loader/kernel/maps.h"
 #include "log.h"
 #include "util.h"
-#include "view_pins.h"
-#include "view.h"
+#include "api/pins/view_pins.h"
+#include "api/pins/view.h"
 
 static void add_hits(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
 {

@@ -9,7 +9,7 @@
 #include "loader/kernel/object.h"
 #include "log.h"
 #include "revision.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define SECOND_NS    1000000000ULL
 #define MANY_GRAVES  4096

@@ -13,7 +13,7 @@
 #include "log.h"
 #include "realise.h"
 #include "revision.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 /* Adds the time elapsed since *since to *us, and restarts *since. */
 static void took(uint64_t *us, uint64_t *since)

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_REALISED_H
 #define DFW_LOADER_REALISED_H
 
-#include "group_members.h"
+#include "api/model/group_members.h"
 #include "live.h"
 #include "loader/state/events.h"
 #include "loader/state/policy_store.h"

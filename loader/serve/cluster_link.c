@@ -10,8 +10,8 @@
 #include "loader/change/remote_vports.h"
 #include "loader/state/vports.h"
 #include "log.h"
-#include "open_reason.h"
-#include "view_pins.h"
+#include "api/model/open_reason.h"
+#include "api/pins/view_pins.h"
 
 #define RETRY_NS      1000000000ULL
 #define SAVE_NS	      5000000000ULL

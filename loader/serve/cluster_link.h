@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "sync_link.h"
+#include "api/control/sync_link.h"
 
 struct dfwd;
 

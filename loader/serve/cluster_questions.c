@@ -5,21 +5,21 @@
 #include <string.h>
 
 #include "cluster_questions.h"
-#include "control.h"
+#include "api/control/control.h"
 #include "dfwd.h"
-#include "drop_log.h"
-#include "event_text.h"
+#include "api/pins/drop_log.h"
+#include "api/pins/event_text.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/realise/drift.h"
 #include "loader/state/vports.h"
 #include "loader/state/state_file.h"
 #include "log.h"
-#include "rule_sums.h"
+#include "api/model/rule_sums.h"
 #include "trace.h"
-#include "view_json.h"
-#include "view_pins.h"
-#include "view_survey.h"
+#include "api/pins/view_json.h"
+#include "api/pins/view_pins.h"
+#include "api/pins/view_survey.h"
 
 #define MOST_DROPS 5000 /* in one answer */
 #define MOST_FLOWS 5000 /* in one answer; a narrower filter finds the others */

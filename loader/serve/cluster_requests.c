@@ -12,7 +12,7 @@
 #include "loader/change/policies.h"
 #include "loader/change/remote_vports.h"
 #include "log.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 

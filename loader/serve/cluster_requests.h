@@ -4,7 +4,7 @@
 
 #include "loader/change/cluster_reply.h"
 #include "policy/policy.h"
-#include "sync_link.h"
+#include "api/control/sync_link.h"
 
 struct dfwd;
 

@@ -7,7 +7,7 @@
 #include "addr.h"
 #include "cluster_link.h"
 #include "commands.h"
-#include "control.h"
+#include "api/control/control.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/change/bridge_guard.h"
@@ -31,7 +31,7 @@
 #include "loader/state/verdict_log.h"
 #include "log.h"
 #include "trace.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define MS_NS	 1000000
 #define LEAVE_NS 200000000 /* how long a last reply has to get out */

@@ -8,7 +8,7 @@
 #include <nanomsg/reqrep.h>
 
 #include "commands.h"
-#include "control.h"
+#include "api/control/control.h"
 #include "control_socket.h"
 #include "json.h"
 #include "json_text.h"

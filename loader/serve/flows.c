@@ -5,13 +5,13 @@
 #include <unistd.h>
 
 #include "addr.h"
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/state/vports.h"
 #include "log.h"
 #include "util.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 struct kill_list {
 	struct dfw_flow_key *keys;

@@ -8,7 +8,7 @@
 
 #include "loader/kernel/object.h"
 #include "loader/kernel/vport_maps.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 struct object;
 struct vports;

@@ -13,9 +13,9 @@
 #include "loader/state/vports.h"
 #include "log.h"
 #include "trace.h"
-#include "view_device.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view_device.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 #define MOST_FRAMES 200		    /* per request, so that dfwd stays responsive */
 #define IDLE_NS	    600000000000ULL /* how long unused programs stay loaded */

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "lib/vport.h"
+#include "api/model/vport.h"
 #include "loader/kernel/uplink.h"
 
 /* dfwd's configuration file; dfwd(8) describes it. */

@@ -3,7 +3,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "drop_log.h"
+#include "api/pins/drop_log.h"
 #include "instance.h"
 #include "listener.h"
 #include "log.h"

@@ -6,14 +6,14 @@
 
 #include <bpf/libbpf.h>
 
-#include "event_text.h"
+#include "api/pins/event_text.h"
 #include "events.h"
 #include "listener.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
-#include "policy/sort.h"
+#include "policy/language/sort.h"
 #include "vports.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define CONSUME_AT_ONCE 8192 /* events, before other things have their turn */
 

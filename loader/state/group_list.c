@@ -3,7 +3,7 @@
 
 #include "config.h"
 #include "group_list.h"
-#include "policy_members.h"
+#include "api/model/policy_members.h"
 
 int groups_members(const struct group_members *added, const struct config *config,
 		   const struct policy *policy, struct policy_member **members, size_t *nr)

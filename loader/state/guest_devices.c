@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "guest_devices.h"
 #include "json.h"
 #include "log.h"

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "lib/event_text.h"
+#include "api/pins/event_text.h"
 
 /*
  * A listener receives the stream of events. To add one, write a file with a struct listener, and

@@ -3,12 +3,12 @@
 #include <unistd.h>
 
 #include "events.h"
-#include "flow_walk.h"
+#include "api/pins/flow_walk.h"
 #include "listener.h"
 #include "log.h"
 #include "long_flows.h"
 #include "vports.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define PARTS_AT_ONCE 64 /* parts of FLOW_WALK_PART flows per call */
 #define SECOND_NS     1000000000ULL

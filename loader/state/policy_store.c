@@ -6,8 +6,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "bundle.h"
-#include "control.h"
+#include "api/model/bundle.h"
+#include "api/control/control.h"
 #include "json.h"
 #include "json_text.h"
 #include "log.h"

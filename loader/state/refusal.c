@@ -10,7 +10,7 @@
 
 #include <bpf/libbpf.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/object.h"

@@ -3,13 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "log.h"
 #include "remote_list.h"
 #include "state_file.h"
-#include "vport.h"
+#include "api/model/vport.h"
 
 static void clear_vport(struct remote_vport *vport)
 {

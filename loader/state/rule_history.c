@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/maps.h"
@@ -14,8 +14,8 @@
 #include "vports.h"
 #include "rule_history.h"
 #include "state_file.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 #define ROUND_SECONDS 300 /* to read all vports once */
 #define MOST_ENTRIES  (2 * (DFW_MAX_RULES + 1))

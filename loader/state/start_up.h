@@ -6,7 +6,7 @@
 
 #include <dfw/event.h>
 
-#include "vport.h"
+#include "api/model/vport.h"
 
 /*
  * Is the dropped packet part of IPv6's ordinary start-up, which every guest runs unasked? These

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "log.h"
 #include "state_file.h"

@@ -8,7 +8,7 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
-#include "event_text.h"
+#include "api/pins/event_text.h"
 #include "instance.h"
 #include "json.h"
 #include "listener.h"

@@ -5,7 +5,7 @@
 #include "loader/kernel/vport_maps.h"
 #include "log.h"
 #include "switches.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define ANSWER_NS 3000000000ULL /* time for dfwsyncd to name a new vport's owner */
 

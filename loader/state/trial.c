@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bundle.h"
+#include "api/model/bundle.h"
 #include "file.h"
 #include "json.h"
 #include "trial.h"

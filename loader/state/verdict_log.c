@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Verdicts of rules with `log`, a line each in dfwd's log. */
-#include "event_text.h"
+#include "api/pins/event_text.h"
 #include "instance.h"
 #include "listener.h"
 #include "log.h"
 #include "rate.h"
 #include "verdict_log.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 static struct rate rate;
 static uint64_t suppressed, told;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <string.h>
 
-#include "policy/hash.h"
+#include "hash.h"
 #include "vport_index.h"
 
 uint32_t key_of_name(const char *name)

@@ -7,7 +7,7 @@
 
 #include <dfw/maps.h>
 
-#include "lib/vport.h"
+#include "api/model/vport.h"
 
 /*
  * Finds vports by name, device, MAC or address, in a time that does not depend on their number.

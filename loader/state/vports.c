@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "loader/kernel/attach.h"
@@ -11,8 +11,8 @@
 #include "vports.h"
 #include "rule_history.h"
 #include "uplink_list.h"
-#include "view.h"
-#include "view_device.h"
+#include "api/pins/view.h"
+#include "api/pins/view_device.h"
 #include "wanted.h"
 
 /* ---- The list -------------------------------------------------------------------------------- */

@@ -22,7 +22,7 @@
 #include <string.h>
 
 #include "addr.h"
-#include "bundle.h"
+#include "api/model/bundle.h"
 #include "classifier.h"
 #include "file.h"
 #include "rulegen.h"

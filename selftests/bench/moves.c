@@ -30,9 +30,9 @@
 
 #include "selftests/host/frames.h"
 #include "util.h"
-#include "flow_table.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/flow_table.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 #define PREPARE_MS 60000
 #define PAYLOAD	   10

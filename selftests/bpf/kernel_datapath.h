@@ -21,7 +21,7 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "policy/policy.h"
 #include "templates.h"
 

@@ -15,7 +15,7 @@
 
 #include "bpf/dfw_tc.bpf.c"
 
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "policy/policy.h"
 
 #define HOST_IFINDEX 100

@@ -11,7 +11,7 @@
 #include <dfw/flow_hash.h>
 
 #include "check.h"
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 
 struct table_copy {
 	struct flow_table_size size;

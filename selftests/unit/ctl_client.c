@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests dfwctl's side of the control protocol, against a server that behaves badly. */
-#include "ctl/client.h"
+#include "ctl/cli/client.h"
 
 /* Compile the client with shorter timeouts. */
 #undef CLIENT_CONNECT_MS
 #undef CLIENT_REPLY_MS
 #define CLIENT_CONNECT_MS 1000
 #define CLIENT_REPLY_MS	  3000
-#include "client/request.c"
-#include "ctl/client.c"
+#include "api/control/request.c"
+#include "ctl/cli/client.c"
 
 #include <pthread.h>
 #include <sys/stat.h>
 
 #include "check.h"
-#include "ctl/complain.h"
+#include "ctl/cli/complain.h"
 
 static char instance[32];
 

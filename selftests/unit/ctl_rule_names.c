@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the rule names that `flow list` shows: their generation, and how often policy texts are
  * read for them. */
-#include "ctl/rule_names.c"
+#include "ctl/commands/rule_names.c"
 
 #include <errno.h>
 

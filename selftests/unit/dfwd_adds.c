@@ -8,7 +8,7 @@
 #include <dfw/vport.h>
 
 #include "dfwd_host.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define POLICY                                      \
 	"default in drop\ndefault out allow\n"      \

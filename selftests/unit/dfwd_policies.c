@@ -2,9 +2,9 @@
 /* Checks each part of a policy, and each way to change one, by its effect on packets. */
 #include <dfw/maps.h>
 
-#include "control.h"
+#include "api/control/control.h"
 #include "dfwd_ctl.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 #define OFFICE "group office { }\nr: allow in from office service tcp 80\n"
 

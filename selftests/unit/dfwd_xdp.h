@@ -9,8 +9,8 @@
 #include <dfw/path.h>
 
 #include "dfwd_host.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 /* Returns the id of up0's XDP program, or 0. */
 static inline uint32_t xdp_program(void)

@@ -9,7 +9,7 @@
 #include "addr.h"
 #include "check.h"
 #include "file.h"
-#include "group_members.h"
+#include "api/model/group_members.h"
 #include "random.h"
 #include "util.h"
 

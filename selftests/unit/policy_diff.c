@@ -13,8 +13,8 @@
 
 #include "addr.h"
 #include "check.h"
-#include "policy/diff.h"
-#include "policy/lint.h"
+#include "policy/analyse/diff.h"
+#include "policy/analyse/lint.h"
 #include "policy_files.h"
 #include "rulegen.h"
 #include "util.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the errors of the text form: their words and their positions. */
-#include "bundle.h"
+#include "api/model/bundle.h"
 #include "check.h"
 #include "json.h"
 #include "policy_files.h"

@@ -14,7 +14,7 @@
 #include "random.h"
 #include "util.h"
 
-/* From policy/compile.h, whose names clash with those of this file. */
+/* From policy/compile/compile.h, whose names clash with those of this file. */
 uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
 			const struct policy_packet *packet, uint32_t remote, uint32_t local);
 

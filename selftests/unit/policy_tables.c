@@ -5,7 +5,7 @@
 
 #include "addr.h"
 #include "check.h"
-#include "policy/model.h"
+#include "policy/language/model.h"
 #include "policy_files.h"
 #include "util.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Rules that hold only at times, with the host's time zones. */
 #include "check.h"
-#include "lib/zones.h"
+#include "api/model/zones.h"
 #include "policy_files.h"
 
 /* Seconds since 1970, of UTC. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Tests lib/view.h, on an instance made of maps alone: no programs, no dfwd.
+ * Tests api/pins/view.h, on an instance made of maps alone: no programs, no dfwd.
  *
  *   view_pins                     the tests; they need root and a bpffs, and skip otherwise
  *   view_pins make INSTANCE       leaves such an instance behind, to try dfwctl by hand
@@ -20,10 +20,10 @@
 
 #include "addr.h"
 #include "check.h"
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "util.h"
-#include "view.h"
-#include "view_pins.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
 
 #define BPFFS		 0xcafe4a11
 #define VPORT		 "web1"

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "flow_table.h"
+#include "api/pins/flow_table.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/datapath.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 #include "util.h"
 
 #define RING_MS		10   /* changes wait this long to be batched */

@@ -10,7 +10,7 @@
 #include "log.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vport_text.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 #include "uuid.h"
 
 #define RING_MS	     10	    /* changes wait this long to be batched */

@@ -3,13 +3,13 @@
 #include <string.h>
 #include <time.h>
 
-#include "bundle.h"
+#include "api/model/bundle.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/shared_store.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define OBJECT_MAX  (16 << 20) /* the largest object that the core transfers */
 #define PATIENCE_MS 10000      /* an apply waits this long for the previous one, and for dfwd */

@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_LINK_H
 #define SYNC_DAEMON_LINK_H
 
-#include "sync_link.h"
+#include "api/control/sync_link.h"
 
 struct syncd;
 

@@ -5,7 +5,7 @@
 #include "log.h"
 #include "loop.h"
 #include "util.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define EVENTS_AT_ONCE 32
 #define MS_NS	       1000000

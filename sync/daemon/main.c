@@ -13,7 +13,7 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/privileges.h"
 #include "util.h"
-#include "view.h"
+#include "api/pins/view.h"
 
 #define FILES_MOST 65536
 

@@ -8,8 +8,8 @@
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/moves.h"
-#include "view_pins.h"
-#include "vlans.h"
+#include "api/pins/view_pins.h"
+#include "api/model/vlans.h"
 
 #define WAIT_MS	     10000
 #define WAIT_MOST_MS 20000 /* so that the caller notices a daemon that does not answer */

@@ -8,7 +8,7 @@
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
-#include "view_pins.h"
+#include "api/pins/view_pins.h"
 
 #define AGAIN_MS    1000  /* a question is repeated after this long without progress */
 #define REMEMBER_MS 15000 /* answers are kept this long for repeated questions */

@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "json.h"
-#include "open_reason.h"
+#include "api/model/open_reason.h"
 #include "sync/daemon/vport_text.h"
 #include "uuid.h"
-#include "vport.h"
+#include "api/model/vport.h"
 
 static const struct {
 	const char *key;

@@ -1,0 +1,326 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <time.h>
+
+#include <nanomsg/nn.h>
+#include <nanomsg/pubsub.h>
+#include <nanomsg/reqrep.h>
+
+#include "request.h"
+#include "control.h"
+#include "json.h"
+#include "json_text.h"
+#include "util.h"
+
+#define POLL_MS	       10  /* while connecting */
+#define RECONNECT_MS   500 /* at most, while dfwd is away */
+#define REPLY_SLICE_MS 200 /* the interval of checks that dfwd still runs */
+#define BUSY_US	       200 /* CPU time per slice above which dfwd counts as busy */
+
+#define _cleanup_socket_ _cleanup_(cleanup_socket)
+
+static void cleanup_socket(int *nn)
+{
+	if (*nn >= 0)
+		nn_close(*nn);
+}
+
+static const char *run_path(const char *instance, const char *file, char *path)
+{
+	snprintf(path, PATH_MAX, CONTROL_RUN_DIR "/%s/%s", instance, file);
+	return path;
+}
+
+/* Returns the pid in the lock file, or 0. */
+static pid_t owner(int lock_fd)
+{
+	char text[32] = "";
+
+	return pread(lock_fd, text, sizeof(text) - 1, 0) <= 0 ? 0 : (pid_t)strtol(text, NULL, 10);
+}
+
+static bool owner_gone(int lock_fd)
+{
+	pid_t pid = owner(lock_fd);
+
+	return pid <= 0 || (kill(pid, 0) < 0 && errno == ESRCH);
+}
+
+static const struct daemon {
+	const char *name;
+	const char *lock;
+	const char *socket;
+} daemons[] = {
+	[DFWD] = {"dfwd", "dfwd.lock", "control.sock"},
+	[DFWSYNCD] = {"dfwsyncd", "sync.lock", "sync-control.sock"},
+};
+
+int daemon_running(const char *instance, enum daemon_id daemon)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int fd =
+		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return errno == ENOENT || errno == ENOTDIR ? 0 : errno == EACCES ? -EPERM : -errno;
+	/* Check the pid first: probing the lock could make a starting daemon give up. */
+	if (owner_gone(fd))
+		return 0;
+	if (flock(fd, LOCK_SH | LOCK_NB) < 0)
+		return errno == EWOULDBLOCK ? 1 : -errno;
+	return 0;
+}
+
+/* Returns the daemon's CPU time in us, or 0 if it is unknown. */
+static int64_t daemon_worked_us(const char *instance, enum daemon_id daemon)
+{
+	char path[PATH_MAX];
+	_cleanup_close_ int fd =
+		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
+	pid_t pid = fd < 0 ? 0 : owner(fd);
+	struct timespec time;
+	clockid_t clock;
+
+	if (pid <= 0 || clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &time) < 0)
+		return 0;
+	return time.tv_sec * 1000000LL + time.tv_nsec / 1000;
+}
+
+const char *daemon_name(enum daemon_id daemon)
+{
+	return daemons[daemon].name;
+}
+
+void sleep_ms(long ms)
+{
+	struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+
+	nanosleep(&time, NULL);
+}
+
+static int set_request_option(int nn, int level, int option, int value)
+{
+	return nn_setsockopt(nn, level, option, &value, sizeof(value)) < 0 ? -nn_errno() : 0;
+}
+
+static int wait_connected(int nn, const char *instance, enum daemon_id daemon)
+{
+	/* Poll quickly at first: connecting mostly takes under 1 ms. */
+	for (long waited = 0, wait; waited < CLIENT_CONNECT_MS * 1000L; waited += wait) {
+		if (nn_get_statistic(nn, NN_STAT_CURRENT_CONNECTIONS) > 0)
+			return 0;
+		wait = waited < 1000 ? 50 : waited < POLL_MS * 2000 ? 1000 : POLL_MS * 1000;
+		nanosleep(&(struct timespec){.tv_nsec = wait * 1000}, NULL);
+	}
+	return daemon_running(instance, daemon) == 0 ? -ECONNREFUSED : -ENOTCONN;
+}
+
+int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, const char *file)
+{
+	_cleanup_socket_ int nn = -1;
+	char path[PATH_MAX], url[PATH_MAX + 8];
+	int r = daemon_running(instance, daemon);
+
+	if (r <= 0)
+		return r < 0 ? r : -ECONNREFUSED;
+	nn = nn_socket(AF_SP, protocol);
+	if (nn < 0)
+		return -nn_errno();
+	r = set_request_option(nn, NN_SOL_SOCKET, NN_RCVMAXSIZE, CONTROL_MAX_BYTES);
+	if (r == 0)
+		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL, POLL_MS);
+	if (r == 0)
+		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, RECONNECT_MS);
+	if (r < 0)
+		return r;
+	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, file, path));
+	if (nn_connect(nn, url) < 0)
+		return -nn_errno();
+	r = wait_connected(nn, instance, daemon);
+	return r < 0 ? r : TAKE_FD(nn);
+}
+
+/*
+ * A request speaks nanomsg's wire format (its RFCs sp-ipc-mapping and sp-request-reply) on a plain
+ * socket. The library would start a thread, which takes longer than most requests. It would also
+ * repeat a request after a lost connection, and a request must not be done twice.
+ */
+struct connection {
+	const char *instance;
+	enum daemon_id daemon;
+	int fd;
+};
+
+struct message_head {
+	uint8_t kind;
+	uint64_t bytes;	  /* the length of `request` and the text; big endian */
+	uint32_t request; /* big endian */
+} __attribute__((packed));
+
+#define MESSAGE_IN_BAND 1
+#define FIRST_REQUEST	0x80000001
+
+long daemon_hurry_ms;
+
+/* The time in which dfwd works does not count: a change of 10,000 vports can take minutes. */
+static int wait_for_socket(const struct connection *to, short events, long limit_ms)
+{
+	struct pollfd ready = {.fd = to->fd, .events = events};
+	int64_t worked = 0;
+
+	for (long waited = 0; waited < (daemon_hurry_ms ?: limit_ms);) {
+		int64_t before = worked;
+		int r = poll(&ready, 1, REPLY_SLICE_MS);
+
+		if (r > 0)
+			return 0;
+		if (r < 0 && errno != EINTR)
+			return -errno;
+		if (daemon_running(to->instance, to->daemon) == 0)
+			return -ECONNRESET;
+		worked = daemon_worked_us(to->instance, to->daemon);
+		if (daemon_hurry_ms || to->daemon != DFWD || !before || worked - before < BUSY_US)
+			waited += REPLY_SLICE_MS;
+	}
+	return -ETIMEDOUT;
+}
+
+/* Receives (POLLIN) or sends (POLLOUT) all of the bytes. */
+static int transfer(const struct connection *to, short way, void *data, size_t bytes, long limit_ms)
+{
+	for (size_t done = 0; done < bytes;) {
+		char *at = (char *)data + done;
+		ssize_t moved = way == POLLIN ? recv(to->fd, at, bytes - done, 0)
+					      : send(to->fd, at, bytes - done, MSG_NOSIGNAL);
+		int r = 0;
+
+		if (moved > 0)
+			done += (size_t)moved;
+		else if (moved == 0 || errno == EPIPE)
+			r = -ECONNRESET;
+		else
+			r = errno == EAGAIN ? wait_for_socket(to, way, limit_ms) : -errno;
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+/* Both ends name their protocols. A daemon that is stopped does not, and so gets no request. */
+static int greet(const struct connection *to)
+{
+	static const uint8_t expected[8] = {0, 'S', 'P', 0, 0, NN_REP};
+	uint8_t hello[8] = {0, 'S', 'P', 0, 0, NN_REQ};
+	int r = transfer(to, POLLOUT, hello, sizeof(hello), CLIENT_CONNECT_MS);
+
+	if (r == 0)
+		r = transfer(to, POLLIN, hello, sizeof(hello), CLIENT_CONNECT_MS);
+	return r == 0 && memcmp(hello, expected, sizeof(hello)) != 0 ? -EBADMSG : r;
+}
+
+/* Returns the socket. */
+static int connect_once(const char *instance, enum daemon_id daemon)
+{
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	char path[PATH_MAX];
+	int r;
+
+	if (fd < 0)
+		return -errno;
+	if (strlen(run_path(instance, daemons[daemon].socket, path)) >= sizeof(address.sun_path))
+		return -ENAMETOOLONG;
+	strcpy(address.sun_path, path);
+	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+		return -errno;
+	r = greet(&(struct connection){instance, daemon, fd});
+	return r < 0 ? r : TAKE_FD(fd);
+}
+
+/* A daemon that is starting has its lock before its socket. Returns the socket. */
+static int connect_daemon(const char *instance, enum daemon_id daemon)
+{
+	for (long waited = 0; waited < CLIENT_CONNECT_MS; waited += POLL_MS) {
+		int r = daemon_running(instance, daemon);
+
+		if (r <= 0)
+			return r < 0 ? r : -ECONNREFUSED;
+		r = connect_once(instance, daemon);
+		if (r != -ENOENT && r != -ECONNREFUSED && r != -ECONNRESET && r != -EAGAIN)
+			return r == -ETIMEDOUT ? -ENOTCONN : r;
+		sleep_ms(POLL_MS);
+	}
+	return -ENOTCONN;
+}
+
+static int receive_reply(const struct connection *to, json_t **reply)
+{
+	_cleanup_free_ char *text = NULL;
+	struct message_head head;
+	uint64_t bytes;
+	int r = transfer(to, POLLIN, &head, sizeof(head), CLIENT_REPLY_MS);
+
+	if (r < 0)
+		return r;
+	bytes = be64toh(head.bytes) - sizeof(head.request);
+	if (head.kind != MESSAGE_IN_BAND || bytes > CONTROL_MAX_BYTES)
+		return -EBADMSG;
+	text = malloc(bytes + 1);
+	r = text ? transfer(to, POLLIN, text, bytes, CLIENT_REPLY_MS) : -ENOMEM;
+	if (r < 0)
+		return r;
+	*reply = json_text_read(text, bytes, NULL);
+	if (json_is_integer(json_object_get(*reply, "status")))
+		return 0;
+	json_decref(*reply);
+	*reply = NULL;
+	return -EBADMSG;
+}
+
+static int send_request(const struct connection *to, const json_t *request)
+{
+	size_t bytes = json_text_put(request, NULL);
+	_cleanup_free_ struct message_head *head = NULL;
+
+	if (bytes + sizeof(head->request) > CONTROL_MAX_BYTES)
+		return -EMSGSIZE;
+	head = malloc(sizeof(*head) + bytes);
+	if (!head)
+		return -ENOMEM;
+	head->kind = MESSAGE_IN_BAND;
+	head->bytes = htobe64(bytes + sizeof(head->request));
+	head->request = htobe32(FIRST_REQUEST);
+	json_text_put(request, (char *)(head + 1));
+	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
+}
+
+void (*daemon_meanwhile)(void);
+
+int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
+		   json_t *arguments, json_t **reply)
+{
+	_cleanup_json_ json_t *request = json_pack("{s:s, s:o}", "command", command, "arguments",
+						   arguments ? arguments : json_object());
+	_cleanup_close_ int fd = request ? connect_daemon(instance, daemon) : -ENOMEM;
+	const struct connection to = {instance, daemon, fd};
+	int r = fd < 0 ? fd : send_request(&to, request);
+
+	if (r == 0 && daemon_meanwhile)
+		daemon_meanwhile();
+	return r < 0 ? r : receive_reply(&to, reply);
+}
+
+int daemon_socket_patience(int nn)
+{
+	return set_request_option(nn, NN_SOL_SOCKET, NN_RCVTIMEO, REPLY_SLICE_MS);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_CLIENT_REQUEST_H
+#define DFW_CLIENT_REQUEST_H
+
+#include <jansson.h>
+
+/* The client's side of api/control/control.h, for dfwctl and for the library. */
+
+#define CLIENT_CONNECT_MS 2000
+#define CLIENT_REPLY_MS	  30000 /* the timeout; time in which dfwd is busy does not count */
+
+enum daemon_id {
+	DFWD,
+	DFWSYNCD,
+};
+
+const char *daemon_name(enum daemon_id daemon);
+
+/* Returns 1 if the instance's daemon runs, 0 if not, or -EPERM. Never blocks. */
+int daemon_running(const char *instance, enum daemon_id daemon);
+
+/* Sends a request and waits for the whole *reply. Takes the reference of `arguments` (may be NULL).
+ * Errors: -ECONNREFUSED: the daemon is not running; -ENOTCONN: connecting timed out; -ETIMEDOUT: no
+ * answer in time; -ECONNRESET: the daemon exited; -EPERM; -EBADMSG: the reply is malformed;
+ * -EMSGSIZE: the request is too long. */
+int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
+		   json_t *arguments, json_t **reply);
+/* If it is set, daemon_request() waits only so long for a reply, even if the daemon works. */
+extern long daemon_hurry_ms;
+/* If it is set, daemon_request() calls this while the daemon works. */
+extern void (*daemon_meanwhile)(void);
+
+/* A connected nanomsg socket of that protocol to a socket file of the daemon, or a negative errno
+ * as above. */
+int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, const char *file);
+/* Sets a receive timeout of a fraction of a second. */
+int daemon_socket_patience(int nn);
+
+void sleep_ms(long ms);
+
+#endif

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_SYNC_LINK_H
+#define DFW_SYNC_LINK_H
+
+/*
+ * The link between dfwd and dfwsyncd of one instance: a SOCK_SEQPACKET socket in the run directory.
+ * dfwsyncd listens, dfwd connects and retries each second; dfwd works without the link. A packet
+ * is one JSON object. SCM_RIGHTS carries map descriptors and large texts (in a sealed memfd).
+ *
+ *   dfwsyncd -> dfwd   {"id": 7, "request": "policy-flip", ...}
+ *   dfwd -> dfwsyncd   {"id": 7, "status": 0 or -errno, "error": "the reason", ...} in the order
+ *                      of the requests
+ *   both               {"notice": "...", ...} gets no answer
+ *
+ * Notices of dfwd:
+ *   hello          {"instance", "version", "generation", "last", "object"}: the generation in
+ *                  force, the highest number ever, and the policy's name in the cluster (its
+ *                  hash). Descriptors: the maps changes and change_losses, the program exchange,
+ *                  the maps exchange and graves (see <dfw/change.h>, <dfw/exchange.h>,
+ *                  <dfw/grave.h>). This is the first packet.
+ *   vports         memfd: an array of all vports, at hello and after each change. Each has the
+ *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch", "learned",
+ *                  "slot", "maps", "attached", "ready", "held", "seen", "late", "asks", "arriving",
+ *                  and "open" if it is.
+ *                  "maps" changes when the vport's maps are replaced; "seen": held,
+ *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
+ *                  enforced; "asks": new, held until port-activate says that no other host has it;
+ *                  "arriving": made by port-prepare
+ * Requests of dfwsyncd:
+ *   remote-vports  memfd: {"vports": [{"name", "uuid", "host", "macs", "ips", "learned", "tags"}],
+ *                  "hosts": ["b", ..], "whole": bool}. Vports of other hosts, for groups. dfwd
+ *                  keeps the vports of hosts that are not in "hosts", unless "whole" is true.
+ *   policy-check   memfd: the bundle. -EINVAL: "errors", lines
+ *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as
+ *                  above
+ *   policy-flip    {"generation"} -> {"vports", "rules", "ago_us": the time since the flip}
+ *   member         {"member"}: the host is in a cluster. A new vport is then held until
+ *                  port-activate, or for 3 s if no request names it
+ *   port-watch     {"uuid", "on"}: the vport's changes go to the ring, until the link closes
+ *   port-maps      {"uuid", "layout": DFW_FLOWS_SINCE} -> {"slot"}, descriptors to read: flows,
+ *                  more_flows, half_open, state
+ *   port-prepare   {"vport": as in vports, "flows"}: makes the vport if necessary, and holds it.
+ *                  -> {"slot"}; -ENOSPC: its profile has no room for so many flows; -EEXIST,
+ *                  -EINVAL
+ *   port-hold      {"uuid", "pull"}: denies everything from now on; packets that are under way may
+ *                  still pass. "pull": until the previous owner has given the vport up
+ *   port-quiet     answers when no such packet is under way any more
+ *   port-copied    {"uuid"}: all flows of a vport that port-prepare has made are here. Once its VM
+ *                  sends here, the held vport passes packets: the VM need not wait until the
+ *                  old host has noticed the move
+ *   port-activate  {"uuid", "epoch"}: puts the vport in force and ends the hold
+ *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
+ *                  in its groups as a vport of that host
+ * Questions of other hosts, handed on; answers come in a memfd:
+ *   trace          {"vport", "direction", "frames", "crafted"} -> as the `trace` of <control.h>;
+ *                  {}: the vport is not here
+ *   flow-find      {"proto", "addr", "port", "most"}, each optional -> {"flows": [..], "more":
+ *                  there were more}
+ *   flow-kill      as flow-find, and "vport"                         -> {"killed"}
+ *   counters       -> [{"vport", "flows", "packets", "bytes", "drops": [{"direction", "reason",
+ *                  "packets"}]}]
+ *   rules          {"vport", "sum"}, each optional -> [{"vport", "rules": [..]}]; "sum": one such
+ *                  object, with the sums of all vports
+ *   drift                                                           -> see loader/realise/drift.h
+ *   stage-part, stage-report, stage-discard, and
+ *   group-add, group-del   {"name", "members", "seconds"}           -> as those of <control.h>
+ */
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#define SYNC_LINK_SOCKET   "sync.sock"
+#define SYNC_LINK_BYTES	   60000      /* the size of a packet's JSON */
+#define SYNC_LINK_FDS	   8	      /* descriptors per packet */
+#define SYNC_LINK_TEXT_MAX (64 << 20) /* the size of a text in a memfd */
+#define SYNC_LINK_WAITING  4096	      /* queued packets; with more, the link is given up */
+
+/* A packet that came, or waits to be sent; owns its descriptors. */
+struct link_packet {
+	json_t *json;
+	int fds[SYNC_LINK_FDS];
+	size_t nr_fds;
+	struct link_packet *next;
+};
+
+/* One end. */
+struct sync_link {
+	int fd; /* -1: not connected */
+	struct link_packet *first, *last;
+	size_t nr_waiting;
+};
+
+/* Both set *fd. Errors of connect are not logged: -ENOENT and -ECONNREFUSED mean that nobody
+ * listens. */
+int sync_link_listen(const char *run_dir, int *fd);
+int sync_link_connect(const char *run_dir, int *fd);
+void sync_link_close(struct sync_link *link);
+
+/* Sends or queues a packet without blocking. Takes the reference of `json`; the caller keeps the
+ * descriptors. -ENOTCONN; -ENOBUFS: the peer has stopped reading; -EMSGSIZE: too long for a
+ * packet. */
+int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t nr_fds);
+/* Like sync_link_send, with `text` in a memfd as the only descriptor. */
+int sync_link_send_text(struct sync_link *link, json_t *json, const json_t *text);
+/* Sends the queued packets. */
+int sync_link_flush(struct sync_link *link);
+static inline bool sync_link_waits(const struct sync_link *link)
+{
+	return link->first != NULL;
+}
+
+/* 0: *packet is to be cleared by the caller; -EAGAIN: nothing there; -ECONNRESET: the other end is
+ * gone; -EBADMSG. */
+int sync_link_receive(const struct sync_link *link, struct link_packet *packet);
+void link_packet_clear(struct link_packet *packet);
+/* The text of the first descriptor. -EBADMSG: there is none, or it is not JSON; -EFBIG. */
+int link_packet_text(const struct link_packet *packet, json_t **text);
+
+/* A memfd with the JSON in it, sealed. */
+int json_memfd(const json_t *json, int *fd);
+
+#endif

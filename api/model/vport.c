@@ -1,0 +1,785 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include <dfw/mac.h>
+
+#include "addr.h"
+#include "json.h"
+#include "links.h"
+#include "log.h"
+#include "uuid.h"
+#include "api/pins/view.h"
+#include "vport.h"
+
+/* Fails with a message for the operator about wrong input. */
+#define wrong(...) fail(-EINVAL, __VA_ARGS__)
+
+static void free_tags(struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_tags; i++) {
+		free((char *)spec->tags[i].key);
+		free((char *)spec->tags[i].value);
+	}
+	spec->nr_tags = 0;
+}
+
+void spec_free(struct vport_spec *spec)
+{
+	if (spec)
+		free_tags(spec);
+	free(spec);
+}
+
+struct vport_spec *spec_new(void)
+{
+	struct vport_spec *spec = calloc(1, sizeof(*spec));
+
+	if (!spec)
+		return NULL;
+	strcpy(spec->profile, DEFAULT_PROFILE);
+	spec->epoch = 1;
+	spec->adopt_seconds = ADOPT_IF_BUSY;
+	/* RFC 9562 5.4. Short reads do not happen for so few bytes. */
+	if (getrandom(spec->uuid, sizeof(spec->uuid), 0) != sizeof(spec->uuid)) {
+		free(spec);
+		return NULL;
+	}
+	spec->uuid[6] = (uint8_t)((spec->uuid[6] & 0x0f) | 0x40);
+	spec->uuid[8] = (uint8_t)((spec->uuid[8] & 0x3f) | 0x80);
+	return spec;
+}
+
+struct vport_spec *spec_copy(const struct vport_spec *spec)
+{
+	_cleanup_spec_ struct vport_spec *copy = malloc(sizeof(*copy));
+
+	if (!copy)
+		return NULL;
+	*copy = *spec;
+	copy->nr_tags = 0;
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (spec_add_tag(copy, spec->tags[i].key, spec->tags[i].value) < 0)
+			return NULL;
+	return TAKE_PTR(copy);
+}
+
+int spec_set_name(struct vport_spec *spec, const char *name)
+{
+	if (!name || !vport_name_valid(name))
+		return wrong("name \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
+			     "of a vport",
+			     name ? name : "", DFW_VPORT_NAME_LEN - 1);
+	if (strchr(name, '.'))
+		return wrong("name \"%s\": bpffs takes no names with a dot", name);
+	strcpy(spec->name, name);
+	return 0;
+}
+
+/* ---- Kinds of values ------------------------------------------------------------------------- */
+
+static int read_device(const json_t *json, void *place)
+{
+	const char *dev = json_string_value(json);
+
+	if (dev && !dev[0]) {
+		*(char *)place = '\0';
+		return 0;
+	}
+	/* Files of release 0.2.0 may hold a name with a colon, which no device ever gets. */
+	if (!device_name_valid(dev) &&
+	    !(dev && strchr(dev, ':') && strlen(dev) < IF_NAMESIZE && !strpbrk(dev, "/ \t\n")))
+		return wrong("dev \"%s\": not the name of a device (1 to %d characters, no "
+			     "blanks, no '/')",
+			     dev ? dev : "", IF_NAMESIZE - 1);
+	if (strcmp(dev, "lo") == 0)
+		return wrong("dev \"lo\": the loopback device belongs to no VM");
+	strcpy(place, dev);
+	return 0;
+}
+
+static int read_spec_profile(const json_t *json, void *place)
+{
+	const char *profile = json_string_value(json);
+
+	if (!profile || !profile[0] || strlen(profile) >= SPEC_PROFILE_LEN)
+		return wrong("profile \"%s\": a name of 1 to %d characters", profile ? profile : "",
+			     SPEC_PROFILE_LEN - 1);
+	strcpy(place, profile);
+	return 0;
+}
+
+static int read_share(const json_t *json, void *place)
+{
+	const char *share = json_string_value(json);
+
+	if (!share || (share[0] && !vport_name_valid(share)))
+		return wrong(
+			"share \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
+			"of a share group",
+			share ? share : "", DFW_VPORT_NAME_LEN - 1);
+	strcpy(place, share);
+	return 0;
+}
+
+static json_t *text_json(const void *text)
+{
+	return json_string(text);
+}
+
+static int read_mac(const json_t *json, void *place)
+{
+	static const uint8_t none[6];
+	const char *text = json_string_value(json);
+	struct dfw_vport_mac *mac = place;
+
+	if (!text || mac_parse(text, mac->bytes) < 0)
+		return wrong("mac \"%s\": not a MAC address, which would be like 52:54:00:12:34:56",
+			     text ? text : "");
+	if (!mac_of_station(mac->bytes))
+		return wrong("mac \"%s\": a VM cannot have this multicast address", text);
+	if (memcmp(mac->bytes, none, sizeof(none)) == 0)
+		return wrong("mac \"%s\": no station has the address zero", text);
+	return 0;
+}
+
+static json_t *mac_json(const void *mac)
+{
+	char text[MAC_TEXT_LEN];
+
+	return json_string(mac_format(((const struct dfw_vport_mac *)mac)->bytes, text));
+}
+
+static bool addr_is_unicast(const struct dfw_addr *addr)
+{
+	static const uint8_t all[4] = {0xff, 0xff, 0xff, 0xff};
+	static const struct dfw_addr none;
+
+	/* 240.0.0.0/4 is reserved, and some networks use it all the same. */
+	if (addr_is_v4(addr))
+		return addr->bytes[12] != 0 && addr->bytes[12] != 127 &&
+		       (addr->bytes[12] & 0xf0) != 224 && memcmp(addr->bytes + 12, all, 4) != 0;
+	return memcmp(addr, &none, sizeof(none)) != 0 && addr->bytes[0] != 0xff;
+}
+
+static int read_spec_address(const json_t *json, void *place)
+{
+	const char *text = json_string_value(json);
+	struct vport_address address = {};
+	uint32_t bits = 0;
+	int r = text ? prefix_parse(text, &address.address, &bits) : -EINVAL;
+
+	if (r == -EDOM)
+		return wrong("ip \"%s\": the prefix has host bits set", text);
+	if (r < 0)
+		return wrong("ip \"%s\": not an IPv4 or IPv6 address, or prefix", text ? text : "");
+	if (!addr_is_unicast(&address.address) || bits == 0 || bits == DFW_V4_PREFIX_BITS)
+		return wrong("ip \"%s\": not an address that a VM can have", text);
+	address.bits = bits == DFW_ADDR_BITS ? 0 : (uint8_t)bits;
+	*(struct vport_address *)place = address;
+	return 0;
+}
+
+static json_t *address_json(const void *place)
+{
+	const struct vport_address *address = place;
+	char text[PREFIX_TEXT_LEN];
+
+	/* Only another host can send such a length. Its text would name another prefix. */
+	if (address->bits && address->bits < DFW_V4_PREFIX_BITS && addr_is_v4(&address->address))
+		return NULL;
+	return json_string(prefix_format(&address->address,
+					 address->bits ? address->bits : DFW_ADDR_BITS, text));
+}
+
+static int read_learned_address(const json_t *json, void *place)
+{
+	struct vport_address address;
+	int r = read_spec_address(json, &address);
+
+	if (r == 0 && address.bits)
+		return wrong("learned \"%s\": a prefix", json_string_value(json));
+	if (r == 0)
+		*(struct dfw_addr *)place = address.address;
+	return r;
+}
+
+static json_t *learned_json(const void *address)
+{
+	char text[ADDR_TEXT_LEN];
+
+	return json_string(addr_format(address, text));
+}
+
+static int read_spec_vlans(const json_t *json, void *place)
+{
+	return vlans_read(json, place);
+}
+
+static json_t *spec_vlans_json(const void *vlans)
+{
+	return vlans_to_json(vlans);
+}
+
+static const struct vport_kind kind_device = {.read = read_device, .json = text_json};
+static const struct vport_kind kind_profile = {.read = read_spec_profile, .json = text_json};
+static const struct vport_kind kind_share = {.read = read_share, .json = text_json};
+static const struct vport_kind kind_mac = {
+	.noun = "mac",
+	.plural = "MACs",
+	.bytes = sizeof(struct dfw_vport_mac),
+	.wire_bytes = 6,
+	.read = read_mac,
+	.json = mac_json,
+};
+static const struct vport_kind kind_address = {
+	.noun = "ip",
+	.plural = "addresses",
+	.bytes = sizeof(struct vport_address),
+	.wire_bytes = 16,
+	.wire_most = 17,
+	.read = read_spec_address,
+	.json = address_json,
+};
+static const struct vport_kind kind_learned = {
+	.noun = "ip",
+	.plural = "addresses",
+	.bytes = sizeof(struct dfw_addr),
+	.wire_bytes = 16,
+	.read = read_learned_address,
+	.json = learned_json,
+};
+static const struct vport_kind kind_vlan = {
+	.read = read_spec_vlans, .json = spec_vlans_json, .set = true};
+
+#define MEMBER_SIZE(member) sizeof(((struct vport_spec *)0)->member)
+#define TEXT_FIELD(value, member, key_, wire_, option_, ...) \
+	{.key = key_,                                        \
+	 .option = option_,                                  \
+	 .wire = wire_,                                      \
+	 .kind = &kind_##value,                              \
+	 .at = offsetof(struct vport_spec, member)},
+#define LIST_FIELD(value, member, key_, wire_, option_, ...)   \
+	{.key = key_,                                          \
+	 .option = option_,                                    \
+	 .wire = wire_,                                        \
+	 .kind = &kind_##value,                                \
+	 .most = MEMBER_SIZE(member) / MEMBER_SIZE(member[0]), \
+	 .at = offsetof(struct vport_spec, member),            \
+	 .count_at = offsetof(struct vport_spec, nr_##member)},
+#define TAGS_FIELD(value, member, key_, wire_, option_, ...) \
+	{.key = key_, .option = option_, .wire = wire_, .most = SPEC_TAGS},
+
+const struct vport_field vport_fields[] = {
+	VPORT_FIELDS(TEXT_FIELD, LIST_FIELD, TEXT_FIELD, TAGS_FIELD)
+		LIST_FIELD(learned, learned, "learned", 9, NULL)};
+const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
+
+static bool list_has(const struct dfw_addr *list, size_t nr, const struct dfw_addr *addr)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (memcmp(&list[i], addr, sizeof(*addr)) == 0)
+			return true;
+	return false;
+}
+
+/* ---- Its device ------------------------------------------------------------------------------ */
+
+bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
+{
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		if (link_has_guest(link, spec->macs[i].bytes))
+			return true;
+	return false;
+}
+
+bool spec_is_named(const struct vport_spec *spec, const struct link_event *link)
+{
+	if (spec->found || strcmp(spec->dev, link->name) != 0)
+		return false;
+	/* libvirt may have given the name to another guest since. */
+	return spec_names_device(spec) || !link_shows_guest(link);
+}
+
+static bool is_numbered(const char *device, const char *prefix)
+{
+	const size_t length = strlen(prefix);
+
+	return strncmp(device, prefix, length) == 0 && device[length] &&
+	       !device[length + strspn(device + length, "0123456789")];
+}
+
+bool spec_names_device(const struct vport_spec *spec)
+{
+	const bool changes = is_numbered(spec->dev, "vnet") || is_numbered(spec->dev, "macvtap");
+
+	return spec->dev[0] && !spec->found && !(changes && spec->nr_macs);
+}
+
+/* ---- All of its addresses -------------------------------------------------------------------- */
+
+bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	return list_has(spec->addresses, spec->nr_addresses, addr);
+}
+
+bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	for (size_t i = 0; i < spec->nr_prefixes; i++) {
+		struct dfw_addr masked = *addr;
+
+		addr_mask(&masked, spec->prefixes[i].bits);
+		if (memcmp(&masked, &spec->prefixes[i].address, sizeof(masked)) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* `addresses` ends with the learned ones. */
+static size_t nr_claimed(const struct vport_spec *spec)
+{
+	return spec->nr_addresses - spec->nr_learned;
+}
+
+/* False: it is there already, or no room is left. */
+static bool add_spec_address(struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	if (spec->nr_addresses + spec->nr_prefixes == DFW_VPORT_ADDRESSES || spec_has(spec, addr))
+		return false;
+	spec->addresses[spec->nr_addresses++] = *addr;
+	return true;
+}
+
+static void add_prefix(struct vport_spec *spec, const struct vport_address *address)
+{
+	if (spec->nr_prefixes == DFW_VPORT_ADDRESSES)
+		return;
+	spec->prefixes[spec->nr_prefixes++] = (struct policy_prefix){
+		.address = address->address,
+		.bits = address->bits ? address->bits : DFW_ADDR_BITS,
+	};
+}
+
+bool spec_takes_link_local(const struct vport_spec *spec)
+{
+	bool v6 = false;
+
+	for (size_t i = 0; i < spec->nr_ips; i++) {
+		if (addr_is_link_local6(&spec->ips[i].address))
+			return false;
+		v6 |= !addr_is_v4(&spec->ips[i].address);
+	}
+	return v6;
+}
+
+static void derive(struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_macs && spec_takes_link_local(spec); i++) {
+		struct dfw_addr addr = addr_of_mac(spec->macs[i].bytes);
+
+		if (!mac_shared(spec->macs[i].bytes))
+			add_spec_address(spec, &addr);
+	}
+}
+
+void spec_settle(struct vport_spec *spec)
+{
+	size_t kept = 0;
+
+	spec->nr_addresses = 0;
+	spec->nr_prefixes = 0;
+	for (size_t i = 0; i < spec->nr_ips; i++)
+		if (spec->ips[i].bits)
+			add_prefix(spec, &spec->ips[i]);
+	for (size_t i = 0; i < spec->nr_shared_ips; i++)
+		add_prefix(spec, &spec->shared_ips[i]);
+	for (size_t i = 0; i < spec->nr_ips; i++)
+		if (!spec->ips[i].bits)
+			add_spec_address(spec, &spec->ips[i].address);
+	derive(spec);
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (add_spec_address(spec, &spec->learned[i]))
+			spec->learned[kept++] = spec->learned[i];
+	spec->nr_learned = kept;
+}
+
+int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	if (!addr_is_unicast(addr))
+		return -EINVAL;
+	if (!add_spec_address(spec, addr))
+		return -ENOSPC;
+	spec->learned[spec->nr_learned++] = *addr;
+	return 0;
+}
+
+bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	return list_has(spec->learned, spec->nr_learned, addr);
+}
+
+void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (memcmp(&spec->learned[i], addr, sizeof(*addr)) != 0)
+			spec->learned[kept++] = spec->learned[i];
+	spec->nr_learned = kept;
+	spec_settle(spec);
+}
+
+bool spec_must_unlearn(const struct vport_spec *spec, const struct vport_spec *other)
+{
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
+			return true;
+	return false;
+}
+
+void spec_unlearn(struct vport_spec *spec, const struct vport_spec *other)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (!list_has(other->addresses, nr_claimed(other), &spec->learned[i]))
+			spec->learned[kept++] = spec->learned[i];
+	spec->nr_learned = kept;
+	spec_settle(spec);
+}
+
+/* ---- Tags ------------------------------------------------------------------------------------ */
+
+static bool tag_text_valid(const char *text)
+{
+	if (!text || !text[0] || strlen(text) >= SPEC_TAG_BYTES)
+		return false;
+	for (; *text; text++)
+		if ((unsigned char)*text < ' ' || *text == 127)
+			return false;
+	return true;
+}
+
+int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
+{
+	_cleanup_free_ char *own_key = NULL, *own_value = NULL;
+
+	/* Written as KEY=VALUE, the tag would be read back with a shorter key. */
+	if (key && strchr(key, '='))
+		return wrong("tag \"%s\": a key has no '=' in it", key);
+	if (!tag_text_valid(key) || !tag_text_valid(value))
+		return wrong("tag \"%s\": key and value are texts of 1 to %d characters",
+			     key ? key : "", SPEC_TAG_BYTES - 1);
+	if (spec->nr_tags == SPEC_TAGS)
+		return wrong("tag \"%s\": a vport has at most %d tags", key, SPEC_TAGS);
+	own_key = strdup(key);
+	own_value = strdup(value);
+	if (!own_key || !own_value)
+		return -ENOMEM;
+	spec->tags[spec->nr_tags++] =
+		(struct policy_tag){.key = TAKE_PTR(own_key), .value = TAKE_PTR(own_value)};
+	return 0;
+}
+
+static int read_spec_tags(struct vport_spec *spec, json_t *tags)
+{
+	const char *key;
+	json_t *value;
+
+	if (!json_is_object(tags))
+		return wrong("tags: must be an object of texts");
+	free_tags(spec);
+	json_object_foreach (tags, key, value) {
+		int r = spec_add_tag(spec, key, json_string_value(value));
+
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+static void remove_tag(struct vport_spec *spec, const char *key)
+{
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (strcmp(spec->tags[i].key, key) == 0) {
+			free((char *)spec->tags[i].key);
+			free((char *)spec->tags[i].value);
+			spec->tags[i] = spec->tags[--spec->nr_tags];
+			return;
+		}
+}
+
+/* A text sets the tag of that key, null removes it; the others stay. */
+static int change_tags(struct vport_spec *spec, json_t *changes)
+{
+	const char *key;
+	json_t *value;
+
+	if (!json_is_object(changes))
+		return wrong("tag_changes: must be an object of texts and nulls");
+	json_object_foreach (changes, key, value) {
+		int r;
+
+		remove_tag(spec, key);
+		r = json_is_null(value) ? 0 : spec_add_tag(spec, key, json_string_value(value));
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+/* ---- By the table of fields ------------------------------------------------------------------ */
+
+static json_t *field_list_json(const struct vport_spec *spec, const struct vport_field *field)
+{
+	const uint8_t *elements = (const uint8_t *)spec + field->at;
+	size_t nr = *(const size_t *)((const uint8_t *)spec + field->count_at);
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < nr; i++)
+		json_array_append_new(list, field->kind->json(elements + i * field->kind->bytes));
+	return list;
+}
+
+/* "+VALUE" adds one to those that the vport has, "-VALUE" takes one away. */
+static bool is_change_entry(const json_t *entry)
+{
+	const char *text = json_string_value(entry);
+
+	return text && (text[0] == '+' || text[0] == '-');
+}
+
+static int change_list(const struct vport_field *field, const json_t *entry, json_t *list)
+{
+	const char *text = is_change_entry(entry) ? json_string_value(entry) : NULL;
+	_cleanup_json_ json_t *value = NULL, *same = NULL;
+	union vport_element element = {};
+	size_t at = 0;
+
+	if (!text)
+		return wrong("%s: +VALUE and -VALUE change single entries, plain values replace "
+			     "the list: use one of the two",
+			     field->key);
+	value = json_string(text + 1);
+	if (field->kind->read(value, &element) < 0)
+		return -EINVAL;
+	same = field->kind->json(&element);
+	while (at < json_array_size(list) && !json_equal(json_array_get(list, at), same))
+		at++;
+	if (text[0] == '-')
+		json_array_remove(list, at);
+	else if (at == json_array_size(list))
+		json_array_append(list, same);
+	return 0;
+}
+
+static int read_spec_list(struct vport_spec *spec, const struct vport_field *field,
+			  const json_t *list)
+{
+	const struct vport_kind *kind = field->kind;
+	uint8_t *elements = (uint8_t *)spec + field->at;
+	size_t *nr = (size_t *)((uint8_t *)spec + field->count_at), i;
+	const json_t *entry;
+
+	if (!json_is_array(list))
+		return wrong("%s: must be a list", field->key);
+	memset(elements, 0, field->most * kind->bytes);
+	*nr = 0;
+	json_array_foreach (list, i, entry) {
+		uint8_t *element = elements + i * kind->bytes;
+		int r = i < field->most ? kind->read(entry, element)
+					: wrong("%s: a vport has at most %u %s", field->key,
+						field->most, kind->plural);
+
+		if (r < 0)
+			return r;
+		for (size_t k = 0; k < i; k++)
+			if (memcmp(elements + k * kind->bytes, element, kind->bytes) == 0)
+				return wrong("%s: one %s is given twice", field->key, kind->noun);
+		(*nr)++;
+	}
+	return 0;
+}
+
+static int read_changes(struct vport_spec *spec, const struct vport_field *field,
+			const json_t *changes)
+{
+	_cleanup_json_ json_t *list = field_list_json(spec, field);
+	const json_t *entry;
+	int r = 0;
+	size_t i;
+
+	json_array_foreach (changes, i, entry)
+		r = r < 0 ? r : change_list(field, entry, list);
+	if (r == 0 && field->at == offsetof(struct vport_spec, macs) && !json_array_size(list))
+		r = wrong("macs: this is the last MAC of the VM");
+	return r < 0 ? r : read_spec_list(spec, field, list);
+}
+
+static int read_field(struct vport_spec *spec, const struct vport_field *field, json_t *value)
+{
+	if (!field->kind)
+		return read_spec_tags(spec, value);
+	if (!field->most)
+		return field->kind->read(value, (uint8_t *)spec + field->at);
+	return is_change_entry(json_array_get(value, 0)) ? read_changes(spec, field, value)
+							 : read_spec_list(spec, field, value);
+}
+
+static bool has_own_mac(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		if (!mac_shared(spec->macs[i].bytes))
+			return true;
+	return false;
+}
+
+int spec_read(struct vport_spec *spec, const json_t *json)
+{
+	json_t *changes = json_object_get(json, "tag_changes");
+	int r = 0;
+
+	if (json_object_get(json, "dev"))
+		spec->found = false;
+	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
+		json_t *value = json_object_get(json, vport_fields[i].key);
+
+		if (value && !json_is_null(value) && vport_fields[i].option)
+			r = read_field(spec, &vport_fields[i], value);
+	}
+	if (r == 0 && changes)
+		r = change_tags(spec, changes);
+	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
+		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
+	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)
+		r = wrong("ips: a vport has at most %d addresses", DFW_VPORT_ADDRESSES);
+	if (r == 0)
+		spec_settle(spec);
+	return r;
+}
+
+int spec_set_profile(struct vport_spec *spec, const char *profile)
+{
+	_cleanup_json_ json_t *json = json_string(profile);
+
+	return read_spec_profile(json, spec->profile);
+}
+
+static json_t *tags_json(const struct vport_spec *spec)
+{
+	json_t *tags = json_object();
+
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		json_object_set_new(tags, spec->tags[i].key, json_string(spec->tags[i].value));
+	return tags;
+}
+
+static json_t *field_json(const struct vport_spec *spec, const struct vport_field *field)
+{
+	if (!field->kind)
+		return tags_json(spec);
+	return field->most ? field_list_json(spec, field)
+			   : field->kind->json((const uint8_t *)spec + field->at);
+}
+
+json_t *spec_to_json(const struct vport_spec *spec)
+{
+	_cleanup_json_ json_t *json = json_pack("{s:s}", "name", spec->name);
+	char uuid[UUID_TEXT_LEN];
+	int r = 0;
+
+	for (size_t i = 0; i < nr_vport_fields; i++)
+		r |= json_object_set_new(json, vport_fields[i].key,
+					 field_json(spec, &vport_fields[i]));
+	r |= json_object_update_new(
+		json, json_pack("{s:s, s:I, s:s, s:b, s:b}", "uuid", uuid_format(spec->uuid, uuid),
+				"epoch", (json_int_t)spec->epoch, "pattern", spec->pattern,
+				"arriving", spec->arriving, "found", spec->found));
+	return r < 0 ? NULL : json_incref(json);
+}
+
+static int read_learned(struct vport_spec *spec, json_t *list)
+{
+	const struct vport_field *learned = &vport_fields[nr_vport_fields - 1];
+	int r = list ? read_spec_list(spec, learned, list) : 0;
+
+	spec_settle(spec);
+	return r;
+}
+
+int spec_from_json(const json_t *json, struct vport_spec **spec)
+{
+	_cleanup_spec_ struct vport_spec *read = spec_new();
+	const char *pattern = json_text(json, "pattern");
+	int r;
+
+	if (!read)
+		return -ENOMEM;
+	r = spec_set_name(read, json_text(json, "name"));
+	if (r == 0)
+		r = spec_read(read, json);
+	if (r == 0)
+		r = read_learned(read, json_object_get(json, "learned"));
+	if (r < 0)
+		return r;
+	if (!read->dev[0] && !read->nr_macs)
+		return wrong("vport %s: has neither \"dev\" nor \"macs\"", read->name);
+	if (uuid_parse(json_text(json, "uuid"), read->uuid) < 0)
+		return wrong("vport %s: \"uuid\" is missing or invalid", read->name);
+	if (json_number(json, "epoch") < 1)
+		return wrong("vport %s: \"epoch\" is missing or below 1", read->name);
+	read->epoch = (uint64_t)json_number(json, "epoch");
+	read->arriving = json_is_true(json_object_get(json, "arriving"));
+	read->found = json_is_true(json_object_get(json, "found"));
+	if (pattern && strlen(pattern) < sizeof(read->pattern))
+		strcpy(read->pattern, pattern);
+	*spec = TAKE_PTR(read);
+	return 0;
+}
+
+/* ---- Conflicts ------------------------------------------------------------------------------- */
+
+#define taken(...) fail(-EEXIST, __VA_ARGS__)
+
+static bool shares(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	for (size_t i = 0; i < spec->nr_shared_ips; i++)
+		if (!spec->shared_ips[i].bits &&
+		    memcmp(&spec->shared_ips[i].address, addr, sizeof(*addr)) == 0)
+			return true;
+	return false;
+}
+
+int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
+{
+	char text[ADDR_TEXT_LEN];
+
+	if (strcmp(spec->name, other->name) == 0)
+		return taken("there is a vport %s already", other->name);
+	if (strcmp(spec->dev, other->dev) == 0 && spec_names_device(spec) &&
+	    spec_names_device(other))
+		return taken("dev %s belongs to vport %s already", spec->dev, other->name);
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		for (size_t k = 0; k < other->nr_macs; k++)
+			if (memcmp(&spec->macs[i], &other->macs[k], sizeof(spec->macs[i])) == 0 &&
+			    !mac_shared(spec->macs[i].bytes))
+				return taken("mac %s belongs to vport %s already",
+					     mac_format(spec->macs[i].bytes, text), other->name);
+	for (size_t i = 0; i < nr_claimed(spec); i++) {
+		const struct dfw_addr *address = &spec->addresses[i];
+
+		if (list_has(other->addresses, nr_claimed(other), address))
+			return taken("ip %s belongs to vport %s already",
+				     addr_format(address, text), other->name);
+		if (shares(other, address))
+			return taken("ip %s is shared by vport %s: give it to both as shared",
+				     addr_format(address, text), other->name);
+	}
+	for (size_t i = 0; i < spec->nr_shared_ips; i++)
+		if (list_has(other->addresses, nr_claimed(other), &spec->shared_ips[i].address))
+			return taken("ip %s belongs to vport %s alone: give it to both as shared",
+				     addr_format(&spec->shared_ips[i].address, text), other->name);
+	return 0;
+}

@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <fcntl.h>
+#include <glob.h>
+#include <limits.h>
+#include <sched.h>
+#include <sys/socket.h>
+
+#include <bpf/bpf.h>
+
+#include "api/control/control.h"
+#include "json.h"
+#include "view_device.h"
+#include "view_pins.h"
+#include "api/model/vport.h"
+
+/* ---- The instance's namespace ---------------------------------------------------------------- */
+
+static bool is_in_namespace(uint64_t wanted)
+{
+	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	uint64_t cookie;
+	socklen_t bytes = sizeof(cookie);
+
+	return fd >= 0 && getsockopt(fd, SOL_SOCKET, SO_NETNS_COOKIE, &cookie, &bytes) == 0 &&
+	       cookie == wanted;
+}
+
+/* The kernel opens no namespace by its cookie, so try those that have a file. */
+static bool enter_one_of(const char *pattern, uint64_t cookie)
+{
+	glob_t files = {};
+	bool entered = false;
+
+	glob(pattern, GLOB_NOSORT, NULL, &files);
+	for (size_t i = 0; i < files.gl_pathc && !entered; i++) {
+		_cleanup_close_ int fd = open(files.gl_pathv[i], O_RDONLY | O_CLOEXEC);
+
+		entered = fd >= 0 && setns(fd, CLONE_NEWNET) == 0 && is_in_namespace(cookie);
+	}
+	globfree(&files);
+	return entered;
+}
+
+/* Without pins, or with pins that name no namespace, the devices are those of the caller's. */
+static int enter_namespace(struct device_probe *probe)
+{
+	struct dfw_layout layout = {};
+	_cleanup_close_ int map = instance_map_open(probe->instance, "layout", sizeof(layout));
+
+	if (map < 0 || array_read(map, 0, &layout) < 0 || !layout.netns ||
+	    is_in_namespace(layout.netns))
+		return 0;
+	probe->home = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
+	if (probe->home < 0)
+		return -errno;
+	return enter_one_of("/run/netns/*", layout.netns) ||
+			       enter_one_of("/proc/[0-9]*/ns/net", layout.netns)
+		       ? 0
+		       : -ENXIO;
+}
+
+void device_probe_open(struct device_probe *probe, const char *instance)
+{
+	int r;
+
+	*probe = (struct device_probe){.instance = instance, .home = -1};
+	probe->port_slots = instance_map_open(instance, "port_slots", sizeof(uint32_t));
+	r = hook_probe_init(&probe->hooks, instance);
+	probe->error = r < 0 && r != -ENOENT ? r : enter_namespace(probe);
+}
+
+void device_probe_close(struct device_probe *probe)
+{
+	if (!probe->instance)
+		return;
+	if (probe->home >= 0)
+		setns(probe->home, CLONE_NEWNET);
+	cleanup_close(&probe->home);
+	cleanup_close(&probe->port_slots);
+	link_table_free(&probe->table);
+	free(probe->devices);
+	json_decref(probe->stored);
+	*probe = (struct device_probe){};
+}
+
+/* ---- One device ------------------------------------------------------------------------------ */
+
+static struct view_device open_because(enum open_reason reason)
+{
+	return (struct view_device){DEVICE_OPEN, reason};
+}
+
+/* Returns the slot of the vport that the datapath has for the device, or DFW_MAX_VPORTS. */
+static uint32_t device_probe_slot(const struct device_probe *probe, uint32_t ifindex)
+{
+	uint32_t slot;
+
+	return probe->port_slots >= 0 &&
+			       bpf_map_lookup_elem(probe->port_slots, &ifindex, &slot) == 0
+		       ? slot
+		       : DFW_MAX_VPORTS;
+}
+
+/* These take a frame before it reaches the hooks of tc. */
+static enum open_reason find_bypass(struct device_probe *probe, const struct link_event *link)
+{
+	if (link->xdp)
+		return OPEN_XDP;
+	if (link->switchdev && link->on != LINK_ALONE)
+		return OPEN_OFFLOAD;
+	if (link_on_socket(&probe->table, link))
+		return OPEN_SOCKET;
+	return probe->table.error ? OPEN_UNKNOWN : OPEN_NOT;
+}
+
+static enum open_reason reason_of_fault(int fault)
+{
+	switch (fault) {
+	case HOOK_MISSING:
+		return OPEN_MISSING;
+	case HOOK_REPLACED:
+		return OPEN_REPLACED;
+	case HOOK_NOT_FIRST:
+		return OPEN_NOT_FIRST;
+	case HOOK_WRONG_QDISC:
+		return OPEN_WRONG_QDISC;
+	case HOOK_NO_FORWARDING:
+		return OPEN_NO_FORWARDING;
+	default:
+		return OPEN_UNKNOWN;
+	}
+}
+
+struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link)
+{
+	const int fault = probe->error
+				  ?: hook_check(&probe->hooks, link->ifindex,
+						link->reversed ? HOOKS_REVERSED : HOOKS_VPORT);
+	enum open_reason bypass;
+
+	if (fault == -ENODEV)
+		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
+	if (fault != HOOK_OK && fault != HOOK_SHUT)
+		return open_because(link->unfit ? OPEN_UNFIT : reason_of_fault(fault));
+	bypass = find_bypass(probe, link);
+	if (bypass)
+		return open_because(bypass);
+	return (struct view_device){fault == HOOK_SHUT ? DEVICE_SHUT : DEVICE_FILTERED, OPEN_NOT};
+}
+
+/* ---- A vport's device ------------------------------------------------------------------------ */
+
+static int note_slot_device(const void *key, const void *value, void *data)
+{
+	const uint32_t ifindex = *(const uint32_t *)key, slot = *(const uint32_t *)value;
+	uint32_t *devices = data;
+
+	if (slot < DFW_MAX_VPORTS && !(ifindex & DFW_DETOUR_INDEX))
+		devices[slot] = ifindex;
+	return 0;
+}
+
+/* Finds the device that the datapath has for the slot. Its name mostly spares a walk of the map. */
+static int find_attached(struct device_probe *probe, uint32_t slot, const char *name,
+			 struct link_event *link)
+{
+	if (slot >= DFW_MAX_VPORTS || probe->port_slots < 0)
+		return -ENODEV;
+	if (name && links_find(name, link) == 0 && device_probe_slot(probe, link->ifindex) == slot)
+		return 0;
+	if (!probe->devices) {
+		probe->devices = calloc(DFW_MAX_VPORTS, sizeof(*probe->devices));
+		probe->error = probe->devices ? map_each(probe->port_slots, note_slot_device,
+							 probe->devices)
+					      : -ENOMEM;
+	}
+	if (probe->error)
+		return probe->error;
+	return probe->devices[slot] ? links_get(probe->devices[slot], link) : -ENODEV;
+}
+
+/* A missing or damaged file has no entries. */
+static const json_t *stored_entry(struct device_probe *probe, const char *name)
+{
+	_cleanup_json_ json_t *file = NULL;
+	char path[PATH_MAX];
+	json_t *entry;
+	size_t i;
+
+	if (probe->stored)
+		return json_object_get(probe->stored, name);
+	snprintf(path, sizeof(path), CONTROL_STATE_DIR "/%s/vports.json", probe->instance);
+	file = json_load_file(path, 0, NULL);
+	probe->stored = json_object();
+	json_array_foreach (json_object_get(file, "vports"), i, entry)
+		json_object_set(probe->stored, json_text(entry, "name"), entry);
+	return json_object_get(probe->stored, name);
+}
+
+static bool is_unclaimed(const struct device_probe *probe, uint32_t slot,
+			 const struct link_event *link)
+{
+	const uint32_t claimed = device_probe_slot(probe, link->ifindex);
+
+	return claimed == slot || claimed == DFW_MAX_VPORTS;
+}
+
+/* Finds the device that dfwd would give to the vport. */
+static int find_wanted_device(struct device_probe *probe, uint32_t slot, const json_t *stored,
+			      struct link_event *link)
+{
+	_cleanup_spec_ struct vport_spec *spec = NULL;
+	int r;
+
+	if (!stored || spec_from_json(stored, &spec) < 0)
+		return -ENODEV;
+	r = links_find(spec->dev, link);
+	if (r == 0 && spec_is_named(spec, link) && is_unclaimed(probe, slot, link))
+		return 0;
+	if (r < 0 && r != -ENODEV)
+		return r;
+	/* In the answer to a change, dfwd has just searched by the MACs, and found no device. */
+	if (!spec->nr_macs || json_is_false(json_object_get(stored, "attached")))
+		return -ENODEV;
+	if (!probe->has_links)
+		link_table_read(&probe->table);
+	probe->has_links = true;
+	for (size_t i = 0; i < probe->table.nr; i++) {
+		if (spec_is_tap(spec, &probe->table.links[i]) &&
+		    is_unclaimed(probe, slot, &probe->table.links[i])) {
+			*link = probe->table.links[i];
+			return 0;
+		}
+	}
+	return probe->table.error ?: -ENODEV;
+}
+
+struct view_device device_probe_vport(struct device_probe *probe, const char *name, uint32_t slot,
+				      const json_t *stored)
+{
+	struct link_event link;
+	int r = probe->error ?: find_attached(probe, slot, json_text(stored, "dev"), &link);
+
+	if (r == -ENODEV)
+		r = find_wanted_device(probe, slot, stored ?: stored_entry(probe, name), &link);
+	if (r == -ENODEV)
+		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
+	return r < 0 ? open_because(OPEN_UNKNOWN) : device_probe_link(probe, &link);
+}

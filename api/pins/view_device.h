@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_VIEW_DEVICE_H
+#define DFW_VIEW_DEVICE_H
+
+#include <jansson.h>
+
+#include "hook_state.h"
+#include "link_table.h"
+#include "api/model/open_reason.h"
+
+/* Reads from a vport's device whether dfw decides its frames. This needs no daemon. */
+
+enum device_state {
+	DEVICE_ABSENT,
+	DEVICE_FILTERED,
+	DEVICE_SHUT, /* dfw drops all frames, since it cannot filter them */
+	DEVICE_OPEN,
+};
+
+struct view_device {
+	enum device_state state;
+	enum open_reason open; /* OPEN_NOT unless the state is DEVICE_OPEN */
+};
+
+/* Serves many questions, but keeps parts of the answers: open it anew for each round. */
+struct device_probe {
+	const char *instance; /* NULL: closed */
+	int error;	      /* the devices cannot be examined */
+	int home;	      /* the network namespace to return to, or -1 */
+	int port_slots;
+	struct hook_probe hooks;
+	struct link_table table;
+	bool has_links;
+	uint32_t *devices; /* by slot; NULL: not read yet */
+	json_t *stored;	   /* the vports of vports.json by name; NULL: not read yet */
+};
+
+/* Enters the network namespace of the instance's devices until device_probe_close(). If that or a
+ * later step fails, the answers are OPEN_UNKNOWN. */
+void device_probe_open(struct device_probe *probe, const char *instance);
+void device_probe_close(struct device_probe *probe);
+#define _cleanup_probe_ _cleanup_(device_probe_close)
+
+/* Examines one device. */
+struct view_device device_probe_link(struct device_probe *probe, const struct link_event *link);
+
+/* Finds a vport's device, also one that dfwd has not seen, and examines it. `slot` is
+ * DFW_MAX_VPORTS if the kernel lacks the vport. `stored` is its entry of vports.json, or NULL: then
+ * the file is read if necessary. */
+struct view_device device_probe_vport(struct device_probe *probe, const char *name, uint32_t slot,
+				      const json_t *stored);
+
+#endif

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_CLUSTER_CONFIG_H
+#define DFWCTL_CLUSTER_CONFIG_H
+
+#include "ctl/cli/command.h"
+#include "sync/secure/invitation.h"
+
+/* cluster.json: this host's name and address, and its seeds. See sync/daemon/config.h. */
+
+/* "10.0.0.1" or "10.0.0.1:7472"; see sync/secure/address.h. */
+const char *check_cluster_address(const char *value);
+const char *check_host_name(const char *value);
+const char *check_replicas(const char *value);
+
+/* Whether --store, or the invitation's store, can be used here. Complains. */
+enum exit_status cluster_config_check(const struct invocation *call, const char *directory,
+				      const struct invitation *invitation);
+/* Writes cluster.json with --address, --replicas and the store, which makes this host a member.
+ * Complains. */
+enum exit_status cluster_config_write(const struct invocation *call, const char *directory,
+				      const char *name, const struct invitation *invitation,
+				      bool writer);
+/* This host's address, its seeds and its store, for an invitation. Complains. */
+enum exit_status cluster_config_seeds(const struct invocation *call, struct invitation *invitation);
+/* Ignores a duplicate, and an address that does not fit. */
+void cluster_config_add_seed(struct invitation *invitation, const char *address);
+
+#endif

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_CLUSTER_FOLDER_H
+#define DFWCTL_CLUSTER_FOLDER_H
+
+#include "ctl/cli/command.h"
+#include "sync/secure/identity.h"
+
+/* The folder cluster/ of an instance, which makes this host a member; dfwsyncd looks at it once a
+ * second. */
+
+/* Writes "/var/lib/dfw/INSTANCE/cluster" to `path`, which has PATH_MAX bytes. */
+const char *cluster_folder(const char *instance, char *path);
+/* Creates the folder if it is missing. Complains. */
+enum exit_status cluster_folder_make(const char *directory);
+
+/* Loads this host's identity. Complains and returns EXIT_FAILED if the host is not a member or the
+ * files are damaged. */
+enum exit_status cluster_folder_identity(const struct invocation *call, struct identity **identity);
+bool cluster_folder_is_member(const char *directory);
+
+/* Writes charter and certificate, in an order that keeps the membership through a power failure.
+ * The key must exist already, as the key in use or as host.key.new. A charter older than the stored
+ * one is ignored. */
+enum exit_status cluster_folder_certify(const char *directory,
+					const struct certificate *certificate,
+					const struct charter *charter);
+
+/* Reports a change. A running dfwsyncd has seen it when this returns. */
+void cluster_folder_changed(const struct invocation *call);
+
+/* Explains a negative errno on stderr. */
+enum exit_status cluster_folder_failed(const char *directory, int r);
+
+#endif

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_CLIENT_H
+#define DFWCTL_CLIENT_H
+
+/* The client's side of api/control/control.h. */
+
+#include <jansson.h>
+
+#include "api/control/request.h"
+#include "command.h"
+
+/* Returns 1 if the instance's dfwd is running, 0 if not, or -EPERM. Does not block. */
+int dfwd_running(const char *instance);
+
+/* If the kernel has refused the datapath, complains with advice and returns true. */
+bool complain_refused(const char *instance);
+
+/* Sends a request and waits for the whole *reply. Takes the reference of `arguments`, which may be
+ * NULL. Errors besides -EPERM:
+ *	-ECONNREFUSED	dfwd is not running
+ *	-ENOTCONN	dfwd did not accept the connection in time
+ *	-ETIMEDOUT	dfwd did not answer in time
+ *	-ECONNRESET	dfwd ended before it answered
+ *	-EBADMSG	the reply is malformed
+ *	-EMSGSIZE	the request is too long */
+int client_request(const char *instance, const char *command, json_t *arguments, json_t **reply);
+
+/* Explains a negative errno of client_request() on stderr. */
+enum exit_status client_failed(const char *instance, const char *command, int error);
+
+/* Sends a request. On EXIT_DONE, *result is the reply's result. Complains on failure. */
+enum exit_status client_call(const struct invocation *call, const char *command, json_t *arguments,
+			     json_t **result);
+/* The second half of client_call(): `r` and `reply` come from client_request(). */
+enum exit_status client_answer(const struct invocation *call, int r, const json_t *reply,
+			       json_t **result);
+/* Like client_call(), for dfwsyncd, which has its own control socket. */
+enum exit_status sync_call(const struct invocation *call, const char *command, json_t *arguments,
+			   json_t **result);
+
+/* Like client_request() and client_answer(), for dfwsyncd. */
+int sync_request(const char *instance, const char *command, json_t *arguments, json_t **reply);
+enum exit_status sync_answer(const struct invocation *call, int r, const json_t *reply,
+			     json_t **result);
+/* Like client_failed(), for either daemon. */
+enum exit_status daemon_failed(const char *instance, enum daemon_id daemon, const char *command,
+			       int error);
+
+/* Returns a socket subscribed to `topics` ("f ", "v ", ...), or a negative errno as above. */
+int client_subscribe(const char *instance, const char *const *topics, size_t nr);
+
+#endif

@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: GPL-2.0
+/* dfwctl(8), from the command table and the sections in man_text.c. */
+#include <stdio.h>
+#include <string.h>
+
+#include "command.h"
+#include "man_text.h"
+#include "api/model/open_reason.h"
+#include "ctl/commands/reasons.h"
+#include "util.h"
+#include "api/pins/view.h"
+
+#include <dfw/path.h>
+#include <dfw/reason.h>
+
+#define LINE_WIDTH 70
+#define MAN_DATE   "November 22, 2026"
+
+static void print_character(char c)
+{
+	if (c == '-')
+		fputs("\\-", stdout);
+	else if (c == '\\')
+		fputs("\\e", stdout);
+	else
+		putchar(c);
+}
+
+/* A line of text must not look like a request. */
+static void begin_line(const char *text)
+{
+	if (*text == '.' || *text == '\'')
+		fputs("\\&", stdout);
+}
+
+/* Text for roff, within a line. */
+static void print_man_text(const char *text)
+{
+	for (; *text; text++)
+		print_character(*text);
+}
+
+/* Text for roff, on lines of its own. */
+static void print_man_line(const char *text)
+{
+	size_t width = 0;
+
+	begin_line(text);
+	for (; *text; text++, width++) {
+		if (*text == ' ' && width >= LINE_WIDTH) {
+			putchar('\n');
+			begin_line(text + 1);
+			width = 0;
+		} else {
+			print_character(*text);
+		}
+	}
+	putchar('\n');
+}
+
+static void print_tagged(const char *request, const char *tag)
+{
+	printf(".TP\n%s ", request);
+	print_man_text(tag);
+	putchar('\n');
+}
+
+static void print_option(const struct option_spec *spec)
+{
+	printf(".TP\n.B ");
+	if (spec->letter)
+		printf("\\-%c, ", spec->letter);
+	print_man_text(spec->name);
+	if (spec->argument) {
+		fputs(" \\fI", stdout);
+		print_man_text(spec->argument);
+		fputs("\\fR", stdout);
+	}
+	putchar('\n');
+	print_man_text(spec->help);
+	puts(spec->required && spec->repeats ? "; needed, may be repeated"
+	     : spec->required		     ? "; needed"
+	     : spec->repeats		     ? "; may be repeated"
+					     : "");
+}
+
+static void print_json_fields(const struct command *command)
+{
+	if (!command->json)
+		return;
+	puts(".PP\nWith\n.BR \\-j :");
+	print_man_line(command->json);
+	if (!command->nr_fields)
+		return;
+	puts(".RS");
+	for (size_t i = 0; i < command->nr_fields; i++) {
+		print_tagged(".B", command->fields[i].name);
+		print_man_line(command->fields[i].help);
+	}
+	puts(".RE");
+}
+
+static void man_option_synopsis(const struct option_spec *spec)
+{
+	printf(spec->required ? " " : " [");
+	print_man_text(spec->name);
+	if (spec->argument) {
+		fputs(" \\fI", stdout);
+		print_man_text(spec->argument);
+		fputs("\\fB", stdout);
+	}
+	if (spec->repeats)
+		fputs(" ..", stdout);
+	if (!spec->required)
+		putchar(']');
+}
+
+static void man_argument_synopsis(const struct argument_spec *argument)
+{
+	const char *more = argument->repeats ? " .." : "";
+
+	if (argument->name)
+		printf(argument->optional ? " [\\fI%s%s\\fB]" : " \\fI%s%s\\fB", argument->name,
+		       more);
+}
+
+static void print_argument(const struct argument_spec *argument)
+{
+	if (!argument->name)
+		return;
+	print_tagged(".I", argument->name);
+	print_man_line(argument->help);
+}
+
+static void print_command(const struct command *command)
+{
+	printf(".SS \"dfwctl %s", command->name);
+	man_argument_synopsis(&command->argument);
+	man_argument_synopsis(&command->more);
+	for (size_t i = 0; i < command->nr_options; i++)
+		if (!command->options[i].rare)
+			man_option_synopsis(&command->options[i]);
+	puts("\"");
+	print_man_text(command->help);
+	puts(".");
+	if (command->details)
+		print_man_line(command->details);
+	print_argument(&command->argument);
+	print_argument(&command->more);
+	for (size_t i = 0; i < command->nr_options; i++)
+		print_option(&command->options[i]);
+	print_json_fields(command);
+}
+
+static void print_reasons(void)
+{
+	puts(".SH REASONS\nWhy a packet was dropped, in\n.BR stats ,\nevents and dfwd's log.");
+	for (size_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
+		print_tagged(".B", reason_texts[i].name);
+		printf("%s.\n"
+		       "Advice: ",
+		       reason_texts[i].help);
+		print_man_line(reason_texts[i].advice);
+	}
+}
+
+static void print_open_vports(void)
+{
+	fputs(man_open_vports, stdout);
+#define OPEN_ENTRY(symbol, name, text) \
+	print_tagged(".B", name);      \
+	print_man_line(text);
+	OPEN_REASONS(OPEN_ENTRY)
+#undef OPEN_ENTRY
+}
+
+static void print_uplinks(void)
+{
+	static const struct {
+		const char *name;
+		const char *help;
+	} ways[] =
+		{
+#define WAY(symbol, field, name, kind, help) {name, help},
+			DFW_WAYS(WAY)
+#undef WAY
+		},
+	  causes[] = {
+#define CAUSE(symbol, name, help) {name, help},
+		  DFW_UPLINK_CAUSES(CAUSE)
+#undef CAUSE
+	  };
+
+	fputs(man_uplinks, stdout);
+	puts(".SS Ways");
+	for (size_t i = 0; i < ARRAY_SIZE(ways); i++) {
+		print_tagged(".B", ways[i].name);
+		print_man_line(ways[i].help);
+	}
+	puts(".SS \"Obstacles to the fast path\"");
+	for (enum dfw_obstacle i = DFW_OBSTACLE_NONE + 1; i < DFW_OBSTACLE_COUNT; i++) {
+		print_tagged(".B", obstacle_name(i));
+		print_man_line(obstacle_text(i));
+	}
+	puts(".SS \"Why auto does without XDP\"");
+	for (size_t i = 0; i < ARRAY_SIZE(causes); i++) {
+		if (i == DFW_UPLINK_CAUSE_NONE)
+			continue;
+		print_tagged(".B", causes[i].name);
+		print_man_line(causes[i].help);
+	}
+}
+
+enum exit_status print_man_page(void)
+{
+	puts(".\\\" SPDX-License-Identifier: GPL-2.0\n"
+	     ".\\\" Generated by `dfwctl --man` from ctl/commands/commands.c and ctl/cli/man_text.c: do not "
+	     "edit.\n"
+	     ".TH DFWCTL 8 \"" MAN_DATE "\" \"dfw " DFW_VERSION "\" \"System Administration\"");
+	fputs(man_introduction, stdout);
+	puts(".SH OPTIONS\n"
+	     "They may come before or after the command.");
+	for (size_t i = 0; i < nr_global_options; i++)
+		print_option(&global_options[i]);
+	puts(".SH COMMANDS");
+	for (size_t i = 0; i < nr_commands; i++)
+		print_command(&commands[i]);
+	fputs(man_events, stdout);
+	print_reasons();
+	fputs(man_guards, stdout);
+	print_open_vports();
+	print_uplinks();
+	fputs(man_conclusion, stdout);
+	return EXIT_DONE;
+}

@@ -1,0 +1,330 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <ctype.h>
+#include <errno.h>
+#include <net/if.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <dfw/mac.h>
+#include <dfw/reason.h>
+
+#include "addr.h"
+#include "device_name.h"
+#include "value.h"
+#include "api/model/vlans.h"
+#include "api/pins/view.h"
+
+#define MAX_SECONDS 1e9
+#define MAX_NAME    64
+#define MAX_TAG	    256
+
+const char *check_instance(const char *value)
+{
+	if (instance_name_valid(value))
+		return NULL;
+	return "is not a valid instance name: letters, digits, '_' and '-', at most 31";
+}
+
+const char *check_vport(const char *value)
+{
+	if (vport_name_valid(value))
+		return NULL;
+	return "is not a valid vport name: letters, digits, '_', '-' and ':', at most 63";
+}
+
+/* Mirrors the kernel's dev_valid_name(). */
+const char *check_device(const char *value)
+{
+	return device_name_valid(value)
+		       ? NULL
+		       : "is not a valid device name: 1 to 15 characters, no '/', ':' or space";
+}
+
+const char *check_uplink_mode(const char *value)
+{
+	if (strcmp(value, "auto") == 0 || strcmp(value, "native") == 0 ||
+	    strcmp(value, "generic") == 0)
+		return NULL;
+	return "is not a mode: native, generic or auto";
+}
+
+const char *check_switch(const char *value)
+{
+	return strcmp(value, "on") == 0 || strcmp(value, "off") == 0 ? NULL
+								     : "is neither on nor off";
+}
+
+const char *check_mac(const char *value)
+{
+	static const uint8_t zero[6];
+	uint8_t mac[6];
+
+	if (mac_parse(value, mac) < 0)
+		return "is not a MAC address such as 52:54:00:12:34:56";
+	if (!mac_of_station(mac))
+		return "is a multicast MAC address that no VM can have";
+	if (memcmp(mac, zero, sizeof(mac)) == 0)
+		return "is not a MAC address that a VM can have";
+	return NULL;
+}
+
+/* Unspecified, "this network", loopback, multicast or broadcast: no machine may own these. */
+static bool is_nobodys(const struct dfw_addr *addr)
+{
+	static const struct dfw_addr unspecified, loopback = {.bytes = {[15] = 1}};
+	const uint8_t *v4 = addr->bytes + 12;
+
+	if (addr_is_v4(addr))
+		return v4[0] == 0 || v4[0] == 127 || (v4[0] & 0xf0) == 224 ||
+		       memcmp(v4, "\xff\xff\xff\xff", 4) == 0;
+	return addr->bytes[0] == 0xff || memcmp(addr, &unspecified, sizeof(*addr)) == 0 ||
+	       memcmp(addr, &loopback, sizeof(*addr)) == 0;
+}
+
+const char *check_prefix(const char *value)
+{
+	struct dfw_addr addr;
+	uint32_t bits;
+	int r = prefix_parse(value, &addr, &bits);
+
+	if (r == -ERANGE)
+		return "has a prefix length that is too long: at most 32 for IPv4, 128 for IPv6";
+	if (r == -EDOM)
+		return "has bits set beyond its prefix length";
+	return r < 0 ? "is not an IP address or prefix such as 10.0.0.0/8 or 2001:db8::1" : NULL;
+}
+
+const char *check_address(const char *value)
+{
+	const char *wrong = check_prefix(value);
+	struct dfw_addr addr;
+	uint32_t bits;
+
+	/* '': none */
+	if (!value[0])
+		return NULL;
+	if (wrong || prefix_parse(value, &addr, &bits) < 0)
+		return wrong;
+	if (is_nobodys(&addr) || bits <= (addr_is_v4(&addr) ? DFW_V4_PREFIX_BITS : 0))
+		return "is not an IP address that a VM can have (unspecified, loopback, multicast "
+		       "or "
+		       "broadcast)";
+	return NULL;
+}
+
+const char *check_forgotten(const char *value)
+{
+	return strcmp(value, "all") == 0 ? NULL : check_address(value);
+}
+
+static bool is_printable(const char *text)
+{
+	for (; *text; text++)
+		if ((unsigned char)*text < ' ' || *text == 0x7f)
+			return false;
+	return true;
+}
+
+static const char *check_one_tag(const char *tag, size_t len)
+{
+	const char *key = tag + (tag[0] == '+'), *equals = memchr(tag, '=', len);
+
+	if (tag[0] == '-')
+		return len > 1 && !equals ? NULL : "is not a tag to remove: write -KEY";
+	if (!equals || equals == key || equals + 1 == tag + len)
+		return "is not a tag: write KEY=VALUE, several with a comma between them";
+	if (equals - key >= MAX_TAG || tag + len - (equals + 1) >= MAX_TAG)
+		return "is too long for a tag: key and value have at most 255 bytes each";
+	return NULL;
+}
+
+const char *check_tag(const char *value)
+{
+	const char *wrong = is_printable(value) ? NULL : "is not a tag: it has a control character";
+
+	for (const char *tag = value; !wrong; tag++) {
+		size_t len = strcspn(tag, ",");
+
+		wrong = check_one_tag(tag, len);
+		tag += len;
+		if (!*tag)
+			break;
+	}
+	return wrong;
+}
+
+const char *check_group(const char *value)
+{
+	return value[0] && strlen(value) < MAX_NAME && is_printable(value)
+		       ? NULL
+		       : "is not a valid group name: 1 to 63 characters";
+}
+
+const char *check_profile(const char *value)
+{
+	if (value[0] && strlen(value) < MAX_NAME && is_printable(value) && !strchr(value, ' '))
+		return NULL;
+	return "is not a valid profile name: 1 to 63 characters, no spaces";
+}
+
+const char *check_share(const char *value)
+{
+	if (!value[0] || vport_name_valid(value))
+		return NULL;
+	return "is not a valid share group name: letters, digits, '_', '-' and ':', at most 63";
+}
+
+const char *check_protocol(const char *value)
+{
+	if (protocol_parse(value) > 0)
+		return NULL;
+	return "is not an IP protocol: a name such as tcp, udp, icmp, icmp6, sctp, or a number "
+	       "from 1 to 255";
+}
+
+/* Digits only: strtoul alone would take "+1", " 1", "-1" and "0x1". */
+static bool parse_number(const char *value, unsigned long max, unsigned long *number)
+{
+	char *end;
+
+	if (!isdigit((unsigned char)value[0]))
+		return false;
+	errno = 0;
+	*number = strtoul(value, &end, 10);
+	return errno == 0 && *end == '\0' && *number <= max;
+}
+
+unsigned long number_value(const char *value)
+{
+	unsigned long number = 0;
+
+	parse_number(value, UINT32_MAX, &number);
+	return number;
+}
+
+const char *check_vlan(const char *value)
+{
+	struct dfw_vlans vlans = {};
+
+	return !value[0] || vlans_parse(value, true, &vlans) == 0
+		       ? NULL
+		       : "is not a VLAN id: a number from 1 to 4094, or a range such as 10-20";
+}
+
+const char *check_port(const char *value)
+{
+	unsigned long port;
+
+	return parse_number(value, UINT16_MAX, &port) && port > 0
+		       ? NULL
+		       : "is not a port: a number from 1 to 65535";
+}
+
+const char *check_count(const char *value)
+{
+	unsigned long count;
+
+	return parse_number(value, UINT32_MAX, &count) && count > 0
+		       ? NULL
+		       : "is not a count: a number from 1 to 4294967295";
+}
+
+const char *check_generation(const char *value)
+{
+	unsigned long generation;
+
+	return parse_number(value, UINT32_MAX, &generation) && generation > 0
+		       ? NULL
+		       : "is not a generation: a number, as `dfwctl policy history` shows";
+}
+
+double seconds_value(const char *value)
+{
+	return strtod(value, NULL);
+}
+
+const char *check_seconds(const char *value)
+{
+	/* strtod alone would take "inf", "nan", "0x1p3" and "-1". */
+	if (!value[0] || value[strspn(value, "0123456789.")] ||
+	    strspn(value, ".") == strlen(value) || strchr(value, '.') != strrchr(value, '.') ||
+	    strtod(value, NULL) > MAX_SECONDS)
+		return "is not a number of seconds such as 10 or 0.5";
+	return NULL;
+}
+
+static int64_t unit_ms(char unit)
+{
+	switch (unit) {
+	case '\0':
+	case 's':
+		return 1000;
+	case 'm':
+		return 60 * 1000;
+	case 'h':
+		return 3600 * 1000;
+	case 'd':
+		return 24 * 3600 * 1000;
+	default:
+		return 0;
+	}
+}
+
+int64_t duration_value_ms(const char *value)
+{
+	char *unit;
+	unsigned long number = strtoul(value, &unit, 10);
+
+	return (int64_t)number * unit_ms(unit[0]);
+}
+
+const char *check_duration(const char *value)
+{
+	size_t digits = strspn(value, "0123456789");
+
+	if (digits == 0 || digits > 6 || (value[digits] && value[digits + 1]) ||
+	    !unit_ms(value[digits]))
+		return "is not a duration such as 90s, 10m, 2h or 3d";
+	return NULL;
+}
+
+const char *check_reason(const char *value)
+{
+	for (int reason = 1; reason < DFW_REASON_COUNT; reason++)
+		if (strcmp(reason_name((uint8_t)reason), value) == 0)
+			return NULL;
+	return "is not a reason for a drop: `dfwctl stats` and the man page name them";
+}
+
+const char *check_policy(const char *value)
+{
+	return value[0] ? NULL
+			: "is not a policy: give a file, a generation's number or \"active\"";
+}
+
+const char *check_file(const char *value)
+{
+	return value[0] ? NULL : "is not a file name; - is the standard input";
+}
+
+bool is_change(const char *value)
+{
+	return (value[0] == '+' || value[0] == '-') && value[1];
+}
+
+const char *check_mac_change(const char *value)
+{
+	return check_mac(value + is_change(value));
+}
+
+const char *check_address_change(const char *value)
+{
+	return check_address(value + is_change(value));
+}
+
+const char *check_vlan_change(const char *value)
+{
+	return check_vlan(value + is_change(value));
+}

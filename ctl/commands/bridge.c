@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: GPL-2.0
+/* bridge guard, open; routed guard, open; and their lines in status */
+#include "bridge.h"
+#include "ctl/cli/client.h"
+#include "json.h"
+#include "ctl/cli/output.h"
+
+static bool guard_is(const json_t *guard, const char *kind)
+{
+	return strcmp(json_text_or(guard, "kind", ""), kind) == 0;
+}
+
+static void print_guarantee(const char *name, const json_t *guard)
+{
+	if (guard_is(guard, "routed"))
+		printf("the host exchanges packets with a routed device %s only if it is enforced "
+		       "or trusted\n",
+		       name);
+	else if (json_is_false(json_object_get(guard, "exists")))
+		printf("bridge %s does not exist yet; it is guarded when it appears\n", name);
+	else
+		printf("bridge %s forwards only for devices that are enforced or trusted\n", name);
+	if (guard_is(guard, "openvswitch"))
+		puts("Open vSwitch floods frames to a new port until dfwd has seen it; "
+		     "see dfwctl(8), GUARDS");
+}
+
+static enum exit_status begin_guard(const struct invocation *call, const char *command)
+{
+	_cleanup_json_ json_t *result = NULL;
+	json_t *trusted = json_array();
+	enum exit_status status;
+	const char *name;
+
+	for (size_t i = 0; (name = given_nth(call, "--trust", i)); i++)
+		json_array_append_new(trusted, json_string(name));
+	name = given_argument(call);
+	status = client_call(call, command, json_pack("{s:s, s:o}", "name", name, "trust", trusted),
+			     &result);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(json_incref(result));
+	else if (!json_text(result, "fault"))
+		print_guarantee(name, result);
+	if (!json_text(result, "fault"))
+		return status;
+	complain("the guard is saved, but not in force: %s", json_text(result, "fault"));
+	return EXIT_FAILED;
+}
+
+static enum exit_status end_guard(const struct invocation *call, const char *command,
+				  const char *sort)
+{
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status = client_call(
+		call, command, json_pack("{s:s}", "name", given_argument(call)), &result);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(json_incref(result));
+	printf("%s %s is not guarded any more\n", sort, given_argument(call));
+	return EXIT_DONE;
+}
+
+enum exit_status run_bridge_guard(const struct invocation *call)
+{
+	return begin_guard(call, "bridge-guard");
+}
+
+enum exit_status run_bridge_open(const struct invocation *call)
+{
+	return end_guard(call, "bridge-open", "bridge");
+}
+
+enum exit_status run_routed_guard(const struct invocation *call)
+{
+	return begin_guard(call, "routed-guard");
+}
+
+enum exit_status run_routed_open(const struct invocation *call)
+{
+	return end_guard(call, "routed-open", "routed device");
+}
+
+void guard_lines(struct table *table, const json_t *status)
+{
+	const json_t *guards = json_object_get(status, "guards"), *guard;
+	json_int_t dropped = 0;
+	const char *kind;
+	json_t *packets;
+	size_t i;
+
+	json_array_foreach (guards, i, guard) {
+		const char *fault = json_text(guard, "fault");
+		const bool awaited = !guard_is(guard, "routed") &&
+				     json_is_false(json_object_get(guard, "exists"));
+
+		table_cell(table, COLOR_NONE, "guard");
+		table_cell(table, fault ? COLOR_RED : COLOR_NONE, "%s %s%s%s",
+			   json_text_or(guard, "kind", "?"), json_text_or(guard, "name", "?"),
+			   fault || awaited ? ": " : "",
+			   fault     ? fault
+			   : awaited ? "does not exist yet"
+				     : "");
+	}
+	json_object_foreach (json_object_get(status, "guard_drops"), kind, packets)
+		dropped += json_integer_value(packets);
+	if (!json_array_size(guards))
+		return;
+	table_cell(table, COLOR_NONE, "dropped by guards");
+	table_cell(table, COLOR_NONE, "%lld", (long long)dropped);
+}

@@ -1,0 +1,388 @@
+// SPDX-License-Identifier: GPL-2.0
+/* group ... */
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "addr.h"
+#include "ask.h"
+#include "ctl/cli/client.h"
+#include "api/model/group_members.h"
+#include "ctl/cli/instance.h"
+#include "json.h"
+#include "ctl/cli/output.h"
+#include "policy_file.h"
+#include "ctl/cli/value.h"
+
+/* ---- list, show ------------------------------------------------------------------------------ */
+
+/* The groups of the policy in force, and the members added at run time. */
+struct groups {
+	struct policy *policy;
+	struct group_members members;
+};
+
+static void groups_free(struct groups *groups)
+{
+	policy_free(groups->policy);
+	members_close(&groups->members);
+}
+
+static enum exit_status read_groups(const struct invocation *call, struct groups *groups)
+{
+	_cleanup_json_ json_t *bundle = NULL;
+	struct policy_errors errors = {};
+	enum exit_status status = bundle_active(call, &bundle);
+	char path[PATH_MAX];
+
+	if (status != EXIT_DONE)
+		return status;
+	if (bundle_parse(bundle, &groups->policy, &errors) < 0) {
+		policy_errors_print(&errors, stderr);
+		policy_errors_free(&errors);
+		complain("the active policy cannot be read by this dfwctl: is dfwd of another "
+			 "version?");
+		return EXIT_FAILED;
+	}
+	return members_read(&groups->members,
+			    state_path(call->instance, GROUP_MEMBERS_FILE, path)) < 0
+		       ? EXIT_FAILED
+		       : EXIT_DONE;
+}
+
+static json_t *group_json(const struct group *group, size_t added)
+{
+	return json_pack("{s:s, s:I, s:I}", "name", group_name(group), "policy",
+			 (json_int_t)group_size(group), "added", (json_int_t)added);
+}
+
+enum exit_status run_group_list(const struct invocation *call)
+{
+	static const struct column columns[] = {COLUMN("GROUP"), NUMBERS("POLICY"),
+						NUMBERS("ADDED")};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	_cleanup_(groups_free) struct groups groups = {.members = {.journal = -1}};
+	enum exit_status status = table ? read_groups(call, &groups) : no_memory();
+	struct json_stream stream = {};
+	const struct group *group;
+
+	if (status != EXIT_DONE)
+		return status;
+	for (size_t i = 0; (group = policy_nth_group(groups.policy, i)); i++) {
+		size_t added = members_count(&groups.members, group_name(group));
+
+		if (group_built_in(group) && !added)
+			continue;
+		if (call->json) {
+			json_stream_add(&stream, group_json(group, added));
+			continue;
+		}
+		table_cell(table, COLOR_NONE, "%s", group_name(group));
+		table_cell(table, COLOR_NONE, "%zu", group_size(group));
+		table_cell(table, COLOR_NONE, "%zu", added);
+	}
+	return call->json ? json_stream_end(&stream) : finish_table(table);
+}
+
+/* `until` is as in struct group_prefix. */
+static void show_member(const struct invocation *call, struct table *table,
+			struct json_stream *stream, const char *member, bool added, uint32_t until)
+{
+	int64_t left = until ? (int64_t)until - time(NULL) : -1;
+	char text[DURATION_TEXT_LEN];
+
+	if (until && left < 0)
+		left = 0;
+	if (call->json) {
+		json_stream_add(stream,
+				json_pack("{s:s, s:b, s:o?}", "member", member, "added", added,
+					  "left_s", until ? json_integer(left) : NULL));
+		return;
+	}
+	table_cell(table, COLOR_NONE, "%s", member);
+	table_cell(table, COLOR_NONE, "%s", added ? "added" : "policy");
+	table_cell(table, COLOR_NONE, "%s", duration_text(left < 0 ? -1 : left * 1000, text));
+}
+
+/* The policy's members in its order, then the others, sorted. */
+static enum exit_status show_group(const struct invocation *call, const struct groups *groups,
+				   const struct group *group)
+{
+	static const struct column columns[] = {COLUMN("MEMBER"), COLUMN("FROM"), NUMBERS("LEFT")};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	size_t added;
+	_cleanup_free_ struct group_prefix *prefixes =
+		members_list(&groups->members, group_name(group), &added);
+	struct json_stream stream = {};
+
+	if (!table || !prefixes)
+		return no_memory();
+	for (size_t i = 0; i < group_size(group); i++) {
+		_cleanup_free_ char *text = NULL;
+
+		if (group_member_text(group, i, &text) < 0)
+			return no_memory();
+		show_member(call, table, &stream, text, false, 0);
+	}
+	qsort(prefixes, added, sizeof(*prefixes), group_prefix_compare);
+	for (size_t i = 0; i < added; i++) {
+		char text[PREFIX_TEXT_LEN];
+
+		show_member(call, table, &stream,
+			    prefix_format(&prefixes[i].address, prefixes[i].bits, text), true,
+			    prefixes[i].until);
+	}
+	return call->json ? json_stream_end(&stream) : finish_table(table);
+}
+
+enum exit_status run_group_show(const struct invocation *call)
+{
+	_cleanup_(groups_free) struct groups groups = {.members = {.journal = -1}};
+	enum exit_status status = read_groups(call, &groups);
+	const struct group *group;
+
+	if (status != EXIT_DONE)
+		return status;
+	group = policy_group(groups.policy, given_argument(call));
+	if (!group) {
+		complain("there is no group '%s' in the policy in force", given_argument(call));
+		return EXIT_INPUT;
+	}
+	return show_group(call, &groups, group);
+}
+
+/* ---- add, del -------------------------------------------------------------------------------- */
+
+static enum exit_status add_given_member(json_t *list, const char *where, const char *text)
+{
+	const char *wrong = check_prefix(text);
+
+	if (wrong) {
+		complain("%s: '%s' %s", where, text, wrong);
+		return EXIT_INPUT;
+	}
+	json_array_append_new(list, json_string(text));
+	return EXIT_DONE;
+}
+
+/* A line holds one address. '#' begins a comment. */
+static enum exit_status add_line(json_t *list, const char *file, unsigned int number, char *line)
+{
+	char where[PATH_MAX + 16], *word;
+
+	snprintf(where, sizeof(where), "%s:%u", file, number);
+	line[strcspn(line, "#\r\n")] = '\0';
+	word = line + strspn(line, " \t");
+	word[strcspn(word, " \t")] = '\0';
+	return word[0] ? add_given_member(list, where, word) : EXIT_DONE;
+}
+
+static enum exit_status add_file(json_t *list, const char *file)
+{
+	bool standard_input = strcmp(file, "-") == 0;
+	_cleanup_fclose_ FILE *in =
+		standard_input ? fdopen(dup(STDIN_FILENO), "r") : fopen(file, "re");
+	enum exit_status status = EXIT_DONE;
+	_cleanup_free_ char *line = NULL;
+	unsigned int number = 0;
+	size_t room = 0;
+
+	if (!in) {
+		complain("%s: %s", file, strerror(errno));
+		return EXIT_INPUT;
+	}
+	while (status == EXIT_DONE && getline(&line, &room, in) >= 0)
+		status = add_line(list, standard_input ? "<stdin>" : file, ++number, line);
+	if (status == EXIT_DONE && ferror(in)) {
+		complain("%s: %s", file, strerror(errno));
+		status = EXIT_INPUT;
+	}
+	return status;
+}
+
+/* Collects the members of --file, and the arguments from the n-th on. */
+static enum exit_status collect_members(const struct invocation *call, size_t n, json_t *list)
+{
+	const char *file = given_value(call, "--file");
+	enum exit_status status = file ? add_file(list, file) : EXIT_DONE;
+
+	for (size_t i = n; i < call->nr_arguments && status == EXIT_DONE; i++)
+		status = add_given_member(list, call->command->name, call->arguments[i]);
+	if (status == EXIT_DONE && json_array_size(list) == 0) {
+		complain("%s: no address is given; see `dfwctl %s --help`", call->command->name,
+			 call->command->name);
+		return EXIT_INPUT;
+	}
+	return status;
+}
+
+/* A change of a group that `group add`, `block` and their opposites ask for. */
+struct change {
+	const char *group;
+	const char *command; /* the request to dfwd */
+	const char *done;    /* the key of the count in dfwd's answer */
+};
+
+#define ASKED_AT_ONCE 500 /* addresses: a question to other hosts holds 32 KiB */
+
+static json_t *change_arguments(const struct invocation *call, const struct change *change,
+				json_t *members)
+{
+	const char *seconds = given_value(call, "--for");
+
+	return json_pack("{s:s, s:o, s:o*}", "name", change->group, "members", members, "seconds",
+			 seconds ? json_integer(duration_value_ms(seconds) / 1000) : NULL);
+}
+
+/* *result sums up all hosts. They obey only if our certificate allows the request. */
+static enum exit_status change_on_hosts(const struct invocation *call, const struct change *change,
+					const json_t *list, json_t **result)
+{
+	enum exit_status status = EXIT_DONE;
+
+	*result = json_pack("{s:s}", "group", change->group);
+	for (size_t at = 0; at < json_array_size(list); at += ASKED_AT_ONCE) {
+		_cleanup_json_ json_t *answers = NULL;
+		json_t *part = json_array();
+		const json_t *answer;
+		enum exit_status asked;
+		size_t i;
+
+		for (i = at; i < at + ASKED_AT_ONCE && i < json_array_size(list); i++)
+			json_array_append(part, json_array_get(list, i));
+		asked = ask_hosts(call, given_value(call, "--host"), change->command,
+				  change_arguments(call, change, part), &answers);
+		json_object_set_new(*result, "members", json_integer(0));
+		json_array_foreach (answers, i, answer) {
+			json_add_number(*result, json_object_get(answer, "answer"), change->done);
+			json_add_number(*result, json_object_get(answer, "answer"), "members");
+		}
+		status = asked != EXIT_DONE ? asked : status;
+	}
+	return status;
+}
+
+static enum exit_status change_members(const struct invocation *call, const struct change *change,
+				       json_t *list)
+{
+	bool elsewhere = given(call, "--everywhere") || given(call, "--host");
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status;
+	json_int_t changed;
+
+	status = elsewhere
+			 ? change_on_hosts(call, change, list, &result)
+			 : client_call(call, change->command,
+				       change_arguments(call, change, json_incref(list)), &result);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(json_incref(result));
+	changed = json_number(result, change->done);
+	if (given(call, "--follow"))
+		return EXIT_DONE;
+	if (strcmp(change->group, POLICY_BLOCKED) == 0)
+		printf("%" JSON_INTEGER_FORMAT " %s, %" JSON_INTEGER_FORMAT " blocked now\n",
+		       changed, strcmp(change->done, "added") == 0 ? "blocked" : "unblocked",
+		       json_number(result, "members"));
+	else
+		printf("group %s: %" JSON_INTEGER_FORMAT " member%s %s, %" JSON_INTEGER_FORMAT
+		       " at run time now\n",
+		       change->group, changed, plural(changed), change->done,
+		       json_number(result, "members"));
+	return EXIT_DONE;
+}
+
+/* Applies all complete lines of `text` as one change, and returns their length in bytes. An invalid
+ * line is reported and skipped. */
+static size_t change_lines(const struct invocation *call, const struct change *change, char *text,
+			   unsigned int *number, enum exit_status *status)
+{
+	_cleanup_json_ json_t *list = json_array();
+	char *line = text, *end;
+
+	while ((end = strchr(line, '\n'))) {
+		*end = '\0';
+		if (add_line(list, "<stdin>", ++*number, line) != EXIT_DONE)
+			*status = EXIT_INPUT;
+		line = end + 1;
+	}
+	if (json_array_size(list) && change_members(call, change, list) != EXIT_DONE)
+		*status = EXIT_FAILED;
+	return (size_t)(line - text);
+}
+
+/* Lines that arrive while dfwd works wait in the pipe, and form the next change. */
+static enum exit_status follow_input(const struct invocation *call, const struct change *change)
+{
+	static char text[1 << 16];
+	enum exit_status status = EXIT_DONE;
+	unsigned int number = 0;
+	size_t used = 0, taken;
+	ssize_t got;
+
+	do {
+		got = read(STDIN_FILENO, text + used, sizeof(text) - 2 - used);
+		if (got < 0) {
+			complain("<stdin>: %s", strerror(errno));
+			status = EXIT_INPUT;
+		}
+		/* A NUL would hide the text after it. */
+		for (ssize_t i = 0; i < got; i++)
+			if (!text[used + (size_t)i])
+				text[used + (size_t)i] = '?';
+		used += got > 0 ? (size_t)got : 0;
+		/* Terminate the last line, or a line too long to be an address. */
+		if (got <= 0 && used > 0)
+			text[used++] = '\n';
+		text[used] = '\0';
+		taken = change_lines(call, change, text, &number, &status);
+		used -= taken;
+		memmove(text, text + taken, used);
+	} while (got > 0);
+	return status;
+}
+
+/* If `name` is NULL, the first argument names the group. */
+static enum exit_status request_group_change(const struct invocation *call, const char *name,
+					     const char *command, const char *done)
+{
+	const struct change change = {name ? name : given_argument(call), command, done};
+	_cleanup_json_ json_t *list = json_array();
+	enum exit_status status;
+
+	if (given(call, "--follow")) {
+		if (given(call, "--file") || call->nr_arguments > !name) {
+			complain("%s: --follow takes addresses only from the standard input",
+				 call->command->name);
+			return EXIT_INPUT;
+		}
+		return follow_input(call, &change);
+	}
+	status = collect_members(call, !name, list);
+	return status == EXIT_DONE ? change_members(call, &change, list) : status;
+}
+
+enum exit_status run_group_add(const struct invocation *call)
+{
+	return request_group_change(call, NULL, "group-add", "added");
+}
+
+enum exit_status run_block(const struct invocation *call)
+{
+	return request_group_change(call, POLICY_BLOCKED, "group-add", "added");
+}
+
+enum exit_status run_unblock(const struct invocation *call)
+{
+	return request_group_change(call, POLICY_BLOCKED, "group-del", "removed");
+}
+
+enum exit_status run_group_del(const struct invocation *call)
+{
+	return request_group_change(call, NULL, "group-del", "removed");
+}

@@ -1,0 +1,391 @@
+// SPDX-License-Identifier: GPL-2.0
+/* top: a live view of vports, flows, rules and drops. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ctl/cli/complain.h"
+#include "ctl/cli/instance.h"
+#include "ctl/cli/output.h"
+#include "top_sample.h"
+#include "ctl/cli/value.h"
+#include "api/pins/view_pins.h"
+
+/* Must come after table.h: its macros clash with names there. */
+#define NCURSES_NOMACROS
+#include <curses.h>
+
+#define ESCAPE	     27
+#define BACKSPACE    127
+#define HEAD_LINES   2
+#define NUMBER_WIDTH 7
+#define FIRST_MS     300
+#define REST	     5 /* reading takes at most 1/REST of the time */
+
+struct top {
+	const struct invocation *call;
+	WINDOW *window;	  /* the whole screen */
+	const char *host; /* NULL: this host if `local`, else all */
+	bool local;
+	size_t view;
+	unsigned int column;
+	bool reverse;
+	bool paused;
+	bool typing; /* the filter */
+	char filter[64];
+	size_t first; /* row on the screen */
+	int widths[TOP_TEXTS];
+	struct top_sample sample;
+	int error;     /* the result of the last reading */
+	char *missing; /* complaints about hosts that do not answer */
+	int wait_ms;
+};
+
+static const struct top_view *view_of(const struct top *top)
+{
+	return top->local ? &top_views[top->view] : &top_hosts_views[top->view];
+}
+
+static unsigned int count_texts(const struct top_view *view)
+{
+	unsigned int nr = 0;
+
+	while (nr < TOP_TEXTS && view->texts[nr])
+		nr++;
+	return nr;
+}
+
+static unsigned int count_columns(const struct top_view *view)
+{
+	unsigned int nr = 0;
+
+	while (nr < TOP_NUMBERS && view->numbers[nr].title)
+		nr++;
+	return count_texts(view) + nr;
+}
+
+/* ---- The screen ------------------------------------------------------------------------------ */
+
+__attribute__((format(printf, 4, 5))) static void print_at(const struct top *top, int y, int x,
+							   const char *format, ...)
+{
+	va_list list;
+
+	va_start(list, format);
+	if (wmove(top->window, y, x) == OK)
+		vw_printw(top->window, format, list);
+	va_end(list);
+}
+
+static void number_cell_text(const struct top_row *row, const struct top_view *view, unsigned int i,
+			     char *text, size_t room)
+{
+	char quantity[DURATION_TEXT_LEN];
+
+	if (view->numbers[i].unit == TOP_AGO_MS)
+		duration_text(row->numbers[i] == UINT64_MAX ? -1 : (int64_t)row->numbers[i],
+			      quantity);
+	else
+		quantity_text((uint64_t)(2 * row->values[i] + 1) / 2, quantity);
+	snprintf(text, room, "%s", quantity);
+}
+
+/* Fits the text columns to their content. Numbers always get their room, and the widest text is cut
+ * first. The first column takes any spare room. */
+static void choose_widths(struct top *top, size_t first, size_t nr)
+{
+	const struct top_view *view = view_of(top);
+	unsigned int texts = count_texts(view), widest;
+	int room = getmaxx(top->window) - (int)(count_columns(view) - texts) * (NUMBER_WIDTH + 1) -
+		   (int)texts;
+
+	for (unsigned int i = 0; i < texts; i++) {
+		size_t width = strlen(view->texts[i]);
+
+		for (size_t k = first; k < first + nr; k++) {
+			const char *text = top->sample.rows[k].texts[i];
+
+			width = text && strlen(text) > width ? strlen(text) : width;
+		}
+		top->widths[i] = (int)width;
+		room -= (int)width;
+	}
+	for (; room < 0; room++) {
+		widest = 0;
+		for (unsigned int i = 1; i < texts; i++)
+			if (top->widths[i] > top->widths[widest])
+				widest = i;
+		if (top->widths[widest] <= 1)
+			break;
+		top->widths[widest]--;
+	}
+	top->widths[0] += room > 0 ? room : 0;
+}
+
+/* `row` NULL: the titles. */
+static void draw_row(const struct top *top, int line, const struct top_row *row)
+{
+	const struct top_view *view = view_of(top);
+	unsigned int texts = count_texts(view);
+	int x = 0;
+
+	for (unsigned int i = 0; i < count_columns(view) && x < getmaxx(top->window); i++) {
+		int width = i < texts ? top->widths[i] : NUMBER_WIDTH;
+		char number[32];
+		const char *text = number;
+
+		if (i < texts)
+			text = row ? row->texts[i] : view->texts[i];
+		else if (row)
+			number_cell_text(row, view, i - texts, number, sizeof(number));
+		else
+			text = view->numbers[i - texts].title;
+		if (width > getmaxx(top->window) - x)
+			width = getmaxx(top->window) - x;
+		if (!row && i == top->column)
+			wattron(top->window, A_REVERSE);
+		print_at(top, line, x, i < texts ? "%-*.*s" : "%*.*s", width, width,
+			 text ? text : "-");
+		if (!row && i == top->column)
+			wattroff(top->window, A_REVERSE);
+		x += width + 1;
+	}
+}
+
+static void draw_head(const struct top *top, size_t nr)
+{
+	char line[256];
+	int used = 0;
+
+	for (size_t i = 0; i < TOP_VIEWS && used < getmaxx(top->window); i++) {
+		if (i == top->view)
+			wattron(top->window, A_BOLD | A_UNDERLINE);
+		print_at(top, 0, used, "%zu %s", i + 1, top_views[i].name);
+		wattroff(top->window, A_BOLD | A_UNDERLINE);
+		used += (int)strlen(top_views[i].name) + 4;
+	}
+	snprintf(line, sizeof(line), "%zu%s%s%s%s%s", nr, top->sample.more ? "+" : "",
+		 top->filter[0] || top->typing ? "  /" : "", top->filter, top->typing ? "_" : "",
+		 top->paused ? "  paused" : "");
+	if (used < getmaxx(top->window))
+		print_at(top, 0, used, "%.*s", getmaxx(top->window) - used, line);
+	wattron(top->window, A_BOLD);
+	draw_row(top, 1, NULL);
+	wattroff(top->window, A_BOLD);
+}
+
+static void draw(struct top *top)
+{
+	size_t nr = top_arrange(view_of(top), &top->sample, top->filter, top->column, top->reverse);
+	const int height = getmaxy(top->window), width = getmaxx(top->window);
+	size_t lines = height > HEAD_LINES + 1 ? (size_t)height - HEAD_LINES - 1 : 0;
+
+	if (top->first + lines > nr)
+		top->first = nr > lines ? nr - lines : 0;
+	choose_widths(top, top->first, nr - top->first < lines ? nr - top->first : lines);
+	werase(top->window);
+	draw_head(top, nr);
+	for (size_t i = 0; i < lines && top->first + i < nr; i++)
+		draw_row(top, HEAD_LINES + (int)i, &top->sample.rows[top->first + i]);
+	wattron(top->window, A_REVERSE);
+	print_at(top, height - 1, 0, "%-*.*s", width, width,
+		 top->missing ? top->missing
+		 : top->error
+			 ? strerror(-top->error)
+			 : "1-4 view  h hosts  < > sort by  r reverse  / filter  p pause  q quit");
+	wattroff(top->window, A_REVERSE);
+	wrefresh(top->window);
+}
+
+/* ---- Keys ------------------------------------------------------------------------------------ */
+
+/* A view starts sorted by its main number. */
+static void choose_view(struct top *top, size_t view)
+{
+	top->view = view;
+	top->column = count_texts(view_of(top)) + (view == 0);
+	top->reverse = false;
+	top->first = 0;
+	top_sample_free(&top->sample);
+}
+
+static void type_filter(struct top *top, int key)
+{
+	size_t length = strlen(top->filter);
+
+	if (key == '\n' || key == '\r' || key == KEY_ENTER)
+		top->typing = false;
+	else if (key == ESCAPE)
+		top->typing = false, top->filter[0] = '\0';
+	else if ((key == KEY_BACKSPACE || key == BACKSPACE || key == '\b') && length)
+		top->filter[length - 1] = '\0';
+	else if (key >= ' ' && key < BACKSPACE && length + 1 < sizeof(top->filter))
+		memcpy(top->filter + length, (const char[]){(char)key, '\0'}, 2);
+}
+
+static void scroll_by(struct top *top, int rows)
+{
+	top->first = rows < 0 && top->first < (size_t)-rows ? 0 : top->first + (size_t)rows;
+}
+
+/* Returns false to quit. */
+static bool take_pressed_key(struct top *top, int key)
+{
+	unsigned int columns = count_columns(view_of(top));
+
+	if (top->typing && key != KEY_RESIZE) {
+		type_filter(top, key);
+		return true;
+	}
+	switch (key) {
+	case 'q':
+		return false;
+	case '\t':
+		choose_view(top, (top->view + 1) % TOP_VIEWS);
+		break;
+	case 'h':
+		top->local = !top->local;
+		choose_view(top, top->view);
+		break;
+	case '<':
+	case KEY_LEFT:
+		top->column = (top->column + columns - 1) % columns;
+		break;
+	case '>':
+	case KEY_RIGHT:
+		top->column = (top->column + 1) % columns;
+		break;
+	case 'r':
+		top->reverse = !top->reverse;
+		break;
+	case 'p':
+	case ' ':
+		top->paused = !top->paused;
+		break;
+	case '/':
+		top->typing = true;
+		top->filter[0] = '\0';
+		break;
+	case ESCAPE:
+		top->filter[0] = '\0';
+		break;
+	case KEY_UP:
+		scroll_by(top, -1);
+		break;
+	case KEY_DOWN:
+		scroll_by(top, 1);
+		break;
+	case KEY_PPAGE:
+		scroll_by(top, -getmaxy(top->window) / 2);
+		break;
+	case KEY_NPAGE:
+		scroll_by(top, getmaxy(top->window) / 2);
+		break;
+	case KEY_HOME:
+		top->first = 0;
+		break;
+	default:
+		if (key > '0' && (size_t)(key - '1') < TOP_VIEWS)
+			choose_view(top, (size_t)(key - '1'));
+	}
+	return true;
+}
+
+/* ---- The loop -------------------------------------------------------------------------------- */
+
+static void read_again(struct top *top)
+{
+	struct top_sample next;
+
+	top->error = top_read(view_of(top), top->call, top->host, &top->sample, &next);
+	top_sample_free(&top->sample);
+	top->sample = next;
+	free(top->missing);
+	top->missing = complaints_take();
+	for (char *end = top->missing; end && (end = strchr(end, '\n'));)
+		*end = ';';
+}
+
+static void watch_top(struct top *top)
+{
+	uint64_t now, took, due = 0;
+	int key;
+
+	do {
+		now = monotonic_ns() / 1000000;
+		if (!top->sample.time_ns || (!top->paused && now >= due)) {
+			/* A new view has no rates yet, so read it again soon. Slow reads are spaced
+			 * out, to limit the load on the hosts. */
+			due = (uint64_t)(top->sample.time_ns ? top->wait_ms : FIRST_MS);
+			read_again(top);
+			took = monotonic_ns() / 1000000 - now;
+			due = now + (due > took * REST ? due : took * REST);
+		}
+		draw(top);
+		wtimeout(top->window, top->paused || due <= now ? top->wait_ms : (int)(due - now));
+		key = wgetch(top->window);
+	} while (key == ERR || take_pressed_key(top, key));
+}
+
+static size_t find_view(const char *name)
+{
+	size_t i = 0;
+
+	while (i < TOP_VIEWS && strcmp(top_views[i].name, name) != 0)
+		i++;
+	return i;
+}
+
+const char *check_view(const char *value)
+{
+	return find_view(value) < TOP_VIEWS ? NULL
+					    : "is not a view: use vports, flows, rules or drops";
+}
+
+enum exit_status run_top(const struct invocation *call)
+{
+	const char *interval = given_value(call, "--interval"), *view = given_value(call, "--view");
+	const char *filter = given_value(call, "--filter"), *host = given_value(call, "--host");
+	struct top top = {.call = call,
+			  .host = host && strcmp(host, "all") != 0 ? host : NULL,
+			  .local = !host,
+			  .wait_ms = interval ? (int)(seconds_value(interval) * 1000) : 2000};
+	struct top_sample first;
+	SCREEN *screen;
+	int error;
+
+	if (call->json || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO)) {
+		complain("top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
+			 "programs the same data");
+		return EXIT_INPUT;
+	}
+	choose_view(&top, view ? find_view(view) : 0);
+	if (filter)
+		snprintf(top.filter, sizeof(top.filter), "%s", filter);
+	error = top_read(view_of(&top), call, top.host, &top.sample, &first);
+	top_sample_free(&first);
+	if (error < 0)
+		return top.local ? view_failed(call, NULL, error) : EXIT_FAILED;
+	complaints_free();
+	screen = newterm(NULL, stdout, stdin);
+	top.window = screen ? newwin(0, 0, 0, 0) : NULL;
+	if (!top.window) {
+		complain("top: the terminal \"%s\" is not known here: try TERM=xterm",
+			 getenv("TERM") ? getenv("TERM") : "");
+		return EXIT_FAILED;
+	}
+	cbreak();
+	noecho();
+	keypad(top.window, true);
+	curs_set(0);
+	set_escdelay(50);
+	complain_quietly(true);
+	watch_top(&top);
+	complain_quietly(false);
+	endwin();
+	delscreen(screen);
+	top_sample_free(&top.sample);
+	free(top.missing);
+	return EXIT_DONE;
+}

@@ -1,0 +1,298 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <dfw/reason.h>
+
+#include "addr.h"
+#include "advice.h"
+#include "json.h"
+#include "api/model/open_reason.h"
+#include "ctl/cli/output.h"
+#include "reasons.h"
+#include "trace_steps.h"
+
+/* The stages of the datapath. Stages after the deciding one have not run. */
+enum stage {
+	STAGE_VPORT,
+	STAGE_HEADERS,
+	STAGE_GUARD,
+	STAGE_RULE,
+	STAGE_STATE,
+	STAGE_END, /* it passes */
+};
+
+static enum stage stage_of(uint32_t reason)
+{
+	switch (reason) {
+	case DFW_REASON_PASSED:
+		return STAGE_END;
+	case DFW_REASON_NO_VPORT:
+	case DFW_REASON_NOT_READY:
+	case DFW_REASON_MOVING:
+	case DFW_REASON_INTERNAL:
+		return STAGE_VPORT;
+	case DFW_REASON_SOURCE_MAC:
+	case DFW_REASON_DESTINATION_MAC:
+	case DFW_REASON_OWN_MAC:
+	case DFW_REASON_SOURCE_ADDRESS:
+	case DFW_REASON_OWN_ADDRESS:
+	case DFW_REASON_MARTIAN:
+	case DFW_REASON_LAND:
+	case DFW_REASON_ARP_SPOOF:
+	case DFW_REASON_ND_SPOOF:
+	case DFW_REASON_ROUTER_ADVERTISEMENT:
+	case DFW_REASON_DHCP_SERVER:
+		return STAGE_GUARD;
+	case DFW_REASON_RULE:
+	case DFW_REASON_DEFAULT:
+	case DFW_REASON_REJECTED:
+	case DFW_REASON_REJECT_LIMIT:
+	case DFW_REASON_REJECT_SILENT:
+		return STAGE_RULE;
+	case DFW_REASON_TCP_NO_FLOW:
+	case DFW_REASON_TCP_WINDOW:
+	case DFW_REASON_TCP_ACK:
+	case DFW_REASON_TCP_RST:
+	case DFW_REASON_TCP_STATE:
+	case DFW_REASON_SCTP_CHUNK:
+	case DFW_REASON_SCTP_NO_FLOW:
+	case DFW_REASON_SCTP_TAG:
+	case DFW_REASON_ICMP_NO_FLOW:
+	case DFW_REASON_ICMP_ERROR:
+	case DFW_REASON_FLOW_KILLED:
+	case DFW_REASON_FLOW_LIMIT:
+	case DFW_REASON_FLOW_MEMORY:
+	case DFW_REASON_FLOW_BUSY:
+	case DFW_REASON_RATE_LIMIT:
+	case DFW_REASON_RULE_LIMIT:
+	case DFW_REASON_SOURCE_LIMIT:
+	case DFW_REASON_SYN_CHALLENGE:
+	case DFW_REASON_SYN_PROVEN:
+		return STAGE_STATE;
+	}
+	return STAGE_HEADERS;
+}
+
+static uint32_t reason_number(const char *name)
+{
+	uint32_t i = 0;
+
+	while (i < DFW_REASON_COUNT - 1 && strcmp(reason_texts[i].name, name) != 0)
+		i++;
+	return i;
+}
+
+static void append_step(json_t *steps, const char *step, json_t *said)
+{
+	json_array_append_new(steps, json_pack("{s:s, s:o}", "step", step, "said", said));
+}
+
+static json_t *said_of_flow(const json_t *frame)
+{
+	const json_t *before = json_object_get(frame, "flow_before");
+	const json_t *after = json_object_get(frame, "flow_after");
+	char age[DURATION_TEXT_LEN];
+
+	if (json_is_object(before))
+		return json_sprintf(
+			"known: %s, begun %s ago by %s, %" JSON_INTEGER_FORMAT " packets",
+			json_text(before, "state"),
+			duration_text(json_number(before, "age_ms"), age),
+			strcmp(json_text(before, "initiator"), "out") == 0 ? "the vport"
+									   : "the other end",
+			json_number(before, "packets"));
+	return json_string(json_is_object(after) ? "new: this packet begins it" : "none");
+}
+
+/* "web1 (web, office)", "10.0.0.1 (no group)" */
+static char *hop_end_text(const json_t *end)
+{
+	const char *vport = json_text(end, "vport");
+	char *text = NULL;
+	const json_t *group;
+	size_t bytes, i;
+	FILE *out = open_memstream(&text, &bytes);
+
+	if (!out)
+		return NULL;
+	fprintf(out, "%s (", vport ? vport : json_text(end, "address"));
+	json_array_foreach (json_object_get(end, "groups"), i, group)
+		fprintf(out, "%s%s", i ? ", " : "", json_string_value(group));
+	fputs(i ? ")" : "in no group)", out);
+	fclose(out);
+	return text;
+}
+
+static json_t *said_of_ends(const json_t *frame)
+{
+	_cleanup_free_ char *source = hop_end_text(json_object_get(frame, "source"));
+	_cleanup_free_ char *destination = hop_end_text(json_object_get(frame, "destination"));
+
+	return json_sprintf("from %s to %s", source ? source : "?",
+			    destination ? destination : "?");
+}
+
+static json_t *said_of_rule(const json_t *frame)
+{
+	const char *file = json_text(frame, "file");
+
+	if (file && json_number(frame, "line"))
+		return json_sprintf("%s, %s:%" JSON_INTEGER_FORMAT ": %s", json_text(frame, "rule"),
+				    file, json_number(frame, "line"), json_text(frame, "text"));
+	return json_sprintf("%s: %s", json_text(frame, "rule"), json_text(frame, "text"));
+}
+
+static json_t *said_of_state(const json_t *frame)
+{
+	const json_t *before = json_object_get(frame, "flow_before");
+	const json_t *after = json_object_get(frame, "flow_after");
+	const char *then = json_text(before, "state"), *now = json_text(after, "state");
+
+	if (!now)
+		return json_string("nothing is kept");
+	if (then && strcmp(then, now) != 0)
+		return json_sprintf("fits; the flow becomes %s", now);
+	return json_sprintf("fits; the flow %s %s", then ? "stays" : "is", now);
+}
+
+static json_t *advice(const json_t *hop, const json_t *frame)
+{
+	const json_t *source = json_object_get(frame, "source");
+	const json_t *destination = json_object_get(frame, "destination");
+	_cleanup_json_ json_t *drop = json_pack(
+		"{s:O, s:O, s:O, s:O*, s:O*, s:O*, s:O*, s:O*}", "vport",
+		json_object_get(hop, "vport"), "direction", json_object_get(frame, "direction"),
+		"reason", json_object_get(frame, "reason"), "rule", json_object_get(frame, "rule"),
+		"proto", json_object_get(frame, "proto"), "src", json_object_get(source, "address"),
+		"dst", json_object_get(destination, "address"), "dport",
+		json_object_get(destination, "port"));
+	_cleanup_free_ char *text = drop ? drop_advice(drop) : NULL;
+
+	return json_string(text ? text : "");
+}
+
+static json_t *explain_hop(const json_t *hop, const json_t *frame)
+{
+	uint32_t reason = reason_number(json_text(frame, "reason"));
+	enum stage stage = stage_of(reason);
+	json_t *steps = json_array();
+	const struct {
+		enum stage stage;
+		const char *name;
+		json_t *said; /* the text if the packet passed this stage */
+	} table[] = {
+		{STAGE_VPORT, "vport",
+		 json_sprintf("policy generation %" JSON_INTEGER_FORMAT " is in force",
+			      json_number(hop, "generation"))},
+		{STAGE_HEADERS, "headers", json_string("are valid")},
+		{STAGE_GUARD, "SpoofGuard", json_string("no MAC or address is forged")},
+		{STAGE_RULE, "rule",
+		 json_text(frame, "rule") ? said_of_rule(frame)
+					  : json_string("no rule is consulted")},
+		{STAGE_STATE, "state", said_of_state(frame)},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(table); i++) {
+		json_t *said = table[i].said;
+
+		if (table[i].stage == STAGE_RULE && stage >= STAGE_RULE) {
+			append_step(steps, "flow", said_of_flow(frame));
+			if (json_object_get(frame, "source"))
+				append_step(steps, "groups", said_of_ends(frame));
+		}
+		if (table[i].stage == stage && stage != STAGE_RULE) {
+			json_decref(said);
+			said = json_string(reason_texts[reason].help);
+		}
+		if (table[i].stage <= stage)
+			append_step(steps, table[i].name, said);
+		else
+			json_decref(said);
+	}
+	append_step(steps, "verdict",
+		    reason == DFW_REASON_PASSED
+			    ? json_string("pass")
+			    : json_sprintf("%s: %s: %s", json_text(frame, "verdict"),
+					   reason_texts[reason].name, reason_texts[reason].help));
+	if (reason != DFW_REASON_PASSED)
+		append_step(steps, "advice", advice(hop, frame));
+	if (json_text(hop, "open"))
+		append_step(
+			steps, "open",
+			json_sprintf("the vport is open, so the packet may pass regardless: %s",
+				     open_reason_text(open_reason_parse(json_text(hop, "open")))));
+	return steps;
+}
+
+static void hop_end_cell(struct table *table, const json_t *end)
+{
+	char text[ENDPOINT_TEXT_LEN];
+	struct dfw_addr addr;
+
+	table_cell(table, COLOR_NONE, "%s",
+		   addr_parse(json_text(end, "address"), &addr) == 0
+			   ? endpoint_text(&addr, (uint16_t)json_number(end, "port"), text)
+			   : "-");
+}
+
+void trace_explain(json_t *hops)
+{
+	json_t *hop, *frame;
+	size_t i, k;
+
+	json_array_foreach (hops, i, hop)
+		json_array_foreach (json_object_get(hop, "frames"), k, frame)
+			json_object_set_new(frame, "steps", explain_hop(hop, frame));
+}
+
+void trace_print(const json_t *hops)
+{
+	const json_t *hop, *frame, *step;
+	size_t i, k, n;
+
+	json_array_foreach (hops, i, hop) {
+		const char *host = json_text(hop, "host");
+
+		json_array_foreach (json_object_get(hop, "frames"), k, frame) {
+			printf("%s%s%s%s, %s:\n", i + k ? "\n" : "", json_text(hop, "vport"),
+			       host ? "@" : "", host ? host : "",
+			       strcmp(json_text(frame, "direction"), "out") == 0 ? "from the VM"
+										 : "to the VM");
+			json_array_foreach (json_object_get(frame, "steps"), n, step)
+				printf("  %-12s%s\n", json_text(step, "step"),
+				       json_text(step, "said"));
+		}
+	}
+}
+
+void trace_print_list(const json_t *hop, bool color)
+{
+	static const struct column columns[] = {
+		NUMBERS("PACKET"),     COLUMN("DIR"),	  COLUMN("PROTO"),  COLUMN("SOURCE"),
+		COLUMN("DESTINATION"), COLUMN("VERDICT"), COLUMN("REASON"), COLUMN("RULE"),
+	};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), color);
+	const json_t *frame;
+	size_t i;
+
+	json_array_foreach (json_object_get(hop, "frames"), i, frame) {
+		const char *rule = json_text(frame, "rule"), *proto = json_text(frame, "proto");
+		bool pass = strcmp(json_text(frame, "verdict"), "pass") == 0;
+
+		if (!table)
+			break;
+		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT,
+			   json_number(frame, "packet"));
+		table_cell(table, COLOR_NONE, "%s", json_text(frame, "direction"));
+		table_cell(table, COLOR_NONE, "%s", proto ? proto : "-");
+		hop_end_cell(table, json_object_get(frame, "source"));
+		hop_end_cell(table, json_object_get(frame, "destination"));
+		table_cell(table, pass ? COLOR_NONE : COLOR_RED, "%s", json_text(frame, "verdict"));
+		table_cell(table, COLOR_NONE, "%s", json_text(frame, "reason"));
+		table_cell(table, COLOR_NONE, "%s", rule ? rule : "-");
+	}
+	finish_table(table);
+}

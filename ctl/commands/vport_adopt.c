@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: GPL-2.0
+/* vport adopt: the hooks know the machines of their managers; `HOOK list` proposes a line for each
+ * that has no vport. */
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+
+#include "ctl/cli/client.h"
+#include "ctl/cli/complain.h"
+#include "ctl/cli/input.h"
+#include "json.h"
+#include "ctl/cli/output.h"
+#include "vport.h"
+
+static const char *const managers[] = {"libvirt", "proxmox", "lxc", "incus"};
+
+/* The hooks' folder relative to dfwctl: when installed, and in the build tree. */
+static const char *const places[] = {"../share/dfw/hooks", "../contrib/hooks"};
+
+/* -ENOENT: the hooks are not installed. */
+static int hooks_folder(char path[PATH_MAX])
+{
+	char self[PATH_MAX], place[PATH_MAX + 32];
+	ssize_t bytes = readlink("/proc/self/exe", self, sizeof(self) - 1);
+
+	if (bytes < 0)
+		return -errno;
+	self[bytes] = '\0';
+	setenv("DFW_HOOK_DFWCTL", self, 1);
+	*strrchr(self, '/') = '\0';
+	for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
+		snprintf(place, sizeof(place), "%s/%s", self, places[i]);
+		if (realpath(place, path))
+			return 0;
+	}
+	return -ENOENT;
+}
+
+/* ---- Asking the managers --------------------------------------------------------------------- */
+
+/* Returns the hook's output, malloc'd. NULL: the hook failed, and has said why on stderr. */
+static char *ask_manager(const char *folder, const char *manager)
+{
+	char command[PATH_MAX + 32];
+	char *text = NULL;
+	size_t room = 0;
+	FILE *pipe;
+
+	/* In quotes for the shell. */
+	snprintf(command, sizeof(command), "'%s/%s' list", folder, manager);
+	pipe = popen(command, "re");
+	if (!pipe)
+		return NULL;
+	/* No line has a zero byte: this reads all. */
+	if (getdelim(&text, &room, '\0', pipe) < 0 && text)
+		text[0] = '\0';
+	if (pclose(pipe) == 0)
+		return text ? text : strdup("");
+	free(text);
+	return NULL;
+}
+
+static enum exit_status ask_managers(const struct invocation *call, json_t *vports, char **lines)
+{
+	char folder[PATH_MAX];
+	enum exit_status all = EXIT_DONE;
+	size_t bytes;
+	_cleanup_fclose_ FILE *copy = open_memstream(lines, &bytes);
+	int r = hooks_folder(folder);
+
+	if (!copy)
+		return no_memory();
+	if (r < 0) {
+		complain("vport adopt: the hooks, /usr/share/dfw/hooks, are missing: %s",
+			 strerror(-r));
+		return EXIT_FAILED;
+	}
+	if (access("/usr/bin/python3", X_OK) < 0) {
+		complain("vport adopt: the hooks are written in Python: install python3");
+		return EXIT_FAILED;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(managers); i++) {
+		_cleanup_free_ char *text = ask_manager(folder, managers[i]);
+
+		if (text)
+			fputs(text, copy);
+		if (!text || vport_lines(call, managers[i], text, vports) != EXIT_DONE) {
+			complain("vport adopt: %s cannot list its running machines", managers[i]);
+			all = EXIT_FAILED;
+		}
+	}
+	return all;
+}
+
+/* ---- Adding them ----------------------------------------------------------------------------- */
+
+/* Without a policy, the new vports would cut off running machines. */
+static enum exit_status check_policy_for_adoption(const struct invocation *call)
+{
+	_cleanup_json_ json_t *status = NULL;
+	enum exit_status exit = client_call(call, "status", NULL, &status);
+
+	if (exit != EXIT_DONE || json_number(status, "generation") || given(call, "--force"))
+		return exit;
+	complain("vport adopt: there is no policy yet, so these machines would be cut off; bring "
+		 "one into force first, with `dfwctl policy apply`, or give --force");
+	return EXIT_INPUT;
+}
+
+static bool wanted(const struct invocation *call, size_t nr)
+{
+	if (given(call, "--yes"))
+		return true;
+	if (call->json || !input_person())
+		return false;
+	printf("Add %s? [y/N] ", nr == 1 ? "this vport" : "these vports");
+	return input_yes();
+}
+
+static enum exit_status add_adopted_vports(const struct invocation *call, json_t *vports,
+					   json_t **result)
+{
+	enum exit_status status = check_policy_for_adoption(call);
+
+	if (status != EXIT_DONE)
+		return status;
+	return client_call(call, "vport-apply", json_pack("{s:O}", "vports", vports), result);
+}
+
+enum exit_status run_vport_adopt(const struct invocation *call)
+{
+	_cleanup_json_ json_t *vports = json_array(), *result = NULL;
+	_cleanup_free_ char *lines = NULL;
+	enum exit_status asked, status = EXIT_DONE;
+	size_t nr;
+
+	setenv("DFW_HOOK_INSTANCE", call->instance, 1);
+	asked = ask_managers(call, vports, &lines);
+	nr = json_array_size(vports);
+	if (!call->json)
+		fputs(nr || asked != EXIT_DONE ? lines : "# each running machine has a vport\n",
+		      stdout);
+	if (nr && wanted(call, nr))
+		status = add_adopted_vports(call, vports, &result);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		print_json(json_pack("{s:O, s:o}", "proposed", vports, "added",
+				     result ? json_incref(json_object_get(result, "added"))
+					    : json_array()));
+	else if (result)
+		vports_tell_applied(call, result);
+	return asked;
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: GPL-2.0
+/* vport apply: makes the vports match a file. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "ctl/cli/client.h"
+#include "ctl/cli/complain.h"
+#include "ctl/cli/input.h"
+#include "json.h"
+#include "ctl/cli/output.h"
+#include "vport.h"
+
+#define FILE_MAX_BYTES (64 << 20)
+#define LINE_MAX_WORDS 512
+
+/* ---- Lines as `vport add` has them ----------------------------------------------------------- */
+
+/* Cuts the next word out of *rest in place, with shell quoting: 'a b', "a b", a\ b. Returns NULL at
+ * the end of the line or at '#'. */
+static char *cut_word(char **rest)
+{
+	char *from = *rest + strspn(*rest, " \t\r"), *word = from, *to = from;
+	char quote = '\0';
+
+	if (!*from || *from == '#')
+		return NULL;
+	for (; *from && (quote || !strchr(" \t\r", *from)); from++) {
+		if (*from == quote)
+			quote = '\0';
+		else if (!quote && (*from == '"' || *from == '\''))
+			quote = *from;
+		else if (*from == '\\' && quote != '\'' && from[1])
+			*to++ = *++from;
+		else
+			*to++ = *from;
+	}
+	*rest = from + (*from != '\0');
+	*to = '\0';
+	return word;
+}
+
+/* A line without words gives NULL and EXIT_DONE. */
+static enum exit_status read_vport_line(const struct invocation *apply, char *line, json_t **vport)
+{
+	char *words[LINE_MAX_WORDS + 1] = {"dfwctl", "vport", "add"};
+	struct invocation call = {};
+	enum exit_status status;
+	int nr = 3;
+
+	*vport = NULL;
+	while (nr < LINE_MAX_WORDS && (words[nr] = cut_word(&line)))
+		nr++;
+	if (nr == 3)
+		return EXIT_DONE;
+	status = apply->parse(nr, words, &call);
+	call.instance = apply->instance;
+	if (status == EXIT_DONE) {
+		*vport = json_pack("{s:s}", "name", given_argument(&call));
+		status = *vport ? vport_arguments(&call, *vport) : no_memory();
+	}
+	invocation_free(&call);
+	return status;
+}
+
+enum exit_status vport_lines(const struct invocation *call, const char *file, char *text,
+			     json_t *vports)
+{
+	enum exit_status all = EXIT_DONE;
+	char *line;
+
+	for (unsigned int number = 1; (line = strsep(&text, "\n")); number++) {
+		json_t *vport;
+		enum exit_status status = read_vport_line(call, line, &vport);
+
+		if (status != EXIT_DONE)
+			complain("%s:%u: this line is not valid for `vport add`", file, number);
+		if (status != EXIT_DONE || !vport)
+			json_decref(vport);
+		else
+			json_array_append_new(vports, vport);
+		all = status != EXIT_DONE ? status : all;
+	}
+	return all;
+}
+
+/* ---- JSON as `vport list -j` prints it ------------------------------------------------------- */
+
+static enum exit_status read_json(const char *file, const char *text, size_t bytes, json_t **vports)
+{
+	json_error_t error;
+	json_t *json = json_loadb(text, bytes, JSON_REJECT_DUPLICATES, &error);
+
+	if (json_is_array(json)) {
+		*vports = json;
+		return EXIT_DONE;
+	}
+	if (json)
+		complain("%s: must be an array of vports, as `dfwctl -j vport list` prints it",
+			 file);
+	else
+		complain("%s:%d:%d: %s", file, error.line, error.column, error.text);
+	json_decref(json);
+	return EXIT_INPUT;
+}
+
+static enum exit_status read_vports_file(const struct invocation *call, const char *file,
+					 json_t **vports)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+	enum exit_status status = input_read(file, FILE_MAX_BYTES, &text, &bytes);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (text[strspn(text, " \t\r\n")] == '[')
+		return read_json(file, text, bytes, vports);
+	*vports = json_array();
+	return *vports ? vport_lines(call, file, text, *vports) : no_memory();
+}
+
+/* ---- Output ---------------------------------------------------------------------------------- */
+
+static size_t tell_names(const json_t *result, const char *key, const char *sign)
+{
+	const json_t *names = json_object_get(result, key), *name;
+	size_t i;
+
+	json_array_foreach (names, i, name)
+		printf("%s %s\n", sign, json_string_value(name));
+	return json_array_size(names);
+}
+
+void vports_tell_applied(const struct invocation *call, const json_t *result)
+{
+	const json_t *device;
+	size_t added = tell_names(result, "added", "+"),
+	       changed = tell_names(result, "changed", "~");
+	size_t removed = tell_names(result, "removed", "-"), i;
+
+	printf("%s%zu added, %zu changed, %zu removed, %" JSON_INTEGER_FORMAT " unchanged\n",
+	       given(call, "--dry-run") ? "would be: " : "", added, changed, removed,
+	       json_number(result, "unchanged"));
+	json_array_foreach (json_object_get(result, "opened"), i, device)
+		printf("nothing filters %s any more: its VM is open\n", json_string_value(device));
+}
+
+enum exit_status run_vport_apply(const struct invocation *call)
+{
+	_cleanup_json_ json_t *vports = NULL, *result = NULL;
+	enum exit_status status = read_vports_file(call, given_argument(call), &vports);
+
+	if (status == EXIT_DONE)
+		status = client_call(call, "vport-apply",
+				     json_pack("{s:O, s:b, s:b, s:b}", "vports", vports, "prune",
+					       given(call, "--prune"), "dry_run",
+					       given(call, "--dry-run"), "force",
+					       given(call, "--force")),
+				     &result);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		return print_json(json_incref(result));
+	vports_tell_applied(call, result);
+	return EXIT_DONE;
+}

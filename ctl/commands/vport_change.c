@@ -1,0 +1,348 @@
+// SPDX-License-Identifier: GPL-2.0
+/* vport add, vport set, vport del */
+#include <stdio.h>
+#include <string.h>
+
+#include <bpf/libbpf.h>
+
+#include "ctl/cli/client.h"
+#include "ctl/cli/input.h"
+#include "ctl/cli/instance.h"
+#include "json.h"
+#include "api/model/vport.h"
+#include "ctl/cli/output.h"
+#include "ctl/cli/value.h"
+#include "api/pins/view_pins.h"
+#include "vport.h"
+
+static bool has_value(const json_t *list, const json_t *value)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (list, i, item)
+		if (json_equal(item, value))
+			return true;
+	return false;
+}
+
+/* Returns the value in dfwd's canonical form, so that values can be compared. NULL: not UTF-8. */
+static json_t *value_json(const struct vport_field *field, const char *text)
+{
+	json_t *json = json_string(text);
+	union vport_element element = {};
+
+	if (!field->most || !json || is_change(text) || field->kind->read(json, &element) < 0)
+		return json;
+	json_decref(json);
+	return field->kind->json(&element);
+}
+
+static enum exit_status take_list(const struct invocation *call, const struct vport_field *field,
+				  json_t *arguments)
+{
+	json_t *list = json_array();
+	const char *text;
+
+	json_object_set_new(arguments, field->key, list);
+	for (size_t n = 0; (text = given_nth(call, field->option, n)); n++) {
+		_cleanup_json_ json_t *value = text[0] ? value_json(field, text) : NULL;
+
+		if (value && has_value(list, value)) {
+			complain("%s: '%s' is given twice", field->option, text);
+			return EXIT_INPUT;
+		}
+		if (value)
+			json_array_append(list, value);
+	}
+	if (field->kind->set || json_array_size(list) <= field->most)
+		return EXIT_DONE;
+	complain("%s: a vport has at most %u %s", field->option, field->most, field->kind->plural);
+	return EXIT_INPUT;
+}
+
+enum tag_kind {
+	TAG_PLAIN,  /* "k=v": these tags replace all others */
+	TAG_CHANGE, /* "+k=v", "-k": the others stay */
+};
+
+/* One tag of --tag into `tags`: null for "-k". */
+static enum exit_status take_tag(const char *text, json_t *tags)
+{
+	const char *key = text + (text[0] == '+' || text[0] == '-');
+	const char *equals = text[0] == '-' ? NULL : strchr(key, '=');
+	_cleanup_free_ char *name = equals ? strndup(key, (size_t)(equals - key)) : strdup(key);
+
+	if (!name)
+		return no_memory();
+	if (json_object_get(tags, name)) {
+		complain("--tag: '%s' is given twice", name);
+		return EXIT_INPUT;
+	}
+	if (json_object_set_new(tags, name, equals ? json_string(equals + 1) : json_null()) == 0)
+		return EXIT_DONE;
+	complain("--tag: '%s' is not UTF-8 text", text);
+	return EXIT_INPUT;
+}
+
+/* "a=b,c=d" is two tags, as lists print them. */
+static enum exit_status take_tag_list(const char *value, json_t *tags[2])
+{
+	_cleanup_free_ char *copy = strdup(value);
+	enum exit_status status = EXIT_DONE;
+	char *rest = copy, *text;
+
+	if (!copy)
+		return no_memory();
+	while (status == EXIT_DONE && (text = strsep(&rest, ",")))
+		status = take_tag(text,
+				  tags[text[0] == '+' || text[0] == '-' ? TAG_CHANGE : TAG_PLAIN]);
+	return status;
+}
+
+static enum exit_status take_tags(const struct invocation *call, json_t *arguments)
+{
+	_cleanup_json_ json_t *plain = json_object(), *changes = json_object();
+	json_t *tags[2] = {[TAG_PLAIN] = plain, [TAG_CHANGE] = changes};
+	enum exit_status status = EXIT_DONE;
+	const char *value;
+
+	for (size_t n = 0; status == EXIT_DONE && (value = given_nth(call, "--tag", n)); n++)
+		status = take_tag_list(value, tags);
+	if (status != EXIT_DONE)
+		return status;
+	if (json_object_size(plain) && json_object_size(changes)) {
+		complain("--tag: KEY=VALUE names all tags of the vport, +KEY=VALUE and -KEY change "
+			 "single ones: use one of the two");
+		return EXIT_INPUT;
+	}
+	if (json_object_size(plain))
+		json_object_set(arguments, "tags", plain);
+	if (json_object_size(changes))
+		json_object_set(arguments, "tag_changes", changes);
+	return EXIT_DONE;
+}
+
+static enum exit_status take_field_text(const struct invocation *call,
+					const struct vport_field *field, json_t *arguments)
+{
+	const char *text = given_value(call, field->option);
+
+	if (json_object_set_new(arguments, field->key, value_json(field, text)) == 0)
+		return EXIT_DONE;
+	complain("%s: '%s' is not UTF-8 text", field->option, text);
+	return EXIT_INPUT;
+}
+
+static enum exit_status take_field(const struct invocation *call, const struct vport_field *field,
+				   json_t *arguments)
+{
+	if (!field->option || !given(call, field->option))
+		return EXIT_DONE;
+	if (!field->kind)
+		return take_tags(call, arguments);
+	return (field->most || field->kind->set ? take_list : take_field_text)(call, field,
+									       arguments);
+}
+
+static json_t *all_given(const struct invocation *call, const char *option)
+{
+	json_t *list = json_array();
+	const char *text;
+
+	for (size_t n = 0; (text = given_nth(call, option, n)); n++)
+		json_array_append_new(list, json_string(text));
+	return list;
+}
+
+enum exit_status vport_arguments(const struct invocation *call, json_t *arguments)
+{
+	enum exit_status status = EXIT_DONE;
+
+	for (size_t i = 0; i < nr_vport_fields && status == EXIT_DONE; i++)
+		status = take_field(call, &vport_fields[i], arguments);
+	if (given(call, "--adopt"))
+		json_object_set_new(
+			arguments, "adopt",
+			json_integer((json_int_t)number_value(given_value(call, "--adopt"))));
+	if (given(call, "--forget"))
+		json_object_set_new(arguments, "forget", all_given(call, "--forget"));
+	if (given(call, "--moved"))
+		json_object_set_new(arguments, "moved", json_true());
+	if (given(call, "--force"))
+		json_object_set_new(arguments, "force", json_true());
+	return status;
+}
+
+static json_t *with_changed(json_t *json, bool changed)
+{
+	json_object_set_new(json, "changed", json_boolean(changed));
+	return json;
+}
+
+#define ANSWER_MS 1000
+
+/* In a cluster a new vport is held until dfwsyncd knows that no other host owns it. */
+static int read_changed(const struct invocation *call, const json_t *stored, bool asks,
+			struct shown_vport *vport)
+{
+	const uint64_t end = monotonic_ns() + ANSWER_MS * 1000000ULL;
+	_cleanup_probe_ struct device_probe probe = {};
+	struct view_vport view;
+
+	while (asks && view_vport(call->instance, given_argument(call), &view) == 0 &&
+	       view.config.flags & DFW_VPORT_HELD && monotonic_ns() < end)
+		sleep_ms(2);
+	device_probe_open(&probe, call->instance);
+	return vport_read(&probe, given_argument(call), stored, vport);
+}
+
+static enum exit_status fail_unless_filtered(const struct shown_vport *vport)
+{
+	if (vport->device.state == DEVICE_OPEN)
+		complain_open(vport->name, NULL, vport->device.open);
+	else if (vport->device.state == DEVICE_SHUT)
+		complain("vport %s is shut: dfwd cannot attach to its device, and its log says why",
+			 vport->name);
+	else
+		return EXIT_DONE;
+	return EXIT_FAILED;
+}
+
+/* Reads the vport back and prints it. The fields are those of `vport show`. */
+static enum exit_status print_changed(const struct invocation *call, const char *what,
+				      const json_t *result)
+{
+	const bool changed = !json_is_false(json_object_get(result, "changed"));
+	const bool asks = json_is_true(json_object_get(result, "asks"));
+	const char *opened = json_text(result, "opened");
+	const char *name = given_argument(call), *state;
+	/* The reply has the vport's entry of vports.json, so the whole file need not be read. */
+	_cleanup_json_ json_t *stored = json_pack("{s:O?}", name, result);
+	struct shown_vport vport;
+	enum color color;
+	int r;
+
+	if (!stored)
+		return no_memory();
+	r = read_changed(call, stored, asks && json_is_true(json_object_get(result, "attached")),
+			 &vport);
+	if (r < 0)
+		return view_failed(call, name, r);
+	if (call->json)
+		return print_json(with_changed(vport_json(&vport), changed))
+			       ?: fail_unless_filtered(&vport);
+	state = vport_state_text(&vport, &color);
+	if (asks && strcmp(state, "moving") == 0)
+		state = "it denies everything until the cluster confirms that this host owns it";
+	printf("vport %s %s: %s\n", name, changed ? what : "unchanged", state);
+	if (changed && strcmp(what, "added") == 0 && vport_adopts_seconds(&vport))
+		printf("its VM runs already: for %lld s the vport adopts connections that the "
+		       "policy allows%s\n",
+		       (long long)vport_adopts_seconds(&vport),
+		       vport.view.config.flags & DFW_VPORT_READY
+			       ? ""
+			       : ", once there is one: `dfwctl policy apply FILE`");
+	if (opened)
+		printf("nothing filters %s any more, the vport's former device\n", opened);
+	if (vport.realised && !vport.view.config.nr_addresses)
+		fprintf(stderr,
+			"note: %s has no IP address, so it may send from any, unless its profile "
+			"has learn-addresses on\n",
+			name);
+	return fail_unless_filtered(&vport);
+}
+
+/* print_changed() needs libbpf, and any call loads it: see libraries.c. */
+static void load_libbpf(void)
+{
+	libbpf_major_version();
+}
+
+static enum exit_status request_vport_change(const struct invocation *call, const char *command,
+					     const char *done)
+{
+	_cleanup_json_ json_t *arguments = json_pack("{s:s}", "name", given_argument(call));
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status;
+
+	if (!arguments)
+		return no_memory();
+	daemon_meanwhile = load_libbpf;
+	status = vport_arguments(call, arguments);
+	if (status == EXIT_DONE)
+		status = client_call(call, command, json_incref(arguments), &result);
+	return status == EXIT_DONE ? print_changed(call, done, result) : status;
+}
+
+/* Whether a VM has sent something by that device. */
+static bool is_used(const char *device)
+{
+	_cleanup_fclose_ FILE *table = fopen("/proc/net/dev", "re");
+	char line[512], name[32];
+	unsigned long long bytes, packets;
+
+	while (table && fgets(line, sizeof(line), table))
+		if (sscanf(line, " %31[^:]: %llu %llu", name, &bytes, &packets) == 3 &&
+		    strcmp(name, device) == 0)
+			return packets > 0;
+	return false;
+}
+
+/* Without a policy a vport drops everything, so ask before cutting off a running VM. */
+static bool may_cut_off(const struct invocation *call)
+{
+	const char *device = given_value(call, "--dev");
+	_cleanup_json_ json_t *reply = NULL;
+
+	if (given(call, "--force") || call->json || !input_person() || !device ||
+	    !is_used(device) || client_request(call->instance, "status", NULL, &reply) < 0 ||
+	    json_number(json_object_get(reply, "result"), "generation"))
+		return true;
+	printf("There is no policy yet, so the VM behind %s will be cut off until `dfwctl policy "
+	       "apply FILE`.\nAdd the vport anyway? [y/N] ",
+	       device);
+	return input_yes();
+}
+
+enum exit_status run_vport_add(const struct invocation *call)
+{
+	if (may_cut_off(call))
+		return request_vport_change(call, "vport-add", "added");
+	complain("vport add: nothing has changed; apply a policy first");
+	return EXIT_INPUT;
+}
+
+enum exit_status run_vport_set(const struct invocation *call)
+{
+	for (size_t i = 0; i < call->command->nr_options; i++)
+		if (given(call, call->command->options[i].name))
+			return request_vport_change(call, "vport-set", "changed");
+	complain("vport set: nothing to set; see `dfwctl vport set --help`");
+	return EXIT_INPUT;
+}
+
+enum exit_status run_vport_del(const struct invocation *call)
+{
+	const char *name = given_argument(call);
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status =
+		client_call(call, "vport-del", json_pack("{s:s}", "name", name), &result);
+	const char *device;
+	bool open;
+
+	if (status != EXIT_DONE)
+		return status;
+	device = json_text(result, "device");
+	open = json_is_true(json_object_get(result, "open"));
+	if (call->json)
+		return print_json(json_pack("{s:s, s:s?, s:b}", "deleted", name, "device", device,
+					    "open", open));
+	printf("vport %s deleted", name);
+	if (open)
+		printf(": its VM is open now, nothing filters %s", device);
+	else if (device)
+		printf(": its VM is shut now, since the bridge of %s is guarded", device);
+	putchar('\n');
+	return EXIT_DONE;
+}

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ctl/cli/client.h"
+
+/* dfw-export serves the page. Its package installs it in the same folder as dfwctl. */
+enum exit_status run_web(const struct invocation *call)
+{
+	const char *address = given_argument(call);
+	char path[PATH_MAX];
+	ssize_t length = readlink("/proc/self/exe", path, sizeof(path) - sizeof("dfw-export"));
+
+	if (length < 0)
+		length = 0;
+	path[length] = '\0';
+	strcpy(strrchr(path, '/') ? strrchr(path, '/') + 1 : path, "dfw-export");
+	fprintf(stderr, "the page is at http://%s/ until you press Ctrl-C\n",
+		address ? address : "127.0.0.1:9480");
+	execl(path, "dfw-export", "-i", call->instance, "web", address, (char *)NULL);
+	complain("web: %s: %s; it is in the package dfw-export", path, strerror(errno));
+	return EXIT_FAILED;
+}

@@ -1,0 +1,587 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "boxes.h"
+#include "hash_table.h"
+#include "util.h"
+
+/* ---- Rows ------------------------------------------------------------------------------------ */
+
+/* The input for building one dimension: its joint classes, and which of them are wanted. */
+struct box_source {
+	const struct joint_classes *classes;
+	const bool *wanted; /* by joint class */
+	enum dfw_dimension dimension;
+};
+
+/* Identifies a row by its references in both rule sets. Equal rows of a set share a reference. */
+struct row_key {
+	struct dfw_row_ref refs[2];
+};
+
+static const struct dfw_row_ref every_rule = {.chunks = ~0ULL, .chunk = UINT32_MAX};
+
+static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
+				  enum dfw_dimension dimension, uint32_t class)
+{
+	uint32_t base = ruleset->header.base[dimension];
+	const struct dfw_row_ref none = {0};
+
+	if (base == DFW_DIM_UNUSED)
+		return every_rule;
+	if (base == DFW_DIM_NOTHING || class >= ruleset->header.nr_classes[dimension] ||
+	    !ruleset->refs[base + class].chunks)
+		return none;
+	return ruleset->refs[base + class];
+}
+
+/* Expands the row into `bits`, including the bit of the default rule. */
+static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
+		     uint64_t *bits)
+{
+	uint32_t nr = ruleset->header.nr_rules;
+	const struct dfw_row_chunk *chunk;
+
+	memset(bits, 0, (nr / 64 + 1) * sizeof(*bits));
+	if (ref->chunk == every_rule.chunk) {
+		memset(bits, 0xff, nr / 64 * sizeof(*bits));
+		bits[nr / 64] |= (1ULL << nr % 64) - 1;
+	} else if (ref->chunks) {
+		chunk = &ruleset->chunks[ref->chunk];
+		for (uint64_t left = ref->chunks; left; left &= left - 1, chunk++) {
+			size_t word = (size_t)__builtin_ctzll(left) * DFW_CHUNK_WORDS;
+
+			for (size_t i = 0; i < DFW_CHUNK_WORDS && word + i <= nr / 64; i++)
+				bits[word + i] = chunk->words[i];
+		}
+	}
+	bits[nr / 64] |= 1ULL << nr % 64;
+}
+
+struct row_keys {
+	struct row_key *items;
+	size_t nr;
+	size_t room;
+};
+
+/* Gives each wanted class its row. */
+static int find_rows(struct boxes *boxes, const struct box_source *source, struct arena *arena,
+		     struct box_dimension *dimension, struct row_keys *keys)
+{
+	struct hash_table known = {0};
+
+	dimension->row_of =
+		arena_alloc(&boxes->arena, (source->classes->nr + 1) * sizeof(*dimension->row_of));
+	if (!dimension->row_of)
+		return -ENOMEM;
+	for (size_t class = 0; class < source->classes->nr; class ++) {
+		struct row_key *key;
+		void *found;
+
+		dimension->row_of[class] = REGION_NONE;
+		if (!source->wanted[class])
+			continue;
+		key = arena_alloc(arena, sizeof(*key));
+		if (!key)
+			return -ENOMEM;
+		for (size_t i = 0; i < 2; i++)
+			if (boxes->rulesets[i])
+				key->refs[i] = row_ref(boxes->rulesets[i], source->dimension,
+						       source->classes->items[class].classes[i]);
+		found = table_add(arena, &known, key, sizeof(*key), (void *)(keys->nr + 1));
+		if (!found)
+			return -ENOMEM;
+		if ((size_t)found == keys->nr + 1) {
+			struct row_key *last = list_push(arena, keys);
+
+			if (!last)
+				return -ENOMEM;
+			*last = *key;
+		}
+		dimension->row_of[class] = (uint32_t)((size_t)found - 1);
+	}
+	dimension->nr_rows = (uint32_t)keys->nr;
+	return 0;
+}
+
+/* ---- Columns --------------------------------------------------------------------------------- */
+
+/* Transposes a matrix of 64 x 64 bits (Warren, Hacker's Delight, 7-3). */
+static void transpose(uint64_t *square)
+{
+	uint64_t mask = 0x00000000ffffffffULL;
+
+	for (unsigned int width = 32; width; width >>= 1, mask ^= mask << width)
+		for (unsigned int i = 0; i < 64; i = (i + width + 1) & ~width) {
+			uint64_t swap = (square[i] >> width ^ square[i + width]) & mask;
+
+			square[i + width] ^= swap;
+			square[i] ^= swap << width;
+		}
+}
+
+/* The columns of all rules, as bitmaps over the rows. */
+static int read_columns(const struct boxes *boxes, const struct row_keys *keys, uint64_t *columns,
+			size_t column_words)
+{
+	size_t words = boxes->nr_rules / 64;
+	_cleanup_free_ uint64_t *block = malloc(64 * words * sizeof(*block));
+
+	if (!block)
+		return -ENOMEM;
+	for (size_t first = 0; first < keys->nr; first += 64) {
+		memset(block, 0, 64 * words * sizeof(*block));
+		for (size_t row = 0; row < 64 && first + row < keys->nr; row++)
+			for (size_t i = 0; i < 2; i++)
+				if (boxes->rulesets[i])
+					read_row(boxes->rulesets[i],
+						 &keys->items[first + row].refs[i],
+						 &block[row * words + boxes->first[i] / 64]);
+		for (size_t word = 0; word < words; word++) {
+			uint64_t square[64], any = 0;
+
+			for (size_t row = 0; row < 64; row++)
+				any |= square[row] = block[row * words + word];
+			if (!any)
+				continue;
+			transpose(square);
+			for (size_t rule = 0; rule < 64; rule++)
+				columns[(word * 64 + rule) * column_words + first / 64] =
+					square[rule];
+		}
+	}
+	return 0;
+}
+
+static int list_column(struct boxes *boxes, const struct box_dimension *dimension,
+		       const uint64_t *bits, size_t words, struct box_column *column)
+{
+	uint32_t accepted = 0, *rows;
+
+	for (size_t word = 0; word < words; word++)
+		accepted += (uint32_t)__builtin_popcountll(bits[word]);
+	column->inverted = accepted > dimension->nr_rows / 2;
+	rows = arena_alloc(&boxes->arena,
+			   (column->inverted ? dimension->nr_rows - accepted : accepted) *
+				   sizeof(*rows));
+	if (!rows)
+		return -ENOMEM;
+	column->rows = rows;
+	for (size_t word = 0; word < words; word++) {
+		uint64_t left = column->inverted ? ~bits[word] : bits[word];
+
+		for (; left; left &= left - 1) {
+			uint32_t row = (uint32_t)(word * 64 + (size_t)__builtin_ctzll(left));
+
+			if (row < dimension->nr_rows)
+				rows[column->nr++] = row;
+		}
+	}
+	return 0;
+}
+
+static int fill_accepts(struct boxes *boxes, struct box_dimension *dimension)
+{
+	size_t words = dimension->nr_columns / 64 + 1, rows = dimension->nr_rows + 1;
+	uint64_t *inverted;
+
+	dimension->accept_words = words;
+	dimension->accepts = arena_alloc(&boxes->arena, rows * words * sizeof(uint64_t));
+	if (!dimension->accepts)
+		return -ENOMEM;
+	inverted = &dimension->accepts[dimension->nr_rows * words];
+	for (uint32_t i = 0; i < dimension->nr_columns; i++)
+		if (dimension->columns[i].inverted)
+			inverted[i / 64] |= 1ULL << i % 64;
+	for (size_t row = 0; row < dimension->nr_rows; row++)
+		memcpy(&dimension->accepts[row * words], inverted, words * sizeof(uint64_t));
+	for (uint32_t i = 0; i < dimension->nr_columns; i++)
+		for (uint32_t j = 0; j < dimension->columns[i].nr; j++)
+			dimension->accepts[dimension->columns[i].rows[j] * words + i / 64] ^=
+				1ULL << i % 64;
+	return 0;
+}
+
+static int build_box_dimension(struct boxes *boxes, const struct box_source *source,
+			       struct box_dimension *dimension)
+{
+	_cleanup_(arena_free) struct arena arena = {0};
+	struct hash_table known = {0};
+	struct row_keys keys = {};
+	uint64_t *columns;
+	size_t words;
+	int r = find_rows(boxes, source, &arena, dimension, &keys);
+
+	if (r < 0)
+		return r;
+	words = dimension->nr_rows / 64 + 1;
+	columns = arena_alloc(&arena, boxes->nr_rules * words * sizeof(*columns));
+	dimension->column_of =
+		arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->column_of));
+	dimension->columns =
+		arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->columns));
+	if (!columns || !dimension->column_of || !dimension->columns)
+		return -ENOMEM;
+	r = read_columns(boxes, &keys, columns, words);
+	for (uint32_t rule = 0; rule < boxes->nr_rules && r == 0; rule++) {
+		uint64_t *bits = &columns[rule * words];
+		size_t next = dimension->nr_columns + 1;
+		void *found = table_add(&arena, &known, bits, words * sizeof(*bits), (void *)next);
+
+		if (!found)
+			return -ENOMEM;
+		dimension->column_of[rule] = (uint32_t)((size_t)found - 1);
+		if ((size_t)found == next)
+			r = list_column(boxes, dimension, bits, words,
+					&dimension->columns[dimension->nr_columns++]);
+	}
+	return r < 0 ? r : fill_accepts(boxes, dimension);
+}
+
+/* Gives the same number to rules that have the same conditions on this level and below. */
+static int build_rests(struct boxes *boxes, struct box_dimension *dimension,
+		       const struct box_dimension *below)
+{
+	_cleanup_(arena_free) struct arena arena = {0};
+	struct hash_table known = {0};
+
+	dimension->nr_rests = 1;
+	dimension->rest = arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->rest));
+	if (!dimension->rest)
+		return -ENOMEM;
+	for (uint32_t rule = 0; rule < boxes->nr_rules; rule++) {
+		uint32_t *key = arena_alloc(&arena, 2 * sizeof(*key));
+		const struct box_column *column = &dimension->columns[dimension->column_of[rule]];
+		void *found;
+
+		if (!key)
+			return -ENOMEM;
+		key[0] = dimension->column_of[rule];
+		key[1] = below ? below->rest[rule] : 0;
+		if (column->inverted && column->nr == 0 && key[1] == 0)
+			continue;
+		found = table_add(&arena, &known, key, 2 * sizeof(*key),
+				  (void *)(size_t)dimension->nr_rests);
+		if (!found)
+			return -ENOMEM;
+		dimension->rest[rule] = (uint32_t)(size_t)found;
+		dimension->nr_rests += (size_t)found == dimension->nr_rests;
+	}
+	return 0;
+}
+
+/* ---- Services -------------------------------------------------------------------------------- */
+
+static int build_box_protocol(struct boxes *boxes, enum box_protocol protocol)
+{
+	const struct regions *regions = boxes->regions;
+	const struct value_protocol *values = &value_protocols[protocol];
+	uint32_t low = values->low, source = values->source_low;
+	uint32_t high = protocol == BOX_PORTLESS ? DFW_L4_SOURCE_TCP - 1 : values->high;
+	_cleanup_free_ bool *wanted = calloc(regions->value_classes.nr + 1, sizeof(*wanted));
+	_cleanup_free_ bool *sources = calloc(regions->value_classes.nr + 1, sizeof(*sources));
+	struct joint_class portless = {};
+	const struct joint_classes no_port = {.items = &portless, .nr = 1};
+	int r;
+
+	if (!wanted || !sources)
+		return -ENOMEM;
+	for (size_t i = 0; i < regions->values.nr; i++) {
+		const struct value_region *region = &regions->values.items[i];
+
+		if (region->low >= low && region->high <= high)
+			wanted[region->class] = true;
+		if (source && region->low >= source && region->high < source + 65536)
+			sources[region->class] = true;
+	}
+	r = build_box_dimension(boxes,
+				&(struct box_source){&regions->value_classes, wanted, DFW_DIM_L4},
+				&boxes->services[protocol]);
+	sources[0] |= !source;
+	if (r == 0)
+		r = build_box_dimension(
+			boxes,
+			&(struct box_source){source ? &regions->value_classes : &no_port, sources,
+					     DFW_DIM_SOURCE_PORT},
+			&boxes->sources[protocol]);
+	if (r == 0)
+		r = build_rests(boxes, &boxes->sources[protocol], &boxes->remote);
+	return r < 0 ? r
+		     : build_rests(boxes, &boxes->services[protocol], &boxes->sources[protocol]);
+}
+
+static int build_remote(struct boxes *boxes)
+{
+	const struct joint_classes *classes = &boxes->regions->address_classes;
+	_cleanup_free_ bool *wanted = calloc(classes->nr + 1, sizeof(*wanted));
+
+	if (!wanted)
+		return -ENOMEM;
+	for (size_t i = 0; i < classes->nr; i++)
+		wanted[i] = classes->items[i].size != 0;
+	return build_box_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
+				   &boxes->remote);
+}
+
+/* ---- Living rules ---------------------------------------------------------------------------- */
+
+struct box_shade {
+	uint32_t round;
+	uint32_t until[2]; /* the two furthest ends of a hidden range, the larger first */
+};
+
+struct box_list *boxes_new_list(struct boxes *boxes)
+{
+	return arena_alloc(&boxes->arena,
+			   sizeof(struct box_list) + boxes->nr_rules * sizeof(uint32_t));
+}
+
+static void shade_add(struct box_shade *shade, uint32_t until)
+{
+	if (until > shade->until[0]) {
+		shade->until[1] = shade->until[0];
+		shade->until[0] = until;
+	} else if (until > shade->until[1]) {
+		shade->until[1] = until;
+	}
+}
+
+static struct box_shade *shade_of(struct boxes *boxes, uint32_t rest)
+{
+	struct box_shade *shade = &boxes->shades[rest];
+
+	if (shade->round != boxes->round)
+		*shade = (struct box_shade){.round = boxes->round};
+	return shade;
+}
+
+/* Appends the rule to `to` unless earlier rules hide it. Returns the rule to continue with; the
+ * rules before that one are hidden. */
+static uint32_t take_rule(struct boxes *boxes, const uint32_t *rests, uint32_t rule,
+			  unsigned int keep, struct box_list *to)
+{
+	const struct dfw_rule_info *info = boxes_rule(boxes, rule);
+	struct box_shade *shade = shade_of(boxes, rests ? rests[rule] : 0);
+	uint32_t until;
+
+	if (shade->until[keep - 1] > rule)
+		return rule;
+	to->rules[to->nr++] = rule;
+	/* An earlier `pass` rule lets packets reach later tiers, so those are not hidden. */
+	if (info->action == DFW_ACTION_PASS)
+		boxes->passed = boxes_next_tier(boxes, rule);
+	until = boxes->passed > rule ? boxes->passed : UINT32_MAX;
+	shade_add(shade, until);
+	return shade_of(boxes, 0)->until[keep - 1];
+}
+
+static const uint32_t *rests_below(const struct boxes *boxes, enum box_protocol protocol,
+				   enum box_level level)
+{
+	return level + 1 < BOX_LEVELS ? boxes_dimension(boxes, protocol, level + 1)->rest : NULL;
+}
+
+void boxes_all(struct boxes *boxes, enum box_protocol protocol, unsigned int keep,
+	       struct box_list *to)
+{
+	const uint32_t *rests = boxes->services[protocol].rest;
+
+	to->nr = to->nr_first = 0;
+	for (size_t set = 0; set < 2 && boxes->rulesets[set]; set++) {
+		uint32_t next = 0;
+
+		boxes->round++;
+		boxes->passed = 0;
+		for (uint32_t rule = boxes->first[set]; rule < boxes->end[set]; rule++)
+			if (rule >= next)
+				next = take_rule(boxes, rests, rule, keep, to);
+		if (set == 0)
+			to->nr_first = to->nr;
+	}
+}
+
+void boxes_narrow(struct boxes *boxes, enum box_protocol protocol, enum box_level level,
+		  const struct box_list *from, uint32_t row, unsigned int keep, struct box_list *to)
+{
+	const struct box_dimension *dimension = boxes_dimension(boxes, protocol, level);
+	const uint32_t *rests = rests_below(boxes, protocol, level);
+
+	to->nr = to->nr_first = 0;
+	for (size_t set = 0; set < 2 && boxes->rulesets[set]; set++) {
+		uint32_t i = set ? from->nr_first : 0, next = 0;
+		uint32_t end = set ? from->nr : from->nr_first;
+
+		boxes->round++;
+		boxes->passed = 0;
+		for (; i < end && next < UINT32_MAX; i++)
+			if (from->rules[i] >= next && box_accepts(dimension, row, from->rules[i]))
+				next = take_rule(boxes, rests, from->rules[i], keep, to);
+		if (set == 0)
+			to->nr_first = to->nr;
+	}
+}
+
+/* ---- Parts ----------------------------------------------------------------------------------- */
+
+struct box_splits {
+	uint32_t *size;	     /* by part */
+	uint32_t *column_by; /* by part: the column that split it last, plus 1 */
+	uint32_t *new_part;  /* by part: the part that this split created */
+	uint32_t *free;	     /* numbers of parts that are empty again */
+	uint32_t *number;    /* by part: its final number */
+	uint64_t *named;     /* bitmap of rows */
+	uint32_t *seen;	     /* by column: the round */
+	uint32_t round;
+};
+
+static uint32_t most(const struct boxes *boxes, bool columns)
+{
+	uint32_t nr = 0;
+
+	for (int protocol = 0; protocol < BOX_PROTOCOLS; protocol++)
+		for (int level = 0; level < BOX_LEVELS; level++) {
+			const struct box_dimension *dimension = boxes_dimension(
+				boxes, (enum box_protocol)protocol, (enum box_level)level);
+			uint32_t is = columns ? dimension->nr_columns : dimension->nr_rows;
+
+			nr = is > nr ? is : nr;
+		}
+	return nr;
+}
+
+uint32_t boxes_most_rows(const struct boxes *boxes)
+{
+	return most(boxes, false);
+}
+
+int boxes_init_parts(struct boxes *boxes, struct box_parts *parts)
+{
+	size_t rows = most(boxes, false), room = 2 * rows + 2;
+	struct box_splits *splits = arena_alloc(&boxes->arena, sizeof(*splits));
+	uint32_t **arrays[] = {&splits->size,	&splits->column_by, &splits->new_part,
+			       &splits->free,	&splits->number,    &parts->row,
+			       &parts->part_of, &parts->named,	    &parts->child};
+
+	*parts = (struct box_parts){.splits = splits};
+	if (!splits)
+		return -ENOMEM;
+	for (size_t i = 0; i < ARRAY_SIZE(arrays); i++) {
+		*arrays[i] = arena_alloc(&boxes->arena, room * sizeof(uint32_t));
+		if (!*arrays[i])
+			return -ENOMEM;
+	}
+	splits->named = arena_alloc(&boxes->arena, (rows / 64 + 1) * sizeof(uint64_t));
+	splits->seen = arena_alloc(&boxes->arena, (most(boxes, true) + 1) * sizeof(uint32_t));
+	return splits->named && splits->seen ? 0 : -ENOMEM;
+}
+
+size_t boxes_part(const struct box_dimension *dimension, const struct box_list *list,
+		  struct box_parts *parts)
+{
+	struct box_splits *splits = parts->splits;
+	uint32_t nr = 1, nr_free = 0;
+	size_t work = dimension->nr_rows / 64 + 1;
+
+	for (uint32_t i = 0; i < parts->nr_named; i++)
+		parts->part_of[parts->named[i]] = 0;
+	splits->round++;
+	splits->size[0] = dimension->nr_rows;
+	splits->column_by[0] = 0;
+	for (uint32_t i = 0; i < list->nr; i++) {
+		uint32_t number = dimension->column_of[list->rules[i]];
+		const struct box_column *column = &dimension->columns[number];
+
+		if (splits->seen[number] == splits->round)
+			continue;
+		splits->seen[number] = splits->round;
+		work += column->nr;
+		for (uint32_t j = 0; j < column->nr; j++) {
+			uint32_t row = column->rows[j], part = parts->part_of[row], new;
+
+			splits->named[row / 64] |= 1ULL << row % 64;
+			if (splits->column_by[part] != number + 1) {
+				new = nr_free ? splits->free[--nr_free] : nr++;
+				splits->size[new] = 0;
+				splits->column_by[new] = 0;
+				splits->column_by[part] = number + 1;
+				splits->new_part[part] = new;
+			}
+			new = splits->new_part[part];
+			parts->part_of[row] = new;
+			splits->size[new]++;
+			if (--splits->size[part] == 0 && part)
+				splits->free[nr_free++] = part;
+		}
+	}
+
+	parts->nr = 1;
+	parts->row[0] = dimension->nr_rows;
+	parts->rows_of_first = splits->size[0];
+	parts->nr_named = 0;
+	memset(splits->number, 0, nr * sizeof(*splits->number));
+	for (uint32_t word = 0; word * 64 < dimension->nr_rows; word++) {
+		for (uint64_t left = splits->named[word]; left; left &= left - 1) {
+			uint32_t row = word * 64 + (uint32_t)__builtin_ctzll(left);
+			uint32_t *number = &splits->number[parts->part_of[row]];
+
+			if (!*number) {
+				parts->row[parts->nr] = row;
+				*number = parts->nr++;
+			}
+			parts->part_of[row] = *number;
+			parts->named[parts->nr_named++] = row;
+		}
+		splits->named[word] = 0;
+	}
+	return work;
+}
+
+/* ---- All ------------------------------------------------------------------------------------- */
+
+int boxes_init(struct boxes *boxes, const struct regions *regions,
+	       const struct compiled_ruleset *first, const struct compiled_ruleset *second,
+	       const struct box_locals *locals)
+{
+	const struct box_source local = {
+		.classes = &regions->address_classes,
+		.wanted = locals->classes,
+		.dimension = locals->own ? DFW_DIM_LOCAL_OWN : DFW_DIM_LOCAL_FOREIGN,
+	};
+	size_t most_rests = 1;
+	int r;
+
+	*boxes = (struct boxes){.regions = regions, .rulesets = {first, second}};
+	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
+		boxes->first[i] = boxes->nr_rules;
+		boxes->end[i] = boxes->nr_rules + boxes->rulesets[i]->header.nr_rules + 1;
+		boxes->nr_rules = (boxes->end[i] + 63) / 64 * 64;
+	}
+	r = build_box_dimension(boxes, &local, &boxes->local);
+	if (r == 0)
+		r = build_rests(boxes, &boxes->local, NULL);
+	if (r == 0)
+		r = build_remote(boxes);
+	if (r == 0)
+		r = build_rests(boxes, &boxes->remote, &boxes->local);
+	for (int protocol = 0; protocol < BOX_PROTOCOLS && r == 0; protocol++)
+		r = build_box_protocol(boxes, (enum box_protocol)protocol);
+	if (r < 0)
+		return r;
+	for (int protocol = 0; protocol < BOX_PROTOCOLS; protocol++)
+		for (int level = 0; level < BOX_LEVELS; level++) {
+			size_t nr = boxes_dimension(boxes, (enum box_protocol)protocol,
+						    (enum box_level)level)
+					    ->nr_rests;
+
+			most_rests = nr > most_rests ? nr : most_rests;
+		}
+	boxes->shades = arena_alloc(&boxes->arena, most_rests * sizeof(*boxes->shades));
+	return boxes->shades ? 0 : -ENOMEM;
+}
+
+void boxes_free(struct boxes *boxes)
+{
+	arena_free(&boxes->arena);
+}

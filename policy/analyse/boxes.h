@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_BOXES_H
+#define POLICY_BOXES_H
+
+/*
+ * Represents the rules of one or two rule sets as boxes in the space of packets, for queries about
+ * all packets at once.
+ *
+ * A walk goes through the space level by level: service, source port, remote address, local
+ * address. A level has rows and columns. A row holds joint classes that no rule of the two sets
+ * tells apart. A column lists the rows that a rule accepts; equal columns are shared.
+ *
+ * The walk carries a list of live rules. Choosing a row keeps the rules that accept it. A rule is
+ * left out if an earlier rule hides it on all remaining levels. So lists stay short, and equal
+ * lists recur.
+ */
+
+#include "arena.h"
+#include "policy/policy.h"
+#include "regions.h"
+
+enum box_level {
+	BOX_SERVICE,
+	BOX_SOURCE,
+	BOX_REMOTE,
+	BOX_LOCAL,
+	BOX_LEVELS,
+};
+
+/* Destination and source ports belong to a protocol, so each protocol has its own copy of these two
+ * levels. */
+enum box_protocol {
+	BOX_TCP,
+	BOX_UDP,
+	BOX_SCTP,
+	BOX_PORTLESS,
+	BOX_PROTOCOLS,
+};
+
+/* The rows that a rule accepts, or does not accept when `inverted`: whichever are fewer. */
+struct box_column {
+	const uint32_t *rows; /* sorted */
+	uint32_t nr;
+	bool inverted;
+};
+
+struct box_dimension {
+	uint32_t nr_rows;
+	uint32_t nr_columns;
+	uint32_t *row_of; /* by joint class, REGION_NONE: no packet is in it */
+	struct box_column *columns;
+	uint32_t *column_of; /* by rule */
+	/* By row: a bit for each column. An extra last row stands for all rows that no live column
+	 * names. */
+	uint64_t *accepts;
+	size_t accept_words; /* words per row */
+	/* By rule: a number for its conditions on this level and below; 0: no conditions. */
+	uint32_t *rest;
+	uint32_t nr_rests;
+};
+
+struct boxes {
+	const struct regions *regions;
+	const struct compiled_ruleset *rulesets[2]; /* [1] may be NULL */
+	uint32_t first[2]; /* number of the first rule of each set; the default is its last */
+	uint32_t end[2];
+	uint32_t nr_rules; /* with gaps between the sets */
+	struct box_dimension services[BOX_PROTOCOLS];
+	struct box_dimension sources[BOX_PROTOCOLS];
+	struct box_dimension remote;
+	struct box_dimension local;
+	struct arena arena;
+	/* Scratch for boxes_narrow(), by rest: up to which rule the rules with that rest are
+	 * hidden. */
+	struct box_shade *shades;
+	uint32_t round;
+	uint32_t passed; /* the end of the tier that a live `pass` rule skips */
+};
+
+/* The possible local addresses: `classes` is true for their joint classes. With `own` they count as
+ * the vport's own. */
+struct box_locals {
+	const bool *classes;
+	bool own;
+};
+
+/* Returns 0 or -ENOMEM. Call boxes_free() in both cases. */
+int boxes_init(struct boxes *boxes, const struct regions *regions,
+	       const struct compiled_ruleset *first, const struct compiled_ruleset *second,
+	       const struct box_locals *locals);
+void boxes_free(struct boxes *boxes);
+
+static inline const struct dfw_rule_info *boxes_rule(const struct boxes *boxes, uint32_t rule)
+{
+	size_t set = boxes->rulesets[1] && rule >= boxes->first[1];
+
+	return &boxes->rulesets[set]->rules[rule - boxes->first[set]];
+}
+
+/* Returns the first rule of the next tier, for a `pass` rule. */
+static inline uint32_t boxes_next_tier(const struct boxes *boxes, uint32_t rule)
+{
+	size_t set = boxes->rulesets[1] && rule >= boxes->first[1];
+
+	return boxes->first[set] + boxes_rule(boxes, rule)->next_tier;
+}
+
+static inline const struct box_dimension *boxes_dimension(const struct boxes *boxes,
+							  enum box_protocol protocol,
+							  enum box_level level)
+{
+	const struct box_dimension *const dimensions[BOX_LEVELS] = {
+		[BOX_SERVICE] = &boxes->services[protocol],
+		[BOX_SOURCE] = &boxes->sources[protocol],
+		[BOX_REMOTE] = &boxes->remote,
+		[BOX_LOCAL] = &boxes->local,
+	};
+
+	return dimensions[level];
+}
+
+/* Whether the rule accepts the row. */
+static inline bool box_accepts(const struct box_dimension *dimension, uint32_t row, uint32_t rule)
+{
+	uint32_t column = dimension->column_of[rule];
+
+	return dimension->accepts[row * dimension->accept_words + column / 64] >> (column % 64) & 1;
+}
+
+/* The live rules, in order. A walk also uses the list as its cache key. */
+struct box_list {
+	uint32_t level; /* includes the protocol where that matters */
+	uint32_t nr;
+	uint32_t nr_first; /* how many belong to the first set */
+	uint32_t rules[];
+};
+
+static inline size_t box_list_bytes(const struct box_list *list)
+{
+	return sizeof(*list) + list->nr * sizeof(*list->rules);
+}
+
+/* A list with room for all rules; NULL: no memory. */
+struct box_list *boxes_new_list(struct boxes *boxes);
+
+/* Lists all rules, before the first level. `keep`, here and below, is 1 or 2: a rule is left out
+ * once so many earlier rules hide it. */
+void boxes_all(struct boxes *boxes, enum box_protocol protocol, unsigned int keep,
+	       struct box_list *to);
+
+/* Copies to `to` the rules of `from` that accept `row` at `level`. */
+void boxes_narrow(struct boxes *boxes, enum box_protocol protocol, enum box_level level,
+		  const struct box_list *from, uint32_t row, unsigned int keep,
+		  struct box_list *to);
+
+/* ---- Parts ----------------------------------------------------------------------------------- */
+
+/* A partition of a level's rows: no live rule tells the rows of one part apart. Part 0 holds the
+ * rows that are not `named`. */
+struct box_parts {
+	uint32_t nr;		/* parts, including part 0, which may be empty */
+	uint32_t rows_of_first; /* rows in part 0 */
+	uint32_t *row;		/* by part: one of its rows, as boxes_narrow() takes it */
+	uint32_t *part_of;	/* by row */
+	uint32_t *named;	/* sorted */
+	uint32_t nr_named;
+	uint32_t *child;	   /* by part: for the caller's use */
+	struct box_splits *splits; /* scratch */
+};
+
+/* The most rows that a level has. */
+uint32_t boxes_most_rows(const struct boxes *boxes);
+
+/* Allocates `parts` large enough for any level. Returns 0 or -ENOMEM. */
+int boxes_init_parts(struct boxes *boxes, struct box_parts *parts);
+/* Partitions the rows by the rules of `list`. `parts` must be as boxes_init_parts() or boxes_part()
+ * left it. Returns the number of rows visited. */
+size_t boxes_part(const struct box_dimension *dimension, const struct box_list *list,
+		  struct box_parts *parts);
+
+#endif

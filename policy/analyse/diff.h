@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_DIFF_H
+#define POLICY_DIFF_H
+
+/*
+ * Finds the packets that two policies decide differently. The result is exact: a packet is in one
+ * of the changes if and only if its verdict (allow, drop, reject) changes. Logging, limits and
+ * counters are not part of the verdict.
+ */
+
+#include "arena.h"
+#include "policy/policy.h"
+
+/* The innermost prefix of the same family that holds an address decides about it. */
+struct diff_prefix {
+	struct dfw_addr address;
+	uint32_t bits;	  /* the prefix length, out of 128 */
+	bool out;	  /* its addresses are excluded */
+	const char *fqdn; /* the host name from policy_diff_name(); NULL: a plain address */
+};
+
+struct diff_prefixes {
+	struct diff_prefix *items;
+	size_t nr;
+	size_t room;
+	bool all; /* every address; `items` is then empty */
+};
+
+/* An inclusive range of l4_classes values. */
+struct diff_range {
+	uint32_t low;
+	uint32_t high;
+};
+
+struct diff_ranges {
+	struct diff_range *items;
+	size_t nr;
+	size_t room;
+	bool all;
+};
+
+/* A set of packets: every combination of these vports, addresses and services. */
+struct diff_change {
+	enum dfw_direction direction;
+	struct {
+		uint32_t *items; /* index in the list of vports given */
+		size_t nr;
+		size_t room;
+	} vports;
+	bool own; /* the local address is the vport's own; otherwise it is not */
+	struct diff_prefixes local;
+	struct diff_prefixes remote;
+	struct diff_ranges services; /* destination ports, ICMP types, protocols */
+	struct diff_ranges sources;  /* source ports */
+	const struct dfw_rule_info *before;
+	const struct dfw_rule_info *after;
+};
+
+struct policy_diff {
+	struct arena arena;
+	struct {
+		struct diff_change **items;
+		size_t nr;
+		size_t room;
+	} changes;
+	/* The list is correct but incomplete: the rest is too long, or too slow to find. */
+	bool cut;
+};
+
+/* Compares two policies that were compiled with the same vports. The changes point to rules inside
+ * `before` and `after`. Returns 0 or -ENOMEM. */
+int policy_diff(const struct compiled *before, const struct compiled *after,
+		const struct policy_vport *vports, struct policy_diff **diff);
+void policy_diff_free(struct policy_diff *diff);
+/* Sets `fqdn` of the addresses that stand for host names in either policy. The policies must
+ * outlive the changes. Returns 0 or -ENOMEM. */
+int policy_diff_name(struct policy_diff *diff, const struct policy *before,
+		     const struct policy *after);
+
+/* These write text such as "any, not 10.20.0.0/16", "fqdn www.example.org" or "tcp 80, 443, udp
+ * 53". After `most` items they only count the rest; 0: no limit. */
+void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t most, FILE *out);
+void diff_ranges_write(const struct diff_ranges *ranges, size_t most, FILE *out);
+
+#endif

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <inttypes.h>
+
+#include "addr.h"
+#include "diff.h"
+#include "policy/language/model.h"
+#include "regions.h"
+#include "hash_table.h"
+#include "policy/language/words.h"
+
+/* ---- Addresses ------------------------------------------------------------------------------- */
+
+/* All of IPv6 or of IPv4. */
+static bool is_family(const struct diff_prefix *prefix)
+{
+	return !prefix->out && (prefix->bits == 0 || (prefix->bits == DFW_V4_PREFIX_BITS &&
+						      addr_is_v4(&prefix->address)));
+}
+
+void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t most, FILE *out)
+{
+	char text[PREFIX_TEXT_LEN];
+	size_t families = 0, written = 0;
+
+	for (size_t i = 0; i < prefixes->nr; i++)
+		families += is_family(&prefixes->items[i]);
+	if (prefixes->all || families == 2) {
+		fputs("any", out);
+		written++;
+	}
+	for (size_t i = 0; i < prefixes->nr; i++) {
+		const struct diff_prefix *prefix = &prefixes->items[i];
+
+		if (families == 2 && is_family(prefix))
+			continue;
+		if (most && written == most) {
+			fprintf(out, " and %zu more", prefixes->nr - i);
+			return;
+		}
+		fprintf(out, "%s%s%s%s", written++ ? ", " : "", prefix->out ? "not " : "",
+			prefix->fqdn ? "fqdn " : "",
+			prefix->fqdn ? prefix->fqdn
+				     : prefix_format(&prefix->address, prefix->bits, text));
+	}
+}
+
+/* ---- Names of hosts -------------------------------------------------------------------------- */
+
+struct names {
+	struct arena arena;
+	struct hash_table by_address;
+};
+
+static int names_add_list(struct names *names, const struct operand_list *list)
+{
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct operand *operand = &list->items[i];
+
+		if (operand->kind == OPERAND_PREFIX && operand->fqdn &&
+		    !table_add(&names->arena, &names->by_address, &operand->address,
+			       sizeof(operand->address), (void *)operand->fqdn))
+			return -ENOMEM;
+	}
+	return 0;
+}
+
+static int names_add_policy(struct names *names, const struct policy *policy)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < policy->groups.nr && r == 0; i++)
+		r = names_add_list(names, &policy->groups.items[i]->members);
+	for (size_t i = 0; i < policy->nr_rules && r == 0; i++) {
+		r = names_add_list(names, &policy->rules_by_id[i]->from);
+		if (r == 0)
+			r = names_add_list(names, &policy->rules_by_id[i]->to);
+	}
+	return r;
+}
+
+static void names_give(const struct names *names, struct diff_prefixes *prefixes)
+{
+	for (size_t i = 0; i < prefixes->nr; i++) {
+		struct diff_prefix *prefix = &prefixes->items[i];
+
+		if (prefix->bits == DFW_ADDR_BITS)
+			prefix->fqdn = table_find(&names->by_address, &prefix->address,
+						  sizeof(prefix->address));
+	}
+}
+
+int policy_diff_name(struct policy_diff *diff, const struct policy *before,
+		     const struct policy *after)
+{
+	struct names names = {};
+	int r = names_add_policy(&names, before);
+
+	if (r == 0)
+		r = names_add_policy(&names, after);
+	for (size_t i = 0; i < diff->changes.nr && r == 0; i++) {
+		names_give(&names, &diff->changes.items[i]->remote);
+		names_give(&names, &diff->changes.items[i]->local);
+	}
+	arena_free(&names.arena);
+	return r;
+}
+
+/* ---- Services -------------------------------------------------------------------------------- */
+
+static void write_numbers(const struct diff_range *range, uint32_t low, FILE *out)
+{
+	fprintf(out, "%" PRIu32, range->low - low);
+	if (range->high != range->low)
+		fprintf(out, "-%" PRIu32, range->high - low);
+}
+
+/* Types and their codes: "8", "3/4", "3/1-3". A range that begins or ends within a type is cut
+ * there. */
+static void write_type_range(const struct diff_range *range, uint32_t low, FILE *out)
+{
+	uint32_t first = range->low - low, last = range->high - low;
+	bool more = false;
+
+	while (first <= last) {
+		uint32_t end = first | 255, type = first >> 8;
+
+		end = end < last ? end : last;
+		if ((first & 255) == 0 && (end & 255) == 255) {
+			while (end + 256 <= last)
+				end += 256;
+			fprintf(out, "%s%" PRIu32, more ? ", " : "", type);
+			if (end >> 8 != type)
+				fprintf(out, "-%" PRIu32, end >> 8);
+		} else {
+			fprintf(out, "%s%" PRIu32 "/%" PRIu32, more ? ", " : "", type, first & 255);
+			if (end != first)
+				fprintf(out, "-%" PRIu32, end & 255);
+		}
+		more = true;
+		first = end + 1;
+	}
+}
+
+static void write_protocols(const struct diff_range *range, uint32_t low, FILE *out)
+{
+	for (uint32_t number = range->low - low; number <= range->high - low; number++) {
+		const char *name = word_name(protocol_words, (int)number);
+
+		if (number != range->low - low)
+			fputs(", ", out);
+		if (range->high - range->low > 3) {
+			write_numbers(range, low, out);
+			return;
+		}
+		if (name)
+			fputs(name, out);
+		else
+			fprintf(out, "%" PRIu32, number);
+	}
+}
+
+static size_t protocol_of(uint32_t value)
+{
+	for (size_t i = 0; i < VALUE_PROTOCOLS; i++)
+		if (value <= value_protocols[i].high)
+			return i;
+	return VALUE_PROTOCOLS;
+}
+
+void diff_ranges_write(const struct diff_ranges *ranges, size_t most, FILE *out)
+{
+	size_t last = VALUE_PROTOCOLS;
+
+	if (ranges->all) {
+		fputs("any", out);
+		return;
+	}
+	for (size_t i = 0; i < ranges->nr; i++) {
+		const struct diff_range *range = &ranges->items[i];
+		size_t index = protocol_of(range->low);
+		const struct value_protocol *protocol = &value_protocols[index % VALUE_PROTOCOLS];
+
+		if (most && i == most) {
+			fprintf(out, " and %zu more", ranges->nr - i);
+			return;
+		}
+		fputs(i ? ", " : "", out);
+		if (index == VALUE_PROTOCOLS) { /* source ports */
+			write_numbers(range, range->low - (range->low - DFW_L4_SOURCE_TCP) % 65536,
+				      out);
+			continue;
+		}
+		if (index != last)
+			fputs(protocol->name, out);
+		if (range->low == protocol->low && range->high == protocol->high) {
+			last = index;
+			continue;
+		}
+		fputs(index != last ? " " : "", out);
+		last = index;
+		if (protocol->source_low)
+			write_numbers(range, protocol->low, out);
+		else if (protocol->low == DFW_L4_OTHER)
+			write_protocols(range, protocol->low, out);
+		else
+			write_type_range(range, protocol->low, out);
+	}
+}

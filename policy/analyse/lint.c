@@ -1,0 +1,842 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "boxes.h"
+#include "policy/compile/compile.h"
+#include "hash.h"
+#include "lint.h"
+#include "util.h"
+#include "policy/language/words.h"
+
+/* The budget of steps for all searches: a few seconds. One rule gets only a share of the remaining
+ * budget, since thousands of other rules may cut it to pieces. */
+#define MOST_WORK  1000000000UL
+#define RULE_SHARE 64
+
+const char *const lint_kind_names[LINT_KINDS] = {
+	[LINT_NEVER] = "never",	      [LINT_SHADOWED] = "shadowed", [LINT_REDUNDANT] = "redundant",
+	[LINT_CONFLICT] = "conflict", [LINT_WIDE] = "wide",	    [LINT_EMPTY] = "empty",
+};
+
+/* The results for one rule, over all vports. */
+struct rule_record {
+	const struct rule *rule; /* NULL: a default */
+	bool matches;		 /* it matches some packet */
+	bool used;		 /* it decides some packet */
+	bool needed;		 /* some packet would be decided differently without it */
+	bool wide;
+	bool unsure;			       /* the search for `used` or `needed` gave up */
+	const struct dfw_rule_info *hidden_by; /* a single rule that hides all of it */
+	const struct dfw_rule_info *conflict;
+};
+
+/* The vports that use a rule set. */
+struct users {
+	enum dfw_direction direction;
+	bool addresses;
+	bool guarded; /* SpoofGuard checks the addresses of all of them */
+	bool *own;    /* by joint class */
+};
+
+struct linter {
+	const struct policy *policy;
+	const struct compiled *compiled;
+	const struct policy_vport *vports;
+	struct policy_lint *out;
+	struct arena arena;
+	struct regions regions;
+	struct rule_record *records; /* one for each rule, in order, and one for the defaults */
+	struct hash_table record_by_id;
+	struct users *users; /* by rule set */
+	size_t work;
+};
+
+/* ---- Searches -------------------------------------------------------------------------------- */
+
+/* The first pass finds the rules that decide a packet. The second finds which of them make a
+ * difference. */
+enum lint_question {
+	QUESTION_USED,
+	QUESTION_NEEDED,
+};
+
+/* How two columns of a level meet; see meet(). */
+struct meeting {
+	bool meet;
+	bool first_more;
+	bool second_more;
+};
+
+#define MEETINGS 65536
+
+struct known_meeting {
+	uint32_t columns[2];
+	const struct box_dimension *dimension;
+	struct meeting meeting;
+};
+
+/* Searches for a packet that proves a rule used or needed. It goes level by level through the rows
+ * that the rule accepts. */
+struct seeker {
+	struct linter *linter;
+	struct boxes *boxes;
+	struct rule_record **records; /* by rule of the boxes */
+	enum lint_question question;
+	enum box_protocol protocol;
+	uint32_t rule;
+	struct arena arena;
+	struct arena seen_arena; /* freed after each rule */
+	struct hash_table seen;	 /* lists that have no such packet */
+	struct box_list *all[BOX_PROTOCOLS];
+	struct box_list **of_service[BOX_PROTOCOLS]; /* by row; NULL: not computed yet */
+	struct box_list *lists[BOX_LEVELS + 1];
+	struct box_list *filtered[BOX_LEVELS + 1];
+	struct box_parts parts[BOX_LEVELS];
+	bool *on_way;
+	struct known_meeting *meetings;
+	size_t left; /* steps left for this rule */
+	bool gave_up;
+};
+
+static unsigned int seeker_keep(const struct seeker *seeker)
+{
+	return seeker->question == QUESTION_NEEDED ? 2 : 1;
+}
+
+/* Charges `work` steps. Returns false if this rule's budget or the total is used up. */
+static bool seeker_spend(struct seeker *seeker, size_t work)
+{
+	size_t *left = &seeker->linter->work;
+
+	*left -= work < *left ? work : *left;
+	seeker->left -= work < seeker->left ? work : seeker->left;
+	return *left > 0 && seeker->left > 0;
+}
+
+/* Returns the deciding rule for a packet that all rules of the list accept, ignoring `left_out`.
+ * Marks in `on_way` the rules that the packet visits. */
+static uint32_t seeker_follow(const struct seeker *seeker, const struct box_list *list,
+			      uint32_t left_out, bool *on_way)
+{
+	uint32_t next = 0;
+
+	for (uint32_t i = 0; i < list->nr; i++) {
+		uint32_t rule = list->rules[i];
+
+		if (rule < next || rule == left_out)
+			continue;
+		if (on_way)
+			on_way[i] = true;
+		if (boxes_rule(seeker->boxes, rule)->action != DFW_ACTION_PASS)
+			return rule;
+		next = boxes_next_tier(seeker->boxes, rule);
+	}
+	return list->rules[list->nr - 1];
+}
+
+/* Whether two rules treat a packet and its flow alike. */
+static bool same_effect(const struct dfw_rule_info *a, const struct dfw_rule_info *b)
+{
+	const uint8_t felt =
+		DFW_RULE_LOG | DFW_RULE_STATELESS | DFW_RULE_LIMIT_SOURCE | DFW_RULE_HELPERS;
+
+	/* Rules with limits always differ: each has its own counter. */
+	return a->action == b->action && a->on_change == b->on_change &&
+	       !((a->flags ^ b->flags) & felt) &&
+	       !memcmp(a->helpers, b->helpers, sizeof(a->helpers)) && !a->max_flows &&
+	       !b->max_flows && !a->new_flows && !b->new_flows;
+}
+
+/* Compares the rows that two rules accept: whether they overlap, and whether each has rows that the
+ * other lacks. */
+static struct meeting meet_columns(const struct box_dimension *dimension,
+				   const struct box_column *a, const struct box_column *b)
+{
+	uint32_t i = 0, j = 0, both = 0, only_a, only_b, neither;
+
+	while (i < a->nr && j < b->nr) {
+		uint32_t row = a->rows[i], other = b->rows[j];
+
+		both += row == other;
+		i += row <= other;
+		j += other <= row;
+	}
+	only_a = a->nr - both;
+	only_b = b->nr - both;
+	neither = dimension->nr_rows - both - only_a - only_b;
+	if (a->inverted && b->inverted)
+		return (struct meeting){neither, only_b, only_a};
+	if (a->inverted)
+		return (struct meeting){only_b, neither, both};
+	if (b->inverted)
+		return (struct meeting){only_a, both, neither};
+	return (struct meeting){both, only_a, only_b};
+}
+
+static struct meeting meet(struct seeker *seeker, const struct box_dimension *dimension,
+			   uint32_t first, uint32_t second)
+{
+	uint32_t columns[2] = {dimension->column_of[first], dimension->column_of[second]};
+	struct known_meeting *known =
+		&seeker->meetings[(columns[0] * 2654435761U ^ columns[1] * 40503U ^
+				   (uint32_t)(dimension - &seeker->boxes->services[0]) * 7919U) %
+				  MEETINGS];
+	const struct box_column *a = &dimension->columns[columns[0]];
+	const struct box_column *b = &dimension->columns[columns[1]];
+
+	if (known->dimension == dimension && known->columns[0] == columns[0] &&
+	    known->columns[1] == columns[1])
+		return known->meeting;
+	seeker_spend(seeker, (a->nr + b->nr) / 4);
+	*known = (struct known_meeting){
+		{columns[0], columns[1]}, dimension, meet_columns(dimension, a, b)};
+	return known->meeting;
+}
+
+static const struct box_column *column_of(const struct box_dimension *dimension, uint32_t rule)
+{
+	return &dimension->columns[dimension->column_of[rule]];
+}
+
+/* Whether two rules share a row. Also returns true if the check would be slow. */
+static bool may_meet(const struct box_dimension *dimension, uint32_t before, uint32_t rule)
+{
+	const struct box_column *column = column_of(dimension, rule);
+
+	for (uint32_t i = 0; i < column->nr && i < 8 && !column->inverted; i++)
+		if (box_accepts(dimension, column->rows[i], before))
+			return true;
+	return column->inverted || column->nr > 8;
+}
+
+/* Keeps the rules that overlap the examined rule on the remaining levels. The result is empty if an
+ * earlier rule decides all of its remaining packets. */
+static void filter_list(struct seeker *seeker, enum box_level level, const struct box_list *from,
+			struct box_list *to)
+{
+	bool passes = false;
+
+	to->nr = to->nr_first = 0;
+	for (uint32_t i = 0; i < from->nr; i++) {
+		uint32_t rule = from->rules[i];
+		bool meets = true, covers = true;
+
+		if (rule > seeker->rule && seeker->question == QUESTION_USED)
+			break;
+		/* A quick test first: most rules differ in their addresses. */
+		if (!may_meet(&seeker->boxes->local, rule, seeker->rule) ||
+		    (level <= BOX_REMOTE && !may_meet(&seeker->boxes->remote, rule, seeker->rule)))
+			continue;
+		for (enum box_level below = level; below < BOX_LEVELS && meets; below++) {
+			struct meeting meeting = meet(
+				seeker, boxes_dimension(seeker->boxes, seeker->protocol, below),
+				rule, seeker->rule);
+
+			meets = meeting.meet;
+			covers &= !meeting.second_more;
+		}
+		if (!meets)
+			continue;
+		to->rules[to->nr++] = rule;
+		passes |= boxes_rule(seeker->boxes, rule)->action == DFW_ACTION_PASS;
+		if (!covers || passes || rule == seeker->rule)
+			continue;
+		if (rule < seeker->rule)
+			to->nr = 0;
+		break;
+	}
+	to->nr_first = to->nr;
+}
+
+/* Answers the question after the last level, where the list holds the rules that match one
+ * packet. */
+static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, uint32_t place)
+{
+	uint32_t decides, instead;
+	bool on_way;
+
+	memset(seeker->on_way, 0, list->nr * sizeof(*seeker->on_way));
+	decides = seeker_follow(seeker, list, REGION_NONE, seeker->on_way);
+	on_way = seeker->on_way[place];
+	if (seeker->question == QUESTION_USED) {
+		for (uint32_t i = 0; i < list->nr; i++)
+			seeker->records[list->rules[i]]->used |= seeker->on_way[i];
+		return on_way;
+	}
+	if (!on_way)
+		return false;
+	instead = seeker_follow(seeker, list, seeker->rule, NULL);
+	return instead != decides &&
+	       !same_effect(boxes_rule(seeker->boxes, decides), boxes_rule(seeker->boxes, instead));
+}
+
+/* Returns the rule's index in the list, or list->nr if it is absent. */
+static uint32_t place_of_rule(const struct box_list *list, uint32_t rule)
+{
+	uint32_t low = 0, high = list->nr;
+
+	while (low < high) {
+		uint32_t middle = low + (high - low) / 2;
+
+		if (list->rules[middle] < rule)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low < list->nr && list->rules[low] == rule ? low : list->nr;
+}
+
+/* Whether the later rules would treat every packet as the examined rule does. */
+static bool all_alike(const struct seeker *seeker, const struct box_list *list, uint32_t place)
+{
+	const struct dfw_rule_info *info = boxes_rule(seeker->boxes, seeker->rule);
+
+	if (info->action == DFW_ACTION_PASS)
+		return false;
+	for (uint32_t i = place + 1; i < list->nr; i++) {
+		const struct dfw_rule_info *other = boxes_rule(seeker->boxes, list->rules[i]);
+
+		if (other->action != DFW_ACTION_PASS && !same_effect(info, other))
+			return false;
+	}
+	return true;
+}
+
+static int seek(struct seeker *seeker, enum box_level level, const struct box_list *all,
+		bool *shown);
+
+/* Narrows the list to a row. The first level's results are the same for all rules, and are
+ * cached. */
+static int seeker_narrow(struct seeker *seeker, enum box_level level, const struct box_list *list,
+			 uint32_t row, struct box_list **next)
+{
+	struct box_list **kept =
+		level == BOX_SERVICE && row < seeker->boxes->services[seeker->protocol].nr_rows
+			? &seeker->of_service[seeker->protocol][row]
+			: NULL;
+
+	*next = kept && *kept ? *kept : seeker->lists[level + 1];
+	if (kept && *kept)
+		return 0;
+	boxes_narrow(seeker->boxes, seeker->protocol, level, list, row, seeker_keep(seeker), *next);
+	seeker_spend(seeker, list->nr);
+	if (!kept)
+		return 0;
+	*kept = arena_alloc(&seeker->arena, box_list_bytes(*next));
+	if (!*kept)
+		return -ENOMEM;
+	memcpy(*kept, *next, box_list_bytes(*next));
+	*next = *kept;
+	return 0;
+}
+
+static int seek_row(struct seeker *seeker, enum box_level level, const struct box_list *list,
+		    uint32_t row, bool *shown)
+{
+	struct box_list *next;
+	int r = seeker_narrow(seeker, level, list, row, &next);
+
+	return r < 0 ? r : seek(seeker, level + 1, next, shown);
+}
+
+static int seek_rows(struct seeker *seeker, enum box_level level, const struct box_list *list,
+		     bool *shown)
+{
+	const struct box_dimension *dimension =
+		boxes_dimension(seeker->boxes, seeker->protocol, level);
+	const struct box_column *column = &dimension->columns[dimension->column_of[seeker->rule]];
+	struct box_parts *parts = &seeker->parts[level];
+	int r = 0;
+
+	if (!column->inverted && column->nr <= 32) {
+		for (uint32_t i = 0; i < column->nr && r == 0 && !*shown && !seeker->gave_up; i++)
+			r = seek_row(seeker, level, list, column->rows[i], shown);
+		return r;
+	}
+	seeker_spend(seeker, boxes_part(dimension, list, parts));
+	for (uint32_t part = 0; part < parts->nr && r == 0 && !*shown && !seeker->gave_up; part++)
+		if ((part || parts->rows_of_first) &&
+		    box_accepts(dimension, parts->row[part], seeker->rule))
+			r = seek_row(seeker, level, list, parts->row[part], shown);
+	return r;
+}
+
+static int seek(struct seeker *seeker, enum box_level level, const struct box_list *all,
+		bool *shown)
+{
+	struct box_list *list = seeker->filtered[level];
+	uint64_t *key;
+	uint32_t place;
+	int r;
+
+	/* The first level's lists are shared by all rules. */
+	if (level == BOX_SERVICE)
+		return seek_rows(seeker, level, all, shown);
+	filter_list(seeker, level, all, list);
+	seeker_spend(seeker, all->nr);
+	place = place_of_rule(list, seeker->rule);
+
+	if (place == list->nr)
+		return 0;
+	if (level == BOX_LEVELS) {
+		*shown = shown_by_packet(seeker, list, place);
+		return 0;
+	}
+	if (seeker->question == QUESTION_NEEDED && all_alike(seeker, list, place))
+		return 0;
+	if (seeker->question == QUESTION_USED && place == 0) {
+		*shown = true;
+		return 0;
+	}
+	if (!seeker_spend(seeker, 16 + list->nr / 4)) {
+		seeker->gave_up = true;
+		return 0;
+	}
+	list->level = level;
+	key = arena_alloc(&seeker->seen_arena, 2 * sizeof(*key));
+	if (!key)
+		return -ENOMEM;
+	key[0] = hash_bytes(0x6466772d6c696e74ULL, list, box_list_bytes(list));
+	key[1] = hash_bytes(0x72756c6573207365ULL, list, box_list_bytes(list));
+	if (table_find(&seeker->seen, key, 2 * sizeof(*key)))
+		return 0;
+	r = seek_rows(seeker, level, list, shown);
+	if (r == 0 && !*shown &&
+	    !table_add(&seeker->seen_arena, &seeker->seen, key, 2 * sizeof(*key), seeker))
+		return -ENOMEM;
+	return r;
+}
+
+/* ---- Rules by themselves --------------------------------------------------------------------- */
+
+static bool accepts_all(const struct box_dimension *dimension, uint32_t rule)
+{
+	return column_of(dimension, rule)->inverted && !column_of(dimension, rule)->nr;
+}
+
+static bool accepts_none(const struct box_dimension *dimension, uint32_t rule)
+{
+	return !column_of(dimension, rule)->inverted && !column_of(dimension, rule)->nr;
+}
+
+static bool box_matches(const struct boxes *boxes, uint32_t rule)
+{
+	if (accepts_none(&boxes->remote, rule) || accepts_none(&boxes->local, rule))
+		return false;
+	for (int i = 0; i < BOX_PROTOCOLS; i++)
+		if (!accepts_none(&boxes->services[i], rule) &&
+		    !accepts_none(&boxes->sources[i], rule))
+			return true;
+	return false;
+}
+
+/* Whether the rule matches every remote address and every service. */
+static bool is_wide(const struct boxes *boxes, uint32_t rule)
+{
+	bool wide = accepts_all(&boxes->remote, rule);
+
+	for (int i = 0; i < BOX_PROTOCOLS; i++)
+		wide &= accepts_all(&boxes->services[i], rule) &&
+			accepts_all(&boxes->sources[i], rule);
+	return wide;
+}
+
+static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uint32_t second)
+{
+	const struct boxes *boxes = seeker->boxes;
+	struct meeting all = {}, local = meet(seeker, &boxes->local, first, second), remote;
+
+	if (!local.meet)
+		return all;
+	remote = meet(seeker, &boxes->remote, first, second);
+	if (!remote.meet)
+		return all;
+	all.first_more = local.first_more || remote.first_more;
+	all.second_more = local.second_more || remote.second_more;
+	for (int i = 0; i < BOX_PROTOCOLS; i++) {
+		struct meeting service = meet(seeker, &boxes->services[i], first, second);
+		struct meeting source = meet(seeker, &boxes->sources[i], first, second);
+
+		all.meet |= service.meet && source.meet;
+		all.first_more |= service.first_more || source.first_more;
+		all.second_more |= service.second_more || source.second_more;
+	}
+	return all;
+}
+
+/* Looks for an earlier rule that hides this rule completely or conflicts with it. */
+static void look_back(struct seeker *seeker, uint32_t rule)
+{
+	const struct dfw_rule_info *info = boxes_rule(seeker->boxes, rule);
+	struct rule_record *record = seeker->records[rule];
+
+	for (uint32_t before = 0; before < rule; before++) {
+		const struct dfw_rule_info *other = boxes_rule(seeker->boxes, before);
+		struct meeting meeting;
+
+		if (other->action == DFW_ACTION_PASS || info->action == DFW_ACTION_PASS ||
+		    !seeker->records[before]->used ||
+		    (record->used && other->action == info->action))
+			continue;
+		if (!may_meet(&seeker->boxes->remote, before, rule) ||
+		    !may_meet(&seeker->boxes->local, before, rule))
+			continue;
+		if (!seeker_spend(seeker, 8))
+			return;
+		meeting = meet_everywhere(seeker, before, rule);
+		if (!meeting.meet)
+			continue;
+		if (!record->used && !meeting.second_more) {
+			record->hidden_by = other;
+			return;
+		}
+		if (record->used && meeting.first_more && meeting.second_more) {
+			record->conflict = other;
+			return;
+		}
+	}
+}
+
+/* Answers the question for one rule, unless another rule set has answered it. */
+static int ask_rule(struct seeker *seeker, uint32_t rule)
+{
+	struct rule_record *record = seeker->records[rule];
+	bool *answer = seeker->question == QUESTION_USED ? &record->used : &record->needed;
+	bool shown = false;
+	int r = 0;
+
+	if (*answer || (seeker->question == QUESTION_NEEDED && !record->used))
+		return 0;
+	seeker->rule = rule;
+	seeker->left = seeker->linter->work / RULE_SHARE;
+	seeker->gave_up = false;
+	for (int i = 0; i < BOX_PROTOCOLS && r == 0 && !shown && !seeker->gave_up; i++) {
+		const struct boxes *boxes = seeker->boxes;
+
+		seeker->protocol = (enum box_protocol)i;
+		if (!accepts_none(&boxes->services[i], rule) &&
+		    !accepts_none(&boxes->sources[i], rule))
+			r = seek(seeker, BOX_SERVICE, seeker->all[i], &shown);
+		seeker->seen = (struct hash_table){};
+		arena_free(&seeker->seen_arena);
+	}
+	*answer |= shown;
+	record->unsure |= !*answer && seeker->gave_up;
+	return r;
+}
+
+static int ask_rules(struct seeker *seeker, enum dfw_direction direction)
+{
+	int r = 0;
+
+	for (uint32_t rule = 0; rule + 1 < seeker->boxes->end[0] && r == 0; rule++) {
+		struct rule_record *record = seeker->records[rule];
+
+		if (!box_matches(seeker->boxes, rule))
+			continue;
+		record->matches = true;
+		record->wide |= direction == DFW_IN && record->rule->action == DFW_ACTION_ALLOW &&
+				is_wide(seeker->boxes, rule);
+		r = ask_rule(seeker, rule);
+		seeker->left = seeker->linter->work / RULE_SHARE;
+		if (seeker->question == QUESTION_NEEDED && !record->hidden_by && !record->conflict)
+			look_back(seeker, rule);
+	}
+	return r;
+}
+
+/* ---- Rule sets ------------------------------------------------------------------------------- */
+
+static int find_records(struct seeker *seeker, const struct compiled_ruleset *ruleset)
+{
+	struct linter *linter = seeker->linter;
+
+	seeker->records = arena_alloc(&seeker->arena,
+				      (ruleset->header.nr_rules + 1) * sizeof(*seeker->records));
+	if (!seeker->records)
+		return -ENOMEM;
+	for (uint32_t i = 0; i < ruleset->header.nr_rules; i++)
+		seeker->records[i] = table_find(&linter->record_by_id, &ruleset->rules[i].id,
+						sizeof(ruleset->rules[i].id));
+	seeker->records[ruleset->header.nr_rules] = &linter->records[linter->policy->nr_rules];
+	return 0;
+}
+
+static int init_seeker(struct seeker *seeker)
+{
+	struct boxes *boxes = seeker->boxes;
+	int r = 0;
+
+	seeker->on_way = arena_alloc(&seeker->arena, boxes->nr_rules * sizeof(*seeker->on_way));
+	seeker->meetings = arena_alloc(&seeker->arena, MEETINGS * sizeof(*seeker->meetings));
+	if (!seeker->on_way || !seeker->meetings)
+		return -ENOMEM;
+	for (int i = 0; i < BOX_PROTOCOLS; i++) {
+		seeker->all[i] = boxes_new_list(boxes);
+		seeker->of_service[i] =
+			arena_alloc(&seeker->arena, (boxes->services[i].nr_rows + 1) *
+							    sizeof(*seeker->of_service[i]));
+		if (!seeker->all[i] || !seeker->of_service[i])
+			return -ENOMEM;
+		boxes_all(boxes, (enum box_protocol)i, seeker_keep(seeker), seeker->all[i]);
+	}
+	for (size_t level = 0; level <= BOX_LEVELS && r == 0; level++) {
+		seeker->lists[level] = boxes_new_list(boxes);
+		seeker->filtered[level] = boxes_new_list(boxes);
+		if (!seeker->lists[level] || !seeker->filtered[level])
+			return -ENOMEM;
+		if (level < BOX_LEVELS)
+			r = boxes_init_parts(boxes, &seeker->parts[level]);
+	}
+	return r;
+}
+
+static int lint_ruleset(struct linter *linter, size_t index, enum lint_question question, bool own)
+{
+	const struct joint_classes *classes = &linter->regions.address_classes;
+	const struct compiled_ruleset *ruleset = &linter->compiled->rulesets[index];
+	const struct users *users = &linter->users[index];
+	_cleanup_free_ bool *wanted = calloc(classes->nr + 1, sizeof(*wanted));
+	struct seeker seeker = {.linter = linter, .question = question};
+	struct boxes boxes;
+	int r;
+
+	if (!wanted)
+		return -ENOMEM;
+	for (size_t i = 0; i < classes->nr; i++)
+		wanted[i] = own && users->addresses ? users->own[i] : classes->items[i].size != 0;
+	r = boxes_init(&boxes, &linter->regions, ruleset, NULL, &(struct box_locals){wanted, own});
+	seeker.boxes = &boxes;
+	if (r == 0)
+		r = find_records(&seeker, ruleset);
+	if (r == 0)
+		r = init_seeker(&seeker);
+	if (r == 0)
+		r = ask_rules(&seeker, users->direction);
+	arena_free(&seeker.seen_arena);
+	arena_free(&seeker.arena);
+	boxes_free(&boxes);
+	return r;
+}
+
+static int find_users(struct linter *linter)
+{
+	const struct compiled *compiled = linter->compiled;
+	size_t classes = linter->regions.address_classes.nr;
+
+	linter->users =
+		arena_alloc(&linter->arena, (compiled->nr_rulesets + 1) * sizeof(*linter->users));
+	if (!linter->users)
+		return -ENOMEM;
+	for (size_t i = 0; i < compiled->nr_rulesets; i++) {
+		linter->users[i].guarded = true;
+		linter->users[i].own = arena_alloc(&linter->arena, classes + 1);
+		if (!linter->users[i].own)
+			return -ENOMEM;
+	}
+	for (size_t i = 0; i < compiled->nr_vports; i++)
+		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+			const struct compiled_vport *vport = &compiled->vports[i];
+			const struct policy_vport *given = &linter->vports[vport->vport];
+			struct users *users = &linter->users[vport->ruleset[direction]];
+
+			users->direction = (enum dfw_direction)direction;
+			users->addresses |= given->nr_addresses > 0;
+			users->guarded &= direction == DFW_OUT &&
+					  vport->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
+			for (size_t j = 0; j < given->nr_addresses; j++)
+				users->own[regions_class(&linter->regions, &given->addresses[j])] =
+					true;
+		}
+	return 0;
+}
+
+static int lint_rulesets(struct linter *linter, enum lint_question question)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < linter->compiled->nr_rulesets && r == 0; i++) {
+		const struct users *users = &linter->users[i];
+
+		if (!linter->compiled->rulesets[i].header.nr_rules)
+			continue;
+		r = lint_ruleset(linter, i, question, true);
+		if (r == 0 && users->addresses && !users->guarded)
+			r = lint_ruleset(linter, i, question, false);
+	}
+	return r;
+}
+
+/* ---- Findings -------------------------------------------------------------------------------- */
+
+static int add_finding(struct linter *linter, enum lint_kind kind, const struct place *place,
+		       const char *name, const char *text)
+{
+	struct lint_finding *finding = list_push(&linter->out->arena, &linter->out->findings);
+
+	if (!finding || !name || !text)
+		return -ENOMEM;
+	*finding = (struct lint_finding){kind, place, name, text};
+	return 0;
+}
+
+static int tell_linted_rule(struct linter *linter, const struct rule_record *record)
+{
+	struct arena *arena = &linter->out->arena;
+	const struct rule *rule = record->rule;
+	const char *name = arena_printf(arena, "%s/%s", rule->tier->name, rule->name);
+	int r = 0;
+
+	if (!record->matches)
+		return add_finding(linter, LINT_NEVER, &rule->place, name, "no packet matches it");
+	linter->out->nr_unsure += record->unsure && !record->needed;
+	if (!record->used && record->unsure)
+		return 0;
+	if (!record->used)
+		return add_finding(
+			linter, LINT_SHADOWED, &rule->place, name,
+			record->hidden_by
+				? arena_printf(arena, "%s comes before it and decides all of it",
+					       record->hidden_by->name)
+				: "rules before it together decide all of it");
+	if (!record->needed && !record->unsure)
+		r = add_finding(linter, LINT_REDUNDANT, &rule->place, name,
+				"without it, later rules would decide the same");
+	if (r == 0 && record->conflict)
+		r = add_finding(
+			linter, LINT_CONFLICT, &rule->place, name,
+			arena_printf(arena,
+				     "%s comes before it and decides part of it differently (%s); "
+				     "neither is an exception of the other, so their order matters",
+				     record->conflict->name,
+				     word_name(action_words, record->conflict->action)));
+	if (r == 0 && record->wide)
+		r = add_finding(linter, LINT_WIDE, &rule->place, name,
+				"it lets every address in to every service");
+	return r;
+}
+
+/* Whether the group has an address, from the policy or from run time. */
+static bool group_has_address(const struct group *group, const struct policy_member *members,
+			      size_t nr)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (members[i].group == group)
+			return true;
+	for (size_t i = 0; i < group->members.nr; i++) {
+		const struct operand *member = &group->members.items[i];
+
+		if (member->kind == OPERAND_PREFIX ||
+		    (member->kind == OPERAND_GROUP &&
+		     group_has_address(member->group, members, nr)))
+			return true;
+	}
+	return false;
+}
+
+static int lint_groups(struct linter *linter, size_t nr_vports, const struct policy_member *members,
+		       size_t nr_members)
+{
+	const struct policy *policy = linter->policy;
+	struct vport_bitmaps vports;
+	size_t again;
+	int r = vport_bitmaps_init(&vports, &linter->arena, policy, linter->vports, nr_vports,
+				   &again);
+
+	for (size_t i = 0; i < policy->groups.nr && r == 0; i++) {
+		const struct group *group = policy->groups.items[i];
+		const struct operand operand = {.kind = OPERAND_GROUP,
+						.group = (struct group *)group};
+		const uint64_t *bits = vport_bitmap_of(&vports, &operand);
+		bool empty = !group_has_address(group, members, nr_members);
+
+		if (!bits)
+			return -ENOMEM;
+		for (size_t word = 0; word < vports.words; word++)
+			empty &= !bits[word];
+		if (empty && !group->built_in)
+			r = add_finding(linter, LINT_EMPTY, &group->place, group->name,
+					"the group has neither an address nor a vport");
+	}
+	return r;
+}
+
+static int list_records(struct linter *linter)
+{
+	const struct policy *policy = linter->policy;
+	size_t nr = 0;
+
+	linter->records =
+		arena_alloc(&linter->arena, (policy->nr_rules + 1 + policy->first->rules.nr) *
+						    sizeof(*linter->records));
+	if (!linter->records)
+		return -ENOMEM;
+	for (size_t i = 0; i < policy->tiers.nr; i++)
+		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++) {
+			struct rule_record *record = &linter->records[nr++];
+
+			record->rule = policy->tiers.items[i]->rules.items[j];
+			if (!table_add(&linter->arena, &linter->record_by_id, &record->rule->id,
+				       sizeof(record->rule->id), record))
+				return -ENOMEM;
+		}
+	/* The built-in rules come last and are never reported. */
+	for (size_t i = 0; i < policy->first->rules.nr; i++) {
+		struct rule_record *record = &linter->records[++nr];
+
+		record->rule = policy->first->rules.items[i];
+		if (!table_add(&linter->arena, &linter->record_by_id, &record->rule->id,
+			       sizeof(record->rule->id), record))
+			return -ENOMEM;
+	}
+	return 0;
+}
+
+int policy_lint(const struct policy *policy, const struct compiled *compiled,
+		const struct policy_vport *vports, size_t nr_vports,
+		const struct policy_member *members, size_t nr_members, struct policy_lint **lint)
+{
+	struct linter linter = {
+		.policy = policy,
+		.compiled = compiled,
+		.vports = vports,
+		.out = calloc(1, sizeof(*linter.out)),
+		.work = MOST_WORK,
+	};
+	int r = linter.out ? regions_init(&linter.regions, compiled, NULL) : -ENOMEM;
+
+	if (r == 0)
+		r = list_records(&linter);
+	if (r == 0)
+		r = find_users(&linter);
+	if (r == 0)
+		r = lint_rulesets(&linter, QUESTION_USED);
+	if (r == 0)
+		r = lint_rulesets(&linter, QUESTION_NEEDED);
+	if (r == 0)
+		r = lint_groups(&linter, nr_vports, members, nr_members);
+	for (size_t i = 0; i < policy->nr_rules && r == 0; i++)
+		r = tell_linted_rule(&linter, &linter.records[i]);
+	regions_free(&linter.regions);
+	arena_free(&linter.arena);
+	if (r < 0)
+		policy_lint_free(TAKE_PTR(linter.out));
+	*lint = linter.out;
+	return r;
+}
+
+void policy_lint_free(struct policy_lint *lint)
+{
+	if (lint)
+		arena_free(&lint->arena);
+	free(lint);
+}
+
+const char *lint_place(const struct lint_finding *finding, unsigned int *line, unsigned int *column)
+{
+	*line = finding->place->line;
+	*column = finding->place->column;
+	return finding->place->file;
+}

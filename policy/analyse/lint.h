@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_LINT_H
+#define POLICY_LINT_H
+
+/*
+ * Finds rules that do nothing or are probably mistakes. The result is exact: each rule is checked
+ * against the packets that reach it on every compiled vport, not against the text of other rules.
+ */
+
+#include "arena.h"
+#include "policy/policy.h"
+
+struct place;
+
+enum lint_kind {
+	LINT_NEVER,	/* no packet matches the rule */
+	LINT_SHADOWED,	/* earlier rules decide all its packets */
+	LINT_REDUNDANT, /* later rules would decide the same without it */
+	LINT_CONFLICT,	/* it overlaps a rule of another action; neither contains the other */
+	LINT_WIDE,	/* it lets every address in to every service */
+	LINT_EMPTY,	/* a group without members */
+	LINT_KINDS,
+};
+
+/* "never", "shadowed", ... */
+extern const char *const lint_kind_names[LINT_KINDS];
+
+struct lint_finding {
+	enum lint_kind kind;
+	const struct place *place;
+	const char *name; /* "tier/rule", or the group's name */
+	const char *text;
+};
+
+struct policy_lint {
+	struct arena arena;
+	struct {
+		struct lint_finding *items; /* in the order of the policy */
+		size_t nr;
+		size_t room;
+	} findings;
+	size_t nr_unsure; /* rules that others cut into too many pieces to be judged */
+};
+
+/* `compiled` must be built from these vports and members, with every vport `here`. Returns 0 or
+ * -ENOMEM. */
+int policy_lint(const struct policy *policy, const struct compiled *compiled,
+		const struct policy_vport *vports, size_t nr_vports,
+		const struct policy_member *members, size_t nr_members, struct policy_lint **lint);
+void policy_lint_free(struct policy_lint *lint);
+
+/* Returns the file of a finding, and sets its line and column; 0: it has no place in a text. */
+const char *lint_place(const struct lint_finding *finding, unsigned int *line,
+		       unsigned int *column);
+
+#endif

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_REGIONS_H
+#define POLICY_REGIONS_H
+
+/*
+ * The joint classes of addresses and values in two compiled policies. Two addresses are in the same
+ * joint class if neither policy tells them apart. The second policy may be NULL.
+ */
+
+#include <stdbool.h>
+
+#include "arena.h"
+#include "policy/language/model.h"
+#include "policy/policy.h"
+#include "hash_table.h"
+
+#define REGION_NONE UINT32_MAX
+
+struct joint_class {
+	uint32_t classes[2];
+	unsigned __int128 size; /* number of addresses; saturates at 2^128 - 1 */
+};
+
+struct joint_classes {
+	struct joint_class *items;
+	size_t nr;
+	size_t room;
+	struct hash_table by_classes; /* classes -> index + 1 */
+};
+
+/* A prefix from either policy. Its class holds for the addresses that are in no inner region. */
+struct region {
+	struct dfw_addr address;
+	uint32_t bits;	 /* the prefix length, out of 128 */
+	uint32_t around; /* index of the innermost region around it, REGION_NONE: none */
+	uint32_t class;
+	bool real; /* inner regions do not cover it completely */
+};
+
+/* Values of l4_classes from `low` to `high`, both included. */
+struct value_region {
+	uint32_t low;
+	uint32_t high;
+	uint32_t class;
+};
+
+struct regions {
+	struct arena arena;
+	const struct compiled *compiled[2];
+	struct {
+		struct region *items; /* IPv6 first, each family sorted, outer ones first */
+		size_t nr;
+		size_t room;
+	} addresses;
+	struct {
+		struct value_region *items; /* sorted; none spans two protocols */
+		size_t nr;
+		size_t room;
+	} values;
+	struct joint_classes address_classes;
+	struct joint_classes value_classes;
+};
+
+/* Returns 0 or -ENOMEM. Call regions_free() in both cases. */
+int regions_init(struct regions *regions, const struct compiled *first,
+		 const struct compiled *second);
+void regions_free(struct regions *regions);
+
+/* The joint class of an address. */
+uint32_t regions_class(const struct regions *regions, const struct dfw_addr *address);
+
+/* The protocols that have values of their own, as ranges of l4_classes. */
+struct value_protocol {
+	const char *name; /* in the language */
+	uint32_t low;	  /* destination ports, ICMP types or protocols */
+	uint32_t high;
+	uint32_t source_low; /* source ports; 0: it has none */
+};
+#define VALUE_PROTOCOLS 6
+extern const struct value_protocol value_protocols[VALUE_PROTOCOLS];
+
+#endif

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_ADDRESS_SPACE_H
+#define POLICY_ADDRESS_SPACE_H
+
+/*
+ * Tracks which prefixes are in which sets, and derives the classes: one for each combination of
+ * sets that some address is in. IPv6, IPv4 and names have a binary trie each, so ::/0 does not
+ * include the v4-mapped addresses. The class of a prefix combines its own sets with the sets of all
+ * enclosing prefixes.
+ *
+ * An element is a table entry that the datapath looks up: a whole address, an IPv6 prefix, or an
+ * IPv4 prefix (through v4_tree.h).
+ *
+ * Every prefix that a set names has an element, even if the enclosing prefix has the same class. So
+ * an outer prefix can leave a set without new elements for its inner prefixes. Classes are numbered
+ * as they appear and never renumbered, so an element stays valid while others come and go.
+ */
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <dfw/types.h>
+
+#include "arena.h"
+#include "policy/policy.h"
+#include "hash_table.h"
+
+struct address_class {
+	uint32_t id;
+	uint32_t nr;
+	uint32_t sets[]; /* sorted */
+};
+
+struct address_node;
+
+struct address_space {
+	struct arena arena; /* holds the classes */
+	struct hash_table by_sets;
+	struct hash_table by_step; /* class of the enclosing prefix, own sets -> class */
+	struct {
+		struct address_class **items;
+		size_t nr;
+		size_t room;
+	} classes;
+	size_t most_classes;
+	struct address_node *families[3]; /* IPv6, IPv4, names */
+	size_t nr_exact;		  /* elements for whole addresses */
+	size_t nr_prefixes;		  /* elements for shorter prefixes */
+	size_t most_exact;
+	size_t most_prefixes;
+	/* Addresses that have left their last set. Their elements stay until address_space_bury().
+	 * An address in this list may have joined a set again. */
+	struct {
+		struct dfw_addr *items;
+		size_t nr;
+		size_t room;
+	} graves;
+	uint32_t *step; /* scratch */
+	size_t step_room;
+};
+
+/* Sets that a prefix joins and leaves, at once. */
+struct set_changes {
+	const uint32_t *join;
+	size_t nr_join;
+	const uint32_t *leave;
+	size_t nr_leave;
+};
+
+/* The functions below return 0, -ENOMEM, or -ENOSPC when a most_* limit is reached. After an error
+ * the space can only be freed. */
+
+int address_space_init(struct address_space *space);
+void address_space_free(struct address_space *space);
+
+/* Adds a prefix to a set, before address_space_classify(). Adding it twice counts twice. */
+int address_space_add(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
+		      uint32_t set);
+/* Gives every prefix its class. */
+int address_space_classify(struct address_space *space);
+
+/* Lets one prefix join and leave sets, after address_space_classify(). *changes receives the
+ * changed elements of addresses and IPv6 prefixes. */
+int address_space_change(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
+			 const struct set_changes *sets, struct address_changes *changes);
+
+/* Removes the elements of up to `most` addresses that are in no set. */
+int address_space_bury(struct address_space *space, size_t most, struct address_changes *changes);
+
+/* Marks or unmarks the address as a vport's own. */
+int address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned);
+bool address_space_owned(const struct address_space *space, const struct dfw_addr *address);
+
+/* The class of the innermost prefix, of its family, that holds the address; 0: none. */
+uint32_t address_space_class(const struct address_space *space, const struct dfw_addr *address);
+
+/* Whether the address has an element of its own. */
+bool address_space_exact(const struct address_space *space, const struct dfw_addr *address,
+			 uint32_t *class);
+
+typedef int address_space_visit(void *data, const struct dfw_addr *address, uint32_t bits,
+				uint32_t class);
+
+/* Calls `each` for every element until it returns an error: IPv6 first, each family sorted, outer
+ * prefixes first. */
+int address_space_each(const struct address_space *space, address_space_visit *each, void *data);
+/* Like address_space_each(), for the elements strictly inside the prefix. *class receives the class
+ * of the prefix itself, or else of the innermost enclosing prefix. */
+int address_space_within(const struct address_space *space, const struct dfw_addr *address,
+			 uint32_t bits, address_space_visit *each, void *data, uint32_t *class);
+
+#endif

@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_COMPILE_H
+#define POLICY_COMPILE_H
+
+/* The compiler's internal state. compile.c passes the rules of a list to ruleset.c in terms of
+ * sets, and keeps the state that change.c needs later. */
+
+#include "address_space.h"
+#include "policy/language/model.h"
+#include "policy/policy.h"
+#include "rows.h"
+#include "hash_table.h"
+#include "v4_tree.h"
+#include "value_classes.h"
+#include "vport_bitmaps.h"
+
+#define ANY_SET UINT32_MAX
+
+struct set_list {
+	uint32_t *items;
+	size_t nr;
+	size_t room;
+};
+
+/* One end of a rule, `from` or `to`, in one role: the address matches when it is in a set of `in`
+ * (or `any`), and in none of `out`. */
+struct address_match {
+	bool known; /* the sets below are made */
+	bool any;
+	struct set_list in;
+	struct set_list out;
+};
+
+enum rule_end {
+	END_FROM,
+	END_TO,
+	RULE_ENDS,
+};
+
+struct rule_match {
+	const struct rule *rule;
+	struct address_match remote[RULE_ENDS]; /* used when this end is remote */
+	/* Used when this end is local. Addresses only: the ENTRY_* flags cover vports. */
+	struct address_match local[RULE_ENDS];
+	bool values_known;
+	uint32_t values; /* set of l4 values, or ANY_SET */
+	uint32_t sources;
+	bool portless; /* with a set of sources: protocols without ports match as well */
+};
+
+/* A rule in a vport's list. */
+#define ENTRY_OWN   1 /* the local end means this vport: any address of its own matches */
+#define ENTRY_NOT   2 /* the local end excludes this vport: no address of its own matches */
+#define ENTRY_SHIFT 2
+
+struct rule_list {
+	enum dfw_direction direction;
+	bool no_addresses;	 /* the vport has none: then each local address counts as its own */
+	const uint32_t *entries; /* index of the rule << ENTRY_SHIFT | ENTRY_* */
+	size_t nr;
+};
+
+/* Lists of numbers in one array: list i runs from items[begin[i]] up to items[begin[i + 1]]. */
+struct number_lists {
+	uint32_t *begin;
+	uint32_t *items;
+};
+
+struct classes {
+	const struct address_space *addresses;
+	struct number_lists classes_of; /* by address set */
+	uint32_t room_addresses;	/* the maximum number of address classes */
+	uint32_t nr_address_sets;
+	struct value_classes values;
+	uint32_t nr_value_sets;
+	struct value_classes sources;
+	uint32_t nr_source_sets;
+};
+
+/* "This rule uses this set." */
+struct rule_use {
+	uint32_t set;
+	uint32_t rule;
+};
+
+struct rule_uses {
+	struct rule_use *items; /* sorted by set */
+	size_t nr;
+};
+
+/* The data needed to build the row of a new class in an address dimension. */
+struct address_rows {
+	bool kept; /* rows depend on the class */
+	struct rule_uses in;
+	struct rule_uses out;
+	uint64_t *base; /* the rules that accept every class, exclusions aside */
+};
+
+struct ruleset_rows {
+	struct arena arena;
+	struct rows rows;
+	size_t nr_chunks; /* chunks per row */
+	struct address_rows dimensions[DFW_DIM_L4];
+};
+
+void ruleset_rows_free(struct ruleset_rows *rows);
+
+/* Returns 0 or -ENOMEM. The caller owns the contents of *ruleset in both cases. */
+int ruleset_build(const struct policy *policy, const struct rule_match *matches,
+		  const struct classes *classes, const struct rule_list *list,
+		  struct compiled_ruleset *ruleset);
+
+/* Builds the rows of a new class and records them in *changes. `bits` is scratch for one row.
+ * Returns 0, -ENOMEM, or -ENOSPC if the chunks do not fit. */
+int ruleset_add_class(struct compiled_ruleset *ruleset, const struct address_class *class,
+		      uint64_t *bits, struct row_changes *changes);
+
+/* The set of addresses that one operand selects. */
+struct address_set {
+	uint32_t id;
+	const struct operand *operand;
+	bool with_vports; /* the addresses of its vports count too */
+	bool remote;	  /* some rule tests the remote address against it */
+	bool local;	  /* some rule tests the local address against it */
+};
+
+struct address_sets {
+	struct address_set **items;
+	size_t nr;
+	size_t room;
+};
+
+/* The addresses of a group. */
+struct compiled_group {
+	bool has_addresses;	 /* addresses come from the policy, or at run time */
+	struct set_list sets;	 /* the sets that contain all its addresses */
+	struct set_list present; /* its members at run time, by index in compiler.members */
+};
+
+/* A list of rules, shared by one or more vports. */
+struct list {
+	struct rule_list rules;
+	size_t index; /* in compiled.rulesets */
+};
+
+struct vport_copy {
+	struct policy_vport vport;
+	size_t ruleset[DFW_DIRECTIONS];
+};
+
+/* Are the vport's addresses known? */
+static inline bool vport_has_addresses(const struct policy_vport *vport)
+{
+	return vport->nr_addresses + vport->nr_prefixes > 0;
+}
+
+struct compiler {
+	const struct policy *policy;
+	const struct policy_vport *vports;
+	size_t nr_vports;
+	const struct policy_member *members;
+	size_t nr_members;
+	struct policy_errors *errors;
+	struct arena arena;   /* lasts as long as the tables */
+	struct arena scratch; /* freed after the compile */
+	struct vport_bitmaps vport_index;
+	struct rule_match *matches; /* one for each rule in force, in order */
+	const struct rule **rules;  /* parallel to `matches` */
+	size_t nr_rules;
+	struct {
+		struct list **items;
+		size_t nr;
+		size_t room;
+	} lists;
+	struct hash_table list_by_entries;
+	struct address_sets address_sets;
+	struct hash_table address_set_by_key;
+	struct hash_table address_set_by_text;
+	struct compiled_group *groups; /* by index */
+	struct value_sets values;
+	struct hash_table values_by_content;
+	struct value_sets sources;
+	struct hash_table sources_by_content;
+	struct address_space addresses;
+	struct v4_tree v4;
+	struct classes classes;
+	struct compiled *out;
+	/* Copies of the compiled vports, sorted by name. They outlast the compile. */
+	struct vport_copy **copies;
+	size_t nr_copies;
+	/* The prefixes of all of them. No change in place adds or removes one. */
+	struct {
+		struct policy_prefix *items;
+		size_t nr;
+		size_t room;
+	} vport_prefixes;
+};
+
+void compiler_free(struct compiler *compiler);
+
+const struct operand_list *operands_of(const struct rule *rule, enum rule_end end);
+/* Whether the operand names addresses directly, rather than through vports. */
+bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
+/* Returns the list with these entries, or NULL. `entries` needs space for one more word. */
+struct list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
+		       enum dfw_direction direction, bool no_addresses);
+/* compiled_lookup() where the classes of the packet's addresses are known. */
+uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
+			const struct policy_packet *packet, uint32_t remote, uint32_t local);
+/* Makes the compiled tables point to the current tree of IPv4 prefixes. */
+void show_v4_tree(struct compiler *compiler);
+/* Keeps copies of the vports, for compiled_change_vports(). */
+int copy_vports(struct compiler *compiler);
+/* Returns a deep copy in one malloc'd block, or NULL if memory ran out. */
+struct vport_copy *copy_vport(const struct policy_vport *vport);
+/* Marks or unmarks the vport's addresses as owned in the address space. */
+int own_addresses(struct address_space *space, const struct policy_vport *vport, bool owned);
+
+#endif

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Notes on parts of a policy that are valid but probably mistakes. */
+#include <errno.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include "policy/language/parser.h"
+#include "vport_bitmaps.h"
+#include "policy/language/words.h"
+
+struct notes {
+	const struct policy *policy;
+	struct policy_errors *errors;
+	struct vport_bitmaps vports;
+	struct arena arena;
+	bool no_memory;
+};
+
+static void add_note(struct notes *notes, const struct place *place, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+static void add_note(struct notes *notes, const struct place *place, const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	errors_add(notes->errors, place->file, place->line, place->column, format, arguments);
+	va_end(arguments);
+}
+
+/* ---- Members --------------------------------------------------------------------------------- */
+
+static bool has_bit(const struct notes *notes, const uint64_t *bits)
+{
+	for (size_t word = 0; word < notes->vports.words; word++)
+		if (bits[word])
+			return true;
+	return false;
+}
+
+/* Whether the operand selects no vport and no address. An empty group does not count, since `group
+ * add` can fill it. */
+static bool means_nobody(struct notes *notes, const struct operand *operand)
+{
+	const uint64_t *bits;
+
+	if (operand->kind == OPERAND_ANY || operand->kind == OPERAND_PREFIX || operand->negated)
+		return false;
+	if (operand->kind == OPERAND_GROUP &&
+	    (operand->group->has_addresses || !operand->group->members.nr))
+		return false;
+	bits = vport_bitmap_of(&notes->vports, operand);
+	notes->no_memory |= !bits;
+	return bits && !has_bit(notes, bits);
+}
+
+/* Notes each tag that no vport has, even if the rest of the expression matches. */
+static void look_at_tag(struct notes *notes, const struct place *place, const struct tag_expr *tag)
+{
+	char text[2 * MODEL_MAX_NAME + 2], mean[SUGGESTION_TEXT_LEN];
+	struct suggestion suggestion = {.wanted = text};
+
+	for (size_t i = 0; i < tag->children.nr; i++)
+		look_at_tag(notes, place, tag->children.items[i]);
+	if (tag->kind != TAG_EQUALS && tag->kind != TAG_PRESENT)
+		return;
+	snprintf(text, sizeof(text), "%s%s%s", tag->key, tag->kind == TAG_EQUALS ? "=" : "",
+		 tag->kind == TAG_EQUALS ? tag->value : "");
+	if (table_find_name(&notes->vports.by_tag, text))
+		return;
+	for (size_t i = 0; i < notes->vports.nr; i++)
+		for (size_t j = 0; j < notes->vports.items[i].nr_tags; j++) {
+			const struct policy_tag *other = &notes->vports.items[i].tags[j];
+			const char *both =
+				arena_printf(&notes->arena, "%s=%s", other->key, other->value);
+
+			notes->no_memory |= !both;
+			if (both)
+				suggestion_offer(&suggestion,
+						 tag->kind == TAG_EQUALS ? both : other->key);
+		}
+	add_note(notes, place, "no vport has the tag %s%s", text,
+		 suggestion_text(&suggestion, mean));
+}
+
+static void look_at_members(struct notes *notes, const struct operand_list *list)
+{
+	for (size_t i = 0; i < list->nr; i++) {
+		const struct operand *operand = &list->items[i];
+
+		if (!means_nobody(notes, operand))
+			continue;
+		if (operand->kind == OPERAND_TAG)
+			look_at_tag(notes, &operand->place, operand->tag);
+		else if (operand->kind == OPERAND_VPORT)
+			add_note(notes, &operand->place, "no vport is called '%s'",
+				 operand->pattern);
+	}
+}
+
+static bool all_nobody(struct notes *notes, const struct operand_list *list)
+{
+	for (size_t i = 0; i < list->nr; i++)
+		if (!means_nobody(notes, &list->items[i]))
+			return false;
+	return list->nr > 0;
+}
+
+static void look_at_rule(struct notes *notes, const struct rule *rule)
+{
+	const struct {
+		const char *word;
+		const struct operand_list *list;
+	} clauses[] = {
+		{"from", &rule->from},
+		{"to", &rule->to},
+		{"applied-to", &rule->applied_to},
+	};
+
+	for (size_t i = 0; i < sizeof(clauses) / sizeof(clauses[0]); i++) {
+		look_at_members(notes, clauses[i].list);
+		if (!all_nobody(notes, clauses[i].list))
+			continue;
+		add_note(notes, &rule->place, "rule '%s' %ss nothing: its '%s' means no vport now",
+			 rule->name, word_name(action_words, (int)rule->action), clauses[i].word);
+		return;
+	}
+}
+
+/* ---- The whole ------------------------------------------------------------------------------- */
+
+static const struct place *main_place(const struct policy *policy)
+{
+	static const struct place nowhere = {.file = ""};
+
+	return policy->tiers.nr ? &policy->tiers.items[0]->place : &nowhere;
+}
+
+bool policy_is_void(const struct policy *policy)
+{
+	return policy->nr_rules == 0 && !policy->defaults[DFW_IN].given &&
+	       !policy->defaults[DFW_OUT].given;
+}
+
+static void look_at_defaults(struct notes *notes)
+{
+	struct place place = *main_place(notes->policy);
+
+	place.line = place.column = 0;
+	if (!notes->policy->defaults[DFW_OUT].given)
+		add_note(notes, &place,
+			 "there is no line 'default out': traffic from VMs that no rule allows is "
+			 "dropped without a log line");
+	if (!notes->policy->defaults[DFW_IN].given)
+		add_note(notes, &place,
+			 "there is no line 'default in': traffic to VMs that no rule allows is "
+			 "dropped "
+			 "without a log line");
+}
+
+int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,
+		 struct policy_errors *errors)
+{
+	struct notes notes = {.policy = policy, .errors = errors};
+	size_t again;
+	int r = 0;
+
+	look_at_defaults(&notes);
+	if (vports)
+		r = vport_bitmaps_init(&notes.vports, &notes.arena, policy, vports, nr, &again);
+	for (size_t i = 0; vports && r == 0 && i < policy->groups.nr; i++)
+		look_at_members(&notes, &policy->groups.items[i]->members);
+	for (size_t i = 0; vports && r == 0 && i < policy->tiers.nr; i++)
+		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++)
+			look_at_rule(&notes, policy->tiers.items[i]->rules.items[j]);
+	arena_free(&notes.arena);
+	return notes.no_memory ? -ENOMEM : r;
+}

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_VALUE_CLASSES_H
+#define POLICY_VALUE_CLASSES_H
+
+/*
+ * Derives classes from sets of l4_classes values. A set is a list of ranges; the class changes
+ * where a range begins or ends. The sets of each class are not listed, since long overlapping
+ * ranges would make that quadratic. A caller that needs them walks the steps in order and keeps
+ * count.
+ */
+
+#include "policy/language/model.h"
+#include "policy/policy.h"
+
+struct value_set {
+	const struct range_list *ranges; /* sorted, neither overlapping nor touching */
+};
+
+struct value_sets {
+	struct value_set *items;
+	size_t nr;
+	size_t room;
+};
+
+struct value_event {
+	uint32_t value;
+	uint32_t set;
+	bool begins;
+};
+
+/* From this value to the next step's all values are of one class. */
+struct value_step {
+	uint32_t value;
+	uint32_t class;
+	bool first;	    /* the first step with this class */
+	size_t first_event; /* the events at this value */
+	size_t nr_events;
+};
+
+struct value_classes {
+	uint32_t nr;
+	struct value_event *events;
+	struct value_step *steps;
+	size_t nr_steps;
+};
+
+/* Builds *classes in the arena and writes the classes into `l4`, which must be zero for the values
+ * of these sets. Returns 0 or -ENOMEM. */
+int value_classes_build(struct arena *arena, const struct value_sets *sets, struct dfw_l4_block *l4,
+			struct value_classes *classes);
+
+/* Extends `hash` with the mapping from values to classes. */
+uint64_t value_classes_hash(const struct value_classes *classes, uint64_t hash);
+
+#endif

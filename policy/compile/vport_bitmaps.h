@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_VPORT_BITMAPS_H
+#define POLICY_VPORT_BITMAPS_H
+
+/* Which vports a group, a pattern or a tag expression means: bitmaps over the list of vports given
+ * to policy_compile. */
+
+#include "policy/language/model.h"
+#include "policy/policy.h"
+#include "hash_table.h"
+
+struct vport_bitmaps {
+	struct arena *arena;
+	const struct policy_vport *items;
+	size_t nr;
+	size_t words;		    /* the length of a bitmap */
+	struct hash_table by_name;  /* name -> policy_vport */
+	struct hash_table by_tag;   /* "key" and "key=value" -> vport_indices */
+	struct hash_table patterns; /* pattern -> bitmap */
+	uint64_t **groups;	    /* by group index: bitmap, NULL: not asked for yet */
+};
+
+/* Returns 0, -ENOMEM, or -EEXIST with *again set to the index of a vport with a duplicate name. */
+int vport_bitmaps_init(struct vport_bitmaps *vports, struct arena *arena,
+		       const struct policy *policy, const struct policy_vport *items, size_t nr,
+		       size_t *again);
+
+/* The vports an operand of kind any-vport, vport, tag or group means. NULL: no memory. */
+const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct operand *operand);
+
+/* Asks whether an operand of kind any-vport, vport, tag or group selects one vport, without a list
+ * of vports. `known` caches the answers for groups and must start zeroed. */
+struct vport_question {
+	const struct policy_vport *vport;
+	unsigned char *known; /* by group index */
+};
+
+bool vport_meant(const struct vport_question *question, const struct operand *operand);
+
+static inline bool bitmap_test(const uint64_t *bits, size_t index)
+{
+	return bits[index / 64] >> (index % 64) & 1;
+}
+
+static inline void bitmap_set(uint64_t *bits, size_t index)
+{
+	bits[index / 64] |= 1ULL << (index % 64);
+}
+
+static inline void bitmap_clear(uint64_t *bits, size_t index)
+{
+	bits[index / 64] &= ~(1ULL << (index % 64));
+}
+
+#endif

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+/* The tokens of the text form. text_read.c handles the cases that need context: where a statement
+ * ends, and which comma belongs to a list of ports. */
+
+%option reentrant prefix="policy_scan_" extra-type="struct source *"
+%option noyywrap nounput noinput nodefault never-interactive 8bit warn
+  /* Full tables with equivalence classes take half the time of compressed tables. */
+%option full ecs
+
+/* After `vport` and after '=' every word is literal, even a keyword, a number or a wildcard. */
+%x LITERAL
+
+%{
+#include "policy/language/source.h"
+#include "policy/language/grammar.tab.h"
+
+#define YY_USER_ACTION                                                                 \
+	{                                                                              \
+		yyextra->token.place.line = yyextra->line;                             \
+		yyextra->token.place.column = yyextra->column;                         \
+		yyextra->token.text = NULL;                                            \
+		yyextra->column += (unsigned int)yyleng;                               \
+	}
+
+static int text_token(struct source *source, int kind, const char *text, size_t bytes)
+{
+	source->token.text = arena_copy(&source->parser->policy->arena, text, bytes);
+	if (source->token.text)
+		return kind;
+	parser_no_memory(source->parser);
+	return T_END;
+}
+
+static int string_token(struct source *source, const char *text, size_t bytes)
+{
+	char *copy = arena_alloc(&source->parser->policy->arena, bytes);
+	size_t length = 0;
+
+	if (!copy) {
+		parser_no_memory(source->parser);
+		return T_END;
+	}
+	for (size_t i = 1; i + 1 < bytes; i++) {
+		i += text[i] == '\\';
+		copy[length++] = text[i];
+	}
+	source->token.text = copy;
+	return T_STRING;
+}
+
+static int wrong_token(struct source *source, const char *what, const char *text)
+{
+	parser_error(source->parser, &source->token.place, what, text);
+	return T_POLICY_YYerror;
+}
+%}
+
+DIGIT   [0-9]
+HEX     [0-9A-Fa-f]
+WORD    [A-Za-z0-9_][A-Za-z0-9_.-]*
+KEY     [A-Za-z0-9_][A-Za-z0-9_./-]*
+BLANK   [ \t\r]
+
+%%
+
+<*>{BLANK}+                     ;
+<*>"#"[^\n]*                    ;
+<*>\n                           {
+	BEGIN(INITIAL);
+	yyextra->line++;
+	yyextra->column = 1;
+	return '\n';
+}
+
+<*>\"([^"\\\n]|\\["\\])*\"      {
+	BEGIN(INITIAL);
+	return string_token(yyextra, yytext, (size_t)yyleng);
+}
+  /* An unterminated string ends at '}', or its block would swallow the rest of the file. */
+<*>\"([^"\\\n}]|\\["\\])*\\?    {
+	BEGIN(INITIAL);
+	return wrong_token(yyextra,
+			   "a string ends with '\"' on its own line; in it write \\\" and \\\\%s",
+			   "");
+}
+
+<LITERAL>[^ \t\r\n(){},;"#=]+   {
+	BEGIN(INITIAL);
+	return text_token(yyextra, T_WORD, yytext, (size_t)yyleng);
+}
+<LITERAL>.                      {
+	yyextra->column -= (unsigned int)yyleng;
+	yyless(0);
+	BEGIN(INITIAL);
+}
+
+";"                             return T_SEPARATOR;
+[{}(),/]                        return (unsigned char)*yytext;
+"="                             {
+	BEGIN(LITERAL);
+	return '=';
+}
+{KEY}{BLANK}*"="                {
+	BEGIN(LITERAL);
+	return text_token(yyextra, T_TAG_KEY, yytext, strcspn(yytext, " \t\r="));
+}
+
+{DIGIT}+                        return text_token(yyextra, T_NUMBER, yytext, (size_t)yyleng);
+{DIGIT}+-{DIGIT}+               return text_token(yyextra, T_RANGE, yytext, (size_t)yyleng);
+{DIGIT}+(ms|s|m|h|d)            return text_token(yyextra, T_DURATION, yytext, (size_t)yyleng);
+{DIGIT}+\.[0-9.]*("/"{DIGIT}+)? |
+{HEX}*:{HEX}*:[0-9A-Fa-f:.]*("/"{DIGIT}+)? {
+	return text_token(yyextra, T_ADDRESS, yytext, (size_t)yyleng);
+}
+{WORD}":"                       return text_token(yyextra, T_LABEL, yytext, (size_t)yyleng - 1);
+{WORD}                          {
+	const struct word *keyword = source_keyword(yytext);
+
+	if (!keyword)
+		return text_token(yyextra, T_WORD, yytext, (size_t)yyleng);
+	if (keyword->value == T_VPORT)
+		BEGIN(LITERAL);
+	yyextra->token.text = keyword->name;
+	return keyword->value;
+}
+
+[\x80-\xff]+                    |
+.                               return wrong_token(yyextra, "unexpected '%.40s'", yytext);
+
+%%

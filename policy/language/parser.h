@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_PARSER_H
+#define POLICY_PARSER_H
+
+/* One run of policy_parse, over all its files. */
+
+#include <stdarg.h>
+
+#include "model.h"
+#include "policy/policy.h"
+
+struct parser_file {
+	const char *name;
+	struct place included; /* the `include`; line 0 for the main file */
+	bool open;	       /* being read: including it now would be a cycle */
+};
+
+struct parser {
+	struct policy *policy;
+	struct policy_errors *errors;
+	const struct policy_reader *reader;
+	size_t bytes; /* the size of all texts so far */
+	bool no_memory;
+	bool incomplete; /* an error lost a definition, so unknown names may be defined */
+	struct tier *implicit_tier; /* the tier for rules outside of tiers */
+	struct {
+		struct parser_file *items;
+		size_t nr;
+		size_t room;
+	} files;
+};
+
+/* Records an error. The parser continues, to find more errors, and fails at the end. */
+void parser_error(struct parser *parser, const struct place *place, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+/* A place as a message names it: "a.dfw:3:12", "a.json groups[0]". */
+const char *parser_place_text(struct parser *parser, const struct place *place);
+
+/* Whether further errors are only counted, so that their texts need not be built. */
+static inline bool parser_errors_full(const struct parser *parser)
+{
+	return parser->errors->nr >= POLICY_MAX_ERRORS;
+}
+
+/* Notes that there is no memory and returns NULL, for `return parser_no_memory(parser)`. */
+void *parser_no_memory(struct parser *parser);
+
+/* Reads and parses a file. `place` is its `include`, or NULL for the main file. */
+void parser_file(struct parser *parser, const char *from, const char *name,
+		 const struct place *place);
+
+/* These parse the two forms. `text` need not end with NUL. */
+void text_read(struct parser *parser, const char *file, const char *text, size_t bytes);
+void json_read(struct parser *parser, const char *file, const char *text, size_t bytes);
+
+/* Links names to their definitions, and runs the checks that need the whole policy. */
+void policy_resolve(struct parser *parser);
+
+/* As parser_error, without a parser; `file` may be NULL. */
+void errors_add(struct policy_errors *errors, const char *file, unsigned int line,
+		unsigned int column, const char *format, va_list arguments);
+
+#endif

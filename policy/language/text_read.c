@@ -1,0 +1,314 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <stdlib.h>
+#include <string.h>
+
+#include "policy/language/grammar.tab.h"
+/* Its declarations need struct source, its macros would get in our way. */
+#define YY_EXTRA_TYPE struct source *
+#include "policy/language/lexer.lex.h"
+#include "source.h"
+#include "util.h"
+
+/* Sorted, for bsearch. */
+static const struct word keywords[] = {
+	{"allow", T_ALLOW},
+	{"and", T_AND},
+	{"any", T_ANY},
+	{"any-vport", T_ANY_VPORT},
+	{"applied-to", T_APPLIED_TO},
+	{"burst", T_BURST},
+	{"default", T_DEFAULT},
+	{"drop", T_DROP},
+	{"fqdn", T_FQDN},
+	{"from", T_FROM},
+	{"from-port", T_FROM_PORT},
+	{"group", T_GROUP},
+	{"icmp", T_ICMP},
+	{"icmp6", T_ICMP6},
+	{"in", T_IN},
+	{"include", T_INCLUDE},
+	{"limit", T_LIMIT},
+	{"log", T_LOG},
+	{"max-flows", T_MAX_FLOWS},
+	{"not", T_NOT},
+	{"on-change", T_ON_CHANGE},
+	{"or", T_OR},
+	{"out", T_OUT},
+	{"pass", T_PASS},
+	{"per", T_PER},
+	{"profile", T_PROFILE},
+	{"protocol", T_PROTOCOL},
+	{"reject", T_REJECT},
+	{"sctp", T_SCTP},
+	{"service", T_SERVICE},
+	{"sport", T_FROM_PORT},
+	{"stateless", T_STATELESS},
+	{"tag", T_TAG},
+	{"tcp", T_TCP},
+	{"tier", T_TIER},
+	{"timeout", T_TIMEOUT},
+	{"to", T_TO},
+	{"udp", T_UDP},
+	{"vport", T_VPORT},
+};
+
+/* These are keywords only where no name is expected, since policies have groups of these names. */
+static const struct word clause_words[] = {
+	{"comment", T_COMMENT}, {"for", T_FOR}, {"schedule", T_SCHEDULE},
+	{"until", T_UNTIL},	{NULL, 0},
+};
+
+static int compare_keyword(const void *word, const void *keyword)
+{
+	return strcmp(word, ((const struct word *)keyword)->name);
+}
+
+const struct word *source_keyword(const char *word)
+{
+	return bsearch(word, keywords, ARRAY_SIZE(keywords), sizeof(keywords[0]), compare_keyword);
+}
+
+bool name_plain(const char *name)
+{
+	return name_valid(name) && !(*name >= '0' && *name <= '9') && !source_keyword(name);
+}
+
+static void scan(struct source *source, struct token *token)
+{
+	source->token = (struct token){.place.file = source->file};
+	source->token.kind = policy_scan_lex(source->scanner);
+	*token = source->token;
+	if (token->kind == T_END)
+		token->place = (struct place){
+			.file = source->file,
+			.line = source->line,
+			.column = source->column,
+		};
+}
+
+static struct token *peek_source(struct source *source)
+{
+	if (!source->has_ahead)
+		scan(source, &source->ahead);
+	source->has_ahead = true;
+	return &source->ahead;
+}
+
+static void skip_lines(struct source *source)
+{
+	while (peek_source(source)->kind == '\n')
+		source->has_ahead = false;
+}
+
+/* Skips the block of a failed statement, or each of its lines would cause another error. */
+static void skip_block(struct source *source)
+{
+	unsigned int outside = source->braces ? source->braces - 1 : 0;
+	struct token token;
+
+	while (source->braces > outside && peek_source(source)->kind != T_END) {
+		token = source->ahead;
+		source->has_ahead = false;
+		source->braces += token.kind == '{';
+		source->braces -= token.kind == '}';
+	}
+}
+
+void source_skip_statement(struct source *source)
+{
+	source->parentheses = 0;
+	if (source->given == '{')
+		skip_block(source);
+	/* If the wrong token ended the statement, nothing is left to skip. */
+	source->bad_statement = source->given != T_SEPARATOR && source->given != '}';
+}
+
+/* Whether the token needs a continuation, so that a newline after it ends nothing. */
+static bool wants_more(int kind)
+{
+	return kind == ',' || kind == T_PORT_COMMA || kind == T_AND || kind == T_OR ||
+	       kind == T_NOT;
+}
+
+/* A newline ends a statement, a member or a rule. The exceptions: inside parentheses, after a comma
+ * or an operator, and before a line that is indented deeper than the rule's name. */
+static bool line_ends_something(struct source *source)
+{
+	const struct token *next;
+
+	skip_lines(source);
+	next = peek_source(source);
+	if (next->kind == T_END || next->kind == '}')
+		return true;
+	if (!source->bad_statement && (source->parentheses || wants_more(source->given)))
+		return false;
+	return !source->rule_column || next->kind == T_LABEL ||
+	       next->place.column <= source->rule_column;
+}
+
+/* Inside a rule, a word begins a clause unless the previous token expects a name. No name can
+ * follow a port. */
+static int clause_or_name(const struct source *source, const struct token *token)
+{
+	static const int before_names[] = {
+		',',	    T_PORT_COMMA, T_FROM,  T_TO,      T_APPLIED_TO, T_SERVICE,	 T_NOT,
+		T_GROUP,    T_VPORT,	  T_TAG,   T_AND,     T_OR,	    T_ON_CHANGE, T_PER,
+		T_PROTOCOL, T_ICMP,	  T_ICMP6, T_TAG_KEY, '/',	    '(',	 '=',
+	};
+	int kind;
+
+	if ((source->given == T_NUMBER || source->given == T_RANGE) &&
+	    strcmp(token->text, "helper") == 0)
+		return T_HELPER;
+	if (!source->rule_column)
+		return token->kind;
+	for (size_t i = 0; i < ARRAY_SIZE(before_names); i++)
+		if (source->given == before_names[i])
+			return token->kind;
+	kind = word_value(clause_words, token->text);
+	return kind < 0 ? token->kind : kind;
+}
+
+static int give_token(struct source *source, const struct token *token, int kind)
+{
+	switch (kind) {
+	case '{':
+		source->braces++;
+		source->brace_line = token->place.line;
+		source->parentheses = 0;
+		break;
+	case '}':
+		source->braces -= source->braces > 0;
+		source->bad_statement = false;
+		source->rule_column = 0;
+		source->parentheses = 0;
+		break;
+	case T_SEPARATOR:
+	case T_END:
+		source->bad_statement = false;
+		source->rule_column = 0;
+		break;
+	case '(':
+		if (++source->parentheses == SOURCE_MAX_PARENTHESES + 1 && !source->bad_statement) {
+			parser_error(source->parser, &token->place,
+				     "parentheses nest at most %d deep", SOURCE_MAX_PARENTHESES);
+			source->bad_statement = true;
+			kind = T_POLICY_YYerror;
+		}
+		break;
+	case ')':
+		source->parentheses -= source->parentheses > 0;
+		break;
+	case T_LABEL:
+		source->rule_column = token->place.column;
+		break;
+	case T_POLICY_YYerror:
+		source->bad_statement = true;
+		source->parentheses = 0;
+		break;
+	}
+	source->given = kind;
+	source->token_text = token->text;
+	return kind;
+}
+
+int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source *source)
+{
+	struct token token;
+	int kind;
+
+	for (;;) {
+		token = *peek_source(source);
+		source->has_ahead = false;
+		kind = token.kind;
+		if (kind == '{' && source->bad_statement) {
+			source->braces++;
+			skip_block(source);
+			continue;
+		}
+		if (kind != '\n')
+			break;
+		if (line_ends_something(source)) {
+			kind = T_SEPARATOR;
+			break;
+		}
+	}
+
+	/* A comma before a port continues the list of ports; any other, the list of services. */
+	if (kind == ',') {
+		skip_lines(source);
+		if (peek_source(source)->kind == T_NUMBER || source->ahead.kind == T_RANGE)
+			kind = T_PORT_COMMA;
+	}
+	/* Insert a separator, so that the last statement ends like all others. */
+	if (kind == T_END && source->given != T_SEPARATOR) {
+		source->ahead = token;
+		source->has_ahead = true;
+		kind = T_SEPARATOR;
+	}
+	if (kind == T_WORD)
+		kind = clause_or_name(source, &token);
+	if (source->parser->no_memory)
+		kind = T_END;
+
+	value->text = token.text;
+	*place = token.place;
+	return give_token(source, &token, kind);
+}
+
+/* Whether a text may contain the UTF-8 character that begins with this byte. */
+static bool of_text(unsigned char byte)
+{
+	return (byte >= ' ' && byte != 0x7f) || byte == '\t' || byte == '\n' || byte == '\r';
+}
+
+/* Reports a binary file with one error, instead of one for each byte. */
+static bool check_text(struct parser *parser, const char *file, const char *text, size_t bytes)
+{
+	struct place place = {.file = file, .line = 1, .column = 1};
+	size_t length;
+
+	for (size_t i = 0; i < bytes; i += length) {
+		const unsigned char *at = (const unsigned char *)text + i;
+
+		length = character_length(at, bytes - i);
+		if (length == 0 || !of_text(*at)) {
+			parser_error(parser, &place,
+				     "byte 0x%02x: this is not text, a policy is UTF-8 without "
+				     "control characters",
+				     *at);
+			parser->incomplete = true;
+			return false;
+		}
+		place.column += (unsigned int)length;
+		if (*at == '\n') {
+			place.line++;
+			place.column = 1;
+		}
+	}
+	return true;
+}
+
+static void free_scanner(void **scanner)
+{
+	if (*scanner)
+		policy_scan_lex_destroy(*scanner);
+}
+
+void text_read(struct parser *parser, const char *file, const char *text, size_t bytes)
+{
+	struct source source = {.parser = parser, .file = file, .line = 1, .column = 1};
+	_cleanup_(free_scanner) void *scanner = NULL;
+
+	if (!check_text(parser, file, text, bytes))
+		return;
+	source.given = T_SEPARATOR;
+	if (policy_scan_lex_init_extra(&source, &scanner) != 0 ||
+	    !policy_scan__scan_bytes(text, (int)bytes, scanner)) {
+		parser_no_memory(parser);
+		return;
+	}
+	source.scanner = scanner;
+	if (policy_yyparse(&source) == 2 && parser->errors->nr == 0)
+		parser->no_memory = true;
+}

@@ -1,0 +1,483 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "addr.h"
+#include "build.h"
+#include "model.h"
+#include "policy/policy.h"
+#include "util.h"
+#include "words.h"
+
+static void write_quoted(FILE *out, const char *text)
+{
+	fputc('"', out);
+	for (; *text; text++) {
+		if (*text == '"' || *text == '\\')
+			fputc('\\', out);
+		fputc(*text, out);
+	}
+	fputc('"', out);
+}
+
+static void write_name(FILE *out, const char *name)
+{
+	if (name_plain(name))
+		fputs(name, out);
+	else
+		write_quoted(out, name);
+}
+
+/* Writes text so that the lexer reads it as one word after '=' or `vport`. */
+static void write_literal(FILE *out, const char *text)
+{
+	if (*text && text[strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+				       "0123456789._-:@/+")] == '\0')
+		fputs(text, out);
+	else
+		write_quoted(out, text);
+}
+
+static bool key_plain(const char *key)
+{
+	return *key && !strchr("./-", *key) &&
+	       key[strspn(key, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+			       "0123456789_./-")] == '\0';
+}
+
+static void write_tag(FILE *out, const struct tag_expr *expr)
+{
+	const char *between = expr->kind == TAG_AND ? " and " : " or ";
+
+	switch (expr->kind) {
+	case TAG_PRESENT:
+		write_name(out, expr->key);
+		break;
+	case TAG_EQUALS:
+		if (key_plain(expr->key))
+			fputs(expr->key, out);
+		else
+			write_quoted(out, expr->key);
+		fputc('=', out);
+		write_literal(out, expr->value);
+		break;
+	case TAG_NOT:
+		fputs("not ", out);
+		between = "";
+		/* fall through */
+	case TAG_AND:
+	case TAG_OR:
+		for (size_t i = 0; i < expr->children.nr; i++) {
+			const struct tag_expr *child = expr->children.items[i];
+			bool inner = child->kind == TAG_AND || child->kind == TAG_OR;
+
+			fprintf(out, "%s%s", i ? between : "", inner ? "(" : "");
+			write_tag(out, child);
+			fputs(inner ? ")" : "", out);
+		}
+		break;
+	}
+}
+
+static void write_operand(FILE *out, const struct operand *operand)
+{
+	char text[PREFIX_TEXT_LEN];
+
+	if (operand->negated)
+		fputs("not ", out);
+	switch (operand->kind) {
+	case OPERAND_ANY:
+		fputs("any", out);
+		break;
+	case OPERAND_ANY_VPORT:
+		fputs("any-vport", out);
+		break;
+	case OPERAND_PREFIX:
+		if (operand->fqdn) {
+			fprintf(out, "fqdn \"%s\"", operand->fqdn);
+			break;
+		}
+		fputs(prefix_format(&operand->address, operand->prefix_bits, text), out);
+		break;
+	case OPERAND_VPORT:
+		fputs("vport ", out);
+		write_literal(out, operand->pattern);
+		break;
+	case OPERAND_TAG:
+		fputs("tag ", out);
+		write_tag(out, operand->tag);
+		break;
+	case OPERAND_GROUP:
+		write_name(out, operand->name);
+		break;
+	}
+}
+
+int group_member_text(const struct group *group, size_t n, char **text)
+{
+	size_t bytes;
+	FILE *out = open_memstream(text, &bytes);
+
+	if (!out)
+		return -ENOMEM;
+	write_operand(out, &group->members.items[n]);
+	return fclose(out) == 0 ? 0 : -ENOMEM;
+}
+
+static void write_operands(FILE *out, const char *word, const struct operand_list *list)
+{
+	if (list->nr)
+		fprintf(out, " %s ", word);
+	for (size_t i = 0; i < list->nr; i++) {
+		if (i)
+			fputs(", ", out);
+		write_operand(out, &list->items[i]);
+	}
+}
+
+static void write_ports(FILE *out, const struct range_list *ports)
+{
+	for (size_t i = 0; i < ports->nr; i++) {
+		const struct range *range = &ports->items[i];
+
+		fprintf(out, "%s%" PRIu32, i ? ", " : " ", range->low);
+		if (range->high != range->low)
+			fprintf(out, "-%" PRIu32, range->high);
+	}
+}
+
+static void write_types(FILE *out, uint8_t protocol, const struct range_list *types)
+{
+	const struct word *words = protocol == 1 ? icmp_words : icmp6_words;
+
+	for (size_t i = 0; i < types->nr; i++) {
+		const struct range *range = &types->items[i];
+		const char *name = word_name(words, (int)(range->low >> 8));
+
+		/* Only a number can continue a list; a name would be read as a service. */
+		if (name && types->nr == 1)
+			fprintf(out, " %s", name);
+		else
+			fprintf(out, "%s%" PRIu32, i ? ", " : " ", range->low >> 8);
+		if (range->high == range->low)
+			fprintf(out, "/%" PRIu32, range->low & 255);
+	}
+}
+
+static void write_item(FILE *out, const struct service_item *item)
+{
+	const char *name = word_name(protocol_words, item->protocol);
+
+	if (item->kind == ITEM_ANY) {
+		fputs("any", out);
+	} else if (item->kind == ITEM_SERVICE) {
+		write_name(out, item->name);
+	} else if (protocol_has_ports(item->protocol)) {
+		fputs(name, out);
+		write_ports(out, &item->destinations);
+		if (item->sources.nr) {
+			fputs(" from-port", out);
+			write_ports(out, &item->sources);
+		}
+		if (item->helper)
+			fprintf(out, " helper %s", word_name(helper_words, item->helper));
+	} else if (protocol_has_types(item->protocol)) {
+		fputs(name, out);
+		write_types(out, item->protocol, &item->destinations);
+	} else if (name) {
+		fprintf(out, "protocol %s", name);
+	} else {
+		fprintf(out, "protocol %d", item->protocol);
+	}
+}
+
+static void write_rule(FILE *out, const struct rule *rule)
+{
+	fputs(word_name(action_words, rule->action), out);
+	if (rule->direction != RULE_BOTH)
+		fputs(rule->direction == RULE_IN ? " in" : " out", out);
+	write_operands(out, "from", &rule->from);
+	write_operands(out, "to", &rule->to);
+	for (size_t i = 0; i < rule->services.nr; i++) {
+		fputs(i ? ", " : " service ", out);
+		write_item(out, &rule->services.items[i]);
+	}
+	write_operands(out, "applied-to", &rule->applied_to);
+	if (rule->log)
+		fputs(" log", out);
+	if (rule->stateless)
+		fputs(" stateless", out);
+	if (rule->on_change != DFW_ON_CHANGE_REVALIDATE)
+		fprintf(out, " on-change %s", word_name(on_change_words, rule->on_change));
+	if (rule->limit)
+		fprintf(out, " limit %" PRIu32 "/%s", rule->limit,
+			word_name(limit_unit_words, rule->limit_seconds));
+	if (rule->burst)
+		fprintf(out, " burst %" PRIu32, rule->burst);
+	if (rule->limit_per_source)
+		fputs(" per source", out);
+	if (rule->max_flows)
+		fprintf(out, " max-flows %" PRIu32, rule->max_flows);
+	if (rule->times && rule->times->until_text) {
+		fputs(" until ", out);
+		write_quoted(out, rule->times->until_text);
+	}
+	if (rule->times && rule->times->for_text)
+		fprintf(out, " for %s", rule->times->for_text);
+	if (rule->times && rule->times->schedule_text) {
+		fputs(" schedule ", out);
+		write_quoted(out, rule->times->schedule_text);
+	}
+	if (rule->comment) {
+		fputs(" comment ", out);
+		write_quoted(out, rule->comment);
+	}
+}
+
+static void write_default(FILE *out, enum dfw_direction direction, const struct default_rule *rule)
+{
+	fprintf(out, "default %s %s%s", direction == DFW_IN ? "in" : "out",
+		word_name(action_words, rule->given ? rule->action : DFW_ACTION_DROP),
+		rule->log ? " log" : "");
+}
+
+/* "group NAME {"; `default` is the one word of the language that needs no quotes there. */
+static void write_head(FILE *out, const char *word, const char *name)
+{
+	fprintf(out, "%s ", word);
+	if (strcmp(name, "default") == 0)
+		fputs(name, out);
+	else
+		write_name(out, name);
+	fputs(" {\n", out);
+}
+
+static void write_groups(FILE *out, const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->groups.nr; i++) {
+		const struct group *group = policy->groups.items[i];
+
+		if (group->built_in)
+			continue;
+		write_head(out, "group", group->name);
+		for (size_t j = 0; j < group->members.nr; j++) {
+			fputc('\t', out);
+			write_operand(out, &group->members.items[j]);
+			fputc('\n', out);
+		}
+		fputs("}\n\n", out);
+	}
+}
+
+static void write_services(FILE *out, const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->services.nr; i++) {
+		const struct service *service = policy->services.items[i];
+
+		if (service->built_in)
+			continue;
+		write_head(out, "service", service->name);
+		for (size_t j = 0; j < service->items.nr; j++) {
+			fputc('\t', out);
+			write_item(out, &service->items.items[j]);
+			fputc('\n', out);
+		}
+		fputs("}\n\n", out);
+	}
+}
+
+static void write_tiers(FILE *out, const struct policy *policy)
+{
+	for (size_t i = 0; i < policy->tiers.nr; i++) {
+		const struct tier *tier = policy->tiers.items[i];
+
+		write_head(out, "tier", tier->name);
+		for (size_t j = 0; j < tier->rules.nr; j++) {
+			fprintf(out, "\t%s: ", tier->rules.items[j]->name);
+			write_rule(out, tier->rules.items[j]);
+			fputc('\n', out);
+		}
+		fputs("}\n\n", out);
+	}
+}
+
+static void write_ethertypes(FILE *out, const struct profile *profile)
+{
+	if (profile->ethertypes_given && !profile->ethertypes[0])
+		fputs("\tethertype none\n", out);
+	for (size_t i = 0; i < DFW_PROFILE_ETHERTYPES && profile->ethertypes[i]; i++) {
+		const char *name = word_name(ethertype_words, profile->ethertypes[i]);
+
+		if (name)
+			fprintf(out, "\tethertype %s\n", name);
+		else
+			fprintf(out, "\tethertype 0x%04x\n", profile->ethertypes[i]);
+	}
+}
+
+static void write_profiles(FILE *out, const struct policy *policy)
+{
+	char text[DURATION_TEXT_LEN];
+
+	for (size_t i = 0; i < policy->profiles.nr; i++) {
+		const struct profile *profile = policy->profiles.items[i];
+
+		write_head(out, "profile", profile->name);
+		for (int bit = 0; bit < DFW_PROFILE_BITS; bit++)
+			if (profile->flags_given & 1U << bit)
+				fprintf(out, "\t%s %s\n", word_name(profile_flag_words, bit),
+					profile->flags & 1U << bit ? "on" : "off");
+		for (int limit = 0; limit < PROFILE_NR_LIMITS; limit++)
+			if (profile->limits_given & 1U << limit)
+				fprintf(out, "\t%s %" PRIu32 "\n",
+					word_name(profile_limit_words, limit),
+					profile->limits[limit]);
+		write_ethertypes(out, profile);
+		if (profile->resync_given)
+			fprintf(out, "\tresync %" PRIu32 "s\n", profile->resync_seconds);
+		for (int state = 0; state < DFW_FLOW_STATES; state++)
+			if (profile->timeouts_given & 1U << state)
+				fprintf(out, "\ttimeout %s %s\n", word_name(state_words, state),
+					duration_format(profile->timeouts_ns[state], text));
+		fputs("}\n\n", out);
+	}
+}
+
+/* Ends an open_memstream and hands its text on. */
+static int finish_text(FILE *out, char **buffer, char **text)
+{
+	_cleanup_free_ char *written = NULL;
+	bool failed = ferror(out);
+
+	failed |= fclose(out) != 0;
+	written = TAKE_PTR(*buffer);
+	if (failed || !written)
+		return -ENOMEM;
+	*text = TAKE_PTR(written);
+	return 0;
+}
+
+int policy_to_text(const struct policy *policy, char **text)
+{
+	char *buffer = NULL;
+	size_t bytes = 0;
+	FILE *out = open_memstream(&buffer, &bytes);
+
+	if (!out)
+		return -ENOMEM;
+	write_groups(out, policy);
+	write_services(out, policy);
+	write_profiles(out, policy);
+	write_tiers(out, policy);
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		if (!policy->defaults[direction].given)
+			continue;
+		write_default(out, (enum dfw_direction)direction, &policy->defaults[direction]);
+		fputc('\n', out);
+	}
+	return finish_text(out, &buffer, text);
+}
+
+static const struct rule *find_rule(const struct policy *policy, uint32_t id)
+{
+	size_t low = 0, high = policy->nr_rules;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (policy->rules_by_id[middle]->id < id)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	if (low < policy->nr_rules && policy->rules_by_id[low]->id == id)
+		return policy->rules_by_id[low];
+	for (size_t i = 0; i < policy->first->rules.nr; i++)
+		if (policy->first->rules.items[i]->id == id)
+			return policy->first->rules.items[i];
+	return NULL;
+}
+
+static void tell_rule(const struct rule *rule, struct policy_rule *told)
+{
+	*told = (struct policy_rule){
+		.tier = rule->tier->name,
+		.name = rule->name,
+		.file = rule->place.file,
+		.line = rule->place.line,
+		.id = rule->id,
+		.action = rule->action,
+		.asked = {[DFW_IN] = rule->direction != RULE_OUT,
+			  [DFW_OUT] = rule->direction != RULE_IN},
+	};
+}
+
+bool policy_find_rule(const struct policy *policy, uint32_t id, struct policy_rule *found)
+{
+	const struct rule *rule = find_rule(policy, id);
+
+	if (rule)
+		tell_rule(rule, found);
+	return rule != NULL;
+}
+
+bool policy_nth_rule(const struct policy *policy, size_t n, struct policy_rule *found)
+{
+	size_t tier = 0;
+
+	while (tier < policy->tiers.nr && n >= policy->tiers.items[tier]->rules.nr)
+		n -= policy->tiers.items[tier++]->rules.nr;
+	if (tier == policy->tiers.nr)
+		return false;
+	tell_rule(policy->tiers.items[tier]->rules.items[n], found);
+	return true;
+}
+
+bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
+			 struct policy_packet *packet)
+{
+	static const struct {
+		uint32_t base; /* in the values of l4_classes */
+		uint8_t protocol;
+	} parts[] = {{DFW_L4_TCP, 6},	 {DFW_L4_UDP, 17},  {DFW_L4_SCTP, 132}, {DFW_L4_ICMP, 1},
+		     {DFW_L4_ICMP6, 58}, {DFW_L4_OTHER, 0}, {DFW_L4_VALUES, 0}};
+	const struct rule *rule = find_rule(policy, rule_id);
+	const struct traffic *traffic = rule ? rule->traffic : NULL;
+	uint32_t value, part = 0;
+
+	if (!traffic || traffic->any || traffic->values.nr == 0)
+		return false;
+	value = traffic->values.items[0].low;
+	while (value >= parts[part + 1].base)
+		part++;
+	value -= parts[part].base;
+	packet->protocol = parts[part].protocol ? parts[part].protocol : (uint8_t)value;
+	packet->destination_port = (uint16_t)value;
+	packet->icmp_type = (uint8_t)(value >> 8);
+	packet->icmp_code = (uint8_t)value;
+	if (!traffic->any_source && traffic->sources.nr)
+		packet->source_port = (uint16_t)(traffic->sources.items[0].low - DFW_L4_SOURCE_TCP);
+	return true;
+}
+
+int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
+{
+	const struct rule *rule = find_rule(policy, rule_id);
+	bool in = rule_id == policy_rule_id("default", "in");
+	char *buffer = NULL;
+	size_t bytes = 0;
+	FILE *out;
+
+	if (!rule && !in && rule_id != policy_rule_id("default", "out"))
+		return -ENOENT;
+	out = open_memstream(&buffer, &bytes);
+	if (!out)
+		return -ENOMEM;
+	if (rule)
+		write_rule(out, rule);
+	else
+		write_default(out, in ? DFW_IN : DFW_OUT, &policy->defaults[in ? DFW_IN : DFW_OUT]);
+	return finish_text(out, &buffer, text);
+}

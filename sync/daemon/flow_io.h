@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_FLOW_IO_H
+#define DFW_FLOW_IO_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <dfw/change.h>
+#include <dfw/exchange.h>
+#include <dfw/grave.h>
+
+#include "api/pins/flow_walk.h"
+#include "sync/messages.h"
+
+/* Moves flows between the kernel and records. Uses descriptors from dfwd and needs no
+ * capability. */
+
+/* Converts a flow to a record; times become ages. The caller sets epoch and version. */
+void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow, bool half_open,
+		    uint64_t now_ns, struct flow_record *record);
+/* Converts a record to a flow. Returns -EBADMSG if no datapath could have written the record. With
+ * FLOW_RESYNC the legs may be out of date. The flow's age then restarts, so that it may anchor its
+ * windows again, within bounds, for the profile's `resync` time. */
+int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct dfw_flow *flow);
+
+/* ---- The program `exchange` ------------------------------------------------------------------ */
+
+struct flow_exchange {
+	int program; /* owned */
+	struct dfw_exchange *places;
+	size_t nr;   /* in use, waiting for flow_exchange_flush */
+	size_t left; /* after a flush: the first `left` places failed every retry */
+	uint32_t slot;
+	/* Failed requests since the caller last cleared these counters. */
+	uint64_t refused;
+	uint64_t full;
+	uint64_t failed; /* no memory, or the program could not be run */
+};
+
+/* Takes the descriptor of the program, and maps the array. */
+int flow_exchange_open(struct flow_exchange *exchange, int program, int array);
+void flow_exchange_close(struct flow_exchange *exchange);
+
+/* Queues the insert of a flow into the vport at `slot`, or its removal (FLOW_GONE). Call
+ * flow_exchange_flush before relying on the result. Returns -EBADMSG like flow_from_record. */
+int flow_exchange_put(struct flow_exchange *exchange, uint32_t slot,
+		      const struct flow_record *record, uint64_t now_ns);
+/* Like flow_exchange_put, for a vport of a share group that passes packets meanwhile. Merges the
+ * record into an existing flow and never creates one. */
+int flow_exchange_join(struct flow_exchange *exchange, uint32_t slot,
+		       const struct flow_record *record, uint64_t now_ns);
+int flow_exchange_flush(struct flow_exchange *exchange);
+
+/* Collects the flows of at most DFW_EXCHANGE_MAX keys into `places`. Each `result` is DONE (`flow`
+ * is valid), NONE (the flow is gone) or BUSY (its marks are still set; try again). */
+int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
+			  const struct dfw_flow_key *keys, size_t nr);
+
+/* ---- Graves ---------------------------------------------------------------------------------- */
+
+/* Calls `each` for every unexpired entry of the map `graves`. Returns 0 or a negative errno. */
+int graves_read(int map, uint64_t now_ns,
+		void (*each)(void *data, const struct dfw_grave_key *key, uint32_t life),
+		void *data);
+
+/* ---- The ring of changes --------------------------------------------------------------------- */
+
+/* A ring reader that can stop early. libbpf's reader runs until the ring is empty. */
+struct change_ring {
+	int fd; /* owned: readable when there is news */
+	size_t bytes;
+	unsigned long *consumer;
+	const unsigned long *producer;
+	const uint8_t *data;
+	const uint64_t *losses; /* mapped; counts changes lost to a full ring */
+};
+
+int change_ring_open(struct change_ring *ring, int fd, int losses);
+void change_ring_close(struct change_ring *ring);
+/* Calls `each` for at most `most` waiting records. Returns how many it read. */
+size_t change_ring_read(struct change_ring *ring, size_t most,
+			void (*each)(void *data, const struct dfw_change *change), void *data);
+uint64_t change_ring_losses(const struct change_ring *ring);
+
+#endif
