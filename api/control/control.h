@@ -41,7 +41,7 @@
  *                   "notes": as of policy-notes}
  *                   "force": true: a policy without any rule is accepted, too.
  *                   "changed": false in the result: these texts are in force already.
- *                   "who", "comment", "cause", and "confirm" for a trial: see <bundle.h>.
+ *                   "who", "comment", "cause", and "confirm" for a trial: see bundle.h.
  *                   "confirms": the generation on trial that becomes permanent by this one.
  * policy-notes      -> {"notes": ["FILE:LINE:COLUMN: .."]}: parts of the active policy that are
  *                   valid but probably unintended
@@ -78,7 +78,7 @@
  *                                 "strips_tags","number"}]}
  *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;
  *                                 guard.nft, see loader/change/bridge_guard.h
- *   groups.journal                members of groups at run time, see <group_members.h>
+ *   groups.journal                members of groups at run time, see group_members.h
  *   vports.json                   {"vports":[..]}: each has the keys of VPORT_FIELDS and those
  *                                 that spec_to_json() adds, see api/model/vport.h
  */

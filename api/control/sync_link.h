@@ -19,9 +19,9 @@
  *                  the maps exchange and graves (see <dfw/change.h>, <dfw/exchange.h>,
  *                  <dfw/grave.h>). This is the first packet.
  *   vports         memfd: an array of all vports, at hello and after each change. Each has the
- *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch", "learned",
- *                  "slot", "maps", "attached", "ready", "held", "seen", "late", "asks", "arriving",
- *                  and "open" if it is.
+ *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch",
+ *                  "learned", "slot", "maps", "attached", "ready", "held", "seen", "late", "asks",
+ *                  "arriving", and "open" if it is.
  *                  "maps" changes when the vport's maps are replaced; "seen": held,
  *                  and its VM sends, so it runs here; "late": its VM had sent before the device was
  *                  enforced; "asks": new, held until port-activate says that no other host has it;
@@ -52,7 +52,7 @@
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host
  * Questions of other hosts, handed on; answers come in a memfd:
- *   trace          {"vport", "direction", "frames", "crafted"} -> as the `trace` of <control.h>;
+ *   trace          {"vport", "direction", "frames", "crafted"} -> as the `trace` of control.h;
  *                  {}: the vport is not here
  *   flow-find      {"proto", "addr", "port", "most"}, each optional -> {"flows": [..], "more":
  *                  there were more}
@@ -63,7 +63,7 @@
  *                  object, with the sums of all vports
  *   drift                                                           -> see loader/realise/drift.h
  *   stage-part, stage-report, stage-discard, and
- *   group-add, group-del   {"name", "members", "seconds"}           -> as those of <control.h>
+ *   group-add, group-del   {"name", "members", "seconds"}           -> as those of control.h
  */
 
 #include <jansson.h>

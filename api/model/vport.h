@@ -37,8 +37,8 @@
  *	(kind of value, member, JSON key, number on the wire, option, its argument, its shell
  *	completion, needed by `vport add`, help)
  *
- * dfwctl checks a value by check_KIND (ctl/cli/value.h); dfwd and dfwsyncd parse it in api/model/vport.c.
- * Never reuse a wire number. Hosts skip a field whose number they do not know.
+ * dfwctl checks a value by check_KIND (ctl/cli/value.h); dfwd and dfwsyncd parse it in
+ * api/model/vport.c. Never reuse a wire number. Hosts skip a field whose number they do not know.
  */
 #define VPORT_FIELDS(TEXT, LIST, SET, TAGS)                                                  \
 	TEXT(device, dev, "dev", 4, "--dev", "IF", DEVICE, false,                            \

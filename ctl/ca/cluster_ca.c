@@ -16,6 +16,8 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "sync/secure/invitation.h"
+#include "ctl/commands/options.h"
+#include "store.h"
 
 /* ---- init ------------------------------------------------------------------------------------ */
 
@@ -69,7 +71,7 @@ static enum exit_status refuse_member(const char *directory)
 	return EXIT_FAILED;
 }
 
-enum exit_status run_cluster_init(const struct invocation *call)
+static enum exit_status run_cluster_init(const struct invocation *call)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
 	char directory[PATH_MAX], name[WIRE_TEXT_LEN];
@@ -217,7 +219,7 @@ static enum exit_status write_invitation(const struct invocation *call,
 	return EXIT_FAILED;
 }
 
-enum exit_status run_cluster_invite(const struct invocation *call)
+static enum exit_status run_cluster_invite(const struct invocation *call)
 {
 	_cleanup_invitation_ struct invitation *invitation = calloc(1, sizeof(*invitation));
 	_cleanup_authority_ struct authority *authority = NULL;
@@ -268,7 +270,7 @@ static enum exit_status print_charter(const struct invocation *call,
 	return EXIT_DONE;
 }
 
-enum exit_status run_cluster_revoke(const struct invocation *call)
+static enum exit_status run_cluster_revoke(const struct invocation *call)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
 	_cleanup_identity_ struct identity *self = NULL;
@@ -461,7 +463,7 @@ static enum exit_status retire_keys(const struct invocation *call, struct author
 	return print_charter(call, authority, "only the newest key of the CA is trusted");
 }
 
-enum exit_status run_cluster_rotate(const struct invocation *call)
+static enum exit_status run_cluster_rotate(const struct invocation *call)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
 	_cleanup_identity_ struct identity *self = NULL;
@@ -481,3 +483,101 @@ enum exit_status run_cluster_rotate(const struct invocation *call)
 	return given(call, "--retire") ? retire_keys(call, authority)
 				       : rotate_ca(call, authority, self);
 }
+
+static const struct option_spec cluster_init_options[] = {
+	{.name = "--name",
+	 .argument = "NAME",
+	 .help = "name of this host (the machine's)",
+	 .check = check_host_name},
+	OWN_ADDRESS(true),
+	REPLICAS,
+	OWN_STORE("where the policy is kept: local, or etcd=URL[,URL].. (local)"),
+	STORE_OPTIONS,
+};
+
+static const struct option_spec cluster_invite_options[] = {
+	{.name = "--request",
+	 .argument = "FILE",
+	 .help = "the output of `cluster request` on the new host; - is the standard input",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+	{.name = "--operator", .help = "the new host may change the policy and other hosts"},
+	{.name = "--out",
+	 .argument = "FILE",
+	 .help = "write the invitation to this file, mode 0600, instead of the standard output",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+};
+
+static const struct option_spec cluster_revoke_options[] = {
+	{.name = "--old", .help = "revoke only its former certificates; it stays a member"},
+};
+
+static const struct option_spec cluster_rotate_options[] = {
+	{.name = "--ca", .help = "make a new key for the CA, and new certificates for all hosts"},
+	{.name = "--retire", .help = "with --ca: trust only the CA's newest key"},
+	{.name = "--force",
+	 .help = "with --retire: go on even if hosts have no new certificate yet"},
+};
+
+static const struct field_spec cluster_init_fields[] = {
+	{"host", "name of this host"},
+	{"id", "its number in certificates"},
+	{"cluster", "the cluster's id"},
+};
+
+static const struct field_spec charter_fields[] = {
+	{"charter", "version of the new charter; rotate without --ca returns this host's name in "
+		    "the field host instead"},
+};
+
+const struct command cluster_init_command = {
+	.name = "cluster init",
+	OPTIONS(cluster_init_options),
+	.help = "make a cluster, with this host as its first member",
+	.details = "This host gets the cluster's CA, and a certificate as operator and writer of "
+		   "the policy. dfwsyncd notices within a second.",
+	.json = "An object:",
+	FIELDS(cluster_init_fields),
+	.run = run_cluster_init,
+};
+
+const struct command cluster_invite_command = {
+	.name = "cluster invite",
+	.argument = {.name = "NAME", .help = "name of the new host", .check = check_host_name},
+	OPTIONS(cluster_invite_options),
+	.help = "on the CA's host: make an invitation for a new host",
+	.details = "An invitation holds a certificate, the charter and the cluster's addresses. "
+		   "Without --request it also holds the new host's secret key: keep it secret on "
+		   "its way. For a host that is a member already, the invitation holds another "
+		   "certificate: for its new key with --request, with the operator's role with "
+		   "--operator.",
+	.run = run_cluster_invite,
+};
+
+const struct command cluster_revoke_command = {
+	.name = "cluster revoke",
+	.argument = {.name = "NAME", .help = "name of the host", .check = check_host_name},
+	OPTIONS(cluster_revoke_options),
+	.help = "on the CA's host: remove a host from the cluster",
+	.details = "The charter records the revocation, and spreads from host to host. Each host "
+		   "ends its sessions with the revoked one at once. The revoked host's own vports "
+		   "stay as they are.",
+	.json = "An object:",
+	FIELDS(charter_fields),
+	.run = run_cluster_revoke,
+};
+
+const struct command cluster_rotate_command = {
+	.name = "cluster rotate",
+	OPTIONS(cluster_rotate_options),
+	.help = "replace keys without downtime",
+	.details = "Without --ca this host gets a new key. If the CA is on another host, the "
+		   "command prints the steps instead. With --ca, on the CA's host, the CA gets a "
+		   "new key beside the old one. Each host gets a new certificate as soon as it is "
+		   "reachable. When `cluster status` shows all new certificates, use --ca "
+		   "--retire to stop trusting the old key.",
+	.json = "An object:",
+	FIELDS(charter_fields),
+	.run = run_cluster_rotate,
+};

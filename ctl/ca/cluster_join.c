@@ -12,6 +12,8 @@
 #include "ctl/cli/input.h"
 #include "json.h"
 #include "ctl/cli/output.h"
+#include "ctl/commands/options.h"
+#include "store.h"
 
 /* ---- request --------------------------------------------------------------------------------- */
 
@@ -26,7 +28,7 @@ static int next_secret(const char *directory, struct secret_key *secret)
 	return identity_keep_next_secret(directory, secret);
 }
 
-enum exit_status run_cluster_request(const struct invocation *call)
+static enum exit_status run_cluster_request(const struct invocation *call)
 {
 	_cleanup_identity_ struct identity *self = NULL;
 	_cleanup_free_ char *text = NULL;
@@ -155,7 +157,7 @@ static enum exit_status check_member(const char *directory, const struct invitat
 	return EXIT_DONE;
 }
 
-enum exit_status run_cluster_join(const struct invocation *call)
+static enum exit_status run_cluster_join(const struct invocation *call)
 {
 	_cleanup_invitation_ struct invitation *invitation = calloc(1, sizeof(*invitation));
 	const struct certificate *certificate;
@@ -194,3 +196,36 @@ enum exit_status run_cluster_join(const struct invocation *call)
 	       certificate->name, certificate->host);
 	return EXIT_DONE;
 }
+
+static const struct option_spec cluster_join_options[] = {
+	OWN_ADDRESS(false), REPLICAS,
+	OWN_STORE("where the policy is kept (default: as on the inviting host)"), STORE_OPTIONS};
+
+static const struct field_spec cluster_join_fields[] = {
+	{"host", "name of this host"},
+	{"id", "its number in certificates"},
+};
+
+const struct command cluster_request_command = {
+	.name = "cluster request",
+	.argument = {.name = "NAME", .help = "name of this host", .check = check_host_name},
+	.help = "on the new host: make its key, and ask for a certificate",
+	.details = "Prints the request for `cluster invite --request`. The secret key never "
+		   "leaves the host.",
+	.run = run_cluster_request,
+};
+
+const struct command cluster_join_command = {
+	.name = "cluster join",
+	.argument = {.name = "FILE",
+		     .help = "the invitation; - is the standard input",
+		     .check = check_file,
+		     .completion = COMPLETE_FILE},
+	OPTIONS(cluster_join_options),
+	.help = "join a cluster with an invitation",
+	.details = "A host that is a member already takes the new certificate; it needs no "
+		   "--address.",
+	.json = "An object:",
+	FIELDS(cluster_join_fields),
+	.run = run_cluster_join,
+};

@@ -12,6 +12,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "store.h"
+#include "ctl/commands/options.h"
 
 #define URLS_MAX 8
 #define FILE_MAX (256 << 10)
@@ -278,7 +279,7 @@ static enum exit_status write_config(const char *directory, json_t *config, json
 	return EXIT_DONE;
 }
 
-enum exit_status run_cluster_store(const struct invocation *call)
+static enum exit_status run_cluster_store(const struct invocation *call)
 {
 	const char *value = given_argument(call);
 	_cleanup_json_ json_t *config = NULL, *store = NULL;
@@ -304,3 +305,26 @@ enum exit_status run_cluster_store(const struct invocation *call)
 		status = write_config(directory, config, store);
 	return status == EXIT_DONE ? print_store(call, store) : status;
 }
+
+static const struct option_spec cluster_store_options[] = {STORE_OPTIONS};
+
+static const struct field_spec store_fields[] = {
+	{"store", "\"local\", or an object with the array etcd of URLs"},
+};
+
+const struct command cluster_store_command = {
+	.name = "cluster store",
+	.argument = {.name = "STORE",
+		     .help = "local, or etcd=URL[,URL].. (shows it)",
+		     .check = check_store,
+		     .optional = true},
+	OPTIONS(cluster_store_options),
+	.help = "show or change where the policy is kept",
+	.details = "dfwsyncd switches to the new store within a second, and takes the policy "
+		   "along. Run the same command on every host of the cluster. The given files are "
+		   "copied into the cluster folder, and files that are not given stay. A switch "
+		   "to the local store deletes them. See dfw-etcd(7).",
+	.json = "An object:",
+	FIELDS(store_fields),
+	.run = run_cluster_store,
+};

@@ -131,7 +131,7 @@ static void offer_commands(void)
 {
 	printf("_dfwctl_offer '");
 	for (size_t i = 0; i < nr_commands; i++)
-		printf("%s ", commands[i].name);
+		printf("%s ", commands[i]->name);
 	printf("'");
 }
 
@@ -184,9 +184,9 @@ static void offer_completions(enum completion completion)
 /* Whether an earlier command has this option. A name means the same in all commands. */
 static bool told_before(const struct command *until, const struct option_spec *spec)
 {
-	for (const struct command *command = commands; command < until; command++)
-		for (size_t i = 0; i < command->nr_options; i++)
-			if (strcmp(command->options[i].name, spec->name) == 0)
+	for (size_t n = 0; commands[n] != until; n++)
+		for (size_t i = 0; i < commands[n]->nr_options; i++)
+			if (strcmp(commands[n]->options[i].name, spec->name) == 0)
 				return true;
 	return false;
 }
@@ -198,11 +198,11 @@ static void each_option_with_value(option_function *function)
 	for (size_t i = 0; i < nr_global_options; i++)
 		if (global_options[i].argument)
 			function(&global_options[i]);
-	for (const struct command *command = commands; command < commands + nr_commands; command++)
-		for (size_t i = 0; i < command->nr_options; i++)
-			if (command->options[i].argument &&
-			    !told_before(command, &command->options[i]))
-				function(&command->options[i]);
+	for (size_t n = 0; n < nr_commands; n++)
+		for (size_t i = 0; i < commands[n]->nr_options; i++)
+			if (commands[n]->options[i].argument &&
+			    !told_before(commands[n], &commands[n]->options[i]))
+				function(&commands[n]->options[i]);
 }
 
 static void print_value_pattern(const struct option_spec *spec)
@@ -259,10 +259,10 @@ static void print_open_function(void)
 	       "{\n"
 	       "\tcase \"$command $option\" in\n");
 	for (size_t i = 0; i < nr_commands; i++)
-		for (size_t j = 0; j < commands[i].nr_options; j++)
-			if (commands[i].options[j].open)
-				printf("\t'%s '*%s) return 0 ;;\n", commands[i].name,
-				       commands[i].options[j].name);
+		for (size_t j = 0; j < commands[i]->nr_options; j++)
+			if (commands[i]->options[j].open)
+				printf("\t'%s '*%s) return 0 ;;\n", commands[i]->name,
+				       commands[i]->options[j].name);
 	printf("\tesac\n"
 	       "\treturn 1\n"
 	       "}\n"
@@ -300,7 +300,7 @@ static void print_option_words(void)
 	printf("\tif [[ $cur == -* ]]; then\n"
 	       "\t\tcase $command in\n");
 	for (size_t i = 0; i < nr_commands; i++)
-		print_options_case(&commands[i]);
+		print_options_case(commands[i]);
 	printf("\t\t*) _dfwctl_offer '");
 	print_option_names(global_options, nr_global_options);
 	printf("'; return ;;\n"
@@ -320,7 +320,7 @@ static bool same_first_word(const char *a, const char *b)
 static bool first_of_group(size_t index)
 {
 	for (size_t i = 0; i < index; i++)
-		if (same_first_word(commands[i].name, commands[index].name))
+		if (same_first_word(commands[i]->name, commands[index]->name))
 			return false;
 	return true;
 }
@@ -331,21 +331,21 @@ static void print_first_words(void)
 	       "\t'') _dfwctl_offer '");
 	for (size_t i = 0; i < nr_commands; i++)
 		if (first_of_group(i))
-			printf("%.*s ", (int)strcspn(commands[i].name, " "), commands[i].name);
+			printf("%.*s ", (int)strcspn(commands[i]->name, " "), commands[i]->name);
 	printf("' ;;\n");
 }
 
 static void print_second_words(void)
 {
 	for (size_t i = 0; i < nr_commands; i++) {
-		size_t len = strcspn(commands[i].name, " ");
+		size_t len = strcspn(commands[i]->name, " ");
 
-		if (!commands[i].name[len] || !first_of_group(i))
+		if (!commands[i]->name[len] || !first_of_group(i))
 			continue;
-		printf("\t%.*s) _dfwctl_offer '", (int)len, commands[i].name);
+		printf("\t%.*s) _dfwctl_offer '", (int)len, commands[i]->name);
 		for (size_t j = i; j < nr_commands; j++)
-			if (same_first_word(commands[i].name, commands[j].name))
-				printf("%s ", commands[j].name + len + 1);
+			if (same_first_word(commands[i]->name, commands[j]->name))
+				printf("%s ", commands[j]->name + len + 1);
 		printf("' ;;\n");
 	}
 }
@@ -353,11 +353,11 @@ static void print_second_words(void)
 static void print_arguments(void)
 {
 	for (size_t i = 0; i < nr_commands; i++) {
-		if (!commands[i].argument.name ||
-		    commands[i].argument.completion == COMPLETE_NOTHING)
+		if (!commands[i]->argument.name ||
+		    commands[i]->argument.completion == COMPLETE_NOTHING)
 			continue;
-		printf("\t'%s') ", commands[i].name);
-		offer_completions(commands[i].argument.completion);
+		printf("\t'%s') ", commands[i]->name);
+		offer_completions(commands[i]->argument.completion);
 		printf(" ;;\n");
 	}
 }

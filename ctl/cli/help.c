@@ -103,9 +103,9 @@ static void print_group_usage(const char *group)
 	size_t len = strlen(group);
 
 	for (size_t i = 0; i < nr_commands; i++) {
-		if (strncmp(commands[i].name, group, len) == 0 && commands[i].name[len] == ' ') {
-			print_synopsis(&commands[i], "dfwctl ", "", "\n");
-			printf("    %s\n", commands[i].help);
+		if (strncmp(commands[i]->name, group, len) == 0 && commands[i]->name[len] == ' ') {
+			print_synopsis(commands[i], "dfwctl ", "", "\n");
+			printf("    %s\n", commands[i]->help);
 		}
 	}
 }
@@ -114,7 +114,7 @@ static void print_general_usage(void)
 {
 	puts("dfwctl [OPTION ..] COMMAND ..\n");
 	for (size_t i = 0; i < nr_commands; i++)
-		printf("  %-16s %s\n", commands[i].name, commands[i].help);
+		printf("  %-16s %s\n", commands[i]->name, commands[i]->help);
 	puts("\nOptions of all commands:");
 	print_options(global_options, nr_global_options);
 	puts("\nExit status: 0 done, 1 failed, 2 wrong usage or input, 3 dfwd is not reachable.\n"

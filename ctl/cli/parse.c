@@ -72,7 +72,7 @@ static enum exit_status unknown_command(const char *word, const char *group)
 		guess.word = text;
 	}
 	for (size_t i = 0; i < nr_commands; i++) {
-		const char *name = commands[i].name;
+		const char *name = commands[i]->name;
 
 		if (!len)
 			guess_first_word(&guess, name);
@@ -88,12 +88,12 @@ static bool complain_too_early(const char *word)
 	size_t len = strcspn(word, "=");
 
 	for (size_t i = 0; i < nr_commands; i++)
-		for (size_t j = 0; j < commands[i].nr_options; j++) {
-			const char *name = commands[i].options[j].name;
+		for (size_t j = 0; j < commands[i]->nr_options; j++) {
+			const char *name = commands[i]->options[j].name;
 
 			if (strlen(name) == len && strncmp(name, word, len) == 0) {
 				complain("%s belongs after its command: dfwctl %s %s ..", name,
-					 commands[i].name, name);
+					 commands[i]->name, name);
 				return true;
 			}
 		}
@@ -305,8 +305,8 @@ static void complain_incomplete_group(const char *group)
 
 	fprintf(stderr, "dfwctl: %s: which command?", group);
 	for (size_t i = 0; i < nr_commands; i++)
-		if (strncmp(commands[i].name, group, len) == 0 && commands[i].name[len] == ' ')
-			fprintf(stderr, " %s", commands[i].name + len + 1);
+		if (strncmp(commands[i]->name, group, len) == 0 && commands[i]->name[len] == ' ')
+			fprintf(stderr, " %s", commands[i]->name + len + 1);
 	fputc('\n', stderr);
 }
 

@@ -4,6 +4,7 @@
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
+#include "options.h"
 
 static bool guard_is(const json_t *guard, const char *kind)
 {
@@ -64,22 +65,22 @@ static enum exit_status end_guard(const struct invocation *call, const char *com
 	return EXIT_DONE;
 }
 
-enum exit_status run_bridge_guard(const struct invocation *call)
+static enum exit_status run_bridge_guard(const struct invocation *call)
 {
 	return begin_guard(call, "bridge-guard");
 }
 
-enum exit_status run_bridge_open(const struct invocation *call)
+static enum exit_status run_bridge_open(const struct invocation *call)
 {
 	return end_guard(call, "bridge-open", "bridge");
 }
 
-enum exit_status run_routed_guard(const struct invocation *call)
+static enum exit_status run_routed_guard(const struct invocation *call)
 {
 	return begin_guard(call, "routed-guard");
 }
 
-enum exit_status run_routed_open(const struct invocation *call)
+static enum exit_status run_routed_open(const struct invocation *call)
 {
 	return end_guard(call, "routed-open", "routed device");
 }
@@ -112,3 +113,67 @@ void guard_lines(struct table *table, const json_t *status)
 	table_cell(table, COLOR_NONE, "dropped by guards");
 	table_cell(table, COLOR_NONE, "%lld", (long long)dropped);
 }
+
+static const struct option_spec bridge_options[] = {
+	{.name = "--trust",
+	 .argument = "IF",
+	 .help = "a device that needs no vport: a network card, a tunnel; or a shell pattern",
+	 .check = check_device,
+	 .completion = COMPLETE_DEVICE,
+	 .repeats = true},
+};
+
+#define BRIDGE_ARGUMENT                                              \
+	{.name = "BR",                                               \
+	 .help = "the bridge, or a prefix and an asterisk: 'vmbr*'", \
+	 .check = check_device,                                      \
+	 .completion = COMPLETE_DEVICE}
+
+#define ROUTED_ARGUMENT                                             \
+	{.name = "IF",                                              \
+	 .help = "the device, or a prefix and an asterisk: 'tap*'", \
+	 .check = check_device,                                     \
+	 .completion = COMPLETE_DEVICE}
+
+const struct command bridge_guard_command = {
+	.name = "bridge guard",
+	.argument = BRIDGE_ARGUMENT,
+	OPTIONS(bridge_options),
+	.help = "block bridge ports that are neither enforced nor trusted",
+	.details =
+		"The bridge forwards no frame from or to a bridge port until a vport filters it. "
+		"BR is a Linux bridge, or a bridge of Open vSwitch's kernel datapath. It need not "
+		"exist yet. Uplinks, the host itself and the devices of --trust are trusted. "
+		"Running the command again replaces the list of --trust.\n"
+		"The command refuses a guard that would have no effect, or that would shut a "
+		"network card, bond, VLAN device or tunnel of the host. dfwctl(8), GUARDS, says "
+		"how far each guard works without dfwd.",
+	.json = "An object, as in `guards` of `status`.",
+	.run = run_bridge_guard,
+};
+
+const struct command bridge_open_command = {
+	.name = "bridge open",
+	.argument = BRIDGE_ARGUMENT,
+	.help = "stop guarding a bridge",
+	.run = run_bridge_open,
+};
+
+const struct command routed_guard_command = {
+	.name = "routed guard",
+	.argument = ROUTED_ARGUMENT,
+	OPTIONS(bridge_options),
+	.help = "block routed devices that are neither enforced nor trusted",
+	.details = "The equal of `bridge guard` for guests' devices that are on no switch. The "
+		   "host neither takes nor sends IP or ARP packets by a device of that name until "
+		   "a vport filters it. See dfwctl(8), GUARDS.",
+	.json = "An object, as in `guards` of `status`.",
+	.run = run_routed_guard,
+};
+
+const struct command routed_open_command = {
+	.name = "routed open",
+	.argument = ROUTED_ARGUMENT,
+	.help = "stop guarding routed devices",
+	.run = run_routed_open,
+};

@@ -6,6 +6,7 @@
 #include "sync/daemon/counters.h"
 #include "sync/daemon/xport.h"
 #include "sync/sync.h"
+#include "options.h"
 
 static const struct counter_text {
 	const char *part;
@@ -23,7 +24,7 @@ static const struct counter_text {
 #undef SYNCD_TEXT
 };
 
-enum exit_status run_sync_counters(const struct invocation *call)
+static enum exit_status run_sync_counters(const struct invocation *call)
 {
 	static const struct column columns[] = {
 		COLUMN("PART"),
@@ -55,3 +56,19 @@ enum exit_status run_sync_counters(const struct invocation *call)
 	}
 	return finish_table(table);
 }
+
+static const struct field_spec sync_counters_fields[] = {
+	{"network", "object: counters of sessions and messages between hosts"},
+	{"core", "object: counters of members, vports, flows and policy, as in `sync status`"},
+};
+
+const struct command sync_counters_command = {
+	.name = "sync counters",
+	.help = "counters of dfwsyncd",
+	.details = "Shows the counters that are not 0, or all with -j. They count since dfwsyncd "
+		   "became a member. Messages from outside the cluster are dropped and counted "
+		   "here: see dfwsyncd(8).",
+	.json = "An object:",
+	FIELDS(sync_counters_fields),
+	.run = run_sync_counters,
+};

@@ -24,6 +24,7 @@
 #include "util.h"
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
+#include "options.h"
 
 #define USUAL_LAST 20
 
@@ -308,7 +309,7 @@ static enum exit_status print_drop_findings(const struct invocation *call,
 	return status;
 }
 
-enum exit_status run_drops(const struct invocation *call)
+static enum exit_status run_drops(const struct invocation *call)
 {
 	struct findings findings = {.drops = json_array(), .last = wanted_last(call)};
 	bool everywhere = in_cluster(call->instance);
@@ -329,3 +330,73 @@ enum exit_status run_drops(const struct invocation *call)
 	json_decref(findings.drops);
 	return printed != EXIT_DONE ? printed : status;
 }
+
+static const struct option_spec drops_options[] = {
+	NUMERIC_OPTION,
+	{.name = "--all", .help = "also the harmless drops of IPv6's start-up"},
+	{.name = "--last",
+	 .argument = "N",
+	 .help = "only the newest N (20; with --since all)",
+	 .check = check_count},
+	{.name = "--since",
+	 .argument = "TIME",
+	 .help = "only drops not older than this: 90s, 10m, 2h, 3d",
+	 .check = check_duration},
+	{.name = "--vport",
+	 .argument = "V",
+	 .help = "only this vport",
+	 .check = check_vport,
+	 .completion = COMPLETE_VPORT},
+	FLOW_FILTER_OPTIONS,
+	{.name = "--rule",
+	 .argument = "RULE",
+	 .help = "only drops by this rule: \"tier/name\", or its name"},
+	{.name = "--reason",
+	 .argument = "REASON",
+	 .help = "only for this reason",
+	 .check = check_reason,
+	 .completion = COMPLETE_REASON},
+	{.name = "--verbose", .letter = 'v', .help = "explain each reason, and give advice"},
+	{.name = "--pcap",
+	 .argument = "FILE",
+	 .help = "write the start of each packet to a file for Wireshark and tcpdump",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+};
+
+static const struct field_spec drop_fields[] = {
+	{"time", "time, RFC 3339, UTC"},
+	{"host", "the host, in a cluster"},
+	{"vport", "name of the vport"},
+	{"direction", "\"in\": to the VM, \"out\": from it"},
+	{"mac", "source MAC of the packet"},
+	{"ethertype", "its EtherType; the fields from proto to dport exist only for IPv4 and IPv6"},
+	{"proto", "tcp, udp, icmp, icmp6, sctp, ... or the number of the protocol"},
+	{"src", "source address"},
+	{"sport", "source port; ICMP has icmp_type and icmp_id instead"},
+	{"dst", "destination address"},
+	{"dport", "destination port"},
+	{"reason", "the reason, see REASONS"},
+	{"rule", "\"tier/name\" of the rule that decided; \"\": no rule was consulted"},
+	{"suppressed", "number of earlier drops that came too fast to be recorded"},
+	{"harmless", "true: it is part of IPv6's start-up, and listed only by --all or --reason"},
+	{"frame_bytes", "length of the frame"},
+	{"frame", "its first bytes, in hexadecimal"},
+};
+
+const struct command drops_command = {
+	.name = "drops",
+	OPTIONS(drops_options),
+	.help = "packets that were blocked, and why",
+	.details =
+		"In a cluster all hosts are asked. A host keeps the last 16384 drops, also across "
+		"a restart of dfwd. In a flood it keeps some drops and counts the others. "
+		"Every guest starts IPv6, even if its vport has no IPv6 address. These drops and "
+		"the neighbours' solicitations and MLD reports are hidden and counted, unless "
+		"--all "
+		"or --reason is given. A VM that claims another machine's address is never "
+		"hidden.",
+	.json = "An array of objects, the oldest first:",
+	FIELDS(drop_fields),
+	.run = run_drops,
+};

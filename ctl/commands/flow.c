@@ -15,6 +15,7 @@
 #include "ctl/cli/value.h"
 #include "api/pins/view.h"
 #include "api/pins/view_json.h"
+#include "options.h"
 
 struct flow_listing {
 	struct flow_filter filter;
@@ -216,7 +217,7 @@ static enum exit_status list_chosen(const struct invocation *call, struct flow_l
 	return printed != EXIT_DONE ? printed : status;
 }
 
-enum exit_status run_flow_list(const struct invocation *call)
+static enum exit_status run_flow_list(const struct invocation *call)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"),       COLUMN("PROTO"),	 COLUMN("FROM"), COLUMN("SOURCE"),
@@ -282,7 +283,7 @@ static bool names_flows(const struct invocation *call)
 	       given(call, "--port");
 }
 
-enum exit_status run_flow_kill(const struct invocation *call)
+static enum exit_status run_flow_kill(const struct invocation *call)
 {
 	bool elsewhere = given(call, "--everywhere") || given(call, "--host");
 	struct kill_totals kills = {};
@@ -308,3 +309,122 @@ enum exit_status run_flow_kill(const struct invocation *call)
 		 kills.busy, plural(kills.busy), kills.busy == 1 ? "it" : "them");
 	return EXIT_FAILED;
 }
+
+static const struct option_spec flow_options[] = {
+	NUMERIC_OPTION,
+	{.name = "--vport",
+	 .argument = "V",
+	 .help = "only this vport",
+	 .check = check_vport,
+	 .completion = COMPLETE_VPORT},
+	FLOW_FILTER_OPTIONS,
+	{.name = "--state",
+	 .argument = "STATE",
+	 .help = "only in this state: tcp-established, or tcp for all TCP states",
+	 .check = check_flow_state},
+	{.name = "--rule",
+	 .argument = "RULE",
+	 .help = "only flows allowed by this rule: \"tier/name\", or its name"},
+	{.name = "--older",
+	 .argument = "TIME",
+	 .help = "only flows older than this: 90s, 10m, 2h, 3d",
+	 .check = check_duration},
+	{.name = "--younger",
+	 .argument = "TIME",
+	 .help = "only flows younger than this",
+	 .check = check_duration},
+	{.name = "--min-rate",
+	 .argument = "BITS",
+	 .help = "only flows that average at least this many bits a second, both directions "
+		 "together",
+	 .check = check_count},
+	{.name = "--host",
+	 .argument = "HOST",
+	 .help = "in a cluster: the flows of another host, or of all"},
+	{.name = "--sort",
+	 .argument = "KEY",
+	 .help = "by rate, bytes, age, idle, state, rule, vport, host, src or dst",
+	 .check = check_flow_order},
+	{.name = "--most", .argument = "N", .help = "only the first N", .check = check_count},
+};
+
+static const struct option_spec flow_kill_options[] = {
+	{.name = "--vport",
+	 .argument = "V",
+	 .help = "only this vport",
+	 .check = check_vport,
+	 .completion = COMPLETE_VPORT},
+	FLOW_FILTER_OPTIONS,
+	{.name = "--host",
+	 .argument = "HOST",
+	 .help = "in a cluster: on that host",
+	 .check = check_vport},
+	{.name = "--everywhere", .help = "in a cluster: on all living hosts"},
+	{.name = "--force",
+	 .help = "end every flow of every vport, if no other option selects flows"},
+};
+
+static const struct field_spec flow_fields[] = {
+	{"vport", "name of the vport"},
+	{"proto", "tcp, udp, icmp, icmp6, sctp, ... or the number of the protocol"},
+	{"initiator", "\"out\": the VM began the flow, \"in\": the other end began it"},
+	{"src", "address of the end that began the flow"},
+	{"sport", "port of that end; 0 for ICMP and protocols without ports"},
+	{"dst", "address of the other end"},
+	{"dport", "port of the other end; 0 for ICMP and protocols without ports"},
+	{"state", "state of the connection, e.g. tcp-established, udp-new"},
+	{"rule", "\"tier/name\" of the rule that allowed it; \"#\" and its id in hex if no stored "
+		 "policy has the rule any more"},
+	{"generation", "the policy generation that decided it"},
+	{"packets.orig", "packets of the end that began the flow"},
+	{"packets.reply", "packets of the other end"},
+	{"bytes.orig", "IP bytes of the end that began the flow"},
+	{"bytes.reply", "IP bytes of the other end"},
+	{"age_ms", "time since its first packet"},
+	{"idle_ms", "time since its last packet"},
+	{"expires_ms", "time until it ends without further packets"},
+	{"rate_bps",
+	 "average bits a second, both directions together; only with --state, --rule, --older, "
+	 "--younger, --min-rate, --host or --sort, or for another host's flow"},
+	{"host", "its host, with --host"},
+	{"icmp_id", "identifier of an ICMP query; only for ICMP and ICMPv6"},
+	{"icmp_type", "type of the request; only for ICMP and ICMPv6"},
+	{"vlan", "VLAN id; only for tagged frames"},
+	{"helper", "the flow's helper, for a protocol that sends its data on another port: "
+		   "\"tftp\", \"ftp\", \"ftp-active\", \"sip\", \"sip-stream\" or \"sip-answer\"; "
+		   "missing for other flows"},
+	{"asked_proto", "for a flow with a helper: the protocol of the request"},
+	{"asked_port",
+	 "the port of the request: the flow's own, or that of the flow that announced it"},
+};
+
+static const struct field_spec kill_fields[] = {
+	{"killed", "number of flows"},
+	{"busy", "number of flows that could not be killed because other CPUs kept them locked; "
+		 "these flows continue, and the exit status is 1"},
+};
+
+const struct command flow_list_command = {
+	.name = "flow list",
+	OPTIONS(flow_options),
+	.help = "live flows",
+	.details = "PACKETS and BYTES show the end that began the flow first, then the other end.",
+	.json = "An array of objects:",
+	FIELDS(flow_fields),
+	.run = run_flow_list,
+};
+
+const struct command flow_kill_command = {
+	.name = "flow kill",
+	OPTIONS(flow_kill_options),
+	.help = "end flows",
+	.details = "The rules decide the next packet of such a flow. A TCP connection ends, "
+		   "because that packet is not a SYN (unless the profile says `strict off`). "
+		   "Without --vport, --proto, --addr and --port every connection of every VM "
+		   "would end: that needs --force. --host and --everywhere end flows on other "
+		   "hosts. They need a certificate with the operator's role.",
+	.json = "An object:",
+	FIELDS(kill_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_flow_kill,
+};

@@ -9,6 +9,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
+#include "options.h"
 
 /* Returns a malloc'd key. It is the same at both ends, because they agree on the initiator. */
 static char *flow_key(const json_t *flow)
@@ -127,7 +128,7 @@ static enum exit_status print_pairs(const struct invocation *call, const json_t 
 	return finish_table(table);
 }
 
-enum exit_status run_flow_find(const struct invocation *call)
+static enum exit_status run_flow_find(const struct invocation *call)
 {
 	_cleanup_json_ json_t *answers = NULL, *pairs = NULL;
 	const char *most = given_value(call, "--most");
@@ -143,3 +144,34 @@ enum exit_status run_flow_find(const struct invocation *call)
 	printed = call->json ? print_json(json_incref(pairs)) : print_pairs(call, pairs);
 	return printed != EXIT_DONE ? printed : status;
 }
+
+static const struct option_spec flow_find_options[] = {
+	FLOW_FILTER_OPTIONS,
+	{.name = "--most",
+	 .argument = "N",
+	 .help = "at most N flows of each host (5000)",
+	 .check = check_count},
+};
+
+static const struct field_spec find_fields[] = {
+	{"proto", "protocol, as in `flow list`"},
+	{"src", "address of the end that began the flow"},
+	{"sport", "its port"},
+	{"dst", "address of the other end"},
+	{"dport", "its port"},
+	{"source",
+	 "the flow at the vport that began it: an object of `flow list` with host; or null"},
+	{"destination", "the flow at the vport of the other end, likewise; or null"},
+};
+
+const struct command flow_find_command = {
+	.name = "flow find",
+	OPTIONS(flow_find_options),
+	.help = "flows of the whole cluster, both ends in one line",
+	.details = "A flow between two vports is known to both: FROM is the vport and host that "
+		   "began it, TO the other end. An end that is not a vport of the cluster, or "
+		   "that has no such flow, is \"-\".",
+	.json = "An array of objects:",
+	FIELDS(find_fields),
+	.run = run_flow_find,
+};

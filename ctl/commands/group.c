@@ -17,6 +17,7 @@
 #include "ctl/cli/output.h"
 #include "policy_file.h"
 #include "ctl/cli/value.h"
+#include "options.h"
 
 /* ---- list, show ------------------------------------------------------------------------------ */
 
@@ -60,7 +61,7 @@ static json_t *group_json(const struct group *group, size_t added)
 			 (json_int_t)group_size(group), "added", (json_int_t)added);
 }
 
-enum exit_status run_group_list(const struct invocation *call)
+static enum exit_status run_group_list(const struct invocation *call)
 {
 	static const struct column columns[] = {COLUMN("GROUP"), NUMBERS("POLICY"),
 						NUMBERS("ADDED")};
@@ -139,7 +140,7 @@ static enum exit_status show_group(const struct invocation *call, const struct g
 	return call->json ? json_stream_end(&stream) : finish_table(table);
 }
 
-enum exit_status run_group_show(const struct invocation *call)
+static enum exit_status run_group_show(const struct invocation *call)
 {
 	_cleanup_(groups_free) struct groups groups = {.members = {.journal = -1}};
 	enum exit_status status = read_groups(call, &groups);
@@ -367,22 +368,169 @@ static enum exit_status request_group_change(const struct invocation *call, cons
 	return status == EXIT_DONE ? change_members(call, &change, list) : status;
 }
 
-enum exit_status run_group_add(const struct invocation *call)
+static enum exit_status run_group_add(const struct invocation *call)
 {
 	return request_group_change(call, NULL, "group-add", "added");
 }
 
-enum exit_status run_block(const struct invocation *call)
+static enum exit_status run_block(const struct invocation *call)
 {
 	return request_group_change(call, POLICY_BLOCKED, "group-add", "added");
 }
 
-enum exit_status run_unblock(const struct invocation *call)
+static enum exit_status run_unblock(const struct invocation *call)
 {
 	return request_group_change(call, POLICY_BLOCKED, "group-del", "removed");
 }
 
-enum exit_status run_group_del(const struct invocation *call)
+static enum exit_status run_group_del(const struct invocation *call)
 {
 	return request_group_change(call, NULL, "group-del", "removed");
 }
+
+#define MEMBER_FILE                                                                     \
+	{.name = "--file",                                                              \
+	 .argument = "FILE",                                                            \
+	 .help = "read the addresses from a file, one a line; - is the standard input", \
+	 .check = check_file,                                                           \
+	 .completion = COMPLETE_FILE}
+
+#define MEMBER_OPTIONS                                                                     \
+	MEMBER_FILE,                                                                       \
+		{.name = "--follow",                                                       \
+		 .help = "read the standard input until it ends, and apply lines as they " \
+			 "come"},                                                          \
+		{.name = "--host",                                                         \
+		 .argument = "HOST",                                                       \
+		 .help = "in a cluster: on that host",                                     \
+		 .check = check_vport},                                                    \
+		{.name = "--everywhere", .help = "in a cluster: on all living hosts"}
+
+static const struct option_spec group_options[] = {MEMBER_OPTIONS};
+
+static const struct option_spec group_add_options[] = {
+	MEMBER_OPTIONS,
+	{.name = "--for",
+	 .argument = "DURATION",
+	 .help = "remove the addresses after this time (10m, 2h); adding them again restarts the "
+		 "time",
+	 .check = check_duration},
+};
+
+#define GROUP_ARGUMENT                            \
+	{.name = "GROUP",                         \
+	 .help = "name of a group of the policy", \
+	 .check = check_group,                    \
+	 .completion = COMPLETE_GROUP}
+
+#define MEMBER_ARGUMENTS(described) \
+	{.name = "ADDRESS",         \
+	 .help = described,         \
+	 .check = check_prefix,     \
+	 .optional = true,          \
+	 .repeats = true}
+
+static const struct field_spec group_fields[] = {
+	{"name", "name of the group"},
+	{"policy", "members that the policy names"},
+	{"added", "members that `group add` has added"},
+};
+
+static const struct field_spec member_fields[] = {
+	{"member", "an address, a prefix, or another member in the policy's language"},
+	{"added", "true: `group add` added it; false: the policy names it"},
+	{"left_s", "seconds until it expires; null: it stays"},
+};
+
+static const struct field_spec group_add_fields[] = {
+	{"group", "name of the group"},
+	{"added", "members that were not there before"},
+	{"members", "current number of members added at run time"},
+};
+
+static const struct field_spec group_del_fields[] = {
+	{"group", "name of the group"},
+	{"removed", "members that are gone"},
+	{"members", "current number of members added at run time"},
+};
+
+const struct command group_list_command = {
+	.name = "group list",
+	.help = "the groups of the policy in force",
+	.details = "POLICY counts the members that the policy names, ADDED the addresses and "
+		   "prefixes that `group add` has added.",
+	.json = "An array of objects, in the order of the policy:",
+	FIELDS(group_fields),
+	.run = run_group_list,
+};
+
+const struct command group_show_command = {
+	.name = "group show",
+	.argument = GROUP_ARGUMENT,
+	.help = "the members of a group",
+	.json = "An array of objects:",
+	FIELDS(member_fields),
+	.run = run_group_show,
+};
+
+const struct command group_add_command = {
+	.name = "group add",
+	.argument = GROUP_ARGUMENT,
+	.more = MEMBER_ARGUMENTS("an address or a prefix"),
+	OPTIONS(group_add_options),
+	.help = "add addresses to a group",
+	.details = "The change is in force when the command returns. Existing flows are decided "
+		   "again on their next packet. No packet sees half a change of an address. The "
+		   "addresses stay in the group when a new policy has a group of that name, and "
+		   "when dfwd starts again.",
+	.json = "An object:",
+	FIELDS(group_add_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_group_add,
+};
+
+const struct command group_del_command = {
+	.name = "group del",
+	.argument = GROUP_ARGUMENT,
+	.more = MEMBER_ARGUMENTS("an address or a prefix, as `group show` has it"),
+	OPTIONS(group_options),
+	.help = "remove addresses from a group",
+	.details = "Only addresses of `group add` can be removed. To remove a member that the "
+		   "policy names, change the policy.",
+	.json = "An object:",
+	FIELDS(group_del_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_group_del,
+};
+
+const struct command block_command = {
+	.name = "block",
+	.argument = MEMBER_ARGUMENTS("an address or a prefix"),
+	OPTIONS(group_add_options),
+	.help = "drop all packets from or to an address",
+	.details = "A block comes before all rules, and stays when the policy changes. Living "
+		   "connections end, too. Addresses in `management` of dfwd's configuration still "
+		   "reach vports. `group show dfw-blocked` lists the blocked addresses. For "
+		   "fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
+		   "In a cluster each host has its own list: a host that was broken into must not "
+		   "block addresses for the others. --everywhere blocks on all hosts that live "
+		   "now, and only operators' hosts may ask for it. To block an address on all "
+		   "hosts for good, name it in the policy.\n"
+		   "Each run takes some milliseconds. To block hundreds of addresses a second, "
+		   "write them to one `block --follow`.",
+	.json = "An object:",
+	FIELDS(group_add_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_block,
+};
+
+const struct command unblock_command = {
+	.name = "unblock",
+	.argument = MEMBER_ARGUMENTS("an address or a prefix, as it was blocked"),
+	OPTIONS(group_options),
+	.help = "undo `block`",
+	.details = "It is not an error if the address is not blocked.",
+	.json = "An object:",
+	FIELDS(group_del_fields),
+	.run = run_unblock,
+};

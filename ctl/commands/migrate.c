@@ -12,6 +12,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
+#include "options.h"
 
 #define PREPARE_SECONDS 60
 #define FOLLOW_MS	500
@@ -55,7 +56,7 @@ static enum exit_status finish_move(const struct invocation *call, int r,
 	return EXIT_DONE;
 }
 
-enum exit_status run_migrate_prepare(const struct invocation *call)
+static enum exit_status run_migrate_prepare(const struct invocation *call)
 {
 	const char *wait = given_value(call, "--wait");
 	unsigned int seconds = wait ? (unsigned int)strtoul(wait, NULL, 10) : PREPARE_SECONDS;
@@ -68,7 +69,7 @@ enum exit_status run_migrate_prepare(const struct invocation *call)
 			   move.safe ? "is ready to be moved" : "is being prepared");
 }
 
-enum exit_status run_migrate_start(const struct invocation *call)
+static enum exit_status run_migrate_start(const struct invocation *call)
 {
 	struct dfw_move move;
 	int r = dfw_move_start(call->instance, given_argument(call), &move);
@@ -89,7 +90,7 @@ static bool arrived_open(const struct invocation *call)
 	return true;
 }
 
-enum exit_status run_migrate_activate(const struct invocation *call)
+static enum exit_status run_migrate_activate(const struct invocation *call)
 {
 	struct dfw_move move;
 	int r = dfw_move_activate(call->instance, given_argument(call), &move);
@@ -101,7 +102,7 @@ enum exit_status run_migrate_activate(const struct invocation *call)
 	return finish_move(call, r, &move, "is in force here");
 }
 
-enum exit_status run_migrate_rollback(const struct invocation *call)
+static enum exit_status run_migrate_rollback(const struct invocation *call)
 {
 	struct dfw_move move;
 	int r = dfw_move_rollback(call->instance, given_argument(call), &move);
@@ -178,7 +179,7 @@ static enum exit_status print_vports(const struct invocation *call, const json_t
 	return finish_table(table);
 }
 
-enum exit_status run_migrate_status(const struct invocation *call)
+static enum exit_status run_migrate_status(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL, *list = NULL;
 	enum exit_status status = sync_call(
@@ -192,7 +193,7 @@ enum exit_status run_migrate_status(const struct invocation *call)
 	return print_vports(call, list);
 }
 
-enum exit_status run_sync_status(const struct invocation *call)
+static enum exit_status run_sync_status(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status = sync_call(call, "sync-status", NULL, &result);
@@ -203,3 +204,114 @@ enum exit_status run_sync_status(const struct invocation *call)
 		return print_json(json_incref(result));
 	return print_vports(call, json_object_get(result, "vports"));
 }
+
+static const struct option_spec migrate_prepare_options[] = {
+	{.name = "--to",
+	 .argument = "HOST",
+	 .help = "the destination host",
+	 .check = check_vport,
+	 .required = true},
+	{.name = "--strict", .help = "refuse the move if a flow would be lost"},
+	{.name = "--wait",
+	 .argument = "SECONDS",
+	 .help = "wait up to this long (60) until the VM could be paused; 0: only begin",
+	 .check = check_seconds},
+};
+
+static const struct field_spec migrate_fields[] = {
+	{"vport", "its name"},
+	{"role", "role of the host for the vport: active, handover, released, replica, prepared, "
+		 "staged, pulling, none"},
+	{"phase",
+	 "where the move stands: none; on the source preparing, precopy, pausing, offered, "
+	 "handed-over, rolling-back; on the destination arriving, staged, pulling"},
+	{"peer", "the other host of the move; \"\": none"},
+	{"safe", "true: the VM could be paused now"},
+	{"flows", "number of the vport's flows on that host"},
+	{"behind", "number of changes that the other host does not have yet"},
+	{"behind_ms", "age of the oldest of them"},
+	{"took_us", "time that dfwsyncd needed"},
+};
+
+static const struct field_spec sync_status_fields[] = {
+	{"vports", "array, the vports of this host"},
+	{"vports[].vport", "its name"},
+	{"vports[].role", "as in `migrate status`; so are phase, flows, peer, safe, behind"},
+	{"vports[].epoch", "counts the vport's owners, so it grows with each move"},
+	{"vports[].share", "its share group; \"\": none"},
+	{"vports[].strict", "true: the move is refused if a flow would be lost"},
+	{"vports[].held", "true: it denies everything"},
+	{"vports[].peers", "array, the hosts that get its flows"},
+	{"vports[].peers[].host", "its name"},
+	{"vports[].peers[].changes", "changes that it does not have yet (BEHIND)"},
+	{"vports[].peers[].ms", "age of the oldest of them"},
+	{"vports[].peers[].safe", "true: a move to it could be paused now"},
+	{"vports[].peers[].room", "false: it has no room for more flows"},
+	{"vports[].peers[].shares", "true: a member of the vport's share group is there"},
+	{"vports[].result", "how its last move ended, or why it waits, in words"},
+	{"counters", "object: counters of drops, refusals and restarts, by name"},
+};
+
+const struct command sync_status_command = {
+	.name = "sync status",
+	.help = "state of the copies of this host's flows",
+	.details = "TO MOVE is \"safe\" when the vport could be paused for a move to PEER now: "
+		   "copying the rest takes some milliseconds. SHARE is the vport's share group, "
+		   "if PEER has another member of it.",
+	.json = "An object:",
+	FIELDS(sync_status_fields),
+	.run = run_sync_status,
+};
+
+const struct command migrate_prepare_command = {
+	.name = "migrate prepare",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	OPTIONS(migrate_prepare_options),
+	.help = "begin to move a vport, while its VM runs",
+	.details = "The destination makes the vport, and the flows are copied there. The new "
+		   "vport denies everything until it is activated. The command works on every "
+		   "host of the cluster. It fails if the destination still lacks the cluster's "
+		   "policy after 10 seconds.",
+	.json = "An object:",
+	FIELDS(migrate_fields),
+	.run = run_migrate_prepare,
+};
+
+const struct command migrate_start_command = {
+	.name = "migrate start",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "hand the vport over, while its VM is paused",
+	.details = "From now on the source denies everything. It copies the last changes. Both "
+		   "hosts then compare number and hash of all flows.",
+	.json = "An object, as in `migrate prepare`.",
+	.run = run_migrate_start,
+};
+
+const struct command migrate_activate_command = {
+	.name = "migrate activate",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "bring the vport into force on this host, where its VM runs",
+	.details = "Not needed when the VM announces itself (RARP, gratuitous ARP, neighbour "
+		   "advertisement) or sends anything else: that activates it. If the vport was "
+		   "not prepared, its flows are pulled from the host that had it, or from a copy.",
+	.json = "An object, as in `migrate prepare`.",
+	.run = run_migrate_activate,
+};
+
+const struct command migrate_rollback_command = {
+	.name = "migrate rollback",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "end a move: the vport stays where it was",
+	.details =
+		"Works after `migrate start` too, until the destination has activated the vport.",
+	.json = "An object, as in `migrate prepare`.",
+	.run = run_migrate_rollback,
+};
+
+const struct command migrate_status_command = {
+	.name = "migrate status",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "state of a move",
+	.json = "An object, as one of the vports of `sync status`.",
+	.run = run_migrate_status,
+};

@@ -20,6 +20,7 @@
 #include "refusal.h"
 #include "ctl/cli/value.h"
 #include "api/pins/view.h"
+#include "options.h"
 
 #define _cleanup_errors_ _cleanup_(policy_errors_free)
 
@@ -86,7 +87,7 @@ static enum exit_status read_given_policy(const struct invocation *call, json_t 
 	return status;
 }
 
-enum exit_status run_policy_check(const struct invocation *call)
+static enum exit_status run_policy_check(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	enum exit_status status = read_given_policy(call, &bundle, true);
@@ -175,7 +176,7 @@ static enum exit_status print_applied(const struct invocation *call, const json_
 	return EXIT_DONE;
 }
 
-enum exit_status run_policy_apply(const struct invocation *call)
+static enum exit_status run_policy_apply(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;
 	enum exit_status status;
@@ -243,7 +244,7 @@ static enum exit_status stage_on_hosts(const struct invocation *call, const json
 	return status;
 }
 
-enum exit_status run_policy_stage(const struct invocation *call)
+static enum exit_status run_policy_stage(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL, *result = NULL;
 	enum exit_status status = read_given_policy(call, &bundle, true);
@@ -270,7 +271,7 @@ static enum exit_status discard(const struct invocation *call, json_t **hosts)
 	return status;
 }
 
-enum exit_status run_stage_discard(const struct invocation *call)
+static enum exit_status run_stage_discard(const struct invocation *call)
 {
 	_cleanup_json_ json_t *hosts = NULL;
 	enum exit_status status = discard(call, &hosts);
@@ -303,7 +304,7 @@ static enum exit_status promote(const struct invocation *call, json_t *bundle)
 	return status == EXIT_DONE ? print_applied(call, result) : status;
 }
 
-enum exit_status run_stage_promote(const struct invocation *call)
+static enum exit_status run_stage_promote(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL, *hosts = NULL;
 	enum exit_status status =
@@ -363,7 +364,7 @@ static enum exit_status bundle_former(const struct invocation *call, unsigned in
 	return r == -ENOENT ? EXIT_INPUT : EXIT_FAILED;
 }
 
-enum exit_status run_policy_show(const struct invocation *call)
+static enum exit_status run_policy_show(const struct invocation *call)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
@@ -388,7 +389,7 @@ enum exit_status run_policy_show(const struct invocation *call)
 /* ---- confirm --------------------------------------------------------------------------------- */
 
 /* Applies the same texts without a trial. They become a new generation, which reaches all hosts. */
-enum exit_status run_policy_confirm(const struct invocation *call)
+static enum exit_status run_policy_confirm(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL, *result = NULL;
 	unsigned int generation = 0;
@@ -606,7 +607,7 @@ static enum exit_status print_one(const struct invocation *call,
 	return diff_policies(call, numbers[0], numbers[1], false);
 }
 
-enum exit_status run_policy_history(const struct invocation *call)
+static enum exit_status run_policy_history(const struct invocation *call)
 {
 	const char *wanted = given_argument(call);
 	_cleanup_(free_generations) struct generation_list generations = {};
@@ -688,7 +689,7 @@ static enum exit_status rollback_dry(const struct invocation *call, const char *
 	return diff_policies(call, "active", wanted ? wanted : number, false);
 }
 
-enum exit_status run_policy_rollback(const struct invocation *call)
+static enum exit_status run_policy_rollback(const struct invocation *call)
 {
 	const char *generation = given_argument(call);
 	_cleanup_json_ json_t *result = NULL, *arguments = NULL;
@@ -715,3 +716,221 @@ enum exit_status run_policy_rollback(const struct invocation *call)
 	trial_print(call);
 	return EXIT_DONE;
 }
+
+#define APPLY_WAIT                                                                              \
+	{.name = "--wait",                                                                      \
+	 .argument = "[SECONDS]",                                                               \
+	 .help = "in a cluster: wait up to this long (30) until every living host enforces it", \
+	 .check = check_seconds,                                                                \
+	 .open = true}
+
+#define TRIAL_OPTIONS                                                                  \
+	{.name = "--confirm",                                                          \
+	 .argument = "DURATION",                                                       \
+	 .help = "roll back after this time (60s, 5m) unless `policy confirm` is run", \
+	 .check = check_duration},                                                     \
+		{.name = "--comment",                                                  \
+		 .argument = "TEXT",                                                   \
+		 .help = "the reason, shown by `policy history`"}
+
+#define DRY_RUN                                                                         \
+	{.name = "--dry-run",                                                           \
+	 .help = "change nothing; say which packets and living flows would be decided " \
+		 "differently"}
+
+static const struct option_spec policy_rollback_options[] = {APPLY_WAIT, TRIAL_OPTIONS, DRY_RUN};
+
+static const struct option_spec stage_promote_options[] = {APPLY_WAIT, TRIAL_OPTIONS};
+
+static const struct option_spec policy_confirm_options[] = {APPLY_WAIT};
+
+static const struct option_spec policy_new_options[] = {
+	APPLY_WAIT,
+	TRIAL_OPTIONS,
+	{.name = "--force", .help = "apply the policy even if it has no rule and no default"},
+	DRY_RUN,
+};
+
+static const struct option_spec policy_check_options[] = {
+	{.name = "--force", .help = "accept a policy without any rule or default"},
+};
+
+static const struct option_spec policy_show_options[] = {
+	{.name = "--json-model", .help = "the JSON form of the policy, as -j"},
+};
+
+#define POLICY_FILE                                   \
+	{.name = "FILE",                              \
+	 .help = "a policy; - is the standard input", \
+	 .check = check_file,                         \
+	 .completion = COMPLETE_FILE}
+
+static const struct field_spec check_fields[] = {
+	{"valid", "true or false"},
+	{"errors", "array, empty when valid"},
+	{"errors[].file", "name of the file"},
+	{"errors[].line", "from 1; 0: no place"},
+	{"errors[].column", "from 1, in bytes"},
+	{"errors[].text", "the error, and how to correct it"},
+	{"unreported", "number of further errors"},
+};
+
+static const struct field_spec apply_fields[] = {
+	{"generation", "the new generation"},
+	{"changed",
+	 "false: this policy is in force already, as that generation; the rest is missing"},
+	{"vports", "number of vports that follow it"},
+	{"rules", "number of rules, of all rule sets"},
+	{"took_us.all", "time that dfwd needed, in microseconds; its parts, in order:"},
+	{"took_us.parse", "reading the texts"},
+	{"took_us.compile", "compiling tables and rule sets"},
+	{"took_us.make", "creating their maps"},
+	{"took_us.put", "installing the maps, with a wait for packets in flight"},
+	{"took_us.settle", "after the switch: another wait, counters, pins"},
+	{"realised", "true: the policy is in force on this host, or with --wait on every living "
+		     "host; only in a cluster"},
+	{"hosts", "in a cluster: array of the hosts that were checked"},
+	{"hosts[].host", "its name"},
+	{"hosts[].active", "the generation it has in force"},
+	{"hosts[].realised", "true: it has the new generation, or a later one"},
+	{"hosts[].error", "why the host lacks the generation, if that is known"},
+};
+
+static const struct field_spec history_fields[] = {
+	{"generation", "its number"},
+	{"applied_at", "time when it came into force"},
+	{"cause", "its origin: apply, rollback, ..."},
+	{"who", "the user that applied it, as USER@HOST; null: not known"},
+	{"comment", "the comment given with it; null: none"},
+	{"main", "name of the main file"},
+	{"active", "true: this one is in force"},
+	{"trial_s",
+	 "seconds after which it is rolled back unless it is confirmed; null: it is not on trial"},
+	{"went_back", "time when it was rolled back for lack of confirmation; null: it was not"},
+};
+
+static const struct field_spec rollback_fields[] = {
+	{"generation", "the new generation"},
+	{"from", "the generation whose policy it has"},
+};
+
+const struct command policy_check_command = {
+	.name = "policy check",
+	.argument = POLICY_FILE,
+	OPTIONS(policy_check_options),
+	.help = "check a policy",
+	.details = "Needs neither dfwd nor privileges. Errors are printed on stderr as "
+		   "file:line:column: followed by the error and how to correct it. Notes point "
+		   "out text that is valid but probably unintended. `policy apply` also notes "
+		   "tags and names that no vport has.",
+	.json = "An object:",
+	FIELDS(check_fields),
+	.run = run_policy_check,
+};
+
+const struct command policy_apply_command = {
+	.name = "policy apply",
+	.argument = POLICY_FILE,
+	OPTIONS(policy_new_options),
+	.help = "bring a policy into force",
+	.details = "The file and all that it includes are checked here, then sent to dfwd, which "
+		   "brings them into force as a new generation. Every packet sees either the old "
+		   "policy or the new one. After an error nothing has changed.\nIn a cluster run "
+		   "the command on the writer. If the policy is stored in etcd, any operator's "
+		   "host will do. All hosts stage the new generation first, and then bring it "
+		   "into force together.",
+	.json = "An object; for an invalid policy that of `policy check`:",
+	FIELDS(apply_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_policy_apply,
+};
+
+const struct command policy_show_command = {
+	.name = "policy show",
+	.argument =
+		{.name = "GENERATION",
+		 .help = "a former generation, as `policy history` lists them (the one in force)",
+		 .check = check_generation,
+		 .optional = true},
+	OPTIONS(policy_show_options),
+	.help = "the policy in force, or a former one",
+	.details = "Prints the text as it was applied. A policy in several files is printed with "
+		   "all includes resolved. The output can be applied again.",
+	.json = "The JSON form of the policy, see dfw-policy(5), which can be applied like a "
+		"text.",
+	.run = run_policy_show,
+};
+
+const struct command policy_stage_command = {
+	.name = "policy stage",
+	.argument = POLICY_FILE,
+	OPTIONS(policy_check_options),
+	.help = "try a policy beside the one in force",
+	.details =
+		"The staged policy decides nothing. The kernel checks each packet that may begin "
+		"a flow against both policies, also after a restart. `stage report` shows the "
+		"differences, `stage promote` brings the policy into force, and `stage discard` "
+		"ends the trial. Without a staged policy, packets pay nothing for this. In a "
+		"cluster, an operator's host stages the policy on all living hosts.",
+	.run = run_policy_stage,
+};
+
+const struct command stage_promote_command = {
+	.name = "stage promote",
+	OPTIONS(stage_promote_options),
+	.help = "bring the staged policy into force",
+	.json = "An object:",
+	FIELDS(apply_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_stage_promote,
+};
+
+const struct command stage_discard_command = {
+	.name = "stage discard",
+	.help = "forget the staged policy",
+	.details = "In a cluster each host reports its result. It is not an error if no policy "
+		   "was staged.",
+	.run = run_stage_discard,
+};
+
+const struct command policy_confirm_command = {
+	.name = "policy confirm",
+	OPTIONS(policy_confirm_options),
+	.help = "keep the policy that was applied with --confirm",
+	.details = "The policy becomes a new generation, which is not rolled back.",
+	.json = "An object:",
+	FIELDS(apply_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_policy_confirm,
+};
+
+const struct command policy_history_command = {
+	.name = "policy history",
+	.argument = {.name = "GENERATION",
+		     .help = "show this generation and its changes (all, in a table)",
+		     .check = check_generation,
+		     .optional = true},
+	.help = "the generations that can be rolled back to",
+	.details = "The newest comes first; * marks the one in force. With GENERATION, its "
+		   "changes are shown as by `policy diff`. `policy show GENERATION` prints its "
+		   "text, which can be applied again.",
+	.json = "An array of objects:",
+	FIELDS(history_fields),
+	.run = run_policy_history,
+};
+
+const struct command policy_rollback_command = {
+	.name = "policy rollback",
+	.argument = {.name = "GENERATION",
+		     .help = "the generation to return to (the previous one)",
+		     .check = check_generation,
+		     .optional = true},
+	OPTIONS(policy_rollback_options),
+	.help = "bring the policy of a former generation into force",
+	.details = "The former policy becomes a new generation: numbers never go backwards. A "
+		   "second rollback goes one policy further back.",
+	.json = "An object:",
+	FIELDS(rollback_fields),
+	.if_open = IF_OPEN_WARNS,
+	.run = run_policy_rollback,
+};

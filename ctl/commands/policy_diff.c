@@ -15,6 +15,7 @@
 #include "policy_file.h"
 #include "policy_world.h"
 #include "ctl/cli/value.h"
+#include "options.h"
 
 #define _cleanup_errors_ _cleanup_(policy_errors_free)
 
@@ -282,7 +283,52 @@ enum exit_status diff_policies(const struct invocation *call, const char *before
 	return status;
 }
 
-enum exit_status run_policy_diff(const struct invocation *call)
+static enum exit_status run_policy_diff(const struct invocation *call)
 {
 	return diff_policies(call, call->arguments[0], call->arguments[1], false);
 }
+
+#define POLICY_SIDE(letter)                                           \
+	{.name = (letter),                                            \
+	 .help = "a file, the number of a generation, or \"active\"", \
+	 .check = check_policy,                                       \
+	 .completion = COMPLETE_FILE}
+
+static const struct field_spec diff_fields[] = {
+	{"changes", "array of sets of packets whose verdict changes; the sets do not overlap"},
+	{"changes[].vports", "names of the vports"},
+	{"changes[].direction", "\"in\": to the VM, \"out\": from it"},
+	{"changes[].remote",
+	 "addresses of the other end; if several prefixes contain an address, the longest decides"},
+	{"changes[].local", "addresses of the vport's end, likewise"},
+	{"changes[].own", "true: only the vport's own addresses, false: only other addresses"},
+	{"changes[].service", "destination ports, ICMP types or protocols"},
+	{"changes[].source_ports", "source ports"},
+	{"changes[].before.rule", "name of the rule that decides them in A"},
+	{"changes[].before.action", "action of that rule"},
+	{"changes[].after", "rule and action in B"},
+	{"complete", "false: the list is incomplete"},
+	{"flows", "living flows that would end: objects of `flow list`, in a cluster with host; "
+		  "missing unless A is in force"},
+	{"flows[].after.rule", "name of the rule that would decide it"},
+	{"flows[].after.action", "action of that rule"},
+	{"flows[].after.killed", "true: it ends at any change, since its rule says on-change kill"},
+	{"flows_complete", "false: a vport has more flows than its host reports"},
+};
+
+const struct command policy_diff_command = {
+	.name = "policy diff",
+	.argument = POLICY_SIDE("A"),
+	.more = POLICY_SIDE("B"),
+	.help = "which packets, and which living flows, another policy decides differently",
+	.details =
+		"A and B are each a file, the number of a generation, or \"active\", the policy "
+		"in force. The command compares verdicts, so a difference in wording is not a "
+		"change. It covers the vports of all hosts, and group members added at run time.\n"
+		"When A is \"active\", all hosts are asked for living flows, and those that would "
+		"end are listed with the rule that allows them and the one that would not.\n"
+		"Logging and limits are not compared. Packets that SpoofGuard drops are left out.",
+	.json = "An object:",
+	FIELDS(diff_fields),
+	.run = run_policy_diff,
+};

@@ -8,6 +8,7 @@
 #include "policy_diff.h"
 #include "policy_file.h"
 #include "policy_world.h"
+#include "options.h"
 
 static void cleanup_lint(struct policy_lint **lint)
 {
@@ -52,7 +53,7 @@ static enum exit_status print_lint_findings(const struct policy_lint *lint)
 	return EXIT_DONE;
 }
 
-enum exit_status run_policy_lint(const struct invocation *call)
+static enum exit_status run_policy_lint(const struct invocation *call)
 {
 	const char *name = given_argument(call);
 	_cleanup_(cleanup_lint) struct policy_lint *lint = NULL;
@@ -75,3 +76,35 @@ enum exit_status run_policy_lint(const struct invocation *call)
 		return no_memory();
 	return call->json ? print_findings_json(lint) : print_lint_findings(lint);
 }
+
+static const struct field_spec lint_fields[] = {
+	{"findings", "array, in the order of the policy, groups first"},
+	{"findings[].kind", "never, shadowed, redundant, conflict, wide or empty"},
+	{"findings[].name", "\"tier/name\" of the rule, or the name of the group"},
+	{"findings[].file", "the file that defines it"},
+	{"findings[].line", "line in the file, from 1"},
+	{"findings[].column", "byte in the line, from 1"},
+	{"findings[].text", "the problem"},
+	{"unsure", "number of rules that were not checked, because too many others overlap them"},
+};
+
+const struct command policy_lint_command = {
+	.name = "policy lint",
+	.argument = {.name = "POLICY",
+		     .help = "a file, the number of a generation, or \"active\" (the policy in "
+			     "force)",
+		     .check = check_policy,
+		     .completion = COMPLETE_FILE,
+		     .optional = true},
+	.help = "rules that have no effect, or are probably mistakes",
+	.details = "Each rule is checked against the packets that reach it on any vport of any "
+		   "host. never: no packet matches it. shadowed: rules before it decide all "
+		   "packets that it matches. redundant: without it, later rules or the default "
+		   "would decide the same; each rule is judged alone, so run the command again "
+		   "after you remove one. conflict: a rule with another action decides a part of "
+		   "it, and neither is an exception of the other. wide: it lets every address in "
+		   "to every service. empty: a group without address or vport.",
+	.json = "An object:",
+	FIELDS(lint_fields),
+	.run = run_policy_lint,
+};

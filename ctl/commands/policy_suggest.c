@@ -15,6 +15,7 @@
 #include "policy_world.h"
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
+#include "options.h"
 
 #define MOST_ADDRESSES 8    /* named in a rule; more become prefixes */
 #define MOST_PREFIXES  16   /* more become any */
@@ -282,7 +283,7 @@ static enum exit_status print_policy(const struct suggestion_of_policy *made)
 	return EXIT_DONE;
 }
 
-enum exit_status run_policy_suggest(const struct invocation *call)
+static enum exit_status run_policy_suggest(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vport_of = json_object(), *groups = json_object(),
 			      *rules = json_object();
@@ -301,3 +302,23 @@ enum exit_status run_policy_suggest(const struct invocation *call)
 		status = flows_each(call, &world, suggest_from_flow, &made);
 	return status == EXIT_DONE ? print_policy(&made) : status;
 }
+
+static const struct option_spec policy_suggest_options[] = {
+	{.name = "--from-flows",
+	 .help = "use the living flows of all hosts; there is no other source yet"},
+	{.name = "--for",
+	 .argument = "DURATION",
+	 .help = "also use flows of this host that end within this time from now (10m)",
+	 .check = check_duration},
+};
+
+const struct command policy_suggest_command = {
+	.name = "policy suggest",
+	OPTIONS(policy_suggest_options),
+	.help = "a policy that allows the observed flows",
+	.details = "Groups the vports by the first letters of their names. Prints a rule for each "
+		   "service that the groups used or offered, with the evidence in comments. Only "
+		   "flows with an answer count. All else is dropped, so `policy stage` should "
+		   "come before `policy apply`.",
+	.run = run_policy_suggest,
+};

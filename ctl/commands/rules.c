@@ -11,6 +11,7 @@
 #include "api/pins/view.h"
 #include "api/pins/view_json.h"
 #include "api/pins/view_pins.h"
+#include "options.h"
 
 struct rule_listing {
 	struct policy *policy; /* NULL: its text is not there */
@@ -132,7 +133,7 @@ static enum exit_status list_elsewhere(const struct invocation *call, const char
 	return finish_table(table);
 }
 
-enum exit_status run_rules(const struct invocation *call)
+static enum exit_status run_rules(const struct invocation *call)
 {
 	static const struct column columns[] = {
 		COLUMN("DIR"),	  NUMBERS("SLOT"),     COLUMN("RULE"),
@@ -163,3 +164,57 @@ enum exit_status run_rules(const struct invocation *call)
 	}
 	return table ? finish_table(table) : json_stream_end(&listing.stream);
 }
+
+static const struct option_spec rules_options[] = {
+	NUMERIC_OPTION,
+	{.name = "--hits",
+	 .help = "with VPORT: add the hits on all hosts where the vport has been"},
+	{.name = "--unused",
+	 .argument = "TIME",
+	 .help = "without VPORT: only rules that are at least this old, and that no packet has "
+		 "hit since (30d)",
+	 .check = check_duration},
+};
+
+static const struct field_spec rules_fields[] = {
+	{"direction", "\"in\": to the VM, \"out\": from it"},
+	{"slot", "place in the order of rules of that direction, from 0; the default is the last"},
+	{"id", "stable id: it stays when rules around it come and go"},
+	{"name", "\"tier/name\", or \"default in\", \"default out\""},
+	{"action", "allow, drop, reject or pass"},
+	{"text", "the rule in the language; null when dfwd's copy of the policy is not there"},
+	{"packets", "packets that it decided, including all packets of its flows"},
+	{"bytes", "their IP bytes"},
+	{"flows", "flows it allowed"},
+	{"last_hit_ms", "time since the last of these packets; null: never"},
+	{"on_change", "revalidate, keep or kill"},
+	{"log", "true: verdicts are logged"},
+	{"stateless", "true: it makes no flows"},
+	{"default", "true: it applies when no rule matches"},
+	{"max_flows", "limit on its live flows, 0: none"},
+	{"new_per_second", "limit on its new flows, 0: none"},
+	{"vports", "with --hits: how many vports have it"},
+	{"since_ms", "upper bound of the rule's age; without VPORT only"},
+};
+
+const struct command rules_command = {
+	.name = "rules",
+	.argument = {.name = "VPORT",
+		     .help = "name of the vport (the whole policy)",
+		     .check = check_vport,
+		     .completion = COMPLETE_VPORT,
+		     .optional = true},
+	OPTIONS(rules_options),
+	.help = "the rules in force, read back from the kernel, with hits",
+	.details =
+		"Rules are listed in the order of evaluation, the default last. Hits of former "
+		"generations of the same rule are included. A vport without a policy has no "
+		"rules. For a vport of another host, that host is asked.\n"
+		"Without VPORT each rule of the policy is shown once, with its hits on all "
+		"vports, in a cluster those of all hosts. VPORTS 0 means that no vport has the "
+		"rule. These hits are kept when vports are deleted or move, and across a reboot.",
+	.json = "An array of objects. Without VPORT, or with --hits, they have the field vports, "
+		"and lack slot, on_change, log, stateless and the limits:",
+	FIELDS(rules_fields),
+	.run = run_rules,
+};

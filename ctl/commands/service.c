@@ -4,8 +4,9 @@
 
 #include "ctl/cli/output.h"
 #include "policy/language/words.h"
+#include "options.h"
 
-enum exit_status run_service_list(const struct invocation *call)
+static enum exit_status run_service_list(const struct invocation *call)
 {
 	static const struct column columns[] = {COLUMN("SERVICE"), COLUMN("MEANS")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
@@ -27,3 +28,20 @@ enum exit_status run_service_list(const struct invocation *call)
 	}
 	return call->json ? json_stream_end(&stream) : finish_table(table);
 }
+
+static const struct field_spec service_fields[] = {
+	{"name", "name of the service"},
+	{"means", "its protocols and ports, in the policy's language"},
+};
+
+const struct command service_list_command = {
+	.name = "service list",
+	.argument = {.name = "WORD",
+		     .help = "only services whose name or ports contain the word (all)",
+		     .optional = true},
+	.help = "the services that every policy knows by name",
+	.details = "Needs neither dfwd nor privileges. A policy may define others, and hide these.",
+	.json = "An array of objects:",
+	FIELDS(service_fields),
+	.run = run_service_list,
+};

@@ -8,6 +8,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "api/pins/view.h"
+#include "options.h"
 
 #define POLL_MS 100
 #define GONE_MS 30000
@@ -51,7 +52,7 @@ static void wait_reaped(pid_t pid)
 		sleep_ms(10);
 }
 
-enum exit_status run_shutdown(const struct invocation *call)
+static enum exit_status run_shutdown(const struct invocation *call)
 {
 	bool detach = given(call, "--detach");
 	pid_t pid = ask_pid(call->instance);
@@ -79,3 +80,25 @@ enum exit_status run_shutdown(const struct invocation *call)
 		    : "dfwd has ended; the kernel goes on enforcing");
 	return EXIT_DONE;
 }
+
+static const struct option_spec shutdown_options[] = {
+	{.name = "--detach",
+	 .help = "remove everything from the kernel: nothing is filtered any more"},
+};
+
+static const struct field_spec shutdown_fields[] = {
+	{"detached", "true: nothing is enforced any more"},
+};
+
+const struct command shutdown_command = {
+	.name = "shutdown",
+	OPTIONS(shutdown_options),
+	.help = "end dfwd; enforcement goes on",
+	.details = "Returns when dfwd has ended. With --detach everything is taken out of the "
+		   "kernel: flows are lost, and nothing is filtered any more. Since Linux 6.6 "
+		   "that takes about 30 ms a device, because the kernel removes one link at a "
+		   "time. dfwctl waits until dfwd has finished.",
+	.json = "An object:",
+	FIELDS(shutdown_fields),
+	.run = run_shutdown,
+};

@@ -8,6 +8,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "policy_ends.h"
+#include "options.h"
 
 static void side_cell(struct table *table, const json_t *side)
 {
@@ -102,7 +103,7 @@ static enum exit_status report_of_hosts(const struct invocation *call, json_t **
 	return json_array_size(answers) ? EXIT_DONE : status;
 }
 
-enum exit_status run_stage_report(const struct invocation *call)
+static enum exit_status run_stage_report(const struct invocation *call)
 {
 	_cleanup_json_ json_t *report = NULL;
 	struct ends ends;
@@ -119,3 +120,29 @@ enum exit_status run_stage_report(const struct invocation *call)
 	status = print_differences(call, report);
 	return status == EXIT_DONE ? ends_print(call, &ends) : status;
 }
+
+static const struct field_spec report_fields[] = {
+	{"staged_at", "time when it was staged"},
+	{"decided", "packets without a flow that were decided by both policies"},
+	{"missed", "packets that were not counted, because more than 4096 pairs of rules disagree"},
+	{"differences", "array, those with most packets first"},
+	{"differences[].vport", "name of the vport"},
+	{"differences[].direction", "\"in\": to the VM, \"out\": from it"},
+	{"differences[].before", "object: rule, and allowed: whether it passes now"},
+	{"differences[].after", "likewise, for the staged policy"},
+	{"differences[].packets", "number of packets"},
+	{"differences[].samples", "the last three reported packets, as in `watch`"},
+	{"differences[].flows", "living flows that would end"},
+	{"ends", "number of all living flows that would end"},
+	{"flows", "up to 50 of them for each host, as in `policy diff`"},
+};
+
+const struct command stage_report_command = {
+	.name = "stage report",
+	.help = "packets that the staged policy decides differently",
+	.details = "Lists the pairs of rules that disagreed, with their packets. Also lists the "
+		   "living flows of all hosts that would end.",
+	.json = "An object:",
+	FIELDS(report_fields),
+	.run = run_stage_report,
+};

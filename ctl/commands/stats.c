@@ -6,6 +6,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "api/pins/view.h"
+#include "options.h"
 
 struct reason_field {
 	const char *name;
@@ -116,7 +117,7 @@ static int show_vport(const struct invocation *call, const char *vport, struct t
 	return 0;
 }
 
-enum exit_status run_stats(const struct invocation *call)
+static enum exit_status run_stats(const struct invocation *call)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"),    COLUMN("DIR"),    COLUMN("REASON"),
@@ -144,3 +145,30 @@ enum exit_status run_stats(const struct invocation *call)
 		return status;
 	return table ? finish_table(table) : json_stream_end(&stream);
 }
+
+static const struct field_spec stats_fields[] = {
+	{"vport", "name of the vport"},
+	{"in", "packets to the VM"},
+	{"in.passed.packets", "passed"},
+	{"in.passed.bytes", "their IP bytes"},
+	{"in.dropped.packets", "dropped, for all reasons"},
+	{"in.dropped.bytes", "their IP bytes"},
+	{"in.reasons", "array of the reasons that occurred"},
+	{"in.reasons[].reason", "name of the reason, see REASONS"},
+	{"in.reasons[].packets", "packets dropped for this reason"},
+	{"in.reasons[].bytes", "their IP bytes"},
+	{"out", "packets from the VM, with the same members"},
+};
+
+const struct command stats_command = {
+	.name = "stats",
+	.argument = {.name = "VPORT",
+		     .help = "name of the vport (all)",
+		     .check = check_vport,
+		     .completion = COMPLETE_VPORT,
+		     .optional = true},
+	.help = "packets passed, and dropped by reason",
+	.json = "An array of objects, even for one vport:",
+	FIELDS(stats_fields),
+	.run = run_stats,
+};

@@ -12,6 +12,7 @@
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
 #include "vport.h"
+#include "options.h"
 
 #define POLL_MS 100
 
@@ -189,7 +190,7 @@ static int wait_ready(const char *instance, double seconds, json_t **reply)
 	}
 }
 
-enum exit_status run_status(const struct invocation *call)
+static enum exit_status run_status(const struct invocation *call)
 {
 	_cleanup_json_ json_t *reply = NULL;
 	const char *wait = given_value(call, "--wait");
@@ -223,3 +224,77 @@ enum exit_status run_version(const struct invocation *call)
 	puts("dfwctl " DFW_VERSION);
 	return EXIT_DONE;
 }
+
+static const struct option_spec status_options[] = {
+	{.name = "--wait",
+	 .argument = "SECONDS",
+	 .help = "wait up to this long until dfwd is ready",
+	 .check = check_seconds},
+	{.name = "--drift",
+	 .help = "in a cluster: compare the kernel of each host with the policy"},
+};
+
+static const struct field_spec status_fields[] = {
+	{"instance", "name of the instance"},
+	{"version", "version of dfwd"},
+	{"pid", "its process id"},
+	{"ready", "true: dfwd has started, and its policy is in force"},
+	{"uptime_ms", "time since dfwd started"},
+	{"generation", "the policy generation in force, 0: none"},
+	{"trial_s",
+	 "seconds until that policy is rolled back, unless it is confirmed; 0: it stays"},
+	{"revision", "number of changes that came into force on this host: policies and vports"},
+	{"active_since_ms", "time since the last of these changes"},
+	{"vports", "number of vports"},
+	{"attached", "number of vports whose device exists and is filtered"},
+	{"open", "array of the vports that are open, see OPEN VPORTS"},
+	{"open[].vport", "name of the vport"},
+	{"open[].dev", "its device"},
+	{"open[].reason", "the reason, as a word"},
+	{"open[].why", "the reason, in words"},
+	{"shut", "array of the vports whose devices drop everything, since dfw cannot filter them"},
+	{"shut[].vport", "name of the vport"},
+	{"shut[].dev", "its device"},
+	{"flows", "number of confirmed flows, of all vports"},
+	{"events_lost", "number of events that did not fit into the ring buffer"},
+	{"log_suppressed", "number of log lines that the rate limit left out"},
+	{"changes_in_place", "number of changes of groups and vports, since dfwd's start, that "
+			     "changed the tables in force"},
+	{"changes_staged", "number of such changes that needed new tables"},
+	{"changes_no_room", "number of staged changes that did not fit into the tables in force"},
+	{"dfwsyncd", "true: dfwsyncd is running and connected"},
+	{"held", "array of the vports that deny everything until a move has ended"},
+	{"held[].vport", "name of the vport"},
+	{"held[].ms", "how long it has been held; null: it was held before dfwd started"},
+	{"held[].why", "the reason, in words"},
+	{"guards", "array of the guards, see GUARDS"},
+	{"guards[].name", "its bridge or device, or a pattern"},
+	{"guards[].kind", "\"bridge\", \"openvswitch\" or \"routed\""},
+	{"guards[].exists", "true: a device has such a name"},
+	{"guards[].trust", "array of the names and patterns that it trusts"},
+	{"guards[].fault", "why it has no effect, or shuts the host's own device; null: it works"},
+	{"guard_drops", "an object with the packets that guards have dropped, by their kind"},
+	{"unguarded", "array of the guests' devices that have no vport and are not trusted"},
+	{"unguarded[].device", "name of the device"},
+	{"unguarded[].on", "only without a Linux bridge: openvswitch, socket (another switch in "
+			   "user space), macvtap or routed"},
+	{"unguarded[].bridge", "name of its Linux bridge; empty: it has none"},
+	{"unguarded[].shut", "true: a guard drops all frames from and to the device"},
+};
+
+const struct command status_command = {
+	.name = "status",
+	OPTIONS(status_options),
+	.help = "whether dfwd is running, and which policy is in force",
+	.details = "The exit status is 1 if a vport of this host is open, and 3 if dfwd is not "
+		   "running. Open vports are named in both cases. Guests' devices without a vport "
+		   "are named, but do not change the exit status.\n"
+		   "With --wait the command waits until dfwd is ready, and its exit status tells "
+		   "only that: 0, or when the time is over 3 (not running) or 1 (not ready).",
+	.json = "An object with the fields below. With --drift, an array with one object per "
+		"host: host, generation, object (the policy's hash), vports, hash (of the rules "
+		"and tables in the kernel), wanted (the hash that the policy requires) and "
+		"drifted (an array of objects with the keys \"vport\" and \"what\").",
+	FIELDS(status_fields),
+	.run = run_status,
+};

@@ -11,6 +11,7 @@
 #include "top_sample.h"
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
+#include "options.h"
 
 /* Must come after table.h: its macros clash with names there. */
 #define NCURSES_NOMACROS
@@ -343,7 +344,7 @@ const char *check_view(const char *value)
 					    : "is not a view: use vports, flows, rules or drops";
 }
 
-enum exit_status run_top(const struct invocation *call)
+static enum exit_status run_top(const struct invocation *call)
 {
 	const char *interval = given_value(call, "--interval"), *view = given_value(call, "--view");
 	const char *filter = given_value(call, "--filter"), *host = given_value(call, "--host");
@@ -389,3 +390,30 @@ enum exit_status run_top(const struct invocation *call)
 	free(top.missing);
 	return EXIT_DONE;
 }
+
+static const struct option_spec top_options[] = {
+	{.name = "--view",
+	 .argument = "VIEW",
+	 .help = "begin with vports, flows, rules or drops (vports)",
+	 .check = check_view},
+	{.name = "--host",
+	 .argument = "HOST",
+	 .help = "in a cluster: begin with another host, or with all"},
+	{.name = "--filter", .argument = "TEXT", .help = "only lines that contain this text"},
+	{.name = "--interval",
+	 .argument = "S",
+	 .help = "seconds between updates (2)",
+	 .check = check_seconds},
+};
+
+const struct command top_command = {
+	.name = "top",
+	OPTIONS(top_options),
+	.help = "vports, flows, rules and drops by their rates, live",
+	.details = "Reads the kernel's maps, and needs no dfwd. In a cluster the key h switches "
+		   "between this host and all hosts. The last line names hosts that do not "
+		   "answer. Keys: 1 to 4 choose the view, < and > (or left and right) the column "
+		   "to sort by, r reverses the order, / filters by text and Escape ends that, p "
+		   "pauses, arrows and pages scroll, q quits.",
+	.run = run_top,
+};

@@ -20,6 +20,7 @@
 #include "trace_steps.h"
 #include "ctl/cli/value.h"
 #include "vport.h"
+#include "options.h"
 
 #define USUAL_PORT 50000 /* default source port */
 
@@ -437,7 +438,7 @@ static enum exit_status trace_capture(struct trace *trace, const char *file)
 
 /* ---- All ------------------------------------------------------------------------------------- */
 
-enum exit_status run_trace(const struct invocation *call)
+static enum exit_status run_trace(const struct invocation *call)
 {
 	const char *file = given_value(call, "--pcap");
 	struct trace trace = {.call = call, .frames = json_array(), .hops = json_array()};
@@ -471,3 +472,67 @@ enum exit_status run_trace(const struct invocation *call)
 	json_decref(trace.vports);
 	return status;
 }
+
+static const struct option_spec trace_options[] = {
+	{.name = "--from",
+	 .argument = "VPORT|ADDR",
+	 .help = "the sender",
+	 .completion = COMPLETE_VPORT},
+	{.name = "--to",
+	 .argument = "VPORT|ADDR",
+	 .help = "the receiver",
+	 .completion = COMPLETE_VPORT},
+	{.name = "--flags",
+	 .argument = "FLAGS",
+	 .help = "TCP flags, as tcpdump writes them: S, SA, A, FA, R (S)",
+	 .check = check_tcp_flags},
+	{.name = "--size",
+	 .argument = "N",
+	 .help = "length of the packet in bytes, IP header included",
+	 .check = check_count},
+	{.name = "--pcap",
+	 .argument = "FILE",
+	 .help = "trace the packets of a capture, one after the other, at the vport that --from or "
+		 "--to names",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+};
+
+static const struct field_spec trace_fields[] = {
+	{"vport", "name of the vport"},
+	{"host", "its host, in a cluster"},
+	{"generation", "the policy generation in force there"},
+	{"frames[].direction", "\"out\": from the VM, \"in\": to it"},
+	{"frames[].packet", "its number in the file of --pcap, from 1"},
+	{"frames[].verdict", "\"pass\", \"drop\" or \"reject\""},
+	{"frames[].reason", "the reason, see REASONS"},
+	{"frames[].rule", "\"tier/name\" of the rule that decides it, or its flow; null: none"},
+	{"frames[].tier", "the rule's tier; null: a default"},
+	{"frames[].file", "the file of the policy that has the rule"},
+	{"frames[].line", "its line there"},
+	{"frames[].text", "the rule in the language"},
+	{"frames[].proto", "its protocol"},
+	{"frames[].source", "the sender: address, port, vport (null: none), groups"},
+	{"frames[].destination", "the receiver, likewise"},
+	{"frames[].flow_before", "the packet's flow as it is: state, initiator, half_open, age_ms, "
+				 "packets; null: it has none"},
+	{"frames[].flow_after", "the flow as it would be after the packet"},
+	{"frames[].steps", "array of the steps of the decision: step, said"},
+};
+
+const struct command trace_command = {
+	.name = "trace",
+	.argument = {.name = "SERVICE",
+		     .help = "the packet's service, as in a rule: http, \"tcp 5432\", ping; a "
+			     "number alone is a TCP port",
+		     .optional = true,
+		     .repeats = true},
+	OPTIONS(trace_options),
+	.help = "how a packet would be decided, and why",
+	.details = "Runs the programs in force on the current state. Nothing changes: no flow "
+		   "begins and nothing is counted. If the other end is a vport too, its host "
+		   "traces the packet as well.",
+	.json = "An array of objects, one for each vport on the way:",
+	FIELDS(trace_fields),
+	.run = run_trace,
+};

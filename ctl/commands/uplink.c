@@ -8,6 +8,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "api/pins/view.h"
+#include "options.h"
 
 static const struct way {
 	const char *name;
@@ -76,12 +77,12 @@ static enum exit_status change_uplink(const struct invocation *call, const char 
 	return EXIT_DONE;
 }
 
-enum exit_status run_uplink_add(const struct invocation *call)
+static enum exit_status run_uplink_add(const struct invocation *call)
 {
 	return change_uplink(call, "uplink-add", "added");
 }
 
-enum exit_status run_uplink_set(const struct invocation *call)
+static enum exit_status run_uplink_set(const struct invocation *call)
 {
 	if (given(call, "--mode") || given(call, "--fast-path"))
 		return change_uplink(call, "uplink-set", "changed");
@@ -89,7 +90,7 @@ enum exit_status run_uplink_set(const struct invocation *call)
 	return EXIT_INPUT;
 }
 
-enum exit_status run_uplink_del(const struct invocation *call)
+static enum exit_status run_uplink_del(const struct invocation *call)
 {
 	const char *name = given_argument(call);
 	_cleanup_json_ json_t *result = NULL;
@@ -210,7 +211,7 @@ static void uplink_row(struct table *table, const struct dfw_uplink *uplink,
 	table_cell(table, COLOR_NONE, "%s", causes[cause_of(uplink)].help);
 }
 
-enum exit_status run_uplink_list(const struct invocation *call)
+static enum exit_status run_uplink_list(const struct invocation *call)
 {
 	static const struct column columns[] = {
 		COLUMN("NAME"),	   COLUMN("STATE"),    COLUMN("HOOK"),	  COLUMN("FAST PATH"),
@@ -316,7 +317,7 @@ static int show_uplink(const struct invocation *call, const char *name, uint32_t
 	return r < 0 ? r : show_ways(call, DFW_WAY_PLACE_UPLINK(number), name, "tc", table, stream);
 }
 
-enum exit_status run_uplink_stats(const struct invocation *call)
+static enum exit_status run_uplink_stats(const struct invocation *call)
 {
 	static const struct column columns[] = {
 		COLUMN("FROM"), COLUMN("HOOK"),	   COLUMN("KIND"),
@@ -351,3 +352,119 @@ enum exit_status run_uplink_stats(const struct invocation *call)
 	}
 	return table ? finish_table(table) : json_stream_end(&stream);
 }
+
+static const struct option_spec uplink_options[] = {
+	{.name = "--mode",
+	 .argument = "MODE",
+	 .help = "where XDP runs: at the driver (native), on skbs (generic), or at the driver if "
+		 "that costs nothing (auto, the default)",
+	 .check = check_uplink_mode,
+	 .completion = COMPLETE_MODE},
+	{.name = "--fast-path",
+	 .argument = "on|off",
+	 .help = "whether packets may bypass the bridge (\"on\"). Packets between vports do so "
+		 "only "
+		 "while an uplink on their bridge has a fast path",
+	 .check = check_switch,
+	 .completion = COMPLETE_SWITCH},
+};
+
+#define UPLINK_ARGUMENT(described) \
+	{.name = "IF", .help = described, .check = check_device, .completion = COMPLETE_DEVICE}
+
+static const struct field_spec uplink_change_fields[] = {
+	{"name", "its network device"},
+	{"mode", "the requested mode: auto, native or generic"},
+	{"fast_path", "true: packets may bypass the bridge"},
+	{"obstacle", "the name of the reason why they may not, see UPLINKS"},
+	{"why", "that reason in words"},
+	{"configured", "true: dfwd's configuration made it"},
+	{"ifindex", "index of the device; 0: it is not there"},
+};
+
+static const struct field_spec uplink_fields[] = {
+	{"name", "its network device"},
+	{"attached", "true: the device is there"},
+	{"hook",
+	 "native (XDP at the driver, and tc), generic (XDP on skbs, and tc), tc (alone), or "
+	 "none: no device"},
+	{"cause", "why auto does not use XDP, see UPLINKS; with hook tc only"},
+	{"shared", "true: other XDP programs can share the device"},
+	{"fast_path", "true: packets may bypass the bridge"},
+	{"obstacle", "the name of the reason why they may not, see UPLINKS"},
+	{"why", "that reason in words"},
+	{"table", "the table of nftables that is the obstacle"},
+	{"excluded", "obstacle and why, by the name of each vport on its bridge that has one"},
+	{"direct", "frames that came in here and went straight to a vport's device"},
+	{"dropped", "frames that XDP dropped for their vport"},
+	{"normal", "frames that came in here and took the bridge"},
+};
+
+static const struct field_spec uplink_stats_fields[] = {
+	{"uplink", "name of the uplink where the frames came in; none: they came from vports"},
+	{"hook", "the hook that counted: xdp or tc. Frames that XDP passes on also reach tc"},
+	{"ways", "array of the ways that frames took"},
+	{"ways[].way", "name of the way, see UPLINKS"},
+	{"ways[].kind",
+	 "taken: the frame bypassed the bridge; normal: the frame took the bridge, and the way's "
+	 "name says why; learnt: the result of learning its path where it left the bridge"},
+	{"ways[].frames", "number of frames; merged frames count once"},
+};
+
+static const struct field_spec uplink_del_fields[] = {
+	{"deleted", "name of the uplink"},
+};
+
+const struct command uplink_add_command = {
+	.name = "uplink add",
+	.argument = UPLINK_ARGUMENT("the device that leads to the wire"),
+	OPTIONS(uplink_options),
+	.help = "filter frames at the wire, and let packets bypass the bridge",
+	.details = "The device need not exist yet. An uplink enforces only the policy of the "
+		   "vports, and never changes a verdict. It has no fast path where other software "
+		   "would miss packets, and the command says so: see UPLINKS.",
+	.json = "An object:",
+	FIELDS(uplink_change_fields),
+	.run = run_uplink_add,
+};
+
+const struct command uplink_set_command = {
+	.name = "uplink set",
+	.argument = UPLINK_ARGUMENT("the uplink"),
+	OPTIONS(uplink_options),
+	.help = "change an uplink",
+	.details = "Options that are not given keep their values. If dfwd's configuration defines "
+		   "the uplink, change it there.",
+	.json = "The object of `uplink add`.",
+	.run = run_uplink_set,
+};
+
+const struct command uplink_del_command = {
+	.name = "uplink del",
+	.argument = UPLINK_ARGUMENT("the uplink"),
+	.help = "let all packets take the bridge again",
+	.json = "An object:",
+	FIELDS(uplink_del_fields),
+	.run = run_uplink_del,
+};
+
+const struct command uplink_list_command = {
+	.name = "uplink list",
+	.help = "uplinks, and how much traffic bypasses the bridge, or why none does",
+	.json = "An array of objects:",
+	FIELDS(uplink_fields),
+	.run = run_uplink_list,
+};
+
+const struct command uplink_stats_command = {
+	.name = "uplink stats",
+	.argument = {.name = "IF",
+		     .help = "the uplink (all uplinks, and the frames from vports)",
+		     .check = check_device,
+		     .completion = COMPLETE_DEVICE,
+		     .optional = true},
+	.help = "frames by the path that they took, and why",
+	.json = "An array of objects:",
+	FIELDS(uplink_stats_fields),
+	.run = run_uplink_stats,
+};

@@ -13,6 +13,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
+#include "options.h"
 
 static const char *const managers[] = {"libvirt", "proxmox", "lxc", "incus"};
 
@@ -129,7 +130,7 @@ static enum exit_status add_adopted_vports(const struct invocation *call, json_t
 	return client_call(call, "vport-apply", json_pack("{s:O}", "vports", vports), result);
 }
 
-enum exit_status run_vport_adopt(const struct invocation *call)
+static enum exit_status run_vport_adopt(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vports = json_array(), *result = NULL;
 	_cleanup_free_ char *lines = NULL;
@@ -154,3 +155,28 @@ enum exit_status run_vport_adopt(const struct invocation *call)
 		vports_tell_applied(call, result);
 	return asked;
 }
+
+static const struct option_spec vport_adopt_options[] = {
+	{.name = "--yes", .letter = 'y', .help = "add the vports without asking"},
+	{.name = "--force", .help = "add them even without a policy, which cuts the machines off"},
+};
+
+static const struct field_spec vport_adopt_fields[] = {
+	{"proposed", "array of the vports, each with name, macs, ips, tags and dev as given"},
+	{"added", "names of the vports that were added; empty without --yes"},
+};
+
+const struct command vport_adopt_command = {
+	.name = "vport adopt",
+	OPTIONS(vport_adopt_options),
+	.help = "add vports for running VMs and containers that have none",
+	.details = "Asks libvirt, Proxmox VE, LXC and Incus, if they are installed. Names, tags "
+		   "and addresses come from the machine's configuration. A missing address is "
+		   "taken from this host's neighbour table. On a terminal the command shows the "
+		   "vports and asks. Elsewhere, without --yes, it only prints them, as a file for "
+		   "`vport apply`. Connections of the machines go on, see `vport add --adopt`.",
+	.json = "An object:",
+	FIELDS(vport_adopt_fields),
+	.if_open = IF_OPEN_FAILS,
+	.run = run_vport_adopt,
+};

@@ -10,6 +10,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
+#include "options.h"
 
 #define FILE_MAX_BYTES (64 << 20)
 #define LINE_MAX_WORDS 512
@@ -145,7 +146,7 @@ void vports_tell_applied(const struct invocation *call, const json_t *result)
 		printf("nothing filters %s any more: its VM is open\n", json_string_value(device));
 }
 
-enum exit_status run_vport_apply(const struct invocation *call)
+static enum exit_status run_vport_apply(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vports = NULL, *result = NULL;
 	enum exit_status status = read_vports_file(call, given_argument(call), &vports);
@@ -164,3 +165,36 @@ enum exit_status run_vport_apply(const struct invocation *call)
 	vports_tell_applied(call, result);
 	return EXIT_DONE;
 }
+
+static const struct option_spec vport_apply_options[] = {
+	{.name = "--prune", .help = "delete vports that are not in the file"},
+	{.name = "--dry-run", .help = "only show the changes"},
+	{.name = "--force", .help = "also accept devices that carry the host's own traffic"},
+};
+
+static const struct field_spec vport_apply_fields[] = {
+	{"added", "names of the new vports"},
+	{"changed", "names of the changed vports"},
+	{"removed", "names of the vports that --prune deleted"},
+	{"opened", "their devices, if they are no longer filtered"},
+	{"unchanged", "number of vports that matched already"},
+};
+
+const struct command vport_apply_command = {
+	.name = "vport apply",
+	.argument = {.name = "FILE",
+		     .help = "the file; - is the standard input",
+		     .check = check_file,
+		     .completion = COMPLETE_FILE},
+	OPTIONS(vport_apply_options),
+	.help = "make the vports of this host match a file",
+	.details = "Each line describes one vport, written as for `vport add`: \"web1 --dev tap1 "
+		   "--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get "
+		   "their defaults. A # begins a comment. The array that `vport list -j` prints "
+		   "is accepted, too. The whole file is checked before anything changes. Vports "
+		   "that [vports] sections make are left alone.",
+	.json = "An object:",
+	FIELDS(vport_apply_fields),
+	.if_open = IF_OPEN_FAILS,
+	.run = run_vport_apply,
+};

@@ -14,6 +14,7 @@
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
 #include "vport.h"
+#include "options.h"
 
 static bool has_value(const json_t *list, const json_t *value)
 {
@@ -305,7 +306,7 @@ static bool may_cut_off(const struct invocation *call)
 	return input_yes();
 }
 
-enum exit_status run_vport_add(const struct invocation *call)
+static enum exit_status run_vport_add(const struct invocation *call)
 {
 	if (may_cut_off(call))
 		return request_vport_change(call, "vport-add", "added");
@@ -313,7 +314,7 @@ enum exit_status run_vport_add(const struct invocation *call)
 	return EXIT_INPUT;
 }
 
-enum exit_status run_vport_set(const struct invocation *call)
+static enum exit_status run_vport_set(const struct invocation *call)
 {
 	for (size_t i = 0; i < call->command->nr_options; i++)
 		if (given(call, call->command->options[i].name))
@@ -322,7 +323,7 @@ enum exit_status run_vport_set(const struct invocation *call)
 	return EXIT_INPUT;
 }
 
-enum exit_status run_vport_del(const struct invocation *call)
+static enum exit_status run_vport_del(const struct invocation *call)
 {
 	const char *name = given_argument(call);
 	_cleanup_json_ json_t *result = NULL;
@@ -346,3 +347,110 @@ enum exit_status run_vport_del(const struct invocation *call)
 	putchar('\n');
 	return EXIT_DONE;
 }
+
+/* The fields of api/model/vport.h. */
+#define VPORT_OPTION(value, member, key, wire, option, word, completes, needed, text, ...) \
+	{.name = option,                                                                   \
+	 .argument = word,                                                                 \
+	 .help = text,                                                                     \
+	 .check = check_##value,                                                           \
+	 .completion = COMPLETE_##completes,                                               \
+	 __VA_ARGS__},
+
+#define VPORT_TEXT_ADD(value, member, key, wire, option, word, completes, needed, text) \
+	VPORT_OPTION(value, member, key, wire, option, word, completes, needed, text,   \
+		     .required = needed)
+
+#define VPORT_LIST_ADD(value, member, key, wire, option, word, completes, needed, text) \
+	VPORT_OPTION(value, member, key, wire, option, word, completes, needed, text,   \
+		     .required = needed, .repeats = true)
+
+#define VPORT_TEXT_SET(...) VPORT_OPTION(__VA_ARGS__, .required = false)
+
+#define VPORT_LIST_SET(value, ...) VPORT_OPTION(value##_change, __VA_ARGS__, .repeats = true)
+
+#define VPORT_TAGS_SET(...) VPORT_OPTION(__VA_ARGS__, .repeats = true)
+
+#define FORCE_DEVICE        \
+	{.name = "--force", \
+	 .help = "take a device that carries the host's own traffic: a bridge, a network card"}
+
+static const struct option_spec vport_add_options[] = {
+	VPORT_FIELDS(VPORT_TEXT_ADD, VPORT_LIST_ADD, VPORT_LIST_ADD,
+		     VPORT_LIST_ADD){.name = "--moved",
+				     .help = "in a cluster: the VM has come here from the host "
+					     "that still has the vport"},
+	{.name = "--adopt",
+	 .argument = "SECONDS",
+	 .help = "how long to pick up existing connections that the policy allows; 0: never (600 "
+		 "if the device is in use already, else 0)",
+	 .check = check_seconds},
+	FORCE_DEVICE,
+};
+
+static const struct option_spec vport_set_options[] = {
+	VPORT_FIELDS(VPORT_TEXT_SET, VPORT_LIST_SET, VPORT_LIST_SET, VPORT_TAGS_SET){
+		.name = "--forget",
+		.argument = "ADDR",
+		.help = "forget a learned address, or \"all\"; an address in use is learned again",
+		.check = check_forgotten,
+		.repeats = true},
+	FORCE_DEVICE};
+
+static const struct field_spec vport_del_fields[] = {
+	{"deleted", "name of the vport"},
+	{"device", "its network device; null: it was not there"},
+	{"open", "true: nothing filters the device any more; false: its bridge is guarded"},
+};
+
+const struct command vport_add_command = {
+	.name = "vport add",
+	.argument = {.name = "NAME", .help = "name of the new vport", .check = check_vport},
+	OPTIONS(vport_add_options),
+	.help = "add the vport of a VM",
+	.details = "Without --dev the vport finds the tap that libvirt makes for the VM. The tap "
+		   "has the MAC of the VM, but with fe as its first byte. So its name, such as "
+		   "vnet3, may change at each start of the VM. Other devices need --dev.\n"
+		   "The device need not exist yet. dfwd filters it as soon as it "
+		   "appears. Without a policy everything is dropped; at a terminal, dfwctl asks "
+		   "before it cuts off a VM that runs. A vport with an IPv6 address also owns the "
+		   "link-local address derived from its MAC, unless --ip names one.\n"
+		   "In a cluster, names are unique on all hosts. --moved is for a VM that moved "
+		   "here without `migrate`. The vport then denies everything until its flows have "
+		   "arrived. They come from the host that had the vport, once the device is gone "
+		   "there, or from a copy if that host is gone.\n"
+		   "Vports on different hosts with the same --share stand for the same addresses, "
+		   "such as two routers or next hops of equal cost. Give these addresses to each "
+		   "by --ip. Up to eight vports report every flow to each other at once. So a "
+		   "connection may leave through one host and return through another, and it "
+		   "survives when a host dies. `flow kill` on one ends the flow on all. Each "
+		   "vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
+		   "those that a host has seen.",
+	.json = "The object of `vport show`, with changed: false if the same vport existed "
+		"already.",
+	.run = run_vport_add,
+};
+
+const struct command vport_set_command = {
+	.name = "vport set",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	OPTIONS(vport_set_options),
+	.help = "change a vport",
+	.details = "Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
+		   "replace all values of their kind. With a + before the value they add one, and "
+		   "with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others "
+		   "stay.",
+	.json = "The object of `vport show`, with changed: false if nothing had to change.",
+	.run = run_vport_set,
+};
+
+const struct command vport_del_command = {
+	.name = "vport del",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "remove a vport and its flows",
+	.details = "Its device is not filtered any more. A vport that a [vports] section of the "
+		   "configuration made stays while its device exists, see dfwd(8).",
+	.json = "An object:",
+	FIELDS(vport_del_fields),
+	.run = run_vport_del,
+};

@@ -11,6 +11,7 @@
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
 #include "vport.h"
+#include "options.h"
 
 #define POLL_MS 10
 
@@ -92,7 +93,7 @@ static enum exit_status print_found(const struct invocation *call, const struct 
 	return table ? finish_table(table) : no_memory();
 }
 
-enum exit_status run_vport_on(const struct invocation *call)
+static enum exit_status run_vport_on(const struct invocation *call)
 {
 	const char *wait = given_value(call, "--wait");
 	_cleanup_free_ struct found_vport *found = calloc(call->nr_arguments, sizeof(*found));
@@ -109,3 +110,33 @@ enum exit_status run_vport_on(const struct invocation *call)
 			complain_open(found[i].name, NULL, found[i].device.open);
 	return status == EXIT_DONE && missing ? EXIT_FAILED : status;
 }
+
+static const struct option_spec vport_on_options[] = {
+	{.name = "--wait",
+	 .argument = "SECONDS",
+	 .help = "wait until each device has a vport, but no longer than this",
+	 .check = check_seconds},
+};
+
+static const struct field_spec vport_on_fields[] = {
+	{"dev", "the device"},
+	{"vport", "the vport that is enforced on it; null: none is"},
+	{"open", "the reason why the device's vport is open, see OPEN VPORTS; or null"},
+};
+
+const struct command vport_on_command = {
+	.name = "vport on",
+	.argument = {.name = "IF",
+		     .help = "a device of this host",
+		     .check = check_device,
+		     .completion = COMPLETE_DEVICE,
+		     .repeats = true},
+	OPTIONS(vport_on_options),
+	.help = "which vport is enforced on a device",
+	.details = "The kernel is asked, so this works without dfwd. Exits with 1 when a device "
+		   "has no vport, or its vport is open or shut. A program that starts VMs can use "
+		   "--wait before it lets a VM run, as the hooks in share/dfw do.",
+	.json = "An array of objects, in the order of the arguments:",
+	FIELDS(vport_on_fields),
+	.run = run_vport_on,
+};

@@ -9,6 +9,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
+#include "options.h"
 
 /* "a, b" of a list of texts. malloc'd; NULL: no memory. */
 static char *joined(const json_t *list)
@@ -356,14 +357,14 @@ static enum exit_status list_host(const struct invocation *call)
 }
 
 /* Outside a cluster only this host's vports are known. */
-enum exit_status run_vport_list(const struct invocation *call)
+static enum exit_status run_vport_list(const struct invocation *call)
 {
 	if (given(call, "--local") || !in_cluster(call->instance))
 		return list_host(call);
 	return list_cluster(call);
 }
 
-enum exit_status run_vport_show(const struct invocation *call)
+static enum exit_status run_vport_show(const struct invocation *call)
 {
 	_cleanup_json_ json_t *stored = NULL;
 	const char *name = given_argument(call);
@@ -380,3 +381,74 @@ enum exit_status run_vport_show(const struct invocation *call)
 		return view_failed(call, name, r);
 	return call->json ? show_json(call, &vport) : print_details(call, &vport);
 }
+
+static const struct option_spec vport_list_options[] = {
+	NUMERIC_OPTION,
+	{.name = "--local", .help = "only the vports in this host's kernel"},
+};
+
+static const struct field_spec vport_show_fields[] = {
+	{"name", "name of the vport"},
+	{"dev", "its network device; null when dfwd's file does not know the vport"},
+	{"macs", "array of its MAC addresses"},
+	{"ips", "array of its IP addresses, as given"},
+	{"shared_ips", "array of the addresses that other vports may have, too"},
+	{"derived_ips", "array of the link-local addresses derived from its MAC addresses"},
+	{"learned_ips", "array of the addresses that it has learned, see learn-addresses in "
+			"dfw-policy(5)"},
+	{"vlans",
+	 "array of the VLAN ids of a trunk port; empty: an access port. With more than 8 VLANs, "
+	 "a range is a text such as \"2-4094\""},
+	{"tags", "object of its tags"},
+	{"profile", "name of its profile"},
+	{"share", "the share group that it is a member of; \"\": none"},
+	{"pattern", "the device name pattern of dfwd's configuration that made it; empty: made by "
+		    "`vport add`"},
+	{"uuid", "its id on all hosts"},
+	{"epoch", "counts the vport's owners, so it grows with each move"},
+	{"attached", "true: its device is there and filtered in both directions"},
+	{"open", "the reason why frames pass without a verdict, see OPEN VPORTS; null: none do"},
+	{"state", "its state, as `vport list` prints it"},
+	{"ready", "true: a policy is in force on the vport; until then everything is dropped"},
+	{"held", "true: everything is dropped until it has moved, see "
+		 "Vports that are held in dfwsyncd(8)"},
+	{"adopts", "true: TCP connections that are older than the vport may still go on"},
+	{"held_ms", "how long it has been held; null: not held, held before dfwd started, or dfwd "
+		    "is not running (this field and the next are only in `vport show`)"},
+	{"held_why", "the reason for the hold, in words; null when held_ms is null"},
+	{"slot", "its index in the kernel's maps; null: it is not in the kernel"},
+	{"flows", "number of confirmed flows; null: the vport is not in the kernel"},
+	{"max_flows", "the limit of its flows; null: the vport is not in the kernel"},
+	{"graves_lost", "number of ended flows that the kernel had no room to remember; if one was "
+			"killed, `adopts` ends; null: the vport is not in the kernel"},
+};
+
+const struct command vport_list_command = {
+	.name = "vport list",
+	OPTIONS(vport_list_options),
+	.help = "all vports, of all hosts",
+	.details = "In a cluster, lists the vports of all hosts, each with its host. STATE is "
+		   "\"enforcing\"; \"open\" (see OPEN VPORTS); \"shut\" (dfw cannot filter its "
+		   "device, and drops "
+		   "everything there); \"no policy\" (everything is dropped); \"no device\" (it "
+		   "waits "
+		   "for its device); \"not realised\" (known on disk, not in the kernel); "
+		   "\"moving\" (everything is dropped until it has moved); \"conflict\" (another "
+		   "vport has a better claim to the name or an address, so groups on other hosts "
+		   "ignore this vport).",
+	.json = "An array of objects as in `vport show`, sorted by name. In a cluster each also "
+		"has host, held (true: it is moving), conflict (the host of the vport that it is "
+		"in conflict with, or null), ended (true: removed where it was last, and that "
+		"host has not heard of it yet) and learned, but lacks the fields that only its "
+		"own host knows.",
+	.run = run_vport_list,
+};
+
+const struct command vport_show_command = {
+	.name = "vport show",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "one vport",
+	.json = "An object:",
+	FIELDS(vport_show_fields),
+	.run = run_vport_show,
+};

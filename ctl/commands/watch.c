@@ -12,6 +12,7 @@
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
+#include "options.h"
 
 #define LOOK_AFTER_DFWD 5 /* idle slices between checks that dfwd still runs */
 
@@ -249,7 +250,7 @@ static enum exit_status listen_to(struct subscriber *listener)
 	return EXIT_DONE;
 }
 
-enum exit_status run_watch(const struct invocation *call)
+static enum exit_status run_watch(const struct invocation *call)
 {
 	struct sigaction action = {.sa_handler = interrupt};
 	struct subscriber listener = {.call = call, .running = true};
@@ -264,3 +265,26 @@ enum exit_status run_watch(const struct invocation *call)
 	nn_close(listener.nn);
 	return status;
 }
+
+static const struct option_spec watch_options[] = {
+	NUMERIC_OPTION,
+	{.name = "--flows", .help = "flows that begin, are confirmed, live on or end"},
+	{.name = "--verdicts", .help = "verdicts of rules with `log`"},
+	{.name = "--drops", .help = "blocked packets"},
+	{.name = "--count", .argument = "N", .help = "end after N events", .check = check_count},
+	{.name = "--seconds",
+	 .argument = "N",
+	 .help = "end after N seconds",
+	 .check = check_seconds},
+};
+
+const struct command watch_command = {
+	.name = "watch",
+	OPTIONS(watch_options),
+	.help = "events as they come, until interrupted",
+	.details = "Without --flows, --verdicts and --drops all events are shown, among them "
+		   "learned addresses and those of dfwd itself. When dfwd ends, watch waits until "
+		   "it starts again.",
+	.json = "One object a line; see EVENTS.",
+	.run = run_watch,
+};

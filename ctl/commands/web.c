@@ -6,9 +6,10 @@
 #include <unistd.h>
 
 #include "ctl/cli/client.h"
+#include "options.h"
 
 /* dfw-export serves the page. Its package installs it in the same folder as dfwctl. */
-enum exit_status run_web(const struct invocation *call)
+static enum exit_status run_web(const struct invocation *call)
 {
 	const char *address = given_argument(call);
 	char path[PATH_MAX];
@@ -24,3 +25,14 @@ enum exit_status run_web(const struct invocation *call)
 	complain("web: %s: %s; it is in the package dfw-export", path, strerror(errno));
 	return EXIT_FAILED;
 }
+
+const struct command web_command = {
+	.name = "web",
+	.argument = {.name = "ADDRESS",
+		     .help = "a loopback address and a port (127.0.0.1:9480)",
+		     .optional = true},
+	.help = "serve a page that shows the firewall, until interrupted",
+	.details = "The page shows hosts, groups and vports, flows and drops between them, and "
+		   "traces packets. It changes nothing. See dfw-export(8), whose package it needs.",
+	.run = run_web,
+};

@@ -8,6 +8,7 @@
 #include "firewall.h"
 #include "json.h"
 #include "util.h"
+#include "ctl/commands/options.h"
 
 static const struct {
 	const char *name;
@@ -108,7 +109,7 @@ static enum exit_status write_result(const struct invocation *call, const struct
 	return r < 0 ? EXIT_FAILED : EXIT_DONE;
 }
 
-enum exit_status run_import(const struct invocation *call)
+static enum exit_status run_import(const struct invocation *call)
 {
 	struct firewall firewall = {.vport = given_value(call, "--vport")};
 	enum exit_status status = EXIT_INPUT;
@@ -127,3 +128,67 @@ enum exit_status run_import(const struct invocation *call)
 	firewall_free(&firewall);
 	return status;
 }
+
+static const struct option_spec import_options[] = {
+	{.name = "--vport",
+	 .argument = "NAME",
+	 .help = "the file is the firewall inside this VM; *: inside every VM (default: a firewall "
+		 "between VMs)",
+	 .check = check_file,
+	 .completion = COMPLETE_VPORT},
+	{.name = "--interface",
+	 .argument = "IF[=ADDRESS,..]",
+	 .help = "declare an interface of the file as the VM's own, or as leading to these "
+		 "addresses",
+	 .check = check_file,
+	 .repeats = true},
+	{.name = "--output",
+	 .argument = "FILE",
+	 .letter = 'o',
+	 .help = "write the policy into a file (standard output)",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+};
+
+static const struct field_spec import_fields[] = {
+	{"policy", "the policy as text"},
+	{"remarks", "array of the rules that could not be translated exactly"},
+	{"remarks[].place", "the file and line, or the chain and the rule's handle"},
+	{"remarks[].text", "how the rule was treated"},
+};
+
+const struct command import_command = {
+	.name = "import",
+	.argument = {.name = "FORMAT",
+		     .help = "nft, iptables, ufw, proxmox or openstack",
+		     .check = check_format,
+		     .completion = COMPLETE_FORMAT},
+	.more = {.name = "FILE",
+		 .help = "a file of that firewall",
+		 .check = check_file,
+		 .completion = COMPLETE_FILE,
+		 .repeats = true},
+	OPTIONS(import_options),
+	.help = "translate another firewall's rules into a policy",
+	.details = "Needs neither dfwd nor privileges. FILE depends on FORMAT. nft: the output of "
+		   "`nft -j list ruleset`, or a ruleset as text, which needs nft. iptables: the "
+		   "output of iptables-save, ip6tables-save and `ipset save`, several files at "
+		   "once. ufw: the folder /etc/ufw. proxmox: the folder /etc/pve; the policy uses "
+		   "the vports that the hook for Proxmox VE makes. openstack: the output of "
+		   "`openstack security group rule list --long -f json`; vports need a tag with "
+		   "the name of their security group.\n"
+		   "Without --vport, the first three formats describe a firewall between VMs, as "
+		   "on a hypervisor or router. Rules for forwarded packets are imported, and "
+		   "rules for the host itself are left out. With --vport it is the reverse.\n"
+		   "The order of rules and the defaults are kept. If a rule cannot be translated, "
+		   "it is left out if it allows, and widened if it drops. Each such rule is named "
+		   "on stderr and at the head of the policy. Packets that dfw decides without a "
+		   "rule are not named, see dfw-policy(5): for example, an ICMP error about an "
+		   "allowed flow always passes. Two conditions let more packets pass than before. "
+		   "A rate above which packets are dropped is counted separately for each later "
+		   "rule and vport. `--dst-type BROADCAST` means 255.255.255.255 only.\n"
+		   "Read the policy, then try it: `dfwctl policy apply --dry-run`.",
+	.json = "An object:",
+	FIELDS(import_fields),
+	.run = run_import,
+};

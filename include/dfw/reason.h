@@ -5,10 +5,10 @@
 #include <dfw/types.h>
 
 /* Every verdict of the datapath: X(enumerator, counter field as bpftool shows it, name on the
- * command line and in JSON, meaning, advice for the operator). Within `..`, ctl/commands/advice.c replaces
- * VPORT, MAC, ADDR, VLAN, TYPE (the EtherType) and RULE (one that would allow the packet) by a
- * packet's values. `passed` is first; all others are drops. Append only: the order is the layout of
- * the counters' map. */
+ * command line and in JSON, meaning, advice for the operator). Within `..`, ctl/commands/advice.c
+ * replaces VPORT, MAC, ADDR, VLAN, TYPE (the EtherType) and RULE (one that would allow the packet)
+ * by a packet's values. `passed` is first; all others are drops. Append only: the order is the
+ * layout of the counters' map. */
 #define DFW_REASONS(X)                                                                             \
 	X(PASSED, passed, "passed", "forwarded", "no action is needed: the packet went on")        \
 	X(NO_VPORT, no_vport, "no-vport", "the device belongs to no vport",                        \

@@ -16,7 +16,7 @@ struct realised;
  * saved in policy/candidate.json and survives a restart.
  */
 
-/* in the state directory: a bundle, see <bundle.h> */
+/* in the state directory: a bundle, see bundle.h */
 #define CANDIDATE_FILE "policy/candidate.json"
 
 extern const struct listener listener_candidate; /* its part is a struct realised */

@@ -46,7 +46,7 @@ bool policies_in_force(const struct policies *policies, const json_t *bundle,
  * further back. `notes` may have the new generation's author, "comment" and "confirm". */
 int policies_rollback(struct policies *policies, uint32_t generation, const json_t *notes,
 		      struct applied *applied, uint32_t *from, struct policy_errors *errors);
-/* Reverts a policy on trial (see <bundle.h>) at its deadline. */
+/* Reverts a policy on trial (see bundle.h) at its deadline. */
 void policies_tick(struct policies *policies);
 /* Called each second. Switches timed rules on and off. */
 void policies_follow_time(struct realised *realised);

@@ -4,7 +4,7 @@
 
 #include "dfwd.h"
 
-/* The control socket: requests in, replies out, one at a time. <control.h> has the protocol. */
+/* The control socket: requests in, replies out, one at a time. control.h has the protocol. */
 
 int control_open(struct dfwd *d);
 void control_close(struct dfwd *d);

@@ -6,7 +6,7 @@
 
 struct realised;
 
-/* Serves `trace` of <control.h>: a dry run of frames through the datapath. Errors go to fail(). */
+/* Serves `trace` of control.h: a dry run of frames through the datapath. Errors go to fail(). */
 int trace_run(struct realised *realised, const json_t *arguments, json_t **result);
 
 /* Called each second. Unloads the programs after a while without a trace. */

@@ -13,7 +13,7 @@
 #include "policy/policy.h"
 
 /*
- * The generations of the policy on disk; <control.h> describes the files.
+ * The generations of the policy on disk; control.h describes the files.
  *
  * A new generation is activated in four steps, so that any crash leaves a complete generation:
  *

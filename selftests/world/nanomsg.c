@@ -173,7 +173,8 @@ static int transmit(const struct nn *nn, uint64_t key, const void *data, size_t 
 	return sent || nn->protocol != NN_PUSH ? (int)bytes : refuse(EAGAIN);
 }
 
-/* ---- Control sockets: one request on each connection, as in api/control/request.c ----------------- */
+/* ---- Control sockets: one request on each connection, as in api/control/request.c
+ * ----------------- */
 
 struct request_head {
 	uint8_t kind;

@@ -7,7 +7,7 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 
-#include <control.h>
+#include "api/control/control.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/commands.h"

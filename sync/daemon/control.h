@@ -8,13 +8,13 @@ struct syncd;
 
 /*
  * The control socket, sync-control.sock in the run directory. Requests and replies have the form of
- * <control.h>. Unlike dfwd's socket it serves many calls at a time, since a call may wait for other
+ * control.h. Unlike dfwd's socket it serves many calls at a time, since a call may wait for other
  * hosts.
  */
 
 struct control_call;
 
-/* As in <control.h>; the exit status of dfwctl. */
+/* As in control.h; the exit status of dfwctl. */
 enum control_status {
 	CONTROL_DONE = 0,
 	CONTROL_FAILED = 1,

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <control.h>
+#include "api/control/control.h"
 #include <sodium.h>
 
 #include "file.h"

@@ -7,7 +7,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-#include <control.h>
+#include "api/control/control.h"
 #include "lock.h"
 #include "log.h"
 #include "sync/daemon/daemon.h"
