@@ -3,6 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <bpf/libbpf.h>
+#include <sodium.h>
+
 #include "ctl/cli/command.h"
 #include "ctl/cli/complain.h"
 #include "ctl/cli/output.h"
@@ -43,6 +46,11 @@ int main(int argc, char **argv)
 	enum exit_status status = parse_command_line(argc, argv, &call);
 
 	call.parse = parse_command_line;
+	libbpf_set_print(NULL); /* dfwctl reports errors of pins and maps itself */
+	if (sodium_init() < 0) {
+		complain("libsodium does not work on this machine");
+		status = EXIT_FAILED;
+	}
 	if (status == EXIT_DONE)
 		status = run_invocation(&call);
 	if (status != EXIT_DONE && call.json)

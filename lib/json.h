@@ -3,6 +3,7 @@
 #define DFW_JSON_H
 
 #include <jansson.h>
+#include <string.h>
 
 #include "util.h"
 
@@ -31,6 +32,15 @@ static inline const char *json_text_or(const json_t *object, const char *key, co
 static inline json_int_t json_number(const json_t *object, const char *key)
 {
 	return json_integer_value(json_object_get(object, key));
+}
+
+/* Returns the value as a malloc'd text of *bytes, with a NUL behind them. NULL: no memory. */
+static inline char *json_compact(const json_t *value, size_t *bytes)
+{
+	char *text = json_dumps(value, JSON_COMPACT);
+
+	*bytes = text ? strlen(text) : 0;
+	return text;
 }
 
 /* Adds object[key] to sum[key], which may be missing. */

@@ -19,7 +19,6 @@
 #include "request.h"
 #include "control.h"
 #include "json.h"
-#include "json_text.h"
 #include "util.h"
 
 #define POLL_MS	       10  /* while connecting */
@@ -279,7 +278,7 @@ static int receive_reply(const struct connection *to, json_t **reply)
 	r = text ? transfer(to, POLLIN, text, bytes, CLIENT_REPLY_MS) : -ENOMEM;
 	if (r < 0)
 		return r;
-	*reply = json_text_read(text, bytes, NULL);
+	*reply = json_loadb(text, bytes, JSON_ALLOW_NUL, NULL);
 	if (json_is_integer(json_object_get(*reply, "status")))
 		return 0;
 	json_decref(*reply);
@@ -289,7 +288,7 @@ static int receive_reply(const struct connection *to, json_t **reply)
 
 static int send_request(const struct connection *to, const json_t *request)
 {
-	size_t bytes = json_text_put(request, NULL);
+	size_t bytes = json_dumpb(request, NULL, 0, JSON_COMPACT);
 	_cleanup_free_ struct message_head *head = NULL;
 
 	if (bytes + sizeof(head->request) > CONTROL_MAX_BYTES)
@@ -300,11 +299,9 @@ static int send_request(const struct connection *to, const json_t *request)
 	head->kind = MESSAGE_IN_BAND;
 	head->bytes = htobe64(bytes + sizeof(head->request));
 	head->request = htobe32(FIRST_REQUEST);
-	json_text_put(request, (char *)(head + 1));
+	json_dumpb(request, (char *)(head + 1), bytes, JSON_COMPACT);
 	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
 }
-
-void (*daemon_meanwhile)(void);
 
 int daemon_request(const char *instance, enum daemon_id daemon, const char *command,
 		   json_t *arguments, json_t **reply)
@@ -315,8 +312,6 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 	const struct connection to = {instance, daemon, fd};
 	int r = fd < 0 ? fd : send_request(&to, request);
 
-	if (r == 0 && daemon_meanwhile)
-		daemon_meanwhile();
 	return r < 0 ? r : receive_reply(&to, reply);
 }
 

@@ -27,8 +27,6 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 		   json_t *arguments, json_t **reply);
 /* If it is set, daemon_request() waits only so long for a reply, even if the daemon works. */
 extern long daemon_hurry_ms;
-/* If it is set, daemon_request() calls this while the daemon works. */
-extern void (*daemon_meanwhile)(void);
 
 /* A connected nanomsg socket of that protocol to a socket file of the daemon, or a negative errno
  * as above. */

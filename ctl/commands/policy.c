@@ -15,7 +15,6 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/instance.h"
 #include "json.h"
-#include "json_text.h"
 #include "ctl/cli/output.h"
 #include "refusal.h"
 #include "ctl/cli/value.h"
@@ -218,7 +217,7 @@ static enum exit_status stage_on_hosts(const struct invocation *call, const json
 	enum exit_status status = EXIT_DONE;
 	json_int_t id = 0;
 	size_t bytes, part;
-	_cleanup_free_ char *text = json_text_new(bundle, &bytes);
+	_cleanup_free_ char *text = json_compact(bundle, &bytes);
 
 	if (getrandom(&id, sizeof(id), 0) != sizeof(id))
 		return EXIT_FAILED;

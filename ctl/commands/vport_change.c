@@ -254,12 +254,6 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	return fail_unless_filtered(&vport);
 }
 
-/* print_changed() needs libbpf, and any call loads it: see libraries.c. */
-static void load_libbpf(void)
-{
-	libbpf_major_version();
-}
-
 static enum exit_status request_vport_change(const struct invocation *call, const char *command,
 					     const char *done)
 {
@@ -269,7 +263,6 @@ static enum exit_status request_vport_change(const struct invocation *call, cons
 
 	if (!arguments)
 		return no_memory();
-	daemon_meanwhile = load_libbpf;
 	status = vport_arguments(call, arguments);
 	if (status == EXIT_DONE)
 		status = client_call(call, command, json_incref(arguments), &result);

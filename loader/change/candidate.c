@@ -12,7 +12,6 @@
 #include "api/control/control.h"
 #include "file.h"
 #include "json.h"
-#include "json_text.h"
 #include "loader/realise/beside.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
@@ -347,7 +346,7 @@ int candidate_part(struct realised *realised, const json_t *part, struct policy_
 		if (!coming.bundle || coming.id != id || coming.used < coming.room)
 			return fail(-EINVAL,
 				    "a part of the policy is missing here: stage it again");
-		whole = json_text_read(coming.bundle, coming.used, NULL);
+		whole = json_loadb(coming.bundle, coming.used, JSON_ALLOW_NUL, NULL);
 		r = candidate_stage(realised, whole, errors);
 	}
 	coming_end();

@@ -11,7 +11,6 @@
 #include "api/control/control.h"
 #include "control_socket.h"
 #include "json.h"
-#include "json_text.h"
 #include "log.h"
 
 #define SEND_TIMEOUT_MS 1000
@@ -74,7 +73,7 @@ static void reply_send(const struct control *control, json_t *reply)
 static json_t *answer_request(struct dfwd *d, const char *message, size_t bytes)
 {
 	json_error_t error;
-	_cleanup_json_ json_t *request = json_text_read(message, bytes, &error);
+	_cleanup_json_ json_t *request = json_loadb(message, bytes, JSON_ALLOW_NUL, &error);
 
 	if (!request)
 		return json_pack("{s:i, s:s+}", "status", 2, "error",

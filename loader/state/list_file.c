@@ -2,12 +2,13 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "json_text.h"
+#include "json.h"
 #include "list_file.h"
 
 #define END	  "\n]}\n"
@@ -22,11 +23,11 @@ static size_t spare_sectors(size_t entries)
 /* Puts each entry on a line of its own, and returns the bytes. With NULL it only counts them. */
 static size_t put_list_entry(const json_t *entry, bool first, char *text)
 {
-	if (text) {
-		text[0] = first ? ' ' : ',';
-		text[1] = '\n';
-	}
-	return 2 + json_text_put(entry, text ? text + 2 : NULL);
+	if (!text)
+		return 2 + json_dumpb(entry, NULL, 0, JSON_COMPACT);
+	text[0] = first ? ' ' : ',';
+	text[1] = '\n';
+	return 2 + json_dumpb(entry, text + 2, SSIZE_MAX, JSON_COMPACT);
 }
 
 char *list_file_text(const char *name, const json_t *list, size_t *bytes)

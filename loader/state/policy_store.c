@@ -9,7 +9,6 @@
 #include "api/model/bundle.h"
 #include "api/control/control.h"
 #include "json.h"
-#include "json_text.h"
 #include "log.h"
 #include "policy_store.h"
 #include "trial.h"
@@ -133,7 +132,7 @@ int store_load(const struct policy_store *store, uint32_t generation, json_t **b
 	}
 	if (r < 0)
 		return fail_errno(r, "%s", path);
-	*bundle = json_text_read(text, bytes, &error);
+	*bundle = json_loadb(text, bytes, JSON_ALLOW_NUL, &error);
 	if (!*bundle) {
 		return fail(-EBADMSG, "%s:%d:%d: %s", path, error.line, error.column, error.text);
 	}
@@ -148,7 +147,7 @@ int store_end_trial(struct policy_store *store, json_t *saved)
 	int r;
 
 	trial_end(saved);
-	text = json_text_new(saved, &bytes);
+	text = json_compact(saved, &bytes);
 	r = text ? file_replace(generation_path(store, store->active, path), text, bytes) : -ENOMEM;
 	return r < 0 ? fail_errno(r, "cannot write generation %u to %s", store->active, store->dir)
 		     : 0;
@@ -192,7 +191,7 @@ static void *write_generation(void *data)
 {
 	struct new_generation *new = data;
 	size_t bytes;
-	_cleanup_free_ char *text = json_text_new(new->json, &bytes);
+	_cleanup_free_ char *text = json_compact(new->json, &bytes);
 	char path[PATH_MAX];
 
 	new->result = text ? file_stage(generation_path(new->store, new->number, path), text, bytes,

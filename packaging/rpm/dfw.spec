@@ -17,8 +17,6 @@ Source0:       dfw-%{version}.tar.gz
 BuildRequires: bison bpftool clang flex gcc libbpf-devel libcurl-devel elfutils-libelf-devel
 BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel nanomsg-devel
 BuildRequires: ncurses-devel libsodium-devel libxdp-devel llvm make pkgconfig zlib-devel
-# dfwctl loads these libraries late, so rpm does not find them by itself.
-Requires:      libsodium ncurses-libs
 Recommends:    nftables
 
 %description

@@ -90,8 +90,6 @@ copy_program() {
     local tree=$1 path library
     if [[ $SERIES == arm64 ]]; then
         copy_arm64 "$2" "$tree/bin"
-        # dfwctl loads some libraries late. Its copy in obj/ is linked with all of them.
-        [[ $2 != */dfwctl ]] || copy_arm64 "${2%/*}/obj/dfwctl" "$tree/lib"
         return
     fi
     path=$(command -v "$2") || die "no program $2"

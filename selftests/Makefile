@@ -1,0 +1,219 @@
+# SPDX-License-Identifier: GPL-2.0
+# The tests' part of the Makefile, which includes this file. Paths begin at the top of the tree.
+ifndef LINKED
+$(error run make at the top of the tree)
+endif
+
+OBJCOPY ?= objcopy
+T := $(B)/selftests
+SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -O1
+# The datapath's headers, compiled for this machine's CPU.
+HOST_FLAGS := -DDFW_HOST -Iselftests/host -fno-strict-aliasing
+TEST_FLAGS = $(if $(filter selftests/%,$<),-Iselftests/unit -Iselftests/lib)
+CPPFLAGS += $(TEST_FLAGS)
+
+# ---- Objects: optimised in obj/, with sanitizers in san/, for clang's fuzzers in fuzz/obj/ -------
+
+san = $(patsubst %.c,$(B)/san/%.o,$(1))
+$(B)/san/%.o: %.c
+	$(call compile,SAN,$(CC) $(CPPFLAGS) $(CFLAGS) $(SANITIZE))
+$(call san,$(LIBRARY)): | $(GENERATED_HEADERS)
+$(call san,$(wildcard selftests/bpf/*.c)): | $(SKELETONS)
+
+TESTLIB := $(wildcard selftests/lib/*.c)
+KERNEL := $(wildcard selftests/kernel/*.c)
+XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/door.c)
+# The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
+CTL_PARTS := $(call sources,ctl/cli ctl/import)
+SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c
+ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a)
+$(B)/san/libdfw.a: $(call san,$(LIBRARY))
+$(B)/san/sync.a: $(call san,$(SYNC_PARTS))
+$(B)/san/ctl.a: $(call san,$(CTL_PARTS))
+$(B)/san/tests.a: $(call san,$(TESTLIB))
+
+# ---- Unit tests ----------------------------------------------------------------------------------
+
+# selftests/unit/NAME.c becomes the test NAME, selftests/bpf/NAME.c the test bpf_NAME.
+names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
+unit = $(addprefix $(T)/unit/,$(1))
+PLAIN_TESTS := $(call unit,$(filter-out dfwd_remote,$(call names,unit)))
+BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
+WORLD_TESTS := $(call unit,$(addprefix world_,hosts moves remote))
+UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
+tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
+
+$(PLAIN_TESTS): $(T)/unit/%: $(B)/san/selftests/unit/%.o
+$(BPF_TESTS): $(T)/unit/bpf_%: $(B)/san/selftests/bpf/%.o | $(BPF_OBJECTS) $(T)/bench/classify.bpf.o
+$(filter-out $(call tests,sync_%),$(PLAIN_TESTS) $(BPF_TESTS)): $(B)/san/libdfw.a $(B)/san/tests.a
+$(call tests,sync_%): $(call san,$(wildcard sync/*.c))
+$(call tests,etcd_% secure_% xport_% vport_forms): $(B)/san/sync.a
+$(call tests,ctl_% import_%): $(B)/san/ctl.a
+$(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
+$(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
+
+HOST_TESTS := $(notdir $(call tests,datapath_% tcp_twin))
+$(call unit,$(HOST_TESTS)): $(B)/san/selftests/host/host_maps.o
+$(call san,$(HOST_TESTS:%=selftests/unit/%.c) selftests/host/host_maps.c): CPPFLAGS += $(HOST_FLAGS)
+# Each of them holds the whole datapath. To optimise it takes longer than most of them run.
+OPTIMISED_TESTS := datapath_lane datapath_soak datapath_table
+$(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
+	SANITIZE += -O0
+
+# dfwd itself runs in a simulated kernel: selftests/kernel/kernel.h.
+$(T)/kernel.so: $(KERNEL) $(wildcard selftests/kernel/*.h)
+	$(call say,LINK,$@)
+	@mkdir -p $(@D)
+	$(Q)$(CC) $(CPPFLAGS) $(filter-out -MMD -MP,$(CFLAGS)) -shared -fPIC -o $@ \
+		$(KERNEL) -lmnl -lpthread
+$(call tests,dfwd_% bpf_same_kernel): $(call san,$(KERNEL))
+$(call tests,dfwd_%): | $(T)/kernel.so $(T)/later/dfwd $(addprefix $(B)/,$(PROGRAMS))
+
+# world_NAME is the test dfwd_NAME with all its programs in one process: selftests/world/world.h.
+WORLD := $(wildcard selftests/world/*.c)
+WORLD_PROGRAMS := $(patsubst %,$(T)/world/%.o,dfwd dfwsyncd dfwctl)
+$(foreach name,dfwd dfwsyncd dfwctl,$(eval $(T)/world/$(name).o: $(call obj,$(SOURCES_$(name)))))
+$(WORLD_PROGRAMS): $(T)/world/%.o: selftests/world/statics.ld $(B)/obj/sync.a $(B)/libdfw.a
+	$(call say,LINK,$@)
+	@mkdir -p $(@D)
+	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^) --start-group $(filter %.a,$^) --end-group
+	$(Q)$(OBJCOPY) --redefine-sym main=$*_main -G $*_main --rename-section statics=$*_statics $@
+$(call obj,$(WORLD) $(KERNEL)): CPPFLAGS += -DPER_PROCESS=_Thread_local
+$(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
+$(WORLD_TESTS): $(T)/unit/world_%: $(B)/obj/selftests/unit/dfwd_%.o $(WORLD_PROGRAMS) \
+		$(call obj,$(WORLD) $(KERNEL)) $(B)/libdfw.a | $(T)/kernel.so $(BPF_OBJECTS)
+$(WORLD_TESTS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS)) \
+	${shell sed -n 's/^REPLACE(\([a-z_]*\),.*/-Wl,--wrap=\1/p' $(WORLD)}
+$(call tests,world_replay): | $(T)/unit/world_hosts
+
+# ---- The tests' tools ----------------------------------------------------------------------------
+
+# A host's core and etcd client without the rest: selftests/netns/etcd.sh drives it.
+$(T)/etcd_host: $(call san,selftests/etcd/host.c)
+# These play a stranger and a stolen host for selftests/long/strangers.sh.
+$(T)/handshakes $(T)/liar: $(T)/%: $(B)/san/selftests/secure/%.o
+$(T)/etcd_host $(T)/handshakes $(T)/liar: $(B)/san/sync.a $(B)/san/libdfw.a
+# For other kernels in qemu: without sanitizers, which slow an emulated machine.
+$(T)/frame $(T)/senders: $(T)/%: $(B)/obj/selftests/qemu/%.o
+$(T)/verifier: $(call obj,selftests/bpf/verifier_stats.c)
+$(B)/sim: $(call obj,$(wildcard selftests/sim/*.c sync/*.c))
+
+# A stand-in for the next release: this tree with a higher layout version for its maps.
+LATER := $(shell grep -l DFW_LAYOUT_VERSION $(call sources,api ctl loader))
+later = $(call obj,$(filter-out $(LATER),$(1))) \
+	$(patsubst %.c,$(T)/later/%.o,$(filter $(LATER),$(1)))
+$(T)/later/%.o: %.c | $(SKELETONS) $(GENERATED_HEADERS)
+	$(call compile,LATER,$(CC) $(CPPFLAGS) -DDFW_LAYOUT_VERSION=99 $(CFLAGS))
+ARCHIVES += $(T)/later/libdfw.a
+$(T)/later/libdfw.a: $(call later,$(LIBRARY))
+$(T)/later/dfwd: $(call later,$(SOURCES_dfwd)) $(T)/later/libdfw.a
+$(T)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(T)/later/libdfw.a $(B)/obj/sync.a
+
+BENCH_TOOLS := $(addprefix $(T)/bench/,churn classify moves xport)
+$(BENCH_TOOLS): $(T)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
+$(T)/bench/classify: $(call obj,$(TESTLIB)) | $(T)/bench/classify.bpf.o
+$(T)/bench/xport: $(call obj,$(XPORT)) $(B)/obj/sync.a
+
+TOOLS := $(addprefix $(T)/,etcd_host handshakes liar frame senders verifier later/dfwd later/dfwctl)
+
+# ---- Fuzzers -------------------------------------------------------------------------------------
+
+# A fuzzer is one program of selftests/fuzz/. Its corpus is selftests/fuzz/corpus/NAME, and its
+# findings go to build/fuzz/found-NAME. clang builds build/fuzz/NAME, which searches;
+# build/selftests/fuzz/NAME only replays files. All fuzzers share one archive of the tested code.
+FUZZ_SECONDS ?= 60
+FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -MMD -MP
+FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
+SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
+REPLAYS := $(FUZZERS:%=$(T)/fuzz/%)
+FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/host/host_maps.c
+fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
+$(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
+	$(call compile,FUZZ,$(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link)
+HOST_FUZZERS := $(patsubst %,selftests/fuzz/%_fuzz.c,datapath named)
+$(call fuzzed,$(HOST_FUZZERS) selftests/host/host_maps.c): CPPFLAGS += $(HOST_FLAGS)
+$(call san,$(HOST_FUZZERS)): CPPFLAGS += $(HOST_FLAGS)
+$(call san,$(HOST_FUZZERS)): SANITIZE += -O0
+ARCHIVES += $(B)/fuzz/obj/fuzzed.a $(B)/san/fuzzed.a
+$(B)/fuzz/obj/fuzzed.a: $(call fuzzed,$(FUZZED))
+$(B)/san/fuzzed.a: $(call san,$(FUZZED))
+$(SEARCHERS): $(B)/fuzz/%: $(B)/fuzz/obj/selftests/fuzz/%_fuzz.o $(B)/fuzz/obj/fuzzed.a
+$(SEARCHERS): private LINKER = $(CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer
+$(REPLAYS): $(T)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/replay.c) \
+		$(B)/san/fuzzed.a
+# A fuzzer would never get past a real signature check, so these fuzzers replace the check.
+$(B)/fuzz/secure_% $(T)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
+
+# A program that has an object with sanitizers is linked with them.
+LINKED += $(UNIT_TESTS) $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
+LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
+
+##@ Try
+.PHONY: demo bench bench-groups bench-light
+demo: all ## show the main job on real packets (root)
+	@selftests/demo.sh
+
+bench: all ## ns per packet, against no firewall and against nftables (root; ARGS=--quick)
+	@selftests/bench/run $(ARGS)
+bench-compare: all ## like bench, compared with docs/bench/baseline.json
+	@selftests/bench/run --compare $(ARGS)
+
+bench-groups: all ## changes of large groups and policies, against their targets (root)
+	@selftests/bench/groups
+	@selftests/bench/policy
+
+bench-light: all ## the cost of an idle vport and dfwd, now and in the oldest build (root)
+	@selftests/bench/light
+
+##@ Test
+.PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
+# `make test` runs every unit test but these. None needs a package beyond those of the build.
+ROOT_TESTS := bpf_% ctl_client view_pins
+SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_moves policy_classbench world_moves
+# `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
+LONG_TESTS := $(call unit,dfwd_hosts dfwd_moves)
+QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
+QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1
+QUICK_SEEDS := 1..200
+test: $(call unit,$(QUICK_TESTS)) $(B)/sim ## quick tests without root: under a minute
+	@$(QUICK_SETTINGS) selftests/run -j 2 unit $(QUICK_TESTS)
+	@$(B)/sim --seeds $(QUICK_SEEDS)
+
+.PHONY: mutants
+mutants: ## plant faults in a copy of the tree; `make test` must find 9 in 10 (ARGS=NAME..)
+	+@selftests/mutants/run $(ARGS)
+
+check: all unit-tests $(B)/sim deb ## tests and lint, or those of ARGS, see selftests/run (root)
+	@selftests/run $(or $(ARGS),-j $$(nproc))
+
+check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or those of ARGS (root)
+	@selftests/run long $(ARGS)
+
+unit-tests: $(filter-out $(LONG_TESTS),$(UNIT_TESTS)) ## build the unit tests (with ASan and UBSan)
+unit-tests: $(TOOLS) $(T)/bench/churn $(REPLAYS)
+
+kernels: all $(B)/selftests/verifier ## run the verifiers of other kernels (ARGS="-k 7.0 -c 19")
+	@selftests/kernels $(ARGS)
+
+conformance: all ## the catalogue of packet sequences, a TAP line a case (root; ONLY=T01,icmp)
+	@cd selftests/conformance && \
+		/usr/bin/python3 conform.py --adapter dfw $(if $(ONLY),--only $(ONLY))
+
+sim: $(B)/sim ## the distribution layer, a thousand hosts in one process (ARGS=...)
+	@$(B)/sim $(ARGS)
+
+fuzz: $(SEARCHERS) ## run every fuzzer for FUZZ_SECONDS
+	@for name in $(FUZZERS); do \
+		echo "== $$name, $(FUZZ_SECONDS) s"; \
+		mkdir -p $(B)/fuzz/corpus-$$name $(B)/fuzz/found-$$name \
+			selftests/fuzz/corpus/$$name; \
+		$(B)/fuzz/$$name -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 \
+			-artifact_prefix=$(B)/fuzz/found-$$name/ \
+			$(B)/fuzz/corpus-$$name selftests/fuzz/corpus/$$name \
+			>$(B)/fuzz/$$name.log 2>&1 || \
+			{ tail -n 80 $(B)/fuzz/$$name.log; exit 1; }; \
+		tail -n 12 $(B)/fuzz/$$name.log; \
+	done
+
+lint: ## formatting, prose, static analysis, shellcheck, man pages
+	@tools/lint.sh
