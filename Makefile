@@ -153,7 +153,7 @@ $(B)/policy/%.lex.c $(B)/policy/%.lex.h: policy/%.l
 install: all ## install binaries, man pages, completion and units (DESTDIR, PREFIX)
 	install -D -m 0755 -t $(DESTDIR)$(SBINDIR) $(addprefix $(B)/,$(PROGRAMS))
 	install -D -m 0644 -t $(DESTDIR)$(LIBDIR) $(B)/libdfw.a
-	install -D -m 0644 -t $(DESTDIR)$(INCLUDEDIR)/dfw include/dfw/migrate.h
+	install -D -m 0644 -t $(DESTDIR)$(INCLUDEDIR)/dfw include/dfw/api.h include/dfw/migrate.h
 	install -D -m 0644 -t $(DESTDIR)$(MANDIR)/man5 docs/man/*.5
 	install -D -m 0644 -t $(DESTDIR)$(MANDIR)/man7 docs/man/*.7
 	install -D -m 0644 -t $(DESTDIR)$(MANDIR)/man8 docs/man/*.8
@@ -171,7 +171,7 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 
 uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(SBINDIR)/,$(PROGRAMS)) $(DESTDIR)$(COMPLETIONDIR)/dfwctl
-	rm -f $(DESTDIR)$(LIBDIR)/libdfw.a $(DESTDIR)$(INCLUDEDIR)/dfw/migrate.h
+	rm -f $(DESTDIR)$(LIBDIR)/libdfw.a $(addprefix $(DESTDIR)$(INCLUDEDIR)/dfw/,api.h migrate.h)
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man5/,$(notdir $(wildcard docs/man/*.5)))
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man7/,$(notdir $(wildcard docs/man/*.7)))
 	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,hooks fail2ban dfw-migrate monitoring)

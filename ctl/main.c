@@ -6,6 +6,7 @@
 #include <bpf/libbpf.h>
 #include <sodium.h>
 
+#include "ctl/cli/client.h"
 #include "ctl/cli/command.h"
 #include "ctl/cli/complain.h"
 #include "ctl/cli/output.h"
@@ -55,6 +56,8 @@ int main(int argc, char **argv)
 		status = run_invocation(&call);
 	if (status != EXIT_DONE && call.json)
 		print_failure(status);
+	if (status == EXIT_DONE && answer_was_incomplete())
+		status = EXIT_INCOMPLETE;
 	invocation_free(&call);
 	complaints_free();
 	return flush_output(status);

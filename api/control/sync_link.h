@@ -51,6 +51,7 @@
  *   port-activate  {"uuid", "epoch"}: puts the vport in force and ends the hold
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host
+ *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply
  * Questions of other hosts, handed on; answers come in a memfd:
  *   trace          {"vport", "direction", "frames", "crafted"} -> as the `trace` of control.h;
  *                  {}: the vport is not here

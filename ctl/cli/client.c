@@ -7,93 +7,113 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
+#include "api/ops/instance.h"
+#include "api/ops/operation.h"
 #include "client.h"
 #include "complain.h"
-#include "api/control/control.h"
-#include "instance.h"
-#include "json.h"
+#include "output.h"
 #include "util.h"
-#include "api/pins/view.h"
-#include "api/pins/view_pins.h"
 
 int dfwd_running(const char *instance)
 {
 	return daemon_running(instance, DFWD);
 }
 
-/* Packets that devices without a datapath have dropped. */
-static uint64_t shut_drops(const char *instance)
+/* Prints each line of a failure's text. `command` is its prefix, or NULL. */
+static void complain_lines(const char *command, const char *text)
 {
-	char name[NAME_MAX + 1];
-	uint64_t drops = 0;
-	_cleanup_close_ int map = -1;
+	for (size_t length; *text; text += length + (text[length] == '\n')) {
+		length = strcspn(text, "\n");
+		complain("%s%s%.*s", command ?: "", command ? ": " : "", (int)length, text);
+	}
+}
 
-	snprintf(name, sizeof(name), "%s%s", instance, DFW_SHUT_SUFFIX);
-	map = instance_map_open(name, "drops", sizeof(drops));
-	if (map >= 0)
-		array_read(map, 0, &drops);
-	return drops;
+enum exit_status complain_failure(int r)
+{
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		complain_lines(NULL, failure_text(r));
+	return (enum exit_status)status_of(r);
+}
+
+/* The hosts that an answer has lacked, each named once. */
+static json_t *lacking;
+
+bool answer_was_incomplete(void)
+{
+	return lacking;
+}
+
+static void complain_missing(const struct invocation *call, const json_t *missing)
+{
+	const json_t *entry;
+	size_t i;
+
+	json_array_foreach (missing, i, entry) {
+		const char *host = json_text(entry, "host");
+
+		lacking = lacking ?: json_object();
+		if (!json_object_get(lacking, host ?: ""))
+			complain("%s: %s%s: %s", call->command->name,
+				 host ? "host " : "the other hosts are missing", host ?: "",
+				 json_text(entry, "error"));
+		json_object_set_new(lacking, host ?: "", json_true());
+	}
+}
+
+struct dfw_context context_of(const struct invocation *call)
+{
+	return (struct dfw_context){.instance = call->instance,
+				    .host = given_value(call, "--host"),
+				    .local = given(call, "--local")};
+}
+
+enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,
+				 json_t **result)
+{
+	const json_t *line;
+	size_t i;
+
+	if (!reply)
+		return no_memory();
+	complain_missing(call, json_object_get(reply, "missing"));
+	*result = json_incref(json_object_get(reply, "result"));
+	if (*result)
+		return EXIT_DONE;
+	json_array_foreach (json_object_get(reply, "errors"), i, line)
+		complain_line(json_string_value(line) ?: "?");
+	complain_lines(json_object_get(reply, "daemon") ? call->command->name : NULL,
+		       json_text_or(reply, "error", "failed"));
+	return (enum exit_status)json_number(reply, "status");
+}
+
+enum exit_status call_operation(const struct invocation *call, const char *name, json_t *arguments,
+				json_t **result)
+{
+	const struct dfw_context context = context_of(call);
+	_cleanup_json_ json_t *reply = NULL;
+
+	dfw_call(&context, name, arguments, &reply);
+	return take_call_reply(call, reply, result);
 }
 
 bool complain_refused(const char *instance)
 {
-	_cleanup_json_ json_t *refusal = NULL;
-	char path[PATH_MAX];
-	const char *why;
-
-	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" CONTROL_REFUSAL_FILE, instance);
-	refusal = json_load_file(path, 0, NULL);
-	if (!refusal)
-		return false;
-	why = json_text(refusal, "why");
-	complain("%s", why ? why : "dfwd cannot start");
-	if (json_is_true(json_object_get(refusal, "shut")))
-		complain("since then, they have dropped %llu packets",
-			 (unsigned long long)shut_drops(instance));
-	return true;
+	log_set_level(LOG_CRIT);
+	return complain_failure(refusal_fail(instance, -EIO) ? -EIO : 0) != EXIT_DONE;
 }
 
 enum exit_status daemon_failed(const char *instance, enum daemon_id daemon, const char *command,
 			       int error)
 {
-	const char *name = daemon_name(daemon);
+	_cleanup_json_ json_t *reply = json_object();
 
-	switch (-error) {
-	case ECONNREFUSED:
-		complain("%s of instance '%s' does not run", name, instance);
-		return EXIT_UNREACHABLE;
-	case ECONNRESET:
-		complain("%s: %s of instance '%s' ended before it answered", command, name,
-			 instance);
-		return EXIT_UNREACHABLE;
-	case ENOTCONN:
-		if (daemon == DFWD && complain_refused(instance))
-			return EXIT_UNREACHABLE;
-		complain("%s: %s of instance '%s' runs but accepts no connection: is it starting?",
-			 command, name, instance);
-		return EXIT_UNREACHABLE;
-	case ETIMEDOUT:
-		complain("%s: %s of instance '%s' runs but does not answer; it may or may not have "
-			 "carried out the command",
-			 command, name, instance);
-		return EXIT_UNREACHABLE;
-	case EPERM:
-	case EACCES:
-		complain("not allowed to talk to %s of instance '%s': run this as root", name,
-			 instance);
-		return EXIT_FAILED;
-	case EBADMSG:
-		complain("%s: the answer of %s is not understood: do the versions differ?", command,
-			 name);
-		return EXIT_FAILED;
-	case EMSGSIZE:
-		complain("%s: the request is longer than %d MiB", command, CONTROL_MAX_BYTES >> 20);
-		return EXIT_INPUT;
-	default:
-		complain("%s: cannot talk to %s of instance '%s': %s", command, name, instance,
-			 nn_strerror(-error));
-		return EXIT_FAILED;
-	}
+	log_set_level(LOG_CRIT);
+	error = daemon_fail(&(struct dfw_context){.instance = instance, .reply = reply}, daemon,
+			    error);
+	log_set_level(LOG_INFO);
+	complain_lines(json_object_size(reply) ? command : NULL, failure_text(error));
+	return (enum exit_status)status_of(error);
 }
 
 int client_request(const char *instance, const char *command, json_t *arguments, json_t **reply)

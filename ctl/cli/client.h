@@ -4,10 +4,24 @@
 
 /* The client's side of api/control/control.h. */
 
-#include <jansson.h>
+#include <dfw/api.h>
 
 #include "api/control/request.h"
 #include "command.h"
+
+/* Runs an operation, with --local and --host of the command line. Takes the reference of
+ * `arguments`. Names the missing hosts on stderr. Returns EXIT_DONE if there is a *result, even if
+ * it lacks a host: main() then exits with EXIT_INCOMPLETE. Else complains. */
+enum exit_status call_operation(const struct invocation *call, const char *name, json_t *arguments,
+				json_t **result);
+/* The two halves of call_operation(), for a command that calls dfw_call() itself. */
+struct dfw_context context_of(const struct invocation *call);
+enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,
+				 json_t **result);
+bool answer_was_incomplete(void);
+
+/* Prints the text of fail() if `r` is negative, and returns the exit status. */
+enum exit_status complain_failure(int r);
 
 /* Returns 1 if the instance's dfwd is running, 0 if not, or -EPERM. Does not block. */
 int dfwd_running(const char *instance);

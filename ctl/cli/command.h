@@ -17,6 +17,7 @@ enum exit_status {
 	EXIT_FAILED = 1,
 	EXIT_INPUT = 2,	      /* wrong usage or input; nothing changed */
 	EXIT_UNREACHABLE = 3, /* the daemon is not there, or does not answer */
+	EXIT_INCOMPLETE = 4,  /* the answer lacks a host */
 };
 
 /* The kind of word that the bash completion offers for a value. */
@@ -83,9 +84,10 @@ struct command {
 	struct argument_spec more; /* further arguments; name NULL: none */
 	const struct option_spec *options;
 	size_t nr_options;
-	const char *help;    /* one line */
-	const char *details; /* for the man page; a newline separates paragraphs */
-	const char *json;    /* describes the output of -j; NULL: only the fields do */
+	const char *help;      /* one line */
+	const char *details;   /* for the man page; a newline separates paragraphs */
+	const char *operation; /* its row describes the output of -j, unless `json` does */
+	const char *json;      /* describes the output of -j; NULL: only the fields do */
 	const struct field_spec *fields;
 	size_t nr_fields;
 	enum if_open if_open;

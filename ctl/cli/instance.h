@@ -6,27 +6,11 @@
 
 #include <jansson.h>
 
+#include "api/ops/instance.h"
 #include "command.h"
 
 /* Explains a negative errno of api/pins/view.h on stderr. `vport` may be NULL. */
 enum exit_status view_failed(const struct invocation *call, const char *vport, int error);
-
-/* Writes "/var/lib/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes. */
-const char *state_path(const char *instance, const char *file, char *path);
-
-/* Whether there is a state folder or a folder of pins. */
-bool instance_exists(const char *instance);
-
-/* Whether a bpffs is mounted. Without one, missing pins say nothing about the kernel. */
-bool bpffs_mounted(void);
-
-/* Whether the host of this instance is in a cluster: its policy comes from there, and there are
- * other hosts to ask. */
-bool in_cluster(const char *instance);
-
-/* Reads a JSON file of the state folder. 0; -ENOENT; -EPERM; -EBADMSG: it is damaged; another
- * negative errno. */
-int state_json(const char *instance, const char *file, json_t **json);
 
 /* Like state_json(), but complains. `missing` is the message for -ENOENT. */
 enum exit_status state_json_or_complain(const struct invocation *call, const char *file,

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "api/ops/operation.h"
 #include "command.h"
 #include "man_text.h"
 #include "api/model/open_reason.h"
@@ -86,16 +87,19 @@ static void print_option(const struct option_spec *spec)
 
 static void print_json_fields(const struct command *command)
 {
-	if (!command->json)
+	const struct operation *row = command->json ? NULL : operation_find(command->operation);
+	const size_t nr = row ? row->nr_result : command->nr_fields;
+
+	if (!command->json && !row)
 		return;
 	puts(".PP\nWith\n.BR \\-j :");
-	print_man_line(command->json);
-	if (!command->nr_fields)
+	print_man_line(row ? row->returns : command->json);
+	if (!nr)
 		return;
 	puts(".RS");
-	for (size_t i = 0; i < command->nr_fields; i++) {
-		print_tagged(".B", command->fields[i].name);
-		print_man_line(command->fields[i].help);
+	for (size_t i = 0; i < nr; i++) {
+		print_tagged(".B", row ? row->result[i].name : command->fields[i].name);
+		print_man_line(row ? row->result[i].help : command->fields[i].help);
 	}
 	puts(".RE");
 }

@@ -131,6 +131,17 @@ enum exit_status json_stream_end(struct json_stream *stream)
 	return stream->failed ? unprinted() : EXIT_DONE;
 }
 
+enum exit_status print_json_array(const json_t *array)
+{
+	struct json_stream stream = {};
+	json_t *element;
+	size_t i;
+
+	json_array_foreach (array, i, element)
+		json_stream_add(&stream, json_incref(element));
+	return json_stream_end(&stream);
+}
+
 void print_failure(enum exit_status status)
 {
 	if (!printed_json)

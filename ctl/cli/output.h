@@ -48,6 +48,9 @@ struct json_stream {
 void json_stream_add(struct json_stream *stream, json_t *item); /* takes the reference */
 enum exit_status json_stream_end(struct json_stream *stream);
 
+/* Prints an array, an element on each line. */
+enum exit_status print_json_array(const json_t *array);
+
 /* Ends a table: complains when memory was short. */
 enum exit_status finish_table(struct table *table);
 

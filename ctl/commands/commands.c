@@ -12,6 +12,7 @@ const struct option_spec global_options[] = {
 	 .check = check_instance,
 	 .completion = COMPLETE_INSTANCE},
 	{.name = "--json", .letter = 'j', .help = "print JSON; the names of its fields are stable"},
+	{.name = "--local", .help = "only this host, not the whole cluster"},
 	{.name = "--no-color", .help = "never use colours"},
 	{.name = "--help", .letter = 'h', .help = "show the usage of dfwctl, or of the command"},
 	{.name = "--version", .help = "the version of dfwctl"},

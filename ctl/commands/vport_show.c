@@ -384,7 +384,6 @@ static enum exit_status run_vport_show(const struct invocation *call)
 
 static const struct option_spec vport_list_options[] = {
 	NUMERIC_OPTION,
-	{.name = "--local", .help = "only the vports in this host's kernel"},
 };
 
 static const struct field_spec vport_show_fields[] = {

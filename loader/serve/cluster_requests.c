@@ -85,6 +85,19 @@ static int run_command(struct dfwd *d, const struct link_packet *packet,
 	return 0;
 }
 
+/* Runs an operation for another host. Both the request and the reply are as in control.h. */
+static int run_operation(struct dfwd *d, const struct link_packet *packet,
+			 struct cluster_reply *reply)
+{
+	_cleanup_json_ json_t *request = NULL;
+	int r = link_packet_text(packet, &request);
+
+	if (r < 0)
+		return fail_errno(r, "cannot read the request of another host");
+	reply->text = command_run_for_host(d, request);
+	return reply->text ? 0 : -ENOMEM;
+}
+
 /* ---- All of them ----------------------------------------------------------------------------- */
 
 static const struct request_handler {
@@ -107,6 +120,7 @@ static const struct request_handler {
 	{"port-copied", .edit = run_vport_copied},
 	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
+	{"operation", .run = run_operation},
 	{"flow-find", .run = cluster_flow_find},
 	{"counters", .run = cluster_counters},
 	{"drops", .run = cluster_drops},

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "addr.h"
+#include "api/ops/operation.h"
 #include "cluster_link.h"
 #include "commands.h"
 #include "api/control/control.h"
@@ -35,12 +36,6 @@
 
 #define MS_NS	 1000000
 #define LEAVE_NS 200000000 /* how long a last reply has to get out */
-
-enum reply_status {
-	STATUS_DONE = 0,
-	STATUS_FAILED = 1,
-	STATUS_INPUT = 2,
-};
 
 struct reply {
 	json_t *result;		     /* NULL: {} */
@@ -659,36 +654,48 @@ static int serve_shutdown(struct dfwd *d, const json_t *arguments, struct reply 
 
 /* ---- All of them ----------------------------------------------------------------------------- */
 
+#define CALLER(name)
+#define DFWD(name) extern const struct operation operation_##name;
+#define DFWSYNCD   CALLER
+#define EITHER	   DFWD
+#include "api/ops/list.h"
+
 static const struct dfwd_command {
 	const char *name;
 	int (*run)(struct dfwd *d, const json_t *arguments, struct reply *reply);
+	const struct operation *operation;
 } commands[] = {
-	{"status", serve_status},
-	{"vport-add", serve_vport_add},
-	{"vport-set", serve_vport_set},
-	{"vport-del", serve_vport_del},
-	{"vport-apply", serve_vport_apply},
-	{"vport-open", serve_vport_open},
-	{"uplink-add", serve_uplink_add},
-	{"uplink-set", serve_uplink_set},
-	{"uplink-del", serve_uplink_del},
-	{"bridge-guard", serve_bridge_guard},
-	{"bridge-open", serve_bridge_open},
-	{"routed-guard", serve_routed_guard},
-	{"routed-open", serve_routed_open},
-	{"group-add", serve_group_add},
-	{"group-del", serve_group_del},
-	{"policy-apply", serve_policy_apply},
-	{"policy-notes", serve_policy_notes},
-	{"policy-stage", serve_policy_stage},
-	{"stage-part", serve_stage_part},
-	{"stage-report", serve_stage_report},
-	{"stage-discard", serve_stage_discard},
-	{"policy-rollback", serve_policy_rollback},
-	{"policy-vports", serve_policy_vports},
-	{"flow-kill", serve_flow_kill},
-	{"trace", serve_trace},
-	{"shutdown", serve_shutdown},
+#define CALLER(name)
+#define DFWD(name) {.run = serve_##name, .operation = &operation_##name},
+#define DFWSYNCD   CALLER
+#define EITHER	   DFWD
+#include "api/ops/list.h"
+	{.name = "status", .run = serve_status},
+	{.name = "vport-add", .run = serve_vport_add},
+	{.name = "vport-set", .run = serve_vport_set},
+	{.name = "vport-del", .run = serve_vport_del},
+	{.name = "vport-apply", .run = serve_vport_apply},
+	{.name = "vport-open", .run = serve_vport_open},
+	{.name = "uplink-add", .run = serve_uplink_add},
+	{.name = "uplink-set", .run = serve_uplink_set},
+	{.name = "uplink-del", .run = serve_uplink_del},
+	{.name = "bridge-guard", .run = serve_bridge_guard},
+	{.name = "bridge-open", .run = serve_bridge_open},
+	{.name = "routed-guard", .run = serve_routed_guard},
+	{.name = "routed-open", .run = serve_routed_open},
+	{.name = "group-add", .run = serve_group_add},
+	{.name = "group-del", .run = serve_group_del},
+	{.name = "policy-apply", .run = serve_policy_apply},
+	{.name = "policy-notes", .run = serve_policy_notes},
+	{.name = "policy-stage", .run = serve_policy_stage},
+	{.name = "stage-part", .run = serve_stage_part},
+	{.name = "stage-report", .run = serve_stage_report},
+	{.name = "stage-discard", .run = serve_stage_discard},
+	{.name = "policy-rollback", .run = serve_policy_rollback},
+	{.name = "policy-vports", .run = serve_policy_vports},
+	{.name = "flow-kill", .run = serve_flow_kill},
+	{.name = "trace", .run = serve_trace},
+	{.name = "shutdown", .run = serve_shutdown},
 };
 
 json_t *policy_errors_json(const struct policy_errors *errors)
@@ -713,8 +720,8 @@ json_t *policy_errors_json(const struct policy_errors *errors)
 
 static json_t *failed_reply(int r, const struct reply *reply)
 {
-	enum reply_status status =
-		r == -EINVAL || r == -EEXIST || r == -EBADMSG ? STATUS_INPUT : STATUS_FAILED;
+	enum dfw_status status =
+		r == -EINVAL || r == -EEXIST || r == -EBADMSG ? DFW_WRONG_INPUT : DFW_FAILED;
 	const char *text = failure_text(r);
 	json_t *json;
 
@@ -726,30 +733,49 @@ static json_t *failed_reply(int r, const struct reply *reply)
 	return json;
 }
 
-static json_t *unknown(const char *name)
+/* Ends a request with the result `r`, and returns its reply. */
+static json_t *finish_reply(int r, struct reply *reply)
 {
-	return json_pack("{s:i, s:o}", "status", STATUS_INPUT, "error",
-			 json_sprintf("there is no command \"%s\"", name ? name : ""));
+	json_t *json = r < 0 ? failed_reply(r, reply)
+			     : json_pack("{s:i, s:o}", "status", DFW_DONE, "result",
+					 reply->result ? TAKE_PTR(reply->result) : json_object());
+
+	json_decref(reply->result);
+	policy_errors_free(&reply->errors);
+	return json;
 }
 
 json_t *command_run(struct dfwd *d, const json_t *request)
 {
-	const char *name = json_text(request, "command");
+	const char *name = json_text_or(request, "command", "");
+	const json_t *arguments = json_object_get(request, "arguments");
+	struct reply reply = {};
 
+	failure_forget();
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
-		struct reply reply = {};
-		json_t *json;
+		const struct operation *operation = commands[i].operation;
 		int r;
 
-		if (!name || strcmp(commands[i].name, name) != 0)
+		if (strcmp(operation ? operation_request(operation) : commands[i].name, name) != 0)
 			continue;
-		failure_forget();
-		r = commands[i].run(d, json_object_get(request, "arguments"), &reply);
-		json = r < 0 ? failed_reply(r, &reply)
-			     : json_pack("{s:i, s:o}", "status", STATUS_DONE, "result",
-					 reply.result ? reply.result : json_object());
-		policy_errors_free(&reply.errors);
-		return json;
+		r = operation ? operation_check(operation, arguments) : 0;
+		return finish_reply(r ?: commands[i].run(d, arguments, &reply), &reply);
 	}
-	return unknown(name);
+	return finish_reply(fail(-EINVAL, "there is no command \"%s\"", name), &reply);
+}
+
+json_t *command_run_for_host(struct dfwd *d, const json_t *request)
+{
+	const struct operation *operation = operation_for_hosts(json_text(request, "command"));
+	const json_t *arguments = json_object_get(request, "arguments");
+	_cleanup_json_ json_t *unused = json_object();
+	const struct dfw_context context = {
+		.instance = d->instance.name, .local = true, .remote = true, .reply = unused};
+	struct reply reply = {};
+	int r;
+
+	if (!operation || operation->runner != IN_CALLER)
+		return command_run(d, request);
+	r = operation_check(operation, arguments);
+	return finish_reply(r ?: operation->run(&context, arguments, &reply.result), &reply);
 }

@@ -8,6 +8,9 @@
 
 /* Runs a request of the control protocol; returns the reply, NULL without memory. */
 json_t *command_run(struct dfwd *d, const json_t *request);
+/* Like command_run(), for another host whose role dfwsyncd has checked. It also runs the operations
+ * that run in the caller here. */
+json_t *command_run_for_host(struct dfwd *d, const json_t *request);
 
 /* A line for each error, "file:line:column: text". */
 json_t *policy_errors_json(const struct policy_errors *errors);

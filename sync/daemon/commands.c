@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "api/ops/operation.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/commands.h"
@@ -92,13 +93,14 @@ static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 
 /* ---- ask ------------------------------------------------------------------------------------- */
 
-#define ASK_MS 5000
+#define ASK_MS	     5000
+#define ASK_WRITE_MS 25000 /* less than CLIENT_REPLY_MS */
 
 struct asking {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *answers;
-	bool all;
+	uint32_t host; /* 0: all */
 };
 
 /* A dead host is not asked, but the result shows that its answer is missing. */
@@ -107,7 +109,7 @@ static void add_down(void *data, const struct member_record *member)
 	const struct asking *asking = data;
 	char name[WIRE_TEXT_LEN];
 
-	if (member->state == MEMBER_DEAD)
+	if (member->state == MEMBER_DEAD && (!asking->host || asking->host == member->host))
 		json_array_append_new(asking->answers,
 				      json_pack("{s:s, s:I, s:s, s:b}", "host",
 						cluster_host_name(asking->d, member->host, name),
@@ -120,16 +122,17 @@ static void on_answers(void *data, json_t *answers)
 	_cleanup_free_ struct asking *asking = data;
 
 	asking->answers = answers;
-	if (asking->all && asking->d->cluster.sync)
+	if (!asking->host && asking->d->cluster.sync)
 		sync_each_member(asking->d->cluster.sync, add_down, asking);
 	control_done(asking->call, json_pack("{s:o}", "answers", answers));
 }
 
-/* The arguments are a question (queries.h), plus "host": a name, or null for all living hosts.
- * Replies with their answers, and lists the hosts that are down. */
+/* The arguments are a request (queries.h), plus "host": a name, or null for all active hosts; or
+ * "others": all but this one. Replies with their answers, and lists the hosts that are down. */
 static int run_ask(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const char *host = json_text(arguments, "host");
+	_cleanup_json_ json_t *down = json_array();
 	struct asking *asking;
 	uint32_t id = 0;
 	int r = cluster_ready(d);
@@ -145,22 +148,55 @@ static int run_ask(struct syncd *d, struct control_call *call, const json_t *arg
 	asking = calloc(1, sizeof(*asking));
 	if (!asking)
 		return fail_errno(-ENOMEM, "ask");
-	*asking = (struct asking){.d = d, .call = call, .all = !host};
-	r = query_gather(d, id, json_deep_copy(arguments), ASK_MS, on_answers, asking);
+	*asking = (struct asking){.d = d, .call = call, .answers = down, .host = id};
+	if (id)
+		sync_each_member(d->cluster.sync, add_down, asking);
+	if (json_array_size(down)) {
+		on_answers(asking, json_incref(down));
+		return 0;
+	}
+	r = query_gather(d, json_object_get(arguments, "others") ? QUERY_OTHERS : (int64_t)id,
+			 json_deep_copy(arguments),
+			 json_object_get(arguments, "command") ? ASK_WRITE_MS : ASK_MS, on_answers,
+			 asking);
 	if (r == 0)
 		return 0;
 	free(asking);
 	return fail_errno(r, "cannot ask the hosts");
 }
 
+/* Replies {"host"}: the owner of "vport"; null for this host, or if there is none. */
+static int run_locate(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	const uint32_t host = forward_owner(d, arguments);
+	char name[WIRE_TEXT_LEN];
+
+	control_done(call,
+		     json_pack("{s:s?}", "host", host ? cluster_host_name(d, host, name) : NULL));
+	return 0;
+}
+
 /* ---- The table ------------------------------------------------------------------------------- */
+
+#define CALLER(name)
+#define DFWD	       CALLER
+#define DFWSYNCD(name) extern const struct operation operation_##name;
+#define EITHER	       DFWSYNCD
+#include "api/ops/list.h"
 
 static const struct syncd_command {
 	const char *name;
 	int (*run)(struct syncd *d, struct control_call *call, const json_t *arguments);
 	bool at_owner;	 /* runs at the vport's owner, see forward.h ... */
 	bool here_first; /* ... unless the vport is here too */
+	const struct operation *operation;
 } commands[] = {
+#define CALLER(name)
+#define DFWD	       CALLER
+#define DFWSYNCD(name) {.run = syncd_##name, .operation = &operation_##name},
+#define EITHER	       DFWSYNCD
+#include "api/ops/list.h"
+	{.name = "locate", .run = run_locate},
 	{.name = "status", .run = run_syncd_status},
 	{.name = "cluster-status", .run = status_cluster},
 	{.name = "cluster-takeover", .run = run_takeover},
@@ -186,7 +222,8 @@ static const struct syncd_command *find_command(const json_t *request)
 	const char *name = json_text(request, "command");
 
 	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
-		if (name && strcmp(commands[i].name, name) == 0)
+		if (name &&
+		    strcmp(commands[i].name ?: operation_request(commands[i].operation), name) == 0)
 			return &commands[i];
 	fail(-EINVAL, "there is no command \"%s\"", name ? name : "");
 	return NULL;
@@ -200,7 +237,7 @@ int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *
 	uint32_t owner;
 	bool here;
 
-	if (!command)
+	if (!command || (command->operation && operation_check(command->operation, arguments) < 0))
 		return -EINVAL;
 	name = json_text(arguments, "vport");
 	here = command->here_first && name && vports_find_name(d, name);
@@ -215,8 +252,9 @@ int command_run_here(struct syncd *d, struct control_call *call, const json_t *r
 
 	if (!command)
 		return -EINVAL;
-	if (!command->at_owner) {
-		return fail(-EPERM, "\"%s\" cannot be run for another host", command->name);
+	if (!command->at_owner && !operation_for_hosts(json_text(request, "command"))) {
+		return fail(-EPERM, "\"%s\" cannot be run for another host",
+			    json_text(request, "command"));
 	}
 	return command->run(d, call, json_object_get(request, "arguments"));
 }

@@ -487,7 +487,9 @@ static json_t *add_answer(struct gathering *gathering, uint32_t host, int status
 	if (status == 0)
 		json_object_set(entry, "answer", answer);
 	else
-		json_object_set_new(entry, "error", json_string(status_text(status, answer)));
+		json_object_update_new(entry,
+				       json_pack("{s:s, s:i}", "error", status_text(status, answer),
+						 "status", status));
 	json_array_append_new(gathering->answers, entry);
 	return entry;
 }
@@ -520,7 +522,7 @@ static void gather_living(void *data, const struct member_record *member)
 		gather_from(data, member->host);
 }
 
-int query_gather(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_ms,
+int query_gather(struct syncd *d, int64_t host, json_t *question, int64_t timeout_ms,
 		 query_gathered *gathered, void *data)
 {
 	_cleanup_json_ json_t *owned = question;
@@ -536,15 +538,13 @@ int query_gather(struct syncd *d, uint32_t host, json_t *question, int64_t timeo
 					.timeout_ms = timeout_ms,
 					.gathered = gathered,
 					.data = data};
-	gather_from(gathering, host ? host : d->cluster.host);
-	if (!host)
+	if (host != QUERY_OTHERS)
+		gather_from(gathering, host ? (uint32_t)host : d->cluster.host);
+	if (!host || host == QUERY_OTHERS)
 		sync_each_member(d->cluster.sync, gather_living, gathering);
-	if (gathering->waiting)
-		return 0;
-	json_decref(gathering->answers);
-	json_decref(gathering->question);
-	free(gathering);
-	return -EBUSY;
+	if (!gathering->waiting)
+		gathering_end(gathering);
+	return 0;
 }
 
 /* ---- Messages and turns ---------------------------------------------------------------------- */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "api/ops/operation.h"
 #include "json.h"
 #include "log.h"
 #include "sync/daemon/commands.h"
@@ -92,6 +93,93 @@ static void answer_command(struct syncd *d, struct peer_question *question)
 		control_failed_errno(call, r);
 }
 
+/* ---- Operations ------------------------------------------------------------------------------ */
+
+static bool wants_whole_reply(const struct peer_question *question)
+{
+	return strcmp(json_text_or(question_text(question), "what", ""), "command") == 0;
+}
+
+/* Answers with a reply as in control.h, or with only its result. Takes the reference. */
+static void on_operation_reply(void *question, json_t *reply)
+{
+	_cleanup_json_ json_t *owned = reply;
+	const json_int_t status = json_number(reply, "status");
+	const char *first = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
+
+	if (wants_whole_reply(question))
+		question_answer(question, json_incref(reply));
+	else if (status == DFW_DONE)
+		question_answer(question, json_incref(json_object_get(reply, "result")));
+	else
+		question_refuse(question, status == DFW_WRONG_INPUT ? -EINVAL : -EIO,
+				first ?: json_text_or(reply, "error", "failed"));
+}
+
+static void on_dfwd_operation(void *question, int status, const struct link_packet *packet)
+{
+	json_t *reply;
+
+	if (status == 0)
+		status = link_packet_text(packet, &reply);
+	if (status == 0)
+		on_operation_reply(question, reply);
+	else
+		question_refuse(
+			question, status,
+			json_text_or(packet ? packet->json : NULL, "error", "its dfwd has gone"));
+}
+
+static bool may_ask(struct syncd *d, uint32_t asker, const struct operation *operation,
+		    const json_t *arguments)
+{
+	return operation->asker == ANY_HOST || signatures_operator(d, asker) ||
+	       (operation->asker == MOVE_PEER &&
+		moves_concern(d, asker, operation->name, arguments));
+}
+
+/* Only the row's arguments reach the daemon that runs it. */
+static void answer_operation(struct syncd *d, struct peer_question *question,
+			     const struct operation *operation, const json_t *members)
+{
+	_cleanup_json_ json_t *request =
+		json_pack("{s:s, s:o}", "command", operation_request(operation), "arguments",
+			  operation_arguments(operation, members));
+	const json_t *arguments = json_object_get(request, "arguments");
+	const uint32_t asker = question_asker(question);
+	struct control_call *call;
+	char name[WIRE_TEXT_LEN];
+	int r;
+
+	if (!may_ask(d, asker, operation, arguments)) {
+		d->queries.refused++;
+		question_refuse(question, -EACCES,
+				operation->asker == MOVE_PEER
+					? "only the other host of the move, and operators' hosts, "
+					  "may ask for this"
+					: "only hosts that are operators may ask for this");
+		return;
+	}
+	if (operation->writes && asker != d->cluster.host)
+		log_info("host %s asks for %s", cluster_host_name(d, asker, name), operation->name);
+	if (operation->runner == IN_CALLER || operation->runner == IN_DFWD) {
+		r = dfwd_request_text(d, json_pack("{s:s}", "request", "operation"), request,
+				      on_dfwd_operation, question);
+		if (r < 0)
+			question_refuse(question, r, "its dfwd does not run");
+		return;
+	}
+	call = control_call_new(on_operation_reply, question);
+	if (!call) {
+		question_refuse(question, -ENOMEM, "no memory");
+		return;
+	}
+	failure_forget();
+	r = operation_check(operation, arguments) ?: command_run_here(d, call, request);
+	if (r < 0)
+		control_failed_errno(call, r);
+}
+
 /* ---- The table ------------------------------------------------------------------------------- */
 
 static const struct answer {
@@ -117,8 +205,17 @@ static const struct answer {
 
 void query_run(struct syncd *d, struct peer_question *question)
 {
-	const char *what = json_text(question_text(question), "what");
+	const json_t *text = question_text(question);
+	const bool whole = wants_whole_reply(question);
+	const char *what = json_text(text, "what");
+	const struct operation *operation =
+		operation_for_hosts(whole ? json_text(text, "command") : what);
 
+	if (operation) {
+		answer_operation(d, question, operation,
+				 whole ? json_object_get(text, "arguments") : text);
+		return;
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(answers); i++) {
 		if (!what || strcmp(answers[i].what, what) != 0)
 			continue;

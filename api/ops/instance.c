@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <limits.h>
+#include <linux/magic.h>
+#include <sys/vfs.h>
+
+#include "api/control/control.h"
+#include "api/pins/view.h"
+#include "api/pins/view_pins.h"
+#include "instance.h"
+#include "json.h"
+#include "log.h"
+
+#ifndef BPF_FS_MAGIC
+#define BPF_FS_MAGIC 0xcafe4a11
+#endif
+
+const char *state_path(const char *instance, const char *file, char *path)
+{
+	snprintf(path, PATH_MAX, CONTROL_STATE_DIR "/%s%s%s", instance, file ? "/" : "",
+		 file ? file : "");
+	return path;
+}
+
+/* A path that we may not access counts as existing, so that the permission error is reported. */
+static bool path_exists(const char *path)
+{
+	return access(path, F_OK) == 0 || errno == EACCES;
+}
+
+/* Whether the instance has a folder of pins. */
+static bool has_pins(const char *instance)
+{
+	char path[PATH_MAX];
+
+	return path_exists(pin_path(instance, NULL, path));
+}
+
+bool instance_exists(const char *instance)
+{
+	char path[PATH_MAX];
+
+	return has_pins(instance) || path_exists(state_path(instance, NULL, path));
+}
+
+bool bpffs_mounted(void)
+{
+	struct statfs fs;
+
+	return statfs(DFW_BPFFS, &fs) < 0 ? errno == EACCES
+					  : (unsigned long)fs.f_type == BPF_FS_MAGIC;
+}
+
+int state_json(const char *instance, const char *file, json_t **json)
+{
+	char path[PATH_MAX];
+	_cleanup_fclose_ FILE *in = fopen(state_path(instance, file, path), "re");
+
+	if (!in)
+		return errno == EACCES ? -EPERM : -errno;
+	*json = json_loadf(in, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
+	return *json ? 0 : -EBADMSG;
+}
+
+int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json)
+{
+	char path[PATH_MAX];
+	int r = state_json(instance, file, json);
+
+	if (r == 0)
+		return 0;
+	state_path(instance, file, path);
+	if (r == -ENOENT && !instance_exists(instance))
+		return fail(r, "there is no instance '%s'", instance);
+	if (r == -ENOENT)
+		return fail(r, "instance '%s': %s", instance, missing);
+	if (r == -EPERM)
+		return fail(r, "not allowed to read %s: run this as root", path);
+	if (r == -EBADMSG)
+		return fail(r, "%s is damaged: it is not JSON", path);
+	return fail(-EIO, "cannot read %s: %s", path, strerror(-r));
+}
+
+bool in_cluster(const char *instance)
+{
+	char path[PATH_MAX];
+
+	return path_exists(state_path(instance, CONTROL_CLUSTER_FILE, path));
+}
+
+char *own_host_name(const char *instance)
+{
+	_cleanup_json_ json_t *config = NULL;
+
+	if (state_json(instance, CONTROL_CLUSTER_FILE, &config) == -ENOENT)
+		return NULL;
+	return strdup(json_text_or(config, "name", "this host"));
+}
+
+bool vport_is_here(const char *instance, const char *vport)
+{
+	_cleanup_json_ json_t *stored = NULL;
+	char path[PATH_MAX];
+	const json_t *entry;
+	size_t i;
+
+	if (!vport_name_valid(vport) || path_exists(pin_vport_path(instance, vport, NULL, path)))
+		return true;
+	state_json(instance, "vports.json", &stored);
+	json_array_foreach (json_object_get(stored, "vports"), i, entry)
+		if (strcmp(json_text_or(entry, "name", ""), vport) == 0)
+			return true;
+	return false;
+}
+
+/* A missing vport is wrong input. Anything else that is missing is a failure. */
+static int missing_pins_fail(const char *instance, const char *vport)
+{
+	if (!bpffs_mounted())
+		return fail(-EIO, "no bpf file system is mounted on %s: nothing is enforced",
+			    DFW_BPFFS);
+	if (!instance_exists(instance))
+		return fail(-EIO, "there is no instance '%s'", instance);
+	if (!has_pins(instance))
+		return fail(-EIO,
+			    "instance '%s' has nothing in the kernel: dfwd was not started since "
+			    "boot, or was shut down with --detach",
+			    instance);
+	if (vport)
+		return fail(-EINVAL, "there is no vport '%s' in instance '%s'", vport, instance);
+	return fail(-EIO, "instance '%s' is incomplete in the kernel: some of its pins are missing",
+		    instance);
+}
+
+int pins_fail(const char *instance, const char *vport, int r)
+{
+	if (r == -ENOENT)
+		return missing_pins_fail(instance, vport);
+	if (r == -EPERM || r == -EACCES)
+		return fail(-EPERM,
+			    "not allowed to read the maps of instance '%s': run this as root",
+			    instance);
+	if (r == -ESTALE)
+		return fail(-EIO,
+			    "instance '%s' was made by another version of dfwd (this dfwctl knows "
+			    "layout %d): use its dfwctl, or upgrade dfwd",
+			    instance, DFW_LAYOUT_VERSION);
+	return fail(-EIO, "cannot read %s%s of instance '%s': %s", vport ? "vport " : "the maps",
+		    vport ? vport : "", instance, strerror(-r));
+}
+
+/* Returns the packets that devices without a datapath have dropped. */
+static uint64_t shut_drops(const char *instance)
+{
+	char name[NAME_MAX + 1];
+	uint64_t drops = 0;
+	_cleanup_close_ int map = -1;
+
+	snprintf(name, sizeof(name), "%s%s", instance, DFW_SHUT_SUFFIX);
+	map = instance_map_open(name, "drops", sizeof(drops));
+	if (map >= 0)
+		array_read(map, 0, &drops);
+	return drops;
+}
+
+bool refusal_fail(const char *instance, int r)
+{
+	_cleanup_json_ json_t *refusal = NULL;
+	char path[PATH_MAX];
+
+	snprintf(path, sizeof(path), CONTROL_RUN_DIR "/%s/" CONTROL_REFUSAL_FILE, instance);
+	refusal = json_load_file(path, 0, NULL);
+	if (!refusal)
+		return false;
+	fail(r, "%s", json_text_or(refusal, "why", "dfwd cannot start"));
+	if (json_is_true(json_object_get(refusal, "shut")))
+		fail(r, "%s\nsince then, they have dropped %llu packets", failure_text(r),
+		     (unsigned long long)shut_drops(instance));
+	return true;
+}
+
+int each_pinned_vport(const char *instance, const char *only,
+		      int (*each)(const char *instance, const char *vport, void *data), void *data)
+{
+	char **names = NULL;
+	size_t nr = 0;
+	int r;
+
+	if (only && !vport_name_valid(only))
+		return fail(-EINVAL, "\"%s\" is not the name of a vport", only);
+	r = only ? each(instance, only, data) : view_vports(instance, &names, &nr);
+	if (r < 0)
+		return pins_fail(instance, only, r);
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		r = each(instance, names[i], data);
+		r = r < 0 && r != -ENOENT ? pins_fail(instance, names[i], r) : 0;
+	}
+	names_free(names, nr);
+	return r;
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_INSTANCE_H
+#define DFW_OPS_INSTANCE_H
+
+/* Reads an instance without its daemons: from its pins and its state folder. */
+
+#include <jansson.h>
+#include <stdbool.h>
+
+/* Writes "/var/lib/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes, and returns it. */
+const char *state_path(const char *instance, const char *file, char *path);
+
+/* Whether there is a state folder or a folder of pins. */
+bool instance_exists(const char *instance);
+
+/* Whether a bpffs is mounted. Without one, missing pins say nothing about the kernel. */
+bool bpffs_mounted(void);
+
+/* Whether this host is in a cluster. Routing asks this, so that operations need not. */
+bool in_cluster(const char *instance);
+/* Returns this host's name in its cluster, which the caller frees. NULL: it is in none. */
+char *own_host_name(const char *instance);
+/* Whether this host has the vport, in the kernel or on disk. */
+bool vport_is_here(const char *instance, const char *vport);
+
+/* Reads a JSON file of the state folder. Returns 0; -ENOENT; -EPERM; -EBADMSG: it is damaged; or
+ * another negative errno. */
+int state_json(const char *instance, const char *file, json_t **json);
+/* Like state_json(), and explains an error by fail(). `missing` is the text for -ENOENT. */
+int state_json_or_fail(const char *instance, const char *file, const char *missing, json_t **json);
+
+/* Explains a negative errno of view.h by fail(). `vport` may be NULL. Returns -EINVAL if there is
+ * no such vport, -EPERM, or -EIO. */
+int pins_fail(const char *instance, const char *vport, int r);
+
+/* If the kernel has refused the datapath, explains that by fail(r) and returns true. */
+bool refusal_fail(const char *instance, int r);
+
+/* Calls `each` for the vport `only`, or for all vports of this host by name if it is NULL. `each`
+ * returns 0 or an errno of view.h. A vport that is deleted meanwhile is skipped. Returns 0 or
+ * pins_fail(). */
+int each_pinned_vport(const char *instance, const char *only,
+		      int (*each)(const char *instance, const char *vport, void *data), void *data);
+
+#endif

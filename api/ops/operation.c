@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks of arguments, and the usual ways to merge answers. */
+#include "operation.h"
+
+const char *operation_request(const struct operation *operation)
+{
+	return operation->request ?: operation->name;
+}
+
+/* Returns the argument of this name, or NULL. */
+static const struct field *find_argument(const struct operation *operation, const char *name)
+{
+	for (size_t i = 0; i < operation->nr_arguments; i++)
+		if (strcmp(operation->arguments[i].name, name) == 0)
+			return &operation->arguments[i];
+	return NULL;
+}
+
+/* Returns the bits of enum field_type that admit the value. */
+static unsigned int types_of(const json_t *value)
+{
+	static const unsigned int types[] = {
+		[JSON_OBJECT] = IS_OBJECT, [JSON_ARRAY] = IS_ARRAY,
+		[JSON_STRING] = IS_STRING, [JSON_INTEGER] = IS_INTEGER | IS_NUMBER,
+		[JSON_REAL] = IS_NUMBER,   [JSON_TRUE] = IS_BOOLEAN,
+		[JSON_FALSE] = IS_BOOLEAN, [JSON_NULL] = ~0U,
+	};
+
+	return types[json_typeof(value)];
+}
+
+int operation_check(const struct operation *operation, const json_t *arguments)
+{
+	const char *name;
+	json_t *value;
+
+	if (arguments && !json_is_object(arguments))
+		return fail(-EINVAL, "the arguments must be an object");
+	json_object_foreach ((json_t *)arguments, name, value) {
+		const struct field *field = find_argument(operation, name);
+
+		if (!field)
+			return fail(-EINVAL, "%s has no argument \"%s\"", operation->name, name);
+		if (!(field->type & types_of(value)))
+			return fail(-EINVAL, "%s: the value has the wrong type", name);
+	}
+	for (size_t i = 0; i < operation->nr_arguments; i++) {
+		name = operation->arguments[i].name;
+		value = json_object_get(arguments, name);
+		if (operation->arguments[i].type & REQUIRED && (!value || json_is_null(value)))
+			return fail(-EINVAL, "%s needs the argument \"%s\"", operation->name, name);
+	}
+	return 0;
+}
+
+json_t *operation_arguments(const struct operation *operation, const json_t *members)
+{
+	json_t *arguments = json_object(), *value;
+	const char *name;
+
+	json_object_foreach ((json_t *)members, name, value)
+		if (find_argument(operation, name) && !json_is_null(value))
+			json_object_set(arguments, name, value);
+	return arguments;
+}
+
+int merge_arrays(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+		 json_t **result)
+{
+	const json_t *entry;
+	size_t i;
+
+	(void)context, (void)arguments;
+	*result = json_array();
+	json_array_foreach (answers, i, entry)
+		json_array_extend(*result, json_object_get(entry, "answer"));
+	return 0;
+}
+
+int merge_sums(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+	       json_t **result)
+{
+	json_t *entry, *value;
+	const char *key;
+	size_t i;
+
+	(void)context, (void)arguments;
+	*result = json_object();
+	json_array_foreach (answers, i, entry) {
+		json_t *answer = json_object_get(entry, "answer");
+
+		json_object_foreach (answer, key, value) {
+			if (json_is_integer(value))
+				json_add_number(*result, answer, key);
+			else if (!json_object_get(*result, key))
+				json_object_set(*result, key, value);
+			else
+				json_array_extend(json_object_get(*result, key), value);
+		}
+	}
+	return 0;
+}
+
+struct sorted_element {
+	const char *key;
+	size_t index;
+	json_t *json;
+};
+
+/* Orders by key, then by the previous index. */
+static int compare_sorted(const void *a, const void *b)
+{
+	const struct sorted_element *left = a, *right = b;
+
+	return strcmp(left->key, right->key) ?: left->index < right->index ? -1 : 1;
+}
+
+int json_sort_by(json_t *array, const char *key)
+{
+	const size_t nr = json_array_size(array);
+	_cleanup_free_ struct sorted_element *list = calloc(nr + 1, sizeof(*list));
+	json_t *json;
+	size_t i;
+
+	if (!list)
+		return -ENOMEM;
+	json_array_foreach (array, i, json)
+		list[i] =
+			(struct sorted_element){json_text_or(json, key, ""), i, json_incref(json)};
+	qsort(list, nr, sizeof(*list), compare_sorted);
+	for (i = 0; i < nr; i++)
+		json_array_set_new(array, i, list[i].json);
+	return 0;
+}

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPERATION_H
+#define DFW_OPERATION_H
+
+/*
+ * An operation is one row, `const struct operation operation_NAME`, beside its code in this folder.
+ * list.h names all rows. Routing, the check of arguments and roles, the daemons' requests, the JSON
+ * schema and the fields in dfwctl(8) come from the rows.
+ */
+
+#include <dfw/api.h>
+
+#include "json.h"
+#include "log.h"
+
+/* The JSON types that a field may have; combine them with |. */
+enum field_type {
+	IS_STRING = 1 << 0,
+	IS_INTEGER = 1 << 1,
+	IS_NUMBER = 1 << 2,
+	IS_BOOLEAN = 1 << 3,
+	IS_ARRAY = 1 << 4,
+	IS_OBJECT = 1 << 5,
+	OR_NULL = 1 << 6,  /* of results; an argument that is null counts as absent */
+	REQUIRED = 1 << 7, /* of arguments */
+};
+
+/* A member of the arguments or of the result. "a.b" is a member of the object "a", and "a[].b" one
+ * of each element of the array "a". No argument may be named "what", "host" or "others". */
+struct field {
+	const char *name;
+	unsigned int type;
+	const char *help;
+};
+
+#define ARGUMENTS(list) .arguments = (list), .nr_arguments = ARRAY_SIZE(list)
+#define RESULT(list)	.result = (list), .nr_result = ARRAY_SIZE(list)
+
+/* The hosts that an operation goes to, unless the context names one. */
+enum route {
+	ROUTE_HERE,
+	ROUTE_OWNER,  /* this host if it has the vport, else the vport's owner */
+	ROUTE_WRITER, /* this host's dfwsyncd, which passes it on to the policy's writer */
+	ROUTE_ALL,    /* all hosts; like ROUTE_OWNER if the row's `vport` argument is given */
+};
+
+/* The other hosts that may ask for an operation. The host that runs it checks this. */
+enum asker {
+	NO_OTHER_HOST, /* it always runs here, even if the context names a host */
+	ANY_HOST,
+	OPERATOR_HOST,
+	MOVE_PEER, /* operators, and the other host of the vport's migration */
+};
+
+/* The process that runs an operation on a host. list.h says the same. */
+enum runner {
+	IN_CALLER,   /* `run`, on pins and files; for another host, dfwd calls it */
+	IN_DFWD,     /* serve_NAME() in loader/serve/ */
+	IN_DFWSYNCD, /* syncd_NAME() in sync/daemon/ */
+	IN_EITHER,   /* dfwsyncd in a cluster, else dfwd */
+};
+
+/* Computes one host's answer; or the whole result, from other operations. `arguments` is a checked
+ * object. Returns 0 and sets *result, or returns fail(): -EINVAL is wrong input. */
+typedef int operation_run(const struct dfw_context *context, const json_t *arguments,
+			  json_t **result);
+/* Makes *result from one or more `answers`: [{"host", "answer", "took_us", "at_us"}], sorted by
+ * host. "host" is null outside a cluster. "at_us" is the arrival, of CLOCK_MONOTONIC. An answer of
+ * another host may have any form. Returns 0 or fail(). */
+typedef int operation_merge(const struct dfw_context *context, const json_t *arguments,
+			    json_t *answers, json_t **result);
+
+struct operation {
+	const char *name;    /* "vport-add" */
+	const char *request; /* its name for daemons and other hosts; NULL: `name` */
+	const char *help;    /* one line; NULL: a part of other operations, and not in the schema */
+	const struct field *arguments;
+	size_t nr_arguments;
+	const char *returns; /* describes the result, for the schema and for -j in dfwctl(8) */
+	bool returns_array;  /* `result` describes each element */
+	const struct field *result;
+	size_t nr_result;
+	bool writes;
+	enum route route;
+	const char *vport; /* the argument that names the vport, for ROUTE_OWNER and ROUTE_ALL */
+	enum asker asker;
+	enum runner runner;
+	operation_run *run;
+	operation_merge *merge; /* NULL: the only answer; for ROUTE_ALL, `answers` as they are */
+};
+
+/* The row operation_NAME. */
+#define OPERATION(name)                                         \
+	({                                                      \
+		extern const struct operation operation_##name; \
+		&operation_##name;                              \
+	})
+
+/* ---- call.c ---- */
+
+extern const struct operation *const operations[];
+extern const size_t nr_operations;
+/* Returns the row of this name, or NULL. */
+const struct operation *operation_find(const char *name);
+/* Returns the row that other hosts may ask for by this request, or NULL. */
+const struct operation *operation_for_hosts(const char *request);
+
+/* ---- route.c ---- */
+
+/* Runs an operation as a part of another: like dfw_call(), and takes the reference of `arguments`.
+ * Missing hosts are added to the context's reply. To ask one host, pass a copy of the context.
+ * Returns 0 and sets *result, or returns fail(): -EINVAL, wrong input; -EHOSTUNREACH, no host has
+ * answered; -ECONNREFUSED, -ECONNRESET, -ENOTCONN and -ETIMEDOUT, as daemon_request(). */
+int dfw_run(const struct dfw_context *context, const struct operation *operation, json_t *arguments,
+	    json_t **result);
+/* Sends one request to a daemon of this host, and takes the reference of `arguments`. Returns as
+ * dfw_run(). `daemon` is an enum daemon_id. */
+int daemon_call(const struct dfw_context *context, int daemon, const char *request,
+		json_t *arguments, json_t **result);
+/* Explains a negative errno of daemon_request() by fail(), and returns it. */
+int daemon_fail(const struct dfw_context *context, int daemon, int r);
+/* Notes that the result lacks `host`, or all other hosts if it is NULL. */
+void reply_lacks(const struct dfw_context *context, const char *host, const char *why);
+/* Returns the status that belongs to a result of dfw_run(). */
+enum dfw_status status_of(int r);
+
+/* ---- operation.c ---- */
+
+/* Returns the name of the operation for daemons and other hosts. */
+const char *operation_request(const struct operation *operation);
+/* Returns 0, or -EINVAL by fail() if an argument is unknown, missing or of a wrong type. */
+int operation_check(const struct operation *operation, const json_t *arguments);
+/* Returns a new object with only those `members` that are arguments of the row and not null. */
+json_t *operation_arguments(const struct operation *operation, const json_t *members);
+
+/* Joins the hosts' arrays into one. */
+operation_merge merge_arrays;
+/* Joins the hosts' objects: integers are added, arrays are joined, other members are the first. */
+operation_merge merge_sums;
+/* Sorts an array of objects by the string `key`; equal ones keep their order. 0 or -ENOMEM. */
+int json_sort_by(json_t *array, const char *key);
+
+#endif

@@ -1,0 +1,316 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Takes an operation to the hosts that its row names, and merges their answers. */
+#include <limits.h>
+
+#include "api/control/control.h"
+#include "api/control/request.h"
+#include "api/pins/view_pins.h"
+#include "instance.h"
+#include "operation.h"
+
+enum dfw_status status_of(int r)
+{
+	switch (-r) {
+	case 0:
+		return DFW_DONE;
+	case EINVAL:
+	case EEXIST:
+	case EMSGSIZE:
+		return DFW_WRONG_INPUT;
+	case ECONNREFUSED:
+	case ECONNRESET:
+	case ENOTCONN:
+	case ETIMEDOUT:
+		return DFW_UNREACHABLE;
+	case EHOSTUNREACH:
+		return DFW_INCOMPLETE;
+	default:
+		return DFW_FAILED;
+	}
+}
+
+void reply_lacks(const struct dfw_context *context, const char *host, const char *why)
+{
+	_cleanup_json_ json_t *entry = json_pack("{s:s?, s:s}", "host", host, "error", why);
+	const json_t *known;
+	size_t i;
+
+	if (!json_object_get(context->reply, "missing"))
+		json_object_set_new(context->reply, "missing", json_array());
+	json_array_foreach (json_object_get(context->reply, "missing"), i, known)
+		if (json_equal(json_object_get(known, "host"), json_object_get(entry, "host")))
+			return;
+	json_array_append(json_object_get(context->reply, "missing"), entry);
+}
+
+/* ---- This host ------------------------------------------------------------------------------- */
+
+int daemon_fail(const struct dfw_context *context, int daemon, int r)
+{
+	const char *name = daemon_name(daemon), *instance = context->instance;
+
+	if (r == -ECONNREFUSED)
+		return fail(r, "%s of instance '%s' does not run", name, instance);
+	if (r == -EPERM || r == -EACCES)
+		return fail(-EPERM, "not allowed to talk to %s of instance '%s': run this as root",
+			    name, instance);
+	if (r == -ENOTCONN && daemon == DFWD && refusal_fail(instance, r))
+		return r;
+	json_object_set_new(context->reply, "daemon", json_string(name));
+	switch (-r) {
+	case ECONNRESET:
+		return fail(r, "%s of instance '%s' ended before it answered", name, instance);
+	case ENOTCONN:
+		return fail(r,
+			    "%s of instance '%s' runs but accepts no connection: is it starting?",
+			    name, instance);
+	case ETIMEDOUT:
+		return fail(r,
+			    "%s of instance '%s' runs but does not answer; it may or may not have "
+			    "carried out the command",
+			    name, instance);
+	case EBADMSG:
+		return fail(r, "the answer of %s is not understood: do the versions differ?", name);
+	case EMSGSIZE:
+		return fail(r, "the request is longer than %d MiB", CONTROL_MAX_BYTES >> 20);
+	default:
+		return fail(r, "cannot talk to %s of instance '%s': %s", name, instance,
+			    strerror(-r));
+	}
+}
+
+/* Turns a reply as in control.h into *result or a failure. */
+static int take_daemon_reply(const struct dfw_context *context, int daemon, const json_t *reply,
+			     json_t **result)
+{
+	const json_t *status = json_object_get(reply, "status");
+	json_t *errors = json_object_get(reply, "errors");
+
+	if (!json_is_integer(status))
+		return daemon_fail(context, daemon, -EBADMSG);
+	if (json_integer_value(status) == DFW_DONE) {
+		*result = json_incref(json_object_get(reply, "result"));
+		return 0;
+	}
+	json_object_set_new(context->reply, "daemon", json_string(daemon_name(daemon)));
+	if (errors)
+		json_object_set(context->reply, "errors", errors);
+	return fail(json_integer_value(status) == DFW_WRONG_INPUT ? -EINVAL : -EIO, "%s",
+		    json_text_or(reply, "error", "failed, and the daemon gave no reason"));
+}
+
+int daemon_call(const struct dfw_context *context, int daemon, const char *request,
+		json_t *arguments, json_t **result)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	int r = daemon_request(context->instance, daemon, request, arguments, &reply);
+
+	return r < 0 ? daemon_fail(context, daemon, r)
+		     : take_daemon_reply(context, daemon, reply, result);
+}
+
+/* One call on its way. `name` is this host's, or NULL outside a cluster. */
+struct routing {
+	const struct dfw_context *context;
+	const struct operation *operation;
+	json_t *arguments;
+	const char *name;
+	json_t *answers;
+};
+
+/* Runs the operation on this host, and adds its answer. */
+static int answer_here(const struct routing *call)
+{
+	const struct operation *operation = call->operation;
+	const bool in_syncd =
+		operation->runner == IN_DFWSYNCD ||
+		(operation->runner == IN_EITHER && in_cluster(call->context->instance));
+	const json_int_t begin_us = (json_int_t)(monotonic_ns() / 1000);
+	_cleanup_json_ json_t *answer = NULL;
+	int r = operation->runner == IN_CALLER
+			? operation->run(call->context, call->arguments, &answer)
+			: daemon_call(call->context, in_syncd ? DFWSYNCD : DFWD,
+				      operation_request(operation), json_incref(call->arguments),
+				      &answer);
+	const json_int_t end_us = (json_int_t)(monotonic_ns() / 1000);
+
+	if (r < 0)
+		return r;
+	r = json_array_append_new(call->answers,
+				  json_pack("{s:s?, s:o, s:I, s:I}", "host", call->name, "answer",
+					    answer ? TAKE_PTR(answer) : json_object(), "took_us",
+					    end_us - begin_us, "at_us", end_us));
+	return r < 0 ? -ENOMEM : 0;
+}
+
+/* ---- Other hosts ----------------------------------------------------------------------------- */
+
+/* Asks `host`, or all other hosts if it is NULL. Takes the reference of `request`. *entries is as
+ * in query_gather(). */
+static int ask_through_dfwsyncd(const struct routing *call, const char *host, json_t *request,
+				json_t **entries)
+{
+	_cleanup_json_ json_t *result = NULL;
+	int r;
+
+	json_object_set_new(request, host ? "host" : "others",
+			    host ? json_string(host) : json_true());
+	r = daemon_call(call->context, DFWSYNCD, "ask", request, &result);
+	*entries = json_incref(json_object_get(result, "answers"));
+	return r;
+}
+
+/* Returns the request in the short form, whose answer is the result alone. */
+static json_t *short_request(const struct routing *call)
+{
+	json_t *request = json_copy(call->arguments);
+
+	json_object_set_new(request, "what", json_string(operation_request(call->operation)));
+	return request;
+}
+
+/* Returns why the entry has no answer. */
+static const char *entry_error(const json_t *entry)
+{
+	return json_number(entry, "status") == -ENOSYS
+		       ? "runs an older version of dfw, which cannot do this for another host"
+		       : json_text_or(entry, "error", "gave no reason");
+}
+
+/* Adds the answers of all hosts. One host's failure is the call's only if no other has answered. */
+static int answer_everywhere(const struct routing *call)
+{
+	const int here = answer_here(call);
+	_cleanup_free_ char *why = here < 0 ? strdup(failure_text(here)) : NULL;
+	_cleanup_json_ json_t *entries = NULL;
+	json_t *entry;
+	size_t i;
+	int r;
+
+	if (here == -EINVAL || here == -EPERM || here == -ENOMEM)
+		return here;
+	r = ask_through_dfwsyncd(call, NULL, short_request(call), &entries);
+	if (r < 0)
+		reply_lacks(call->context, NULL, failure_text(r));
+	json_array_foreach (entries, i, entry) {
+		if (json_object_get(entry, "answer"))
+			json_array_append(call->answers, entry);
+		else
+			reply_lacks(call->context, json_text(entry, "host"), entry_error(entry));
+	}
+	if (here < 0 && !json_array_size(call->answers))
+		return fail(here, "%s", why ?: "no memory");
+	if (here < 0)
+		reply_lacks(call->context, call->name, why ?: "no memory");
+	return json_sort_by(call->answers, "host");
+}
+
+/* Explains why the only host that was asked has no answer. */
+static int host_fail(const struct routing *call, const char *host, const json_t *entry)
+{
+	const json_int_t status = json_number(entry, "status");
+
+	if (status == -EINVAL || status == -EACCES || status == -EIO) {
+		json_object_set_new(call->context->reply, "daemon", json_string("dfwsyncd"));
+		return status == -EINVAL ? fail(-EINVAL, "%s", entry_error(entry))
+					 : fail(-EIO, "host %s: %s", host, entry_error(entry));
+	}
+	reply_lacks(call->context, host, entry_error(entry));
+	return fail(-EHOSTUNREACH, "no answer from host %s%s", host,
+		    call->operation->writes && status == -ETIMEDOUT
+			    ? "; it may or may not have carried out the command"
+			    : "");
+}
+
+/* Adds the answer of one other host. A write gets the whole reply, with its lines of errors. */
+static int answer_there(const struct routing *call, const char *host)
+{
+	const struct operation *operation = call->operation;
+	const bool whole = operation->writes && operation->route != ROUTE_ALL;
+	_cleanup_json_ json_t *entries = NULL;
+	json_t *entry, *answer;
+	int r = ask_through_dfwsyncd(call, host,
+				     whole ? json_pack("{s:s, s:s, s:O}", "what", "command",
+						       "command", operation_request(operation),
+						       "arguments", call->arguments)
+					   : short_request(call),
+				     &entries);
+
+	entry = json_array_get(entries, 0);
+	answer = json_object_get(entry, "answer");
+	if (r < 0 || !answer)
+		return r ?: host_fail(call, host, entry);
+	/* 0.2.0 runs only the commands of migrations for another host. */
+	if (whole && (strstr(json_text_or(answer, "error", ""), "there is no command \"") ||
+		      strstr(json_text_or(answer, "error", ""), "\" cannot be run for another"))) {
+		json_object_set_new(entry, "status", json_integer(-ENOSYS));
+		return host_fail(call, host, entry);
+	}
+	if (whole) {
+		r = take_daemon_reply(call->context, DFWSYNCD, answer, &answer);
+		if (r < 0)
+			return r;
+		json_object_set_new(entry, "answer", answer ?: json_object());
+	}
+	return json_array_append(call->answers, entry) < 0 ? -ENOMEM : 0;
+}
+
+/* Adds the answer of the vport's owner. */
+static int answer_at_owner(const struct routing *call, const char *vport)
+{
+	_cleanup_json_ json_t *found = NULL;
+	int r;
+
+	if (!vport || vport_is_here(call->context->instance, vport))
+		return answer_here(call);
+	r = daemon_call(call->context, DFWSYNCD, "locate", json_pack("{s:s}", "vport", vport),
+			&found);
+	if (r == -ECONNREFUSED)
+		return fail(r, "vport %s is not on this host, and %s", vport, failure_text(r));
+	if (r < 0)
+		return r;
+	return json_text(found, "host") ? answer_there(call, json_text(found, "host"))
+					: answer_here(call);
+}
+
+/* Adds the answers of the hosts that the context and the row choose. */
+static int collect_answers(const struct routing *call)
+{
+	const struct dfw_context *context = call->context;
+	const struct operation *operation = call->operation;
+	const char *vport = operation->vport ? json_text(call->arguments, operation->vport) : NULL;
+
+	if (operation->asker == NO_OTHER_HOST || context->local)
+		return answer_here(call);
+	if (context->host)
+		return call->name && strcmp(context->host, call->name) == 0
+			       ? answer_here(call)
+			       : answer_there(call, context->host);
+	if (!call->name || operation->route == ROUTE_HERE || operation->route == ROUTE_WRITER)
+		return answer_here(call);
+	return operation->route == ROUTE_ALL && !vport ? answer_everywhere(call)
+						       : answer_at_owner(call, vport);
+}
+
+int dfw_run(const struct dfw_context *context, const struct operation *operation, json_t *arguments,
+	    json_t **result)
+{
+	_cleanup_json_ json_t *given = arguments, *answers = json_array();
+	_cleanup_json_ json_t *checked = operation_arguments(operation, given);
+	_cleanup_free_ char *name = own_host_name(context->instance);
+	const struct routing call = {context, operation, checked, name, answers};
+	int r = checked && answers ? operation_check(operation, given) : -ENOMEM;
+
+	json_object_del(context->reply, "daemon");
+	json_object_del(context->reply, "errors");
+	if (r == 0)
+		r = collect_answers(&call);
+	if (r < 0)
+		return r;
+	if (operation->merge)
+		return operation->merge(context, checked, answers, result);
+	*result = json_incref(operation->route == ROUTE_ALL
+				      ? answers
+				      : json_object_get(json_array_get(answers, 0), "answer"));
+	return 0;
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "api/pins/view.h"
+#include "instance.h"
+#include "operation.h"
+
+/* Returns {"packets", "bytes"}. */
+static json_t *counter_json(const struct dfw_reason_counter *counter)
+{
+	return json_pack("{s:I, s:I}", "packets", (json_int_t)counter->packets, "bytes",
+			 (json_int_t)counter->bytes);
+}
+
+/* Returns "in" or "out" of the result. Reasons for which nothing was dropped are left out. */
+static json_t *direction_json(const struct dfw_direction_counters *counters)
+{
+	const struct dfw_reason_counter *each = (const void *)counters;
+	struct dfw_reason_counter drops = {};
+	json_t *reasons = json_array();
+
+	for (uint8_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
+		if (!each[i].packets)
+			continue;
+		drops.packets += each[i].packets;
+		drops.bytes += each[i].bytes;
+		json_array_append_new(reasons,
+				      json_pack("{s:s, s:I, s:I}", "reason", reason_name(i),
+						"packets", (json_int_t)each[i].packets, "bytes",
+						(json_int_t)each[i].bytes));
+	}
+	return json_pack("{s:o, s:o, s:o}", "passed", counter_json(&counters->passed), "dropped",
+			 counter_json(&drops), "reasons", reasons);
+}
+
+/* Appends the vport's counters to the array `list`. */
+static int add_vport_stats(const char *instance, const char *vport, void *list)
+{
+	struct dfw_direction_counters counters[DFW_DIRECTIONS];
+	int r = view_counters(instance, vport, counters);
+
+	if (r < 0)
+		return r;
+	r = json_array_append_new(list, json_pack("{s:s, s:o, s:o}", "vport", vport, "in",
+						  direction_json(&counters[DFW_IN]), "out",
+						  direction_json(&counters[DFW_OUT])));
+	return r < 0 ? -ENOMEM : 0;
+}
+
+/* Reads the counters of this host's vports. */
+static int read_stats(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	*result = json_array();
+	return each_pinned_vport(context->instance, json_text(arguments, "vport"), add_vport_stats,
+				 *result);
+}
+
+/* Joins the hosts' vports, by name. */
+static int merge_stats(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+		       json_t **result)
+{
+	return merge_arrays(context, arguments, answers, result) ?: json_sort_by(*result, "vport");
+}
+
+static const struct field stats_arguments[] = {
+	{"vport", IS_STRING, "only this vport"},
+};
+
+static const struct field stats_fields[] = {
+	{"vport", IS_STRING, "name of the vport"},
+	{"in", IS_OBJECT, "packets to the VM"},
+	{"in.passed.packets", IS_INTEGER, "passed"},
+	{"in.passed.bytes", IS_INTEGER, "their IP bytes"},
+	{"in.dropped.packets", IS_INTEGER, "dropped, for all reasons"},
+	{"in.dropped.bytes", IS_INTEGER, "their IP bytes"},
+	{"in.reasons", IS_ARRAY, "array of the reasons that occurred"},
+	{"in.reasons[].reason", IS_STRING, "name of the reason, see REASONS"},
+	{"in.reasons[].packets", IS_INTEGER, "packets dropped for this reason"},
+	{"in.reasons[].bytes", IS_INTEGER, "their IP bytes"},
+	{"out", IS_OBJECT, "packets from the VM, with the same members"},
+};
+
+const struct operation operation_stats = {
+	.name = "stats",
+	.help = "packets passed, and dropped by reason",
+	ARGUMENTS(stats_arguments),
+	.returns = "An array of objects, even for one vport:",
+	.returns_array = true,
+	RESULT(stats_fields),
+	.route = ROUTE_ALL,
+	.vport = "vport",
+	.asker = ANY_HOST,
+	.run = read_stats,
+	.merge = merge_stats,
+};

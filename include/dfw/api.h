@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_API_H
+#define DFW_API_H
+
+/*
+ * libdfw: each operation of the firewall, with JSON in and out. One host is a cluster of one.
+ * `dfwctl --schema` describes the operations, their arguments and their results.
+ */
+
+#include <jansson.h>
+#include <stdbool.h>
+
+/* The outcome of a call, and the exit status of dfwctl. */
+enum dfw_status {
+	DFW_DONE = 0,
+	DFW_FAILED = 1,
+	DFW_WRONG_INPUT = 2, /* nothing was changed */
+	DFW_UNREACHABLE = 3, /* a daemon of this host does not run, or does not answer */
+	DFW_INCOMPLETE = 4,  /* the result lacks a host */
+};
+
+struct dfw_context {
+	const char *instance; /* NULL: "default" */
+	const char *host;     /* ask only the host of this name; NULL: the cluster */
+	bool local;	      /* ask only this host */
+
+	/* libdfw sets these. */
+	bool remote;   /* another host has asked, so the answer must be small */
+	json_t *reply; /* the reply so far; copies of the context share it */
+};
+
+/*
+ * Runs the operation `name` and prints nothing. Takes the reference of `arguments`, an object or
+ * NULL. Not for several threads at once. Returns the status, and sets *reply (NULL: no memory):
+ *
+ *   "status"   the status
+ *   "result"   with DFW_DONE; with DFW_INCOMPLETE unless no host has answered
+ *   "error"    without a result: the reason
+ *   "errors"   lines "FILE:LINE:COLUMN: text", if a text has errors
+ *   "daemon"   the daemon that has reported the error, if any
+ *   "missing"  [{"host", "error"}]: the hosts that the result lacks. "host" is null for all others.
+ */
+enum dfw_status dfw_call(const struct dfw_context *context, const char *name, json_t *arguments,
+			 json_t **reply);
+
+#endif
