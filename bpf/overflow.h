@@ -365,7 +365,7 @@ DFW_STAGE int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u
 	if (!first.page || !new)
 		return ERRNO_BUSY;
 	index = dfw_overflow_bucket(&first.page->overflow, hash);
-	flags |= first.page->overflow.pages ? 0 : PUT_EVICT;
+	flags |= slot << PUT_SLOT_SHIFT | (first.page->overflow.pages ? 0 : PUT_EVICT);
 	for (int tries = 0; tries < HALF_OPEN_TRIES; tries++) {
 		struct dfw_flow_page *page = NULL;
 

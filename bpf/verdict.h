@@ -165,6 +165,20 @@ static __always_inline void event_describe(struct dfw_event *event, const struct
 	event->key = p->key;
 }
 
+static __always_inline void event_describe_flow(struct dfw_event *event,
+						const struct dfw_flow *flow)
+{
+	event->state = flow->state;
+	event->initiator = flow->initiator;
+	event->rule = flow->rule;
+	event->created_cs = flow->created_cs;
+	event->last_seen_cs = flow->last_seen_ns / DFW_NS_PER_CS;
+	for (int leg = 0; leg < DFW_LEGS; leg++) {
+		event->packets[leg] = flow->legs[leg].packets;
+		event->bytes[leg] = flow->legs[leg].bytes;
+	}
+}
+
 /* Writes an event about the packet and, when given, its flow. Returns 1, or 0 if it is lost. */
 DFW_STAGE int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw_flow *flow)
 {
@@ -187,17 +201,8 @@ DFW_STAGE int event_packet(struct packet *p, __u32 type, __u32 reason, struct df
 	event_describe(event, p, type, reason);
 	__builtin_memcpy(event->mac, p->source_mac, sizeof(event->mac));
 	event->suppressed = suppressed;
-	if (flow) {
-		event->state = flow->state;
-		event->initiator = flow->initiator;
-		event->rule = flow->rule;
-		event->created_cs = flow->created_cs;
-		event->last_seen_cs = flow->last_seen_ns / DFW_NS_PER_CS;
-		for (int leg = 0; leg < DFW_LEGS; leg++) {
-			event->packets[leg] = flow->legs[leg].packets;
-			event->bytes[leg] = flow->legs[leg].bytes;
-		}
-	}
+	if (flow)
+		event_describe_flow(event, flow);
 	event_submit(event);
 	return 1;
 }
@@ -266,15 +271,57 @@ static __always_inline void event_wanted(context_t *ctx, struct packet *p, __u32
 		event_decision(ctx, p, DFW_EVENT_DROP, reason);
 }
 
+/* Does a listener hear events of this type about flows? */
+static __always_inline bool event_heard(__u32 type)
+{
+	__u32 zero = 0, *heard = bpf_map_lookup_elem(&listeners, &zero);
+
+	return heard && *heard & 1U << type;
+}
+
 /* Like event_packet, for a flow that begins, is confirmed or ends. It costs more than making the
  * flow, so it runs only while a listener hears such events. */
 static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reason,
 				       struct dfw_flow *flow)
 {
-	__u32 zero = 0, *heard = bpf_map_lookup_elem(&listeners, &zero);
-
-	if (heard && *heard & 1U << type)
+	if (event_heard(type))
 		event_packet(p, type, reason, flow);
+}
+
+/* Reports the end of a locked half-open flow that has expired, or is `evicted`. A query and its
+ * answer end so, since the asker confirms nothing. Other evicted flows are only counted: a flood
+ * would fill the ring with them. */
+DFW_STAGE int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, bool evicted)
+{
+	struct dfw_vport_state *state;
+	struct dfw_event *event;
+
+	if (!entry || entry->key.vlan & DFW_KEY_EXPECTED)
+		return 0;
+	if (evicted &&
+	    (entry->key.protocol == PROTOCOL_TCP || entry->key.protocol == PROTOCOL_SCTP ||
+	     !entry->flow.legs[DFW_REPLY].packets)) {
+		state = vport_state(slot);
+		if (state)
+			__sync_fetch_and_add(&state->flows_unreported, 1);
+		return 0;
+	}
+	event = bpf_ringbuf_reserve(&events, sizeof(*event), 0);
+	if (!event) {
+		event_lost();
+		return 0;
+	}
+	__builtin_memset(event, 0, sizeof(*event));
+	event->time_ns = context_now_ns();
+	event->slot = slot;
+	event->generation = entry->flow.generation;
+	event->type = DFW_EVENT_FLOW_CLOSED;
+	event->direction = entry->flow.initiator;
+	event->action = DFW_ACTION_ALLOW;
+	event->key = entry->key;
+	event_describe_flow(event, &entry->flow);
+	event_submit(event);
+	return 0;
 }
 
 #define SEEN_EVENT_NS (NS_PER_SECOND / 10)

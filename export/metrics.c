@@ -76,6 +76,12 @@ static void print_max_flows(FILE *out, const struct survey_vport *vport)
 		vport->config.profile.max_flows);
 }
 
+static void print_unreported(FILE *out, const struct survey_vport *vport)
+{
+	fprintf(out, "dfw_vport_flows_unreported_total{vport=\"%s\"} %llu\n", vport->name,
+		vport->state.flows_unreported);
+}
+
 static void print_packets(FILE *out, const struct survey_vport *vport)
 {
 	for (unsigned int i = 0; i < DFW_DIRECTIONS; i++)
@@ -125,6 +131,9 @@ static const struct family {
 	{"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport.", print_flows},
 	{"dfw_vport_flows_limit", "gauge", "Flows that the profile of the vport allows.",
 	 print_max_flows},
+	{"dfw_vport_flows_unreported_total", "counter",
+	 "Unanswered flows and unfinished handshakes that were evicted without a record.",
+	 print_unreported},
 	{"dfw_vport_passed_packets_total", "counter", "Packets that passed.", print_packets},
 	{"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed.",
 	 print_bytes},

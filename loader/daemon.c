@@ -61,6 +61,7 @@ static void connect_parts(struct dfwd *d)
 	d->realised.events = &d->events;
 	d->realised.store = &d->policies.store;
 	d->sweep.instance = &d->instance;
+	d->sweep.events = &d->events;
 	d->sweep.object = &d->object;
 	d->sweep.vports = &d->vports;
 	d->takeover.instance = &d->instance;

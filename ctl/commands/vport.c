@@ -254,6 +254,7 @@ static void add_kernel(json_t *json, const struct shown_vport *vport)
 		{"flows", view->state.flows},
 		{"max_flows", view->config.profile.max_flows},
 		{"graves_lost", (json_int_t)view->state.graves_lost},
+		{"flows_unreported", (json_int_t)view->state.flows_unreported},
 	};
 	enum color color;
 

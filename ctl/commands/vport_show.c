@@ -418,6 +418,8 @@ static const struct field_spec vport_show_fields[] = {
 	{"slot", "its index in the kernel's maps; null: it is not in the kernel"},
 	{"flows", "number of confirmed flows; null: the vport is not in the kernel"},
 	{"max_flows", "the limit of its flows; null: the vport is not in the kernel"},
+	{"flows_unreported", "number of unanswered flows and unfinished handshakes that newer ones "
+			     "evicted while an exporter listened; they have no record"},
 	{"graves_lost", "number of ended flows that the kernel had no room to remember; if one was "
 			"killed, `adopts` ends; null: the vport is not in the kernel"},
 };

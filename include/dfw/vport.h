@@ -183,7 +183,8 @@ struct dfw_vport_state {
 	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
 	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
 	__u64 graves_lost;	/* graves that found no room, see <dfw/grave.h> */
-	__u64 room[5];
+	__u64 flows_unreported; /* half-open flows that were evicted without their event */
+	__u64 room[4];
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state, 128);
 

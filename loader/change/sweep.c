@@ -4,6 +4,7 @@
 #include <dfw/grave.h>
 
 #include "loader/kernel/maps.h"
+#include "loader/state/listener.h"
 #include "log.h"
 #include "sweep.h"
 #include "api/pins/view_pins.h"
@@ -20,13 +21,14 @@ static bool has_flows(const struct vport *vport)
 	return map_get(vport->state, &zero, &state) < 0 || state.flows > 0 || state.overflows;
 }
 
-static void sweep_vport(const struct object *object, const struct vport *vport)
+/* Half-open flows are not counted. They need the sweep only to report their ends. */
+static void sweep_vport(const struct sweep *sweep, const struct vport *vport)
 {
 	int r;
 
-	if (!has_flows(vport))
+	if (!(sweep->events->heard & HEARS(DFW_EVENT_FLOW_CLOSED)) && !has_flows(vport))
 		return;
-	r = object_sweep(object, vport->slot, DFW_SWEEP_EXPIRED);
+	r = object_sweep(sweep->object, vport->slot, DFW_SWEEP_EXPIRED);
 	if (r < 0)
 		log_errno(r, "vport %s: cannot sweep its flows", vport->spec->name);
 }
@@ -56,7 +58,7 @@ void sweep_some(struct sweep *sweep)
 			(sweep->vports->nr ? sweep->vports->nr : 1);
 
 	for (int i = 0; i < MAX_DEBT_VPORTS && sweep->vports->nr && sweep->due_ns <= now; i++) {
-		sweep_vport(sweep->object, sweep->vports->list[sweep->next++ % sweep->vports->nr]);
+		sweep_vport(sweep, sweep->vports->list[sweep->next++ % sweep->vports->nr]);
 		sweep->due_ns += each;
 	}
 	if (now - sweep->graves_ns >= GRAVES_NS) {

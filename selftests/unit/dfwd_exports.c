@@ -227,13 +227,84 @@ static void test_senders(void)
 	}
 }
 
+/* ---- Flows that are never confirmed ---------------------------------------------------------- */
+
+#define QUERIES 200
+
+static void is_asked(int peer, bool answers)
+{
+	struct conversation c = {.vm = 3, .peer = peer, .vm_port = 53};
+
+	CHECK(datagram(&c, true, 12) && (!answers || datagram(&c, false, 72)));
+}
+
+static void is_asked_once(void)
+{
+	is_asked(60, true);
+}
+
+/* Counts the records of queries from `peer` that have arrived. */
+static int queries_exported(int fd, uint8_t peer)
+{
+	const uint8_t to_vm[] = {10, 77, 0, peer, 10, 77, 0, 3};
+	ssize_t bytes;
+	int nr = 0;
+
+	while ((bytes = recv(fd, message, sizeof(message), MSG_DONTWAIT)) > 0)
+		for (const uint8_t *at = message;
+		     (at = memmem(at, (size_t)(message + bytes - at), to_vm, sizeof(to_vm))); at++)
+			nr += has_counts(at, 40, 1);
+	return nr;
+}
+
+static void test_queries(void)
+{
+	static const uint8_t answer[] = {10, 77, 0, 3, 10, 77, 0, 60, 0, 53};
+	_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
+	int nr = 0;
+
+	TEST("IPFIX gets a query and its answer, from a vport without any confirmed flow")
+	{
+		host_configure("[daemon]\nsweep-interval = 1\n");
+		CHECK(dfwd_restarts() && adds_vport(3, "--profile small"));
+		export_start("ipfix");
+		CHECK(has_counts(arrives(fd, is_asked_once, answer, sizeof(answer)), 100, 1));
+	}
+	TEST("IPFIX gets each answered query, also if a newer one evicts it")
+	{
+		for (int i = 0; i < QUERIES; i++)
+			is_asked(61, true);
+		PATIENTLY ()
+			if ((nr += queries_exported(fd, 61)) >= QUERIES)
+				break;
+		CHECK(nr == QUERIES && number_of("-j vport show vm3", "flows_unreported") == 0);
+	}
+	TEST("an unanswered query has a record, or is counted as evicted")
+	{
+		json_int_t evicted;
+
+		for (int i = 0; i < QUERIES; i++)
+			is_asked(62, false);
+		evicted = number_of("-j vport show vm3", "flows_unreported");
+		nr = 0;
+		PATIENTLY ()
+			if ((nr += queries_exported(fd, 62)) + evicted >= QUERIES)
+				break;
+		CHECK(evicted > 0 && nr > 0 && nr + evicted == QUERIES);
+	}
+	export_end();
+}
+
 int main(void)
 {
 	host_begin();
 	TEST("a vport has a flow, and another has denied a packet")
 	{
 		CHECK(dfwd_start() && enforces("www: allow in service tcp 80 log\n"
-					       "dns: allow out service udp 53\n"));
+					       "dns: allow out service udp 53\n"
+					       "asked: allow in service udp 53\n"
+					       "profile small { max-half-open 1\n"
+					       "timeout udp-new 2s, timeout udp-replied 2s }\n"));
 		CHECK(adds_vport(1, "") && adds_vport(2, ""));
 		CHECK(handshake(&(struct conversation){.vm = 1, .vm_port = 80}));
 		CHECK(!reaches(20, 2, 23));
@@ -241,5 +312,6 @@ int main(void)
 	test_metrics();
 	test_web();
 	test_senders();
+	test_queries();
 	return host_end();
 }
