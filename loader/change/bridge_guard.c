@@ -9,7 +9,7 @@
 #include "json.h"
 #include "loader/kernel/nft.h"
 #include "loader/kernel/uplink.h"
-#include "loader/state/state_file.h"
+#include "api/model/state_file.h"
 #include "log.h"
 #include "api/pins/view_pins.h"
 

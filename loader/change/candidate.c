@@ -16,7 +16,7 @@
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
 #include "loader/state/group_list.h"
-#include "loader/state/state_file.h"
+#include "api/model/state_file.h"
 #include "loader/state/trial.h"
 #include "log.h"
 #include "loader/state/vports.h"

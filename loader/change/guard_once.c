@@ -4,7 +4,7 @@
 #include "json.h"
 #include "api/pins/hook_state.h"
 #include "loader/kernel/uplink.h"
-#include "loader/state/state_file.h"
+#include "api/model/state_file.h"
 #include "lock.h"
 #include "log.h"
 

@@ -10,7 +10,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/state/events.h"
 #include "loader/state/vports.h"
-#include "loader/state/state_file.h"
+#include "api/model/state_file.h"
 #include "loader/state/uplink_list.h"
 #include "log.h"
 #include "uplinks.h"

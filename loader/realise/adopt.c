@@ -12,7 +12,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/kernel/tables.h"
 #include "loader/state/vports.h"
-#include "loader/state/state_file.h"
+#include "api/model/state_file.h"
 #include "loader/state/wanted.h"
 #include "log.h"
 #include "realised.h"

@@ -13,7 +13,7 @@
 #include "json.h"
 #include "loader/realise/drift.h"
 #include "loader/state/vports.h"
-#include "loader/state/state_file.h"
+#include "api/model/state_file.h"
 #include "log.h"
 #include "api/model/rule_sums.h"
 #include "trace.h"

@@ -7,7 +7,7 @@
 #include "instance.h"
 #include "listener.h"
 #include "log.h"
-#include "remote_list.h"
+#include "api/model/remote_list.h"
 #include "start_up.h"
 #include "vports.h"
 

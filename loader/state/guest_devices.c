@@ -6,7 +6,7 @@
 #include "guest_devices.h"
 #include "json.h"
 #include "log.h"
-#include "state_file.h"
+#include "api/model/state_file.h"
 
 static void set_device_key(struct device_key *key, const struct vport_spec *spec)
 {

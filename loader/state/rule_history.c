@@ -13,7 +13,7 @@
 #include "log.h"
 #include "vports.h"
 #include "rule_history.h"
-#include "state_file.h"
+#include "api/model/state_file.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
 

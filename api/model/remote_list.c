@@ -9,7 +9,7 @@
 #include "log.h"
 #include "remote_list.h"
 #include "state_file.h"
-#include "api/model/vport.h"
+#include "vport.h"
 
 static void clear_vport(struct remote_vport *vport)
 {

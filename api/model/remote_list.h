@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_REMOTE_LIST_H
-#define DFW_LOADER_REMOTE_LIST_H
+#ifndef DFW_REMOTE_LIST_H
+#define DFW_REMOTE_LIST_H
 
 #include <stdbool.h>
 #include <stddef.h>

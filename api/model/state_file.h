@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_STATE_FILE_H
-#define DFW_LOADER_STATE_FILE_H
+#ifndef DFW_STATE_FILE_H
+#define DFW_STATE_FILE_H
 
 #include <jansson.h>
 
