@@ -10,7 +10,7 @@
  * with another one.
  */
 
-/* Returns this CPU's counters for a pair of rules, or NULL if the map is full. */
+/* Returns a row, which may be new, or NULL if the map is full. */
 static __always_inline struct dfw_difference *difference_of(const struct dfw_difference_key *key)
 {
 	struct dfw_difference *found = bpf_map_lookup_elem(&disagreements, key), none = {};
@@ -26,18 +26,18 @@ static __always_inline struct dfw_difference *difference_of(const struct dfw_dif
 DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_vport_config *config, int before,
 				__u32 ruleset, int after)
 {
-	struct dfw_difference_key key = {};
-	struct dfw_difference *sum, *difference;
+	struct dfw_difference_key key = {.slot = bpf_get_smp_processor_id() % DFW_DIFFERENCE_TOTALS};
+	struct dfw_difference *total, *pair, *row;
 	const struct dfw_rule_info *now, *then;
 
 	if (!p || !config || before < 0 || after < 0)
 		return 0;
 	now = rule_info(config->ruleset[p->direction & 1], before);
 	then = rule_info(ruleset, after);
-	sum = difference_of(&key);
-	if (!now || !then || !sum)
+	total = bpf_map_lookup_elem(&disagreements, &key);
+	if (!now || !then || !total)
 		return 0;
-	sum->packets += p->segments;
+	__sync_fetch_and_add(&total->packets, p->segments);
 	key.allowed = now->action == DFW_ACTION_ALLOW;
 	if (key.allowed == (then->action == DFW_ACTION_ALLOW))
 		return 0;
@@ -45,15 +45,24 @@ DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_vport_config 
 	key.before = now->id;
 	key.after = then->id;
 	key.direction = p->direction;
-	difference = difference_of(&key);
-	if (!difference) {
-		sum->missed += p->segments;
+	pair = difference_of(&key);
+	if (!pair) {
+		__sync_fetch_and_add(&total->missed, p->segments);
 		return 0;
 	}
-	difference->packets += p->segments;
-	if (!difference->sampled_ns ||
-	    p->now_ns - difference->sampled_ns > DFW_SAMPLE_SECONDS * NS_PER_SECOND) {
-		difference->sampled_ns = p->now_ns;
+	dfw_difference_narrow(&key, &p->key);
+	row = bpf_map_lookup_elem(&disagreements, &key);
+	if (!row && pair->rows < DFW_ROWS_OF_PAIR) {
+		__sync_fetch_and_add(&pair->rows, 1);
+		row = difference_of(&key);
+	}
+	if (!row) {
+		__sync_fetch_and_add(&pair->packets, p->segments);
+		return 0;
+	}
+	__sync_fetch_and_add(&row->packets, p->segments);
+	if (!row->sampled_ns || p->now_ns - row->sampled_ns > DFW_SAMPLE_SECONDS * NS_PER_SECOND) {
+		row->sampled_ns = p->now_ns;
 		p->differs = 1;
 		p->candidate_rule = key.after;
 	}

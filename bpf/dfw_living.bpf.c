@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Finds the live flows that a staged policy would end. dfwd runs this for each vport to make a
- * report. A packet may interrupt the program, and both classify. So it is a separate object with
- * its own `packets`, `questions` and `decisions`. It shares all other maps and changes no flow.
+ * Tells whether a flow would end under a policy that is loaded beside the active one. dfwd runs it
+ * for each flow, for a dry run and for the report on a staged policy. It takes the datapath's own
+ * steps of revalidation (track.h), and changes no flow.
+ *
+ * A packet may interrupt the program, and both classify. So it is a separate object with its own
+ * `packets`, `questions` and `decisions`. It shares all other maps.
  */
 #include "context.h"
 #include "maps.h"
@@ -10,138 +13,82 @@
 #include "candidate.h"
 #include "track.h"
 
-/* Would a new policy revalidate the flow? If so, makes `p` look like the flow's first packet, see
- * revalidate_begin. */
-DFW_STAGE int living_begin(struct packet *p, const struct dfw_vport_config *config,
-			   const struct dfw_flow_entry *entry)
-{
-	const struct dfw_flow *flow;
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct dfw_living_request);
+} living SEC(".maps");
 
-	if (!p || !config || !entry)
-		return false;
-	flow = &entry->flow;
-	if (flow->state == DFW_FLOW_DEAD || flow->flags & DFW_FLOW_OVER ||
-	    flow_expired(config, flow, p->now_ns) || flow->on_change == DFW_ON_CHANGE_KEEP)
-		return false;
-	p->key = entry->key;
-	packet_view_from(p, flow_asker(flow));
-	if (flow_helper(flow)) {
-		p->destination_port = dfw_asked_port(flow);
-		p->key.protocol = dfw_asked_protocol(&p->key, flow);
-	}
-	return true;
+/* A stateless rule passes the packets of the flow's initiator. The answers need a rule, too. */
+static __always_inline bool answers_pass(struct packet *p, const struct dfw_vport_config *config,
+					 union dfw_living_verdict *verdict)
+{
+	const bool strict = p->key.protocol == PROTOCOL_SCTP ||
+			    (p->key.protocol == PROTOCOL_TCP &&
+			     config->profile.flags & DFW_PROFILE_STRICT_TCP);
+	const bool icmp = p->key.protocol == PROTOCOL_ICMP || p->key.protocol == PROTOCOL_ICMP6;
+	const struct dfw_rule_info *info;
+
+	packet_view_from(p, !p->direction);
+	/* The type of a reply follows that of its request, except for echo in ICMP (RFC 792). */
+	p->icmp_type = p->icmp_type == 8 ? 0 : p->icmp_type + 1;
+	verdict->direction = p->direction;
+	verdict->slot = classify_named(p, config, local_is_own(p, config));
+	info = rule_info(config->ruleset[p->direction & 1], verdict->slot);
+	return info && info->action == DFW_ACTION_ALLOW &&
+	       (info->flags & DFW_RULE_STATELESS || !(strict || icmp));
 }
 
-/* Counts and reports the flow if the staged rule at `slot` would end it, see revalidate_end. */
-DFW_STAGE int living_end(struct packet *p, const struct dfw_vport_config *config,
-			 struct dfw_flow_entry *entry, __u32 ruleset, int slot)
-{
-	struct dfw_difference_key key = {};
-	struct dfw_difference *difference;
-	const struct dfw_rule_info *then;
-	struct dfw_flow *flow;
-	bool expected;
-	__u16 port;
-
-	if (!p || !config || !entry || slot < 0)
-		return 0;
-	flow = &entry->flow;
-	then = rule_info(ruleset, slot);
-	if (!then)
-		return 0;
-	port = p->direction == DFW_OUT ? p->key.remote_port : p->key.local_port;
-	expected = flow_helper(flow) &&
-		   (p->direction != flow->initiator || port != dfw_asked_port(flow));
-	if (flow->on_change != DFW_ON_CHANGE_KILL && then->action == DFW_ACTION_ALLOW &&
-	    (!expected || rule_helper(then, config, p->key.protocol, p->destination_port)))
-		return 0;
-	key.slot = p->slot;
-	key.before = flow->rule;
-	key.after = flow->on_change == DFW_ON_CHANGE_KILL ? 0 : then->id;
-	key.direction = p->direction;
-	key.allowed = 1;
-	difference = difference_of(&key);
-	if (!difference)
-		return 0;
-	difference->flows++;
-	p->candidate_rule = key.after;
-	p->action = then->action;
-	p->key = entry->key;
-	if (p->swept++ < DFW_LIVING_TOLD)
-		event_packet(p, DFW_EVENT_DIFFERS, DFW_REASON_PASSED, flow);
-	return 0;
-}
-
-/* Not a stage: Linux 6.1 limits the call depth to 8. */
-static __always_inline void living_look(struct packet *p, const struct dfw_vport_config *config,
-					struct dfw_flow_entry *entry,
-					const struct dfw_candidate *candidate)
-{
-	__u32 ruleset;
-
-	if (!living_begin(p, config, entry))
-		return;
-	ruleset = candidate->ruleset[p->direction & 1];
-	living_end(p, config, entry, ruleset,
-		   classify_staged(p, config, ruleset, local_is_own(p, config)));
-}
-
-DFW_STAGE int living_page(struct packet *p, const struct dfw_vport_config *config,
-			  struct dfw_flow_page *page, const struct dfw_candidate *candidate)
-{
-	if (!p || !config || !page || !candidate)
-		return 0;
-	for (__u32 number = 0; number < DFW_PAGE_BUCKETS; number++) {
-		struct bucket bucket = page_bucket(page, number);
-
-		for (__u32 place = 0; place < DFW_BUCKET_ENTRIES; place++)
-			if (*bucket.tags >> (place * 8) & 0xff)
-				living_look(p, config, &bucket.entries[place], candidate);
-	}
-	return 0;
-}
-
-struct living {
-	struct packet *packet;
-	const struct dfw_vport_config *config;
-	const struct dfw_candidate *candidate;
-};
-
-static long each_page(void *map __attribute__((unused)), const void *key, void *value, void *data)
-{
-	const struct living *living = data;
-
-	if (page_of_confirmed(key))
-		living_page(living->packet, living->config, value, living->candidate);
-	return 0;
-}
-
-/* Run through BPF_PROG_RUN; the packet begins with the vport's slot. Returns how many flows would
- * end. */
+/* Run through BPF_PROG_RUN. The packet is a struct dfw_flow_entry, and the return value a union
+ * dfw_living_verdict. */
 SEC("tc")
 int dfw_living(struct __sk_buff *skb)
 {
-	struct living living = {};
-	__u32 slot;
-	void *table;
+	const __u32 zero = 0;
+	struct dfw_living_request *request = bpf_map_lookup_elem(&living, &zero);
+	union dfw_living_verdict verdict = {.reason = DFW_REASON_INTERNAL};
+	const struct dfw_vport_config *config;
+	const struct dfw_rule_info *info;
+	const struct dfw_flow *flow;
+	struct packet *p;
+	__u8 helper;
+	__u16 port;
+	int reason;
 
-	if (!context_load(skb, 0, &slot, sizeof(slot)))
+	if (!request || context_load_bytes(skb, 0, &request->entry, sizeof(request->entry)) < 0)
+		return verdict.word;
+	config = &request->config;
+	flow = &request->entry.flow;
+	p = packet_enter(PACKET_PLACE_SWEEP, DFW_IN, config->slot);
+	if (!p)
+		return verdict.word;
+	if (flow_is_over(flow))
 		return 0;
-	living.packet = packet_enter(PACKET_PLACE_SWEEP, DFW_IN, slot);
-	living.candidate = bpf_map_lookup_elem(&staged_rulesets, &slot);
-	if (!living.packet || !living.candidate)
-		return 0;
-	packet_clear(living.packet);
-	living.config = vport_config(slot, living.packet->bank);
-	if (!living.config || !(living.config->flags & DFW_VPORT_CANDIDATE))
-		return 0;
-	table = vport_map(&flows, living.packet);
-	if (table)
-		bpf_for_each_map_elem(table, each_page, &living, 0);
-	table = vport_map(&more_flows, living.packet);
-	if (table)
-		bpf_for_each_map_elem(table, each_page, &living, 0);
-	return living.packet->swept;
+	packet_clear(p);
+	p->key = request->entry.key;
+	if (!addr_v4(&p->key.local))
+		p->flags |= PACKET_V6;
+	reason = revalidate_view(p, config, flow);
+	verdict.direction = p->direction;
+	verdict.slot = classify_named(p, config, local_is_own(p, config));
+	info = rule_info(config->ruleset[p->direction & 1], verdict.slot);
+	if (!info)
+		return verdict.word;
+	if (flow_expired(config, flow, p->now_ns))
+		reason = DFW_REASON_TCP_NO_FLOW; /* the other profile has a shorter timeout */
+	else if (flow->on_change == DFW_ON_CHANGE_KEEP)
+		reason = STAGE_PASS;
+	else if (flow->on_change == DFW_ON_CHANGE_KILL)
+		reason = DFW_REASON_FLOW_KILLED;
+	else if (reason == STAGE_PASS)
+		reason = revalidate_verdict(&request->entry.key, config, flow, info, &helper, &port);
+	if (reason == TRACK_RETRY)
+		reason = !flow->legs[DFW_REPLY].packets || answers_pass(p, config, &verdict)
+				 ? STAGE_PASS
+				 : DFW_REASON_RULE;
+	verdict.reason = reason;
+	return reason == STAGE_PASS ? 0 : verdict.word;
 }
 
 char LICENSE[] SEC("license") = "GPL";

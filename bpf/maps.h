@@ -182,7 +182,7 @@ struct {
 } staged_rulesets SEC(".maps");
 
 struct {
-	__uint(type, BPF_MAP_TYPE_PERCPU_HASH);
+	__uint(type, BPF_MAP_TYPE_HASH);
 	__uint(max_entries, DFW_MAX_DIFFERENCES);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	__type(key, struct dfw_difference_key);

@@ -488,6 +488,50 @@ static __always_inline void packet_view_flow(struct packet *p, const struct dfw_
 	packet_view_from(p, flow->initiator);
 }
 
+/* Makes the packet look like the one that the rules decide the flow by, and checks its addresses.
+ * Returns PASSED, or the reason why the flow ends. */
+static __always_inline int revalidate_view(struct packet *p, const struct dfw_vport_config *config,
+					   const struct dfw_flow *flow)
+{
+	packet_view_from(p, flow_asker(flow));
+	/* An expected flow stays as long as the rules allow its control flow. */
+	if (flow_helper(flow)) {
+		p->destination_port = dfw_asked_port(flow);
+		p->key.protocol = dfw_asked_protocol(&p->key, flow);
+	}
+	return guard_flow_addresses(p, config);
+}
+
+/* Returns PASSED if the rule keeps the flow, which then gets *helper for the service *port;
+ * TRACK_RETRY if the rule passes the packets without a flow; or else the reason why the flow ends. */
+static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
+					      const struct dfw_vport_config *config,
+					      const struct dfw_flow *flow,
+					      const struct dfw_rule_info *info, __u8 *helper,
+					      __u16 *port)
+{
+	__u32 asker = flow_asker(flow);
+	bool expected;
+
+	*port = asker == DFW_OUT ? key->remote_port : key->local_port;
+	expected = flow_helper(flow) && (asker != flow->initiator || *port != dfw_asked_port(flow));
+	if (expected)
+		*port = dfw_asked_port(flow);
+	*helper = rule_helper(info, config, dfw_asked_protocol(key, flow), *port);
+	if (info->action == DFW_ACTION_REJECT)
+		return DFW_REASON_REJECTED;
+	if (info->action != DFW_ACTION_ALLOW)
+		return info->flags & DFW_RULE_DEFAULT ? DFW_REASON_DEFAULT : DFW_REASON_RULE;
+	if (info->flags & DFW_RULE_STATELESS)
+		return expected ? DFW_REASON_DEFAULT : TRACK_RETRY;
+	if (!expected)
+		return STAGE_PASS;
+	if (!*helper)
+		return DFW_REASON_DEFAULT;
+	*helper = flow_helper(flow);
+	return STAGE_PASS;
+}
+
 /* Returns STAGE_GO_ON if the rules must be asked; the packet then looks like the flow's first one.
  * Returns PASSED if the flow stays, or else the reason why it is gone. */
 DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
@@ -517,13 +561,7 @@ DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 		return DFW_REASON_FLOW_KILLED;
 	}
 
-	packet_view_from(p, flow_asker(flow));
-	/* An expected flow stays as long as the rules allow its control flow. */
-	if (flow_helper(flow)) {
-		p->destination_port = dfw_asked_port(flow);
-		p->key.protocol = dfw_asked_protocol(&p->key, flow);
-	}
-	reason = guard_flow_addresses(p, config);
+	reason = revalidate_view(p, config, flow);
 	if (reason == STAGE_PASS)
 		return STAGE_GO_ON;
 	packet_restore_view(p);
@@ -579,7 +617,6 @@ DFW_STAGE int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int
 	struct dfw_vport_config *config;
 	struct dfw_rule_info *info;
 	__u32 asker;
-	bool expected;
 	__u8 helper;
 	__u16 port;
 	int reason;
@@ -598,26 +635,14 @@ DFW_STAGE int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int
 	p->rule = info->id;
 	p->action = info->action;
 	p->log = info->flags & DFW_RULE_LOG;
-	port = asker == DFW_OUT ? p->key.remote_port : p->key.local_port;
-	expected = flow_helper(flow) && (asker != flow->initiator || port != dfw_asked_port(flow));
-	if (expected)
-		port = dfw_asked_port(flow);
-	helper = rule_helper(info, config, dfw_asked_protocol(&p->key, flow), port);
-	if (info->action == DFW_ACTION_ALLOW && !(info->flags & DFW_RULE_STATELESS) &&
-	    (helper || !expected))
+	reason = revalidate_verdict(&p->key, config, flow, info, &helper, &port);
+	if (reason == STAGE_PASS)
 		return flow_take_rule(p, entry, info,
-				      asker == flow->initiator ? slot : NO_RULE_SLOT,
-				      expected ? flow_helper(flow) : helper, port);
+				      asker == flow->initiator ? slot : NO_RULE_SLOT, helper, port);
 	p->rule_slot = slot;
 	p->rule_direction = asker;
-	if (info->action == DFW_ACTION_REJECT)
-		reason = DFW_REASON_REJECTED;
-	else if (info->action == DFW_ACTION_ALLOW)
-		reason = expected ? DFW_REASON_DEFAULT : STAGE_PASS;
-	else
-		reason = info->flags & DFW_RULE_DEFAULT ? DFW_REASON_DEFAULT : DFW_REASON_RULE;
-	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason);
-	return reason == STAGE_PASS ? TRACK_RETRY : reason;
+	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason == TRACK_RETRY ? STAGE_PASS : reason);
+	return reason;
 }
 
 #endif

@@ -2,7 +2,9 @@
 #ifndef DFW_CANDIDATE_H
 #define DFW_CANDIDATE_H
 
+#include <dfw/flow.h>
 #include <dfw/types.h>
+#include <dfw/vport.h>
 
 /*
  * A candidate is a policy that `policy stage` tries alongside the active one. Its tables and rule
@@ -16,29 +18,70 @@ struct dfw_candidate {
 };
 DFW_ASSERT_SIZE(struct dfw_candidate, 8);
 
-/* The key of `disagreements`: an active and a staged rule that decide a packet differently. The
- * all-zero key holds the total of the packets that both policies decided. */
+/*
+ * The key of `disagreements`. The map has three kinds of rows:
+ *
+ *   - One peer and service, about which an active and a staged rule disagree.
+ *   - A pair of rules. It has only `slot` to `allowed`, and counts the packets of those peers and
+ *     services that get no row of their own. So a scan cannot hide the other pairs.
+ *   - A total. It has only `slot`, which is below DFW_DIFFERENCE_TOTALS and spreads the CPUs.
+ */
 struct dfw_difference_key {
-	__u32 slot;	/* the vport's slot */
-	__u32 before;	/* stable id of the rule in force */
-	__u32 after;	/* id of the staged rule; 0: any change kills the flow */
+	__u16 slot;	/* the vport's slot */
 	__u8 direction; /* enum dfw_direction */
 	__u8 allowed;	/* 1: only the active rule allows; 0: only the staged one */
-	__u8 zero[2];
+	__u32 before;	/* stable id of the active rule */
+	__u32 after;	/* stable id of the staged rule */
+	__u16 port;	/* the destination port, or the type of ICMP */
+	__u8 protocol;
+	__u8 has_peer;
+	struct dfw_addr peer;
 };
-DFW_ASSERT_SIZE(struct dfw_difference_key, 16);
+DFW_ASSERT_SIZE(struct dfw_difference_key, 32);
 
-/* The per-CPU value of `disagreements`. */
+/* Turns the key of a pair of rules into the key of a flow's peer and service. */
+static inline __attribute__((always_inline)) void
+dfw_difference_narrow(struct dfw_difference_key *key, const struct dfw_flow_key *flow)
+{
+	key->has_peer = 1;
+	key->peer = flow->remote;
+	key->protocol = flow->protocol;
+	if (flow->protocol == 1 || flow->protocol == 58) /* ICMP, ICMPv6 */
+		key->port = flow->remote_port & 0xff;
+	else
+		key->port = key->direction == DFW_OUT ? flow->remote_port : flow->local_port;
+}
+
+/* The value of `disagreements`. */
 struct dfw_difference {
-	__u64 packets;
-	__u64 flows;	  /* live flows that would end; each sweep adds to it */
-	__u64 missed;	  /* in the total: disagreements lost to a full map */
-	__u64 sampled_ns; /* CLOCK_MONOTONIC of the last DFW_EVENT_DIFFERS */
+	__u64 packets; /* in a total: the packets that both policies decided */
+	union {
+		__u64 sampled_ns; /* CLOCK_MONOTONIC of the last DFW_EVENT_DIFFERS */
+		__u64 rows;	  /* in a pair of rules: its rows of peers and services */
+		__u64 missed;	  /* in a total: disagreements lost to a full map */
+	};
 };
-DFW_ASSERT_SIZE(struct dfw_difference, 32);
+DFW_ASSERT_SIZE(struct dfw_difference, 16);
 
-#define DFW_MAX_DIFFERENCES 4096
-#define DFW_LIVING_TOLD	    50 /* a sweep reports at most so many flows per vport */
-#define DFW_SAMPLE_SECONDS  10 /* between samples, per CPU and pair of rules */
+#define DFW_MAX_DIFFERENCES   8192
+#define DFW_DIFFERENCE_TOTALS 64
+#define DFW_ROWS_OF_PAIR      256
+#define DFW_SAMPLE_SECONDS    10 /* between the samples of a row */
+
+/* The only value of the map `living` of the program dfw_living. */
+struct dfw_living_request {
+	struct dfw_vport_config config; /* as the other policy would make it */
+	struct dfw_flow_entry entry;	/* the program's copy of its packet */
+};
+
+/* The return value of dfw_living. It is 0 if the flow would stay. */
+union dfw_living_verdict {
+	__u32 word;
+	struct {
+		__u16 slot;	/* of the rule that would decide the flow */
+		__u8 direction; /* of that rule's set */
+		__u8 reason;	/* enum dfw_reason: why the flow would end */
+	};
+};
 
 #endif

@@ -26,7 +26,7 @@
  *                     ARRAY_OF_MAPS [tables]
  *   decisions         PERCPU_ARRAY struct dfw_decision_place
  *   staged_rulesets   ARRAY[slot] struct dfw_candidate
- *   disagreements     PERCPU_HASH struct dfw_difference_key -> struct dfw_difference
+ *   disagreements     HASH        struct dfw_difference_key -> struct dfw_difference
  *   limits            LRU_HASH struct dfw_limit_key -> struct dfw_limit
  *   rule_flows        HASH struct dfw_rule_flows_key -> s64
  *   secrets           ARRAY[1] struct dfw_secrets
@@ -66,7 +66,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `room` (see <dfw/types.h>)
  * needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 15
+#define DFW_LAYOUT_VERSION 16
 #endif
 /* The oldest layout that stores flows as this one does. */
 #define DFW_FLOWS_SINCE 12

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <limits.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,6 +11,8 @@
 #include "api/model/bundle.h"
 #include "candidate.h"
 #include "api/control/control.h"
+#include "addr.h"
+#include "api/pins/view_json.h"
 #include "file.h"
 #include "json.h"
 #include "loader/realise/beside.h"
@@ -25,219 +28,296 @@
 #include "api/pins/view_pins.h"
 #include "api/model/zones.h"
 
-#define MOST_SAMPLES 3
-#define LOOK_SECONDS 5 /* between checks for changed vports or groups */
-
-/* Two rules that give different verdicts for the same packets. */
-struct verdict_difference {
-	struct dfw_difference_key key;
-	bool settled; /* frozen: its vport has gone, and another may have the slot */
-	char vport[DFW_VPORT_NAME_LEN];
-	char before[DFW_RULE_NAME_LEN];
-	char after[DFW_RULE_NAME_LEN];
-	uint64_t packets;
-	uint64_t flows;	       /* that would end, added up over all sweeps */
-	uint64_t flows_before; /* `flows` before the last sweep */
-	json_t *samples;       /* the latest packets */
-};
+#define MAX_SAMPLES  3
+#define MAX_ROWS     (2 * DFW_MAX_DIFFERENCES) /* the kernel's rows, and rows of flows */
+#define MAX_LISTED   10000		       /* flows that an answer lists; more are counted */
+#define LOOK_SECONDS 5			       /* between checks for changed vports or groups */
 
 static struct candidate {
 	struct policy *policy; /* NULL: there is none */
-	struct compiled *compiled;
-	const struct compiled_vport **of_slot;
+	struct beside beside;
 	struct dfw_revision revision; /* the active revision when it was compiled */
 	int64_t looked;
 	char staged_at[32];
-	struct dfw_difference sum; /* over all packets checked against both */
-	json_t *flows;		   /* sample flows from the last sweep */
-	struct verdict_difference differences[DFW_MAX_DIFFERENCES];
-	size_t nr_differences;
+	/* The report's rows, by struct dfw_difference_key. Their samples are still texts. */
+	json_t *rows;
+	json_t *frozen; /* an array: the rows of vports that have gone */
+	struct dfw_difference total;
 } candidate;
 
-/* ---- The datapath's counts ------------------------------------------------------------------- */
+/* ---- Flows that would end -------------------------------------------------------------------- */
 
-static const char *name_after_key(const struct dfw_difference_key *key)
+struct endings {
+	const struct realised *realised;
+	const struct beside *beside;
+	json_t *flows;
+	json_int_t nr;
+	json_t *rows_of_pair; /* for the report: the number of rows that flows have added */
+};
+
+static const struct compiled_ruleset *ruleset_beside(const struct beside *beside, uint32_t slot,
+						     uint8_t direction)
 {
-	const struct compiled_vport *vport =
-		key->after && candidate.of_slot ? candidate.of_slot[key->slot] : NULL;
+	const struct compiled_vport *vport = beside->of_slot[slot];
 
+	return vport ? &beside->compiled->rulesets[vport->ruleset[direction & 1]] : NULL;
+}
+
+/* Describes the end of a flow: the rule that would decide it, and the cause if that is another. */
+static json_t *ending_json(const struct dfw_rule_info *rule, uint8_t reason)
+{
+	const char *cause = NULL;
+
+	if (reason == DFW_REASON_FLOW_KILLED)
+		cause = "on-change kill";
+	else if (reason == DFW_REASON_TCP_NO_FLOW)
+		cause = "the profile's timeout";
+	else if (reason != DFW_REASON_DEFAULT && reason != DFW_REASON_RULE &&
+		 reason != DFW_REASON_REJECTED)
+		cause = reason_name(reason);
+	else if (rule->action == DFW_ACTION_ALLOW)
+		cause = reason == DFW_REASON_RULE || rule->flags & DFW_RULE_STATELESS
+				? "a stateless rule"
+				: "no helper";
+	return json_pack("{s:s, s:s, s:b, s:s*}", "rule", rule->name, "action",
+			 action_name(rule->action), "killed", reason == DFW_REASON_FLOW_KILLED,
+			 "cause", cause);
+}
+
+static void count_in_row(struct endings *endings, struct dfw_difference_key key,
+			 const struct dfw_flow_key *flow, const json_t *after);
+
+static void take_ending(void *data, const struct vport *vport, const struct view_flow *flow,
+			union dfw_living_verdict verdict)
+{
+	struct endings *endings = data;
+	const struct dfw_rule_info *rule =
+		&ruleset_beside(endings->beside, vport->slot, verdict.direction)
+			 ->rules[verdict.slot];
+	const char *name = events_rule_name(endings->realised->events, flow->flow.rule);
+	_cleanup_json_ json_t *after = ending_json(rule, verdict.reason);
+	json_t *json;
+	char id[16];
+
+	if (endings->rows_of_pair)
+		count_in_row(endings,
+			     (struct dfw_difference_key){
+				     .slot = (uint16_t)vport->slot,
+				     .direction = flow->flow.initiator,
+				     .allowed = 1,
+				     .before = flow->flow.rule,
+				     .after = json_text(after, "cause") ? verdict.reason : rule->id},
+			     &flow->key, after);
+	if (endings->nr++ >= MAX_LISTED)
+		return;
+	snprintf(id, sizeof(id), "#%08x", flow->flow.rule);
+	json = flow_to_json(flow, vport->spec->name, name[0] ? name : id);
+	json_object_set(json, "after", after);
+	json_array_append_new(endings->flows, json);
+}
+
+/* Adds "ends" and "flows" to the result. With `rows`, also counts the flows in the report's rows. */
+static int add_endings(const struct realised *realised, const struct beside *beside, bool rows,
+		       json_t *result)
+{
+	_cleanup_json_ json_t *flows = json_array(), *rows_of_pair = rows ? json_object() : NULL;
+	struct endings endings = {realised, beside, flows, 0, rows_of_pair};
+	int r = beside_judge(realised, beside, take_ending, &endings);
+
+	if (r < 0)
+		return r;
+	json_object_set_new(result, "ends", json_integer(endings.nr));
+	return json_object_set(result, "flows", flows) < 0 ? -ENOMEM : 0;
+}
+
+/* Compiles the policy for the current vports and members, and loads it. */
+static int load_beside(struct realised *realised, const struct policy *policy,
+		       struct beside *beside, struct policy_errors *errors)
+{
+	_cleanup_free_ struct policy_vport *vports = NULL;
+	size_t nr = 0;
+	int r = policies_vports(realised, &vports, &nr);
+
+	return r < 0 ? r : beside_load(realised, policy, vports, nr, beside, errors);
+}
+
+int candidate_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
+		      struct policy_errors *errors)
+{
+	struct policy *policy = NULL;
+	struct beside beside = {};
+	int r = bundle_parse(bundle, &policy, errors);
+
+	if (r == 0)
+		r = load_beside(realised, policy, &beside, errors);
+	if (r == 0)
+		r = add_endings(realised, &beside, false, result);
+	beside_free(&beside);
+	policy_free(policy);
+	realise_tidy(realised);
+	return r == -EBADMSG ? fail(r, BUNDLE_FORM_TEXT) : r;
+}
+
+/* ---- The report's rows ----------------------------------------------------------------------- */
+
+static const struct dfw_rule_info *staged_rule(const struct dfw_difference_key *key)
+{
 	const struct compiled_ruleset *ruleset =
-		vport ? &candidate.compiled->rulesets[vport->ruleset[key->direction]] : NULL;
+		ruleset_beside(&candidate.beside, key->slot, key->direction);
 
 	for (uint32_t i = 0; ruleset && i <= ruleset->header.nr_rules; i++)
 		if (ruleset->rules[i].id == key->after)
-			return ruleset->rules[i].name;
-	return key->after ? "" : "on-change kill";
-}
-
-static struct verdict_difference *find_difference(const struct dfw_difference_key *key)
-{
-	for (size_t i = 0; i < candidate.nr_differences; i++) {
-		struct verdict_difference *found = &candidate.differences[i];
-
-		if (!found->settled && memcmp(&found->key, key, sizeof(*key)) == 0)
-			return found;
-	}
+			return &ruleset->rules[i];
 	return NULL;
 }
 
-static void take_difference(void *data, const struct dfw_difference_key *key,
-			    const struct dfw_difference *sum)
+static json_t *by_difference(const json_t *object, const struct dfw_difference_key *key)
 {
-	const struct realised *realised = data;
+	return json_object_getn(object, (const char *)key, sizeof(*key));
+}
+
+/* Finds or adds a row. `after` names its staged side; NULL: the rule's name. */
+static json_t *row_of(const struct realised *realised, const struct dfw_difference_key *key,
+		      const char *after)
+{
 	const struct vport *vport =
 		key->slot < DFW_MAX_VPORTS ? realised->vports->slots[key->slot] : NULL;
-	struct verdict_difference *difference = find_difference(key);
+	const bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
+	json_t *row = by_difference(candidate.rows, key);
+	char peer[ADDR_TEXT_LEN], protocol[16];
+
+	if (row || !vport || (key->has_peer && json_object_size(candidate.rows) >= MAX_ROWS))
+		return row;
+	if (!after)
+		after = staged_rule(key) ? staged_rule(key)->name : "";
+	row = json_pack("{s:s, s:s, s:{s:s, s:b}, s:{s:s, s:b}, s:i, s:i, s:[]}", "vport",
+			vport->spec->name, "direction", direction_name(key->direction), "before",
+			"rule", events_rule_name(realised->events, key->before), "allowed",
+			key->allowed, "after", "rule", after, "allowed", !key->allowed, "packets", 0,
+			"flows", 0, "samples");
+	if (key->has_peer)
+		json_object_update_new(row, json_pack("{s:s, s:s, s:i}", "peer",
+						      addr_format(&key->peer, peer), "proto",
+						      protocol_name(key->protocol, protocol),
+						      icmp ? "icmp_type" : "dport", key->port));
+	return json_object_setn_new_nocheck(candidate.rows, (const char *)key, sizeof(*key), row) < 0
+		       ? NULL
+		       : row;
+}
+
+/* Like the datapath with packets, gives a pair of rules only so many rows. */
+static void count_in_row(struct endings *endings, struct dfw_difference_key key,
+			 const struct dfw_flow_key *flow, const json_t *after)
+{
+	const char *name = json_text(after, "cause") ?: json_text(after, "rule");
+	const struct dfw_difference_key pair = key;
+	const json_int_t rows = json_integer_value(by_difference(endings->rows_of_pair, &pair));
+	json_t *row;
+
+	dfw_difference_narrow(&key, flow);
+	row = by_difference(candidate.rows, &key);
+	if (!row && rows < DFW_ROWS_OF_PAIR) {
+		json_object_setn_new_nocheck(endings->rows_of_pair, (const char *)&pair,
+					     sizeof(pair), json_integer(rows + 1));
+		row = row_of(endings->realised, &key, name);
+	}
+	row = row ?: row_of(endings->realised, &pair, name);
+	json_object_set_new(row, "flows", json_integer(json_number(row, "flows") + 1));
+}
+
+static int take_difference(const void *its_key, const void *value, void *realised)
+{
+	const struct dfw_difference_key *key = its_key;
+	const struct dfw_difference *difference = value;
 
 	if (!key->before) {
-		candidate.sum = *sum;
-		return;
+		candidate.total.packets += difference->packets;
+		candidate.total.missed += difference->missed;
+	} else if (difference->packets) {
+		json_object_set_new(row_of(realised, key, NULL), "packets",
+				    json_integer((json_int_t)difference->packets));
 	}
-	if (!difference) {
-		if (!vport || candidate.nr_differences == DFW_MAX_DIFFERENCES)
-			return;
-		difference = &candidate.differences[candidate.nr_differences++];
-		*difference = (struct verdict_difference){.key = *key, .samples = json_array()};
-		snprintf(difference->vport, sizeof(difference->vport), "%s", vport->spec->name);
-		snprintf(difference->before, sizeof(difference->before), "%s",
-			 events_rule_name(realised->events, key->before));
-		snprintf(difference->after, sizeof(difference->after), "%s", name_after_key(key));
+	return 0;
+}
+
+/* Reads the kernel's counts into the rows. It removes the rows that have no packets, and freezes
+ * those of removed vports, so that a new vport does not inherit their counts. */
+static int read_differences(struct realised *realised)
+{
+	const char *bytes;
+	size_t length;
+	json_t *row;
+	void *next;
+	int r;
+
+	candidate.total = (struct dfw_difference){};
+	r = map_each(realised->object->disagreements, take_difference, realised);
+	json_object_keylen_foreach_safe(candidate.rows, next, bytes, length, row)
+	{
+		struct dfw_difference_key key;
+		const struct vport *vport;
+		bool gone;
+
+		memcpy(&key, bytes, sizeof(key));
+		vport = realised->vports->slots[key.slot];
+		gone = !vport || strcmp(vport->spec->name, json_text(row, "vport")) != 0;
+		json_object_set_new(row, "flows", json_integer(0));
+		if (gone)
+			beside_forget(realised->object, &key.slot);
+		if (gone && json_array_size(candidate.frozen) < DFW_MAX_DIFFERENCES)
+			json_array_append(candidate.frozen, row);
+		if (gone || !json_number(row, "packets"))
+			json_object_deln(candidate.rows, (const char *)&key, length);
 	}
-	difference->packets = sum->packets;
-	difference->flows = sum->flows;
-}
-
-static void read_differences(struct realised *realised)
-{
-	int r = beside_differences(realised->object, take_difference, realised);
-
-	if (r < 0)
-		log_errno(r, "cannot read the differences of the staged policy");
-}
-
-/* Freezes the differences of removed vports, so that a new vport does not inherit their counts. */
-static void settle_gone(const struct vports *vports)
-{
-	for (size_t i = 0; i < candidate.nr_differences; i++) {
-		struct verdict_difference *difference = &candidate.differences[i];
-		const struct vport *vport = vports->slots[difference->key.slot];
-
-		if (difference->settled ||
-		    (vport && strcmp(vport->spec->name, difference->vport) == 0))
-			continue;
-		difference->settled = true;
-		beside_forget(vports->object, &difference->key.slot);
-	}
-}
-
-static json_t *event_object(const struct event_view *view)
-{
-	char text[EVENT_TEXT_LEN];
-
-	event_json(view, text);
-	return json_loads(text + EVENT_TOPIC_BYTES, 0, NULL);
-}
-
-/* Adds to the report an existing flow that the candidate would end. */
-static void candidate_take_flow(const struct event_view *view)
-{
-	const struct dfw_event *event = view->event;
-	const struct dfw_difference_key key = {
-		.slot = event->slot, .after = event->candidate_rule, .direction = event->direction};
-	json_t *flow;
-
-	if (!candidate.flows || json_array_size(candidate.flows) == DFW_LIVING_TOLD)
-		return;
-	flow = event_object(view);
-	json_object_set_new(flow, "after",
-			    json_pack("{s:s, s:s, s:b}", "rule", name_after_key(&key), "action",
-				      action_name(event->action), "killed", !key.after));
-	json_array_append_new(candidate.flows, flow);
+	return r < 0 ? fail_errno(r, "cannot read the differences of the staged policy") : 0;
 }
 
 static void candidate_take(void *realised, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
-	struct dfw_difference_key key = {
-		.slot = event->slot,
-		.before = event->rule,
-		.after = event->candidate_rule,
-		.direction = event->direction,
-		.allowed = event->action == DFW_ACTION_ALLOW,
-	};
-	struct verdict_difference *difference;
+	struct dfw_difference_key key = {.slot = (uint16_t)event->slot,
+					 .direction = event->direction,
+					 .before = event->rule,
+					 .after = event->candidate_rule};
+	const struct dfw_rule_info *rule = staged_rule(&key);
+	char text[EVENT_TEXT_LEN];
+	json_t *samples;
 
-	if (!view->packet) {
-		candidate_take_flow(view);
+	if (!rule)
 		return;
-	}
-	difference = find_difference(&key);
-	if (!difference) {
-		read_differences(realised);
-		difference = find_difference(&key);
-	}
-	if (!difference)
-		return;
-	if (json_array_size(difference->samples) == MOST_SAMPLES)
-		json_array_remove(difference->samples, 0);
-	json_array_append_new(difference->samples, event_object(view));
+	key.allowed = rule->action != DFW_ACTION_ALLOW;
+	dfw_difference_narrow(&key, &event->key);
+	samples = json_object_get(row_of(realised, &key, rule->name), "samples");
+	if (json_array_size(samples) == MAX_SAMPLES)
+		json_array_remove(samples, 0);
+	event_json(view, text);
+	json_array_append_new(samples, json_string(text + EVENT_TOPIC_BYTES));
 }
 
-/* ---- Compiling ------------------------------------------------------------------------------- */
+/* ---- Staging --------------------------------------------------------------------------------- */
 
-/* Compiles the policy for the current vports and members, and installs it. */
 static int realise_candidate(struct realised *realised, const struct policy *policy,
 			     struct policy_errors *errors)
 {
-	_cleanup_free_ const struct compiled_vport **of_slot =
-		calloc(DFW_MAX_VPORTS, sizeof(const struct compiled_vport *));
-	_cleanup_free_ struct policy_member *members = NULL;
-	_cleanup_free_ struct policy_vport *vports = NULL;
-	struct compiled *compiled = NULL;
-	size_t nr = 0, nr_members = 0;
-	int r = of_slot ? policies_vports(realised, &vports, &nr) : -ENOMEM;
+	struct beside beside = {};
+	int r = load_beside(realised, policy, &beside, errors);
 
 	if (r == 0)
-		r = groups_members(&realised->members, &realised->instance->config, policy,
-				   &members, &nr_members);
-	if (r == 0)
-		r = policy_compile_with(policy, vports, nr, members, nr_members, &compiled, errors);
+		r = beside_put(realised, &beside);
+	beside_free(r < 0 ? &beside : &candidate.beside);
 	if (r < 0)
 		return r;
-	for (size_t i = 0; i < compiled->nr_vports; i++) {
-		const struct vport *vport =
-			vports_find(realised->vports, vports[compiled->vports[i].vport].name);
-
-		if (vport)
-			of_slot[vport->slot] = &compiled->vports[i];
-	}
-	r = beside_put(realised, compiled, of_slot);
-	if (r < 0) {
-		compiled_free(compiled);
-		return r;
-	}
-	compiled_free(candidate.compiled);
-	free(candidate.of_slot);
-	candidate.compiled = compiled;
-	candidate.of_slot = TAKE_PTR(of_slot);
+	candidate.beside = beside;
 	candidate.revision = realised->revision;
 	return 0;
 }
 
-static void forget_differences(void)
-{
-	for (size_t i = 0; i < candidate.nr_differences; i++)
-		json_decref(candidate.differences[i].samples);
-	candidate.nr_differences = 0;
-	candidate.sum = (struct dfw_difference){};
-}
-
 static void forget_candidate(void)
 {
-	compiled_free(candidate.compiled);
-	free(candidate.of_slot);
+	beside_free(&candidate.beside);
 	policy_free(candidate.policy);
-	forget_differences();
+	json_decref(candidate.rows);
+	json_decref(candidate.frozen);
 	memset(&candidate, 0, sizeof(candidate));
 }
 
@@ -258,6 +338,10 @@ static int try(struct realised *realised, const json_t *bundle, time_t staged_at
 	}
 	policy_free(candidate.policy);
 	candidate.policy = policy;
+	json_decref(candidate.rows);
+	json_decref(candidate.frozen);
+	candidate.rows = json_object();
+	candidate.frozen = json_array();
 	time_text(staged_at, candidate.staged_at);
 	return 0;
 }
@@ -276,7 +360,6 @@ int candidate_stage(struct realised *realised, const json_t *bundle, struct poli
 
 	if (r < 0)
 		return r;
-	forget_differences();
 	beside_forget(realised->object, NULL);
 	text = json_dumps(bundle, JSON_INDENT(1));
 	r = text ? file_replace(candidate_path(realised->instance, path), text, strlen(text))
@@ -383,7 +466,17 @@ static int go_on(struct realised *realised, struct policy_errors *errors)
 	return beside_end(realised);
 }
 
-/* Recompiles the candidate when vports, members or timed rules have changed. */
+/* Recompiles the candidate if vports, members or timed rules have changed. */
+static int refresh_candidate(struct realised *realised, struct policy_errors *errors)
+{
+	candidate.looked = time(NULL);
+	if (!policy_set_time(candidate.policy, &host_zones, 0, candidate.looked) &&
+	    memcmp(&candidate.revision, &realised->revision, sizeof(realised->revision)) == 0)
+		return 0;
+	read_differences(realised);
+	return realise_candidate(realised, candidate.policy, errors);
+}
+
 static void candidate_tick(void *part)
 {
 	struct realised *realised = part;
@@ -396,15 +489,7 @@ static void candidate_tick(void *part)
 		begun = true;
 		r = go_on(realised, &errors);
 	} else if (candidate.policy && now >= candidate.looked + LOOK_SECONDS) {
-		bool other = policy_set_time(candidate.policy, &host_zones, 0, now);
-
-		candidate.looked = now;
-		if (other || memcmp(&candidate.revision, &realised->revision,
-				    sizeof(realised->revision)) != 0) {
-			read_differences(realised);
-			settle_gone(realised->vports);
-			r = realise_candidate(realised, candidate.policy, &errors);
-		}
+		r = refresh_candidate(realised, &errors);
 	}
 	if (r < 0)
 		log_error("the staged policy cannot be compiled for the present vports");
@@ -413,58 +498,48 @@ static void candidate_tick(void *part)
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
-static int by_packets(const void *a, const void *b)
+static void report_row(json_t *row, json_t *list)
 {
-	const struct verdict_difference *left = a, *right = b;
+	const json_t *text;
+	json_t *samples;
+	size_t i;
 
-	return (left->packets < right->packets) - (left->packets > right->packets);
+	if (!json_number(row, "packets") && !json_number(row, "flows"))
+		return;
+	samples = json_array();
+	json_array_foreach (json_object_get(row, "samples"), i, text)
+		json_array_append_new(samples, json_loads(json_string_value(text), 0, NULL));
+	row = json_copy(row);
+	json_object_set_new(row, "samples", samples);
+	json_array_append_new(list, row);
 }
 
-int candidate_report(struct realised *realised, json_t **report)
+int candidate_report(struct realised *realised, json_t **report, struct policy_errors *errors)
 {
-	_cleanup_json_ json_t *flows = NULL;
-	json_int_t all_ends = 0;
-	json_t *list;
-	int r;
+	_cleanup_json_ json_t *result = NULL;
+	const char *key;
+	json_t *row;
+	size_t i;
+	int r = candidate.policy ? refresh_candidate(realised, errors)
+				 : fail(-EINVAL, "no policy is staged");
 
-	if (!candidate.policy)
-		return fail(-EINVAL, "no policy is staged");
-	read_differences(realised);
-	for (size_t i = 0; i < candidate.nr_differences; i++)
-		candidate.differences[i].flows_before = candidate.differences[i].flows;
-	candidate.flows = json_array();
-	r = beside_sweep(realised->events);
-	flows = candidate.flows;
-	candidate.flows = NULL;
 	if (r < 0)
 		return r;
-	read_differences(realised);
-	list = json_array();
-	qsort(candidate.differences, candidate.nr_differences, sizeof(*candidate.differences),
-	      by_packets);
-	for (size_t i = 0; i < candidate.nr_differences; i++) {
-		const struct verdict_difference *difference = &candidate.differences[i];
-
-		uint64_t ends = difference->flows - difference->flows_before;
-
-		all_ends += (json_int_t)ends;
-		if (!difference->packets && !ends)
-			continue;
-		json_array_append_new(
-			list,
-			json_pack("{s:s, s:s, s:{s:s, s:b}, s:{s:s, s:b}, s:I, s:I, s:O}", "vport",
-				  difference->vport, "direction",
-				  direction_name(difference->key.direction), "before", "rule",
-				  difference->before, "allowed", difference->key.allowed, "after",
-				  "rule", difference->after, "allowed", !difference->key.allowed,
-				  "packets", (json_int_t)difference->packets, "flows",
-				  (json_int_t)ends, "samples", difference->samples));
-	}
-	*report = json_pack("{s:s, s:I, s:I, s:o, s:I, s:O}", "staged_at", candidate.staged_at,
-			    "decided", (json_int_t)candidate.sum.packets, "missed",
-			    (json_int_t)candidate.sum.missed, "differences", list, "ends", all_ends,
-			    "flows", flows);
-	return *report ? 0 : -ENOMEM;
+	events_consume(realised->events);
+	r = read_differences(realised);
+	result = json_pack("{s:s, s:I, s:I, s:[]}", "staged_at", candidate.staged_at, "decided",
+			   (json_int_t)candidate.total.packets, "missed",
+			   (json_int_t)candidate.total.missed, "differences");
+	if (r == 0)
+		r = add_endings(realised, &candidate.beside, true, result);
+	if (r < 0)
+		return r;
+	json_object_foreach (candidate.rows, key, row)
+		report_row(row, json_object_get(result, "differences"));
+	json_array_foreach (candidate.frozen, i, row)
+		report_row(row, json_object_get(result, "differences"));
+	*report = TAKE_PTR(result);
+	return 0;
 }
 
 static bool candidate_is_there(void)

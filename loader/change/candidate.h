@@ -11,7 +11,7 @@ struct realised;
 
 /*
  * A candidate policy runs beside the active one and decides nothing. The datapath checks each
- * packet that may begin a flow against both, and counts disagreements per pair of rules; see
+ * packet that may begin a flow against both, and counts disagreements by peer and service; see
  * <dfw/candidate.h>. This module keeps the rules' names and some sample packets. The candidate is
  * saved in policy/candidate.json and survives a restart.
  */
@@ -28,9 +28,12 @@ int candidate_stage(struct realised *realised, const json_t *bundle, struct poli
  * {"sender", "stage": true} stages the bundle; false discards it. -EBUSY: another sender's bundle
  * is arriving. */
 int candidate_part(struct realised *realised, const json_t *part, struct policy_errors *errors);
-/* {"staged_at", "decided", "missed", "differences": [{"vport", "direction", "before": {"rule",
- * "allowed"}, "after": the same, "packets", "samples": [as events]}]}. -EINVAL: there is none. */
-int candidate_report(struct realised *realised, json_t **report);
+/* Returns the result of the operation stage-report, unsorted. -EINVAL: there is no candidate. */
+int candidate_report(struct realised *realised, json_t **report, struct policy_errors *errors);
+/* Loads a policy beside the active and the staged one for a moment. Adds to `result` the "flows"
+ * that an apply would end, and their number, "ends". */
+int candidate_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
+		      struct policy_errors *errors);
 /* Returns 1, or 0 if there was no candidate. */
 int candidate_discard(struct realised *realised);
 

@@ -11,6 +11,8 @@
 #include "dfw_tc.skel.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/side_load.h"
+#include "api/pins/view.h"
+#include "loader/state/group_list.h"
 #include "loader/state/switches.h"
 #include "log.h"
 #include "revision.h"
@@ -78,18 +80,56 @@ static void leave_former(struct realised *realised)
 	realised->unwatched = false;
 }
 
-int beside_put(struct realised *realised, const struct compiled *compiled,
-	       const struct compiled_vport *const of_slot[DFW_MAX_VPORTS])
+int beside_load(struct realised *realised, const struct policy *policy,
+		const struct policy_vport *vports, size_t nr, struct beside *beside,
+		struct policy_errors *errors)
 {
-	_cleanup_free_ uint32_t *rulesets = calloc(compiled->nr_rulesets + 1, sizeof(*rulesets));
-	int r = rulesets ? realise_tidy(realised) : -ENOMEM;
+	_cleanup_free_ struct policy_member *members = NULL;
+	size_t nr_members = 0;
+	int r = groups_members(&realised->members, &realised->instance->config, policy, &members,
+			       &nr_members);
 
-	if (r == 0 && compiled->nr_vports)
-		r = make_tables(realised, compiled, rulesets);
+	if (r == 0)
+		r = policy_compile_with(policy, vports, nr, members, nr_members, &beside->compiled,
+					errors);
+	if (r < 0)
+		return r;
+	beside->of_slot = calloc(DFW_MAX_VPORTS, sizeof(const struct compiled_vport *));
+	beside->rulesets = calloc(beside->compiled->nr_rulesets + 1, sizeof(*beside->rulesets));
+	r = beside->of_slot && beside->rulesets ? realise_tidy(realised) : -ENOMEM;
+	for (size_t i = 0; i < beside->compiled->nr_vports && r == 0; i++) {
+		const struct compiled_vport *compiled = &beside->compiled->vports[i];
+
+		beside->of_slot[vports_find(realised->vports, vports[compiled->vport].name)->slot] =
+			compiled;
+	}
+	if (r == 0 && beside->compiled->nr_vports)
+		r = make_tables(realised, beside->compiled, beside->rulesets);
 	leave_former(realised);
+	return r < 0 ? fail_errno(r, "cannot load the policy beside the active one") : 0;
+}
+
+void beside_free(struct beside *beside)
+{
+	compiled_free(beside->compiled);
+	free(beside->of_slot);
+	free(beside->rulesets);
+	*beside = (struct beside){};
+}
+
+int beside_put(struct realised *realised, const struct beside *beside)
+{
+	int r = 0;
+
+	/* The totals come first, so that even a full map counts its losses. */
+	for (uint16_t i = 0; i < DFW_DIFFERENCE_TOTALS; i++)
+		bpf_map_update_elem(realised->object->disagreements,
+				    &(struct dfw_difference_key){.slot = i},
+				    &(struct dfw_difference){}, BPF_NOEXIST);
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++)
 		r = set_candidate(realised->object, realised->vports->list[i],
-				  of_slot[realised->vports->list[i]->slot], rulesets);
+				  beside->of_slot[realised->vports->list[i]->slot],
+				  beside->rulesets);
 	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
 }
 
@@ -107,7 +147,7 @@ int beside_end(struct realised *realised)
 	return r;
 }
 
-/* ---- Living flows ---------------------------------------------------------------------------- */
+/* ---- Active flows ---------------------------------------------------------------------------- */
 
 static inline void destroy_living(struct dfw_living **living)
 {
@@ -121,7 +161,8 @@ static bool is_shared(const struct bpf_map *map)
 	const char *name = bpf_map__name(map);
 
 	return !bpf_map__is_internal(map) && strcmp(name, "packets") != 0 &&
-	       strcmp(name, "questions") != 0 && strcmp(name, "decisions") != 0;
+	       strcmp(name, "questions") != 0 && strcmp(name, "decisions") != 0 &&
+	       strcmp(name, "living") != 0;
 }
 
 static int load_living(const struct object *object, struct dfw_living *living)
@@ -143,67 +184,75 @@ static int load_living(const struct object *object, struct dfw_living *living)
 	return r < 0 ? r : loaded;
 }
 
-static int sweep_vport_beside(const struct dfw_living *living, const struct vport *vport)
-{
-	uint8_t packet[64] = {}; /* an Ethernet frame at least */
-	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = packet, .data_size_in = sizeof(packet),
-		    .repeat = 1);
+struct judging {
+	const struct dfw_living *living;
+	const struct vport *vport;
+	void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
+		     union dfw_living_verdict verdict);
+	void *data;
+};
 
-	memcpy(packet, &vport->slot, sizeof(vport->slot));
-	return bpf_prog_test_run_opts(bpf_program__fd(living->progs.dfw_living), &options);
+static int judge_flow(const struct view_flow *flow, void *data)
+{
+	const struct judging *judging = data;
+	const struct dfw_flow_entry entry = {flow->key, flow->flow};
+	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = &entry, .data_size_in = sizeof(entry),
+		    .repeat = 1);
+	int r = bpf_prog_test_run_opts(bpf_program__fd(judging->living->progs.dfw_living),
+				       &options);
+	const union dfw_living_verdict verdict = {.word = options.retval};
+
+	if (r < 0 || verdict.reason == DFW_REASON_INTERNAL)
+		return r < 0 ? r : -EIO;
+	if (verdict.word)
+		judging->each(judging->data, judging->vport, flow, verdict);
+	return 0;
 }
 
-int beside_sweep(struct events *events)
+/* Gives the program the config that an apply would give the vport. */
+static int put_future_config(const struct judging *judging, const struct beside *beside)
+{
+	const struct compiled_vport *compiled = beside->of_slot[judging->vport->slot];
+	struct staged_vport future = {.config = judging->vport->config};
+	const uint32_t zero = 0;
+	int r;
+
+	future.config.flags &= ~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES);
+	future.config.hits_count = 0;
+	future.config.profile = compiled->profile;
+	r = stage_fill_rules(beside->compiled, beside->rulesets, compiled, &future);
+	free(future.rules);
+	return r < 0 ? r
+		     : map_put(bpf_map__fd(judging->living->maps.living), &zero,
+			       &(struct dfw_living_request){.config = future.config});
+}
+
+int beside_judge(const struct realised *realised, const struct beside *beside,
+		 void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
+			      union dfw_living_verdict verdict),
+		 void *data)
 {
 	_cleanup_living_ struct dfw_living *living = dfw_living__open();
-	int r = living ? load_living(events->object, living) : -errno;
+	struct judging judging = {.living = living, .each = each, .data = data};
+	int r = living ? load_living(realised->object, living) : -errno;
 
-	for (size_t i = 0; i < events->vports->nr && r == 0; i++) {
-		if (!(events->vports->list[i]->config.flags & DFW_VPORT_CANDIDATE))
+	for (size_t i = 0; i < realised->vports->nr && r == 0; i++) {
+		judging.vport = realised->vports->list[i];
+		/* A held vport has only copies of another host's flows. */
+		if (!beside->of_slot[judging.vport->slot] ||
+		    judging.vport->config.flags & DFW_VPORT_HELD)
 			continue;
-		r = sweep_vport_beside(living, events->vports->list[i]);
-		events_consume(events);
+		r = put_future_config(&judging, beside);
+		if (r == 0)
+			r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
+				       judge_flow, &judging);
 	}
-	return r < 0 ? fail_errno(r, "cannot check the existing flows against the staged policy")
-		     : 0;
+	return r < 0 ? fail_errno(r, "cannot check the active flows against the policy") : 0;
 }
 
 /* ---- Differences ----------------------------------------------------------------------------- */
 
-static void add_cpus(struct dfw_difference *sum, const struct dfw_difference *values, int cpus)
-{
-	*sum = (struct dfw_difference){};
-	for (int i = 0; i < cpus; i++) {
-		sum->packets += values[i].packets;
-		sum->flows += values[i].flows;
-		sum->missed += values[i].missed;
-	}
-}
-
-int beside_differences(const struct object *object,
-		       void (*each)(void *data, const struct dfw_difference_key *key,
-				    const struct dfw_difference *sum),
-		       void *data)
-{
-	int map = object->disagreements, cpus = libbpf_num_possible_cpus();
-	_cleanup_free_ struct dfw_difference *values =
-		cpus < 0 ? NULL : calloc((size_t)cpus, sizeof(*values));
-	struct dfw_difference_key key, next;
-	struct dfw_difference sum;
-	int r = values ? bpf_map_get_next_key(map, NULL, &next) : -ENOMEM;
-
-	while (r == 0) {
-		key = next;
-		if (map_get(map, &key, values) == 0) {
-			add_cpus(&sum, values, cpus);
-			each(data, &key, &sum);
-		}
-		r = bpf_map_get_next_key(map, &key, &next);
-	}
-	return r == -ENOENT ? 0 : r;
-}
-
-int beside_forget(const struct object *object, const uint32_t *slot)
+int beside_forget(const struct object *object, const uint16_t *slot)
 {
 	int map = object->disagreements;
 	struct dfw_difference_key key, next;
@@ -212,8 +261,10 @@ int beside_forget(const struct object *object, const uint32_t *slot)
 	while (r == 0) {
 		key = next;
 		r = bpf_map_get_next_key(map, &key, &next);
-		if (!slot || (key.before && key.slot == *slot))
+		if (key.before && (!slot || key.slot == *slot))
 			map_remove(map, &key);
+		else if (!slot)
+			map_put(map, &key, &(struct dfw_difference){});
 	}
 	return r == -ENOENT ? 0 : r;
 }

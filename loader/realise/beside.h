@@ -10,32 +10,42 @@
 #include "policy/policy.h"
 
 /*
- * A candidate policy in the kernel. It decides nothing, but packets that may begin a flow are also
- * checked against it (<dfw/candidate.h>). It has its own tables and rule sets, at indices that no
- * revision takes. The active policy does not change, so no flow is decided again.
+ * A policy in the kernel beside the active one: a staged policy, or that of a dry run. It has its
+ * own tables and rule sets, at indices that no revision takes. The active policy does not change,
+ * so no flow is decided again.
  */
 
-struct events;
 struct object;
 struct realised;
+struct view_flow;
+struct vport;
 
-/* Installs the candidate in place of any former one. `of_slot` has each vport's compiled rules, or
- * NULL. After an error, which is logged, the former candidate stays. */
-int beside_put(struct realised *realised, const struct compiled *compiled,
-	       const struct compiled_vport *const of_slot[DFW_MAX_VPORTS]);
-/* Stops checking packets against the candidate. */
+struct beside {
+	struct compiled *compiled;
+	const struct compiled_vport **of_slot; /* each vport's rules, or NULL */
+	uint32_t *rulesets;		       /* the kernel's index of each compiled rule set */
+};
+
+/* Compiles the policy for these vports, and loads its tables. The next realise_tidy() removes them
+ * again, unless beside_put() came first. -EINVAL: *errors is filled. Call beside_free() in any
+ * case. */
+int beside_load(struct realised *realised, const struct policy *policy,
+		const struct policy_vport *vports, size_t nr, struct beside *beside,
+		struct policy_errors *errors);
+void beside_free(struct beside *beside);
+
+/* Makes it the staged policy, which is asked about each packet that may begin a flow. */
+int beside_put(struct realised *realised, const struct beside *beside);
+/* Stops asking the staged policy. */
 int beside_end(struct realised *realised);
 
-/* Checks the existing flows of all vports against the candidate. Counts them, and reports some
- * as events, which it delivers after each vport. */
-int beside_sweep(struct events *events);
+/* Asks the kernel about each active flow of all vports. Calls `each` for those that would end. */
+int beside_judge(const struct realised *realised, const struct beside *beside,
+		 void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
+			      union dfw_living_verdict verdict),
+		 void *data);
 
-/* Calls `each` for every pair of rules that disagree, with the sum over all CPUs. */
-int beside_differences(const struct object *object,
-		       void (*each)(void *data, const struct dfw_difference_key *key,
-				    const struct dfw_difference *sum),
-		       void *data);
 /* Forgets the differences of one vport, or all if `slot` is NULL. */
-int beside_forget(const struct object *object, const uint32_t *slot);
+int beside_forget(const struct object *object, const uint16_t *slot);
 
 #endif

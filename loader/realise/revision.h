@@ -64,6 +64,10 @@ uint32_t next_serial(struct realised *realised);
 int stage_compiled(struct revision *revision);
 /* Computes each vport's new state, and whether anything changes. */
 int stage_fill(struct revision *revision);
+/* Adds a vport's rules to staged->config, and allocates staged->rules. `rulesets` has the kernel's
+ * index of each compiled rule set. Returns 0 or -ENOMEM. */
+int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
+		     const struct compiled_vport *vport, struct staged_vport *staged);
 /* Like stage_fill(), for a new vport without prefixes that fits the tables in force. Adds to
  * staged->config, and allocates staged->rules. Returns 0 or -ENOMEM. */
 int stage_fill_new(const struct live *live, const struct vport_spec *spec,

@@ -227,8 +227,8 @@ static void fill_vport_prefixes(const struct revision *revision, struct dfw_vpor
 	}
 }
 
-static int fill_rules(const struct compiled *tables, const uint32_t *rulesets,
-		      const struct compiled_vport *vport, struct staged_vport *staged)
+int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
+		     const struct compiled_vport *vport, struct staged_vport *staged)
 {
 	struct dfw_vport_config *config = &staged->config;
 	uint32_t next = 0;
@@ -273,7 +273,7 @@ static int fill_vport(struct revision *revision, size_t i)
 	fill_identity(config, revision->wanted[i].spec);
 	fill_vport_prefixes(revision, config, revision->wanted[i].spec);
 	if (revision->of_vport[i])
-		r = fill_rules(revision_tables(revision), revision->rulesets, revision->of_vport[i],
+		r = stage_fill_rules(revision_tables(revision), revision->rulesets, revision->of_vport[i],
 			       staged);
 	if (r < 0)
 		return fail_errno(r, "vport %s", vport->spec->name);
@@ -310,7 +310,7 @@ int stage_fill_new(const struct live *live, const struct vport_spec *spec,
 	fill_identity(&staged->config, spec);
 	if (live->reserved)
 		staged->config.flags |= DFW_VPORT_RESERVED;
-	return fill_rules(live->compiled, live->rulesets, fit, staged);
+	return stage_fill_rules(live->compiled, live->rulesets, fit, staged);
 }
 
 /* Returns an fd of the vport's map for the new bank: the active bank's map, or a new one. */

@@ -583,7 +583,18 @@ static int serve_stage_part(struct dfwd *d, const json_t *arguments, struct repl
 static int serve_stage_report(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	(void)arguments;
-	return candidate_report(&d->realised, &reply->result);
+	return candidate_report(&d->realised, &reply->result, &reply->errors);
+}
+
+static int serve_policy_flows(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	struct applied applied;
+
+	reply->result = json_pack("{s:i, s:[]}", "ends", 0, "flows");
+	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
+	if (policies_in_force(&d->policies, arguments, &applied))
+		return 0;
+	return candidate_dry_run(&d->realised, arguments, reply->result, &reply->errors);
 }
 
 static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -690,6 +701,7 @@ static const struct dfwd_command {
 	{.name = "policy-stage", .run = serve_policy_stage},
 	{.name = "stage-part", .run = serve_stage_part},
 	{.name = "stage-report", .run = serve_stage_report},
+	{.name = "policy-flows", .run = serve_policy_flows},
 	{.name = "stage-discard", .run = serve_stage_discard},
 	{.name = "policy-rollback", .run = serve_policy_rollback},
 	{.name = "policy-vports", .run = serve_policy_vports},
