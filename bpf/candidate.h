@@ -26,7 +26,8 @@ static __always_inline struct dfw_difference *difference_of(const struct dfw_dif
 DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_vport_config *config, int before,
 				__u32 ruleset, int after)
 {
-	struct dfw_difference_key key = {.slot = bpf_get_smp_processor_id() % DFW_DIFFERENCE_TOTALS};
+	struct dfw_difference_key key = {.slot = bpf_get_smp_processor_id() %
+						 DFW_DIFFERENCE_TOTALS};
 	struct dfw_difference *total, *pair, *row;
 	const struct dfw_rule_info *now, *then;
 

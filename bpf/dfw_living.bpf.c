@@ -24,9 +24,9 @@ struct {
 static __always_inline bool answers_pass(struct packet *p, const struct dfw_vport_config *config,
 					 union dfw_living_verdict *verdict)
 {
-	const bool strict = p->key.protocol == PROTOCOL_SCTP ||
-			    (p->key.protocol == PROTOCOL_TCP &&
-			     config->profile.flags & DFW_PROFILE_STRICT_TCP);
+	const bool strict =
+		p->key.protocol == PROTOCOL_SCTP ||
+		(p->key.protocol == PROTOCOL_TCP && config->profile.flags & DFW_PROFILE_STRICT_TCP);
 	const bool icmp = p->key.protocol == PROTOCOL_ICMP || p->key.protocol == PROTOCOL_ICMP6;
 	const struct dfw_rule_info *info;
 
@@ -82,7 +82,8 @@ int dfw_living(struct __sk_buff *skb)
 	else if (flow->on_change == DFW_ON_CHANGE_KILL)
 		reason = DFW_REASON_FLOW_KILLED;
 	else if (reason == STAGE_PASS)
-		reason = revalidate_verdict(&request->entry.key, config, flow, info, &helper, &port);
+		reason =
+			revalidate_verdict(&request->entry.key, config, flow, info, &helper, &port);
 	if (reason == TRACK_RETRY)
 		reason = !flow->legs[DFW_REPLY].packets || answers_pass(p, config, &verdict)
 				 ? STAGE_PASS

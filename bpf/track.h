@@ -503,7 +503,8 @@ static __always_inline int revalidate_view(struct packet *p, const struct dfw_vp
 }
 
 /* Returns PASSED if the rule keeps the flow, which then gets *helper for the service *port;
- * TRACK_RETRY if the rule passes the packets without a flow; or else the reason why the flow ends. */
+ * TRACK_RETRY if the rule passes the packets without a flow; or else the reason why the flow
+ * ends. */
 static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
 					      const struct dfw_vport_config *config,
 					      const struct dfw_flow *flow,

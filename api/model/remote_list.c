@@ -21,6 +21,7 @@ static void clear_vport(struct remote_vport *vport)
 	free(vport->addresses);
 	free(vport->prefixes);
 	free(vport->own);
+	free(vport->profile);
 }
 
 /* Moves ownership of the tags' strings from the spec to the vport. */
@@ -30,7 +31,8 @@ static int take_spec(struct remote_vport *vport, struct vport_spec *spec)
 	vport->addresses = calloc(spec->nr_addresses + 1, sizeof(*vport->addresses));
 	vport->prefixes = calloc(spec->nr_prefixes + 1, sizeof(*vport->prefixes));
 	vport->own = calloc(spec->nr_addresses + 1, sizeof(*vport->own));
-	if (!vport->tags || !vport->addresses || !vport->prefixes || !vport->own)
+	vport->profile = strdup(spec->profile);
+	if (!vport->tags || !vport->addresses || !vport->prefixes || !vport->own || !vport->profile)
 		return -ENOMEM;
 	memcpy(vport->name, spec->name, sizeof(vport->name));
 	memcpy(vport->uuid, spec->uuid, sizeof(vport->uuid));
@@ -260,6 +262,7 @@ int remote_vports_append(struct remote_vports *remote, struct policy_vport *vpor
 			.nr_addresses = vport->nr_own,
 			.prefixes = vport->prefixes,
 			.nr_prefixes = vport->nr_prefixes,
+			.profile = vport->profile,
 		};
 	}
 	free(claims.list);

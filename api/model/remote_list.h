@@ -22,6 +22,7 @@ struct remote_vport {
 	char host[REMOTE_HOST_LEN];
 	uint8_t uuid[16];
 	char share[DFW_VPORT_NAME_LEN];
+	char *profile;		 /* owned */
 	bool ended;		 /* its last owner has removed it; `host` does not know yet */
 	struct policy_tag *tags; /* owned, with their strings */
 	size_t nr_tags;

@@ -40,8 +40,8 @@ struct dfw_difference_key {
 DFW_ASSERT_SIZE(struct dfw_difference_key, 32);
 
 /* Turns the key of a pair of rules into the key of a flow's peer and service. */
-static inline __attribute__((always_inline)) void
-dfw_difference_narrow(struct dfw_difference_key *key, const struct dfw_flow_key *flow)
+static inline __attribute__((always_inline)) void dfw_difference_narrow(
+	struct dfw_difference_key *key, const struct dfw_flow_key *flow)
 {
 	key->has_peer = 1;
 	key->peer = flow->remote;
@@ -78,8 +78,8 @@ struct dfw_living_request {
 union dfw_living_verdict {
 	__u32 word;
 	struct {
-		__u16 slot;	/* of the rule that would decide the flow */
-		__u8 direction; /* of that rule's set */
+		__u16 slot;	/* the rule that would decide the flow */
+		__u8 direction; /* that rule's direction */
 		__u8 reason;	/* enum dfw_reason: why the flow would end */
 	};
 };

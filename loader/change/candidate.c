@@ -101,12 +101,13 @@ static void take_ending(void *data, const struct vport *vport, const struct view
 
 	if (endings->rows_of_pair)
 		count_in_row(endings,
-			     (struct dfw_difference_key){
-				     .slot = (uint16_t)vport->slot,
-				     .direction = flow->flow.initiator,
-				     .allowed = 1,
-				     .before = flow->flow.rule,
-				     .after = json_text(after, "cause") ? verdict.reason : rule->id},
+			     (struct dfw_difference_key){.slot = (uint16_t)vport->slot,
+							 .direction = flow->flow.initiator,
+							 .allowed = 1,
+							 .before = flow->flow.rule,
+							 .after = json_text(after, "cause")
+									  ? verdict.reason
+									  : rule->id},
 			     &flow->key, after);
 	if (endings->nr++ >= MAX_LISTED)
 		return;
@@ -116,7 +117,8 @@ static void take_ending(void *data, const struct vport *vport, const struct view
 	json_array_append_new(endings->flows, json);
 }
 
-/* Adds "ends" and "flows" to the result. With `rows`, also counts the flows in the report's rows. */
+/* Adds "ends" and "flows" to the result. With `rows`, also counts the flows in the report's
+ * rows. */
 static int add_endings(const struct realised *realised, const struct beside *beside, bool rows,
 		       json_t *result)
 {
@@ -193,14 +195,15 @@ static json_t *row_of(const struct realised *realised, const struct dfw_differen
 	row = json_pack("{s:s, s:s, s:{s:s, s:b}, s:{s:s, s:b}, s:i, s:i, s:[]}", "vport",
 			vport->spec->name, "direction", direction_name(key->direction), "before",
 			"rule", events_rule_name(realised->events, key->before), "allowed",
-			key->allowed, "after", "rule", after, "allowed", !key->allowed, "packets", 0,
-			"flows", 0, "samples");
+			key->allowed, "after", "rule", after, "allowed", !key->allowed, "packets",
+			0, "flows", 0, "samples");
 	if (key->has_peer)
 		json_object_update_new(row, json_pack("{s:s, s:s, s:i}", "peer",
 						      addr_format(&key->peer, peer), "proto",
 						      protocol_name(key->protocol, protocol),
 						      icmp ? "icmp_type" : "dport", key->port));
-	return json_object_setn_new_nocheck(candidate.rows, (const char *)key, sizeof(*key), row) < 0
+	return json_object_setn_new_nocheck(candidate.rows, (const char *)key, sizeof(*key), row) <
+			       0
 		       ? NULL
 		       : row;
 }

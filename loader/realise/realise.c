@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
 #include "hits.h"
 #include "live.h"
 #include "loader/kernel/maps.h"
@@ -31,102 +30,23 @@ static bool takes_part(const struct wanted_vport *wanted)
 	return !wanted->vport || !wanted->vport->left_out;
 }
 
-static bool within_prefix(const struct policy_prefix *prefix, const struct dfw_addr *address)
-{
-	struct dfw_addr masked = *address;
-
-	addr_mask(&masked, prefix->bits);
-	return memcmp(&masked, &prefix->address, sizeof(masked)) == 0;
-}
-
-/* Whether an address or a prefix of the vport overlaps this prefix. */
-static bool reaches_into(const struct policy_vport *vport, const struct policy_prefix *prefix)
-{
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (within_prefix(prefix, &vport->addresses[i]))
-			return true;
-	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (within_prefix(prefix, &vport->prefixes[i].address) ||
-		    within_prefix(&vport->prefixes[i], &prefix->address))
-			return true;
-	return false;
-}
-
-static bool prefix_is_alone(const struct revision *revision, size_t index,
-			    const struct policy_prefix *prefix)
-{
-	for (size_t i = 0; i < revision->nr_vports; i++)
-		if (i != index && reaches_into(&revision->vports[i], prefix))
-			return false;
-	return true;
-}
-
-/* A prefix identifies a vport only if no other vport overlaps it. Removes all other prefixes from
- * the vports' lists. `kept` must have space for all prefixes. */
-static void settle_prefixes(struct revision *revision, struct policy_prefix *kept)
-{
-	_cleanup_free_ size_t *nr = calloc(revision->nr_vports + 1, sizeof(*nr));
-	struct policy_prefix *next = kept;
-
-	for (size_t i = 0; i < revision->nr_vports; i++) {
-		const struct policy_vport *vport = &revision->vports[i];
-
-		for (size_t k = 0; k < vport->nr_prefixes && nr; k++)
-			if (vport->prefixes[k].bits == DFW_ADDR_BITS ||
-			    prefix_is_alone(revision, i, &vport->prefixes[k])) {
-				*next++ = vport->prefixes[k];
-				nr[i]++;
-			}
-	}
-	for (size_t i = 0; i < revision->nr_vports; kept += nr ? nr[i] : 0, i++) {
-		revision->vports[i].prefixes = kept;
-		revision->vports[i].nr_prefixes = nr ? nr[i] : 0;
-	}
-}
-
-static void find_reserved(struct revision *revision)
-{
-	for (size_t i = 0; i < revision->nr_vports && !revision->reserved; i++)
-		revision->reserved = vport_has_reserved(&revision->vports[i]);
-}
-
-static size_t count_prefixes(const struct revision *revision)
-{
-	size_t nr = 0;
-
-	for (size_t i = 0; i < revision->nr; i++)
-		nr += revision->wanted[i].spec->nr_prefixes;
-	for (size_t i = 0; i < revision->realised->remote.nr; i++)
-		nr += revision->realised->remote.list[i].nr_prefixes;
-	return nr;
-}
-
-/* One allocation holds the local vports, then other hosts' vports, then all prefixes. */
 static int list_revision_vports(struct revision *revision)
 {
-	size_t room = revision->nr + revision->realised->remote.nr + 1;
-	size_t nr_prefixes = count_prefixes(revision);
-	int r;
+	_cleanup_free_ const struct vport_spec **specs =
+		calloc(revision->nr + 1, sizeof(const struct vport_spec *));
+	size_t nr = 0;
 
-	revision->vports = calloc(1, room * sizeof(*revision->vports) +
-					     nr_prefixes * sizeof(struct policy_prefix));
-	revision->wanted_of = calloc(room, sizeof(*revision->wanted_of));
-	if (!revision->vports || !revision->wanted_of)
+	revision->wanted_of = calloc(revision->nr + 1, sizeof(*revision->wanted_of));
+	if (!specs || !revision->wanted_of)
 		return -ENOMEM;
 	for (size_t i = 0; i < revision->nr; i++) {
-		const struct vport_spec *spec = revision->wanted[i].spec;
-
 		if (!takes_part(&revision->wanted[i]))
 			continue;
-		revision->wanted_of[revision->nr_vports] = i;
-		revision->vports[revision->nr_vports++] = vport_of_spec(spec);
+		revision->wanted_of[nr] = i;
+		specs[nr++] = revision->wanted[i].spec;
 	}
-	r = remote_vports_append(&revision->realised->remote, revision->vports,
-				 &revision->nr_vports);
-	find_reserved(revision);
-	if (r == 0 && nr_prefixes)
-		settle_prefixes(revision, (struct policy_prefix *)(revision->vports + room));
-	return r;
+	return inventory_list(specs, nr, &revision->realised->remote, &revision->vports,
+			      &revision->nr_vports, &revision->reserved);
 }
 
 int realised_vports(struct realised *realised, struct policy_vport **vports, size_t *nr)

@@ -7,7 +7,7 @@
 #include "loader/state/events.h"
 #include "loader/state/policy_store.h"
 #include "loader/state/vports.h"
-#include "api/model/remote_list.h"
+#include "api/model/inventory.h"
 
 /* The state in force: the active revision in the kernel, and its inputs. */
 struct realised {

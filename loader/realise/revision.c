@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "addr.h"
 #include "live.h"
 #include "loader/state/wanted.h"
 #include "realise.h"
@@ -74,35 +73,4 @@ bool revision_has_prefix(const struct revision *revision, const struct vport_spe
 				return true;
 	}
 	return false;
-}
-
-struct policy_vport vport_of_spec(const struct vport_spec *spec)
-{
-	return (struct policy_vport){
-		.name = spec->name,
-		.tags = spec->tags,
-		.nr_tags = spec->nr_tags,
-		.addresses = spec->addresses,
-		.nr_addresses = spec->nr_addresses,
-		.prefixes = spec->prefixes,
-		.nr_prefixes = spec->nr_prefixes,
-		.profile = spec->profile,
-		.here = true,
-	};
-}
-
-static bool is_reserved(const struct dfw_addr *address)
-{
-	return addr_is_v4(address) && address->bytes[12] >= 240;
-}
-
-bool vport_has_reserved(const struct policy_vport *vport)
-{
-	bool reserved = false;
-
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		reserved |= is_reserved(&vport->addresses[i]);
-	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		reserved |= is_reserved(&vport->prefixes[i].address);
-	return reserved;
 }

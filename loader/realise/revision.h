@@ -49,10 +49,6 @@ const struct compiled *revision_tables(const struct revision *revision);
 /* Whether this prefix of the vport belongs to it alone. */
 bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
 			 const struct policy_prefix *prefix);
-/* A vport of this host as the compiler sees it. The result points into the spec. */
-struct policy_vport vport_of_spec(const struct vport_spec *spec);
-/* Whether the vport has an address in 240.0.0.0/4. */
-bool vport_has_reserved(const struct policy_vport *vport);
 /* Marks the indices that the active bank and the live tables use. */
 int stage_find_use(const struct realised *realised, struct index_use *use);
 /* -ENOSPC: all are used. */

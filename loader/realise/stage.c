@@ -273,8 +273,8 @@ static int fill_vport(struct revision *revision, size_t i)
 	fill_identity(config, revision->wanted[i].spec);
 	fill_vport_prefixes(revision, config, revision->wanted[i].spec);
 	if (revision->of_vport[i])
-		r = stage_fill_rules(revision_tables(revision), revision->rulesets, revision->of_vport[i],
-			       staged);
+		r = stage_fill_rules(revision_tables(revision), revision->rulesets,
+				     revision->of_vport[i], staged);
 	if (r < 0)
 		return fail_errno(r, "vport %s", vport->spec->name);
 

@@ -570,6 +570,19 @@ static int serve_policy_vports(struct dfwd *d, const json_t *arguments, struct r
 	return r;
 }
 
+static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	json_t *specs = json_array();
+
+	(void)arguments;
+	for (size_t i = 0; i < d->vports.nr; i++)
+		json_array_append_new(specs, spec_to_json(d->vports.list[i]->spec));
+	reply->result =
+		json_pack("{s:o, s:O*, s:O*}", "vports", specs, "remote", d->realised.remote.json,
+			  "management", d->instance.config.management);
+	return json_array_size(specs) == d->vports.nr ? 0 : -ENOMEM;
+}
+
 static int serve_policy_stage(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return candidate_stage(&d->realised, arguments, &reply->errors);
@@ -704,6 +717,7 @@ static const struct dfwd_command {
 	{.name = "policy-flows", .run = serve_policy_flows},
 	{.name = "stage-discard", .run = serve_stage_discard},
 	{.name = "policy-rollback", .run = serve_policy_rollback},
+	{.name = "inventory", .run = serve_inventory},
 	{.name = "policy-vports", .run = serve_policy_vports},
 	{.name = "flow-kill", .run = serve_flow_kill},
 	{.name = "trace", .run = serve_trace},

@@ -138,14 +138,37 @@ static void trace_world_free(struct world *world)
 	free(world->vports);
 }
 
-static const struct policy_vport *find_owner_in_world(const struct world *world,
-						      const struct dfw_addr *address)
+static bool vport_holds(const struct policy_vport *vport, const struct dfw_addr *address)
 {
-	for (size_t i = 0; i < world->nr; i++)
-		for (size_t k = 0; k < world->vports[i].nr_addresses; k++)
-			if (memcmp(&world->vports[i].addresses[k], address, sizeof(*address)) == 0)
-				return &world->vports[i];
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
+			return true;
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
+			return true;
+	return false;
+}
+
+/* Returns the first vport after `previous` that has the address. NULL begins and ends the list. */
+static const struct policy_vport *next_owner(const struct world *world,
+					     const struct policy_vport *previous,
+					     const struct dfw_addr *address)
+{
+	for (size_t i = previous ? (size_t)(previous - world->vports) + 1 : 0; i < world->nr; i++)
+		if (vport_holds(&world->vports[i], address))
+			return &world->vports[i];
 	return NULL;
+}
+
+/* A shared address is in the groups of all its vports. */
+static bool in_group(const struct world *world, const struct policy_vport *owner,
+		     const struct group *group, const struct dfw_addr *address)
+{
+	do
+		if (policy_group_has(group, address, owner))
+			return true;
+	while (owner && owner->nr_prefixes && (owner = next_owner(world, owner, address)));
+	return false;
 }
 
 static int is_member(void *data, const char *group, const struct group_prefix *prefix)
@@ -158,12 +181,12 @@ static int is_member(void *data, const char *group, const struct group_prefix *p
 static json_t *groups_json(const struct realised *realised, const struct world *world,
 			   const struct dfw_addr *address)
 {
-	const struct policy_vport *owner = find_owner_in_world(world, address);
+	const struct policy_vport *owner = next_owner(world, NULL, address);
 	json_t *names = json_array();
 	const struct group *group;
 
 	for (size_t i = 0; realised->policy && (group = policy_nth_group(realised->policy, i)); i++)
-		if (policy_group_has(group, address, owner) ||
+		if (in_group(world, owner, group, address) ||
 		    members_each(&realised->members, group_name(group), is_member, (void *)address))
 			json_array_append_new(names, json_string(group_name(group)));
 	return names;
@@ -173,7 +196,7 @@ static json_t *groups_json(const struct realised *realised, const struct world *
 static json_t *end_json(const struct realised *realised, const struct world *world,
 			const struct dfw_addr *address, uint16_t port)
 {
-	const struct policy_vport *owner = find_owner_in_world(world, address);
+	const struct policy_vport *owner = next_owner(world, NULL, address);
 	char text[ADDR_TEXT_LEN];
 
 	return json_pack("{s:s, s:i, s:s?, s:o}", "address", addr_format(address, text), "port",

@@ -11,9 +11,12 @@
 /* The budget of steps for the walk over all rule sets: a few seconds. */
 #define MOST_WORK 2000000000UL
 
-/* The vports that have the same two rule sets. */
+/* The vports that have the same two rule sets, and the same kind of local addresses. */
 struct pair {
-	size_t rulesets[2];
+	struct {
+		size_t rulesets[2];
+		size_t any_address; /* 1: every local address counts as their own */
+	} key;
 	enum dfw_direction direction;
 	struct {
 		uint32_t *items; /* index in compiled.vports */
@@ -27,6 +30,7 @@ struct differ {
 	const struct policy_vport *vports;
 	struct policy_diff *out;
 	struct regions regions;
+	struct own_regions *own; /* by index in compiled.vports */
 	struct arena arena;
 	struct hash_table pair_by_rulesets;
 	struct {
@@ -38,34 +42,27 @@ struct differ {
 	size_t work;
 };
 
-static const struct policy_vport *vport_of(const struct differ *differ, uint32_t index)
-{
-	return &differ->vports[differ->compiled[0]->vports[index].vport];
-}
-
 /* ---- Sets in words --------------------------------------------------------------------------- */
 
-static int list_prefixes(struct differ *differ, const struct box_dimension *dimension,
-			 const struct row_set *set, struct diff_prefixes *prefixes)
+/* Lists those of the regions whose rows are in the set. *whole: all of them are. */
+static int list_regions(struct differ *differ, const struct region *regions, size_t nr,
+			const struct box_dimension *dimension, const bool *rows,
+			struct diff_prefixes *prefixes, bool *whole)
 {
-	const struct regions *regions = &differ->regions;
-	_cleanup_free_ bool *rows = calloc(dimension->nr_rows + 1, sizeof(*rows));
-	_cleanup_free_ bool *in = calloc(regions->addresses.nr + 1, sizeof(*in));
+	_cleanup_free_ bool *in = calloc(nr + 1, sizeof(*in));
 
-	prefixes->all = row_set_all(set);
-	if (prefixes->all)
-		return 0;
-	if (!rows || !in)
+	if (!in)
 		return -ENOMEM;
-	row_set_spread(set, dimension->nr_rows, rows);
-	for (size_t i = 0; i < regions->addresses.nr; i++) {
-		const struct region *region = &regions->addresses.items[i];
+	*whole = true;
+	for (size_t i = 0; i < nr; i++) {
+		const struct region *region = &regions[i];
 		bool around = region->around != REGION_NONE && in[region->around];
 		uint32_t row = dimension->row_of[region->class];
 		struct diff_prefix *prefix;
 
 		/* A region that no packet can be in is not listed. */
-		in[i] = region->real && row != REGION_NONE ? rows[row] : around;
+		in[i] = region->size && row != REGION_NONE ? rows[row] : around;
+		*whole &= in[i] || !region->size;
 		if (in[i] == around)
 			continue;
 		prefix = list_push(&differ->out->arena, prefixes);
@@ -75,6 +72,22 @@ static int list_prefixes(struct differ *differ, const struct box_dimension *dime
 			.address = region->address, .bits = region->bits, .out = !in[i]};
 	}
 	return 0;
+}
+
+static int list_prefixes(struct differ *differ, const struct box_dimension *dimension,
+			 const struct row_set *set, struct diff_prefixes *prefixes)
+{
+	_cleanup_free_ bool *rows = calloc(dimension->nr_rows + 1, sizeof(*rows));
+	bool whole;
+
+	prefixes->all = row_set_all(set);
+	if (prefixes->all)
+		return 0;
+	if (!rows)
+		return -ENOMEM;
+	row_set_spread(set, dimension->nr_rows, rows);
+	return list_regions(differ, differ->regions.addresses.items, differ->regions.addresses.nr,
+			    dimension, rows, prefixes, &whole);
 }
 
 /* Adds the values of a protocol, from `low` to `high`, whose rows are in the set. */
@@ -142,28 +155,6 @@ static int add_vport(struct differ *differ, struct diff_change *change, uint32_t
 	return 0;
 }
 
-/* Lists in `some` the vport's own addresses that are in `rows`. *whole: all of them are. */
-static int list_own(struct differ *differ, const struct box_dimension *local, const bool *rows,
-		    const struct policy_vport *vport, struct diff_prefixes *some, bool *whole)
-{
-	*whole = true;
-	for (size_t i = 0; i < vport->nr_addresses; i++) {
-		uint32_t class = regions_class(&differ->regions, &vport->addresses[i]);
-		struct diff_prefix *prefix;
-
-		if (!rows[local->row_of[class]]) {
-			*whole = false;
-			continue;
-		}
-		prefix = list_push(&differ->out->arena, some);
-		if (!prefix)
-			return -ENOMEM;
-		*prefix =
-			(struct diff_prefix){.address = vport->addresses[i], .bits = DFW_ADDR_BITS};
-	}
-	return 0;
-}
-
 /* Counts the local addresses in `rows`. The count saturates at 2^128 - 1. */
 static unsigned __int128 count_addresses(const struct differ *differ,
 					 const struct box_dimension *local, const bool *rows)
@@ -178,13 +169,14 @@ static unsigned __int128 count_addresses(const struct differ *differ,
 	return nr;
 }
 
-static size_t count_own(const struct differ *differ, const struct box_dimension *local,
-			const bool *rows, const struct policy_vport *vport)
+static unsigned __int128 count_own(const struct own_regions *own, const struct box_dimension *local,
+				   const bool *rows)
 {
-	size_t nr = 0;
+	unsigned __int128 nr = 0;
 
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		nr += rows[local->row_of[regions_class(&differ->regions, &vport->addresses[i])]];
+	for (size_t i = 0; i < own->nr; i++)
+		if (own->items[i].size && rows[local->row_of[own->items[i].class]])
+			nr += own->items[i].size;
 	return nr;
 }
 
@@ -256,17 +248,18 @@ static int share_out(struct differ *differ, const struct boxes *boxes, const str
 	row_set_spread(box->local, boxes->local.nr_rows, rows);
 	addresses = count_addresses(differ, &boxes->local, rows);
 	for (size_t i = 0; i < pair->vports.nr && r == 0; i++) {
-		const struct policy_vport *vport = vport_of(differ, pair->vports.items[i]);
+		const struct own_regions *own = &differ->own[pair->vports.items[i]];
 		struct diff_prefixes some = {};
 		bool whole = true;
 
 		if (!change->own) {
-			if (addresses > count_own(differ, &boxes->local, rows, vport))
+			if (addresses > count_own(own, &boxes->local, rows))
 				r = add_vport(differ, change, pair->vports.items[i]);
 			continue;
 		}
-		if (vport->nr_addresses)
-			r = list_own(differ, &boxes->local, rows, vport, &some, &whole);
+		if (!pair->key.any_address)
+			r = list_regions(differ, own->items, own->nr, &boxes->local, rows, &some,
+					 &whole);
 		if (r == 0 && whole) {
 			r = add_vport(differ, change, pair->vports.items[i]);
 		} else if (r == 0 && some.nr) {
@@ -284,7 +277,6 @@ static int share_out(struct differ *differ, const struct boxes *boxes, const str
 static int add_change(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
 		      const struct diff_box *box, bool own)
 {
-	bool any_address = vport_of(differ, pair->vports.items[0])->nr_addresses == 0;
 	struct diff_change change = {
 		.direction = pair->direction,
 		.own = own,
@@ -294,7 +286,7 @@ static int add_change(struct differ *differ, const struct boxes *boxes, const st
 	int r = list_prefixes(differ, &boxes->remote, box->remote, &change.remote);
 
 	change.local.all = true;
-	if (r == 0 && (any_address || !own))
+	if (r == 0 && (pair->key.any_address || !own))
 		r = list_prefixes(differ, &boxes->local, box->local, &change.local);
 	if (r == 0)
 		r = list_services(differ, boxes, box, &change);
@@ -309,8 +301,8 @@ static int compare_locals(struct differ *differ, const struct pair *pair,
 	struct diff_boxes found = {};
 	struct boxes boxes;
 	int r = boxes_init(&boxes, &differ->regions,
-			   &differ->compiled[0]->rulesets[pair->rulesets[0]],
-			   &differ->compiled[1]->rulesets[pair->rulesets[1]], locals);
+			   &differ->compiled[0]->rulesets[pair->key.rulesets[0]],
+			   &differ->compiled[1]->rulesets[pair->key.rulesets[1]], locals);
 
 	if (r == 0)
 		r = diff_walk(&boxes, &differ->work, &found);
@@ -322,46 +314,45 @@ static int compare_locals(struct differ *differ, const struct pair *pair,
 	return r;
 }
 
-/* SpoofGuard lets no packet with another source address out. */
-static bool guarded(const struct differ *differ, const struct pair *pair)
-{
-	if (pair->direction == DFW_IN)
-		return false;
-	for (size_t i = 0; i < pair->vports.nr; i++)
-		for (size_t j = 0; j < 2; j++)
-			if (!(differ->compiled[j]->vports[pair->vports.items[i]].profile.flags &
-			      DFW_PROFILE_GUARD_ADDRESS))
-				return false;
-	return true;
-}
-
 static int compare_pair(struct differ *differ, const struct pair *pair)
 {
 	const struct joint_classes *classes = &differ->regions.address_classes;
 	_cleanup_free_ bool *wanted = calloc(classes->nr + 1, sizeof(*wanted));
-	bool addresses = false;
-	int r;
+	int r = 0;
 
 	if (!wanted)
 		return -ENOMEM;
-	for (size_t i = 0; i < pair->vports.nr; i++) {
-		const struct policy_vport *vport = vport_of(differ, pair->vports.items[i]);
+	if (!pair->key.any_address) {
+		for (size_t i = 0; i < pair->vports.nr; i++) {
+			const struct own_regions *own = &differ->own[pair->vports.items[i]];
 
-		addresses |= vport->nr_addresses > 0;
-		for (size_t j = 0; j < vport->nr_addresses; j++)
-			wanted[regions_class(&differ->regions, &vport->addresses[j])] = true;
+			for (size_t j = 0; j < own->nr; j++)
+				wanted[own->items[j].class] |= own->items[j].size != 0;
+		}
+		r = compare_locals(differ, pair, &(struct box_locals){wanted, true});
+		/* SpoofGuard lets no packet with another source address out. */
+		if (r < 0 || pair->direction == DFW_OUT)
+			return r;
 	}
-	for (size_t i = 0; !addresses && i < classes->nr; i++)
-		wanted[i] = classes->items[i].size != 0;
-	r = compare_locals(differ, pair, &(struct box_locals){wanted, true});
-	if (r < 0 || !addresses || guarded(differ, pair))
-		return r;
 	for (size_t i = 0; i < classes->nr; i++)
 		wanted[i] = classes->items[i].size != 0;
-	return compare_locals(differ, pair, &(struct box_locals){wanted, false});
+	return compare_locals(differ, pair, &(struct box_locals){wanted, pair->key.any_address});
 }
 
-/* A vport without addresses never shares a rule set with a vport that has some, see compile.c. */
+static int find_own(struct differ *differ)
+{
+	const struct compiled *compiled = differ->compiled[0];
+	int r = 0;
+
+	differ->own = arena_alloc(&differ->arena, (compiled->nr_vports + 1) * sizeof(*differ->own));
+	if (!differ->own)
+		return -ENOMEM;
+	for (size_t i = 0; i < compiled->nr_vports && r == 0; i++)
+		r = regions_own(&differ->regions, &differ->vports[compiled->vports[i].vport],
+				&differ->arena, &differ->own[i]);
+	return r;
+}
+
 static int find_pairs(struct differ *differ)
 {
 	int r = 0;
@@ -373,11 +364,17 @@ static int find_pairs(struct differ *differ)
 
 			if (!new)
 				return -ENOMEM;
-			for (size_t j = 0; j < 2; j++)
-				new->rulesets[j] =
-					differ->compiled[j]->vports[i].ruleset[direction];
-			pair = table_add(&differ->arena, &differ->pair_by_rulesets, new->rulesets,
-					 sizeof(new->rulesets), new);
+			new->key.any_address = true;
+			for (size_t j = 0; j < 2; j++) {
+				const struct compiled_vport *of = &differ->compiled[j]->vports[i];
+
+				new->key.rulesets[j] = of->ruleset[direction];
+				new->key.any_address &=
+					owns_every_address(&differ->vports[of->vport], of,
+							   (enum dfw_direction)direction);
+			}
+			pair = table_add(&differ->arena, &differ->pair_by_rulesets, &new->key,
+					 sizeof(new->key), new);
 			if (pair == new) {
 				slot = list_push(&differ->arena, &differ->pairs);
 				if (!slot)
@@ -402,8 +399,10 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 		.out = calloc(1, sizeof(*differ.out)),
 		.work = MOST_WORK,
 	};
-	int r = differ.out ? regions_init(&differ.regions, before, after) : -ENOMEM;
+	int r = differ.out ? regions_init(&differ.regions, before, after, vports) : -ENOMEM;
 
+	if (r == 0)
+		r = find_own(&differ);
 	if (r == 0)
 		r = find_pairs(&differ);
 	for (size_t i = 0; i < differ.pairs.nr && r == 0; i++)

@@ -35,9 +35,9 @@ struct rule_record {
 /* The vports that use a rule set. */
 struct users {
 	enum dfw_direction direction;
-	bool addresses;
-	bool guarded; /* SpoofGuard checks the addresses of all of them */
-	bool *own;    /* by joint class */
+	bool any_address; /* every local address counts as the own of one of them */
+	bool foreign;	  /* packets to other addresses may reach one of them */
+	bool *own;	  /* by joint class */
 };
 
 struct linter {
@@ -606,7 +606,8 @@ static int lint_ruleset(struct linter *linter, size_t index, enum lint_question 
 	if (!wanted)
 		return -ENOMEM;
 	for (size_t i = 0; i < classes->nr; i++)
-		wanted[i] = own && users->addresses ? users->own[i] : classes->items[i].size != 0;
+		wanted[i] =
+			own && !users->any_address ? users->own[i] : classes->items[i].size != 0;
 	r = boxes_init(&boxes, &linter->regions, ruleset, NULL, &(struct box_locals){wanted, own});
 	seeker.boxes = &boxes;
 	if (r == 0)
@@ -631,25 +632,28 @@ static int find_users(struct linter *linter)
 	if (!linter->users)
 		return -ENOMEM;
 	for (size_t i = 0; i < compiled->nr_rulesets; i++) {
-		linter->users[i].guarded = true;
 		linter->users[i].own = arena_alloc(&linter->arena, classes + 1);
 		if (!linter->users[i].own)
 			return -ENOMEM;
 	}
-	for (size_t i = 0; i < compiled->nr_vports; i++)
-		for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-			const struct compiled_vport *vport = &compiled->vports[i];
-			const struct policy_vport *given = &linter->vports[vport->vport];
-			struct users *users = &linter->users[vport->ruleset[direction]];
+	for (size_t i = 0; i < compiled->nr_vports; i++) {
+		const struct compiled_vport *vport = &compiled->vports[i];
+		const struct policy_vport *given = &linter->vports[vport->vport];
+		struct own_regions own;
 
-			users->direction = (enum dfw_direction)direction;
-			users->addresses |= given->nr_addresses > 0;
-			users->guarded &= direction == DFW_OUT &&
-					  vport->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
-			for (size_t j = 0; j < given->nr_addresses; j++)
-				users->own[regions_class(&linter->regions, &given->addresses[j])] =
-					true;
+		if (regions_own(&linter->regions, given, &linter->arena, &own) < 0)
+			return -ENOMEM;
+		for (enum dfw_direction direction = 0; direction < DFW_DIRECTIONS; direction++) {
+			struct users *users = &linter->users[vport->ruleset[direction]];
+			const bool any_address = owns_every_address(given, vport, direction);
+
+			users->direction = direction;
+			users->any_address |= any_address;
+			users->foreign |= direction == DFW_IN && !any_address;
+			for (size_t j = 0; j < own.nr; j++)
+				users->own[own.items[j].class] |= own.items[j].size != 0;
 		}
+	}
 	return 0;
 }
 
@@ -663,7 +667,7 @@ static int lint_rulesets(struct linter *linter, enum lint_question question)
 		if (!linter->compiled->rulesets[i].header.nr_rules)
 			continue;
 		r = lint_ruleset(linter, i, question, true);
-		if (r == 0 && users->addresses && !users->guarded)
+		if (r == 0 && users->foreign)
 			r = lint_ruleset(linter, i, question, false);
 	}
 	return r;
@@ -805,7 +809,7 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		.out = calloc(1, sizeof(*linter.out)),
 		.work = MOST_WORK,
 	};
-	int r = linter.out ? regions_init(&linter.regions, compiled, NULL) : -ENOMEM;
+	int r = linter.out ? regions_init(&linter.regions, compiled, NULL, vports) : -ENOMEM;
 
 	if (r == 0)
 		r = list_records(&linter);

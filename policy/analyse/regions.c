@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <dfw/name.h>
+
 #include "addr.h"
 #include "policy/compile/compile.h"
 #include "regions.h"
@@ -62,15 +64,21 @@ static int take_element(void *data, const struct dfw_addr *address, uint32_t bit
 	return 0;
 }
 
-static bool in_v4(const struct dfw_addr *address, uint32_t bits)
+/* No prefix holds an address of another family. Names are a family, too, see <dfw/name.h>. */
+static int family_of(const struct dfw_addr *address, uint32_t bits)
 {
-	return bits >= DFW_V4_PREFIX_BITS && addr_is_v4(address);
+	if (bits >= DFW_V4_PREFIX_BITS && addr_is_v4(address))
+		return 1;
+	return bits >= DFW_NAME_BITS &&
+			       (address->bytes[0] << 8 | address->bytes[1]) == DFW_NAME_FIRST
+		       ? 2
+		       : 0;
 }
 
 /* The order of address_space_each(). */
 static int compare_prefixes(const struct compiled_address *a, const struct compiled_address *b)
 {
-	int order = in_v4(&a->address, a->prefix_bits) - in_v4(&b->address, b->prefix_bits);
+	int order = family_of(&a->address, a->prefix_bits) - family_of(&b->address, b->prefix_bits);
 
 	if (order == 0)
 		order = memcmp(&a->address, &b->address, sizeof(a->address));
@@ -83,7 +91,8 @@ static bool region_holds(const struct region *outer, const struct dfw_addr *addr
 {
 	struct dfw_addr masked = *address;
 
-	if (outer->bits > bits || in_v4(&outer->address, outer->bits) != in_v4(address, bits))
+	if (outer->bits > bits ||
+	    family_of(&outer->address, outer->bits) != family_of(address, bits))
 		return false;
 	addr_mask(&masked, outer->bits);
 	return memcmp(&masked, &outer->address, sizeof(masked)) == 0;
@@ -95,40 +104,35 @@ static unsigned __int128 prefix_size(uint32_t bits)
 	return bits ? (unsigned __int128)1 << (DFW_ADDR_BITS - bits) : 0;
 }
 
-/* The roots are regions also when no policy names them, so that each address is in one. */
-static int take_elements(struct regions *regions, size_t which, struct arena *arena,
-			 struct region_elements *elements)
+static int compare_elements(const void *a, const void *b)
 {
-	struct compiled_address roots[2] = {{.prefix_bits = 0},
-					    {.prefix_bits = DFW_V4_PREFIX_BITS}};
-	struct region_elements all = {.arena = arena};
-	size_t next = 0;
-	int r = 0;
+	return compare_prefixes(a, b);
+}
 
-	roots[1].address.bytes[10] = roots[1].address.bytes[11] = 0xff;
-	elements->arena = arena;
-	if (regions->compiled[which])
-		r = address_space_each(&regions->compiled[which]->compiler->addresses, take_element,
-				       &all);
-	for (size_t i = 0; i < 2 && r == 0; i++) {
-		while (r == 0 && next < all.nr &&
-		       compare_prefixes(&all.items[next], &roots[i]) < 0) {
-			r = take_element(elements, &all.items[next].address,
-					 all.items[next].prefix_bits, all.items[next].class);
-			next++;
-		}
-		if (r == 0 && (next == all.nr || compare_prefixes(&all.items[next], &roots[i]) > 0))
-			r = take_element(elements, &roots[i].address, roots[i].prefix_bits, 0);
+/* The roots are regions also when no policy names them, so that each address is in one. So are the
+ * vports' prefixes: packets are the vport's own inside them only. */
+static int take_borders(const struct compiled *compiled, const struct policy_vport *vports,
+			struct region_elements *borders)
+{
+	const struct dfw_addr v6 = {}, v4 = {.bytes = {[10] = 0xff, 0xff}};
+	int r = take_element(borders, &v6, 0, 0)
+			?: take_element(borders, &v4, DFW_V4_PREFIX_BITS, 0);
+
+	for (size_t i = 0; i < compiled->nr_vports; i++) {
+		const struct policy_vport *vport = &vports[compiled->vports[i].vport];
+
+		for (size_t k = 0; k < vport->nr_prefixes && r == 0; k++)
+			r = take_element(borders, &vport->prefixes[k].address,
+					 vport->prefixes[k].bits, 0);
 	}
-	for (; r == 0 && next < all.nr; next++)
-		r = take_element(elements, &all.items[next].address, all.items[next].prefix_bits,
-				 all.items[next].class);
+	if (r == 0)
+		qsort(borders->items, borders->nr, sizeof(*borders->items), compare_elements);
 	return r;
 }
 
+/* `said` has the element of each policy, or NULL: the class of the region around it holds. */
 static int add_region(struct regions *regions, const struct compiled_address *prefix,
-		      const struct compiled_address *const *said, unsigned __int128 **left,
-		      size_t *left_room)
+		      const struct compiled_address *const *said)
 {
 	size_t index = regions->addresses.nr;
 	struct region *region = list_push(&regions->arena, &regions->addresses), *items;
@@ -146,11 +150,9 @@ static int add_region(struct regions *regions, const struct compiled_address *pr
 			: around != REGION_NONE
 				? regions->address_classes.items[items[around].class].classes[i]
 				: 0;
-	if (ARRAY_GROW(left, index, left_room, 1024) < 0)
-		return -ENOMEM;
-	(*left)[index] = prefix_size(prefix->prefix_bits);
+	region->size = prefix_size(prefix->prefix_bits);
 	if (around != REGION_NONE)
-		(*left)[around] -= prefix_size(prefix->prefix_bits);
+		items[around].size -= region->size;
 	region->address = prefix->address;
 	region->bits = prefix->prefix_bits;
 	region->around = around;
@@ -159,7 +161,7 @@ static int add_region(struct regions *regions, const struct compiled_address *pr
 
 /* Subtracts IPv4 from the IPv6 prefix that encloses it: the tables look up IPv4 in a separate
  * tree. */
-static void leave_out_v4(const struct regions *regions, unsigned __int128 *left)
+static void leave_out_v4(struct regions *regions)
 {
 	struct dfw_addr v4 = {};
 	size_t innermost = 0;
@@ -174,41 +176,43 @@ static void leave_out_v4(const struct regions *regions, unsigned __int128 *left)
 		    memcmp(&masked, &region->address, sizeof(masked)) == 0)
 			innermost = i;
 	}
-	left[innermost] -= prefix_size(DFW_V4_PREFIX_BITS);
+	regions->addresses.items[innermost].size -= prefix_size(DFW_V4_PREFIX_BITS);
 }
 
-static int build_region_addresses(struct regions *regions)
+/* Merges three sorted lists: the elements of both policies, and the borders. */
+static int build_region_addresses(struct regions *regions, const struct policy_vport *vports)
 {
 	_cleanup_(arena_free) struct arena arena = {0};
-	_cleanup_free_ unsigned __int128 *left = NULL;
-	struct region_elements elements[2] = {};
-	size_t next[2] = {}, room = 0;
-	int r = take_elements(regions, 0, &arena, &elements[0]);
+	struct region_elements lists[3] = {{.arena = &arena}, {.arena = &arena}, {.arena = &arena}};
+	size_t next[3] = {};
+	int r = take_borders(regions->compiled[0], vports, &lists[2]);
 
-	if (r == 0)
-		r = take_elements(regions, 1, &arena, &elements[1]);
-	while (r == 0 && (next[0] < elements[0].nr || next[1] < elements[1].nr)) {
-		const struct compiled_address *said[2];
-		int order;
+	for (size_t i = 0; i < 2 && regions->compiled[i] && r == 0; i++)
+		r = address_space_each(&regions->compiled[i]->compiler->addresses, take_element,
+				       &lists[i]);
+	while (r == 0) {
+		const struct compiled_address *said[3] = {}, *first = NULL;
 
-		for (size_t i = 0; i < 2; i++)
-			said[i] = next[i] < elements[i].nr ? &elements[i].items[next[i]] : NULL;
-		order = !said[0] ? 1 : !said[1] ? -1 : compare_prefixes(said[0], said[1]);
-		if (order)
-			said[order < 0] = NULL;
-		next[0] += said[0] != NULL;
-		next[1] += said[1] != NULL;
-		r = add_region(regions, said[0] ? said[0] : said[1], said, &left, &room);
+		for (size_t i = 0; i < 3; i++)
+			if (next[i] < lists[i].nr &&
+			    (!first || compare_prefixes(&lists[i].items[next[i]], first) < 0))
+				first = &lists[i].items[next[i]];
+		if (!first)
+			break;
+		for (size_t i = 0; i < 3; i++)
+			while (next[i] < lists[i].nr &&
+			       compare_prefixes(&lists[i].items[next[i]], first) == 0)
+				said[i] = &lists[i].items[next[i]++];
+		r = add_region(regions, first, said);
 	}
 	if (r < 0)
 		return r;
-	leave_out_v4(regions, left);
+	leave_out_v4(regions);
 	for (size_t i = 0; i < regions->addresses.nr; i++) {
-		struct region *region = &regions->addresses.items[i];
+		const struct region *region = &regions->addresses.items[i];
 		unsigned __int128 *size = &regions->address_classes.items[region->class].size;
 
-		region->real = left[i] != 0;
-		if (__builtin_add_overflow(*size, left[i], size))
+		if (__builtin_add_overflow(*size, region->size, size))
 			*size = ~(unsigned __int128)0;
 	}
 	return 0;
@@ -261,12 +265,12 @@ static int build_region_values(struct regions *regions)
 /* ---- Both ------------------------------------------------------------------------------------ */
 
 int regions_init(struct regions *regions, const struct compiled *first,
-		 const struct compiled *second)
+		 const struct compiled *second, const struct policy_vport *vports)
 {
 	int r;
 
 	*regions = (struct regions){.compiled = {first, second}};
-	r = build_region_addresses(regions);
+	r = build_region_addresses(regions, vports);
 	return r < 0 ? r : build_region_values(regions);
 }
 
@@ -275,15 +279,75 @@ void regions_free(struct regions *regions)
 	arena_free(&regions->arena);
 }
 
-uint32_t regions_class(const struct regions *regions, const struct dfw_addr *address)
-{
-	uint32_t classes[2] = {};
-	void *found;
+/* ---- A vport's own addresses ----------------------------------------------------------------- */
 
-	for (size_t i = 0; i < 2; i++)
-		if (regions->compiled[i])
-			classes[i] = address_space_class(&regions->compiled[i]->compiler->addresses,
-							 address);
-	found = table_find(&regions->address_classes.by_classes, classes, sizeof(classes));
-	return (uint32_t)((size_t)found - 1);
+/* Returns the index of the innermost region that holds the prefix. */
+static uint32_t find_region(const struct regions *regions, const struct dfw_addr *address,
+			    uint32_t bits)
+{
+	const struct region *items = regions->addresses.items;
+	const struct compiled_address wanted = {*address, bits, 0};
+	uint32_t low = 0, high = (uint32_t)regions->addresses.nr;
+
+	while (high - low > 1) {
+		uint32_t middle = low + (high - low) / 2;
+		const struct compiled_address at = {items[middle].address, items[middle].bits, 0};
+
+		*(compare_prefixes(&at, &wanted) <= 0 ? &low : &high) = middle;
+	}
+	while (items[low].around != REGION_NONE && !region_holds(&items[low], address, bits))
+		low = items[low].around;
+	return low;
+}
+
+/* Whether one of the vport's prefixes holds this prefix and more. */
+static bool is_inner(const struct policy_vport *vport, const struct dfw_addr *address,
+		     uint32_t bits)
+{
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (vport->prefixes[i].bits < bits &&
+		    prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
+			return true;
+	return false;
+}
+
+static int add_own(const struct regions *regions, const struct dfw_addr *address, uint32_t bits,
+		   struct arena *arena, struct own_regions *own)
+{
+	const struct region *items = regions->addresses.items;
+	const uint32_t first = find_region(regions, address, bits), base = (uint32_t)own->nr;
+	struct region *part = list_push(arena, own);
+
+	if (!part)
+		return -ENOMEM;
+	*part = (struct region){*address, bits, REGION_NONE, items[first].class,
+				bits < DFW_ADDR_BITS ? items[first].size : 1};
+	for (uint32_t i = first + 1; bits < DFW_ADDR_BITS && i < regions->addresses.nr &&
+				     region_holds(&items[first], &items[i].address, items[i].bits);
+	     i++) {
+		part = list_push(arena, own);
+		if (!part)
+			return -ENOMEM;
+		*part = items[i];
+		part->around += base - first;
+	}
+	return 0;
+}
+
+int regions_own(const struct regions *regions, const struct policy_vport *vport,
+		struct arena *arena, struct own_regions *own)
+{
+	int r = 0;
+
+	*own = (struct own_regions){};
+	for (size_t i = 0; i < vport->nr_addresses + vport->nr_prefixes && r == 0; i++) {
+		const bool single = i < vport->nr_addresses;
+		const struct policy_prefix prefix =
+			single ? (struct policy_prefix){vport->addresses[i], DFW_ADDR_BITS, {}}
+			       : vport->prefixes[i - vport->nr_addresses];
+
+		if (!is_inner(vport, &prefix.address, prefix.bits))
+			r = add_own(regions, &prefix.address, prefix.bits, arena, own);
+	}
+	return r;
 }

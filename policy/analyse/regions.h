@@ -28,13 +28,14 @@ struct joint_classes {
 	struct hash_table by_classes; /* classes -> index + 1 */
 };
 
-/* A prefix from either policy. Its class holds for the addresses that are in no inner region. */
+/* A prefix from either policy, or of a vport. Its class holds for the addresses that are in no
+ * inner region. */
 struct region {
 	struct dfw_addr address;
 	uint32_t bits;	 /* the prefix length, out of 128 */
 	uint32_t around; /* index of the innermost region around it, REGION_NONE: none */
 	uint32_t class;
-	bool real; /* inner regions do not cover it completely */
+	unsigned __int128 size; /* the number of those addresses */
 };
 
 /* Values of l4_classes from `low` to `high`, both included. */
@@ -61,13 +62,31 @@ struct regions {
 	struct joint_classes value_classes;
 };
 
-/* Returns 0 or -ENOMEM. Call regions_free() in both cases. */
+/* Both were compiled for `vports`. Returns 0 or -ENOMEM. Call regions_free() in both cases. */
 int regions_init(struct regions *regions, const struct compiled *first,
-		 const struct compiled *second);
+		 const struct compiled *second, const struct policy_vport *vports);
 void regions_free(struct regions *regions);
 
-/* The joint class of an address. */
-uint32_t regions_class(const struct regions *regions, const struct dfw_addr *address);
+struct own_regions {
+	struct region *items; /* outer ones first; `around` is an index in this list */
+	size_t nr;
+	size_t room;
+};
+
+/* Lists the vport's own addresses and prefixes, with the regions inside these prefixes. The list
+ * is allocated from `arena`. Returns 0 or -ENOMEM. */
+int regions_own(const struct regions *regions, const struct policy_vport *vport,
+		struct arena *arena, struct own_regions *own);
+
+/* Whether the datapath counts every local address of a packet as the vport's own, see
+ * local_is_own() in bpf/guard.h. */
+static inline bool owns_every_address(const struct policy_vport *vport,
+				      const struct compiled_vport *compiled,
+				      enum dfw_direction direction)
+{
+	return !(vport->nr_addresses + vport->nr_prefixes) ||
+	       (direction == DFW_OUT && !(compiled->profile.flags & DFW_PROFILE_GUARD_ADDRESS));
+}
 
 /* The protocols that have values of their own, as ranges of l4_classes. */
 struct value_protocol {

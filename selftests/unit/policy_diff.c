@@ -392,7 +392,9 @@ static bool all_right(const struct compiled *const *compiled, const struct polic
 			bool own = is_own(&vports[vport], local);
 
 			/* SpoofGuard drops it before the rules see it. */
-			if (direction == DFW_OUT && !own && !vports[vport].profile)
+			/* Without SpoofGuard, each source address is the VM's own. */
+			own |= direction == DFW_OUT && vports[vport].profile;
+			if (direction == DFW_OUT && !own)
 				continue;
 			for (size_t j = 0; j < nr; j++) {
 				packets[j].local = *local;
@@ -507,10 +509,10 @@ static void find_used(const struct compiled *compiled, const struct policy_vport
 		const struct compiled_ruleset *ruleset =
 			&compiled->rulesets[compiled->vports[vport].ruleset[direction]];
 		const struct dfw_addr *local = &space[rest / 2 % nr_space];
-		bool own = is_own(&vports[vport], local);
+		bool own = is_own(&vports[vport], local) ||
+			   (direction == DFW_OUT && vports[vport].profile);
 
-		for (size_t j = 0; j < nr && (own || direction == DFW_IN || vports[vport].profile);
-		     j++) {
+		for (size_t j = 0; j < nr && (own || direction == DFW_IN); j++) {
 			uint32_t rule;
 
 			packets[j].local = *local;

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_INVENTORY_H
+#define DFW_INVENTORY_H
+
+/*
+ * The inventory is all that the compiler needs beside a policy: the vports of all hosts, and the
+ * members that groups got at run time. dfwd and the analysis of policies list the vports by the
+ * same functions, so that they agree on each address.
+ */
+
+#include <jansson.h>
+
+#include "group_members.h"
+#include "remote_list.h"
+#include "vport.h"
+
+/* Returns a vport of this host as the compiler sees it. The result points into the spec. */
+struct policy_vport vport_of_spec(const struct vport_spec *spec);
+/* Whether the vport has an address in 240.0.0.0/4. */
+bool vport_has_reserved(const struct policy_vport *vport);
+
+/* Lists the vports of a policy: the `nr_specs` of this host, which are sorted by name, and then
+ * those of other hosts. A vport keeps a prefix only if no other vport overlaps it. *vports is
+ * malloc'd, and points into the specs and into `remote`. *reserved, if given, is set if
+ * vport_has_reserved() holds for one. Returns 0 or -ENOMEM. */
+int inventory_list(const struct vport_spec *const *specs, size_t nr_specs,
+		   struct remote_vports *remote, struct policy_vport **vports, size_t *nr,
+		   bool *reserved);
+
+struct inventory {
+	struct policy_vport *vports; /* each is `here`, so that it gets rule sets */
+	size_t nr;
+	struct group_members members;
+	json_t *management; /* the addresses of POLICY_MANAGEMENT: an array of strings, or NULL */
+	struct vport_spec **specs;
+	size_t nr_specs;
+	struct remote_vports remote;
+};
+
+/* Reads dfwd's answer to the request "inventory", and the file of members at `members_path`.
+ * Returns 0 or a negative errno. Call inventory_free() in both cases. */
+int inventory_read(struct inventory *inventory, const json_t *answer, const char *members_path);
+/* Frees the contents. They may be all zero. */
+void inventory_free(struct inventory *inventory);
+#define _cleanup_inventory_ _cleanup_(inventory_free)
+
+/* Compiles a policy for all vports: vports[i] gets (*compiled)->vports[i]. Errors are those of
+ * policy_compile_with(). */
+int inventory_compile(const struct inventory *inventory, const struct policy *policy,
+		      struct compiled **compiled, struct policy_errors *errors);
+
+#endif
