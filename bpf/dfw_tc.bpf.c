@@ -2,26 +2,26 @@
 /*
  * The datapath at a vport's device. dfw_out sees packets from the VM (the device's ingress), dfw_in
  * packets to the VM (egress). They run the lane, and hand other packets to the full path:
- * dfw_parse (parse.h, guard.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h). At an
+ * dfw_parse (parse.h, spoof.h) and dfw_decide (flow.h, track.h, classify.h, verdict.h). At an
  * uplink, dfw_wire_in and dfw_wire_out decide nothing; they only serve the fast path (path.h).
  */
 #include "context.h"
 #include "maps.h"
 
 #include "association.h"
-#include "candidate.h"
+#include "staged_policy.h"
 #include "challenge.h"
 #include "dns.h"
 #include "ethertype.h"
 #include "exchange.h"
 #include "expect.h"
 #include "fragment.h"
-#include "guard.h"
+#include "spoof.h"
 #include "icmp.h"
 #include "igmp.h"
 #include "parse.h"
 #include "lane.h"
-#include "named.h"
+#include "helpers.h"
 #include "path.h"
 #include "reject.h"
 #include "stateless.h"

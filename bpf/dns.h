@@ -5,7 +5,7 @@
 #include <dfw/name.h>
 
 #include "classify.h"
-#include "named.h"
+#include "helpers.h"
 
 /*
  * Groups by name (`fqdn "*.example.org"`). A VM's own DNS questions and answers decide which
@@ -22,7 +22,7 @@
  *     name of the question, regardless of aliases.
  *   - The addresses are stored before the answer passes.
  *   - Over TCP (RFC 7766 8), a message is parsed only if it starts a segment or follows another
- *     message in it, at a true message boundary of the stream (like lines in named.h). The part of
+ *     message in it, at a true message boundary of the stream (like lines in helpers.h). The part of
  *     an answer in later segments is not parsed.
  *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
  *     sweep that found a live flow to it.

@@ -314,7 +314,7 @@ static __always_inline bool lane_track(const struct packet *p, struct dfw_flow *
 	if (unlikely(flow->state != DFW_FLOW_UDP_STREAM) &&
 	    (watched || flow->state != DFW_FLOW_UDP_REPLIED))
 		return false;
-	/* The full path revives a flow that was over (flow_turn) and parses payload (named.h). */
+	/* The full path revives a flow that was over (flow_turn) and parses payload (helpers.h). */
 	if (unlikely(flow->flags & (DFW_FLOW_OVER | DFW_FLOW_HELPER)) &&
 	    (flow_helper(flow) == DFW_HELPER_SIP || flow_helper(flow) == DFW_HELPER_DNS ||
 	     (flow->flags & DFW_FLOW_OVER &&

@@ -2,12 +2,12 @@
 #ifndef DFW_BPF_MAPS_H
 #define DFW_BPF_MAPS_H
 
-#include <dfw/candidate.h>
+#include <dfw/staged_policy.h>
 #include <dfw/change.h>
 #include <dfw/event.h>
 #include <dfw/exchange.h>
 #include <dfw/flow.h>
-#include <dfw/grave.h>
+#include <dfw/tombstone.h>
 #include <dfw/maps.h>
 #include <dfw/path.h>
 #include <dfw/vport.h>

@@ -16,7 +16,7 @@
 #include "lib/log.h"
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
-#include "told_flow.h"
+#include "exported_flow.h"
 
 #define TEMPLATES_NS 60000000000ULL /* interval for resending templates */
 #define RETRY_NS     1000000000ULL

@@ -16,7 +16,7 @@
 #include "api/pins/event_text.h"
 #include "lib/log.h"
 #include "api/pins/view.h"
-#include "told_flow.h"
+#include "exported_flow.h"
 
 #define LINE_LEN 1024
 #define PRIORITY 132 /* local0, warning */

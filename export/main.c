@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "exporter.h"
-#include "halves.h"
+#include "privsep.h"
 #include "lib/log.h"
 #include "lib/notify.h"
 #include "lib/util.h"

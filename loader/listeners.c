@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "listeners.h"
-#include "loader/change/candidate.h"
+#include "loader/change/staged_policy.h"
 #include "loader/change/learn.h"
 #include "loader/change/moves.h"
 #include "loader/serve/dfwd.h"

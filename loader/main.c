@@ -13,14 +13,14 @@
 #include "daemon.h"
 #include "file.h"
 #include "loader/change/bridge_guard.h"
-#include "loader/change/guard.h"
+#include "loader/change/early_block.h"
 #include "loader/change/guard_once.h"
-#include "loader/change/keeper.h"
+#include "loader/change/watchdog.h"
 #include "loader/kernel/attach.h"
-#include "loader/kernel/former.h"
+#include "loader/kernel/previous.h"
 #include "loader/kernel/namespace.h"
 #include "loader/kernel/pins_lock.h"
-#include "loader/kernel/shut.h"
+#include "loader/kernel/blocker.h"
 #include "loader/state/refusal.h"
 #include "lock.h"
 #include "log.h"
@@ -34,7 +34,7 @@ struct arguments {
 	const char *config;
 	const char *run_dir;
 	const char *state_dir;
-	const char *keep; /* see <keeper.h> */
+	const char *keep; /* see <watchdog.h> */
 	bool detach;
 	bool check;
 	bool guard;

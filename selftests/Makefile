@@ -22,7 +22,7 @@ $(call san,$(wildcard selftests/bpf/*.c)): | $(SKELETONS)
 
 TESTLIB := $(wildcard selftests/lib/*.c)
 KERNEL := $(wildcard selftests/kernel/*.c)
-XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/door.c)
+XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli ctl/import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c

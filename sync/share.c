@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include <dfw/grave.h>
+#include <dfw/tombstone.h>
 #include <dfw/merge.h>
 
 #include "sync/core.h"

@@ -46,7 +46,7 @@
  * policy-notes      -> {"notes": ["FILE:LINE:COLUMN: .."]}: parts of the active policy that are
  *                   valid but probably unintended
  * policy-stage      as policy-apply: a candidate, which decides nothing. stage-report and
- *                   stage-discard: see loader/change/candidate.h. stage-part: for other hosts.
+ *                   stage-discard: see loader/change/staged_policy.h. stage-part: for other hosts.
  * policy-rollback   {"generation": 5}, or {}: the one before -> {"generation","from"}
  * policy-vports     the vports that a policy is for, those of other hosts too
  *                   -> {"vports": [{"name","tags","ips","profile"}], "management": [..]}, see

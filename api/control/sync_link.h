@@ -17,7 +17,7 @@
  *                  force, the highest number ever, and the policy's name in the cluster (its
  *                  hash). Descriptors: the maps changes and change_losses, the program exchange,
  *                  the maps exchange and graves (see <dfw/change.h>, <dfw/exchange.h>,
- *                  <dfw/grave.h>). This is the first packet.
+ *                  <dfw/tombstone.h>). This is the first packet.
  *   vports         memfd: an array of all vports, at hello and after each change. Each has the
  *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch",
  *                  "learned", "slot", "maps", "attached", "ready", "held", "seen", "late", "asks",

@@ -33,7 +33,7 @@ const json_t *bundle_text(const json_t *files, const char *name);
 
 /*
  * A policy on trial must be confirmed to stay. Its bundle has "confirm": {"seconds", "former":
- * {"generation", "main", "files"}}. On disk this also has the deadline (loader/state/trial.h), or
+ * {"generation", "main", "files"}}. On disk this also has the deadline (loader/state/commit_confirm.h), or
  * {"ended": TIME} once the former texts have taken over this generation.
  */
 

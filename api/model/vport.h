@@ -22,7 +22,7 @@
  * the options of `vport add` and `vport set` with their checks, help and man page.
  *
  * A new field needs a line in VPORT_FIELDS, a member of struct vport_spec, and its effect on the
- * datapath, see fill_identity() in loader/realise/stage.c.
+ * datapath, see fill_identity() in loader/realise/install.c.
  */
 
 #define SPEC_TAGS	 64

@@ -9,7 +9,7 @@
 #include "api/model/bundle.h"
 #include "ctl/cli/command.h"
 
-/* the staged policy, see loader/change/candidate.h */
+/* the staged policy, see loader/change/staged_policy.h */
 #define CANDIDATE_FILE "policy/candidate.json"
 
 /* Reads and parses `file` ("-": the standard input) with its includes. Returns EXIT_INPUT if they

@@ -14,7 +14,7 @@
  *	put	creates or replaces a flow in a held vport. The flow must have an address of the
  *		vport. It has no verdict: the active policy decides its next packet. In a share
  *		group's vport that is not held, the flow is merged with an existing one
- *		(<dfw/merge.h>), and ignored if its life is buried (<dfw/grave.h>).
+ *		(<dfw/merge.h>), and ignored if its life is buried (<dfw/tombstone.h>).
  *	join	is like put in a share group, but only merges: an ended flow stays ended. The
  *		existing flow takes the higher life.
  *	remove	removes a flow from a held vport, or from a share group's, where a flow with a

@@ -107,7 +107,7 @@ enum dfw_leg_flag {
 	DFW_LEG_RESYNC = 1 << 5,
 	/* has answered a SYN by a challenge ACK (RFC 5961 4) */
 	DFW_LEG_CHALLENGED = 1 << 6,
-	/* The payload is parsed (bpf/named.h), and this end's next byte begins a line. This flag
+	/* The payload is parsed (bpf/helpers.h), and this end's next byte begins a line. This flag
 	 * never leaves the host. */
 	DFW_LEG_LINE = 1 << 7,
 	/* UDP only, on the first leg of an announced stream: the SIP call uses TCP. */
@@ -155,7 +155,7 @@ struct dfw_flow {
 	__u32 lock;
 	__u32 generation; /* the policy generation that decided it */
 	__u64 last_seen_ns;
-	__u32 life;	 /* in a share group: counts the flows of its key, see <dfw/grave.h> */
+	__u32 life;	 /* in a share group: counts the flows of its key, see <dfw/tombstone.h> */
 	__u32 rule;	 /* stable id of the rule that decided it */
 	__u8 state;	 /* enum dfw_flow_state */
 	__u8 initiator;	 /* enum dfw_direction: DFW_OUT when the VM began */

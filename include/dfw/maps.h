@@ -60,7 +60,7 @@
 #define DFW_PIN_ROOT	     DFW_BPFFS "/dfw"
 #define DFW_DEFAULT_INSTANCE "default"
 /* Appended to an instance's name: the folder of the pins that keep devices shut while there is no
- * datapath (loader/kernel/shut.h). */
+ * datapath (loader/kernel/blocker.h). */
 #define DFW_SHUT_SUFFIX "%shut"
 
 /* Raise this when a map changes its shape or meaning. A new member in `room` (see <dfw/types.h>)

@@ -86,9 +86,9 @@ enum dfw_vport_flag {
 	 * here. */
 	DFW_VPORT_COPIED = 1 << 5,
 	DFW_VPORT_NAMES = 1 << 6,     /* a rule uses host names: DNS answers are parsed */
-	DFW_VPORT_CANDIDATE = 1 << 7, /* a staged policy is asked, too, see <dfw/candidate.h> */
+	DFW_VPORT_CANDIDATE = 1 << 7, /* a staged policy is asked, too, see <dfw/staged_policy.h> */
 
-	/* While another build's datapath is attached behind this one (loader/kernel/former.h): */
+	/* While another build's datapath is attached behind this one (loader/kernel/previous.h): */
 	DFW_VPORT_JOINING = 1 << 8,	/* the other decides; this one tracks the flows */
 	DFW_VPORT_LEADING = 1 << 9,	/* this one decides; the other passes marked packets */
 	DFW_VPORT_LINK_LOCAL = 1 << 16, /* the VM may claim IPv6 link-local addresses (claim.h) */
@@ -182,7 +182,7 @@ struct dfw_vport_state {
 	__s64 over;		/* how many of `flows` are over; they count towards no limit */
 	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
 	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
-	__u64 graves_lost;	/* graves that found no room, see <dfw/grave.h> */
+	__u64 graves_lost;	/* graves that found no room, see <dfw/tombstone.h> */
 	__u64 flows_unreported; /* half-open flows that were evicted without their event */
 	__u64 room[4];
 };

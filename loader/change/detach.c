@@ -3,7 +3,7 @@
 #include "bridge_guard.h"
 #include "file.h"
 #include "loader/kernel/attach.h"
-#include "loader/kernel/shut.h"
+#include "loader/kernel/blocker.h"
 #include "loader/state/rule_history.h"
 #include "log.h"
 #include "uplinks.h"

@@ -6,7 +6,7 @@
 
 #include "devices.h"
 #include "enforce.h"
-#include "guard.h"
+#include "early_block.h"
 #include "json.h"
 #include "loader/kernel/attach.h"
 #include "loader/state/vports.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <bpf/bpf.h>
 
-#include <dfw/grave.h>
+#include <dfw/tombstone.h>
 
 #include "loader/kernel/maps.h"
 #include "loader/state/listener.h"

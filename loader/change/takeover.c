@@ -10,10 +10,10 @@
 #include <bpf/libbpf.h>
 
 #include <dfw/exchange.h>
-#include <dfw/grave.h>
+#include <dfw/tombstone.h>
 
 #include "loader/kernel/attach.h"
-#include "loader/kernel/former.h"
+#include "loader/kernel/previous.h"
 #include "loader/kernel/maps.h"
 #include "loader/state/switches.h"
 #include "log.h"

@@ -4,7 +4,7 @@
 
 #include "loader/state/vports.h"
 
-/* An upgrade from a build whose maps ours cannot use: the steps of loader/kernel/former.h. Errors
+/* An upgrade from a build whose maps ours cannot use: the steps of loader/kernel/previous.h. Errors
  * are logged. Without such a build beside ours these functions do nothing. */
 
 struct takeover {

@@ -13,7 +13,7 @@
 #include "links.h"
 #include "log.h"
 #include "maps.h"
-#include "shut.h"
+#include "blocker.h"
 #include "util.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"

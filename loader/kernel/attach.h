@@ -66,7 +66,7 @@ int attach_adopts(const struct vport *vport);
 int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 
-/* hooks_unmark and hooks_succeed for a vport during an upgrade; see former.h. `theirs` is the same
+/* hooks_unmark and hooks_succeed for a vport during an upgrade; see previous.h. `theirs` is the same
  * vport in the former build's pins. */
 int attach_unmark(const struct hooks *hooks, const struct vport *vport);
 void attach_unmark_end(const struct hooks *hooks, const struct vport *vport);

@@ -10,7 +10,7 @@
 #include <bpf/libbpf.h>
 
 #include <dfw/dry_run.h>
-#include <dfw/grave.h>
+#include <dfw/tombstone.h>
 #include <dfw/reason.h>
 
 #include "dfw_dry.skel.h"

@@ -112,7 +112,7 @@ int hooks_update(const struct hooks *hooks, const struct hook_owner *owner, uint
 		 const struct programs *programs);
 
 /*
- * For an upgrade, while another build's datapath runs after ours; see former.h.
+ * For an upgrade, while another build's datapath runs after ours; see previous.h.
  *
  *   - hooks_unmark attaches, after both, the program that clears our mark on passed packets.
  *   - hooks_unmark_end detaches that program.
@@ -123,7 +123,7 @@ void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner,
 int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 		  const struct hooks *theirs, const struct hook_owner *former, uint32_t ifindex);
 
-/* For shut.h. hooks_enforced checks that a dfw datapath runs on both sides of the device.
+/* For blocker.h. hooks_enforced checks that a dfw datapath runs on both sides of the device.
  * hooks_shut attaches SHUT_PROGRAM to both sides and pins the links in `folder`, an absolute path.
  * hooks_shut_end detaches it.
  * `known` starts as zeros, and remembers the ids of the programs for the next device. */

@@ -20,7 +20,7 @@
 #include "cpus.h"
 #include "dfw_tc.skel.h"
 #include "file.h"
-#include "former.h"
+#include "previous.h"
 #include "log.h"
 #include "maps.h"
 #include "namespace.h"

@@ -78,7 +78,7 @@ struct object {
 	const char *instance;
 	bool adopted;	 /* the pins existed, with the flows and rules of a previous dfwd */
 	int lock;	 /* see <pins_lock.h> */
-	bool joins;	 /* another build's datapath decides until ours has its flows: <former.h> */
+	bool joins;	 /* another build's datapath decides until ours has its flows: <previous.h> */
 	int former_lock; /* the lock on that build's pins */
 	bool unfinished; /* a first start has not pinned everything yet */
 	uint64_t netns;	 /* cookie of our network namespace */

@@ -55,7 +55,7 @@ struct vport {
 	uint64_t refused_ns; /* when a refused address was last logged */
 	uint32_t refused_untold; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
-	bool surveys, surveyed; /* in progress, done; see loader/change/survey.h */
+	bool surveys, surveyed; /* in progress, done; see loader/change/discover.h */
 };
 
 #define _cleanup_vport_ _cleanup_(vport_cleanup)

@@ -6,7 +6,7 @@
 #include "realise.h"
 #include "realised.h"
 
-/* The inside of a revision, for the files that make one: realise.c and stage.c. */
+/* The inside of a revision, for the files that make one: realise.c and install.c. */
 
 /* A vport's state after the bank has flipped. */
 struct staged_vport {

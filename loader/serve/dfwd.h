@@ -7,7 +7,7 @@
 #include "loader/change/bridges.h"
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
-#include "loader/change/guard.h"
+#include "loader/change/early_block.h"
 #include "loader/change/learn.h"
 #include "loader/change/policies.h"
 #include "loader/change/repair.h"
@@ -42,7 +42,7 @@ struct dfwd {
 	struct cluster_link cluster;
 	uint64_t started_ns;
 	bool stop;
-	bool once;	  /* start, apply due changes, and exit: see <keeper.h> */
+	bool once;	  /* start, apply due changes, and exit: see <watchdog.h> */
 	uint64_t stop_ns; /* when to exit; leaves time for the last reply */
 	uint64_t slow_ns; /* when the once-a-second tasks are due */
 	int epoll;

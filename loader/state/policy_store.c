@@ -11,7 +11,7 @@
 #include "json.h"
 #include "log.h"
 #include "policy_store.h"
-#include "trial.h"
+#include "commit_confirm.h"
 
 static const char *generation_path(const struct policy_store *store, uint32_t generation,
 				   char *path)

@@ -36,7 +36,7 @@ struct policy_store {
 	uint32_t active;   /* 0: none */
 	uint32_t last;	   /* highest number ever given */
 	uint64_t texts;	   /* hash of the active generation's texts; 0: unknown */
-	uint64_t trial_ms; /* deadline of its trial, see trial.h; 0: not on trial */
+	uint64_t trial_ms; /* deadline of its trial, see commit_confirm.h; 0: not on trial */
 };
 
 #define POLICY_OBJECT_LEN 65 /* a hash in hex */

@@ -5,7 +5,7 @@
 #include "file.h"
 #include "instance.h"
 #include "list_file.h"
-#include "loader/kernel/former.h"
+#include "loader/kernel/previous.h"
 #include "loader/kernel/hooks.h"
 #include "links.h"
 #include "loader/kernel/vport_maps.h"

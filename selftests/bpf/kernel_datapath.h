@@ -3,7 +3,7 @@
 #define SELFTESTS_KERNEL_DATAPATH_H
 
 /*
- * Loads the datapath into the kernel without dfwd, and fills its maps as loader/realise/stage.c and
+ * Loads the datapath into the kernel without dfwd, and fills its maps as loader/realise/install.c and
  * loader/kernel/tables.c do. The frames of BPF_PROG_RUN come from the loopback device, which
  * port_slots maps to a vport.
  */

@@ -270,7 +270,7 @@ static int table(char **paths)
 int main(int argc, char **argv)
 {
 	bool write = argc > 1 && strcmp(argv[1], "--write") == 0;
-	static const char *const objects[] = {"dfw_tc", "dfw_xdp", "dfw_dry", "dfw_living"};
+	static const char *const objects[] = {"dfw_tc", "dfw_xdp", "dfw_dry", "dfw_judge"};
 	const char *build = getenv("DFW_BUILD");
 	char object[4096], expected[4096];
 	struct stats now[MAX_PROGRAMS] = {};

@@ -11,7 +11,7 @@
 #endif
 
 #include "selftests/host/talks.h"
-#include "selftests/host/named_twin.h"
+#include "selftests/host/helpers_twin.h"
 
 int LLVMFuzzerInitialize(int *argc, char ***argv);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);

@@ -7,7 +7,7 @@
  *
  *	host_begin();                           makes the maps
  *	host_put_vport(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
- *	host_policy(bank, policy, vports, nr);   compiles and loads, as loader/realise/stage.c and
+ *	host_policy(bank, policy, vports, nr);   compiles and loads, as loader/realise/install.c and
  *	                                        loader/kernel/tables.c do
  *	host_flip(bank);                        activates the bank
  *	host_run(slot, direction, &skb);        runs a frame and returns the tc action

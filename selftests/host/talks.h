@@ -7,7 +7,7 @@
  */
 
 #include "frames.h"
-#include "policy_in_force.h"
+#include "policy_active.h"
 
 #define VM_MAC {0x02, 0, 0, 0, 0, 0x02}
 #define GW_MAC {0x02, 0, 0, 0, 0, 0x01}

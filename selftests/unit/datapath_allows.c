@@ -7,7 +7,7 @@
 #include "check.h"
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/frames.h"
-#include "policy_in_force.h"
+#include "policy_active.h"
 
 #define VM_MAC	  {2, 0, 0, 0, 0, 2}
 #define PEER_MAC  {2, 0, 0, 0, 0, 1}

@@ -6,7 +6,7 @@
 #include "check.h"
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/frames.h"
-#include "policy_in_force.h"
+#include "policy_active.h"
 
 #define VM_MAC {0x02, 0, 0, 0, 0, 0x02}
 #define GW_MAC {0x02, 0, 0, 0, 0, 0x01}

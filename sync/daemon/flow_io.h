@@ -8,7 +8,7 @@
 
 #include <dfw/change.h>
 #include <dfw/exchange.h>
-#include <dfw/grave.h>
+#include <dfw/tombstone.h>
 
 #include "api/pins/flow_walk.h"
 #include "sync/messages.h"

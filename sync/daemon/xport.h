@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_XPORT_H
 #define SYNC_DAEMON_XPORT_H
 
-#include "sync/daemon/door.h"
+#include "sync/daemon/limiter.h"
 #include "sync/secure/channels.h"
 
 /*

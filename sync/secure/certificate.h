@@ -7,7 +7,7 @@
 /*
  * Host certificates. A cluster's CA is an Ed25519 key pair whose secret half is on operators' hosts
  * only. By a certificate the CA binds a key to a host id. A certificate does not expire, since no
- * host trusts another's clock. Only the charter revokes it; see charter.h.
+ * host trusts another's clock. Only the charter revokes it; see trust_bundle.h.
  *
  * Functions return 0 or a negative errno, and need sodium_init().
  */

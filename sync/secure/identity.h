@@ -2,7 +2,7 @@
 #ifndef SYNC_SECURE_IDENTITY_H
 #define SYNC_SECURE_IDENTITY_H
 
-#include "sync/secure/charter.h"
+#include "sync/secure/trust_bundle.h"
 
 /*
  * A member's identity is its key, its certificate and the charter. The files in the cluster folder:

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "api/pins/flow_table.h"
-#include "former.h"
+#include "previous.h"
 #include "maps.h"
 #include "util.h"
 #include "api/pins/view.h"

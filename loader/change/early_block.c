@@ -13,10 +13,10 @@
 #include <unistd.h>
 
 #include "enforce.h"
-#include "guard.h"
+#include "early_block.h"
 #include "links.h"
 #include "loader/kernel/filters.h"
-#include "loader/kernel/shut.h"
+#include "loader/kernel/blocker.h"
 #include "loader/state/uplink_list.h"
 #include "loader/state/vports.h"
 #include "log.h"

@@ -4,7 +4,7 @@
 
 #include "packet.h"
 
-/* Graves remember flows that were killed in a share group (<dfw/grave.h>), and flows that ended
+/* Graves remember flows that were killed in a share group (<dfw/tombstone.h>), and flows that ended
  * while their vport adopts connections. Other vports never use them. */
 
 #define LIFE_MOST 0xffffffff

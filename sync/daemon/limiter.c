@@ -10,7 +10,7 @@
 
 #include <util.h>
 
-#include "sync/daemon/door.h"
+#include "sync/daemon/limiter.h"
 
 #define HOSTS_MAX 8192 /* further addresses count as strangers' */
 #define CHUNK	  1024 /* descriptors that are looked at together */

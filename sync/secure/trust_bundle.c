@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "sync/secure/charter.h"
+#include "sync/secure/trust_bundle.h"
 #include "sync/secure/signature.h"
 
 #define SIGNER_BYTES (KEY_BYTES + SIGNATURE_BYTES)

@@ -6,7 +6,7 @@
 #include "check.h"
 #include "selftests/host/host_datapath.h"
 #include "selftests/host/talks.h"
-#include "selftests/host/named_twin.h"
+#include "selftests/host/helpers_twin.h"
 
 static const struct side other = {GW_MAC, {10, 1, 0, 7}, {0xfd, 1, [15] = 7}};
 

@@ -10,7 +10,7 @@
 #include "netlink.h"
 #include "loader/kernel/vport_maps.h"
 #include "log.h"
-#include "survey.h"
+#include "discover.h"
 
 #define SURVEY_STATIONS 1024
 

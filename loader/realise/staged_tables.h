@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include <dfw/candidate.h>
+#include <dfw/staged_policy.h>
 #include <dfw/maps.h>
 
 #include "policy/policy.h"

@@ -10,7 +10,7 @@
 #include "context.h"
 #include "maps.h"
 
-#include "candidate.h"
+#include "staged_policy.h"
 #include "track.h"
 
 struct {
@@ -43,7 +43,7 @@ static __always_inline bool answers_pass(struct packet *p, const struct dfw_vpor
 /* Run through BPF_PROG_RUN. The packet is a struct dfw_flow_entry, and the return value a union
  * dfw_living_verdict. */
 SEC("tc")
-int dfw_living(struct __sk_buff *skb)
+int dfw_judge(struct __sk_buff *skb)
 {
 	const __u32 zero = 0;
 	struct dfw_living_request *request = bpf_map_lookup_elem(&living, &zero);

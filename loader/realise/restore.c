@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "adopt.h"
+#include "restore.h"
 #include "file.h"
 #include "hits.h"
 #include "json.h"

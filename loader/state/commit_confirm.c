@@ -5,7 +5,7 @@
 #include "api/model/bundle.h"
 #include "file.h"
 #include "json.h"
-#include "trial.h"
+#include "commit_confirm.h"
 
 #define BOOT_ID	     "/proc/sys/kernel/random/boot_id"
 #define MOST_SECONDS 86400

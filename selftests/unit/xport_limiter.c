@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 
 #include "check.h"
-#include "sync/daemon/door.h"
+#include "sync/daemon/limiter.h"
 #include "util.h"
 
 #define PORT	29872

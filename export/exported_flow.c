@@ -9,7 +9,7 @@
 #include "lib/json.h"
 #include "lib/log.h"
 #include "api/pins/view.h"
-#include "told_flow.h"
+#include "exported_flow.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 

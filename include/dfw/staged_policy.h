@@ -68,13 +68,13 @@ DFW_ASSERT_SIZE(struct dfw_difference, 16);
 #define DFW_ROWS_OF_PAIR      256
 #define DFW_SAMPLE_SECONDS    10 /* between the samples of a row */
 
-/* The only value of the map `living` of the program dfw_living. */
+/* The only value of the map `living` of the program dfw_judge. */
 struct dfw_living_request {
 	struct dfw_vport_config config; /* as the other policy would make it */
 	struct dfw_flow_entry entry;	/* the program's copy of its packet */
 };
 
-/* The return value of dfw_living. It is 0 if the flow would stay. */
+/* The return value of dfw_judge. It is 0 if the flow would stay. */
 union dfw_living_verdict {
 	__u32 word;
 	struct {

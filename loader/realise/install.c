@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <dfw/candidate.h>
+#include <dfw/staged_policy.h>
 
 #include "live.h"
 #include "loader/kernel/maps.h"

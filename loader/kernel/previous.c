@@ -17,7 +17,7 @@
 
 #include "attach.h"
 #include "file.h"
-#include "former.h"
+#include "previous.h"
 #include "log.h"
 #include "maps.h"
 #include "pins_lock.h"

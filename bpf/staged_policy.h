@@ -5,7 +5,7 @@
 #include "dns.h"
 
 /*
- * Counts where a staged policy would decide differently from the active one, see <dfw/candidate.h>.
+ * Counts where a staged policy would decide differently from the active one, see <dfw/staged_policy.h>.
  * No verdict changes. A vport without a staged policy pays nothing: its flag is tested together
  * with another one.
  */

@@ -8,7 +8,7 @@
 #include <sys/types.h>
 #include <unistd.h>
 
-#include "halves.h"
+#include "privsep.h"
 #include "lib/log.h"
 
 static const struct passwd *find_user(void)

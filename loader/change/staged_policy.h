@@ -12,7 +12,7 @@ struct realised;
 /*
  * A candidate policy runs beside the active one and decides nothing. The datapath checks each
  * packet that may begin a flow against both, and counts disagreements by peer and service; see
- * <dfw/candidate.h>. This module keeps the rules' names and some sample packets. The candidate is
+ * <dfw/staged_policy.h>. This module keeps the rules' names and some sample packets. The candidate is
  * saved in policy/candidate.json and survives a restart.
  */
 

@@ -12,7 +12,7 @@
 #include "file.h"
 #include "log.h"
 #include "maps.h"
-#include "shut.h"
+#include "blocker.h"
 #include "util.h"
 #include "api/pins/view.h"
 

@@ -9,8 +9,8 @@
 #include <sys/wait.h>
 
 #include "file.h"
-#include "keeper.h"
-#include "loader/state/trial.h"
+#include "watchdog.h"
+#include "loader/state/commit_confirm.h"
 #include "log.h"
 #include "api/pins/view.h"
 

@@ -6,8 +6,8 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "beside.h"
-#include "dfw_living.skel.h"
+#include "staged_tables.h"
+#include "dfw_judge.skel.h"
 #include "dfw_tc.skel.h"
 #include "loader/kernel/maps.h"
 #include "loader/kernel/side_load.h"
@@ -149,9 +149,9 @@ int beside_end(struct realised *realised)
 
 /* ---- Active flows ---------------------------------------------------------------------------- */
 
-static inline void destroy_living(struct dfw_living **living)
+static inline void destroy_living(struct dfw_judge **living)
 {
-	dfw_living__destroy(*living);
+	dfw_judge__destroy(*living);
 }
 #define _cleanup_living_ _cleanup_(destroy_living)
 
@@ -165,7 +165,7 @@ static bool is_shared(const struct bpf_map *map)
 	       strcmp(name, "living") != 0;
 }
 
-static int load_living(const struct object *object, struct dfw_living *living)
+static int load_living(const struct object *object, struct dfw_judge *living)
 {
 	struct bpf_map *map;
 	int r = 0, loaded;
@@ -179,13 +179,13 @@ static int load_living(const struct object *object, struct dfw_living *living)
 									      bpf_map__name(map)));
 	}
 	if (r == 0)
-		r = dfw_living__load(living);
+		r = dfw_judge__load(living);
 	loaded = side_load_end();
 	return r < 0 ? r : loaded;
 }
 
 struct judging {
-	const struct dfw_living *living;
+	const struct dfw_judge *living;
 	const struct vport *vport;
 	void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
 		     union dfw_living_verdict verdict);
@@ -198,7 +198,7 @@ static int judge_flow(const struct view_flow *flow, void *data)
 	const struct dfw_flow_entry entry = {flow->key, flow->flow};
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = &entry, .data_size_in = sizeof(entry),
 		    .repeat = 1);
-	int r = bpf_prog_test_run_opts(bpf_program__fd(judging->living->progs.dfw_living),
+	int r = bpf_prog_test_run_opts(bpf_program__fd(judging->living->progs.dfw_judge),
 				       &options);
 	const union dfw_living_verdict verdict = {.word = options.retval};
 
@@ -232,7 +232,7 @@ int beside_judge(const struct realised *realised, const struct beside *beside,
 			      union dfw_living_verdict verdict),
 		 void *data)
 {
-	_cleanup_living_ struct dfw_living *living = dfw_living__open();
+	_cleanup_living_ struct dfw_judge *living = dfw_judge__open();
 	struct judging judging = {.living = living, .each = each, .data = data};
 	int r = living ? load_living(realised->object, living) : -errno;
 
