@@ -16,7 +16,7 @@
  * addresses. Each handshake and heartbeat rewrites the entry, so an evicted one returns.
  */
 
-static __always_inline bool association_told(const struct packet *p)
+static __always_inline bool association_reported(const struct packet *p)
 {
 	switch (p->sctp.lead) {
 	case SCTP_INIT:
@@ -40,7 +40,7 @@ static __always_inline void association_key(struct dfw_flow_key *key, __u32 tag,
 }
 
 /* Records that packets with this tag and direction belong to the flow of p->key. */
-DFW_STAGE int association_note(struct packet *p, __u32 tag, __u32 direction)
+DFW_STEP int association_note(struct packet *p, __u32 tag, __u32 direction)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
 
@@ -56,12 +56,12 @@ DFW_STAGE int association_note(struct packet *p, __u32 tag, __u32 direction)
 	return 0;
 }
 
-/* The caller runs the next three stages in turn. Nested, they exceed the stack of Linux 6.1. */
+/* The caller runs the next three steps in turn. Nested, they exceed the stack of Linux 6.1. */
 
 /* Looks up the flow of the packet's tag and stores its key in p->association. Sets the packet's
  * view to that of the flow's initiator, with the packet's own addresses. Returns false if there is
  * no such flow besides the packet's own, or if the addresses are not allowed. */
-DFW_STAGE bool association_find(struct packet *p)
+DFW_STEP bool association_find(struct packet *p)
 {
 	const struct dfw_vport_config *config;
 	const struct dfw_flow_entry *entry;
@@ -89,14 +89,14 @@ DFW_STAGE bool association_find(struct packet *p)
 		return false;
 	p->association = key;
 	packet_view_flow(p, &entry->flow);
-	if (guard_flow_addresses(p, config) == STAGE_PASS)
+	if (spoof_flow_addresses(p, config) == STEP_PASS)
 		return true;
 	packet_restore_view(p);
 	return false;
 }
 
 /* Do the rules allow the packet in that view? */
-DFW_STAGE bool association_allowed(struct packet *p)
+DFW_STEP bool association_allowed(struct packet *p)
 {
 	const struct dfw_vport_config *config;
 	const struct dfw_rule_info *info;
@@ -112,7 +112,7 @@ DFW_STAGE bool association_allowed(struct packet *p)
 }
 
 /* Restores the view. If `allowed`, the packet gets the association's key. */
-DFW_STAGE bool association_take(struct packet *p, bool allowed)
+DFW_STEP bool association_take(struct packet *p, bool allowed)
 {
 	if (!p)
 		return false;
@@ -132,7 +132,7 @@ static __always_inline bool association_join(struct packet *p)
 /* Like association_join, for a packet whose chunks are not parsed yet. */
 static __always_inline bool association_search(context_t *ctx, struct packet *p)
 {
-	return (p->flags & PACKET_ERROR || sctp_parse(ctx, p) == STAGE_PASS) && association_join(p);
+	return (p->flags & PACKET_ERROR || sctp_parse(ctx, p) == STEP_PASS) && association_join(p);
 }
 
 #endif

@@ -25,10 +25,10 @@
  *   - A SYN that the rules deny is dropped, not challenged.
  */
 
-#define CHALLENGE_SECONDS     4 /* a flood needs this long to replace all half-open flows */
-#define CHALLENGE_BURST(most) ((most) / 2)
-#define CHALLENGE_SLOT_SHIFT  33 /* a number is good for 8.6 to 17.2 s */
-#define PROVEN_SECONDS	      60
+#define CHALLENGE_SECONDS    4 /* a flood needs this long to replace all half-open flows */
+#define CHALLENGE_BURST(max) ((max) / 2)
+#define CHALLENGE_SLOT_SHIFT 33 /* a number is good for 8.6 to 17.2 s */
+#define PROVEN_SECONDS	     60
 
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
@@ -100,43 +100,42 @@ static __always_inline struct dfw_secrets *challenge_secret(void)
 #define PROVEN_TIME(ns) ((__u32)((ns) >> 30))
 
 /* Returns the sender's entry in `proven`, and its fingerprint in `sender`. */
-static __always_inline struct dfw_proven *proven_place(const struct packet *p, __u32 *sender)
+static __always_inline struct dfw_proven *proven_index(const struct packet *p, __u32 *sender)
 {
 	struct dfw_flow_key name = {.remote = p->key.remote, .local_port = (__u16)p->slot};
 	__u64 hash = flow_hash(&name);
-	__u32 place = (hash >> 32) % DFW_MAX_PROVEN;
+	__u32 index = (hash >> 32) % DFW_MAX_PROVEN;
 
 	*sender = (__u32)hash;
-	return bpf_map_lookup_elem(&proven, &place);
+	return bpf_map_lookup_elem(&proven, &index);
 }
 
 static __always_inline bool challenge_proven(const struct packet *p)
 {
 	__u32 sender;
-	const struct dfw_proven *place = proven_place(p, &sender);
+	const struct dfw_proven *cell = proven_index(p, &sender);
 
-	return place && place->sender == sender &&
-	       (__s32)(place->until - PROVEN_TIME(p->now_ns)) > 0;
+	return cell && cell->sender == sender && (__s32)(cell->until - PROVEN_TIME(p->now_ns)) > 0;
 }
 
 /* Must the sender of this allowed SYN be challenged? If so, sets p->challenge. If not, takes a
  * token, unless `ahead` says that the full path will take it later. */
-DFW_STAGE bool challenge_due(struct packet *p, const struct dfw_vport_config *config, bool ahead)
+DFW_STEP bool challenge_due(struct packet *p, const struct dfw_vport_config *config, bool ahead)
 {
 	struct dfw_vport_state *state;
 	__u64 due;
 	struct dfw_secrets *secret;
-	__u32 most;
+	__u32 max;
 
 	if (!p || !config || p->direction != DFW_IN || p->key.protocol != PROTOCOL_TCP ||
 	    !(config->profile.flags & DFW_PROFILE_SYN_CHALLENGE))
 		return false;
 	state = vport_state(p->slot);
-	most = config->profile.max_half_open;
-	if (!state || most < 2 * CHALLENGE_SECONDS)
+	max = config->profile.max_half_open;
+	if (!state || max < 2 * CHALLENGE_SECONDS)
 		return false;
-	due = bucket_due(state->bucket_syn_ns, p->now_ns, most / CHALLENGE_SECONDS,
-			 CHALLENGE_BURST(most));
+	due = bucket_due(state->bucket_syn_ns, p->now_ns, max / CHALLENGE_SECONDS,
+			 CHALLENGE_BURST(max));
 	if (due) {
 		if (!ahead)
 			state->bucket_syn_ns = due;
@@ -156,17 +155,17 @@ static __always_inline void challenge_finished(const struct packet *p)
 {
 	const struct dfw_vport_config *config = vport_config(p->slot, p->bank);
 	struct dfw_vport_state *state = vport_state(p->slot);
-	__u32 most = config ? config->profile.max_half_open : 0;
+	__u32 max = config ? config->profile.max_half_open : 0;
 
-	if (state && most >= 2 * CHALLENGE_SECONDS && state->bucket_syn_ns > p->now_ns)
-		state->bucket_syn_ns -= NS_PER_SECOND / (most / CHALLENGE_SECONDS);
+	if (state && max >= 2 * CHALLENGE_SECONDS && state->bucket_syn_ns > p->now_ns)
+		state->bucket_syn_ns -= NS_PER_SECOND / (max / CHALLENGE_SECONDS);
 }
 
 /* Is this RST, which belongs to no flow, the answer to a challenge? Then its sender is proven. */
-DFW_STAGE bool challenge_answered(struct packet *p, const struct dfw_vport_config *config)
+DFW_STEP bool challenge_answered(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_secrets *secret;
-	struct dfw_proven *place;
+	struct dfw_proven *cell;
 	__u32 sender;
 	__u64 slot;
 
@@ -181,9 +180,9 @@ DFW_STAGE bool challenge_answered(struct packet *p, const struct dfw_vport_confi
 	if (p->tcp_seq != challenge_number(secret, &p->key, slot) &&
 	    p->tcp_seq != challenge_number(secret, &p->key, slot - 1))
 		return false;
-	place = proven_place(p, &sender);
-	if (place)
-		*place = (struct dfw_proven){
+	cell = proven_index(p, &sender);
+	if (cell)
+		*cell = (struct dfw_proven){
 			.sender = sender,
 			.until = PROVEN_TIME(p->now_ns + PROVEN_SECONDS * NS_PER_SECOND) + 1,
 		};

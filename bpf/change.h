@@ -8,7 +8,7 @@
 
 /* Reports a change of the flow with this key. Call it after unlocking the flow, where possible. A
  * reader that collects the flow in between gets a needless report, but never misses one. */
-DFW_STAGE int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind, __u32 life)
+DFW_STEP int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind, __u32 incarnation)
 {
 	struct dfw_change *change;
 	__u32 zero = 0;
@@ -25,7 +25,7 @@ DFW_STAGE int change_tell(const struct dfw_flow_key *key, __u32 slot, __u32 kind
 	}
 	change->slot = slot;
 	change->kind = kind;
-	change->life = life;
+	change->incarnation = incarnation;
 	change->zero = 0;
 	__builtin_memcpy(&change->key, key, sizeof(change->key));
 	bpf_ringbuf_submit(change, 0);

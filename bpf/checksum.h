@@ -86,7 +86,7 @@ static long checksum_part(__u64 index __attribute__((unused)), void *data)
 }
 
 /* Adds `bytes` of the frame at `offset` to `seed`. Returns -1 if the frame is too short. */
-DFW_STAGE __s64 checksum_frame(context_t *ctx, __u32 offset, __u32 bytes, __u32 seed)
+DFW_STEP __s64 checksum_frame(context_t *ctx, __u32 offset, __u32 bytes, __u32 seed)
 {
 	struct checksum_walk walk = {.ctx = ctx, .sum = seed, .offset = offset, .bytes = bytes};
 	__u32 zero = 0;
@@ -115,9 +115,9 @@ static __always_inline __u32 crc32c_byte(__u32 crc, __u8 byte)
 
 #define CRC32C_PART 16
 
-/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch. It is a stage, so
+/* Continues a CRC over min(`bytes`, CRC32C_PART) bytes at `at` in the scratch. It is a step, so
  * that the verifier checks it once and not for each part of a packet. */
-DFW_STAGE __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes, __u32 crc)
+DFW_STEP __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes, __u32 crc)
 {
 	if (!scratch)
 		return crc;
@@ -129,7 +129,7 @@ DFW_STAGE __u32 crc32c_part(const struct scratch *scratch, __u32 at, __u32 bytes
 
 /* Checks the CRC of an SCTP packet. Packets of SCRATCH_BYTES or more pass unchecked. Packets that
  * change state are smaller, except COOKIE ECHO, and a forged one lacks the verification tag. */
-DFW_STAGE bool checksum_sctp_ok(context_t *ctx, struct packet *p)
+DFW_STEP bool checksum_sctp_ok(context_t *ctx, struct packet *p)
 {
 	__u32 zero = 0, crc = 0xffffffff, found;
 	struct scratch *scratch = bpf_map_lookup_elem(&scratches, &zero);
@@ -213,8 +213,8 @@ static __always_inline bool checksum_direct_ok(const void *at, const void *end, 
 	return checksum_right(sum);
 }
 
-/* Checks at most CHECKSUM_LINEAR_BYTES at `offset`. It is a stage, to be verified only once. */
-DFW_STAGE bool checksum_linear_ok(context_t *ctx, __u32 offset, __u32 bytes, __u64 sum)
+/* Checks at most CHECKSUM_LINEAR_BYTES at `offset`. It is a step, to be verified only once. */
+DFW_STEP bool checksum_linear_ok(context_t *ctx, __u32 offset, __u32 bytes, __u64 sum)
 {
 	const void *at = context_data(ctx), *end = context_data_end(ctx);
 	__u32 rest = bytes % 64, rest_offset = (offset + bytes - rest) & MAX_FRAME_OFFSET;
@@ -246,7 +246,7 @@ static __always_inline bool checksum_linear(context_t *ctx, __u32 offset, __u32 
 }
 
 /* Checks a packet of any size and layout, unless hardware or the sender's stack vouch for it. */
-DFW_STAGE bool checksum_ok_anywhere(context_t *ctx, struct packet *p, __u64 seed)
+DFW_STEP bool checksum_ok_anywhere(context_t *ctx, struct packet *p, __u64 seed)
 {
 	__s64 sum;
 

@@ -9,16 +9,16 @@
  * A vport can gain an address that the operator has not configured. docs/design.md, "Whose address
  * is it?", has the invariants.
  *
- *	question_ask	the VM asks whether an address is free: an ARP probe (RFC 5227 2.1.1), or
+ *	probe_ask	the VM asks whether an address is free: an ARP probe (RFC 5227 2.1.1), or
  *			duplicate address detection (RFC 4862 5.4.2)
- *	question_hear	another station says that the address is in use. A proxy says so for
+ *	probe_hear	another station says that the address is in use. A proxy says so for
  *			others, and may be wrong. So dfwd then asks the named station alone.
  *	claim		the VM uses an address that is not its own yet. It may, if it has asked,
  *			nobody has answered, and dfwd knows no other vport with the address.
  *			Otherwise the packet drops, and dfwd asks on the VM's behalf.
  *	claim_keep	the VM confirms that it still has one of its addresses
  *
- * Questions are stored in the LRU map `limits`. If one is evicted, dfwd asks again.
+ * Probes are stored in the LRU map `limits`. If one is evicted, dfwd asks again.
  */
 
 #define CLAIMS_PER_SECOND 20
@@ -44,69 +44,69 @@ static __always_inline bool claim_tell(struct packet *p, const struct dfw_addr *
 {
 	struct dfw_vport_state *state = vport_state(p->slot);
 	struct dfw_addr local = p->key.local;
-	bool told;
+	bool reported;
 
 	if (!state ||
 	    !bucket_take(&state->bucket_claims_ns, p->now_ns, CLAIMS_PER_SECOND, CLAIMS_BURST))
 		return false;
 	p->key.local = *addr;
-	told = event_packet(p, DFW_EVENT_ADDRESS, claim, NULL);
+	reported = event_packet(p, DFW_EVENT_ADDRESS, claim, NULL);
 	p->key.local = local;
-	return told;
+	return reported;
 }
 
-static __always_inline struct dfw_limit_key question_key(const struct packet *p,
-							 const struct dfw_addr *addr, __u32 which)
+static __always_inline struct dfw_limit_key probe_key(const struct packet *p,
+						      const struct dfw_addr *addr, __u32 which)
 {
 	return (struct dfw_limit_key){.source = *addr, .slot = p->slot, .rule = which};
 }
 
-DFW_STAGE int question_ask(struct packet *p, const struct dfw_addr *addr)
+DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
 {
-	const struct dfw_limit open = {.bucket_ns = DFW_QUESTION_OPEN};
+	const struct dfw_limit open = {.bucket_ns = DFW_PROBE_OPEN};
 	struct dfw_limit_key key;
 
-	/* A question to one station does not show that an address is free. */
+	/* A probe to one station does not show that an address is free. */
 	if (!p || !addr || !(p->flags & PACKET_LINK_CAST))
 		return 0;
-	key = question_key(p, addr, DFW_QUESTION_OF_VM);
+	key = probe_key(p, addr, DFW_PROBE_OF_VM);
 	bpf_map_update_elem(&limits, &key, &open, BPF_ANY);
 	claim_tell(p, addr, DFW_CLAIM_ASKED);
 	return 0;
 }
 
 /* p->source_mac is the station that the answer names. `proves`: it may answer dfwd's check. */
-DFW_STAGE int question_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
+DFW_STEP int probe_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
 	struct dfw_limit_key key;
-	struct dfw_limit *question;
-	bool checking, told;
+	struct dfw_limit *probe;
+	bool checking, reported;
 
 	if (!p || !addr)
 		return 0;
-	key = question_key(p, addr, DFW_QUESTION_OF_VM);
-	question = bpf_map_lookup_elem(&limits, &key);
-	if (!question || question->bucket_ns == DFW_QUESTION_TAKEN)
+	key = probe_key(p, addr, DFW_PROBE_OF_VM);
+	probe = bpf_map_lookup_elem(&limits, &key);
+	if (!probe || probe->bucket_ns == DFW_PROBE_TAKEN)
 		return 0;
-	checking = question->bucket_ns == DFW_QUESTION_CHECKING;
+	checking = probe->bucket_ns == DFW_PROBE_CHECKING;
 	if (checking && !proves)
 		return 0;
-	told = claim_tell(p, addr, checking ? DFW_CLAIM_TAKEN : DFW_CLAIM_ANSWERED);
-	question->bucket_ns = told && !checking ? DFW_QUESTION_ANSWERED : DFW_QUESTION_TAKEN;
+	reported = claim_tell(p, addr, checking ? DFW_CLAIM_TAKEN : DFW_CLAIM_ANSWERED);
+	probe->bucket_ns = reported && !checking ? DFW_PROBE_ANSWERED : DFW_PROBE_TAKEN;
 	return 0;
 }
 
-static __always_inline bool question_is_free(const struct packet *p, const struct dfw_addr *addr)
+static __always_inline bool probe_is_free(const struct packet *p, const struct dfw_addr *addr)
 {
-	struct dfw_limit_key key = question_key(p, addr, DFW_QUESTION_OF_VM);
-	const struct dfw_limit *question = bpf_map_lookup_elem(&limits, &key);
+	struct dfw_limit_key key = probe_key(p, addr, DFW_PROBE_OF_VM);
+	const struct dfw_limit *probe = bpf_map_lookup_elem(&limits, &key);
 
-	return question && question->bucket_ns == DFW_QUESTION_FREE;
+	return probe && probe->bucket_ns == DFW_PROBE_FREE;
 }
 
 /* May the VM use an address that its vport does not have yet? If not, the claim `as` is
  * reported. */
-DFW_STAGE bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
+DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 {
 	const struct dfw_vport_config *config;
 	bool is_free;
@@ -116,14 +116,14 @@ DFW_STAGE bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 	config = vport_config(p->slot, p->bank);
 	if (!config || !vport_may_claim(config, addr))
 		return false;
-	is_free = question_is_free(p, addr);
+	is_free = probe_is_free(p, addr);
 	claim_tell(p, addr, is_free ? DFW_CLAIM_FREE : as);
 	return is_free;
 }
 
 /* Handles a dropped packet to the VM. Its destination may be an address that the vport has not
  * learned yet, so dfwd asks the VM. */
-DFW_STAGE int claim_called(struct packet *p)
+DFW_STEP int claim_called(struct packet *p)
 {
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
@@ -133,13 +133,13 @@ DFW_STAGE int claim_called(struct packet *p)
 	return 0;
 }
 
-DFW_STAGE int claim_keep(struct packet *p, const struct dfw_addr *addr)
+DFW_STEP int claim_keep(struct packet *p, const struct dfw_addr *addr)
 {
 	struct dfw_limit_key key;
 
 	if (!p || !addr)
 		return 0;
-	key = question_key(p, addr, DFW_QUESTION_TO_VM);
+	key = probe_key(p, addr, DFW_PROBE_TO_VM);
 	if (bpf_map_lookup_elem(&limits, &key) && bpf_map_delete_elem(&limits, &key) == 0)
 		claim_tell(p, addr, DFW_CLAIM_KEPT);
 	return 0;

@@ -304,8 +304,8 @@ static __always_inline bool context_is_gso(context_t *ctx)
 	return context_gso_size(ctx) != 0;
 }
 
-/* A big stage is a global function: the verifier checks it once, on its own. */
-#define DFW_STAGE __attribute__((noinline))
+/* A big step is a global function: the verifier checks it once, on its own. */
+#define DFW_STEP __attribute__((noinline))
 
 enum protocol {
 	PROTOCOL_HOP_BY_HOP = 0,

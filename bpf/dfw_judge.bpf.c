@@ -17,12 +17,12 @@ struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
 	__type(key, __u32);
-	__type(value, struct dfw_living_request);
+	__type(value, struct dfw_judge_request);
 } living SEC(".maps");
 
 /* A stateless rule passes the packets of the flow's initiator. The answers need a rule, too. */
 static __always_inline bool answers_pass(struct packet *p, const struct dfw_vport_config *config,
-					 union dfw_living_verdict *verdict)
+					 union dfw_judge_verdict *verdict)
 {
 	const bool strict =
 		p->key.protocol == PROTOCOL_SCTP ||
@@ -41,13 +41,13 @@ static __always_inline bool answers_pass(struct packet *p, const struct dfw_vpor
 }
 
 /* Run through BPF_PROG_RUN. The packet is a struct dfw_flow_entry, and the return value a union
- * dfw_living_verdict. */
+ * dfw_judge_verdict. */
 SEC("tc")
 int dfw_judge(struct __sk_buff *skb)
 {
 	const __u32 zero = 0;
-	struct dfw_living_request *request = bpf_map_lookup_elem(&living, &zero);
-	union dfw_living_verdict verdict = {.reason = DFW_REASON_INTERNAL};
+	struct dfw_judge_request *request = bpf_map_lookup_elem(&living, &zero);
+	union dfw_judge_verdict verdict = {.reason = DFW_REASON_INTERNAL};
 	const struct dfw_vport_config *config;
 	const struct dfw_rule_info *info;
 	const struct dfw_flow *flow;
@@ -60,7 +60,7 @@ int dfw_judge(struct __sk_buff *skb)
 		return verdict.word;
 	config = &request->config;
 	flow = &request->entry.flow;
-	p = packet_enter(PACKET_PLACE_SWEEP, DFW_IN, config->slot);
+	p = packet_enter(PACKET_INDEX_SWEEP, DFW_IN, config->slot);
 	if (!p)
 		return verdict.word;
 	if (flow_is_over(flow))
@@ -78,18 +78,18 @@ int dfw_judge(struct __sk_buff *skb)
 	if (flow_expired(config, flow, p->now_ns))
 		reason = DFW_REASON_TCP_NO_FLOW; /* the other profile has a shorter timeout */
 	else if (flow->on_change == DFW_ON_CHANGE_KEEP)
-		reason = STAGE_PASS;
+		reason = STEP_PASS;
 	else if (flow->on_change == DFW_ON_CHANGE_KILL)
 		reason = DFW_REASON_FLOW_KILLED;
-	else if (reason == STAGE_PASS)
+	else if (reason == STEP_PASS)
 		reason =
 			revalidate_verdict(&request->entry.key, config, flow, info, &helper, &port);
 	if (reason == TRACK_RETRY)
 		reason = !flow->legs[DFW_REPLY].packets || answers_pass(p, config, &verdict)
-				 ? STAGE_PASS
+				 ? STEP_PASS
 				 : DFW_REASON_RULE;
 	verdict.reason = reason;
-	return reason == STAGE_PASS ? 0 : verdict.word;
+	return reason == STEP_PASS ? 0 : verdict.word;
 }
 
 char LICENSE[] SEC("license") = "GPL";

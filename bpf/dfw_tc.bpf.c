@@ -87,7 +87,7 @@ static __always_inline int parse_frame(context_t *ctx, struct packet *p,
 		if (!(ethernet.destination[0] & 1) && !vport_owns_mac(config, ethernet.destination))
 			return DFW_REASON_DESTINATION_MAC;
 	}
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 /* Puts the transport ports into the flow's key. */
@@ -107,7 +107,7 @@ static __always_inline void key_ports(struct packet *p)
 	}
 }
 
-/* Decides ICMP that has no flow, and builds the key of a query. STAGE_GO_ON: look up the flow. */
+/* Decides ICMP that has no flow, and builds the key of a query. STEP_GO_ON: look up the flow. */
 static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
 {
 	enum icmp_kind kind;
@@ -116,8 +116,8 @@ static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
 
 	if (p->flags & PACKET_V6) {
 		p->key.remote_port = p->icmp_type;
-		result = guard_nd(ctx, p);
-		if (result != STAGE_GO_ON)
+		result = spoof_nd(ctx, p);
+		if (result != STEP_GO_ON)
 			return result;
 	}
 	kind = icmp_kind(p->flags & PACKET_V6, p->icmp_type, &request);
@@ -128,18 +128,18 @@ static __always_inline int decide_icmp(context_t *ctx, struct packet *p)
 		if (p->flags & PACKET_FRAGMENT_FIRST)
 			return DFW_REASON_ICMP_ERROR;
 		result = icmp_error(ctx, p);
-		return result == STAGE_PASS ? STAGE_GO_ON : result;
+		return result == STEP_PASS ? STEP_GO_ON : result;
 	default:
 		if (kind == ICMP_KIND_REPLY)
 			p->flags |= PACKET_REPLY;
 		icmp_key(&p->key, p->direction, kind, request, p->source_port);
-		return STAGE_GO_ON;
+		return STEP_GO_ON;
 	}
 }
 
 /* Frees space in a full table by removing flows that have expired or are over. Sweeps the whole
  * table at most once a second. Returns true if the caller should try again. */
-DFW_STAGE int reclaim(struct packet *p)
+DFW_STEP int reclaim(struct packet *p)
 {
 	struct dfw_vport_config *config;
 	struct dfw_flow_entry *kept; /* the stack has no space for it */
@@ -160,17 +160,17 @@ DFW_STAGE int reclaim(struct packet *p)
 		p->key = kept->key;
 	}
 	if (removed <= 0 && !vport_is_full(config, state, 0)) {
-		removed = flow_make_room(p);
+		removed = flow_make_space(p);
 		p->key = kept->key;
 	}
 	return removed > 0;
 }
 
-/* Asks the rules about a packet that has no flow but may begin one. STAGE_GO_ON: begin it. */
-DFW_STAGE int decide_new(struct packet *p, const struct dfw_vport_config *config)
+/* Asks the rules about a packet that has no flow but may begin one. STEP_GO_ON: begin it. */
+DFW_STEP int decide_new(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_rule_info *info;
-	__u32 ruleset, most;
+	__u32 ruleset, max;
 	int slot, reason;
 
 	if (!p || !config)
@@ -195,15 +195,15 @@ DFW_STAGE int decide_new(struct packet *p, const struct dfw_vport_config *config
 	}
 	if (info->flags & DFW_RULE_STATELESS) {
 		p->stateless = 1;
-		return STAGE_PASS;
+		return STEP_PASS;
 	}
 	if (p->key.protocol == PROTOCOL_TCP && !p->adopted && challenge_due(p, config, false))
 		return DFW_REASON_SYN_CHALLENGE;
-	most = info->max_flows;
-	if (most && p->flags & PACKET_QUIET)
-		most++; /* the new flow would replace a counted one */
-	if (unlikely(most || info->new_flows || config->profile.new_per_second)) {
-		reason = flow_limits(p, rule_step_ns(info), info->burst, most,
+	max = info->max_flows;
+	if (max && p->flags & PACKET_QUIET)
+		max++; /* the new flow would replace a counted one */
+	if (unlikely(max || info->new_flows || config->profile.new_per_second)) {
+		reason = flow_limits(p, rule_step_ns(info), info->burst, max,
 				     info->flags & DFW_RULE_LIMIT_SOURCE);
 		if (reason)
 			return reason;
@@ -213,7 +213,7 @@ DFW_STAGE int decide_new(struct packet *p, const struct dfw_vport_config *config
 	p->asked_port = p->destination_port;
 	if (p->flags & PACKET_STALE)
 		flow_remove(p, false, DFW_REASON_PASSED);
-	return STAGE_GO_ON;
+	return STEP_GO_ON;
 }
 
 /*
@@ -225,35 +225,35 @@ DFW_STAGE int decide_new(struct packet *p, const struct dfw_vport_config *config
 
 #define CALLER_PORTS 32768 /* Linux starts here; others start at 49152 (RFC 6335 6) */
 
-/* Makes the packet look like the connection's first one. Returns STAGE_GO_ON or a reason to
+/* Makes the packet look like the connection's first one. Returns STEP_GO_ON or a reason to
  * drop. */
-DFW_STAGE int adopt(struct packet *p)
+DFW_STEP int adopt(struct packet *p)
 {
 	bool by_vm, by_other;
 
 	if (!p || !vport_adopts(p) || p->flags & PACKET_STALE ||
 	    p->tcp_flags & (TCP_SYN | TCP_RST) ||
-	    grave_next_life(vport_config(p->slot, p->bank), &p->key))
+	    tombstone_next_incarnation(vport_config(p->slot, p->bank), &p->key))
 		return DFW_REASON_TCP_NO_FLOW;
 	by_vm = p->key.local_port >= CALLER_PORTS;
 	by_other = p->key.remote_port >= CALLER_PORTS;
 	packet_view_from(p, by_vm == by_other ? p->direction : by_vm ? DFW_OUT : DFW_IN);
 	p->rule_direction = p->direction;
 	p->adopted = 1;
-	return STAGE_GO_ON;
+	return STEP_GO_ON;
 }
 
 /* Begins the flow if `result`, the answer of the rules, allows it. */
-DFW_STAGE int end_new(context_t *ctx, struct packet *p, const struct dfw_vport_config *config,
-		      int result)
+DFW_STEP int end_new(context_t *ctx, struct packet *p, const struct dfw_vport_config *config,
+		     int result)
 {
 	if (!p)
 		return DFW_REASON_INTERNAL;
-	if (result == STAGE_GO_ON && p->key.protocol == PROTOCOL_SCTP)
-		result = sctp_parse(ctx, p) ?: STAGE_GO_ON;
-	if (result == STAGE_GO_ON) {
+	if (result == STEP_GO_ON && p->key.protocol == PROTOCOL_SCTP)
+		result = sctp_parse(ctx, p) ?: STEP_GO_ON;
+	if (result == STEP_GO_ON) {
 		result = flow_begin(p, config);
-		p->new_flows = result == STAGE_PASS;
+		p->new_flows = result == STEP_PASS;
 	}
 	if (unlikely(p->adopted))
 		packet_restore_view(p);
@@ -267,20 +267,20 @@ static __always_inline int begin_new(context_t *ctx, struct packet *p,
 	int result = flow_may_begin(ctx, p);
 
 	if (unlikely(result == DFW_REASON_TCP_NO_FLOW))
-		result = stateless_allows(p) ? STAGE_PASS : adopt(p);
-	if (result == STAGE_GO_ON)
+		result = stateless_allows(p) ? STEP_PASS : adopt(p);
+	if (result == STEP_GO_ON)
 		result = decide_new(p, config);
-	if (result == STAGE_GO_ON || p->adopted)
+	if (result == STEP_GO_ON || p->adopted)
 		result = end_new(ctx, p, config, result);
-	if (result > STAGE_PASS && vport_learns(config))
+	if (result > STEP_PASS && vport_learns(config))
 		claim_called(p);
 	return result;
 }
 
 /* Begins a half-open flow for a SYN that a live flow has passed, if the rules still allow it. A
  * retransmitted SYN has one already. The live flow's verdict stands. */
-static __always_inline void begin_beside(context_t *ctx, struct packet *p,
-					 const struct dfw_vport_config *config)
+static __always_inline void begin_upgrading(context_t *ctx, struct packet *p,
+					    const struct dfw_vport_config *config)
 {
 	struct dfw_flow_entry *entry = flow_search(p->slot, &p->key, p->hash, true);
 	__u32 rule = p->rule;
@@ -288,7 +288,7 @@ static __always_inline void begin_beside(context_t *ctx, struct packet *p,
 	__u8 action = p->action, log = p->log;
 
 	if (entry && flow_stamped(p, &entry->flow) &&
-	    !flow_expired(config, &entry->flow, p->now_ns) && track(p, entry) == STAGE_PASS)
+	    !flow_expired(config, &entry->flow, p->now_ns) && track(p, entry) == STEP_PASS)
 		return;
 	begin_new(ctx, p, config);
 	if (p->new_flows)
@@ -311,9 +311,9 @@ static __always_inline int remember_fragments(struct packet *p)
 	return result == TRACK_FULL ? DFW_REASON_FLOW_MEMORY : result;
 }
 
-/* Runs the checks that precede the flow lookup. Returns a result or STAGE_GO_ON. */
-DFW_STAGE int decide_before_flow(context_t *ctx, struct packet *p,
-				 const struct dfw_vport_config *config)
+/* Runs the checks that precede the flow lookup. Returns a result or STEP_GO_ON. */
+DFW_STEP int decide_before_flow(context_t *ctx, struct packet *p,
+				const struct dfw_vport_config *config)
 {
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
@@ -329,7 +329,7 @@ DFW_STAGE int decide_before_flow(context_t *ctx, struct packet *p,
 	return p->key.protocol == PROTOCOL_UDP && dhcp_server_speaks(p) &&
 			       config->profile.flags & DFW_PROFILE_GUARD_DHCP
 		       ? DFW_REASON_DHCP_SERVER
-		       : STAGE_GO_ON;
+		       : STEP_GO_ON;
 }
 
 /* The next step after a flow lookup. The lower 16 bits carry a result. */
@@ -351,10 +351,9 @@ static __always_inline bool needs_only_tracking(const struct packet *p)
 	       !p->named_port && p->key.protocol != PROTOCOL_SCTP;
 }
 
-/* Decides the packet by its flow, if it has one. Returns a step with a result. It is a stage, so
+/* Decides the packet by its flow, if it has one. Returns a step with a result. It is a step, so
  * that the verifier checks it once and not for each retry. */
-DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p,
-			     const struct dfw_vport_config *config)
+DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_flow_entry *entry;
 	int result;
@@ -373,13 +372,13 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p,
 		return decide_step(changed ? DECIDE_AGAIN : DECIDE_GO_ON, TRACK_RESTART);
 	}
 	if (!(p->flags & PACKET_ERROR)) {
-		result = guard_groups(p, config);
+		result = spoof_groups(p, config);
 		if (result)
 			return decide_step(DECIDE_OVER, result);
 	}
 	if (unlikely(!flow_stamped(p, &entry->flow))) {
 		result = revalidate_begin(p, entry);
-		if (result == STAGE_GO_ON) {
+		if (result == STEP_GO_ON) {
 			int slot = classify_named(p, config, local_is_own(p, config));
 
 			result = revalidate_end(p, entry, slot);
@@ -406,12 +405,12 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p,
 	result = track(p, entry);
 	if (result == TRACK_CONFIRM)
 		result = flow_confirm(p, entry);
-	if (likely(result == STAGE_PASS && needs_only_tracking(p)))
-		return decide_step(DECIDE_OVER, STAGE_PASS);
+	if (likely(result == STEP_PASS && needs_only_tracking(p)))
+		return decide_step(DECIDE_OVER, STEP_PASS);
 	if ((result == DFW_REASON_SCTP_TAG || result == DFW_REASON_SCTP_NO_FLOW) &&
 	    association_join(p))
 		return decide_step(DECIDE_AGAIN, result);
-	if ((result > STAGE_PASS || p->flags & PACKET_QUIET) && packet_answers_syn(p) &&
+	if ((result > STEP_PASS || p->flags & PACKET_QUIET) && packet_answers_syn(p) &&
 	    !(p->flags & PACKET_HALF_OPEN) && flow_give_way(p))
 		return decide_step(DECIDE_AGAIN, result);
 	if (unlikely(result == TRACK_FULL))
@@ -427,8 +426,8 @@ DFW_STAGE int decide_by_flow(context_t *ctx, struct packet *p,
 }
 
 /* Finishes the decision, given the result of decide_by_flow. */
-DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
-				const struct dfw_vport_config *config, int result)
+DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
+			       const struct dfw_vport_config *config, int result)
 {
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
@@ -436,20 +435,20 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 		if (unlikely(p->flags & PACKET_ERROR))
 			return icmp_error_without_flow(p);
 		if (unlikely(p->flags & PACKET_REPLY))
-			return flow_may_begin(ctx, p) == STAGE_GO_ON && stateless_allows(p)
-				       ? STAGE_PASS
+			return flow_may_begin(ctx, p) == STEP_GO_ON && stateless_allows(p)
+				       ? STEP_PASS
 				       : DFW_REASON_ICMP_NO_FLOW;
 		if (p->tcp_flags & TCP_RST && challenge_answered(p, config))
 			return DFW_REASON_SYN_PROVEN;
 		result = begin_new(ctx, p, config);
 	} else if (p->flags & PACKET_QUIET && packet_is_syn(p) && !(p->flags & PACKET_HALF_OPEN)) {
-		begin_beside(ctx, p, config);
+		begin_upgrading(ctx, p, config);
 	}
 	if (result < 0)
 		return DFW_REASON_FLOW_BUSY;
-	if (likely(result != STAGE_PASS || needs_only_tracking(p)))
+	if (likely(result != STEP_PASS || needs_only_tracking(p)))
 		return result;
-	if (p->key.protocol == PROTOCOL_SCTP && association_told(p)) {
+	if (p->key.protocol == PROTOCOL_SCTP && association_reported(p)) {
 		association_note(p, p->sctp.tag, p->direction);
 		association_note(p, p->sctp.init_tag, !p->direction);
 	}
@@ -461,10 +460,10 @@ DFW_STAGE int decide_after_flow(context_t *ctx, struct packet *p,
 		ftp_expect(p);
 	else if (p->helper == DFW_HELPER_TFTP && p->destination_port == p->asked_port)
 		expect_answer(p);
-	return p->flags & PACKET_FRAGMENT_FIRST ? remember_fragments(p) : STAGE_PASS;
+	return p->flags & PACKET_FRAGMENT_FIRST ? remember_fragments(p) : STEP_PASS;
 }
 
-/* Decides a parsed IP packet. The stages run in turn, not nested: Linux 6.1 allows a call depth of
+/* Decides a parsed IP packet. The steps run in turn, not nested: Linux 6.1 allows a call depth of
  * 8 and 512 bytes of stack in all. */
 static __always_inline int decide_packet(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
@@ -482,13 +481,13 @@ static __always_inline int decide_packet(context_t *ctx, struct packet *p,
 /* A vport without a policy passes only address configuration, if its profile allows that. */
 static __always_inline int decide_unready(context_t *ctx, struct packet *p)
 {
-	int result = STAGE_GO_ON;
+	int result = STEP_GO_ON;
 
 	if (p->key.protocol == PROTOCOL_ICMP6)
-		result = guard_nd(ctx, p);
+		result = spoof_nd(ctx, p);
 	else if (p->key.protocol == PROTOCOL_UDP && !dhcp_server_speaks(p))
 		result = flow_may_begin(ctx, p);
-	return result == STAGE_GO_ON ? DFW_REASON_NOT_READY : result;
+	return result == STEP_GO_ON ? DFW_REASON_NOT_READY : result;
 }
 
 /* May a held vport pass packets? Its VM may arrive before the old host's last changes do. */
@@ -499,8 +498,8 @@ static __always_inline bool vm_has_come(struct packet *p, const struct dfw_vport
 	return config->flags & DFW_VPORT_COPIED && vport_was_seen(p->slot);
 }
 
-/* Parses the packet's headers. Returns STAGE_GO_ON or a final result. */
-DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
+/* Parses the packet's headers. Returns STEP_GO_ON or a final result. */
+DFW_STEP int parse_packet(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
 	bool held;
@@ -524,7 +523,7 @@ DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 		break;
 	case ETH_P_ARP:
 	case ETH_P_RARP:
-		return held ? DFW_REASON_MOVING : guard_arp(ctx, p);
+		return held ? DFW_REASON_MOVING : spoof_arp(ctx, p);
 	default:
 		return held ? DFW_REASON_MOVING : decide_ethertype(ctx, p);
 	}
@@ -544,7 +543,7 @@ DFW_STAGE int parse_packet(context_t *ctx, struct packet *p)
 	result = parse_transport(ctx, p, config->profile.flags);
 	if (result)
 		return result;
-	return p->key.protocol == PROTOCOL_IGMP ? guard_igmp(ctx, p) : STAGE_GO_ON;
+	return p->key.protocol == PROTOCOL_IGMP ? spoof_igmp(ctx, p) : STEP_GO_ON;
 }
 
 /* Returns the slot of the device's vport, or DFW_MAX_VPORTS. */
@@ -564,7 +563,7 @@ static __always_inline __u32 vport_slot(__u32 ifindex)
  * connection would stall forever. */
 static __always_inline bool vport_is_behind(const struct dfw_vport_config *config, __u64 now_ns)
 {
-	if (config->flags & DFW_VPORT_BESIDE)
+	if (config->flags & DFW_VPORT_UPGRADING)
 		return true;
 	if (likely(!config->led_since_cs))
 		return false;
@@ -585,7 +584,7 @@ static __always_inline void packet_take_switches(struct packet *p,
 		p->flags |= PACKET_BEHIND;
 }
 
-/* Parses the packet, and decides it if that needs no flow. STAGE_GO_ON: it does. */
+/* Parses the packet, and decides it if that needs no flow. STEP_GO_ON: it does. */
 static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 				       const struct dfw_vport_config *config)
 {
@@ -595,7 +594,7 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 	p->segments = context_segments(ctx, context_gso_size(ctx), 0);
 	packet_take_switches(p, config);
 	result = parse_packet(ctx, p);
-	if (result != STAGE_GO_ON)
+	if (result != STEP_GO_ON)
 		return result;
 	return config->flags & DFW_VPORT_READY ? decide_before_flow(ctx, p, config)
 					       : decide_unready(ctx, p);
@@ -605,7 +604,7 @@ static __always_inline int parse_fully(context_t *ctx, struct packet *p,
 static __always_inline int handle_fully(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config)
 {
-	int result = p->parsed == STAGE_GO_ON ? decide_packet(ctx, p, config) : p->parsed, action;
+	int result = p->parsed == STEP_GO_ON ? decide_packet(ctx, p, config) : p->parsed, action;
 	__u32 reason = result < 0 ? DFW_REASON_INTERNAL : result;
 
 	if (unlikely(config->flags & DFW_VPORT_JOINING))
@@ -645,12 +644,12 @@ static __always_inline int go_on(context_t *ctx, const struct packet *p, __u32 d
 }
 
 /* Runs the full path, allowing for another build's datapath behind this one. Leaves the packet. */
-static __always_inline int handle_beside(context_t *ctx, struct packet *p,
-					 const struct dfw_vport_config *config)
+static __always_inline int handle_upgrading(context_t *ctx, struct packet *p,
+					    const struct dfw_vport_config *config)
 {
 	int action = handle_fully(ctx, p, config);
 
-	if (likely(!(config->flags & DFW_VPORT_BESIDE)))
+	if (likely(!(config->flags & DFW_VPORT_UPGRADING)))
 		return likely(action == TC_ACT_UNSPEC) ? go_on(ctx, p, p->direction)
 						       : packet_leave(action);
 	if (config->flags & DFW_VPORT_LEADING && action == TC_ACT_UNSPEC)
@@ -663,10 +662,10 @@ static __always_inline __u32 device_flags(context_t *ctx)
 {
 	__u32 slot = vport_slot(ctx->ifindex);
 	const struct dfw_vport_config *config = NULL;
-	struct dfw_revision in_force;
+	struct dfw_revision current;
 
-	if (slot < DFW_MAX_VPORTS && read_in_force(&in_force))
-		config = vport_config(slot, in_force.bank & 1);
+	if (slot < DFW_MAX_VPORTS && read_active(&current))
+		config = vport_config(slot, current.bank & 1);
 	return config ? config->flags : 0;
 }
 
@@ -677,7 +676,7 @@ static __always_inline int handle_own(context_t *ctx, const __u32 direction)
 
 	if (ctx->mark == DFW_MARK_PASS) {
 		/* The mark stays if another build's datapath follows. */
-		if (!(flags & DFW_VPORT_BESIDE))
+		if (!(flags & DFW_VPORT_UPGRADING))
 			ctx->mark = 0;
 		return TC_ACT_UNSPEC;
 	}
@@ -733,9 +732,9 @@ static __always_inline int drop_unready(context_t *ctx, struct packet *p)
 
 static __always_inline struct packet *packet_handed_over(void)
 {
-	__u32 place = PACKET_PLACE_TRAFFIC;
+	__u32 index = PACKET_INDEX_TRAFFIC;
 
-	return bpf_map_lookup_elem(&packets, &place);
+	return bpf_map_lookup_elem(&packets, &index);
 }
 
 SEC("tc")
@@ -744,7 +743,7 @@ int dfw_decide(struct __sk_buff *skb)
 	struct packet *p = packet_handed_over();
 	const struct dfw_vport_config *config = p ? vport_config(p->slot, p->bank) : NULL;
 
-	return config ? handle_beside(skb, p, config) : TC_ACT_SHOT;
+	return config ? handle_upgrading(skb, p, config) : TC_ACT_SHOT;
 }
 
 SEC("tc")
@@ -768,14 +767,14 @@ int dfw_full(struct __sk_buff *skb)
 	struct packet *p;
 
 	preemption_disable();
-	p = packet_enter(PACKET_PLACE_TRAFFIC, skb->cb[HANDED_DIRECTION] & 1, skb->cb[HANDED_SLOT]);
+	p = packet_enter(PACKET_INDEX_TRAFFIC, skb->cb[HANDED_DIRECTION] & 1, skb->cb[HANDED_SLOT]);
 	if (!p)
 		return packet_leave(TC_ACT_SHOT);
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return drop_unready(skb, p);
 	p->parsed = parse_fully(skb, p, config);
-	return handle_beside(skb, p, config);
+	return handle_upgrading(skb, p, config);
 }
 
 static __always_inline int handle(context_t *ctx, const __u32 direction)
@@ -794,13 +793,13 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		path_learn(ctx, slot);
 	context_begin(ctx);
 	preemption_disable();
-	p = packet_enter(PACKET_PLACE_TRAFFIC, direction, slot);
+	p = packet_enter(PACKET_INDEX_TRAFFIC, direction, slot);
 	if (unlikely(!p))
 		return packet_leave(TC_ACT_SHOT);
 	config = vport_config(slot, p->bank);
 	if (unlikely(!config))
 		return drop_unready(ctx, p);
-	if (likely((config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_BESIDE)) ==
+	if (likely((config->flags & (DFW_VPORT_READY | DFW_VPORT_HELD | DFW_VPORT_UPGRADING)) ==
 			   DFW_VPORT_READY &&
 		   lane_parse(ctx, &lane, p, config, direction) &&
 		   lane_sum_ok(ctx, &lane, p, config))) {
@@ -812,7 +811,7 @@ static __always_inline int handle(context_t *ctx, const __u32 direction)
 		if (!dhcp_server_speaks(p)) {
 			lane_leave(ctx, p);
 			packet_take_switches(p, config);
-			p->parsed = STAGE_GO_ON;
+			p->parsed = STEP_GO_ON;
 			return hand_over(ctx, p, DFW_FULL_PATH_DECIDE);
 		}
 	}
@@ -890,7 +889,7 @@ int dfw_sweep(struct __sk_buff *skb)
 
 	if (!context_load(skb, 0, &request, sizeof(request)))
 		return 0;
-	p = packet_enter(PACKET_PLACE_SWEEP, DFW_IN, request.slot);
+	p = packet_enter(PACKET_INDEX_SWEEP, DFW_IN, request.slot);
 	if (!p)
 		return 0;
 	packet_clear(p);
@@ -914,14 +913,14 @@ int dfw_exchange(struct __sk_buff *skb)
 {
 	struct dfw_exchange_request request;
 	__u8 *process_runs = process_mark();
-	struct dfw_revision in_force;
+	struct dfw_revision current;
 	int done;
 
-	if (!process_runs || !read_in_force(&in_force) ||
+	if (!process_runs || !read_active(&current) ||
 	    !context_load(skb, 0, &request, sizeof(request)))
 		return 0;
 	*process_runs = true;
-	done = exchange_all(&request, in_force.bank);
+	done = exchange_all(&request, current.bank);
 	*process_runs = false;
 	return done;
 }
@@ -936,7 +935,7 @@ int dfw_reclass(struct __sk_buff *skb)
 
 	if (!context_load(skb, 0, head, sizeof(head)))
 		return 0;
-	for (__u32 i = 0; i < DFW_RECLASS_MOST; i++) {
+	for (__u32 i = 0; i < DFW_RECLASS_MAX; i++) {
 		if (i >= head[1] ||
 		    !context_load(skb, sizeof(head) + i * sizeof(entry), &entry, sizeof(entry)) ||
 		    !reclass(head[0], &entry))

@@ -20,7 +20,7 @@
 
 /* Each uplink has its own program. On a bond, the frame's device is a slave and not the uplink. */
 const volatile __u32 uplink_ifindex;
-const volatile __u32 uplink_place;
+const volatile __u32 uplink_index;
 
 /* A leg with packets this large on average is a bulk stream, which is left to GRO. One merged
  * packet through tc costs less than its segments would here, and segments would overtake it. */
@@ -52,7 +52,7 @@ static __always_inline bool may_answer(const struct packet *p)
 }
 
 /* Turns the SYN into a challenge. On false the frame is unchanged. */
-DFW_STAGE bool ask(struct xdp_md *ctx, struct packet *p)
+DFW_STEP bool ask(struct xdp_md *ctx, struct packet *p)
 {
 	struct answer_frame frame = {};
 	__u32 bytes;
@@ -81,7 +81,7 @@ static __always_inline const struct dfw_vport_config *ready_config(const struct 
 }
 
 /* Decides a frame without a flow. `whole`: no tag was stripped from the frame. */
-DFW_STAGE enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
+DFW_STEP enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whole)
 {
 	const struct dfw_vport_config *config = ready_config(p);
 	struct lane_ruling ruling;
@@ -97,8 +97,8 @@ DFW_STAGE enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool who
 	return asks && ask(ctx, p) ? DFW_WAY_ASKED : DFW_WAY_DROPPED;
 }
 
-/* Parses a frame, and decides it by its flow. Returns a way, or STAGE_GO_ON if there is no flow. */
-DFW_STAGE int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags)
+/* Parses a frame, and decides it by its flow. Returns a way, or STEP_GO_ON if there is no flow. */
+DFW_STEP int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flags)
 {
 	const struct dfw_vport_config *config = ready_config(p);
 	struct dfw_flow_entry *entry;
@@ -110,7 +110,7 @@ DFW_STAGE int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flag
 		return DFW_WAY_NOT_PLAIN;
 	entry = lane_find(&lane, p, DFW_IN);
 	if (!entry)
-		return lane_sum_ok(ctx, &lane, p, config) ? STAGE_GO_ON : DFW_WAY_NOT_PLAIN;
+		return lane_sum_ok(ctx, &lane, p, config) ? STEP_GO_ON : DFW_WAY_NOT_PLAIN;
 	if (!(path_flags & DFW_PATH_XMIT) || !may_redirect())
 		return DFW_WAY_NO_XMIT;
 	if (is_bulk(p, &entry->flow))
@@ -121,13 +121,13 @@ DFW_STAGE int decide_known(struct xdp_md *ctx, struct packet *p, __u32 path_flag
 }
 
 /* Decides a frame for the path's vport. DIRECT, DROPPED and ASKED are verdicts. Any other result
- * means that nothing has changed. The stages run one after the other, so they share the stack. */
+ * means that nothing has changed. The steps run one after the other, so they share the stack. */
 static __always_inline enum dfw_way decide(struct xdp_md *ctx, struct packet *p,
 					   const struct dfw_path *path, bool whole)
 {
 	const int way = decide_known(ctx, p, path->flags);
 
-	return way == STAGE_GO_ON ? decide_new(ctx, p, whole) : (enum dfw_way)way;
+	return way == STEP_GO_ON ? decide_new(ctx, p, whole) : (enum dfw_way)way;
 }
 
 /* Like decide, for a frame whose tag the bridge would strip. Strips the tag first. */
@@ -191,7 +191,7 @@ static __always_inline enum dfw_way choose_way(struct xdp_md *ctx,
 	key = path_key(uplink_ifindex, vlan, &ethernet);
 	if (!path_find(&key, path) || path->slot >= DFW_MAX_VPORTS)
 		return DFW_WAY_UNLEARNT;
-	p = packet_enter(PACKET_PLACE_TRAFFIC, DFW_IN, path->slot);
+	p = packet_enter(PACKET_INDEX_TRAFFIC, DFW_IN, path->slot);
 	if (!p)
 		return DFW_WAY_NOT_READY;
 	way = path_judge(path, state, p->now_ns);
@@ -216,7 +216,7 @@ int dfw_xdp(struct xdp_md *ctx)
 	preemption_disable();
 	way = choose_way(ctx, state, &path);
 	preemption_enable();
-	count_way(uplink_place, way);
+	count_way(uplink_index, way);
 	switch (way) {
 	case DFW_WAY_DIRECT:
 		return bpf_redirect(path.ifindex, 0);

@@ -22,21 +22,21 @@
  *     name of the question, regardless of aliases.
  *   - The addresses are stored before the answer passes.
  *   - Over TCP (RFC 7766 8), a message is parsed only if it starts a segment or follows another
- *     message in it, at a true message boundary of the stream (like lines in helpers.h). The part of
- *     an answer in later segments is not parsed.
+ *     message in it, at a true message boundary of the stream (like lines in helpers.h). The part
+ *     of an answer in later segments is not parsed.
  *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
  *     sweep that found a live flow to it.
  *   - A packet is decided by the first rule that accepts its address or one of its names.
  */
 
-#define DNS_HEADER_BYTES 12
-#define DNS_PART	 128 /* a power of two */
-#define DNS_PARTS	 32
-#define DNS_ADDRESSES	 64 /* per answer; a power of two */
-#define DNS_MESSAGES	 4  /* per segment: a client asks for both families at once */
-#define DNS_NAME_ROOM	 256
-#define DNS_TTL_MOST	 86400
-#define DNS_NAMES	 2
+#define DNS_HEADER_BYTES  12
+#define DNS_PART	  128 /* a power of two */
+#define DNS_PARTS	  32
+#define DNS_ADDRESSES	  64 /* per answer; a power of two */
+#define DNS_MESSAGES	  4  /* per segment: a client asks for both families at once */
+#define DNS_NAME_CAPACITY 256
+#define DNS_TTL_MAX	  86400
+#define DNS_NAMES	  2
 
 enum dns_type {
 	DNS_A = 1,
@@ -64,7 +64,7 @@ enum dns_state {
 struct dns_header {
 	__be16 id;
 	__u8 flags[2];
-	__be16 questions, answers, authorities, additionals;
+	__be16 queries, answers, authorities, additionals;
 };
 
 /* A message, read a byte at a time. */
@@ -87,7 +87,7 @@ struct dns {
 	__u16 type;
 	__u8 state; /* enum dns_state */
 	__u8 ended; /* the question's name is complete */
-	__u8 name[DNS_NAME_ROOM];
+	__u8 name[DNS_NAME_CAPACITY];
 	__u8 bytes[DNS_PART];
 	struct dfw_addr addresses[DNS_ADDRESSES];
 };
@@ -114,13 +114,13 @@ static __always_inline struct dns *dns_message(void)
 
 /* Converts byte `at` of the name to text: lower case, a dot before each label. Returns 1 to
  * stop. */
-DFW_STAGE int dns_letter(struct dns *dns, __u32 at)
+DFW_STEP int dns_letter(struct dns *dns, __u32 at)
 {
 	__u8 byte;
 
-	if (!dns || at >= DNS_NAME_ROOM)
+	if (!dns || at >= DNS_NAME_CAPACITY)
 		return 1;
-	byte = dns->name[at & (DNS_NAME_ROOM - 1)];
+	byte = dns->name[at & (DNS_NAME_CAPACITY - 1)];
 	if (dns->left) {
 		dns->left--;
 		if (byte >= 'A' && byte <= 'Z')
@@ -135,7 +135,7 @@ DFW_STAGE int dns_letter(struct dns *dns, __u32 at)
 		dns->left = byte;
 		byte = '.';
 	}
-	dns->name[at & (DNS_NAME_ROOM - 1)] = byte;
+	dns->name[at & (DNS_NAME_CAPACITY - 1)] = byte;
 	return 0;
 }
 
@@ -149,11 +149,11 @@ static long dns_each_letter(__u64 at, void *data)
 }
 
 /* Keeps the name hashed so far, if the policy uses it. */
-DFW_STAGE int dns_wanted(struct dns *dns, __u32 kind)
+DFW_STEP int dns_wanted(struct dns *dns, __u32 kind)
 {
 	struct dfw_addr address;
 	void *exact;
-	__u32 tables, place;
+	__u32 tables, index;
 
 	if (!dns)
 		return 0;
@@ -164,14 +164,14 @@ DFW_STAGE int dns_wanted(struct dns *dns, __u32 kind)
 	exact = bpf_map_lookup_elem(&addr_exact, &tables);
 	if (!exact || !bpf_map_lookup_elem(exact, &address))
 		return 0;
-	place = dns->nr_names++;
-	barrier_var(place);
-	dns->names[place & (DNS_NAMES - 1)] = address;
+	index = dns->nr_names++;
+	barrier_var(index);
+	dns->names[index & (DNS_NAMES - 1)] = address;
 	return 0;
 }
 
 /* Hashes byte `i` of the name, counted from its end. */
-DFW_STAGE int dns_hash(struct dns *dns, __u32 i)
+DFW_STEP int dns_hash(struct dns *dns, __u32 i)
 {
 	__u32 at;
 	__u8 byte;
@@ -179,7 +179,7 @@ DFW_STAGE int dns_hash(struct dns *dns, __u32 i)
 	if (!dns)
 		return 0;
 	at = dns->name_bytes - 1 - i;
-	byte = dns->name[at & (DNS_NAME_ROOM - 1)];
+	byte = dns->name[at & (DNS_NAME_CAPACITY - 1)];
 	dfw_name_take(&dns->hash, byte);
 	if (byte == '.')
 		dns_wanted(dns, at ? DFW_NAME_BELOW : DFW_NAME_WHOLE);
@@ -195,12 +195,12 @@ static long dns_each_byte_back(__u64 i, void *data)
 }
 
 /* Parses the question's name. Returns its length with the final zero, or 0 if it is invalid. */
-DFW_STAGE int dns_read_name(context_t *ctx, const struct packet *p, __u32 offset, __u32 bytes)
+DFW_STEP int dns_read_name(context_t *ctx, const struct packet *p, __u32 offset, __u32 bytes)
 {
 	struct dns_walk walk = {.dns = dns_message()};
 	const struct dfw_vport_config *config;
 	const struct dfw_ruleset *header;
-	__u32 ruleset, last = (bytes < DNS_NAME_ROOM ? bytes : DNS_NAME_ROOM) - 1;
+	__u32 ruleset, last = (bytes < DNS_NAME_CAPACITY ? bytes : DNS_NAME_CAPACITY) - 1;
 
 	if (!p || !walk.dns)
 		return 0;
@@ -210,7 +210,7 @@ DFW_STAGE int dns_read_name(context_t *ctx, const struct packet *p, __u32 offset
 	ruleset = config->ruleset[DFW_OUT];
 	header = bpf_map_lookup_elem(&rulesets, &ruleset);
 	barrier_var(last); /* as in options_walk */
-	if (!header || last >= DNS_NAME_ROOM)
+	if (!header || last >= DNS_NAME_CAPACITY)
 		return 0;
 	bytes = last + 1;
 	if (context_load_bytes(ctx, offset, walk.dns->name, bytes) < 0)
@@ -229,15 +229,15 @@ DFW_STAGE int dns_read_name(context_t *ctx, const struct packet *p, __u32 offset
 
 static __always_inline void dns_take_address(struct dns *dns)
 {
-	__u32 place = dns->nr_addresses;
+	__u32 index = dns->nr_addresses;
 	struct dfw_addr *address;
 
 	dns->got = 0;
-	if (place >= DNS_ADDRESSES)
+	if (index >= DNS_ADDRESSES)
 		return;
 	dns->nr_addresses++;
-	barrier_var(place);
-	address = &dns->addresses[place & (DNS_ADDRESSES - 1)];
+	barrier_var(index);
+	address = &dns->addresses[index & (DNS_ADDRESSES - 1)];
 	if (dns->want == 4) {
 		addr_from_v4(address, bpf_htonl((__u32)dns->low));
 	} else {
@@ -307,7 +307,7 @@ static __always_inline void dns_binding(struct dns *dns, __u32 byte)
 }
 
 /* Parses one byte of the answers. Returns 1 at their end. */
-DFW_STAGE int dns_byte(struct dns *dns, __u32 at)
+DFW_STEP int dns_byte(struct dns *dns, __u32 at)
 {
 	__u32 byte;
 
@@ -362,7 +362,7 @@ static long dns_each(__u64 at, void *data)
 }
 
 /* Reads DNS_PART bytes at `offset` of the frame, or `bytes` if that is less. */
-DFW_STAGE int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
+DFW_STEP int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
 {
 	struct dns_walk walk = {.dns = dns_message()};
 	__u32 last = (bytes < DNS_PART ? bytes : DNS_PART) - 1;
@@ -380,7 +380,7 @@ DFW_STAGE int dns_part(context_t *ctx, __u32 offset, __u32 bytes)
 /* ---- Stored questions and addresses ---------------------------------------------------------- */
 
 /* Stores an entry for `about`: a question with its port and id, or an address with its names. */
-DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
+DFW_STEP int dns_note(struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
 	const struct dfw_vport_config *config;
@@ -394,7 +394,7 @@ DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 por
 	expect_fill(p, &scratch->flow, DFW_OUT, 0, DFW_HELPER_NONE, 0);
 	scratch->flow.state = port ? DFW_FLOW_OTHER_NEW : DFW_FLOW_OTHER_REPLIED;
 	if (!port) {
-		__u32 ttl = dns->ttl < DNS_TTL_MOST ? dns->ttl : DNS_TTL_MOST;
+		__u32 ttl = dns->ttl < DNS_TTL_MAX ? dns->ttl : DNS_TTL_MAX;
 
 		scratch->flow.last_seen_ns += ttl * NS_PER_SECOND;
 		scratch->flow.legs[0].address = dns->names[0];
@@ -406,7 +406,7 @@ DFW_STAGE int dns_note(struct packet *p, const struct dfw_addr *about, __u32 por
 }
 
 /* Has the VM asked for this name, from this port and with this id? */
-DFW_STAGE bool dns_asked(const struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
+DFW_STEP bool dns_asked(const struct packet *p, const struct dfw_addr *about, __u32 port, __u32 id)
 {
 	const struct dfw_vport_config *config;
 	const struct dfw_flow_entry *entry;
@@ -423,7 +423,7 @@ DFW_STAGE bool dns_asked(const struct packet *p, const struct dfw_addr *about, _
 }
 
 /* Sets p->named_port to 1 if the segment begins with a message. Call it before the tracker. */
-DFW_STAGE int dns_begins(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
+DFW_STEP int dns_begins(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
 {
 	__u32 offset, bytes, end = 0;
 	__be16 length;
@@ -464,7 +464,7 @@ static __always_inline __u32 dns_next(context_t *ctx, struct packet *p, __u32 *b
 }
 
 /* Looks at a message that passes between the VM and a resolver. */
-DFW_STAGE int dns_look(context_t *ctx, struct packet *p)
+DFW_STEP int dns_look(context_t *ctx, struct packet *p)
 {
 	struct dns *dns = dns_message();
 	struct dns_header header;
@@ -478,8 +478,8 @@ DFW_STAGE int dns_look(context_t *ctx, struct packet *p)
 	if (p->key.protocol == PROTOCOL_TCP)
 		offset = dns_next(ctx, p, &bytes);
 	if (!offset || (__s32)bytes <= (__s32)sizeof(header) ||
-	    !context_load(ctx, offset, &header, sizeof(header)) ||
-	    header.questions != bpf_htons(1) || header.flags[0] >> 7 != (p->direction == DFW_IN))
+	    !context_load(ctx, offset, &header, sizeof(header)) || header.queries != bpf_htons(1) ||
+	    header.flags[0] >> 7 != (p->direction == DFW_IN))
 		return 0;
 	offset += sizeof(header);
 	bytes -= sizeof(header);
@@ -520,7 +520,7 @@ static __always_inline void dns_look_all(context_t *ctx, struct packet *p)
 
 /* Replaces the packet's remote address by its name number `i`, and saves the address in p->named.
  * Returns false if the address has no such name in the policy. */
-DFW_STAGE bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
+DFW_STEP bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
 {
 	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
 	const struct dfw_vport_config *config;

@@ -8,7 +8,7 @@
 
 /* Frames that are neither IP nor ARP: no rule can read them, so a profile names the EtherTypes that
  * pass, both ways. SNAP never does: it would carry IP past the rules (CVE-2021-27854). */
-DFW_STAGE int decide_ethertype(context_t *ctx, struct packet *p)
+DFW_STEP int decide_ethertype(context_t *ctx, struct packet *p)
 {
 	const struct dfw_vport_config *config;
 	__u16 wanted;
@@ -32,7 +32,7 @@ DFW_STAGE int decide_ethertype(context_t *ctx, struct packet *p)
 	}
 	for (int i = 0; i < DFW_PROFILE_ETHERTYPES; i++)
 		if (config->profile.ethertypes[i] == wanted)
-			return config->flags & DFW_VPORT_READY ? STAGE_PASS : DFW_REASON_NOT_READY;
+			return config->flags & DFW_VPORT_READY ? STEP_PASS : DFW_REASON_NOT_READY;
 	return reason;
 }
 

@@ -46,7 +46,7 @@ static __always_inline void expect_fill(const struct packet *p, struct dfw_flow 
 
 /* Expects the answer to a TFTP request from any port of the server. If the insert fails, the client
  * will repeat its request. */
-DFW_STAGE int expect_answer(struct packet *p)
+DFW_STEP int expect_answer(struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
 
@@ -74,7 +74,7 @@ static __always_inline struct dfw_flow_entry *expectation_find(
 }
 
 /* Does an expectation match this packet, which has no flow? */
-DFW_STAGE bool expected(const struct packet *p)
+DFW_STEP bool expected(const struct packet *p)
 {
 	const struct dfw_vport_config *config;
 	struct dfw_flow_key key;
@@ -88,7 +88,7 @@ DFW_STAGE bool expected(const struct packet *p)
 }
 
 /* Like `expected`, and begins the flow on a match. The rules have yet to decide the flow. */
-DFW_STAGE bool expected_begin(struct packet *p)
+DFW_STEP bool expected_begin(struct packet *p)
 {
 	struct dfw_flow_entry *scratch = scratch_entry(), *entry;
 	const struct dfw_vport_config *config;
@@ -101,7 +101,7 @@ DFW_STAGE bool expected_begin(struct packet *p)
 		return false;
 	scratch->key = p->key;
 	entry = expectation_find(p, config, &scratch->key, &hash);
-	if (!entry || flow_hold(entry, &scratch->key) != STAGE_PASS)
+	if (!entry || flow_hold(entry, &scratch->key) != STEP_PASS)
 		return false;
 	expect_fill(p, &scratch->flow, entry->flow.initiator, entry->flow.rule,
 		    flow_helper(&entry->flow), dfw_asked_port(&entry->flow));

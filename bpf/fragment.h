@@ -48,7 +48,7 @@ static __always_inline int fragment_sane(const struct packet *p)
 		headers -= IP6_LATER_BYTES;
 	if (p->flags & PACKET_FRAGMENT_LATER && headers + p->fragment_offset + p->l4_bytes > 65535)
 		return DFW_REASON_FRAGMENT;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 static __always_inline struct dfw_fragment *fragment_find(struct packet *p, void *inner,
@@ -70,7 +70,7 @@ static __always_inline __u16 fragment_first_end(const struct packet *p)
 }
 
 /* Has the whole datagram passed? Safe without the lock: ranges only grow. */
-DFW_STAGE bool fragment_whole(const struct dfw_fragment *record)
+DFW_STEP bool fragment_whole(const struct dfw_fragment *record)
 {
 	__u32 seen = 0;
 
@@ -82,7 +82,7 @@ DFW_STAGE bool fragment_whole(const struct dfw_fragment *record)
 }
 
 /* Refuses a second first fragment of a datagram. Runs before the fragment is decided. */
-DFW_STAGE int fragment_first_seen(struct packet *p)
+DFW_STEP int fragment_first_seen(struct packet *p)
 {
 	struct dfw_fragment_key key = {};
 	struct dfw_fragment *record;
@@ -96,7 +96,7 @@ DFW_STAGE int fragment_first_seen(struct packet *p)
 	fragment_key(p, &key);
 	record = fragment_find(p, inner, &key);
 	if (!record || fragment_whole(record))
-		return STAGE_PASS;
+		return STEP_PASS;
 	/* A different first fragment could give the later ones other ports. */
 	if (record->ranges[0].end != fragment_first_end(p))
 		record->poisoned = 1;
@@ -110,7 +110,7 @@ DFW_STAGE int fragment_first_seen(struct packet *p)
 #define FRAGMENT_AGE(step) \
 	((step) + 1 < FRAGMENT_AGES ? DFW_FRAGMENT_SECONDS * NS_PER_SECOND >> 5 * (step) : 0)
 
-DFW_STAGE bool fragment_is_old(const struct dfw_fragment *record, __u64 before_ns)
+DFW_STEP bool fragment_is_old(const struct dfw_fragment *record, __u64 before_ns)
 {
 	return record && (__s64)(before_ns - record->first_seen_ns) >= 0;
 }
@@ -123,7 +123,7 @@ static long fragment_forget(void *map, const void *key, void *record, void *befo
 }
 
 /* Forgets datagrams that began before that time. */
-DFW_STAGE int fragments_forget(struct packet *p, __u64 before_ns)
+DFW_STEP int fragments_forget(struct packet *p, __u64 before_ns)
 {
 	void *inner = p ? vport_map(&fragments, p) : NULL;
 	__u64 before = before_ns;
@@ -134,7 +134,7 @@ DFW_STAGE int fragments_forget(struct packet *p, __u64 before_ns)
 }
 
 /* Records a first fragment that has passed. Returns TRACK_FULL if the map is full. */
-DFW_STAGE int fragment_begin(struct packet *p)
+DFW_STEP int fragment_begin(struct packet *p)
 {
 	struct dfw_fragment_key key = {};
 	struct dfw_fragment record = {};
@@ -159,9 +159,7 @@ DFW_STAGE int fragment_begin(struct packet *p)
 		p->tcp_seq - p->tcp_header_bytes - p->fragment_offset + !!(p->tcp_flags & TCP_SYN);
 	record.ranges[0].end = fragment_first_end(p);
 	result = bpf_map_update_elem(inner, &key, &record, BPF_ANY);
-	return result == 0	      ? STAGE_PASS
-	       : result == ERRNO_FULL ? TRACK_FULL
-				      : DFW_REASON_FLOW_MEMORY;
+	return result == 0 ? STEP_PASS : result == ERRNO_FULL ? TRACK_FULL : DFW_REASON_FLOW_MEMORY;
 }
 
 enum fragment_fit {
@@ -170,11 +168,11 @@ enum fragment_fit {
 	FRAGMENT_OVERLAPS,
 };
 
-/* Compares a range with those that have passed. `last`: the datagram ends with it. It is a stage,
+/* Compares a range with those that have passed. `last`: the datagram ends with it. It is a step,
  * so that the verifier does not check the caller again for each loop count. */
-DFW_STAGE int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32 end, bool last)
+DFW_STEP int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32 end, bool last)
 {
-	__u32 most = last ? end : 65535;
+	__u32 max = last ? end : 65535;
 
 	if (!record)
 		return FRAGMENT_OVERLAPS;
@@ -186,7 +184,7 @@ DFW_STAGE int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32
 			return FRAGMENT_COPY;
 		if ((begin - its_end) & (its_begin - end) & 1U << 31)
 			return FRAGMENT_OVERLAPS;
-		if (its_end > most)
+		if (its_end > max)
 			return FRAGMENT_OVERLAPS;
 	}
 	return record->last_end && (last || end > record->last_end) ? FRAGMENT_OVERLAPS
@@ -194,9 +192,9 @@ DFW_STAGE int fragment_fit(const struct dfw_fragment *record, __u32 begin, __u32
 }
 
 /* Adds the range of a later fragment to the locked record. */
-DFW_STAGE int fragment_take(struct dfw_fragment *record, const struct packet *p)
+DFW_STEP int fragment_take(struct dfw_fragment *record, const struct packet *p)
 {
-	__u32 begin, end, place;
+	__u32 begin, end, index;
 	bool last;
 	int fit;
 
@@ -224,17 +222,17 @@ DFW_STAGE int fragment_take(struct dfw_fragment *record, const struct packet *p)
 			goto taken;
 		}
 	}
-	place = record->nr_ranges;
-	barrier_var(place); /* the verifier must see the bound on the register that is used */
-	if (place >= DFW_FRAGMENT_RANGES)
+	index = record->nr_ranges;
+	barrier_var(index); /* the verifier must see the bound on the register that is used */
+	if (index >= DFW_FRAGMENT_RANGES)
 		goto poison;
-	record->ranges[place].begin = begin;
-	record->ranges[place].end = end;
+	record->ranges[index].begin = begin;
+	record->ranges[index].end = end;
 	record->nr_ranges++;
 taken:
 	if (last)
 		record->last_end = end;
-	return STAGE_PASS;
+	return STEP_PASS;
 poison:
 	record->poisoned = 1;
 	return DFW_REASON_FRAGMENT_OVERLAP;
@@ -253,7 +251,7 @@ static __always_inline void fragment_segment(const struct packet *p,
 
 /* Decides a later fragment. Returns PASSED or a reason to drop. Sets p->key and the rule from the
  * datagram's record. */
-DFW_STAGE int fragment_follow(struct packet *p)
+DFW_STEP int fragment_follow(struct packet *p)
 {
 	struct dfw_vport_config *config;
 	struct dfw_fragment_key key = {};
@@ -270,7 +268,7 @@ DFW_STAGE int fragment_follow(struct packet *p)
 	inner = vport_map(&fragments, p);
 	if (!config || !inner)
 		return DFW_REASON_INTERNAL;
-	reason = guard_groups(p, config);
+	reason = spoof_groups(p, config);
 	if (reason)
 		return reason;
 	fragment_key(p, &key);
@@ -288,7 +286,7 @@ DFW_STAGE int fragment_follow(struct packet *p)
 		return reason;
 
 	entry = flow_find(p, config, false);
-	if (!entry || flow_hold(entry, &p->key) != STAGE_PASS)
+	if (!entry || flow_hold(entry, &p->key) != STEP_PASS)
 		return DFW_REASON_FRAGMENT_ORPHAN;
 	from = p->direction == entry->flow.initiator ? DFW_ORIG : DFW_REPLY;
 	before = entry->flow.state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_BPF_NAMED_H
-#define DFW_BPF_NAMED_H
+#ifndef DFW_BPF_HELPERS_H
+#define DFW_BPF_HELPERS_H
 
 #include "expect.h"
 
@@ -80,14 +80,14 @@ static __always_inline void text_begins(struct text *text)
 
 static __always_inline void text_names(struct text *text, __u32 port)
 {
-	__u32 place = text->streams;
+	__u32 index = text->streams;
 
 	text->line = LINE_OTHER;
 	/* A stream also needs the next port, for RTCP. */
 	if (port < LOWEST_PORT || port + text->sip > 65535)
 		return;
-	barrier_var(place);
-	text->ports[place & (SIP_STREAMS - 1)] = port;
+	barrier_var(index);
+	text->ports[index & (SIP_STREAMS - 1)] = port;
 	text->streams += text->sip;
 }
 
@@ -147,7 +147,7 @@ static __always_inline void text_fields(struct text *text, __u32 byte)
 	}
 }
 
-DFW_STAGE int text_byte(struct text *text, __u32 at)
+DFW_STEP int text_byte(struct text *text, __u32 at)
 {
 	__u32 byte;
 
@@ -183,7 +183,7 @@ static long text_each(__u64 at, void *data)
 	return 0;
 }
 
-static __always_inline struct text *text_place(void)
+static __always_inline struct text *text_index(void)
 {
 	__u32 zero = 0;
 	struct scratch *scratch = bpf_map_lookup_elem(&scratches, &zero);
@@ -192,9 +192,9 @@ static __always_inline struct text *text_place(void)
 }
 
 /* Reads TEXT_PART bytes at `offset` of the frame, or `bytes` if that is less. */
-DFW_STAGE int text_part(context_t *ctx, __u32 offset, __u32 bytes)
+DFW_STEP int text_part(context_t *ctx, __u32 offset, __u32 bytes)
 {
-	struct text_walk walk = {.text = text_place()};
+	struct text_walk walk = {.text = text_index()};
 	__u32 last = (bytes < TEXT_PART ? bytes : TEXT_PART) - 1;
 
 	barrier_var(last); /* as in options_walk */
@@ -216,7 +216,7 @@ static __always_inline bool stream_begins(const struct packet *p, struct dfw_flo
 	__u32 from, end;
 	bool begins;
 
-	if (flow_hold(entry, &p->key) != STAGE_PASS)
+	if (flow_hold(entry, &p->key) != STEP_PASS)
 		return false;
 	from = p->direction == flow->initiator ? DFW_ORIG : DFW_REPLY;
 	end = flow->legs[from & 1].end;
@@ -234,7 +234,7 @@ static __always_inline bool stream_begins(const struct packet *p, struct dfw_flo
 
 /* Sets p->named_port to the port that an FTP control segment announces. For SIP, sets it to 1 if
  * the segment must be parsed after it passes. */
-DFW_STAGE int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
+DFW_STEP int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct text *text;
 	__u32 offset, bytes;
@@ -249,7 +249,7 @@ DFW_STAGE int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry 
 		p->named_port = 1;
 		return 0;
 	}
-	text = text_place();
+	text = text_index();
 	if (!text)
 		return 0;
 	__builtin_memset(text, 0, offsetof(struct text, bytes));
@@ -267,7 +267,7 @@ DFW_STAGE int text_look(context_t *ctx, struct packet *p, struct dfw_flow_entry 
 
 /* Expects one flow from the other end to the `port` that this packet has announced. `state` selects
  * the timeout. */
-DFW_STAGE int named_expect(struct packet *p, __u32 port, __u32 helper, __u32 state)
+DFW_STEP int helper_expect(struct packet *p, __u32 port, __u32 helper, __u32 state)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
 
@@ -292,17 +292,17 @@ DFW_STAGE int named_expect(struct packet *p, __u32 port, __u32 helper, __u32 sta
 
 static __always_inline void ftp_expect(struct packet *p)
 {
-	named_expect(p, p->named_port,
-		     p->direction == p->rule_direction ? DFW_HELPER_FTP_BACK : DFW_HELPER_FTP,
-		     DFW_FLOW_TCP_SYN_SENT);
+	helper_expect(p, p->named_port,
+		      p->direction == p->rule_direction ? DFW_HELPER_FTP_BACK : DFW_HELPER_FTP,
+		      DFW_FLOW_TCP_SYN_SENT);
 }
 
 /* Expects the streams that a SIP message announces. A call may ring for minutes before they
  * begin. */
-DFW_STAGE int sip_expect(context_t *ctx, struct packet *p)
+DFW_STEP int sip_expect(context_t *ctx, struct packet *p)
 {
 	__u16 ports[SIP_STREAMS];
-	struct text *text = text_place();
+	struct text *text = text_index();
 	__u32 header = sizeof(struct udp), offset, bytes, helper;
 
 	if (!p || !text || p->flags & (PACKET_FRAGMENT_FIRST | PACKET_QUIET))
@@ -325,8 +325,8 @@ DFW_STAGE int sip_expect(context_t *ctx, struct packet *p)
 	__builtin_memcpy(ports, text->ports, sizeof(ports));
 	for (int i = 0; i < SIP_STREAMS; i++)
 		if (ports[i]) {
-			named_expect(p, ports[i], helper, DFW_FLOW_UDP_STREAM);
-			named_expect(p, ports[i] + 1, helper, DFW_FLOW_UDP_STREAM);
+			helper_expect(p, ports[i], helper, DFW_FLOW_UDP_STREAM);
+			helper_expect(p, ports[i] + 1, helper, DFW_FLOW_UDP_STREAM);
 		}
 	return 0;
 }

@@ -175,7 +175,7 @@ static __always_inline bool icmp_error_of_group(const struct packet *p)
 }
 
 /* The tag that a quoted INIT proposes, or 0. */
-DFW_STAGE __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 end)
+DFW_STEP __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 end)
 {
 	struct {
 		__u8 chunk;
@@ -194,7 +194,7 @@ DFW_STAGE __u32 icmp_quoted_init(context_t *ctx, __u32 at, __u32 end)
 /* Reads an ICMP error and puts the flow that it quotes in p->key (with PACKET_ERROR; TCP: the
  * quoted sequence number in p->tcp_seq; SCTP: the quoted tags in p->sctp). PASSED: look that flow
  * up; else the reason to drop. */
-DFW_STAGE int icmp_error(context_t *ctx, struct packet *p)
+DFW_STEP int icmp_error(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
 	struct dfw_flow_key key = {};
@@ -207,7 +207,7 @@ DFW_STAGE int icmp_error(context_t *ctx, struct packet *p)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	reason = guard_addresses(p, config);
+	reason = spoof_addresses(p, config);
 	if (reason)
 		return reason;
 	if (!icmp_error_sane(ctx, p))
@@ -269,7 +269,7 @@ DFW_STAGE int icmp_error(context_t *ctx, struct packet *p)
 	p->reporter = *packet_source(p);
 	p->key = key;
 	p->flags |= PACKET_ERROR;
-	return icmp_error_of_group(p) ? DFW_REASON_ICMP_ERROR : STAGE_PASS;
+	return icmp_error_of_group(p) ? DFW_REASON_ICMP_ERROR : STEP_PASS;
 }
 
 /* RFC 9260 10, ICMP6: the quoted tag must match. For an INIT, the proposed tag must. `from` is the
@@ -295,13 +295,13 @@ static __always_inline int icmp_error_fits(struct packet *p, const struct dfw_fl
 	p->rule_slot = flow->rule_slot;
 	p->rule_direction = flow->initiator;
 	if (p->key.protocol == PROTOCOL_SCTP)
-		return icmp_quotes_sctp(&p->sctp, flow, from) ? STAGE_PASS : DFW_REASON_ICMP_ERROR;
+		return icmp_quotes_sctp(&p->sctp, flow, from) ? STEP_PASS : DFW_REASON_ICMP_ERROR;
 	if (p->key.protocol != PROTOCOL_TCP)
-		return STAGE_PASS;
+		return STEP_PASS;
 	if (!(flow->leg_flags[from & 1] & DFW_LEG_SYN) || seq_after(p->tcp_seq, s->end) ||
 	    tcp_too_old(r, p->tcp_seq))
 		return DFW_REASON_ICMP_ERROR;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 #endif

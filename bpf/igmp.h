@@ -21,8 +21,8 @@ enum igmp_type {
 
 #define IGMP_BYTES 8
 
-/* STAGE_GO_ON: rules decide; else PASSED, or a reason to drop. */
-DFW_STAGE int guard_igmp(context_t *ctx, struct packet *p)
+/* STEP_GO_ON: rules decide; else PASSED, or a reason to drop. */
+DFW_STEP int spoof_igmp(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
 	__u8 type;
@@ -36,11 +36,11 @@ DFW_STAGE int guard_igmp(context_t *ctx, struct packet *p)
 	if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND) || p->hop_limit != 1 ||
 	    p->flags & (PACKET_V6 | PACKET_FRAGMENT_HEADER) || p->l4_bytes < IGMP_BYTES ||
 	    !context_load(ctx, p->l4_offset, &type, sizeof(type)))
-		return STAGE_GO_ON;
+		return STEP_GO_ON;
 	switch (type) {
 	case IGMP_QUERY:
 		if (p->direction == DFW_OUT && config->profile.flags & DFW_PROFILE_GUARD_RA)
-			return STAGE_GO_ON;
+			return STEP_GO_ON;
 		break;
 	case IGMP_V1_REPORT:
 	case IGMP_V2_REPORT:
@@ -48,12 +48,12 @@ DFW_STAGE int guard_igmp(context_t *ctx, struct packet *p)
 	case IGMP_V3_REPORT:
 		/* Only routers need these messages. */
 		if (p->direction == DFW_IN && config->profile.flags & DFW_PROFILE_GUARD_RA)
-			return STAGE_GO_ON;
+			return STEP_GO_ON;
 		break;
 	default:
-		return STAGE_GO_ON;
+		return STEP_GO_ON;
 	}
-	return guard_addresses(p, config);
+	return spoof_addresses(p, config);
 }
 
 #endif

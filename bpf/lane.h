@@ -10,7 +10,7 @@
  * The lane handles ordinary packets, which nearly all are. Such a packet is unfragmented and
  * linear, and has at most one tag. It is TCP or UDP, without IPv4 options or IPv6 extension
  * headers. Its flow is established, alive, and decided by the active revision. The lane calls only
- * array lookups and, if necessary, the checksum stage. It clears and copies as little as possible.
+ * array lookups and, if necessary, the checksum step. It clears and copies as little as possible.
  *
  * The lane never disagrees with the full path. It leaves any other packet to the full path, with
  * nothing changed. For a packet that it passes, it updates the flow and the counters exactly as the
@@ -333,7 +333,7 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 	__u32 from, initiator, rule_slot;
 	struct dfw_leg *leg;
 
-	if (unlikely(flow_hold(entry, &p->key) != STAGE_PASS))
+	if (unlikely(flow_hold(entry, &p->key) != STEP_PASS))
 		return false;
 	initiator = flow->initiator;
 	from = direction == initiator ? DFW_ORIG : DFW_REPLY;
@@ -356,7 +356,7 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 /* Like tcp_syn_scale. The options of Linux and of Windows need no walk. They are:
  *   MSS, SACK permitted, timestamps, NOP, scale
  *   MSS, NOP, scale, NOP, NOP, SACK permitted */
-DFW_STAGE int lane_syn_scale(context_t *ctx, struct packet *p)
+DFW_STEP int lane_syn_scale(context_t *ctx, struct packet *p)
 {
 	const __be32 sack_and_stamps = bpf_htonl(0x0402080a), padded_sack = bpf_htonl(0x01010402);
 	const __u32 mss = 0x0204, padded_scale = 0x01030300;
@@ -422,7 +422,7 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
 		    ? dhcp_ports(p)
 		    : (p->tcp_flags & (TCP_SYN | TCP_ACK | TCP_RST)) != TCP_SYN)
 		return ruling;
-	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_CANDIDATE))
+	if (config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY))
 		return ruling;
 	own = local_is_own(p, config);
 	/* See claim_called. */
@@ -438,7 +438,7 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
 }
 
 /* Refuses the packet for the ruling's reason, which must not be PASSED. It does so only if the full
- * path would, with no other effect than counters and rationed events. For SYN_CHALLENGE it sets
+ * path would, with no other effect than counters and rate-limited events. For SYN_CHALLENGE it sets
  * p->challenge. On false nothing has changed. */
 static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
 					const struct dfw_vport_config *config,
@@ -448,7 +448,7 @@ static __always_inline bool lane_refuse(context_t *ctx, struct packet *p,
 	if (flow_search(p->slot, &p->key, p->hash, true) ||
 	    flow_search(p->slot, &p->key, p->hash, false) ||
 	    (config->flags & DFW_VPORT_EXPECTS && expected(p)) ||
-	    flow_may_begin(ctx, p) != STAGE_GO_ON ||
+	    flow_may_begin(ctx, p) != STEP_GO_ON ||
 	    (ruling->reason == DFW_REASON_SYN_CHALLENGE && !challenge_due(p, config, true)))
 		return false;
 	p->rule_slot = ruling->slot;

@@ -178,7 +178,7 @@ struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, DFW_MAX_VPORTS);
 	__type(key, __u32);
-	__type(value, struct dfw_candidate);
+	__type(value, struct dfw_staged_policy);
 } staged_rulesets SEC(".maps");
 
 struct {
@@ -237,13 +237,13 @@ struct {
 	__type(value, __u64);
 } change_losses SEC(".maps");
 
-/* dfwd removes old graves. */
+/* dfwd removes old tombstones. */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);
-	__uint(max_entries, DFW_MAX_GRAVES);
+	__uint(max_entries, DFW_MAX_TOMBSTONES);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, struct dfw_grave_key);
-	__type(value, struct dfw_grave);
+	__type(key, struct dfw_tombstone_key);
+	__type(value, struct dfw_tombstone);
 } graves SEC(".maps");
 
 struct {
@@ -286,7 +286,7 @@ struct {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
-	__uint(max_entries, DFW_WAY_PLACES);
+	__uint(max_entries, DFW_WAY_INDICES);
 	__type(key, __u32);
 	__type(value, struct dfw_way_counters);
 } path_ways SEC(".maps");
@@ -298,10 +298,10 @@ struct {
 	__type(value, struct dfw_uplink);
 } uplink_list SEC(".maps");
 
-/* Events that a flood of packets could cause are rationed on each CPU. */
-#define DFW_EVENT_RATIONS 32
+/* Events that a flood of packets could cause are rate-limited on each CPU. */
+#define DFW_EVENT_LIMITS 32
 
-struct event_ration {
+struct event_limit {
 	__u64 bucket_ns;
 	__u32 suppressed;
 	__u32 zero;
@@ -309,10 +309,10 @@ struct event_ration {
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
-	__uint(max_entries, DFW_EVENT_RATIONS);
+	__uint(max_entries, DFW_EVENT_LIMITS);
 	__type(key, __u32);
-	__type(value, struct event_ration);
-} event_rations SEC(".maps");
+	__type(value, struct event_limit);
+} event_limits SEC(".maps");
 
 /* Space for data too large for the stack of 512 bytes. Packets do not nest, see preemption.h. */
 #define SCRATCH_BYTES 512

@@ -10,7 +10,7 @@
  * daemon. No entry ever moves.
  *
  * A confirmed flow has a chain of pages: its page of the array, then those that dfw_overflow_page()
- * names. It takes the first one with room. A half-open flow has two buckets: one in the array, and
+ * names. It takes the first one with space. A half-open flow has two buckets: one in the array, and
  * one in an overflow page. It takes the second if that page exists or the first bucket is full.
  *
  * Invariants, beside those of table.h:
@@ -98,7 +98,7 @@ static __always_inline bool overflow_free(__u32 slot, struct dfw_flow_page *page
 
 /* Makes an overflow page. `owner`: its page of the array for half-open flows, else NULL. Returns 0,
  * also if another CPU was quicker, or a negative errno. */
-DFW_STAGE int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owner)
+DFW_STEP int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owner)
 {
 	void *more = bpf_map_lookup_elem(&more_flows, &slot);
 	int r = more ? bpf_map_update_elem(more, &number, &locked_page, BPF_NOEXIST) : ERRNO_FULL;
@@ -128,17 +128,17 @@ DFW_STAGE int overflow_make(__u32 slot, __u32 number, struct dfw_flow_page *owne
 	return 0;
 }
 
-/* A stage returns no pointer. It names an entry by its place: the number of its overflow page (0:
+/* A step returns no pointer. It names an entry by its place: the number of its overflow page (0:
  * the page of the array) and its index there. */
-#define PLACE_INDEX_BITS 5
-#define NO_PLACE	 TABLE_PAGE_ENTRIES
+#define INDEX_INDEX_BITS 5
+#define NO_INDEX	 TABLE_PAGE_ENTRIES
 
 static __always_inline struct dfw_flow_entry *place_entry(__u32 slot, struct dfw_flow_page *page,
-							  __u32 place)
+							  __u32 index)
 {
-	if (place >> PLACE_INDEX_BITS)
-		page = overflow_page(slot, place >> PLACE_INDEX_BITS);
-	return page ? page_entry(page, place % (1 << PLACE_INDEX_BITS)) : NULL;
+	if (index >> INDEX_INDEX_BITS)
+		page = overflow_page(slot, index >> INDEX_INDEX_BITS);
+	return page ? page_entry(page, index % (1 << INDEX_INDEX_BITS)) : NULL;
 }
 
 /* ---- Confirmed flows ------------------------------------------------------------------------- */
@@ -157,16 +157,16 @@ static __always_inline void chain_count(struct dfw_flow_page *page, __u32 home, 
 	__sync_fetch_and_add(&page->elsewhere, change);
 }
 
-/* Returns the place of the key's live entry, or NO_PLACE. */
-DFW_STAGE int chain_place(__u32 slot, struct dfw_flow_page *head, __u32 home,
-			  const struct dfw_flow_key *key, __u64 hash)
+/* Returns the place of the key's live entry, or NO_INDEX. */
+DFW_STEP int chain_index(__u32 slot, struct dfw_flow_page *head, __u32 home,
+			 const struct dfw_flow_key *key, __u64 hash)
 {
 	__u32 index;
 
 	if (!head)
-		return NO_PLACE;
+		return NO_INDEX;
 	index = page_search(head, key, hash);
-	if (index < NO_PLACE || !chain_goes_on(head, home))
+	if (index < NO_INDEX || !chain_goes_on(head, home))
 		return index;
 	for (__u32 depth = 0; depth < DFW_OVERFLOW_DEPTH; depth++) {
 		const __u32 number = dfw_overflow_page(&head->overflow, hash, depth);
@@ -175,18 +175,18 @@ DFW_STAGE int chain_place(__u32 slot, struct dfw_flow_page *head, __u32 home,
 		if (!page)
 			break;
 		index = page_search(page, key, hash);
-		if (index < NO_PLACE)
-			return number << PLACE_INDEX_BITS | index;
+		if (index < NO_INDEX)
+			return number << INDEX_INDEX_BITS | index;
 		if (!chain_goes_on(page, home))
 			break;
 	}
-	return NO_PLACE;
+	return NO_INDEX;
 }
 
 /* While a page of the array has sent so many flows on, most flows that are missing in their bucket
  * are in the same bucket of the first overflow page. */
 #define CHAIN_SHORT_LEAST 4
-#define CHAIN_SHORT_MOST  80
+#define CHAIN_SHORT_MAX	  80
 
 /* As bucket_guess, in the first overflow page of a short chain. */
 static __always_inline struct dfw_flow_entry *chain_guess_short(__u32 slot, struct bucket head,
@@ -196,7 +196,7 @@ static __always_inline struct dfw_flow_entry *chain_guess_short(__u32 slot, stru
 	struct dfw_flow_page *page;
 	struct bucket bucket;
 
-	if (head.page->elsewhere - CHAIN_SHORT_LEAST > CHAIN_SHORT_MOST - CHAIN_SHORT_LEAST)
+	if (head.page->elsewhere - CHAIN_SHORT_LEAST > CHAIN_SHORT_MAX - CHAIN_SHORT_LEAST)
 		return NULL;
 	page = overflow_page(slot, dfw_overflow_page(&head.page->overflow, hash, 0));
 	if (unlikely(!page))
@@ -207,7 +207,7 @@ static __always_inline struct dfw_flow_entry *chain_guess_short(__u32 slot, stru
 
 #define CHAIN_GUESS_DEPTH 3
 
-/* Returns an entry that is probably the key's, with fewer calls than chain_place. In a full table
+/* Returns an entry that is probably the key's, with fewer calls than chain_index. In a full table
  * it misses about one flow in a hundred, which the full path then finds. */
 static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw_flow_page *head,
 							  __u32 home,
@@ -231,8 +231,8 @@ static __always_inline struct dfw_flow_entry *chain_guess(__u32 slot, struct dfw
 }
 
 /* Takes a flow out of the counts of the pages before its overflow page at `depth`. */
-DFW_STAGE int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home, __u64 hash,
-			    __u32 depth)
+DFW_STEP int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home, __u64 hash,
+			   __u32 depth)
 {
 	if (!head)
 		return 0;
@@ -250,8 +250,8 @@ DFW_STAGE int chain_uncount(__u32 slot, struct dfw_flow_page *head, __u32 home, 
 /* Puts a new flow into an overflow page, which is made if need be. Returns 0; PAGE_PASSED if the
  * page is full and now counts the flow; or a negative errno. */
 #define PAGE_PASSED 1
-DFW_STAGE int chain_put_at(__u32 slot, __u32 number, __u32 home, const struct dfw_flow_entry *entry,
-			   __u64 hash)
+DFW_STEP int chain_put_at(__u32 slot, __u32 number, __u32 home, const struct dfw_flow_entry *entry,
+			  __u64 hash)
 {
 	struct dfw_flow_page *page = overflow_page(slot, number);
 	int r;
@@ -281,12 +281,12 @@ static __always_inline bool chains_are_full(__u32 slot, const struct dfw_flow_pa
 
 	return !state || !table || !head->overflow.pages ||
 	       state->flows >= (__s64)context_map_entries(table) * TABLE_PAGE_ENTRIES +
-				       (__s64)head->overflow.pages * DFW_OVERFLOW_FILL_MOST;
+				       (__s64)head->overflow.pages * DFW_OVERFLOW_FILL_MAX;
 }
 
 /* Puts a new flow behind its page of the array, which is full and locked. 0 or a negative errno. */
-DFW_STAGE int chain_put(__u32 slot, struct dfw_flow_page *head, __u32 home,
-			const struct dfw_flow_entry *entry, __u64 hash)
+DFW_STEP int chain_put(__u32 slot, struct dfw_flow_page *head, __u32 home,
+		       const struct dfw_flow_entry *entry, __u64 hash)
 {
 	int r = PAGE_PASSED;
 	__u32 depth;
@@ -332,31 +332,30 @@ static __always_inline struct bucket second_bucket(__u32 slot, const struct dfw_
 	return page ? page_bucket(page, index) : (struct bucket){};
 }
 
-/* Returns the place of the key's live entry in its second bucket, or NO_PLACE. After a miss a flow
+/* Returns the place of the key's live entry in its second bucket, or NO_INDEX. After a miss a flow
  * may begin there, so its entry is prefetched. */
-DFW_STAGE int second_place(__u32 slot, const struct dfw_flow_page *owner,
-			   const struct dfw_flow_key *key, __u64 hash)
+DFW_STEP int second_index(__u32 slot, const struct dfw_flow_page *owner,
+			  const struct dfw_flow_key *key, __u64 hash)
 {
 	struct bucket bucket = owner ? second_bucket(slot, owner, hash) : (struct bucket){};
 	__u32 index;
 
 	if (!bucket.page)
-		return NO_PLACE;
-	index = bucket_place(bucket, key, hash);
-	if (index < NO_PLACE)
+		return NO_INDEX;
+	index = bucket_index(bucket, key, hash);
+	if (index < NO_INDEX)
 		return dfw_overflow_bucket(&owner->overflow, hash) / DFW_PAGE_BUCKETS
-			       << PLACE_INDEX_BITS |
+			       << INDEX_INDEX_BITS |
 		       index;
 	bucket_load_next(bucket);
-	return NO_PLACE;
+	return NO_INDEX;
 }
 
 #define HALF_OPEN_TRIES 3
 
-/* Puts a half-open flow. Another one gives way if there is no room. `flags`: 0 or PUT_REPLACE.
+/* Puts a half-open flow. Another one gives way if there is no space. `flags`: 0 or PUT_REPLACE.
  * Returns 0, ERRNO_EXISTS or ERRNO_BUSY. */
-DFW_STAGE int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u64 hash,
-			       __u32 flags)
+DFW_STEP int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u64 hash, __u32 flags)
 {
 	const struct bucket first = flow_bucket(slot, hash, true);
 	__u32 index;
@@ -373,7 +372,7 @@ DFW_STAGE int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u
 			page = overflow_page(slot, index / DFW_PAGE_BUCKETS);
 		if (page && overflow_hold(page, index / DFW_PAGE_BUCKETS)) {
 			r = ERRNO_FULL;
-			if (bucket_place(first, &new->key, hash) >= NO_PLACE)
+			if (bucket_index(first, &new->key, hash) >= NO_INDEX)
 				r = bucket_put(page, new, hash,
 					       flags | PUT_EVICT | (index & PUT_BUCKET));
 			lock_free(&page->lock);
@@ -400,7 +399,7 @@ DFW_STAGE int half_open_insert(__u32 slot, const struct dfw_flow_entry *new, __u
 /* ---- Shrinking ------------------------------------------------------------------------------- */
 
 /* Frees an overflow page if an earlier call has found it empty, too. True: it is freed. */
-DFW_STAGE bool overflow_release(__u32 slot, struct dfw_flow_page *page, __u64 now_ns)
+DFW_STEP bool overflow_release(__u32 slot, struct dfw_flow_page *page, __u64 now_ns)
 {
 	void *table = bpf_map_lookup_elem(&half_open, &slot);
 	struct dfw_flow_page *owner;

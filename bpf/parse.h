@@ -159,8 +159,8 @@ static __always_inline bool options_walk(context_t *ctx, __u32 offset, __u32 byt
 /* Checks IPv4 options. Source routes and record route never pass (RFC 7126 4.3-4.5). Router Alert
  * passes with IGMP, which requires it (RFC 2236 2, RFC 3376 4). Other options pass if the profile
  * allows them. */
-DFW_STAGE int parse_ip4_options(context_t *ctx, __u32 offset, __u32 bytes, __u32 allowed,
-				__u32 protocol)
+DFW_STEP int parse_ip4_options(context_t *ctx, __u32 offset, __u32 bytes, __u32 allowed,
+			       __u32 protocol)
 {
 	struct options options;
 
@@ -170,7 +170,7 @@ DFW_STAGE int parse_ip4_options(context_t *ctx, __u32 offset, __u32 bytes, __u32
 		return DFW_REASON_IP_OPTION;
 	if (!allowed && (options.others || (options.alerts && protocol != PROTOCOL_IGMP)))
 		return DFW_REASON_IP_OPTION;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 profile)
@@ -241,7 +241,7 @@ static __always_inline int parse_ip4(context_t *ctx, struct packet *p, __u32 pro
 	case PROTOCOL_RESERVED:
 		return DFW_REASON_PROTOCOL;
 	}
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 #define IP6_MAX_HEADERS 8
@@ -271,8 +271,8 @@ static __always_inline bool ip6_router_alert(const __u8 *options)
  * zeroed. Hop-by-hop must be first, destination options may occur twice, and other headers once
  * (RFC 8200 4.1). RFC 8504 5.3 allows the limit on their number. A routing header is refused if it
  * has type 0 (RFC 5095) or segments left: the firewall would not see the final destination. */
-DFW_STAGE int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 next,
-			      struct ip6_chain *chain)
+DFW_STEP int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 next,
+			     struct ip6_chain *chain)
 {
 	if (!chain)
 		return DFW_REASON_INTERNAL;
@@ -310,7 +310,7 @@ DFW_STAGE int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 nex
 				chain->fragment_offset = offset - chain->offset;
 			chain->offset = offset;
 			chain->protocol = next;
-			return STAGE_PASS;
+			return STEP_PASS;
 		}
 		if (offset + sizeof(header) > end ||
 		    !context_load(ctx, offset, &header, sizeof(header)))
@@ -334,7 +334,7 @@ DFW_STAGE int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 nex
 			if (chain->flags & PACKET_FRAGMENT_LATER) {
 				/* Data follows, not a header (RFC 8200 4.5). */
 				chain->protocol = header.next;
-				return STAGE_PASS;
+				return STEP_PASS;
 			}
 		} else {
 			if (next == PROTOCOL_ROUTING && (header.bytes[0] == 0 || header.bytes[1]))
@@ -351,7 +351,7 @@ DFW_STAGE int parse_ip6_chain(context_t *ctx, __u32 offset, __u32 end, __u32 nex
 	return DFW_REASON_EXTENSION;
 }
 
-DFW_STAGE int parse_ip6(context_t *ctx, struct packet *p)
+DFW_STEP int parse_ip6(context_t *ctx, struct packet *p)
 {
 	__u32 frame_bytes, payload, next;
 	struct ip6 ip;
@@ -400,11 +400,11 @@ DFW_STAGE int parse_ip6(context_t *ctx, struct packet *p)
 	}
 	p->key.protocol = next;
 	p->l4_bytes = p->l3_offset + p->bytes - p->l4_offset;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 /* Returns a SYN's window scale, or TCP_NO_SCALE. Options after a malformed one are ignored. */
-DFW_STAGE int tcp_syn_scale(context_t *ctx, struct packet *p)
+DFW_STEP int tcp_syn_scale(context_t *ctx, struct packet *p)
 {
 	struct options options;
 
@@ -451,7 +451,7 @@ static __always_inline int parse_tcp(context_t *ctx, struct packet *p)
 	p->tcp_ack = bpf_ntohl(tcp.ack);
 	p->tcp_window = bpf_ntohs(tcp.window);
 	p->tcp_scale = p->tcp_flags & TCP_SYN ? tcp_syn_scale(ctx, p) : TCP_NO_SCALE;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 /* May UDP over IPv6 be without a checksum? Tunnels may leave it out (RFC 6935, RFC 6936 4): VXLAN,
@@ -486,8 +486,8 @@ static __always_inline int parse_udp(context_t *ctx, struct packet *p, __u32 pro
 	if (!udp.checksum && p->flags & PACKET_V6 && !udp6_may_be_unsummed(profile))
 		return DFW_REASON_L4_CHECKSUM;
 	if (!udp.checksum)
-		return STAGE_GO_ON;
-	return STAGE_PASS;
+		return STEP_GO_ON;
+	return STEP_PASS;
 }
 
 static __always_inline int parse_icmp(context_t *ctx, struct packet *p)
@@ -499,14 +499,14 @@ static __always_inline int parse_icmp(context_t *ctx, struct packet *p)
 	p->icmp_type = icmp.type;
 	p->icmp_code = icmp.code;
 	p->source_port = bpf_ntohs(icmp.id);
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 /* Transport header of a whole packet or a first fragment. */
-DFW_STAGE int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
+DFW_STEP int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 {
 	bool has_checksum = true;
-	int reason = STAGE_PASS;
+	int reason = STEP_PASS;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
@@ -516,9 +516,9 @@ DFW_STAGE int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 		break;
 	case PROTOCOL_UDP:
 		reason = parse_udp(ctx, p, profile);
-		if (reason == STAGE_GO_ON) {
+		if (reason == STEP_GO_ON) {
 			has_checksum = false;
-			reason = STAGE_PASS;
+			reason = STEP_PASS;
 		}
 		break;
 	case PROTOCOL_ICMP:
@@ -537,13 +537,13 @@ DFW_STAGE int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 		break;
 	}
 	case PROTOCOL_GRE:
-		return p->l4_bytes < 4 ? DFW_REASON_L4_HEADER : STAGE_PASS;
+		return p->l4_bytes < 4 ? DFW_REASON_L4_HEADER : STEP_PASS;
 	case PROTOCOL_ESP:
-		return p->l4_bytes < 8 ? DFW_REASON_L4_HEADER : STAGE_PASS;
+		return p->l4_bytes < 8 ? DFW_REASON_L4_HEADER : STEP_PASS;
 	case PROTOCOL_AH:
-		return p->l4_bytes < 12 ? DFW_REASON_L4_HEADER : STAGE_PASS;
+		return p->l4_bytes < 12 ? DFW_REASON_L4_HEADER : STEP_PASS;
 	default:
-		return STAGE_PASS;
+		return STEP_PASS;
 	}
 	if (reason)
 		/* RFC 1858, RFC 7112: a first fragment holds the headers, or it is an attempt to
@@ -554,7 +554,7 @@ DFW_STAGE int parse_transport(context_t *ctx, struct packet *p, __u32 profile)
 	if (has_checksum && profile & DFW_PROFILE_CHECKSUM && !(p->flags & PACKET_FRAGMENT_FIRST) &&
 	    !checksum_ok(ctx, p))
 		return DFW_REASON_L4_CHECKSUM;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 #endif

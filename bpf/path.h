@@ -34,18 +34,18 @@ static __always_inline struct dfw_path_state *path_state_on(void)
 	return state && state->on ? state : NULL;
 }
 
-static __always_inline void count_way(__u32 place, __u32 way)
+static __always_inline void count_way(__u32 index, __u32 way)
 {
-	struct dfw_way_counters *of_place = bpf_map_lookup_elem(&path_ways, &place);
+	struct dfw_way_counters *of_index = bpf_map_lookup_elem(&path_ways, &index);
 
 	barrier_var(way); /* the verifier must see the bound on the register that is used */
-	if (!of_place || way >= DFW_WAY_COUNT)
+	if (!of_index || way >= DFW_WAY_COUNT)
 		return;
 	/* The fast path runs with preemption enabled, because a new tag may need memory. */
 	if (packets_nest())
-		__sync_fetch_and_add((__u64 *)of_place + way, 1);
+		__sync_fetch_and_add((__u64 *)of_index + way, 1);
 	else
-		((__u64 *)of_place)[way]++;
+		((__u64 *)of_index)[way]++;
 }
 
 static __always_inline struct dfw_path_key path_key(__u32 ifindex, __u16 vlan,
@@ -221,7 +221,7 @@ static __always_inline enum dfw_way path_choose(struct __sk_buff *skb,
 
 /* Sends a frame that has just come in straight on, or lets it go the normal way. Returns the tc
  * action. */
-DFW_STAGE int path_take(struct __sk_buff *skb, __u64 now_ns)
+DFW_STEP int path_take(struct __sk_buff *skb, __u64 now_ns)
 {
 	struct dfw_path_state *state = path_state_on();
 	__u32 ifindex = skb->ifindex;
@@ -236,7 +236,7 @@ DFW_STAGE int path_take(struct __sk_buff *skb, __u64 now_ns)
 	if (path_tag(skb, &vlan))
 		way = path_choose(skb, state, vlan, &ethernet, now_ns, &path);
 	if (way == DFW_WAY_DIRECT && path_retag(skb, vlan, path.vlan)) {
-		count_way(path.place, way);
+		count_way(path.index, way);
 		skb->tc_index = 0;
 		return bpf_redirect(path.ifindex, 0);
 	}
@@ -244,7 +244,7 @@ DFW_STAGE int path_take(struct __sk_buff *skb, __u64 now_ns)
 	device = bpf_map_lookup_elem(&devices, &ifindex);
 	if (!device)
 		return TC_ACT_UNSPEC;
-	count_way(device->place, device->flags & DFW_DEVICE_FAST ? way : DFW_WAY_OFF);
+	count_way(device->index, device->flags & DFW_DEVICE_FAST ? way : DFW_WAY_OFF);
 	if (way == DFW_WAY_TAGS)
 		return TC_ACT_UNSPEC;
 	if (device->flags & DFW_DEVICE_FAST)
@@ -279,7 +279,7 @@ static __always_inline bool path_known(const struct dfw_path *path)
 static __always_inline void path_keep(struct dfw_path *path, const struct dfw_path_state *state)
 {
 	__u32 first = dfw_path_set(&path->key);
-	struct dfw_path *place = NULL;
+	struct dfw_path *cell = NULL;
 
 	for (__u32 way = 0; way < DFW_PATH_WAYS; way++) {
 		__u32 index = first + way;
@@ -288,21 +288,21 @@ static __always_inline void path_keep(struct dfw_path *path, const struct dfw_pa
 		if (!found)
 			return;
 		if (path_key_equal(&found->key, &path->key)) {
-			place = found;
+			cell = found;
 			break;
 		}
-		if (!place || path_judge(found, state, path->learnt_ns) != DFW_WAY_DIRECT ||
-		    found->learnt_ns < place->learnt_ns)
-			place = found;
+		if (!cell || path_judge(found, state, path->learnt_ns) != DFW_WAY_DIRECT ||
+		    found->learnt_ns < cell->learnt_ns)
+			cell = found;
 	}
 	path->check = dfw_path_sum(path);
-	if (place)
-		*place = *path;
+	if (cell)
+		*cell = *path;
 }
 
 /* Learns the path of a marked frame and clears the mark. `slot`: the vport at this device, or
  * DFW_MAX_VPORTS. */
-DFW_STAGE int path_learn(struct __sk_buff *skb, __u32 slot)
+DFW_STEP int path_learn(struct __sk_buff *skb, __u32 slot)
 {
 	struct dfw_path_state *state = path_state_on();
 	__u32 in_ifindex = skb->ingress_ifindex, out_ifindex = skb->ifindex, mtu = 0;
@@ -320,18 +320,18 @@ DFW_STAGE int path_learn(struct __sk_buff *skb, __u32 slot)
 	if (!in || !out)
 		return 0;
 	path.learnt_ns = context_now_ns();
-	path.place = in->place;
+	path.index = in->index;
 	if (!path_bridged(in, vlan_in, out, vlan)) {
-		count_way(path.place, DFW_WAY_UNBRIDGED);
+		count_way(path.index, DFW_WAY_UNBRIDGED);
 		return 0;
 	}
 	if (!station_is_there(skb, state, out, vlan, &ethernet, path.learnt_ns)) {
-		count_way(path.place, DFW_WAY_UNHEARD);
+		count_way(path.index, DFW_WAY_UNHEARD);
 		return 0;
 	}
 	if (!(in->flags & out->flags & DFW_DEVICE_FAST) ||
 	    !dfw_path_granted(state, path.learnt_ns)) {
-		count_way(path.place, DFW_WAY_REFUSED);
+		count_way(path.index, DFW_WAY_REFUSED);
 		return 0;
 	}
 	if (out->xmit_until_ns > path.learnt_ns)
@@ -346,7 +346,7 @@ DFW_STAGE int path_learn(struct __sk_buff *skb, __u32 slot)
 	path.vlan = vlan;
 	if (path_known(&path))
 		return 0;
-	count_way(path.place, DFW_WAY_LEARNT);
+	count_way(path.index, DFW_WAY_LEARNT);
 	path_keep(&path, state);
 	return 0;
 }

@@ -25,7 +25,7 @@ static __always_inline bool packets_nest(void)
 	return unlikely(preemption == DFW_PREEMPTION_NESTED);
 }
 
-/* Calls of these two may be nested. Each stage must leave preemption as it found it. */
+/* Calls of these two may be nested. Each step must leave preemption as it found it. */
 static __always_inline void preemption_disable(void)
 {
 	if (packets_nest())

@@ -20,7 +20,7 @@
 #define REJECT_QUOTE_LEAST 28  /* an IPv4 header and 8 bytes (RFC 792) */
 
 /* Turns the frame into its answer. Returns 0, or a negative number on failure. */
-DFW_STAGE int reject_write(context_t *ctx, struct packet *p)
+DFW_STEP int reject_write(context_t *ctx, struct packet *p)
 {
 	bool v6, rst, partial;
 	__u32 ip_bytes, quote, zero = 0, l4_bytes;
@@ -104,11 +104,11 @@ DFW_STAGE int reject_write(context_t *ctx, struct packet *p)
 				   scratch->bytes, quote, 0);
 }
 
-#define REJECT_BYTES_MOST \
+#define REJECT_BYTES_MAX \
 	(ETHERNET_BYTES + sizeof(struct ip6) + sizeof(struct icmp) + REJECT_QUOTE_BYTES)
 
 /* Makes the frame linear, private and long enough for any answer, so that reject_write allocates
- * nothing. This may sleep, and other packets may use `p` meanwhile. It is no stage, because a stage
+ * nothing. This may sleep, and other packets may use `p` meanwhile. It is no step, because a step
  * cannot enable its caller's preemption. Returns 0 or a negative errno. */
 static __noinline long reject_allocate(context_t *ctx, struct packet *p)
 {
@@ -116,7 +116,7 @@ static __noinline long reject_allocate(context_t *ctx, struct packet *p)
 	long r;
 
 	preemption_enable();
-	r = bpf_skb_change_tail(ctx, REJECT_BYTES_MOST, 0);
+	r = bpf_skb_change_tail(ctx, REJECT_BYTES_MAX, 0);
 	preemption_disable();
 	barrier();
 	*p = kept;

@@ -64,8 +64,8 @@ static __always_inline __u32 sctp_auth_bytes(context_t *ctx, __u32 offset)
 }
 
 /* Parses the chunk at `at`, which must end by `end`. Returns the next chunk's offset, or 0 if this
- * one is invalid. It is a stage, so that the verifier checks it once. */
-DFW_STAGE __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end)
+ * one is invalid. It is a step, so that the verifier checks it once. */
+DFW_STEP __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end)
 {
 	struct sctp_chunk_header chunk;
 	struct sctp_packet *sctp;
@@ -105,7 +105,7 @@ DFW_STAGE __u32 sctp_chunk(context_t *ctx, struct packet *p, __u32 at, __u32 end
  * alone (6.10), even without an AUTH (RFC 4895 3.2). Otherwise a leading AUTH is skipped. Chunks
  * after the first 16 and in later fragments are not parsed. At worst that misses an ABORT, and the
  * flow stays until it expires or an INIT restarts it. */
-DFW_STAGE int sctp_parse(context_t *ctx, struct packet *p)
+DFW_STEP int sctp_parse(context_t *ctx, struct packet *p)
 {
 	__u32 at = SCTP_HEADER_BYTES, bytes, end, auth;
 	struct sctp_packet *sctp;

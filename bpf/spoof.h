@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_BPF_GUARD_H
-#define DFW_BPF_GUARD_H
+#ifndef DFW_BPF_SPOOF_H
+#define DFW_BPF_SPOOF_H
 
 #include "claim.h"
 #include "parse.h"
@@ -66,7 +66,7 @@ static __always_inline bool address_never_destination(const struct packet *p,
 }
 
 /* Is the VM restricted to its vport's addresses? A learning vport begins with none. */
-static __always_inline bool guards_addresses(const struct dfw_vport_config *config)
+static __always_inline bool checks_addresses(const struct dfw_vport_config *config)
 {
 	return (config->nr_addresses || config->profile.flags & DFW_PROFILE_LEARN) &&
 	       config->profile.flags & DFW_PROFILE_GUARD_ADDRESS;
@@ -83,13 +83,13 @@ static __always_inline bool cast_to_many(const struct packet *p,
 /* Drops such frames, and packets with a multicast or broadcast source (RFC 1122 3.2.1.3), even if
  * they match a flow. The lane can skip this check: it takes no multicast frames, and a flow to a
  * multicast address is never answered, so never confirmed. */
-static __always_inline int guard_groups(struct packet *p, const struct dfw_vport_config *config)
+static __always_inline int spoof_groups(struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_addr *source = packet_source(p);
 
 	if (cast_to_many(p, config))
 		return DFW_REASON_DESTINATION_MAC;
-	return addr_multicast(source) || addr_broadcast(source) ? DFW_REASON_MARTIAN : STAGE_PASS;
+	return addr_multicast(source) || addr_broadcast(source) ? DFW_REASON_MARTIAN : STEP_PASS;
 }
 
 enum dhcp_port {
@@ -123,12 +123,12 @@ static __always_inline bool membership_from_nobody(struct packet *p)
 }
 
 /* Checks the addresses of a packet that has no flow. */
-static __always_inline int guard_addresses(struct packet *p, const struct dfw_vport_config *config)
+static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vport_config *config)
 {
 	const struct dfw_addr *source = packet_source(p), *destination = packet_destination(p);
 
 	if (membership_from_nobody(p) || dhcp_from_nobody(p, config))
-		return STAGE_PASS;
+		return STEP_PASS;
 	if (addr_equal(source, destination))
 		return DFW_REASON_LAND;
 	if (address_never_source(p, config, source) ||
@@ -136,36 +136,36 @@ static __always_inline int guard_addresses(struct packet *p, const struct dfw_vp
 		return DFW_REASON_MARTIAN;
 	if (cast_to_many(p, config))
 		return DFW_REASON_DESTINATION_MAC;
-	if (!guards_addresses(config))
-		return STAGE_PASS;
+	if (!checks_addresses(config))
+		return STEP_PASS;
 	if (p->direction == DFW_OUT && !vport_owns(config, source))
 		return DFW_REASON_SOURCE_ADDRESS;
 	if (p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_OWN_ADDRESS;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
-/* Like guard_addresses, for a packet that may begin a flow: the VM may be claiming its source. */
-static __always_inline int guard_new_addresses(struct packet *p,
+/* Like spoof_addresses, for a packet that may begin a flow: the VM may be claiming its source. */
+static __always_inline int spoof_new_addresses(struct packet *p,
 					       const struct dfw_vport_config *config)
 {
-	int reason = guard_addresses(p, config);
+	int reason = spoof_addresses(p, config);
 
 	if (reason != DFW_REASON_SOURCE_ADDRESS || !claim(p, &p->key.local, DFW_CLAIM_SENT))
 		return reason;
 	p->flags |= PACKET_CLAIMS;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
-/* Like guard_addresses, for a flow: ignores the current frame's destination MAC. */
-static __always_inline int guard_flow_addresses(struct packet *p,
+/* Like spoof_addresses, for a flow: ignores the current frame's destination MAC. */
+static __always_inline int spoof_flow_addresses(struct packet *p,
 						const struct dfw_vport_config *config)
 {
 	__u16 flags = p->flags;
 	int reason;
 
 	p->flags &= ~PACKET_LINK_CAST;
-	reason = guard_addresses(p, config);
+	reason = spoof_addresses(p, config);
 	p->flags = flags;
 	return reason;
 }
@@ -183,12 +183,12 @@ static __always_inline bool local_is_own(const struct packet *p,
 }
 
 /* May the VM announce this address by ARP or ND? */
-static __always_inline bool guard_use(struct packet *p, const struct dfw_vport_config *config,
+static __always_inline bool spoof_use(struct packet *p, const struct dfw_vport_config *config,
 				      const struct dfw_addr *addr)
 {
 	int owned;
 
-	if (!guards_addresses(config))
+	if (!checks_addresses(config))
 		return true;
 	owned = vport_owned(config, addr);
 	if (owned & (OWNED_ALONE | OWNED_TOO))
@@ -224,12 +224,12 @@ static __always_inline __be32 arp_ip(const __u8 *bytes)
 }
 
 /* ARP (RFC 826, RFC 5227) and the RARP announcement that QEMU sends for a VM that has moved. */
-DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
+DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
 	struct dfw_addr sender, target;
 	struct arp arp;
-	bool guard;
+	bool checked;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
@@ -243,22 +243,22 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 	if (arp.hardware != bpf_htons(1) || arp.protocol != bpf_htons(ETH_P_IP) ||
 	    arp.hardware_bytes != 6 || arp.protocol_bytes != 4)
 		return DFW_REASON_ARP;
-	guard = config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC;
+	checked = config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC;
 	addr_from_v4(&sender, arp_ip(arp.sender_ip));
 	addr_from_v4(&target, arp_ip(arp.target_ip));
 
 	if (p->ethertype == ETH_P_RARP) {
 		if (p->direction != DFW_OUT || arp.operation != bpf_htons(RARP_REQUEST))
 			return DFW_REASON_ARP;
-		if (guard && (!vport_owns_mac(config, arp.sender_mac) ||
-			      !vport_owns_mac(config, arp.target_mac)))
+		if (checked && (!vport_owns_mac(config, arp.sender_mac) ||
+				!vport_owns_mac(config, arp.target_mac)))
 			return DFW_REASON_ARP_SPOOF;
 		/* QEMU's announcement has no address. Any other must name the VM's own. */
-		if (guards_addresses(config) &&
+		if (checks_addresses(config) &&
 		    ((!addr_unspecified(&sender) && !vport_owns(config, &sender)) ||
 		     (!addr_unspecified(&target) && !vport_owns(config, &target))))
 			return DFW_REASON_ARP_SPOOF;
-		return STAGE_PASS;
+		return STEP_PASS;
 	}
 
 	if (arp.operation != bpf_htons(ARP_REQUEST) && arp.operation != bpf_htons(ARP_REPLY))
@@ -270,36 +270,36 @@ DFW_STAGE int guard_arp(context_t *ctx, struct packet *p)
 	if (p->direction == DFW_OUT) {
 		if (arp.sender_mac[0] & 1 && !vport_owns_mac(config, arp.sender_mac))
 			return DFW_REASON_ARP;
-		if (guard && !vport_owns_mac(config, arp.sender_mac))
+		if (checked && !vport_owns_mac(config, arp.sender_mac))
 			return DFW_REASON_ARP_SPOOF;
 		/* A probe (RFC 5227 2.1.1) has no sender address and asks whether the target is
 		 * free. It claims nothing: the VM may learn that another host has the address. */
 		if (addr_unspecified(&sender) ||
 		    arp_ip(arp.sender_ip) == bpf_htonl(DFW_NEUTRAL_IP4)) {
-			if (!guards_addresses(config))
-				return STAGE_PASS;
+			if (!checks_addresses(config))
+				return STEP_PASS;
 			if (arp.operation != bpf_htons(ARP_REQUEST))
 				return DFW_REASON_ARP_SPOOF;
 			if (vport_owns(config, &target))
-				return STAGE_PASS;
+				return STEP_PASS;
 			if (!vport_may_claim(config, &target))
 				return DFW_REASON_ARP_SPOOF;
-			question_ask(p, &target);
-			return STAGE_PASS;
+			probe_ask(p, &target);
+			return STEP_PASS;
 		}
-		return guard_use(p, config, &sender) ? STAGE_PASS : DFW_REASON_ARP_SPOOF;
+		return spoof_use(p, config, &sender) ? STEP_PASS : DFW_REASON_ARP_SPOOF;
 	}
 	if (vport_learns(config)) {
 		__builtin_memcpy(p->source_mac, arp.sender_mac, sizeof(p->source_mac));
 		/* Proxy ARP answers the neutral address, and late. */
-		question_hear(p, &sender, arp_ip(arp.target_ip) != bpf_htonl(DFW_NEUTRAL_IP4));
+		probe_hear(p, &sender, arp_ip(arp.target_ip) != bpf_htonl(DFW_NEUTRAL_IP4));
 	}
 	/* The VM must see conflicts over a learned address (RFC 5227 2.4). */
-	if ((guard && vport_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
+	if ((checked && vport_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
 	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS &&
 	     vport_owns_alone(config, &sender)))
 		return DFW_REASON_ARP_SPOOF;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 #define ND_FLAG_SOLICITED 0x40
@@ -336,7 +336,7 @@ static long nd_option(__u64 index __attribute__((unused)), void *data)
 	} option;
 
 	if (walk->offset >= walk->end) {
-		walk->reason = STAGE_PASS;
+		walk->reason = STEP_PASS;
 		return 1;
 	}
 	if (walk->offset + sizeof(option) > walk->end ||
@@ -380,7 +380,7 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 
 /* Notes an advertisement to the VM. A proxy does not set Override (RFC 4861 7.2.8). Neither do the
  * routers for the anycast address of their subnet (RFC 4291 2.6.1), but they do have it. */
-DFW_STAGE int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *target)
+DFW_STEP int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *target)
 {
 	__u8 option[8];
 
@@ -389,7 +389,7 @@ DFW_STAGE int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *t
 	if (p->l4_bytes >= 32 && context_load(ctx, p->l4_offset + 24, option, sizeof(option)) &&
 	    option[0] == ND_OPTION_TARGET_LINK)
 		__builtin_memcpy(p->source_mac, option + 2, sizeof(p->source_mac));
-	return question_hear(p, target, true);
+	return probe_hear(p, target, true);
 }
 
 /* Is this a solicitation that claims no address? */
@@ -401,13 +401,13 @@ static __always_inline bool nd_only_asks(const struct packet *p, const struct df
 }
 
 /* Checks neighbour discovery and MLD. RFC 4861 6.1 and 7.1 require hop limit 255, code 0 and no
- * empty option. RFC 6980 forbids fragments. STAGE_GO_ON: the rules decide. */
-DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
+ * empty option. RFC 6980 forbids fragments. STEP_GO_ON: the rules decide. */
+DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 {
 	const struct dfw_addr *source, *destination;
 	struct dfw_vport_config *config;
 	struct dfw_addr target = {};
-	bool guard, unspecified;
+	bool checked, unspecified;
 	__u32 header = 8;
 
 	if (!p)
@@ -417,7 +417,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		return DFW_REASON_INTERNAL;
 	source = packet_source(p);
 	destination = packet_destination(p);
-	guard = guards_addresses(config);
+	checked = checks_addresses(config);
 	unspecified = addr_unspecified(source);
 
 	switch (p->icmp_type) {
@@ -430,25 +430,25 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		    p->flags & PACKET_FRAGMENT_HEADER || addr_equal(source, destination))
 			return DFW_REASON_ND;
 		if (!(config->profile.flags & DFW_PROFILE_ALLOW_ARP_ND))
-			return STAGE_GO_ON;
+			return STEP_GO_ON;
 		if (p->direction == DFW_IN) {
 			/* Only routers need reports, whose source may be unspecified. */
 			if (p->icmp_type != ICMP6_MLD_QUERY &&
 			    config->profile.flags & DFW_PROFILE_GUARD_RA)
 				return DFW_REASON_ND;
 			if (p->icmp_type != ICMP6_MLD_QUERY && unspecified)
-				return STAGE_PASS;
+				return STEP_PASS;
 			return addr_link_local(source) && !vport_owns(config, source)
-				       ? STAGE_PASS
+				       ? STEP_PASS
 				       : DFW_REASON_ND;
 		}
 		if (p->icmp_type == ICMP6_MLD_QUERY)
 			return config->profile.flags & DFW_PROFILE_GUARD_RA
 				       ? DFW_REASON_ROUTER_ADVERTISEMENT
-				       : STAGE_PASS;
+				       : STEP_PASS;
 		if (!unspecified && !addr_link_local(source))
 			return DFW_REASON_ND;
-		return unspecified || guard_use(p, config, source) ? STAGE_PASS
+		return unspecified || spoof_use(p, config, source) ? STEP_PASS
 								   : DFW_REASON_ND_SPOOF;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
@@ -462,7 +462,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 	case ICMP6_REDIRECT: /* RFC 4890 4.3.5: it moves a victim's route */
 		return DFW_REASON_ND;
 	default:
-		return STAGE_GO_ON;
+		return STEP_GO_ON;
 	}
 
 	if (p->hop_limit != 255 || p->icmp_code || p->l4_bytes < header ||
@@ -487,11 +487,11 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		return DFW_REASON_ND;
 
 	if (p->direction == DFW_OUT && !unspecified &&
-	    !(nd_only_asks(p, source) ? !guard || vport_may_claim(config, &target)
-				      : guard_use(p, config, source)))
+	    !(nd_only_asks(p, source) ? !checked || vport_may_claim(config, &target)
+				      : spoof_use(p, config, source)))
 		return DFW_REASON_ND_SPOOF;
 	/* The VM must see conflicts over a learned address (RFC 4862 5.4.4). */
-	if (guard && p->direction == DFW_IN && vport_owns_alone(config, source))
+	if (checked && p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_ND_SPOOF;
 
 	switch (p->icmp_type) {
@@ -507,7 +507,7 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 			return DFW_REASON_ND;
 		break;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
-		if (!guard)
+		if (!checked)
 			break;
 		/* RFC 4861 7.2.3: discard solicitations for other nodes. But a VM that probes an
 		 * address must see others probing the same one (RFC 4862 5.4.3). */
@@ -520,20 +520,20 @@ DFW_STAGE int guard_nd(context_t *ctx, struct packet *p)
 		/* Duplicate detection claims nothing (RFC 4862 5.1). */
 		if (!vport_may_claim(config, &target))
 			return DFW_REASON_ND_SPOOF;
-		question_ask(p, &target);
+		probe_ask(p, &target);
 		break;
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
 		/* RFC 4861 7.1.2: a solicited advertisement must be unicast. */
 		if (addr_multicast(destination) && nd_has_flag(ctx, p, ND_FLAG_SOLICITED))
 			return DFW_REASON_ND;
 		if (p->direction == DFW_OUT) {
-			if (!guard_use(p, config, &target))
+			if (!spoof_use(p, config, &target))
 				return DFW_REASON_ND_SPOOF;
 			break;
 		}
 		if (vport_may_claim(config, &target))
 			nd_hear(ctx, p, &target);
-		if (guard && vport_owns_alone(config, &target))
+		if (checked && vport_owns_alone(config, &target))
 			return DFW_REASON_ND_SPOOF;
 		break;
 	}
@@ -638,7 +638,7 @@ static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p
 	__u8 type = 0;
 
 	if (!vport_owns(config, &p->key.local) &&
-	    !(vport_may_claim(config, &p->key.local) && question_is_free(p, &p->key.local)))
+	    !(vport_may_claim(config, &p->key.local) && probe_is_free(p, &p->key.local)))
 		return false;
 	return context_load(ctx, p->l4_offset + sizeof(struct udp), &type, sizeof(type)) &&
 	       (type == DHCP6_ADVERTISE || type == DHCP6_REPLY || type == DHCP6_RECONFIGURE);
@@ -672,7 +672,7 @@ static __always_inline bool dhcp_client_speaks(context_t *ctx, struct packet *p,
 	if (p->source_port != server)
 		return false;
 	names_us = dhcp_answers_us(ctx, p, config) &&
-		   (vport_learns(config) || !guards_addresses(config));
+		   (vport_learns(config) || !checks_addresses(config));
 	return names_us || addr_broadcast(&p->key.local) || vport_owns(config, &p->key.local);
 }
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_BPF_CANDIDATE_H
-#define DFW_BPF_CANDIDATE_H
+#ifndef DFW_BPF_STAGED_POLICY_H
+#define DFW_BPF_STAGED_POLICY_H
 
 #include "dns.h"
 
 /*
- * Counts where a staged policy would decide differently from the active one, see <dfw/staged_policy.h>.
- * No verdict changes. A vport without a staged policy pays nothing: its flag is tested together
- * with another one.
+ * Counts where a staged policy would decide differently from the active one, see
+ * <dfw/staged_policy.h>. No verdict changes. A vport without a staged policy pays nothing: its flag
+ * is tested together with another one.
  */
 
 /* Returns a row, which may be new, or NULL if the map is full. */
@@ -23,8 +23,8 @@ static __always_inline struct dfw_difference *difference_of(const struct dfw_dif
 
 /* Compares the active rule at slot `before` with the staged rule at `after`, and counts the result.
  * A sample of the disagreements is also reported as events. */
-DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_vport_config *config, int before,
-				__u32 ruleset, int after)
+DFW_STEP int staged_policy_compare(struct packet *p, const struct dfw_vport_config *config,
+				   int before, __u32 ruleset, int after)
 {
 	struct dfw_difference_key key = {.slot = bpf_get_smp_processor_id() %
 						 DFW_DIFFERENCE_TOTALS};
@@ -65,7 +65,7 @@ DFW_STAGE int candidate_compare(struct packet *p, const struct dfw_vport_config 
 	if (!row->sampled_ns || p->now_ns - row->sampled_ns > DFW_SAMPLE_SECONDS * NS_PER_SECOND) {
 		row->sampled_ns = p->now_ns;
 		p->differs = 1;
-		p->candidate_rule = key.after;
+		p->staged_policy_rule = key.after;
 	}
 	return 0;
 }
@@ -86,20 +86,20 @@ static __always_inline int classify_new(struct packet *p, const struct dfw_vport
 {
 	__u32 direction = p->direction & 1, slot_of_vport = p->slot;
 	int slot = classify(p, config->ruleset[direction], own);
-	const struct dfw_candidate *candidate;
+	const struct dfw_staged_policy *staged;
 
-	if (likely(!(config->flags & (DFW_VPORT_NAMES | DFW_VPORT_CANDIDATE))))
+	if (likely(!(config->flags & (DFW_VPORT_NAMES | DFW_VPORT_STAGED_POLICY))))
 		return slot;
 	if (config->flags & DFW_VPORT_NAMES)
 		slot = classify_names(p, config->ruleset[direction], own, slot);
-	if (!(config->flags & DFW_VPORT_CANDIDATE))
+	if (!(config->flags & DFW_VPORT_STAGED_POLICY))
 		return slot;
-	candidate = bpf_map_lookup_elem(&staged_rulesets, &slot_of_vport);
-	if (candidate) {
-		__u32 ruleset = candidate->ruleset[direction];
+	staged = bpf_map_lookup_elem(&staged_rulesets, &slot_of_vport);
+	if (staged) {
+		__u32 ruleset = staged->ruleset[direction];
 
-		candidate_compare(p, config, slot, ruleset,
-				  classify_staged(p, config, ruleset, own));
+		staged_policy_compare(p, config, slot, ruleset,
+				      classify_staged(p, config, ruleset, own));
 	}
 	return slot;
 }

@@ -33,7 +33,7 @@ static __always_inline void pass_without_flow(struct packet *p, const struct dfw
 }
 
 /* Does a stateless rule allow this packet, which cannot open a flow? If not, nothing changes. */
-DFW_STAGE bool stateless_allows(struct packet *p)
+DFW_STEP bool stateless_allows(struct packet *p)
 {
 	const struct dfw_vport_config *config;
 	const struct dfw_rule_info *info;
@@ -66,7 +66,7 @@ static __always_inline bool stateless_carries(struct packet *p,
 
 /* Does a stateless rule allow the quoted packet (p->key) in at least one direction? For ICMP, the
  * key has the request's type. */
-DFW_STAGE bool stateless_carries_quoted(struct packet *p)
+DFW_STEP bool stateless_carries_quoted(struct packet *p)
 {
 	const struct dfw_vport_config *config;
 	__u8 type, code;
@@ -92,7 +92,7 @@ DFW_STAGE bool stateless_carries_quoted(struct packet *p)
 
 /* Does a rule allow the error itself? It runs after stateless_carries_quoted, not inside it,
  * because the call depth is limited to 8. */
-DFW_STAGE bool error_allowed(struct packet *p)
+DFW_STEP bool error_allowed(struct packet *p)
 {
 	const struct dfw_vport_config *config;
 	const struct dfw_rule_info *info;
@@ -123,7 +123,7 @@ DFW_STAGE bool error_allowed(struct packet *p)
  * stateless reply, have a rule of its own. Returns PASSED or a reason to drop. */
 static __always_inline int icmp_error_without_flow(struct packet *p)
 {
-	return stateless_carries_quoted(p) && error_allowed(p) ? STAGE_PASS : DFW_REASON_ICMP_ERROR;
+	return stateless_carries_quoted(p) && error_allowed(p) ? STEP_PASS : DFW_REASON_ICMP_ERROR;
 }
 
 #endif

@@ -427,17 +427,17 @@ static __always_inline int tcp_track_rest(struct dfw_flow *flow, const struct tc
 {
 	struct dfw_leg *s = &flow->legs[from & 1];
 	__u32 end = segment->seq + segment->bytes + !!(segment->flags & TCP_FIN);
-	__u32 most = s->max_end + tcp_ahead(segment);
+	__u32 max = s->max_end + tcp_ahead(segment);
 
 	if (flow->state == DFW_FLOW_TCP_CLOSED)
-		return seq_after(segment->seq, most) ? DFW_REASON_TCP_WINDOW : TCP_PASS;
+		return seq_after(segment->seq, max) ? DFW_REASON_TCP_WINDOW : TCP_PASS;
 	/* A SYN with data (RFC 7413) has no window yet: allow the largest datagram. */
 	if (flow->state == DFW_FLOW_TCP_SYN_SENT) {
 		if (segment->flags & TCP_FIN)
 			return DFW_REASON_TCP_STATE;
-		most = flow->legs[!from].ack + 65535;
+		max = flow->legs[!from].ack + 65535;
 	}
-	if (seq_after(segment->seq, most))
+	if (seq_after(segment->seq, max))
 		return DFW_REASON_TCP_WINDOW;
 	if (flow->leg_flags[from & 1] & DFW_LEG_FIN && seq_after(end, s->end))
 		return DFW_REASON_TCP_STATE;

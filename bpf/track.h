@@ -127,7 +127,7 @@ static __always_inline int track_done(struct packet *p, struct dfw_flow_entry *e
 	flow_unlock(entry);
 	if (news)
 		change_tell(&p->key, p->slot, kind, 0);
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 /* Fills in the segment of a whole packet or a first fragment. A first fragment's FIN is ignored:
@@ -141,7 +141,7 @@ static __always_inline void track_segment(const struct packet *p, struct tcp_seg
 
 /* Lets the flow's tracker see the packet. Returns PASSED, a reason to drop, or enum
  * track_result. */
-DFW_STAGE int track(struct packet *p, struct dfw_flow_entry *entry)
+DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct tcp_segment segment = {};
 	struct dfw_flow *flow;
@@ -247,7 +247,7 @@ static __always_inline int flow_copy(struct packet *p, const struct dfw_flow_ent
 
 /* Moves a locked half-open flow to the confirmed flows and unlocks it. Returns PASSED, a reason to
  * drop, or enum track_result. It runs after `track`, not inside it, to save stack. */
-DFW_STAGE int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
+DFW_STEP int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct dfw_flow *flow;
 	struct dfw_leg *leg;
@@ -262,7 +262,7 @@ DFW_STAGE int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
 	if (r == 0 || r == ERRNO_EXISTS) {
 		flow->state = DFW_FLOW_DEAD;
 		flow_vanish(p->slot, entry, p->hash, true);
-		return r == 0 ? STAGE_PASS : TRACK_RETRY;
+		return r == 0 ? STEP_PASS : TRACK_RETRY;
 	}
 	/* Drop the packet, so that the peers do not believe in a connection that has no entry. The
 	 * tracker has seen the packet and will accept its retransmission. */
@@ -283,14 +283,14 @@ static __always_inline bool half_open_put(struct packet *p, struct dfw_flow_entr
 }
 
 /* Begins a flow for a packet that its rule allows. PASSED or a reason to drop. */
-DFW_STAGE int flow_begin(struct packet *p, const struct dfw_vport_config *config)
+DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config)
 {
 	struct dfw_flow_entry *scratch = scratch_entry();
 	struct tcp_segment segment = {};
 	__u32 from = DFW_ORIG;
-	int reason = STAGE_PASS;
+	int reason = STEP_PASS;
 	struct dfw_flow *flow;
-	bool told;
+	bool reported;
 
 	if (!p || !config || !scratch)
 		return DFW_REASON_INTERNAL;
@@ -338,17 +338,18 @@ DFW_STAGE int flow_begin(struct packet *p, const struct dfw_vport_config *config
 	}
 	flow->legs[from & 1].bytes = p->bytes;
 	if (unlikely(p->flags & PACKET_SHARED))
-		flow->life = grave_next_life(config, &p->key);
+		flow->incarnation = tombstone_next_incarnation(config, &p->key);
 	/* The answer may come through another member of the share group. */
-	told = (p->flags & (PACKET_WATCHED | PACKET_SHARED)) == (PACKET_WATCHED | PACKET_SHARED);
-	if (unlikely(told))
+	reported =
+		(p->flags & (PACKET_WATCHED | PACKET_SHARED)) == (PACKET_WATCHED | PACKET_SHARED);
+	if (unlikely(reported))
 		flow->flags |= DFW_FLOW_TOUCHED | DFW_FLOW_CHANGED;
 	if (!half_open_put(p, scratch))
 		return DFW_REASON_FLOW_BUSY;
-	if (unlikely(told))
+	if (unlikely(reported))
 		change_tell(&p->key, p->slot, DFW_CHANGE_STATE, 0);
 	event_flow(p, DFW_EVENT_FLOW_NEW, DFW_REASON_PASSED, flow);
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 /*
@@ -362,7 +363,7 @@ DFW_STAGE int flow_begin(struct packet *p, const struct dfw_vport_config *config
 
 /* Handles such an answer that does not fit the live flow of p->key. If it fits the half-open flow,
  * the live flow ends. Returns true if the caller must look the key up again. */
-DFW_STAGE bool flow_give_way(struct packet *p)
+DFW_STEP bool flow_give_way(struct packet *p)
 {
 	struct dfw_vport_config *config;
 	struct tcp_segment segment = {};
@@ -376,7 +377,7 @@ DFW_STAGE bool flow_give_way(struct packet *p)
 	if (!config || !entry || flow_expired(config, &entry->flow, p->now_ns))
 		return false;
 	track_segment(p, &segment);
-	if (flow_hold(entry, &p->key) != STAGE_PASS)
+	if (flow_hold(entry, &p->key) != STEP_PASS)
 		return false;
 	/* A locked half-open flow cannot be confirmed, so flow_remove finds the old flow. */
 	if (tcp_answers_syn(&entry->flow, &segment,
@@ -396,8 +397,8 @@ static __always_inline __u64 rule_step_ns(const struct dfw_rule_info *info)
 
 /* Checks the limits on new flows: per vport, per rule, and per rule and source. `step_ns` comes
  * from rule_step_ns. */
-DFW_STAGE int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max_flows,
-			  bool per_source)
+DFW_STEP int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 max_flows,
+			 bool per_source)
 {
 	struct dfw_vport_config *config;
 	struct dfw_vport_state *state;
@@ -426,11 +427,11 @@ DFW_STAGE int flow_limits(struct packet *p, __u64 step_ns, __u32 burst, __u32 ma
 	    !bucket_take(&state->bucket_new_ns, p->now_ns, config->profile.new_per_second,
 			 config->profile.new_per_second))
 		return DFW_REASON_RATE_LIMIT;
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
-/* Checks whether a packet may open a flow at all. STAGE_GO_ON: ask the rules. */
-DFW_STAGE int flow_may_begin(context_t *ctx, struct packet *p)
+/* Checks whether a packet may open a flow at all. STEP_GO_ON: ask the rules. */
+DFW_STEP int flow_may_begin(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
 	int reason;
@@ -441,8 +442,8 @@ DFW_STAGE int flow_may_begin(context_t *ctx, struct packet *p)
 	if (!config)
 		return DFW_REASON_INTERNAL;
 	if (p->key.protocol == PROTOCOL_UDP && dhcp_client_speaks(ctx, p, config))
-		return STAGE_PASS;
-	reason = guard_new_addresses(p, config);
+		return STEP_PASS;
+	reason = spoof_new_addresses(p, config);
 	if (reason)
 		return reason;
 	if (p->key.protocol == PROTOCOL_TCP || p->key.protocol == PROTOCOL_SCTP) {
@@ -456,7 +457,7 @@ DFW_STAGE int flow_may_begin(context_t *ctx, struct packet *p)
 	if (p->key.protocol == PROTOCOL_TCP && !packet_is_syn(p) &&
 	    config->profile.flags & DFW_PROFILE_STRICT_TCP)
 		return DFW_REASON_TCP_NO_FLOW;
-	return STAGE_GO_ON;
+	return STEP_GO_ON;
 }
 
 /*
@@ -499,7 +500,7 @@ static __always_inline int revalidate_view(struct packet *p, const struct dfw_vp
 		p->destination_port = dfw_asked_port(flow);
 		p->key.protocol = dfw_asked_protocol(&p->key, flow);
 	}
-	return guard_flow_addresses(p, config);
+	return spoof_flow_addresses(p, config);
 }
 
 /* Returns PASSED if the rule keeps the flow, which then gets *helper for the service *port;
@@ -526,16 +527,16 @@ static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
 	if (info->flags & DFW_RULE_STATELESS)
 		return expected ? DFW_REASON_DEFAULT : TRACK_RETRY;
 	if (!expected)
-		return STAGE_PASS;
+		return STEP_PASS;
 	if (!*helper)
 		return DFW_REASON_DEFAULT;
 	*helper = flow_helper(flow);
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
-/* Returns STAGE_GO_ON if the rules must be asked; the packet then looks like the flow's first one.
+/* Returns STEP_GO_ON if the rules must be asked; the packet then looks like the flow's first one.
  * Returns PASSED if the flow stays, or else the reason why it is gone. */
-DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
+DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct dfw_flow *flow;
 	struct dfw_vport_config *config;
@@ -554,7 +555,7 @@ DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 		flow->rule_slot = NO_RULE_SLOT;
 		flow_stamp(p, flow);
 		flow_unlock(entry);
-		return STAGE_PASS;
+		return STEP_PASS;
 	}
 	if (flow->on_change == DFW_ON_CHANGE_KILL) {
 		p->rule = flow->rule;
@@ -563,8 +564,8 @@ DFW_STAGE int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	}
 
 	reason = revalidate_view(p, config, flow);
-	if (reason == STAGE_PASS)
-		return STAGE_GO_ON;
+	if (reason == STEP_PASS)
+		return STEP_GO_ON;
 	packet_restore_view(p);
 	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason);
 	return reason;
@@ -607,12 +608,12 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 		flow_stamp(p, flow);
 	}
 	flow_unlock(entry);
-	return STAGE_PASS;
+	return STEP_PASS;
 }
 
 /* Applies the rule at `slot`. Returns PASSED if the flow stays, stamped; TRACK_RETRY if it is gone
  * but a stateless rule passes its packets; or else the reason why it is gone. */
-DFW_STAGE int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int slot)
+DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int slot)
 {
 	struct dfw_flow *flow;
 	struct dfw_vport_config *config;
@@ -637,12 +638,12 @@ DFW_STAGE int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int
 	p->action = info->action;
 	p->log = info->flags & DFW_RULE_LOG;
 	reason = revalidate_verdict(&p->key, config, flow, info, &helper, &port);
-	if (reason == STAGE_PASS)
+	if (reason == STEP_PASS)
 		return flow_take_rule(p, entry, info,
 				      asker == flow->initiator ? slot : NO_RULE_SLOT, helper, port);
 	p->rule_slot = slot;
 	p->rule_direction = asker;
-	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason == TRACK_RETRY ? STAGE_PASS : reason);
+	flow_remove(p, p->flags & PACKET_HALF_OPEN, reason == TRACK_RETRY ? STEP_PASS : reason);
 	return reason;
 }
 

@@ -124,26 +124,26 @@ static __always_inline void event_submit(struct dfw_event *event)
 	bpf_ringbuf_submit(event, filling || urgent ? BPF_RB_FORCE_WAKEUP : BPF_RB_NO_WAKEUP);
 }
 
-#define RATIONED_EVENTS_PER_SECOND 250
-#define RATIONED_EVENTS_BURST	   200
+#define LIMITED_EVENTS_PER_SECOND 250
+#define LIMITED_EVENTS_BURST	  200
 
 /* Limits the rate of per-packet events. Each group of vports has its own limit, so a flood at one
  * vport hides few events of the others. Returns how many events were suppressed before this one, or
  * -1 to suppress it. */
-static __always_inline __s64 event_ration(const struct packet *p)
+static __always_inline __s64 event_limit(const struct packet *p)
 {
-	__u32 group = p->slot % DFW_EVENT_RATIONS, suppressed;
-	struct event_ration *ration = bpf_map_lookup_elem(&event_rations, &group);
+	__u32 group = p->slot % DFW_EVENT_LIMITS, suppressed;
+	struct event_limit *limit = bpf_map_lookup_elem(&event_limits, &group);
 
-	if (!ration)
+	if (!limit)
 		return -1;
-	if (!bucket_take(&ration->bucket_ns, p->now_ns, RATIONED_EVENTS_PER_SECOND,
-			 RATIONED_EVENTS_BURST)) {
-		ration->suppressed++;
+	if (!bucket_take(&limit->bucket_ns, p->now_ns, LIMITED_EVENTS_PER_SECOND,
+			 LIMITED_EVENTS_BURST)) {
+		limit->suppressed++;
 		return -1;
 	}
-	suppressed = ration->suppressed;
-	ration->suppressed = 0;
+	suppressed = limit->suppressed;
+	limit->suppressed = 0;
 	return suppressed;
 }
 
@@ -161,7 +161,8 @@ static __always_inline void event_describe(struct dfw_event *event, const struct
 	event->reason = reason;
 	event->tcp_flags = p->tcp_flags;
 	event->initiator = p->direction;
-	event->candidate_rule = p->candidate_rule; /* means nothing in any event but DIFFERS */
+	/* means nothing in any event but DIFFERS */
+	event->staged_policy_rule = p->staged_policy_rule;
 	event->key = p->key;
 }
 
@@ -180,7 +181,7 @@ static __always_inline void event_describe_flow(struct dfw_event *event,
 }
 
 /* Writes an event about the packet and, when given, its flow. Returns 1, or 0 if it is lost. */
-DFW_STAGE int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw_flow *flow)
+DFW_STEP int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw_flow *flow)
 {
 	struct dfw_event *event;
 	__s64 suppressed = 0;
@@ -188,7 +189,7 @@ DFW_STAGE int event_packet(struct packet *p, __u32 type, __u32 reason, struct df
 	if (!p)
 		return 0;
 	if (type == DFW_EVENT_ADDRESS) {
-		suppressed = event_ration(p);
+		suppressed = event_limit(p);
 		if (suppressed < 0)
 			return 0;
 	}
@@ -247,15 +248,15 @@ static __always_inline int event_frame(context_t *ctx, struct packet *p, __u32 t
 }
 
 /* Reports a decision as DFW_EVENT_VERDICT or DFW_EVENT_DROP. */
-DFW_STAGE int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32 reason)
+DFW_STEP int event_decision(context_t *ctx, struct packet *p, __u32 type, __u32 reason)
 {
-	__s64 suppressed = p ? event_ration(p) : -1;
+	__s64 suppressed = p ? event_limit(p) : -1;
 
 	return !p || suppressed < 0 ? 0 : event_frame(ctx, p, type, reason, suppressed);
 }
 
 /* Reports a packet that a staged policy decides differently. Each pair of rules samples a few. */
-DFW_STAGE int event_differs(context_t *ctx, struct packet *p, __u32 reason)
+DFW_STEP int event_differs(context_t *ctx, struct packet *p, __u32 reason)
 {
 	return p ? event_frame(ctx, p, DFW_EVENT_DIFFERS, reason, 0) : 0;
 }
@@ -291,7 +292,7 @@ static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reaso
 /* Reports the end of a locked half-open flow that has expired, or is `evicted`. A query and its
  * answer end so, since the asker confirms nothing. Other evicted flows are only counted: a flood
  * would fill the ring with them. */
-DFW_STAGE int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, bool evicted)
+DFW_STEP int event_half_open(__u32 slot, const struct dfw_flow_entry *entry, bool evicted)
 {
 	struct dfw_vport_state *state;
 	struct dfw_event *event;

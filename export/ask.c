@@ -38,25 +38,25 @@ static int receive_all(int fd, void *data, size_t bytes)
 	return 0;
 }
 
-static int find_answer(const char *instance, const struct reader_question *questions, char *line,
+static int find_answer(const char *instance, const struct monitor_request *requests, char *line,
 		       char **text, size_t *bytes)
 {
 	char *rest = strchr(line, ' ');
 
 	if (rest)
 		*rest++ = '\0';
-	for (; questions->name; questions++)
-		if (strcmp(questions->name, line) == 0)
-			return questions->answer(instance, rest ? rest : "", text, bytes);
+	for (; requests->name; requests++)
+		if (strcmp(requests->name, line) == 0)
+			return requests->answer(instance, rest ? rest : "", text, bytes);
 	return -EINVAL;
 }
 
-static int answer_questions(int fd, const char *instance, const struct reader_question *questions,
-			    char *line)
+static int answer_requests(int fd, const char *instance, const struct monitor_request *requests,
+			   char *line)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes = 0;
-	struct answer_head head = {.status = find_answer(instance, questions, line, &text, &bytes)};
+	struct answer_head head = {.status = find_answer(instance, requests, line, &text, &bytes)};
 	int r;
 
 	if (head.status == 0 && bytes > ASK_ANSWER_BYTES)
@@ -67,31 +67,31 @@ static int answer_questions(int fd, const char *instance, const struct reader_qu
 	return r < 0 ? r : send_all(fd, text, head.bytes);
 }
 
-int ask_serve(int fd, const char *instance, const struct reader_question *questions)
+int ask_serve(int fd, const char *instance, const struct monitor_request *requests)
 {
-	char line[ASK_QUESTION_LEN];
+	char line[ASK_REQUEST_LEN];
 	int r = 0;
 
 	while (r == 0) {
 		r = receive_all(fd, line, sizeof(line));
 		if (r == 0) {
 			line[sizeof(line) - 1] = '\0';
-			r = answer_questions(fd, instance, questions, line);
+			r = answer_requests(fd, instance, requests, line);
 		}
 	}
 	return r == -EPIPE || r == -ECONNRESET ? 0 : r;
 }
 
-int ask(int fd, const char *question, char **text, size_t *bytes)
+int ask(int fd, const char *request, char **text, size_t *bytes)
 {
-	char line[ASK_QUESTION_LEN] = "";
+	char line[ASK_REQUEST_LEN] = "";
 	_cleanup_free_ char *data = NULL;
 	struct answer_head head;
 	int r;
 
-	if (strlen(question) >= sizeof(line))
+	if (strlen(request) >= sizeof(line))
 		return -EMSGSIZE;
-	strcpy(line, question);
+	strcpy(line, request);
 	r = send_all(fd, line, sizeof(line));
 	if (r == 0)
 		r = receive_all(fd, &head, sizeof(head));

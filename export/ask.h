@@ -5,28 +5,28 @@
 #include <stddef.h>
 
 /*
- * The protocol between the two halves of an exporter. The speaker has the network and no
- * privileges; the reader has privileges and no network. The speaker sends a question, a line of
- * text, and gets a text back. The reader answers only the read-only questions in its table. So a
- * compromised speaker can read the firewall, but not change it.
+ * The protocol between the two processes of an exporter. The worker has the network and no
+ * privileges; the monitor has privileges and no network. The worker sends a request, a line of
+ * text, and gets a text back. The monitor answers only the read-only requests in its table. So a
+ * compromised worker can read the firewall, but not change it.
  */
 
-#define ASK_QUESTION_LEN 512	    /* with the NUL */
+#define ASK_REQUEST_LEN	 512	    /* with the NUL */
 #define ASK_ANSWER_BYTES (64 << 20) /* at most */
 
-struct reader_question {
+struct monitor_request {
 	const char *name; /* the first word of the line */
 	/* `rest` is the text after the name, or "". *text is malloc'd. Returns 0 or a negative
 	 * errno. */
 	int (*answer)(const char *instance, const char *rest, char **text, size_t *bytes);
 };
 
-/* For the reader: answers until the speaker is gone, then returns 0. A question without a name ends
+/* For the monitor: answers until the worker is gone, then returns 0. A request without a name ends
  * the table. */
-int ask_serve(int fd, const char *instance, const struct reader_question *questions);
+int ask_serve(int fd, const char *instance, const struct monitor_request *requests);
 
-/* For the speaker: asks one question at a time. *text is malloc'd and NUL-terminated. Returns 0,
- * the answer's negative errno, or -EPIPE if the reader is gone. */
-int ask(int fd, const char *question, char **text, size_t *bytes);
+/* For the worker: asks one request at a time. *text is malloc'd and NUL-terminated. Returns 0,
+ * the answer's negative errno, or -EPIPE if the monitor is gone. */
+int ask(int fd, const char *request, char **text, size_t *bytes);
 
 #endif

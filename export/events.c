@@ -16,7 +16,7 @@
 #define QUEUE_BYTES   (16 << 20) /* for events that wait for the next answer */
 #define LOOK_AGAIN_MS 500	 /* retry interval while dfwd is down */
 
-/* ---- The reader ------------------------------------------------------------------------------ */
+/* ---- The monitor ----------------------------------------------------------------------------- */
 
 /* Subscribed once: nanomsg reconnects after a restart of dfwd. */
 static int subscription = -1;
@@ -71,7 +71,7 @@ int events_answer(const char *instance, const char *rest, char **text, size_t *b
 	return fclose(out) == 0 ? 0 : -ENOMEM;
 }
 
-/* ---- The speaker ----------------------------------------------------------------------------- */
+/* ---- The worker ------------------------------------------------------------------------------ */
 
 /* A new dfwd restarts the numbering, so a lower number is not a gap. */
 static void look_for_gap(const json_t *event)
@@ -86,11 +86,11 @@ static void look_for_gap(const json_t *event)
 	last = sequence;
 }
 
-int events_take(int reader, void (*take)(void *data, const json_t *event), void *data)
+int events_take(int monitor, void (*take)(void *data, const json_t *event), void *data)
 {
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
-	int r = ask(reader, "events", &text, &bytes);
+	int r = ask(monitor, "events", &text, &bytes);
 
 	for (char *line = text, *end; r == 0 && (end = strchr(line, '\n')); line = end + 1) {
 		_cleanup_json_ json_t *event = json_loadb(line, (size_t)(end - line), 0, NULL);

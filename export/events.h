@@ -9,12 +9,12 @@
 /* The events of exports.sock, see dfwd(8): flows that live on or have ended, verdicts and drops. */
 
 /* Answers with the queued events, one a line. Waits briefly for the first. */
-#define EVENTS_QUESTION {"events", events_answer}
+#define EVENTS_REQUEST {"events", events_answer}
 int events_answer(const char *instance, const char *rest, char **text, size_t *bytes);
 
-/* For the speaker: calls `take` for each queued event. Returns after a short wait if there is none.
+/* For the worker: calls `take` for each queued event. Returns after a short wait if there is none.
  * Logs events that were lost because this process was too slow. Returns 0, or a negative errno if
- * the reader is gone. */
-int events_take(int reader, void (*take)(void *data, const json_t *event), void *data);
+ * the monitor is gone. */
+int events_take(int monitor, void (*take)(void *data, const json_t *event), void *data);
 
 #endif

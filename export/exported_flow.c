@@ -30,7 +30,7 @@ static void read_legs(const json_t *event, const char *key, uint64_t legs[DFW_LE
 	legs[DFW_REPLY] = (uint64_t)json_number(counters, "reply");
 }
 
-static bool read_ends(const json_t *event, struct told_flow *flow)
+static bool read_ends(const json_t *event, struct exported_flow *flow)
 {
 	const char *source = json_text(event, "src"), *destination = json_text(event, "dst");
 	const char *protocol = json_text(event, "proto");
@@ -54,16 +54,16 @@ static const char *text_or_none(const json_t *event, const char *key)
 	return text ? text : "";
 }
 
-bool told_flow_read(const json_t *event, struct told_flow *flow)
+bool exported_flow_read(const json_t *event, struct exported_flow *flow)
 {
 	const char *name = text_or_none(event, "event");
 	const int64_t time = read_time(json_text(event, "time"));
 
-	*flow = (struct told_flow){
+	*flow = (struct exported_flow){
 		.vport = text_or_none(event, "vport"),
 		.rule = text_or_none(event, "rule"),
 		.reason = text_or_none(event, "reason"),
-		.lives = strcmp(name, "flow-active") == 0,
+		.active = strcmp(name, "flow-active") == 0,
 		.denied = strncmp(name, "flow-", 5) != 0,
 		.to_vm = strcmp(text_or_none(event, "direction"), direction_name(DFW_IN)) == 0,
 		.start_ms = time - json_number(event, "age_ms"),
@@ -83,34 +83,34 @@ bool told_flow_read(const json_t *event, struct told_flow *flow)
 
 /* ---- Flows that are reported more than once -------------------------------------------------- */
 
-#define MOST_FLOWS 200000 /* long-lived flows; others are reported in full when they end */
-#define FORGET_MS  (2 * 86400 * 1000LL)
+#define MAX_FLOWS 200000 /* long-lived flows; others are reported in full when they end */
+#define FORGET_MS (2 * 86400 * 1000LL)
 
-struct told {
+struct reported {
 	int64_t end_ms;
 	uint64_t packets[DFW_LEGS];
 	uint64_t bytes[DFW_LEGS];
 };
 
-static GHashTable *told_flows;
+static GHashTable *exported_flows;
 static int64_t begin_ms; /* the start of this process */
 
 static gboolean is_old(gpointer key, gpointer value, gpointer now_ms)
 {
-	const struct told *told = value;
+	const struct reported *reported = value;
 
 	(void)key;
-	return *(const int64_t *)now_ms - told->end_ms > FORGET_MS;
+	return *(const int64_t *)now_ms - reported->end_ms > FORGET_MS;
 }
 
-static void init_told_flows(void)
+static void init_exported_flows(void)
 {
 	begin_ms = (int64_t)time(NULL) * 1000;
-	told_flows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+	exported_flows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
 }
 
 /* The key of a flow is its ends, which are the same in each report. */
-static char *key_of_flow(const struct told_flow *flow)
+static char *key_of_flow(const struct exported_flow *flow)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN];
 
@@ -120,17 +120,17 @@ static char *key_of_flow(const struct told_flow *flow)
 			       flow->icmp_type + flow->destination_port);
 }
 
-static void remember_flow(char *key, const struct told_flow *flow)
+static void remember_flow(char *key, const struct exported_flow *flow)
 {
-	struct told *told = g_new(struct told, 1);
+	struct reported *reported = g_new(struct reported, 1);
 
-	told->end_ms = flow->end_ms;
-	memcpy(told->packets, flow->packets, sizeof(told->packets));
-	memcpy(told->bytes, flow->bytes, sizeof(told->bytes));
-	g_hash_table_replace(told_flows, key, told);
+	reported->end_ms = flow->end_ms;
+	memcpy(reported->packets, flow->packets, sizeof(reported->packets));
+	memcpy(reported->bytes, flow->bytes, sizeof(reported->bytes));
+	g_hash_table_replace(exported_flows, key, reported);
 }
 
-static void take_off(struct told_flow *flow, const struct told *before)
+static void take_off(struct exported_flow *flow, const struct reported *before)
 {
 	/* Lower counters belong to a new flow with the same ends; the old flow's end was missed. */
 	if (flow->packets[DFW_ORIG] < before->packets[DFW_ORIG] ||
@@ -142,35 +142,35 @@ static void take_off(struct told_flow *flow, const struct told *before)
 	}
 }
 
-bool told_flow_since(struct told_flow *flow)
+bool exported_flow_since(struct exported_flow *flow)
 {
-	const struct told_flow whole = *flow;
-	const struct told *before;
+	const struct exported_flow whole = *flow;
+	const struct reported *before;
 	bool first;
 	char *key;
 
-	if (!told_flows)
-		init_told_flows();
+	if (!exported_flows)
+		init_exported_flows();
 	if (flow->denied)
 		return true;
 	key = key_of_flow(flow);
-	before = g_hash_table_lookup(told_flows, key);
+	before = g_hash_table_lookup(exported_flows, key);
 	first = !before;
 	if (before)
 		take_off(flow, before);
-	if (flow->lives && first && g_hash_table_size(told_flows) >= MOST_FLOWS) {
-		g_hash_table_foreach_remove(told_flows, is_old, &flow->end_ms);
-		if (g_hash_table_size(told_flows) >= MOST_FLOWS) {
+	if (flow->active && first && g_hash_table_size(exported_flows) >= MAX_FLOWS) {
+		g_hash_table_foreach_remove(exported_flows, is_old, &flow->end_ms);
+		if (g_hash_table_size(exported_flows) >= MAX_FLOWS) {
 			g_free(key);
 			return false;
 		}
 	}
-	if (flow->lives) {
+	if (flow->active) {
 		remember_flow(key, &whole);
 		return flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY] &&
 		       (!first || flow->start_ms >= begin_ms);
 	}
-	g_hash_table_remove(told_flows, key);
+	g_hash_table_remove(exported_flows, key);
 	g_free(key);
 	return first || flow->packets[DFW_ORIG] + flow->packets[DFW_REPLY];
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_EXPORT_TOLD_FLOW_H
-#define DFW_EXPORT_TOLD_FLOW_H
+#ifndef DFW_EXPORT_EXPORTED_FLOW_H
+#define DFW_EXPORT_EXPORTED_FLOW_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -10,13 +10,13 @@
 #include <dfw/flow.h>
 
 /* A flow or a denied packet, as the exporters report it. The strings belong to the event. */
-struct told_flow {
+struct exported_flow {
 	const char *vport;
 	const char *rule; /* "": none was asked */
 	const char *reason;
 	bool denied;
-	bool lives; /* still active; the counters are those since the last report */
-	bool to_vm; /* direction of the first packet */
+	bool active; /* still active; the counters are those since the last report */
+	bool to_vm;  /* direction of the first packet */
 	uint8_t protocol;
 	uint8_t icmp_type; /* the type of the request */
 	uint16_t vlan;
@@ -32,11 +32,11 @@ struct told_flow {
 
 /* Returns false for an event that is not exported, such as a passing verdict within a flow, or a
  * frame without IP. */
-bool told_flow_read(const json_t *event, struct told_flow *flow);
+bool exported_flow_read(const json_t *event, struct exported_flow *flow);
 
 /* Subtracts the counts reported earlier, and remembers the flow while it lives. Returns false if
  * the counts have not changed. Also returns false at first for a flow older than this process,
  * whose earlier reports are unknown; only its later counts are reported. */
-bool told_flow_since(struct told_flow *flow);
+bool exported_flow_since(struct exported_flow *flow);
 
 #endif

@@ -13,9 +13,9 @@ struct exporter {
 	/* Optional. Runs before the process splits. Returns a descriptor for speak(), or a negative
 	 * errno by fail(). */
 	int (*open)(const char *address);
-	/* The speaker. Returns only on error. `reader` leads to the other half, see ask(). */
-	int (*speak)(const char *address, int fd, int reader);
-	const struct reader_question *questions; /* the reader's table */
+	/* The worker. Returns only on error. `monitor` leads to the other process, see ask(). */
+	int (*speak)(const char *address, int fd, int monitor);
+	const struct monitor_request *requests; /* the monitor's table */
 };
 
 extern const struct exporter exporter_metrics;

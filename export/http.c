@@ -11,7 +11,7 @@
 #include "lib/log.h"
 #include "lib/util.h"
 
-#define MOST_CONNECTIONS 64
+#define MAX_CONNECTIONS	 64
 #define SILENCE_S	 10
 #define CONNECTION_BYTES (16 << 10) /* limit for a request's headers */
 
@@ -72,8 +72,8 @@ static enum MHD_Result respond_http(struct MHD_Connection *connection, unsigned 
 				    struct http_answer *answer)
 {
 	char tag[TAG_LEN];
-	const unsigned int told = compare_tags(connection, status, answer, tag);
-	const char *word = word_of(told);
+	const unsigned int reported = compare_tags(connection, status, answer, tag);
+	const char *word = word_of(reported);
 	struct MHD_Response *response =
 		answer->text ? MHD_create_response_from_buffer(answer->bytes, answer->text,
 							       MHD_RESPMEM_MUST_FREE)
@@ -94,7 +94,7 @@ static enum MHD_Result respond_http(struct MHD_Connection *connection, unsigned 
 	MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
 	MHD_add_response_header(response, "Content-Security-Policy",
 				"default-src 'self'; img-src data:; frame-ancestors 'none'");
-	result = MHD_queue_response(connection, told, response);
+	result = MHD_queue_response(connection, reported, response);
 	MHD_destroy_response(response);
 	return result;
 }
@@ -132,7 +132,7 @@ int http_server_run(int fd, http_handler *handler, void *data)
 	struct server server = {handler, data};
 	struct MHD_Daemon *daemon = MHD_start_daemon(
 		MHD_USE_AUTO, 0, NULL, NULL, handle_http, &server, MHD_OPTION_LISTEN_SOCKET, fd,
-		MHD_OPTION_CONNECTION_LIMIT, (unsigned int)MOST_CONNECTIONS,
+		MHD_OPTION_CONNECTION_LIMIT, (unsigned int)MAX_CONNECTIONS,
 		MHD_OPTION_CONNECTION_TIMEOUT, (unsigned int)SILENCE_S,
 		MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_BYTES, MHD_OPTION_END);
 

@@ -175,7 +175,7 @@ static fbVarfield_t ipfix_text_field(const char *text)
 	return (fbVarfield_t){.len = strlen(text), .buf = (uint8_t *)text};
 }
 
-static uint8_t icmp_reply(const struct told_flow *flow)
+static uint8_t icmp_reply(const struct exported_flow *flow)
 {
 	if (flow->protocol == IPPROTO_ICMPV6)
 		return (uint8_t)(flow->icmp_type + 1);
@@ -190,7 +190,7 @@ static uint32_t ip4_of(const struct dfw_addr *address)
 	return ntohl(ip4);
 }
 
-static void fill_record(struct ipfix_record *record, const struct told_flow *flow, int leg)
+static void fill_record(struct ipfix_record *record, const struct exported_flow *flow, int leg)
 {
 	const bool reply = leg == DFW_REPLY;
 	const struct dfw_addr *source = reply ? &flow->destination : &flow->source;
@@ -210,11 +210,11 @@ static void fill_record(struct ipfix_record *record, const struct told_flow *flo
 		.icmp6 = (uint16_t)(icmp << 8),
 		.vlan = flow->vlan,
 		.protocol = flow->protocol,
-		.end_reason = flow->lives ? END_ACTIVE_TIMEOUT : END_DETECTED,
+		.end_reason = flow->active ? END_ACTIVE_TIMEOUT : END_DETECTED,
 		.status = flow->denied ? STATUS_DROPPED : STATUS_FORWARDED,
-		.event = flow->denied  ? EVENT_DENIED
-			 : flow->lives ? EVENT_UPDATE
-				       : EVENT_DELETED,
+		.event = flow->denied	? EVENT_DENIED
+			 : flow->active ? EVENT_UPDATE
+					: EVENT_DELETED,
 		.direction = flow->to_vm != reply,
 		.vport = ipfix_text_field(flow->vport),
 		.rule = ipfix_text_field(flow->rule),
@@ -224,14 +224,14 @@ static void fill_record(struct ipfix_record *record, const struct told_flow *flo
 	memcpy(record->destination6, destination->bytes, sizeof(record->destination6));
 }
 
-static uint16_t template_of(const struct told_flow *flow)
+static uint16_t template_of(const struct exported_flow *flow)
 {
 	const bool icmp = flow->protocol == IPPROTO_ICMP || flow->protocol == IPPROTO_ICMPV6;
 
 	return FIRST_TEMPLATE + (addr_is_v4(&flow->source) ? 0 : 2) + icmp;
 }
 
-static void export_leg(struct ipfix *ipfix, const struct told_flow *flow, int leg)
+static void export_leg(struct ipfix *ipfix, const struct exported_flow *flow, int leg)
 {
 	struct ipfix_record record;
 	GError *error = NULL;
@@ -252,9 +252,9 @@ static void export_leg(struct ipfix *ipfix, const struct told_flow *flow, int le
 
 static void ipfix_take(void *data, const json_t *event)
 {
-	struct told_flow flow;
+	struct exported_flow flow;
 
-	if (!told_flow_read(event, &flow) || !told_flow_since(&flow))
+	if (!exported_flow_read(event, &flow) || !exported_flow_since(&flow))
 		return;
 	export_leg(data, &flow, DFW_ORIG);
 	export_leg(data, &flow, DFW_REPLY);
@@ -288,7 +288,7 @@ static void log_library(const gchar *domain, GLogLevelFlags level, const gchar *
 	log_warning("%s", message);
 }
 
-static int speak_ipfix(const char *address, int fd, int reader)
+static int speak_ipfix(const char *address, int fd, int monitor)
 {
 	struct ipfix ipfix = {.collector = {.transport = FB_UDP}};
 	char host[ENDPOINT_HOST_LEN];
@@ -310,17 +310,17 @@ static int speak_ipfix(const char *address, int fd, int reader)
 	while (r == 0) {
 		if (!ipfix.buffer)
 			connect_collector(&ipfix);
-		r = events_take(reader, ipfix_take, &ipfix);
+		r = events_take(monitor, ipfix_take, &ipfix);
 		send_out(&ipfix);
 	}
 	return fail_errno(r, "cannot read the events of dfwd");
 }
 
-static const struct reader_question questions[] = {EVENTS_QUESTION, {}};
+static const struct monitor_request requests[] = {EVENTS_REQUEST, {}};
 
 const struct exporter exporter_ipfix = {
 	.name = "ipfix",
 	.help = "send flows and drops to a collector, at HOST:PORT or tcp:HOST:PORT",
 	.speak = speak_ipfix,
-	.questions = questions,
+	.requests = requests,
 };

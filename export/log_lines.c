@@ -25,14 +25,14 @@ struct target {
 	int fd;
 	uint64_t refused; /* lines that could not be sent; only the first is logged */
 	char host[256];
-	void (*write)(const struct target *target, const struct told_flow *flow, FILE *out);
+	void (*write)(const struct target *target, const struct exported_flow *flow, FILE *out);
 };
 
 /* ---- The line -------------------------------------------------------------------------------- */
 
 /* Uses netfilter's log format, which log parsers know. The suffix matches fail2ban's filter
  * `portsentry`. Only packets to a VM get it, so that the VM itself is not banned. */
-static void write_line(const struct told_flow *flow, FILE *out)
+static void write_line(const struct exported_flow *flow, FILE *out)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN], protocol[16];
 	const bool tcp = flow->protocol == IPPROTO_TCP, udp = flow->protocol == IPPROTO_UDP;
@@ -55,7 +55,7 @@ static void write_line(const struct told_flow *flow, FILE *out)
 			protocol);
 }
 
-static void write_syslog(const struct target *target, const struct told_flow *flow, FILE *out)
+static void write_syslog(const struct target *target, const struct exported_flow *flow, FILE *out)
 {
 	char time[EVENT_TIME_LEN];
 
@@ -65,7 +65,7 @@ static void write_syslog(const struct target *target, const struct told_flow *fl
 	write_line(flow, out);
 }
 
-static void write_journal(const struct target *target, const struct told_flow *flow, FILE *out)
+static void write_journal(const struct target *target, const struct exported_flow *flow, FILE *out)
 {
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN], protocol[16];
 
@@ -86,12 +86,12 @@ static void write_journal(const struct target *target, const struct told_flow *f
 static void log_lines_take(void *data, const json_t *event)
 {
 	struct target *target = data;
-	struct told_flow flow;
+	struct exported_flow flow;
 	char line[LINE_LEN];
 	FILE *out;
 	long bytes;
 
-	if (!told_flow_read(event, &flow) || !flow.denied)
+	if (!exported_flow_read(event, &flow) || !flow.denied)
 		return;
 	out = fmemopen(line, sizeof(line), "w");
 	if (!out)
@@ -110,31 +110,31 @@ static void log_lines_take(void *data, const json_t *event)
 	target->refused = 0;
 }
 
-static int write_lines(struct target *target, int reader)
+static int write_lines(struct target *target, int monitor)
 {
 	int r = 0;
 
 	if (gethostname(target->host, sizeof(target->host) - 1) < 0 || !target->host[0])
 		strcpy(target->host, "-");
 	while (r == 0)
-		r = events_take(reader, log_lines_take, target);
+		r = events_take(monitor, log_lines_take, target);
 	return fail_errno(r, "cannot read the events of dfwd");
 }
 
-static int speak_syslog(const char *address, int fd, int reader)
+static int speak_syslog(const char *address, int fd, int monitor)
 {
 	struct target target = {.fd = fd, .write = write_syslog};
 
 	(void)address;
-	return write_lines(&target, reader);
+	return write_lines(&target, monitor);
 }
 
-static int speak_journal(const char *address, int fd, int reader)
+static int speak_journal(const char *address, int fd, int monitor)
 {
 	struct target target = {.fd = fd, .write = write_journal};
 
 	(void)address;
-	return write_lines(&target, reader);
+	return write_lines(&target, monitor);
 }
 
 static int open_journal(const char *path)
@@ -150,14 +150,14 @@ static int open_journal(const char *path)
 	return fd;
 }
 
-static const struct reader_question questions[] = {EVENTS_QUESTION, {}};
+static const struct monitor_request requests[] = {EVENTS_REQUEST, {}};
 
 const struct exporter exporter_syslog = {
 	.name = "syslog",
 	.help = "send denied packets to a syslog server, at HOST:PORT",
 	.open = endpoint_connect_udp,
 	.speak = speak_syslog,
-	.questions = questions,
+	.requests = requests,
 };
 
 const struct exporter exporter_journal = {
@@ -166,5 +166,5 @@ const struct exporter exporter_journal = {
 	.address = "/run/systemd/journal/socket",
 	.open = open_journal,
 	.speak = speak_journal,
-	.questions = questions,
+	.requests = requests,
 };

@@ -74,8 +74,8 @@ static const struct exporter *find_exporter(const char *name)
 /* If `address` is NULL or "", uses the exporter's default. */
 static int export(const struct exporter *exporter, const char *instance, const char *address)
 {
-	bool speaker;
-	int fd = -1, reader, r;
+	bool worker;
+	int fd = -1, monitor, r;
 
 	if (!address || !address[0])
 		address = exporter->address;
@@ -86,14 +86,14 @@ static int export(const struct exporter *exporter, const char *instance, const c
 		if (fd < 0)
 			return fd;
 	}
-	r = halves_part(&speaker, &reader);
+	r = privsep_fork(&worker, &monitor);
 	if (r < 0)
 		return r;
-	if (speaker)
-		return exporter->speak(address, fd, reader);
+	if (worker)
+		return exporter->speak(address, fd, monitor);
 	cleanup_close(&fd);
 	notify("READY=1");
-	r = ask_serve(reader, instance, exporter->questions);
+	r = ask_serve(monitor, instance, exporter->requests);
 	return r < 0 ? fail_errno(r, "%s", exporter->name)
 		     : fail(-EPIPE, "%s: the process that serves the network has ended",
 			    exporter->name);

@@ -24,7 +24,7 @@
 
 #define DFWD_PATIENCE_MS 2000
 
-/* ---- The reader ------------------------------------------------------------------------------ */
+/* ---- The monitor ----------------------------------------------------------------------------- */
 
 static const struct {
 	const char *name;
@@ -47,7 +47,7 @@ static bool is_enforced(const struct survey_vport *vport)
 static void print_attached(FILE *out, const struct survey_vport *vport)
 {
 	fprintf(out, "dfw_vport_attached{vport=\"%s\"} %d\n", vport->name,
-		vport->device.state == DEVICE_FILTERED || vport->device.state == DEVICE_SHUT);
+		vport->device.state == DEVICE_FILTERED || vport->device.state == DEVICE_BLOCKED);
 }
 
 static void print_enforced(FILE *out, const struct survey_vport *vport)
@@ -249,12 +249,12 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 	return r;
 }
 
-static const struct reader_question questions[] = {{"metrics", answer_metrics}, {}};
+static const struct monitor_request requests[] = {{"metrics", answer_metrics}, {}};
 
-/* ---- The speaker ----------------------------------------------------------------------------- */
+/* ---- The worker ------------------------------------------------------------------------------ */
 
 struct metrics {
-	int reader;
+	int monitor;
 	uint64_t read_ns; /* 0: never */
 	char *text;
 	size_t bytes;
@@ -268,7 +268,7 @@ static int refresh_metrics(struct metrics *metrics)
 
 	if (metrics->text && now - metrics->read_ns < KEEP_NS)
 		return 0;
-	r = ask(metrics->reader, "metrics", &text, &metrics->bytes);
+	r = ask(metrics->monitor, "metrics", &text, &metrics->bytes);
 	free(metrics->text);
 	metrics->text = r == 0 ? text : NULL;
 	metrics->read_ns = now;
@@ -294,9 +294,9 @@ static unsigned int handle_metrics(void *data, const char *host, const char *pat
 	return 200;
 }
 
-static int speak_metrics(const char *address, int fd, int reader)
+static int speak_metrics(const char *address, int fd, int monitor)
 {
-	struct metrics metrics = {.reader = reader};
+	struct metrics metrics = {.monitor = monitor};
 
 	(void)address;
 	return http_server_run(fd, handle_metrics, &metrics);
@@ -308,5 +308,5 @@ const struct exporter exporter_metrics = {
 	.address = "127.0.0.1:9479",
 	.open = endpoint_listen,
 	.speak = speak_metrics,
-	.questions = questions,
+	.requests = requests,
 };

@@ -23,7 +23,7 @@ static const struct passwd *find_user(void)
 }
 
 /* Leaving root drops all capabilities, and no_new_privs keeps exec from regaining any. */
-static int drop_rights(const struct passwd *user, pid_t reader)
+static int drop_rights(const struct passwd *user, pid_t monitor)
 {
 	const uid_t uid = user->pw_uid;
 	const gid_t gid = user->pw_gid;
@@ -32,12 +32,12 @@ static int drop_rights(const struct passwd *user, pid_t reader)
 	    setresuid(uid, uid, uid) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ||
 	    prctl(PR_SET_PDEATHSIG, SIGTERM, 0, 0, 0) < 0)
 		return fail_errno(-errno, "cannot drop privileges");
-	return getppid() == reader ? 0 : -ESRCH;
+	return getppid() == monitor ? 0 : -ESRCH;
 }
 
-int halves_part(bool *speaker, int *fd)
+int privsep_fork(bool *worker, int *fd)
 {
-	const pid_t reader = getpid();
+	const pid_t monitor = getpid();
 	const struct passwd *user = find_user();
 	int ends[2];
 	pid_t child;
@@ -49,8 +49,8 @@ int halves_part(bool *speaker, int *fd)
 	child = fork();
 	if (child < 0)
 		return fail_errno(-errno, "cannot split into two processes");
-	*speaker = child == 0;
-	*fd = ends[*speaker];
-	close(ends[!*speaker]);
-	return *speaker ? drop_rights(user, reader) : 0;
+	*worker = child == 0;
+	*fd = ends[*worker];
+	close(ends[!*worker]);
+	return *worker ? drop_rights(user, monitor) : 0;
 }

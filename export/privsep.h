@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_EXPORT_HALVES_H
-#define DFW_EXPORT_HALVES_H
+#ifndef DFW_EXPORT_PRIVSEP_H
+#define DFW_EXPORT_PRIVSEP_H
 
 #include <stdbool.h>
 
@@ -8,11 +8,11 @@
 #define EXPORT_USER_ELSE "nobody"
 
 /*
- * Splits the process in two, see ask.h. The speaker runs as EXPORT_USER, or as EXPORT_USER_ELSE if
- * that user is missing. It loses its groups and capabilities for good, and ends when the reader
- * ends. *fd leads to the other half. Both inherit the open descriptors. Returns 0, or a negative
+ * Splits the process in two, see ask.h. The worker runs as EXPORT_USER, or as EXPORT_USER_ELSE if
+ * that user is missing. It loses its groups and capabilities for good, and ends when the monitor
+ * ends. *fd leads to the other process. Both inherit the open descriptors. Returns 0, or a negative
  * errno by fail().
  */
-int halves_part(bool *speaker, int *fd);
+int privsep_fork(bool *worker, int *fd);
 
 #endif

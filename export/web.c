@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The web page. Its questions are read-only commands of dfwctl, and the page shows their JSON. */
+/* The web page. Its requests are read-only commands of dfwctl, and the page shows their JSON. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <limits.h>
@@ -17,7 +17,7 @@
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
 
-/* ---- The reader ------------------------------------------------------------------------------ */
+/* ---- The monitor ----------------------------------------------------------------------------- */
 
 #define PATIENCE_S     20   /* timeout for dfwctl */
 #define COMPLAINTS_LEN 2048 /* with the NUL */
@@ -29,7 +29,7 @@ static const char *json_of(const char *answer)
 	return answer + strlen(answer) + 1;
 }
 
-/* Each "?" is replaced by the next word of the question. */
+/* Each "?" is replaced by the next word of the request. */
 static const char *const look_vports[] = {"vport", "list", NULL};
 static const char *const look_all_flows[] = {"flow", "find", "--most", "?", NULL};
 static const char *const look_flows[] = {"flow", "list", "--most", "?", NULL};
@@ -62,7 +62,7 @@ static _Noreturn void become_dfwctl(char *const arguments[], int out, int compla
 	_exit(EXIT_FAILURE);
 }
 
-/* Words are separated by '/'. No word of a question may be an option. */
+/* Words are separated by '/'. No word of a request may be an option. */
 static int fill_arguments(const char *instance, const char *const *command, char *words,
 			  char *arguments[16])
 {
@@ -126,7 +126,7 @@ static int query_dfwctl(const char *instance, const char *const *command, const 
 			char **text, size_t *bytes)
 {
 	_cleanup_close_ int complaints = memfd_create("complaints", MFD_CLOEXEC);
-	char words[ASK_QUESTION_LEN], *arguments[16], said[COMPLAINTS_LEN] = "";
+	char words[ASK_REQUEST_LEN], *arguments[16], said[COMPLAINTS_LEN] = "";
 	_cleanup_free_ char *json = NULL;
 	size_t length = 0;
 	int r;
@@ -180,29 +180,29 @@ static int answer_trace(const char *instance, const char *rest, char **text, siz
 	return query_dfwctl(instance, look_trace, rest, text, bytes);
 }
 
-static const struct reader_question questions[] = {
+static const struct monitor_request requests[] = {
 	{"vports", answer_vports}, {"flows", answer_flows}, {"drops", answer_drops},
 	{"rules", answer_rules},   {"trace", answer_trace}, {},
 };
 
-/* ---- The speaker ----------------------------------------------------------------------------- */
+/* ---- The worker ------------------------------------------------------------------------------ */
 
 /* Answers are cached, so more viewers cause no more load. A slow answer is cached longer, so that
  * computing it takes a tenth of the time. */
-#define KEEP_NS	     900000000ULL
-#define KEEP_FACTOR  9
-#define KEEP_MOST_NS 60000000000ULL
-#define KEPT	     16
+#define KEEP_NS	    900000000ULL
+#define KEEP_FACTOR 9
+#define KEEP_MAX_NS 60000000000ULL
+#define KEPT	    16
 
 struct kept {
-	char question[ASK_QUESTION_LEN];
+	char request[ASK_REQUEST_LEN];
 	char *text;
 	size_t bytes;
 	uint64_t until_ns; /* when the answer expires */
 };
 
 struct web {
-	int reader;
+	int monitor;
 	struct kept kept[KEPT];
 };
 
@@ -239,12 +239,12 @@ static unsigned int respond_with(struct http_answer *answer, const char *type, c
 }
 
 /* Returns the cached answer, or else the entry to evict. */
-static struct kept *find_kept_answer(struct web *web, const char *question)
+static struct kept *find_kept_answer(struct web *web, const char *request)
 {
 	struct kept *oldest = &web->kept[0];
 
 	for (size_t i = 0; i < KEPT; i++) {
-		if (strcmp(web->kept[i].question, question) == 0)
+		if (strcmp(web->kept[i].request, request) == 0)
 			return &web->kept[i];
 		if (web->kept[i].until_ns < oldest->until_ns)
 			oldest = &web->kept[i];
@@ -252,32 +252,32 @@ static struct kept *find_kept_answer(struct web *web, const char *question)
 	return oldest;
 }
 
-/* A question from a click has an argument, and needs a fresh answer. */
-static uint64_t keep_ns(const char *question, uint64_t took_ns)
+/* A request from a click has an argument, and needs a fresh answer. */
+static uint64_t keep_ns(const char *request, uint64_t took_ns)
 {
 	const uint64_t wanted = took_ns * KEEP_FACTOR;
 
-	if (wanted < KEEP_NS || (strchr(question, ' ') && strncmp(question, "flows", 5) != 0))
+	if (wanted < KEEP_NS || (strchr(request, ' ') && strncmp(request, "flows", 5) != 0))
 		return KEEP_NS;
-	return wanted < KEEP_MOST_NS ? wanted : KEEP_MOST_NS;
+	return wanted < KEEP_MAX_NS ? wanted : KEEP_MAX_NS;
 }
 
-static int refresh_kept(struct web *web, struct kept *kept, const char *question)
+static int refresh_kept(struct web *web, struct kept *kept, const char *request)
 {
 	const uint64_t begin = monotonic_ns();
 	char *text;
 	int r;
 
-	if (kept->text && strcmp(kept->question, question) == 0 && begin < kept->until_ns)
+	if (kept->text && strcmp(kept->request, request) == 0 && begin < kept->until_ns)
 		return 0;
 	free(kept->text);
 	kept->text = NULL;
-	r = ask(web->reader, question, &text, &kept->bytes);
+	r = ask(web->monitor, request, &text, &kept->bytes);
 	if (r < 0)
 		return r;
 	kept->text = text;
-	kept->until_ns = monotonic_ns() + keep_ns(question, monotonic_ns() - begin);
-	strcpy(kept->question, question);
+	kept->until_ns = monotonic_ns() + keep_ns(request, monotonic_ns() - begin);
+	strcpy(kept->request, request);
 	return 0;
 }
 
@@ -293,21 +293,22 @@ static void set_note(struct http_answer *answer, const char *complaints)
 	answer->note[i] = '\0';
 }
 
-/* "/api/rules/web1": the question "rules web1" */
-static unsigned int answer_question(struct web *web, const char *path, struct http_answer *answer)
+/* "/api/rules/web1": the request "rules web1" */
+static unsigned int answer_page_request(struct web *web, const char *path,
+					struct http_answer *answer)
 {
-	char question[ASK_QUESTION_LEN], *slash;
+	char request[ASK_REQUEST_LEN], *slash;
 	const char *json;
 	struct kept *kept;
 	int r;
 
-	if (snprintf(question, sizeof(question), "%s", path) >= (int)sizeof(question))
+	if (snprintf(request, sizeof(request), "%s", path) >= (int)sizeof(request))
 		return 404;
-	slash = strchr(question, '/');
+	slash = strchr(request, '/');
 	if (slash)
 		*slash = ' ';
-	kept = find_kept_answer(web, question);
-	r = refresh_kept(web, kept, question);
+	kept = find_kept_answer(web, request);
+	r = refresh_kept(web, kept, request);
 	if (r < 0)
 		return r == -EINVAL ? 404 : 503;
 	json = json_of(kept->text);
@@ -344,13 +345,13 @@ static unsigned int handle_web(void *data, const char *host, const char *path,
 			return respond_with(answer, files[i].type, files[i].begin,
 					    (size_t)(files[i].end - files[i].begin), 200);
 	if (strncmp(path, "/api/", 5) == 0)
-		return answer_question(data, path + 5, answer);
+		return answer_page_request(data, path + 5, answer);
 	return 404;
 }
 
-static int speak_web(const char *address, int fd, int reader)
+static int speak_web(const char *address, int fd, int monitor)
 {
-	struct web web = {.reader = reader};
+	struct web web = {.monitor = monitor};
 
 	(void)address;
 	return http_server_run(fd, handle_web, &web);
@@ -384,5 +385,5 @@ const struct exporter exporter_web = {
 	.address = "127.0.0.1:9480",
 	.open = open_loopback,
 	.speak = speak_web,
-	.questions = questions,
+	.requests = requests,
 };

@@ -34,7 +34,7 @@ void addr_mask(struct dfw_addr *addr, uint32_t bits);
 /* An IPv6 prefix has no IPv4 address, even if it covers the v4-mapped range as ::/0 does. */
 bool prefix_has(const struct dfw_addr *prefix, uint32_t bits, const struct dfw_addr *addr);
 
-/* These return `text`, which has room for the length named above. A prefix of full length is
+/* These return `text`, which has space for the length named above. A prefix of full length is
  * written as an address. */
 const char *addr_format(const struct dfw_addr *addr, char *text);
 const char *prefix_format(const struct dfw_addr *addr, uint32_t bits, char *text);

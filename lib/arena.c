@@ -14,7 +14,7 @@
 struct arena_block {
 	struct arena_block *next;
 	size_t used;
-	size_t room;
+	size_t capacity;
 	alignas(max_align_t) unsigned char bytes[];
 };
 
@@ -32,20 +32,20 @@ void arena_free(struct arena *arena)
 void *arena_alloc(struct arena *arena, size_t bytes)
 {
 	struct arena_block *block = arena->blocks;
-	size_t room;
+	size_t capacity;
 	void *memory;
 
 	if (bytes > SIZE_MAX / 2)
 		return NULL;
 	bytes = (bytes + ALIGNMENT - 1) & ~(ALIGNMENT - 1);
-	if (!block || bytes > block->room - block->used) {
-		room = bytes > BLOCK_BYTES / 4 ? bytes : BLOCK_BYTES;
+	if (!block || bytes > block->capacity - block->used) {
+		capacity = bytes > BLOCK_BYTES / 4 ? bytes : BLOCK_BYTES;
 		/* calloc, since the pages of a big block come zeroed from the kernel. */
-		block = calloc(1, sizeof(*block) + room);
+		block = calloc(1, sizeof(*block) + capacity);
 		if (!block)
 			return NULL;
-		block->room = room;
-		if (room == bytes && arena->blocks) {
+		block->capacity = capacity;
+		if (capacity == bytes && arena->blocks) {
 			/* The new block is already full: keep filling the previous block. */
 			block->next = arena->blocks->next;
 			arena->blocks->next = block;
@@ -88,21 +88,21 @@ char *arena_printf(struct arena *arena, const char *format, ...)
 	return text;
 }
 
-void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *room, size_t bytes)
+void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *capacity, size_t bytes)
 {
 	size_t more;
 	void *moved, *last;
 
-	if (*nr == *room) {
+	if (*nr == *capacity) {
 		/* Most lists of a policy have one item, such as a rule's `from` and `to`. */
-		more = *room ? 2 * *room : 1;
+		more = *capacity ? 2 * *capacity : 1;
 		moved = arena ? arena_alloc(arena, more * bytes) : realloc(*items, more * bytes);
 		if (!moved)
 			return NULL;
 		if (arena && *nr)
 			memcpy(moved, *items, *nr * bytes);
 		*items = moved;
-		*room = more;
+		*capacity = more;
 	}
 	last = (unsigned char *)*items + (*nr)++ * bytes;
 	if (!arena)

@@ -25,7 +25,8 @@ char *arena_printf(struct arena *arena, const char *format, ...)
  * zeroed last item. Without an arena (NULL) the items are malloc'd, and the caller's to free. */
 #define list_push(arena, list)                                                                     \
 	((__typeof__((list)->items))list_push_bytes((arena), (void **)&(list)->items, &(list)->nr, \
-						    &(list)->room, sizeof(*(list)->items)))
-void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *room, size_t bytes);
+						    &(list)->capacity, sizeof(*(list)->items)))
+void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *capacity,
+		      size_t bytes);
 
 #endif

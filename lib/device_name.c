@@ -12,11 +12,11 @@ static size_t character_bytes(const unsigned char *at)
 {
 	const size_t bytes = at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
 	const unsigned int least = at[0] == 0xe0 ? 0xa0 : at[0] == 0xf0 ? 0x90 : 0x80;
-	const unsigned int most = at[0] == 0xed ? 0x9f : at[0] == 0xf4 ? 0x8f : 0xbf;
+	const unsigned int max = at[0] == 0xed ? 0x9f : at[0] == 0xf4 ? 0x8f : 0xbf;
 
 	if (at[0] < 0x80)
 		return 1;
-	if (at[0] < 0xc2 || at[0] > 0xf4 || at[1] < least || at[1] > most)
+	if (at[0] < 0xc2 || at[0] > 0xf4 || at[1] < least || at[1] > max)
 		return 0;
 	for (size_t i = 2; i < bytes; i++)
 		if ((at[i] & 0xc0) != 0x80)

@@ -27,9 +27,9 @@ static int write_all(int fd, const char *data, size_t bytes)
 	return 0;
 }
 
-int file_stage(const char *path, const void *data, size_t bytes, struct staged_file *staged)
+int file_prepare(const char *path, const void *data, size_t bytes, struct prepared_file *prepared)
 {
-	_cleanup_staged_ struct staged_file new = {};
+	_cleanup_prepared_ struct prepared_file new = {};
 	_cleanup_close_ int fd = -1;
 	int r;
 
@@ -47,7 +47,7 @@ int file_stage(const char *path, const void *data, size_t bytes, struct staged_f
 	if (fsync(fd) < 0)
 		return -errno;
 
-	*staged = new;
+	*prepared = new;
 	new.temporary[0] = '\0';
 	return 0;
 }
@@ -73,27 +73,27 @@ static int sync_directory_of(const char *path)
 	return 0;
 }
 
-int file_commit(struct staged_file *staged)
+int file_commit(struct prepared_file *prepared)
 {
-	if (rename(staged->temporary, staged->path) < 0)
+	if (rename(prepared->temporary, prepared->path) < 0)
 		return -errno;
-	staged->temporary[0] = '\0';
-	return sync_directory_of(staged->path);
+	prepared->temporary[0] = '\0';
+	return sync_directory_of(prepared->path);
 }
 
-void file_discard(struct staged_file *staged)
+void file_discard(struct prepared_file *prepared)
 {
-	if (staged->temporary[0])
-		unlink(staged->temporary);
-	staged->temporary[0] = '\0';
+	if (prepared->temporary[0])
+		unlink(prepared->temporary);
+	prepared->temporary[0] = '\0';
 }
 
 int file_replace(const char *path, const void *data, size_t bytes)
 {
-	_cleanup_staged_ struct staged_file staged = {};
-	int r = file_stage(path, data, bytes, &staged);
+	_cleanup_prepared_ struct prepared_file prepared = {};
+	int r = file_prepare(path, data, bytes, &prepared);
 
-	return r < 0 ? r : file_commit(&staged);
+	return r < 0 ? r : file_commit(&prepared);
 }
 
 int file_read(const char *path, size_t longest, char **data, size_t *bytes)

@@ -11,21 +11,21 @@
 /* Atomic file updates that survive a power failure. All functions return 0 or a negative errno. */
 
 /* New content, synced under a temporary name, so that the commit cannot run out of space. */
-struct staged_file {
+struct prepared_file {
 	char path[PATH_MAX];
-	char temporary[PATH_MAX]; /* "": nothing is staged */
+	char temporary[PATH_MAX]; /* "": nothing is prepared */
 };
 
-#define _cleanup_staged_ _cleanup_(file_discard)
+#define _cleanup_prepared_ _cleanup_(file_discard)
 
 /* Writes `bytes` of `data` beside `path`, mode 0600, and syncs them. */
-int file_stage(const char *path, const void *data, size_t bytes, struct staged_file *staged);
-/* Renames the staged file to its `path`. */
-int file_commit(struct staged_file *staged);
-/* Removes the staged file unless it was committed. */
-void file_discard(struct staged_file *staged);
+int file_prepare(const char *path, const void *data, size_t bytes, struct prepared_file *prepared);
+/* Renames the prepared file to its `path`. */
+int file_commit(struct prepared_file *prepared);
+/* Removes the prepared file unless it was committed. */
+void file_discard(struct prepared_file *prepared);
 
-/* file_stage and file_commit. */
+/* file_prepare and file_commit. */
 int file_replace(const char *path, const void *data, size_t bytes);
 
 /* Reads a whole file; *data is malloc'd and NUL-terminated. -EFBIG: longer than `longest`.

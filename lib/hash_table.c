@@ -16,7 +16,7 @@ struct table_slot {
 static struct table_slot *find_table_slot(const struct hash_table *table, const void *key,
 					  size_t bytes, uint64_t hash)
 {
-	for (size_t i = hash & (table->room - 1);; i = (i + 1) & (table->room - 1)) {
+	for (size_t i = hash & (table->capacity - 1);; i = (i + 1) & (table->capacity - 1)) {
 		struct table_slot *slot = &table->slots[i];
 
 		if (!slot->thing || (slot->hash == hash && slot->bytes == bytes &&
@@ -27,19 +27,20 @@ static struct table_slot *find_table_slot(const struct hash_table *table, const 
 
 void *table_find(const struct hash_table *table, const void *key, size_t bytes)
 {
-	if (table->room == 0)
+	if (table->capacity == 0)
 		return NULL;
 	return find_table_slot(table, key, bytes, hash_bytes(0, key, bytes))->thing;
 }
 
 static int grow_table(struct arena *arena, struct hash_table *table)
 {
-	struct hash_table larger = {.nr = table->nr, .room = table->room ? 2 * table->room : 64};
+	struct hash_table larger = {.nr = table->nr,
+				    .capacity = table->capacity ? 2 * table->capacity : 64};
 
-	larger.slots = arena_alloc(arena, larger.room * sizeof(*larger.slots));
+	larger.slots = arena_alloc(arena, larger.capacity * sizeof(*larger.slots));
 	if (!larger.slots)
 		return -ENOMEM;
-	for (size_t i = 0; i < table->room; i++) {
+	for (size_t i = 0; i < table->capacity; i++) {
 		const struct table_slot *slot = &table->slots[i];
 
 		if (slot->thing)
@@ -56,7 +57,7 @@ void *table_add(struct arena *arena, struct hash_table *table, const void *key, 
 	struct table_slot *slot;
 
 	/* At most three quarters full, so that a search meets a free slot soon. */
-	if (4 * (table->nr + 1) > 3 * table->room && grow_table(arena, table) < 0)
+	if (4 * (table->nr + 1) > 3 * table->capacity && grow_table(arena, table) < 0)
 		return NULL;
 	slot = find_table_slot(table, key, bytes, hash);
 	if (!slot->thing) {

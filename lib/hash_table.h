@@ -12,7 +12,7 @@
 struct hash_table {
 	struct table_slot *slots;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Returns the key's value, or NULL. */

@@ -27,7 +27,7 @@ static void note_table_error(struct link_table *table, int r)
 }
 
 /* The place of the index in the set, or the place where it belongs. */
-static size_t ifindex_place(const struct ifindex_set *set, uint32_t ifindex)
+static size_t ifindex_index(const struct ifindex_set *set, uint32_t ifindex)
 {
 	size_t low = 0, high = set->nr;
 
@@ -44,23 +44,23 @@ static size_t ifindex_place(const struct ifindex_set *set, uint32_t ifindex)
 
 static bool ifindex_in(const struct ifindex_set *set, uint32_t ifindex)
 {
-	const size_t place = ifindex_place(set, ifindex);
+	const size_t index = ifindex_index(set, ifindex);
 
-	return place < set->nr && set->list[place] == ifindex;
+	return index < set->nr && set->list[index] == ifindex;
 }
 
 static void ifindex_add(struct link_table *table, struct ifindex_set *set, uint32_t ifindex)
 {
-	const size_t place = ifindex_place(set, ifindex);
+	const size_t index = ifindex_index(set, ifindex);
 
 	if (ifindex_in(set, ifindex))
 		return;
-	if (ARRAY_GROW(&set->list, set->nr, &set->room, 16) < 0) {
+	if (ARRAY_GROW(&set->list, set->nr, &set->capacity, 16) < 0) {
 		note_table_error(table, -ENOMEM);
 		return;
 	}
-	memmove(&set->list[place + 1], &set->list[place], (set->nr++ - place) * sizeof(ifindex));
-	set->list[place] = ifindex;
+	memmove(&set->list[index + 1], &set->list[index], (set->nr++ - index) * sizeof(ifindex));
+	set->list[index] = ifindex;
 }
 
 /* ---- Devices --------------------------------------------------------------------------------- */
@@ -69,7 +69,7 @@ static void add_to_link_table(const struct link_event *link, void *data)
 {
 	struct link_table *table = data;
 
-	if (ARRAY_GROW(&table->links, table->nr, &table->room, 64) < 0)
+	if (ARRAY_GROW(&table->links, table->nr, &table->capacity, 64) < 0)
 		note_table_error(table, -ENOMEM);
 	else
 		table->links[table->nr++] = *link;

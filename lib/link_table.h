@@ -10,14 +10,14 @@
 struct ifindex_set {
 	uint32_t *list; /* sorted */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Starts as zeros. Sockets and routes are read when a function first needs them. */
 struct link_table {
 	struct link_event *links; /* sorted by index */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	int error; /* the first read that failed, as a negative errno */
 
 	bool ovs_in_user_space;

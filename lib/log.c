@@ -26,7 +26,7 @@ static struct limited_format {
 	uint64_t left_out;
 } *log_kinds; /* hashed by the format's address; NULL: no limit */
 static uint64_t log_left_out;
-static uint64_t log_told_ns;
+static uint64_t log_reported_ns;
 
 void log_init(const char *ident)
 {
@@ -98,9 +98,9 @@ void log_tell_left_out(void)
 	uint64_t now = now_ns();
 	char line[LOG_LINE_BYTES];
 
-	if (!log_left_out || now - log_told_ns < LOG_TELL_S * SECOND_NS)
+	if (!log_left_out || now - log_reported_ns < LOG_TELL_S * SECOND_NS)
 		return;
-	log_told_ns = now;
+	log_reported_ns = now;
 	log_left_out = 0;
 	for (size_t i = 0; i < KINDS; i++) {
 		struct limited_format *kind = &log_kinds[i];
@@ -180,7 +180,7 @@ int fail(int r, const char *format, ...)
 	char line[LOG_LINE_BYTES];
 	va_list arguments;
 
-	/* The former text may be among the arguments. */
+	/* The previous text may be among the arguments. */
 	va_start(arguments, format);
 	vsnprintf(line, sizeof(line), format, arguments);
 	va_end(arguments);

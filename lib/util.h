@@ -56,9 +56,9 @@ static inline void cleanup_fclose(FILE **file)
 		fclose(*file);
 }
 
-static inline int array_double(void *pointer, size_t *room, size_t first, size_t bytes)
+static inline int array_double(void *pointer, size_t *capacity, size_t first, size_t bytes)
 {
-	size_t more = *room ? 2 * *room : first;
+	size_t more = *capacity ? 2 * *capacity : first;
 	void *moved;
 
 	memcpy(&moved, pointer, sizeof(moved));
@@ -66,14 +66,16 @@ static inline int array_double(void *pointer, size_t *room, size_t first, size_t
 	if (!moved)
 		return -ENOMEM;
 	memcpy(pointer, &moved, sizeof(moved));
-	*room = more;
+	*capacity = more;
 	return 0;
 }
 
-/* Makes room for one more element in the malloc'd *array, which holds nr of *room. An empty array
- * gets `first` elements, and a full one doubles. Returns 0, or -ENOMEM with nothing changed. */
-#define ARRAY_GROW(array, nr, room, first) \
-	((nr) < *(room) ? 0 : array_double(array, room, first, sizeof(__typeof__(**(array)))))
+/* Makes space for one more element in the malloc'd *array, which holds nr of *capacity. An empty
+ * array gets `first` elements, and a full one doubles. Returns 0, or -ENOMEM with nothing
+ * changed. */
+#define ARRAY_GROW(array, nr, capacity, first) \
+	((nr) < *(capacity) ? 0                \
+			    : array_double(array, capacity, first, sizeof(__typeof__(**(array)))))
 
 static inline int64_t sooner_of(int64_t a, int64_t b)
 {

@@ -50,7 +50,7 @@ static void connect_parts(struct dfwd *d)
 	d->vports.instance = &d->instance;
 	d->vports.object = &d->object;
 	d->vports.hooks = &d->hooks;
-	d->vports.former = &d->takeover.former;
+	d->vports.previous = &d->takeover.previous;
 	d->vports.uplinks = d->uplinks.list;
 	d->events.instance = &d->instance;
 	d->events.object = &d->object;
@@ -96,10 +96,10 @@ static void connect_parts(struct dfwd *d)
 	d->editor.bridges = &d->bridges;
 	d->editor.bridge_guard = &d->bridge_guard;
 	d->editor.enforcer = &d->enforcer;
-	d->guard.instance = &d->instance;
-	d->guard.hooks = &d->hooks;
-	d->guard.vports = &d->vports;
-	d->guard.editor = &d->editor;
+	d->early_block.instance = &d->instance;
+	d->early_block.hooks = &d->hooks;
+	d->early_block.vports = &d->vports;
+	d->early_block.editor = &d->editor;
 	d->repair.instance = &d->instance;
 	d->repair.object = &d->object;
 	d->repair.hooks = &d->hooks;
@@ -112,7 +112,7 @@ static void connect_parts(struct dfwd *d)
 	d->devices.enforcer = &d->enforcer;
 	d->devices.uplinks = &d->uplinks;
 	d->devices.editor = &d->editor;
-	d->devices.guard = &d->guard;
+	d->devices.early_block = &d->early_block;
 }
 
 /* Updates the links before the program pins, so that a new program is pinned only once attached. */
@@ -120,7 +120,7 @@ static int upgrade(struct dfwd *d)
 {
 	int r;
 
-	if (!d->object.adopted)
+	if (!d->object.reopened)
 		return 0;
 	r = attach_upgrade(&d->hooks, d->vports.list, d->vports.nr);
 	if (r < 0)
@@ -133,10 +133,10 @@ static int upgrade(struct dfwd *d)
 
 static int start_kernel(struct dfwd *d)
 {
-	int r = former_settle(d->instance.name, d->instance.run_dir);
+	int r = previous_settle(d->instance.name, d->instance.run_dir);
 
 	if (r == 0)
-		r = object_open(&d->object, d->instance.name, vports_fit, former_finish);
+		r = object_open(&d->object, d->instance.name, vports_fit, previous_finish);
 	if (r == 0)
 		r = takeover_begin(&d->takeover);
 	if (r == 0)
@@ -155,12 +155,12 @@ static int start_vports(struct dfwd *d)
 	if (r < 0)
 		return r;
 	vports_remove_strangers(&d->realised);
-	guard_vports(&d->guard);
+	early_block_vports(&d->early_block);
 	r = uplinks_restore(&d->uplinks);
 	if (r == 0)
-		guard_matching(&d->guard);
+		early_block_matching(&d->early_block);
 	if (r == 0)
-		guard_open(&d->guard);
+		early_block_lift(&d->early_block);
 	return r;
 }
 
@@ -186,7 +186,7 @@ static int start_devices(struct dfwd *d)
 	if (r == 0)
 		r = devices_scan(&d->devices);
 	if (r == 0)
-		devices_forget_former(&d->vports);
+		devices_forget_previous(&d->vports);
 	if (r == 0)
 		r = vports_realise(&d->realised);
 	if (r == 0)
@@ -260,7 +260,7 @@ static void become_ready(struct dfwd *d)
 	notify("READY=1");
 	log_info("ready: %zu vports, policy generation %u%s", d->vports.nr,
 		 d->realised.revision.generation,
-		 d->object.adopted ? ", taken over from the kernel" : "");
+		 d->object.reopened ? ", taken over from the kernel" : "");
 }
 
 int daemon_guard(struct dfwd *d, bool configured)
@@ -275,7 +275,7 @@ int daemon_guard(struct dfwd *d, bool configured)
 	r = hooks_init(&d->hooks, &d->object, d->instance.run_dir, d->instance.config.clsact);
 	d->hooks.state_dir = d->instance.state_dir;
 	d->hooks.rate_limits = d->instance.config.rate_limits;
-	return r < 0 ? r : guard_begin(&d->guard, configured);
+	return r < 0 ? r : early_block_begin(&d->early_block, configured);
 }
 
 int daemon_start(struct dfwd *d)
@@ -304,7 +304,7 @@ int daemon_start(struct dfwd *d)
 	if (r < 0)
 		return r;
 	refusal_forget(&d->instance);
-	guard_update(&d->guard);
+	early_block_update(&d->early_block);
 	become_ready(d);
 	return 0;
 }
@@ -324,7 +324,7 @@ static void reload(struct dfwd *d)
 			 !json_equal(config.management, d->instance.config.management);
 		config_free(&d->instance.config);
 		d->instance.config = config;
-		/* The compiled tables have the former management addresses. */
+		/* The compiled tables have the previous management addresses. */
 		if (others && (config.management || d->realised.policy)) {
 			live_forget(&d->realised.live);
 			vports_realise(&d->realised);
@@ -357,7 +357,7 @@ static void consume(struct dfwd *d)
 {
 	events_consume(&d->events);
 	if (learn_tick(&d->learn))
-		survey(&d->learn, &d->object, d->vports.list, d->vports.nr);
+		discover_addresses(&d->learn, &d->object, d->vports.list, d->vports.nr);
 }
 
 static void handle_tick(struct dfwd *d)
@@ -429,7 +429,7 @@ int daemon_run(struct dfwd *d)
 		for (int i = 0; i < nr; i++) {
 			handle_ready(d, ready[i].data.fd);
 			if (!d->instance.detached)
-				guard_update(&d->guard);
+				early_block_update(&d->early_block);
 		}
 		if (!d->instance.detached)
 			cluster_link_turn(d);
@@ -444,7 +444,7 @@ int daemon_run(struct dfwd *d)
 
 void daemon_stop(struct dfwd *d)
 {
-	guard_end(&d->guard);
+	early_block_end(&d->early_block);
 	control_close(d);
 	cluster_link_close(d);
 	rule_history_close(&d->vports, d->realised.policy);

@@ -4,8 +4,8 @@
 
 #include "loader/serve/dfwd.h"
 
-/* Starts the guard, which shuts the devices of vports until they are enforced. `configured` is
- * false if the configuration could not be read. Call it first. Errors are logged. */
+/* Starts the early block, which blocks the devices of vports until they are enforced. `configured`
+ * is false if the configuration could not be read. Call it first. Errors are logged. */
 int daemon_guard(struct dfwd *d, bool configured);
 /* Loads or adopts the datapath, enforces every vport whose device exists, and opens the control
  * socket. Errors are logged. */

@@ -36,19 +36,19 @@ static const struct listener moves = {
 
 const struct listening *listeners_of(struct dfwd *d)
 {
-	static struct drop_keeper drop_keeper;
+	static struct drop_history drop_history;
 	const struct listening table[] = {
 		{&listener_verdict_log, &d->instance},
-		{&listener_drop_log, &drop_keeper},
+		{&listener_drop_log, &drop_history},
 		{&learning, &d->learn},
 		{&moves, &d->vports},
-		{&listener_candidate, &d->realised},
+		{&listener_staged_policy, &d->realised},
 		{&listener_subscribers, &d->instance},
 		{&listener_exporters, &d->instance},
 		{}, /* the end */
 	};
 	static struct listening kept[ARRAY_SIZE(table)];
 
-	drop_keeper = (struct drop_keeper){&d->vports, &d->realised.remote};
+	drop_history = (struct drop_history){&d->vports, &d->realised.remote};
 	return memcpy(kept, table, sizeof(table));
 }

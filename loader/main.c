@@ -72,7 +72,7 @@ static int parse_dfwd_arguments(int argc, char **argv, struct arguments *argumen
 		{"check", no_argument, NULL, CHECK},
 		{"detach", no_argument, NULL, DETACH},
 		{"guard", no_argument, NULL, GUARD},
-		{KEEPER_OPTION, required_argument, NULL, KEEP},
+		{WATCHDOG_OPTION, required_argument, NULL, KEEP},
 		{"version", no_argument, NULL, 'V'},
 		{"help", no_argument, NULL, 'h'},
 		{},
@@ -197,29 +197,30 @@ static int set_directories(struct instance *instance, const struct arguments *ar
 		    sizeof(instance->run_dir) - 1);
 }
 
-/* Keeps new devices shut after a start that has failed with `error`. */
+/* Keeps new devices blocked after a start that has failed with `error`. */
 static int give_up(struct dfwd *d, int error, int *lock)
 {
 	const bool refused = refusal_lasts(&d->object, error);
 	/* The devices may be those of another dfwd. */
 	const bool ours = error != -EBUSY && namespace_is_ours(d->instance.name);
-	const bool guards = ours && !d->once && guest_devices_any(&d->guard.devices);
+	const bool guards = ours && !d->once && guest_devices_any(&d->early_block.devices);
 
 	if (d->object.load_log)
 		refusal_tell(&d->object, &d->instance, error);
 	else if (guards)
-		refusal_tell_start(&d->instance, failure_text(error), d->guard.devices.unknown);
+		refusal_tell_start(&d->instance, failure_text(error),
+				   d->early_block.devices.unknown);
 	daemon_stop(d);
 	if (refused) {
 		/* Another start would fail alike. Units that wait for dfwd may start now. */
 		notify("READY=1\nSTATUS=The kernel refuses the datapath; vports without one are "
 		       "kept shut");
-		guard_stay(&d->guard, d->signals);
+		early_block_stay(&d->early_block, d->signals);
 		notify("STOPPING=1");
 		return 0;
 	}
 	if (guards)
-		guard_leave_process(&d->guard, d->signals, lock);
+		early_block_leave_process(&d->early_block, d->signals, lock);
 	return error;
 }
 
@@ -268,13 +269,13 @@ static int detach_instance(const struct instance *instance)
 	if (r == 0)
 		r = namespace_check(instance->name);
 	if (r == 0)
-		guard_dismiss(instance);
+		early_block_dismiss(instance);
 	if (r == 0)
-		r = former_end(instance->name, instance->run_dir);
+		r = previous_end(instance->name, instance->run_dir);
 	if (r == 0)
 		r = bridge_guard_end(instance->name, instance->run_dir);
 	if (r == 0)
-		r = shut_end(instance->name, instance->run_dir, NULL, NULL);
+		r = blocker_end(instance->name, instance->run_dir, NULL, NULL);
 	if (r == 0)
 		r = pins_lock(instance->name, &pins);
 	if (r == -ENOENT)
@@ -318,12 +319,12 @@ int main(int argc, char **argv)
 			       : EXIT_SUCCESS;
 	r = set_directories(instance, &arguments);
 	if (r == 0 && arguments.keep) {
-		if (!keeper_wait(instance->name, instance->run_dir, instance->state_dir,
-				 arguments.keep))
+		if (!watchdog_wait(instance->name, instance->run_dir, instance->state_dir,
+				   arguments.keep))
 			return EXIT_SUCCESS;
 		d.once = true;
 	} else if (r == 0) {
-		keeper_arguments(argc, argv);
+		watchdog_arguments(argc, argv);
 	}
 	if (r == 0)
 		r = check_privileges();

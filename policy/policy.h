@@ -207,7 +207,7 @@ struct compiled_ruleset {
 	size_t nr_refs;
 	struct dfw_row_chunk *chunks;
 	size_t nr_chunks;
-	size_t room_chunks; /* the map's size, including zeroed spare chunks */
+	size_t capacity_chunks; /* the map's size, including zeroed spare chunks */
 	struct ruleset_rows *rows;
 };
 
@@ -233,11 +233,11 @@ struct compiled {
 	size_t nr_prefixes;
 	struct compiled_address *prefixes4; /* IPv4; the datapath uses v4_nodes instead */
 	size_t nr_prefixes4;
-	size_t room_exact; /* capacity */
-	size_t room_prefixes;
+	size_t capacity_exact; /* capacity */
+	size_t capacity_prefixes;
 	const struct dfw_v4_node *v4_nodes;
 	size_t nr_v4_nodes;
-	size_t room_v4_nodes;
+	size_t capacity_v4_nodes;
 	struct dfw_l4_block *l4; /* DFW_L4_BLOCKS */
 	uint32_t nr_address_classes;
 	uint32_t nr_l4_classes;
@@ -284,7 +284,7 @@ struct row_change {
 struct row_changes {
 	struct row_change *items; /* malloc'd */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	size_t ruleset; /* the rule set that the next changes belong to */
 };
 
@@ -293,7 +293,7 @@ struct address_change {
 	struct dfw_addr address;
 	uint32_t prefix_bits; /* the prefix length, out of 128 */
 	uint32_t class;
-	uint32_t former; /* the old class, if `was_listed` */
+	uint32_t previous; /* the old class, if `was_listed` */
 	bool listed;
 	bool was_listed;
 };
@@ -301,21 +301,21 @@ struct address_change {
 struct address_changes {
 	struct address_change *items; /* malloc'd */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* An entry of v4_nodes. */
 struct v4_change {
 	uint32_t node;
 	uint32_t entry;
-	uint32_t former;
+	uint32_t previous;
 	uint32_t value;
 };
 
 struct v4_changes {
 	struct v4_change *items; /* malloc'd */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	size_t first_new; /* nodes from here on are new and must be written first */
 };
 
@@ -361,11 +361,11 @@ int compiled_fit_new_vport(const struct compiled *compiled, const struct policy_
 int compiled_add_vport(struct compiled *compiled, const struct policy_vport *vport,
 		       const struct compiled_vport *fit, struct compiled_changes *changes);
 
-/* Removes up to `most` elements of addresses that are no longer in any group, and lists them in
+/* Removes up to `max` elements of addresses that are no longer in any group, and lists them in
  * changes->addresses. No lookup changes: they have the class of their enclosing prefix. */
-int compiled_bury(struct compiled *compiled, size_t most, struct compiled_changes *changes);
+int compiled_purge(struct compiled *compiled, size_t max, struct compiled_changes *changes);
 /* Returns an upper bound on the number of such elements. */
-size_t compiled_graves(const struct compiled *compiled);
+size_t compiled_tombstones(const struct compiled *compiled);
 
 /* Calls `each` for every element of the tables as they are now, until it returns an error. */
 int compiled_each_address(const struct compiled *compiled,

@@ -30,7 +30,8 @@ static inline int64_t higher_ms(int64_t a, int64_t b)
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 #define SHARE_MEMBERS 8 /* per share group */
-/* 2 buddies, 2 former buddies during a move, 1 destination, and the rest of the share group */
+/* 2 replica hosts, 2 previous replica hosts during a move, 1 destination, and the rest of the share
+ * group */
 #define PEERS_MAX     (5 + SHARE_MEMBERS - 1)
 #define FRAMES_IN_WAY 32
 #define RELEASED_MS   120000 /* how long the state of a released vport is kept */
@@ -39,7 +40,7 @@ static inline int64_t higher_ms(int64_t a, int64_t b)
 struct peer {
 	uint32_t host;
 	bool answered; /* has acknowledged something of this stream */
-	bool pinned;   /* destination of a move or a pull: kept when the buddies change */
+	bool pinned;   /* destination of a move or a pull: kept when the replica hosts change */
 	bool shares;   /* has a member of the vport's share group: gets changes at once */
 	uint8_t status;
 	uint32_t stream;
@@ -58,13 +59,13 @@ struct peer {
 /* This host's progress in reading another host's log. */
 struct stream_reading {
 	uint32_t source; /* 0: nothing */
-	uint32_t starts;
+	uint32_t incarnation;
 	uint32_t stream;
 	uint32_t pass; /* the stream's mark; entries that it has named carry it */
 	uint64_t position;
 	bool complete; /* has caught up once in this stream */
 	bool ever;     /* has caught up in any stream */
-	uint64_t kept; /* a buddy's records that were ignored as outdated */
+	uint64_t kept; /* a replica host's records that were ignored as outdated */
 	bool closed;   /* its flows were discarded: late frames must not reopen the stream */
 	int64_t heard_ms;
 };
@@ -75,9 +76,10 @@ enum move_state {
 	MOVE_PREPARING,
 	MOVE_PRECOPY,
 	MOVE_PAUSING, /* the datapath is about to deny, and to report the last changes */
-	MOVE_OFFERED, /* FINAL is on its way; role HANDOVER, or a buddy that answers a pull */
+	/* FINAL is on its way; role HANDOVER, or a replica host that answers a pull */
+	MOVE_OFFERED,
 	MOVE_ROLLING, /* takes the offer back, for itself or for a third host that has the VM */
-	/* destination: role PREPARED, STAGED or PULLING */
+	/* destination: role PREPARED, COMPLETE or PULLING */
 	MOVE_ARRIVING,
 	MOVE_CLAIMING,	 /* role ACTIVE, not yet confirmed by the datapath or announced (V2) */
 	MOVE_ANNOUNCING, /* has claimed, tells the source */
@@ -94,12 +96,12 @@ enum move_step {
 #define PULL_CANDIDATES 5
 
 struct move {
-	uint8_t state; /* enum move_state */
-	uint8_t told;  /* last result passed to move_event, + 1 */
+	uint8_t state;	  /* enum move_state */
+	uint8_t reported; /* last result passed to move_event, + 1 */
 	bool strict;
 	bool wanted; /* destination: the VM is here */
 	bool unannounced;
-	bool staged; /* source: FINAL was confirmed */
+	bool ready; /* source: FINAL was confirmed */
 	bool have_final;
 	bool refused; /* a pull: the owner says that the VM is still there */
 	bool pulled;  /* source: the destination asked for it, without a PREPARE */
@@ -130,7 +132,7 @@ struct core_vport {
 	/* its share group, from the registry if another host owns the vport; "": none */
 	char share[WIRE_TEXT_LEN];
 	struct flow_table flows;
-	struct flow_table graves; /* share group: flows that were killed, for GRAVE_MS */
+	struct flow_table tombstones; /* share group: flows that were killed, for TOMBSTONE_MS */
 	/* share group: highest version that was reported, or assigned to an imported flow */
 	uint64_t version;
 	uint64_t fed;	/* share group: identifies the local member that was fed these flows */
@@ -166,7 +168,7 @@ struct policy_state {
 	struct manifest manifest; /* the manifest that this host follows */
 	uint32_t writer;	  /* the host that wrote it */
 	bool is_writer;		  /* in the local store */
-	uint32_t staged;	  /* generations here */
+	uint32_t prepared;	  /* generations here */
 	uint32_t active;
 	/* the object that is being fetched */
 	struct digest fetching;
@@ -178,12 +180,12 @@ struct policy_state {
 	uint32_t nr;
 	uint32_t total;
 	int64_t fetch_ms;
-	int64_t retry_ms;     /* when to retry staging */
+	int64_t retry_ms;     /* when to retry preparing */
 	int64_t flip_ms;      /* when the writer stops waiting for other hosts */
 	int64_t orphan_ms;    /* shared store: when any other host may flip */
 	int64_t remind_ms;    /* when to contact the hosts that have not reported */
 	int64_t reminding_ms; /* interval until the reminder after that */
-	int64_t stuck_ms;     /* when a generation that is still staged may be replaced */
+	int64_t stuck_ms;     /* when a generation that is still prepared may be replaced */
 	int64_t write_ms;     /* earliest next write after a failed one */
 	/* shared store */
 	bool read;	   /* once at least */
@@ -217,11 +219,11 @@ struct sync {
 	int64_t ready_ms;
 	struct core_vport **vports; /* by id */
 	size_t nr_vports;
-	size_t vports_room;
+	size_t vports_capacity;
 	uint32_t last_stream;
 	uint64_t replica_flows;
 	bool shares;	      /* a vport of this host is, or was, in a share group */
-	bool members_changed; /* buddies must be chosen again */
+	bool members_changed; /* replica hosts must be chosen again */
 	int64_t choose_ms;
 	struct policy_state policy;
 	struct host_info info;
@@ -275,7 +277,7 @@ int64_t peer_lag_ms(const struct sync *sync, const struct core_vport *vport,
 /* Destination: passes the flows that are already here to the datapath. */
 void vport_feed(struct sync *sync, struct core_vport *vport);
 uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
-		    uint32_t room);
+		    uint32_t capacity);
 void replication_tick(struct sync *sync, struct core_vport *vport);
 void replication_choose(struct sync *sync);
 /* Sets *applied to the vport if the frame was applied; otherwise leaves it unchanged. */
@@ -289,7 +291,7 @@ struct share_member {
 	uint64_t group; /* hash of its name */
 	uint32_t host;
 };
-/* The share-group members on all other living hosts: *nr of them, malloc'd. Without memory some are
+/* The share-group members on all other live hosts: *nr of them, malloc'd. Without memory some are
  * missing, which is counted. */
 struct share_member *share_members(struct sync *sync, size_t *nr);
 /* Fills `hosts` with the other hosts of the vport's share group. Returns their number. */
@@ -304,8 +306,8 @@ struct core_vport *share_mate(const struct sync *sync, const struct core_vport *
 void share_take(struct sync *sync, struct core_vport *vport, const struct flow_record *record);
 /* Gives local members the flows of other members that they have not received yet. */
 void share_feed(struct sync *sync);
-/* Puts all graves into the log, for a member that begins to listen. */
-void share_mourn(struct sync *sync, struct core_vport *vport);
+/* Puts all tombstones into the log, for a member that begins to listen. */
+void share_resend_tombstones(struct sync *sync, struct core_vport *vport);
 /* Adapts a report of the local datapath for the share group. False: do not log it. */
 bool share_report(struct sync *sync, struct core_vport *vport, const struct flow_entry *old,
 		  struct flow_record *record);

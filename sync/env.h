@@ -23,7 +23,7 @@ static inline uint64_t epoch_next(uint64_t epoch, uint32_t steps, uint32_t host)
 }
 
 /* Versions of flows count a host's reports below this bit, and its starts above. */
-#define VERSION_STARTS_BIT 33
+#define VERSION_INCARNATION_BIT 33
 
 /* This host's role for a vport. Values are on disk: append, never renumber. */
 enum vport_role {
@@ -31,9 +31,9 @@ enum vport_role {
 	VPORT_ACTIVE = 1,   /* owner; its datapath decides */
 	VPORT_HANDOVER = 2, /* has offered it to `peer`: denies until a claim or a rollback */
 	VPORT_RELEASED = 3, /* another host owns it: epochs below `epoch` are refused */
-	VPORT_REPLICA = 4,  /* a buddy's copy of the flows, not in the datapath */
+	VPORT_REPLICA = 4,  /* a replica host's copy of the flows, not in the datapath */
 	VPORT_PREPARED = 5, /* destination of a move: attached, denies */
-	VPORT_STAGED = 6,   /* destination, holds exactly the flows that FINAL described */
+	VPORT_COMPLETE = 6, /* destination, holds exactly the flows that FINAL described */
 	VPORT_PULLING = 7,  /* destination of an unannounced move */
 	VPORT_OFFERING = 8, /* in the ledger only: owner, may have offered it to `peer` */
 };
@@ -52,7 +52,7 @@ struct ledger {
 enum move_result {
 	MOVE_OK = 0,
 	MOVE_NOT_YET = 1, /* the log is applied only up to `position`: keep sending */
-	MOVE_NO_ROOM = 2,
+	MOVE_NO_SPACE = 2,
 	MOVE_REFUSED = 3,  /* the datapath refuses, or the VM is still here */
 	MOVE_UNKNOWN = 4,  /* no such move here (restarted, or aborted) */
 	MOVE_FENCED = 5,   /* a higher epoch is known */
@@ -70,7 +70,7 @@ enum move_result {
 
 /* How the datapath imports a flow from another member of a share group. */
 enum share_how {
-	SHARE_MAKE,    /* makes the flow; if the member has it already, the lives decide */
+	SHARE_MAKE,    /* makes the flow; if the member has it already, the incarnations decide */
 	SHARE_JOIN,    /* merges it into the member's flow (<dfw/merge.h>), unless that has ended */
 	SHARE_REPLACE, /* replaces the member's flow, which is an earlier flow of that key */
 };
@@ -99,14 +99,14 @@ struct sync_env {
 
 	/* The datapath of a vport. */
 	/* Destination: checks for room and a policy, then attaches the vport and holds it. Returns
-	 * 0 or a negative errno. -ENOSPC: no room. -EINPROGRESS: the core must ask again. */
+	 * 0 or a negative errno. -ENOSPC: no space. -EINPROGRESS: the core must ask again. */
 	int (*vport_prepare)(void *data, struct uuid vport, struct slice description,
 			     uint64_t flows);
 	/* Source: holds the vport, then reports all pending changes (after a restart, all flows).
 	 * Returns 0 or a negative errno. -EINPROGRESS: sync_vport_paused follows. */
 	int (*vport_pause)(void *data, struct uuid vport);
-	/* Brings the vport into force with the flows from flow_apply. `resync`: the legs may lag
-	 * behind the endpoints. Returns 0 if it is in force, or -EINPROGRESS if
+	/* Activates the vport with the flows from flow_apply. `resync`: the legs may lag
+	 * behind the endpoints. Returns 0 if it is active, or -EINPROGRESS if
 	 * sync_vport_activated follows. After any other error the vport denies. */
 	int (*vport_activate)(void *data, struct uuid vport, uint64_t epoch, bool resync);
 	/* Denies and detaches: another host has the vport, or the move failed. */
@@ -117,19 +117,20 @@ struct sync_env {
 	bool (*vport_late)(void *data, struct uuid vport);
 	/* Is the vport held, and has its VM sent unseen packets? Then the ledger may be stale. */
 	bool (*vport_stranded)(void *data, struct uuid vport);
-	/* Returns the last epoch in which the vport was in force since it was created here. If
+	/* Returns the last epoch in which the vport was active since it was created here. If
 	 * there is none, the value matches no epoch. */
 	uint64_t (*vport_epoch)(void *data, struct uuid vport);
-	/* Is the vport in force now? */
-	bool (*vport_in_force)(void *data, struct uuid vport);
+	/* Is the vport active now? */
+	bool (*vport_active)(void *data, struct uuid vport);
 	/* Has the VM left this host? Decides whether a pull is granted. */
 	bool (*vport_gone)(void *data, struct uuid vport);
 	/* Adds, changes or removes (FLOW_GONE) one flow of a prepared or pulled vport. */
 	void (*flow_apply)(void *data, struct uuid vport, const struct flow_record *record);
 	/* Imports another member's news of a flow into an active vport of a share group.
-	 *   - FLOW_GONE ends the flow, unless its life is higher than the record's.
-	 *   - FLOW_KILLED leaves a grave that outlasts this core and refuses lives up to this one.
-	 *   - SHARE_JOIN may raise the flow's life. Later reports carry the new life.
+	 *   - FLOW_GONE ends the flow, unless its incarnation is higher than the record's.
+	 *   - FLOW_KILLED leaves a tombstone that outlasts this core and refuses incarnations up to
+	 *     this one.
+	 *   - SHARE_JOIN may raise the flow's incarnation. Later reports carry the new incarnation.
 	 * The core may call this during a report. The next report's version must be above the
 	 * record's. */
 	void (*flow_share)(void *data, struct uuid vport, const struct flow_record *record,
@@ -144,9 +145,9 @@ struct sync_env {
 	 * returns 0, -EBADMSG for a wrong hash, or -ENOSPC. */
 	const uint8_t *(*object_get)(void *data, const struct digest *name, uint32_t *nr);
 	int (*object_put)(void *data, const struct digest *name, const uint8_t *bytes, uint32_t nr);
-	/* policy_stage compiles a generation; policy_flip makes it active. Both return 0 or a
+	/* policy_prepare compiles a generation; policy_flip makes it active. Both return 0 or a
 	 * negative errno. After -EINPROGRESS the core asks again at sync_policy_continue. */
-	int (*policy_stage)(void *data, const struct generation *generation);
+	int (*policy_prepare)(void *data, const struct generation *generation);
 	int (*policy_flip)(void *data, uint32_t generation);
 	/* Saves the arguments for the next start's sync_policy_restore. They are durable on return.
 	 * Returns 0 or a negative errno. */

@@ -34,9 +34,9 @@ uint64_t flow_record_hash(const struct flow_record *record)
 bool flow_record_same(const struct flow_record *a, const struct flow_record *b, bool order)
 {
 	return (!order || (a->epoch == b->epoch && a->version == b->version)) &&
-	       a->rule == b->rule && a->generation == b->generation && a->life == b->life &&
-	       a->state == b->state && a->initiator == b->initiator &&
-	       !memcmp(a->scale, b->scale, sizeof(a->scale)) &&
+	       a->rule == b->rule && a->generation == b->generation &&
+	       a->incarnation == b->incarnation && a->state == b->state &&
+	       a->initiator == b->initiator && !memcmp(a->scale, b->scale, sizeof(a->scale)) &&
 	       !memcmp(a->leg_flags, b->leg_flags, sizeof(a->leg_flags)) &&
 	       !memcmp(a->legs, b->legs, sizeof(a->legs)) &&
 	       !memcmp(&a->key, &b->key, sizeof(a->key));
@@ -111,12 +111,12 @@ struct flow_chunk {
 	struct flow_entry entries[];
 };
 
-static struct flow_chunk *chunk_new(size_t former)
+static struct flow_chunk *chunk_new(size_t previous)
 {
-	size_t bytes = sizeof(struct flow_chunk) + 2 * former * sizeof(struct flow_entry);
+	size_t bytes = sizeof(struct flow_chunk) + 2 * previous * sizeof(struct flow_entry);
 	struct flow_chunk *chunk;
 
-	if (!former)
+	if (!previous)
 		bytes = sizeof(struct flow_chunk) + CHUNK_FIRST * sizeof(struct flow_entry);
 	if (bytes < CHUNK_BYTES) {
 		chunk = malloc(bytes);
@@ -220,38 +220,38 @@ static size_t log_upper(const struct flow_table *table, uint64_t sequence)
 	return low;
 }
 
-/* Makes room for one more item: compacts the log if half of it is stale, else grows it. */
+/* Makes space for one more item: compacts the log if half of it is stale, else grows it. */
 static int log_reserve(struct flow_table *table)
 {
 	size_t entries = (size_t)(table->count - table->young + table->dead), nr = 0;
 	struct flow_log_item *log;
-	size_t room;
+	size_t capacity;
 
-	if (table->log_end < table->log_room)
+	if (table->log_end < table->log_capacity)
 		return 0;
-	if (2 * entries < table->log_room) {
+	if (2 * entries < table->log_capacity) {
 		for (size_t i = table->log_begin; i < table->log_end; i++)
 			if (table->log[i].entry) {
-				table->log[i].entry->place = nr;
+				table->log[i].entry->index = nr;
 				table->log[nr++] = table->log[i];
 			}
 		table->log_begin = 0;
 		table->log_end = nr;
 		return 0;
 	}
-	room = table->log_room ? 2 * table->log_room : 16;
-	log = realloc(table->log, room * sizeof(*log));
+	capacity = table->log_capacity ? 2 * table->log_capacity : 16;
+	log = realloc(table->log, capacity * sizeof(*log));
 	if (!log)
 		return -ENOMEM;
 	table->log = log;
-	table->log_room = room;
+	table->log_capacity = capacity;
 	return 0;
 }
 
 /* Clears the entry's old place in the log, since another flow may soon reuse the entry. */
 static void log_leave(struct flow_table *table, struct flow_entry *entry)
 {
-	table->log[entry->place].entry = NULL;
+	table->log[entry->index].entry = NULL;
 	entry->sequence = 0;
 }
 
@@ -259,7 +259,7 @@ static void log_enter(struct flow_table *table, int64_t now, struct flow_entry *
 {
 	entry->sequence = ++table->head;
 	entry->logged_ms = now;
-	entry->place = table->log_end;
+	entry->index = table->log_end;
 	table->log[table->log_end++] = (struct flow_log_item){entry->sequence, entry};
 }
 
@@ -273,7 +273,7 @@ struct flow_entry *flows_after(const struct flow_table *table, uint64_t sequence
 
 struct flow_entry *flows_next(const struct flow_table *table, const struct flow_entry *entry)
 {
-	for (size_t at = entry->place + 1; at < table->log_end; at++)
+	for (size_t at = entry->index + 1; at < table->log_end; at++)
 		if (table->log[at].entry)
 			return table->log[at].entry;
 	return NULL;
@@ -339,18 +339,18 @@ void flows_rewrite(struct flow_table *table, struct flow_entry *entry,
 	take_record(table, entry, record, flow_key_hash(&record->key));
 }
 
-bool flows_buried(const struct flow_table *table, const struct flow_record *record)
+bool flows_purged(const struct flow_table *table, const struct flow_record *record)
 {
-	return record->epoch != table->buried_epoch ? record->epoch < table->buried_epoch
-						    : record->version <= table->buried_version;
+	return record->epoch != table->purged_epoch ? record->epoch < table->purged_epoch
+						    : record->version <= table->purged_version;
 }
 
-static void bury_flow(struct flow_table *table, const struct flow_record *record)
+static void add_tombstone(struct flow_table *table, const struct flow_record *record)
 {
-	if (flows_buried(table, record))
+	if (flows_purged(table, record))
 		return;
-	table->buried_epoch = record->epoch;
-	table->buried_version = record->version;
+	table->purged_epoch = record->epoch;
+	table->purged_version = record->version;
 }
 
 void flows_remove(struct flow_table *table, struct flow_entry *entry)
@@ -358,7 +358,7 @@ void flows_remove(struct flow_table *table, struct flow_entry *entry)
 	struct flow_entry **at = flow_bucket_of(table, entry->spread);
 
 	if (entry->record.flags & FLOW_GONE)
-		bury_flow(table, &entry->record);
+		add_tombstone(table, &entry->record);
 
 	while (*at != entry)
 		at = &(*at)->next;

@@ -6,8 +6,8 @@
 
 /*
  * The flows of one vport and the log of their changes. The log is compacted: each flow appears
- * once, at its last change (F1). The owner, its buddies and the destination of a move all use this
- * table.
+ * once, at its last change (F1). The owner, its replica hosts and the destination of a move all use
+ * this table.
  */
 
 struct flow_entry {
@@ -18,7 +18,7 @@ struct flow_entry {
 	struct flow_record record; /* idle_ms and age_ms as of changed_ms */
 	uint64_t hash;		   /* the hash of a live record */
 	uint64_t sequence;	   /* in the log, 0: too young to be there */
-	size_t place;		   /* index in the log */
+	size_t index;		   /* index in the log */
 	int64_t changed_ms;
 	int64_t logged_ms;	  /* when it got that place */
 	struct flow_entry *older; /* list of young flows, by birth */
@@ -38,7 +38,7 @@ struct flow_table {
 	struct flow_log_item *log; /* by sequence */
 	size_t log_begin;
 	size_t log_end;
-	size_t log_room;
+	size_t log_capacity;
 	struct flow_entry *young_first;
 	struct flow_entry *young_last;
 	uint64_t head;	/* last sequence given */
@@ -48,11 +48,11 @@ struct flow_table {
 	uint64_t half_open;
 	uint64_t dead; /* tombstones */
 	/* The newest dropped tombstone. A missing flow that is no newer may have been deleted. */
-	uint64_t buried_epoch, buried_version;
+	uint64_t purged_epoch, purged_version;
 	uint64_t hash; /* the hash of the live flows, independent of their order */
 };
 
-/* The hash that two hosts compare. It leaves out the ages, the flags and the life. */
+/* The hash that two hosts compare. It leaves out the ages, the flags and the incarnation. */
 uint64_t flow_record_hash(const struct flow_record *record);
 /* Compares all but the ages and flags. Epoch and version count only if `order` is set. */
 bool flow_record_same(const struct flow_record *a, const struct flow_record *b, bool order);
@@ -100,6 +100,6 @@ void flows_trim(struct flow_table *table, uint64_t sequence);
 /* Drops the oldest tombstones until `left` are left. */
 void flows_trim_oldest(struct flow_table *table, uint64_t left);
 /* Is the record so old that a dropped tombstone may have deleted its flow? */
-bool flows_buried(const struct flow_table *table, const struct flow_record *record);
+bool flows_purged(const struct flow_table *table, const struct flow_record *record);
 
 #endif

@@ -7,7 +7,7 @@
 void gossip_init(struct gossip *gossip, const struct sync_env *env)
 {
 	gossip->env = env;
-	for (size_t i = 0; i < GOSSIP_TOLD_MAX; i++)
+	for (size_t i = 0; i < GOSSIP_SENT_MAX; i++)
 		gossip->heads[i].prev = gossip->heads[i].next = &gossip->heads[i];
 	gossip_set_members(gossip, 1);
 }
@@ -22,11 +22,11 @@ void gossip_set_members(struct gossip *gossip, size_t nr)
 	gossip->limit = 4 * (digits ? digits : 1);
 }
 
-static void link_at(struct gossip *gossip, struct rumour *rumour, uint8_t told)
+static void link_at(struct gossip *gossip, struct rumour *rumour, uint8_t sent)
 {
-	struct rumour *head = &gossip->heads[told];
+	struct rumour *head = &gossip->heads[sent];
 
-	rumour->told = told;
+	rumour->sent = sent;
 	rumour->prev = head->prev;
 	rumour->next = head;
 	head->prev->next = rumour;
@@ -52,7 +52,7 @@ void gossip_forget(struct gossip *gossip, struct rumour *rumour)
  * Anti-entropy makes up for it. */
 static void forget_oldest(struct gossip *gossip)
 {
-	for (size_t level = GOSSIP_TOLD_MAX; level-- > 0;) {
+	for (size_t level = GOSSIP_SENT_MAX; level-- > 0;) {
 		struct rumour *head = &gossip->heads[level];
 
 		if (head->next != head) {
@@ -74,7 +74,7 @@ void gossip_tell(struct gossip *gossip, struct rumour *rumour)
 
 static void fill_packet(struct gossip *gossip, struct writer *packet)
 {
-	struct rumour *told[WIRE_DATAGRAM / WIRE_TLV_HEADER];
+	struct rumour *sent[WIRE_DATAGRAM / WIRE_TLV_HEADER];
 	size_t nr = 0, misfits = 0;
 
 	for (uint32_t level = 0; level < gossip->limit && misfits < MISFITS; level++) {
@@ -83,7 +83,7 @@ static void fill_packet(struct gossip *gossip, struct writer *packet)
 		for (struct rumour *at = head->next; at != head && misfits < MISFITS;
 		     at = at->next) {
 			if (gossip->put[at->kind](packet, at))
-				told[nr++] = at;
+				sent[nr++] = at;
 			else
 				misfits++;
 		}
@@ -91,11 +91,11 @@ static void fill_packet(struct gossip *gossip, struct writer *packet)
 
 	/* Requeue them only now, or the next level would put them into the same packet again. */
 	for (size_t i = 0; i < nr; i++) {
-		uint8_t level = (uint8_t)(told[i]->told + 1);
+		uint8_t level = (uint8_t)(sent[i]->sent + 1);
 
-		unlink_rumour(told[i]);
+		unlink_rumour(sent[i]);
 		if (level < gossip->limit)
-			link_at(gossip, told[i], level);
+			link_at(gossip, sent[i], level);
 		else
 			gossip->nr--;
 	}

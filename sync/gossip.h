@@ -18,19 +18,19 @@ struct rumour {
 	struct rumour *prev;
 	struct rumour *next; /* NULL: not queued */
 	uint8_t kind;
-	uint8_t told;
+	uint8_t sent;
 };
 
-#define GOSSIP_TOLD_MAX	 64
+#define GOSSIP_SENT_MAX	 64
 #define GOSSIP_QUEUE_MAX 400
 
 struct gossip {
 	const struct sync_env *env;
-	struct rumour heads[GOSSIP_TOLD_MAX]; /* by how often it was told */
+	struct rumour heads[GOSSIP_SENT_MAX]; /* by how often it was told */
 	size_t nr;
 	uint32_t limit; /* a rumour is told this often */
 	bool fresh;	/* an entry has never been sent: do not wait for the round */
-	/* Writes a rumour as one TLV; false: no room. */
+	/* Writes a rumour as one TLV; false: no space. */
 	bool (*put[RUMOUR_KINDS])(struct writer *writer, const struct rumour *rumour);
 };
 

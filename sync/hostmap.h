@@ -13,7 +13,7 @@ struct hostmap {
 	uint32_t *hosts;
 	void **things;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Index of the first host >= `host`. */
@@ -44,19 +44,19 @@ static inline int hostmap_insert(struct hostmap *map, uint32_t host, void *thing
 {
 	size_t at = hostmap_lower(map, host);
 
-	if (map->nr == map->room) {
-		size_t room = map->room ? 2 * map->room : 8;
-		uint32_t *hosts = realloc(map->hosts, room * sizeof(*hosts));
+	if (map->nr == map->capacity) {
+		size_t capacity = map->capacity ? 2 * map->capacity : 8;
+		uint32_t *hosts = realloc(map->hosts, capacity * sizeof(*hosts));
 		void **things;
 
 		if (!hosts)
 			return -ENOMEM;
 		map->hosts = hosts;
-		things = realloc(map->things, room * sizeof(*things));
+		things = realloc(map->things, capacity * sizeof(*things));
 		if (!things)
 			return -ENOMEM;
 		map->things = things;
-		map->room = room;
+		map->capacity = capacity;
 	}
 	memmove(map->hosts + at + 1, map->hosts + at, (map->nr - at) * sizeof(*map->hosts));
 	memmove(map->things + at + 1, map->things + at, (map->nr - at) * sizeof(*map->things));

@@ -11,7 +11,7 @@ int host_info_publish(struct sync *sync)
 	uint16_t nr;
 	int r;
 
-	sync->info.staged = sync->policy.staged;
+	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
 	sync->info.features = HOST_MANY_VLANS;
 	r = host_info_encode(&sync->info, value, &nr);
@@ -41,7 +41,7 @@ int sync_member(const struct sync *sync, uint32_t host, struct member_record *re
 	return 0;
 }
 
-size_t sync_living(const struct sync *sync)
+size_t sync_alive(const struct sync *sync)
 {
 	return sync->members.nr_alive;
 }

@@ -35,8 +35,9 @@ static bool put_member_rumour(struct writer *writer, const struct rumour *rumour
 	return put_member_record(writer, &record);
 }
 
-void members_init(struct members *members, struct gossip *gossip, uint32_t host, uint32_t starts,
-		  const char *address, const char *const *seeds, size_t nr_seeds, int64_t now)
+void members_init(struct members *members, struct gossip *gossip, uint32_t host,
+		  uint32_t incarnation, const char *address, const char *const *seeds,
+		  size_t nr_seeds, int64_t now)
 {
 	memset(members, 0, sizeof(*members));
 	members->gossip = gossip;
@@ -44,7 +45,7 @@ void members_init(struct members *members, struct gossip *gossip, uint32_t host,
 	members->nr_seeds = nr_seeds;
 	members->nr_alive = 1;
 	members->self.host = host;
-	members->self.incarnation = (uint64_t)starts << 32;
+	members->self.incarnation = (uint64_t)incarnation << 32;
 	members->self.rumour.kind = RUMOUR_MEMBER;
 	strncpy(members->self.address, address, sizeof(members->self.address) - 1);
 	gossip->put[RUMOUR_MEMBER] = put_member_rumour;
@@ -69,7 +70,7 @@ const struct member *members_find(const struct members *members, uint32_t host)
 	return host == members->self.host ? &members->self : hostmap_find(&members->map, host);
 }
 
-bool members_living(const struct members *members, uint32_t host)
+bool members_alive(const struct members *members, uint32_t host)
 {
 	const struct member *member = members_find(members, host);
 
@@ -142,13 +143,13 @@ static int64_t suspicion_ms(const struct members *members, const struct member *
 {
 	double least =
 		SUSPICION_MULTIPLE * fmax(1, log10((double)members->nr_alive)) * PROBE_INTERVAL_MS;
-	double most = SUSPICION_MAX * least;
+	double max = SUSPICION_MAX * least;
 	double confirmations = member->nr_accusers ? member->nr_accusers - 1 : 0;
 
 	/* Too few hosts could confirm: this host and the suspect do not count. */
 	if (members->nr_alive < SUSPICION_ACCUSERS + 2)
 		return (int64_t)least;
-	return (int64_t)fmax(least, most - (most - least) * log(confirmations + 1) /
+	return (int64_t)fmax(least, max - (max - least) * log(confirmations + 1) /
 						    log(SUSPICION_ACCUSERS + 1));
 }
 
@@ -205,9 +206,9 @@ static struct member *add_new_member(struct members *members, int64_t now, uint3
 }
 
 /* A newcomer's record arrives before its certificate, so recount the unproven once a second. */
-static bool room_for(struct members *members, int64_t now, uint32_t host)
+static bool space_for(struct members *members, int64_t now, uint32_t host)
 {
-	if (members->map.nr >= MEMBERS_MOST)
+	if (members->map.nr >= MEMBERS_MAX)
 		return false;
 	if (proven(members, host))
 		return true;
@@ -217,7 +218,7 @@ static bool room_for(struct members *members, int64_t now, uint32_t host)
 		for (size_t i = 0; i < members->map.nr; i++)
 			members->nr_unproven += !proven(members, members->map.hosts[i]);
 	}
-	if (members->nr_unproven >= UNPROVEN_MOST)
+	if (members->nr_unproven >= UNPROVEN_MAX)
 		return false;
 	members->nr_unproven++;
 	return true;
@@ -262,7 +263,7 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 
 	member = hostmap_find(&members->map, record->host);
 	if (!member) {
-		if (!room_for(members, now, record->host))
+		if (!space_for(members, now, record->host))
 			return -ENOSPC;
 		member = add_new_member(members, now, record->host);
 		if (!member)

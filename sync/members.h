@@ -24,9 +24,9 @@
 #define LOCAL_HEALTH_MAX   8
 #define HEAL_INTERVAL_MS   10000
 #define JOIN_INTERVAL_MS   1000
-#define MEMBERS_MOST	   16384 /* including members that have left */
+#define MEMBERS_MAX	   16384 /* including members that have left */
 /* members without a known certificate: newcomers, or inventions of a stolen host */
-#define UNPROVEN_MOST	16
+#define UNPROVEN_MAX	16
 #define GOSSIP_EARLY_MS 20 /* registry changes do not wait for the round */
 
 enum member_state {
@@ -102,8 +102,9 @@ struct members {
 };
 
 /* `seeds` must outlive members. */
-void members_init(struct members *members, struct gossip *gossip, uint32_t host, uint32_t starts,
-		  const char *address, const char *const *seeds, size_t nr_seeds, int64_t now);
+void members_init(struct members *members, struct gossip *gossip, uint32_t host,
+		  uint32_t incarnation, const char *address, const char *const *seeds,
+		  size_t nr_seeds, int64_t now);
 void members_free(struct members *members);
 
 /* Returns when it wants to be called next. */
@@ -125,8 +126,8 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 
 /* NULL when unknown. This host is a member too. */
 const struct member *members_find(const struct members *members, uint32_t host);
-bool members_living(const struct members *members, uint32_t host);
-/* Returns a random other living host, or 0. */
+bool members_alive(const struct members *members, uint32_t host);
+/* Returns a random other live host, or 0. */
 uint32_t members_random(const struct members *members);
 struct member_record member_to_record(const struct member *member);
 

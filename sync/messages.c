@@ -146,7 +146,7 @@ void put_flows_head(struct writer *writer, const struct flows_head *head)
 {
 	put_uuid(writer, head->vport);
 	put_u64(writer, head->epoch);
-	put_u32(writer, head->starts);
+	put_u32(writer, head->incarnation);
 	put_u32(writer, head->stream);
 	put_u64(writer, head->from);
 	put_u64(writer, head->to);
@@ -157,7 +157,7 @@ void get_flows_head(struct reader *reader, struct flows_head *head)
 {
 	get_uuid(reader, &head->vport);
 	get_u64(reader, &head->epoch);
-	get_u32(reader, &head->starts);
+	get_u32(reader, &head->incarnation);
 	get_u32(reader, &head->stream);
 	get_u64(reader, &head->from);
 	get_u64(reader, &head->to);
@@ -177,7 +177,7 @@ enum flow_attribute {
 	FLOW_ATTRIBUTE_RULE = 6,
 	FLOW_ATTRIBUTE_LEG_ORIG = 7,
 	FLOW_ATTRIBUTE_LEG_REPLY = 8,
-	FLOW_ATTRIBUTE_LIFE = 9, /* left out: 0 */
+	FLOW_ATTRIBUTE_INCARNATION = 9, /* left out: 0 */
 };
 
 static const uint8_t v4_mapped[12] = {[10] = 0xff, [11] = 0xff};
@@ -276,9 +276,9 @@ bool put_flow_record(struct writer *writer, const struct flow_record *record, ui
 	put_bytes(writer, record->scale, DFW_LEGS);
 	put_bytes(writer, record->leg_flags, DFW_LEGS);
 	put_u8(writer, record->flags);
-	if (record->life) {
-		put_attribute(writer, FLOW_ATTRIBUTE_LIFE, 8);
-		put_u64(writer, record->life);
+	if (record->incarnation) {
+		put_attribute(writer, FLOW_ATTRIBUTE_INCARNATION, 8);
+		put_u64(writer, record->incarnation);
 	}
 	if (!(record->flags & FLOW_GONE)) {
 		put_attribute(writer, FLOW_ATTRIBUTE_AGES, 16);
@@ -327,8 +327,8 @@ static void get_flow_attribute(struct reader *value, uint8_t type, struct flow_r
 		get_u32(value, &record->rule);
 		get_u32(value, &record->generation);
 		break;
-	case FLOW_ATTRIBUTE_LIFE:
-		get_u64(value, &record->life);
+	case FLOW_ATTRIBUTE_INCARNATION:
+		get_u64(value, &record->incarnation);
 		break;
 	case FLOW_ATTRIBUTE_LEG_ORIG:
 		get_leg(value, &record->legs[DFW_ORIG]);
@@ -373,7 +373,7 @@ bool get_flow_record(struct reader *reader, struct flow_record *record, uint64_t
 	if (body.bad || (seen & required) != required || !(seen & keys) ||
 	    record->state >= DFW_FLOW_STATES || record->initiator >= DFW_DIRECTIONS ||
 	    record->scale[DFW_ORIG] > 14 || record->scale[DFW_REPLY] > 14 ||
-	    record->life > FLOW_LIFE_MOST)
+	    record->incarnation > FLOW_INCARNATION_MAX)
 		reader->bad = true;
 	return !reader->bad;
 }
@@ -442,7 +442,7 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 
 	writer_init(&writer, value, ENTRY_VALUE_MAX);
 	put_text(&writer, info->name);
-	put_u32(&writer, info->staged);
+	put_u32(&writer, info->prepared);
 	put_u32(&writer, info->active);
 	put_u64(&writer, info->store);
 	put_u64(&writer, info->features);
@@ -455,7 +455,7 @@ int host_info_decode(struct slice value, struct host_info *info)
 
 	reader_init(&reader, value.bytes, value.nr);
 	get_text(&reader, info->name);
-	get_u32(&reader, &info->staged);
+	get_u32(&reader, &info->prepared);
 	get_u32(&reader, &info->active);
 	info->store = info->features = 0;
 	if (reader_left(&reader)) /* version 0.1.0 ends here */
@@ -493,7 +493,7 @@ int manifest_encode(const struct manifest *manifest, uint8_t value[ENTRY_VALUE_M
 	writer_init(&writer, value, ENTRY_VALUE_MAX);
 	put_u32(&writer, manifest->term);
 	put_generation(&writer, &manifest->active);
-	put_generation(&writer, &manifest->staged);
+	put_generation(&writer, &manifest->prepared);
 	return value_end(&writer, nr);
 }
 
@@ -504,6 +504,6 @@ int manifest_decode(struct slice value, struct manifest *manifest)
 	reader_init(&reader, value.bytes, value.nr);
 	get_u32(&reader, &manifest->term);
 	get_generation(&reader, &manifest->active);
-	get_generation(&reader, &manifest->staged);
+	get_generation(&reader, &manifest->prepared);
 	return reader.bad ? -EBADMSG : 0;
 }

@@ -38,7 +38,7 @@ struct digest {
 #define FIELDS_FLOWS_ACK(F)                                           \
 	F(uuid, vport)                                                \
 	F(u64, epoch)                                                 \
-	F(u32, starts)                                                \
+	F(u32, incarnation)                                           \
 	F(u32, stream)                                                \
 	F(u64, position)     /* all changes up to here are applied */ \
 	F(u32, credit)	     /* frames that may be under way */       \
@@ -65,7 +65,7 @@ struct digest {
 	F(uuid, vport)       \
 	F(u64, move)         \
 	F(u64, epoch)        \
-	F(u32, starts)       \
+	F(u32, incarnation)  \
 	F(u32, stream)       \
 	F(u64, sequence)     \
 	F(u64, count)        \
@@ -229,7 +229,7 @@ enum flow_record_flag {
 	FLOW_HELPER = DFW_FLOW_HELPER, /* the same bits as in dfw_flow.flags */
 };
 
-#define FLOW_LIFE_MOST UINT32_MAX
+#define FLOW_INCARNATION_MAX UINT32_MAX
 
 struct flow_record {
 	struct dfw_flow_key key;
@@ -245,31 +245,31 @@ struct flow_record {
 	uint8_t leg_flags[DFW_LEGS];
 	uint8_t flags; /* enum flow_record_flag */
 	uint8_t zero;
-	/* share group: counts the flows that had this key; at most FLOW_LIFE_MOST */
-	uint64_t life;
+	/* share group: counts the flows that had this key; at most FLOW_INCARNATION_MAX */
+	uint64_t incarnation;
 	struct dfw_leg legs[DFW_LEGS];
 };
 
 struct flows_head {
 	struct uuid vport;
 	uint64_t epoch;
-	uint32_t starts; /* the starts of the host that sends the log */
-	uint32_t stream; /* counts the streams since that start */
-	uint64_t from;	 /* "all changes in (from, to]" */
+	uint32_t incarnation; /* the starts of the host that sends the log */
+	uint32_t stream;      /* counts the streams since that start */
+	uint64_t from;	      /* "all changes in (from, to]" */
 	uint64_t to;
 	uint64_t head; /* the log's current head */
 };
 
 enum flows_status {
 	FLOWS_OK = 0,
-	FLOWS_GAP = 1,	   /* send again from `position` */
-	FLOWS_NO_ROOM = 2, /* the receiver cannot store more flows */
-	FLOWS_FENCED = 3,  /* a higher epoch is known here */
+	FLOWS_GAP = 1,	    /* send again from `position` */
+	FLOWS_NO_SPACE = 2, /* the receiver cannot store more flows */
+	FLOWS_FENCED = 3,   /* a higher epoch is known here */
 };
 
 void put_flows_head(struct writer *writer, const struct flows_head *head);
 void get_flows_head(struct reader *reader, struct flows_head *head);
-/* `sequence` is the record's place in the log. put: false when there is no room, then nothing is
+/* `sequence` is the record's place in the log. put: false when there is no space, then nothing is
  * written. */
 bool put_flow_record(struct writer *writer, const struct flow_record *record, uint64_t sequence);
 bool get_flow_record(struct reader *reader, struct flow_record *record, uint64_t *sequence);
@@ -314,7 +314,7 @@ enum host_feature {
 
 struct host_info {
 	char name[WIRE_TEXT_LEN];
-	uint32_t staged;   /* policy generation that could be flipped to at once */
+	uint32_t prepared; /* policy generation that could be flipped to at once */
 	uint32_t active;   /* policy generation that is realised */
 	uint64_t store;	   /* identity of the shared policy store that the host reads; 0: none */
 	uint64_t features; /* enum host_feature */
@@ -334,7 +334,7 @@ struct generation {
 struct manifest {
 	uint32_t term; /* counts the writers */
 	struct generation active;
-	struct generation staged;
+	struct generation prepared;
 };
 
 int manifest_encode(const struct manifest *manifest, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);

@@ -19,7 +19,7 @@
 #define ANNOUNCE_MS  30000
 #define MISMATCHES   3
 #define OWED_MS	     1000 /* delays writing an intent's outcome until the VM runs again */
-#define OWED_MOST_MS 5000
+#define OWED_MAX_MS  5000
 #define STILL_MS     2000 /* longest time that a paused VM delays ledger writes */
 
 static const struct sync_env *env_of(const struct sync *sync)
@@ -29,9 +29,9 @@ static const struct sync_env *env_of(const struct sync *sync)
 
 static void report_move(struct sync *sync, struct core_vport *vport, enum move_result result)
 {
-	if (vport->move.told == result + 1)
+	if (vport->move.reported == result + 1)
 		return;
-	vport->move.told = (uint8_t)(result + 1);
+	vport->move.reported = (uint8_t)(result + 1);
 	env_of(sync)->move_event(env_of(sync)->data, vport->id, result);
 }
 
@@ -72,7 +72,7 @@ static void owe_ledger(struct sync *sync, struct core_vport *vport)
 
 static bool stands_still(const struct sync *sync, const struct core_vport *vport)
 {
-	bool paused = vport->role == VPORT_HANDOVER || vport->role == VPORT_STAGED ||
+	bool paused = vport->role == VPORT_HANDOVER || vport->role == VPORT_COMPLETE ||
 		      vport->move.state == MOVE_PAUSING || vport->move.state == MOVE_CLAIMING;
 
 	return paused && sync->now < vport->still_ms + STILL_MS;
@@ -89,8 +89,7 @@ static bool others_stand_still(const struct sync *sync, const struct core_vport 
 
 static void pay_ledger(struct sync *sync, struct core_vport *vport)
 {
-	bool late = sync->now >= vport->owes_ms + OWED_MOST_MS,
-	     active = vport->role == VPORT_ACTIVE;
+	bool late = sync->now >= vport->owes_ms + OWED_MAX_MS, active = vport->role == VPORT_ACTIVE;
 
 	if (!vport->owes || vport->role == VPORT_HANDOVER)
 		return;
@@ -141,9 +140,9 @@ static bool claim_is_intended(const struct sync *sync, const struct core_vport *
 	       epoch == epoch_next(vport->disk.epoch, 1, sync->config.host);
 }
 
-static bool epoch_in_force(const struct sync *sync, const struct core_vport *vport, uint64_t epoch)
+static bool epoch_active(const struct sync *sync, const struct core_vport *vport, uint64_t epoch)
 {
-	return env_of(sync)->vport_in_force(env_of(sync)->data, vport->id) &&
+	return env_of(sync)->vport_active(env_of(sync)->data, vport->id) &&
 	       env_of(sync)->vport_epoch(env_of(sync)->data, vport->id) == epoch;
 }
 
@@ -151,13 +150,13 @@ void move_restore(struct sync *sync, struct core_vport *vport)
 {
 	uint64_t claimed = epoch_next(vport->epoch, 1, sync->config.host);
 
-	if (vport->role == VPORT_OFFERING && epoch_in_force(sync, vport, vport->epoch)) {
+	if (vport->role == VPORT_OFFERING && epoch_active(sync, vport, vport->epoch)) {
 		vport->role = VPORT_ACTIVE;
 		owe_ledger(sync, vport);
 	} else if (vport->role == VPORT_OFFERING) {
 		vport->role = VPORT_HANDOVER;
 		vport->doubtful = true;
-	} else if (vport->role == VPORT_PREPARED && epoch_in_force(sync, vport, claimed)) {
+	} else if (vport->role == VPORT_PREPARED && epoch_active(sync, vport, claimed)) {
 		vport->role = VPORT_ACTIVE;
 		vport->epoch = vport->fence = claimed;
 		owe_ledger(sync, vport);
@@ -228,8 +227,8 @@ static int take_ownership(struct sync *sync, struct core_vport *vport, uint64_t 
 	 * the start. */
 	vport->nr_peers = 0;
 	flows_trim(&vport->flows, vport->flows.head);
-	/* Graves from an earlier epoch may not refer to the flows that are here now. */
-	flows_free(&vport->graves);
+	/* Tombstones from an earlier epoch may not refer to the flows that are here now. */
+	flows_free(&vport->tombstones);
 	vport->prune_ms = sync->now;
 	return env_of(sync)->vport_activate(env_of(sync)->data, vport->id, epoch, resync);
 }
@@ -275,14 +274,14 @@ static void send_final(struct sync *sync, struct core_vport *vport)
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
 
-	vport->move.send_ms = sync->now + (vport->move.staged ? SEND_SLOW_MS : SEND_MS);
+	vport->move.send_ms = sync->now + (vport->move.ready ? SEND_SLOW_MS : SEND_MS);
 	if (!peer)
 		return;
 	packet_begin(&packet, bytes, sizeof(bytes));
 	put_move_final(&packet, &(struct move_final){.vport = vport->id,
 						     .move = vport->move.id,
 						     .epoch = vport->epoch,
-						     .starts = sync->config.starts,
+						     .incarnation = sync->config.incarnation,
 						     .stream = peer->stream,
 						     .sequence = vport->flows.head,
 						     .count = vport->flows.count,
@@ -357,7 +356,7 @@ int sync_move_begin(struct sync *sync, struct uuid id, uint32_t to, bool strict)
 		return -ENOENT;
 	if (vport->move.state != MOVE_IDLE && vport->move.state != MOVE_ANNOUNCING)
 		return -EALREADY;
-	if (!members_living(&sync->members, to))
+	if (!members_alive(&sync->members, to))
 		return -EHOSTUNREACH;
 	vport->move = (struct move){
 		.state = MOVE_PREPARING,
@@ -570,15 +569,15 @@ static enum move_phase phase_of(const struct core_vport *vport)
 	case MOVE_OFFERED:
 		if (vport->role != VPORT_HANDOVER)
 			return PHASE_NONE;
-		return vport->move.staged ? PHASE_HANDED_OVER : PHASE_OFFERED;
+		return vport->move.ready ? PHASE_HANDED_OVER : PHASE_OFFERED;
 	case MOVE_ROLLING:
 		return PHASE_ROLLING_BACK;
 	}
 	switch (vport->role) {
 	case VPORT_PREPARED:
 		return PHASE_ARRIVING;
-	case VPORT_STAGED:
-		return PHASE_STAGED;
+	case VPORT_COMPLETE:
+		return PHASE_READY;
 	case VPORT_PULLING:
 		return PHASE_PULLING;
 	}
@@ -596,7 +595,7 @@ int sync_move_status(const struct sync *sync, struct uuid id, struct sync_move *
 		.peer = vport->move.peer,
 		.strict = vport->move.strict,
 		.wanted = vport->move.wanted,
-		.copied = (vport->role == VPORT_PREPARED || vport->role == VPORT_STAGED) &&
+		.copied = (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE) &&
 			  vport->reading.complete && vport->reading.source == vport->move.peer,
 		.doubtful = vport->doubtful && vport->role == VPORT_HANDOVER,
 	};
@@ -626,11 +625,11 @@ static void on_final_answer(struct sync *sync, struct core_vport *vport, enum mo
 
 	if (vport->move.state != MOVE_OFFERED || !peer || result == MOVE_NOT_YET)
 		return;
-	vport->move.staged = result == MOVE_OK;
+	vport->move.ready = result == MOVE_OK;
 	if (result == MOVE_MISMATCH && ++vport->move.attempts < MISMATCHES) {
 		peer_restart(sync, vport, peer);
 	} else if (vport->role == VPORT_REPLICA) {
-		/* The pull that this buddy answered has ended, one way or the other. */
+		/* The pull that this replica host answered has ended, one way or the other. */
 		vport_move_end(vport);
 		vport->nr_peers = 0;
 	} else if (result != MOVE_OK) {
@@ -695,7 +694,7 @@ static void tick_source(struct sync *sync, struct core_vport *vport)
 		}
 		break;
 	case MOVE_PRECOPY:
-		if (!members_living(&sync->members, move->peer) || !peer_find(vport, move->peer)) {
+		if (!members_alive(&sync->members, move->peer) || !peer_find(vport, move->peer)) {
 			stop_move(sync, vport, MOVE_PEER_DEAD);
 			return;
 		}
@@ -715,7 +714,7 @@ static void tick_source(struct sync *sync, struct core_vport *vport)
 		vport_wake(sync, vport, move->deadline_ms);
 		return;
 	case MOVE_OFFERED:
-		/* A buddy that serves a pull stops when nobody listens. */
+		/* A replica host that serves a pull stops when nobody listens. */
 		if (vport->role == VPORT_REPLICA && sync->now >= move->deadline_ms) {
 			vport_move_end(vport);
 			vport->nr_peers = 0;
@@ -878,7 +877,7 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 		result = MOVE_FENCED;
 	else if (message->move == vport->aborted) /* a late duplicate of its PREPARE */
 		result = MOVE_ABORTED;
-	else if (vport->role == VPORT_PREPARED || vport->role == VPORT_STAGED)
+	else if (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE)
 		result = vport->move.peer == from ? MOVE_OK : MOVE_REFUSED;
 	if (result != MOVE_OK) {
 		send_move_answer(sync, from, message->vport, message->move, STEP_PREPARE, result,
@@ -892,13 +891,13 @@ void move_on_prepare(struct sync *sync, uint32_t from, const struct move_prepare
 				 NULL);
 		return;
 	}
-	if (r == 0 && vport->role != VPORT_PREPARED && vport->role != VPORT_STAGED)
+	if (r == 0 && vport->role != VPORT_PREPARED && vport->role != VPORT_COMPLETE)
 		r = arrive(sync, vport, message);
 	if (r == -EINPROGRESS)
 		return;
 	if (r < 0) {
 		send_move_answer(sync, from, vport->id, message->move, STEP_PREPARE,
-				 r == -ENOSPC ? MOVE_NO_ROOM : MOVE_REFUSED, NULL);
+				 r == -ENOSPC ? MOVE_NO_SPACE : MOVE_REFUSED, NULL);
 		return;
 	}
 	fresh = vport->move.id != message->move;
@@ -930,11 +929,11 @@ static enum move_result check_final(const struct core_vport *vport)
 	const struct stream_reading *reading = &vport->reading;
 
 	if (reading->source != vport->move.peer || vport->epoch != final->epoch ||
-	    reading->starts != final->starts || reading->stream != final->stream ||
+	    reading->incarnation != final->incarnation || reading->stream != final->stream ||
 	    reading->position < final->sequence || !reading->complete)
 		return MOVE_NOT_YET;
-	/* The buddy lags behind the owner's last records, so the sets differ. Accept its set plus
-	 * the newer flows; all are marked RESYNC. */
+	/* The replica host lags behind the owner's last records, so the sets differ. Accept its set
+	 * plus the newer flows; all are marked RESYNC. */
 	if (reading->kept)
 		return MOVE_OK;
 	if (vport->flows.count != final->count || vport->flows.hash != final->hash)
@@ -947,7 +946,7 @@ static enum move_result check_final(const struct core_vport *vport)
 static enum move_result check_datapath(struct sync *sync, struct core_vport *vport)
 {
 	int r = env_of(sync)->flows_held(env_of(sync)->data, vport->id);
-	enum move_result result = r == -ENOSPC ? MOVE_NO_ROOM : MOVE_REFUSED;
+	enum move_result result = r == -ENOSPC ? MOVE_NO_SPACE : MOVE_REFUSED;
 
 	if (r == 0)
 		return MOVE_OK;
@@ -959,7 +958,7 @@ static void on_move_checked(struct sync *sync, struct core_vport *vport)
 {
 	enum move_result result = check_final(vport);
 
-	if (result == MOVE_OK && vport->role != VPORT_STAGED)
+	if (result == MOVE_OK && vport->role != VPORT_COMPLETE)
 		result = check_datapath(sync, vport);
 	send_move_answer(sync, vport->move.peer, vport->id, vport->move.id, STEP_FINAL, result,
 			 vport);
@@ -971,7 +970,7 @@ static void on_move_checked(struct sync *sync, struct core_vport *vport)
 	if (result != MOVE_OK)
 		return;
 	if (vport->role == VPORT_PREPARED) {
-		vport->role = VPORT_STAGED;
+		vport->role = VPORT_COMPLETE;
 		vport->still_ms = sync->now;
 	}
 	if (vport->move.wanted)
@@ -993,7 +992,7 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 			send_claimed(sync, vport);
 		return;
 	}
-	arriving = vport->role == VPORT_PREPARED || vport->role == VPORT_STAGED ||
+	arriving = vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE ||
 		   vport->role == VPORT_PULLING;
 	if (!arriving || message->epoch < vport->fence) {
 		send_move_answer(sync, from, vport->id, message->move, STEP_FINAL,
@@ -1002,8 +1001,8 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 			next_candidate(sync, vport);
 		return;
 	}
-	/* Once staged, staged: the source is passive, its flows cannot have changed. */
-	if (vport->role == VPORT_STAGED && vport->move.have_final) {
+	/* Once ready, ready: the source is passive, its flows cannot have changed. */
+	if (vport->role == VPORT_COMPLETE && vport->move.have_final) {
 		vport->move.deadline_ms = sync->now + SILENCE_MS;
 		send_move_answer(sync, from, vport->id, message->move, STEP_FINAL, MOVE_OK, vport);
 		return;
@@ -1016,7 +1015,7 @@ void move_on_final(struct sync *sync, uint32_t from, const struct move_final *me
 	on_move_checked(sync, vport);
 }
 
-/* Has the owner's whole set arrived while a buddy is being asked? */
+/* Has the owner's whole set arrived while a replica host is being asked? */
 static bool owner_is_back(const struct core_vport *vport)
 {
 	return vport->role == VPORT_PULLING && vport->move.candidate > 0 &&
@@ -1030,16 +1029,16 @@ void move_progress(struct sync *sync, struct core_vport *vport)
 
 	if (move->state != MOVE_ARRIVING)
 		return;
-	/* The buddy's older set must not replace the owner's (V6): ask the owner again. */
+	/* The replica host's older set must not replace the owner's (V6): ask the owner again. */
 	if (owner_is_back(vport)) {
 		begin_cycle(sync, vport);
 		return;
 	}
-	/* Frames alone do not keep a prepared vport alive, since a buddy gets them too. */
+	/* Frames alone do not keep a prepared vport alive, since a replica host gets them too. */
 	if (vport->role == VPORT_PULLING && vport->reading.source == move->peer)
 		move->deadline_ms = sync->now + CANDIDATE_MS;
 	/* The last frame may arrive after FINAL. Answer now, without waiting for the next FINAL. */
-	if (move->have_final && vport->role != VPORT_STAGED &&
+	if (move->have_final && vport->role != VPORT_COMPLETE &&
 	    vport->reading.position >= move->final.sequence)
 		on_move_checked(sync, vport);
 }
@@ -1072,8 +1071,8 @@ static void ask_candidate(struct sync *sync, struct core_vport *vport)
 	vport_wake(sync, vport, move->send_ms);
 }
 
-/* Asks the owner first, then its likely buddies unless the move is strict. A vport without an owner
- * is new. */
+/* Asks the owner first, then its likely replica hosts unless the move is strict. A vport without an
+ * owner is new. */
 static void begin_cycle(struct sync *sync, struct core_vport *vport)
 {
 	const struct entry *entry = registry_owner(&sync->registry, vport->id);
@@ -1106,7 +1105,7 @@ static void begin_cycle(struct sync *sync, struct core_vport *vport)
 
 void move_pull(struct sync *sync, struct core_vport *vport, bool strict)
 {
-	bool fed = vport->role == VPORT_PREPARED || vport->role == VPORT_STAGED;
+	bool fed = vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE;
 
 	if (vport->role == VPORT_REPLICA)
 		sync->replica_flows -= vport->flows.count;
@@ -1145,7 +1144,7 @@ static void next_candidate(struct sync *sync, struct core_vport *vport)
 	struct move *move = &vport->move;
 	bool owner_was_asked = move->candidate == 0;
 
-	/* This host's own complete copy is as good as another buddy's. */
+	/* This host's own complete copy is as good as another replica host's. */
 	if (!move->strict && owner_was_asked && !move->refused && vport->reading.complete) {
 		claim_vport(sync, vport);
 		return;
@@ -1165,7 +1164,7 @@ int sync_move_activate(struct sync *sync, struct uuid id)
 	switch (vport->role) {
 	case VPORT_ACTIVE:
 		return 0;
-	case VPORT_STAGED:
+	case VPORT_COMPLETE:
 		vport->move.wanted = true;
 		claim_vport(sync, vport);
 		return 0;
@@ -1208,8 +1207,8 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 		}
 		vport_wake(sync, vport, move->wanted ? move->send_ms : move->deadline_ms);
 		return;
-	case VPORT_STAGED:
-		/* The vport is wanted but still staged, so the ledger write failed. Retry. */
+	case VPORT_COMPLETE:
+		/* The vport is wanted but still ready, so the ledger write failed. Retry. */
 		if (move->wanted && due) {
 			claim_vport(sync, vport);
 			return;
@@ -1243,11 +1242,11 @@ static void tick_destination(struct sync *sync, struct core_vport *vport)
 static enum move_result offer_to(struct sync *sync, struct core_vport *vport, uint32_t to,
 				 uint64_t id)
 {
-	struct move former = vport->move;
+	struct move previous = vport->move;
 
 	vport->move = (struct move){.state = MOVE_OFFERED, .id = id, .peer = to};
 	if (write_ledger(sync, vport, VPORT_HANDOVER, vport->epoch) < 0) {
-		vport->move = former;
+		vport->move = previous;
 		vport->move.state = MOVE_OFFERED;
 		vport->move.heir = 0;
 		return MOVE_DISK;
@@ -1259,8 +1258,8 @@ static enum move_result offer_to(struct sync *sync, struct core_vport *vport, ui
 }
 
 /* Handles a pull of a vport that is already offered. If the destination has forgotten the offer or
- * died, the puller gets it. A living destination may claim at any time. It is asked first, as for a
- * rollback, but only after the VM has left this host. */
+ * died, the puller gets it. An active destination may claim at any time. It is asked first, as for
+ * a rollback, but only after the VM has left this host. */
 static enum move_result pull_offered(struct sync *sync, struct core_vport *vport, uint32_t from,
 				     uint64_t id)
 {
@@ -1272,8 +1271,8 @@ static enum move_result pull_offered(struct sync *sync, struct core_vport *vport
 	}
 	if (move->state == MOVE_ROLLING || move->state == MOVE_PAUSING)
 		return MOVE_REFUSED;
-	if (move->peer == from || move->told == MOVE_UNKNOWN + 1 ||
-	    !members_living(&sync->members, move->peer))
+	if (move->peer == from || move->reported == MOVE_UNKNOWN + 1 ||
+	    !members_alive(&sync->members, move->peer))
 		return offer_to(sync, vport, from, id);
 	if (!env_of(sync)->vport_gone(env_of(sync)->data, vport->id))
 		return MOVE_REFUSED;
@@ -1409,7 +1408,7 @@ void move_on_abort(struct sync *sync, uint32_t from, const struct move_abort *me
 		result = MOVE_CLAIMED;
 	} else if (!vport || vport->move.id != message->move || vport->move.peer != from) {
 		result = MOVE_UNKNOWN;
-	} else if (vport->role == VPORT_PREPARED || vport->role == VPORT_STAGED) {
+	} else if (vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE) {
 		vport->aborted = message->move;
 		report_move(sync, vport, MOVE_ABORTED);
 		vport_leave(sync, vport);
@@ -1442,7 +1441,7 @@ void move_higher_epoch(struct sync *sync, struct core_vport *vport, uint64_t epo
 		vport_move_end(vport);
 		break;
 	case VPORT_PREPARED:
-	case VPORT_STAGED:
+	case VPORT_COMPLETE:
 		/* The VM is here, but it was rolled back or claimed elsewhere: the new owner is
 		 * asked. */
 		report_move(sync, vport, MOVE_FENCED);

@@ -21,7 +21,7 @@ static uint32_t holder(const struct sync *sync, uint32_t generation)
 		struct host_info info;
 
 		if (host && !sync_host_info(sync, host, &info) &&
-		    (info.staged == generation || info.active == generation))
+		    (info.prepared == generation || info.active == generation))
 			return host;
 	}
 	return sync->policy.writer;

@@ -192,7 +192,7 @@ static struct entry *entry_insert(struct registry *registry, struct origin *orig
 	struct entry *entry;
 	size_t at;
 
-	if (ARRAY_GROW(&origin->entries, origin->nr, &origin->room, 4) < 0)
+	if (ARRAY_GROW(&origin->entries, origin->nr, &origin->capacity, 4) < 0)
 		return NULL;
 	entry = calloc(1, sizeof(*entry) + record->value.nr + record->signature.nr);
 	if (!entry)
@@ -288,7 +288,7 @@ static int apply_entry(struct registry *registry, struct origin *origin,
 	}
 	if (record->version <= origin->known || (old && old->version > record->version))
 		return 0;
-	if (!old && origin->nr >= ENTRIES_MOST)
+	if (!old && origin->nr >= ENTRIES_MAX)
 		return -ENOSPC;
 	r = verify_record(registry, origin, record);
 	if (r < 0)
@@ -329,7 +329,7 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 		return -EBADMSG;
 	if (!head.origin)
 		return 0;
-	if (registry->origins.nr >= ORIGINS_MOST && !registry_origin(registry, head.origin))
+	if (registry->origins.nr >= ORIGINS_MAX && !registry_origin(registry, head.origin))
 		return -ENOSPC;
 	origin = origin_get(registry, head.origin);
 	if (!origin)
@@ -487,7 +487,7 @@ int registry_put(struct registry *registry, enum entry_kind kind, struct uuid id
 
 	if (value.nr > ENTRY_VALUE_MAX)
 		return -EMSGSIZE;
-	/* The floor of the last rebase stays in force. */
+	/* The floor of the last rebase stays active. */
 	if (kind == ENTRY_HOST && old)
 		epoch = old->epoch;
 	return write_own(registry,
@@ -520,12 +520,13 @@ int registry_retire(struct registry *registry)
 	return registry_rebase(registry);
 }
 
-int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host, uint32_t starts)
+int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
+		  uint32_t incarnation)
 {
 	memset(registry, 0, sizeof(*registry));
 	registry->gossip = gossip;
 	gossip->put[RUMOUR_ENTRY] = put_registry_rumour;
-	registry->last_version = (uint64_t)starts << 32;
+	registry->last_version = (uint64_t)incarnation << 32;
 	registry->nr_buckets = 16;
 	registry->buckets = calloc(registry->nr_buckets, sizeof(struct entry *));
 	if (!registry->buckets)

@@ -35,13 +35,13 @@ struct origin {
 	size_t nr_deleted;
 	struct entry **entries; /* by version */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Limits on the data kept for other hosts. With tombstones, a host with 10,000 vports has 20,000
  * entries. */
-#define ORIGINS_MOST 16384
-#define ENTRIES_MOST 32768 /* per origin */
+#define ORIGINS_MAX 16384
+#define ENTRIES_MAX 32768 /* per origin */
 
 struct registry {
 	struct gossip *gossip;
@@ -59,7 +59,8 @@ struct registry {
 };
 
 /* Returns 0 or -ENOMEM. */
-int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host, uint32_t starts);
+int registry_init(struct registry *registry, struct gossip *gossip, uint32_t host,
+		  uint32_t incarnation);
 void registry_free(struct registry *registry);
 
 /* Write or delete an entry of this host. They return 0, -EMSGSIZE or -ENOMEM. Deleting a missing

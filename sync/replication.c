@@ -11,7 +11,7 @@
 #define TIMEOUT_MS	300  /* retransmission timeout; it doubles ... */
 #define TIMEOUT_MAX_MS	5000 /* ... up to this */
 #define HEARTBEAT_MS	10000
-#define NO_ROOM_MS	10000 /* until a peer without room is asked again */
+#define NO_SPACE_MS	10000 /* until a peer without space is asked again */
 #define PULL_TOMBSTONES 8192  /* a pulled vport keeps this many more than it has flows */
 #define SAFE_LAG_MS	50
 #define REPLICA_KEPT_MS 120000 /* how long a copy is kept without frames */
@@ -19,7 +19,7 @@
 #define RENEW_MS	1000
 #define READ_AHEAD	16 /* records of a frame whose flows are prefetched together */
 
-/* ---- Writing: the owner, or a buddy that answers a pull -------------------------------------- */
+/* ---- Writing: the owner, or a replica host that answers a pull ------------------------------- */
 
 struct peer *peer_find(struct core_vport *vport, uint32_t host)
 {
@@ -42,7 +42,7 @@ void peer_restart(struct sync *sync, struct core_vport *vport, struct peer *peer
 	peer->idle_ms = sync->now; /* send even an empty log, so that the peer catches up */
 	sync->counters.resyncs++;
 	if (peer->shares)
-		share_mourn(sync, vport);
+		share_resend_tombstones(sync, vport);
 	vport_wake(sync, vport, sync->now);
 }
 
@@ -98,7 +98,7 @@ static void put_frame(const struct sync *sync, const struct core_vport *vport,
 	struct flows_head head = {
 		.vport = vport->id,
 		.epoch = vport->epoch,
-		.starts = sync->config.starts,
+		.incarnation = sync->config.incarnation,
 		.stream = peer->stream,
 		.from = peer->sent,
 		.to = peer->sent,
@@ -147,10 +147,10 @@ static void peer_tick(struct sync *sync, struct core_vport *vport, struct peer *
 	const struct flow_table *flows = &vport->flows;
 	int64_t due = sync->now;
 
-	if (peer->status == FLOWS_NO_ROOM) {
-		if (sync->now >= peer->progress_ms + NO_ROOM_MS)
+	if (peer->status == FLOWS_NO_SPACE) {
+		if (sync->now >= peer->progress_ms + NO_SPACE_MS)
 			peer_restart(sync, vport, peer);
-		vport_wake(sync, vport, peer->progress_ms + NO_ROOM_MS);
+		vport_wake(sync, vport, peer->progress_ms + NO_SPACE_MS);
 		return;
 	}
 	if (peer->nr_in_way && sync->now >= peer->progress_ms + peer->timeout_ms) {
@@ -201,10 +201,10 @@ static void trim_tombstones(struct core_vport *vport)
 }
 
 /*
- * A pulling host keeps tombstones, since it may yet ask a buddy that has missed a delete. A pull
- * can wait indefinitely, so the tombstones are bounded like a writer's. The oldest are dropped, and
- * the table remembers the highest dropped (epoch, version). That shows which of a buddy's flows may
- * have been deleted.
+ * A pulling host keeps tombstones, since it may yet ask a replica host that has missed a delete. A
+ * pull can wait indefinitely, so the tombstones are bounded like a writer's. The oldest are
+ * dropped, and the table remembers the highest dropped (epoch, version). That shows which of a
+ * replica host's flows may have been deleted.
  */
 static void trim_reader(struct sync *sync, struct core_vport *vport)
 {
@@ -227,7 +227,7 @@ void replication_on_ack(struct sync *sync, uint32_t from, const struct flows_ack
 	struct peer *peer = vport ? peer_find(vport, from) : NULL;
 	uint32_t left = 0;
 
-	if (!peer || ack->epoch != vport->epoch || ack->starts != sync->config.starts ||
+	if (!peer || ack->epoch != vport->epoch || ack->incarnation != sync->config.incarnation ||
 	    ack->stream != peer->stream || ack->position > peer->sent)
 		return;
 	peer->status = ack->status;
@@ -283,46 +283,46 @@ void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host)
 	}
 }
 
-/* ---- Choosing buddies ------------------------------------------------------------------------ */
+/* ---- Choosing replica hosts ------------------------------------------------------------------ */
 
 struct rank {
 	uint64_t weight;
 	uint32_t host;
 };
 
-static void rank_insert(struct rank *ranks, uint32_t room, uint32_t *nr, struct rank rank)
+static void rank_insert(struct rank *ranks, uint32_t capacity, uint32_t *nr, struct rank rank)
 {
 	uint32_t at = *nr;
 
 	while (at && ranks[at - 1].weight < rank.weight)
 		at--;
-	if (at == room)
+	if (at == capacity)
 		return;
-	if (*nr < room)
+	if (*nr < capacity)
 		(*nr)++;
 	memmove(ranks + at + 1, ranks + at, (*nr - at - 1) * sizeof(*ranks));
 	ranks[at] = rank;
 }
 
 /* Highest random weight (Thaler, Ravishankar 1998): when a host dies, only the vports that had it
- * as a buddy choose another. */
+ * as a replica host choose another. */
 uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
-		    uint32_t room)
+		    uint32_t capacity)
 {
 	const struct hostmap *map = &sync->members.map;
 	uint64_t seed = sync_hash_bytes(&vport, sizeof(vport), 2);
 	struct rank ranks[PULL_CANDIDATES];
 	uint32_t nr = 0;
 
-	if (room > PULL_CANDIDATES)
-		room = PULL_CANDIDATES;
-	for (size_t i = 0; room && i < map->nr; i++) {
+	if (capacity > PULL_CANDIDATES)
+		capacity = PULL_CANDIDATES;
+	for (size_t i = 0; capacity && i < map->nr; i++) {
 		const struct member *member = map->things[i];
 
 		if (member->host != without &&
 		    (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT))
 			rank_insert(
-				ranks, room, &nr,
+				ranks, capacity, &nr,
 				(struct rank){sync_hash_mix(seed ^ member->host), member->host});
 	}
 	for (uint32_t i = 0; i < nr; i++)
@@ -333,27 +333,28 @@ uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without
 static void choose_peers(struct sync *sync, struct core_vport *vport,
 			 const struct share_member *members, size_t nr_members)
 {
-	uint32_t buddies[PULL_CANDIDATES], sharers[SHARE_MEMBERS - 1];
-	uint32_t nr_buddies =
-		rendezvous(sync, vport->id, sync->config.host, buddies, sync->config.replicas);
+	uint32_t replica_hosts[PULL_CANDIDATES], sharers[SHARE_MEMBERS - 1];
+	uint32_t nr_replica_hosts = rendezvous(sync, vport->id, sync->config.host, replica_hosts,
+					       sync->config.replicas);
 	uint32_t nr_sharers = share_hosts(sync, vport, members, nr_members, sharers);
 
 	for (size_t i = vport->nr_peers; i-- > 0;) {
 		struct peer *peer = &vport->peers[i];
 
 		peer->shares &= has_host(sharers, nr_sharers, peer->host);
-		if (!peer->pinned && !peer->shares && !has_host(buddies, nr_buddies, peer->host))
+		if (!peer->pinned && !peer->shares &&
+		    !has_host(replica_hosts, nr_replica_hosts, peer->host))
 			peer_drop(sync, vport, peer);
 	}
-	for (uint32_t i = 0; i < nr_buddies; i++)
-		peer_add(sync, vport, buddies[i], false);
+	for (uint32_t i = 0; i < nr_replica_hosts; i++)
+		peer_add(sync, vport, replica_hosts[i], false);
 	for (uint32_t i = 0; i < nr_sharers; i++) {
 		struct peer *peer = peer_add(sync, vport, sharers[i], false);
 
 		if (!peer || peer->shares)
 			continue;
 		peer->shares = true;
-		share_mourn(sync, vport);
+		share_resend_tombstones(sync, vport);
 		vport_wake(sync, vport, sync->now);
 	}
 }
@@ -371,11 +372,11 @@ void replication_choose(struct sync *sync)
 	share_feed(sync);
 }
 
-/* ---- Reading: a buddy, or the destination of a move ------------------------------------------ */
+/* ---- Reading: a replica host, or the destination of a move ----------------------------------- */
 
 static bool in_datapath(const struct core_vport *vport)
 {
-	return vport->role == VPORT_PREPARED || vport->role == VPORT_STAGED ||
+	return vport->role == VPORT_PREPARED || vport->role == VPORT_COMPLETE ||
 	       vport->role == VPORT_PULLING;
 }
 
@@ -418,7 +419,7 @@ static void supersede(struct sync *sync, const struct core_vport *vport,
 }
 
 /* The stream has caught up, so the flows that it did not name were deleted (F2). A pulling host
- * keeps its tombstones, since it may yet ask a buddy that has missed them. */
+ * keeps its tombstones, since it may yet ask a replica host that has missed them. */
 static void sweep_flows(struct sync *sync, struct core_vport *vport)
 {
 	struct flow_entry *entry, *next;
@@ -441,8 +442,8 @@ static bool is_older(const struct flow_record *a, const struct flow_record *b)
 }
 
 /* Applies one change. It is new in the writer's newest stream, so it replaces the local record
- * (F2). Only a buddy that answers a pull may send older records than the owner did. Returns 0,
- * -ENOMEM or -EBADMSG. */
+ * (F2). Only a replica host that answers a pull may send older records than the owner did. Returns
+ * 0, -ENOMEM or -EBADMSG. */
 static int apply_flow_record(struct sync *sync, struct core_vport *vport, struct core_vport *mate,
 			     const struct flow_record *record, uint64_t key_hash)
 {
@@ -466,9 +467,9 @@ static int apply_flow_record(struct sync *sync, struct core_vport *vport, struct
 		vport->reading.kept++;
 		return 0;
 	}
-	/* A buddy's record may also be older than a tombstone that was dropped. */
+	/* A replica host's record may also be older than a tombstone that was dropped. */
 	if (!entry && vport->reading.source != epoch_host(vport->epoch) &&
-	    flows_buried(&vport->flows, record)) {
+	    flows_purged(&vport->flows, record)) {
 		if (!(record->flags & FLOW_GONE)) {
 			sync->counters.flows_doubted++;
 			vport->reading.kept++;
@@ -495,13 +496,14 @@ static void send_flow_ack(struct sync *sync, const struct core_vport *vport, uin
 {
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
-	bool same = vport->reading.source == to && vport->reading.starts == head->starts &&
+	bool same = vport->reading.source == to &&
+		    vport->reading.incarnation == head->incarnation &&
 		    vport->reading.stream == head->stream;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
 	put_flows_ack(&packet, &(struct flows_ack){.vport = head->vport,
 						   .epoch = head->epoch,
-						   .starts = head->starts,
+						   .incarnation = head->incarnation,
 						   .stream = head->stream,
 						   .position = same ? vport->reading.position : 0,
 						   .credit = FRAMES_IN_WAY,
@@ -519,7 +521,7 @@ static void ask_anew(struct sync *sync, const struct core_vport *vport)
 	packet_begin(&packet, bytes, sizeof(bytes));
 	put_flows_ack(&packet, &(struct flows_ack){.vport = vport->id,
 						   .epoch = vport->epoch,
-						   .starts = vport->reading.starts,
+						   .incarnation = vport->reading.incarnation,
 						   .stream = vport->reading.stream,
 						   .credit = FRAMES_IN_WAY,
 						   .status = FLOWS_GAP});
@@ -552,11 +554,11 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 		sync->counters.fenced++;
 		return false;
 	case VPORT_PREPARED:
-	case VPORT_STAGED:
+	case VPORT_COMPLETE:
 		if (head->epoch > vport->epoch)
 			vport_leave(sync, vport);
 		/* A set that matched FINAL must not change. The passive source has no news. */
-		return vport->role != VPORT_STAGED;
+		return vport->role != VPORT_COMPLETE;
 	}
 	return true;
 }
@@ -567,7 +569,7 @@ static bool open_stream(struct sync *sync, struct core_vport *vport, uint32_t fr
 {
 	struct stream_reading *reading = &vport->reading;
 	bool same_log = reading->source == from && head->epoch == vport->epoch &&
-			head->starts == reading->starts;
+			head->incarnation == reading->incarnation;
 
 	if (same_log && head->stream == reading->stream) {
 		if (reading->closed)
@@ -577,7 +579,7 @@ static bool open_stream(struct sync *sync, struct core_vport *vport, uint32_t fr
 	if (same_log && head->stream < reading->stream)
 		return false;
 	if (reading->source == from && head->epoch == vport->epoch &&
-	    head->starts < reading->starts)
+	    head->incarnation < reading->incarnation)
 		return false;
 	if (head->from) {
 		send_flow_ack(sync, vport, from, head, FLOWS_GAP);
@@ -585,7 +587,7 @@ static bool open_stream(struct sync *sync, struct core_vport *vport, uint32_t fr
 	}
 	*reading = (struct stream_reading){
 		.source = from,
-		.starts = head->starts,
+		.incarnation = head->incarnation,
 		.stream = head->stream,
 		.pass = ++vport->marks,
 		.ever = reading->ever,
@@ -662,10 +664,10 @@ int replication_on_flows(struct sync *sync, uint32_t from, struct reader reader,
 		send_flow_ack(sync, vport, from, &head, FLOWS_GAP);
 		return 0;
 	}
-	if (vport->role == VPORT_REPLICA && sync->replica_flows >= sync->config.replica_room &&
+	if (vport->role == VPORT_REPLICA && sync->replica_flows >= sync->config.replica_capacity &&
 	    reader_left(&reader)) {
-		sync->counters.no_room++;
-		send_flow_ack(sync, vport, from, &head, FLOWS_NO_ROOM);
+		sync->counters.no_space++;
+		send_flow_ack(sync, vport, from, &head, FLOWS_NO_SPACE);
 		return 0;
 	}
 
@@ -710,7 +712,7 @@ static bool replica_is_useless(const struct sync *sync, const struct core_vport 
 	if (sync->now - vport->reading.heard_ms < REPLICA_KEPT_MS)
 		return false;
 	return !owner || owner->epoch > vport->epoch ||
-	       members_living(&sync->members, owner->origin->host);
+	       members_alive(&sync->members, owner->origin->host);
 }
 
 /* A new local member of a share group needs the whole log. Asks until a new stream begins. */

@@ -11,14 +11,14 @@
 
 /* Share groups; see H1-H8 in docs/sync-design.md. */
 
-/* A grave lasts this long, unless there are more than GRAVES_MOST. */
-#define GRAVE_MS    (DFW_GRAVE_SECONDS * 1000)
-#define GRAVES_MOST 65536
+/* a tombstone lasts this long, unless there are more than TOMBSTONES_MAX. */
+#define TOMBSTONE_MS   (DFW_TOMBSTONE_SECONDS * 1000)
+#define TOMBSTONES_MAX 65536
 
-#define HALF_OPEN_MOST 8192 /* bounds the cost of a flood of first packets */
-#define HALF_OPEN_MS   60000
-#define PRUNE_MS       30000
-#define REBORN_MS      1000 /* clocks of kernel and core differ by less */
+#define HALF_OPEN_MAX 8192 /* bounds the cost of a flood of first packets */
+#define HALF_OPEN_MS  60000
+#define PRUNE_MS      30000
+#define REBORN_MS     1000 /* clocks of kernel and core differ by less */
 
 /* ---- Members --------------------------------------------------------------------------------- */
 
@@ -30,7 +30,7 @@ static uint64_t group_hash(const char *share)
 struct member_list {
 	struct sync *sync;
 	struct share_member *list;
-	size_t nr, room;
+	size_t nr, capacity;
 };
 
 static void add_share_member(void *data, const struct sync_vport *vport)
@@ -39,10 +39,10 @@ static void add_share_member(void *data, const struct sync_vport *vport)
 	char share[WIRE_TEXT_LEN];
 
 	if (vport->host == members->sync->config.host ||
-	    !members_living(&members->sync->members, vport->host) ||
+	    !members_alive(&members->sync->members, vport->host) ||
 	    vport_text(vport->description, VPORT_SHARE, share) < 0 || !share[0])
 		return;
-	if (ARRAY_GROW(&members->list, members->nr, &members->room, 16) < 0) {
+	if (ARRAY_GROW(&members->list, members->nr, &members->capacity, 16) < 0) {
 		members->sync->counters.no_memory++;
 		return;
 	}
@@ -99,33 +99,35 @@ struct core_vport *share_mate(const struct sync *sync, const struct core_vport *
 	return NULL;
 }
 
-/* ---- Graves ---------------------------------------------------------------------------------- */
+/* ---- Tombstones ------------------------------------------------------------------------------ */
 
 static void dig_up_old(struct sync *sync, struct core_vport *vport)
 {
 	struct flow_entry *oldest;
 
-	while ((oldest = flows_after(&vport->graves, 0)) &&
-	       (vport->graves.dead > GRAVES_MOST || sync->now - oldest->logged_ms > GRAVE_MS))
-		flows_remove(&vport->graves, oldest);
-	flows_trim(&vport->graves, 0);
+	while ((oldest = flows_after(&vport->tombstones, 0)) &&
+	       (vport->tombstones.dead > TOMBSTONES_MAX ||
+		sync->now - oldest->logged_ms > TOMBSTONE_MS))
+		flows_remove(&vport->tombstones, oldest);
+	flows_trim(&vport->tombstones, 0);
 }
 
-static bool is_buried(const struct flow_entry *grave, const struct flow_record *record)
+static bool has_tombstone(const struct flow_entry *tombstone, const struct flow_record *record)
 {
-	return grave && record->life <= grave->record.life;
+	return tombstone && record->incarnation <= tombstone->record.incarnation;
 }
 
-/* False: it is buried already. */
-static bool bury_shared(struct sync *sync, struct core_vport *vport,
-			const struct flow_record *record)
+/* False: it is tombstoned already. */
+static bool add_shared_tombstone(struct sync *sync, struct core_vport *vport,
+				 const struct flow_record *record)
 {
-	const struct flow_record grave = {
-		.key = record->key, .life = record->life, .flags = FLOW_GONE | FLOW_KILLED};
+	const struct flow_record tombstone = {.key = record->key,
+					      .incarnation = record->incarnation,
+					      .flags = FLOW_GONE | FLOW_KILLED};
 
-	if (is_buried(flows_find(&vport->graves, &record->key), record))
+	if (has_tombstone(flows_find(&vport->tombstones, &record->key), record))
 		return false;
-	if (flows_put(&vport->graves, sync->now, &grave, false, NULL))
+	if (flows_put(&vport->tombstones, sync->now, &tombstone, false, NULL))
 		sync->counters.no_memory++;
 	dig_up_old(sync, vport);
 	return true;
@@ -184,8 +186,9 @@ static void take_version(const struct sync *sync, struct core_vport *vport,
 			 struct flow_record *record)
 {
 	record->epoch = vport->epoch;
-	vport->version =
-		higher(vport->version, (uint64_t)sync->config.starts << VERSION_STARTS_BIT) + 1;
+	vport->version = higher(vport->version,
+				(uint64_t)sync->config.incarnation << VERSION_INCARNATION_BIT) +
+			 1;
 	record->version = vport->version;
 }
 
@@ -235,23 +238,26 @@ static bool is_reborn(const struct sync *sync, const struct flow_entry *old,
 	return before.age_ms > record->age_ms + REBORN_MS;
 }
 
-/* The datapath raises the life after a kill. The core raises it after a natural end. */
-static uint64_t life_of(const struct sync *sync, const struct flow_entry *old,
-			const struct flow_record *record)
+/* The datapath raises the incarnation after a kill. The core raises it after a natural end. */
+static uint64_t incarnation_of(const struct sync *sync, const struct flow_entry *old,
+			       const struct flow_record *record)
 {
-	uint64_t life = old ? old->record.life : 0;
+	uint64_t incarnation = old ? old->record.incarnation : 0;
 
-	if (!old || life < record->life)
-		return record->life;
-	if (record->flags & FLOW_GONE || life == FLOW_LIFE_MOST || !is_reborn(sync, old, record))
-		return life;
-	return life + 1;
+	if (!old || incarnation < record->incarnation)
+		return record->incarnation;
+	if (record->flags & FLOW_GONE || incarnation == FLOW_INCARNATION_MAX ||
+	    !is_reborn(sync, old, record))
+		return incarnation;
+	return incarnation + 1;
 }
 
-/* Ends a buried flow that the datapath still has, because the previous core stopped too soon. */
-static void end_buried(struct sync *sync, struct core_vport *vport, const struct flow_entry *grave)
+/* Ends a tombstoned flow that the datapath still has, because the previous core stopped too
+ * soon. */
+static void end_tombstoned(struct sync *sync, struct core_vport *vport,
+			   const struct flow_entry *tombstone)
 {
-	struct flow_record end = grave->record;
+	struct flow_record end = tombstone->record;
 
 	sync->counters.buried++;
 	tell_datapath_shared(sync, vport, &end);
@@ -260,30 +266,31 @@ static void end_buried(struct sync *sync, struct core_vport *vport, const struct
 bool share_report(struct sync *sync, struct core_vport *vport, const struct flow_entry *old,
 		  struct flow_record *record)
 {
-	const struct flow_entry *grave = flows_find(&vport->graves, &record->key);
-	const uint64_t life = record->life;
+	const struct flow_entry *tombstone = flows_find(&vport->tombstones, &record->key);
+	const uint64_t incarnation = record->incarnation;
 
 	vport->version = higher(vport->version, record->version);
-	if (!(record->flags & FLOW_GONE) && is_buried(grave, record)) {
-		end_buried(sync, vport, grave);
+	if (!(record->flags & FLOW_GONE) && has_tombstone(tombstone, record)) {
+		end_tombstoned(sync, vport, tombstone);
 		return false;
 	}
-	record->life = life_of(sync, old, record);
-	/* The datapath outlives this core, and needs the right life for a later kill. */
-	if (record->life > life && (record->flags & FLOW_KILLED || !(record->flags & FLOW_GONE)))
+	record->incarnation = incarnation_of(sync, old, record);
+	/* The datapath outlives this core, and needs the right incarnation for a later kill. */
+	if (record->incarnation > incarnation &&
+	    (record->flags & FLOW_KILLED || !(record->flags & FLOW_GONE)))
 		tell_datapath_shared(sync, vport, record);
 	if (record->flags & FLOW_KILLED)
-		bury_shared(sync, vport, record);
+		add_shared_tombstone(sync, vport, record);
 	if (record->flags & FLOW_GONE)
 		return is_alive(old) || record->flags & FLOW_KILLED;
 	/* Keep the state from other members, which may not have reached the kernel yet. */
-	if (is_alive(old) && old->record.life == record->life) {
+	if (is_alive(old) && old->record.incarnation == record->incarnation) {
 		uint64_t idle_ms = record->idle_ms;
 
 		merge_records(record, &old->record);
 		record->idle_ms = idle_ms;
 	}
-	if (!is_half_open(record) || is_alive(old) || vport->flows.half_open < HALF_OPEN_MOST)
+	if (!is_half_open(record) || is_alive(old) || vport->flows.half_open < HALF_OPEN_MAX)
 		return true;
 	sync->counters.share_full++;
 	return false;
@@ -296,41 +303,42 @@ static void take_shared_end(struct sync *sync, struct core_vport *vport,
 {
 	struct flow_record end = {
 		.key = record->key,
-		.life = record->life,
+		.incarnation = record->incarnation,
 		.flags = FLOW_GONE | FLOW_KILLED,
 	};
 
-	if (!bury_shared(sync, vport, record))
+	if (!add_shared_tombstone(sync, vport, record))
 		return;
-	if (is_alive(here) && here->record.life <= record->life)
+	if (is_alive(here) && here->record.incarnation <= record->incarnation)
 		put_and_tell(sync, vport, &end, here, SHARE_JOIN);
 	else
 		tell_datapath_shared(sync, vport, &end);
 }
 
-int sync_flow_buried(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
-		     uint64_t life)
+int sync_flow_tombstone(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
+			uint64_t incarnation)
 {
-	struct flow_record end = {.key = *key, .life = life, .flags = FLOW_GONE | FLOW_KILLED};
+	struct flow_record end = {
+		.key = *key, .incarnation = incarnation, .flags = FLOW_GONE | FLOW_KILLED};
 	struct core_vport *vport = vport_find(sync, id);
 	struct flow_entry *here;
 
 	if (!vport || vport->role != VPORT_ACTIVE || !vport->share[0])
 		return -ENOENT;
-	if (!bury_shared(sync, vport, &end))
+	if (!add_shared_tombstone(sync, vport, &end))
 		return 0;
 	here = flows_find(&vport->flows, key);
-	if (!here || here->record.life <= life)
+	if (!here || here->record.incarnation <= incarnation)
 		put_and_tell(sync, vport, &end, here, SHARE_JOIN);
 	return 0;
 }
 
 /* A member that still reports a killed flow has missed the tombstone, which has left the log. Logs
  * the tombstone again, or the flow that has reused the key. */
-static void remind(struct sync *sync, struct core_vport *vport, const struct flow_entry *grave,
+static void remind(struct sync *sync, struct core_vport *vport, const struct flow_entry *tombstone,
 		   struct flow_entry *here)
 {
-	struct flow_record last = grave->record;
+	struct flow_record last = tombstone->record;
 
 	sync->counters.buried++;
 	if (is_alive(here))
@@ -338,14 +346,14 @@ static void remind(struct sync *sync, struct core_vport *vport, const struct flo
 	put_and_tell(sync, vport, &last, here, SHARE_JOIN);
 }
 
-void share_mourn(struct sync *sync, struct core_vport *vport)
+void share_resend_tombstones(struct sync *sync, struct core_vport *vport)
 {
 	/* A set that was offered to another host must not change. */
 	if (vport->role != VPORT_ACTIVE)
 		return;
-	for (struct flow_entry *grave = flows_after(&vport->graves, 0); grave;
-	     grave = flows_next(&vport->graves, grave)) {
-		struct flow_record end = grave->record;
+	for (struct flow_entry *tombstone = flows_after(&vport->tombstones, 0); tombstone;
+	     tombstone = flows_next(&vport->tombstones, tombstone)) {
+		struct flow_record end = tombstone->record;
 
 		if (!flows_find(&vport->flows, &end.key))
 			put_and_tell(sync, vport, &end, NULL, SHARE_JOIN);
@@ -355,7 +363,7 @@ void share_mourn(struct sync *sync, struct core_vport *vport)
 void share_take(struct sync *sync, struct core_vport *vport, const struct flow_record *record)
 {
 	struct flow_entry *here = flows_find(&vport->flows, &record->key);
-	const struct flow_entry *grave = flows_find(&vport->graves, &record->key);
+	const struct flow_entry *tombstone = flows_find(&vport->tombstones, &record->key);
 	struct flow_record next = *record;
 	bool known = is_alive(here);
 	enum share_how how = SHARE_MAKE;
@@ -365,26 +373,26 @@ void share_take(struct sync *sync, struct core_vport *vport, const struct flow_r
 			take_shared_end(sync, vport, record, here);
 		return;
 	}
-	if (is_buried(grave, record)) {
-		remind(sync, vport, grave, here);
+	if (has_tombstone(tombstone, record)) {
+		remind(sync, vport, tombstone, here);
 		return;
 	}
-	if (here && record->life < here->record.life)
+	if (here && record->incarnation < here->record.incarnation)
 		return;
-	if (known && record->life == here->record.life) {
+	if (known && record->incarnation == here->record.incarnation) {
 		next = flow_record_at(here, sync->now);
 		merge_records(&next, record);
 		if (flow_record_same(&here->record, &next, false) &&
 		    next.flags == here->record.flags)
 			return;
 	}
-	if (!known && is_half_open(&next) && vport->flows.half_open >= HALF_OPEN_MOST) {
+	if (!known && is_half_open(&next) && vport->flows.half_open >= HALF_OPEN_MAX) {
 		sync->counters.share_full++;
 		return;
 	}
 	/* A flow that was confirmed elsewhere may have been evicted from the half-open table
 	 * here. */
-	if (known && record->life > here->record.life)
+	if (known && record->incarnation > here->record.incarnation)
 		how = SHARE_REPLACE;
 	else if (known && is_half_open(&here->record) == is_half_open(&next))
 		how = SHARE_JOIN;

@@ -3,19 +3,19 @@
 
 #include "sync/core.h"
 
-/* Policy generations: staged everywhere, then flipped; see P1-P5 and S1-S5 in
+/* Policy generations: prepared everywhere, then flipped; see P1-P5 and S1-S5 in
  * docs/sync-design.md. */
 
-#define PATIENCE_MS 5000  /* the writer waits this long for all hosts to stage */
-#define ORPHAN_MS   15000 /* shared store: after this any host flips a staged generation */
+#define PATIENCE_MS 5000  /* the writer waits this long for all hosts to prepare */
+#define ORPHAN_MS   15000 /* shared store: after this any host flips a prepared generation */
 #define STUCK_MS    20000 /* after this the next generation may replace it */
 #define RETRY_MS    1000
 #define JITTER_MS   2000 /* spreads hosts that would write at the same time */
 /* The writer contacts hosts that have not reported: first after REMIND_MS, then at doubling
- * intervals up to REMIND_LAST, and REMIND_MOST hosts at a time. */
+ * intervals up to REMIND_LAST, and REMIND_MAX hosts at a time. */
 #define REMIND_MS   150
 #define REMIND_LAST 8000
-#define REMIND_MOST 8
+#define REMIND_MAX  8
 
 static int64_t jitter(const struct sync *sync)
 {
@@ -27,7 +27,7 @@ static bool shared(const struct sync *sync)
 	return sync->config.shared_store;
 }
 
-/* Is the staged generation this host's to flip, as its writer? */
+/* Is the prepared generation this host's to flip, as its writer? */
 static bool mine(const struct sync *sync)
 {
 	return shared(sync) ? sync->policy.writer == sync->config.host : sync->policy.is_writer;
@@ -37,8 +37,8 @@ static bool mine(const struct sync *sync)
 
 static uint32_t newest(const struct manifest *manifest)
 {
-	return manifest->staged.number > manifest->active.number ? manifest->staged.number
-								 : manifest->active.number;
+	return manifest->prepared.number > manifest->active.number ? manifest->prepared.number
+								   : manifest->active.number;
 }
 
 static int compare(uint32_t a, uint32_t b)
@@ -65,7 +65,7 @@ static bool generation_equal(const struct generation *a, const struct generation
 static bool manifest_equal(const struct manifest *a, const struct manifest *b)
 {
 	return a->term == b->term && generation_equal(&a->active, &b->active) &&
-	       generation_equal(&a->staged, &b->staged);
+	       generation_equal(&a->prepared, &b->prepared);
 }
 
 /* Local store: is the manifest newer than ours? If two writers took the same term, the higher host
@@ -143,7 +143,7 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 	struct manifest manifest;
 
 	if (entry->kind == ENTRY_HOST) {
-		if (policy->manifest.staged.number && mine(sync))
+		if (policy->manifest.prepared.number && mine(sync))
 			wake(sync, sync->now);
 		return;
 	}
@@ -166,7 +166,7 @@ void policy_on_entry(struct sync *sync, const struct entry *entry)
 	follow_manifest(sync, &manifest, writer, false);
 }
 
-/* ---- Staging and flipping -------------------------------------------------------------------- */
+/* ---- Preparing and flipping ------------------------------------------------------------------ */
 
 /* Sets when to try again. */
 static void put_off(struct sync *sync, int r)
@@ -176,12 +176,12 @@ static void put_off(struct sync *sync, int r)
 }
 
 /* True when the generation is ready to be flipped to. */
-static bool stage_generation(struct sync *sync, const struct generation *generation)
+static bool prepare_generation(struct sync *sync, const struct generation *generation)
 {
 	struct policy_state *policy = &sync->policy;
 	int r;
 
-	if (policy->staged == generation->number)
+	if (policy->prepared == generation->number)
 		return true;
 	for (size_t i = 0; i < generation->nr_objects; i++) {
 		uint32_t nr;
@@ -192,16 +192,16 @@ static bool stage_generation(struct sync *sync, const struct generation *generat
 			return false;
 		}
 	}
-	r = sync->env->policy_stage(sync->env->data, generation);
+	r = sync->env->policy_prepare(sync->env->data, generation);
 	if (r < 0) {
 		put_off(sync, r);
 		return false;
 	}
-	policy->staged = generation->number;
+	policy->prepared = generation->number;
 	return true;
 }
 
-/* A flip that fails begins again with staging: the datapath may have restarted. */
+/* A flip that fails begins again with preparing: the datapath may have restarted. */
 static void flip_generation(struct sync *sync, uint32_t generation)
 {
 	struct policy_state *policy = &sync->policy;
@@ -212,7 +212,7 @@ static void flip_generation(struct sync *sync, uint32_t generation)
 		return;
 	}
 	if (r != -EINPROGRESS)
-		policy->staged = 0;
+		policy->prepared = 0;
 	put_off(sync, r);
 }
 
@@ -220,13 +220,14 @@ static void follow_store(struct sync *sync)
 {
 	struct policy_state *policy = &sync->policy;
 	const struct manifest *manifest = &policy->manifest;
-	uint32_t staged = policy->staged, active = policy->active;
+	uint32_t prepared = policy->prepared, active = policy->active;
 
-	if (manifest->active.number != policy->active && stage_generation(sync, &manifest->active))
+	if (manifest->active.number != policy->active &&
+	    prepare_generation(sync, &manifest->active))
 		flip_generation(sync, manifest->active.number);
-	if (manifest->active.number == policy->active && manifest->staged.number)
-		stage_generation(sync, &manifest->staged);
-	if ((staged != policy->staged || active != policy->active) && host_info_publish(sync))
+	if (manifest->active.number == policy->active && manifest->prepared.number)
+		prepare_generation(sync, &manifest->prepared);
+	if ((prepared != policy->prepared || active != policy->active) && host_info_publish(sync))
 		sync->counters.no_memory++;
 }
 
@@ -235,7 +236,7 @@ static bool waited_for(const struct sync *sync, uint32_t host)
 {
 	const struct sync_env *env = sync->env;
 
-	return members_living(&sync->members, host) &&
+	return members_alive(&sync->members, host) &&
 	       (!env->host_proven || env->host_proven(env->data, host));
 }
 
@@ -247,8 +248,8 @@ static bool reported(const struct sync *sync, uint32_t host)
 
 	if (sync_host_info(sync, host, &info))
 		return false;
-	return manifest->staged.number ? info.staged == manifest->staged.number
-				       : info.active == manifest->active.number;
+	return manifest->prepared.number ? info.prepared == manifest->prepared.number
+					 : info.active == manifest->active.number;
 }
 
 bool policy_lags_on(const struct sync *sync, uint32_t host)
@@ -264,7 +265,7 @@ static bool all_reported(const struct sync *sync)
 {
 	const struct hostmap *map = &sync->members.map;
 
-	/* A host that has just started does not know the living members yet. */
+	/* A host that has just started does not know the live members yet. */
 	if (sync->now < sync->ready_ms)
 		return false;
 	for (size_t i = 0; i < map->nr; i++)
@@ -288,7 +289,7 @@ static void remind_tick(struct sync *sync)
 		return;
 	}
 	begin = map->nr ? random_below(sync->env, map->nr) : 0;
-	for (size_t i = 0; i < map->nr && reminded < REMIND_MOST; i++) {
+	for (size_t i = 0; i < map->nr && reminded < REMIND_MAX; i++) {
 		uint32_t host = map->hosts[(begin + i) % map->nr];
 
 		if (!waited_for(sync, host) || reported(sync, host))
@@ -322,7 +323,7 @@ static void flip_tick(struct sync *sync)
 	struct manifest next = policy->manifest;
 	int64_t at = mine(sync) ? policy->flip_ms : policy->orphan_ms;
 
-	if (!next.staged.number || policy->staged != next.staged.number)
+	if (!next.prepared.number || policy->prepared != next.prepared.number)
 		return;
 	if (!(mine(sync) || shared(sync)) || !writable(sync))
 		return;
@@ -330,8 +331,8 @@ static void flip_tick(struct sync *sync)
 		wake(sync, at);
 		return;
 	}
-	next.active = next.staged;
-	next.staged = (struct generation){0};
+	next.active = next.prepared;
+	next.prepared = (struct generation){0};
 	if (write_manifest(sync, &next) < 0) {
 		policy->write_ms = sync->now + RETRY_MS;
 		wake(sync, policy->write_ms);
@@ -410,7 +411,7 @@ void sync_policy_realised(struct sync *sync, int64_t wall, uint32_t generation)
 	struct policy_state *policy = &sync->policy;
 
 	advance(sync, wall);
-	policy->staged = policy->active = generation;
+	policy->prepared = policy->active = generation;
 	policy->retry_ms = sync->now;
 	wake(sync, sync->now);
 	if (sync->started && host_info_publish(sync))
@@ -444,9 +445,9 @@ uint32_t sync_policy_active(const struct sync *sync)
 	return sync->policy.active;
 }
 
-uint32_t sync_policy_staged(const struct sync *sync)
+uint32_t sync_policy_prepared(const struct sync *sync)
 {
-	return sync->policy.staged;
+	return sync->policy.prepared;
 }
 
 /* ---- The shared store ------------------------------------------------------------------------ */
@@ -528,14 +529,14 @@ static int store_cas(void *data, uint32_t expected, const struct generation *nex
 	if (r < 0)
 		return r;
 	if (manifest.active.number != expected ||
-	    (manifest.staged.number && sync->now < policy->stuck_ms))
+	    (manifest.prepared.number && sync->now < policy->stuck_ms))
 		return -EAGAIN;
 	if (next->number <= newest(&manifest) || next->nr_objects > GENERATION_OBJECTS)
 		return -EINVAL;
 	for (size_t i = 0; i < next->nr_objects; i++)
 		if (!sync->env->object_get(sync->env->data, &next->objects[i], &nr))
 			return -ENOENT;
-	manifest.staged = *next;
+	manifest.prepared = *next;
 	if (!manifest.term)
 		manifest.term = 1;
 	r = write_manifest(sync, &manifest);
@@ -569,8 +570,8 @@ static void store_list(void *data,
 	if (shared(sync)) {
 		if (mine->active.number)
 			each(each_data, &mine->active);
-		if (mine->staged.number)
-			each(each_data, &mine->staged);
+		if (mine->prepared.number)
+			each(each_data, &mine->prepared);
 		return;
 	}
 	for (size_t i = 0; i < origins->nr; i++) {
@@ -582,8 +583,8 @@ static void store_list(void *data,
 			continue;
 		if (manifest.active.number)
 			each(each_data, &manifest.active);
-		if (manifest.staged.number)
-			each(each_data, &manifest.staged);
+		if (manifest.prepared.number)
+			each(each_data, &manifest.prepared);
 	}
 }
 

@@ -6,7 +6,7 @@
 #include "sync/core.h"
 #include "sync/hash.h"
 
-#define CHOOSE_MS 1000 /* least interval between two choices of buddies */
+#define CHOOSE_MS 1000 /* least interval between two choices of replica hosts */
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
@@ -31,7 +31,7 @@ int sync_restore(struct sync *sync, const struct ledger *ledger)
 }
 
 /* Can the ledger's ACTIVE be trusted? A full disk may have failed to record that the vport left. If
- * the VM has returned since, its vport is not in force, as a really active one would be. */
+ * the VM has returned since, its vport is not active, as a really active one would be. */
 static bool ledger_stands(const struct sync *sync, const struct core_vport *vport)
 {
 	return vport->attached || !sync->env->vport_stranded(sync->env->data, vport->id);
@@ -75,7 +75,7 @@ int sync_vport_add(struct sync *sync, struct uuid id, struct slice description, 
 		vport->attached = true;
 		return registry_put(&sync->registry, ENTRY_VPORT, id, vport->epoch, description);
 	case VPORT_PREPARED:
-	case VPORT_STAGED:
+	case VPORT_COMPLETE:
 	case VPORT_PULLING:
 		return sync_move_activate(sync, id);
 	default:
@@ -217,7 +217,7 @@ bool sync_flow_confirmed(const struct sync *sync, struct uuid id, const struct d
 }
 
 static int flow_end(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
-		    uint64_t life, uint64_t version, uint8_t flags)
+		    uint64_t incarnation, uint64_t version, uint8_t flags)
 {
 	struct core_vport *vport = vport_find(sync, id);
 
@@ -227,7 +227,7 @@ static int flow_end(struct sync *sync, struct uuid id, const struct dfw_flow_key
 			   &(struct flow_record){.key = *key,
 						 .epoch = vport->epoch,
 						 .version = version,
-						 .life = life,
+						 .incarnation = incarnation,
 						 .flags = flags});
 }
 
@@ -237,15 +237,15 @@ int sync_flow_remove(struct sync *sync, struct uuid id, const struct dfw_flow_ke
 	return flow_end(sync, id, key, 0, version, FLOW_GONE);
 }
 
-int sync_flow_kill(struct sync *sync, struct uuid id, const struct dfw_flow_key *key, uint64_t life,
-		   uint64_t version)
+int sync_flow_kill(struct sync *sync, struct uuid id, const struct dfw_flow_key *key,
+		   uint64_t incarnation, uint64_t version)
 {
-	return flow_end(sync, id, key, life, version, FLOW_GONE | FLOW_KILLED);
+	return flow_end(sync, id, key, incarnation, version, FLOW_GONE | FLOW_KILLED);
 }
 
 /* Removes the flows that the scan did not find. Tombstones are appended to the log, so the walk
  * stops at the old head. */
-static int bury_unseen(struct sync *sync, struct core_vport *vport, uint64_t version)
+static int tombstone_unseen(struct sync *sync, struct core_vport *vport, uint64_t version)
 {
 	/* A scan does not cover the half-open table. Only a share group keeps those flows (F8). */
 	const uint8_t spared = FLOW_GONE | (vport->share[0] ? FLOW_HALF_OPEN : 0);
@@ -285,7 +285,7 @@ int sync_scan_end(struct sync *sync, struct uuid id, uint64_t version)
 	if (!takes_reports(vport) || !vport->scanning)
 		return -ENOENT;
 	vport->scanning = false;
-	return bury_unseen(sync, vport, version);
+	return tombstone_unseen(sync, vport, version);
 }
 
 const char *sync_vport_share(const struct sync *sync, struct uuid id)
@@ -307,11 +307,11 @@ int sync_flows(const struct sync *sync, struct uuid id, struct sync_flows *flows
 	return 0;
 }
 
-size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, size_t room)
+size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, size_t capacity)
 {
 	const struct core_vport *vport = vport_find(sync, id);
 
-	for (size_t i = 0; vport && i < vport->nr_peers && i < room; i++) {
+	for (size_t i = 0; vport && i < vport->nr_peers && i < capacity; i++) {
 		const struct peer *peer = &vport->peers[i];
 
 		lag[i] = (struct sync_lag){
@@ -560,8 +560,8 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 {
 	struct sync *sync;
 
-	if (!config->host || config->host >> EPOCH_HOST_BITS || !config->starts ||
-	    config->starts > INT32_MAX || config->replicas > 2)
+	if (!config->host || config->host >> EPOCH_HOST_BITS || !config->incarnation ||
+	    config->incarnation > INT32_MAX || config->replicas > 2)
 		return NULL;
 	sync = calloc(1, sizeof(*sync));
 	if (!sync)
@@ -570,13 +570,13 @@ struct sync *sync_new(const struct sync_config *config, const struct sync_env *e
 	sync->env = env;
 	sync->now = sync->wall = sync->ticked = now;
 	gossip_init(&sync->gossip, env);
-	if (registry_init(&sync->registry, &sync->gossip, config->host, config->starts)) {
+	if (registry_init(&sync->registry, &sync->gossip, config->host, config->incarnation)) {
 		registry_free(&sync->registry);
 		free(sync);
 		return NULL;
 	}
-	members_init(&sync->members, &sync->gossip, config->host, config->starts, config->address,
-		     config->seeds, config->nr_seeds, now);
+	members_init(&sync->members, &sync->gossip, config->host, config->incarnation,
+		     config->address, config->seeds, config->nr_seeds, now);
 	sync->registry.changed = entry_changed;
 	sync->registry.data = sync;
 	sync->members.changed = member_changed;

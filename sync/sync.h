@@ -17,17 +17,17 @@
 struct sync;
 
 struct sync_config {
-	uint32_t host;	 /* 1 .. 2^24 - 1, from the certificate */
-	uint32_t starts; /* counts the starts of this host's dfwsyncd */
+	uint32_t host;	      /* 1 .. 2^24 - 1, from the certificate */
+	uint32_t incarnation; /* counts the starts of this host's dfwsyncd */
 	const char *name;
 	const char *address;
 	const char *const *seeds; /* addresses; must outlive sync */
 	size_t nr_seeds;
-	uint32_t replicas;     /* 0..2 */
-	uint32_t min_age_ms;   /* buddies get only flows of at least this age */
-	uint64_t replica_room; /* most flows that this host keeps for others */
-	bool writer;	       /* this host writes the policy, in the local store */
-	bool shared_store;     /* the manifest is in a store that all hosts share (S1-S5) */
+	uint32_t replicas;	   /* 0..2 */
+	uint32_t min_age_ms;	   /* replica hosts get only flows of at least this age */
+	uint64_t replica_capacity; /* most flows that this host keeps for others */
+	bool writer;		   /* this host writes the policy, in the local store */
+	bool shared_store;	   /* the manifest is in a store that all hosts share (S1-S5) */
 };
 
 /* Counters since the start. Every drop and refusal shows here. */
@@ -39,7 +39,7 @@ struct sync_config {
 	X(crowded, "hosts and registry entries beyond the limits, refused")                      \
 	X(fenced, "writes below the epoch, refused")                                             \
 	X(not_owner, "flows from a host that does not own the vport, refused")                   \
-	X(no_room, "frames refused for lack of room")                                            \
+	X(no_space, "frames refused for lack of room")                                           \
 	X(gaps, "frames that came too early")                                                    \
 	X(resyncs, "streams started or restarted")                                               \
 	X(stale_flows, "outdated changes of flows, refused")                                     \
@@ -87,14 +87,14 @@ void sync_leave(struct sync *sync);
 
 const struct sync_counters *sync_counters(const struct sync *sync);
 
-/* ---- Members and registry, to read ---- */
+/* ---- Members and registry, to read ----------------------------------------------------------- */
 
 /* Calls `each` for every known host but this one. */
 void sync_each_member(const struct sync *sync,
 		      void (*each)(void *data, const struct member_record *member), void *data);
 /* Looks up one host. -ENOENT: unknown. */
 int sync_member(const struct sync *sync, uint32_t host, struct member_record *member);
-size_t sync_living(const struct sync *sync); /* including this host */
+size_t sync_alive(const struct sync *sync); /* including this host */
 /* A hash of membership and registry. It is equal on two hosts that are in sync. */
 uint64_t sync_hash(const struct sync *sync);
 
@@ -117,7 +117,7 @@ bool sync_host_complete(const struct sync *sync, uint32_t host);
 /* -ENOENT: the host's entry has not arrived. */
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
 
-/* ---- Vports and flows ---- */
+/* ---- Vports and flows ------------------------------------------------------------------------ */
 
 /* Adds a local vport. `description` is the encoded vport.
  *   - A vport that is restored, or new in the cluster, is active at once.
@@ -153,16 +153,16 @@ int sync_flow_remove(struct sync *sync, struct uuid vport, const struct dfw_flow
 bool sync_flow_confirmed(const struct sync *sync, struct uuid vport,
 			 const struct dfw_flow_key *key);
 
-/* Reports a flow that a command killed. In a share group it ends on all members for good. `life` is
- * the datapath's value. */
+/* Reports a flow that a command killed. In a share group it ends on all members for good.
+ * `incarnation` is the datapath's value. */
 int sync_flow_kill(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
-		   uint64_t life, uint64_t version);
+		   uint64_t incarnation, uint64_t version);
 
-/* Reports a grave of the datapath: flows of the key were killed up to `life`, while no daemon
- * listened. Call it before the vport's flows are reported; repeats are harmless. -ENOENT: the vport
- * is not active here, or in no share group. */
-int sync_flow_buried(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
-		     uint64_t life);
+/* Reports a tombstone of the datapath: flows of the key were killed up to `incarnation`, while no
+ * daemon listened. Call it before the vport's flows are reported; repeats are harmless. -ENOENT:
+ * the vport is not active here, or in no share group. */
+int sync_flow_tombstone(struct sync *sync, struct uuid vport, const struct dfw_flow_key *key,
+			uint64_t incarnation);
 
 /* A scan recovers from lost changes. Between these two calls the caller reports every flow of an
  * active vport. Unchanged flows stay as they are. sync_scan_end removes the flows that were not
@@ -191,13 +191,13 @@ struct sync_lag {
 	bool shares;	/* has a member of the vport's share group */
 	uint8_t status; /* enum flows_status of its last answer */
 };
-/* Fills up to `room` elements. Returns the number of peers. */
-size_t sync_lag(const struct sync *sync, struct uuid vport, struct sync_lag *lag, size_t room);
+/* Fills up to `capacity` elements. Returns the number of peers. */
+size_t sync_lag(const struct sync *sync, struct uuid vport, struct sync_lag *lag, size_t capacity);
 
 /* Reports that `bulk` accepts frames for the host again. The core also retries by itself. */
 void sync_bulk_ready(struct sync *sync, int64_t now_ms, uint32_t host);
 
-/* ---- Moves ---- */
+/* ---- Moves ----------------------------------------------------------------------------------- */
 
 /* Source: begins a move. -ENOENT: not active here. -EALREADY: a move is under way. -EHOSTUNREACH:
  * `to` is not alive. Other errors come from writing the intent to the ledger. */
@@ -226,7 +226,7 @@ int sync_move_activate(struct sync *sync, struct uuid vport);
 	M(HANDED_OVER, "handed-over")	/* source: passive; the destination has all flows */      \
 	M(ROLLING_BACK, "rolling-back") /* source */                                              \
 	M(ARRIVING, "arriving")		/* destination: attached, denies */                       \
-	M(STAGED, "staged")		/* destination: has all flows, may be activated */        \
+	M(READY, "staged")		/* destination: has all flows, may be activated */        \
 	M(PULLING, "pulling")		/* destination: the VM is here, its flows are not */
 
 enum move_phase {
@@ -246,18 +246,18 @@ struct sync_move {
 /* -ENOENT: the vport is not known here. */
 int sync_move_status(const struct sync *sync, struct uuid vport, struct sync_move *status);
 
-/* ---- Policy ---- */
+/* ---- Policy ---------------------------------------------------------------------------------- */
 
 /* The store of policy generations: one interface for the local one (a writer whose manifest the
  * gossip spreads) and the shared one (a register outside the cluster that every host may write).
  * Objects are put first, then named by a generation. */
 struct generation_store {
 	void *data;
-	/* The generation in force in the cluster, number 0 when there is none. */
+	/* The active generation in the cluster, number 0 when there is none. */
 	int (*get)(void *data, struct generation *active);
-	/* Makes `next` the generation if `expected` is active and nothing is staged. Returns 0 if
+	/* Makes `next` the generation if `expected` is active and nothing is prepared. Returns 0 if
 	 * the write has begun, or:
-	 *   - -EAGAIN: another generation is active, or one is staged.
+	 *   - -EAGAIN: another generation is active, or one is prepared.
 	 *   - -EPERM: this host is not the writer.
 	 *   - -EINVAL: the number is not above all known ones.
 	 *   - -ENOENT: an object is not here.
@@ -268,7 +268,7 @@ struct generation_store {
 		   void (*done)(void *caller, int result), void *caller);
 	/* Sets the one callback for changes of the active generation. NULL removes it. */
 	void (*watch)(void *data, void (*changed)(void *watcher), void *watcher);
-	/* All generations that are known: active and staged ones of all terms. */
+	/* All generations that are known: active and prepared ones of all terms. */
 	void (*list)(void *data, void (*each)(void *each_data, const struct generation *generation),
 		     void *each_data);
 };
@@ -276,10 +276,10 @@ struct generation_store sync_policy_store(struct sync *sync);
 
 /* Restores the last arguments of policy_keep. Call it before sync_start. */
 int sync_policy_restore(struct sync *sync, const struct manifest *manifest, uint32_t writer);
-/* Reports the generation that is already in force (0: none), after a start of the core or the
- * datapath. No other generation is staged. */
+/* Reports the generation that is already active (0: none), after a start of the core or the
+ * datapath. No other generation is prepared. */
 void sync_policy_realised(struct sync *sync, int64_t now_ms, uint32_t generation);
-/* Reports that a policy_stage or policy_flip that returned -EINPROGRESS has finished. */
+/* Reports that a policy_prepare or policy_flip that returned -EINPROGRESS has finished. */
 void sync_policy_continue(struct sync *sync, int64_t now_ms);
 /* The manifest that is followed, and its writer. */
 void sync_policy_manifest(const struct sync *sync, struct manifest *manifest, uint32_t *writer);
@@ -300,6 +300,6 @@ void sync_policy_reads(struct sync *sync, uint64_t store);
 
 /* The generation that this host has realised, and the one that it could flip to at once. */
 uint32_t sync_policy_active(const struct sync *sync);
-uint32_t sync_policy_staged(const struct sync *sync);
+uint32_t sync_policy_prepared(const struct sync *sync);
 
 #endif

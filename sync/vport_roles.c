@@ -52,7 +52,7 @@ struct core_vport *vport_get(struct sync *sync, struct uuid id)
 
 	if (at < sync->nr_vports && !memcmp(&sync->vports[at]->id, &id, sizeof(id)))
 		return sync->vports[at];
-	if (ARRAY_GROW(&sync->vports, sync->nr_vports, &sync->vports_room, 8) < 0)
+	if (ARRAY_GROW(&sync->vports, sync->nr_vports, &sync->vports_capacity, 8) < 0)
 		return NULL;
 	vport = calloc(1, sizeof(*vport));
 	if (!vport)
@@ -73,9 +73,9 @@ void vport_clear_flows(struct sync *sync, struct core_vport *vport)
 	if (vport->role == VPORT_REPLICA)
 		sync->replica_flows -= vport->flows.count;
 	flows_free(&vport->flows);
-	flows_free(&vport->graves);
+	flows_free(&vport->tombstones);
 	vport->reading = (struct stream_reading){.source = vport->reading.source,
-						 .starts = vport->reading.starts,
+						 .incarnation = vport->reading.incarnation,
 						 .stream = vport->reading.stream,
 						 .pass = vport->reading.pass,
 						 .closed = true};

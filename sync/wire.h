@@ -9,7 +9,7 @@
 
 /*
  * Bytes on the wire: little endian integers, short texts, TLVs (u16 type, u16 length). A writer
- * that runs out of room sets `full` and writes nothing more; a reader that runs out of bytes sets
+ * that runs out of space sets `full` and writes nothing more; a reader that runs out of bytes sets
  * `bad` and gives zeros. So a codec is a plain list of fields, and one check at its end is enough.
  */
 
@@ -109,7 +109,7 @@ WIRE_INTEGER(uuid, struct uuid)
 /* UTF-8 without control characters: texts of other hosts end up in JSON, on terminals and in
  * logs. */
 bool text_valid(const void *text, size_t nr);
-/* A valid text of at most WIRE_TEXT_LEN - 1 bytes. get_text needs room for WIRE_TEXT_LEN. */
+/* A valid text of at most WIRE_TEXT_LEN - 1 bytes. get_text needs space for WIRE_TEXT_LEN. */
 void put_text(struct writer *writer, const char *text);
 void get_text(struct reader *reader, char *text);
 

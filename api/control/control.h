@@ -40,9 +40,9 @@
  *                   "took_us":{"parse","compile","make","put","settle","all"},
  *                   "notes": as of policy-notes}
  *                   "force": true: a policy without any rule is accepted, too.
- *                   "changed": false in the result: these texts are in force already.
- *                   "who", "comment", "cause", and "confirm" for a trial: see bundle.h.
- *                   "confirms": the generation on trial that becomes permanent by this one.
+ *                   "changed": false in the result: these texts are active already.
+ *                   "who", "comment", "cause", and "confirm" for a commit-confirm: see bundle.h.
+ *                   "confirms": the unconfirmed generation that becomes permanent by this one.
  * policy-notes      -> {"notes": ["FILE:LINE:COLUMN: .."]}: parts of the active policy that are
  *                   valid but probably unintended
  * policy-stage      as policy-apply: a candidate, which decides nothing. stage-report and
@@ -73,7 +73,7 @@
  *                                 policy/ (0700), cluster/ and sync/ (0700, dfwsyncd's)
  *   policy/GENERATION.json        {"generation","applied_at","cause","main",
  *                                 "files":[{"name","text"}],"object","who","comment","confirm"}
- *   policy/active                 the number of the generation in force
+ *   policy/active                 the number of the active generation
  *   uplinks.json                  {"uplinks":[{"name","mode","fast_path","configured",
  *                                 "strips_tags","number"}]}
  *   bridges.json                  {"br0":["eth0"]}: guards and their trusted devices;
@@ -90,7 +90,8 @@
  * kernel has forgotten ("gone"). Times are milliseconds since 1970; 0: never.
  * {"rules":[{"id","direction","since","gone":{"packets","bytes","flows","last_hit"},"now"}]} */
 #define CONTROL_RULE_HITS_FILE "rule-hits.json"
-/* In the run directory while dfwd cannot start: {"why": text, "shut": whether devices are shut}. */
+/* In the run directory while dfwd cannot start: {"why": text, "shut": whether devices are
+ * blocked}. */
 #define CONTROL_REFUSAL_FILE "refusal.json"
 /* In the state directory of a host that is in a cluster. */
 #define CONTROL_CLUSTER_FILE   "cluster/cluster.json"

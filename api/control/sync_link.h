@@ -13,10 +13,10 @@
  *   both               {"notice": "...", ...} gets no answer
  *
  * Notices of dfwd:
- *   hello          {"instance", "version", "generation", "last", "object"}: the generation in
- *                  force, the highest number ever, and the policy's name in the cluster (its
+ *   hello          {"instance", "version", "generation", "last", "object"}: the active
+ *                  generation, the highest number ever, and the policy's name in the cluster (its
  *                  hash). Descriptors: the maps changes and change_losses, the program exchange,
- *                  the maps exchange and graves (see <dfw/change.h>, <dfw/exchange.h>,
+ *                  the maps exchange and tombstones (see <dfw/change.h>, <dfw/exchange.h>,
  *                  <dfw/tombstone.h>). This is the first packet.
  *   vports         memfd: an array of all vports, at hello and after each change. Each has the
  *                  keys of VPORT_FIELDS (api/model/vport.h), and "name", "uuid", "epoch",
@@ -40,7 +40,7 @@
  *   port-maps      {"uuid", "layout": DFW_FLOWS_SINCE} -> {"slot"}, descriptors to read: flows,
  *                  more_flows, half_open, state
  *   port-prepare   {"vport": as in vports, "flows"}: makes the vport if necessary, and holds it.
- *                  -> {"slot"}; -ENOSPC: its profile has no room for so many flows; -EEXIST,
+ *                  -> {"slot"}; -ENOSPC: its profile has no space for so many flows; -EEXIST,
  *                  -EINVAL
  *   port-hold      {"uuid", "pull"}: denies everything from now on; packets that are under way may
  *                  still pass. "pull": until the previous owner has given the vport up
@@ -48,7 +48,7 @@
  *   port-copied    {"uuid"}: all flows of a vport that port-prepare has made are here. Once its VM
  *                  sends here, the held vport passes packets: the VM need not wait until the
  *                  old host has noticed the move
- *   port-activate  {"uuid", "epoch"}: puts the vport in force and ends the hold
+ *   port-activate  {"uuid", "epoch"}: activates the vport and ends the hold
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host
  *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply

@@ -141,28 +141,28 @@ int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_err
 	return r < 0 ? r : bundle_set_time(bundle, policy, errors);
 }
 
-static const json_t *trial_of(const json_t *saved, bool ended)
+static const json_t *confirm_of(const json_t *saved, bool ended)
 {
-	const json_t *trial = json_object_get(saved, "confirm");
+	const json_t *confirm = json_object_get(saved, "confirm");
 
-	return trial && !json_object_get(trial, "ended") == !ended ? trial : NULL;
+	return confirm && !json_object_get(confirm, "ended") == !ended ? confirm : NULL;
 }
 
-bool bundle_on_trial(const json_t *saved)
+bool bundle_unconfirmed(const json_t *saved)
 {
-	return trial_of(saved, false);
+	return confirm_of(saved, false);
 }
 
 const json_t *bundle_meant(const json_t *saved)
 {
-	const json_t *ended = trial_of(saved, true);
+	const json_t *ended = confirm_of(saved, true);
 
 	return ended ? json_object_get(ended, "former") : saved;
 }
 
 unsigned int bundle_went_back_to(const json_t *saved)
 {
-	const json_t *ended = trial_of(saved, true);
+	const json_t *ended = confirm_of(saved, true);
 
 	return (unsigned int)json_number(json_object_get(ended, "former"), "generation");
 }

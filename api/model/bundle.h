@@ -32,22 +32,23 @@ char *bundle_resolve(const char *from, const char *name);
 const json_t *bundle_text(const json_t *files, const char *name);
 
 /*
- * A policy on trial must be confirmed to stay. Its bundle has "confirm": {"seconds", "former":
- * {"generation", "main", "files"}}. On disk this also has the deadline (loader/state/commit_confirm.h), or
- * {"ended": TIME} once the former texts have taken over this generation.
+ * an unconfirmed policy must be confirmed to stay. Its bundle has "confirm": {"seconds", "former":
+ * {"generation", "main", "files"}}. On disk this also has the deadline
+ * (loader/state/commit_confirm.h), or {"ended": TIME} once the previous texts have taken over this
+ * generation.
  */
 
-/* Is the trial still running, unconfirmed? */
-bool bundle_on_trial(const json_t *saved);
+/* Is the commit-confirm still running, unconfirmed? */
+bool bundle_unconfirmed(const json_t *saved);
 /* Returns the effective texts, as an object with "main" and "files": the bundle itself, or the
- * former texts after an unconfirmed trial. */
+ * previous texts after an unconfirmed commit-confirm. */
 const json_t *bundle_meant(const json_t *saved);
 
-/* Returns the generation whose texts an unconfirmed trial has restored, or 0. */
+/* Returns the generation whose texts an unconfirmed commit-confirm has restored, or 0. */
 unsigned int bundle_went_back_to(const json_t *saved);
 
-/* The generation that a saved bundle went back to, by its "cause" or the end of a trial; 0: it is
- * no rollback. */
+/* The generation that a saved bundle went back to, by its "cause" or the end of a commit-confirm;
+ * 0: it is no rollback. */
 unsigned int bundle_rolled_back_to(const json_t *saved);
 
 #endif

@@ -24,12 +24,12 @@ struct member_slot {
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
-static size_t place_of_member(const struct group_members *members, uint32_t group,
+static size_t index_of_member(const struct group_members *members, uint32_t group,
 			      const struct group_prefix *prefix)
 {
 	uint64_t hash = hash_bytes(group, prefix->address.bytes, sizeof(prefix->address.bytes));
 
-	return hash_mix(hash_word(hash, prefix->bits)) & (members->room - 1);
+	return hash_mix(hash_word(hash, prefix->bits)) & (members->capacity - 1);
 }
 
 static bool same_member(const struct member_slot *slot, uint32_t group,
@@ -43,28 +43,28 @@ static bool same_member(const struct member_slot *slot, uint32_t group,
 static struct member_slot *find_membership(const struct group_members *members, uint32_t group,
 					   const struct group_prefix *prefix)
 {
-	size_t at = place_of_member(members, group, prefix);
+	size_t at = index_of_member(members, group, prefix);
 
 	while (members->slots[at].group && !same_member(&members->slots[at], group, prefix))
-		at = (at + 1) & (members->room - 1);
+		at = (at + 1) & (members->capacity - 1);
 	return &members->slots[at];
 }
 
-/* Room for `more` members, at most three quarters full. */
+/* Space for `more` members, at most three quarters full. */
 static int reserve(struct group_members *members, size_t more)
 {
 	struct group_members larger = *members;
 
-	if (members->nr + more > GROUP_MEMBERS_MOST)
+	if (members->nr + more > GROUP_MEMBERS_MAX)
 		return -ENOSPC;
-	while (4 * (members->nr + more) > 3 * larger.room)
-		larger.room = larger.room ? 2 * larger.room : 64;
-	if (larger.room == members->room)
+	while (4 * (members->nr + more) > 3 * larger.capacity)
+		larger.capacity = larger.capacity ? 2 * larger.capacity : 64;
+	if (larger.capacity == members->capacity)
 		return 0;
-	larger.slots = calloc(larger.room, sizeof(*larger.slots));
+	larger.slots = calloc(larger.capacity, sizeof(*larger.slots));
 	if (!larger.slots)
 		return -ENOMEM;
-	for (size_t i = 0; i < members->room; i++)
+	for (size_t i = 0; i < members->capacity; i++)
 		if (members->slots[i].group)
 			*find_membership(&larger, members->slots[i].group - 1,
 					 &members->slots[i].prefix) = members->slots[i];
@@ -76,11 +76,11 @@ static int reserve(struct group_members *members, size_t more)
 /* Deletes by backward shift, so that the gap hides no later member. */
 static void empty_slot(struct group_members *members, struct member_slot *slot)
 {
-	size_t mask = members->room - 1, gap = (size_t)(slot - members->slots);
+	size_t mask = members->capacity - 1, gap = (size_t)(slot - members->slots);
 
 	for (size_t at = (gap + 1) & mask; members->slots[at].group; at = (at + 1) & mask) {
 		const struct member_slot *next = &members->slots[at];
-		size_t home = place_of_member(members, next->group - 1, &next->prefix);
+		size_t home = index_of_member(members, next->group - 1, &next->prefix);
 
 		if (((at - home) & mask) < ((at - gap) & mask))
 			continue;
@@ -144,7 +144,7 @@ const struct group_prefix *members_lookup(const struct group_members *members, c
 	const struct member_slot *slot;
 	uint32_t index;
 
-	if (!members->room || !find_group_number(members, group, &index))
+	if (!members->capacity || !find_group_number(members, group, &index))
 		return NULL;
 	slot = find_membership(members, index, prefix);
 	return slot->group ? &slot->prefix : NULL;
@@ -166,7 +166,7 @@ int members_each(const struct group_members *members, const char *group,
 
 	if (group && !find_group_number(members, group, &index))
 		return 0;
-	for (size_t i = 0; i < members->room && r == 0; i++) {
+	for (size_t i = 0; i < members->capacity && r == 0; i++) {
 		const struct member_slot *slot = &members->slots[i];
 
 		if (slot->group && (!group || slot->group == index + 1))
@@ -187,7 +187,7 @@ int members_ended(struct group_members *members, uint32_t now, const char **name
 	*prefixes = calloc(members->nr + 1, sizeof(**prefixes));
 	if (!*prefixes)
 		return -ENOMEM;
-	for (size_t i = 0; i < members->room; i++) {
+	for (size_t i = 0; i < members->capacity; i++) {
 		const struct member_slot *slot = &members->slots[i];
 
 		if (!slot->group || !slot->prefix.until)

@@ -18,7 +18,7 @@
 #include <dfw/types.h>
 
 #define GROUP_MEMBERS_FILE "groups.journal" /* in the state directory */
-#define GROUP_MEMBERS_MOST (1U << 20)	    /* members of all groups together */
+#define GROUP_MEMBERS_MAX  (1U << 20)	    /* members of all groups together */
 
 struct group_prefix {
 	struct dfw_addr address;
@@ -36,7 +36,7 @@ struct group_members {
 	} *groups;
 	size_t nr_groups;
 	struct member_slot *slots; /* a hash table */
-	size_t room;
+	size_t capacity;
 	size_t nr;
 	char *path; /* NULL: read-only */
 	int journal;

@@ -149,11 +149,11 @@ static int compare_remote_addresses(const void *a, const void *b)
 
 static int local_addresses(const struct policy_vport *vports, size_t nr, struct claims *claims)
 {
-	size_t room = 0;
+	size_t capacity = 0;
 
 	for (size_t i = 0; i < nr; i++)
-		room += vports[i].nr_addresses;
-	*claims = (struct claims){.list = calloc(room + 1, sizeof(struct dfw_addr))};
+		capacity += vports[i].nr_addresses;
+	*claims = (struct claims){.list = calloc(capacity + 1, sizeof(struct dfw_addr))};
 	if (!claims->list)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++)
@@ -297,7 +297,7 @@ int remote_vports_conflict(const struct remote_vports *remote, const struct vpor
 	return 0;
 }
 
-int remote_vports_adopt(const struct remote_vports *remote, struct vport_spec *spec)
+int remote_vports_take_spec(const struct remote_vports *remote, struct vport_spec *spec)
 {
 	for (size_t i = 0; i < remote->nr; i++) {
 		if (strcmp(remote->list[i].name, spec->name) != 0)

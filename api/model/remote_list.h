@@ -66,6 +66,6 @@ const struct remote_vport *remote_vports_owner(const struct remote_vports *remot
 int remote_vports_conflict(const struct remote_vports *remote, const struct vport_spec *spec);
 
 /* Gives the spec the uuid of the remote vport of that name. -EINVAL (logged): there is none. */
-int remote_vports_adopt(const struct remote_vports *remote, struct vport_spec *spec);
+int remote_vports_take_spec(const struct remote_vports *remote, struct vport_spec *spec);
 
 #endif

@@ -80,12 +80,12 @@ int spec_set_name(struct vport_spec *spec, const char *name)
 
 /* ---- Kinds of values ------------------------------------------------------------------------- */
 
-static int read_device(const json_t *json, void *place)
+static int read_device(const json_t *json, void *cell)
 {
 	const char *dev = json_string_value(json);
 
 	if (dev && !dev[0]) {
-		*(char *)place = '\0';
+		*(char *)cell = '\0';
 		return 0;
 	}
 	/* Files of release 0.2.0 may hold a name with a colon, which no device ever gets. */
@@ -96,22 +96,22 @@ static int read_device(const json_t *json, void *place)
 			     dev ? dev : "", IF_NAMESIZE - 1);
 	if (strcmp(dev, "lo") == 0)
 		return wrong("dev \"lo\": the loopback device belongs to no VM");
-	strcpy(place, dev);
+	strcpy(cell, dev);
 	return 0;
 }
 
-static int read_spec_profile(const json_t *json, void *place)
+static int read_spec_profile(const json_t *json, void *cell)
 {
 	const char *profile = json_string_value(json);
 
 	if (!profile || !profile[0] || strlen(profile) >= SPEC_PROFILE_LEN)
 		return wrong("profile \"%s\": a name of 1 to %d characters", profile ? profile : "",
 			     SPEC_PROFILE_LEN - 1);
-	strcpy(place, profile);
+	strcpy(cell, profile);
 	return 0;
 }
 
-static int read_share(const json_t *json, void *place)
+static int read_share(const json_t *json, void *cell)
 {
 	const char *share = json_string_value(json);
 
@@ -120,7 +120,7 @@ static int read_share(const json_t *json, void *place)
 			"share \"%s\": 1 to %d letters, digits, '_', '-' and ':' make the name "
 			"of a share group",
 			share ? share : "", DFW_VPORT_NAME_LEN - 1);
-	strcpy(place, share);
+	strcpy(cell, share);
 	return 0;
 }
 
@@ -129,11 +129,11 @@ static json_t *text_json(const void *text)
 	return json_string(text);
 }
 
-static int read_mac(const json_t *json, void *place)
+static int read_mac(const json_t *json, void *cell)
 {
 	static const uint8_t none[6];
 	const char *text = json_string_value(json);
-	struct dfw_vport_mac *mac = place;
+	struct dfw_vport_mac *mac = cell;
 
 	if (!text || mac_parse(text, mac->bytes) < 0)
 		return wrong("mac \"%s\": not a MAC address, which would be like 52:54:00:12:34:56",
@@ -164,7 +164,7 @@ static bool addr_is_unicast(const struct dfw_addr *addr)
 	return memcmp(addr, &none, sizeof(none)) != 0 && addr->bytes[0] != 0xff;
 }
 
-static int read_spec_address(const json_t *json, void *place)
+static int read_spec_address(const json_t *json, void *cell)
 {
 	const char *text = json_string_value(json);
 	struct vport_address address = {};
@@ -178,13 +178,13 @@ static int read_spec_address(const json_t *json, void *place)
 	if (!addr_is_unicast(&address.address) || bits == 0 || bits == DFW_V4_PREFIX_BITS)
 		return wrong("ip \"%s\": not an address that a VM can have", text);
 	address.bits = bits == DFW_ADDR_BITS ? 0 : (uint8_t)bits;
-	*(struct vport_address *)place = address;
+	*(struct vport_address *)cell = address;
 	return 0;
 }
 
-static json_t *address_json(const void *place)
+static json_t *address_json(const void *cell)
 {
-	const struct vport_address *address = place;
+	const struct vport_address *address = cell;
 	char text[PREFIX_TEXT_LEN];
 
 	/* Only another host can send such a length. Its text would name another prefix. */
@@ -194,7 +194,7 @@ static json_t *address_json(const void *place)
 					 address->bits ? address->bits : DFW_ADDR_BITS, text));
 }
 
-static int read_learned_address(const json_t *json, void *place)
+static int read_learned_address(const json_t *json, void *cell)
 {
 	struct vport_address address;
 	int r = read_spec_address(json, &address);
@@ -202,7 +202,7 @@ static int read_learned_address(const json_t *json, void *place)
 	if (r == 0 && address.bits)
 		return wrong("learned \"%s\": a prefix", json_string_value(json));
 	if (r == 0)
-		*(struct dfw_addr *)place = address.address;
+		*(struct dfw_addr *)cell = address.address;
 	return r;
 }
 
@@ -213,9 +213,9 @@ static json_t *learned_json(const void *address)
 	return json_string(addr_format(address, text));
 }
 
-static int read_spec_vlans(const json_t *json, void *place)
+static int read_spec_vlans(const json_t *json, void *cell)
 {
-	return vlans_read(json, place);
+	return vlans_read(json, cell);
 }
 
 static json_t *spec_vlans_json(const void *vlans)
@@ -239,7 +239,7 @@ static const struct vport_kind kind_address = {
 	.plural = "addresses",
 	.bytes = sizeof(struct vport_address),
 	.wire_bytes = 16,
-	.wire_most = 17,
+	.wire_max = 17,
 	.read = read_spec_address,
 	.json = address_json,
 };
@@ -261,16 +261,16 @@ static const struct vport_kind kind_vlan = {
 	 .wire = wire_,                                      \
 	 .kind = &kind_##value,                              \
 	 .at = offsetof(struct vport_spec, member)},
-#define LIST_FIELD(value, member, key_, wire_, option_, ...)   \
-	{.key = key_,                                          \
-	 .option = option_,                                    \
-	 .wire = wire_,                                        \
-	 .kind = &kind_##value,                                \
-	 .most = MEMBER_SIZE(member) / MEMBER_SIZE(member[0]), \
-	 .at = offsetof(struct vport_spec, member),            \
+#define LIST_FIELD(value, member, key_, wire_, option_, ...)  \
+	{.key = key_,                                         \
+	 .option = option_,                                   \
+	 .wire = wire_,                                       \
+	 .kind = &kind_##value,                               \
+	 .max = MEMBER_SIZE(member) / MEMBER_SIZE(member[0]), \
+	 .at = offsetof(struct vport_spec, member),           \
 	 .count_at = offsetof(struct vport_spec, nr_##member)},
 #define TAGS_FIELD(value, member, key_, wire_, option_, ...) \
-	{.key = key_, .option = option_, .wire = wire_, .most = SPEC_TAGS},
+	{.key = key_, .option = option_, .wire = wire_, .max = SPEC_TAGS},
 
 const struct vport_field vport_fields[] = {
 	VPORT_FIELDS(TEXT_FIELD, LIST_FIELD, TEXT_FIELD, TAGS_FIELD)
@@ -343,7 +343,7 @@ static size_t nr_claimed(const struct vport_spec *spec)
 	return spec->nr_addresses - spec->nr_learned;
 }
 
-/* False: it is there already, or no room is left. */
+/* False: it is there already, or no space is left. */
 static bool add_spec_address(struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	if (spec->nr_addresses + spec->nr_prefixes == DFW_VPORT_ADDRESSES || spec_has(spec, addr))
@@ -585,13 +585,13 @@ static int read_spec_list(struct vport_spec *spec, const struct vport_field *fie
 
 	if (!json_is_array(list))
 		return wrong("%s: must be a list", field->key);
-	memset(elements, 0, field->most * kind->bytes);
+	memset(elements, 0, field->max * kind->bytes);
 	*nr = 0;
 	json_array_foreach (list, i, entry) {
 		uint8_t *element = elements + i * kind->bytes;
-		int r = i < field->most ? kind->read(entry, element)
-					: wrong("%s: a vport has at most %u %s", field->key,
-						field->most, kind->plural);
+		int r = i < field->max ? kind->read(entry, element)
+				       : wrong("%s: a vport has at most %u %s", field->key,
+					       field->max, kind->plural);
 
 		if (r < 0)
 			return r;
@@ -622,7 +622,7 @@ static int read_field(struct vport_spec *spec, const struct vport_field *field, 
 {
 	if (!field->kind)
 		return read_spec_tags(spec, value);
-	if (!field->most)
+	if (!field->max)
 		return field->kind->read(value, (uint8_t *)spec + field->at);
 	return is_change_entry(json_array_get(value, 0)) ? read_changes(spec, field, value)
 							 : read_spec_list(spec, field, value);
@@ -680,8 +680,8 @@ static json_t *field_json(const struct vport_spec *spec, const struct vport_fiel
 {
 	if (!field->kind)
 		return tags_json(spec);
-	return field->most ? field_list_json(spec, field)
-			   : field->kind->json((const uint8_t *)spec + field->at);
+	return field->max ? field_list_json(spec, field)
+			  : field->kind->json((const uint8_t *)spec + field->at);
 }
 
 json_t *spec_to_json(const struct vport_spec *spec)

@@ -154,7 +154,7 @@ struct vport_field {
 	const char *option; /* dfwctl's option; NULL: the operator cannot set the field */
 	const struct vport_kind *kind;
 	uint8_t wire;	 /* the field's number on the wire */
-	uint32_t most;	 /* the capacity of a list; 0: not a list */
+	uint32_t max;	 /* the capacity of a list; 0: not a list */
 	size_t at;	 /* offset in struct vport_spec */
 	size_t count_at; /* offset of a list's length */
 };
@@ -165,7 +165,7 @@ struct vport_kind {
 	const char *plural;
 	size_t bytes;	   /* the size of an element of a list, in memory */
 	size_t wire_bytes; /* on the wire, if the remaining bytes are zero */
-	size_t wire_most;  /* on the wire otherwise; 0: they are always zero */
+	size_t wire_max;   /* on the wire otherwise; 0: they are always zero */
 	/* Convert from JSON (logs -EINVAL for a bad value) and to JSON (a new reference, or NULL
 	 * for a value that has no text). */
 	int (*read)(const json_t *json, void *element);

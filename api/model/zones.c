@@ -20,48 +20,48 @@ static bool known(const char *zone)
 static char *enter_zone(const char *zone)
 {
 	const char *now = getenv("TZ");
-	char *former = now ? strdup(now) : NULL;
+	char *previous = now ? strdup(now) : NULL;
 
 	setenv("TZ", zone, 1);
 	tzset();
-	return former;
+	return previous;
 }
 
-static void leave_zone(char *former)
+static void leave_zone(char *previous)
 {
-	if (former)
-		setenv("TZ", former, 1);
+	if (previous)
+		setenv("TZ", previous, 1);
 	else
 		unsetenv("TZ");
 	tzset();
-	free(former);
+	free(previous);
 }
 
 static void local(const char *zone, int64_t time, struct tm *local)
 {
 	const time_t at = time;
-	char *former;
+	char *previous;
 
 	if (strcmp(zone, "UTC") == 0) {
 		gmtime_r(&at, local);
 		return;
 	}
-	former = enter_zone(zone);
+	previous = enter_zone(zone);
 	localtime_r(&at, local);
-	leave_zone(former);
+	leave_zone(previous);
 }
 
 static int64_t time_there(const char *zone, const struct tm *local)
 {
 	struct tm copy = *local;
 	int64_t time;
-	char *former;
+	char *previous;
 
 	if (strcmp(zone, "UTC") == 0)
 		return timegm(&copy);
-	former = enter_zone(zone);
+	previous = enter_zone(zone);
 	time = mktime(&copy);
-	leave_zone(former);
+	leave_zone(previous);
 	return time;
 }
 

@@ -155,7 +155,7 @@ static uint64_t shut_drops(const char *instance)
 	uint64_t drops = 0;
 	_cleanup_close_ int map = -1;
 
-	snprintf(name, sizeof(name), "%s%s", instance, DFW_SHUT_SUFFIX);
+	snprintf(name, sizeof(name), "%s%s", instance, DFW_BLOCKER_SUFFIX);
 	map = instance_map_open(name, "drops", sizeof(drops));
 	if (map >= 0)
 		array_read(map, 0, &drops);

@@ -41,15 +41,15 @@ static void append_text(struct text_buffer *text, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 static void append_text(struct text_buffer *text, const char *format, ...)
 {
-	size_t room = EVENT_TEXT_LEN - text->used;
+	size_t capacity = EVENT_TEXT_LEN - text->used;
 	va_list arguments;
 	int length;
 
 	va_start(arguments, format);
-	length = vsnprintf(text->bytes + text->used, room, format, arguments);
+	length = vsnprintf(text->bytes + text->used, capacity, format, arguments);
 	va_end(arguments);
 	if (length > 0)
-		text->used += (size_t)length < room ? (size_t)length : room - 1;
+		text->used += (size_t)length < capacity ? (size_t)length : capacity - 1;
 }
 
 int64_t event_time_us(uint64_t time_ns)

@@ -33,7 +33,7 @@ static struct flow_table_size confirmed_size(const struct dfw_profile *profile)
 					{DFW_OVERFLOW_CONFIRMED, DFW_OVERFLOW_DEPTH + more}};
 }
 
-/* A flood turns over the overflow pages alone, so they have all the room. A small table is only an
+/* A flood turns over the overflow pages alone, so they have all the space. A small table is only an
  * array. */
 static struct flow_table_size half_open_size(const struct dfw_profile *profile)
 {
@@ -249,14 +249,14 @@ static int fill_bucket(struct dfw_flow_page *page, uint32_t bucket, uint64_t has
 		       const struct dfw_flow_entry *entry)
 {
 	for (uint32_t i = 0; i < DFW_BUCKET_ENTRIES; i++) {
-		uint32_t place = (dfw_flow_home(hash) + i) % DFW_BUCKET_ENTRIES;
+		uint32_t index = (dfw_flow_home(hash) + i) % DFW_BUCKET_ENTRIES;
 
-		if (page->tags[bucket] >> (8 * place) & 0xff)
+		if (page->tags[bucket] >> (8 * index) & 0xff)
 			continue;
-		page->entries[bucket][place] = *entry;
-		page->entries[bucket][place].flow.lock = 0;
-		page->tags[bucket] |= (uint64_t)dfw_flow_tag(hash) << (8 * place);
-		return (int)place;
+		page->entries[bucket][index] = *entry;
+		page->entries[bucket][index].flow.lock = 0;
+		page->tags[bucket] |= (uint64_t)dfw_flow_tag(hash) << (8 * index);
+		return (int)index;
 	}
 	return -1;
 }
@@ -283,21 +283,21 @@ static int fill_confirmed(struct flow_filler *filler, struct dfw_flow_page *page
 static int fill_half_open(struct flow_filler *filler, struct dfw_flow_page *page, uint32_t bucket,
 			  uint64_t hash, const struct dfw_flow_entry *entry)
 {
-	int place = fill_bucket(page, bucket, hash, entry);
+	int index = fill_bucket(page, bucket, hash, entry);
 
-	if (place < 0 && filler->size.overflow.pages) {
+	if (index < 0 && filler->size.overflow.pages) {
 		uint32_t second = dfw_overflow_bucket(&filler->size.overflow, hash);
 
 		page = filler_page(filler, second / DFW_PAGE_BUCKETS, page);
 		if (!page)
 			return -ENOMEM;
 		bucket = second % DFW_PAGE_BUCKETS;
-		place = fill_bucket(page, bucket, hash, entry);
+		index = fill_bucket(page, bucket, hash, entry);
 	}
-	if (place < 0)
+	if (index < 0)
 		return -E2BIG;
 	page->kinds[bucket] |= dfw_flow_kind(&entry->key, entry->flow.initiator)
-			       << (DFW_KIND_BITS * place);
+			       << (DFW_KIND_BITS * index);
 	return 0;
 }
 

@@ -48,8 +48,8 @@ struct flow_filler {
 
 /* `secret`: the instance's DFW_HASH_WORDS. Call flow_filler_end also after an error. */
 int flow_filler_begin(struct flow_filler *filler, int table, const __u64 *secret);
-/* Puts a flow with a new key. -E2BIG: there is no room. After that error a table of confirmed flows
- * is of no use. */
+/* Puts a flow with a new key. -E2BIG: there is no space. After that error a table of confirmed
+ * flows is of no use. */
 int flow_filler_put(struct flow_filler *filler, const struct dfw_flow_entry *entry);
 /* Writes the overflow pages into the kernel. */
 int flow_filler_write(const struct flow_filler *filler, int more);

@@ -11,9 +11,9 @@
 
 #define WALK_PAGES (FLOW_WALK_PART / FLOW_PAGE_ENTRIES)
 
-static int walk_grow(void *array, uint32_t room, size_t bytes)
+static int walk_grow(void *array, uint32_t capacity, size_t bytes)
 {
-	void **memory = array, *grown = realloc(*memory, room * bytes);
+	void **memory = array, *grown = realloc(*memory, capacity * bytes);
 
 	if (!grown)
 		return -ENOMEM;
@@ -21,14 +21,14 @@ static int walk_grow(void *array, uint32_t room, size_t bytes)
 	return 0;
 }
 
-/* Makes room for this many pages. */
-static int walk_room(struct flow_walk *walk, uint32_t room)
+/* Makes space for this many pages. */
+static int walk_capacity(struct flow_walk *walk, uint32_t capacity)
 {
-	if (walk_grow(&walk->keys, room, sizeof(*walk->keys)) < 0 ||
-	    walk_grow(&walk->values, room, sizeof(*walk->values)) < 0 ||
-	    walk_grow(&walk->entries, room * FLOW_PAGE_ENTRIES, sizeof(*walk->entries)) < 0)
+	if (walk_grow(&walk->keys, capacity, sizeof(*walk->keys)) < 0 ||
+	    walk_grow(&walk->values, capacity, sizeof(*walk->values)) < 0 ||
+	    walk_grow(&walk->entries, capacity * FLOW_PAGE_ENTRIES, sizeof(*walk->entries)) < 0)
 		return -ENOMEM;
-	walk->room = room;
+	walk->capacity = capacity;
 	return 0;
 }
 
@@ -39,7 +39,7 @@ int flow_walk_begin(struct flow_walk *walk, int table, int more)
 
 	*walk = (struct flow_walk){.maps = {table, more}, .overflow = size.overflow};
 	if (r == 0)
-		r = walk_room(walk, WALK_PAGES);
+		r = walk_capacity(walk, WALK_PAGES);
 	if (r < 0)
 		flow_walk_end(walk);
 	return r;
@@ -82,11 +82,11 @@ int flow_walk_next(struct flow_walk *walk)
 
 	walk->nr = 0;
 	do {
-		nr = walk->room;
-		r = bpf_map_lookup_batch(walk->maps[walk->at], walk->begun ? &walk->place : NULL,
-					 &walk->place, walk->keys, walk->values, &nr, NULL);
+		nr = walk->capacity;
+		r = bpf_map_lookup_batch(walk->maps[walk->at], walk->begun ? &walk->index : NULL,
+					 &walk->index, walk->keys, walk->values, &nr, NULL);
 		/* One bucket of the hash map is larger than the buffer. */
-		if (r == -ENOSPC && walk_room(walk, 2 * walk->room) < 0)
+		if (r == -ENOSPC && walk_capacity(walk, 2 * walk->capacity) < 0)
 			return -ENOMEM;
 	} while (r == -ENOSPC || r == -EINTR);
 	if (r < 0 && r != -ENOENT)

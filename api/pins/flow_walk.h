@@ -18,8 +18,8 @@ struct flow_walk {
 	bool overflows;
 	unsigned int at;
 	bool begun;
-	uint32_t room;
-	uint32_t place; /* the kernel's batch cursor */
+	uint32_t capacity;
+	uint32_t index; /* the kernel's batch cursor */
 	uint32_t *keys;
 	struct dfw_flow_page *values;
 	/* The current part: pointers into `values`. */

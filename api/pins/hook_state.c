@@ -31,7 +31,7 @@ static const struct {
 	[HOOK_WRONG_QDISC] = {"wrong-qdisc",
 			      "an ingress qdisc has the place of dfw's clsact qdisc"},
 	[HOOK_NO_FORWARDING] = {"no-forwarding", "the detour to dfw's programs is interrupted"},
-	[HOOK_SHUT] = {"shut", "dfw drops all frames until the datapath is attached"},
+	[HOOK_BLOCKER] = {"shut", "dfw drops all frames until the datapath is attached"},
 };
 
 const char *hook_fault_name(enum hook_fault fault)
@@ -95,7 +95,7 @@ int tcx_list(uint32_t ifindex, bool egress, struct tcx_programs *programs)
 static enum filter_role role_of_filter(uint32_t priority, uint32_t handle)
 {
 	/* Up to release 0.2.0, all filters have one handle, and the priority tells them apart. */
-	if (handle == FILTER_MAIN && priority >= FILTER_FRONT && priority <= FILTER_SHUT)
+	if (handle == FILTER_MAIN && priority >= FILTER_FRONT && priority <= FILTER_BLOCKER)
 		return (enum filter_role)priority;
 	if (handle == FILTER_MAIN_AGAIN)
 		return FILTER_MAIN;
@@ -147,10 +147,11 @@ static int collect_tc_filter(const struct nlmsghdr *message, void *data)
 	struct tc_filters *filters = data;
 	struct tc_filter filter;
 	const bool met = read_tc_filter(message, &filter);
-	const size_t room = ARRAY_SIZE(filters->list) - (filter.role == FILTER_FOREIGN ? 16 : 0);
+	const size_t capacity =
+		ARRAY_SIZE(filters->list) - (filter.role == FILTER_FOREIGN ? 16 : 0);
 
 	filters->redirects |= filter.redirects;
-	if (met && filters->nr < room)
+	if (met && filters->nr < capacity)
 		filters->list[filters->nr++] = filter;
 	return MNL_CB_OK;
 }
@@ -317,16 +318,16 @@ int hook_probe_init(struct hook_probe *probe, const char *instance)
 {
 	/* A vport's programs use the first map, and an uplink's the second. */
 	static const char *const pins[] = {"port_slots", "path_state"};
-	char path[PATH_MAX], former[INSTANCE_NAME_LEN + sizeof("%former")];
+	char path[PATH_MAX], previous[INSTANCE_NAME_LEN + sizeof("%former")];
 	int r = 0;
 
 	*probe = (struct hook_probe){};
-	/* During an upgrade, a device may have only the former build's programs. */
-	snprintf(former, sizeof(former), "%s%%former", instance);
+	/* During an upgrade, a device may have only the previous build's programs. */
+	snprintf(previous, sizeof(previous), "%s%%former", instance);
 	for (size_t i = 0; i < ARRAY_SIZE(probe->maps) && r == 0; i++) {
 		const bool ours = i < ARRAY_SIZE(pins);
 		_cleanup_close_ int map = bpf_obj_get(
-			pin_path(ours ? instance : former, pins[i % ARRAY_SIZE(pins)], path));
+			pin_path(ours ? instance : previous, pins[i % ARRAY_SIZE(pins)], path));
 		struct bpf_map_info info = {};
 		uint32_t bytes = sizeof(info);
 
@@ -407,8 +408,8 @@ static int meet_program(struct side_walk *walk, uint32_t id)
 		*known = id;
 	if (id && id == *known)
 		return walk->behind ? HOOK_NOT_FIRST : HOOK_OK;
-	if (!walk->behind && strcmp(facts.name, SHUT_PROGRAM) == 0)
-		return HOOK_SHUT;
+	if (!walk->behind && strcmp(facts.name, BLOCKER_PROGRAM) == 0)
+		return HOOK_BLOCKER;
 	walk->behind |= !has_prefix(facts.name, OWN_PROGRAMS);
 	return HOOK_MISSING;
 }
@@ -476,7 +477,7 @@ static int check_hook_side(struct side_walk *walk, uint32_t ifindex)
 	if (detour_exists(ifindex))
 		return walk_detour(walk, ifindex);
 	r = walk_filters(walk, ifindex, &filters);
-	if (r > HOOK_OK && r != HOOK_SHUT && ingress_qdisc_of(ifindex) == QDISC_INGRESS)
+	if (r > HOOK_OK && r != HOOK_BLOCKER && ingress_qdisc_of(ifindex) == QDISC_INGRESS)
 		return HOOK_WRONG_QDISC;
 	return r;
 }
@@ -487,7 +488,7 @@ int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layo
 	struct side_walk ingress = {probe, layout, .egress = false};
 	int r = check_hook_side(&egress, ifindex), other;
 
-	if (r != HOOK_OK && r != HOOK_SHUT)
+	if (r != HOOK_OK && r != HOOK_BLOCKER)
 		return r;
 	other = check_hook_side(&ingress, ifindex);
 	return other == HOOK_OK ? r : other;

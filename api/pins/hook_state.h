@@ -21,7 +21,7 @@ enum hook_fault {
 	HOOK_NOT_FIRST,
 	HOOK_WRONG_QDISC,
 	HOOK_NO_FORWARDING,
-	HOOK_SHUT,
+	HOOK_BLOCKER,
 };
 
 /* A word for JSON, and a clause for people. */
@@ -49,7 +49,7 @@ int hook_probe_init(struct hook_probe *probe, const char *instance);
  * directions before other software's programs and filters do. */
 int hook_check(struct hook_probe *probe, uint32_t ifindex, enum hook_layout layout);
 
-#define SHUT_PROGRAM "dfw_shut"
+#define BLOCKER_PROGRAM "dfw_shut"
 /* Whether the name of the program with this id begins with `prefix`. */
 bool program_is_named(uint32_t id, const char *prefix);
 /* The prefix of all our programs. They hand on each frame that they pass. */
@@ -76,7 +76,7 @@ enum filter_role {
 	FILTER_FRONT = 0xdef, /* before another build's filter */
 	FILTER_MAIN,
 	FILTER_BEHIND,	   /* after another build's filter */
-	FILTER_SHUT,	   /* while no datapath is attached */
+	FILTER_BLOCKER,	   /* while no datapath is attached */
 	FILTER_MAIN_AGAIN, /* only a handle: FILTER_MAIN needs a second one to change its place */
 	FILTER_RETURN,	   /* this and the rest: see detour.h */
 	FILTER_ENTER,

@@ -98,11 +98,11 @@ int protocol_parse(const char *text)
 	return (int)number;
 }
 
-static bool name_valid_with(const char *name, const char *marks, size_t room)
+static bool name_valid_with(const char *name, const char *marks, size_t capacity)
 {
 	size_t len = strlen(name);
 
-	if (len == 0 || len >= room)
+	if (len == 0 || len >= capacity)
 		return false;
 	for (size_t i = 0; i < len; i++) {
 		unsigned char c = (unsigned char)name[i];

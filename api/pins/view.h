@@ -27,7 +27,7 @@ int instance_name_check(const char *name); /* for the option -i: 0, or -EINVAL b
 /* See DFW_VPORT_NAME_LEN. */
 bool vport_name_valid(const char *name);
 
-/* "/sys/fs/bpf/dfw/INSTANCE/PART" (PART may be NULL). Returns `path`, which has room for
+/* "/sys/fs/bpf/dfw/INSTANCE/PART" (PART may be NULL). Returns `path`, which has space for
  * PATH_MAX. */
 const char *pin_path(const char *instance, const char *part, char *path);
 /* "/sys/fs/bpf/dfw/INSTANCE/vports/VPORT/PART" */
@@ -66,7 +66,7 @@ int view_excluded(const char *instance, const struct dfw_uplink *uplink,
 const char *obstacle_name(enum dfw_obstacle obstacle);
 const char *obstacle_text(enum dfw_obstacle obstacle);
 /* A place of `path_ways`, summed over CPUs. */
-int view_ways(const char *instance, uint32_t place, struct dfw_way_counters *counters);
+int view_ways(const char *instance, uint32_t index, struct dfw_way_counters *counters);
 
 struct view_rule {
 	struct dfw_rule_info info;
@@ -106,7 +106,7 @@ const char *direction_name(unsigned int direction);
 const char *flow_state_name(uint8_t state);
 const char *reason_name(uint8_t reason);
 const char *action_name(uint8_t action);
-/* "tcp", "icmp6", or the number. Returns `text`, which has room for 16. */
+/* "tcp", "icmp6", or the number. Returns `text`, which has space for 16. */
 const char *protocol_name(uint8_t protocol, char *text);
 /* Returns the number, or -EINVAL. */
 int protocol_parse(const char *text);

@@ -140,12 +140,13 @@ struct view_device device_probe_link(struct device_probe *probe, const struct li
 
 	if (fault == -ENODEV)
 		return (struct view_device){DEVICE_ABSENT, OPEN_NOT};
-	if (fault != HOOK_OK && fault != HOOK_SHUT)
+	if (fault != HOOK_OK && fault != HOOK_BLOCKER)
 		return open_because(link->unfit ? OPEN_UNFIT : reason_of_fault(fault));
 	bypass = find_bypass(probe, link);
 	if (bypass)
 		return open_because(bypass);
-	return (struct view_device){fault == HOOK_SHUT ? DEVICE_SHUT : DEVICE_FILTERED, OPEN_NOT};
+	return (struct view_device){fault == HOOK_BLOCKER ? DEVICE_BLOCKED : DEVICE_FILTERED,
+				    OPEN_NOT};
 }
 
 /* ---- A vport's device ------------------------------------------------------------------------ */

@@ -13,7 +13,7 @@
 enum device_state {
 	DEVICE_ABSENT,
 	DEVICE_FILTERED,
-	DEVICE_SHUT, /* dfw drops all frames, since it cannot filter them */
+	DEVICE_BLOCKED, /* dfw drops all frames, since it cannot filter them */
 	DEVICE_OPEN,
 };
 

@@ -110,16 +110,16 @@ static int each_by_key(const struct elements *map)
 	_cleanup_free_ uint8_t *key = malloc(map->key_size);
 	_cleanup_free_ uint8_t *value = malloc(map->value_size);
 	uint64_t steps = 2 * (uint64_t)map->max_entries + 1;
-	void *place = NULL;
+	void *cell = NULL;
 	int r;
 
 	if (!key || !value)
 		return -ENOMEM;
 	while (steps-- > 0) {
-		r = bpf_map_get_next_key(map->fd, place, key);
+		r = bpf_map_get_next_key(map->fd, cell, key);
 		if (r < 0)
 			return r == -ENOENT ? 0 : r;
-		place = key;
+		cell = key;
 		r = bpf_map_lookup_elem(map->fd, key, value);
 		if (r == -ENOENT)
 			continue;
@@ -145,15 +145,16 @@ static int each_of_batch(const struct elements *map, const uint8_t *keys, const 
 	return 0;
 }
 
-static int grow_batch(const struct elements *map, uint32_t room, uint8_t **keys, uint8_t **values)
+static int grow_batch(const struct elements *map, uint32_t capacity, uint8_t **keys,
+		      uint8_t **values)
 {
-	uint8_t *more_keys = realloc(*keys, (size_t)room * map->key_size);
+	uint8_t *more_keys = realloc(*keys, (size_t)capacity * map->key_size);
 	uint8_t *more_values;
 
 	if (!more_keys)
 		return -ENOMEM;
 	*keys = more_keys;
-	more_values = realloc(*values, (size_t)room * map->value_size);
+	more_values = realloc(*values, (size_t)capacity * map->value_size);
 	if (!more_values)
 		return -ENOMEM;
 	*values = more_values;
@@ -169,23 +170,23 @@ static int each_by_batch(const struct elements *map)
 {
 	_cleanup_free_ uint8_t *keys = NULL, *values = NULL;
 	/* The batch cursor: a bucket of a hash, or a key of an array. */
-	uint64_t place[8];
+	uint64_t index[8];
 	void *from = NULL;
-	uint32_t room = BATCH_ELEMENTS, nr;
+	uint32_t capacity = BATCH_ELEMENTS, nr;
 	int r, last;
 
-	if (map->key_size > sizeof(place))
+	if (map->key_size > sizeof(index))
 		return -KERNEL_ENOTSUPP;
-	r = grow_batch(map, room, &keys, &values);
+	r = grow_batch(map, capacity, &keys, &values);
 	if (r < 0)
 		return r;
 	do {
-		nr = room;
-		last = bpf_map_lookup_batch(map->fd, from, place, keys, values, &nr, NULL);
+		nr = capacity;
+		last = bpf_map_lookup_batch(map->fd, from, index, keys, values, &nr, NULL);
 		if (last == -ENOSPC) {
-			/* One bucket of the hash has more than `room` elements. */
-			room *= 2;
-			r = grow_batch(map, room, &keys, &values);
+			/* One bucket of the hash has more than `capacity` elements. */
+			capacity *= 2;
+			r = grow_batch(map, capacity, &keys, &values);
 			if (r < 0)
 				return r;
 			continue;
@@ -197,7 +198,7 @@ static int each_by_batch(const struct elements *map)
 		r = each_of_batch(map, keys, values, nr);
 		if (r)
 			return r;
-		from = place;
+		from = index;
 	} while (last != -ENOENT);
 	return 0;
 }
@@ -223,7 +224,7 @@ int map_each(int fd, int (*each)(const void *key, const void *value, void *data)
 	return r == -KERNEL_ENOTSUPP ? each_by_key(&map) : r;
 }
 
-static int revision_in_force(const char *instance, struct dfw_revision *revision)
+static int revision_active(const char *instance, struct dfw_revision *revision)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "active", sizeof(*revision));
 	int r;
@@ -235,8 +236,8 @@ static int revision_in_force(const char *instance, struct dfw_revision *revision
 }
 
 /* Reads the map that the datapath uses. The vport's own pin may lag behind a flip. */
-static int config_in_force(const char *instance, uint32_t slot, uint32_t bank,
-			   struct dfw_vport_config *config)
+static int config_active(const char *instance, uint32_t slot, uint32_t bank,
+			 struct dfw_vport_config *config)
 {
 	_cleanup_close_ int outer = instance_map_open(instance, "configs", sizeof(uint32_t));
 	_cleanup_close_ int fd = -1;
@@ -257,7 +258,7 @@ int vport_read_config(const char *instance, const char *vport, struct dfw_vport_
 
 	if (!vport_name_valid(vport))
 		return -ENOENT;
-	r = revision_in_force(instance, &revision);
+	r = revision_active(instance, &revision);
 	if (r < 0)
 		return r;
 	*bank = revision.bank;
@@ -267,7 +268,7 @@ int vport_read_config(const char *instance, const char *vport, struct dfw_vport_
 	r = array_read(fd, 0, config);
 	if (r < 0)
 		return r;
-	r = config_in_force(instance, config->slot, *bank, &active);
+	r = config_active(instance, config->slot, *bank, &active);
 	if (r == 0 && strncmp(active.name, vport, sizeof(active.name)) == 0)
 		*config = active;
 	/* -ENOENT: the vport is being added or removed, and its pin is the latest. */
@@ -287,6 +288,6 @@ int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revi
 	r = array_read(fd, 0, layout);
 	if (r < 0)
 		return r;
-	return layout->version == DFW_LAYOUT_VERSION ? revision_in_force(instance, revision)
+	return layout->version == DFW_LAYOUT_VERSION ? revision_active(instance, revision)
 						     : -ESTALE;
 }

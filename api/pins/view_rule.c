@@ -8,7 +8,7 @@
 #include "util.h"
 #include "view_pins.h"
 
-#define TRIES 5 /* a policy may come into force while we read */
+#define TRIES 5 /* a policy may become active while we read */
 
 static void hits_add(struct dfw_rule_hits *sum, const struct dfw_rule_hits *part)
 {

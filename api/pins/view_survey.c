@@ -12,7 +12,7 @@
 /* Ids of the maps in a map of maps, by their place; 0: none. */
 struct inner_ids {
 	uint32_t *ids;
-	uint32_t places;
+	uint32_t cells;
 	uint32_t first; /* the first nonzero id */
 };
 
@@ -36,12 +36,12 @@ static void survey_free(struct pin_survey *survey)
 static int keep_id(const void *key, const void *value, void *data)
 {
 	struct inner_ids *ids = data;
-	uint32_t place, id;
+	uint32_t index, id;
 
-	memcpy(&place, key, sizeof(place));
+	memcpy(&index, key, sizeof(index));
 	memcpy(&id, value, sizeof(id));
-	if (place < ids->places) {
-		ids->ids[place] = id;
+	if (index < ids->cells) {
+		ids->ids[index] = id;
 		ids->first = ids->first ? ids->first : id;
 	}
 	return 0;
@@ -58,7 +58,7 @@ static int check_size(uint32_t id, size_t value_size)
 	return r < 0 ? r : info.value_size == value_size ? 0 : -ESTALE;
 }
 
-static int read_ids(const char *instance, const char *part, uint32_t places, size_t value_size,
+static int read_ids(const char *instance, const char *part, uint32_t indices, size_t value_size,
 		    struct inner_ids *ids)
 {
 	_cleanup_close_ int outer = instance_map_open(instance, part, sizeof(uint32_t));
@@ -66,8 +66,8 @@ static int read_ids(const char *instance, const char *part, uint32_t places, siz
 
 	if (outer < 0)
 		return outer;
-	ids->places = places;
-	ids->ids = calloc(places, sizeof(*ids->ids));
+	ids->cells = indices;
+	ids->ids = calloc(indices, sizeof(*ids->ids));
 	r = ids->ids ? map_each(outer, keep_id, ids) : -ENOMEM;
 	return r < 0 || !ids->first ? r : check_size(ids->first, value_size);
 }
@@ -154,14 +154,14 @@ static int read_surveyed_vports(const struct pin_survey *survey, struct survey_v
 				size_t *nr)
 {
 	_cleanup_free_ struct survey_vport *list = NULL;
-	size_t room = 0, taken = 0;
+	size_t capacity = 0, taken = 0;
 
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
-		room += survey->configs.ids[slot * DFW_BANKS + survey->bank] != 0;
-	list = calloc(room + 1, sizeof(*list));
+		capacity += survey->configs.ids[slot * DFW_BANKS + survey->bank] != 0;
+	list = calloc(capacity + 1, sizeof(*list));
 	if (!list)
 		return -ENOMEM;
-	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS && taken < room; slot++) {
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS && taken < capacity; slot++) {
 		int r = read_surveyed_vport(survey, slot, &list[taken]);
 
 		if (r == 0)

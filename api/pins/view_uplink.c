@@ -112,7 +112,7 @@ int view_excluded(const char *instance, const struct dfw_uplink *uplink,
 			&(struct excluded_walk){instance, device.bridge, each, data});
 }
 
-int view_ways(const char *instance, uint32_t place, struct dfw_way_counters *counters)
+int view_ways(const char *instance, uint32_t index, struct dfw_way_counters *counters)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "path_ways", sizeof(*counters));
 	_cleanup_free_ struct dfw_way_counters *parts = NULL;
@@ -126,7 +126,7 @@ int view_ways(const char *instance, uint32_t place, struct dfw_way_counters *cou
 	parts = calloc((size_t)cpus, sizeof(*parts));
 	if (!parts)
 		return -ENOMEM;
-	r = array_read(fd, place, parts);
+	r = array_read(fd, index, parts);
 	memset(counters, 0, sizeof(*counters));
 	for (int cpu = 0; cpu < cpus && r == 0; cpu++)
 		for (size_t i = 0; i < DFW_WAY_COUNT; i++)

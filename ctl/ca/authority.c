@@ -143,7 +143,7 @@ enum exit_status authority_open(const struct invocation *call, struct authority 
 	r = read_hosts(new);
 	if (r < 0)
 		return complain_file(new, HOSTS_FILE, r);
-	r = identity_load_charter(new->directory, &new->charter);
+	r = identity_load_trust_bundle(new->directory, &new->trust_bundle);
 	if (r < 0)
 		return complain_file(new, "charter", r);
 	*authority = TAKE_PTR(new);
@@ -179,9 +179,10 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 	secret_key_make(&new->keys[0]);
 	new->nr_keys = 1;
 	key = secret_key_public(&new->keys[0]);
-	randombytes_buf(&new->charter.cluster, sizeof(new->charter.cluster));
-	charter_trust(&new->charter, &key);
-	sodium_bin2hex(cluster, sizeof(cluster), new->charter.cluster.bytes, sizeof(struct uuid));
+	randombytes_buf(&new->trust_bundle.cluster, sizeof(new->trust_bundle.cluster));
+	trust_bundle_trust(&new->trust_bundle, &key);
+	sodium_bin2hex(cluster, sizeof(cluster), new->trust_bundle.cluster.bytes,
+		       sizeof(struct uuid));
 	new->hosts = json_pack("{s:s, s:i, s:i, s:[]}", "cluster", cluster, "next", 1, "serial", 1,
 			       "hosts");
 	if (!new->hosts)
@@ -189,7 +190,7 @@ enum exit_status authority_make(const struct invocation *call, struct authority 
 	/* Write the key last: a CA without a key does not count, and is created again. */
 	status = keep_hosts(new);
 	if (status == EXIT_DONE)
-		status = authority_sign_charter(new);
+		status = authority_sign_trust_bundle(new);
 	if (status == EXIT_DONE)
 		status = keep_keys(new);
 	if (status == EXIT_DONE)
@@ -258,7 +259,7 @@ enum exit_status authority_certify(struct authority *authority, json_t *host, co
 	if (!host || take_next_number(authority, "serial", &serial) < 0)
 		return no_memory();
 	*certificate = (struct certificate){
-		.cluster = authority->charter.cluster,
+		.cluster = authority->trust_bundle.cluster,
 		.host = (uint32_t)json_number(host, "id"),
 		.roles = roles,
 		.serial = (uint64_t)serial,
@@ -293,26 +294,26 @@ enum exit_status authority_mark_revoked(struct authority *authority, json_t *hos
 	return keep_hosts(authority);
 }
 
-/* ---- The charter ----------------------------------------------------------------------------- */
+/* ---- The trust bundle ------------------------------------------------------------------------ */
 
-enum exit_status authority_sign_charter(struct authority *authority)
+enum exit_status authority_sign_trust_bundle(struct authority *authority)
 {
 	int r;
 
-	authority->charter.version++;
-	r = charter_sign(&authority->charter, authority->keys, authority->nr_keys);
+	authority->trust_bundle.version++;
+	r = trust_bundle_sign(&authority->trust_bundle, authority->keys, authority->nr_keys);
 	if (r < 0) {
 		complain("the charter cannot be signed: %s", strerror(-r));
 		return EXIT_FAILED;
 	}
-	r = identity_keep_charter(authority->directory, &authority->charter);
+	r = identity_keep_trust_bundle(authority->directory, &authority->trust_bundle);
 	return r < 0 ? complain_file(authority, "charter", r) : EXIT_DONE;
 }
 
 enum exit_status authority_add_key(struct authority *authority)
 {
 	/* Drop the oldest key: no host stays offline long enough to need it. */
-	if (authority->nr_keys == CHARTER_KEYS)
+	if (authority->nr_keys == TRUST_BUNDLE_KEYS)
 		authority->nr_keys--;
 	memmove(authority->keys + 1, authority->keys,
 		authority->nr_keys * sizeof(*authority->keys));

@@ -10,24 +10,24 @@
 /*
  * The cluster's CA. It is stored in the instance's folder ca/, which only root can read:
  *
- *	ca.key		the secret keys; the first signs certificates, all sign the charter
+ *	ca.key		the secret keys; the first signs certificates, all sign the trust bundle
  *	hosts.json	{"cluster": "hex", "next": 4, "serial": 7, "hosts": [{"id", "name",
  *			"serial", "roles", "certificate", "revoked"}]}: every host ever certified,
  *			so that no id or serial is given twice
- *	charter		the newest charter
+ *	trust bundle		the newest trust bundle
  *
  * The functions complain, and return dfwctl's exit status.
  */
 struct authority {
 	const struct invocation *call;
 	char directory[4096];
-	struct secret_key keys[CHARTER_KEYS];
+	struct secret_key keys[TRUST_BUNDLE_KEYS];
 	size_t nr_keys;
 	json_t *hosts; /* hosts.json */
-	struct charter charter;
+	struct trust_bundle trust_bundle;
 };
 
-/* Creates a CA, with a charter that trusts its key. Fails if a CA exists. */
+/* Creates a CA, with a trust bundle that trusts its key. Fails if a CA exists. */
 enum exit_status authority_make(const struct invocation *call, struct authority **authority);
 enum exit_status authority_open(const struct invocation *call, struct authority **authority);
 void authority_free(struct authority *authority); /* wipes the keys */
@@ -51,11 +51,11 @@ enum exit_status authority_certify(struct authority *authority, json_t *host, co
 /* Returns the host's newest certificate. */
 enum exit_status authority_certificate(const struct authority *authority, const json_t *host,
 				       struct certificate *certificate);
-/* Signs and saves the charter after a change. */
-enum exit_status authority_sign_charter(struct authority *authority);
+/* Signs and saves the trust bundle after a change. */
+enum exit_status authority_sign_trust_bundle(struct authority *authority);
 /* Marks a host as revoked, for good. */
 enum exit_status authority_mark_revoked(struct authority *authority, json_t *host);
-/* Adds a key that signs from now on. Does not put it into the charter. */
+/* Adds a key that signs from now on. Does not put it into the trust bundle. */
 enum exit_status authority_add_key(struct authority *authority);
 
 #endif

@@ -59,7 +59,7 @@ static enum exit_status certify_self(struct authority *authority, json_t *host, 
 		return cluster_folder_failed(directory, r);
 	status = authority_certify(authority, host, name, &key, ROLE_OPERATOR, &certificate);
 	if (status == EXIT_DONE)
-		status = cluster_folder_certify(directory, &certificate, &authority->charter);
+		status = cluster_folder_certify(directory, &certificate, &authority->trust_bundle);
 	return status;
 }
 
@@ -104,7 +104,7 @@ static enum exit_status run_cluster_init(const struct invocation *call)
 
 /* ---- invite ---------------------------------------------------------------------------------- */
 
-/* Adds the living hosts that dfwsyncd knows as seeds. This host may be down when the new host looks
+/* Adds the live hosts that dfwsyncd knows as seeds. This host may be down when the new host looks
  * for the cluster. */
 static void add_living(const struct invocation *call, struct invitation *invitation)
 {
@@ -241,32 +241,33 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	add_living(call, invitation);
-	invitation->charter = authority->charter;
+	invitation->trust_bundle = authority->trust_bundle;
 	return write_invitation(call, invitation);
 }
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
 
-/* Saves the charter in the cluster folder. dfwsyncd reads it within a second and distributes it. */
-static enum exit_status publish_charter(const struct invocation *call,
-					const struct authority *authority)
+/* Saves the trust bundle in the cluster folder. dfwsyncd reads it within a second and distributes
+ * it. */
+static enum exit_status publish_trust_bundle(const struct invocation *call,
+					     const struct authority *authority)
 {
 	char directory[PATH_MAX];
-	int r = identity_keep_charter(cluster_folder(call->instance, directory),
-				      &authority->charter);
+	int r = identity_keep_trust_bundle(cluster_folder(call->instance, directory),
+					   &authority->trust_bundle);
 
 	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
 }
 
-static enum exit_status print_charter(const struct invocation *call,
-				      const struct authority *authority, const char *done)
+static enum exit_status print_trust_bundle(const struct invocation *call,
+					   const struct authority *authority, const char *done)
 {
 	cluster_folder_changed(call);
 	if (call->json)
 		return print_json(
-			json_pack("{s:I}", "charter", (json_int_t)authority->charter.version));
+			json_pack("{s:I}", "charter", (json_int_t)authority->trust_bundle.version));
 	printf("%s; the hosts follow charter %llu as soon as they hear of it\n", done,
-	       (unsigned long long)authority->charter.version);
+	       (unsigned long long)authority->trust_bundle.version);
 	return EXIT_DONE;
 }
 
@@ -295,21 +296,23 @@ static enum exit_status run_cluster_revoke(const struct invocation *call)
 			 name);
 		return EXIT_INPUT;
 	}
-	if (charter_revoke(&authority->charter, id,
-			   old ? (uint64_t)json_number(host, "serial") : REVOKED_FOR_GOOD) < 0) {
+	if (trust_bundle_revoke(&authority->trust_bundle, id,
+				old ? (uint64_t)json_number(host, "serial") : REVOKED_FOR_GOOD) <
+	    0) {
 		complain("more than %d hosts were revoked: rotate the CA's key, then retire the "
 			 "old one",
-			 CHARTER_REVOKED);
+			 TRUST_BUNDLE_REVOKED);
 		return EXIT_FAILED;
 	}
-	status = authority_sign_charter(authority);
+	status = authority_sign_trust_bundle(authority);
 	if (status == EXIT_DONE)
-		status = publish_charter(call, authority);
+		status = publish_trust_bundle(call, authority);
 	if (status == EXIT_DONE && !old)
 		status = authority_mark_revoked(authority, host);
 	if (status != EXIT_DONE)
 		return status;
-	return print_charter(call, authority, old ? "former certificates revoked" : "host revoked");
+	return print_trust_bundle(call, authority,
+				  old ? "former certificates revoked" : "host revoked");
 }
 
 /* ---- rotate ---------------------------------------------------------------------------------- */
@@ -353,11 +356,11 @@ static enum exit_status rotate_host(const struct invocation *call)
 static enum exit_status renew_all(const struct invocation *call, struct authority *authority,
 				  const struct identity *self)
 {
-	size_t room = json_array_size(authority_hosts(authority)) * (CERTIFICATE_MAX + 2);
-	_cleanup_free_ uint8_t *bytes = malloc(room + 1);
+	size_t capacity = json_array_size(authority_hosts(authority)) * (CERTIFICATE_MAX + 2);
+	_cleanup_free_ uint8_t *bytes = malloc(capacity + 1);
 	char directory[PATH_MAX];
 	enum exit_status status = EXIT_DONE;
-	struct certificate certificate, former;
+	struct certificate certificate, previous;
 	struct writer writer;
 	json_t *host;
 	size_t i;
@@ -366,14 +369,14 @@ static enum exit_status renew_all(const struct invocation *call, struct authorit
 	if (!bytes)
 		return no_memory();
 	cluster_folder(call->instance, directory);
-	writer_init(&writer, bytes, room);
+	writer_init(&writer, bytes, capacity);
 	json_array_foreach (json_object_get(authority->hosts, "hosts"), i, host) {
 		if (json_is_true(json_object_get(host, "revoked")))
 			continue;
-		status = authority_certificate(authority, host, &former);
+		status = authority_certificate(authority, host, &previous);
 		if (status == EXIT_DONE)
-			status = authority_certify(authority, host, former.name, &former.key,
-						   former.roles, &certificate);
+			status = authority_certify(authority, host, previous.name, &previous.key,
+						   previous.roles, &certificate);
 		if (status != EXIT_DONE)
 			return status;
 		if (certificate.host == self->certificate.host &&
@@ -397,19 +400,19 @@ static enum exit_status rotate_ca(const struct invocation *call, struct authorit
 
 	if (status != EXIT_DONE)
 		return status;
-	if (charter_trust(&authority->charter, &key) < 0) {
+	if (trust_bundle_trust(&authority->trust_bundle, &key) < 0) {
 		complain("%d CA keys are trusted: retire the old ones first, with --retire",
-			 CHARTER_KEYS);
+			 TRUST_BUNDLE_KEYS);
 		return EXIT_FAILED;
 	}
-	status = authority_sign_charter(authority);
+	status = authority_sign_trust_bundle(authority);
 	if (status == EXIT_DONE)
-		status = publish_charter(call, authority);
+		status = publish_trust_bundle(call, authority);
 	if (status == EXIT_DONE)
 		status = renew_all(call, authority, self);
 	if (status != EXIT_DONE)
 		return status;
-	return print_charter(
+	return print_trust_bundle(
 		call, authority,
 		"the CA has a new key, and every host gets a certificate signed by it");
 }
@@ -453,14 +456,14 @@ static enum exit_status retire_keys(const struct invocation *call, struct author
 
 	if (status != EXIT_DONE)
 		return status;
-	authority->charter.nr_keys = 0;
-	charter_trust(&authority->charter, &newest);
-	status = authority_sign_charter(authority);
+	authority->trust_bundle.nr_keys = 0;
+	trust_bundle_trust(&authority->trust_bundle, &newest);
+	status = authority_sign_trust_bundle(authority);
 	if (status == EXIT_DONE)
-		status = publish_charter(call, authority);
+		status = publish_trust_bundle(call, authority);
 	if (status != EXIT_DONE)
 		return status;
-	return print_charter(call, authority, "only the newest key of the CA is trusted");
+	return print_trust_bundle(call, authority, "only the newest key of the CA is trusted");
 }
 
 static enum exit_status run_cluster_rotate(const struct invocation *call)
@@ -526,7 +529,7 @@ static const struct field_spec cluster_init_fields[] = {
 	{"cluster", "the cluster's id"},
 };
 
-static const struct field_spec charter_fields[] = {
+static const struct field_spec trust_bundle_fields[] = {
 	{"charter", "version of the new charter; rotate without --ca returns this host's name in "
 		    "the field host instead"},
 };
@@ -564,7 +567,7 @@ const struct command cluster_revoke_command = {
 		   "ends its sessions with the revoked one at once. The revoked host's own vports "
 		   "stay as they are.",
 	.json = "An object:",
-	FIELDS(charter_fields),
+	FIELDS(trust_bundle_fields),
 	.run = run_cluster_revoke,
 };
 
@@ -578,6 +581,6 @@ const struct command cluster_rotate_command = {
 		   "reachable. When `cluster status` shows all new certificates, use --ca "
 		   "--retire to stop trusting the old key.",
 	.json = "An object:",
-	FIELDS(charter_fields),
+	FIELDS(trust_bundle_fields),
 	.run = run_cluster_rotate,
 };

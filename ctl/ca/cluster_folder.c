@@ -62,16 +62,17 @@ enum exit_status cluster_folder_identity(const struct invocation *call, struct i
 	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
 }
 
-static int keep_charter(const char *directory, const struct charter *charter)
+static int keep_trust_bundle(const char *directory, const struct trust_bundle *trust_bundle)
 {
-	_cleanup_free_ struct charter *here = malloc(sizeof(*here));
+	_cleanup_free_ struct trust_bundle *here = malloc(sizeof(*here));
 
 	if (!here)
 		return -ENOMEM;
-	if (identity_load_charter(directory, here) == 0 && here->version >= charter->version &&
-	    memcmp(&here->cluster, &charter->cluster, sizeof(here->cluster)) == 0)
+	if (identity_load_trust_bundle(directory, here) == 0 &&
+	    here->version >= trust_bundle->version &&
+	    memcmp(&here->cluster, &trust_bundle->cluster, sizeof(here->cluster)) == 0)
 		return 0;
-	return identity_keep_charter(directory, charter);
+	return identity_keep_trust_bundle(directory, trust_bundle);
 }
 
 /* Gives the key file its final name. The key has been in use since its certificate was written. */
@@ -90,9 +91,9 @@ static int name_key(const char *directory, const struct certificate *certificate
 
 enum exit_status cluster_folder_certify(const char *directory,
 					const struct certificate *certificate,
-					const struct charter *charter)
+					const struct trust_bundle *trust_bundle)
 {
-	int r = keep_charter(directory, charter);
+	int r = keep_trust_bundle(directory, trust_bundle);
 
 	if (r == 0)
 		r = identity_keep_certificate(directory, certificate);

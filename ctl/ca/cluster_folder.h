@@ -18,12 +18,12 @@ enum exit_status cluster_folder_make(const char *directory);
 enum exit_status cluster_folder_identity(const struct invocation *call, struct identity **identity);
 bool cluster_folder_is_member(const char *directory);
 
-/* Writes charter and certificate, in an order that keeps the membership through a power failure.
- * The key must exist already, as the key in use or as host.key.new. A charter older than the stored
- * one is ignored. */
+/* Writes trust bundle and certificate, in an order that keeps the membership through a power
+ * failure. The key must exist already, as the key in use or as host.key.new. A trust bundle older
+ * than the stored one is ignored. */
 enum exit_status cluster_folder_certify(const char *directory,
 					const struct certificate *certificate,
-					const struct charter *charter);
+					const struct trust_bundle *trust_bundle);
 
 /* Reports a change. A running dfwsyncd has seen it when this returns. */
 void cluster_folder_changed(const struct invocation *call);

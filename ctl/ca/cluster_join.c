@@ -131,7 +131,7 @@ static enum exit_status certify_by_invitation(const char *directory,
 	status = take_host_key(directory, invitation);
 	if (status == EXIT_DONE)
 		status = cluster_folder_certify(directory, &invitation->certificate,
-						&invitation->charter);
+						&invitation->trust_bundle);
 	return status;
 }
 
@@ -144,7 +144,7 @@ static enum exit_status check_member(const char *directory, const struct invitat
 
 	if (r < 0)
 		return cluster_folder_failed(directory, r);
-	if (memcmp(&self->charter.cluster, &certificate->cluster, sizeof(struct uuid)) != 0 ||
+	if (memcmp(&self->trust_bundle.cluster, &certificate->cluster, sizeof(struct uuid)) != 0 ||
 	    self->certificate.host != certificate->host) {
 		complain("this host is %s of a cluster already: run `cluster leave` first",
 			 self->certificate.name);

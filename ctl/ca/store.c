@@ -118,7 +118,7 @@ enum { CA, CERTIFICATE, KEY, PASSWORD };
 
 int cluster_file_write(const char *directory, const char *name, const void *bytes, size_t nr)
 {
-	_cleanup_staged_ struct staged_file staged = {};
+	_cleanup_prepared_ struct prepared_file prepared = {};
 	char path[PATH_MAX];
 	struct stat folder;
 	int r;
@@ -126,12 +126,12 @@ int cluster_file_write(const char *directory, const char *name, const void *byte
 	snprintf(path, sizeof(path), "%s/%s", directory, name);
 	if (stat(directory, &folder) < 0)
 		return -errno;
-	r = file_stage(path, bytes, nr, &staged);
+	r = file_prepare(path, bytes, nr, &prepared);
 	if (r < 0)
 		return r;
-	if (lchown(staged.temporary, folder.st_uid, folder.st_gid) < 0)
+	if (lchown(prepared.temporary, folder.st_uid, folder.st_gid) < 0)
 		return -errno;
-	return file_commit(&staged);
+	return file_commit(&prepared);
 }
 
 static bool is_here(const char *directory, const struct store_file *file)

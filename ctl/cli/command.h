@@ -116,7 +116,7 @@ struct invocation {
 	size_t nr_options;
 	const char **arguments;
 	size_t nr_arguments;
-	char (*device_names)[DEVICE_NAME_LEN]; /* room for the spelling of each word */
+	char (*device_names)[DEVICE_NAME_LEN]; /* space for the spelling of each word */
 	/* parse_command_line(), for commands that read lines such as theirs from a file. */
 	enum exit_status (*parse)(int argc, char **argv, struct invocation *call);
 };

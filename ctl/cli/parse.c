@@ -371,14 +371,14 @@ static bool json_follows(const struct argv_parser *parser)
 enum exit_status parse_command_line(int argc, char **argv, struct invocation *call)
 {
 	struct argv_parser parser = {.argv = argv, .argc = argc, .next = 1, .call = call};
-	size_t most_options = 0;
+	size_t max_options = 0;
 	enum exit_status status;
 
 	/* A cluster of short options holds several in one word. */
 	for (int i = 1; i < argc; i++)
-		most_options += strlen(argv[i]);
+		max_options += strlen(argv[i]);
 	*call = (struct invocation){
-		.options = calloc(most_options + 1, sizeof(*call->options)),
+		.options = calloc(max_options + 1, sizeof(*call->options)),
 		.arguments = calloc((size_t)argc + 1, sizeof(*call->arguments)),
 		.device_names = calloc((size_t)argc, sizeof(*call->device_names)),
 	};

@@ -89,11 +89,11 @@ static uint64_t time_us(const char *text)
 	return (uint64_t)timegm(&tm) * 1000000 + us;
 }
 
-static size_t read_hex(const char *text, uint8_t *bytes, size_t room)
+static size_t read_hex(const char *text, uint8_t *bytes, size_t capacity)
 {
 	size_t nr = 0;
 
-	while (text && nr < room && sscanf(text + 2 * nr, "%2hhx", &bytes[nr]) == 1)
+	while (text && nr < capacity && sscanf(text + 2 * nr, "%2hhx", &bytes[nr]) == 1)
 		nr++;
 	return nr;
 }

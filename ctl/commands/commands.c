@@ -27,7 +27,7 @@ const size_t nr_global_options = ARRAY_SIZE(global_options);
 	X(vport_add)        \
 	X(vport_set)        \
 	X(vport_apply)      \
-	X(vport_adopt)      \
+	X(vport_adopt)  \
 	X(vport_del)        \
 	X(vport_list)       \
 	X(vport_show)       \

@@ -241,7 +241,7 @@ static enum exit_status print_drops(const struct invocation *call, const json_t 
 	return finish_table(table);
 }
 
-#define MOST_ADVICES 5 /* per reason */
+#define MAX_ADVICES 5 /* per reason */
 
 /* Prints the advice for the drops of one reason, without repeats. */
 static void advise(const json_t *drops, const char *reason)
@@ -257,12 +257,12 @@ static void advise(const json_t *drops, const char *reason)
 		if (!advice || json_object_get(said, advice))
 			continue;
 		json_object_set_new(said, advice, json_true());
-		if (json_object_size(said) <= MOST_ADVICES)
+		if (json_object_size(said) <= MAX_ADVICES)
 			printf("  Advice: %s.\n", advice);
 	}
 	nr = json_object_size(said);
-	if (nr > MOST_ADVICES)
-		printf("  ... and the same for %zu more.\n", nr - MOST_ADVICES);
+	if (nr > MAX_ADVICES)
+		printf("  ... and the same for %zu more.\n", nr - MAX_ADVICES);
 }
 
 /* Prints the meaning and the advice for each reason that occurred. */

@@ -227,9 +227,8 @@ static enum exit_status run_flow_list(const struct invocation *call)
 	};
 	_cleanup_table_ struct table *table =
 		call->json ? NULL : table_new(columns, ARRAY_SIZE(columns), call->color);
-	const char *most = given_value(call, "--most");
-	struct flow_listing listing = {.table = table,
-				       .left = most ? number_value(most) : SIZE_MAX};
+	const char *max = given_value(call, "--most");
+	struct flow_listing listing = {.table = table, .left = max ? number_value(max) : SIZE_MAX};
 	enum exit_status status;
 
 	if (!call->json && !table)

@@ -107,7 +107,7 @@ static void add_rate(json_t *flow)
 
 json_t *flow_choose(const struct invocation *call, json_t *flows)
 {
-	const char *sort = given_value(call, "--sort"), *most = given_value(call, "--most");
+	const char *sort = given_value(call, "--sort"), *max = given_value(call, "--most");
 	_cleanup_free_ json_t **list = calloc(json_array_size(flows) + 1, sizeof(*list));
 	json_t *kept = json_array(), *flow;
 	size_t i, nr = 0;
@@ -120,8 +120,8 @@ json_t *flow_choose(const struct invocation *call, json_t *flows)
 	order_by = sort ? find_order(sort) : 0;
 	if (list && sort)
 		qsort(list, nr, sizeof(*list), compare_flows);
-	if (most && number_value(most) < nr)
-		nr = number_value(most);
+	if (max && number_value(max) < nr)
+		nr = number_value(max);
 	for (i = 0; i < nr; i++) {
 		json_object_del(list[i], "all_bytes");
 		json_array_append(kept, list[i]);

@@ -131,12 +131,12 @@ static enum exit_status print_pairs(const struct invocation *call, const json_t 
 static enum exit_status run_flow_find(const struct invocation *call)
 {
 	_cleanup_json_ json_t *answers = NULL, *pairs = NULL;
-	const char *most = given_value(call, "--most");
+	const char *max = given_value(call, "--most");
 	json_t *question = filter_json(call);
 	enum exit_status status, printed;
 
-	if (most)
-		json_object_set_new(question, "most", json_integer((json_int_t)number_value(most)));
+	if (max)
+		json_object_set_new(question, "most", json_integer((json_int_t)number_value(max)));
 	status = ask_hosts(call, NULL, "flow-find", question, &answers);
 	if (!answers)
 		return status;

@@ -57,7 +57,7 @@ static size_t write_tcp(uint8_t *l4, const struct frame_spec *spec)
 
 static size_t write_sctp(uint8_t *l4)
 {
-	/* INIT: a tag, room for 64 KiB, one stream each way. */
+	/* INIT: a tag, space for 64 KiB, one stream each way. */
 	static const uint8_t init[] = {1, 0, 0, 20, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1};
 
 	memcpy(l4 + 12, init, sizeof(init));
@@ -109,20 +109,20 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 	put16(l4 + place, protocol == IPPROTO_UDP && sum == 0 ? 0xffff : sum);
 }
 
-size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MOST])
+size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
 {
 	static const uint8_t macs[ETH_ALEN * 2] = {2, 'd', 'f', 'w', 0, 1, 2, 'd', 'f', 'w', 0, 2};
 	bool v6 = !addr_is_v4(&spec->destination);
 	uint8_t *ip = frame + ETH_HLEN, *l4 = ip + (v6 ? IP6_BYTES : IP4_BYTES);
 	size_t bytes;
 
-	memset(frame, 0, FRAME_MOST);
+	memset(frame, 0, FRAME_MAX);
 	memcpy(frame, macs, sizeof(macs));
 	put16(frame + 12, v6 ? ETH_P_IPV6 : ETH_P_IP);
 	bytes = write_transport(l4, spec);
 	if (spec->bytes > (size_t)(l4 - ip) + bytes)
 		bytes = spec->bytes - (size_t)(l4 - ip);
-	if ((size_t)(l4 - frame) + bytes > FRAME_MOST)
+	if ((size_t)(l4 - frame) + bytes > FRAME_MAX)
 		return 0;
 	if (spec->service.protocol == IPPROTO_UDP)
 		put16(l4 + 4, (uint32_t)bytes);

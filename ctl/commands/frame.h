@@ -11,7 +11,7 @@
 
 #include "policy/policy.h"
 
-#define FRAME_MOST DFW_DRY_FRAME_BYTES
+#define FRAME_MAX DFW_DRY_FRAME_BYTES
 
 struct frame_spec {
 	struct dfw_addr source;
@@ -22,8 +22,8 @@ struct frame_spec {
 };
 
 /* Writes the frame with correct checksums and dummy MACs. Returns its length, or 0 if it would
- * exceed FRAME_MOST. */
-size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MOST]);
+ * exceed FRAME_MAX. */
+size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX]);
 
 /* Completes an offloaded TCP or UDP checksum. A capture on the sending host has only the sum of the
  * pseudo-header in that field. A wrong checksum stays wrong. */

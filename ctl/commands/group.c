@@ -21,7 +21,7 @@
 
 /* ---- list, show ------------------------------------------------------------------------------ */
 
-/* The groups of the policy in force, and the members added at run time. */
+/* The groups of the active policy, and the members added at run time. */
 struct groups {
 	struct policy *policy;
 	struct group_members members;
@@ -190,13 +190,13 @@ static enum exit_status add_file(json_t *list, const char *file)
 	enum exit_status status = EXIT_DONE;
 	_cleanup_free_ char *line = NULL;
 	unsigned int number = 0;
-	size_t room = 0;
+	size_t capacity = 0;
 
 	if (!in) {
 		complain("%s: %s", file, strerror(errno));
 		return EXIT_INPUT;
 	}
-	while (status == EXIT_DONE && getline(&line, &room, in) >= 0)
+	while (status == EXIT_DONE && getline(&line, &capacity, in) >= 0)
 		status = add_line(list, standard_input ? "<stdin>" : file, ++number, line);
 	if (status == EXIT_DONE && ferror(in)) {
 		complain("%s: %s", file, strerror(errno));

@@ -59,7 +59,7 @@ static void show_notes_of(json_t *result)
 }
 
 /* In a cluster dfwsyncd applies the policy, so the notes take a separate request to dfwd. */
-static void show_notes_in_force(const struct invocation *call)
+static void show_active_notes(const struct invocation *call)
 {
 	_cleanup_json_ json_t *reply = NULL;
 
@@ -137,7 +137,7 @@ static enum exit_status request_apply(const struct invocation *call, json_t **re
 		return status;
 	if (given(call, "--force"))
 		json_object_set_new(bundle, "force", json_true());
-	status = trial_notes(call, bundle);
+	status = confirm_notes(call, bundle);
 	return status == EXIT_DONE ? apply_bundle(call, bundle, alone, result) : status;
 }
 
@@ -147,7 +147,7 @@ static enum exit_status apply_in_cluster(const struct invocation *call)
 	enum exit_status status = read_given_policy(call, &bundle, false);
 
 	if (status == EXIT_DONE)
-		status = trial_notes(call, bundle);
+		status = confirm_notes(call, bundle);
 	return status == EXIT_DONE ? cluster_apply(call, bundle, "apply", 0) : status;
 }
 
@@ -171,7 +171,7 @@ static enum exit_status print_applied(const struct invocation *call, const json_
 		       " rule%s on %" JSON_INTEGER_FORMAT " vport%s\n",
 		       json_number(result, "generation"), rules, plural(rules), vports,
 		       plural(vports));
-	trial_print(call);
+	confirm_print(call);
 	return EXIT_DONE;
 }
 
@@ -185,9 +185,9 @@ static enum exit_status run_policy_apply(const struct invocation *call)
 	if (in_cluster(call->instance)) {
 		status = apply_in_cluster(call);
 		if (status == EXIT_DONE)
-			show_notes_in_force(call);
+			show_active_notes(call);
 		if (status == EXIT_DONE && !call->json)
-			trial_print(call);
+			confirm_print(call);
 		return status;
 	}
 	status = request_apply(call, &result);
@@ -307,10 +307,10 @@ static enum exit_status run_stage_promote(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL, *hosts = NULL;
 	enum exit_status status =
-		state_json_or_complain(call, CANDIDATE_FILE, "no policy is staged", &bundle);
+		state_json_or_complain(call, STAGED_POLICY_FILE, "no policy is staged", &bundle);
 
 	if (status == EXIT_DONE)
-		status = trial_notes(call, bundle);
+		status = confirm_notes(call, bundle);
 	if (status == EXIT_DONE)
 		status = promote(call, bundle);
 	/* It is not an error if a host has nothing staged because it was down at the time. */
@@ -351,8 +351,8 @@ static enum exit_status print_model(const struct policy *policy)
 	return EXIT_DONE;
 }
 
-static enum exit_status bundle_former(const struct invocation *call, unsigned int generation,
-				      json_t **bundle)
+static enum exit_status bundle_previous(const struct invocation *call, unsigned int generation,
+					json_t **bundle)
 {
 	int r = bundle_saved(call->instance, generation, bundle);
 
@@ -368,10 +368,10 @@ static enum exit_status run_policy_show(const struct invocation *call)
 	_cleanup_errors_ struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
 	_cleanup_json_ json_t *bundle = NULL;
-	const char *former = given_argument(call);
+	const char *previous = given_argument(call);
 	enum exit_status status =
-		former ? bundle_former(call, (unsigned int)number_value(former), &bundle)
-		       : bundle_active(call, &bundle);
+		previous ? bundle_previous(call, (unsigned int)number_value(previous), &bundle)
+			 : bundle_active(call, &bundle);
 
 	if (status != EXIT_DONE)
 		return status;
@@ -387,7 +387,8 @@ static enum exit_status run_policy_show(const struct invocation *call)
 
 /* ---- confirm --------------------------------------------------------------------------------- */
 
-/* Applies the same texts without a trial. They become a new generation, which reaches all hosts. */
+/* Applies the same texts without a commit-confirm. They become a new generation, which reaches all
+ * hosts. */
 static enum exit_status run_policy_confirm(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL, *result = NULL;
@@ -399,7 +400,7 @@ static enum exit_status run_policy_confirm(const struct invocation *call)
 		status = bundle_active(call, &bundle);
 	if (status != EXIT_DONE)
 		return status;
-	if (!bundle_on_trial(bundle)) {
+	if (!bundle_unconfirmed(bundle)) {
 		complain("%s: the policy in force, generation %u, is not on trial",
 			 call->command->name, generation);
 		return EXIT_INPUT;
@@ -409,7 +410,7 @@ static enum exit_status run_policy_confirm(const struct invocation *call)
 		     (const char *const[]){"generation", "applied_at", "confirm", "object", NULL};
 	     *name; name++)
 		json_object_del(bundle, *name);
-	status = trial_notes(call, bundle);
+	status = confirm_notes(call, bundle);
 	if (status != EXIT_DONE)
 		return status;
 	if (in_cluster(call->instance))
@@ -480,12 +481,12 @@ static int list_generations(const char *instance, struct generation_list *genera
 	return r;
 }
 
-/* Returns the seconds until the rollback, at least 0; -1: not on trial. */
+/* Returns the seconds until the rollback, at least 0; -1: not unconfirmed. */
 static json_int_t seconds_left(const json_t *saved, bool active)
 {
 	json_int_t left = json_number(json_object_get(saved, "confirm"), "until") - time(NULL);
 
-	return !active || !bundle_on_trial(saved) ? -1 : left > 0 ? left : 0;
+	return !active || !bundle_unconfirmed(saved) ? -1 : left > 0 ? left : 0;
 }
 
 static json_t *history_json(const json_t *saved, bool active)
@@ -502,16 +503,16 @@ static json_t *history_json(const json_t *saved, bool active)
 			 json_object_get(json_object_get(saved, "confirm"), "ended"));
 }
 
-/* The state of the generation's trial, or else its comment. */
+/* The state of the generation's commit-confirm, or else its comment. */
 static void remark_cell(struct table *table, const json_t *saved, bool active)
 {
-	const json_t *trial = json_object_get(saved, "confirm");
+	const json_t *confirm = json_object_get(saved, "confirm");
 	const char *comment = json_text(saved, "comment");
 	json_int_t left = seconds_left(saved, active);
 
-	if (json_object_get(trial, "ended"))
+	if (json_object_get(confirm, "ended"))
 		table_cell(table, COLOR_YELLOW, "not confirmed, went back to %" JSON_INTEGER_FORMAT,
-			   json_number(json_object_get(trial, "former"), "generation"));
+			   json_number(json_object_get(confirm, "former"), "generation"));
 	else if (left >= 0)
 		table_cell(table, COLOR_YELLOW,
 			   "goes back in %" JSON_INTEGER_FORMAT " s unless confirmed", left);
@@ -551,7 +552,7 @@ static enum exit_status print_history(const struct invocation *call,
 		_cleanup_json_ json_t *saved = NULL;
 		int r;
 
-		/* A generation above the active one was saved but never came into force. */
+		/* A generation above the active one was saved but never became active. */
 		if (generation > active)
 			continue;
 		r = bundle_saved(call->instance, generation, &saved);
@@ -568,8 +569,8 @@ static enum exit_status print_history(const struct invocation *call,
 	return call->json ? json_stream_end(&stream) : finish_table(table);
 }
 
-/* Returns the newest generation before `generation`, or 0. If that was an unconfirmed trial,
- * returns the generation that it rolled back to. */
+/* Returns the newest generation before `generation`, or 0. If that was an unconfirmed
+ * commit-confirm, returns the generation that it rolled back to. */
 static unsigned int generation_before(const struct invocation *call,
 				      const struct generation_list *generations,
 				      unsigned int generation)
@@ -635,8 +636,8 @@ static unsigned int rollback_target(const struct invocation *call, unsigned int 
 }
 
 /* A rollback counts as the generation that it restored, so a second rollback goes further. */
-static enum exit_status find_former_generation(const struct invocation *call,
-					       unsigned int *generation)
+static enum exit_status find_previous_generation(const struct invocation *call,
+						 unsigned int *generation)
 {
 	_cleanup_(free_generations) struct generation_list generations = {};
 	unsigned int active = 0, origin;
@@ -655,21 +656,21 @@ static enum exit_status find_former_generation(const struct invocation *call,
 	return EXIT_INPUT;
 }
 
-/* Every host has the texts of former generations, so they are applied like a new policy. */
+/* Every host has the texts of previous generations, so they are applied like a new policy. */
 static enum exit_status rollback_in_cluster(const struct invocation *call, const char *wanted)
 {
 	unsigned int generation = wanted ? (unsigned int)number_value(wanted) : 0;
-	enum exit_status status = wanted ? EXIT_DONE : find_former_generation(call, &generation);
+	enum exit_status status = wanted ? EXIT_DONE : find_previous_generation(call, &generation);
 	_cleanup_json_ json_t *bundle = NULL;
 	char cause[32];
 
 	if (status != EXIT_DONE)
 		return status;
-	status = bundle_former(call, generation, &bundle);
+	status = bundle_previous(call, generation, &bundle);
 	json_object_del(bundle, "confirm");
 	json_object_del(bundle, "comment");
 	if (status == EXIT_DONE)
-		status = trial_notes(call, bundle);
+		status = confirm_notes(call, bundle);
 	if (status != EXIT_DONE)
 		return status;
 	snprintf(cause, sizeof(cause), "rollback to %u", generation);
@@ -679,7 +680,7 @@ static enum exit_status rollback_in_cluster(const struct invocation *call, const
 static enum exit_status rollback_dry(const struct invocation *call, const char *wanted)
 {
 	unsigned int generation = 0;
-	enum exit_status status = wanted ? EXIT_DONE : find_former_generation(call, &generation);
+	enum exit_status status = wanted ? EXIT_DONE : find_previous_generation(call, &generation);
 	char number[16];
 
 	if (status != EXIT_DONE)
@@ -702,7 +703,7 @@ static enum exit_status run_policy_rollback(const struct invocation *call)
 	if (generation)
 		json_object_set_new(arguments, "generation",
 				    json_integer((json_int_t)number_value(generation)));
-	status = trial_notes(call, arguments);
+	status = confirm_notes(call, arguments);
 	if (status == EXIT_DONE)
 		status = client_call(call, "policy-rollback", json_incref(arguments), &result);
 	if (status != EXIT_DONE)
@@ -712,7 +713,7 @@ static enum exit_status run_policy_rollback(const struct invocation *call)
 	printf("generation %" JSON_INTEGER_FORMAT ": the policy of generation %" JSON_INTEGER_FORMAT
 	       "\n",
 	       json_number(result, "generation"), json_number(result, "from"));
-	trial_print(call);
+	confirm_print(call);
 	return EXIT_DONE;
 }
 
@@ -723,7 +724,7 @@ static enum exit_status run_policy_rollback(const struct invocation *call)
 	 .check = check_seconds,                                                                \
 	 .open = true}
 
-#define TRIAL_OPTIONS                                                                  \
+#define CONFIRM_OPTIONS                                                                \
 	{.name = "--confirm",                                                          \
 	 .argument = "DURATION",                                                       \
 	 .help = "roll back after this time (60s, 5m) unless `policy confirm` is run", \
@@ -737,15 +738,15 @@ static enum exit_status run_policy_rollback(const struct invocation *call)
 	 .help = "change nothing; say which packets and living flows would be decided " \
 		 "differently"}
 
-static const struct option_spec policy_rollback_options[] = {APPLY_WAIT, TRIAL_OPTIONS, DRY_RUN};
+static const struct option_spec policy_rollback_options[] = {APPLY_WAIT, CONFIRM_OPTIONS, DRY_RUN};
 
-static const struct option_spec stage_promote_options[] = {APPLY_WAIT, TRIAL_OPTIONS};
+static const struct option_spec stage_promote_options[] = {APPLY_WAIT, CONFIRM_OPTIONS};
 
 static const struct option_spec policy_confirm_options[] = {APPLY_WAIT};
 
 static const struct option_spec policy_new_options[] = {
 	APPLY_WAIT,
-	TRIAL_OPTIONS,
+	CONFIRM_OPTIONS,
 	{.name = "--force", .help = "apply the policy even if it has no rule and no default"},
 	DRY_RUN,
 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* policy diff, policy apply --dry-run: the effect of another policy on packets and living flows. */
+/* policy diff, policy apply --dry-run: the effect of another policy on packets and active flows. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,13 +20,13 @@
 #define _cleanup_errors_ _cleanup_(policy_errors_free)
 
 /* Limits for a set in text output; -j lists all. */
-#define MOST_ITEMS 12
-#define MOST_NAMES 8
+#define MAX_ITEMS 12
+#define MAX_NAMES 8
 
 struct side {
 	struct policy *policy;
 	struct compiled *compiled;
-	bool in_force;
+	bool current;
 };
 
 static void free_side(struct side *side)
@@ -59,7 +59,7 @@ static enum exit_status parse_saved(const json_t *bundle, struct policy **policy
 	return EXIT_FAILED;
 }
 
-/* Reads the policy in force. If there is none, uses an empty one: both drop everything. */
+/* Reads the active policy. If there is none, uses an empty one: both drop everything. */
 static enum exit_status read_active_policy(const struct invocation *call, struct policy **policy)
 {
 	_cleanup_errors_ struct policy_errors errors = {};
@@ -118,7 +118,7 @@ static enum exit_status read_side(const struct invocation *call, const char *nam
 	enum exit_status status = file ? read_compared_file(name, &side->policy)
 				       : policy_named(call, name, &side->policy);
 
-	side->in_force = !file && strcmp(name, "active") == 0;
+	side->current = !file && strcmp(name, "active") == 0;
 	return status == EXIT_DONE ? world_compile(world, side->policy, &side->compiled) : status;
 }
 
@@ -175,16 +175,16 @@ static enum exit_status print_all_json(const struct policy_world *world,
 
 static void print_names(const struct policy_world *world, const struct diff_change *change)
 {
-	size_t nr = change->vports.nr, most = nr > MOST_NAMES + 1 ? MOST_NAMES : nr;
+	size_t nr = change->vports.nr, max = nr > MAX_NAMES + 1 ? MAX_NAMES : nr;
 
 	if (nr == world->nr && nr > 1) {
 		printf("all %zu vports", nr);
 		return;
 	}
-	for (size_t i = 0; i < most; i++)
+	for (size_t i = 0; i < max; i++)
 		printf("%s%s", i ? ", " : "", world->vports[change->vports.items[i]].name);
-	if (most < nr)
-		printf(" and %zu more", nr - most);
+	if (max < nr)
+		printf(" and %zu more", nr - max);
 }
 
 static bool same_vports(const struct diff_change *a, const struct diff_change *b)
@@ -209,18 +209,18 @@ static void print_change(const struct invocation *call, const struct diff_change
 	const char *color = call->color ? (opens ? "\033[32m" : "\033[31m") : "";
 
 	printf("    %s ", in ? "from" : "to");
-	diff_prefixes_write(&change->remote, MOST_ITEMS, stdout);
+	diff_prefixes_write(&change->remote, MAX_ITEMS, stdout);
 	if (!change->own || !change->local.all) {
 		printf(", %s ", in ? "to" : "from");
 		if (!change->own)
 			printf("addresses of others: ");
-		diff_prefixes_write(&change->local, MOST_ITEMS, stdout);
+		diff_prefixes_write(&change->local, MAX_ITEMS, stdout);
 	}
 	printf(", service ");
-	diff_ranges_write(&change->services, MOST_ITEMS, stdout);
+	diff_ranges_write(&change->services, MAX_ITEMS, stdout);
 	if (!change->sources.all) {
 		printf(" from-port ");
-		diff_ranges_write(&change->sources, MOST_ITEMS, stdout);
+		diff_ranges_write(&change->sources, MAX_ITEMS, stdout);
 	}
 	printf("\n        %s by %s; %sthen %s by %s%s\n", past(change->before->action),
 	       change->before->name, color, past(change->after->action), change->after->name,
@@ -272,13 +272,13 @@ enum exit_status diff_policies(const struct invocation *call, const char *before
 	if (policy_diff(now.compiled, then.compiled, world.vports, &diff) < 0 ||
 	    policy_diff_name(diff, now.policy, then.policy) < 0)
 		return no_memory();
-	/* Living flows were allowed by the policy in force. */
-	if (now.in_force)
+	/* Active flows were allowed by the active policy. */
+	if (now.current)
 		status = ends_find(call, &world, now.compiled, then.compiled, &ends);
 	if (call->json)
 		return print_all_json(&world, diff, &ends) == EXIT_DONE ? status : EXIT_FAILED;
 	print_changes(call, &world, diff);
-	if (now.in_force && status == EXIT_DONE)
+	if (now.current && status == EXIT_DONE)
 		status = ends_print(call, &ends);
 	return status;
 }

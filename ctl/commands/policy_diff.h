@@ -10,7 +10,7 @@ enum exit_status policy_named(const struct invocation *call, const char *name,
 			      struct policy **policy);
 
 /* Prints the differences between two policies. Each is a file, a generation's number, or "active";
- * `file` forces `after` to be a file. If `before` is "active", also prints the living flows of all
+ * `file` forces `after` to be a file. If `before` is "active", also prints the active flows of all
  * hosts that would end. */
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
 			       bool file);

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_POLICY_ENDS_H
 #define DFWCTL_POLICY_ENDS_H
 
-/* The living flows that another policy would end. */
+/* The active flows that another policy would end. */
 
 #include <jansson.h>
 
@@ -21,7 +21,7 @@ enum exit_status ends_find(const struct invocation *call, const struct policy_wo
 			   struct ends *ends);
 enum exit_status ends_print(const struct invocation *call, const struct ends *ends);
 
-/* Calls `each` for all living flows of all hosts, as `flow list` has them. Complains as above. */
+/* Calls `each` for all active flows of all hosts, as `flow list` has them. Complains as above. */
 enum exit_status flows_each(const struct invocation *call, const struct policy_world *world,
 			    void (*each)(void *data, const json_t *flow), void *data);
 

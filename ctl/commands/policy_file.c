@@ -17,20 +17,20 @@
 static int read_all_text(int fd, char **text, size_t *bytes)
 {
 	_cleanup_free_ char *buffer = NULL;
-	size_t room = 0, used = 0;
+	size_t capacity = 0, used = 0;
 	ssize_t got;
 
 	do {
-		if (used == room) {
+		if (used == capacity) {
 			char *more;
 
-			room = room ? 2 * room : FIRST_BYTES;
-			more = realloc(buffer, room);
+			capacity = capacity ? 2 * capacity : FIRST_BYTES;
+			more = realloc(buffer, capacity);
 			if (!more)
 				return -ENOMEM;
 			buffer = more;
 		}
-		got = read(fd, buffer + used, room - used);
+		got = read(fd, buffer + used, capacity - used);
 		if (got < 0 && errno != EINTR)
 			return -errno;
 		used += got > 0 ? (size_t)got : 0;

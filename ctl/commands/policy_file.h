@@ -10,7 +10,7 @@
 #include "ctl/cli/command.h"
 
 /* the staged policy, see loader/change/staged_policy.h */
-#define CANDIDATE_FILE "policy/candidate.json"
+#define STAGED_POLICY_FILE "policy/candidate.json"
 
 /* Reads and parses `file` ("-": the standard input) with its includes. Returns EXIT_INPUT if they
  * are unreadable or invalid. The caller prints and frees *errors. */
@@ -31,7 +31,7 @@ int bundle_saved(const char *instance, unsigned int generation, json_t **bundle)
 /* The generation that the kernel enforces; 0: none. It may briefly be ahead of the disk, and is
  * behind it after boot. */
 enum exit_status generation_active(const struct invocation *call, unsigned int *generation);
-/* The texts of the policy in force. Both complain. */
+/* The texts of the active policy. Both complain. */
 enum exit_status bundle_active(const struct invocation *call, json_t **bundle);
 
 static inline void cleanup_policy(struct policy **policy)

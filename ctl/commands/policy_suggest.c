@@ -17,10 +17,10 @@
 #include "api/pins/view_pins.h"
 #include "options.h"
 
-#define MOST_ADDRESSES 8    /* named in a rule; more become prefixes */
-#define MOST_PREFIXES  16   /* more become any */
-#define MOST_PORTS     8    /* ports of one service; more become a range */
-#define FIRST_HIGH     1024 /* the first port of that range */
+#define MAX_ADDRESSES 8	   /* named in a rule; more become prefixes */
+#define MAX_PREFIXES  16   /* more become any */
+#define MAX_PORTS     8	   /* ports of one service; more become a range */
+#define FIRST_HIGH    1024 /* the first port of that range */
 
 /*
  * JSON objects serve as maps that keep the order of insertion:
@@ -177,7 +177,7 @@ static void print_groups(const struct suggestion_of_policy *made)
 /* "198.51.100.7, 203.0.113.0/24"; "any" for too many. malloc'd. */
 static char *outside_text(const json_t *addresses)
 {
-	bool wide = json_object_size((json_t *)addresses) > MOST_ADDRESSES;
+	bool wide = json_object_size((json_t *)addresses) > MAX_ADDRESSES;
 	_cleanup_json_ json_t *prefixes = json_object();
 	const char *name;
 	size_t bytes = 0;
@@ -197,7 +197,7 @@ static char *outside_text(const json_t *addresses)
 		addr_mask(&address, bits);
 		json_object_set_new(prefixes, prefix_format(&address, bits, prefix), json_true());
 	}
-	if (json_object_size(prefixes) > MOST_PREFIXES)
+	if (json_object_size(prefixes) > MAX_PREFIXES)
 		return strdup("any");
 	out = open_memstream(&text, &bytes);
 	if (!out)
@@ -226,7 +226,7 @@ static void join_high_ports(json_t *services)
 	 !strchr(name, '-') && atoi((name) + length) >= FIRST_HIGH)
 		json_object_foreach (services, name, seen)
 			nr += IS_HIGH(name);
-		if (nr <= MOST_PORTS)
+		if (nr <= MAX_PORTS)
 			continue;
 		all = entry(services, range);
 		json_object_foreach_safe (services, next, name, seen) {

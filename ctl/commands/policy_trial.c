@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The author and comment of a policy, and trials, which roll back unless they are confirmed. */
+/* The author and comment of a policy, and commit-confirms, which roll back unless they are
+ * confirmed. */
 #include <pwd.h>
 #include <stdio.h>
 #include <string.h>
@@ -31,7 +32,7 @@ static const char *user_name(void)
 	return entry ? entry->pw_name : "?";
 }
 
-static enum exit_status add_former(const struct invocation *call, json_t *trial)
+static enum exit_status add_previous(const struct invocation *call, json_t *pending)
 {
 	_cleanup_json_ json_t *active = NULL;
 	unsigned int generation = 0;
@@ -47,12 +48,12 @@ static enum exit_status add_former(const struct invocation *call, json_t *trial)
 	status = bundle_active(call, &active);
 	if (status != EXIT_DONE)
 		return status;
-	/* Never roll back to a policy that is itself on trial. */
-	if (bundle_on_trial(active))
-		json_object_set(trial, "former",
+	/* Never roll back to a policy that is itself unconfirmed. */
+	if (bundle_unconfirmed(active))
+		json_object_set(pending, "former",
 				json_object_get(json_object_get(active, "confirm"), "former"));
 	else
-		json_object_set_new(trial, "former",
+		json_object_set_new(pending, "former",
 				    json_pack("{s:O, s:O*, s:O, s:O}", "generation",
 					      json_object_get(active, "generation"), "applied_at",
 					      json_object_get(active, "applied_at"), "main",
@@ -61,12 +62,12 @@ static enum exit_status add_former(const struct invocation *call, json_t *trial)
 	return EXIT_DONE;
 }
 
-enum exit_status trial_notes(const struct invocation *call, json_t *bundle)
+enum exit_status confirm_notes(const struct invocation *call, json_t *bundle)
 {
 	const char *confirm = given_value(call, "--confirm");
 	const char *comment = given_value(call, "--comment");
 	char host[65] = "?";
-	json_t *trial;
+	json_t *pending;
 
 	gethostname(host, sizeof(host) - 1);
 	json_object_set_new(bundle, "who", json_sprintf("%s@%s", user_name(), host));
@@ -74,12 +75,12 @@ enum exit_status trial_notes(const struct invocation *call, json_t *bundle)
 		json_object_set_new(bundle, "comment", json_string(comment));
 	if (!confirm)
 		return EXIT_DONE;
-	trial = json_pack("{s:I}", "seconds", (json_int_t)duration_value_ms(confirm) / 1000);
-	json_object_set_new(bundle, "confirm", trial);
-	return add_former(call, trial);
+	pending = json_pack("{s:I}", "seconds", (json_int_t)duration_value_ms(confirm) / 1000);
+	json_object_set_new(bundle, "confirm", pending);
+	return add_previous(call, pending);
 }
 
-void trial_print(const struct invocation *call)
+void confirm_print(const struct invocation *call)
 {
 	const char *confirm = given_value(call, "--confirm");
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFWCTL_POLICY_TRIAL_H
-#define DFWCTL_POLICY_TRIAL_H
+#ifndef DFWCTL_POLICY_CONFIRM_H
+#define DFWCTL_POLICY_CONFIRM_H
 
 #include <jansson.h>
 
@@ -8,9 +8,9 @@
 
 /* Adds the user's name and --comment to a bundle. With --confirm, also adds the texts to roll back
  * to. Complains. */
-enum exit_status trial_notes(const struct invocation *call, json_t *bundle);
+enum exit_status confirm_notes(const struct invocation *call, json_t *bundle);
 
 /* With --confirm, prints when the policy will be rolled back. */
-void trial_print(const struct invocation *call);
+void confirm_print(const struct invocation *call);
 
 #endif

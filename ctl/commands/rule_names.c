@@ -18,16 +18,16 @@ struct rule_entry {
 struct name_list {
 	struct rule_entry *entries;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* An id is a hash of the name, so one list serves all generations. */
 struct rule_names {
 	char *instance;
-	const char *vport;	 /* its names are read at the first lookup; NULL: already read */
-	struct name_list kernel; /* the rule names of one vport */
-	struct name_list former; /* the rule names of the generations that were read */
-	uint32_t *read;		 /* those generations, sorted, including missing ones */
+	const char *vport;	   /* its names are read at the first lookup; NULL: already read */
+	struct name_list kernel;   /* the rule names of one vport */
+	struct name_list previous; /* the rule names of the generations that were read */
+	uint32_t *read;		   /* those generations, sorted, including missing ones */
 	size_t nr_read;
 	char id_text[ID_TEXT_LEN];
 };
@@ -43,7 +43,7 @@ static int compare_entries(const void *a, const void *b)
 /* A name that does not fit in memory is shown as its id. */
 static void list_add(struct name_list *list, uint32_t id, const char *name)
 {
-	if (ARRAY_GROW(&list->entries, list->nr, &list->room, 64) < 0)
+	if (ARRAY_GROW(&list->entries, list->nr, &list->capacity, 64) < 0)
 		return;
 	list->entries[list->nr].id = id;
 	snprintf(list->entries[list->nr].name, sizeof(list->entries->name), "%s", name);
@@ -131,7 +131,7 @@ static bool read_first(struct rule_names *names, uint32_t generation)
 	return true;
 }
 
-static void read_former(struct rule_names *names, uint32_t generation)
+static void read_previous(struct rule_names *names, uint32_t generation)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	_cleanup_policy_ struct policy *policy = NULL;
@@ -148,8 +148,8 @@ static void read_former(struct rule_names *names, uint32_t generation)
 		return;
 	model = json_loads(text, 0, NULL);
 	json_array_foreach (json_object_get(model, "tiers"), i, tier)
-		add_tier(&names->former, tier);
-	list_sort(&names->former);
+		add_tier(&names->previous, tier);
+	list_sort(&names->previous);
 }
 
 struct rule_names *rule_names_new(const char *instance)
@@ -172,7 +172,7 @@ void rule_names_free(struct rule_names *names)
 		return;
 	free(names->instance);
 	free(names->kernel.entries);
-	free(names->former.entries);
+	free(names->previous.entries);
 	free(names->read);
 	free(names);
 }
@@ -192,10 +192,10 @@ const char *rule_name(struct rule_names *names, uint32_t id, uint32_t generation
 	names->vport = NULL;
 	found = list_find(&names->kernel, id);
 	if (!found)
-		found = list_find(&names->former, id);
+		found = list_find(&names->previous, id);
 	if (!found && generation) {
-		read_former(names, generation);
-		found = list_find(&names->former, id);
+		read_previous(names, generation);
+		found = list_find(&names->previous, id);
 	}
 	if (found)
 		return found;

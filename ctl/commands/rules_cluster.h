@@ -15,7 +15,7 @@
 enum exit_status rules_elsewhere(const struct invocation *call, const char *vport, json_t **rules);
 
 /* Prints each rule once, with its hits on all vports (or on `vport`) of this host, in a cluster of
- * all hosts. `policy`, the one in force, gives the order and the rules that no vport has; NULL: it
+ * all hosts. `policy`, the active one, gives the order and the rules that no vport has; NULL: it
  * is not there. */
 enum exit_status rules_summed(const struct invocation *call, const char *vport,
 			      const struct policy *policy);

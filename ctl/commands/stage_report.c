@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* stage report: where the staged policy disagrees with the one in force. */
+/* stage report: where the staged policy disagrees with the active one. */
 #include <stdio.h>
 
 #include "ask.h"

@@ -81,12 +81,12 @@ static void unguarded_lines(struct table *table, const json_t *status)
 
 	json_array_foreach (json_object_get(status, "unguarded"), i, port) {
 		const char *device = json_text(port, "device"), *bridge = json_text(port, "bridge");
-		bool shut = json_is_true(json_object_get(port, "shut"));
+		bool blocked = json_is_true(json_object_get(port, "shut"));
 
-		table_cell(table, COLOR_NONE, shut ? "shut" : "unguarded");
+		table_cell(table, COLOR_NONE, blocked ? "shut" : "unguarded");
 		table_cell(table, COLOR_YELLOW, "%s %s%s has no vport%s", device ? device : "?",
 			   wiring_text(json_text(port, "on")), bridge ? bridge : "",
-			   shut ? "" : ": nothing is enforced there");
+			   blocked ? "" : ": nothing is enforced there");
 	}
 }
 

@@ -80,7 +80,7 @@ __attribute__((format(printf, 4, 5))) static void print_at(const struct top *top
 }
 
 static void number_cell_text(const struct top_row *row, const struct top_view *view, unsigned int i,
-			     char *text, size_t room)
+			     char *text, size_t capacity)
 {
 	char quantity[DURATION_TEXT_LEN];
 
@@ -89,7 +89,7 @@ static void number_cell_text(const struct top_row *row, const struct top_view *v
 			      quantity);
 	else
 		quantity_text((uint64_t)(2 * row->values[i] + 1) / 2, quantity);
-	snprintf(text, room, "%s", quantity);
+	snprintf(text, capacity, "%s", quantity);
 }
 
 /* Fits the text columns to their content. Numbers always get their room, and the widest text is cut
@@ -98,8 +98,8 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 {
 	const struct top_view *view = view_of(top);
 	unsigned int texts = count_texts(view), widest;
-	int room = getmaxx(top->window) - (int)(count_columns(view) - texts) * (NUMBER_WIDTH + 1) -
-		   (int)texts;
+	int capacity = getmaxx(top->window) -
+		       (int)(count_columns(view) - texts) * (NUMBER_WIDTH + 1) - (int)texts;
 
 	for (unsigned int i = 0; i < texts; i++) {
 		size_t width = strlen(view->texts[i]);
@@ -110,9 +110,9 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 			width = text && strlen(text) > width ? strlen(text) : width;
 		}
 		top->widths[i] = (int)width;
-		room -= (int)width;
+		capacity -= (int)width;
 	}
-	for (; room < 0; room++) {
+	for (; capacity < 0; capacity++) {
 		widest = 0;
 		for (unsigned int i = 1; i < texts; i++)
 			if (top->widths[i] > top->widths[widest])
@@ -121,7 +121,7 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 			break;
 		top->widths[widest]--;
 	}
-	top->widths[0] += room > 0 ? room : 0;
+	top->widths[0] += capacity > 0 ? capacity : 0;
 }
 
 /* `row` NULL: the titles. */

@@ -32,11 +32,11 @@ void top_sample_free(struct top_sample *sample)
 /* The new row, whose texts are to be set; NULL: no memory, or too many. */
 static struct top_row *new_row(struct top_sample *sample)
 {
-	if (sample->nr == TOP_MOST_ROWS) {
+	if (sample->nr == TOP_MAX_ROWS) {
 		sample->more = true;
 		return NULL;
 	}
-	if (ARRAY_GROW(&sample->rows, sample->nr, &sample->room, 64) < 0)
+	if (ARRAY_GROW(&sample->rows, sample->nr, &sample->capacity, 64) < 0)
 		return NULL;
 	sample->rows[sample->nr] = (struct top_row){.time_ns = sample->time_ns};
 	return &sample->rows[sample->nr++];
@@ -443,13 +443,14 @@ static int compare_row_names(const void *a, const void *b)
 	return 0;
 }
 
-static void rate_row(const struct top_view *view, struct top_row *row, const struct top_row *former)
+static void rate_row(const struct top_view *view, struct top_row *row,
+		     const struct top_row *previous)
 {
-	double seconds = former ? (double)(row->time_ns - former->time_ns) / NS_PER_SECOND : 0;
+	double seconds = previous ? (double)(row->time_ns - previous->time_ns) / NS_PER_SECOND : 0;
 
 	for (size_t i = 0; i < TOP_NUMBERS; i++) {
 		double now = (double)row->numbers[i],
-		       then = former ? (double)former->numbers[i] : now;
+		       then = previous ? (double)previous->numbers[i] : now;
 
 		switch (view->numbers[i].unit) {
 		case TOP_PER_S:
@@ -474,18 +475,18 @@ static void sort_names(struct top_sample *sample)
 int top_read(const struct top_view *view, const struct invocation *call, const char *host,
 	     const struct top_sample *before, struct top_sample *sample)
 {
-	struct top_sample former = *before;
+	struct top_sample previous = *before;
 	int r;
 
 	*sample = (struct top_sample){.time_ns = monotonic_ns()};
 	r = view->read ? view->read(call->instance, sample) : ask_them(view, call, host, sample);
 	order.names = view->names;
-	sort_names(&former);
+	sort_names(&previous);
 	for (size_t i = 0; i < sample->nr; i++)
 		rate_row(view, &sample->rows[i],
-			 former.nr ? bsearch(&sample->rows[i], former.rows, former.nr,
-					     sizeof(*former.rows), compare_row_names)
-				   : NULL);
+			 previous.nr ? bsearch(&sample->rows[i], previous.rows, previous.nr,
+					       sizeof(*previous.rows), compare_row_names)
+				     : NULL);
 	return r;
 }
 

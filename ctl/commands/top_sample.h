@@ -50,10 +50,10 @@ struct top_sample {
 	uint64_t time_ns; /* CLOCK_MONOTONIC */
 	struct top_row *rows;
 	size_t nr;
-	size_t room;
-	bool more; /* there are more than TOP_MOST_ROWS */
+	size_t capacity;
+	bool more; /* there are more than TOP_MAX_ROWS */
 };
-#define TOP_MOST_ROWS 100000
+#define TOP_MAX_ROWS 100000
 
 #define TOP_VIEWS 4
 extern const struct top_view top_views[TOP_VIEWS]; /* the views of this host */

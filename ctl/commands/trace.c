@@ -113,8 +113,8 @@ static enum exit_status choose_addresses(struct trace *trace, bool v6_only)
 
 #define ASKED_TIER "trace-asks"
 
-/* The texts of the policy in force, in which services may have names; "" without one. malloc'd. */
-static char *policy_in_force(const struct invocation *call)
+/* The texts of the active policy, in which services may have names; "" without one. malloc'd. */
+static char *policy_active(const struct invocation *call)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	struct policy_errors errors = {};
@@ -134,7 +134,7 @@ static char *policy_in_force(const struct invocation *call)
 static enum exit_status read_traced_service(const struct invocation *call, const char *service,
 					    struct policy_packet *packet)
 {
-	_cleanup_free_ char *policy_text = policy_in_force(call), *text = NULL;
+	_cleanup_free_ char *policy_text = policy_active(call), *text = NULL;
 	_cleanup_json_ json_t *bundle = NULL;
 	_cleanup_policy_ struct policy *policy = NULL;
 	struct policy_errors errors = {};
@@ -209,7 +209,7 @@ static enum exit_status craft_frame(struct trace *trace)
 	struct frame_spec spec = {.service.source_port = USUAL_PORT,
 				  .tcp_flags = flags_given(trace->call),
 				  .bytes = size ? number_value(size) : 0};
-	uint8_t frame[FRAME_MOST];
+	uint8_t frame[FRAME_MAX];
 	enum exit_status status;
 	size_t bytes;
 
@@ -232,7 +232,7 @@ static enum exit_status craft_frame(struct trace *trace)
 	bytes = frame_write(&spec, frame);
 	if (!bytes) {
 		complain("trace: --size: packets of at most %d bytes can be traced",
-			 FRAME_MOST - 14);
+			 FRAME_MAX - 14);
 		return EXIT_INPUT;
 	}
 	add_frame(trace->frames, frame, bytes);
@@ -329,7 +329,7 @@ static enum exit_status follow_trace(struct trace *trace)
 
 /* ---- The packets of a capture ---------------------------------------------------------------- */
 
-#define MOST_PACKETS 10000
+#define MAX_PACKETS 10000
 /* Limits of one request to dfwd or to another host. */
 #define PART_PACKETS 200
 #define PART_BYTES   12000
@@ -344,11 +344,11 @@ struct capture {
 static int take_packet(const uint8_t *frame, size_t bytes, bool cut, void *data)
 {
 	struct capture *capture = data;
-	uint8_t whole[FRAME_MOST];
+	uint8_t whole[FRAME_MAX];
 
 	capture->at++;
-	if (cut || bytes < 14 || bytes > FRAME_MOST ||
-	    json_array_size(capture->frames) == MOST_PACKETS) {
+	if (cut || bytes < 14 || bytes > FRAME_MAX ||
+	    json_array_size(capture->frames) == MAX_PACKETS) {
 		capture->left_out++;
 		return 0;
 	}
@@ -422,7 +422,7 @@ static enum exit_status trace_capture(struct trace *trace, const char *file)
 		complain("trace: %" JSON_INTEGER_FORMAT
 			 " packets are left out: cut by the capture, longer than %d bytes, or "
 			 "after the first %d",
-			 capture.left_out, FRAME_MOST, MOST_PACKETS);
+			 capture.left_out, FRAME_MAX, MAX_PACKETS);
 	if (status == EXIT_DONE)
 		status = ask_in_parts(trace, vport, &hop);
 	json_array_foreach (json_object_get(hop, "frames"), i, frame)

@@ -117,10 +117,10 @@ struct sums {
 static int read_sums(const char *instance, uint32_t number, struct sums *sums)
 {
 	struct dfw_way_counters tc, xdp;
-	int r = view_ways(instance, DFW_WAY_PLACE_UPLINK(number), &tc);
+	int r = view_ways(instance, DFW_WAY_INDEX_UPLINK(number), &tc);
 
 	if (r == 0)
-		r = view_ways(instance, DFW_WAY_PLACE_XDP(number), &xdp);
+		r = view_ways(instance, DFW_WAY_INDEX_XDP(number), &xdp);
 	if (r < 0)
 		return r;
 	*sums = (struct sums){.direct = tc.direct + xdp.direct, .dropped = xdp.dropped};
@@ -292,11 +292,11 @@ static void ways_rows(struct table *table, const char *from, const char *hook,
 	}
 }
 
-static int show_ways(const struct invocation *call, uint32_t place, const char *from,
+static int show_ways(const struct invocation *call, uint32_t index, const char *from,
 		     const char *hook, struct table *table, struct json_stream *stream)
 {
 	struct dfw_way_counters counters;
-	int r = view_ways(call->instance, place, &counters);
+	int r = view_ways(call->instance, index, &counters);
 
 	if (r < 0)
 		return r;
@@ -304,7 +304,7 @@ static int show_ways(const struct invocation *call, uint32_t place, const char *
 		ways_rows(table, from, hook, &counters);
 	else
 		json_stream_add(stream, json_pack("{s:s*, s:s, s:o}", "uplink",
-						  place == DFW_WAY_PLACE_VPORTS ? NULL : from,
+						  index == DFW_WAY_INDEX_VPORTS ? NULL : from,
 						  "hook", hook, "ways", ways_json(&counters)));
 	return 0;
 }
@@ -312,9 +312,9 @@ static int show_ways(const struct invocation *call, uint32_t place, const char *
 static int show_uplink(const struct invocation *call, const char *name, uint32_t number,
 		       struct table *table, struct json_stream *stream)
 {
-	int r = show_ways(call, DFW_WAY_PLACE_XDP(number), name, "xdp", table, stream);
+	int r = show_ways(call, DFW_WAY_INDEX_XDP(number), name, "xdp", table, stream);
 
-	return r < 0 ? r : show_ways(call, DFW_WAY_PLACE_UPLINK(number), name, "tc", table, stream);
+	return r < 0 ? r : show_ways(call, DFW_WAY_INDEX_UPLINK(number), name, "tc", table, stream);
 }
 
 static enum exit_status run_uplink_stats(const struct invocation *call)
@@ -343,7 +343,7 @@ static enum exit_status run_uplink_stats(const struct invocation *call)
 		r = show_uplink(call, name, i, table, &stream);
 	}
 	if (r == 0 && !asked_for)
-		r = show_ways(call, DFW_WAY_PLACE_VPORTS, "vports", "tc", table, &stream);
+		r = show_ways(call, DFW_WAY_INDEX_VPORTS, "vports", "tc", table, &stream);
 	if (r < 0)
 		return view_failed(call, NULL, r);
 	if (!found) {

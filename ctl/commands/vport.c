@@ -64,7 +64,7 @@ const char *vport_state_text(const struct shown_vport *vport, enum color *color)
 	*color = COLOR_RED;
 	if (vport->device.state == DEVICE_OPEN)
 		return "open";
-	if (vport->device.state == DEVICE_SHUT)
+	if (vport->device.state == DEVICE_BLOCKED)
 		return "shut";
 	*color = COLOR_YELLOW;
 	if (!vport->realised)

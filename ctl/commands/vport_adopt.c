@@ -46,7 +46,7 @@ static char *ask_manager(const char *folder, const char *manager)
 {
 	char command[PATH_MAX + 32];
 	char *text = NULL;
-	size_t room = 0;
+	size_t capacity = 0;
 	FILE *pipe;
 
 	/* In quotes for the shell. */
@@ -55,7 +55,7 @@ static char *ask_manager(const char *folder, const char *manager)
 	if (!pipe)
 		return NULL;
 	/* No line has a zero byte: this reads all. */
-	if (getdelim(&text, &room, '\0', pipe) < 0 && text)
+	if (getdelim(&text, &capacity, '\0', pipe) < 0 && text)
 		text[0] = '\0';
 	if (pclose(pipe) == 0)
 		return text ? text : strdup("");

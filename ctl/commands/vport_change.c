@@ -33,7 +33,7 @@ static json_t *value_json(const struct vport_field *field, const char *text)
 	json_t *json = json_string(text);
 	union vport_element element = {};
 
-	if (!field->most || !json || is_change(text) || field->kind->read(json, &element) < 0)
+	if (!field->max || !json || is_change(text) || field->kind->read(json, &element) < 0)
 		return json;
 	json_decref(json);
 	return field->kind->json(&element);
@@ -56,9 +56,9 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 		if (value)
 			json_array_append(list, value);
 	}
-	if (field->kind->set || json_array_size(list) <= field->most)
+	if (field->kind->set || json_array_size(list) <= field->max)
 		return EXIT_DONE;
-	complain("%s: a vport has at most %u %s", field->option, field->most, field->kind->plural);
+	complain("%s: a vport has at most %u %s", field->option, field->max, field->kind->plural);
 	return EXIT_INPUT;
 }
 
@@ -142,8 +142,8 @@ static enum exit_status take_field(const struct invocation *call, const struct v
 		return EXIT_DONE;
 	if (!field->kind)
 		return take_tags(call, arguments);
-	return (field->most || field->kind->set ? take_list : take_field_text)(call, field,
-									       arguments);
+	return (field->max || field->kind->set ? take_list : take_field_text)(call, field,
+									      arguments);
 }
 
 static json_t *all_given(const struct invocation *call, const char *option)
@@ -202,7 +202,7 @@ static enum exit_status fail_unless_filtered(const struct shown_vport *vport)
 {
 	if (vport->device.state == DEVICE_OPEN)
 		complain_open(vport->name, NULL, vport->device.open);
-	else if (vport->device.state == DEVICE_SHUT)
+	else if (vport->device.state == DEVICE_BLOCKED)
 		complain("vport %s is shut: dfwd cannot attach to its device, and its log says why",
 			 vport->name);
 	else

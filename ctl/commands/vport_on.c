@@ -88,7 +88,7 @@ static enum exit_status print_found(const struct invocation *call, const struct 
 		else
 			table_cell(table, COLOR_RED, "%s: it is %s",
 				   found->name[0] ? found->name : "none",
-				   found->device.state == DEVICE_SHUT ? "shut" : "open");
+				   found->device.state == DEVICE_BLOCKED ? "shut" : "open");
 	}
 	return table ? finish_table(table) : no_memory();
 }

@@ -178,7 +178,7 @@ static int compare_vport_names(const void *a, const void *b)
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* Merges the kernel's and the stored names, sorted and unique. `all` has room for both. */
+/* Merges the kernel's and the stored names, sorted and unique. `all` has space for both. */
 static size_t merge_names(char **kernel, size_t nr_kernel, const json_t *stored, const char **all)
 {
 	size_t nr = 0, unique = 0;
@@ -296,7 +296,7 @@ static void settle_states(const struct invocation *call, const json_t *result)
 			json_object_update_new(
 				json, json_pack("{s:b, s:b, s:s?}", "attached",
 						vport.device.state == DEVICE_FILTERED, "shut",
-						vport.device.state == DEVICE_SHUT, "open",
+						vport.device.state == DEVICE_BLOCKED, "open",
 						open_reason_name(vport.device.open)));
 		json_object_set_new(json, "state", json_string(remote_state(json, &color)));
 		json_object_del(json, "shut");

@@ -56,7 +56,7 @@ struct import_group {
 	struct {
 		struct set_entry *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} entries; /* group_settle() moves these into `addresses` */
 };
 
@@ -100,7 +100,7 @@ struct import_rule {
 	struct {
 		struct import_match *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} matches; /* one of them must hold; none: every packet */
 	uint8_t states;
 	enum verdict verdict;
@@ -139,7 +139,7 @@ struct import_chain {
 	struct {
 		struct import_rule *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} rules;
 };
 
@@ -164,22 +164,22 @@ struct firewall {
 	struct {
 		struct import_chain **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} chains;
 	struct {
 		struct import_group **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} groups;
 	struct {
 		struct import_interface *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} interfaces;
 	struct {
 		struct remark *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} remarks;
 };
 
@@ -266,7 +266,7 @@ struct decision {
 struct decisions {
 	struct decision *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Lists a chain's decisions for packets in `state`. Returns 0, or -E2BIG with a remark if jumps and

@@ -5,9 +5,9 @@
 
 #include "firewall.h"
 
-#define MOST_DECISIONS 20000
-#define MOST_STEPS     1000000
-#define MOST_JUMPS     32
+#define MAX_DECISIONS 20000
+#define MAX_STEPS     1000000
+#define MAX_JUMPS     32
 
 /* The position where a chain resumes after the called chain returns. */
 struct chain_frame {
@@ -33,7 +33,7 @@ struct chain_walk {
 	struct {
 		struct pending *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} pending;
 	size_t steps;
 	bool too_much;
@@ -63,7 +63,7 @@ static void limit_by(struct decision *decision, const struct import_rule *rule)
 
 static void add_decision(struct chain_walk *walk, struct decision decision)
 {
-	if (walk->list->nr >= MOST_DECISIONS) {
+	if (walk->list->nr >= MAX_DECISIONS) {
 		walk->too_much = true;
 		return;
 	}
@@ -115,7 +115,7 @@ static void jump(struct chain_walk *walk, const struct chain_frame *frame,
 	struct chain_frame inner = {.chain = target, .parent = frame, .depth = frame->depth + 1};
 
 	*outcome = GOES_ON;
-	if (!target || inner.depth > MOST_JUMPS) {
+	if (!target || inner.depth > MAX_JUMPS) {
 		remark(walk->firewall, rule->place, "left out: there is no chain %s", rule->target);
 		return;
 	}
@@ -220,7 +220,7 @@ static enum outcome walk_chain(struct chain_walk *walk, const struct chain_frame
 			struct import_match match;
 			bool all;
 
-			if (++walk->steps > MOST_STEPS || walk->too_much) {
+			if (++walk->steps > MAX_STEPS || walk->too_much) {
 				walk->too_much = true;
 				return DECIDED;
 			}
@@ -261,6 +261,6 @@ int flatten(struct firewall *firewall, const struct import_chain *chain, uint8_t
 	if (walk.too_much)
 		remark(firewall, chain->place,
 		       "%s: its jumps and returns make too many rules (more than %d)", chain->name,
-		       MOST_DECISIONS);
+		       MAX_DECISIONS);
 	return walk.too_much ? -E2BIG : 0;
 }

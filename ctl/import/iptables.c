@@ -9,8 +9,8 @@
 #include "policy/language/words.h"
 #include "util.h"
 
-#define MOST_BYTES (64U << 20)
-#define MOST_WORDS 512
+#define MAX_BYTES (64U << 20)
+#define MAX_WORDS 512
 
 struct iptables_reader {
 	struct firewall *firewall;
@@ -18,7 +18,7 @@ struct iptables_reader {
 	unsigned int line;
 	uint8_t family;
 	const char *table; /* "4" or "6" for the table filter; NULL: a table that is skipped */
-	char *words[MOST_WORDS];
+	char *words[MAX_WORDS];
 	size_t nr;
 	size_t next;
 	/* State of the current rule: */
@@ -40,7 +40,7 @@ static void cut_line(struct iptables_reader *reader, char *line)
 	char *to;
 
 	reader->nr = reader->next = 0;
-	while (reader->nr < MOST_WORDS) {
+	while (reader->nr < MAX_WORDS) {
 		char quote = 0;
 
 		line += strspn(line, " \t\r");
@@ -276,13 +276,13 @@ static void take_mode(struct iptables_reader *reader, const char *option)
 
 static void take_connections(struct iptables_reader *reader, const char *option)
 {
-	uint32_t most = take_number(reader);
+	uint32_t max = take_number(reader);
 
-	if (reader->negated || !most) {
+	if (reader->negated || !max) {
 		unsaid_option(reader, option, "");
 		return;
 	}
-	reader->rule->max_flows = most;
+	reader->rule->max_flows = max;
 	remark(reader->firewall, reader_place(reader),
 	       "counts the connections of all sources together");
 }
@@ -483,13 +483,13 @@ static void take_iptables_option(struct iptables_reader *reader)
 static void finish_recent(struct iptables_reader *reader)
 {
 	struct limit *limit = &reader->rule->limit;
-	uint32_t most = reader->hitcount ? reader->hitcount - 1 : 0;
+	uint32_t max = reader->hitcount ? reader->hitcount - 1 : 0;
 
 	if (!reader->hitcount && !reader->seconds)
 		return;
-	*limit = (struct limit){.burst = most > 2 ? most / 2 : 1, .per_source = true, .over = true};
-	if (most > limit->burst && reader->seconds) {
-		uint64_t rest = most - limit->burst;
+	*limit = (struct limit){.burst = max > 2 ? max / 2 : 1, .per_source = true, .over = true};
+	if (max > limit->burst && reader->seconds) {
+		uint64_t rest = max - limit->burst;
 
 		limit->seconds = rest * 60 >= reader->seconds ? 60 : 3600;
 		limit->rate = (uint32_t)(rest * limit->seconds / reader->seconds);
@@ -653,7 +653,7 @@ int read_iptables(struct firewall *firewall, const char *file)
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
 
-	if (input_read(file, MOST_BYTES, &text, &nr) != EXIT_DONE)
+	if (input_read(file, MAX_BYTES, &text, &nr) != EXIT_DONE)
 		return -EINVAL;
 	return read_iptables_text(firewall, file, 0, text);
 }

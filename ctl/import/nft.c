@@ -14,7 +14,7 @@
 #include "policy/language/words.h"
 #include "util.h"
 
-#define MOST_BYTES (64U << 20)
+#define MAX_BYTES (64U << 20)
 
 struct nft_reader {
 	struct firewall *firewall;
@@ -28,7 +28,7 @@ struct nft_reader {
 			struct import_group *group; /* NULL: no set of addresses */
 		} *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} sets;
 	const char *table;
 	struct import_rule *rule;
@@ -452,10 +452,10 @@ static void take_meter(struct nft_reader *reader, const json_t *value)
 
 static void take_count(struct nft_reader *reader, const json_t *value)
 {
-	json_int_t most = json_number(value, "val");
+	json_int_t max = json_number(value, "val");
 
-	if (json_is_true(json_object_get(value, "inv")) && most > 0 && most < 1000000000)
-		reader->rule->max_flows = (uint32_t)most;
+	if (json_is_true(json_object_get(value, "inv")) && max > 0 && max < 1000000000)
+		reader->rule->max_flows = (uint32_t)max;
 	else
 		rule_unsaid(reader->firewall, reader->rule, "ct count");
 }
@@ -750,7 +750,7 @@ int read_nft(struct firewall *firewall, const char *file)
 	size_t nr;
 	bool json;
 
-	if (input_read(file, MOST_BYTES, &text, &nr) != EXIT_DONE)
+	if (input_read(file, MAX_BYTES, &text, &nr) != EXIT_DONE)
 		return -EINVAL;
 	json = text[strspn(text, " \t\r\n")] == '{';
 	if (!json && strcmp(file, "-") == 0) {

@@ -16,7 +16,7 @@
 #include "json.h"
 #include "util.h"
 
-#define MOST_BYTES (64U << 20)
+#define MAX_BYTES (64U << 20)
 
 struct openstack_reader {
 	struct firewall *firewall;
@@ -104,10 +104,10 @@ static bool read_port_range(const json_t *rule, json_int_t *low, json_int_t *hig
 	*low = *high = -1;
 	if (!text) {
 		const json_t *least = field(rule, "port_range_min", "port_range_min");
-		const json_t *most = field(rule, "port_range_max", "port_range_max");
+		const json_t *max = field(rule, "port_range_max", "port_range_max");
 
 		*low = least ? json_integer_value(least) : -1;
-		*high = most ? json_integer_value(most) : -1;
+		*high = max ? json_integer_value(max) : -1;
 		return true;
 	}
 	if (sscanf(text, "type=%d:code=%d%n", &from, &to, &used) < 2 &&
@@ -231,7 +231,7 @@ int read_openstack(struct firewall *firewall, const char *file)
 	_cleanup_json_ json_t *root = NULL;
 	size_t nr;
 
-	if (input_read(file, MOST_BYTES, &text, &nr) != EXIT_DONE)
+	if (input_read(file, MAX_BYTES, &text, &nr) != EXIT_DONE)
 		return -EINVAL;
 	root = json_loads(text, 0, NULL);
 	if (root && read_openstack_json(firewall, file, root) == 0)

@@ -12,9 +12,9 @@
 #include "policy/language/words.h"
 #include "util.h"
 
-#define MOST_BYTES (16U << 20)
-#define MOST_WORDS 64
-#define MOST_CARDS 32
+#define MAX_BYTES (16U << 20)
+#define MAX_WORDS 64
+#define MAX_CARDS 32
 
 /* A line of a section. */
 struct line {
@@ -29,7 +29,7 @@ struct file {
 	struct {
 		struct line *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} lines;
 };
 
@@ -225,7 +225,7 @@ static void take_proxmox_traffic(struct proxmox_reader *reader, const char *prot
 }
 
 struct words {
-	char *items[MOST_WORDS];
+	char *items[MAX_WORDS];
 	size_t nr;
 };
 
@@ -306,7 +306,7 @@ static void read_proxmox_rule(struct proxmox_reader *reader)
 	const char *card, *type;
 	char *word;
 
-	while (words.nr < MOST_WORDS && (word = strsep(&rest, " \t")))
+	while (words.nr < MAX_WORDS && (word = strsep(&rest, " \t")))
 		if (*word)
 			words.items[words.nr++] = word;
 	if (words.nr < 2 || *words.items[0] == '|') /* it is switched off */
@@ -438,7 +438,7 @@ void read_proxmox_machine(struct firewall *firewall, const char *cluster, const 
 	name = proxmox_setting(firewall, configuration, "name");
 	name = name ?: proxmox_setting(firewall, configuration, "hostname");
 	name = name ?: id;
-	for (unsigned int card = 0; card < MOST_CARDS; card++) {
+	for (unsigned int card = 0; card < MAX_CARDS; card++) {
 		const char *net = proxmox_setting(firewall, configuration,
 						  import_text(firewall, "net%u", card));
 
@@ -464,8 +464,8 @@ static const char *read_proxmox_text(struct firewall *firewall, const char *path
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
 
-	return file_read(path, MOST_BYTES, &text, &nr) < 0 ? NULL
-							   : import_text(firewall, "%s", text);
+	return file_read(path, MAX_BYTES, &text, &nr) < 0 ? NULL
+							  : import_text(firewall, "%s", text);
 }
 
 static void remark_hosts(struct firewall *firewall, const char *cluster)

@@ -24,7 +24,7 @@ struct number_range {
 struct ranges {
 	struct number_range *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Like arena_alloc(), but exits if memory runs out: dfwctl has changed nothing yet. */

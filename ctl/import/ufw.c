@@ -9,7 +9,7 @@
 #include "firewall.h"
 #include "util.h"
 
-#define MOST_BYTES (64U << 20)
+#define MAX_BYTES (64U << 20)
 
 /* The chains that ufw-init makes before it reads the files. %1$s is "" or "6". %2$s is a hook's
  * name, and %3$s that name in lower case. %4$s is ufw's policy, and %5$s that of iptables. %6$s
@@ -77,7 +77,7 @@ static int read_ufw_file(struct firewall *firewall, const char *folder, const ch
 				       family == FAMILY_V6 ? "6" : "");
 	_cleanup_free_ char *text = NULL;
 	size_t nr;
-	int r = file_read(path, MOST_BYTES, &text, &nr);
+	int r = file_read(path, MAX_BYTES, &text, &nr);
 
 	if (r < 0) {
 		complain("%s: %s", path, strerror(-r));
@@ -118,7 +118,7 @@ int read_ufw(struct firewall *firewall, const char *folder)
 	_cleanup_free_ char *settings = NULL;
 	size_t nr;
 
-	if (file_read(path, MOST_BYTES, &settings, &nr) < 0)
+	if (file_read(path, MAX_BYTES, &settings, &nr) < 0)
 		remark(firewall, path, "is not there: ufw's defaults are assumed");
 	if (read_family(firewall, folder, settings, FAMILY_V4) < 0)
 		return -EINVAL;

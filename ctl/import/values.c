@@ -38,7 +38,7 @@ static int prefix_range(const char *text, uint8_t *family, struct number_range *
 }
 
 /* "10.0.0.0/255.0.0.0" as "10.0.0.0/8". Returns `plain`, or the text itself. */
-static const char *without_netmask(const char *text, char *plain, size_t room)
+static const char *without_netmask(const char *text, char *plain, size_t capacity)
 {
 	const char *slash = strchr(text, '/');
 	struct dfw_addr mask;
@@ -49,7 +49,7 @@ static const char *without_netmask(const char *text, char *plain, size_t room)
 	bits = (uint32_t)address_number(&mask, true);
 	if (!addr_is_v4(&mask) || (~bits & (~bits + 1)))
 		return text;
-	snprintf(plain, room, "%.*s/%d", (int)(slash - text), text, __builtin_popcount(bits));
+	snprintf(plain, capacity, "%.*s/%d", (int)(slash - text), text, __builtin_popcount(bits));
 	return plain;
 }
 

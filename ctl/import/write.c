@@ -23,7 +23,7 @@ enum direction {
 struct lists {
 	struct decisions *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 struct import_writer {

@@ -28,7 +28,7 @@ struct dfw_change {
 	__u32 slot; /* the vport's slot */
 	__u32 kind; /* enum dfw_change_kind */
 	struct dfw_flow_key key;
-	__u32 life; /* the flow's, when it was ended */
+	__u32 incarnation; /* the flow's, when it was ended */
 	__u32 zero;
 };
 DFW_ASSERT_SIZE(struct dfw_change, 56);

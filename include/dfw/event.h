@@ -15,7 +15,7 @@ enum dfw_event_type {
 	DFW_EVENT_ADDRESS = 6,	      /* a claim to key.local; `reason` is an enum dfw_claim */
 	DFW_EVENT_SEEN = 7,	      /* the VM of a held vport sends; at most ten a second */
 	DFW_EVENT_FLOW_ACTIVE = 8,    /* still alive; sent periodically by dfwd */
-	DFW_EVENT_DIFFERS = 9,	      /* a staged policy would decide otherwise; rationed */
+	DFW_EVENT_DIFFERS = 9,	      /* a staged policy would decide otherwise; rate-limited */
 };
 
 /* The `reason` of DFW_EVENT_ADDRESS. */
@@ -50,14 +50,14 @@ struct dfw_event {
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];
-	__u32 created_cs;     /* a flow's start, as in struct dfw_flow */
-	__u32 last_seen_cs;   /* the flow's last packet, by the same clock; 0: unknown */
-	__u32 candidate_rule; /* DFW_EVENT_DIFFERS: stable id of the staged policy's rule */
-	__u32 room;
+	__u32 created_cs;	  /* a flow's start, as in struct dfw_flow */
+	__u32 last_seen_cs;	  /* the flow's last packet, by the same clock; 0: unknown */
+	__u32 staged_policy_rule; /* DFW_EVENT_DIFFERS: stable id of the staged policy's rule */
+	__u32 reserved;
 };
 DFW_ASSERT_SIZE(struct dfw_event, 128);
 
-/* Room for Ethernet, a VLAN tag, IPv6 and a TCP header with all its options. */
+/* Space for Ethernet, a VLAN tag, IPv6 and a TCP header with all its options. */
 #define DFW_EVENT_FRAME_BYTES 120
 
 /* The record of DFW_EVENT_VERDICT, _DROP and _DIFFERS, which includes the frame's start. */

@@ -14,12 +14,13 @@
  *	put	creates or replaces a flow in a held vport. The flow must have an address of the
  *		vport. It has no verdict: the active policy decides its next packet. In a share
  *		group's vport that is not held, the flow is merged with an existing one
- *		(<dfw/merge.h>), and ignored if its life is buried (<dfw/tombstone.h>).
+ *		(<dfw/merge.h>), and ignored if its incarnation is tombstoned (<dfw/tombstone.h>).
  *	join	is like put in a share group, but only merges: an ended flow stays ended. The
- *		existing flow takes the higher life.
+ *		existing flow takes the higher incarnation.
  *	remove	removes a flow from a held vport, or from a share group's, where a flow with a
- *		higher life stays. `killed` buries the flow, even if it is absent. If the VM of a
- *		copied vport runs, the removal of a closed connection spares an open one.
+ *		higher incarnation stays. `killed` tombstones the flow, even if it is absent. If
+ *		the VM of a copied vport runs, the removal of a closed connection spares an open
+ *		one.
  *
  * With DFW_VPORT_JOINING, put works as in a held vport and join as in a share group.
  */

@@ -35,9 +35,9 @@ enum dfw_flow_state {
 		DFW_FLOW_STATES
 };
 
-/* The number of timeouts that a profile has room for. */
-#define DFW_FLOW_STATE_ROOM 32
-DFW_ASSERT_ROOM(DFW_FLOW_STATES, DFW_FLOW_STATE_ROOM);
+/* The number of timeouts that a profile has space for. */
+#define DFW_FLOW_STATE_CAPACITY 32
+DFW_ASSERT_FITS(DFW_FLOW_STATES, DFW_FLOW_STATE_CAPACITY);
 
 /*
  * Identifies a flow within its vport. `local` is the VM's side and `remote` the other, regardless
@@ -155,7 +155,8 @@ struct dfw_flow {
 	__u32 lock;
 	__u32 generation; /* the policy generation that decided it */
 	__u64 last_seen_ns;
-	__u32 life;	 /* in a share group: counts the flows of its key, see <dfw/tombstone.h> */
+	/* in a share group: counts the flows of its key, see <dfw/tombstone.h> */
+	__u32 incarnation;
 	__u32 rule;	 /* stable id of the rule that decided it */
 	__u8 state;	 /* enum dfw_flow_state */
 	__u8 initiator;	 /* enum dfw_direction: DFW_OUT when the VM began */
@@ -228,8 +229,8 @@ struct dfw_overflow {
 #define DFW_OVERFLOW_DEPTH 8
 /* An overflow page holds this many flows on average at max-flows, so few pages are full. Flows that
  * are over may fill the pages up to the second number. */
-#define DFW_OVERFLOW_FILL      17
-#define DFW_OVERFLOW_FILL_MOST 19
+#define DFW_OVERFLOW_FILL     17
+#define DFW_OVERFLOW_FILL_MAX 19
 
 /* A table of flows consists of pages of four buckets (bpf/table.h). A packet reads the page's first
  * cache line and the lines of its flow. */

@@ -24,8 +24,8 @@
  *                     ARRAY_OF_MAPS [ruleset]
  *   addr_exact, addr_prefix4, addr_prefix, l4_classes
  *                     ARRAY_OF_MAPS [tables]
- *   decisions         PERCPU_ARRAY struct dfw_decision_place
- *   staged_rulesets   ARRAY[slot] struct dfw_candidate
+ *   decisions         PERCPU_ARRAY struct dfw_decision_index
+ *   staged_rulesets   ARRAY[slot] struct dfw_staged_policy
  *   disagreements     HASH        struct dfw_difference_key -> struct dfw_difference
  *   limits            LRU_HASH struct dfw_limit_key -> struct dfw_limit
  *   rule_flows        HASH struct dfw_rule_flows_key -> s64
@@ -37,7 +37,7 @@
  *                     listener
  *   changes           RINGBUF struct dfw_change
  *   change_losses     ARRAY[1] u64
- *   graves            HASH struct dfw_grave_key -> struct dfw_grave
+ *   tombstones            HASH struct dfw_tombstone_key -> struct dfw_tombstone
  *   exchange          ARRAY struct dfw_exchange
  *   paths             ARRAY struct dfw_path
  *   stations          LRU_HASH struct dfw_station_key -> struct dfw_station
@@ -54,17 +54,17 @@
  *   spare/            the same maps, for the next vport
  *
  * A revision (rules, groups, profiles, vports' identities) is staged in the bank that is not active
- * and comes into force by one store into `active`.
+ * and becomes active by one store into `active`.
  */
 #define DFW_BPFFS	     "/sys/fs/bpf"
 #define DFW_PIN_ROOT	     DFW_BPFFS "/dfw"
 #define DFW_DEFAULT_INSTANCE "default"
-/* Appended to an instance's name: the folder of the pins that keep devices shut while there is no
- * datapath (loader/kernel/blocker.h). */
-#define DFW_SHUT_SUFFIX "%shut"
+/* Appended to an instance's name: the folder of the pins that keep devices blocked while there is
+ * no datapath (loader/kernel/blocker.h). */
+#define DFW_BLOCKER_SUFFIX "%shut"
 
-/* Raise this when a map changes its shape or meaning. A new member in `room` (see <dfw/types.h>)
- * needs no new version. */
+/* Raise this when a map changes its shape or meaning. A new member in `capacity` (see
+ * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
 #define DFW_LAYOUT_VERSION 16
 #endif
@@ -124,7 +124,7 @@ DFW_ASSERT_SIZE(struct dfw_sweep_request, 48);
 /* A request to the `reclass` program, which changes the class of existing elements of addr_exact by
  * one store each. An update from user space would replace the element. The kernel could then reuse
  * the old memory for another address while a packet still reads it. */
-#define DFW_RECLASS_MOST 64
+#define DFW_RECLASS_MAX 64
 
 struct dfw_reclass_entry {
 	struct dfw_addr address;
@@ -136,7 +136,7 @@ DFW_ASSERT_SIZE(struct dfw_reclass_entry, 24);
 struct dfw_reclass_request {
 	__u32 tables;
 	__u32 nr;
-	struct dfw_reclass_entry entries[DFW_RECLASS_MOST];
+	struct dfw_reclass_entry entries[DFW_RECLASS_MAX];
 };
 DFW_ASSERT_SIZE(struct dfw_reclass_request, 8 + 64 * 24);
 
@@ -165,15 +165,15 @@ struct dfw_limit {
 
 DFW_ASSERT_SIZE(struct dfw_limit, 8);
 
-/* The same map holds questions about addresses, see bpf/claim.h. `source` is the address, and
- * `rule` is one of two numbers that no rule has. bucket_ns holds the state of the question. */
-#define DFW_QUESTION_OF_VM    0U /* the VM asks others whether the address is free */
-#define DFW_QUESTION_TO_VM    1U /* dfwd asks the VM whether it has the address */
-#define DFW_QUESTION_OPEN     1ULL
-#define DFW_QUESTION_TAKEN    2ULL /* another station has the address */
-#define DFW_QUESTION_FREE     3ULL /* set by dfwd: no answer, and no other vport has the address */
-#define DFW_QUESTION_ANSWERED 4ULL /* dfwd was told of each answer; they may be a proxy's */
-#define DFW_QUESTION_CHECKING 5ULL /* set by dfwd: it asks the stations that the answers name */
+/* The same map holds probes about addresses, see bpf/claim.h. `source` is the address, and
+ * `rule` is one of two numbers that no rule has. bucket_ns holds the state of the probe. */
+#define DFW_PROBE_OF_VM	   0U /* the VM asks others whether the address is free */
+#define DFW_PROBE_TO_VM	   1U /* dfwd asks the VM whether it has the address */
+#define DFW_PROBE_OPEN	   1ULL
+#define DFW_PROBE_TAKEN	   2ULL /* another station has the address */
+#define DFW_PROBE_FREE	   3ULL /* set by dfwd: no answer, and no other vport has the address */
+#define DFW_PROBE_ANSWERED 4ULL /* dfwd was told of each answer; they may be a proxy's */
+#define DFW_PROBE_CHECKING 5ULL /* set by dfwd: it asks the stations that the answers name */
 
 /* Counts a vport's live confirmed flows for a rule that limits them. It is not in the LRU map of
  * the token buckets, where a flood could evict it. */

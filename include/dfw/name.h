@@ -17,7 +17,7 @@
 
 #define DFW_NAME_FIRST 0x0001 /* the first 16 bits: 1::/16 is unassigned (RFC 4291 2.4) */
 #define DFW_NAME_BITS  16
-#define DFW_NAME_MOST  254 /* bytes, with the dot before the first label (RFC 1035 2.3.4) */
+#define DFW_NAME_MAX   254 /* bytes, with the dot before the first label (RFC 1035 2.3.4) */
 
 enum dfw_name_kind {
 	DFW_NAME_WHOLE = 1, /* the name itself */

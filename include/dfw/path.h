@@ -42,7 +42,7 @@ struct dfw_path {
 	__u32 mtu;	 /* that device's MTU */
 	__u16 vlan;	 /* VLAN id of the frame's tag there, 0 for untagged */
 	__u8 flags;	 /* enum dfw_path_flag */
-	__u8 place;	 /* index in `path_ways` for frames from key.ifindex */
+	__u8 index;	 /* index in `path_ways` for frames from key.ifindex */
 	__u32 zero;
 	__u64 check; /* sum of all words before */
 };
@@ -165,7 +165,7 @@ struct dfw_uplink {
 	__u8 fast;			/* the fast path is switched on */
 	char table[DFW_TABLE_NAME_LEN]; /* the obstacle's table of nftables, or "" */
 	__u8 obstacle;			/* enum dfw_obstacle */
-	__u8 room[7];
+	__u8 reserved[7];
 };
 DFW_ASSERT_SIZE(struct dfw_uplink, 64);
 
@@ -176,9 +176,9 @@ struct dfw_device {
 	__u32 bridge;	     /* ifindex of its bridge, 0: none */
 	__u16 pvid;	     /* VLAN id that untagged frames belong to there, 0: none */
 	__u8 flags;	     /* enum dfw_device_flag */
-	__u8 place;	     /* index in `path_ways`: 0 for vports, 1 + n for uplink n */
+	__u8 index;	     /* index in `path_ways`: 0 for vports, 1 + n for uplink n */
 	__u8 obstacle;	     /* enum dfw_obstacle */
-	__u8 room[15];
+	__u8 reserved[15];
 };
 DFW_ASSERT_SIZE(struct dfw_device, 40);
 
@@ -245,22 +245,22 @@ enum dfw_way {
 		DFW_WAY_COUNT
 };
 
-#define DFW_WAY_ROOM 32
-DFW_ASSERT_ROOM(DFW_WAY_COUNT, DFW_WAY_ROOM);
+#define DFW_WAY_CAPACITY 32
+DFW_ASSERT_FITS(DFW_WAY_COUNT, DFW_WAY_CAPACITY);
 
 /* Element of `path_ways`. Frames; merged ones count once. */
 struct dfw_way_counters {
 #define DFW_WAY_FIELD(symbol, field, name, kind, help) __u64 field;
 	DFW_WAYS(DFW_WAY_FIELD)
 #undef DFW_WAY_FIELD
-	__u64 room[DFW_WAY_ROOM - DFW_WAY_COUNT];
+	__u64 reserved[DFW_WAY_CAPACITY - DFW_WAY_COUNT];
 };
-DFW_ASSERT_SIZE(struct dfw_way_counters, DFW_WAY_ROOM * 8);
+DFW_ASSERT_SIZE(struct dfw_way_counters, DFW_WAY_CAPACITY * 8);
 
 /* Indices in `path_ways`: frames from VMs, from uplink n in tc, and from uplink n in XDP. */
-#define DFW_WAY_PLACE_VPORTS	0
-#define DFW_WAY_PLACE_UPLINK(n) (1 + (n))
-#define DFW_WAY_PLACE_XDP(n)	(1 + DFW_MAX_UPLINKS + (n))
-#define DFW_WAY_PLACES		(1 + 2 * DFW_MAX_UPLINKS)
+#define DFW_WAY_INDEX_VPORTS	0
+#define DFW_WAY_INDEX_UPLINK(n) (1 + (n))
+#define DFW_WAY_INDEX_XDP(n)	(1 + DFW_MAX_UPLINKS + (n))
+#define DFW_WAY_INDICES		(1 + 2 * DFW_MAX_UPLINKS)
 
 #endif

@@ -172,8 +172,8 @@ enum dfw_reason {
 		DFW_REASON_COUNT
 };
 
-#define DFW_REASON_ROOM 80
-DFW_ASSERT_ROOM(DFW_REASON_COUNT, DFW_REASON_ROOM);
+#define DFW_REASON_CAPACITY 80
+DFW_ASSERT_FITS(DFW_REASON_COUNT, DFW_REASON_CAPACITY);
 
 struct dfw_reason_counter {
 	__u64 packets; /* GSO: the segments that go on the wire */
@@ -185,8 +185,8 @@ struct dfw_direction_counters {
 #define DFW_REASON_FIELD(symbol, field, name, help, advice) struct dfw_reason_counter field;
 	DFW_REASONS(DFW_REASON_FIELD)
 #undef DFW_REASON_FIELD
-	struct dfw_reason_counter room[DFW_REASON_ROOM - DFW_REASON_COUNT];
+	struct dfw_reason_counter reserved[DFW_REASON_CAPACITY - DFW_REASON_COUNT];
 };
-DFW_ASSERT_SIZE(struct dfw_direction_counters, DFW_REASON_ROOM * 16);
+DFW_ASSERT_SIZE(struct dfw_direction_counters, DFW_REASON_CAPACITY * 16);
 
 #endif

@@ -77,7 +77,7 @@ struct dfw_ruleset {
 	__u32 nr_tiers;
 	__u32 serial;  /* unique among all rule sets ever made; 0: cache no decisions */
 	__u8 hash[16]; /* the rules' hash: equal rule sets are shared; also for drift checks */
-	__u64 room[3];
+	__u64 reserved[3];
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 
@@ -94,13 +94,13 @@ struct dfw_decision {
 };
 DFW_ASSERT_SIZE(struct dfw_decision, 24);
 
-#define DFW_DECISION_PLACES 4096
-#define DFW_DECISION_WAYS   2
+#define DFW_DECISION_INDICES 4096
+#define DFW_DECISION_WAYS    2
 
-struct dfw_decision_place {
+struct dfw_decision_index {
 	struct dfw_decision ways[DFW_DECISION_WAYS];
 };
-DFW_ASSERT_SIZE(struct dfw_decision_place, 48);
+DFW_ASSERT_SIZE(struct dfw_decision_index, 48);
 
 enum dfw_rule_flag {
 	DFW_RULE_LOG = 1 << 0,

@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_CANDIDATE_H
-#define DFW_CANDIDATE_H
+#ifndef DFW_STAGED_POLICY_H
+#define DFW_STAGED_POLICY_H
 
 #include <dfw/flow.h>
 #include <dfw/types.h>
 #include <dfw/vport.h>
 
 /*
- * A candidate is a policy that `policy stage` tries alongside the active one. Its tables and rule
- * sets are in the same maps, under their own indices. For a vport with DFW_VPORT_CANDIDATE, the
- * datapath asks both policies about each packet that may begin a flow, and counts disagreements.
+ * `policy stage` tries a staged policy alongside the active one. Its tables and
+ * rule sets are in the same maps, under their own indices. For a vport with
+ * DFW_VPORT_STAGED_POLICY, the datapath asks both policies about each packet that may begin a flow,
+ * and counts disagreements.
  */
 
-/* A value of `staged_rulesets`, by slot. It is valid while the vport has DFW_VPORT_CANDIDATE. */
-struct dfw_candidate {
+/* A value of `staged_rulesets`, by slot. It is valid while the vport has
+ * DFW_VPORT_STAGED_POLICY. */
+struct dfw_staged_policy {
 	__u32 ruleset[DFW_DIRECTIONS];
 };
-DFW_ASSERT_SIZE(struct dfw_candidate, 8);
+DFW_ASSERT_SIZE(struct dfw_staged_policy, 8);
 
 /*
  * The key of `disagreements`. The map has three kinds of rows:
@@ -69,13 +71,13 @@ DFW_ASSERT_SIZE(struct dfw_difference, 16);
 #define DFW_SAMPLE_SECONDS    10 /* between the samples of a row */
 
 /* The only value of the map `living` of the program dfw_judge. */
-struct dfw_living_request {
+struct dfw_judge_request {
 	struct dfw_vport_config config; /* as the other policy would make it */
 	struct dfw_flow_entry entry;	/* the program's copy of its packet */
 };
 
 /* The return value of dfw_judge. It is 0 if the flow would stay. */
-union dfw_living_verdict {
+union dfw_judge_verdict {
 	__u32 word;
 	struct {
 		__u16 slot;	/* the rule that would decide the flow */

@@ -1,34 +1,35 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_GRAVE_H
-#define DFW_GRAVE_H
+#ifndef DFW_TOMBSTONE_H
+#define DFW_TOMBSTONE_H
 
 #include <dfw/flow.h>
 #include <dfw/types.h>
 
 /*
- * A grave remembers a flow that a command killed in a share group, even if no process was
+ * a tombstone remembers a flow that a command killed in a share group, even if no process was
  * listening. Otherwise another member's late report would bring the flow back (law H4 in
- * docs/sync-design.md). The map `graves` outlives every process. It holds the highest buried life
- * of a key. A new flow with that key gets the next life, and a flow from outside must have a higher
- * one. dfwd removes old graves. A full map takes no new ones, and `graves_lost` counts them.
+ * docs/sync-design.md). The map `graves` outlives every process. It holds the highest tombstoned
+ * incarnation of a key. A new flow with that key gets the next incarnation, and a flow from outside
+ * must have a higher one. dfwd removes old tombstones. A full map takes no new ones, and
+ * `graves_lost` counts them.
  */
-struct dfw_grave_key {
+struct dfw_tombstone_key {
 	__u8 vport[16]; /* the vport's uuid */
 	__u64 epoch;	/* the vport's epoch at that time */
 	struct dfw_flow_key flow;
 };
-DFW_ASSERT_SIZE(struct dfw_grave_key, 64);
+DFW_ASSERT_SIZE(struct dfw_tombstone_key, 64);
 
-struct dfw_grave {
-	__u64 dug_ns; /* when it got this life, CLOCK_MONOTONIC */
-	__u32 life;
+struct dfw_tombstone {
+	__u64 set_ns; /* when it got this incarnation, CLOCK_MONOTONIC */
+	__u32 incarnation;
 	__u32 zero;
 };
-DFW_ASSERT_SIZE(struct dfw_grave, 16);
+DFW_ASSERT_SIZE(struct dfw_tombstone, 16);
 
-#define DFW_MAX_GRAVES 65536 /* as many as a vport of the default profile has flows */
+#define DFW_MAX_TOMBSTONES 65536 /* as many as a vport of the default profile has flows */
 
 /* After this time no member reports the flow any more. */
-#define DFW_GRAVE_SECONDS 600
+#define DFW_TOMBSTONE_SECONDS 600
 
 #endif

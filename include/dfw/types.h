@@ -11,12 +11,13 @@
 	_Static_assert(sizeof(type) == (bytes), #type " changed its size")
 
 /*
- * Room to grow. Shared structs in pinned maps end in `room`: zeros that nothing reads. A new member
- * goes in front of `room`, which shrinks by as much. So the size stays, and a new dfwd can reuse
- * the old maps. In the new member, 0 must mean "as before". A table of reasons, ways or states
- * grows into its room by itself. A change that does not fit must raise DFW_LAYOUT_VERSION.
+ * Room to grow. Shared structs in pinned maps end in `capacity`: zeros that nothing reads. A new
+ * member goes in front of `capacity`, which shrinks by as much. So the size stays, and a new dfwd
+ * can reuse the old maps. In the new member, 0 must mean "as before". A table of reasons, ways or
+ * states grows into its room by itself. A change that does not fit must raise DFW_LAYOUT_VERSION.
  */
-#define DFW_ASSERT_ROOM(used, room) _Static_assert((used) <= (room), #used " exceeds " #room)
+#define DFW_ASSERT_FITS(used, capacity) \
+	_Static_assert((used) <= (capacity), #used " exceeds " #capacity)
 
 /* An IPv6 address in network byte order. IPv4 is held v4-mapped (::ffff:a.b.c.d, RFC 4291 2.5.5.2),
  * so that one code path serves both families. */

@@ -61,11 +61,11 @@ struct dfw_profile {
 	__u32 resync_seconds; /* how long a flow without its SYN may anchor its window */
 	__u16 ethertypes[DFW_PROFILE_ETHERTYPES]; /* pass besides IP and ARP; 0: none */
 	__u32 learned_seconds; /* idle time after which a learned address expires; 0: never */
-	__u32 room[2];
+	__u32 reserved[2];
 	__u64 timeouts_ns[DFW_FLOW_STATES];
-	__u64 room_timeouts[DFW_FLOW_STATE_ROOM - DFW_FLOW_STATES];
+	__u64 reserved_timeouts[DFW_FLOW_STATE_CAPACITY - DFW_FLOW_STATES];
 };
-DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_ROOM);
+DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 
 #define DFW_DEFAULT_MAX_FLOWS	      65536
 #define DFW_DEFAULT_MAX_HALF_OPEN     4096
@@ -85,8 +85,9 @@ enum dfw_vport_flag {
 	/* Held, with a recent copy of all the owner's flows. Packets pass once the VM sends
 	 * here. */
 	DFW_VPORT_COPIED = 1 << 5,
-	DFW_VPORT_NAMES = 1 << 6,     /* a rule uses host names: DNS answers are parsed */
-	DFW_VPORT_CANDIDATE = 1 << 7, /* a staged policy is asked, too, see <dfw/staged_policy.h> */
+	DFW_VPORT_NAMES = 1 << 6, /* a rule uses host names: DNS answers are parsed */
+	/* a staged policy is asked, too, see <dfw/staged_policy.h> */
+	DFW_VPORT_STAGED_POLICY = 1 << 7,
 
 	/* While another build's datapath is attached behind this one (loader/kernel/previous.h): */
 	DFW_VPORT_JOINING = 1 << 8,	/* the other decides; this one tracks the flows */
@@ -96,7 +97,7 @@ enum dfw_vport_flag {
 	/* Its device is a macvtap: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
 };
-#define DFW_VPORT_BESIDE (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
+#define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 
 /* skb->mark of frames that dfw itself has made. The hook of a vport's device clears it. The two
  * values differ in the last bit. */
@@ -115,7 +116,7 @@ enum dfw_vport_flag {
 /* The flags that are switched in place. All other flags belong to a revision. */
 #define DFW_VPORT_SWITCHES                                                          \
 	(DFW_VPORT_HELD | DFW_VPORT_WATCHED | DFW_VPORT_SHARED | DFW_VPORT_COPIED | \
-	 DFW_VPORT_CANDIDATE | DFW_VPORT_BESIDE | DFW_VPORT_REVERSED)
+	 DFW_VPORT_STAGED_POLICY | DFW_VPORT_UPGRADING | DFW_VPORT_REVERSED)
 
 enum dfw_address_flag {
 	DFW_ADDRESS_LEARNED = 1 << 0, /* learned from traffic: another host may claim it, too */
@@ -163,7 +164,7 @@ struct dfw_vport_config {
 	/* Below 128: a prefix length. 128: other vports may share the address. 0: exclusive. */
 	__u8 address_bits[DFW_VPORT_ADDRESSES];
 	__u8 address_flags[DFW_VPORT_ADDRESSES]; /* enum dfw_address_flag */
-	__u32 room[15];
+	__u32 reserved[15];
 	struct dfw_vlans vlans;
 };
 DFW_ASSERT_SIZE(struct dfw_vport_config,
@@ -182,9 +183,9 @@ struct dfw_vport_state {
 	__s64 over;		/* how many of `flows` are over; they count towards no limit */
 	__u64 adopts_until_ns;	/* until then, connections older than the vport are adopted */
 	__u64 overflows;	/* 1: the vport may have overflow pages, which a sweep can free */
-	__u64 graves_lost;	/* graves that found no room, see <dfw/tombstone.h> */
+	__u64 graves_lost;	/* tombstones that found no space, see <dfw/tombstone.h> */
 	__u64 flows_unreported; /* half-open flows that were evicted without their event */
-	__u64 room[4];
+	__u64 reserved[4];
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state, 128);
 

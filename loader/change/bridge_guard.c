@@ -83,7 +83,8 @@ static int add_switches(struct bridge_guard *guard, const char *instance,
 		if (strcmp(link->kind, "openvswitch") != 0 || find_switch(guard, link->name) ||
 		    (guards && !guard_covering(guards, false, link->name)))
 			continue;
-		if (ARRAY_GROW(&guard->switches, guard->nr_switches, &guard->room_switches, 4) < 0)
+		if (ARRAY_GROW(&guard->switches, guard->nr_switches, &guard->capacity_switches, 4) <
+		    0)
 			return -ENOMEM;
 		ovs = ovs_new(instance, link->name);
 		if (!ovs)
@@ -208,7 +209,7 @@ static void note_switch_faults(const struct bridge_guard *guard, struct guard_su
 	}
 }
 
-/* Whether the ports of a guarded switch are unknown. Those that are shut must then stay so. */
+/* Whether the ports of a guarded switch are unknown. Those that are blocked must then stay so. */
 static bool switch_is_unknown(const struct bridge_guard *guard)
 {
 	for (size_t i = 0; i < guard->nr_switches; i++)
@@ -373,7 +374,7 @@ static void publish_drops(struct bridge_guard *guard)
 /* A table that fails does not hold up the others. */
 static int update_guards(struct bridge_guard *guard)
 {
-	_cleanup_json_ json_t *former = json_incref(guard->survey.faults);
+	_cleanup_json_ json_t *previous = json_incref(guard->survey.faults);
 	json_t *fault;
 	const char *key;
 	int r, one;
@@ -392,7 +393,7 @@ static int update_guards(struct bridge_guard *guard)
 		if (guard->switches[i]->fresh)
 			write_switch(guard, guard->switches[i]);
 	json_object_foreach (guard->survey.faults, key, fault)
-		if (!json_equal(fault, json_object_get(former, key)))
+		if (!json_equal(fault, json_object_get(previous, key)))
 			log_warning("guard %s: %s", key, json_string_value(fault));
 	/* The rules for a boot depend on the kernel, as the first table shows. */
 	one = guard->tables[0].failed ? 0 : write_boot_file(guard);
@@ -474,7 +475,7 @@ void bridge_guard_refresh(struct bridge_guard *guard)
 	update_guards(guard);
 }
 
-void bridge_guard_shut(struct bridge_guard *guard, uint32_t ifindex)
+void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex)
 {
 	if (!ifindex)
 		return;
@@ -576,7 +577,7 @@ int bridge_guard_end(const char *instance, const char *run_dir)
 
 /* ---- Reports --------------------------------------------------------------------------------- */
 
-static bool tables_in_force(const struct bridge_guard *guard, enum guard_kind kind)
+static bool tables_active(const struct bridge_guard *guard, enum guard_kind kind)
 {
 	for (size_t i = 0; i < GUARD_TABLES; i++)
 		if (guard_tables[i].kind == kind && guard->tables[i].failed)
@@ -591,12 +592,12 @@ enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifi
 
 	if (device && device->trusted)
 		return GUARD_TRUSTS;
-	if (!device || !device->kind || device->open || !tables_in_force(guard, device->kind))
+	if (!device || !device->kind || device->open || !tables_active(guard, device->kind))
 		return GUARD_NONE;
 	if (device->kind == GUARD_OF_OVS && !nft_can_quote(link->name))
 		return GUARD_NONE;
 	/* A switch in user space takes the frames before any hook. */
-	return link_on_socket(&guard->survey.table, link) ? GUARD_NONE : GUARD_SHUTS;
+	return link_on_socket(&guard->survey.table, link) ? GUARD_NONE : GUARD_BLOCKS;
 }
 
 static json_t *guard_json(const struct bridge_guard *guard, const char *key)
@@ -619,7 +620,7 @@ static json_t *guard_json(const struct bridge_guard *guard, const char *key)
 			kind = GUARD_OF_OVS;
 	}
 	note_switch_faults(guard, &faults, true);
-	if (!tables_in_force(guard, kind))
+	if (!tables_active(guard, kind))
 		guard_note_fault(&faults, key, "nftables lacks its rules; dfwd's log says why");
 	json = json_pack("{s:s, s:s, s:b, s:O, s:O?}", "name", routed ? routed : key, "kind",
 			 kind_names[kind], "exists", exists, "trust",
@@ -645,7 +646,7 @@ void bridge_guard_status(struct bridge_guard *guard, json_t *status)
 /* Loads the rules first, so that a change that nft refuses is not saved. */
 static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 {
-	_cleanup_json_ json_t *former = guard->guarded;
+	_cleanup_json_ json_t *previous = guard->guarded;
 	_cleanup_free_ char *text = json_dumps(guarded, JSON_INDENT(1));
 	char path[PATH_MAX];
 	int r;
@@ -659,7 +660,7 @@ static int change_guarded(struct bridge_guard *guard, json_t *guarded)
 	if (r == 0)
 		return 0;
 	json_decref(guard->guarded);
-	guard->guarded = TAKE_PTR(former);
+	guard->guarded = TAKE_PTR(previous);
 	settle_guards(guard, LOOK_NS);
 	return r;
 }

@@ -5,13 +5,14 @@
 #include "guard_tables.h"
 
 /*
- * A guard shuts each device that no vport filters and that is not trusted, even while dfwd is dead.
- * It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
+ * A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
+ * dead. It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
  *
  * guard_survey.h decides which devices are open. guard_tables.h writes that for nftables, which
- * knows open devices by index, so a new device with a known name is shut. At boot, guard.nft in the
- * state directory restores the tables before dfwd starts. Open vSwitch calls no hook of netfilter:
- * loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known shut port.
+ * knows open devices by index, so a new device with a known name is blocked. At boot, guard.nft in
+ * the state directory restores the tables before dfwd starts. Open vSwitch calls no hook of
+ * netfilter: loader/kernel/ovs.h drops the frames from its new ports, and nftables hooks each known
+ * blocked port.
  */
 
 struct bridge_guard {
@@ -28,16 +29,16 @@ struct bridge_guard {
 	} tables[GUARD_TABLES];
 	char *boot_text;
 	struct ovs **switches;
-	size_t nr_switches, room_switches;
+	size_t nr_switches, capacity_switches;
 	bool ask_switches;    /* their ports may have changed */
 	bool no_bridge_names; /* the kernel cannot tell one bridge from another */
 	bool failed;	      /* the latest update must be repeated */
-	uint32_t leaving;     /* see bridge_guard_shut() */
+	uint32_t leaving;     /* see bridge_guard_blocked() */
 	uint64_t check_ns;    /* when to check next that the rules exist */
 	json_t *published_drops;
 };
 
-/* Reads bridges.json and brings the guards into force. 0 or a negative errno, logged. */
+/* Reads bridges.json and activates the guards. 0 or a negative errno, logged. */
 int bridge_guard_open(struct bridge_guard *guard);
 void bridge_guard_close(struct bridge_guard *guard);
 /* Many times a second: tells the kernel which devices are open, if that has changed. */
@@ -46,13 +47,13 @@ void bridge_guard_tick(struct bridge_guard *guard);
 void bridge_guard_refresh(struct bridge_guard *guard);
 /* Updates the guards after the configuration or the uplinks have changed. */
 void bridge_guard_configure(struct bridge_guard *guard);
-/* Shuts a guarded device before its vport lets go of it. The next tick undoes that if the vport has
- * kept the device. */
-void bridge_guard_shut(struct bridge_guard *guard, uint32_t ifindex);
+/* Blocks a guarded device before its vport lets go of it. The next tick undoes that if the vport
+ * has kept the device. */
+void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);
 
 /* Guards a switch, or with `routed` the routed devices of that name. `name` may end in an asterisk,
  * and need not exist yet. `trusted`: an array of names and patterns, or NULL. *result describes the
- * guard as `status` does. -EINVAL: wrong input, or the guard would have no effect or shut the
+ * guard as `status` does. -EINVAL: wrong input, or the guard would have no effect or block the
  * host's own device. */
 int bridge_guard(struct bridge_guard *guard, const char *name, bool routed, const json_t *trusted,
 		 json_t **result);
@@ -61,7 +62,7 @@ int bridge_open(struct bridge_guard *guard, const char *name, bool routed);
 
 enum guard_verdict {
 	GUARD_NONE,
-	GUARD_SHUTS,
+	GUARD_BLOCKS,
 	GUARD_TRUSTS,
 };
 /* The guard's effect on a device that has no vport. */

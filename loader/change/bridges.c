@@ -53,7 +53,7 @@ struct facts {
 struct survey {
 	struct facts *facts;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	bool has_features; /* the kernel reports xdp_features */
 };
 
@@ -157,7 +157,7 @@ static int take_link(const struct nlmsghdr *header, void *data)
 
 	if (header->nlmsg_type != RTM_NEWLINK)
 		return MNL_CB_OK;
-	if (ARRAY_GROW(&survey->facts, survey->nr, &survey->room, 64) < 0) {
+	if (ARRAY_GROW(&survey->facts, survey->nr, &survey->capacity, 64) < 0) {
 		errno = ENOMEM;
 		return MNL_CB_ERROR;
 	}
@@ -490,12 +490,12 @@ static uint64_t xmit_until(const struct survey *survey, const struct facts *fact
 	return facts->is_tap ? UINT64_MAX : now_ns + LEASE_NS;
 }
 
-static struct dfw_device describe(const struct survey *survey, uint32_t ifindex, uint8_t place,
+static struct dfw_device describe(const struct survey *survey, uint32_t ifindex, uint8_t index,
 				  uint64_t now_ns)
 {
 	const struct facts *facts = facts_of(survey, ifindex);
 	const struct facts *bridge = bridge_facts(survey, facts);
-	struct dfw_device device = {.place = place};
+	struct dfw_device device = {.index = index};
 
 	if (!bridge)
 		return device;
@@ -515,12 +515,12 @@ static struct dfw_device describe(const struct survey *survey, uint32_t ifindex,
 static bool same_device(const struct dfw_device *a, const struct dfw_device *b)
 {
 	return a->heard_ns == b->heard_ns && a->bridge == b->bridge && a->pvid == b->pvid &&
-	       a->flags == b->flags && a->place == b->place &&
+	       a->flags == b->flags && a->index == b->index &&
 	       !a->xmit_until_ns == !b->xmit_until_ns;
 }
 
 static struct bridged_device list_entry(const struct bridges *bridges, const struct survey *survey,
-					uint32_t ifindex, uint8_t place, uint64_t now_ns)
+					uint32_t ifindex, uint8_t index, uint64_t now_ns)
 {
 	const struct bridged_device *known =
 		bridged_device_find(bridges->known, bridges->nr_known, ifindex);
@@ -528,7 +528,7 @@ static struct bridged_device list_entry(const struct bridges *bridges, const str
 
 	if (known && !bridges->dirty)
 		device = *known;
-	device.value = describe(survey, ifindex, place, now_ns);
+	device.value = describe(survey, ifindex, index, now_ns);
 	return device;
 }
 
@@ -548,7 +548,7 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 			continue;
 		uplinks[nr_uplinks] = uplink;
 		list[nr_uplinks++] = list_entry(bridges, survey, uplink->ifindex,
-						DFW_WAY_PLACE_UPLINK(uplink->number), now_ns);
+						DFW_WAY_INDEX_UPLINK(uplink->number), now_ns);
 	}
 	*nr = nr_uplinks;
 	if (!nr_uplinks)
@@ -556,7 +556,7 @@ static struct bridged_device *list_devices(const struct bridges *bridges,
 	for (size_t i = 0; i < vports->nr; i++)
 		if (vports->list[i]->ifindex)
 			list[(*nr)++] = list_entry(bridges, survey, vports->list[i]->ifindex,
-						   DFW_WAY_PLACE_VPORTS, now_ns);
+						   DFW_WAY_INDEX_VPORTS, now_ns);
 	find_obstacles(bridges, survey, uplinks, nr_uplinks, list, *nr);
 	qsort(list, *nr, sizeof(*list), compare_ifindex);
 	return list;

@@ -23,7 +23,7 @@ int instance_detach(struct instance *instance, const struct vports *vports, stru
 	if (r == 0)
 		r = bridge_guard_end(instance->name, instance->run_dir);
 	if (r == 0)
-		r = shut_end(instance->name, instance->run_dir, NULL, NULL);
+		r = blocker_end(instance->name, instance->run_dir, NULL, NULL);
 	if (r == 0)
 		r = object_unpin(instance->name);
 	if (r == 0)

@@ -48,7 +48,7 @@ static bool device_is_over(uint32_t ifindex, const char *name)
 	return !links_name(ifindex, now) || strcmp(now, name) != 0;
 }
 
-/* A device that cannot be enforced stays shut. That is logged and retried. */
+/* A device that cannot be enforced stays blocked. That is logged and retried. */
 static void belongs_to_owner(struct enforcer *enforcer, struct vport *owner,
 			     const struct link_event *event)
 {
@@ -125,7 +125,7 @@ static void handle_link_event(const struct link_event *event, void *data)
 struct scan {
 	struct link_event *found;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	bool failed;
 };
 
@@ -133,7 +133,7 @@ static void remember(const struct link_event *event, void *data)
 {
 	struct scan *scan = data;
 
-	if (ARRAY_GROW(&scan->found, scan->nr, &scan->room, 64) < 0) {
+	if (ARRAY_GROW(&scan->found, scan->nr, &scan->capacity, 64) < 0) {
 		scan->failed = true;
 		return;
 	}
@@ -157,7 +157,7 @@ int devices_scan(struct devices *devices)
 	struct scan scan = {};
 	int r = links_list(remember, &scan);
 
-	guard_catch_up(devices->guard);
+	early_block_catch_up(devices->early_block);
 	if (r == 0 && scan.failed)
 		r = -ENOMEM;
 	if (scan.nr)
@@ -182,7 +182,7 @@ void devices_read(struct devices *devices)
 {
 	int r;
 
-	guard_catch_up(devices->guard);
+	early_block_catch_up(devices->early_block);
 	r = links_read(&devices->links, handle_link_event, devices);
 	if (r == -ENOBUFS) {
 		log_info("the kernel dropped messages about devices: looking at all of them");
@@ -192,7 +192,7 @@ void devices_read(struct devices *devices)
 		log_errno(r, "cannot read the kernel's messages about devices");
 }
 
-void devices_forget_former(const struct vports *vports)
+void devices_forget_previous(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)
 		if (!vports->list[i]->ifindex)

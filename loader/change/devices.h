@@ -11,7 +11,7 @@ struct devices {
 	struct enforcer *enforcer;
 	struct uplinks *uplinks;
 	struct vport_editor *editor;
-	struct guard *guard;
+	struct early_block *early_block;
 
 	struct links links;
 	/* Devices for which a pattern could make no vport. */
@@ -30,6 +30,6 @@ void devices_read(struct devices *devices);
 void devices_retry(struct devices *devices);
 
 /* Unpins the links of vports without a device. Call it at a start, after devices_scan. */
-void devices_forget_former(const struct vports *vports);
+void devices_forget_previous(const struct vports *vports);
 
 #endif

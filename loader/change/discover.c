@@ -12,7 +12,7 @@
 #include "log.h"
 #include "discover.h"
 
-#define SURVEY_STATIONS 1024
+#define DISCOVER_STATIONS 1024
 
 /* A MAC behind a vport whose VM is to be asked. */
 struct station {
@@ -25,7 +25,7 @@ struct stations {
 	const struct object *object;
 	struct vport *const *vports;
 	size_t nr_vports;
-	struct station list[SURVEY_STATIONS];
+	struct station list[DISCOVER_STATIONS];
 	size_t nr;
 };
 
@@ -33,7 +33,7 @@ static void add_station(struct stations *stations, struct vport *vport, const ui
 {
 	struct station *station = &stations->list[stations->nr];
 
-	if (stations->nr == SURVEY_STATIONS)
+	if (stations->nr == DISCOVER_STATIONS)
 		return;
 	memcpy(station->mac, mac, sizeof(station->mac));
 	station->vport = vport;
@@ -96,7 +96,8 @@ static int take_station(const struct nlmsghdr *header, void *data)
 	for (size_t i = 0; neighbour.has_mac && i < stations->nr_vports; i++) {
 		struct vport *vport = stations->vports[i];
 
-		if (vport->surveys && !vport->spec->nr_macs && vport->ifindex == neighbour.ifindex)
+		if (vport->discoveries && !vport->spec->nr_macs &&
+		    vport->ifindex == neighbour.ifindex)
 			add_station(stations, vport, neighbour.mac);
 	}
 	return MNL_CB_OK;
@@ -139,17 +140,17 @@ static bool choose(struct vport *const *vports, size_t nr_vports)
 		struct vport *vport = vports[i];
 		const struct dfw_vport_config *config = &vport->config;
 
-		vport->surveys = !vport->surveyed && vport->ifindex &&
-				 config->flags & DFW_VPORT_READY &&
-				 config->profile.flags & DFW_PROFILE_LEARN;
-		vport->surveyed |= vport->surveys;
-		any |= vport->surveys;
+		vport->discoveries = !vport->discovered && vport->ifindex &&
+				     config->flags & DFW_VPORT_READY &&
+				     config->profile.flags & DFW_PROFILE_LEARN;
+		vport->discovered |= vport->discoveries;
+		any |= vport->discoveries;
 	}
 	return any;
 }
 
-void survey(struct learn *learn, const struct object *object, struct vport *const *vports,
-	    size_t nr_vports)
+void discover_addresses(struct learn *learn, const struct object *object,
+			struct vport *const *vports, size_t nr_vports)
 {
 	static struct stations stations;
 
@@ -161,7 +162,7 @@ void survey(struct learn *learn, const struct object *object, struct vport *cons
 	stations.nr_vports = nr_vports;
 	stations.nr = 0;
 	for (size_t i = 0; i < nr_vports; i++)
-		for (size_t k = 0; vports[i]->surveys && k < vports[i]->spec->nr_macs; k++)
+		for (size_t k = 0; vports[i]->discoveries && k < vports[i]->spec->nr_macs; k++)
 			add_station(&stations, vports[i], vports[i]->spec->macs[k].bytes);
 	dump(AF_BRIDGE, take_station, &stations);
 	dump(AF_INET, take_address, &stations);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_SURVEY_H
-#define DFW_LOADER_SURVEY_H
+#ifndef DFW_LOADER_DISCOVER_H
+#define DFW_LOADER_DISCOVER_H
 
 #include <stddef.h>
 
@@ -11,7 +11,7 @@ struct vport;
 /* A VM that already runs when its vport is created may stay silent for long. So for each learning
  * vport, this looks up likely addresses once in the neighbour and bridge tables, and asks the VM
  * about them. */
-void survey(struct learn *learn, const struct object *object, struct vport *const *vports,
-	    size_t nr_vports);
+void discover_addresses(struct learn *learn, const struct object *object,
+			struct vport *const *vports, size_t nr_vports);
 
 #endif

@@ -27,9 +27,9 @@
 /* ---- Shutting -------------------------------------------------------------------------------- */
 
 struct shutting {
-	struct guard *guard;
+	struct early_block *early_block;
 	uint32_t datapath[HOOK_SIDES]; /* for hooks_enforced() */
-	int program;		       /* the result of shut_program(), -1: not loaded yet */
+	int program;		       /* the result of blocker_program(), -1: not loaded yet */
 };
 
 static bool has_datapath(struct shutting *shutting, const struct link_event *link)
@@ -38,96 +38,96 @@ static bool has_datapath(struct shutting *shutting, const struct link_event *lin
 
 	if (!link->reversed)
 		return hooks_enforced(link->ifindex, shutting->datapath);
-	hook_probe_init(&probe, shutting->guard->instance->name);
+	hook_probe_init(&probe, shutting->early_block->instance->name);
 	return hook_check(&probe, link->ifindex, HOOKS_REVERSED) == HOOK_OK;
 }
 
-static void shut_link(const struct link_event *event, void *data)
+static void blocker_link(const struct link_event *event, void *data)
 {
 	struct shutting *shutting = data;
-	struct guard *guard = shutting->guard;
+	struct early_block *early_block = shutting->early_block;
 	char name[DEVICE_NAME_LEN];
 	int r;
 
-	if (event->gone || !guest_devices_have(&guard->devices, event) ||
+	if (event->gone || !guest_devices_have(&early_block->devices, event) ||
 	    has_datapath(shutting, event))
 		return;
 	if (shutting->program < 0)
-		shutting->program = shut_program(guard->instance->name);
+		shutting->program = blocker_program(early_block->instance->name);
 	r = shutting->program < 0 ? shutting->program
-				  : shut_device(guard->hooks, guard->instance->name, event->ifindex,
-						shutting->program);
-	guard->shut = true;
+				  : blocker_attach(early_block->hooks, early_block->instance->name,
+						   event->ifindex, shutting->program);
+	early_block->blocked = true;
 	if (r < 0 && links_name(event->ifindex, name))
 		log_error("device %s: cannot be shut until it is enforced: %s", name,
 			  hooks_strerror(r));
 }
 
 /* Looks at the devices that have changed, or at `all`. */
-static void shut_links(struct guard *guard, bool all)
+static void blocker_links(struct early_block *early_block, bool all)
 {
-	struct shutting shutting = {.guard = guard, .program = -1};
+	struct shutting shutting = {.early_block = early_block, .program = -1};
 	int r = 0;
 
-	pthread_mutex_lock(&guard->lock);
-	if (all || links_read(&guard->links, shut_link, &shutting) < 0)
-		r = links_list(shut_link, &shutting);
-	pthread_mutex_unlock(&guard->lock);
+	pthread_mutex_lock(&early_block->lock);
+	if (all || links_read(&early_block->links, blocker_link, &shutting) < 0)
+		r = links_list(blocker_link, &shutting);
+	pthread_mutex_unlock(&early_block->lock);
 	cleanup_close(&shutting.program);
 	if (r < 0)
 		log_error("cannot list the devices, to shut those of vports: %s", strerror(-r));
 }
 
-void guard_catch_up(struct guard *guard)
+void early_block_catch_up(struct early_block *early_block)
 {
-	shut_links(guard, false);
+	blocker_links(early_block, false);
 }
 
 /* Waits for a change of devices, or at most `ms`. Returns false if `end` is readable. */
-static bool wait_for_links(const struct guard *guard, int end, int ms)
+static bool wait_for_links(const struct early_block *early_block, int end, int ms)
 {
 	struct pollfd ready[] = {{.fd = end, .events = POLLIN},
-				 {.fd = guard->links.fd, .events = POLLIN}};
+				 {.fd = early_block->links.fd, .events = POLLIN}};
 
 	return poll(ready, ARRAY_SIZE(ready), ms) < 0 ? errno != EINVAL : !ready[0].revents;
 }
 
-static void *run_guard(void *data)
+static void *run_early_block(void *data)
 {
-	struct guard *guard = data;
+	struct early_block *early_block = data;
 
-	while (wait_for_links(guard, guard->stop, -1))
-		guard_catch_up(guard);
+	while (wait_for_links(early_block, early_block->stop, -1))
+		early_block_catch_up(early_block);
 	return NULL;
 }
 
-int guard_begin(struct guard *guard, bool configured)
+int early_block_begin(struct early_block *early_block, bool configured)
 {
 	_cleanup_close_ int stop = eventfd(0, EFD_CLOEXEC);
-	int r = stop < 0 ? fail_errno(-errno, "eventfd") : links_open(&guard->links);
+	int r = stop < 0 ? fail_errno(-errno, "eventfd") : links_open(&early_block->links);
 
 	if (r < 0)
 		return r;
-	pthread_mutex_init(&guard->lock, NULL);
+	pthread_mutex_init(&early_block->lock, NULL);
 	/* The previous dfwd may have died before it opened the devices that it enforced. */
-	guard->shut = true;
-	guest_devices_read(&guard->devices, guard->instance, configured);
-	guard_dismiss(guard->instance);
-	shut_links(guard, true);
-	guard->stop = stop;
-	r = -pthread_create(&guard->thread, NULL, run_guard, guard);
-	guard->stop = r < 0 ? 0 : TAKE_FD(stop);
+	early_block->blocked = true;
+	guest_devices_read(&early_block->devices, early_block->instance, configured);
+	early_block_dismiss(early_block->instance);
+	blocker_links(early_block, true);
+	early_block->stop = stop;
+	r = -pthread_create(&early_block->thread, NULL, run_early_block, early_block);
+	early_block->stop = r < 0 ? 0 : TAKE_FD(stop);
 	return r < 0 ? fail_errno(r, "cannot start the thread that shuts new devices") : 0;
 }
 
-void guard_end(struct guard *guard)
+void early_block_end(struct early_block *early_block)
 {
-	if (!guard->stop)
+	if (!early_block->stop)
 		return;
-	eventfd_write(guard->stop, 1);
-	pthread_join(guard->thread, NULL);
-	close(guard->stop);
-	guard->stop = 0;
+	eventfd_write(early_block->stop, 1);
+	pthread_join(early_block->thread, NULL);
+	close(early_block->stop);
+	early_block->stop = 0;
 }
 
 /* ---- After a failed start -------------------------------------------------------------------- */
@@ -142,38 +142,38 @@ static bool asked_to_end(int signals)
 	return end;
 }
 
-void guard_stay(struct guard *guard, int signals)
+void early_block_stay(struct early_block *early_block, int signals)
 {
-	while (wait_for_links(guard, signals, -1) || !asked_to_end(signals))
-		guard_catch_up(guard);
+	while (wait_for_links(early_block, signals, -1) || !asked_to_end(signals))
+		early_block_catch_up(early_block);
 }
 
-/* The process lives as long as this file. It holds the file's lock while it shuts devices. */
-static const char *guard_pid_path(const struct instance *instance, char *path)
+/* The process lives as long as this file. It holds the file's lock while it blocks devices. */
+static const char *early_block_pid_path(const struct instance *instance, char *path)
 {
 	snprintf(path, PATH_MAX, "%s/guard.pid", instance->run_dir);
 	return path;
 }
 
-static _Noreturn void stay_until_dismissed(struct guard *guard, int signals, int file)
+static _Noreturn void stay_until_dismissed(struct early_block *early_block, int signals, int file)
 {
 	struct stat stat;
 
 	dprintf(file, "%d\n", (int)getpid());
 	while (flock(file, LOCK_EX) == 0 && fstat(file, &stat) == 0 && stat.st_nlink) {
-		guard_catch_up(guard);
+		early_block_catch_up(early_block);
 		flock(file, LOCK_UN);
-		if (!wait_for_links(guard, signals, DISMISSED_MS) && asked_to_end(signals))
+		if (!wait_for_links(early_block, signals, DISMISSED_MS) && asked_to_end(signals))
 			break;
 	}
 	_exit(EXIT_SUCCESS);
 }
 
-void guard_leave_process(struct guard *guard, int signals, int *lock)
+void early_block_leave_process(struct early_block *early_block, int signals, int *lock)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int opened =
-		open(guard_pid_path(guard->instance, path),
+		open(early_block_pid_path(early_block->instance, path),
 		     O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
 	/* daemon() replaces the first three descriptors. */
 	_cleanup_close_ int file = opened < 0 ? -1 : fcntl(opened, F_DUPFD_CLOEXEC, 3);
@@ -181,7 +181,7 @@ void guard_leave_process(struct guard *guard, int signals, int *lock)
 
 	if (child < 0) {
 		log_warning("%s: %m; dfwd itself keeps running, only to shut new devices", path);
-		guard_stay(guard, signals);
+		early_block_stay(early_block, signals);
 	} else if (child > 0) {
 		waitpid(child, NULL, 0); /* it forks again at once */
 		log_notice("a process remains and shuts new devices until dfwd starts; see %s",
@@ -191,14 +191,14 @@ void guard_leave_process(struct guard *guard, int signals, int *lock)
 		/* A reader of dfwd's output must not have to wait for this process. */
 		if (daemon(0, getenv("JOURNAL_STREAM") != NULL) < 0)
 			log_errno(-errno, "cannot leave the terminal");
-		stay_until_dismissed(guard, signals, file);
+		stay_until_dismissed(early_block, signals, file);
 	}
 }
 
-void guard_dismiss(const struct instance *instance)
+void early_block_dismiss(const struct instance *instance)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int file = open(guard_pid_path(instance, path), O_RDONLY | O_CLOEXEC);
+	_cleanup_close_ int file = open(early_block_pid_path(instance, path), O_RDONLY | O_CLOEXEC);
 
 	if (file >= 0 && flock(file, LOCK_EX) == 0)
 		unlink(path);
@@ -209,78 +209,79 @@ void guard_dismiss(const struct instance *instance)
 /* Whether a vport is meant for the device, and does not have it yet. */
 static bool waits(uint32_t ifindex, void *data)
 {
-	const struct guard *guard = data;
-	const struct config *config = &guard->instance->config;
+	const struct early_block *early_block = data;
+	const struct config *config = &early_block->instance->config;
 	struct link_event link;
 	int r;
 
-	if (vports_find_ifindex(guard->vports, ifindex))
+	if (vports_find_ifindex(early_block->vports, ifindex))
 		return false;
 	r = links_get(ifindex, &link);
 	if (r < 0)
 		return r != -ENODEV;
-	return vports_find_owner(guard->vports, &link) ||
+	return vports_find_owner(early_block->vports, &link) ||
 	       (config_match(config, link.name) && !link.host &&
-		!uplinks_wanted(guard->vports->uplinks, config, link.name));
+		!uplinks_wanted(early_block->vports->uplinks, config, link.name));
 }
 
-void guard_open(struct guard *guard)
+void early_block_lift(struct early_block *early_block)
 {
-	pthread_mutex_lock(&guard->lock);
-	if (guard->shut)
-		guard->shut = shut_end(guard->instance->name, guard->instance->run_dir, waits,
-				       guard) != 0;
-	pthread_mutex_unlock(&guard->lock);
+	pthread_mutex_lock(&early_block->lock);
+	if (early_block->blocked)
+		early_block->blocked =
+			blocker_end(early_block->instance->name, early_block->instance->run_dir,
+				    waits, early_block) != 0;
+	pthread_mutex_unlock(&early_block->lock);
 }
 
 /* Takes over `devices`. */
-static void replace_devices(struct guard *guard, const struct guest_devices *devices)
+static void replace_devices(struct early_block *early_block, const struct guest_devices *devices)
 {
-	pthread_mutex_lock(&guard->lock);
-	guest_devices_free(&guard->devices);
-	guard->devices = *devices;
-	pthread_mutex_unlock(&guard->lock);
+	pthread_mutex_lock(&early_block->lock);
+	guest_devices_free(&early_block->devices);
+	early_block->devices = *devices;
+	pthread_mutex_unlock(&early_block->lock);
 }
 
-void guard_pause(struct guard *guard)
+void early_block_pause(struct early_block *early_block)
 {
-	replace_devices(guard, &(struct guest_devices){});
-	guard->vports_seen = 0;
+	replace_devices(early_block, &(struct guest_devices){});
+	early_block->vports_seen = 0;
 }
 
-void guard_update(struct guard *guard)
+void early_block_update(struct early_block *early_block)
 {
-	const struct vports *vports = guard->vports;
+	const struct vports *vports = early_block->vports;
 	struct guest_devices next;
 	struct device_names names;
 
-	guest_devices_names(&names, &guard->instance->config, vports->uplinks);
-	if ((guard->vports_seen != vports->changes + 1 ||
-	     memcmp(&names, &guard->devices.names, sizeof(names)) != 0) &&
+	guest_devices_names(&names, &early_block->instance->config, vports->uplinks);
+	if ((early_block->vports_seen != vports->changes + 1 ||
+	     memcmp(&names, &early_block->devices.names, sizeof(names)) != 0) &&
 	    guest_devices_collect(&next, vports) == 0) {
-		const bool changed =
-			!guard->vports_seen || !guest_devices_equal(&next, &guard->devices);
+		const bool changed = !early_block->vports_seen ||
+				     !guest_devices_equal(&next, &early_block->devices);
 
-		replace_devices(guard, &next);
-		guard->vports_seen = vports->changes + 1;
+		replace_devices(early_block, &next);
+		early_block->vports_seen = vports->changes + 1;
 		if (changed) {
-			guest_devices_save(&next, guard->instance);
-			vports_note_saved(guard->instance);
+			guest_devices_save(&next, early_block->instance);
+			vports_note_saved(early_block->instance);
 		}
 	}
-	guard_open(guard);
+	early_block_lift(early_block);
 }
 
-static void guard_owned(const struct link_event *link, void *data)
+static void early_block_owned(const struct link_event *link, void *data)
 {
-	struct guard *guard = data;
-	struct vport *vport = vports_find_owner(guard->vports, link);
+	struct early_block *early_block = data;
+	struct vport *vport = vports_find_owner(early_block->vports, link);
 
-	/* A renamed device is still guarded by its former vport. */
-	if (!vport || vport->ifindex || vports_find_ifindex(guard->vports, link->ifindex))
+	/* A renamed device is still guarded by its previous vport. */
+	if (!vport || vport->ifindex || vports_find_ifindex(early_block->vports, link->ifindex))
 		return;
-	device_note_name(guard->vports, vport, link->name);
-	vport->attach_failed = device_enforce(guard->editor->enforcer, vport) < 0;
+	device_note_name(early_block->vports, vport, link->name);
+	vport->attach_failed = device_enforce(early_block->editor->enforcer, vport) < 0;
 }
 
 static bool any_lacks_device(const struct vports *vports)
@@ -291,32 +292,36 @@ static bool any_lacks_device(const struct vports *vports)
 	return false;
 }
 
-void guard_vports(struct guard *guard)
+void early_block_vports(struct early_block *early_block)
 {
-	int r = any_lacks_device(guard->vports) ? links_list(guard_owned, guard) : 0;
+	int r = any_lacks_device(early_block->vports) ? links_list(early_block_owned, early_block)
+						      : 0;
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");
 }
 
-static void guard_unowned(const struct link_event *event, void *data)
+static void early_block_unowned(const struct link_event *event, void *data)
 {
-	struct guard *guard = data;
+	struct early_block *early_block = data;
 
-	if (!event->unfit && !vports_find_owner(guard->vports, event) &&
-	    !vports_find_ifindex(guard->vports, event->ifindex) &&
-	    !uplinks_wanted(guard->vports->uplinks, &guard->instance->config, event->name))
-		vport_guard_by_pattern(guard->editor, event->name);
+	if (!event->unfit && !vports_find_owner(early_block->vports, event) &&
+	    !vports_find_ifindex(early_block->vports, event->ifindex) &&
+	    !uplinks_wanted(early_block->vports->uplinks, &early_block->instance->config,
+			    event->name))
+		vport_guard_by_pattern(early_block->editor, event->name);
 }
 
-void guard_matching(struct guard *guard)
+void early_block_matching(struct early_block *early_block)
 {
-	const size_t before = guard->vports->nr;
-	int r = guard->instance->config.nr_patterns ? links_list(guard_unowned, guard) : 0;
+	const size_t before = early_block->vports->nr;
+	int r = early_block->instance->config.nr_patterns
+			? links_list(early_block_unowned, early_block)
+			: 0;
 
 	if (r < 0)
 		log_errno(r, "cannot list the devices");
 	/* Save the vports, or a restart would remove them as leftovers of a crash. */
-	if (guard->vports->nr != before)
-		vports_save(guard->vports);
+	if (early_block->vports->nr != before)
+		vports_save(early_block->vports);
 }

@@ -154,7 +154,7 @@ static int select_prefixes(const struct realised *realised, const char *group,
 	return 0;
 }
 
-/* Returns 0 once the change is in force. */
+/* Returns 0 once the change is active. */
 static int enforce_selection(struct realised *realised, const struct selection *selection, bool in)
 {
 	bool changed;
@@ -172,7 +172,7 @@ static int enforce_selection(struct realised *realised, const struct selection *
 		realised->changes.in_place++;
 		return changed ? revision_bump(realised) : 0;
 	}
-	realised->changes.no_room += r == -ENOSPC;
+	realised->changes.no_space += r == -ENOSPC;
 	/* The live tables are forgotten now, so this compiles them. */
 	return vports_realise(realised);
 }
@@ -201,11 +201,11 @@ int groups_change(struct realised *realised, const char *group, const struct gro
 	/* Existing members may get a new expiry time. */
 	r = members_change(&realised->members, group, in ? prefixes : selection.prefixes,
 			   in ? nr : selection.nr, in);
-	if (r == -ENOSPC && realised->members.nr + selection.nr > GROUP_MEMBERS_MOST) {
+	if (r == -ENOSPC && realised->members.nr + selection.nr > GROUP_MEMBERS_MAX) {
 		return fail(
 			r,
 			"all groups together have at most %u members that were added at run time",
-			GROUP_MEMBERS_MOST);
+			GROUP_MEMBERS_MAX);
 	}
 	if (r < 0)
 		return fail_errno(r, "cannot write %s", realised->members.path);

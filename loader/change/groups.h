@@ -11,7 +11,7 @@ struct realised;
 
 /* Members of groups that come and go at run time: `dfwctl group add`, `group del`. */
 
-/* Reads the journal; groups that the policy in force does not know lose their members. */
+/* Reads the journal; groups that the active policy does not know lose their members. */
 int groups_restore(struct realised *realised);
 /* After a change of policy: forgets the members of groups that are gone. */
 void groups_settle(struct realised *realised);

@@ -14,7 +14,7 @@
 struct stand_ins {
 	struct vports vports;
 	struct uplink *uplinks[DFW_MAX_UPLINKS];
-	size_t nr_uplinks, room;
+	size_t nr_uplinks, capacity;
 	struct hook_probe probe;
 };
 
@@ -27,14 +27,14 @@ static void stand_ins_free(struct stand_ins *all)
 		free(all->uplinks[i]);
 }
 
-/* Without memory, a device stays shut. */
+/* Without memory, a device stays blocked. */
 static void stand_in_vport(const struct link_event *link, void *data)
 {
 	struct stand_ins *all = data;
 	struct vport *vport;
 
 	if (hook_check(&all->probe, link->ifindex, HOOKS_VPORT) != HOOK_OK ||
-	    ARRAY_GROW(&all->vports.list, all->vports.nr, &all->room, 64) < 0 ||
+	    ARRAY_GROW(&all->vports.list, all->vports.nr, &all->capacity, 64) < 0 ||
 	    !(vport = calloc(1, sizeof(*vport))))
 		return;
 	vport->ifindex = link->ifindex;

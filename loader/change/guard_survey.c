@@ -187,7 +187,7 @@ static bool guard_inner_bridges(const struct guard_survey *survey)
 
 /* ---- Verdicts and faults --------------------------------------------------------------------- */
 
-/* Opens a device that needs no vport. If the guard shuts more than a guest, that is a fault. */
+/* Opens a device that needs no vport. If the guard blocks more than a guest, that is a fault. */
 static void judge_device(struct guard_survey *survey, const struct link_event *link)
 {
 	struct surveyed_device *device = surveyed(survey, link);

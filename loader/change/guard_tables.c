@@ -223,7 +223,8 @@ static bool is_hooked_port(const struct guard_survey *survey, size_t i)
 	       nft_can_quote(survey->table.links[i].name);
 }
 
-/* Replaces a chain by one that hooks the next shut ports of Open vSwitch, from device *next on. */
+/* Replaces a chain by one that hooks the next blocked ports of Open vSwitch, from device *next
+ * on. */
 static void write_port_chain(const struct table_writer *out, const struct end *end, size_t chain,
 			     size_t *next)
 {

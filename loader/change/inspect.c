@@ -33,7 +33,7 @@ static void inspect_vport(struct enforcer *enforcer, struct device_probe *probe,
 	const enum open_reason before = vport->open;
 
 	vport->open = vport_examine(enforcer->vports, probe, vport).open;
-	/* A guard shuts an open vport, so each round looks whether that is still necessary. */
+	/* A guard blocks an open vport, so each round looks whether that is still necessary. */
 	vport->inspected = !vport->open;
 	if (vport->open != before)
 		tell_open(enforcer, vport);

@@ -26,7 +26,7 @@
 #define DOUBT_NS (2 * SECOND_NS)
 /* How long a VM may be silent about an address that another host's vport has, too. */
 #define CONTESTED_NS (8 * SECOND_NS)
-#define MOVES_MOST   5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
+#define MOVES_MAX    5 /* within MOVES_NS, as for MACs in RFC 7432 15.1 */
 #define MOVES_NS     (180 * SECOND_NS)
 #define SEARCHES     2	/* rounds over a trunk's VLANs: without probes, then with them */
 #define SEARCH_VLANS 64 /* a second */
@@ -58,33 +58,31 @@ static bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
-/* ---- Questions ------------------------------------------------------------------------------- */
+/* ---- Probes ---------------------------------------------------------------------------------- */
 
-static struct dfw_limit_key question_key(uint32_t slot, const struct dfw_addr *address,
-					 uint32_t which)
+static struct dfw_limit_key probe_key(uint32_t slot, const struct dfw_addr *address, uint32_t which)
 {
 	return (struct dfw_limit_key){.source = *address, .slot = slot, .rule = which};
 }
 
-static void set_question(const struct object *object, uint32_t slot, const struct dfw_addr *address,
-			 uint32_t which, uint64_t state)
+static void set_probe(const struct object *object, uint32_t slot, const struct dfw_addr *address,
+		      uint32_t which, uint64_t state)
 {
-	const struct dfw_limit_key key = question_key(slot, address, which);
-	const struct dfw_limit question = {.bucket_ns = state};
-	int r = map_put(object->limits, &key, &question);
+	const struct dfw_limit_key key = probe_key(slot, address, which);
+	const struct dfw_limit probe = {.bucket_ns = state};
+	int r = map_put(object->limits, &key, &probe);
 
 	if (r < 0)
 		log_errno(r, "cannot record a question about an address");
 }
 
-/* Returns the state of the VM's question; 0: there is no question. */
-static uint64_t read_question(const struct object *object, const struct claim *claim)
+/* Returns the state of the VM's probe; 0: there is no probe. */
+static uint64_t read_probe(const struct object *object, const struct claim *claim)
 {
-	const struct dfw_limit_key key =
-		question_key(claim->slot, &claim->address, DFW_QUESTION_OF_VM);
-	struct dfw_limit question;
+	const struct dfw_limit_key key = probe_key(claim->slot, &claim->address, DFW_PROBE_OF_VM);
+	struct dfw_limit probe;
 
-	return map_get(object->limits, &key, &question) == 0 ? question.bucket_ns : 0;
+	return map_get(object->limits, &key, &probe) == 0 ? probe.bucket_ns : 0;
 }
 
 /* Returns the address's entry, evicting an old one. NULL: another address has used it recently. */
@@ -115,31 +113,31 @@ static bool may_probe(struct learn *learn, const struct dfw_addr *address)
 	return true;
 }
 
-static struct address_question question_of(const struct vport *vport, const struct claim *claim)
+static struct address_probe probe_of(const struct vport *vport, const struct claim *claim)
 {
-	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
-					    .ifindex = vport->ifindex,
-					    .vlan = claim->vlan,
-					    .address = claim->address};
+	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+				      .ifindex = vport->ifindex,
+				      .vlan = claim->vlan,
+				      .address = claim->address};
 
-	memcpy(question.mac, claim->mac, sizeof(question.mac));
-	return question;
+	memcpy(probe.mac, claim->mac, sizeof(probe.mac));
+	return probe;
 }
 
 /* Asks a vport's VM about one of its addresses, or about an address that it sends from. */
 static void ask_vport(struct learn *learn, const struct object *object, const struct vport *vport,
 		      const struct dfw_addr *address, uint16_t vlan)
 {
-	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
-					    .ifindex = vport->ifindex,
-					    .vlan = vlan,
-					    .address = *address};
+	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+				      .ifindex = vport->ifindex,
+				      .vlan = vlan,
+				      .address = *address};
 
 	if (!vport->ifindex)
 		return;
-	question.probes = may_probe(learn, address);
-	set_question(object, vport->slot, address, DFW_QUESTION_TO_VM, DFW_QUESTION_OPEN);
-	if (ask_vm(&question) < 0)
+	probe.probes = may_probe(learn, address);
+	set_probe(object, vport->slot, address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
+	if (ask_vm(&probe) < 0)
 		log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
 }
 
@@ -178,7 +176,7 @@ static struct vport *find_learner(const struct vports *vports, const struct dfw_
 	return NULL;
 }
 
-/* Whether the VM may still be probing its new address. A question now would look like a conflict
+/* Whether the VM may still be probing its new address. A probe now would look like a conflict
  * (RFC 5227 2.1.1). */
 static bool is_probing(const struct kept_address *kept)
 {
@@ -189,19 +187,18 @@ static bool is_probing(const struct kept_address *kept)
  * False: the VLAN is known, or the search is over. */
 static bool search_vlans(struct learn *learn, const struct vport *vport, struct kept_address *kept)
 {
-	struct address_question question = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
-					    .ifindex = vport->ifindex,
-					    .address = kept->address,
-					    .probes = kept->searches > 0};
+	struct address_probe probe = {.reversed = vport->config.flags & DFW_VPORT_REVERSED,
+				      .ifindex = vport->ifindex,
+				      .address = kept->address,
+				      .probes = kept->searches > 0};
 
 	if (!vport->config.nr_vlans || !vport->ifindex || kept->searches == SEARCHES)
 		return false;
-	set_question(learn->object, vport->slot, &kept->address, DFW_QUESTION_TO_VM,
-		     DFW_QUESTION_OPEN);
+	set_probe(learn->object, vport->slot, &kept->address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
 	for (int i = 0; i < SEARCH_VLANS; i++) {
 		/* Untagged comes last. */
-		question.vlan = kept->vlan = vlans_next(&vport->spec->vlans, kept->vlan);
-		if (ask_vm(&question) < 0)
+		probe.vlan = kept->vlan = vlans_next(&vport->spec->vlans, kept->vlan);
+		if (ask_vm(&probe) < 0)
 			log_debug("vport %s: cannot ask its VM for an address", vport->spec->name);
 		if (!kept->vlan) {
 			kept->searches++;
@@ -233,12 +230,12 @@ static int compare_learned(const void *a, const void *b)
 static struct learned_here *list_learned(const struct vports *vports, size_t *nr)
 {
 	struct learned_here *list;
-	size_t room = 0;
+	size_t capacity = 0;
 
 	*nr = 0;
 	for (size_t i = 0; i < vports->nr; i++)
-		room += vports->list[i]->spec->nr_learned;
-	list = room ? calloc(room, sizeof(*list)) : NULL;
+		capacity += vports->list[i]->spec->nr_learned;
+	list = capacity ? calloc(capacity, sizeof(*list)) : NULL;
 	for (size_t i = 0; list && i < vports->nr; i++)
 		for (size_t k = 0; k < vports->list[i]->spec->nr_learned; k++) {
 			const struct dfw_addr *address = &vports->list[i]->spec->learned[k];
@@ -327,7 +324,7 @@ static void note_kept(struct learn *learn, struct vport *vport, const struct dfw
  * vport that has learned the address directly, since the network may not reach it. */
 static void ask_others(struct learn *learn, const struct vport *vport, struct claim *claim)
 {
-	struct address_question question = question_of(vport, claim);
+	struct address_probe probe = probe_of(vport, claim);
 	struct vport *learner = find_learner(learn->vports, &claim->address);
 
 	if (learner && learner != vport) {
@@ -341,8 +338,8 @@ static void ask_others(struct learn *learn, const struct vport *vport, struct cl
 	}
 	if (claim->what == DFW_CLAIM_ASKED)
 		return;
-	question.probes = may_probe(learn, &claim->address);
-	if (ask_network(&question) < 0)
+	probe.probes = may_probe(learn, &claim->address);
+	if (ask_network(&probe) < 0)
 		log_debug("vport %s: cannot ask the network for an address", vport->spec->name);
 }
 
@@ -448,7 +445,7 @@ static bool moves_too_often(struct learn *learn, const struct dfw_addr *address)
 	}
 	if (!same_address(&move->address, address) || now - move->first_ns > MOVES_NS)
 		*move = (struct address_move){.address = *address, .first_ns = now};
-	if (move->nr >= MOVES_MOST)
+	if (move->nr >= MOVES_MAX)
 		return true;
 	move->nr++;
 	return false;
@@ -531,11 +528,11 @@ static void doubt_all(struct vport *vport)
 /* Whether another station has the address. An answer that was not checked counts, too. */
 static bool is_answered_for(const struct learn *learn, const struct claim *claim)
 {
-	const uint64_t state = read_question(learn->object, claim);
+	const uint64_t state = read_probe(learn->object, claim);
 
 	return claim->taken ||
-	       (claim->checking ? state != DFW_QUESTION_CHECKING
-				: state == DFW_QUESTION_TAKEN || state == DFW_QUESTION_ANSWERED);
+	       (claim->checking ? state != DFW_PROBE_CHECKING
+				: state == DFW_PROBE_TAKEN || state == DFW_PROBE_ANSWERED);
 }
 
 static int decide(struct learn *learn, struct wanted_vport *wanted, size_t nr,
@@ -625,7 +622,7 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 		json_object_set_new(json, "owner", json_string(decision->owner));
 		snprintf(why, sizeof(why),
 			 "it went from vport to vport %d times within %llu s, and stays with %s",
-			 MOVES_MOST, MOVES_NS / SECOND_NS, decision->owner);
+			 MOVES_MAX, MOVES_NS / SECOND_NS, decision->owner);
 		break;
 	default:
 		json_object_set_new(json, "owner", json_string(decision->owner));
@@ -669,9 +666,9 @@ static void report_claim(struct events *events, const struct claim *claim,
 static int realise_learned(struct realised *realised, struct wanted_vport *wanted, size_t nr)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_staged_ struct staged_file file = {};
+	_cleanup_prepared_ struct prepared_file file = {};
 	struct policy_errors errors = {};
-	int r = vports_stage_file(realised->instance, wanted, nr, &file);
+	int r = vports_prepare_file(realised->instance, wanted, nr, &file);
 
 	if (r < 0) {
 		wanted_free(wanted, nr);
@@ -701,13 +698,13 @@ static void wait_after(struct learn *learn, int r)
 
 /* ---- Claims that are due --------------------------------------------------------------------- */
 
-/* No host has answered the VM's own question. So the VM may use the address from its first packet
+/* No host has answered the VM's own probe. So the VM may use the address from its first packet
  * on, unless an operator has given it to another vport. */
 static void set_free(struct realised *realised, const struct claim *claim)
 {
 	const struct vport *vport = realised->vports->slots[claim->slot];
 
-	if (!vport || claim->kept || read_question(realised->object, claim) != DFW_QUESTION_OPEN)
+	if (!vport || claim->kept || read_probe(realised->object, claim) != DFW_PROBE_OPEN)
 		return;
 	for (size_t i = 0; i < realised->vports->nr; i++)
 		if (realised->vports->list[i] != vport &&
@@ -717,8 +714,7 @@ static void set_free(struct realised *realised, const struct claim *claim)
 			return;
 	if (remote_vports_owner(&realised->remote, &claim->address, vport->spec->uuid))
 		return;
-	set_question(realised->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
-		     DFW_QUESTION_FREE);
+	set_probe(realised->object, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_FREE);
 }
 
 /* Marks a refused address as taken, or announces a learned one to the network. */
@@ -726,13 +722,13 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 			 const struct claim_decision *decision)
 {
 	struct vport *vport = vports->slots[claim->slot];
-	struct address_question question;
+	struct address_probe probe;
 
 	if (decision->outcome == OUTCOME_NONE || !vport)
 		return;
 	if (decision->outcome != OUTCOME_LEARNED && decision->outcome != OUTCOME_MOVED) {
-		set_question(vports->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
-			     DFW_QUESTION_TAKEN);
+		set_probe(vports->object, claim->slot, &claim->address, DFW_PROBE_OF_VM,
+			  DFW_PROBE_TAKEN);
 		return;
 	}
 	*find_kept_address(vport, &claim->address) = (struct kept_address){
@@ -742,8 +738,8 @@ static void settle_claim(const struct vports *vports, const struct claim *claim,
 		.vlan = claim->vlan,
 		.searches = SEARCHES,
 	};
-	question = question_of(vport, claim);
-	if (claim->what == DFW_CLAIM_USED && ask_announce(&question) < 0)
+	probe = probe_of(vport, claim);
+	if (claim->what == DFW_CLAIM_USED && ask_announce(&probe) < 0)
 		log_debug("vport %s: cannot announce an address", vport->spec->name);
 }
 
@@ -772,16 +768,15 @@ static int decide_all(struct learn *learn, const struct claim *claims, size_t nr
 static bool check_stations(struct learn *learn, struct claim *claim)
 {
 	const struct vport *vport = learn->vports->slots[claim->slot];
-	struct address_question question;
+	struct address_probe probe;
 
 	if (!vport || claim->checking || claim->taken || !claim->nr_stations ||
-	    read_question(learn->object, claim) == DFW_QUESTION_TAKEN)
+	    read_probe(learn->object, claim) == DFW_PROBE_TAKEN)
 		return false;
-	question = question_of(vport, claim);
-	set_question(learn->object, claim->slot, &claim->address, DFW_QUESTION_OF_VM,
-		     DFW_QUESTION_CHECKING);
+	probe = probe_of(vport, claim);
+	set_probe(learn->object, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_CHECKING);
 	for (size_t i = 0; i < claim->nr_stations; i++)
-		claim->taken |= ask_station(&question, claim->stations[i]) < 0;
+		claim->taken |= ask_station(&probe, claim->stations[i]) < 0;
 	claim->checking = true;
 	claim->due_ns = monotonic_ns() + ANSWER_NS;
 	return true;

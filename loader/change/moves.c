@@ -137,16 +137,16 @@ static int refuse_errors(const struct policy_errors *errors, const char *name)
 	return -EINVAL;
 }
 
-static int check_room(const struct vport *vport, json_int_t flows)
+static int check_capacity(const struct vport *vport, json_int_t flows)
 {
-	uint32_t room = vport->config.profile.max_flows;
+	uint32_t capacity = vport->config.profile.max_flows;
 
-	if (flows <= (json_int_t)room)
+	if (flows <= (json_int_t)capacity)
 		return 0;
 	return fail(-ENOSPC,
 		    "vport %s: its profile has room for %u flows here, but it has "
 		    "%" JSON_INTEGER_FORMAT,
-		    vport->spec->name, room, flows);
+		    vport->spec->name, capacity, flows);
 }
 
 /* A pattern's vport ends with its device here too, even if no local pattern matches. */
@@ -199,7 +199,7 @@ int run_vport_prepare(struct vport_editor *editor, const struct link_packet *pac
 		made = r == 0;
 	}
 	if (r == 0)
-		r = check_room(vport, json_number(packet->json, "flows"));
+		r = check_capacity(vport, json_number(packet->json, "flows"));
 	if (r < 0 && made) {
 		struct policy_errors errors = {};
 

@@ -27,7 +27,7 @@ int run_member(struct vport_editor *editor, const struct link_packet *packet,
 	       struct cluster_reply *reply);
 
 /* The descriptors sent with `hello`: changes, change_losses, the program exchange, its map,
- * graves. */
+ * tombstones. */
 #define HELLO_FDS 5
 int moves_hello_fds(const struct object *object, int fds[HELLO_FDS]);
 

@@ -19,7 +19,7 @@
 
 #define AGAIN_MS 1000
 
-/* Gives another chance to the pattern vports that the former policy refused. */
+/* Gives another chance to the pattern vports that the previous policy refused. */
 static void include_all(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)
@@ -40,18 +40,19 @@ static void report_policy(struct policies *policies, const char *cause,
 {
 	log_notice("policy generation %u is in force (%s): %zu rules on %zu vports",
 		   applied->generation, cause, applied->rules, applied->vports);
-	if (policies->store.trial_ms)
+	if (policies->store.confirm_ms)
 		log_notice("the policy is rolled back in %llu s unless you run `dfwctl policy "
 			   "confirm`",
-			   (unsigned long long)trial_seconds_left(policies->store.trial_ms));
+			   (unsigned long long)commit_confirm_seconds_left(
+				   policies->store.confirm_ms));
 	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
 		       json_pack("{s:I, s:s}", "generation", (json_int_t)applied->generation,
 				 "cause", cause));
 }
 
 /* Writes to disk, flips the kernel, commits on disk. <policy_store.h> explains the order. */
-static int bring_into_force(struct policies *policies, struct new_generation *new,
-			    struct revision *revision, struct applied *applied)
+static int activate_generation(struct policies *policies, struct new_generation *new,
+			       struct revision *revision, struct applied *applied)
 {
 	int r = store_place(&policies->store, new);
 
@@ -69,8 +70,8 @@ static int bring_into_force(struct policies *policies, struct new_generation *ne
 }
 
 /* Adopts the policy once the kernel has it, even if the last step on disk has failed. */
-static void adopt_policy(struct policies *policies, struct policy **policy, const char *cause,
-			 const char *object, const struct applied *applied)
+static void take_policy(struct policies *policies, struct policy **policy, const char *cause,
+			const char *object, const struct applied *applied)
 {
 	if (!applied->generation) {
 		leave_out_again(policies->realised);
@@ -81,13 +82,13 @@ static void adopt_policy(struct policies *policies, struct policy **policy, cons
 	strcpy(policies->realised->policy_object, object);
 	groups_settle(policies->realised);
 	report_policy(policies, cause, applied);
-	if (policies->store.trial_ms)
-		keeper_start(policies->store.active, policies->store.trial_ms);
+	if (policies->store.confirm_ms)
+		watchdog_start(policies->store.active, policies->store.confirm_ms);
 }
 
-static int begin_trial(const json_t *given, json_t **bundle)
+static int begin_confirm(const json_t *given, json_t **bundle)
 {
-	*bundle = trial_begin(given);
+	*bundle = commit_confirm_begin(given);
 	return *bundle ? 0
 		       : fail(-EINVAL, "confirm: must be {\"seconds\": from 1, \"former\": "
 				       "{\"main\", \"files\"}}");
@@ -136,7 +137,7 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	struct policy *policy = NULL;
 	struct new_generation new;
 	uint64_t begin = monotonic_ns();
-	int r = begin_trial(given, &bundle);
+	int r = begin_confirm(given, &bundle);
 
 	if (r == 0)
 		r = parse_bundle(bundle, &policy, errors);
@@ -152,12 +153,12 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	if (r == 0)
 		r = prepare_policy(policies->realised, policy, new.number, &revision, errors);
 	if (r == 0)
-		r = bring_into_force(policies, &new, revision, applied);
+		r = activate_generation(policies, &new, revision, applied);
 	else
 		store_abort(&policies->store, &new);
 	if (applied->generation)
 		policies->store.texts = texts_hash(bundle);
-	adopt_policy(policies, &policy, cause, "", applied);
+	take_policy(policies, &policy, cause, "", applied);
 	policy_free(policy);
 	return r;
 }
@@ -181,8 +182,7 @@ int policies_vports(struct realised *realised, struct policy_vport **vports, siz
 	return r;
 }
 
-bool policies_in_force(const struct policies *policies, const json_t *bundle,
-		       struct applied *applied)
+bool policies_active(const struct policies *policies, const json_t *bundle, struct applied *applied)
 {
 	_cleanup_json_ json_t *active = NULL;
 
@@ -196,8 +196,8 @@ bool policies_in_force(const struct policies *policies, const json_t *bundle,
 	/* The hash spares reading the active texts, which takes a tenth of an apply. */
 	if (policies->store.texts && policies->store.texts != texts_hash(bundle))
 		return false;
-	/* A policy on trial does not count, since applying it again confirms it. */
-	return !policies->store.trial_ms &&
+	/* an unconfirmed policy does not count, since applying it again confirms it. */
+	return !policies->store.confirm_ms &&
 	       store_load(&policies->store, policies->store.active, &active) == 0 &&
 	       bundle_meant(active) == active &&
 	       json_equal(json_object_get(active, "main"), json_object_get(bundle, "main")) &&
@@ -223,33 +223,33 @@ int policies_check(struct realised *realised, const json_t *bundle, struct polic
 
 void policies_unstage(struct policies *policies)
 {
-	store_abort(&policies->store, &policies->staged.new);
-	policy_free(policies->staged.policy);
-	policies->staged.policy = NULL;
+	store_abort(&policies->store, &policies->prepared.new);
+	policy_free(policies->prepared.policy);
+	policies->prepared.policy = NULL;
 }
 
-int policies_stage(struct policies *policies, uint32_t generation, const json_t *given,
-		   struct policy_errors *errors)
+int policies_prepare(struct policies *policies, uint32_t generation, const json_t *given,
+		     struct policy_errors *errors)
 {
 	const char *cause = json_text(given, "cause"), *object = json_text(given, "object");
 	_cleanup_json_ json_t *bundle = NULL;
-	int r = begin_trial(given, &bundle);
+	int r = begin_confirm(given, &bundle);
 
 	if (r == 0)
 		r = policies_check(policies->realised, bundle, errors);
 	if (r < 0)
 		return r;
 	policies_unstage(policies);
-	snprintf(policies->staged.cause, sizeof(policies->staged.cause), "%s",
+	snprintf(policies->prepared.cause, sizeof(policies->prepared.cause), "%s",
 		 cause ? cause : "cluster");
-	snprintf(policies->staged.object, sizeof(policies->staged.object), "%s",
+	snprintf(policies->prepared.object, sizeof(policies->prepared.object), "%s",
 		 object ? object : "");
-	r = store_begin(&policies->store, generation, bundle, policies->staged.cause,
-			&policies->staged.new);
+	r = store_begin(&policies->store, generation, bundle, policies->prepared.cause,
+			&policies->prepared.new);
 	if (r == 0)
-		r = parse_bundle(bundle, &policies->staged.policy, errors);
+		r = parse_bundle(bundle, &policies->prepared.policy, errors);
 	if (r == 0)
-		r = store_written(&policies->store, &policies->staged.new);
+		r = store_written(&policies->store, &policies->prepared.new);
 	if (r < 0)
 		policies_unstage(policies);
 	return r;
@@ -262,17 +262,17 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 	int r;
 
 	*applied = (struct applied){};
-	if (!generation || policies->staged.new.number != generation) {
+	if (!generation || policies->prepared.new.number != generation) {
 		return fail(-ESTALE, "policy generation %u is not staged here", generation);
 	}
 	include_all(policies->realised->vports);
-	r = prepare_policy(policies->realised, policies->staged.policy, generation, &revision,
+	r = prepare_policy(policies->realised, policies->prepared.policy, generation, &revision,
 			   errors);
 	if (r == 0)
-		r = bring_into_force(policies, &policies->staged.new, revision, applied);
+		r = activate_generation(policies, &policies->prepared.new, revision, applied);
 	policies->store.texts = 0;
-	adopt_policy(policies, &policies->staged.policy, policies->staged.cause,
-		     policies->staged.object, applied);
+	take_policy(policies, &policies->prepared.policy, policies->prepared.cause,
+		    policies->prepared.object, applied);
 	policies_unstage(policies);
 	return r;
 }
@@ -286,7 +286,7 @@ int policies_rollback(struct policies *policies, uint32_t generation, const json
 	char cause[32];
 	int r;
 
-	*from = generation ? generation : store_former(&policies->store);
+	*from = generation ? generation : store_previous(&policies->store);
 	if (!*from) {
 		return fail(-ENOENT, "there is no generation before the active one");
 	}
@@ -303,9 +303,9 @@ int policies_rollback(struct policies *policies, uint32_t generation, const json
 	return policies_apply(policies, bundle, cause, applied, errors);
 }
 
-/* ---- On trial -------------------------------------------------------------------------------- */
+/* ---- Unconfirmed ----------------------------------------------------------------------------- */
 
-/* The generation keeps its number but now means the former texts, so each host reverts on its
+/* The generation keeps its number but now means the previous texts, so each host reverts on its
  * own. */
 static int go_back(struct policies *policies)
 {
@@ -316,7 +316,7 @@ static int go_back(struct policies *policies)
 	int r = store_load(&policies->store, policies->store.active, &saved);
 
 	if (r == 0)
-		r = store_end_trial(&policies->store, saved);
+		r = store_end_confirm(&policies->store, saved);
 	if (r == 0)
 		r = parse_bundle(saved, &policy, &errors);
 	if (r == 0) {
@@ -330,10 +330,10 @@ static int go_back(struct policies *policies)
 		log_error("%s: %s", errors.list[i].file, errors.list[i].text);
 	policy_errors_free(&errors);
 	if (r == 0) {
-		struct policy *former = policies->realised->policy;
+		struct policy *previous = policies->realised->policy;
 
 		policies->realised->policy = TAKE_PTR(policy);
-		policy_free(former);
+		policy_free(previous);
 		groups_settle(policies->realised);
 	} else {
 		leave_out_again(policies->realised);
@@ -346,15 +346,15 @@ void policies_tick(struct policies *policies)
 {
 	uint32_t generation = policies->store.active;
 
-	if (!policies->store.trial_ms || boot_ms() < policies->store.trial_ms)
+	if (!policies->store.confirm_ms || boot_ms() < policies->store.confirm_ms)
 		return;
 	if (go_back(policies) < 0) {
 		log_error("policy generation %u was not confirmed, but cannot be taken back: %s",
 			  generation, failure_text(-EIO));
-		policies->store.trial_ms = boot_ms() + AGAIN_MS;
+		policies->store.confirm_ms = boot_ms() + AGAIN_MS;
 		return;
 	}
-	policies->store.trial_ms = 0;
+	policies->store.confirm_ms = 0;
 	log_notice("nobody has confirmed policy generation %u: the former policy is in force again",
 		   generation);
 	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
@@ -370,26 +370,27 @@ void policies_follow_time(struct realised *realised)
 	    !policy_set_time(realised->policy, &host_zones, 0, now))
 		return;
 	log_notice("the policy changes: the times of some rules have begun or ended");
-	/* The compiled tables have the former rules. */
+	/* The compiled tables have the previous rules. */
 	live_forget(&realised->live);
 	if (vports_realise(realised) < 0)
 		log_error("the rules for the current time cannot be brought into force");
 }
 
-/* Call it before the texts are parsed. A trial that has expired meanwhile counts as unconfirmed. */
-static int resume_trial(struct policies *policies, json_t *saved)
+/* Call it before the texts are parsed. A commit-confirm that has expired meanwhile counts as
+ * unconfirmed. */
+static int resume_confirm(struct policies *policies, json_t *saved)
 {
-	policies->store.trial_ms = trial_resume_ms(saved);
-	if (policies->store.trial_ms > 1) {
-		keeper_start(policies->store.active, policies->store.trial_ms);
+	policies->store.confirm_ms = commit_confirm_resume_ms(saved);
+	if (policies->store.confirm_ms > 1) {
+		watchdog_start(policies->store.active, policies->store.confirm_ms);
 		return 0;
 	}
-	if (!policies->store.trial_ms)
+	if (!policies->store.confirm_ms)
 		return 0;
-	policies->store.trial_ms = 0;
+	policies->store.confirm_ms = 0;
 	log_notice("nobody has confirmed policy generation %u: the former policy comes into force",
 		   policies->store.active);
-	return store_end_trial(&policies->store, saved);
+	return store_end_confirm(&policies->store, saved);
 }
 
 /* ---- At a start ------------------------------------------------------------------------------ */
@@ -424,7 +425,7 @@ int policies_restore(struct policies *policies)
 		return 0;
 	r = store_load(&policies->store, policies->store.active, &bundle);
 	if (r == 0)
-		r = resume_trial(policies, bundle);
+		r = resume_confirm(policies, bundle);
 	if (r == 0)
 		r = bundle_parse(bundle_meant(bundle), &policies->realised->policy, &errors);
 	if (r == 0 && json_text(bundle, "object"))

@@ -20,7 +20,7 @@ struct policies {
 		struct policy *policy;
 		char cause[64];
 		char object[POLICY_OBJECT_LEN];
-	} staged;
+	} prepared;
 };
 
 struct applied {
@@ -38,25 +38,25 @@ int policies_apply(struct policies *policies, const json_t *bundle, const char *
 int policies_notes(struct realised *realised, struct policy_errors *notes);
 /* The vports that a new policy would be for, as realised_vports(). */
 int policies_vports(struct realised *realised, struct policy_vport **vports, size_t *nr);
-/* Whether the same texts are already in force on every vport. Sets applied->generation. */
-bool policies_in_force(const struct policies *policies, const json_t *bundle,
-		       struct applied *applied);
+/* Whether the same texts are already active on every vport. Sets applied->generation. */
+bool policies_active(const struct policies *policies, const json_t *bundle,
+		     struct applied *applied);
 /* Applies the texts of an old generation as a new one; *from gets the old number. `generation` 0
  * means the one before the active one. A rollback counts as its target, so a second rollback goes
  * further back. `notes` may have the new generation's author, "comment" and "confirm". */
 int policies_rollback(struct policies *policies, uint32_t generation, const json_t *notes,
 		      struct applied *applied, uint32_t *from, struct policy_errors *errors);
-/* Reverts a policy on trial (see bundle.h) at its deadline. */
+/* Reverts an unconfirmed policy (see bundle.h) at its deadline. */
 void policies_tick(struct policies *policies);
 /* Called each second. Switches timed rules on and off. */
 void policies_follow_time(struct realised *realised);
 
 /* policies_apply in steps, for a cluster's generation. policies_check tests whether this host would
- * accept it. policies_stage does all work that can be done in advance. policies_flip activates it;
- * -ESTALE: that generation is not staged. */
+ * accept it. policies_prepare does all work that can be done in advance. policies_flip activates
+ * it; -ESTALE: that generation is not prepared. */
 int policies_check(struct realised *realised, const json_t *bundle, struct policy_errors *errors);
-int policies_stage(struct policies *policies, uint32_t generation, const json_t *bundle,
-		   struct policy_errors *errors);
+int policies_prepare(struct policies *policies, uint32_t generation, const json_t *bundle,
+		     struct policy_errors *errors);
 int policies_flip(struct policies *policies, uint32_t generation, struct applied *applied,
 		  struct policy_errors *errors);
 void policies_unstage(struct policies *policies);

@@ -56,9 +56,9 @@ static bool is_claimed(const json_t *claims, const json_t *vport)
 
 /* Keeps the vports of hosts that dfwsyncd has not heard from since its start, unless another vport
  * has taken their name or address. */
-static int keep_others(const struct realised *realised, const json_t *told, json_t *list)
+static int keep_others(const struct realised *realised, const json_t *response, json_t *list)
 {
-	const json_t *hosts = json_object_get(told, "hosts");
+	const json_t *hosts = json_object_get(response, "hosts");
 	_cleanup_json_ json_t *claims = json_object();
 	json_t *entry;
 	size_t i;
@@ -72,16 +72,16 @@ static int keep_others(const struct realised *realised, const json_t *told, json
 	return 0;
 }
 
-/* Keeps the new list if `r` says that the kernel took it; else restores `former`. Returns
+/* Keeps the new list if `r` says that the kernel took it; else restores `previous`. Returns
  * r. */
-static int keep_or_restore(struct realised *realised, struct remote_vports *former, int r)
+static int keep_or_restore(struct realised *realised, struct remote_vports *previous, int r)
 {
 	if (r < 0) {
 		remote_vports_free(&realised->remote);
-		realised->remote = *former;
+		realised->remote = *previous;
 		return r;
 	}
-	remote_vports_free(former);
+	remote_vports_free(previous);
 	realised->vports->news.save_remote = true;
 	return 0;
 }
@@ -89,16 +89,16 @@ static int keep_or_restore(struct realised *realised, struct remote_vports *form
 int remote_vports_set(struct vport_editor *editor, const struct link_packet *packet,
 		      struct cluster_reply *reply)
 {
-	_cleanup_json_ json_t *told = NULL, *list = NULL;
-	struct remote_vports former = editor->realised->remote, next;
-	int r = link_packet_text(packet, &told);
+	_cleanup_json_ json_t *response = NULL, *list = NULL;
+	struct remote_vports previous = editor->realised->remote, next;
+	int r = link_packet_text(packet, &response);
 
 	(void)reply;
 	list = json_array();
-	if (r == 0 && json_array_extend(list, json_object_get(told, "vports")) < 0)
+	if (r == 0 && json_array_extend(list, json_object_get(response, "vports")) < 0)
 		r = -EBADMSG;
-	if (r == 0 && !json_is_true(json_object_get(told, "whole")))
-		r = keep_others(editor->realised, told, list);
+	if (r == 0 && !json_is_true(json_object_get(response, "whole")))
+		r = keep_others(editor->realised, response, list);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vports of other hosts");
 	if (json_equal(list, editor->realised->remote.json)) {
@@ -109,7 +109,7 @@ int remote_vports_set(struct vport_editor *editor, const struct link_packet *pac
 	if (r < 0)
 		return r;
 	editor->realised->remote = next;
-	r = keep_or_restore(editor->realised, &former, vports_realise(editor->realised));
+	r = keep_or_restore(editor->realised, &previous, vports_realise(editor->realised));
 	learn_compare(editor->realised);
 	return r;
 }
@@ -144,7 +144,7 @@ static int read_with(const struct realised *realised, const struct vport_spec *s
 int remote_vports_give(struct vport_editor *editor, struct vport *vport, const char *host,
 		       struct policy_errors *errors)
 {
-	struct remote_vports former = editor->realised->remote, next;
+	struct remote_vports previous = editor->realised->remote, next;
 	int r;
 
 	if (is_known(editor->realised, vport->spec))
@@ -153,7 +153,7 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 	if (r < 0)
 		return r;
 	editor->realised->remote = next;
-	return keep_or_restore(editor->realised, &former, vport_del(editor, vport, errors));
+	return keep_or_restore(editor->realised, &previous, vport_del(editor, vport, errors));
 }
 
 /* Builds the list without this vport. */
@@ -179,7 +179,7 @@ static int read_without(const struct realised *realised, const struct vport_spec
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors)
 {
-	struct remote_vports former = editor->realised->remote, next;
+	struct remote_vports previous = editor->realised->remote, next;
 	int r;
 
 	/* A held vport still belongs to another host. */
@@ -189,5 +189,5 @@ int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 	if (r < 0)
 		return r;
 	editor->realised->remote = next;
-	return keep_or_restore(editor->realised, &former, vport_del(editor, vport, errors));
+	return keep_or_restore(editor->realised, &previous, vport_del(editor, vport, errors));
 }

@@ -228,7 +228,7 @@ static void examine_device(struct repair *repair, const struct hooked_device *de
 					 "the cause has gone");
 		device->health->open = false;
 		suit_rate_limits(repair, device);
-	} else if (fault > 0 && fault != HOOK_SHUT &&
+	} else if (fault > 0 && fault != HOOK_BLOCKER &&
 		   links_index(device->name) == device->ifindex) {
 		/* devices.c handles a device that has gone or has another name. */
 		mend_device(repair, device, (enum hook_fault)fault);

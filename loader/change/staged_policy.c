@@ -33,7 +33,7 @@
 #define MAX_LISTED   10000		       /* flows that an answer lists; more are counted */
 #define LOOK_SECONDS 5			       /* between checks for changed vports or groups */
 
-static struct candidate {
+static struct staged {
 	struct policy *policy; /* NULL: there is none */
 	struct beside beside;
 	struct dfw_revision revision; /* the active revision when it was compiled */
@@ -43,7 +43,7 @@ static struct candidate {
 	json_t *rows;
 	json_t *frozen; /* an array: the rows of vports that have gone */
 	struct dfw_difference total;
-} candidate;
+} staged;
 
 /* ---- Flows that would end -------------------------------------------------------------------- */
 
@@ -88,7 +88,7 @@ static void count_in_row(struct endings *endings, struct dfw_difference_key key,
 			 const struct dfw_flow_key *flow, const json_t *after);
 
 static void take_ending(void *data, const struct vport *vport, const struct view_flow *flow,
-			union dfw_living_verdict verdict)
+			union dfw_judge_verdict verdict)
 {
 	struct endings *endings = data;
 	const struct dfw_rule_info *rule =
@@ -143,8 +143,8 @@ static int load_beside(struct realised *realised, const struct policy *policy,
 	return r < 0 ? r : beside_load(realised, policy, vports, nr, beside, errors);
 }
 
-int candidate_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
-		      struct policy_errors *errors)
+int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
+			  struct policy_errors *errors)
 {
 	struct policy *policy = NULL;
 	struct beside beside = {};
@@ -165,7 +165,7 @@ int candidate_dry_run(struct realised *realised, const json_t *bundle, json_t *r
 static const struct dfw_rule_info *staged_rule(const struct dfw_difference_key *key)
 {
 	const struct compiled_ruleset *ruleset =
-		ruleset_beside(&candidate.beside, key->slot, key->direction);
+		ruleset_beside(&staged.beside, key->slot, key->direction);
 
 	for (uint32_t i = 0; ruleset && i <= ruleset->header.nr_rules; i++)
 		if (ruleset->rules[i].id == key->after)
@@ -185,10 +185,10 @@ static json_t *row_of(const struct realised *realised, const struct dfw_differen
 	const struct vport *vport =
 		key->slot < DFW_MAX_VPORTS ? realised->vports->slots[key->slot] : NULL;
 	const bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
-	json_t *row = by_difference(candidate.rows, key);
+	json_t *row = by_difference(staged.rows, key);
 	char peer[ADDR_TEXT_LEN], protocol[16];
 
-	if (row || !vport || (key->has_peer && json_object_size(candidate.rows) >= MAX_ROWS))
+	if (row || !vport || (key->has_peer && json_object_size(staged.rows) >= MAX_ROWS))
 		return row;
 	if (!after)
 		after = staged_rule(key) ? staged_rule(key)->name : "";
@@ -202,8 +202,7 @@ static json_t *row_of(const struct realised *realised, const struct dfw_differen
 						      addr_format(&key->peer, peer), "proto",
 						      protocol_name(key->protocol, protocol),
 						      icmp ? "icmp_type" : "dport", key->port));
-	return json_object_setn_new_nocheck(candidate.rows, (const char *)key, sizeof(*key), row) <
-			       0
+	return json_object_setn_new_nocheck(staged.rows, (const char *)key, sizeof(*key), row) < 0
 		       ? NULL
 		       : row;
 }
@@ -218,7 +217,7 @@ static void count_in_row(struct endings *endings, struct dfw_difference_key key,
 	json_t *row;
 
 	dfw_difference_narrow(&key, flow);
-	row = by_difference(candidate.rows, &key);
+	row = by_difference(staged.rows, &key);
 	if (!row && rows < DFW_ROWS_OF_PAIR) {
 		json_object_setn_new_nocheck(endings->rows_of_pair, (const char *)&pair,
 					     sizeof(pair), json_integer(rows + 1));
@@ -234,8 +233,8 @@ static int take_difference(const void *its_key, const void *value, void *realise
 	const struct dfw_difference *difference = value;
 
 	if (!key->before) {
-		candidate.total.packets += difference->packets;
-		candidate.total.missed += difference->missed;
+		staged.total.packets += difference->packets;
+		staged.total.missed += difference->missed;
 	} else if (difference->packets) {
 		json_object_set_new(row_of(realised, key, NULL), "packets",
 				    json_integer((json_int_t)difference->packets));
@@ -253,9 +252,9 @@ static int read_differences(struct realised *realised)
 	void *next;
 	int r;
 
-	candidate.total = (struct dfw_difference){};
+	staged.total = (struct dfw_difference){};
 	r = map_each(realised->object->disagreements, take_difference, realised);
-	json_object_keylen_foreach_safe(candidate.rows, next, bytes, length, row)
+	json_object_keylen_foreach_safe(staged.rows, next, bytes, length, row)
 	{
 		struct dfw_difference_key key;
 		const struct vport *vport;
@@ -266,22 +265,22 @@ static int read_differences(struct realised *realised)
 		gone = !vport || strcmp(vport->spec->name, json_text(row, "vport")) != 0;
 		json_object_set_new(row, "flows", json_integer(0));
 		if (gone)
-			beside_forget(realised->object, &key.slot);
-		if (gone && json_array_size(candidate.frozen) < DFW_MAX_DIFFERENCES)
-			json_array_append(candidate.frozen, row);
+			staged_tables_forget(realised->object, &key.slot);
+		if (gone && json_array_size(staged.frozen) < DFW_MAX_DIFFERENCES)
+			json_array_append(staged.frozen, row);
 		if (gone || !json_number(row, "packets"))
-			json_object_deln(candidate.rows, (const char *)&key, length);
+			json_object_deln(staged.rows, (const char *)&key, length);
 	}
 	return r < 0 ? fail_errno(r, "cannot read the differences of the staged policy") : 0;
 }
 
-static void candidate_take(void *realised, const struct event_view *view)
+static void staged_policy_take(void *realised, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
 	struct dfw_difference_key key = {.slot = (uint16_t)event->slot,
 					 .direction = event->direction,
 					 .before = event->rule,
-					 .after = event->candidate_rule};
+					 .after = event->staged_policy_rule};
 	const struct dfw_rule_info *rule = staged_rule(&key);
 	char text[EVENT_TEXT_LEN];
 	json_t *samples;
@@ -299,29 +298,29 @@ static void candidate_take(void *realised, const struct event_view *view)
 
 /* ---- Staging --------------------------------------------------------------------------------- */
 
-static int realise_candidate(struct realised *realised, const struct policy *policy,
-			     struct policy_errors *errors)
+static int realise_staged_policy(struct realised *realised, const struct policy *policy,
+				 struct policy_errors *errors)
 {
 	struct beside beside = {};
 	int r = load_beside(realised, policy, &beside, errors);
 
 	if (r == 0)
-		r = beside_put(realised, &beside);
-	beside_free(r < 0 ? &beside : &candidate.beside);
+		r = staged_tables_put(realised, &beside);
+	beside_free(r < 0 ? &beside : &staged.beside);
 	if (r < 0)
 		return r;
-	candidate.beside = beside;
-	candidate.revision = realised->revision;
+	staged.beside = beside;
+	staged.revision = realised->revision;
 	return 0;
 }
 
-static void forget_candidate(void)
+static void forget_staged_policy(void)
 {
-	beside_free(&candidate.beside);
-	policy_free(candidate.policy);
-	json_decref(candidate.rows);
-	json_decref(candidate.frozen);
-	memset(&candidate, 0, sizeof(candidate));
+	beside_free(&staged.beside);
+	policy_free(staged.policy);
+	json_decref(staged.rows);
+	json_decref(staged.frozen);
+	memset(&staged, 0, sizeof(staged));
 }
 
 static int try(struct realised *realised, const json_t *bundle, time_t staged_at,
@@ -334,28 +333,28 @@ static int try(struct realised *realised, const json_t *bundle, time_t staged_at
 		return fail(r, BUNDLE_FORM_TEXT);
 	if (r < 0)
 		return r;
-	r = realise_candidate(realised, policy, errors);
+	r = realise_staged_policy(realised, policy, errors);
 	if (r < 0) {
 		policy_free(policy);
 		return r;
 	}
-	policy_free(candidate.policy);
-	candidate.policy = policy;
-	json_decref(candidate.rows);
-	json_decref(candidate.frozen);
-	candidate.rows = json_object();
-	candidate.frozen = json_array();
-	time_text(staged_at, candidate.staged_at);
+	policy_free(staged.policy);
+	staged.policy = policy;
+	json_decref(staged.rows);
+	json_decref(staged.frozen);
+	staged.rows = json_object();
+	staged.frozen = json_array();
+	time_text(staged_at, staged.staged_at);
 	return 0;
 }
 
-static const char *candidate_path(const struct instance *instance, char *path)
+static const char *staged_policy_path(const struct instance *instance, char *path)
 {
-	snprintf(path, PATH_MAX, "%s/" CANDIDATE_FILE, instance->state_dir);
+	snprintf(path, PATH_MAX, "%s/" STAGED_POLICY_FILE, instance->state_dir);
 	return path;
 }
 
-int candidate_stage(struct realised *realised, const json_t *bundle, struct policy_errors *errors)
+int staged_policy_set(struct realised *realised, const json_t *bundle, struct policy_errors *errors)
 {
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
@@ -363,11 +362,11 @@ int candidate_stage(struct realised *realised, const json_t *bundle, struct poli
 
 	if (r < 0)
 		return r;
-	beside_forget(realised->object, NULL);
+	staged_tables_forget(realised->object, NULL);
 	text = json_dumps(bundle, JSON_INDENT(1));
-	r = text ? file_replace(candidate_path(realised->instance, path), text, strlen(text))
+	r = text ? file_replace(staged_policy_path(realised->instance, path), text, strlen(text))
 		 : -ENOMEM;
-	return r < 0 ? fail_errno(r, "%s", candidate_path(realised->instance, path)) : 0;
+	return r < 0 ? fail_errno(r, "%s", staged_policy_path(realised->instance, path)) : 0;
 }
 
 /* A policy that arrives in parts. All hosts have all of it before any host stages it. Meanwhile
@@ -376,7 +375,7 @@ static struct {
 	json_int_t id; /* identifies the dfwctl that sends the policy */
 	char *bundle;  /* NULL: there is none */
 	size_t used;
-	size_t room;
+	size_t capacity;
 	uint64_t touched_ns;
 } coming;
 
@@ -393,7 +392,7 @@ static int coming_begin(json_int_t id, size_t bytes)
 	coming_end();
 	coming.bundle = bytes <= CONTROL_MAX_BYTES ? malloc(bytes + 1) : NULL;
 	coming.id = id;
-	coming.room = bytes;
+	coming.capacity = bytes;
 	return coming.bundle ? 0 : fail(-ENOMEM, "no memory for a policy of %zu bytes", bytes);
 }
 
@@ -403,14 +402,14 @@ static int coming_add(const json_t *part)
 	size_t bytes = json_string_length(text);
 
 	if (!coming.bundle || (size_t)json_number(part, "offset") != coming.used ||
-	    bytes > coming.room - coming.used)
+	    bytes > coming.capacity - coming.used)
 		return fail(-EINVAL, "a part of the policy is missing here: stage it again");
 	memcpy(coming.bundle + coming.used, json_string_value(text), bytes);
 	coming.used += bytes;
 	return 0;
 }
 
-int candidate_part(struct realised *realised, const json_t *part, struct policy_errors *errors)
+int staged_policy_part(struct realised *realised, const json_t *part, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *whole = NULL;
 	json_int_t id = json_number(part, "sender");
@@ -429,58 +428,58 @@ int candidate_part(struct realised *realised, const json_t *part, struct policy_
 		return r < 0 ? r : coming_add(part);
 	}
 	if (json_is_true(stage)) {
-		if (!coming.bundle || coming.id != id || coming.used < coming.room)
+		if (!coming.bundle || coming.id != id || coming.used < coming.capacity)
 			return fail(-EINVAL,
 				    "a part of the policy is missing here: stage it again");
 		whole = json_loadb(coming.bundle, coming.used, JSON_ALLOW_NUL, NULL);
-		r = candidate_stage(realised, whole, errors);
+		r = staged_policy_set(realised, whole, errors);
 	}
 	coming_end();
 	return r;
 }
 
-int candidate_discard(struct realised *realised)
+int staged_policy_discard(struct realised *realised)
 {
 	char path[PATH_MAX];
 	int r;
 
-	if (!candidate.policy)
+	if (!staged.policy)
 		return 0;
-	r = beside_end(realised);
+	r = staged_tables_end(realised);
 	if (r < 0)
 		return r;
-	beside_forget(realised->object, NULL);
-	forget_candidate();
-	return unlink(candidate_path(realised->instance, path)) < 0 && errno != ENOENT
+	staged_tables_forget(realised->object, NULL);
+	forget_staged_policy();
+	return unlink(staged_policy_path(realised->instance, path)) < 0 && errno != ENOENT
 		       ? fail_errno(-errno, "%s", path)
 		       : 1;
 }
 
-/* Resumes the saved candidate after a start, with its counts. */
+/* Resumes the saved staged policy after a start, with its counts. */
 static int go_on(struct realised *realised, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	struct stat stat_of_file;
 	char path[PATH_MAX];
 
-	if (state_file_read(candidate_path(realised->instance, path), &bundle) == 0 &&
+	if (state_file_read(staged_policy_path(realised->instance, path), &bundle) == 0 &&
 	    stat(path, &stat_of_file) == 0)
 		return try(realised, bundle, stat_of_file.st_mtime, errors);
-	return beside_end(realised);
+	return staged_tables_end(realised);
 }
 
-/* Recompiles the candidate if vports, members or timed rules have changed. */
-static int refresh_candidate(struct realised *realised, struct policy_errors *errors)
+/* Recompiles the staged policy if vports, members or timed rules have changed. */
+static int refresh_staged_policy(struct realised *realised, struct policy_errors *errors)
 {
-	candidate.looked = time(NULL);
-	if (!policy_set_time(candidate.policy, &host_zones, 0, candidate.looked) &&
-	    memcmp(&candidate.revision, &realised->revision, sizeof(realised->revision)) == 0)
+	staged.looked = time(NULL);
+	if (!policy_set_time(staged.policy, &host_zones, 0, staged.looked) &&
+	    memcmp(&staged.revision, &realised->revision, sizeof(realised->revision)) == 0)
 		return 0;
 	read_differences(realised);
-	return realise_candidate(realised, candidate.policy, errors);
+	return realise_staged_policy(realised, staged.policy, errors);
 }
 
-static void candidate_tick(void *part)
+static void staged_policy_tick(void *part)
 {
 	struct realised *realised = part;
 	static bool begun;
@@ -491,8 +490,8 @@ static void candidate_tick(void *part)
 	if (!begun && realised->instance->ready) {
 		begun = true;
 		r = go_on(realised, &errors);
-	} else if (candidate.policy && now >= candidate.looked + LOOK_SECONDS) {
-		r = refresh_candidate(realised, &errors);
+	} else if (staged.policy && now >= staged.looked + LOOK_SECONDS) {
+		r = refresh_staged_policy(realised, &errors);
 	}
 	if (r < 0)
 		log_error("the staged policy cannot be compiled for the present vports");
@@ -517,51 +516,51 @@ static void report_row(json_t *row, json_t *list)
 	json_array_append_new(list, row);
 }
 
-int candidate_report(struct realised *realised, json_t **report, struct policy_errors *errors)
+int staged_policy_report(struct realised *realised, json_t **report, struct policy_errors *errors)
 {
 	_cleanup_json_ json_t *result = NULL;
 	const char *key;
 	json_t *row;
 	size_t i;
-	int r = candidate.policy ? refresh_candidate(realised, errors)
-				 : fail(-EINVAL, "no policy is staged");
+	int r = staged.policy ? refresh_staged_policy(realised, errors)
+			      : fail(-EINVAL, "no policy is staged");
 
 	if (r < 0)
 		return r;
 	events_consume(realised->events);
 	r = read_differences(realised);
-	result = json_pack("{s:s, s:I, s:I, s:[]}", "staged_at", candidate.staged_at, "decided",
-			   (json_int_t)candidate.total.packets, "missed",
-			   (json_int_t)candidate.total.missed, "differences");
+	result = json_pack("{s:s, s:I, s:I, s:[]}", "staged_at", staged.staged_at, "decided",
+			   (json_int_t)staged.total.packets, "missed",
+			   (json_int_t)staged.total.missed, "differences");
 	if (r == 0)
-		r = add_endings(realised, &candidate.beside, true, result);
+		r = add_endings(realised, &staged.beside, true, result);
 	if (r < 0)
 		return r;
-	json_object_foreach (candidate.rows, key, row)
+	json_object_foreach (staged.rows, key, row)
 		report_row(row, json_object_get(result, "differences"));
-	json_array_foreach (candidate.frozen, i, row)
+	json_array_foreach (staged.frozen, i, row)
 		report_row(row, json_object_get(result, "differences"));
 	*report = TAKE_PTR(result);
 	return 0;
 }
 
-static bool candidate_is_there(void)
+static bool staged_policy_is_there(void)
 {
-	return candidate.policy;
+	return staged.policy;
 }
 
-static void close_candidate(void *realised)
+static void close_staged_policy(void *realised)
 {
 	(void)realised;
-	forget_candidate();
+	forget_staged_policy();
 }
 
-/* candidate_tick() is called even while candidate_is_there() is false. */
-const struct listener listener_candidate = {
+/* staged_policy_tick() is called even while staged_policy_is_there() is false. */
+const struct listener listener_staged_policy = {
 	.name = "candidate",
 	.types = HEARS(DFW_EVENT_DIFFERS),
-	.is_there = candidate_is_there,
-	.take = candidate_take,
-	.tick = candidate_tick,
-	.close = close_candidate,
+	.is_there = staged_policy_is_there,
+	.take = staged_policy_take,
+	.tick = staged_policy_tick,
+	.close = close_staged_policy,
 };

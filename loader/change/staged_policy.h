@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_CANDIDATE_H
-#define DFW_LOADER_CANDIDATE_H
+#ifndef DFW_LOADER_STAGED_POLICY_H
+#define DFW_LOADER_STAGED_POLICY_H
 
 #include <jansson.h>
 
@@ -10,31 +10,34 @@
 struct realised;
 
 /*
- * A candidate policy runs beside the active one and decides nothing. The datapath checks each
+ * A staged policy runs beside the active one and decides nothing. The datapath checks each
  * packet that may begin a flow against both, and counts disagreements by peer and service; see
- * <dfw/staged_policy.h>. This module keeps the rules' names and some sample packets. The candidate is
- * saved in policy/candidate.json and survives a restart.
+ * <dfw/staged_policy.h>. This module keeps the rules' names and some sample packets. The staged
+ * policy is saved in policy/candidate.json and survives a restart.
  */
 
 /* in the state directory: a bundle, see bundle.h */
-#define CANDIDATE_FILE "policy/candidate.json"
+#define STAGED_POLICY_FILE "policy/candidate.json"
 
-extern const struct listener listener_candidate; /* its part is a struct realised */
+extern const struct listener listener_staged_policy; /* its part is a struct realised */
 
-/* Stages the candidate, replacing any former one. Policy errors return -EINVAL and fill *errors. */
-int candidate_stage(struct realised *realised, const json_t *bundle, struct policy_errors *errors);
-/* Like candidate_stage, but takes the bundle in parts, since requests from other hosts are short.
+/* Stages the staged policy, replacing any previous one. Policy errors return -EINVAL and fill
+ * *errors. */
+int staged_policy_set(struct realised *realised, const json_t *bundle,
+		      struct policy_errors *errors);
+/* Like staged_policy_set, but takes the bundle in parts, since requests from other hosts are short.
  * The parts come in order, each as {"sender": an id, "offset", "bytes": total size, "text"}. Then
  * {"sender", "stage": true} stages the bundle; false discards it. -EBUSY: another sender's bundle
  * is arriving. */
-int candidate_part(struct realised *realised, const json_t *part, struct policy_errors *errors);
-/* Returns the result of the operation stage-report, unsorted. -EINVAL: there is no candidate. */
-int candidate_report(struct realised *realised, json_t **report, struct policy_errors *errors);
+int staged_policy_part(struct realised *realised, const json_t *part, struct policy_errors *errors);
+/* Returns the result of the operation stage-report, unsorted. -EINVAL: there is no staged
+ * policy. */
+int staged_policy_report(struct realised *realised, json_t **report, struct policy_errors *errors);
 /* Loads a policy beside the active and the staged one for a moment. Adds to `result` the "flows"
  * that an apply would end, and their number, "ends". */
-int candidate_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
-		      struct policy_errors *errors);
-/* Returns 1, or 0 if there was no candidate. */
-int candidate_discard(struct realised *realised);
+int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
+			  struct policy_errors *errors);
+/* Returns 1, or 0 if there was no staged policy. */
+int staged_policy_discard(struct realised *realised);
 
 #endif

@@ -33,20 +33,20 @@ static void sweep_vport(const struct sweep *sweep, const struct vport *vport)
 		log_errno(r, "vport %s: cannot sweep its flows", vport->spec->name);
 }
 
-#define GRAVES_NS (DFW_GRAVE_SECONDS * SECOND_NS / 10)
+#define TOMBSTONES_NS (DFW_TOMBSTONE_SECONDS * SECOND_NS / 10)
 
-/* Removes graves older than DFW_GRAVE_SECONDS, at most a tenth of that time late. */
-static void sweep_graves(const struct object *object, uint64_t now)
+/* Removes tombstones older than DFW_TOMBSTONE_SECONDS, at most a tenth of that time late. */
+static void sweep_tombstones(const struct object *object, uint64_t now)
 {
-	struct dfw_grave_key key, next;
-	struct dfw_grave grave;
+	struct dfw_tombstone_key key, next;
+	struct dfw_tombstone tombstone;
 	int r = bpf_map_get_next_key(object->graves, NULL, &next);
 
 	while (r == 0) {
 		key = next;
 		r = bpf_map_get_next_key(object->graves, &key, &next);
-		if (map_get(object->graves, &key, &grave) == 0 &&
-		    now >= grave.dug_ns + DFW_GRAVE_SECONDS * SECOND_NS)
+		if (map_get(object->graves, &key, &tombstone) == 0 &&
+		    now >= tombstone.set_ns + DFW_TOMBSTONE_SECONDS * SECOND_NS)
 			map_remove(object->graves, &key);
 	}
 }
@@ -61,9 +61,9 @@ void sweep_some(struct sweep *sweep)
 		sweep_vport(sweep, sweep->vports->list[sweep->next++ % sweep->vports->nr]);
 		sweep->due_ns += each;
 	}
-	if (now - sweep->graves_ns >= GRAVES_NS) {
-		sweep_graves(sweep->object, now);
-		sweep->graves_ns = now;
+	if (now - sweep->tombstones_ns >= TOMBSTONES_NS) {
+		sweep_tombstones(sweep->object, now);
+		sweep->tombstones_ns = now;
 	}
 	/* Do not catch up after a long pause. */
 	if (sweep->due_ns + SECOND_NS < now || sweep->vports->nr == 0)

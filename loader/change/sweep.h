@@ -11,9 +11,9 @@ struct sweep {
 	const struct object *object;
 	const struct vports *vports;
 
-	size_t next;	    /* index in the list of vports */
-	uint64_t due_ns;    /* when the next sweep is due */
-	uint64_t graves_ns; /* when `graves` was swept last */
+	size_t next;		/* index in the list of vports */
+	uint64_t due_ns;	/* when the next sweep is due */
+	uint64_t tombstones_ns; /* when `graves` was swept last */
 };
 
 /* Removes expired flows, from a few vports per call, so that each vport is swept once per

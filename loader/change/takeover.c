@@ -40,11 +40,12 @@ static int copy_element(const void *key, const void *value, void *data)
 	return is_zero(value, copy->zeros) ? 0 : map_put(copy->to, key, value);
 }
 
-/* Copies a map of graves or proven senders. If its format has changed, the new map stays empty. */
+/* Copies a map of tombstones or proven senders. If its format has changed, the new map stays
+ * empty. */
 static void copy_memory(struct takeover *takeover, const char *pin, int to)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int from = pin_open(pin_path(takeover->former.instance, pin, path));
+	_cleanup_close_ int from = pin_open(pin_path(takeover->previous.instance, pin, path));
 	struct copy copy = {.to = to};
 	struct bpf_map_info old, new;
 	int r = from < 0 ? from : map_info(from, &old);
@@ -63,18 +64,18 @@ static void copy_memory(struct takeover *takeover, const char *pin, int to)
 
 int takeover_begin(struct takeover *takeover)
 {
-	int r = former_open(&takeover->former, takeover->hooks);
+	int r = previous_open(&takeover->previous, takeover->hooks);
 
 	if (r == -ENOENT)
 		return 0;
 	if (r < 0 || !takeover->object->joins)
 		return r;
 	/* The next start may choose another kind of hook. */
-	former_choose_hook(&takeover->former, takeover->hooks);
-	takeover->former.hooks.hook = takeover->hooks->hook;
+	previous_choose_hook(&takeover->previous, takeover->hooks);
+	takeover->previous.hooks.hook = takeover->hooks->hook;
 	copy_memory(takeover, "graves", takeover->object->graves);
 	copy_memory(takeover, "proven", takeover->object->proven);
-	r = former_end_fast_path(&takeover->former);
+	r = previous_end_fast_path(&takeover->previous);
 	return r < 0 ? r : object_packets_end(takeover->object);
 }
 
@@ -84,7 +85,7 @@ int takeover_hold(struct takeover *takeover)
 
 	for (size_t i = 0; takeover->object->joins && i < takeover->vports->nr && r == 0; i++) {
 		const struct vport *theirs =
-			former_find(&takeover->former, takeover->vports->list[i]->spec->name);
+			previous_find(&takeover->previous, takeover->vports->list[i]->spec->name);
 
 		if (theirs && theirs->config.flags & DFW_VPORT_HELD)
 			r = switches_set(takeover->object, takeover->vports->list[i],
@@ -96,7 +97,7 @@ int takeover_hold(struct takeover *takeover)
 
 int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifindex)
 {
-	bool joins = vports->object->joins && former_find_device(vports->former, ifindex);
+	bool joins = vports->object->joins && previous_find_device(vports->previous, ifindex);
 
 	if (joins == !!(vport->config.flags & DFW_VPORT_JOINING))
 		return 0;
@@ -122,25 +123,25 @@ struct known {
 struct flow_list {
 	struct known *flows;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	uint32_t before_cs; /* our datapath has tracked all flows since then */
 };
 
 /* A batch of entries in the map `exchange`, for the program of that name. */
 struct carrying {
 	const struct object *object;
-	struct dfw_exchange *places;
+	struct dfw_exchange *cells;
 	uint32_t slot;
 	uint32_t nr;
-	size_t lost; /* confirmed flows for which there was no room */
+	size_t lost; /* confirmed flows for which there was no space */
 };
 
-static int list_former_flow(const struct dfw_flow_key *key, const struct dfw_flow *flow,
-			    bool half_open, void *data)
+static int list_previous_flow(const struct dfw_flow_key *key, const struct dfw_flow *flow,
+			      bool half_open, void *data)
 {
 	struct flow_list *list = data;
 
-	if (ARRAY_GROW(&list->flows, list->nr, &list->room, 1024) < 0)
+	if (ARRAY_GROW(&list->flows, list->nr, &list->capacity, 1024) < 0)
 		return -ENOMEM;
 	list->flows[list->nr++] =
 		(struct known){.key = *key,
@@ -166,12 +167,12 @@ static uint32_t keep_busy(struct carrying *carrying)
 	uint32_t kept = 0;
 
 	for (uint32_t i = 0; i < carrying->nr; i++) {
-		const struct dfw_exchange place = carrying->places[i];
+		const struct dfw_exchange cell = carrying->cells[i];
 
-		if (place.result == DFW_EXCHANGE_BUSY || place.result == DFW_EXCHANGE_NO_MEMORY)
-			carrying->places[kept++] = place;
+		if (cell.result == DFW_EXCHANGE_BUSY || cell.result == DFW_EXCHANGE_NO_MEMORY)
+			carrying->cells[kept++] = cell;
 		/* Half-open flows do not count: a full table evicts them anyway. */
-		carrying->lost += place.result == DFW_EXCHANGE_FULL && !place.half_open;
+		carrying->lost += cell.result == DFW_EXCHANGE_FULL && !cell.half_open;
 	}
 	return kept;
 }
@@ -201,20 +202,20 @@ static int carry(struct carrying *carrying)
 	return 0;
 }
 
-static int add_place(struct carrying *carrying, enum dfw_exchange_op op, const struct known *flow,
+static int add_index(struct carrying *carrying, enum dfw_exchange_op op, const struct known *flow,
 		     bool half_open)
 {
-	carrying->places[carrying->nr++] = (struct dfw_exchange){
+	carrying->cells[carrying->nr++] = (struct dfw_exchange){
 		.key = flow->key, .op = op, .half_open = half_open, .flow = flow->flow};
 	return carrying->nr == DFW_EXCHANGE_MAX ? carry(carrying) : 0;
 }
 
-/* The former datapath's flow replaces any flow that ours made from a mid-stream packet. */
+/* The previous datapath's flow replaces any flow that ours made from a mid-stream packet. */
 static int put_flow(struct carrying *carrying, const struct known *flow)
 {
-	int r = flow->half_open ? 0 : add_place(carrying, DFW_EXCHANGE_REMOVE, flow, true);
+	int r = flow->half_open ? 0 : add_index(carrying, DFW_EXCHANGE_REMOVE, flow, true);
 
-	return r < 0 ? r : add_place(carrying, DFW_EXCHANGE_PUT, flow, flow->half_open);
+	return r < 0 ? r : add_index(carrying, DFW_EXCHANGE_PUT, flow, flow->half_open);
 }
 
 /* Copies the flows that are new since `old`, merges those that both datapaths have, and removes
@@ -235,12 +236,12 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 		if (order < 0 && old->flows[i].ours)
 			r = 0; /* we have seen its end, too */
 		else if (order < 0)
-			r = add_place(carrying, DFW_EXCHANGE_REMOVE, &old->flows[i],
+			r = add_index(carrying, DFW_EXCHANGE_REMOVE, &old->flows[i],
 				      old->flows[i].half_open);
 		else if (order > 0 && !new->flows[k].ours)
 			r = put_flow(carrying, &new->flows[k]);
 		else
-			r = add_place(carrying, DFW_EXCHANGE_JOIN, &new->flows[k],
+			r = add_index(carrying, DFW_EXCHANGE_JOIN, &new->flows[k],
 				      new->flows[k].half_open);
 		*put += order > 0 && !new->flows[k].ours;
 		i += order <= 0;
@@ -249,7 +250,7 @@ static int carry_changes(struct carrying *carrying, const struct flow_list *old,
 	return r < 0 ? r : carry(carrying);
 }
 
-#define PASSES_MOST 10
+#define PASSES_MAX 10
 
 /*
  * The first pass copies the flows while packets change them. Once those packets are done, both
@@ -262,13 +263,13 @@ static int carry_passes(struct takeover *takeover, struct carrying *carrying,
 	size_t put = 1;
 	int r = 0;
 
-	for (int pass = 0; r == 0 && put && pass < PASSES_MOST; pass++) {
+	for (int pass = 0; r == 0 && put && pass < PASSES_MAX; pass++) {
 		const struct flow_list swap = *old;
 
 		*old = *new;
 		*new = swap;
 		new->nr = 0;
-		r = former_flows(&takeover->former, theirs, list_former_flow, new);
+		r = previous_flows(&takeover->previous, theirs, list_previous_flow, new);
 		if (r == 0 && new->nr)
 			qsort(new->flows, new->nr, sizeof(*new->flows), compare_known);
 		if (r == 0)
@@ -314,26 +315,26 @@ static int carry_all(struct takeover *takeover)
 	if (r < 0)
 		return r;
 	before_cs = now_cs() + 1;
-	carrying.places = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED,
-			       takeover->object->exchange, 0);
-	if (carrying.places == MAP_FAILED)
+	carrying.cells = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED,
+			      takeover->object->exchange, 0);
+	if (carrying.cells == MAP_FAILED)
 		return fail_errno(-errno, "cannot map the tables of flows");
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++) {
 		const struct vport *theirs =
-			former_find(&takeover->former, takeover->vports->list[i]->spec->name);
+			previous_find(&takeover->previous, takeover->vports->list[i]->spec->name);
 
 		if (theirs)
 			r = carry_vport(takeover, &carrying, takeover->vports->list[i], theirs,
 					before_cs);
 	}
-	munmap(carrying.places, bytes);
+	munmap(carrying.cells, bytes);
 	usleep(FRAGMENTS_UNDER_WAY_US);
 	return r;
 }
 
 /* ---- Lead ------------------------------------------------------------------------------------ */
 
-/* The counters continue from the former datapath's values. */
+/* The counters continue from the previous datapath's values. */
 static void take_counters(struct takeover *takeover, const struct vport *vport,
 			  const struct vport *theirs)
 {
@@ -345,7 +346,7 @@ static void take_counters(struct takeover *takeover, const struct vport *vport,
 	if (cpus > 0)
 		r = !counters ? -ENOMEM : map < 0 ? map : 0;
 	for (uint32_t direction = 0; r == 0 && direction < DFW_DIRECTIONS; direction++) {
-		r = former_counters(&takeover->former, theirs, direction, counters, cpus);
+		r = previous_counters(&takeover->previous, theirs, direction, counters, cpus);
 		if (r == 0)
 			r = map_put(map, &direction, counters);
 	}
@@ -357,8 +358,9 @@ static int unmark(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
-		int r = vport->config.flags & DFW_VPORT_BESIDE ? attach_unmark(vports->hooks, vport)
-							       : 0;
+		int r = vport->config.flags & DFW_VPORT_UPGRADING
+				? attach_unmark(vports->hooks, vport)
+				: 0;
 
 		if (r < 0)
 			return fail_errno(r, "vport %s: cannot attach behind the former programs",
@@ -369,7 +371,7 @@ static int unmark(const struct vports *vports)
 
 static int lead_vport(struct takeover *takeover, struct vport *vport)
 {
-	const struct vport *theirs = former_find_device(&takeover->former, vport->ifindex);
+	const struct vport *theirs = previous_find_device(&takeover->previous, vport->ifindex);
 	struct dfw_vport_config next = vport->config;
 
 	if (!(vport->config.flags & DFW_VPORT_JOINING))
@@ -383,13 +385,13 @@ static int lead_vport(struct takeover *takeover, struct vport *vport)
 
 static int succeed_vport(struct takeover *takeover, struct vport *vport)
 {
-	const struct vport *theirs = former_find_device(&takeover->former, vport->ifindex);
+	const struct vport *theirs = previous_find_device(&takeover->previous, vport->ifindex);
 	int r = 0;
 
 	if (theirs && vport->config.flags & DFW_VPORT_LEADING)
-		r = attach_succeed(takeover->hooks, vport, &takeover->former.hooks, theirs);
-	if (r == 0 && vport->config.flags & DFW_VPORT_BESIDE)
-		r = switches_set(takeover->object, vport, 0, DFW_VPORT_BESIDE);
+		r = attach_succeed(takeover->hooks, vport, &takeover->previous.hooks, theirs);
+	if (r == 0 && vport->config.flags & DFW_VPORT_UPGRADING)
+		r = switches_set(takeover->object, vport, 0, DFW_VPORT_UPGRADING);
 	return r < 0 ? fail_errno(r, "vport %s: cannot detach the former programs",
 				  vport->spec->name)
 		     : 0;
@@ -401,13 +403,13 @@ static int lead(struct takeover *takeover)
 	int r = unmark(takeover->vports);
 
 	if (r == 0)
-		r = former_mark_led(takeover->instance->name);
+		r = previous_mark_led(takeover->instance->name);
 	if (r < 0)
 		return r;
 	takeover->object->joins = false;
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
 		r = lead_vport(takeover, takeover->vports->list[i]);
-	/* Wait for the packets that the former datapath has begun to decide. */
+	/* Wait for the packets that the previous datapath has begun to decide. */
 	if (r == 0)
 		r = object_packets_end(takeover->object);
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
@@ -416,7 +418,7 @@ static int lead(struct takeover *takeover)
 		r = object_packets_end(takeover->object);
 	for (size_t i = 0; i < takeover->vports->nr && r == 0; i++)
 		attach_unmark_end(takeover->hooks, takeover->vports->list[i]);
-	return r < 0 ? r : former_remove(&takeover->former);
+	return r < 0 ? r : previous_remove(&takeover->previous);
 }
 
 int takeover_finish(struct takeover *takeover)
@@ -424,13 +426,13 @@ int takeover_finish(struct takeover *takeover)
 	uint64_t since = monotonic_ns();
 	int r = 0;
 
-	if (!takeover->former.object.instance)
+	if (!takeover->previous.object.instance)
 		return 0;
 	if (takeover->object->joins)
 		r = carry_all(takeover);
 	if (r == 0)
 		r = lead(takeover);
-	former_close(&takeover->former);
+	previous_close(&takeover->previous);
 	if (r == 0)
 		log_notice("the upgrade took %llu ms; its flows and vports are in the new maps",
 			   (unsigned long long)(monotonic_ns() - since) / 1000000);
@@ -439,7 +441,7 @@ int takeover_finish(struct takeover *takeover)
 
 void takeover_end(struct takeover *takeover)
 {
-	former_close(&takeover->former);
+	previous_close(&takeover->previous);
 	if (takeover->object->joins)
-		former_settle(takeover->instance->name, takeover->instance->run_dir);
+		previous_settle(takeover->instance->name, takeover->instance->run_dir);
 }

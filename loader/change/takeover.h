@@ -13,14 +13,15 @@ struct takeover {
 	struct hooks *hooks;
 	const struct vports *vports;
 
-	struct former former; /* another build's datapath beside ours, during an upgrade */
+	struct previous previous; /* another build's datapath beside ours, during an upgrade */
 };
 
 /* Call it after the object is opened, before any vport is created. */
 int takeover_begin(struct takeover *takeover);
 /* Call it after the vports are created. Keeps held vports held: another host may have them. */
 int takeover_hold(struct takeover *takeover);
-/* Call it before attaching a vport. The vport joins only if the former datapath has the device. */
+/* Call it before attaching a vport. The vport joins only if the previous datapath has the
+ * device. */
 int takeover_meet(const struct vports *vports, struct vport *vport, uint32_t ifindex);
 /* Call it after the policy is realised. Our datapath takes over. */
 int takeover_finish(struct takeover *takeover);

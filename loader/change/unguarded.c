@@ -16,13 +16,13 @@ static const char *wiring_name(struct link_table *table, const struct link_event
 	return link->lower ? "macvtap" : "routed";
 }
 
-static json_t *unguarded_json(struct link_table *table, const struct link_event *link, bool shut)
+static json_t *unguarded_json(struct link_table *table, const struct link_event *link, bool blocked)
 {
 	const struct link_event *bridge = link_table_find(table, link->bridge);
 
 	return json_pack("{s:s, s:s*, s:s, s:b}", "device", link->name, "on",
 			 wiring_name(table, link), "bridge", bridge ? bridge->name : "", "shut",
-			 shut);
+			 blocked);
 }
 
 json_t *unguarded_devices(struct bridge_guard *guard)
@@ -43,8 +43,8 @@ json_t *unguarded_devices(struct bridge_guard *guard)
 			continue;
 		verdict = bridge_guard_verdict(guard, link->ifindex);
 		if (verdict != GUARD_TRUSTS)
-			json_array_append_new(list,
-					      unguarded_json(&table, link, verdict == GUARD_SHUTS));
+			json_array_append_new(
+				list, unguarded_json(&table, link, verdict == GUARD_BLOCKS));
 	}
 	if (!table.error)
 		return TAKE_PTR(list);
@@ -57,5 +57,5 @@ bool device_is_open(struct bridge_guard *guard, const char *device)
 	const uint32_t ifindex = links_index(device);
 
 	bridge_guard_refresh(guard);
-	return ifindex && bridge_guard_verdict(guard, ifindex) != GUARD_SHUTS;
+	return ifindex && bridge_guard_verdict(guard, ifindex) != GUARD_BLOCKS;
 }

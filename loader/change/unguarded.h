@@ -10,8 +10,8 @@
  * devices cannot be read; that is logged. */
 json_t *unguarded_devices(struct bridge_guard *guard);
 
-/* Whether the device exists and is neither filtered nor shut, now that its vport is gone. Updates
- * the guard first, so that a guarded bridge shuts the device. */
+/* Whether the device exists and is neither filtered nor blocked, now that its vport is gone.
+ * Updates the guard first, so that a guarded bridge blocks the device. */
 bool device_is_open(struct bridge_guard *guard, const char *device);
 
 #endif

@@ -48,19 +48,19 @@ static json_t *uplink_list_json(const struct uplinks *uplinks, const struct upli
 }
 
 /* Writes a temporary file, which commit_file() renames. */
-static int stage_file(const struct uplinks *uplinks, const struct uplink *changed,
-		      const struct uplink *as, struct staged_file *file)
+static int prepare_uplinks_file(const struct uplinks *uplinks, const struct uplink *changed,
+				const struct uplink *as, struct prepared_file *file)
 {
 	_cleanup_json_ json_t *json = uplink_list_json(uplinks, changed, as);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_stage(uplinks_file(uplinks->instance, path), text, strlen(text), file)
+	int r = text ? file_prepare(uplinks_file(uplinks->instance, path), text, strlen(text), file)
 		     : -ENOMEM;
 
 	return r < 0 ? fail_errno(r, "cannot write %s", uplinks_file(uplinks->instance, path)) : 0;
 }
 
-static int commit_file(struct staged_file *file)
+static int commit_file(struct prepared_file *file)
 {
 	int r = file_commit(file);
 
@@ -69,8 +69,8 @@ static int commit_file(struct staged_file *file)
 
 static int write_uplinks_file(const struct uplinks *uplinks)
 {
-	_cleanup_staged_ struct staged_file file = {};
-	int r = stage_file(uplinks, NULL, NULL, &file);
+	_cleanup_prepared_ struct prepared_file file = {};
+	int r = prepare_uplinks_file(uplinks, NULL, NULL, &file);
 
 	return r < 0 ? r : commit_file(&file);
 }
@@ -272,11 +272,11 @@ static int check_wish(const struct uplinks *uplinks, const struct uplink_wish *w
 /* Clears the counts of an earlier uplink with this number. */
 static int clear_counters(const struct object *object, uint32_t number)
 {
-	const uint32_t places[] = {DFW_WAY_PLACE_UPLINK(number), DFW_WAY_PLACE_XDP(number)};
+	const uint32_t indices[] = {DFW_WAY_INDEX_UPLINK(number), DFW_WAY_INDEX_XDP(number)};
 	int r = 0;
 
-	for (size_t i = 0; i < ARRAY_SIZE(places) && r == 0; i++)
-		r = map_clear_percpu(object->path_ways, &places[i],
+	for (size_t i = 0; i < ARRAY_SIZE(indices) && r == 0; i++)
+		r = map_clear_percpu(object->path_ways, &indices[i],
 				     sizeof(struct dfw_way_counters));
 	return r < 0 ? fail_errno(r, "cannot clear the counters of the uplink") : 0;
 }
@@ -295,7 +295,7 @@ static void remove_uplink(struct uplinks *uplinks, struct uplink *uplink)
 	bridges_changed(uplinks->bridges);
 }
 
-/* Updates the fast path now, since a change must be in force when its command returns. */
+/* Updates the fast path now, since a change must be active when its command returns. */
 static void refresh_bridges(struct bridges *bridges)
 {
 	bridges_changed(bridges);
@@ -348,11 +348,11 @@ int uplink_add(struct uplinks *uplinks, const struct uplink_wish *wish, bool con
 /* A device that does not take the new mode goes back to the old one. */
 static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum uplink_mode mode)
 {
-	enum uplink_mode former = uplink->mode;
+	enum uplink_mode previous = uplink->mode;
 	uint32_t ifindex = uplink->ifindex;
 	int r = 0;
 
-	if (mode == former)
+	if (mode == previous)
 		return 0;
 	if (ifindex)
 		r = uplink_detach(uplinks->hooks, uplink);
@@ -361,7 +361,7 @@ static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum upli
 	uplink->mode = mode;
 	r = ifindex ? attach_uplink(uplinks, uplink, ifindex) : 0;
 	if (r < 0) {
-		uplink->mode = former;
+		uplink->mode = previous;
 		attach_uplink(uplinks, uplink, ifindex);
 	}
 	return r;
@@ -369,7 +369,7 @@ static int change_mode(struct uplinks *uplinks, struct uplink *uplink, enum upli
 
 /* Applies the change and commits the staged file, which only a broken disk prevents. */
 static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
-			  const struct uplink_wish *wish, struct staged_file *file)
+			  const struct uplink_wish *wish, struct prepared_file *file)
 {
 	bool strips = uplink->strips;
 	int r = change_mode(uplinks, uplink, wish->mode);
@@ -380,26 +380,26 @@ static int enforce_uplink(struct uplinks *uplinks, struct uplink *uplink,
 	r = uplink_publish(uplinks->object, uplink);
 	/* Only now do we know whether the device strips tags. */
 	if (r == 0 && strips != uplink->strips)
-		r = stage_file(uplinks, NULL, NULL, file);
+		r = prepare_uplinks_file(uplinks, NULL, NULL, file);
 	return r < 0 ? r : commit_file(file);
 }
 
 int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct uplink_wish *wish)
 {
-	_cleanup_staged_ struct staged_file file = {};
-	const struct uplink former = *uplink;
-	struct uplink next = former;
+	_cleanup_prepared_ struct prepared_file file = {};
+	const struct uplink previous = *uplink;
+	struct uplink next = previous;
 	int r;
 
 	next.mode = wish->mode;
 	next.fast = wish->fast;
-	r = stage_file(uplinks, uplink, &next, &file);
+	r = prepare_uplinks_file(uplinks, uplink, &next, &file);
 	if (r < 0)
 		return r;
 	r = enforce_uplink(uplinks, uplink, wish, &file);
 	if (r < 0) {
-		change_mode(uplinks, uplink, former.mode);
-		uplink->fast = former.fast;
+		change_mode(uplinks, uplink, previous.mode);
+		uplink->fast = previous.fast;
 		uplink_publish(uplinks->object, uplink);
 	}
 	refresh_bridges(uplinks->bridges);
@@ -408,8 +408,8 @@ int uplink_set(struct uplinks *uplinks, struct uplink *uplink, const struct upli
 
 int uplink_del(struct uplinks *uplinks, struct uplink *uplink)
 {
-	_cleanup_staged_ struct staged_file file = {};
-	int r = stage_file(uplinks, uplink, NULL, &file);
+	_cleanup_prepared_ struct prepared_file file = {};
+	int r = prepare_uplinks_file(uplinks, uplink, NULL, &file);
 
 	if (r == 0 && uplink->ifindex)
 		r = uplink_detach(uplinks->hooks, uplink);

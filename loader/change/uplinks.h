@@ -29,7 +29,7 @@ int uplink_must_be_ours(const struct uplinks *uplinks, const struct uplink *upli
 
 /* Reads uplinks.json and finds out which uplinks are attached. */
 int uplinks_restore(struct uplinks *uplinks);
-/* Replaces the former programs with ours. Any error restores the former ones. */
+/* Replaces the previous programs with ours. Any error restores the previous ones. */
 int uplinks_upgrade(struct uplinks *uplinks);
 /* Adds, changes and removes configured uplinks to match the configuration. Errors are logged. */
 void uplinks_configure(struct uplinks *uplinks);

@@ -39,7 +39,7 @@ static int unlearn(struct wanted_vport *wanted, size_t nr, const struct vport_sp
 
 static int prepare_change(struct realised *realised, const struct vport *changed,
 			  const struct vport_spec *spec, struct revision **revision, size_t *index,
-			  struct staged_file *file, struct policy_errors *errors)
+			  struct prepared_file *file, struct policy_errors *errors)
 {
 	size_t nr;
 	struct wanted_vport *wanted = wanted_list(realised->vports->list, realised->vports->nr,
@@ -49,7 +49,7 @@ static int prepare_change(struct realised *realised, const struct vport *changed
 	if (r == 0 && spec)
 		r = unlearn(wanted, nr, spec);
 	if (r == 0)
-		r = vports_stage_file(realised->instance, wanted, nr, file);
+		r = vports_prepare_file(realised->instance, wanted, nr, file);
 	if (r < 0) {
 		wanted_free(wanted, nr);
 		return r;
@@ -138,7 +138,7 @@ static struct wanted_vport *wanted_with(const struct vports *vports, struct new_
 }
 
 static int prepare_new(struct realised *realised, struct new_vport *new, size_t nr_new,
-		       struct revision **revision, struct staged_file *file,
+		       struct revision **revision, struct prepared_file *file,
 		       struct policy_errors *errors)
 {
 	size_t nr;
@@ -149,7 +149,7 @@ static int prepare_new(struct realised *realised, struct new_vport *new, size_t 
 		if (vports_must_unlearn(realised->vports, *new[i].spec))
 			r = unlearn(wanted, nr, *new[i].spec);
 	if (r == 0)
-		r = vports_stage_file(realised->instance, wanted, nr, file);
+		r = vports_prepare_file(realised->instance, wanted, nr, file);
 	if (r < 0) {
 		wanted_free(wanted, nr);
 		return r;
@@ -220,7 +220,7 @@ static int add_new_vports(struct vport_editor *editor, struct new_vport *new, si
 			  struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_staged_ struct staged_file file = {};
+	_cleanup_prepared_ struct prepared_file file = {};
 	int r = prepare_new(editor->realised, new, nr, &revision, &file, errors);
 
 	if (r < 0)
@@ -286,7 +286,7 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	       struct policy_errors *errors)
 {
 	_cleanup_free_ struct new_vport *new = calloc(nr + 1, sizeof(*new));
-	int r = new ? vports_check_room(editor->vports, nr)
+	int r = new ? vports_check_capacity(editor->vports, nr)
 		    : fail_errno(-ENOMEM, "cannot add %zu vports", nr);
 
 	for (size_t i = 0; i < nr && r == 0; i++) {
@@ -314,7 +314,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	      struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_staged_ struct staged_file file = {};
+	_cleanup_prepared_ struct prepared_file file = {};
 	_cleanup_attaching_ struct attaching attaching = {};
 	bool moves = strcmp(vport->spec->dev, (*spec)->dev) != 0;
 	size_t index;
@@ -328,7 +328,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	if (r == 0)
 		r = prepare_change(editor->realised, vport, *spec, &revision, &index, &file,
 				   errors);
-	/* Both devices deny or decide by the old rules until the new ones are in force. */
+	/* Both devices deny or decide by the old rules until the new ones are active. */
 	if (r == 0 && moves)
 		r = device_begin(editor->vports, vport, (*spec)->dev, &attaching);
 	if (r == 0)
@@ -343,7 +343,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	if (moves) {
 		int kept;
 
-		bridge_guard_shut(editor->bridge_guard, vport->ifindex);
+		bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
 		kept = attach_keep(&attaching, vport);
 		if (kept == 0)
 			kept = device_orient(editor->vports, vport, vport->ifindex);
@@ -363,7 +363,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
-	_cleanup_staged_ struct staged_file file = {};
+	_cleanup_prepared_ struct prepared_file file = {};
 	size_t index;
 	int r;
 
@@ -380,7 +380,7 @@ int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_er
 		return r;
 	}
 	tell_of_vport(editor, "removed", vport);
-	bridge_guard_shut(editor->bridge_guard, vport->ifindex);
+	bridge_guard_blocked(editor->bridge_guard, vport->ifindex);
 	vports_take(editor->vports, vport);
 	vport_remove(editor->vports, vport);
 	return 0;
@@ -517,7 +517,7 @@ static bool may_leave_out(const struct vport *vport)
 	return vport->spec->pattern[0] && !(vport->config.flags & DFW_VPORT_READY);
 }
 
-/* Marks the vports made by patterns that the policy refuses, unless they are already in force. */
+/* Marks the vports made by patterns that the policy refuses, unless they are already active. */
 static void leave_out(struct realised *realised)
 {
 	for (size_t i = 0; i < realised->vports->nr; i++)

@@ -267,7 +267,7 @@ static int change_old(struct vport_editor *editor, struct plans *plans, json_t *
 	return r;
 }
 
-int vports_apply(struct devices *devices, const struct vport_list *list, json_t **told,
+int vports_apply(struct devices *devices, const struct vport_list *list, json_t **response,
 		 struct policy_errors *errors)
 {
 	_cleanup_plans_ struct plans plans = {};
@@ -286,6 +286,6 @@ int vports_apply(struct devices *devices, const struct vport_list *list, json_t 
 			r = devices_scan(devices);
 	}
 	if (r == 0)
-		*told = TAKE_PTR(names);
+		*response = TAKE_PTR(names);
 	return r;
 }

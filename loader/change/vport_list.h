@@ -20,9 +20,9 @@ struct vport_list {
 };
 
 /* Makes the vports match the list. Checks the whole list before any change, and adds all new vports
- * or none. *told is {"added": names, "changed": names, "removed": names, "opened": devices,
+ * or none. *response is {"added": names, "changed": names, "removed": names, "opened": devices,
  * "unchanged": number}. -EINVAL and -EEXIST: the list is wrong; the log names the vport. */
-int vports_apply(struct devices *devices, const struct vport_list *list, json_t **told,
+int vports_apply(struct devices *devices, const struct vport_list *list, json_t **response,
 		 struct policy_errors *errors);
 
 #endif

@@ -14,16 +14,16 @@
 #include "log.h"
 #include "api/pins/view.h"
 
-#define LOOK_MS	    1000 /* between checks that the trial still runs */
+#define LOOK_MS	    1000 /* between checks that the commit-confirm still runs */
 #define PATIENCE_MS 2000 /* time for a running or restarting dfwd to revert */
-#define MOST_WORDS  32
+#define MAX_WORDS   32
 
 static struct {
 	int argc;
 	char **argv;
 } own;
 
-void keeper_arguments(int argc, char **argv)
+void watchdog_arguments(int argc, char **argv)
 {
 	own.argc = argc;
 	own.argv = argv;
@@ -44,10 +44,10 @@ static int spawn(char **argv, pid_t *pid)
 	return -r;
 }
 
-void keeper_start(uint32_t generation, uint64_t until_ms)
+void watchdog_start(uint32_t generation, uint64_t until_ms)
 {
-	char option[] = "--" KEEPER_OPTION, value[48], *argv[MOST_WORDS + 3] = {};
-	int nr = own.argc < MOST_WORDS ? own.argc : MOST_WORDS, r;
+	char option[] = "--" WATCHDOG_OPTION, value[48], *argv[MAX_WORDS + 3] = {};
+	int nr = own.argc < MAX_WORDS ? own.argc : MAX_WORDS, r;
 	pid_t pid;
 
 	if (!nr)
@@ -57,14 +57,14 @@ void keeper_start(uint32_t generation, uint64_t until_ms)
 	argv[nr] = option;
 	argv[nr + 1] = value;
 	r = spawn(argv, &pid);
-	/* The keeper forks at once, so this wait is short. */
+	/* The watchdog forks at once, so this wait is short. */
 	if (r == 0 && waitpid(pid, NULL, 0) < 0)
 		r = -errno;
 	if (r < 0)
 		log_errno(r, "if dfwd dies now, the policy will not be rolled back");
 }
 
-/* ---- In the keeper --------------------------------------------------------------------------- */
+/* ---- In the watchdog ------------------------------------------------------------------------- */
 
 static bool still_runs(const char *instance, const char *state_dir, uint32_t generation)
 {
@@ -88,15 +88,15 @@ static bool is_served(const char *run_dir)
 	return fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0;
 }
 
-static void keeper_sleep_ms(uint64_t ms)
+static void watchdog_sleep_ms(uint64_t ms)
 {
 	const struct timespec time = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
 
 	nanosleep(&time, NULL);
 }
 
-bool keeper_wait(const char *instance, const char *run_dir, const char *state_dir,
-		 const char *value)
+bool watchdog_wait(const char *instance, const char *run_dir, const char *state_dir,
+		   const char *value)
 {
 	uint32_t generation;
 	uint64_t until, now;
@@ -106,12 +106,12 @@ bool keeper_wait(const char *instance, const char *run_dir, const char *state_di
 	if (daemon(0, 1) < 0)
 		log_errno(-errno, "if dfwd dies now, the policy will not be rolled back");
 	while ((now = boot_ms()) < until) {
-		keeper_sleep_ms(until - now < LOOK_MS ? until - now : LOOK_MS);
+		watchdog_sleep_ms(until - now < LOOK_MS ? until - now : LOOK_MS);
 		if (!still_runs(instance, state_dir, generation))
 			return false;
 	}
 	if (is_served(run_dir))
-		keeper_sleep_ms(PATIENCE_MS);
+		watchdog_sleep_ms(PATIENCE_MS);
 	if (is_served(run_dir) || !still_runs(instance, state_dir, generation))
 		return false;
 	log_notice("dfwd does not run, and nobody has confirmed policy generation %" PRIu32

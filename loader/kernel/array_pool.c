@@ -12,14 +12,14 @@
 #define ARRAYS	    8
 #define PAGE_BYTES  4096
 #define LEAST_BYTES (128U << 10)
-#define MOST_BYTES  (8U << 20)
+#define MAX_BYTES   (8U << 20)
 
 static struct pooled {
 	int map; /* 0: none */
 	void *memory;
 	size_t bytes;
 	uint32_t value_bytes;
-	uint32_t room;
+	uint32_t capacity;
 	uint32_t flags;
 	int outer;
 	uint32_t index;
@@ -33,26 +33,26 @@ static void drop_array(struct pooled *array)
 	*array = (struct pooled){};
 }
 
-static bool array_fits(const struct pooled *array, const struct map_shape *shape, uint32_t room)
+static bool array_fits(const struct pooled *array, const struct map_shape *shape, uint32_t capacity)
 {
-	return array->map && !array->used && array->room == room && array->flags == shape->flags &&
-	       array->value_bytes == shape->value_bytes;
+	return array->map && !array->used && array->capacity == capacity &&
+	       array->flags == shape->flags && array->value_bytes == shape->value_bytes;
 }
 
 /* Returns a free array that fits, or an empty entry. NULL: all are in use. */
-static struct pooled *find_array(const struct map_shape *shape, uint32_t room)
+static struct pooled *find_array(const struct map_shape *shape, uint32_t capacity)
 {
-	struct pooled *place = NULL;
+	struct pooled *cell = NULL;
 
 	for (size_t i = 0; i < ARRAYS; i++) {
-		if (array_fits(&pool[i], shape, room))
+		if (array_fits(&pool[i], shape, capacity))
 			return &pool[i];
-		if (!pool[i].used && (!place || !pool[i].map))
-			place = &pool[i];
+		if (!pool[i].used && (!cell || !pool[i].map))
+			cell = &pool[i];
 	}
-	if (place && place->map)
-		drop_array(place);
-	return place;
+	if (cell && cell->map)
+		drop_array(cell);
+	return cell;
 }
 
 /* The table of services is large and mostly zeroes, and an untouched page costs nothing.
@@ -69,9 +69,9 @@ static void copy_to_zeroes(char *to, const char *from, size_t bytes)
 }
 
 static int make(const struct object *object, const struct outer_map *outer, const char *name,
-		size_t bytes, uint32_t room, struct pooled *array)
+		size_t bytes, uint32_t capacity, struct pooled *array)
 {
-	_cleanup_close_ int map = object_make_map(object, &outer->inner, name, room);
+	_cleanup_close_ int map = object_make_map(object, &outer->inner, name, capacity);
 	void *memory;
 
 	if (map < 0)
@@ -84,27 +84,27 @@ static int make(const struct object *object, const struct outer_map *outer, cons
 		.memory = memory,
 		.bytes = bytes,
 		.value_bytes = outer->inner.value_bytes,
-		.room = room,
+		.capacity = capacity,
 		.flags = outer->inner.flags,
 	};
 	return 0;
 }
 
 int pool_array(const struct object *object, const struct outer_map *outer, const char *name,
-	       uint32_t index, const void *values, size_t bytes, uint32_t room)
+	       uint32_t index, const void *values, size_t bytes, uint32_t capacity)
 {
-	size_t all = (size_t)room * outer->inner.value_bytes;
+	size_t all = (size_t)capacity * outer->inner.value_bytes;
 	struct pooled *array;
 	bool is_new;
 	int r, map;
 
-	if (!(outer->inner.flags & BPF_F_MMAPABLE) || all < LEAST_BYTES || all > MOST_BYTES)
+	if (!(outer->inner.flags & BPF_F_MMAPABLE) || all < LEAST_BYTES || all > MAX_BYTES)
 		return -ENOENT;
-	array = find_array(&outer->inner, room);
+	array = find_array(&outer->inner, capacity);
 	if (!array)
 		return -ENOENT;
 	is_new = !array->map;
-	r = is_new ? make(object, outer, name, all, room, array) : 0;
+	r = is_new ? make(object, outer, name, all, capacity, array) : 0;
 	map = r < 0 ? r : fcntl(array->map, F_DUPFD_CLOEXEC, 0);
 	if (map < 0)
 		return r < 0 ? r : -errno;

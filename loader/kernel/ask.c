@@ -57,18 +57,18 @@ static void put_ethernet(struct probe_frame *frame, const uint8_t to[6], const u
 /* ---- ARP ------------------------------------------------------------------------------------- */
 
 /* A request for the address from `sender`, in network byte order. */
-static void put_arp(struct probe_frame *frame, const struct address_question *question,
+static void put_arp(struct probe_frame *frame, const struct address_probe *probe,
 		    const uint8_t mac[6], uint32_t sender)
 {
 	static const uint8_t all[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, none[6];
 	static const uint8_t head[] = {0, 1, 8, 0, 6, 4, 0, ARP_REQUEST};
 
-	put_ethernet(frame, all, mac, question->vlan, ETHERTYPE_ARP);
+	put_ethernet(frame, all, mac, probe->vlan, ETHERTYPE_ARP);
 	frame_append(frame, head, sizeof(head));
 	frame_append(frame, mac, 6);
 	frame_append(frame, &sender, sizeof(sender));
 	frame_append(frame, none, 6);
-	frame_append(frame, question->address.bytes + 12, 4);
+	frame_append(frame, probe->address.bytes + 12, 4);
 }
 
 /* ---- Neighbour discovery --------------------------------------------------------------------- */
@@ -84,7 +84,7 @@ static uint16_t internet_checksum(const uint8_t *data, size_t bytes, uint32_t su
 }
 
 /* `link`: the MAC that an option names; NULL: there is none. */
-static void put_nd(struct probe_frame *frame, const struct address_question *question,
+static void put_nd(struct probe_frame *frame, const struct address_probe *probe,
 		   const uint8_t mac[6], uint8_t type, const struct dfw_addr *from,
 		   const struct dfw_addr *to, const uint8_t *link)
 {
@@ -98,7 +98,7 @@ static void put_nd(struct probe_frame *frame, const struct address_question *que
 	size_t at, addresses;
 	uint16_t sum;
 
-	put_ethernet(frame, group, mac, question->vlan, ETHERTYPE_IP6);
+	put_ethernet(frame, group, mac, probe->vlan, ETHERTYPE_IP6);
 	append16(frame, 0x6000);
 	append16(frame, 0);
 	append16(frame, bytes);
@@ -109,7 +109,7 @@ static void put_nd(struct probe_frame *frame, const struct address_question *que
 	at = frame->nr;
 	frame_append(frame, head, sizeof(head));
 	frame_append(frame, &flags, sizeof(flags));
-	frame_append(frame, &question->address, sizeof(question->address));
+	frame_append(frame, &probe->address, sizeof(probe->address));
 	if (link) {
 		frame_append(frame, option, sizeof(option));
 		frame_append(frame, link, 6);
@@ -131,21 +131,20 @@ static struct dfw_addr solicited_group(const struct dfw_addr *address)
 /* ---- Sending --------------------------------------------------------------------------------- */
 
 /* A packet socket sends to the device's egress. That leads to the VM, except on a macvtap. */
-static uint32_t mark_from_vm(const struct address_question *question)
+static uint32_t mark_from_vm(const struct address_probe *probe)
 {
-	return question->reversed ? 0 : DFW_MARK_TURN;
+	return probe->reversed ? 0 : DFW_MARK_TURN;
 }
 
-static uint32_t mark_to_vm(const struct address_question *question)
+static uint32_t mark_to_vm(const struct address_probe *probe)
 {
-	return question->reversed ? DFW_MARK_TURN : DFW_MARK_PASS;
+	return probe->reversed ? DFW_MARK_TURN : DFW_MARK_PASS;
 }
 
-static int send_marked(const struct address_question *question, const struct probe_frame *frame,
+static int send_marked(const struct address_probe *probe, const struct probe_frame *frame,
 		       uint32_t mark)
 {
-	const struct sockaddr_ll to = {.sll_family = AF_PACKET,
-				       .sll_ifindex = (int)question->ifindex};
+	const struct sockaddr_ll to = {.sll_family = AF_PACKET, .sll_ifindex = (int)probe->ifindex};
 	static int fd = -1; /* stays open: closing a packet socket takes milliseconds */
 
 	if (fd < 0)
@@ -168,80 +167,79 @@ static int device_mac(uint32_t ifindex, uint8_t mac[6])
 	return 0;
 }
 
-static int ask_arp(const struct address_question *question, const uint8_t mac[6], uint32_t mark)
+static int ask_arp(const struct address_probe *probe, const uint8_t mac[6], uint32_t mark)
 {
 	struct probe_frame frame = {};
 	int r;
 
-	put_arp(&frame, question, mac, htonl(DFW_NEUTRAL_IP4));
-	r = send_marked(question, &frame, mark);
-	if (r < 0 || !question->probes)
+	put_arp(&frame, probe, mac, htonl(DFW_NEUTRAL_IP4));
+	r = send_marked(probe, &frame, mark);
+	if (r < 0 || !probe->probes)
 		return r;
 	frame = (struct probe_frame){};
-	put_arp(&frame, question, mac, 0);
-	return send_marked(question, &frame, mark);
+	put_arp(&frame, probe, mac, 0);
+	return send_marked(probe, &frame, mark);
 }
 
-int ask_network(const struct address_question *question)
+int ask_network(const struct address_probe *probe)
 {
-	const struct dfw_addr nobody = {}, group = solicited_group(&question->address);
+	const struct dfw_addr nobody = {}, group = solicited_group(&probe->address);
 	struct probe_frame frame = {};
 
-	if (addr_is_v4(&question->address))
-		return ask_arp(question, question->mac, mark_from_vm(question));
-	put_nd(&frame, question, question->mac, ICMP6_SOLICITATION, &nobody, &group, NULL);
-	return send_marked(question, &frame, mark_from_vm(question));
+	if (addr_is_v4(&probe->address))
+		return ask_arp(probe, probe->mac, mark_from_vm(probe));
+	put_nd(&frame, probe, probe->mac, ICMP6_SOLICITATION, &nobody, &group, NULL);
+	return send_marked(probe, &frame, mark_from_vm(probe));
 }
 
-int ask_station(const struct address_question *question, const uint8_t station[6])
+int ask_station(const struct address_probe *probe, const uint8_t station[6])
 {
 	const uint64_t halves[2] = {htobe64(DFW_NEUTRAL_IP6_HIGH), htobe64(DFW_NEUTRAL_IP6_LOW)};
-	const struct dfw_addr group = solicited_group(&question->address);
+	const struct dfw_addr group = solicited_group(&probe->address);
 	struct probe_frame frame = {};
 	struct dfw_addr neutral;
 
 	/* The answer to duplicate detection is multicast, which EVPN does not forward. */
 	memcpy(&neutral, halves, sizeof(neutral));
-	if (addr_is_v4(&question->address))
-		put_arp(&frame, question, question->mac, 0);
+	if (addr_is_v4(&probe->address))
+		put_arp(&frame, probe, probe->mac, 0);
 	else
-		put_nd(&frame, question, question->mac, ICMP6_SOLICITATION, &neutral, &group,
-		       question->mac);
+		put_nd(&frame, probe, probe->mac, ICMP6_SOLICITATION, &neutral, &group, probe->mac);
 	memcpy(frame.bytes, station, 6);
-	return send_marked(question, &frame, mark_from_vm(question));
+	return send_marked(probe, &frame, mark_from_vm(probe));
 }
 
-int ask_vm(const struct address_question *question)
+int ask_vm(const struct address_probe *probe)
 {
-	const struct dfw_addr group = solicited_group(&question->address);
+	const struct dfw_addr group = solicited_group(&probe->address);
 	struct probe_frame frame = {};
 	struct dfw_addr from;
 	uint8_t mac[6];
-	int r = device_mac(question->ifindex, mac);
+	int r = device_mac(probe->ifindex, mac);
 
 	if (r < 0)
 		return r;
 	/* A macvtap has the VM's own MAC, so ask from the MAC that its tap would have. */
-	if (question->reversed)
+	if (probe->reversed)
 		mac[0] = mac[0] == 0xfe ? 0xfa : 0xfe;
-	if (addr_is_v4(&question->address))
-		return ask_arp(question, mac, mark_to_vm(question));
+	if (addr_is_v4(&probe->address))
+		return ask_arp(probe, mac, mark_to_vm(probe));
 	from = addr_of_mac(mac);
-	put_nd(&frame, question, mac, ICMP6_SOLICITATION, &from, &group, mac);
-	return send_marked(question, &frame, mark_to_vm(question));
+	put_nd(&frame, probe, mac, ICMP6_SOLICITATION, &from, &group, mac);
+	return send_marked(probe, &frame, mark_to_vm(probe));
 }
 
-int ask_announce(const struct address_question *question)
+int ask_announce(const struct address_probe *probe)
 {
 	const struct dfw_addr all_nodes = {{0xff, 0x02, [15] = 1}};
 	struct probe_frame frame = {};
 	uint32_t own;
 
-	memcpy(&own, question->address.bytes + 12, sizeof(own));
-	if (addr_is_v4(&question->address))
-		put_arp(&frame, question, question->mac, own);
+	memcpy(&own, probe->address.bytes + 12, sizeof(own));
+	if (addr_is_v4(&probe->address))
+		put_arp(&frame, probe, probe->mac, own);
 	else
-		put_nd(&frame, question, question->mac, ICMP6_ADVERT, &question->address,
-		       &all_nodes, question->mac);
-	return send_marked(question, &frame, mark_from_vm(question));
+		put_nd(&frame, probe, probe->mac, ICMP6_ADVERT, &probe->address, &all_nodes,
+		       probe->mac);
+	return send_marked(probe, &frame, mark_from_vm(probe));
 }

@@ -16,7 +16,7 @@
  * as a conflict, and gives up its address.
  */
 
-struct address_question {
+struct address_probe {
 	bool reversed;	  /* the device is a macvtap */
 	uint32_t ifindex; /* the vport's device */
 	uint16_t vlan;	  /* 0: untagged */
@@ -29,13 +29,13 @@ struct address_question {
 
 /* Asks the network, on the VM's behalf, whether the address is in use. The answer goes to the VM,
  * and the datapath records it. */
-int ask_network(const struct address_question *question);
+int ask_network(const struct address_probe *probe);
 /* Like ask_network, but asks only `station`, and in a way that only the address's owner answers.
  * Proxy ARP ignores a probe, and a bridge that suppresses ARP and ND forwards a unicast frame. */
-int ask_station(const struct address_question *question, const uint8_t station[6]);
+int ask_station(const struct address_probe *probe, const uint8_t station[6]);
 /* Asks the VM whether it has the address. */
-int ask_vm(const struct address_question *question);
+int ask_vm(const struct address_probe *probe);
 /* Announces the address on the VM's behalf. */
-int ask_announce(const struct address_question *question);
+int ask_announce(const struct address_probe *probe);
 
 #endif

@@ -112,10 +112,10 @@ static uint32_t slot_of(const struct object *object, uint32_t ifindex)
 	return map_get(object->port_slots, &ifindex, &slot) == 0 ? slot + 1 : 0;
 }
 
-static void slot_back(const struct object *object, uint32_t ifindex, uint32_t former)
+static void slot_back(const struct object *object, uint32_t ifindex, uint32_t previous)
 {
-	if (former)
-		slot_put(object, ifindex, former - 1);
+	if (previous)
+		slot_put(object, ifindex, previous - 1);
 	else
 		slot_remove(object, ifindex);
 }
@@ -132,12 +132,12 @@ int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t 
 	if (!ifindex)
 		return 0;
 	attaching->ifindex = ifindex;
-	attaching->former = slot_of(hooks->object, ifindex);
+	attaching->previous = slot_of(hooks->object, ifindex);
 	r = slot_put(hooks->object, ifindex, vport->slot);
 	if (r == 0)
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
 	/* No vport has the device, so a dfwd has died while it passed the links on. */
-	if (r == -EEXIST && attaching->former) {
+	if (r == -EEXIST && attaching->previous) {
 		hooks_gather(hooks, &owner, ifindex);
 		r = hooks_begin(hooks, &owner, ifindex, &attaching->hooked);
 	}
@@ -154,7 +154,7 @@ void attach_drop(struct attaching *attaching)
 	if (!hooks || !attaching->ifindex)
 		return;
 	hooks_drop(hooks, &attaching->owner, &attaching->hooked);
-	slot_back(hooks->object, attaching->ifindex, attaching->former);
+	slot_back(hooks->object, attaching->ifindex, attaching->previous);
 }
 
 int attach_keep(struct attaching *attaching, struct vport *vport)
@@ -181,20 +181,21 @@ int attach_keep(struct attaching *attaching, struct vport *vport)
 	return 0;
 }
 
-/* Gives the links of a shut device the datapath's programs. To add links and to remove the guard's
- * would wait for two to four grace periods a device. False: the device needs new links. */
-static bool take_shut_links(const struct hooks *hooks, struct vport *vport, uint32_t ifindex)
+/* Gives the links of a blocked device the datapath's programs. To add links and to remove the
+ * guard's would wait for two to four grace periods a device. False: the device needs new links. */
+static bool take_blocker_links(const struct hooks *hooks, struct vport *vport, uint32_t ifindex)
 {
-	const struct hook_owner owner = owner_of_vport(vport), shut = shut_owner(hooks, ifindex);
+	const struct hook_owner owner = owner_of_vport(vport),
+				blocked = blocker_owner(hooks, ifindex);
 	uint32_t found;
 
 	if (vport->ifindex || owner.front || owner.sides != sides || hooks->hook != HOOK_TCX ||
-	    hooks_find(hooks, &shut, 0, &found) < 0 || found != ifindex ||
+	    hooks_find(hooks, &blocked, 0, &found) < 0 || found != ifindex ||
 	    slot_of(hooks->object, ifindex))
 		return false;
 	/* The pins move first, or a crash would leave the datapath among the guard's links. */
 	if (slot_put(hooks->object, ifindex, vport->slot) < 0 ||
-	    hooks_pass(hooks, &shut, &owner) < 0 ||
+	    hooks_pass(hooks, &blocked, &owner) < 0 ||
 	    hooks_update(hooks, &owner, ifindex, &hooks->object->programs) < 0)
 		return false;
 	vport->ifindex = ifindex;
@@ -207,7 +208,7 @@ int attach_device(const struct hooks *hooks, struct vport *vport, uint32_t ifind
 	_cleanup_attaching_ struct attaching attaching = {};
 	int r;
 
-	if (take_shut_links(hooks, vport, ifindex))
+	if (take_blocker_links(hooks, vport, ifindex))
 		return 0;
 	r = attach_begin(hooks, vport, ifindex, &attaching);
 	if (r == 0)
@@ -317,7 +318,7 @@ static int update_vport(const struct hooks *hooks, const struct vport *vport,
 void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr)
 {
 	for (size_t i = 0; i < nr; i++)
-		if (update_vport(hooks, vports[i], &hooks->object->former) < 0)
+		if (update_vport(hooks, vports[i], &hooks->object->previous) < 0)
 			log_error("vport %s: cannot return to the former programs",
 				  vports[i]->spec->name);
 }
@@ -355,12 +356,12 @@ void attach_unmark_end(const struct hooks *hooks, const struct vport *vport)
 		hooks_unmark_end(hooks, &owner, vport->ifindex);
 }
 
-int attach_succeed(const struct hooks *hooks, const struct vport *vport, const struct hooks *former,
-		   const struct vport *theirs)
+int attach_succeed(const struct hooks *hooks, const struct vport *vport,
+		   const struct hooks *previous, const struct vport *theirs)
 {
 	const struct hook_owner owner = owner_of_vport(vport), their_owner = owner_of_vport(theirs);
 
-	return vport->ifindex ? hooks_succeed(hooks, &owner, former, &their_owner, vport->ifindex)
+	return vport->ifindex ? hooks_succeed(hooks, &owner, previous, &their_owner, vport->ifindex)
 			      : 0;
 }
 

@@ -24,7 +24,7 @@ struct attaching {
 	struct hook_owner owner;
 	struct hooked hooked;
 	uint32_t ifindex;
-	uint32_t former; /* the device's previous slot + 1; 0: none */
+	uint32_t previous; /* the device's previous slot + 1; 0: none */
 };
 int attach_begin(const struct hooks *hooks, const struct vport *vport, uint32_t ifindex,
 		 struct attaching *attaching);
@@ -62,16 +62,17 @@ bool attach_is_late(uint32_t ifindex);
  * spec. Call it before the device is enforced. */
 int attach_adopts(const struct vport *vport);
 
-/* Replaces the former programs with ours on every device. Any error restores the former ones. */
+/* Replaces the previous programs with ours on every device. Any error restores the previous
+ * ones. */
 int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size_t nr);
 
-/* hooks_unmark and hooks_succeed for a vport during an upgrade; see previous.h. `theirs` is the same
- * vport in the former build's pins. */
+/* hooks_unmark and hooks_succeed for a vport during an upgrade; see previous.h. `theirs` is the
+ * same vport in the previous build's pins. */
 int attach_unmark(const struct hooks *hooks, const struct vport *vport);
 void attach_unmark_end(const struct hooks *hooks, const struct vport *vport);
-int attach_succeed(const struct hooks *hooks, const struct vport *vport, const struct hooks *former,
-		   const struct vport *theirs);
+int attach_succeed(const struct hooks *hooks, const struct vport *vport,
+		   const struct hooks *previous, const struct vport *theirs);
 /* Detaches our programs in front of another build's, and leaves that build's attached. */
 int attach_end_front(const char *instance);
 

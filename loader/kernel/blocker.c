@@ -23,18 +23,18 @@ static const struct hook_side sides[HOOK_SIDES] = {
 	{"link_out", 0, .egress = false},
 };
 
-static const char *shut_path(const char *instance, const char *part, char *path)
+static const char *blocker_path(const char *instance, const char *part, char *path)
 {
 	char name[NAME_MAX + 1];
 
-	snprintf(name, sizeof(name), "%s%s", instance, DFW_SHUT_SUFFIX);
+	snprintf(name, sizeof(name), "%s%s", instance, DFW_BLOCKER_SUFFIX);
 	return pin_path(name, part, path);
 }
 
-static int open_shut_drops(const char *instance)
+static int open_blocker_drops(const char *instance)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int map = pin_open(shut_path(instance, DROPS, path));
+	_cleanup_close_ int map = pin_open(blocker_path(instance, DROPS, path));
 	int r;
 
 	if (map != -ENOENT)
@@ -63,47 +63,47 @@ static int load_program(int drops)
 		{.code = BPF_JMP | BPF_EXIT},
 	};
 
-	return bpf_prog_load(BPF_PROG_TYPE_SCHED_CLS, SHUT_PROGRAM, "GPL", program,
+	return bpf_prog_load(BPF_PROG_TYPE_SCHED_CLS, BLOCKER_PROGRAM, "GPL", program,
 			     ARRAY_SIZE(program), NULL);
 }
 
-int shut_program(const char *instance)
+int blocker_program(const char *instance)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int drops = -1;
-	int r = directory_make(shut_path(instance, NULL, path), 0700);
+	int r = directory_make(blocker_path(instance, NULL, path), 0700);
 
 	if (r == 0)
-		drops = r = open_shut_drops(instance);
+		drops = r = open_blocker_drops(instance);
 	return r < 0 ? r : load_program(drops);
 }
 
-int shut_device(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program)
+int blocker_attach(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program)
 {
 	char part[16], path[PATH_MAX];
 	int r;
 
 	snprintf(part, sizeof(part), "%u", ifindex);
-	r = directory_make(shut_path(instance, part, path), 0700);
-	return r < 0 ? r : hooks_shut(hooks, path, sides, ifindex, program);
+	r = directory_make(blocker_path(instance, part, path), 0700);
+	return r < 0 ? r : hooks_block(hooks, path, sides, ifindex, program);
 }
 
-struct hook_owner shut_owner(const struct hooks *hooks, uint32_t ifindex)
+struct hook_owner blocker_owner(const struct hooks *hooks, uint32_t ifindex)
 {
 	struct hook_owner owner = {.sides = sides};
 
 	snprintf(owner.folder, sizeof(owner.folder), "../%s%s/%u", hooks->object->instance,
-		 DFW_SHUT_SUFFIX, ifindex);
+		 DFW_BLOCKER_SUFFIX, ifindex);
 	return owner;
 }
 
-int shut_end(const char *instance, const char *run_dir, bool (*stays)(uint32_t ifindex, void *data),
-	     void *data)
+int blocker_end(const char *instance, const char *run_dir,
+		bool (*stays)(uint32_t ifindex, void *data), void *data)
 {
 	char path[PATH_MAX], part[16];
 	DIR *dir;
 	struct dirent *entry;
-	int left = 0, r = pin_folder_open_optional(shut_path(instance, NULL, path), &dir);
+	int left = 0, r = pin_folder_open_optional(blocker_path(instance, NULL, path), &dir);
 
 	while (dir && (entry = readdir(dir))) {
 		uint32_t ifindex = (uint32_t)strtoul(entry->d_name, NULL, 10);
@@ -116,7 +116,7 @@ int shut_end(const char *instance, const char *run_dir, bool (*stays)(uint32_t i
 			continue;
 		}
 		snprintf(part, sizeof(part), "%u", ifindex);
-		one = hooks_shut_end(run_dir, shut_path(instance, part, path), sides, ifindex);
+		one = hooks_block_end(run_dir, blocker_path(instance, part, path), sides, ifindex);
 		if (one == 0)
 			one = directory_remove(path);
 		if (one < 0)
@@ -125,6 +125,6 @@ int shut_end(const char *instance, const char *run_dir, bool (*stays)(uint32_t i
 	if (dir)
 		closedir(dir);
 	if (r == 0 && !left)
-		r = directory_remove(shut_path(instance, NULL, path));
+		r = directory_remove(blocker_path(instance, NULL, path));
 	return r < 0 ? r : left;
 }

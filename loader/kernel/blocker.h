@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_SHUT_H
-#define DFW_LOADER_SHUT_H
+#ifndef DFW_LOADER_BLOCKER_H
+#define DFW_LOADER_BLOCKER_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -8,23 +8,23 @@
 #include "hooks.h"
 
 /*
- * A shut device drops everything in both directions. The program has six instructions, so every
+ * A blocked device drops everything in both directions. The program has six instructions, so every
  * kernel accepts it. It is attached before the datapath is loaded, and stays if the kernel refuses
  * the datapath. Its pins are in INSTANCE%shut: a folder per device, named after its index, and the
  * packet counter `drops`.
  */
 
 /* Loads the program; its descriptor, or a negative errno. */
-int shut_program(const char *instance);
+int blocker_program(const char *instance);
 /* `hooks`: its object is not used. */
-int shut_device(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program);
+int blocker_attach(const struct hooks *hooks, const char *instance, uint32_t ifindex, int program);
 
-/* The owner of a shut device's links. */
-struct hook_owner shut_owner(const struct hooks *hooks, uint32_t ifindex);
+/* The owner of a blocked device's links. */
+struct hook_owner blocker_owner(const struct hooks *hooks, uint32_t ifindex);
 
-/* Opens the devices for which `stays` says false; NULL: all. Returns how many stay shut, or a
+/* Opens the devices for which `stays` says false; NULL: all. Returns how many stay blocked, or a
  * negative errno, logged. */
-int shut_end(const char *instance, const char *run_dir, bool (*stays)(uint32_t ifindex, void *data),
-	     void *data);
+int blocker_end(const char *instance, const char *run_dir,
+		bool (*stays)(uint32_t ifindex, void *data), void *data);
 
 #endif

@@ -9,7 +9,7 @@
 
 #define ONLINE	     "/sys/devices/system/cpu/online"
 #define ONLINE_BYTES 4096
-#define MOST_CPUS    128
+#define MAX_CPUS     128
 
 /* Parses a CPU list such as "0-3,6". */
 static int read_cpu_list(const char *text, cpu_set_t *cpus)
@@ -30,7 +30,7 @@ static int read_cpu_list(const char *text, cpu_set_t *cpus)
 			CPU_SET(first, cpus);
 		text = end + 1;
 	} while (*end == ',');
-	return CPU_COUNT(cpus) <= MOST_CPUS ? 0 : -E2BIG;
+	return CPU_COUNT(cpus) <= MAX_CPUS ? 0 : -E2BIG;
 }
 
 static int online(cpu_set_t *cpus)

@@ -55,7 +55,7 @@ static const struct {
 /* The flows of a table before the next frame. */
 struct snapshot {
 	struct dfw_flow_entry *entries;
-	size_t nr, room;
+	size_t nr, capacity;
 };
 
 struct dry_run {
@@ -169,7 +169,7 @@ static int find_packets(struct dry_run *dry)
 }
 
 /* A program's tag is a hash of its instructions, so equal tags mean equal behaviour. */
-static int check_program(int ours, int in_force)
+static int check_program(int ours, int current)
 {
 	struct bpf_prog_info mine = {}, theirs = {};
 	uint32_t bytes = sizeof(mine);
@@ -177,16 +177,16 @@ static int check_program(int ours, int in_force)
 
 	bytes = sizeof(theirs);
 	if (r == 0)
-		r = bpf_obj_get_info_by_fd(in_force, &theirs, &bytes);
+		r = bpf_obj_get_info_by_fd(current, &theirs, &bytes);
 	return r == 0 && memcmp(mine.tag, theirs.tag, sizeof(mine.tag)) != 0 ? -ESTALE : r;
 }
 
 /* Puts one of the twin's programs where the shaper finds it. */
 static int enter_program(const struct dry_run *dry, const char *name, uint32_t direction,
-			 int in_force)
+			 int current)
 {
 	int program = bpf_program__fd(bpf_object__find_program_by_name(dry->twin, name));
-	int r = check_program(program, in_force);
+	int r = check_program(program, current);
 
 	return r < 0 ? r : map_put(bpf_map__fd(dry->shaper->maps.programs), &direction, &program);
 }
@@ -260,7 +260,7 @@ static int install(struct dry_run *dry, struct outer_batch *batch, const struct 
 static int make_maps(struct dry_run *dry, const struct vport *vport)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
-	const uint32_t loopback = LOOPBACK, place = vport->slot + 1;
+	const uint32_t loopback = LOOPBACK, index = vport->slot + 1;
 	int r = 0;
 
 	drop_maps(dry);
@@ -272,7 +272,7 @@ static int make_maps(struct dry_run *dry, const struct vport *vport)
 	if (r == 0)
 		r = outer_batch_put(&batch);
 	if (r == 0)
-		r = map_put(twin_map(dry, "near_slots"), &loopback, &place);
+		r = map_put(twin_map(dry, "near_slots"), &loopback, &index);
 	if (r == 0)
 		dry->slot = vport->slot;
 	return r;
@@ -337,29 +337,29 @@ static bool is_number_of(const struct vport *vport, const void *key)
 	return ((const struct dfw_rule_flows_key *)key)->slot == vport->slot;
 }
 
-static bool is_grave_of(const struct vport *vport, const void *key)
+static bool is_tombstone_of(const struct vport *vport, const void *key)
 {
-	const struct dfw_grave_key *grave = key;
+	const struct dfw_tombstone_key *tombstone = key;
 
-	return memcmp(grave->vport, vport->config.uuid, sizeof(grave->vport)) == 0;
+	return memcmp(tombstone->vport, vport->config.uuid, sizeof(tombstone->vport)) == 0;
 }
 
 /* Copies the senders that have answered a challenge. They matter only during a flood. */
 static int copy_proven(const struct dry_run *dry, const struct dfw_vport_state *state)
 {
 	_cleanup_free_ struct dfw_proven *proven = NULL;
-	_cleanup_free_ uint32_t *places = NULL;
+	_cleanup_free_ uint32_t *cells = NULL;
 	int r;
 
 	if (state->bucket_syn_ns <= monotonic_ns())
 		return 0;
 	r = map_read_array(dry->object->proven, DFW_MAX_PROVEN, sizeof(*proven), (void **)&proven);
-	places = calloc(DFW_MAX_PROVEN, sizeof(*places));
-	if (r < 0 || !places)
+	cells = calloc(DFW_MAX_PROVEN, sizeof(*cells));
+	if (r < 0 || !cells)
 		return r < 0 ? r : -ENOMEM;
 	for (uint32_t i = 0; i < DFW_MAX_PROVEN; i++)
-		places[i] = i;
-	return map_put_batch(twin_map(dry, "proven"), places, proven, sizeof(*proven),
+		cells[i] = i;
+	return map_put_batch(twin_map(dry, "proven"), cells, proven, sizeof(*proven),
 			     DFW_MAX_PROVEN);
 }
 
@@ -382,7 +382,7 @@ static int copy_maps(struct dry_run *dry, const struct vport *vport, const int f
 	if (r == 0)
 		r = copy_hash(twin_map(dry, "rule_flows"), object->rule_flows, vport, is_number_of);
 	if (r == 0)
-		r = copy_hash(twin_map(dry, "graves"), object->graves, vport, is_grave_of);
+		r = copy_hash(twin_map(dry, "graves"), object->graves, vport, is_tombstone_of);
 	if (r == 0)
 		r = map_get(vport->state, &zero, &state);
 	if (r == 0)
@@ -394,14 +394,14 @@ static int snapshot_add(const struct dfw_flow_entry *entry, void *data)
 {
 	struct snapshot *snapshot = data;
 
-	if (snapshot->nr == snapshot->room) {
-		size_t room = 2 * snapshot->room + FLOW_PAGE_ENTRIES;
-		void *grown = reallocarray(snapshot->entries, room, sizeof(*entry));
+	if (snapshot->nr == snapshot->capacity) {
+		size_t capacity = 2 * snapshot->capacity + FLOW_PAGE_ENTRIES;
+		void *grown = reallocarray(snapshot->entries, capacity, sizeof(*entry));
 
 		if (!grown)
 			return -ENOMEM;
 		snapshot->entries = grown;
-		snapshot->room = room;
+		snapshot->capacity = capacity;
 	}
 	if (entry->flow.state != DFW_FLOW_DEAD)
 		snapshot->entries[snapshot->nr++] = *entry;

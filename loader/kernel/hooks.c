@@ -88,14 +88,14 @@ static const char *side_path(const struct hooks *hooks, const struct hook_owner 
 
 /* ---- tcx ------------------------------------------------------------------------------------- */
 
-/* Opens the former build's link, which ours must precede. Negative: it has none. */
-static int former_link(const struct hooks *hooks, const struct hook_owner *owner,
-		       const struct hook_side *side)
+/* Opens the previous build's link, which ours must precede. Negative: it has none. */
+static int previous_link(const struct hooks *hooks, const struct hook_owner *owner,
+			 const struct hook_side *side)
 {
-	char name[FORMER_NAME_LEN], part[sizeof(owner->folder) + 32], path[PATH_MAX];
+	char name[PREVIOUS_NAME_LEN], part[sizeof(owner->folder) + 32], path[PATH_MAX];
 
 	snprintf(part, sizeof(part), "%s/%s", owner->folder, side->pin);
-	return pin_open(pin_path(pins_former(hooks->object->instance, name), part, path));
+	return pin_open(pin_path(pins_previous(hooks->object->instance, name), part, path));
 }
 
 /* Returns zeros if the kernel does not answer. */
@@ -128,15 +128,15 @@ static int tcx_link_left(const struct hooks *hooks, const struct hook_owner *own
 	return -EEXIST;
 }
 
-/* Returns a new link. `place` is TCX_BEFORE or TCX_AFTER, and refers to the link `other` or, if
+/* Returns a new link. `index` is TCX_BEFORE or TCX_AFTER, and refers to the link `other` or, if
  * that is negative, to all programs. */
-static int tcx_attach(uint32_t ifindex, bool egress, int program, uint32_t place, int other)
+static int tcx_attach(uint32_t ifindex, bool egress, int program, uint32_t index, int other)
 {
 	const struct tcx_create create = {
 		.program = (uint32_t)program,
 		.ifindex = ifindex,
 		.attach_type = TCX_SIDE(egress),
-		.flags = other < 0 ? place : place | TCX_RELATIVE,
+		.flags = other < 0 ? index : index | TCX_RELATIVE,
 		.other = other < 0 ? 0 : (uint32_t)other,
 	};
 	int link = (int)syscall(SYS_bpf, BPF_LINK_CREATE, &create, sizeof(create));
@@ -147,7 +147,7 @@ static int tcx_attach(uint32_t ifindex, bool egress, int program, uint32_t place
 static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
 		    const struct hook_side *side, uint32_t ifindex)
 {
-	_cleanup_close_ int other = owner->front ? former_link(hooks, owner, side) : -1;
+	_cleanup_close_ int other = owner->front ? previous_link(hooks, owner, side) : -1;
 	int link = tcx_attach(ifindex, side->egress, side_program(&hooks->object->programs, side),
 			      TCX_BEFORE, other);
 
@@ -169,16 +169,16 @@ static int tcx_begin(const struct hooks *hooks, const struct hook_owner *owner,
 	return 0;
 }
 
-/* Detaches the former link explicitly, since its last reference may outlive its pin. */
+/* Detaches the previous link explicitly, since its last reference may outlive its pin. */
 static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *owner,
 			 const struct hook_side *side, int link)
 {
 	char path[PATH_MAX], temporary[PATH_MAX + sizeof(PIN_TEMPORARY)];
-	_cleanup_close_ int former = -1, left = -1;
+	_cleanup_close_ int previous = -1, left = -1;
 	int r;
 
 	side_path(hooks, owner, side, path);
-	former = pin_open(path);
+	previous = pin_open(path);
 	/* A link from tcx_link_left may have only its temporary pin, which pin_replace removes. */
 	snprintf(temporary, sizeof(temporary), "%s" PIN_TEMPORARY, path);
 	left = pin_open(temporary);
@@ -186,8 +186,8 @@ static int tcx_keep_side(const struct hooks *hooks, const struct hook_owner *own
 		r = rename(temporary, path) < 0 ? -errno : 0;
 	else
 		r = pin_replace(link, path);
-	if (r == 0 && former >= 0 && tcx_link_info(former).id != tcx_link_info(link).id)
-		bpf_link_detach(former);
+	if (r == 0 && previous >= 0 && tcx_link_info(previous).id != tcx_link_info(link).id)
+		bpf_link_detach(previous);
 	return r;
 }
 
@@ -383,7 +383,8 @@ static int clsact_remove(const char *run_dir, uint32_t ifindex)
 	int r;
 
 	if (access(clsact_mark(run_dir, ifindex, path), F_OK) < 0 ||
-	    filter_exists(ifindex, true, FILTER_MAIN) || filter_exists(ifindex, true, FILTER_SHUT))
+	    filter_exists(ifindex, true, FILTER_MAIN) ||
+	    filter_exists(ifindex, true, FILTER_BLOCKER))
 		return 0;
 	r = has_other_filter(ifindex, -1);
 	if (r == 0 && ingress_qdisc_of(ifindex) == QDISC_CLSACT)
@@ -551,7 +552,7 @@ static int attach_filters(const struct hooks *hooks, uint32_t ifindex,
 static int clsact_end(const char *run_dir, uint32_t ifindex, enum filter_role role)
 {
 	const uint32_t veth = ifindex | DFW_DETOUR_INDEX;
-	const bool last = role == FILTER_MAIN || role == FILTER_SHUT;
+	const bool last = role == FILTER_MAIN || role == FILTER_BLOCKER;
 	int r = remove_filter_pair(ifindex, role);
 
 	if (r == 0 && last)
@@ -694,7 +695,7 @@ void hooks_drop(const struct hooks *hooks, const struct hook_owner *owner, struc
 }
 
 int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct hooked *hooked,
-	       uint32_t former)
+	       uint32_t previous)
 {
 	int r = 0;
 
@@ -705,8 +706,8 @@ int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct
 		hooks_detach(hooks, owner, hooked->ifindex);
 		return r;
 	}
-	if (former && former != hooked->ifindex)
-		hooks_end_filters(hooks->run_dir, former); /* logs its errors */
+	if (previous && previous != hooked->ifindex)
+		hooks_end_filters(hooks->run_dir, previous); /* logs its errors */
 	for (size_t i = 0; i < HOOK_SIDES; i++)
 		cleanup_close(&hooked->links[i]);
 	hooked->ifindex = 0;
@@ -850,7 +851,7 @@ static enum hook hook_in_use(const struct hooks *hooks, const struct hook_owner 
 static int unmark_side(const struct hooks *hooks, const struct hook_owner *owner,
 		       const struct hook_side *side, uint32_t ifindex)
 {
-	_cleanup_close_ int theirs = former_link(hooks, owner, side), link = -1;
+	_cleanup_close_ int theirs = previous_link(hooks, owner, side), link = -1;
 	char path[PATH_MAX];
 
 	if (hook_in_use(hooks, owner) == HOOK_CLSACT)
@@ -887,7 +888,7 @@ void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner,
 }
 
 int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
-		  const struct hooks *theirs, const struct hook_owner *former, uint32_t ifindex)
+		  const struct hooks *theirs, const struct hook_owner *previous, uint32_t ifindex)
 {
 	const enum hook hook = hook_in_use(hooks, owner);
 	const uint32_t device = filtering_device(ifindex);
@@ -900,11 +901,11 @@ int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
 		r = hook == HOOK_CLSACT
 			    ? filter_remove(device, owner->sides[i].egress, FILTER_FRONT)
-			    : tcx_detach_side(theirs, former, &former->sides[i]);
+			    : tcx_detach_side(theirs, previous, &previous->sides[i]);
 	return r == -ENOLINK || r == -ENODEV ? 0 : r;
 }
 
-/* ---- Shut devices ---------------------------------------------------------------------------- */
+/* ---- Blocked devices ------------------------------------------------------------------------- */
 
 /* *known is the id of the last program found under that name, or 0. */
 static bool tcx_has(uint32_t ifindex, bool egress, const char *name, uint32_t *known)
@@ -933,38 +934,38 @@ bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES])
 	return side_enforced(ifindex, true, &known[0]) && side_enforced(ifindex, false, &known[1]);
 }
 
-static int tcx_shut_side(const char *folder, const struct hook_side *side, uint32_t ifindex,
-			 int program)
+static int tcx_block_side(const char *folder, const struct hook_side *side, uint32_t ifindex,
+			  int program)
 {
 	_cleanup_close_ int link = -1;
 	char path[PATH_MAX];
 
-	if (tcx_has(ifindex, side->egress, SHUT_PROGRAM, &(uint32_t){0}))
+	if (tcx_has(ifindex, side->egress, BLOCKER_PROGRAM, &(uint32_t){0}))
 		return 0;
 	snprintf(path, sizeof(path), "%s/%s", folder, side->pin);
 	link = tcx_attach(ifindex, side->egress, program, TCX_BEFORE, -1);
 	return link < 0 ? link : pin_replace(link, path);
 }
 
-int hooks_shut(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
-	       uint32_t ifindex, int program)
+int hooks_block(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
+		uint32_t ifindex, int program)
 {
-	const struct filter_pair pair = {FILTER_SHUT, {program, program}, HOOKS_VPORT};
+	const struct filter_pair pair = {FILTER_BLOCKER, {program, program}, HOOKS_VPORT};
 	int r = 0;
 
 	if (hooks->hook == HOOK_CLSACT)
 		return attach_filters(hooks, ifindex, &pair);
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
-		r = tcx_shut_side(folder, &sides[i], ifindex, program);
+		r = tcx_block_side(folder, &sides[i], ifindex, program);
 	return r;
 }
 
-int hooks_shut_end(const char *run_dir, const char *folder, const struct hook_side *sides,
-		   uint32_t ifindex)
+int hooks_block_end(const char *run_dir, const char *folder, const struct hook_side *sides,
+		    uint32_t ifindex)
 {
 	int r = hooks_end_links(folder, sides);
 
-	return r < 0 ? r : clsact_end(run_dir, ifindex, FILTER_SHUT);
+	return r < 0 ? r : clsact_end(run_dir, ifindex, FILTER_BLOCKER);
 }
 
 /* ---- After a daemon that is dead ------------------------------------------------------------- */

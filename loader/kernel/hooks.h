@@ -17,7 +17,7 @@ enum hook {
 	HOOK_CLSACT,
 };
 
-/* Whether the vports' devices shall have room for an ingress qdisc; see detour.h. */
+/* Whether the vports' devices shall have space for an ingress qdisc; see detour.h. */
 enum rate_limits {
 	RATE_LIMITS_AUTO, /* once this host is known to use rate limits */
 	RATE_LIMITS_ON,
@@ -63,9 +63,9 @@ struct hooked {
 /* Attaches to both sides, or to none. The owner's current device stays attached. */
 int hooks_begin(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex,
 		struct hooked *hooked);
-/* Makes the attachment permanent, and detaches the owner's previous device `former` (0: none). */
+/* Makes the attachment permanent, and detaches the owner's previous device `previous` (0: none). */
 int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct hooked *hooked,
-	       uint32_t former);
+	       uint32_t previous);
 /* Undoes hooks_begin, unless hooks_keep was called. */
 void hooks_drop(const struct hooks *hooks, const struct hook_owner *owner, struct hooked *hooked);
 
@@ -121,17 +121,17 @@ int hooks_update(const struct hooks *hooks, const struct hook_owner *owner, uint
 int hooks_unmark(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 void hooks_unmark_end(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 int hooks_succeed(const struct hooks *hooks, const struct hook_owner *owner,
-		  const struct hooks *theirs, const struct hook_owner *former, uint32_t ifindex);
+		  const struct hooks *theirs, const struct hook_owner *previous, uint32_t ifindex);
 
 /* For blocker.h. hooks_enforced checks that a dfw datapath runs on both sides of the device.
- * hooks_shut attaches SHUT_PROGRAM to both sides and pins the links in `folder`, an absolute path.
- * hooks_shut_end detaches it.
+ * hooks_block attaches BLOCKER_PROGRAM to both sides and pins the links in `folder`, an absolute
+ * path. hooks_block_end detaches it.
  * `known` starts as zeros, and remembers the ids of the programs for the next device. */
 bool hooks_enforced(uint32_t ifindex, uint32_t known[HOOK_SIDES]);
-int hooks_shut(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
-	       uint32_t ifindex, int program);
-int hooks_shut_end(const char *run_dir, const char *folder, const struct hook_side *sides,
-		   uint32_t ifindex);
+int hooks_block(const struct hooks *hooks, const char *folder, const struct hook_side *sides,
+		uint32_t ifindex, int program);
+int hooks_block_end(const char *run_dir, const char *folder, const struct hook_side *sides,
+		    uint32_t ifindex);
 
 /* Clean up after a dead daemon of any version: detach the links pinned in `folder` (an absolute
  * path), and remove our filters from a device. Errors are logged. */

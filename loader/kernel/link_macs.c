@@ -16,7 +16,7 @@ static void append_link(const struct link_event *link, void *data)
 {
 	struct link_macs *macs = data;
 
-	if (ARRAY_GROW(&macs->list, macs->nr, &macs->room, 64) < 0) {
+	if (ARRAY_GROW(&macs->list, macs->nr, &macs->capacity, 64) < 0) {
 		macs->incomplete = true;
 		return;
 	}

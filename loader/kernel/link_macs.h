@@ -17,7 +17,7 @@ struct link_macs {
 	struct links links; /* without a socket: there is no copy */
 	struct link_mac *list;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	bool incomplete; /* memory has run out */
 };
 

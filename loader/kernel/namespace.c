@@ -114,7 +114,7 @@ static bool has_slot(const char *instance, const char *folder, int port_slots)
 
 static enum attached vports_attached(const char *instance, int port_slots)
 {
-	enum attached most = ATTACHED_NOTHING;
+	enum attached max = ATTACHED_NOTHING;
 	char folder[NAME_MAX + 16], path[PATH_MAX];
 	DIR *dir = opendir(pin_path(instance, "vports", path));
 	struct dirent *entry;
@@ -126,16 +126,16 @@ static enum attached vports_attached(const char *instance, int port_slots)
 			continue;
 		snprintf(folder, sizeof(folder), "vports/%s", entry->d_name);
 		one = folder_attached(instance, folder, has_slot(instance, folder, port_slots));
-		most = one > most ? one : most;
+		max = one > max ? one : max;
 	}
 	if (dir)
 		closedir(dir);
-	return most;
+	return max;
 }
 
 static enum attached uplinks_attached(const char *instance, int uplink_list)
 {
-	enum attached most = ATTACHED_NOTHING;
+	enum attached max = ATTACHED_NOTHING;
 	struct dfw_uplink uplink;
 
 	for (uint32_t i = 0; i < DFW_MAX_UPLINKS; i++) {
@@ -145,9 +145,9 @@ static enum attached uplinks_attached(const char *instance, int uplink_list)
 		if (map_get(uplink_list, &i, &uplink) < 0 || !uplink.name[0])
 			continue;
 		one = folder_attached(instance, uplink_folder(uplink.name, folder), uplink.ifindex);
-		most = one > most ? one : most;
+		max = one > max ? one : max;
 	}
-	return most;
+	return max;
 }
 
 /* ---- A namespace that has gone --------------------------------------------------------------- */

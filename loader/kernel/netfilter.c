@@ -115,7 +115,8 @@ struct chain_walk {
 static int add_device_chain(struct netfilter *netfilter, struct netfilter_chain chain,
 			    const struct nlattr *name, bool prefix)
 {
-	if (ARRAY_GROW(&netfilter->on_devices, netfilter->nr_on_devices, &netfilter->room, 8) < 0)
+	if (ARRAY_GROW(&netfilter->on_devices, netfilter->nr_on_devices, &netfilter->capacity, 8) <
+	    0)
 		return -ENOMEM;
 	snprintf(chain.device, sizeof(chain.device), "%.*s", (int)mnl_attr_get_payload_len(name),
 		 mnl_attr_get_str(name));

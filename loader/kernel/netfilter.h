@@ -39,7 +39,7 @@ struct netfilter {
 	struct netfilter_chain bridge, ip4, ip6; /* the first chain of each; table "": none */
 	struct netfilter_chain *on_devices;
 	size_t nr_on_devices;
-	size_t room;
+	size_t capacity;
 };
 
 /* Returns 0 or a negative errno, like all functions here that return an int. */

@@ -82,7 +82,7 @@ int object_unpin(const char *instance)
 	return r;
 }
 
-/* ---- Adopting pinned maps -------------------------------------------------------------------- */
+/* ---- Reopening pinned maps ------------------------------------------------------------------- */
 
 static int refuse_pin(const char *pin, const char *why, const char *instance)
 {
@@ -165,7 +165,7 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	if (layout.version == DFW_LAYOUT_VERSION && layout.maps == count_maps(object) &&
 	    instance_maps_fit(object) && fits(object))
 		return 0;
-	if (!former_readable(&layout)) {
+	if (!previous_readable(&layout)) {
 		snprintf(why, sizeof(why),
 			 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
 			 "cannot "
@@ -178,10 +178,10 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 		"the pins are of layout version %u (dfwd %.44s), ours is %u: vports and flows are "
 		"taken over into new maps; the former ones decide until that is done",
 		layout.version, layout.build, DFW_LAYOUT_VERSION);
-	object->adopted = false;
+	object->reopened = false;
 	object->unfinished = true;
 	object->joins = true;
-	object->former_lock = object->lock;
+	object->previous_lock = object->lock;
 	object->lock = -1;
 	return pins_lock_unfinished(object->instance, &object->lock);
 }
@@ -235,14 +235,14 @@ static int reuse_maps(struct object *object)
 	return 0;
 }
 
-/* Opens the programs in force, and ours if an earlier start has loaded them. */
+/* Opens the active programs, and ours if an earlier start has loaded them. */
 static int open_pinned_programs(struct object *object)
 {
 	char pins[PATH_MAX], path[PATH_MAX];
 	struct bpf_program *program;
 
 	pin_path(object->instance, NULL, pins);
-	if (programs_open(pins, NULL, &object->former, path) < 0)
+	if (programs_open(pins, NULL, &object->previous, path) < 0)
 		return refuse_pin(path, "is missing", object->instance);
 	if (programs_open(pins, object->build, &object->programs, path) < 0)
 		return 0;
@@ -299,7 +299,7 @@ static int pin_all(struct object *object)
 	return programs_pin(pins_unfinished_path(object->instance, NULL, path), &object->programs);
 }
 
-static int pin_first(struct object *object, int (*finish_former)(const struct object *object))
+static int pin_first(struct object *object, int (*finish_previous)(const struct object *object))
 {
 	char unfinished[PATH_MAX], path[PATH_MAX];
 	int r;
@@ -320,7 +320,7 @@ static int pin_first(struct object *object, int (*finish_former)(const struct ob
 	if (r < 0)
 		return r;
 	if (object->joins)
-		r = finish_former(object);
+		r = finish_previous(object);
 	if (r == 0 && object->joins)
 		r = pins_set_aside(object->instance);
 	if (r < 0)
@@ -417,21 +417,21 @@ static int keep_programs(struct object *object)
 
 	if (object->programs.in >= 0)
 		return 0;
-	if (object->adopted)
+	if (object->reopened)
 		pin_path(object->instance, NULL, pins);
 	else
 		pins_unfinished_path(object->instance, NULL, pins);
 	return programs_keep(object->skeleton->obj, pins, object->build, &object->programs);
 }
 
-static int map_in_force(struct object *object)
+static int map_active(struct object *object)
 {
-	void *in_force = mmap(NULL, sizeof(*object->in_force), PROT_READ | PROT_WRITE, MAP_SHARED,
-			      object->active, 0);
+	void *current = mmap(NULL, sizeof(*object->current), PROT_READ | PROT_WRITE, MAP_SHARED,
+			     object->active, 0);
 
-	if (in_force == MAP_FAILED)
+	if (current == MAP_FAILED)
 		return -errno;
-	object->in_force = in_force;
+	object->current = current;
 	return 0;
 }
 
@@ -463,17 +463,17 @@ static int load_object(struct object *object)
 		fclose(load_log);
 	load_log = NULL;
 	if (r < 0)
-		return fail_errno(r, object->adopted ? "cannot load the programs on the pinned "
-						       "maps; enforcement goes on with "
-						       "the former ones"
-						     : "cannot load the programs");
+		return fail_errno(r, object->reopened ? "cannot load the programs on the pinned "
+							"maps; enforcement goes on with "
+							"the former ones"
+						      : "cannot load the programs");
 	free(object->load_log);
 	object->load_log = NULL;
 	find_fds(object);
 	r = keep_programs(object);
 	if (r < 0)
 		return r;
-	r = map_in_force(object);
+	r = map_active(object);
 	if (r < 0)
 		return fail_errno(r, "cannot mmap the active revision");
 	r = make_grace_maps(object);
@@ -496,9 +496,9 @@ static int find_secrets(struct object *object)
 	char path[PATH_MAX];
 	int r = 0;
 
-	if (object->adopted || object->joins)
+	if (object->reopened || object->joins)
 		fd = pin_open(pin_path(object->instance, "secrets", path));
-	if (object->adopted ||
+	if (object->reopened ||
 	    (fd >= 0 && map_info(fd, &info) == 0 && info.value_size == sizeof(*secrets)))
 		r = fd < 0 ? fd : map_get(fd, &zero, secrets);
 	else if (getrandom(secrets, sizeof(*secrets), 0) != sizeof(*secrets))
@@ -541,43 +541,43 @@ static int open_skeleton(struct object *object)
 
 int object_open(struct object *object, const char *instance,
 		bool (*maps_fit)(const struct object *object),
-		int (*finish_former)(const struct object *object))
+		int (*finish_previous)(const struct object *object))
 {
 	char path[PATH_MAX];
 	int r;
 
 	*object = (struct object){.instance = instance,
 				  .lock = -1,
-				  .former_lock = -1,
+				  .previous_lock = -1,
 				  .programs = NO_PROGRAMS,
-				  .former = NO_PROGRAMS,
+				  .previous = NO_PROGRAMS,
 				  .grace = -1,
 				  .grace_inner = -1};
 	r = pins_lock_or_make(instance, &object->lock);
 	if (r < 0)
 		return r;
-	object->adopted = access(pin_path(instance, NULL, path), F_OK) == 0;
-	object->unfinished = !object->adopted;
+	object->reopened = access(pin_path(instance, NULL, path), F_OK) == 0;
+	object->unfinished = !object->reopened;
 
 	r = namespace_cookie(&object->netns);
-	if (r == 0 && object->adopted)
+	if (r == 0 && object->reopened)
 		r = namespace_check(instance);
 	if (r == 0)
 		r = open_skeleton(object);
 	if (r == 0)
 		r = read_shapes(object);
-	if (r == 0 && object->adopted)
+	if (r == 0 && object->reopened)
 		r = choose_maps(object, maps_fit);
-	if (r == 0 && object->adopted)
+	if (r == 0 && object->reopened)
 		r = reuse_maps(object);
 	if (r == 0)
 		r = find_secrets(object);
-	if (r == 0 && object->adopted)
+	if (r == 0 && object->reopened)
 		r = open_pinned_programs(object);
 	if (r == 0)
 		r = load_object(object);
-	if (r == 0 && !object->adopted)
-		r = pin_first(object, finish_former);
+	if (r == 0 && !object->reopened)
+		r = pin_first(object, finish_previous);
 	return r;
 }
 
@@ -588,14 +588,14 @@ void object_close(struct object *object)
 	if (object->unfinished)
 		directory_remove(pins_unfinished_path(object->instance, NULL, path));
 	cleanup_close(&object->lock);
-	cleanup_close(&object->former_lock);
+	cleanup_close(&object->previous_lock);
 	programs_close(&object->programs);
-	programs_close(&object->former);
+	programs_close(&object->previous);
 	cleanup_close(&object->grace);
 	cleanup_close(&object->grace_inner);
-	if (object->in_force)
-		munmap(object->in_force, sizeof(*object->in_force));
-	object->in_force = NULL;
+	if (object->current)
+		munmap(object->current, sizeof(*object->current));
+	object->current = NULL;
 	dfw_tc__destroy(object->skeleton);
 	object->skeleton = NULL;
 	free(object->load_log);
@@ -680,7 +680,7 @@ void object_activate(const struct object *object, struct dfw_revision revision)
 	__u64 word;
 
 	memcpy(&word, &revision, sizeof(word));
-	__atomic_store_n(object->in_force, word, __ATOMIC_RELEASE);
+	__atomic_store_n(object->current, word, __ATOMIC_RELEASE);
 }
 
 int object_make_map(const struct object *object, const struct map_shape *shape, const char *name,

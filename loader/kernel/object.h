@@ -76,13 +76,13 @@ struct outer_map {
 struct object {
 	struct dfw_tc *skeleton;
 	const char *instance;
-	bool adopted;	 /* the pins existed, with the flows and rules of a previous dfwd */
-	int lock;	 /* see <pins_lock.h> */
-	bool joins;	 /* another build's datapath decides until ours has its flows: <previous.h> */
-	int former_lock; /* the lock on that build's pins */
-	bool unfinished; /* a first start has not pinned everything yet */
-	uint64_t netns;	 /* cookie of our network namespace */
-	char *load_log;	 /* from libbpf and the verifier; NULL unless the load failed */
+	bool reopened; /* the pins existed, with the flows and rules of a previous dfwd */
+	int lock;      /* see <pins_lock.h> */
+	bool joins;    /* another build's datapath decides until ours has its flows: <previous.h> */
+	int previous_lock; /* the lock on that build's pins */
+	bool unfinished;   /* a first start has not pinned everything yet */
+	uint64_t netns;	   /* cookie of our network namespace */
+	char *load_log;	   /* from libbpf and the verifier; NULL unless the load failed */
 	int btf;
 	int unmark; /* the program dfw_unmark */
 #define OBJECT_MAP_FD(name) int name;
@@ -91,12 +91,12 @@ struct object {
 #define OBJECT_OUTER_MAP(name) struct outer_map name;
 	OBJECT_OUTER_MAPS(OBJECT_OUTER_MAP)
 #undef OBJECT_OUTER_MAP
-	__u64 *in_force;		 /* the mapped value of `active`, a struct dfw_revision */
+	__u64 *current;			 /* the mapped value of `active`, a struct dfw_revision */
 	struct map_shape rule_totals;	 /* one map per vport; no program reads it */
 	struct dfw_secrets secret_words; /* the contents of the map `secrets` */
 	struct programs programs;	 /* ours */
 	char build[17];			 /* a hash of our object file, in hex */
-	struct programs former;		 /* the programs found pinned at the start, or -1 */
+	struct programs previous;	 /* the programs found pinned at the start, or -1 */
 	int grace;			 /* see object_grace_period */
 	int grace_inner;
 };
@@ -112,12 +112,12 @@ int object_check_bpffs(void);
  * new ones. Call object_check_bpffs first.
  *
  * Pins that our programs cannot use are set aside and keep enforcing, and object->joins is set.
- * `finish_former` (see former_finish) is called before they are set aside. Attaches nothing, and
- * changes nothing else that packets see. Errors are logged.
+ * `finish_previous` (see previous_finish) is called before they are set aside. Attaches nothing,
+ * and changes nothing else that packets see. Errors are logged.
  */
 int object_open(struct object *object, const char *instance,
 		bool (*maps_fit)(const struct object *object),
-		int (*finish_former)(const struct object *object));
+		int (*finish_previous)(const struct object *object));
 void object_close(struct object *object);
 
 /* Copies the flow hash secret into a program's constants. Call it before the load. */
@@ -132,8 +132,8 @@ enum dfw_preemption object_preemption(const struct object *object);
  * caller closes *twin, also after an error. 0 or a negative errno. */
 int object_open_twin(const struct object *object, struct bpf_object **twin);
 
-/* Pins our programs as those in force, removes other builds' and signs the layout. Call it when all
- * hooks have ours. */
+/* Pins our programs as the active ones, removes other builds' and signs the layout. Call it when
+ * all hooks have ours. */
 int object_pin_programs(struct object *object);
 
 /* Restores deleted pins of the maps and the programs. Returns their number. */

@@ -143,7 +143,7 @@ static void put_multipart(struct requests *out, uint16_t type)
 }
 
 /* The barrier's reply ends the answers. */
-static void put_questions(struct requests *out, uint64_t cookie)
+static void put_requests(struct requests *out, uint64_t cookie)
 {
 	put_multipart(out, OFPMP_PORT_DESC);
 	put_multipart(out, OFPMP_FLOW);
@@ -219,7 +219,7 @@ static void ovs_send(struct ovs *ovs, const struct requests *out)
 
 static int add_ovs_port(struct ovs_ports *ports, const struct ovs_port *port)
 {
-	if (ARRAY_GROW(&ports->list, ports->nr, &ports->room, 16) < 0)
+	if (ARRAY_GROW(&ports->list, ports->nr, &ports->capacity, 16) < 0)
 		return -ENOMEM;
 	ports->list[ports->nr++] = *port;
 	return 0;
@@ -238,7 +238,8 @@ void ovs_ask(struct ovs *ovs)
 		put_big(&out, 1 << 16 | 8, 4); /* a bitmap of versions follows */
 		put_big(&out, 1 << OPENFLOW_13, 4);
 	}
-	ovs->coming = (struct ovs_ports){.list = ovs->coming.list, .room = ovs->coming.room};
+	ovs->coming =
+		(struct ovs_ports){.list = ovs->coming.list, .capacity = ovs->coming.capacity};
 	/* Packets that a controller sends have this port, which no switch lists. */
 	if (r == 0)
 		r = add_ovs_port(&ovs->coming, &(struct ovs_port){.number = OFPP_CONTROLLER,
@@ -247,7 +248,7 @@ void ovs_ask(struct ovs *ovs)
 		ovs_hang_up(ovs, r);
 		return;
 	}
-	put_questions(&out, (uint64_t)ovs->owner << 32);
+	put_requests(&out, (uint64_t)ovs->owner << 32);
 	ovs->asking = true;
 	ovs->fresh = false;
 	ovs_send(ovs, &out);
@@ -375,7 +376,7 @@ static int receive_openflow(struct ovs *ovs)
 
 bool ovs_read(struct ovs *ovs)
 {
-	const struct ovs_ports former = ovs->ports;
+	const struct ovs_ports previous = ovs->ports;
 	int r = ovs->fd < 0 ? -EAGAIN : 0;
 
 	while (r == 0)
@@ -385,7 +386,7 @@ bool ovs_read(struct ovs *ovs)
 	if (r < 0)
 		return false;
 	ovs->ports = ovs->coming;
-	ovs->coming = former;
+	ovs->coming = previous;
 	ovs->answered = ovs->fresh = true;
 	ovs->asking = false;
 	ovs->error = 0;

@@ -27,7 +27,7 @@ struct ovs_port {
 
 struct ovs_ports {
 	struct ovs_port *list;
-	size_t nr, room;
+	size_t nr, capacity;
 	bool drops;	  /* the rule that drops exists */
 	uint64_t dropped; /* its packets */
 };

@@ -25,9 +25,9 @@ const char *pins_unfinished_path(const char *instance, const char *part, char *p
 	return path;
 }
 
-const char *pins_former(const char *instance, char name[FORMER_NAME_LEN])
+const char *pins_previous(const char *instance, char name[PREVIOUS_NAME_LEN])
 {
-	snprintf(name, FORMER_NAME_LEN, "%s%%former", instance);
+	snprintf(name, PREVIOUS_NAME_LEN, "%s%%former", instance);
 	return name;
 }
 
@@ -125,10 +125,10 @@ int pins_move(const char *from, const char *to)
 
 int pins_set_aside(const char *instance)
 {
-	char name[FORMER_NAME_LEN], path[PATH_MAX];
+	char name[PREVIOUS_NAME_LEN], path[PATH_MAX];
 
 	pins_unfinished_path(instance, PINS_JOINING, path);
 	if (mkdir(path, 0700) < 0 && errno != EEXIST)
 		return fail_errno(-errno, "%s", path);
-	return pins_move(instance, pins_former(instance, name));
+	return pins_move(instance, pins_previous(instance, name));
 }

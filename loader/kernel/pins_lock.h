@@ -10,9 +10,10 @@
  * instance. The name contains '%', which no instance name may. */
 const char *pins_unfinished_path(const char *instance, const char *part, char *path);
 
-/* The instance name under which another build's pins are kept during an upgrade; see <previous.h>. */
-#define FORMER_NAME_LEN 80
-const char *pins_former(const char *instance, char name[FORMER_NAME_LEN]);
+/* The instance name under which another build's pins are kept during an upgrade; see
+ * <previous.h>. */
+#define PREVIOUS_NAME_LEN 80
+const char *pins_previous(const char *instance, char name[PREVIOUS_NAME_LEN]);
 #define PINS_JOINING "joining" /* a folder among our pins until our datapath leads */
 
 /* Renames the pins of instance `from` to `to`, which must have none. Errors are logged. */

@@ -28,7 +28,7 @@
 
 /* ---- Setting aside --------------------------------------------------------------------------- */
 
-int former_mark_led(const char *instance)
+int previous_mark_led(const char *instance)
 {
 	char path[PATH_MAX];
 
@@ -37,7 +37,7 @@ int former_mark_led(const char *instance)
 	return 0;
 }
 
-/* Removes the joining datapath. The former one has never stopped deciding. */
+/* Removes the joining datapath. The previous one has never stopped deciding. */
 static int undo_joining(const char *instance, const char *run_dir)
 {
 	int r = attach_end_front(instance);
@@ -47,15 +47,15 @@ static int undo_joining(const char *instance, const char *run_dir)
 	return r < 0 ? r : object_unpin(instance);
 }
 
-int former_settle(const char *instance, const char *run_dir)
+int previous_settle(const char *instance, const char *run_dir)
 {
-	char name[FORMER_NAME_LEN], path[PATH_MAX];
+	char name[PREVIOUS_NAME_LEN], path[PATH_MAX];
 	_cleanup_close_ int lock = -1;
 	int r = object_unpin_rest(instance);
 
 	if (r < 0)
 		return r;
-	pins_former(instance, name);
+	pins_previous(instance, name);
 	if (access(pin_path(name, NULL, path), F_OK) < 0)
 		return 0;
 	r = pins_lock(instance, &lock);
@@ -70,12 +70,12 @@ int former_settle(const char *instance, const char *run_dir)
 	return r < 0 ? r : pins_move(name, instance);
 }
 
-int former_end(const char *instance, const char *run_dir)
+int previous_end(const char *instance, const char *run_dir)
 {
-	char name[FORMER_NAME_LEN], path[PATH_MAX];
-	int r = former_settle(instance, run_dir);
+	char name[PREVIOUS_NAME_LEN], path[PATH_MAX];
+	int r = previous_settle(instance, run_dir);
 
-	pins_former(instance, name);
+	pins_previous(instance, name);
 	if (r < 0 || access(pin_path(name, NULL, path), F_OK) < 0)
 		return r;
 	r = attach_end_all(name, run_dir);
@@ -85,34 +85,34 @@ int former_end(const char *instance, const char *run_dir)
 /* ---- Reading by names ------------------------------------------------------------------------ */
 
 /* Returns the struct type of the map's values, from the BTF of the build that made the map. */
-static const struct btf_type *value_type(struct former *former, int map)
+static const struct btf_type *value_type(struct previous *previous, int map)
 {
 	const struct btf_type *type;
 	struct bpf_map_info info;
 
 	if (map_info(map, &info) < 0 || !info.btf_id || !info.btf_value_type_id)
 		return NULL;
-	if (former->btf_id != info.btf_id) {
-		btf__free(former->btf);
-		former->btf = btf__load_from_kernel_by_id(info.btf_id);
-		former->btf_id = former->btf ? info.btf_id : 0;
+	if (previous->btf_id != info.btf_id) {
+		btf__free(previous->btf);
+		previous->btf = btf__load_from_kernel_by_id(info.btf_id);
+		previous->btf_id = previous->btf ? info.btf_id : 0;
 	}
-	type = former->btf ? btf__type_by_id(former->btf, info.btf_value_type_id) : NULL;
+	type = previous->btf ? btf__type_by_id(previous->btf, info.btf_value_type_id) : NULL;
 	return type && btf_is_struct(type) ? type : NULL;
 }
 
 /* Returns the address of a member of `value`, and its size in *bytes. NULL: no such member. */
-static char *find_member(const struct former *former, const struct btf_type *type, const char *name,
-			 char *value, size_t *bytes)
+static char *find_member(const struct previous *previous, const struct btf_type *type,
+			 const char *name, char *value, size_t *bytes)
 {
 	const struct btf_member *member = btf_members(type);
 
 	for (uint32_t i = 0; i < btf_vlen(type); i++, member++) {
 		int64_t has;
 
-		if (strcmp(btf__name_by_offset(former->btf, member->name_off), name) != 0)
+		if (strcmp(btf__name_by_offset(previous->btf, member->name_off), name) != 0)
 			continue;
-		has = btf__resolve_size(former->btf, member->type);
+		has = btf__resolve_size(previous->btf, member->type);
 		*bytes = has > 0 ? (size_t)has : 0;
 		return value + member->offset / 8;
 	}
@@ -120,25 +120,26 @@ static char *find_member(const struct former *former, const struct btf_type *typ
 }
 
 /* Copies a member of `value`, up to the smaller of the two builds' sizes. */
-static void take_member(const struct former *former, const struct btf_type *type, const char *name,
-			char *value, void *to, size_t bytes)
+static void take_member(const struct previous *previous, const struct btf_type *type,
+			const char *name, char *value, void *to, size_t bytes)
 {
 	size_t has;
-	const char *from = find_member(former, type, name, value, &has);
+	const char *from = find_member(previous, type, name, value, &has);
 
 	if (from)
 		memcpy(to, from, has < bytes ? has : bytes);
 }
 
 #define TAKE(member) \
-	take_member(former, type, #member, value, &config->member, sizeof(config->member))
+	take_member(previous, type, #member, value, &config->member, sizeof(config->member))
 
-static int read_former_config(struct former *former, const char *name,
-			      struct dfw_vport_config *config)
+static int read_previous_config(struct previous *previous, const char *name,
+				struct dfw_vport_config *config)
 {
 	char path[PATH_MAX];
-	_cleanup_close_ int map = pin_open(pin_vport_path(former->instance, name, "config", path));
-	const struct btf_type *type = map < 0 ? NULL : value_type(former, map);
+	_cleanup_close_ int map =
+		pin_open(pin_vport_path(previous->instance, name, "config", path));
+	const struct btf_type *type = map < 0 ? NULL : value_type(previous, map);
 	_cleanup_free_ char *value = type ? calloc(1, type->size) : NULL;
 	const uint32_t zero = 0;
 	int r = map < 0 ? map : !value ? -ESTALE : map_get(map, &zero, value);
@@ -156,21 +157,22 @@ static int read_former_config(struct former *former, const char *name,
 	return config->slot < DFW_MAX_VPORTS && strcmp(config->name, name) == 0 ? 0 : -ESTALE;
 }
 
-int former_counters(struct former *former, const struct vport *vport, uint32_t direction,
-		    struct dfw_direction_counters *counters, int cpus)
+int previous_counters(struct previous *previous, const struct vport *vport, uint32_t direction,
+		      struct dfw_direction_counters *counters, int cpus)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map =
-		pin_open(pin_vport_path(former->instance, vport->spec->name, "counters", path));
-	const struct btf_type *type = map < 0 ? NULL : value_type(former, map);
+		pin_open(pin_vport_path(previous->instance, vport->spec->name, "counters", path));
+	const struct btf_type *type = map < 0 ? NULL : value_type(previous, map);
 	_cleanup_free_ char *values = type ? calloc((size_t)cpus, (type->size + 7) & ~7U) : NULL;
 	int r = map < 0 ? map : !values ? -ENOENT : map_get(map, &direction, values);
 
 	for (int cpu = 0; cpu < cpus && r == 0; cpu++) {
 		char *value = values + (size_t)cpu * ((type->size + 7) & ~7U);
 
-#define TAKE_REASON(symbol, field, text, help, advice) \
-	take_member(former, type, #field, value, &counters[cpu].field, sizeof(counters[cpu].field));
+#define TAKE_REASON(symbol, field, text, help, advice)                   \
+	take_member(previous, type, #field, value, &counters[cpu].field, \
+		    sizeof(counters[cpu].field));
 		DFW_REASONS(TAKE_REASON)
 #undef TAKE_REASON
 	}
@@ -179,115 +181,116 @@ int former_counters(struct former *former, const struct vport *vport, uint32_t d
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int list_former_vport(struct former *former, const struct slot_devices *devices,
-			     const char *name)
+static int list_previous_vport(struct previous *previous, const struct slot_devices *devices,
+			       const char *name)
 {
 	struct vport **vports =
-		realloc(former->vports, (former->nr_vports + 1) * sizeof(struct vport *));
+		realloc(previous->vports, (previous->nr_vports + 1) * sizeof(struct vport *));
 	_cleanup_vport_ struct vport *vport = calloc(1, sizeof(*vport));
 	int r;
 
 	if (vports)
-		former->vports = vports;
+		previous->vports = vports;
 	if (!vports || !vport)
 		return -ENOMEM;
 	vport->state = -1;
 	vport->spec = spec_new();
 	r = vport->spec ? spec_set_name(vport->spec, name) : -ENOMEM;
 	if (r == 0)
-		r = read_former_config(former, name, &vport->config);
+		r = read_previous_config(previous, name, &vport->config);
 	if (r < 0)
 		return fail_errno(r, "cannot read the vport %s of the former pins", name);
 	vport->slot = vport->config.slot;
-	vport->listed = vport_is_listed(former->instance, name);
-	r = attach_find(&former->hooks, devices, vport);
+	vport->listed = vport_is_listed(previous->instance, name);
+	r = attach_find(&previous->hooks, devices, vport);
 	if (r == 0)
-		vports[former->nr_vports++] = TAKE_PTR(vport);
+		vports[previous->nr_vports++] = TAKE_PTR(vport);
 	return r;
 }
 
-static int list_former_vports(struct former *former)
+static int list_previous_vports(struct previous *previous)
 {
 	char path[PATH_MAX];
-	DIR *dir = opendir(pin_path(former->instance, "vports", path));
+	DIR *dir = opendir(pin_path(previous->instance, "vports", path));
 	struct dirent *entry;
 	struct slot_devices devices;
-	int r = attach_read_devices(&former->hooks, &devices);
+	int r = attach_read_devices(&previous->hooks, &devices);
 
 	while (dir && r == 0 && (entry = readdir(dir)))
 		if (entry->d_name[0] != '.' && vport_name_valid(entry->d_name))
-			r = list_former_vport(former, &devices, entry->d_name);
+			r = list_previous_vport(previous, &devices, entry->d_name);
 	if (dir)
 		closedir(dir);
 	return r;
 }
 
-static int open_vports(struct former *former, const struct hooks *hooks)
+static int open_vports(struct previous *previous, const struct hooks *hooks)
 {
 	char path[PATH_MAX];
 
-	former->object.instance = former->instance;
-	former->object.port_slots = pin_open(pin_path(former->instance, "port_slots", path));
-	if (former->object.port_slots < 0)
-		return fail_errno(former->object.port_slots, "%s", path);
-	former->hooks = *hooks;
-	former->hooks.object = &former->object;
-	return list_former_vports(former);
+	previous->object.instance = previous->instance;
+	previous->object.port_slots = pin_open(pin_path(previous->instance, "port_slots", path));
+	if (previous->object.port_slots < 0)
+		return fail_errno(previous->object.port_slots, "%s", path);
+	previous->hooks = *hooks;
+	previous->hooks.object = &previous->object;
+	return list_previous_vports(previous);
 }
 
-int former_open(struct former *former, const struct hooks *hooks)
+int previous_open(struct previous *previous, const struct hooks *hooks)
 {
 	char path[PATH_MAX];
 
-	pins_former(hooks->object->instance, former->instance);
-	return access(pin_path(former->instance, NULL, path), F_OK) < 0
+	pins_previous(hooks->object->instance, previous->instance);
+	return access(pin_path(previous->instance, NULL, path), F_OK) < 0
 		       ? -ENOENT
-		       : open_vports(former, hooks);
+		       : open_vports(previous, hooks);
 }
 
-void former_choose_hook(const struct former *former, struct hooks *hooks)
+void previous_choose_hook(const struct previous *previous, struct hooks *hooks)
 {
-	for (size_t i = 0; i < former->nr_vports; i++) {
+	for (size_t i = 0; i < previous->nr_vports; i++) {
 		char path[PATH_MAX];
 
-		if (!former->vports[i]->ifindex)
+		if (!previous->vports[i]->ifindex)
 			continue;
-		pin_vport_path(former->instance, former->vports[i]->spec->name, "link_in", path);
+		pin_vport_path(previous->instance, previous->vports[i]->spec->name, "link_in",
+			       path);
 		hooks->hook = access(path, F_OK) == 0 ? HOOK_TCX : HOOK_CLSACT;
 		return;
 	}
 }
 
-void former_close(struct former *former)
+void previous_close(struct previous *previous)
 {
-	for (size_t i = 0; i < former->nr_vports; i++)
-		vport_free(former->vports[i]);
-	free(former->vports);
-	btf__free(former->btf);
-	if (former->object.instance)
-		cleanup_close(&former->object.port_slots);
-	*former = (struct former){};
+	for (size_t i = 0; i < previous->nr_vports; i++)
+		vport_free(previous->vports[i]);
+	free(previous->vports);
+	btf__free(previous->btf);
+	if (previous->object.instance)
+		cleanup_close(&previous->object.port_slots);
+	*previous = (struct previous){};
 }
 
-struct vport *former_find(const struct former *former, const char *name)
+struct vport *previous_find(const struct previous *previous, const char *name)
 {
-	for (size_t i = 0; i < former->nr_vports; i++)
-		if (strcmp(former->vports[i]->spec->name, name) == 0)
-			return former->vports[i];
+	for (size_t i = 0; i < previous->nr_vports; i++)
+		if (strcmp(previous->vports[i]->spec->name, name) == 0)
+			return previous->vports[i];
 	return NULL;
 }
 
-struct vport *former_find_device(const struct former *former, uint32_t ifindex)
+struct vport *previous_find_device(const struct previous *previous, uint32_t ifindex)
 {
-	for (size_t i = 0; i < former->nr_vports; i++)
-		if (ifindex && former->vports[i]->ifindex == ifindex)
-			return former->vports[i];
+	for (size_t i = 0; i < previous->nr_vports; i++)
+		if (ifindex && previous->vports[i]->ifindex == ifindex)
+			return previous->vports[i];
 	return NULL;
 }
 
 /* ---- The fast path, and the end -------------------------------------------------------------- */
 
-/* One store, as the former dfwd would do it. `on` has the same offset in all layouts so far. */
+/* One store, as the previous dfwd would do it. `on` has the same offset in all layouts so far. */
 static int switch_off(const char *instance)
 {
 	char path[PATH_MAX];
@@ -304,24 +307,24 @@ static int switch_off(const char *instance)
 	return 0;
 }
 
-int former_end_fast_path(struct former *former)
+int previous_end_fast_path(struct previous *previous)
 {
-	int r = switch_off(former->instance);
+	int r = switch_off(previous->instance);
 
 	if (r < 0)
 		return fail_errno(r, "cannot switch the former fast path off");
-	return uplinks_end_all(former->instance, former->hooks.run_dir);
+	return uplinks_end_all(previous->instance, previous->hooks.run_dir);
 }
 
-int former_remove(struct former *former)
+int previous_remove(struct previous *previous)
 {
-	return object_unpin(former->instance);
+	return object_unpin(previous->instance);
 }
 
 /* ---- Another build's interrupted upgrade ----------------------------------------------------- */
 
 /* With `lead`, a joining vport starts to lead. Without it, the vport is marked as running alone. */
-static int switch_vport(struct former *led, const struct vport *vport, bool lead)
+static int switch_vport(struct previous *led, const struct vport *vport, bool lead)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map =
@@ -343,24 +346,25 @@ static int switch_vport(struct former *led, const struct vport *vport, bool lead
 	memcpy(&is, flags, sizeof(is));
 	if (lead && !(is & DFW_VPORT_JOINING))
 		return 0;
-	is = lead ? (is | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING : is & ~DFW_VPORT_BESIDE;
+	is = lead ? (is | DFW_VPORT_LEADING) & ~DFW_VPORT_JOINING : is & ~DFW_VPORT_UPGRADING;
 	memcpy(flags, &is, sizeof(is));
 	if (lead)
 		memcpy(since, &now_cs, sizeof(now_cs));
 	return map_put(map, &zero, value);
 }
 
-static int succeed_former(struct former *led, const struct former *former,
-			  const struct vport *vport)
+static int succeed_previous(struct previous *led, const struct previous *previous,
+			    const struct vport *vport)
 {
-	const struct vport *theirs = former_find_device(former, vport->ifindex);
-	int r = theirs ? attach_succeed(&led->hooks, vport, &former->hooks, theirs) : 0;
+	const struct vport *theirs = previous_find_device(previous, vport->ifindex);
+	int r = theirs ? attach_succeed(&led->hooks, vport, &previous->hooks, theirs) : 0;
 
 	return r < 0 ? r : switch_vport(led, vport, false);
 }
 
 /* The steps that takeover.c takes for our own vports. */
-static int lead_on(const struct object *object, struct former *led, const struct former *former)
+static int lead_on(const struct object *object, struct previous *led,
+		   const struct previous *previous)
 {
 	int r = 0;
 
@@ -369,7 +373,7 @@ static int lead_on(const struct object *object, struct former *led, const struct
 	if (r == 0)
 		r = object_packets_end(object);
 	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
-		r = succeed_former(led, former, led->vports[i]);
+		r = succeed_previous(led, previous, led->vports[i]);
 	if (r == 0)
 		r = object_packets_end(object);
 	for (size_t i = 0; i < led->nr_vports && r == 0; i++)
@@ -377,30 +381,30 @@ static int lead_on(const struct object *object, struct former *led, const struct
 	return r;
 }
 
-int former_finish(const struct object *object)
+int previous_finish(const struct object *object)
 {
-	struct former led = {}, former = {};
+	struct previous led = {}, previous = {};
 	struct hooks hooks = {.object = object};
 	char path[PATH_MAX];
-	int r = former_open(&former, &hooks);
+	int r = previous_open(&previous, &hooks);
 
 	if (r == -ENOENT)
 		return 0;
 	log_notice("an upgrade to another build was interrupted: completing it first");
 	snprintf(led.instance, sizeof(led.instance), "%s", object->instance);
-	former_choose_hook(&former, &hooks);
-	former.hooks.hook = hooks.hook;
+	previous_choose_hook(&previous, &hooks);
+	previous.hooks.hook = hooks.hook;
 	if (r == 0)
 		r = open_vports(&led, &hooks);
 	led.object.programs.in = pin_open(pin_path(led.instance, "programs/in", path));
 	led.object.programs.out = pin_open(pin_path(led.instance, "programs/out", path));
 	if (r == 0)
-		r = lead_on(object, &led, &former);
+		r = lead_on(object, &led, &previous);
 	if (r == 0)
-		r = former_remove(&former);
+		r = previous_remove(&previous);
 	cleanup_close(&led.object.programs.in);
 	cleanup_close(&led.object.programs.out);
-	former_close(&led);
-	former_close(&former);
+	previous_close(&led);
+	previous_close(&previous);
 	return r < 0 ? fail_errno(r, "cannot finish the upgrade that was interrupted") : 0;
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* How former layouts stored their flows. Never change these definitions: builds that made such pins
- * are in use. A layout that stores flows differently gets its own reader here when the next layout
- * replaces it. */
+/* How previous layouts stored their flows. Never change these definitions: such pins may be found
+ * at an upgrade. A layout that stores flows differently gets its own reader here when the next
+ * layout replaces it. */
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
@@ -26,7 +26,7 @@ struct entry9 {
 	uint32_t lock;
 	uint32_t generation;
 	uint64_t last_seen_ns;
-	uint32_t life;
+	uint32_t incarnation;
 	uint32_t rule;
 	uint8_t state;
 	uint8_t initiator;
@@ -63,7 +63,7 @@ static int read_entry9(const struct entry9 *entry, const struct reading *reading
 {
 	struct dfw_flow flow = {
 		.last_seen_ns = entry->last_seen_ns,
-		.life = entry->life,
+		.incarnation = entry->incarnation,
 		.rule = entry->rule,
 		.state = entry->state,
 		.initiator = entry->initiator,
@@ -184,26 +184,26 @@ static size_t find_reader(const struct dfw_layout *layout)
 	return i;
 }
 
-bool former_readable(const struct dfw_layout *layout)
+bool previous_readable(const struct dfw_layout *layout)
 {
 	return find_reader(layout) < ARRAY_SIZE(readers);
 }
 
-int former_flows(const struct former *former, const struct vport *vport,
-		 int (*each)(const struct dfw_flow_key *key, const struct dfw_flow *flow,
-			     bool half_open, void *data),
-		 void *data)
+int previous_flows(const struct previous *previous, const struct vport *vport,
+		   int (*each)(const struct dfw_flow_key *key, const struct dfw_flow *flow,
+			       bool half_open, void *data),
+		   void *data)
 {
 	struct reading reading = {.each = each, .data = data};
 	struct dfw_layout layout;
 	const uint32_t zero = 0;
 	char path[PATH_MAX];
-	_cleanup_close_ int map = pin_open(pin_path(former->instance, "layout", path));
+	_cleanup_close_ int map = pin_open(pin_path(previous->instance, "layout", path));
 	int r = map < 0 ? map : map_get(map, &zero, &layout);
 
 	if (r < 0)
 		return r;
-	return former_readable(&layout) ? readers[find_reader(&layout)].read(
-						  former->instance, vport->spec->name, &reading)
-					: -ESTALE;
+	return previous_readable(&layout) ? readers[find_reader(&layout)].read(
+						    previous->instance, vport->spec->name, &reading)
+					  : -ESTALE;
 }

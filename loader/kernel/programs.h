@@ -3,8 +3,8 @@
 #define DFW_LOADER_PROGRAMS_H
 
 /*
- * The programs of bpf/dfw_tc.bpf.c and their pins. `programs/` names those in force. `builds/HASH/`
- * keeps those of one object file, so the next start of that build needs no verifier.
+ * The programs of bpf/dfw_tc.bpf.c and their pins. `programs/` names the active ones.
+ * `builds/HASH/` keeps those of one object file, so the next start of that build needs no verifier.
  *
  * A build's folder also pins its map `full_path`. The kernel empties a map of programs that has
  * neither a pin nor a descriptor, and then only established flows would pass. Invariants:
@@ -42,13 +42,13 @@ int programs_link(const struct bpf_object *loaded);
 int programs_keep(const struct bpf_object *loaded, const char *pins, const char *build,
 		  struct programs *programs);
 
-/* Opens the programs of `build`, or with NULL those in force. Opens all or none. After an error
+/* Opens the programs of `build`, or with NULL the active ones. Opens all or none. After an error
  * `path`, of PATH_MAX bytes, names the pin. */
 int programs_open(const char *pins, const char *build, struct programs *programs, char *path);
-/* Pins the programs as those in force. */
+/* Pins the programs as the active ones. */
 int programs_pin(const char *pins, const struct programs *programs);
 
-/* Restores deleted pins of the build in force. Returns their number. */
+/* Restores deleted pins of the active build. Returns their number. */
 int programs_restore_pins(const char *pins, const char *build, const struct programs *programs);
 
 /* Writes the folder of some other build than `build` into `path`. Returns 1, or 0 without one. */

@@ -16,7 +16,7 @@
 #include "side_load.h"
 #include "util.h"
 
-#define MOST_PROGRAMS 16
+#define MAX_PROGRAMS 16
 /* The log's end has the cause. Since Linux 6.4, a longer log keeps its end. */
 #define LOG_BYTES (16U << 20)
 
@@ -30,7 +30,7 @@ struct side_load {
 };
 
 /* Per thread: dfwd may load a program while another thread loads the twin for a trace. */
-static _Thread_local struct side_load loads[MOST_PROGRAMS];
+static _Thread_local struct side_load loads[MAX_PROGRAMS];
 static _Thread_local size_t nr_loads;
 
 static void *copy_bytes(const void *from, size_t bytes)
@@ -85,7 +85,7 @@ static int divert(struct bpf_program *program, struct bpf_prog_load_opts *option
 	};
 	struct side_load *new = &loads[nr_loads];
 
-	if (nr_loads == MOST_PROGRAMS || options->fd_array)
+	if (nr_loads == MAX_PROGRAMS || options->fd_array)
 		return 0;
 	*new = (struct side_load){
 		.program = program,

@@ -55,7 +55,7 @@ static int replace_spare_hits(const struct object *object, const struct dfw_vpor
 	return r < 0 ? r : map_put_batch(object->hits.fd, keys, maps, sizeof(map), DFW_BANKS);
 }
 
-/* Gives the spare room for the vport's rules. False: the vport needs maps of its own. */
+/* Gives the spare space for the vport's rules. False: the vport needs maps of its own. */
 static bool adapt_spare(const struct object *object, const struct spare *spare,
 			const struct dfw_vport_config *config)
 {

@@ -54,11 +54,11 @@ static int fill_array(int map, const struct map_shape *shape, const void *values
 	return keys ? map_put_batch(map, keys, values, shape->value_bytes, nr) : -ENOMEM;
 }
 
-/* Creates an array of `room` elements that begins with the `nr` values. Returns its fd. */
+/* Creates an array of `capacity` elements that begins with the `nr` values. Returns its fd. */
 static int make_array(const struct object *object, const struct outer_map *outer, const char *name,
-		      uint32_t index, const void *values, size_t nr, size_t room)
+		      uint32_t index, const void *values, size_t nr, size_t capacity)
 {
-	uint32_t entries = room ? (uint32_t)room : 1;
+	uint32_t entries = capacity ? (uint32_t)capacity : 1;
 	_cleanup_close_ int map = pool_array(object, outer, name, index, values,
 					     nr * outer->inner.value_bytes, entries);
 	int r;
@@ -70,9 +70,9 @@ static int make_array(const struct object *object, const struct outer_map *outer
 	return r < 0 ? r : TAKE_FD(map);
 }
 
-/* Returns 1 if the array at `index` has `room` elements and begins with these values. */
+/* Returns 1 if the array at `index` has `capacity` elements and begins with these values. */
 static int array_equal(const struct outer_map *outer, uint32_t index, const void *values, size_t nr,
-		       size_t room)
+		       size_t capacity)
 {
 	_cleanup_close_ int map = map_open_inner(outer->fd, index);
 	_cleanup_free_ void *read = NULL;
@@ -84,7 +84,7 @@ static int array_equal(const struct outer_map *outer, uint32_t index, const void
 	r = map_info(map, &info);
 	if (r < 0)
 		return r;
-	if (info.max_entries != (room ? room : 1))
+	if (info.max_entries != (capacity ? capacity : 1))
 		return 0;
 	if (nr == 0)
 		return 1;
@@ -134,27 +134,27 @@ static int fill_table_prefixes(int map, const struct compiled *compiled)
 }
 
 static int make_filled(const struct object *object, const struct outer_map *outer, const char *name,
-		       size_t room, const struct compiled *compiled,
+		       size_t capacity, const struct compiled *compiled,
 		       int (*fill)(int map, const struct compiled *compiled))
 {
-	_cleanup_close_ int map = object_make_map(object, &outer->inner, name, (uint32_t)room);
+	_cleanup_close_ int map = object_make_map(object, &outer->inner, name, (uint32_t)capacity);
 	int r = map < 0 ? map : fill(map, compiled);
 
 	return r < 0 ? r : TAKE_FD(map);
 }
 
-struct dfw_v4_node *v4_nodes_map(int map, size_t room)
+struct dfw_v4_node *v4_nodes_map(int map, size_t capacity)
 {
-	void *nodes = mmap(NULL, room * sizeof(struct dfw_v4_node), PROT_READ | PROT_WRITE,
+	void *nodes = mmap(NULL, capacity * sizeof(struct dfw_v4_node), PROT_READ | PROT_WRITE,
 			   MAP_SHARED, map, 0);
 
 	return nodes == MAP_FAILED ? NULL : nodes;
 }
 
-void v4_nodes_unmap(struct dfw_v4_node *nodes, size_t room)
+void v4_nodes_unmap(struct dfw_v4_node *nodes, size_t capacity)
 {
 	if (nodes)
-		munmap(nodes, room * sizeof(*nodes));
+		munmap(nodes, capacity * sizeof(*nodes));
 }
 
 int tables_make(const struct object *object, uint32_t index, const struct compiled *compiled,
@@ -164,16 +164,16 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 
 	r = outer_batch_add(batch, object->addr_exact.fd, index,
 			    make_filled(object, &object->addr_exact, "addr_exact",
-					compiled->room_exact, compiled, fill_exact));
+					compiled->capacity_exact, compiled, fill_exact));
 	if (r == 0)
 		r = outer_batch_add(batch, object->addr_prefix4.fd, index,
 				    make_array(object, &object->addr_prefix4, "addr_prefix4", index,
 					       compiled->v4_nodes, compiled->nr_v4_nodes,
-					       compiled->room_v4_nodes));
+					       compiled->capacity_v4_nodes));
 	if (r == 0)
 		r = outer_batch_add(batch, object->addr_prefix.fd, index,
 				    make_filled(object, &object->addr_prefix, "addr_prefix",
-						compiled->room_prefixes, compiled,
+						compiled->capacity_prefixes, compiled,
 						fill_table_prefixes));
 	if (r == 0)
 		r = outer_batch_add(batch, object->l4_classes.fd, index,
@@ -266,7 +266,7 @@ int tables_equal(const struct object *object, uint32_t index, const struct compi
 
 	if (equal > 0)
 		equal = array_equal(&object->addr_prefix4, index, compiled->v4_nodes,
-				    compiled->nr_v4_nodes, compiled->room_v4_nodes);
+				    compiled->nr_v4_nodes, compiled->capacity_v4_nodes);
 	if (equal > 0)
 		equal = addresses_equal(&object->addr_prefix, index, compiled->prefixes,
 					compiled->nr_prefixes, check_table_prefix);
@@ -316,7 +316,7 @@ int ruleset_equal(const struct object *object, uint32_t index,
 				    ruleset->nr_refs);
 	if (equal > 0)
 		equal = array_equal(&object->row_chunks, index, ruleset->chunks, ruleset->nr_chunks,
-				    ruleset->room_chunks);
+				    ruleset->capacity_chunks);
 	return equal < 0 ? fail_errno(equal, "cannot read the rule sets") : equal;
 }
 
@@ -337,16 +337,15 @@ static int add_kept(struct outer_batch *batch, const struct outer_map *outer, ui
 }
 
 int ruleset_make(const struct object *object, const struct compiled_ruleset *ruleset,
-		 const struct ruleset_place *place, struct outer_batch *batch,
-		 struct row_maps *maps)
+		 const struct ruleset_index *cell, struct outer_batch *batch, struct row_maps *maps)
 {
-	uint32_t index = place->index;
+	uint32_t index = cell->index;
 	struct dfw_ruleset header = ruleset->header;
 	uint32_t nr_infos = header.nr_rules + 1;
 	int r;
 
-	header.tables = place->tables;
-	header.serial = place->serial;
+	header.tables = cell->tables;
+	header.serial = cell->serial;
 	r = outer_batch_add(batch, object->rule_infos.fd, index,
 			    make_array(object, &object->rule_infos, "rule_info", index,
 				       ruleset->rules, nr_infos, nr_infos));
@@ -358,7 +357,8 @@ int ruleset_make(const struct object *object, const struct compiled_ruleset *rul
 	if (r == 0)
 		r = add_kept(batch, &object->row_chunks, index,
 			     make_array(object, &object->row_chunks, "row_chunks", index,
-					ruleset->chunks, ruleset->nr_chunks, ruleset->room_chunks),
+					ruleset->chunks, ruleset->nr_chunks,
+					ruleset->capacity_chunks),
 			     &maps->chunks);
 	if (r == 0)
 		r = map_put(object->rulesets, &index, &header);
@@ -418,9 +418,9 @@ uint64_t compiled_ruleset_hash(const struct compiled_ruleset *ruleset)
 
 /* ---- Hashes of rows and tables --------------------------------------------------------------- */
 
-static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, size_t room)
+static uint64_t hash_values(uint64_t hash, const void *values, size_t bytes, size_t capacity)
 {
-	return hash_bytes(hash_word(hash, room ? room : 1), values, bytes);
+	return hash_bytes(hash_word(hash, capacity ? capacity : 1), values, bytes);
 }
 
 /* Hashes only the first `nr` elements; packets never read the others. */
@@ -465,7 +465,7 @@ uint64_t compiled_rows_hash(const struct compiled_ruleset *ruleset, uint32_t tab
 	hash = hash_values(hash, ruleset->refs, ruleset->nr_refs * sizeof(*ruleset->refs),
 			   ruleset->nr_refs);
 	return hash_values(hash, ruleset->chunks, ruleset->nr_chunks * sizeof(*ruleset->chunks),
-			   ruleset->room_chunks);
+			   ruleset->capacity_chunks);
 }
 
 /* Sums the hashes, since the kernel returns elements in any order. */
@@ -539,7 +539,7 @@ uint64_t compiled_tables_hash(const struct compiled *compiled, uint64_t services
 	compiled_each_address(compiled, sum_element, &sum);
 	sum = hash_values(sum, compiled->v4_nodes,
 			  compiled->nr_v4_nodes * sizeof(*compiled->v4_nodes),
-			  compiled->room_v4_nodes);
+			  compiled->capacity_v4_nodes);
 	return hash_word(sum, services);
 }
 
@@ -698,10 +698,10 @@ static int last_serial_of_rulesets(const struct object *object, uint32_t *serial
 static int last_serial_of_decisions(const struct object *object, uint32_t *serial)
 {
 	const size_t cpus = (size_t)libbpf_num_possible_cpus();
-	_cleanup_free_ struct dfw_decision_place *of_cpu = calloc(cpus, sizeof(*of_cpu));
+	_cleanup_free_ struct dfw_decision_index *of_cpu = calloc(cpus, sizeof(*of_cpu));
 	int r = of_cpu ? 0 : -ENOMEM;
 
-	for (uint32_t i = 0; i < DFW_DECISION_PLACES && r == 0; i++) {
+	for (uint32_t i = 0; i < DFW_DECISION_INDICES && r == 0; i++) {
 		r = map_get(object->decisions, &i, of_cpu);
 		for (size_t j = 0; r == 0 && j < cpus * DFW_DECISION_WAYS; j++) {
 			uint32_t found =

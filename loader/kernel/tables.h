@@ -12,7 +12,7 @@
 /* The compiler's output as kernel maps: class tables and rule sets, each at an index (see
  * <dfw/ruleset.h>). */
 
-/* The indices that the active bank or a staged revision uses. */
+/* The indices that the active bank or an installed revision uses. */
 struct index_use {
 	bool rulesets[DFW_MAX_RULESETS];
 	bool tables[DFW_MAX_TABLES];
@@ -55,7 +55,7 @@ int tables_hash(const struct object *object, uint32_t index, const struct compil
 uint64_t compiled_tables_hash(const struct compiled *compiled, uint64_t services);
 uint64_t services_hash(const struct dfw_l4_block *blocks);
 
-struct ruleset_place {
+struct ruleset_index {
 	uint32_t index;
 	uint32_t tables;
 	uint32_t serial; /* never used before */
@@ -63,7 +63,7 @@ struct ruleset_place {
 
 /* Creates the rule set, adds it to the batch, and opens *maps. */
 int ruleset_make(const struct object *object, const struct compiled_ruleset *ruleset,
-		 const struct ruleset_place *place, struct outer_batch *batch,
+		 const struct ruleset_index *cell, struct outer_batch *batch,
 		 struct row_maps *maps);
 /* Finds the highest serial among the kernel's rule sets and cached decisions. */
 int decisions_last_serial(const struct object *object, uint32_t *serial);
@@ -78,8 +78,8 @@ int table_exact_open(const struct object *object, uint32_t index);
 int table_prefix4_open(const struct object *object, uint32_t index);
 int table_prefix_open(const struct object *object, uint32_t index);
 /* The nodes of an addr_prefix4, to be read and written. NULL: errno says why. */
-struct dfw_v4_node *v4_nodes_map(int map, size_t room);
-void v4_nodes_unmap(struct dfw_v4_node *nodes, size_t room);
+struct dfw_v4_node *v4_nodes_map(int map, size_t capacity);
+void v4_nodes_unmap(struct dfw_v4_node *nodes, size_t capacity);
 int row_maps_open(const struct object *object, uint32_t index, struct row_maps *maps);
 /* Writes chunks, then the reference to them. */
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,

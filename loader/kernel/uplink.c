@@ -141,7 +141,7 @@ static int attach_xdp(const struct hooks *hooks, struct uplink *uplink, uint32_t
 	char path[PATH_MAX];
 	const struct xdp_hook hook = {
 		.ifindex = ifindex,
-		.place = DFW_WAY_PLACE_XDP(uplink->number),
+		.index = DFW_WAY_INDEX_XDP(uplink->number),
 		.generic = generic,
 		.pin = pin_of(hooks, uplink, "xdp", path),
 	};
@@ -361,7 +361,7 @@ void uplink_go_back(const struct hooks *hooks, const struct uplink *uplink)
 	const struct hook_owner owner = owner_of_uplink(uplink);
 
 	if (uplink->ifindex &&
-	    hooks_update(hooks, &owner, uplink->ifindex, &hooks->object->former) < 0)
+	    hooks_update(hooks, &owner, uplink->ifindex, &hooks->object->previous) < 0)
 		log_error("uplink %s: cannot return to the former programs", uplink->name);
 }
 

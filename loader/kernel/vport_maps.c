@@ -441,8 +441,8 @@ static int check_part(const struct object *object, const struct vport *vport,
 	return 0;
 }
 
-int vport_adopt(const struct object *object, struct vport_spec **spec,
-		const struct dfw_vport_config *config, struct vport **vport)
+int vport_open_pins(const struct object *object, struct vport_spec **spec,
+		    const struct dfw_vport_config *config, struct vport **vport)
 {
 	_cleanup_vport_ struct vport *new = NULL;
 	int r;

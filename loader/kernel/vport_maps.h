@@ -37,7 +37,7 @@ struct vport {
 	bool inspected;	    /* false: the next round of inspect.h takes it */
 	uint8_t open;	    /* enum open_reason; 0: it is not open */
 	bool seen;	    /* held, but its VM has sent a packet, so the VM runs here */
-	bool late;	    /* its VM sent before the device was enforced; not in force since */
+	bool late;	    /* its VM sent before the device was enforced; not active since */
 	bool left_out;	 /* made by a pattern, refused by the policy: denies until the next one */
 	bool listed;	 /* see vport_set_listed */
 	bool installed;	 /* its maps are in the outer maps */
@@ -46,16 +46,16 @@ struct vport {
 	struct dfw_vport_config config;	  /* the active bank's */
 	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
 	int state;			  /* fd of its `state` map */
-	/* Creation time, CLOCK_MONOTONIC; 0: adopted. Earlier, the slot was another vport's. */
+	/* Creation time, CLOCK_MONOTONIC; 0: reopened. Earlier, the slot was another vport's. */
 	uint64_t made_ns;
 	/* Held until dfwsyncd names the owner, at most until this CLOCK_MONOTONIC time; or 0. */
 	uint64_t answer_ns;
-	uint64_t held_ns;    /* held since, CLOCK_MONOTONIC; 0: not held, or adopted while held */
+	uint64_t held_ns;    /* held since, CLOCK_MONOTONIC; 0: not held, or reopened while held */
 	bool pulled;	     /* held while the previous host is asked to give it up */
 	uint64_t refused_ns; /* when a refused address was last logged */
 	uint32_t refused_untold; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
-	bool surveys, surveyed; /* in progress, done; see loader/change/discover.h */
+	bool discoveries, discovered; /* in progress, done; see loader/change/discover.h */
 };
 
 #define _cleanup_vport_ _cleanup_(vport_cleanup)
@@ -90,10 +90,10 @@ bool vport_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b)
  * each update of a map of maps waits for a grace period. */
 int vports_install(const struct object *object, struct vport *const *vports, size_t nr);
 
-/* Adopts a vport that the kernel has; `config` is its active config. -ESTALE: its maps do not have
+/* Reopens a vport that the kernel has; `config` is its active config. -ESTALE: its maps do not have
  * this build's shape. */
-int vport_adopt(const struct object *object, struct vport_spec **spec,
-		const struct dfw_vport_config *config, struct vport **vport);
+int vport_open_pins(const struct object *object, struct vport_spec **spec,
+		    const struct dfw_vport_config *config, struct vport **vport);
 
 /* Whether the pinned vports' maps have this build's shape. Checks only one vport, since the same
  * build made them all. */
@@ -117,7 +117,7 @@ int vport_resize(const struct object *object, struct vport *vport,
 /* Pins the maps of `bank` as config and rules. */
 int vport_pin_bank(const struct object *object, const struct vport *vport, uint32_t bank);
 
-/* Restores deleted pins of the vport's maps, with `bank` in force. Returns their number. */
+/* Restores deleted pins of the vport's maps, with `bank` active. Returns their number. */
 int vport_restore_pins(const struct object *object, const struct vport *vport, uint32_t bank);
 
 /* Creates a `hits` map for hits_count rules. Returns its fd. */

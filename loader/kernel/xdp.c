@@ -150,7 +150,7 @@ static int open_xdp_skeleton(const struct object *object, const struct xdp_hook 
 	if (!hook->generic)
 		bpf_program__set_flags(new->progs.dfw_xdp, BPF_F_XDP_HAS_FRAGS);
 	new->rodata->uplink_ifindex = hook->ifindex;
-	new->rodata->uplink_place = hook->place;
+	new->rodata->uplink_index = hook->index;
 	new->rodata->preemption = object_preemption(object);
 	object_keep_secret(object, new->rodata->flow_hash_secret);
 	bpf_object__for_each_map(map, new->obj)
@@ -173,12 +173,12 @@ static enum xdp_attach_mode mode_of(const struct xdp_hook *hook)
 	return hook->generic ? XDP_MODE_SKB : XDP_MODE_NATIVE;
 }
 
-/* Without a dispatcher, one call replaces the old program. `former` may be NULL. */
+/* Without a dispatcher, one call replaces the old program. `previous` may be NULL. */
 static int attach_alone(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
-			const struct xdp_program *former)
+			const struct xdp_program *previous)
 {
 	LIBBPF_OPTS(bpf_xdp_attach_opts, options,
-		    .old_prog_fd = former ? xdp_program__fd(former) : 0);
+		    .old_prog_fd = previous ? xdp_program__fd(previous) : 0);
 	int r = dfw_xdp__load(skeleton);
 
 	if (r < 0)
@@ -188,10 +188,10 @@ static int attach_alone(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
 	return r < 0 ? r : pin_replace(bpf_program__fd(skeleton->progs.dfw_xdp), hook->pin);
 }
 
-/* With a dispatcher, the new program joins before the former one leaves. If both see a packet, the
- * second leaves it unchanged. */
+/* With a dispatcher, the new program joins before the previous one leaves. If both see a packet,
+ * the second leaves it unchanged. */
 static int join_dispatcher(struct dfw_xdp *skeleton, const struct xdp_hook *hook,
-			   struct xdp_program *former)
+			   struct xdp_program *previous)
 {
 	DECLARE_LIBXDP_OPTS(xdp_program_opts, options, .obj = skeleton->obj,
 			    .prog_name = PROGRAM_NAME);
@@ -205,8 +205,8 @@ static int join_dispatcher(struct dfw_xdp *skeleton, const struct xdp_hook *hook
 		r = xdp_program__attach(program, (int)hook->ifindex, mode_of(hook), 0);
 	if (r < 0)
 		return r;
-	if (former)
-		r = xdp_program__detach(former, (int)hook->ifindex, mode_of(hook), 0);
+	if (previous)
+		r = xdp_program__detach(previous, (int)hook->ifindex, mode_of(hook), 0);
 	return r < 0 ? r : pin_replace(xdp_program__fd(program), hook->pin);
 }
 
@@ -214,22 +214,22 @@ static int attach_to_hook(const struct object *object, const struct xdp_hook *ho
 {
 	_cleanup_programs_ struct xdp_multiprog *programs = NULL;
 	_cleanup_skeleton_ struct dfw_xdp *skeleton = NULL;
-	struct xdp_program *former;
+	struct xdp_program *previous;
 	int r = programs_of(hook->ifindex, &programs);
 
 	if (r == 0)
 		r = open_xdp_skeleton(object, hook, &skeleton);
 	if (r < 0)
 		return r;
-	former = find_ours(object->paths, programs);
-	if (former && xdp_multiprog__attach_mode(programs) != mode_of(hook)) {
-		r = detach_program(programs, former, hook->ifindex);
-		former = NULL;
+	previous = find_ours(object->paths, programs);
+	if (previous && xdp_multiprog__attach_mode(programs) != mode_of(hook)) {
+		r = detach_program(programs, previous, hook->ifindex);
+		previous = NULL;
 	}
 	if (r < 0)
 		return r;
-	r = former && program_is_alone(programs) ? attach_alone(skeleton, hook, former)
-						 : join_dispatcher(skeleton, hook, former);
+	r = previous && program_is_alone(programs) ? attach_alone(skeleton, hook, previous)
+						   : join_dispatcher(skeleton, hook, previous);
 	/* Since Linux 6.12, libxdp 1.3's dispatcher cannot hold a program that changes packets. */
 	if (r == -EINVAL && !programs) {
 		dfw_xdp__destroy(skeleton);

@@ -26,14 +26,15 @@ bool addition_fits(const struct realised *realised, const struct vport_spec *spe
 int addition_create(const struct realised *realised, struct vport_spec **spec, uint32_t slot,
 		    const struct compiled_vport *fit, struct vport **vport)
 {
-	struct staged_vport staged = {.config = vport_deny_config(*spec, slot, &fit->profile)};
-	int r = stage_fill_new(&realised->live, *spec, fit, &staged);
-	_cleanup_free_ struct dfw_rule_total_key *rules = staged.rules;
+	struct installed_vport installed = {.config =
+						    vport_deny_config(*spec, slot, &fit->profile)};
+	int r = install_fill_new(&realised->live, *spec, fit, &installed);
+	_cleanup_free_ struct dfw_rule_total_key *rules = installed.rules;
 
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
-	staged.config.flags &= ~DFW_VPORT_READY;
-	r = spare_create_vport(realised->object, &realised->vports->spare, spec, &staged.config,
+	installed.config.flags &= ~DFW_VPORT_READY;
+	r = spare_create_vport(realised->object, &realised->vports->spare, spec, &installed.config,
 			       vport);
 	if (r < 0)
 		return r;
@@ -53,6 +54,6 @@ int addition_commit(struct realised *realised, struct vport *vport,
 	if (r == 0)
 		r = switches_set(realised->object, vport, DFW_VPORT_READY, 0);
 	realised->changes.in_place += r == 0;
-	realised->changes.no_room += r == -ENOSPC;
+	realised->changes.no_space += r == -ENOSPC;
 	return r;
 }

@@ -10,7 +10,7 @@
  * invariants.
  */
 
-/* Whether the vport can use rule sets in force, and changes no other vport's configuration. Fills
+/* Whether the vport can use active rule sets, and changes no other vport's configuration. Fills
  * *fit for the next steps. */
 bool addition_fits(const struct realised *realised, const struct vport_spec *spec,
 		   struct compiled_vport *fit);
@@ -19,7 +19,7 @@ bool addition_fits(const struct realised *realised, const struct vport_spec *spe
 int addition_create(const struct realised *realised, struct vport_spec **spec, uint32_t slot,
 		    const struct compiled_vport *fit, struct vport **vport);
 
-/* Adds the vport's addresses to the tables in force, and lets the vport use its rules. -ENOSPC or
+/* Adds the vport's addresses to the active tables, and lets the vport use its rules. -ENOSPC or
  * -ENOTSUP: the vport needs a whole revision after all. Other errors are logged. */
 int addition_commit(struct realised *realised, struct vport *vport,
 		    const struct compiled_vport *fit);

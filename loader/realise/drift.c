@@ -129,7 +129,8 @@ static int compare_vport(struct drift *drift, size_t i)
 	device = vport_examine(drift->realised->vports, drift->probe, vport);
 	if (device.open)
 		add_drift(drift, vport, open_reason_text(device.open));
-	else if (device.state != DEVICE_FILTERED && (vport->ifindex || device.state == DEVICE_SHUT))
+	else if (device.state != DEVICE_FILTERED &&
+		 (vport->ifindex || device.state == DEVICE_BLOCKED))
 		add_drift(drift, vport, "its device is not enforced");
 	if (!wanted != !(config.flags & DFW_VPORT_READY)) {
 		add_drift(drift, vport,

@@ -33,13 +33,13 @@ static int copy_total(const void *rule, const void *total, void *to)
 
 /* Builds a larger rule_totals with the totals of the vport's current and previous rules. Totals of
  * older rules are dropped, so that the map stays bounded. */
-static int remake_totals(const struct object *object, const struct vport *vport, int former,
+static int remake_totals(const struct object *object, const struct vport *vport, int previous,
 			 const struct dfw_rule_total_key *rules, uint32_t hits_count)
 {
 	_cleanup_close_ int new = -1;
 	struct bpf_map_info info;
 	char path[PATH_MAX];
-	int r = map_info(former, &info);
+	int r = map_info(previous, &info);
 	const bool keeps = r == 0 && info.max_entries < TOTALS_KEPT;
 
 	if (r < 0)
@@ -49,7 +49,7 @@ static int remake_totals(const struct object *object, const struct vport *vport,
 				      (keeps ? 2 * info.max_entries : info.max_entries / 2));
 	if (new < 0)
 		return new;
-	r = keeps ? map_each(former, copy_total, &new) : 0;
+	r = keeps ? map_each(previous, copy_total, &new) : 0;
 	if (r < 0)
 		return r;
 	for (uint32_t i = 0; i < hits_count + vport->config.hits_count; i++) {
@@ -57,7 +57,7 @@ static int remake_totals(const struct object *object, const struct vport *vport,
 			i < hits_count ? &rules[i] : &vport->rules[i - hits_count];
 		struct dfw_rule_hits total;
 
-		if (map_get(former, rule, &total) < 0)
+		if (map_get(previous, rule, &total) < 0)
 			continue;
 		r = map_put(new, rule, &total);
 		if (r < 0)
@@ -127,7 +127,7 @@ static int sum_cpus(int hits, uint32_t hits_count, struct dfw_rule_hits **sums)
 	return 0;
 }
 
-int hits_fold(const struct object *object, const struct vport *vport, int former_hits,
+int hits_fold(const struct object *object, const struct vport *vport, int previous_hits,
 	      const struct dfw_rule_total_key *rules, uint32_t hits_count)
 {
 	_cleanup_close_ int totals = vport_open_map(object, vport, "rule_totals");
@@ -136,7 +136,7 @@ int hits_fold(const struct object *object, const struct vport *vport, int former
 
 	if (hits_count == 0)
 		return 0;
-	r = totals < 0 ? totals : sum_cpus(former_hits, hits_count, &sums);
+	r = totals < 0 ? totals : sum_cpus(previous_hits, hits_count, &sums);
 	if (r == 0)
 		r = fold_all(object, vport, &totals, sums, rules, hits_count);
 	return r < 0 ? fail_errno(r, "vport %s: the hits of its former rules are lost",

@@ -7,9 +7,9 @@
 #include "loader/kernel/object.h"
 #include "loader/kernel/vport_maps.h"
 
-/* Adds the counts of a vport's former `hits` map to its rule_totals, by stable id and direction.
+/* Adds the counts of a vport's previous `hits` map to its rule_totals, by stable id and direction.
  * The map must be idle: call this a grace period after the flip. */
-int hits_fold(const struct object *object, const struct vport *vport, int former_hits,
+int hits_fold(const struct object *object, const struct vport *vport, int previous_hits,
 	      const struct dfw_rule_total_key *rules, uint32_t hits_count);
 
 #endif

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Stages a revision. No packet sees these changes before the bank flips. */
+/* Installs a revision. No packet sees these changes before the bank flips. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,19 +38,19 @@ static int use_rulesets(const struct object *object, struct index_use *use,
 	return r;
 }
 
-int stage_find_use(const struct realised *realised, struct index_use *use)
+int install_find_use(const struct realised *realised, struct index_use *use)
 {
 	memset(use, 0, sizeof(*use));
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		const struct dfw_vport_config *config = &realised->vports->list[i]->config;
-		struct dfw_candidate candidate;
+		struct dfw_staged_policy staged;
 		int r = 0;
 
 		if (config->flags & DFW_VPORT_READY)
 			r = use_rulesets(realised->object, use, config->ruleset);
-		if (r == 0 && config->flags & DFW_VPORT_CANDIDATE)
-			r = map_get(realised->object->staged_rulesets, &config->slot, &candidate)
-				    ?: use_rulesets(realised->object, use, candidate.ruleset);
+		if (r == 0 && config->flags & DFW_VPORT_STAGED_POLICY)
+			r = map_get(realised->object->staged_rulesets, &config->slot, &staged)
+				    ?: use_rulesets(realised->object, use, staged.ruleset);
 		if (r < 0)
 			return r;
 	}
@@ -90,7 +90,7 @@ static int find_tables(struct revision *revision)
 
 /* Sets revision->tables. Returns 1 if the active bank shares them; rule sets can then be shared
  * too. */
-static int stage_tables(struct revision *revision)
+static int install_tables(struct revision *revision)
 {
 	int r = find_tables(revision);
 
@@ -120,7 +120,7 @@ static int renew_ruleset(struct revision *revision, uint32_t index)
 }
 
 /* Looks for an active rule set that equals rule set i. Returns 1 if found, 0 if not. */
-static int find_revision_ruleset(struct revision *revision, const struct index_use *in_force,
+static int find_revision_ruleset(struct revision *revision, const struct index_use *current,
 				 size_t i)
 {
 	const struct compiled_ruleset *ruleset = &revision->compiled->rulesets[i];
@@ -130,7 +130,7 @@ static int find_revision_ruleset(struct revision *revision, const struct index_u
 	if (live->compiled)
 		return live_find_ruleset(live, ruleset, i, index, &revision->maps[i]);
 	for (*index = 0; *index < DFW_MAX_RULESETS; (*index)++) {
-		int equal = in_force->rulesets[*index]
+		int equal = current->rulesets[*index]
 				    ? ruleset_equal(revision->realised->object, *index, ruleset)
 				    : 0;
 
@@ -140,11 +140,11 @@ static int find_revision_ruleset(struct revision *revision, const struct index_u
 	return 0;
 }
 
-static int stage_ruleset(struct revision *revision, const struct index_use *in_force, bool share,
-			 size_t i)
+static int install_ruleset(struct revision *revision, const struct index_use *current, bool share,
+			   size_t i)
 {
 	uint32_t *index = &revision->rulesets[i];
-	int r = share ? find_revision_ruleset(revision, in_force, i) : 0;
+	int r = share ? find_revision_ruleset(revision, current, i) : 0;
 
 	if (r != 0)
 		return r < 0 ? r : 0;
@@ -156,7 +156,7 @@ static int stage_ruleset(struct revision *revision, const struct index_use *in_f
 			DFW_MAX_RULESETS);
 	revision->use.rulesets[*index] = true;
 	return ruleset_make(revision->realised->object, &revision->compiled->rulesets[i],
-			    &(struct ruleset_place){
+			    &(struct ruleset_index){
 				    .index = *index,
 				    .tables = revision->tables,
 				    .serial = next_serial(revision->realised),
@@ -164,10 +164,10 @@ static int stage_ruleset(struct revision *revision, const struct index_use *in_f
 			    &revision->batch, &revision->maps[i]);
 }
 
-static int stage_rulesets(struct revision *revision, bool share)
+static int install_rulesets(struct revision *revision, bool share)
 {
 	const struct compiled *compiled = revision->compiled;
-	struct index_use in_force = revision->use;
+	struct index_use current = revision->use;
 	int r = 0;
 
 	revision->rulesets = calloc(compiled->nr_rulesets + 1, sizeof(uint32_t));
@@ -177,18 +177,18 @@ static int stage_rulesets(struct revision *revision, bool share)
 	for (size_t i = 0; i < compiled->nr_rulesets; i++)
 		revision->maps[i] = (struct row_maps){-1, -1};
 	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
-		r = stage_ruleset(revision, &in_force, share, i);
+		r = install_ruleset(revision, &current, share, i);
 	return r == 0 && revision->renewed ? object_grace_period(revision->realised->object) : r;
 }
 
-int stage_compiled(struct revision *revision)
+int install_compiled(struct revision *revision)
 {
 	int shared;
 
 	if (!revision->compiled || revision->compiled->nr_vports == 0)
 		return 0;
-	shared = stage_tables(revision);
-	return shared < 0 ? shared : stage_rulesets(revision, shared);
+	shared = install_tables(revision);
+	return shared < 0 ? shared : install_rulesets(revision, shared);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
@@ -218,19 +218,19 @@ static void fill_vport_prefixes(const struct revision *revision, struct dfw_vpor
 		config->flags |= DFW_VPORT_RESERVED;
 	for (size_t i = 0; i < spec->nr_prefixes; i++) {
 		const struct policy_prefix *prefix = &spec->prefixes[i];
-		uint32_t place = config->nr_addresses++;
+		uint32_t index = config->nr_addresses++;
 
-		config->addresses[place] = prefix->address;
-		config->address_bits[place] = prefix->bits;
+		config->addresses[index] = prefix->address;
+		config->address_bits[index] = prefix->bits;
 		if (!revision_has_prefix(revision, spec, prefix))
-			config->address_flags[place] = DFW_ADDRESS_ONCE_USED;
+			config->address_flags[index] = DFW_ADDRESS_ONCE_USED;
 	}
 }
 
 int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
-		     const struct compiled_vport *vport, struct staged_vport *staged)
+		     const struct compiled_vport *vport, struct installed_vport *installed)
 {
-	struct dfw_vport_config *config = &staged->config;
+	struct dfw_vport_config *config = &installed->config;
 	uint32_t next = 0;
 
 	config->flags |= DFW_VPORT_READY;
@@ -240,15 +240,15 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		config->hits_count +=
 			tables->rulesets[vport->ruleset[direction]].header.nr_rules + 1;
 	}
-	staged->rules = calloc(config->hits_count, sizeof(*staged->rules));
-	if (!staged->rules)
+	installed->rules = calloc(config->hits_count, sizeof(*installed->rules));
+	if (!installed->rules)
 		return -ENOMEM;
 	for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		const struct compiled_ruleset *ruleset =
 			&tables->rulesets[vport->ruleset[direction]];
 
 		for (uint32_t i = 0; i <= ruleset->header.nr_rules; i++) {
-			staged->rules[next++] = (struct dfw_rule_total_key){
+			installed->rules[next++] = (struct dfw_rule_total_key){
 				.rule = ruleset->rules[i].id, .direction = direction};
 			if (ruleset->rules[i].flags & DFW_RULE_HELPERS)
 				config->flags |= DFW_VPORT_EXPECTS;
@@ -262,8 +262,8 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 static int fill_vport(struct revision *revision, size_t i)
 {
 	const struct vport *vport = revision->wanted[i].vport;
-	struct staged_vport *staged = &revision->staged[i];
-	struct dfw_vport_config *config = &staged->config;
+	struct installed_vport *installed = &revision->installed[i];
+	struct dfw_vport_config *config = &installed->config;
 	int r = 0;
 
 	config->slot = vport->slot;
@@ -274,24 +274,24 @@ static int fill_vport(struct revision *revision, size_t i)
 	fill_vport_prefixes(revision, config, revision->wanted[i].spec);
 	if (revision->of_vport[i])
 		r = stage_fill_rules(revision_tables(revision), revision->rulesets,
-				     revision->of_vport[i], staged);
+				     revision->of_vport[i], installed);
 	if (r < 0)
 		return fail_errno(r, "vport %s", vport->spec->name);
 
-	staged->same_config = memcmp(config, &vport->config, sizeof(*config)) == 0;
-	staged->same_rules =
+	installed->same_config = memcmp(config, &vport->config, sizeof(*config)) == 0;
+	installed->same_rules =
 		vport->config.hits_count == config->hits_count &&
 		memcmp(vport->config.hits_base, config->hits_base, sizeof(config->hits_base)) ==
 			0 &&
 		(config->hits_count == 0 ||
-		 (vport->rules && memcmp(vport->rules, staged->rules,
+		 (vport->rules && memcmp(vport->rules, installed->rules,
 					 config->hits_count * sizeof(vport->rules[0])) == 0));
-	if (!staged->same_config || !staged->same_rules)
+	if (!installed->same_config || !installed->same_rules)
 		revision->changed = true;
 	return 0;
 }
 
-int stage_fill(struct revision *revision)
+int install_fill(struct revision *revision)
 {
 	revision->changed = revision->nr != revision->realised->vports->nr ||
 			    revision->generation != revision->realised->revision.generation;
@@ -304,48 +304,49 @@ int stage_fill(struct revision *revision)
 	return 0;
 }
 
-int stage_fill_new(const struct live *live, const struct vport_spec *spec,
-		   const struct compiled_vport *fit, struct staged_vport *staged)
+int install_fill_new(const struct live *live, const struct vport_spec *spec,
+		     const struct compiled_vport *fit, struct installed_vport *installed)
 {
-	fill_identity(&staged->config, spec);
+	fill_identity(&installed->config, spec);
 	if (live->reserved)
-		staged->config.flags |= DFW_VPORT_RESERVED;
-	return stage_fill_rules(live->compiled, live->rulesets, fit, staged);
+		installed->config.flags |= DFW_VPORT_RESERVED;
+	return stage_fill_rules(live->compiled, live->rulesets, fit, installed);
 }
 
 /* Returns an fd of the vport's map for the new bank: the active bank's map, or a new one. */
 static int open_config(const struct revision *revision, size_t i)
 {
 	const struct realised *realised = revision->realised;
-	const struct staged_vport *staged = &revision->staged[i];
+	const struct installed_vport *installed = &revision->installed[i];
 
-	if (staged->same_config)
+	if (installed->same_config)
 		return map_open_inner(realised->object->configs.fd,
-				      bank_index(staged->config.slot, realised->revision.bank));
-	return vport_make_config(realised->object, &staged->config);
+				      bank_index(installed->config.slot, realised->revision.bank));
+	return vport_make_config(realised->object, &installed->config);
 }
 
 static int open_hits(const struct revision *revision, size_t i)
 {
 	const struct realised *realised = revision->realised;
-	const struct staged_vport *staged = &revision->staged[i];
+	const struct installed_vport *installed = &revision->installed[i];
 
-	if (staged->same_rules)
+	if (installed->same_rules)
 		return map_open_inner(realised->object->hits.fd,
-				      bank_index(staged->config.slot, realised->revision.bank));
-	return vport_make_hits(realised->object, "hits", staged->config.hits_count);
+				      bank_index(installed->config.slot, realised->revision.bank));
+	return vport_make_hits(realised->object, "hits", installed->config.hits_count);
 }
 
-int stage_vports(struct revision *revision)
+int install_vports(struct revision *revision)
 {
 	const struct object *object = revision->realised->object;
 	int r = 0;
 
 	for (size_t i = 0; i < revision->nr && r == 0; i++) {
-		const struct staged_vport *staged = &revision->staged[i];
-		uint32_t key = bank_index(staged->config.slot, !revision->realised->revision.bank);
+		const struct installed_vport *installed = &revision->installed[i];
+		uint32_t key =
+			bank_index(installed->config.slot, !revision->realised->revision.bank);
 
-		if (staged->same_config && staged->same_rules &&
+		if (installed->same_config && installed->same_rules &&
 		    revision->wanted[i].vport->same_banks)
 			continue;
 		r = outer_batch_add(&revision->batch, object->configs.fd, key,

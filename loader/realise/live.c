@@ -11,9 +11,9 @@
 #include "revision.h"
 #include "api/pins/view_pins.h"
 
-#define SECOND_NS    1000000000ULL
-#define MANY_GRAVES  4096
-#define MOST_REMOVED 16384 /* per call of live_tidy */
+#define SECOND_NS	1000000000ULL
+#define MANY_TOMBSTONES 4096
+#define MAX_REMOVED	16384 /* per call of live_tidy */
 
 /* ---- The active tables ----------------------------------------------------------------------- */
 
@@ -25,7 +25,7 @@ void live_forget(struct live *live)
 		row_maps_close(&live->maps[i]);
 	cleanup_close(&live->exact);
 	cleanup_close(&live->prefix);
-	v4_nodes_unmap(live->v4, live->compiled->room_v4_nodes);
+	v4_nodes_unmap(live->v4, live->compiled->capacity_v4_nodes);
 	free(live->maps);
 	free(live->rulesets);
 	compiled_free(live->compiled);
@@ -127,7 +127,7 @@ static int open_v4(struct live *live, const struct object *object)
 	map = table_prefix4_open(object, live->tables);
 	if (map < 0)
 		return map;
-	live->v4 = v4_nodes_map(map, live->compiled->room_v4_nodes);
+	live->v4 = v4_nodes_map(map, live->compiled->capacity_v4_nodes);
 	return live->v4 ? 0 : -errno;
 }
 
@@ -171,7 +171,7 @@ static int write_v4(struct live *live, const struct object *object,
 static void undo_v4(const struct live *live, const struct v4_changes *changes)
 {
 	for (size_t i = changes->nr; i > 0 && live->v4; i--)
-		store_v4(live, &changes->items[i - 1], changes->items[i - 1].former);
+		store_v4(live, &changes->items[i - 1], changes->items[i - 1].previous);
 }
 
 static int write_prefix(const struct live *live, const struct address_change *change)
@@ -196,7 +196,7 @@ static int write_classes(struct live *live, const struct object *object,
 	struct dfw_reclass_request request = {.tables = live->tables};
 	int r;
 
-	while (request.nr < nr && request.nr < DFW_RECLASS_MOST &&
+	while (request.nr < nr && request.nr < DFW_RECLASS_MAX &&
 	       is_reclassed(&first[request.nr])) {
 		request.entries[request.nr] = (struct dfw_reclass_entry){
 			.address = first[request.nr].address, .class = first[request.nr].class};
@@ -236,15 +236,16 @@ static int write_addresses(struct live *live, const struct object *object,
 static void undo_addresses(struct live *live, const struct object *object,
 			   const struct address_changes *changes, size_t done)
 {
-	/* Include the request that may be partly written. Rewriting a former class is harmless. */
-	size_t nr = done + DFW_RECLASS_MOST < changes->nr ? done + DFW_RECLASS_MOST : changes->nr;
+	/* Include the request that may be partly written. Rewriting a previous class is
+	 * harmless. */
+	size_t nr = done + DFW_RECLASS_MAX < changes->nr ? done + DFW_RECLASS_MAX : changes->nr;
 
 	while (nr > 0) {
 		const struct address_change *change = &changes->items[--nr];
 		const struct address_change back = {
 			.address = change->address,
 			.prefix_bits = change->prefix_bits,
-			.class = change->former,
+			.class = change->previous,
 			.listed = change->was_listed,
 			.was_listed = change->listed,
 		};
@@ -329,12 +330,13 @@ int live_add_vport(struct live *live, const struct object *object, const struct 
 void live_tidy(struct live *live, const struct object *object)
 {
 	struct compiled_changes changes;
-	size_t graves = live->compiled ? compiled_graves(live->compiled) : 0;
+	size_t graves = live->compiled ? compiled_tombstones(live->compiled) : 0;
 	int r;
 
-	if (graves == 0 || (graves < MANY_GRAVES && monotonic_ns() - live->changed_ns < SECOND_NS))
+	if (graves == 0 ||
+	    (graves < MANY_TOMBSTONES && monotonic_ns() - live->changed_ns < SECOND_NS))
 		return;
-	r = compiled_bury(live->compiled, MOST_REMOVED, &changes);
+	r = compiled_purge(live->compiled, MAX_REMOVED, &changes);
 	if (r == 0)
 		r = open_tables(live, object);
 	for (size_t i = 0; i < changes.addresses.nr && r == 0; i++)

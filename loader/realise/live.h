@@ -9,7 +9,7 @@
  * addresses and tags change. docs/design.md, Rules, explains why no packet sees half a change.
  *
  * After an error the kernel's tables are unchanged, but dfwd forgets its copy. The next change is
- * then compiled and staged.
+ * then compiled and installed.
  */
 
 struct revision;
@@ -24,7 +24,7 @@ struct live {
 	uint64_t services;	/* hash of the service classes */
 	struct dfw_v4_node *v4; /* mapped; NULL: not open */
 	bool reserved;		/* as in struct revision */
-	bool touched;		/* changed in place since they were staged */
+	bool touched;		/* changed in place since they were installed */
 	uint64_t changed_ns;	/* time of the last change */
 };
 
@@ -41,7 +41,7 @@ int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ru
 /* A copy of the indices, malloc'd. */
 uint32_t *live_rulesets(const struct live *live);
 
-/* After -ENOSPC or -ENOTSUP, the caller must compile and stage. *changed: address entries were
+/* After -ENOSPC or -ENOTSUP, the caller must compile and install. *changed: address entries were
  * written, so flows must be decided again. */
 int live_change_members(struct live *live, const struct object *object,
 			const struct policy_member *members, size_t nr, bool in, bool *changed);

@@ -142,8 +142,8 @@ int revision_prepare(struct realised *realised, const struct policy *policy, uin
 	new->wanted = wanted;
 	new->nr = nr;
 	new->of_vport = calloc(nr + 1, sizeof(*new->of_vport));
-	new->staged = calloc(nr + 1, sizeof(*new->staged));
-	if (!new->of_vport || !new->staged)
+	new->installed = calloc(nr + 1, sizeof(*new->installed));
+	if (!new->of_vport || !new->installed)
 		return fail_errno(-ENOMEM, "cannot prepare a revision");
 	r = prepare_revision(new, errors);
 	if (r < 0)
@@ -168,7 +168,7 @@ static int forget_verdicts(const struct vports *vports)
 	return 0;
 }
 
-/* Brings a bank into force as the next revision. */
+/* Activates a bank as the next revision. */
 static int activate(struct realised *realised, uint32_t generation, uint16_t bank)
 {
 	struct dfw_revision next = {.generation = generation,
@@ -210,31 +210,31 @@ int revision_bump(struct realised *realised)
 /* ---- After the flip -------------------------------------------------------------------------- */
 
 static void settle_vport(struct realised *realised, struct vport *vport,
-			 struct staged_vport *staged)
+			 struct installed_vport *installed)
 {
-	struct vport former = *vport;
+	struct vport previous = *vport;
 
-	vport->same_banks = staged->same_config && staged->same_rules;
-	vport->config = staged->config;
-	vport->rules = TAKE_PTR(staged->rules);
-	if (!staged->same_rules) {
+	vport->same_banks = installed->same_config && installed->same_rules;
+	vport->config = installed->config;
+	vport->rules = TAKE_PTR(installed->rules);
+	if (!installed->same_rules) {
 		_cleanup_close_ int hits =
 			map_open_inner(realised->object->hits.fd,
 				       bank_index(vport->slot, !realised->revision.bank));
 
-		if (hits >= 0 && former.rules)
-			hits_fold(realised->object, vport, hits, former.rules,
-				  former.config.hits_count);
+		if (hits >= 0 && previous.rules)
+			hits_fold(realised->object, vport, hits, previous.rules,
+				  previous.config.hits_count);
 	}
-	free(former.rules);
-	if (!staged->same_config || !staged->same_rules)
+	free(previous.rules);
+	if (!installed->same_config || !installed->same_rules)
 		vport_pin_bank(realised->object, vport, realised->revision.bank);
 }
 
 static bool counts_move(const struct revision *revision)
 {
 	for (size_t i = 0; i < revision->nr; i++)
-		if (!revision->staged[i].same_rules)
+		if (!revision->installed[i].same_rules)
 			return true;
 	return false;
 }
@@ -243,11 +243,11 @@ static void settle(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
 
-	/* Programs that began before the flip may still count in the former maps. */
+	/* Programs that began before the flip may still count in the previous maps. */
 	if (counts_move(revision))
 		realised->unwatched = object_grace_period(realised->object) == 0;
 	for (size_t i = 0; i < revision->nr; i++)
-		settle_vport(realised, revision->wanted[i].vport, &revision->staged[i]);
+		settle_vport(realised, revision->wanted[i].vport, &revision->installed[i]);
 	if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
 }
@@ -280,21 +280,21 @@ static int resize_vports(struct revision *revision)
 	return 0;
 }
 
-/* Frees the staged tables. If that fails too, the next revision frees them. */
+/* Frees the installed tables. If that fails too, the next revision frees them. */
 static void undo(struct revision *revision)
 {
 	outer_batch_clear(&revision->batch);
-	if (stage_find_use(revision->realised, &revision->use) == 0)
+	if (install_find_use(revision->realised, &revision->use) == 0)
 		tables_collect(revision->realised->object, &revision->use);
 }
 
-static int stage_in_kernel(struct revision *revision)
+static int install_in_kernel(struct revision *revision)
 {
 	uint64_t since = monotonic_ns();
 	int r = resize_vports(revision);
 
 	if (r == 0)
-		r = stage_vports(revision);
+		r = install_vports(revision);
 	took(&revision->took.make_us, &since);
 	if (r == 0) {
 		r = outer_batch_put(&revision->batch);
@@ -306,21 +306,21 @@ static int stage_in_kernel(struct revision *revision)
 }
 
 /* Builds the new tables beside the active ones, then flips. */
-static int commit_beside(struct revision *revision)
+static int commit_rebuilt(struct revision *revision)
 {
 	struct realised *realised = revision->realised;
 	uint64_t since = monotonic_ns();
 	int r = realise_tidy(realised);
 
 	if (r == 0)
-		r = stage_find_use(realised, &revision->use);
+		r = install_find_use(realised, &revision->use);
 	if (r == 0)
-		r = stage_compiled(revision);
+		r = install_compiled(revision);
 	if (r == 0)
-		r = stage_fill(revision);
+		r = install_fill(revision);
 	took(&revision->took.make_us, &since);
 	if (r == 0 && revision->changed)
-		r = stage_in_kernel(revision);
+		r = install_in_kernel(revision);
 	if (r == 0 && revision->changed)
 		r = flip_revision(revision);
 	if (r < 0) {
@@ -338,7 +338,7 @@ static int commit_beside(struct revision *revision)
 	return 0;
 }
 
-/* Changes the active tables in place, and stages only the vport configs that differ. The configs
+/* Changes the active tables in place, and installs only the vport configs that differ. The configs
  * take effect later, at the flip. That is safe: no decision reads both a vport's config and other
  * vports' rules about its addresses. */
 static int commit_in_place(struct revision *revision)
@@ -348,10 +348,10 @@ static int commit_in_place(struct revision *revision)
 	int r;
 
 	revision->rulesets = live_rulesets(&realised->live);
-	r = revision->rulesets ? stage_fill(revision)
+	r = revision->rulesets ? install_fill(revision)
 			       : fail_errno(-ENOMEM, "cannot stage the vports");
 	if (r == 0 && revision->changed)
-		r = stage_in_kernel(revision);
+		r = install_in_kernel(revision);
 	if (r == 0)
 		r = live_change_vports(&realised->live, realised->object, revision->vports,
 				       revision->nr_vports, &changed);
@@ -375,8 +375,8 @@ static int compile_after_all(struct revision *revision)
 	int r;
 
 	for (size_t i = 0; i < revision->nr; i++) {
-		free(revision->staged[i].rules);
-		revision->staged[i] = (struct staged_vport){};
+		free(revision->installed[i].rules);
+		revision->installed[i] = (struct installed_vport){};
 		revision->of_vport[i] = NULL;
 	}
 	free(revision->rulesets);
@@ -398,14 +398,14 @@ int revision_commit(struct revision *revision)
 		r = commit_in_place(revision);
 		if (r != -ENOSPC && r != -ENOTSUP)
 			return r;
-		realised->changes.no_room += r == -ENOSPC;
+		realised->changes.no_space += r == -ENOSPC;
 		r = compile_after_all(revision);
 		if (r < 0)
 			return r;
 	}
 	if (revision->policy && revision->policy == realised->policy)
-		realised->changes.staged++;
-	return commit_beside(revision);
+		realised->changes.rebuilt++;
+	return commit_rebuilt(revision);
 }
 
 int realise_tidy(struct realised *realised)
@@ -415,10 +415,10 @@ int realise_tidy(struct realised *realised)
 
 	if (!realised->untidy)
 		return 0;
-	/* Packets from before the flip may still read the former tables. */
+	/* Packets from before the flip may still read the previous tables. */
 	if (!realised->unwatched)
 		object_grace_period(realised->object);
-	r = stage_find_use(realised, &use);
+	r = install_find_use(realised, &use);
 	if (r == 0)
 		r = tables_collect(realised->object, &use);
 	realised->untidy = r < 0;

@@ -14,7 +14,7 @@
  * A revision brings a policy and the list of vports into the kernel, in two steps:
  *
  *   - prepare compiles. It has no side effects, and reports all errors in the input.
- *   - commit stages everything in the inactive bank, and flips the banks by one store into
+ *   - commit installs everything in the inactive bank, and flips the banks by one store into
  *     `active`. Then it adds the hits of replaced rules to rule_totals and updates the vports'
  *     pins.
  *
@@ -22,11 +22,11 @@
  * failed cleanup is logged, and the next start or revision repeats it.
  *
  * Some changes affect only membership: a vport's addresses or tags change, and its rule sets exist
- * already. Then only configs are staged, and the active tables change in place; see live.h. If that
- * is impossible, commit compiles and stages.
+ * already. Then only configs are installed, and the active tables change in place; see live.h. If
+ * that is impossible, commit compiles and installs.
  *
- * realise_tidy() frees the former bank's tables soon after the flip. Memory holds two revisions
- * only from staging until then.
+ * realise_tidy() frees the previous bank's tables soon after the flip. Memory holds two revisions
+ * only from the installation until then.
  */
 
 struct realised;
@@ -66,7 +66,7 @@ int revision_commit(struct revision *revision);
 
 /* After a change in place, makes the rules decide each flow again on its next packet. */
 int revision_bump(struct realised *realised);
-/* Frees the tables that only the former revision used. Waits for grace periods. */
+/* Frees the tables that only the previous revision used. Waits for grace periods. */
 int realise_tidy(struct realised *realised);
 
 /* Lists the policy's vports, local ones first. The caller frees the list, but not the names and

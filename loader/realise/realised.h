@@ -9,7 +9,7 @@
 #include "loader/state/vports.h"
 #include "api/model/inventory.h"
 
-/* The state in force: the active revision in the kernel, and its inputs. */
+/* The active state: the active revision in the kernel, and its inputs. */
 struct realised {
 	const struct instance *instance;
 	const struct object *object;
@@ -22,13 +22,13 @@ struct realised {
 	struct policy *policy; /* NULL: none, every vport denies */
 	struct live live;
 	uint32_t serial; /* the newest rule set's */
-	bool untidy;	 /* the kernel still holds the former revision's tables */
+	bool untidy;	 /* the kernel still holds the previous revision's tables */
 	bool unwatched;	 /* a grace period has passed since that revision was active */
 	/* Changes of groups and vports since the start. */
 	struct {
 		uint64_t in_place;
-		uint64_t staged;
-		uint64_t no_room; /* staged for lack of space */
+		uint64_t rebuilt;
+		uint64_t no_space; /* rebuilt for lack of space */
 	} changes;
 	struct group_members members;	       /* added to groups at run time */
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's name in the cluster, or "" */

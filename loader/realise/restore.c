@@ -88,7 +88,7 @@ static int read_found_rules(const struct object *object, struct found *found,
 	return 0;
 }
 
-/* The pin `hits` still names the former bank's map when a daemon died between the flip and
+/* The pin `hits` still names the previous bank's map when a daemon died between the flip and
  * hits_fold. */
 static int fold_left_over(struct realised *realised, struct found *found, struct vport *vport)
 {
@@ -96,20 +96,20 @@ static int fold_left_over(struct realised *realised, struct found *found, struct
 	_cleanup_close_ int config_map = map_open_inner(
 		realised->object->configs.fd, bank_index(vport->slot, !realised->revision.bank));
 	_cleanup_free_ struct dfw_rule_total_key *rules = NULL;
-	struct dfw_vport_config former;
+	struct dfw_vport_config previous;
 	const uint32_t zero = 0;
-	uint32_t in_force = map_inner_id(realised->object->hits.fd,
-					 bank_index(vport->slot, realised->revision.bank));
+	uint32_t current = map_inner_id(realised->object->hits.fd,
+					bank_index(vport->slot, realised->revision.bank));
 	uint32_t other = map_inner_id(realised->object->hits.fd,
 				      bank_index(vport->slot, !realised->revision.bank));
 	int r;
 
-	if (pinned < 0 || config_map < 0 || map_id(pinned) == in_force || map_id(pinned) != other)
+	if (pinned < 0 || config_map < 0 || map_id(pinned) == current || map_id(pinned) != other)
 		return 0;
-	r = map_get(config_map, &zero, &former);
+	r = map_get(config_map, &zero, &previous);
 	if (r == 0)
-		r = read_found_rules(realised->object, found, &former, &rules);
-	return r < 0 ? r : hits_fold(realised->object, vport, pinned, rules, former.hits_count);
+		r = read_found_rules(realised->object, found, &previous, &rules);
+	return r < 0 ? r : hits_fold(realised->object, vport, pinned, rules, previous.hits_count);
 }
 
 static bool is_active(const struct realised *realised, const struct outer_map *outer, uint32_t slot,
@@ -127,7 +127,7 @@ static bool hits_pin_is_active(const struct realised *realised, const struct vpo
 	return pinned >= 0 && is_active(realised, &realised->object->hits, vport->slot, pinned);
 }
 
-static int adopt_vport(struct realised *realised, struct found *found, struct vport *vport)
+static int restore_vport(struct realised *realised, struct found *found, struct vport *vport)
 {
 	int r = read_found_rules(realised->object, found, &vport->config, &vport->rules);
 
@@ -226,17 +226,18 @@ static const struct dfw_vport_config *find_config(const struct found *found, con
 	return slot ? &found->configs[json_integer_value(slot)] : NULL;
 }
 
-static int restore_adopted(struct realised *realised, struct found *found, struct vport_spec **spec,
-			   const struct dfw_vport_config *config, struct vport **vport)
+static int restore_existing(struct realised *realised, struct found *found,
+			    struct vport_spec **spec, const struct dfw_vport_config *config,
+			    struct vport **vport)
 {
 	int r;
 
 	/* The kernel is authoritative for the outcome of a move; the file is written later. */
 	(*spec)->epoch = config->epoch;
 	(*spec)->arriving &= (config->flags & DFW_VPORT_HELD) != 0;
-	r = vport_adopt(realised->object, spec, config, vport);
+	r = vport_open_pins(realised->object, spec, config, vport);
 	if (r == 0)
-		r = adopt_vport(realised, found, *vport);
+		r = restore_vport(realised, found, *vport);
 	if (r == 0)
 		r = attach_find(realised->vports->hooks, &found->devices, *vport);
 	/* We no longer know since when a vport that waits for its VM has been enforced. */
@@ -260,23 +261,24 @@ static int restore_one(struct realised *realised, const json_t *entry, struct fo
 		return r;
 	config = realised->object->joins ? NULL : find_config(found, spec->name);
 	if (config) {
-		r = restore_adopted(realised, found, &spec, config, &vport);
+		r = restore_existing(realised, found, &spec, config, &vport);
 	} else {
-		const struct vport *former = former_find(realised->vports->former, spec->name);
+		const struct vport *previous =
+			previous_find(realised->vports->previous, spec->name);
 
 		while (slot < DFW_MAX_VPORTS &&
 		       (found->taken[slot] || realised->vports->slots[slot]))
 			slot++;
-		if (former)
-			slot = former->slot;
+		if (previous)
+			slot = previous->slot;
 		if (slot == DFW_MAX_VPORTS)
 			return fail_errno(-ENOSPC, "vport %s: no slot is free", spec->name);
 		profile = *profile_default();
-		/* Unless a former datapath has it, the vport was not in force: its flows are lost,
+		/* Unless a previous datapath has it, the vport was not active: its flows are lost,
 		 * and another host may own it by now. */
-		spec->epoch = former ? former->config.epoch : 1;
+		spec->epoch = previous ? previous->config.epoch : 1;
 		r = vport_create(realised->object, &spec, slot, &profile, &vport);
-		if (r == 0 && !former)
+		if (r == 0 && !previous)
 			r = attach_adopts(vport);
 	}
 	if (r == 0)
@@ -338,7 +340,7 @@ static int check_list(const struct vports *vports, const json_t *json, const str
 	if (json && !json_is_array(list)) {
 		return fail(-EBADMSG, "%s: has no list \"vports\"", path);
 	}
-	missing = count_missing(vports->object->joins ? vports->former->instance
+	missing = count_missing(vports->object->joins ? vports->previous->instance
 						      : vports->instance->name,
 				list, found, &name);
 	if (missing && !json)
@@ -367,9 +369,9 @@ int vports_restore(struct realised *realised)
 	int r = read_kernel_state(realised, &found);
 
 	for (size_t n = 0;
-	     r == 0 && realised->object->joins && n < realised->vports->former->nr_vports; n++)
-		r = note_config(found, realised->vports->former->vports[n]->slot,
-				&realised->vports->former->vports[n]->config);
+	     r == 0 && realised->object->joins && n < realised->vports->previous->nr_vports; n++)
+		r = note_config(found, realised->vports->previous->vports[n]->slot,
+				&realised->vports->previous->vports[n]->config);
 	if (r == 0)
 		r = state_file_read(vports_file(realised->instance, path), &json);
 	if (r == 0 || r == -ENOENT)

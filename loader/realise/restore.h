@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_ADOPT_H
-#define DFW_LOADER_ADOPT_H
+#ifndef DFW_LOADER_RESTORE_H
+#define DFW_LOADER_RESTORE_H
 
-/* At a start, adopts the previous dfwd's revision, and the vports of the kernel and vports.json. */
+/* At a start, reopens the previous dfwd's revision, and the vports of the kernel and
+ * vports.json. */
 
 struct realised;
 
 /* Reads the active revision from the kernel into realised->revision. */
 int realised_read(struct realised *realised);
 
-/* Reads vports.json. Adopts the vports that the kernel has, and creates the others, which deny
+/* Reads vports.json. Reopens the vports that the kernel has, and creates the others, which deny
  * everything. -ESTALE (logged): the file lacks vports that the kernel has. */
 int vports_restore(struct realised *realised);
 

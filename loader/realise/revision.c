@@ -11,8 +11,8 @@ void revision_free(struct revision *revision)
 {
 	if (!revision)
 		return;
-	for (size_t i = 0; revision->staged && i < revision->nr; i++)
-		free(revision->staged[i].rules);
+	for (size_t i = 0; revision->installed && i < revision->nr; i++)
+		free(revision->installed[i].rules);
 	for (size_t i = 0; revision->maps && i < revision->compiled->nr_rulesets; i++)
 		row_maps_close(&revision->maps[i]);
 	outer_batch_clear(&revision->batch);
@@ -21,7 +21,7 @@ void revision_free(struct revision *revision)
 	free(revision->wanted_of);
 	free(revision->fit);
 	free(revision->of_vport);
-	free(revision->staged);
+	free(revision->installed);
 	wanted_free(revision->wanted, revision->nr);
 	free(revision->rulesets);
 	free(revision->maps);

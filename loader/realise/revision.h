@@ -9,7 +9,7 @@
 /* The inside of a revision, for the files that make one: realise.c and install.c. */
 
 /* A vport's state after the bank has flipped. */
-struct staged_vport {
+struct installed_vport {
 	struct dfw_vport_config config;
 	struct dfw_rule_total_key *rules;
 	bool same_config; /* the active config map is reused */
@@ -31,7 +31,7 @@ struct revision {
 	struct compiled *compiled;		/* NULL: no policy, or in place */
 	struct compiled_vport *fit;		/* in place: stands in for the compiler's vports */
 	const struct compiled_vport **of_vport; /* indexed like wanted[]; NULL: denies */
-	struct staged_vport *staged;
+	struct installed_vport *installed;
 
 	struct index_use use; /* indices used by the active bank or by this revision */
 	uint32_t tables;
@@ -50,25 +50,25 @@ const struct compiled *revision_tables(const struct revision *revision);
 bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
 			 const struct policy_prefix *prefix);
 /* Marks the indices that the active bank and the live tables use. */
-int stage_find_use(const struct realised *realised, struct index_use *use);
+int install_find_use(const struct realised *realised, struct index_use *use);
 /* -ENOSPC: all are used. */
 int free_index(const bool *used, uint32_t nr, uint32_t *index);
 /* Returns the serial for a new rule set. Once serials run out, returns 0: its decisions are not
  * cached. */
 uint32_t next_serial(struct realised *realised);
 /* Creates the tables and rule sets, or reuses equal active ones. */
-int stage_compiled(struct revision *revision);
+int install_compiled(struct revision *revision);
 /* Computes each vport's new state, and whether anything changes. */
-int stage_fill(struct revision *revision);
+int install_fill(struct revision *revision);
 /* Adds a vport's rules to staged->config, and allocates staged->rules. `rulesets` has the kernel's
  * index of each compiled rule set. Returns 0 or -ENOMEM. */
 int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
-		     const struct compiled_vport *vport, struct staged_vport *staged);
-/* Like stage_fill(), for a new vport without prefixes that fits the tables in force. Adds to
+		     const struct compiled_vport *vport, struct installed_vport *installed);
+/* Like install_fill(), for a new vport without prefixes that fits the active tables. Adds to
  * staged->config, and allocates staged->rules. Returns 0 or -ENOMEM. */
-int stage_fill_new(const struct live *live, const struct vport_spec *spec,
-		   const struct compiled_vport *fit, struct staged_vport *staged);
+int install_fill_new(const struct live *live, const struct vport_spec *spec,
+		     const struct compiled_vport *fit, struct installed_vport *installed);
 /* Queues the maps that the inactive bank lacks. */
-int stage_vports(struct revision *revision);
+int install_vports(struct revision *revision);
 
 #endif

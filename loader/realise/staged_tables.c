@@ -30,7 +30,7 @@ static int make_ruleset(struct realised *realised, const struct compiled_ruleset
 		return r;
 	use->rulesets[*index] = true;
 	r = ruleset_make(realised->object, ruleset,
-			 &(struct ruleset_place){.index = *index,
+			 &(struct ruleset_index){.index = *index,
 						 .tables = tables,
 						 .serial = next_serial(realised)},
 			 batch, &maps);
@@ -45,7 +45,7 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 	_cleanup_outer_batch_ struct outer_batch batch = {};
 	struct index_use use;
 	uint32_t tables = 0;
-	int r = stage_find_use(realised, &use);
+	int r = install_find_use(realised, &use);
 
 	if (r == 0)
 		r = free_index(use.tables, DFW_MAX_TABLES, &tables);
@@ -59,22 +59,22 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int set_candidate(const struct object *object, struct vport *vport,
-			 const struct compiled_vport *compiled, const uint32_t *rulesets)
+static int set_staged_policy(const struct object *object, struct vport *vport,
+			     const struct compiled_vport *compiled, const uint32_t *rulesets)
 {
-	struct dfw_candidate candidate;
+	struct dfw_staged_policy staged;
 	int r;
 
 	if (!compiled)
-		return switches_set(object, vport, 0, DFW_VPORT_CANDIDATE);
+		return switches_set(object, vport, 0, DFW_VPORT_STAGED_POLICY);
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
-		candidate.ruleset[direction] = rulesets[compiled->ruleset[direction]];
-	r = map_put(object->staged_rulesets, &vport->slot, &candidate);
-	return r < 0 ? r : switches_set(object, vport, DFW_VPORT_CANDIDATE, 0);
+		staged.ruleset[direction] = rulesets[compiled->ruleset[direction]];
+	r = map_put(object->staged_rulesets, &vport->slot, &staged);
+	return r < 0 ? r : switches_set(object, vport, DFW_VPORT_STAGED_POLICY, 0);
 }
 
 /* Makes the next realise_tidy free the tables that are now unused. */
-static void leave_former(struct realised *realised)
+static void leave_previous(struct realised *realised)
 {
 	realised->untidy = true;
 	realised->unwatched = false;
@@ -105,7 +105,7 @@ int beside_load(struct realised *realised, const struct policy *policy,
 	}
 	if (r == 0 && beside->compiled->nr_vports)
 		r = make_tables(realised, beside->compiled, beside->rulesets);
-	leave_former(realised);
+	leave_previous(realised);
 	return r < 0 ? fail_errno(r, "cannot load the policy beside the active one") : 0;
 }
 
@@ -117,7 +117,7 @@ void beside_free(struct beside *beside)
 	*beside = (struct beside){};
 }
 
-int beside_put(struct realised *realised, const struct beside *beside)
+int staged_tables_put(struct realised *realised, const struct beside *beside)
 {
 	int r = 0;
 
@@ -127,33 +127,33 @@ int beside_put(struct realised *realised, const struct beside *beside)
 				    &(struct dfw_difference_key){.slot = i},
 				    &(struct dfw_difference){}, BPF_NOEXIST);
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++)
-		r = set_candidate(realised->object, realised->vports->list[i],
-				  beside->of_slot[realised->vports->list[i]->slot],
-				  beside->rulesets);
+		r = set_staged_policy(realised->object, realised->vports->list[i],
+				      beside->of_slot[realised->vports->list[i]->slot],
+				      beside->rulesets);
 	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
 }
 
-int beside_end(struct realised *realised)
+int staged_tables_end(struct realised *realised)
 {
 	int r = 0;
 
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		int ended = switches_set(realised->object, realised->vports->list[i], 0,
-					 DFW_VPORT_CANDIDATE);
+					 DFW_VPORT_STAGED_POLICY);
 
 		r = r < 0 ? r : ended;
 	}
-	leave_former(realised);
+	leave_previous(realised);
 	return r;
 }
 
 /* ---- Active flows ---------------------------------------------------------------------------- */
 
-static inline void destroy_living(struct dfw_judge **living)
+static inline void destroy_judge(struct dfw_judge **judge)
 {
-	dfw_judge__destroy(*living);
+	dfw_judge__destroy(*judge);
 }
-#define _cleanup_living_ _cleanup_(destroy_living)
+#define _cleanup_judge_ _cleanup_(destroy_judge)
 
 /* The program has private copies of the maps that it writes while it classifies. */
 static bool is_shared(const struct bpf_map *map)
@@ -161,17 +161,17 @@ static bool is_shared(const struct bpf_map *map)
 	const char *name = bpf_map__name(map);
 
 	return !bpf_map__is_internal(map) && strcmp(name, "packets") != 0 &&
-	       strcmp(name, "questions") != 0 && strcmp(name, "decisions") != 0 &&
+	       strcmp(name, "queries") != 0 && strcmp(name, "decisions") != 0 &&
 	       strcmp(name, "living") != 0;
 }
 
-static int load_living(const struct object *object, struct dfw_judge *living)
+static int load_judge(const struct object *object, struct dfw_judge *judge)
 {
 	struct bpf_map *map;
 	int r = 0, loaded;
 
-	object_keep_secret(object, living->rodata->flow_hash_secret);
-	bpf_object__for_each_map(map, living->obj)
+	object_keep_secret(object, judge->rodata->flow_hash_secret);
+	bpf_object__for_each_map(map, judge->obj)
 	{
 		if (r == 0 && is_shared(map))
 			r = bpf_map__reuse_fd(map,
@@ -179,16 +179,16 @@ static int load_living(const struct object *object, struct dfw_judge *living)
 									      bpf_map__name(map)));
 	}
 	if (r == 0)
-		r = dfw_judge__load(living);
+		r = dfw_judge__load(judge);
 	loaded = side_load_end();
 	return r < 0 ? r : loaded;
 }
 
 struct judging {
-	const struct dfw_judge *living;
+	const struct dfw_judge *judge;
 	const struct vport *vport;
 	void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
-		     union dfw_living_verdict verdict);
+		     union dfw_judge_verdict verdict);
 	void *data;
 };
 
@@ -198,9 +198,8 @@ static int judge_flow(const struct view_flow *flow, void *data)
 	const struct dfw_flow_entry entry = {flow->key, flow->flow};
 	LIBBPF_OPTS(bpf_test_run_opts, options, .data_in = &entry, .data_size_in = sizeof(entry),
 		    .repeat = 1);
-	int r = bpf_prog_test_run_opts(bpf_program__fd(judging->living->progs.dfw_judge),
-				       &options);
-	const union dfw_living_verdict verdict = {.word = options.retval};
+	int r = bpf_prog_test_run_opts(bpf_program__fd(judging->judge->progs.dfw_judge), &options);
+	const union dfw_judge_verdict verdict = {.word = options.retval};
 
 	if (r < 0 || verdict.reason == DFW_REASON_INTERNAL)
 		return r < 0 ? r : -EIO;
@@ -213,7 +212,7 @@ static int judge_flow(const struct view_flow *flow, void *data)
 static int put_future_config(const struct judging *judging, const struct beside *beside)
 {
 	const struct compiled_vport *compiled = beside->of_slot[judging->vport->slot];
-	struct staged_vport future = {.config = judging->vport->config};
+	struct installed_vport future = {.config = judging->vport->config};
 	const uint32_t zero = 0;
 	int r;
 
@@ -223,18 +222,18 @@ static int put_future_config(const struct judging *judging, const struct beside 
 	r = stage_fill_rules(beside->compiled, beside->rulesets, compiled, &future);
 	free(future.rules);
 	return r < 0 ? r
-		     : map_put(bpf_map__fd(judging->living->maps.living), &zero,
-			       &(struct dfw_living_request){.config = future.config});
+		     : map_put(bpf_map__fd(judging->judge->maps.judge), &zero,
+			       &(struct dfw_judge_request){.config = future.config});
 }
 
 int beside_judge(const struct realised *realised, const struct beside *beside,
 		 void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
-			      union dfw_living_verdict verdict),
+			      union dfw_judge_verdict verdict),
 		 void *data)
 {
-	_cleanup_living_ struct dfw_judge *living = dfw_judge__open();
-	struct judging judging = {.living = living, .each = each, .data = data};
-	int r = living ? load_living(realised->object, living) : -errno;
+	_cleanup_judge_ struct dfw_judge *judge = dfw_judge__open();
+	struct judging judging = {.judge = judge, .each = each, .data = data};
+	int r = judge ? load_judge(realised->object, judge) : -errno;
 
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++) {
 		judging.vport = realised->vports->list[i];
@@ -252,7 +251,7 @@ int beside_judge(const struct realised *realised, const struct beside *beside,
 
 /* ---- Differences ----------------------------------------------------------------------------- */
 
-int beside_forget(const struct object *object, const uint16_t *slot)
+int staged_tables_forget(const struct object *object, const uint16_t *slot)
 {
 	int map = object->disagreements;
 	struct dfw_difference_key key, next;

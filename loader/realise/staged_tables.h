@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_BESIDE_H
-#define DFW_LOADER_BESIDE_H
+#ifndef DFW_LOADER_STAGED_TABLES_H
+#define DFW_LOADER_STAGED_TABLES_H
 
 #include <stdint.h>
 
@@ -27,25 +27,25 @@ struct beside {
 };
 
 /* Compiles the policy for these vports, and loads its tables. The next realise_tidy() removes them
- * again, unless beside_put() came first. -EINVAL: *errors is filled. Call beside_free() in any
- * case. */
+ * again, unless staged_tables_put() came first. -EINVAL: *errors is filled. Call beside_free() in
+ * any case. */
 int beside_load(struct realised *realised, const struct policy *policy,
 		const struct policy_vport *vports, size_t nr, struct beside *beside,
 		struct policy_errors *errors);
 void beside_free(struct beside *beside);
 
 /* Makes it the staged policy, which is asked about each packet that may begin a flow. */
-int beside_put(struct realised *realised, const struct beside *beside);
+int staged_tables_put(struct realised *realised, const struct beside *beside);
 /* Stops asking the staged policy. */
-int beside_end(struct realised *realised);
+int staged_tables_end(struct realised *realised);
 
 /* Asks the kernel about each active flow of all vports. Calls `each` for those that would end. */
 int beside_judge(const struct realised *realised, const struct beside *beside,
 		 void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
-			      union dfw_living_verdict verdict),
+			      union dfw_judge_verdict verdict),
 		 void *data);
 
 /* Forgets the differences of one vport, or all if `slot` is NULL. */
-int beside_forget(const struct object *object, const uint16_t *slot);
+int staged_tables_forget(const struct object *object, const uint16_t *slot);
 
 #endif

@@ -116,7 +116,7 @@ static void try_connect(struct dfwd *d)
 	}
 	if (r < 0)
 		return;
-	d->cluster.refused = d->cluster.watches_room = false;
+	d->cluster.refused = d->cluster.watches_capacity = false;
 	watch_link(d, EPOLL_CTL_ADD, EPOLLIN);
 	log_info("connected to dfwsyncd");
 	tell_hello(d);
@@ -160,9 +160,10 @@ void cluster_link_turn(struct dfwd *d)
 		tell_vports(d);
 	save_lists(d);
 	if (d->cluster.link.fd >= 0 &&
-	    sync_link_waits(&d->cluster.link) != d->cluster.watches_room) {
-		d->cluster.watches_room = !d->cluster.watches_room;
-		watch_link(d, EPOLL_CTL_MOD, EPOLLIN | (d->cluster.watches_room ? EPOLLOUT : 0U));
+	    sync_link_waits(&d->cluster.link) != d->cluster.watches_capacity) {
+		d->cluster.watches_capacity = !d->cluster.watches_capacity;
+		watch_link(d, EPOLL_CTL_MOD,
+			   EPOLLIN | (d->cluster.watches_capacity ? EPOLLOUT : 0U));
 	}
 }
 

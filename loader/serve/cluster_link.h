@@ -15,8 +15,8 @@ struct cluster_link {
 	uint64_t retry_ns; /* when to try to connect again */
 	/* when the lists are written at the latest; 0: nothing is to be written */
 	uint64_t save_ns;
-	bool watches_room; /* packets wait until the socket takes more */
-	bool refused;	   /* a failure to connect has been logged */
+	bool watches_capacity; /* packets wait until the socket takes more */
+	bool refused;	       /* a failure to connect has been logged */
 };
 
 void cluster_link_init(struct dfwd *d);

@@ -21,8 +21,8 @@
 #include "api/pins/view_pins.h"
 #include "api/pins/view_survey.h"
 
-#define MOST_DROPS 5000 /* in one answer */
-#define MOST_FLOWS 5000 /* in one answer; a narrower filter finds the others */
+#define MAX_DROPS 5000 /* in one answer */
+#define MAX_FLOWS 5000 /* in one answer; a narrower filter finds the others */
 
 /* ---- Rules of a vport ------------------------------------------------------------------------ */
 
@@ -52,7 +52,7 @@ static int vport_rules_read(const struct dfwd *d, const char *vport, struct vpor
 }
 
 /* "tier/name", or "#" and the id in hex when the rule is gone. */
-static void name_rule(const struct vport_rules *rules, uint32_t id, char *name, size_t room)
+static void name_rule(const struct vport_rules *rules, uint32_t id, char *name, size_t capacity)
 {
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
 		for (size_t i = 0; i < rules->nr[direction]; i++) {
@@ -60,11 +60,11 @@ static void name_rule(const struct vport_rules *rules, uint32_t id, char *name, 
 
 			if (info->id != id)
 				continue;
-			snprintf(name, room, "%.*s", (int)sizeof(info->name), info->name);
+			snprintf(name, capacity, "%.*s", (int)sizeof(info->name), info->name);
 			return;
 		}
 	}
-	snprintf(name, room, "#%08x", id);
+	snprintf(name, capacity, "#%08x", id);
 }
 
 /* ---- flow-find, flow-kill -------------------------------------------------------------------- */
@@ -75,7 +75,7 @@ struct flow_search {
 	bool rules_read; /* rules are read only when the vport has a matching flow */
 	const char *vport;
 	json_t *flows;
-	size_t most;
+	size_t max;
 	bool more;
 };
 
@@ -85,7 +85,7 @@ static int add_asked_flow(const struct view_flow *flow, void *data)
 	char rule[DFW_RULE_NAME_LEN + 1];
 	json_t *json;
 
-	if (json_array_size(search->flows) == search->most) {
+	if (json_array_size(search->flows) == search->max) {
 		search->more = true;
 		return 1;
 	}
@@ -117,11 +117,11 @@ static int search_vport(const struct vport *vport, const struct flow_filter *fil
 int cluster_flow_find(struct dfwd *d, const struct link_packet *packet, struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *flows = json_array();
-	json_int_t most = json_number(packet->json, "most");
+	json_int_t max = json_number(packet->json, "most");
 	struct flow_search search = {
 		.d = d,
 		.flows = flows,
-		.most = most > 0 && most < MOST_FLOWS ? (size_t)most : MOST_FLOWS,
+		.max = max > 0 && max < MAX_FLOWS ? (size_t)max : MAX_FLOWS,
 	};
 	const char *vport = json_text(packet->json, "vport");
 	struct flow_filter filter;
@@ -156,7 +156,7 @@ int cluster_drops(struct dfwd *d, const struct link_packet *packet, struct clust
 		.rule = json_text(packet->json, "rule"),
 		.reason = json_text(packet->json, "reason"),
 		.since_us = ago > 0 ? event_time_us(monotonic_ns()) - ago * 1000 : 0,
-		.last = last > 0 && last < MOST_DROPS ? (size_t)last : MOST_DROPS,
+		.last = last > 0 && last < MAX_DROPS ? (size_t)last : MAX_DROPS,
 		.hides = json_is_true(json_object_get(packet->json, "hides")),
 	};
 	_cleanup_json_ json_t *drops = json_array();

@@ -39,15 +39,15 @@ static int serve_cluster_check(struct dfwd *d, const struct link_packet *packet,
 	return r < 0 ? r : policies_check(&d->realised, bundle, &reply->errors);
 }
 
-static int serve_cluster_stage(struct dfwd *d, const struct link_packet *packet,
-			       struct cluster_reply *reply)
+static int serve_cluster_prepare(struct dfwd *d, const struct link_packet *packet,
+				 struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
 
 	return r < 0 ? r
-		     : policies_stage(&d->policies, generation_of_packet(packet), bundle,
-				      &reply->errors);
+		     : policies_prepare(&d->policies, generation_of_packet(packet), bundle,
+					&reply->errors);
 }
 
 static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
@@ -109,7 +109,7 @@ static const struct request_handler {
 } requests[] = {
 	{"remote-vports", .edit = remote_vports_set},
 	{"policy-check", .run = serve_cluster_check},
-	{"policy-stage", .run = serve_cluster_stage},
+	{"policy-stage", .run = serve_cluster_prepare},
 	{"policy-flip", .run = run_policy_flip},
 	{"port-prepare", .edit = run_vport_prepare},
 	{"port-hold", .edit = run_vport_hold},

@@ -78,16 +78,16 @@ static int serve_status(struct dfwd *d, const json_t *arguments, struct reply *r
 		"instance", d->instance.name, "version", DFW_VERSION, "pid", (int)getpid(), "ready",
 		d->instance.ready, "uptime_ms", (json_int_t)ago_ms(d->started_ns), "generation",
 		(json_int_t)d->realised.revision.generation, "trial_s",
-		(json_int_t)(d->policies.store.trial_ms
-				     ? trial_seconds_left(d->policies.store.trial_ms)
+		(json_int_t)(d->policies.store.confirm_ms
+				     ? commit_confirm_seconds_left(d->policies.store.confirm_ms)
 				     : 0),
 		"revision", (int)d->realised.revision.revision, "active_since_ms",
 		(json_int_t)ago_ms(d->realised.active_since_ns), "vports", (json_int_t)d->vports.nr,
 		"attached", attached, "flows", flows, "events_lost", (json_int_t)d->events.losses,
 		"log_suppressed", (json_int_t)verdict_log_suppressed(), "changes_in_place",
 		(json_int_t)d->realised.changes.in_place, "changes_staged",
-		(json_int_t)d->realised.changes.staged, "changes_no_room",
-		(json_int_t)d->realised.changes.no_room, "dfwsyncd", d->cluster.link.fd >= 0,
+		(json_int_t)d->realised.changes.rebuilt, "changes_no_room",
+		(json_int_t)d->realised.changes.no_space, "dfwsyncd", d->cluster.link.fd >= 0,
 		"held", moves_held_json(&d->vports), "unguarded", unguarded);
 	bridge_guard_status(&d->bridge_guard, reply->result);
 	return 0;
@@ -164,7 +164,7 @@ static int serve_vport_add(struct dfwd *d, const json_t *arguments, struct reply
 	if (r < 0)
 		return r;
 	if (json_is_true(json_object_get(arguments, "moved")))
-		r = remote_vports_adopt(&d->realised.remote, spec);
+		r = remote_vports_take_spec(&d->realised.remote, spec);
 	else
 		r = remote_vports_conflict(&d->realised.remote, spec);
 	if (r < 0)
@@ -477,12 +477,12 @@ static json_t *took_json(const struct applied *applied, uint64_t begin_ns)
 			 (json_int_t)(monotonic_ns() - begin_ns) / 1000);
 }
 
-/* "confirms": the generation on trial that the operator has seen. */
+/* "confirms": the unconfirmed generation that the operator has seen. */
 static int check_confirmed(const struct dfwd *d, const json_t *arguments)
 {
 	json_int_t confirms = json_number(arguments, "confirms");
 
-	if (!confirms || (d->policies.store.trial_ms && confirms == d->policies.store.active))
+	if (!confirms || (d->policies.store.confirm_ms && confirms == d->policies.store.active))
 		return 0;
 	return fail(-EINVAL,
 		    "generation %lld is not on trial any more: the policy before it is in force",
@@ -509,7 +509,7 @@ static int serve_policy_apply(struct dfwd *d, const json_t *arguments, struct re
 
 	if (r == 0)
 		r = check_confirmed(d, arguments);
-	if (r == 0 && policies_in_force(&d->policies, arguments, &applied)) {
+	if (r == 0 && policies_active(&d->policies, arguments, &applied)) {
 		reply->result = json_pack("{s:I, s:b}", "generation",
 					  (json_int_t)applied.generation, "changed", false);
 		add_notes(d, reply->result);
@@ -585,18 +585,18 @@ static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply
 
 static int serve_policy_stage(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	return candidate_stage(&d->realised, arguments, &reply->errors);
+	return staged_policy_set(&d->realised, arguments, &reply->errors);
 }
 
 static int serve_stage_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	return candidate_part(&d->realised, arguments, &reply->errors);
+	return staged_policy_part(&d->realised, arguments, &reply->errors);
 }
 
 static int serve_stage_report(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	(void)arguments;
-	return candidate_report(&d->realised, &reply->result, &reply->errors);
+	return staged_policy_report(&d->realised, &reply->result, &reply->errors);
 }
 
 static int serve_policy_flows(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -605,14 +605,14 @@ static int serve_policy_flows(struct dfwd *d, const json_t *arguments, struct re
 
 	reply->result = json_pack("{s:i, s:[]}", "ends", 0, "flows");
 	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
-	if (policies_in_force(&d->policies, arguments, &applied))
+	if (policies_active(&d->policies, arguments, &applied))
 		return 0;
-	return candidate_dry_run(&d->realised, arguments, reply->result, &reply->errors);
+	return staged_policy_dry_run(&d->realised, arguments, reply->result, &reply->errors);
 }
 
 static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	int r = candidate_discard(&d->realised);
+	int r = staged_policy_discard(&d->realised);
 
 	(void)arguments;
 	reply->result = r < 0 ? NULL : json_pack("{s:b}", "discarded", r);
@@ -666,7 +666,7 @@ static int serve_shutdown(struct dfwd *d, const json_t *arguments, struct reply 
 
 	(void)reply;
 	if (json_is_true(json_object_get(arguments, "detach"))) {
-		guard_pause(&d->guard);
+		early_block_pause(&d->early_block);
 		r = instance_detach(&d->instance, &d->vports, &d->uplinks, d->realised.policy);
 	}
 	if (r < 0)

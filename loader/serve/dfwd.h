@@ -34,7 +34,7 @@ struct dfwd {
 	struct policies policies;
 	struct learn learn;
 	struct vport_editor editor;
-	struct guard guard;
+	struct early_block early_block;
 	struct devices devices;
 	struct repair repair;
 

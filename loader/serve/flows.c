@@ -16,14 +16,14 @@
 struct kill_list {
 	struct dfw_flow_key *keys;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 static int list_one(const struct view_flow *flow, void *data)
 {
 	struct kill_list *list = data;
 
-	if (ARRAY_GROW(&list->keys, list->nr, &list->room, 64) < 0)
+	if (ARRAY_GROW(&list->keys, list->nr, &list->capacity, 64) < 0)
 		return -ENOMEM;
 	list->keys[list->nr++] = flow->key;
 	return 0;

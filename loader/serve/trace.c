@@ -17,8 +17,8 @@
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
 
-#define MOST_FRAMES 200		    /* per request, so that dfwd stays responsive */
-#define IDLE_NS	    600000000000ULL /* how long unused programs stay loaded */
+#define MAX_FRAMES 200		   /* per request, so that dfwd stays responsive */
+#define IDLE_NS	   600000000000ULL /* how long unused programs stay loaded */
 
 /* Loaded by the first trace. */
 static struct dry_run *dry;
@@ -273,8 +273,8 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	size_t i;
 	int r = find_traced_vport(realised->vports, arguments, &vport, &wanted);
 
-	if (r == 0 && json_array_size(frames) > MOST_FRAMES)
-		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MOST_FRAMES);
+	if (r == 0 && json_array_size(frames) > MAX_FRAMES)
+		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MAX_FRAMES);
 	if (r == 0)
 		r = policies_vports(realised, &world.vports, &world.nr);
 	asked_ns = monotonic_ns();

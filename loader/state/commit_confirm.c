@@ -7,9 +7,9 @@
 #include "json.h"
 #include "commit_confirm.h"
 
-#define BOOT_ID	     "/proc/sys/kernel/random/boot_id"
-#define MOST_SECONDS 86400
-/* Seconds of clock skew between hosts that do not end a trial. */
+#define BOOT_ID	    "/proc/sys/kernel/random/boot_id"
+#define MAX_SECONDS 86400
+/* Seconds of clock skew between hosts that do not end a commit-confirm. */
 #define CLOCKS_DIFFER 30
 
 uint64_t boot_ms(void)
@@ -49,63 +49,65 @@ static json_int_t age(const json_t *bundle)
 	return text && strptime(text, "%Y-%m-%dT%H:%M:%SZ", &tm) ? time(NULL) - timegm(&tm) : 0;
 }
 
-json_t *trial_begin(const json_t *bundle)
+json_t *commit_confirm_begin(const json_t *bundle)
 {
 	const json_t *given = json_object_get(bundle, "confirm");
 	json_int_t seconds = json_number(given, "seconds");
 	_cleanup_free_ char *boot = NULL;
-	json_t *dated, *trial;
+	json_t *dated, *confirm;
 
 	dated = json_copy((json_t *)bundle);
 	if (!given || !dated)
 		return dated;
-	if (seconds < 1 || seconds > MOST_SECONDS ||
+	if (seconds < 1 || seconds > MAX_SECONDS ||
 	    !json_is_object(json_object_get(given, "former"))) {
 		json_decref(dated);
 		return NULL;
 	}
 	boot = boot_name();
-	trial = json_pack("{s:I, s:O, s:s?, s:I, s:I}", "seconds", seconds, "former",
-			  json_object_get(given, "former"), "boot", boot, "boot_ms",
-			  (json_int_t)boot_ms() + seconds * 1000, "until",
-			  (json_int_t)time(NULL) + seconds);
-	json_object_set_new(dated, "confirm", trial);
+	confirm = json_pack("{s:I, s:O, s:s?, s:I, s:I}", "seconds", seconds, "former",
+			    json_object_get(given, "former"), "boot", boot, "boot_ms",
+			    (json_int_t)boot_ms() + seconds * 1000, "until",
+			    (json_int_t)time(NULL) + seconds);
+	json_object_set_new(dated, "confirm", confirm);
 	if (age(bundle) > seconds + CLOCKS_DIFFER)
-		trial_end(dated);
+		confirm_end(dated);
 	return dated;
 }
 
-uint64_t trial_until_ms(const json_t *bundle)
+uint64_t commit_confirm_until_ms(const json_t *bundle)
 {
-	return bundle_on_trial(bundle)
+	return bundle_unconfirmed(bundle)
 		       ? (uint64_t)json_number(json_object_get(bundle, "confirm"), "boot_ms")
 		       : 0;
 }
 
-/* A clock that was set back to before the trial began is useless, so the trial counts as over. */
-static uint64_t resume_by_day(const json_t *trial)
+/* A clock that was set back to before the commit-confirm began is useless, so the commit-confirm
+ * counts as over. */
+static uint64_t resume_by_day(const json_t *confirm)
 {
-	json_int_t left = json_number(trial, "until") - time(NULL);
+	json_int_t left = json_number(confirm, "until") - time(NULL);
 
-	return left > 0 && left <= json_number(trial, "seconds") ? boot_ms() + (uint64_t)left * 1000
-								 : 1;
+	return left > 0 && left <= json_number(confirm, "seconds")
+		       ? boot_ms() + (uint64_t)left * 1000
+		       : 1;
 }
 
-uint64_t trial_resume_ms(const json_t *saved)
+uint64_t commit_confirm_resume_ms(const json_t *saved)
 {
-	const json_t *trial = json_object_get(saved, "confirm");
-	const char *boot = json_text(trial, "boot");
+	const json_t *confirm = json_object_get(saved, "confirm");
+	const char *boot = json_text(confirm, "boot");
 	_cleanup_free_ char *now = boot_name();
-	uint64_t until = trial_until_ms(saved);
+	uint64_t until = commit_confirm_until_ms(saved);
 
 	if (!until)
 		return 0;
 	if (!boot || !now || strcmp(boot, now) != 0)
-		until = resume_by_day(trial);
+		until = resume_by_day(confirm);
 	return until > boot_ms() ? until : 1;
 }
 
-void trial_end(json_t *saved)
+void confirm_end(json_t *saved)
 {
 	char now[32];
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFW_LOADER_TRIAL_H
-#define DFW_LOADER_TRIAL_H
+#ifndef DFW_LOADER_COMMIT_CONFIRM_H
+#define DFW_LOADER_COMMIT_CONFIRM_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -9,8 +9,8 @@
 #include <jansson.h>
 
 /*
- * The deadline of a policy on trial, stored under "confirm" in its bundle. Each host keeps its own.
- * "boot" and "boot_ms" give it by the boot id and CLOCK_BOOTTIME, which cannot be set. "until"
+ * The deadline of an unconfirmed policy, stored under "confirm" in its bundle. Each host keeps its
+ * own. "boot" and "boot_ms" give it by the boot id and CLOCK_BOOTTIME, which cannot be set. "until"
  * gives the time of day, for use after a reboot.
  */
 
@@ -19,21 +19,22 @@ uint64_t boot_ms(void);
 /* "2026-12-21T08:00:00Z" */
 const char *time_text(time_t time, char text[32]);
 
-/* Returns a copy of a newly arrived bundle, with the local deadline if it is on trial. If the
- * bundle arrives long after it was applied, because this host was away, the trial is marked as
- * ended. NULL: no memory, or "confirm" is invalid. */
-json_t *trial_begin(const json_t *bundle);
-/* Returns the deadline of such a bundle, by boot_ms(); 0: it is not on trial. */
-uint64_t trial_until_ms(const json_t *bundle);
-/* Like trial_until_ms, after a restart or a reboot. Returns 1 if the deadline has passed. */
-uint64_t trial_resume_ms(const json_t *saved);
-static inline uint64_t trial_seconds_left(uint64_t until_ms)
+/* Returns a copy of a newly arrived bundle, with the local deadline if it is unconfirmed. If the
+ * bundle arrives long after it was applied, because this host was away, the commit-confirm is
+ * marked as ended. NULL: no memory, or "confirm" is invalid. */
+json_t *commit_confirm_begin(const json_t *bundle);
+/* Returns the deadline of such a bundle, by boot_ms(); 0: it awaits no confirmation. */
+uint64_t commit_confirm_until_ms(const json_t *bundle);
+/* Like commit_confirm_until_ms, after a restart or a reboot. Returns 1 if the deadline has
+ * passed. */
+uint64_t commit_confirm_resume_ms(const json_t *saved);
+static inline uint64_t commit_confirm_seconds_left(uint64_t until_ms)
 {
 	uint64_t now = boot_ms();
 
 	return until_ms > now ? (until_ms - now + 999) / 1000 : 0;
 }
-/* Records that the trial ended unconfirmed. */
-void trial_end(json_t *saved);
+/* Records that the commit-confirm ended unconfirmed. */
+void confirm_end(json_t *saved);
 
 #endif

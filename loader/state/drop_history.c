@@ -16,7 +16,7 @@ static struct drop_log *drops;
 /* A failure is not fatal: enforcement does not depend on this log. */
 static int open_drops(void *part)
 {
-	const struct instance *instance = ((const struct drop_keeper *)part)->vports->instance;
+	const struct instance *instance = ((const struct drop_history *)part)->vports->instance;
 	char path[PATH_MAX];
 	int r;
 
@@ -27,9 +27,9 @@ static int open_drops(void *part)
 	return 0;
 }
 
-static bool is_harmless(const struct drop_keeper *keeper, const struct dfw_packet_event *packet)
+static bool is_harmless(const struct drop_history *watchdog, const struct dfw_packet_event *packet)
 {
-	const struct vport *vport = keeper->vports->slots[packet->event.slot];
+	const struct vport *vport = watchdog->vports->slots[packet->event.slot];
 	struct vport_search search = {};
 	struct dfw_addr used;
 
@@ -38,25 +38,25 @@ static bool is_harmless(const struct drop_keeper *keeper, const struct dfw_packe
 	if (packet->event.direction == DFW_IN)
 		return true;
 	search.key = key_of_address(&used);
-	while (vport_index_next(&keeper->vports->index, &search)) {
-		const struct vport *other = keeper->vports->slots[search.number];
+	while (vport_index_next(&watchdog->vports->index, &search)) {
+		const struct vport *other = watchdog->vports->slots[search.number];
 
 		if (other && other != vport && spec_has(other->spec, &used))
 			return false;
 	}
-	return !remote_vports_owner(keeper->remote, &used, vport->spec->uuid);
+	return !remote_vports_owner(watchdog->remote, &used, vport->spec->uuid);
 }
 
-static void take_drop(void *keeper, const struct event_view *view)
+static void take_drop(void *watchdog, const struct event_view *view)
 {
 	if (drops && view->packet && view->event->reason != DFW_REASON_PASSED)
 		drop_log_add(drops, view->time_us, view->vport, view->rule, view->packet,
-			     is_harmless(keeper, view->packet));
+			     is_harmless(watchdog, view->packet));
 }
 
-static void close_drops(void *keeper)
+static void close_drops(void *watchdog)
 {
-	(void)keeper;
+	(void)watchdog;
 	drop_log_close(drops);
 	drops = NULL;
 }

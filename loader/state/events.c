@@ -38,10 +38,10 @@ static size_t count_rules(const struct compiled *compiled)
 /* Many rule sets hold the same rules: one name of each is kept. */
 void events_set_rules(struct events *events, const struct compiled *compiled)
 {
-	size_t room = count_rules(compiled), nr = 0;
-	_cleanup_free_ const struct dfw_rule_info **infos = calloc(room + 1, sizeof(*infos));
-	_cleanup_free_ uint64_t *keys = calloc(2 * room + 1, sizeof(*keys));
-	struct rule_name *rules = calloc(room + 1, sizeof(*rules)), *smaller;
+	size_t capacity = count_rules(compiled), nr = 0;
+	_cleanup_free_ const struct dfw_rule_info **infos = calloc(capacity + 1, sizeof(*infos));
+	_cleanup_free_ uint64_t *keys = calloc(2 * capacity + 1, sizeof(*keys));
+	struct rule_name *rules = calloc(capacity + 1, sizeof(*rules)), *smaller;
 
 	if (!infos || !keys || !rules) {
 		log_warning("no memory for the names of rules: events show their numbers");
@@ -53,9 +53,9 @@ void events_set_rules(struct events *events, const struct compiled *compiled)
 			infos[nr] = &compiled->rulesets[i].rules[k];
 			keys[nr] = (uint64_t)infos[nr]->id << 32 | nr;
 		}
-	sort_keys(keys, keys + room, room);
+	sort_keys(keys, keys + capacity, capacity);
 	nr = 0;
-	for (size_t i = 0; i < room; i++) {
+	for (size_t i = 0; i < capacity; i++) {
 		const struct dfw_rule_info *info = infos[(uint32_t)keys[i]];
 
 		if (nr > 0 && rules[nr - 1].id == info->id)
@@ -161,11 +161,11 @@ static void tell_datapath_heard(struct events *events)
 	const uint32_t zero = 0, heard = heard_of_flows(events);
 	int r;
 
-	if (events->heard == heard && events->heard_told)
+	if (events->heard == heard && events->heard_reported)
 		return;
 	r = map_put(events->object->listeners, &zero, &heard);
 	events->heard = heard;
-	events->heard_told = r == 0;
+	events->heard_reported = r == 0;
 	if (r < 0)
 		log_errno(r, "cannot tell the datapath whether anybody reads its events");
 }

@@ -36,7 +36,7 @@ struct events {
 	uint64_t losses;       /* the datapath's count of lost events at the last tick */
 	uint64_t losses_first; /* ... and at our start */
 	uint32_t heard;	       /* flow events that a listener wants: HEARS(..) | .. */
-	bool heard_told;       /* the datapath has the current `heard` */
+	bool heard_reported;   /* the datapath has the current `heard` */
 };
 
 int events_open(struct events *events, const struct listening *listeners);

@@ -222,7 +222,7 @@ bool guest_devices_have(const struct guest_devices *list, const struct link_even
 	for (size_t i = 0; i < list->nr_keys; i++)
 		if (key_matches(&list->keys[i], link))
 			return true;
-	/* Such a device is shut only if a vport names it. */
+	/* Such a device is blocked only if a vport names it. */
 	if (link->unfit)
 		return false;
 	for (size_t i = 0; !link->host && i < CONFIG_PATTERNS; i++)

@@ -14,7 +14,7 @@
 #define END	  "\n]}\n"
 #define END_BYTES (sizeof(END) - 1)
 
-/* The room grows with the list, so writing the whole file costs each added entry a fixed share. */
+/* The space grows with the list, so writing the whole file costs each added entry a fixed share. */
 static size_t spare_sectors(size_t entries)
 {
 	return 16 + entries / 8;

@@ -41,12 +41,12 @@ struct listening {
 	void *part;
 };
 
-struct drop_keeper {
+struct drop_history {
 	const struct vports *vports;
 	const struct remote_vports *remote;
 };
 
-/* Its part is a struct drop_keeper. */
+/* Its part is a struct drop_history. */
 extern const struct listener listener_drop_log;
 
 /* Their part is the instance. */

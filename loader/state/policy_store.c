@@ -139,14 +139,14 @@ int store_load(const struct policy_store *store, uint32_t generation, json_t **b
 	return 0;
 }
 
-int store_end_trial(struct policy_store *store, json_t *saved)
+int store_end_confirm(struct policy_store *store, json_t *saved)
 {
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];
 	size_t bytes;
 	int r;
 
-	trial_end(saved);
+	confirm_end(saved);
 	text = json_compact(saved, &bytes);
 	r = text ? file_replace(generation_path(store, store->active, path), text, bytes) : -ENOMEM;
 	return r < 0 ? fail_errno(r, "cannot write generation %u to %s", store->active, store->dir)
@@ -169,13 +169,13 @@ static json_t *generation_json(uint32_t number, const json_t *bundle, const char
 			 json_object_get(bundle, "confirm"));
 }
 
-static int stage_active(const struct policy_store *store, uint32_t number,
-			struct staged_file *staged)
+static int prepare_active(const struct policy_store *store, uint32_t number,
+			  struct prepared_file *prepared)
 {
 	char path[PATH_MAX], text[16];
 	int length = snprintf(text, sizeof(text), "%u\n", number);
 
-	return file_stage(active_path(store, path), text, (size_t)length, staged);
+	return file_prepare(active_path(store, path), text, (size_t)length, prepared);
 }
 
 static int place_generation(struct new_generation *new)
@@ -194,11 +194,11 @@ static void *write_generation(void *data)
 	_cleanup_free_ char *text = json_compact(new->json, &bytes);
 	char path[PATH_MAX];
 
-	new->result = text ? file_stage(generation_path(new->store, new->number, path), text, bytes,
-					&new->bundle)
+	new->result = text ? file_prepare(generation_path(new->store, new->number, path), text,
+					  bytes, &new->bundle)
 			   : -ENOMEM;
 	if (new->result == 0)
-		new->result = stage_active(new->store, new->number, &new->active);
+		new->result = prepare_active(new->store, new->number, &new->active);
 	if (new->result == 0 && new->is_next)
 		new->result = place_generation(new);
 	return NULL;
@@ -210,7 +210,7 @@ int store_begin(const struct policy_store *store, uint32_t number, const json_t 
 	*new = (struct new_generation){.number = number ? number : store->last + 1,
 				       .store = store,
 				       .is_next = !number,
-				       .trial_ms = trial_until_ms(bundle)};
+				       .confirm_ms = commit_confirm_until_ms(bundle)};
 	new->json = generation_json(new->number, bundle, cause);
 	if (!new->json)
 		return fail_errno(-ENOMEM, "generation %u", new->number);
@@ -253,7 +253,8 @@ int store_place(struct policy_store *store, struct new_generation *new)
 void store_abort(const struct policy_store *store, struct new_generation *new)
 {
 	wait_for_writer(new);
-	/* Discard the staged `active` last: after a crash, it tells the next start to clean up. */
+	/* Discard the prepared `active` last: after a crash, it tells the next start to clean
+	 * up. */
 	if (new->placed &&new->number != store->active)
 		unlink(new->bundle.path);
 	file_discard(&new->bundle);
@@ -264,7 +265,7 @@ void store_abort(const struct policy_store *store, struct new_generation *new)
 struct trim {
 	uint32_t *generations;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 static void collect_generation(const struct policy_store *store, uint32_t generation, void *data)
@@ -272,7 +273,7 @@ static void collect_generation(const struct policy_store *store, uint32_t genera
 	struct trim *trim = data;
 
 	(void)store;
-	if (trim->nr < trim->room)
+	if (trim->nr < trim->capacity)
 		trim->generations[trim->nr++] = generation;
 }
 
@@ -303,7 +304,7 @@ int store_commit(struct policy_store *store, struct new_generation *new)
 
 	/* The kernel already enforces it, so it stays active even after an error. */
 	store->active = new->number;
-	store->trial_ms = new->trial_ms;
+	store->confirm_ms = new->confirm_ms;
 	*new = (struct new_generation){};
 	if (r < 0)
 		return fail_errno(r, "generation %u is in force, but cannot be marked so on disk",
@@ -314,7 +315,7 @@ int store_commit(struct policy_store *store, struct new_generation *new)
 
 int store_follow_kernel(struct policy_store *store, uint32_t generation)
 {
-	_cleanup_staged_ struct staged_file staged = {};
+	_cleanup_prepared_ struct prepared_file prepared = {};
 	char path[PATH_MAX];
 	int r;
 
@@ -322,9 +323,9 @@ int store_follow_kernel(struct policy_store *store, uint32_t generation)
 		store->last = generation;
 	if (access(generation_path(store, generation, path), F_OK) < 0)
 		return -errno;
-	r = stage_active(store, generation, &staged);
+	r = prepare_active(store, generation, &prepared);
 	if (r == 0)
-		r = file_commit(&staged);
+		r = file_commit(&prepared);
 	if (r < 0)
 		return fail_errno(r, "cannot write %s", active_path(store, path));
 	store->active = generation;
@@ -333,7 +334,7 @@ int store_follow_kernel(struct policy_store *store, uint32_t generation)
 
 void store_end_interrupted(struct policy_store *store)
 {
-	char active[PATH_MAX], path[PATH_MAX], staged[PATH_MAX + 8];
+	char active[PATH_MAX], path[PATH_MAX], prepared[PATH_MAX + 8];
 	uint32_t generation = 0;
 	int r;
 
@@ -343,10 +344,10 @@ void store_end_interrupted(struct policy_store *store)
 		return;
 	if (generation > store->last)
 		store->last = generation;
-	/* If the staged file still exists, it has replaced nothing. A file of that number then
+	/* If the prepared file still exists, it has replaced nothing. A file of that number then
 	 * stems from an earlier cluster, and stays. */
-	snprintf(staged, sizeof(staged), "%s.new", generation_path(store, generation, path));
-	if (unlink(staged) < 0 && generation != store->active)
+	snprintf(prepared, sizeof(prepared), "%s.new", generation_path(store, generation, path));
+	if (unlink(prepared) < 0 && generation != store->active)
 		unlink(path);
 	unlink(active);
 }
@@ -356,13 +357,13 @@ struct generation_search {
 	uint32_t found;
 };
 
-static void find_former(const struct policy_store *store, uint32_t generation, void *data)
+static void find_previous(const struct policy_store *store, uint32_t generation, void *data)
 {
-	struct generation_search *former = data;
+	struct generation_search *previous = data;
 
 	(void)store;
-	if (generation < former->before && generation > former->found)
-		former->found = generation;
+	if (generation < previous->before && generation > previous->found)
+		previous->found = generation;
 }
 
 static uint32_t rolled_back_to(const struct policy_store *store, uint32_t generation)
@@ -372,19 +373,20 @@ static uint32_t rolled_back_to(const struct policy_store *store, uint32_t genera
 	return store_load(store, generation, &saved) == 0 ? bundle_rolled_back_to(saved) : 0;
 }
 
-uint32_t store_former(const struct policy_store *store)
+uint32_t store_previous(const struct policy_store *store)
 {
-	struct generation_search former = {.before = store->active};
+	struct generation_search previous = {.before = store->active};
 	_cleanup_json_ json_t *found = NULL;
 	uint32_t origin;
 
 	/* Each one is older than the last, so this ends. */
-	while ((origin = rolled_back_to(store, former.before)) && origin < former.before)
-		former.before = origin;
+	while ((origin = rolled_back_to(store, previous.before)) && origin < previous.before)
+		previous.before = origin;
 	origin = 0;
-	each_generation(store, find_former, &former);
-	/* After an unconfirmed trial, the generation before the trial was in force. */
-	if (former.found && store_load(store, former.found, &found) == 0)
+	each_generation(store, find_previous, &previous);
+	/* After an unconfirmed commit-confirm, the generation before the commit-confirm was
+	 * active. */
+	if (previous.found && store_load(store, previous.found, &found) == 0)
 		origin = bundle_went_back_to(found);
-	return origin ? origin : former.found;
+	return origin ? origin : previous.found;
 }

@@ -22,21 +22,23 @@
  * stay at this step until all hosts are ready.
  *
  * 2. GENERATION.json is renamed into place; the thread does it if no file is replaced. A crash
- * leaves a file that was never in force and must not count as a former policy. The next start
+ * leaves a file that was never active and must not count as a previous policy. The next start
  * recognises it by the temporary `active` and removes it.
  *
- * 3. The revision is staged in the kernel, and one map write activates it. If dfwd crashes now, the
+ * 3. The revision is installed in the kernel, and one map write activates it. If dfwd crashes now,
+ *    the
  * kernel and `active` disagree, and the next start follows the kernel. If the host crashes, the
- * former generation returns; the new one was never acknowledged.
+ * previous generation returns; the new one was never acknowledged.
  *
  * 4. `active` is renamed into place, which needs no space. Only then does dfwd answer.
  */
 struct policy_store {
 	char dir[PATH_MAX / 2];
-	uint32_t active;   /* 0: none */
-	uint32_t last;	   /* highest number ever given */
-	uint64_t texts;	   /* hash of the active generation's texts; 0: unknown */
-	uint64_t trial_ms; /* deadline of its trial, see commit_confirm.h; 0: not on trial */
+	uint32_t active; /* 0: none */
+	uint32_t last;	 /* highest number ever given */
+	uint64_t texts;	 /* hash of the active generation's texts; 0: unknown */
+	/* deadline of its commit-confirm, see commit_confirm.h; 0: none */
+	uint64_t confirm_ms;
 };
 
 #define POLICY_OBJECT_LEN 65 /* a hash in hex */
@@ -46,21 +48,22 @@ struct new_generation {
 	uint32_t number; /* 0: none */
 	bool is_next;	 /* its file replaces none, so it is put in its place at once */
 	bool placed;
-	uint64_t trial_ms; /* becomes the store's trial_ms on activation */
-	bool writing;	   /* `writer` runs; it owns `placed` and the fields below until joined */
+	uint64_t confirm_ms; /* becomes the store's confirm_ms on activation */
+	bool writing;	     /* `writer` runs; it owns `placed` and the fields below until joined */
 	const struct policy_store *store;
 	json_t *json;
 	int result;
 	pthread_t writer;
-	struct staged_file bundle;
-	struct staged_file active;
+	struct prepared_file bundle;
+	struct prepared_file active;
 };
 
 int store_open(struct policy_store *store, const char *state_dir);
 
 /*
  * Begins step 1. The bundle has "main" and "files", and optionally an author, "comment" and
- * "confirm" (see trial_begin()). A cluster's bundle also has "object", its name, and "applied_at".
+ * "confirm" (see commit_confirm_begin()). A cluster's bundle also has "object", its name, and
+ * "applied_at".
  *
  * `number` 0 means the next number. A cluster's number may be lower than the last local one; it
  * then replaces the old file. Until store_written() or a later step, *new must not move and the
@@ -74,7 +77,7 @@ int store_written(struct policy_store *store, struct new_generation *new);
 int store_place(struct policy_store *store, struct new_generation *new);
 /* Step 4; also forgets the oldest generations. */
 int store_commit(struct policy_store *store, struct new_generation *new);
-/* Instead of step 4: the generation did not come into force. */
+/* Instead of step 4: the generation did not become active. */
 void store_abort(const struct policy_store *store, struct new_generation *new);
 
 /* Makes `active` name the generation that the kernel enforces. -ENOENT: it is not on disk. */
@@ -85,11 +88,11 @@ void store_end_interrupted(struct policy_store *store);
 
 /* Reads a generation; generation_json() lists its keys. Errors are logged, even -ENOENT. */
 int store_load(const struct policy_store *store, uint32_t generation, json_t **bundle);
-/* Records in its file that the active generation's trial has ended. `saved` is from
+/* Records in its file that the active generation's commit-confirm has ended. `saved` is from
  * store_load(). */
-int store_end_trial(struct policy_store *store, json_t *saved);
+int store_end_confirm(struct policy_store *store, json_t *saved);
 /* Returns the newest generation on disk before the active one; after a rollback, before the
  * rollback's target. 0: none. */
-uint32_t store_former(const struct policy_store *store);
+uint32_t store_previous(const struct policy_store *store);
 
 #endif

@@ -18,7 +18,7 @@
 #include "refusal.h"
 
 #define VERIFIER_LOG	 "verifier.log"
-#define LOG_BYTES_MOST	 (1U << 20) /* we keep the end, which has the cause */
+#define LOG_BYTES_MAX	 (1U << 20) /* we keep the end, which has the cause */
 #define PROGRAM_NAME_LEN 32
 
 static const char *state_file_path(const char *state_dir, const char *file, char *path)
@@ -75,18 +75,17 @@ static const char *error_remedy(const char *text, int error)
 
 static void write_log(const char *state_dir, const char *text, char *path)
 {
-	size_t bytes = strlen(text), most = LOG_BYTES_MOST;
+	size_t bytes = strlen(text), max = LOG_BYTES_MAX;
 	int r = file_replace(state_file_path(state_dir, VERIFIER_LOG, path),
-			     bytes > most ? text + bytes - most : text,
-			     bytes > most ? most : bytes);
+			     bytes > max ? text + bytes - max : text, bytes > max ? max : bytes);
 
 	if (r < 0)
 		log_errno(r, "cannot write %s", path);
 }
 
-static void write_refusal(const struct instance *instance, const char *sentence, bool shut)
+static void write_refusal(const struct instance *instance, const char *sentence, bool blocked)
 {
-	_cleanup_json_ json_t *json = json_pack("{s:s, s:b}", "why", sentence, "shut", shut);
+	_cleanup_json_ json_t *json = json_pack("{s:s, s:b}", "why", sentence, "shut", blocked);
 	_cleanup_free_ char *text = json ? json_dumps(json, JSON_INDENT(1)) : NULL;
 	char path[PATH_MAX];
 
@@ -113,12 +112,14 @@ void refusal_tell_start(const struct instance *instance, const char *why, bool a
 
 void refusal_tell(const struct object *object, const struct instance *instance, int error)
 {
-	const bool former = object->adopted || object->joins;
+	const bool previous = object->reopened || object->joins;
 	/* Shutting a device takes a program, too. */
-	const bool shut = !former && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, NULL) > 0;
-	const char *state = former ? "the former datapath goes on"
-			    : shut ? "the devices of all vports are shut"
-				   : "no program loads at all, so the devices of vports are OPEN";
+	const bool blocked =
+		!previous && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, NULL) > 0;
+	const char *state = previous ? "the former datapath goes on"
+			    : blocked
+				    ? "the devices of all vports are shut"
+				    : "no program loads at all, so the devices of vports are OPEN";
 	char program[PROGRAM_NAME_LEN], sentence[PATH_MAX + 512], log[PATH_MAX];
 	struct utsname kernel = {};
 
@@ -128,7 +129,7 @@ void refusal_tell(const struct object *object, const struct instance *instance, 
 	snprintf(sentence, sizeof(sentence), "kernel %s refuses %s, since %s; %s: %s %s",
 		 kernel.release, program, error_meaning(object->load_log, error), state,
 		 error_remedy(object->load_log, error), log);
-	write_refusal(instance, sentence, shut);
+	write_refusal(instance, sentence, blocked);
 }
 
 bool refusal_lasts(const struct object *object, int error)

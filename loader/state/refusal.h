@@ -14,7 +14,7 @@ struct object;
 /* Call it after object_open() has failed with `error` and a load log. It stores the verifier's log
  * in the state directory. */
 void refusal_tell(const struct object *object, const struct instance *instance, int error);
-/* Reports any other failure. `all`: the devices of all guests are shut, not only the vports'. */
+/* Reports any other failure. `all`: the devices of all guests are blocked, not only the vports'. */
 void refusal_tell_start(const struct instance *instance, const char *why, bool all);
 /* Whether the start failed by a refusal that will also stop the next start. */
 bool refusal_lasts(const struct object *object, int error);

@@ -18,7 +18,7 @@
 #include "api/pins/view_pins.h"
 
 #define ROUND_SECONDS 300 /* to read all vports once */
-#define MOST_ENTRIES  (2 * (DFW_MAX_RULES + 1))
+#define MAX_ENTRIES   (2 * (DFW_MAX_RULES + 1))
 
 /* The counts of a rule in one direction. Times are ms since 1970; 0: never. */
 struct counts {
@@ -34,15 +34,15 @@ struct history_entry {
 	struct counts gone;   /* counts that the kernel no longer has */
 	struct counts now;    /* the kernel's counts in the last round; a reboot clears them */
 	struct counts coming; /* sum of the current round */
-	bool wanted;	      /* see forget_former() */
+	bool wanted;	      /* see forget_previous() */
 };
 
 static struct {
 	bool open;
 	struct history_entry *entries;
-	uint32_t *places; /* hash table of entry numbers, from 1; twice as large as `room` */
+	uint32_t *cells; /* hash table of entry numbers, from 1; twice as large as `capacity` */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	size_t next;	    /* index of the next vport to read */
 	unsigned int pause; /* seconds until the next round */
 	bool unsaved;
@@ -56,56 +56,57 @@ static int64_t now_ms(void)
 	return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* Returns the rule's cell in `places`, or the free cell (0) where it belongs. */
-static uint32_t *place_of_history(const struct dfw_rule_total_key *rule)
+/* Returns the rule's cell in `indices`, or the free cell (0) where it belongs. */
+static uint32_t *index_of_history(const struct dfw_rule_total_key *rule)
 {
 	size_t i = (rule->rule * 0x9e3779b1U) ^ rule->direction;
 
 	for (;; i++) {
-		uint32_t *place = &history.places[i & (2 * history.room - 1)];
+		uint32_t *cell = &history.cells[i & (2 * history.capacity - 1)];
 
-		if (!*place || memcmp(&history.entries[*place - 1].rule, rule, sizeof(*rule)) == 0)
-			return place;
+		if (!*cell || memcmp(&history.entries[*cell - 1].rule, rule, sizeof(*rule)) == 0)
+			return cell;
 	}
 }
 
-static void fill_places(void)
+static void fill_indices(void)
 {
-	memset(history.places, 0, 2 * history.room * sizeof(*history.places));
+	memset(history.cells, 0, 2 * history.capacity * sizeof(*history.cells));
 	for (size_t i = 0; i < history.nr; i++)
-		*place_of_history(&history.entries[i].rule) = (uint32_t)i + 1;
+		*index_of_history(&history.entries[i].rule) = (uint32_t)i + 1;
 }
 
-static bool make_history_room(void)
+static bool make_history_capacity(void)
 {
-	size_t room = history.room ? 2 * history.room : 64;
-	struct history_entry *entries = realloc(history.entries, room * sizeof(*entries));
-	uint32_t *places = malloc(2 * room * sizeof(*places));
+	size_t capacity = history.capacity ? 2 * history.capacity : 64;
+	struct history_entry *entries = realloc(history.entries, capacity * sizeof(*entries));
+	uint32_t *cells = malloc(2 * capacity * sizeof(*cells));
 
 	if (entries)
 		history.entries = entries;
-	if (!entries || !places) {
-		free(places);
+	if (!entries || !cells) {
+		free(cells);
 		return false;
 	}
-	free(history.places);
-	history.places = places;
-	history.room = room;
-	fill_places();
+	free(history.cells);
+	history.cells = cells;
+	history.capacity = capacity;
+	fill_indices();
 	return true;
 }
 
 /* Finds the entry, or makes it. NULL: no memory, or too many. */
 static struct history_entry *entry_of_rule(const struct dfw_rule_total_key *rule)
 {
-	uint32_t *place = history.room ? place_of_history(rule) : NULL;
+	uint32_t *cell = history.capacity ? index_of_history(rule) : NULL;
 
-	if (place && *place)
-		return &history.entries[*place - 1];
-	if (history.nr == MOST_ENTRIES || (history.nr == history.room && !make_history_room()))
+	if (cell && *cell)
+		return &history.entries[*cell - 1];
+	if (history.nr == MAX_ENTRIES ||
+	    (history.nr == history.capacity && !make_history_capacity()))
 		return NULL;
 	history.entries[history.nr++] = (struct history_entry){.rule = *rule, .since = now_ms()};
-	*place_of_history(rule) = (uint32_t)history.nr;
+	*index_of_history(rule) = (uint32_t)history.nr;
 	return &history.entries[history.nr - 1];
 }
 
@@ -265,9 +266,9 @@ static void want_rules(const struct policy *policy)
 		}
 }
 
-/* Rules of former policies are kept in case they return, until the current policy needs the
+/* Rules of previous policies are kept in case they return, until the current policy needs the
  * space. */
-static void forget_former(void)
+static void forget_previous(void)
 {
 	size_t kept = 0;
 
@@ -275,7 +276,7 @@ static void forget_former(void)
 		if (history.entries[i].wanted || history.entries[i].coming.packets)
 			history.entries[kept++] = history.entries[i];
 	history.nr = kept;
-	fill_places();
+	fill_indices();
 }
 
 static void end_round(const struct instance *instance, const struct policy *policy)
@@ -283,8 +284,8 @@ static void end_round(const struct instance *instance, const struct policy *poli
 	for (size_t i = 0; i < history.nr; i++)
 		history.entries[i].wanted = false;
 	want_rules(policy);
-	if (history.nr == MOST_ENTRIES) {
-		forget_former();
+	if (history.nr == MAX_ENTRIES) {
+		forget_previous();
 		want_rules(policy);
 	}
 	for (size_t i = 0; i < history.nr; i++)
@@ -348,7 +349,7 @@ void rule_history_open(const struct vports *vports)
 		entry->gone = read_counts(json_object_get(rule, "gone"));
 		entry->now = read_counts(json_object_get(rule, "now"));
 		/* The kernel's counts have restarted from zero. */
-		if (!vports->object->adopted) {
+		if (!vports->object->reopened) {
 			add_counts(&entry->gone, &entry->now);
 			entry->now = (struct counts){};
 			history.unsaved = true;
@@ -371,6 +372,6 @@ void rule_history_close(const struct vports *vports, const struct policy *policy
 	if (!vports->instance->detached)
 		rule_history_settle(vports, policy);
 	free(history.entries);
-	free(history.places);
+	free(history.cells);
 	memset(&history, 0, sizeof(history));
 }

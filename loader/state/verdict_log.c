@@ -9,7 +9,7 @@
 #include "api/pins/view_pins.h"
 
 static struct rate rate;
-static uint64_t suppressed, told;
+static uint64_t suppressed, reported;
 
 uint64_t verdict_log_suppressed(void)
 {
@@ -34,10 +34,10 @@ static void verdict_log_tick(void *part)
 {
 	const struct instance *instance = part;
 
-	if (suppressed > told)
+	if (suppressed > reported)
 		log_notice("%llu logged verdicts left out: more than %u a second",
-			   (unsigned long long)(suppressed - told), instance->config.log_limit);
-	told = suppressed;
+			   (unsigned long long)(suppressed - reported), instance->config.log_limit);
+	reported = suppressed;
 }
 
 const struct listener listener_verdict_log = {

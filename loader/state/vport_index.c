@@ -42,7 +42,7 @@ size_t keys_of_spec(const struct vport_spec *spec, uint32_t keys[VPORT_KEYS])
 }
 
 /* Most vports have few keys, so most pages of `entries` are never touched. */
-static uint32_t place_of_key(uint32_t number, uint32_t nth_key)
+static uint32_t index_of_key(uint32_t number, uint32_t nth_key)
 {
 	return 1 + nth_key * DFW_MAX_VPORTS + number;
 }
@@ -50,12 +50,13 @@ static uint32_t place_of_key(uint32_t number, uint32_t nth_key)
 void vport_index_remove(struct vport_index *index, uint32_t number)
 {
 	while (index->nr_keys[number]) {
-		uint32_t place = place_of_key(number, --index->nr_keys[number]);
-		uint32_t *link = &index->buckets[index->entries[place].key % VPORT_INDEX_BUCKETS];
+		uint32_t position = index_of_key(number, --index->nr_keys[number]);
+		uint32_t *link =
+			&index->buckets[index->entries[position].key % VPORT_INDEX_BUCKETS];
 
-		while (*link != place)
+		while (*link != position)
 			link = &index->entries[*link].next;
-		*link = index->entries[place].next;
+		*link = index->entries[position].next;
 	}
 }
 
@@ -69,25 +70,25 @@ void vport_index_set(struct vport_index *index, uint32_t number, const struct vp
 		keys[nr++] = key_of_ifindex(ifindex);
 	vport_index_remove(index, number);
 	for (size_t i = 0; i < nr; i++) {
-		uint32_t place = place_of_key(number, index->nr_keys[number]++);
+		uint32_t position = index_of_key(number, index->nr_keys[number]++);
 		uint32_t *bucket = &index->buckets[keys[i] % VPORT_INDEX_BUCKETS];
 
-		index->entries[place].key = keys[i];
-		index->entries[place].next = *bucket;
-		*bucket = place;
+		index->entries[position].key = keys[i];
+		index->entries[position].next = *bucket;
+		*bucket = position;
 	}
 }
 
 bool vport_index_next(const struct vport_index *index, struct vport_search *search)
 {
-	uint32_t place = search->place ? index->entries[search->place].next
-				       : index->buckets[search->key % VPORT_INDEX_BUCKETS];
+	uint32_t position = search->index ? index->entries[search->index].next
+					  : index->buckets[search->key % VPORT_INDEX_BUCKETS];
 
-	while (place && index->entries[place].key != search->key)
-		place = index->entries[place].next;
-	if (!place)
+	while (position && index->entries[position].key != search->key)
+		position = index->entries[position].next;
+	if (!position)
 		return false;
-	search->place = place;
-	search->number = (place - 1) % DFW_MAX_VPORTS;
+	search->index = position;
+	search->number = (position - 1) % DFW_MAX_VPORTS;
 	return true;
 }

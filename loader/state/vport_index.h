@@ -46,7 +46,7 @@ void vport_index_remove(struct vport_index *index, uint32_t number);
 /* A search starts with only `key` set. */
 struct vport_search {
 	uint32_t key;
-	uint32_t place;
+	uint32_t index;
 	uint32_t number; /* the number of the vport found */
 };
 

@@ -142,7 +142,7 @@ bool vports_must_unlearn(const struct vports *vports, const struct vport_spec *s
 	return false;
 }
 
-int vports_check_room(const struct vports *vports, size_t nr_new)
+int vports_check_capacity(const struct vports *vports, size_t nr_new)
 {
 	if (vports->nr + nr_new <= DFW_MAX_VPORTS)
 		return 0;
@@ -154,7 +154,7 @@ int vports_check_room(const struct vports *vports, size_t nr_new)
 
 int vports_free_slot(const struct vports *vports, uint32_t *slot)
 {
-	const int spare = spare_slot(vports->object), r = vports_check_room(vports, 1);
+	const int spare = spare_slot(vports->object), r = vports_check_capacity(vports, 1);
 
 	*slot = spare >= 0 && !vports->slots[spare] ? (uint32_t)spare : 0;
 	while (r == 0 && vports->slots[*slot])
@@ -178,7 +178,7 @@ void vports_reindex(struct vports *vports, const struct vport *vport)
 }
 
 /* Where the name belongs in the sorted list. */
-static size_t place_of_vport(const struct vports *vports, const char *name)
+static size_t index_of_vport(const struct vports *vports, const char *name)
 {
 	size_t low = 0, high = vports->nr;
 
@@ -196,14 +196,14 @@ static size_t place_of_vport(const struct vports *vports, const char *name)
 int vports_insert(struct vports *vports, struct vport *vport)
 {
 	struct vport **list = realloc(vports->list, (vports->nr + 1) * sizeof(struct vport *));
-	size_t place;
+	size_t index;
 
 	if (!list)
 		return fail_errno(-ENOMEM, "vport %s", vport->spec->name);
 	vports->list = list;
-	place = place_of_vport(vports, vport->spec->name);
-	memmove(&list[place + 1], &list[place], (vports->nr - place) * sizeof(struct vport *));
-	list[place] = vport;
+	index = index_of_vport(vports, vport->spec->name);
+	memmove(&list[index + 1], &list[index], (vports->nr - index) * sizeof(struct vport *));
+	list[index] = vport;
 	vports->nr++;
 	vports->slots[vport->slot] = vport;
 	vports_reindex(vports, vport);
@@ -279,24 +279,24 @@ static json_t *wanted_list_json(const struct wanted_vport *wanted, size_t nr)
 	return TAKE_PTR(list);
 }
 
-int vports_stage_file(const struct instance *instance, const struct wanted_vport *wanted, size_t nr,
-		      struct staged_file *staged)
+int vports_prepare_file(const struct instance *instance, const struct wanted_vport *wanted,
+			size_t nr, struct prepared_file *prepared)
 {
 	_cleanup_json_ json_t *json = wanted_list_json(wanted, nr);
 	size_t bytes = 0;
 	_cleanup_free_ char *text = json ? list_file_text("vports", json, &bytes) : NULL;
 	char path[PATH_MAX];
-	int r = text ? file_stage(vports_file(instance, path), text, bytes, staged) : -ENOMEM;
+	int r = text ? file_prepare(vports_file(instance, path), text, bytes, prepared) : -ENOMEM;
 
 	return r < 0 ? fail_errno(r, "cannot write %s", vports_file(instance, path)) : 0;
 }
 
-int vports_commit_file(struct vports *vports, struct staged_file *staged)
+int vports_commit_file(struct vports *vports, struct prepared_file *prepared)
 {
-	int r = file_commit(staged);
+	int r = file_commit(prepared);
 
 	vports->unsaved = r < 0;
-	return r < 0 ? fail_errno(r, "cannot replace %s", staged->path) : 0;
+	return r < 0 ? fail_errno(r, "cannot replace %s", prepared->path) : 0;
 }
 
 bool vports_prepare_append(const struct vports *vports, const struct vport_spec *spec,
@@ -322,11 +322,11 @@ int vports_commit_append(struct vports *vports, const struct list_append *append
 
 void vports_save(struct vports *vports)
 {
-	_cleanup_staged_ struct staged_file file = {};
+	_cleanup_prepared_ struct prepared_file file = {};
 	size_t nr, index;
 	_cleanup_free_ struct wanted_vport *wanted =
 		wanted_list(vports->list, vports->nr, NULL, NULL, &nr, &index);
-	int r = wanted ? vports_stage_file(vports->instance, wanted, nr, &file) : -ENOMEM;
+	int r = wanted ? vports_prepare_file(vports->instance, wanted, nr, &file) : -ENOMEM;
 
 	if (r == 0)
 		r = file_commit(&file);

@@ -20,7 +20,7 @@ struct vports {
 	const struct instance *instance;
 	const struct object *object;
 	const struct hooks *hooks;
-	const struct former *former;
+	const struct previous *previous;
 	struct uplink *const *uplinks; /* see <uplink_list.h> */
 
 	struct vport **list; /* sorted by name, so that equal input compiles to equal tables */
@@ -53,7 +53,7 @@ int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 bool vports_must_unlearn(const struct vports *vports, const struct vport_spec *spec);
 
 /* -ENOSPC (logged): the host cannot take that many more vports. */
-int vports_check_room(const struct vports *vports, size_t nr_new);
+int vports_check_capacity(const struct vports *vports, size_t nr_new);
 
 /* Finds the slot for the next vport: the spare's, or else the first free one. -ENOSPC: logged. */
 int vports_free_slot(const struct vports *vports, uint32_t *slot);
@@ -76,10 +76,10 @@ const char *vports_file(const struct instance *instance, char *path);
 void vports_note_saved(const struct instance *instance);
 bool vports_were_saved(const struct instance *instance);
 /* Writes `wanted` to a temporary file, which file_commit renames to vports.json. */
-int vports_stage_file(const struct instance *instance, const struct wanted_vport *wanted, size_t nr,
-		      struct staged_file *staged);
-/* Puts the staged file in its place. An error (logged) means a broken disk, not a full one. */
-int vports_commit_file(struct vports *vports, struct staged_file *staged);
+int vports_prepare_file(const struct instance *instance, const struct wanted_vport *wanted,
+			size_t nr, struct prepared_file *prepared);
+/* Puts the prepared file in its place. An error (logged) means a broken disk, not a full one. */
+int vports_commit_file(struct vports *vports, struct prepared_file *prepared);
 
 /* These append one vport to vports.json, in two steps. False: the whole file must be written. */
 bool vports_prepare_append(const struct vports *vports, const struct vport_spec *spec,

@@ -63,7 +63,7 @@ static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_ro
 struct row_keys {
 	struct row_key *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Gives each wanted class its row. */
@@ -325,7 +325,7 @@ static int build_remote(struct boxes *boxes)
 				   &boxes->remote);
 }
 
-/* ---- Living rules ---------------------------------------------------------------------------- */
+/* ---- Active rules ---------------------------------------------------------------------------- */
 
 struct box_shade {
 	uint32_t round;
@@ -436,7 +436,7 @@ struct box_splits {
 	uint32_t round;
 };
 
-static uint32_t most(const struct boxes *boxes, bool columns)
+static uint32_t max_count(const struct boxes *boxes, bool columns)
 {
 	uint32_t nr = 0;
 
@@ -451,14 +451,14 @@ static uint32_t most(const struct boxes *boxes, bool columns)
 	return nr;
 }
 
-uint32_t boxes_most_rows(const struct boxes *boxes)
+uint32_t boxes_max_rows(const struct boxes *boxes)
 {
-	return most(boxes, false);
+	return max_count(boxes, false);
 }
 
 int boxes_init_parts(struct boxes *boxes, struct box_parts *parts)
 {
-	size_t rows = most(boxes, false), room = 2 * rows + 2;
+	size_t rows = max_count(boxes, false), capacity = 2 * rows + 2;
 	struct box_splits *splits = arena_alloc(&boxes->arena, sizeof(*splits));
 	uint32_t **arrays[] = {&splits->size,	&splits->column_by, &splits->new_part,
 			       &splits->free,	&splits->number,    &parts->row,
@@ -468,12 +468,12 @@ int boxes_init_parts(struct boxes *boxes, struct box_parts *parts)
 	if (!splits)
 		return -ENOMEM;
 	for (size_t i = 0; i < ARRAY_SIZE(arrays); i++) {
-		*arrays[i] = arena_alloc(&boxes->arena, room * sizeof(uint32_t));
+		*arrays[i] = arena_alloc(&boxes->arena, capacity * sizeof(uint32_t));
 		if (!*arrays[i])
 			return -ENOMEM;
 	}
 	splits->named = arena_alloc(&boxes->arena, (rows / 64 + 1) * sizeof(uint64_t));
-	splits->seen = arena_alloc(&boxes->arena, (most(boxes, true) + 1) * sizeof(uint32_t));
+	splits->seen = arena_alloc(&boxes->arena, (max_count(boxes, true) + 1) * sizeof(uint32_t));
 	return splits->named && splits->seen ? 0 : -ENOMEM;
 }
 
@@ -549,7 +549,7 @@ int boxes_init(struct boxes *boxes, const struct regions *regions,
 		.wanted = locals->classes,
 		.dimension = locals->own ? DFW_DIM_LOCAL_OWN : DFW_DIM_LOCAL_FOREIGN,
 	};
-	size_t most_rests = 1;
+	size_t max_rests = 1;
 	int r;
 
 	*boxes = (struct boxes){.regions = regions, .rulesets = {first, second}};
@@ -575,9 +575,9 @@ int boxes_init(struct boxes *boxes, const struct regions *regions,
 						    (enum box_level)level)
 					    ->nr_rests;
 
-			most_rests = nr > most_rests ? nr : most_rests;
+			max_rests = nr > max_rests ? nr : max_rests;
 		}
-	boxes->shades = arena_alloc(&boxes->arena, most_rests * sizeof(*boxes->shades));
+	boxes->shades = arena_alloc(&boxes->arena, max_rests * sizeof(*boxes->shades));
 	return boxes->shades ? 0 : -ENOMEM;
 }
 

@@ -140,7 +140,7 @@ static inline size_t box_list_bytes(const struct box_list *list)
 	return sizeof(*list) + list->nr * sizeof(*list->rules);
 }
 
-/* A list with room for all rules; NULL: no memory. */
+/* A list with space for all rules; NULL: no memory. */
 struct box_list *boxes_new_list(struct boxes *boxes);
 
 /* Lists all rules, before the first level. `keep`, here and below, is 1 or 2: a rule is left out
@@ -169,7 +169,7 @@ struct box_parts {
 };
 
 /* The most rows that a level has. */
-uint32_t boxes_most_rows(const struct boxes *boxes);
+uint32_t boxes_max_rows(const struct boxes *boxes);
 
 /* Allocates `parts` large enough for any level. Returns 0 or -ENOMEM. */
 int boxes_init_parts(struct boxes *boxes, struct box_parts *parts);

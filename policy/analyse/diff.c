@@ -9,7 +9,7 @@
 #include "util.h"
 
 /* The budget of steps for the walk over all rule sets: a few seconds. */
-#define MOST_WORK 2000000000UL
+#define MAX_WORK 2000000000UL
 
 /* The vports that have the same two rule sets, and the same kind of local addresses. */
 struct pair {
@@ -21,7 +21,7 @@ struct pair {
 	struct {
 		uint32_t *items; /* index in compiled.vports */
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} vports;
 };
 
@@ -36,7 +36,7 @@ struct differ {
 	struct {
 		struct pair **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} pairs;
 	struct hash_table change_by_text;
 	size_t work;
@@ -264,7 +264,7 @@ static int share_out(struct differ *differ, const struct boxes *boxes, const str
 			r = add_vport(differ, change, pair->vports.items[i]);
 		} else if (r == 0 && some.nr) {
 			part.local = some;
-			part.vports.nr = part.vports.room = 0;
+			part.vports.nr = part.vports.capacity = 0;
 			part.vports.items = NULL;
 			r = add_vport(differ, &part, pair->vports.items[i]);
 			if (r == 0)
@@ -397,7 +397,7 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 		.compiled = {before, after},
 		.vports = vports,
 		.out = calloc(1, sizeof(*differ.out)),
-		.work = MOST_WORK,
+		.work = MAX_WORK,
 	};
 	int r = differ.out ? regions_init(&differ.regions, before, after, vports) : -ENOMEM;
 

@@ -22,7 +22,7 @@ struct diff_prefix {
 struct diff_prefixes {
 	struct diff_prefix *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	bool all; /* every address; `items` is then empty */
 };
 
@@ -35,7 +35,7 @@ struct diff_range {
 struct diff_ranges {
 	struct diff_range *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	bool all;
 };
 
@@ -45,7 +45,7 @@ struct diff_change {
 	struct {
 		uint32_t *items; /* index in the list of vports given */
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} vports;
 	bool own; /* the local address is the vport's own; otherwise it is not */
 	struct diff_prefixes local;
@@ -61,7 +61,7 @@ struct policy_diff {
 	struct {
 		struct diff_change **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} changes;
 	/* The list is correct but incomplete: the rest is too long, or too slow to find. */
 	bool cut;
@@ -78,8 +78,8 @@ int policy_diff_name(struct policy_diff *diff, const struct policy *before,
 		     const struct policy *after);
 
 /* These write text such as "any, not 10.20.0.0/16", "fqdn www.example.org" or "tcp 80, 443, udp
- * 53". After `most` items they only count the rest; 0: no limit. */
-void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t most, FILE *out);
-void diff_ranges_write(const struct diff_ranges *ranges, size_t most, FILE *out);
+ * 53". After `max` items they only count the rest; 0: no limit. */
+void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t max, FILE *out);
+void diff_ranges_write(const struct diff_ranges *ranges, size_t max, FILE *out);
 
 #endif

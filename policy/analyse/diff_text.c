@@ -18,7 +18,7 @@ static bool is_family(const struct diff_prefix *prefix)
 						      addr_is_v4(&prefix->address)));
 }
 
-void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t most, FILE *out)
+void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t max, FILE *out)
 {
 	char text[PREFIX_TEXT_LEN];
 	size_t families = 0, written = 0;
@@ -34,7 +34,7 @@ void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t most, FILE
 
 		if (families == 2 && is_family(prefix))
 			continue;
-		if (most && written == most) {
+		if (max && written == max) {
 			fprintf(out, " and %zu more", prefixes->nr - i);
 			return;
 		}
@@ -168,7 +168,7 @@ static size_t protocol_of(uint32_t value)
 	return VALUE_PROTOCOLS;
 }
 
-void diff_ranges_write(const struct diff_ranges *ranges, size_t most, FILE *out)
+void diff_ranges_write(const struct diff_ranges *ranges, size_t max, FILE *out)
 {
 	size_t last = VALUE_PROTOCOLS;
 
@@ -181,7 +181,7 @@ void diff_ranges_write(const struct diff_ranges *ranges, size_t most, FILE *out)
 		size_t index = protocol_of(range->low);
 		const struct value_protocol *protocol = &value_protocols[index % VALUE_PROTOCOLS];
 
-		if (most && i == most) {
+		if (max && i == max) {
 			fprintf(out, " and %zu more", ranges->nr - i);
 			return;
 		}

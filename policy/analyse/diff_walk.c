@@ -9,7 +9,7 @@
 #include "util.h"
 
 /* The memory limit of a diff. */
-#define MOST_BYTES (512U << 20)
+#define MAX_BYTES (512U << 20)
 
 /* An edge of the decision diagram leads from rows of one level to a node of the next. The edge of a
  * leaf holds the two deciding rules instead. Equal nodes are shared; node 0 means "no
@@ -34,18 +34,18 @@ struct diagram {
 	struct {
 		struct node **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} nodes;
 	struct hash_table sets_by_rows;
 	struct {
 		struct row_set **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} sets;
 	struct box_list *lists[BOX_LEVELS + 1];
 	struct box_list *news[BOX_LEVELS]; /* the changed rules of each list */
 	struct box_parts parts[BOX_LEVELS];
-	struct row_set *set; /* scratch, with room for all rows */
+	struct row_set *set; /* scratch, with space for all rows */
 	struct node *node;   /* scratch, likewise */
 	size_t *work;
 	size_t bytes;
@@ -373,7 +373,7 @@ static int visit_level(struct diagram *diagram, enum box_level level, struct box
 		return 0;
 	if (level == BOX_LEVELS)
 		return make_leaf(diagram, list, id);
-	if (!*diagram->work || diagram->bytes > MOST_BYTES) {
+	if (!*diagram->work || diagram->bytes > MAX_BYTES) {
 		diagram->found->cut = true;
 		return 0;
 	}
@@ -463,7 +463,7 @@ static int add_box(struct unfolding *unfolding, const uint32_t *rules)
 	};
 	box = table_find(&unfolding->by_key, key, sizeof(*key));
 	if (!box) {
-		if (found->boxes.nr == DIFF_MOST_BOXES) {
+		if (found->boxes.nr == DIFF_MAX_BOXES) {
 			found->cut = true;
 			return 0;
 		}
@@ -494,7 +494,7 @@ static int unfold(struct unfolding *unfolding, enum box_level level, uint32_t id
 		return add_box(unfolding,
 			       (const uint32_t[]){node->edges[0].rows, node->edges[0].node});
 	for (uint32_t i = 0; i < node->nr && r == 0; i++) {
-		if (diagram->found->cut && diagram->found->boxes.nr == DIFF_MOST_BOXES)
+		if (diagram->found->cut && diagram->found->boxes.nr == DIFF_MAX_BOXES)
 			return 0;
 		unfolding->path[level] = diagram->sets.items[node->edges[i].rows];
 		r = unfold(unfolding, level + 1, node->edges[i].node);
@@ -514,7 +514,7 @@ void row_set_spread(const struct row_set *set, uint32_t nr_rows, bool *rows)
 static int init_walk(struct diagram *diagram)
 {
 	struct boxes *boxes = diagram->boxes;
-	size_t rows = boxes_most_rows(boxes);
+	size_t rows = boxes_max_rows(boxes);
 	int r = 0;
 
 	diagram->changed =

@@ -32,12 +32,12 @@ struct diff_boxes {
 	struct {
 		struct diff_box **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} boxes;
-	bool cut; /* incomplete: `work` or DIFF_MOST_BOXES ran out */
+	bool cut; /* incomplete: `work` or DIFF_MAX_BOXES ran out */
 };
 
-#define DIFF_MOST_BOXES 10000
+#define DIFF_MAX_BOXES 10000
 
 /* *work is the budget of steps; the walk subtracts the steps that it takes. Returns 0 or -ENOMEM.
  * Call diff_boxes_free() in both cases. */

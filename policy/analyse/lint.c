@@ -12,7 +12,7 @@
 
 /* The budget of steps for all searches: a few seconds. One rule gets only a share of the remaining
  * budget, since thousands of other rules may cut it to pieces. */
-#define MOST_WORK  1000000000UL
+#define MAX_WORK   1000000000UL
 #define RULE_SHARE 64
 
 const char *const lint_kind_names[LINT_KINDS] = {
@@ -57,9 +57,9 @@ struct linter {
 
 /* The first pass finds the rules that decide a packet. The second finds which of them make a
  * difference. */
-enum lint_question {
-	QUESTION_USED,
-	QUESTION_NEEDED,
+enum lint_query {
+	QUERY_USED,
+	QUERY_NEEDED,
 };
 
 /* How two columns of a level meet; see meet(). */
@@ -83,7 +83,7 @@ struct seeker {
 	struct linter *linter;
 	struct boxes *boxes;
 	struct rule_record **records; /* by rule of the boxes */
-	enum lint_question question;
+	enum lint_query query;
 	enum box_protocol protocol;
 	uint32_t rule;
 	struct arena arena;
@@ -102,7 +102,7 @@ struct seeker {
 
 static unsigned int seeker_keep(const struct seeker *seeker)
 {
-	return seeker->question == QUESTION_NEEDED ? 2 : 1;
+	return seeker->query == QUERY_NEEDED ? 2 : 1;
 }
 
 /* Charges `work` steps. Returns false if this rule's budget or the total is used up. */
@@ -223,7 +223,7 @@ static void filter_list(struct seeker *seeker, enum box_level level, const struc
 		uint32_t rule = from->rules[i];
 		bool meets = true, covers = true;
 
-		if (rule > seeker->rule && seeker->question == QUESTION_USED)
+		if (rule > seeker->rule && seeker->query == QUERY_USED)
 			break;
 		/* A quick test first: most rules differ in their addresses. */
 		if (!may_meet(&seeker->boxes->local, rule, seeker->rule) ||
@@ -250,7 +250,7 @@ static void filter_list(struct seeker *seeker, enum box_level level, const struc
 	to->nr_first = to->nr;
 }
 
-/* Answers the question after the last level, where the list holds the rules that match one
+/* Answers the query after the last level, where the list holds the rules that match one
  * packet. */
 static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, uint32_t place)
 {
@@ -260,7 +260,7 @@ static bool shown_by_packet(struct seeker *seeker, const struct box_list *list, 
 	memset(seeker->on_way, 0, list->nr * sizeof(*seeker->on_way));
 	decides = seeker_follow(seeker, list, REGION_NONE, seeker->on_way);
 	on_way = seeker->on_way[place];
-	if (seeker->question == QUESTION_USED) {
+	if (seeker->query == QUERY_USED) {
 		for (uint32_t i = 0; i < list->nr; i++)
 			seeker->records[list->rules[i]]->used |= seeker->on_way[i];
 		return on_way;
@@ -384,9 +384,9 @@ static int seek(struct seeker *seeker, enum box_level level, const struct box_li
 		*shown = shown_by_packet(seeker, list, place);
 		return 0;
 	}
-	if (seeker->question == QUESTION_NEEDED && all_alike(seeker, list, place))
+	if (seeker->query == QUERY_NEEDED && all_alike(seeker, list, place))
 		return 0;
-	if (seeker->question == QUESTION_USED && place == 0) {
+	if (seeker->query == QUERY_USED && place == 0) {
 		*shown = true;
 		return 0;
 	}
@@ -499,15 +499,15 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 	}
 }
 
-/* Answers the question for one rule, unless another rule set has answered it. */
+/* Answers the query for one rule, unless another rule set has answered it. */
 static int ask_rule(struct seeker *seeker, uint32_t rule)
 {
 	struct rule_record *record = seeker->records[rule];
-	bool *answer = seeker->question == QUESTION_USED ? &record->used : &record->needed;
+	bool *answer = seeker->query == QUERY_USED ? &record->used : &record->needed;
 	bool shown = false;
 	int r = 0;
 
-	if (*answer || (seeker->question == QUESTION_NEEDED && !record->used))
+	if (*answer || (seeker->query == QUERY_NEEDED && !record->used))
 		return 0;
 	seeker->rule = rule;
 	seeker->left = seeker->linter->work / RULE_SHARE;
@@ -541,7 +541,7 @@ static int ask_rules(struct seeker *seeker, enum dfw_direction direction)
 				is_wide(seeker->boxes, rule);
 		r = ask_rule(seeker, rule);
 		seeker->left = seeker->linter->work / RULE_SHARE;
-		if (seeker->question == QUESTION_NEEDED && !record->hidden_by && !record->conflict)
+		if (seeker->query == QUERY_NEEDED && !record->hidden_by && !record->conflict)
 			look_back(seeker, rule);
 	}
 	return r;
@@ -593,13 +593,13 @@ static int init_seeker(struct seeker *seeker)
 	return r;
 }
 
-static int lint_ruleset(struct linter *linter, size_t index, enum lint_question question, bool own)
+static int lint_ruleset(struct linter *linter, size_t index, enum lint_query query, bool own)
 {
 	const struct joint_classes *classes = &linter->regions.address_classes;
 	const struct compiled_ruleset *ruleset = &linter->compiled->rulesets[index];
 	const struct users *users = &linter->users[index];
 	_cleanup_free_ bool *wanted = calloc(classes->nr + 1, sizeof(*wanted));
-	struct seeker seeker = {.linter = linter, .question = question};
+	struct seeker seeker = {.linter = linter, .query = query};
 	struct boxes boxes;
 	int r;
 
@@ -657,7 +657,7 @@ static int find_users(struct linter *linter)
 	return 0;
 }
 
-static int lint_rulesets(struct linter *linter, enum lint_question question)
+static int lint_rulesets(struct linter *linter, enum lint_query query)
 {
 	int r = 0;
 
@@ -666,9 +666,9 @@ static int lint_rulesets(struct linter *linter, enum lint_question question)
 
 		if (!linter->compiled->rulesets[i].header.nr_rules)
 			continue;
-		r = lint_ruleset(linter, i, question, true);
+		r = lint_ruleset(linter, i, query, true);
 		if (r == 0 && users->foreign)
-			r = lint_ruleset(linter, i, question, false);
+			r = lint_ruleset(linter, i, query, false);
 	}
 	return r;
 }
@@ -807,7 +807,7 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		.compiled = compiled,
 		.vports = vports,
 		.out = calloc(1, sizeof(*linter.out)),
-		.work = MOST_WORK,
+		.work = MAX_WORK,
 	};
 	int r = linter.out ? regions_init(&linter.regions, compiled, NULL, vports) : -ENOMEM;
 
@@ -816,9 +816,9 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 	if (r == 0)
 		r = find_users(&linter);
 	if (r == 0)
-		r = lint_rulesets(&linter, QUESTION_USED);
+		r = lint_rulesets(&linter, QUERY_USED);
 	if (r == 0)
-		r = lint_rulesets(&linter, QUESTION_NEEDED);
+		r = lint_rulesets(&linter, QUERY_NEEDED);
 	if (r == 0)
 		r = lint_groups(&linter, nr_vports, members, nr_members);
 	for (size_t i = 0; i < policy->nr_rules && r == 0; i++)

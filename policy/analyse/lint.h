@@ -37,7 +37,7 @@ struct policy_lint {
 	struct {
 		struct lint_finding *items; /* in the order of the policy */
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} findings;
 	size_t nr_unsure; /* rules that others cut into too many pieces to be judged */
 };

@@ -49,7 +49,7 @@ static int joint_class(struct arena *arena, struct joint_classes *joint, const u
 struct region_elements {
 	struct compiled_address *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	struct arena *arena;
 };
 

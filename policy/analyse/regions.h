@@ -24,7 +24,7 @@ struct joint_class {
 struct joint_classes {
 	struct joint_class *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	struct hash_table by_classes; /* classes -> index + 1 */
 };
 
@@ -51,12 +51,12 @@ struct regions {
 	struct {
 		struct region *items; /* IPv6 first, each family sorted, outer ones first */
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} addresses;
 	struct {
 		struct value_region *items; /* sorted; none spans two protocols */
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} values;
 	struct joint_classes address_classes;
 	struct joint_classes value_classes;
@@ -70,7 +70,7 @@ void regions_free(struct regions *regions);
 struct own_regions {
 	struct region *items; /* outer ones first; `around` is an index in this list */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Lists the vport's own addresses and prefixes, with the regions inside these prefixes. The list

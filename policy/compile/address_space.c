@@ -28,7 +28,7 @@ struct address_node {
 	bool listed; /* has an element */
 	bool owned;  /* is a vport's own address */
 	uint32_t nr_own;
-	uint32_t room_own; /* capacity of `many`; 0: `one` is in use */
+	uint32_t capacity_own; /* capacity of `many`; 0: `one` is in use */
 	union {
 		struct own_set one;
 		struct own_set *many; /* malloc'd, sorted */
@@ -66,7 +66,7 @@ static struct dfw_addr address_of_prefix(const struct prefix *prefix)
 /* How many leading bits both have in common, at most the length of the shorter. */
 static uint32_t common_bits(const struct prefix *a, const struct prefix *b)
 {
-	uint32_t most = a->bits < b->bits ? a->bits : b->bits, common;
+	uint32_t max = a->bits < b->bits ? a->bits : b->bits, common;
 
 	if (a->high != b->high)
 		common = (uint32_t)__builtin_clzll(a->high ^ b->high);
@@ -74,7 +74,7 @@ static uint32_t common_bits(const struct prefix *a, const struct prefix *b)
 		common = 64 + (uint32_t)__builtin_clzll(a->low ^ b->low);
 	else
 		common = 128;
-	return common < most ? common : most;
+	return common < max ? common : max;
 }
 
 static bool contains(const struct prefix *outer, const struct prefix *inner)
@@ -113,12 +113,12 @@ static size_t family_of_prefix(const struct prefix *prefix)
 
 static struct own_set *own_sets(struct address_node *node)
 {
-	return node->room_own ? node->many : &node->one;
+	return node->capacity_own ? node->many : &node->one;
 }
 
 static void node_free(struct address_node *node)
 {
-	if (node && node->room_own)
+	if (node && node->capacity_own)
 		free(node->many);
 	free(node);
 }
@@ -223,7 +223,7 @@ static void node_remove(struct address_space *space, const struct prefix *prefix
 static int node_count(struct address_node *node, uint32_t set, bool more, bool *changed)
 {
 	struct own_set *sets = own_sets(node), *moved;
-	uint32_t place = node->nr_own, room;
+	uint32_t place = node->nr_own, capacity;
 
 	/* Search from the end: sets are usually added in ascending order. */
 	while (place > 0 && sets[place - 1].set >= set)
@@ -240,16 +240,16 @@ static int node_count(struct address_node *node, uint32_t set, bool more, bool *
 	if (!more)
 		return 0;
 	*changed = true;
-	if (node->nr_own == (node->room_own ? node->room_own : 1)) {
-		room = 2 * node->nr_own + 2;
-		moved = malloc(room * sizeof(*moved));
+	if (node->nr_own == (node->capacity_own ? node->capacity_own : 1)) {
+		capacity = 2 * node->nr_own + 2;
+		moved = malloc(capacity * sizeof(*moved));
 		if (!moved)
 			return -ENOMEM;
 		memcpy(moved, sets, node->nr_own * sizeof(*moved));
-		if (node->room_own)
+		if (node->capacity_own)
 			free(node->many);
 		node->many = sets = moved;
-		node->room_own = room;
+		node->capacity_own = capacity;
 	}
 	memmove(&sets[place + 1], &sets[place], (node->nr_own - place) * sizeof(*sets));
 	sets[place] = (struct own_set){.set = set, .times = 1};
@@ -268,7 +268,7 @@ static int intern(struct address_space *space, const uint32_t *sets, uint32_t nr
 	*class = new;
 	if (new)
 		return 0;
-	if (space->classes.nr == space->most_classes)
+	if (space->classes.nr == space->max_classes)
 		return -ENOSPC;
 	new = arena_alloc(&space->arena, sizeof(*new) + nr * sizeof(*sets));
 	slot = list_push(&space->arena, &space->classes);
@@ -301,17 +301,17 @@ static uint32_t merge_sets(const struct address_class *outer, struct address_nod
 	return nr;
 }
 
-static int reserve_step(struct address_space *space, size_t room)
+static int reserve_step(struct address_space *space, size_t capacity)
 {
 	uint32_t *moved;
 
-	if (room <= space->step_room)
+	if (capacity <= space->step_capacity)
 		return 0;
-	moved = realloc(space->step, 2 * room * sizeof(*moved));
+	moved = realloc(space->step, 2 * capacity * sizeof(*moved));
 	if (!moved)
 		return -ENOMEM;
 	space->step = moved;
-	space->step_room = 2 * room;
+	space->step_capacity = 2 * capacity;
 	return 0;
 }
 
@@ -375,13 +375,13 @@ static int node_list(struct address_space *space, struct address_node *node,
 	size_t *nr = exact ? &space->nr_exact : &space->nr_prefixes;
 	struct address_change change;
 
-	if (class && !node->listed && *nr == (exact ? space->most_exact : space->most_prefixes))
+	if (class && !node->listed && *nr == (exact ? space->max_exact : space->max_prefixes))
 		return -ENOSPC;
 	change = (struct address_change){
 		.address = address_of_prefix(&node->prefix),
 		.prefix_bits = node->prefix.bits,
 		.class = class ? class->id : 0,
-		.former = node->listed ? node->class->id : 0,
+		.previous = node->listed ? node->class->id : 0,
 		.listed = class,
 		.was_listed = node->listed,
 	};
@@ -390,18 +390,18 @@ static int node_list(struct address_space *space, struct address_node *node,
 	node->listed = class;
 	node->class = class;
 	if (!changes || (!exact && family_of_prefix(&node->prefix) == 1) ||
-	    (change.listed == change.was_listed && change.class == change.former))
+	    (change.listed == change.was_listed && change.class == change.previous))
 		return 0;
 	return note_change(changes, &change);
 }
 
-static int bury_later(struct address_space *space, const struct dfw_addr *address)
+static int remove_later(struct address_space *space, const struct dfw_addr *address)
 {
-	struct dfw_addr *grave = list_push(NULL, &space->graves);
+	struct dfw_addr *tombstone = list_push(NULL, &space->graves);
 
-	if (!grave)
+	if (!tombstone)
 		return -ENOMEM;
-	*grave = *address;
+	*tombstone = *address;
 	return 0;
 }
 
@@ -431,9 +431,9 @@ int address_space_init(struct address_space *space)
 	const struct address_class *nothing;
 
 	*space = (struct address_space){
-		.most_classes = UINT32_MAX,
-		.most_exact = SIZE_MAX,
-		.most_prefixes = SIZE_MAX,
+		.max_classes = UINT32_MAX,
+		.max_exact = SIZE_MAX,
+		.max_prefixes = SIZE_MAX,
 	};
 	/* Class 0 holds the addresses that are in no set. */
 	return intern(space, NULL, 0, &nothing);
@@ -496,17 +496,17 @@ int address_space_change(struct address_space *space, const struct dfw_addr *add
 	if (r < 0 || node->nr_own)
 		return r;
 	if (node->listed && bits == DFW_ADDR_BITS)
-		return changed ? bury_later(space, address) : 0;
+		return changed ? remove_later(space, address) : 0;
 	if (!node->listed && !node->owned)
 		node_remove(space, &prefix);
 	return 0;
 }
 
-int address_space_bury(struct address_space *space, size_t most, struct address_changes *changes)
+int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes)
 {
 	int r = 0;
 
-	while (space->graves.nr && changes->nr < most && r == 0) {
+	while (space->graves.nr && changes->nr < max && r == 0) {
 		const struct dfw_addr *address = &space->graves.items[--space->graves.nr];
 		const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
 		struct address_node *node = node_find(space, &prefix);

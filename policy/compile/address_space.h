@@ -41,23 +41,23 @@ struct address_space {
 	struct {
 		struct address_class **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} classes;
-	size_t most_classes;
+	size_t max_classes;
 	struct address_node *families[3]; /* IPv6, IPv4, names */
 	size_t nr_exact;		  /* elements for whole addresses */
 	size_t nr_prefixes;		  /* elements for shorter prefixes */
-	size_t most_exact;
-	size_t most_prefixes;
-	/* Addresses that have left their last set. Their elements stay until address_space_bury().
+	size_t max_exact;
+	size_t max_prefixes;
+	/* Addresses that have left their last set. Their elements stay until address_space_purge().
 	 * An address in this list may have joined a set again. */
 	struct {
 		struct dfw_addr *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} graves;
 	uint32_t *step; /* scratch */
-	size_t step_room;
+	size_t step_capacity;
 };
 
 /* Sets that a prefix joins and leaves, at once. */
@@ -68,7 +68,7 @@ struct set_changes {
 	size_t nr_leave;
 };
 
-/* The functions below return 0, -ENOMEM, or -ENOSPC when a most_* limit is reached. After an error
+/* The functions below return 0, -ENOMEM, or -ENOSPC when a max_* limit is reached. After an error
  * the space can only be freed. */
 
 int address_space_init(struct address_space *space);
@@ -85,8 +85,8 @@ int address_space_classify(struct address_space *space);
 int address_space_change(struct address_space *space, const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes);
 
-/* Removes the elements of up to `most` addresses that are in no set. */
-int address_space_bury(struct address_space *space, size_t most, struct address_changes *changes);
+/* Removes the elements of up to `max` addresses that are in no set. */
+int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes);
 
 /* Marks or unmarks the address as a vport's own. */
 int address_space_own(struct address_space *space, const struct dfw_addr *address, bool owned);

@@ -14,7 +14,7 @@
  */
 
 /* If more vports change, a full compile is cheaper. */
-#define MOST_VPORTS 256
+#define MAX_VPORTS 256
 
 void compiled_changes_free(struct compiled_changes *changes)
 {
@@ -135,13 +135,13 @@ int compiled_change_members(struct compiled *compiled, const struct policy_membe
 
 /* ---- Addresses without sets ------------------------------------------------------------------ */
 
-int compiled_bury(struct compiled *compiled, size_t most, struct compiled_changes *changes)
+int compiled_purge(struct compiled *compiled, size_t max, struct compiled_changes *changes)
 {
 	*changes = (struct compiled_changes){};
-	return address_space_bury(&compiled->compiler->addresses, most, &changes->addresses);
+	return address_space_purge(&compiled->compiler->addresses, max, &changes->addresses);
 }
 
-size_t compiled_graves(const struct compiled *compiled)
+size_t compiled_tombstones(const struct compiled *compiled)
 {
 	return compiled->compiler->addresses.graves.nr;
 }
@@ -184,7 +184,7 @@ struct difference {
 };
 
 struct differences {
-	struct difference items[MOST_VPORTS];
+	struct difference items[MAX_VPORTS];
 	size_t nr;
 	const struct policy_vport **sorted; /* the new list of vports, by name */
 	struct vport_copy **was;	    /* for each: its old copy, NULL if it is new */
@@ -240,7 +240,7 @@ static int note_difference(struct differences *differences, struct vport_copy *w
 	if (was && now && same_vport(&was->vport, now))
 		return 0;
 	/* A vport's prefix affects the addresses inside it, which needs a full compile. */
-	if (differences->nr == MOST_VPORTS || (was && was->vport.nr_prefixes) ||
+	if (differences->nr == MAX_VPORTS || (was && was->vport.nr_prefixes) ||
 	    (now && now->nr_prefixes))
 		return -ENOTSUP;
 	differences->items[differences->nr++] = (struct difference){.was = was, .now = now};
@@ -278,7 +278,7 @@ struct vport_match {
 };
 
 static struct vport_match match_vport(const struct compiler *compiler,
-				      const struct vport_question *question,
+				      const struct vport_query *query,
 				      const struct operand_list *list)
 {
 	struct vport_match match = {};
@@ -289,9 +289,9 @@ static struct vport_match match_vport(const struct compiler *compiler,
 
 		all &= operand->negated;
 		if (operand->negated)
-			match.out |= vport_meant(question, operand);
+			match.out |= vport_meant(query, operand);
 		else
-			match.in |= vport_meant(question, operand);
+			match.in |= vport_meant(query, operand);
 		match.has_addresses |=
 			!operand->negated && operand_has_addresses(compiler, operand);
 	}
@@ -301,25 +301,25 @@ static struct vport_match match_vport(const struct compiler *compiler,
 
 /* Like add_entries() in compile.c. Returns whether the rule applies to the vport. *entry receives
  * the ENTRY_* flags. */
-static bool rule_entry(const struct compiler *compiler, const struct vport_question *question,
+static bool rule_entry(const struct compiler *compiler, const struct vport_query *query,
 		       const struct rule *rule, enum dfw_direction direction, uint32_t *entry)
 {
-	bool has_addresses = vport_has_addresses(question->vport);
+	bool has_addresses = vport_has_addresses(query->vport);
 	struct vport_match match;
 
 	if (rule->direction == (direction == DFW_IN ? RULE_OUT : RULE_IN))
 		return false;
-	match = match_vport(compiler, question, &rule->applied_to);
+	match = match_vport(compiler, query, &rule->applied_to);
 	if (!match.in || match.out)
 		return false;
-	match = match_vport(compiler, question,
+	match = match_vport(compiler, query,
 			    operands_of(rule, direction == DFW_IN ? END_TO : END_FROM));
 	*entry = (match.in ? ENTRY_OWN : 0) | (match.out ? ENTRY_NOT : 0);
 	return (match.in && !match.out) || (match.has_addresses && (has_addresses || !match.out));
 }
 
 /* Finds the existing rule set with the vport's rules of one direction, or returns -ENOTSUP. */
-static int find_ruleset(const struct compiler *compiler, const struct vport_question *question,
+static int find_ruleset(const struct compiler *compiler, const struct vport_query *query,
 			enum dfw_direction direction, size_t *ruleset)
 {
 	_cleanup_free_ uint32_t *entries = calloc(compiler->nr_rules + 1, sizeof(*entries));
@@ -330,9 +330,9 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_ques
 	if (!entries)
 		return -ENOMEM;
 	for (size_t i = 0; i < compiler->nr_rules; i++)
-		if (rule_entry(compiler, question, compiler->rules[i], direction, &entry))
+		if (rule_entry(compiler, query, compiler->rules[i], direction, &entry))
 			entries[nr++] = (uint32_t)i << ENTRY_SHIFT | entry;
-	list = find_list(compiler, entries, nr, direction, !vport_has_addresses(question->vport));
+	list = find_list(compiler, entries, nr, direction, !vport_has_addresses(query->vport));
 	if (!list)
 		return -ENOTSUP;
 	*ruleset = list->index;
@@ -342,11 +342,11 @@ static int find_ruleset(const struct compiler *compiler, const struct vport_ques
 static int find_rulesets(const struct compiler *compiler, struct difference *difference)
 {
 	_cleanup_free_ unsigned char *known = calloc(compiler->policy->groups.nr + 1, 1);
-	const struct vport_question question = {.vport = difference->now, .known = known};
+	const struct vport_query query = {.vport = difference->now, .known = known};
 	int r = known ? 0 : -ENOMEM;
 
 	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
-		r = find_ruleset(compiler, &question, (enum dfw_direction)direction,
+		r = find_ruleset(compiler, &query, (enum dfw_direction)direction,
 				 &difference->ruleset[direction]);
 	return r;
 }
@@ -480,7 +480,7 @@ static int find_sets(const struct compiler *compiler, const struct policy_vport 
 		     uint32_t **sets, size_t *nr)
 {
 	_cleanup_free_ unsigned char *known = calloc(compiler->policy->groups.nr + 1, 1);
-	const struct vport_question question = {.vport = vport, .known = known};
+	const struct vport_query query = {.vport = vport, .known = known};
 
 	*sets = calloc(compiler->address_sets.nr + 1, sizeof(**sets));
 	if (!known || !*sets)
@@ -488,7 +488,7 @@ static int find_sets(const struct compiler *compiler, const struct policy_vport 
 	for (size_t i = 0; vport && i < compiler->address_sets.nr; i++) {
 		const struct address_set *set = compiler->address_sets.items[i];
 
-		if (set->with_vports && vport_meant(&question, set->operand))
+		if (set->with_vports && vport_meant(&query, set->operand))
 			(*sets)[(*nr)++] = set->id;
 	}
 	return 0;

@@ -22,7 +22,7 @@
 struct entry_list {
 	uint32_t *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 static void vport_error(struct compiler *compiler, const char *vport, const char *format, ...)
@@ -564,17 +564,17 @@ static int add_vports(struct compiler *compiler, const struct address_set *set)
 #define SPARE_ADDRESSES 4096
 #define SPARE_V4_NODES	1024
 
-static void make_compiled_room(struct compiler *compiler)
+static void make_compiled_capacity(struct compiler *compiler)
 {
 	struct address_space *space = &compiler->addresses;
 
-	space->most_classes = space->classes.nr + space->classes.nr / 4 + SPARE_CLASSES;
-	space->most_exact = 2 * space->nr_exact + SPARE_ADDRESSES;
-	space->most_prefixes = 2 * space->nr_prefixes + SPARE_ADDRESSES;
-	compiler->out->room_exact = space->most_exact;
-	compiler->out->room_prefixes = space->most_prefixes;
+	space->max_classes = space->classes.nr + space->classes.nr / 4 + SPARE_CLASSES;
+	space->max_exact = 2 * space->nr_exact + SPARE_ADDRESSES;
+	space->max_prefixes = 2 * space->nr_prefixes + SPARE_ADDRESSES;
+	compiler->out->capacity_exact = space->max_exact;
+	compiler->out->capacity_prefixes = space->max_prefixes;
 	compiler->out->nr_address_classes = (uint32_t)space->classes.nr;
-	compiler->classes.room_addresses = (uint32_t)space->most_classes;
+	compiler->classes.capacity_addresses = (uint32_t)space->max_classes;
 }
 
 static bool is_v4(const struct dfw_addr *address, uint32_t bits)
@@ -611,7 +611,7 @@ void show_v4_tree(struct compiler *compiler)
 {
 	compiler->out->v4_nodes = compiler->v4.nodes;
 	compiler->out->nr_v4_nodes = compiler->v4.nr;
-	compiler->out->room_v4_nodes = compiler->v4.room;
+	compiler->out->capacity_v4_nodes = compiler->v4.capacity;
 }
 
 static int build_v4_tree(struct compiler *compiler)
@@ -688,7 +688,7 @@ static int build_address_classes(struct compiler *compiler)
 		r = build_v4_tree(compiler);
 	if (r < 0)
 		return r;
-	make_compiled_room(compiler);
+	make_compiled_capacity(compiler);
 	return list_classes(compiler);
 }
 
@@ -778,7 +778,8 @@ static void build_compiled_hash(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
 	uint64_t halves[2] = {0x6466772d74616273ULL, 0x6c65732068617368ULL};
-	const size_t sizes[] = {out->room_exact, out->room_prefixes, out->room_v4_nodes};
+	const size_t sizes[] = {out->capacity_exact, out->capacity_prefixes,
+				out->capacity_v4_nodes};
 
 	hash_bytes_both(halves, sizes, sizeof(sizes));
 	hash_bytes_both(halves, out->exact, out->nr_exact * sizeof(*out->exact));
@@ -815,10 +816,10 @@ static bool asks_first(const struct compiler *compiler)
 static int list_rules(struct compiler *compiler)
 {
 	const struct policy *policy = compiler->policy;
-	size_t most = policy->nr_rules + policy->first->rules.nr + 1;
+	size_t max = policy->nr_rules + policy->first->rules.nr + 1;
 
-	compiler->matches = arena_alloc(&compiler->scratch, most * sizeof(*compiler->matches));
-	compiler->rules = arena_alloc(&compiler->arena, most * sizeof(*compiler->rules));
+	compiler->matches = arena_alloc(&compiler->scratch, max * sizeof(*compiler->matches));
+	compiler->rules = arena_alloc(&compiler->arena, max * sizeof(*compiler->rules));
 	if (!compiler->matches || !compiler->rules)
 		return -ENOMEM;
 	if (asks_first(compiler))

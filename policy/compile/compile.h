@@ -19,7 +19,7 @@
 struct set_list {
 	uint32_t *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* One end of a rule, `from` or `to`, in one role: the address matches when it is in a set of `in`
@@ -69,7 +69,7 @@ struct number_lists {
 struct classes {
 	const struct address_space *addresses;
 	struct number_lists classes_of; /* by address set */
-	uint32_t room_addresses;	/* the maximum number of address classes */
+	uint32_t capacity_addresses;	/* the maximum number of address classes */
 	uint32_t nr_address_sets;
 	struct value_classes values;
 	uint32_t nr_value_sets;
@@ -127,7 +127,7 @@ struct address_set {
 struct address_sets {
 	struct address_set **items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* The addresses of a group. */
@@ -164,13 +164,13 @@ struct compiler {
 	struct arena arena;   /* lasts as long as the tables */
 	struct arena scratch; /* freed after the compile */
 	struct vport_bitmaps vport_index;
-	struct rule_match *matches; /* one for each rule in force, in order */
+	struct rule_match *matches; /* one for each active rule, in order */
 	const struct rule **rules;  /* parallel to `matches` */
 	size_t nr_rules;
 	struct {
 		struct list **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} lists;
 	struct hash_table list_by_entries;
 	struct address_sets address_sets;
@@ -192,7 +192,7 @@ struct compiler {
 	struct {
 		struct policy_prefix *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} vport_prefixes;
 };
 

@@ -7,7 +7,7 @@
 bool policy_group_has(const struct group *group, const struct dfw_addr *address,
 		      const struct policy_vport *vport)
 {
-	const struct vport_question question = {.vport = vport};
+	const struct vport_query query = {.vport = vport};
 
 	for (size_t i = 0; i < group->members.nr; i++) {
 		const struct operand *member = &group->members.items[i];
@@ -19,7 +19,7 @@ bool policy_group_has(const struct group *group, const struct dfw_addr *address,
 			meant = prefix_has(&member->address, member->prefix_bits, address);
 		else
 			meant = member->kind == OPERAND_ANY ||
-				(vport && vport_meant(&question, member));
+				(vport && vport_meant(&query, member));
 		if (meant)
 			return true;
 	}

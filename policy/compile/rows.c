@@ -7,7 +7,7 @@
 #include "hash.h"
 #include "rows.h"
 
-#define COARSE_ROOM 1024
+#define COARSE_CAPACITY 1024
 
 void rows_free(struct rows *rows)
 {
@@ -16,24 +16,24 @@ void rows_free(struct rows *rows)
 
 /* Rounds up to one of eight sizes per power of two. Similar policies then have arrays of the same
  * size, and the next policy can reuse the memory. */
-static size_t round_up(size_t room)
+static size_t round_up(size_t capacity)
 {
-	size_t step = (size_t)1 << (sizeof(long) * 8 - 4 - (size_t)__builtin_clzl(room));
+	size_t step = (size_t)1 << (sizeof(long) * 8 - 4 - (size_t)__builtin_clzl(capacity));
 
-	return (room + step - 1) / step * step;
+	return (capacity + step - 1) / step * step;
 }
 
 int rows_close(struct rows *rows, size_t spare)
 {
 	size_t least = rows->nr_chunks + spare;
-	size_t room = least < COARSE_ROOM ? least : round_up(least);
-	struct dfw_row_chunk *moved = realloc(rows->chunks, (room + 1) * sizeof(*moved));
+	size_t capacity = least < COARSE_CAPACITY ? least : round_up(least);
+	struct dfw_row_chunk *moved = realloc(rows->chunks, (capacity + 1) * sizeof(*moved));
 
 	if (!moved)
 		return -ENOMEM;
-	memset(&moved[rows->nr_chunks], 0, (room - rows->nr_chunks) * sizeof(*moved));
+	memset(&moved[rows->nr_chunks], 0, (capacity - rows->nr_chunks) * sizeof(*moved));
 	rows->chunks = moved;
-	rows->room = room;
+	rows->capacity = capacity;
 	rows->closed = true;
 	return 0;
 }
@@ -79,20 +79,20 @@ static int store(struct rows *rows, uint64_t chunks, const uint64_t *bits, struc
 {
 	size_t needed = rows->nr_chunks + (size_t)__builtin_popcountll(chunks);
 	struct dfw_row_chunk *moved;
-	size_t room = rows->room ? rows->room : 1024;
+	size_t capacity = rows->capacity ? rows->capacity : 1024;
 
 	if (needed > UINT32_MAX)
 		return -ENOMEM;
-	if (needed > rows->room && rows->closed)
+	if (needed > rows->capacity && rows->closed)
 		return -ENOSPC;
-	if (needed > rows->room) {
-		while (room < needed)
-			room *= 4; /* rows_close() frees the excess */
-		moved = realloc(rows->chunks, room * sizeof(*moved));
+	if (needed > rows->capacity) {
+		while (capacity < needed)
+			capacity *= 4; /* rows_close() frees the excess */
+		moved = realloc(rows->chunks, capacity * sizeof(*moved));
 		if (!moved)
 			return -ENOMEM;
 		rows->chunks = moved;
-		rows->room = room;
+		rows->capacity = capacity;
 	}
 	*ref = (struct dfw_row_ref){.chunks = chunks, .chunk = (uint32_t)rows->nr_chunks};
 	for (; chunks; chunks &= chunks - 1) {

@@ -12,8 +12,8 @@
 struct rows {
 	struct dfw_row_chunk *chunks; /* malloc'd */
 	size_t nr_chunks;
-	size_t room;
-	bool closed; /* `room` cannot grow any more */
+	size_t capacity;
+	bool closed; /* `capacity` cannot grow any more */
 	/* A hash table of rows by their bits. A slot holds an index of `known` plus 1; 0 is
 	 * free. */
 	uint32_t *slots;
@@ -24,7 +24,7 @@ struct rows {
 			uint64_t hash;
 		} *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} known;
 	struct arena *arena;
 };
@@ -35,7 +35,7 @@ void rows_free(struct rows *rows);
 int rows_close(struct rows *rows, size_t spare);
 
 /* `bits` holds nr_chunks * DFW_CHUNK_WORDS words, rule 0 first. Returns 0, -ENOMEM, or
- * -ENOSPC when there is no room in closed rows. */
+ * -ENOSPC when there is no space in closed rows. */
 int rows_add(struct rows *rows, const uint64_t *bits, size_t nr_chunks, struct dfw_row_ref *ref);
 
 #endif

@@ -21,7 +21,7 @@ struct use {
 struct uses {
 	struct use *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	uint32_t *first; /* NONE: no rule uses it */
 };
 
@@ -34,7 +34,7 @@ struct builder {
 	uint64_t *base;		   /* the rules that accept every class of the dimension */
 	uint64_t *bits;		   /* the row being made */
 	struct compiled_ruleset *out;
-	size_t refs_room;
+	size_t refs_capacity;
 };
 
 static const struct rule_match *match_of(const struct builder *builder, size_t rule)
@@ -83,17 +83,17 @@ static struct dfw_row_ref *open_dimension(struct builder *builder, enum dfw_dime
 					  size_t nr)
 {
 	struct compiled_ruleset *out = builder->out;
-	size_t room = builder->refs_room ? builder->refs_room : 64;
+	size_t capacity = builder->refs_capacity ? builder->refs_capacity : 64;
 	struct dfw_row_ref *moved;
 
-	if (out->nr_refs + nr > builder->refs_room) {
-		while (room < out->nr_refs + nr)
-			room *= 2;
-		moved = realloc(out->refs, room * sizeof(*moved));
+	if (out->nr_refs + nr > builder->refs_capacity) {
+		while (capacity < out->nr_refs + nr)
+			capacity *= 2;
+		moved = realloc(out->refs, capacity * sizeof(*moved));
 		if (!moved)
 			return NULL;
 		out->refs = moved;
-		builder->refs_room = room;
+		builder->refs_capacity = capacity;
 	}
 	out->header.nr_classes[dimension] = (uint32_t)nr;
 	out->header.base[dimension] = (uint32_t)out->nr_refs;
@@ -246,7 +246,7 @@ static int index_uses(struct builder *builder, struct rule_uses *uses, struct us
 struct uses_list {
 	struct rule_use *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 static int push_uses(struct builder *builder, struct uses_list *uses, const struct set_list *sets,
@@ -331,7 +331,7 @@ static int address_rows(struct builder *builder, const struct address_rows *dime
 static int build_addresses(struct builder *builder, enum dfw_dimension dimension)
 {
 	struct address_rows *rows = &builder->rows->dimensions[dimension];
-	uint32_t nr = builder->classes->room_addresses;
+	uint32_t nr = builder->classes->capacity_addresses;
 	struct uses_index in = {}, out = {};
 	struct dfw_row_ref *refs, rest;
 	bool unused, *done;
@@ -582,7 +582,7 @@ void ruleset_rows_free(struct ruleset_rows *rows)
 	free(rows);
 }
 
-/* Room for the rows of classes to come: each may need every chunk. */
+/* Space for the rows of classes to come: each may need every chunk. */
 #define SPARE_ROWS 32
 
 static int build_all(struct builder *builder, const struct policy *policy)
@@ -599,7 +599,7 @@ static int build_all(struct builder *builder, const struct policy *policy)
 		return r;
 	out->chunks = rows->chunks;
 	out->nr_chunks = rows->nr_chunks;
-	out->room_chunks = rows->room;
+	out->capacity_chunks = rows->capacity;
 	build_ruleset_hash(out);
 	return 0;
 }

@@ -20,7 +20,7 @@ struct item {
 struct items {
 	struct item *items; /* sorted, outer ones before those in them */
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Writes entries into the tree, and records the changes to existing nodes. */
@@ -32,48 +32,48 @@ struct painter {
 /* ---- Entries --------------------------------------------------------------------------------- */
 
 static int note_tree_change(struct v4_changes *changes, uint32_t node, uint32_t entry,
-			    uint32_t former, uint32_t value)
+			    uint32_t previous, uint32_t value)
 {
 	struct v4_change *change = list_push(NULL, changes);
 
 	if (!change)
 		return -ENOMEM;
-	*change = (struct v4_change){node, entry, former, value};
+	*change = (struct v4_change){node, entry, previous, value};
 	return 0;
 }
 
 static int set_entry(struct painter *painter, uint32_t node, uint32_t entry, uint32_t value)
 {
-	uint32_t *place = &painter->tree->nodes[node].entries[entry], former = *place;
+	uint32_t *place = &painter->tree->nodes[node].entries[entry], previous = *place;
 
-	if (former == value)
+	if (previous == value)
 		return 0;
 	*place = value;
 	/* New nodes are not visible yet. They are written whole, in their final state. */
 	if (!painter->changes || node >= painter->changes->first_new)
 		return 0;
-	return note_tree_change(painter->changes, node, entry, former, value);
+	return note_tree_change(painter->changes, node, entry, previous, value);
 }
 
 static int grow_tree(struct v4_tree *tree)
 {
-	size_t room = tree->room ? 2 * tree->room : 2 * DFW_V4_ROOTS;
+	size_t capacity = tree->capacity ? 2 * tree->capacity : 2 * DFW_V4_ROOTS;
 	struct dfw_v4_node *moved;
 
 	if (tree->closed)
 		return -ENOSPC;
-	moved = realloc(tree->nodes, room * sizeof(*moved));
+	moved = realloc(tree->nodes, capacity * sizeof(*moved));
 	if (!moved)
 		return -ENOMEM;
 	tree->nodes = moved;
-	tree->room = room;
+	tree->capacity = capacity;
 	return 0;
 }
 
 /* Creates a node whose entries all have `class`, the class of the entry that it replaces. */
 static int make_tree_node(struct v4_tree *tree, uint32_t class, uint32_t *node)
 {
-	int r = tree->nr == tree->room ? grow_tree(tree) : 0;
+	int r = tree->nr == tree->capacity ? grow_tree(tree) : 0;
 
 	if (r < 0)
 		return r;
@@ -305,14 +305,14 @@ int v4_tree_build(struct v4_tree *tree, const struct address_space *space)
 
 int v4_tree_close(struct v4_tree *tree, size_t spare)
 {
-	size_t room = tree->nr + spare;
-	struct dfw_v4_node *moved = realloc(tree->nodes, room * sizeof(*moved));
+	size_t capacity = tree->nr + spare;
+	struct dfw_v4_node *moved = realloc(tree->nodes, capacity * sizeof(*moved));
 
 	if (!moved)
 		return -ENOMEM;
 	memset(&moved[tree->nr], 0, spare * sizeof(*moved));
 	tree->nodes = moved;
-	tree->room = room;
+	tree->capacity = capacity;
 	tree->closed = true;
 	return 0;
 }

@@ -11,11 +11,11 @@
 struct v4_tree {
 	struct dfw_v4_node *nodes; /* malloc'd */
 	size_t nr;
-	size_t room;
-	bool closed; /* `room` cannot grow any more */
+	size_t capacity;
+	bool closed; /* `capacity` cannot grow any more */
 };
 
-/* Functions return 0, -ENOMEM, or -ENOSPC where a closed tree has no room. */
+/* Functions return 0, -ENOMEM, or -ENOSPC where a closed tree has no space. */
 
 int v4_tree_build(struct v4_tree *tree, const struct address_space *space);
 /* Fixes the capacity, with `spare` zeroed nodes to spare. */

@@ -19,7 +19,7 @@ struct value_set {
 struct value_sets {
 	struct value_set *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 struct value_event {

@@ -7,7 +7,7 @@
 struct vport_indices {
 	size_t *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 static int index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)
@@ -248,31 +248,31 @@ static bool tag_holds(const struct policy_vport *vport, const struct tag_expr *e
 
 enum { UNKNOWN, MEANT, NOT_MEANT };
 
-static bool group_meant(const struct vport_question *question, const struct group *group)
+static bool group_meant(const struct vport_query *query, const struct group *group)
 {
-	unsigned char *known = &question->known[group->index];
+	unsigned char *known = &query->known[group->index];
 	bool meant = false;
 
 	if (*known != UNKNOWN)
 		return *known == MEANT;
 	for (size_t i = 0; i < group->members.nr && !meant; i++)
-		meant = vport_meant(question, &group->members.items[i]);
+		meant = vport_meant(query, &group->members.items[i]);
 	*known = meant ? MEANT : NOT_MEANT;
 	return meant;
 }
 
-bool vport_meant(const struct vport_question *question, const struct operand *operand)
+bool vport_meant(const struct vport_query *query, const struct operand *operand)
 {
 	switch (operand->kind) {
 	case OPERAND_ANY:
 	case OPERAND_ANY_VPORT:
 		return true;
 	case OPERAND_VPORT:
-		return glob_match(operand->pattern, question->vport->name);
+		return glob_match(operand->pattern, query->vport->name);
 	case OPERAND_TAG:
-		return tag_holds(question->vport, operand->tag);
+		return tag_holds(query->vport, operand->tag);
 	case OPERAND_GROUP:
-		return group_meant(question, operand->group);
+		return group_meant(query, operand->group);
 	case OPERAND_PREFIX:
 		break;
 	}

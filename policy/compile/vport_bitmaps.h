@@ -30,12 +30,12 @@ const uint64_t *vport_bitmap_of(struct vport_bitmaps *vports, const struct opera
 
 /* Asks whether an operand of kind any-vport, vport, tag or group selects one vport, without a list
  * of vports. `known` caches the answers for groups and must start zeroed. */
-struct vport_question {
+struct vport_query {
 	const struct policy_vport *vport;
 	unsigned char *known; /* by group index */
 };
 
-bool vport_meant(const struct vport_question *question, const struct operand *operand);
+bool vport_meant(const struct vport_query *query, const struct operand *operand);
 
 static inline bool bitmap_test(const uint64_t *bits, size_t index)
 {

@@ -134,7 +134,7 @@ static bool is_fqdn(const char *name)
 		if (label > 63)
 			return false;
 	}
-	return label && bytes < DFW_NAME_MOST;
+	return label && bytes < DFW_NAME_MAX;
 }
 
 bool build_fqdn(struct parser *parser, const struct place *place, const char *text,
@@ -200,8 +200,8 @@ static struct tag_expr *tag_new(struct parser *parser, enum tag_operator kind)
 	return expr;
 }
 
-static bool tag_adopt(struct parser *parser, const struct place *place, struct tag_expr *parent,
-		      struct tag_expr *child)
+static bool tag_take(struct parser *parser, const struct place *place, struct tag_expr *parent,
+		     struct tag_expr *child)
 {
 	struct tag_expr **slot = list_push(&parser->policy->arena, &parent->children);
 
@@ -248,7 +248,7 @@ struct tag_expr *build_tag_not(struct parser *parser, const struct place *place,
 {
 	struct tag_expr *expr = tag_new(parser, TAG_NOT);
 
-	if (!expr || !tag_adopt(parser, place, expr, child))
+	if (!expr || !tag_take(parser, place, expr, child))
 		return NULL;
 	return expr;
 }
@@ -261,10 +261,10 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 
 	if (left->kind != kind) {
 		expr = tag_new(parser, kind);
-		if (!expr || !tag_adopt(parser, place, expr, left))
+		if (!expr || !tag_take(parser, place, expr, left))
 			return NULL;
 	}
-	return tag_adopt(parser, place, expr, right) ? expr : NULL;
+	return tag_take(parser, place, expr, right) ? expr : NULL;
 }
 
 bool build_number(struct parser *parser, const struct place *place, const char *what,

@@ -743,7 +743,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 /* ---- Errors */
 
 /* Describes a token for a message. Literal words get quotes; kinds of tokens do not. */
-static void describe(yysymbol_kind_t kind, char *text, size_t room)
+static void describe(yysymbol_kind_t kind, char *text, size_t capacity)
 {
 	switch (kind) {
 	case YYSYMBOL_YYEOF:
@@ -756,13 +756,13 @@ static void describe(yysymbol_kind_t kind, char *text, size_t room)
 	case YYSYMBOL_NUMBER:
 	case YYSYMBOL_RANGE:
 	case YYSYMBOL_DURATION:
-		snprintf(text, room, "%s", yysymbol_name(kind));
+		snprintf(text, capacity, "%s", yysymbol_name(kind));
 		break;
 	case YYSYMBOL_PORT_COMMA:
-		snprintf(text, room, "','");
+		snprintf(text, capacity, "','");
 		break;
 	default:
-		snprintf(text, room, "'%s'", yysymbol_name(kind));
+		snprintf(text, capacity, "'%s'", yysymbol_name(kind));
 	}
 }
 

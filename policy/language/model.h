@@ -41,7 +41,7 @@ struct range {
 struct range_list {
 	struct range *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 enum tag_operator {
@@ -60,7 +60,7 @@ struct tag_expr {
 	struct {
 		struct tag_expr **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} children;
 };
 
@@ -95,7 +95,7 @@ struct operand {
 struct operand_list {
 	struct operand *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* How far a walk over nested definitions has come. */
@@ -138,7 +138,7 @@ struct service_item {
 struct item_list {
 	struct service_item *items;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 };
 
 /* Ports of one protocol: every pair of a destination and a source. */
@@ -202,7 +202,7 @@ struct rule_times {
 	struct {
 		struct hours *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} schedule;
 };
 
@@ -235,7 +235,7 @@ struct rule {
 	const struct traffic *traffic;
 	struct rule_times *times; /* NULL: it always holds */
 	const char *comment;
-	bool off;   /* not in force now, see policy_set_time() */
+	bool off;   /* not active now, see policy_set_time() */
 	bool names; /* it uses host names */
 };
 
@@ -248,7 +248,7 @@ struct tier {
 	struct {
 		struct rule **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} rules;
 };
 
@@ -297,23 +297,23 @@ struct policy {
 	struct {
 		struct group **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} groups;
 	struct hash_table groups_by_name;
 	struct {
 		struct service **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} services;
 	struct {
 		struct tier **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} tiers;
 	struct {
 		struct profile **items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} profiles;
 	struct default_rule defaults[DFW_DIRECTIONS];
 	struct rule **rules_by_id; /* sorted */

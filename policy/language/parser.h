@@ -26,7 +26,7 @@ struct parser {
 	struct {
 		struct parser_file *items;
 		size_t nr;
-		size_t room;
+		size_t capacity;
 	} files;
 };
 

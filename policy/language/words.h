@@ -49,7 +49,7 @@ struct suggestion {
 };
 void suggestion_offer(struct suggestion *suggestion, const char *name);
 void suggestion_offer_words(struct suggestion *suggestion, const struct word *words);
-/* ", did you mean 'web'?" or "". Returns `text`, which has room for SUGGESTION_TEXT_LEN. */
+/* ", did you mean 'web'?" or "". Returns `text`, which has space for SUGGESTION_TEXT_LEN. */
 #define SUGGESTION_TEXT_LEN 96
 const char *suggestion_text(const struct suggestion *suggestion, char *text);
 

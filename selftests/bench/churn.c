@@ -28,9 +28,9 @@
 #include "random.h"
 #include "util.h"
 
-#define ANSWER_MS  20000
-#define SECOND_NS  1000000000ULL
-#define MOST_TIMES (1U << 20)
+#define ANSWER_MS 20000
+#define SECOND_NS 1000000000ULL
+#define MAX_TIMES (1U << 20)
 
 struct churn {
 	const char *group;
@@ -115,7 +115,7 @@ static void change_one(struct churn *churn)
 	churn->present[index] = !churn->present[index];
 	begin = now_ns();
 	ask(churn, churn->present[index], json_pack("[o]", address_json(churn, index)));
-	if (churn->nr < MOST_TIMES)
+	if (churn->nr < MAX_TIMES)
 		churn->times_us[churn->nr] = (uint32_t)((now_ns() - begin) / 1000);
 	churn->nr++;
 }
@@ -142,7 +142,7 @@ static int compare_times(const void *a, const void *b)
 
 static void report(struct churn *churn, uint64_t took_ns)
 {
-	size_t nr = churn->nr < MOST_TIMES ? churn->nr : MOST_TIMES;
+	size_t nr = churn->nr < MAX_TIMES ? churn->nr : MAX_TIMES;
 
 	qsort(churn->times_us, nr, sizeof(*churn->times_us), compare_times);
 	printf("{\"changes\": %zu, \"seconds\": %.3f, \"per_second\": %.0f, \"p50_us\": %u, "
@@ -167,7 +167,7 @@ static void run(struct churn *churn)
 
 static void connect_dfwd(struct churn *churn)
 {
-	int wait = ANSWER_MS, most = CONTROL_MAX_BYTES;
+	int wait = ANSWER_MS, max = CONTROL_MAX_BYTES;
 	char address[256];
 
 	snprintf(address, sizeof(address), "ipc://" CONTROL_RUN_DIR "/%s/control.sock",
@@ -176,7 +176,7 @@ static void connect_dfwd(struct churn *churn)
 	if (churn->socket < 0 ||
 	    nn_setsockopt(churn->socket, NN_SOL_SOCKET, NN_RCVTIMEO, &wait, sizeof(wait)) < 0 ||
 	    nn_setsockopt(churn->socket, NN_SOL_SOCKET, NN_SNDTIMEO, &wait, sizeof(wait)) < 0 ||
-	    nn_setsockopt(churn->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, &most, sizeof(most)) < 0 ||
+	    nn_setsockopt(churn->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, &max, sizeof(max)) < 0 ||
 	    nn_connect(churn->socket, address) < 0)
 		fail("cannot connect to dfwd");
 }
@@ -244,7 +244,7 @@ int main(int argc, char **argv)
 	}
 	churn.group = argv[optind];
 	churn.present = calloc(churn.addresses, sizeof(*churn.present));
-	churn.times_us = calloc(MOST_TIMES, sizeof(*churn.times_us));
+	churn.times_us = calloc(MAX_TIMES, sizeof(*churn.times_us));
 	if (!churn.present || !churn.times_us)
 		fail("no memory");
 	connect_dfwd(&churn);

@@ -28,8 +28,8 @@ struct job {
 
 static __always_inline struct packet *take_header(__u32 index, __u32 *own)
 {
-	__u32 place = PACKET_PLACE_TRAFFIC;
-	struct packet *p = bpf_map_lookup_elem(&packets, &place);
+	__u32 position = PACKET_INDEX_TRAFFIC;
+	struct packet *p = bpf_map_lookup_elem(&packets, &position);
 	struct classify_header *header = bpf_map_lookup_elem(&headers, &index);
 
 	if (!p || !header)
@@ -47,10 +47,10 @@ static __always_inline struct packet *take_header(__u32 index, __u32 *own)
 
 static __always_inline void give_verdict(__u32 index, __u32 verdict)
 {
-	__u32 *place = bpf_map_lookup_elem(&verdicts, &index);
+	__u32 *cell = bpf_map_lookup_elem(&verdicts, &index);
 
-	if (place)
-		*place = verdict;
+	if (cell)
+		*cell = verdict;
 }
 
 static long classify_one(__u64 at, void *data)

@@ -306,13 +306,13 @@ static int measure(const char *path, const struct options *options)
 	return r;
 }
 
-static size_t number(const char *text, size_t most)
+static size_t number(const char *text, size_t max)
 {
 	char *end;
 	unsigned long value = strtoul(text, &end, 10);
 
-	if (end == text || *end || value < 1 || value > most) {
-		fprintf(stderr, "classify: '%s' is not a number from 1 to %zu\n", text, most);
+	if (end == text || *end || value < 1 || value > max) {
+		fprintf(stderr, "classify: '%s' is not a number from 1 to %zu\n", text, max);
 		exit(2);
 	}
 	return value;

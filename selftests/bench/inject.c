@@ -57,7 +57,7 @@
 
 #define BATCH	     64
 #define FLOOD_FRAMES 2048	/* frames between two reads of the clock */
-#define FLOOD_MOST   (1U << 18) /* without a rate limit: starting a run takes 20 ms */
+#define FLOOD_MAX    (1U << 18) /* without a rate limit: starting a run takes 20 ms */
 #define SECOND_NS    1000000000ULL
 #define SETTLE_MS    200 /* for frames that are under way */
 /* Questions before their answers. They fit the half-open flows of the default profile, or of the
@@ -128,12 +128,12 @@ static unsigned int parse_device(const char *text)
 	return index;
 }
 
-static unsigned long long parse_number(const char *text, unsigned long long most)
+static unsigned long long parse_number(const char *text, unsigned long long max)
 {
 	char *end;
 	unsigned long long number = strtoull(text, &end, 10);
 
-	if (end == text || *end || number > most)
+	if (end == text || *end || number > max)
 		wrong("number");
 	return number;
 }
@@ -362,7 +362,7 @@ static void flood(struct injector *injector, const struct options *options)
 {
 	unsigned long long begin = now_ns(), end = begin + options->seconds * SECOND_NS, sent = 0,
 			   now;
-	unsigned int frames = options->rate ? FLOOD_FRAMES : FLOOD_MOST;
+	unsigned int frames = options->rate ? FLOOD_FRAMES : FLOOD_MAX;
 	struct inject_config config = options->config;
 	sigset_t signals;
 

@@ -39,7 +39,7 @@
 #define VM_PORT	   7000
 #define FIRST_SEQ  1000000
 #define QUIET_US   200000 /* between two moves, so that one does not pay for the other */
-#define MOST_FLOWS 1000000
+#define MAX_FLOWS  1000000
 
 static const struct side vm = {{0x02, 0, 0, 0, 0x77, 0x01}, {10, 77, 0, 1}, {0}};
 
@@ -269,7 +269,7 @@ static int read_one(const struct dfw_flow_entry *entry, void *data)
 {
 	struct reading *reading = data;
 
-	if (entry->flow.state != DFW_FLOW_DEAD && reading->nr < MOST_FLOWS)
+	if (entry->flow.state != DFW_FLOW_DEAD && reading->nr < MAX_FLOWS)
 		reading->elements[reading->nr++] = (struct element){entry->key, entry->flow};
 	return 0;
 }
@@ -277,7 +277,7 @@ static int read_one(const struct dfw_flow_entry *entry, void *data)
 static struct element *read_flows(const struct host *host, const char *vport, size_t *nr)
 {
 	int maps[] = {open_pin(host, vport, "flows"), open_pin(host, vport, "more_flows")};
-	struct reading reading = {.elements = calloc(MOST_FLOWS, sizeof(*reading.elements))};
+	struct reading reading = {.elements = calloc(MAX_FLOWS, sizeof(*reading.elements))};
 
 	if (!reading.elements)
 		fail("no memory");
@@ -428,7 +428,7 @@ int main(int argc, char **argv)
 	hosts[0] = read_host(argv[5]);
 	hosts[1] = read_host(argv[6]);
 	seqs = calloc(flows + 1, sizeof(*seqs));
-	if (!runs || !flows || flows > MOST_FLOWS || !seqs)
+	if (!runs || !flows || flows > MAX_FLOWS || !seqs)
 		return 2;
 	put_flows(&hosts[0], argv[4], flows);
 	for (uint32_t i = 0; i < runs + 2; i++)

@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define ASKED_MOST 4000000
+#define ASKED_MAX 4000000
 
 static void fail(const char *what)
 {
@@ -148,14 +148,14 @@ static int ascending(const void *a, const void *b)
 
 static int ask(const char *address, int port, double seconds)
 {
-	float *took = malloc(ASKED_MOST * sizeof(*took));
+	float *took = malloc(ASKED_MAX * sizeof(*took));
 	double end = now() + seconds, before, after;
 	int fd = dial(address, port);
 	size_t nr = 0;
 
 	if (!took)
 		fail("memory");
-	for (before = now(); before < end && nr < ASKED_MOST; before = after) {
+	for (before = now(); before < end && nr < ASKED_MAX; before = after) {
 		there_and_back(fd);
 		after = now();
 		took[nr++] = (float)((after - before) * 1e6);

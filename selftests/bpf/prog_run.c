@@ -632,7 +632,7 @@ static int kill_flow(const struct dfw_flow_key *key)
 	return (int)options.retval;
 }
 
-static void test_put(struct dfw_exchange *places)
+static void test_put(struct dfw_exchange *cells)
 {
 	struct dfw_exchange put = {.op = DFW_EXCHANGE_PUT,
 				   .key = {.local = {VM_V4},
@@ -650,42 +650,42 @@ static void test_put(struct dfw_exchange *places)
 
 	TEST("a vport that is not held refuses writes")
 	{
-		places[0] = put;
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
+		cells[0] = put;
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_REFUSED);
 		expect(DFW_IN, &f, "default");
 	}
 	set_switches(VPORT_VM, DFW_VPORT_HELD);
 	TEST("a held vport accepts only flows that contain one of its addresses")
 	{
-		places[0] = places[1] = places[2] = put;
-		places[1].key.local.bytes[15] = 9;
-		places[2].flow.state = DFW_FLOW_STATES;
-		CHECK(run_exchange(VPORT_VM, 3) == 1 && places[0].result == DFW_EXCHANGE_DONE);
-		CHECK(places[1].result == DFW_EXCHANGE_REFUSED);
-		CHECK(places[2].result == DFW_EXCHANGE_REFUSED);
+		cells[0] = cells[1] = cells[2] = put;
+		cells[1].key.local.bytes[15] = 9;
+		cells[2].flow.state = DFW_FLOW_STATES;
+		CHECK(run_exchange(VPORT_VM, 3) == 1 && cells[0].result == DFW_EXCHANGE_DONE);
+		CHECK(cells[1].result == DFW_EXCHANGE_REFUSED);
+		CHECK(cells[2].result == DFW_EXCHANGE_REFUSED);
 		CHECK(flows_of(VPORT_VM) == before + 1);
-		places[0] = put;
+		cells[0] = put;
 		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 1);
 	}
 	set_switches(VPORT_VM, 0);
 	TEST("a flow that was put passes packets, decided by the active policy")
 	{
 		expect(DFW_IN, &f, "passed");
-		places[0] = (struct dfw_exchange){.key = put.key};
+		cells[0] = (struct dfw_exchange){.key = put.key};
 		CHECK(run_exchange(VPORT_VM, 1) == 1);
-		CHECK(places[0].flow.generation == 1 && places[0].flow.rule != 0);
-		CHECK(places[0].flow.on_change == DFW_ON_CHANGE_REVALIDATE);
+		CHECK(cells[0].flow.generation == 1 && cells[0].flow.rule != 0);
+		CHECK(cells[0].flow.on_change == DFW_ON_CHANGE_REVALIDATE);
 	}
 	TEST("a flow that was put passes nothing that the policy forbids")
 	{
 		struct frame g = udp(&peer, &vm, 23, 7201);
 
 		set_switches(VPORT_VM, DFW_VPORT_HELD);
-		places[0] = put;
-		places[0].key.local_port = 7201;
-		places[0].key.remote_port = 23;
-		places[0].key.protocol = 17;
-		places[0].flow.initiator = DFW_IN;
+		cells[0] = put;
+		cells[0].key.local_port = 7201;
+		cells[0].key.remote_port = 23;
+		cells[0].key.protocol = 17;
+		cells[0].flow.initiator = DFW_IN;
 		CHECK(run_exchange(VPORT_VM, 1) == 1);
 		set_switches(VPORT_VM, 0);
 		expect(DFW_IN, &g, "default");
@@ -693,16 +693,16 @@ static void test_put(struct dfw_exchange *places)
 	}
 	TEST("flows can be removed from a held vport, but not from a live one")
 	{
-		places[0] = (struct dfw_exchange){.key = put.key, .op = DFW_EXCHANGE_REMOVE};
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
+		cells[0] = (struct dfw_exchange){.key = put.key, .op = DFW_EXCHANGE_REMOVE};
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_REFUSED);
 		set_switches(VPORT_VM, DFW_VPORT_HELD);
 		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before);
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_NONE);
 		set_switches(VPORT_VM, 0);
 	}
 }
 
-static void test_ports_used_again(struct dfw_exchange *places)
+static void test_ports_used_again(struct dfw_exchange *cells)
 {
 	const struct dfw_flow_key key = {.local = {VM_V4},
 					 .remote = {PEER_V4},
@@ -715,37 +715,37 @@ static void test_ports_used_again(struct dfw_exchange *places)
 	{
 		set_switches(VPORT_VM, DFW_VPORT_HELD | DFW_VPORT_COPIED);
 		expect(DFW_OUT, &f, "passed");
-		places[0] = (struct dfw_exchange){
+		cells[0] = (struct dfw_exchange){
 			.key = key, .op = DFW_EXCHANGE_PUT, .flow.state = DFW_FLOW_TCP_ESTABLISHED};
 		CHECK(run_exchange(VPORT_VM, 1) == 1);
-		places[0].op = DFW_EXCHANGE_REMOVE;
-		places[0].flow.state = DFW_FLOW_TCP_TIME_WAIT;
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		cells[0].op = DFW_EXCHANGE_REMOVE;
+		cells[0].flow.state = DFW_FLOW_TCP_TIME_WAIT;
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_NONE);
 	}
 	TEST("...but an open connection that is killed there ends here, too")
 	{
-		places[0].flow.state = DFW_FLOW_TCP_ESTABLISHED;
+		cells[0].flow.state = DFW_FLOW_TCP_ESTABLISHED;
 		CHECK(run_exchange(VPORT_VM, 1) == 1);
 		set_switches(VPORT_VM, 0);
 	}
 }
 
 /* Returns the life of the vport's flow with this key, or -1 if there is none. */
-static int64_t life_of(struct dfw_exchange *places, const struct dfw_flow_key *key)
+static int64_t incarnation_of(struct dfw_exchange *cells, const struct dfw_flow_key *key)
 {
-	places[0] = (struct dfw_exchange){.key = *key};
-	return run_exchange(VPORT_VM, 1) == 1 ? (int64_t)places[0].flow.life : -1;
+	cells[0] = (struct dfw_exchange){.key = *key};
+	return run_exchange(VPORT_VM, 1) == 1 ? (int64_t)cells[0].flow.incarnation : -1;
 }
 
-static bool takes(struct dfw_exchange *places, struct dfw_exchange what, uint32_t life)
+static bool takes(struct dfw_exchange *cells, struct dfw_exchange what, uint32_t incarnation)
 {
-	what.flow.life = life;
-	places[0] = what;
+	what.flow.incarnation = incarnation;
+	cells[0] = what;
 	return run_exchange(VPORT_VM, 1) == 1;
 }
 
 /* `put` is a flow of the vport that does not exist now. */
-static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
+static void test_tombstones(struct dfw_exchange *cells, struct dfw_exchange put)
 {
 	struct frame f = udp(&vm, &peer, 7302, 7000), g = udp(&peer, &vm, 7000, 7302);
 	const struct dfw_exchange join = {
@@ -760,50 +760,50 @@ static void test_graves(struct dfw_exchange *places, struct dfw_exchange put)
 	{
 		expect(DFW_OUT, &f, "passed");
 		expect(DFW_IN, &g, "passed");
-		CHECK(life_of(places, &put.key) == 0);
+		CHECK(incarnation_of(cells, &put.key) == 0);
 		set_switches(VPORT_VM, DFW_VPORT_SHARED);
-		CHECK(kill_flow(&put.key) == 1 && life_of(places, &put.key) == -1);
+		CHECK(kill_flow(&put.key) == 1 && incarnation_of(cells, &put.key) == -1);
 		set_switches(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED);
-		CHECK(!takes(places, put, 0) && places[0].result == DFW_EXCHANGE_NONE);
-		CHECK(takes(places, put, 1) && life_of(places, &put.key) == 1);
+		CHECK(!takes(cells, put, 0) && cells[0].result == DFW_EXCHANGE_NONE);
+		CHECK(takes(cells, put, 1) && incarnation_of(cells, &put.key) == 1);
 		read_ring("changes", on_change);
-		CHECK(kill_flow(&put.key) == 1 && !takes(places, put, 1));
+		CHECK(kill_flow(&put.key) == 1 && !takes(cells, put, 1));
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_KILLED &&
-		      changes[0].life == 1);
+		      changes[0].incarnation == 1);
 		expect(DFW_OUT, &f, "passed");
-		CHECK(life_of(places, &put.key) == 2);
+		CHECK(incarnation_of(cells, &put.key) == 2);
 	}
 	TEST("...an end elsewhere spares a newer flow, and leaves a grave even for an unknown "
 	     "flow")
 	{
-		CHECK(!takes(places, killed, 1) && life_of(places, &put.key) == 2);
+		CHECK(!takes(cells, killed, 1) && incarnation_of(cells, &put.key) == 2);
 		killed.half_open = 1;
-		CHECK(takes(places, killed, 2) && life_of(places, &put.key) == -1);
-		CHECK(!takes(places, killed, 6));
+		CHECK(takes(cells, killed, 2) && incarnation_of(cells, &put.key) == -1);
+		CHECK(!takes(cells, killed, 6));
 		expect(DFW_OUT, &f, "passed");
-		CHECK(life_of(places, &put.key) == 7);
-		CHECK(takes(places, killed, 7));
+		CHECK(incarnation_of(cells, &put.key) == 7);
+		CHECK(takes(cells, killed, 7));
 	}
 	TEST("...a join raises the life, and never lowers it")
 	{
 		put.key = join.key;
-		CHECK(takes(places, put, 0) && takes(places, join, 3));
-		CHECK(life_of(places, &put.key) == 3 && !takes(places, join, 2) &&
-		      life_of(places, &put.key) == 3);
-		CHECK(!takes(places, end, 2) && takes(places, end, 3) && takes(places, put, 3));
-		CHECK(takes(places, end, 3));
+		CHECK(takes(cells, put, 0) && takes(cells, join, 3));
+		CHECK(incarnation_of(cells, &put.key) == 3 && !takes(cells, join, 2) &&
+		      incarnation_of(cells, &put.key) == 3);
+		CHECK(!takes(cells, end, 2) && takes(cells, end, 3) && takes(cells, put, 3));
+		CHECK(takes(cells, end, 3));
 	}
 	TEST("...in another epoch the vport has none of these graves")
 	{
 		put.key = killed.key;
 		change_config(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED, 9);
-		CHECK(takes(places, put, 0) && kill_flow(&put.key) == 1);
+		CHECK(takes(cells, put, 0) && kill_flow(&put.key) == 1);
 		change_config(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED, 0);
 	}
 }
 
-static void test_shared(struct dfw_exchange *places)
+static void test_shared(struct dfw_exchange *cells)
 {
 	struct frame f = udp(&vm, &peer, 7300, 7000), g = udp(&peer, &vm, 7000, 7300);
 	struct dfw_exchange known = {.op = DFW_EXCHANGE_JOIN}, other;
@@ -817,80 +817,79 @@ static void test_shared(struct dfw_exchange *places)
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_STATE &&
 		      changes[0].key.local_port == 7300);
-		places[0] = (struct dfw_exchange){.key = changes[0].key};
-		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].half_open == 1);
+		cells[0] = (struct dfw_exchange){.key = changes[0].key};
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && cells[0].half_open == 1);
 		known.key = changes[0].key;
-		known.flow = places[0].flow;
+		known.flow = cells[0].flow;
 	}
 	TEST("...it moves to the confirmed ones when another member has seen the answer")
 	{
 		known.flow.state = DFW_FLOW_UDP_REPLIED;
 		known.flow.legs[DFW_REPLY].packets = 9;
-		places[0] = known;
+		cells[0] = known;
 		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 1);
-		places[0] = (struct dfw_exchange){.key = known.key};
-		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].half_open == 0);
-		CHECK(places[0].flow.state == DFW_FLOW_UDP_REPLIED &&
-		      places[0].flow.legs[DFW_ORIG].packets == 1 &&
-		      places[0].flow.legs[DFW_REPLY].packets == 9);
+		cells[0] = (struct dfw_exchange){.key = known.key};
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && cells[0].half_open == 0);
+		CHECK(cells[0].flow.state == DFW_FLOW_UDP_REPLIED &&
+		      cells[0].flow.legs[DFW_ORIG].packets == 1 &&
+		      cells[0].flow.legs[DFW_REPLY].packets == 9);
 		expect(DFW_IN, &g, "passed");
 	}
 	TEST("...an update that knows less changes nothing")
 	{
 		known.flow.state = DFW_FLOW_UDP_NEW;
 		known.flow.legs[DFW_REPLY].packets = 0;
-		places[0] = known;
+		cells[0] = known;
 		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 1);
-		places[0] = (struct dfw_exchange){.key = known.key};
+		cells[0] = (struct dfw_exchange){.key = known.key};
 		CHECK(run_exchange(VPORT_VM, 1) == 1);
-		CHECK(places[0].flow.state == DFW_FLOW_UDP_REPLIED &&
-		      places[0].flow.legs[DFW_REPLY].packets == 10);
+		CHECK(cells[0].flow.state == DFW_FLOW_UDP_REPLIED &&
+		      cells[0].flow.legs[DFW_REPLY].packets == 10);
 	}
 	TEST("...a join makes no flow, a put does; its packet is decided by the policy in force")
 	{
 		other = known;
 		other.key.local_port = 7301;
 		other.flow.state = DFW_FLOW_UDP_REPLIED;
-		places[0] = other;
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		cells[0] = other;
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_NONE);
 		other.op = DFW_EXCHANGE_PUT;
-		places[0] = other;
+		cells[0] = other;
 		CHECK(run_exchange(VPORT_VM, 1) == 1 && flows_of(VPORT_VM) == before + 2);
-		places[0] = (struct dfw_exchange){.key = other.key};
-		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].flow.generation == 0);
+		cells[0] = (struct dfw_exchange){.key = other.key};
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && cells[0].flow.generation == 0);
 		g = udp(&peer, &vm, 7000, 7301);
 		expect(DFW_IN, &g, "passed");
-		places[0] = (struct dfw_exchange){.key = other.key};
-		CHECK(run_exchange(VPORT_VM, 1) == 1 && places[0].flow.generation != 0);
+		cells[0] = (struct dfw_exchange){.key = other.key};
+		CHECK(run_exchange(VPORT_VM, 1) == 1 && cells[0].flow.generation != 0);
 	}
 	TEST("...a flow without an address of the vport is refused")
 	{
-		places[0] = other;
-		places[0].key.local.bytes[15] = 9;
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_REFUSED);
+		cells[0] = other;
+		cells[0].key.local.bytes[15] = 9;
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_REFUSED);
 	}
 	TEST("...and a flow that ends elsewhere ends here")
 	{
-		places[0] = (struct dfw_exchange){.key = known.key, .op = DFW_EXCHANGE_REMOVE};
-		places[1] = (struct dfw_exchange){.key = other.key, .op = DFW_EXCHANGE_REMOVE};
+		cells[0] = (struct dfw_exchange){.key = known.key, .op = DFW_EXCHANGE_REMOVE};
+		cells[1] = (struct dfw_exchange){.key = other.key, .op = DFW_EXCHANGE_REMOVE};
 		CHECK(run_exchange(VPORT_VM, 2) == 2 && flows_of(VPORT_VM) == before);
 		g = udp(&peer, &vm, 7000, 7300);
 		expect(DFW_IN, &g, "default");
 	}
 	set_switches(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED);
-	test_graves(places, other);
+	test_tombstones(cells, other);
 	read_ring("changes", on_change);
 	set_switches(VPORT_VM, 0);
 }
 
 static void test_watched(void)
 {
-	struct dfw_exchange *places =
-		mmap(NULL, DFW_EXCHANGE_MAX * sizeof(*places), PROT_READ | PROT_WRITE, MAP_SHARED,
-		     fd_of("exchange"), 0);
+	struct dfw_exchange *cells = mmap(NULL, DFW_EXCHANGE_MAX * sizeof(*cells),
+					  PROT_READ | PROT_WRITE, MAP_SHARED, fd_of("exchange"), 0);
 	struct frame f, g;
 
-	must(places != MAP_FAILED, "exchange");
+	must(cells != MAP_FAILED, "exchange");
 	read_ring("changes", on_change);
 	TEST("an unwatched vport reports no flows")
 	{
@@ -913,14 +912,14 @@ static void test_watched(void)
 	}
 	TEST("collecting a flow needs only the descriptors; then it is reported again")
 	{
-		places[0] = (struct dfw_exchange){.key = changes[0].key};
-		places[1] = (struct dfw_exchange){.key = changes[0].key, .result = 9};
-		places[1].key.local_port++;
+		cells[0] = (struct dfw_exchange){.key = changes[0].key};
+		cells[1] = (struct dfw_exchange){.key = changes[0].key, .result = 9};
+		cells[1].key.local_port++;
 		CHECK(run_exchange(VPORT_VM, 2) == 1);
-		CHECK(places[0].result == DFW_EXCHANGE_DONE);
-		CHECK(places[0].flow.state == DFW_FLOW_UDP_REPLIED);
-		CHECK(places[0].flow.legs[DFW_ORIG].packets == 2);
-		CHECK(places[1].result == DFW_EXCHANGE_NONE);
+		CHECK(cells[0].result == DFW_EXCHANGE_DONE);
+		CHECK(cells[0].flow.state == DFW_FLOW_UDP_REPLIED);
+		CHECK(cells[0].flow.legs[DFW_ORIG].packets == 2);
+		CHECK(cells[1].result == DFW_EXCHANGE_NONE);
 		expect(DFW_OUT, &f, "passed");
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_TOUCHED);
@@ -934,14 +933,14 @@ static void test_watched(void)
 		CHECK(kill_flow(&key) == -EBUSY);
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 0 && run_exchange(VPORT_VM, 1) == 0 &&
-		      places[0].result == DFW_EXCHANGE_BUSY);
+		      cells[0].result == DFW_EXCHANGE_BUSY);
 		hold_flow(&key, 0);
 		CHECK(kill_flow(&key) == 1);
 		read_ring("changes", on_change);
 		CHECK(nr_changes == 1 && changes[0].kind == DFW_CHANGE_KILLED);
-		CHECK(run_exchange(VPORT_VM, 1) == 0 && places[0].result == DFW_EXCHANGE_NONE);
+		CHECK(run_exchange(VPORT_VM, 1) == 0 && cells[0].result == DFW_EXCHANGE_NONE);
 	}
-	test_shared(places);
+	test_shared(cells);
 	TEST("a held vport drops everything, and reports once that its VM sends")
 	{
 		set_switches(VPORT_VM, DFW_VPORT_HELD);
@@ -956,9 +955,9 @@ static void test_watched(void)
 		set_switches(VPORT_VM, 0);
 		expect(DFW_OUT, &f, "passed");
 	}
-	test_put(places);
-	test_ports_used_again(places);
-	munmap(places, DFW_EXCHANGE_MAX * sizeof(*places));
+	test_put(cells);
+	test_ports_used_again(cells);
+	munmap(cells, DFW_EXCHANGE_MAX * sizeof(*cells));
 }
 
 /* ---- XDP ------------------------------------------------------------------------------------- */
@@ -976,7 +975,7 @@ static void load_xdp(void)
 	xdp = dfw_xdp__open();
 	must(xdp, "dfw_xdp");
 	xdp->rodata->uplink_ifindex = UPLINK;
-	xdp->rodata->uplink_place = DFW_WAY_PLACE_XDP(0);
+	xdp->rodata->uplink_index = DFW_WAY_INDEX_XDP(0);
 	bpf_object__for_each_map(map, xdp->obj) if (!bpf_map__is_internal(map))
 		must(bpf_map__reuse_fd(map, fd_of(bpf_map__name(map))) == 0, bpf_map__name(map));
 	must(dfw_xdp__load(xdp) == 0, "dfw_xdp");
@@ -1024,10 +1023,10 @@ static uint32_t run_xdp(const struct frame *f)
 static uint64_t way_count(enum dfw_way way)
 {
 	struct dfw_way_counters *each = calloc((size_t)nr_cpus, sizeof(*each));
-	uint32_t place = DFW_WAY_PLACE_XDP(0);
+	uint32_t index = DFW_WAY_INDEX_XDP(0);
 	uint64_t sum = 0;
 
-	must(each && bpf_map_lookup_elem(fd_of("path_ways"), &place, each) == 0, "path_ways");
+	must(each && bpf_map_lookup_elem(fd_of("path_ways"), &index, each) == 0, "path_ways");
 	for (int cpu = 0; cpu < nr_cpus; cpu++)
 		sum += ((uint64_t *)&each[cpu])[way];
 	free(each);

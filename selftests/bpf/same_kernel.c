@@ -20,14 +20,14 @@
 
 #define PINS	    "/sys/fs/bpf/dfw-same"
 #define TCX_INGRESS ((enum bpf_attach_type)46)
-#define MOST	    96
+#define MAX	    96
 
 struct answers {
 	size_t nr;
 	struct {
 		const char *call;
 		long answer;
-	} all[MOST];
+	} all[MAX];
 };
 
 /* All valid fds compare equal. */
@@ -70,9 +70,9 @@ static long after(int map, uint32_t key)
 
 static long batch(int map, uint32_t wanted)
 {
-	uint32_t keys[8], place[2], got = wanted;
+	uint32_t keys[8], index[2], got = wanted;
 	uint64_t values[8];
-	int r = bpf_map_lookup_batch(map, NULL, place, keys, values, &got, NULL);
+	int r = bpf_map_lookup_batch(map, NULL, index, keys, values, &got, NULL);
 
 	return r * 100 - (long)got;
 }

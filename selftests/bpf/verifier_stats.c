@@ -32,7 +32,7 @@
  * and a later release may count the same program several times as high. */
 #define BUDGET 150000
 
-/* Linux 7.3 writes a line for each function, and refuses a load whose log has no room. */
+/* Linux 7.3 writes a line for each function, and refuses a load whose log has no space. */
 #define LOG_BYTES 65536
 
 struct stats {
@@ -192,7 +192,7 @@ static int write_expected(const char *path, const struct utsname *host, const st
 	return fclose(file) == 0 ? 0 : -errno;
 }
 
-static size_t read_expected(const char *path, char *release, size_t room, struct stats *list)
+static size_t read_expected(const char *path, char *release, size_t capacity, struct stats *list)
 {
 	FILE *file = fopen(path, "r");
 	char line[256], format[16];
@@ -200,7 +200,7 @@ static size_t read_expected(const char *path, char *release, size_t room, struct
 
 	if (!file)
 		return 0;
-	snprintf(format, sizeof(format), "kernel %%%zus", room - 1);
+	snprintf(format, sizeof(format), "kernel %%%zus", capacity - 1);
 	while (nr < MAX_PROGRAMS && fgets(line, sizeof(line), file))
 		if (line[0] != '#' && sscanf(line, format, release) != 1 &&
 		    sscanf(line, "%63s %lu %lu", list[nr].name, &list[nr].insns, &list[nr].stack) ==
@@ -214,9 +214,9 @@ static size_t read_expected(const char *path, char *release, size_t room, struct
 static int compare(const char *expected, const struct utsname *host, const struct stats *list,
 		   size_t nr)
 {
-	struct stats former[MAX_PROGRAMS] = {};
+	struct stats previous[MAX_PROGRAMS] = {};
 	char release[128] = "";
-	size_t nr_former = read_expected(expected, release, sizeof(release), former);
+	size_t nr_previous = read_expected(expected, release, sizeof(release), previous);
 	bool same = strcmp(release, host->release) == 0;
 	int failures = 0;
 
@@ -224,9 +224,9 @@ static int compare(const char *expected, const struct utsname *host, const struc
 		const struct stats *now = &list[i], *then = NULL;
 		bool within = now->error == 0 && now->insns > 0 && now->insns <= BUDGET, more;
 
-		for (size_t k = 0; k < nr_former; k++)
-			if (strcmp(former[k].name, now->name) == 0)
-				then = &former[k];
+		for (size_t k = 0; k < nr_previous; k++)
+			if (strcmp(previous[k].name, now->name) == 0)
+				then = &previous[k];
 		more = !then || now->insns * 100 > then->insns * (100 + GROWTH_PERCENT) ||
 		       now->stack * 100 > then->stack * (100 + GROWTH_PERCENT);
 		printf("# %s: %s, %lu instructions, stack %lu; kept: %lu, %lu (kernel %s)\n",

@@ -145,7 +145,7 @@ static void send_nowhere(void *data, uint32_t to, const void *bytes, size_t nr)
 	(void)nr;
 }
 
-static int policy_stage(void *data, const struct generation *generation)
+static int policy_prepare(void *data, const struct generation *generation)
 {
 	(void)data;
 	printf("staged %u\n", generation->number);
@@ -167,7 +167,7 @@ static int policy_keep(void *data, const struct manifest *manifest, uint32_t wri
 	uint16_t nr;
 
 	printf("manifest active %u staged %u writer %u\n", manifest->active.number,
-	       manifest->staged.number, writer);
+	       manifest->prepared.number, writer);
 	snprintf(path, sizeof(path), "%s/manifest", host->directory);
 	return manifest_encode(manifest, bytes, &nr) < 0 ? -EIO : file_replace(path, bytes, nr);
 }
@@ -379,7 +379,7 @@ int main(int argc, char **argv)
 		.send = send_nowhere,
 		.object_get = object_get,
 		.object_put = object_put,
-		.policy_stage = policy_stage,
+		.policy_prepare = policy_prepare,
 		.policy_flip = policy_flip,
 		.policy_keep = policy_keep,
 		.policy_commit = policy_commit,
@@ -397,7 +397,8 @@ int main(int argc, char **argv)
 		.object_came = object_came,
 		.names = true,
 	};
-	struct sync_config core = {.starts = 1, .name = "", .address = "", .shared_store = true};
+	struct sync_config core = {
+		.incarnation = 1, .name = "", .address = "", .shared_store = true};
 	int option;
 
 	while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {

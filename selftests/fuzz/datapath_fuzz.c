@@ -28,8 +28,8 @@
 
 int LLVMFuzzerInitialize(int *argc, char ***argv);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t room, unsigned int seed);
-size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t room);
+size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t capacity, unsigned int seed);
+size_t LLVMFuzzerMutate(uint8_t *data, size_t size, size_t capacity);
 const char *__asan_default_options(void);
 
 /* Speed: frames and flows are small and short-lived. */
@@ -372,7 +372,7 @@ static void check_answer(context_t *skb, uint32_t direction)
 static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 {
 	uint32_t direction = op & OP_OUT ? DFW_OUT : DFW_IN, reason = DFW_REASON_COUNT;
-	uint32_t segments, most;
+	uint32_t segments, max;
 	const struct dfw_reason_counter *now = (void *)host_counters(slot, direction);
 	struct dfw_direction_counters before = *host_counters(slot, direction);
 	const struct dfw_reason_counter *then = (void *)&before;
@@ -391,10 +391,10 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 
 	host_skb_put(&skb, bytes, (uint32_t)nr, (uint32_t)nr);
 	segments = skb.gso_segs ? skb.gso_segs : 1;
-	most = segments;
+	max = segments;
 	/* A tap gives no segment count, so derive it from the payload. */
 	if (skb.gso_size && !skb.gso_segs)
-		most = 1 + (uint32_t)nr / skb.gso_size;
+		max = 1 + (uint32_t)nr / skb.gso_size;
 	how.trust_checksum = skb.ip_summed == CHECKSUM_UNNECESSARY ||
 			     skb.ip_summed == CHECKSUM_PARTIAL || !limits_of[slot].checksum;
 	s = strict_look(bytes, nr, &how);
@@ -414,7 +414,7 @@ static bool send_frame(const uint8_t *bytes, size_t nr, uint8_t op, uint8_t arg)
 		      host_reason_names[reason], host_reason_names[i]);
 		reason = i;
 		HOLDS(now[i].packets - then[i].packets >= segments &&
-			      now[i].packets - then[i].packets <= most,
+			      now[i].packets - then[i].packets <= max,
 		      "%u segments counted as %llu", segments, now[i].packets - then[i].packets);
 	}
 	HOLDS(reason < DFW_REASON_COUNT, "a frame that is not counted");
@@ -1009,14 +1009,14 @@ static size_t find_step(const uint8_t *data, size_t size, size_t wanted, size_t 
 	return found;
 }
 
-size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t room, unsigned int random)
+size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t capacity, unsigned int random)
 {
 	size_t nr, at, bytes, grown;
 	uint32_t choice = random;
 
 	find_step(data, size, SIZE_MAX, &nr);
 	if (nr == 0 || random % 16 == 0)
-		return LLVMFuzzerMutate(data, size, room);
+		return LLVMFuzzerMutate(data, size, capacity);
 	choice /= 16;
 	at = find_step(data, size, choice / 16 % nr, &nr);
 	bytes = step_bytes(data, size, at);
@@ -1025,7 +1025,7 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t room, unsigned
 		memmove(data + at, data + at + bytes, size - at - bytes);
 		return size - bytes;
 	case 1: /* a step twice */
-		if (size + bytes > room)
+		if (size + bytes > capacity)
 			break;
 		memmove(data + at + bytes, data + at, size - at);
 		return size + bytes;
@@ -1037,7 +1037,7 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t room, unsigned
 		from = find_step(seed->bytes, seed->len, choice / 65536 % (count ? count : 1),
 				 &count);
 		length = step_bytes(seed->bytes, seed->len, from);
-		if (size + length > room)
+		if (size + length > capacity)
 			break;
 		memmove(data + at + length, data + at, size - at);
 		memcpy(data + at, seed->bytes + from, length);
@@ -1056,13 +1056,13 @@ size_t LLVMFuzzerCustomMutator(uint8_t *data, size_t size, size_t room, unsigned
 		return size;
 	}
 	if ((data[at] & 3) == STEP_CONTROL || bytes <= 4)
-		return LLVMFuzzerMutate(data, size, room);
+		return LLVMFuzzerMutate(data, size, capacity);
 	{
 		static uint8_t copy[65536];
 		size_t length = bytes - 4, limit = length + 64;
 
-		if (size - bytes + 4 + limit > room)
-			limit = room - (size - bytes + 4);
+		if (size - bytes + 4 + limit > capacity)
+			limit = capacity - (size - bytes + 4);
 		if (limit > sizeof(copy))
 			limit = sizeof(copy);
 		if (length > limit)

@@ -66,7 +66,7 @@ static void read_record(const char *bytes, size_t nr)
 	must(again.writer == record.writer && again.signature.nr == record.signature.nr);
 	must(again.manifest.term == record.manifest.term &&
 	     again.manifest.active.number == record.manifest.active.number &&
-	     again.manifest.staged.nr_objects == record.manifest.staged.nr_objects);
+	     again.manifest.prepared.nr_objects == record.manifest.prepared.nr_objects);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr);

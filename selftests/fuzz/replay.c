@@ -13,12 +13,12 @@
 
 int LLVMFuzzerInitialize(int *argc, char ***argv) __attribute__((weak));
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t bytes);
-size_t LLVMFuzzerMutate(uint8_t *data, size_t bytes, size_t room);
+size_t LLVMFuzzerMutate(uint8_t *data, size_t bytes, size_t capacity);
 
 /* A fuzzer's own mutator refers to this function, and only libFuzzer calls that mutator. */
-size_t LLVMFuzzerMutate(uint8_t *data, size_t bytes, size_t room)
+size_t LLVMFuzzerMutate(uint8_t *data, size_t bytes, size_t capacity)
 {
-	(void)data, (void)bytes, (void)room;
+	(void)data, (void)bytes, (void)capacity;
 	abort();
 }
 

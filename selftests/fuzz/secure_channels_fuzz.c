@@ -172,8 +172,8 @@ static void step(uint8_t what, const uint8_t *bytes, size_t nr)
 	}
 }
 
-/* A new host must get through after any input. The exception is an input that has forged a charter
- * or that host's certificate, which the fake signatures allow. */
+/* A new host must get through after any input. The exception is an input that has forged a trust
+ * bundle or that host's certificate, which the fake signatures allow. */
 static void still_works(void)
 {
 	struct channel_info info;

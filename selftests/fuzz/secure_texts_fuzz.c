@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Fuzzes certificates, charters, requests and invitations. A signature counts as valid if its first
- * byte is even, so that the fuzzer reaches the code behind the check. An accepted input must come
- * out again unchanged.
+ * Fuzzes certificates, trust bundles, requests and invitations. A signature counts as valid if its
+ * first byte is even, so that the fuzzer reaches the code behind the check. An accepted input must
+ * come out again unchanged.
  */
 #include <stdlib.h>
 
@@ -36,19 +36,20 @@ static void try_certificate(const uint8_t *bytes, size_t nr)
 		abort();
 }
 
-static void try_charter(const uint8_t *bytes, size_t nr)
+static void try_trust_bundle(const uint8_t *bytes, size_t nr)
 {
-	static struct charter charter, next;
+	static struct trust_bundle trust_bundle, next;
 
-	if (charter_open(&charter, bytes, nr) < 0)
+	if (trust_bundle_open(&trust_bundle, bytes, nr) < 0)
 		return;
-	if (charter.nr != nr || charter.nr_keys > CHARTER_KEYS || !charter.nr_keys ||
-	    charter.nr_revoked > CHARTER_REVOKED || !charter_trusts(&charter, &charter.keys[0]))
+	if (trust_bundle.nr != nr || trust_bundle.nr_keys > TRUST_BUNDLE_KEYS ||
+	    !trust_bundle.nr_keys || trust_bundle.nr_revoked > TRUST_BUNDLE_REVOKED ||
+	    !trust_bundle_trusts(&trust_bundle, &trust_bundle.keys[0]))
 		abort();
-	for (size_t i = 0; i < charter.nr_revoked; i++)
-		charter_bans(&charter, charter.revoked[i].host);
-	next = charter;
-	if (charter_follows(&charter, &next) == 0)
+	for (size_t i = 0; i < trust_bundle.nr_revoked; i++)
+		trust_bundle_bans(&trust_bundle, trust_bundle.revoked[i].host);
+	next = trust_bundle;
+	if (trust_bundle_follows(&trust_bundle, &next) == 0)
 		abort();
 }
 
@@ -63,7 +64,7 @@ static void try_texts(const uint8_t *bytes, size_t nr)
 	if (request_read(&request, (const char *)bytes, nr) == 0 && !host_name_valid(request.name))
 		abort();
 	if (invitation_read(invitation, (const char *)bytes, nr) == 0 &&
-	    charter_admits(&invitation->charter, &invitation->certificate) < 0)
+	    trust_bundle_admits(&invitation->trust_bundle, &invitation->certificate) < 0)
 		abort();
 	invitation_free(invitation);
 
@@ -78,7 +79,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr);
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 {
 	try_certificate(bytes, nr);
-	try_charter(bytes, nr);
+	try_trust_bundle(bytes, nr);
 	try_texts(bytes, nr);
 	return 0;
 }

@@ -116,7 +116,7 @@ static int object_put(void *data, const struct digest *name, const uint8_t *byte
 	return nr % 2 ? -EBADMSG : 0;
 }
 
-static int policy_stage(void *data, const struct generation *generation)
+static int policy_prepare(void *data, const struct generation *generation)
 {
 	(void)data;
 	return generation->number % 2 ? 0 : -EINVAL;
@@ -144,7 +144,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 		.vport_late = vport_late,
 		.vport_stranded = vport_late,
 		.vport_epoch = idle_none,
-		.vport_in_force = vport_late,
+		.vport_active = vport_late,
 		.vport_gone = vport_gone,
 		.flow_apply = flow_apply,
 		.flow_share = flow_share,
@@ -152,16 +152,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t nr)
 		.move_event = idle_move_event,
 		.object_get = object_get,
 		.object_put = object_put,
-		.policy_stage = policy_stage,
+		.policy_prepare = policy_prepare,
 		.policy_flip = idle_policy_flip,
 		.policy_keep = idle_policy_keep,
 	};
 	const struct sync_config config = {.host = 1,
-					   .starts = 1,
+					   .incarnation = 1,
 					   .name = "a",
 					   .address = "a",
 					   .replicas = 1,
-					   .replica_room = 100,
+					   .replica_capacity = 100,
 					   .writer = true};
 	struct sync *sync = sync_new(&config, &env, 0);
 	int64_t now = 0;

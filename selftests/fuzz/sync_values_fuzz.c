@@ -79,7 +79,7 @@ static void read_text(struct slice text)
 /* As queries_take. */
 static void read_messages(const uint8_t *bytes, size_t nr)
 {
-	struct query_message question;
+	struct query_message request;
 	struct answer_message answer;
 	struct reader reader, value;
 	uint16_t type;
@@ -87,8 +87,8 @@ static void read_messages(const uint8_t *bytes, size_t nr)
 	if (packet_open(&reader, bytes, nr) < 0)
 		return;
 	while (tlv_next(&reader, &type, &value)) {
-		if (type == MESSAGE_QUERY && get_query_message(value, &question) == 0)
-			read_text(question.text);
+		if (type == MESSAGE_QUERY && get_query_message(value, &request) == 0)
+			read_text(request.text);
 		else if (type == MESSAGE_ANSWER && get_answer_message(value, &answer) == 0)
 			read_text(answer.text);
 	}

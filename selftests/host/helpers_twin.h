@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef SELFTESTS_NAMED_TWIN_H
-#define SELFTESTS_NAMED_TWIN_H
+#ifndef SELFTESTS_HELPERS_TWIN_H
+#define SELFTESTS_HELPERS_TWIN_H
 
 /*
  * A slow twin of the payload readers. It finds the ports and addresses that a payload names, a line
@@ -22,13 +22,13 @@ enum named_kind {
 	NAMED_KINDS,
 };
 
-#define NAMED_MOST	320
+#define NAMED_MAX	320
 #define NAMED_TCP_BYTES 900 /* fits into the window */
 #define NAMED_UDP_BYTES 4000
 
 static struct {
-	struct dfw_flow_key wanted[NAMED_MOST];
-	bool found[NAMED_MOST];
+	struct dfw_flow_key wanted[NAMED_MAX];
+	bool found[NAMED_MAX];
 	size_t nr;
 	uint64_t ttl_ns;
 	bool vague;	   /* the message is malformed, so its meaning is undefined */
@@ -40,7 +40,7 @@ static void named_want(struct dfw_flow_key key)
 	for (size_t i = 0; i < named.nr; i++)
 		if (memcmp(&named.wanted[i], &key, sizeof(key)) == 0)
 			return;
-	if (named.nr == NAMED_MOST)
+	if (named.nr == NAMED_MAX)
 		abort();
 	named.wanted[named.nr++] = key;
 }
@@ -150,12 +150,12 @@ static void read_lines(enum named_kind kind, const uint8_t *data, size_t bytes)
 {
 	bool sip = kind == NAMED_SIP_REQUEST || kind == NAMED_SIP_ANSWER;
 	bool of_vm = kind == NAMED_FTP_COMMAND || kind == NAMED_SIP_REQUEST;
-	size_t most = sip ? SIP_PARTS * TEXT_PART : FTP_PARTS * TEXT_PART, end;
+	size_t max = sip ? SIP_PARTS * TEXT_PART : FTP_PARTS * TEXT_PART, end;
 	uint32_t named_ports[4096] = {0};
 	size_t nr = 0;
 
-	if (bytes > most)
-		bytes = most;
+	if (bytes > max)
+		bytes = max;
 	for (size_t at = 0; at < bytes; at = end) {
 		char line[4096];
 		uint32_t port;
@@ -329,10 +329,10 @@ static bool named_say(enum named_kind kind, const uint8_t *data, size_t bytes)
 
 static inline const char *named_wrong(enum named_kind kind, const uint8_t *data, size_t bytes)
 {
-	size_t most = kind <= NAMED_FTP_ANSWER ? NAMED_TCP_BYTES : NAMED_UDP_BYTES;
+	size_t max = kind <= NAMED_FTP_ANSWER ? NAMED_TCP_BYTES : NAMED_UDP_BYTES;
 
-	if (bytes > most)
-		bytes = most;
+	if (bytes > max)
+		bytes = max;
 	if (bytes < 3)
 		return NULL;
 	memset(&named, 0, sizeof(named));

@@ -89,10 +89,10 @@ static inline void host_skb_drop(context_t *ctx)
 	ctx->bytes = NULL;
 }
 
-/* Gives the skb a copy of a frame, which may be shorter than `room`. */
-static inline void host_skb_put(context_t *ctx, const void *bytes, __u32 nr, __u32 room)
+/* Gives the skb a copy of a frame, which may be shorter than `capacity`. */
+static inline void host_skb_put(context_t *ctx, const void *bytes, __u32 nr, __u32 capacity)
 {
-	__u8 *memory = calloc(1, HOST_ALIGN + room);
+	__u8 *memory = calloc(1, HOST_ALIGN + capacity);
 
 	if (!memory) {
 		fprintf(stderr, "no memory for a frame\n");
@@ -101,7 +101,7 @@ static inline void host_skb_put(context_t *ctx, const void *bytes, __u32 nr, __u
 	memcpy(memory + HOST_ALIGN, bytes, nr);
 	host_skb_drop(ctx);
 	ctx->bytes = memory + HOST_ALIGN;
-	ctx->len = room;
+	ctx->len = capacity;
 }
 
 /* ---- BPF helpers ----------------------------------------------------------------------------- */

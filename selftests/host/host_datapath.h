@@ -67,7 +67,7 @@ static inline void host_begin(void)
 	HOST_RING(changes);
 	HOST_MAP(change_losses);
 	HOST_MAP(graves);
-	HOST_MAP(grave_names);
+	HOST_MAP(tombstone_names);
 	HOST_MAP(exchange);
 	HOST_MAP(exchange_copies);
 	HOST_MAP(path_state);
@@ -75,10 +75,10 @@ static inline void host_begin(void)
 	HOST_MAP(stations);
 	HOST_MAP(devices);
 	HOST_MAP(path_ways);
-	HOST_MAP(event_rations);
+	HOST_MAP(event_limits);
 	HOST_MAP(scratches);
 	HOST_MAP(packets);
-	HOST_MAP(questions);
+	HOST_MAP(queries);
 	HOST_MAP(decisions);
 	HOST_MAP(dns_messages);
 }
@@ -306,7 +306,7 @@ static inline int host_run(uint32_t slot, enum dfw_direction direction, context_
 /* Like host_run, but always takes the full path, never the lane. */
 static inline int host_run_fully(uint32_t slot, enum dfw_direction direction, context_t *skb)
 {
-	struct packet *p = packet_enter(PACKET_PLACE_TRAFFIC, direction, slot);
+	struct packet *p = packet_enter(PACKET_INDEX_TRAFFIC, direction, slot);
 
 	skb->ifindex = HOST_IFINDEX + slot;
 	host_current = skb;
@@ -420,7 +420,7 @@ static inline void host_forget(uint32_t slot)
 	host_map_clear(host_inner(&counters, slot));
 	host_map_clear(host_inner(&states, slot));
 	host_map_clear(&limits);
-	host_map_clear(&event_rations);
+	host_map_clear(&event_limits);
 	host_map_clear(&event_losses);
 }
 

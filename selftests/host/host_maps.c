@@ -150,10 +150,11 @@ static void remove_element(struct host_map *map, struct element *element)
 
 static void add_element(struct host_map *map, const void *key, const void *value)
 {
-	size_t key_room = (map->key_bytes + 7) & ~(size_t)7;
-	struct element *element = must_calloc(1, sizeof(*element) + key_room + map->value_bytes);
+	size_t key_capacity = (map->key_bytes + 7) & ~(size_t)7;
+	struct element *element =
+		must_calloc(1, sizeof(*element) + key_capacity + map->value_bytes);
 
-	element->value = element->key + key_room;
+	element->value = element->key + key_capacity;
 	memcpy(element->key, key, map->key_bytes);
 	memcpy(element->value, value, map->value_bytes);
 	element->bucket = bucket_of(map, element->key);
@@ -225,7 +226,7 @@ void *host_map_lookup(void *declared, const void *key)
 long host_map_update(void *declared, const void *key, const void *value, __u64 flags)
 {
 	struct host_map *map = map_of(declared);
-	struct element *former;
+	struct element *previous;
 
 	if (is_array(map)) {
 		uint32_t index;
@@ -238,19 +239,19 @@ long host_map_update(void *declared, const void *key, const void *value, __u64 f
 		memcpy(map->values + index * map->stride, value, map->value_bytes);
 		return 0;
 	}
-	former = find(map, key);
-	if (former && flags == BPF_NOEXIST)
+	previous = find(map, key);
+	if (previous && flags == BPF_NOEXIST)
 		return FAILED_EXISTS;
-	if (!former && flags == BPF_EXIST)
+	if (!previous && flags == BPF_EXIST)
 		return FAILED_NONE;
-	if (!former && map->count >= map->entries) {
+	if (!previous && map->count >= map->entries) {
 		if (map->type != BPF_MAP_TYPE_LRU_HASH)
 			return FAILED_FULL;
 		remove_element(map, map->oldest);
 	}
 	add_element(map, key, value); /* add first: `value` may point into the old element */
-	if (former)
-		remove_element(map, former);
+	if (previous)
+		remove_element(map, previous);
 	return 0;
 }
 

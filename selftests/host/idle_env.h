@@ -88,7 +88,7 @@ IDLE int idle_policy_keep(void *data, const struct manifest *manifest, uint32_t 
 	return 0;
 }
 
-IDLE int idle_policy_stage(void *data, const struct generation *generation)
+IDLE int idle_policy_prepare(void *data, const struct generation *generation)
 {
 	(void)data;
 	(void)generation;

@@ -37,9 +37,9 @@ static inline unsigned int times_in_page(const struct dfw_flow_page *page,
 
 /* Follows a flow from its page of the array to the place where it was found. */
 static inline void table_check_flow(const struct table_copy *copy, struct dfw_flow_page *page,
-				    uint32_t bucket, uint32_t place, uint64_t hash)
+				    uint32_t bucket, uint32_t position, uint64_t hash)
 {
-	const struct dfw_flow_entry *entry = &page->entries[bucket][place];
+	const struct dfw_flow_entry *entry = &page->entries[bucket][position];
 	const uint32_t index = dfw_flow_bucket_index(hash, copy->size.pages);
 	struct dfw_flow_page *at = &copy->pages[index / DFW_PAGE_BUCKETS];
 	uint32_t home = index % DFW_PAGE_BUCKETS;
@@ -59,10 +59,10 @@ static inline void table_check_flow(const struct table_copy *copy, struct dfw_fl
 		}
 	}
 	CHECK(at == page && times_in_page(page, &entry->key) == 1);
-	CHECK((uint8_t)(page->tags[bucket] >> (8 * place)) == dfw_flow_tag(hash));
+	CHECK((uint8_t)(page->tags[bucket] >> (8 * position)) == dfw_flow_tag(hash));
 	if (copy->half_open)
 		CHECK(home == bucket &&
-		      (page->kinds[bucket] >> (DFW_KIND_BITS * place) & DFW_KIND_MASK) ==
+		      (page->kinds[bucket] >> (DFW_KIND_BITS * position) & DFW_KIND_MASK) ==
 			      dfw_flow_kind(&entry->key, entry->flow.initiator));
 	else
 		page->strays[home] -= home != bucket;
@@ -95,12 +95,12 @@ static inline size_t table_check(struct flow_table_size size, const volatile __u
 	for (struct dfw_flow_page *page = copy.pages; page < copy.pages + all; page++) {
 		for (uint32_t i = 0; i < FLOW_PAGE_ENTRIES; i++) {
 			const uint32_t bucket = i / DFW_BUCKET_ENTRIES,
-				       place = i % DFW_BUCKET_ENTRIES;
-			const struct dfw_flow_entry *entry = &page->entries[bucket][place];
+				       index = i % DFW_BUCKET_ENTRIES;
+			const struct dfw_flow_entry *entry = &page->entries[bucket][index];
 
 			CHECK(entry->flow.lock == 0);
-			if (page->tags[bucket] >> (8 * place) & 0xff)
-				table_check_flow(&copy, page, bucket, place,
+			if (page->tags[bucket] >> (8 * index) & 0xff)
+				table_check_flow(&copy, page, bucket, index,
 						 dfw_flow_hash(secret, &entry->key));
 		}
 	}

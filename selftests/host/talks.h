@@ -28,7 +28,7 @@ static inline void enforce(const char *text)
 	enforce_for(vports, text);
 }
 
-/* Copies the payload into the room at the frame's end. Returns whether the frame passes. */
+/* Copies the payload into the space at the frame's end. Returns whether the frame passes. */
 static inline bool frame_passes(struct frame *f, const struct side *from, const void *payload,
 				size_t bytes)
 {

@@ -164,22 +164,22 @@ static long get_batch(struct handle *map, union bpf_attr *attr)
 {
 	uint8_t *keys = user(attr->batch.keys), *values = user(attr->batch.values);
 	const uint32_t wanted = attr->batch.count, *from = user(attr->batch.in_batch);
-	uint32_t place = from ? *from : 0, got = 0;
+	uint32_t index = from ? *from : 0, got = 0;
 
 	for (; got < wanted; got++) {
-		void *key = &place, *value = NULL;
-		uint32_t next = has_slots(map) ? map_next(map, place, &key, &value) : place + 1;
+		void *key = &index, *value = NULL;
+		uint32_t next = has_slots(map) ? map_next(map, index, &key, &value) : index + 1;
 
-		if (has_slots(map) ? !next : place >= map->max_entries)
+		if (has_slots(map) ? !next : index >= map->max_entries)
 			break;
 		if (!value)
 			value = map_find(map, key);
 		memcpy(keys + got * map->object->map.key_bytes, key, map->object->map.key_bytes);
 		memcpy(values + got * user_bytes(map), value, user_bytes(map));
-		place = next;
+		index = next;
 	}
 	attr->batch.count = got;
-	*(uint32_t *)user(attr->batch.out_batch) = place;
+	*(uint32_t *)user(attr->batch.out_batch) = index;
 	return got < wanted ? -ENOENT : 0;
 }
 
@@ -264,12 +264,12 @@ static long load_types(const union bpf_attr *attr)
 static long run_once(union bpf_attr *attr)
 {
 	struct handle *program = object_of((int)attr->test.prog_fd, OBJECT_PROGRAM);
-	const uint32_t bytes = attr->test.data_size_in, room = bytes + 256;
+	const uint32_t bytes = attr->test.data_size_in, capacity = bytes + 256;
 	const struct __sk_buff *context = user(attr->test.ctx_in);
 	struct __sk_buff *left = user(attr->test.ctx_out);
 	struct skb skb = {.bytes = bytes,
 			  .headroom = XDP_PACKET_HEADROOM,
-			  .room = room,
+			  .capacity = capacity,
 			  .shown = {.ifindex = 1}};
 	uint8_t *buffer;
 
@@ -277,7 +277,7 @@ static long run_once(union bpf_attr *attr)
 		return -EBADF;
 	if (bytes < 14)
 		return -EINVAL;
-	buffer = calloc(1, skb.headroom + room);
+	buffer = calloc(1, skb.headroom + capacity);
 	if (!buffer)
 		return -ENOMEM;
 	skb.data = buffer + skb.headroom;
@@ -325,7 +325,7 @@ static bool is_there(uint32_t ifindex, uint32_t type, uint32_t program)
 	return false;
 }
 
-static uint32_t place_of(const union bpf_attr *attr, uint32_t ifindex, uint32_t type)
+static uint32_t index_of(const union bpf_attr *attr, uint32_t ifindex, uint32_t type)
 {
 	struct handle *other =
 		attr->link_create.flags & TCX_RELATIVE
@@ -348,7 +348,7 @@ static long create_link(const union bpf_attr *attr)
 	const uint32_t ifindex = attr->link_create.target_ifindex,
 		       type = attr->link_create.attach_type;
 	struct object new = {.kind = OBJECT_LINK, .link = {.ifindex = ifindex, .type = type}};
-	uint32_t place;
+	uint32_t index;
 	int fd;
 
 	if (!program)
@@ -360,16 +360,16 @@ static long create_link(const union bpf_attr *attr)
 	settle_links();
 	if (is_there(ifindex, type, program->object->id))
 		return -EEXIST;
-	if (world->nr_attached == MOST_LINKS)
+	if (world->nr_attached == MAX_LINKS)
 		return -ERANGE;
 	new.link.program = program->object->id;
 	fd = object_make(&new, 0);
 	if (fd < 0)
 		return fd;
-	place = place_of(attr, ifindex, type);
-	memmove(&world->attached[place + 1], &world->attached[place],
-		(world->nr_attached - place) * sizeof(world->attached[0]));
-	world->attached[place] = (struct attached){ifindex, type, world->last_id};
+	index = index_of(attr, ifindex, type);
+	memmove(&world->attached[index + 1], &world->attached[index],
+		(world->nr_attached - index) * sizeof(world->attached[0]));
+	world->attached[index] = (struct attached){ifindex, type, world->last_id};
 	world->nr_attached++;
 	return fd;
 }
@@ -413,7 +413,7 @@ static long detach_link(const union bpf_attr *attr)
 
 static long query_programs(union bpf_attr *attr)
 {
-	uint32_t *ids = user(attr->query.prog_ids), room = attr->query.prog_cnt, nr = 0;
+	uint32_t *ids = user(attr->query.prog_ids), capacity = attr->query.prog_cnt, nr = 0;
 
 	if (attr->query.attach_type != TCX_INGRESS && attr->query.attach_type != TCX_EGRESS)
 		return -EINVAL;
@@ -426,12 +426,12 @@ static long query_programs(union bpf_attr *attr)
 		if (attached->ifindex != attr->query.target_fd ||
 		    attached->type != attr->query.attach_type)
 			continue;
-		if (ids && nr < room)
+		if (ids && nr < capacity)
 			ids[nr] = object_by_id(attached->link)->object->link.program;
 		nr++;
 	}
 	attr->query.prog_cnt = nr;
-	return ids && nr > room ? -ENOSPC : 0;
+	return ids && nr > capacity ? -ENOSPC : 0;
 }
 
 /* ---- Information about objects --------------------------------------------------------------- */
@@ -460,13 +460,13 @@ static void tell_map(union bpf_attr *attr, const struct object *map)
 	tell(attr, &info, sizeof(info));
 }
 
-/* Lists the maps that the program uses, at most `room` of them. */
-static uint32_t program_maps(const struct handle *program, uint32_t *ids, uint32_t room)
+/* Lists the maps that the program uses, at most `capacity` of them. */
+static uint32_t program_maps(const struct handle *program, uint32_t *ids, uint32_t capacity)
 {
 	const struct bpf_insn *insns = (const struct bpf_insn *)program->data;
 	uint32_t nr = 0;
 
-	for (uint32_t i = 0; i < program->object->program.nr_insns && nr < room; i++) {
+	for (uint32_t i = 0; i < program->object->program.nr_insns && nr < capacity; i++) {
 		uint32_t k = 0;
 
 		if (!insn_names_map(&insns[i]))

@@ -44,7 +44,7 @@ struct mnl_socket {
 
 struct device *device_of(uint32_t ifindex)
 {
-	for (size_t i = 0; i < MOST_DEVICES; i++)
+	for (size_t i = 0; i < MAX_DEVICES; i++)
 		if (ifindex && world->devices[i].ifindex == ifindex)
 			return &world->devices[i];
 	return NULL;
@@ -54,7 +54,7 @@ unsigned int if_nametoindex(const char *name)
 {
 	if (!world)
 		return NEXT(if_nametoindex)(name);
-	for (size_t i = 0; i < MOST_DEVICES; i++)
+	for (size_t i = 0; i < MAX_DEVICES; i++)
 		if (world->devices[i].ifindex && strcmp(world->devices[i].name, name) == 0)
 			return world->devices[i].ifindex;
 	errno = ENODEV;
@@ -109,7 +109,7 @@ static void answer_links(const struct mnl_socket *mnl, const struct nlmsghdr *re
 {
 	char buffer[MESSAGE_BYTES];
 
-	for (size_t i = 0; i < MOST_DEVICES; i++)
+	for (size_t i = 0; i < MAX_DEVICES; i++)
 		if (world->devices[i].ifindex) {
 			struct nlmsghdr *one = put_link(buffer, &world->devices[i], RTM_NEWLINK);
 
@@ -160,7 +160,7 @@ static void answer_filters(const struct mnl_socket *mnl, const struct nlmsghdr *
 				       : BPF_TC_EGRESS;
 	char buffer[MESSAGE_BYTES];
 
-	for (size_t i = 0; i < MOST_LINKS; i++)
+	for (size_t i = 0; i < MAX_LINKS; i++)
 		if (world->filters[i].ifindex == (uint32_t)asked->tcm_ifindex &&
 		    world->filters[i].point == point)
 			answer(mnl, put_tc_filter(buffer, &world->filters[i]), request->nlmsg_seq);

@@ -31,14 +31,14 @@ static int unlocked(int r)
 
 void filters_end(uint32_t ifindex)
 {
-	for (size_t i = 0; i < MOST_LINKS; i++)
+	for (size_t i = 0; i < MAX_LINKS; i++)
 		if (world->filters[i].ifindex == ifindex)
 			world->filters[i] = (struct filter){};
 }
 
 static struct filter *find_filter(const struct bpf_tc_hook *hook, const struct bpf_tc_opts *wanted)
 {
-	for (size_t i = 0; i < MOST_LINKS; i++) {
+	for (size_t i = 0; i < MAX_LINKS; i++) {
 		struct filter *filter = &world->filters[i];
 
 		if (filter->ifindex == (uint32_t)hook->ifindex &&
@@ -92,16 +92,16 @@ int bpf_tc_hook_destroy(struct bpf_tc_hook *hook)
 static struct filter *insert_filter(uint32_t priority)
 {
 	struct filter *list = world->filters;
-	size_t nr = 0, place = 0;
+	size_t nr = 0, index = 0;
 
-	for (size_t i = 0; i < MOST_LINKS; i++)
+	for (size_t i = 0; i < MAX_LINKS; i++)
 		if (list[i].ifindex)
 			list[nr++] = list[i];
-	memset(list + nr, 0, (MOST_LINKS - nr) * sizeof(*list));
-	while (place < nr && list[place].priority < priority)
-		place++;
-	memmove(list + place + 1, list + place, (nr - place) * sizeof(*list));
-	return list + place;
+	memset(list + nr, 0, (MAX_LINKS - nr) * sizeof(*list));
+	while (index < nr && list[index].priority < priority)
+		index++;
+	memmove(list + index + 1, list + index, (nr - index) * sizeof(*list));
+	return list + index;
 }
 
 static int put_filter(const struct bpf_tc_hook *hook, struct bpf_tc_opts *wanted)
@@ -171,7 +171,7 @@ static int put_xdp(struct device *device, int fd, uint32_t flags,
 		   const struct bpf_xdp_attach_opts *options)
 {
 	const uint32_t program = fd < 0 ? 0 : program_of(fd);
-	const int former = options ? options->old_prog_fd : 0;
+	const int previous = options ? options->old_prog_fd : 0;
 	const bool generic = flags & XDP_FLAGS_SKB_MODE;
 
 	if (!device)
@@ -180,7 +180,7 @@ static int put_xdp(struct device *device, int fd, uint32_t flags,
 		return -EBADF;
 	if (device->xdp && program && device->generic != generic)
 		return -EEXIST;
-	if (former > 0 && program_of(former) != device->xdp)
+	if (previous > 0 && program_of(previous) != device->xdp)
 		return -EEXIST;
 	if (device->xdp && flags & XDP_FLAGS_UPDATE_IF_NOEXIST)
 		return -EBUSY;

@@ -33,10 +33,10 @@
 #define KERNEL_FOLDER "DFW_KERNEL"
 #define DIE_AT	      "DIE_AT"
 
-#define PAGE	     4096UL
-#define MOST_DEVICES 16
-#define MOST_LINKS   128
-#define CPUS	     1 /* CPUs that run programs; per-CPU maps have room for all CPUs */
+#define PAGE	    4096UL
+#define MAX_DEVICES 16
+#define MAX_LINKS   128
+#define CPUS	    1 /* CPUs that run programs; per-CPU maps have space for all CPUs */
 
 struct device {
 	uint32_t ifindex; /* 0: none */
@@ -69,10 +69,10 @@ struct world {
 	uint32_t last_id;
 	uint32_t last_ifindex;
 	uint32_t last_user, last_group; /* the ids to which a process has changed last */
-	struct device devices[MOST_DEVICES];
-	struct attached attached[MOST_LINKS];
+	struct device devices[MAX_DEVICES];
+	struct attached attached[MAX_LINKS];
 	uint32_t nr_attached;
-	struct filter filters[MOST_LINKS];
+	struct filter filters[MAX_LINKS];
 };
 
 enum object_kind { OBJECT_MAP = 0x6466770a, OBJECT_PROGRAM, OBJECT_LINK, OBJECT_BTF };
@@ -169,7 +169,7 @@ struct skb {
 	uint8_t summed; /* the only field of the kernel's struct sk_buff that programs read */
 	uint8_t *data;
 	uint32_t bytes;
-	uint32_t headroom, room; /* the buffer's bytes before `data`, and from `data` on */
+	uint32_t headroom, capacity; /* the buffer's bytes before `data`, and from `data` on */
 };
 
 uint32_t program_run(struct handle *program, struct skb *skb);

@@ -321,15 +321,15 @@ struct record {
 	uint8_t data[];
 };
 
-static uint64_t *ring_place(const struct handle *ring, bool writer)
+static uint64_t *ring_index(const struct handle *ring, bool writer)
 {
 	return (uint64_t *)(ring->data + (writer ? PAGE : 0));
 }
 
 static uint64_t ring_used(const struct handle *ring)
 {
-	return __atomic_load_n(ring_place(ring, true), __ATOMIC_ACQUIRE) -
-	       __atomic_load_n(ring_place(ring, false), __ATOMIC_ACQUIRE);
+	return __atomic_load_n(ring_index(ring, true), __ATOMIC_ACQUIRE) -
+	       __atomic_load_n(ring_index(ring, false), __ATOMIC_ACQUIRE);
 }
 
 void *ring_reserve(struct handle *ring, uint64_t bytes)
@@ -358,7 +358,7 @@ static void ring_put(struct handle *ring, uint64_t at, const void *data, uint64_
 void ring_submit(void *data)
 {
 	struct record *record = (struct record *)((uint8_t *)data - offsetof(struct record, data));
-	uint64_t *writer = ring_place(record->ring, true), at = *writer;
+	uint64_t *writer = ring_index(record->ring, true), at = *writer;
 	const uint32_t header[2] = {(uint32_t)record->bytes};
 
 	ring_put(record->ring, at, header, sizeof(header));
@@ -375,9 +375,9 @@ uint64_t ring_query(struct handle *ring, uint64_t what)
 	case BPF_RB_RING_SIZE:
 		return ring->max_entries;
 	case BPF_RB_CONS_POS:
-		return *ring_place(ring, false);
+		return *ring_index(ring, false);
 	case BPF_RB_PROD_POS:
-		return *ring_place(ring, true);
+		return *ring_index(ring, true);
 	}
 	return 0;
 }

@@ -252,9 +252,9 @@ void kernel_collect(void)
 	marked = calloc(world->last_id + 1, 1);
 	if (!marked)
 		abort();
-	for (size_t i = 0; i < MOST_LINKS; i++)
+	for (size_t i = 0; i < MAX_LINKS; i++)
 		mark(world->filters[i].program, marked);
-	for (size_t i = 0; i < MOST_DEVICES; i++)
+	for (size_t i = 0; i < MAX_DEVICES; i++)
 		mark(world->devices[i].xdp, marked);
 	each_object(mark_held, marked);
 	each_object(remove_unmarked, marked);

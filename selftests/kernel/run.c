@@ -57,7 +57,7 @@ static int64_t frame_bytes(uint64_t offset, void *bytes, uint64_t nr, bool store
 
 static int64_t frame_resize(uint64_t bytes)
 {
-	if (bytes < ETH_HLEN || bytes > current->room)
+	if (bytes < ETH_HLEN || bytes > current->capacity)
 		return -EINVAL;
 	if (bytes > current->bytes)
 		memset(current->data + current->bytes, 0, bytes - current->bytes);
@@ -72,7 +72,7 @@ static int64_t frame_move_head(int32_t by)
 	current->data += by;
 	current->headroom += by;
 	current->bytes -= by;
-	current->room -= by;
+	current->capacity -= by;
 	return 0;
 }
 
@@ -252,11 +252,12 @@ static void run_atomic(const struct bpf_insn *insn, uint64_t *r)
 {
 	void *to = at(r[insn->dst_reg] + (uint64_t)insn->off);
 	uint64_t value = r[insn->src_reg];
-	uint64_t former = BPF_SIZE(insn->code) == BPF_W ? atomic_uint32_t(insn->imm, to, value, r)
-							: atomic_uint64_t(insn->imm, to, value, r);
+	uint64_t previous = BPF_SIZE(insn->code) == BPF_W
+				    ? atomic_uint32_t(insn->imm, to, value, r)
+				    : atomic_uint64_t(insn->imm, to, value, r);
 
 	if (insn->imm & BPF_FETCH && insn->imm != BPF_CMPXCHG)
-		r[insn->src_reg] = former;
+		r[insn->src_reg] = previous;
 }
 
 static uint64_t swap(const struct bpf_insn *insn, uint64_t value)
@@ -474,7 +475,7 @@ static const struct bpf_insn *prepare(struct handle *program)
 
 uint32_t program_run(struct handle *program, struct skb *skb)
 {
-	struct skb *former = current;
+	struct skb *previous = current;
 	uint32_t verdict;
 
 	current = skb;
@@ -484,6 +485,6 @@ uint32_t program_run(struct handle *program, struct skb *skb)
 	else
 		skb->shown.len = skb->bytes;
 	verdict = (uint32_t)run(prepare(program), (uint64_t[5]){(uintptr_t)&skb->shown});
-	current = former;
+	current = previous;
 	return verdict;
 }

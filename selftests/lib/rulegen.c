@@ -269,16 +269,16 @@ int rulegen_read(const char *path, struct rulegen_rule **rules, size_t *nr)
 	_cleanup_fclose_ FILE *file = fopen(path, "re");
 	_cleanup_free_ struct rulegen_rule *list = NULL;
 	struct rulegen_rule *moved;
-	size_t room = 0, used = 0;
+	size_t capacity = 0, used = 0;
 	char line[256];
 	int r;
 
 	if (!file)
 		return -errno;
 	while (fgets(line, sizeof(line), file)) {
-		if (used == room) {
-			room = room ? 2 * room : 1024;
-			moved = realloc(list, room * sizeof(*list));
+		if (used == capacity) {
+			capacity = capacity ? 2 * capacity : 1024;
+			moved = realloc(list, capacity * sizeof(*list));
 			if (!moved)
 				return -ENOMEM;
 			list = moved;

@@ -17,7 +17,7 @@ void templates_note(struct templates *templates, struct bpf_object *object)
 	{
 		const struct bpf_map *inner = bpf_map__inner_map(map);
 
-		if (inner && templates->nr < TEMPLATES_MOST)
+		if (inner && templates->nr < TEMPLATES_MAX)
 			templates->items[templates->nr++] = (struct map_template){
 				.outer = map,
 				.type = bpf_map__type(inner),

@@ -8,7 +8,7 @@
 
 #include <bpf/libbpf.h>
 
-#define TEMPLATES_MOST 32
+#define TEMPLATES_MAX 32
 
 struct map_template {
 	const struct bpf_map *outer;
@@ -19,7 +19,7 @@ struct map_template {
 
 struct templates {
 	const struct bpf_object *object;
-	struct map_template items[TEMPLATES_MOST];
+	struct map_template items[TEMPLATES_MAX];
 	size_t nr;
 };
 

@@ -167,14 +167,14 @@ static void stream(int from, int to)
 
 static void exchange_streams(void)
 {
-	const int door = server(SOCK_STREAM, ALLOWED), from = client(SOCK_STREAM, ALLOWED, NULL);
+	const int limiter = server(SOCK_STREAM, ALLOWED), from = client(SOCK_STREAM, ALLOWED, NULL);
 	int to;
 
-	must(ready(door, POLLIN, PATIENCE_MS), "TCP does not connect");
-	to = accept4(door, NULL, NULL, SOCK_NONBLOCK);
+	must(ready(limiter, POLLIN, PATIENCE_MS), "TCP does not connect");
+	to = accept4(limiter, NULL, NULL, SOCK_NONBLOCK);
 	stream(from, to);
 	stream(to, from);
-	close(door);
+	close(limiter);
 }
 
 /* ---- Denied traffic -------------------------------------------------------------------------- */
@@ -206,7 +206,7 @@ static void send_denied(bool open, const char *forged)
 {
 	const int ms = open ? PATIENCE_MS : 0;
 	const int dropped = server(SOCK_DGRAM, DROPPED), rejected = server(SOCK_DGRAM, REJECTED);
-	const int allowed = server(SOCK_DGRAM, ALLOWED), door = server(SOCK_STREAM, REJECTED);
+	const int allowed = server(SOCK_DGRAM, ALLOWED), limiter = server(SOCK_STREAM, REJECTED);
 	const int raw = socket(family, SOCK_RAW | SOCK_NONBLOCK, IPPROTO_TCP);
 	const int refused = client(SOCK_STREAM, REJECTED, NULL);
 	const int silent = client(SOCK_STREAM, DROPPED, NULL);
@@ -231,10 +231,10 @@ static void send_denied(bool open, const char *forged)
 	must(has_denied_segment(raw, ms) == open,
 	     open ? "TCP does not arrive at all ports" : "denied TCP arrives");
 	close(silent);
-	close(door);
+	close(limiter);
 }
 
-/* Nothing can follow on a shut way. The caller checks that these datagrams were counted. */
+/* Nothing can follow on a blocked way. The caller checks that these datagrams were counted. */
 static void send_in_vain(void)
 {
 	const int to = server(SOCK_DGRAM, ALLOWED);

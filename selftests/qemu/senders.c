@@ -74,7 +74,7 @@ struct frame {
 	union {
 		struct tcphdr tcp;
 		struct udphdr udp;
-		uint8_t room[128];
+		uint8_t capacity[128];
 	};
 };
 
@@ -146,7 +146,7 @@ static bool answers(const struct frame *frame, const struct kind *kind)
 	       (kind->protocol == IPPROTO_TCP
 			? frame->ip.protocol == IPPROTO_TCP && frame->tcp.source == htons(REJECTED)
 			: frame->ip.protocol == IPPROTO_ICMP &&
-				  !checksum(0, frame->room, ntohs(frame->ip.tot_len) - 20U));
+				  !checksum(0, frame->capacity, ntohs(frame->ip.tot_len) - 20U));
 }
 
 static void receive_at(enum station station)

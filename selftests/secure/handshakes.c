@@ -60,7 +60,7 @@ int main(int argc, char **argv)
 		return EXIT_FAILURE;
 	}
 	member = identity->certificate;
-	gate_init(&gate, &identity->charter.cluster);
+	gate_init(&gate, &identity->trust_bundle.cluster);
 	for (uint32_t i = 0; i < (uint32_t)atoi(argv[2]); i++) {
 		struct handshake_self self = {identity, 1, "10.99.0.4:7472"};
 		struct handshake handshake = {.index = i + 1};

@@ -20,7 +20,7 @@
 #include "sync/sync.h"
 
 #define STARTS	    1000 /* above the host's true number */
-#define INVENTED    (MEMBERS_MOST + 5000)
+#define INVENTED    (MEMBERS_MAX + 5000)
 #define FIRST_GHOST 100000
 
 static struct liar {
@@ -182,25 +182,25 @@ static void start(const char *folder, const char *address, const char *const *se
 		.vport_late = idle_no,
 		.vport_stranded = idle_no,
 		.vport_epoch = idle_none,
-		.vport_in_force = idle_no,
+		.vport_active = idle_no,
 		.vport_gone = idle_no,
 		.move_event = idle_move_event,
 		.vport_flows = idle_none,
 		.object_get = env_object_get,
 		.object_put = idle_object_put,
-		.policy_stage = idle_policy_stage,
+		.policy_prepare = idle_policy_prepare,
 		.policy_flip = idle_policy_flip,
 		.policy_keep = idle_policy_keep,
 		.entry_sign = env_entry_sign,
 		.entry_verify = env_entry_verify,
 		.member_changed = env_member_changed,
 	};
-	struct xport_config network = {.starts = STARTS,
+	struct xport_config network = {.incarnation = STARTS,
 				       .address = address,
 				       .on_datagram = on_message,
 				       .on_frame = on_message};
 	struct sync_config config = {
-		.starts = STARTS, .address = address, .seeds = seeds, .nr_seeds = 1};
+		.incarnation = STARTS, .address = address, .seeds = seeds, .nr_seeds = 1};
 	static struct certificate certificate; /* the core keeps its name */
 
 	if (sodium_init() < 0 || identity_load(folder, &network.identity) < 0) {
@@ -240,7 +240,7 @@ int main(int argc, char **argv)
 		xport_serve(liar.xport, now_ms());
 		if (now_ms() >= sync_next(liar.sync))
 			sync_tick(liar.sync, now_ms());
-		if (sync_living(liar.sync) < 2)
+		if (sync_alive(liar.sync) < 2)
 			continue;
 		invent_members();
 		if (!told)

@@ -41,7 +41,7 @@ static int64_t come_together(struct world *world)
 	world_boot(world);
 	while (!world->failure[0] && world->now < 300000) {
 		run_for(world, 1000);
-		if (world->now > 4000 && sync_living(world->hosts[0].sync) == world->nr_hosts &&
+		if (world->now > 4000 && sync_alive(world->hosts[0].sync) == world->nr_hosts &&
 		    nr_alike(world, sync_hash(world->hosts[0].sync)) == world->nr_hosts)
 			return world->now;
 	}
@@ -90,7 +90,7 @@ static int compare_times(const void *a, const void *b)
 int measure_spread(const struct measure *measure)
 {
 	struct world *world = large_world(measure);
-	int64_t most[RUMOURS], all[RUMOURS];
+	int64_t max[RUMOURS], all[RUMOURS];
 	bool ok;
 
 	if (!world)
@@ -102,26 +102,26 @@ int measure_spread(const struct measure *measure)
 		uint32_t others = host->id - 1;
 		int64_t begin = world->now;
 
-		most[i] = -1;
+		max[i] = -1;
 		sync_leave(host->sync);
 		host_schedule(world, host);
 		for (uint32_t heard = 0; heard < others && world->now < begin + TARGET_ALL_MS;) {
 			run_for(world, ROUND_MS / 4);
 			heard = nr_heard(world, host->id);
-			if (most[i] < 0 && heard * 100ULL >= others * 99ULL)
-				most[i] = world->now - begin;
+			if (max[i] < 0 && heard * 100ULL >= others * 99ULL)
+				max[i] = world->now - begin;
 		}
 		all[i] = world->now - begin;
-		if (most[i] < 0)
-			most[i] = all[i];
+		if (max[i] < 0)
+			max[i] = all[i];
 	}
-	qsort(most, RUMOURS, sizeof(most[0]), compare_times);
+	qsort(max, RUMOURS, sizeof(max[0]), compare_times);
 	qsort(all, RUMOURS, sizeof(all[0]), compare_times);
-	ok = most[RUMOURS * 99 / 100 - 1] <= TARGET_ROUNDS * ROUND_MS;
+	ok = max[RUMOURS * 99 / 100 - 1] <= TARGET_ROUNDS * ROUND_MS;
 	printf("%s a rumour reaches 99%% of the hosts within %.1f rounds p50, %.1f p99 (target "
 	       "%d)\n",
-	       ok ? "ok" : "not ok", (double)most[RUMOURS / 2] / ROUND_MS,
-	       (double)most[RUMOURS * 99 / 100 - 1] / ROUND_MS, TARGET_ROUNDS);
+	       ok ? "ok" : "not ok", (double)max[RUMOURS / 2] / ROUND_MS,
+	       (double)max[RUMOURS * 99 / 100 - 1] / ROUND_MS, TARGET_ROUNDS);
 	printf("%s a rumour reaches all hosts within %.1f s p50, %.1f s at most (target %d)\n",
 	       all[RUMOURS - 1] < TARGET_ALL_MS ? "ok" : "not ok", (double)all[RUMOURS / 2] / 1000,
 	       (double)all[RUMOURS - 1] / 1000, TARGET_ALL_MS / 1000);
@@ -133,7 +133,7 @@ int measure_spread(const struct measure *measure)
 int measure_idle(const struct measure *measure)
 {
 	struct world *world = large_world(measure);
-	double sum = 0, most = 0;
+	double sum = 0, max = 0;
 	uint64_t packets = 0;
 	bool ok;
 
@@ -149,13 +149,13 @@ int measure_idle(const struct measure *measure)
 		double kbits = (double)(host->bytes_out + host->bytes_in) * 8 / IDLE_MS;
 
 		sum += kbits;
-		most = kbits > most ? kbits : most;
+		max = kbits > max ? kbits : max;
 		packets += host->packets_out;
 	}
-	ok = most <= TARGET_IDLE_KBITS;
+	ok = max <= TARGET_IDLE_KBITS;
 	printf("%s an idle host exchanges %.1f kb/s, %.1f at most, and sends %.1f packets/s "
 	       "(target %d)\n",
-	       ok ? "ok" : "not ok", sum / world->nr_hosts, most,
+	       ok ? "ok" : "not ok", sum / world->nr_hosts, max,
 	       (double)packets / world->nr_hosts * 1000 / IDLE_MS, TARGET_IDLE_KBITS);
 	world_free(world);
 	return ok ? EXIT_SUCCESS : EXIT_FAILURE;

@@ -41,7 +41,7 @@ static void appear(struct world *world, uint32_t index)
 		sync_move_rollback(host->sync, vport->id);
 		break;
 	case VPORT_PREPARED:
-	case VPORT_STAGED:
+	case VPORT_COMPLETE:
 	case VPORT_PULLING:
 		sync_move_activate(host->sync, vport->id);
 		break;
@@ -153,9 +153,9 @@ static uint32_t any_host(struct world *world)
 	return (uint32_t)world_below(world, world->nr_hosts);
 }
 
-static int64_t some_time(struct world *world, int64_t most)
+static int64_t some_time(struct world *world, int64_t max)
 {
-	return world->now + 500 + (int64_t)world_below(world, (uint64_t)most);
+	return world->now + 500 + (int64_t)world_below(world, (uint64_t)max);
 }
 
 static void do_flow(struct world *world, struct trouble *trouble)
@@ -455,9 +455,9 @@ const char *world_unsettled(const struct world *world, char text[128])
 	for (uint32_t i = 0; i < world->nr_hosts; i++) {
 		const struct sim_host *host = &world->hosts[i];
 
-		if (sync_living(host->sync) != world->nr_hosts) {
+		if (sync_alive(host->sync) != world->nr_hosts) {
 			snprintf(text, 128, "host %u sees %zu living hosts", host->id,
-				 sync_living(host->sync));
+				 sync_alive(host->sync));
 			return text;
 		}
 		if (sync_hash(host->sync) != hash) {
@@ -522,7 +522,7 @@ void scenario_run(struct world *world, enum scenario scenario)
 	if (scenario == SCENARIO_SHARE || (scenario == SCENARIO_ALL && world_chance(world, 0.5)))
 		world_share(world);
 	world_boot(world);
-	world->refuse_room = scenario != SCENARIO_CALM;
+	world->refuse_capacity = scenario != SCENARIO_CALM;
 	while (!world->failure[0] && world->now < TROUBLE_MS) {
 		run_until(world,
 			  trouble.act_ms < trouble.hook_ms ? trouble.act_ms : trouble.hook_ms);
@@ -542,7 +542,7 @@ void scenario_run(struct world *world, enum scenario scenario)
 
 	world_log(world, "all faults have ended");
 	world->trap_type = 0;
-	world->refuse_room = false;
+	world->refuse_capacity = false;
 	while (!world->failure[0] && world->now < TROUBLE_MS + PATIENCE_MS) {
 		heal(world, &trouble, true);
 		run_until(world, world->now + HOOK_MS);

@@ -13,9 +13,9 @@ static bool connected(const struct sim_host *host)
 	return !world->store.down && !(world->partitioned && host->side);
 }
 
-static int64_t soon(struct world *world, int64_t most)
+static int64_t soon(struct world *world, int64_t max)
 {
-	return world->now + 1 + (int64_t)world_below(world, (uint64_t)most);
+	return world->now + 1 + (int64_t)world_below(world, (uint64_t)max);
 }
 
 static uint32_t object_generation(const struct digest *name)
@@ -86,11 +86,11 @@ static int store_swap(struct sim_host *host)
 	if (host->client.revision != (store->now.writer ? store->revision : 0))
 		return -EAGAIN;
 	store_objects(host, &next->active);
-	store_objects(host, &next->staged);
+	store_objects(host, &next->prepared);
 	store->now.manifest = *next;
 	store->now.writer = host->id;
 	world_log(world, "host %u writes to the store: active %u, staged %u", host->id,
-		  next->active.number, next->staged.number);
+		  next->active.number, next->prepared.number);
 	store_changed(world);
 	host->client.revision = store->revision;
 	return 0;
@@ -239,7 +239,8 @@ void store_rewind(struct world *world)
 	world->store.now = world->store.backup;
 	world->store.rewound = true;
 	world_log(world, "the store is restored from its backup: active %u, staged %u",
-		  world->store.now.manifest.active.number, world->store.now.manifest.staged.number);
+		  world->store.now.manifest.active.number,
+		  world->store.now.manifest.prepared.number);
 	store_changed(world);
 }
 
@@ -248,7 +249,7 @@ const char *store_unsettled(const struct world *world)
 	const struct manifest *manifest = &world->store.now.manifest;
 	bool lost = false;
 
-	if (manifest->staged.number)
+	if (manifest->prepared.number)
 		return "a generation is staged in the store";
 	for (uint32_t i = 0; i < world->nr_hosts; i++) {
 		lost |= world->hosts[i].disk_lost;

@@ -68,14 +68,14 @@ static void push(struct world *world, int64_t at, uint32_t host, struct packet *
 	struct event event = {at, ++world->order, host, packet};
 	size_t hole;
 
-	if (world->nr_heap == world->room_heap) {
-		size_t room = world->room_heap ? 2 * world->room_heap : 256;
-		struct event *heap = realloc(world->heap, room * sizeof(*heap));
+	if (world->nr_heap == world->capacity_heap) {
+		size_t capacity = world->capacity_heap ? 2 * world->capacity_heap : 256;
+		struct event *heap = realloc(world->heap, capacity * sizeof(*heap));
 
 		if (!heap)
 			abort();
 		world->heap = heap;
-		world->room_heap = room;
+		world->capacity_heap = capacity;
 	}
 	for (hole = world->nr_heap++; hole; hole = (hole - 1) / 2) {
 		if (!before(&event, &world->heap[(hole - 1) / 2]))
@@ -143,12 +143,12 @@ static struct packet *packet_new(struct world *world, const void *bytes, size_t 
 	if (packet) {
 		*list = packet->next_free;
 	} else {
-		uint32_t room = small ? WIRE_DATAGRAM : WIRE_FRAME;
+		uint32_t capacity = small ? WIRE_DATAGRAM : WIRE_FRAME;
 
-		packet = malloc(sizeof(*packet) + room);
+		packet = malloc(sizeof(*packet) + capacity);
 		if (!packet)
 			abort();
-		packet->room = room;
+		packet->capacity = capacity;
 	}
 	packet->nr = (uint32_t)nr;
 	memcpy(packet->bytes, bytes, nr);
@@ -158,7 +158,7 @@ static struct packet *packet_new(struct world *world, const void *bytes, size_t 
 static void packet_free(struct world *world, struct packet *packet)
 {
 	struct packet **list =
-		packet->room == WIRE_DATAGRAM ? &world->free_small : &world->free_large;
+		packet->capacity == WIRE_DATAGRAM ? &world->free_small : &world->free_large;
 
 	packet->next_free = *list;
 	*list = packet;
@@ -433,7 +433,7 @@ static int env_object_put(void *data, const struct digest *name, const uint8_t *
 	return 0;
 }
 
-static int env_policy_stage(void *data, const struct generation *generation)
+static int env_policy_prepare(void *data, const struct generation *generation)
 {
 	struct sim_host *host = data;
 
@@ -444,7 +444,7 @@ static int env_policy_stage(void *data, const struct generation *generation)
 		host->staging = generation->number;
 		return -EINPROGRESS;
 	}
-	host->staged = generation->number;
+	host->prepared = generation->number;
 	return 0;
 }
 
@@ -453,9 +453,9 @@ static int env_policy_flip(void *data, uint32_t generation)
 	struct sim_host *host = data;
 
 	world_log(host->world, "host %u flips to generation %u", host->id, generation);
-	if (host->staged != generation)
+	if (host->prepared != generation)
 		world_fail(host->world, "host %u flipped to %u but had staged %u", host->id,
-			   generation, host->staged);
+			   generation, host->prepared);
 	if (generation < host->flipped)
 		world_fail(host->world, "host %u went back from generation %u to %u", host->id,
 			   host->flipped, generation);
@@ -478,7 +478,7 @@ static void twin_clear(struct twin *twin)
 {
 	twin->attached = twin->active = twin->paused = twin->pausing = twin->late = false;
 	twin->activating = 0;
-	twin->was_in_force = 0;
+	twin->was_active = 0;
 	for (size_t i = 0; i < WORLD_KEYS; i++)
 		twin->flows[i].present = false;
 }
@@ -518,7 +518,7 @@ static struct flow_record shared_record(const struct world *world, uint32_t key,
 	if (world->shares) {
 		record.age_ms = (uint64_t)(world->now - flow->born);
 		record.rule = flow->birth;
-		record.life = flow->life;
+		record.incarnation = flow->incarnation;
 	}
 	return record;
 }
@@ -528,7 +528,7 @@ static void begin_flow(struct world *world, struct twin_flow *flow)
 	if (flow->present)
 		return;
 	flow->born = world->now;
-	flow->life = flow->buried;
+	flow->incarnation = flow->tombstone;
 	flow->birth = world->births < WORLD_BIRTHS - 1 ? ++world->births : 0;
 }
 
@@ -557,7 +557,7 @@ static void tell_killed(struct world *world, struct sim_host *host, uint32_t vpo
 		flow->untold = false;
 		flow->gone_epoch = flow->gone_owner = twin->epoch;
 		flow->gone_version = ++twin->version;
-		r = sync_flow_kill(host->sync, world->vports[vport].id, &name, flow->buried - 1,
+		r = sync_flow_kill(host->sync, world->vports[vport].id, &name, flow->tombstone - 1,
 				   flow->gone_version);
 		if (r)
 			world_fail(world, "host %u refused the end of a flow on vport %u: %d",
@@ -565,15 +565,15 @@ static void tell_killed(struct world *world, struct sim_host *host, uint32_t vpo
 	}
 }
 
-/* The kernel keeps a grave. The daemon learns of the kill if it lives to read the ring. */
+/* The kernel keeps a tombstone. The daemon learns of the kill if it lives to read the ring. */
 static void kill_flow(struct world *world, struct sim_host *host, uint32_t vport, uint32_t key)
 {
 	struct twin_flow *flow = &host_twin(host, vport)->flows[key];
 
 	flow->present = false;
 	flow->killed = flow->birth;
-	if (flow->buried <= flow->life)
-		flow->buried = flow->life + 1;
+	if (flow->tombstone <= flow->incarnation)
+		flow->tombstone = flow->incarnation + 1;
 	world->ended[flow->birth] = flow->birth;
 	flow->untold = is_read(world, host, vport);
 	if (flow->untold && world_chance(world, 0.7))
@@ -640,7 +640,7 @@ static int env_vport_prepare(void *data, struct uuid id, struct slice descriptio
 	if (description.nr != host->world->vports[vport].description_nr)
 		world_fail(host->world, "host %u got a wrong description of vport %u", host->id,
 			   vport);
-	if (host->world->refuse_room && world_chance(host->world, 0.1))
+	if (host->world->refuse_capacity && world_chance(host->world, 0.1))
 		return -ENOSPC;
 	/* A datapath may answer a move's request later. */
 	if (host->world->vports[vport].vm != host->id && world_chance(host->world, 0.3))
@@ -659,9 +659,9 @@ static void report_all(struct world *world, struct sim_host *host, uint32_t vpor
 		struct twin_flow *flow = &twin->flows[key];
 		struct dfw_flow_key name = flow_key(key);
 
-		if (flow->buried)
-			sync_flow_buried(host->sync, world->vports[vport].id, &name,
-					 flow->buried - 1);
+		if (flow->tombstone)
+			sync_flow_tombstone(host->sync, world->vports[vport].id, &name,
+					    flow->tombstone - 1);
 	}
 	for (uint32_t key = 0; key < WORLD_KEYS; key++) {
 		struct twin_flow *flow = &twin->flows[key];
@@ -670,7 +670,7 @@ static void report_all(struct world *world, struct sim_host *host, uint32_t vpor
 		if (!flow->present)
 			continue;
 		flow->epoch = twin->epoch;
-		/* Stay above the versions that the core has just used for graves. */
+		/* Stay above the versions that the core has just used for tombstones. */
 		if (world->shares && twin->active)
 			flow->version = ++twin->version;
 		if (flow->version > twin->version)
@@ -822,7 +822,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 	if (epoch > twin->epoch)
 		twin->version = 0;
 	for (size_t i = 0; i < WORLD_KEYS && epoch > twin->epoch; i++) {
-		twin->flows[i].buried = 0;
+		twin->flows[i].tombstone = 0;
 		twin->flows[i].untold = false;
 	}
 	for (size_t i = 0; i < WORLD_KEYS && rewritten; i++) {
@@ -837,7 +837,7 @@ static void activate(struct world *world, struct sim_host *host, uint32_t index,
 		vport->final_epoch = 0;
 	twin->attached = twin->active = true;
 	twin->paused = twin->pausing = twin->late = false;
-	twin->epoch = twin->accepted = twin->was_in_force = epoch;
+	twin->epoch = twin->accepted = twin->was_active = epoch;
 }
 
 /* Completes a pending activation. */
@@ -909,10 +909,10 @@ static uint64_t env_vport_epoch(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
 
-	return host_twin(host, sim_vport_index(host->world, id))->was_in_force;
+	return host_twin(host, sim_vport_index(host->world, id))->was_active;
 }
 
-static bool env_vport_in_force(void *data, struct uuid id)
+static bool env_vport_active(void *data, struct uuid id)
 {
 	struct sim_host *host = data;
 
@@ -958,7 +958,7 @@ static void env_flow_apply(void *data, struct uuid id, const struct flow_record 
 	flow->present = true;
 	flow->epoch = record->epoch;
 	flow->version = record->version;
-	flow->life = record->life;
+	flow->incarnation = record->incarnation;
 }
 
 /* Law H4 seen from outside: a flow never returns to a host that has seen its end. */
@@ -984,9 +984,9 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 	if (record->version > twin->version)
 		twin->version = record->version;
 	if (record->flags & FLOW_GONE) {
-		if (record->flags & FLOW_KILLED && flow->buried <= record->life)
-			flow->buried = record->life + 1;
-		if (flow->present && flow->life > record->life)
+		if (record->flags & FLOW_KILLED && flow->tombstone <= record->incarnation)
+			flow->tombstone = record->incarnation + 1;
+		if (flow->present && flow->incarnation > record->incarnation)
 			return;
 		flow->gone_epoch = flow->gone_owner = record->epoch;
 		flow->gone_version = record->version;
@@ -995,17 +995,17 @@ static void env_flow_share(void *data, struct uuid id, const struct flow_record 
 		flow->present = false;
 		return;
 	}
-	/* The kernel refuses buried flows, and never replaces a flow by an older one. */
-	if (record->life < flow->buried || (how == SHARE_JOIN && !flow->present) ||
-	    (flow->present && flow->life > record->life))
+	/* The kernel refuses tombstoned flows, and never replaces a flow by an older one. */
+	if (record->incarnation < flow->tombstone || (how == SHARE_JOIN && !flow->present) ||
+	    (flow->present && flow->incarnation > record->incarnation))
 		return;
 	flow->epoch = record->epoch;
 	flow->version = record->version;
-	if (!flow->present || (how != SHARE_JOIN && flow->life < record->life)) {
+	if (!flow->present || (how != SHARE_JOIN && flow->incarnation < record->incarnation)) {
 		flow->birth = record->rule;
 		flow->born = world->now - (int64_t)record->age_ms;
 	}
-	flow->life = record->life;
+	flow->incarnation = record->incarnation;
 	flow->present = true;
 	if (flow->birth && flow->birth == flow->killed && !world->forgetful)
 		world_fail(world, "host %u: flow %u of vport %u reappeared after its end", host->id,
@@ -1018,7 +1018,7 @@ static int env_flows_held(void *data, struct uuid id)
 	struct sim_host *host = data;
 
 	(void)id;
-	return host->world->refuse_room && world_chance(host->world, 0.05) ? -ENOSPC : 0;
+	return host->world->refuse_capacity && world_chance(host->world, 0.05) ? -ENOSPC : 0;
 }
 
 static void env_move_event(void *data, struct uuid id, enum move_result result)
@@ -1048,7 +1048,7 @@ static const struct sync_env env_template = {
 	.vport_late = env_vport_late,
 	.vport_stranded = env_vport_stranded,
 	.vport_epoch = env_vport_epoch,
-	.vport_in_force = env_vport_in_force,
+	.vport_active = env_vport_active,
 	.vport_gone = env_vport_gone,
 	.flow_apply = env_flow_apply,
 	.flow_share = env_flow_share,
@@ -1056,7 +1056,7 @@ static const struct sync_env env_template = {
 	.move_event = env_move_event,
 	.object_get = env_object_get,
 	.object_put = env_object_put,
-	.policy_stage = env_policy_stage,
+	.policy_prepare = env_policy_prepare,
 	.policy_flip = env_policy_flip,
 	.policy_keep = env_policy_keep,
 	.policy_commit = store_env_commit,
@@ -1105,15 +1105,15 @@ void host_start(struct world *world, struct sim_host *host)
 {
 	struct sync_config config = {
 		.host = host->id,
-		.starts = ++host->starts,
+		.incarnation = ++host->incarnation,
 		.name = host->address,
 		.address = host->address,
 		.seeds = host->seeds,
 		.nr_seeds = host->nr_seeds,
 		.replicas = world->replicas,
 		.min_age_ms = 2000,
-		.replica_room = 1000000,
-		.writer = host->id == 1 && host->starts == 1,
+		.replica_capacity = 1000000,
+		.writer = host->id == 1 && host->incarnation == 1,
 		.shared_store = world->store.used,
 	};
 
@@ -1126,7 +1126,7 @@ void host_start(struct world *world, struct sim_host *host)
 	host->sync = sync_new(&config, &host->env, host_clock(host));
 	if (!host->sync)
 		abort();
-	host->flipped = host->staged = host->staging = 0;
+	host->flipped = host->prepared = host->staging = 0;
 	memset(host->certified, 0, sizeof(host->certified));
 	if (world->nr_hosts < WORLD_SIGNED_HOSTS &&
 	    sync_certificate(host->sync, (struct slice){(const uint8_t *)"certificate", 11}))
@@ -1217,7 +1217,7 @@ bool world_step(struct world *world, int64_t until)
 				sync_bulk_ready(host->sync, host_clock(host), host->bulk_refused);
 			host->bulk_refused = 0;
 			sync_tick(host->sync, host_clock(host));
-			if (host->staging != host->staged)
+			if (host->staging != host->prepared)
 				sync_policy_continue(host->sync, host_clock(host));
 			end_pauses(world, host);
 			check_known(world, host);

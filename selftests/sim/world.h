@@ -27,9 +27,10 @@ struct twin_flow {
 	int64_t born;	 /* world's time */
 	uint32_t birth;	 /* which flow of that key this is: the first packet that any member saw */
 	uint32_t killed; /* the newest birth whose end this host has seen */
-	uint64_t life;
-	uint64_t buried; /* the grave, which outlives the daemon: lower lives are buried */
-	bool untold;	 /* the daemon has not read the last kill yet */
+	uint64_t incarnation;
+	/* the tombstone, which outlives the daemon: lower incarnations are tombstoned */
+	uint64_t tombstone;
+	bool untold; /* the daemon has not read the last kill yet */
 };
 
 /* A vport's state in a host's kernel. It survives the daemon. */
@@ -44,9 +45,9 @@ struct twin {
 	bool late;	 /* packets of the VM have passed that it has not seen */
 	bool unreported; /* the daemon was started again, and knows nothing of the flows yet */
 	uint64_t epoch;
-	uint64_t was_in_force; /* the epoch, since it was made here; 0: in none */
-	uint64_t accepted;     /* highest epoch of which the host has acknowledged a write */
-	uint64_t version;      /* given to the last change */
+	uint64_t was_active; /* the epoch, since it was made here; 0: in none */
+	uint64_t accepted;   /* highest epoch of which the host has acknowledged a write */
+	uint64_t version;    /* given to the last change */
 	struct twin_flow flows[WORLD_KEYS];
 };
 
@@ -83,7 +84,7 @@ struct sim_vport {
 
 struct sim_host {
 	uint32_t id;
-	uint32_t starts;
+	uint32_t incarnation;
 	struct sync *sync; /* NULL: down */
 	struct world *world;
 	struct sync_env env;
@@ -105,8 +106,8 @@ struct sim_host {
 	bool objects[WORLD_GENERATIONS];
 	/* kernel */
 	struct twin **twins; /* by vport, NULL: never touched */
-	uint32_t staged, flipped;
-	/* the generation being staged; the second request for it succeeds */
+	uint32_t prepared, flipped;
+	/* the generation being prepared; the second request for it succeeds */
 	uint32_t staging;
 	struct store_client client;
 	uint32_t bulk_refused; /* the last host whose frames were refused; 0: none */
@@ -116,7 +117,7 @@ struct sim_host {
 struct packet {
 	struct packet *next_free;
 	uint32_t from, to;
-	uint32_t nr, room;
+	uint32_t nr, capacity;
 	bool bulk;
 	uint8_t bytes[];
 };
@@ -135,7 +136,7 @@ struct world {
 	uint64_t nr_events;
 	uint64_t order;
 	struct event *heap;
-	size_t nr_heap, room_heap;
+	size_t nr_heap, capacity_heap;
 	struct packet *free_small, *free_large;
 
 	struct sim_host *hosts; /* ids 1..nr_hosts at index 0.. */
@@ -148,7 +149,7 @@ struct world {
 	int64_t delay_min, delay_max;
 	bool partitioned;
 	uint32_t one_way_from, one_way_to; /* 0: none */
-	bool refuse_room;		   /* vport_prepare refuses now and then */
+	bool refuse_capacity;		   /* vport_prepare refuses now and then */
 
 	/* A trap. When a message of this type is sent, its sender or receiver dies. For an enum
 	 * trap, the host that reaches that step dies. 0: none */

@@ -79,7 +79,7 @@ int main(void)
 		CHECK(times_read[GENERATION_DAMAGED] == 1);
 	}
 	TEST("names that two generations share are stored once")
-	CHECK(names->former.nr == 3);
+	CHECK(names->previous.nr == 3);
 	rule_names_free(names);
 	return check_done();
 }

@@ -37,7 +37,7 @@ static const struct hosted_vport vport = {
 #define NO_RULES  "default in drop\ndefault out drop\n"
 #define ALL_RULES NO_RULES "all: allow from 0.0.0.0/0, ::/0 to 0.0.0.0/0, ::/0\n"
 
-/* Brings the rules into force with one switch set, and keeps the flows. */
+/* Activates the rules with one switch set, and keeps the flows. */
 static void turn(const char *name, bool on, const char *rules)
 {
 	char text[1024];
@@ -284,7 +284,7 @@ static void try_learn(bool allowed)
 	PASSES_IF(allowed, in(offer(&peer, &behind, false)), "default");
 	CHECK_TEXT(out(arp(&behind, &peer, 1)), "arp-spoof");
 	/* dfwd has heard no answer. */
-	host_map_update(&limits, &key, &(struct dfw_limit){DFW_QUESTION_FREE}, BPF_ANY);
+	host_map_update(&limits, &key, &(struct dfw_limit){DFW_PROBE_FREE}, BPF_ANY);
 	PASSES_IF(allowed, out(arp(&behind, &peer, 1)), "arp-spoof");
 }
 
@@ -545,7 +545,7 @@ int main(void)
 	test_dhcp();
 	test_hairpin();
 	test_retransmissions();
-	compiled_free(in_force.compiled);
-	policy_free(in_force.policy);
+	compiled_free(current.compiled);
+	policy_free(current.policy);
 	return check_done();
 }

@@ -878,7 +878,7 @@ int main(void)
 	test_names_in_rules();
 	test_names_and_connections();
 	test_slowly();
-	compiled_free(in_force.compiled);
-	policy_free(in_force.policy);
+	compiled_free(current.compiled);
+	policy_free(current.policy);
 	return check_done();
 }

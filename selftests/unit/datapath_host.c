@@ -604,9 +604,9 @@ static void test_reject(void)
 
 /* ---- The classifier -------------------------------------------------------------------------- */
 
-static const char *const places[] = {"10.0.0.0/8", "10.1.0.0/16",    "10.1.2.0/24", "10.1.2.3",
-				     "0.0.0.0/0",  "fd00::/8",	     "fd01::/16",   "fd01::5",
-				     "::/0",	   "192.168.0.0/25", "10.0.0.2",    "224.0.0.0/4"};
+static const char *const indices[] = {"10.0.0.0/8", "10.1.0.0/16",    "10.1.2.0/24", "10.1.2.3",
+				      "0.0.0.0/0",  "fd00::/8",	      "fd01::/16",   "fd01::5",
+				      "::/0",	    "192.168.0.0/25", "10.0.0.2",    "224.0.0.0/4"};
 static const char *const services[] = {
 	"tcp 80",      "tcp 1-1023",	 "udp 53",    "udp 1024-65535", "tcp",
 	"udp",	       "sctp 9",	 "icmp-echo", "icmp6-echo",	"protocol gre",
@@ -614,30 +614,30 @@ static const char *const services[] = {
 
 static char *random_policy(void)
 {
-	size_t room = 1 << 18, at = 0;
-	char *text = calloc(1, room);
+	size_t capacity = 1 << 18, at = 0;
+	char *text = calloc(1, capacity);
 	uint32_t nr_tiers = 1 + below(3), nr_rules = 1 + (below(4) ? below(12) : below(1500));
 
 	for (uint32_t tier = 0; text && tier < nr_tiers; tier++) {
-		at += (size_t)snprintf(text + at, room - at, "tier t%u {\n", tier);
+		at += (size_t)snprintf(text + at, capacity - at, "tier t%u {\n", tier);
 		for (uint32_t i = 0; i < nr_rules; i++) {
 			static const char *const actions[] = {"allow", "drop", "reject", "pass"};
 			static const char *const ways[] = {"in", "out", ""};
 
-			at += (size_t)snprintf(text + at, room - at, " r%u: %s %s", i,
+			at += (size_t)snprintf(text + at, capacity - at, " r%u: %s %s", i,
 					       actions[below(4)], ways[below(3)]);
 			if (below(3) || nr_rules > 12)
-				at += (size_t)snprintf(text + at, room - at, " from %s%s",
-						       below(6) ? "" : "not ", places[below(12)]);
+				at += (size_t)snprintf(text + at, capacity - at, " from %s%s",
+						       below(6) ? "" : "not ", indices[below(12)]);
 			if (!below(3))
-				at += (size_t)snprintf(text + at, room - at, " to %s",
-						       places[below(12)]);
+				at += (size_t)snprintf(text + at, capacity - at, " to %s",
+						       indices[below(12)]);
 			if (below(4) || nr_rules > 12)
-				at += (size_t)snprintf(text + at, room - at, " service %s",
+				at += (size_t)snprintf(text + at, capacity - at, " service %s",
 						       services[below(14)]);
-			at += (size_t)snprintf(text + at, room - at, "\n");
+			at += (size_t)snprintf(text + at, capacity - at, "\n");
 		}
-		at += (size_t)snprintf(text + at, room - at, "}\n");
+		at += (size_t)snprintf(text + at, capacity - at, "}\n");
 	}
 	return text;
 }

@@ -90,9 +90,9 @@ static void tell_counters(uint32_t slot, enum dfw_direction direction)
 /* Whether the frame passed. */
 static bool send_both(uint32_t vport, bool out, const struct frame *f, const context_t *how)
 {
-	uint32_t place = PACKET_PLACE_TRAFFIC;
+	uint32_t index = PACKET_INDEX_TRAFFIC;
 	enum dfw_direction direction = out ? DFW_OUT : DFW_IN;
-	struct packet *p = host_map_lookup(&packets, &place);
+	struct packet *p = host_map_lookup(&packets, &index);
 	context_t one = *how, other = *how;
 	unsigned int events_of_one;
 	const char *difference;
@@ -109,9 +109,9 @@ static bool send_both(uint32_t vport, bool out, const struct frame *f, const con
 	passed += action == TC_ACT_UNSPEC;
 	by_lane += memcmp(p->source_mac, untouched, sizeof(untouched)) == 0;
 	nr_events = 0;
-	host_map_clear(&event_rations);
+	host_map_clear(&event_limits);
 	wanted = host_run_fully(TWIN(vport), direction, &other);
-	host_map_clear(&event_rations);
+	host_map_clear(&event_limits);
 	difference = host_difference(vport, TWIN(vport));
 	same = action == wanted && nr_events == events_of_one && one.len == other.len &&
 	       memcmp(one.bytes, other.bytes, one.len) == 0;

@@ -116,7 +116,7 @@ static struct dfw_device describe(uint32_t device)
 	struct dfw_device value = {.bridge = d->bridge,
 				   .pvid = d->pvid,
 				   .heard_ns = (AGEING - 2) * SECOND,
-				   .place = device == UPLINK};
+				   .index = device == UPLINK};
 
 	if (d->up)
 		value.flags |= DFW_DEVICE_FORWARDS;

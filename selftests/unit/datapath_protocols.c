@@ -717,7 +717,7 @@ int main(void)
 	test_ethertypes();
 	test_without_flow();
 	test_edges();
-	compiled_free(in_force.compiled);
-	policy_free(in_force.policy);
+	compiled_free(current.compiled);
+	policy_free(current.policy);
 	return check_done();
 }

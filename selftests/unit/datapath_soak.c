@@ -69,7 +69,7 @@ struct event {
 };
 
 static struct event *heap;
-static size_t nr_events, heap_room;
+static size_t nr_events, heap_capacity;
 static uint64_t now_us, event_order;
 
 static bool sooner(const struct event *a, const struct event *b)
@@ -81,14 +81,14 @@ static void event_add(struct event event)
 {
 	size_t at = nr_events++;
 
-	if (nr_events > heap_room) {
-		size_t room = 2 * heap_room + 1024;
-		struct event *larger = realloc(heap, room * sizeof(*heap));
+	if (nr_events > heap_capacity) {
+		size_t capacity = 2 * heap_capacity + 1024;
+		struct event *larger = realloc(heap, capacity * sizeof(*heap));
 
 		if (!larger)
 			abort();
 		heap = larger;
-		heap_room = room;
+		heap_capacity = capacity;
 	}
 	event.order = event_order++;
 	for (; at && sooner(&event, &heap[(at - 1) / 2]); at = (at - 1) / 2)
@@ -118,7 +118,7 @@ static struct event event_next(void)
 #define MSS	     1000
 #define WINDOW	     (4 * MSS)
 #define RTO_US	     300000
-#define MOST_TRIES   8
+#define MAX_TRIES    8
 #define TIME_WAIT_US 60000000
 #define KEEPALIVE_US 7200000000ULL
 
@@ -151,14 +151,14 @@ struct report {
 
 static struct talk *talks;
 static struct report *reports; /* [talk][conversation][end] */
-static uint32_t nr_talks, most_conversations;
+static uint32_t nr_talks, max_conversations;
 static bool guarded; /* this run uses the datapath */
 static uint64_t nr_frames, nr_refused;
 static uint32_t loud = UINT32_MAX; /* the talk whose packets are printed */
 
 static struct report *report_of(const struct talk *t, uint32_t number, int end)
 {
-	return &reports[((size_t)(t - talks) * most_conversations + number) * 2 + (size_t)end];
+	return &reports[((size_t)(t - talks) * max_conversations + number) * 2 + (size_t)end];
 }
 
 static void tell(const struct talk *t, int end, enum outcome outcome)
@@ -304,10 +304,10 @@ static void pump(struct talk *t, int me)
 	struct end *e = &t->ends[me];
 
 	while (later(e->wanted, e->next) && later(e->una + WINDOW, e->next)) {
-		uint32_t bytes = e->wanted - e->next, room = e->una + WINDOW - e->next;
+		uint32_t bytes = e->wanted - e->next, capacity = e->una + WINDOW - e->next;
 
 		bytes = bytes < MSS ? bytes : MSS;
-		bytes = bytes < room ? bytes : room;
+		bytes = bytes < capacity ? bytes : capacity;
 		e->next += bytes;
 		say(t, me, e->next - bytes, bytes, TH_ACK | TH_PSH);
 	}
@@ -346,7 +346,7 @@ static void on_timer(struct talk *t, int me)
 		e->phase = CLOSED;
 	if (e->phase == CLOSED)
 		return;
-	if (++e->tries > MOST_TRIES) {
+	if (++e->tries > MAX_TRIES) {
 		ends_as(t, me, GAVE_UP);
 		return;
 	}
@@ -657,8 +657,8 @@ static size_t compare(const struct report *with, const struct report *without, s
 	size_t differ = 0;
 
 	for (uint32_t talk = 0; talk < nr_talks; talk++)
-		for (uint32_t i = 0; i < most_conversations * 2; i++) {
-			size_t at = (size_t)talk * most_conversations * 2 + i;
+		for (uint32_t i = 0; i < max_conversations * 2; i++) {
+			size_t at = (size_t)talk * max_conversations * 2 + i;
 
 			*compared += without[at].outcome != NOTHING;
 			if (with[at].outcome == without[at].outcome &&
@@ -703,8 +703,8 @@ int main(int argc, char **argv)
 
 	for (size_t i = 0; i < KINDS_OF_TRAFFIC; i++)
 		nr_talks += traffic[i].pairs;
-	most_conversations = hours * 360;
-	nr = (size_t)nr_talks * most_conversations * 2;
+	max_conversations = hours * 360;
+	nr = (size_t)nr_talks * max_conversations * 2;
 	talks = calloc(nr_talks, sizeof(*talks));
 	with = calloc(nr, sizeof(*with));
 	without = calloc(nr, sizeof(*without));

@@ -25,9 +25,9 @@ static uint64_t match_slowly(uint64_t tags, uint8_t tag)
 {
 	uint64_t tops = 0;
 
-	for (int place = 0; place < DFW_BUCKET_ENTRIES; place++)
-		if ((tags >> (8 * place) & 0xff) == tag)
-			tops |= 0x80ULL << (8 * place);
+	for (int index = 0; index < DFW_BUCKET_ENTRIES; index++)
+		if ((tags >> (8 * index) & 0xff) == tag)
+			tops |= 0x80ULL << (8 * index);
 	return tops;
 }
 
@@ -38,12 +38,12 @@ static void test_tags(void)
 		size_t wrong = 0;
 
 		for (uint32_t pair = 0; pair < 256 * 256; pair++)
-			for (int place = 0; place < 8; place++) {
+			for (int index = 0; index < 8; index++) {
 				uint8_t tag = (uint8_t)pair, other = (uint8_t)(pair >> 8);
 				uint64_t tags = other * TABLE_EACH_BYTE;
 
-				tags &= ~(0xffULL << (8 * place));
-				tags |= (uint64_t)tag << (8 * place);
+				tags &= ~(0xffULL << (8 * index));
+				tags |= (uint64_t)tag << (8 * index);
 				wrong += table_match(tags, tag) != match_slowly(tags, tag);
 				wrong += table_match(tags, other) != match_slowly(tags, other);
 			}
@@ -244,7 +244,7 @@ static void test_floods(void)
 			host_forget(0);
 			for (size_t i = 0; i < nr; i++)
 				CHECK(passes(&asked[i], 999, false));
-			/* One second of flood. The table has room for a fifth of it. */
+			/* One second of flood. The table has space for a fifth of it. */
 			for (uint16_t port = 1024; port < 21024; port++)
 				passes(&asked[flood], port, false);
 			for (size_t i = 0; i < nr; i++)
@@ -526,14 +526,14 @@ static void test_growth_at_random(void)
 	}
 }
 
-static void test_full_graves(void)
+static void test_full_tombstones(void)
 {
 	const struct dfw_flow_key key = nth(1), other = nth(2);
 
 	host_forget(0);
-	for (uint64_t i = 0; i < DFW_MAX_GRAVES; i++)
-		host_map_update(&graves, &(struct dfw_grave_key){.epoch = i}, &(struct dfw_grave){},
-				BPF_ANY);
+	for (uint64_t i = 0; i < DFW_MAX_TOMBSTONES; i++)
+		host_map_update(&graves, &(struct dfw_tombstone_key){.epoch = i},
+				&(struct dfw_tombstone){}, BPF_ANY);
 	vport_numbers()->adopts_until_ns = UINT64_MAX;
 	TEST("an expired flow without room for its grave is counted, and adoption goes on")
 	{
@@ -570,7 +570,7 @@ int main(void)
 	test_over();
 	test_growth();
 	test_growth_at_random();
-	test_full_graves();
+	test_full_tombstones();
 	compiled_free(compiled);
 	policy_free(policy);
 	return check_done();

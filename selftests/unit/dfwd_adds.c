@@ -22,7 +22,7 @@
 	"  c: allow in to db service tcp 7002\n"    \
 	"}\n"
 #define SERVICES 3
-#define MOST_VMS 64
+#define MAX_VMS	 64
 
 #define TEN(text) text text text text text text text text text text
 #define LONG_TEXT TEN(TEN("xy"))
@@ -51,8 +51,8 @@ static const struct {
 static uint8_t nr_vms;
 
 struct picture {
-	struct dfw_vport_config configs[MOST_VMS];
-	bool reaches[MOST_VMS][TAPS][SERVICES];
+	struct dfw_vport_config configs[MAX_VMS];
+	bool reaches[MAX_VMS][TAPS][SERVICES];
 };
 
 static bool reaches(int from, int to, uint16_t service)
@@ -111,7 +111,7 @@ static enum way add(const char *fields)
 	if (!CHECK(host_asks("vport-add", vport)))
 		printf("# %s\n", host->said);
 	stat(path, &after);
-	/* Former versions read the file in this way. */
+	/* Previous versions read the file in this way. */
 	file = json_load_file(path, 0, NULL);
 	CHECK(json_array_size(json_object_get(file, "vports")) == nr_vms);
 	return before.st_ino == after.st_ino ? SHORT : LONG;
@@ -198,10 +198,10 @@ int main(void)
 	{
 		int rewritten = 0;
 
-		while (nr_vms < MOST_VMS)
+		while (nr_vms < MAX_VMS)
 			rewritten += add("{\"tags\": {\"role\": \"web\"}}") == LONG;
 		CHECK(rewritten >= 1 && rewritten <= 3);
-		CHECK(reaches(MOST_VMS, 2, 7000) && !reaches(MOST_VMS, 2, 7001));
+		CHECK(reaches(MAX_VMS, 2, 7000) && !reaches(MAX_VMS, 2, 7001));
 		check_against_restart();
 	}
 	TEST("conflicts follow a vport's address, MAC and device")

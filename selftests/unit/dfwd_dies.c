@@ -8,7 +8,7 @@
  */
 #include "dfwd_xdp.h"
 
-/* Ports 7001 and 7002 show which policy is in force at a vport. */
+/* Ports 7001 and 7002 show which policy is active at a vport. */
 #define POLICY(port)                                                 \
 	"default in drop\ndefault out allow\n"                       \
 	"group web { tag role=web }\n"                               \
@@ -336,7 +336,7 @@ static bool dfwd_died(void)
 	return dfwd_reap(0);
 }
 
-/* An answered request must be in force. An unanswered request may be. */
+/* An answered request must be active. An unanswered request may be. */
 static bool settled(const struct scenario *scenario, bool answered)
 {
 	enum state state = scenario->by_packets();
@@ -486,7 +486,7 @@ static bool each_call_of_a_new_device(void)
 }
 
 /* dfwd starts on the pins of another build, whose maps it cannot reuse, and dies. Then the same
- * build starts again, or with `back` the former build. */
+ * build starts again, or with `back` the previous build. */
 static bool dies_in_upgrade(unsigned int call, const char *to, bool back, bool *died)
 {
 	const struct scenario upgrade = {.name = "an upgrade", .by_packets = policy_by_packets};

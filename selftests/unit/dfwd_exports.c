@@ -46,13 +46,13 @@ static void export_end(void)
 static bool http_has(const char *request, const char *name, const char *wanted)
 {
 	_cleanup_close_ int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	const size_t room = 1 << 20;
+	const size_t capacity = 1 << 20;
 
 	free(printed);
-	printed = calloc(1, room);
+	printed = calloc(1, capacity);
 	return connect(fd, (struct sockaddr *)&place, sizeof(place)) == 0 &&
 	       dprintf(fd, "%s HTTP/1.0\r\nHost: %s\r\n\r\n", request, name) > 0 &&
-	       recv(fd, printed, room - 1, MSG_WAITALL) > 0 &&
+	       recv(fd, printed, capacity - 1, MSG_WAITALL) > 0 &&
 	       (*wanted == '[' ? has_json : has_words)(printed, wanted);
 }
 

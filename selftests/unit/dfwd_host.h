@@ -383,14 +383,15 @@ static inline json_t *host_vport(uint8_t vm)
 
 /* Lists a device's programs in order: the links, then the clsact filters at dfwd's priorities and
  * handles. */
-static inline uint32_t device_programs(uint32_t ifindex, bool egress, uint32_t *ids, uint32_t room)
+static inline uint32_t device_programs(uint32_t ifindex, bool egress, uint32_t *ids,
+				       uint32_t capacity)
 {
 	static const uint32_t filters[][2] = {{1, 0xdef}, {1, 0xdf0}, {1, 0xdf2}, {2, 0xdf1}};
-	uint32_t nr = room;
+	uint32_t nr = capacity;
 
 	if (bpf_prog_query((int)ifindex, egress ? TCX_EGRESS : TCX_INGRESS, 0, NULL, ids, &nr) < 0)
 		host_fail("cannot ask for the programs of a device");
-	for (uint32_t i = 0; i < ARRAY_SIZE(filters) && nr < room; i++) {
+	for (uint32_t i = 0; i < ARRAY_SIZE(filters) && nr < capacity; i++) {
 		LIBBPF_OPTS(bpf_tc_hook, hook, .ifindex = (int)ifindex,
 			    .attach_point = egress ? BPF_TC_EGRESS : BPF_TC_INGRESS);
 		LIBBPF_OPTS(bpf_tc_opts, filter, .priority = filters[i][0],

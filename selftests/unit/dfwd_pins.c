@@ -62,7 +62,7 @@ static void test_xdp_stays(void)
 		CHECK(starts_with_uplink());
 		CHECK(unlink(PINS "paths") == 0);
 		CHECK(!detaches() && xdp_program());
-		for (size_t i = 0; i < MOST_DEVICES; i++)
+		for (size_t i = 0; i < MAX_DEVICES; i++)
 			world->devices[i].xdp = 0;
 		CHECK(detaches());
 	}
@@ -106,7 +106,7 @@ int main(void)
 	test_unreadable(PINS "vports");
 	test_unreadable(PINS "uplink_list");
 	test_unreadable(PINS "uplinks");
-	test_unreadable("/sys/fs/bpf/dfw/t" DFW_SHUT_SUFFIX);
+	test_unreadable("/sys/fs/bpf/dfw/t" DFW_BLOCKER_SUFFIX);
 	test_unreadable(PINS "paths");
 	test_xdp_stays();
 	return host_end();

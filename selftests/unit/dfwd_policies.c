@@ -347,13 +347,13 @@ static bool skips_to_last_revision(void)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int map = bpf_obj_get(pin_path(host->instance, "active", path));
-	struct dfw_revision in_force;
+	struct dfw_revision current;
 
 	dfwd_end(SIGTERM);
-	if (bpf_map_lookup_elem(map, &(uint32_t){0}, &in_force) < 0)
+	if (bpf_map_lookup_elem(map, &(uint32_t){0}, &current) < 0)
 		return false;
-	in_force.revision = UINT16_MAX - 2;
-	return bpf_map_update_elem(map, &(uint32_t){0}, &in_force, BPF_ANY) == 0 && dfwd_start();
+	current.revision = UINT16_MAX - 2;
+	return bpf_map_update_elem(map, &(uint32_t){0}, &current, BPF_ANY) == 0 && dfwd_start();
 }
 
 static void test_wrap(void)

@@ -360,9 +360,9 @@ static const char *refusal_of(int code, const char *error)
 	return text;
 }
 
-static void to_base64(char *text, size_t room, const void *bytes, size_t nr)
+static void to_base64(char *text, size_t capacity, const void *bytes, size_t nr)
 {
-	sodium_bin2base64(text, room, bytes, nr, sodium_base64_VARIANT_ORIGINAL);
+	sodium_bin2base64(text, capacity, bytes, nr, sodium_base64_VARIANT_ORIGINAL);
 }
 
 /* A record as the client of host `writer` would write it. */
@@ -449,7 +449,7 @@ static const char *not_swapped(int revision, const char *pair)
 }
 
 static const struct manifest five = {.term = 1, .active = {.number = 5}};
-static const struct manifest six = {.term = 1, .active = {.number = 5}, .staged = {.number = 6}};
+static const struct manifest six = {.term = 1, .active = {.number = 5}, .prepared = {.number = 6}};
 
 static void open_both(struct server *server, struct host *host)
 {
@@ -762,7 +762,8 @@ static void writing(void)
 		CHECK(!etcd_commit(host.etcd, 12, &six));
 		CHECK(etcd_commit(host.etcd, 12, &six) == -EBUSY);
 		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == 0 && host.revision == 13 && host.manifest.staged.number == 6);
+		CHECK(host.result == 0 && host.revision == 13 &&
+		      host.manifest.prepared.number == 6);
 		CHECK(server.txns == 1);
 		close_both(&server, &host);
 	}
@@ -770,7 +771,7 @@ static void writing(void)
 	{
 		struct manifest theirs = six;
 
-		theirs.staged.number = 7;
+		theirs.prepared.number = 7;
 		open_both(&server, &host);
 		server.range = manifest_answer(12, &five, 3);
 		nr = record_of(&theirs, 2, bytes);
@@ -779,7 +780,7 @@ static void writing(void)
 		etcd_commit(host.etcd, 12, &six);
 		UNTIL(30000, &server, &host, host.committed);
 		CHECK(host.result == -EAGAIN && host.revision == 14 &&
-		      host.manifest.staged.number == 7);
+		      host.manifest.prepared.number == 7);
 		CHECK(etcd_counters(host.etcd)->conflicts == 1);
 		close_both(&server, &host);
 	}
@@ -796,7 +797,8 @@ static void writing(void)
 		server.txn = not_swapped(13, pair_of(PREFIX "manifest", 13, bytes, nr));
 		server.close = false;
 		UNTIL(30000, &server, &host, host.committed);
-		CHECK(host.result == 0 && host.revision == 13 && host.manifest.staged.number == 6);
+		CHECK(host.result == 0 && host.revision == 13 &&
+		      host.manifest.prepared.number == 6);
 		close_both(&server, &host);
 	}
 	TEST("the outcome of an unanswered swap is unknown")
@@ -859,8 +861,8 @@ static void writing(void)
 		UNTIL(30000, &server, &host, host.empty);
 		memset(host.object, 'x', sizeof(host.object));
 		host.object_nr = sizeof(host.object);
-		next.staged.nr_objects = 1;
-		name_of(host.object, host.object_nr, &next.staged.objects[0]);
+		next.prepared.nr_objects = 1;
+		name_of(host.object, host.object_nr, &next.prepared.objects[0]);
 		etcd_commit(host.etcd, 0, &next);
 		UNTIL(30000, &server, &host, host.committed);
 		CHECK(host.result == 0 && server.txns == 4);
@@ -874,7 +876,7 @@ static void writing(void)
 		open_both(&server, &host);
 		server.range = range_of(12, NULL);
 		UNTIL(30000, &server, &host, host.empty);
-		next.staged.nr_objects = 1;
+		next.prepared.nr_objects = 1;
 		etcd_commit(host.etcd, 0, &next);
 		UNTIL(30000, &server, &host, host.committed);
 		CHECK(host.result == -ENOENT && server.txns == 0);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef SELFTESTS_POLICY_IN_FORCE_H
-#define SELFTESTS_POLICY_IN_FORCE_H
+#ifndef SELFTESTS_POLICY_ACTIVE_H
+#define SELFTESTS_POLICY_ACTIVE_H
 
 #include <stdlib.h>
 
@@ -12,23 +12,23 @@ static struct {
 	struct compiled *compiled;
 	struct policy *policy;
 	uint32_t generation;
-} in_force;
+} current;
 
-/* Brings a policy into force for the vport in slot 0, using the inactive bank. Ends the test
+/* Activates a policy for the vport in slot 0, using the inactive bank. Ends the test
  * program if it cannot be compiled. */
 static inline void enforce_for(const struct hosted_vport *vport, const char *text)
 {
 	struct policy *policy = must_parse(text);
-	uint32_t bank = ++in_force.generation & 1;
+	uint32_t bank = ++current.generation & 1;
 	struct compiled *compiled = policy ? host_policy(bank, policy, vport, 1) : NULL;
 
 	if (!compiled)
 		exit(EXIT_FAILURE);
-	host_flip(bank, in_force.generation, 1);
-	compiled_free(in_force.compiled);
-	policy_free(in_force.policy);
-	in_force.compiled = compiled;
-	in_force.policy = policy;
+	host_flip(bank, current.generation, 1);
+	compiled_free(current.compiled);
+	policy_free(current.policy);
+	current.compiled = compiled;
+	current.policy = policy;
 }
 
 #endif

@@ -209,9 +209,9 @@ static const struct bad bads[] = {
 	 "a.dfw:2:10: cannot read 'b.dfw': No such file or directory\n"},
 };
 
-static void print_errors(const struct policy_errors *errors, char *text, size_t room)
+static void print_errors(const struct policy_errors *errors, char *text, size_t capacity)
 {
-	FILE *out = fmemopen(text, room, "w");
+	FILE *out = fmemopen(text, capacity, "w");
 
 	if (!out)
 		abort();

@@ -654,7 +654,7 @@ static bool rule_matches(const struct rule *rule, const struct random_vport *vpo
 
 /* The name of the rule that decides. */
 static void decide(const struct random_vport *vport, enum dfw_direction direction,
-		   const struct policy_packet *packet, char *name, size_t room)
+		   const struct policy_packet *packet, char *name, size_t capacity)
 {
 	for (int tier = 0; tier < model.nr_tiers; tier++) {
 		for (int i = 0; i < model.nr_rules[tier]; i++) {
@@ -664,11 +664,11 @@ static void decide(const struct random_vport *vport, enum dfw_direction directio
 				continue;
 			if (rule->action == DFW_ACTION_PASS)
 				break;
-			snprintf(name, room, "t%d/r%d", tier, i);
+			snprintf(name, capacity, "t%d/r%d", tier, i);
 			return;
 		}
 	}
-	snprintf(name, room, "default %s", direction == DFW_IN ? "in" : "out");
+	snprintf(name, capacity, "default %s", direction == DFW_IN ? "in" : "out");
 }
 
 /* ---- Comparing ------------------------------------------------------------------------------- */
@@ -815,7 +815,7 @@ static bool write_element(struct elements *elements, const struct address_change
 				     !addr_equal(&elements->items[at].address, &change->address)))
 		at++;
 	if ((at < elements->nr) != change->was_listed ||
-	    (change->was_listed && elements->items[at].class != change->former))
+	    (change->was_listed && elements->items[at].class != change->previous))
 		return false;
 	if (!change->listed) {
 		elements->items[at] = elements->items[--elements->nr];
@@ -908,7 +908,7 @@ static bool write_nth(struct elements *elements, const struct compiled_changes *
 	if (n >= changes->v4.nr)
 		return write_element(elements, &changes->addresses.items[n - changes->v4.nr]);
 	entry = &elements->nodes[change->node].entries[change->entry];
-	if (*entry != change->former)
+	if (*entry != change->previous)
 		return false;
 	*entry = change->value;
 	return true;
@@ -918,7 +918,7 @@ static bool write_nth(struct elements *elements, const struct compiled_changes *
 static bool write_changes(struct elements *elements, const struct compiled *compiled,
 			  const struct compiled_changes *changes, const struct watch *watch)
 {
-	static struct elements former, after;
+	static struct elements previous, after;
 	size_t nr = changes->addresses.nr + changes->v4.nr;
 
 	if (compiled->nr_v4_nodes > MAX_NODES)
@@ -930,7 +930,7 @@ static bool write_changes(struct elements *elements, const struct compiled *comp
 		       (compiled->nr_v4_nodes - changes->v4.first_new) *
 			       sizeof(elements->nodes[0]));
 	elements->nr_nodes = compiled->nr_v4_nodes;
-	copy_elements(&former, elements);
+	copy_elements(&previous, elements);
 	for (size_t i = 0; i < nr; i++)
 		if (!write_nth(elements, changes, i)) {
 			printf("# change %zu does not fit\n", i);
@@ -938,12 +938,12 @@ static bool write_changes(struct elements *elements, const struct compiled *comp
 		}
 	copy_elements(&after, elements);
 	for (size_t i = 0; i < nr; i++) {
-		write_nth(&former, changes, i);
+		write_nth(&previous, changes, i);
 		/* 0.0.0.0/0 causes thousands of changes. A sample is enough. */
 		if (nr > 64 && i % (nr / 32))
 			continue;
 		for (int k = 0; k < watch->nr; k++) {
-			uint32_t now = verdict(watch, k, compiled, &former);
+			uint32_t now = verdict(watch, k, compiled, &previous);
 
 			if (now == watch->before[k] || now == verdict(watch, k, compiled, &after))
 				continue;
@@ -1121,7 +1121,7 @@ static bool change_once(const char *text, const struct policy *policy, struct co
 	compiled_changes_free(&changes);
 	if (good && r == 0 && chance(10)) {
 		begin_watch(&watch, *compiled, elements);
-		good = compiled_bury(*compiled, 2, &changes) == 0 &&
+		good = compiled_purge(*compiled, 2, &changes) == 0 &&
 		       write_changes(elements, *compiled, &changes, &watch);
 		compiled_changes_free(&changes);
 	}

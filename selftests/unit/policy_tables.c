@@ -404,7 +404,7 @@ static void test_changes(void)
 	{
 		_cleanup_world_ struct world world =
 			world_make("group g { }\nr: allow in from g", vports, 1);
-		size_t room = world.compiled->room_v4_nodes;
+		size_t capacity = world.compiled->capacity_v4_nodes;
 
 		for (int i = 0; i < 10000; i++)
 			r = change(&world, "g", "11.1.1.0/30", i % 2 == 0);
@@ -414,8 +414,8 @@ static void test_changes(void)
 			snprintf(prefix, sizeof(prefix), "%d.%d.0.0/17", 16 + nr / 256, nr % 256);
 			r = change(&world, "g", prefix, true);
 		}
-		CHECK(r == -ENOSPC && nr > 500 && world.compiled->room_v4_nodes == room);
-		CHECK(world.compiled->nr_v4_nodes <= room);
+		CHECK(r == -ENOSPC && nr > 500 && world.compiled->capacity_v4_nodes == capacity);
+		CHECK(world.compiled->nr_v4_nodes <= capacity);
 	}
 }
 
@@ -501,7 +501,7 @@ static double cpu_ms(void)
 	return (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6;
 }
 
-/* The bounds leave room for sanitizers. They must only catch quadratic work. */
+/* The bounds leave space for sanitizers. They must only catch quadratic work. */
 #define BOUND_MS 10000
 
 static void test_size(const char *name, const char *text, const struct policy_vport *vports,

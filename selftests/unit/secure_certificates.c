@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Certificates, charters, requests, invitations, and how they are stored on disk. */
+/* Certificates, trust bundles, requests, invitations, and how they are stored on disk. */
 #include <errno.h>
 #include <limits.h>
 #include <sys/stat.h>
@@ -43,11 +43,11 @@ static int open_certificate(const void *bytes, size_t nr)
 	return certificate_open(&certificate, bytes, nr);
 }
 
-static int open_charter(const void *bytes, size_t nr)
+static int open_trust_bundle(const void *bytes, size_t nr)
 {
-	static struct charter charter;
+	static struct trust_bundle trust_bundle;
 
-	return charter_open(&charter, bytes, nr);
+	return trust_bundle_open(&trust_bundle, bytes, nr);
 }
 
 static void test_certificates(void)
@@ -62,7 +62,7 @@ static void test_certificates(void)
 		CHECK(read.host == 7 && read.serial == 1 && read.roles == 0);
 		CHECK_TEXT(read.name, "h7");
 		CHECK(public_key_equal(&read.key, &identity->certificate.key));
-		CHECK(charter_admits(&cluster.charter, &read) == 0);
+		CHECK(trust_bundle_admits(&cluster.trust_bundle, &read) == 0);
 	}
 	TEST("no part of a certificate can be changed")
 	{
@@ -104,99 +104,102 @@ static void test_certificates(void)
 	identity_free(identity);
 }
 
-static void test_charters(void)
+static void test_trust_bundles(void)
 {
-	static struct charter next, other;
+	static struct trust_bundle next, other;
 	struct secret_key keys[2];
 	struct public_key key;
 
 	TEST("no part of a charter can be changed")
 	{
-		charter_revoke(&cluster.charter, 5, 3);
-		charter_revoke(&cluster.charter, 4, REVOKED_FOR_GOOD);
+		trust_bundle_revoke(&cluster.trust_bundle, 5, 3);
+		trust_bundle_revoke(&cluster.trust_bundle, 4, REVOKED_FOR_GOOD);
 		test_cluster_sign(&cluster);
-		CHECK(withstands(cluster.charter.bytes, cluster.charter.nr, open_charter));
+		CHECK(withstands(cluster.trust_bundle.bytes, cluster.trust_bundle.nr,
+				 open_trust_bundle));
 	}
 	TEST("revocations are of certificates below a serial, or of the host for good")
 	{
-		struct certificate certificate = {.cluster = cluster.charter.cluster};
+		struct certificate certificate = {.cluster = cluster.trust_bundle.cluster};
 
 		certificate.issuer = secret_key_public(&cluster.ca);
 		certificate.host = 5;
 		certificate.serial = 2;
-		CHECK(charter_admits(&cluster.charter, &certificate) == -EKEYREVOKED);
+		CHECK(trust_bundle_admits(&cluster.trust_bundle, &certificate) == -EKEYREVOKED);
 		certificate.serial = 3;
-		CHECK(charter_admits(&cluster.charter, &certificate) == 0);
+		CHECK(trust_bundle_admits(&cluster.trust_bundle, &certificate) == 0);
 		certificate.host = 4;
 		certificate.serial = 1000;
-		CHECK(charter_admits(&cluster.charter, &certificate) == -EKEYREVOKED);
-		CHECK(charter_bans(&cluster.charter, 4) && !charter_bans(&cluster.charter, 5));
+		CHECK(trust_bundle_admits(&cluster.trust_bundle, &certificate) == -EKEYREVOKED);
+		CHECK(trust_bundle_bans(&cluster.trust_bundle, 4) &&
+		      !trust_bundle_bans(&cluster.trust_bundle, 5));
 		certificate.host = 6;
-		CHECK(charter_admits(&cluster.charter, &certificate) == 0);
+		CHECK(trust_bundle_admits(&cluster.trust_bundle, &certificate) == 0);
 		certificate.issuer.bytes[0] ^= 1;
-		CHECK(charter_admits(&cluster.charter, &certificate) == -EKEYREJECTED);
+		CHECK(trust_bundle_admits(&cluster.trust_bundle, &certificate) == -EKEYREJECTED);
 		certificate.cluster.bytes[0] ^= 1;
-		CHECK(charter_admits(&cluster.charter, &certificate) == -EXDEV);
+		CHECK(trust_bundle_admits(&cluster.trust_bundle, &certificate) == -EXDEV);
 	}
 	TEST("a revocation is never taken back")
 	{
-		charter_revoke(&cluster.charter, 4, 1);
-		CHECK(charter_bans(&cluster.charter, 4));
+		trust_bundle_revoke(&cluster.trust_bundle, 4, 1);
+		CHECK(trust_bundle_bans(&cluster.trust_bundle, 4));
 	}
 	TEST("one charter follows another only if it is newer, of this cluster, and signed by a "
 	     "trusted key")
 	{
 		struct test_cluster stranger;
 
-		next = cluster.charter;
+		next = cluster.trust_bundle;
 		next.version++;
-		CHECK(charter_sign(&next, &cluster.ca, 1) == 0);
-		CHECK(charter_follows(&cluster.charter, &next) == 0);
-		CHECK(charter_follows(&next, &cluster.charter) == -ESTALE);
-		CHECK(charter_follows(&next, &next) == -ESTALE);
+		CHECK(trust_bundle_sign(&next, &cluster.ca, 1) == 0);
+		CHECK(trust_bundle_follows(&cluster.trust_bundle, &next) == 0);
+		CHECK(trust_bundle_follows(&next, &cluster.trust_bundle) == -ESTALE);
+		CHECK(trust_bundle_follows(&next, &next) == -ESTALE);
 		test_cluster_make(&stranger, 2);
-		CHECK(charter_sign(&next, &stranger.ca, 1) == 0);
-		CHECK(charter_follows(&cluster.charter, &next) == -EKEYREJECTED);
+		CHECK(trust_bundle_sign(&next, &stranger.ca, 1) == 0);
+		CHECK(trust_bundle_follows(&cluster.trust_bundle, &next) == -EKEYREJECTED);
 		next.cluster.bytes[3] ^= 1;
-		CHECK(charter_sign(&next, &cluster.ca, 1) == 0);
-		CHECK(charter_follows(&cluster.charter, &next) == -EXDEV);
+		CHECK(trust_bundle_sign(&next, &cluster.ca, 1) == 0);
+		CHECK(trust_bundle_follows(&cluster.trust_bundle, &next) == -EXDEV);
 	}
 	TEST("a host that slept through a change of the CA's key follows the charter that both "
 	     "keys sign")
 	{
 		secret_key_make(&keys[0]);
 		keys[1] = cluster.ca;
-		next = cluster.charter;
+		next = cluster.trust_bundle;
 		next.version += 2;
 		key = secret_key_public(&keys[0]);
-		CHECK(charter_trust(&next, &key) == 0);
+		CHECK(trust_bundle_trust(&next, &key) == 0);
 		key = secret_key_public(&keys[1]);
-		CHECK(charter_distrust(&next, &key) == 0);
-		CHECK(charter_distrust(&next, &key) == -ENOENT);
-		CHECK(charter_sign(&next, keys, 1) == 0);
-		CHECK(charter_follows(&cluster.charter, &next) == -EKEYREJECTED);
-		CHECK(charter_sign(&next, keys, 2) == 0);
-		CHECK(charter_follows(&cluster.charter, &next) == 0);
-		CHECK(charter_open(&other, next.bytes, next.nr) == 0);
-		CHECK(!charter_trusts(&other, &key));
+		CHECK(trust_bundle_distrust(&next, &key) == 0);
+		CHECK(trust_bundle_distrust(&next, &key) == -ENOENT);
+		CHECK(trust_bundle_sign(&next, keys, 1) == 0);
+		CHECK(trust_bundle_follows(&cluster.trust_bundle, &next) == -EKEYREJECTED);
+		CHECK(trust_bundle_sign(&next, keys, 2) == 0);
+		CHECK(trust_bundle_follows(&cluster.trust_bundle, &next) == 0);
+		CHECK(trust_bundle_open(&other, next.bytes, next.nr) == 0);
+		CHECK(!trust_bundle_trusts(&other, &key));
 	}
 	TEST("the longest charter fits, one that is longer is not made")
 	{
-		next = cluster.charter;
-		for (uint32_t host = 1; charter_revoke(&next, 2 * host, 1) == 0; host++)
+		next = cluster.trust_bundle;
+		for (uint32_t host = 1; trust_bundle_revoke(&next, 2 * host, 1) == 0; host++)
 			;
-		CHECK(next.nr_revoked == CHARTER_REVOKED);
-		while (next.nr_keys < CHARTER_KEYS) {
+		CHECK(next.nr_revoked == TRUST_BUNDLE_REVOKED);
+		while (next.nr_keys < TRUST_BUNDLE_KEYS) {
 			secret_key_make(&keys[0]);
 			key = secret_key_public(&keys[0]);
-			CHECK(charter_trust(&next, &key) == 0);
+			CHECK(trust_bundle_trust(&next, &key) == 0);
 		}
 		secret_key_make(&keys[0]);
 		key = secret_key_public(&keys[0]);
-		CHECK(charter_trust(&next, &key) == -ENOSPC);
-		CHECK(charter_sign(&next, keys, 2) == 0);
-		CHECK(charter_open(&other, next.bytes, next.nr) == 0);
-		CHECK(other.nr_revoked == CHARTER_REVOKED && other.nr_keys == CHARTER_KEYS);
+		CHECK(trust_bundle_trust(&next, &key) == -ENOSPC);
+		CHECK(trust_bundle_sign(&next, keys, 2) == 0);
+		CHECK(trust_bundle_open(&other, next.bytes, next.nr) == 0);
+		CHECK(other.nr_revoked == TRUST_BUNDLE_REVOKED &&
+		      other.nr_keys == TRUST_BUNDLE_KEYS);
 	}
 }
 
@@ -211,7 +214,7 @@ static void test_texts(void)
 	if (!invitation || !read)
 		abort();
 	invitation->certificate = identity->certificate;
-	invitation->charter = cluster.charter;
+	invitation->trust_bundle = cluster.trust_bundle;
 	invitation->nr_seeds = 2;
 	strcpy(invitation->seeds[0], "10.0.0.1:7472");
 	strcpy(invitation->seeds[1], "[2001:db8::1]:7472");
@@ -234,7 +237,7 @@ static void test_texts(void)
 		CHECK(invitation_read(read, plain, strlen(plain)) == 0);
 		CHECK(read->certificate.host == 9 && !read->has_secret && read->nr_seeds == 2);
 		CHECK_TEXT(read->seeds[1], "[2001:db8::1]:7472");
-		CHECK(read->charter.version == cluster.charter.version);
+		CHECK(read->trust_bundle.version == cluster.trust_bundle.version);
 	}
 	TEST("an invitation whose secret does not fit its certificate is refused")
 	{
@@ -254,18 +257,18 @@ static void test_texts(void)
 		struct test_cluster stranger;
 
 		free(TAKE_PTR(text));
-		charter_revoke(&invitation->charter, 9, REVOKED_FOR_GOOD);
-		invitation->charter.version++;
-		CHECK(charter_sign(&invitation->charter, &cluster.ca, 1) == 0);
+		trust_bundle_revoke(&invitation->trust_bundle, 9, REVOKED_FOR_GOOD);
+		invitation->trust_bundle.version++;
+		CHECK(trust_bundle_sign(&invitation->trust_bundle, &cluster.ca, 1) == 0);
 		CHECK(invitation_write(invitation, &text) == 0);
 		CHECK(invitation_read(read, text, strlen(text)) == -EKEYREJECTED);
 		free(TAKE_PTR(text));
 		test_cluster_make(&stranger, 3);
-		invitation->charter = stranger.charter;
+		invitation->trust_bundle = stranger.trust_bundle;
 		CHECK(invitation_write(invitation, &text) == 0);
 		CHECK(invitation_read(read, text, strlen(text)) == -EKEYREJECTED);
 		free(TAKE_PTR(text));
-		invitation->charter = cluster.charter;
+		invitation->trust_bundle = cluster.trust_bundle;
 		strcpy(invitation->seeds[0], "somewhere:7472");
 		CHECK(invitation_write(invitation, &text) == 0);
 		CHECK(invitation_read(read, text, strlen(text)) == -EBADMSG);
@@ -331,7 +334,7 @@ static void test_files(void)
 		CHECK(identity_load(directory, &read) == -ENOENT);
 		CHECK(identity_keep_certificate(directory, &identity->certificate) == 0);
 		CHECK(identity_load(directory, &read) == -ENOENT);
-		CHECK(identity_keep_charter(directory, &cluster.charter) == 0);
+		CHECK(identity_keep_trust_bundle(directory, &cluster.trust_bundle) == 0);
 		CHECK(identity_load(directory, &read) == 0 && read->certificate.host == 12);
 		snprintf(path, sizeof(path), "%s/host.key", directory);
 		CHECK(stat(path, &stat_of) == 0 && (stat_of.st_mode & 0777) == 0600);
@@ -365,9 +368,9 @@ static void test_files(void)
 		CHECK(identity_keep_certificate(directory, &other->certificate) == 0);
 		CHECK(identity_load(directory, &read) == -EKEYREJECTED);
 		CHECK(identity_keep_certificate(directory, &identity->certificate) == 0);
-		charter_revoke(&cluster.charter, 12, REVOKED_FOR_GOOD);
+		trust_bundle_revoke(&cluster.trust_bundle, 12, REVOKED_FOR_GOOD);
 		test_cluster_sign(&cluster);
-		CHECK(identity_keep_charter(directory, &cluster.charter) == 0);
+		CHECK(identity_keep_trust_bundle(directory, &cluster.trust_bundle) == 0);
 		CHECK(identity_load(directory, &read) == -EKEYREVOKED);
 		snprintf(path, sizeof(path), "%s/charter", directory);
 		CHECK(file_replace(path, "x", 1) == 0);
@@ -383,7 +386,7 @@ int main(void)
 {
 	test_cluster_make(&cluster, 1);
 	test_certificates();
-	test_charters();
+	test_trust_bundles();
 	test_texts();
 	test_addresses();
 	test_files();

@@ -402,16 +402,16 @@ static void test_strangers(void)
 	}
 }
 
-/* ---- Charter --------------------------------------------------------------------------------- */
+/* ---- Trust bundle ---------------------------------------------------------------------------- */
 
-static void give_charter(uint32_t id)
+static void give_trust_bundle(uint32_t id)
 {
 	test_cluster_sign(&world.cluster);
-	CHECK(channels_charter(world.hosts[id].channels, world.cluster.charter.bytes,
-			       world.cluster.charter.nr) == 0);
+	CHECK(channels_trust_bundle(world.hosts[id].channels, world.cluster.trust_bundle.bytes,
+				    world.cluster.trust_bundle.nr) == 0);
 }
 
-static void test_charter(void)
+static void test_trust_bundle(void)
 {
 	TEST("a revocation cuts the host off at once, reaches all members, and lasts")
 	{
@@ -421,16 +421,16 @@ static void test_charter(void)
 		for (uint32_t i = 1; i <= 20; i++)
 			for (uint32_t j = i + 1; j <= 20; j++)
 				meet(i, j);
-		charter_revoke(&world.cluster.charter, 2, REVOKED_FOR_GOOD);
+		trust_bundle_revoke(&world.cluster.trust_bundle, 2, REVOKED_FOR_GOOD);
 		B->datagrams = 0;
-		give_charter(1);
+		give_trust_bundle(1);
 		send_number(1, 2, 1);
 		run_world(2000);
 		for (uint32_t i = 3; i <= 20; i++)
-			told += world.hosts[i].charter == world.cluster.charter.version;
+			told += world.hosts[i].trust_bundle == world.cluster.trust_bundle.version;
 		CHECK(told == 18);
 		CHECK(B->datagrams == 0);
-		CHECK(B->charter == 0);
+		CHECK(B->trust_bundle == 0);
 		for (uint32_t i = 1; i <= 20; i++)
 			world.hosts[i].datagrams = 0;
 		for (uint32_t i = 3; i <= 20; i++)
@@ -445,14 +445,15 @@ static void test_charter(void)
 	{
 		world_begin(41, 3);
 		meet(1, 2);
-		charter_revoke(&world.cluster.charter, 9, REVOKED_FOR_GOOD);
-		give_charter(1);
+		trust_bundle_revoke(&world.cluster.trust_bundle, 9, REVOKED_FOR_GOOD);
+		give_trust_bundle(1);
 		run_world(1000);
 		meet(3, 2);
-		CHECK(world.hosts[3].charter == world.cluster.charter.version);
+		CHECK(world.hosts[3].trust_bundle == world.cluster.trust_bundle.version);
 		world_end();
 	}
-	for (uint32_t revoked = 0; revoked <= CHARTER_REVOKED; revoked += CHARTER_REVOKED) {
+	for (uint32_t revoked = 0; revoked <= TRUST_BUNDLE_REVOKED;
+	     revoked += TRUST_BUNDLE_REVOKED) {
 		TEST("a host that slept while the CA's key and all other certificates changed "
 		     "comes in again")
 		{
@@ -464,12 +465,12 @@ static void test_charter(void)
 			secret_key_make(&keys[0]);
 			keys[1] = world.cluster.ca;
 			key = secret_key_public(&keys[0]);
-			charter_trust(&world.cluster.charter, &key);
+			trust_bundle_trust(&world.cluster.trust_bundle, &key);
 			for (uint32_t host = 0; host < revoked; host++)
-				charter_revoke(&world.cluster.charter, 100 + host,
-					       REVOKED_FOR_GOOD);
-			world.cluster.charter.version++;
-			CHECK(charter_sign(&world.cluster.charter, keys, 2) == 0);
+				trust_bundle_revoke(&world.cluster.trust_bundle, 100 + host,
+						    REVOKED_FOR_GOOD);
+			world.cluster.trust_bundle.version++;
+			CHECK(trust_bundle_sign(&world.cluster.trust_bundle, keys, 2) == 0);
 			world.cluster.ca = keys[0];
 			test_certify(&world.cluster, A->identity, 1);
 			host_stop(1);
@@ -481,13 +482,13 @@ static void test_charter(void)
 				run_world(500);
 			}
 			CHECK(A->datagrams > 0);
-			CHECK(B->charter == world.cluster.charter.version);
+			CHECK(B->trust_bundle == world.cluster.trust_bundle.version);
 			world_end();
 		}
 	}
 }
 
-static void test_long_and_forged_charters(void)
+static void test_long_and_forged_trust_bundles(void)
 {
 	TEST("a charter of any length gets through, also when packets are lost")
 	{
@@ -495,13 +496,13 @@ static void test_long_and_forged_charters(void)
 		meet(1, 2);
 		meet(2, 3);
 		world.lose = 30;
-		for (uint32_t host = 100; host < 100 + CHARTER_REVOKED; host++)
-			charter_revoke(&world.cluster.charter, host, REVOKED_FOR_GOOD);
-		CHECK(charter_revoke(&world.cluster.charter, 99, 1) == -ENOSPC);
-		give_charter(1);
+		for (uint32_t host = 100; host < 100 + TRUST_BUNDLE_REVOKED; host++)
+			trust_bundle_revoke(&world.cluster.trust_bundle, host, REVOKED_FOR_GOOD);
+		CHECK(trust_bundle_revoke(&world.cluster.trust_bundle, 99, 1) == -ENOSPC);
+		give_trust_bundle(1);
 		run_world(30000);
-		CHECK(B->charter == world.cluster.charter.version);
-		CHECK(world.hosts[3].charter == world.cluster.charter.version);
+		CHECK(B->trust_bundle == world.cluster.trust_bundle.version);
+		CHECK(world.hosts[3].trust_bundle == world.cluster.trust_bundle.version);
 		world_end();
 	}
 	TEST("no host follows a charter that no trusted key has signed")
@@ -511,13 +512,13 @@ static void test_long_and_forged_charters(void)
 		world_begin(43, 2);
 		meet(1, 2);
 		test_cluster_make(&other, 1);
-		other.charter.version = 8;
+		other.trust_bundle.version = 8;
 		test_cluster_sign(&other);
-		CHECK(channels_charter(A->channels, other.charter.bytes, other.charter.nr) ==
-		      -EKEYREJECTED);
+		CHECK(channels_trust_bundle(A->channels, other.trust_bundle.bytes,
+					    other.trust_bundle.nr) == -EKEYREJECTED);
 		CHECK(COUNTER(1, charters_refused) == 1);
-		CHECK(channels_charter(A->channels, world.cluster.charter.bytes,
-				       world.cluster.charter.nr) == -ESTALE);
+		CHECK(channels_trust_bundle(A->channels, world.cluster.trust_bundle.bytes,
+					    world.cluster.trust_bundle.nr) == -ESTALE);
 		world_end();
 	}
 }
@@ -539,8 +540,8 @@ static void test_key_changes(void)
 		secret_key_make(&keys[0]);
 		keys[1] = old;
 		key = secret_key_public(&keys[0]);
-		charter_trust(&world.cluster.charter, &key);
-		give_charter(1);
+		trust_bundle_trust(&world.cluster.trust_bundle, &key);
+		give_trust_bundle(1);
 		world.cluster.ca = keys[0];
 		B->datagrams = 0;
 		for (uint32_t id = 2; id <= 3; id++) {
@@ -556,16 +557,16 @@ static void test_key_changes(void)
 		}
 		CHECK(B->renewed == B->identity->certificate.serial);
 		key = secret_key_public(&old);
-		CHECK(charter_distrust(&world.cluster.charter, &key) == 0);
-		world.cluster.charter.version++;
-		CHECK(charter_sign(&world.cluster.charter, keys, 2) == 0);
-		CHECK(channels_charter(A->channels, world.cluster.charter.bytes,
-				       world.cluster.charter.nr) == 0);
+		CHECK(trust_bundle_distrust(&world.cluster.trust_bundle, &key) == 0);
+		world.cluster.trust_bundle.version++;
+		CHECK(trust_bundle_sign(&world.cluster.trust_bundle, keys, 2) == 0);
+		CHECK(channels_trust_bundle(A->channels, world.cluster.trust_bundle.bytes,
+					    world.cluster.trust_bundle.nr) == 0);
 		for (; sent < 400; sent++) {
 			send_number(3, 2, sent);
 			run_world(10);
 		}
-		CHECK(B->charter == world.cluster.charter.version);
+		CHECK(B->trust_bundle == world.cluster.trust_bundle.version);
 		CHECK(B->datagrams == sent && B->disorder == 0);
 		world_end();
 	}
@@ -674,7 +675,7 @@ static void test_restarts(void)
 		host_stop(2);
 		host_start(2);
 		B->datagrams = 0;
-		channels_way_open(A->channels, B->address, 2, B->starts);
+		channels_way_open(A->channels, B->address, 2, B->incarnation);
 		run_world(5);
 		send_number(1, 2, 1);
 		run_world(5);
@@ -716,12 +717,12 @@ static void test_restarts(void)
 	TEST("a host that lost its disk is heard again with a new certificate")
 	{
 		world_begin(63, 2);
-		A->starts = 100;
+		A->incarnation = 100;
 		host_stop(1);
 		host_start(1);
 		meet(1, 2);
 		host_stop(1);
-		A->starts = 0;
+		A->incarnation = 0;
 		host_start(1);
 		B->datagrams = 0;
 		channels_peer(A->channels, 2, B->address);
@@ -739,7 +740,7 @@ static void test_restarts(void)
 	}
 	TEST("with 20% lost and 10% doubled all that is repeated arrives, and nothing twice")
 	{
-		uint64_t most = 0;
+		uint64_t max = 0;
 
 		for (uint64_t seed = 0; seed < 20; seed++) {
 			world_begin(100 + seed, 4);
@@ -756,12 +757,12 @@ static void test_restarts(void)
 			}
 			for (uint32_t i = 1; i <= 4; i++) {
 				CHECK(world.hosts[i].datagrams > 60);
-				most = world.hosts[i].datagrams > most ? world.hosts[i].datagrams
-								       : most;
+				max = world.hosts[i].datagrams > max ? world.hosts[i].datagrams
+								     : max;
 			}
 			world_end();
 		}
-		CHECK(most <= 200);
+		CHECK(max <= 200);
 	}
 }
 
@@ -862,7 +863,7 @@ static void test_frames(void)
 		host_stop(2);
 		host_start(2);
 		B->frames = B->next_number = B->disorder = 0;
-		channels_way_open(A->channels, B->address, 2, B->starts);
+		channels_way_open(A->channels, B->address, 2, B->incarnation);
 		run_world(20);
 		for (uint64_t i = 0; i < 5; i++)
 			CHECK(push_number(1, 2, i) == 0);
@@ -965,7 +966,7 @@ static void test_floods(void)
 			for (int j = 0; j < 20; j++)
 				channels_send_seed(A->channels, address, "12345678", 8);
 		}
-		CHECK(COUNTER(1, no_room) > 36);
+		CHECK(COUNTER(1, no_space) > 36);
 		world_end();
 	}
 }
@@ -976,8 +977,8 @@ int main(void)
 	test_replays();
 	test_changes();
 	test_strangers();
-	test_charter();
-	test_long_and_forged_charters();
+	test_trust_bundle();
+	test_long_and_forged_trust_bundles();
 	test_key_changes();
 	test_rekey();
 	test_restarts();

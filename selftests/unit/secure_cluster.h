@@ -12,14 +12,14 @@
 
 struct test_cluster {
 	struct secret_key ca;
-	struct charter charter;
+	struct trust_bundle trust_bundle;
 	uint64_t serials;
 };
 
 static inline void test_cluster_sign(struct test_cluster *cluster)
 {
-	cluster->charter.version++;
-	if (charter_sign(&cluster->charter, &cluster->ca, 1) < 0)
+	cluster->trust_bundle.version++;
+	if (trust_bundle_sign(&cluster->trust_bundle, &cluster->ca, 1) < 0)
 		abort();
 }
 
@@ -32,8 +32,8 @@ static inline void test_cluster_make(struct test_cluster *cluster, uint8_t numbe
 		abort();
 	secret_key_make(&cluster->ca);
 	key = secret_key_public(&cluster->ca);
-	memset(&cluster->charter.cluster, number, sizeof(struct uuid));
-	charter_trust(&cluster->charter, &key);
+	memset(&cluster->trust_bundle.cluster, number, sizeof(struct uuid));
+	trust_bundle_trust(&cluster->trust_bundle, &key);
 	test_cluster_sign(cluster);
 }
 
@@ -43,14 +43,14 @@ static inline void test_certify(struct test_cluster *cluster, struct identity *i
 {
 	struct certificate *certificate = &identity->certificate;
 
-	*certificate = (struct certificate){.cluster = cluster->charter.cluster,
+	*certificate = (struct certificate){.cluster = cluster->trust_bundle.cluster,
 					    .host = host,
 					    .serial = ++cluster->serials,
 					    .key = secret_key_public(&identity->secret)};
 	snprintf(certificate->name, sizeof(certificate->name), "h%u", host);
 	if (certificate_sign(certificate, &cluster->ca) < 0)
 		abort();
-	identity->charter = cluster->charter;
+	identity->trust_bundle = cluster->trust_bundle;
 }
 
 static inline struct identity *test_identity(struct test_cluster *cluster, uint32_t host)

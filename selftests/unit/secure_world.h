@@ -22,14 +22,14 @@ struct letter {
 struct world_host {
 	struct channels *channels;
 	struct identity *identity;
-	uint32_t starts;
+	uint32_t incarnation;
 	char address[WIRE_TEXT_LEN];
 	uint64_t datagrams, frames;
 	uint64_t next_number; /* the next in a row of numbered messages */
 	uint64_t disorder;
 	uint32_t from;
 	uint64_t ready;
-	uint64_t charter;
+	uint64_t trust_bundle;
 	uint64_t renewed;
 	uint64_t silences;
 };
@@ -244,11 +244,11 @@ static inline void world_on_certificate(void *data, const struct certificate *ce
 	(void)certificate;
 }
 
-static inline void world_on_charter(void *data, const struct charter *charter)
+static inline void world_on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 {
 	struct world_host *host = data;
 
-	host->charter = charter->version;
+	host->trust_bundle = trust_bundle->version;
 }
 
 static inline void world_on_renewed(void *data, const struct certificate *certificate)
@@ -276,12 +276,12 @@ static inline void host_start(uint32_t id)
 		.on_frame = world_on_frame,
 		.on_bulk_ready = world_on_bulk_ready,
 		.on_certificate = world_on_certificate,
-		.on_charter = world_on_charter,
+		.on_trust_bundle = world_on_trust_bundle,
 		.on_renewed = world_on_renewed,
 	};
 	const struct channels_config config = {
 		.identity = test_identity_copy(host->identity),
-		.starts = ++host->starts,
+		.incarnation = ++host->incarnation,
 		.address = host->address,
 		.rekey_ms = world.rekey_ms,
 		.rekey_messages = world.rekey_messages,
@@ -389,7 +389,7 @@ static inline uint64_t refusals(uint32_t id)
 	return c->truncated + c->oversized + c->unknown_type + c->wrong_cluster + c->forged +
 	       c->malformed + c->replayed + c->no_session + c->expired + c->bad_certificate +
 	       c->bad_signature + c->revoked + c->misdirected + c->unasked + c->stale_handshakes +
-	       c->flooded + c->no_room + c->frames_out_of_order;
+	       c->flooded + c->no_space + c->frames_out_of_order;
 }
 
 #endif

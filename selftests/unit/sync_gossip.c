@@ -7,15 +7,15 @@
 
 static struct gossip gossip;
 static struct rumour rumours[RUMOURS];
-static unsigned int told[RUMOURS], room; /* rumours that still fit into the packet */
+static unsigned int sent[RUMOURS], capacity; /* rumours that still fit into the packet */
 
 static bool put_rumour(struct writer *writer, const struct rumour *rumour)
 {
 	(void)writer;
-	if (!room)
+	if (!capacity)
 		return false;
-	room--;
-	told[rumour - rumours]++;
+	capacity--;
+	sent[rumour - rumours]++;
 	return true;
 }
 
@@ -32,9 +32,9 @@ static void send_packets(int packets, unsigned int each)
 	uint8_t bytes[WIRE_DATAGRAM];
 	struct writer packet;
 
-	memset(told, 0, sizeof(told));
+	memset(sent, 0, sizeof(sent));
 	while (packets--) {
-		room = each;
+		capacity = each;
 		packet_begin(&packet, bytes, sizeof(bytes));
 		gossip_send(&gossip, 1, &packet);
 	}
@@ -53,9 +53,9 @@ int main(void)
 			gossip_set_members(&gossip, members);
 			gossip_tell(&gossip, &rumours[0]);
 			send_packets(1, 10);
-			CHECK(told[0] == 1);
+			CHECK(sent[0] == 1);
 			send_packets(20, 10);
-			CHECK(told[0] == times - 1 && gossip.nr == 0);
+			CHECK(sent[0] == times - 1 && gossip.nr == 0);
 			times += 4;
 		}
 	}
@@ -65,10 +65,10 @@ int main(void)
 		send_packets(2, 1);
 		gossip_tell(&gossip, &rumours[1]);
 		send_packets(2, 1);
-		CHECK(told[0] == 0 && told[1] == 2);
+		CHECK(sent[0] == 0 && sent[1] == 2);
 		gossip_forget(&gossip, &rumours[1]);
 		send_packets(1, 10);
-		CHECK(told[0] == 1 && told[1] == 0);
+		CHECK(sent[0] == 1 && sent[1] == 0);
 	}
 	TEST("a full queue loses the most often told rumour")
 	{

@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tests a host that pulls a vport, first from the owner and then from a buddy that lags. Also tests
- * a host whose disk is full when its vport has moved away. The test plays the other hosts. */
+/* Tests a host that pulls a vport, first from the owner and then from a replica host that lags.
+ * Also tests a host whose disk is full when its vport has moved away. The test plays the other
+ * hosts. */
 #include <errno.h>
 
 #include "check.h"
 #include "selftests/host/idle_env.h"
 #include "sync/core.h"
 
-enum { OWNER = 1, HOST = 2, BUDDY = 3 };
+enum { OWNER = 1, HOST = 2, REPLICA_HOST = 3 };
 
 #define KEYS  2000
 #define WAVES 100   /* times that all of them begin and end */
-#define MOST  65536 /* tombstones; the core may keep fewer */
+#define MAX   65536 /* tombstones; the core may keep fewer */
 
 static struct sync *sync;
 static const struct uuid id = {.bytes = {7}};
@@ -124,7 +125,7 @@ static const struct sync_env env = {
 	.vport_late = idle_no,
 	.vport_stranded = idle_no,
 	.vport_epoch = idle_none,
-	.vport_in_force = idle_no,
+	.vport_active = idle_no,
 	.vport_gone = idle_no,
 	.move_event = idle_move_event,
 	.flow_apply = env_flow_apply,
@@ -136,7 +137,7 @@ static void run(int64_t ms)
 		sync_tick(sync, now);
 }
 
-/* Announces the host as alive, overriding its former state. */
+/* Announces the host as alive, overriding its previous state. */
 static void meet(uint32_t host)
 {
 	uint8_t bytes[WIRE_DATAGRAM];
@@ -167,7 +168,7 @@ static void tell(uint32_t from, uint32_t stream, uint64_t before, const struct f
 {
 	struct flows_head about = {.vport = id,
 				   .epoch = epoch,
-				   .starts = 1,
+				   .incarnation = 1,
 				   .stream = stream,
 				   .from = before,
 				   .to = before + nr,
@@ -211,11 +212,11 @@ static bool is_here(uint32_t number)
 static void begin(const struct ledger *ledger)
 {
 	const struct sync_config config = {.host = HOST,
-					   .starts = 1,
+					   .incarnation = 1,
 					   .name = "host",
 					   .address = "h",
 					   .replicas = 1,
-					   .replica_room = 1000000};
+					   .replica_capacity = 1000000};
 	uint8_t value[ENTRY_VALUE_MAX];
 	struct writer writer;
 	uint16_t nr = 0;
@@ -223,7 +224,7 @@ static void begin(const struct ledger *ledger)
 	sync = sync_new(&config, &env, now);
 	CHECK(sync && sync_restore(sync, ledger) == 0 && sync_start(sync) == 0);
 	meet(OWNER);
-	meet(BUDDY);
+	meet(REPLICA_HOST);
 	writer_init(&writer, value, sizeof(value));
 	put_text_value(&writer, VPORT_NAME, "vm");
 	CHECK(value_end(&writer, &nr) == 0);
@@ -344,14 +345,14 @@ static void test_half_open(const struct ledger *ledger)
 	sync_free(sync);
 }
 
-/* Begins a move to the buddy, whose pause the datapath does not finish. */
+/* Begins a move to the replica host, whose pause the datapath does not finish. */
 static bool begins_to_pause(void)
 {
 	struct core_vport *vport = vport_find(sync, id);
 
-	vport->move = (struct move){.state = MOVE_PRECOPY, .id = 9, .peer = BUDDY};
-	peer_add(sync, vport, BUDDY, true);
-	peer_find(vport, BUDDY)->answered = true;
+	vport->move = (struct move){.state = MOVE_PRECOPY, .id = 9, .peer = REPLICA_HOST};
+	peer_add(sync, vport, REPLICA_HOST, true);
+	peer_find(vport, REPLICA_HOST)->answered = true;
 	return sync_move_pause(sync, id) == 0 && !active;
 }
 
@@ -387,7 +388,7 @@ int main(void)
 				       .move = 9,
 				       .peer = OWNER};
 	struct flow_record old[2];
-	uint64_t most = 0;
+	uint64_t max = 0;
 
 	begin(&released);
 	TEST("a host that finds a VM with another host's vport asks that host")
@@ -407,13 +408,13 @@ int main(void)
 		for (uint32_t wave = 0; wave < WAVES; wave++) {
 			owner_tells(1000 + wave * KEYS, KEYS, false);
 			owner_tells(1000 + wave * KEYS, KEYS, true);
-			if (vport_find(sync, id)->flows.dead > most)
-				most = vport_find(sync, id)->flows.dead;
+			if (vport_find(sync, id)->flows.dead > max)
+				max = vport_find(sync, id)->flows.dead;
 		}
 		CHECK(vport_find(sync, id)->role == VPORT_PULLING);
 		CHECK(vport_find(sync, id)->flows.count == 50);
-		CHECK(most < MOST);
-		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MOST);
+		CHECK(max < MAX);
+		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MAX);
 	}
 	TEST("a buddy that has not heard of the ends brings nothing back; its newer flows are "
 	     "taken")
@@ -423,14 +424,14 @@ int main(void)
 		/* The owner starts over, and falls silent. */
 		again[0] = flow(60, false);
 		tell(OWNER, 2, 0, again, 1, 50);
-		for (int i = 0; i < 400 && asked != BUDDY; i++) {
+		for (int i = 0; i < 400 && asked != REPLICA_HOST; i++) {
 			run(20);
-			meet(BUDDY);
+			meet(REPLICA_HOST);
 		}
-		CHECK(asked == BUDDY);
+		CHECK(asked == REPLICA_HOST);
 		newer[0] = flow(KEYS * WAVES + 2000, false);
-		tell(BUDDY, 1, 0, old, 2, 3);
-		tell(BUDDY, 1, 2, newer, 1, 3);
+		tell(REPLICA_HOST, 1, 0, old, 2, 3);
+		tell(REPLICA_HOST, 1, 2, newer, 1, 3);
 		CHECK(!is_here(1) && !is_here(50));
 		CHECK(is_here(KEYS * WAVES + 2000));
 		CHECK(sync_counters(sync)->flows_doubted == 2);

@@ -174,7 +174,7 @@ static void foreign_epoch(void)
 	}
 }
 
-static void forgotten_starts(void)
+static void forgotten_incarnation(void)
 {
 	TEST("a host that forgot its number of starts overtakes itself")
 	{
@@ -215,7 +215,7 @@ static void rebase_order(void)
 	}
 }
 
-static void most_entries(void)
+static void max_entries(void)
 {
 	TEST("the number of origins and the entries of each are bounded")
 	{
@@ -223,7 +223,7 @@ static void most_entries(void)
 
 		host_init(&many, 7);
 		host_init(&other, 8);
-		for (uint32_t i = 0; i < ENTRIES_MOST + 100; i++) {
+		for (uint32_t i = 0; i < ENTRIES_MAX + 100; i++) {
 			struct uuid id = {{1}};
 
 			memcpy(id.bytes + 4, &i, sizeof(i));
@@ -232,8 +232,8 @@ static void most_entries(void)
 		}
 		while (pass(&many, &other, 7, known(&other, 7)))
 			;
-		CHECK(registry_origin(&other.registry, 7)->nr == ENTRIES_MOST);
-		for (uint32_t i = 1000; other.registry.origins.nr < ORIGINS_MOST; i++)
+		CHECK(registry_origin(&other.registry, 7)->nr == ENTRIES_MAX);
+		for (uint32_t i = 1000; other.registry.origins.nr < ORIGINS_MAX; i++)
 			if (!CHECK(registry_know(&other.registry, i) == 0))
 				break;
 		CHECK(!pass(&a, &other, 1, 0) && !registry_origin(&other.registry, 1));
@@ -262,7 +262,7 @@ static void removed_later(void)
 	}
 }
 
-static void most_members(void)
+static void max_members(void)
 {
 	TEST("the number of members is bounded, however many are announced")
 	{
@@ -273,7 +273,7 @@ static void most_members(void)
 		gossip_init(&gossip, &env);
 		members_init(&members, &gossip, 1, 1, "a", NULL, 0, 0);
 		members.changed = no_member;
-		for (i = 2; i < MEMBERS_MOST + 2; i++)
+		for (i = 2; i < MEMBERS_MAX + 2; i++)
 			if (!CHECK(members_learn(&members, 0, &(struct member_record){.host = i}) ==
 				   0))
 				break;
@@ -298,7 +298,7 @@ static void unproven_members(void)
 		members_init(&members, &gossip, 1, 1, "a", NULL, 0, 0);
 		members.changed = no_member;
 		proven_from = 5000;
-		for (i = 2; i < UNPROVEN_MOST + 2; i++)
+		for (i = 2; i < UNPROVEN_MAX + 2; i++)
 			CHECK(members_learn(&members, 0, &(struct member_record){.host = i}) == 0);
 		CHECK(members_learn(&members, 0, &(struct member_record){.host = i}) == -ENOSPC);
 		CHECK(members_learn(&members, 0, &(struct member_record){.host = 5000}) == 0);
@@ -306,7 +306,7 @@ static void unproven_members(void)
 				    &(struct member_record){.host = 2, .state = MEMBER_DEAD}) == 0);
 		proven_from = 10;
 		CHECK(members_learn(&members, 2000, &(struct member_record){.host = 9}) == 0);
-		for (i = 3000; i < 3000 + UNPROVEN_MOST; i++)
+		for (i = 3000; i < 3000 + UNPROVEN_MAX; i++)
 			CHECK(members_learn(&members, 2000, &(struct member_record){.host = i}) ==
 			      0);
 		members_free(&members);
@@ -321,12 +321,12 @@ int main(void)
 	rebase_forgets();
 	higher_epoch();
 	foreign_epoch();
-	forgotten_starts();
+	forgotten_incarnation();
 	rebase_order();
 	if (!check_quickly())
-		most_entries();
+		max_entries();
 	removed_later();
-	most_members();
+	max_members();
 	unproven_members();
 	registry_free(&a.registry);
 	registry_free(&b.registry);

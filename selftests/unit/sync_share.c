@@ -7,7 +7,7 @@
 #include "selftests/host/idle_env.h"
 #include "sync/sync.h"
 
-#define WIRE_ROOM 512
+#define WIRE_CAPACITY 512
 
 struct message {
 	uint32_t to, nr;
@@ -24,9 +24,10 @@ struct host {
 	uint32_t id;
 	struct uuid vport;
 	uint64_t version;
-	/* The life of the datapath's flow, or of the next one; above the buried lives. */
-	uint64_t life;
-	uint64_t buried; /* lower lives are buried */
+	/* The incarnation of the datapath's flow, or of the next one; above the tombstoned
+	 * incarnations. */
+	uint64_t incarnation;
+	uint64_t buried; /* lower incarnations are tombstoned */
 	struct ledger ledger;
 	struct told told[64]; /* to its datapath */
 	size_t nr_told;
@@ -34,7 +35,7 @@ struct host {
 
 static struct host hosts[2];
 static struct sync_env envs[2];
-static struct message wire[WIRE_ROOM];
+static struct message wire[WIRE_CAPACITY];
 static size_t nr_wire;
 static int64_t now;
 static bool cut;
@@ -50,7 +51,7 @@ static uint64_t random_number(void *data)
 static void send_to(void *data, uint32_t to, const void *bytes, size_t nr)
 {
 	(void)data;
-	if (cut || nr_wire == WIRE_ROOM || to < 1 || to > 2)
+	if (cut || nr_wire == WIRE_CAPACITY || to < 1 || to > 2)
 		return;
 	wire[nr_wire] = (struct message){.to = to, .nr = (uint32_t)nr, .bytes = malloc(nr)};
 	memcpy(wire[nr_wire++].bytes, bytes, nr);
@@ -91,10 +92,10 @@ static void flow_share(void *data, struct uuid vport, const struct flow_record *
 	(void)vport;
 	if (record->version > host->version)
 		host->version = record->version;
-	if (record->flags & FLOW_KILLED && record->life >= host->buried)
-		host->life = host->buried = record->life + 1;
+	if (record->flags & FLOW_KILLED && record->incarnation >= host->buried)
+		host->incarnation = host->buried = record->incarnation + 1;
 	else if (!(record->flags & FLOW_GONE))
-		host->life = record->life;
+		host->incarnation = record->incarnation;
 	host->told[host->nr_told++ % 64] = (struct told){*record, how};
 }
 
@@ -116,7 +117,7 @@ static void run(int64_t ms)
 			sync_tick(hosts[i].sync, now);
 		/* Answers are delivered in the next turn. */
 		for (int i = 0; i < 4 && nr_wire; i++) {
-			struct message batch[WIRE_ROOM];
+			struct message batch[WIRE_CAPACITY];
 			size_t nr = nr_wire;
 
 			memcpy(batch, wire, nr * sizeof(*batch));
@@ -146,17 +147,17 @@ static void join(struct host *host, const char *share)
 	CHECK(sync_vport_add(host->sync, host->vport, (struct slice){value, nr}, false) == 0);
 }
 
-static void start(struct host *host, uint32_t starts)
+static void start(struct host *host, uint32_t incarnation)
 {
 	static const char *const seeds[] = {"a", "b"};
 	const struct sync_config config = {.host = host->id,
-					   .starts = starts,
+					   .incarnation = incarnation,
 					   .name = seeds[host->id - 1],
 					   .address = seeds[host->id - 1],
 					   .seeds = seeds,
 					   .nr_seeds = 2,
 					   .min_age_ms = 2000,
-					   .replica_room = 1000};
+					   .replica_capacity = 1000};
 
 	host->sync = sync_new(&config, &envs[host->id - 1], now);
 	if (!host->sync || (host->ledger.role && sync_restore(host->sync, &host->ledger)) ||
@@ -220,19 +221,20 @@ static void report(struct host *host, uint8_t state, uint32_t number)
 	struct flow_record record = record_of(state, number);
 
 	record.version = ++host->version;
-	record.life = host->life;
+	record.incarnation = host->incarnation;
 	CHECK(sync_flow_update(host->sync, host->vport, &record) == 0);
 }
 
 static void kill_unheard(struct host *host)
 {
-	host->buried = ++host->life;
+	host->buried = ++host->incarnation;
 }
 
 static void kill(struct host *host)
 {
 	kill_unheard(host);
-	CHECK(sync_flow_kill(host->sync, host->vport, &key, host->life - 1, ++host->version) == 0);
+	CHECK(sync_flow_kill(host->sync, host->vport, &key, host->incarnation - 1,
+			     ++host->version) == 0);
 }
 
 static const struct told *last_told(const struct host *host)
@@ -365,7 +367,7 @@ static void new_flow_of_a_key(void)
 		born = now;
 		report(b, DFW_FLOW_TCP_SYN_SENT, 9000);
 		run(100);
-		CHECK(count_of(a) == 1 && last_told(a)->record.life == 1);
+		CHECK(count_of(a) == 1 && last_told(a)->record.incarnation == 1);
 	}
 }
 
@@ -378,16 +380,16 @@ static void begins_where_one_was_over(void)
 		born = now;
 		report(b, DFW_FLOW_TCP_SYN_SENT, 20000);
 		run(100);
-		CHECK(last_told(a)->how == SHARE_REPLACE && last_told(a)->record.life == 2);
+		CHECK(last_told(a)->how == SHARE_REPLACE && last_told(a)->record.incarnation == 2);
 		CHECK(last_told(a)->record.state == DFW_FLOW_TCP_SYN_SENT);
 	}
 }
 
-static void datapath_hears_the_life(void)
+static void datapath_hears_the_incarnation(void)
 {
 	TEST("...and the datapath, which outlives the core, hears which life it is")
 	{
-		CHECK(last_told(b)->how == SHARE_JOIN && last_told(b)->record.life == 2 &&
+		CHECK(last_told(b)->how == SHARE_JOIN && last_told(b)->record.incarnation == 2 &&
 		      !(last_told(b)->record.flags & FLOW_GONE));
 	}
 }
@@ -422,21 +424,21 @@ static void killed_unheard(void)
 		kill_unheard(a);
 		start(a, 2);
 		join(a, "pair");
-		CHECK(sync_flow_buried(a->sync, a->vport, &key, a->life - 1) == 0);
+		CHECK(sync_flow_tombstone(a->sync, a->vport, &key, a->incarnation - 1) == 0);
 		run(20000);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
 		CHECK(last_told(b)->record.flags & FLOW_KILLED);
 	}
 }
 
-static void buried_and_reported(void)
+static void killed_and_reported(void)
 {
 	TEST("a buried flow that is still in the datapath is not sent, and ends")
 	{
 		const uint64_t told = b->nr_told;
 
 		born = now;
-		a->life--;
+		a->incarnation--;
 		report(a, DFW_FLOW_TCP_ESTABLISHED, 30000);
 		run(1000);
 		CHECK(last_told(a)->record.flags & FLOW_KILLED && b->nr_told == told);
@@ -449,11 +451,11 @@ static void new_flow_lives_on_all(void)
 	TEST("a new flow of that key lives on all")
 	{
 		born = now;
-		a->life = a->buried;
+		a->incarnation = a->buried;
 		report(a, DFW_FLOW_TCP_SYN_SENT, 40000);
 		run(1000);
 		CHECK(count_of(a) == 1 && count_of(b) == 1);
-		CHECK(last_told(b)->record.life == b->buried);
+		CHECK(last_told(b)->record.incarnation == b->buried);
 		kill(a);
 		run(1000);
 		CHECK(count_of(a) == 0 && count_of(b) == 0);
@@ -486,10 +488,10 @@ int main(void)
 	killed_on_all();
 	new_flow_of_a_key();
 	begins_where_one_was_over();
-	datapath_hears_the_life();
+	datapath_hears_the_incarnation();
 	killed_while_cut_off();
 	killed_unheard();
-	buried_and_reported();
+	killed_and_reported();
 	new_flow_lives_on_all();
 	leaves_the_group();
 	end();

@@ -11,7 +11,7 @@ struct host {
 	unsigned int commits;
 	uint64_t revision; /* the revision of the last commit */
 	struct manifest next;
-	bool no_stage; /* the datapath does not take it */
+	bool no_prepare; /* the datapath does not take it */
 	unsigned int wanted;
 	bool have; /* the objects */
 	unsigned int told;
@@ -39,10 +39,10 @@ static const uint8_t *object_get(void *data, const struct digest *name, uint32_t
 	return ((struct host *)data)->have ? (const uint8_t *)"x" : NULL;
 }
 
-static int policy_stage(void *data, const struct generation *generation)
+static int policy_prepare(void *data, const struct generation *generation)
 {
 	(void)generation;
-	return ((struct host *)data)->no_stage ? -EINVAL : 0;
+	return ((struct host *)data)->no_prepare ? -EINVAL : 0;
 }
 
 static int policy_flip(void *data, uint32_t generation)
@@ -91,7 +91,7 @@ static struct sync_env env;
 static void begin(void)
 {
 	static const struct sync_config config = {
-		.host = 2, .starts = 1, .name = "b", .address = "b", .shared_store = true};
+		.host = 2, .incarnation = 1, .name = "b", .address = "b", .shared_store = true};
 
 	host = (struct host){.have = true, .now = 1};
 	env = (struct sync_env){
@@ -99,7 +99,7 @@ static void begin(void)
 		.random = random_number,
 		.send = send_nowhere,
 		.object_get = object_get,
-		.policy_stage = policy_stage,
+		.policy_prepare = policy_prepare,
 		.policy_flip = policy_flip,
 		.policy_keep = policy_keep,
 		.policy_commit = policy_commit,
@@ -123,11 +123,11 @@ static void run(int64_t ms)
 	}
 }
 
-static struct manifest manifest_of(uint32_t active, uint32_t staged)
+static struct manifest manifest_of(uint32_t active, uint32_t prepared)
 {
 	return (struct manifest){.term = 1,
 				 .active = {.number = active, .nr_objects = active > 0},
-				 .staged = {.number = staged, .nr_objects = staged > 0}};
+				 .prepared = {.number = prepared, .nr_objects = prepared > 0}};
 }
 
 static void learn(uint64_t revision, struct manifest manifest, uint32_t writer)
@@ -151,7 +151,7 @@ static void writing(void)
 		CHECK(cas(0, 1) == -ENOTCONN);
 		sync_policy_learn(host.sync, host.now, 0, NULL, 0);
 		CHECK(cas(0, 1) == 0 && host.commits == 1 && host.revision == 0);
-		CHECK(host.next.staged.number == 1 && host.next.term == 1);
+		CHECK(host.next.prepared.number == 1 && host.next.term == 1);
 		end();
 	}
 	TEST("one write at a time, and its end is reported once")
@@ -195,7 +195,7 @@ static void flipping(void)
 		sync_policy_committed(host.sync, host.now, 0);
 		run(300);
 		CHECK(host.commits == 2 && host.revision == 8);
-		CHECK(host.next.active.number == 6 && !host.next.staged.number);
+		CHECK(host.next.active.number == 6 && !host.next.prepared.number);
 		CHECK(sync_policy_active(host.sync) == 5);
 		learn(9, manifest_of(6, 0), 2);
 		sync_policy_committed(host.sync, host.now, 0);
@@ -230,12 +230,12 @@ static void flipping(void)
 	     "after 20 s")
 	{
 		begin();
-		host.no_stage = true;
+		host.no_prepare = true;
 		learn(7, manifest_of(0, 6), 1);
 		run(19000);
 		CHECK(!host.commits && cas(0, 7) == -EAGAIN);
 		run(1100);
-		CHECK(cas(0, 7) == 0 && host.next.staged.number == 7);
+		CHECK(cas(0, 7) == 0 && host.next.prepared.number == 7);
 		end();
 	}
 }

@@ -29,7 +29,7 @@ static struct flow_record some_flow(bool v6)
 		.scale = {14, 0},
 		.leg_flags = {DFW_LEG_SYN | DFW_LEG_FIN, DFW_LEG_RESYNC},
 		.flags = FLOW_RESYNC,
-		.life = 0x87654321,
+		.incarnation = 0x87654321,
 	};
 
 	memset(record.legs, 0x5a, sizeof(record.legs));
@@ -117,7 +117,7 @@ static void newer_packets(void)
 	}
 }
 
-static void no_room(void)
+static void no_space(void)
 {
 	TEST("a message that does not fit is not written at all")
 	{
@@ -226,7 +226,7 @@ static void unknown_attributes(void)
 		memcpy(bytes, &nr, 2);
 		reader_init(&reader, bytes, writer_used(&writer));
 		CHECK(get_flow_record(&reader, &in, &sequence) && !memcmp(&in, &out, sizeof(in)));
-		out.life = FLOW_LIFE_MOST + 1ULL;
+		out.incarnation = FLOW_INCARNATION_MAX + 1ULL;
 		writer_init(&writer, bytes, sizeof(bytes));
 		put_flow_record(&writer, &out, 1);
 		reader_init(&reader, bytes, writer_used(&writer));
@@ -268,14 +268,14 @@ static void full_manifest(void)
 	{
 		struct manifest out = {.term = 3,
 				       .active = {4, GENERATION_OBJECTS, {{{1}}}},
-				       .staged = {5, GENERATION_OBJECTS, {{{2}}}}},
+				       .prepared = {5, GENERATION_OBJECTS, {{{2}}}}},
 				in;
 		uint8_t value[ENTRY_VALUE_MAX], again[ENTRY_VALUE_MAX];
 		uint16_t nr, nr_again;
 
 		CHECK(manifest_encode(&out, value, &nr) == 0);
 		CHECK(manifest_decode((struct slice){value, nr}, &in) == 0);
-		CHECK(in.term == out.term && in.staged.number == out.staged.number);
+		CHECK(in.term == out.term && in.prepared.number == out.prepared.number);
 		CHECK(manifest_encode(&in, again, &nr_again) == 0);
 		CHECK(nr_again == nr && memcmp(value, again, nr) == 0);
 		CHECK(manifest_decode((struct slice){value, (uint16_t)(nr - 1)}, &in) == -EBADMSG);
@@ -288,7 +288,7 @@ int main(void)
 	cut_messages();
 	newer_messages();
 	newer_packets();
-	no_room();
+	no_space();
 	wrong_texts();
 	valid_texts();
 	flow_reads_back();

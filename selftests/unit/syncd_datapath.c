@@ -29,7 +29,7 @@ int bpf_prog_test_run_opts(int program, struct bpf_test_run_opts *options)
 	(void)program;
 	(void)options;
 	for (size_t i = 0; i < d.datapath.exchange.nr; i++, written++)
-		d.datapath.exchange.places[i].result = DFW_EXCHANGE_DONE;
+		d.datapath.exchange.cells[i].result = DFW_EXCHANGE_DONE;
 	return 0;
 }
 
@@ -91,7 +91,8 @@ static bool connect_dfwd(void)
 int main(void)
 {
 	static const struct sync_env env = {.random = env_random};
-	const struct sync_config config = {.host = 1, .starts = 1, .name = "host", .address = "h"};
+	const struct sync_config config = {
+		.host = 1, .incarnation = 1, .name = "host", .address = "h"};
 	struct datapath_vport *vport;
 
 	strcpy(d.run_dir, "/tmp/dfw-syncd.XXXXXX");
@@ -116,7 +117,7 @@ int main(void)
 	{
 		struct flow_record record = {.flags = FLOW_GONE};
 
-		d.datapath.exchange.places =
+		d.datapath.exchange.cells =
 			mmap(NULL, DFW_EXCHANGE_MAX * sizeof(struct dfw_exchange),
 			     PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 		d.datapath.open = true;

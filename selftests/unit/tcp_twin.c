@@ -450,27 +450,27 @@ static bool is_open(const struct end *e)
 static uint16_t offer(struct end *e, bool syn)
 {
 	int shift = !syn && e->scale >= 0 && e->other_scale >= 0 ? e->scale : 0;
-	uint32_t buffer = chance(15) ? 0 : 1 + below(e->largest_buffer), room;
+	uint32_t buffer = chance(15) ? 0 : 1 + below(e->largest_buffer), capacity;
 
-	/* An end that accepts data in a SYN has room for it. */
+	/* An end that accepts data in a SYN has space for it. */
 	if (syn && fast_open)
 		buffer = e->largest_buffer;
 
 	/* The window never shrinks. */
 	if (later(e->offered, e->expected + buffer) && e->heard)
 		buffer = e->offered - e->expected;
-	room = buffer >> shift;
-	if (room > 65535)
-		room = 65535;
-	if (!syn && later(e->expected + (room << shift), e->offered))
-		e->offered = e->expected + (room << shift);
-	return (uint16_t)room;
+	capacity = buffer >> shift;
+	if (capacity > 65535)
+		capacity = 65535;
+	if (!syn && later(e->expected + (capacity << shift), e->offered))
+		e->offered = e->expected + (capacity << shift);
+	return (uint16_t)capacity;
 }
 
 /* Makes an end's next segment. Returns false if it has none. */
 static bool speak(struct end *e, struct tcp_segment *out)
 {
-	uint32_t room;
+	uint32_t capacity;
 
 	*out = (struct tcp_segment){.scale = NO_SCALE};
 	if (e->owes) {
@@ -486,8 +486,8 @@ static bool speak(struct end *e, struct tcp_segment *out)
 		if (e->heard && e->fast_open && e->syn_sent && !e->gave_up_fast_open &&
 		    chance(40) && later(e->edge, e->next)) {
 			/* Data behind the SYN,ACK, before the handshake is over. */
-			room = e->edge - e->next;
-			out->bytes = 1 + below(room < 1400 ? room : 1400);
+			capacity = e->edge - e->next;
+			out->bytes = 1 + below(capacity < 1400 ? capacity : 1400);
 			out->seq = e->next;
 			out->ack = e->expected;
 			out->flags = TCP_ACK;
@@ -524,25 +524,25 @@ static bool speak(struct end *e, struct tcp_segment *out)
 	out->seq = e->next;
 	out->ack = e->expected;
 	out->flags = TCP_ACK;
-	room = later(e->edge, e->next) ? e->edge - e->next : 0;
+	capacity = later(e->edge, e->next) ? e->edge - e->next : 0;
 	switch (below(10)) {
 	case 0:
 	case 1:
 	case 2: /* data */
-		if (e->fin_sent || !room)
+		if (e->fin_sent || !capacity)
 			break;
-		out->bytes = 1 + below(room < 2000 ? room : 2000);
+		out->bytes = 1 + below(capacity < 2000 ? capacity : 2000);
 		e->next += out->bytes;
 		break;
 	case 3: /* a retransmission with other boundaries */
 		if (e->una == e->next)
 			break;
 		out->seq = e->una;
-		room = e->next - e->fin_sent - e->una;
-		if ((int32_t)room < 0)
+		capacity = e->next - e->fin_sent - e->una;
+		if ((int32_t)capacity < 0)
 			break;
-		out->bytes = room ? 1 + below(room < 3000 ? room : 3000) : 0;
-		if (e->fin_sent && out->bytes == room)
+		out->bytes = capacity ? 1 + below(capacity < 3000 ? capacity : 3000) : 0;
+		if (e->fin_sent && out->bytes == capacity)
 			out->flags |= TCP_FIN;
 		break;
 	case 4: /* keep-alive (RFC 9293 3.8.4), or Linux's probe: below the unacknowledged data */
@@ -552,15 +552,15 @@ static bool speak(struct end *e, struct tcp_segment *out)
 		out->bytes = below(2);
 		break;
 	case 5: /* the probe of a closed window, RFC 9293 3.8.6.1 */
-		if (e->fin_sent || e->una != e->next || room)
+		if (e->fin_sent || e->una != e->next || capacity)
 			break;
 		out->bytes = 1;
 		e->next++;
 		break;
 	case 6:
-		if (e->fin_sent || !room || !chance(40)) /* a FIN needs room as a byte does */
+		if (e->fin_sent || !capacity || !chance(40)) /* a FIN needs space as a byte does */
 			break;
-		out->bytes = chance(50) ? below(room < 500 ? room : 500) : 0;
+		out->bytes = chance(50) ? below(capacity < 500 ? capacity : 500) : 0;
 		out->flags |= TCP_FIN;
 		e->next += out->bytes + 1;
 		e->fin_sent = true;
@@ -787,18 +787,18 @@ static bool possible(uint8_t flags)
 static uint32_t near_something(int from)
 {
 	const struct fact *s = &twin.ends[from != initiator], *r = &twin.ends[from == initiator];
-	const int64_t places[] = {s->isn,
-				  s->high,
-				  s->edge,
-				  s->got,
-				  r->got - r->window - MAX_ACK_LAG,
-				  r->high,
-				  r->got,
-				  r->edge,
-				  s->got - largest(s->window, MAX_ACK_LAG),
-				  ends[from].next};
+	const int64_t indices[] = {s->isn,
+				   s->high,
+				   s->edge,
+				   s->got,
+				   r->got - r->window - MAX_ACK_LAG,
+				   r->high,
+				   r->got,
+				   r->edge,
+				   s->got - largest(s->window, MAX_ACK_LAG),
+				   ends[from].next};
 
-	return (uint32_t)places[below(10)] + below(5) - 2;
+	return (uint32_t)indices[below(10)] + below(5) - 2;
 }
 
 static void tamper(struct tcp_segment *segment, int from)

@@ -475,7 +475,7 @@ static void test_flows(void)
 
 static void test_not_ready(void)
 {
-	struct dfw_vport_config denying = config_of(2000), former = denying;
+	struct dfw_vport_config denying = config_of(2000), previous = denying;
 	struct view_rule *rules = NULL;
 	struct dfw_ruleset header;
 	size_t nr = 9;
@@ -484,7 +484,7 @@ static void test_not_ready(void)
 	put(web1_config[BANK], 0, &denying);
 	check(view_rules(instance, VPORT, DFW_IN, &rules, &nr, &header) == 0 && nr == 0 && !rules,
 	      "a vport without a policy has no rules");
-	put(web1_config[BANK], 0, &former);
+	put(web1_config[BANK], 0, &previous);
 }
 
 static void test_layout(void)

@@ -78,7 +78,7 @@ static bool same_attributes(const uint8_t *a, size_t nr_a, const uint8_t *b, siz
 	return nr_a == nr_b;
 }
 
-/* Adds the fields that former versions did not know, with empty values. */
+/* Adds the fields that previous versions did not know, with empty values. */
 static void add_later_fields(json_t *vport)
 {
 	json_object_set_new(vport, "shared_ips", json_array());
@@ -102,14 +102,14 @@ static void add_later_members(json_t *vport)
 static void check_sample(const struct sample *sample)
 {
 	_cleanup_json_ json_t *told = json_loads(sample->json, 0, NULL), *read = NULL;
-	uint8_t former[ENTRY_VALUE_MAX], value[ENTRY_VALUE_MAX];
-	uint16_t nr_former = read_hex(sample->value, former), nr = 0;
+	uint8_t previous[ENTRY_VALUE_MAX], value[ENTRY_VALUE_MAX];
+	uint16_t nr_previous = read_hex(sample->value, previous), nr = 0;
 
 	add_later_states(told);
-	CHECK(vport_to_json(id, 7, (struct slice){former, nr_former}, &read) == 0);
+	CHECK(vport_to_json(id, 7, (struct slice){previous, nr_previous}, &read) == 0);
 	CHECK(json_equal(read, told));
 	CHECK(vport_from_json(told, value, &nr) == 0);
-	CHECK(same_attributes(value, nr, former, nr_former));
+	CHECK(same_attributes(value, nr, previous, nr_previous));
 }
 
 static int read_with(const char *key, json_t *value)
@@ -208,13 +208,13 @@ int main(void)
 	}
 	TEST("an entry of a former vports.json is read, and written as it was")
 	{
-		_cleanup_json_ json_t *former = json_loads(file_entry, 0, NULL), *again = NULL;
+		_cleanup_json_ json_t *previous = json_loads(file_entry, 0, NULL), *again = NULL;
 		_cleanup_spec_ struct vport_spec *spec = NULL;
 
-		CHECK(spec_from_json(former, &spec) == 0);
+		CHECK(spec_from_json(previous, &spec) == 0);
 		again = spec_to_json(spec);
-		add_later_members(former);
-		CHECK(json_equal(former, again));
+		add_later_members(previous);
+		CHECK(json_equal(previous, again));
 		CHECK(spec->nr_addresses == 5); /* two of its MACs, and the learned one */
 	}
 	TEST("this version and former hosts understand each other's vports")

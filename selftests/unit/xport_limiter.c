@@ -22,7 +22,7 @@ static struct guest {
 } guests[GUESTS];
 
 static size_t nr_guests;
-static int listeners[DOOR_PLANES];
+static int listeners[LIMITER_PLANES];
 
 static struct sockaddr_in at(const char *address, unsigned int port)
 {
@@ -88,65 +88,65 @@ static size_t staying(const char *address)
 	return nr;
 }
 
-static void all_leave(struct door *door, int64_t now)
+static void all_leave(struct limiter *limiter, int64_t now)
 {
 	for (size_t i = 0; i < nr_guests; i++) {
 		close(guests[i].theirs);
 		close(guests[i].ours);
 	}
 	nr_guests = 0;
-	door_look(door, now);
+	limiter_run(limiter, now);
 }
 
 int main(void)
 {
-	struct door *door = door_new(PORT, FILES);
-	const struct door_counters *counters = door_counters(door);
+	struct limiter *limiter = limiter_new(PORT, FILES);
+	const struct limiter_counters *counters = limiter_counters(limiter);
 	struct in6_addr host;
 	int64_t now = LASTS;
 	char address[64];
 
-	for (unsigned int plane = 0; plane < DOOR_PLANES; plane++)
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
 		listen_at(plane);
 	inet_pton(AF_INET6, "::ffff:" HOST_AT, &host);
-	door_host(door, &host);
+	limiter_host(limiter, &host);
 
 	TEST("a stranger has few connections to each port from one address: the first ones")
 	{
 		for (int i = 0; i < 10; i++) {
 			come(0, "127.0.1.1");
 			come(1, "127.0.1.1");
-			door_look(door, now++);
+			limiter_run(limiter, now++);
 		}
-		CHECK(staying(NULL) == 2 * DOOR_STRANGER);
+		CHECK(staying(NULL) == 2 * LIMITER_UNKNOWN);
 		CHECK(stays(&guests[0]) && stays(&guests[1]) && !stays(&guests[19]));
-		CHECK(counters->strangers_refused == 20 - 2 * DOOR_STRANGER);
+		CHECK(counters->strangers_refused == 20 - 2 * LIMITER_UNKNOWN);
 	}
 	TEST("...and those are closed in time")
 	{
 		bury();
-		CHECK(door_look(door, LASTS + 2) == LASTS + DOOR_STRANGER_MS);
-		door_look(door, LASTS + DOOR_STRANGER_MS - 1);
-		CHECK(staying(NULL) == 2 * DOOR_STRANGER);
-		door_look(door, LASTS + 2 * DOOR_STRANGER_MS);
+		CHECK(limiter_run(limiter, LASTS + 2) == LASTS + LIMITER_UNKNOWN_MS);
+		limiter_run(limiter, LASTS + LIMITER_UNKNOWN_MS - 1);
+		CHECK(staying(NULL) == 2 * LIMITER_UNKNOWN);
+		limiter_run(limiter, LASTS + 2 * LIMITER_UNKNOWN_MS);
 		CHECK(staying(NULL) == 0);
-		CHECK(counters->strangers_expired == 2 * DOOR_STRANGER);
+		CHECK(counters->strangers_expired == 2 * LIMITER_UNKNOWN);
 		bury();
-		CHECK(door_look(door, now) == INT64_MAX);
+		CHECK(limiter_run(limiter, now) == INT64_MAX);
 	}
 	TEST("a host keeps its connections, and from its address there are some more, not many")
 	{
 		now = LASTS + 100000;
 		for (int i = 0; i < 30; i++) {
 			come(0, HOST_AT);
-			door_look(door, now++);
+			limiter_run(limiter, now++);
 		}
-		door_look(door, now + 10 * DOOR_STRANGER_MS);
-		CHECK(staying(HOST_AT) == DOOR_HOST);
-		for (int i = 0; i < DOOR_HOST; i++)
+		limiter_run(limiter, now + 10 * LIMITER_UNKNOWN_MS);
+		CHECK(staying(HOST_AT) == LIMITER_HOST);
+		for (int i = 0; i < LIMITER_HOST; i++)
 			CHECK(stays(&guests[i]));
-		CHECK(counters->connections_refused == 30 - DOOR_HOST);
-		all_leave(door, now);
+		CHECK(counters->connections_refused == 30 - LIMITER_HOST);
+		all_leave(limiter, now);
 	}
 	TEST("few strangers from many addresses stay, chosen at random; all of a host's "
 	     "connections do")
@@ -159,31 +159,31 @@ int main(void)
 			snprintf(address, sizeof(address), "127.0.%d.%d", 2 + i / 250, 1 + i % 250);
 			come(0, address);
 		}
-		door_look(door, now);
+		limiter_run(limiter, now);
 		nr = staying(NULL);
 		CHECK(nr > 100 && nr < 300);
 		CHECK(stays(&guests[0]));
 		for (int i = 401; i < 501; i++)
 			late += stays(&guests[i]);
 		CHECK(late > 10 && late < 90);
-		CHECK(door_crowded(door));
-		all_leave(door, now);
-		CHECK(!door_crowded(door));
+		CHECK(limiter_crowded(limiter));
+		all_leave(limiter, now);
+		CHECK(!limiter_crowded(limiter));
 	}
 	TEST("a stranger that turns out to be a host stays")
 	{
 		now = LASTS + 300000;
 		come(0, "127.0.8.8");
-		door_look(door, now);
-		door_forget_hosts(door);
+		limiter_run(limiter, now);
+		limiter_forget_hosts(limiter);
 		inet_pton(AF_INET6, "::ffff:127.0.8.8", &host);
-		door_host(door, &host);
-		door_look(door, now + 2 * DOOR_STRANGER_MS);
+		limiter_host(limiter, &host);
+		limiter_run(limiter, now + 2 * LIMITER_UNKNOWN_MS);
 		CHECK(staying(NULL) == 1);
-		door_forget_hosts(door);
-		door_look(door, now + 2 * DOOR_STRANGER_MS);
+		limiter_forget_hosts(limiter);
+		limiter_run(limiter, now + 2 * LIMITER_UNKNOWN_MS);
 		CHECK(staying(NULL) == 0);
-		all_leave(door, now);
+		all_leave(limiter, now);
 	}
 	TEST("other descriptors are left alone")
 	{
@@ -191,16 +191,16 @@ int main(void)
 
 		CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
 		come(0, "127.0.1.2");
-		door_look(door, now);
-		door_look(door, now + 2 * DOOR_STRANGER_MS);
+		limiter_run(limiter, now);
+		limiter_run(limiter, now + 2 * LIMITER_UNKNOWN_MS);
 		CHECK(write(pair[0], "x", 1) == 1);
 		CHECK(send(guests[0].ours, "x", 1, MSG_NOSIGNAL) < 0 || !stays(&guests[0]));
 		close(pair[0]);
 		close(pair[1]);
-		all_leave(door, now);
+		all_leave(limiter, now);
 	}
-	door_free(door);
-	for (unsigned int plane = 0; plane < DOOR_PLANES; plane++)
+	limiter_free(limiter);
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
 		close(listeners[plane]);
 	return check_done();
 }

@@ -19,7 +19,7 @@ struct host {
 	struct xport *xport;
 	struct identity *identity; /* a copy */
 	uint32_t id;
-	uint32_t starts;
+	uint32_t incarnation;
 	char address[WIRE_TEXT_LEN];
 	uint64_t datagrams;
 	uint64_t frames;
@@ -27,7 +27,7 @@ struct host {
 	uint64_t ready;
 	uint32_t from;
 	char last[64];
-	uint64_t charter;
+	uint64_t trust_bundle;
 	uint64_t renewed;
 	bool echo;
 };
@@ -75,11 +75,11 @@ static void on_bulk_ready(void *data, uint32_t to)
 	host->ready++;
 }
 
-static void on_charter(void *data, const struct charter *charter)
+static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 {
 	struct host *host = data;
 
-	host->charter = charter->version;
+	host->trust_bundle = trust_bundle->version;
 }
 
 static void on_renewed(void *data, const struct certificate *certificate)
@@ -93,13 +93,13 @@ static int host_open(struct host *host)
 {
 	const struct xport_config config = {
 		.identity = test_identity_copy(host->identity),
-		.starts = ++host->starts,
+		.incarnation = ++host->incarnation,
 		.address = host->address,
 		.data = host,
 		.on_datagram = on_datagram,
 		.on_frame = on_frame,
 		.on_bulk_ready = on_bulk_ready,
-		.on_charter = on_charter,
+		.on_trust_bundle = on_trust_bundle,
 		.on_renewed = on_renewed,
 	};
 
@@ -312,16 +312,17 @@ static void another_cluster(void)
 	}
 }
 
-static void charter_reaches_all(void)
+static void trust_bundle_reaches_all(void)
 {
 	TEST("a charter made at one host reaches all, and cuts off revoked hosts")
 	{
-		charter_revoke(&cluster.charter, c->id, REVOKED_FOR_GOOD);
+		trust_bundle_revoke(&cluster.trust_bundle, c->id, REVOKED_FOR_GOOD);
 		test_cluster_sign(&cluster);
-		CHECK(xport_charter(a->xport, cluster.charter.bytes, cluster.charter.nr) == 0);
-		CHECK(SERVE_UNTIL(b->charter == cluster.charter.version, 30000));
-		CHECK(xport_charter(a->xport, cluster.charter.bytes, cluster.charter.nr) ==
-		      -ESTALE);
+		CHECK(xport_trust_bundle(a->xport, cluster.trust_bundle.bytes,
+					 cluster.trust_bundle.nr) == 0);
+		CHECK(SERVE_UNTIL(b->trust_bundle == cluster.trust_bundle.version, 30000));
+		CHECK(xport_trust_bundle(a->xport, cluster.trust_bundle.bytes,
+					 cluster.trust_bundle.nr) == -ESTALE);
 		a->datagrams = b->datagrams = 0;
 		xport_peer(c->xport, b->id, b->address);
 		for (int i = 0; i < 10; i++) {
@@ -366,7 +367,7 @@ int main(void)
 	restart_of_one();
 	restart_of_both();
 	another_cluster();
-	charter_reaches_all();
+	trust_bundle_reaches_all();
 	renewed_certificate();
 	for (size_t i = 0; i < HOSTS; i++) {
 		host_close(&hosts[i]);

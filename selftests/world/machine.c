@@ -121,9 +121,9 @@ REPLACE(getpwuid, struct passwd *, uid_t user UNUSED)
 	return REAL(getpwuid)(0);
 }
 
-REPLACE(gethostname, int, char *name, size_t room)
+REPLACE(gethostname, int, char *name, size_t capacity)
 {
-	snprintf(name, room, "world");
+	snprintf(name, capacity, "world");
 	return 0;
 }
 

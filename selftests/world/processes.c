@@ -16,7 +16,7 @@
 
 #define FIRST_PID 5000000 /* above the pids of Linux */
 
-struct process processes[MOST_PROCESSES] = {{.pid = FIRST_PID, .name = "test"}};
+struct process processes[MAX_PROCESSES] = {{.pid = FIRST_PID, .name = "test"}};
 _Thread_local struct process *self = processes;
 
 /* ---- Static variables ------------------------------------------------------------------------ */
@@ -168,7 +168,7 @@ static void *live(void *process)
 
 static struct process *process_of(pid_t pid)
 {
-	for (size_t i = 0; i < MOST_PROCESSES; i++)
+	for (size_t i = 0; i < MAX_PROCESSES; i++)
 		if (processes[i].pid == pid)
 			return &processes[i];
 	return NULL;
@@ -176,7 +176,7 @@ static struct process *process_of(pid_t pid)
 
 static void copy_words(char **to, char *const *from)
 {
-	for (size_t i = 0; i < MOST_WORDS - 1 && from[i]; i++)
+	for (size_t i = 0; i < MAX_WORDS - 1 && from[i]; i++)
 		to[i] = must(strdup(from[i]));
 }
 
@@ -197,7 +197,7 @@ REPLACE(posix_spawn, int, pid_t *pid, const char *path, void *actions UNUSED, vo
 	struct program *program = program_named(basename(path));
 	struct process *new = must(process_of(0));
 
-	/* A policy on trial has no keeper here, so dfwd alone rolls it back. */
+	/* an unconfirmed policy has no watchdog here, so dfwd alone rolls it back. */
 	if (strcmp(path, "/proc/self/exe") == 0)
 		return ENOSYS;
 	if (!program)
@@ -225,7 +225,7 @@ REPLACE(exit, void, int code)
 static void reap(struct process *child)
 {
 	NEXT(pthread_join)(child->thread, NULL);
-	for (size_t i = 0; i < MOST_WORDS; i++) {
+	for (size_t i = 0; i < MAX_WORDS; i++) {
 		free(child->arguments[i]);
 		free(child->environment[i]);
 	}

@@ -30,7 +30,7 @@ static void turn_give(void)
 {
 	struct process *next = processes;
 
-	for (struct process *one = processes; one < processes + MOST_PROCESSES; one++)
+	for (struct process *one = processes; one < processes + MAX_PROCESSES; one++)
 		if (one->pid && !one->ended && !one->stopped && one->turn_ns < next->turn_ns)
 			next = one;
 	if (next->turn_ns == NEVER)
@@ -43,7 +43,7 @@ static void turn_give(void)
 static void show_work(void)
 {
 	fflush(stdout); /* all processes share its buffer */
-	for (struct process *one = processes; one < processes + MOST_PROCESSES; one++)
+	for (struct process *one = processes; one < processes + MAX_PROCESSES; one++)
 		if (one->listens) {
 			const int64_t soon = world_ns + world_delay();
 
@@ -131,10 +131,10 @@ REPLACE(poll, int, struct pollfd *fds, nfds_t nr, int ms)
 	return REAL(poll)(fds, nr, 0);
 }
 
-REPLACE(epoll_wait, int, int epoll, struct epoll_event *events, int room, int ms)
+REPLACE(epoll_wait, int, int epoll, struct epoll_event *events, int capacity, int ms)
 {
 	wait_ready(&(struct pollfd){.fd = epoll, .events = POLLIN}, 1, ms);
-	return REAL(epoll_wait)(epoll, events, room, 0);
+	return REAL(epoll_wait)(epoll, events, capacity, 0);
 }
 
 /* No caller blocks without MSG_WAITALL. */

@@ -39,14 +39,14 @@
 #define SECOND	    1000000000LL
 #define NEVER	    INT64_MAX
 
-#define MOST_PROCESSES 32
-#define MOST_WORDS     32
+#define MAX_PROCESSES 32
+#define MAX_WORDS     32
 
 struct process {
 	pid_t pid; /* 0: the place is free */
 	const char *name;
 	struct program *program; /* NULL: the test */
-	char *arguments[MOST_WORDS], *environment[MOST_WORDS], *output;
+	char *arguments[MAX_WORDS], *environment[MAX_WORDS], *output;
 	void *statics; /* saved here while another process runs the same program */
 	pthread_t thread;
 	jmp_buf end;
@@ -63,7 +63,7 @@ struct process {
 	int64_t tick_ns, interval_ns;
 };
 
-extern struct process processes[MOST_PROCESSES];
+extern struct process processes[MAX_PROCESSES];
 extern _Thread_local struct process *self;
 extern int64_t world_ns;
 

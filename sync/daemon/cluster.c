@@ -12,10 +12,10 @@
 #include "sync/daemon/shared_store.h"
 #include "util.h"
 
-#define LOOK_MS	     1000
-#define LEAVE_MS     1200 /* how long others are told that we leave */
-#define MIN_AGE_MS   2000
-#define REPLICA_ROOM 4000000 /* flows kept for other hosts */
+#define LOOK_MS		 1000
+#define LEAVE_MS	 1200 /* how long others are told that we leave */
+#define MIN_AGE_MS	 2000
+#define REPLICA_CAPACITY 4000000 /* flows kept for other hosts */
 
 static const char *folder_file(const struct cluster *cluster, const char *file, char *path)
 {
@@ -61,15 +61,15 @@ static void sign_anew(struct syncd *d)
 		log_errno(r, "cannot sign this host's messages with the new key");
 }
 
-static void on_charter(void *data, const struct charter *charter)
+static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 {
 	struct syncd *d = data;
-	int r = identity_keep_charter(d->cluster.dir, charter);
+	int r = identity_keep_trust_bundle(d->cluster.dir, trust_bundle);
 
 	if (r < 0)
 		log_errno(r, "cannot keep the cluster's new charter");
-	d->cluster.identity->charter = *charter;
-	log_notice("charter %llu holds", (unsigned long long)charter->version);
+	d->cluster.identity->trust_bundle = *trust_bundle;
+	log_notice("charter %llu holds", (unsigned long long)trust_bundle->version);
 	/* The vports of newly revoked hosts must leave their groups. */
 	remote_changed(d);
 	d->cluster.identity_stamp = identity_stamp(d->cluster.dir);
@@ -120,14 +120,14 @@ static int open_xport(struct syncd *d, struct identity *identity)
 	struct cluster *cluster = &d->cluster;
 	const struct xport_config config = {
 		.identity = identity,
-		.starts = cluster->starts,
+		.incarnation = cluster->incarnation,
 		.address = cluster->config.address,
 		.files = d->files,
 		.data = d,
 		.on_datagram = on_message,
 		.on_frame = on_message,
 		.on_bulk_ready = on_bulk_ready,
-		.on_charter = on_charter,
+		.on_trust_bundle = on_trust_bundle,
 		.on_renewed = on_renewed,
 	};
 	int r = xport_open(&config, d->loop.now_ms, &cluster->xport);
@@ -164,14 +164,14 @@ static int start_core(struct syncd *d)
 	struct cluster *cluster = &d->cluster;
 	const struct sync_config config = {
 		.host = cluster->host,
-		.starts = cluster->starts,
+		.incarnation = cluster->incarnation,
 		.name = cluster->config.name,
 		.address = cluster->config.address,
 		.seeds = cluster->config.seeds,
 		.nr_seeds = cluster->config.nr_seeds,
 		.replicas = cluster->config.replicas,
 		.min_age_ms = MIN_AGE_MS,
-		.replica_room = REPLICA_ROOM,
+		.replica_capacity = REPLICA_CAPACITY,
 		.writer = cluster->config.writer,
 		.shared_store = cluster->config.etcd != NULL,
 	};
@@ -272,7 +272,7 @@ static int start(struct syncd *d)
 		return r;
 	}
 	cluster->host = identity->certificate.host;
-	r = disk_next_start(&d->disk, &cluster->starts);
+	r = disk_next_incarnation(&d->disk, &cluster->incarnation);
 	if (r < 0) {
 		identity_free(identity);
 		return r;
@@ -309,7 +309,7 @@ static void try_start(struct syncd *d)
 	}
 	say_waiting_for(d, "%s", "");
 	log_notice("host %s (%u) of the cluster, at %s, start %u", cluster->config.name,
-		   cluster->host, cluster->config.address, cluster->starts);
+		   cluster->host, cluster->config.address, cluster->incarnation);
 }
 
 /* ---- Files that change ----------------------------------------------------------------------- */

@@ -21,7 +21,7 @@ struct cluster {
 	struct sync_env env;
 	struct identity *identity; /* a copy, for signing */
 	uint32_t host;
-	uint32_t starts;
+	uint32_t incarnation;
 	char dir[PATH_MAX / 2];
 	char waits_for[128]; /* why there is no core; "" when there is, or no cluster */
 	uint64_t config_stamp, identity_stamp;
@@ -41,11 +41,11 @@ void cluster_reload(struct syncd *d);
  * the call is answered. */
 int cluster_leave(struct syncd *d, struct control_call *call);
 
-/* ---- cluster_hosts.c ---- */
+/* ---- cluster_hosts.c ------------------------------------------------------------------------- */
 
 /* Returns -ENOTCONN, and logs the reason, if this host is in no cluster or not ready. */
 int cluster_ready(const struct syncd *d);
-/* Returns a host's name, or its id if the name is unknown. `text` has room for WIRE_TEXT_LEN. */
+/* Returns a host's name, or its id if the name is unknown. `text` has space for WIRE_TEXT_LEN. */
 const char *cluster_host_name(const struct syncd *d, uint32_t host, char *text);
 /* Returns 0 if no host has that name. */
 uint32_t cluster_host_find(const struct syncd *d, const char *name);

@@ -25,7 +25,7 @@
 struct queued_key {
 	struct dfw_flow_key key;
 	int64_t at_ms;
-	uint32_t life; /* the life of the flow that was killed, or must end */
+	uint32_t incarnation; /* the incarnation of the flow that was killed, or must end */
 	bool killed;
 };
 
@@ -33,7 +33,7 @@ struct queued_key {
 
 static int queue_put(struct key_queue *queue, struct queued_key queued)
 {
-	if (ARRAY_GROW(&queue->keys, queue->end, &queue->room, 256) < 0)
+	if (ARRAY_GROW(&queue->keys, queue->end, &queue->capacity, 256) < 0)
 		return -ENOMEM;
 	queue->keys[queue->end++] = queued;
 	return 0;
@@ -44,21 +44,21 @@ static int queue_changed(struct key_queue *queue, const struct dfw_flow_key *key
 	return queue_put(queue, (struct queued_key){.key = *key, .at_ms = at_ms});
 }
 
-int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t life)
+int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t incarnation)
 {
-	return queue_put(queue, (struct queued_key){.key = *key, .life = life});
+	return queue_put(queue, (struct queued_key){.key = *key, .incarnation = incarnation});
 }
 
-struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *life)
+struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *incarnation)
 {
-	*life = queue->keys[queue->begin].life;
+	*incarnation = queue->keys[queue->begin].incarnation;
 	return queue->keys[queue->begin].key;
 }
 
 void key_queue_drop(struct key_queue *queue, size_t nr)
 {
 	queue->begin += nr;
-	if (queue->begin < queue->end && queue->begin < queue->room / 2)
+	if (queue->begin < queue->end && queue->begin < queue->capacity / 2)
 		return;
 	memmove(queue->keys, queue->keys + queue->begin,
 		(queue->end - queue->begin) * sizeof(*queue->keys));
@@ -91,10 +91,10 @@ static void keep_unended(struct syncd *d, struct datapath_vport *vport)
 	struct flow_exchange *exchange = &d->datapath.exchange;
 
 	for (size_t i = 0; i < exchange->left; i++) {
-		const struct dfw_exchange *place = &exchange->places[i];
+		const struct dfw_exchange *cell = &exchange->cells[i];
 
-		if (place->op != DFW_EXCHANGE_REMOVE ||
-		    key_queue_end(&vport->unended, &place->key, place->flow.life) < 0)
+		if (cell->op != DFW_EXCHANGE_REMOVE ||
+		    key_queue_end(&vport->unended, &cell->key, cell->flow.incarnation) < 0)
 			continue;
 		exchange->failed--;
 		d->datapath.ended_late++;
@@ -131,11 +131,12 @@ void datapath_flush(struct syncd *d)
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
 
-/* Returns a version above all earlier ones, including those of earlier starts and former owners. */
+/* Returns a version above all earlier ones, including those of earlier starts and previous
+ * owners. */
 static uint64_t next_version(struct syncd *d, struct datapath_vport *vport)
 {
-	uint64_t version =
-		((uint64_t)d->cluster.starts << VERSION_STARTS_BIT) + ++d->datapath.reports;
+	uint64_t version = ((uint64_t)d->cluster.incarnation << VERSION_INCARNATION_BIT) +
+			   ++d->datapath.reports;
 
 	vport->version = version > vport->version ? version : vport->version + 1;
 	return vport->version;
@@ -166,39 +167,40 @@ static void report_flow(const struct report *report, const struct dfw_flow_key *
 	sync_flow_update(report->d->cluster.sync, report->vport->id, &record);
 }
 
-static void report_place(const struct report *report, const struct dfw_exchange *place)
+static void report_index(const struct report *report, const struct dfw_exchange *cell)
 {
 	struct syncd *d = report->d;
 
-	if (place->result == DFW_EXCHANGE_DONE)
-		report_flow(report, &place->key, &place->flow, place->half_open);
-	else if (place->result == DFW_EXCHANGE_NONE)
-		sync_flow_remove(d->cluster.sync, report->vport->id, &place->key,
+	if (cell->result == DFW_EXCHANGE_DONE)
+		report_flow(report, &cell->key, &cell->flow, cell->half_open);
+	else if (cell->result == DFW_EXCHANGE_NONE)
+		sync_flow_remove(d->cluster.sync, report->vport->id, &cell->key,
 				 next_version(d, report->vport));
-	else if (queue_changed(&report->vport->urgent, &place->key, d->loop.now_ms) < 0)
+	else if (queue_changed(&report->vport->urgent, &cell->key, d->loop.now_ms) < 0)
 		report->vport->scan_wanted = true;
 }
 
 /* A kill is reported even if a new flow has the key by now. The core may reuse the exchange's
  * places during a report, so this works on a copy. */
-static void report_places(const struct report *report, const struct queued_key *queued, size_t nr)
+static void report_indices(const struct report *report, const struct queued_key *queued, size_t nr)
 {
-	struct dfw_exchange *places = report->d->datapath.collected;
+	struct dfw_exchange *cells = report->d->datapath.collected;
 	const struct dfw_flow_key *keys[SYNC_PREFETCH];
 
-	memcpy(places, report->d->datapath.exchange.places, nr * sizeof(*places));
+	memcpy(cells, report->d->datapath.exchange.cells, nr * sizeof(*cells));
 	for (size_t i = 0; i < nr; i++) {
 		if (i % SYNC_PREFETCH == 0) {
 			size_t ahead = nr - i < SYNC_PREFETCH ? nr - i : SYNC_PREFETCH;
 
 			for (size_t k = 0; k < ahead; k++)
-				keys[k] = &places[i + k].key;
+				keys[k] = &cells[i + k].key;
 			sync_flow_prefetch(report->d->cluster.sync, report->vport->id, keys, ahead);
 		}
 		if (queued[i].killed)
-			sync_flow_kill(report->d->cluster.sync, report->vport->id, &places[i].key,
-				       queued[i].life, next_version(report->d, report->vport));
-		report_place(report, &places[i]);
+			sync_flow_kill(report->d->cluster.sync, report->vport->id, &cells[i].key,
+				       queued[i].incarnation,
+				       next_version(report->d, report->vport));
+		report_index(report, &cells[i]);
 	}
 }
 
@@ -216,9 +218,9 @@ static void on_flow_change(void *data, const struct dfw_change *change)
 	queue = change->kind == DFW_CHANGE_TOUCHED ? &vport->touched : &vport->urgent;
 	if (queue_put(queue, (struct queued_key){.key = change->key,
 						 .at_ms = d->loop.now_ms,
-						 .life = change->life,
+						 .incarnation = change->incarnation,
 						 .killed = change->kind == DFW_CHANGE_KILLED}) < 0)
-		vport->scan_wanted = d->datapath.graves_wanted = true;
+		vport->scan_wanted = d->datapath.tombstones_wanted = true;
 }
 
 /* A change that the ring lost is still marked in its flow, so a scan finds it. */
@@ -232,8 +234,8 @@ static void check_losses(struct syncd *d)
 	log_notice("%llu changes of flows came faster than they were read: looking at all flows",
 		   (unsigned long long)(losses - datapath->losses));
 	datapath->losses = losses;
-	datapath->losses_told++;
-	datapath->graves_wanted = true;
+	datapath->losses_reported++;
+	datapath->tombstones_wanted = true;
 	for (size_t i = 0; i < datapath->nr_vports; i++)
 		if (datapath->vports[i]->watch != WATCH_OFF)
 			datapath->vports[i]->scan_wanted = true;
@@ -248,7 +250,7 @@ void collect_ring(struct syncd *d)
 	check_losses(d);
 }
 
-static void on_grave(void *data, const struct dfw_grave_key *key, uint32_t life)
+static void on_tombstone(void *data, const struct dfw_tombstone_key *key, uint32_t incarnation)
 {
 	struct syncd *d = data;
 	struct uuid id;
@@ -257,18 +259,18 @@ static void on_grave(void *data, const struct dfw_grave_key *key, uint32_t life)
 	memcpy(&id, key->vport, sizeof(id));
 	sync_vport_role(d->cluster.sync, id, &epoch);
 	if (epoch == key->epoch)
-		sync_flow_buried(d->cluster.sync, id, &key->flow, life);
+		sync_flow_tombstone(d->cluster.sync, id, &key->flow, incarnation);
 }
 
-void collect_graves(struct syncd *d)
+void collect_tombstones(struct syncd *d)
 {
 	int r;
 
-	if (!d->datapath.open || !d->datapath.graves_wanted)
+	if (!d->datapath.open || !d->datapath.tombstones_wanted)
 		return;
-	d->datapath.graves_wanted = false;
+	d->datapath.tombstones_wanted = false;
 	sync_clock(d->cluster.sync, d->loop.now_ms);
-	r = graves_read(d->datapath.graves, monotonic_ns(), on_grave, d);
+	r = tombstones_read(d->datapath.graves, monotonic_ns(), on_tombstone, d);
 	if (r < 0)
 		log_errno(r, "cannot read which flows were killed");
 }
@@ -276,7 +278,7 @@ void collect_graves(struct syncd *d)
 /* ---- Collecting ------------------------------------------------------------------------------ */
 
 static size_t collect_keys(struct syncd *d, struct datapath_vport *vport, struct key_queue *queue,
-			   size_t most, int64_t before_ms)
+			   size_t max, int64_t before_ms)
 {
 	struct dfw_flow_key keys[DFW_EXCHANGE_MAX];
 	struct queued_key queued[DFW_EXCHANGE_MAX];
@@ -287,13 +289,13 @@ static size_t collect_keys(struct syncd *d, struct datapath_vport *vport, struct
 		return 0;
 	report = report_begin(d, vport);
 	/* Busy flows are queued again at the end. This round stops before them. */
-	most = most < queue->end - queue->begin ? most : queue->end - queue->begin;
-	while (done < most && queue->keys[queue->begin].at_ms <= before_ms) {
+	max = max < queue->end - queue->begin ? max : queue->end - queue->begin;
+	while (done < max && queue->keys[queue->begin].at_ms <= before_ms) {
 		size_t nr = 0;
 		int r;
 
 		datapath_flush(d);
-		while (nr < DFW_EXCHANGE_MAX && done + nr < most &&
+		while (nr < DFW_EXCHANGE_MAX && done + nr < max &&
 		       queue->keys[queue->begin + nr].at_ms <= before_ms) {
 			queued[nr] = queue->keys[queue->begin + nr];
 			keys[nr] = queued[nr].key;
@@ -303,10 +305,10 @@ static size_t collect_keys(struct syncd *d, struct datapath_vport *vport, struct
 		r = flow_exchange_collect(&d->datapath.exchange, vport->slot, keys, nr);
 		if (r < 0) {
 			log_errno(r, "cannot collect changed flows");
-			vport->scan_wanted = d->datapath.graves_wanted = true;
+			vport->scan_wanted = d->datapath.tombstones_wanted = true;
 			break;
 		}
-		report_places(&report, queued, nr);
+		report_indices(&report, queued, nr);
 		done += nr;
 		/* While a VM is paused, send the collected flows without waiting for the rest. */
 		if (vport->pause != PAUSE_NONE)
@@ -320,7 +322,7 @@ static bool is_ending(const struct datapath_vport *vport)
 	return vport->unended.begin < vport->unended.end;
 }
 
-/* A move needs every change at once. A buddy needs mere traffic only now and then. */
+/* A move needs every change at once. A replica host needs mere traffic only now and then. */
 static bool in_a_hurry(const struct syncd *d, const struct datapath_vport *vport)
 {
 	struct sync_move move;

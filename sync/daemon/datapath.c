@@ -20,7 +20,7 @@
 
 /* The first and the longest wait after dfwd has refused a request. */
 #define RETRY_FIRST_MS 10
-#define RETRY_MOST_MS  1000
+#define RETRY_MAX_MS   1000
 
 static const char *name_of_vport(const struct syncd *d, struct uuid id)
 {
@@ -186,8 +186,8 @@ static void note_answer(const struct syncd *d, struct datapath_vport *vport,
 		tell_failure(d, vport, texts[request], status, packet);
 	retry->status = status;
 	retry->wait_ms = retry->wait_ms ? 2 * retry->wait_ms : RETRY_FIRST_MS;
-	if (retry->wait_ms > RETRY_MOST_MS)
-		retry->wait_ms = RETRY_MOST_MS;
+	if (retry->wait_ms > RETRY_MAX_MS)
+		retry->wait_ms = RETRY_MAX_MS;
 	retry->due_ms = d->loop.now_ms + retry->wait_ms;
 }
 
@@ -250,7 +250,7 @@ static void on_watched(void *data, int status, const struct link_packet *packet)
 	vport->scan_wanted = status == 0;
 	/* Kills from before the watch are not in the ring. */
 	if (status == 0 && d->cluster.sync && sync_vport_share(d->cluster.sync, vport->id)[0])
-		d->datapath.graves_wanted = true;
+		d->datapath.tombstones_wanted = true;
 }
 
 static void ignore_answer(void *data, int status, const struct link_packet *packet)
@@ -423,12 +423,11 @@ static void on_activated(void *data, int status, const struct link_packet *packe
 	note_answer(d, vport, RETRY_ACTIVATE, status, packet);
 	if (status < 0)
 		return;
-	vport->was_in_force = vport->epoch;
+	vport->was_active = vport->epoch;
 	vport->epoch = 0;
 	vport->held = vport->arriving = false;
 	if (d->cluster.sync)
-		sync_vport_activated(d->cluster.sync, d->loop.now_ms, vport->id,
-				     vport->was_in_force);
+		sync_vport_activated(d->cluster.sync, d->loop.now_ms, vport->id, vport->was_active);
 }
 
 static void follow_activate(struct syncd *d, struct datapath_vport *vport)
@@ -574,7 +573,7 @@ int datapath_prepare(void *data, struct uuid id, struct slice description, uint6
 	if (vport->here && !vport->release_wanted && vport->prepare == PREPARE_NONE &&
 	    (!vport->arriving || d->datapath.adding)) {
 		vport->full = vport->refused = vport->failed = 0;
-		/* Hold it until its owner is known. After a reboot it starts out in force. */
+		/* Hold it until its owner is known. After a reboot it starts out active. */
 		if (vport->asks || !vport->held)
 			ask_about_vport(d, vport,
 					json_pack("{s:s, s:b}", "request", "port-hold", "pull", 1),
@@ -665,7 +664,7 @@ void datapath_add(struct syncd *d, const struct local_vport *local)
 
 	if (!vport)
 		return;
-	if (role == VPORT_PREPARED || role == VPORT_STAGED) {
+	if (role == VPORT_PREPARED || role == VPORT_COMPLETE) {
 		if (vport->seen) {
 			log_info("vport %s: its VM sends", local->name);
 			sync_move_activate(d->cluster.sync, local->id);
@@ -682,10 +681,11 @@ void datapath_add(struct syncd *d, const struct local_vport *local)
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
 /* Removes the flow from both tables, confirmed and half-open. */
-static void end_flow(struct syncd *d, uint32_t slot, const struct dfw_flow_key *key, uint32_t life)
+static void end_flow(struct syncd *d, uint32_t slot, const struct dfw_flow_key *key,
+		     uint32_t incarnation)
 {
 	struct flow_exchange *exchange = &d->datapath.exchange;
-	struct flow_record end = {.key = *key, .life = life, .flags = FLOW_GONE};
+	struct flow_record end = {.key = *key, .incarnation = incarnation, .flags = FLOW_GONE};
 
 	if (exchange->nr + 2 > DFW_EXCHANGE_MAX)
 		datapath_flush(d);
@@ -703,11 +703,11 @@ static void end_unended(struct syncd *d, struct datapath_vport *vport)
 		return;
 	datapath_flush(d);
 	for (size_t i = 0; i < nr; i++) {
-		uint32_t life;
-		struct dfw_flow_key key = key_queue_first(&vport->unended, &life);
+		uint32_t incarnation;
+		struct dfw_flow_key key = key_queue_first(&vport->unended, &incarnation);
 
 		key_queue_drop(&vport->unended, 1);
-		end_flow(d, vport->slot, &key, life);
+		end_flow(d, vport->slot, &key, incarnation);
 	}
 	datapath_flush(d);
 }
@@ -745,9 +745,10 @@ void datapath_flow_share(void *data, struct uuid id, const struct flow_record *r
 	bool gone = record->flags & FLOW_GONE;
 
 	/* Remove the flow from both tables: it may be confirmed here and half-open at the sender. A
-	 * new flow also removes any with a lower life, even one that the core does not know yet. */
-	if (gone || (how != SHARE_JOIN && record->life)) {
-		end.life -= !gone;
+	 * new flow also removes any with a lower incarnation, even one that the core does not know
+	 * yet. */
+	if (gone || (how != SHARE_JOIN && record->incarnation)) {
+		end.incarnation -= !gone;
 		end.flags = FLOW_GONE | (record->flags & FLOW_KILLED);
 		change_flow(data, id, &end, flow_exchange_put);
 		end.flags |= FLOW_HALF_OPEN;
@@ -812,10 +813,10 @@ uint64_t datapath_epoch(void *data, struct uuid id)
 	const struct syncd *d = data;
 	const struct datapath_vport *vport = datapath_find(d, id);
 
-	return vport && vport->here ? vport->was_in_force : 0;
+	return vport && vport->here ? vport->was_active : 0;
 }
 
-bool datapath_in_force(void *data, struct uuid id)
+bool datapath_active(void *data, struct uuid id)
 {
 	const struct syncd *d = data;
 	const struct datapath_vport *vport = datapath_find(d, id);
@@ -888,7 +889,7 @@ void datapath_on_hello(struct syncd *d, const struct link_packet *packet)
 		log_errno(r, "cannot use the maps that dfwd hands over for flows");
 		close_kernel(d);
 	}
-	d->datapath.member_told = false;
+	d->datapath.member_reported = false;
 	for (size_t i = 0; i < d->datapath.nr_vports; i++) {
 		struct datapath_vport *vport = d->datapath.vports[i];
 
@@ -903,7 +904,7 @@ void datapath_on_link_lost(struct syncd *d)
 		d->datapath.vports[i]->watch = WATCH_OFF;
 		d->datapath.vports[i]->copied = false;
 	}
-	d->datapath.member_told = false;
+	d->datapath.member_reported = false;
 }
 
 /* Resets a vport whose maps were replaced, or that was created again with the same id. */
@@ -929,7 +930,7 @@ static void on_vport(struct syncd *d, const struct local_vport *local)
 	vport->late = json_is_true(json_object_get(local->json, "late"));
 	vport->asks = json_is_true(json_object_get(local->json, "asks"));
 	vport->arriving = json_is_true(json_object_get(local->json, "arriving"));
-	vport->was_in_force = (uint64_t)json_number(local->json, "epoch");
+	vport->was_active = (uint64_t)json_number(local->json, "epoch");
 	if (vport->maps != maps)
 		begin_anew(vport);
 	vport->maps = maps;
@@ -961,11 +962,11 @@ static void tell_membership(struct syncd *d)
 {
 	bool member = d->cluster.sync != NULL;
 
-	if (!dfwd_connected(d) || d->datapath.member_told == member)
+	if (!dfwd_connected(d) || d->datapath.member_reported == member)
 		return;
 	if (dfwd_request(d, json_pack("{s:s, s:b}", "request", "member", "member", member), NULL, 0,
 			 NULL, NULL) == 0)
-		d->datapath.member_told = member;
+		d->datapath.member_reported = member;
 }
 
 static void read_ring(struct syncd *d)
@@ -1035,7 +1036,7 @@ void datapath_turn(struct syncd *d)
 	if (!d->cluster.sync)
 		return;
 	read_ring(d);
-	collect_graves(d);
+	collect_tombstones(d);
 	for (size_t i = 0; i < d->datapath.nr_vports; i++)
 		vport_turn(d, d->datapath.vports[i]);
 	datapath_flush(d);

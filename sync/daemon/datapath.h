@@ -43,7 +43,7 @@ enum prepare_state {
 /* Keys to be collected, in the order in which they came. */
 struct key_queue {
 	struct queued_key *keys;
-	size_t begin, end, room;
+	size_t begin, end, capacity;
 };
 
 /* Requests that are repeated until dfwd grants them. */
@@ -70,7 +70,7 @@ struct datapath_vport {
 	bool arriving; /* made by port-prepare */
 	bool copied;   /* dfwd was told that all its flows are here */
 
-	uint64_t was_in_force; /* last epoch in force, according to dfwd; 1: none */
+	uint64_t was_active; /* last active epoch, according to dfwd; 1: none */
 
 	/* Activation that dfwd has not confirmed; epoch 0: none. */
 	uint64_t epoch;
@@ -112,15 +112,15 @@ struct datapath {
 	struct flow_exchange exchange;
 	struct dfw_exchange collected[DFW_EXCHANGE_MAX];
 	struct change_ring ring;
-	int graves;	      /* the map */
-	bool open;	      /* exchange, ring and graves */
-	bool graves_wanted;   /* the ring may have missed a kill */
-	bool adding;	      /* the core is adding a vport that dfwd already has */
-	bool member_told;     /* dfwd knows that this host is a member */
-	uint64_t losses;      /* the ring's count of losses, as last read */
-	uint64_t losses_told; /* rescans that they led to */
-	int64_t ring_ms;      /* when to read the ring next; 0: when it is readable */
-	uint64_t reports;     /* versions given */
+	int graves;		  /* the map */
+	bool open;		  /* exchange, ring and tombstones */
+	bool tombstones_wanted;	  /* the ring may have missed a kill */
+	bool adding;		  /* the core is adding a vport that dfwd already has */
+	bool member_reported;	  /* dfwd knows that this host is a member */
+	uint64_t losses;	  /* the ring's count of losses, as last read */
+	uint64_t losses_reported; /* rescans that they led to */
+	int64_t ring_ms;	  /* when to read the ring next; 0: when it is readable */
+	uint64_t reports;	  /* versions given */
 	/* retries to end a flow that another CPU held */
 	uint64_t ended_late;
 	/* flows from other members of share groups that the kernel did not take */
@@ -155,11 +155,11 @@ struct datapath_vport *datapath_find(const struct syncd *d, struct uuid id);
 void datapath_flush(struct syncd *d);
 /* Reads the ring into the queues. */
 void collect_ring(struct syncd *d);
-/* Reports the kernel's graves to the core, if `graves_wanted` is set. */
-void collect_graves(struct syncd *d);
-/* Queues a flow that must end unless its life is above `life`. */
-int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t life);
-struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *life);
+/* Reports the kernel's tombstones to the core, if `tombstones_wanted` is set. */
+void collect_tombstones(struct syncd *d);
+/* Queues a flow that must end unless its incarnation is above `incarnation`. */
+int key_queue_end(struct key_queue *queue, const struct dfw_flow_key *key, uint32_t incarnation);
+struct dfw_flow_key key_queue_first(const struct key_queue *queue, uint32_t *incarnation);
 /* Takes the first keys out. */
 void key_queue_drop(struct key_queue *queue, size_t nr);
 /* Collects the changed flows that are due, or with `all` every queued one. */
@@ -189,7 +189,7 @@ uint64_t datapath_flows(void *data, struct uuid vport);
 bool datapath_late(void *data, struct uuid vport);
 bool datapath_stranded(void *data, struct uuid vport);
 uint64_t datapath_epoch(void *data, struct uuid vport);
-bool datapath_in_force(void *data, struct uuid vport);
+bool datapath_active(void *data, struct uuid vport);
 bool datapath_gone(void *data, struct uuid vport);
 void datapath_flow_apply(void *data, struct uuid vport, const struct flow_record *record);
 void datapath_flow_share(void *data, struct uuid vport, const struct flow_record *record,

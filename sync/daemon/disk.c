@@ -113,23 +113,23 @@ void disk_close(struct syncd *d)
 
 /* ---- Starts ---------------------------------------------------------------------------------- */
 
-int disk_next_start(struct disk *disk, uint32_t *starts)
+int disk_next_incarnation(struct disk *disk, uint32_t *incarnation)
 {
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX], next[16];
-	unsigned long former = 0;
+	unsigned long previous = 0;
 	size_t bytes;
 	int r = file_read(disk_path(disk, "life", path), 64, &text, &bytes), length;
 
 	if (r == 0)
-		former = strtoul(text, NULL, 10);
+		previous = strtoul(text, NULL, 10);
 	if (r < 0 && r != -ENOENT)
 		return fail_errno(r, "%s", path);
-	if (former >= INT32_MAX || (r == 0 && former == 0)) {
+	if (previous >= INT32_MAX || (r == 0 && previous == 0)) {
 		return fail(-EBADMSG, "%s: does not hold the number of dfwsyncd's starts", path);
 	}
-	*starts = (uint32_t)former + 1;
-	length = snprintf(next, sizeof(next), "%u\n", *starts);
+	*incarnation = (uint32_t)previous + 1;
+	length = snprintf(next, sizeof(next), "%u\n", *incarnation);
 	r = file_replace(path, next, (size_t)length);
 	return r < 0 ? fail_errno(r, "cannot write %s", path) : 0;
 }

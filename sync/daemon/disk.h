@@ -12,7 +12,7 @@ struct syncd;
 /*
  * dfwsyncd's files, in STATE_DIR/sync/. Writes are atomic, and durable when a function returns.
  *
- *	life		the number of starts; the name stays, because former builds count there too
+ *	life		the incarnation: the number of starts
  *	ledger		this host's role for each vport, see ledger.h
  *	manifest	the last manifest that was followed, and its writer
  *	objects/HASH	policy objects: the bundle of each generation
@@ -41,8 +41,8 @@ int disk_make(struct syncd *d);
 int disk_open(struct syncd *d);
 void disk_close(struct syncd *d);
 
-/* Counts this start on disk and sets *starts. */
-int disk_next_start(struct disk *disk, uint32_t *starts);
+/* Counts this start on disk and sets *incarnation. */
+int disk_next_incarnation(struct disk *disk, uint32_t *incarnation);
 
 /* Removes ledger records, manifest and peers after the host has left its cluster. */
 void disk_forget(struct disk *disk);

@@ -101,9 +101,9 @@ static int env_policy_keep(void *data, const struct manifest *manifest, uint32_t
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
-static int env_policy_stage(void *data, const struct generation *generation)
+static int env_policy_prepare(void *data, const struct generation *generation)
 {
-	return generations_stage(data, generation);
+	return generations_prepare(data, generation);
 }
 
 static int env_policy_flip(void *data, uint32_t generation)
@@ -132,7 +132,7 @@ const struct sync_env cluster_env = {
 	.object_get = env_object_get,
 	.object_put = env_object_put,
 	.policy_keep = env_policy_keep,
-	.policy_stage = env_policy_stage,
+	.policy_prepare = env_policy_prepare,
 	.policy_flip = env_policy_flip,
 	.policy_commit = shared_store_commit,
 	.object_want = shared_store_want,
@@ -144,7 +144,7 @@ const struct sync_env cluster_env = {
 	.vport_late = datapath_late,
 	.vport_stranded = datapath_stranded,
 	.vport_epoch = datapath_epoch,
-	.vport_in_force = datapath_in_force,
+	.vport_active = datapath_active,
 	.vport_gone = datapath_gone,
 	.flow_apply = datapath_flow_apply,
 	.flow_share = datapath_flow_share,

@@ -84,7 +84,7 @@ void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow,
 	record->flags = (uint8_t)((half_open ? FLOW_HALF_OPEN : 0) |
 				  (control ? 0 : flow->flags & FLOW_HELPER));
 	record->zero = 0;
-	record->life = flow->life;
+	record->incarnation = flow->incarnation;
 	memcpy(record->legs, flow->legs, sizeof(record->legs));
 	if (control)
 		record->legs[DFW_ORIG].asked_port = 0;
@@ -113,9 +113,9 @@ static bool state_fits(uint8_t state, uint8_t protocol)
  * Allowances must not add up: 128 of them would wrap, and put the edge behind the sender. */
 static uint32_t offered_end(const struct dfw_leg *sender, const struct dfw_leg *receiver)
 {
-	uint32_t most = merge_sequence(sender->end, receiver->ack + receiver->max_window);
+	uint32_t max = merge_sequence(sender->end, receiver->ack + receiver->max_window);
 
-	return (int32_t)(sender->max_end - most) > 0 ? most : sender->max_end;
+	return (int32_t)(sender->max_end - max) > 0 ? max : sender->max_end;
 }
 
 /* The ends may have sent more since the copy was made: allow up to DFW_RESYNC_WINDOW. */
@@ -136,12 +136,12 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 	if (!state_fits(record->state, record->key.protocol) || record->initiator > DFW_OUT ||
 	    record->scale[DFW_ORIG] > MAX_SCALE || record->scale[DFW_REPLY] > MAX_SCALE ||
 	    (record->leg_flags[DFW_ORIG] | record->leg_flags[DFW_REPLY]) & ~LEG_FLAGS ||
-	    record->life > FLOW_LIFE_MOST || record->key.zero)
+	    record->incarnation > FLOW_INCARNATION_MAX || record->key.zero)
 		return -EBADMSG;
 	*flow = (struct dfw_flow){
 		.last_seen_ns = now_ns - record->idle_ms * NS_PER_MS,
 		.rule = record->rule,
-		.life = (uint32_t)record->life,
+		.incarnation = (uint32_t)record->incarnation,
 		.state = record->state,
 		.initiator = record->initiator,
 		.flags = record->flags & FLOW_HELPER,
@@ -170,20 +170,20 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 
 int flow_exchange_open(struct flow_exchange *exchange, int program, int array)
 {
-	void *places = mmap(NULL, DFW_EXCHANGE_MAX * sizeof(*exchange->places),
-			    PROT_READ | PROT_WRITE, MAP_SHARED, array, 0);
+	void *cells = mmap(NULL, DFW_EXCHANGE_MAX * sizeof(*exchange->cells),
+			   PROT_READ | PROT_WRITE, MAP_SHARED, array, 0);
 
 	*exchange = (struct flow_exchange){.program = program};
-	if (places == MAP_FAILED)
+	if (cells == MAP_FAILED)
 		return -errno;
-	exchange->places = places;
+	exchange->cells = cells;
 	return 0;
 }
 
 void flow_exchange_close(struct flow_exchange *exchange)
 {
-	if (exchange->places)
-		munmap(exchange->places, DFW_EXCHANGE_MAX * sizeof(*exchange->places));
+	if (exchange->cells)
+		munmap(exchange->cells, DFW_EXCHANGE_MAX * sizeof(*exchange->cells));
 	cleanup_close(&exchange->program);
 	*exchange = (struct flow_exchange){.program = -1};
 }
@@ -210,10 +210,10 @@ static void keep_unfinished(struct flow_exchange *exchange)
 	size_t kept = 0;
 
 	for (size_t i = 0; i < exchange->nr; i++) {
-		switch (exchange->places[i].result) {
+		switch (exchange->cells[i].result) {
 		case DFW_EXCHANGE_BUSY:
 		case DFW_EXCHANGE_NO_MEMORY:
-			exchange->places[kept++] = exchange->places[i];
+			exchange->cells[kept++] = exchange->cells[i];
 			break;
 		case DFW_EXCHANGE_FULL:
 			exchange->full++;
@@ -249,27 +249,27 @@ static int exchange_append(struct flow_exchange *exchange, uint32_t slot,
 			   const struct flow_record *record, uint64_t now_ns,
 			   enum dfw_exchange_op op)
 {
-	struct dfw_exchange *place;
+	struct dfw_exchange *cell;
 	int r = 0;
 
 	if (exchange->nr == DFW_EXCHANGE_MAX || (exchange->nr && exchange->slot != slot))
 		r = flow_exchange_flush(exchange);
-	place = &exchange->places[exchange->nr];
+	cell = &exchange->cells[exchange->nr];
 	if (record->flags & FLOW_GONE) {
-		place->op = DFW_EXCHANGE_REMOVE;
-		place->flow.life = (uint32_t)record->life;
-		place->flow.state = record->state;
+		cell->op = DFW_EXCHANGE_REMOVE;
+		cell->flow.incarnation = (uint32_t)record->incarnation;
+		cell->flow.state = record->state;
 	} else {
-		int bad = flow_from_record(record, now_ns, &place->flow);
+		int bad = flow_from_record(record, now_ns, &cell->flow);
 
 		if (bad < 0)
 			return bad;
-		place->op = (uint8_t)op;
+		cell->op = (uint8_t)op;
 	}
-	place->key = record->key;
-	place->half_open = (record->flags & FLOW_HALF_OPEN) != 0;
-	place->killed = (record->flags & FLOW_KILLED) != 0;
-	place->result = DFW_EXCHANGE_NONE;
+	cell->key = record->key;
+	cell->half_open = (record->flags & FLOW_HALF_OPEN) != 0;
+	cell->killed = (record->flags & FLOW_KILLED) != 0;
+	cell->result = DFW_EXCHANGE_NONE;
 	exchange->slot = slot;
 	exchange->nr++;
 	return r;
@@ -297,47 +297,48 @@ int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 	exchange->slot = slot;
 	exchange->nr = nr;
 	for (size_t i = 0; i < nr; i++) {
-		exchange->places[i].key = keys[i];
-		exchange->places[i].op = DFW_EXCHANGE_COLLECT;
-		exchange->places[i].half_open = 0;
-		exchange->places[i].result = DFW_EXCHANGE_BUSY;
+		exchange->cells[i].key = keys[i];
+		exchange->cells[i].op = DFW_EXCHANGE_COLLECT;
+		exchange->cells[i].half_open = 0;
+		exchange->cells[i].result = DFW_EXCHANGE_BUSY;
 	}
 	r = run_exchange(exchange);
 	exchange->nr = 0;
 	return r;
 }
 
-/* ---- Graves ---------------------------------------------------------------------------------- */
+/* ---- Tombstones ------------------------------------------------------------------------------ */
 
-#define GRAVES_PART 1024 /* more than one hash bucket holds */
+#define TOMBSTONES_PART 1024 /* more than one hash bucket holds */
 
-struct grave_part {
-	struct dfw_grave_key keys[GRAVES_PART];
-	struct dfw_grave graves[GRAVES_PART];
-	uint8_t place[sizeof(struct dfw_grave_key)]; /* the kernel's batch cursor */
+struct tombstone_part {
+	struct dfw_tombstone_key keys[TOMBSTONES_PART];
+	struct dfw_tombstone graves[TOMBSTONES_PART];
+	uint8_t index[sizeof(struct dfw_tombstone_key)]; /* the kernel's batch cursor */
 };
 
-int graves_read(int map, uint64_t now_ns,
-		void (*each)(void *data, const struct dfw_grave_key *key, uint32_t life),
-		void *data)
+int tombstones_read(int map, uint64_t now_ns,
+		    void (*each)(void *data, const struct dfw_tombstone_key *key,
+				 uint32_t incarnation),
+		    void *data)
 {
-	struct grave_part *part = malloc(sizeof(*part));
+	struct tombstone_part *part = malloc(sizeof(*part));
 	bool begun = false;
 	int r = 0;
 
 	if (!part)
 		return -ENOMEM;
 	while (r == 0 || r == -EINTR) {
-		uint32_t nr = GRAVES_PART;
+		uint32_t nr = TOMBSTONES_PART;
 
-		r = bpf_map_lookup_batch(map, begun ? part->place : NULL, part->place, part->keys,
+		r = bpf_map_lookup_batch(map, begun ? part->index : NULL, part->index, part->keys,
 					 part->graves, &nr, NULL);
 		if (r < 0 && r != -ENOENT)
 			continue;
 		begun = true;
 		for (uint32_t i = 0; i < nr; i++)
-			if (now_ns < part->graves[i].dug_ns + DFW_GRAVE_SECONDS * 1000000000ULL)
-				each(data, &part->keys[i], part->graves[i].life);
+			if (now_ns < part->graves[i].set_ns + DFW_TOMBSTONE_SECONDS * 1000000000ULL)
+				each(data, &part->keys[i], part->graves[i].incarnation);
 	}
 	free(part);
 	return r == -ENOENT ? 0 : r;
@@ -382,14 +383,14 @@ void change_ring_close(struct change_ring *ring)
 	*ring = (struct change_ring){.fd = -1};
 }
 
-size_t change_ring_read(struct change_ring *ring, size_t most,
+size_t change_ring_read(struct change_ring *ring, size_t max,
 			void (*each)(void *data, const struct dfw_change *change), void *data)
 {
 	unsigned long at = *ring->consumer, end;
 	size_t nr = 0;
 
 	end = __atomic_load_n(ring->producer, __ATOMIC_ACQUIRE);
-	while (at < end && nr < most) {
+	while (at < end && nr < max) {
 		const uint32_t *header =
 			(const uint32_t *)(const void *)(ring->data + (at & (ring->bytes - 1)));
 		uint32_t length = __atomic_load_n(header, __ATOMIC_ACQUIRE);

@@ -28,7 +28,7 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 
 struct flow_exchange {
 	int program; /* owned */
-	struct dfw_exchange *places;
+	struct dfw_exchange *cells;
 	size_t nr;   /* in use, waiting for flow_exchange_flush */
 	size_t left; /* after a flush: the first `left` places failed every retry */
 	uint32_t slot;
@@ -52,17 +52,18 @@ int flow_exchange_join(struct flow_exchange *exchange, uint32_t slot,
 		       const struct flow_record *record, uint64_t now_ns);
 int flow_exchange_flush(struct flow_exchange *exchange);
 
-/* Collects the flows of at most DFW_EXCHANGE_MAX keys into `places`. Each `result` is DONE (`flow`
+/* Collects the flows of at most DFW_EXCHANGE_MAX keys into `cells`. Each `result` is DONE (`flow`
  * is valid), NONE (the flow is gone) or BUSY (its marks are still set; try again). */
 int flow_exchange_collect(struct flow_exchange *exchange, uint32_t slot,
 			  const struct dfw_flow_key *keys, size_t nr);
 
-/* ---- Graves ---------------------------------------------------------------------------------- */
+/* ---- Tombstones ------------------------------------------------------------------------------ */
 
 /* Calls `each` for every unexpired entry of the map `graves`. Returns 0 or a negative errno. */
-int graves_read(int map, uint64_t now_ns,
-		void (*each)(void *data, const struct dfw_grave_key *key, uint32_t life),
-		void *data);
+int tombstones_read(int map, uint64_t now_ns,
+		    void (*each)(void *data, const struct dfw_tombstone_key *key,
+				 uint32_t incarnation),
+		    void *data);
 
 /* ---- The ring of changes --------------------------------------------------------------------- */
 
@@ -78,8 +79,8 @@ struct change_ring {
 
 int change_ring_open(struct change_ring *ring, int fd, int losses);
 void change_ring_close(struct change_ring *ring);
-/* Calls `each` for at most `most` waiting records. Returns how many it read. */
-size_t change_ring_read(struct change_ring *ring, size_t most,
+/* Calls `each` for at most `max` waiting records. Returns how many it read. */
+size_t change_ring_read(struct change_ring *ring, size_t max,
 			void (*each)(void *data, const struct dfw_change *change), void *data);
 uint64_t change_ring_losses(const struct change_ring *ring);
 

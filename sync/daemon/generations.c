@@ -56,10 +56,10 @@ static void step_end(struct syncd *d, struct policy_step *step, int status)
 		sync_policy_continue(d->cluster.sync, d->loop.now_ms);
 }
 
-static void on_staged(void *data, int status, const struct link_packet *packet)
+static void on_generation_prepared(void *data, int status, const struct link_packet *packet)
 {
 	struct syncd *d = data;
-	struct policy_step *step = &d->generations.stage;
+	struct policy_step *step = &d->generations.prepare;
 
 	if (status < 0)
 		remember_error(d, step->generation, packet);
@@ -104,9 +104,9 @@ static int step_begin(struct policy_step *step, uint32_t generation, int r)
 	return -EINPROGRESS;
 }
 
-int generations_stage(struct syncd *d, const struct generation *generation)
+int generations_prepare(struct syncd *d, const struct generation *generation)
 {
-	struct policy_step *step = &d->generations.stage;
+	struct policy_step *step = &d->generations.prepare;
 	_cleanup_json_ json_t *bundle = NULL;
 	char object[DIGEST_TEXT_LEN];
 	const uint8_t *bytes;
@@ -126,7 +126,7 @@ int generations_stage(struct syncd *d, const struct generation *generation)
 	r = dfwd_request_text(d,
 			      json_pack("{s:s, s:I}", "request", "policy-stage", "generation",
 					(json_int_t)generation->number),
-			      bundle, on_staged, d);
+			      bundle, on_generation_prepared, d);
 	return step_begin(step, generation->number, r);
 }
 
@@ -141,15 +141,15 @@ int generations_flip(struct syncd *d, uint32_t generation)
 			 json_pack("{s:s, s:I}", "request", "policy-flip", "generation",
 				   (json_int_t)generation),
 			 NULL, 0, on_flipped, d);
-	/* A flip that failed begins again with staging. */
-	d->generations.stage.state = STEP_NONE;
+	/* A flip that failed begins again with preparing. */
+	d->generations.prepare.state = STEP_NONE;
 	return step_begin(step, generation, r);
 }
 
 /* ---- dfwd's generation ----------------------------------------------------------------------- */
 
 /* Compares the object too, since the host numbered its own generations before it joined. */
-static bool generation_in_force(const struct syncd *d, const struct generation *generation)
+static bool generation_activated(const struct syncd *d, const struct generation *generation)
 {
 	char object[DIGEST_TEXT_LEN];
 
@@ -166,10 +166,11 @@ void generations_start(struct syncd *d)
 
 	if (!d->cluster.sync || !dfwd_connected(d))
 		return;
-	d->generations.stage.state = d->generations.flip.state = STEP_NONE;
+	d->generations.prepare.state = d->generations.flip.state = STEP_NONE;
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
 	sync_policy_realised(d->cluster.sync, d->loop.now_ms,
-			     generation_in_force(d, &manifest.active) ? manifest.active.number : 0);
+			     generation_activated(d, &manifest.active) ? manifest.active.number
+								       : 0);
 }
 
 void generations_on_hello(struct syncd *d, const struct link_packet *packet)
@@ -205,7 +206,7 @@ int64_t generations_flipped_ago_us(const struct syncd *d)
 struct wait {
 	struct control_call *call;
 	uint32_t generation;
-	bool all; /* on all living hosts; else on this one */
+	bool all; /* on all live hosts; else on this one */
 	int64_t deadline_ms;
 	json_t *result; /* members of the answer */
 	struct wait *next;
@@ -376,8 +377,8 @@ static uint32_t next_generation_number(struct syncd *d)
 	uint32_t writer, number;
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	number = manifest.active.number > manifest.staged.number ? manifest.active.number
-								 : manifest.staged.number;
+	number = manifest.active.number > manifest.prepared.number ? manifest.active.number
+								   : manifest.prepared.number;
 	/* A cluster's first generation is above those that the host had on its own. */
 	return (number > d->generations.dfwd_last || number ? number : d->generations.dfwd_last) +
 	       1;

@@ -11,7 +11,7 @@ struct control_call;
 struct link_packet;
 struct syncd;
 
-/* Stages and flips the cluster's policy generations in dfwd, as the core asks. Also applies new
+/* Prepares and flips the cluster's policy generations in dfwd, as the core asks. Also applies new
  * generations from this host, and waits until other hosts have them. */
 
 enum step_state {
@@ -27,12 +27,12 @@ struct policy_step {
 };
 
 struct generations {
-	struct policy_step stage, flip;
+	struct policy_step prepare, flip;
 	uint32_t failed; /* the last generation that dfwd refused, and why */
 	json_t *error;
 	uint32_t flipped; /* the last generation flipped since this start, and when */
 	int64_t flipped_us;
-	/* From dfwd's hello: its generation in force, and the highest that it has seen. */
+	/* From dfwd's hello: its active generation, and the highest that it has seen. */
 	uint32_t dfwd_generation, dfwd_last;
 	char dfwd_object[DIGEST_TEXT_LEN];
 	struct apply *applies;
@@ -49,14 +49,14 @@ void generations_turn(struct syncd *d);
 void generations_free(struct syncd *d);
 
 /* For the core, see <sync/env.h>. */
-int generations_stage(struct syncd *d, const struct generation *generation);
+int generations_prepare(struct syncd *d, const struct generation *generation);
 int generations_flip(struct syncd *d, uint32_t generation);
 
 /* The command policy-apply: {"main", "files", "cause"} becomes a generation of all hosts. The call
- * is answered when that is in force here. An error is logged and returned, and leaves the call
+ * is answered when that is active here. An error is logged and returned, and leaves the call
  * unanswered. */
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments);
-/* The command policy-wait: {"generation", "ms"}; answered when all living hosts have realised it,
+/* The command policy-wait: {"generation", "ms"}; answered when all live hosts have realised it,
  * or the time is over. */
 int generations_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
 

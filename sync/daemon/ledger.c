@@ -30,7 +30,7 @@ struct ledger_record {
 };
 _Static_assert(sizeof(struct ledger_record) == 128, "a record is part of one sector");
 
-struct ledger_place {
+struct ledger_index {
 	struct ledger_record record; /* role VPORT_NONE: the pair is free */
 	uint8_t next;		     /* which of the two is to be written */
 };
@@ -63,16 +63,16 @@ static int grow_file(struct ledger_file *file)
 {
 	size_t nr = file->nr + LEDGER_GROW;
 	_cleanup_free_ uint8_t *zeros = calloc(LEDGER_GROW, PAIR_BYTES);
-	struct ledger_place *places;
+	struct ledger_index *cells;
 	int r;
 
 	if (nr > LEDGER_LARGEST)
 		return -ENOSPC;
-	places = zeros ? realloc(file->places, nr * sizeof(*places)) : NULL;
-	if (!places)
+	cells = zeros ? realloc(file->cells, nr * sizeof(*cells)) : NULL;
+	if (!cells)
 		return -ENOMEM;
-	memset(places + file->nr, 0, LEDGER_GROW * sizeof(*places));
-	file->places = places;
+	memset(cells + file->nr, 0, LEDGER_GROW * sizeof(*cells));
+	file->cells = cells;
 	r = write_at(file->fd, zeros, LEDGER_GROW * PAIR_BYTES, (off_t)(file->nr * PAIR_BYTES));
 	if (r == 0 && fsync(file->fd) < 0)
 		r = -errno;
@@ -81,22 +81,22 @@ static int grow_file(struct ledger_file *file)
 	return r;
 }
 
-static void read_pair(struct ledger_place *place, const struct ledger_record pair[2])
+static void read_pair(struct ledger_index *cell, const struct ledger_record pair[2])
 {
 	bool first = valid(&pair[0]), second = valid(&pair[1]);
 	bool newer = second && (!first || pair[1].sequence > pair[0].sequence);
 
-	*place = (struct ledger_place){};
+	*cell = (struct ledger_index){};
 	if (!first && !second)
 		return;
-	place->record = pair[newer];
-	place->next = !newer;
+	cell->record = pair[newer];
+	cell->next = !newer;
 }
 
 static int read_all_records(struct ledger_file *file, size_t nr)
 {
-	file->places = calloc(nr + 1, sizeof(*file->places));
-	if (!file->places)
+	file->cells = calloc(nr + 1, sizeof(*file->cells));
+	if (!file->cells)
 		return -ENOMEM;
 	for (; file->nr < nr; file->nr++) {
 		struct ledger_record pair[2];
@@ -104,7 +104,7 @@ static int read_all_records(struct ledger_file *file, size_t nr)
 
 		if (got != (ssize_t)sizeof(pair))
 			return got < 0 ? -errno : -EBADMSG;
-		read_pair(&file->places[file->nr], pair);
+		read_pair(&file->cells[file->nr], pair);
 	}
 	return 0;
 }
@@ -128,61 +128,61 @@ int ledger_open(const char *path, struct ledger_file *file)
 void ledger_close(struct ledger_file *file)
 {
 	cleanup_close(&file->fd);
-	free(file->places);
+	free(file->cells);
 	*file = (struct ledger_file){.fd = -1};
 }
 
-static struct ledger_place *find_record(const struct ledger_file *file, struct uuid vport)
+static struct ledger_index *find_record(const struct ledger_file *file, struct uuid vport)
 {
 	for (size_t i = 0; i < file->nr; i++)
-		if (file->places[i].record.role != VPORT_NONE &&
-		    !memcmp(&file->places[i].record.vport, &vport, sizeof(vport)))
-			return &file->places[i];
+		if (file->cells[i].record.role != VPORT_NONE &&
+		    !memcmp(&file->cells[i].record.vport, &vport, sizeof(vport)))
+			return &file->cells[i];
 	return NULL;
 }
 
-static struct ledger_place *find_free(const struct ledger_file *file)
+static struct ledger_index *find_free(const struct ledger_file *file)
 {
 	for (size_t i = 0; i < file->nr; i++)
-		if (file->places[i].record.role == VPORT_NONE)
-			return &file->places[i];
+		if (file->cells[i].record.role == VPORT_NONE)
+			return &file->cells[i];
 	return NULL;
 }
 
-static int store_record(struct ledger_file *file, struct ledger_place *place,
+static int store_record(struct ledger_file *file, struct ledger_index *cell,
 			struct ledger_record *record, bool durable)
 {
-	off_t at = (off_t)((size_t)(place - file->places) * PAIR_BYTES +
-			   place->next * sizeof(*record));
+	off_t at =
+		(off_t)((size_t)(cell - file->cells) * PAIR_BYTES + cell->next * sizeof(*record));
 	int r;
 
 	record->magic = LEDGER_MAGIC;
-	record->sequence = place->record.sequence + 1;
+	record->sequence = cell->record.sequence + 1;
 	ledger_checksum(record, record->checksum);
 	r = write_at(file->fd, record, sizeof(*record), at);
 	if (r == 0 && durable && fdatasync(file->fd) < 0)
 		r = -errno;
 	if (r < 0)
 		return r;
-	place->record = *record;
-	place->next = !place->next;
+	cell->record = *record;
+	cell->next = !cell->next;
 	return 0;
 }
 
 int ledger_write(struct ledger_file *file, const struct ledger *record)
 {
-	struct ledger_place *place = find_record(file, record->vport);
+	struct ledger_index *cell = find_record(file, record->vport);
 	int r = 0;
 
-	if (!place)
-		place = find_free(file);
-	if (!place)
+	if (!cell)
+		cell = find_free(file);
+	if (!cell)
 		r = grow_file(file);
 	if (r < 0)
 		return r;
-	if (!place)
-		place = find_free(file);
-	return store_record(file, place,
+	if (!cell)
+		cell = find_free(file);
+	return store_record(file, cell,
 			    &(struct ledger_record){.vport = record->vport,
 						    .epoch = record->epoch,
 						    .move = record->move,
@@ -193,17 +193,16 @@ int ledger_write(struct ledger_file *file, const struct ledger *record)
 
 int ledger_drop(struct ledger_file *file, struct uuid vport)
 {
-	struct ledger_place *place = find_record(file, vport);
+	struct ledger_index *cell = find_record(file, vport);
 
-	return place ? store_record(file, place, &(struct ledger_record){.vport = vport}, false)
-		     : 0;
+	return cell ? store_record(file, cell, &(struct ledger_record){.vport = vport}, false) : 0;
 }
 
 void ledger_each(const struct ledger_file *file,
 		 void (*each)(void *data, const struct ledger *record), void *data)
 {
 	for (size_t i = 0; i < file->nr; i++) {
-		const struct ledger_record *record = &file->places[i].record;
+		const struct ledger_record *record = &file->cells[i].record;
 
 		if (record->role != VPORT_NONE)
 			each(data, &(struct ledger){.vport = record->vport,

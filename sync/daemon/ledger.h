@@ -13,7 +13,7 @@
  */
 struct ledger_file {
 	int fd;
-	struct ledger_place *places;
+	struct ledger_index *cells;
 	size_t nr; /* pairs in the file */
 };
 

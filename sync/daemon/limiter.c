@@ -23,8 +23,8 @@
 
 /* Strangers get a quarter of the descriptors on the datagram plane and a sixteenth on the bulk
  * plane, up to these limits. A legitimate sender on the bulk plane already has a session. */
-static const unsigned int strangers_max[DOOR_PLANES] = {256, 64};
-static const unsigned int strangers_share[DOOR_PLANES] = {4, 16};
+static const unsigned int strangers_max[LIMITER_PLANES] = {256, 64};
+static const unsigned int strangers_share[LIMITER_PLANES] = {4, 16};
 
 struct visit {
 	struct in6_addr address;
@@ -34,14 +34,14 @@ struct visit {
 	int64_t since_ms;
 };
 
-struct door {
+struct limiter {
 	unsigned int port;
 	unsigned int files;
-	unsigned int most[DOOR_PLANES]; /* strangers */
-	unsigned int strangers[DOOR_PLANES];
-	struct door_counters counters;
+	unsigned int max[LIMITER_PLANES]; /* strangers */
+	unsigned int strangers[LIMITER_PLANES];
+	struct limiter_counters counters;
 	int nothing,
-		hand; /* `hand` is reserved for shut_out(); it duplicates `nothing` when idle */
+		hand; /* `hand` is reserved for locks_out(); it duplicates `nothing` when idle */
 	struct visit *visits; /* by descriptor */
 	int *guests;	      /* descriptors of connections, for one look */
 	size_t nr_guests;
@@ -75,7 +75,7 @@ static bool is_internet(const struct sockaddr_storage *address)
 }
 
 /* Is it a connection to one of our ports? */
-static bool identify(const struct door *door, int fd, struct visit *visit)
+static bool identify(const struct limiter *limiter, int fd, struct visit *visit)
 {
 	struct sockaddr_storage ours, theirs;
 	socklen_t nr_ours = sizeof(ours), nr_theirs = sizeof(theirs);
@@ -83,10 +83,10 @@ static bool identify(const struct door *door, int fd, struct visit *visit)
 
 	if (getsockname(fd, (struct sockaddr *)&ours, &nr_ours) < 0 || !is_internet(&ours))
 		return false;
-	plane = port_of(&ours) - door->port;
+	plane = port_of(&ours) - limiter->port;
 	/* A listening or closed socket has no peer. */
-	if (plane >= DOOR_PLANES || getpeername(fd, (struct sockaddr *)&theirs, &nr_theirs) < 0 ||
-	    !is_internet(&theirs))
+	if (plane >= LIMITER_PLANES ||
+	    getpeername(fd, (struct sockaddr *)&theirs, &nr_theirs) < 0 || !is_internet(&theirs))
 		return false;
 	*visit = (struct visit){.address = address_of_guest(&theirs),
 				.port = port_of(&theirs),
@@ -112,34 +112,34 @@ static void keep_alive(int fd)
 
 /* nanomsg may close the descriptor and reuse its number at any time. So this checks and shuts down
  * a duplicate, which cannot change. */
-static bool shut_out(const struct door *door, int fd)
+static bool locks_out(const struct limiter *limiter, int fd)
 {
 	static const struct linger at_once = {.l_onoff = 1};
 	bool done = false;
 	struct visit visit;
 
-	if (dup3(fd, door->hand, O_CLOEXEC) < 0)
+	if (dup3(fd, limiter->hand, O_CLOEXEC) < 0)
 		return false;
-	if (identify(door, door->hand, &visit) && same_visit(&visit, &door->visits[fd])) {
+	if (identify(limiter, limiter->hand, &visit) && same_visit(&visit, &limiter->visits[fd])) {
 		/* Leave no state of the connection in the kernel. */
-		setsockopt(door->hand, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
-		done = shutdown(door->hand, SHUT_RDWR) == 0;
+		setsockopt(limiter->hand, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+		done = shutdown(limiter->hand, SHUT_RDWR) == 0;
 	}
-	dup3(door->nothing, door->hand, O_CLOEXEC);
+	dup3(limiter->nothing, limiter->hand, O_CLOEXEC);
 	return done;
 }
 
-static void send_away(struct door *door, int fd, uint64_t *counter)
+static void send_away(struct limiter *limiter, int fd, uint64_t *counter)
 {
-	*counter += shut_out(door, fd);
-	door->visits[fd].closing = true;
+	*counter += locks_out(limiter, fd);
+	limiter->visits[fd].closing = true;
 }
 
-static void look_at_guest(struct door *door, int fd, int64_t now)
+static void look_at_guest(struct limiter *limiter, int fd, int64_t now)
 {
-	struct visit *visit = &door->visits[fd], found = {};
+	struct visit *visit = &limiter->visits[fd], found = {};
 
-	if (identify(door, fd, &found) && !same_visit(&found, visit)) {
+	if (identify(limiter, fd, &found) && !same_visit(&found, visit)) {
 		found.since_ms = now;
 		*visit = found;
 		keep_alive(fd);
@@ -147,17 +147,17 @@ static void look_at_guest(struct door *door, int fd, int64_t now)
 		*visit = found;
 	}
 	if (visit->port && !visit->closing)
-		door->guests[door->nr_guests++] = fd;
+		limiter->guests[limiter->nr_guests++] = fd;
 }
 
 /* Finds all open descriptors by poll. Reading /proc would need privileges that we have dropped. */
-static void look_at_all(struct door *door, int64_t now)
+static void look_at_all(struct limiter *limiter, int64_t now)
 {
 	struct pollfd fds[CHUNK];
 
-	door->nr_guests = 0;
-	for (unsigned int first = 0; first < door->files; first += CHUNK) {
-		unsigned int nr = door->files - first < CHUNK ? door->files - first : CHUNK;
+	limiter->nr_guests = 0;
+	for (unsigned int first = 0; first < limiter->files; first += CHUNK) {
+		unsigned int nr = limiter->files - first < CHUNK ? limiter->files - first : CHUNK;
 
 		for (unsigned int i = 0; i < nr; i++)
 			fds[i] = (struct pollfd){.fd = (int)(first + i)};
@@ -165,9 +165,9 @@ static void look_at_all(struct door *door, int64_t now)
 			return;
 		for (unsigned int i = 0; i < nr; i++) {
 			if (!(fds[i].revents & POLLNVAL))
-				look_at_guest(door, fds[i].fd, now);
+				look_at_guest(limiter, fds[i].fd, now);
 			else
-				door->visits[fds[i].fd].port = 0;
+				limiter->visits[fds[i].fd].port = 0;
 		}
 	}
 }
@@ -179,35 +179,35 @@ static int by_bytes(const void *a, const void *b)
 	return memcmp(a, b, sizeof(struct in6_addr));
 }
 
-void door_forget_hosts(struct door *door)
+void limiter_forget_hosts(struct limiter *limiter)
 {
-	door->nr_hosts = 0;
-	door->sorted = true;
+	limiter->nr_hosts = 0;
+	limiter->sorted = true;
 }
 
-void door_host(struct door *door, const struct in6_addr *address)
+void limiter_host(struct limiter *limiter, const struct in6_addr *address)
 {
-	if (door->nr_hosts == HOSTS_MAX)
+	if (limiter->nr_hosts == HOSTS_MAX)
 		return;
-	door->hosts[door->nr_hosts++] = *address;
-	door->sorted = false;
+	limiter->hosts[limiter->nr_hosts++] = *address;
+	limiter->sorted = false;
 }
 
 /* Returns the number of hosts at the address. */
-static unsigned int hosts_at(const struct door *door, const struct in6_addr *address)
+static unsigned int hosts_at(const struct limiter *limiter, const struct in6_addr *address)
 {
-	size_t low = 0, high = door->nr_hosts;
+	size_t low = 0, high = limiter->nr_hosts;
 	unsigned int nr = 0;
 
 	while (low < high) {
 		size_t middle = (low + high) / 2;
 
-		if (by_bytes(&door->hosts[middle], address) < 0)
+		if (by_bytes(&limiter->hosts[middle], address) < 0)
 			low = middle + 1;
 		else
 			high = middle;
 	}
-	while (low + nr < door->nr_hosts && by_bytes(&door->hosts[low + nr], address) == 0)
+	while (low + nr < limiter->nr_hosts && by_bytes(&limiter->hosts[low + nr], address) == 0)
 		nr++;
 	return nr;
 }
@@ -216,9 +216,9 @@ static unsigned int hosts_at(const struct door *door, const struct in6_addr *add
 
 static int by_address(const void *left, const void *right, void *data)
 {
-	const struct door *door = data;
-	const struct visit *a = &door->visits[*(const int *)left];
-	const struct visit *b = &door->visits[*(const int *)right];
+	const struct limiter *limiter = data;
+	const struct visit *a = &limiter->visits[*(const int *)left];
+	const struct visit *b = &limiter->visits[*(const int *)right];
 	int order = a->plane - b->plane;
 
 	if (order == 0)
@@ -231,123 +231,127 @@ static int by_address(const void *left, const void *right, void *data)
 
 /* Judges the connections from one address to one port, oldest first. Copies the strangers that may
  * stay to `strangers`, and returns their number. */
-static size_t judge_guests(struct door *door, const int *guests, size_t nr, int64_t now,
+static size_t judge_guests(struct limiter *limiter, const int *guests, size_t nr, int64_t now,
 			   int *strangers)
 {
-	unsigned int hosts = hosts_at(door, &door->visits[guests[0]].address);
-	size_t room = hosts ? (size_t)hosts * DOOR_HOST : DOOR_STRANGER, nr_strangers = 0;
+	unsigned int hosts = hosts_at(limiter, &limiter->visits[guests[0]].address);
+	size_t capacity = hosts ? (size_t)hosts * LIMITER_HOST : LIMITER_UNKNOWN, nr_strangers = 0;
 
 	for (size_t i = 0; i < nr; i++) {
 		int fd = guests[i];
 
-		if (!hosts && now - door->visits[fd].since_ms >= DOOR_STRANGER_MS)
-			send_away(door, fd, &door->counters.strangers_expired);
-		else if (i >= room)
-			send_away(door, fd,
-				  hosts ? &door->counters.connections_refused
-					: &door->counters.strangers_refused);
+		if (!hosts && now - limiter->visits[fd].since_ms >= LIMITER_UNKNOWN_MS)
+			send_away(limiter, fd, &limiter->counters.strangers_expired);
+		else if (i >= capacity)
+			send_away(limiter, fd,
+				  hosts ? &limiter->counters.connections_refused
+					: &limiter->counters.strangers_refused);
 		else if (!hosts)
 			strangers[nr_strangers++] = fd;
 	}
 	return nr_strangers;
 }
 
-static size_t draw_lots(struct door *door, int *strangers, size_t nr, unsigned int most)
+static size_t draw_lots(struct limiter *limiter, int *strangers, size_t nr, unsigned int max)
 {
-	while (nr > most) {
+	while (nr > max) {
 		size_t at = randombytes_uniform((uint32_t)nr);
 
-		send_away(door, strangers[at], &door->counters.strangers_refused);
+		send_away(limiter, strangers[at], &limiter->counters.strangers_refused);
 		strangers[at] = strangers[--nr];
 	}
 	return nr;
 }
 
-static bool same_group(const struct door *door, int a, int b)
+static bool same_group(const struct limiter *limiter, int a, int b)
 {
-	return door->visits[a].plane == door->visits[b].plane &&
-	       by_bytes(&door->visits[a].address, &door->visits[b].address) == 0;
+	return limiter->visits[a].plane == limiter->visits[b].plane &&
+	       by_bytes(&limiter->visits[a].address, &limiter->visits[b].address) == 0;
 }
 
-int64_t door_look(struct door *door, int64_t now)
+int64_t limiter_run(struct limiter *limiter, int64_t now)
 {
 	int64_t next = INT64_MAX;
 	size_t at = 0, nr;
 
-	if (!door->sorted && door->nr_hosts)
-		qsort(door->hosts, door->nr_hosts, sizeof(*door->hosts), by_bytes);
-	door->sorted = true;
-	look_at_all(door, now);
-	if (door->nr_guests)
-		qsort_r(door->guests, door->nr_guests, sizeof(*door->guests), by_address, door);
-	for (unsigned int plane = 0; plane < DOOR_PLANES; plane++) {
-		int *strangers = door->guests + at; /* in place: writes never overtake reads */
+	if (!limiter->sorted && limiter->nr_hosts)
+		qsort(limiter->hosts, limiter->nr_hosts, sizeof(*limiter->hosts), by_bytes);
+	limiter->sorted = true;
+	look_at_all(limiter, now);
+	if (limiter->nr_guests)
+		qsort_r(limiter->guests, limiter->nr_guests, sizeof(*limiter->guests), by_address,
+			limiter);
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++) {
+		int *strangers = limiter->guests + at; /* in place: writes never overtake reads */
 		size_t nr_strangers = 0;
 
-		for (; at < door->nr_guests && door->visits[door->guests[at]].plane == plane;
+		for (;
+		     at < limiter->nr_guests && limiter->visits[limiter->guests[at]].plane == plane;
 		     at += nr) {
-			for (nr = 1; at + nr < door->nr_guests &&
-				     same_group(door, door->guests[at], door->guests[at + nr]);)
+			for (nr = 1;
+			     at + nr < limiter->nr_guests &&
+			     same_group(limiter, limiter->guests[at], limiter->guests[at + nr]);)
 				nr++;
-			nr_strangers += judge_guests(door, door->guests + at, nr, now,
+			nr_strangers += judge_guests(limiter, limiter->guests + at, nr, now,
 						     strangers + nr_strangers);
 		}
-		nr_strangers = draw_lots(door, strangers, nr_strangers, door->most[plane]);
-		door->strangers[plane] = (unsigned int)nr_strangers;
+		nr_strangers = draw_lots(limiter, strangers, nr_strangers, limiter->max[plane]);
+		limiter->strangers[plane] = (unsigned int)nr_strangers;
 		for (size_t i = 0; i < nr_strangers; i++)
-			if (door->visits[strangers[i]].since_ms + DOOR_STRANGER_MS < next)
-				next = door->visits[strangers[i]].since_ms + DOOR_STRANGER_MS;
+			if (limiter->visits[strangers[i]].since_ms + LIMITER_UNKNOWN_MS < next)
+				next = limiter->visits[strangers[i]].since_ms + LIMITER_UNKNOWN_MS;
 	}
 	return next;
 }
 
-bool door_crowded(const struct door *door)
+bool limiter_crowded(const struct limiter *limiter)
 {
-	for (unsigned int plane = 0; plane < DOOR_PLANES; plane++)
-		if (door->strangers[plane] > door->most[plane] / 2)
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
+		if (limiter->strangers[plane] > limiter->max[plane] / 2)
 			return true;
 	return false;
 }
 
-const struct door_counters *door_counters(const struct door *door)
+const struct limiter_counters *limiter_counters(const struct limiter *limiter)
 {
-	return &door->counters;
+	return &limiter->counters;
 }
 
 /* ---- Setup and teardown ---------------------------------------------------------------------- */
 
-struct door *door_new(unsigned int port, unsigned int files)
+struct limiter *limiter_new(unsigned int port, unsigned int files)
 {
-	struct door *door = calloc(1, sizeof(*door));
+	struct limiter *limiter = calloc(1, sizeof(*limiter));
 
-	if (!door)
+	if (!limiter)
 		return NULL;
-	door->port = port;
-	door->files = files;
-	for (unsigned int plane = 0; plane < DOOR_PLANES; plane++)
-		door->most[plane] = files / strangers_share[plane] < strangers_max[plane]
-					    ? files / strangers_share[plane]
-					    : strangers_max[plane];
-	door->nothing = eventfd(0, EFD_CLOEXEC);
-	door->hand = eventfd(0, EFD_CLOEXEC);
-	door->visits = calloc(files, sizeof(*door->visits));
-	door->guests = calloc(files, sizeof(*door->guests));
-	door->hosts = calloc(HOSTS_MAX, sizeof(*door->hosts));
-	if (door->nothing < 0 || door->hand < 0 || !door->visits || !door->guests || !door->hosts) {
-		door_free(door);
+	limiter->port = port;
+	limiter->files = files;
+	for (unsigned int plane = 0; plane < LIMITER_PLANES; plane++)
+		limiter->max[plane] = files / strangers_share[plane] < strangers_max[plane]
+					      ? files / strangers_share[plane]
+					      : strangers_max[plane];
+	limiter->nothing = eventfd(0, EFD_CLOEXEC);
+	limiter->hand = eventfd(0, EFD_CLOEXEC);
+	limiter->visits = calloc(files, sizeof(*limiter->visits));
+	limiter->guests = calloc(files, sizeof(*limiter->guests));
+	limiter->hosts = calloc(HOSTS_MAX, sizeof(*limiter->hosts));
+	if (limiter->nothing < 0 || limiter->hand < 0 || !limiter->visits || !limiter->guests ||
+	    !limiter->hosts) {
+		limiter_free(limiter);
 		return NULL;
 	}
-	return door;
+	return limiter;
 }
 
-void door_free(struct door *door)
+void limiter_free(struct limiter *limiter)
 {
-	if (!door)
+	if (!limiter)
 		return;
-	cleanup_close(&door->nothing);
-	cleanup_close(&door->hand);
-	free(door->visits);
-	free(door->guests);
-	free(door->hosts);
-	free(door);
+	cleanup_close(&limiter->nothing);
+	cleanup_close(&limiter->hand);
+	free(limiter->visits);
+	free(limiter->guests);
+	free(limiter->hosts);
+	free(limiter);
 }

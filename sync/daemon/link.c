@@ -58,7 +58,7 @@ static void on_connection(void *data, uint32_t events)
 		return;
 	disconnect_dfwd(d, "was started again");
 	d->dfwd.link.fd = fd;
-	d->dfwd.watches_room = false;
+	d->dfwd.watches_capacity = false;
 	r = loop_add(&d->loop, fd, EPOLLIN, on_link_ready, d);
 	if (r < 0) {
 		log_errno(r, "cannot watch the link to dfwd");
@@ -89,10 +89,10 @@ void dfwd_link_turn(struct syncd *d)
 {
 	struct dfwd_link *dfwd = &d->dfwd;
 
-	if (dfwd->link.fd < 0 || sync_link_waits(&dfwd->link) == dfwd->watches_room)
+	if (dfwd->link.fd < 0 || sync_link_waits(&dfwd->link) == dfwd->watches_capacity)
 		return;
-	dfwd->watches_room = !dfwd->watches_room;
-	loop_change(&d->loop, dfwd->link.fd, EPOLLIN | (dfwd->watches_room ? EPOLLOUT : 0U));
+	dfwd->watches_capacity = !dfwd->watches_capacity;
+	loop_change(&d->loop, dfwd->link.fd, EPOLLIN | (dfwd->watches_capacity ? EPOLLOUT : 0U));
 }
 
 /* ---- Requests -------------------------------------------------------------------------------- */

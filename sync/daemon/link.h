@@ -24,7 +24,7 @@ struct dfwd_link {
 	const struct dfwd_notice *notices;
 	void (*lost)(struct syncd *d);
 	struct sync_link link;
-	bool watches_room;
+	bool watches_capacity;
 	uint64_t last_id;
 	struct dfwd_request *first, *last; /* unanswered, in order */
 };

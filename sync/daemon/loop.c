@@ -30,7 +30,7 @@ void loop_close(struct loop *loop)
 	*loop = (struct loop){.epoll = -1};
 }
 
-static int make_room_for_fd(struct loop *loop, int fd)
+static int make_space_for_fd(struct loop *loop, int fd)
 {
 	int nr = loop->nr_sources ? loop->nr_sources : 32;
 	struct loop_source *sources;
@@ -52,7 +52,7 @@ static int make_room_for_fd(struct loop *loop, int fd)
 int loop_add(struct loop *loop, int fd, uint32_t events, loop_ready *ready, void *data)
 {
 	struct epoll_event event = {.events = events, .data.fd = fd};
-	int r = make_room_for_fd(loop, fd);
+	int r = make_space_for_fd(loop, fd);
 
 	if (r < 0)
 		return r;

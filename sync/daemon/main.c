@@ -15,7 +15,7 @@
 #include "util.h"
 #include "api/pins/view.h"
 
-#define FILES_MOST 65536
+#define FILES_MAX 65536
 
 struct syncd_arguments {
 	const char *instance;
@@ -101,7 +101,7 @@ static unsigned int set_files(void)
 
 	if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
 		return 0;
-	limit.rlim_cur = limit.rlim_max < FILES_MOST ? limit.rlim_max : FILES_MOST;
+	limit.rlim_cur = limit.rlim_max < FILES_MAX ? limit.rlim_max : FILES_MAX;
 	return setrlimit(RLIMIT_NOFILE, &limit) < 0 ? 0 : (unsigned int)limit.rlim_cur;
 }
 

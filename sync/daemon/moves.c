@@ -12,15 +12,15 @@
 #include "api/model/vlans.h"
 
 #define WAIT_MS	     10000
-#define WAIT_MOST_MS 20000 /* so that the caller notices a daemon that does not answer */
+#define WAIT_MAX_MS  20000 /* so that the caller notices a daemon that does not answer */
 #define POLL_MS	     1
-#define LAG_ROOM     16	   /* peers of a vport */
+#define LAG_CAPACITY 16	   /* peers of a vport */
 #define SAFE_BEHIND  10000 /* most flows in a final delta; sending them takes about 10 ms */
 
 static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_OK] = "done",
 	[MOVE_NOT_YET] = "not yet",
-	[MOVE_NO_ROOM] = "the destination has no room for its flows",
+	[MOVE_NO_SPACE] = "the destination has no room for its flows",
 	[MOVE_REFUSED] = "refused: the datapath failed, or the VM is still there",
 	[MOVE_UNKNOWN] = "the destination knows of no such move any more",
 	[MOVE_FENCED] = "another host has taken the vport over",
@@ -44,7 +44,7 @@ static const char *const phase_names[] = {
 static const char *const role_names[] = {
 	[VPORT_NONE] = "none",	       [VPORT_ACTIVE] = "active",   [VPORT_HANDOVER] = "handover",
 	[VPORT_RELEASED] = "released", [VPORT_REPLICA] = "replica", [VPORT_PREPARED] = "prepared",
-	[VPORT_STAGED] = "staged",     [VPORT_PULLING] = "pulling", [VPORT_OFFERING] = "offering",
+	[VPORT_COMPLETE] = "staged",   [VPORT_PULLING] = "pulling", [VPORT_OFFERING] = "offering",
 };
 
 /* ---- Status of replication ------------------------------------------------------------------- */
@@ -59,26 +59,26 @@ static json_t *lag_json(const struct syncd *d, const struct datapath_vport *vpor
 	return json_pack("{s:s, s:I, s:I, s:b, s:b, s:b}", "host",
 			 cluster_host_name(d, lag->peer, name), "changes", (json_int_t)behind, "ms",
 			 (json_int_t)lag->ms, "safe", lag->safe && behind <= SAFE_BEHIND && !scans,
-			 "room", lag->status != FLOWS_NO_ROOM, "shares", lag->shares);
+			 "room", lag->status != FLOWS_NO_SPACE, "shares", lag->shares);
 }
 
 static json_t *peers_json(const struct syncd *d, struct uuid id)
 {
-	struct sync_lag lag[LAG_ROOM];
-	size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_ROOM);
+	struct sync_lag lag[LAG_CAPACITY];
+	size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_CAPACITY);
 	json_t *peers = json_array();
 
-	for (size_t i = 0; i < nr && i < LAG_ROOM; i++)
+	for (size_t i = 0; i < nr && i < LAG_CAPACITY; i++)
 		json_array_append_new(peers, lag_json(d, datapath_find(d, id), &lag[i]));
 	return peers;
 }
 
 static json_t *lag_of(const struct syncd *d, struct uuid id, uint32_t peer)
 {
-	struct sync_lag lag[LAG_ROOM];
-	size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_ROOM);
+	struct sync_lag lag[LAG_CAPACITY];
+	size_t nr = sync_lag(d->cluster.sync, id, lag, LAG_CAPACITY);
 
-	for (size_t i = 0; i < nr && i < LAG_ROOM; i++)
+	for (size_t i = 0; i < nr && i < LAG_CAPACITY; i++)
 		if (lag[i].peer == peer)
 			return lag_json(d, datapath_find(d, id), &lag[i]);
 	return NULL;
@@ -340,7 +340,7 @@ static int64_t given_wait_ms(const json_t *arguments)
 {
 	json_int_t ms = json_number(arguments, "wait_ms");
 
-	return ms < 0 ? 0 : ms < WAIT_MOST_MS ? ms : WAIT_MOST_MS;
+	return ms < 0 ? 0 : ms < WAIT_MAX_MS ? ms : WAIT_MAX_MS;
 }
 
 int moves_prepare(struct syncd *d, struct control_call *call, const json_t *arguments)

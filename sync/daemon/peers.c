@@ -17,7 +17,7 @@ static const char *peers_path(const struct syncd *d, char path[PATH_MAX])
 	return path;
 }
 
-void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t room)
+void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t capacity)
 {
 	_cleanup_free_ char *text = NULL;
 	const json_t *entry;
@@ -31,7 +31,7 @@ void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t room)
 	json_array_foreach (d->peers.list, i, entry) {
 		const char *address = json_string_value(entry);
 
-		if (address && strlen(address) < WIRE_TEXT_LEN && *nr < room &&
+		if (address && strlen(address) < WIRE_TEXT_LEN && *nr < capacity &&
 		    strcmp(address, d->cluster.config.address) != 0)
 			seeds[(*nr)++] = address;
 	}

@@ -23,9 +23,9 @@ struct peers {
 	int64_t write_ms; /* earliest next write */
 };
 
-/* Appends the saved addresses to `seeds`, which has *nr of `room` elements in use. The strings are
- * valid until the next read. */
-void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t room);
+/* Appends the saved addresses to `seeds`, which has *nr of `capacity` elements in use. The strings
+ * are valid until the next read. */
+void peers_read(struct syncd *d, const char **seeds, size_t *nr, size_t capacity);
 void peers_changed(struct syncd *d);
 /* Once in each turn of the loop. */
 void peers_turn(struct syncd *d);

@@ -10,10 +10,10 @@
 #include "sync/daemon/daemon.h"
 #include "api/pins/view_pins.h"
 
-#define AGAIN_MS    1000  /* a question is repeated after this long without progress */
-#define REMEMBER_MS 15000 /* answers are kept this long for repeated questions */
-#define ASKED_MOST  4096
-#define SERVED_MOST 256
+#define AGAIN_MS    1000  /* a request is repeated after this long without progress */
+#define REMEMBER_MS 15000 /* answers are kept this long for repeated requests */
+#define ASKED_MAX   4096
+#define SERVED_MAX  256
 #define SERVED_EACH 128 /* per host, so that no host locks out the others */
 /* bounds the kept answers, since an asker may stop reading */
 #define KEPT_BYTES  (64U << 20)
@@ -24,7 +24,7 @@
 struct query {
 	uint64_t id;
 	uint32_t host;
-	char *question;
+	char *request;
 	query_done *done;
 	void *data;
 	int64_t asked_us;
@@ -51,12 +51,12 @@ int query_status(const struct query *query)
 
 static void query_free(struct query *query)
 {
-	free(query->question);
+	free(query->request);
 	free(query->text);
 	free(query);
 }
 
-static struct query *find_asked_question(const struct syncd *d, uint32_t host, uint64_t id)
+static struct query *find_sent_query(const struct syncd *d, uint32_t host, uint64_t id)
 {
 	struct query *query = d->queries.asked;
 
@@ -77,7 +77,7 @@ static int send_query_packet(struct syncd *d, uint32_t to, const struct writer *
 {
 	size_t nr = writer_used(packet);
 
-	/* dfwd may answer another host's question after this host has left the cluster. */
+	/* dfwd may answer another host's request after this host has left the cluster. */
 	if (!d->cluster.xport)
 		return -EHOSTUNREACH;
 	if (nr > WIRE_DATAGRAM)
@@ -86,7 +86,7 @@ static int send_query_packet(struct syncd *d, uint32_t to, const struct writer *
 	return 0;
 }
 
-static void send_question(struct syncd *d, struct query *query)
+static void send_request(struct syncd *d, struct query *query)
 {
 	uint8_t bytes[QUERY_BYTES + 256];
 	struct writer packet;
@@ -96,8 +96,8 @@ static void send_question(struct syncd *d, struct query *query)
 	put_query_message(&packet,
 			  &(struct query_message){.id = query->id,
 						  .offset = query->nr,
-						  .text = {(const uint8_t *)query->question,
-							   (uint16_t)strlen(query->question)}});
+						  .text = {(const uint8_t *)query->request,
+							   (uint16_t)strlen(query->request)}});
 	r = send_query_packet(d, query->host, &packet);
 	query->again_ms = d->loop.now_ms + AGAIN_MS;
 	if (r == -EHOSTUNREACH)
@@ -106,16 +106,16 @@ static void send_question(struct syncd *d, struct query *query)
 
 static void ask_here(struct syncd *d, struct query *query);
 
-int query_ask(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_ms,
-	      query_done *done, void *data)
+int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_ms, query_done *done,
+	      void *data)
 {
-	_cleanup_json_ json_t *owned = question;
+	_cleanup_json_ json_t *owned = request;
 	_cleanup_free_ char *text = owned ? json_dumps(owned, JSON_COMPACT) : NULL;
 	struct query *query;
 
 	if (!d->cluster.sync)
 		return -ENOTCONN;
-	if (d->queries.nr_asked == ASKED_MOST)
+	if (d->queries.nr_asked == ASKED_MAX)
 		return -EBUSY;
 	query = text ? calloc(1, sizeof(*query)) : NULL;
 	if (!query)
@@ -125,7 +125,7 @@ int query_ask(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_
 		return -EMSGSIZE;
 	}
 	*query = (struct query){.host = host,
-				.question = TAKE_PTR(text),
+				.request = TAKE_PTR(text),
 				.done = done,
 				.data = data,
 				.deadline_ms = d->loop.now_ms + timeout_ms,
@@ -137,7 +137,7 @@ int query_ask(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_
 	if (host == d->cluster.host)
 		ask_here(d, query);
 	else
-		send_question(d, query);
+		send_request(d, query);
 	return 0;
 }
 
@@ -161,7 +161,7 @@ static int take_chunk(struct query *query, const struct answer_message *message)
 
 static void on_query_answer(struct syncd *d, uint32_t from, const struct answer_message *message)
 {
-	struct query *query = find_asked_question(d, from, message->id);
+	struct query *query = find_sent_query(d, from, message->id);
 	int r;
 
 	if (!query || query->ended)
@@ -198,13 +198,13 @@ static void turn_asked(struct syncd *d)
 		}
 		if (!query->ended) {
 			if (query->host != d->cluster.host && d->loop.now_ms >= query->again_ms)
-				send_question(d, query);
+				send_request(d, query);
 			loop_wake(&d->loop, query->again_ms);
 			loop_wake(&d->loop, query->deadline_ms);
 			at = &query->next;
 			continue;
 		}
-		/* Unlink the query first, since its callback may ask new questions. */
+		/* Unlink the query first, since its callback may ask new requests. */
 		*at = query->next;
 		d->queries.nr_asked--;
 		deliver(query);
@@ -215,7 +215,7 @@ static void turn_asked(struct syncd *d)
 
 /* ---- Answering ------------------------------------------------------------------------------- */
 
-struct peer_question {
+struct peer_request {
 	struct syncd *d;
 	uint64_t id;
 	uint32_t asker;
@@ -227,204 +227,204 @@ struct peer_question {
 	uint32_t sent;
 	uint32_t kept; /* its share of kept_bytes */
 	int64_t forget_ms;
-	struct peer_question *next;
+	struct peer_request *next;
 };
 
-static struct peer_question *find_served(const struct syncd *d, uint32_t asker, uint64_t id)
+static struct peer_request *find_served(const struct syncd *d, uint32_t asker, uint64_t id)
 {
-	struct peer_question *question = d->queries.served;
+	struct peer_request *request = d->queries.served;
 
-	while (question && (question->id != id || question->asker != asker))
-		question = question->next;
-	return question;
+	while (request && (request->id != id || request->asker != asker))
+		request = request->next;
+	return request;
 }
 
-uint32_t question_asker(const struct peer_question *question)
+uint32_t peer_request_sender(const struct peer_request *request)
 {
-	return question->asker;
+	return request->asker;
 }
 
-const json_t *question_text(const struct peer_question *question)
+const json_t *peer_request_text(const struct peer_request *request)
 {
-	return question->text;
+	return request->text;
 }
 
-static int send_chunk(struct peer_question *question)
+static int send_chunk(struct peer_request *request)
 {
 	uint8_t bytes[CHUNK_BYTES + 256];
-	uint32_t left = question->nr - question->sent;
+	uint32_t left = request->nr - request->sent;
 	uint16_t nr = (uint16_t)(left < CHUNK_BYTES ? left : CHUNK_BYTES);
 	struct writer packet;
 	int r;
 
 	packet_begin(&packet, bytes, sizeof(bytes));
-	put_answer_message(
-		&packet, &(struct answer_message){
-				 .id = question->id,
-				 .status = (uint32_t)-question->status,
-				 .offset = question->sent,
-				 .total = question->nr,
-				 .text = {(const uint8_t *)question->answer + question->sent, nr}});
-	r = send_query_packet(question->d, question->asker, &packet);
+	put_answer_message(&packet,
+			   &(struct answer_message){
+				   .id = request->id,
+				   .status = (uint32_t)-request->status,
+				   .offset = request->sent,
+				   .total = request->nr,
+				   .text = {(const uint8_t *)request->answer + request->sent, nr}});
+	r = send_query_packet(request->d, request->asker, &packet);
 	if (r == 0)
-		question->sent += nr;
+		request->sent += nr;
 	return r;
 }
 
-static void send_query_answer(struct peer_question *question)
+static void send_query_answer(struct peer_request *request)
 {
 	do {
-		if (send_chunk(question) < 0)
-			return; /* goes on when there is room, or when it is asked again */
-	} while (question->sent < question->nr);
+		if (send_chunk(request) < 0)
+			return; /* goes on when there is space, or when it is asked again */
+	} while (request->sent < request->nr);
 }
 
-static void forget_answer(struct syncd *d, struct peer_question *question)
+static void forget_answer(struct syncd *d, struct peer_request *request)
 {
-	d->queries.kept_bytes -= question->kept;
-	question->kept = 0;
-	free(TAKE_PTR(question->answer));
-	question->nr = 0;
+	d->queries.kept_bytes -= request->kept;
+	request->kept = 0;
+	free(TAKE_PTR(request->answer));
+	request->nr = 0;
 }
 
 /* Keeps the answer until the asker has had time to ask for all of it again. */
-static void keep_question(struct syncd *d, struct peer_question *question)
+static void keep_response(struct syncd *d, struct peer_request *request)
 {
-	if (question->nr > KEPT_BYTES - d->queries.kept_bytes) {
-		forget_answer(d, question);
-		question->status = -EBUSY;
+	if (request->nr > KEPT_BYTES - d->queries.kept_bytes) {
+		forget_answer(d, request);
+		request->status = -EBUSY;
 		d->queries.refused++;
 		return;
 	}
-	question->kept = question->nr;
-	d->queries.kept_bytes += question->kept;
+	request->kept = request->nr;
+	d->queries.kept_bytes += request->kept;
 }
 
-static void finish_question(struct peer_question *question, int status, json_t *answer)
+static void finish_peer_request(struct peer_request *request, int status, json_t *answer)
 {
 	_cleanup_json_ json_t *owned = answer;
-	struct syncd *d = question->d;
+	struct syncd *d = request->d;
 
-	if (question->answered)
+	if (request->answered)
 		return;
-	question->answer = owned ? json_dumps(owned, JSON_COMPACT | JSON_ENCODE_ANY) : NULL;
-	question->nr = question->answer ? (uint32_t)strlen(question->answer) : 0;
-	question->status = question->answer ? status : -ENOMEM;
-	if (question->nr > QUERY_LARGEST) {
-		question->status = -EFBIG;
-		question->nr = 0;
+	request->answer = owned ? json_dumps(owned, JSON_COMPACT | JSON_ENCODE_ANY) : NULL;
+	request->nr = request->answer ? (uint32_t)strlen(request->answer) : 0;
+	request->status = request->answer ? status : -ENOMEM;
+	if (request->nr > QUERY_LARGEST) {
+		request->status = -EFBIG;
+		request->nr = 0;
 	}
-	question->answered = true;
-	question->forget_ms = d->loop.now_ms + REMEMBER_MS;
-	if (question->asker != d->cluster.host) {
-		keep_question(d, question);
-		send_query_answer(question);
+	request->answered = true;
+	request->forget_ms = d->loop.now_ms + REMEMBER_MS;
+	if (request->asker != d->cluster.host) {
+		keep_response(d, request);
+		send_query_answer(request);
 		return;
 	}
 	/* Asked by this host itself. */
-	struct query *query = find_asked_question(d, question->asker, question->id);
+	struct query *query = find_sent_query(d, request->asker, request->id);
 
 	if (query) {
-		query->text = TAKE_PTR(question->answer);
-		query->nr = query->total = question->nr;
-		query_end(d, query, question->status);
+		query->text = TAKE_PTR(request->answer);
+		query->nr = query->total = request->nr;
+		query_end(d, query, request->status);
 	}
-	question->forget_ms = d->loop.now_ms;
+	request->forget_ms = d->loop.now_ms;
 }
 
-void question_answer(struct peer_question *question, json_t *answer)
+void peer_request_answer(struct peer_request *request, json_t *answer)
 {
-	finish_question(question, 0, answer);
+	finish_peer_request(request, 0, answer);
 }
 
-void question_refuse(struct peer_question *question, int status, const char *text)
+void peer_request_refuse(struct peer_request *request, int status, const char *text)
 {
-	finish_question(question, status, json_string(text));
+	finish_peer_request(request, status, json_string(text));
 }
 
 static size_t served_of(const struct syncd *d, uint32_t asker)
 {
 	size_t nr = 0;
 
-	for (const struct peer_question *at = d->queries.served; at; at = at->next)
+	for (const struct peer_request *at = d->queries.served; at; at = at->next)
 		nr += at->asker == asker;
 	return nr;
 }
 
-static struct peer_question *serve_question(struct syncd *d, uint32_t asker, uint64_t id)
+static struct peer_request *serve_peer_request(struct syncd *d, uint32_t asker, uint64_t id)
 {
-	struct peer_question *question;
+	struct peer_request *request;
 
-	if (d->queries.nr_served == SERVED_MOST ||
+	if (d->queries.nr_served == SERVED_MAX ||
 	    (asker != d->cluster.host && served_of(d, asker) == SERVED_EACH)) {
 		d->queries.refused++;
 		return NULL;
 	}
-	question = calloc(1, sizeof(*question));
-	if (!question)
+	request = calloc(1, sizeof(*request));
+	if (!request)
 		return NULL;
-	*question = (struct peer_question){.d = d,
-					   .id = id,
-					   .asker = asker,
-					   .forget_ms = d->loop.now_ms + REMEMBER_MS,
-					   .next = d->queries.served};
-	d->queries.served = question;
+	*request = (struct peer_request){.d = d,
+					 .id = id,
+					 .asker = asker,
+					 .forget_ms = d->loop.now_ms + REMEMBER_MS,
+					 .next = d->queries.served};
+	d->queries.served = request;
 	d->queries.nr_served++;
-	return question;
+	return request;
 }
 
-static void on_question(struct syncd *d, uint32_t from, const struct query_message *message)
+static void on_peer_request(struct syncd *d, uint32_t from, const struct query_message *message)
 {
-	struct peer_question *question = find_served(d, from, message->id);
+	struct peer_request *request = find_served(d, from, message->id);
 
-	if (question) {
-		if (!question->answered || message->offset > question->nr)
+	if (request) {
+		if (!request->answered || message->offset > request->nr)
 			return;
-		question->sent = message->offset;
-		send_query_answer(question);
+		request->sent = message->offset;
+		send_query_answer(request);
 		return;
 	}
-	question = serve_question(d, from, message->id);
-	if (!question)
+	request = serve_peer_request(d, from, message->id);
+	if (!request)
 		return;
-	question->text = json_loadb((const char *)message->text.bytes, message->text.nr, 0, NULL);
-	d->queries.answer(d, question);
+	request->text = json_loadb((const char *)message->text.bytes, message->text.nr, 0, NULL);
+	d->queries.answer(d, request);
 }
 
 static void ask_here(struct syncd *d, struct query *query)
 {
-	struct peer_question *question = serve_question(d, d->cluster.host, query->id);
+	struct peer_request *request = serve_peer_request(d, d->cluster.host, query->id);
 
-	if (!question) {
+	if (!request) {
 		query_end(d, query, -EBUSY);
 		return;
 	}
-	question->text = json_loads(query->question, 0, NULL);
-	d->queries.answer(d, question);
+	request->text = json_loads(query->request, 0, NULL);
+	d->queries.answer(d, request);
 }
 
-static void question_free(struct peer_question *question)
+static void peer_request_free(struct peer_request *request)
 {
-	forget_answer(question->d, question);
-	json_decref(question->text);
-	free(question);
+	forget_answer(request->d, request);
+	json_decref(request->text);
+	free(request);
 }
 
-/* An unanswered question stays, since its handler still points to it. */
+/* An unanswered request stays, since its handler still points to it. */
 static void turn_served(struct syncd *d)
 {
-	struct peer_question **at = &d->queries.served;
+	struct peer_request **at = &d->queries.served;
 
 	while (*at) {
-		struct peer_question *question = *at;
+		struct peer_request *request = *at;
 
-		if (!question->answered || d->loop.now_ms < question->forget_ms) {
-			at = &question->next;
+		if (!request->answered || d->loop.now_ms < request->forget_ms) {
+			at = &request->next;
 			continue;
 		}
-		*at = question->next;
+		*at = request->next;
 		d->queries.nr_served--;
-		question_free(question);
+		peer_request_free(request);
 	}
 }
 
@@ -432,7 +432,7 @@ static void turn_served(struct syncd *d)
 
 struct gathering {
 	struct syncd *d;
-	json_t *question;
+	json_t *request;
 	json_t *answers;
 	int64_t timeout_ms;
 	size_t waiting;
@@ -467,7 +467,7 @@ static void gathering_end(struct gathering *gathering)
 {
 	gathering->gathered(gathering->data, sorted_answers(gathering->answers));
 	json_decref(gathering->answers);
-	json_decref(gathering->question);
+	json_decref(gathering->request);
 	free(gathering);
 }
 
@@ -507,7 +507,7 @@ static void on_gathered(void *data, const struct query *query, json_t *answer)
 
 static void gather_from(struct gathering *gathering, uint32_t host)
 {
-	int r = query_ask(gathering->d, host, json_incref(gathering->question),
+	int r = query_ask(gathering->d, host, json_incref(gathering->request),
 			  gathering->timeout_ms, on_gathered, gathering);
 
 	if (r == 0)
@@ -516,16 +516,16 @@ static void gather_from(struct gathering *gathering, uint32_t host)
 		add_answer(gathering, host, r, NULL);
 }
 
-static void gather_living(void *data, const struct member_record *member)
+static void gather_alive(void *data, const struct member_record *member)
 {
 	if (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT)
 		gather_from(data, member->host);
 }
 
-int query_gather(struct syncd *d, int64_t host, json_t *question, int64_t timeout_ms,
+int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
 		 query_gathered *gathered, void *data)
 {
-	_cleanup_json_ json_t *owned = question;
+	_cleanup_json_ json_t *owned = request;
 	struct gathering *gathering = calloc(1, sizeof(*gathering));
 
 	if (!gathering || !owned || !d->cluster.sync) {
@@ -533,7 +533,7 @@ int query_gather(struct syncd *d, int64_t host, json_t *question, int64_t timeou
 		return d->cluster.sync ? -ENOMEM : -ENOTCONN;
 	}
 	*gathering = (struct gathering){.d = d,
-					.question = json_incref(owned),
+					.request = json_incref(owned),
 					.answers = json_array(),
 					.timeout_ms = timeout_ms,
 					.gathered = gathered,
@@ -541,7 +541,7 @@ int query_gather(struct syncd *d, int64_t host, json_t *question, int64_t timeou
 	if (host != QUERY_OTHERS)
 		gather_from(gathering, host ? (uint32_t)host : d->cluster.host);
 	if (!host || host == QUERY_OTHERS)
-		sync_each_member(d->cluster.sync, gather_living, gathering);
+		sync_each_member(d->cluster.sync, gather_alive, gathering);
 	if (!gathering->waiting)
 		gathering_end(gathering);
 	return 0;
@@ -551,15 +551,15 @@ int query_gather(struct syncd *d, int64_t host, json_t *question, int64_t timeou
 
 bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 {
-	struct query_message question;
+	struct query_message request;
 	struct answer_message answer;
 	struct reader reader, value;
 	uint16_t type;
 
 	if (packet_open(&reader, bytes, nr) < 0 || !tlv_next(&reader, &type, &value))
 		return false;
-	if (type == MESSAGE_QUERY && get_query_message(value, &question) == 0)
-		on_question(d, from, &question);
+	if (type == MESSAGE_QUERY && get_query_message(value, &request) == 0)
+		on_peer_request(d, from, &request);
 	else if (type == MESSAGE_ANSWER && get_answer_message(value, &answer) == 0)
 		on_query_answer(d, from, &answer);
 	else
@@ -569,10 +569,9 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 
 void queries_bulk_ready(struct syncd *d, uint32_t to)
 {
-	for (struct peer_question *question = d->queries.served; question;
-	     question = question->next)
-		if (question->asker == to && question->answered && question->sent < question->nr)
-			send_query_answer(question);
+	for (struct peer_request *request = d->queries.served; request; request = request->next)
+		if (request->asker == to && request->answered && request->sent < request->nr)
+			send_query_answer(request);
 }
 
 void queries_turn(struct syncd *d)

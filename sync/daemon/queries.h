@@ -10,39 +10,39 @@
 struct syncd;
 
 /*
- * Questions between hosts: JSON in, JSON out. A question is an object of a few kilobytes that names
+ * Requests between hosts: JSON in, JSON out. A request is an object of a few kilobytes that names
  * a row of the table in query_answers.c. The answer comes in chunks over the bulk plane. Both carry
- * a random id from the asker. The asker repeats a question until it times out. A repeated question
+ * a random id from the asker. The asker repeats a request until it times out. A repeated request
  * is answered from memory, so nothing is done twice.
  */
 
-#define QUERY_BYTES   32768	 /* the size of a question */
+#define QUERY_BYTES   32768	 /* the size of a request */
 #define QUERY_LARGEST (8U << 20) /* the size of an answer */
 
-struct peer_question;
+struct peer_request;
 
 struct queries {
-	void (*answer)(struct syncd *d, struct peer_question *question); /* now or later */
-	struct query *asked;						 /* by this host */
-	struct peer_question *served; /* from other hosts: pending or recently answered */
+	void (*answer)(struct syncd *d, struct peer_request *request); /* now or later */
+	struct query *asked;					       /* by this host */
+	struct peer_request *served; /* from other hosts: pending or recently answered */
 	size_t nr_asked, nr_served;
 	size_t kept_bytes; /* the size of answers that are remembered */
-	/* questions that were too many, or that the asker's certificate does not allow */
+	/* requests that were too many, or that the asker's certificate does not allow */
 	uint64_t refused;
 	uint64_t timeouts; /* unanswered queries */
 };
 
-/* The result of a question. The callback only borrows `answer`. If the status is a negative errno,
+/* The result of a request. The callback only borrows `answer`. If the status is a negative errno,
  * such as -ETIMEDOUT or -EHOSTUNREACH, `answer` is the host's error text or NULL. */
 struct query;
 typedef void query_done(void *data, const struct query *query, json_t *answer);
 uint32_t query_host(const struct query *query);
 int query_status(const struct query *query);
 
-/* Asks a host, which may be this one. Takes the reference of `question`. Unless this returns an
+/* Asks a host, which may be this one. Takes the reference of `request`. Unless this returns an
  * error, `done` is called once, later. */
-int query_ask(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_ms,
-	      query_done *done, void *data);
+int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_ms, query_done *done,
+	      void *data);
 
 /* Asks `host`; or every active host if it is 0; or all but this one. The callback, which may be
  * called at once, owns the result: an array of {"host": name, "id", "answer": ..} or {"host", "id",
@@ -50,21 +50,21 @@ int query_ask(struct syncd *d, uint32_t host, json_t *question, int64_t timeout_
  * "at_us" its arrival (CLOCK_MONOTONIC). */
 #define QUERY_OTHERS (-1)
 typedef void query_gathered(void *data, json_t *answers);
-int query_gather(struct syncd *d, int64_t host, json_t *question, int64_t timeout_ms,
+int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
 		 query_gathered *gathered, void *data);
 
-/* This host may answer or refuse a question at any later time. */
-void question_answer(struct peer_question *question, json_t *answer); /* takes the reference */
-void question_refuse(struct peer_question *question, int status, const char *text);
-uint32_t question_asker(const struct peer_question *question); /* proven by its certificate */
-const json_t *question_text(const struct peer_question *question);
+/* This host may answer or refuse a request at any later time. */
+void peer_request_answer(struct peer_request *request, json_t *answer); /* takes the reference */
+void peer_request_refuse(struct peer_request *request, int status, const char *text);
+uint32_t peer_request_sender(const struct peer_request *request); /* proven by its certificate */
+const json_t *peer_request_text(const struct peer_request *request);
 
-/* Handles a question or an answer. Returns false for any other message. */
+/* Handles a request or an answer. Returns false for any other message. */
 bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr);
 void queries_bulk_ready(struct syncd *d, uint32_t to);
 /* Once in each turn of the loop. */
 void queries_turn(struct syncd *d);
-/* Cancels all of this host's questions, since the network stops. */
+/* Cancels all of this host's requests, since the network stops. */
 void queries_stop(struct syncd *d);
 
 #endif

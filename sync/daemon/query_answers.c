@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The questions that hosts may ask each other. */
+/* The requests that hosts may ask each other. */
 #include <errno.h>
 #include <string.h>
 
@@ -12,64 +12,64 @@
 
 /* ---- host: its status ------------------------------------------------------------------------ */
 
-static void answer_host(struct syncd *d, struct peer_question *question)
+static void answer_host(struct syncd *d, struct peer_request *peer)
 {
-	question_answer(
-		question,
+	peer_request_answer(
+		peer,
 		json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION, "starts",
-			  (json_int_t)d->cluster.starts, "uptime_ms",
+			  (json_int_t)d->cluster.incarnation, "uptime_ms",
 			  (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd", dfwd_connected(d),
 			  "flipped_ago_us", (json_int_t)generations_flipped_ago_us(d), "error",
 			  generations_error(d), "flipped", (json_int_t)d->generations.flipped));
 }
 
-/* ---- Questions for dfwd ---------------------------------------------------------------------- */
+/* ---- Requests for dfwd ----------------------------------------------------------------------- */
 
 static void on_dfwd(void *data, int status, const struct link_packet *packet)
 {
-	struct peer_question *question = data;
+	struct peer_request *peer = data;
 	const char *error = packet ? json_text(packet->json, "error") : NULL;
 	json_t *text;
 
 	if (status == 0)
 		status = link_packet_text(packet, &text);
 	if (status == 0)
-		question_answer(question, text);
+		peer_request_answer(peer, text);
 	else
-		question_refuse(question, status, error ? error : "its dfwd has gone");
+		peer_request_refuse(peer, status, error ? error : "its dfwd has gone");
 }
 
-/* Only the listed JSON members of another host's question reach dfwd. */
-static void answer_by_dfwd(struct syncd *d, struct peer_question *question)
+/* Only the listed JSON members of another host's request reach dfwd. */
+static void answer_by_dfwd(struct syncd *d, struct peer_request *peer)
 {
 	static const char *const members[] = {"vport",	 "proto",   "addr",    "port",	"rule",
 					      "reason",	 "ago_ms",  "last",    "hides", "direction",
 					      "frames",	 "crafted", "goes_on", "name",	"members",
 					      "seconds", "offset",  "bytes",   "text",	"sum",
 					      "most",	 "sender",  "stage"};
-	const json_t *text = question_text(question);
+	const json_t *text = peer_request_text(peer);
 	json_t *request = json_pack("{s:O}", "request", json_object_get(text, "what"));
 	int r;
 
 	for (size_t i = 0; i < ARRAY_SIZE(members); i++)
 		if (json_object_get(text, members[i]))
 			json_object_set(request, members[i], json_object_get(text, members[i]));
-	r = dfwd_request(d, request, NULL, 0, on_dfwd, question);
+	r = dfwd_request(d, request, NULL, 0, on_dfwd, peer);
 	if (r < 0)
-		question_refuse(question, r, "its dfwd does not run");
+		peer_request_refuse(peer, r, "its dfwd does not run");
 }
 
 /* ---- A command of the vport's owner, see forward.h ------------------------------------------- */
 
 static void on_reply(void *data, json_t *reply)
 {
-	question_answer(data, reply);
+	peer_request_answer(data, reply);
 }
 
-static void answer_command(struct syncd *d, struct peer_question *question)
+static void answer_command(struct syncd *d, struct peer_request *peer)
 {
-	const json_t *text = question_text(question);
-	uint32_t asker = question_asker(question);
+	const json_t *text = peer_request_text(peer);
+	uint32_t asker = peer_request_sender(peer);
 	const char *command = json_text(text, "command");
 	struct control_call *call;
 	int r;
@@ -77,56 +77,56 @@ static void answer_command(struct syncd *d, struct peer_question *question)
 	if (!signatures_operator(d, asker) &&
 	    !(command && moves_concern(d, asker, command, json_object_get(text, "arguments")))) {
 		d->queries.refused++;
-		question_refuse(
-			question, -EACCES,
+		peer_request_refuse(
+			peer, -EACCES,
 			"only the other host of the move, and operators' hosts, may ask for this");
 		return;
 	}
-	call = control_call_new(on_reply, question);
+	call = control_call_new(on_reply, peer);
 	if (!call) {
-		question_refuse(question, -ENOMEM, "no memory");
+		peer_request_refuse(peer, -ENOMEM, "no memory");
 		return;
 	}
 	failure_forget();
-	r = command_run_here(d, call, question_text(question));
+	r = command_run_here(d, call, peer_request_text(peer));
 	if (r < 0)
 		control_failed_errno(call, r);
 }
 
 /* ---- Operations ------------------------------------------------------------------------------ */
 
-static bool wants_whole_reply(const struct peer_question *question)
+static bool wants_whole_reply(const struct peer_request *peer)
 {
-	return strcmp(json_text_or(question_text(question), "what", ""), "command") == 0;
+	return strcmp(json_text_or(peer_request_text(peer), "what", ""), "command") == 0;
 }
 
 /* Answers with a reply as in control.h, or with only its result. Takes the reference. */
-static void on_operation_reply(void *question, json_t *reply)
+static void on_operation_reply(void *peer, json_t *reply)
 {
 	_cleanup_json_ json_t *owned = reply;
 	const json_int_t status = json_number(reply, "status");
 	const char *first = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
 
-	if (wants_whole_reply(question))
-		question_answer(question, json_incref(reply));
+	if (wants_whole_reply(peer))
+		peer_request_answer(peer, json_incref(reply));
 	else if (status == DFW_DONE)
-		question_answer(question, json_incref(json_object_get(reply, "result")));
+		peer_request_answer(peer, json_incref(json_object_get(reply, "result")));
 	else
-		question_refuse(question, status == DFW_WRONG_INPUT ? -EINVAL : -EIO,
-				first ?: json_text_or(reply, "error", "failed"));
+		peer_request_refuse(peer, status == DFW_WRONG_INPUT ? -EINVAL : -EIO,
+				    first ?: json_text_or(reply, "error", "failed"));
 }
 
-static void on_dfwd_operation(void *question, int status, const struct link_packet *packet)
+static void on_dfwd_operation(void *peer, int status, const struct link_packet *packet)
 {
 	json_t *reply;
 
 	if (status == 0)
 		status = link_packet_text(packet, &reply);
 	if (status == 0)
-		on_operation_reply(question, reply);
+		on_operation_reply(peer, reply);
 	else
-		question_refuse(
-			question, status,
+		peer_request_refuse(
+			peer, status,
 			json_text_or(packet ? packet->json : NULL, "error", "its dfwd has gone"));
 }
 
@@ -139,39 +139,40 @@ static bool may_ask(struct syncd *d, uint32_t asker, const struct operation *ope
 }
 
 /* Only the row's arguments reach the daemon that runs it. */
-static void answer_operation(struct syncd *d, struct peer_question *question,
+static void answer_operation(struct syncd *d, struct peer_request *peer,
 			     const struct operation *operation, const json_t *members)
 {
 	_cleanup_json_ json_t *request =
 		json_pack("{s:s, s:o}", "command", operation_request(operation), "arguments",
 			  operation_arguments(operation, members));
 	const json_t *arguments = json_object_get(request, "arguments");
-	const uint32_t asker = question_asker(question);
+	const uint32_t asker = peer_request_sender(peer);
 	struct control_call *call;
 	char name[WIRE_TEXT_LEN];
 	int r;
 
 	if (!may_ask(d, asker, operation, arguments)) {
 		d->queries.refused++;
-		question_refuse(question, -EACCES,
-				operation->asker == MOVE_PEER
-					? "only the other host of the move, and operators' hosts, "
-					  "may ask for this"
-					: "only hosts that are operators may ask for this");
+		peer_request_refuse(
+			peer, -EACCES,
+			operation->asker == MOVE_PEER
+				? "only the other host of the move, and operators' hosts, "
+				  "may ask for this"
+				: "only hosts that are operators may ask for this");
 		return;
 	}
 	if (operation->writes && asker != d->cluster.host)
 		log_info("host %s asks for %s", cluster_host_name(d, asker, name), operation->name);
 	if (operation->runner == IN_CALLER || operation->runner == IN_DFWD) {
 		r = dfwd_request_text(d, json_pack("{s:s}", "request", "operation"), request,
-				      on_dfwd_operation, question);
+				      on_dfwd_operation, peer);
 		if (r < 0)
-			question_refuse(question, r, "its dfwd does not run");
+			peer_request_refuse(peer, r, "its dfwd does not run");
 		return;
 	}
-	call = control_call_new(on_operation_reply, question);
+	call = control_call_new(on_operation_reply, peer);
 	if (!call) {
-		question_refuse(question, -ENOMEM, "no memory");
+		peer_request_refuse(peer, -ENOMEM, "no memory");
 		return;
 	}
 	failure_forget();
@@ -184,7 +185,7 @@ static void answer_operation(struct syncd *d, struct peer_question *question,
 
 static const struct answer {
 	const char *what;
-	void (*run)(struct syncd *d, struct peer_question *question);
+	void (*run)(struct syncd *d, struct peer_request *peer);
 	bool operators_only; /* only for hosts whose certificate has that role */
 } answers[] = {
 	{.what = "host", .run = answer_host},
@@ -203,16 +204,16 @@ static const struct answer {
 	{.what = "stage-report", .run = answer_by_dfwd},
 };
 
-void query_run(struct syncd *d, struct peer_question *question)
+void query_run(struct syncd *d, struct peer_request *peer)
 {
-	const json_t *text = question_text(question);
-	const bool whole = wants_whole_reply(question);
+	const json_t *text = peer_request_text(peer);
+	const bool whole = wants_whole_reply(peer);
 	const char *what = json_text(text, "what");
 	const struct operation *operation =
 		operation_for_hosts(whole ? json_text(text, "command") : what);
 
 	if (operation) {
-		answer_operation(d, question, operation,
+		answer_operation(d, peer, operation,
 				 whole ? json_object_get(text, "arguments") : text);
 		return;
 	}
@@ -220,14 +221,14 @@ void query_run(struct syncd *d, struct peer_question *question)
 		if (!what || strcmp(answers[i].what, what) != 0)
 			continue;
 		if (!answers[i].operators_only ||
-		    signatures_operator(d, question_asker(question))) {
-			answers[i].run(d, question);
+		    signatures_operator(d, peer_request_sender(peer))) {
+			answers[i].run(d, peer);
 			return;
 		}
 		d->queries.refused++;
-		question_refuse(question, -EACCES,
-				"only hosts that are operators may ask for this");
+		peer_request_refuse(peer, -EACCES,
+				    "only hosts that are operators may ask for this");
 		return;
 	}
-	question_refuse(question, -ENOSYS, "this dfwsyncd does not know the question");
+	peer_request_refuse(peer, -ENOSYS, "this dfwsyncd does not know the question");
 }

@@ -4,7 +4,7 @@
 
 #include "sync/daemon/queries.h"
 
-/* Answers a question of another host, or of this one, now or later. */
-void query_run(struct syncd *d, struct peer_question *question);
+/* Answers a request of another host, or of this one, now or later. */
+void query_run(struct syncd *d, struct peer_request *peer);
 
 #endif

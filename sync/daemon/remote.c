@@ -26,7 +26,7 @@ struct collection {
 	const struct syncd *d;
 	struct remote_found *list;
 	size_t nr;
-	size_t room;
+	size_t capacity;
 	bool failed;
 };
 
@@ -40,7 +40,7 @@ static void collect_remote(void *data, const struct sync_vport *found)
 
 	if (signatures_revoked(d, found->host))
 		return;
-	if (ARRAY_GROW(&collection->list, collection->nr, &collection->room, 64) < 0) {
+	if (ARRAY_GROW(&collection->list, collection->nr, &collection->capacity, 64) < 0) {
 		collection->failed = true;
 		return;
 	}

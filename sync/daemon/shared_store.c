@@ -47,8 +47,8 @@ static int verify_for_store(void *data, uint32_t author, const void *bytes, size
 	if (reader.bad || certificate_open(&certificate, text.bytes, text.nr) < 0 ||
 	    certificate.host != author)
 		return -EKEYREJECTED;
-	r = charter_admits(&d->cluster.identity->charter, &certificate);
-	/* A CA key that is not trusted may be one that the next charter brings. */
+	r = trust_bundle_admits(&d->cluster.identity->trust_bundle, &certificate);
+	/* A CA key that is not trusted may be one that the next trust bundle brings. */
 	if (r == -EKEYREJECTED)
 		return -ENOKEY;
 	if (r < 0 || !(certificate.roles & ROLE_OPERATOR))

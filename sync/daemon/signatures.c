@@ -56,7 +56,8 @@ bool signatures_revoked(const struct syncd *d, uint32_t host)
 {
 	const struct certificate *certificate = signatures_certificate(d, host);
 
-	return certificate && charter_admits(&identity_of(d)->charter, certificate) == -EKEYREVOKED;
+	return certificate &&
+	       trust_bundle_admits(&identity_of(d)->trust_bundle, certificate) == -EKEYREVOKED;
 }
 
 bool signatures_operator(void *data, uint32_t host)
@@ -77,7 +78,7 @@ static int open_certificate(const struct syncd *d, uint32_t origin, struct slice
 	if (r == 0 && certificate->host != origin)
 		r = -EKEYREJECTED;
 	if (r == 0)
-		r = charter_admits(&identity_of(d)->charter, certificate);
+		r = trust_bundle_admits(&identity_of(d)->trust_bundle, certificate);
 	/* Keep a revoked host's entries, but never use them. If only some hosts refused them,
 	 * anti-entropy would resend them for ever. */
 	return r == -EKEYREVOKED ? 0 : r;

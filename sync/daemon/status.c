@@ -9,7 +9,7 @@
 #include "sync/daemon/shared_store.h"
 #include "sync/daemon/status.h"
 
-#define ASK_MS 1500 /* how long the status waits for a living host's answer */
+#define ASK_MS 1500 /* how long the status waits for a live host's answer */
 
 /* ---- A host ---------------------------------------------------------------------------------- */
 
@@ -59,7 +59,7 @@ static void add_host_status(struct status *status, uint32_t host, const char *ad
 		json_pack("{s:s, s:I, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:o}", "host",
 			  cluster_host_name(d, host, name), "id", (json_int_t)host, "address",
 			  address, "state", state, "self", host == d->cluster.host, "writer",
-			  host == status->writer, "staged", (json_int_t)info->staged, "active",
+			  host == status->writer, "staged", (json_int_t)info->prepared, "active",
 			  (json_int_t)info->active, "behind",
 			  (json_int_t)(active > info->active ? active - info->active : 0),
 			  "certificate", certificate_json(certificate)));
@@ -88,7 +88,7 @@ static void add_self(struct status *status)
 {
 	struct syncd *d = status->d;
 	const struct host_info info = {
-		.staged = sync_policy_staged(d->cluster.sync),
+		.prepared = sync_policy_prepared(d->cluster.sync),
 		.active = sync_policy_active(d->cluster.sync),
 	};
 
@@ -118,10 +118,10 @@ struct flips {
 	size_t nr;
 };
 
-static void add_flip(struct flips *flips, const json_t *told, uint32_t generation)
+static void add_flip(struct flips *flips, const json_t *response, uint32_t generation)
 {
-	const json_t *answer = json_object_get(told, "answer");
-	json_int_t at = json_number(told, "at_us") - json_number(told, "took_us") / 2 -
+	const json_t *answer = json_object_get(response, "answer");
+	json_int_t at = json_number(response, "at_us") - json_number(response, "took_us") / 2 -
 			json_number(answer, "flipped_ago_us");
 
 	if (!generation || json_number(answer, "flipped") != generation)
@@ -130,29 +130,29 @@ static void add_flip(struct flips *flips, const json_t *told, uint32_t generatio
 		flips->first = at;
 	if (flips->nr == 0 || at > flips->last)
 		flips->last = at;
-	if (json_number(told, "took_us") / 2 > flips->error)
-		flips->error = json_number(told, "took_us") / 2;
+	if (json_number(response, "took_us") / 2 > flips->error)
+		flips->error = json_number(response, "took_us") / 2;
 	flips->nr++;
 }
 
 static void merge_answers(struct status *status, const json_t *answers, struct flips *flips)
 {
-	const json_t *told;
+	const json_t *response;
 	size_t i;
 
-	json_array_foreach (answers, i, told) {
-		json_t *entry = find_host_status(status->hosts, json_number(told, "id"));
-		json_t *answer = json_object_get(told, "answer");
+	json_array_foreach (answers, i, response) {
+		json_t *entry = find_host_status(status->hosts, json_number(response, "id"));
+		json_t *answer = json_object_get(response, "answer");
 
 		if (!entry)
 			continue;
 		if (!answer)
-			json_object_set(entry, "error", json_object_get(told, "error"));
+			json_object_set(entry, "error", json_object_get(response, "error"));
 		else
 			json_object_update(entry, answer);
 		json_object_del(entry, "flipped");
 		json_object_del(entry, "flipped_ago_us");
-		add_flip(flips, told, status->manifest.active.number);
+		add_flip(flips, response, status->manifest.active.number);
 	}
 }
 
@@ -183,7 +183,7 @@ static void on_status_answers(void *data, json_t *answers)
 			       "store", d->cluster.config.etcd ? "etcd" : "local", "etcd",
 			       shared_store_json(d), "term", (json_int_t)status->manifest.term,
 			       "generation", (json_int_t)status->manifest.active.number, "staged",
-			       (json_int_t)status->manifest.staged.number, "skew_ms",
+			       (json_int_t)status->manifest.prepared.number, "skew_ms",
 			       flip_ms(&flips, flips.last - flips.first), "skew_error_ms",
 			       flip_ms(&flips, flips.error), "conflicts",
 			       (json_int_t)d->remote.conflicts, "hosts", status->hosts));

@@ -7,7 +7,7 @@
 struct control_call;
 struct syncd;
 
-/* The command cluster-status: all hosts as this one sees them, plus each living host's own
+/* The command cluster-status: all hosts as this one sees them, plus each live host's own
  * report. */
 int status_cluster(struct syncd *d, struct control_call *call, const json_t *arguments);
 

@@ -37,10 +37,10 @@ static void put_element(struct writer *writer, const struct vport_field *field,
 	const uint8_t *bytes = (const uint8_t *)element;
 	bool whole = false;
 
-	for (size_t i = kind->wire_bytes; i < kind->wire_most; i++)
+	for (size_t i = kind->wire_bytes; i < kind->wire_max; i++)
 		whole |= bytes[i];
 	put_value(writer, field->wire | (whole ? NUMBER_WHOLE : 0), element,
-		  whole ? kind->wire_most : kind->wire_bytes);
+		  whole ? kind->wire_max : kind->wire_bytes);
 }
 
 static int put_list(struct writer *writer, const struct vport_field *field, const json_t *list)
@@ -48,7 +48,7 @@ static int put_list(struct writer *writer, const struct vport_field *field, cons
 	const json_t *entry;
 	size_t i;
 
-	if (json_array_size(list) > field->most)
+	if (json_array_size(list) > field->max)
 		return -EINVAL;
 	json_array_foreach (list, i, entry) {
 		union vport_element element = {};
@@ -96,7 +96,7 @@ static int put_tags(struct writer *writer, const struct vport_field *field, json
 	const char *key;
 	json_t *value;
 
-	if (json_object_size(tags) > field->most)
+	if (json_object_size(tags) > field->max)
 		return -EMSGSIZE;
 	json_object_foreach (tags, key, value) {
 		size_t key_nr = strlen(key) + 1, nr = key_nr + json_string_length(value);
@@ -119,8 +119,8 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 		return put_tags(writer, field, value);
 	if (field->kind->set)
 		return put_vlans(writer, field, value);
-	return field->most ? put_list(writer, field, value)
-			   : put_text_field(writer, field->wire, json_string_value(value));
+	return field->max ? put_list(writer, field, value)
+			  : put_text_field(writer, field->wire, json_string_value(value));
 }
 
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
@@ -153,7 +153,7 @@ static const struct vport_field *find_field(uint8_t number)
 	for (size_t i = 0; i < nr_vport_fields; i++)
 		if (vport_fields[i].wire == number ||
 		    (vport_fields[i].kind &&
-		     (vport_fields[i].kind->wire_most || vport_fields[i].kind->set) &&
+		     (vport_fields[i].kind->wire_max || vport_fields[i].kind->set) &&
 		     (vport_fields[i].wire | NUMBER_WHOLE) == number))
 			return &vport_fields[i];
 	return NULL;
@@ -172,8 +172,8 @@ static int get_element(struct reader *value, const struct vport_field *field, bo
 {
 	union vport_element element = {};
 
-	get_bytes(value, &element, whole ? field->kind->wire_most : field->kind->wire_bytes);
-	return value->bad || json_array_size(list) == field->most
+	get_bytes(value, &element, whole ? field->kind->wire_max : field->kind->wire_bytes);
+	return value->bad || json_array_size(list) == field->max
 		       ? -EBADMSG
 		       : json_array_append_new(list, field->kind->json(&element));
 }
@@ -222,8 +222,8 @@ static int get_field(struct reader *value, const struct vport_field *field, bool
 
 	if (!field->kind)
 		return get_tag(value, list);
-	return field->most ? get_element(value, field, whole, list)
-			   : get_text_field(value, field->key, json);
+	return field->max ? get_element(value, field, whole, list)
+			  : get_text_field(value, field->key, json);
 }
 
 static void get_state(struct reader *value, json_t *json)
@@ -262,9 +262,9 @@ static json_t *empty_json(struct uuid vport, uint64_t epoch)
 
 	for (size_t i = 0; i < nr_vport_fields; i++)
 		json_object_set_new(json, vport_fields[i].key,
-				    !vport_fields[i].kind  ? json_object()
-				    : vport_fields[i].most ? json_array()
-							   : json_string(""));
+				    !vport_fields[i].kind ? json_object()
+				    : vport_fields[i].max ? json_array()
+							  : json_string(""));
 	for (size_t i = 0; i < ARRAY_SIZE(states); i++)
 		json_object_set_new(json, states[i].key, json_false());
 	json_object_set_new(json, "open", json_null());

@@ -22,13 +22,13 @@ static bool same(const struct local_vport *a, const struct local_vport *b)
 	return a->seen == b->seen && a->nr == b->nr && memcmp(a->value, b->value, a->nr) == 0;
 }
 
-static void tell_differences(struct syncd *d, const struct local_vports *former)
+static void tell_differences(struct syncd *d, const struct local_vports *previous)
 {
-	for (size_t i = 0; i < former->nr; i++)
-		if (!find_local_vport(d, former->list[i].id))
-			drop_vport(d, former->list[i].id);
+	for (size_t i = 0; i < previous->nr; i++)
+		if (!find_local_vport(d, previous->list[i].id))
+			drop_vport(d, previous->list[i].id);
 	for (size_t i = 0; i < d->vports.nr; i++) {
-		const struct local_vport *old = vports_find_in(former, d->vports.list[i].id);
+		const struct local_vport *old = vports_find_in(previous, d->vports.list[i].id);
 
 		if (!old || !same(old, &d->vports.list[i]))
 			datapath_add(d, &d->vports.list[i]);
@@ -56,7 +56,7 @@ void vports_start(struct syncd *d)
 void vports_on_notice(struct syncd *d, const struct link_packet *packet)
 {
 	_cleanup_json_ json_t *json = NULL;
-	struct local_vports former = d->vports, next;
+	struct local_vports previous = d->vports, next;
 	int r = link_packet_text(packet, &json);
 
 	if (r == 0)
@@ -68,8 +68,8 @@ void vports_on_notice(struct syncd *d, const struct link_packet *packet)
 	d->vports = next;
 	if (d->cluster.sync) {
 		datapath_on_vports(d);
-		tell_differences(d, &former);
+		tell_differences(d, &previous);
 		remote_changed(d);
 	}
-	vports_free(&former);
+	vports_free(&previous);
 }

@@ -36,7 +36,7 @@
 #define DATAGRAM_SIZE 8192 /* longer ones are not even read: the connection is closed */
 #define FRAME_SIZE    (128 << 10)
 #define LOOK_MS	      50     /* interval of checks for new connections */
-#define CROWDED_MS    10     /* the interval while the door is crowded */
+#define CROWDED_MS    10     /* the interval while the connection limiter is crowded */
 #define HELLO_MS      10000  /* hello to all, if nothing happens */
 #define IDLE_MS	      600000 /* an unused connection is closed after this time */
 #define STUCK_MS      10000
@@ -64,7 +64,7 @@ struct peer_route {
 	struct pipe_key spare;	/* another connection whose hello names the same address */
 	struct pipe_key banned; /* a connection that brought no answers */
 	uint32_t host;
-	uint32_t starts;
+	uint32_t incarnation;
 	int64_t used_ms;
 };
 
@@ -97,9 +97,9 @@ struct xport {
 	struct pusher pushers[PUSHERS_MAX];
 	size_t nr_pushers;
 	size_t waiting; /* bytes */
-	struct door *door;
-	int64_t door_ms;
-	uint64_t accepted[DOOR_PLANES];
+	struct limiter *limiter;
+	int64_t limiter_ms;
+	uint64_t accepted[LIMITER_PLANES];
 	unsigned int hellos; /* sent in this burst */
 	int64_t hello_ms;
 	int64_t look_ms;
@@ -121,7 +121,8 @@ static int own_url(const struct xport *xport, unsigned int plane, char url[URL_L
 	return snprintf(url, URL_LEN, "tcp://%s:%u", host, port + plane) < URL_LEN ? 0 : -EINVAL;
 }
 
-/* Builds the URL to dial. Its source is our listening address, which the peer's door knows. */
+/* Builds the URL to dial. Its source is our listening address, which the peer's connection limiter
+ * knows. */
 static int make_url(const struct xport *xport, const char *address, unsigned int plane,
 		    char url[URL_LEN])
 {
@@ -315,7 +316,7 @@ static void way_make(struct xport *xport, const char *address)
 	    strcmp(address, xport->address) == 0)
 		return;
 	if (xport->nr_ways == WAYS_MAX) {
-		channels_counters(xport->channels)->no_room++;
+		channels_counters(xport->channels)->no_space++;
 		return;
 	}
 	way = calloc(1, sizeof(*way));
@@ -343,7 +344,7 @@ static void way_use(struct xport *xport, struct peer_route *way, const struct pi
 	way->open = true;
 	way->doubted = way->has_spare = false;
 	xport->counters.hellos_taken++;
-	channels_way_open(xport->channels, way->address, way->host, way->starts);
+	channels_way_open(xport->channels, way->address, way->host, way->incarnation);
 }
 
 /*
@@ -351,9 +352,9 @@ static void way_use(struct xport *xport, struct peer_route *way, const struct pi
  * one that brings no answers, or one to a host that has restarted.
  */
 static void way_learn(struct xport *xport, struct peer_route *way, const struct pipe_key *key,
-		      uint32_t host, uint32_t starts)
+		      uint32_t host, uint32_t incarnation)
 {
-	bool restarted = way->host != host || starts > way->starts;
+	bool restarted = way->host != host || incarnation > way->incarnation;
 
 	if (way->open && same_key(&way->key, key) && !restarted)
 		return;
@@ -365,7 +366,7 @@ static void way_learn(struct xport *xport, struct peer_route *way, const struct 
 		return;
 	}
 	way->host = host;
-	way->starts = starts;
+	way->incarnation = incarnation;
 	way_use(xport, way, key);
 }
 
@@ -375,7 +376,7 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 	struct channel_counters *counters = channels_counters(xport->channels);
 	char address[ADDRESS_LEN];
 	struct reader plain, fields;
-	uint32_t host, starts;
+	uint32_t host, incarnation;
 	struct peer_route *way;
 
 	if (nr < 1 || packet[0] != SECURE_HELLO) {
@@ -403,7 +404,7 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 		return;
 	}
 	get_u32(&fields, &host);
-	get_u32(&fields, &starts);
+	get_u32(&fields, &incarnation);
 	get_text(&fields, address);
 	if (fields.bad) {
 		counters->malformed++;
@@ -411,7 +412,7 @@ static void on_peer_hello(struct xport *xport, const struct pipe_key *key, uint8
 	}
 	way = way_find(xport, address);
 	if (way)
-		way_learn(xport, way, key, host, starts);
+		way_learn(xport, way, key, host, incarnation);
 }
 
 static void send_hello(struct xport *xport)
@@ -423,7 +424,7 @@ static void send_hello(struct xport *xport)
 
 	packet_begin(&writer, packet + GATE_BYTES - SESSION_MAC, sizeof(packet) - GATE_BYTES);
 	put_u32(&writer, channels_host(xport->channels));
-	put_u32(&writer, xport->config.starts);
+	put_u32(&writer, xport->config.incarnation);
 	put_text(&writer, xport->address);
 	nr = channels_gate_seal(xport->channels, SECURE_HELLO, packet, writer_used(&writer));
 	if (send_raw(xport->surveyor, survey, sizeof(survey), packet, nr) < 0)
@@ -431,9 +432,9 @@ static void send_hello(struct xport *xport)
 	xport->counters.hellos_sent++;
 }
 
-/* ---- The door -------------------------------------------------------------------------------- */
+/* ---- The connection limiter ------------------------------------------------------------------ */
 
-static void tell_door(void *data, const char *address)
+static void update_limiter(void *data, const char *address)
 {
 	struct in6_addr mapped = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
 	struct xport *xport = data;
@@ -448,7 +449,7 @@ static void tell_door(void *data, const char *address)
 		host[strlen(host) - 1] = '\0';
 		inet_pton(AF_INET6, host + 1, &mapped);
 	}
-	door_host(xport->door, &mapped);
+	limiter_host(xport->limiter, &mapped);
 }
 
 /* Has anybody connected to the port since this was asked last? */
@@ -461,11 +462,11 @@ static bool somebody_came(struct xport *xport, int nn, unsigned int plane)
 	return came;
 }
 
-static void look_at_door(struct xport *xport)
+static void run_limiter(struct xport *xport)
 {
-	door_forget_hosts(xport->door);
-	channels_each_address(xport->channels, tell_door, xport);
-	xport->door_ms = door_look(xport->door, xport->now);
+	limiter_forget_hosts(xport->limiter);
+	channels_each_address(xport->channels, update_limiter, xport);
+	xport->limiter_ms = limiter_run(xport->limiter, xport->now);
 }
 
 /* Sends a burst of hellos, since a peer that has just connected may miss the first. */
@@ -474,9 +475,9 @@ static void look_for_connections(struct xport *xport)
 	static const int burst_ms[] = {50, 150, 500, 1500};
 	bool came = somebody_came(xport, xport->surveyor, 0);
 
-	if (somebody_came(xport, xport->pull, 1) || came || xport->now >= xport->door_ms)
-		look_at_door(xport);
-	xport->look_ms = xport->now + (door_crowded(xport->door) ? CROWDED_MS : LOOK_MS);
+	if (somebody_came(xport, xport->pull, 1) || came || xport->now >= xport->limiter_ms)
+		run_limiter(xport);
+	xport->look_ms = xport->now + (limiter_crowded(xport->limiter) ? CROWDED_MS : LOOK_MS);
 	if (came) {
 		xport->hellos = 0;
 		/* A storm of connections is answered together. */
@@ -533,7 +534,7 @@ static void pusher_close(struct xport *xport, struct pusher *pusher)
 }
 
 /* Evicts the least recently used idle pusher, if the table is full. */
-static bool pusher_make_room(struct xport *xport)
+static bool pusher_make_space(struct xport *xport)
 {
 	struct pusher *oldest = NULL;
 
@@ -559,7 +560,7 @@ static struct pusher *pusher_open(struct xport *xport, const char *address)
 	int nn;
 
 	if (is_ipv6(address) != is_ipv6(xport->address) || make_url(xport, address, 1, url) < 0 ||
-	    !pusher_make_room(xport))
+	    !pusher_make_space(xport))
 		return NULL;
 	nn = open_xport_socket(xport, AF_SP, NN_PUSH, 0);
 	if (nn < 0 || nn_connect(nn, url) < 0) {
@@ -723,12 +724,12 @@ static void env_on_certificate(void *data, const struct certificate *certificate
 		xport->config.on_certificate(xport->config.data, certificate);
 }
 
-static void env_on_charter(void *data, const struct charter *charter)
+static void env_on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 {
 	struct xport *xport = data;
 
-	if (xport->config.on_charter)
-		xport->config.on_charter(xport->config.data, charter);
+	if (xport->config.on_trust_bundle)
+		xport->config.on_trust_bundle(xport->config.data, trust_bundle);
 }
 
 static void env_on_renewed(void *data, const struct certificate *certificate)
@@ -751,7 +752,7 @@ static const struct channels_env channels_env = {
 	.on_frame = env_on_frame,
 	.on_bulk_ready = env_on_bulk_ready,
 	.on_certificate = env_on_certificate,
-	.on_charter = env_on_charter,
+	.on_trust_bundle = env_on_trust_bundle,
 	.on_renewed = env_on_renewed,
 };
 
@@ -814,7 +815,8 @@ void xport_serve(struct xport *xport, int64_t now)
 	serve_hellos(xport);
 	serve_plane(xport, xport->surveyor, BATCH, channels_receive);
 	serve_plane(xport, xport->pull, FRAME_BATCH, channels_receive_frame);
-	/* Check the door after receiving, since a message may have identified a stranger. */
+	/* Check the connection limiter after receiving, since a message may have identified a
+	 * stranger. */
 	if (xport->now >= xport->look_ms)
 		look_for_connections(xport);
 	pushers_flush(xport);
@@ -876,9 +878,9 @@ int xport_identity(struct xport *xport, struct identity *identity)
 	return channels_identity(xport->channels, identity);
 }
 
-int xport_charter(struct xport *xport, const void *bytes, size_t nr)
+int xport_trust_bundle(struct xport *xport, const void *bytes, size_t nr)
 {
-	return channels_charter(xport->channels, bytes, nr);
+	return channels_trust_bundle(xport->channels, bytes, nr);
 }
 
 int xport_renew(struct xport *xport, const struct certificate *certificate)
@@ -891,13 +893,13 @@ int xport_renew(struct xport *xport, const struct certificate *certificate)
 const struct xport_counters *xport_counters(struct xport *xport)
 {
 	const struct channel_counters *counters = channels_counters(xport->channels);
-	const struct door_counters *door = door_counters(xport->door);
+	const struct limiter_counters *limiter = limiter_counters(xport->limiter);
 
 #define COPY_COUNTER(name, help) xport->counters.name = counters->name;
 	CHANNEL_COUNTERS(COPY_COUNTER)
 #undef COPY_COUNTER
-#define COPY_COUNTER(name, help) xport->counters.name = door->name;
-	DOOR_COUNTERS(COPY_COUNTER)
+#define COPY_COUNTER(name, help) xport->counters.name = limiter->name;
+	LIMITER_COUNTERS(COPY_COUNTER)
 #undef COPY_COUNTER
 	return &xport->counters;
 }
@@ -938,7 +940,7 @@ static int bind_plane(struct xport *xport, int *nn, int domain, int protocol, in
 	return watch_fd(xport, get_option(*nn, NN_RCVFD));
 }
 
-static int open_door(struct xport *xport)
+static int open_limiter(struct xport *xport)
 {
 	char host[ADDRESS_LEN];
 	unsigned int port;
@@ -946,8 +948,8 @@ static int open_door(struct xport *xport)
 
 	if (r < 0)
 		return r;
-	xport->door = door_new(port, xport->config.files ? xport->config.files : FILES_USUAL);
-	return xport->door ? 0 : -ENOMEM;
+	xport->limiter = limiter_new(port, xport->config.files ? xport->config.files : FILES_USUAL);
+	return xport->limiter ? 0 : -ENOMEM;
 }
 
 static int open_planes(struct xport *xport)
@@ -968,7 +970,7 @@ int xport_open(const struct xport_config *config, int64_t now, struct xport **op
 {
 	struct xport *xport = calloc(1, sizeof(*xport));
 	struct channels_config channels_config = {.identity = config->identity,
-						  .starts = config->starts,
+						  .incarnation = config->incarnation,
 						  .rekey_ms = config->rekey_ms,
 						  .rekey_messages = config->rekey_messages};
 	struct channels_env env = channels_env;
@@ -983,7 +985,7 @@ int xport_open(const struct xport_config *config, int64_t now, struct xport **op
 	}
 	xport->config = *config;
 	xport->epoll = xport->surveyor = xport->respondent = xport->pull = -1;
-	xport->now = xport->look_ms = xport->door_ms = xport->hello_ms = now;
+	xport->now = xport->look_ms = xport->limiter_ms = xport->hello_ms = now;
 	xport->sweep_ms = now + SWEEP_MS;
 	env.data = xport;
 	r = address_canonical(config->address, xport->address);
@@ -996,7 +998,7 @@ int xport_open(const struct xport_config *config, int64_t now, struct xport **op
 	}
 	if (r == 0) {
 		xport->epoll = epoll_create1(EPOLL_CLOEXEC);
-		r = xport->epoll < 0 ? -errno : open_door(xport);
+		r = xport->epoll < 0 ? -errno : open_limiter(xport);
 	}
 	if (r == 0)
 		r = open_planes(xport);
@@ -1022,7 +1024,7 @@ void xport_close(struct xport *xport)
 	for (size_t i = 0; i < xport->nr_ways; i++)
 		free(xport->ways[i]);
 	free(xport->ways);
-	door_free(xport->door);
+	limiter_free(xport->limiter);
 	channels_free(xport->channels);
 	free(xport);
 }

@@ -19,7 +19,7 @@ struct xport;
 
 struct xport_config {
 	struct identity *identity; /* xport_open takes ownership, even if it fails */
-	uint32_t starts;	   /* counts the starts of this host's dfwsyncd */
+	uint32_t incarnation;	   /* counts the starts of this host's dfwsyncd */
 	/* Announced to other hosts, as "10.0.0.1:7472". That port and the next are bound. */
 	const char *address;
 
@@ -34,12 +34,13 @@ struct xport_config {
 	/* At most WIRE_FRAME bytes; in order; those of a peer that restarts or cannot be reached
 	 * may be lost. */
 	void (*on_frame)(void *data, uint32_t from, const void *bytes, size_t nr);
-	/* xport_bulk said -EAGAIN for `to` and there is room again. */
+	/* xport_bulk said -EAGAIN for `to` and there is space again. */
 	void (*on_bulk_ready)(void *data, uint32_t to);
 	/* Reports the peer's certificate when it is first seen, and when it changes. */
 	void (*on_certificate)(void *data, const struct certificate *certificate);
-	/* The transport has adopted a newer charter. Save it with identity_keep_charter. */
-	void (*on_charter)(void *data, const struct charter *charter);
+	/* The transport has adopted a newer trust bundle. Save it with
+	 * identity_keep_trust_bundle. */
+	void (*on_trust_bundle)(void *data, const struct trust_bundle *trust_bundle);
 	/* The transport has adopted a newer certificate for this host's key. Save it. */
 	void (*on_renewed)(void *data, const struct certificate *certificate);
 };
@@ -47,7 +48,7 @@ struct xport_config {
 /* Every drop and refusal shows here, by name. */
 #define XPORT_COUNTERS(X)                                                         \
 	CHANNEL_COUNTERS(X)                                                       \
-	DOOR_COUNTERS(X)                                                          \
+	LIMITER_COUNTERS(X)                                                       \
 	X(hellos_sent, "times that this host announced its address to its peers") \
 	X(hellos_taken, "connections whose peer was identified by a hello")       \
 	X(frames_unsent, "bulk frames that no connection took, dropped")          \
@@ -83,11 +84,12 @@ int xport_peer(struct xport *xport, uint32_t host, const char *address);
 /* The host left or is forgotten: session and connections go. */
 void xport_forget(struct xport *xport, uint32_t host);
 
-/* Takes ownership of this host's new key, certificate or charter. Sessions continue and are renewed
- * one by one. -EXDEV: another cluster's identity. -EINVAL: another host's. */
+/* Takes ownership of this host's new key, certificate or trust bundle. Sessions continue and are
+ * renewed one by one. -EXDEV: another cluster's identity. -EINVAL: another host's. */
 int xport_identity(struct xport *xport, struct identity *identity);
-/* Adopts a charter that an operator made here, and spreads it. Errors as charter_follows. */
-int xport_charter(struct xport *xport, const void *bytes, size_t nr);
+/* Adopts a trust bundle that an operator made here, and spreads it. Errors as
+ * trust_bundle_follows. */
+int xport_trust_bundle(struct xport *xport, const void *bytes, size_t nr);
 /* Hands a certificate that the CA has renewed to its host. */
 int xport_renew(struct xport *xport, const struct certificate *certificate);
 

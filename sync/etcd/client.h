@@ -78,7 +78,7 @@ struct etcd {
 	bool reads_store; /* the pending request reads the store's identity */
 	bool naming;
 	size_t strangers; /* consecutive answers from another store */
-	bool told;	  /* reachability has been logged */
+	bool reported;	  /* reachability has been logged */
 	bool reachable;
 	int64_t since_ms;
 	unsigned int failures; /* in a row */

@@ -176,7 +176,7 @@ static void commit_done(struct etcd *etcd, uint64_t revision)
 
 	remember_record(etcd, revision, commit->record, commit->nr);
 	etcd->manifest = commit->next;
-	etcd->prune = !commit->next.staged.number;
+	etcd->prune = !commit->next.prepared.number;
 	if (etcd->prune)
 		want_job(etcd, JOB_HISTORY);
 	etcd->config.learned(etcd->config.data, revision, &commit->next, etcd->config.host);
@@ -215,7 +215,7 @@ static void on_swap(struct etcd *etcd, const struct etcd_answer *answer)
 static void swap_begin(struct etcd *etcd)
 {
 	const struct commit *commit = &etcd->commit;
-	const struct generation *generations[] = {&commit->next.active, &commit->next.staged};
+	const struct generation *generations[] = {&commit->next.active, &commit->next.prepared};
 	char key[KEY_LEN], object[KEY_LEN], end[KEY_LEN];
 	struct etcd_txn txn;
 
@@ -240,8 +240,8 @@ static void swap_begin(struct etcd *etcd)
 		}
 	}
 	key_of(etcd, key, "generation/%010" PRIu32,
-	       commit->next.staged.number ? commit->next.staged.number
-					  : commit->next.active.number);
+	       commit->next.prepared.number ? commit->next.prepared.number
+					    : commit->next.active.number);
 	txn_put(&txn, key, commit->record, commit->nr);
 	etcd->swapping = true;
 	job_post(etcd, "/v3/kv/txn", txn.object, on_swap);

@@ -40,7 +40,7 @@ struct http_call {
 	char *url, *request;
 	struct curl_slist *headers;
 	char *body; /* the answer, or a stream's incomplete line */
-	size_t nr, room;
+	size_t nr, capacity;
 	bool too_long;
 	char error[CURL_ERROR_SIZE];
 	http_line *line; /* NULL: no stream */
@@ -82,23 +82,23 @@ static int on_timer(CURLM *multi, long timeout_ms, void *data)
 
 static bool append_to_call(struct http_call *call, const char *bytes, size_t nr)
 {
-	size_t most = call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
+	size_t max = call->line ? HTTP_LINE_MAX : HTTP_ANSWER_MAX;
 
-	if (nr > most - call->nr) {
+	if (nr > max - call->nr) {
 		call->too_long = true;
 		return false;
 	}
-	if (call->nr + nr > call->room) {
-		size_t room = call->room ? call->room : 1024;
+	if (call->nr + nr > call->capacity) {
+		size_t capacity = call->capacity ? call->capacity : 1024;
 		char *body;
 
-		while (room < call->nr + nr)
-			room *= 2;
-		body = realloc(call->body, room);
+		while (capacity < call->nr + nr)
+			capacity *= 2;
+		body = realloc(call->body, capacity);
 		if (!body)
 			return false;
 		call->body = body;
-		call->room = room;
+		call->capacity = capacity;
 	}
 	memcpy(call->body + call->nr, bytes, nr);
 	call->nr += nr;

@@ -57,14 +57,14 @@ int64_t backoff(struct etcd *etcd, unsigned int failures)
 
 static void set_reachable(struct etcd *etcd, bool reachable)
 {
-	if (etcd->told && etcd->reachable == reachable)
+	if (etcd->reported && etcd->reachable == reachable)
 		return;
 	if (reachable)
 		log_notice("store: etcd at %s answers", http_url(etcd->http, etcd->endpoint));
 	else
 		log_warning("store: etcd does not answer: %s; the policy stays as it is",
 			    etcd->error);
-	etcd->told = true;
+	etcd->reported = true;
 	etcd->reachable = reachable;
 	etcd->since_ms = etcd->now_ms;
 }

@@ -14,12 +14,12 @@
 
 static json_t *base64(const void *bytes, size_t nr)
 {
-	size_t room = sodium_base64_encoded_len(nr, BASE64);
-	_cleanup_free_ char *text = malloc(room);
+	size_t capacity = sodium_base64_encoded_len(nr, BASE64);
+	_cleanup_free_ char *text = malloc(capacity);
 
 	if (!text)
 		return NULL;
-	sodium_bin2base64(text, room, bytes, nr, BASE64);
+	sodium_bin2base64(text, capacity, bytes, nr, BASE64);
 	return json_stringn(text, strlen(text));
 }
 
@@ -159,8 +159,8 @@ static int get_truth(const json_t *object, const char *name, bool *value)
 	return !member || json_is_boolean(member) ? 0 : -EBADMSG;
 }
 
-/* Decodes at most `room` bytes, malloc'd and NUL-terminated. A missing member is empty. */
-static int get_base64(const json_t *object, const char *name, size_t room, uint8_t **bytes,
+/* Decodes at most `capacity` bytes, malloc'd and NUL-terminated. A missing member is empty. */
+static int get_base64(const json_t *object, const char *name, size_t capacity, uint8_t **bytes,
 		      size_t *nr)
 {
 	const json_t *member = json_object_get(object, name);
@@ -169,13 +169,13 @@ static int get_base64(const json_t *object, const char *name, size_t room, uint8
 	_cleanup_free_ uint8_t *decoded = NULL;
 	const char *end;
 
-	if (!text || length / 4 > room / 3 + 1)
+	if (!text || length / 4 > capacity / 3 + 1)
 		return -EBADMSG;
 	decoded = malloc(length / 4 * 3 + 1);
 	if (!decoded)
 		return -ENOMEM;
 	if (sodium_base642bin(decoded, length / 4 * 3, text, length, NULL, nr, &end, BASE64) != 0 ||
-	    end != text + length || *nr > room)
+	    end != text + length || *nr > capacity)
 		return -EBADMSG;
 	decoded[*nr] = '\0';
 	*bytes = TAKE_PTR(decoded);

@@ -81,7 +81,7 @@ struct etcd_error {
 struct etcd_event {
 	uint64_t cluster;
 	uint64_t revision; /* the store's revision, or the newest change's if there are some */
-	bool created;	   /* the watch is in force from now on */
+	bool created;	   /* the watch is active from now on */
 	bool changed;	   /* something happened to the key */
 	bool canceled;
 	uint64_t compacted; /* if compaction canceled it: the oldest revision left; else 0 */

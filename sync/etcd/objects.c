@@ -58,7 +58,7 @@ static const struct digest *commit_object_at(const struct commit *commit, size_t
 	if (at < next->active.nr_objects)
 		return &next->active.objects[at];
 	at -= next->active.nr_objects;
-	return at < next->staged.nr_objects ? &next->staged.objects[at] : NULL;
+	return at < next->prepared.nr_objects ? &next->prepared.objects[at] : NULL;
 }
 
 static const struct digest *commit_object(const struct commit *commit)
@@ -258,7 +258,7 @@ void etcd_want(struct etcd *etcd, const struct digest *name)
 
 /* ---- Generations ----------------------------------------------------------------------------- */
 
-/* The record dates from staging or from the flip. It must name the generation of its key. */
+/* The record dates from preparing or from the flip. It must name the generation of its key. */
 static bool history_add(struct etcd *etcd, const struct etcd_pair *pair)
 {
 	struct history *history = &etcd->history[etcd->nr_history];
@@ -270,7 +270,7 @@ static bool history_add(struct etcd *etcd, const struct etcd_pair *pair)
 		return false;
 	history->writer = record.writer;
 	history->generation =
-		record.manifest.staged.number ? record.manifest.staged : record.manifest.active;
+		record.manifest.prepared.number ? record.manifest.prepared : record.manifest.active;
 	key_of(etcd, key, "generation/%010" PRIu32, history->generation.number);
 	return !strcmp(key, pair->key);
 }
@@ -313,7 +313,7 @@ static bool object_is_named(const struct etcd *etcd, size_t nr, const struct dig
 	for (size_t i = 0; i < nr; i++)
 		if (names(&etcd->history[i].generation, object))
 			return true;
-	return names(&etcd->manifest.active, object) || names(&etcd->manifest.staged, object);
+	return names(&etcd->manifest.active, object) || names(&etcd->manifest.prepared, object);
 }
 
 static void delete_unless_named(struct etcd *etcd, struct etcd_txn *txn, size_t nr,

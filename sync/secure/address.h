@@ -12,7 +12,7 @@
  * valid too.
  */
 
-/* `host` keeps the brackets. Both outputs need room for WIRE_TEXT_LEN. Error: -EINVAL. */
+/* `host` keeps the brackets. Both outputs need space for WIRE_TEXT_LEN. Error: -EINVAL. */
 int address_split(const char *text, char *host, unsigned int *port);
 int address_canonical(const char *text, char *canonical);
 

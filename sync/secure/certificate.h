@@ -7,7 +7,7 @@
 /*
  * Host certificates. A cluster's CA is an Ed25519 key pair whose secret half is on operators' hosts
  * only. By a certificate the CA binds a key to a host id. A certificate does not expire, since no
- * host trusts another's clock. Only the charter revokes it; see trust_bundle.h.
+ * host trusts another's clock. Only the trust bundle revokes it; see trust_bundle.h.
  *
  * Functions return 0 or a negative errno, and need sodium_init().
  */
@@ -62,8 +62,8 @@ bool host_name_valid(const char *name);
 int certificate_sign(struct certificate *certificate, const struct secret_key *ca);
 /* Parses a certificate without verifying it. -EBADMSG: malformed. */
 int certificate_read(struct certificate *certificate, const void *bytes, size_t nr);
-/* Parses a certificate and verifies its issuer's signature. The charter decides whether that issuer
- * is trusted. -EBADMSG: malformed. -EKEYREJECTED: the signature is wrong. */
+/* Parses a certificate and verifies its issuer's signature. The trust bundle decides whether that
+ * issuer is trusted. -EBADMSG: malformed. -EKEYREJECTED: the signature is wrong. */
 int certificate_open(struct certificate *certificate, const void *bytes, size_t nr);
 
 #endif

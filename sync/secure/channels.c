@@ -26,7 +26,7 @@
 #define GAP_MS	      50 /* least interval between reports of a gap */
 #define PUSH_MS	      20 /* retry interval while the network takes no frames */
 #define SWEEP_MS      10000
-#define SPREAD_MS     200 /* a charter is sent to SPREAD_NR hosts this often */
+#define SPREAD_MS     200 /* a trust bundle is sent to SPREAD_NR hosts this often */
 #define SPREAD_NR     8
 #define TELL_AGAIN_MS 2000 /* to one host */
 
@@ -50,8 +50,8 @@ enum message_kind {
 	KIND_ASK = 2,	      /* acknowledge at once */
 	KIND_FRAMES_ACK = 3,  /* u64 stream, u32 next expected sequence, u8 gap */
 	KIND_FRAMES_POLL = 4, /* u64 stream: asks for KIND_FRAMES_ACK */
-	KIND_VERSION = 5,     /* u64 version of the charter */
-	KIND_CHARTER = 6,
+	KIND_VERSION = 5,     /* u64 version of the trust bundle */
+	KIND_TRUST_BUNDLE = 6,
 	KIND_CERTIFICATE = 7, /* the receiver's renewed certificate */
 };
 
@@ -63,7 +63,7 @@ _Static_assert(SESSION_HEAD + DATAGRAM_HEAD + WIRE_DATAGRAM + SESSION_MAC <= CHA
 	       "a datagram fits");
 _Static_assert(SESSION_HEAD + FRAME_HEAD + WIRE_FRAME + SESSION_MAC <= CHANNEL_FRAME_MAX,
 	       "a frame fits");
-_Static_assert(CHARTER_MAX <= WIRE_FRAME, "a charter fits a frame");
+_Static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a charter fits a frame");
 
 /* ---- State ----------------------------------------------------------------------------------- */
 
@@ -82,18 +82,18 @@ struct waiting {
 struct channel {
 	uint32_t host; /* 0: a seed */
 	char address[WIRE_TEXT_LEN];
-	bool address_told; /* by the host itself, in a handshake */
-	uint32_t starts;
+	bool address_announced; /* by the host itself, in a handshake */
+	uint32_t incarnation;
 	uint64_t stamp;			 /* the stamp of its last handshake */
-	uint64_t charter;		 /* version that it has */
-	int64_t charter_told_ms;	 /* when we last sent it our charter */
+	uint64_t trust_bundle;		 /* version that it has */
+	int64_t trust_bundle_sent_ms;	 /* when we last sent it our trust bundle */
 	struct certificate *certificate; /* NULL: never met */
 	struct certificate *renewed;	 /* to be handed to it */
 	struct token_bucket bucket;
 
 	/* We have answered the handshake of `next`, but send in it only after the peer has. */
 	struct session *current, *previous, *next;
-	uint32_t next_starts;
+	uint32_t next_incarnation;
 	/* from its handshake; used once the peer sends in `next` */
 	char next_address[WIRE_TEXT_LEN];
 
@@ -123,7 +123,7 @@ struct channel {
 	int64_t progress_ms;
 	int64_t poll_ms;
 	bool bulk_wanted; /* a caller got -EAGAIN */
-	bool charter_due;
+	bool trust_bundle_due;
 	/* Frames from the peer. */
 	uint64_t reading;
 	uint32_t expected;
@@ -142,7 +142,7 @@ struct slot {
 
 struct channels {
 	struct identity *identity;
-	uint32_t starts;
+	uint32_t incarnation;
 	uint32_t stamps;
 	uint32_t streams;
 	char address[WIRE_TEXT_LEN];
@@ -157,7 +157,7 @@ struct channels {
 	size_t nr_seeds;
 	struct slot *slots;
 	struct token_bucket strangers;
-	size_t spread; /* index of the next host to get the charter */
+	size_t spread; /* index of the next host to get the trust bundle */
 	int64_t spread_ms;
 	int64_t sweep_ms;
 	int64_t now;
@@ -182,7 +182,8 @@ static struct randomness randomness(const struct channels *channels)
 
 static struct handshake_self self_of(const struct channels *channels)
 {
-	return (struct handshake_self){channels->identity, channels->starts, channels->address};
+	return (struct handshake_self){channels->identity, channels->incarnation,
+				       channels->address};
 }
 
 /* Takes a token from a bucket that fills with `rate` a second up to `burst`. */
@@ -310,14 +311,14 @@ static struct channel *new_channel(struct channels *channels, uint32_t host, con
 	channel->retry_ms = channel->unanswered_ms = channel->ack_ms = channel->frames_ack_ms =
 		NEVER;
 	channel->poll_ms = NEVER;
-	channel->wanted_ms = channel->gap_ms = channel->charter_told_ms = INT64_MIN / 2;
+	channel->wanted_ms = channel->gap_ms = channel->trust_bundle_sent_ms = INT64_MIN / 2;
 	channel->bucket.tokens = HOST_BURST * 1000;
 	channel->bucket.filled_ms = channels->now;
 	channel->next_ms = NEVER;
 	return channel;
 }
 
-/* NULL: no room or memory, counted. */
+/* NULL: no space or memory, counted. */
 static struct channel *get_channel(struct channels *channels, uint32_t host)
 {
 	struct channel *channel = hostmap_find(&channels->map, host);
@@ -325,7 +326,7 @@ static struct channel *get_channel(struct channels *channels, uint32_t host)
 	if (channel)
 		return channel;
 	if (channels->map.nr >= CHANNELS_MAX) {
-		channels->counters.no_room++;
+		channels->counters.no_space++;
 		return NULL;
 	}
 	channel = new_channel(channels, host, "");
@@ -415,7 +416,7 @@ static void queue_bytes(struct channels *channels, struct channel *channel, cons
 		channel->queue = waiting->next;
 		channel->nr_queue--;
 		free(waiting);
-		channels->counters.no_room++;
+		channels->counters.no_space++;
 	}
 	waiting = malloc(sizeof(*waiting) + nr);
 	if (!waiting) {
@@ -488,7 +489,7 @@ static uint32_t under_way(const struct channel *channel)
 static void new_stream(struct channels *channels, struct channel *channel)
 {
 	channels->counters.frames_lost += under_way(channel);
-	channel->stream = (uint64_t)channels->starts << 32 | ++channels->streams;
+	channel->stream = (uint64_t)channels->incarnation << 32 | ++channels->streams;
 	channel->sequence = channel->frames_acked = 0;
 	channel->poll_ms = NEVER;
 }
@@ -658,41 +659,42 @@ static void poll_frames(struct channels *channels, struct channel *channel)
 			sizeof(channel->stream));
 }
 
-/* ---- Charter and certificates ---------------------------------------------------------------- */
+/* ---- Trust bundle and certificates ----------------------------------------------------------- */
 
-static void send_charter(struct channels *channels, struct channel *channel)
+static void send_trust_bundle(struct channels *channels, struct channel *channel)
 {
-	const struct charter *charter = &channels->identity->charter;
+	const struct trust_bundle *trust_bundle = &channels->identity->trust_bundle;
 	int r = 0;
 
-	channel->charter_due = false;
-	if (!channel->current || channel->charter >= charter->version ||
-	    channels->now - channel->charter_told_ms < TELL_AGAIN_MS)
+	channel->trust_bundle_due = false;
+	if (!channel->current || channel->trust_bundle >= trust_bundle->version ||
+	    channels->now - channel->trust_bundle_sent_ms < TELL_AGAIN_MS)
 		return;
-	channel->charter_told_ms = channels->now;
-	if (charter->nr <= CONTROL_MAX)
-		send_in(channels, channel, channel->current, KIND_CHARTER, charter->bytes,
-			charter->nr);
+	channel->trust_bundle_sent_ms = channels->now;
+	if (trust_bundle->nr <= CONTROL_MAX)
+		send_in(channels, channel, channel->current, KIND_TRUST_BUNDLE, trust_bundle->bytes,
+			trust_bundle->nr);
 	else
-		r = send_frame(channels, channel, KIND_CHARTER, charter->bytes, charter->nr);
+		r = send_frame(channels, channel, KIND_TRUST_BUNDLE, trust_bundle->bytes,
+			       trust_bundle->nr);
 	if (r == -EAGAIN) {
-		channel->charter_due = true;
-		channel->charter_told_ms = INT64_MIN / 2;
+		channel->trust_bundle_due = true;
+		channel->trust_bundle_sent_ms = INT64_MIN / 2;
 		wake_channel(channels, channel, channels->now + FRAME_POLL_MS);
 	}
 }
 
 static void send_version(struct channels *channels, struct channel *channel)
 {
-	uint64_t version = channels->identity->charter.version;
+	uint64_t version = channels->identity->trust_bundle.version;
 
 	send_in(channels, channel, channel->current, KIND_VERSION, &version, sizeof(version));
 }
 
-/* Sends the peer a newer charter or its renewed certificate, if it lacks them. */
+/* Sends the peer a newer trust bundle or its renewed certificate, if it lacks them. */
 static void catch_up(struct channels *channels, struct channel *channel)
 {
-	send_charter(channels, channel);
+	send_trust_bundle(channels, channel);
 	if (!channel->renewed)
 		return;
 	if (channel->certificate->serial >= channel->renewed->serial) {
@@ -707,11 +709,11 @@ static void catch_up(struct channels *channels, struct channel *channel)
 static bool admitted(const struct channels *channels, const struct channel *channel)
 {
 	return channel->certificate &&
-	       charter_admits(&channels->identity->charter, channel->certificate) == 0;
+	       trust_bundle_admits(&channels->identity->trust_bundle, channel->certificate) == 0;
 }
 
-/* Cuts off the hosts that the charter no longer admits, and spreads it to the others. */
-static void follow_charter(struct channels *channels)
+/* Cuts off the hosts that the trust bundle no longer admits, and spreads it to the others. */
+static void follow_trust_bundle(struct channels *channels)
 {
 	for (size_t i = 0; i < channels->map.nr; i++) {
 		struct channel *channel = channels->map.things[i];
@@ -723,42 +725,42 @@ static void follow_charter(struct channels *channels)
 	channels->next_ms = sooner_of(channels->next_ms, channels->spread_ms);
 }
 
-/* Adopts a copy of `charter`, which charter_open has verified, if it follows ours. */
-static int take_charter(struct channels *channels, const struct charter *charter)
+/* Adopts a copy of `trust_bundle`, which trust_bundle_open has verified, if it follows ours. */
+static int take_trust_bundle(struct channels *channels, const struct trust_bundle *trust_bundle)
 {
-	int r = charter_follows(&channels->identity->charter, charter);
+	int r = trust_bundle_follows(&channels->identity->trust_bundle, trust_bundle);
 
 	if (r == 0) {
-		channels->identity->charter = *charter;
+		channels->identity->trust_bundle = *trust_bundle;
 		channels->counters.charters_followed++;
-		follow_charter(channels);
+		follow_trust_bundle(channels);
 	} else if (r != -ESTALE) {
 		channels->counters.charters_refused++;
 	}
 	return r;
 }
 
-static void on_charter_frame(struct channels *channels, struct channel *channel,
-			     struct reader *reader)
+static void on_trust_bundle_frame(struct channels *channels, struct channel *channel,
+				  struct reader *reader)
 {
-	_cleanup_free_ struct charter *charter = malloc(sizeof(*charter));
+	_cleanup_free_ struct trust_bundle *trust_bundle = malloc(sizeof(*trust_bundle));
 	int r;
 
-	if (!charter) {
+	if (!trust_bundle) {
 		channels->counters.no_memory++;
 		return;
 	}
-	r = charter_open(charter, reader->at, reader_left(reader));
+	r = trust_bundle_open(trust_bundle, reader->at, reader_left(reader));
 	if (r < 0) {
 		channels->counters.charters_refused++;
 		return;
 	}
-	r = take_charter(channels, charter);
-	if ((r == 0 || r == -ESTALE) && charter->version > channel->charter)
-		channel->charter = charter->version;
+	r = take_trust_bundle(channels, trust_bundle);
+	if ((r == 0 || r == -ESTALE) && trust_bundle->version > channel->trust_bundle)
+		channel->trust_bundle = trust_bundle->version;
 	if (r == 0)
-		channels->env.on_charter(channels->env.data, charter);
-	/* Acknowledge the charter, unless it has just cut off its sender. */
+		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
+	/* Acknowledge the trust bundle, unless it has just cut off its sender. */
 	if (channel->current)
 		send_version(channels, channel);
 }
@@ -772,31 +774,32 @@ static void on_version(struct channels *channels, struct channel *channel, struc
 		channels->counters.malformed++;
 		return;
 	}
-	channel->charter = version;
-	if (version < channels->identity->charter.version)
-		send_charter(channels, channel);
-	else if (version > channels->identity->charter.version && channel->current)
+	channel->trust_bundle = version;
+	if (version < channels->identity->trust_bundle.version)
+		send_trust_bundle(channels, channel);
+	else if (version > channels->identity->trust_bundle.version && channel->current)
 		send_version(channels, channel);
 }
 
-/* Sends the charter to a few hosts at a time, until all have confirmed it. */
-static void spread_charter(struct channels *channels)
+/* Sends the trust bundle to a few hosts at a time, until all have confirmed it. */
+static void spread_trust_bundle(struct channels *channels)
 {
-	uint64_t version = channels->identity->charter.version;
-	size_t told = 0, left = 0, last = 0;
+	uint64_t version = channels->identity->trust_bundle.version;
+	size_t reported = 0, left = 0, last = 0;
 
 	for (size_t i = 0; i < channels->map.nr; i++) {
 		struct channel *channel =
 			channels->map.things[(channels->spread + i) % channels->map.nr];
 
-		if (!channel->current || channel->charter >= version)
+		if (!channel->current || channel->trust_bundle >= version)
 			continue;
 		left++;
-		if (told == SPREAD_NR || channels->now - channel->charter_told_ms < TELL_AGAIN_MS)
+		if (reported == SPREAD_NR ||
+		    channels->now - channel->trust_bundle_sent_ms < TELL_AGAIN_MS)
 			continue;
-		send_charter(channels, channel);
+		send_trust_bundle(channels, channel);
 		last = i;
-		told++;
+		reported++;
 	}
 	if (channels->map.nr)
 		channels->spread = (channels->spread + last + 1) % channels->map.nr;
@@ -823,7 +826,7 @@ static void on_certificate(struct channels *channels, struct reader *reader)
 
 	if (certificate_open(&renewed, reader->at, reader_left(reader)) < 0 ||
 	    renewed.host != own->host || !public_key_equal(&renewed.key, &own->key) ||
-	    charter_admits(&channels->identity->charter, &renewed) < 0) {
+	    trust_bundle_admits(&channels->identity->trust_bundle, &renewed) < 0) {
 		channels->counters.renewals_refused++;
 		return;
 	}
@@ -834,24 +837,24 @@ static void on_certificate(struct channels *channels, struct reader *reader)
 	renew_sessions(channels);
 }
 
-/* A member with an old charter may not know the CA key that certified us. The charter needs no
- * session, since it is signed. */
-static void offer_charter(struct channels *channels, const char *address)
+/* A member with an old trust bundle may not know the CA key that certified us. The trust bundle
+ * needs no session, since it is signed. */
+static void offer_trust_bundle(struct channels *channels, const char *address)
 {
-	const struct charter *charter = &channels->identity->charter;
+	const struct trust_bundle *trust_bundle = &channels->identity->trust_bundle;
 	const size_t head = GATE_BYTES - SESSION_MAC;
 	uint8_t *packet = channels->packet;
 	size_t nr;
 
-	if (charter->nr > CONTROL_MAX) {
-		packet = channels->env.frame_new(channels->env.data, charter->nr + GATE_BYTES);
+	if (trust_bundle->nr > CONTROL_MAX) {
+		packet = channels->env.frame_new(channels->env.data, trust_bundle->nr + GATE_BYTES);
 		if (!packet) {
 			channels->counters.no_memory++;
 			return;
 		}
 	}
-	memcpy(packet + head, charter->bytes, charter->nr);
-	nr = channels_gate_seal(channels, SECURE_CHARTER, packet, charter->nr);
+	memcpy(packet + head, trust_bundle->bytes, trust_bundle->nr);
+	nr = channels_gate_seal(channels, SECURE_TRUST_BUNDLE, packet, trust_bundle->nr);
 	if (packet != channels->packet)
 		channels->env.push(channels->env.data, address, packet, nr);
 	else
@@ -859,21 +862,21 @@ static void offer_charter(struct channels *channels, const char *address)
 }
 
 /* The gate does not authenticate the sender, so the signature checks are rate limited. */
-static void on_offered_charter(struct channels *channels, struct reader *plain)
+static void on_offered_trust_bundle(struct channels *channels, struct reader *plain)
 {
-	_cleanup_free_ struct charter *charter = NULL;
+	_cleanup_free_ struct trust_bundle *trust_bundle = NULL;
 
 	if (!bucket_take(&channels->strangers, channels->now, STRANGER_RATE, STRANGER_BURST)) {
 		channels->counters.flooded++;
 		return;
 	}
-	charter = malloc(sizeof(*charter));
-	if (!charter)
+	trust_bundle = malloc(sizeof(*trust_bundle));
+	if (!trust_bundle)
 		channels->counters.no_memory++;
-	else if (charter_open(charter, plain->at, reader_left(plain)) < 0)
+	else if (trust_bundle_open(trust_bundle, plain->at, reader_left(plain)) < 0)
 		channels->counters.charters_refused++;
-	else if (take_charter(channels, charter) == 0)
-		channels->env.on_charter(channels->env.data, charter);
+	else if (take_trust_bundle(channels, trust_bundle) == 0)
+		channels->env.on_trust_bundle(channels->env.data, trust_bundle);
 }
 
 /* ---- Handshakes ------------------------------------------------------------------------------ */
@@ -882,7 +885,7 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 {
 	const struct randomness random = randomness(channels);
 	const struct handshake_self self = self_of(channels);
-	uint64_t stamp = (uint64_t)channels->starts << 32 | ++channels->stamps;
+	uint64_t stamp = (uint64_t)channels->incarnation << 32 | ++channels->stamps;
 	uint8_t packet[HANDSHAKE_MAX];
 	size_t nr;
 
@@ -890,7 +893,7 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 	slot_free(channels, channel->handshake->index);
 	channel->handshake->index = slot_take(channels, channel, NULL);
 	if (!channel->handshake->index) {
-		channels->counters.no_room++;
+		channels->counters.no_space++;
 		return;
 	}
 	nr = handshake_begin(channel->handshake, &channels->gate, &random, &self, channel->host,
@@ -919,7 +922,7 @@ static void begin_handshake(struct channels *channels, struct channel *channel)
 	if (channel->handshake || !channel->address[0] ||
 	    strcmp(channel->address, channels->address) == 0)
 		return;
-	if (channel->host && charter_bans(&channels->identity->charter, channel->host))
+	if (channel->host && trust_bundle_bans(&channels->identity->trust_bundle, channel->host))
 		return;
 	channel->handshake = calloc(1, sizeof(*channel->handshake));
 	if (!channel->handshake) {
@@ -957,14 +960,14 @@ static void learn_certificate(struct channels *channels, struct channel *channel
 static void learn_address(struct channel *channel, const char *address)
 {
 	snprintf(channel->address, sizeof(channel->address), "%s", address);
-	channel->address_told = true;
+	channel->address_announced = true;
 }
 
 /* Makes the session current. The previous session only receives from now on. */
 static void use_session(struct channels *channels, struct channel *channel, struct session *session,
-			uint32_t starts)
+			uint32_t incarnation)
 {
-	bool restarted = starts != channel->starts;
+	bool restarted = incarnation != channel->incarnation;
 
 	drop_session(channels, &channel->previous);
 	channel->previous = channel->current;
@@ -974,7 +977,7 @@ static void use_session(struct channels *channels, struct channel *channel, stru
 		drop_session(channels, &channel->previous);
 		if (under_way(channel) || channel->stream)
 			new_stream(channels, channel);
-		channel->starts = starts;
+		channel->incarnation = incarnation;
 	}
 	channels->counters.sessions++;
 	channel->attempts = 0;
@@ -1010,11 +1013,11 @@ static void refuse_handshake(struct channels *channels, int r)
 	}
 }
 
-/* The charter must admit the certificate, and no higher serial of the host may be known. */
+/* The trust bundle must admit the certificate, and no higher serial of the host may be known. */
 static int check_certificate(const struct channels *channels, const struct channel *channel,
 			     const struct certificate *certificate)
 {
-	int r = charter_admits(&channels->identity->charter, certificate);
+	int r = trust_bundle_admits(&channels->identity->trust_bundle, certificate);
 
 	if (r == 0 && channel && channel->certificate &&
 	    certificate->serial < channel->certificate->serial)
@@ -1078,19 +1081,19 @@ static void answer_offer(struct channels *channels, struct channel *channel,
 				    channel->answer);
 	if (r < 0) {
 		refuse_handshake(channels, r);
-		channels->counters.no_room += r == -ENOMEM;
+		channels->counters.no_space += r == -ENOMEM;
 		drop_session(channels, &session);
 		drop_answer(channel);
 		return;
 	}
 	session->made_ms = channels->now;
 	channel->next = session;
-	channel->next_starts = (uint32_t)(offer->stamp >> 32);
+	channel->next_incarnation = (uint32_t)(offer->stamp >> 32);
 	channel->answer_nr = (size_t)r;
 	channel->answer_ms = channels->now;
 	channels->env.wanted(channels->env.data, channel->next_address);
-	if (offer->charter < channels->identity->charter.version)
-		offer_charter(channels, channel->next_address);
+	if (offer->trust_bundle < channels->identity->trust_bundle.version)
+		offer_trust_bundle(channels, channel->next_address);
 	send_handshake_answer(channels, channel);
 }
 
@@ -1116,7 +1119,7 @@ static void on_offer(struct channels *channels, struct reader *plain)
 	if (!channel)
 		return;
 	channel->stamp = offer.stamp;
-	channel->charter = offer.charter;
+	channel->trust_bundle = offer.trust_bundle;
 	learn_certificate(channels, channel, &offer.certificate);
 	memcpy(channel->next_address, offer.address, sizeof(offer.address));
 	if (!channel->address[0])
@@ -1198,11 +1201,11 @@ static void on_handshake_answer(struct channels *channels, struct reader *plain)
 	asked->handshake->index = 0;
 	drop_handshake(channels, asked);
 	session->made_ms = channels->now;
-	channel->charter = said.charter;
+	channel->trust_bundle = said.trust_bundle;
 	learn_certificate(channels, channel, &said.certificate);
 	learn_address(channel, said.address);
 	hand_over_queue(asked, channel);
-	use_session(channels, channel, session, said.starts);
+	use_session(channels, channel, session, said.incarnation);
 	/* The peer waits for a sign that we are here. */
 	send_in(channels, channel, session, KIND_ASK, NULL, 0);
 }
@@ -1261,8 +1264,8 @@ static void receive_in(struct channels *channels, struct channel *channel, struc
 	case KIND_VERSION:
 		on_version(channels, channel, reader);
 		break;
-	case KIND_CHARTER:
-		on_charter_frame(channels, channel, reader);
+	case KIND_TRUST_BUNDLE:
+		on_trust_bundle_frame(channels, channel, reader);
 		break;
 	case KIND_CERTIFICATE:
 		on_certificate(channels, reader);
@@ -1310,7 +1313,7 @@ static struct session *open_message(struct channels *channels, enum plane plane,
 	if (session == (*channel)->next) {
 		(*channel)->next = NULL;
 		learn_address(*channel, (*channel)->next_address);
-		use_session(channels, *channel, session, (*channel)->next_starts);
+		use_session(channels, *channel, session, (*channel)->next_incarnation);
 	}
 	return session;
 }
@@ -1338,7 +1341,7 @@ static void receive_gated(struct channels *channels, uint8_t *packet, size_t nr)
 		else if (type == SECURE_ANSWER)
 			on_handshake_answer(channels, &plain);
 		else
-			on_offered_charter(channels, &plain);
+			on_offered_trust_bundle(channels, &plain);
 		break;
 	case EMSGSIZE:
 		channels->counters.truncated++;
@@ -1386,7 +1389,7 @@ void channels_receive(struct channels *channels, int64_t now, void *packet, size
 		break;
 	case SECURE_HANDSHAKE:
 	case SECURE_ANSWER:
-	case SECURE_CHARTER:
+	case SECURE_TRUST_BUNDLE:
 		receive_gated(channels, packet, nr);
 		break;
 	case SECURE_DATAGRAM:
@@ -1421,8 +1424,8 @@ static void receive_frame(struct channels *channels, uint8_t *frame, size_t nr)
 	if (kind == KIND_DATA)
 		channels->env.on_frame(channels->env.data, channel->host, reader.at,
 				       reader_left(&reader));
-	else if (kind == KIND_CHARTER)
-		on_charter_frame(channels, channel, &reader);
+	else if (kind == KIND_TRUST_BUNDLE)
+		on_trust_bundle_frame(channels, channel, &reader);
 	else
 		channels->counters.unknown_type++;
 }
@@ -1436,7 +1439,7 @@ void channels_receive_frame(struct channels *channels, int64_t now, void *frame,
 	case SECURE_FRAME:
 		receive_frame(channels, frame, nr);
 		break;
-	case SECURE_CHARTER:
+	case SECURE_TRUST_BUNDLE:
 		receive_gated(channels, frame, nr);
 		break;
 	default:
@@ -1446,10 +1449,11 @@ void channels_receive_frame(struct channels *channels, int64_t now, void *frame,
 
 /* ---- Ways ------------------------------------------------------------------------------------ */
 
-static void way_open(struct channels *channels, struct channel *channel, uint32_t starts)
+static void way_open(struct channels *channels, struct channel *channel, uint32_t incarnation)
 {
 	/* The peer has restarted, so the session is useless. */
-	if (starts && channel->current && channel->starts && starts > channel->starts) {
+	if (incarnation && channel->current && channel->incarnation &&
+	    incarnation > channel->incarnation) {
 		channel->wanted_ms = channels->now;
 		begin_handshake(channels, channel);
 	} else if (channel->handshake) {
@@ -1458,14 +1462,14 @@ static void way_open(struct channels *channels, struct channel *channel, uint32_
 }
 
 void channels_way_open(struct channels *channels, const char *address, uint32_t host,
-		       uint32_t starts)
+		       uint32_t incarnation)
 {
 	struct channel *channel = hostmap_find(&channels->map, host);
 
 	if (channel && channel->answer && strcmp(channel->next_address, address) == 0)
 		send_handshake_answer(channels, channel);
 	if (channel && strcmp(channel->address, address) == 0)
-		way_open(channels, channel, starts);
+		way_open(channels, channel, incarnation);
 	for (size_t i = 0; i < channels->nr_seeds; i++)
 		if (strcmp(channels->seeds[i]->address, address) == 0)
 			way_open(channels, channels->seeds[i], 0);
@@ -1494,7 +1498,7 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 		return;
 	if (i == channels->nr_seeds) {
 		if (i == SEEDS_MAX) {
-			channels->counters.no_room++;
+			channels->counters.no_space++;
 			return;
 		}
 		channels->seeds[i] = new_channel(channels, 0, address);
@@ -1527,10 +1531,10 @@ int channels_peer(struct channels *channels, uint32_t host, const char *address)
 	if (strcmp(channel->address, address) == 0)
 		return 0;
 	/* The address from the host's own handshake wins while the host answers there. */
-	if (channel->address_told && channel->current && channel->attempts < 2)
+	if (channel->address_announced && channel->current && channel->attempts < 2)
 		return 0;
 	strcpy(channel->address, address);
-	channel->address_told = false;
+	channel->address_announced = false;
 	return 0;
 }
 
@@ -1550,34 +1554,35 @@ int channels_identity(struct channels *channels, struct identity *identity)
 	struct identity *old = channels->identity;
 	bool renewed = identity->certificate.serial != old->certificate.serial;
 
-	if (memcmp(&identity->charter.cluster, &old->charter.cluster, sizeof(struct uuid)) != 0 ||
+	if (memcmp(&identity->trust_bundle.cluster, &old->trust_bundle.cluster,
+		   sizeof(struct uuid)) != 0 ||
 	    identity->certificate.host != old->certificate.host) {
 		int r = identity->certificate.host != old->certificate.host ? -EINVAL : -EXDEV;
 
 		identity_free(identity);
 		return r;
 	}
-	/* The charter on disk may be older than one that has arrived since. */
-	if (charter_follows(&identity->charter, &old->charter) == 0)
-		identity->charter = old->charter;
+	/* The trust bundle on disk may be older than one that has arrived since. */
+	if (trust_bundle_follows(&identity->trust_bundle, &old->trust_bundle) == 0)
+		identity->trust_bundle = old->trust_bundle;
 	channels->identity = identity;
-	if (identity->charter.version != old->charter.version)
-		follow_charter(channels);
+	if (identity->trust_bundle.version != old->trust_bundle.version)
+		follow_trust_bundle(channels);
 	identity_free(old);
 	if (renewed)
 		renew_sessions(channels);
 	return 0;
 }
 
-int channels_charter(struct channels *channels, const void *bytes, size_t nr)
+int channels_trust_bundle(struct channels *channels, const void *bytes, size_t nr)
 {
-	_cleanup_free_ struct charter *charter = malloc(sizeof(*charter));
+	_cleanup_free_ struct trust_bundle *trust_bundle = malloc(sizeof(*trust_bundle));
 	int r;
 
-	if (!charter)
+	if (!trust_bundle)
 		return -ENOMEM;
-	r = charter_open(charter, bytes, nr);
-	return r < 0 ? r : take_charter(channels, charter);
+	r = trust_bundle_open(trust_bundle, bytes, nr);
+	return r < 0 ? r : take_trust_bundle(channels, trust_bundle);
 }
 
 int channels_renew(struct channels *channels, const struct certificate *certificate)
@@ -1632,8 +1637,8 @@ static void tick_channel(struct channels *channels, struct channel *channel)
 		send_frames_ack(channels, channel, false);
 	if (now >= channel->poll_ms)
 		poll_frames(channels, channel);
-	if (channel->charter_due)
-		send_charter(channels, channel);
+	if (channel->trust_bundle_due)
+		send_trust_bundle(channels, channel);
 	bulk_ready(channels, channel);
 
 	channel->next_ms = NEVER;
@@ -1644,7 +1649,7 @@ static void tick_channel(struct channels *channels, struct channel *channel)
 		channel->next_ms = sooner_of(channel->next_ms, channel->ask_ms);
 	channel->next_ms = sooner_of(channel->next_ms, channel->frames_ack_ms);
 	channel->next_ms = sooner_of(channel->next_ms, channel->poll_ms);
-	if (channel->charter_due)
+	if (channel->trust_bundle_due)
 		channel->next_ms = sooner_of(channel->next_ms, now + FRAME_POLL_MS);
 	if (channel->bulk_wanted && channel->current && under_way(channel) < CHANNEL_WINDOW)
 		channel->next_ms = sooner_of(channel->next_ms, now + PUSH_MS);
@@ -1669,7 +1674,7 @@ void channels_tick(struct channels *channels, int64_t now)
 	if (sweep)
 		channels->sweep_ms = channels->now + SWEEP_MS;
 	if (channels->now >= channels->spread_ms)
-		spread_charter(channels);
+		spread_trust_bundle(channels);
 	channels->next_ms = sooner_of(channels->sweep_ms, channels->spread_ms);
 	for (size_t i = 0; i < channels->map.nr + channels->nr_seeds; i++) {
 		struct channel *channel = i < channels->map.nr
@@ -1706,7 +1711,7 @@ struct channels *channels_new(const struct channels_config *config, const struct
 		return NULL;
 	}
 	channels->identity = config->identity;
-	channels->starts = config->starts;
+	channels->incarnation = config->incarnation;
 	strcpy(channels->address, config->address);
 	channels->rekey_ms = config->rekey_ms ? config->rekey_ms : CHANNEL_REKEY_MS;
 	channels->rekey_messages = config->rekey_messages ? config->rekey_messages : REKEY_MESSAGES;
@@ -1715,7 +1720,7 @@ struct channels *channels_new(const struct channels_config *config, const struct
 	channels->strangers = (struct token_bucket){now, STRANGER_BURST * 1000};
 	channels->spread_ms = NEVER;
 	channels->sweep_ms = channels->next_ms = now + SWEEP_MS;
-	gate_init(&channels->gate, &channels->identity->charter.cluster);
+	gate_init(&channels->gate, &channels->identity->trust_bundle.cluster);
 	return channels;
 }
 

@@ -6,8 +6,8 @@
 
 /*
  * A host's encrypted channels to all others: handshakes, sessions, rekeying, limits, the bulk
- * plane's window, and the spread of the charter. The caller supplies the network, the clock and the
- * random numbers, so all of this runs in tests and under the fuzzer.
+ * plane's window, and the spread of the trust bundle. The caller supplies the network, the clock
+ * and the random numbers, so all of this runs in tests and under the fuzzer.
  *
  * An address is a text of at most WIRE_TEXT_LEN - 1 bytes, in the form that its host announces.
  */
@@ -45,7 +45,7 @@ struct channels;
 	X(unasked, "answers to handshakes that this host did not begin, dropped")                \
 	X(stale_handshakes, "handshakes older than one seen from the same host, dropped")        \
 	X(flooded, "handshakes beyond the rate that is served, dropped")                         \
-	X(no_room, "messages and handshakes dropped because a table or a queue is full")         \
+	X(no_space, "messages and handshakes dropped because a table or a queue is full")        \
 	X(no_route, "messages for hosts of unknown address, dropped")                            \
 	X(silent_ways, "connections given up since nothing sent there was answered")             \
 	X(frames_out_of_order, "bulk frames that are not the next of their stream, dropped")     \
@@ -70,7 +70,7 @@ struct channels_env {
 	/* Sends a datagram. False: there is no connection yet; channels_way_open will follow. */
 	bool (*transmit)(void *data, const char *address, const void *packet, size_t nr);
 	/* `push` sends a bulk frame from frame_new, and takes ownership of it. It returns false if
-	 * there is no room; then nothing is sent. */
+	 * there is no space; then nothing is sent. */
 	void *(*frame_new)(void *data, size_t nr);
 	void (*frame_free)(void *data, void *frame);
 	bool (*push)(void *data, const char *address, void *frame, size_t nr);
@@ -83,13 +83,13 @@ struct channels_env {
 	void (*on_frame)(void *data, uint32_t from, const void *bytes, size_t nr);
 	void (*on_bulk_ready)(void *data, uint32_t to);
 	void (*on_certificate)(void *data, const struct certificate *certificate);
-	void (*on_charter)(void *data, const struct charter *charter);
+	void (*on_trust_bundle)(void *data, const struct trust_bundle *trust_bundle);
 	void (*on_renewed)(void *data, const struct certificate *certificate);
 };
 
 struct channels_config {
 	struct identity *identity; /* channels_new takes ownership, even if it fails */
-	uint32_t starts;
+	uint32_t incarnation;
 	const char *address;
 	int64_t rekey_ms;	 /* 0: CHANNEL_REKEY_MS */
 	uint64_t rekey_messages; /* messages on one plane; 0: 2^30 */
@@ -108,9 +108,9 @@ int64_t channels_next(const struct channels *channels);
 void channels_receive(struct channels *channels, int64_t now_ms, void *packet, size_t nr);
 void channels_receive_frame(struct channels *channels, int64_t now_ms, void *frame, size_t nr);
 /* Reports a connection to the host at `address`, and sends the messages that waited for it.
- * `starts` is that host's number of starts, or 0 if unknown. */
+ * `incarnation` is that host's number of starts, or 0 if unknown. */
 void channels_way_open(struct channels *channels, const char *address, uint32_t host,
-		       uint32_t starts);
+		       uint32_t incarnation);
 
 void channels_send(struct channels *channels, uint32_t to, const void *bytes, size_t nr);
 void channels_send_seed(struct channels *channels, const char *address, const void *bytes,
@@ -121,7 +121,7 @@ int channels_bulk(struct channels *channels, uint32_t to, const void *bytes, siz
 int channels_peer(struct channels *channels, uint32_t host, const char *address);
 void channels_forget(struct channels *channels, uint32_t host);
 int channels_identity(struct channels *channels, struct identity *identity);
-int channels_charter(struct channels *channels, const void *bytes, size_t nr);
+int channels_trust_bundle(struct channels *channels, const void *bytes, size_t nr);
 int channels_renew(struct channels *channels, const struct certificate *certificate);
 
 struct channel_counters *channels_counters(struct channels *channels);

@@ -176,7 +176,7 @@ size_t handshake_begin(struct handshake *handshake, const struct gate *gate,
 	put_bytes(&writer, ephemeral, sizeof(ephemeral));
 	put_u32(&writer, target);
 	put_u64(&writer, stamp);
-	put_u64(&writer, self->identity->charter.version);
+	put_u64(&writer, self->identity->trust_bundle.version);
 	put_text(&writer, self->address);
 	put_certificate(&writer, &self->identity->certificate);
 
@@ -217,7 +217,7 @@ int handshake_read(struct handshake_offer *offer, const struct gate *gate, struc
 	get_bytes(&fields, offer->ephemeral, sizeof(offer->ephemeral));
 	get_u32(&fields, &offer->target);
 	get_u64(&fields, &offer->stamp);
-	get_u64(&fields, &offer->charter);
+	get_u64(&fields, &offer->trust_bundle);
 	get_text(&fields, offer->address);
 	if (get_certificate(&fields, &offer->certificate) < 0)
 		return -EBADMSG;
@@ -282,8 +282,8 @@ int handshake_reply(const struct handshake_offer *offer, const struct gate *gate
 
 	packet_begin(&inner, sealed, (size_t)(writer.end - sealed));
 	put_u32(&inner, session->ours);
-	put_u32(&inner, self->starts);
-	put_u64(&inner, self->identity->charter.version);
+	put_u32(&inner, self->incarnation);
+	put_u64(&inner, self->identity->trust_bundle.version);
 	put_text(&inner, self->address);
 	put_certificate(&inner, &self->identity->certificate);
 	transcript("ephemeral", gate, offer->hash, ephemeral, sizeof(ephemeral), before);
@@ -323,8 +323,8 @@ static int read_answer(const uint8_t *bytes, size_t nr, struct handshake_answer 
 	if (take_signature(&plain, &fields, signature) < 0)
 		return -EBADMSG;
 	get_u32(&fields, index);
-	get_u32(&fields, &answer->starts);
-	get_u64(&fields, &answer->charter);
+	get_u32(&fields, &answer->incarnation);
+	get_u64(&fields, &answer->trust_bundle);
 	get_text(&fields, answer->address);
 	return get_certificate(&fields, &answer->certificate);
 }

@@ -8,11 +8,11 @@
 /*
  * How two hosts make a session: a signed X25519 exchange in one round trip.
  *
- *	A -> B  HANDSHAKE {index, ephemeral key of A, target host, stamp, charter version,
+ *	A -> B  HANDSHAKE {index, ephemeral key of A, target host, stamp, trust bundle version,
  *		address, certificate of A, signature of A over all of it}
- *	B -> A  CHARTER, only if A's is older: A may not know the CA key that certified B
+ *	B -> A  trust bundle, only if A's is older: A may not know the CA key that certified B
  *	B -> A  ANSWER {index of A, ephemeral key of B, sealed with a key derived from both
- *		ephemeral keys: {index, starts, charter version, address, certificate of B,
+ *		ephemeral keys: {index, starts, trust bundle version, address, certificate of B,
  *		signature of B over both messages}}
  *
  * A's first message in the session shows B that HANDSHAKE was no replay. B reveals its identity
@@ -40,8 +40,8 @@ struct randomness {
 };
 
 void gate_init(struct gate *gate, const struct uuid *cluster);
-/* `packet` has GATE_BYTES - SESSION_MAC of room, `nr` bytes, and room for SESSION_MAC. Returns its
- * length. */
+/* `packet` has GATE_BYTES - SESSION_MAC of space, `nr` bytes, and space for SESSION_MAC. Returns
+ * its length. */
 size_t gate_seal(const struct gate *gate, enum secure_type type, const struct randomness *random,
 		 uint8_t *packet, size_t nr);
 /* Decrypts in place and sets *plain. -EMSGSIZE: too short. -EPROTO: another version. -EXDEV:
@@ -58,7 +58,7 @@ struct handshake {
 /* The data that a host sends about itself. */
 struct handshake_self {
 	const struct identity *identity;
-	uint32_t starts;
+	uint32_t incarnation;
 	const char *address;
 };
 
@@ -67,7 +67,7 @@ struct handshake_offer {
 	uint32_t index;
 	uint32_t target; /* 0: any host at that address */
 	uint64_t stamp;	 /* grows with each handshake of that host: starts, then a count */
-	uint64_t charter;
+	uint64_t trust_bundle;
 	uint8_t ephemeral[32];
 	uint8_t hash[64];
 	uint8_t signature[SIGNATURE_BYTES];
@@ -77,8 +77,8 @@ struct handshake_offer {
 
 /* A parsed ANSWER. */
 struct handshake_answer {
-	uint32_t starts;
-	uint64_t charter;
+	uint32_t incarnation;
+	uint64_t trust_bundle;
 	char address[WIRE_TEXT_LEN];
 	struct certificate certificate; /* verified, and the answer is signed with its key */
 };

@@ -12,12 +12,12 @@
 #include "sync/hash.h"
 #include "sync/secure/identity.h"
 
-#define KEY_FILE	 "host.key"
-#define NEXT_KEY_FILE	 "host.key.new"
-#define CERTIFICATE_FILE "host.cert"
-#define CHARTER_FILE	 "charter"
-#define RENEWALS_FILE	 "renewals"
-#define RENEWALS_MAX	 (4 << 20)
+#define KEY_FILE	  "host.key"
+#define NEXT_KEY_FILE	  "host.key.new"
+#define CERTIFICATE_FILE  "host.cert"
+#define TRUST_BUNDLE_FILE "charter"
+#define RENEWALS_FILE	  "renewals"
+#define RENEWALS_MAX	  (4 << 20)
 
 void identity_free(struct identity *identity)
 {
@@ -89,13 +89,13 @@ static int load_secret_of(const char *directory, const struct certificate *certi
 	return r < 0 ? r : -EKEYREJECTED;
 }
 
-int identity_load_charter(const char *directory, struct charter *charter)
+int identity_load_trust_bundle(const char *directory, struct trust_bundle *trust_bundle)
 {
 	_cleanup_free_ char *data = NULL;
 	size_t nr;
-	int r = read_identity_file(directory, CHARTER_FILE, CHARTER_MAX, &data, &nr);
+	int r = read_identity_file(directory, TRUST_BUNDLE_FILE, TRUST_BUNDLE_MAX, &data, &nr);
 
-	return r < 0 ? r : charter_open(charter, data, nr);
+	return r < 0 ? r : trust_bundle_open(trust_bundle, data, nr);
 }
 
 int identity_load(const char *directory, struct identity **identity)
@@ -113,9 +113,9 @@ int identity_load(const char *directory, struct identity **identity)
 	if (r == 0)
 		r = load_secret_of(directory, &new->certificate, &new->secret);
 	if (r == 0)
-		r = identity_load_charter(directory, &new->charter);
+		r = identity_load_trust_bundle(directory, &new->trust_bundle);
 	if (r == 0)
-		r = charter_admits(&new->charter, &new->certificate);
+		r = trust_bundle_admits(&new->trust_bundle, &new->certificate);
 	if (r < 0)
 		return r == -EXDEV ? -EKEYREJECTED : r;
 	*identity = TAKE_PTR(new);
@@ -125,7 +125,7 @@ int identity_load(const char *directory, struct identity **identity)
 /* dfwctl writes as root into a folder that belongs to the daemon's user. */
 static int keep_identity_file(const char *directory, const char *file, const void *data, size_t nr)
 {
-	_cleanup_staged_ struct staged_file staged = {};
+	_cleanup_prepared_ struct prepared_file prepared = {};
 	char path[PATH_MAX];
 	struct stat folder;
 	int r = identity_path(directory, file, path);
@@ -134,17 +134,18 @@ static int keep_identity_file(const char *directory, const char *file, const voi
 		return r;
 	if (stat(directory, &folder) < 0)
 		return -errno;
-	r = file_stage(path, data, nr, &staged);
+	r = file_prepare(path, data, nr, &prepared);
 	if (r < 0)
 		return r;
-	if (geteuid() == 0 && lchown(staged.temporary, folder.st_uid, folder.st_gid) < 0)
+	if (geteuid() == 0 && lchown(prepared.temporary, folder.st_uid, folder.st_gid) < 0)
 		return -errno;
-	return file_commit(&staged);
+	return file_commit(&prepared);
 }
 
-int identity_keep_charter(const char *directory, const struct charter *charter)
+int identity_keep_trust_bundle(const char *directory, const struct trust_bundle *trust_bundle)
 {
-	return keep_identity_file(directory, CHARTER_FILE, charter->bytes, charter->nr);
+	return keep_identity_file(directory, TRUST_BUNDLE_FILE, trust_bundle->bytes,
+				  trust_bundle->nr);
 }
 
 int identity_keep_certificate(const char *directory, const struct certificate *certificate)
@@ -209,7 +210,7 @@ int identity_each_renewal(const char *directory,
 
 uint64_t identity_stamp(const char *directory)
 {
-	static const char *const files[] = {KEY_FILE, CERTIFICATE_FILE, CHARTER_FILE,
+	static const char *const files[] = {KEY_FILE, CERTIFICATE_FILE, TRUST_BUNDLE_FILE,
 					    RENEWALS_FILE};
 	uint64_t stamp = 0;
 

@@ -5,12 +5,13 @@
 #include "sync/secure/trust_bundle.h"
 
 /*
- * A member's identity is its key, its certificate and the charter. The files in the cluster folder:
+ * A member's identity is its key, its certificate and the trust bundle. The files in the cluster
+ * folder:
  *
  *	host.key	the secret key, 0600
  *	host.key.new	a key that has no certificate yet, or whose certificate has just come
  *	host.cert	the certificate of one of these keys
- *	charter		the newest charter, signed: CA keys and revocations
+ *	trust bundle		the newest trust bundle, signed: CA keys and revocations
  *	renewals	on an operator's host: certificates that wait for their hosts
  *
  * Writes are atomic and durable, and the files get the folder's owner. Functions return 0 or a
@@ -19,7 +20,7 @@
 struct identity {
 	struct secret_key secret;
 	struct certificate certificate;
-	struct charter charter;
+	struct trust_bundle trust_bundle;
 };
 
 /* -ENOENT. -EBADMSG: a file is damaged. -EKEYREJECTED: the files do not belong together, or the
@@ -34,9 +35,9 @@ static inline void cleanup_identity(struct identity **identity)
 	identity_free(*identity);
 }
 
-int identity_load_charter(const char *directory, struct charter *charter);
+int identity_load_trust_bundle(const char *directory, struct trust_bundle *trust_bundle);
 
-int identity_keep_charter(const char *directory, const struct charter *charter);
+int identity_keep_trust_bundle(const char *directory, const struct trust_bundle *trust_bundle);
 int identity_keep_certificate(const char *directory, const struct certificate *certificate);
 
 /* The key in use, and the next key, which has no certificate yet. Once it has one,

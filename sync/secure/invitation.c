@@ -14,26 +14,26 @@
 /* NULL: no memory, which json_pack passes on. */
 static json_t *bytes_json(const void *bytes, size_t nr)
 {
-	size_t room = sodium_base64_encoded_len(nr, BASE64);
-	_cleanup_free_ char *text = malloc(room);
+	size_t capacity = sodium_base64_encoded_len(nr, BASE64);
+	_cleanup_free_ char *text = malloc(capacity);
 	json_t *json;
 
 	if (!text)
 		return NULL;
-	json = json_string(sodium_bin2base64(text, room, bytes, nr, BASE64));
-	sodium_memzero(text, room);
+	json = json_string(sodium_bin2base64(text, capacity, bytes, nr, BASE64));
+	sodium_memzero(text, capacity);
 	return json;
 }
 
-/* Returns how many bytes there are; -EBADMSG: no base64, or more than `room`. */
-static ssize_t json_bytes(const json_t *object, const char *key, void *bytes, size_t room)
+/* Returns how many bytes there are; -EBADMSG: no base64, or more than `capacity`. */
+static ssize_t json_bytes(const json_t *object, const char *key, void *bytes, size_t capacity)
 {
 	const json_t *json = json_object_get(object, key);
 	size_t nr;
 
 	if (!json_is_string(json) ||
-	    sodium_base642bin(bytes, room, json_string_value(json), json_string_length(json), NULL,
-			      &nr, NULL, BASE64))
+	    sodium_base642bin(bytes, capacity, json_string_value(json), json_string_length(json),
+			      NULL, &nr, NULL, BASE64))
 		return -EBADMSG;
 	return (ssize_t)nr;
 }
@@ -104,11 +104,11 @@ static json_t *seeds_json(const struct invitation *invitation)
 int invitation_write(const struct invitation *invitation, char **text)
 {
 	const struct certificate *certificate = &invitation->certificate;
-	const struct charter *charter = &invitation->charter;
-	json_t *json =
-		json_pack("{s:{s:s, s:o, s:o, s:o}}", "invitation", "name", certificate->name,
-			  "certificate", bytes_json(certificate->bytes, certificate->nr), "charter",
-			  bytes_json(charter->bytes, charter->nr), "seeds", seeds_json(invitation));
+	const struct trust_bundle *trust_bundle = &invitation->trust_bundle;
+	json_t *json = json_pack(
+		"{s:{s:s, s:o, s:o, s:o}}", "invitation", "name", certificate->name, "certificate",
+		bytes_json(certificate->bytes, certificate->nr), "charter",
+		bytes_json(trust_bundle->bytes, trust_bundle->nr), "seeds", seeds_json(invitation));
 
 	if (json && invitation->store[0] &&
 	    json_object_set_new(json_object_get(json, "invitation"), "store",
@@ -160,15 +160,15 @@ static int read_certificate(struct invitation *invitation, const json_t *body)
 	return nr < 0 ? -EBADMSG : certificate_open(&invitation->certificate, bytes, (size_t)nr);
 }
 
-static int read_charter(struct invitation *invitation, const json_t *body)
+static int read_trust_bundle(struct invitation *invitation, const json_t *body)
 {
-	_cleanup_free_ uint8_t *bytes = malloc(CHARTER_MAX);
+	_cleanup_free_ uint8_t *bytes = malloc(TRUST_BUNDLE_MAX);
 	ssize_t nr;
 
 	if (!bytes)
 		return -ENOMEM;
-	nr = json_bytes(body, "charter", bytes, CHARTER_MAX);
-	return nr < 0 ? -EBADMSG : charter_open(&invitation->charter, bytes, (size_t)nr);
+	nr = json_bytes(body, "charter", bytes, TRUST_BUNDLE_MAX);
+	return nr < 0 ? -EBADMSG : trust_bundle_open(&invitation->trust_bundle, bytes, (size_t)nr);
 }
 
 static int read_secret(struct invitation *invitation, const json_t *body)
@@ -192,14 +192,14 @@ int invitation_read(struct invitation *invitation, const char *text, size_t nr)
 	int r = read_certificate(invitation, body);
 
 	if (r == 0)
-		r = read_charter(invitation, body);
+		r = read_trust_bundle(invitation, body);
 	if (r == 0)
 		r = read_seeds(invitation, json_object_get(body, "seeds"));
 	if (r == 0)
 		r = read_store(invitation, json_object_get(body, "store"));
 	if (r == 0)
 		r = read_secret(invitation, body);
-	if (r == 0 && charter_admits(&invitation->charter, &invitation->certificate) < 0)
+	if (r == 0 && trust_bundle_admits(&invitation->trust_bundle, &invitation->certificate) < 0)
 		r = -EKEYREJECTED;
 	return r;
 }

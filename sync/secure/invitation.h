@@ -29,7 +29,7 @@ struct request {
 
 struct invitation {
 	struct certificate certificate;
-	struct charter charter; /* admits the certificate */
+	struct trust_bundle trust_bundle; /* admits the certificate */
 	struct secret_key secret;
 	bool has_secret; /* fits the certificate */
 	size_t nr_seeds;

@@ -26,7 +26,7 @@ enum secure_type {
 	SECURE_ANSWER = 3,
 	SECURE_DATAGRAM = 4,
 	SECURE_FRAME = 5,
-	SECURE_CHARTER = 6,
+	SECURE_TRUST_BUNDLE = 6,
 };
 
 enum plane { PLANE_DATAGRAM = 0, PLANE_BULK = 1, PLANES };
@@ -49,7 +49,7 @@ struct session {
 	int64_t made_ms;
 };
 
-/* `packet` has SESSION_HEAD bytes of room, then `nr` bytes to seal, then room for SESSION_MAC.
+/* `packet` has SESSION_HEAD bytes of space, then `nr` bytes to seal, then space for SESSION_MAC.
  * Returns its length. */
 size_t session_seal(struct session *session, enum plane plane, uint8_t *packet, size_t nr);
 /* Decrypts in place. Returns the length of the plain text after the head. -EBADMSG: forged.

@@ -8,7 +8,7 @@
  * renumber. */
 enum signed_thing {
 	SIGNED_CERTIFICATE = 1,
-	SIGNED_CHARTER = 2,
+	SIGNED_TRUST_BUNDLE = 2,
 	SIGNED_REQUEST = 3,
 	SIGNED_HANDSHAKE = 4,
 	SIGNED_ANSWER = 5,

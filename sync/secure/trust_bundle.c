@@ -12,136 +12,138 @@ static int compare_keys(const struct public_key *a, const struct public_key *b)
 	return memcmp(a, b, sizeof(*a));
 }
 
-static bool charter_well_formed(const struct charter *charter)
+static bool trust_bundle_well_formed(const struct trust_bundle *trust_bundle)
 {
-	if (charter->nr_keys == 0 || charter->nr_keys > CHARTER_KEYS ||
-	    charter->nr_revoked > CHARTER_REVOKED || charter->version == 0)
+	if (trust_bundle->nr_keys == 0 || trust_bundle->nr_keys > TRUST_BUNDLE_KEYS ||
+	    trust_bundle->nr_revoked > TRUST_BUNDLE_REVOKED || trust_bundle->version == 0)
 		return false;
-	for (size_t i = 1; i < charter->nr_keys; i++)
-		if (compare_keys(&charter->keys[i - 1], &charter->keys[i]) >= 0)
+	for (size_t i = 1; i < trust_bundle->nr_keys; i++)
+		if (compare_keys(&trust_bundle->keys[i - 1], &trust_bundle->keys[i]) >= 0)
 			return false;
-	for (size_t i = 1; i < charter->nr_revoked; i++)
-		if (charter->revoked[i - 1].host >= charter->revoked[i].host)
+	for (size_t i = 1; i < trust_bundle->nr_revoked; i++)
+		if (trust_bundle->revoked[i - 1].host >= trust_bundle->revoked[i].host)
 			return false;
 	return true;
 }
 
-int charter_sign(struct charter *charter, const struct secret_key *cas, size_t nr_cas)
+int trust_bundle_sign(struct trust_bundle *trust_bundle, const struct secret_key *cas,
+		      size_t nr_cas)
 {
 	uint8_t signature[SIGNATURE_BYTES];
 	struct writer writer;
 	size_t nr;
 
-	if (!charter_well_formed(charter) || nr_cas == 0 || nr_cas > CHARTER_KEYS)
+	if (!trust_bundle_well_formed(trust_bundle) || nr_cas == 0 || nr_cas > TRUST_BUNDLE_KEYS)
 		return -EINVAL;
-	packet_begin(&writer, charter->bytes, sizeof(charter->bytes));
-	put_uuid(&writer, charter->cluster);
-	put_u64(&writer, charter->version);
-	put_u16(&writer, charter->nr_keys);
-	put_bytes(&writer, charter->keys, charter->nr_keys * sizeof(*charter->keys));
-	put_u16(&writer, charter->nr_revoked);
-	for (size_t i = 0; i < charter->nr_revoked; i++) {
-		put_u32(&writer, charter->revoked[i].host);
-		put_u64(&writer, charter->revoked[i].below);
+	packet_begin(&writer, trust_bundle->bytes, sizeof(trust_bundle->bytes));
+	put_uuid(&writer, trust_bundle->cluster);
+	put_u64(&writer, trust_bundle->version);
+	put_u16(&writer, trust_bundle->nr_keys);
+	put_bytes(&writer, trust_bundle->keys, trust_bundle->nr_keys * sizeof(*trust_bundle->keys));
+	put_u16(&writer, trust_bundle->nr_revoked);
+	for (size_t i = 0; i < trust_bundle->nr_revoked; i++) {
+		put_u32(&writer, trust_bundle->revoked[i].host);
+		put_u64(&writer, trust_bundle->revoked[i].below);
 	}
 	nr = writer_used(&writer);
 	for (size_t i = 0; i < nr_cas; i++) {
-		charter->signers[i] = secret_key_public(&cas[i]);
-		signature_make(SIGNED_CHARTER, charter->bytes, nr, &cas[i], signature);
-		put_bytes(&writer, &charter->signers[i], KEY_BYTES);
+		trust_bundle->signers[i] = secret_key_public(&cas[i]);
+		signature_make(SIGNED_TRUST_BUNDLE, trust_bundle->bytes, nr, &cas[i], signature);
+		put_bytes(&writer, &trust_bundle->signers[i], KEY_BYTES);
 		put_bytes(&writer, signature, sizeof(signature));
 	}
 	put_u8(&writer, (uint8_t)nr_cas);
 	if (writer.full)
 		return -EINVAL;
-	charter->nr_signers = (uint16_t)nr_cas;
-	charter->nr = (uint16_t)writer_used(&writer);
+	trust_bundle->nr_signers = (uint16_t)nr_cas;
+	trust_bundle->nr = (uint16_t)writer_used(&writer);
 	return 0;
 }
 
-static int open_signatures(struct charter *charter, const uint8_t *bytes, size_t nr_signed)
+static int open_signatures(struct trust_bundle *trust_bundle, const uint8_t *bytes,
+			   size_t nr_signed)
 {
 	const uint8_t *at = bytes + nr_signed;
 
-	for (size_t i = 0; i < charter->nr_signers; i++, at += SIGNER_BYTES) {
-		memcpy(&charter->signers[i], at, KEY_BYTES);
-		if (!signature_right(SIGNED_CHARTER, bytes, nr_signed, &charter->signers[i],
-				     at + KEY_BYTES))
+	for (size_t i = 0; i < trust_bundle->nr_signers; i++, at += SIGNER_BYTES) {
+		memcpy(&trust_bundle->signers[i], at, KEY_BYTES);
+		if (!signature_right(SIGNED_TRUST_BUNDLE, bytes, nr_signed,
+				     &trust_bundle->signers[i], at + KEY_BYTES))
 			return -EKEYREJECTED;
 	}
 	return 0;
 }
 
-int charter_open(struct charter *charter, const void *bytes, size_t nr)
+int trust_bundle_open(struct trust_bundle *trust_bundle, const void *bytes, size_t nr)
 {
 	struct reader reader;
 	size_t nr_signed;
 	int r;
 
 	/* The signers follow the signed part. The last byte is their number. */
-	if (nr < 1 || nr > CHARTER_MAX)
+	if (nr < 1 || nr > TRUST_BUNDLE_MAX)
 		return -EBADMSG;
-	charter->nr_signers = ((const uint8_t *)bytes)[nr - 1];
-	if (charter->nr_signers == 0 || charter->nr_signers > CHARTER_KEYS ||
-	    nr - 1 < charter->nr_signers * SIGNER_BYTES)
+	trust_bundle->nr_signers = ((const uint8_t *)bytes)[nr - 1];
+	if (trust_bundle->nr_signers == 0 || trust_bundle->nr_signers > TRUST_BUNDLE_KEYS ||
+	    nr - 1 < trust_bundle->nr_signers * SIGNER_BYTES)
 		return -EBADMSG;
-	nr_signed = nr - 1 - charter->nr_signers * SIGNER_BYTES;
+	nr_signed = nr - 1 - trust_bundle->nr_signers * SIGNER_BYTES;
 
 	if (packet_open(&reader, bytes, nr_signed) < 0)
 		return -EBADMSG;
-	get_uuid(&reader, &charter->cluster);
-	get_u64(&reader, &charter->version);
-	get_u16(&reader, &charter->nr_keys);
-	if (charter->nr_keys > CHARTER_KEYS)
+	get_uuid(&reader, &trust_bundle->cluster);
+	get_u64(&reader, &trust_bundle->version);
+	get_u16(&reader, &trust_bundle->nr_keys);
+	if (trust_bundle->nr_keys > TRUST_BUNDLE_KEYS)
 		return -EBADMSG;
-	get_bytes(&reader, charter->keys, charter->nr_keys * sizeof(*charter->keys));
-	get_u16(&reader, &charter->nr_revoked);
-	if (charter->nr_revoked > CHARTER_REVOKED)
+	get_bytes(&reader, trust_bundle->keys, trust_bundle->nr_keys * sizeof(*trust_bundle->keys));
+	get_u16(&reader, &trust_bundle->nr_revoked);
+	if (trust_bundle->nr_revoked > TRUST_BUNDLE_REVOKED)
 		return -EBADMSG;
-	for (size_t i = 0; i < charter->nr_revoked; i++) {
-		get_u32(&reader, &charter->revoked[i].host);
-		get_u64(&reader, &charter->revoked[i].below);
+	for (size_t i = 0; i < trust_bundle->nr_revoked; i++) {
+		get_u32(&reader, &trust_bundle->revoked[i].host);
+		get_u64(&reader, &trust_bundle->revoked[i].below);
 	}
-	if (reader.bad || !charter_well_formed(charter))
+	if (reader.bad || !trust_bundle_well_formed(trust_bundle))
 		return -EBADMSG;
 
-	r = open_signatures(charter, bytes, nr_signed);
+	r = open_signatures(trust_bundle, bytes, nr_signed);
 	if (r < 0)
 		return r;
-	memcpy(charter->bytes, bytes, nr);
-	charter->nr = (uint16_t)nr;
+	memcpy(trust_bundle->bytes, bytes, nr);
+	trust_bundle->nr = (uint16_t)nr;
 	return 0;
 }
 
-int charter_follows(const struct charter *charter, const struct charter *next)
+int trust_bundle_follows(const struct trust_bundle *trust_bundle, const struct trust_bundle *next)
 {
-	if (memcmp(&charter->cluster, &next->cluster, sizeof(next->cluster)) != 0)
+	if (memcmp(&trust_bundle->cluster, &next->cluster, sizeof(next->cluster)) != 0)
 		return -EXDEV;
-	if (next->version <= charter->version)
+	if (next->version <= trust_bundle->version)
 		return -ESTALE;
 	for (size_t i = 0; i < next->nr_signers; i++)
-		if (charter_trusts(charter, &next->signers[i]))
+		if (trust_bundle_trusts(trust_bundle, &next->signers[i]))
 			return 0;
 	return -EKEYREJECTED;
 }
 
-bool charter_trusts(const struct charter *charter, const struct public_key *key)
+bool trust_bundle_trusts(const struct trust_bundle *trust_bundle, const struct public_key *key)
 {
-	for (size_t i = 0; i < charter->nr_keys; i++)
-		if (public_key_equal(&charter->keys[i], key))
+	for (size_t i = 0; i < trust_bundle->nr_keys; i++)
+		if (public_key_equal(&trust_bundle->keys[i], key))
 			return true;
 	return false;
 }
 
 /* Index of the first revocation of a host >= `host`. */
-static size_t revoked_lower(const struct charter *charter, uint32_t host)
+static size_t revoked_lower(const struct trust_bundle *trust_bundle, uint32_t host)
 {
-	size_t low = 0, high = charter->nr_revoked;
+	size_t low = 0, high = trust_bundle->nr_revoked;
 
 	while (low < high) {
 		size_t middle = (low + high) / 2;
 
-		if (charter->revoked[middle].host < host)
+		if (trust_bundle->revoked[middle].host < host)
 			low = middle + 1;
 		else
 			high = middle;
@@ -149,72 +151,74 @@ static size_t revoked_lower(const struct charter *charter, uint32_t host)
 	return low;
 }
 
-int charter_admits(const struct charter *charter, const struct certificate *certificate)
+int trust_bundle_admits(const struct trust_bundle *trust_bundle,
+			const struct certificate *certificate)
 {
-	size_t at = revoked_lower(charter, certificate->host);
+	size_t at = revoked_lower(trust_bundle, certificate->host);
 
-	if (memcmp(&charter->cluster, &certificate->cluster, sizeof(charter->cluster)) != 0)
+	if (memcmp(&trust_bundle->cluster, &certificate->cluster, sizeof(trust_bundle->cluster)) !=
+	    0)
 		return -EXDEV;
-	if (!charter_trusts(charter, &certificate->issuer))
+	if (!trust_bundle_trusts(trust_bundle, &certificate->issuer))
 		return -EKEYREJECTED;
-	if (at < charter->nr_revoked && charter->revoked[at].host == certificate->host &&
-	    certificate->serial < charter->revoked[at].below)
+	if (at < trust_bundle->nr_revoked && trust_bundle->revoked[at].host == certificate->host &&
+	    certificate->serial < trust_bundle->revoked[at].below)
 		return -EKEYREVOKED;
 	return 0;
 }
 
-bool charter_bans(const struct charter *charter, uint32_t host)
+bool trust_bundle_bans(const struct trust_bundle *trust_bundle, uint32_t host)
 {
-	size_t at = revoked_lower(charter, host);
+	size_t at = revoked_lower(trust_bundle, host);
 
-	return at < charter->nr_revoked && charter->revoked[at].host == host &&
-	       charter->revoked[at].below == REVOKED_FOR_GOOD;
+	return at < trust_bundle->nr_revoked && trust_bundle->revoked[at].host == host &&
+	       trust_bundle->revoked[at].below == REVOKED_FOR_GOOD;
 }
 
-int charter_trust(struct charter *charter, const struct public_key *key)
+int trust_bundle_trust(struct trust_bundle *trust_bundle, const struct public_key *key)
 {
 	size_t at = 0;
 
-	if (charter_trusts(charter, key))
+	if (trust_bundle_trusts(trust_bundle, key))
 		return 0;
-	if (charter->nr_keys == CHARTER_KEYS)
+	if (trust_bundle->nr_keys == TRUST_BUNDLE_KEYS)
 		return -ENOSPC;
-	while (at < charter->nr_keys && compare_keys(&charter->keys[at], key) < 0)
+	while (at < trust_bundle->nr_keys && compare_keys(&trust_bundle->keys[at], key) < 0)
 		at++;
-	memmove(charter->keys + at + 1, charter->keys + at,
-		(charter->nr_keys - at) * sizeof(*charter->keys));
-	charter->keys[at] = *key;
-	charter->nr_keys++;
+	memmove(trust_bundle->keys + at + 1, trust_bundle->keys + at,
+		(trust_bundle->nr_keys - at) * sizeof(*trust_bundle->keys));
+	trust_bundle->keys[at] = *key;
+	trust_bundle->nr_keys++;
 	return 0;
 }
 
-int charter_distrust(struct charter *charter, const struct public_key *key)
+int trust_bundle_distrust(struct trust_bundle *trust_bundle, const struct public_key *key)
 {
-	for (size_t i = 0; i < charter->nr_keys; i++) {
-		if (!public_key_equal(&charter->keys[i], key))
+	for (size_t i = 0; i < trust_bundle->nr_keys; i++) {
+		if (!public_key_equal(&trust_bundle->keys[i], key))
 			continue;
-		charter->nr_keys--;
-		memmove(charter->keys + i, charter->keys + i + 1,
-			(charter->nr_keys - i) * sizeof(*charter->keys));
+		trust_bundle->nr_keys--;
+		memmove(trust_bundle->keys + i, trust_bundle->keys + i + 1,
+			(trust_bundle->nr_keys - i) * sizeof(*trust_bundle->keys));
 		return 0;
 	}
 	return -ENOENT;
 }
 
-int charter_revoke(struct charter *charter, uint32_t host, uint64_t below)
+int trust_bundle_revoke(struct trust_bundle *trust_bundle, uint32_t host, uint64_t below)
 {
-	size_t at = revoked_lower(charter, host);
+	size_t at = revoked_lower(trust_bundle, host);
 
-	if (at < charter->nr_revoked && charter->revoked[at].host == host) {
-		if (charter->revoked[at].below < below)
-			charter->revoked[at].below = below;
+	if (at < trust_bundle->nr_revoked && trust_bundle->revoked[at].host == host) {
+		if (trust_bundle->revoked[at].below < below)
+			trust_bundle->revoked[at].below = below;
 		return 0;
 	}
-	if (charter->nr_revoked == CHARTER_REVOKED)
+	if (trust_bundle->nr_revoked == TRUST_BUNDLE_REVOKED)
 		return -ENOSPC;
-	memmove(charter->revoked + at + 1, charter->revoked + at,
-		(charter->nr_revoked - at) * sizeof(*charter->revoked));
-	charter->revoked[at] = (struct revocation){.host = host, .below = below};
-	charter->nr_revoked++;
+	memmove(trust_bundle->revoked + at + 1, trust_bundle->revoked + at,
+		(trust_bundle->nr_revoked - at) * sizeof(*trust_bundle->revoked));
+	trust_bundle->revoked[at] = (struct revocation){.host = host, .below = below};
+	trust_bundle->nr_revoked++;
 	return 0;
 }
