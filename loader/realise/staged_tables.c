@@ -222,7 +222,7 @@ static int put_future_config(const struct judging *judging, const struct beside 
 	r = stage_fill_rules(beside->compiled, beside->rulesets, compiled, &future);
 	free(future.rules);
 	return r < 0 ? r
-		     : map_put(bpf_map__fd(judging->judge->maps.judge), &zero,
+		     : map_put(bpf_map__fd(judging->judge->maps.living), &zero,
 			       &(struct dfw_judge_request){.config = future.config});
 }
 
