@@ -77,7 +77,7 @@ int dfw_judge(struct __sk_buff *skb)
 		return verdict.word;
 	if (flow_expired(config, flow, p->now_ns))
 		reason = DFW_REASON_TCP_NO_FLOW; /* the other profile has a shorter timeout */
-	else if (flow->on_change == DFW_ON_CHANGE_KEEP)
+	else if (flow_is_kept(flow, info))
 		reason = STEP_PASS;
 	else if (flow->on_change == DFW_ON_CHANGE_KILL)
 		reason = DFW_REASON_FLOW_KILLED;

@@ -500,7 +500,15 @@ static __always_inline int revalidate_view(struct packet *p, const struct dfw_vp
 		p->destination_port = dfw_asked_port(flow);
 		p->key.protocol = dfw_asked_protocol(&p->key, flow);
 	}
-	return spoof_flow_addresses(p, config);
+	return flow->on_change == DFW_ON_CHANGE_KEEP ? STEP_PASS : spoof_flow_addresses(p, config);
+}
+
+/* Only a block or a quarantine ends a flow of a rule with `on-change keep`. */
+static __always_inline bool flow_is_kept(const struct dfw_flow *flow,
+					 const struct dfw_rule_info *info)
+{
+	return flow->on_change == DFW_ON_CHANGE_KEEP &&
+	       !(info->flags & DFW_RULE_BUILT_IN && info->action == DFW_ACTION_DROP);
 }
 
 /* Returns PASSED if the rule keeps the flow, which then gets *helper for the service *port;
@@ -535,7 +543,7 @@ static __always_inline int revalidate_verdict(const struct dfw_flow_key *key,
 }
 
 /* Returns STEP_GO_ON if the rules must be asked; the packet then looks like the flow's first one.
- * Returns PASSED if the flow stays, or else the reason why it is gone. */
+ * Otherwise returns the reason why the flow is gone. */
 DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 {
 	struct dfw_flow *flow;
@@ -548,15 +556,6 @@ DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	config = vport_config(p->slot, p->bank);
 	if (!config)
 		return DFW_REASON_INTERNAL;
-	if (flow->on_change == DFW_ON_CHANGE_KEEP) {
-		reason = flow_hold(entry, &p->key);
-		if (reason)
-			return reason;
-		flow->rule_slot = NO_RULE_SLOT;
-		flow_stamp(p, flow);
-		flow_unlock(entry);
-		return STEP_PASS;
-	}
 	if (flow->on_change == DFW_ON_CHANGE_KILL) {
 		p->rule = flow->rule;
 		flow_remove(p, p->flags & PACKET_HALF_OPEN, DFW_REASON_FLOW_KILLED);
@@ -634,6 +633,15 @@ DFW_STEP int revalidate_end(struct packet *p, struct dfw_flow_entry *entry, int 
 	info = rule_info(config->ruleset[asker & 1], slot);
 	if (!info)
 		return DFW_REASON_INTERNAL;
+	if (flow_is_kept(flow, info)) {
+		reason = flow_hold(entry, &p->key);
+		if (reason)
+			return reason;
+		flow->rule_slot = NO_RULE_SLOT;
+		flow_stamp(p, flow);
+		flow_unlock(entry);
+		return STEP_PASS;
+	}
 	p->rule = info->id;
 	p->action = info->action;
 	p->log = info->flags & DFW_RULE_LOG;

@@ -295,8 +295,10 @@ int daemon_start(struct dfwd *d)
 		r = start_policy(d);
 	if (r == 0)
 		r = start_devices(d);
-	if (r == 0)
+	if (r == 0) {
 		rule_history_open(&d->vports);
+		rule_history_follow(&d->vports, d->realised.policy);
+	}
 	if (r == 0)
 		r = control_open(d);
 	if (r == 0)

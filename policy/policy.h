@@ -73,9 +73,9 @@ bool policy_is_void(const struct policy *policy);
 
 struct policy_vport;
 
-/* Adds probable mistakes to *notes: a tag that no vport has, a rule that matches no vport, a
- * missing default. If `vports` is NULL, the checks that need them are skipped. Returns 0, -ENOMEM
- * or -EEXIST (two vports have the same name). */
+/* Adds probable mistakes to *notes: a rule that has ended, a tag that no vport has, a rule that
+ * matches no vport, a missing default. If `vports` is NULL, the checks that need them are skipped.
+ * Returns 0, -ENOMEM or -EEXIST (two vports have the same name). */
 int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,
 		 struct policy_errors *notes);
 
@@ -92,10 +92,18 @@ struct policy_zones {
 int policy_check_zones(const struct policy *policy, const struct policy_zones *zones,
 		       struct policy_errors *errors);
 /* Selects for later compiles the rules whose `until`, `for` and `schedule` hold at `now`, in
- * seconds since 1970. `begin` is the time when the policy was applied; 0 keeps the previous value.
- * Returns whether the selection changed. In a new policy all rules are selected. */
-bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t begin,
+ * seconds since 1970. Every `for` counts from `start`; 0 keeps the starts. Returns whether the
+ * selection changed. In a new policy all rules are selected. */
+bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t start,
 		     int64_t now);
+/* Lets the `for` of the rule with this id count from `start`. Call policy_set_time() afterwards. */
+void policy_set_start(struct policy *policy, uint32_t id, int64_t start);
+/* Gives each `for` the start that it has in `previous`, if that has a rule of the same tier, name
+ * and duration, and selects the rules again. `previous` may be NULL. The other rules start at
+ * `now`; 0 keeps their starts and the time. Returns whether the selection changed. */
+bool policy_inherit_starts(struct policy *policy, const struct policy *previous, int64_t now);
+/* Selects all rules, for policy_diff() and policy_lint(): they judge all times from now on. */
+void policy_select_all(struct policy *policy);
 /* Returns when to call policy_set_time() again; INT64_MAX: never. */
 int64_t policy_next_time(const struct policy *policy);
 
@@ -128,12 +136,20 @@ struct policy_rule {
 	uint32_t id;
 	enum dfw_action action;
 	bool asked[DFW_DIRECTIONS]; /* the directions that it applies to */
+	int64_t duration;	    /* its `for` in seconds; 0: it has none */
+	int64_t start;		    /* when that duration began, in seconds since 1970 */
+	int64_t end;		    /* by `for` or `until`, likewise; INT64_MAX: never */
 };
 
 /* Gets the n-th rule (from 0) in the order of evaluation. Returns false after the last rule. */
 bool policy_nth_rule(const struct policy *policy, size_t n, struct policy_rule *rule);
 /* Finds a rule by id, including the built-in rules. Returns false if there is none. */
 bool policy_find_rule(const struct policy *policy, uint32_t id, struct policy_rule *rule);
+
+/* The action of the rule or default with this id. DFW_ACTION_NONE: there is none. */
+enum dfw_action policy_rule_action(const struct policy *policy, uint32_t id);
+/* The number of rules in the policy's text, without defaults and built-in rules. */
+size_t policy_nr_rules(const struct policy *policy);
 
 /* Stable id of a rule: FNV-1a (32 bit) over "tier/name"; 0 is never given. Collisions are an error
  * of policy_parse. */
@@ -150,8 +166,9 @@ const char *group_name(const struct group *group);
 /*
  * Every policy has these two groups, which get their members at run time. A built-in tier before
  * all others allows traffic from management addresses, and drops traffic from and to blocked
- * addresses.
+ * addresses. It also drops all other traffic of a vport with the tag POLICY_QUARANTINE.
  */
+#define POLICY_QUARANTINE "dfw-quarantine"
 #define POLICY_MANAGEMENT "dfw-management"
 #define POLICY_BLOCKED	  "dfw-blocked"
 #define POLICY_FIRST_TIER "dfw"

@@ -37,9 +37,9 @@ $(B)/san/tests.a: $(call san,$(TESTLIB))
 # selftests/unit/NAME.c becomes the test NAME, selftests/bpf/NAME.c the test bpf_NAME.
 names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
-PLAIN_TESTS := $(call unit,$(filter-out dfwd_remote,$(call names,unit)))
+PLAIN_TESTS := $(call unit,$(filter-out dfwd_remote dfwd_times,$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
-WORLD_TESTS := $(call unit,$(addprefix world_,hosts moves remote))
+WORLD_TESTS := $(call unit,$(addprefix world_,hosts moves remote times))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 

@@ -30,7 +30,8 @@
  *   remote-vports  memfd: {"vports": [{"name", "uuid", "host", "macs", "ips", "learned", "tags"}],
  *                  "hosts": ["b", ..], "whole": bool}. Vports of other hosts, for groups. dfwd
  *                  keeps the vports of hosts that are not in "hosts", unless "whole" is true.
- *   policy-check   memfd: the bundle. -EINVAL: "errors", lines
+ *   policy-check   memfd: the bundle -> memfd: {"started", "generation": the active one}.
+ *                  -EINVAL: "errors", lines
  *   policy-stage   {"generation"}, memfd: the bundle as in policy/GENERATION.json. "errors" as
  *                  above
  *   policy-flip    {"generation"} -> {"vports", "rules", "ago_us": the time since the flip}

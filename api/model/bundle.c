@@ -116,12 +116,51 @@ static int64_t applied_at(const json_t *bundle)
 	return text && strptime(text, "%Y-%m-%dT%H:%M:%SZ", &tm) ? timegm(&tm) : time(NULL);
 }
 
+#define START_KEY_LEN 160
+
+/* The key of a rule in "started". */
+static const char *start_key(const struct policy_rule *rule, char key[START_KEY_LEN])
+{
+	snprintf(key, START_KEY_LEN, "%s/%s for %llds", rule->tier, rule->name,
+		 (long long)rule->duration);
+	return key;
+}
+
+json_t *bundle_starts(const struct policy *policy)
+{
+	_cleanup_json_ json_t *starts = json_object();
+	char key[START_KEY_LEN];
+	struct policy_rule rule;
+
+	for (size_t i = 0; policy_nth_rule(policy, i, &rule); i++)
+		if (rule.duration &&
+		    json_object_set_new(starts, start_key(&rule, key), json_integer(rule.start)))
+			return NULL;
+	return TAKE_PTR(starts);
+}
+
+static void read_starts(const json_t *starts, struct policy *policy)
+{
+	char key[START_KEY_LEN];
+	struct policy_rule rule;
+
+	for (size_t i = 0; policy_nth_rule(policy, i, &rule); i++) {
+		json_int_t start = rule.duration ? json_number(starts, start_key(&rule, key)) : 0;
+
+		if (start > 0 && start <= UINT32_MAX)
+			policy_set_start(policy, rule.id, start);
+	}
+	policy_set_time(policy, &host_zones, 0, time(NULL));
+}
+
 int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_errors *errors)
 {
 	int r = policy_check_zones(*policy, &host_zones, errors);
 
 	if (r == 0) {
 		policy_set_time(*policy, &host_zones, applied_at(bundle), time(NULL));
+		if (json_object_size(json_object_get(bundle, "started")))
+			read_starts(json_object_get(bundle, "started"), *policy);
 		return 0;
 	}
 	policy_free(*policy);

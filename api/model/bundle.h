@@ -15,8 +15,13 @@
 #define BUNDLE_FORM_TEXT "a policy must be {\"main\": NAME, \"files\": [{\"name\", \"text\"}]}"
 
 /* Parses a bundle like policy_parse(); -EBADMSG: the bundle is malformed. Timed rules are evaluated
- * for the current time. The policy counts as applied at "applied_at", by default now. */
+ * for the current time. A `for` counts from its entry in "started", or else from "applied_at", or
+ * else from now. */
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
+
+/* Returns the member "started" for the policy's bundle: {"TIER/RULE for SECONDSs": seconds since
+ * 1970}. It is part of the generation, so all hosts count from the same time. NULL: no memory. */
+json_t *bundle_starts(const struct policy *policy);
 
 /* Evaluates the timed rules of a policy that was parsed in another way. For an unknown time zone,
  * frees the policy and returns -EINVAL. */

@@ -179,7 +179,12 @@ char *drop_advice(const json_t *drop)
 	struct seen seen = {};
 	uint32_t reason = examine_drop(drop, reason_of(drop), &seen);
 
-	/* In the built-in first tier, only the group of `block` drops packets. */
+	if (rule && strstr(rule, POLICY_FIRST_TIER "/quarantine-") == rule)
+		return fill_in("the vport is in quarantine: `dfwctl unquarantine VPORT` ends it",
+			       &seen);
+	if (rule && strstr(rule, POLICY_FIRST_TIER "/blocked-vm-") == rule)
+		set_seen_text(seen.address, json_text(drop, strstr(rule, "-in") ? "dst" : "src"));
+	/* The other drops of the built-in tier are those of `block`. */
 	if (rule && strncmp(rule, POLICY_FIRST_TIER "/", strlen(POLICY_FIRST_TIER "/")) == 0)
 		return fill_in("the address is blocked: `dfwctl unblock ADDR` removes the block",
 			       &seen);

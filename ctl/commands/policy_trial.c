@@ -54,7 +54,8 @@ static enum exit_status add_previous(const struct invocation *call, json_t *pend
 				json_object_get(json_object_get(active, "confirm"), "former"));
 	else
 		json_object_set_new(pending, "former",
-				    json_pack("{s:O, s:O*, s:O, s:O}", "generation",
+				    json_pack("{s:O*, s:O, s:O*, s:O, s:O}", "started",
+					      json_object_get(active, "started"), "generation",
 					      json_object_get(active, "generation"), "applied_at",
 					      json_object_get(active, "applied_at"), "main",
 					      json_object_get(active, "main"), "files",

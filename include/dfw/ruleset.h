@@ -108,6 +108,7 @@ enum dfw_rule_flag {
 	DFW_RULE_DEFAULT = 1 << 2,	/* applies when no rule matches */
 	DFW_RULE_LIMIT_SOURCE = 1 << 3, /* new_flows applies per remote address */
 	DFW_RULE_HELPERS = 1 << 4,	/* its flows to some ports have a helper: `helpers` */
+	DFW_RULE_BUILT_IN = 1 << 5,	/* its drop also ends flows of `on-change keep` */
 	DFW_RULE_NAMES = 1 << 7,	/* it asks for names of hosts, see <dfw/name.h> */
 };
 

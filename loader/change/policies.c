@@ -64,14 +64,13 @@ static int activate_generation(struct policies *policies, struct new_generation 
 	}
 	applied->generation = new->number;
 	applied->vports = policies->realised->vports->nr;
-	applied->rules = revision_rules(revision);
 	applied->took = *revision_took(revision);
 	return store_commit(&policies->store, new);
 }
 
 /* Adopts the policy once the kernel has it, even if the last step on disk has failed. */
 static void take_policy(struct policies *policies, struct policy **policy, const char *cause,
-			const char *object, const struct applied *applied)
+			const char *object, struct applied *applied)
 {
 	if (!applied->generation) {
 		leave_out_again(policies->realised);
@@ -79,6 +78,7 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 	}
 	policy_free(policies->realised->policy);
 	policies->realised->policy = TAKE_PTR(*policy);
+	applied->rules = policy_nr_rules(policies->realised->policy);
 	strcpy(policies->realised->policy_object, object);
 	groups_settle(policies->realised);
 	report_policy(policies, cause, applied);
@@ -101,6 +101,32 @@ static int parse_bundle(const json_t *bundle, struct policy **policy, struct pol
 	if (r == -EBADMSG)
 		fail(r, BUNDLE_FORM_TEXT);
 	return r;
+}
+
+/* Decides since when each `for` of a new generation counts, and records that in the bundle. A rule
+ * keeps the start that it has in the active policy, or else in the target of a rollback. */
+static int settle_starts(const struct policies *policies, json_t *bundle, const char *cause,
+			 struct policy *policy)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *starts = bundle_starts(policy), *saved = NULL;
+	struct policy *target = NULL;
+	unsigned int generation;
+
+	if (json_object_size(starts) && cause &&
+	    sscanf(cause, "rollback to %9u", &generation) == 1) {
+		/* A rollback starts no rule: one with an unknown start counts as ended. */
+		if (!json_object_get(bundle, "started"))
+			policy_set_time(policy, &host_zones, 1, time(NULL));
+		if (store_load(&policies->store, generation, &saved) == 0 &&
+		    bundle_parse(saved, &target, &errors) == 0)
+			policy_inherit_starts(policy, target, 0);
+		policy_free(target);
+	}
+	policy_inherit_starts(policy, policies->realised->policy, 0);
+	if (!starts || json_object_set_new(bundle, "started", bundle_starts(policy)) < 0)
+		return fail_errno(-ENOMEM, "the policy");
+	return 0;
 }
 
 static int prepare_policy(struct realised *realised, const struct policy *policy,
@@ -135,7 +161,7 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_json_ json_t *bundle = NULL;
 	struct policy *policy = NULL;
-	struct new_generation new;
+	struct new_generation new = {};
 	uint64_t begin = monotonic_ns();
 	int r = begin_confirm(given, &bundle);
 
@@ -149,7 +175,9 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	if (r < 0)
 		return r;
 	include_all(policies->realised->vports);
-	r = store_begin(&policies->store, 0, bundle, cause, &new);
+	r = settle_starts(policies, bundle, cause, policy);
+	if (r == 0)
+		r = store_begin(&policies->store, 0, bundle, cause, &new);
 	if (r == 0)
 		r = prepare_policy(policies->realised, policy, new.number, &revision, errors);
 	if (r == 0)
@@ -206,8 +234,9 @@ bool policies_active(const struct policies *policies, const json_t *bundle, stru
 
 /* ---- In a cluster ---------------------------------------------------------------------------- */
 
-int policies_check(struct realised *realised, const json_t *bundle, struct policy_errors *errors)
+int policies_check(struct policies *policies, json_t *bundle, struct policy_errors *errors)
 {
+	struct realised *realised = policies->realised;
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct policy *policy = NULL;
 	int r = parse_bundle(bundle, &policy, errors);
@@ -215,7 +244,12 @@ int policies_check(struct realised *realised, const json_t *bundle, struct polic
 	if (r < 0)
 		return r;
 	include_all(realised->vports);
-	r = prepare_policy(realised, policy, 0, &revision, errors);
+	/* The host that wrote a generation has settled its starts, unless it runs release 0.2. */
+	if (!json_object_get(bundle, "object") ||
+	    (!json_object_get(bundle, "started") && bundle_meant(bundle) == bundle))
+		r = settle_starts(policies, bundle, json_text(bundle, "cause"), policy);
+	if (r == 0)
+		r = prepare_policy(realised, policy, 0, &revision, errors);
 	leave_out_again(realised);
 	policy_free(policy);
 	return r;
@@ -236,7 +270,7 @@ int policies_prepare(struct policies *policies, uint32_t generation, const json_
 	int r = begin_confirm(given, &bundle);
 
 	if (r == 0)
-		r = policies_check(policies->realised, bundle, errors);
+		r = policies_check(policies, bundle, errors);
 	if (r < 0)
 		return r;
 	policies_unstage(policies);
@@ -266,6 +300,7 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 		return fail(-ESTALE, "policy generation %u is not staged here", generation);
 	}
 	include_all(policies->realised->vports);
+	policy_set_time(policies->prepared.policy, &host_zones, 0, time(NULL));
 	r = prepare_policy(policies->realised, policies->prepared.policy, generation, &revision,
 			   errors);
 	if (r == 0)

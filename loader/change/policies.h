@@ -52,9 +52,9 @@ void policies_tick(struct policies *policies);
 void policies_follow_time(struct realised *realised);
 
 /* policies_apply in steps, for a cluster's generation. policies_check tests whether this host would
- * accept it. policies_prepare does all work that can be done in advance. policies_flip activates
- * it; -ESTALE: that generation is not prepared. */
-int policies_check(struct realised *realised, const json_t *bundle, struct policy_errors *errors);
+ * accept it, and adds "started" to the bundle. policies_prepare does all work that can be done in
+ * advance. policies_flip activates it; -ESTALE: that generation is not prepared. */
+int policies_check(struct policies *policies, json_t *bundle, struct policy_errors *errors);
 int policies_prepare(struct policies *policies, uint32_t generation, const json_t *bundle,
 		     struct policy_errors *errors);
 int policies_flip(struct policies *policies, uint32_t generation, struct applied *applied,

@@ -26,7 +26,6 @@
 #include "policies.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
-#include "api/model/zones.h"
 
 #define MAX_SAMPLES  3
 #define MAX_ROWS     (2 * DFW_MAX_DIFFERENCES) /* the kernel's rows, and rows of flows */
@@ -150,8 +149,10 @@ int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_
 	struct beside beside = {};
 	int r = bundle_parse(bundle, &policy, errors);
 
-	if (r == 0)
+	if (r == 0) {
+		policy_inherit_starts(policy, realised->policy, 0);
 		r = load_beside(realised, policy, &beside, errors);
+	}
 	if (r == 0)
 		r = add_endings(realised, &beside, false, result);
 	beside_free(&beside);
@@ -333,6 +334,7 @@ static int try(struct realised *realised, const json_t *bundle, time_t staged_at
 		return fail(r, BUNDLE_FORM_TEXT);
 	if (r < 0)
 		return r;
+	policy_inherit_starts(policy, realised->policy, 0);
 	r = realise_staged_policy(realised, policy, errors);
 	if (r < 0) {
 		policy_free(policy);
@@ -472,7 +474,7 @@ static int go_on(struct realised *realised, struct policy_errors *errors)
 static int refresh_staged_policy(struct realised *realised, struct policy_errors *errors)
 {
 	staged.looked = time(NULL);
-	if (!policy_set_time(staged.policy, &host_zones, 0, staged.looked) &&
+	if (!policy_inherit_starts(staged.policy, realised->policy, staged.looked) &&
 	    memcmp(&staged.revision, &realised->revision, sizeof(realised->revision)) == 0)
 		return 0;
 	read_differences(realised);

@@ -383,7 +383,17 @@ static int read_ruleset_infos(const struct object *object, uint32_t index,
 	return 0;
 }
 
-int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids, uint32_t *nr)
+uint64_t ruleset_actions(const struct dfw_rule_info *rules, uint32_t nr)
+{
+	uint64_t hash = 0;
+
+	for (uint32_t i = 0; i < nr; i++)
+		hash = hash_bytes(hash, &rules[i].action, sizeof(rules[i].action));
+	return hash;
+}
+
+int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids, uint32_t *nr,
+		     uint64_t *actions)
 {
 	_cleanup_free_ struct dfw_rule_info *infos = NULL;
 	int r = read_ruleset_infos(object, index, &infos, nr);
@@ -395,6 +405,7 @@ int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids
 		return -ENOMEM;
 	for (uint32_t i = 0; i < *nr; i++)
 		(*ids)[i] = infos[i].id;
+	*actions = ruleset_actions(infos, *nr);
 	return 0;
 }
 

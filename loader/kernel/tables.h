@@ -71,7 +71,10 @@ int decisions_last_serial(const struct object *object, uint32_t *serial);
 int ruleset_renew(const struct object *object, uint32_t index, uint32_t serial);
 
 /* Stable ids of a rule set's rules, the default's last, and their number; *ids is malloc'd. */
-int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids, uint32_t *nr);
+int ruleset_rule_ids(const struct object *object, uint32_t index, uint32_t **ids, uint32_t *nr,
+		     uint64_t *actions);
+/* A hash of the actions of `nr` rules, as in `actions` above. */
+uint64_t ruleset_actions(const struct dfw_rule_info *rules, uint32_t nr);
 
 /* Open the maps at an index, for changes in place. Each returns an fd. */
 int table_exact_open(const struct object *object, uint32_t index);

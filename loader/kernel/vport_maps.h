@@ -45,6 +45,7 @@ struct vport {
 	bool sized;	 /* its maps have the sizes that its profile gives them */
 	struct dfw_vport_config config;	  /* the active bank's */
 	struct dfw_rule_total_key *rules; /* config.hits_count, ordered as the `hits` map */
+	uint64_t actions[DFW_DIRECTIONS]; /* see ruleset_actions() */
 	int state;			  /* fd of its `state` map */
 	/* Creation time, CLOCK_MONOTONIC; 0: reopened. Earlier, the slot was another vport's. */
 	uint64_t made_ns;

@@ -39,6 +39,7 @@ int addition_create(const struct realised *realised, struct vport_spec **spec, u
 	if (r < 0)
 		return r;
 	(*vport)->rules = TAKE_PTR(rules);
+	memcpy((*vport)->actions, installed.actions, sizeof(installed.actions));
 	(*vport)->same_banks = true;
 	return 0;
 }

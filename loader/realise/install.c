@@ -247,6 +247,8 @@ int stage_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 		const struct compiled_ruleset *ruleset =
 			&tables->rulesets[vport->ruleset[direction]];
 
+		installed->actions[direction] =
+			ruleset_actions(ruleset->rules, ruleset->header.nr_rules + 1);
 		for (uint32_t i = 0; i <= ruleset->header.nr_rules; i++) {
 			installed->rules[next++] = (struct dfw_rule_total_key){
 				.rule = ruleset->rules[i].id, .direction = direction};
@@ -281,6 +283,7 @@ static int fill_vport(struct revision *revision, size_t i)
 	installed->same_config = memcmp(config, &vport->config, sizeof(*config)) == 0;
 	installed->same_rules =
 		vport->config.hits_count == config->hits_count &&
+		memcmp(vport->actions, installed->actions, sizeof(vport->actions)) == 0 &&
 		memcmp(vport->config.hits_base, config->hits_base, sizeof(config->hits_base)) ==
 			0 &&
 		(config->hits_count == 0 ||

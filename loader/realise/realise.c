@@ -9,6 +9,7 @@
 #include "loader/state/group_list.h"
 #include "loader/state/vports.h"
 #include "loader/state/wanted.h"
+#include "loader/state/rule_history.h"
 #include "log.h"
 #include "realise.h"
 #include "revision.h"
@@ -217,6 +218,7 @@ static void settle_vport(struct realised *realised, struct vport *vport,
 	vport->same_banks = installed->same_config && installed->same_rules;
 	vport->config = installed->config;
 	vport->rules = TAKE_PTR(installed->rules);
+	memcpy(vport->actions, installed->actions, sizeof(vport->actions));
 	if (!installed->same_rules) {
 		_cleanup_close_ int hits =
 			map_open_inner(realised->object->hits.fd,
@@ -250,6 +252,8 @@ static void settle(struct revision *revision)
 		settle_vport(realised, revision->wanted[i].vport, &revision->installed[i]);
 	if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
+	if (revision->policy != realised->policy)
+		rule_history_follow(realised->vports, revision->policy);
 }
 
 static void take_specs(struct revision *revision)

@@ -58,8 +58,6 @@ const struct dfw_profile *revision_profile(const struct revision *revision, size
 /* Sets the vport of wanted[index], if it was created after revision_prepare. */
 void revision_set_vport(struct revision *revision, size_t index, struct vport *vport);
 const struct took *revision_took(const struct revision *revision);
-/* Counts the rules of all vports in both directions, without the defaults. */
-size_t revision_rules(const struct revision *revision);
 
 /* Leaves the kernel untouched if nothing differs. Errors are logged. */
 int revision_commit(struct revision *revision);

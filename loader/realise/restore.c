@@ -42,6 +42,7 @@ struct found {
 	struct rule_ids {
 		uint32_t *ids; /* NULL: not read yet */
 		uint32_t nr;
+		uint64_t actions;
 	} rulesets[DFW_MAX_RULESETS];
 };
 
@@ -75,7 +76,8 @@ static int read_found_rules(const struct object *object, struct found *found,
 		if (index >= DFW_MAX_RULESETS)
 			return -EBADMSG;
 		set = &found->rulesets[index];
-		r = set->ids ? 0 : ruleset_rule_ids(object, index, &set->ids, &set->nr);
+		r = set->ids ? 0
+			     : ruleset_rule_ids(object, index, &set->ids, &set->nr, &set->actions);
 		if (r < 0)
 			return r;
 		if (set->nr > config->hits_count - config->hits_base[direction])
@@ -133,6 +135,8 @@ static int restore_vport(struct realised *realised, struct found *found, struct 
 
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot read its rules", vport->spec->name);
+	for (int i = 0; i < DFW_DIRECTIONS && vport->config.hits_count; i++)
+		vport->actions[i] = found->rulesets[vport->config.ruleset[i]].actions;
 	if (found->pin_is_active[vport->slot] &&
 	    (!vport->installed || hits_pin_is_active(realised, vport)))
 		return 0;

@@ -48,19 +48,6 @@ const struct took *revision_took(const struct revision *revision)
 	return &revision->took;
 }
 
-size_t revision_rules(const struct revision *revision)
-{
-	size_t rules = 0;
-
-	for (size_t i = 0; i < revision->nr; i++)
-		for (int direction = 0; revision->of_vport[i] && direction < DFW_DIRECTIONS;
-		     direction++)
-			rules += revision_tables(revision)
-					 ->rulesets[revision->of_vport[i]->ruleset[direction]]
-					 .header.nr_rules;
-	return rules;
-}
-
 bool revision_has_prefix(const struct revision *revision, const struct vport_spec *spec,
 			 const struct policy_prefix *prefix)
 {

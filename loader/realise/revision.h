@@ -12,6 +12,7 @@
 struct installed_vport {
 	struct dfw_vport_config config;
 	struct dfw_rule_total_key *rules;
+	uint64_t actions[DFW_DIRECTIONS];
 	bool same_config; /* the active config map is reused */
 	bool same_rules;  /* the active `hits` map is reused, with its counts */
 };

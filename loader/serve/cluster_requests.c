@@ -36,7 +36,12 @@ static int serve_cluster_check(struct dfwd *d, const struct link_packet *packet,
 	_cleanup_json_ json_t *bundle = NULL;
 	int r = read_bundle(packet, &bundle);
 
-	return r < 0 ? r : policies_check(&d->realised, bundle, &reply->errors);
+	if (r == 0)
+		r = policies_check(&d->policies, bundle, &reply->errors);
+	if (r == 0)
+		reply->text = json_pack("{s:O, s:I}", "started", json_object_get(bundle, "started"),
+					"generation", (json_int_t)d->policies.store.active);
+	return r;
 }
 
 static int serve_cluster_prepare(struct dfwd *d, const struct link_packet *packet,

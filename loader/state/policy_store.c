@@ -160,13 +160,14 @@ static json_t *generation_json(uint32_t number, const json_t *bundle, const char
 	const char *at = json_text(bundle, "applied_at");
 	char now[32];
 
-	return json_pack("{s:I, s:s, s:s, s:O*, s:O*, s:O, s:O, s:O*, s:O*}", "generation",
+	return json_pack("{s:I, s:s, s:s, s:O*, s:O*, s:O, s:O, s:O*, s:O*, s:O*}", "generation",
 			 (json_int_t)number, "applied_at", at ? at : time_text(time(NULL), now),
 			 "cause", cause, "who", json_object_get(bundle, "who"), "comment",
 			 json_object_get(bundle, "comment"), "main",
 			 json_object_get(bundle, "main"), "files", json_object_get(bundle, "files"),
 			 "object", json_object_get(bundle, "object"), "confirm",
-			 json_object_get(bundle, "confirm"));
+			 json_object_get(bundle, "confirm"), "started",
+			 json_object_get(bundle, "started"));
 }
 
 static int prepare_active(const struct policy_store *store, uint32_t number,

@@ -30,6 +30,7 @@ struct counts {
 
 struct history_entry {
 	struct dfw_rule_total_key rule;
+	uint8_t action;	      /* the counts are of this action; 0: not known yet */
 	int64_t since;	      /* when the rule appeared */
 	struct counts gone;   /* counts that the kernel no longer has */
 	struct counts now;    /* the kernel's counts in the last round; a reboot clears them */
@@ -162,12 +163,13 @@ static void save(const struct instance *instance)
 	for (size_t i = 0; i < history.nr; i++) {
 		const struct history_entry *entry = &history.entries[i];
 
-		json_array_append_new(rules, json_pack("{s:I, s:s, s:I, s:o*, s:o*}", "id",
-						       (json_int_t)entry->rule.rule, "direction",
-						       direction_name(entry->rule.direction),
-						       "since", (json_int_t)entry->since, "gone",
-						       counts_json(&entry->gone), "now",
-						       counts_json(&entry->now)));
+		json_array_append_new(rules,
+				      json_pack("{s:I, s:s, s:i, s:I, s:o*, s:o*}", "id",
+						(json_int_t)entry->rule.rule, "direction",
+						direction_name(entry->rule.direction), "action",
+						entry->action, "since", (json_int_t)entry->since,
+						"gone", counts_json(&entry->gone), "now",
+						counts_json(&entry->now)));
 	}
 	json = json_pack("{s:O}", "rules", rules);
 	text = json ? json_dumps(json, JSON_COMPACT) : NULL;
@@ -294,6 +296,41 @@ static void end_round(const struct instance *instance, const struct policy *poli
 	begin_round();
 }
 
+void rule_history_follow(const struct vports *vports, const struct policy *policy)
+{
+	_cleanup_free_ struct dfw_rule_total_key *changed = NULL;
+	size_t nr = 0;
+
+	if (!history.open || !policy)
+		return;
+	want_rules(policy);
+	entry_of_rule(&(struct dfw_rule_total_key){policy_rule_id("default", "in"), DFW_IN});
+	entry_of_rule(&(struct dfw_rule_total_key){policy_rule_id("default", "out"), DFW_OUT});
+	changed = calloc(history.nr + 1, sizeof(*changed));
+	for (size_t i = 0; changed && i < history.nr; i++) {
+		struct history_entry *entry = &history.entries[i];
+		const uint8_t action = (uint8_t)policy_rule_action(policy, entry->rule.rule);
+
+		if (!action || action == entry->action)
+			continue;
+		if (entry->action) {
+			changed[nr++] = entry->rule;
+			*entry = (struct history_entry){.rule = entry->rule, .since = now_ms()};
+		}
+		entry->action = action;
+		history.unsaved = true;
+	}
+	for (size_t i = 0; nr && i < vports->nr; i++) {
+		_cleanup_close_ int totals =
+			vport_open_map(vports->object, vports->list[i], "rule_totals");
+
+		for (size_t k = 0; totals >= 0 && k < nr; k++)
+			map_remove(totals, &changed[k]);
+	}
+	if (nr)
+		save(vports->instance);
+}
+
 void rule_history_take(const struct object *object, const struct vport *vport)
 {
 	if (!history.open)
@@ -345,6 +382,7 @@ void rule_history_open(const struct vports *vports)
 
 		if (!entry)
 			continue;
+		entry->action = (uint8_t)json_number(rule, "action");
 		entry->since = json_number(rule, "since");
 		entry->gone = read_counts(json_object_get(rule, "gone"));
 		entry->now = read_counts(json_object_get(rule, "now"));

@@ -16,6 +16,9 @@ struct vports;
 /* Reads the file. Call it once the policy and vports exist. After an error, which is logged, the
  * history starts empty. */
 void rule_history_open(const struct vports *vports);
+/* Call it when a policy has become active, and after rule_history_open(). Forgets the hits of each
+ * rule that has another action than when it was last seen, here and in the vports' totals. */
+void rule_history_follow(const struct vports *vports, const struct policy *policy);
 /* Called each second. Reads some vports, and writes the file after a full round. */
 void rule_history_tick(const struct vports *vports, const struct policy *policy);
 /* Saves a vport's hits before its maps are removed. */

@@ -797,20 +797,12 @@ static void list_tier(struct compiler *compiler, const struct tier *tier)
 	for (size_t i = 0; i < tier->rules.nr; i++) {
 		const struct rule *rule = tier->rules.items[i];
 
-		if (rule->off)
+		if (rule->off || (tier == compiler->policy->first && !rule->applied_to.nr &&
+				  !compiler->built_in_groups))
 			continue;
 		compiler->rules[compiler->nr_rules] = rule;
 		compiler->matches[compiler->nr_rules++].rule = rule;
 	}
-}
-
-/* The built-in tier is compiled only while one of its groups has members. */
-static bool asks_first(const struct compiler *compiler)
-{
-	for (size_t i = 0; i < compiler->nr_members; i++)
-		if (compiler->members[i].group->built_in)
-			return true;
-	return false;
 }
 
 static int list_rules(struct compiler *compiler)
@@ -822,8 +814,9 @@ static int list_rules(struct compiler *compiler)
 	compiler->rules = arena_alloc(&compiler->arena, max * sizeof(*compiler->rules));
 	if (!compiler->matches || !compiler->rules)
 		return -ENOMEM;
-	if (asks_first(compiler))
-		list_tier(compiler, policy->first);
+	for (size_t i = 0; i < compiler->nr_members; i++)
+		compiler->built_in_groups |= compiler->members[i].group->built_in;
+	list_tier(compiler, policy->first);
 	for (size_t i = 0; i < policy->tiers.nr; i++)
 		list_tier(compiler, policy->tiers.items[i]);
 	return 0;
@@ -831,10 +824,7 @@ static int list_rules(struct compiler *compiler)
 
 bool compiled_knows(const struct compiled *compiled, const struct group *group)
 {
-	const struct compiler *compiler = compiled->compiler;
-
-	return !group->built_in ||
-	       (compiler->nr_rules && compiler->rules[0]->tier == compiler->policy->first);
+	return !group->built_in || compiled->compiler->built_in_groups;
 }
 
 static int compile_policy(struct compiler *compiler)

@@ -160,6 +160,7 @@ struct compiler {
 	size_t nr_vports;
 	const struct policy_member *members;
 	size_t nr_members;
+	bool built_in_groups; /* they have members; otherwise their rules are left out */
 	struct policy_errors *errors;
 	struct arena arena;   /* lasts as long as the tables */
 	struct arena scratch; /* freed after the compile */

@@ -128,6 +128,20 @@ static void look_at_rule(struct notes *notes, const struct rule *rule)
 
 /* ---- The whole ------------------------------------------------------------------------------- */
 
+static void look_at_end(struct notes *notes, const struct rule *rule)
+{
+	const int64_t end = rule_end(rule);
+	char text[UTC_TEXT_LEN];
+
+	if (end > notes->policy->now)
+		return;
+	add_note(notes, &rule->place, "rule '%s' has ended at %s and is not active%s", rule->name,
+		 utc_text(end, text),
+		 end == rule->times->start + (int64_t)(rule->times->for_ns / 1000000000)
+			 ? "; another name or duration starts it again"
+			 : "");
+}
+
 static const struct place *main_place(const struct policy *policy)
 {
 	static const struct place nowhere = {.file = ""};
@@ -164,6 +178,9 @@ int policy_notes(const struct policy *policy, const struct policy_vport *vports,
 	size_t again;
 	int r = 0;
 
+	for (size_t i = 0; i < policy->tiers.nr; i++)
+		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++)
+			look_at_end(&notes, policy->tiers.items[i]->rules.items[j]);
 	look_at_defaults(&notes);
 	if (vports)
 		r = vport_bitmaps_init(&notes.vports, &notes.arena, policy, vports, nr, &again);

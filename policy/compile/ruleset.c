@@ -514,6 +514,7 @@ static int build_infos(struct builder *builder, const struct policy *policy)
 		info->flags = (uint8_t)((rule->log ? DFW_RULE_LOG : 0) |
 					(rule->stateless ? DFW_RULE_STATELESS : 0) |
 					(rule->limit_per_source ? DFW_RULE_LIMIT_SOURCE : 0) |
+					(rule->tier == policy->first ? DFW_RULE_BUILT_IN : 0) |
 					(rule->names ? DFW_RULE_NAMES : 0) |
 					(rule->traffic->helpers[0].kind ? DFW_RULE_HELPERS : 0));
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));

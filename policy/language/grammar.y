@@ -621,6 +621,11 @@ services:
 
 default:
   DEFAULT direction action log	{ build_default(PARSER, &@1, $2, $3, $4); }
+| DEFAULT action log
+	{
+		if (build_default(PARSER, &@1, DFW_IN, $2, $3))
+			build_default(PARSER, &@1, DFW_OUT, $2, $3);
+	}
 ;
 
 log:

@@ -196,7 +196,9 @@ struct rule_times {
 	const char *until_zone; /* "Europe/Berlin" */
 	struct tm until;	/* local time in that zone */
 	const char *for_text;
-	uint64_t for_ns; /* since the policy was applied */
+	uint64_t for_ns;
+	int64_t start; /* when `for` began, in seconds since 1970 */
+	int64_t end;   /* by `for` or `until`, whichever is sooner; see policy_set_time() */
 	const char *schedule_text;
 	const char *schedule_zone;
 	struct {
@@ -318,11 +320,22 @@ struct policy {
 	struct default_rule defaults[DFW_DIRECTIONS];
 	struct rule **rules_by_id; /* sorted */
 	size_t nr_rules;
-	struct tier *first; /* built in; comes before all others while its groups have members */
-	bool timed;	    /* some rules hold only at times, see policy_set_time() */
-	int64_t begin;
+	struct tier *first;		  /* built in; comes before all others */
+	bool timed;			  /* some rules hold only at times, see policy_set_time() */
+	const struct policy_zones *zones; /* as given to policy_set_time(); NULL: not called */
+	int64_t now;
 	int64_t next;
 };
+
+/* Finds a rule by its id, including the built-in rules. NULL: there is none. */
+struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id);
+/* When the rule ends, in seconds since 1970. INT64_MAX: never. */
+int64_t rule_end(const struct rule *rule);
+/* Whether the rule's schedule includes this local time. */
+bool schedule_includes(const struct rule_times *times, const struct tm *local);
+/* Writes "2026-12-24 18:00:00 UTC" into `text`, and returns it. */
+#define UTC_TEXT_LEN 32
+const char *utc_text(int64_t time, char text[UTC_TEXT_LEN]);
 
 /* Fills *complete with the named profile (NULL: "default") and its defaults. Returns 0 or
  * -ENOENT. */

@@ -89,16 +89,24 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 }
 
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
- * or reuse their names. */
+ * or reuse their names. At the local end `any` means only the VM's own addresses, so a quarantine
+ * also names all others. It holds even for a VM that has a management address. */
 static void add_first_tier(struct resolver *resolver)
 {
-	static const char text[] = "group " POLICY_MANAGEMENT " { }\n"
-				   "group " POLICY_BLOCKED " { }\n"
-				   "tier " POLICY_FIRST_TIER " {\n"
-				   "management: allow from " POLICY_MANAGEMENT "\n"
-				   "blocked-in: drop in from " POLICY_BLOCKED "\n"
-				   "blocked-out: drop out to " POLICY_BLOCKED "\n"
-				   "}\n";
+	static const char text[] =
+		"group " POLICY_MANAGEMENT " { }\n"
+		"group " POLICY_BLOCKED " { }\n"
+		"tier " POLICY_FIRST_TIER " {\n"
+		"quarantine-out: drop out from any, 0.0.0.0/0, ::/0 applied-to "
+		"tag " POLICY_QUARANTINE "\n"
+		"management: allow from " POLICY_MANAGEMENT "\n"
+		"quarantine-in: drop in to any, 0.0.0.0/0, ::/0 applied-to tag " POLICY_QUARANTINE
+		"\n"
+		"blocked-in: drop in from " POLICY_BLOCKED "\n"
+		"blocked-out: drop out to " POLICY_BLOCKED "\n"
+		"blocked-vm-in: drop in to " POLICY_BLOCKED "\n"
+		"blocked-vm-out: drop out from " POLICY_BLOCKED "\n"
+		"}\n";
 	struct policy *policy = resolver->policy;
 	size_t tiers = policy->tiers.nr, groups = policy->groups.nr;
 

@@ -380,7 +380,7 @@ int policy_to_text(const struct policy *policy, char **text)
 	return finish_text(out, &buffer, text);
 }
 
-static const struct rule *find_rule(const struct policy *policy, uint32_t id)
+struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
 {
 	size_t low = 0, high = policy->nr_rules;
 
@@ -411,12 +411,31 @@ static void tell_rule(const struct rule *rule, struct policy_rule *told)
 		.action = rule->action,
 		.asked = {[DFW_IN] = rule->direction != RULE_OUT,
 			  [DFW_OUT] = rule->direction != RULE_IN},
+		.duration = rule->times ? (int64_t)(rule->times->for_ns / 1000000000) : 0,
+		.start = rule->times ? rule->times->start : 0,
+		.end = rule_end(rule),
 	};
+}
+
+size_t policy_nr_rules(const struct policy *policy)
+{
+	return policy->nr_rules;
+}
+
+enum dfw_action policy_rule_action(const struct policy *policy, uint32_t id)
+{
+	const struct rule *rule = policy_rule_by_id(policy, id);
+	const bool in = id == policy_rule_id("default", "in");
+	const struct default_rule *fallback = &policy->defaults[in ? DFW_IN : DFW_OUT];
+
+	if (in || id == policy_rule_id("default", "out"))
+		return fallback->given ? fallback->action : DFW_ACTION_DROP;
+	return rule ? rule->action : DFW_ACTION_NONE;
 }
 
 bool policy_find_rule(const struct policy *policy, uint32_t id, struct policy_rule *found)
 {
-	const struct rule *rule = find_rule(policy, id);
+	const struct rule *rule = policy_rule_by_id(policy, id);
 
 	if (rule)
 		tell_rule(rule, found);
@@ -443,7 +462,7 @@ bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 		uint8_t protocol;
 	} parts[] = {{DFW_L4_TCP, 6},	 {DFW_L4_UDP, 17},  {DFW_L4_SCTP, 132}, {DFW_L4_ICMP, 1},
 		     {DFW_L4_ICMP6, 58}, {DFW_L4_OTHER, 0}, {DFW_L4_VALUES, 0}};
-	const struct rule *rule = find_rule(policy, rule_id);
+	const struct rule *rule = policy_rule_by_id(policy, rule_id);
 	const struct traffic *traffic = rule ? rule->traffic : NULL;
 	uint32_t value, part = 0;
 
@@ -464,7 +483,7 @@ bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 
 int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
 {
-	const struct rule *rule = find_rule(policy, rule_id);
+	const struct rule *rule = policy_rule_by_id(policy, rule_id);
 	bool in = rule_id == policy_rule_id("default", "in");
 	char *buffer = NULL;
 	size_t bytes = 0;

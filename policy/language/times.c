@@ -235,59 +235,98 @@ static void keep_sooner(int64_t *next, int64_t time)
 		*next = time;
 }
 
-static bool in_schedule(const struct rule_times *times, const struct policy_zones *zones,
-			int64_t now, int64_t *next)
+bool schedule_includes(const struct rule_times *times, const struct tm *local)
 {
-	struct tm local;
-
-	if (!times->schedule.nr)
-		return true;
-	/* Clocks shift by whole minutes, so a check every minute is always right. */
-	keep_sooner(next, now - now % 60 + 60);
-	zones->local(times->schedule_zone, now, &local);
 	for (size_t i = 0; i < times->schedule.nr; i++)
-		if (in_hours(&times->schedule.items[i], &local))
+		if (in_hours(&times->schedule.items[i], local))
 			return true;
 	return false;
 }
 
-static bool before_end(int64_t end, int64_t now, int64_t *next)
+int64_t rule_end(const struct rule *rule)
 {
-	if (now < end)
-		keep_sooner(next, end);
-	return now < end;
+	return rule->times && rule->times->end ? rule->times->end : INT64_MAX;
 }
 
-static bool holds_at(const struct rule_times *times, const struct policy_zones *zones,
-		     int64_t begin, int64_t now, int64_t *next)
+const char *utc_text(int64_t time, char text[UTC_TEXT_LEN])
 {
-	if (times->until_text &&
-	    !before_end(zones->time(times->until_zone, &times->until), now, next))
-		return false;
-	if (times->for_text &&
-	    !before_end(begin + (int64_t)(times->for_ns / NS_PER_SECOND), now, next))
-		return false;
-	return in_schedule(times, zones, now, next);
+	struct tm tm = {};
+
+	gmtime_r(&(time_t){time}, &tm);
+	strftime(text, UTC_TEXT_LEN, "%F %T UTC", &tm);
+	return text;
 }
 
-bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t begin,
+static bool holds_now(struct policy *policy, struct rule_times *times)
+{
+	struct tm local;
+
+	times->end = INT64_MAX;
+	if (times->until_text)
+		times->end = policy->zones->time(times->until_zone, &times->until) ?: 1;
+	if (times->for_text)
+		keep_sooner(&times->end, times->start + (int64_t)(times->for_ns / NS_PER_SECOND));
+	if (policy->now >= times->end)
+		return false;
+	keep_sooner(&policy->next, times->end);
+	if (!times->schedule.nr)
+		return true;
+	/* Clocks shift by whole minutes, so a check every minute is always right. */
+	keep_sooner(&policy->next, policy->now - policy->now % 60 + 60);
+	policy->zones->local(times->schedule_zone, policy->now, &local);
+	return schedule_includes(times, &local);
+}
+
+bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t start,
 		     int64_t now)
 {
 	bool changed = false;
 
-	if (begin)
-		policy->begin = begin;
+	policy->zones = zones;
+	policy->now = now;
 	policy->next = INT64_MAX;
-	for (size_t i = 0; policy->timed && i < policy->tiers.nr; i++)
-		for (size_t j = 0; j < policy->tiers.items[i]->rules.nr; j++) {
-			struct rule *rule = policy->tiers.items[i]->rules.items[j];
-			bool off = rule->times &&
-				   !holds_at(rule->times, zones, policy->begin, now, &policy->next);
+	for (size_t i = 0; policy->timed && i < policy->nr_rules; i++) {
+		struct rule *rule = policy->rules_by_id[i];
+		const bool was_off = rule->off;
 
-			changed |= off != rule->off;
-			rule->off = off;
-		}
+		if (!rule->times)
+			continue;
+		if (start)
+			rule->times->start = start;
+		rule->off = !holds_now(policy, rule->times);
+		changed |= was_off != rule->off;
+	}
 	return changed;
+}
+
+void policy_set_start(struct policy *policy, uint32_t id, int64_t start)
+{
+	const struct rule *rule = policy_rule_by_id(policy, id);
+
+	if (rule && rule->times)
+		rule->times->start = start;
+}
+
+bool policy_inherit_starts(struct policy *policy, const struct policy *previous, int64_t now)
+{
+	for (size_t i = 0; policy->timed && i < policy->nr_rules; i++) {
+		struct rule_times *times = policy->rules_by_id[i]->times;
+		const struct rule *was =
+			times && previous ? policy_rule_by_id(previous, policy->rules_by_id[i]->id)
+					  : NULL;
+
+		if (was && was->times && was->times->for_ns == times->for_ns)
+			times->start = was->times->start;
+		else if (times && now)
+			times->start = now;
+	}
+	return policy->zones && policy_set_time(policy, policy->zones, 0, now ?: policy->now);
+}
+
+void policy_select_all(struct policy *policy)
+{
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		policy->rules_by_id[i]->off = false;
 }
 
 int64_t policy_next_time(const struct policy *policy)

@@ -304,6 +304,41 @@ static void test_changes(void)
 		CHECK(soon_reaches(20, 1, 1, false) && dfwd_restarts());
 		CHECK(!reaches(20, 1, 1) && reaches(20, 1, 2));
 	}
+	TEST("neither another apply nor a rollback renews it, but another name does")
+	{
+		CHECK(writes(POLICY_FILE, "a: allow in service tcp 1 for 2s\n"));
+		CHECK(shows("policy apply " POLICY_FILE, "rule 'a' has ended at"));
+		CHECK(!reaches(20, 1, 1) && enforces("default drop\n"));
+		CHECK(does("policy rollback") && !reaches(20, 1, 1));
+		CHECK(enforces("b: allow in service tcp 1 for 1m\n") && reaches(20, 1, 1));
+	}
+	TEST("`default` without a direction is for both, and `apply` counts the written rules")
+	{
+		CHECK(writes(POLICY_FILE, "default allow\nr: drop service tcp 1\n"));
+		CHECK(shows("policy apply " POLICY_FILE, ": 1 rule on 2 vports"));
+		CHECK(reaches(20, 1, 2) && !reaches(20, 1, 1));
+		CHECK(datagram(&(struct conversation){.vm = 1, .peer = 20}, false, 8));
+	}
+}
+
+static void test_hits(void)
+{
+	TEST("hits outlive a new policy, but not a change of the rule's action")
+	{
+		CHECK(enforces("h: allow in service tcp 1\n") && reaches(20, 1, 1));
+		CHECK(enforces("h: allow in service tcp 1, 2\n") && reaches(20, 1, 2));
+		CHECK(adds_vport(3, "") && reaches(20, 3, 1) && does("vport del vm3"));
+		CHECK(soon_shows("rules", "default/h allow 3 ") && dfwd_restarts());
+		CHECK(enforces("h: drop in service tcp 1\n") &&
+		      shows("rules", "default/h drop 0 "));
+		CHECK(!reaches(20, 1, 1) && dfwd_restarts() && shows("rules", "default/h drop 1 "));
+	}
+	TEST("nor do they when the rule was absent meanwhile, or is a default")
+	{
+		CHECK(enforces("default allow\n") && reaches(20, 1, 9));
+		CHECK(enforces("h: reject in service tcp 1\n"));
+		CHECK(shows("rules vm1", "default/h reject 0 *default in drop 0 "));
+	}
 }
 
 static void test_members(void)
@@ -339,6 +374,18 @@ static void test_members(void)
 		CHECK(handshake(&one) && does("block 10.77.0.50"));
 		CHECK(!goes_on(&one) && !reaches(50, 1, 80) && reaches(52, 1, 80));
 		CHECK(does("unblock 10.77.0.50") && reaches(50, 1, 80));
+	}
+	TEST("`block` of a VM's own address isolates it, and ends even flows that a rule keeps")
+	{
+		struct conversation out = {.vm = 1, .peer = 50};
+
+		one = (struct conversation){.vm = 1, .peer = 50, .vm_port = 80};
+		other = (struct conversation){.vm = 2, .peer = 50, .vm_port = 80};
+		CHECK(enforces("default allow\nk: allow in on-change keep\n"));
+		CHECK(handshake(&one) && handshake(&other) && datagram(&out, false, 8));
+		CHECK(does("block 10.77.0.1") && !goes_on(&one) && goes_on(&other));
+		CHECK(!datagram(&out, true, 8) && !datagram(&out, false, 8) && !reaches(50, 1, 80));
+		CHECK(does("unblock 10.77.0.1") && reaches(50, 1, 80) && datagram(&out, false, 8));
 	}
 }
 
@@ -436,6 +483,7 @@ int main(void)
 	test_guards();
 	test_vports();
 	test_changes();
+	test_hits();
 	test_members();
 	test_generations();
 	return host_end();

@@ -104,21 +104,27 @@ static int step_begin(struct policy_step *step, uint32_t generation, int r)
 	return -EINPROGRESS;
 }
 
+/* Returns the generation's bundle, or NULL if it is not on disk. */
+static json_t *load_object(struct syncd *d, const struct generation *generation)
+{
+	uint32_t nr;
+	const uint8_t *bytes = generation->nr_objects
+				       ? disk_object_get(&d->disk, &generation->objects[0], &nr)
+				       : NULL;
+
+	return bytes ? json_loadb((const char *)bytes, nr, JSON_ALLOW_NUL, NULL) : NULL;
+}
+
 int generations_prepare(struct syncd *d, const struct generation *generation)
 {
 	struct policy_step *step = &d->generations.prepare;
 	_cleanup_json_ json_t *bundle = NULL;
 	char object[DIGEST_TEXT_LEN];
-	const uint8_t *bytes;
-	uint32_t nr;
 	int r = step_result(step, generation->number);
 
 	if (r != -EBADR)
 		return r;
-	bytes = generation->nr_objects ? disk_object_get(&d->disk, &generation->objects[0], &nr)
-				       : NULL;
-	if (bytes)
-		bundle = json_loadb((const char *)bytes, nr, JSON_ALLOW_NUL, NULL);
+	bundle = load_object(d, generation);
 	if (!json_is_object(bundle))
 		return -EBADMSG;
 	digest_format(&generation->objects[0], object);
@@ -324,7 +330,8 @@ int generations_wait(struct syncd *d, struct control_call *call, const json_t *a
 struct apply {
 	struct syncd *d;
 	struct control_call *call;
-	struct digest object;
+	json_t *object;
+	uint32_t checked; /* the generation that dfwd had at its check */
 	enum apply_state {
 		APPLY_CHECKING, /* dfwd of this host looks at it */
 		APPLY_READY,
@@ -419,6 +426,35 @@ static void on_committed(void *data, int result)
 		apply_fail(apply, result);
 }
 
+static int keep_object(struct syncd *d, const json_t *object, struct digest *name)
+{
+	_cleanup_free_ char *text = json_dumps(object, JSON_COMPACT | JSON_SORT_KEYS);
+	size_t nr = text ? strlen(text) : 0;
+
+	if (!text)
+		return fail_errno(-ENOMEM, "the policy");
+	if (nr > OBJECT_MAX) {
+		return fail(-EINVAL, "the policy is longer than the %d MiB that a cluster accepts",
+			    OBJECT_MAX >> 20);
+	}
+	*name = object_digest(text, nr);
+	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
+}
+
+/* If dfwd had an older generation at its check, the rules with `for` keep the starts that the
+ * store's active generation has. -EAGAIN: that generation has not arrived yet. */
+static int keep_starts(const struct apply *apply, const struct generation *active)
+{
+	json_t *starts = json_object_get(apply->object, "started");
+	_cleanup_json_ json_t *bundle = NULL;
+
+	if (!json_object_size(starts) || !active->number || active->number == apply->checked)
+		return 0;
+	bundle = load_object(apply->d, active);
+	json_object_update_existing(starts, json_object_get(bundle, "started"));
+	return bundle ? 0 : -EAGAIN;
+}
+
 /* One after the other: while a generation is on its way the next one waits. */
 static void commit(struct apply *apply)
 {
@@ -427,9 +463,14 @@ static void commit(struct apply *apply)
 	struct generation active;
 	int r = store.get(store.data, &active);
 
-	apply->next = (struct generation){
-		.number = next_generation_number(d), .nr_objects = 1, .objects = {apply->object}};
+	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
 	apply->state = APPLY_COMMITTING;
+	if (r == 0)
+		r = keep_starts(apply, &active);
+	if (r == 0 && (r = keep_object(d, apply->object, &apply->next.objects[0])) < 0) {
+		apply_fail(apply, r);
+		return;
+	}
 	if (r == 0)
 		r = store.cas(store.data, active.number, &apply->next, on_committed, d);
 	if (r == 0)
@@ -456,6 +497,13 @@ static void on_policy_checked(void *data, int status, const struct link_packet *
 	const char *error = packet ? json_text(packet->json, "error") : NULL;
 
 	if (status == 0) {
+		_cleanup_json_ json_t *result = NULL;
+
+		/* A dfwd of release 0.2 sends no result. */
+		if (link_packet_text(packet, &result) == 0)
+			json_object_set(apply->object, "started",
+					json_object_get(result, "started"));
+		apply->checked = (uint32_t)json_number(result, "generation");
 		apply->state = APPLY_READY;
 		return;
 	}
@@ -483,21 +531,6 @@ static json_t *object_json(const json_t *arguments)
 			 json_object_get(arguments, "main"), "files",
 			 json_object_get(arguments, "files"), "confirm",
 			 json_object_get(arguments, "confirm"));
-}
-
-static int keep_object(struct syncd *d, const json_t *object, struct digest *name)
-{
-	_cleanup_free_ char *text = json_dumps(object, JSON_COMPACT | JSON_SORT_KEYS);
-	size_t nr = text ? strlen(text) : 0;
-
-	if (!text)
-		return fail_errno(-ENOMEM, "the policy");
-	if (nr > OBJECT_MAX) {
-		return fail(-EINVAL, "the policy is longer than the %d MiB that a cluster accepts",
-			    OBJECT_MAX >> 20);
-	}
-	*name = object_digest(text, nr);
-	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
 }
 
 /* Refuses early, before dfwd compiles the policy. */
@@ -534,9 +567,6 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	if (!apply)
 		return fail_errno(-ENOMEM, "the policy");
 	*apply = (struct apply){.d = d, .call = call, .deadline_ms = d->loop.now_ms + PATIENCE_MS};
-	r = keep_object(d, object, &apply->object);
-	if (r < 0)
-		return r;
 	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object,
 			      on_policy_checked, apply);
 	if (r == -ENOTCONN)
@@ -544,6 +574,7 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 		     "dfwd of this host does not run, so the policy cannot be checked: start dfwd");
 	if (r < 0)
 		return r;
+	apply->object = TAKE_PTR(object);
 	apply->next_apply = d->generations.applies;
 	d->generations.applies = TAKE_PTR(apply);
 	return 0;
@@ -584,6 +615,7 @@ static void turn_applies(struct syncd *d)
 			continue;
 		}
 		*at = apply->next_apply;
+		json_decref(apply->object);
 		free(apply);
 	}
 }
@@ -624,6 +656,7 @@ void generations_free(struct syncd *d)
 		struct apply *apply = d->generations.applies;
 
 		d->generations.applies = apply->next_apply;
+		json_decref(apply->object);
 		free(apply);
 	}
 	while (d->generations.waits) {
