@@ -146,7 +146,7 @@ static void open_host(struct host *host, struct identity *identity, char address
 {
 	const struct xport_config config = {
 		.identity = identity,
-		.starts = 1,
+		.incarnation = 1,
 		.address = address,
 		.data = host,
 		.on_datagram = on_datagram,

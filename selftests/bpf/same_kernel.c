@@ -20,14 +20,14 @@
 
 #define PINS	    "/sys/fs/bpf/dfw-same"
 #define TCX_INGRESS ((enum bpf_attach_type)46)
-#define MAX	    96
+#define MAX_ITEMS   96
 
 struct answers {
 	size_t nr;
 	struct {
 		const char *call;
 		long answer;
-	} all[MAX];
+	} all[MAX_ITEMS];
 };
 
 /* All valid fds compare equal. */

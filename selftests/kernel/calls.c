@@ -360,7 +360,7 @@ static long create_link(const union bpf_attr *attr)
 	settle_links();
 	if (is_there(ifindex, type, program->object->id))
 		return -EEXIST;
-	if (world->nr_attached == MAX_LINKS)
+	if (world->nr_attached == MAX_ATTACHED)
 		return -ERANGE;
 	new.link.program = program->object->id;
 	fd = object_make(&new, 0);

@@ -160,7 +160,7 @@ static void answer_filters(const struct mnl_socket *mnl, const struct nlmsghdr *
 				       : BPF_TC_EGRESS;
 	char buffer[MESSAGE_BYTES];
 
-	for (size_t i = 0; i < MAX_LINKS; i++)
+	for (size_t i = 0; i < MAX_ATTACHED; i++)
 		if (world->filters[i].ifindex == (uint32_t)asked->tcm_ifindex &&
 		    world->filters[i].point == point)
 			answer(mnl, put_tc_filter(buffer, &world->filters[i]), request->nlmsg_seq);

@@ -31,14 +31,14 @@ static int unlocked(int r)
 
 void filters_end(uint32_t ifindex)
 {
-	for (size_t i = 0; i < MAX_LINKS; i++)
+	for (size_t i = 0; i < MAX_ATTACHED; i++)
 		if (world->filters[i].ifindex == ifindex)
 			world->filters[i] = (struct filter){};
 }
 
 static struct filter *find_filter(const struct bpf_tc_hook *hook, const struct bpf_tc_opts *wanted)
 {
-	for (size_t i = 0; i < MAX_LINKS; i++) {
+	for (size_t i = 0; i < MAX_ATTACHED; i++) {
 		struct filter *filter = &world->filters[i];
 
 		if (filter->ifindex == (uint32_t)hook->ifindex &&
@@ -94,10 +94,10 @@ static struct filter *insert_filter(uint32_t priority)
 	struct filter *list = world->filters;
 	size_t nr = 0, index = 0;
 
-	for (size_t i = 0; i < MAX_LINKS; i++)
+	for (size_t i = 0; i < MAX_ATTACHED; i++)
 		if (list[i].ifindex)
 			list[nr++] = list[i];
-	memset(list + nr, 0, (MAX_LINKS - nr) * sizeof(*list));
+	memset(list + nr, 0, (MAX_ATTACHED - nr) * sizeof(*list));
 	while (index < nr && list[index].priority < priority)
 		index++;
 	memmove(list + index + 1, list + index, (nr - index) * sizeof(*list));

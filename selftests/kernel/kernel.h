@@ -33,10 +33,10 @@
 #define KERNEL_FOLDER "DFW_KERNEL"
 #define DIE_AT	      "DIE_AT"
 
-#define PAGE	    4096UL
-#define MAX_DEVICES 16
-#define MAX_LINKS   128
-#define CPUS	    1 /* CPUs that run programs; per-CPU maps have space for all CPUs */
+#define PAGE	     4096UL
+#define MAX_DEVICES  16
+#define MAX_ATTACHED 128
+#define CPUS	     1 /* CPUs that run programs; per-CPU maps have space for all CPUs */
 
 struct device {
 	uint32_t ifindex; /* 0: none */
@@ -70,9 +70,9 @@ struct world {
 	uint32_t last_ifindex;
 	uint32_t last_user, last_group; /* the ids to which a process has changed last */
 	struct device devices[MAX_DEVICES];
-	struct attached attached[MAX_LINKS];
+	struct attached attached[MAX_ATTACHED];
 	uint32_t nr_attached;
-	struct filter filters[MAX_LINKS];
+	struct filter filters[MAX_ATTACHED];
 };
 
 enum object_kind { OBJECT_MAP = 0x6466770a, OBJECT_PROGRAM, OBJECT_LINK, OBJECT_BTF };

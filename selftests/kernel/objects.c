@@ -252,7 +252,7 @@ void kernel_collect(void)
 	marked = calloc(world->last_id + 1, 1);
 	if (!marked)
 		abort();
-	for (size_t i = 0; i < MAX_LINKS; i++)
+	for (size_t i = 0; i < MAX_ATTACHED; i++)
 		mark(world->filters[i].program, marked);
 	for (size_t i = 0; i < MAX_DEVICES; i++)
 		mark(world->devices[i].xdp, marked);

@@ -13,7 +13,7 @@
 #include "random.h"
 #include "util.h"
 
-enum { MAX = 3000, GROUPS = 3 };
+enum { MAX_MEMBERS = 3000, GROUPS = 3 };
 
 static const char *const names[GROUPS] = {"web", "a group with spaces", "db"};
 static char path[PATH_MAX];
@@ -56,14 +56,14 @@ static int count(void *data, const char *group, const struct group_prefix *unuse
 	return 0;
 }
 
-static bool same(const struct group_members *members, bool list[GROUPS][MAX])
+static bool same(const struct group_members *members, bool list[GROUPS][MAX_MEMBERS])
 {
 	size_t total = 0, counted = 0;
 
 	for (uint32_t group = 0; group < GROUPS; group++) {
 		size_t nr = 0, listed = 0;
 
-		for (uint32_t i = 0; i < MAX; i++) {
+		for (uint32_t i = 0; i < MAX_MEMBERS; i++) {
 			const struct group_prefix at = nth_prefix(i);
 
 			nr += list[group][i];
@@ -81,7 +81,7 @@ static bool same(const struct group_members *members, bool list[GROUPS][MAX])
 
 static void test_random(void)
 {
-	static bool list[GROUPS][MAX];
+	static bool list[GROUPS][MAX_MEMBERS];
 	struct group_members members, again;
 
 	TEST("the table agrees with a list, and the journal restores it")
@@ -95,7 +95,7 @@ static void test_random(void)
 			bool in = below(100) < (round < 200 ? 65 : 40);
 
 			for (uint32_t i = 0; i < nr; i++) {
-				uint32_t n = below(MAX);
+				uint32_t n = below(MAX_MEMBERS);
 
 				some[i] = nth_prefix(n);
 				list[group][n] = in;

@@ -10,9 +10,9 @@
 
 enum { OWNER = 1, HOST = 2, REPLICA_HOST = 3 };
 
-#define KEYS  2000
-#define WAVES 100   /* times that all of them begin and end */
-#define MAX   65536 /* tombstones; the core may keep fewer */
+#define KEYS	       2000
+#define WAVES	       100   /* times that all of them begin and end */
+#define MAX_TOMBSTONES 65536 /* tombstones; the core may keep fewer */
 
 static struct sync *sync;
 static const struct uuid id = {.bytes = {7}};
@@ -413,8 +413,8 @@ int main(void)
 		}
 		CHECK(vport_find(sync, id)->role == VPORT_PULLING);
 		CHECK(vport_find(sync, id)->flows.count == 50);
-		CHECK(max < MAX);
-		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MAX);
+		CHECK(max < MAX_TOMBSTONES);
+		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MAX_TOMBSTONES);
 	}
 	TEST("a buddy that has not heard of the ends brings nothing back; its newer flows are "
 	     "taken")

@@ -26,9 +26,10 @@
 
 #include "world.h"
 
-#define MAX		 64 /* sockets, and connections */
-#define ADDRESS_LEN	 108
-#define EACH(one, table) for (__typeof__(&(table)[0]) one = (table); one < (table) + MAX; one++)
+#define MAX_SOCKETS 64 /* sockets, and connections */
+#define ADDRESS_LEN 108
+#define EACH(one, table) \
+	for (__typeof__(&(table)[0]) one = (table); one < (table) + MAX_SOCKETS; one++)
 
 struct message {
 	struct message *next;
@@ -49,7 +50,7 @@ static struct nn {
 	uint64_t accepted;
 	uint64_t last_key; /* the key of the last message received */
 	struct message *queue;
-} sockets[MAX];
+} sockets[MAX_SOCKETS];
 
 static struct connection {
 	struct nn *from; /* NULL: the place is free */
@@ -57,7 +58,7 @@ static struct connection {
 	char address[ADDRESS_LEN];
 	int64_t dial_ns;
 	uint64_t key;
-} connections[MAX];
+} connections[MAX_SOCKETS];
 
 /* The header of a raw message, see nn_cmsg(3). */
 struct raw_header {
@@ -196,7 +197,7 @@ static int listen_at(struct nn *nn, const char *path)
 	nn->listener = socket(AF_UNIX, SOCK_STREAM, 0);
 	if (nn->listener < 0 ||
 	    bind(nn->listener, (struct sockaddr *)&address, sizeof(address)) < 0 ||
-	    listen(nn->listener, MAX) < 0)
+	    listen(nn->listener, MAX_SOCKETS) < 0)
 		return -1;
 	return watch(nn, EPOLL_CTL_ADD, nn->listener);
 }
