@@ -37,7 +37,10 @@ static enum exit_status run_invocation(const struct invocation *call)
 		if (strcmp(name, "--bash-completion") == 0)
 			return print_bash_completion();
 	}
-	status = call->command->run ? call->command->run(call) : run_help(call);
+	if (call->command->print)
+		status = run_operation(call, NULL, call->command->print);
+	else
+		status = call->command->run ? call->command->run(call) : run_help(call);
 	return status == EXIT_DONE ? tell_open_vports(call) : status;
 }
 

@@ -80,13 +80,19 @@ int daemon_running(const char *instance, enum daemon_id daemon)
 	return 0;
 }
 
-/* Returns the daemon's CPU time in us, or 0 if it is unknown. */
-static int64_t daemon_worked_us(const char *instance, enum daemon_id daemon)
+pid_t daemon_pid(const char *instance, enum daemon_id daemon)
 {
 	char path[PATH_MAX];
 	_cleanup_close_ int fd =
 		open(run_path(instance, daemons[daemon].lock, path), O_RDONLY | O_CLOEXEC);
-	pid_t pid = fd < 0 ? 0 : owner(fd);
+
+	return fd < 0 ? 0 : owner(fd);
+}
+
+/* Returns the daemon's CPU time in us, or 0 if it is unknown. */
+static int64_t daemon_worked_us(const char *instance, enum daemon_id daemon)
+{
+	pid_t pid = daemon_pid(instance, daemon);
 	struct timespec time;
 	clockid_t clock;
 

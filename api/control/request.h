@@ -3,6 +3,7 @@
 #define DFW_CLIENT_REQUEST_H
 
 #include <jansson.h>
+#include <sys/types.h>
 
 /* The client's side of api/control/control.h, for dfwctl and for the library. */
 
@@ -18,6 +19,8 @@ const char *daemon_name(enum daemon_id daemon);
 
 /* Returns 1 if the instance's daemon runs, 0 if not, or -EPERM. Never blocks. */
 int daemon_running(const char *instance, enum daemon_id daemon);
+/* Returns the pid that the daemon has or last had, or 0. */
+pid_t daemon_pid(const char *instance, enum daemon_id daemon);
 
 /* Sends a request and waits for the whole *reply. Takes the reference of `arguments` (may be NULL).
  * Errors: -ECONNREFUSED: the daemon is not running; -ENOTCONN: connecting timed out; -ETIMEDOUT: no

@@ -52,6 +52,8 @@ enum dfw_status dfw_call(const struct dfw_context *context, const char *name, js
 	failure_forget();
 	if (!own.reply)
 		r = -ENOMEM;
+	else if (own.local && own.host)
+		r = fail(-EINVAL, "--local and --host exclude each other");
 	else if (!operation)
 		r = fail(-EINVAL, "there is no operation \"%s\"", name ?: "");
 	else

@@ -15,6 +15,10 @@ CALLER(stats)
 /* Vports: writing */
 
 /* Groups */
+CALLER(group_add)
+CALLER(group_del)
+DFWD(members_add)
+DFWD(members_del)
 
 /* Policy */
 
@@ -23,10 +27,35 @@ CALLER(stats)
 /* Diff, lint and trace */
 
 /* Uplinks and guards */
+DFWD(uplink_add)
+DFWD(uplink_set)
+DFWD(uplink_del)
+CALLER(uplink_list)
+CALLER(uplink_stats)
+DFWD(bridge_guard)
+DFWD(bridge_open)
+DFWD(routed_guard)
+DFWD(routed_open)
 
 /* Live migration */
+CALLER(migrate_prepare)
+DFWSYNCD(migrate_begin)
+DFWSYNCD(migrate_wait)
+DFWSYNCD(migrate_start)
+DFWSYNCD(migrate_activate)
+DFWSYNCD(migrate_rollback)
+DFWSYNCD(migrate_status)
+DFWSYNCD(sync_status)
 
 /* Cluster */
+DFWSYNCD(cluster_status)
+DFWSYNCD(host)
+DFWSYNCD(cluster_takeover)
+DFWSYNCD(cluster_leave)
+DFWSYNCD(cluster_reload)
+DFWSYNCD(sync_counters)
+CALLER(shutdown)
+DFWD(dfwd_exit)
 
 #undef CALLER
 #undef DFWD

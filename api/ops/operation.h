@@ -123,6 +123,8 @@ int daemon_fail(const struct dfw_context *context, int daemon, int r);
 void reply_lacks(const struct dfw_context *context, const char *host, const char *why);
 /* Returns the status that belongs to a result of dfw_run(). */
 enum dfw_status status_of(int r);
+/* Returns a copy of the context that asks only the host of the first of `answers`. */
+struct dfw_context context_at(const struct dfw_context *context, const json_t *answers);
 
 /* ---- operation.c ---- */
 

@@ -43,6 +43,15 @@ void reply_lacks(const struct dfw_context *context, const char *host, const char
 	json_array_append(json_object_get(context->reply, "missing"), entry);
 }
 
+struct dfw_context context_at(const struct dfw_context *context, const json_t *answers)
+{
+	struct dfw_context at = *context;
+
+	at.host = json_text(json_array_get(answers, 0), "host");
+	at.local = !at.host;
+	return at;
+}
+
 /* ---- This host ------------------------------------------------------------------------------- */
 
 int daemon_fail(const struct dfw_context *context, int daemon, int r)
@@ -187,19 +196,20 @@ static int answer_everywhere(const struct routing *call)
 	size_t i;
 	int r;
 
-	if (here == -EINVAL || here == -EPERM || here == -ENOMEM)
+	/* Hosts differ in the members of groups, so a write may be valid for the others. */
+	if (here == -EPERM || here == -ENOMEM || (here == -EINVAL && !call->operation->writes))
 		return here;
 	r = ask_through_dfwsyncd(call, NULL, short_request(call), &entries);
 	if (r < 0)
 		reply_lacks(call->context, NULL, failure_text(r));
-	json_array_foreach (entries, i, entry) {
+	json_array_foreach (entries, i, entry)
 		if (json_object_get(entry, "answer"))
 			json_array_append(call->answers, entry);
-		else
-			reply_lacks(call->context, json_text(entry, "host"), entry_error(entry));
-	}
 	if (here < 0 && !json_array_size(call->answers))
 		return fail(here, "%s", why ?: "no memory");
+	json_array_foreach (entries, i, entry)
+		if (!json_object_get(entry, "answer"))
+			reply_lacks(call->context, json_text(entry, "host"), entry_error(entry));
 	if (here < 0)
 		reply_lacks(call->context, call->name, why ?: "no memory");
 	return json_sort_by(call->answers, "host");
@@ -287,6 +297,9 @@ static int collect_answers(const struct routing *call)
 			       ? answer_here(call)
 			       : answer_there(call, context->host);
 	if (!call->name || operation->route == ROUTE_HERE || operation->route == ROUTE_WRITER)
+		return answer_here(call);
+	/* dfwsyncd finds the owner itself, also for the callers of dfw_move_*(). */
+	if (operation->route == ROUTE_OWNER && operation->runner == IN_DFWSYNCD)
 		return answer_here(call);
 	return operation->route == ROUTE_ALL && !vport ? answer_everywhere(call)
 						       : answer_at_owner(call, vport);

@@ -97,6 +97,20 @@ enum exit_status call_operation(const struct invocation *call, const char *name,
 	return take_call_reply(call, reply, result);
 }
 
+enum exit_status run_operation(const struct invocation *call, json_t *arguments,
+			       result_printer *print)
+{
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status =
+		call_operation(call, call->command->operation, arguments, &result);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (!call->json)
+		return print(call, result);
+	return json_is_array(result) ? print_json_array(result) : print_json(json_incref(result));
+}
+
 bool complain_refused(const char *instance)
 {
 	log_set_level(LOG_CRIT);

@@ -14,6 +14,10 @@
  * it lacks a host: main() then exits with EXIT_INCOMPLETE. Else complains. */
 enum exit_status call_operation(const struct invocation *call, const char *name, json_t *arguments,
 				json_t **result);
+/* Runs the command's operation, and prints the result: as it is for -j, else by `print`. */
+typedef enum exit_status result_printer(const struct invocation *call, const json_t *result);
+enum exit_status run_operation(const struct invocation *call, json_t *arguments,
+			       result_printer *print);
 /* The two halves of call_operation(), for a command that calls dfw_call() itself. */
 struct dfw_context context_of(const struct invocation *call);
 enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,

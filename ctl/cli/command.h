@@ -70,6 +70,7 @@ struct field_spec {
 };
 
 struct invocation;
+struct json_t;
 
 /* The reaction of a command that has no effect at open vports. */
 enum if_open {
@@ -91,7 +92,9 @@ struct command {
 	const struct field_spec *fields;
 	size_t nr_fields;
 	enum if_open if_open;
-	enum exit_status (*run)(const struct invocation *call); /* NULL: `help` */
+	enum exit_status (*run)(const struct invocation *call); /* NULL: `help`, or `print` */
+	/* Instead of `run`, if the operation needs no arguments: prints its result as text. */
+	enum exit_status (*print)(const struct invocation *call, const struct json_t *result);
 };
 
 extern const struct command *const commands[];

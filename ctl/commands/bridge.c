@@ -26,7 +26,7 @@ static void print_guarantee(const char *name, const json_t *guard)
 		     "see dfwctl(8), GUARDS");
 }
 
-static enum exit_status begin_guard(const struct invocation *call, const char *command)
+static enum exit_status run_guard(const struct invocation *call)
 {
 	_cleanup_json_ json_t *result = NULL;
 	json_t *trusted = json_array();
@@ -36,8 +36,8 @@ static enum exit_status begin_guard(const struct invocation *call, const char *c
 	for (size_t i = 0; (name = given_nth(call, "--trust", i)); i++)
 		json_array_append_new(trusted, json_string(name));
 	name = given_argument(call);
-	status = client_call(call, command, json_pack("{s:s, s:o}", "name", name, "trust", trusted),
-			     &result);
+	status = call_operation(call, call->command->operation,
+				json_pack("{s:s, s:o}", "name", name, "trust", trusted), &result);
 	if (status != EXIT_DONE)
 		return status;
 	if (call->json)
@@ -50,39 +50,19 @@ static enum exit_status begin_guard(const struct invocation *call, const char *c
 	return EXIT_FAILED;
 }
 
-static enum exit_status end_guard(const struct invocation *call, const char *command,
-				  const char *sort)
+static enum exit_status print_guard_end(const struct invocation *call, const json_t *result)
 {
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status = client_call(
-		call, command, json_pack("{s:s}", "name", given_argument(call)), &result);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
-	printf("%s %s is not guarded any more\n", sort, given_argument(call));
+	(void)result;
+	printf("%s %s is not guarded any more\n",
+	       strcmp(call->command->name, "bridge open") == 0 ? "bridge" : "routed device",
+	       given_argument(call));
 	return EXIT_DONE;
 }
 
-static enum exit_status run_bridge_guard(const struct invocation *call)
+static enum exit_status run_guard_end(const struct invocation *call)
 {
-	return begin_guard(call, "bridge-guard");
-}
-
-static enum exit_status run_bridge_open(const struct invocation *call)
-{
-	return end_guard(call, "bridge-open", "bridge");
-}
-
-static enum exit_status run_routed_guard(const struct invocation *call)
-{
-	return begin_guard(call, "routed-guard");
-}
-
-static enum exit_status run_routed_open(const struct invocation *call)
-{
-	return end_guard(call, "routed-open", "routed device");
+	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)),
+			     print_guard_end);
 }
 
 void guard_lines(struct table *table, const json_t *status)
@@ -121,6 +101,7 @@ static const struct option_spec bridge_options[] = {
 	 .check = check_device,
 	 .completion = COMPLETE_DEVICE,
 	 .repeats = true},
+	HOST_OPTION,
 };
 
 #define BRIDGE_ARGUMENT                                              \
@@ -148,15 +129,17 @@ const struct command bridge_guard_command = {
 		"The command refuses a guard that would have no effect, or that would shut a "
 		"network card, bond, VLAN device or tunnel of the host. dfwctl(8), GUARDS, says "
 		"how far each guard works without dfwd.",
-	.json = "An object, as in `guards` of `status`.",
-	.run = run_bridge_guard,
+	.operation = "bridge-guard",
+	.run = run_guard,
 };
 
 const struct command bridge_open_command = {
 	.name = "bridge open",
 	.argument = BRIDGE_ARGUMENT,
+	OPTIONS(host_options),
 	.help = "stop guarding a bridge",
-	.run = run_bridge_open,
+	.operation = "bridge-open",
+	.run = run_guard_end,
 };
 
 const struct command routed_guard_command = {
@@ -167,13 +150,15 @@ const struct command routed_guard_command = {
 	.details = "The equal of `bridge guard` for guests' devices that are on no switch. The "
 		   "host neither takes nor sends IP or ARP packets by a device of that name until "
 		   "a vport filters it. See dfwctl(8), GUARDS.",
-	.json = "An object, as in `guards` of `status`.",
-	.run = run_routed_guard,
+	.operation = "routed-guard",
+	.run = run_guard,
 };
 
 const struct command routed_open_command = {
 	.name = "routed open",
 	.argument = ROUTED_ARGUMENT,
+	OPTIONS(host_options),
 	.help = "stop guarding routed devices",
-	.run = run_routed_open,
+	.operation = "routed-open",
+	.run = run_guard_end,
 };

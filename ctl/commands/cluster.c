@@ -94,108 +94,46 @@ static void print_summary(const json_t *status)
 		       conflicts, plural(conflicts));
 }
 
-static enum exit_status run_cluster_status(const struct invocation *call)
+static enum exit_status print_cluster(const struct invocation *call, const json_t *result)
 {
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status = sync_call(call, "cluster-status", NULL, &result);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
 	print_summary(result);
 	return print_hosts(call, json_object_get(result, "hosts"));
 }
 
 /* ---- takeover, leave ------------------------------------------------------------------------- */
 
-static enum exit_status run_cluster_takeover(const struct invocation *call)
+static enum exit_status print_takeover(const struct invocation *call, const json_t *result)
 {
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status = sync_call(call, "cluster-takeover", NULL, &result);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
+	(void)call;
 	printf("host %s is the writer of the policy, in term %" JSON_INTEGER_FORMAT "\n",
 	       json_text_or(result, "writer", "?"), json_number(result, "term"));
 	return EXIT_DONE;
 }
 
-static enum exit_status run_cluster_leave(const struct invocation *call)
+static enum exit_status print_leave(const struct invocation *call, const json_t *result)
 {
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status = sync_call(call, "cluster-leave", NULL, &result);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
+	(void)call, (void)result;
 	puts("this host has left the cluster; the policy in force stays");
 	return EXIT_DONE;
 }
-
-static const struct field_spec cluster_status_fields[] = {
-	{"instance", "name of the instance"},
-	{"host", "name of this host"},
-	{"writer", "the host that writes the policy, with etcd the one that wrote it last; null: "
-		   "none has yet"},
-	{"store", "where the policy is kept: \"local\" or \"etcd\""},
-	{"etcd", "null with the local store; else an object: endpoint, reachable, watching, "
-		 "since_ms (time since reachable last changed), revision (of the manifest), error "
-		 "(the last one), and counters since dfwsyncd started; see dfw-etcd(7)"},
-	{"term", "number of writers so far"},
-	{"generation", "the policy generation in force in the cluster, 0: none"},
-	{"staged", "the generation that is on its way to all hosts, 0: none"},
-	{"skew_ms", "time from the first to the last host that brought the generation into force; "
-		    "null: the time is known for fewer than two hosts"},
-	{"skew_error_ms", "the uncertainty of skew_ms"},
-	{"conflicts", "vports that claim a name or an address of another one"},
-	{"hosts", "array, this host first"},
-	{"hosts[].host", "its name, or its id if the name is not known yet"},
-	{"hosts[].id", "its number in certificates"},
-	{"hosts[].address", "the address where it listens"},
-	{"hosts[].state", "alive, suspect, dead, left, leaving"},
-	{"hosts[].self", "true: this host"},
-	{"hosts[].writer", "true: it writes the policy"},
-	{"hosts[].staged", "the generation that is ready on it"},
-	{"hosts[].active", "the generation in force on it"},
-	{"hosts[].behind", "number of generations that the host is behind the cluster (LAG)"},
-	{"hosts[].heard_ms", "time since its last message; null: there was none"},
-	{"hosts[].certificate", "name, serial, operator, issuer; null: no session yet"},
-	{"hosts[].version", "version of its dfwsyncd; this field and the next three are "
-			    "missing if the host does not answer"},
-	{"hosts[].starts", "number of starts of its dfwsyncd"},
-	{"hosts[].uptime_ms", "time since dfwsyncd started"},
-	{"hosts[].dfwd", "true: its dfwd is running"},
-	{"hosts[].error", "why the host does not follow or answer; null: there is no problem"},
-};
-
-static const struct field_spec takeover_fields[] = {
-	{"writer", "name of this host"},
-	{"term", "the new term"},
-	{"generation", "the generation in force"},
-};
 
 const struct command cluster_status_command = {
 	.name = "cluster status",
 	.help = "the hosts of the cluster and its policy",
 	.details =
 		"STATE is as this host sees it. LAG counts the generations that a host is behind.",
-	.json = "An object:",
-	FIELDS(cluster_status_fields),
-	.run = run_cluster_status,
+	.operation = "cluster-status",
+	.print = print_cluster,
 };
 
 const struct command cluster_takeover_command = {
 	.name = "cluster takeover",
+	OPTIONS(host_options),
 	.help = "make this host the writer of the policy",
 	.details = "Use it when the writer is lost, or when this host shall write the policy from "
 		   "now on. Changes that the former writer has not sent to any host are lost.",
-	.json = "An object:",
-	FIELDS(takeover_fields),
-	.run = run_cluster_takeover,
+	.operation = "cluster-takeover",
+	.print = print_takeover,
 };
 
 const struct command cluster_leave_command = {
@@ -203,6 +141,6 @@ const struct command cluster_leave_command = {
 	.help = "leave the cluster",
 	.details = "The other hosts are told. Key and certificate are deleted. The policy stays "
 		   "in force, but its groups contain only the vports of this host.",
-	.json = "An empty object.",
-	.run = run_cluster_leave,
+	.operation = "cluster-leave",
+	.print = print_leave,
 };

@@ -24,7 +24,7 @@ static const struct counter_text {
 #undef SYNCD_TEXT
 };
 
-static enum exit_status run_sync_counters(const struct invocation *call)
+static enum exit_status print_sync_counters(const struct invocation *call, const json_t *result)
 {
 	static const struct column columns[] = {
 		COLUMN("PART"),
@@ -32,15 +32,8 @@ static enum exit_status run_sync_counters(const struct invocation *call)
 		NUMBERS("COUNT"),
 		COLUMN("MEANING"),
 	};
-	_cleanup_table_ struct table *table =
-		call->json ? NULL : table_new(columns, ARRAY_SIZE(columns), call->color);
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status = sync_call(call, "sync-counters", NULL, &result);
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
 	if (!table)
 		return no_memory();
 	for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
@@ -57,18 +50,13 @@ static enum exit_status run_sync_counters(const struct invocation *call)
 	return finish_table(table);
 }
 
-static const struct field_spec sync_counters_fields[] = {
-	{"network", "object: counters of sessions and messages between hosts"},
-	{"core", "object: counters of members, vports, flows and policy, as in `sync status`"},
-};
-
 const struct command sync_counters_command = {
 	.name = "sync counters",
+	OPTIONS(host_options),
 	.help = "counters of dfwsyncd",
 	.details = "Shows the counters that are not 0, or all with -j. They count since dfwsyncd "
 		   "became a member. Messages from outside the cluster are dropped and counted "
 		   "here: see dfwsyncd(8).",
-	.json = "An object:",
-	FIELDS(sync_counters_fields),
-	.run = run_sync_counters,
+	.operation = "sync-counters",
+	.print = print_sync_counters,
 };

@@ -9,7 +9,6 @@
 #include <time.h>
 
 #include "addr.h"
-#include "ask.h"
 #include "ctl/cli/client.h"
 #include "api/model/group_members.h"
 #include "ctl/cli/instance.h"
@@ -221,87 +220,50 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 	return status;
 }
 
-/* A change of a group that `group add`, `block` and their opposites ask for. */
-struct change {
-	const char *group;
-	const char *command; /* the request to dfwd */
-	const char *done;    /* the key of the count in dfwd's answer */
-};
-
-#define ASKED_AT_ONCE 500 /* addresses: a question to other hosts holds 32 KiB */
-
-static json_t *change_arguments(const struct invocation *call, const struct change *change,
-				json_t *members)
+/* The group that the command changes. `block` and `unblock` have no such argument. */
+static const char *changed_group(const struct invocation *call)
 {
-	const char *seconds = given_value(call, "--for");
-
-	return json_pack("{s:s, s:o, s:o*}", "name", change->group, "members", members, "seconds",
-			 seconds ? json_integer(duration_value_ms(seconds) / 1000) : NULL);
+	return call->command->more.name ? given_argument(call) : POLICY_BLOCKED;
 }
 
-/* *result sums up all hosts. They obey only if our certificate allows the request. */
-static enum exit_status change_on_hosts(const struct invocation *call, const struct change *change,
-					const json_t *list, json_t **result)
+static enum exit_status print_members_changed(const struct invocation *call, const json_t *result)
 {
-	enum exit_status status = EXIT_DONE;
+	const bool added = json_object_get(result, "added");
+	const char *done = added ? "added" : "removed";
+	const json_int_t changed = json_number(result, done), now = json_number(result, "members");
+	const json_int_t permanent = json_number(result, "permanent");
 
-	*result = json_pack("{s:s}", "group", change->group);
-	for (size_t at = 0; at < json_array_size(list); at += ASKED_AT_ONCE) {
-		_cleanup_json_ json_t *answers = NULL;
-		json_t *part = json_array();
-		const json_t *answer;
-		enum exit_status asked;
-		size_t i;
-
-		for (i = at; i < at + ASKED_AT_ONCE && i < json_array_size(list); i++)
-			json_array_append(part, json_array_get(list, i));
-		asked = ask_hosts(call, given_value(call, "--host"), change->command,
-				  change_arguments(call, change, part), &answers);
-		json_object_set_new(*result, "members", json_integer(0));
-		json_array_foreach (answers, i, answer) {
-			json_add_number(*result, json_object_get(answer, "answer"), change->done);
-			json_add_number(*result, json_object_get(answer, "answer"), "members");
-		}
-		status = asked != EXIT_DONE ? asked : status;
-	}
-	return status;
-}
-
-static enum exit_status change_members(const struct invocation *call, const struct change *change,
-				       json_t *list)
-{
-	bool elsewhere = given(call, "--everywhere") || given(call, "--host");
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status;
-	json_int_t changed;
-
-	status = elsewhere
-			 ? change_on_hosts(call, change, list, &result)
-			 : client_call(call, change->command,
-				       change_arguments(call, change, json_incref(list)), &result);
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
-	changed = json_number(result, change->done);
+	if (permanent)
+		complain("%s: --for is ignored for %" JSON_INTEGER_FORMAT " permanent member%s; to "
+			 "set a time, remove the member first",
+			 call->command->name, permanent, plural(permanent));
 	if (given(call, "--follow"))
 		return EXIT_DONE;
-	if (strcmp(change->group, POLICY_BLOCKED) == 0)
+	if (strcmp(changed_group(call), POLICY_BLOCKED) == 0)
 		printf("%" JSON_INTEGER_FORMAT " %s, %" JSON_INTEGER_FORMAT " blocked now\n",
-		       changed, strcmp(change->done, "added") == 0 ? "blocked" : "unblocked",
-		       json_number(result, "members"));
+		       changed, added ? "blocked" : "unblocked", now);
 	else
 		printf("group %s: %" JSON_INTEGER_FORMAT " member%s %s, %" JSON_INTEGER_FORMAT
 		       " at run time now\n",
-		       change->group, changed, plural(changed), change->done,
-		       json_number(result, "members"));
+		       changed_group(call), changed, plural(changed), done, now);
 	return EXIT_DONE;
+}
+
+static enum exit_status send_members(const struct invocation *call, json_t *list)
+{
+	const char *time = given_value(call, "--for");
+
+	return run_operation(call,
+			     json_pack("{s:s, s:O, s:o*}", "name", changed_group(call), "members",
+				       list, "seconds",
+				       time ? json_integer(duration_value_ms(time) / 1000) : NULL),
+			     print_members_changed);
 }
 
 /* Applies all complete lines of `text` as one change, and returns their length in bytes. An invalid
  * line is reported and skipped. */
-static size_t change_lines(const struct invocation *call, const struct change *change, char *text,
-			   unsigned int *number, enum exit_status *status)
+static size_t change_lines(const struct invocation *call, char *text, unsigned int *number,
+			   enum exit_status *status)
 {
 	_cleanup_json_ json_t *list = json_array();
 	char *line = text, *end;
@@ -312,13 +274,13 @@ static size_t change_lines(const struct invocation *call, const struct change *c
 			*status = EXIT_INPUT;
 		line = end + 1;
 	}
-	if (json_array_size(list) && change_members(call, change, list) != EXIT_DONE)
+	if (json_array_size(list) && send_members(call, list) != EXIT_DONE)
 		*status = EXIT_FAILED;
 	return (size_t)(line - text);
 }
 
 /* Lines that arrive while dfwd works wait in the pipe, and form the next change. */
-static enum exit_status follow_input(const struct invocation *call, const struct change *change)
+static enum exit_status follow_input(const struct invocation *call)
 {
 	static char text[1 << 16];
 	enum exit_status status = EXIT_DONE;
@@ -341,51 +303,24 @@ static enum exit_status follow_input(const struct invocation *call, const struct
 		if (got <= 0 && used > 0)
 			text[used++] = '\n';
 		text[used] = '\0';
-		taken = change_lines(call, change, text, &number, &status);
+		taken = change_lines(call, text, &number, &status);
 		used -= taken;
 		memmove(text, text + taken, used);
 	} while (got > 0);
 	return status;
 }
 
-/* If `name` is NULL, the first argument names the group. */
-static enum exit_status request_group_change(const struct invocation *call, const char *name,
-					     const char *command, const char *done)
+static enum exit_status run_group_change(const struct invocation *call)
 {
-	const struct change change = {name ? name : given_argument(call), command, done};
+	const size_t first = call->command->more.name ? 1 : 0;
 	_cleanup_json_ json_t *list = json_array();
-	enum exit_status status;
 
-	if (given(call, "--follow")) {
-		if (given(call, "--file") || call->nr_arguments > !name) {
-			complain("%s: --follow takes addresses only from the standard input",
-				 call->command->name);
-			return EXIT_INPUT;
-		}
-		return follow_input(call, &change);
-	}
-	status = collect_members(call, !name, list);
-	return status == EXIT_DONE ? change_members(call, &change, list) : status;
-}
-
-static enum exit_status run_group_add(const struct invocation *call)
-{
-	return request_group_change(call, NULL, "group-add", "added");
-}
-
-static enum exit_status run_block(const struct invocation *call)
-{
-	return request_group_change(call, POLICY_BLOCKED, "group-add", "added");
-}
-
-static enum exit_status run_unblock(const struct invocation *call)
-{
-	return request_group_change(call, POLICY_BLOCKED, "group-del", "removed");
-}
-
-static enum exit_status run_group_del(const struct invocation *call)
-{
-	return request_group_change(call, NULL, "group-del", "removed");
+	if (!given(call, "--follow"))
+		return collect_members(call, first, list) ?: send_members(call, list);
+	if (!given(call, "--file") && call->nr_arguments == first)
+		return follow_input(call);
+	complain("%s: --follow takes addresses only from the standard input", call->command->name);
+	return EXIT_INPUT;
 }
 
 #define MEMBER_FILE                                                                     \
@@ -395,16 +330,18 @@ static enum exit_status run_group_del(const struct invocation *call)
 	 .check = check_file,                                                           \
 	 .completion = COMPLETE_FILE}
 
-#define MEMBER_OPTIONS                                                                     \
-	MEMBER_FILE,                                                                       \
-		{.name = "--follow",                                                       \
-		 .help = "read the standard input until it ends, and apply lines as they " \
-			 "come"},                                                          \
-		{.name = "--host",                                                         \
-		 .argument = "HOST",                                                       \
-		 .help = "in a cluster: on that host",                                     \
-		 .check = check_vport},                                                    \
-		{.name = "--everywhere", .help = "in a cluster: on all living hosts"}
+#define MEMBER_OPTIONS                                                                             \
+	MEMBER_FILE,                                                                               \
+		{.name = "--follow",                                                               \
+		 .help = "read the standard input until it ends, and apply lines as they "         \
+			 "come"},                                                                  \
+		{.name = "--host",                                                                 \
+		 .argument = "HOST",                                                               \
+		 .help = "only on that host of the cluster",                                       \
+		 .check = check_vport},                                                            \
+	{                                                                                          \
+		.name = "--everywhere", .help = "on all hosts, which is the default", .rare = true \
+	}
 
 static const struct option_spec group_options[] = {MEMBER_OPTIONS};
 
@@ -413,7 +350,7 @@ static const struct option_spec group_add_options[] = {
 	{.name = "--for",
 	 .argument = "DURATION",
 	 .help = "remove the addresses after this time (10m, 2h); adding them again restarts the "
-		 "time",
+		 "time, but a permanent member stays permanent",
 	 .check = check_duration},
 };
 
@@ -442,18 +379,6 @@ static const struct field_spec member_fields[] = {
 	{"left_s", "seconds until it expires; null: it stays"},
 };
 
-static const struct field_spec group_add_fields[] = {
-	{"group", "name of the group"},
-	{"added", "members that were not there before"},
-	{"members", "current number of members added at run time"},
-};
-
-static const struct field_spec group_del_fields[] = {
-	{"group", "name of the group"},
-	{"removed", "members that are gone"},
-	{"members", "current number of members added at run time"},
-};
-
 const struct command group_list_command = {
 	.name = "group list",
 	.help = "the groups of the policy in force",
@@ -479,14 +404,17 @@ const struct command group_add_command = {
 	.more = MEMBER_ARGUMENTS("an address or a prefix"),
 	OPTIONS(group_add_options),
 	.help = "add addresses to a group",
-	.details = "The change is in force when the command returns. Existing flows are decided "
-		   "again on their next packet. No packet sees half a change of an address. The "
-		   "addresses stay in the group when a new policy has a group of that name, and "
-		   "when dfwd starts again.",
-	.json = "An object:",
-	FIELDS(group_add_fields),
+	.details =
+		"The change is in force when the command returns. Existing flows are decided "
+		"again on their next packet. No packet sees half a change of an address. The "
+		"addresses stay in the group when a new policy has a group of that name, and "
+		"when dfwd starts again.\n"
+		"Each host keeps its own list. A host that is away is named, and the exit status "
+		"is 4: repeat the command when that host is back, and for a new host. Addresses "
+		"that all hosts must have at all times belong in the policy.",
 	.if_open = IF_OPEN_WARNS,
-	.run = run_group_add,
+	.operation = "group-add",
+	.run = run_group_change,
 };
 
 const struct command group_del_command = {
@@ -497,10 +425,9 @@ const struct command group_del_command = {
 	.help = "remove addresses from a group",
 	.details = "Only addresses of `group add` can be removed. To remove a member that the "
 		   "policy names, change the policy.",
-	.json = "An object:",
-	FIELDS(group_del_fields),
 	.if_open = IF_OPEN_WARNS,
-	.run = run_group_del,
+	.operation = "group-del",
+	.run = run_group_change,
 };
 
 const struct command block_command = {
@@ -512,16 +439,16 @@ const struct command block_command = {
 		   "connections end, too. Addresses in `management` of dfwd's configuration still "
 		   "reach vports. `group show dfw-blocked` lists the blocked addresses. For "
 		   "fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
-		   "In a cluster each host has its own list: a host that was broken into must not "
-		   "block addresses for the others. --everywhere blocks on all hosts that live "
-		   "now, and only operators' hosts may ask for it. To block an address on all "
-		   "hosts for good, name it in the policy.\n"
+		   "In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
+		   "obey only a host that is an operator, so that an intruder on one host cannot "
+		   "block addresses for all. Any other host blocks for its own vports, names the "
+		   "hosts "
+		   "that refused, and exits with 4; with --local it asks none of them.\n"
 		   "Each run takes some milliseconds. To block hundreds of addresses a second, "
 		   "write them to one `block --follow`.",
-	.json = "An object:",
-	FIELDS(group_add_fields),
 	.if_open = IF_OPEN_WARNS,
-	.run = run_block,
+	.operation = "group-add",
+	.run = run_group_change,
 };
 
 const struct command unblock_command = {
@@ -530,7 +457,6 @@ const struct command unblock_command = {
 	OPTIONS(group_options),
 	.help = "undo `block`",
 	.details = "It is not an error if the address is not blocked.",
-	.json = "An object:",
-	FIELDS(group_del_fields),
-	.run = run_unblock,
+	.operation = "group-del",
+	.run = run_group_change,
 };

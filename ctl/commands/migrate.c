@@ -1,113 +1,65 @@
 // SPDX-License-Identifier: GPL-2.0
 /* migrate and sync status: move a vport, and show which hosts have its flows. */
-#include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include <dfw/migrate.h>
-
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
 #include "options.h"
 
-#define PREPARE_SECONDS 60
-#define FOLLOW_MS	500
-
 /* ---- migrate --------------------------------------------------------------------------------- */
 
-static enum exit_status moved_print_json(const struct invocation *call, const struct dfw_move *move)
+/* Runs a step of a migration. Takes the reference of `arguments`, and adds the vport to them. */
+static enum exit_status migration_step(const struct invocation *call, json_t *arguments,
+				       const char *done)
 {
-	return print_json(json_pack(
-		"{s:s, s:s, s:s, s:s, s:b, s:I, s:I, s:I, s:I}", "vport", given_argument(call),
-		"role", move->role, "phase", move->phase, "peer", move->peer, "safe", move->safe,
-		"flows", (json_int_t)move->flows, "behind", (json_int_t)move->behind, "behind_ms",
-		(json_int_t)move->behind_ms, "took_us", (json_int_t)move->took_us));
-}
+	_cleanup_json_ json_t *move = NULL;
+	enum exit_status status;
+	const char *open;
 
-static enum exit_status migration_failed(const struct invocation *call, int r,
-					 const struct dfw_move *move)
-{
-	switch (r) {
-	case -EINVAL:
-		complain("%s: %s", call->command->name, move->error);
-		return EXIT_INPUT;
-	case -EIO:
-	case -EAGAIN:
-		complain("%s: %s", call->command->name, move->error);
-		return EXIT_FAILED;
-	default:
-		return daemon_failed(call->instance, DFWSYNCD, call->command->name, r);
-	}
-}
-
-static enum exit_status finish_move(const struct invocation *call, int r,
-				    const struct dfw_move *move, const char *done)
-{
-	if (r < 0)
-		return migration_failed(call, r, move);
+	json_object_set_new(arguments, "vport", json_string(given_argument(call)));
+	status = call_operation(call, call->command->operation, arguments, &move);
+	if (status != EXIT_DONE)
+		return status;
+	open = json_text(move, "open");
+	if (!done)
+		done = json_is_true(json_object_get(move, "safe")) ? "is ready to be moved"
+								   : "is being prepared";
+	if (open)
+		complain_open(given_argument(call), NULL, open_reason_parse(open));
 	if (call->json)
-		return moved_print_json(call, move);
-	printf("%s %s, %" PRIu64 " flow%s, %" PRId64 " ms\n", given_argument(call), done,
-	       move->flows, plural((int64_t)move->flows), move->took_us / 1000);
-	return EXIT_DONE;
+		status = print_json(json_incref(move));
+	else
+		printf("%s %s, %" JSON_INTEGER_FORMAT " flow%s, %" JSON_INTEGER_FORMAT " ms\n",
+		       given_argument(call), open ? "is here, but open" : done,
+		       json_number(move, "flows"), plural(json_number(move, "flows")),
+		       json_number(move, "took_us") / 1000);
+	return open ? EXIT_FAILED : status;
 }
 
 static enum exit_status run_migrate_prepare(const struct invocation *call)
 {
 	const char *wait = given_value(call, "--wait");
-	unsigned int seconds = wait ? (unsigned int)strtoul(wait, NULL, 10) : PREPARE_SECONDS;
-	struct dfw_move move;
-	int r = dfw_move_prepare(call->instance, given_argument(call), given_value(call, "--to"),
-				 given(call, "--strict") ? DFW_MOVE_STRICT : 0, seconds * 1000,
-				 &move);
 
-	return finish_move(call, r, &move,
-			   move.safe ? "is ready to be moved" : "is being prepared");
+	return migration_step(call,
+			      json_pack("{s:s, s:b, s:o*}", "to", given_value(call, "--to"),
+					"strict", given(call, "--strict"), "wait_ms",
+					wait ? json_integer(strtol(wait, NULL, 10) * 1000) : NULL),
+			      NULL);
 }
 
 static enum exit_status run_migrate_start(const struct invocation *call)
 {
-	struct dfw_move move;
-	int r = dfw_move_start(call->instance, given_argument(call), &move);
-
-	return finish_move(call, r, &move, "is handed over");
-}
-
-static bool arrived_open(const struct invocation *call)
-{
-	_cleanup_probe_ struct device_probe probe = {};
-	struct shown_vport vport;
-
-	device_probe_open(&probe, call->instance);
-	if (vport_read(&probe, given_argument(call), NULL, &vport) < 0 ||
-	    vport.device.state != DEVICE_OPEN)
-		return false;
-	complain_open(vport.name, NULL, vport.device.open);
-	return true;
+	return migration_step(call, json_object(), "is handed over");
 }
 
 static enum exit_status run_migrate_activate(const struct invocation *call)
 {
-	struct dfw_move move;
-	int r = dfw_move_activate(call->instance, given_argument(call), &move);
-
-	if (r == 0 && arrived_open(call)) {
-		finish_move(call, r, &move, "is here, but open");
-		return EXIT_FAILED;
-	}
-	return finish_move(call, r, &move, "is in force here");
+	return migration_step(call, json_object(), "is in force here");
 }
 
 static enum exit_status run_migrate_rollback(const struct invocation *call)
 {
-	struct dfw_move move;
-	int r = dfw_move_rollback(call->instance, given_argument(call), &move);
-
-	return finish_move(call, r, &move, "stays where it was");
+	return migration_step(call, json_object(), "stays where it was");
 }
 
 /* ---- migrate status, sync status ------------------------------------------------------------- */
@@ -155,7 +107,7 @@ static void vport_row(struct table *table, const json_t *vport, const json_t *pe
 	table_cell(table, COLOR_NONE, "%s", nonempty_text_or(vport, "result", ""));
 }
 
-static enum exit_status print_vports(const struct invocation *call, const json_t *vports)
+static enum exit_status print_replicas(const struct invocation *call, const json_t *result)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"),   COLUMN("ROLE"), COLUMN("PHASE"),   NUMBERS("FLOWS"),
@@ -163,7 +115,9 @@ static enum exit_status print_vports(const struct invocation *call, const json_t
 		COLUMN("TO MOVE"), COLUMN("LAST"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	const json_t *vport, *peer;
+	/* `migrate status` has one vport as its result. */
+	_cleanup_json_ json_t *one = json_pack("[O]", result);
+	const json_t *vports = json_object_get(result, "vports") ?: one, *vport, *peer;
 	size_t i, k;
 
 	if (!table)
@@ -181,28 +135,8 @@ static enum exit_status print_vports(const struct invocation *call, const json_t
 
 static enum exit_status run_migrate_status(const struct invocation *call)
 {
-	_cleanup_json_ json_t *result = NULL, *list = NULL;
-	enum exit_status status = sync_call(
-		call, "migrate-status", json_pack("{s:s}", "vport", given_argument(call)), &result);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
-	list = json_pack("[O]", result);
-	return print_vports(call, list);
-}
-
-static enum exit_status run_sync_status(const struct invocation *call)
-{
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status = sync_call(call, "sync-status", NULL, &result);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
-	return print_vports(call, json_object_get(result, "vports"));
+	return run_operation(call, json_pack("{s:s}", "vport", given_argument(call)),
+			     print_replicas);
 }
 
 static const struct option_spec migrate_prepare_options[] = {
@@ -218,49 +152,15 @@ static const struct option_spec migrate_prepare_options[] = {
 	 .check = check_seconds},
 };
 
-static const struct field_spec migrate_fields[] = {
-	{"vport", "its name"},
-	{"role", "role of the host for the vport: active, handover, released, replica, prepared, "
-		 "staged, pulling, none"},
-	{"phase",
-	 "where the move stands: none; on the source preparing, precopy, pausing, offered, "
-	 "handed-over, rolling-back; on the destination arriving, staged, pulling"},
-	{"peer", "the other host of the move; \"\": none"},
-	{"safe", "true: the VM could be paused now"},
-	{"flows", "number of the vport's flows on that host"},
-	{"behind", "number of changes that the other host does not have yet"},
-	{"behind_ms", "age of the oldest of them"},
-	{"took_us", "time that dfwsyncd needed"},
-};
-
-static const struct field_spec sync_status_fields[] = {
-	{"vports", "array, the vports of this host"},
-	{"vports[].vport", "its name"},
-	{"vports[].role", "as in `migrate status`; so are phase, flows, peer, safe, behind"},
-	{"vports[].epoch", "counts the vport's owners, so it grows with each move"},
-	{"vports[].share", "its share group; \"\": none"},
-	{"vports[].strict", "true: the move is refused if a flow would be lost"},
-	{"vports[].held", "true: it denies everything"},
-	{"vports[].peers", "array, the hosts that get its flows"},
-	{"vports[].peers[].host", "its name"},
-	{"vports[].peers[].changes", "changes that it does not have yet (BEHIND)"},
-	{"vports[].peers[].ms", "age of the oldest of them"},
-	{"vports[].peers[].safe", "true: a move to it could be paused now"},
-	{"vports[].peers[].room", "false: it has no room for more flows"},
-	{"vports[].peers[].shares", "true: a member of the vport's share group is there"},
-	{"vports[].result", "how its last move ended, or why it waits, in words"},
-	{"counters", "object: counters of drops, refusals and restarts, by name"},
-};
-
 const struct command sync_status_command = {
 	.name = "sync status",
+	OPTIONS(host_options),
 	.help = "state of the copies of this host's flows",
 	.details = "TO MOVE is \"safe\" when the vport could be paused for a move to PEER now: "
 		   "copying the rest takes some milliseconds. SHARE is the vport's share group, "
 		   "if PEER has another member of it.",
-	.json = "An object:",
-	FIELDS(sync_status_fields),
-	.run = run_sync_status,
+	.operation = "sync-status",
+	.print = print_replicas,
 };
 
 const struct command migrate_prepare_command = {
@@ -272,8 +172,7 @@ const struct command migrate_prepare_command = {
 		   "vport denies everything until it is activated. The command works on every "
 		   "host of the cluster. It fails if the destination still lacks the cluster's "
 		   "policy after 10 seconds.",
-	.json = "An object:",
-	FIELDS(migrate_fields),
+	.operation = "migrate-prepare",
 	.run = run_migrate_prepare,
 };
 
@@ -283,18 +182,19 @@ const struct command migrate_start_command = {
 	.help = "hand the vport over, while its VM is paused",
 	.details = "From now on the source denies everything. It copies the last changes. Both "
 		   "hosts then compare number and hash of all flows.",
-	.json = "An object, as in `migrate prepare`.",
+	.operation = "migrate-start",
 	.run = run_migrate_start,
 };
 
 const struct command migrate_activate_command = {
 	.name = "migrate activate",
 	.argument = VPORT_ARGUMENT("name of the vport"),
+	OPTIONS(host_options),
 	.help = "bring the vport into force on this host, where its VM runs",
 	.details = "Not needed when the VM announces itself (RARP, gratuitous ARP, neighbour "
 		   "advertisement) or sends anything else: that activates it. If the vport was "
 		   "not prepared, its flows are pulled from the host that had it, or from a copy.",
-	.json = "An object, as in `migrate prepare`.",
+	.operation = "migrate-activate",
 	.run = run_migrate_activate,
 };
 
@@ -304,7 +204,7 @@ const struct command migrate_rollback_command = {
 	.help = "end a move: the vport stays where it was",
 	.details =
 		"Works after `migrate start` too, until the destination has activated the vport.",
-	.json = "An object, as in `migrate prepare`.",
+	.operation = "migrate-rollback",
 	.run = run_migrate_rollback,
 };
 
@@ -312,6 +212,6 @@ const struct command migrate_status_command = {
 	.name = "migrate status",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "state of a move",
-	.json = "An object, as one of the vports of `sync status`.",
+	.operation = "migrate-status",
 	.run = run_migrate_status,
 };

@@ -11,6 +11,13 @@
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
 #define FIELDS(list)  .fields = (list), .nr_fields = ARRAY_SIZE(list)
 
+#define HOST_OPTION                                                  \
+	{.name = "--host",                                           \
+	 .argument = "HOST",                                         \
+	 .help = "on that host of the cluster, instead of this one", \
+	 .check = check_vport}
+static const struct option_spec host_options[] = {HOST_OPTION};
+
 #define FLOW_FILTER_OPTIONS                                                                     \
 	{.name = "--proto",                                                                     \
 	 .argument = "P",                                                                       \

@@ -42,26 +42,26 @@ static void vport_rows(struct table *table, const json_t *vport)
 	}
 }
 
-enum exit_status run_stats(const struct invocation *call)
+static enum exit_status print_stats(const struct invocation *call, const json_t *vports)
 {
 	static const struct column columns[] = {
 		COLUMN("VPORT"),    COLUMN("DIR"),    COLUMN("REASON"),
 		NUMBERS("PACKETS"), NUMBERS("BYTES"), COLUMN("MEANING"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	_cleanup_json_ json_t *vports = NULL;
-	enum exit_status status = call_operation(
-		call, "stats", json_pack("{s:s?}", "vport", given_argument(call)), &vports);
 	const json_t *vport;
 	size_t i;
 
-	if (status != EXIT_DONE || call->json)
-		return status ?: print_json_array(vports);
 	if (!table)
 		return no_memory();
 	json_array_foreach (vports, i, vport)
 		vport_rows(table, vport);
 	return finish_table(table);
+}
+
+static enum exit_status run_stats(const struct invocation *call)
+{
+	return run_operation(call, json_pack("{s:s?}", "vport", given_argument(call)), print_stats);
 }
 
 const struct command stats_command = {

@@ -91,8 +91,8 @@ static int run_command(struct dfwd *d, const struct link_packet *packet,
 }
 
 /* Runs an operation for another host. Both the request and the reply are as in control.h. */
-static int run_operation(struct dfwd *d, const struct link_packet *packet,
-			 struct cluster_reply *reply)
+static int run_for_host(struct dfwd *d, const struct link_packet *packet,
+			struct cluster_reply *reply)
 {
 	_cleanup_json_ json_t *request = NULL;
 	int r = link_packet_text(packet, &request);
@@ -125,7 +125,7 @@ static const struct request_handler {
 	{"port-copied", .edit = run_vport_copied},
 	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
-	{"operation", .run = run_operation},
+	{"operation", .run = run_for_host},
 	{"flow-find", .run = cluster_flow_find},
 	{"counters", .run = cluster_counters},
 	{"drops", .run = cluster_drops},
@@ -133,8 +133,6 @@ static const struct request_handler {
 	{"rules", .run = cluster_rules},
 	{"trace", .run = cluster_trace},
 	{"drift", .run = cluster_drift},
-	{"group-add", .run = run_command},
-	{"group-del", .run = run_command},
 	{"stage-part", .run = run_command},
 	{"stage-report", .run = run_command},
 	{"stage-discard", .run = run_command},

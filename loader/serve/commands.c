@@ -309,10 +309,7 @@ static int read_wish(const json_t *arguments, struct uplink_wish *wish)
 	if (mode && uplink_mode_parse(mode, &wish->mode) < 0) {
 		return fail(-EINVAL, "mode: \"%s\" is unknown; use native, generic or auto", mode);
 	}
-	if (fast && !json_is_boolean(fast)) {
-		return fail(-EINVAL, "fast_path: must be true or false");
-	}
-	if (fast)
+	if (json_is_boolean(fast))
 		wish->fast = json_is_true(fast);
 	return 0;
 }
@@ -362,12 +359,13 @@ static int serve_uplink_del(struct dfwd *d, const json_t *arguments, struct repl
 	struct uplink *uplink;
 	int r = find_uplink(d, arguments, &uplink);
 
-	(void)reply;
 	if (r == 0)
 		r = uplink_del(&d->uplinks, uplink);
-	if (r == 0)
-		bridge_guard_configure(&d->bridge_guard);
-	return r;
+	if (r < 0)
+		return r;
+	bridge_guard_configure(&d->bridge_guard);
+	reply->result = json_pack("{s:O}", "deleted", json_object_get(arguments, "name"));
+	return 0;
 }
 
 /* ---- bridge-*, routed-* ---------------------------------------------------------------------- */
@@ -423,7 +421,7 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 	const json_t *list = json_object_get(arguments, "members");
 	const char *name = json_text(arguments, "name");
 	json_int_t seconds = json_number(arguments, "seconds");
-	size_t nr = json_array_size(list), changed;
+	size_t nr = json_array_size(list), changed, permanent = 0;
 	_cleanup_free_ struct group_prefix *prefixes = calloc(nr + 1, sizeof(*prefixes));
 	int r;
 
@@ -433,23 +431,35 @@ static int change_group(struct dfwd *d, const json_t *arguments, bool in, struct
 		return fail(-EINVAL, "must name a group and have a list \"members\"");
 	}
 	r = read_prefixes(list, prefixes);
-	for (size_t i = 0; i < nr && seconds > 0; i++)
-		prefixes[i].until = (uint32_t)(time(NULL) + seconds);
+	if (seconds > UINT32_MAX - time(NULL))
+		r = fail(-EINVAL, "seconds: the time is too long");
+	for (size_t i = 0; i < nr && seconds > 0 && in && r == 0; i++) {
+		const struct group_prefix *there =
+			members_lookup(&d->realised.members, name, &prefixes[i]);
+
+		if (there && !there->until)
+			permanent++;
+		else
+			prefixes[i].until = (uint32_t)(time(NULL) + seconds);
+	}
 	if (r == 0)
 		r = groups_change(&d->realised, name, prefixes, nr, in, &changed);
 	if (r == 0)
 		reply->result = json_pack("{s:s, s:I, s:I}", "group", name,
 					  in ? "added" : "removed", (json_int_t)changed, "members",
 					  (json_int_t)members_count(&d->realised.members, name));
+	if (r == 0 && permanent)
+		json_object_set_new(reply->result, "permanent",
+				    json_integer((json_int_t)permanent));
 	return r;
 }
 
-static int serve_group_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_members_add(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return change_group(d, arguments, true, reply);
 }
 
-static int serve_group_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_members_del(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return change_group(d, arguments, false, reply);
 }
@@ -660,7 +670,7 @@ static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *re
 
 /* ---- shutdown -------------------------------------------------------------------------------- */
 
-static int serve_shutdown(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_dfwd_exit(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	int r = 0;
 
@@ -700,15 +710,6 @@ static const struct dfwd_command {
 	{.name = "vport-del", .run = serve_vport_del},
 	{.name = "vport-apply", .run = serve_vport_apply},
 	{.name = "vport-open", .run = serve_vport_open},
-	{.name = "uplink-add", .run = serve_uplink_add},
-	{.name = "uplink-set", .run = serve_uplink_set},
-	{.name = "uplink-del", .run = serve_uplink_del},
-	{.name = "bridge-guard", .run = serve_bridge_guard},
-	{.name = "bridge-open", .run = serve_bridge_open},
-	{.name = "routed-guard", .run = serve_routed_guard},
-	{.name = "routed-open", .run = serve_routed_open},
-	{.name = "group-add", .run = serve_group_add},
-	{.name = "group-del", .run = serve_group_del},
 	{.name = "policy-apply", .run = serve_policy_apply},
 	{.name = "policy-notes", .run = serve_policy_notes},
 	{.name = "policy-stage", .run = serve_policy_stage},
@@ -721,7 +722,6 @@ static const struct dfwd_command {
 	{.name = "policy-vports", .run = serve_policy_vports},
 	{.name = "flow-kill", .run = serve_flow_kill},
 	{.name = "trace", .run = serve_trace},
-	{.name = "shutdown", .run = serve_shutdown},
 };
 
 json_t *policy_errors_json(const struct policy_errors *errors)

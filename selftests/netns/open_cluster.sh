@@ -20,7 +20,7 @@ opens_up() {
     background sockets exec ip netns exec "${HOST_SPACE[a]}" /usr/bin/python3 -S \
         "$HERE/netns/open.py" tap1
     lists b "open packet-socket" && refuses 1 "a switch in user space" ctl_on b status --drift &&
-        ctl_on b block 192.0.2.1 >"$TMP/out" 2>&1 &&
+        ctl_on b block --local 192.0.2.1 >"$TMP/out" 2>&1 &&
         grep -q "vport vm1 on host a is open" "$TMP/out" || because "$FAIL_REASON $(cat "$TMP/out")"
 }
 it "host b lists the open vport, and names it when an address is blocked" opens_up

@@ -97,6 +97,12 @@ for_a_time() {
         not_from "$OTHER" 7000 && until_true 60 from "$OTHER" 7000
 }
 it "block --for ends by itself" for_a_time
+stays_permanent() {
+    ctl block "$OTHER" && ctl block "$OTHER" --for 1h 2>&1 | grep -q "1 permanent member" &&
+        ctl -j group show dfw-blocked | jq -e '.[0].left_s == null' >/dev/null &&
+        ctl unblock "$OTHER"
+}
+it "...but it does not shorten a permanent block, and says so" stays_permanent
 linted() {
     ctl block "$OTHER" && ctl policy lint active >"$TMP/out" 2>&1
     not grep -q "dfw/\|dfw-blocked" "$TMP/out" &&

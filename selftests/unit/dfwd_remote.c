@@ -96,7 +96,7 @@ static void test_questions(void)
 	{
 		on(0);
 		CHECK(does("group add guests 10.77.0.22 --host h1"));
-		CHECK(fails("group del guests 10.77.0.23 --host h1", 1, "10.77.0.23"));
+		CHECK(fails("group del guests 10.77.0.23 --host h1", 2, "10.77.0.23"));
 		CHECK(shows("-j flow kill --host h1 --port 4000", "{'killed':1}"));
 		CHECK(does("block 10.77.0.24 --everywhere") && !reaches(24, VM, 7000));
 		CHECK(!reaches(22, VM, 80) && reaches_on(1, 22, 2, 80));

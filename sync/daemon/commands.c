@@ -28,9 +28,23 @@ static int run_syncd_status(struct syncd *d, struct control_call *call, const js
 	return 0;
 }
 
+static int syncd_host(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	(void)arguments;
+	control_done(call, json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION,
+				     "starts", (json_int_t)d->cluster.incarnation, "uptime_ms",
+				     (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd",
+				     dfwd_connected(d), "flipped_ago_us",
+				     (json_int_t)generations_flipped_ago_us(d), "error",
+				     generations_error(d), "flipped",
+				     (json_int_t)d->generations.flipped));
+	return 0;
+}
+
 /* ---- cluster-* ------------------------------------------------------------------------------- */
 
-static int run_takeover(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int syncd_cluster_takeover(struct syncd *d, struct control_call *call,
+				  const json_t *arguments)
 {
 	struct manifest manifest;
 	uint32_t writer;
@@ -59,7 +73,7 @@ static int run_takeover(struct syncd *d, struct control_call *call, const json_t
 	return 0;
 }
 
-static int run_reload(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int syncd_cluster_reload(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	(void)arguments;
 	cluster_reload(d);
@@ -68,7 +82,7 @@ static int run_reload(struct syncd *d, struct control_call *call, const json_t *
 }
 
 /* Answered when it is done: cluster_leave keeps the call. */
-static int run_leave(struct syncd *d, struct control_call *call, const json_t *arguments)
+static int syncd_cluster_leave(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	(void)arguments;
 	return cluster_leave(d, call);
@@ -187,8 +201,6 @@ static int run_locate(struct syncd *d, struct control_call *call, const json_t *
 static const struct syncd_command {
 	const char *name;
 	int (*run)(struct syncd *d, struct control_call *call, const json_t *arguments);
-	bool at_owner;	 /* runs at the vport's owner, see forward.h ... */
-	bool here_first; /* ... unless the vport is here too */
 	const struct operation *operation;
 } commands[] = {
 #define CALLER(name)
@@ -198,22 +210,10 @@ static const struct syncd_command {
 #include "api/ops/list.h"
 	{.name = "locate", .run = run_locate},
 	{.name = "status", .run = run_syncd_status},
-	{.name = "cluster-status", .run = status_cluster},
-	{.name = "cluster-takeover", .run = run_takeover},
-	{.name = "cluster-reload", .run = run_reload},
-	{.name = "cluster-leave", .run = run_leave},
 	{.name = "vport-list", .run = run_cluster_vport_list},
 	{.name = "policy-apply", .run = generations_apply},
 	{.name = "policy-wait", .run = generations_wait},
 	{.name = "ask", .run = run_ask},
-	{.name = "migrate-prepare", .run = moves_prepare, .at_owner = true},
-	{.name = "migrate-wait", .run = moves_wait, .at_owner = true},
-	{.name = "migrate-start", .run = moves_start, .at_owner = true},
-	{.name = "migrate-activate", .run = moves_activate},
-	{.name = "migrate-rollback", .run = moves_rollback, .at_owner = true},
-	{.name = "migrate-status", .run = moves_status, .at_owner = true, .here_first = true},
-	{.name = "sync-status", .run = moves_sync_status},
-	{.name = "sync-counters", .run = counters_run},
 };
 
 /* Logs an error and returns NULL if there is no such command. */
@@ -233,16 +233,17 @@ int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *
 {
 	const json_t *arguments = json_object_get(request, "arguments");
 	const struct syncd_command *command = find_command(request);
-	const char *name;
-	uint32_t owner;
-	bool here;
+	const struct operation *operation = command ? command->operation : NULL;
+	const char *vport = json_text_or(arguments, "vport", "");
+	uint32_t owner = 0;
 
-	if (!command || (command->operation && operation_check(command->operation, arguments) < 0))
+	if (!command || (operation && operation_check(operation, arguments) < 0))
 		return -EINVAL;
-	name = json_text(arguments, "vport");
-	here = command->here_first && name && vports_find_name(d, name);
-	owner = command->at_owner && !here ? forward_owner(d, arguments) : 0;
-	return owner ? forward_command(d, owner, call, command->name, arguments)
+	/* The destination of a migration has a status of its own. */
+	if (operation && operation->route == ROUTE_OWNER &&
+	    !(operation == &operation_migrate_status && vports_find_name(d, vport)))
+		owner = forward_owner(d, arguments);
+	return owner ? forward_command(d, owner, call, operation_request(operation), arguments)
 		     : command->run(d, call, arguments);
 }
 
@@ -250,11 +251,5 @@ int command_run_here(struct syncd *d, struct control_call *call, const json_t *r
 {
 	const struct syncd_command *command = find_command(request);
 
-	if (!command)
-		return -EINVAL;
-	if (!command->at_owner && !operation_for_hosts(json_text(request, "command"))) {
-		return fail(-EPERM, "\"%s\" cannot be run for another host",
-			    json_text(request, "command"));
-	}
-	return command->run(d, call, json_object_get(request, "arguments"));
+	return command ? command->run(d, call, json_object_get(request, "arguments")) : -EINVAL;
 }

@@ -31,7 +31,7 @@ json_t *counters_core(const struct syncd *d)
 	return json;
 }
 
-int counters_run(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_sync_counters(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	int r = cluster_ready(d);
 

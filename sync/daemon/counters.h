@@ -22,6 +22,6 @@ struct syncd;
 
 json_t *counters_core(const struct syncd *d);
 /* The command sync-counters. */
-int counters_run(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_sync_counters(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 #endif

@@ -343,7 +343,7 @@ static int64_t given_wait_ms(const json_t *arguments)
 	return ms < 0 ? 0 : ms < WAIT_MAX_MS ? ms : WAIT_MAX_MS;
 }
 
-int moves_prepare(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_migrate_begin(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
 	uint32_t host = 0;
@@ -370,7 +370,7 @@ int moves_prepare(struct syncd *d, struct control_call *call, const json_t *argu
 	return wait_for_move(d, call, vport, WAIT_SAFE, given_wait_ms(arguments));
 }
 
-int moves_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_migrate_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
 	const struct datapath_vport *known;
@@ -387,7 +387,7 @@ int moves_wait(struct syncd *d, struct control_call *call, const json_t *argumen
 	return 0;
 }
 
-int moves_start(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_migrate_start(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
 	int r = find_moved_vport(d, arguments, &vport);
@@ -405,7 +405,7 @@ int moves_start(struct syncd *d, struct control_call *call, const json_t *argume
 	return wait_for_move(d, call, vport, WAIT_HANDED_OVER, WAIT_MS);
 }
 
-int moves_activate(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_migrate_activate(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
 	int r = find_moved_vport(d, arguments, &vport);
@@ -426,7 +426,7 @@ int moves_activate(struct syncd *d, struct control_call *call, const json_t *arg
 	return wait_for_move(d, call, vport, WAIT_ACTIVE, WAIT_MS);
 }
 
-int moves_rollback(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_migrate_rollback(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
 	int r = find_moved_vport(d, arguments, &vport);
@@ -443,7 +443,7 @@ int moves_rollback(struct syncd *d, struct control_call *call, const json_t *arg
 	return wait_for_move(d, call, vport, WAIT_BACK, WAIT_MS);
 }
 
-int moves_status(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_migrate_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const struct local_vport *vport;
 	int r = find_moved_vport(d, arguments, &vport);
@@ -475,7 +475,7 @@ bool moves_concern(const struct syncd *d, uint32_t host, const char *command,
 
 /* ---- sync status ----------------------------------------------------------------------------- */
 
-int moves_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	json_t *vports = json_array();
 	int r = cluster_ready(d);

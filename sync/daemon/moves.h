@@ -14,13 +14,13 @@ struct moves {
 	struct move_call *waiting;
 };
 
-int moves_prepare(struct syncd *d, struct control_call *call, const json_t *arguments);
-int moves_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
-int moves_start(struct syncd *d, struct control_call *call, const json_t *arguments);
-int moves_activate(struct syncd *d, struct control_call *call, const json_t *arguments);
-int moves_rollback(struct syncd *d, struct control_call *call, const json_t *arguments);
-int moves_status(struct syncd *d, struct control_call *call, const json_t *arguments);
-int moves_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_migrate_begin(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_migrate_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_migrate_start(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_migrate_activate(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_migrate_rollback(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_migrate_status(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_sync_status(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 /* May `host` run the command here, even if it is not an operator's host? */
 bool moves_concern(const struct syncd *d, uint32_t host, const char *command,

@@ -10,19 +10,6 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/query_answers.h"
 
-/* ---- host: its status ------------------------------------------------------------------------ */
-
-static void answer_host(struct syncd *d, struct peer_request *peer)
-{
-	peer_request_answer(
-		peer,
-		json_pack("{s:s, s:I, s:I, s:b, s:I, s:s?, s:I}", "version", DFW_VERSION, "starts",
-			  (json_int_t)d->cluster.incarnation, "uptime_ms",
-			  (json_int_t)(d->loop.now_ms - d->started_ms), "dfwd", dfwd_connected(d),
-			  "flipped_ago_us", (json_int_t)generations_flipped_ago_us(d), "error",
-			  generations_error(d), "flipped", (json_int_t)d->generations.flipped));
-}
-
 /* ---- Requests for dfwd ----------------------------------------------------------------------- */
 
 static void on_dfwd(void *data, int status, const struct link_packet *packet)
@@ -57,40 +44,6 @@ static void answer_by_dfwd(struct syncd *d, struct peer_request *peer)
 	r = dfwd_request(d, request, NULL, 0, on_dfwd, peer);
 	if (r < 0)
 		peer_request_refuse(peer, r, "its dfwd does not run");
-}
-
-/* ---- A command of the vport's owner, see forward.h ------------------------------------------- */
-
-static void on_reply(void *data, json_t *reply)
-{
-	peer_request_answer(data, reply);
-}
-
-static void answer_command(struct syncd *d, struct peer_request *peer)
-{
-	const json_t *text = peer_request_text(peer);
-	uint32_t asker = peer_request_sender(peer);
-	const char *command = json_text(text, "command");
-	struct control_call *call;
-	int r;
-
-	if (!signatures_operator(d, asker) &&
-	    !(command && moves_concern(d, asker, command, json_object_get(text, "arguments")))) {
-		d->queries.refused++;
-		peer_request_refuse(
-			peer, -EACCES,
-			"only the other host of the move, and operators' hosts, may ask for this");
-		return;
-	}
-	call = control_call_new(on_reply, peer);
-	if (!call) {
-		peer_request_refuse(peer, -ENOMEM, "no memory");
-		return;
-	}
-	failure_forget();
-	r = command_run_here(d, call, peer_request_text(peer));
-	if (r < 0)
-		control_failed_errno(call, r);
 }
 
 /* ---- Operations ------------------------------------------------------------------------------ */
@@ -135,7 +88,7 @@ static bool may_ask(struct syncd *d, uint32_t asker, const struct operation *ope
 {
 	return operation->asker == ANY_HOST || signatures_operator(d, asker) ||
 	       (operation->asker == MOVE_PEER &&
-		moves_concern(d, asker, operation->name, arguments));
+		moves_concern(d, asker, operation_request(operation), arguments));
 }
 
 /* Only the row's arguments reach the daemon that runs it. */
@@ -188,17 +141,13 @@ static const struct answer {
 	void (*run)(struct syncd *d, struct peer_request *peer);
 	bool operators_only; /* only for hosts whose certificate has that role */
 } answers[] = {
-	{.what = "host", .run = answer_host},
 	{.what = "flow-find", .run = answer_by_dfwd},
 	{.what = "flow-kill", .run = answer_by_dfwd, .operators_only = true},
-	{.what = "command", .run = answer_command}, /* checks the asker itself */
 	{.what = "rules", .run = answer_by_dfwd},
 	{.what = "drops", .run = answer_by_dfwd},
 	{.what = "counters", .run = answer_by_dfwd},
 	{.what = "trace", .run = answer_by_dfwd},
 	{.what = "drift", .run = answer_by_dfwd},
-	{.what = "group-add", .run = answer_by_dfwd, .operators_only = true},
-	{.what = "group-del", .run = answer_by_dfwd, .operators_only = true},
 	{.what = "stage-part", .run = answer_by_dfwd, .operators_only = true},
 	{.what = "stage-discard", .run = answer_by_dfwd, .operators_only = true},
 	{.what = "stage-report", .run = answer_by_dfwd},

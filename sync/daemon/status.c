@@ -189,7 +189,7 @@ static void on_status_answers(void *data, json_t *answers)
 			       (json_int_t)d->remote.conflicts, "hosts", status->hosts));
 }
 
-int status_cluster(struct syncd *d, struct control_call *call, const json_t *arguments)
+int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	struct status *status;
 	int r = cluster_ready(d);

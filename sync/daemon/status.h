@@ -9,6 +9,6 @@ struct syncd;
 
 /* The command cluster-status: all hosts as this one sees them, plus each live host's own
  * report. */
-int status_cluster(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_cluster_status(struct syncd *d, struct control_call *call, const json_t *arguments);
 
 #endif

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The cluster, as dfwsyncd knows it. */
+#include "operation.h"
+
+static const struct field cluster_status_fields[] = {
+	{"instance", IS_STRING, "name of the instance"},
+	{"host", IS_STRING, "name of this host"},
+	{"writer", IS_STRING | OR_NULL,
+	 "the host that writes the policy, with etcd the one that wrote it last; null: "
+	 "none has yet"},
+	{"store", IS_STRING, "where the policy is kept: \"local\" or \"etcd\""},
+	{"etcd", IS_OBJECT | OR_NULL,
+	 "null with the local store; else an object: endpoint, reachable, watching, "
+	 "since_ms (time since reachable last changed), revision (of the manifest), error "
+	 "(the last one), and counters since dfwsyncd started; see dfw-etcd(7)"},
+	{"term", IS_INTEGER, "number of writers so far"},
+	{"generation", IS_INTEGER, "the policy generation in force in the cluster, 0: none"},
+	{"staged", IS_INTEGER, "the generation that is on its way to all hosts, 0: none"},
+	{"skew_ms", IS_NUMBER | OR_NULL,
+	 "time from the first to the last host that brought the generation into force; "
+	 "null: the time is known for fewer than two hosts"},
+	{"skew_error_ms", IS_NUMBER | OR_NULL, "the uncertainty of skew_ms"},
+	{"conflicts", IS_INTEGER, "vports that claim a name or an address of another one"},
+	{"hosts", IS_ARRAY, "array, this host first"},
+	{"hosts[].host", IS_STRING, "its name, or its id if the name is not known yet"},
+	{"hosts[].id", IS_INTEGER, "its number in certificates"},
+	{"hosts[].address", IS_STRING | OR_NULL, "the address where it listens"},
+	{"hosts[].state", IS_STRING, "alive, suspect, dead, left, leaving"},
+	{"hosts[].self", IS_BOOLEAN, "true: this host"},
+	{"hosts[].writer", IS_BOOLEAN, "true: it writes the policy"},
+	{"hosts[].staged", IS_INTEGER, "the generation that is ready on it"},
+	{"hosts[].active", IS_INTEGER, "the generation in force on it"},
+	{"hosts[].behind", IS_INTEGER,
+	 "number of generations that the host is behind the cluster (LAG)"},
+	{"hosts[].heard_ms", IS_INTEGER | OR_NULL,
+	 "time since its last message; null: there was none"},
+	{"hosts[].certificate", IS_OBJECT | OR_NULL,
+	 "name, serial, operator, issuer; null: no session yet"},
+	{"hosts[].version", IS_STRING,
+	 "version of its dfwsyncd; this field and the next three are "
+	 "missing if the host does not answer"},
+	{"hosts[].starts", IS_INTEGER, "number of starts of its dfwsyncd"},
+	{"hosts[].uptime_ms", IS_INTEGER, "time since dfwsyncd started"},
+	{"hosts[].dfwd", IS_BOOLEAN, "true: its dfwd is running"},
+	{"hosts[].error", IS_STRING | OR_NULL,
+	 "why the host does not follow or answer; null: there is no problem"},
+};
+
+const struct operation operation_cluster_status = {
+	.name = "cluster-status",
+	.help = "the hosts of the cluster and its policy",
+	.returns = "An object:",
+	RESULT(cluster_status_fields),
+	.runner = IN_DFWSYNCD,
+};
+
+/* One host's part of cluster-status. */
+const struct operation operation_host = {.name = "host", .asker = ANY_HOST, .runner = IN_DFWSYNCD};
+
+static const struct field takeover_fields[] = {
+	{"writer", IS_STRING, "name of this host"},
+	{"term", IS_INTEGER, "the new term"},
+	{"generation", IS_INTEGER, "the generation in force"},
+};
+
+const struct operation operation_cluster_takeover = {
+	.name = "cluster-takeover",
+	.help = "make a host the writer of the policy",
+	.returns = "An object:",
+	RESULT(takeover_fields),
+	.writes = true,
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWSYNCD,
+};
+
+const struct operation operation_cluster_leave = {
+	.name = "cluster-leave",
+	.help = "leave the cluster",
+	.returns = "An empty object.",
+	.writes = true,
+	.runner = IN_DFWSYNCD,
+};
+
+/* Makes dfwsyncd read its configuration and certificates again. */
+const struct operation operation_cluster_reload = {
+	.name = "cluster-reload", .writes = true, .runner = IN_DFWSYNCD};
+
+static const struct field sync_counters_fields[] = {
+	{"network", IS_OBJECT, "object: counters of sessions and messages between hosts"},
+	{"core", IS_OBJECT,
+	 "object: counters of members, vports, flows and policy, as in `sync status`"},
+};
+
+const struct operation operation_sync_counters = {
+	.name = "sync-counters",
+	.help = "counters of a host's dfwsyncd",
+	.returns = "An object:",
+	RESULT(sync_counters_fields),
+	.asker = ANY_HOST,
+	.runner = IN_DFWSYNCD,
+};

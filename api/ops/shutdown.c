@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <limits.h>
+#include <signal.h>
+
+#include "api/control/request.h"
+#include "api/pins/view.h"
+#include "instance.h"
+#include "operation.h"
+
+#define POLL_MS	  10
+#define GONE_MS	  30000
+#define REAPED_MS 5000 /* dfwd's parent may never reap it */
+
+static const struct field shutdown_arguments[] = {
+	{"detach", IS_BOOLEAN, "remove everything from the kernel"},
+};
+
+const struct operation operation_dfwd_exit = {
+	.name = "dfwd-exit",
+	.request = "shutdown",
+	ARGUMENTS(shutdown_arguments),
+	.writes = true,
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWD,
+};
+
+/* Waits until the process `pid` is gone, and checks that a detach has left no pins. */
+static int wait_for_exit(const char *instance, pid_t pid, bool detach)
+{
+	char path[PATH_MAX];
+
+	for (long waited = 0; daemon_running(instance, DFWD) == 1; waited += POLL_MS) {
+		if (waited >= GONE_MS)
+			return fail(-EIO, "dfwd of instance '%s' still runs after %d s", instance,
+				    GONE_MS / 1000);
+		sleep_ms(POLL_MS);
+	}
+	if (detach && access(pin_path(instance, NULL, path), F_OK) == 0)
+		return fail(-EIO, "dfwd has ended, but left pins under %s", path);
+	/* Until systemd has reaped the process, `systemctl start dfwd` would do nothing. */
+	for (long waited = 0; pid > 0 && kill(pid, 0) == 0 && waited < REAPED_MS; waited += POLL_MS)
+		sleep_ms(POLL_MS);
+	return 0;
+}
+
+/* Ends dfwd, and waits for its exit if it is this host's. */
+static int shut_down(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	const bool detach = json_is_true(json_object_get(arguments, "detach"));
+	_cleanup_free_ char *name = own_host_name(context->instance);
+	const bool here = !context->host || (name && strcmp(name, context->host) == 0);
+	const pid_t pid = daemon_pid(context->instance, DFWD);
+	_cleanup_json_ json_t *done = NULL;
+	int r = dfw_run(context, &operation_dfwd_exit, json_incref((json_t *)arguments), &done);
+
+	if (here && detach && r == -ECONNREFUSED)
+		return fail(r, "%s; `dfwd -i %s --detach` ends the enforcement without it",
+			    failure_text(r), context->instance);
+	/* dfwd may exit before its answer arrives. */
+	if (here && (r == 0 || r == -ECONNRESET)) {
+		json_object_del(context->reply, "daemon");
+		r = wait_for_exit(context->instance, pid, detach);
+	}
+	*result = json_pack("{s:b}", "detached", detach);
+	return r;
+}
+
+static const struct field shutdown_fields[] = {
+	{"detached", IS_BOOLEAN, "true: nothing is enforced any more"},
+};
+
+const struct operation operation_shutdown = {
+	.name = "shutdown",
+	.help = "end dfwd",
+	ARGUMENTS(shutdown_arguments),
+	.returns = "An object:",
+	RESULT(shutdown_fields),
+	.writes = true,
+	.run = shut_down,
+};

@@ -1,0 +1,283 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Uplinks belong to one host, so these operations ask this host or the one that is named. */
+#include "api/pins/view.h"
+#include "device_name.h"
+#include "instance.h"
+#include "operation.h"
+
+static const struct way {
+	const char *name;
+	enum dfw_way_kind kind;
+	const char *help;
+} ways[] = {
+#define WAY(symbol, field, name, kind, help) {name, DFW_WAY_KIND_##kind, help},
+	DFW_WAYS(WAY)
+#undef WAY
+};
+
+static const char *const kind_names[] = {
+	[DFW_WAY_KIND_TAKEN] = "taken",
+	[DFW_WAY_KIND_NORMAL] = "normal",
+	[DFW_WAY_KIND_LEARNT] = "learnt",
+};
+
+static const char *const hook_names[] = {
+	[DFW_UPLINK_NONE] = "none",
+	[DFW_UPLINK_TC] = "tc",
+	[DFW_UPLINK_NATIVE] = "native",
+	[DFW_UPLINK_GENERIC] = "generic",
+};
+
+static const struct {
+	const char *name;
+	const char *help;
+} causes[] = {
+#define CAUSE(symbol, name, help) {name, help},
+	DFW_UPLINK_CAUSES(CAUSE)
+#undef CAUSE
+};
+
+/* Returns the frames that took the way of this index. */
+static uint64_t count_of(const struct dfw_way_counters *counters, size_t way)
+{
+	return ((const uint64_t *)counters)[way];
+}
+
+/* ---- Changing -------------------------------------------------------------------------------- */
+
+static const struct field uplink_arguments[] = {
+	{"name", IS_STRING | REQUIRED, "its network device"},
+	{"mode", IS_STRING, "where XDP runs: auto, native or generic"},
+	{"fast_path", IS_BOOLEAN, "packets may bypass the bridge"},
+};
+
+static const struct field uplink_change_fields[] = {
+	{"name", IS_STRING, "its network device"},
+	{"mode", IS_STRING, "the requested mode: auto, native or generic"},
+	{"fast_path", IS_BOOLEAN, "true: packets may bypass the bridge"},
+	{"obstacle", IS_STRING, "the name of the reason why they may not, see UPLINKS"},
+	{"why", IS_STRING, "that reason in words"},
+	{"configured", IS_BOOLEAN, "true: dfwd's configuration made it"},
+	{"ifindex", IS_INTEGER, "index of the device; 0: it is not there"},
+};
+
+static const struct field uplink_del_fields[] = {
+	{"deleted", IS_STRING, "name of the uplink"},
+};
+
+#define UPLINK_WRITE(own, text, nr, fields) \
+	{.name = own,                       \
+	 .help = text,                      \
+	 .arguments = uplink_arguments,     \
+	 .nr_arguments = nr,                \
+	 .returns = "An object:",           \
+	 RESULT(fields),                    \
+	 .writes = true,                    \
+	 .asker = OPERATOR_HOST,            \
+	 .runner = IN_DFWD}
+
+const struct operation operation_uplink_add =
+	UPLINK_WRITE("uplink-add", "filter frames at the wire", 3, uplink_change_fields);
+const struct operation operation_uplink_set =
+	UPLINK_WRITE("uplink-set", "change an uplink", 3, uplink_change_fields);
+const struct operation operation_uplink_del =
+	UPLINK_WRITE("uplink-del", "remove an uplink", 1, uplink_del_fields);
+
+/* ---- uplink-list ----------------------------------------------------------------------------- */
+
+/* The counters of one uplink, summed over tc and XDP. */
+struct sums {
+	uint64_t direct;
+	uint64_t dropped;
+	uint64_t normal;
+};
+
+/* Reads the sums of the uplink of this number. Returns 0 or an errno of view.h. */
+static int read_sums(const char *instance, uint32_t number, struct sums *sums)
+{
+	struct dfw_way_counters tc, xdp;
+	int r = view_ways(instance, DFW_WAY_INDEX_UPLINK(number), &tc);
+
+	if (r == 0)
+		r = view_ways(instance, DFW_WAY_INDEX_XDP(number), &xdp);
+	if (r < 0)
+		return r;
+	*sums = (struct sums){.direct = tc.direct + xdp.direct, .dropped = xdp.dropped};
+	/* Frames that XDP passes on are counted in tc. */
+	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
+		if (ways[i].kind == DFW_WAY_KIND_NORMAL)
+			sums->normal += count_of(&tc, i);
+	return 0;
+}
+
+/* Adds a vport's obstacle to the object `by_vport`. */
+static void add_excluded(const char *vport, enum dfw_obstacle obstacle, void *by_vport)
+{
+	json_object_set_new(by_vport, vport,
+			    json_pack("{s:s, s:s}", "obstacle", obstacle_name(obstacle), "why",
+				      obstacle_text(obstacle)));
+}
+
+/* Returns an element of the result. */
+static json_t *uplink_json(const struct dfw_uplink *uplink, const struct sums *sums,
+			   enum dfw_obstacle obstacle, json_t *excluded)
+{
+	const size_t cause = uplink->cause < ARRAY_SIZE(causes) ? uplink->cause : 0;
+	char name[DEVICE_NAME_LEN];
+
+	return json_pack(
+		"{s:s, s:b, s:s, s:s*, s:s*, s:b, s:b, s:s*, s:s*, s:O, s:I, s:I, s:I, s:s*}",
+		"name", device_name_text(uplink->name, name), "attached", uplink->ifindex != 0,
+		"hook", uplink->hook < ARRAY_SIZE(hook_names) ? hook_names[uplink->hook] : "?",
+		"cause", cause ? causes[cause].name : NULL, "cause_text",
+		cause ? causes[cause].help : NULL, "shared", uplink->shared, "fast_path", !obstacle,
+		"obstacle", obstacle ? obstacle_name(obstacle) : NULL, "why",
+		obstacle ? obstacle_text(obstacle) : NULL, "excluded", excluded, "direct",
+		(json_int_t)sums->direct, "dropped", (json_int_t)sums->dropped, "normal",
+		(json_int_t)sums->normal, "table",
+		obstacle == uplink->obstacle && uplink->table[0] ? uplink->table : NULL);
+}
+
+/* Reads this host's uplinks. */
+static int list_uplinks(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	struct dfw_uplink uplinks[DFW_MAX_UPLINKS];
+	int r;
+
+	(void)arguments;
+	/* dfwd would wait for itself. */
+	if (!context->remote)
+		view_await_obstacles(context->instance);
+	*result = json_array();
+	r = view_uplinks(context->instance, uplinks);
+	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r >= 0; i++) {
+		_cleanup_json_ json_t *excluded = json_object();
+		struct sums sums;
+
+		if (!uplinks[i].name[0])
+			continue;
+		r = read_sums(context->instance, i, &sums);
+		if (r == 0)
+			r = view_excluded(context->instance, &uplinks[i], add_excluded, excluded);
+		if (r == 0)
+			r = view_obstacle(context->instance, &uplinks[i]);
+		if (r >= 0)
+			json_array_append_new(*result,
+					      uplink_json(&uplinks[i], &sums, r, excluded));
+	}
+	return r < 0 ? pins_fail(context->instance, NULL, r) : 0;
+}
+
+static const struct field uplink_fields[] = {
+	{"name", IS_STRING, "its network device"},
+	{"attached", IS_BOOLEAN, "true: the device is there"},
+	{"hook", IS_STRING,
+	 "native (XDP at the driver, and tc), generic (XDP on skbs, and tc), tc (alone), or "
+	 "none: no device"},
+	{"cause", IS_STRING, "why auto does not use XDP, see UPLINKS; with hook tc only"},
+	{"cause_text", IS_STRING, "that cause in words"},
+	{"shared", IS_BOOLEAN, "true: other XDP programs can share the device"},
+	{"fast_path", IS_BOOLEAN, "true: packets may bypass the bridge"},
+	{"obstacle", IS_STRING, "the name of the reason why they may not, see UPLINKS"},
+	{"why", IS_STRING, "that reason in words"},
+	{"table", IS_STRING, "the table of nftables that is the obstacle"},
+	{"excluded", IS_OBJECT,
+	 "obstacle and why, by the name of each vport on its bridge that has one"},
+	{"direct", IS_INTEGER, "frames that came in here and went straight to a vport's device"},
+	{"dropped", IS_INTEGER, "frames that XDP dropped for their vport"},
+	{"normal", IS_INTEGER, "frames that came in here and took the bridge"},
+};
+
+const struct operation operation_uplink_list = {
+	.name = "uplink-list",
+	.help = "the uplinks of a host",
+	.returns = "An array of objects:",
+	.returns_array = true,
+	RESULT(uplink_fields),
+	.asker = ANY_HOST,
+	.run = list_uplinks,
+};
+
+/* ---- uplink-stats ---------------------------------------------------------------------------- */
+
+/* Returns the ways that frames took. */
+static json_t *ways_json(const struct dfw_way_counters *counters)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
+		if (count_of(counters, i))
+			json_array_append_new(
+				list, json_pack("{s:s, s:s, s:s, s:I}", "way", ways[i].name, "kind",
+						kind_names[ways[i].kind], "meaning", ways[i].help,
+						"frames", (json_int_t)count_of(counters, i)));
+	return list;
+}
+
+/* Appends the counters of a hook. `uplink` is NULL for vports. Returns 0 or an errno of view.h. */
+static int add_ways(const char *instance, uint32_t index, const char *uplink, const char *hook,
+		    json_t *list)
+{
+	struct dfw_way_counters counters;
+	int r = view_ways(instance, index, &counters);
+
+	if (r == 0)
+		json_array_append_new(list, json_pack("{s:s*, s:s, s:o}", "uplink", uplink, "hook",
+						      hook, "ways", ways_json(&counters)));
+	return r;
+}
+
+/* Reads the ways of one uplink, or of all and of the vports. */
+static int read_ways(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	const char *instance = context->instance, *only = json_text(arguments, "name");
+	struct dfw_uplink uplinks[DFW_MAX_UPLINKS];
+	int r = view_uplinks(instance, uplinks);
+
+	*result = json_array();
+	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++) {
+		char text[DEVICE_NAME_LEN];
+		const char *name = device_name_text(uplinks[i].name, text);
+
+		if (name[0] && (!only || strcmp(name, only) == 0))
+			r = add_ways(instance, DFW_WAY_INDEX_XDP(i), name, "xdp", *result)
+				    ?: add_ways(instance, DFW_WAY_INDEX_UPLINK(i), name, "tc",
+						*result);
+	}
+	if (r == 0 && !only)
+		r = add_ways(instance, DFW_WAY_INDEX_VPORTS, NULL, "tc", *result);
+	if (r < 0)
+		return pins_fail(instance, NULL, r);
+	return json_array_size(*result)
+		       ? 0
+		       : fail(-EINVAL, "there is no uplink '%s' in instance '%s'", only, instance);
+}
+
+static const struct field uplink_stats_arguments[] = {
+	{"name", IS_STRING, "only this uplink"},
+};
+
+static const struct field uplink_stats_fields[] = {
+	{"uplink", IS_STRING,
+	 "name of the uplink where the frames came in; none: they came from vports"},
+	{"hook", IS_STRING,
+	 "the hook that counted: xdp or tc. Frames that XDP passes on also reach tc"},
+	{"ways", IS_ARRAY, "array of the ways that frames took"},
+	{"ways[].way", IS_STRING, "name of the way, see UPLINKS"},
+	{"ways[].kind", IS_STRING,
+	 "taken: the frame bypassed the bridge; normal: the frame took the bridge, and the way's "
+	 "name says why; learnt: the result of learning its path where it left the bridge"},
+	{"ways[].meaning", IS_STRING, "the way in words"},
+	{"ways[].frames", IS_INTEGER, "number of frames; merged frames count once"},
+};
+
+const struct operation operation_uplink_stats = {
+	.name = "uplink-stats",
+	.help = "frames by the path that they took",
+	ARGUMENTS(uplink_stats_arguments),
+	.returns = "An array of objects:",
+	.returns_array = true,
+	RESULT(uplink_stats_fields),
+	.asker = ANY_HOST,
+	.run = read_ways,
+};
