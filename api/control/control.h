@@ -48,6 +48,7 @@
  * policy-stage      as policy-apply: a candidate, which decides nothing. stage-report and
  *                   stage-discard: see loader/change/staged_policy.h. stage-part: for other hosts.
  * policy-rollback   {"generation": 5}, or {}: the one before -> {"generation","from"}
+ * inventory         -> {"vports": as in vports.json, "remote": those of other hosts, "management"}
  * policy-vports     the vports that a policy is for, those of other hosts too
  *                   -> {"vports": [{"name","tags","ips","profile"}], "management": [..]}, see
  *                   POLICY_MANAGEMENT

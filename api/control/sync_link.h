@@ -64,7 +64,7 @@
  *   rules          {"vport", "sum"}, each optional -> [{"vport", "rules": [..]}]; "sum": one such
  *                  object, with the sums of all vports
  *   drift                                                           -> see loader/realise/drift.h
- *   stage-part, stage-report, stage-discard, and
+ *   stage-part, stage-discard, and
  *   group-add, group-del   {"name", "members", "seconds"}           -> as those of control.h
  */
 

@@ -215,3 +215,23 @@ unsigned int bundle_rolled_back_to(const json_t *saved)
 		return generation;
 	return cause && sscanf(cause, "rollback to %9u", &generation) == 1 ? generation : 0;
 }
+
+json_t *policy_errors_json(const struct policy_errors *errors)
+{
+	json_t *list = json_array();
+
+	for (size_t i = 0; i < errors->nr; i++) {
+		const struct policy_error *error = &errors->list[i];
+
+		json_array_append_new(
+			list, error->line
+				      ? json_sprintf("%s:%u:%u: %s", error->file, error->line,
+						     error->column, error->text)
+				      : json_sprintf("%s: %s", error->file ? error->file : "policy",
+						     error->text));
+	}
+	if (errors->nr_unreported)
+		json_array_append_new(list,
+				      json_sprintf("and %zu more errors", errors->nr_unreported));
+	return list;
+}

@@ -27,6 +27,9 @@ json_t *bundle_starts(const struct policy *policy);
  * frees the policy and returns -EINVAL. */
 int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
 
+/* Returns an array with a line for each error, "file:line:column: text". */
+json_t *policy_errors_json(const struct policy_errors *errors);
+
 /* Returns the canonical name of an included file, without "./" and "//". A relative name starts at
  * the folder of the including file `from` (NULL: the main file). The result is malloc'd, or NULL
  * without memory. */

@@ -25,6 +25,11 @@ DFWD(members_del)
 /* Staged policy */
 
 /* Diff, lint and trace */
+CALLER(policy_diff)
+CALLER(policy_lint)
+DFWD(stage_report)
+DFWD(inventory)
+DFWD(policy_flows)
 
 /* Uplinks and guards */
 DFWD(uplink_add)

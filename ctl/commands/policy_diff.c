@@ -1,286 +1,179 @@
 // SPDX-License-Identifier: GPL-2.0
-/* policy diff, policy apply --dry-run: the effect of another policy on packets and active flows. */
-#include <errno.h>
-#include <inttypes.h>
+/* policy diff, policy apply --dry-run, policy lint, stage report */
 #include <stdio.h>
 #include <string.h>
 
+#include "addr.h"
 #include "ctl/cli/client.h"
-#include "ctl/cli/instance.h"
-#include "json.h"
 #include "ctl/cli/output.h"
-#include "policy/analyse/diff.h"
-#include "policy_diff.h"
-#include "policy_ends.h"
-#include "policy_file.h"
-#include "policy_world.h"
 #include "ctl/cli/value.h"
+#include "json.h"
 #include "options.h"
+#include "policy_diff.h"
+#include "policy_file.h"
 
-#define _cleanup_errors_ _cleanup_(policy_errors_free)
+#define MAX_NAMES 8 /* of vports in a line; -j lists all */
 
-/* Limits for a set in text output; -j lists all. */
-#define MAX_ITEMS 12
-#define MAX_NAMES 8
-
-struct side {
-	struct policy *policy;
-	struct compiled *compiled;
-	bool current;
-};
-
-static void free_side(struct side *side)
+/* Turns the name of a policy into an argument of the operations. Shows a file's errors. */
+static enum exit_status policy_argument(const char *name, bool file, json_t **argument)
 {
-	compiled_free(side->compiled);
-	policy_free(side->policy);
-}
-#define _cleanup_side_ _cleanup_(free_side)
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
+	enum exit_status status = EXIT_DONE;
 
-static void cleanup_diff(struct policy_diff **diff)
-{
-	policy_diff_free(*diff);
-}
-
-/* ---- Which policies -------------------------------------------------------------------------- */
-
-static bool is_number(const char *text)
-{
-	return text[0] && !text[strspn(text, "0123456789")];
-}
-
-static enum exit_status parse_saved(const json_t *bundle, struct policy **policy)
-{
-	_cleanup_errors_ struct policy_errors errors = {};
-
-	if (bundle_parse(bundle, policy, &errors) == 0)
-		return EXIT_DONE;
-	policy_errors_print(&errors, stderr);
-	complain("this policy cannot be read by this dfwctl: is dfwd of another version?");
-	return EXIT_FAILED;
-}
-
-/* Reads the active policy. If there is none, uses an empty one: both drop everything. */
-static enum exit_status read_active_policy(const struct invocation *call, struct policy **policy)
-{
-	_cleanup_errors_ struct policy_errors errors = {};
-	_cleanup_json_ json_t *bundle = NULL;
-	unsigned int generation = 0;
-	enum exit_status status = generation_active(call, &generation);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (generation) {
-		status = bundle_active(call, &bundle);
-	} else {
-		bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "nothing", "files", "name",
-				   "nothing", "text", "");
-		status = bundle ? EXIT_DONE : no_memory();
-	}
-	return status == EXIT_DONE ? parse_saved(bundle, policy) : status;
-}
-
-static enum exit_status read_generation(const struct invocation *call, unsigned int generation,
-					struct policy **policy)
-{
-	_cleanup_json_ json_t *bundle = NULL;
-	int r = bundle_saved(call->instance, generation, &bundle);
-
-	if (r == 0)
-		return parse_saved(bundle, policy);
-	complain("%s: generation %u cannot be read: %s", call->command->name, generation,
-		 r == -ENOENT ? "this host does not have it (any more)" : strerror(-r));
-	return r == -ENOENT ? EXIT_INPUT : EXIT_FAILED;
-}
-
-static enum exit_status read_compared_file(const char *file, struct policy **policy)
-{
-	_cleanup_errors_ struct policy_errors errors = {};
-	_cleanup_json_ json_t *bundle = NULL;
-	enum exit_status status = bundle_read(file, &bundle, policy, &errors);
-
+	if (!file && strcmp(name, "active") == 0)
+		*argument = json_string(name);
+	else if (!file && name[0] && !name[strspn(name, "0123456789")])
+		*argument = json_integer((json_int_t)number_value(name));
+	else
+		status = bundle_read(name, argument, &policy, &errors);
 	policy_errors_print(&errors, stderr);
 	return status;
 }
 
-enum exit_status policy_named(const struct invocation *call, const char *name,
-			      struct policy **policy)
+/* ---- Flows that would end -------------------------------------------------------------------- */
+
+static void ending_cell(struct table *table, const json_t *flow, const char *end, const char *port)
 {
-	if (strcmp(name, "active") == 0)
-		return read_active_policy(call, policy);
-	if (is_number(name))
-		return read_generation(call, (unsigned int)number_value(name), policy);
-	return read_compared_file(name, policy);
+	char text[ENDPOINT_TEXT_LEN];
+	struct dfw_addr address = {};
+
+	addr_parse(json_text_or(flow, end, ""), &address);
+	table_cell(table, COLOR_NONE, "%s",
+		   endpoint_text(&address, (uint16_t)json_number(flow, port), text));
 }
 
-static enum exit_status read_side(const struct invocation *call, const char *name, bool file,
-				  const struct policy_world *world, struct side *side)
+static enum exit_status print_endings(const struct invocation *call, const json_t *result)
 {
-	enum exit_status status = file ? read_compared_file(name, &side->policy)
-				       : policy_named(call, name, &side->policy);
+	static const struct column columns[] = {
+		COLUMN("VPORT"),       COLUMN("PROTO"), COLUMN("SOURCE"),
+		COLUMN("DESTINATION"), COLUMN("RULE"),	COLUMN("THEN"),
+	};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	const json_t *flows = json_object_get(result, "flows"), *flow;
+	const char *where = answer_was_incomplete() ? " on the hosts that answered" : "";
+	const json_int_t nr = json_number(result, "ends");
+	size_t i;
 
-	side->current = !file && strcmp(name, "active") == 0;
-	return status == EXIT_DONE ? world_compile(world, side->policy, &side->compiled) : status;
+	if (!table)
+		return no_memory();
+	if (!nr) {
+		printf("\nno active flow would end%s\n", where);
+		return EXIT_DONE;
+	}
+	printf("\n%" JSON_INTEGER_FORMAT " active flow%s would end%s%s:\n", nr, plural(nr), where,
+	       nr > (json_int_t)json_array_size(flows) ? ", among them" : "");
+	json_array_foreach (flows, i, flow) {
+		const json_t *after = json_object_get(flow, "after");
+
+		table_cell(table, COLOR_BOLD, "%s%s%s", json_text_or(flow, "vport", "?"),
+			   json_text(flow, "host") ? "@" : "", json_text_or(flow, "host", ""));
+		table_cell(table, COLOR_NONE, "%s", json_text_or(flow, "proto", "?"));
+		ending_cell(table, flow, "src", "sport");
+		ending_cell(table, flow, "dst", "dport");
+		table_cell(table, COLOR_NONE, "%s", json_text_or(flow, "rule", "?"));
+		if (json_is_true(json_object_get(after, "killed")))
+			table_cell(table, COLOR_RED, "on-change kill");
+		else if (json_text(after, "cause"))
+			table_cell(table, COLOR_RED, "end: %s", json_text(after, "cause"));
+		else
+			table_cell(table, COLOR_RED, "%s by %s", json_text_or(after, "action", "?"),
+				   json_text_or(after, "rule", "?"));
+	}
+	return finish_table(table);
 }
 
-/* ---- JSON ------------------------------------------------------------------------------------ */
+/* ---- policy diff ----------------------------------------------------------------------------- */
 
-/* The output of a writer of <policy/analyse/diff.h> as a malloc'd string; NULL: no memory. */
-#define WRITTEN(write, ...)                                   \
-	({                                                    \
-		char *_text = NULL;                           \
-		size_t _bytes;                                \
-		FILE *_out = open_memstream(&_text, &_bytes); \
-		if (_out) {                                   \
-			write(__VA_ARGS__, _out);             \
-			fclose(_out);                         \
-		}                                             \
-		_text;                                        \
-	})
-
-static json_t *rule_json(const struct dfw_rule_info *rule)
+static void print_vport_names(const json_t *diff, const json_t *names)
 {
-	return json_pack("{s:s, s:s}", "rule", rule->name, "action", action_name(rule->action));
-}
+	size_t nr = json_array_size(names), max = nr > MAX_NAMES + 1 ? MAX_NAMES : nr;
 
-static json_t *change_json(const struct policy_world *world, const struct diff_change *change)
-{
-	_cleanup_free_ char *local = WRITTEN(diff_prefixes_write, &change->local, 0);
-	_cleanup_free_ char *remote = WRITTEN(diff_prefixes_write, &change->remote, 0);
-	_cleanup_free_ char *services = WRITTEN(diff_ranges_write, &change->services, 0);
-	_cleanup_free_ char *sources = WRITTEN(diff_ranges_write, &change->sources, 0);
-	json_t *vports = json_array();
-
-	for (size_t i = 0; i < change->vports.nr; i++)
-		json_array_append_new(vports,
-				      json_string(world->vports[change->vports.items[i]].name));
-	return json_pack("{s:o, s:s, s:s, s:s, s:b, s:s, s:s, s:o, s:o}", "vports", vports,
-			 "direction", direction_name(change->direction), "remote", remote, "local",
-			 local, "own", change->own, "service", services, "source_ports", sources,
-			 "before", rule_json(change->before), "after", rule_json(change->after));
-}
-
-static enum exit_status print_all_json(const struct policy_world *world,
-				       const struct policy_diff *diff, const struct ends *ends)
-{
-	json_t *changes = json_array();
-
-	for (size_t i = 0; i < diff->changes.nr; i++)
-		json_array_append_new(changes, change_json(world, diff->changes.items[i]));
-	return print_json(json_pack("{s:o, s:b, s:O?, s:b}", "changes", changes, "complete",
-				    !diff->cut, "flows", ends->flows, "flows_complete",
-				    !ends->more));
-}
-
-/* ---- Words ----------------------------------------------------------------------------------- */
-
-static void print_names(const struct policy_world *world, const struct diff_change *change)
-{
-	size_t nr = change->vports.nr, max = nr > MAX_NAMES + 1 ? MAX_NAMES : nr;
-
-	if (nr == world->nr && nr > 1) {
+	if ((json_int_t)nr == json_number(diff, "nr_vports") && nr > 1) {
 		printf("all %zu vports", nr);
 		return;
 	}
 	for (size_t i = 0; i < max; i++)
-		printf("%s%s", i ? ", " : "", world->vports[change->vports.items[i]].name);
+		printf("%s%s", i ? ", " : "", json_string_value(json_array_get(names, i)));
 	if (max < nr)
 		printf(" and %zu more", nr - max);
 }
 
-static bool same_vports(const struct diff_change *a, const struct diff_change *b)
+static const char *past(const json_t *side)
 {
-	return a->direction == b->direction && a->vports.nr == b->vports.nr &&
-	       memcmp(a->vports.items, b->vports.items, a->vports.nr * sizeof(*a->vports.items)) ==
-		       0;
+	const char *action = json_text(side, "action");
+
+	return !strcmp(action, "allow")	 ? "allowed"
+	       : !strcmp(action, "drop") ? "dropped"
+					 : "rejected";
 }
 
-static const char *past(uint8_t action)
+static void print_change(const struct invocation *call, const json_t *change)
 {
-	static const char *const words[] = {[DFW_ACTION_ALLOW] = "allowed",
-					    [DFW_ACTION_DROP] = "dropped",
-					    [DFW_ACTION_REJECT] = "rejected"};
+	const json_t *before = json_object_get(change, "before"),
+		     *after = json_object_get(change, "after");
+	const char *color = strcmp(past(after), "allowed") == 0 ? "\033[32m" : "\033[31m";
 
-	return action < ARRAY_SIZE(words) && words[action] ? words[action] : "?";
+	printf("    %s\n        %s by %s; %sthen %s by %s%s\n", json_text(change, "text"),
+	       past(before), json_text(before, "rule"), call->color ? color : "", past(after),
+	       json_text(after, "rule"), call->color ? "\033[0m" : "");
 }
 
-static void print_change(const struct invocation *call, const struct diff_change *change)
+/* Prints the changes of the same vports and direction together, and removes them from `diff`. */
+static void print_changes(const struct invocation *call, json_t *diff)
 {
-	bool in = change->direction == DFW_IN, opens = change->after->action == DFW_ACTION_ALLOW;
-	const char *color = call->color ? (opens ? "\033[32m" : "\033[31m") : "";
+	json_t *changes = json_object_get(diff, "changes");
+	const json_t *profiles = json_object_get(diff, "profiles");
 
-	printf("    %s ", in ? "from" : "to");
-	diff_prefixes_write(&change->remote, MAX_ITEMS, stdout);
-	if (!change->own || !change->local.all) {
-		printf(", %s ", in ? "to" : "from");
-		if (!change->own)
-			printf("addresses of others: ");
-		diff_prefixes_write(&change->local, MAX_ITEMS, stdout);
-	}
-	printf(", service ");
-	diff_ranges_write(&change->services, MAX_ITEMS, stdout);
-	if (!change->sources.all) {
-		printf(" from-port ");
-		diff_ranges_write(&change->sources, MAX_ITEMS, stdout);
-	}
-	printf("\n        %s by %s; %sthen %s by %s%s\n", past(change->before->action),
-	       change->before->name, color, past(change->after->action), change->after->name,
-	       call->color ? "\033[0m" : "");
-}
-
-static void print_changes(const struct invocation *call, const struct policy_world *world,
-			  const struct policy_diff *diff)
-{
-	_cleanup_free_ bool *done = calloc(diff->changes.nr + 1, sizeof(*done));
-
-	if (!diff->changes.nr)
+	if (!json_array_size(changes) && !json_array_size(profiles))
 		printf("no packet gets another verdict\n");
-	for (size_t i = 0; done && i < diff->changes.nr; i++) {
-		const struct diff_change *first = diff->changes.items[i];
+	while (json_array_size(changes)) {
+		_cleanup_json_ json_t *first = json_incref(json_array_get(changes, 0));
+		const char *direction = json_text(first, "direction");
 
-		if (done[i])
-			continue;
-		print_names(world, first);
-		printf(", %s:\n", first->direction == DFW_IN ? "to the VM" : "from the VM");
-		for (size_t j = i; j < diff->changes.nr; j++) {
-			if (done[j] || !same_vports(first, diff->changes.items[j]))
+		print_vport_names(diff, json_object_get(first, "vports"));
+		printf(", %s:\n", strcmp(direction, "in") == 0 ? "to the VM" : "from the VM");
+		for (size_t i = 0; i < json_array_size(changes); i++) {
+			const json_t *change = json_array_get(changes, i);
+
+			if (strcmp(direction, json_text(change, "direction")) != 0 ||
+			    !json_equal(json_object_get(first, "vports"),
+					json_object_get(change, "vports")))
 				continue;
-			done[j] = true;
-			print_change(call, diff->changes.items[j]);
+			print_change(call, change);
+			json_array_remove(changes, i--);
 		}
 	}
-	if (diff->cut)
+	if (json_is_false(json_object_get(diff, "complete")))
 		printf("and more: the policies differ in too much to list all of it\n");
+	if (json_array_size(profiles)) {
+		print_vport_names(diff, profiles);
+		printf(": the profile has other settings, which can change verdicts\n");
+	}
 }
 
-/* ---- Both ------------------------------------------------------------------------------------ */
+enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after)
+{
+	_cleanup_json_ json_t *diff = NULL;
+	enum exit_status status =
+		call_operation(call, "policy-diff",
+			       json_pack("{s:o, s:o}", "before", before, "after", after), &diff);
+
+	if (status != EXIT_DONE || call->json)
+		return status ?: print_json(json_incref(diff));
+	print_changes(call, diff);
+	return json_is_array(json_object_get(diff, "flows")) ? print_endings(call, diff)
+							     : EXIT_DONE;
+}
 
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
 			       bool file)
 {
-	_cleanup_(cleanup_diff) struct policy_diff *diff = NULL;
-	_cleanup_world_ struct policy_world world = {};
-	_cleanup_side_ struct side now = {}, then = {};
-	_cleanup_ends_ struct ends ends = {};
-	enum exit_status status = world_read(call, &world);
+	_cleanup_json_ json_t *first = NULL, *second = NULL;
 
-	if (status == EXIT_DONE)
-		status = read_side(call, before, false, &world, &now);
-	if (status == EXIT_DONE)
-		status = read_side(call, after, file, &world, &then);
-	if (status != EXIT_DONE)
-		return status;
-	if (policy_diff(now.compiled, then.compiled, world.vports, &diff) < 0 ||
-	    policy_diff_name(diff, now.policy, then.policy) < 0)
-		return no_memory();
-	/* Active flows were allowed by the active policy. */
-	if (now.current)
-		status = ends_find(call, &world, now.compiled, then.compiled, &ends);
-	if (call->json)
-		return print_all_json(&world, diff, &ends) == EXIT_DONE ? status : EXIT_FAILED;
-	print_changes(call, &world, diff);
-	if (now.current && status == EXIT_DONE)
-		status = ends_print(call, &ends);
-	return status;
+	return policy_argument(before, false, &first)
+		       ?: policy_argument(after, file, &second)
+				  ?: print_policy_diff(call, TAKE_PTR(first), TAKE_PTR(second));
 }
 
 static enum exit_status run_policy_diff(const struct invocation *call)
@@ -294,28 +187,6 @@ static enum exit_status run_policy_diff(const struct invocation *call)
 	 .check = check_policy,                                       \
 	 .completion = COMPLETE_FILE}
 
-static const struct field_spec diff_fields[] = {
-	{"changes", "array of sets of packets whose verdict changes; the sets do not overlap"},
-	{"changes[].vports", "names of the vports"},
-	{"changes[].direction", "\"in\": to the VM, \"out\": from it"},
-	{"changes[].remote",
-	 "addresses of the other end; if several prefixes contain an address, the longest decides"},
-	{"changes[].local", "addresses of the vport's end, likewise"},
-	{"changes[].own", "true: only the vport's own addresses, false: only other addresses"},
-	{"changes[].service", "destination ports, ICMP types or protocols"},
-	{"changes[].source_ports", "source ports"},
-	{"changes[].before.rule", "name of the rule that decides them in A"},
-	{"changes[].before.action", "action of that rule"},
-	{"changes[].after", "rule and action in B"},
-	{"complete", "false: the list is incomplete"},
-	{"flows", "living flows that would end: objects of `flow list`, in a cluster with host; "
-		  "missing unless A is in force"},
-	{"flows[].after.rule", "name of the rule that would decide it"},
-	{"flows[].after.action", "action of that rule"},
-	{"flows[].after.killed", "true: it ends at any change, since its rule says on-change kill"},
-	{"flows_complete", "false: a vport has more flows than its host reports"},
-};
-
 const struct command policy_diff_command = {
 	.name = "policy diff",
 	.argument = POLICY_SIDE("A"),
@@ -327,8 +198,130 @@ const struct command policy_diff_command = {
 		"change. It covers the vports of all hosts, and group members added at run time.\n"
 		"When A is \"active\", all hosts are asked for living flows, and those that would "
 		"end are listed with the rule that allows them and the one that would not.\n"
-		"Logging and limits are not compared. Packets that SpoofGuard drops are left out.",
-	.json = "An object:",
-	FIELDS(diff_fields),
+		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
+		"Vports whose profile changes are named.",
+	.operation = "policy-diff",
 	.run = run_policy_diff,
+};
+
+/* ---- policy lint ----------------------------------------------------------------------------- */
+
+static enum exit_status run_policy_lint(const struct invocation *call)
+{
+	_cleanup_json_ json_t *policy = NULL, *lint = NULL;
+	enum exit_status status = policy_argument(given_argument(call) ?: "active", false, &policy);
+	const json_t *finding;
+	json_int_t unsure;
+	size_t i;
+
+	if (status == EXIT_DONE)
+		status = call_operation(call, "policy-lint", json_pack("{s:O}", "policy", policy),
+					&lint);
+	if (status != EXIT_DONE || call->json)
+		return status ?: print_json(json_incref(lint));
+	json_array_foreach (json_object_get(lint, "findings"), i, finding)
+		printf("%s:%u:%u: %s: %s: %s\n", json_text_or(finding, "file", "policy"),
+		       (unsigned int)json_number(finding, "line"),
+		       (unsigned int)json_number(finding, "column"), json_text(finding, "kind"),
+		       json_text(finding, "name"), json_text(finding, "text"));
+	unsure = json_number(lint, "unsure");
+	if (!i && !unsure)
+		printf("nothing found\n");
+	if (unsure)
+		printf("%" JSON_INTEGER_FORMAT
+		       " rule%s could not be judged: too many others overlap %s\n",
+		       unsure, plural(unsure), unsure == 1 ? "it" : "them");
+	return EXIT_DONE;
+}
+
+const struct command policy_lint_command = {
+	.name = "policy lint",
+	.argument = {.name = "POLICY",
+		     .help = "a file, the number of a generation, or \"active\" (the policy in "
+			     "force)",
+		     .check = check_policy,
+		     .completion = COMPLETE_FILE,
+		     .optional = true},
+	.help = "rules that have no effect, or are probably mistakes",
+	.details = "Each rule is checked against the packets that reach it on any vport of any "
+		   "host. never: no packet matches it. shadowed: rules before it decide all "
+		   "packets that it matches. redundant: without it, later rules or the default "
+		   "would decide the same; each rule is judged alone, so run the command again "
+		   "after you remove one. conflict: a rule with another action decides a part of "
+		   "it, and neither is an exception of the other. wide: it lets every address in "
+		   "to every service. empty: a group without address or vport.",
+	.operation = "policy-lint",
+	.run = run_policy_lint,
+};
+
+/* ---- stage report ---------------------------------------------------------------------------- */
+
+static void side_cell(struct table *table, const json_t *side)
+{
+	bool allowed = json_is_true(json_object_get(side, "allowed"));
+
+	table_cell(table, allowed ? COLOR_GREEN : COLOR_RED, "%s by %s",
+		   allowed ? "allowed" : "dropped", json_text_or(side, "rule", "?"));
+}
+
+static void service_cell(struct table *table, const json_t *row)
+{
+	const char *protocol = json_text_or(row, "proto", "others"),
+		   *name = json_text(row, "service");
+	const json_t *type = json_object_get(row, "icmp_type");
+	const int number = (int)(type ? json_integer_value(type) : json_number(row, "dport"));
+
+	if (name)
+		table_cell(table, COLOR_NONE, "%s %d (%s)", protocol, number, name);
+	else if (type || number)
+		table_cell(table, COLOR_NONE, "%s %d", protocol, number);
+	else
+		table_cell(table, COLOR_NONE, "%s", protocol);
+}
+
+static enum exit_status run_stage_report(const struct invocation *call)
+{
+	static const struct column columns[] = {
+		COLUMN("VPORT"), COLUMN("DIR"),	 COLUMN("PEER"),     COLUMN("SERVICE"),
+		COLUMN("NOW"),	 COLUMN("THEN"), NUMBERS("PACKETS"), NUMBERS("FLOWS"),
+	};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	_cleanup_json_ json_t *report = NULL;
+	enum exit_status status = call_operation(call, "stage-report", NULL, &report);
+	const json_t *rows = json_object_get(report, "differences"), *row;
+	size_t i;
+
+	if (status != EXIT_DONE || call->json)
+		return status ?: print_json(json_incref(report));
+	if (!table)
+		return no_memory();
+	printf("%" JSON_INTEGER_FORMAT " packets without a flow were decided by both since %s",
+	       json_number(report, "decided"), json_text_or(report, "staged_at", "?"));
+	if (json_number(report, "missed"))
+		printf(" (%" JSON_INTEGER_FORMAT " are in no row: there are too many differences)",
+		       json_number(report, "missed"));
+	puts(json_array_size(rows) ? ":" : ": no difference");
+	json_array_foreach (rows, i, row) {
+		table_cell(table, COLOR_BOLD, "%s", json_text_or(row, "vport", "?"));
+		table_cell(table, COLOR_NONE, "%s", json_text_or(row, "direction", "?"));
+		table_cell(table, COLOR_NONE, "%s",
+			   json_text(row, "peer_name") ?: json_text_or(row, "peer", "others"));
+		service_cell(table, row);
+		side_cell(table, json_object_get(row, "before"));
+		side_cell(table, json_object_get(row, "after"));
+		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(row, "packets"));
+		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(row, "flows"));
+	}
+	return (i ? finish_table(table) : EXIT_DONE) ?: print_endings(call, report);
+}
+
+const struct command stage_report_command = {
+	.name = "stage report",
+	.help = "packets that the staged policy decides differently",
+	.details = "Lists each peer and service about which the two policies disagreed. A pair of "
+		   "rules has up to 256 such rows on a vport, and then one row for all others. "
+		   "Also lists the active flows of all hosts that would end, as `policy apply "
+		   "--dry-run` does.",
+	.operation = "stage-report",
+	.run = run_stage_report,
 };

@@ -2,16 +2,16 @@
 #ifndef DFWCTL_POLICY_DIFF_H
 #define DFWCTL_POLICY_DIFF_H
 
+#include <jansson.h>
+
 #include "ctl/cli/command.h"
-#include "policy/policy.h"
 
-/* Reads a policy that an operator names: a file, a generation's number, or "active". Complains. */
-enum exit_status policy_named(const struct invocation *call, const char *name,
-			      struct policy **policy);
+/* Prints the differences between two policies, and takes the references of both. Each is an argument
+ * of the operation policy-diff. */
+enum exit_status print_policy_diff(const struct invocation *call, json_t *before, json_t *after);
 
-/* Prints the differences between two policies. Each is a file, a generation's number, or "active";
- * `file` forces `after` to be a file. If `before` is "active", also prints the active flows of all
- * hosts that would end. */
+/* The same for policies that an operator names: a file, a generation's number, or "active". `file`
+ * forces `after` to be a file. */
 enum exit_status diff_policies(const struct invocation *call, const char *before, const char *after,
 			       bool file);
 

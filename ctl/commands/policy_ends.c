@@ -13,118 +13,15 @@
 #include "api/pins/view.h"
 #include "api/pins/view_json.h"
 
-/* Whether the responder asked for the flow. Mirrors the datapath's flow_asker. */
-static bool asked_by_other(const json_t *flow)
-{
-	const char *helper = json_text(flow, "helper");
-
-	return helper && (!strcmp(helper, "ftp-active") || !strcmp(helper, "sip-answer"));
-}
-
 struct ends_search {
 	const struct invocation *call;
 	const struct policy_world *world;
-	const struct compiled *before;
-	const struct compiled *after;
-	struct ends *ends; /* NULL: `each` gets all flows */
 	void (*each)(void *data, const json_t *flow);
 	void *data;
 	/* For the search on this host. */
 	const char *vport;
 	struct rule_names *names;
 };
-
-/* ---- One flow -------------------------------------------------------------------------------- */
-
-static bool is_own(const struct policy_vport *vport, const struct dfw_addr *address)
-{
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	return vport->nr_addresses == 0;
-}
-
-/* Builds the packet by which the datapath revalidates the flow under a new generation: the first
- * packet of the initiator, or of the end that asked for the flow. */
-static int first_packet(const json_t *flow, const struct policy_vport *vport,
-			enum dfw_direction direction, struct policy_packet *packet)
-{
-	const char *asked = json_text(flow, "asked_proto");
-	const bool back = asked_by_other(flow);
-	struct dfw_addr source, destination;
-	int protocol = protocol_parse(asked ? asked : json_text(flow, "proto"));
-
-	if (protocol < 0 || addr_parse(json_text(flow, back ? "dst" : "src"), &source) < 0 ||
-	    addr_parse(json_text(flow, back ? "src" : "dst"), &destination) < 0)
-		return -EBADMSG;
-	*packet = (struct policy_packet){
-		.local = direction == DFW_IN ? destination : source,
-		.remote = direction == DFW_IN ? source : destination,
-		.protocol = (uint8_t)protocol,
-		.source_port = (uint16_t)json_number(flow, back ? "dport" : "sport"),
-		.destination_port = (uint16_t)json_number(flow, asked ? "asked_port" : "dport"),
-		.icmp_type = (uint8_t)json_number(flow, "icmp_type"),
-	};
-	packet->local_is_own = is_own(vport, &packet->local);
-	return 0;
-}
-
-static const struct compiled_ruleset *ruleset_of(const struct compiled *compiled, size_t vport,
-						 enum dfw_direction direction)
-{
-	return &compiled->rulesets[compiled->vports[vport].ruleset[direction]];
-}
-
-/* Returns the on-change setting of the flow's rule; revalidate if the rule is gone. */
-static enum dfw_on_change rule_on_change(const struct compiled_ruleset *ruleset, const char *rule)
-{
-	for (uint32_t i = 0; rule && i < ruleset->header.nr_rules; i++)
-		if (strcmp(ruleset->rules[i].name, rule) == 0)
-			return ruleset->rules[i].on_change;
-	return DFW_ON_CHANGE_REVALIDATE;
-}
-
-/* A connection that both ends have closed loses nothing. */
-static bool flow_is_over(const json_t *flow)
-{
-	const char *state = json_text(flow, "state");
-
-	return state && (!strcmp(state, "tcp-time-wait") || !strcmp(state, "tcp-closed"));
-}
-
-/* Takes the flow if it would end. */
-static void look_at_flow(struct ends_search *search, const char *host, json_t *flow)
-{
-	const char *initiator = json_text(flow, "initiator"), *rule = json_text(flow, "rule");
-	bool by_vm = initiator && strcmp(initiator, "out") == 0;
-	enum dfw_direction direction = by_vm != asked_by_other(flow) ? DFW_OUT : DFW_IN;
-	size_t vport = world_find(search->world, json_text(flow, "vport"));
-	const struct compiled_ruleset *ruleset;
-	const struct dfw_rule_info *after;
-	enum dfw_on_change change;
-	struct policy_packet packet;
-
-	if (search->each) {
-		search->each(search->data, flow);
-		return;
-	}
-	if (vport == search->world->nr || flow_is_over(flow) ||
-	    first_packet(flow, &search->world->vports[vport], direction, &packet) < 0)
-		return;
-	change = rule_on_change(ruleset_of(search->before, vport, direction), rule);
-	ruleset = ruleset_of(search->after, vport, direction);
-	after = &ruleset->rules[compiled_lookup(search->after, ruleset, &packet)];
-	if (change == DFW_ON_CHANGE_KEEP ||
-	    (change != DFW_ON_CHANGE_KILL && after->action == DFW_ACTION_ALLOW))
-		return;
-	if (host)
-		json_object_set_new(flow, "host", json_string(host));
-	json_object_set_new(flow, "after",
-			    json_pack("{s:s, s:s, s:b}", "rule", after->name, "action",
-				      action_name(after->action), "killed",
-				      change == DFW_ON_CHANGE_KILL));
-	json_array_append(search->ends->flows, flow);
-}
 
 /* ---- This host ------------------------------------------------------------------------------- */
 
@@ -137,7 +34,7 @@ static int take_searched_flow(const struct view_flow *flow, void *data)
 
 	if (!json)
 		return -ENOMEM;
-	look_at_flow(search, NULL, json);
+	search->each(search->data, json);
 	return 0;
 }
 
@@ -175,9 +72,7 @@ static void take_search_answer(struct ends_search *search, const json_t *answer)
 	size_t i;
 
 	json_array_foreach (json_object_get(found, "flows"), i, flow)
-		look_at_flow(search, json_text(answer, "host"), flow);
-	if (search->ends)
-		search->ends->more |= json_is_true(json_object_get(found, "more"));
+		search->each(search->data, flow);
 }
 
 /* A host's answer holds a limited number of flows. If it has more, ask vport by vport. */
@@ -216,76 +111,10 @@ static enum exit_status search_hosts(struct ends_search *search)
 	return status;
 }
 
-enum exit_status ends_find(const struct invocation *call, const struct policy_world *world,
-			   const struct compiled *before, const struct compiled *after,
-			   struct ends *ends)
-{
-	struct ends_search search = {
-		.call = call, .world = world, .before = before, .after = after, .ends = ends};
-
-	ends->flows = json_array();
-	if (!ends->flows)
-		return no_memory();
-	return in_cluster(call->instance) ? search_hosts(&search) : search_here(&search);
-}
-
 enum exit_status flows_each(const struct invocation *call, const struct policy_world *world,
 			    void (*each)(void *data, const json_t *flow), void *data)
 {
 	struct ends_search search = {.call = call, .world = world, .each = each, .data = data};
 
 	return in_cluster(call->instance) ? search_hosts(&search) : search_here(&search);
-}
-
-/* ---- Words ----------------------------------------------------------------------------------- */
-
-static const char *flow_end_text(const json_t *flow, const char *address, const char *port,
-				 char *text)
-{
-	struct dfw_addr parsed;
-
-	if (addr_parse(json_text(flow, address), &parsed) < 0)
-		return "?";
-	return endpoint_text(&parsed, (uint16_t)json_number(flow, port), text);
-}
-
-enum exit_status ends_print(const struct invocation *call, const struct ends *ends)
-{
-	static const struct column columns[] = {
-		COLUMN("VPORT"),       COLUMN("PROTO"), COLUMN("SOURCE"),
-		COLUMN("DESTINATION"), COLUMN("RULE"),	COLUMN("THEN"),
-	};
-	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	char source[ENDPOINT_TEXT_LEN], destination[ENDPOINT_TEXT_LEN];
-	size_t nr = json_array_size(ends->flows), i;
-	const json_t *flow;
-
-	if (!table)
-		return no_memory();
-	if (!nr && !ends->more) {
-		printf("\nno living flow would end\n");
-		return EXIT_DONE;
-	}
-	printf("\n%zu living flow%s would end%s\n", nr, plural((int64_t)nr),
-	       ends->more ? ", and perhaps more: a vport has more flows than its host reports"
-			  : ":");
-	json_array_foreach (ends->flows, i, flow) {
-		const json_t *after = json_object_get(flow, "after");
-		const char *host = json_text(flow, "host");
-		bool killed = json_is_true(json_object_get(after, "killed"));
-
-		table_cell(table, COLOR_BOLD, "%s%s%s", json_text(flow, "vport"), host ? "@" : "",
-			   host ? host : "");
-		table_cell(table, COLOR_NONE, "%s", json_text(flow, "proto"));
-		table_cell(table, COLOR_NONE, "%s", flow_end_text(flow, "src", "sport", source));
-		table_cell(table, COLOR_NONE, "%s",
-			   flow_end_text(flow, "dst", "dport", destination));
-		table_cell(table, COLOR_NONE, "%s", json_text(flow, "rule"));
-		if (killed)
-			table_cell(table, COLOR_RED, "on-change kill");
-		else
-			table_cell(table, COLOR_RED, "%s by %s", json_text(after, "action"),
-				   json_text(after, "rule"));
-	}
-	return finish_table(table);
 }

@@ -371,74 +371,93 @@ int staged_policy_set(struct realised *realised, const json_t *bundle, struct po
 	return r < 0 ? fail_errno(r, "%s", staged_policy_path(realised->instance, path)) : 0;
 }
 
-/* A policy that arrives in parts. All hosts have all of it before any host stages it. Meanwhile
- * they refuse other policies, so hosts never try different ones. */
-static struct {
-	json_int_t id; /* identifies the dfwctl that sends the policy */
-	char *bundle;  /* NULL: there is none */
+/* ---- Policies that arrive in parts ----------------------------------------------------------- */
+
+#define ARRIVAL_NS 30000000000ULL /* a sender times out after this silence */
+
+/* The first is for staging. All hosts have all of that policy before any host stages it. Meanwhile
+ * they refuse other policies, so hosts never stage different ones. The others are for dry runs. */
+static struct arrival {
+	json_int_t sender;
+	char *text; /* NULL: there is none */
 	size_t used;
-	size_t capacity;
+	size_t bytes;
 	uint64_t touched_ns;
-} coming;
+} arrivals[5];
 
-#define COMING_NS 30000000000ULL /* a sender times out after this silence */
-
-static void coming_end(void)
+static void arrival_end(struct arrival *arrival)
 {
-	free(coming.bundle);
-	memset(&coming, 0, sizeof(coming));
+	free(arrival->text);
+	*arrival = (struct arrival){};
 }
 
-static int coming_begin(json_int_t id, size_t bytes)
-{
-	coming_end();
-	coming.bundle = bytes <= CONTROL_MAX_BYTES ? malloc(bytes + 1) : NULL;
-	coming.id = id;
-	coming.capacity = bytes;
-	return coming.bundle ? 0 : fail(-ENOMEM, "no memory for a policy of %zu bytes", bytes);
-}
-
-static int coming_add(const json_t *part)
+static int arrival_add(struct arrival *arrival, const json_t *part)
 {
 	const json_t *text = json_object_get(part, "text");
-	size_t bytes = json_string_length(text);
+	const size_t length = json_string_length(text), bytes = (size_t)json_number(part, "bytes");
 
-	if (!coming.bundle || (size_t)json_number(part, "offset") != coming.used ||
-	    bytes > coming.capacity - coming.used)
-		return fail(-EINVAL, "a part of the policy is missing here: stage it again");
-	memcpy(coming.bundle + coming.used, json_string_value(text), bytes);
-	coming.used += bytes;
+	if (json_number(part, "offset") == 0) {
+		arrival_end(arrival);
+		arrival->text = bytes <= CONTROL_MAX_BYTES ? malloc(bytes + 1) : NULL;
+		if (!arrival->text)
+			return fail(-ENOMEM, "no memory for a policy of %zu bytes", bytes);
+		arrival->sender = json_number(part, "sender");
+		arrival->bytes = bytes;
+	}
+	if (!arrival->text || !length || arrival->sender != json_number(part, "sender") ||
+	    (size_t)json_number(part, "offset") != arrival->used ||
+	    length > arrival->bytes - arrival->used)
+		return fail(-EIO, "a part of the policy is missing here: try again");
+	memcpy(arrival->text + arrival->used, json_string_value(text), length);
+	arrival->used += length;
+	arrival->touched_ns = monotonic_ns();
 	return 0;
+}
+
+/* Ends the arrival, and sets *bundle to its policy. */
+static int arrival_take(struct arrival *arrival, json_t **bundle)
+{
+	*bundle = arrival->text && arrival->used == arrival->bytes
+			  ? json_loadb(arrival->text, arrival->used, JSON_ALLOW_NUL, NULL)
+			  : NULL;
+	arrival_end(arrival);
+	return *bundle ? 0 : fail(-EIO, "a part of the policy is missing here: try again");
 }
 
 int staged_policy_part(struct realised *realised, const json_t *part, struct policy_errors *errors)
 {
-	_cleanup_json_ json_t *whole = NULL;
-	json_int_t id = json_number(part, "sender");
 	const json_t *stage = json_object_get(part, "stage");
-	uint64_t now = monotonic_ns();
-	int r = 0;
+	_cleanup_json_ json_t *whole = NULL;
 
-	if (json_is_false(stage) && coming.id != id)
-		return 0;
-	if (coming.bundle && coming.id != id && now - coming.touched_ns < COMING_NS)
-		return fail(-EBUSY, "somebody else is staging a policy right now");
-	if (json_object_get(part, "text")) {
-		if (json_number(part, "offset") == 0)
-			r = coming_begin(id, (size_t)json_number(part, "bytes"));
-		coming.touched_ns = now;
-		return r < 0 ? r : coming_add(part);
-	}
-	if (json_is_true(stage)) {
-		if (!coming.bundle || coming.id != id || coming.used < coming.capacity)
-			return fail(-EINVAL,
-				    "a part of the policy is missing here: stage it again");
-		whole = json_loadb(coming.bundle, coming.used, JSON_ALLOW_NUL, NULL);
-		r = staged_policy_set(realised, whole, errors);
-	}
-	coming_end();
-	return r;
+	if (arrivals[0].text && arrivals[0].sender != json_number(part, "sender"))
+		return json_is_false(stage)
+			       ? 0
+			       : fail(-EBUSY, "somebody else is staging a policy right now");
+	if (json_object_get(part, "text"))
+		return arrival_add(&arrivals[0], part);
+	if (json_is_true(stage))
+		return arrival_take(&arrivals[0], &whole)
+			       ?: staged_policy_set(realised, whole, errors);
+	arrival_end(&arrivals[0]);
+	return 0;
 }
+
+int staged_policy_gather(const json_t *part, json_t **bundle)
+{
+	struct arrival *arrival = &arrivals[1];
+	int r;
+
+	/* A new sender displaces the one that has been silent longest. */
+	for (size_t i = 2;
+	     i < ARRAY_SIZE(arrivals) && arrival->sender != json_number(part, "sender"); i++)
+		if (arrivals[i].sender == json_number(part, "sender") ||
+		    arrivals[i].touched_ns < arrival->touched_ns)
+			arrival = &arrivals[i];
+	r = arrival_add(arrival, part);
+	return r < 0 || arrival->used < arrival->bytes ? r : arrival_take(arrival, bundle);
+}
+
+/* ---- Discarding and resuming ----------------------------------------------------------------- */
 
 int staged_policy_discard(struct realised *realised)
 {
@@ -489,6 +508,9 @@ static void staged_policy_tick(void *part)
 	int64_t now = time(NULL);
 	int r = 0;
 
+	for (size_t i = 0; i < ARRAY_SIZE(arrivals); i++)
+		if (monotonic_ns() - arrivals[i].touched_ns > ARRIVAL_NS)
+			arrival_end(&arrivals[i]);
 	if (!begun && realised->instance->ready) {
 		begun = true;
 		r = go_on(realised, &errors);

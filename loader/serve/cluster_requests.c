@@ -5,6 +5,7 @@
 
 #include "cluster_questions.h"
 #include "cluster_requests.h"
+#include "api/model/bundle.h"
 #include "commands.h"
 #include "dfwd.h"
 #include "json.h"
@@ -134,7 +135,6 @@ static const struct request_handler {
 	{"trace", .run = cluster_trace},
 	{"drift", .run = cluster_drift},
 	{"stage-part", .run = run_command},
-	{"stage-report", .run = run_command},
 	{"stage-discard", .run = run_command},
 };
 

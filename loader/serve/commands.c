@@ -9,6 +9,7 @@
 #include "cluster_link.h"
 #include "commands.h"
 #include "api/control/control.h"
+#include "api/model/bundle.h"
 #include "flows.h"
 #include "json.h"
 #include "loader/change/bridge_guard.h"
@@ -611,13 +612,15 @@ static int serve_stage_report(struct dfwd *d, const json_t *arguments, struct re
 
 static int serve_policy_flows(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
+	_cleanup_json_ json_t *bundle = NULL;
 	struct applied applied;
+	int r = staged_policy_gather(arguments, &bundle);
 
 	reply->result = json_pack("{s:i, s:[]}", "ends", 0, "flows");
 	/* An unchanged policy makes no generation, so not even `on-change kill` ends a flow. */
-	if (policies_active(&d->policies, arguments, &applied))
-		return 0;
-	return staged_policy_dry_run(&d->realised, arguments, reply->result, &reply->errors);
+	if (r < 0 || !bundle || policies_active(&d->policies, bundle, &applied))
+		return r;
+	return staged_policy_dry_run(&d->realised, bundle, reply->result, &reply->errors);
 }
 
 static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -714,35 +717,12 @@ static const struct dfwd_command {
 	{.name = "policy-notes", .run = serve_policy_notes},
 	{.name = "policy-stage", .run = serve_policy_stage},
 	{.name = "stage-part", .run = serve_stage_part},
-	{.name = "stage-report", .run = serve_stage_report},
-	{.name = "policy-flows", .run = serve_policy_flows},
 	{.name = "stage-discard", .run = serve_stage_discard},
 	{.name = "policy-rollback", .run = serve_policy_rollback},
-	{.name = "inventory", .run = serve_inventory},
 	{.name = "policy-vports", .run = serve_policy_vports},
 	{.name = "flow-kill", .run = serve_flow_kill},
 	{.name = "trace", .run = serve_trace},
 };
-
-json_t *policy_errors_json(const struct policy_errors *errors)
-{
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < errors->nr; i++) {
-		const struct policy_error *error = &errors->list[i];
-
-		json_array_append_new(
-			list, error->line
-				      ? json_sprintf("%s:%u:%u: %s", error->file, error->line,
-						     error->column, error->text)
-				      : json_sprintf("%s: %s", error->file ? error->file : "policy",
-						     error->text));
-	}
-	if (errors->nr_unreported)
-		json_array_append_new(list,
-				      json_sprintf("and %zu more errors", errors->nr_unreported));
-	return list;
-}
 
 static json_t *failed_reply(int r, const struct reply *reply)
 {

@@ -12,7 +12,4 @@ json_t *command_run(struct dfwd *d, const json_t *request);
  * that run in the caller here. */
 json_t *command_run_for_host(struct dfwd *d, const json_t *request);
 
-/* A line for each error, "file:line:column: text". */
-json_t *policy_errors_json(const struct policy_errors *errors);
-
 #endif

@@ -196,13 +196,13 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 		return -ENOMEM;
 	fprintf(out, "%d %d %u %u ", change->direction, change->own, change->before->id,
 		change->after->id);
-	diff_prefixes_write(&change->local, 0, out);
+	diff_prefixes_write(&change->local, NULL, out);
 	fputc(' ', out);
-	diff_prefixes_write(&change->remote, 0, out);
+	diff_prefixes_write(&change->remote, NULL, out);
 	fputc(' ', out);
-	diff_ranges_write(&change->services, 0, out);
+	diff_ranges_write(&change->services, NULL, out);
 	fputc(' ', out);
-	diff_ranges_write(&change->sources, 0, out);
+	diff_ranges_write(&change->sources, NULL, out);
 	if (fclose(out) != 0) {
 		free(text);
 		return -ENOMEM;

@@ -77,9 +77,21 @@ void policy_diff_free(struct policy_diff *diff);
 int policy_diff_name(struct policy_diff *diff, const struct policy *before,
 		     const struct policy *after);
 
+/* Shortens a text for people. */
+struct diff_words {
+	size_t max; /* after so many items of a set, the rest is only counted */
+	void *data;
+	/* These return the name of an address or a port, or NULL. */
+	const char *(*address)(void *data, const char *address);
+	const char *(*port)(void *data, const char *protocol, uint32_t port);
+};
+
+/* Writes the packets of a change: "from web1 (10.0.0.11), service tcp 22 (ssh)". */
+void diff_change_write(const struct diff_change *change, const struct diff_words *words, FILE *out);
 /* These write text such as "any, not 10.20.0.0/16", "fqdn www.example.org" or "tcp 80, 443, udp
- * 53". After `max` items they only count the rest; 0: no limit. */
-void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t max, FILE *out);
-void diff_ranges_write(const struct diff_ranges *ranges, size_t max, FILE *out);
+ * 53". `words` may be NULL. */
+void diff_prefixes_write(const struct diff_prefixes *prefixes, const struct diff_words *words,
+			 FILE *out);
+void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words *words, FILE *out);
 
 #endif

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "addr.h"
 #include "diff.h"
 #include "policy/language/model.h"
 #include "regions.h"
+#include "util.h"
 #include "hash_table.h"
 #include "policy/language/words.h"
 
@@ -18,7 +20,8 @@ static bool is_family(const struct diff_prefix *prefix)
 						      addr_is_v4(&prefix->address)));
 }
 
-void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t max, FILE *out)
+void diff_prefixes_write(const struct diff_prefixes *prefixes, const struct diff_words *words,
+			 FILE *out)
 {
 	char text[PREFIX_TEXT_LEN];
 	size_t families = 0, written = 0;
@@ -31,17 +34,23 @@ void diff_prefixes_write(const struct diff_prefixes *prefixes, size_t max, FILE 
 	}
 	for (size_t i = 0; i < prefixes->nr; i++) {
 		const struct diff_prefix *prefix = &prefixes->items[i];
+		const char *name;
 
 		if (families == 2 && is_family(prefix))
 			continue;
-		if (max && written == max) {
+		if (words && written == words->max) {
 			fprintf(out, " and %zu more", prefixes->nr - i);
 			return;
 		}
-		fprintf(out, "%s%s%s%s", written++ ? ", " : "", prefix->out ? "not " : "",
-			prefix->fqdn ? "fqdn " : "",
-			prefix->fqdn ? prefix->fqdn
-				     : prefix_format(&prefix->address, prefix->bits, text));
+		fprintf(out, "%s%s", written++ ? ", " : "", prefix->out ? "not " : "");
+		prefix_format(&prefix->address, prefix->bits, text);
+		name = words && words->data ? words->address(words->data, text) : NULL;
+		if (prefix->fqdn)
+			fprintf(out, "fqdn %s", prefix->fqdn);
+		else if (name)
+			fprintf(out, "%s (%s)", name, text);
+		else
+			fputs(text, out);
 	}
 }
 
@@ -168,7 +177,7 @@ static size_t protocol_of(uint32_t value)
 	return VALUE_PROTOCOLS;
 }
 
-void diff_ranges_write(const struct diff_ranges *ranges, size_t max, FILE *out)
+void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words *words, FILE *out)
 {
 	size_t last = VALUE_PROTOCOLS;
 
@@ -180,8 +189,9 @@ void diff_ranges_write(const struct diff_ranges *ranges, size_t max, FILE *out)
 		const struct diff_range *range = &ranges->items[i];
 		size_t index = protocol_of(range->low);
 		const struct value_protocol *protocol = &value_protocols[index % VALUE_PROTOCOLS];
+		const char *name;
 
-		if (max && i == max) {
+		if (words && i == words->max) {
 			fprintf(out, " and %zu more", ranges->nr - i);
 			return;
 		}
@@ -205,5 +215,59 @@ void diff_ranges_write(const struct diff_ranges *ranges, size_t max, FILE *out)
 			write_protocols(range, protocol->low, out);
 		else
 			write_type_range(range, protocol->low, out);
+		name = words && words->data && protocol->source_low && range->low == range->high
+			       ? words->port(words->data, protocol->name,
+					     range->low - protocol->low)
+			       : NULL;
+		if (name)
+			fprintf(out, " (%s)", name);
+	}
+}
+
+/* ---- A whole change -------------------------------------------------------------------------- */
+
+/* A set that reaches the last protocol comes from a rule for any service. Its gaps say more. */
+static void write_services(const struct diff_ranges *services, const struct diff_words *words,
+			   FILE *out)
+{
+	_cleanup_free_ struct diff_range *items =
+		calloc(services->nr + VALUE_PROTOCOLS, sizeof(*items));
+	struct diff_ranges gaps = {.items = items};
+	uint32_t next = 0;
+
+	if (!items || services->all || !services->nr ||
+	    services->items[services->nr - 1].high != value_protocols[VALUE_PROTOCOLS - 1].high) {
+		diff_ranges_write(services, words, out);
+		return;
+	}
+	for (size_t i = 0; i < services->nr; next = services->items[i++].high + 1)
+		while (next < services->items[i].low) {
+			uint32_t high = value_protocols[protocol_of(next)].high;
+
+			high = high < services->items[i].low ? high : services->items[i].low - 1;
+			items[gaps.nr++] = (struct diff_range){next, high};
+			next = high + 1;
+		}
+	fputs(gaps.nr ? "any except " : "any", out);
+	diff_ranges_write(&gaps, words, out);
+}
+
+void diff_change_write(const struct diff_change *change, const struct diff_words *words, FILE *out)
+{
+	const bool in = change->direction == DFW_IN;
+
+	fputs(in ? "from " : "to ", out);
+	diff_prefixes_write(&change->remote, words, out);
+	if (!change->own)
+		fputs(", for multicast, broadcast or routing", out);
+	if (!change->local.all) {
+		fputs(!change->own ? " to " : in ? ", to " : ", from ", out);
+		diff_prefixes_write(&change->local, words, out);
+	}
+	fputs(", service ", out);
+	write_services(&change->services, words, out);
+	if (!change->sources.all) {
+		fputs(" from-port ", out);
+		diff_ranges_write(&change->sources, words, out);
 	}
 }

@@ -293,7 +293,7 @@ staged() {
     refuses 1 "only hosts that are operators" ctl_on b policy stage "$TMP/staged.dfw" &&
         ctl_on a policy stage "$TMP/staged.dfw" >/dev/null && pings "${VM[1]}" "${VM_IP[2]}" &&
         until_true 30 differs && ctl_on a stage discard >/dev/null &&
-        refuses 1 "no policy is staged" ctl_on c stage report &&
+        refuses 2 "no policy is staged" ctl_on c stage report &&
         [[ $(ctl_on a stage discard | grep -c "^[abc]: no policy was staged$") == 3 ]]
 }
 # The winner wins on all hosts. If the two collide, both may be refused.

@@ -57,7 +57,7 @@ it "it changes nothing" nothing
 words() {
     ctl policy diff active "$THEN" >"$TMP/words" && grep -q "^vm1, to the VM:" "$TMP/words" &&
         grep -q "allowed by test/http; then dropped by default in" "$TMP/words" &&
-        grep -q "^1 living flow would end:" "$TMP/words" ||
+        grep -q "^1 active flow would end:" "$TMP/words" ||
         because "$(cat "$TMP/words")"
 }
 it "policy diff says the same in words" words

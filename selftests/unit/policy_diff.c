@@ -326,13 +326,13 @@ static void show_changes(const struct policy_diff *diff)
 
 		printf("#   %s %s, local ", change->direction == DFW_IN ? "in" : "out",
 		       change->own ? "own" : "foreign");
-		diff_prefixes_write(&change->local, 0, stdout);
+		diff_prefixes_write(&change->local, NULL, stdout);
 		printf(" remote ");
-		diff_prefixes_write(&change->remote, 0, stdout);
+		diff_prefixes_write(&change->remote, NULL, stdout);
 		printf(" service ");
-		diff_ranges_write(&change->services, 0, stdout);
+		diff_ranges_write(&change->services, NULL, stdout);
 		printf(" from-port ");
-		diff_ranges_write(&change->sources, 0, stdout);
+		diff_ranges_write(&change->sources, NULL, stdout);
 		printf(": %s -> %s on %zu vports\n", change->before->name, change->after->name,
 		       change->vports.nr);
 	}

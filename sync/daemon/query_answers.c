@@ -150,7 +150,6 @@ static const struct answer {
 	{.what = "drift", .run = answer_by_dfwd},
 	{.what = "stage-part", .run = answer_by_dfwd, .operators_only = true},
 	{.what = "stage-discard", .run = answer_by_dfwd, .operators_only = true},
-	{.what = "stage-report", .run = answer_by_dfwd},
 };
 
 void query_run(struct syncd *d, struct peer_request *peer)
