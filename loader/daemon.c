@@ -376,7 +376,6 @@ static void handle_tick(struct dfwd *d)
 	realise_tidy(&d->realised);
 	live_tidy(&d->realised.live, &d->object);
 	policies_tick(&d->policies);
-	vports_renew_spare(&d->vports);
 	if (now < d->slow_ns)
 		return;
 	d->slow_ns = now + SECOND_NS;

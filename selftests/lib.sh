@@ -411,11 +411,6 @@ last_release() {
     git -C "$ROOT" describe --tags --abbrev=0 2>/dev/null ||
         git -C "$ROOT" log -1 --format=%h --grep='^Release [0-9.]*$' 2>/dev/null
 }
-# Prints the oldest commit that can be upgraded, or nothing without the repository's history.
-oldest_commit() {
-    git -C "$ROOT" log --format=%h --abbrev=12 --grep='^Let the datapath load again' 2>/dev/null |
-        tail -n 1
-}
 
 # Restarts dfwd on pins that seem to be another build's, so that it moves all flows into new maps.
 dfwd_takes_over() {

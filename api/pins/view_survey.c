@@ -140,9 +140,6 @@ static int read_surveyed_vport(const struct pin_survey *survey, uint32_t slot,
 	int r = read_map_value(survey->configs.ids[slot * DFW_BANKS + survey->bank],
 			       &vport->config);
 
-	/* The spare has a slot, but no name. */
-	if (r == 0 && !vport->config.name[0])
-		return -ENOENT;
 	if (r == 0)
 		r = read_map_value(survey->states.ids[slot], &vport->state);
 	if (r == 0)

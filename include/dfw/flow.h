@@ -176,23 +176,7 @@ DFW_ASSERT_SIZE(struct dfw_flow, 104);
  * control flow. */
 static inline __attribute__((always_inline)) __u16 dfw_asked_port(const struct dfw_flow *flow)
 {
-	const __u16 port = flow->legs[DFW_ORIG].asked_port;
-
-	if (port)
-		return port;
-	/* An older build made the flow, when each helper had one fixed port. */
-	switch (flow->flags >> DFW_FLOW_HELPER_SHIFT) {
-	case DFW_HELPER_NONE:
-		return 0;
-	case DFW_HELPER_TFTP:
-		return 69;
-	case DFW_HELPER_FTP:
-	case DFW_HELPER_FTP_BACK:
-		return 21;
-	case DFW_HELPER_DNS:
-		return 53;
-	}
-	return 5060;
+	return flow->legs[DFW_ORIG].asked_port;
 }
 
 /* Returns the protocol of that port. A SIP call over TCP has its streams over UDP. */

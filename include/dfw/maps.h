@@ -51,7 +51,6 @@
  *   vports/NAME/      config, flows, more_flows, half_open, fragments, counters, state, hits,
  *                     rule_totals, link_in, link_out; while it is not in the list on disk, a folder
  *                     `unlisted`
- *   spare/            the same maps, for the next vport
  *
  * A revision (rules, groups, profiles, vports' identities) is staged in the bank that is not active
  * and becomes active by one store into `active`.
@@ -89,7 +88,7 @@ struct dfw_layout {
 	__u32 version;	/* DFW_LAYOUT_VERSION */
 	__u32 maps;	/* number of instance-wide pins: another build may have more */
 	char build[44]; /* version of dfwd that loaded the programs */
-	__u32 flows;	/* DFW_FLOWS_SINCE, which allows a downgrade; 0: unknown */
+	__u32 flows;	/* DFW_FLOWS_SINCE, which allows a downgrade */
 	__u64 netns;	/* SO_NETNS_COOKIE of the devices' namespace; 0: unknown */
 };
 DFW_ASSERT_SIZE(struct dfw_layout, 64);

@@ -125,6 +125,7 @@ struct flow_list {
 	size_t nr;
 	size_t capacity;
 	uint32_t before_cs; /* our datapath has tracked all flows since then */
+	bool half_open;	    /* the table that is being read */
 };
 
 /* A batch of entries in the map `exchange`, for the program of that name. */
@@ -136,18 +137,23 @@ struct carrying {
 	size_t lost; /* confirmed flows for which there was no space */
 };
 
-static int list_previous_flow(const struct dfw_flow_key *key, const struct dfw_flow *flow,
-			      bool half_open, void *data)
+static int list_previous_flow(const struct dfw_flow_entry *entry, void *data)
 {
 	struct flow_list *list = data;
+	struct dfw_flow flow = entry->flow;
 
+	if (flow.state == DFW_FLOW_DEAD)
+		return 0;
 	if (ARRAY_GROW(&list->flows, list->nr, &list->capacity, 1024) < 0)
 		return -ENOMEM;
+	/* These mean something only to the previous datapath. Ours decides the flow again. */
+	flow.lock = flow.generation = flow.rule_slot = flow.revision = 0;
+	flow.flags &= DFW_FLOW_HELPER;
 	list->flows[list->nr++] =
-		(struct known){.key = *key,
-			       .flow = *flow,
-			       .half_open = half_open,
-			       .ours = (int32_t)(flow->created_cs - list->before_cs) >= 0};
+		(struct known){.key = entry->key,
+			       .flow = flow,
+			       .half_open = list->half_open,
+			       .ours = (int32_t)(flow.created_cs - list->before_cs) >= 0};
 	return 0;
 }
 
@@ -269,7 +275,12 @@ static int carry_passes(struct takeover *takeover, struct carrying *carrying,
 		*old = *new;
 		*new = swap;
 		new->nr = 0;
-		r = previous_flows(&takeover->previous, theirs, list_previous_flow, new);
+		/* In this order, a flow that is confirmed meanwhile is never missed. */
+		for (int half_open = 1; half_open >= 0 && r == 0; half_open--) {
+			new->half_open = half_open;
+			r = previous_flows(&takeover->previous, theirs, half_open,
+					   list_previous_flow, new);
+		}
 		if (r == 0 && new->nr)
 			qsort(new->flows, new->nr, sizeof(*new->flows), compare_known);
 		if (r == 0)

@@ -168,7 +168,6 @@ static int create_vport(const struct realised *realised, struct new_vport *new,
 		return r;
 	if (new->fit)
 		return addition_create(realised, new->spec, slot, new->fit, &new->vport);
-	spare_drop(realised->object, &realised->vports->spare);
 	return vport_create(realised->object, new->spec, slot,
 			    revision ? revision_profile(revision, new->index) : profile_default(),
 			    &new->vport);

@@ -19,7 +19,6 @@
 #include "log.h"
 #include "maps.h"
 #include "outer_batch.h"
-#include "side_load.h"
 #include "util.h"
 #include "api/pins/view_pins.h"
 
@@ -193,7 +192,7 @@ static int enter_program(const struct dry_run *dry, const char *name, uint32_t d
 
 static int load_twin(struct dry_run *dry)
 {
-	int r = object_open_twin(dry->object, &dry->twin), loaded;
+	int r = object_open_twin(dry->object, &dry->twin);
 
 	if (r == 0)
 		r = prepare_twin(dry);
@@ -203,8 +202,6 @@ static int load_twin(struct dry_run *dry)
 		dry->shaper = dfw_dry__open_and_load();
 		r = dry->shaper ? 0 : -errno;
 	}
-	loaded = side_load_end();
-	r = r < 0 ? r : loaded;
 	if (r == 0)
 		r = find_packets(dry);
 	if (r == 0)

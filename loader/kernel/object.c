@@ -28,7 +28,6 @@
 #include "pins_lock.h"
 #include "hash.h"
 #include "preemption.h"
-#include "side_load.h"
 #include "util.h"
 #include "api/pins/view.h"
 
@@ -450,15 +449,13 @@ static int make_grace_maps(struct object *object)
 static int load_object(struct object *object)
 {
 	size_t bytes;
-	int r, loaded;
+	int r;
 
 	/* Lets tests check the state after the kernel has refused the datapath. */
 	if (getenv("DFW_TEST_REFUSED"))
 		bpf_program__set_autoload(object->skeleton->progs.dfw_refused, true);
 	load_log = open_memstream(&object->load_log, &bytes);
 	r = dfw_tc__load(object->skeleton);
-	loaded = side_load_end();
-	r = r < 0 ? r : loaded;
 	if (load_log)
 		fclose(load_log);
 	load_log = NULL;
@@ -528,8 +525,6 @@ static int open_skeleton(struct object *object)
 
 	snprintf(object->build, sizeof(object->build), "%016llx",
 		 (unsigned long long)hash_bytes(0, elf, bytes));
-	if (side_load_prepare() < 0)
-		log_debug("programs are loaded one after the other");
 	object->skeleton = dfw_tc__open();
 	if (!object->skeleton)
 		return fail_errno(-errno, "cannot open the BPF object");

@@ -23,6 +23,7 @@
 #include "pins_lock.h"
 #include "uplink.h"
 #include "util.h"
+#include "api/pins/flow_table.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
 
@@ -286,6 +287,27 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 		if (ifindex && previous->vports[i]->ifindex == ifindex)
 			return previous->vports[i];
 	return NULL;
+}
+
+/* ---- Flows ----------------------------------------------------------------------------------- */
+
+_Static_assert(DFW_FLOWS_SINCE == 12, "the flows of released layouts need a reader of their own");
+
+bool previous_readable(const struct dfw_layout *layout)
+{
+	return layout->flows == DFW_FLOWS_SINCE;
+}
+
+int previous_flows(const struct previous *previous, const struct vport *vport, bool half_open,
+		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
+{
+	const char *name = vport->spec->name, *pin = half_open ? "half_open" : "flows";
+	const size_t bytes = sizeof(struct dfw_flow_page);
+	_cleanup_close_ int more = vport_map_open(previous->instance, name, "more_flows", bytes);
+	_cleanup_close_ int table =
+		more < 0 ? more : vport_map_open(previous->instance, name, pin, bytes);
+
+	return table < 0 ? table : flow_table_each(table, more, each, data);
 }
 
 /* ---- The fast path, and the end -------------------------------------------------------------- */

@@ -78,12 +78,9 @@ int previous_remove(struct previous *previous);
  * is ours, and loaded. Errors are logged. */
 int previous_finish(const struct object *object);
 
-/* Calls `each` for the flows of a vport, half-open ones first. A flow that changes meanwhile may be
- * torn or reported twice. */
-int previous_flows(const struct previous *previous, const struct vport *vport,
-		   int (*each)(const struct dfw_flow_key *key, const struct dfw_flow *flow,
-			       bool half_open, void *data),
-		   void *data);
+/* As flow_table_each(), for the half-open or the confirmed flows of a vport. */
+int previous_flows(const struct previous *previous, const struct vport *vport, bool half_open,
+		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data);
 
 /* Reads a vport's counters of one direction, for `cpus` CPUs. -ENOENT: its build had none. */
 int previous_counters(struct previous *previous, const struct vport *vport, uint32_t direction,

@@ -9,7 +9,6 @@
 #include <bpf/libbpf.h>
 
 #include "addr.h"
-#include "array_pool.h"
 #include "log.h"
 #include "maps.h"
 #include "hash.h"
@@ -56,17 +55,12 @@ static int fill_array(int map, const struct map_shape *shape, const void *values
 
 /* Creates an array of `capacity` elements that begins with the `nr` values. Returns its fd. */
 static int make_array(const struct object *object, const struct outer_map *outer, const char *name,
-		      uint32_t index, const void *values, size_t nr, size_t capacity)
+		      const void *values, size_t nr, size_t capacity)
 {
-	uint32_t entries = capacity ? (uint32_t)capacity : 1;
-	_cleanup_close_ int map = pool_array(object, outer, name, index, values,
-					     nr * outer->inner.value_bytes, entries);
-	int r;
+	_cleanup_close_ int map =
+		object_make_map(object, &outer->inner, name, capacity ? (uint32_t)capacity : 1);
+	int r = map < 0 ? map : fill_array(map, &outer->inner, values, nr);
 
-	if (map >= 0)
-		return TAKE_FD(map);
-	map = object_make_map(object, &outer->inner, name, entries);
-	r = map < 0 ? map : fill_array(map, &outer->inner, values, nr);
 	return r < 0 ? r : TAKE_FD(map);
 }
 
@@ -167,7 +161,7 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 					compiled->capacity_exact, compiled, fill_exact));
 	if (r == 0)
 		r = outer_batch_add(batch, object->addr_prefix4.fd, index,
-				    make_array(object, &object->addr_prefix4, "addr_prefix4", index,
+				    make_array(object, &object->addr_prefix4, "addr_prefix4",
 					       compiled->v4_nodes, compiled->nr_v4_nodes,
 					       compiled->capacity_v4_nodes));
 	if (r == 0)
@@ -177,7 +171,7 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 						fill_table_prefixes));
 	if (r == 0)
 		r = outer_batch_add(batch, object->l4_classes.fd, index,
-				    make_array(object, &object->l4_classes, "l4_classes", index,
+				    make_array(object, &object->l4_classes, "l4_classes",
 					       compiled->l4, DFW_L4_BLOCKS, DFW_L4_BLOCKS));
 	return r < 0 ? fail_errno(r, "cannot make the tables of addresses and services") : 0;
 }
@@ -347,18 +341,17 @@ int ruleset_make(const struct object *object, const struct compiled_ruleset *rul
 	header.tables = cell->tables;
 	header.serial = cell->serial;
 	r = outer_batch_add(batch, object->rule_infos.fd, index,
-			    make_array(object, &object->rule_infos, "rule_info", index,
-				       ruleset->rules, nr_infos, nr_infos));
+			    make_array(object, &object->rule_infos, "rule_info", ruleset->rules,
+				       nr_infos, nr_infos));
 	if (r == 0)
 		r = add_kept(batch, &object->row_refs, index,
-			     make_array(object, &object->row_refs, "row_refs", index, ruleset->refs,
+			     make_array(object, &object->row_refs, "row_refs", ruleset->refs,
 					ruleset->nr_refs, ruleset->nr_refs),
 			     &maps->refs);
 	if (r == 0)
 		r = add_kept(batch, &object->row_chunks, index,
-			     make_array(object, &object->row_chunks, "row_chunks", index,
-					ruleset->chunks, ruleset->nr_chunks,
-					ruleset->capacity_chunks),
+			     make_array(object, &object->row_chunks, "row_chunks", ruleset->chunks,
+					ruleset->nr_chunks, ruleset->capacity_chunks),
 			     &maps->chunks);
 	if (r == 0)
 		r = map_put(object->rulesets, &index, &header);
@@ -680,12 +673,6 @@ int tables_collect(const struct object *object, const struct index_use *use)
 		r = collect_tables(object, use->tables, &batch);
 	if (r == 0)
 		r = outer_batch_put(&batch);
-	if (r == 0) {
-		pool_collect(&object->row_refs, use->rulesets);
-		pool_collect(&object->row_chunks, use->rulesets);
-		pool_collect(&object->addr_prefix4, use->tables);
-		pool_collect(&object->l4_classes, use->tables);
-	}
 	/* Clear the headers last, so that an interrupted collection is repeated. */
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = map_put(object->rulesets, &keys[i], &none);

@@ -197,16 +197,6 @@ static int make_parts(const struct object *object, const char *folder,
 	return r;
 }
 
-bool vport_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b)
-{
-	for (const struct part *part = parts; part < parts + ARRAY_SIZE(parts); part++)
-		if (part_entries(part, a) != part_entries(part, b) ||
-		    (part_is_table(part) && part_table_size(part, a).overflow.pages !=
-						    part_table_size(part, b).overflow.pages))
-			return false;
-	return true;
-}
-
 struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_t slot,
 					  const struct dfw_profile *profile)
 {
@@ -239,32 +229,21 @@ static int vport_new(struct vport_spec **spec, const struct dfw_vport_config *co
 	return 0;
 }
 
-static int make_vport_folder(const struct object *object, const struct vport *vport,
-			     const char *prepared)
+static int make_vport_folder(const struct object *object, const struct vport *vport)
 {
 	char path[PATH_MAX], unfinished[PATH_MAX + sizeof("%new")];
-	const char *folder = prepared ? prepared : unfinished;
 	int r = directory_remove(pin_vport_path(object->instance, vport->spec->name, NULL, path));
 
 	if (r < 0)
 		return fail_errno(r, "%s", path);
 	/* While its maps are created, the folder has a name that no vport can have. */
 	snprintf(unfinished, sizeof(unfinished), "%s%%new", path);
-	r = prepared ? 0 : make_parts(object, unfinished, &vport->config);
-	if (r == 0 && rename(folder, path) < 0)
-		r = fail_errno(-errno, "cannot rename %s to %s", folder, path);
+	r = make_parts(object, unfinished, &vport->config);
+	if (r == 0 && rename(unfinished, path) < 0)
+		r = fail_errno(-errno, "cannot rename %s to %s", unfinished, path);
 	if (r < 0)
 		directory_remove(unfinished);
 	return r;
-}
-
-static int write_first_config(const struct object *object, const struct vport *vport)
-{
-	_cleanup_close_ int map = vport_open_map(object, vport, "config");
-	const uint32_t zero = 0;
-	int r = map < 0 ? map : map_put(map, &zero, &vport->config);
-
-	return r < 0 ? fail_errno(r, "vport %s: cannot write its config", vport->spec->name) : 0;
 }
 
 int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
@@ -272,12 +251,11 @@ int vport_create(const struct object *object, struct vport_spec **spec, uint32_t
 {
 	const struct dfw_vport_config config = vport_deny_config(*spec, slot, profile);
 
-	return vport_create_with(object, spec, &config, NULL, vport);
+	return vport_create_with(object, spec, &config, vport);
 }
 
 int vport_create_with(const struct object *object, struct vport_spec **spec,
-		      const struct dfw_vport_config *config, const char *prepared,
-		      struct vport **vport)
+		      const struct dfw_vport_config *config, struct vport **vport)
 {
 	_cleanup_vport_ struct vport *new = NULL;
 	int r;
@@ -286,10 +264,7 @@ int vport_create_with(const struct object *object, struct vport_spec **spec,
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	new->made_ns = monotonic_ns();
-	new->installed = prepared;
-	r = make_vport_folder(object, new, prepared);
-	if (r == 0 && prepared)
-		r = write_first_config(object, new);
+	r = make_vport_folder(object, new);
 	if (r == 0) {
 		new->state = vport_open_map(object, new, "state");
 		r = new->state < 0 ? fail_errno(new->state, "vport %s", new->spec->name) : 0;
@@ -346,13 +321,6 @@ static int install_parts(const struct object *object, const char *folder, uint32
 	return 0;
 }
 
-static int install_batch(struct outer_batch *batch)
-{
-	int r = outer_batch_put(batch);
-
-	return r < 0 ? fail_errno(r, "cannot install the maps of vports") : 0;
-}
-
 int vports_install(const struct object *object, struct vport *const *vports, size_t nr)
 {
 	_cleanup_outer_batch_ struct outer_batch batch = {};
@@ -365,18 +333,10 @@ int vports_install(const struct object *object, struct vport *const *vports, siz
 			r = install_parts(object, folder, vports[i]->slot, &batch);
 		vports[i]->installed = true;
 	}
-	return r < 0 ? r : install_batch(&batch);
-}
-
-int vport_prepare_folder(const struct object *object, const char *folder,
-			 const struct dfw_vport_config *config)
-{
-	_cleanup_outer_batch_ struct outer_batch batch = {};
-	int r = make_parts(object, folder, config);
-
-	if (r == 0)
-		r = install_parts(object, folder, config->slot, &batch);
-	return r < 0 ? r : install_batch(&batch);
+	if (r < 0)
+		return r;
+	r = outer_batch_put(&batch);
+	return r < 0 ? fail_errno(r, "cannot install the maps of vports") : 0;
 }
 
 /* The three maps of flows fit only together. New ones are first pinned as NAME%next, in this order.

@@ -73,19 +73,11 @@ static inline void vport_cleanup(struct vport **vport)
  * logged. */
 int vport_create(const struct object *object, struct vport_spec **spec, uint32_t slot,
 		 const struct dfw_profile *profile, struct vport **vport);
-/* vport_create() in two steps, for a caller that adds to the config in between. `prepared`: NULL,
- * or a folder from vport_prepare_folder() with maps of the right sizes. The vport takes it over. */
+/* vport_create() in two steps, for a caller that adds to the config in between. */
 struct dfw_vport_config vport_deny_config(const struct vport_spec *spec, uint32_t slot,
 					  const struct dfw_profile *profile);
 int vport_create_with(const struct object *object, struct vport_spec **spec,
-		      const struct dfw_vport_config *config, const char *prepared,
-		      struct vport **vport);
-
-/* Makes, pins and installs the maps for a config before there is a vport. Errors are logged. */
-int vport_prepare_folder(const struct object *object, const char *folder,
-			 const struct dfw_vport_config *config);
-/* Whether two profiles give a vport's maps the same sizes. */
-bool vport_sizes_equal(const struct dfw_profile *a, const struct dfw_profile *b);
+		      const struct dfw_vport_config *config, struct vport **vport);
 
 /* Puts the maps of those vports into the outer maps that are not `installed`. Uses one batch, since
  * each update of a map of maps waits for a grace period. */

@@ -34,8 +34,7 @@ int addition_create(const struct realised *realised, struct vport_spec **spec, u
 	if (r < 0)
 		return fail_errno(r, "vport %s", (*spec)->name);
 	installed.config.flags &= ~DFW_VPORT_READY;
-	r = spare_create_vport(realised->object, &realised->vports->spare, spec, &installed.config,
-			       vport);
+	r = vport_create_with(realised->object, spec, &installed.config, vport);
 	if (r < 0)
 		return r;
 	(*vport)->rules = TAKE_PTR(rules);

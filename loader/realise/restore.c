@@ -183,7 +183,7 @@ static int read_folder(const struct realised *realised, const char *name, struct
 
 		r = active < 0 ? active : map_get(active, &zero, &config);
 	}
-	/* The slot still has the maps of a spare. */
+	/* The slot still has the maps of an earlier vport. */
 	if (r == 0 && strncmp(config.name, name, sizeof(config.name)) != 0)
 		return -ENOENT;
 	return r < 0 ? r : note_config(found, slot, &config);

@@ -10,7 +10,6 @@
 #include "dfw_judge.skel.h"
 #include "dfw_tc.skel.h"
 #include "loader/kernel/maps.h"
-#include "loader/kernel/side_load.h"
 #include "api/pins/view.h"
 #include "loader/state/group_list.h"
 #include "loader/state/switches.h"
@@ -168,7 +167,7 @@ static bool is_shared(const struct bpf_map *map)
 static int load_judge(const struct object *object, struct dfw_judge *judge)
 {
 	struct bpf_map *map;
-	int r = 0, loaded;
+	int r = 0;
 
 	object_keep_secret(object, judge->rodata->flow_hash_secret);
 	bpf_object__for_each_map(map, judge->obj)
@@ -178,10 +177,7 @@ static int load_judge(const struct object *object, struct dfw_judge *judge)
 					      bpf_object__find_map_fd_by_name(object->skeleton->obj,
 									      bpf_map__name(map)));
 	}
-	if (r == 0)
-		r = dfw_judge__load(judge);
-	loaded = side_load_end();
-	return r < 0 ? r : loaded;
+	return r < 0 ? r : dfw_judge__load(judge);
 }
 
 struct judging {

@@ -11,7 +11,6 @@
 #include "listener.h"
 #include "loader/kernel/maps.h"
 #include "log.h"
-#include "policy/language/sort.h"
 #include "vports.h"
 #include "api/pins/view_pins.h"
 
@@ -39,30 +38,23 @@ static size_t count_rules(const struct compiled *compiled)
 void events_set_rules(struct events *events, const struct compiled *compiled)
 {
 	size_t capacity = count_rules(compiled), nr = 0;
-	_cleanup_free_ const struct dfw_rule_info **infos = calloc(capacity + 1, sizeof(*infos));
-	_cleanup_free_ uint64_t *keys = calloc(2 * capacity + 1, sizeof(*keys));
 	struct rule_name *rules = calloc(capacity + 1, sizeof(*rules)), *smaller;
 
-	if (!infos || !keys || !rules) {
+	if (!rules) {
 		log_warning("no memory for the names of rules: events show their numbers");
-		free(rules);
 		return;
 	}
 	for (size_t i = 0; i < compiled->nr_rulesets; i++)
 		for (uint32_t k = 0; k <= compiled->rulesets[i].header.nr_rules; k++, nr++) {
-			infos[nr] = &compiled->rulesets[i].rules[k];
-			keys[nr] = (uint64_t)infos[nr]->id << 32 | nr;
+			rules[nr].id = compiled->rulesets[i].rules[k].id;
+			memcpy(rules[nr].name, compiled->rulesets[i].rules[k].name,
+			       DFW_RULE_NAME_LEN);
 		}
-	sort_keys(keys, keys + capacity, capacity);
+	qsort(rules, capacity, sizeof(*rules), compare_rule_ids);
 	nr = 0;
-	for (size_t i = 0; i < capacity; i++) {
-		const struct dfw_rule_info *info = infos[(uint32_t)keys[i]];
-
-		if (nr > 0 && rules[nr - 1].id == info->id)
-			continue;
-		rules[nr].id = info->id;
-		memcpy(rules[nr++].name, info->name, DFW_RULE_NAME_LEN);
-	}
+	for (size_t i = 0; i < capacity; i++)
+		if (nr == 0 || rules[nr - 1].id != rules[i].id)
+			rules[nr++] = rules[i];
 	smaller = realloc(rules, (nr + 1) * sizeof(*rules));
 	free(events->rules);
 	events->rules = smaller ? smaller : rules;

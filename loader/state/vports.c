@@ -154,21 +154,12 @@ int vports_check_capacity(const struct vports *vports, size_t nr_new)
 
 int vports_free_slot(const struct vports *vports, uint32_t *slot)
 {
-	const int spare = spare_slot(vports->object), r = vports_check_capacity(vports, 1);
+	const int r = vports_check_capacity(vports, 1);
 
-	*slot = spare >= 0 && !vports->slots[spare] ? (uint32_t)spare : 0;
+	*slot = 0;
 	while (r == 0 && vports->slots[*slot])
 		(*slot)++;
 	return r;
-}
-
-void vports_renew_spare(struct vports *vports)
-{
-	uint32_t slot;
-
-	if (vports->spare.state == SPARE_WANTED && vports->nr < DFW_MAX_VPORTS &&
-	    vports_free_slot(vports, &slot) == 0)
-		spare_make(vports->object, &vports->spare, slot, profile_default());
 }
 
 void vports_reindex(struct vports *vports, const struct vport *vport)

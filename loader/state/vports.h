@@ -9,7 +9,6 @@
 #include "loader/kernel/hooks.h"
 #include "links.h"
 #include "loader/kernel/vport_maps.h"
-#include "loader/kernel/spare.h"
 #include "news.h"
 #include "vport_index.h"
 #include "wanted.h"
@@ -29,7 +28,6 @@ struct vports {
 	struct vport_index index; /* the index of `slots`: see vports_reindex() */
 	uint64_t changes;	  /* counts the changes of `index` */
 	bool unsaved;		  /* the last write of vports.json has failed */
-	struct spare spare;
 	struct news news;
 };
 
@@ -55,10 +53,8 @@ bool vports_must_unlearn(const struct vports *vports, const struct vport_spec *s
 /* -ENOSPC (logged): the host cannot take that many more vports. */
 int vports_check_capacity(const struct vports *vports, size_t nr_new);
 
-/* Finds the slot for the next vport: the spare's, or else the first free one. -ENOSPC: logged. */
+/* Finds the first free slot. -ENOSPC: logged. */
 int vports_free_slot(const struct vports *vports, uint32_t *slot);
-/* Makes a new spare if the last vport has asked for one. */
-void vports_renew_spare(struct vports *vports);
 
 /* Inserts the vport. The list takes ownership. */
 int vports_insert(struct vports *vports, struct vport *vport);

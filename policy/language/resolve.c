@@ -7,7 +7,6 @@
 #include "build.h"
 #include "hash_table.h"
 #include "parser.h"
-#include "sort.h"
 #include "traffic.h"
 #include "util.h"
 
@@ -453,22 +452,13 @@ static void resolve_rule(struct resolver *resolver, struct rule *rule)
 			     rule->name);
 }
 
-/* Sorts the rules by id. The sort is stable. */
-static int sort_rules(struct arena *arena, struct rule **rules, size_t nr)
+static int by_id_and_order(const void *a, const void *b)
 {
-	uint64_t *keys = arena_alloc(arena, (2 * nr + 1) * sizeof(*keys));
-	struct rule **ordered = arena_alloc(arena, (nr + 1) * sizeof(*ordered));
+	const struct rule *left = *(struct rule *const *)a, *right = *(struct rule *const *)b;
 
-	if (!keys || !ordered)
-		return -ENOMEM;
-	for (size_t i = 0; i < nr; i++) {
-		ordered[i] = rules[i];
-		keys[i] = (uint64_t)rules[i]->id << 32 | i;
-	}
-	sort_keys(keys, keys + nr, nr);
-	for (size_t i = 0; i < nr; i++)
-		rules[i] = ordered[(uint32_t)keys[i]];
-	return 0;
+	if (left->id != right->id)
+		return left->id < right->id ? -1 : 1;
+	return (left->order > right->order) - (left->order < right->order);
 }
 
 static void check_ids(struct resolver *resolver, struct rule *const *rules, size_t nr)
@@ -502,7 +492,6 @@ static void check_ids(struct resolver *resolver, struct rule *const *rules, size
 
 static void resolve_rules(struct resolver *resolver)
 {
-	_cleanup_(arena_free) struct arena scratch = {};
 	struct policy *policy = resolver->policy;
 	struct rule **rules;
 	size_t nr = 0;
@@ -524,10 +513,7 @@ static void resolve_rules(struct resolver *resolver)
 			rules[nr++] = tier->rules.items[j];
 		}
 	}
-	if (sort_rules(&scratch, rules, nr) < 0) {
-		parser_no_memory(resolver->parser);
-		return;
-	}
+	qsort(rules, nr, sizeof(*rules), by_id_and_order);
 	check_ids(resolver, rules, nr);
 	policy->rules_by_id = rules;
 	policy->nr_rules = nr;

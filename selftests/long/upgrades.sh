@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# netns/upgrade.sh with all former builds, and netns/mixed.sh with the last release.
+# netns/upgrade.sh and netns/mixed.sh with the last release.
 # shellcheck source=selftests/lib.sh
 . "$(dirname "$0")/../lib.sh"
 DFW_LONG=1 bash "$HERE/netns/upgrade.sh" || FAILED=1

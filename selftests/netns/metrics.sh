@@ -51,15 +51,6 @@ states() {
         metric 'dfw_vport_attached{vport="off"} 0' && metric 'dfw_vport_enforced{vport="off"} 0'
 }
 it "...and say which vport is in force" states
-no_spare() {
-    until_true 30 test -d "$PINS/spare" && ctl status >/dev/null && scrape &&
-        not grep -q 'vport=""' "$TMP/metrics"
-}
-with_spare() {
-    ctl vport add next --mac 02:00:00:00:99:02 --ip 10.77.0.98 >/dev/null && no_spare &&
-        ctl vport del next >/dev/null
-}
-it "the maps that wait for the next vport are not listed" with_spare
 
 silent_promtool() {
     scrape && promtool check metrics <"$TMP/metrics" >"$TMP/said" 2>&1 && [[ ! -s $TMP/said ]] ||

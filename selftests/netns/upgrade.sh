@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Upgrade from release 0.2.0, and to maps with another layout: under traffic no connection is lost
-# and no packet is decided wrongly. DFW_LONG adds the oldest build that can be upgraded, the last
-# release, and a build with one more drop reason. Former builds come from the repository's history.
+# and no packet is decided wrongly. DFW_LONG adds the last release, and a build with one more drop
+# reason. Releases come from the repository's history.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -20,22 +20,20 @@ later_build() {
 reason_build() (
     local line='X(ONE_MORE, one_more, "one-more", "a test", "nothing")'
     mkdir -p "$TMP/tree/build" && cd "$TMP/tree" &&
-        cp -a "$ROOT"/{Makefile,bpf,client,ctl,export,include,lib,loader,packaging,policy,sync} . &&
+        cp -a "$ROOT"/{Makefile,api,bpf,ctl,export,include,lib,loader,packaging,policy,sync} . &&
+        cp -a "$ROOT/selftests" . &&
         cp -a "$ROOT"/build/{bpf,obj,policy} build/ &&
         sed -i "/^#define DFW_REASONS/,/[^\\]\$/ s/[^\\]\$/& $line/" include/dfw/reason.h &&
         touch -r "$ROOT/include/dfw/reason.h" include/dfw/reason.h &&
-        grep -rlE 'DFW_REASONS|DFW_REASON_COUNT' bpf ctl lib loader | xargs touch &&
+        grep -rlE 'DFW_REASONS|DFW_REASON_COUNT' api bpf ctl loader | xargs touch &&
         sed -i 's/DFW_REASON_DEFAULT/DFW_REASON_ONE_MORE/' bpf/* || return 1
     make -s -j 2 build/dfwd build/dfwctl >"$TMP/make" 2>&1 ||
         { tail -n 5 "$TMP/make" >&2; return 1; }
     echo "$PWD/build"
 )
-# The traffic begins on the oldest build. A shallow clone has none of them.
-if [[ ${DFW_LONG:-} ]]; then
-    oldest=$(oldest_commit) release=$(last_release)
-else
-    oldest=$(first_release) release=$oldest
-fi
+# The traffic begins on the first release. A shallow clone has none.
+first=$(first_release) release=$first
+[[ -z ${DFW_LONG:-} ]] || release=$(last_release)
 
 host_up
 vm_up 1
@@ -99,20 +97,11 @@ changes_to() {
 
 TREE=$(dirname "$OURS")
 begin() { dfwd_start && vport_add 1 && vport_add 2 && apply_open 5201 7000 7002 7020 && traffic; }
-# The oldest builds cannot downgrade the maps. They refuse to start, and enforcement goes on.
-refuses_to_go_back() {
-    dfwd_end TERM &&
-        refuses 1 "layout version" nsenter --net="/run/netns/$HOST" timeout 60 "$OLDEST/dfwd" \
-            -i "$ID" &&
-        flows_go_on && dfwd_start && flows_go_on
-}
-if [[ $oldest ]]; then
-    OLDEST=$(build_of "$oldest" -O0) || { it "the build of $oldest" false; exit 1; }
-    DFWD=$OLDEST/dfwd DFWCTL=$OLDEST/dfwctl
-    must "$oldest: two vports, a policy, and traffic" begin
-    it "$oldest: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
-    [[ -z ${DFW_LONG:-} ]] ||
-        it "$oldest: a downgrade to it is refused, and no connection is lost" refuses_to_go_back
+if [[ $first ]]; then
+    FIRST=$(build_of "$first" -O0) || { it "the build of $first" false; exit 1; }
+    DFWD=$FIRST/dfwd DFWCTL=$FIRST/dfwctl
+    must "$first: two vports, a policy, and traffic" begin
+    it "$first: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
 else
     skip "upgrades from former builds" "needs the repository's history (git fetch --unshallow)"
     must "two vports, a policy, and traffic" begin

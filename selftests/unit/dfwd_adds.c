@@ -117,34 +117,6 @@ static enum way add(const char *fields)
 	return before.st_ino == after.st_ino ? SHORT : LONG;
 }
 
-static struct bpf_map_info pinned_map(const char *folder, const char *pin)
-{
-	_cleanup_free_ char *path =
-		host_text("/sys/fs/bpf/dfw/%s/%s/%s", host->instance, folder, pin);
-	_cleanup_close_ int map = bpf_obj_get(path);
-	struct bpf_map_info info = {};
-	uint32_t bytes = sizeof(info);
-
-	CHECK(bpf_obj_get_info_by_fd(map, &info, &bytes) == 0);
-	return info;
-}
-
-/* Adds a vport, and returns whether it has got the spare's maps. */
-static bool takes_spare(const char *fields)
-{
-	_cleanup_free_ char *folder = host_text("vports/vm%d", nr_vms + 1);
-	struct dfw_vport_config config;
-	uint32_t spare, bank;
-
-	CHECK(until(host_has_spare));
-	spare = pinned_map("spare", "flows").id;
-	CHECK(add(fields) == SHORT);
-	CHECK(vport_read_config(host->instance, basename(folder), &config, &bank) == 0);
-	CHECK(pinned_map(folder, "hits").max_entries ==
-	      config.hits_count * (uint32_t)libbpf_num_possible_cpus());
-	return pinned_map(folder, "flows").id == spare;
-}
-
 /* Whether a new vport is refused because VM 1 has this field. */
 static bool conflicts(const char *field)
 {
@@ -184,16 +156,6 @@ int main(void)
 			CHECK(add(cases[i].fields) == cases[i].way);
 			check_against_restart();
 		}
-	TEST("a vport takes the spare, also with other rules, but not with other sizes")
-	{
-		CHECK(add("{}") == SHORT);
-		CHECK(takes_spare("{}"));
-		CHECK(takes_spare("{\"tags\": {\"role\": \"db\"}}"));
-		CHECK(!takes_spare("{\"profile\": \"small\"}"));
-		CHECK(add("{}") == SHORT);
-		CHECK(takes_spare("{\"profile\": \"loose\"}"));
-		check_against_restart();
-	}
 	TEST("a file without blank sectors is rewritten, and that is rare")
 	{
 		int rewritten = 0;

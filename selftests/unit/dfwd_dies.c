@@ -67,23 +67,6 @@ static bool del(void)
 	return host_asks("vport-del", json_pack("{s:s}", "name", "vm3"));
 }
 
-static bool has_spare_or_is_dead(void)
-{
-	return dfwd_gone() || host_has_spare();
-}
-
-/* dfwd makes the next spare after its answer, and may die there, too. */
-static bool add_and_renew(void)
-{
-	return add() && until(has_spare_or_is_dead);
-}
-
-/* A dfwd has a spare only after it has added a vport. */
-static bool del_and_renew(void)
-{
-	return del() && add_and_renew() && del();
-}
-
 /* A device without a vport passes everything. */
 static enum state added_by_packets(void)
 {
@@ -537,7 +520,6 @@ static const struct scenario scenarios[] = {
 	{"uplink add", uplink, no_uplink, uplink_by_packets, uplink_by_files},
 	{"uplink del", no_uplink, uplink, no_uplink_by_packets, no_uplink_by_files},
 	{"bridge guard", guard, no_guard, guarded_by_packets, guarded_by_files},
-	{"vport add with a spare", add_and_renew, del_and_renew, added_by_packets, added_by_files},
 };
 
 static const struct scenario *const all = scenarios, *const end = scenarios +

@@ -229,14 +229,6 @@ static inline bool host_is_ready(void)
 	return json_is_true(json_object_get(json_object_get(reply, "result"), "ready"));
 }
 
-/* Has dfwd prepared maps for the next vport? It answers only after it has finished them. */
-static inline bool host_has_spare(void)
-{
-	_cleanup_free_ char *path = host_text("/sys/fs/bpf/dfw/%s/spare", host->instance);
-
-	return access(path, F_OK) == 0 && host_is_ready();
-}
-
 /* ---- dfwd ------------------------------------------------------------------------------------ */
 
 /* Runs one of dfw's programs in the host's kernel. `arguments` ends with NULL. */
