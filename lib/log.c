@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "clock.h"
 #include "log.h"
 #include "rate.h"
 
@@ -71,14 +72,6 @@ static struct limited_format *kind_of_message(const char *format)
 	return &log_kinds[at];
 }
 
-static uint64_t now_ns(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * SECOND_NS + (uint64_t)now.tv_nsec;
-}
-
 static bool may_log(const char *format)
 {
 	struct limited_format *kind;
@@ -86,7 +79,7 @@ static bool may_log(const char *format)
 	if (!log_kinds)
 		return true;
 	kind = kind_of_message(format);
-	if (rate_take(&kind->rate, now_ns(), LOG_A_SECOND, LOG_BURST))
+	if (rate_take(&kind->rate, monotonic_ns(), LOG_A_SECOND, LOG_BURST))
 		return true;
 	kind->left_out++;
 	log_left_out++;
@@ -95,7 +88,7 @@ static bool may_log(const char *format)
 
 void log_tell_left_out(void)
 {
-	uint64_t now = now_ns();
+	uint64_t now = monotonic_ns();
 	char line[LOG_LINE_BYTES];
 
 	if (!log_left_out || now - log_reported_ns < LOG_TELL_S * SECOND_NS)

@@ -15,14 +15,6 @@
 /* bpf() says ENOTSUPP, a number that user space has no name for, for a map type without batches. */
 #define KERNEL_ENOTSUPP 524
 
-uint64_t monotonic_ns(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000000000U + (uint64_t)now.tv_nsec;
-}
-
 const char *pin_path(const char *instance, const char *part, char *path)
 {
 	snprintf(path, PATH_MAX, DFW_PIN_ROOT "/%s%s%s", instance, part ? "/" : "",

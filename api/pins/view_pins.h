@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "clock.h"
 #include "view.h"
 
 /* Opens a pinned map and checks its value size (4 for a map of maps). Returns a descriptor,
@@ -30,8 +31,5 @@ int map_each(int fd, int (*each)(const void *key, const void *value, void *data)
 /* Reads the vport's active configuration and the number of its bank. */
 int vport_read_config(const char *instance, const char *vport, struct dfw_vport_config *config,
 		      uint32_t *bank);
-
-/* CLOCK_MONOTONIC in nanoseconds: the clock of the datapath's times. */
-uint64_t monotonic_ns(void);
 
 #endif

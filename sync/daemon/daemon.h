@@ -12,7 +12,7 @@
 #include "sync/daemon/disk.h"
 #include "sync/daemon/generations.h"
 #include "sync/daemon/link.h"
-#include "sync/daemon/loop.h"
+#include "loop.h"
 #include "sync/daemon/peers.h"
 #include "sync/daemon/moves.h"
 #include "sync/daemon/queries.h"

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef SYNC_DAEMON_LOOP_H
-#define SYNC_DAEMON_LOOP_H
+#ifndef DFW_LOOP_H
+#define DFW_LOOP_H
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/epoll.h>
 
-/* The one thread's event loop. Times are milliseconds of CLOCK_MONOTONIC: it does not jump when the
+/* A daemon's event loop. Times are milliseconds of CLOCK_MONOTONIC: it does not jump when the
  * wall clock does. */
 
 typedef void loop_ready(void *data, uint32_t events);

@@ -2,10 +2,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "clock.h"
 #include "log.h"
 #include "loop.h"
 #include "util.h"
-#include "api/pins/view_pins.h"
 
 #define EVENTS_AT_ONCE 32
 #define MS_NS	       1000000
