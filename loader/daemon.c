@@ -3,9 +3,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 #include <sys/signalfd.h>
-#include <sys/timerfd.h>
 
 #include "daemon.h"
 #include "file.h"
@@ -39,8 +37,8 @@
 #include "notify.h"
 #include "api/pins/view_pins.h"
 
-#define TICK_NS	  50000000 /* the datapath does not wake us for each event */
-#define SECOND_NS 1000000000ULL
+#define TICK_MS	  50 /* the datapath does not wake us for each event */
+#define SECOND_MS 1000
 
 /* ---- Start ----------------------------------------------------------------------------------- */
 
@@ -198,13 +196,6 @@ static int start_devices(struct dfwd *d)
 	return r < 0 ? r : bridge_guard_open(&d->bridge_guard);
 }
 
-static int watch_in_epoll(struct dfwd *d, int fd)
-{
-	struct epoll_event event = {.events = EPOLLIN, .data.fd = fd};
-
-	return epoll_ctl(d->epoll, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
-}
-
 static int open_dfwd_signals(struct dfwd *d)
 {
 	sigset_t set;
@@ -217,41 +208,6 @@ static int open_dfwd_signals(struct dfwd *d)
 	sigprocmask(SIG_BLOCK, &set, NULL);
 	d->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	return d->signals < 0 ? -errno : 0;
-}
-
-static int open_timer(struct dfwd *d)
-{
-	const struct itimerspec tick = {.it_interval.tv_nsec = TICK_NS,
-					.it_value.tv_nsec = TICK_NS};
-
-	d->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
-	return d->timer < 0 || timerfd_settime(d->timer, 0, &tick, NULL) < 0 ? -errno : 0;
-}
-
-static int open_loop(struct dfwd *d)
-{
-	int r = open_timer(d);
-
-	d->epoll = epoll_create1(EPOLL_CLOEXEC);
-	if (r == 0 && d->epoll < 0)
-		r = -errno;
-	if (r == 0)
-		r = watch_in_epoll(d, d->signals);
-	if (r == 0)
-		r = watch_in_epoll(d, d->timer);
-	if (r == 0)
-		r = watch_in_epoll(d, d->devices.links.fd);
-	if (r == 0)
-		r = watch_in_epoll(d, d->bridges.fd);
-	if (r == 0 && d->bridges.netfilter.socket)
-		r = watch_in_epoll(d, d->bridges.netfilter.fd);
-	if (r == 0)
-		r = watch_in_epoll(d, d->repair.fd);
-	if (r == 0)
-		r = watch_in_epoll(d, events_fd(&d->events));
-	if (r == 0)
-		r = watch_in_epoll(d, control_fd(d));
-	return r < 0 ? fail_errno(r, "cannot watch for events") : 0;
 }
 
 static void become_ready(struct dfwd *d)
@@ -301,8 +257,6 @@ int daemon_start(struct dfwd *d)
 	}
 	if (r == 0)
 		r = control_open(d);
-	if (r == 0)
-		r = open_loop(d);
 	if (r < 0)
 		return r;
 	refusal_forget(&d->instance);
@@ -364,10 +318,7 @@ static void consume(struct dfwd *d)
 
 static void handle_tick(struct dfwd *d)
 {
-	uint64_t expirations, now = monotonic_ns();
-
-	if (read(d->timer, &expirations, sizeof(expirations)) < 0 || d->instance.detached)
-		return;
+	d->tick_ms = d->loop.now_ms + TICK_MS;
 	consume(d);
 	repair_tick(&d->repair);
 	bridges_tick(&d->bridges);
@@ -376,9 +327,9 @@ static void handle_tick(struct dfwd *d)
 	realise_tidy(&d->realised);
 	live_tidy(&d->realised.live, &d->object);
 	policies_tick(&d->policies);
-	if (now < d->slow_ns)
+	if (d->loop.now_ms < d->slow_ms)
 		return;
-	d->slow_ns = now + SECOND_NS;
+	d->slow_ms = d->loop.now_ms + SECOND_MS;
 	events_tick(&d->events);
 	long_flows_tell(&d->events);
 	rule_history_tick(&d->vports, d->realised.policy);
@@ -394,12 +345,19 @@ static void handle_tick(struct dfwd *d)
 	inspect_vports(&d->enforcer);
 }
 
-static void handle_ready(struct dfwd *d, int fd)
+struct watched {
+	struct dfwd *d;
+	int fd;
+};
+
+static void handle_ready(void *data, uint32_t events __attribute__((unused)))
 {
+	const struct watched *watched = data;
+	struct dfwd *d = watched->d;
+	const int fd = watched->fd;
+
 	if (fd == d->signals)
 		handle_signals(d);
-	else if (fd == d->timer)
-		handle_tick(d);
 	else if (d->instance.detached)
 		return;
 	else if (fd == d->devices.links.fd)
@@ -412,29 +370,48 @@ static void handle_ready(struct dfwd *d, int fd)
 		bridges_read_netfilter(&d->bridges);
 	else if (fd == events_fd(&d->events))
 		consume(d);
-	else if (fd == d->cluster.link.fd)
-		cluster_link_serve(d);
 	else
 		control_serve(d);
+	if (!d->instance.detached)
+		early_block_update(&d->early_block);
+}
+
+static void dfwd_turn(void *data)
+{
+	struct dfwd *d = data;
+
+	if (!d->instance.detached) {
+		if (d->loop.now_ms >= d->tick_ms)
+			handle_tick(d);
+		early_block_update(&d->early_block);
+		cluster_link_turn(d);
+		loop_wake(&d->loop, d->tick_ms);
+	}
+	if (d->stop) {
+		d->loop.stop = d->loop.now_ms >= d->stop_ms;
+		loop_wake(&d->loop, d->stop_ms);
+	}
 }
 
 int daemon_run(struct dfwd *d)
 {
-	struct epoll_event ready[8];
+	struct watched watched[] = {
+		{d, d->signals},    {d, d->devices.links.fd},
+		{d, d->bridges.fd}, {d, d->bridges.netfilter.socket ? d->bridges.netfilter.fd : -1},
+		{d, d->repair.fd},  {d, events_fd(&d->events)},
+		{d, control_fd(d)},
+	};
+	int r = loop_open(&d->loop);
 
-	while (!d->stop || monotonic_ns() < d->stop_ns) {
-		int nr = epoll_wait(d->epoll, ready, ARRAY_SIZE(ready), 100);
-
-		if (nr < 0 && errno != EINTR)
-			return fail_errno(-errno, "epoll_wait");
-		for (int i = 0; i < nr; i++) {
-			handle_ready(d, ready[i].data.fd);
-			if (!d->instance.detached)
-				early_block_update(&d->early_block);
-		}
-		if (!d->instance.detached)
-			cluster_link_turn(d);
-	}
+	for (size_t i = 0; i < ARRAY_SIZE(watched) && r == 0; i++)
+		if (watched[i].fd >= 0)
+			r = loop_add(&d->loop, watched[i].fd, EPOLLIN, handle_ready, &watched[i]);
+	if (r < 0)
+		return fail_errno(r, "cannot watch for events");
+	d->tick_ms = d->loop.now_ms + TICK_MS;
+	r = loop_run(&d->loop, dfwd_turn, d);
+	if (r < 0)
+		return r;
 	notify("STOPPING=1");
 	log_info(d->instance.detached ? "enforcement has ended; nothing is left in the kernel"
 				      : "leaving; enforcement goes on");
@@ -471,6 +448,5 @@ void daemon_stop(struct dfwd *d)
 	object_close(&d->object);
 	takeover_end(&d->takeover);
 	config_free(&d->instance.config);
-	cleanup_close(&d->epoll);
-	cleanup_close(&d->timer);
+	loop_close(&d->loop);
 }

@@ -306,7 +306,7 @@ int main(int argc, char **argv)
 	umask(0077);
 	if (parse_dfwd_arguments(argc, argv, &arguments) < 0)
 		return EXIT_USAGE;
-	d.epoll = d.signals = d.timer = -1;
+	d.loop.epoll = d.signals = -1;
 	instance->name = arguments.instance;
 	snprintf(config, sizeof(config), CONFIG_DIR "/%s.conf", instance->name);
 	instance->config_path = arguments.config ? arguments.config : config;

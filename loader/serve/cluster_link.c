@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <sys/epoll.h>
 
 #include "cluster_link.h"
 #include "cluster_requests.h"
@@ -17,13 +16,10 @@
 #define SAVE_NS	      5000000000ULL
 #define SERVE_AT_ONCE 64 /* packets, before other things have their turn */
 
-static void watch_link(struct dfwd *d, int operation, uint32_t events)
+static void check_watched(int r)
 {
-	int fd = d->cluster.link.fd;
-	struct epoll_event event = {.events = events, .data.fd = fd};
-
-	if (epoll_ctl(d->epoll, operation, fd, &event) < 0)
-		log_errno(-errno, "cannot watch the link to dfwsyncd");
+	if (r < 0)
+		log_errno(r, "cannot watch the link to dfwsyncd");
 }
 
 static void disconnect_dfwsyncd(struct dfwd *d, const char *why)
@@ -32,6 +28,7 @@ static void disconnect_dfwsyncd(struct dfwd *d, const char *why)
 		return;
 	log_notice("dfwsyncd: %s; enforcement goes on with the last known state of other hosts",
 		   why);
+	loop_remove(&d->loop, d->cluster.link.fd);
 	sync_link_close(&d->cluster.link);
 	moves_link_lost(&d->editor);
 	d->cluster.retry_ns = monotonic_ns() + RETRY_NS;
@@ -117,7 +114,7 @@ static void try_connect(struct dfwd *d)
 	if (r < 0)
 		return;
 	d->cluster.refused = d->cluster.watches_capacity = false;
-	watch_link(d, EPOLL_CTL_ADD, EPOLLIN);
+	check_watched(loop_add(&d->loop, d->cluster.link.fd, EPOLLIN, cluster_link_serve, d));
 	log_info("connected to dfwsyncd");
 	tell_hello(d);
 	d->vports.news.vports = true;
@@ -162,8 +159,8 @@ void cluster_link_turn(struct dfwd *d)
 	if (d->cluster.link.fd >= 0 &&
 	    sync_link_waits(&d->cluster.link) != d->cluster.watches_capacity) {
 		d->cluster.watches_capacity = !d->cluster.watches_capacity;
-		watch_link(d, EPOLL_CTL_MOD,
-			   EPOLLIN | (d->cluster.watches_capacity ? EPOLLOUT : 0U));
+		check_watched(loop_change(&d->loop, d->cluster.link.fd,
+					  EPOLLIN | (d->cluster.watches_capacity ? EPOLLOUT : 0U)));
 	}
 }
 
@@ -194,10 +191,14 @@ static void serve_packet(struct dfwd *d, const struct link_packet *packet)
 	cluster_reply_clear(&reply);
 }
 
-void cluster_link_serve(struct dfwd *d)
+void cluster_link_serve(void *data, uint32_t events __attribute__((unused)))
 {
-	int r = sync_link_flush(&d->cluster.link);
+	struct dfwd *d = data;
+	int r;
 
+	if (d->instance.detached)
+		return;
+	r = sync_link_flush(&d->cluster.link);
 	for (int i = 0; i < SERVE_AT_ONCE && r == 0; i++) {
 		struct link_packet packet;
 

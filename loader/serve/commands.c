@@ -36,7 +36,7 @@
 #include "api/pins/view_pins.h"
 
 #define MS_NS	 1000000
-#define LEAVE_NS 200000000 /* how long a last reply has to get out */
+#define LEAVE_MS 200 /* how long a last reply has to get out */
 
 struct reply {
 	json_t *result;		     /* NULL: {} */
@@ -685,7 +685,7 @@ static int serve_dfwd_exit(struct dfwd *d, const json_t *arguments, struct reply
 	if (r < 0)
 		return r;
 	d->stop = true;
-	d->stop_ns = monotonic_ns() + LEAVE_NS;
+	d->stop_ms = (int64_t)(monotonic_ns() / 1000000) + LEAVE_MS;
 	return 0;
 }
 

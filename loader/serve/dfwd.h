@@ -15,6 +15,7 @@
 #include "loader/change/takeover.h"
 #include "loader/change/uplinks.h"
 #include "loader/change/vport_editor.h"
+#include "loop.h"
 
 /* The process: all parts, the lowest first, and the loop. A single thread runs all but the
  * guard. The rooms below this one take only parts; see docs/ARCHITECTURE.md. */
@@ -42,12 +43,12 @@ struct dfwd {
 	struct cluster_link cluster;
 	uint64_t started_ns;
 	bool stop;
-	bool once;	  /* start, apply due changes, and exit: see <watchdog.h> */
-	uint64_t stop_ns; /* when to exit; leaves time for the last reply */
-	uint64_t slow_ns; /* when the once-a-second tasks are due */
-	int epoll;
+	bool once; /* start, apply due changes, and exit: see <watchdog.h> */
+	struct loop loop;
+	int64_t stop_ms; /* when to exit; leaves time for the last reply */
+	int64_t tick_ms; /* when the next tick is due */
+	int64_t slow_ms; /* when the once-a-second tasks are due */
 	int signals;
-	int timer;
 };
 
 #endif

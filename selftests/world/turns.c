@@ -58,18 +58,6 @@ void turn_leave(void)
 	turn_give();
 }
 
-/* Makes the descriptors readable whose time has come. Returns the next such time. */
-static int64_t deliver(void)
-{
-	const int64_t network_ns = nanomsg_work();
-
-	if (!self->interval_ns)
-		return network_ns;
-	for (; self->tick_ns <= world_ns; self->tick_ns += self->interval_ns)
-		eventfd_write(self->timer_fd, 1);
-	return MIN(network_ns, self->tick_ns);
-}
-
 bool turn_wait(bool (*holds)(void *data), void *data, int64_t deadline_ns)
 {
 	bool held;
@@ -82,7 +70,7 @@ bool turn_wait(bool (*holds)(void *data), void *data, int64_t deadline_ns)
 		turn_give();
 		turn_take();
 		process_take_signal();
-		next_ns = deliver();
+		next_ns = nanomsg_work();
 		held = holds && holds(data);
 		self->turn_ns = MIN(deadline_ns, next_ns);
 		self->listens = holds;
@@ -206,19 +194,4 @@ REPLACE(write, ssize_t, int fd, const void *data, size_t bytes)
 	if (written > 0)
 		futimens(fd, (struct timespec[]){now, now});
 	return written;
-}
-
-REPLACE(timerfd_create, int, int clock UNUSED, int flags)
-{
-	return eventfd(0, flags);
-}
-
-REPLACE(timerfd_settime, int, int fd, int flags, const struct itimerspec *to, void *old)
-{
-	if (self->interval_ns || !ns_of(&to->it_interval) || flags || old)
-		world_fail("a process can only have one periodic timer");
-	self->timer_fd = fd;
-	self->tick_ns = world_ns + ns_of(&to->it_value);
-	self->interval_ns = ns_of(&to->it_interval);
-	return 0;
 }

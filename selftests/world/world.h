@@ -59,8 +59,6 @@ struct process {
 	sem_t turn;
 	int64_t turn_ns;
 	bool listens; /* the work of another process may end its wait */
-	int timer_fd;
-	int64_t tick_ns, interval_ns;
 };
 
 extern struct process processes[MAX_PROCESSES];
