@@ -316,7 +316,7 @@ static void way_make(struct xport *xport, const char *address)
 	    strcmp(address, xport->address) == 0)
 		return;
 	if (xport->nr_ways == WAYS_MAX) {
-		channels_counters(xport->channels)->no_space++;
+		channels_counters(xport->channels)->no_room++;
 		return;
 	}
 	way = calloc(1, sizeof(*way));

@@ -326,7 +326,7 @@ static struct channel *get_channel(struct channels *channels, uint32_t host)
 	if (channel)
 		return channel;
 	if (channels->map.nr >= CHANNELS_MAX) {
-		channels->counters.no_space++;
+		channels->counters.no_room++;
 		return NULL;
 	}
 	channel = new_channel(channels, host, "");
@@ -416,7 +416,7 @@ static void queue_bytes(struct channels *channels, struct channel *channel, cons
 		channel->queue = waiting->next;
 		channel->nr_queue--;
 		free(waiting);
-		channels->counters.no_space++;
+		channels->counters.no_room++;
 	}
 	waiting = malloc(sizeof(*waiting) + nr);
 	if (!waiting) {
@@ -893,7 +893,7 @@ static void transmit_handshake(struct channels *channels, struct channel *channe
 	slot_free(channels, channel->handshake->index);
 	channel->handshake->index = slot_take(channels, channel, NULL);
 	if (!channel->handshake->index) {
-		channels->counters.no_space++;
+		channels->counters.no_room++;
 		return;
 	}
 	nr = handshake_begin(channel->handshake, &channels->gate, &random, &self, channel->host,
@@ -1081,7 +1081,7 @@ static void answer_offer(struct channels *channels, struct channel *channel,
 				    channel->answer);
 	if (r < 0) {
 		refuse_handshake(channels, r);
-		channels->counters.no_space += r == -ENOMEM;
+		channels->counters.no_room += r == -ENOMEM;
 		drop_session(channels, &session);
 		drop_answer(channel);
 		return;
@@ -1498,7 +1498,7 @@ void channels_send_seed(struct channels *channels, const char *address, const vo
 		return;
 	if (i == channels->nr_seeds) {
 		if (i == SEEDS_MAX) {
-			channels->counters.no_space++;
+			channels->counters.no_room++;
 			return;
 		}
 		channels->seeds[i] = new_channel(channels, 0, address);
