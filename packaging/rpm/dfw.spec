@@ -59,7 +59,7 @@ make %{?tree:-C %{tree}} %{?_smp_mflags} all
 %install
 make %{?tree:-C %{tree}} install DESTDIR=%{buildroot} PREFIX=/usr UNITDIR=%{_unitdir}
 install -d %{buildroot}/etc/dfw %{buildroot}%{_docdir}/dfw-doc
-cp -r %{lists}/../../README.md %{lists}/../../docs/*.md %{lists}/../../docs/*.png \
+cp -r %{lists}/../../README.md %{lists}/../../docs/*.md %{lists}/../../docs/*.??g \
     %{buildroot}%{_docdir}/dfw-doc/
 for package in dfw-sync dfw-export; do
     install -D -m 0644 %{lists}/$package.sysusers %{buildroot}/usr/lib/sysusers.d/$package.conf

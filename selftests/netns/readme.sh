@@ -1,0 +1,61 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# Types the README's commands on two hosts, and compares the output with the README's. Numbers and
+# the widths of columns may differ. With DFW_TRANSCRIPT=FILE it writes the real output there.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+README=$(realpath "$HERE/../README.md")
+TRANSCRIPT=${DFW_TRANSCRIPT:-/dev/null}
+
+hosts() {
+    local host
+    cluster_hosts a b
+    for host in a b; do dfwd_on $host && syncd_on $host || return 1; done
+    vm_space 1 && vm_space 2 && vm_cable a 1 && vm_cable a 2 && listen "${VM[2]}" 5432
+}
+must "two hosts and two VMs" hosts
+cd "$TMP" || exit 1
+# shellcheck disable=SC2016
+awk '/`site.dfw`:$/ { getline; here = 1; next }
+    here { if (/^[^ ]/) exit; print substr($0, 5) }' "$README" >site.dfw
+
+shape() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|s)?/N/g; s/ +/ /g; s/^ //; s/ $//'; }
+shown() {
+    awk -v line="    $1" '$0 == line { here = 1; next }
+        here { if (!/^    / || /^    [ab]# /) exit; print substr($0, 5) }' "$README"
+}
+says() {
+    local arguments
+    read -r -a arguments <<<"${1#*dfwctl }"
+    ctl_on "${1:0:1}" "${arguments[@]}" 2>&1 | sed "s|$STATE.|/var/lib/dfw/default|" >said
+    ((PIPESTATUS[0] == 0)) || because "$(cat said)" || return 1
+    { echo "$1" && cat said; } | sed 's/^/    /' >>"$TRANSCRIPT"
+    [[ $(shape <said) == "$(shown "$1" | shape)" ]] || because "dfwctl says: $(cat said)"
+}
+has_drops() { (($(ctl_on a -j drops | jq length) >= $1)); }
+knocks() {
+    ip netns exec "${VM[1]}" nc -z -w 1 "${VM_IP[2]}" 22
+    ip netns exec "$WIRE" nc -z -w 1 "${VM_IP[2]}" 5432
+    until_true 30 has_drops 2 || because "no drops are listed"
+}
+arrives() {
+    vm_cable b 2 && in_vm 2 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && talks session
+}
+# The events that the README's text tells of between its commands.
+before() {
+    case $1 in
+    *"vport add web1"*) must "the hosts see each other" cluster_whole ;;
+    *"migrate prepare"*) must "web1 talks to db1" talk session "${VM[1]}" "${VM_IP[2]}" 5432 ;;
+    *"migrate start"*) ip -n "${VM[2]}" link del eth0 ;;
+    *"flow find"*) must "db1 runs on b, and the connection goes on" arrives ;;
+    *"dfwctl drops"*) must "forbidden connections are dropped" knocks ;;
+    esac
+}
+
+mapfile -t COMMANDS < <(sed -n 's/^    \([ab]# dfwctl .*\)/\1/p' "$README")
+must "the README has its commands" test "${#COMMANDS[@]}" -ge 10
+for command in "${COMMANDS[@]}"; do
+    before "$command"
+    it "${command/\#/:}" says "$command"
+done
