@@ -236,6 +236,8 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	state = vport_state_text(&vport, &color);
 	if (asks && strcmp(state, "moving") == 0)
 		state = "it denies everything until the cluster confirms that this host owns it";
+	else if (strcmp(state, "no device") == 0)
+		state = "it is filtered as soon as its device appears";
 	printf("vport %s %s: %s\n", name, changed ? what : "unchanged", state);
 	if (changed && strcmp(what, "added") == 0 && vport_adopts_seconds(&vport))
 		printf("its VM runs already: for %lld s the vport adopts connections that the "

@@ -12,32 +12,35 @@ hosts() {
     local host
     cluster_hosts a b
     for host in a b; do dfwd_on $host && syncd_on $host || return 1; done
-    vm_space 1 && vm_space 2 && vm_cable a 1 && vm_cable a 2 && listen "${VM[2]}" 5432
 }
-must "two hosts and two VMs" hosts
+must "two hosts" hosts
 cd "$TMP" || exit 1
 # shellcheck disable=SC2016
 awk '/`site.dfw`:$/ { getline; here = 1; next }
     here { if (/^[^ ]/) exit; print substr($0, 5) }' "$README" >site.dfw
 
-shape() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|s)?/N/g; s/ +/ /g; s/^ //; s/ $//'; }
+shape() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|s)?/N/g; s/ +/ /g; s/^ //; s/ $//; /^$/d'; }
 shown() {
     awk -v line="    $1" '$0 == line { here = 1; next }
-        here { if (!/^    / || /^    [ab]# /) exit; print substr($0, 5) }' "$README"
+        here { if (/^[^ ]/ || /^    [ab]# /) exit; print substr($0, 5) }' "$README"
 }
 says() {
     local arguments
     read -r -a arguments <<<"${1#*dfwctl }"
-    ctl_on "${1:0:1}" "${arguments[@]}" 2>&1 | sed "s|$STATE.|/var/lib/dfw/default|" >said
-    ((PIPESTATUS[0] == 0)) || because "$(cat said)" || return 1
+    ctl_on "${1:0:1}" "${arguments[@]}" >said 2>&1 || because "$(cat said)" || return 1
+    sed -i "s|$STATE.|/var/lib/dfw/default|" said
     { echo "$1" && cat said; } | sed 's/^/    /' >>"$TRANSCRIPT"
     [[ $(shape <said) == "$(shown "$1" | shape)" ]] || because "dfwctl says: $(cat said)"
 }
-has_drops() { (($(ctl_on a -j drops | jq length) >= $1)); }
+has_drops() { (($(ctl_on a -j drops --proto tcp | jq length) >= $1)); }
 knocks() {
     ip netns exec "${VM[1]}" nc -z -w 1 "${VM_IP[2]}" 22
     ip netns exec "$WIRE" nc -z -w 1 "${VM_IP[2]}" 5432
     until_true 30 has_drops 2 || because "no drops are listed"
+}
+vms_start() {
+    vm_space 1 && vm_space 2 && vm_cable a 1 && vm_cable a 2 && listen "${VM[2]}" 5432 &&
+        talk session "${VM[1]}" "${VM_IP[2]}" 5432
 }
 arrives() {
     vm_cable b 2 && in_vm 2 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && talks session
@@ -46,7 +49,7 @@ arrives() {
 before() {
     case $1 in
     *"vport add web1"*) must "the hosts see each other" cluster_whole ;;
-    *"migrate prepare"*) must "web1 talks to db1" talk session "${VM[1]}" "${VM_IP[2]}" 5432 ;;
+    *"migrate prepare"*) must "the VMs start, and web1 talks to db1" vms_start ;;
     *"migrate start"*) ip -n "${VM[2]}" link del eth0 ;;
     *"flow find"*) must "db1 runs on b, and the connection goes on" arrives ;;
     *"dfwctl drops"*) must "forbidden connections are dropped" knocks ;;
