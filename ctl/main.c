@@ -34,6 +34,8 @@ static enum exit_status run_invocation(const struct invocation *call)
 			return run_version(call);
 		if (strcmp(name, "--man") == 0)
 			return print_man_page();
+		if (strcmp(name, "--schema") == 0)
+			return print_json(dfw_schema());
 		if (strcmp(name, "--bash-completion") == 0)
 			return print_bash_completion();
 	}

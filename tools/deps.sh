@@ -24,7 +24,7 @@ declare -A PACKAGES=(
     # bc to pahole: kernel modules that Debian has dropped, selftests/qemu/debian.sh
     [test]="conntrack curl etcd-client etcd-server ethtool iperf3 iproute2 iputils-ping jq kmod
         lftp libclang-rt-19-dev netcat-openbsd nftables procps python3 python3-pyftpdlib
-        python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
+        python3-jsonschema python3-scapy sip-tester strace tcpdump tmux util-linux valgrind xz-utils
         dhcpcd-base dnsmasq-base ipxe isc-dhcp-client keepalived libusrsctp-dev ovmf
         busybox-static cpio debian-archive-keyring qemu-system-arm qemu-system-x86 xdp-tools
         bc dpkg-dev libssl-dev pahole

@@ -356,7 +356,7 @@ static bool want_color(const struct invocation *call)
 static bool wants_no_command(const struct invocation *call)
 {
 	return given(call, "--help") || given(call, "--version") || given(call, "--man") ||
-	       given(call, "--bash-completion");
+	       given(call, "--schema") || given(call, "--bash-completion");
 }
 
 /* A -j after the mistake still makes the complaint JSON. */

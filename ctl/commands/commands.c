@@ -17,6 +17,9 @@ const struct option_spec global_options[] = {
 	{.name = "--help", .letter = 'h', .help = "show the usage of dfwctl, or of the command"},
 	{.name = "--version", .help = "the version of dfwctl"},
 	{.name = "--man", .help = "print this man page, in roff", .rare = true},
+	{.name = "--schema",
+	 .help = "print the JSON schema of all operations and of -j",
+	 .rare = true},
 	{.name = "--bash-completion", .help = "print the completion script of bash", .rare = true},
 };
 const size_t nr_global_options = ARRAY_SIZE(global_options);
@@ -27,7 +30,7 @@ const size_t nr_global_options = ARRAY_SIZE(global_options);
 	X(vport_add)        \
 	X(vport_set)        \
 	X(vport_apply)      \
-	X(vport_adopt)  \
+	X(vport_adopt)      \
 	X(vport_del)        \
 	X(vport_list)       \
 	X(vport_show)       \

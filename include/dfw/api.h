@@ -43,4 +43,7 @@ struct dfw_context {
 enum dfw_status dfw_call(const struct dfw_context *context, const char *name, json_t *arguments,
 			 json_t **reply);
 
+/* Returns the JSON schema of all operations, a new reference. NULL: no memory. */
+json_t *dfw_schema(void);
+
 #endif
