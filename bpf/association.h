@@ -49,8 +49,8 @@ DFW_STEP int association_note(struct packet *p, __u32 tag, __u32 direction)
 	scratch->key = p->key;
 	expect_fill(p, &scratch->flow, p->direction, p->rule, DFW_HELPER_NONE, 0);
 	scratch->flow.state = DFW_FLOW_SCTP_ESTABLISHED;
-	scratch->flow.legs[0].address = p->key.local;
-	scratch->flow.legs[1].address = p->key.remote;
+	*dfw_leg_address(&scratch->flow.legs[0]) = p->key.local;
+	*dfw_leg_address(&scratch->flow.legs[1]) = p->key.remote;
 	association_key(&scratch->key, tag, direction);
 	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
 	return 0;
@@ -76,8 +76,8 @@ DFW_STEP bool association_find(struct packet *p)
 	entry = flow_search(p->slot, &key, flow_hash(&key), true);
 	if (!config || !entry)
 		return false;
-	key.local = entry->flow.legs[0].address;
-	key.remote = entry->flow.legs[1].address;
+	key.local = *dfw_leg_address(&entry->flow.legs[0]);
+	key.remote = *dfw_leg_address(&entry->flow.legs[1]);
 	key.vlan = p->key.vlan;
 	if (flow_key_equal(&key, &p->key))
 		return false;

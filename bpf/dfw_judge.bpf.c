@@ -31,6 +31,7 @@ static __always_inline bool answers_pass(struct packet *p, const struct dfw_vpor
 	const struct dfw_rule_info *info;
 
 	packet_view_from(p, !p->direction);
+	p->fields = DFW_FIELDS_UNKNOWN; /* no flow keeps those of its answers */
 	/* The type of a reply follows that of its request, except for echo in ICMP (RFC 792). */
 	p->icmp_type = p->icmp_type == 8 ? 0 : p->icmp_type + 1;
 	verdict->direction = p->direction;

@@ -238,6 +238,8 @@ DFW_STEP int adopt(struct packet *p)
 	by_vm = p->key.local_port >= CALLER_PORTS;
 	by_other = p->key.remote_port >= CALLER_PORTS;
 	packet_view_from(p, by_vm == by_other ? p->direction : by_vm ? DFW_OUT : DFW_IN);
+	if (p->direction != p->view.direction)
+		p->fields = DFW_FIELDS_UNKNOWN;
 	p->rule_direction = p->direction;
 	p->adopted = 1;
 	return STEP_GO_ON;
@@ -264,8 +266,10 @@ DFW_STEP int end_new(context_t *ctx, struct packet *p, const struct dfw_vport_co
 static __always_inline int begin_new(context_t *ctx, struct packet *p,
 				     const struct dfw_vport_config *config)
 {
-	int result = flow_may_begin(ctx, p);
+	int result;
 
+	packet_read_fields(ctx, p);
+	result = flow_may_begin(ctx, p);
 	if (unlikely(result == DFW_REASON_TCP_NO_FLOW))
 		result = stateless_allows(p) ? STEP_PASS : adopt(p);
 	if (result == STEP_GO_ON)
@@ -379,8 +383,10 @@ DFW_STEP int decide_by_flow(context_t *ctx, struct packet *p, const struct dfw_v
 	if (unlikely(!flow_stamped(p, &entry->flow))) {
 		result = revalidate_begin(p, entry);
 		if (result == STEP_GO_ON) {
-			int slot = classify_named(p, config, local_is_own(p, config));
+			int slot;
 
+			revalidate_learn(ctx, p);
+			slot = classify_named(p, config, local_is_own(p, config));
 			result = revalidate_end(p, entry, slot);
 		}
 		if (result)
@@ -433,11 +439,9 @@ DFW_STEP int decide_after_flow(context_t *ctx, struct packet *p,
 		return DFW_REASON_INTERNAL;
 	if (result == TRACK_RESTART) {
 		if (unlikely(p->flags & PACKET_ERROR))
-			return icmp_error_without_flow(p);
+			return icmp_error_without_flow(ctx, p);
 		if (unlikely(p->flags & PACKET_REPLY))
-			return flow_may_begin(ctx, p) == STEP_GO_ON && stateless_allows(p)
-				       ? STEP_PASS
-				       : DFW_REASON_ICMP_NO_FLOW;
+			return icmp_reply_without_flow(ctx, p);
 		if (p->tcp_flags & TCP_RST && challenge_answered(p, config))
 			return DFW_REASON_SYN_PROVEN;
 		result = begin_new(ctx, p, config);

@@ -89,7 +89,7 @@ DFW_STEP enum dfw_way decide_new(struct xdp_md *ctx, struct packet *p, bool whol
 
 	if (!config)
 		return DFW_WAY_NOT_READY;
-	ruling = lane_judge(p, config);
+	ruling = lane_judge(ctx, p, config);
 	asks = ruling.reason == DFW_REASON_SYN_CHALLENGE;
 	if (ruling.reason == DFW_REASON_PASSED || (asks && !(whole && may_answer(p))) ||
 	    !lane_refuse(ctx, p, config, &ruling))

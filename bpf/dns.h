@@ -397,8 +397,8 @@ DFW_STEP int dns_note(struct packet *p, const struct dfw_addr *about, __u32 port
 		__u32 ttl = dns->ttl < DNS_TTL_MAX ? dns->ttl : DNS_TTL_MAX;
 
 		scratch->flow.last_seen_ns += ttl * NS_PER_SECOND;
-		scratch->flow.legs[0].address = dns->names[0];
-		scratch->flow.legs[1].address = dns->names[1];
+		*dfw_leg_address(&scratch->flow.legs[0]) = dns->names[0];
+		*dfw_leg_address(&scratch->flow.legs[1]) = dns->names[1];
 	}
 	known_key(&scratch->key, config, about, port, id);
 	half_open_insert(p->slot, scratch, flow_hash(&scratch->key), PUT_REPLACE);
@@ -541,7 +541,7 @@ DFW_STEP bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
 	if (!entry || flow_expired(config, &entry->flow, p->now_ns))
 		return false;
 	known_use(entry, p->now_ns);
-	key.remote = entry->flow.legs[i & 1].address;
+	key.remote = *dfw_leg_address(&entry->flow.legs[i & 1]);
 	if (!key.remote.bytes[1] || !bpf_map_lookup_elem(exact, &key.remote))
 		return false;
 	p->named = p->key.remote;

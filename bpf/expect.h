@@ -16,7 +16,8 @@
  *   - It has the initiator of the expected flow. For TFTP that is the client, so the first packet
  *     is an answer. For FTP it is the end that connects.
  *   - The expected flow is allowed as long as the request is: revalidation uses the request's port
- *     in place of the flow's own. The flow carries that port and its helper, also to other hosts.
+ *     and match fields in place of the flow's own. The flow carries those and its helper, also to
+ *     other hosts.
  */
 
 /* Turns a flow's key into an expectation's. `responder` is the end that will send first. */
@@ -41,7 +42,8 @@ static __always_inline void expect_fill(const struct packet *p, struct dfw_flow 
 	flow->rule_slot = NO_RULE_SLOT;
 	flow->initiator = initiator;
 	flow->flags = helper << DFW_FLOW_HELPER_SHIFT;
-	flow->legs[DFW_ORIG].asked_port = asked_port;
+	flow->legs[DFW_ORIG].saved = asked_port;
+	flow->legs[DFW_REPLY].saved = p->fields;
 }
 
 /* Expects the answer to a TFTP request from any port of the server. If the insert fails, the client
@@ -103,6 +105,7 @@ DFW_STEP bool expected_begin(struct packet *p)
 	entry = expectation_find(p, config, &scratch->key, &hash);
 	if (!entry || flow_hold(entry, &scratch->key) != STEP_PASS)
 		return false;
+	p->fields = dfw_flow_fields(&entry->flow);
 	expect_fill(p, &scratch->flow, entry->flow.initiator, entry->flow.rule,
 		    flow_helper(&entry->flow), dfw_asked_port(&entry->flow));
 	scratch->flow.leg_flags[DFW_ORIG] = entry->flow.leg_flags[DFW_ORIG];

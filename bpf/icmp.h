@@ -277,7 +277,8 @@ DFW_STEP int icmp_error(context_t *ctx, struct packet *p)
 static __always_inline bool icmp_quotes_sctp(const struct sctp_packet *sctp,
 					     const struct dfw_flow *flow, __u32 from)
 {
-	const struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
+	const struct dfw_sctp_tags *s = dfw_leg_tags(&flow->legs[from & 1]);
+	const struct dfw_sctp_tags *r = dfw_leg_tags(&flow->legs[!from]);
 
 	if (sctp->tag)
 		return sctp->tag == s->tag || sctp->tag == s->init_tag;

@@ -331,7 +331,6 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 {
 	struct dfw_flow *flow = &entry->flow;
 	__u32 from, initiator, rule_slot;
-	struct dfw_leg *leg;
 
 	if (unlikely(flow_hold(entry, &p->key) != STEP_PASS))
 		return false;
@@ -343,9 +342,7 @@ static __always_inline bool lane_pass(const struct lane *lane, struct packet *p,
 		return false;
 	}
 	flow->last_seen_ns = p->now_ns;
-	leg = &flow->legs[from & 1];
-	leg->counted += p->segments;
-	leg->bytes += p->bytes;
+	dfw_leg_count(&flow->legs[from & 1], p->segments, p->bytes);
 	rule_slot = flow->rule_slot;
 	flow_unlock(entry);
 	count_hit(lane->hits, p, config, initiator, rule_slot, 0);
@@ -409,7 +406,7 @@ static __always_inline __u16 lane_reason(const struct packet *p, const struct df
 }
 
 /* Asks the rules. Changes nothing. */
-static __always_inline struct lane_ruling lane_judge(struct packet *p,
+static __always_inline struct lane_ruling lane_judge(context_t *ctx, struct packet *p,
 						     const struct dfw_vport_config *config)
 {
 	struct lane_ruling ruling = {.reason = DFW_REASON_PASSED};
@@ -428,6 +425,7 @@ static __always_inline struct lane_ruling lane_judge(struct packet *p,
 	/* See claim_called. */
 	if (!own && vport_learns(config))
 		return ruling;
+	packet_read_fields(ctx, p);
 	slot = classify(p, ruleset, own);
 	ruling.info = slot < 0 ? NULL : rule_info(ruleset, slot);
 	if (!ruling.info)

@@ -128,6 +128,7 @@ struct dfw_btf_types {
 	struct dfw_rule_hits hits;
 	struct dfw_rule_total_key rule_total_key;
 	struct dfw_rule_info rule_info;
+	struct dfw_rule_text rule_text;
 	struct dfw_row_ref row_ref;
 	struct dfw_row_chunk row_chunk;
 	struct dfw_l4_block l4_block;

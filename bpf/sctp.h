@@ -143,7 +143,7 @@ static __always_inline int sctp_begin(struct dfw_flow *flow, const struct sctp_p
 	if (sctp->lead != SCTP_INIT)
 		return DFW_REASON_SCTP_NO_FLOW;
 	flow->state = DFW_FLOW_SCTP_INIT;
-	flow->legs[DFW_REPLY].init_tag = sctp->init_tag;
+	dfw_leg_tags(&flow->legs[DFW_REPLY])->init_tag = sctp->init_tag;
 	return SCTP_PASS;
 }
 
@@ -153,7 +153,8 @@ static __always_inline int sctp_begin(struct dfw_flow *flow, const struct sctp_p
 static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_packet *sctp,
 				      __u32 from, bool again)
 {
-	struct dfw_leg *s = &flow->legs[from & 1], *r = &flow->legs[!from];
+	struct dfw_sctp_tags *s = dfw_leg_tags(&flow->legs[from & 1]);
+	struct dfw_sctp_tags *r = dfw_leg_tags(&flow->legs[!from]);
 	bool proposed = s->init_tag && sctp->tag == s->init_tag;
 	bool right = (s->tag && sctp->tag == s->tag);
 
@@ -206,7 +207,7 @@ static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_p
 		flow->state = DFW_FLOW_SCTP_CLOSED;
 		return SCTP_PASS;
 	}
-	switch (flow->state) {
+	switch ((__u8)flow->state) {
 	case DFW_FLOW_SCTP_INIT:
 	case DFW_FLOW_SCTP_COOKIE:
 		return sctp->lead == SCTP_ERROR ? SCTP_PASS : DFW_REASON_SCTP_NO_FLOW;

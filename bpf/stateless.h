@@ -3,6 +3,7 @@
 #define DFW_BPF_STATELESS_H
 
 #include "icmp.h"
+#include "track.h"
 
 /*
  * Stateless rules decide each packet alone, in its own direction. A TCP segment from the middle of
@@ -121,9 +122,22 @@ DFW_STEP bool error_allowed(struct packet *p)
 
 /* Decides an ICMP error that quotes no live flow. It must quote stateless traffic and, like any
  * stateless reply, have a rule of its own. Returns PASSED or a reason to drop. */
-static __always_inline int icmp_error_without_flow(struct packet *p)
+static __always_inline int icmp_error_without_flow(context_t *ctx, struct packet *p)
 {
-	return stateless_carries_quoted(p) && error_allowed(p) ? STEP_PASS : DFW_REASON_ICMP_ERROR;
+	p->fields = header_fields(ctx, p->l4_offset + sizeof(struct icmp), p->flags & PACKET_V6);
+	if (!stateless_carries_quoted(p))
+		return DFW_REASON_ICMP_ERROR;
+	packet_read_fields(ctx, p);
+	return error_allowed(p) ? STEP_PASS : DFW_REASON_ICMP_ERROR;
+}
+
+/* Decides an ICMP reply that answers no live request. Returns PASSED or a reason to drop. */
+static __always_inline int icmp_reply_without_flow(context_t *ctx, struct packet *p)
+{
+	packet_read_fields(ctx, p);
+	return flow_may_begin(ctx, p) == STEP_GO_ON && stateless_allows(p)
+		       ? STEP_PASS
+		       : DFW_REASON_ICMP_NO_FLOW;
 }
 
 #endif

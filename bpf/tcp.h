@@ -195,7 +195,7 @@ static __always_inline int tcp_reset(struct dfw_flow *flow, const struct tcp_seg
 	__u8 s_flags = flow->leg_flags[from & 1], r_flags = flow->leg_flags[!from];
 	bool acknowledged = s_flags & DFW_LEG_SYN_ACKED && segment->seq == r->ack;
 
-	switch (flow->state) {
+	switch ((__u8)flow->state) {
 	case DFW_FLOW_TCP_SYN_SENT:
 		if (from == DFW_REPLY) {
 			/* RFC 9293 3.10.7.3: refused, if it acknowledges the SYN */
@@ -250,7 +250,7 @@ static __always_inline int tcp_syn(struct dfw_flow *flow, const struct tcp_segme
 {
 	struct dfw_leg *s = &flow->legs[from & 1];
 
-	switch (flow->state) {
+	switch ((__u8)flow->state) {
 	case DFW_FLOW_TCP_TIME_WAIT:
 	case DFW_FLOW_TCP_CLOSED:
 		return TCP_RESTART;
@@ -481,7 +481,7 @@ static __always_inline int tcp_track(struct dfw_flow *flow, const struct tcp_seg
 	if ((segment->flags & (TCP_SYN | TCP_ACK)) == TCP_SYN)
 		return tcp_syn(flow, segment, from);
 
-	switch (flow->state) {
+	switch ((__u8)flow->state) {
 	case DFW_FLOW_TCP_SYN_SENT:
 		return from == DFW_REPLY ? tcp_syn_answer(flow, segment) : tcp_early(flow, segment);
 	case DFW_FLOW_TCP_SYN_RECEIVED:

@@ -70,7 +70,7 @@ static __always_inline bool flow_confirmed(const struct dfw_flow *flow, __u32 fr
 {
 	bool by_vm = flow->initiator == DFW_OUT;
 
-	switch (flow->state) {
+	switch ((__u8)flow->state) {
 	case DFW_FLOW_TCP_SYN_RECEIVED:
 	case DFW_FLOW_SCTP_COOKIE:
 		return by_vm;
@@ -106,10 +106,7 @@ static __always_inline void bound_resync(const struct packet *p, struct dfw_flow
 /* Counts a packet that its locked flow passes. */
 static __always_inline void track_count(struct packet *p, struct dfw_flow *flow, __u32 from)
 {
-	struct dfw_leg *leg = &flow->legs[from & 1];
-
-	leg->counted += p->segments;
-	leg->bytes += p->bytes;
+	dfw_leg_count(&flow->legs[from & 1], p->segments, p->bytes);
 	p->rule = flow->rule;
 	p->rule_slot = flow->rule_slot;
 	p->rule_direction = flow->initiator;
@@ -193,8 +190,10 @@ DFW_STEP int track(struct packet *p, struct dfw_flow_entry *entry)
 		p->flags |= PACKET_QUIET;
 	track_count(p, flow, from);
 	p->helper = flow_helper(flow);
-	if (unlikely(p->helper))
+	if (unlikely(p->helper)) {
 		p->asked_port = dfw_asked_port(flow);
+		p->fields = dfw_flow_fields(flow);
+	}
 	if (!(p->flags & PACKET_HALF_OPEN)) {
 		if (unlikely(flow_is_over(flow) != !!(flow->flags & DFW_FLOW_OVER)))
 			flow_turn(p, entry);
@@ -267,8 +266,7 @@ DFW_STEP int flow_confirm(struct packet *p, struct dfw_flow_entry *entry)
 	/* Drop the packet, so that the peers do not believe in a connection that has no entry. The
 	 * tracker has seen the packet and will accept its retransmission. */
 	leg = &flow->legs[p->direction == flow->initiator ? DFW_ORIG : DFW_REPLY];
-	leg->counted -= p->segments;
-	leg->bytes -= p->bytes;
+	dfw_leg_count(leg, -(__s64)p->segments, -(__s64)p->bytes);
 	flow_unlock(entry);
 	return r == ERRNO_FULL	 ? TRACK_FULL
 	       : r == ERRNO_BUSY ? DFW_REASON_FLOW_BUSY
@@ -332,9 +330,10 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config)
 	flow->initiator = p->direction;
 	flow->flags = p->helper << DFW_FLOW_HELPER_SHIFT;
 	flow->legs[from & 1].packets = p->segments;
+	flow->legs[DFW_REPLY].saved = p->fields;
 	if (unlikely(p->helper)) {
 		flow_read_text(flow, p->helper);
-		flow->legs[DFW_ORIG].asked_port = p->asked_port;
+		flow->legs[DFW_ORIG].saved = p->asked_port;
 	}
 	flow->legs[from & 1].bytes = p->bytes;
 	if (unlikely(p->flags & PACKET_SHARED))
@@ -484,9 +483,16 @@ static __always_inline void packet_view_from(struct packet *p, __u8 initiator)
 	}
 }
 
+/* Like packet_view_from, with the values that the flow has saved. */
 static __always_inline void packet_view_flow(struct packet *p, const struct dfw_flow *flow)
 {
-	packet_view_from(p, flow->initiator);
+	packet_view_from(p, flow_asker(flow));
+	p->fields = dfw_flow_fields(flow);
+	/* An expected flow stays as long as the rules allow its control flow. */
+	if (flow_helper(flow)) {
+		p->destination_port = dfw_asked_port(flow);
+		p->key.protocol = dfw_asked_protocol(&p->key, flow);
+	}
 }
 
 /* Makes the packet look like the one that the rules decide the flow by, and checks its addresses.
@@ -494,12 +500,7 @@ static __always_inline void packet_view_flow(struct packet *p, const struct dfw_
 static __always_inline int revalidate_view(struct packet *p, const struct dfw_vport_config *config,
 					   const struct dfw_flow *flow)
 {
-	packet_view_from(p, flow_asker(flow));
-	/* An expected flow stays as long as the rules allow its control flow. */
-	if (flow_helper(flow)) {
-		p->destination_port = dfw_asked_port(flow);
-		p->key.protocol = dfw_asked_protocol(&p->key, flow);
-	}
+	packet_view_flow(p, flow);
 	return flow->on_change == DFW_ON_CHANGE_KEEP ? STEP_PASS : spoof_flow_addresses(p, config);
 }
 
@@ -570,6 +571,14 @@ DFW_STEP int revalidate_begin(struct packet *p, struct dfw_flow_entry *entry)
 	return reason;
 }
 
+/* A flow of an older build takes its match fields from a packet of the end that began it. */
+static __always_inline void revalidate_learn(context_t *ctx, struct packet *p)
+{
+	if (!dfw_fields_known(p->fields) && p->view.direction == p->direction &&
+	    !(p->flags & PACKET_ERROR))
+		packet_read_fields(ctx, p);
+}
+
 /* Updates the counts when a confirmed flow gets another rule, or its rule gets a limit. */
 static __always_inline void flow_changes_rule(struct packet *p, struct dfw_flow *flow, __u32 rule,
 					      __u32 max_flows)
@@ -603,7 +612,8 @@ static __always_inline int flow_take_rule(struct packet *p, struct dfw_flow_entr
 		if (helper != flow_helper(flow))
 			flow_read_text(flow, helper);
 		flow->flags = (flow->flags & ~DFW_FLOW_HELPER) | helper << DFW_FLOW_HELPER_SHIFT;
-		flow->legs[DFW_ORIG].asked_port = helper ? asked_port : 0;
+		flow->legs[DFW_ORIG].saved = helper ? asked_port : 0;
+		flow->legs[DFW_REPLY].saved = p->fields;
 		flow_stamp(p, flow);
 	}
 	flow_unlock(entry);

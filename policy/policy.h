@@ -119,11 +119,16 @@ int policy_to_text(const struct policy *policy, char **text);
  * service http log". Finds it by stable id. *text is malloc'd. -ENOENT when there is none. */
 int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text);
 
+/* Lists all rules in the order of evaluation, with the built-in ones and the defaults. *texts is
+ * malloc'd. Returns 0 or -ENOMEM. */
+int policy_rule_texts(const struct policy *policy, uint32_t generation,
+		      struct dfw_rule_text **texts, size_t *nr);
+
 struct policy_packet;
 
-/* Fills in a sample packet for the rule's services: protocol and ports, or ICMP type and code. The
- * source port stays unchanged unless the rule names one. Returns false if the rule does not exist
- * or matches every service. */
+/* Fills in a sample packet for the rule's services: protocol and ports, or ICMP type and code, and
+ * the match fields. The source port stays unchanged unless the rule names one. Returns false if the
+ * rule does not exist or matches every service. */
 bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 			 struct policy_packet *packet);
 
@@ -401,6 +406,7 @@ struct policy_packet {
 	uint16_t destination_port; /* host byte order */
 	uint8_t icmp_type;
 	uint8_t icmp_code;
+	uint16_t fields; /* the word of <dfw/fields.h> */
 };
 
 /* Index of the rule that decides (header.nr_rules: the default); `pass` is followed. */

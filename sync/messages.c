@@ -233,7 +233,7 @@ static void get_key(struct reader *reader, struct dfw_flow_key *key, bool v4)
 static void put_leg(struct writer *writer, enum flow_attribute type, const struct dfw_leg *leg)
 {
 	put_attribute(writer, type, 32);
-	put_u64(writer, leg->counted);
+	put_u64(writer, (uint64_t)leg->saved << 48 | leg->packets);
 	put_u64(writer, leg->bytes);
 	put_u32(writer, leg->end);
 	put_u32(writer, leg->max_end);
@@ -247,7 +247,8 @@ static void get_leg(struct reader *reader, struct dfw_leg *leg)
 	uint32_t word;
 
 	get_u64(reader, &count);
-	leg->counted = count;
+	leg->packets = count;
+	leg->saved = (uint16_t)(count >> 48);
 	get_u64(reader, &count);
 	leg->bytes = count;
 	get_u32(reader, &word);

@@ -189,14 +189,14 @@ static json_t *change_json(const struct inventory *inventory, const struct diff_
 	for (size_t i = 0; i < change->vports.nr; i++)
 		json_array_append_new(vports,
 				      json_string(inventory->vports[change->vports.items[i]].name));
-	return json_pack("{s:o, s:s, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o}", "vports", vports,
-			 "direction", direction_name(change->direction), "remote",
+	return json_pack("{s:o, s:s, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "vports",
+			 vports, "direction", direction_name(change->direction), "remote",
 			 WRITTEN(diff_prefixes_write, &change->remote, NULL), "local",
 			 WRITTEN(diff_prefixes_write, &change->local, NULL), "own", change->own,
 			 "service", WRITTEN(diff_ranges_write, &change->services, NULL),
 			 "source_ports", WRITTEN(diff_ranges_write, &change->sources, NULL),
-			 "before", decider_json(change->before), "after",
-			 decider_json(change->after), "text",
+			 "fields", WRITTEN(diff_fields_write, &change->fields), "before",
+			 decider_json(change->before), "after", decider_json(change->after), "text",
 			 WRITTEN(diff_change_write, change, words));
 }
 
@@ -273,6 +273,8 @@ static const struct field diff_fields[] = {
 	{"changes[].own", IS_BOOLEAN, "true: only the vport's own addresses, false: only others"},
 	{"changes[].service", IS_STRING, "destination ports, ICMP types or protocols"},
 	{"changes[].source_ports", IS_STRING, "source ports"},
+	{"changes[].fields", IS_STRING,
+	 "match fields as in a rule, \"or\" between parts; or \"any\""},
 	{"changes[].before.rule", IS_STRING, "name of the rule that decides them in A"},
 	{"changes[].before.action", IS_STRING, "action of that rule"},
 	{"changes[].after", IS_OBJECT, "rule and action in B"},

@@ -6,6 +6,7 @@
 
 #include "addr.h"
 #include "frame.h"
+#include "policy/language/words.h"
 
 #define IP4_BYTES 20
 #define IP6_BYTES 40
@@ -109,6 +110,18 @@ static void write_sum(uint8_t *l4, size_t bytes, const struct frame_spec *spec, 
 	put16(l4 + place, protocol == IPPROTO_UDP && sum == 0 ? 0xffff : sum);
 }
 
+static void write_match_fields(uint8_t *ip, bool v6, uint16_t word)
+{
+	for (const struct header_field *field = match_fields; field->key; field++) {
+		uint32_t shift = 16 - field->header_bit[v6] % 8 - field->bits;
+		uint8_t *at = ip + field->header_bit[v6] / 8;
+		uint32_t others =
+			(uint32_t)(at[0] << 8 | at[1]) & ~(((1U << field->bits) - 1) << shift);
+
+		put16(at, others | match_field_value(field, word) << shift);
+	}
+}
+
 size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
 {
 	static const uint8_t macs[ETH_ALEN * 2] = {2, 'd', 'f', 'w', 0, 1, 2, 'd', 'f', 'w', 0, 2};
@@ -142,8 +155,10 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX])
 		ip[9] = spec->service.protocol;
 		memcpy(ip + 12, spec->source.bytes + 12, 4);
 		memcpy(ip + 16, spec->destination.bytes + 12, 4);
-		put16(ip + 10, ~sum_words(0, ip, IP4_BYTES) & 0xffff);
 	}
+	write_match_fields(ip, v6, spec->service.fields);
+	if (!v6)
+		put16(ip + 10, ~sum_words(0, ip, IP4_BYTES) & 0xffff);
 	return (size_t)(l4 - frame) + bytes;
 }
 

@@ -16,7 +16,7 @@
 struct frame_spec {
 	struct dfw_addr source;
 	struct dfw_addr destination;
-	struct policy_packet service; /* only protocol, ports, ICMP type and code are used */
+	struct policy_packet service; /* its addresses are not used */
 	uint8_t tcp_flags; /* as in the header: 1 FIN, 2 SYN, 4 RST, 8 PSH, 16 ACK, 32 URG */
 	size_t bytes;	   /* length of the IP packet; raised to fit the headers */
 };

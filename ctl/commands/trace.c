@@ -15,6 +15,7 @@
 #include "ctl/cli/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
+#include "policy/language/words.h"
 #include "policy_file.h"
 #include "reasons.h"
 #include "trace_steps.h"
@@ -175,7 +176,26 @@ static uint8_t flags_given(const struct invocation *call)
 	return flags;
 }
 
-/* Joins the arguments into a malloc'd text. A number alone is a TCP port. */
+/* An option for each row of DFW_MATCH_FIELDS. */
+#define FIELD_CHECK(key, keyword, ...)                                              \
+	static const char *check_field_##key(const char *value)                     \
+	{                                                                           \
+		return match_field_parse(match_field_named(keyword), value) < 0     \
+			       ? "is not a value of " keyword ", see dfw-policy(5)" \
+			       : NULL;                                              \
+	}
+#define FIELD_OPTION(key, keyword, bits, ip4_bit, ip6_bit, usual, text, ...) \
+	{.name = "--" keyword,                                               \
+	 .argument = "N",                                                    \
+	 .help = text " (" #usual ")",                                       \
+	 .check = check_field_##key},
+#define FIELD_GIVEN(key, keyword, ...) \
+	if (given(call, "--" keyword)) \
+		fprintf(out, " " keyword " %s", given_value(call, "--" keyword));
+DFW_MATCH_FIELDS(FIELD_CHECK)
+
+/* Joins the arguments and the match fields into a malloc'd text, as a rule has them. A number alone
+ * is a TCP port. */
 static char *service_given(const struct invocation *call)
 {
 	const char *first = call->nr_arguments == 1 ? call->arguments[0] : "";
@@ -189,6 +209,7 @@ static char *service_given(const struct invocation *call)
 		fputs("tcp ", out);
 	for (size_t i = 0; i < call->nr_arguments; i++)
 		fprintf(out, "%s%s", i ? " " : "", call->arguments[i]);
+	DFW_MATCH_FIELDS(FIELD_GIVEN)
 	fclose(out);
 	return text;
 }
@@ -213,7 +234,7 @@ static enum exit_status craft_frame(struct trace *trace)
 	enum exit_status status;
 	size_t bytes;
 
-	if (!trace->from.given || !trace->to.given || !service || !service[0]) {
+	if (!trace->from.given || !trace->to.given || !service || !trace->call->nr_arguments) {
 		complain("trace: --from, --to and a service are needed: "
 			 "dfwctl trace --from web1 --to db1 tcp 5432");
 		return EXIT_INPUT;
@@ -490,6 +511,9 @@ static const struct option_spec trace_options[] = {
 	 .argument = "N",
 	 .help = "length of the packet in bytes, IP header included",
 	 .check = check_count},
+	/* clang-format off */
+	DFW_MATCH_FIELDS(FIELD_OPTION)
+	/* clang-format on */
 	{.name = "--pcap",
 	 .argument = "FILE",
 	 .help = "trace the packets of a capture, one after the other, at the vport that --from or "

@@ -2,6 +2,7 @@
 #ifndef DFW_FLOW_H
 #define DFW_FLOW_H
 
+#include <dfw/fields.h>
 #include <dfw/types.h>
 
 /* States of a flow, of all protocols in one enum: the profile has one timeout for each.
@@ -28,7 +29,7 @@
 	X(OTHER_NEW, "other-new", 60)                                                             \
 	X(OTHER_REPLIED, "other-replied", 600)
 
-enum dfw_flow_state {
+enum DFW_BYTE dfw_flow_state {
 #define DFW_FLOW_STATE_ENUM(symbol, name, seconds) DFW_FLOW_##symbol,
 	DFW_FLOW_STATES_LIST(DFW_FLOW_STATE_ENUM)
 #undef DFW_FLOW_STATE_ENUM
@@ -63,38 +64,46 @@ DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 #define DFW_KEY_EXPECTED 0x8000
 
 /* The state of one end of a flow. TCP names follow van Rooij, "Real Stateful TCP Packet Filtering
- * in IP Filter" (2001). Sequence numbers are in host byte order, modulo 2^32. SCTP keeps its
- * verification tags in the same place. */
+ * in IP Filter" (2001). Sequence numbers are in host byte order, modulo 2^32. Other uses of these
+ * four words have functions below, since bpftool prints every member of a union. */
 struct dfw_leg {
-	union {
-		__u64 counted; /* for adding to `packets`, which never overflows */
-		struct {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
-			__u64 packets : 48;
-			__u64 asked_port : 16; /* see dfw_asked_port */
+	__u64 packets : 48;
+	__u16 saved; /* for revalidation, see dfw_asked_port and dfw_flow_fields */
 #else
-			__u64 asked_port : 16;
-			__u64 packets : 48;
+	__u16 saved;
+	__u64 packets : 48;
 #endif
-		};
-	};
-	__u64 bytes; /* IP bytes */
-	union {
-		struct {
-			__u32 end;	  /* highest seq + len this end has sent */
-			__u32 max_end;	  /* highest seq + len it may send: max(ack + window) */
-			__u32 max_window; /* largest window this end has offered, scaled */
-			__u32 ack; /* highest acknowledgement this end has sent: its RCV.NXT */
-		};
-		struct {
-			__u32 tag;	/* SCTP: the tag that this end must send (RFC 9260 8.5) */
-			__u32 init_tag; /* proposed by this end's INIT, not yet confirmed */
-			__u32 sctp_zero[2];
-		};
-		struct dfw_addr address; /* an association's address, bpf/association.h */
-	};
+	__u64 bytes;	  /* IP bytes */
+	__u32 end;	  /* highest seq + len this end has sent */
+	__u32 max_end;	  /* highest seq + len it may send: max(ack + window) */
+	__u32 max_window; /* largest window this end has offered, scaled */
+	__u32 ack;	  /* highest acknowledgement this end has sent: its RCV.NXT */
 };
 DFW_ASSERT_SIZE(struct dfw_leg, 32);
+
+struct dfw_sctp_tags {
+	__u32 tag;	/* the tag that this end must send (RFC 9260 8.5) */
+	__u32 init_tag; /* proposed by this end's INIT, not yet confirmed */
+} __attribute__((may_alias));
+
+DFW_INLINE struct dfw_sctp_tags *dfw_leg_tags(const struct dfw_leg *leg)
+{
+	return (struct dfw_sctp_tags *)&leg->end;
+}
+
+/* Returns the address that an entry of bpf/association.h or bpf/dns.h keeps in a leg. */
+DFW_INLINE struct dfw_addr *dfw_leg_address(const struct dfw_leg *leg)
+{
+	return (struct dfw_addr *)((const __u64 *)leg + 2);
+}
+
+/* Counts packets, or takes them back. `packets` never overflows, so the whole word is added to. */
+DFW_INLINE void dfw_leg_count(struct dfw_leg *leg, __s64 packets, __s64 bytes)
+{
+	*(__u64 __attribute__((may_alias)) *)leg += packets;
+	leg->bytes += bytes;
+}
 
 enum dfw_leg_flag {
 	DFW_LEG_SYN = 1 << 0,	    /* has sent its SYN: end and friends are valid */
@@ -157,11 +166,11 @@ struct dfw_flow {
 	__u64 last_seen_ns;
 	/* in a share group: counts the flows of its key, see <dfw/tombstone.h> */
 	__u32 incarnation;
-	__u32 rule;	 /* stable id of the rule that decided it */
-	__u8 state;	 /* enum dfw_flow_state */
-	__u8 initiator;	 /* enum dfw_direction: DFW_OUT when the VM began */
-	__u8 on_change;	 /* enum dfw_on_change of its rule */
-	__u8 orig_scale; /* window scale, 0..14 */
+	__u32 rule; /* stable id of the rule that decided it */
+	enum dfw_flow_state state;
+	enum dfw_direction initiator; /* DFW_OUT when the VM began */
+	enum dfw_on_change on_change; /* as its rule says */
+	__u8 orig_scale;	      /* window scale, 0..14 */
 	__u8 reply_scale;
 	__u8 leg_flags[DFW_LEGS]; /* enum dfw_leg_flag */
 	__u8 flags;		  /* enum dfw_flow_flag */
@@ -176,7 +185,7 @@ DFW_ASSERT_SIZE(struct dfw_flow, 104);
  * control flow. */
 static inline __attribute__((always_inline)) __u16 dfw_asked_port(const struct dfw_flow *flow)
 {
-	return flow->legs[DFW_ORIG].asked_port;
+	return flow->legs[DFW_ORIG].saved;
 }
 
 /* Returns the protocol of that port. A SIP call over TCP has its streams over UDP. */
@@ -187,6 +196,13 @@ static inline __attribute__((always_inline)) __u8 dfw_asked_protocol(const struc
 			       flow->leg_flags[DFW_ORIG] & DFW_LEG_CALL_BY_TCP
 		       ? 6
 		       : key->protocol;
+}
+
+/* Returns the match fields of the flow's first packet, see <dfw/fields.h>. An expected flow has
+ * those of its control flow. */
+DFW_INLINE __u16 dfw_flow_fields(const struct dfw_flow *flow)
+{
+	return flow->legs[DFW_REPLY].saved;
 }
 
 /* A stored flow with its key. After locking, the key shows whether the entry was reused. */

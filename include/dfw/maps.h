@@ -22,6 +22,7 @@
  *   rulesets          ARRAY[ruleset] struct dfw_ruleset
  *   rule_infos, row_refs, row_chunks
  *                     ARRAY_OF_MAPS [ruleset]
+ *   rules             ARRAY struct dfw_rule_text: the active policy's rules, in their order
  *   addr_exact, addr_prefix4, addr_prefix, l4_classes
  *                     ARRAY_OF_MAPS [tables]
  *   decisions         PERCPU_ARRAY struct dfw_decision_index

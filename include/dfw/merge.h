@@ -15,12 +15,10 @@
  * verdict and times, are not touched.
  */
 
-#define DFW_MERGE static inline __attribute__((always_inline))
-
 #define DFW_MERGE_TCP 6
 
 /* Derives the state from the legs' flags. Returns DEAD until both SYNs were seen. */
-DFW_MERGE __u8 merge_tcp_state(__u8 orig, __u8 reply)
+DFW_INLINE __u8 merge_tcp_state(__u8 orig, __u8 reply)
 {
 	__u8 both = orig & reply, any = orig | reply;
 
@@ -35,7 +33,7 @@ DFW_MERGE __u8 merge_tcp_state(__u8 orig, __u8 reply)
 	return any & DFW_LEG_FIN ? DFW_FLOW_TCP_FIN_WAIT : DFW_FLOW_TCP_ESTABLISHED;
 }
 
-DFW_MERGE __u32 merge_sequence(__u32 a, __u32 b)
+DFW_INLINE __u32 merge_sequence(__u32 a, __u32 b)
 {
 	__u32 ahead = a - b;
 
@@ -45,7 +43,7 @@ DFW_MERGE __u32 merge_sequence(__u32 a, __u32 b)
 }
 
 /* A copy's sequence number is valid only if the copy has seen that end's SYN. */
-DFW_MERGE __u32 merge_number(__u32 a, __u8 a_flags, __u32 b, __u8 b_flags)
+DFW_INLINE __u32 merge_number(__u32 a, __u8 a_flags, __u32 b, __u8 b_flags)
 {
 	if ((a_flags ^ b_flags) & DFW_LEG_SYN)
 		return a_flags & DFW_LEG_SYN ? a : b;
@@ -55,8 +53,8 @@ DFW_MERGE __u32 merge_number(__u32 a, __u8 a_flags, __u32 b, __u8 b_flags)
 }
 
 /* `flags` belong to this leg, `other` to the leg that `ack` refers to. */
-DFW_MERGE void merge_tcp_leg(struct dfw_leg *leg, __u8 flags, __u8 other,
-			     const struct dfw_leg *with, __u8 with_flags, __u8 with_other)
+DFW_INLINE void merge_tcp_leg(struct dfw_leg *leg, __u8 flags, __u8 other,
+			      const struct dfw_leg *with, __u8 with_flags, __u8 with_other)
 {
 	leg->end = merge_number(leg->end, flags, with->end, with_flags);
 	leg->max_end = merge_number(leg->max_end, flags, with->max_end, with_flags);
@@ -65,13 +63,13 @@ DFW_MERGE void merge_tcp_leg(struct dfw_leg *leg, __u8 flags, __u8 other,
 		leg->max_window = with->max_window;
 }
 
-DFW_MERGE __u8 merge_leg_flags(__u8 a, __u8 b)
+DFW_INLINE __u8 merge_leg_flags(__u8 a, __u8 b)
 {
 	/* A window is anchored as soon as one member has anchored it. */
 	return ((a | b) & (__u8)~DFW_LEG_RESYNC) | (a & b & DFW_LEG_RESYNC);
 }
 
-DFW_MERGE void merge_tcp(struct dfw_flow *flow, const struct dfw_flow *with)
+DFW_INLINE void merge_tcp(struct dfw_flow *flow, const struct dfw_flow *with)
 {
 	__u8 orig = flow->leg_flags[DFW_ORIG], reply = flow->leg_flags[DFW_REPLY];
 	__u8 with_orig = with->leg_flags[DFW_ORIG], with_reply = with->leg_flags[DFW_REPLY];
@@ -101,7 +99,7 @@ DFW_MERGE void merge_tcp(struct dfw_flow *flow, const struct dfw_flow *with)
 }
 
 /* Takes SCTP's tags from the copy with the more advanced state. */
-DFW_MERGE void merge_tags(struct dfw_leg *leg, const struct dfw_leg *with, int more)
+DFW_INLINE void merge_tags(struct dfw_sctp_tags *leg, const struct dfw_sctp_tags *with, int more)
 {
 	if (more > 0 || (more == 0 && with->tag > leg->tag))
 		leg->tag = with->tag;
@@ -109,7 +107,7 @@ DFW_MERGE void merge_tags(struct dfw_leg *leg, const struct dfw_leg *with, int m
 		leg->init_tag = with->init_tag;
 }
 
-DFW_MERGE void merge_counts(struct dfw_leg *leg, const struct dfw_leg *with)
+DFW_INLINE void merge_counts(struct dfw_leg *leg, const struct dfw_leg *with)
 {
 	if (with->packets > leg->packets)
 		leg->packets = with->packets;
@@ -118,7 +116,7 @@ DFW_MERGE void merge_counts(struct dfw_leg *leg, const struct dfw_leg *with)
 }
 
 /* Merges `with` into `flow`. Neither may be DEAD. */
-DFW_MERGE void dfw_flow_merge(struct dfw_flow *flow, const struct dfw_flow *with, __u8 protocol)
+DFW_INLINE void dfw_flow_merge(struct dfw_flow *flow, const struct dfw_flow *with, __u8 protocol)
 {
 	int more = (int)with->state - (int)flow->state;
 
@@ -138,14 +136,17 @@ DFW_MERGE void dfw_flow_merge(struct dfw_flow *flow, const struct dfw_flow *with
 	}
 	if (more > 0)
 		flow->state = with->state;
+	/* Members that each saw a first packet agree on one. Known fields beat unknown ones. */
+	if (dfw_flow_fields(with) > dfw_flow_fields(flow))
+		flow->legs[DFW_REPLY].saved = dfw_flow_fields(with);
 	merge_counts(&flow->legs[DFW_ORIG], &with->legs[DFW_ORIG]);
 	merge_counts(&flow->legs[DFW_REPLY], &with->legs[DFW_REPLY]);
 	if (protocol == DFW_MERGE_TCP) {
 		merge_tcp(flow, with);
 		return;
 	}
-	merge_tags(&flow->legs[DFW_ORIG], &with->legs[DFW_ORIG], more);
-	merge_tags(&flow->legs[DFW_REPLY], &with->legs[DFW_REPLY], more);
+	for (int leg = 0; leg < DFW_LEGS; leg++)
+		merge_tags(dfw_leg_tags(&flow->legs[leg]), dfw_leg_tags(&with->legs[leg]), more);
 }
 
 #endif

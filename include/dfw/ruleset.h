@@ -2,13 +2,14 @@
 #ifndef DFW_RULESET_H
 #define DFW_RULESET_H
 
+#include <dfw/fields.h>
 #include <dfw/types.h>
 
 /*
  * The layout of rules in the kernel.
  *
- * A packet is classified in four dimensions: remote address, local address, protocol with
- * destination port or ICMP type, and source port. Two values of a dimension are in the same class
+ * A packet is classified in five dimensions: remote address, local address, protocol with
+ * destination port or ICMP type, source port, and match fields. Two values are in the same class
  * if no rule of the policy tells them apart. Classes belong to a generation ("tables"). A rule set
  * is the ordered rules of one direction of a vport; vports with equal rules share it. It has a row
  * for each class of each dimension: a bitmap of the rules that accept the class. The first set bit
@@ -60,7 +61,10 @@ enum dfw_dimension {
 	DFW_DIM_LOCAL_FOREIGN = 2,
 	DFW_DIM_L4 = 3,
 	DFW_DIM_SOURCE_PORT = 4,
-	DFW_DIMENSIONS = 5,
+	/* All of <dfw/fields.h>. Class 0 is that of unknown fields: its row has the rules that ask
+	 * for no field, and those that do not allow. */
+	DFW_DIM_FIELDS = 5,
+	DFW_DIMENSIONS = 6,
 };
 
 /* Special bases. UNUSED: every rule accepts every value, so the dimension is skipped. NOTHING: no
@@ -77,7 +81,7 @@ struct dfw_ruleset {
 	__u32 nr_tiers;
 	__u32 serial;  /* unique among all rule sets ever made; 0: cache no decisions */
 	__u8 hash[16]; /* the rules' hash: equal rule sets are shared; also for drift checks */
-	__u64 reserved[3];
+	__u64 reserved[2];
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 
@@ -89,8 +93,8 @@ struct dfw_decision {
 	__u32 local;
 	__u32 l4;
 	__u32 source_port;
-	__u16 own;
-	__u16 slot; /* the rule's slot */
+	__u16 fields_own; /* the class of the fields * 2, plus 1 for an own local address */
+	__u16 slot;	  /* the rule's slot */
 };
 DFW_ASSERT_SIZE(struct dfw_decision, 24);
 
@@ -109,6 +113,7 @@ enum dfw_rule_flag {
 	DFW_RULE_LIMIT_SOURCE = 1 << 3, /* new_flows applies per remote address */
 	DFW_RULE_HELPERS = 1 << 4,	/* its flows to some ports have a helper: `helpers` */
 	DFW_RULE_BUILT_IN = 1 << 5,	/* its drop also ends flows of `on-change keep` */
+	DFW_RULE_FIELDS = 1 << 6,	/* it asks for match fields */
 	DFW_RULE_NAMES = 1 << 7,	/* it asks for names of hosts, see <dfw/name.h> */
 };
 
@@ -128,10 +133,10 @@ DFW_ASSERT_SIZE(struct dfw_helper_ports, 4);
 #define DFW_HELPER_PORTS 5
 
 struct dfw_rule_info {
-	__u32 id;	/* stable: hash of tier and name, never an index */
-	__u8 action;	/* enum dfw_action */
-	__u8 on_change; /* enum dfw_on_change */
-	__u8 flags;	/* enum dfw_rule_flag */
+	__u32 id; /* stable: hash of tier and name, never an index */
+	enum dfw_action action;
+	enum dfw_on_change on_change;
+	__u8 flags; /* enum dfw_rule_flag */
 	__u8 tier;
 	__u32 next_tier; /* DFW_ACTION_PASS: the rule to go on with */
 	__u32 max_flows; /* limit on live flows of this rule, 0: none */
@@ -142,6 +147,16 @@ struct dfw_rule_info {
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 112);
+
+/* An element of the pin `rules`, which lists the active policy for readers without dfw's tools.
+ * No packet reads it. */
+struct dfw_rule_text {
+	__u32 id; /* as in a flow's `rule` */
+	__u32 generation;
+	char name[DFW_RULE_NAME_LEN];
+	char text[440]; /* in the language, as ASCII; "..." ends a longer rule */
+};
+DFW_ASSERT_SIZE(struct dfw_rule_text, 512);
 
 /* In a vport's `hits` map, at cpu * hits_count + hits_base[direction] + rule slot: each CPU writes
  * its own part. (A PERCPU_ARRAY inside an outer map cannot differ in size from vport to vport.) */
@@ -195,7 +210,8 @@ DFW_ASSERT_SIZE(struct dfw_v4_node, 64);
 #define DFW_L4_SOURCE_TCP  327936
 #define DFW_L4_SOURCE_UDP  393472
 #define DFW_L4_SOURCE_SCTP 459008
-#define DFW_L4_VALUES	   524544
+#define DFW_L4_FIELDS	   524544 /* + dfw_fields_value, of the dimension FIELDS */
+#define DFW_L4_VALUES	   (DFW_L4_FIELDS + DFW_FIELD_VALUES)
 #define DFW_L4_BLOCK	   16
 #define DFW_L4_BLOCKS	   (DFW_L4_VALUES / DFW_L4_BLOCK)
 

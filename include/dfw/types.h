@@ -19,6 +19,11 @@
 #define DFW_ASSERT_FITS(used, capacity) \
 	_Static_assert((used) <= (capacity), #used " exceeds " #capacity)
 
+#define DFW_INLINE static inline __attribute__((always_inline))
+
+/* Makes an enum one byte wide, so that a shared struct can have it and bpftool prints its names. */
+#define DFW_BYTE __attribute__((packed))
+
 /* An IPv6 address in network byte order. IPv4 is held v4-mapped (::ffff:a.b.c.d, RFC 4291 2.5.5.2),
  * so that one code path serves both families. */
 struct dfw_addr {
@@ -30,14 +35,14 @@ DFW_ASSERT_SIZE(struct dfw_addr, 16);
 #define DFW_V4_PREFIX_BITS 96 /* an IPv4 prefix /n is a v4-mapped prefix /(96 + n) */
 
 /* Seen from the VM: `in` goes to it, `out` comes from it. */
-enum dfw_direction {
+enum DFW_BYTE dfw_direction {
 	DFW_IN = 0,
 	DFW_OUT = 1,
 	DFW_DIRECTIONS = 2,
 };
 
 /* A rule's action. Values are stored in kernel maps and on the wire: append, never renumber. */
-enum dfw_action {
+enum DFW_BYTE dfw_action {
 	DFW_ACTION_NONE = 0,
 	DFW_ACTION_ALLOW = 1,
 	DFW_ACTION_DROP = 2,
@@ -46,7 +51,7 @@ enum dfw_action {
 };
 
 /* The fate of a rule's flows when their generation is no longer active. */
-enum dfw_on_change {
+enum DFW_BYTE dfw_on_change {
 	DFW_ON_CHANGE_REVALIDATE = 0, /* the rules decide the next packet again */
 	DFW_ON_CHANGE_KEEP = 1,	      /* the flow lives on under its old verdict */
 	DFW_ON_CHANGE_KILL = 2,	      /* the flow ends, its next packet is dropped */

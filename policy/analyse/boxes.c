@@ -274,42 +274,40 @@ static int build_rests(struct boxes *boxes, struct box_dimension *dimension,
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-static int build_box_protocol(struct boxes *boxes, enum box_protocol protocol)
+/* Builds a level for the values of l4_classes from `low` to `high`. */
+static int build_box_values(struct boxes *boxes, enum dfw_dimension source, uint32_t low,
+			    uint32_t high, struct box_dimension *dimension)
 {
 	const struct regions *regions = boxes->regions;
-	const struct value_protocol *values = &value_protocols[protocol];
-	uint32_t low = values->low, source = values->source_low;
-	uint32_t high = protocol == BOX_PORTLESS ? DFW_L4_SOURCE_TCP - 1 : values->high;
 	_cleanup_free_ bool *wanted = calloc(regions->value_classes.nr + 1, sizeof(*wanted));
-	_cleanup_free_ bool *sources = calloc(regions->value_classes.nr + 1, sizeof(*sources));
-	struct joint_class portless = {};
-	const struct joint_classes no_port = {.items = &portless, .nr = 1};
-	int r;
 
-	if (!wanted || !sources)
+	if (!wanted)
 		return -ENOMEM;
-	for (size_t i = 0; i < regions->values.nr; i++) {
-		const struct value_region *region = &regions->values.items[i];
+	for (size_t i = 0; i < regions->values.nr; i++)
+		if (regions->values.items[i].low >= low && regions->values.items[i].high <= high)
+			wanted[regions->values.items[i].class] = true;
+	return build_box_dimension(
+		boxes, &(struct box_source){&regions->value_classes, wanted, source}, dimension);
+}
 
-		if (region->low >= low && region->high <= high)
-			wanted[region->class] = true;
-		if (source && region->low >= source && region->high < source + 65536)
-			sources[region->class] = true;
-	}
-	r = build_box_dimension(boxes,
-				&(struct box_source){&regions->value_classes, wanted, DFW_DIM_L4},
-				&boxes->services[protocol]);
-	sources[0] |= !source;
-	if (r == 0)
+static int build_box_protocol(struct boxes *boxes, enum box_protocol protocol)
+{
+	const struct value_protocol *values = &value_protocols[protocol];
+	uint32_t high = protocol == BOX_PORTLESS ? DFW_L4_SOURCE_TCP - 1 : values->high;
+	const struct joint_classes no_port = {.items = &(struct joint_class){}, .nr = 1};
+	struct box_dimension *sources = &boxes->sources[protocol];
+	int r = build_box_values(boxes, DFW_DIM_L4, values->low, high, &boxes->services[protocol]);
+
+	if (r == 0 && values->source_low)
+		r = build_box_values(boxes, DFW_DIM_SOURCE_PORT, values->source_low,
+				     values->source_low + 65535, sources);
+	else if (r == 0)
 		r = build_box_dimension(
-			boxes,
-			&(struct box_source){source ? &regions->value_classes : &no_port, sources,
-					     DFW_DIM_SOURCE_PORT},
-			&boxes->sources[protocol]);
+			boxes, &(struct box_source){&no_port, &(bool){true}, DFW_DIM_SOURCE_PORT},
+			sources);
 	if (r == 0)
-		r = build_rests(boxes, &boxes->sources[protocol], &boxes->remote);
-	return r < 0 ? r
-		     : build_rests(boxes, &boxes->services[protocol], &boxes->sources[protocol]);
+		r = build_rests(boxes, sources, &boxes->remote);
+	return r < 0 ? r : build_rests(boxes, &boxes->services[protocol], sources);
 }
 
 static int build_remote(struct boxes *boxes)
@@ -558,9 +556,15 @@ int boxes_init(struct boxes *boxes, const struct regions *regions,
 		boxes->end[i] = boxes->nr_rules + boxes->rulesets[i]->header.nr_rules + 1;
 		boxes->nr_rules = (boxes->end[i] + 63) / 64 * 64;
 	}
-	r = build_box_dimension(boxes, &local, &boxes->local);
+	r = build_box_values(boxes, DFW_DIM_FIELDS, DFW_L4_FIELDS, DFW_L4_VALUES - 1,
+			     &boxes->fields);
+	boxes->last = boxes->fields.nr_rows > 1 ? BOX_LEVELS : BOX_FIELDS;
 	if (r == 0)
-		r = build_rests(boxes, &boxes->local, NULL);
+		r = build_rests(boxes, &boxes->fields, NULL);
+	if (r == 0)
+		r = build_box_dimension(boxes, &local, &boxes->local);
+	if (r == 0)
+		r = build_rests(boxes, &boxes->local, &boxes->fields);
 	if (r == 0)
 		r = build_remote(boxes);
 	if (r == 0)

@@ -7,8 +7,8 @@
  * all packets at once.
  *
  * A walk goes through the space level by level: service, source port, remote address, local
- * address. A level has rows and columns. A row holds joint classes that no rule of the two sets
- * tells apart. A column lists the rows that a rule accepts; equal columns are shared.
+ * address, match fields. A level has rows and columns. A row holds joint classes that no rule of
+ * the two sets tells apart. A column lists the rows that a rule accepts; equal columns are shared.
  *
  * The walk carries a list of live rules. Choosing a row keeps the rules that accept it. A rule is
  * left out if an earlier rule hides it on all remaining levels. So lists stay short, and equal
@@ -24,6 +24,7 @@ enum box_level {
 	BOX_SOURCE,
 	BOX_REMOTE,
 	BOX_LOCAL,
+	BOX_FIELDS,
 	BOX_LEVELS,
 };
 
@@ -69,6 +70,8 @@ struct boxes {
 	struct box_dimension sources[BOX_PROTOCOLS];
 	struct box_dimension remote;
 	struct box_dimension local;
+	struct box_dimension fields;
+	enum box_level last; /* a walk ends here, before BOX_FIELDS if that level has one row */
 	struct arena arena;
 	/* Scratch for boxes_narrow(), by rest: up to which rule the rules with that rest are
 	 * hidden. */
@@ -114,6 +117,7 @@ static inline const struct box_dimension *boxes_dimension(const struct boxes *bo
 		[BOX_SOURCE] = &boxes->sources[protocol],
 		[BOX_REMOTE] = &boxes->remote,
 		[BOX_LOCAL] = &boxes->local,
+		[BOX_FIELDS] = &boxes->fields,
 	};
 
 	return dimensions[level];

@@ -140,6 +140,10 @@ static int list_services(struct differ *differ, const struct boxes *boxes,
 	if (r == 0 && !change->sources.all)
 		r = list_ranges(differ, &boxes->sources[box->protocol], box->sources,
 				source->source_low, source->source_low + 65535, &change->sources);
+	change->fields.all = !box->fields || row_set_all(box->fields);
+	if (r == 0 && !change->fields.all)
+		r = list_ranges(differ, &boxes->fields, box->fields, DFW_L4_FIELDS,
+				DFW_L4_VALUES - 1, &change->fields);
 	return r;
 }
 
@@ -203,6 +207,8 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 	diff_ranges_write(&change->services, NULL, out);
 	fputc(' ', out);
 	diff_ranges_write(&change->sources, NULL, out);
+	fputc(' ', out);
+	diff_fields_write(&change->fields, out);
 	if (fclose(out) != 0) {
 		free(text);
 		return -ENOMEM;

@@ -52,6 +52,7 @@ struct diff_change {
 	struct diff_prefixes remote;
 	struct diff_ranges services; /* destination ports, ICMP types, protocols */
 	struct diff_ranges sources;  /* source ports */
+	struct diff_ranges fields;   /* match fields */
 	const struct dfw_rule_info *before;
 	const struct dfw_rule_info *after;
 };
@@ -93,5 +94,7 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 void diff_prefixes_write(const struct diff_prefixes *prefixes, const struct diff_words *words,
 			 FILE *out);
 void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words *words, FILE *out);
+/* Writes "any", or the match fields as in a rule. " or " joins the parts that one rule cannot. */
+void diff_fields_write(const struct diff_ranges *fields, FILE *out);
 
 #endif

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "addr.h"
 #include "diff.h"
@@ -269,5 +270,76 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 	if (!change->sources.all) {
 		fputs(" from-port ", out);
 		diff_ranges_write(&change->sources, words, out);
+	}
+	if (!change->fields.all) {
+		fputs(", ", out);
+		diff_fields_write(&change->fields, out);
+	}
+}
+
+/* ---- Match fields ---------------------------------------------------------------------------- */
+
+/* The conditions on the fields before the current one: for each, the values that were chosen. */
+struct fields_writer {
+	FILE *out;
+	bool chosen[DFW_FIELDS][1 << DFW_FIELD_BITS];
+	bool more;
+};
+
+static void write_chosen(struct fields_writer *writer)
+{
+	const char *before = writer->more ? " or " : "";
+
+	writer->more = true;
+	for (int row = 0; row < DFW_FIELDS; row++) {
+		const uint32_t nr = 1U << match_fields[row].bits;
+		const bool *chosen = writer->chosen[row];
+		const char *comma = "";
+
+		if (!memchr(chosen, false, nr))
+			continue;
+		fprintf(writer->out, "%s%s ", before, match_fields[row].keyword);
+		before = " ";
+		for (struct diff_range range = {}; range.low < nr; range.low = ++range.high) {
+			if (!chosen[range.low])
+				continue;
+			while (range.high + 1 < nr && chosen[range.high + 1])
+				range.high++;
+			fputs(comma, writer->out);
+			write_numbers(&range, 0, writer->out);
+			comma = ", ";
+		}
+	}
+}
+
+/* `in` has `size` values. Those of field `row` go together if the later fields agree. */
+static void write_fields_from(struct fields_writer *writer, int row, const bool *in, size_t size)
+{
+	if (row == DFW_FIELDS) {
+		write_chosen(writer);
+		return;
+	}
+	size >>= match_fields[row].bits;
+	for (uint32_t value = 0; value < 1U << match_fields[row].bits; value++) {
+		bool *chosen = writer->chosen[row];
+
+		for (uint32_t other = 0; other < 1U << match_fields[row].bits; other++)
+			chosen[other] = memcmp(&in[other * size], &in[value * size], size) == 0;
+		if (!memchr(chosen, true, value) && memchr(&in[value * size], true, size))
+			write_fields_from(writer, row + 1, &in[value * size], size);
+	}
+}
+
+void diff_fields_write(const struct diff_ranges *fields, FILE *out)
+{
+	if (fields->all) {
+		fputs("any", out);
+	} else {
+		bool in[DFW_FIELD_VALUES] = {};
+
+		for (size_t i = 0; i < fields->nr; i++)
+			memset(&in[fields->items[i].low - DFW_L4_FIELDS], true,
+			       fields->items[i].high - fields->items[i].low + 1);
+		write_fields_from(&(struct fields_writer){.out = out}, 0, in, sizeof(in));
 	}
 }

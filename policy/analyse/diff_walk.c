@@ -371,7 +371,7 @@ static int visit_level(struct diagram *diagram, enum box_level level, struct box
 	*id = 0;
 	if (no_difference(diagram, list))
 		return 0;
-	if (level == BOX_LEVELS)
+	if (level == diagram->boxes->last)
 		return make_leaf(diagram, list, id);
 	if (!*diagram->work || diagram->bytes > MAX_BYTES) {
 		diagram->found->cut = true;
@@ -401,6 +401,7 @@ struct box_key {
 	const struct row_set *sources;
 	const struct row_set *remote;
 	const struct row_set *local;
+	const struct row_set *fields;
 	uint32_t protocol; /* only if source ports are restricted */
 	uint32_t rules[2];
 	uint32_t zero;
@@ -458,6 +459,7 @@ static int add_box(struct unfolding *unfolding, const uint32_t *rules)
 		.sources = path[BOX_SOURCE],
 		.remote = path[BOX_REMOTE],
 		.local = path[BOX_LOCAL],
+		.fields = path[BOX_FIELDS],
 		.protocol = row_set_all(path[BOX_SOURCE]) ? 0 : (uint32_t)diagram->protocol,
 		.rules = {rules[0], rules[1]},
 	};
@@ -478,6 +480,7 @@ static int add_box(struct unfolding *unfolding, const uint32_t *rules)
 			.sources = key->sources,
 			.remote = key->remote,
 			.local = key->local,
+			.fields = key->fields,
 			.rules = {rules[0], rules[1]},
 		};
 	}
@@ -490,7 +493,7 @@ static int unfold(struct unfolding *unfolding, enum box_level level, uint32_t id
 	const struct node *node = diagram->nodes.items[id - 1];
 	int r = 0;
 
-	if (level == BOX_LEVELS)
+	if (level == diagram->boxes->last)
 		return add_box(unfolding,
 			       (const uint32_t[]){node->edges[0].rows, node->edges[0].node});
 	for (uint32_t i = 0; i < node->nr && r == 0; i++) {

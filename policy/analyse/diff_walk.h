@@ -24,7 +24,8 @@ struct diff_box {
 	const struct row_set *sources;
 	const struct row_set *remote;
 	const struct row_set *local;
-	uint32_t rules[2]; /* the deciding rules, as indices for boxes_rule() */
+	const struct row_set *fields; /* NULL: all */
+	uint32_t rules[2];	      /* the deciding rules, as indices for boxes_rule() */
 };
 
 struct diff_boxes {

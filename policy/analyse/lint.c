@@ -229,7 +229,7 @@ static void filter_list(struct seeker *seeker, enum box_level level, const struc
 		if (!may_meet(&seeker->boxes->local, rule, seeker->rule) ||
 		    (level <= BOX_REMOTE && !may_meet(&seeker->boxes->remote, rule, seeker->rule)))
 			continue;
-		for (enum box_level below = level; below < BOX_LEVELS && meets; below++) {
+		for (enum box_level below = level; below < seeker->boxes->last && meets; below++) {
 			struct meeting meeting = meet(
 				seeker, boxes_dimension(seeker->boxes, seeker->protocol, below),
 				rule, seeker->rule);
@@ -380,7 +380,7 @@ static int seek(struct seeker *seeker, enum box_level level, const struct box_li
 
 	if (place == list->nr)
 		return 0;
-	if (level == BOX_LEVELS) {
+	if (level == seeker->boxes->last) {
 		*shown = shown_by_packet(seeker, list, place);
 		return 0;
 	}
@@ -432,7 +432,8 @@ static bool box_matches(const struct boxes *boxes, uint32_t rule)
 	return false;
 }
 
-/* Whether the rule matches every remote address and every service. */
+/* Whether the rule matches every remote address and every service. Match fields do not count,
+ * since the sender chooses them. */
 static bool is_wide(const struct boxes *boxes, uint32_t rule)
 {
 	bool wide = accepts_all(&boxes->remote, rule);
@@ -446,15 +447,16 @@ static bool is_wide(const struct boxes *boxes, uint32_t rule)
 static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uint32_t second)
 {
 	const struct boxes *boxes = seeker->boxes;
-	struct meeting all = {}, local = meet(seeker, &boxes->local, first, second), remote;
+	struct meeting all = {}, local = meet(seeker, &boxes->local, first, second), remote, fields;
 
 	if (!local.meet)
 		return all;
 	remote = meet(seeker, &boxes->remote, first, second);
-	if (!remote.meet)
+	fields = meet(seeker, &boxes->fields, first, second);
+	if (!remote.meet || !fields.meet)
 		return all;
-	all.first_more = local.first_more || remote.first_more;
-	all.second_more = local.second_more || remote.second_more;
+	all.first_more = local.first_more || remote.first_more || fields.first_more;
+	all.second_more = local.second_more || remote.second_more || fields.second_more;
 	for (int i = 0; i < BOX_PROTOCOLS; i++) {
 		struct meeting service = meet(seeker, &boxes->services[i], first, second);
 		struct meeting source = meet(seeker, &boxes->sources[i], first, second);

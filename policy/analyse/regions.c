@@ -259,7 +259,7 @@ static int build_region_values(struct regions *regions)
 		if (value_protocols[i].source_low)
 			r = build_range(regions, value_protocols[i].source_low,
 					value_protocols[i].source_low + 65535);
-	return r;
+	return r < 0 ? r : build_range(regions, DFW_L4_FIELDS, DFW_L4_VALUES - 1);
 }
 
 /* ---- Both ------------------------------------------------------------------------------------ */

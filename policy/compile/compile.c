@@ -8,6 +8,7 @@
 #include "compile.h"
 #include "hash.h"
 #include "policy/language/parser.h"
+#include "policy/language/traffic.h"
 #include "util.h"
 
 /*
@@ -410,15 +411,17 @@ static int match_addresses(struct compiler *compiler, const struct operand_list 
 	return 0;
 }
 
-static int value_set(struct compiler *compiler, struct value_sets *sets,
-		     struct hash_table *by_content, const struct range_list *ranges, uint32_t *id)
+/* Finds or creates the set of these ranges, which must last as long as the scratch memory. */
+static int value_set(struct compiler *compiler, enum value_dimension dimension,
+		     const struct range_list *ranges, uint32_t *id)
 {
+	struct value_sets *sets = &compiler->values[dimension];
 	/* The table stores id + 1 as a pointer, so that no value is NULL. */
 	size_t next = sets->nr + 1;
 	struct value_set *set;
 	void *found;
 
-	found = table_add(&compiler->scratch, by_content, ranges->items,
+	found = table_add(&compiler->scratch, &compiler->values_by_content, ranges->items,
 			  ranges->nr * sizeof(*ranges->items), (void *)next);
 	if (!found)
 		return -ENOMEM;
@@ -426,7 +429,7 @@ static int value_set(struct compiler *compiler, struct value_sets *sets,
 		set = list_push(&compiler->scratch, sets);
 		if (!set)
 			return -ENOMEM;
-		set->ranges = ranges;
+		set->ranges = *ranges;
 	}
 	*id = (uint32_t)((size_t)found - 1);
 	return 0;
@@ -435,31 +438,37 @@ static int value_set(struct compiler *compiler, struct value_sets *sets,
 static int match_values(struct compiler *compiler, struct rule_match *match)
 {
 	const struct traffic *traffic = match->rule->traffic;
-	int r = 0;
+	struct range_list fields = {};
+	int r;
 
 	if (match->values_known)
 		return 0;
 	match->values_known = true;
-	match->values = ANY_SET;
-	match->sources = ANY_SET;
-	match->portless = traffic->portless;
-	if (!traffic->any)
-		r = value_set(compiler, &compiler->values, &compiler->values_by_content,
-			      &traffic->values, &match->values);
+	for (int i = 0; i < VALUE_DIMENSIONS; i++)
+		match->values[i] = ANY_SET;
+	match->without_value[VALUES_SOURCE] = traffic->portless;
+	match->without_value[VALUES_FIELDS] = match->rule->action != DFW_ACTION_ALLOW;
+	r = traffic_fields(&compiler->scratch, match->rule, &fields);
+	if (r == 0 && fields.nr)
+		r = value_set(compiler, VALUES_FIELDS, &fields, &match->values[VALUES_FIELDS]);
+	if (r == 0 && !traffic->any)
+		r = value_set(compiler, VALUES_SERVICE, &traffic->values,
+			      &match->values[VALUES_SERVICE]);
 	if (r == 0 && !traffic->any_source)
-		r = value_set(compiler, &compiler->sources, &compiler->sources_by_content,
-			      &traffic->sources, &match->sources);
+		r = value_set(compiler, VALUES_SOURCE, &traffic->sources,
+			      &match->values[VALUES_SOURCE]);
 	return r;
 }
 
 static int build_sets(struct compiler *compiler)
 {
-	/* This set holds every port, so that source class 0 is left for protocols without ports.
-	 * One rule may match icmp, and tcp from port 53 only. */
-	static struct range every_port[] = {
-		{DFW_L4_SOURCE_TCP, DFW_L4_VALUES - 1},
+	/* These sets hold every value, so that class 0 is left for packets without one: unknown
+	 * fields, and protocols without ports. One rule may match icmp, and tcp from port 53
+	 * only. */
+	static struct range every[VALUE_DIMENSIONS] = {
+		[VALUES_SOURCE] = {DFW_L4_SOURCE_TCP, DFW_L4_FIELDS - 1},
+		[VALUES_FIELDS] = {DFW_L4_FIELDS, DFW_L4_VALUES - 1},
 	};
-	static const struct range_list has_port = {.items = every_port, .nr = 1};
 	uint32_t id;
 	int r = 0;
 
@@ -481,9 +490,10 @@ static int build_sets(struct compiler *compiler)
 				r = match_values(compiler, match);
 		}
 	}
-	if (r == 0 && compiler->sources.nr)
-		r = value_set(compiler, &compiler->sources, &compiler->sources_by_content,
-			      &has_port, &id);
+	for (int i = VALUES_SOURCE; i < VALUE_DIMENSIONS && r == 0; i++)
+		if (compiler->values[i].nr)
+			r = value_set(compiler, (enum value_dimension)i,
+				      &(struct range_list){.items = &every[i], .nr = 1}, &id);
 	return r;
 }
 
@@ -703,17 +713,14 @@ static int build_classes(struct compiler *compiler)
 		return -ENOMEM;
 	classes->addresses = &compiler->addresses;
 	classes->nr_address_sets = (uint32_t)compiler->address_sets.nr;
-	classes->nr_value_sets = (uint32_t)compiler->values.nr;
-	classes->nr_source_sets = (uint32_t)compiler->sources.nr;
 	r = build_address_classes(compiler);
-	if (r == 0)
-		r = value_classes_build(&compiler->scratch, &compiler->values, out->l4,
-					&classes->values);
-	if (r == 0)
-		r = value_classes_build(&compiler->scratch, &compiler->sources, out->l4,
-					&classes->sources);
-	out->nr_l4_classes = classes->values.nr;
-	out->nr_source_classes = classes->sources.nr;
+	for (int i = 0; i < VALUE_DIMENSIONS && r == 0; i++) {
+		classes->nr_value_sets[i] = (uint32_t)compiler->values[i].nr;
+		r = value_classes_build(&compiler->scratch, &compiler->values[i], out->l4,
+					&classes->values[i]);
+	}
+	out->nr_l4_classes = classes->values[VALUES_SERVICE].nr;
+	out->nr_source_classes = classes->values[VALUES_SOURCE].nr;
 	return r;
 }
 
@@ -785,10 +792,9 @@ static void build_compiled_hash(struct compiler *compiler)
 	hash_bytes_both(halves, out->exact, out->nr_exact * sizeof(*out->exact));
 	hash_bytes_both(halves, out->prefixes, out->nr_prefixes * sizeof(*out->prefixes));
 	hash_bytes_both(halves, out->v4_nodes, out->nr_v4_nodes * sizeof(*out->v4_nodes));
-	for (size_t i = 0; i < 2; i++) {
-		halves[i] = value_classes_hash(&compiler->classes.values, halves[i]);
-		halves[i] = value_classes_hash(&compiler->classes.sources, halves[i]);
-	}
+	for (size_t i = 0; i < 2; i++)
+		for (int j = 0; j < VALUE_DIMENSIONS; j++)
+			halves[i] = value_classes_hash(&compiler->classes.values[j], halves[i]);
 	memcpy(out->hash, halves, sizeof(out->hash));
 }
 
@@ -895,8 +901,8 @@ static void release_inputs(struct compiler *compiler)
 	compiler->errors = NULL;
 	compiler->matches = NULL;
 	compiler->address_set_by_key = compiler->address_set_by_text = (struct hash_table){};
-	compiler->values_by_content = compiler->sources_by_content = (struct hash_table){};
-	compiler->values = compiler->sources = (struct value_sets){};
+	compiler->values_by_content = (struct hash_table){};
+	memset(compiler->values, 0, sizeof(compiler->values));
 	compiler->classes = (struct classes){};
 	compiler->vport_index = (struct vport_bitmaps){};
 	for (size_t i = 0; i < compiler->policy->groups.nr; i++)

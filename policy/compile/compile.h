@@ -16,6 +16,14 @@
 
 #define ANY_SET UINT32_MAX
 
+/* The dimensions whose classes are in l4_classes. */
+enum value_dimension {
+	VALUES_SERVICE,
+	VALUES_SOURCE = DFW_DIM_SOURCE_PORT - DFW_DIM_L4,
+	VALUES_FIELDS = DFW_DIM_FIELDS - DFW_DIM_L4,
+	VALUE_DIMENSIONS,
+};
+
 struct set_list {
 	uint32_t *items;
 	size_t nr;
@@ -43,9 +51,8 @@ struct rule_match {
 	/* Used when this end is local. Addresses only: the ENTRY_* flags cover vports. */
 	struct address_match local[RULE_ENDS];
 	bool values_known;
-	uint32_t values; /* set of l4 values, or ANY_SET */
-	uint32_t sources;
-	bool portless; /* with a set of sources: protocols without ports match as well */
+	uint32_t values[VALUE_DIMENSIONS];    /* the set of l4_classes values, or ANY_SET */
+	bool without_value[VALUE_DIMENSIONS]; /* it accepts class 0 as well, see build_sets() */
 };
 
 /* A rule in a vport's list. */
@@ -71,10 +78,8 @@ struct classes {
 	struct number_lists classes_of; /* by address set */
 	uint32_t capacity_addresses;	/* the maximum number of address classes */
 	uint32_t nr_address_sets;
-	struct value_classes values;
-	uint32_t nr_value_sets;
-	struct value_classes sources;
-	uint32_t nr_source_sets;
+	struct value_classes values[VALUE_DIMENSIONS];
+	uint32_t nr_value_sets[VALUE_DIMENSIONS];
 };
 
 /* "This rule uses this set." */
@@ -178,10 +183,8 @@ struct compiler {
 	struct hash_table address_set_by_key;
 	struct hash_table address_set_by_text;
 	struct compiled_group *groups; /* by index */
-	struct value_sets values;
-	struct hash_table values_by_content;
-	struct value_sets sources;
-	struct hash_table sources_by_content;
+	struct value_sets values[VALUE_DIMENSIONS];
+	struct hash_table values_by_content; /* the dimensions have no value in common */
 	struct address_space addresses;
 	struct v4_tree v4;
 	struct classes classes;

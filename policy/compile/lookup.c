@@ -85,12 +85,17 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 			const struct policy_packet *packet, uint32_t remote, uint32_t local)
 {
 	const struct dfw_ruleset *header = &ruleset->header;
+	const bool known = dfw_fields_known(packet->fields);
 	const uint32_t classes[DFW_DIMENSIONS] = {
 		[DFW_DIM_REMOTE] = remote,
 		[DFW_DIM_LOCAL_OWN] = local,
 		[DFW_DIM_LOCAL_FOREIGN] = local,
 		[DFW_DIM_L4] = l4_class(compiled, packet),
 		[DFW_DIM_SOURCE_PORT] = source_class(compiled, packet),
+		[DFW_DIM_FIELDS] =
+			known ? value_class(compiled,
+					    DFW_L4_FIELDS + dfw_fields_value(packet->fields))
+			      : 0,
 	};
 	const int skipped = packet->local_is_own ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN;
 	struct lookup_rows rows = {.chunks = ~0ULL};
@@ -111,6 +116,7 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 	do
 		rule = first_match(ruleset, &rows, rule);
 	while (rule < header->nr_rules && ruleset->rules[rule].action == DFW_ACTION_PASS &&
+	       (known || !(ruleset->rules[rule].flags & DFW_RULE_FIELDS)) &&
 	       (rule = ruleset->rules[rule].next_tier) < header->nr_rules);
 	return rule;
 }

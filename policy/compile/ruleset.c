@@ -433,28 +433,25 @@ static int enter_rows(struct builder *builder, enum dfw_dimension dimension,
 
 static int build_values(struct builder *builder, enum dfw_dimension dimension)
 {
-	bool sources = dimension == DFW_DIM_SOURCE_PORT, unused = true, changed = true;
-	const struct value_classes *classes =
-		sources ? &builder->classes->sources : &builder->classes->values;
+	const size_t which = dimension - DFW_DIM_L4;
+	const struct value_classes *classes = &builder->classes->values[which];
+	bool unused = true, changed = true;
 	struct dfw_row_ref *refs, last = {0};
 	struct uses uses;
-	int r = uses_init(builder, &uses,
-			  sources ? builder->classes->nr_source_sets
-				  : builder->classes->nr_value_sets);
+	int r = uses_init(builder, &uses, builder->classes->nr_value_sets[which]);
 
 	memset(builder->base, 0, row_bytes(builder->rows));
 	memset(builder->bits, 0, row_bytes(builder->rows));
 	for (size_t rule = 0; r == 0 && rule < builder->list->nr; rule++) {
 		const struct rule_match *match = match_of(builder, rule);
-		uint32_t set = sources ? match->sources : match->values;
+		uint32_t set = match->values[which];
 
 		unused &= set == ANY_SET;
 		if (set == ANY_SET)
 			bitmap_set(builder->base, rule);
 		else
 			r = uses_add(builder, &uses, set, rule);
-		/* Source class 0 is that of protocols without ports, see compile.c. */
-		if (set == ANY_SET || (sources && match->portless))
+		if (set == ANY_SET || match->without_value[which])
 			bitmap_set(builder->bits, rule);
 	}
 	if (r < 0)
@@ -509,14 +506,16 @@ static int build_infos(struct builder *builder, const struct policy *policy)
 		if (i + 1 < nr && match_of(builder, i + 1)->rule->tier != rule->tier)
 			next = i + 1;
 		info->id = rule->id;
-		info->action = (uint8_t)rule->action;
-		info->on_change = (uint8_t)rule->on_change;
+		info->action = rule->action;
+		info->on_change = rule->on_change;
 		info->flags = (uint8_t)((rule->log ? DFW_RULE_LOG : 0) |
 					(rule->stateless ? DFW_RULE_STATELESS : 0) |
 					(rule->limit_per_source ? DFW_RULE_LIMIT_SOURCE : 0) |
 					(rule->tier == policy->first ? DFW_RULE_BUILT_IN : 0) |
 					(rule->names ? DFW_RULE_NAMES : 0) |
 					(rule->traffic->helpers[0].kind ? DFW_RULE_HELPERS : 0));
+		if (match_of(builder, i)->values[VALUES_FIELDS] != ANY_SET)
+			info->flags |= DFW_RULE_FIELDS;
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
 		info->tier = (uint8_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint32_t)next : 0;
@@ -527,7 +526,7 @@ static int build_infos(struct builder *builder, const struct policy *policy)
 		snprintf(info->name, sizeof(info->name), "%s/%s", rule->tier->name, rule->name);
 	}
 	infos[nr].id = policy_rule_id("default", in_or_out);
-	infos[nr].action = (uint8_t)(fallback->given ? fallback->action : DFW_ACTION_DROP);
+	infos[nr].action = fallback->given ? fallback->action : DFW_ACTION_DROP;
 	infos[nr].flags = (uint8_t)(DFW_RULE_DEFAULT | (fallback->log ? DFW_RULE_LOG : 0));
 	infos[nr].tier = (uint8_t)policy->tiers.nr;
 	snprintf(infos[nr].name, sizeof(infos[nr].name), "default %s", in_or_out);

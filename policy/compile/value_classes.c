@@ -37,7 +37,7 @@ static size_t count_ranges(const struct value_sets *sets)
 	size_t nr = 0;
 
 	for (size_t i = 0; i < sets->nr; i++)
-		nr += sets->items[i].ranges->nr;
+		nr += sets->items[i].ranges.nr;
 	return nr;
 }
 
@@ -83,7 +83,7 @@ int value_classes_build(struct arena *arena, const struct value_sets *sets, stru
 	if (!classes->events || !classes->steps)
 		return -ENOMEM;
 	for (uint32_t set = 0; set < sets->nr; set++) {
-		const struct range_list *ranges = sets->items[set].ranges;
+		const struct range_list *ranges = &sets->items[set].ranges;
 
 		for (size_t i = 0; i < ranges->nr; i++) {
 			classes->events[nr++] =

@@ -13,7 +13,7 @@
 #include "policy/policy.h"
 
 struct value_set {
-	const struct range_list *ranges; /* sorted, neither overlapping nor touching */
+	struct range_list ranges; /* sorted, neither overlapping nor touching */
 };
 
 struct value_sets {

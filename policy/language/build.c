@@ -315,8 +315,9 @@ static bool add_range(struct parser *parser, struct range_list *list, uint32_t l
 	return true;
 }
 
-bool build_ports(struct parser *parser, const struct place *place, const char *text,
-		 struct range_list *ports)
+/* Adds a number or a range of numbers, up to `highest`. `what` names them in errors. */
+static bool build_numbers(struct parser *parser, const struct place *place, const char *what,
+			  const char *text, uint32_t highest, struct range_list *list)
 {
 	static const char digits[] = "0123456789";
 	const char *dash = strchr(text, '-');
@@ -326,17 +327,17 @@ bool build_ports(struct parser *parser, const struct place *place, const char *t
 	char *first;
 
 	if (!dash)
-		return build_number(parser, place, "port", text, 0, 65535, &low) &&
-		       add_range(parser, ports, low, low);
+		return build_number(parser, place, what, text, 0, highest, &low) &&
+		       add_range(parser, list, low, low);
 
 	/* Check both halves here: build_number() would quote only one, which may be empty. */
 	behind = strspn(dash + 1, digits);
 	if (!before || text + before != dash || !behind || dash[1 + behind]) {
 		parser_error(
-			parser, place,
-			"'" SHORT_WORD
-			"' is not a port or a range of ports, write for example 80 or 8000-8080",
-			text);
+			parser, place, "'" SHORT_WORD "' is not %s", text,
+			highest == 65535
+				? "a port or a range of ports, write for example 80 or 8000-8080"
+				: "a number or a range, write for example 1 or 0-1");
 		return false;
 	}
 	first = arena_copy(&parser->policy->arena, text, (size_t)(dash - text));
@@ -344,16 +345,34 @@ bool build_ports(struct parser *parser, const struct place *place, const char *t
 		parser_no_memory(parser);
 		return false;
 	}
-	if (!build_number(parser, place, "port", first, 0, 65535, &low) ||
-	    !build_number(parser, place, "port", dash + 1, 0, 65535, &high))
+	if (!build_number(parser, place, what, first, 0, highest, &low) ||
+	    !build_number(parser, place, what, dash + 1, 0, highest, &high))
 		return false;
 	if (low > high) {
 		parser_error(parser, place,
-			     "port range %s runs backwards, write %" PRIu32 "-%" PRIu32, text, high,
-			     low);
+			     "%s range %s runs backwards, write %" PRIu32 "-%" PRIu32, what, text,
+			     high, low);
 		return false;
 	}
-	return add_range(parser, ports, low, high);
+	return add_range(parser, list, low, high);
+}
+
+bool build_ports(struct parser *parser, const struct place *place, const char *text,
+		 struct range_list *ports)
+{
+	return build_numbers(parser, place, "port", text, 65535, ports);
+}
+
+bool build_field(struct parser *parser, const struct place *place, const struct header_field *field,
+		 const char *text, struct range_list *list)
+{
+	int value;
+
+	if (*text < 'A' || !field->names[0].name)
+		return build_numbers(parser, place, field->keyword, text, (1U << field->bits) - 1,
+				     list);
+	value = build_word(parser, place, field->keyword, field->names, text);
+	return value >= 0 && add_range(parser, list, (uint32_t)value, (uint32_t)value);
 }
 
 bool build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,

@@ -37,6 +37,9 @@ struct tag_expr *build_tag_join(struct parser *parser, const struct place *place
 /* "80", "80-90" */
 bool build_ports(struct parser *parser, const struct place *place, const char *text,
 		 struct range_list *ports);
+/* "46", "0-7" or a name, as a value of a match field. */
+bool build_field(struct parser *parser, const struct place *place, const struct header_field *field,
+		 const char *text, struct range_list *list);
 /* A type and, unless it is NULL, a code: names or numbers. */
 bool build_icmp(struct parser *parser, const struct place *place, uint8_t protocol,
 		const char *type, const char *code, struct range_list *values);

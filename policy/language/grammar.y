@@ -82,6 +82,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token '{' "{" '}' "}" '(' "(" ')' ")" ',' "," '/' "/" '=' "="
 %token <text> WORD "a name" STRING "a name in quotes" LABEL "a rule's name and ':'" TAG_KEY "a tag"
 %token <text> ADDRESS "an address" NUMBER "a number" RANGE "a port range" DURATION "a duration"
+%token <text> FIELD "a match field"
 %token INCLUDE "include" GROUP "group" SERVICE "service" TIER "tier" DEFAULT "default"
 %token PROFILE "profile"
 %token ALLOW "allow" DROP "drop" REJECT "reject" PASS "pass"
@@ -93,7 +94,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token FROM_PORT "from-port" HELPER "helper"
 %token TIMEOUT "timeout" UNTIL "until" FOR "for" SCHEDULE "schedule" COMMENT "comment"
 
-%type <text> name reference value setting_value helper
+%type <text> name reference value value_or_range setting_value helper
 %type <number> direction action log protocol_with_ports protocol_with_types
 %type <operand> operand what
 %type <operands> members member_list whats
@@ -506,6 +507,7 @@ clause:
 		once(source, &@1, CLAUSE_APPLIED_TO, "'applied-to'");
 		source->rule->applied_to = $2;
 	}
+| field field_values
 | LOG
 	{
 		once(source, &@1, CLAUSE_LOG, "'log'");
@@ -556,6 +558,36 @@ clause:
 		build_number(PARSER, &@2, "max-flows", $2, 1, RULE_MAX_LIMIT,
 			     &source->rule->max_flows);
 	}
+;
+
+field:
+  FIELD
+	{
+		char word[MODEL_MAX_NAME];
+
+		source->field = match_field_named($1);
+		snprintf(word, sizeof(word), "'%s'", $1);
+		once(source, &@1, CLAUSE_FIELDS + (source->field - match_fields), word);
+	}
+;
+
+field_values:
+  field_value
+| field_values ',' field_value
+| field_values PORT_COMMA field_value
+;
+
+field_value:
+  value_or_range
+	{
+		build_field(PARSER, &@1, source->field, $1,
+			    &source->rule->fields[source->field - match_fields]);
+	}
+;
+
+value_or_range:
+  value
+| RANGE
 ;
 
 limit_options:
@@ -761,6 +793,7 @@ static void describe(yysymbol_kind_t kind, char *text, size_t capacity)
 	case YYSYMBOL_NUMBER:
 	case YYSYMBOL_RANGE:
 	case YYSYMBOL_DURATION:
+	case YYSYMBOL_FIELD:
 		snprintf(text, capacity, "%s", yysymbol_name(kind));
 		break;
 	case YYSYMBOL_PORT_COMMA:
@@ -771,7 +804,7 @@ static void describe(yysymbol_kind_t kind, char *text, size_t capacity)
 	}
 }
 
-#define MAX_EXPECTED 24
+#define MAX_EXPECTED 25
 
 /* Advice for ports that are written in another firewall's syntax. `found` and `expected` are token
  * names of the grammar. */
@@ -817,6 +850,9 @@ static int yyreport_syntax_error(const yypcontext_t *context, struct source *sou
 	size_t used = 0;
 
 	for (int i = 0; i < nr; i++) {
+		for (const struct header_field *field = match_fields;
+		     expected[i] == YYSYMBOL_FIELD && field->key; field++)
+			suggestion_offer(&suggestion, field->keyword);
 		/* Leave the ends of lines and lists out of a longer list of alternatives. */
 		if (nr > 2 &&
 		    (expected[i] == YYSYMBOL_SEPARATOR || expected[i] == YYSYMBOL_PORT_COMMA ||

@@ -342,8 +342,9 @@ static void read_group(struct json_reader *reader, const struct place *place, js
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-static void read_ports(struct json_reader *reader, const struct place *place, json_t *object,
-		       const char *key, struct range_list *ports)
+/* Reads ports, or the values of `field` if that is not NULL. */
+static void read_numbers(struct json_reader *reader, const struct place *place, json_t *object,
+			 const char *key, const struct header_field *field, struct range_list *list)
 {
 	struct place inner, at;
 	json_t *array = array_at(reader, place, object, key, &inner);
@@ -358,8 +359,10 @@ static void read_ports(struct json_reader *reader, const struct place *place, js
 		at = element(reader, &inner, i);
 		text = json_is_string(value) ? json_string_value(value)
 					     : number_text(reader, &at, value);
-		if (text)
-			build_ports(reader->parser, &at, text, ports);
+		if (text && field)
+			build_field(reader->parser, &at, field, text, list);
+		else if (text)
+			build_ports(reader->parser, &at, text, list);
 	}
 }
 
@@ -418,8 +421,8 @@ static void read_protocol(struct json_reader *reader, const struct place *place,
 	else if (protocol_has_types(item->protocol))
 		read_types(reader, place, json, item->protocol, &item->destinations);
 	else
-		read_ports(reader, place, json, "ports", &item->destinations);
-	read_ports(reader, place, json, "source_ports", &item->sources);
+		read_numbers(reader, place, json, "ports", NULL, &item->destinations);
+	read_numbers(reader, place, json, "source_ports", NULL, &item->sources);
 	if (!json_object_get(json, "helper"))
 		return;
 	text = string_at(reader, place, json, "helper");
@@ -553,6 +556,8 @@ static void read_times(struct json_reader *reader, const struct place *place, js
 	}
 }
 
+#define FIELD_KEY(key, ...) #key,
+
 static void read_rule(struct json_reader *reader, const struct place *place, json_t *json,
 		      struct tier *tier)
 {
@@ -569,7 +574,7 @@ static void read_rule(struct json_reader *reader, const struct place *place, jso
 		return;
 	CHECK_KEYS(reader, place, json, "name", "action", "direction", "from", "to", "service",
 		   "applied_to", "log", "stateless", "on_change", "limit", "max_flows", "until",
-		   "for", "schedule", "comment");
+		   "for", "schedule", DFW_MATCH_FIELDS(FIELD_KEY) "comment");
 	rule->place = *place;
 	rule->name = required_string_at(reader, place, json, "name");
 	if (required_string_at(reader, place, json, "action")) {
@@ -584,6 +589,9 @@ static void read_rule(struct json_reader *reader, const struct place *place, jso
 	read_operands(reader, place, json, "to", false, &rule->to);
 	read_operands(reader, place, json, "applied_to", false, &rule->applied_to);
 	read_items(reader, place, json, "service", &rule->services);
+	for (int i = 0; i < DFW_FIELDS; i++)
+		read_numbers(reader, place, json, match_fields[i].key, &match_fields[i],
+			     &rule->fields[i]);
 	rule->log = true_at(reader, place, json, "log");
 	rule->stateless = true_at(reader, place, json, "stateless");
 	number_at(reader, place, json, "max_flows", &rule->max_flows);

@@ -186,6 +186,10 @@ static json_t *write_rule_json(struct json_writer *writer, const struct rule *ru
 		writer_set(writer, object, "to", write_operands_json(writer, &rule->to));
 	if (rule->services.nr)
 		writer_set(writer, object, "service", write_items(writer, &rule->services));
+	for (int i = 0; i < DFW_FIELDS; i++)
+		if (rule->fields[i].nr)
+			writer_set(writer, object, match_fields[i].key,
+				   write_ports_json(writer, &rule->fields[i]));
 	if (rule->applied_to.nr)
 		writer_set(writer, object, "applied_to",
 			   write_operands_json(writer, &rule->applied_to));

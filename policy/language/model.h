@@ -235,7 +235,8 @@ struct rule {
 	struct operand_list applied_to;
 	struct item_list services; /* empty: any */
 	const struct traffic *traffic;
-	struct rule_times *times; /* NULL: it always holds */
+	struct range_list fields[DFW_FIELDS]; /* by row of DFW_MATCH_FIELDS; empty: any */
+	struct rule_times *times;	      /* NULL: it always holds */
 	const char *comment;
 	bool off;   /* not active now, see policy_set_time() */
 	bool names; /* it uses host names */

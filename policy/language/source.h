@@ -35,8 +35,9 @@ struct source {
 	struct tier *tier;	  /* the tier, profile and rule being parsed */
 	struct profile *profile;
 	struct rule *rule;
-	uint8_t icmp;	      /* the protocol whose types are being read */
-	unsigned int clauses; /* bit of enum clause: those the rule has */
+	const struct header_field *field; /* the field whose values are being read */
+	uint8_t icmp;			  /* the protocol whose types are being read */
+	unsigned int clauses;		  /* bit of enum clause: those the rule has */
 };
 
 enum clause {
@@ -56,6 +57,7 @@ enum clause {
 	CLAUSE_FOR,
 	CLAUSE_SCHEDULE,
 	CLAUSE_COMMENT,
+	CLAUSE_FIELDS, /* plus the row of DFW_MATCH_FIELDS */
 };
 
 /* Looks up a keyword; its value is the grammar's token. Returns NULL for other words. */

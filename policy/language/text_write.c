@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -203,6 +204,11 @@ static void write_rule(FILE *out, const struct rule *rule)
 	for (size_t i = 0; i < rule->services.nr; i++) {
 		fputs(i ? ", " : " service ", out);
 		write_item(out, &rule->services.items[i]);
+	}
+	for (int i = 0; i < DFW_FIELDS; i++) {
+		if (rule->fields[i].nr)
+			fprintf(out, " %s", match_fields[i].keyword);
+		write_ports(out, &rule->fields[i]);
 	}
 	write_operands(out, "applied-to", &rule->applied_to);
 	if (rule->log)
@@ -464,7 +470,7 @@ bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 		     {DFW_L4_ICMP6, 58}, {DFW_L4_OTHER, 0}, {DFW_L4_VALUES, 0}};
 	const struct rule *rule = policy_rule_by_id(policy, rule_id);
 	const struct traffic *traffic = rule ? rule->traffic : NULL;
-	uint32_t value, part = 0;
+	uint32_t value, part = 0, fields = 0;
 
 	if (!traffic || traffic->any || traffic->values.nr == 0)
 		return false;
@@ -478,6 +484,11 @@ bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 	packet->icmp_code = (uint8_t)value;
 	if (!traffic->any_source && traffic->sources.nr)
 		packet->source_port = (uint16_t)(traffic->sources.items[0].low - DFW_L4_SOURCE_TCP);
+	for (int i = 0; i < DFW_FIELDS; i++)
+		fields =
+			fields << match_fields[i].bits |
+			(rule->fields[i].nr ? rule->fields[i].items[0].low : match_fields[i].usual);
+	packet->fields = dfw_fields_word(fields);
 	return true;
 }
 
@@ -499,4 +510,47 @@ int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text)
 	else
 		write_default(out, in ? DFW_IN : DFW_OUT, &policy->defaults[in ? DFW_IN : DFW_OUT]);
 	return finish_text(out, &buffer, text);
+}
+
+static int fill_rule_text(const struct policy *policy, uint32_t id, struct dfw_rule_text *to)
+{
+	_cleanup_free_ char *text = NULL;
+	int r = policy_rule_text(policy, id, &text);
+
+	to->id = id;
+	if (r == 0 && snprintf(to->text, sizeof(to->text), "%s", text) >= (int)sizeof(to->text))
+		memset(&to->text[sizeof(to->text) - 4], '.', 3);
+	/* bpftool prints anything but ASCII as a list of bytes. */
+	for (char *c = to->text; *c; c++)
+		if (!isprint((unsigned char)*c))
+			*c = '?';
+	return r;
+}
+
+int policy_rule_texts(const struct policy *policy, uint32_t generation,
+		      struct dfw_rule_text **texts, size_t *nr)
+{
+	struct dfw_rule_text *to =
+		calloc(policy->first->rules.nr + policy->nr_rules + DFW_DIRECTIONS, sizeof(*to));
+	int r = to ? 0 : -ENOMEM;
+
+	*texts = to;
+	for (size_t i = 0; i <= policy->tiers.nr; i++) {
+		const struct tier *tier = i ? policy->tiers.items[i - 1] : policy->first;
+
+		for (size_t j = 0; j < tier->rules.nr && r == 0; j++, to++) {
+			snprintf(to->name, sizeof(to->name), "%s/%s", tier->name,
+				 tier->rules.items[j]->name);
+			r = fill_rule_text(policy, tier->rules.items[j]->id, to);
+		}
+	}
+	for (int i = 0; i < DFW_DIRECTIONS && r == 0; i++, to++) {
+		snprintf(to->name, sizeof(to->name), "default %s", i == DFW_IN ? "in" : "out");
+		r = fill_rule_text(policy, policy_rule_id("default", i == DFW_IN ? "in" : "out"),
+				   to);
+	}
+	*nr = (size_t)(to - *texts);
+	for (size_t i = 0; i < *nr; i++)
+		(*texts)[i].generation = generation;
+	return r;
 }

@@ -8,6 +8,7 @@
 
 #include "traffic.h"
 #include "util.h"
+#include "words.h"
 
 static const struct {
 	uint8_t protocol;
@@ -233,4 +234,43 @@ int traffic_finish(struct arena *arena, struct traffic *traffic)
 	range_list_normalise(&traffic->sources);
 	traffic->any_source = traffic->any || !constrained;
 	return r;
+}
+
+/* Adds the accepted values among the `size` from `base` on. These agree in the fields before `row`.
+ * The rule asks for no field from `end` on. */
+static int add_fields(struct arena *arena, const struct rule *rule, int row, int end, uint32_t base,
+		      uint32_t size, struct range_list *values)
+{
+	struct range *last = values->nr ? &values->items[values->nr - 1] : NULL;
+	const struct range_list *wanted;
+	int r = 0;
+
+	if (row == end && last && last->high + 1 == base) {
+		last->high += size;
+		return 0;
+	}
+	if (row == end)
+		return append_list(arena, values,
+				   &(struct range_list){&(struct range){0, size - 1}, 1, 1}, base);
+	wanted = &rule->fields[row];
+	size >>= match_fields[row].bits;
+	for (uint32_t value = 0; value < 1U << match_fields[row].bits && r == 0; value++) {
+		bool in = wanted->nr == 0;
+
+		for (size_t i = 0; i < wanted->nr && !in; i++)
+			in = value >= wanted->items[i].low && value <= wanted->items[i].high;
+		if (in)
+			r = add_fields(arena, rule, row + 1, end, base + value * size, size,
+				       values);
+	}
+	return r;
+}
+
+int traffic_fields(struct arena *arena, const struct rule *rule, struct range_list *values)
+{
+	int end = DFW_FIELDS;
+
+	while (end && !rule->fields[end - 1].nr)
+		end--;
+	return end ? add_fields(arena, rule, 0, end, DFW_L4_FIELDS, DFW_FIELD_VALUES, values) : 0;
 }

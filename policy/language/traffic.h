@@ -19,4 +19,8 @@ int traffic_add(struct arena *arena, struct traffic *traffic, const struct servi
 /* Fills in `values` and `sources`. Call it after the last item. */
 int traffic_finish(struct arena *arena, struct traffic *traffic);
 
+/* Adds the values that the rule's match fields accept to `values`, sorted. Adds none if the rule
+ * asks for no field. */
+int traffic_fields(struct arena *arena, const struct rule *rule, struct range_list *values);
+
 #endif

@@ -124,6 +124,34 @@ const struct word helper_words[] = {
 
 const struct word switch_words[] = {{"on", 1}, {"off", 0}, {NULL, 0}};
 
+#define MATCH_FIELD(key, keyword, bits, ip4_bit, ip6_bit, usual, help, ...) \
+	{#key, keyword, bits, {ip4_bit, ip6_bit}, usual, (const struct word[]){__VA_ARGS__{}}},
+const struct header_field match_fields[] = {DFW_MATCH_FIELDS(MATCH_FIELD){}};
+
+const struct header_field *match_field_named(const char *keyword)
+{
+	for (const struct header_field *field = match_fields; field->key; field++)
+		if (strcmp(field->keyword, keyword) == 0)
+			return field;
+	return NULL;
+}
+
+int match_field_parse(const struct header_field *field, const char *text)
+{
+	uint64_t number;
+
+	return number_parse(text, (1U << field->bits) - 1, &number) == 0
+		       ? (int)number
+		       : word_value(field->names, text);
+}
+
+uint32_t match_field_value(const struct header_field *field, uint16_t word)
+{
+	for (const struct header_field *before = match_fields; before < field; before++)
+		word = (uint16_t)(word << before->bits);
+	return (uint32_t)word >> (16 - field->bits);
+}
+
 int word_value(const struct word *words, const char *name)
 {
 	for (; words->name; words++)

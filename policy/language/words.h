@@ -35,6 +35,24 @@ const char *word_name(const struct word *words, int value);
 /* The EtherTypes of frames that are neither IP nor ARP. */
 extern const struct word ethertype_words[];
 
+/* A row of DFW_MATCH_FIELDS. */
+struct header_field {
+	const char *key;
+	const char *keyword;
+	uint32_t bits;
+	uint32_t header_bit[2]; /* in IPv4 and in IPv6 */
+	uint32_t usual;
+	const struct word *names;
+};
+extern const struct header_field match_fields[]; /* a NULL key ends it */
+
+/* Returns the field with this keyword, or NULL. */
+const struct header_field *match_field_named(const char *keyword);
+/* Reads a name or a number. Returns the value, or -1 if the field has no such value. */
+int match_field_parse(const struct header_field *field, const char *text);
+/* Returns the field's value in a known word of <dfw/fields.h>. */
+uint32_t match_field_value(const struct header_field *field, uint16_t word);
+
 struct built_in_service {
 	const char *name;
 	const char *text; /* its items in the language */

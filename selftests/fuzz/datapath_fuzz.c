@@ -282,7 +282,8 @@ static void check_flow(struct dfw_flow_entry *entry, void *data)
 		HOLDS((flow->leg_flags[0] & flow->leg_flags[1] & DFW_LEG_SYN_ACKED),
 		      "established, and a SYN not acknowledged");
 	if (key->protocol == 132 && flow->state == DFW_FLOW_SCTP_ESTABLISHED)
-		HOLDS(flow->legs[0].tag && flow->legs[1].tag, "an association without its tags");
+		HOLDS(dfw_leg_tags(&flow->legs[0])->tag && dfw_leg_tags(&flow->legs[1])->tag,
+		      "an association without its tags");
 	/* The exception: a SYN on a live connection starts a half-open flow beside it. */
 	if (census->half_open && !(key->protocol == 6 && flow->state == DFW_FLOW_TCP_SYN_SENT))
 		HOLDS(!host_flow(slot, key, false), "a flow lies in both maps");

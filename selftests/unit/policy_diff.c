@@ -15,6 +15,7 @@
 #include "check.h"
 #include "policy/analyse/diff.h"
 #include "policy/analyse/lint.h"
+#include "policy/language/words.h"
 #include "policy_files.h"
 #include "rulegen.h"
 #include "util.h"
@@ -87,6 +88,19 @@ static void make_end(char *text, const char *word)
 	snprintf(text, 80, forms[form], word, first, second);
 }
 
+/* Every other seed has rules with match fields. They tell apart the values 0, 1 and all others. */
+static bool with_fields;
+
+static void make_fields(char *text)
+{
+	static const char *const forms[] = {" %s 0", " %s 1", " %s 0-1", " %s 0, 2-%u", " %s 1-%u"};
+
+	for (const struct header_field *field = match_fields; with_fields && field->key; field++)
+		if (below(3) == 0)
+			snprintf(text + strlen(text), 30, forms[below(ARRAY_SIZE(forms))],
+				 field->keyword, (1U << field->bits) - 1);
+}
+
 static void make_rule(char *text)
 {
 	static const char *const directions[] = {" in", " out", ""};
@@ -99,6 +113,7 @@ static void make_rule(char *text)
 		strcat(text, " service ");
 		strcat(text, services[below(ARRAY_SIZE(services))]);
 	}
+	make_fields(text);
 }
 
 static void make_group(char *text)
@@ -218,7 +233,27 @@ static void make_space(void)
 		space[nr_space++] = address(others[i]);
 }
 
-/* The packets of all services, between the same two addresses. */
+#define MAX_PACKETS (64 << 2 * DFW_FIELDS)
+
+/* Repeats the packets for each combination of match fields. Returns their new number. */
+static size_t vary_fields(struct policy_packet *packets, size_t nr)
+{
+	for (size_t i = 0; i < nr; i++)
+		packets[i].fields = dfw_fields_word(0);
+	for (uint32_t row = 0, shift = 16; with_fields && match_fields[row].key; row++) {
+		const size_t values = match_fields[row].bits > 1 ? 3 : 2;
+
+		shift -= match_fields[row].bits;
+		for (size_t i = nr; i < values * nr; i++) {
+			packets[i] = packets[i % nr];
+			packets[i].fields |= (uint16_t)(i / nr << shift);
+		}
+		nr *= values;
+	}
+	return nr;
+}
+
+/* The packets of all services and match fields, between the same two addresses. */
 static size_t make_services(struct policy_packet *packets)
 {
 	static const uint8_t with_ports[] = {IPPROTO_TCP, IPPROTO_UDP, IPPROTO_SCTP};
@@ -240,7 +275,7 @@ static size_t make_services(struct policy_packet *packets)
 		};
 	packets[nr++] = (struct policy_packet){.protocol = IPPROTO_GRE};
 	packets[nr++] = (struct policy_packet){.protocol = IPPROTO_ESP};
-	return nr;
+	return vary_fields(packets, nr);
 }
 
 static bool prefixes_hold(const struct diff_prefixes *prefixes, const struct dfw_addr *wanted)
@@ -304,7 +339,8 @@ static bool change_holds(const struct diff_change *change, uint32_t vport,
 	return concerned && change->direction == direction && change->own == packet->local_is_own &&
 	       prefixes_hold(&change->remote, &packet->remote) &&
 	       prefixes_hold(&change->local, &packet->local) &&
-	       ranges_hold(&change->services, value) && ranges_hold(&change->sources, source);
+	       ranges_hold(&change->services, value) && ranges_hold(&change->sources, source) &&
+	       ranges_hold(&change->fields, DFW_L4_FIELDS + dfw_fields_value(packet->fields));
 }
 
 static void tell(const struct policy_vport *vport, enum dfw_direction direction,
@@ -333,6 +369,8 @@ static void show_changes(const struct policy_diff *diff)
 		diff_ranges_write(&change->services, NULL, stdout);
 		printf(" from-port ");
 		diff_ranges_write(&change->sources, NULL, stdout);
+		printf(" fields ");
+		diff_fields_write(&change->fields, stdout);
 		printf(": %s -> %s on %zu vports\n", change->before->name, change->after->name,
 		       change->vports.nr);
 	}
@@ -382,7 +420,7 @@ static bool is_own(const struct policy_vport *vport, const struct dfw_addr *loca
 static bool all_right(const struct compiled *const *compiled, const struct policy_vport *vports,
 		      const struct policy_diff *diff, size_t *changed)
 {
-	struct policy_packet packets[64];
+	struct policy_packet packets[MAX_PACKETS];
 	size_t nr = make_services(packets);
 
 	for (uint32_t vport = 0; vport < compiled[0]->nr_vports; vport++)
@@ -500,7 +538,7 @@ static bool test_pair(size_t *changed)
 static void find_used(const struct compiled *compiled, const struct policy_vport *vports,
 		      bool *used)
 {
-	struct policy_packet packets[64];
+	struct policy_packet packets[MAX_PACKETS];
 	size_t nr = make_services(packets);
 
 	for (size_t i = 0; i < NR_VPORTS * DFW_DIRECTIONS * nr_space * nr_space; i++) {
@@ -611,6 +649,7 @@ static void test_random(uint64_t seed, size_t pairs)
 	{
 		for (size_t i = 0; i < pairs; i++) {
 			rulegen_seed(&generator, seed + i);
+			with_fields = (seed + i) & 1;
 			if (CHECK(test_pair(&changed)))
 				continue;
 			printf("# policy_diff %" PRIu64 " 1\n", seed + i);
@@ -622,6 +661,7 @@ static void test_random(uint64_t seed, size_t pairs)
 	{
 		for (size_t i = 0; i < pairs; i++) {
 			rulegen_seed(&generator, seed + i);
+			with_fields = (seed + i) & 1;
 			if (CHECK(test_lint()))
 				continue;
 			printf("# policy_diff %" PRIu64 " 1\n", seed + i);

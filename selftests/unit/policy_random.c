@@ -75,7 +75,17 @@ struct rule {
 	int direction; /* -1: both */
 	struct whats from, to, applied;
 	struct items services;
+	struct {
+		int nr; /* 0: any */
+		uint32_t low[2], high[2];
+	} fields[DFW_FIELDS];
 };
+
+#define FIELD_ROW(key, keyword, bits, ...) {keyword, bits},
+static const struct {
+	const char *keyword;
+	uint32_t bits;
+} field_rows[] = {DFW_MATCH_FIELDS(FIELD_ROW){}};
 
 static struct {
 	struct whats groups[MAX_GROUPS];
@@ -248,6 +258,13 @@ static struct items random_items(int services)
 	return items;
 }
 
+static uint32_t random_field_value(int field)
+{
+	const uint32_t nr = 1U << field_rows[field].bits;
+
+	return (chance(80) ? nr - 2 + below(5) : below(nr)) % nr;
+}
+
 static struct rule random_rule(void)
 {
 	struct rule rule = {.direction = chance(40) ? -1 : (int)below(2)};
@@ -261,6 +278,16 @@ static struct rule random_rule(void)
 		rule.applied = random_whats(0, false, true);
 	if (chance(60))
 		rule.services = random_items(model.nr_services);
+	for (int i = 0; i < DFW_FIELDS; i++) {
+		rule.fields[i].nr = chance(25) ? 1 + (int)below(2) : 0;
+		for (int j = 0; j < rule.fields[i].nr; j++) {
+			uint32_t one = random_field_value(i);
+			uint32_t other = chance(50) ? one : random_field_value(i);
+
+			rule.fields[i].low[j] = one < other ? one : other;
+			rule.fields[i].high[j] = one < other ? other : one;
+		}
+	}
 	return rule;
 }
 
@@ -428,6 +455,14 @@ static void write_items(FILE *out, const struct items *items)
 	}
 }
 
+static void write_fields(FILE *out, const struct rule *rule)
+{
+	for (int i = 0; i < DFW_FIELDS; i++)
+		for (int j = 0; j < rule->fields[i].nr; j++)
+			fprintf(out, "%s%s %u-%u", j ? "" : " ", j ? "," : field_rows[i].keyword,
+				rule->fields[i].low[j], rule->fields[i].high[j]);
+}
+
 static void write_model(FILE *out)
 {
 	static const char *const actions[] = {"", "allow", "drop", "reject", "pass"};
@@ -447,6 +482,7 @@ static void write_model(FILE *out)
 			write_whats(out, &rule->to);
 			fprintf(out, rule->services.nr ? " service " : "");
 			write_items(out, &rule->services);
+			write_fields(out, rule);
 			fprintf(out, rule->applied.nr ? " applied-to " : "");
 			write_whats(out, &rule->applied);
 			fprintf(out, "\n");
@@ -639,6 +675,30 @@ static bool items_match(const struct items *items, const struct policy_packet *p
 	return items->nr == 0;
 }
 
+static bool asks_fields(const struct rule *rule)
+{
+	for (int i = 0; i < DFW_FIELDS; i++)
+		if (rule->fields[i].nr)
+			return true;
+	return false;
+}
+
+static bool fields_match(const struct rule *rule, uint16_t word)
+{
+	if (word == DFW_FIELDS_UNKNOWN)
+		return !asks_fields(rule) || rule->action != DFW_ACTION_ALLOW;
+	for (int i = 0; i < DFW_FIELDS; word = (uint16_t)(word << field_rows[i++].bits)) {
+		uint32_t value = (uint32_t)word >> (16 - field_rows[i].bits);
+		bool in = rule->fields[i].nr == 0;
+
+		for (int j = 0; j < rule->fields[i].nr; j++)
+			in |= value >= rule->fields[i].low[j] && value <= rule->fields[i].high[j];
+		if (!in)
+			return false;
+	}
+	return true;
+}
+
 static bool rule_matches(const struct rule *rule, const struct random_vport *vport,
 			 enum dfw_direction direction, const struct policy_packet *packet)
 {
@@ -649,7 +709,7 @@ static bool rule_matches(const struct rule *rule, const struct random_vport *vpo
 	       applies(&rule->applied, vport) &&
 	       side_matches(remote, vport, &packet->remote, false) &&
 	       side_matches(local, vport, &packet->local, true) &&
-	       items_match(&rule->services, packet);
+	       items_match(&rule->services, packet) && fields_match(rule, packet->fields);
 }
 
 /* The name of the rule that decides. */
@@ -662,7 +722,8 @@ static void decide(const struct random_vport *vport, enum dfw_direction directio
 
 			if (!rule_matches(rule, vport, direction, packet))
 				continue;
-			if (rule->action == DFW_ACTION_PASS)
+			if (rule->action == DFW_ACTION_PASS &&
+			    (packet->fields != DFW_FIELDS_UNKNOWN || !asks_fields(rule)))
 				break;
 			snprintf(name, capacity, "t%d/r%d", tier, i);
 			return;
@@ -690,7 +751,11 @@ static struct policy_packet random_packet(const struct random_vport *vport)
 		.icmp_type = (uint8_t)(chance(80) ? below(3) * 8 : below(256)),
 		.icmp_code = (uint8_t)(chance(80) ? below(3) : below(256)),
 	};
+	uint32_t fields = 0;
 
+	for (int i = 0; i < DFW_FIELDS; i++)
+		fields = fields << field_rows[i].bits | random_field_value(i);
+	packet.fields = chance(90) ? dfw_fields_word(fields) : DFW_FIELDS_UNKNOWN;
 	addr_parse(hosts[below(ARRAY_SIZE(hosts))], &packet.remote);
 	addr_parse(hosts[below(ARRAY_SIZE(hosts))], &packet.local);
 	if (vport->nr_addresses && chance(60))
@@ -715,11 +780,13 @@ static void print_failure(const char *text, const struct random_vport *vport,
 			printf(" %s", addr_format(&vports[i].addresses[j], local));
 		printf("\n");
 	}
-	printf("# vport %s %s local %s remote %s protocol %d port %d -> %d icmp %d/%d: %s, not "
+	printf("# vport %s %s local %s remote %s protocol %d port %d -> %d icmp %d/%d fields %04x: "
+	       "%s, not "
 	       "%s\n",
 	       vport->name, direction == DFW_IN ? "in" : "out", addr_format(&packet->local, local),
 	       addr_format(&packet->remote, remote), packet->protocol, packet->source_port,
-	       packet->destination_port, packet->icmp_type, packet->icmp_code, is, wanted);
+	       packet->destination_port, packet->icmp_type, packet->icmp_code, packet->fields, is,
+	       wanted);
 }
 
 static bool compare(const char *text, const struct compiled *compiled, int nr_packets)

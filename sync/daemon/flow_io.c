@@ -87,7 +87,7 @@ void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow,
 	record->incarnation = flow->incarnation;
 	memcpy(record->legs, flow->legs, sizeof(record->legs));
 	if (control)
-		record->legs[DFW_ORIG].asked_port = 0;
+		record->legs[DFW_ORIG].saved = 0;
 	if (is_known_address(key))
 		record->legs[DFW_ORIG].packets = seconds_to_live(flow, now_ns);
 }

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_FIELDS_H
+#define DFW_FIELDS_H
+
+#include <dfw/types.h>
+
+/*
+ * The match fields: small numbers in the IP header that a rule can ask for. A row gives the clause
+ * of the language, its JSON, the classifier, diff, lint, and the option of `dfwctl trace`. All rows
+ * share the dimension DFW_DIM_FIELDS and the boxes' level BOX_FIELDS. Flows keep their fields in
+ * this order, also on the wire: append only.
+ *
+ * X(key, keyword, bits, ip4_bit, ip6_bit, usual, help, names...)
+ *   key      the member in JSON
+ *   keyword  the word in a rule; with "--" before it, the option of `trace`
+ *   bits     the width; the range is 0 to 2^bits - 1
+ *   ip4_bit, ip6_bit
+ *            the position in the header, counted as the diagrams of RFC 791 and RFC 8200 do
+ *   usual    the value in a packet of `trace` without the option
+ *   help     a phrase for the help and the man page
+ *   names    optional: {"name", value}, each followed by a comma
+ */
+#define DFW_MATCH_FIELDS(X)
+
+#define DFW_FIELD_ONE(...)			 +1
+#define DFW_FIELD_WIDTH(key, keyword, bits, ...) +(bits)
+#define DFW_FIELDS				 (0 DFW_MATCH_FIELDS(DFW_FIELD_ONE))
+#define DFW_FIELD_BITS				 (0 DFW_MATCH_FIELDS(DFW_FIELD_WIDTH))
+
+/*
+ * A packet's fields are one word of 16 bits: the rows from the highest bit down, then a set bit,
+ * then zeros. The set bit shows how many fields the build knew that wrote the word. A word that
+ * ends too early counts as unknown, like the 0 in a flow of release 0.2.0. The highest
+ * DFW_FIELD_BITS_MAX bits are the value that is classified.
+ */
+#define DFW_FIELD_BITS_MAX 14
+#define DFW_FIELD_VALUES   (1 << DFW_FIELD_BITS_MAX)
+#define DFW_FIELDS_UNKNOWN 0
+DFW_ASSERT_FITS(DFW_FIELD_BITS, DFW_FIELD_BITS_MAX);
+
+/* The fields lie in this many bytes at the start of the IP header. */
+#define DFW_FIELD_BYTES 12
+
+/* Returns the word for `packed`, which has the fields in its lowest DFW_FIELD_BITS bits. */
+DFW_INLINE __u16 dfw_fields_word(__u32 packed)
+{
+	return (__u16)((packed << 1 | 1) << (15 - DFW_FIELD_BITS));
+}
+
+DFW_INLINE _Bool dfw_fields_known(__u16 word)
+{
+	return word & (0xffff >> DFW_FIELD_BITS);
+}
+
+/* Returns the value of a known word, below DFW_FIELD_VALUES. */
+DFW_INLINE __u32 dfw_fields_value(__u16 word)
+{
+	return word >> (16 - DFW_FIELD_BITS_MAX);
+}
+
+/* Returns the word for the first DFW_FIELD_BYTES of an IP header. */
+DFW_INLINE __u16 dfw_fields_read(const __u8 *ip __attribute__((unused)),
+				 _Bool v6 __attribute__((unused)))
+{
+	__u32 packed = 0;
+
+#define DFW_FIELD_AT(bit, bits)                                                  \
+	((ip[(bit) / 8] << 8 | ip[(bit) / 8 + 1]) >> (16 - (bit) % 8 - (bits)) & \
+	 ((1 << (bits)) - 1))
+#define DFW_FIELD_FITS(bit, bits) ((bit) % 8 + (bits) <= 16 && (bit) / 8 + 2 <= DFW_FIELD_BYTES)
+#define DFW_FIELD_READ(key, keyword, bits, ip4_bit, ip6_bit, ...)                      \
+	_Static_assert(DFW_FIELD_FITS(ip4_bit, bits) && DFW_FIELD_FITS(ip6_bit, bits), \
+		       keyword " must lie in two of the header's first bytes");        \
+	packed = packed << (bits) |                                                    \
+		 (v6 ? DFW_FIELD_AT(ip6_bit, bits) : DFW_FIELD_AT(ip4_bit, bits));
+	DFW_MATCH_FIELDS(DFW_FIELD_READ)
+	return dfw_fields_word(packed);
+}
+
+#endif
