@@ -20,7 +20,15 @@
  *   help     a phrase for the help and the man page
  *   names    optional: {"name", value}, each followed by a comma
  */
-#define DFW_MATCH_FIELDS(X)
+#define DFW_MATCH_FIELDS(X) \
+	X(dscp, "dscp", 6, 8, 4, 0, "the Differentiated Services code point", DFW_DSCP_NAMES)
+
+/* RFC 2474, 2597, 3246, 5865 and 8622. */
+#define DFW_DSCP_NAMES                                                                             \
+	{"cs0", 0}, {"le", 1}, {"cs1", 8}, {"af11", 10}, {"af12", 12}, {"af13", 14}, {"cs2", 16},  \
+		{"af21", 18}, {"af22", 20}, {"af23", 22}, {"cs3", 24}, {"af31", 26}, {"af32", 28}, \
+		{"af33", 30}, {"cs4", 32}, {"af41", 34}, {"af42", 36}, {"af43", 38}, {"cs5", 40},  \
+		{"va", 44}, {"ef", 46}, {"cs6", 48}, {"cs7", 56},
 
 #define DFW_FIELD_ONE(...)			 +1
 #define DFW_FIELD_WIDTH(key, keyword, bits, ...) +(bits)
