@@ -30,7 +30,7 @@
 #include "dfw_xdp.skel.h"
 #include "kernel_datapath.h"
 #include "policy_files.h"
-#include "selftests/host/frames.h"
+#include "selftests/host/spoilers.h"
 
 enum { VPORT_VM, VPORT_TIGHT, VPORT_UNREADY, VPORT_FLOODED, NR_VPORTS };
 
@@ -149,6 +149,22 @@ static void expect_segments(uint32_t direction, const struct frame *f, const cha
 static void expect(uint32_t direction, const struct frame *f, const char *reason)
 {
 	expect_segments(direction, f, reason, 1);
+}
+
+static enum dfw_reason send_frame(enum dfw_direction direction, const struct frame *f)
+{
+	struct dfw_direction_counters before = read_counters(direction), after;
+	const struct dfw_reason_counter *then = (void *)&before, *now = (void *)&after;
+	int action = run(direction, f, 0);
+	enum dfw_reason reason = 0;
+
+	after = read_counters(direction);
+	while (reason < DFW_REASON_COUNT && now[reason].packets == then[reason].packets)
+		reason++;
+	if (CHECK(reason < DFW_REASON_COUNT))
+		seen[reason] = true;
+	CHECK(action == (reason == DFW_REASON_PASSED ? TC_ACT_UNSPEC : TC_ACT_SHOT));
+	return reason;
 }
 
 static struct frame udp(const struct side *from, const struct side *to, uint16_t source,
@@ -1219,6 +1235,7 @@ int main(int argc, char **argv)
 	test_flows();
 	test_rules();
 	test_watched();
+	test_spoiled(&vm, &peer, send_frame);
 	test_xdp();
 	TEST("every reason that a frame can cause was seen by its name")
 	{

@@ -5,7 +5,7 @@
  */
 #include "check.h"
 #include "selftests/host/host_datapath.h"
-#include "selftests/host/frames.h"
+#include "selftests/host/spoilers.h"
 #include "policy_files.h"
 #include "random.h"
 
@@ -61,6 +61,11 @@ static enum dfw_reason send_skb(uint32_t slot, enum dfw_direction direction, con
 			reason = i;
 		}
 	return reason;
+}
+
+static enum dfw_reason send_frame(enum dfw_direction direction, const struct frame *f)
+{
+	return send_skb(0, direction, f, NULL);
 }
 
 static const char *in(const struct frame *f)
@@ -964,6 +969,8 @@ int main(int argc, char **argv)
 		host_put_vport(slot, 0, 0, 0);
 	host_flip(0, 1, 1);
 
+	test_spoiled(&vm, &peer, send_frame);
+	host_forget(0);
 	test_checksums();
 	test_options();
 	test_extension_headers();
