@@ -373,13 +373,17 @@ static int read_shape(struct outer_map *outer, const struct bpf_map *map)
 }
 
 /* Only user space uses these maps, so the object has their types but no template. */
-static int shape_rule_totals(struct object *object)
+static int shape_own_maps(struct object *object)
 {
 	const struct btf *btf = bpf_object__btf(object->skeleton->obj);
 	int key = btf__find_by_name_kind(btf, "dfw_rule_total_key", BTF_KIND_STRUCT);
+	int text = btf__find_by_name_kind(btf, "dfw_rule_text", BTF_KIND_STRUCT);
 
-	if (key < 0)
-		return fail_errno(key, "the BPF object has no type dfw_rule_total_key");
+	if (key < 0 || text < 0)
+		return fail(-ENOENT, "the BPF object lacks the types of rule_totals and rules");
+	object->rule_texts = object->row_chunks.inner;
+	object->rule_texts.value_bytes = sizeof(struct dfw_rule_text);
+	object->rule_texts.btf_value = (uint32_t)text;
 	object->rule_totals = object->hits.inner;
 	object->rule_totals.type = BPF_MAP_TYPE_HASH;
 	object->rule_totals.flags = BPF_F_NO_PREALLOC;
@@ -395,7 +399,7 @@ static int read_shapes(struct object *object)
 #define READ_SHAPE(name) r = r < 0 ? r : read_shape(&object->name, object->skeleton->maps.name);
 	OBJECT_OUTER_MAPS(READ_SHAPE)
 #undef READ_SHAPE
-	return r < 0 ? r : shape_rule_totals(object);
+	return r < 0 ? r : shape_own_maps(object);
 }
 
 static void find_fds(struct object *object)

@@ -93,6 +93,7 @@ struct object {
 #undef OBJECT_OUTER_MAP
 	__u64 *current;			 /* the mapped value of `active`, a struct dfw_revision */
 	struct map_shape rule_totals;	 /* one map per vport; no program reads it */
+	struct map_shape rule_texts;	 /* likewise, one for the instance */
 	struct dfw_secrets secret_words; /* the contents of the map `secrets` */
 	struct programs programs;	 /* ours */
 	char build[17];			 /* a hash of our object file, in hex */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -356,6 +357,28 @@ int ruleset_make(const struct object *object, const struct compiled_ruleset *rul
 	if (r == 0)
 		r = map_put(object->rulesets, &index, &header);
 	return r < 0 ? fail_errno(r, "cannot make the rule sets") : 0;
+}
+
+bool rule_texts_pin(const struct object *object, const struct policy *policy, uint32_t generation)
+{
+	_cleanup_free_ struct dfw_rule_text *texts = NULL;
+	_cleanup_close_ int map = -1;
+	char path[PATH_MAX];
+	size_t nr;
+	int r = policy_rule_texts(policy, generation, &texts, &nr);
+
+	pin_path(object->instance, "rules", path);
+	if (r == 0)
+		r = map = object_make_map(object, &object->rule_texts, "rules", (uint32_t)nr);
+	if (r >= 0)
+		r = fill_array(map, &object->rule_texts, texts, nr);
+	if (r == 0)
+		r = pin_replace(map, path);
+	if (r < 0) {
+		log_warning("cannot list the rules in %s: %s", path, strerror(-r));
+		pin_remove(path);
+	}
+	return r == 0;
 }
 
 /* The rules of a rule set, the default last; *infos is malloc'd. */

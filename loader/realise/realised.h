@@ -23,6 +23,7 @@ struct realised {
 	struct live live;
 	uint32_t serial; /* the newest rule set's */
 	bool untidy;	 /* the kernel still holds the previous revision's tables */
+	bool listed;	 /* the pin `rules` has this policy */
 	bool unwatched;	 /* a grace period has passed since that revision was active */
 	/* Changes of groups and vports since the start. */
 	struct {
