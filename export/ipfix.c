@@ -30,6 +30,7 @@ enum {
 	EVENT_UPDATE = 5,
 	END_ACTIVE_TIMEOUT = 2,
 	END_DETECTED = 3,
+	END_FORCED = 4, /* marks drops for nfdump before 1.7.2, which reads neither of the others */
 };
 
 /* The library requires a struct without padding. */
@@ -210,7 +211,9 @@ static void fill_record(struct ipfix_record *record, const struct exported_flow 
 		.icmp6 = (uint16_t)(icmp << 8),
 		.vlan = flow->vlan,
 		.protocol = flow->protocol,
-		.end_reason = flow->active ? END_ACTIVE_TIMEOUT : END_DETECTED,
+		.end_reason = flow->denied   ? END_FORCED
+			      : flow->active ? END_ACTIVE_TIMEOUT
+					     : END_DETECTED,
 		.status = flow->denied ? STATUS_DROPPED : STATUS_FORWARDED,
 		.event = flow->denied	? EVENT_DENIED
 			 : flow->active ? EVENT_UPDATE

@@ -353,7 +353,7 @@ static int speak_web(const char *address, int fd, int monitor)
 {
 	struct web web = {.monitor = monitor};
 
-	(void)address;
+	log_info("the page is at http://%s/", address);
 	return http_server_run(fd, handle_web, &web);
 }
 

@@ -19,8 +19,6 @@ static enum exit_status run_web(const struct invocation *call)
 		length = 0;
 	path[length] = '\0';
 	strcpy(strrchr(path, '/') ? strrchr(path, '/') + 1 : path, "dfw-export");
-	fprintf(stderr, "the page is at http://%s/ until you press Ctrl-C\n",
-		address ? address : "127.0.0.1:9480");
 	execl(path, "dfw-export", "-i", call->instance, "web", address, (char *)NULL);
 	complain("web: %s: %s; it is in the package dfw-export", path, strerror(errno));
 	return EXIT_FAILED;

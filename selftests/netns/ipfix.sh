@@ -129,6 +129,14 @@ stored_by_nfdump() {
     nfdump_same || because "$(cat "$TMP/diff")"
 }
 it "nfdump has the same sums" stored_by_nfdump
+# nfdump before 1.7.2 ignores forwardingStatus in IPFIX, and shows 0.
+marks() { nfdump -q -N -R "$TMP/nfcapd.d" -o 'fmt:%fwd %end' "dst port $1" | tr -s ' ' | sort -u; }
+drops_differ() {
+    [[ $(marks 81) =~ ^\ ?(0|128)\ 4$ && $(marks 7000) ]] &&
+        ! marks 7000 | grep -Evq '^ ?(0|64) [23]$' ||
+        because "dropped: $(marks 81), passed: $(marks 7000)"
+}
+it "...tells drops from traffic" drops_differ
 times() {
     local first last
     read -r first last < <(nfdump -q -N -R "$TMP/nfcapd.d" -o 'fmt:%tsr %ter' 'port 7000' |

@@ -44,6 +44,12 @@ begins() {
     until_true 30 get -f "http://$AT/" || because "$(cat "$TMP/web" "$TMP/answer")"
 }
 must "dfwctl web serves the page" begins
+announces() {
+    until_true 30 grep -q "the page is at http://$AT/" "$TMP/web" && cp "$DFWCTL" "$TMP/dfwctl" &&
+        ! "$TMP/dfwctl" web 2>"$TMP/alone" && grep -q "package dfw-export" "$TMP/alone" &&
+        ! grep -q http "$TMP/alone" || because "$(cat "$TMP/web" "$TMP/alone")"
+}
+it "it prints its address, but not without dfw-export" announces
 powerless() {
     local status
     status=$(cat "/proc/$(pgrep -P "$READER" -o)/status")
