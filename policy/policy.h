@@ -64,6 +64,12 @@ int policy_parse(const struct policy_reader *reader, const char *name, struct po
 		 struct policy_errors *errors);
 void policy_free(struct policy *policy);
 
+static inline void cleanup_policy(struct policy **policy)
+{
+	policy_free(*policy);
+}
+#define _cleanup_policy_ _cleanup_(cleanup_policy)
+
 /* Whether the policy has neither a rule nor a default, as with an empty or truncated file. It would
  * drop everything. */
 bool policy_is_void(const struct policy *policy);
@@ -131,6 +137,11 @@ struct policy_packet;
  * rule does not exist or matches every service. */
 bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 			 struct policy_packet *packet);
+
+/* Returns whether the rule's services have the packet's protocol and ports, or its ICMP type.
+ * The rule must exist. */
+bool policy_rule_serves(const struct policy *policy, uint32_t rule_id,
+			const struct policy_packet *packet);
 
 /* A rule and its position in the policy. The policy owns the strings. */
 struct policy_rule {

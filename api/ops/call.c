@@ -42,6 +42,8 @@ enum dfw_status dfw_call(const struct dfw_context *context, const char *name, js
 	const struct dfw_context own = {.instance = context->instance ?: DFW_DEFAULT_INSTANCE,
 					.host = context->host,
 					.local = context->local,
+					.each = context->each,
+					.data = context->data,
 					.reply = json_object()};
 	const struct operation *operation = operation_find(name);
 	_cleanup_json_ json_t *given = arguments, *result = NULL;

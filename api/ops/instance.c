@@ -4,6 +4,7 @@
 #include <sys/vfs.h>
 
 #include "api/control/control.h"
+#include "api/model/bundle.h"
 #include "api/pins/view.h"
 #include "api/pins/view_pins.h"
 #include "instance.h"
@@ -196,4 +197,29 @@ int each_pinned_vport(const char *instance, const char *only,
 	}
 	names_free(names, nr);
 	return r;
+}
+
+int each_asked_vport(const struct dfw_context *context, const char *only,
+		     int (*each)(const char *instance, const char *vport, void *data), void *data)
+{
+	if (only && context->remote && !vport_is_here(context->instance, only))
+		return 0;
+	return each_pinned_vport(context->instance, only, each, data);
+}
+
+struct policy *policy_enforced(const char *instance, unsigned int generation)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *bundle = NULL;
+	struct dfw_revision revision = {.generation = generation};
+	struct policy *policy = NULL;
+	struct dfw_layout layout;
+	char file[32];
+
+	if (!generation && view_active(instance, &layout, &revision) < 0)
+		return NULL;
+	snprintf(file, sizeof(file), "policy/%u.json", revision.generation);
+	if (state_json(instance, file, &bundle) == 0)
+		bundle_parse(bundle_meant(bundle), &policy, &errors);
+	return policy;
 }

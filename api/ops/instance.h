@@ -7,6 +7,10 @@
 #include <jansson.h>
 #include <stdbool.h>
 
+#include <dfw/api.h>
+
+#include "policy/policy.h"
+
 /* Writes "/var/lib/dfw/INSTANCE/FILE" to `path`, which has PATH_MAX bytes, and returns it. */
 const char *state_path(const char *instance, const char *file, char *path);
 
@@ -41,5 +45,13 @@ bool refusal_fail(const char *instance, int r);
  * pins_fail(). */
 int each_pinned_vport(const char *instance, const char *only,
 		      int (*each)(const char *instance, const char *vport, void *data), void *data);
+/* Like each_pinned_vport(). Another host may ask all hosts about a vport, so for that host it is no
+ * error if `only` is not here. */
+int each_asked_vport(const struct dfw_context *context, const char *only,
+		     int (*each)(const char *instance, const char *vport, void *data), void *data);
+
+/* Parses the texts that a saved generation stands for; 0: the generation that the kernel enforces.
+ * Free the result with policy_free(). NULL: they are missing or damaged. */
+struct policy *policy_enforced(const char *instance, unsigned int generation);
 
 #endif

@@ -7,10 +7,30 @@
 
 /* Status and counters */
 CALLER(stats)
+CALLER(host_counters)
+CALLER(host_status)
+DFWD(status)
+DFWD(drift)
 
 /* Flows, drops and rules */
+CALLER(flow_list)
+CALLER(flow_find)
+CALLER(host_flows)
+CALLER(kill_flows)
+DFWD(flow_kill)
+CALLER(drops)
+CALLER(host_drops)
+CALLER(rules)
+CALLER(host_rules)
+CALLER(vport_rules)
+CALLER(watch)
+DFWD(events)
 
 /* Vports: reading */
+CALLER(vport_list)
+CALLER(vport_show)
+CALLER(host_vport)
+CALLER(vport_on)
 
 /* Vports: writing */
 

@@ -64,6 +64,39 @@ json_t *operation_arguments(const struct operation *operation, const json_t *mem
 	return arguments;
 }
 
+int result_add(const struct dfw_context *context, json_t *result, json_t *element)
+{
+	if (element && context->each)
+		return context->each(element, context->data);
+	return json_array_append(result, element) < 0 ? -ENOMEM : 0;
+}
+
+json_t *with_host(json_t *element, const json_t *entry)
+{
+	if (json_text(entry, "host"))
+		json_object_set(element, "host", json_object_get(entry, "host"));
+	return element;
+}
+
+int merge_by_host(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+		  json_t **result)
+{
+	json_t *entry, *element;
+	size_t i, k;
+
+	(void)context, (void)arguments;
+	*result = json_array();
+	json_array_foreach (answers, i, entry) {
+		json_t *answer = json_object_get(entry, "answer");
+
+		if (json_is_object(answer))
+			json_array_append(*result, with_host(answer, entry));
+		json_array_foreach (answer, k, element)
+			json_array_append(*result, with_host(element, entry));
+	}
+	return 0;
+}
+
 int merge_arrays(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 		 json_t **result)
 {

@@ -135,6 +135,14 @@ int operation_check(const struct operation *operation, const json_t *arguments);
 /* Returns a new object with only those `members` that are arguments of the row and not null. */
 json_t *operation_arguments(const struct operation *operation, const json_t *members);
 
+/* Gives the context's `each` an element of the result, or else appends it to the array `result`.
+ * Returns 0; 1 if no more elements are wanted; or -ENOMEM. */
+int result_add(const struct dfw_context *context, json_t *result, json_t *element);
+/* Sets the element's "host" to that of an entry of `answers`, in a cluster. Returns the element. */
+json_t *with_host(json_t *element, const json_t *entry);
+
+/* Joins the hosts' objects, or their arrays of objects, into one array, by with_host(). */
+operation_merge merge_by_host;
 /* Joins the hosts' arrays into one. */
 operation_merge merge_arrays;
 /* Joins the hosts' objects: integers are added, arrays are joined, other members are the first. */

@@ -189,7 +189,7 @@ static const char *entry_error(const json_t *entry)
 /* Adds the answers of all hosts. One host's failure is the call's only if no other has answered. */
 static int answer_everywhere(const struct routing *call)
 {
-	const int here = answer_here(call);
+	const int here = call->context->others ? 0 : answer_here(call);
 	_cleanup_free_ char *why = here < 0 ? strdup(failure_text(here)) : NULL;
 	_cleanup_json_ json_t *entries = NULL;
 	json_t *entry;

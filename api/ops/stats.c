@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-#include "api/pins/view.h"
+#include "api/pins/view_survey.h"
 #include "instance.h"
 #include "operation.h"
 
@@ -60,6 +60,46 @@ static int merge_stats(const struct dfw_context *context, const json_t *argument
 	return merge_arrays(context, arguments, answers, result) ?: json_sort_by(*result, "vport");
 }
 
+/* Returns the counters of a vport as `top` needs them. */
+static json_t *brief_counters(const struct survey_vport *vport)
+{
+	const struct dfw_reason_counter *in = &vport->counters[DFW_IN].passed;
+	const struct dfw_reason_counter *out = &vport->counters[DFW_OUT].passed;
+	json_t *drops = json_array();
+
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const struct dfw_reason_counter *each = (const void *)&vport->counters[direction];
+
+		for (uint8_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++)
+			if (each[i].packets)
+				json_array_append_new(drops,
+						      json_pack("{s:s, s:s, s:I}", "direction",
+								direction_name(direction), "reason",
+								reason_name(i), "packets",
+								(json_int_t)each[i].packets));
+	}
+	return json_pack("{s:s, s:I, s:I, s:I, s:o}", "vport", vport->name, "flows",
+			 (json_int_t)vport->state.flows, "packets",
+			 (json_int_t)(in->packets + out->packets), "bytes",
+			 (json_int_t)(in->bytes + out->bytes), "drops", drops);
+}
+
+/* Returns [{"vport", "flows", "packets", "bytes", "drops": [{"direction", "reason", "packets"}]}]
+ * for this host. */
+static int read_host_counters(const struct dfw_context *context, const json_t *arguments,
+			      json_t **result)
+{
+	_cleanup_free_ struct survey_vport *vports = NULL;
+	size_t nr = 0;
+	int r = view_survey(context->instance, &vports, &nr);
+
+	(void)arguments;
+	*result = json_array();
+	for (size_t i = 0; i < nr && r == 0; i++)
+		r = json_array_append_new(*result, brief_counters(&vports[i])) < 0 ? -ENOMEM : 0;
+	return r < 0 ? pins_fail(context->instance, NULL, r) : 0;
+}
+
 static const struct field stats_arguments[] = {
 	{"vport", IS_STRING, "only this vport"},
 };
@@ -90,4 +130,12 @@ const struct operation operation_stats = {
 	.asker = ANY_HOST,
 	.run = read_stats,
 	.merge = merge_stats,
+};
+
+const struct operation operation_host_counters = {
+	.name = "host-counters",
+	.request = "counters",
+	.route = ROUTE_ALL,
+	.asker = ANY_HOST,
+	.run = read_host_counters,
 };

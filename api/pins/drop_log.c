@@ -146,16 +146,11 @@ static bool copy_record(const struct drop_file *file, uint64_t sequence, struct 
 	return before == sequence && __atomic_load_n(&record->sequence, __ATOMIC_RELAXED) == before;
 }
 
-static bool rule_matches(const char *rule, const char *wanted)
+bool rule_name_matches(const char *rule, const char *wanted)
 {
 	const char *slash = strchr(rule, '/');
 
 	return strcmp(rule, wanted) == 0 || (slash && strcmp(slash + 1, wanted) == 0);
-}
-
-static bool flow_wanted(const struct flow_filter *flow)
-{
-	return flow->protocol || flow->has_address || flow->port;
 }
 
 static bool record_matches(const struct drop_record *record, const struct drop_filter *filter)
@@ -164,13 +159,12 @@ static bool record_matches(const struct drop_record *record, const struct drop_f
 
 	if (filter->vport && strcmp(filter->vport, record->vport) != 0)
 		return false;
-	if (filter->rule && !rule_matches(record->rule, filter->rule))
+	if (filter->rule && !rule_name_matches(record->rule, filter->rule))
 		return false;
 	if (filter->reason && strcmp(filter->reason, reason_name(event->reason)) != 0)
 		return false;
-	/* A frame that is not IP has no addresses. */
-	return !flow_wanted(&filter->flow) ||
-	       (event->key.protocol && view_flow_matches(&event->key, &filter->flow));
+	return !filter->flow ||
+	       view_flow_matches(record->vport, &event->key, event->direction, filter->flow);
 }
 
 static bool record_is_hidden(const struct drop_record *record, const struct drop_filter *filter)

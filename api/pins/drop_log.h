@@ -39,12 +39,15 @@ void drop_log_close(struct drop_log *log);
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const struct dfw_packet_event *packet, bool harmless);
 
+/* Returns whether `wanted` is the rule's "tier/name", or its name alone. */
+bool rule_name_matches(const char *rule, const char *wanted);
+
 /* Selects records. A zeroed filter selects all. */
 struct drop_filter {
 	const char *vport;
 	const char *rule;   /* "tier/name", or the name alone */
 	const char *reason; /* as reason_name() has it */
-	struct flow_filter flow;
+	const struct flow_filter *flow;
 	int64_t since_us; /* since 1970 */
 	size_t last;	  /* at most so many, the newest; 0: all that are kept */
 	bool hides;	  /* leaves out harmless drops */

@@ -80,10 +80,10 @@ int view_rules(const char *instance, const char *vport, enum dfw_direction direc
 /* A filter of flows; zeroed: every flow. */
 struct flow_filter {
 	uint8_t protocol; /* 0: any */
-	bool has_address;
-	struct dfw_addr address; /* an address at either end, */
-	uint32_t prefix_bits;	 /* within this prefix, of 128; below 96: of IPv6 alone */
-	uint16_t port;		 /* a port at either end, 0: any */
+	uint16_t port;	  /* a port at either end, 0: any */
+	/* Further conditions, or NULL. `direction` is that of the flow's first packet. */
+	bool (*selects)(const struct flow_filter *filter, const char *vport,
+			const struct dfw_flow_key *key, enum dfw_direction direction);
 };
 
 struct view_flow {
@@ -100,7 +100,9 @@ struct view_flow {
 int view_flows(const char *instance, const char *vport, const struct flow_filter *filter,
 	       int (*each)(const struct view_flow *flow, void *data), void *data);
 
-bool view_flow_matches(const struct dfw_flow_key *key, const struct flow_filter *filter);
+/* Returns whether the filter selects a flow or a packet that began in `direction`. */
+bool view_flow_matches(const char *vport, const struct dfw_flow_key *key,
+		       enum dfw_direction direction, const struct flow_filter *filter);
 
 const char *direction_name(unsigned int direction);
 const char *flow_state_name(uint8_t state);

@@ -3,12 +3,12 @@
 #include <errno.h>
 #include <string.h>
 
-#include "addr.h"
 #include "flow_table.h"
 #include "util.h"
 #include "view_pins.h"
 
 struct filtered_walk {
+	const char *vport;
 	const struct flow_filter *filter;
 	const struct dfw_profile *profile;
 	uint64_t now_ns;
@@ -16,11 +16,6 @@ struct filtered_walk {
 	int (*each)(const struct view_flow *flow, void *data);
 	void *data;
 };
-
-static bool in_prefix(const struct dfw_addr *addr, const struct flow_filter *filter)
-{
-	return prefix_has(&filter->address, filter->prefix_bits, addr);
-}
 
 /* Only some keys have real ports: an ICMP identifier of 22 is not SSH. */
 static bool flow_key_has_ports(uint8_t protocol)
@@ -30,15 +25,15 @@ static bool flow_key_has_ports(uint8_t protocol)
 	return memchr(with_ports, protocol, sizeof(with_ports));
 }
 
-bool view_flow_matches(const struct dfw_flow_key *key, const struct flow_filter *filter)
+bool view_flow_matches(const char *vport, const struct dfw_flow_key *key,
+		       enum dfw_direction direction, const struct flow_filter *filter)
 {
 	if (filter->protocol && filter->protocol != key->protocol)
 		return false;
 	if (filter->port && (!flow_key_has_ports(key->protocol) ||
 			     (filter->port != key->local_port && filter->port != key->remote_port)))
 		return false;
-	return !filter->has_address || in_prefix(&key->local, filter) ||
-	       in_prefix(&key->remote, filter);
+	return !filter->selects || filter->selects(filter, vport, key, direction);
 }
 
 static int64_t ms_between(uint64_t later, uint64_t earlier)
@@ -62,7 +57,8 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 	if (flow.flow.state == DFW_FLOW_DEAD || flow.flow.state >= DFW_FLOW_STATES ||
 	    flow.key.vlan & DFW_KEY_EXPECTED)
 		return 0;
-	if (walk->filter && !view_flow_matches(&flow.key, walk->filter))
+	if (walk->filter &&
+	    !view_flow_matches(walk->vport, &flow.key, flow.flow.initiator, walk->filter))
 		return 0;
 	expires_ns = flow.flow.last_seen_ns + walk->profile->timeouts_ns[flow.flow.state];
 	/* An expired flow stays until the next sweep, but matches no packet. */
@@ -93,6 +89,7 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 	struct dfw_vport_config config;
 	uint32_t bank;
 	struct filtered_walk walk = {
+		.vport = vport,
 		.filter = filter,
 		.profile = &config.profile,
 		.each = each,

@@ -44,6 +44,11 @@ bool answer_was_incomplete(void)
 	return lacking;
 }
 
+void forget_missing_hosts(void)
+{
+	json_decref(TAKE_PTR(lacking));
+}
+
 static void complain_missing(const struct invocation *call, const json_t *missing)
 {
 	const json_t *entry;
@@ -63,8 +68,10 @@ static void complain_missing(const struct invocation *call, const json_t *missin
 
 struct dfw_context context_of(const struct invocation *call)
 {
+	const char *host = given_value(call, "--host");
+
 	return (struct dfw_context){.instance = call->instance,
-				    .host = given_value(call, "--host"),
+				    .host = host && strcmp(host, "all") != 0 ? host : NULL,
 				    .local = given(call, "--local")};
 }
 

@@ -23,6 +23,8 @@ struct dfw_context context_of(const struct invocation *call);
 enum exit_status take_call_reply(const struct invocation *call, const json_t *reply,
 				 json_t **result);
 bool answer_was_incomplete(void);
+/* Lets the next call name its missing hosts again. */
+void forget_missing_hosts(void);
 
 /* Prints the text of fail() if `r` is negative, and returns the exit status. */
 enum exit_status complain_failure(int r);

@@ -7,7 +7,7 @@
 #include "command.h"
 #include "man_text.h"
 #include "api/model/open_reason.h"
-#include "ctl/commands/reasons.h"
+#include "api/model/reasons.h"
 #include "util.h"
 #include "api/pins/view.h"
 

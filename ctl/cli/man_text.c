@@ -246,6 +246,22 @@ const char man_uplinks[] =
 	"VLANs.\n";
 
 const char man_conclusion[] =
+	".SH NAMES\n"
+	"An address is shown as the vport that has it, on any host: web1:38924.\n"
+	"An address that several vports share, or that is only in a vport's prefix, stays an\n"
+	"address.\n"
+	"A destination port is shown as the service that has no other port of that protocol:\n"
+	"db1:postgresql.\n"
+	"The services of the policy come before the built-in ones.\n"
+	"The names are those of now, even for an old drop.\n"
+	"\\-n shows numbers.\n"
+	"JSON always has the numbers, and beside them src_name, dst_name and service.\n"
+	".PP\n"
+	"Filters take the same names.\n"
+	"A vport stands for all of its addresses and prefixes, and at its own device for every\n"
+	"packet of its VM.\n"
+	"An unknown name, or a tag that no vport has, is wrong input.\n"
+	"A host of version 0.2.0 refuses filters by name, and is then missing from the answer.\n"
 	".SH NAMES OF DEVICES\n"
 	"A device may have any name that Linux allows.\n"
 	"A name that begins with a dash needs \\-\\- before it, unless it is an option's value.\n"

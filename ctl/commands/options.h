@@ -18,27 +18,11 @@
 	 .check = check_vport}
 static const struct option_spec host_options[] = {HOST_OPTION};
 
-#define FLOW_FILTER_OPTIONS                                                                     \
-	{.name = "--proto",                                                                     \
-	 .argument = "P",                                                                       \
-	 .help = "only this IP protocol: a name or a number",                                   \
-	 .check = check_protocol,                                                               \
-	 .completion = COMPLETE_PROTOCOL},                                                      \
-		{.name = "--addr",                                                              \
-		 .argument = "A",                                                               \
-		 .help = "only with this address, or an address of this prefix, at either end", \
-		 .check = check_prefix},                                                        \
-	{                                                                                       \
-		.name = "--port", .argument = "N", .help = "only with this port at either end", \
-		.check = check_port                                                             \
-	}
-
-/* Accepted because people type it by habit. Addresses and ports are always numeric. */
-#define NUMERIC_OPTION                                   \
-	{.name = "--numeric",                            \
-	 .letter = 'n',                                  \
-	 .help = "has no effect: all output is numeric", \
-	 .rare = true}
+#define NUMERIC_OPTION \
+	{.name = "--numeric", .letter = 'n', .help = "addresses and ports, in place of their names"}
+/* Accepted because people type it by habit. */
+#define IDLE_NUMERIC_OPTION \
+	{.name = "--numeric", .letter = 'n', .help = "has no effect here", .rare = true}
 
 #define OWN_ADDRESS(needed)                                                               \
 	{.name = "--address",                                                             \

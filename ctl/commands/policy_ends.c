@@ -9,7 +9,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "policy_ends.h"
-#include "rule_names.h"
+#include "api/ops/rule_names.h"
 #include "api/pins/view.h"
 #include "api/pins/view_json.h"
 
@@ -20,7 +20,8 @@ struct ends_search {
 	void *data;
 	/* For the search on this host. */
 	const char *vport;
-	struct rule_names *names;
+	struct rule_names names;
+	const char *named;
 };
 
 /* ---- This host ------------------------------------------------------------------------------- */
@@ -28,9 +29,9 @@ struct ends_search {
 static int take_searched_flow(const struct view_flow *flow, void *data)
 {
 	struct ends_search *search = data;
-	_cleanup_json_ json_t *json =
-		flow_to_json(flow, search->vport,
-			     rule_name(search->names, flow->flow.rule, flow->flow.generation));
+	_cleanup_json_ json_t *json = flow_to_json(
+		flow, search->vport,
+		rule_name(&search->names, search->named, flow->flow.rule, flow->flow.generation));
 
 	if (!json)
 		return -ENOMEM;
@@ -46,17 +47,15 @@ static enum exit_status search_here(struct ends_search *search)
 	size_t nr = 0;
 	int r = view_vports(instance, &vports, &nr);
 
-	search->names = rule_names_new(instance);
-	if (!search->names)
-		r = -ENOMEM;
+	search->names.instance = instance;
 	for (size_t i = 0; i < nr && r >= 0; i++) {
 		search->vport = vports[i];
-		rule_names_of(search->names, vports[i]);
+		search->named = vports[i];
 		r = view_flows(instance, vports[i], &all, take_searched_flow, search);
 		r = r == -ENOENT ? 0 : r; /* the vport has just gone */
 	}
 	names_free(vports, nr);
-	rule_names_free(search->names);
+	rule_names_close(&search->names);
 	if (r < 0 && r != -ENOENT)
 		complain("%s: cannot read the living flows: %s", search->call->command->name,
 			 strerror(-r));

@@ -34,10 +34,4 @@ enum exit_status generation_active(const struct invocation *call, unsigned int *
 /* The texts of the active policy. Both complain. */
 enum exit_status bundle_active(const struct invocation *call, json_t **bundle);
 
-static inline void cleanup_policy(struct policy **policy)
-{
-	policy_free(*policy);
-}
-#define _cleanup_policy_ _cleanup_(cleanup_policy)
-
 #endif

@@ -4,7 +4,7 @@
 #include "ctl/cli/output.h"
 #include "json.h"
 #include "options.h"
-#include "reasons.h"
+#include "api/model/reasons.h"
 
 static void reason_row(struct table *table, const char *vport, const char *direction,
 		       const char *reason, const json_t *counter)

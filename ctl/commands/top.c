@@ -6,12 +6,13 @@
 #include <unistd.h>
 
 #include "ctl/cli/complain.h"
-#include "ctl/cli/instance.h"
+#include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
+#include "json.h"
 #include "top_sample.h"
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
-#include "options.h"
+#include "filter.h"
 
 /* Must come after table.h: its macros clash with names there. */
 #define NCURSES_NOMACROS
@@ -21,14 +22,16 @@
 #define BACKSPACE    127
 #define HEAD_LINES   2
 #define NUMBER_WIDTH 7
+#define MIN_WIDTH    2 /* a text keeps more than this, before an address is cut */
 #define FIRST_MS     300
 #define REST	     5 /* reading takes at most 1/REST of the time */
 
 struct top {
 	const struct invocation *call;
-	WINDOW *window;	  /* the whole screen */
-	const char *host; /* NULL: this host if `local`, else all */
-	bool local;
+	WINDOW *window; /* the whole screen */
+	bool clustered;
+	bool hosts; /* the cluster is shown, not only this host */
+	struct top_view shown;
 	size_t view;
 	unsigned int column;
 	bool reverse;
@@ -38,21 +41,15 @@ struct top {
 	size_t first; /* row on the screen */
 	int widths[TOP_TEXTS];
 	struct top_sample sample;
-	int error;     /* the result of the last reading */
-	char *missing; /* complaints about hosts that do not answer */
+	char *missing; /* complaints of the last reading */
 	int wait_ms;
 };
-
-static const struct top_view *view_of(const struct top *top)
-{
-	return top->local ? &top_views[top->view] : &top_hosts_views[top->view];
-}
 
 static unsigned int count_texts(const struct top_view *view)
 {
 	unsigned int nr = 0;
 
-	while (nr < TOP_TEXTS && view->texts[nr])
+	while (nr < TOP_TEXTS && view->texts[nr].title)
 		nr++;
 	return nr;
 }
@@ -92,17 +89,23 @@ static void number_cell_text(const struct top_row *row, const struct top_view *v
 	snprintf(text, capacity, "%s", quantity);
 }
 
-/* Fits the text columns to their content. Numbers always get their room, and the widest text is cut
- * first. The first column takes any spare room. */
+/* Returns how well the column can lose a letter. Addresses stay whole as long as possible. */
+static int width_to_spare(const struct top *top, unsigned int i)
+{
+	return top->shown.texts[i].address ? MIN_WIDTH : top->widths[i] - 1;
+}
+
+/* Fits the text columns to their content. Numbers always get their space, and the widest text is cut
+ * first. Spare space follows the last text. */
 static void choose_widths(struct top *top, size_t first, size_t nr)
 {
-	const struct top_view *view = view_of(top);
+	const struct top_view *view = &top->shown;
 	unsigned int texts = count_texts(view), widest;
 	int capacity = getmaxx(top->window) -
 		       (int)(count_columns(view) - texts) * (NUMBER_WIDTH + 1) - (int)texts;
 
 	for (unsigned int i = 0; i < texts; i++) {
-		size_t width = strlen(view->texts[i]);
+		size_t width = strlen(view->texts[i].title);
 
 		for (size_t k = first; k < first + nr; k++) {
 			const char *text = top->sample.rows[k].texts[i];
@@ -115,19 +118,20 @@ static void choose_widths(struct top *top, size_t first, size_t nr)
 	for (; capacity < 0; capacity++) {
 		widest = 0;
 		for (unsigned int i = 1; i < texts; i++)
-			if (top->widths[i] > top->widths[widest])
+			if (width_to_spare(top, i) * 256 + top->widths[i] >
+			    width_to_spare(top, widest) * 256 + top->widths[widest])
 				widest = i;
 		if (top->widths[widest] <= 1)
 			break;
 		top->widths[widest]--;
 	}
-	top->widths[0] += capacity > 0 ? capacity : 0;
+	top->widths[texts - 1] += capacity > 0 ? capacity : 0;
 }
 
 /* `row` NULL: the titles. */
 static void draw_row(const struct top *top, int line, const struct top_row *row)
 {
-	const struct top_view *view = view_of(top);
+	const struct top_view *view = &top->shown;
 	unsigned int texts = count_texts(view);
 	int x = 0;
 
@@ -137,7 +141,7 @@ static void draw_row(const struct top *top, int line, const struct top_row *row)
 		const char *text = number;
 
 		if (i < texts)
-			text = row ? row->texts[i] : view->texts[i];
+			text = row ? row->texts[i] : view->texts[i].title;
 		else if (row)
 			number_cell_text(row, view, i - texts, number, sizeof(number));
 		else
@@ -148,6 +152,9 @@ static void draw_row(const struct top *top, int line, const struct top_row *row)
 			wattron(top->window, A_REVERSE);
 		print_at(top, line, x, i < texts ? "%-*.*s" : "%*.*s", width, width,
 			 text ? text : "-");
+		/* A cut address or name could be taken for another. */
+		if (row && text && (int)strlen(text) > width)
+			print_at(top, line, x + width - 1, "~");
 		if (!row && i == top->column)
 			wattroff(top->window, A_REVERSE);
 		x += width + 1;
@@ -178,7 +185,7 @@ static void draw_head(const struct top *top, size_t nr)
 
 static void draw(struct top *top)
 {
-	size_t nr = top_arrange(view_of(top), &top->sample, top->filter, top->column, top->reverse);
+	size_t nr = top_arrange(&top->shown, &top->sample, top->filter, top->column, top->reverse);
 	const int height = getmaxy(top->window), width = getmaxx(top->window);
 	size_t lines = height > HEAD_LINES + 1 ? (size_t)height - HEAD_LINES - 1 : 0;
 
@@ -191,10 +198,8 @@ static void draw(struct top *top)
 		draw_row(top, HEAD_LINES + (int)i, &top->sample.rows[top->first + i]);
 	wattron(top->window, A_REVERSE);
 	print_at(top, height - 1, 0, "%-*.*s", width, width,
-		 top->missing ? top->missing
-		 : top->error
-			 ? strerror(-top->error)
-			 : "1-4 view  h hosts  < > sort by  r reverse  / filter  p pause  q quit");
+		 top->missing
+			 ?: "1-4 view  h hosts  < > sort by  r reverse  / filter  p pause  q quit");
 	wattroff(top->window, A_REVERSE);
 	wrefresh(top->window);
 }
@@ -205,7 +210,8 @@ static void draw(struct top *top)
 static void choose_view(struct top *top, size_t view)
 {
 	top->view = view;
-	top->column = count_texts(view_of(top)) + (view == 0);
+	top->shown = top_view_for(view, top->hosts);
+	top->column = count_texts(&top->shown) + (view == 0);
 	top->reverse = false;
 	top->first = 0;
 	top_sample_free(&top->sample);
@@ -233,7 +239,7 @@ static void scroll_by(struct top *top, int rows)
 /* Returns false to quit. */
 static bool take_pressed_key(struct top *top, int key)
 {
-	unsigned int columns = count_columns(view_of(top));
+	unsigned int columns = count_columns(&top->shown);
 
 	if (top->typing && key != KEY_RESIZE) {
 		type_filter(top, key);
@@ -246,7 +252,7 @@ static bool take_pressed_key(struct top *top, int key)
 		choose_view(top, (top->view + 1) % TOP_VIEWS);
 		break;
 	case 'h':
-		top->local = !top->local;
+		top->hosts = top->clustered && !top->hosts;
 		choose_view(top, top->view);
 		break;
 	case '<':
@@ -299,7 +305,7 @@ static void read_again(struct top *top)
 {
 	struct top_sample next;
 
-	top->error = top_read(view_of(top), top->call, top->host, &top->sample, &next);
+	top_read(&top->shown, top->call, top->hosts, &top->sample, &next);
 	top_sample_free(&top->sample);
 	top->sample = next;
 	free(top->missing);
@@ -344,30 +350,48 @@ const char *check_view(const char *value)
 					    : "is not a view: use vports, flows, rules or drops";
 }
 
+/* Reads the counters once, which tell whether there is a cluster, and then the first view. */
+static enum exit_status begin_top(struct top *top)
+{
+	_cleanup_json_ json_t *filter = filter_arguments(top->call);
+	const char *view = given_value(top->call, "--view");
+	struct top_sample first;
+	enum exit_status status;
+
+	json_object_del(filter, "numeric");
+	top->hosts = !given(top->call, "--local");
+	status = top_read(&top_views[0], top->call, top->hosts, &top->sample, &first);
+	top->clustered = first.clustered;
+	top->hosts &= top->clustered;
+	top_sample_free(&first);
+	choose_view(top, find_view(view ?: json_object_size(filter) ? "flows" : "vports"));
+	if (status == EXIT_DONE && json_object_size(filter)) {
+		status = top_read(&top_views[find_view("flows")], top->call, top->hosts,
+				  &top->sample, &first);
+		top_sample_free(&first);
+	}
+	return status;
+}
+
 static enum exit_status run_top(const struct invocation *call)
 {
-	const char *interval = given_value(call, "--interval"), *view = given_value(call, "--view");
-	const char *filter = given_value(call, "--filter"), *host = given_value(call, "--host");
+	const char *interval = given_value(call, "--interval");
+	const char *filter = given_value(call, "--filter");
 	struct top top = {.call = call,
-			  .host = host && strcmp(host, "all") != 0 ? host : NULL,
-			  .local = !host,
 			  .wait_ms = interval ? (int)(seconds_value(interval) * 1000) : 2000};
-	struct top_sample first;
+	enum exit_status status;
 	SCREEN *screen;
-	int error;
 
 	if (call->json || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO)) {
 		complain("top: needs a terminal; `dfwctl -j stats` and `dfwctl -j flow list` give "
 			 "programs the same data");
 		return EXIT_INPUT;
 	}
-	choose_view(&top, view ? find_view(view) : 0);
 	if (filter)
 		snprintf(top.filter, sizeof(top.filter), "%s", filter);
-	error = top_read(view_of(&top), call, top.host, &top.sample, &first);
-	top_sample_free(&first);
-	if (error < 0)
-		return top.local ? view_failed(call, NULL, error) : EXIT_FAILED;
+	status = begin_top(&top);
+	if (status != EXIT_DONE)
+		return status;
 	complaints_free();
 	screen = newterm(NULL, stdout, stdin);
 	top.window = screen ? newwin(0, 0, 0, 0) : NULL;
@@ -388,6 +412,7 @@ static enum exit_status run_top(const struct invocation *call)
 	delscreen(screen);
 	top_sample_free(&top.sample);
 	free(top.missing);
+	forget_missing_hosts();
 	return EXIT_DONE;
 }
 
@@ -396,9 +421,9 @@ static const struct option_spec top_options[] = {
 	 .argument = "VIEW",
 	 .help = "begin with vports, flows, rules or drops (vports)",
 	 .check = check_view},
-	{.name = "--host",
-	 .argument = "HOST",
-	 .help = "in a cluster: begin with another host, or with all"},
+	{.name = "--host", .argument = "HOST", .help = "only that host, or all"},
+	NUMERIC_OPTION,
+	FILTER_OPTIONS,
 	{.name = "--filter", .argument = "TEXT", .help = "only lines that contain this text"},
 	{.name = "--interval",
 	 .argument = "S",
@@ -410,8 +435,10 @@ const struct command top_command = {
 	.name = "top",
 	OPTIONS(top_options),
 	.help = "vports, flows, rules and drops by their rates, live",
-	.details = "Reads the kernel's maps, and needs no dfwd. In a cluster the key h switches "
-		   "between this host and all hosts. The last line names hosts that do not "
+	.details = "Reads the kernel's maps, and needs no dfwd. In a cluster it shows all hosts, "
+		   "and the key h switches to this host and back. The options that select flows "
+		   "apply to the view of flows, and begin with it. A text that is cut ends with ~. "
+		   "The last line names hosts that do not "
 		   "answer. Keys: 1 to 4 choose the view, < and > (or left and right) the column "
 		   "to sort by, r reverses the order, / filters by text and Escape ends that, p "
 		   "pauses, arrows and pages scroll, q quits.",

@@ -1,20 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include "addr.h"
-#include "ask.h"
-#include "json.h"
-#include "ctl/cli/output.h"
-#include "reasons.h"
-#include "rule_names.h"
-#include "top_sample.h"
-#include "api/pins/view.h"
-#include "api/pins/view_json.h"
+#include "api/model/reasons.h"
 #include "api/pins/view_pins.h"
+#include "ctl/cli/client.h"
+#include "ctl/cli/columns.h"
+#include "filter.h"
+#include "top_sample.h"
 
 #define NS_PER_SECOND 1000000000.0
 
@@ -42,382 +32,172 @@ static struct top_row *new_row(struct top_sample *sample)
 	return &sample->rows[sample->nr++];
 }
 
-/* Names are untrusted, and could hold terminal escapes. */
-static __attribute__((format(printf, 3, 4))) void set_text(struct top_row *row, size_t place,
-							   const char *format, ...)
+/* Adds a row for the item, with the view's texts. They are untrusted, and could hold terminal
+ * escapes. Returns 1 if the sample is full. */
+static int add_top_row(struct top_sample *sample, const json_t *item,
+		       const uint64_t numbers[TOP_NUMBERS])
 {
-	va_list arguments;
-	char *text = NULL;
-
-	va_start(arguments, format);
-	if (vasprintf(&text, format, arguments) < 0)
-		text = NULL;
-	va_end(arguments);
-	for (char *letter = text; letter && *letter; letter++)
-		if ((unsigned char)*letter < ' ' || *letter == 127)
-			*letter = '?';
-	row->texts[place] = text;
-}
-
-/* ---- Reading this host ----------------------------------------------------------------------- */
-
-typedef int read_vport(const char *instance, const char *vport, struct top_sample *sample);
-
-static int each_vport(const char *instance, struct top_sample *sample, read_vport *read)
-{
-	char **names = NULL;
-	size_t nr = 0;
-	int r = view_vports(instance, &names, &nr);
-
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		r = read(instance, names[i], sample);
-		if (r == -ENOENT)
-			r = 0; /* it was deleted meanwhile */
-	}
-	names_free(names, nr);
-	return r;
-}
-
-static int read_vport_row(const char *instance, const char *vport, struct top_sample *sample)
-{
-	struct dfw_direction_counters counters[DFW_DIRECTIONS];
-	struct view_vport found;
-	struct top_row *row;
-	int r = view_vport(instance, vport, &found);
-
-	if (r == 0)
-		r = view_counters(instance, vport, counters);
-	if (r < 0)
-		return r;
-	row = new_row(sample);
-	if (!row)
-		return 0;
-	set_text(row, 0, "%s", vport);
-	row->numbers[0] = found.state.flows > 0 ? (uint64_t)found.state.flows : 0;
-	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		const struct dfw_reason_counter *each = (const void *)&counters[direction];
-
-		row->numbers[1] += each[DFW_REASON_PASSED].packets;
-		row->numbers[2] += each[DFW_REASON_PASSED].bytes;
-		for (size_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++)
-			row->numbers[3] += each[i].packets;
-	}
-	return 0;
-}
-
-static int sample_vports(const char *instance, struct top_sample *sample)
-{
-	return each_vport(instance, sample, read_vport_row);
-}
-
-static int read_drop_rows(const char *instance, const char *vport, struct top_sample *sample)
-{
-	struct dfw_direction_counters counters[DFW_DIRECTIONS];
-	int r = view_counters(instance, vport, counters);
-
-	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
-		const struct dfw_reason_counter *each = (const void *)&counters[direction];
-
-		for (size_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
-			struct top_row *row = each[i].packets ? new_row(sample) : NULL;
-
-			if (!row)
-				continue;
-			set_text(row, 0, "%s", vport);
-			set_text(row, 1, "%s", direction_name(direction));
-			set_text(row, 2, "%s", reason_texts[i].name);
-			set_text(row, 3, "%s", reason_texts[i].help);
-			row->numbers[0] = row->numbers[1] = each[i].packets;
-		}
-	}
-	return r;
-}
-
-static int read_drops(const char *instance, struct top_sample *sample)
-{
-	return each_vport(instance, sample, read_drop_rows);
-}
-
-static int read_rule_rows(const char *instance, const char *vport, struct top_sample *sample)
-{
-	uint64_t now = monotonic_ns();
-	int r = 0;
-
-	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++) {
-		_cleanup_free_ struct view_rule *rules = NULL;
-		struct dfw_ruleset header;
-		size_t nr = 0;
-
-		r = view_rules(instance, vport, direction, &rules, &nr, &header);
-		for (size_t i = 0; r == 0 && i < nr; i++) {
-			int64_t ago = rule_last_hit_ms(&rules[i], now);
-			struct top_row *row = new_row(sample);
-
-			if (!row)
-				break;
-			set_text(row, 0, "%.*s", (int)sizeof(rules[i].info.name),
-				 rules[i].info.name);
-			set_text(row, 1, "%s", action_name(rules[i].info.action));
-			set_text(row, 2, "%s", direction_name(direction));
-			set_text(row, 3, "%s", vport);
-			row->numbers[0] = row->numbers[2] = rules[i].hits.packets;
-			row->numbers[1] = rules[i].hits.bytes;
-			row->numbers[3] = ago < 0 ? UINT64_MAX : (uint64_t)ago;
-		}
-	}
-	return r;
-}
-
-static int sample_rules(const char *instance, struct top_sample *sample)
-{
-	return each_vport(instance, sample, read_rule_rows);
-}
-
-struct flow_reading {
-	struct top_sample *sample;
-	struct rule_names *names;
-	const char *vport;
-};
-
-static int read_flow(const struct view_flow *flow, void *data)
-{
-	const struct flow_reading *reading = data;
-	const struct flow_ends ends = flow_ends(flow);
-	char text[ENDPOINT_TEXT_LEN], protocol[16];
-	struct top_row *row = new_row(reading->sample);
+	struct top_row *row = new_row(sample);
+	char end[END_TEXT_LEN];
 
 	if (!row)
 		return 1;
-	set_text(row, 0, "%s", reading->vport);
-	set_text(row, 1, "%s", protocol_name(flow->key.protocol, protocol));
-	set_text(row, 2, "%s", endpoint_text(ends.source, ends.source_port, text));
-	set_text(row, 3, "%s", endpoint_text(ends.destination, ends.destination_port, text));
-	set_text(row, 4, "%s", flow_state_name(flow->flow.state));
-	set_text(row, 5, "%s", rule_name(reading->names, flow->flow.rule, flow->flow.generation));
-	for (int leg = 0; leg < DFW_LEGS; leg++) {
-		row->numbers[0] += flow->flow.legs[leg].packets;
-		row->numbers[1] += flow->flow.legs[leg].bytes;
+	memcpy(row->numbers, numbers, sizeof(row->numbers));
+	for (size_t i = 0; i < TOP_TEXTS && sample->view->texts[i].title; i++) {
+		const char *key = sample->view->texts[i].key;
+
+		row->texts[i] = strdup(sample->view->texts[i].address ? end_text(item, key, end)
+				       : json_text(item, key)
+					       ?: json_text(sample->part, key)
+					       ?: json_text_or(sample->entry, key, "-"));
+		for (char *letter = row->texts[i]; letter && *letter; letter++)
+			if ((unsigned char)*letter < ' ' || *letter == 127)
+				*letter = '?';
 	}
-	row->numbers[2] = (uint64_t)flow->age_ms;
 	return 0;
-}
-
-static int read_flows(const char *instance, struct top_sample *sample)
-{
-	struct flow_reading reading = {.sample = sample, .names = rule_names_new(instance)};
-	const struct flow_filter all = {};
-	char **names = NULL;
-	size_t nr = 0;
-	int r = reading.names ? view_vports(instance, &names, &nr) : -ENOMEM;
-
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		reading.vport = names[i];
-		rule_names_of(reading.names, names[i]);
-		r = view_flows(instance, names[i], &all, read_flow, &reading);
-		if (r == -ENOENT)
-			r = 0;
-	}
-	names_free(names, nr);
-	rule_names_free(reading.names);
-	return r < 0 ? r : 0;
-}
-
-/* ---- Answers of other hosts ------------------------------------------------------------------ */
-
-static void take_vports(const json_t *answer, const char *host, struct top_sample *sample)
-{
-	const json_t *vport, *drop;
-	size_t i, k;
-
-	json_array_foreach (answer, i, vport) {
-		struct top_row *row = new_row(sample);
-
-		if (!row)
-			return;
-		set_text(row, 0, "%s", host);
-		set_text(row, 1, "%s", json_text(vport, "vport"));
-		row->numbers[0] = (uint64_t)json_number(vport, "flows");
-		row->numbers[1] = (uint64_t)json_number(vport, "packets");
-		row->numbers[2] = (uint64_t)json_number(vport, "bytes");
-		json_array_foreach (json_object_get(vport, "drops"), k, drop)
-			row->numbers[3] += (uint64_t)json_number(drop, "packets");
-	}
-}
-
-static const char *meaning_of(const char *reason)
-{
-	for (size_t i = 0; reason && i < DFW_REASON_COUNT; i++)
-		if (strcmp(reason_texts[i].name, reason) == 0)
-			return reason_texts[i].help;
-	return "?";
-}
-
-static void take_drops(const json_t *answer, const char *host, struct top_sample *sample)
-{
-	const json_t *vport, *drop;
-	size_t i, k;
-
-	json_array_foreach (answer, i, vport) {
-		json_array_foreach (json_object_get(vport, "drops"), k, drop) {
-			struct top_row *row = new_row(sample);
-
-			if (!row)
-				return;
-			set_text(row, 0, "%s", host);
-			set_text(row, 1, "%s", json_text(vport, "vport"));
-			set_text(row, 2, "%s", json_text(drop, "direction"));
-			set_text(row, 3, "%s", json_text(drop, "reason"));
-			set_text(row, 4, "%s", meaning_of(json_text(drop, "reason")));
-			row->numbers[0] = row->numbers[1] = (uint64_t)json_number(drop, "packets");
-		}
-	}
-}
-
-static void take_rules(const json_t *answer, const char *host, struct top_sample *sample)
-{
-	const json_t *vport, *rule;
-	size_t i, k;
-
-	json_array_foreach (answer, i, vport) {
-		json_array_foreach (json_object_get(vport, "rules"), k, rule) {
-			const json_t *ago = json_object_get(rule, "last_hit_ms");
-			struct top_row *row = new_row(sample);
-
-			if (!row)
-				return;
-			set_text(row, 0, "%s", host);
-			set_text(row, 1, "%s", json_text(rule, "name"));
-			set_text(row, 2, "%s", json_text(rule, "action"));
-			set_text(row, 3, "%s", json_text(rule, "direction"));
-			row->numbers[0] = row->numbers[2] = (uint64_t)json_number(rule, "packets");
-			row->numbers[1] = (uint64_t)json_number(rule, "bytes");
-			row->numbers[3] = json_is_integer(ago) ? (uint64_t)json_integer_value(ago)
-							       : UINT64_MAX;
-		}
-	}
-}
-
-static void set_end(struct top_row *row, size_t place, const json_t *flow, const char *address,
-		    const char *port)
-{
-	char text[ENDPOINT_TEXT_LEN];
-	struct dfw_addr addr;
-
-	set_text(row, place, "%s",
-		 addr_parse(json_text(flow, address), &addr) < 0
-			 ? "?"
-			 : endpoint_text(&addr, (uint16_t)json_number(flow, port), text));
-}
-
-static uint64_t both_ways(const json_t *flow, const char *what)
-{
-	const json_t *legs = json_object_get(flow, what);
-
-	return (uint64_t)(json_number(legs, "orig") + json_number(legs, "reply"));
-}
-
-static void take_flows(const json_t *answer, const char *host, struct top_sample *sample)
-{
-	const json_t *flow;
-	size_t i;
-
-	sample->more |= json_is_true(json_object_get(answer, "more"));
-	json_array_foreach (json_object_get(answer, "flows"), i, flow) {
-		struct top_row *row = new_row(sample);
-
-		if (!row)
-			return;
-		set_text(row, 0, "%s", host);
-		set_text(row, 1, "%s", json_text(flow, "vport"));
-		set_text(row, 2, "%s", json_text(flow, "proto"));
-		set_end(row, 3, flow, "src", "sport");
-		set_end(row, 4, flow, "dst", "dport");
-		set_text(row, 5, "%s", json_text(flow, "state"));
-		set_text(row, 6, "%s", json_text(flow, "rule"));
-		row->numbers[0] = both_ways(flow, "packets");
-		row->numbers[1] = both_ways(flow, "bytes");
-		row->numbers[2] = (uint64_t)json_number(flow, "age_ms");
-	}
-}
-
-static int ask_them(const struct top_view *view, const struct invocation *call, const char *host,
-		    struct top_sample *sample)
-{
-	_cleanup_json_ json_t *answers = NULL;
-	const json_t *answer;
-	size_t i;
-
-	ask_hosts(call, host, view->question, json_pack("{s:b}", "sum", true), &answers);
-	json_array_foreach (answers, i, answer) {
-		sample->time_ns = (uint64_t)json_number(answer, "at_us") * 1000;
-		view->take(json_object_get(answer, "answer"), json_text(answer, "host"), sample);
-	}
-	return answers ? 0 : -EHOSTUNREACH;
 }
 
 /* ---- Views ----------------------------------------------------------------------------------- */
 
-#define OF_VPORTS                                                                \
-	{                                                                        \
-		{"FLOWS", TOP_COUNT}, {"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, \
-		{                                                                \
-			"DROP/S", TOP_PER_S                                      \
-		}                                                                \
-	}
-#define OF_FLOWS                                           \
-	{                                                  \
-		{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, \
-		{                                          \
-			"AGE", TOP_AGO_MS                  \
-		}                                          \
-	}
-#define OF_RULES                                                                   \
-	{                                                                          \
-		{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"PACKETS", TOP_COUNT}, \
-		{                                                                  \
-			"LAST", TOP_AGO_MS                                         \
-		}                                                                  \
-	}
-#define OF_DROPS                           \
-	{                                  \
-		{"DROP/S", TOP_PER_S},     \
-		{                          \
-			"DROPS", TOP_COUNT \
-		}                          \
-	}
+static uint64_t count_at(const json_t *item, const char *key)
+{
+	const json_t *legs = json_object_get(item, key);
+	const json_int_t count =
+		json_number(item, key) + json_number(legs, "orig") + json_number(legs, "reply");
 
+	return count > 0 ? (uint64_t)count : 0;
+}
+
+static int take_vport_row(json_t *vport, void *sample)
+{
+	uint64_t numbers[] = {count_at(vport, "flows"), count_at(vport, "packets"),
+			      count_at(vport, "bytes"), 0};
+	const json_t *drop;
+	size_t i;
+
+	json_array_foreach (json_object_get(vport, "drops"), i, drop)
+		numbers[3] += count_at(drop, "packets");
+	return add_top_row(sample, vport, numbers);
+}
+
+static int take_drop_rows(json_t *vport, void *data)
+{
+	struct top_sample *sample = data;
+	json_t *drop;
+	size_t i;
+
+	sample->part = vport;
+	json_array_foreach (json_object_get(vport, "drops"), i, drop) {
+		const uint64_t packets = count_at(drop, "packets");
+
+		for (size_t k = 0; k < DFW_REASON_COUNT; k++)
+			if (strcmp(reason_texts[k].name, json_text_or(drop, "reason", "")) == 0)
+				json_object_set_new(drop, "meaning",
+						    json_string(reason_texts[k].help));
+		add_top_row(sample, drop, (uint64_t[TOP_NUMBERS]){packets, packets});
+	}
+	return 0;
+}
+
+static int take_rule_rows(json_t *vport, void *data)
+{
+	struct top_sample *sample = data;
+	const json_t *rule;
+	size_t i;
+
+	sample->part = vport;
+	json_array_foreach (json_object_get(vport, "rules"), i, rule) {
+		const bool hit = json_is_integer(json_object_get(rule, "last_hit_ms"));
+
+		add_top_row(sample, rule,
+			    (uint64_t[]){count_at(rule, "packets"), count_at(rule, "bytes"),
+					 count_at(rule, "packets"),
+					 hit ? count_at(rule, "last_hit_ms") : UINT64_MAX});
+	}
+	return 0;
+}
+
+/* Hosts answer at different times, so a flow's age is its clock. */
+static int take_flow_row(json_t *flow, void *data)
+{
+	struct top_sample *sample = data;
+
+	sample->time_ns = count_at(flow, "age_ms") * 1000000;
+	return add_top_row(sample, flow,
+			   (uint64_t[TOP_NUMBERS]){count_at(flow, "packets"),
+						   count_at(flow, "bytes"),
+						   count_at(flow, "age_ms")});
+}
+
+/* clang-format off */
+#define HOST	  {"HOST", "host", false}
+#define TEXT(title, key) {title, key, false}
 const struct top_view top_views[TOP_VIEWS] = {
-	{"vports", {"VPORT"}, 1, OF_VPORTS, .read = sample_vports},
+	{"vports", {HOST, TEXT("VPORT", "vport")}, 2,
+	 {{"FLOWS", TOP_COUNT}, {"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"DROP/S", TOP_PER_S}},
+	 "host-counters", take_vport_row},
 	{"flows",
-	 {"VPORT", "PROTO", "SOURCE", "DESTINATION", "STATE", "RULE"},
-	 4,
-	 OF_FLOWS,
-	 .read = read_flows},
-	{"rules", {"RULE", "ACTION", "DIR", "VPORT"}, 4, OF_RULES, .read = sample_rules},
-	{"drops", {"VPORT", "DIR", "REASON", "MEANING"}, 3, OF_DROPS, .read = read_drops},
-};
-
-const struct top_view top_hosts_views[TOP_VIEWS] = {
-	{"vports", {"HOST", "VPORT"}, 2, OF_VPORTS, .question = "counters", .take = take_vports},
-	{"flows",
-	 {"HOST", "VPORT", "PROTO", "SOURCE", "DESTINATION", "STATE", "RULE"},
-	 5,
-	 OF_FLOWS,
-	 .question = "flow-find",
-	 .take = take_flows},
+	 {HOST, TEXT("VPORT", "vport"), TEXT("PROTO", "proto"), {"SOURCE", "src", true},
+	  {"DESTINATION", "dst", true}, TEXT("STATE", "state"), TEXT("RULE", "rule")}, 5,
+	 {{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"AGE", TOP_AGO_MS}},
+	 "flow-list", take_flow_row},
 	{"rules",
-	 {"HOST", "RULE", "ACTION", "DIR"},
-	 4,
-	 OF_RULES,
-	 .question = "rules",
-	 .take = take_rules},
+	 {HOST, TEXT("RULE", "name"), TEXT("ACTION", "action"), TEXT("DIR", "direction"),
+	  TEXT("VPORT", "vport")}, 5,
+	 {{"PKT/S", TOP_PER_S}, {"BIT/S", TOP_BITS}, {"PACKETS", TOP_COUNT}, {"LAST", TOP_AGO_MS}},
+	 "host-rules", take_rule_rows},
 	{"drops",
-	 {"HOST", "VPORT", "DIR", "REASON", "MEANING"},
-	 4,
-	 OF_DROPS,
-	 .question = "counters",
-	 .take = take_drops},
+	 {HOST, TEXT("VPORT", "vport"), TEXT("DIR", "direction"), TEXT("REASON", "reason"),
+	  TEXT("MEANING", "meaning")}, 4,
+	 {{"DROP/S", TOP_PER_S}, {"DROPS", TOP_COUNT}},
+	 "host-counters", take_drop_rows},
 };
+/* clang-format on */
+
+struct top_view top_view_for(size_t index, bool hosts)
+{
+	struct top_view view = top_views[index];
+
+	/* Hosts send the sums of their vports' rules. */
+	if (hosts && view.take == take_rule_rows)
+		view.texts[--view.names].title = NULL;
+	if (!hosts) {
+		memmove(view.texts, view.texts + 1, sizeof(view.texts) - sizeof(*view.texts));
+		view.texts[TOP_TEXTS - 1].title = NULL;
+		view.names--;
+	}
+	return view;
+}
+
+/* Reads the rows. Many rows of this host are taken as they come, and not from the result. */
+static enum exit_status read_top_rows(const struct invocation *call, bool hosts,
+				      struct top_sample *sample)
+{
+	const struct top_view *view = sample->view;
+	_cleanup_json_ json_t *reply = NULL, *answers = NULL;
+	struct dfw_context context = context_of(call);
+	json_t *part, *arguments = NULL;
+	enum exit_status status;
+	size_t i, k;
+
+	if (view->take == take_flow_row)
+		arguments = filter_arguments(call);
+	else if (view->take == take_rule_rows)
+		arguments = json_pack("{s:b, s:b}", "sum", hosts, "brief", true);
+	context.local = !hosts;
+	context.each = view->take == take_flow_row || !hosts ? view->take : NULL;
+	context.data = sample;
+	dfw_call(&context, view->operation, arguments, &reply);
+	forget_missing_hosts();
+	status = take_call_reply(call, reply, &answers);
+	json_array_foreach (answers, i, sample->entry) {
+		sample->time_ns = count_at(sample->entry, "at_us") * 1000;
+		sample->clustered = json_text(sample->entry, "host");
+		json_array_foreach (json_object_get(sample->entry, "answer"), k, part)
+			view->take(part, sample);
+	}
+	return status;
+}
 
 static struct {
 	const char *filter;
@@ -472,14 +252,15 @@ static void sort_names(struct top_sample *sample)
 		qsort(sample->rows, sample->nr, sizeof(*sample->rows), compare_row_names);
 }
 
-int top_read(const struct top_view *view, const struct invocation *call, const char *host,
-	     const struct top_sample *before, struct top_sample *sample)
+enum exit_status top_read(const struct top_view *view, const struct invocation *call, bool hosts,
+			  const struct top_sample *before, struct top_sample *sample)
 {
 	struct top_sample previous = *before;
-	int r;
+	enum exit_status status;
 
-	*sample = (struct top_sample){.time_ns = monotonic_ns()};
-	r = view->read ? view->read(call->instance, sample) : ask_them(view, call, host, sample);
+	*sample = (struct top_sample){.view = view, .time_ns = monotonic_ns()};
+	status = read_top_rows(call, hosts, sample);
+	sample->time_ns = monotonic_ns();
 	order.names = view->names;
 	sort_names(&previous);
 	for (size_t i = 0; i < sample->nr; i++)
@@ -487,7 +268,7 @@ int top_read(const struct top_view *view, const struct invocation *call, const c
 			 previous.nr ? bsearch(&sample->rows[i], previous.rows, previous.nr,
 					       sizeof(*previous.rows), compare_row_names)
 				     : NULL);
-	return r;
+	return status;
 }
 
 /* ---- Sorting --------------------------------------------------------------------------------- */
@@ -530,7 +311,7 @@ size_t top_arrange(const struct top_view *view, struct top_sample *sample, const
 	order.filter = filter;
 	order.names = view->names;
 	order.texts = 0;
-	while (order.texts < TOP_TEXTS && view->texts[order.texts])
+	while (order.texts < TOP_TEXTS && view->texts[order.texts].title)
 		order.texts++;
 	order.column = column;
 	order.sign = reverse ? -1 : 1;

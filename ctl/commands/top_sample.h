@@ -2,8 +2,7 @@
 #ifndef DFWCTL_TOP_SAMPLE_H
 #define DFWCTL_TOP_SAMPLE_H
 
-/* The counters and rates that `top` shows. This host's come from the pinned maps, so dfwd need not
- * run. Other hosts are asked for theirs. */
+/* The counters and rates that `top` shows. */
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -24,19 +23,20 @@ enum top_unit {
 	TOP_AGO_MS, /* a time; the smallest first */
 };
 
-struct top_sample;
-
 struct top_view {
 	const char *name;
-	const char *texts[TOP_TEXTS]; /* titles; NULL: no more */
-	unsigned int names;	      /* number of leading texts that identify a row */
+	struct {
+		const char *title; /* NULL: no more */
+		const char *key;
+		bool address; /* see end_text(); it is cut last */
+	} texts[TOP_TEXTS];
+	unsigned int names; /* number of leading texts that identify a row */
 	struct {
 		const char *title;
 		enum top_unit unit;
 	} numbers[TOP_NUMBERS];
-	int (*read)(const char *instance, struct top_sample *sample);
-	const char *question; /* sent to the hosts if read() is NULL; take() reads the answers */
-	void (*take)(const json_t *answer, const char *host, struct top_sample *sample);
+	const char *operation;
+	int (*take)(json_t *part, void *sample); /* adds the rows of a part of the result */
 };
 
 struct top_row {
@@ -47,7 +47,10 @@ struct top_row {
 };
 
 struct top_sample {
-	uint64_t time_ns; /* CLOCK_MONOTONIC */
+	const struct top_view *view;
+	const json_t *entry, *part; /* while reading: the host, and the part of its answer */
+	bool clustered;		    /* the hosts have names */
+	uint64_t time_ns;	    /* CLOCK_MONOTONIC */
 	struct top_row *rows;
 	size_t nr;
 	size_t capacity;
@@ -56,15 +59,14 @@ struct top_sample {
 #define TOP_MAX_ROWS 100000
 
 #define TOP_VIEWS 4
-extern const struct top_view top_views[TOP_VIEWS]; /* the views of this host */
-extern const struct top_view
-	top_hosts_views[TOP_VIEWS]; /* the views of other hosts, with a column for the host */
+extern const struct top_view top_views[TOP_VIEWS];
+/* Returns a view with the columns for several hosts, or for this one. */
+struct top_view top_view_for(size_t index, bool hosts);
 
-/* Reads a sample of the view, with rates since *before, which may be empty. A view of other hosts
- * asks `host`, or all if it is NULL. Returns 0 or a negative errno. Complains about hosts that do
- * not answer. */
-int top_read(const struct top_view *view, const struct invocation *call, const char *host,
-	     const struct top_sample *before, struct top_sample *sample);
+/* Reads a sample of the view, with rates since *before, which may be empty. Without `hosts` only
+ * this host is read. Complains about failures, and about hosts that do not answer. */
+enum exit_status top_read(const struct top_view *view, const struct invocation *call, bool hosts,
+			  const struct top_sample *before, struct top_sample *sample);
 void top_sample_free(struct top_sample *sample);
 
 /* Moves rows with `filter` in any text (NULL: all rows) to the front, sorted by `column`. Text

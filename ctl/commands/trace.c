@@ -17,7 +17,7 @@
 #include "ctl/cli/output.h"
 #include "policy/language/words.h"
 #include "policy_file.h"
-#include "reasons.h"
+#include "api/model/reasons.h"
 #include "trace_steps.h"
 #include "ctl/cli/value.h"
 #include "vport.h"

@@ -7,11 +7,11 @@
 #include <dfw/reason.h>
 
 #include "addr.h"
-#include "advice.h"
+#include "api/ops/advice.h"
 #include "json.h"
 #include "api/model/open_reason.h"
 #include "ctl/cli/output.h"
-#include "reasons.h"
+#include "api/model/reasons.h"
 #include "trace_steps.h"
 
 /* The stages of the datapath. Stages after the deciding one have not run. */

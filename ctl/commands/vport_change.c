@@ -221,7 +221,6 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	/* The reply has the vport's entry of vports.json, so the whole file need not be read. */
 	_cleanup_json_ json_t *stored = json_pack("{s:O?}", name, result);
 	struct shown_vport vport;
-	enum color color;
 	int r;
 
 	if (!stored)
@@ -233,7 +232,7 @@ static enum exit_status print_changed(const struct invocation *call, const char 
 	if (call->json)
 		return print_json(with_changed(vport_json(&vport), changed))
 			       ?: fail_unless_filtered(&vport);
-	state = vport_state_text(&vport, &color);
+	state = vport_state_text(&vport);
 	if (asks && strcmp(state, "moving") == 0)
 		state = "it denies everything until the cluster confirms that this host owns it";
 	else if (strcmp(state, "no device") == 0)

@@ -16,57 +16,6 @@ void complain_open(const char *vport, const char *host, enum open_reason reason)
 		 open_reason_text(reason));
 }
 
-/* ---- status ---------------------------------------------------------------------------------- */
-
-static void count_device(json_t *status, const struct shown_vport *vport)
-{
-	const struct view_device *device = &vport->device;
-	const bool open = device->state == DEVICE_OPEN;
-
-	if (device->state == DEVICE_FILTERED)
-		json_object_set_new(status, "attached",
-				    json_integer(json_number(status, "attached") + 1));
-	else if (device->state != DEVICE_ABSENT)
-		json_array_append_new(json_object_get(status, open ? "open" : "shut"),
-				      json_pack("{s:s, s:s?, s:s*, s:s*}", "vport", vport->name,
-						"dev", json_text(vport->stored, "dev"), "reason",
-						open_reason_name(device->open), "why",
-						open_reason_text(device->open)));
-}
-
-int status_read_back(const struct invocation *call, json_t *status)
-{
-	_cleanup_probe_ struct device_probe probe = {};
-	_cleanup_json_ json_t *stored = NULL, *names = NULL;
-	struct shown_vport vport;
-	const char *name;
-	char **kernel = NULL;
-	size_t nr = 0;
-	json_t *entry;
-	int r = view_vports(call->instance, &kernel, &nr);
-
-	if (r < 0 && r != -ENOENT)
-		return r;
-	/* The kernel's vports can be examined even if the file is damaged. */
-	if (vports_stored(call, &stored) != EXIT_DONE)
-		stored = json_object();
-	names = json_copy(stored);
-	for (size_t i = 0; i < nr; i++)
-		json_object_set_new(names, kernel[i], json_null());
-	names_free(kernel, nr);
-	json_object_update_new(status,
-			       json_pack("{s:i, s:[], s:[]}", "attached", 0, "open", "shut"));
-	device_probe_open(&probe, call->instance);
-	json_object_foreach (names, name, entry) {
-		r = vport_read(&probe, name, stored, &vport);
-		if (r == 0)
-			count_device(status, &vport);
-		else if (r != -ENOENT)
-			return r;
-	}
-	return 0;
-}
-
 /* ---- After a change -------------------------------------------------------------------------- */
 
 /* Returns the open vports of this host, and in a cluster those of the others with "host". */

@@ -23,8 +23,14 @@ struct dfw_context {
 	const char *instance; /* NULL: "default" */
 	const char *host;     /* ask only the host of this name; NULL: the cluster */
 	bool local;	      /* ask only this host */
+	/* If it is set, flow-list and watch pass each element to this function, and not into the
+	 * result. It borrows the element, and returns 0 to go on or 1 to end the call. While watch
+	 * waits, the element is NULL. */
+	int (*each)(json_t *element, void *data);
+	void *data;
 
 	/* libdfw sets these. */
+	bool others;   /* leave out this host, where all hosts are asked */
 	bool remote;   /* another host has asked, so the answer must be small */
 	json_t *reply; /* the reply so far; copies of the context share it */
 };

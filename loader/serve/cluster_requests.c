@@ -3,7 +3,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster_questions.h"
 #include "cluster_requests.h"
 #include "api/model/bundle.h"
 #include "commands.h"
@@ -127,13 +126,7 @@ static const struct request_handler {
 	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
 	{"operation", .run = run_for_host},
-	{"flow-find", .run = cluster_flow_find},
-	{"counters", .run = cluster_counters},
-	{"drops", .run = cluster_drops},
-	{"flow-kill", .run = cluster_flow_kill},
-	{"rules", .run = cluster_rules},
-	{"trace", .run = cluster_trace},
-	{"drift", .run = cluster_drift},
+	{"trace", .run = run_command},
 	{"stage-part", .run = run_command},
 	{"stage-discard", .run = run_command},
 };

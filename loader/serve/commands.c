@@ -27,6 +27,8 @@
 #include "loader/change/vport_list.h"
 #include "loader/change/vport_editor.h"
 #include "loader/kernel/maps.h"
+#include "loader/realise/drift.h"
+#include "loader/state/listener.h"
 #include "loader/state/vports.h"
 #include "loader/state/commit_confirm.h"
 #include "loader/state/uplink_list.h"
@@ -657,17 +659,32 @@ static int serve_policy_rollback(struct dfwd *d, const json_t *arguments, struct
 	return r == -ENOENT ? fail(-EINVAL, "%s", failure_text(r)) : r;
 }
 
-/* ---- flow-kill ------------------------------------------------------------------------------- */
+/* ---- flow-kill, drift, events ---------------------------------------------------------------- */
 
 static int serve_flow_kill(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return flows_kill_matching(&d->vports, arguments, &reply->result);
 }
 
+static int serve_drift(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	(void)arguments;
+	return drift_check(&d->realised, &reply->result);
+}
+
+static int serve_events(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	(void)d;
+	return subscribers_backlog(arguments, &reply->result);
+}
+
 /* ---- trace ----------------------------------------------------------------------------------- */
 
 static int serve_trace(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
+	/* A host of 0.2.0 asks all hosts, and takes the answer that is not empty. */
+	if (!vports_find(&d->vports, json_text_or(arguments, "vport", "")))
+		return 0;
 	return trace_run(&d->realised, arguments, &reply->result);
 }
 
@@ -707,7 +724,6 @@ static const struct dfwd_command {
 #define DFWSYNCD   CALLER
 #define EITHER	   DFWD
 #include "api/ops/list.h"
-	{.name = "status", .run = serve_status},
 	{.name = "vport-add", .run = serve_vport_add},
 	{.name = "vport-set", .run = serve_vport_set},
 	{.name = "vport-del", .run = serve_vport_del},
@@ -720,7 +736,6 @@ static const struct dfwd_command {
 	{.name = "stage-discard", .run = serve_stage_discard},
 	{.name = "policy-rollback", .run = serve_policy_rollback},
 	{.name = "policy-vports", .run = serve_policy_vports},
-	{.name = "flow-kill", .run = serve_flow_kill},
 	{.name = "trace", .run = serve_trace},
 };
 

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "addr.h"
+#include "api/ops/filter.h"
 #include "api/pins/flow_table.h"
 #include "flows.h"
 #include "json.h"
@@ -75,49 +75,17 @@ int flows_kill(const struct object *object, const struct vport *vport,
 
 /* ---- By a request ---------------------------------------------------------------------------- */
 
-static int wrong_filter(const char *key, const char *value)
-{
-	return fail(-EINVAL, "%s: \"%s\" cannot be understood", key, value);
-}
-
-int flows_read_filter(const json_t *arguments, struct flow_filter *filter)
-{
-	const char *protocol = json_text(arguments, "proto");
-	const char *address = json_text(arguments, "addr");
-	const json_t *port = json_object_get(arguments, "port");
-
-	*filter = (struct flow_filter){};
-	if (protocol) {
-		int number = protocol_parse(protocol);
-
-		if (number < 0)
-			return wrong_filter("proto", protocol);
-		filter->protocol = (uint8_t)number;
-	}
-	if (address) {
-		if (prefix_parse(address, &filter->address, &filter->prefix_bits) < 0)
-			return wrong_filter("addr", address);
-		filter->has_address = true;
-	}
-	if (port && !json_is_null(port)) {
-		if (json_integer_value(port) < 1 || json_integer_value(port) > UINT16_MAX)
-			return wrong_filter("port", "not a number from 1 to 65535");
-		filter->port = (uint16_t)json_integer_value(port);
-	}
-	return 0;
-}
-
 static int kill_matching(const struct vports *vports, const json_t *arguments, struct kills *kills)
 {
 	const char *vport = json_text(arguments, "vport");
-	struct flow_filter filter;
-	int r = flows_read_filter(arguments, &filter);
+	_cleanup_filter_ struct filter filter = {};
+	int r = filter_read(vports->object->instance, arguments, &filter);
 
 	if (r == 0 && vport && !vports_find(vports, vport))
 		r = fail(-EINVAL, "there is no vport \"%s\"", vport);
 	for (size_t i = 0; i < vports->nr && r == 0; i++)
 		if (!vport || strcmp(vports->list[i]->spec->name, vport) == 0)
-			r = flows_kill(vports->object, vports->list[i], &filter, kills);
+			r = flows_kill(vports->object, vports->list[i], &filter.flow, kills);
 	return r;
 }
 

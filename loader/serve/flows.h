@@ -23,9 +23,7 @@ struct kills {
 int flows_kill(const struct object *object, const struct vport *vport,
 	       const struct flow_filter *filter, struct kills *kills);
 
-/* {"proto", "addr", "port"}, each optional. -EINVAL: logged. */
-int flows_read_filter(const json_t *arguments, struct flow_filter *filter);
-/* Kills the flows that match such a filter, of "vport" or of all. *result: {"killed", "busy"}. */
+/* Kills the flows that match the filter of api/ops/filter.h. *result: {"killed", "busy"}. */
 int flows_kill_matching(const struct vports *vports, const json_t *arguments, json_t **result);
 
 #endif

@@ -54,4 +54,9 @@ extern const struct listener listener_verdict_log;
 extern const struct listener listener_subscribers;
 extern const struct listener listener_exporters;
 
+/* Answers a host that polls for events: {"id", "last", "missed", "events"}. "id" names this run of
+ * dfwd, and "last" is the number of its newest event. The events are those of the "topics" since
+ * the number that "after" has for the id. Events are kept only while hosts poll. 0 or -ENOMEM. */
+int subscribers_backlog(const json_t *arguments, json_t **result);
+
 #endif

@@ -4,11 +4,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include <nanomsg/nn.h>
 #include <nanomsg/pubsub.h>
 
 #include "api/pins/event_text.h"
+#include "api/pins/view_pins.h"
 #include "instance.h"
 #include "json.h"
 #include "listener.h"
@@ -27,6 +29,16 @@ struct publisher {
  * costs the datapath more than the flow itself. */
 static struct publisher all = {"events.sock", -1, 0}, ends = {"exports.sock", -1, 0};
 
+#define BACKLOG_EVENTS 4096
+#define BACKLOG_NS     15000000000ULL /* events are kept for this long after a poll */
+
+/* The newest messages of `all`, by their numbers, for other hosts. */
+static struct {
+	char *messages[BACKLOG_EVENTS];
+	uint64_t until_ns; /* 0: no host polls */
+	uint32_t id;	   /* new with each run of polls, so that no poll skips a gap */
+} backlog;
+
 static bool is_subscribed(const struct publisher *publisher)
 {
 	return nn_get_statistic(publisher->socket, NN_STAT_CURRENT_CONNECTIONS) > 0;
@@ -35,6 +47,12 @@ static bool is_subscribed(const struct publisher *publisher)
 /* `text` begins with the topic. Never blocks: a subscriber whose queue is full misses the event. */
 static void publish_text(const struct publisher *publisher, const char *text, size_t bytes)
 {
+	char **kept = &backlog.messages[all.sequence % BACKLOG_EVENTS];
+
+	if (publisher == &all && backlog.until_ns) {
+		free(*kept);
+		*kept = strndup(text, bytes);
+	}
 	if (nn_send(publisher->socket, text, bytes, NN_DONTWAIT) < 0 && errno != EAGAIN)
 		log_debug("cannot publish: %s", nn_strerror(errno));
 }
@@ -81,7 +99,44 @@ static int open_all(void *instance)
 
 static bool hears_all(void)
 {
-	return is_subscribed(&all);
+	return backlog.until_ns || is_subscribed(&all);
+}
+
+static void expire_backlog(void *instance)
+{
+	(void)instance;
+	if (!backlog.until_ns || monotonic_ns() < backlog.until_ns)
+		return;
+	for (size_t i = 0; i < BACKLOG_EVENTS; i++)
+		free(TAKE_PTR(backlog.messages[i]));
+	backlog.until_ns = 0;
+}
+
+int subscribers_backlog(const json_t *arguments, json_t **result)
+{
+	const char *topics = json_text_or(arguments, "topics", "");
+	json_t *events = json_array(), *after;
+	uint64_t last, missed = 0;
+	char id[9];
+
+	if (!backlog.until_ns && getrandom(&backlog.id, sizeof(backlog.id), 0) < 0)
+		backlog.id++;
+	backlog.until_ns = monotonic_ns() + BACKLOG_NS;
+	snprintf(id, sizeof(id), "%08x", backlog.id);
+	after = json_object_get(json_object_get(arguments, "after"), id);
+	last = after ? (uint64_t)json_integer_value(after) : all.sequence;
+	if (last < all.sequence && all.sequence - last > BACKLOG_EVENTS)
+		missed = all.sequence - last - BACKLOG_EVENTS;
+	for (last += missed; last < all.sequence; last++) {
+		const char *message = backlog.messages[(last + 1) % BACKLOG_EVENTS];
+
+		if (message && (!topics[0] || strchr(topics, message[0])))
+			json_array_append_new(events,
+					      json_loads(message + EVENT_TOPIC_BYTES, 0, NULL));
+	}
+	*result = json_pack("{s:s, s:I, s:I, s:o}", "id", id, "last", (json_int_t)all.sequence,
+			    "missed", (json_int_t)missed, "events", events);
+	return *result ? 0 : -ENOMEM;
 }
 
 static void take_all(void *instance, const struct event_view *view)
@@ -107,6 +162,8 @@ static void take_own(void *instance, char topic, const json_t *event)
 
 static void close_all(void *instance)
 {
+	backlog.until_ns = 1;
+	expire_backlog(instance);
 	close_publisher(instance, &all);
 }
 
@@ -119,6 +176,7 @@ const struct listener listener_subscribers = {
 	.is_there = hears_all,
 	.take = take_all,
 	.take_own = take_own,
+	.tick = expire_backlog,
 	.close = close_all,
 };
 

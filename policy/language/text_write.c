@@ -460,14 +460,44 @@ bool policy_nth_rule(const struct policy *policy, size_t n, struct policy_rule *
 	return true;
 }
 
+/* The parts of the values of l4_classes. */
+static const struct {
+	uint32_t base;
+	uint8_t protocol;
+} l4_parts[] = {{DFW_L4_TCP, 6},    {DFW_L4_UDP, 17},  {DFW_L4_SCTP, 132}, {DFW_L4_ICMP, 1},
+		{DFW_L4_ICMP6, 58}, {DFW_L4_OTHER, 0}, {DFW_L4_VALUES, 0}};
+
+static bool ranges_hold(const struct range_list *list, uint32_t value)
+{
+	for (size_t i = 0; i < list->nr; i++)
+		if (list->items[i].low <= value && value <= list->items[i].high)
+			return true;
+	return false;
+}
+
+bool policy_rule_serves(const struct policy *policy, uint32_t rule_id,
+			const struct policy_packet *packet)
+{
+	const struct traffic *traffic = policy_rule_by_id(policy, rule_id)->traffic;
+	uint32_t part = 0, base;
+
+	while (l4_parts[part].protocol && l4_parts[part].protocol != packet->protocol)
+		part++;
+	base = l4_parts[part].base;
+	if (traffic->any)
+		return true;
+	if (base == DFW_L4_OTHER)
+		return ranges_hold(&traffic->values, base + packet->protocol);
+	if (base >= DFW_L4_ICMP)
+		return ranges_hold(&traffic->values,
+				   base + packet->icmp_type * 256U + packet->icmp_code);
+	return ranges_hold(&traffic->values, base + packet->destination_port) &&
+	       ranges_hold(&traffic->sources, DFW_L4_SOURCE_TCP + base + packet->source_port);
+}
+
 bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 			 struct policy_packet *packet)
 {
-	static const struct {
-		uint32_t base; /* in the values of l4_classes */
-		uint8_t protocol;
-	} parts[] = {{DFW_L4_TCP, 6},	 {DFW_L4_UDP, 17},  {DFW_L4_SCTP, 132}, {DFW_L4_ICMP, 1},
-		     {DFW_L4_ICMP6, 58}, {DFW_L4_OTHER, 0}, {DFW_L4_VALUES, 0}};
 	const struct rule *rule = policy_rule_by_id(policy, rule_id);
 	const struct traffic *traffic = rule ? rule->traffic : NULL;
 	uint32_t value, part = 0, fields = 0;
@@ -475,10 +505,10 @@ bool policy_rule_example(const struct policy *policy, uint32_t rule_id,
 	if (!traffic || traffic->any || traffic->values.nr == 0)
 		return false;
 	value = traffic->values.items[0].low;
-	while (value >= parts[part + 1].base)
+	while (value >= l4_parts[part + 1].base)
 		part++;
-	value -= parts[part].base;
-	packet->protocol = parts[part].protocol ? parts[part].protocol : (uint8_t)value;
+	value -= l4_parts[part].base;
+	packet->protocol = l4_parts[part].protocol ? l4_parts[part].protocol : (uint8_t)value;
 	packet->destination_port = (uint16_t)value;
 	packet->icmp_type = (uint8_t)(value >> 8);
 	packet->icmp_code = (uint8_t)value;

@@ -136,7 +136,7 @@ it "the guest moves to host b while it talks: $CONNECTIONS connections go on, ne
     there
 counted() {
     local flows
-    flows=$(ctl_on b -j flow list --port 7000 | jq length)
+    flows=$(ctl_on b -j flow list --local --port 7000 | jq length)
     ((flows >= CONNECTIONS)) || because "host b has $flows flows"
 }
 it "host b has its flows" counted

@@ -267,7 +267,7 @@ must "another connection" talk web "${VM[1]}" "${VM_IP[2]}" 5432
 kill_there() {
     ctl_on a flow kill --host b --port 5432 >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" ||
         return 1
-    silent web && ctl_on a -j flow list --port 5432 | jq -e 'length > 0' >/dev/null ||
+    silent web && ctl_on a -j flow list --local --port 5432 | jq -e 'length > 0' >/dev/null ||
         because "host a: $(ctl_on a flow list)"
 }
 it "or on one other host" kill_there

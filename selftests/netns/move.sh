@@ -110,8 +110,8 @@ iperf_runs() {
 }
 all_alive_on() {
     talks tcp && talks udp && iperf_runs && idle_alive || return 1
-    (($(ctl_on "$1" -j flow list --vport vm1 | jq length) >= IDLE)) ||
-        because "host $1 has $(ctl_on "$1" -j flow list --vport vm1 | jq length) flows"
+    (($(ctl_on "$1" -j flow list --local --vport vm1 | jq length) >= IDLE)) ||
+        because "host $1 has $(ctl_on "$1" -j flow list --local --vport vm1 | jq length) flows"
 }
 
 begin() {

@@ -50,7 +50,7 @@ share() {
 }
 # The flows of HOST's member, one a line: protocol, state
 flows_of() {
-    ctl_on "$1" -j flow list --addr "$CLIENT_IP" "${@:2}" 2>/dev/null |
+    ctl_on "$1" -j flow list --local --addr "$CLIENT_IP" "${@:2}" 2>/dev/null |
         jq -r '.[] | "\(.proto) \(.state)"' | sort
 }
 has_flow() { flows_of "$1" | grep -q "$2"; }

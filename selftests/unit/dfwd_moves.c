@@ -100,7 +100,7 @@ static bool lists_flow(uint16_t port)
 {
 	_cleanup_json_ json_t *flows = NULL;
 
-	CHECK(say(ctl("-j flow list --vport vm1 --port %u", port)));
+	CHECK(say(ctl("-j flow list --local --vport vm1 --port %u", port)));
 	flows = json_load_file("/etc/dfw/said", 0, NULL);
 	return json_array_size(flows) > 0;
 }
@@ -114,7 +114,7 @@ static void test_half_open(void)
 		on(home);
 		CHECK(tcp_passes(VM, true, kept) && tcp_passes(VM, true, killed));
 		CHECK(say(move()) && until(holds_at_home) && lists_flow(killed.source));
-		CHECK(say(ctl("flow kill --vport vm1 --port %u", killed.source)));
+		CHECK(say(ctl("flow kill --local --vport vm1 --port %u", killed.source)));
 		CHECK(!lists_flow(killed.source));
 		CHECK(say(move()) && until(holds_at_home));
 		CHECK(lists_flow(kept.source));

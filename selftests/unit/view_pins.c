@@ -19,6 +19,7 @@
 #include <dfw/flow_hash.h>
 
 #include "addr.h"
+#include "api/ops/filter.h"
 #include "check.h"
 #include "api/pins/flow_table.h"
 #include "util.h"
@@ -426,32 +427,35 @@ static int count(const struct flow_filter *filter)
 	return r < 0 ? r : tally.flows;
 }
 
+static int read_prefix(const char *prefix, struct filter *filter)
+{
+	_cleanup_json_ json_t *arguments = json_pack("{s:s}", "addr", prefix);
+
+	return filter_read(instance, arguments, filter);
+}
+
 static int count_in(const char *prefix)
 {
-	struct flow_filter filter = {.has_address = true};
+	_cleanup_filter_ struct filter filter = {};
 
-	prefix_parse(prefix, &filter.address, &filter.prefix_bits);
-	return count(&filter);
+	return read_prefix(prefix, &filter) ?: count(&filter.flow);
 }
 
 static void test_flows(void)
 {
-	struct flow_filter address = {.has_address = true}, prefix = {.has_address = true};
-	struct flow_filter own = {.has_address = true};
+	_cleanup_filter_ struct filter address = {};
 	struct flow_filter none = {}, tcp = {.protocol = 6}, https = {.port = 443};
 	struct tally tally = {};
 
-	prefix_parse("10.1.3.7", &address.address, &address.prefix_bits);
-	prefix_parse("10.1.2.0/24", &prefix.address, &prefix.prefix_bits);
-	prefix_parse("10.0.0.1", &own.address, &own.prefix_bits);
+	read_prefix("10.1.3.7", &address);
 	check(view_flows(instance, VPORT, NULL, count_flow, &tally) == 0 &&
 		      tally.flows == ESTABLISHED + 2 && tally.half_open == 1,
 	      "every live flow is seen once; dead and expired ones are not");
 	check(count(&none) == ESTABLISHED + 2, "a zeroed filter is every flow");
 	check(count(&tcp) == ESTABLISHED + 1, "a filter by protocol");
-	check(count(&address) == 1, "a filter by address");
-	check(count(&prefix) == 256, "a filter by prefix");
-	check(count(&own) == ESTABLISHED + 2, "an address is that of either end");
+	check(count(&address.flow) == 1, "a filter by address");
+	check(count_in("10.1.2.0/24") == 256, "a filter by prefix");
+	check(count_in("10.0.0.1") == ESTABLISHED + 2, "an address is that of either end");
 	check(count_in("0.0.0.0/0") == ESTABLISHED + 2, "0.0.0.0/0 is all of IPv4");
 	check(count_in("::/0") == 0 && count_in("::/1") == 0 && count_in("::/64") == 0 &&
 		      count_in("::/80") == 0 && count_in("::fffe:0:0/95") == 0,
@@ -462,7 +466,7 @@ static void test_flows(void)
 	check(view_flows(instance, VPORT, NULL, count_flow, &tally) == 77 && tally.flows == 3,
 	      "the walk ends when asked to");
 	tally = (struct tally){};
-	view_flows(instance, VPORT, &address, count_flow, &tally);
+	view_flows(instance, VPORT, &address.flow, count_flow, &tally);
 	check(tally.age_ms >= 8000 && tally.age_ms < 60000 && tally.idle_ms >= 2000 &&
 		      tally.age_ms - tally.idle_ms >= 5990 && tally.age_ms - tally.idle_ms <= 6010,
 	      "age and idle time are of the monotonic clock");

@@ -141,13 +141,7 @@ static const struct answer {
 	void (*run)(struct syncd *d, struct peer_request *peer);
 	bool operators_only; /* only for hosts whose certificate has that role */
 } answers[] = {
-	{.what = "flow-find", .run = answer_by_dfwd},
-	{.what = "flow-kill", .run = answer_by_dfwd, .operators_only = true},
-	{.what = "rules", .run = answer_by_dfwd},
-	{.what = "drops", .run = answer_by_dfwd},
-	{.what = "counters", .run = answer_by_dfwd},
 	{.what = "trace", .run = answer_by_dfwd},
-	{.what = "drift", .run = answer_by_dfwd},
 	{.what = "stage-part", .run = answer_by_dfwd, .operators_only = true},
 	{.what = "stage-discard", .run = answer_by_dfwd, .operators_only = true},
 };

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the rule names that `flow list` shows: their generation, and how often policy texts are
  * read for them. */
-#include "ctl/commands/rule_names.c"
+#define policy_enforced counted_policy
+#include "api/ops/rule_names.c"
 
 #include <errno.h>
 
+#include "api/model/bundle.h"
 #include "check.h"
 
 #define INSTANCE "unit-rule-names" /* does not exist, so the kernel knows no rules */
@@ -23,25 +25,29 @@ static const char *const texts[GENERATIONS] = {
 static unsigned int times_read[GENERATIONS];
 
 /* Replaces the function that reads dfwd's saved policies. */
-int bundle_saved(const char *instance, unsigned int generation, json_t **bundle)
+struct policy *counted_policy(const char *instance, unsigned int generation)
 {
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "p", "files",
+						  "name", "p", "text", texts[generation]);
+	struct policy *policy = NULL;
+
 	(void)instance;
 	times_read[generation]++;
-	if (!texts[generation])
-		return -ENOENT;
-	*bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "p", "files", "name", "p", "text",
-			    texts[generation]);
-	return 0;
+	bundle_parse(bundle, &policy, &errors);
+	return policy;
 }
+
+static const char *vport = "web1";
 
 static const char *name_of(struct rule_names *names, const char *rule, unsigned int generation)
 {
-	return rule_name(names, policy_rule_id("t", rule), generation);
+	return rule_name(names, vport, policy_rule_id("t", rule), generation);
 }
 
 static bool is_id(const char *name, const char *rule)
 {
-	char id[ID_TEXT_LEN];
+	char id[RULE_ID_TEXT_LEN];
 
 	snprintf(id, sizeof(id), "#%08x", policy_rule_id("t", rule));
 	return strcmp(name, id) == 0;
@@ -58,15 +64,14 @@ static void ask_all(struct rule_names *names)
 
 int main(void)
 {
-	struct rule_names *names = rule_names_new(INSTANCE);
+	struct rule_names *names = &(struct rule_names){.instance = INSTANCE};
 
-	rule_names_of(names, "web1");
 	TEST("a rule has the name it had in its flow's generation; an unknown rule shows its id")
 	ask_all(names);
 	TEST("flows of several generations, by turns and of several vports, read each text once")
 	{
 		for (int port = 0; port < 3; port++) {
-			rule_names_of(names, port % 2 ? "web1" : "web2");
+			vport = port % 2 ? "web1" : "web2";
 			ask_all(names);
 			ask_all(names);
 		}
@@ -79,7 +84,7 @@ int main(void)
 		CHECK(times_read[GENERATION_DAMAGED] == 1);
 	}
 	TEST("names that two generations share are stored once")
-	CHECK(names->previous.nr == 3);
-	rule_names_free(names);
+	CHECK(json_object_size(names->names) == 3);
+	rule_names_close(names);
 	return check_done();
 }

@@ -4,13 +4,12 @@
 #include <string.h>
 
 #include "addr.h"
-#include "ctl/cli/instance.h"
-#include "json.h"
 #include "api/model/vport.h"
-#include "ctl/cli/output.h"
-#include "uuid.h"
 #include "api/pins/view_pins.h"
-#include "vport.h"
+#include "instance.h"
+#include "operation.h"
+#include "uuid.h"
+#include "vport_view.h"
 
 /* Returns {name: vport}, because callers look up thousands of vports. */
 static json_t *index_by_name(const json_t *list)
@@ -24,23 +23,22 @@ static json_t *index_by_name(const json_t *list)
 	return named;
 }
 
-enum exit_status vports_stored(const struct invocation *call, json_t **stored)
+int vports_stored(const char *instance, json_t **stored)
 {
 	_cleanup_json_ json_t *file = NULL;
-	int r = state_json(call->instance, "vports.json", &file);
+	int r = state_json(instance, "vports.json", &file);
 
 	/* dfwd adds a vport to the file in place, and may have done so just now. */
 	if (r == -EBADMSG)
-		r = state_json(call->instance, "vports.json", &file);
+		r = state_json(instance, "vports.json", &file);
 	if (r < 0 && r != -ENOENT)
-		return state_json_or_complain(call, "vports.json", "", &file);
-	if (r == 0 && !json_is_array(json_object_get(file, "vports"))) {
-		complain("vports.json of instance '%s' is damaged: it has no list of vports",
-			 call->instance);
-		return EXIT_FAILED;
-	}
+		return state_json_or_fail(instance, "vports.json", "", &file);
+	if (r == 0 && !json_is_array(json_object_get(file, "vports")))
+		return fail(-EIO,
+			    "vports.json of instance '%s' is damaged: it has no list of vports",
+			    instance);
 	*stored = index_by_name(json_object_get(file, "vports"));
-	return *stored ? EXIT_DONE : no_memory();
+	return *stored ? 0 : -ENOMEM;
 }
 
 int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
@@ -59,25 +57,50 @@ int vport_read(struct device_probe *probe, const char *name, const json_t *store
 	return 0;
 }
 
-const char *vport_state_text(const struct shown_vport *vport, enum color *color)
+int vports_each_shown(const char *instance, const json_t *stored,
+		      int (*each)(const struct shown_vport *vport, void *data), void *data)
 {
-	*color = COLOR_RED;
+	_cleanup_probe_ struct device_probe probe = {};
+	_cleanup_json_ json_t *names = json_array();
+	struct shown_vport vport;
+	char **kernel = NULL;
+	const json_t *entry;
+	const char *name;
+	size_t i, nr = 0;
+	int r = view_vports(instance, &kernel, &nr);
+
+	/* After boot and before dfwd, a vport is on disk only. */
+	if (r < 0 && (r != -ENOENT || !bpffs_mounted() || !instance_exists(instance)))
+		return r;
+	for (i = 0; i < nr; i++)
+		if (!json_object_get(stored, kernel[i]))
+			json_array_append_new(names, json_pack("{s:s}", "name", kernel[i]));
+	names_free(kernel, nr);
+	json_object_foreach ((json_t *)stored, name, entry)
+		json_array_append(names, (json_t *)entry);
+	r = json_sort_by(names, "name");
+	device_probe_open(&probe, instance);
+	json_array_foreach (names, i, entry) {
+		r = r ?: vport_read(&probe, json_text(entry, "name"), stored, &vport);
+		r = r == -ENOENT ? 0 : r ?: each(&vport, data);
+	}
+	return r;
+}
+
+const char *vport_state_text(const struct shown_vport *vport)
+{
 	if (vport->device.state == DEVICE_OPEN)
 		return "open";
 	if (vport->device.state == DEVICE_BLOCKED)
 		return "shut";
-	*color = COLOR_YELLOW;
 	if (!vport->realised)
 		return "not realised";
 	if (vport->device.state == DEVICE_ABSENT)
 		return "no device";
-	if (!vport_ready(vport)) {
-		*color = COLOR_RED;
+	if (!vport_ready(vport))
 		return "no policy";
-	}
 	if (vport_held(vport))
 		return "moving";
-	*color = COLOR_GREEN;
 	return "enforcing";
 }
 
@@ -256,11 +279,10 @@ static void add_kernel(json_t *json, const struct shown_vport *vport)
 		{"graves_lost", (json_int_t)view->state.graves_lost},
 		{"flows_unreported", (json_int_t)view->state.flows_unreported},
 	};
-	enum color color;
 
 	json_object_set_new(json, "attached", json_boolean(vport->device.state == DEVICE_FILTERED));
 	json_object_set_new(json, "open", json_pack("s?", open_reason_name(vport->device.open)));
-	json_object_set_new(json, "state", json_string(vport_state_text(vport, &color)));
+	json_object_set_new(json, "state", json_string(vport_state_text(vport)));
 	json_object_set_new(json, "ready", json_boolean(vport_ready(vport)));
 	json_object_set_new(json, "held", json_boolean(vport_held(vport)));
 	json_object_set_new(json, "adopts", json_boolean(vport_adopts_seconds(vport) > 0));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFWCTL_ADVICE_H
-#define DFWCTL_ADVICE_H
+#ifndef DFW_ADVICE_H
+#define DFW_ADVICE_H
 
 #include <jansson.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFWCTL_REASONS_H
-#define DFWCTL_REASONS_H
+#ifndef DFW_REASONS_H
+#define DFW_REASONS_H
 
 #include <dfw/reason.h>
 

@@ -8,7 +8,7 @@
 #include "advice.h"
 #include "json.h"
 #include "policy/policy.h"
-#include "reasons.h"
+#include "api/model/reasons.h"
 #include "util.h"
 
 #define TEXT_LEN 64

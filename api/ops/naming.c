@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "naming.h"
+
+#include "addr.h"
+#include "api/model/bundle.h"
+#include "instance.h"
+#include "json.h"
+#include "log.h"
+#include "policy/language/model.h"
+#include "policy/language/words.h"
+
+#define PORT_KEY_LEN (MODEL_MAX_NAME + 2)
+
+void naming_close(struct naming *naming)
+{
+	json_decref(naming->vports);
+	json_decref(naming->services);
+}
+
+/* ---- Vports ---------------------------------------------------------------------------------- */
+
+int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
+		      void *data)
+{
+	static const char *const files[] = {"vports.json", "remote-vports.json"};
+	int r = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(files) && r == 0; i++) {
+		_cleanup_json_ json_t *file = NULL;
+		const json_t *entry;
+		size_t k;
+
+		r = state_json(instance, files[i], &file);
+		/* dfwd adds a vport to its file in place, and may have done so just now. */
+		if (r == -EBADMSG)
+			r = state_json(instance, files[i], &file);
+		if (r == -ENOENT)
+			r = 0;
+		json_array_foreach (json_object_get(file, "vports"), k, entry) {
+			_cleanup_spec_ struct vport_spec *spec = NULL;
+
+			if (r == 0 && !json_is_true(json_object_get(entry, "ended")) &&
+			    spec_from_json(entry, &spec) == 0)
+				r = each(spec, data);
+		}
+	}
+	return r;
+}
+
+/* Enters the vport's addresses. An address of two vports gets null. */
+static int name_addresses(const struct vport_spec *spec, void *vports)
+{
+	char text[ADDR_TEXT_LEN];
+
+	for (size_t i = 0; i < spec->nr_addresses; i++) {
+		const json_t *known =
+			json_object_get(vports, addr_format(&spec->addresses[i], text));
+
+		if (!known)
+			json_object_set_new(vports, text, json_string(spec->name));
+		else if (strcmp(json_text_or(vports, text, ""), spec->name) != 0)
+			json_object_set_new(vports, text, json_null());
+	}
+	return 0;
+}
+
+const char *naming_address(struct naming *naming, const char *address)
+{
+	if (!naming->vports) {
+		naming->vports = json_object();
+		naming_each_vport(naming->instance, name_addresses, naming->vports);
+	}
+	return json_text(naming->vports, address);
+}
+
+/* ---- Services -------------------------------------------------------------------------------- */
+
+/* Parses a policy of one text. Returns as bundle_parse() does. */
+static int parse_one_text(const char *text, struct policy **policy, struct policy_errors *errors)
+{
+	_cleanup_json_ json_t *bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "service",
+						  "files", "name", "service", "text", text);
+
+	return bundle_parse(bundle, policy, errors);
+}
+
+int naming_service(const char *instance, const char *text, struct policy **service)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *active = policy_enforced(instance, 0);
+	_cleanup_free_ char *before = NULL, *all = NULL;
+	int r = active ? policy_to_text(active, &before) : 0;
+
+	if (r < 0 ||
+	    asprintf(&all, "%s\ntier " SERVICE_TIER " {\n\tit: allow in service %s%s\n}\n",
+		     before ?: "", text[strspn(text, "0123456789")] ? "" : "tcp ", text) < 0)
+		return -ENOMEM;
+	r = !text[0] || strpbrk(text, "{}#\n") ? -EINVAL : parse_one_text(all, service, &errors);
+	if (r == 0 || r == -ENOMEM)
+		return r;
+	return fail(-EINVAL, "\"%s\" is not a service%s%s", text, errors.nr ? ": " : "",
+		    errors.nr ? errors.list[0].text : "");
+}
+
+/* Enters the single ports of the policy's services. The first name of a port stays. */
+static void name_ports(const struct policy *policy, bool built_in, json_t *services)
+{
+	static const char *const protocols[] = {
+		[PORTS_TCP] = "tcp", [PORTS_UDP] = "udp", [PORTS_SCTP] = "sctp"};
+	char key[PORT_KEY_LEN];
+
+	for (size_t i = 0; policy && i < policy->services.nr; i++) {
+		const struct service *service = policy->services.items[i];
+
+		/* A service of the policy hides the built-in one of its name. */
+		snprintf(key, sizeof(key), "=%s", service->name);
+		if (service->built_in != built_in || json_object_get(services, key))
+			continue;
+		json_object_set_new(services, key, json_null());
+		for (size_t k = 0; k < PORT_PROTOCOLS && service->traffic.any_source; k++) {
+			const struct range_list *ports = &service->traffic.ports[k].destinations;
+
+			if (ports->nr != 1 || ports->items[0].low != ports->items[0].high)
+				continue;
+			snprintf(key, sizeof(key), "%s %u", protocols[k], ports->items[0].low);
+			if (!json_object_get(services, key))
+				json_object_set_new(services, key, json_string(service->name));
+		}
+	}
+}
+
+/* Returns a policy that uses each built-in service, or NULL without memory. */
+static struct policy *built_in_policy(void)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_free_ char *text = NULL;
+	struct policy *policy = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&text, &bytes);
+
+	if (!out)
+		return NULL;
+	fputs("tier all {\n", out);
+	for (size_t i = 0; built_in_services[i].name; i++)
+		fprintf(out, "r%zu: allow service %s\n", i, built_in_services[i].name);
+	fputs("}\n", out);
+	if (fclose(out) == 0)
+		parse_one_text(text, &policy, &errors);
+	return policy;
+}
+
+const char *naming_port(struct naming *naming, const char *protocol, json_int_t port)
+{
+	char key[PORT_KEY_LEN];
+
+	if (!protocol || !port)
+		return NULL;
+	if (!naming->services) {
+		_cleanup_policy_ struct policy *active = policy_enforced(naming->instance, 0);
+		_cleanup_policy_ struct policy *built_in = built_in_policy();
+
+		naming->services = json_object();
+		name_ports(active, false, naming->services);
+		name_ports(built_in, true, naming->services);
+	}
+	snprintf(key, sizeof(key), "%s %" JSON_INTEGER_FORMAT, protocol, port);
+	return json_text(naming->services, key);
+}
+
+void naming_add(struct naming *naming, json_t *item)
+{
+	const char *const names[][2] = {
+		{"src_name", naming_address(naming, json_text(item, "src"))},
+		{"dst_name", naming_address(naming, json_text(item, "dst"))},
+		{"service",
+		 naming_port(naming, json_text(item, "proto"), json_number(item, "dport"))},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		if (names[i][1])
+			json_object_set_new(item, names[i][0], json_string(names[i][1]));
+}

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_NAMING_H
+#define DFW_NAMING_H
+
+/* Names of VMs and services, for addresses and ports. They come from the state directory, so no
+ * daemon is needed. */
+
+#include <jansson.h>
+
+#include "api/model/vport.h"
+#include "operation.h"
+
+/* For the rows of operations that call naming_add(). */
+#define NUMERIC_ARGUMENT {"numeric", IS_BOOLEAN, "leave out the names of vports and services"}
+/* clang-format off */
+#define NAME_FIELDS                                                             \
+	{"src_name", IS_STRING, "the vport that has the address src, see NAMES"}, \
+	{"dst_name", IS_STRING, "the vport that has the address dst"},            \
+	{"service", IS_STRING, "the service that has the port dport"}
+/* clang-format on */
+
+/* Set `instance` and zero the rest. The names are read at their first use. */
+struct naming {
+	const char *instance;
+	json_t *vports;	  /* by address */
+	json_t *services; /* by "tcp 443" */
+};
+
+/* Frees the names that were read. */
+void naming_close(struct naming *naming);
+#define _cleanup_naming_ _cleanup_(naming_close)
+
+/* Returns the vport, of any host, that alone has the address. NULL: there is none. */
+const char *naming_address(struct naming *naming, const char *address);
+
+/* Returns the service whose only port of the protocol ("tcp") is `port`, so that the name hides
+ * nothing. The policy's services come before the built-in ones. NULL: there is none. */
+const char *naming_port(struct naming *naming, const char *protocol, json_int_t port);
+
+/* Adds "src_name", "dst_name" and "service" to an object with "proto", "src", "dst" and "dport".
+ * A member is left out if there is no name for it. */
+void naming_add(struct naming *naming, json_t *item);
+
+/* Calls `each` for the vports of all hosts, this host's first. Stops at a nonzero result and
+ * returns it. Returns the errors of state_json(), too. */
+int naming_each_vport(const char *instance, int (*each)(const struct vport_spec *spec, void *data),
+		      void *data);
+
+/* Parses a service as a rule has it: "https", "tcp 5432", or a name of the active policy. A number
+ * alone is a TCP port. *service is a policy whose rule SERVICE_RULE has that service. Returns 0,
+ * -ENOMEM, or -EINVAL by fail(). */
+int naming_service(const char *instance, const char *text, struct policy **service);
+#define SERVICE_TIER "service-asked"
+#define SERVICE_RULE policy_rule_id(SERVICE_TIER, "it")
+
+#endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_RULE_NAMES_H
+#define DFW_RULE_NAMES_H
+
+/* Looks up rule names by stable id: first in the vport's rules in the kernel, then in the saved
+ * policy of the flow's generation. Each saved policy is read only once, because one with thousands
+ * of groups is slow to parse. */
+
+#include <stdint.h>
+
+#include <jansson.h>
+
+#define RULE_ID_TEXT_LEN 16
+
+/* Set `instance` and zero the rest. An id is a hash of the name, so one list serves all vports and
+ * generations. */
+struct rule_names {
+	const char *instance;
+	json_t *names; /* by "#" and the id in hex */
+	json_t *read;  /* the vports and generations that were read */
+	char id[RULE_ID_TEXT_LEN];
+};
+
+/* Frees the names that were read. */
+void rule_names_close(struct rule_names *names);
+
+/* Returns "tier/name", or "#" and the id in hex if nothing knows it. Valid until the next call. */
+const char *rule_name(struct rule_names *names, const char *vport, uint32_t id,
+		      uint32_t generation);
+
+#endif

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: GPL-2.0
+/* status and drift. */
+#include "api/control/request.h"
+#include "api/pins/view_pins.h"
+#include "instance.h"
+#include "operation.h"
+#include "vport_view.h"
+
+#define POLL_MS	      100
+#define NAMED_AT_MOST 5
+
+/* Counts the vport's device in the status. */
+static int count_device(const struct shown_vport *vport, void *status)
+{
+	const struct view_device *device = &vport->device;
+	const bool open = device->state == DEVICE_OPEN;
+
+	if (device->state == DEVICE_FILTERED)
+		json_object_set_new(status, "attached",
+				    json_integer(json_number(status, "attached") + 1));
+	else if (device->state != DEVICE_ABSENT)
+		json_array_append_new(json_object_get(status, open ? "open" : "shut"),
+				      json_pack("{s:s, s:s?, s:s*, s:s*}", "vport", vport->name,
+						"dev", json_text(vport->stored, "dev"), "reason",
+						open_reason_name(device->open), "why",
+						open_reason_text(device->open)));
+	return 0;
+}
+
+/* Sets "attached", "open" and "shut" from the devices themselves. Returns as in view.h. */
+static int status_read_back(const char *instance, json_t *status)
+{
+	_cleanup_json_ json_t *stored = NULL;
+	int r;
+
+	/* The kernel's vports can be examined even if the file is damaged. */
+	vports_stored(instance, &stored);
+	json_object_update_new(status,
+			       json_pack("{s:i, s:[], s:[]}", "attached", 0, "open", "shut"));
+	r = vports_each_shown(instance, stored, count_device, status);
+	return r == -ENOENT ? 0 : r;
+}
+
+/* Says that dfwd does not run, whether the kernel enforces a policy, and which vports are open. */
+static int dfwd_dead_fail(const char *instance)
+{
+	const int r = -ECONNREFUSED;
+	_cleanup_json_ json_t *status = json_object();
+	_cleanup_free_ char *refusal = refusal_fail(instance, r) ? strdup(failure_text(r)) : NULL;
+	struct dfw_revision revision;
+	struct dfw_layout layout;
+	const json_t *vport;
+	size_t i;
+
+	status_read_back(instance, status);
+	fail(r, "dfwd of instance '%s' does not run", instance);
+	if (view_active(instance, &layout, &revision) == 0)
+		fail(r, "%s; the kernel goes on enforcing policy generation %u", failure_text(r),
+		     revision.generation);
+	if (refusal)
+		fail(r, "%s\n%s", failure_text(r), refusal);
+	json_array_foreach (json_object_get(status, "open"), i, vport) {
+		if (i == NAMED_AT_MOST)
+			return fail(
+				r, "%s\n%zu vports are open: `dfwctl vport list --local` names all",
+				failure_text(r), json_array_size(json_object_get(status, "open")));
+		fail(r, "%s\nvport %s is open: %s", failure_text(r), json_text(vport, "vport"),
+		     json_text(vport, "why"));
+	}
+	return r;
+}
+
+/* Asks this host's dfwd until it is ready, or "wait_ms" are over. The last answer counts. */
+static int read_host_status(const struct dfw_context *context, const json_t *arguments,
+			    json_t **result)
+{
+	const uint64_t end = monotonic_ns() + (uint64_t)json_number(arguments, "wait_ms") * 1000000;
+	const char *instance = context->instance;
+	int r;
+
+	while ((r = daemon_call(context, DFWD, "status", NULL, result)) != -EPERM &&
+	       !json_is_true(json_object_get(*result, "ready")) && monotonic_ns() < end) {
+		json_decref(TAKE_PTR(*result));
+		json_object_del(context->reply, "daemon");
+		sleep_ms(POLL_MS);
+	}
+	if (r < 0)
+		return r == -ECONNREFUSED ? dfwd_dead_fail(instance) : r;
+	json_object_set_new(*result, "cluster",
+			    json_pack("s?", !in_cluster(instance) ? NULL
+					    : daemon_running(instance, DFWSYNCD)
+						    ? "member"
+						    : "dfwsyncd-dead"));
+	r = status_read_back(instance, *result);
+	return r < 0 ? pins_fail(instance, NULL, r) : 0;
+}
+
+static const struct field status_arguments[] = {
+	{"wait_ms", IS_INTEGER, "wait up to this long until dfwd is ready"},
+};
+
+static const struct field status_fields[] = {
+	{"instance", IS_STRING, "name of the instance"},
+	{"version", IS_STRING, "version of dfwd"},
+	{"pid", IS_INTEGER, "its process id"},
+	{"ready", IS_BOOLEAN, "true: dfwd has started, and its policy is in force"},
+	{"uptime_ms", IS_INTEGER, "time since dfwd started"},
+	{"generation", IS_INTEGER, "the policy generation in force, 0: none"},
+	{"trial_s", IS_INTEGER,
+	 "seconds until that policy is rolled back, unless it is confirmed; 0: it stays"},
+	{"revision", IS_INTEGER,
+	 "number of changes that came into force on this host: policies and vports"},
+	{"active_since_ms", IS_INTEGER, "time since the last of these changes"},
+	{"vports", IS_INTEGER, "number of vports"},
+	{"attached", IS_INTEGER, "number of vports whose device exists and is filtered"},
+	{"open", IS_ARRAY, "array of the vports that are open, see OPEN VPORTS"},
+	{"open[].vport", IS_STRING, "name of the vport"},
+	{"open[].dev", IS_STRING | OR_NULL, "its device"},
+	{"open[].reason", IS_STRING, "the reason, as a word"},
+	{"open[].why", IS_STRING, "the reason, in words"},
+	{"shut", IS_ARRAY,
+	 "array of the vports whose devices drop everything, since dfw cannot filter them"},
+	{"shut[].vport", IS_STRING, "name of the vport"},
+	{"shut[].dev", IS_STRING | OR_NULL, "its device"},
+	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
+	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
+	{"log_suppressed", IS_INTEGER, "number of log lines that the rate limit left out"},
+	{"changes_in_place", IS_INTEGER,
+	 "number of changes of groups and vports, since dfwd's start, that "
+	 "changed the tables in force"},
+	{"changes_staged", IS_INTEGER, "number of such changes that needed new tables"},
+	{"changes_no_room", IS_INTEGER,
+	 "number of staged changes that did not fit into the tables in force"},
+	{"dfwsyncd", IS_BOOLEAN, "true: dfwsyncd is running and connected"},
+	{"cluster", IS_STRING | OR_NULL,
+	 "\"member\"; \"dfwsyncd-dead\": the host is in a cluster, but its dfwsyncd does not run; "
+	 "null: it is in none"},
+	{"held", IS_ARRAY, "array of the vports that deny everything until a move has ended"},
+	{"held[].vport", IS_STRING, "name of the vport"},
+	{"held[].ms", IS_INTEGER | OR_NULL,
+	 "how long it has been held; null: it was held before dfwd started"},
+	{"held[].why", IS_STRING, "the reason, in words"},
+	{"guards", IS_ARRAY, "array of the guards, see GUARDS"},
+	{"guards[].name", IS_STRING, "its bridge or device, or a pattern"},
+	{"guards[].kind", IS_STRING, "\"bridge\", \"openvswitch\" or \"routed\""},
+	{"guards[].exists", IS_BOOLEAN, "true: a device has such a name"},
+	{"guards[].trust", IS_ARRAY, "array of the names and patterns that it trusts"},
+	{"guards[].fault", IS_STRING | OR_NULL,
+	 "why it has no effect, or shuts the host's own device; null: it works"},
+	{"guard_drops", IS_OBJECT,
+	 "an object with the packets that guards have dropped, by their kind"},
+	{"unguarded", IS_ARRAY,
+	 "array of the guests' devices that have no vport and are not trusted"},
+	{"unguarded[].device", IS_STRING, "name of the device"},
+	{"unguarded[].on", IS_STRING,
+	 "only without a Linux bridge: openvswitch, socket (another switch in "
+	 "user space), macvtap or routed"},
+	{"unguarded[].bridge", IS_STRING, "name of its Linux bridge; empty: it has none"},
+	{"unguarded[].shut", IS_BOOLEAN, "true: a guard drops all frames from and to the device"},
+};
+
+static const struct field drift_fields[] = {
+	{"host", IS_STRING, "the host, in a cluster"},
+	{"generation", IS_INTEGER, "its active policy generation"},
+	{"object", IS_STRING | OR_NULL, "the hash of that policy"},
+	{"vports", IS_INTEGER, "number of its vports"},
+	{"hash", IS_STRING, "the hash of the rules and tables in the kernel"},
+	{"wanted", IS_STRING, "the hash that the policy requires"},
+	{"drifted[].vport", IS_STRING, "a vport that differs from the policy"},
+	{"drifted[].what", IS_STRING, "the difference"},
+};
+
+const struct operation operation_status = {
+	.name = "dfwd-status",
+	.request = "status",
+	.asker = ANY_HOST,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_host_status = {
+	.name = "status",
+	.help = "whether this host's daemons run, and which policy is active",
+	ARGUMENTS(status_arguments),
+	.returns = "An object with the fields below. With --drift, an array with one object per "
+		   "host: host, generation, object (the policy's hash), vports, hash (of the rules "
+		   "and tables in the kernel), wanted (the hash that the policy requires) and "
+		   "drifted (an array of objects with the keys \"vport\" and \"what\").",
+	RESULT(status_fields),
+	.run = read_host_status,
+};
+
+const struct operation operation_drift = {
+	.name = "drift",
+	.help = "compare the kernel of each host with the policy",
+	.returns = "An array with an object for each host:",
+	.returns_array = true,
+	RESULT(drift_fields),
+	.route = ROUTE_ALL,
+	.asker = ANY_HOST,
+	.runner = IN_DFWD,
+	.merge = merge_by_host,
+};

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_VPORT_VIEW_H
+#define DFW_VPORT_VIEW_H
+
+/* A vport of this host, read from the kernel, its device and dfwd's file. */
+
+#include <jansson.h>
+
+#include "api/pins/view.h"
+#include "api/pins/view_device.h"
+
+/* A vport: as dfwd keeps it on disk, and as the kernel has it. One of the two may be missing. */
+struct shown_vport {
+	const char *name;
+	const json_t *stored; /* borrowed */
+	struct view_vport view;
+	struct view_device device;
+	bool realised; /* `view` is valid */
+};
+
+/* The vports of vports.json by their names; none when there is no such file. 0 or fail(). */
+int vports_stored(const char *instance, json_t **stored);
+
+/* Looks up a vport in the kernel and in `stored`, which must outlive *vport. -ENOENT: it is in
+ * neither, or no bpffs is mounted. */
+int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
+	       struct shown_vport *vport);
+
+/* A policy is realised for it. */
+bool vport_ready(const struct shown_vport *vport);
+
+/* It denies everything until a move has ended. */
+bool vport_held(const struct shown_vport *vport);
+/* Seconds for which the vport still picks up connections older than itself. */
+json_int_t vport_adopts_seconds(const struct shown_vport *vport);
+
+/* "enforcing", "no policy", ... as `vport list` prints it. */
+const char *vport_state_text(const struct shown_vport *vport);
+
+/* Returns the object that `vport show -j` prints. */
+json_t *vport_json(const struct shown_vport *vport);
+
+/* Calls `each` for the vports of this host, in the kernel or in `stored`, by name. `each` returns
+ * 0 or a negative errno. Returns 0, or the first error: see view.h. */
+int vports_each_shown(const char *instance, const json_t *stored,
+		      int (*each)(const struct shown_vport *vport, void *data), void *data);
+
+#endif

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: GPL-2.0
+#include "columns.h"
+
+const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN])
+{
+	const bool source = strcmp(end, "src") == 0;
+	const char *name = json_text(item, source ? "src_name" : "dst_name");
+	const char *address = name ?: json_text_or(item, end, "-");
+	const char *service = source ? NULL : json_text(item, "service");
+	const json_int_t port = json_number(item, source ? "sport" : "dport");
+	char number[24];
+
+	snprintf(number, sizeof(number), "%" JSON_INTEGER_FORMAT, port);
+	if (!port)
+		snprintf(text, END_TEXT_LEN, "%s", address);
+	else
+		snprintf(text, END_TEXT_LEN, strchr(address, ':') ? "[%s]:%s" : "%s:%s", address,
+			 service ?: number);
+	return text;
+}
+
+void cell_end(struct table *table, const json_t *row, const char *key)
+{
+	char text[END_TEXT_LEN];
+
+	table_cell(table, COLOR_NONE, "%s", end_text(row, key, text));
+}
+
+void cell_text(struct table *table, const json_t *row, const char *key)
+{
+	const char *text = json_text_or(row, key, "");
+
+	table_cell(table, COLOR_NONE, "%s", text[0] ? text : "-");
+}
+
+void cell_bold(struct table *table, const json_t *row, const char *key)
+{
+	table_cell(table, COLOR_BOLD, "%s", json_text_or(row, key, "-"));
+}
+
+void cell_action(struct table *table, const json_t *row, const char *key)
+{
+	const char *action = json_text_or(row, key, "-");
+
+	table_cell(table, action_color(action), "%s", action);
+}
+
+void cell_number(struct table *table, const json_t *row, const char *key)
+{
+	if (json_is_integer(json_object_get(row, key)))
+		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(row, key));
+	else
+		table_cell(table, COLOR_NONE, "-");
+}
+
+void cell_quantity(struct table *table, const json_t *row, const char *key)
+{
+	char text[QUANTITY_TEXT_LEN];
+
+	table_cell(table, COLOR_NONE, "%s", quantity_text((uint64_t)json_number(row, key), text));
+}
+
+void cell_duration(struct table *table, const json_t *row, const char *key)
+{
+	const json_t *ms = json_object_get(row, key);
+	char text[DURATION_TEXT_LEN];
+
+	table_cell(table, COLOR_NONE, "%s",
+		   duration_text(json_is_integer(ms) ? json_integer_value(ms) : -1, text));
+}
+
+static bool column_is_shown(const struct json_column *column, const struct rows *rows)
+{
+	return strcmp(column->header, "HOST") != 0 || rows->hosts;
+}
+
+/* Makes the table when its first row is known, which may be NULL. */
+static void rows_begin(struct rows *rows, const json_t *first)
+{
+	size_t nr = 0;
+
+	rows->hosts = json_text(first, "host");
+	for (const struct json_column *column = rows->columns; column->header; column++)
+		if (column_is_shown(column, rows))
+			rows->heads[nr++] = (struct column){column->header, column->right};
+	rows->table = table_new(rows->heads, nr, rows->call->color);
+}
+
+int print_row_of(json_t *row, void *data)
+{
+	struct rows *rows = data;
+
+	if (rows->call->json) {
+		json_stream_add(&rows->stream, json_incref(row));
+		return rows->stream.failed;
+	}
+	if (!rows->heads[0].header)
+		rows_begin(rows, row);
+	for (const struct json_column *column = rows->columns; rows->table && column->header;
+	     column++)
+		if (column_is_shown(column, rows))
+			column->cell(rows->table, row, column->key);
+	return !rows->table || ferror(stdout);
+}
+
+enum exit_status rows_end(struct rows *rows)
+{
+	_cleanup_table_ struct table *table = NULL;
+
+	if (rows->call->json)
+		return json_stream_end(&rows->stream);
+	if (!rows->heads[0].header)
+		rows_begin(rows, NULL);
+	table = rows->table;
+	return table ? finish_table(table) : no_memory();
+}
+
+enum exit_status print_rows_of(const struct invocation *call, const struct json_column *columns,
+			       const json_t *array)
+{
+	struct rows rows = {.call = call, .columns = columns};
+	json_t *row;
+	size_t i;
+
+	json_array_foreach (array, i, row)
+		print_row_of(row, &rows);
+	return rows_end(&rows);
+}

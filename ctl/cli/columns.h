@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFWCTL_COLUMNS_H
+#define DFWCTL_COLUMNS_H
+
+/* Prints the objects of a result as a table, a row each. Any member may be missing. */
+
+#include "json.h"
+#include "output.h"
+
+/* Adds the cell for the member `key` of the row. */
+typedef void cell_printer(struct table *table, const json_t *row, const char *key);
+cell_printer cell_text, cell_bold, cell_number, cell_quantity, cell_duration, cell_action;
+cell_printer cell_end; /* "src" or "dst", see end_text() */
+
+struct json_column {
+	const char *header; /* NULL ends the columns */
+	const char *key;
+	cell_printer *cell;
+	bool right; /* numbers */
+};
+/* The column is left out if the first row has no host, as outside a cluster. */
+#define HOST_COLUMN			{"HOST", "host", cell_text, false}
+#define TEXT_COLUMN(header, key)	{header, key, cell_text, false}
+#define LEFT_COLUMN(header, key, cell)	{header, key, cell, false}
+#define RIGHT_COLUMN(header, key, cell) {header, key, cell, true}
+
+#define MAX_COLUMNS 16
+
+/* Rows that are printed as they come, as a table or with -j as an array. Zero all but the first two
+ * members. */
+struct rows {
+	const struct invocation *call;
+	const struct json_column *columns;
+	struct column heads[MAX_COLUMNS];
+	bool hosts;
+	struct table *table;
+	struct json_stream stream;
+};
+
+/* Prints a row of the struct rows `rows`. Returns 1 if the output has failed, as dfw_context's
+ * `each` does. */
+int print_row_of(json_t *row, void *rows);
+/* Prints the rest, and frees the table. */
+enum exit_status rows_end(struct rows *rows);
+/* Prints a whole array. */
+enum exit_status print_rows_of(const struct invocation *call, const struct json_column *columns,
+			       const json_t *array);
+
+#define END_TEXT_LEN 136
+/* Returns `text`: the end "src" or "dst" of a flow or a packet, by its names if it has them.
+ * "web1:38924", "db1:postgres", "[2001:db8::1]:80"; without a port, "10.0.0.1"; else "-". */
+const char *end_text(const json_t *item, const char *end, char text[END_TEXT_LEN]);
+
+#endif
