@@ -196,7 +196,7 @@ static void print_unguarded(FILE *out, const char *instance)
 		nr += !json_is_true(json_object_get(device, "shut"));
 	if (list)
 		print_gauge(out, "dfw_unguarded_devices",
-			    "Devices of guests that have no vport, and that no guard shuts.", nr);
+			    "Devices of guests that have no vport, and that no guard blocks.", nr);
 }
 
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)
@@ -206,7 +206,7 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 	print_gauge(out, "dfw_daemon_running",
 		    "Whether dfwd runs. The kernel enforces the policy in either case.",
 		    daemon_running(instance, DFWD) > 0);
-	print_gauge(out, "dfw_policy_generation", "Number of the policy that is in force.",
+	print_gauge(out, "dfw_policy_generation", "Number of the active policy.",
 		    revision->generation);
 	print_head(out, "dfw_events_lost_total", "counter",
 		   "Events that were lost. Their flows and drops are missing from the exports.");

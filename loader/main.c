@@ -214,7 +214,7 @@ static int give_up(struct dfwd *d, int error, int *lock)
 	if (refused) {
 		/* Another start would fail alike. Units that wait for dfwd may start now. */
 		notify("READY=1\nSTATUS=The kernel refuses the datapath; vports without one are "
-		       "kept shut");
+		       "kept blocked");
 		early_block_stay(&d->early_block, d->signals);
 		notify("STOPPING=1");
 		return 0;

@@ -386,7 +386,7 @@ stays() {
 hooked() { [[ $(hook_of "$1") == "$2" ]] || because "$(ctl uplink list)"; }
 hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) | .hook'; }
 
-# ---- former builds -------------------------------------------------------------------------------
+# ---- earlier builds ------------------------------------------------------------------------------
 
 # build_of COMMIT [-O0]: builds the commit's daemons and dfwctl once, and prints their folder. -O0
 # takes a third of the time, and leaves the datapath as it is.

@@ -7,7 +7,7 @@
 #
 # A shape is a row of SHAPES and a function shape_NAME. The function starts from the plain host of
 # lib.sh without VMs, and may set the variables of defaults(). VMs 1 and 2 then get vports, and VM 3
-# gets none. A function also_NAME, if there is one, checks more while all that is in force.
+# gets none. A function also_NAME, if there is one, checks more while all that is active.
 #
 #   needs     functions has_X. The shape is skipped if one fails
 #   verdicts  whether dfw can filter there; if not, the vports must be listed as open
@@ -359,7 +359,7 @@ also_ovs() {
         not ovs_guards && nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard &&
         comes_again && start_slowly
 }
-# A port that dfwd has seen stays shut although the switch has lost its rules.
+# A port that dfwd has seen stays blocked although the switch has lost its rules.
 vswitchd_anew() {
     vswitchd_up && vsctl set bridge ovs0 other_config:anew=1 && not ovs_guards && shut
 }
@@ -515,7 +515,7 @@ comes_again() {
         probe shut "${VM[3]}" "$WIRE" "${OUTSIDE[@]}" &&
         { [[ $PLUG == on_ovs ]] || shut; } && filters
 }
-# counted KIND COMMAND..: the guard has dropped the four datagrams of shut()
+# counted KIND COMMAND..: the guard has dropped the four datagrams of blocked()
 counted() {
     local before
     before=$(ctl -j status | jq ".guard_drops.$1")
@@ -601,7 +601,7 @@ check_shape() {
     if [[ $guard == no ]]; then
         it "$title: a guard is refused" check_no_guard
     else
-        it "$title: the guard shuts a device without a vport" check_guard "$guard"
+        it "$title: the guard blocks a device without a vport" check_guard "$guard"
     fi
     [[ $(type -t "also_$name") != function ]] || it "$title: its own needs" "also_$name"
     [[ $verdicts == no ]] ||

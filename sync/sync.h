@@ -39,13 +39,13 @@ struct sync_config {
 	X(crowded, "hosts and registry entries beyond the limits, refused")                      \
 	X(fenced, "writes below the epoch, refused")                                             \
 	X(not_owner, "flows from a host that does not own the vport, refused")                   \
-	X(no_room, "frames refused for lack of room")                                            \
+	X(no_room, "frames refused for lack of space")                                           \
 	X(gaps, "frames that came too early")                                                    \
 	X(resyncs, "streams started or restarted")                                               \
 	X(stale_flows, "outdated changes of flows, refused")                                     \
 	X(shared, "flows made or changed by another member of a share group")                    \
-	X(tombstones_dropped, "tombstones dropped for lack of room during a pull")               \
-	X(flows_doubted, "flows from a buddy that may have ended already, not taken")            \
+	X(tombstones_dropped, "tombstones dropped for lack of space during a pull")              \
+	X(flows_doubted, "flows from a replica host that may have ended already, not taken")     \
 	X(buried, "killed flows that a member of a share group still reported, refused")         \
 	X(share_full, "members of a share group, or half-open flows, beyond the limits")         \
 	X(ledger_errors, "records that could not be written to disk")                            \

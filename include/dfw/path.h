@@ -225,7 +225,7 @@ enum dfw_way_kind {
 	X(MTU, mtu, "mtu", NORMAL, "longer than the MTU at the path's end")                        \
 	X(NO_XMIT, no_xmit, "no-xmit", NORMAL, "the device takes no frames from XDP; tc forwards") \
 	X(PIECES, pieces, "pieces", NORMAL, "the frame spans several buffers")                     \
-	X(NOT_READY, not_ready, "not-ready", NORMAL, "the vport has no realised policy yet")       \
+	X(NOT_READY, not_ready, "not-ready", NORMAL, "the vport has no active policy yet")         \
 	X(NOT_PLAIN, not_plain, "not-plain", NORMAL,                                               \
 	  "options, fragments, neither TCP nor UDP, an unchecked sum, ...: tc decides")            \
 	X(UNDECIDED, undecided, "undecided", NORMAL,                                               \

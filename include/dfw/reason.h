@@ -13,8 +13,8 @@
 	X(PASSED, passed, "passed", "forwarded", "no action is needed: the packet went on")        \
 	X(NO_VPORT, no_vport, "no-vport", "the device belongs to no vport",                        \
 	  "add a vport for the device; no action is needed if the device has just left its vport") \
-	X(NOT_READY, not_ready, "not-ready", "no policy is in force on the vport yet",             \
-	  "apply a policy; `dfwctl status` tells why none is in force")                            \
+	X(NOT_READY, not_ready, "not-ready", "the vport has no active policy yet",                 \
+	  "apply a policy; `dfwctl status` tells why none is active")                              \
 	X(RULE, rule, "rule", "a rule says drop",                                                  \
 	  "look at the rule in `dfwctl rules VPORT`; put an allow rule before it if the packet "   \
 	  "is wanted")                                                                             \
@@ -161,8 +161,8 @@
 	X(INTERNAL, internal, "internal",                                                          \
 	  "a map of the datapath is missing: a bug, or somebody removed it",                       \
 	  "restart dfwd, and report the fault")                                                    \
-	X(MOVING, moving, "moving", "the vport moves between hosts and is not in force here",      \
-	  "no action is needed: the vport comes into force when the move ends; `dfwctl status` "   \
+	X(MOVING, moving, "moving", "the vport moves between hosts and is not active here",        \
+	  "no action is needed: the vport becomes active when the move ends; `dfwctl status` "     \
 	  "lists moves that are stuck")
 
 enum dfw_reason {

@@ -71,7 +71,7 @@ enum guard_verdict bridge_guard_verdict(struct bridge_guard *guard, uint32_t ifi
 void bridge_guard_status(struct bridge_guard *guard, json_t *status);
 
 /* For guard_once.h, without bridge_guard_open(). The first returns 1 if a guarded bridge of Open
- * vSwitch has no rules, else 0. The second then brings all guards into force, and returns 0. Both
+ * vSwitch has no rules, else 0. The second then activates all guards, and returns 0. Both
  * may return a negative errno, logged. */
 int bridge_guard_lacks_rules(struct bridge_guard *guard);
 int bridge_guard_restore(struct bridge_guard *guard);

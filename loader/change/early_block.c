@@ -59,7 +59,7 @@ static void blocker_link(const struct link_event *event, void *data)
 						   event->ifindex, shutting->program);
 	early_block->blocked = true;
 	if (r < 0 && links_name(event->ifindex, name))
-		log_error("device %s: cannot be shut until it is enforced: %s", name,
+		log_error("device %s: cannot be blocked until it is enforced: %s", name,
 			  hooks_strerror(r));
 }
 
@@ -75,7 +75,7 @@ static void blocker_links(struct early_block *early_block, bool all)
 	pthread_mutex_unlock(&early_block->lock);
 	cleanup_close(&shutting.program);
 	if (r < 0)
-		log_error("cannot list the devices, to shut those of vports: %s", strerror(-r));
+		log_error("cannot list the devices, to block those of vports: %s", strerror(-r));
 }
 
 void early_block_catch_up(struct early_block *early_block)
@@ -117,7 +117,7 @@ int early_block_begin(struct early_block *early_block, bool configured)
 	early_block->stop = stop;
 	r = -pthread_create(&early_block->thread, NULL, run_early_block, early_block);
 	early_block->stop = r < 0 ? 0 : TAKE_FD(stop);
-	return r < 0 ? fail_errno(r, "cannot start the thread that shuts new devices") : 0;
+	return r < 0 ? fail_errno(r, "cannot start the thread that blocks new devices") : 0;
 }
 
 void early_block_end(struct early_block *early_block)
@@ -180,11 +180,11 @@ void early_block_leave_process(struct early_block *early_block, int signals, int
 	const pid_t child = file < 0 ? -1 : fork();
 
 	if (child < 0) {
-		log_warning("%s: %m; dfwd itself keeps running, only to shut new devices", path);
+		log_warning("%s: %m; dfwd itself keeps running, only to block new devices", path);
 		early_block_stay(early_block, signals);
 	} else if (child > 0) {
 		waitpid(child, NULL, 0); /* it forks again at once */
-		log_notice("a process remains and shuts new devices until dfwd starts; see %s",
+		log_notice("a process remains and blocks new devices until dfwd starts; see %s",
 			   path);
 	} else {
 		cleanup_close(lock);

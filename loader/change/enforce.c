@@ -195,7 +195,7 @@ int device_check_guest(const struct vports *vports, const char *name)
 	if (!why)
 		return 0;
 	return fail(-EINVAL,
-		    "dev: %s %s: as a vport it would shut out the host. If a VM really is behind "
+		    "dev: %s %s: as a vport it would lock out the host. If a VM really is behind "
 		    "the device, add --force",
 		    name, why);
 }

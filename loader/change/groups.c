@@ -193,7 +193,7 @@ int groups_change(struct realised *realised, const char *group, const struct gro
 
 	*changed = 0;
 	if (!realised->policy || !policy_group(realised->policy, group)) {
-		return fail(-EINVAL, "there is no group \"%s\" in the policy in force", group);
+		return fail(-EINVAL, "there is no group \"%s\" in the active policy", group);
 	}
 	r = select_prefixes(realised, group, prefixes, nr, in, &selection);
 	if (r < 0 || (selection.nr == 0 && !in))

@@ -73,7 +73,7 @@ static void set_probe(const struct object *object, uint32_t slot, const struct d
 	int r = map_put(object->limits, &key, &probe);
 
 	if (r < 0)
-		log_errno(r, "cannot record a question about an address");
+		log_errno(r, "cannot record a probe for an address");
 }
 
 /* Returns the state of the VM's probe; 0: there is no probe. */

@@ -108,8 +108,8 @@ int run_vport_activate(struct vport_editor *editor, const struct link_packet *pa
 		editor->vports->news.save_vports = true;
 	}
 	if (held)
-		log_info("vport %s: is in force here, epoch %" JSON_INTEGER_FORMAT,
-			 vport->spec->name, epoch);
+		log_info("vport %s: is active here, epoch %" JSON_INTEGER_FORMAT, vport->spec->name,
+			 epoch);
 	editor->vports->news.vports = true;
 	return 0;
 }
@@ -144,7 +144,7 @@ static int check_capacity(const struct vport *vport, json_int_t flows)
 	if (flows <= (json_int_t)capacity)
 		return 0;
 	return fail(-ENOSPC,
-		    "vport %s: its profile has room for %u flows here, but it has "
+		    "vport %s: its profile has space for %u flows here, but it has "
 		    "%" JSON_INTEGER_FORMAT,
 		    vport->spec->name, capacity, flows);
 }
@@ -292,7 +292,7 @@ static void give_up_vport(struct vports *vports, struct vport *vport)
 	vport->answer_ns = 0;
 	if (switches_set(vports->object, vport, 0, DFW_VPORT_HELD) == 0)
 		log_notice("vport %s: dfwsyncd has not reported whether another host has the "
-			   "vport, so the vport comes into force here",
+			   "vport, so the vport becomes active here",
 			   vport->spec->name);
 	vports->news.vports = true;
 }

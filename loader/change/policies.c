@@ -38,7 +38,7 @@ static void leave_out_again(struct realised *realised)
 static void report_policy(struct policies *policies, const char *cause,
 			  const struct applied *applied)
 {
-	log_notice("policy generation %u is in force (%s): %zu rules on %zu vports",
+	log_notice("policy generation %u is active (%s): %zu rules on %zu vports",
 		   applied->generation, cause, applied->rules, applied->vports);
 	if (policies->store.confirm_ms)
 		log_notice("the policy is rolled back in %llu s unless you run `dfwctl policy "
@@ -297,7 +297,7 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 
 	*applied = (struct applied){};
 	if (!generation || policies->prepared.new.number != generation) {
-		return fail(-ESTALE, "policy generation %u is not staged here", generation);
+		return fail(-ESTALE, "policy generation %u is not prepared here", generation);
 	}
 	include_all(policies->realised->vports);
 	policy_set_time(policies->prepared.policy, &host_zones, 0, time(NULL));
@@ -390,7 +390,7 @@ void policies_tick(struct policies *policies)
 		return;
 	}
 	policies->store.confirm_ms = 0;
-	log_notice("nobody has confirmed policy generation %u: the former policy is in force again",
+	log_notice("nobody has confirmed policy generation %u: the previous policy is active again",
 		   generation);
 	events_publish(policies->realised->events, EVENT_TOPIC_DAEMON, "policy",
 		       json_pack("{s:I, s:s}", "generation", (json_int_t)generation, "cause",
@@ -408,7 +408,7 @@ void policies_follow_time(struct realised *realised)
 	/* The compiled tables have the previous rules. */
 	live_forget(&realised->live);
 	if (vports_realise(realised) < 0)
-		log_error("the rules for the current time cannot be brought into force");
+		log_error("the rules for the current time cannot be activated");
 }
 
 /* Call it before the texts are parsed. A commit-confirm that has expired meanwhile counts as
@@ -423,7 +423,7 @@ static int resume_confirm(struct policies *policies, json_t *saved)
 	if (!policies->store.confirm_ms)
 		return 0;
 	policies->store.confirm_ms = 0;
-	log_notice("nobody has confirmed policy generation %u: the former policy comes into force",
+	log_notice("nobody has confirmed policy generation %u: the previous policy becomes active",
 		   policies->store.active);
 	return store_end_confirm(&policies->store, saved);
 }
@@ -451,8 +451,8 @@ int policies_restore(struct policies *policies)
 			     policies->instance->name);
 		if (r < 0)
 			return r;
-		log_notice("policy generation %u is in force in the kernel: the disk was out of "
-			   "date after a crash",
+		log_notice("policy generation %u is active in the kernel: the disk was out of date "
+			   "after a crash",
 			   policies->store.active);
 	}
 	store_end_interrupted(&policies->store);

@@ -147,7 +147,7 @@ static void take_detour(struct repair *repair, const struct hooked_device *devic
 	if (r == NO_VETH || r == NO_NFTABLES)
 		refuse_detours(repair, hooks_strerror(r));
 	else if (r < 0 && r != -ENODEV)
-		log_warning("device %s: cannot make room for a rate limit: %s", device->name,
+		log_warning("device %s: cannot make space for a rate limit: %s", device->name,
 			    hooks_strerror(r));
 }
 

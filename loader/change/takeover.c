@@ -309,7 +309,7 @@ static int carry_vport(struct takeover *takeover, struct carrying *carrying,
 		return 0;
 	return fail(
 		-ENOSPC,
-		"vport %s: %zu of its flows find no room in the new maps; the former ones go on",
+		"vport %s: %zu of its flows find no space in the new maps; the previous ones go on",
 		vport->spec->name, carrying->lost);
 }
 
@@ -374,7 +374,7 @@ static int unmark(const struct vports *vports)
 				: 0;
 
 		if (r < 0)
-			return fail_errno(r, "vport %s: cannot attach behind the former programs",
+			return fail_errno(r, "vport %s: cannot attach behind the previous programs",
 					  vport->spec->name);
 	}
 	return 0;
@@ -403,7 +403,7 @@ static int succeed_vport(struct takeover *takeover, struct vport *vport)
 		r = attach_succeed(takeover->hooks, vport, &takeover->previous.hooks, theirs);
 	if (r == 0 && vport->config.flags & DFW_VPORT_UPGRADING)
 		r = switches_set(takeover->object, vport, 0, DFW_VPORT_UPGRADING);
-	return r < 0 ? fail_errno(r, "vport %s: cannot detach the former programs",
+	return r < 0 ? fail_errno(r, "vport %s: cannot detach the previous programs",
 				  vport->spec->name)
 		     : 0;
 }

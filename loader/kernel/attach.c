@@ -170,7 +170,7 @@ int attach_keep(struct attaching *attaching, struct vport *vport)
 	r = hooks_keep(hooks, &owner, &attaching->hooked, vport->ifindex);
 	if (vport->ifindex && vport->ifindex != attaching->ifindex &&
 	    slot_remove(hooks->object, vport->ifindex) < 0)
-		log_warning("vport %s: its former device %u is still recorded as its own",
+		log_warning("vport %s: its previous device %u is still recorded as its own",
 			    vport->spec->name, vport->ifindex);
 	vport->ifindex = 0;
 	if (r < 0)
@@ -319,7 +319,7 @@ void attach_go_back(const struct hooks *hooks, struct vport *const *vports, size
 {
 	for (size_t i = 0; i < nr; i++)
 		if (update_vport(hooks, vports[i], &hooks->object->previous) < 0)
-			log_error("vport %s: cannot return to the former programs",
+			log_error("vport %s: cannot return to the previous programs",
 				  vports[i]->spec->name);
 }
 
@@ -331,7 +331,7 @@ int attach_upgrade(const struct hooks *hooks, struct vport *const *vports, size_
 		if (r == 0)
 			continue;
 		fail_errno(r,
-			   "vport %s: cannot update its programs; all go back to the former ones",
+			   "vport %s: cannot update its programs; all go back to the previous ones",
 			   vports[i]->spec->name);
 		attach_go_back(hooks, vports, i + 1);
 		return r;

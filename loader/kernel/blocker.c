@@ -120,7 +120,7 @@ int blocker_end(const char *instance, const char *run_dir,
 		if (one == 0)
 			one = directory_remove(path);
 		if (one < 0)
-			r = fail_errno(one, "device %u stays shut", ifindex);
+			r = fail_errno(one, "device %u stays blocked", ifindex);
 	}
 	if (dir)
 		closedir(dir);

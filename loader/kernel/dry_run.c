@@ -486,7 +486,7 @@ static int end_loading(struct dry_run **dry)
 	dry_run_free(*dry);
 	*dry = NULL;
 	return r == -ESTALE
-		       ? fail(r, "the datapath in force is of another build of dfw: restart dfwd")
+		       ? fail(r, "the active datapath is of another build of dfw: restart dfwd")
 		       : fail_errno(r, "cannot load the programs a second time");
 }
 

@@ -173,10 +173,9 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 		return refuse_pin(pin_path(object->instance, "layout", path), why,
 				  object->instance);
 	}
-	log_notice(
-		"the pins are of layout version %u (dfwd %.44s), ours is %u: vports and flows are "
-		"taken over into new maps; the former ones decide until that is done",
-		layout.version, layout.build, DFW_LAYOUT_VERSION);
+	log_notice("the pins are of layout version %u (dfwd %.44s), ours is %u: vports and flows "
+		   "are taken over into new maps; the previous ones decide until that is done",
+		   layout.version, layout.build, DFW_LAYOUT_VERSION);
 	object->reopened = false;
 	object->unfinished = true;
 	object->joins = true;
@@ -464,10 +463,10 @@ static int load_object(struct object *object)
 		fclose(load_log);
 	load_log = NULL;
 	if (r < 0)
-		return fail_errno(r, object->reopened ? "cannot load the programs on the pinned "
-							"maps; enforcement goes on with "
-							"the former ones"
-						      : "cannot load the programs");
+		return fail_errno(r, object->reopened
+					     ? "cannot load the programs on the pinned maps; "
+					       "enforcement goes on with the previous ones"
+					     : "cannot load the programs");
 	free(object->load_log);
 	object->load_log = NULL;
 	find_fds(object);

@@ -63,7 +63,7 @@ int previous_settle(const char *instance, const char *run_dir)
 	if (r == 0 && access(pin_path(instance, PINS_JOINING, path), F_OK) < 0)
 		return 0; /* ours leads already */
 	if (r == 0) {
-		log_notice("an upgrade was interrupted: the former datapath goes on");
+		log_notice("an upgrade was interrupted: the previous datapath goes on");
 		r = undo_joining(instance, run_dir);
 	} else if (r == -ENOENT) {
 		r = 0;
@@ -200,7 +200,7 @@ static int list_previous_vport(struct previous *previous, const struct slot_devi
 	if (r == 0)
 		r = read_previous_config(previous, name, &vport->config);
 	if (r < 0)
-		return fail_errno(r, "cannot read the vport %s of the former pins", name);
+		return fail_errno(r, "cannot read the vport %s of the previous pins", name);
 	vport->slot = vport->config.slot;
 	vport->listed = vport_is_listed(previous->instance, name);
 	r = attach_find(&previous->hooks, devices, vport);
@@ -334,7 +334,7 @@ int previous_end_fast_path(struct previous *previous)
 	int r = switch_off(previous->instance);
 
 	if (r < 0)
-		return fail_errno(r, "cannot switch the former fast path off");
+		return fail_errno(r, "cannot switch the previous fast path off");
 	return uplinks_end_all(previous->instance, previous->hooks.run_dir);
 }
 

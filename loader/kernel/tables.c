@@ -699,7 +699,7 @@ int tables_collect(const struct object *object, const struct index_use *use)
 	/* Clear the headers last, so that an interrupted collection is repeated. */
 	for (size_t i = 0; i < nr && r == 0; i++)
 		r = map_put(object->rulesets, &keys[i], &none);
-	return r < 0 ? fail_errno(r, "cannot free the former revision's rule sets") : 0;
+	return r < 0 ? fail_errno(r, "cannot free the previous revision's rule sets") : 0;
 }
 
 /* ---- Decisions ------------------------------------------------------------------------------- */

@@ -362,7 +362,7 @@ void uplink_go_back(const struct hooks *hooks, const struct uplink *uplink)
 
 	if (uplink->ifindex &&
 	    hooks_update(hooks, &owner, uplink->ifindex, &hooks->object->previous) < 0)
-		log_error("uplink %s: cannot return to the former programs", uplink->name);
+		log_error("uplink %s: cannot return to the previous programs", uplink->name);
 }
 
 /* ---- For readers of the pins ----------------------------------------------------------------- */

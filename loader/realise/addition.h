@@ -5,7 +5,7 @@
 #include "realised.h"
 
 /*
- * Brings one new vport into force without a look at the others, and without a flip of the banks.
+ * Activates one new vport without a look at the others, and without a flip of the banks.
  * The kernel ends up as it would after a whole revision. docs/design.md, "Many vports", has the
  * invariants.
  */

@@ -139,7 +139,7 @@ int hits_fold(const struct object *object, const struct vport *vport, int previo
 	r = totals < 0 ? totals : sum_cpus(previous_hits, hits_count, &sums);
 	if (r == 0)
 		r = fold_all(object, vport, &totals, sums, rules, hits_count);
-	return r < 0 ? fail_errno(r, "vport %s: the hits of its former rules are lost",
+	return r < 0 ? fail_errno(r, "vport %s: the hits of its previous rules are lost",
 				  vport->spec->name)
 		     : 0;
 }

@@ -150,10 +150,10 @@ static int install_ruleset(struct revision *revision, const struct index_use *cu
 		return r < 0 ? r : 0;
 	r = free_index(revision->use.rulesets, DFW_MAX_RULESETS, index);
 	if (r < 0)
-		return fail_errno(
-			r,
-			"the vports have more than %d different rule sets, those in force included",
-			DFW_MAX_RULESETS);
+		return fail_errno(r,
+				  "the vports have more than %d different rule sets, the active "
+				  "ones included",
+				  DFW_MAX_RULESETS);
 	revision->use.rulesets[*index] = true;
 	return ruleset_make(revision->realised->object, &revision->compiled->rulesets[i],
 			    &(struct ruleset_index){

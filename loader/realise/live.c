@@ -273,7 +273,7 @@ static int write_changes(struct live *live, const struct object *object,
 	if (r < 0) {
 		undo_addresses(live, object, &changes->addresses, done);
 		undo_v4(live, &changes->v4);
-		return fail_errno(r, "cannot change the tables in force");
+		return fail_errno(r, "cannot change the active tables");
 	}
 	live->touched |= changes->rows.nr || changes->addresses.nr || changes->v4.nr;
 	live->changed_ns = monotonic_ns();

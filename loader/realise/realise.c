@@ -195,7 +195,7 @@ static int flip_revision(struct revision *revision)
 	int r = activate(realised, revision->generation, !realised->revision.bank);
 
 	if (r < 0)
-		return fail_errno(r, "cannot bring the revision into force");
+		return fail_errno(r, "cannot activate the revision");
 	realised->untidy = true;
 	realised->unwatched = false;
 	return 0;
@@ -303,7 +303,7 @@ static int install_in_kernel(struct revision *revision)
 	if (r == 0) {
 		r = outer_batch_put(&revision->batch);
 		if (r < 0)
-			fail_errno(r, "cannot bring the staged tables into force");
+			fail_errno(r, "cannot activate the new tables");
 	}
 	took(&revision->took.put_us, &since);
 	return r;

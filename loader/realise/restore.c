@@ -26,9 +26,9 @@ int realised_read(struct realised *realised)
 	if (r == 0 && realised->revision.bank >= DFW_BANKS)
 		r = -EBADMSG;
 	if (r < 0)
-		return fail_errno(r, "cannot read which revision is in force");
+		return fail_errno(r, "cannot read which revision is active");
 	r = decisions_last_serial(realised->object, &realised->serial);
-	return r < 0 ? fail_errno(r, "cannot read which former rule sets are remembered") : 0;
+	return r < 0 ? fail_errno(r, "cannot read which previous rule sets are remembered") : 0;
 }
 
 /* The vports that the kernel has, read once for all entries of the list. */
@@ -142,7 +142,7 @@ static int restore_vport(struct realised *realised, struct found *found, struct 
 		return 0;
 	r = fold_left_over(realised, found, vport);
 	if (r < 0)
-		log_warning("vport %s: the hits of its former rules are lost", vport->spec->name);
+		log_warning("vport %s: the hits of its previous rules are lost", vport->spec->name);
 	return vport_pin_bank(realised->object, vport, realised->revision.bank);
 }
 

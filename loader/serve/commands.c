@@ -497,9 +497,10 @@ static int check_confirmed(const struct dfwd *d, const json_t *arguments)
 
 	if (!confirms || (d->policies.store.confirm_ms && confirms == d->policies.store.active))
 		return 0;
-	return fail(-EINVAL,
-		    "generation %lld is not on trial any more: the policy before it is in force",
-		    (long long)confirms);
+	return fail(
+		-EINVAL,
+		"generation %lld awaits no confirmation any more: the policy before it is active",
+		(long long)confirms);
 }
 
 /* Notes warn of valid but probably unintended rules. They go with the answer, since a separate

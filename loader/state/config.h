@@ -32,7 +32,7 @@ struct config {
 	size_t nr_uplinks;
 	struct vport_pattern patterns[CONFIG_PATTERNS];
 	size_t nr_patterns;
-	json_t *management; /* addresses and prefixes that no policy shuts out; NULL: none */
+	json_t *management; /* addresses and prefixes that no policy locks out; NULL: none */
 	json_t *bridges;    /* guards and their trusted devices: {"br0": ["eth0"]} */
 };
 

@@ -308,7 +308,7 @@ int store_commit(struct policy_store *store, struct new_generation *new)
 	store->confirm_ms = new->confirm_ms;
 	*new = (struct new_generation){};
 	if (r < 0)
-		return fail_errno(r, "generation %u is in force, but cannot be marked so on disk",
+		return fail_errno(r, "generation %u is active, but cannot be marked so on disk",
 				  store->active);
 	trim_history(store);
 	return 0;

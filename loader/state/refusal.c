@@ -102,7 +102,8 @@ void refusal_tell_start(const struct instance *instance, const char *why, bool a
 	snprintf(sentence, sizeof(sentence), "dfwd cannot start: %s. %s", why,
 		 all ? "It cannot tell which devices had a vport, so the devices of all guests are "
 		       "shut"
-		     : "Vports that were enforced stay so, and the devices of all others are shut");
+		     : "Vports that were enforced stay so, and the devices of all others are "
+		       "blocked");
 	/* A damaged file may have put any bytes into the message, and JSON takes only UTF-8. */
 	for (char *letter = sentence; *letter; letter++)
 		if (!isascii(*letter))
@@ -116,9 +117,9 @@ void refusal_tell(const struct object *object, const struct instance *instance, 
 	/* Shutting a device takes a program, too. */
 	const bool blocked =
 		!previous && libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, NULL) > 0;
-	const char *state = previous ? "the former datapath goes on"
+	const char *state = previous ? "the previous datapath goes on"
 			    : blocked
-				    ? "the devices of all vports are shut"
+				    ? "the devices of all vports are blocked"
 				    : "no program loads at all, so the devices of vports are OPEN";
 	char program[PROGRAM_NAME_LEN], sentence[PATH_MAX + 512], log[PATH_MAX];
 	struct utsname kernel = {};

@@ -326,5 +326,5 @@ void vports_save(struct vports *vports)
 		if (!vports->list[i]->listed)
 			r = vport_set_listed(vports->object, vports->list[i], true);
 	if (r < 0)
-		log_errno(r, "the list of vports on disk differs from the vports in force");
+		log_errno(r, "the list of vports on disk differs from the vports in the kernel");
 }

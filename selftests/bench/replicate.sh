@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # replicate.sh [FLOWS A SECOND [SECONDS]]: measures the cost to a vport's owner of copying its flows
-# to the buddy, and the buddy's lag.
+# to the replica host, and the replica host's lag.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -65,7 +65,7 @@ sort -n -k2 "$TMP/lag" |
     { ms[NR] = $2; if ($1 > most) most = $1 }
     END {
         printf "%d flows at %d a second, %d of them not copied at the end\n", flows, rate, behind
-        printf "owner: %.2f %% of a core; its buddy: %.2f %%\n",
+        printf "owner: %.2f %% of a core; its replica host: %.2f %%\n",
             100 * own / took, 100 * other / took
         printf "lag: p50 %d ms, p99 %d ms, most %d ms; at most %d changes behind (%d looks)\n",
             ms[int((NR + 1) / 2)], ms[int(NR * .99 + .5)], ms[NR], most, NR

@@ -771,7 +771,7 @@ static void test_tombstones(struct dfw_exchange *cells, struct dfw_exchange put)
 
 	killed.killed = 1;
 	put.key.local_port = killed.key.local_port = 7302;
-	TEST("a killed flow gets a grave even if unwatched: copies of it are refused, a later "
+	TEST("a killed flow gets a tombstone even if unwatched: copies of it are refused, a later "
 	     "flow is not")
 	{
 		expect(DFW_OUT, &f, "passed");
@@ -790,7 +790,7 @@ static void test_tombstones(struct dfw_exchange *cells, struct dfw_exchange put)
 		expect(DFW_OUT, &f, "passed");
 		CHECK(incarnation_of(cells, &put.key) == 2);
 	}
-	TEST("...an end elsewhere spares a newer flow, and leaves a grave even for an unknown "
+	TEST("...an end elsewhere spares a newer flow, and leaves a tombstone even for an unknown "
 	     "flow")
 	{
 		CHECK(!takes(cells, killed, 1) && incarnation_of(cells, &put.key) == 2);
@@ -810,7 +810,7 @@ static void test_tombstones(struct dfw_exchange *cells, struct dfw_exchange put)
 		CHECK(!takes(cells, end, 2) && takes(cells, end, 3) && takes(cells, put, 3));
 		CHECK(takes(cells, end, 3));
 	}
-	TEST("...in another epoch the vport has none of these graves")
+	TEST("...in another epoch the vport has none of these tombstones")
 	{
 		put.key = killed.key;
 		change_config(VPORT_VM, DFW_VPORT_WATCHED | DFW_VPORT_SHARED, 9);
@@ -862,7 +862,7 @@ static void test_shared(struct dfw_exchange *cells)
 		CHECK(cells[0].flow.state == DFW_FLOW_UDP_REPLIED &&
 		      cells[0].flow.legs[DFW_REPLY].packets == 10);
 	}
-	TEST("...a join makes no flow, a put does; its packet is decided by the policy in force")
+	TEST("...a join makes no flow, a put does; its packet is decided by the active policy")
 	{
 		other = known;
 		other.key.local_port = 7301;

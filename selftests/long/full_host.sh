@@ -55,9 +55,9 @@ it "one more is refused, and the message names the limit" too_many
 replaces() {
     timed "vport del" ctl vport del vm1 && timed "vport add" vport_add 1 && decides 7001 7002
 }
-it "a deleted vport makes room for another" replaces
+it "a deleted vport makes space for another" replaces
 applies() { timed "policy apply" allow 7002 && decides 7002 7001 && talks lives; }
-it "a new policy comes into force" applies
+it "a new policy becomes active" applies
 restarts() { dfwd_end KILL && timed "restart" dfwd_start && decides 7002 7001 && talks lives; }
 it "a new dfwd takes all vports over, and a connection goes on" restarts
 # After a boot the kernel has no pins, and most VMs start later than dfwd.

@@ -124,7 +124,7 @@ move() {
 must "three hosts are one cluster" cluster_up a b c
 must "a guest boots on host a" boots
 must "its tap becomes a vport" vport_on_a
-must "a policy is in force on all hosts" policy
+must "a policy is active on all hosts" policy
 decided() {
     opens "$WIRE" "${VM_IP[1]}" 80 && opens "$WIRE" "${VM_IP6[1]}" 80 &&
         closed "$WIRE" "${VM_IP[1]}" 81 && pings "$WIRE" "${VM_IP[1]}"

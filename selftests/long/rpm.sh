@@ -74,6 +74,6 @@ erased() {
         return 1
     ! on sh -c 'command -v dfwd || command -v dfwctl' >/dev/null && talks_there && shut 22
 }
-it "rpm -e: the programs are gone, the policy stays in force, and it says so" erased
+it "rpm -e: the programs are gone, the policy stays active, and it says so" erased
 ended() { saying on /var/lib/dfw/.removed/end-enforcement && on nc -z -w 5 10.0.0.11 22; }
 it "the command in that message ends the enforcement" ended

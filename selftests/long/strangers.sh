@@ -167,7 +167,8 @@ joins() {
         jq -c '.network | {strangers_refused, strangers_expired, connections_refused}')"
 }
 it "...a new host joins" joins
-# The number may peak briefly on a busy machine. Without the door it would stay in the thousands.
+# The number may peak briefly on a busy machine. Without the connection limiter it would stay in the
+# thousands.
 few_taken() { (($(files a) < 600 && $(files b) < 600)); }
 spared() {
     until_true 30 few_taken || because "hosts a and b have $(files a) and $(files b) files" ||
@@ -188,7 +189,7 @@ exhausted() {
 }
 refused=0
 must "a dfwsyncd with a limit of 300 descriptors" few_files
-it "...admits known hosts, and answers, with more connections than that at its door" exhausted
+it "...admits known hosts, and answers, with more connections than that at its ports" exhausted
 
 # ---- and afterwards ------------------------------------------------------------------------------
 

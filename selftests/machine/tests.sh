@@ -131,7 +131,7 @@ readme_traffic() {
     answered() { on ip netns exec db1 sh -c 'ss -tn | grep -q :5432'; }
     until_true 30 answered || because "web1 does not reach db1: $(on cat /run/readme)"
 }
-# Some examples of the operating guide need a policy that is not in force yet, and clients that try
+# Some examples of the operating guide need a policy that is not active yet, and clients that try
 # forbidden connections.
 operating_network() {
     # shellcheck disable=SC2016
@@ -145,7 +145,7 @@ starts_again() { saying on systemctl start dfwd && ready && enforced_there; }
 
 reaches() {
     on nc -z -w 10 10.0.0.11 "$1" ||
-        because "port $1 is shut: $(on dfwctl stats web1 2>&1 | tail -n 3 | tr '\n' ' ')"
+        because "port $1 is blocked: $(on dfwctl stats web1 2>&1 | tail -n 3 | tr '\n' ' ')"
 }
 shut() {
     [[ $(on nc -nvz -w 1 10.0.0.11 "$1" 2>&1) == *"timed out"* ]] ||
@@ -169,14 +169,14 @@ from_wire() { on ip netns exec wire "$@" >/dev/null; }
 only_trusted_there() {
     not on systemctl --quiet is-active dfwd || because "dfwd runs" || return 1
     wire_there || return 1
-    from_wire ping -c 1 -w 10 10.0.0.254 || because "the trusted bridge port is shut" || return 1
+    from_wire ping -c 1 -w 10 10.0.0.254 || because "the trusted bridge port is blocked" || return 1
     not from_wire nc -z -w 1 10.0.0.11 80 && not on nc -z -w 1 10.0.0.11 80 &&
         not on ip netns exec web1 ping -q -c 1 -w 1 10.0.0.1 >/dev/null ||
         because "the VM is open: $(on systemctl status dfw-guard 2>&1 | tail -n 3 | tr '\n' ' ')"
 }
 guard_gives_way() {
     saying on systemctl unmask dfwd && saying on systemctl start dfwd && ready || return 1
-    until_true 30 from_wire nc -z -w 1 10.0.0.11 80 || because "the VM stays shut" || return 1
+    until_true 30 from_wire nc -z -w 1 10.0.0.11 80 || because "the VM stays blocked" || return 1
     # The guard has dropped the host's ARP requests. The next connection would fail with them.
     saying on ip neigh flush dev br0 && enforced_there
 }

@@ -40,7 +40,7 @@ passes_at_once() {
         because "${FAIL_REASON:-vm1 is of b already}: $(ctl_on b stats vm1)" || return 1
     opens "$WIRE" "${VM_IP[1]}" 7000 && closed "$WIRE" "${VM_IP[1]}" 7001
 }
-it "a moved VM's packets follow the policy while its former host still has its device" \
+it "a moved VM's packets follow the policy while its previous host still has its device" \
     passes_at_once
 handed_over() {
     ip -n "${VM[1]}" link del old0 && until_true 60 owned_by b vm1 && talks tcp &&

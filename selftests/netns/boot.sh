@@ -58,7 +58,7 @@ first_rule() {
         grep -q 'web  *allow .* allow in service http' "$TMP/out" ||
         because "${FAIL_REASON:-dfwctl rules says $(cat "$TMP/out")}"
 }
-must "a policy, a vport, and its first rule is in force" first_rule
+must "a policy, a vport, and its first rule is active" first_rule
 must "a connection" talk_there
 it "reload: the same process goes on, and so does the connection" reloads
 it "reload of a faulty configuration fails, and changes nothing" refuses_reload
@@ -73,13 +73,13 @@ guards() {
         saying on systemctl enable nftables && saying on systemctl mask dfwd && again
 }
 must "a guarded bridge, and a boot in which dfwd cannot start: no unit fails" guards
-it "the guard shut the VM before the network came up" early
+it "the guard blocked the VM before the network came up" early
 it "the VM's bridge port passes nothing, and the trusted one passes" only_trusted_there
 it "dfwd starts after all: the bridge forwards as the policy says" guard_gives_way
 must "the bridge is opened" saying on dfwctl bridge open br0
 
 must "another boot, without pins: no unit fails" again
-it "the VM was shut before the network came up" early
+it "the VM was blocked before the network came up" early
 it "and has its policy" enforced_there
 
 [[ $READER != *libvirt* ]] || must "a VM of libvirt" libvirt_vm web1 52:54:00:12:00:0b
@@ -94,5 +94,5 @@ typed --loosely "$ROOT/docs/operating.md" "Day by day"
 it "dfwd starts again after the enforcement was ended" starts_again
 
 it "a connection" talk_there
-it "the package removed: the programs are gone, the policy stays in force, and it says so" removed
+it "the package removed: the programs are gone, the policy stays active, and it says so" removed
 it "purged: the VM is open and nothing is left" purged

@@ -34,9 +34,9 @@ own_card() {
         pings "$WIRE" "${VM_IP[3]}" && ip -n "$HOST" link del own7
 }
 if ip -n "$HOST" link add own7 type dummy 2>/dev/null; then
-    it "a guard that would shut the host's own card is refused" own_card
+    it "a guard that would block the host's own card is refused" own_card
 else
-    skip "a guard that would shut the host's own card is refused" "the kernel has no dummy devices"
+    skip "a guard that would block the host's own card is refused" "the kernel has no dummy devices"
 fi
 
 guarded() {
@@ -54,7 +54,7 @@ counted() {
     ctl status | grep -q '^dropped by guards  *[1-9]' && until_true 30 exported && kill "$LAST"
 }
 it "status and the metrics count the guard's drops" counted
-it "status shows it as shut" listed '[{"device":"tap3","bridge":"br0","shut":true}]' shut
+it "status shows it as blocked" listed '[{"device":"tap3","bridge":"br0","shut":true}]' shut
 enforced_then() {
     vport_add 3 && apply_open 7000 && until_true 20 pings "$WIRE" "${VM_IP[3]}" && speaks 3
 }
@@ -62,11 +62,11 @@ it "with a vport the VM's traffic passes" enforced_then
 deleted() {
     [[ $(ctl vport del vm3) == *"shut now"*"tap3 is guarded" ]] && silent_vm 3 && vport_add 3
 }
-it "...and when that is deleted it is shut again, and dfwctl says so" deleted
+it "...and when that is deleted it is blocked again, and dfwctl says so" deleted
 
 replug() { ip -n "$HOST" link del "tap$1" && vm_plug "$1"; }
 without_dfwd() { dfwd_end KILL && replug 3 && silent_vm 3 && speaks 1; }
-it "without dfwd: a VM whose device comes again is shut, the others speak" without_dfwd
+it "without dfwd: a VM whose device comes again is blocked, the others speak" without_dfwd
 other_name() {
     ip -n "$HOST" link set tap3 down && ip -n "$HOST" link set tap3 name other3 up && silent_vm 3
 }
@@ -87,7 +87,7 @@ boots() {
     ip -n "$WIRE" neigh flush all # the bridge's MAC is that of a port
     silent_vm 1 && silent_vm 3 && pings "$WIRE" 10.77.0.200
 }
-it "after a boot, dfwd never started: all VMs are shut, the host speaks" boots
+it "after a boot, dfwd never started: all VMs are blocked, the host speaks" boots
 with_dfwd() { dfwd_start && until_true 20 pings "$WIRE" "${VM_IP[1]}" && speaks 1 && speaks 3; }
 it "with dfwd their traffic passes" with_dfwd
 
@@ -96,7 +96,7 @@ flushed() {
         silent_vm 4
 }
 it "the guard comes back after a flush of all nftables rules" flushed
-# An ARP request from the time when the VM was shut may still be pending, and make a ping fail.
+# An ARP request from the time when the VM was blocked may still be pending, and make a ping fail.
 opened() {
     ctl bridge open br0 >"$TMP/out" 2>&1 && until_true 30 pings "$WIRE" "${VM_IP[4]}" &&
         [[ -z $(in_host nft list tables) ]] || because "$(cat "$TMP/out")"

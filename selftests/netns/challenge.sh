@@ -28,7 +28,7 @@ begin() {
     dfwd_start && vport_add 1 && vport_add 2 && policy on && listen "${VM[1]}" 7000 &&
         talk live "$WIRE" "${VM_IP[1]}" 7000
 }
-# With room for 16 half-open flows, 8 may begin at once and 4 a second.
+# With space for 16 half-open flows, 8 may begin at once and 4 a second.
 policy() {
     apply <<EOP
 profile default { max-half-open 16; syn-challenge $1 }
@@ -68,7 +68,7 @@ challenged() {
         because "$(dropped vm1 syn-challenge) SYNs were challenged, not $1"
 }
 begins() {
-    must "a vport with room for 16 half-open flows" begin && must "a client behind a NAT" hidden_up
+    must "a vport with space for 16 half-open flows" begin && must "a client behind a NAT" hidden_up
 }
 begins
 few() {

@@ -229,7 +229,7 @@ rolls_back() {
     ctl policy show "$(($(generation) - 2))" | cmp -s - "$TMP/3.dfw" &&
         refuses 2 "999" ctl policy show 999
 }
-it "a second rollback goes further back; the text of a former generation can be read" rolls_back
+it "a second rollback goes further back; the text of an earlier generation can be read" rolls_back
 opened() {
     local vm1=(vport add vm1 --dev tap1 --mac "${VM_MAC[1]}" --ip "${VM_IP[1]}")
     [[ $(ctl vport set vm1 --dev tap9) == *"nothing filters tap1 any more"* ]] &&

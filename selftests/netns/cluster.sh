@@ -470,7 +470,7 @@ left() {
 }
 
 it "an operator is invited" promoted
-it "another host takes over: it writes the policy, the former writer is refused" took_over
+it "another host takes over: it writes the policy, the previous writer is refused" took_over
 it "through all of this no kernel drifted" no_drift
 it "and no forbidden datagram came through" no_leak
 it "a host leaves: the others hear of it and forget its vports, it goes on alone" left

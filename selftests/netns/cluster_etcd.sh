@@ -107,7 +107,7 @@ any_operator() {
     closed "${VM[3]}" "${VM_IP[2]}" 80 && opens "${VM[3]}" "${VM_IP[2]}" 81 || return 1
     apply_works a 80 && opens "${VM[3]}" "${VM_IP[2]}" 80
 }
-it "any operator's host may apply a policy, and it is in force on all" any_operator
+it "any operator's host may apply a policy, and it is active on all" any_operator
 
 no_operator() {
     policy 81 >"$TMP/policy.dfw"
@@ -168,9 +168,9 @@ back() {
         return 1
     apply_works b 81 && opens "${VM[3]}" "${VM_IP[2]}" 81
 }
-it "etcd comes back, and the next policy is in force on all hosts" back
+it "etcd comes back, and the next policy is active on all hosts" back
 
-# trial_on HOST PORT TIME: on trial everywhere
+# trial_on HOST PORT TIME: with commit-confirm, everywhere
 trial_on() {
     policy "$2" | apply_on "$1" --wait 60 --confirm "$3" && GENERATION=$(generation_of "$1") &&
         everywhere "$GENERATION"
@@ -187,7 +187,7 @@ confirmed() {
     GENERATION=$((GENERATION + 1))
     everywhere "$GENERATION" && not on_trial && opens "${VM[3]}" "${VM_IP[2]}" 80
 }
-it "a policy on trial is confirmed on another host, and stays on all" confirmed
+it "a pending policy is confirmed on another host, and stays on all" confirmed
 went_back() { [[ $(ctl_on "$1" -j policy history | jq -r '.[0].went_back') == 2* ]]; }
 alone() {
     trial_on b 81 20s && opens "${VM[3]}" "${VM_IP[2]}" 81 && etcd_down && host_die b && part a c ||
@@ -198,7 +198,7 @@ alone() {
         went_back b && everywhere "$GENERATION" &&
         opens "${VM[3]}" "${VM_IP[2]}" 80
 }
-it "each host ends an unconfirmed trial alone, with its writer's daemons and etcd dead" \
+it "each host ends a commit-confirm alone, with its writer's daemons and etcd dead" \
     alone
 
 misses_it() {

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A policy on trial goes back by itself unless it is confirmed, also when dfwd dies. Also tests the
-# history of policies.
+# An unconfirmed policy goes back by itself unless it is confirmed, also when dfwd dies. Also tests
+# the history of policies.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -27,7 +27,7 @@ try() {
         opens "$WIRE" "${VM_IP[1]}" 7001
 }
 lapses() { try 8s && closed "$WIRE" "${VM_IP[1]}" 7000 && old_again; }
-it "without a confirmation the former policy is in force again" lapses
+it "without a confirmation the previous policy returns" lapses
 of_active() {
     ctl -j policy history | jq -e ".[0] | $1" >/dev/null ||
         because "$(ctl -j policy history | jq -c '.[0]')"
@@ -63,20 +63,21 @@ dies() {
     try 8s && dfwd_end KILL && old_again && not ctl status >/dev/null 2>&1 && dfwd_start &&
         of_active '.went_back != null' && old_again
 }
-it "dfwd dies meanwhile: the former policy comes back without it, and stays at its next start" dies
-# Kills the trial's timer process. Then only dfwd's next start can notice that the trial is over.
+it "dfwd dies meanwhile: the previous policy returns without it, and stays at its next start" dies
+# Kills the watchdog. Then only dfwd's next start can notice that the
+# commit-confirm is over.
 alone() { for pid in $(pgrep -f -- "-i $ID --keep-trial"); do kill "$pid"; done; }
 slept() {
     try 6s && alone && dfwd_end KILL && sleep 6 && opens "$WIRE" "${VM_IP[1]}" 7001 && dfwd_start &&
         old_again
 }
-it "a trial that expired while no process ran is rolled back at the next start" slept
+it "a commit-confirm that expired while no process ran is rolled back at the next start" slept
 rollback() {
     ctl policy apply "$TMP/7001.dfw" >/dev/null && ctl policy rollback --confirm 6s >/dev/null &&
         opens "$WIRE" "${VM_IP[1]}" 7000 &&
         until_true 60 opens "$WIRE" "${VM_IP[1]}" 7001
 }
-it "an unconfirmed rollback on trial is undone" rollback
+it "an unconfirmed rollback with commit-confirm is undone" rollback
 no_keeper() { ! pgrep -f -- "-i $ID --keep-trial" >/dev/null; }
 leaves() { try 1h && ctl shutdown --detach >/dev/null && until_true 30 no_keeper; }
 it "the timer process ends with enforcement" leaves

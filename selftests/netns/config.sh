@@ -97,7 +97,7 @@ shut_first() {
         ctl vport set tap2 --mac "${VM_MAC[2]}" --ip "${VM_IP[2]}" --tag +app=web >/dev/null &&
         until_true 30 pings "${VM[2]}" "$WIRE_IP" && goes
 }
-it "a device that comes is shut before the policy takes its vport, also if dfwd dies then" \
+it "a device that comes is blocked before the policy takes its vport, also if dfwd dies then" \
     shut_first
 wrong() {
     printf '[daemon]\nsweep-interval = never\n[vports "x*"]\nnonsense = 1\n' >"$TMP/wrong.conf"

@@ -68,11 +68,11 @@ junk() { printf '[\377\n' >"$1"; }
 
 # all_shut DAMAGE FILE
 all_shut() {
-    reboot && "$1" "$STATE/$2" && start_fails "" "devices of all guests are shut" &&
+    reboot && "$1" "$STATE/$2" && start_fails "" "devices of all guests are blocked" &&
         are_shut 1 2 3 && host_lives && come_shut 1
 }
 for damage in halve rm no_list wrong_entry; do
-    it "vports.json at boot, $damage: all guests are shut, also later ones; the host is not" \
+    it "vports.json at boot, $damage: all guests are blocked, also later ones; the host is not" \
         all_shut $damage vports.json
 done
 it "the same with a damaged configuration, which may have had patterns" all_shut junk dfwd.conf
@@ -87,16 +87,16 @@ it "with the file restored, dfwd starts and opens the VM that has no vport" reco
 
 # vports_shut DAMAGE FILE
 vports_shut() {
-    reboot && "$1" "$STATE/$2" && start_fails "$2" "all others are shut" && are_shut 1 3 &&
+    reboot && "$1" "$STATE/$2" && start_fails "$2" "all others are blocked" && are_shut 1 3 &&
         come_shut 1 3 && is_open 2
 }
 for file in uplinks.json policy/active remote-vports.json; do
-    it "$file at boot: only the devices of vports and patterns are shut" vports_shut junk $file
+    it "$file at boot: only the devices of vports and patterns are blocked" vports_shut junk $file
 done
 read_only() {
     local status
     reboot && mount -o remount,ro "$STATE" || return 1
-    start_fails "Read-only" "all others are shut" && are_shut 1 3 && come_shut 1 3
+    start_fails "Read-only" "all others are blocked" && are_shut 1 3 && come_shut 1 3
     status=$?
     mount -o remount,rw "$STATE" && return $status
 }
@@ -107,7 +107,7 @@ restarted() {
         start_fails "$1" "enforced stay so" && works && come_shut 1 3
 }
 for file in vports.json dfwd.conf; do
-    it "$file at a restart: dfwd remembers the vports' devices, and shuts only new ones" \
+    it "$file at a restart: dfwd remembers the vports' devices, and blocks only new ones" \
         restarted $file
 done
 it "dfwd --detach opens them, and later ones" eval 'detach && is_open 1 && replug 1 && is_open 1'
@@ -121,7 +121,7 @@ starting() {
     until_true 60 held || because "dfwd does not come to the policy" || return 1
     come_shut 1 3 && dfwd_end KILL
 }
-it "a device that appears during a slow start is shut" starting
+it "a device that appears during a slow start is blocked" starting
 busy() {
     reboot && dfwd_start -c "$CONFIG" && mkfifo "$STATE/policy/active.new" || return 1
     echo "r: allow in service tcp 7000, tcp 7002" >"$TMP/slow.dfw"
@@ -129,6 +129,6 @@ busy() {
     until_true 60 held || because "dfwd does not come to the policy" || return 1
     come_shut 1 3 && replug 2 && is_open 2
 }
-it "a device that appears during a slow apply is shut, unless it has no vport" busy
+it "a device that appears during a slow apply is blocked, unless it has no vport" busy
 goes_on() { timeout 60 cat "$STATE/policy/active.new" >/dev/null && until_true 30 works; }
 it "after the apply it has its policy" goes_on

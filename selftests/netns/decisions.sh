@@ -110,10 +110,10 @@ restarted() {
             policy drop && no_ping_from 10.77.0.201 || return 1
     done
 }
-it "decisions of a former dfwd's rule sets do not count for new rule sets" restarted
+it "decisions of a previous dfwd's rule sets do not count for new rule sets" restarted
 # A class is added in place. A new dfwd keeps the rule set, which has no row for the class at first,
 # and reuses the class's number. The addresses share a tree node with members of the groups, so the
-# tables return to their former content.
+# tables return to their previous content.
 numbers() {
     apply <<EOP || return 1
 default in drop

@@ -71,7 +71,7 @@ overrun() {
         not told "$before" "cannot attach" ||
         because "$(tail -n +$((before + 1)) "$LOG" | tr '\n' ' ')"
 }
-it "stale messages about former devices do not end the current enforcement" overrun
+it "stale messages about previous devices do not end the current enforcement" overrun
 absent() {
     dfwd_end TERM && ip -n "$HOST" link del tap2
     plug_2 && dfwd_start && attached vm2 || because "not attached once status says ready" ||

@@ -51,7 +51,7 @@ flows_told() {
             .after.action == "drop")' \
         "$TMP/diff" >/dev/null || because "$(jq -c .flows "$TMP/diff")"
 }
-it "and the one living connection that would end, with its rule now and then" flows_told
+it "and the one active connection that would end, with its rule now and then" flows_told
 nothing() { [[ $(generation) == 1 ]] && talks lives && talks dies && talks kept; }
 it "it changes nothing" nothing
 words() {
@@ -75,14 +75,14 @@ rollback_told() {
         ctl policy rollback --dry-run 2 >"$TMP/words" && grep -q "^no packet" "$TMP/words" &&
         [[ $(generation) == 2 ]] || because "${FAIL_REASON:-$(cat "$TMP/words")}"
 }
-it "rollback --dry-run does the same for a former policy, and changes nothing" rollback_told
+it "rollback --dry-run does the same for an earlier policy, and changes nothing" rollback_told
 back() {
     ctl -j policy diff 1 active >"$TMP/one" && ctl -j policy diff active 1 >"$TMP/other" &&
         [[ $(jq '.changes | length' "$TMP/one") -gt 0 &&
             $(jq '.changes | length' "$TMP/one") == $(jq '.changes | length' "$TMP/other") ]] ||
         because "$(cat "$TMP/one" "$TMP/other")"
 }
-it "former generations are compared by their numbers" back
+it "previous generations are compared by their numbers" back
 hosts() {
     echo 'get: allow out to fqdn "*.Example.org" service https' >"$TMP/one"
     printf '%s\n' 'group repo { fqdn a.example.org, fqdn "*.example.net" }' \

@@ -92,7 +92,7 @@ hanging() {
     until_true 20 reachable 1 && until_true 20 reachable 2 || because "they do not come back" ||
         return 1
     GENERATION=$(active 1)
-    # A write sent before etcd hung may have come into force.
+    # A write sent before etcd hung may have become active.
     until_true 20 settled
 }
 settled() {

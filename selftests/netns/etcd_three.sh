@@ -95,7 +95,7 @@ leader_dies() {
     member_start "$gone"
     until_true 20 healthy_at "$gone"
 }
-it "the leader dies: the next apply takes a while, and is in force everywhere" leader_dies
+it "the leader dies: the next apply takes a while, and is active everywhere" leader_dies
 
 too_few() {
     local before=$GENERATION

@@ -46,7 +46,7 @@ shuts_out() {
         until_true 60 banned "$GUESSER6" || because "$(tail -n 5 "$TMP/server")" || return 1
     not_from "$GUESSER" "${VM_IP[1]}" && not_from "$GUESSER6" "${VM_IP6[1]}"
 }
-it "three wrong passwords shut an address out, by IPv4 and IPv6" shuts_out
+it "three wrong passwords block an address, by IPv4 and IPv6" shuts_out
 others() { from "$WIRE_IP" "${VM_IP[1]}"; }
 it "...and no other" others
 lets_in() {

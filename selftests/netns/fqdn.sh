@@ -76,7 +76,7 @@ it "a resolver is asked by IPv6" gets a.repo.test -4
 others() { fails 10.77.0.201 2; }
 it "one VM's answers open nothing for another" others
 
-# 40 addresses, each of which is this machine: more than an answer by UDP has room for.
+# 40 addresses, each of which is this machine: more than an answer by UDP has space for.
 MANY=()
 for i in {1..40}; do MANY+=("--host-record=many.repo.test,10.77.8.$i"); done
 many_begin() {

@@ -187,7 +187,7 @@ more() {
         [[ $(ctl -j group show guests | jq length) == 10005 ]] ||
         because "${FAIL_REASON:-$(ctl -j group show guests | jq length) members}"
 }
-it "...after that there is room again" more
+it "...after that there is space again" more
 
 # ---- persistence ---------------------------------------------------------------------------------
 

@@ -20,7 +20,7 @@ cat >"$TMP/dfwctl" <<END
 #!/bin/bash
 shift 2
 echo "\$* \$($TMP/state)" >>"$CALLS"
-[[ \$2 != "\$(cat "$TMP/refuse" 2>/dev/null)" ]] || { echo "no room" >&2; exit 1; }
+[[ \$2 != "\$(cat "$TMP/refuse" 2>/dev/null)" ]] || { echo "no space" >&2; exit 1; }
 END
 
 calls() {
@@ -92,7 +92,7 @@ keeps() {
     refusing "$step"
     qemus || return 1
     not migrate web-1 web-1b || because "goes on" || return 1
-    grep -q "no room" "$TMP/err" || because "does not say why: $(cat "$TMP/err")" || return 1
+    grep -q "no space" "$TMP/err" || because "does not say why: $(cat "$TMP/err")" || return 1
     until_true 30 is source running || because "the source is $(status_of source)" || return 1
     calls "$expected"
 }

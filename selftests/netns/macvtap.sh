@@ -122,7 +122,7 @@ learns() {
 }
 it "a vport that learns asks its VM, and asks the network" learns
 
-# With room for 16 half-open flows, unanswered SYNs of a new address bring challenges.
+# With space for 16 half-open flows, unanswered SYNs of a new address bring challenges.
 challenges() {
     ip -n "$WIRE" addr add 10.77.0.97/24 dev w0 || return 1
     ctl vport set vm2 --profile narrow >/dev/null && in_vm 2 nft -f - <<<"table ip t {

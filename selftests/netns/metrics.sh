@@ -50,7 +50,7 @@ states() {
     metric 'dfw_vport_attached{vport="vm1"} 1' && metric 'dfw_vport_enforced{vport="vm1"} 1' &&
         metric 'dfw_vport_attached{vport="off"} 0' && metric 'dfw_vport_enforced{vport="off"} 0'
 }
-it "...and say which vport is in force" states
+it "...and say which vport is active" states
 
 silent_promtool() {
     scrape && promtool check metrics <"$TMP/metrics" >"$TMP/said" 2>&1 && [[ ! -s $TMP/said ]] ||

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A cluster in the middle of an upgrade: one host runs a former build, and the other runs this tree.
-# A VM moves both ways with its connections. The former build is release 0.2.0, or the commit that
-# DFW_FORMER names.
+# A cluster in the middle of an upgrade: one host runs an earlier build, and the other runs this
+# tree. A VM moves both ways with its connections. The earlier build is release 0.2.0, or the commit
+# that DFW_FORMER names.
 # shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../cluster_lib.sh"
 need_root
@@ -63,9 +63,9 @@ begin() {
 }
 must "two hosts run $commit, and a VM has connections" begin
 must "one host is upgraded, and stays in the cluster" upgrades b 7001 7002
-must "the VM moves from the former build to this one" moves a b 7001 7002
+must "the VM moves from the earlier build to this one" moves a b 7001 7002
 applies() { policy 7002 && decides 7002 7001; }
-must "a policy from the former build comes into force on this one" applies
+must "a policy from the earlier build becomes active on this one" applies
 wide() {
     runs b vport set vm1 --vlan 2-4094 || return 1
     if ! ctl_on a vport add wide --dev none0 --mac 02:00:00:00:99:99 --vlan 2-4094 &>/dev/null; then
@@ -75,6 +75,6 @@ wide() {
     decides 7002 7001 && runs b vport set vm1 --vlan 10,20
 }
 must "a wide trunk does not move to a build that would lose its VLANs" wide
-must "the VM moves from this build to the former one" moves b a 7002 7001
+must "the VM moves from this build to the previous one" moves b a 7002 7001
 finishes() { upgrades a 7002 7001 && moves a b 7002 7001; }
 it "the other host is upgraded under the VM, and the VM moves again" finishes

@@ -220,7 +220,7 @@ add_moved() {
         --ip "${VM_IP6[1]}" --ip "${VM_LL[1]}" \
         --tag app=web >"$TMP/out" 2>&1 || because "vport add --moved: $(cat "$TMP/out")"
 }
-# The host may hear from the former owner before it hears from the current one, so retry.
+# The host may hear from the previous owner before it hears from the current one, so retry.
 arrives() {
     unplug 1 && vm_cable "$1" 1 && until_true 30 add_moved "$1" && becomes_active "$1" 1
 }
@@ -359,16 +359,16 @@ it "the source's dfwd is killed and started again in the middle of a move" dfwd_
 
 tight() { ctl_on a vport set vm1 --profile tight >"$TMP/out" 2>&1 && policy 10; }
 no_room() {
-    not migrate a prepare vm1 --to b --strict && grep -q "room" "$TMP/out" && role_is a 1 active &&
+    not migrate a prepare vm1 --to b --strict && grep -q "space" "$TMP/out" && role_is a 1 active &&
         talks tcp ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
-it "a profile with room for fewer flows than there are, at the destination" tight
+it "a profile with space for fewer flows than there are, at the destination" tight
 it "...refuses at prepare, and the VM runs on where it is" no_room
 
 # ---- and gone ------------------------------------------------------------------------------------
 
-# The former owner keeps its registry entry until it hears of the removal. Here it is cut off.
+# The previous owner keeps its registry entry until it hears of the removal. Here it is cut off.
 name_is_free() {
     local host
     vm_on b 4 && move b a 4 && silence a b && silence c b || return 1

@@ -129,7 +129,7 @@ unfit() {
         says '^shut .*vport late' ctl status && dfwd_end TERM && dfwd_start && is late shut &&
         link del late0 && is late "no device"
 }
-it "a device that cannot be filtered is shut, and dfwd becomes ready all the same" unfit
+it "a device that cannot be filtered is blocked, and dfwd becomes ready all the same" unfit
 
 # ---- devices without a vport ---------------------------------------------------------------------
 

@@ -24,7 +24,7 @@ opens_up() {
         grep -q "vport vm1 on host a is open" "$TMP/out" || because "$FAIL_REASON $(cat "$TMP/out")"
 }
 it "host b lists the open vport, and names it when an address is blocked" opens_up
-it "migrate activate does not call it in force" \
+it "migrate activate does not call it active" \
     refuses 1 "vport vm1 is open" ctl_on a migrate activate vm1
 returns() { ip -n "${HOST_SPACE[a]}" link set tap1 master br0 && lists b enforcing; }
 activates() { ctl_on a migrate activate vm1 | grep -q "is in force here"; }

@@ -135,10 +135,10 @@ never() {
         opens "$WIRE" "${VM_IP[1]}" 7000
 }
 if command -v strace >/dev/null; then
-    it "rollback goes to no policy that was never in force, since dfwd was killed before it was" \
+    it "rollback goes to no policy that was never active, since dfwd was killed before it was" \
         never
 else
-    skip "rollback goes to no policy that was never in force" "needs strace"
+    skip "rollback goes to no policy that was never active" "needs strace"
 fi
 gone() {
     apply_open 7000 && talk closing "$WIRE" "${VM_IP[1]}" 7000 && talks closing &&

@@ -58,7 +58,7 @@ suppressed() {
     resolves "${VM[2]}" 10.77.0.103 "$WIRE_MAC" && resolves "${VM[2]}" fd77::103 "$WIRE_MAC" &&
         claims learned 10.77.0.103 fd77::103
 }
-it "an address is learned although the bridge answers for its former owner" suppressed
+it "an address is learned although the bridge answers for its previous owner" suppressed
 behind() {
     add "$WIRE" w0 10.77.0.104 && add "$WIRE" w0 fd77::104 && claims in-use 10.77.0.104 &&
         # Older kernels neither answer nor forward duplicate detection.

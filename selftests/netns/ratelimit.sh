@@ -107,13 +107,13 @@ max_flows() {
 }
 it "max-flows 5 on a rule: the sixth connection drops for rule-limit" max_flows
 max_flows_other() { opens "$WIRE" "${VM_IP[1]}" 7002 && opens "$WIRE" "${VM_IP[1]}" 7003; }
-it "...other rules have room" max_flows_other
+it "...other rules have space" max_flows_other
 max_flows_again() {
     ctl flow kill --vport vm1 --port 7001 >/dev/null && opens "$WIRE" "${VM_IP[1]}" 7001 &&
         many many2 7001 8 && (($(cat "$TMP/many2") >= 4)) ||
         because "$(cat "$TMP/many2") connections"
 }
-it "...flows that end make room: killed ones, closed ones" max_flows_again
+it "...flows that end make space: killed ones, closed ones" max_flows_again
 max_flows_swap() {
     # Flows go over to another rule, and end there: neither may count wrong afterwards.
     ctl flow kill --vport vm1 >/dev/null

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A kernel that refuses the datapath leaves no vport open: its device is shut before anything large
-# is loaded.
+# A kernel that refuses the datapath leaves no vport open: its device is blocked before anything
+# large is loaded.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -48,7 +48,7 @@ explained() {
     [[ $(stat -c %a "$log") == 600 ]] || because "$log has mode $(stat -c %a "$log")"
 }
 after_reboot() {
-    reboot && start_refused "$@" && shut && explained "devices of all vports are shut"
+    reboot && start_refused "$@" && shut && explained "devices of all vports are blocked"
 }
 counts() { [[ $(ctl status 2>&1) =~ have\ dropped\ [1-9] ]] || because "$(ctl status 2>&1)"; }
 it "refused after a reboot: every vport denies, status and log say why" after_reboot
@@ -62,7 +62,7 @@ later() {
         until_true 30 test -e "$PINS%shut/$index/link_out" && shut || return 1
     done
 }
-it "a vport's device that appears afterwards is shut, too" later
+it "a vport's device that appears afterwards is blocked, too" later
 # Vports by a pattern: neither the uplink nor the bridge is one.
 patterns() {
     printf '[vports "*"]\n[uplinks "up0"]\n' >"$TMP/pattern.conf"
@@ -72,7 +72,8 @@ patterns() {
     pings "$WIRE" 10.77.0.200
 }
 it "so is one that only a pattern names; the host's own stay open" patterns
-it "refused once more: all stays shut" eval 'dfwd_end TERM && shut && start_refused && shut'
+once_more() { dfwd_end TERM && shut && start_refused && shut; }
+it "refused once more: all stays blocked" once_more
 tidy() {
     [[ ! -e $PINS%shut && ! -e $STATE/verifier.log && ! -e /run/dfw/$ID/refusal.json ]] ||
         because "left: $(ls -d "$PINS"%* "$STATE"/*)"
@@ -80,8 +81,8 @@ tidy() {
 it "a datapath that loads takes over, and nothing is left of the guard" eval \
     'dfwd_end TERM && dfwd_start && works && tidy'
 
-goes_on() { dfwd_end TERM && start_refused && works && explained "the former datapath goes on"; }
-it "refused at a restart: the former datapath goes on" goes_on
+goes_on() { dfwd_end TERM && start_refused && works && explained "the previous datapath goes on"; }
+it "refused at a restart: the previous datapath goes on" goes_on
 detached() {
     dfwd_end TERM && dfwd_start && reboot && start_refused && shut && dfwd_end TERM || return 1
     nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --detach >"$TMP/out" 2>&1 ||
@@ -110,4 +111,4 @@ older() {
     dfwd_start && after_reboot -c "$TMP/clsact.conf" && dfwd_end TERM &&
         dfwd_start -c "$TMP/clsact.conf" && works && tidy
 }
-it "tc's older hook shuts the devices, too" older
+it "tc's older hook blocks the devices, too" older

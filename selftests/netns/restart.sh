@@ -105,7 +105,7 @@ other_programs() {
     old=$(program_id)
     stream && dfwd_end TERM && mv "$PINS"/builds/* "$PINS/builds/other" && dfwd_start || return 1
     [[ $(program_id) != "$old" && ! -e $PINS/builds/other ]] ||
-        because "the former programs stay: $(ls "$PINS/builds")" || return 1
+        because "the previous programs stay: $(ls "$PINS/builds")" || return 1
     dfwd_end KILL && decides && dfwd_start && survived
 }
 it "a build with other programs replaces them on the same maps, and they work without dfwd" \

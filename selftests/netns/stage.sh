@@ -51,7 +51,7 @@ sweep() {
             (.differences | any(.before.rule == "test/p7000" and .flows == 1))' &&
         ctl stage report | grep -q "allowed by test/p7000"
 }
-it "and the living flow that would end" sweep
+it "and the active flow that would end" sweep
 # Send more than the limit of events to dfwd: 250 a second, with a burst of 200.
 flood() {
     in_wire /usr/bin/python3 -c '
@@ -71,7 +71,7 @@ promote() {
         opens "$WIRE" "${VM_IP[1]}" 7002 && nothing &&
         ctl -j policy history | jq -e '.[0].cause == "promote" and .[0].trial_s > 0' >/dev/null
 }
-it "promoted, on trial: it is in force, and nothing is staged" promote
+it "promoted with commit-confirm: it is active, and nothing is staged" promote
 discard() {
     ctl policy stage "$TMP/now.dfw" >/dev/null && [[ $(ctl stage discard) == discarded ]] &&
         nothing && [[ $(ctl stage discard) == "no policy was staged" ]]

@@ -23,7 +23,7 @@ made() {
         ctl policy check "$TMP/made.dfw" >/dev/null 2>"$TMP/err" ||
         because "$(cat "$TMP/err" "$TMP/made.dfw")"
 }
-must "the living flows make a policy, which is valid" made
+must "the active flows make a policy, which is valid" made
 says() {
     grep -q 'allow from "web" to "db" service tcp 5432' "$TMP/made.dfw" &&
         grep -q "allow in from $WIRE_IP to \"web\" service tcp 80" "$TMP/made.dfw" &&

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Rules that end by themselves, blocked addresses, and management addresses that nothing shuts out.
+# Rules that end by themselves, blocked addresses, and management addresses that nothing locks out.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
@@ -63,7 +63,7 @@ blocks() {
         no_ping "${VM[1]}" "$OTHER" &&
         ctl unblock "$WIRE_IP" 192.0.2.1 && from "$WIRE_IP" 7000 && not_from "$OTHER" 7000
 }
-it "block and unblock: new and living connections, both ways" blocks
+it "block and unblock: new and active connections, both ways" blocks
 any_policy() {
     policy "b: allow" && not_from "$OTHER" 7000 && from "$WIRE_IP" 7000 &&
         ctl rules vm1 | grep -q "dfw/blocked-in.*drop in from dfw-blocked"

@@ -103,7 +103,7 @@ if [[ $first ]]; then
     must "$first: two vports, a policy, and traffic" begin
     it "$first: upgrade: no connection is lost, no packet decided wrongly" changes_to "$TREE"
 else
-    skip "upgrades from former builds" "needs the repository's history (git fetch --unshallow)"
+    skip "upgrades from earlier builds" "needs the repository's history (git fetch --unshallow)"
     must "two vports, a policy, and traffic" begin
 fi
 

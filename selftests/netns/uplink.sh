@@ -206,7 +206,7 @@ native_restart() {
     [[ $(in_host bpftool -j net show dev up0 | jq '[.[].xdp[]] | length') == 1 ]] ||
         because "$(in_host bpftool net show dev up0)"
 }
-it "a restart puts its own program in the place of the former one" native_restart
+it "a restart puts its own program in the place of the previous one" native_restart
 returns() {
     ip -n "$HOST" link del up0 && until_true 30 hooked up0 none || because "$(ctl uplink list)" ||
         return 1

@@ -405,13 +405,13 @@ static const char *vport_unsettled(const struct world *world, uint32_t index)
 	nr = sync_lag(owner->sync, vport->id, lag, 8);
 	if (!world->shares &&
 	    nr != (world->nr_hosts - 1 < world->replicas ? world->nr_hosts - 1 : world->replicas))
-		return "the vport has the wrong number of buddies";
+		return "the vport has the wrong number of replica hosts";
 	for (size_t i = 0; i < nr; i++) {
 		if (!lag[i].safe)
-			return "a buddy lags";
+			return "a replica host lags";
 		if (sync_flows(world->hosts[lag[i].peer - 1].sync, vport->id, &theirs) ||
 		    theirs.count != mine.count || theirs.hash != mine.hash)
-			return "a buddy's copy differs";
+			return "a replica host's copy differs";
 	}
 	return NULL;
 }
@@ -456,7 +456,7 @@ const char *world_unsettled(const struct world *world, char text[128])
 		const struct sim_host *host = &world->hosts[i];
 
 		if (sync_alive(host->sync) != world->nr_hosts) {
-			snprintf(text, 128, "host %u sees %zu living hosts", host->id,
+			snprintf(text, 128, "host %u sees %zu live hosts", host->id,
 				 sync_alive(host->sync));
 			return text;
 		}

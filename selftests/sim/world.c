@@ -203,7 +203,7 @@ static void inspect_claimed(struct world *world, struct sim_host *host, struct r
 	twin = host_twin(host, sim_vport_index(world, claimed.vport));
 	if (!twin->active &&
 	    host->ledgers[sim_vport_index(world, claimed.vport)].role != VPORT_ACTIVE)
-		world_fail(world, "host %u announces a claim to vport %u that is not in force",
+		world_fail(world, "host %u announces a claim to vport %u that is not active",
 			   host->id, sim_vport_index(world, claimed.vport));
 }
 

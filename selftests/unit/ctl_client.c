@@ -167,7 +167,7 @@ static void test_no_socket(void)
 static void test_replies(void)
 {
 	struct server good = {.reply = "{\"status\":0,\"result\":{\"x\":1}}"};
-	struct server failed = {.reply = "{\"status\":1,\"error\":\"no room\"}"};
+	struct server failed = {.reply = "{\"status\":1,\"error\":\"no space\"}"};
 	struct server input = {.reply = "{\"status\":2,\"error\":\"wrong\",\"errors\":[]}"};
 	struct server strange = {.reply = "{\"status\":99}"};
 	struct server garbage = {.reply = "{\"status\":"}, number = {.reply = "17"};
@@ -177,7 +177,7 @@ static void test_replies(void)
 	      "a result comes through");
 	check(strcmp(good.request, "{\"command\":\"status\",\"arguments\":{\"number\":7}}") == 0,
 	      "a request has command and arguments");
-	check(call_server(&failed, &result) == EXIT_FAILED && complained_of("no room"),
+	check(call_server(&failed, &result) == EXIT_FAILED && complained_of("no space"),
 	      "status 1 is exit 1, with dfwd's words");
 	check(call_server(&input, &result) == EXIT_INPUT && complained_of("wrong"),
 	      "status 2 is exit 2");

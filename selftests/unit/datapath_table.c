@@ -450,7 +450,7 @@ static void test_growth(void)
 		CHECK(say(&key, true, TH_SYN, 100, 0) == DFW_REASON_PASSED);
 		CHECK(say(&key, false, TH_SYN | TH_ACK, 7000, 101) == DFW_REASON_FLOW_LIMIT);
 	}
-	TEST("a full vport still has all its room for half-open flows")
+	TEST("a full vport still has all its space for half-open flows")
 	{
 		for (uint16_t port = 1024; port < 41024; port++)
 			passes(&asked[2], port, false);
@@ -511,7 +511,7 @@ static void test_growth_at_random(void)
 {
 	for (int starved = 0; starved < 2; starved++) {
 		TEST(starved ? "the counts stay right if the kernel refuses new pages"
-			     : "flows come and go at random, and exactly the living ones are found")
+			     : "flows come and go at random, and exactly the active ones are found")
 		{
 			static const int percent_open[] = {90, 0, 0, 30, 100, 5};
 			unsigned int seed = 1;
@@ -535,13 +535,13 @@ static void test_full_tombstones(void)
 		host_map_update(&graves, &(struct dfw_tombstone_key){.epoch = i},
 				&(struct dfw_tombstone){}, BPF_ANY);
 	vport_numbers()->adopts_until_ns = UINT64_MAX;
-	TEST("an expired flow without room for its grave is counted, and adoption goes on")
+	TEST("an expired flow without space for its tombstone is counted, and adoption goes on")
 	{
 		CHECK(connects(&other, 100));
 		sweep_after(30 * 86400);
 		CHECK(vport_numbers()->graves_lost == 1 && vport_numbers()->adopts_until_ns);
 	}
-	TEST("a killed flow without room for its grave is counted, and is not adopted again")
+	TEST("a killed flow without space for its tombstone is counted, and is not adopted again")
 	{
 		CHECK(connects(&key, 100));
 		CHECK(host_sweep(0, DFW_SWEEP_KILL, &key) == 1);

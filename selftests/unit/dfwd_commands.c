@@ -259,12 +259,12 @@ static void test_policies(void)
 		CHECK(shows("-j flow kill --port 80", "{'killed':1}"));
 		CHECK(!goes_on(&www) && goes_on(&ssh));
 	}
-	TEST("`policy suggest` allows the living flows")
+	TEST("`policy suggest` allows the active flows")
 	{
 		CHECK(shows("policy suggest --from-flows",
 			    "allow in from 10.77.0.21 *service tcp 22"));
 	}
-	TEST("a promoted policy is in force, and the history tells of it")
+	TEST("a promoted policy is active, and the history tells of it")
 	{
 		CHECK(does("policy stage " OTHER) && does("stage promote --comment why"));
 		CHECK(reaches(20, 1, 81) && shows("policy show", "new: allow in service tcp 81"));

@@ -346,7 +346,7 @@ static bool dies_at(const struct scenario *scenario, unsigned int call, bool ans
 	wrong = harm();
 
 	if (wrong || scenario->by_packets() == WRONG)
-		return complain(scenario->name, call, wrong ? wrong : "half of it is in force");
+		return complain(scenario->name, call, wrong ? wrong : "half of it is active");
 	if (!dfwd_start())
 		return complain(scenario->name, call, "dfwd does not start");
 	wrong = harm();
@@ -430,7 +430,7 @@ static bool each_call_of_a_boot(void)
 		died = dfwd_died();
 		if ((died && !dfwd_start()) || !connects() || harm() ||
 		    policy_by_packets() != BEFORE)
-			return complain("a boot", call, "the policy is not in force");
+			return complain("a boot", call, "the policy is not active");
 	}
 	printf("# a boot: less than %u calls\n", call - step);
 	return true;
@@ -566,7 +566,7 @@ static void die_in_starts(void)
 	{
 		CHECK(each_call_of_a_start());
 	}
-	TEST("an upgrade, after which the former dfwd starts again")
+	TEST("an upgrade, after which the previous dfwd starts again")
 	{
 		CHECK(each_call_of_an_upgrade(true));
 	}

@@ -221,7 +221,7 @@ static bool answers_arp_for(int number)
 
 static void test_vports(void)
 {
-	TEST("a vport's prefixes, shared addresses and VLANs are in force until they are removed")
+	TEST("a vport's prefixes, shared addresses and VLANs are active until they are removed")
 	{
 		CHECK(enforces("r: allow\n"));
 		CHECK(does("vport set vm1 --ip +10.77.0.64/28 --shared-ip 10.77.0.100 --vlan 10"));
@@ -368,7 +368,7 @@ static void test_members(void)
 			CHECK(handshake(&(struct conversation){
 				.vm = 1, .peer = 52, .v6 = i & 1, .vm_port = 80 + i / 2}));
 	}
-	TEST("`block` comes before all rules, and ends living flows")
+	TEST("`block` comes before all rules, and ends active flows")
 	{
 		one = (struct conversation){.vm = 1, .peer = 50, .vm_port = 80};
 		CHECK(handshake(&one) && does("block 10.77.0.50"));

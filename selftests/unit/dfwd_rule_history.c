@@ -31,7 +31,7 @@ static size_t remembered(void)
 int main(void)
 {
 	host_begin();
-	TEST("rules of the policy in force are remembered, however many there were before")
+	TEST("rules of the active policy are remembered, however many there were before")
 	{
 		for (int letter = 'a'; letter <= 'c'; letter++) {
 			_cleanup_free_ char *policy = many_rules(letter);

@@ -57,7 +57,7 @@ int main(void)
 		host->taps[2] = kernel_add_device("tap2");
 		CHECK(until(closed));
 	}
-	TEST("while no dfwd runs, the policy stays in force")
+	TEST("while no dfwd runs, the policy stays active")
 	{
 		dfwd_end(SIGKILL);
 		CHECK(opens(1, 7000) && opens(1, 7001) && !opens(1, 7002));

@@ -368,7 +368,7 @@ static void test_changes(void)
 		CHECK(change(&world, "h", "10.1.1.1", false) == 0);
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.1.1.1", "10.0.0.1", true), "default/r");
 	}
-	TEST("combinations of groups for which there is no room are refused, not forgotten")
+	TEST("combinations of groups for which there is no space are refused, not forgotten")
 	{
 		for (int i = 0; i < 9; i++)
 			snprintf(text + strlen(text), sizeof(text) - strlen(text),
@@ -388,7 +388,7 @@ static void test_changes(void)
 			}
 		CHECK(r == -ENOSPC && nr > 100);
 	}
-	TEST("addresses for which there is no room are refused")
+	TEST("addresses for which there is no space are refused")
 	{
 		_cleanup_world_ struct world world =
 			world_make("group g { }\nr: allow in from g", vports, 1);

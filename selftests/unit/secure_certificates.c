@@ -110,7 +110,7 @@ static void test_trust_bundles(void)
 	struct secret_key keys[2];
 	struct public_key key;
 
-	TEST("no part of a charter can be changed")
+	TEST("no part of a trust bundle can be changed")
 	{
 		trust_bundle_revoke(&cluster.trust_bundle, 5, 3);
 		trust_bundle_revoke(&cluster.trust_bundle, 4, REVOKED_FOR_GOOD);
@@ -145,8 +145,8 @@ static void test_trust_bundles(void)
 		trust_bundle_revoke(&cluster.trust_bundle, 4, 1);
 		CHECK(trust_bundle_bans(&cluster.trust_bundle, 4));
 	}
-	TEST("one charter follows another only if it is newer, of this cluster, and signed by a "
-	     "trusted key")
+	TEST("one trust bundle follows another only if it is newer, of this cluster, and signed by "
+	     "a trusted key")
 	{
 		struct test_cluster stranger;
 
@@ -163,8 +163,8 @@ static void test_trust_bundles(void)
 		CHECK(trust_bundle_sign(&next, &cluster.ca, 1) == 0);
 		CHECK(trust_bundle_follows(&cluster.trust_bundle, &next) == -EXDEV);
 	}
-	TEST("a host that slept through a change of the CA's key follows the charter that both "
-	     "keys sign")
+	TEST("a host that slept through a change of the CA's key follows the trust bundle that "
+	     "both keys sign")
 	{
 		secret_key_make(&keys[0]);
 		keys[1] = cluster.ca;
@@ -182,7 +182,7 @@ static void test_trust_bundles(void)
 		CHECK(trust_bundle_open(&other, next.bytes, next.nr) == 0);
 		CHECK(!trust_bundle_trusts(&other, &key));
 	}
-	TEST("the longest charter fits, one that is longer is not made")
+	TEST("the longest trust bundle fits, one that is longer is not made")
 	{
 		next = cluster.trust_bundle;
 		for (uint32_t host = 1; trust_bundle_revoke(&next, 2 * host, 1) == 0; host++)
@@ -359,8 +359,8 @@ static void test_files(void)
 		CHECK(read && memcmp(&read->secret, &next, sizeof(next)) == 0);
 		CHECK(identity_stamp(directory) != stamp);
 	}
-	TEST("a charter that revokes this host, files that do not fit, and damaged ones are told "
-	     "apart")
+	TEST("a trust bundle that revokes this host, files that do not fit, and damaged ones are "
+	     "told apart")
 	{
 		struct identity *other = test_identity(&cluster, 13);
 

@@ -382,7 +382,7 @@ static void test_strangers(void)
 		CHECK(COUNTER(1, handshakes_begun) == 0);
 		world_end();
 	}
-	TEST("a host's new certificate invalidates its former one")
+	TEST("a host's new certificate invalidates its previous one")
 	{
 		struct identity *old;
 
@@ -490,7 +490,7 @@ static void test_trust_bundle(void)
 
 static void test_long_and_forged_trust_bundles(void)
 {
-	TEST("a charter of any length gets through, also when packets are lost")
+	TEST("a trust bundle of any length gets through, also when packets are lost")
 	{
 		world_begin(42, 3);
 		meet(1, 2);
@@ -505,7 +505,7 @@ static void test_long_and_forged_trust_bundles(void)
 		CHECK(world.hosts[3].trust_bundle == world.cluster.trust_bundle.version);
 		world_end();
 	}
-	TEST("no host follows a charter that no trusted key has signed")
+	TEST("no host follows a trust bundle that no trusted key has signed")
 	{
 		struct test_cluster other;
 

@@ -416,8 +416,8 @@ int main(void)
 		CHECK(max < MAX_TOMBSTONES);
 		CHECK(sync_counters(sync)->tombstones_dropped >= KEYS * WAVES - MAX_TOMBSTONES);
 	}
-	TEST("a buddy that has not heard of the ends brings nothing back; its newer flows are "
-	     "taken")
+	TEST("a replica host that has not heard of the ends brings nothing back; its newer flows "
+	     "are taken")
 	{
 		struct flow_record newer[1], again[1];
 

@@ -254,7 +254,7 @@ static struct host *const a = &hosts[0], *const b = &hosts[1];
 
 static void members_are_peers(void)
 {
-	TEST("members are each other's peers, without a buddy")
+	TEST("members are each other's peers, without a replica host")
 	{
 		struct sync_lag lag[4];
 
@@ -413,8 +413,8 @@ static void killed_while_cut_off(void)
 
 static void killed_unheard(void)
 {
-	TEST("a flow killed while no daemon listened ends there too, once the datapath reports "
-	     "the grave")
+	TEST("a flow killed while no daemon listened ends there too, once the datapath reports the "
+	     "tombstone")
 	{
 		born = now;
 		report(b, DFW_FLOW_TCP_SYN_SENT, 30000);
@@ -433,7 +433,7 @@ static void killed_unheard(void)
 
 static void killed_and_reported(void)
 {
-	TEST("a buried flow that is still in the datapath is not sent, and ends")
+	TEST("a tombstoned flow that is still in the datapath is not sent, and ends")
 	{
 		const uint64_t told = b->nr_told;
 

@@ -185,7 +185,7 @@ static void writing(void)
 
 static void flipping(void)
 {
-	TEST("the host that staged a generation flips it when all living hosts have staged it")
+	TEST("the host that staged a generation flips it when all live hosts have staged it")
 	{
 		begin();
 		learn(7, manifest_of(5, 0), 1);

@@ -361,7 +361,7 @@ static void test_vport(void)
 	check(view_vport(instance, VPORT, &vport) == 0 && vport.state.flows == ESTABLISHED + 1,
 	      "a vport's state is read");
 	check(vport.config.profile.max_flows == 2000,
-	      "a vport's config is that of the bank in force, not of the pin");
+	      "a vport's config is that of the active bank, not of the pin");
 }
 
 static void test_counters(void)
@@ -389,7 +389,7 @@ static void test_rules(void)
 	      "rules come in order, the default last");
 	check(nr_in == 2 && in[0].hits.packets == 1000 + cpus * (cpus + 1) / 2 &&
 		      in[0].hits.bytes == 100 * cpus && in[0].hits.flows == 10,
-	      "hits are those of all CPUs and of former generations, of the same direction");
+	      "hits are those of all CPUs and of previous generations, of the same direction");
 	check(nr_in == 2 && in[0].hits.last_hit_ns == cpus + 4,
 	      "the last hit is the latest of all");
 	check(nr_in == 2 && in[1].hits.packets == 0, "the default has hits of its own");
@@ -500,7 +500,7 @@ static void test_layout(void)
 	size_t nr = 0;
 
 	check(view_active(instance, &read, &revision) == 0 && revision.generation == GENERATION,
-	      "the revision is that of the bank in force");
+	      "the revision is that of the active bank");
 	put(fd, 0, &layout);
 	check(view_active(instance, &read, &revision) == -ESTALE &&
 		      view_vports(instance, &names, &nr) == -ESTALE,

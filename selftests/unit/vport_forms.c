@@ -155,14 +155,14 @@ static void test_vlans(void)
 {
 	struct dfw_vlans vlans = {};
 
-	TEST("VLANs are given as ids and ranges, and a few are written as former versions do")
+	TEST("VLANs are given as ids and ranges, and a few are written as earlier versions do")
 	{
 		check_vlans(&vlans, "[30, \"10-12,11\"]", "[10,11,12,30]");
 		check_vlans(&vlans, "[\"+2-4094\"]", "[\"2-4094\"]");
 		check_vlans(&vlans, "[\"-3,64-127\", \"+100\"]", "[2,\"4-63\",100,\"128-4094\"]");
 		check_vlans(&vlans, "[]", "[]");
 	}
-	TEST("any set of VLANs reaches other hosts; former hosts read all of it or nothing")
+	TEST("any set of VLANs reaches other hosts; earlier hosts read all of it or nothing")
 	{
 		check_vlans(&vlans, "[\"1-8\"]", "[1,2,3,4,5,6,7,8]");
 		CHECK(send_vlans(&vlans) == 8);
@@ -206,7 +206,7 @@ int main(void)
 		CHECK(vport_to_json(id, 7, (struct slice){value, nr}, &read) == 0);
 		CHECK(json_equal(json_object_get(read, "open"), json_object_get(told, "open")));
 	}
-	TEST("an entry of a former vports.json is read, and written as it was")
+	TEST("an entry of an earlier vports.json is read, and written as it was")
 	{
 		_cleanup_json_ json_t *previous = json_loads(file_entry, 0, NULL), *again = NULL;
 		_cleanup_spec_ struct vport_spec *spec = NULL;
@@ -217,7 +217,7 @@ int main(void)
 		CHECK(json_equal(previous, again));
 		CHECK(spec->nr_addresses == 5); /* two of its MACs, and the learned one */
 	}
-	TEST("this version and former hosts understand each other's vports")
+	TEST("this version and earlier hosts understand each other's vports")
 	{
 		for (size_t i = 0; i < ARRAY_SIZE(samples); i++)
 			check_sample(&samples[i]);
@@ -279,7 +279,7 @@ int main(void)
 		CHECK(vport_to_json(id, 1, (struct slice){value, sizeof(value)}, &read) == 0);
 		CHECK(strcmp(json_text(read, "profile"), DEFAULT_PROFILE) == 0);
 	}
-	TEST("a prefix is sent under a number of its own, which former hosts leave out")
+	TEST("a prefix is sent under a number of its own, which earlier hosts leave out")
 	{
 		_cleanup_json_ json_t *told = json_loads(samples[0].json, 0, NULL), *read = NULL;
 		uint8_t value[ENTRY_VALUE_MAX], found[ENTRY_VALUE_MAX];

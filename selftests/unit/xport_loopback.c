@@ -314,7 +314,7 @@ static void another_cluster(void)
 
 static void trust_bundle_reaches_all(void)
 {
-	TEST("a charter made at one host reaches all, and cuts off revoked hosts")
+	TEST("a trust bundle made at one host reaches all, and cuts off revoked hosts")
 	{
 		trust_bundle_revoke(&cluster.trust_bundle, c->id, REVOKED_FOR_GOOD);
 		test_cluster_sign(&cluster);

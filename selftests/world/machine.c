@@ -24,7 +24,7 @@ void world_fail(const char *reason)
 void *must(void *pointer)
 {
 	if (!pointer)
-		world_fail("the world has no room left");
+		world_fail("the world has no space left");
 	return pointer;
 }
 

@@ -67,9 +67,9 @@ static void on_trust_bundle(void *data, const struct trust_bundle *trust_bundle)
 	int r = identity_keep_trust_bundle(d->cluster.dir, trust_bundle);
 
 	if (r < 0)
-		log_errno(r, "cannot keep the cluster's new charter");
+		log_errno(r, "cannot keep the cluster's new trust bundle");
 	d->cluster.identity->trust_bundle = *trust_bundle;
-	log_notice("charter %llu holds", (unsigned long long)trust_bundle->version);
+	log_notice("trust bundle %llu holds", (unsigned long long)trust_bundle->version);
 	/* The vports of newly revoked hosts must leave their groups. */
 	remote_changed(d);
 	d->cluster.identity_stamp = identity_stamp(d->cluster.dir);
@@ -266,7 +266,7 @@ static int start(struct syncd *d)
 	cluster->identity_stamp = identity_stamp(cluster->dir);
 	r = load_identity(d, &cluster->identity, &identity);
 	if (r < 0) {
-		fail_errno(r, "cannot read key, certificate and charter of this host in %s",
+		fail_errno(r, "cannot read key, certificate and trust bundle of this host in %s",
 			   cluster->dir);
 		identity_free(identity);
 		return r;
@@ -333,7 +333,7 @@ static void follow_identity(struct syncd *d)
 			hand_out_renewals(d);
 			sign_anew(d);
 			remote_changed(d);
-			log_notice("key, certificate and charter of this host are read again");
+			log_notice("key, certificate and trust bundle of this host are read again");
 		}
 	}
 	if (r < 0)

@@ -174,7 +174,7 @@ static void note_answer(const struct syncd *d, struct datapath_vport *vport,
 		[RETRY_MAPS] = "hand over its maps",
 		[RETRY_WATCH] = "watch it",
 		[RETRY_HOLD] = "hold it",
-		[RETRY_ACTIVATE] = "bring it into force",
+		[RETRY_ACTIVATE] = "activate it",
 	};
 	struct retry *retry = &vport->retries[request];
 
@@ -452,7 +452,7 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	struct datapath_vport *vport = get(d, id);
 
 	if (!vport) {
-		return fail(-ENOMEM, "no memory to bring a vport into force: it denies everything");
+		return fail(-ENOMEM, "no memory to activate a vport: it denies everything");
 	}
 	vport->pause = PAUSE_NONE;
 	vport->release_wanted = false;
@@ -768,7 +768,7 @@ int datapath_flows_held(void *data, struct uuid id)
 		return -ENOENT;
 	datapath_flush(d);
 	if (vport->full || vport->refused || vport->failed)
-		log_error("vport %s: %llu flows found no room, %llu are not of this vport or "
+		log_error("vport %s: %llu flows found no space, %llu are not of this vport or "
 			  "malformed, %llu could not be written",
 			  name_of_vport(d, id), (unsigned long long)vport->full,
 			  (unsigned long long)vport->refused, (unsigned long long)vport->failed);

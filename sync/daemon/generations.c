@@ -78,7 +78,7 @@ static void on_flipped(void *data, int status, const struct link_packet *packet)
 	} else {
 		generations->flipped = generations->dfwd_generation = generations->flip.generation;
 		generations->flipped_us = now_us() - json_number(packet->json, "ago_us");
-		log_info("policy generation %u is in force", generations->flipped);
+		log_info("policy generation %u is active", generations->flipped);
 	}
 	step_end(d, &generations->flip, status);
 }
@@ -599,11 +599,10 @@ static void turn_applies(struct syncd *d)
 		struct apply *apply = *at;
 
 		if (is_stuck(d, apply)) {
-			control_failed(
-				apply->call, CONTROL_FAILED,
-				"the policy store does not answer; the policy may or may not "
-				"come into force",
-				NULL);
+			control_failed(apply->call, CONTROL_FAILED,
+				       "the policy store does not answer; the policy may or may "
+				       "not become active",
+				       NULL);
 			apply->state = APPLY_ENDED;
 		}
 		if (apply->state == APPLY_READY && d->loop.now_ms >= apply->again_ms)

@@ -20,7 +20,7 @@
 static const char *const result_texts[MOVE_RESULTS] = {
 	[MOVE_OK] = "done",
 	[MOVE_NOT_YET] = "not yet",
-	[MOVE_NO_SPACE] = "the destination has no room for its flows",
+	[MOVE_NO_SPACE] = "the destination has no space for its flows",
 	[MOVE_REFUSED] = "refused: the datapath failed, or the VM is still there",
 	[MOVE_UNKNOWN] = "the destination knows of no such move any more",
 	[MOVE_FENCED] = "another host has taken the vport over",
@@ -240,9 +240,8 @@ static void give_up_call(const struct move_call *call, bool late)
 		 call->result >= 0 ? result_texts[call->result]
 		 : late		   ? "it is taking too long, but continues"
 				   : "the move has ended",
-		 call->wait == WAIT_HANDED_OVER
-			 ? "; `migrate rollback` brings it into force here again"
-			 : "");
+		 call->wait == WAIT_HANDED_OVER ? "; `migrate rollback` activates it here again"
+						: "");
 	control_failed(call->call, CONTROL_FAILED, text, NULL);
 }
 
@@ -359,7 +358,7 @@ int syncd_migrate_begin(struct syncd *d, struct control_call *call, const json_t
 	r = sync_move_begin(d->cluster.sync, vport->id, host,
 			    json_is_true(json_object_get(arguments, "strict")));
 	if (r == -ENOENT)
-		return fail(-EINVAL, "vport %s is not in force on this host", vport->name);
+		return fail(-EINVAL, "vport %s is not active on this host", vport->name);
 	if (r == -EALREADY)
 		return fail(-EINVAL, "vport %s: a move is under way: `migrate rollback` ends it",
 			    vport->name);

@@ -244,7 +244,7 @@ void shared_store_explain(const struct syncd *d, int result)
 	case -ETIMEDOUT:
 		fail(result,
 		     "the policy store did not answer in time: %s; the policy may or may not "
-		     "come into force, `dfwctl cluster status` will tell",
+		     "become active, `dfwctl cluster status` will tell",
 		     error);
 		break;
 	case -EACCES:

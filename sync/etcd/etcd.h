@@ -65,7 +65,7 @@ struct etcd_config {
 	X(foreign, "answers of an etcd that holds another store")                    \
 	X(failovers, "times that another endpoint was taken")                        \
 	X(reads, "times that the manifest was read")                                 \
-	X(watches, "watches that came into force")                                   \
+	X(watches, "watches that became active")                                     \
 	X(compacted, "watches that ended because their revision was compacted")      \
 	X(lost_events, "changes of the manifest that no watch reported")             \
 	X(rewinds, "times that the store's revision was lower than before")          \

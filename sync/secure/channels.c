@@ -63,7 +63,7 @@ _Static_assert(SESSION_HEAD + DATAGRAM_HEAD + WIRE_DATAGRAM + SESSION_MAC <= CHA
 	       "a datagram fits");
 _Static_assert(SESSION_HEAD + FRAME_HEAD + WIRE_FRAME + SESSION_MAC <= CHANNEL_FRAME_MAX,
 	       "a frame fits");
-_Static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a charter fits a frame");
+_Static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a trust bundle fits a frame");
 
 /* ---- State ----------------------------------------------------------------------------------- */
 

@@ -22,37 +22,38 @@ struct channels;
 #define CHANNEL_EXPIRE_MS  900000 /* keys of this age are refused */
 
 /* Every drop and refusal shows here, by name. */
-#define CHANNEL_COUNTERS(X)                                                                      \
-	X(datagrams_sent, "datagrams sent")                                                      \
-	X(datagrams_received, "datagrams received and taken")                                    \
-	X(frames_sent, "bulk frames sent")                                                       \
-	X(frames_received, "bulk frames received and taken")                                     \
-	X(handshakes_begun, "handshakes that this host began")                                   \
-	X(sessions, "sessions made, including those that replace old keys")                      \
-	X(truncated, "messages too short for their type, dropped")                               \
-	X(oversized, "messages above the size limit, dropped")                                   \
-	X(unknown_type, "messages of unknown types or versions, dropped")                        \
-	X(wrong_cluster, "messages of another cluster, dropped")                                 \
-	X(forged, "messages whose seal is wrong, dropped")                                       \
-	X(malformed, "authentic messages that cannot be decoded, dropped")                       \
-	X(replayed, "messages that were here before, or are too old to tell, dropped")           \
-	X(no_session, "messages of a session that is not here, dropped")                         \
-	X(expired, "messages of a session that is over, dropped")                                \
-	X(bad_certificate, "handshakes with a certificate that no trusted CA signed, refused")   \
-	X(bad_signature, "handshakes that the certified key did not sign, refused")              \
-	X(revoked, "handshakes of revoked hosts or keys, refused")                               \
-	X(misdirected, "handshakes meant for another host, or that name this one, refused")      \
-	X(unasked, "answers to handshakes that this host did not begin, dropped")                \
-	X(stale_handshakes, "handshakes older than one seen from the same host, dropped")        \
-	X(flooded, "handshakes beyond the rate that is served, dropped")                         \
-	X(no_room, "messages and handshakes dropped because a table or a queue is full")         \
-	X(no_route, "messages for hosts of unknown address, dropped")                            \
-	X(silent_ways, "connections given up since nothing sent there was answered")             \
-	X(frames_out_of_order, "bulk frames that are not the next of their stream, dropped")     \
-	X(frames_lost, "bulk frames sent and given up, since their stream broke")                \
-	X(charters_followed, "newer charters taken over")                                        \
-	X(charters_refused, "charters refused: signed by no trusted key, or of another cluster") \
-	X(renewals_refused, "renewed certificates for this host that do not fit it, refused")    \
+#define CHANNEL_COUNTERS(X)                                                                    \
+	X(datagrams_sent, "datagrams sent")                                                    \
+	X(datagrams_received, "datagrams received and taken")                                  \
+	X(frames_sent, "bulk frames sent")                                                     \
+	X(frames_received, "bulk frames received and taken")                                   \
+	X(handshakes_begun, "handshakes that this host began")                                 \
+	X(sessions, "sessions made, including those that replace old keys")                    \
+	X(truncated, "messages too short for their type, dropped")                             \
+	X(oversized, "messages above the size limit, dropped")                                 \
+	X(unknown_type, "messages of unknown types or versions, dropped")                      \
+	X(wrong_cluster, "messages of another cluster, dropped")                               \
+	X(forged, "messages whose seal is wrong, dropped")                                     \
+	X(malformed, "authentic messages that cannot be decoded, dropped")                     \
+	X(replayed, "messages that were here before, or are too old to tell, dropped")         \
+	X(no_session, "messages of a session that is not here, dropped")                       \
+	X(expired, "messages of a session that is over, dropped")                              \
+	X(bad_certificate, "handshakes with a certificate that no trusted CA signed, refused") \
+	X(bad_signature, "handshakes that the certified key did not sign, refused")            \
+	X(revoked, "handshakes of revoked hosts or keys, refused")                             \
+	X(misdirected, "handshakes meant for another host, or that name this one, refused")    \
+	X(unasked, "answers to handshakes that this host did not begin, dropped")              \
+	X(stale_handshakes, "handshakes older than one seen from the same host, dropped")      \
+	X(flooded, "handshakes beyond the rate that is served, dropped")                       \
+	X(no_room, "messages and handshakes dropped because a table or a queue is full")       \
+	X(no_route, "messages for hosts of unknown address, dropped")                          \
+	X(silent_ways, "connections given up since nothing sent there was answered")           \
+	X(frames_out_of_order, "bulk frames that are not the next of their stream, dropped")   \
+	X(frames_lost, "bulk frames sent and given up, since their stream broke")              \
+	X(charters_followed, "newer trust bundles taken over")                                 \
+	X(charters_refused,                                                                    \
+	  "trust bundles refused: signed by no trusted key, or of another cluster")            \
+	X(renewals_refused, "renewed certificates for this host that do not fit it, refused")  \
 	X(no_memory, "messages dropped for lack of memory")
 
 struct channel_counters {
