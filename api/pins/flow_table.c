@@ -8,11 +8,13 @@
 #include <dfw/flow_hash.h>
 
 #include "flow_table.h"
-#include "view_pins.h"
+#include "util.h"
 
 /* The array of half-open flows has this many pages, or a 64th of the table if that is more. */
 #define HALF_OPEN_PAGES 3
 #define HALF_OPEN_SHARE 64
+/* A batch must hold a whole bucket of the kernel's hash map, which has one page on average. */
+#define WALK_PAGES (FLOW_WALK_PART / FLOW_PAGE_ENTRIES)
 
 static uint32_t divide_up(uint32_t number, uint32_t by)
 {
@@ -59,17 +61,17 @@ uint32_t flow_table_more(const struct dfw_profile *profile)
 }
 
 /* Returns NULL, with errno, on failure. */
-static struct dfw_flow_page *map_pages(int table, uint32_t nr, int protection)
+static struct dfw_flow_page *map_pages(int table, uint32_t nr)
 {
-	void *pages =
-		mmap(NULL, nr * sizeof(struct dfw_flow_page), protection, MAP_SHARED, table, 0);
+	void *pages = mmap(NULL, nr * sizeof(struct dfw_flow_page), PROT_READ | PROT_WRITE,
+			   MAP_SHARED, table, 0);
 
 	return pages == MAP_FAILED ? NULL : pages;
 }
 
 int flow_table_init(int table, struct flow_table_size size)
 {
-	struct dfw_flow_page *pages = map_pages(table, size.pages, PROT_READ | PROT_WRITE);
+	struct dfw_flow_page *pages = map_pages(table, size.pages);
 
 	if (!pages)
 		return -errno;
@@ -117,28 +119,15 @@ struct table_walk {
 	struct flow_table_size size;
 };
 
-/* Most of a large table is empty, and only the first line of an empty page is read. */
 static int walk_page(const struct dfw_flow_page *page, const struct table_walk *walk)
 {
 	const struct dfw_flow_entry *entries[FLOW_PAGE_ENTRIES];
 	unsigned int nr = flow_page_entries(page, entries);
 	int r = 0;
 
-	for (unsigned int i = 0; i < nr && r == 0; i++) {
-		const struct dfw_flow_entry entry = *entries[i];
-
-		r = walk->each(&entry, walk->data);
-	}
+	for (unsigned int i = 0; i < nr && r == 0; i++)
+		r = walk->each(entries[i], walk->data);
 	return r;
-}
-
-static int walk_more(const void *key, const void *value, void *data)
-{
-	const struct table_walk *walk = data;
-
-	return dfw_overflow_has(&walk->size.overflow, *(const uint32_t *)key)
-		       ? walk_page(value, walk)
-		       : 0;
 }
 
 /* Looks up the half-open overflow pages of the array's page `owner`. A walk through `more` would
@@ -161,7 +150,6 @@ static int walk_owned(int more, uint32_t owner, const struct table_walk *walk)
 	return r;
 }
 
-/* Maps no memory: some kernels refuse that for the read-only descriptors that dfwsyncd has. */
 static int walk_half_open(int table, int more, const struct table_walk *walk)
 {
 	struct dfw_flow_page page;
@@ -177,27 +165,69 @@ static int walk_half_open(int table, int more, const struct table_walk *walk)
 	return r;
 }
 
+int flow_walk_begin(struct flow_walk *walk, int table, int more)
+{
+	struct flow_table_size size = {};
+	int r = flow_table_read_size(table, &size);
+
+	*walk = (struct flow_walk){.maps = {table, more}, .overflow = size.overflow};
+	if (r < 0)
+		return r;
+	walk->pages = malloc(WALK_PAGES * sizeof(*walk->pages));
+	walk->entries = malloc(FLOW_WALK_PART * sizeof(*walk->entries));
+	if (walk->pages && walk->entries)
+		return 0;
+	flow_walk_end(walk);
+	return -ENOMEM;
+}
+
+void flow_walk_end(struct flow_walk *walk)
+{
+	free(walk->pages);
+	free(walk->entries);
+	*walk = (struct flow_walk){.maps = {-1, -1}};
+}
+
+int flow_walk_next(struct flow_walk *walk)
+{
+	uint32_t numbers[WALK_PAGES], nr = WALK_PAGES;
+	int r = bpf_map_lookup_batch(walk->maps[walk->at], walk->begun ? &walk->cursor : NULL,
+				     &walk->cursor, numbers, walk->pages, &nr, NULL);
+
+	walk->nr = 0;
+	if (r < 0 && r != -ENOENT)
+		return r == -EINTR ? 1 : r;
+	for (uint32_t i = 0; i < nr; i++) {
+		walk->overflows |= walk->pages[i].elsewhere != 0;
+		if (walk->at == 0 || dfw_overflow_has(&walk->overflow, numbers[i]))
+			walk->nr += flow_page_entries(&walk->pages[i], walk->entries + walk->nr);
+	}
+	walk->begun = r == 0;
+	if (r == 0)
+		return 1;
+	if (walk->at == 1 || !walk->overflows)
+		return 0;
+	walk->at = 1;
+	return 1;
+}
+
 int flow_table_each(int table, int more,
 		    int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
 {
-	struct table_walk walk = {.each = each, .data = data};
-	struct dfw_flow_page *pages;
-	bool overflows = false;
-	int r = flow_table_read_size(table, &walk.size);
+	struct table_walk visit = {.each = each, .data = data};
+	_cleanup_(flow_walk_end) struct flow_walk walk = {};
+	int r = flow_table_read_size(table, &visit.size), left = 1;
 
-	if (r < 0)
-		return r;
-	if (walk.size.overflow.first == DFW_OVERFLOW_HALF_OPEN)
-		return walk_half_open(table, more, &walk);
-	pages = map_pages(table, walk.size.pages, PROT_READ);
-	if (!pages)
-		return -errno;
-	for (uint32_t i = 0; i < walk.size.pages && r == 0; i++) {
-		r = walk_page(&pages[i], &walk);
-		overflows |= pages[i].elsewhere != 0;
+	if (r == 0 && visit.size.overflow.first == DFW_OVERFLOW_HALF_OPEN)
+		return walk_half_open(table, more, &visit);
+	if (r == 0)
+		r = flow_walk_begin(&walk, table, more);
+	while (r == 0 && left > 0) {
+		left = flow_walk_next(&walk);
+		for (uint32_t i = 0; i < walk.nr && r == 0; i++)
+			r = each(walk.entries[i], data);
 	}
-	munmap(pages, walk.size.pages * sizeof(*pages));
-	return r || !overflows ? r : map_each(more, walk_more, &walk);
+	return r ? r : left;
 }
 
 /* ---- Filling --------------------------------------------------------------------------------- */
@@ -210,7 +240,7 @@ int flow_filler_begin(struct flow_filler *filler, int table, const __u64 *secret
 	r = flow_table_read_size(table, &filler->size);
 	if (r < 0)
 		return r;
-	filler->pages = map_pages(table, filler->size.pages, PROT_READ | PROT_WRITE);
+	filler->pages = map_pages(table, filler->size.pages);
 	if (!filler->pages)
 		return -errno;
 	filler->overflow = calloc(filler->size.overflow.pages + 1, sizeof(*filler->overflow));

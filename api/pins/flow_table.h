@@ -38,6 +38,30 @@ int flow_table_each(int table, int more,
 unsigned int flow_page_entries(const struct dfw_flow_page *page,
 			       const struct dfw_flow_entry **entries);
 
+#define FLOW_WALK_PART 1024U
+
+/* Reads a table and then its `more_flows`, in parts of at most FLOW_WALK_PART flows. */
+struct flow_walk {
+	int maps[2]; /* the array and `more_flows`; the caller owns them */
+	struct dfw_overflow overflow;
+	bool overflows;
+	unsigned int at;
+	bool begun;
+	uint32_t cursor; /* the kernel's batch cursor */
+	struct dfw_flow_page *pages;
+	/* The current part: pointers into `pages`. */
+	uint32_t nr;
+	const struct dfw_flow_entry **entries;
+};
+
+/* A walk that has begun needs flow_walk_end(). */
+int flow_walk_begin(struct flow_walk *walk, int table, int more);
+void flow_walk_end(struct flow_walk *walk);
+/* Reads the next part. Returns 1 if more follows, 0 for the last part, or a negative errno. The
+ * part may include DEAD flows. A flow that changes meanwhile may be torn, which is harmless if its
+ * change is reported afterwards. */
+int flow_walk_next(struct flow_walk *walk);
+
 /* Fills an empty table that no packet uses, as the datapath would. */
 struct flow_filler {
 	struct flow_table_size size;

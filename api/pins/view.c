@@ -86,23 +86,19 @@ int view_vports(const char *instance, char ***names, size_t *nr)
 	return 0;
 }
 
+int view_state(const char *instance, const char *name, struct dfw_vport_state *state)
+{
+	_cleanup_close_ int fd = vport_map_open(instance, name, "state", sizeof(*state));
+
+	return fd < 0 ? fd : array_read(fd, 0, state);
+}
+
 int view_vport(const char *instance, const char *name, struct view_vport *vport)
 {
-	_cleanup_close_ int state_fd = -1;
-	struct view_vport read = {};
 	uint32_t bank;
-	int r = vport_read_config(instance, name, &read.config, &bank);
+	int r = vport_read_config(instance, name, &vport->config, &bank);
 
-	if (r < 0)
-		return r;
-	state_fd = vport_map_open(instance, name, "state", sizeof(read.state));
-	if (state_fd < 0)
-		return state_fd;
-	r = array_read(state_fd, 0, &read.state);
-	if (r < 0)
-		return r;
-	*vport = read;
-	return 0;
+	return r < 0 ? r : view_state(instance, name, &vport->state);
 }
 
 static int view_slot(const char *instance, uint32_t slot, char name[DFW_VPORT_NAME_LEN])

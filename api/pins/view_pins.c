@@ -29,27 +29,30 @@ const char *pin_vport_path(const char *instance, const char *vport, const char *
 	return path;
 }
 
-static int check_value_size(int fd, size_t value_size)
+/* Returns the descriptor, or closes it. */
+static int with_value_size(int opened, size_t value_size)
 {
+	_cleanup_close_ int fd = opened;
 	struct bpf_map_info info = {};
 	uint32_t len = sizeof(info);
-	int r = bpf_obj_get_info_by_fd(fd, &info, &len);
+	int r = fd < 0 ? fd : bpf_obj_get_info_by_fd(fd, &info, &len);
 
 	if (r < 0)
 		return r;
 	/* An object that is not a map fills in another struct, so its size differs, too. */
-	return info.value_size == value_size ? 0 : -ESTALE;
+	return info.value_size == value_size ? TAKE_FD(fd) : -ESTALE;
 }
 
 int map_open(const char *path, size_t value_size)
 {
-	_cleanup_close_ int fd = bpf_obj_get(path);
-	int r;
+	int fd = with_value_size(bpf_obj_get(path), value_size);
 
-	if (fd < 0)
-		return fd == -EACCES ? -EPERM : fd;
-	r = check_value_size(fd, value_size);
-	return r < 0 ? r : TAKE_FD(fd);
+	return fd == -EACCES ? -EPERM : fd;
+}
+
+int map_open_id(uint32_t id, size_t value_size)
+{
+	return with_value_size(bpf_map_get_fd_by_id(id), value_size);
 }
 
 int instance_map_open(const char *instance, const char *part, size_t value_size)
@@ -73,17 +76,10 @@ int array_read(int fd, uint32_t index, void *value)
 
 int inner_map_open(int outer_fd, uint32_t index, size_t value_size)
 {
-	_cleanup_close_ int fd = -1;
 	uint32_t id;
 	int r = array_read(outer_fd, index, &id);
 
-	if (r < 0)
-		return r;
-	fd = bpf_map_get_fd_by_id(id);
-	if (fd < 0)
-		return fd;
-	r = check_value_size(fd, value_size);
-	return r < 0 ? r : TAKE_FD(fd);
+	return r < 0 ? r : map_open_id(id, value_size);
 }
 
 struct elements {

@@ -18,6 +18,9 @@ int map_open(const char *path, size_t value_size);
 int instance_map_open(const char *instance, const char *part, size_t value_size);
 int vport_map_open(const char *instance, const char *vport, const char *part, size_t value_size);
 
+/* Like map_open, for the map with that id. */
+int map_open_id(uint32_t id, size_t value_size);
+
 /* The map that an ARRAY_OF_MAPS holds at `index`. */
 int inner_map_open(int outer_fd, uint32_t index, size_t value_size);
 

@@ -5,8 +5,8 @@
 #include "view.h"
 #include "view_device.h"
 
-/* Reads all vports at once, for callers that poll. It needs a third of the system calls of
- * view_vport() and view_counters(). */
+/* Reads all vports, for callers that poll. It looks into the map of configs once: before Linux 6.8,
+ * each such look waits for a grace period. */
 
 struct survey_vport {
 	const char *name; /* valid until the survey is freed */
@@ -16,8 +16,8 @@ struct survey_vport {
 	struct dfw_direction_counters counters[DFW_DIRECTIONS]; /* sums over CPUs */
 };
 
-/* *vports is malloc'd and ordered by slot. A vport that is being added or removed may be missing.
- * Returns 0 or a negative errno, as in view.h. */
+/* *vports is ordered by slot; free it, also after an error. A vport that is being added or removed
+ * may be missing. Returns 0 or a negative errno, as in view.h. */
 int view_survey(const char *instance, struct survey_vport **vports, size_t *nr);
 
 #endif

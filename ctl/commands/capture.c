@@ -7,6 +7,8 @@
 #include <string.h>
 #include <time.h>
 
+#include <pcap/pcap.h>
+
 #include "capture.h"
 #include "json.h"
 #include "util.h"
@@ -141,4 +143,33 @@ enum exit_status capture_write(const char *path, const json_t *drops)
 	if (failed)
 		complain("cannot write %s", path);
 	return failed ? EXIT_FAILED : EXIT_DONE;
+}
+
+enum exit_status capture_read(const char *path, capture_each *each, void *data)
+{
+	char error[PCAP_ERRBUF_SIZE];
+	FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+	pcap_t *capture = file ? pcap_fopen_offline(file, error) : NULL;
+	const bool ethernet = capture && pcap_datalink(capture) == DLT_EN10MB;
+	struct pcap_pkthdr *head;
+	const u_char *frame;
+	int r = PCAP_ERROR;
+
+	if (!file) {
+		complain("%s: %s", path, strerror(errno));
+		return EXIT_INPUT;
+	}
+	while (ethernet && (r = pcap_next_ex(capture, &head, &frame)) == 1)
+		if (each(frame, head->caplen, head->caplen < head->len, data))
+			break;
+	if (capture && !ethernet)
+		complain("%s: was not captured on an Ethernet device", path);
+	else if (r == PCAP_ERROR)
+		complain("%s: is not a capture of tcpdump or Wireshark, or is truncated: %s", path,
+			 capture ? pcap_geterr(capture) : error);
+	if (capture)
+		pcap_close(capture);
+	else
+		fclose(file);
+	return r == PCAP_ERROR ? EXIT_INPUT : EXIT_DONE;
 }

@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "events.h"
-#include "api/pins/flow_walk.h"
+#include "api/pins/flow_table.h"
 #include "listener.h"
 #include "log.h"
 #include "long_flows.h"

@@ -16,7 +16,8 @@ License:       GPL-2.0-only
 Source0:       dfw-%{version}.tar.gz
 BuildRequires: bison bpftool clang flex gcc libbpf-devel libcurl-devel elfutils-libelf-devel
 BuildRequires: libfixbuf-devel jansson-devel libmicrohttpd-devel libmnl-devel nanomsg-devel
-BuildRequires: ncurses-devel libsodium-devel libxdp-devel llvm make pkgconfig zlib-devel
+BuildRequires: ncurses-devel libpcap-devel libsodium-devel libxdp-devel llvm make pkgconfig
+BuildRequires: zlib-devel
 Recommends:    nftables
 
 %description

@@ -168,8 +168,7 @@ const char *word_name(const struct word *words, int value)
 	return NULL;
 }
 
-/* The edit distance counts insertions, deletions, substitutions and swaps of neighbours (Damerau
- * 1964). Words longer than this get no suggestion. */
+/* Words longer than this get no suggestion. */
 #define SUGGESTION_MAX 32
 
 static size_t least(size_t a, size_t b)
@@ -177,14 +176,14 @@ static size_t least(size_t a, size_t b)
 	return a < b ? a : b;
 }
 
-static size_t edit_distance(const char *a, const char *b)
+size_t edit_distance(const char *a, const char *b)
 {
 	size_t rows[SUGGESTION_MAX + 1][SUGGESTION_MAX + 1];
 	size_t a_len = strnlen(a, SUGGESTION_MAX + 1);
 	size_t b_len = strnlen(b, SUGGESTION_MAX + 1);
 
 	if (a_len > SUGGESTION_MAX || b_len > SUGGESTION_MAX)
-		return SUGGESTION_MAX;
+		return SIZE_MAX;
 	for (size_t j = 0; j <= b_len; j++)
 		rows[0][j] = j;
 	for (size_t i = 1; i <= a_len; i++) {

@@ -67,6 +67,10 @@ struct suggestion {
 };
 void suggestion_offer(struct suggestion *suggestion, const char *name);
 void suggestion_offer_words(struct suggestion *suggestion, const struct word *words);
+
+/* Counts insertions, deletions, substitutions and swaps of neighbours (Damerau 1964). SIZE_MAX: a
+ * word is too long. */
+size_t edit_distance(const char *a, const char *b);
 /* ", did you mean 'web'?" or "". Returns `text`, which has space for SUGGESTION_TEXT_LEN. */
 #define SUGGESTION_TEXT_LEN 96
 const char *suggestion_text(const struct suggestion *suggestion, char *text);

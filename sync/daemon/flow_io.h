@@ -10,7 +10,7 @@
 #include <dfw/exchange.h>
 #include <dfw/tombstone.h>
 
-#include "api/pins/flow_walk.h"
+#include "api/pins/flow_table.h"
 #include "sync/messages.h"
 
 /* Moves flows between the kernel and records. Uses descriptors from dfwd and needs no
