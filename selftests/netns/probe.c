@@ -142,7 +142,9 @@ static void exchange_datagrams(void)
 	must(delivers(from, to, 9000, 9000) && delivers(to, from, 9001, 9001),
 	     "fragments do not pass");
 	set_option(from, SOL_UDP, UDP_SEGMENT, 1000);
-	must(delivers(from, to, 5500, 500), "segmented UDP does not pass");
+	/* Linux 6.1 refuses to send this on a device without checksum offload. */
+	if (send(from, data, 5500, 0) >= 0 || errno != EIO)
+		must(delivers(from, to, 5500, 500), "segmented UDP does not pass");
 	close(from);
 	close(to);
 }
