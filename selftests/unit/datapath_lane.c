@@ -171,9 +171,11 @@ static void damage(struct frame *f)
 		frame_done(f);
 		break;
 	}
-	case 8: /* a fragment of it */
-		if (f->len > f->l3 + 80)
+	case 8: /* a fragment of it, or all of it as a first fragment */
+		if (f->len > f->l3 + 80 && one_in(2))
 			*f = frame_fragment(f, 0, 24, true, below(4));
+		else if (f->len > f->l3 + 20 && f->bytes[f->l3] == 0x45)
+			*f = frame_fragment(f, 0, f->len - f->l3 - 20, true, below(4));
 		break;
 	case 9: /* UDP without a checksum */
 		if (f->bytes[f->l3 + 9] == 17 && f->bytes[f->l3] == 0x45)
