@@ -101,7 +101,7 @@ void refusal_tell_start(const struct instance *instance, const char *why, bool a
 
 	snprintf(sentence, sizeof(sentence), "dfwd cannot start: %s. %s", why,
 		 all ? "It cannot tell which devices had a vport, so the devices of all guests are "
-		       "shut"
+		       "blocked"
 		     : "Vports that were enforced stay so, and the devices of all others are "
 		       "blocked");
 	/* A damaged file may have put any bytes into the message, and JSON takes only UTF-8. */
