@@ -181,9 +181,9 @@ cluster_init() {
     ctl_on "$1" cluster init --name "$1" --address "${HOST_ADDRESS[$1]}" >"$TMP/out" 2>&1 ||
         because "cluster init: $(cat "$TMP/out")"
 }
-# cluster_join OPERATOR HOST
+# cluster_join OPERATOR HOST. INVITE is an option of `cluster invite`.
 cluster_join() {
-    ctl_on "$1" cluster invite "$2" >"$TMP/invitation-$2" 2>"$TMP/out" ||
+    ctl_on "$1" cluster invite "$2" ${INVITE:+"$INVITE"} >"$TMP/invitation-$2" 2>"$TMP/out" ||
         because "cluster invite: $(cat "$TMP/out")" || return 1
     ctl_on "$2" cluster join "$TMP/invitation-$2" --address "${HOST_ADDRESS[$2]}" >"$TMP/out" \
             2>&1 ||

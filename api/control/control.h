@@ -10,57 +10,8 @@
  *            {"status": 1, "error": "the reason"}                   failed, nothing changed
  *            {"status": 2, "error": "...", "errors": ["f:1:2: ..."]} wrong input, nothing changed
  *
- * The commands, their arguments, and the result behind "->":
- *
- * status            -> {"instance","version","pid","ready","uptime_ms","generation","revision",
- *                   "active_since_ms","vports","attached","flows","events_lost","log_suppressed",
- *                   "changes_in_place","changes_staged","changes_no_room",
- *                   "unguarded":[{"device","on","bridge","shut"}]}
- * vport-add         "name" and the keys of VPORT_FIELDS in api/model/vport.h
- *                   -> the vport. "moved": true: the vport of that name comes from another host.
- * vport-set         "name" and the new values; lists are replaced as a whole. -> the vport
- * vport-apply       {"vports": as vport-add has them,"prune","dry_run","force"}
- *                   -> {"added","changed","removed","unchanged"}, and "opened": the devices
- *                   that nothing filters any more
- * vport-open        -> {"vports":[{"name","open": the reason}]}: those that are open
- * vport-del         {"name"} -> {"device": or null,"open": nothing filters it any more}
- * uplink-add        {"name","mode": "auto","native","generic","fast_path": true} -> the uplink.
- *                   Only "name" is required.
- * uplink-set        "name" and the new values -> the uplink
- * uplink-del        {"name"}
- * bridge-guard      {"name","trust":["eth0"]} -> the guard, as in "guards" of status
- * bridge-open       {"name"}
- * routed-guard      as bridge-guard
- * routed-open       {"name"}
- * group-add         {"name","members":["10.0.0.1","10.2.0.0/16"]} -> {"group","added","members"}
- *                   "seconds": the members leave by themselves after that time.
- * group-del         as group-add -> {"group","removed","members"}
- * policy-apply      {"main": "file name", "files": [{"name": "as shown in errors", "text": ".."}]}
- *                   -> {"generation","vports","rules",
- *                   "took_us":{"parse","compile","make","put","settle","all"},
- *                   "notes": as of policy-notes}
- *                   "force": true: a policy without any rule is accepted, too.
- *                   "changed": false in the result: these texts are active already.
- *                   "who", "comment", "cause", and "confirm" for a commit-confirm: see bundle.h.
- *                   "confirms": the unconfirmed generation that becomes permanent by this one.
- * policy-notes      -> {"notes": ["FILE:LINE:COLUMN: .."]}: parts of the active policy that are
- *                   valid but probably unintended
- * policy-stage      as policy-apply: a candidate, which decides nothing. stage-report and
- *                   stage-discard: see loader/change/staged_policy.h. stage-part: for other hosts.
- * policy-rollback   {"generation": 5}, or {}: the one before -> {"generation","from"}
- * inventory         -> {"vports": as in vports.json, "remote": those of other hosts, "management"}
- * policy-vports     the vports that a policy is for, those of other hosts too
- *                   -> {"vports": [{"name","tags","ips","profile"}], "management": [..]}, see
- *                   POLICY_MANAGEMENT
- * flow-kill         {"vport","proto","addr","port"}, each optional -> {"killed": 12}
- * trace             {"vport","direction": "in" or "out","frames": ["hex"],"crafted"}: simulates
- *                   these frames, one after the other -> {"vport","generation","frames",
- *                   "open": the reason, if the vport is open},
- *                   or {"loading": true}: ask again in a moment.
- *                   Without "direction" a frame from the vport's own MAC goes out.
- *                   "crafted": the frames get the vport's MAC and VLAN.
- *                   "goes_on": they follow those of the last request.
- * shutdown          {"detach": true}: enforcement ends, pins go. Without it only the daemon ends.
+ * The commands are the operations that api/ops/list.h gives to the daemon, by their `request`. Their
+ * rows list the arguments.
  *
  * Events are published (nanomsg PUB/SUB) as one JSON object a message, after a topic of two bytes:
  * "f ", flows; "v ", logged verdicts; "d ", drops; "a ", learned addresses; "s ", the daemon's own

@@ -33,6 +33,15 @@ CALLER(host_vport)
 CALLER(vport_on)
 
 /* Vports: writing */
+DFWD(vport_add)
+DFWD(vport_set)
+DFWD(vport_del)
+CALLER(vport_read_back)
+CALLER(vport_apply)
+DFWD(apply_here)
+DFWD(apply_part)
+DFWD(vport_open)
+CALLER(open_vports)
 
 /* Groups */
 CALLER(group_add)

@@ -87,6 +87,20 @@ static int merge_move(const struct dfw_context *context, const json_t *arguments
 	return 0;
 }
 
+/* Like merge_move(), and reads back whether the vport is open on its new host. */
+static int merge_arrival(const struct dfw_context *context, const json_t *arguments,
+			 json_t *answers, json_t **result)
+{
+	const struct dfw_context at = context_at(context, answers);
+	_cleanup_json_ json_t *vport = NULL;
+
+	dfw_run(&at, OPERATION(vport_read_back),
+		json_pack("{s:O}", "name", json_object_get(arguments, "vport")), &vport);
+	merge_move(context, arguments, answers, result);
+	json_object_set_new(*result, "open", json_string(json_text(vport, "open")));
+	return 0;
+}
+
 /* A row that takes the first `nr` of the arguments. */
 #define MIGRATE_ROW(own, nr, ...)        \
 	{.name = own,                    \
@@ -108,7 +122,7 @@ const struct operation operation_migrate_rollback = MIGRATE_ROW(
 	"migrate-rollback", 1, MIGRATE_STEP("end a migration"), AT_OWNER, .merge = merge_move);
 const struct operation operation_migrate_activate =
 	MIGRATE_ROW("migrate-activate", 3, MIGRATE_STEP("activate the vport on its new host"),
-		    .asker = OPERATOR_HOST, .merge = merge_move);
+		    .asker = OPERATOR_HOST, .merge = merge_arrival);
 const struct operation operation_migrate_status =
 	MIGRATE_ROW("migrate-status", 1, .help = "state of a migration",
 		    .returns = "An object, as one of the vports of `sync status`.", AT_OWNER);

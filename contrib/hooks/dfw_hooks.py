@@ -178,9 +178,9 @@ def adopt(card):
              "although its card has no trunks: `dfwctl vport set --vlan ''` removes them")
     if here:
         if card.device and card.device != vport.get("dev") and not found_by_mac(card.device):
-            dfwctl("vport", "set", vport["name"], "--dev", card.device)
+            dfwctl("--local", "vport", "set", vport["name"], "--dev", card.device)
         if card.vlans:
-            dfwctl("vport", "set", vport["name"], "--vlan", ",".join(card.vlans))
+            dfwctl("--local", "vport", "set", vport["name"], "--vlan", ",".join(card.vlans))
         return
     if vport:
         vport["vlans"] = card.vlans or vport.get("vlans")

@@ -117,7 +117,8 @@ static void print_general_usage(void)
 		printf("  %-16s %s\n", commands[i]->name, commands[i]->help);
 	puts("\nOptions of all commands:");
 	print_options(global_options, nr_global_options);
-	puts("\nExit status: 0 done, 1 failed, 2 wrong usage or input, 3 dfwd is not reachable.\n"
+	puts("\nExit status: 0 done, 1 failed, 2 wrong usage or input, 3 dfwd is not reachable,\n"
+	     "4 the answer lacks a host.\n"
 	     "`dfwctl help COMMAND` says more.");
 }
 

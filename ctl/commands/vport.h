@@ -18,7 +18,7 @@ enum exit_status vport_arguments(const struct invocation *call, json_t *argument
 enum exit_status vport_lines(const struct invocation *call, const char *file, char *text,
 			     json_t *vports);
 /* Prints the reply to vport-apply as text. */
-void vports_tell_applied(const struct invocation *call, const json_t *result);
+enum exit_status vports_tell_applied(const struct invocation *call, const json_t *result);
 
 /* Says on stderr that the vport is open. `host` may be NULL. */
 void complain_open(const char *vport, const char *host, enum open_reason reason);

@@ -101,7 +101,7 @@ static enum exit_status ask_managers(const struct invocation *call, json_t *vpor
 static enum exit_status check_policy_for_adoption(const struct invocation *call)
 {
 	_cleanup_json_ json_t *status = NULL;
-	enum exit_status exit = client_call(call, "status", NULL, &status);
+	enum exit_status exit = call_operation(call, "dfwd-status", NULL, &status);
 
 	if (exit != EXIT_DONE || json_number(status, "generation") || given(call, "--force"))
 		return exit;
@@ -127,7 +127,7 @@ static enum exit_status add_adopted_vports(const struct invocation *call, json_t
 
 	if (status != EXIT_DONE)
 		return status;
-	return client_call(call, "vport-apply", json_pack("{s:O}", "vports", vports), result);
+	return call_operation(call, "vport-apply", json_pack("{s:O}", "vports", vports), result);
 }
 
 static enum exit_status run_vport_adopt(const struct invocation *call)

@@ -57,7 +57,8 @@ static enum exit_status read_vport_line(const struct invocation *apply, char *li
 	status = apply->parse(nr, words, &call);
 	call.instance = apply->instance;
 	if (status == EXIT_DONE) {
-		*vport = json_pack("{s:s}", "name", given_argument(&call));
+		*vport = json_pack("{s:s, s:s*}", "name", given_argument(&call), "host",
+				   given_value(&call, "--host"));
 		status = *vport ? vport_arguments(&call, *vport) : no_memory();
 	}
 	invocation_free(&call);
@@ -132,7 +133,7 @@ static size_t tell_names(const json_t *result, const char *key, const char *sign
 	return json_array_size(names);
 }
 
-void vports_tell_applied(const struct invocation *call, const json_t *result)
+enum exit_status vports_tell_applied(const struct invocation *call, const json_t *result)
 {
 	const json_t *device;
 	size_t added = tell_names(result, "added", "+"),
@@ -144,40 +145,27 @@ void vports_tell_applied(const struct invocation *call, const json_t *result)
 	       json_number(result, "unchanged"));
 	json_array_foreach (json_object_get(result, "opened"), i, device)
 		printf("nothing filters %s any more: its VM is open\n", json_string_value(device));
+	return EXIT_DONE;
 }
 
 static enum exit_status run_vport_apply(const struct invocation *call)
 {
-	_cleanup_json_ json_t *vports = NULL, *result = NULL;
-	enum exit_status status = read_vports_file(call, given_argument(call), &vports);
+	_cleanup_json_ json_t *vports = NULL;
 
-	if (status == EXIT_DONE)
-		status = client_call(call, "vport-apply",
-				     json_pack("{s:O, s:b, s:b, s:b}", "vports", vports, "prune",
-					       given(call, "--prune"), "dry_run",
-					       given(call, "--dry-run"), "force",
-					       given(call, "--force")),
-				     &result);
-	if (status != EXIT_DONE)
-		return status;
-	if (call->json)
-		return print_json(json_incref(result));
-	vports_tell_applied(call, result);
-	return EXIT_DONE;
+	return read_vports_file(call, given_argument(call), &vports)
+		       ?: run_operation(call,
+					json_pack("{s:O, s:b, s:b, s:b}", "vports", vports, "prune",
+						  given(call, "--prune"), "dry_run",
+						  given(call, "--dry-run"), "force",
+						  given(call, "--force")),
+					vports_tell_applied);
 }
 
 static const struct option_spec vport_apply_options[] = {
-	{.name = "--prune", .help = "delete vports that are not in the file"},
+	{.name = "--prune", .help = "delete this host's vports that are not in the file"},
 	{.name = "--dry-run", .help = "only show the changes"},
 	{.name = "--force", .help = "also accept devices that carry the host's own traffic"},
-};
-
-static const struct field_spec vport_apply_fields[] = {
-	{"added", "names of the new vports"},
-	{"changed", "names of the changed vports"},
-	{"removed", "names of the vports that --prune deleted"},
-	{"opened", "their devices, if they are no longer filtered"},
-	{"unchanged", "number of vports that matched already"},
+	HOST_OPTION,
 };
 
 const struct command vport_apply_command = {
@@ -187,14 +175,17 @@ const struct command vport_apply_command = {
 		     .check = check_file,
 		     .completion = COMPLETE_FILE},
 	OPTIONS(vport_apply_options),
-	.help = "make the vports of this host match a file",
-	.details = "Each line describes one vport, written as for `vport add`: \"web1 --dev tap1 "
-		   "--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get "
-		   "their defaults. A # begins a comment. The array that `vport list -j` prints "
-		   "is accepted, too. The whole file is checked before anything changes. Vports "
-		   "that [vports] sections make are left alone.",
-	.json = "An object:",
-	FIELDS(vport_apply_fields),
+	.help = "make the vports match a file",
+	.details =
+		"Each line describes one vport, written as for `vport add`: \"web1 --dev tap1 "
+		"--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get "
+		"their defaults. A # begins a comment. The array that `vport list -j` prints "
+		"is accepted, too. The whole file is checked before anything changes. Vports "
+		"that [vports] sections make are left alone.\nIn a cluster an existing vport is "
+		"changed on its host. "
+		"A new one is added on the host that its line or object names, else on this one. "
+		"--prune deletes on one host only.",
 	.if_open = IF_OPEN_FAILS,
+	.operation = "vport-apply",
 	.run = run_vport_apply,
 };

@@ -7,12 +7,10 @@
 
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
-#include "ctl/cli/instance.h"
 #include "json.h"
 #include "api/model/vport.h"
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
-#include "api/pins/view_pins.h"
 #include "vport.h"
 #include "options.h"
 
@@ -175,99 +173,66 @@ enum exit_status vport_arguments(const struct invocation *call, json_t *argument
 	return status;
 }
 
-static json_t *with_changed(json_t *json, bool changed)
+static bool has_no_address(const json_t *vport)
 {
-	json_object_set_new(json, "changed", json_boolean(changed));
-	return json;
+	static const char *const lists[] = {"ips", "shared_ips", "derived_ips", "learned_ips"};
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+		if (json_array_size(json_object_get(vport, lists[i])))
+			return false;
+	return json_is_integer(json_object_get(vport, "slot"));
 }
 
-#define ANSWER_MS 1000
-
-/* In a cluster a new vport is held until dfwsyncd knows that no other host owns it. */
-static int read_changed(const struct invocation *call, const json_t *stored, bool asks,
-			struct shown_vport *vport)
+static void print_changed_vport(const char *name, const char *done, const json_t *vport)
 {
-	const uint64_t end = monotonic_ns() + ANSWER_MS * 1000000ULL;
-	_cleanup_probe_ struct device_probe probe = {};
-	struct view_vport view;
+	const bool changed = json_is_true(json_object_get(vport, "changed"));
+	const char *state = json_text_or(vport, "state", "?");
 
-	while (asks && view_vport(call->instance, given_argument(call), &view) == 0 &&
-	       view.config.flags & DFW_VPORT_HELD && monotonic_ns() < end)
-		sleep_ms(2);
-	device_probe_open(&probe, call->instance);
-	return vport_read(&probe, given_argument(call), stored, vport);
-}
-
-static enum exit_status fail_unless_filtered(const struct shown_vport *vport)
-{
-	if (vport->device.state == DEVICE_OPEN)
-		complain_open(vport->name, NULL, vport->device.open);
-	else if (vport->device.state == DEVICE_BLOCKED)
-		complain("vport %s is shut: dfwd cannot attach to its device, and its log says why",
-			 vport->name);
-	else
-		return EXIT_DONE;
-	return EXIT_FAILED;
-}
-
-/* Reads the vport back and prints it. The fields are those of `vport show`. */
-static enum exit_status print_changed(const struct invocation *call, const char *what,
-				      const json_t *result)
-{
-	const bool changed = !json_is_false(json_object_get(result, "changed"));
-	const bool asks = json_is_true(json_object_get(result, "asks"));
-	const char *opened = json_text(result, "opened");
-	const char *name = given_argument(call), *state;
-	/* The reply has the vport's entry of vports.json, so the whole file need not be read. */
-	_cleanup_json_ json_t *stored = json_pack("{s:O?}", name, result);
-	struct shown_vport vport;
-	int r;
-
-	if (!stored)
-		return no_memory();
-	r = read_changed(call, stored, asks && json_is_true(json_object_get(result, "attached")),
-			 &vport);
-	if (r < 0)
-		return view_failed(call, name, r);
-	if (call->json)
-		return print_json(with_changed(vport_json(&vport), changed))
-			       ?: fail_unless_filtered(&vport);
-	state = vport_state_text(&vport);
-	if (asks && strcmp(state, "moving") == 0)
+	if (json_object_get(vport, "unconfirmed") && strcmp(state, "moving") == 0)
 		state = "it denies everything until the cluster confirms that this host owns it";
-	else if (strcmp(state, "no device") == 0)
-		state = "it is filtered as soon as its device appears";
-	printf("vport %s %s: %s\n", name, changed ? what : "unchanged", state);
-	if (changed && strcmp(what, "added") == 0 && vport_adopts_seconds(&vport))
-		printf("its VM runs already: for %lld s the vport adopts connections that the "
+	printf("vport %s %s: %s\n", name, changed ? done : "unchanged", state);
+	if (changed && strcmp(done, "added") == 0 && json_number(vport, "adopts_s"))
+		printf("its VM runs already: for %" JSON_INTEGER_FORMAT
+		       " s the vport adopts connections that the "
 		       "policy allows%s\n",
-		       (long long)vport_adopts_seconds(&vport),
-		       vport.view.config.flags & DFW_VPORT_READY
+		       json_number(vport, "adopts_s"),
+		       json_is_true(json_object_get(vport, "ready"))
 			       ? ""
 			       : ", once there is one: `dfwctl policy apply FILE`");
-	if (opened)
-		printf("nothing filters %s any more, the vport's former device\n", opened);
-	if (vport.realised && !vport.view.config.nr_addresses)
+	if (json_text(vport, "opened"))
+		printf("nothing filters %s any more, the vport's former device\n",
+		       json_text(vport, "opened"));
+	if (has_no_address(vport))
 		fprintf(stderr,
 			"note: %s has no IP address, so it may send from any, unless its profile "
 			"has learn-addresses on\n",
 			name);
-	return fail_unless_filtered(&vport);
 }
 
-static enum exit_status request_vport_change(const struct invocation *call, const char *command,
-					     const char *done)
+/* Fails unless the vport's device is filtered or absent. */
+static enum exit_status change_vport(const struct invocation *call, const char *done)
 {
-	_cleanup_json_ json_t *arguments = json_pack("{s:s}", "name", given_argument(call));
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status;
+	const char *name = given_argument(call);
+	_cleanup_json_ json_t *arguments = json_pack("{s:s}", "name", name), *vport = NULL;
+	enum exit_status status = arguments ? vport_arguments(call, arguments) : no_memory();
 
-	if (!arguments)
-		return no_memory();
-	status = vport_arguments(call, arguments);
 	if (status == EXIT_DONE)
-		status = client_call(call, command, json_incref(arguments), &result);
-	return status == EXIT_DONE ? print_changed(call, done, result) : status;
+		status = call_operation(call, call->command->operation, json_incref(arguments),
+					&vport);
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(json_incref(vport));
+	else
+		print_changed_vport(name, done, vport);
+	if (json_text(vport, "open"))
+		complain_open(name, NULL, open_reason_parse(json_text(vport, "open")));
+	else if (strcmp(json_text_or(vport, "state", ""), "shut") == 0)
+		complain("vport %s is shut: dfwd cannot attach to its device, and its log says why",
+			 name);
+	else
+		return status;
+	return EXIT_FAILED;
 }
 
 /* Whether a VM has sent something by that device. */
@@ -288,10 +253,11 @@ static bool is_used(const char *device)
 static bool may_cut_off(const struct invocation *call)
 {
 	const char *device = given_value(call, "--dev");
+	const struct dfw_context context = context_of(call);
 	_cleanup_json_ json_t *reply = NULL;
 
-	if (given(call, "--force") || call->json || !input_person() || !device ||
-	    !is_used(device) || client_request(call->instance, "status", NULL, &reply) < 0 ||
+	if (given(call, "--force") || call->json || !input_person() || !device || context.host ||
+	    !is_used(device) || dfw_call(&context, "dfwd-status", NULL, &reply) != DFW_DONE ||
 	    json_number(json_object_get(reply, "result"), "generation"))
 		return true;
 	printf("There is no policy yet, so the VM behind %s will be cut off until `dfwctl policy "
@@ -303,7 +269,7 @@ static bool may_cut_off(const struct invocation *call)
 static enum exit_status run_vport_add(const struct invocation *call)
 {
 	if (may_cut_off(call))
-		return request_vport_change(call, "vport-add", "added");
+		return change_vport(call, "added");
 	complain("vport add: nothing has changed; apply a policy first");
 	return EXIT_INPUT;
 }
@@ -312,27 +278,16 @@ static enum exit_status run_vport_set(const struct invocation *call)
 {
 	for (size_t i = 0; i < call->command->nr_options; i++)
 		if (given(call, call->command->options[i].name))
-			return request_vport_change(call, "vport-set", "changed");
+			return change_vport(call, "changed");
 	complain("vport set: nothing to set; see `dfwctl vport set --help`");
 	return EXIT_INPUT;
 }
 
-static enum exit_status run_vport_del(const struct invocation *call)
+static enum exit_status print_deleted_vport(const struct invocation *call, const json_t *result)
 {
-	const char *name = given_argument(call);
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status =
-		client_call(call, "vport-del", json_pack("{s:s}", "name", name), &result);
-	const char *device;
-	bool open;
+	const char *name = given_argument(call), *device = json_text(result, "device");
+	const bool open = device && json_is_true(json_object_get(result, "open"));
 
-	if (status != EXIT_DONE)
-		return status;
-	device = json_text(result, "device");
-	open = json_is_true(json_object_get(result, "open"));
-	if (call->json)
-		return print_json(json_pack("{s:s, s:s?, s:b}", "deleted", name, "device", device,
-					    "open", open));
 	printf("vport %s deleted", name);
 	if (open)
 		printf(": its VM is open now, nothing filters %s", device);
@@ -340,6 +295,12 @@ static enum exit_status run_vport_del(const struct invocation *call)
 		printf(": its VM is shut now, since the bridge of %s is guarded", device);
 	putchar('\n');
 	return EXIT_DONE;
+}
+
+static enum exit_status run_vport_del(const struct invocation *call)
+{
+	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)),
+			     print_deleted_vport);
 }
 
 /* The fields of api/model/vport.h. */
@@ -380,6 +341,7 @@ static const struct option_spec vport_add_options[] = {
 		 "if the device is in use already, else 0)",
 	 .check = check_seconds},
 	FORCE_DEVICE,
+	HOST_OPTION,
 };
 
 static const struct option_spec vport_set_options[] = {
@@ -390,12 +352,6 @@ static const struct option_spec vport_set_options[] = {
 		.check = check_forgotten,
 		.repeats = true},
 	FORCE_DEVICE};
-
-static const struct field_spec vport_del_fields[] = {
-	{"deleted", "name of the vport"},
-	{"device", "its network device; null: it was not there"},
-	{"open", "true: nothing filters the device any more; false: its bridge is guarded"},
-};
 
 const struct command vport_add_command = {
 	.name = "vport add",
@@ -420,8 +376,7 @@ const struct command vport_add_command = {
 		   "survives when a host dies. `flow kill` on one ends the flow on all. Each "
 		   "vport follows its own policy. TCP sequence numbers may be 16 MiB ahead of "
 		   "those that a host has seen.",
-	.json = "The object of `vport show`, with changed: false if the same vport existed "
-		"already.",
+	.operation = "vport-add",
 	.run = run_vport_add,
 };
 
@@ -433,8 +388,9 @@ const struct command vport_set_command = {
 	.details = "Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
 		   "replace all values of their kind. With a + before the value they add one, and "
 		   "with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others "
-		   "stay.",
-	.json = "The object of `vport show`, with changed: false if nothing had to change.",
+		   "stay.\nIn a cluster the command goes to the vport's host, which obeys only "
+		   "itself and operators' hosts.",
+	.operation = "vport-set",
 	.run = run_vport_set,
 };
 
@@ -443,8 +399,10 @@ const struct command vport_del_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "remove a vport and its flows",
 	.details = "Its device is not filtered any more. A vport that a [vports] section of the "
-		   "configuration made stays while its device exists, see dfwd(8).",
-	.json = "An object:",
-	FIELDS(vport_del_fields),
+		   "configuration made stays while its device exists, see dfwd(8).\nIn a cluster "
+		   "the command goes to the "
+		   "vport's host, as `vport set` does. A script that cleans up after a VM has left "
+		   "this host must give --local.",
+	.operation = "vport-del",
 	.run = run_vport_del,
 };

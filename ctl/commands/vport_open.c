@@ -3,7 +3,6 @@
 #include <errno.h>
 
 #include "ctl/cli/client.h"
-#include "ctl/cli/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
@@ -18,26 +17,6 @@ void complain_open(const char *vport, const char *host, enum open_reason reason)
 
 /* ---- After a change -------------------------------------------------------------------------- */
 
-/* Returns the open vports of this host, and in a cluster those of the others with "host". */
-static json_t *ask_open(const struct invocation *call)
-{
-	_cleanup_json_ json_t *here = NULL, *cluster = NULL;
-	json_t *list = json_array(), *result, *vport;
-	size_t i;
-
-	if (client_request(call->instance, "vport-open", NULL, &here) == 0)
-		json_array_extend(list, json_object_get(json_object_get(here, "result"), "vports"));
-	if (!in_cluster(call->instance) || daemon_running(call->instance, DFWSYNCD) <= 0 ||
-	    sync_request(call->instance, "vport-list", json_pack("{s:b}", "open", 1), &cluster) < 0)
-		return list;
-	result = json_object_get(cluster, "result");
-	json_array_foreach (json_object_get(result, "vports"), i, vport)
-		if (json_text(vport, "open") &&
-		    !json_equal(json_object_get(vport, "host"), json_object_get(result, "host")))
-			json_array_append(list, vport);
-	return list;
-}
-
 enum exit_status tell_open_vports(const struct invocation *call)
 {
 	const char *only = given_value(call, "--vport");
@@ -48,7 +27,8 @@ enum exit_status tell_open_vports(const struct invocation *call)
 
 	if (!call->command->if_open || given(call, "--dry-run"))
 		return EXIT_DONE;
-	list = ask_open(call);
+	if (call_operation(call, "open-vports", NULL, &list) != EXIT_DONE)
+		return EXIT_FAILED;
 	json_array_foreach (list, i, vport) {
 		const char *name = json_text_or(vport, "name", "?"),
 			   *host = json_text(vport, "host");

@@ -253,12 +253,14 @@ static int serve_vport_del(struct dfwd *d, const json_t *arguments, struct reply
 		strcpy(device, vport->spec->dev);
 	r = remote_vports_end(&d->editor, vport, &reply->errors);
 	if (r == 0)
-		reply->result = json_pack("{s:s?, s:b}", "device", device[0] ? device : NULL,
-					  "open", device_is_open(&d->bridge_guard, device));
+		reply->result =
+			json_pack("{s:O, s:s?, s:b}", "deleted", json_object_get(arguments, "name"),
+				  "device", device[0] ? device : NULL, "open",
+				  device_is_open(&d->bridge_guard, device));
 	return r;
 }
 
-static int serve_vport_apply(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_apply_here(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const struct vport_list list = {
 		.entries = json_object_get(arguments, "vports"),
@@ -268,6 +270,16 @@ static int serve_vport_apply(struct dfwd *d, const json_t *arguments, struct rep
 	};
 
 	return vports_apply(&d->devices, &list, &reply->result, &reply->errors);
+}
+
+static int serve_apply_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	_cleanup_json_ json_t *whole = NULL;
+	int r = staged_policy_gather(arguments, &whole);
+
+	if (r < 0 || !whole)
+		return r;
+	return operation_check(OPERATION(apply_here), whole) ?: serve_apply_here(d, whole, reply);
 }
 
 static int serve_vport_open(struct dfwd *d, const json_t *arguments, struct reply *reply)
@@ -725,11 +737,6 @@ static const struct dfwd_command {
 #define DFWSYNCD   CALLER
 #define EITHER	   DFWD
 #include "api/ops/list.h"
-	{.name = "vport-add", .run = serve_vport_add},
-	{.name = "vport-set", .run = serve_vport_set},
-	{.name = "vport-del", .run = serve_vport_del},
-	{.name = "vport-apply", .run = serve_vport_apply},
-	{.name = "vport-open", .run = serve_vport_open},
 	{.name = "policy-apply", .run = serve_policy_apply},
 	{.name = "policy-notes", .run = serve_policy_notes},
 	{.name = "policy-stage", .run = serve_policy_stage},

@@ -53,7 +53,8 @@ upgrades() {
 
 begin() {
     local port
-    DFWD=$FORMER/dfwd DFWSYNCD=$FORMER/dfwsyncd cluster_up a b && vm_on a 1 --tag app=web &&
+    DFWD=$FORMER/dfwd DFWSYNCD=$FORMER/dfwsyncd INVITE=--operator cluster_up a b &&
+        vm_on a 1 --tag app=web &&
         vm_on b 2 --tag app=client && policy 7001 && listen "$WIRE" 7000 || return 1
     for port in 7000 7001 7002; do
         listen "${VM[1]}" "$port" || return 1
@@ -63,6 +64,25 @@ begin() {
 }
 must "two hosts run $commit, and a VM has connections" begin
 must "one host is upgraded, and stays in the cluster" upgrades b 7001 7002
+# asks HOST VPORT: HOST asks the other one, which has VPORT.
+asks() {
+    runs "$1" rules "$2" && grep -q mixed/ "$TMP/out" && runs "$1" rules --hits &&
+        runs "$1" flow find --port 7000 && grep -q "$2" "$TMP/out" && runs "$1" drops &&
+        runs "$1" trace --from vm2 --to vm1 7000 && runs "$1" status --drift &&
+        runs "$1" cluster status && runs "$1" migrate status "$2" &&
+        runs "$1" flow kill --everywhere --port 9 && runs "$1" policy stage "$TMP/policy-a.dfw" &&
+        runs "$1" stage report && runs "$1" stage discard &&
+        runs "$1" block --everywhere 192.0.2.1 && blocks a 1 && blocks b 1 &&
+        runs "$1" unblock --everywhere 192.0.2.1 && blocks a 0 && blocks b 0
+}
+blocks() { (($(ctl_on "$1" -j group show dfw-blocked 2>/dev/null | jq length) == $2)); }
+it "the earlier build asks this one" asks a vm2
+it "this build asks the earlier one" asks b vm1
+too_old() {
+    refuses 4 "host a: runs an older version" ctl_on b stats && grep -q vm2 "$TMP/out" &&
+        refuses 4 "host a: runs an older version" ctl_on b vport set vm1 --tag app=other
+}
+[[ ${DFW_FORMER:-} ]] || it "...and names it where it lacks an operation" too_old
 must "the VM moves from the earlier build to this one" moves a b 7001 7002
 applies() { policy 7002 && decides 7002 7001; }
 must "a policy from the earlier build becomes active on this one" applies

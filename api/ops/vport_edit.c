@@ -1,0 +1,332 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Operations that change vports. */
+#include "api/control/request.h"
+#include "api/model/vport.h"
+#include "api/pins/view_pins.h"
+#include "instance.h"
+#include "parts.h"
+#include "vport_view.h"
+
+#define CONFIRMED_MS 1000 /* how long a new vport waits for the cluster's confirmation */
+
+/* ---- vport-add, vport-set, vport-del --------------------------------------------------------- */
+
+/* Reads a vport from the kernel. "stored" is its entry of vports.json, which spares reading that. */
+static int read_back_vport(const struct dfw_context *context, const json_t *arguments,
+			   json_t **result)
+{
+	const char *name = json_text(arguments, "name");
+	_cleanup_json_ json_t *stored = NULL;
+	_cleanup_probe_ struct device_probe probe = {};
+	struct shown_vport vport;
+	int r = 0;
+
+	if (!vport_name_valid(name))
+		return fail(-EINVAL, "\"%s\" is not the name of a vport", name);
+	if (json_object_get(arguments, "stored") && !context->remote)
+		stored = json_pack("{s:O}", name, json_object_get(arguments, "stored"));
+	else
+		r = vports_stored(context->instance, &stored);
+	if (r < 0)
+		return r;
+	device_probe_open(&probe, context->instance);
+	r = vport_read(&probe, name, stored, &vport);
+	if (r < 0)
+		return pins_fail(context->instance, name, r);
+	*result = vport_json(&vport);
+	json_object_set_new(*result, "adopts_s", json_integer(vport_adopts_seconds(&vport)));
+	return 0;
+}
+
+static const struct field read_back_arguments[] = {
+	{"name", IS_STRING | REQUIRED, "name of the vport"},
+	{"stored", IS_OBJECT, "dfwd's description of it"},
+};
+
+const struct operation operation_vport_read_back = {
+	.name = "vport-read-back",
+	ARGUMENTS(read_back_arguments),
+	.asker = ANY_HOST,
+	.run = read_back_vport,
+};
+
+/* Reads the changed vport back at its host. In a cluster a new vport is held until dfwsyncd knows
+ * that no other host owns it. */
+static int merge_changed_vport(const struct dfw_context *context, const json_t *arguments,
+			       json_t *answers, json_t **result)
+{
+	const struct dfw_context at = context_at(context, answers);
+	const json_t *answer = json_object_get(json_array_get(answers, 0), "answer");
+	const uint64_t end = monotonic_ns() + CONFIRMED_MS * 1000000ULL;
+	bool waits;
+
+	for (;; sleep_ms(2)) {
+		int r = dfw_run(&at, &operation_vport_read_back,
+				json_pack("{s:O, s:O}", "name", json_object_get(arguments, "name"),
+					  "stored", answer),
+				result);
+
+		if (r < 0)
+			return r;
+		waits = json_is_true(json_object_get(answer, "asks")) &&
+			json_is_true(json_object_get(*result, "held"));
+		if (!waits || !json_is_true(json_object_get(answer, "attached")) ||
+		    monotonic_ns() >= end)
+			break;
+		json_decref(TAKE_PTR(*result));
+	}
+	json_object_update_new(*result,
+			       json_pack("{s:b, s:O*, s:o*}", "changed",
+					 !json_is_false(json_object_get(answer, "changed")),
+					 "opened", json_object_get(answer, "opened"), "unconfirmed",
+					 waits ? json_true() : NULL));
+	return 0;
+}
+
+#define TEXT_FIELD(kind, member, key, wire, option, word, completes, needed, help) \
+	{key, IS_STRING, help},
+#define LIST_FIELD(kind, member, key, wire, option, word, completes, needed, help) \
+	{key, IS_ARRAY, help},
+#define TAGS_FIELD(kind, member, key, wire, option, word, completes, needed, help) \
+	{key, IS_OBJECT, help},
+
+/* clang-format off */
+static const struct field vport_arguments[] = {
+	{"name", IS_STRING | REQUIRED, "name of the vport"},
+	VPORT_FIELDS(TEXT_FIELD, LIST_FIELD, LIST_FIELD, TAGS_FIELD)
+	{"tag_changes", IS_OBJECT, "sets single tags; null removes one"},
+	{"force", IS_BOOLEAN, "take a device that carries the host's own traffic"},
+	{"forget", IS_ARRAY, "vport-set: learned addresses to forget, or [\"all\"]"},
+	{"moved", IS_BOOLEAN, "vport-add: the VM has come from the host that still has the vport"},
+	{"adopt", IS_INTEGER, "vport-add: seconds for which existing connections are picked up"},
+};
+/* clang-format on */
+
+static const struct field changed_vport_fields[] = {
+	{"changed", IS_BOOLEAN, "false: the vport was like this already"},
+	{"adopts_s", IS_INTEGER, "seconds for which it still picks up existing connections"},
+	{"opened", IS_STRING, "its previous device, if nothing filters that any more"},
+	{"unconfirmed", IS_BOOLEAN, "true: the cluster has yet to confirm that this host owns it"},
+};
+
+#define VPORT_CHANGE                                                                              \
+	ARGUMENTS(vport_arguments),                                                               \
+		.returns = "The object of `vport show`, and also:", RESULT(changed_vport_fields), \
+		.writes = true, .asker = OPERATOR_HOST, .runner = IN_DFWD,                        \
+		.merge = merge_changed_vport
+
+const struct operation operation_vport_add = {
+	.name = "vport-add",
+	.help = "add the vport of a VM",
+	VPORT_CHANGE,
+};
+
+const struct operation operation_vport_set = {
+	.name = "vport-set",
+	.help = "change a vport",
+	.route = ROUTE_OWNER,
+	.vport = "name",
+	VPORT_CHANGE,
+};
+
+static const struct field vport_del_fields[] = {
+	{"deleted", IS_STRING, "name of the vport"},
+	{"device", IS_STRING | OR_NULL, "its network device; null: it was not there"},
+	{"open", IS_BOOLEAN,
+	 "true: nothing filters the device any more; false: its bridge is guarded"},
+};
+
+const struct operation operation_vport_del = {
+	.name = "vport-del",
+	.help = "remove a vport and its flows",
+	.arguments = vport_arguments,
+	.nr_arguments = 1,
+	.returns = "An object:",
+	RESULT(vport_del_fields),
+	.writes = true,
+	.route = ROUTE_OWNER,
+	.vport = "name",
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWD,
+};
+
+/* ---- vport-apply ----------------------------------------------------------------------------- */
+
+static const struct field vport_apply_arguments[] = {
+	{"vports", IS_ARRAY | REQUIRED, "as vport-add takes them; \"host\" places a new one"},
+	{"prune", IS_BOOLEAN, "delete the host's vports that are not in the list"},
+	{"dry_run", IS_BOOLEAN, "only return the changes"},
+	{"force", IS_BOOLEAN, "also accept devices that carry the host's own traffic"},
+};
+
+const struct operation operation_apply_here = {
+	.name = "apply-here",
+	.request = "vport-apply",
+	ARGUMENTS(vport_apply_arguments),
+	.writes = true,
+	.runner = IN_DFWD,
+};
+
+static const struct field apply_part_arguments[] = {PART_FIELDS};
+
+/* Brings the arguments of apply-here to another host. The last part gets the result. */
+const struct operation operation_apply_part = {
+	.name = "vport-apply-part",
+	ARGUMENTS(apply_part_arguments),
+	.writes = true,
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWD,
+};
+
+/* Adds the vports of a state file to `owners`, {name: host}. `host` stands for a missing one. */
+static void add_owners(const char *instance, const char *file, const char *host, json_t *owners)
+{
+	_cleanup_json_ json_t *stored = NULL;
+	const json_t *vport;
+	size_t i;
+
+	state_json(instance, file, &stored);
+	json_array_foreach (json_object_get(stored, "vports"), i, vport)
+		json_object_set_new(owners, json_text(vport, "name"),
+				    json_string(json_text_or(vport, "host", host)));
+}
+
+/* Returns {host: its entries}. An existing vport goes to its owner, and a new one to the host that
+ * it names, or else to `target`. If `own`, this host's name, is NULL, all go to `target`. */
+static json_t *vports_by_host(const char *instance, const char *own, const char *target,
+			      const json_t *vports)
+{
+	_cleanup_json_ json_t *owners = json_object();
+	json_t *lists = json_pack("{s:[]}", target), *vport;
+	size_t i;
+
+	if (own) {
+		add_owners(instance, "remote-vports.json", own, owners);
+		add_owners(instance, "vports.json", own, owners);
+	}
+	json_array_foreach (vports, i, vport) {
+		const char *host = json_text_or(owners, json_text_or(vport, "name", ""),
+						own ? json_text_or(vport, "host", target) : target);
+
+		if (!json_object_get(lists, host))
+			json_object_set_new(lists, host, json_array());
+		json_array_append(json_object_get(lists, host), vport);
+	}
+	return lists;
+}
+
+/* Applies each host's list, and appends the answers. Only the first host, the target, prunes. */
+static int apply_lists(const struct dfw_context *context, const char *own, json_t *lists,
+		       const json_t *arguments, json_t *answers)
+{
+	_cleanup_json_ json_t *request = json_copy((json_t *)arguments);
+	const char *host;
+	json_t *list;
+
+	json_object_foreach (lists, host, list) {
+		struct dfw_context at = *context;
+		_cleanup_json_ json_t *answer = NULL;
+		json_int_t sender;
+		int r;
+
+		at.host = host;
+		json_object_set(request, "vports", list);
+		r = strcmp(host, own ?: "") == 0
+			    ? dfw_run(context, &operation_apply_here, json_incref(request), &answer)
+			    : send_in_parts(&at, &operation_apply_part, request, &sender, &answer);
+		if (r < 0)
+			return r;
+		json_array_append_new(answers, json_pack("{s:O}", "answer", answer));
+		json_object_del(request, "prune");
+	}
+	return 0;
+}
+
+/* Brings the names in result[key] into the order of `vports`, whichever host has them. */
+static void order_as_given(json_t *result, const char *key, const json_t *vports)
+{
+	_cleanup_json_ json_t *present = json_object();
+	json_t *names = json_object_get(result, key), *entry;
+	size_t i;
+
+	json_array_foreach (names, i, entry)
+		json_object_set(present, json_string_value(entry), entry);
+	json_array_clear(names);
+	json_array_foreach (vports, i, entry)
+		json_array_append(names, json_object_get(present, json_text_or(entry, "name", "")));
+}
+
+/* Makes the vports match the list. If it spans hosts, all check their share before any changes. */
+static int apply_vports(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	const json_t *vports = json_object_get(arguments, "vports");
+	const bool dry = json_is_true(json_object_get(arguments, "dry_run"));
+	_cleanup_free_ char *own = context->local ? NULL : own_host_name(context->instance);
+	_cleanup_json_ json_t *lists =
+		vports_by_host(context->instance, own, context->host ?: own ?: "", vports);
+	_cleanup_json_ json_t *answers = json_array(), *check = json_copy((json_t *)arguments);
+	int r = 0;
+
+	json_object_set_new(check, "dry_run", json_true());
+	if (json_object_size(lists) > 1 && !dry)
+		r = apply_lists(context, own, lists, check, answers);
+	if (r < 0)
+		return r;
+	json_array_clear(answers);
+	r = apply_lists(context, own, lists, arguments, answers);
+	if (r < 0 && json_array_size(answers) && !dry)
+		return fail(-EIO, "%s; other hosts have made their changes", failure_text(r));
+	if (r == 0)
+		r = merge_sums(context, arguments, answers, result);
+	order_as_given(*result, "added", vports);
+	order_as_given(*result, "changed", vports);
+	return r;
+}
+
+static const struct field vport_apply_fields[] = {
+	{"added", IS_ARRAY, "names of the new vports"},
+	{"changed", IS_ARRAY, "names of the changed vports"},
+	{"removed", IS_ARRAY, "names of the vports that --prune deleted"},
+	{"opened", IS_ARRAY, "their devices, if they are no longer filtered"},
+	{"unchanged", IS_INTEGER, "number of vports that matched already"},
+};
+
+const struct operation operation_vport_apply = {
+	.name = "vport-apply",
+	.help = "make the vports match a list",
+	ARGUMENTS(vport_apply_arguments),
+	.returns = "An object:",
+	RESULT(vport_apply_fields),
+	.writes = true,
+	.run = apply_vports,
+};
+
+/* ---- open-vports ----------------------------------------------------------------------------- */
+
+/* Makes dfwd inspect the devices now. */
+const struct operation operation_vport_open = {.name = "vport-open", .runner = IN_DFWD};
+
+/* Lists the open vports, [{"name", "open", "host"}], as far as the daemons answer. This host's have
+ * no "host". */
+static int list_open_vports(const struct dfw_context *context, const json_t *arguments,
+			    json_t **result)
+{
+	_cleanup_json_ json_t *here = NULL, *cluster = NULL;
+	json_t *vport;
+	size_t i;
+
+	(void)arguments;
+	*result = json_array();
+	dfw_run(context, &operation_vport_open, NULL, &here);
+	json_array_extend(*result, json_object_get(here, "vports"));
+	if (in_cluster(context->instance))
+		daemon_call(context, DFWSYNCD, "vport-list", json_pack("{s:b}", "open", 1),
+			    &cluster);
+	json_array_foreach (json_object_get(cluster, "vports"), i, vport)
+		if (json_text(vport, "open") &&
+		    !json_equal(json_object_get(vport, "host"), json_object_get(cluster, "host")))
+			json_array_append(*result, vport);
+	return 0;
+}
+
+const struct operation operation_open_vports = {.name = "open-vports", .run = list_open_vports};

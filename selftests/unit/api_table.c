@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks the table of operations, and the check of arguments. */
+#include "api/ops/operation.h"
+#include "check.h"
+
+static const enum runner listed[] = {
+#define CALLER(name)   IN_CALLER,
+#define DFWD(name)     IN_DFWD,
+#define DFWSYNCD(name) IN_DFWSYNCD,
+#define EITHER(name)   IN_EITHER,
+#include "api/ops/list.h"
+};
+
+/* Names each row for which `condition` is false. */
+#define EACH_ROW(condition)                                        \
+	for (size_t i = 0; i < nr_operations; i++) {               \
+		const struct operation *row = operations[i];       \
+                                                                   \
+		if (!(condition))                                  \
+			printf("# the operation %s\n", row->name); \
+		CHECK(condition);                                  \
+	}
+
+static bool has_argument(const struct operation *row, const char *name)
+{
+	for (size_t i = 0; i < row->nr_arguments; i++)
+		if (strcmp(row->arguments[i].name, name) == 0)
+			return true;
+	return false;
+}
+
+/* Whether the call is wrong input, and its error contains `words`. */
+static bool is_refused(const char *name, const char *arguments, const char *words)
+{
+	_cleanup_json_ json_t *reply = NULL;
+	const struct dfw_context context = {.instance = "none-such"};
+
+	return dfw_call(&context, name, json_loads(arguments, 0, NULL), &reply) ==
+		       DFW_WRONG_INPUT &&
+	       strstr(json_text(reply, "error"), words);
+}
+
+int main(void)
+{
+	TEST("list.h and each row agree on the process that runs it")
+	{
+		EACH_ROW(row->runner == listed[i] && !row->run == (row->runner != IN_CALLER));
+	}
+	TEST("a name stands for one row, and rows with the same request need the same role")
+	{
+		EACH_ROW(operation_find(row->name) == row);
+		EACH_ROW(!row->asker ||
+			 operation_for_hosts(operation_request(row))->asker == row->asker);
+	}
+	TEST("a row that writes needs a role")
+	{
+		EACH_ROW(!row->writes || row->asker != ANY_HOST);
+	}
+	TEST("a row that goes to other hosts may be asked by them, and names its vport")
+	{
+		EACH_ROW(row->asker || row->route == ROUTE_HERE || row->route == ROUTE_WRITER);
+		EACH_ROW(row->vport ? has_argument(row, row->vport) : row->route != ROUTE_OWNER);
+		EACH_ROW(!row->asker || (!has_argument(row, "what") && !has_argument(row, "host") &&
+					 !has_argument(row, "others")));
+	}
+	TEST("a row of the schema describes its result")
+	{
+		EACH_ROW(!row->help || row->returns);
+	}
+	TEST("wrong arguments are refused before any daemon is asked")
+	{
+		CHECK(is_refused("no-such", "{}", "no operation"));
+		CHECK(is_refused("stats", "[]", "must be an object"));
+		CHECK(is_refused("stats", "{\"port\": 1}", "no argument \"port\""));
+		CHECK(is_refused("stats", "{\"vport\": 1}", "wrong type"));
+		CHECK(is_refused("stats", "{\"vport\": \"../x\"}", "not the name"));
+		CHECK(is_refused("uplink-add", "{\"name\": null}", "needs the argument \"name\""));
+		CHECK(!is_refused("uplink-add", "{\"name\": \"eth0\", \"mode\": null}", ""));
+	}
+	TEST("only a row's arguments are taken from another host's request")
+	{
+		_cleanup_json_ json_t *sent =
+			json_pack("{s:s, s:s, s:i}", "vport", "x", "request", "port-hold", "id", 1);
+		_cleanup_json_ json_t *taken = operation_arguments(OPERATION(stats), sent);
+
+		CHECK(json_object_size(taken) == 1 && json_text(taken, "vport"));
+	}
+	return check_done();
+}
