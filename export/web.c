@@ -1,183 +1,113 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The web page. Its requests are read-only commands of dfwctl, and the page shows their JSON. */
+/* The web page. Its requests are reading operations of libdfw, and the page shows their JSON. */
 #include <arpa/inet.h>
 #include <errno.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include <dfw/api.h>
+
+#include "api/control/request.h"
 #include "endpoint.h"
 #include "exporter.h"
 #include "http.h"
+#include "lib/json.h"
 #include "lib/log.h"
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
 
 /* ---- The monitor ----------------------------------------------------------------------------- */
 
-#define PATIENCE_S     20   /* timeout for dfwctl */
-#define COMPLAINTS_LEN 2048 /* with the NUL */
+#define MAX_FLOWS   20000 /* as many as the page draws */
+#define PATIENCE_MS 20000 /* for a daemon's reply */
 
-/* An answer consists of dfwctl's complaints, a NUL, and its JSON ("" on failure). Both are present
- * if some hosts of the cluster do not answer. */
+/* An answer consists of notes, a NUL, and the result ("" on failure). Both are present if some
+ * hosts of the cluster do not answer. */
 static const char *json_of(const char *answer)
 {
 	return answer + strlen(answer) + 1;
 }
 
-/* Each "?" is replaced by the next word of the request. */
-static const char *const look_vports[] = {"vport", "list", NULL};
-static const char *const look_all_flows[] = {"flow", "find", "--most", "?", NULL};
-static const char *const look_flows[] = {"flow", "list", "--most", "?", NULL};
-static const char *const look_drops[] = {"drops", "--last", "1000", NULL};
-static const char *const look_rules[] = {"rules", "?", NULL};
-static const char *const look_trace[] = {"trace", "--from", "?", "--to", "?", "?", NULL};
-
-/* dfwctl is in the same folder as this program. */
-static int find_dfwctl(char path[PATH_MAX])
+/* Writes the answer for a reply of dfw_call(). The page reads the start of the note on drops. */
+static int write_answer(const json_t *reply, char **text, size_t *bytes)
 {
-	ssize_t length = readlink("/proc/self/exe", path, PATH_MAX - sizeof("dfwctl"));
+	const json_t *result = json_object_get(reply, "result"), *missing;
+	FILE *out = reply ? open_memstream(text, bytes) : NULL;
+	size_t i;
 
-	if (length < 0)
-		return -errno;
-	path[length] = '\0';
-	strcpy(strrchr(path, '/') + 1, "dfwctl");
-	return 0;
+	if (!out)
+		return -ENOMEM;
+	json_array_foreach (json_object_get(reply, "missing"), i, missing)
+		fprintf(out, "%s%s: %s\n", json_text(missing, "host") ? "host " : "",
+			json_text_or(missing, "host", "the other hosts are missing"),
+			json_text(missing, "error"));
+	if (json_number(reply, "hidden"))
+		fprintf(out, "%" JSON_INTEGER_FORMAT " hidden as harmless IPv6 start-up.\n",
+			json_number(reply, "hidden"));
+	fprintf(out, "%s%c", json_text_or(reply, "error", ""), '\0');
+	if (result)
+		json_dumpf(result, out, JSON_COMPACT);
+	return fclose(out) == 0 ? 0 : -ENOMEM;
 }
 
-static _Noreturn void become_dfwctl(char *const arguments[], int out, int complaints)
+/* Runs an operation, and takes the reference of `arguments`. The words of `rest`, which '/'
+ * separates, become the further arguments of `keys`. NULL ends those. */
+static int query_library(const char *instance, const char *operation, json_t *arguments,
+			 const char *const *keys, const char *rest, char **text, size_t *bytes)
 {
-	char path[PATH_MAX];
+	_cleanup_json_ json_t *owned = arguments, *reply = NULL;
 
-	dup2(out, STDOUT_FILENO);
-	dup2(complaints, STDERR_FILENO);
-	alarm(PATIENCE_S);
-	if (find_dfwctl(path) == 0)
-		execv(path, arguments);
-	dprintf(complaints, "cannot run dfwctl");
-	_exit(EXIT_FAILURE);
-}
-
-/* Words are separated by '/'. No word of a request may be an option. */
-static int fill_arguments(const char *instance, const char *const *command, char *words,
-			  char *arguments[16])
-{
-	size_t nr = 0;
-
-	arguments[nr++] = "dfwctl";
-	arguments[nr++] = "-j";
-	arguments[nr++] = "-i";
-	arguments[nr++] = (char *)instance;
-	for (; *command; command++) {
-		char *word = strcmp(*command, "?") == 0 ? strsep(&words, "/") : (char *)*command;
-
-		if (!word || !word[0] || (word != *command && word[0] == '-'))
+	for (size_t length; keys && *keys; keys++, rest += length + (rest[length] == '/')) {
+		length = strcspn(rest, "/");
+		if (!length || rest[0] == '-' ||
+		    json_object_set_new(owned, *keys, json_stringn(rest, length)) < 0)
 			return -EINVAL;
-		arguments[nr++] = word;
 	}
-	arguments[nr] = NULL;
-	return words && words[0] ? -EINVAL : 0;
-}
-
-static int copy_output(int in, FILE *out)
-{
-	char part[16384];
-	ssize_t got;
-
-	while ((got = read(in, part, sizeof(part))) > 0)
-		if (ftell(out) <= ASK_ANSWER_BYTES)
-			fwrite(part, 1, (size_t)got, out);
-	return got < 0 ? -errno : 0;
-}
-
-/* Runs dfwctl until it has ended. 0 when it has printed all of its answer, which is a list. */
-static int run_dfwctl(char *const arguments[], int complaints, char **json, size_t *bytes)
-{
-	FILE *out = open_memstream(json, bytes);
-	int ends[2], r;
-	pid_t child;
-
-	if (!out || pipe(ends) < 0) {
-		if (out)
-			fclose(out);
-		return -ENOMEM;
-	}
-	child = fork();
-	if (child == 0)
-		become_dfwctl(arguments, ends[1], complaints);
-	close(ends[1]);
-	r = child < 0 ? -EAGAIN : copy_output(ends[0], out);
-	close(ends[0]);
-	if (child > 0)
-		waitpid(child, NULL, 0);
-	if (fclose(out) != 0)
-		return -ENOMEM;
-	while (*bytes && (*json)[*bytes - 1] == '\n')
-		(*bytes)--;
-	return r < 0 || (*bytes > 1 && (*json)[0] == '[' && (*json)[*bytes - 1] == ']') ? r
-											: -ENODATA;
-}
-
-static int query_dfwctl(const char *instance, const char *const *command, const char *rest,
-			char **text, size_t *bytes)
-{
-	_cleanup_close_ int complaints = memfd_create("complaints", MFD_CLOEXEC);
-	char words[ASK_REQUEST_LEN], *arguments[16], said[COMPLAINTS_LEN] = "";
-	_cleanup_free_ char *json = NULL;
-	size_t length = 0;
-	int r;
-
-	snprintf(words, sizeof(words), "%s", rest);
-	r = fill_arguments(instance, command, words, arguments);
-	if (r == 0)
-		r = complaints < 0 ? -ENOMEM : run_dfwctl(arguments, complaints, &json, &length);
-	if (r < 0 && r != -ENODATA)
-		return r;
-	if (pread(complaints, said, sizeof(said) - 1, 0) <= 0 && r < 0)
-		snprintf(said, sizeof(said), "dfwctl took too long");
-	*bytes = strlen(said) + 1 + (r < 0 ? 0 : length);
-	*text = malloc(*bytes);
-	if (!*text)
-		return -ENOMEM;
-	strcpy(*text, said);
-	memcpy(*text + strlen(said) + 1, json, r < 0 ? 0 : length);
-	return 0;
+	if (rest[0])
+		return -EINVAL;
+	daemon_hurry_ms = PATIENCE_MS;
+	dfw_call(&(struct dfw_context){.instance = instance}, operation, json_incref(owned),
+		 &reply);
+	return write_answer(reply, text, bytes);
 }
 
 static int answer_vports(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return query_dfwctl(instance, look_vports, rest, text, bytes);
+	return query_library(instance, "vport-list", NULL, NULL, rest, text, bytes);
 }
 
-/* The flows of all hosts, or of this host outside a cluster. */
 static int answer_flows(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	int r = query_dfwctl(instance, look_all_flows, rest, text, bytes);
+	char *end;
+	const long max = strtol(rest, &end, 10);
 
-	if (r < 0 || *bytes > strlen(*text) + 1)
-		return r;
-	free(*text);
-	*text = NULL;
-	return query_dfwctl(instance, look_flows, rest, text, bytes);
+	if (max < 1 || max > MAX_FLOWS)
+		return -EINVAL;
+	return query_library(instance, "flow-find",
+			     json_pack("{s:i, s:b}", "most", (int)max, "numeric", true), NULL, end,
+			     text, bytes);
 }
 
 static int answer_drops(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return query_dfwctl(instance, look_drops, rest, text, bytes);
+	return query_library(
+		instance, "drops",
+		json_pack("{s:i, s:b, s:b}", "last", 1000, "hides", true, "numeric", true), NULL,
+		rest, text, bytes);
 }
 
 static int answer_rules(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return query_dfwctl(instance, look_rules, rest, text, bytes);
+	return query_library(instance, "rules", json_object(), (const char *[]){"vport", NULL},
+			     rest, text, bytes);
 }
 
 static int answer_trace(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	return query_dfwctl(instance, look_trace, rest, text, bytes);
+	return query_library(instance, "trace", json_object(),
+			     (const char *[]){"from", "to", "service", NULL}, rest, text, bytes);
 }
 
 static const struct monitor_request requests[] = {

@@ -63,14 +63,6 @@ static int search_host(const struct dfw_context *context, const json_t *argument
 	return r;
 }
 
-/* Returns how many flows a host may send. */
-static size_t flows_wanted(const json_t *arguments)
-{
-	const json_int_t max = json_number(arguments, "most");
-
-	return max > 0 && max < MAX_FLOWS ? (size_t)max : MAX_FLOWS;
-}
-
 /* Appends the flow to the host's answer. */
 static int keep_flow(struct flow_search *search, json_t *flow)
 {
@@ -84,8 +76,10 @@ static int read_host_flows(const struct dfw_context *context, const json_t *argu
 			   json_t **result)
 {
 	_cleanup_json_ json_t *flows = json_array();
-	struct flow_search search = {
-		.take = keep_flow, .found = flows, .left = flows_wanted(arguments)};
+	const size_t max = (size_t)json_number(arguments, "most");
+	struct flow_search search = {.take = keep_flow,
+				     .found = flows,
+				     .left = max && max < MAX_FLOWS ? max : MAX_FLOWS};
 	int r;
 
 	search.more = !context->remote;
@@ -98,7 +92,7 @@ static int read_host_flows(const struct dfw_context *context, const json_t *argu
 /* ---- All hosts ------------------------------------------------------------------------------- */
 
 struct flow_gathering {
-	struct flow_search search; /* of this host */
+	struct flow_search search; /* the walk of this host */
 	const struct dfw_context *context;
 	const json_t *arguments;
 	int (*take)(struct flow_gathering *gathering,
@@ -108,7 +102,7 @@ struct flow_gathering {
 	json_t *others; /* the flows of other hosts, by vport */
 	size_t next;	/* the first of them that is not taken yet */
 	size_t left;	/* number of flows of all hosts that are still wanted */
-	json_t *index;	/* of `search.found` */
+	json_t *index;	/* the pairs of flow-find, by their ends */
 	json_t *result;
 };
 
@@ -317,7 +311,8 @@ static int find_flows(const struct dfw_context *context, const json_t *arguments
 {
 	_cleanup_json_ json_t *index = json_object();
 	_cleanup_free_ char *own = own_host_name(context->instance);
-	struct flow_gathering gathering = {.search.left = flows_wanted(arguments),
+	struct flow_gathering gathering = {.search.left = (size_t)json_number(arguments, "most")
+								  ?: MAX_FLOWS,
 					   .context = context,
 					   .arguments = arguments,
 					   .take = pair_flow,
@@ -326,8 +321,7 @@ static int find_flows(const struct dfw_context *context, const json_t *arguments
 					   .result = *result = json_array()};
 	int r = gather_flows(&gathering, arguments);
 
-	if (gathering.search.more &&
-	    json_number(arguments, "most") != (json_int_t)flows_wanted(arguments))
+	if (gathering.search.more && !json_number(arguments, "most"))
 		reply_lacks(context, own ?: "localhost",
 			    "sent only some of its flows: narrow the search");
 	return r;

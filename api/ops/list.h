@@ -54,6 +54,8 @@ DFWD(members_del)
 /* Staged policy */
 
 /* Diff, lint and trace */
+CALLER(trace_packet)
+DFWD(trace)
 CALLER(policy_diff)
 CALLER(policy_lint)
 DFWD(stage_report)

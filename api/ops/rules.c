@@ -228,7 +228,8 @@ static int list_rule_sums(const struct dfw_context *context, const char *vport,
 }
 
 /* Lists the rules of a vport as its owner has them, or sums. */
-static int list_rules(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int list_active_rules(const struct dfw_context *context, const json_t *arguments,
+			     json_t **result)
 {
 	const char *vport = json_text(arguments, "vport");
 	_cleanup_json_ json_t *parts = NULL;
@@ -308,5 +309,5 @@ const struct operation operation_rules = {
 		"and lack slot, on_change, log, stateless and the limits:",
 	.returns_array = true,
 	RESULT(rules_fields),
-	.run = list_rules,
+	.run = list_active_rules,
 };

@@ -47,8 +47,8 @@ static const char *registered_state(const json_t *vport)
 	return json_is_true(json_object_get(vport, "attached")) ? "enforcing" : "no device";
 }
 
-/* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`, this
- * host, are asked. */
+/* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`,
+ * this host, are asked. */
 static void settle_states(const char *instance, const char *own, json_t *vports)
 {
 	_cleanup_probe_ struct device_probe probe = {};
@@ -74,7 +74,8 @@ static void settle_states(const char *instance, const char *own, json_t *vports)
 
 /* Lists the cluster's vports from the registry, which each host has whole. No other host is asked,
  * so a dead one does not delay the hooks that start VMs. */
-static int list_vports(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int list_cluster_vports(const struct dfw_context *context, const json_t *arguments,
+			       json_t **result)
 {
 	_cleanup_free_ char *own = context->local ? NULL : own_host_name(context->instance);
 	_cleanup_json_ json_t *registry = NULL;
@@ -282,7 +283,7 @@ const struct operation operation_vport_list = {
 		   "ended (true: removed where it was last, and that host has not heard of it yet) "
 		   "and learned, but lacks the fields that only its own host knows.",
 	.returns_array = true,
-	.run = list_vports,
+	.run = list_cluster_vports,
 };
 
 const struct operation operation_host_vport = {

@@ -23,7 +23,7 @@ struct watching {
 	char topics[4];	     /* their first letters; empty: all */
 	char *host;	     /* the name of this one */
 	int nn;		     /* the subscription; -1: this host is not watched */
-	json_int_t sequence; /* of this host's last event; 0: none yet */
+	json_int_t sequence; /* this host's last event; 0: none yet */
 	bool running;	     /* dfwd was running at the last check */
 	json_t *after;	     /* the other hosts' last events, see events_arguments */
 	json_t *ids;	     /* the keys of `after`, by host */

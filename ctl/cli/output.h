@@ -12,17 +12,15 @@
 #include <dfw/types.h>
 
 #include "command.h"
+#include "duration.h"
 #include "table.h"
 #include "api/pins/view.h"
 
 #define QUANTITY_TEXT_LEN 16
-#define DURATION_TEXT_LEN 24
 #define ENDPOINT_TEXT_LEN 64
 
 /* "98304", "1.2M". Both return `text`. */
 const char *quantity_text(uint64_t value, char *text);
-/* "350ms", "12s", "3m07s", "2h05m", "4d03h"; below 0: "-". */
-const char *duration_text(int64_t ms, char *text);
 /* How long a vport has been held, from its entry in dfwd's status. Returns `text`. */
 const char *held_for(const json_t *held, char *text);
 /* "10.0.0.1:80", "[2001:db8::1]:80", the address alone for port 0. */

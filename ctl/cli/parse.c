@@ -11,6 +11,7 @@
 #include "habits.h"
 #include "suggest.h"
 #include "util.h"
+#include "value.h"
 
 #include <dfw/maps.h>
 
@@ -222,9 +223,9 @@ static enum exit_status take_short(struct argv_parser *parser, const char *word)
 /* Suggests the missing option for a line such as "flow list web1". */
 static enum exit_status unexpected_argument(const struct command *command, const char *word)
 {
-	static const char *const usual[] = {"--port", "--addr", "--vport"};
+	static const char *const usual[] = {"--port", "--vport", "--addr"};
 
-	for (size_t i = 0; i < ARRAY_SIZE(usual); i++) {
+	for (size_t i = check_port(word) != NULL; i < ARRAY_SIZE(usual); i++) {
 		const struct option_spec *spec = find_option(command->options, command->nr_options,
 							     usual[i], strlen(usual[i]), '\0');
 

@@ -95,8 +95,8 @@ static int width_to_spare(const struct top *top, unsigned int i)
 	return top->shown.texts[i].address ? MIN_WIDTH : top->widths[i] - 1;
 }
 
-/* Fits the text columns to their content. Numbers always get their space, and the widest text is cut
- * first. Spare space follows the last text. */
+/* Fits the text columns to their content. Numbers always get their space, and the widest text is
+ * cut first. Spare space follows the last text. */
 static void choose_widths(struct top *top, size_t first, size_t nr)
 {
 	const struct top_view *view = &top->shown;

@@ -126,7 +126,6 @@ static const struct request_handler {
 	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
 	{"operation", .run = run_for_host},
-	{"trace", .run = run_command},
 	{"stage-part", .run = run_command},
 	{"stage-discard", .run = run_command},
 };

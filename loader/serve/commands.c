@@ -744,7 +744,6 @@ static const struct dfwd_command {
 	{.name = "stage-discard", .run = serve_stage_discard},
 	{.name = "policy-rollback", .run = serve_policy_rollback},
 	{.name = "policy-vports", .run = serve_policy_vports},
-	{.name = "trace", .run = serve_trace},
 };
 
 static json_t *failed_reply(int r, const struct reply *reply)

@@ -253,8 +253,8 @@ drift() {
 }
 it "and finds the host on which another tool has changed addresses, services, rows or rules" drift
 not_operator() {
-    refuses 1 "only hosts that are operators" ctl_on b flow kill --everywhere --port 5432 &&
-        talks web
+    refuses 1 "only hosts that are operators" ctl_on b flow kill --host a --port 5432 &&
+        refuses 4 "only hosts that are operators" ctl_on b flow kill --port 9 && talks web
 }
 it "a host without the operator's role cannot end flows of others" not_operator
 kill_all() {

@@ -41,6 +41,8 @@ it "flow list has its flows, by name" everywhere '^vm2 +tcp +in +vm1:[0-9]+ +vm2
 it "...and by number with -n" everywhere " ${VM_IP[1]}:[0-9]+ +${VM_IP[2]}:7000 " flow list -n
 it "flow find joins the ends" everywhere 'vm1:[0-9]+ +vm2:shop +vm1@a .* vm2@b ' flow find
 it "drops has names" everywhere '^b .* vm1:[0-9]+ +vm2:ssh +default' drops --from vm1 --port ssh
+it "trace follows a packet over two other hosts" everywhere '^vm2@b, to the VM' \
+    trace --from vm3 --to vm2 shop
 it "rules reads its rules" everywhere '^in +0 +app/open +allow +[1-9]' rules vm2
 
 # selects "VPORT:DPORT ..." OPTION...: the TCP flows that host c lists
@@ -98,7 +100,8 @@ alone() {
     says a ready status && ! grep -q dfwsyncd "$TMP/out" && syncd_end_on a KILL &&
         says a '^dfwsyncd +does not run' status &&
         says a '^vm1 .* vm2:shop ' flow list --vport vm1 || return 1
-    for command in "vport list" "flow list" "flow find" "drops --all" rules "status --drift"; do
+    for command in "vport list" "flow list" "flow find" "drops --all" rules "status --drift" \
+        "trace --from vm1 --to vm2 shop"; do
         # shellcheck disable=SC2086
         refuses 4 "other hosts are missing" ctl_on a $command && [[ -s $TMP/out ]] ||
             because "$command: $(cat "$TMP/err")" || return 1

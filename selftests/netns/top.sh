@@ -33,7 +33,7 @@ begin() {
     shows '^VPORT .* FLOWS +PKT/S +BIT/S +DROP/S' && shows '^vm2 +[1-9][0-9]* +[1-9][0-9]* '
 }
 must "top shows vports by their rates" begin
-flows() { keys 2 && shows '^vm2 +icmp +10.77.0.1 +10.77.0.2 +icmp-replied +app/ping +[1-9]'; }
+flows() { keys 2 && shows '^vm2 +icmp +vm1 +vm2 +icmp-replied +app/ping +[1-9]'; }
 it "key 2 shows flows" flows
 rules() { keys 3 && shows '^app/ping +allow +in +vm2 +[1-9]'; }
 it "key 3 shows rules" rules

@@ -92,7 +92,8 @@ captured() {
         (.[1] | .direction == "out" and .flow_before.state == "tcp-syn-sent")' \
         --to vm2 --pcap "$TMP/seen.pcap" || return 1
     ctl trace --to vm2 --pcap "$TMP/seen.pcap" |
-            grep -q "^ *1 .*in .*tcp .*${VM_IP[2]}:5432 .*pass .*app/db" ||
+            grep -q "^ *1 .*in .*tcp .* vm2:pg .*pass .*app/db" &&
+        ctl trace -n --to vm2 --pcap "$TMP/seen.pcap" | grep -q " ${VM_IP[2]}:5432 " ||
         because "$(ctl trace --to vm2 --pcap "$TMP/seen.pcap" 2>&1)"
 }
 seen() {

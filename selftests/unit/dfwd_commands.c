@@ -128,7 +128,7 @@ static void test_flows(void)
 			      "'bytes':{'orig':130,'reply':90}}]"));
 		CHECK(selects("--proto udp", "[{'initiator':'out','src':'fd77::1','dst':'fd77::35',"
 					     "'dport':53,'bytes':{'orig':60,'reply':100}}]"));
-		CHECK(shows("flow list --port 80", "vm1 *10.77.0.20:4000 *10.77.0.1:80 *t/www"));
+		CHECK(shows("flow list --port 80", "vm1 *10.77.0.20:4000 *vm1:http *t/www"));
 	}
 	TEST("each filter selects its flows, and no others")
 	{
@@ -164,7 +164,7 @@ static void test_counts(void)
 				 "'dport':113,'reason':'rejected','rule':'t/ident'}]"));
 		CHECK(shows("-j drops --port 23", "[{'src':'10.77.0.30'},{'src':'10.77.0.31'}]"));
 		CHECK(shows("-j drops --reason default --last 1", "[{'src':'10.77.0.31'}]"));
-		CHECK(shows("drops --addr 10.77.0.30 -v", "vm2 *10.77.0.30*10.77.0.2:23 *default"));
+		CHECK(shows("drops --addr 10.77.0.30 -v", "vm2 *10.77.0.30*vm2:telnet *default"));
 	}
 	TEST("`rules` shows packets, bytes and flows of each rule, also after a new policy")
 	{

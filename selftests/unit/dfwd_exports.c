@@ -107,7 +107,7 @@ static void test_web(void)
 	{
 		CHECK(soon_serves("GET /", " 200 *Content-Security-Policy*<html"));
 		CHECK(serves("GET /api/vports", "[{'name':'vm1'},{'name':'vm2'}]"));
-		CHECK(serves("GET /api/flows/10", "[{'vport':'vm1','dport':80}]"));
+		CHECK(serves("GET /api/flows/10", "[{'destination':{'vport':'vm1'},'dport':80}]"));
 		CHECK(soon_serves("GET /api/drops", "[{'vport':'vm2','dport':23}]"));
 		CHECK(serves("GET /api/rules/vm1", " 200 *default/www"));
 	}

@@ -141,7 +141,6 @@ static const struct answer {
 	void (*run)(struct syncd *d, struct peer_request *peer);
 	bool operators_only; /* only for hosts whose certificate has that role */
 } answers[] = {
-	{.what = "trace", .run = answer_by_dfwd},
 	{.what = "stage-part", .run = answer_by_dfwd, .operators_only = true},
 	{.what = "stage-discard", .run = answer_by_dfwd, .operators_only = true},
 };

@@ -1,17 +1,20 @@
 /* SPDX-License-Identifier: GPL-2.0 */
-#ifndef DFWCTL_FRAME_H
-#define DFWCTL_FRAME_H
+#ifndef DFW_FRAME_H
+#define DFW_FRAME_H
 
 /* An Ethernet frame as a stack would send it. */
 
 #include <stddef.h>
 #include <stdint.h>
 
+#include <jansson.h>
+
 #include <dfw/dry_run.h>
 
 #include "policy/policy.h"
 
-#define FRAME_MAX DFW_DRY_FRAME_BYTES
+#define FRAME_MAX	 DFW_DRY_FRAME_BYTES
+#define TCP_FLAG_LETTERS "FSRPAUEW" /* by bit, as tcpdump writes them */
 
 struct frame_spec {
 	struct dfw_addr source;
@@ -28,5 +31,8 @@ size_t frame_write(const struct frame_spec *spec, uint8_t frame[FRAME_MAX]);
 /* Completes an offloaded TCP or UDP checksum. A capture on the sending host has only the sum of the
  * pseudo-header in that field. A wrong checksum stays wrong. */
 void frame_finish_sum(uint8_t *frame, size_t bytes);
+
+/* Returns the frame as a string in hexadecimal, or NULL without memory. */
+json_t *frame_hex(const uint8_t *frame, size_t bytes);
 
 #endif

@@ -6,11 +6,10 @@
 
 #include <dfw/reason.h>
 
-#include "addr.h"
-#include "api/ops/advice.h"
+#include "advice.h"
 #include "json.h"
 #include "api/model/open_reason.h"
-#include "ctl/cli/output.h"
+#include "duration.h"
 #include "api/model/reasons.h"
 #include "trace_steps.h"
 
@@ -24,6 +23,7 @@ enum stage {
 	STAGE_END, /* it passes */
 };
 
+/* Returns the stage that drops for this reason. */
 static enum stage stage_of(uint32_t reason)
 {
 	switch (reason) {
@@ -76,6 +76,7 @@ static enum stage stage_of(uint32_t reason)
 	return STAGE_HEADERS;
 }
 
+/* Returns the reason of this name; the last one if there is none. */
 static uint32_t reason_number(const char *name)
 {
 	uint32_t i = 0;
@@ -85,11 +86,13 @@ static uint32_t reason_number(const char *name)
 	return i;
 }
 
+/* Appends a step, and takes the reference of `said`. */
 static void append_step(json_t *steps, const char *step, json_t *said)
 {
 	json_array_append_new(steps, json_pack("{s:s, s:o}", "step", step, "said", said));
 }
 
+/* Returns the text about the packet's flow. */
 static json_t *said_of_flow(const json_t *frame)
 {
 	const json_t *before = json_object_get(frame, "flow_before");
@@ -101,8 +104,8 @@ static json_t *said_of_flow(const json_t *frame)
 			"known: %s, begun %s ago by %s, %" JSON_INTEGER_FORMAT " packets",
 			json_text(before, "state"),
 			duration_text(json_number(before, "age_ms"), age),
-			strcmp(json_text(before, "initiator"), "out") == 0 ? "the vport"
-									   : "the other end",
+			strcmp(json_text_or(before, "initiator", ""), "out") == 0 ? "the vport"
+										  : "the other end",
 			json_number(before, "packets"));
 	return json_string(json_is_object(after) ? "new: this packet begins it" : "none");
 }
@@ -126,6 +129,7 @@ static char *hop_end_text(const json_t *end)
 	return text;
 }
 
+/* Returns the text about the groups of both ends. */
 static json_t *said_of_ends(const json_t *frame)
 {
 	_cleanup_free_ char *source = hop_end_text(json_object_get(frame, "source"));
@@ -135,6 +139,7 @@ static json_t *said_of_ends(const json_t *frame)
 			    destination ? destination : "?");
 }
 
+/* Returns the deciding rule, with its position. */
 static json_t *said_of_rule(const json_t *frame)
 {
 	const char *file = json_text(frame, "file");
@@ -145,6 +150,7 @@ static json_t *said_of_rule(const json_t *frame)
 	return json_sprintf("%s: %s", json_text(frame, "rule"), json_text(frame, "text"));
 }
 
+/* Returns the text about the flow's state after the packet. */
 static json_t *said_of_state(const json_t *frame)
 {
 	const json_t *before = json_object_get(frame, "flow_before");
@@ -158,6 +164,7 @@ static json_t *said_of_state(const json_t *frame)
 	return json_sprintf("fits; the flow %s %s", then ? "stays" : "is", now);
 }
 
+/* Returns the remedy for a dropped frame. */
 static json_t *advice(const json_t *hop, const json_t *frame)
 {
 	const json_t *source = json_object_get(frame, "source");
@@ -174,9 +181,10 @@ static json_t *advice(const json_t *hop, const json_t *frame)
 	return json_string(text ? text : "");
 }
 
+/* Returns the steps of one frame at a vport. */
 static json_t *explain_hop(const json_t *hop, const json_t *frame)
 {
-	uint32_t reason = reason_number(json_text(frame, "reason"));
+	uint32_t reason = reason_number(json_text_or(frame, "reason", ""));
 	enum stage stage = stage_of(reason);
 	json_t *steps = json_array();
 	const struct {
@@ -227,17 +235,6 @@ static json_t *explain_hop(const json_t *hop, const json_t *frame)
 	return steps;
 }
 
-static void hop_end_cell(struct table *table, const json_t *end)
-{
-	char text[ENDPOINT_TEXT_LEN];
-	struct dfw_addr addr;
-
-	table_cell(table, COLOR_NONE, "%s",
-		   addr_parse(json_text(end, "address"), &addr) == 0
-			   ? endpoint_text(&addr, (uint16_t)json_number(end, "port"), text)
-			   : "-");
-}
-
 void trace_explain(json_t *hops)
 {
 	json_t *hop, *frame;
@@ -246,53 +243,4 @@ void trace_explain(json_t *hops)
 	json_array_foreach (hops, i, hop)
 		json_array_foreach (json_object_get(hop, "frames"), k, frame)
 			json_object_set_new(frame, "steps", explain_hop(hop, frame));
-}
-
-void trace_print(const json_t *hops)
-{
-	const json_t *hop, *frame, *step;
-	size_t i, k, n;
-
-	json_array_foreach (hops, i, hop) {
-		const char *host = json_text(hop, "host");
-
-		json_array_foreach (json_object_get(hop, "frames"), k, frame) {
-			printf("%s%s%s%s, %s:\n", i + k ? "\n" : "", json_text(hop, "vport"),
-			       host ? "@" : "", host ? host : "",
-			       strcmp(json_text(frame, "direction"), "out") == 0 ? "from the VM"
-										 : "to the VM");
-			json_array_foreach (json_object_get(frame, "steps"), n, step)
-				printf("  %-12s%s\n", json_text(step, "step"),
-				       json_text(step, "said"));
-		}
-	}
-}
-
-void trace_print_list(const json_t *hop, bool color)
-{
-	static const struct column columns[] = {
-		NUMBERS("PACKET"),     COLUMN("DIR"),	  COLUMN("PROTO"),  COLUMN("SOURCE"),
-		COLUMN("DESTINATION"), COLUMN("VERDICT"), COLUMN("REASON"), COLUMN("RULE"),
-	};
-	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), color);
-	const json_t *frame;
-	size_t i;
-
-	json_array_foreach (json_object_get(hop, "frames"), i, frame) {
-		const char *rule = json_text(frame, "rule"), *proto = json_text(frame, "proto");
-		bool pass = strcmp(json_text(frame, "verdict"), "pass") == 0;
-
-		if (!table)
-			break;
-		table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT,
-			   json_number(frame, "packet"));
-		table_cell(table, COLOR_NONE, "%s", json_text(frame, "direction"));
-		table_cell(table, COLOR_NONE, "%s", proto ? proto : "-");
-		hop_end_cell(table, json_object_get(frame, "source"));
-		hop_end_cell(table, json_object_get(frame, "destination"));
-		table_cell(table, pass ? COLOR_NONE : COLOR_RED, "%s", json_text(frame, "verdict"));
-		table_cell(table, COLOR_NONE, "%s", json_text(frame, "reason"));
-		table_cell(table, COLOR_NONE, "%s", rule ? rule : "-");
-	}
-	finish_table(table);
 }

@@ -185,3 +185,12 @@ void frame_finish_sum(uint8_t *frame, size_t bytes)
 	/* The field holds the sum of the pseudo-header already. */
 	put16(l4 + place, ~sum_words(0, l4, (size_t)(end - l4)) & 0xffff);
 }
+
+json_t *frame_hex(const uint8_t *frame, size_t bytes)
+{
+	char text[2 * FRAME_MAX + 1] = "";
+
+	for (size_t i = 0; i < bytes && i < FRAME_MAX; i++)
+		snprintf(text + 2 * i, 3, "%02x", frame[i]);
+	return json_string(text);
+}

@@ -1,0 +1,333 @@
+// SPDX-License-Identifier: GPL-2.0
+/* trace: how the datapath would decide a packet, at both ends. */
+#include <netinet/in.h>
+
+#include "addr.h"
+#include "api/control/request.h"
+#include "frame.h"
+#include "instance.h"
+#include "naming.h"
+#include "trace_steps.h"
+
+#define USUAL_PORT    50000 /* default source port */
+#define LOADING_MS    50
+#define LOADING_TRIES 2400
+/* Limits of one request to dfwd or to another host. */
+#define PART_PACKETS 200
+#define PART_BYTES   12000
+
+/* One end of the packet: a vport, or an address that no vport has. */
+struct end {
+	const char *given;
+	bool is_address;
+	struct dfw_addr address;
+	struct vport_spec vport; /* without tags; an empty name: none */
+	const struct end *other;
+};
+
+/* ---- The two ends ---------------------------------------------------------------------------- */
+
+/* Takes the vport if the end means it, and returns 1 if no other can fit better. An address that
+ * vports may share belongs to the first of them, but not to the other end. */
+static int find_end_vport(const struct vport_spec *spec, void *data)
+{
+	struct end *end = data;
+	const bool exact = end->is_address ? spec_has(spec, &end->address)
+					   : strcmp(spec->name, end->given) == 0;
+
+	if (exact ||
+	    (end->is_address && !end->vport.name[0] && spec_has_within(spec, &end->address) &&
+	     strcmp(spec->name, end->other->given ?: "") != 0)) {
+		end->vport = *spec;
+		end->vport.nr_tags = 0;
+	}
+	return exact;
+}
+
+/* Finds the vport of an end, if `key` gives one. Returns 0 or fail(). */
+static int find_end(const char *instance, const char *key, struct end *end)
+{
+	int r;
+
+	if (!end->given)
+		return 0;
+	end->is_address = addr_parse(end->given, &end->address) == 0;
+	r = naming_each_vport(instance, find_end_vport, end);
+	if (r < 0 || !instance_exists(instance))
+		return pins_fail(instance, NULL, r < 0 ? r : -ENOENT);
+	if (end->vport.name[0] || end->is_address)
+		return 0;
+	return fail(-EINVAL, "trace: --%s: there is no vport \"%s\", and it is not an address", key,
+		    end->given);
+}
+
+/* Chooses the end's address of that family. Link-local addresses are the last choice. */
+static bool choose_address(struct end *end, bool v4)
+{
+	const struct vport_spec *vport = &end->vport;
+	bool found = false;
+
+	if (end->is_address)
+		return addr_is_v4(&end->address) == v4;
+	for (size_t i = 0; i < vport->nr_addresses + vport->nr_prefixes; i++) {
+		const struct dfw_addr *own =
+			i < vport->nr_addresses ? &vport->addresses[i]
+						: &vport->prefixes[i - vport->nr_addresses].address;
+
+		if (addr_is_v4(own) != v4)
+			continue;
+		if (!found || (addr_is_link_local6(&end->address) && !addr_is_link_local6(own)))
+			end->address = *own;
+		found = true;
+	}
+	return found;
+}
+
+/* ---- The packet ------------------------------------------------------------------------------ */
+
+/* Appends the packet that the arguments describe to `frames`. Returns 0 or fail(). */
+static int craft_frame(const char *instance, const json_t *arguments, struct end *from,
+		       struct end *to, json_t *frames)
+{
+	const char *text = json_text(arguments, "service");
+	const char *flags = json_text_or(arguments, "flags", "S");
+	struct frame_spec spec = {.service.source_port = USUAL_PORT,
+				  .bytes = (uint32_t)json_number(arguments, "size")};
+	_cleanup_policy_ struct policy *service = NULL;
+	uint8_t frame[FRAME_MAX];
+	size_t bytes;
+	int v6, r;
+
+	if (!from->given || !to->given || !text)
+		return fail(-EINVAL, "trace: --from, --to and a service are needed: "
+				     "dfwctl trace --from web1 --to db1 tcp 5432");
+	for (int bit = 0; bit < 8; bit++)
+		spec.tcp_flags |= strchr(flags, TCP_FLAG_LETTERS[bit]) ? 1U << bit : 0;
+	r = naming_service(instance, text, &service);
+	if (r < 0)
+		return fail(r, "trace: %s", failure_text(r));
+	if (!policy_rule_example(service, SERVICE_RULE, &spec.service) || !spec.service.protocol)
+		return fail(-EINVAL, "trace: \"%s\" means every service; name one", text);
+	for (v6 = spec.service.protocol == IPPROTO_ICMPV6; v6 < 2; v6++)
+		if (choose_address(from, !v6) && choose_address(to, !v6))
+			break;
+	if (v6 == 2)
+		return fail(-EINVAL,
+			    "trace: %s and %s have no IP version in common; name one in place of "
+			    "the vport",
+			    from->given, to->given);
+	if (spec.service.protocol == IPPROTO_ICMP && v6) {
+		spec.service.protocol = IPPROTO_ICMPV6;
+		spec.service.icmp_type = 128;
+	}
+	spec.source = from->address;
+	spec.destination = to->address;
+	bytes = frame_write(&spec, frame);
+	if (!bytes)
+		return fail(-EINVAL, "trace: --size: packets of at most %d bytes can be traced",
+			    FRAME_MAX - 14);
+	return json_array_append_new(frames, frame_hex(frame, bytes)) < 0 ? -ENOMEM : 0;
+}
+
+/* ---- Asking ---------------------------------------------------------------------------------- */
+
+/* Returns the frames from *at on that fit into one request, and advances *at. */
+static json_t *next_frames_part(const json_t *frames, size_t *at)
+{
+	json_t *part = json_array(), *frame;
+	size_t bytes = 0;
+
+	for (; (frame = json_array_get(frames, *at)) && json_array_size(part) < PART_PACKETS;
+	     ++*at) {
+		bytes += json_string_length(frame) / 2;
+		if (json_array_size(part) && bytes > PART_BYTES)
+			break;
+		json_array_append(part, frame);
+	}
+	return part;
+}
+
+/* Has the vport's owner trace the request's frames. Its first trace waits until its programs are
+ * loaded. Returns as dfw_run() does. */
+static int ask_owner(const struct dfw_context *context, json_t *request, json_t **hop)
+{
+	for (int tries = 0; tries < LOADING_TRIES; tries++, sleep_ms(LOADING_MS)) {
+		_cleanup_json_ json_t *answers = NULL;
+		int r = dfw_run(context, OPERATION(trace), json_incref(request), &answers);
+		json_t *answer = json_array_get(answers, 0);
+
+		if (r == 0 && json_is_true(json_object_get(answer, "loading")))
+			continue;
+		if (r == 0 && !json_text(answer, "vport"))
+			return fail(-EIO, "trace: none of the hosts that answer has vport %s",
+				    json_text(request, "vport"));
+		*hop = json_incref(answer);
+		return r;
+	}
+	return fail(-EIO, "trace: the programs for tracing do not load");
+}
+
+/* Appends the verdicts of one vport to `hops`. Without a direction the frames are a capture's, and
+ * their MACs tell it. Returns as dfw_run() does. */
+static int trace_at(const struct dfw_context *context, const char *vport, const char *direction,
+		    const json_t *frames, json_t *hops)
+{
+	size_t at = 0;
+	int r;
+
+	do {
+		const bool goes_on = at > 0;
+		_cleanup_json_ json_t *hop = NULL;
+		_cleanup_json_ json_t *request =
+			json_pack("{s:s, s:s*, s:b, s:b, s:o}", "vport", vport, "direction",
+				  direction, "crafted", !!direction, "goes_on", goes_on, "frames",
+				  next_frames_part(frames, &at));
+
+		r = ask_owner(context, request, &hop);
+		if (goes_on)
+			json_array_extend(json_object_get(json_array_get(hops, 0), "frames"),
+					  json_object_get(hop, "frames"));
+		else
+			json_array_append(hops, hop);
+	} while (r == 0 && at < json_array_size(frames));
+	return r;
+}
+
+/* Follows a crafted frame out of one vport, and into the other if it gets there. An end whose host
+ * cannot be asked is missing from the result. */
+static int follow_frame(const struct dfw_context *context, const struct end *ends,
+			const json_t *frames, json_t *hops)
+{
+	int r = 0;
+
+	for (int i = 0; i < 2; i++) {
+		const char *vport = ends[i].vport.name;
+		const json_t *first = json_array_get(hops, 0);
+		const json_t *frame = json_array_get(json_object_get(first, "frames"), 0);
+		const bool here = vport[0] && vport_is_here(context->instance, vport);
+
+		if (!vport[0] || (context->local && !here && (i == 0 || first)))
+			continue;
+		if (first && !json_text(first, "open") &&
+		    strcmp(json_text_or(frame, "verdict", ""), "pass") != 0)
+			break;
+		r = trace_at(context, vport, i ? "in" : "out", frames, hops);
+		if (!here && status_of(r) == DFW_UNREACHABLE)
+			reply_lacks(context, NULL, failure_text(r));
+		else if (r < 0 && r != -EHOSTUNREACH)
+			return r;
+	}
+	return json_array_size(hops) ? 0 : r ?: fail(-EINVAL, "trace: neither end is on this host");
+}
+
+/* Adds the service to each frame's destination. */
+static void name_traced_ports(const char *instance, json_t *hops)
+{
+	_cleanup_naming_ struct naming naming = {.instance = instance};
+	json_t *hop, *frame;
+	size_t i, k;
+
+	json_array_foreach (hops, i, hop) {
+		json_array_foreach (json_object_get(hop, "frames"), k, frame) {
+			json_t *end = json_object_get(frame, "destination");
+
+			json_object_set_new(
+				end, "service",
+				json_string(naming_port(&naming, json_text(frame, "proto"),
+							json_number(end, "port"))));
+		}
+	}
+}
+
+/* Traces a crafted packet at both ends, or the given frames at one. */
+static int trace_packet(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	struct end ends[2] = {{.given = json_text(arguments, "from"), .other = &ends[1]},
+			      {.given = json_text(arguments, "to"), .other = &ends[0]}};
+	const json_t *captured = json_object_get(arguments, "frames");
+	_cleanup_json_ json_t *frames = json_array();
+	int r = find_end(context->instance, "from", &ends[0])
+			?: find_end(context->instance, "to", &ends[1]);
+
+	if (r < 0)
+		return r;
+	if (!ends[0].vport.name[0] && !ends[1].vport.name[0])
+		return fail(-EINVAL,
+			    "trace: neither end is a vport, so no packet between them passes here");
+	if (captured && ((ends[0].given && ends[1].given) || json_text(arguments, "service")))
+		return fail(-EINVAL, "trace: --pcap brings its own packets: give only --from or "
+				     "--to, the vport that they pass");
+	*result = json_array();
+	if (captured)
+		r = trace_at(context, ends[!ends[0].given].vport.name, NULL, captured, *result);
+	else
+		r = craft_frame(context->instance, arguments, &ends[0], &ends[1], frames)
+			    ?: follow_frame(context, ends, frames, *result);
+	trace_explain(*result);
+	name_traced_ports(context->instance, *result);
+	return r;
+}
+
+static const struct field host_trace_arguments[] = {
+	{"vport", IS_STRING | REQUIRED, "name of the vport"},
+	{"frames", IS_ARRAY, "Ethernet frames in hexadecimal"},
+	{"direction", IS_STRING, "in or out; without it a frame from the vport's MAC goes out"},
+	{"crafted", IS_BOOLEAN, "the frames get the vport's MAC and VLAN"},
+	{"goes_on", IS_BOOLEAN, "the frames follow those of the last request"},
+};
+
+static const struct field trace_arguments[] = {
+	{"from", IS_STRING, "the sender: a vport or an address"},
+	{"to", IS_STRING, "the receiver, likewise"},
+	{"service", IS_STRING, "the packet's service and match fields, as in a rule"},
+	{"flags", IS_STRING, "TCP flags, as tcpdump writes them (S)"},
+	{"size", IS_INTEGER, "length of the packet in bytes, IP header included"},
+	{"frames", IS_ARRAY,
+	 "in place of a service: Ethernet frames in hexadecimal, at the vport of from or to"},
+};
+
+static const struct field trace_fields[] = {
+	{"vport", IS_STRING, "name of the vport"},
+	{"host", IS_STRING, "its host, in a cluster"},
+	{"generation", IS_INTEGER, "the policy generation in force there"},
+	{"open", IS_STRING, "only if the vport is open: the reason, see OPEN VPORTS"},
+	{"frames[].direction", IS_STRING, "\"out\": from the VM, \"in\": to it"},
+	{"frames[].packet", IS_INTEGER, "its number in the file of --pcap, from 1"},
+	{"frames[].verdict", IS_STRING, "\"pass\", \"drop\" or \"reject\""},
+	{"frames[].reason", IS_STRING, "the reason, see REASONS"},
+	{"frames[].rule", IS_STRING | OR_NULL,
+	 "\"tier/name\" of the rule that decides it, or its flow; null: none"},
+	{"frames[].tier", IS_STRING | OR_NULL, "the rule's tier; null: a default"},
+	{"frames[].file", IS_STRING | OR_NULL, "the file of the policy that has the rule"},
+	{"frames[].line", IS_INTEGER | OR_NULL, "its line there"},
+	{"frames[].text", IS_STRING | OR_NULL, "the rule in the language"},
+	{"frames[].proto", IS_STRING, "its protocol"},
+	{"frames[].source", IS_OBJECT, "the sender: address, port, vport (null: none), groups"},
+	{"frames[].destination", IS_OBJECT, "the receiver, likewise, and the service of its port"},
+	{"frames[].flow_before", IS_OBJECT | OR_NULL,
+	 "the packet's flow as it is: state, initiator, half_open, age_ms, "
+	 "packets; null: it has none"},
+	{"frames[].flow_after", IS_OBJECT | OR_NULL, "the flow as it would be after the packet"},
+	{"frames[].steps", IS_ARRAY, "array of the steps of the decision: step, said"},
+};
+
+const struct operation operation_trace = {
+	.name = "host-trace",
+	.request = "trace",
+	ARGUMENTS(host_trace_arguments),
+	.route = ROUTE_OWNER,
+	.vport = "vport",
+	.asker = ANY_HOST,
+	.runner = IN_DFWD,
+	.merge = merge_by_host,
+};
+
+const struct operation operation_trace_packet = {
+	.name = "trace",
+	.help = "how a packet would be decided, and why",
+	ARGUMENTS(trace_arguments),
+	.returns = "An array of objects, one for each vport on the way:",
+	.returns_array = true,
+	RESULT(trace_fields),
+	.run = trace_packet,
+};

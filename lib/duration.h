@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_DURATION_H
+#define DFW_DURATION_H
+
+#include <stdint.h>
+
+#define DURATION_TEXT_LEN 24
+/* Returns `text`: "350ms", "12s", "3m07s", "2h05m", "4d03h"; below 0: "-". */
+const char *duration_text(int64_t ms, char *text);
+
+#endif
