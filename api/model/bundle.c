@@ -87,6 +87,24 @@ const json_t *bundle_text(const json_t *files, const char *name)
 	return NULL;
 }
 
+bool bundle_equal(const json_t *a, const json_t *b)
+{
+	return json_equal(json_object_get(a, "main"), json_object_get(b, "main")) &&
+	       json_equal(json_object_get(a, "files"), json_object_get(b, "files"));
+}
+
+bool bundle_same_texts(const json_t *a, const json_t *b)
+{
+	const json_t *others = json_object_get(b, "files"), *file;
+	size_t i;
+
+	json_array_foreach (json_object_get(a, "files"), i, file)
+		if (!json_equal(json_object_get(file, "text"),
+				json_object_get(json_array_get(others, i), "text")))
+			return false;
+	return i == json_array_size(others);
+}
+
 /* The policy library's reader of a bundle's own texts; `data` is its list of files. */
 static int read_bundled(void *data, const char *from, const char *name, char **text, size_t *bytes,
 			char **resolved)

@@ -30,6 +30,11 @@ int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_
 /* Returns an array with a line for each error, "file:line:column: text". */
 json_t *policy_errors_json(const struct policy_errors *errors);
 
+/* Whether both have the same files, with the same names and texts. */
+bool bundle_equal(const json_t *a, const json_t *b);
+/* Whether both have the same texts, under any names. */
+bool bundle_same_texts(const json_t *a, const json_t *b);
+
 /* Returns the canonical name of an included file, without "./" and "//". A relative name starts at
  * the folder of the including file `from` (NULL: the main file). The result is malloc'd, or NULL
  * without memory. */

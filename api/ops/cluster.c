@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The cluster, as dfwsyncd knows it. */
+#include "history.h"
 #include "operation.h"
 
 static const struct field cluster_status_fields[] = {
@@ -15,7 +16,10 @@ static const struct field cluster_status_fields[] = {
 	 "(the last one), and counters since dfwsyncd started; see dfw-etcd(7)"},
 	{"term", IS_INTEGER, "number of writers so far"},
 	{"generation", IS_INTEGER, "the policy generation in force in the cluster, 0: none"},
-	{"staged", IS_INTEGER, "the generation that is on its way to all hosts, 0: none"},
+	{"staged", IS_INTEGER, "the generation that all hosts are preparing, 0: none"},
+	{"trial_s", IS_INTEGER,
+	 "seconds until the policy is rolled back unless it is confirmed; 0: never"},
+	HISTORY_STATUS_FIELDS,
 	{"skew_ms", IS_NUMBER | OR_NULL,
 	 "time from the first to the last host that brought the generation into force; "
 	 "null: the time is known for fewer than two hosts"},
@@ -28,7 +32,7 @@ static const struct field cluster_status_fields[] = {
 	{"hosts[].state", IS_STRING, "alive, suspect, dead, left, leaving"},
 	{"hosts[].self", IS_BOOLEAN, "true: this host"},
 	{"hosts[].writer", IS_BOOLEAN, "true: it writes the policy"},
-	{"hosts[].staged", IS_INTEGER, "the generation that is ready on it"},
+	{"hosts[].staged", IS_INTEGER, "the generation that it has prepared"},
 	{"hosts[].active", IS_INTEGER, "the generation in force on it"},
 	{"hosts[].behind", IS_INTEGER,
 	 "number of generations that the host is behind the cluster (LAG)"},
@@ -46,12 +50,23 @@ static const struct field cluster_status_fields[] = {
 	 "why the host does not follow or answer; null: there is no problem"},
 };
 
+/* Adds the state of this host's policies to dfwsyncd's answer. */
+static int add_policy_state(const struct dfw_context *context, const json_t *arguments,
+			    json_t *answers, json_t **result)
+{
+	(void)arguments;
+	*result = json_incref(json_object_get(json_array_get(answers, 0), "answer"));
+	history_status(context->instance, *result);
+	return 0;
+}
+
 const struct operation operation_cluster_status = {
 	.name = "cluster-status",
 	.help = "the hosts of the cluster and its policy",
 	.returns = "An object:",
 	RESULT(cluster_status_fields),
 	.runner = IN_DFWSYNCD,
+	.merge = add_policy_state,
 };
 
 /* One host's part of cluster-status. */

@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
-#include <stdio.h>
+#include <dirent.h>
+#include <limits.h>
+#include <sys/stat.h>
+#include <time.h>
 
-#include "api/model/bundle.h"
 #include "api/pins/view.h"
 #include "history.h"
 #include "instance.h"
-#include "json.h"
-#include "log.h"
+#include "policy.h"
+
+#define STAGED_FILE "policy/candidate.json"
+
+/* ---- Reading --------------------------------------------------------------------------------- */
 
 int history_active(const char *instance, unsigned int *generation)
 {
@@ -52,5 +56,292 @@ int history_read(const char *instance, unsigned int generation, json_t **bundle)
 
 int history_staged(const char *instance, json_t **bundle)
 {
-	return state_json_or_fail(instance, "policy/candidate.json", "no policy is staged", bundle);
+	return state_json_or_fail(instance, STAGED_FILE, "no policy is staged", bundle);
 }
+
+int history_base(const char *instance, json_t **base)
+{
+	unsigned int active;
+	int r = history_active(instance, &active);
+
+	if (r < 0 || active)
+		return r ?: history_read(instance, active, base);
+	*base = json_pack("{s:i, s:s, s:[{s:s, s:s}]}", "generation", 0, "main", "policy.dfw",
+			  "files", "name", "policy.dfw", "text",
+			  "default in drop\ndefault out drop\n");
+	return *base ? 0 : -ENOMEM;
+}
+
+/* Returns the newest generation on disk that is below `above`, or 0. */
+static unsigned int saved_below(const char *instance, unsigned int above)
+{
+	char path[PATH_MAX];
+	DIR *dir = opendir(state_path(instance, "policy", path));
+	unsigned int found = 0, number;
+	const struct dirent *entry;
+
+	while (dir && (entry = readdir(dir))) {
+		int end = 0;
+
+		if (sscanf(entry->d_name, "%9u.json%n", &number, &end) == 1 && end &&
+		    !entry->d_name[end] && number < above && number > found)
+			found = number;
+	}
+	if (dir)
+		closedir(dir);
+	return found;
+}
+
+/* Returns the generation whose policy was active right before `generation`, or 0. */
+static unsigned int active_before(const char *instance, unsigned int generation)
+{
+	const unsigned int found = saved_below(instance, generation);
+	_cleanup_json_ json_t *saved = NULL;
+	unsigned int origin = 0;
+
+	if (found && history_read(instance, found, &saved) == 0)
+		origin = bundle_went_back_to(saved);
+	return origin && origin < found ? origin : found;
+}
+
+int history_rollback_target(const char *instance, const json_t *base, unsigned int *generation)
+{
+	unsigned int at = (unsigned int)json_number(base, "generation"), origin;
+	_cleanup_json_ json_t *saved = json_incref((json_t *)base);
+
+	while ((origin = bundle_rolled_back_to(saved)) && origin < at) {
+		at = origin;
+		json_decref(TAKE_PTR(saved));
+		history_read(instance, at, &saved);
+	}
+	do {
+		at = active_before(instance, at);
+		json_decref(TAKE_PTR(saved));
+	} while (at && history_read(instance, at, &saved) == 0 &&
+		 bundle_same_texts(saved, bundle_meant(base)));
+	*generation = at;
+	return at ? 0 : fail(-EINVAL, "there is no generation before the active one");
+}
+
+/* Returns the seconds until an active generation is rolled back, from 0; NULL: it stays. */
+static json_t *seconds_to_rollback(const json_t *saved)
+{
+	const json_int_t left =
+		json_number(json_object_get(saved, "confirm"), "until") - time(NULL);
+
+	return bundle_unconfirmed(saved) ? json_integer(left > 0 ? left : 0) : NULL;
+}
+
+/* Returns bundle_went_back_to() as a number, or null. */
+static json_t *went_back_json(const json_t *saved)
+{
+	return bundle_went_back_to(saved) ? json_integer(bundle_went_back_to(saved)) : json_null();
+}
+
+void history_status(const char *instance, json_t *status)
+{
+	_cleanup_json_ json_t *base = NULL, *staged = NULL;
+	char path[PATH_MAX], at[32] = "";
+	struct stat file;
+	struct tm tm;
+
+	history_base(instance, &base);
+	if (stat(state_path(instance, STAGED_FILE, path), &file) == 0 &&
+	    history_staged(instance, &staged) == 0)
+		strftime(at, sizeof(at), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&file.st_mtime, &tm));
+	if (!json_object_get(status, "trial_s"))
+		json_object_set_new(status, "trial_s",
+				    seconds_to_rollback(base) ?: json_integer(0));
+	json_object_set_new(status, "went_back_to", went_back_json(base));
+	json_object_set_new(status, "staged_policy",
+			    staged ? json_pack("{s:s, s:s}", "main",
+					       json_text_or(staged, "main", "?"), "staged_at", at)
+				   : json_null());
+}
+
+/* ---- The operations -------------------------------------------------------------------------- */
+
+/* Returns an element of policy-history. */
+static json_t *history_entry(const char *instance, unsigned int generation, const json_t *saved,
+			     bool active)
+{
+	const unsigned int previous = active_before(instance, generation);
+
+	return json_pack(
+		"{s:I, s:O?, s:O?, s:O?, s:O?, s:O?, s:b, s:o?, s:O?, s:o, s:o?}", "generation",
+		(json_int_t)generation, "applied_at", json_object_get(saved, "applied_at"), "cause",
+		json_object_get(saved, "cause"), "who", json_object_get(saved, "who"), "comment",
+		json_object_get(saved, "comment"), "main", json_object_get(saved, "main"), "active",
+		active, "trial_s", active ? seconds_to_rollback(saved) : NULL, "went_back",
+		json_object_get(json_object_get(saved, "confirm"), "ended"), "went_back_to",
+		went_back_json(saved), "previous", previous ? json_integer(previous) : NULL);
+}
+
+/* Lists the generations, or only "generation". One above the active one has never been active. */
+static int list_history(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	const unsigned int only = (unsigned int)json_number(arguments, "generation");
+	_cleanup_json_ json_t *list = json_array();
+	unsigned int active = 0;
+	int r = history_active(context->instance, &active);
+
+	for (unsigned int at = only ?: active; r == 0 && at;
+	     at = only ? 0 : saved_below(context->instance, at)) {
+		_cleanup_json_ json_t *saved = NULL;
+		json_t *entry;
+
+		r = history_read(context->instance, at, &saved);
+		if (r == -EPERM || (r < 0 && only))
+			return r;
+		entry = history_entry(context->instance, at, saved, at == active);
+		if (r < 0)
+			json_object_set_new(entry, "error", json_string(failure_text(r)));
+		r = json_array_append_new(list, entry) < 0 ? -ENOMEM : 0;
+	}
+	if (r == 0)
+		*result = TAKE_PTR(list);
+	return r;
+}
+
+/* Reads the bundle that the arguments name. *saved is the generation that has or means it. */
+static int read_shown(const char *instance, const json_t *arguments, json_t **saved,
+		      const json_t **bundle)
+{
+	const unsigned int generation = (unsigned int)json_number(arguments, "generation");
+	const bool staged = json_is_true(json_object_get(arguments, "staged"));
+	int r = staged	     ? history_staged(instance, saved)
+		: generation ? history_read(instance, generation, saved)
+			     : history_base(instance, saved);
+
+	if (r < 0)
+		return r;
+	if (!staged && !json_number(*saved, "generation") && !json_object_get(arguments, "to_edit"))
+		return fail(-ENOENT, "instance '%s': no policy has been applied yet", instance);
+	*bundle = generation ? *saved : bundle_meant(*saved);
+	return json_is_false(json_object_get(arguments, "unconfirmed"))
+		       ? policy_check_settled(arguments, *saved)
+		       : 0;
+}
+
+/* Parses a saved bundle, and sets *text to the result of `write`. */
+static int write_shown(const struct dfw_context *context, const json_t *bundle,
+		       int (*write)(const struct policy *policy, char **text), char **text)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
+	int r = bundle_parse(bundle, &policy, &errors);
+
+	if (r == 0)
+		return write(policy, text);
+	policy_errors_fail(context, r, &errors);
+	return fail(-EIO, "this policy cannot be read by this dfwctl: is dfwd of another version?");
+}
+
+/* Returns the JSON form of a policy. */
+static int show_model(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	_cleanup_json_ json_t *saved = NULL;
+	_cleanup_free_ char *text = NULL;
+	const json_t *bundle;
+	int r = read_shown(context->instance, arguments, &saved, &bundle);
+
+	if (r < 0 || (r = write_shown(context, bundle, policy_to_json, &text)) < 0)
+		return r;
+	*result = json_loads(text, 0, NULL);
+	return *result ? 0 : -ENOMEM;
+}
+
+/* Returns the files of a policy. Several files are also joined, so that the text can be applied. */
+static int show_texts(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	_cleanup_json_ json_t *saved = NULL;
+	_cleanup_free_ char *text = NULL;
+	const json_t *bundle;
+	json_t *files;
+	int r = read_shown(context->instance, arguments, &saved, &bundle);
+
+	if (r < 0)
+		return r;
+	files = json_object_get(bundle, "files");
+	if (json_array_size(files) != 1 &&
+	    (r = write_shown(context, bundle, policy_to_text, &text)) < 0)
+		return r;
+	*result = json_pack("{s:O*, s:o, s:O, s:O, s:s}", "generation",
+			    json_object_get(saved, "generation"), "went_back_to",
+			    went_back_json(saved), "main", json_object_get(bundle, "main"), "files",
+			    files, "text", text ?: json_text(json_array_get(files, 0), "text"));
+	return *result ? 0 : fail(-EIO, "the saved policy is damaged: " BUNDLE_FORM_TEXT);
+}
+
+static const struct field history_arguments[] = {
+	{"generation", IS_INTEGER, "only this generation"},
+};
+
+static const struct field history_fields[] = {
+	{"generation", IS_INTEGER, "its number"},
+	{"applied_at", IS_STRING | OR_NULL, "time when it became active"},
+	{"cause", IS_STRING | OR_NULL, "its origin: apply, rollback, ..."},
+	{"who", IS_STRING | OR_NULL, "the user that applied it, as USER@HOST; null: not known"},
+	{"comment", IS_STRING | OR_NULL, "the comment given with it; null: none"},
+	{"main", IS_STRING | OR_NULL, "name of the main file"},
+	{"active", IS_BOOLEAN, "true: the kernel has this number; see went_back_to for its policy"},
+	{"trial_s", IS_INTEGER | OR_NULL,
+	 "seconds after which it is rolled back unless it is confirmed; null: it stays"},
+	{"went_back", IS_STRING | OR_NULL,
+	 "time when it was rolled back for lack of confirmation; null: it was not"},
+	{"went_back_to", IS_INTEGER | OR_NULL, "the generation whose policy became active then"},
+	{"previous", IS_INTEGER | OR_NULL, "the generation whose policy was active before it"},
+	{"error", IS_STRING, "only if its file cannot be read: why"},
+};
+
+const struct operation operation_policy_history = {
+	.name = "policy-history",
+	.help = "the generations that can be rolled back to",
+	ARGUMENTS(history_arguments),
+	.returns = "An array of objects:",
+	.returns_array = true,
+	RESULT(history_fields),
+	.run = list_history,
+};
+
+static const struct field show_arguments[] = {
+	{"generation", IS_INTEGER, "this generation, as it was applied (the active policy)"},
+	{"staged", IS_BOOLEAN, "the staged policy"},
+	{"to_edit", IS_BOOLEAN, "without any policy, return one that drops everything"},
+	{"unconfirmed", IS_BOOLEAN, "false: fail if the policy waits for its confirmation"},
+};
+
+static const struct field model_fields[] = {
+	{"groups", IS_ARRAY, "the groups"},
+	{"services", IS_ARRAY, "the services"},
+	{"profiles", IS_ARRAY, "the profiles"},
+	{"tiers", IS_ARRAY, "the tiers, with their rules"},
+	{"defaults", IS_OBJECT, "the default of each direction"},
+};
+
+const struct operation operation_policy_show = {
+	.name = "policy-show",
+	.help = "a policy in its JSON form",
+	ARGUMENTS(show_arguments),
+	.returns =
+		"The JSON form of the policy, see dfw-policy(5), which can be applied like a text:",
+	RESULT(model_fields),
+	.run = show_model,
+};
+
+static const struct field text_fields[] = {
+	{"generation", IS_INTEGER, "its number; missing for the staged policy"},
+	{"went_back_to", IS_INTEGER | OR_NULL, "as in policy-history"},
+	{"main", IS_STRING, "the name of the main file"},
+	{"files", IS_ARRAY, "each file as it was applied: {\"name\", \"text\"}"},
+	{"text", IS_STRING, "the only file, or the policy with all includes resolved"},
+};
+
+const struct operation operation_policy_text = {
+	.name = "policy-text",
+	.help = "a policy as it was written",
+	ARGUMENTS(show_arguments),
+	.returns = "An object:",
+	RESULT(text_fields),
+	.run = show_texts,
+};

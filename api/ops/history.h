@@ -18,4 +18,25 @@ int history_read(const char *instance, unsigned int generation, json_t **bundle)
 /* Sets *bundle to the staged policy. -ENOENT: none is staged. */
 int history_staged(const char *instance, json_t **bundle);
 
+/* Sets *base to the active generation as it is saved, to build a change on. Without a policy it is
+ * generation 0, whose text drops everything. */
+int history_base(const char *instance, json_t **base);
+
+/* Sets *generation to the newest one before `base` that has other texts. A rollback counts as the
+ * generation that it restored, so a second rollback goes further. -EINVAL: there is none. */
+int history_rollback_target(const char *instance, const json_t *base, unsigned int *generation);
+
+/* clang-format off */
+#define HISTORY_STATUS_FIELDS \
+	{"went_back_to", IS_INTEGER | OR_NULL, "the generation whose policy is active again, " \
+	 "since the newest was not confirmed; null: the newest is active"}, \
+	{"staged_policy", IS_OBJECT | OR_NULL, "the policy of `policy stage`; null: none"}, \
+	{"staged_policy.main", IS_STRING, "the name of its main file"}, \
+	{"staged_policy.staged_at", IS_STRING, "when it was staged"}
+/* clang-format on */
+
+/* Adds HISTORY_STATUS_FIELDS to `status`, and "trial_s" unless it is there. Cannot fail: a policy
+ * that cannot be read counts as absent. */
+void history_status(const char *instance, json_t *status);
+
 #endif

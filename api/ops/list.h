@@ -50,8 +50,27 @@ DFWD(members_add)
 DFWD(members_del)
 
 /* Policy */
+CALLER(policy_check)
+CALLER(policy_apply)
+CALLER(policy_edit)
+CALLER(policy_confirm)
+CALLER(policy_rollback)
+CALLER(policy_history)
+CALLER(policy_show)
+CALLER(policy_text)
+CALLER(rule_add)
+CALLER(rule_del)
+EITHER(policy_write)
+DFWSYNCD(policy_offer)
+DFWSYNCD(policy_fetch)
+DFWSYNCD(policy_wait)
+DFWD(policy_notes)
 
 /* Staged policy */
+CALLER(policy_stage)
+CALLER(stage_promote)
+DFWD(stage_part)
+DFWD(stage_discard)
 
 /* Diff, lint and trace */
 CALLER(trace_packet)

@@ -2,6 +2,7 @@
 /* status and drift. */
 #include "api/control/request.h"
 #include "api/pins/view_pins.h"
+#include "history.h"
 #include "instance.h"
 #include "operation.h"
 #include "vport_view.h"
@@ -91,6 +92,7 @@ static int read_host_status(const struct dfw_context *context, const json_t *arg
 					    : daemon_running(instance, DFWSYNCD)
 						    ? "member"
 						    : "dfwsyncd-dead"));
+	history_status(instance, *result);
 	r = status_read_back(instance, *result);
 	return r < 0 ? pins_fail(instance, NULL, r) : 0;
 }
@@ -108,6 +110,7 @@ static const struct field status_fields[] = {
 	{"generation", IS_INTEGER, "the policy generation in force, 0: none"},
 	{"trial_s", IS_INTEGER,
 	 "seconds until that policy is rolled back, unless it is confirmed; 0: it stays"},
+	HISTORY_STATUS_FIELDS,
 	{"revision", IS_INTEGER,
 	 "number of changes that came into force on this host: policies and vports"},
 	{"active_since_ms", IS_INTEGER, "time since the last of these changes"},
@@ -130,7 +133,7 @@ static const struct field status_fields[] = {
 	 "changed the tables in force"},
 	{"changes_staged", IS_INTEGER, "number of such changes that needed new tables"},
 	{"changes_no_room", IS_INTEGER,
-	 "number of staged changes that did not fit into the tables in force"},
+	 "number of those that did not fit into the tables in force"},
 	{"dfwsyncd", IS_BOOLEAN, "true: dfwsyncd is running and connected"},
 	{"cluster", IS_STRING | OR_NULL,
 	 "\"member\"; \"dfwsyncd-dead\": the host is in a cluster, but its dfwsyncd does not run; "

@@ -6,7 +6,7 @@
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
-#include "options.h"
+#include "policy.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
@@ -43,9 +43,9 @@ static void host_row(struct table *table, const json_t *host)
 static enum exit_status print_hosts(const struct invocation *call, const json_t *hosts)
 {
 	static const struct column columns[] = {
-		COLUMN("HOST"),	 NUMBERS("ID"),	    COLUMN("ADDRESS"),
-		COLUMN("STATE"), NUMBERS("STAGED"), NUMBERS("ACTIVE"),
-		NUMBERS("LAG"),	 COLUMN("ROLE"),    COLUMN("ERROR"),
+		COLUMN("HOST"),	 NUMBERS("ID"),	      COLUMN("ADDRESS"),
+		COLUMN("STATE"), NUMBERS("PREPARED"), NUMBERS("ACTIVE"),
+		NUMBERS("LAG"),	 COLUMN("ROLE"),      COLUMN("ERROR"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 	const json_t *host;
@@ -78,7 +78,7 @@ static void print_summary(const json_t *status)
 
 	printf("generation %" JSON_INTEGER_FORMAT, json_number(status, "generation"));
 	if (staged)
-		printf(", staging %" JSON_INTEGER_FORMAT, staged);
+		printf(", preparing %" JSON_INTEGER_FORMAT, staged);
 	printf("; store %s, writer %s; ", json_text_or(status, "store", "?"),
 	       json_text_or(status, "writer", "none"));
 	if (json_is_number(skew))
@@ -96,8 +96,14 @@ static void print_summary(const json_t *status)
 
 static enum exit_status print_cluster(const struct invocation *call, const json_t *result)
 {
+	static const struct column columns[] = {{}, {}};
+	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+
+	if (!table)
+		return no_memory();
 	print_summary(result);
-	return print_hosts(call, json_object_get(result, "hosts"));
+	policy_status_lines(table, result);
+	return finish_table(table) ?: print_hosts(call, json_object_get(result, "hosts"));
 }
 
 /* ---- takeover, leave ------------------------------------------------------------------------- */

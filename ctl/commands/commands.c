@@ -52,12 +52,16 @@ const size_t nr_global_options = ARRAY_SIZE(global_options);
 	X(unblock)          \
 	X(policy_check)     \
 	X(policy_apply)     \
+	X(policy_edit)      \
+	X(rule_add)         \
+	X(rule_del)         \
 	X(policy_diff)      \
 	X(policy_lint)      \
 	X(policy_show)      \
 	X(policy_suggest)   \
 	X(policy_stage)     \
 	X(stage_report)     \
+	X(stage_show)       \
 	X(stage_promote)    \
 	X(stage_discard)    \
 	X(policy_confirm)   \

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "file.h"
+#include "ctl/cli/complain.h"
 #include "ctl/cli/instance.h"
 #include "json.h"
 #include "policy_file.h"
@@ -53,25 +53,36 @@ static int add_text(json_t *files, const char *name, const char *text, size_t by
 	return json_array_append_new(files, file) < 0 ? -ENOMEM : 0;
 }
 
-/* The policy library's reader of files on disk; `data` is the bundle's list of files. */
+struct file_reading {
+	json_t *files;	     /* those read so far */
+	const json_t *known; /* texts that take the place of files on disk */
+};
+
+/* The policy library's reader of files on disk; `data` is a struct file_reading. */
 static int read_policy_file(void *data, const char *from, const char *name, char **text,
 			    size_t *bytes, char **resolved)
 {
 	bool standard_input = !from && strcmp(name, "-") == 0;
 	_cleanup_free_ char *path = bundle_resolve(from, standard_input ? STDIN_NAME : name);
 	_cleanup_free_ char *read = NULL;
+	const struct file_reading *reading = data;
+	const json_t *known = path ? bundle_text(reading->known, path) : NULL;
 	_cleanup_close_ int fd = -1;
 	int r;
 
 	if (!path)
 		return -ENOMEM;
-	fd = standard_input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
-			    : open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0)
-		return -errno;
-	r = read_all_text(fd, &read, bytes);
+	if (known) {
+		*bytes = json_string_length(known);
+		read = malloc(*bytes + 1);
+		r = read && memcpy(read, json_string_value(known), *bytes) ? 0 : -ENOMEM;
+	} else {
+		fd = standard_input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+				    : open(path, O_RDONLY | O_CLOEXEC);
+		r = fd < 0 ? -errno : read_all_text(fd, &read, bytes);
+	}
 	if (r == 0)
-		r = add_text(data, path, read, *bytes);
+		r = add_text(reading->files, path, read, *bytes);
 	if (r < 0)
 		return r;
 	*text = TAKE_PTR(read);
@@ -79,11 +90,12 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 	return 0;
 }
 
-enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **policy,
-			     struct policy_errors *errors)
+enum exit_status bundle_read_over(const char *file, const json_t *known, json_t **bundle,
+				  struct policy **policy, struct policy_errors *errors)
 {
 	json_t *files = json_array();
-	struct policy_reader reader = {.read = read_policy_file, .data = files};
+	struct file_reading reading = {files, json_object_get(known, "files")};
+	struct policy_reader reader = {.read = read_policy_file, .data = &reading};
 	int r;
 
 	*bundle = json_pack("{s:s, s:o}", "main", strcmp(file, "-") == 0 ? STDIN_NAME : file,
@@ -103,20 +115,30 @@ enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **
 	return EXIT_FAILED;
 }
 
-/* Accepts only regular files: a pipe could not be read again. */
-int bundle_read_alone(const char *file, json_t **bundle)
+enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **policy,
+			     struct policy_errors *errors)
 {
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	int r = strcmp(file, "-") == 0 ? -EINVAL : file_read(file, POLICY_MAX_BYTES, &text, &bytes);
+	return bundle_read_over(file, NULL, bundle, policy, errors);
+}
 
-	if (r < 0)
-		return r;
-	if (memmem(text, bytes, "include", strlen("include")))
-		return -EINVAL;
-	*bundle = json_pack("{s:s, s:[{s:s, s:o}]}", "main", file, "files", "name", file, "text",
-			    json_stringn(text, bytes));
-	return *bundle ? 0 : -EINVAL;
+json_t *bundle_file_named(const json_t *bundle, const char *name)
+{
+	json_t *file, *found = NULL;
+	size_t i, nr = 0;
+
+	json_array_foreach (json_object_get(bundle, "files"), i, file) {
+		if (strcmp(json_text(file, "name"), name) == 0 ||
+		    (i == 0 && strcmp(json_text(bundle, "main"), name) == 0))
+			return file;
+		if (strcmp(basename(json_text(file, "name")), name) == 0 && nr++ == 0)
+			found = file;
+	}
+	if (nr == 1)
+		return found;
+	complain("'%s' is not the name of one file of the policy, which has:", name);
+	json_array_foreach (json_object_get(bundle, "files"), i, file)
+		complain_line(json_text(file, "name"));
+	return NULL;
 }
 
 const char *generation_file(unsigned int generation, char *file)

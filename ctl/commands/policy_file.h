@@ -9,17 +9,17 @@
 #include "api/model/bundle.h"
 #include "ctl/cli/command.h"
 
-/* the staged policy, see loader/change/staged_policy.h */
-#define STAGED_POLICY_FILE "policy/candidate.json"
-
 /* Reads and parses `file` ("-": the standard input) with its includes. Returns EXIT_INPUT if they
  * are unreadable or invalid. The caller prints and frees *errors. */
 enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **policy,
 			     struct policy_errors *errors);
 
-/* Reads a file without includes, and does not parse it. Returns a negative errno if the file may
- * have includes or cannot be read: use bundle_read() then. */
-int bundle_read_alone(const char *file, json_t **bundle);
+/* Like bundle_read(), and takes the files that the bundle `known` has from there. */
+enum exit_status bundle_read_over(const char *file, const json_t *known, json_t **bundle,
+				  struct policy **policy, struct policy_errors *errors);
+
+/* Returns the bundle's file of this name, whose folder may be left out. Else complains. */
+json_t *bundle_file_named(const json_t *bundle, const char *name);
 
 /* "policy/GENERATION.json", in the state folder. Returns `file`. */
 #define GENERATION_FILE_LEN 32

@@ -2,7 +2,7 @@
 #include "bridge.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "options.h"
+#include "policy.h"
 
 static void number_line(struct table *table, const char *label, const json_t *status,
 			const char *key)
@@ -103,7 +103,9 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	number_line(table, "pid", status, "pid");
 	table_cell(table, COLOR_NONE, "up");
 	table_cell(table, COLOR_NONE, "%s", duration_text(json_number(status, "uptime_ms"), time));
-	number_line(table, "policy generation", status, "generation");
+	number_line(table, "policy generation", status,
+		    json_number(status, "went_back_to") ? "went_back_to" : "generation");
+	policy_status_lines(table, status);
 	number_line(table, "revision", status, "revision");
 	table_cell(table, COLOR_NONE, "in force for");
 	table_cell(table, COLOR_NONE, "%s",
@@ -118,7 +120,7 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 	number_line(table, "events lost", status, "events_lost");
 	number_line(table, "log lines left out", status, "log_suppressed");
 	number_line(table, "changes in place", status, "changes_in_place");
-	number_line(table, "changes staged", status, "changes_staged");
+	number_line(table, "changes rebuilt", status, "changes_staged");
 	number_line(table, "  for lack of room", status, "changes_no_room");
 	return finish_table(table);
 }

@@ -100,7 +100,10 @@ static int parse_bundle(const json_t *bundle, struct policy **policy, struct pol
 
 	if (r == -EBADMSG)
 		fail(r, BUNDLE_FORM_TEXT);
-	return r;
+	if (r < 0 || !json_is_false(json_object_get(bundle, "force")) || !policy_is_void(*policy))
+		return r;
+	policy_free(TAKE_PTR(*policy));
+	return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, json_text(bundle, "main"));
 }
 
 /* Decides since when each `for` of a new generation counts, and records that in the bundle. A rule
@@ -168,10 +171,6 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	if (r == 0)
 		r = parse_bundle(bundle, &policy, errors);
 	*applied = (struct applied){.parse_us = (monotonic_ns() - begin) / 1000};
-	if (r == 0 && policy_is_void(policy) && !json_is_true(json_object_get(bundle, "force"))) {
-		policy_free(policy);
-		return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, json_text(bundle, "main"));
-	}
 	if (r < 0)
 		return r;
 	include_all(policies->realised->vports);
@@ -227,9 +226,7 @@ bool policies_active(const struct policies *policies, const json_t *bundle, stru
 	/* an unconfirmed policy does not count, since applying it again confirms it. */
 	return !policies->store.confirm_ms &&
 	       store_load(&policies->store, policies->store.active, &active) == 0 &&
-	       bundle_meant(active) == active &&
-	       json_equal(json_object_get(active, "main"), json_object_get(bundle, "main")) &&
-	       json_equal(json_object_get(active, "files"), json_object_get(bundle, "files"));
+	       bundle_meant(active) == active && bundle_equal(active, bundle);
 }
 
 /* ---- In a cluster ---------------------------------------------------------------------------- */
@@ -310,32 +307,6 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 		    policies->prepared.object, applied);
 	policies_unstage(policies);
 	return r;
-}
-
-/* ---- Rollback -------------------------------------------------------------------------------- */
-
-int policies_rollback(struct policies *policies, uint32_t generation, const json_t *notes,
-		      struct applied *applied, uint32_t *from, struct policy_errors *errors)
-{
-	_cleanup_json_ json_t *bundle = NULL;
-	char cause[32];
-	int r;
-
-	*from = generation ? generation : store_previous(&policies->store);
-	if (!*from) {
-		return fail(-ENOENT, "there is no generation before the active one");
-	}
-	r = store_load(&policies->store, *from, &bundle);
-	if (r < 0)
-		return r;
-	snprintf(cause, sizeof(cause), "rollback to %u", *from);
-	json_object_del(bundle, "applied_at");
-	json_object_del(bundle, "object");
-	json_object_del(bundle, "confirm");
-	json_object_del(bundle, "comment");
-	json_object_update(bundle, (json_t *)notes);
-	json_object_set_new(bundle, "force", json_true());
-	return policies_apply(policies, bundle, cause, applied, errors);
 }
 
 /* ---- Unconfirmed ----------------------------------------------------------------------------- */

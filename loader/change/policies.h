@@ -41,11 +41,6 @@ int policies_vports(struct realised *realised, struct policy_vport **vports, siz
 /* Whether the same texts are already active on every vport. Sets applied->generation. */
 bool policies_active(const struct policies *policies, const json_t *bundle,
 		     struct applied *applied);
-/* Applies the texts of an old generation as a new one; *from gets the old number. `generation` 0
- * means the one before the active one. A rollback counts as its target, so a second rollback goes
- * further back. `notes` may have the new generation's author, "comment" and "confirm". */
-int policies_rollback(struct policies *policies, uint32_t generation, const json_t *notes,
-		      struct applied *applied, uint32_t *from, struct policy_errors *errors);
 /* Reverts an unconfirmed policy (see bundle.h) at its deadline. */
 void policies_tick(struct policies *policies);
 /* Called each second. Switches timed rules on and off. */

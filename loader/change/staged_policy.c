@@ -356,7 +356,8 @@ static const char *staged_policy_path(const struct instance *instance, char *pat
 	return path;
 }
 
-int staged_policy_set(struct realised *realised, const json_t *bundle, struct policy_errors *errors)
+static int staged_policy_set(struct realised *realised, const json_t *bundle,
+			     struct policy_errors *errors)
 {
 	_cleanup_free_ char *text = NULL;
 	char path[PATH_MAX];

@@ -21,11 +21,8 @@ struct realised;
 
 extern const struct listener listener_staged_policy; /* its part is a struct realised */
 
-/* Stages the staged policy, replacing any previous one. Policy errors return -EINVAL and fill
- * *errors. */
-int staged_policy_set(struct realised *realised, const json_t *bundle,
-		      struct policy_errors *errors);
-/* Like staged_policy_set, but takes the bundle in parts, since requests from other hosts are short.
+/* Stages a policy in place of any previous one. Policy errors return -EINVAL and fill *errors. The
+ * bundle comes in parts, since requests from other hosts are short.
  * The parts come in order, each as {"sender": an id, "offset", "bytes": total size, "text"}. Then
  * {"sender", "stage": true} stages the bundle; false discards it. -EBUSY: another sender's bundle
  * is arriving. */

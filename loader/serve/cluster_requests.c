@@ -71,25 +71,6 @@ static int run_policy_flip(struct dfwd *d, const struct link_packet *packet,
 
 /* ---- Commands -------------------------------------------------------------------------------- */
 
-/* Runs a dfwctl command for another host. dfwsyncd has checked the permission. */
-static int run_command(struct dfwd *d, const struct link_packet *packet,
-		       struct cluster_reply *reply)
-{
-	_cleanup_json_ json_t *request =
-		json_pack("{s:O, s:O}", "command", json_object_get(packet->json, "request"),
-			  "arguments", packet->json);
-	_cleanup_json_ json_t *done = command_run(d, request);
-
-	if (json_number(done, "status") != 0) {
-		const char *first =
-			json_string_value(json_array_get(json_object_get(done, "errors"), 0));
-
-		return fail(-EINVAL, "%s", first ? first : json_text(done, "error"));
-	}
-	reply->text = json_incref(json_object_get(done, "result"));
-	return 0;
-}
-
 /* Runs an operation for another host. Both the request and the reply are as in control.h. */
 static int run_for_host(struct dfwd *d, const struct link_packet *packet,
 			struct cluster_reply *reply)
@@ -126,8 +107,6 @@ static const struct request_handler {
 	{"port-maps", .edit = run_vport_maps},
 	{"member", .edit = run_member},
 	{"operation", .run = run_for_host},
-	{"stage-part", .run = run_command},
-	{"stage-discard", .run = run_command},
 };
 
 static json_t *answer_dfwsyncd(int r, struct cluster_reply *reply)

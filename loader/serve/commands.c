@@ -526,13 +526,20 @@ static void add_notes(struct dfwd *d, json_t *result)
 	policy_errors_free(&notes);
 }
 
-static int serve_policy_apply(struct dfwd *d, const json_t *arguments, struct reply *reply)
+static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	const char *cause = json_text(arguments, "cause");
 	struct applied applied;
 	uint64_t begin = monotonic_ns();
 	int r = refuse_in_cluster(d);
 
+	if (r == 0 && json_object_get(arguments, "base") &&
+	    json_number(arguments, "base") != d->realised.revision.generation) {
+		reply->result =
+			json_pack("{s:I, s:b}", "generation",
+				  (json_int_t)d->realised.revision.generation, "stale", true);
+		return 0;
+	}
 	if (r == 0)
 		r = check_confirmed(d, arguments);
 	if (r == 0 && policies_active(&d->policies, arguments, &applied)) {
@@ -609,11 +616,6 @@ static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply
 	return json_array_size(specs) == d->vports.nr ? 0 : -ENOMEM;
 }
 
-static int serve_policy_stage(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	return staged_policy_set(&d->realised, arguments, &reply->errors);
-}
-
 static int serve_stage_part(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	return staged_policy_part(&d->realised, arguments, &reply->errors);
@@ -645,31 +647,6 @@ static int serve_stage_discard(struct dfwd *d, const json_t *arguments, struct r
 	(void)arguments;
 	reply->result = r < 0 ? NULL : json_pack("{s:b}", "discarded", r);
 	return r < 0 ? r : 0;
-}
-
-static int serve_policy_rollback(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	const json_t *generation = json_object_get(arguments, "generation");
-	_cleanup_json_ json_t *notes = NULL;
-	struct applied applied;
-	uint32_t from;
-	int r = refuse_in_cluster(d);
-
-	if (r < 0)
-		return r;
-	if (generation &&
-	    (json_integer_value(generation) < 1 || json_integer_value(generation) > UINT32_MAX)) {
-		return fail(-EINVAL, "generation: must be a number from 1");
-	}
-	notes = json_pack("{s:O*, s:O*, s:O*}", "who", json_object_get(arguments, "who"), "comment",
-			  json_object_get(arguments, "comment"), "confirm",
-			  json_object_get(arguments, "confirm"));
-	r = policies_rollback(&d->policies, (uint32_t)json_integer_value(generation), notes,
-			      &applied, &from, &reply->errors);
-	if (r == 0)
-		reply->result = json_pack("{s:I, s:I}", "generation",
-					  (json_int_t)applied.generation, "from", (json_int_t)from);
-	return r == -ENOENT ? fail(-EINVAL, "%s", failure_text(r)) : r;
 }
 
 /* ---- flow-kill, drift, events ---------------------------------------------------------------- */
@@ -737,12 +714,6 @@ static const struct dfwd_command {
 #define DFWSYNCD   CALLER
 #define EITHER	   DFWD
 #include "api/ops/list.h"
-	{.name = "policy-apply", .run = serve_policy_apply},
-	{.name = "policy-notes", .run = serve_policy_notes},
-	{.name = "policy-stage", .run = serve_policy_stage},
-	{.name = "stage-part", .run = serve_stage_part},
-	{.name = "stage-discard", .run = serve_stage_discard},
-	{.name = "policy-rollback", .run = serve_policy_rollback},
 	{.name = "policy-vports", .run = serve_policy_vports},
 };
 

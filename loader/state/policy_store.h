@@ -91,8 +91,5 @@ int store_load(const struct policy_store *store, uint32_t generation, json_t **b
 /* Records in its file that the active generation's commit-confirm has ended. `saved` is from
  * store_load(). */
 int store_end_confirm(struct policy_store *store, json_t *saved);
-/* Returns the newest generation on disk before the active one; after a rollback, before the
- * rollback's target. 0: none. */
-uint32_t store_previous(const struct policy_store *store);
 
 #endif

@@ -754,6 +754,7 @@ static bool begin_rule(struct source *source, const struct place *place, const c
 
 static bool end_rule(struct source *source)
 {
+	source->rule->end = source->given_place; /* the parser has looked one token ahead */
 	return build_rule(PARSER, source->tier, TAKE_PTR(source->rule));
 }
 

@@ -217,6 +217,7 @@ enum rule_direction {
 struct rule {
 	const char *name;
 	struct place place;
+	struct place end; /* in a text: the newline, ';' or '}' after it, or the end of the file */
 	struct tier *tier;
 	size_t order; /* among all rules */
 	uint32_t id;

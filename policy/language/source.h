@@ -23,9 +23,10 @@ struct source {
 	struct token token; /* the lexer's last token */
 	struct token ahead; /* read but not given to the grammar yet */
 	bool has_ahead;
-	int given;		/* the kind the grammar got last, */
-	const char *token_text; /* and its text, NULL: none */
-	unsigned int line;	/* the lexer's line */
+	int given;		  /* the kind the grammar got last, */
+	struct place given_place; /* its place, */
+	const char *token_text;	  /* and its text, NULL: none */
+	unsigned int line;	  /* the lexer's line */
 	unsigned int column;
 	unsigned int braces; /* open ones */
 	unsigned int brace_line;

@@ -208,6 +208,7 @@ static int give_token(struct source *source, const struct token *token, int kind
 		break;
 	}
 	source->given = kind;
+	source->given_place = token->place;
 	source->token_text = token->text;
 	return kind;
 }

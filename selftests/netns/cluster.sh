@@ -457,7 +457,7 @@ took_over() {
         because "host a does not know the new writer" || return 1
     policy b 'by-b: allow service tcp 7780' || return 1
     [[ $(generation_of a) == 7 ]] &&
-        refuses 2 "written on host b" ctl_on a policy apply "$TMP/policy-a.dfw"
+        ctl_on a policy apply "$TMP/policy-b.dfw" 2>/dev/null | grep -q "generation 7: unchanged"
 }
 left() {
     ctl_on c cluster leave >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1

@@ -9,6 +9,7 @@
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/forward.h"
+#include "sync/daemon/policy_relay.h"
 #include "sync/daemon/status.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
@@ -211,8 +212,6 @@ static const struct syncd_command {
 	{.name = "locate", .run = run_locate},
 	{.name = "status", .run = run_syncd_status},
 	{.name = "vport-list", .run = run_cluster_vport_list},
-	{.name = "policy-apply", .run = generations_apply},
-	{.name = "policy-wait", .run = generations_wait},
 	{.name = "ask", .run = run_ask},
 };
 

@@ -8,11 +8,13 @@
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
+#include "sync/daemon/policy_relay.h"
 #include "sync/daemon/shared_store.h"
 #include "api/pins/view_pins.h"
 
 #define OBJECT_MAX  (16 << 20) /* the largest object that the core transfers */
 #define PATIENCE_MS 10000      /* an apply waits this long for the previous one, and for dfwd */
+#define FIRST_HOST  1	       /* the host of `cluster init` writes the first generation */
 #define AGAIN_MS    50
 #define LONGEST_MS  20000 /* the length of one wait; a caller may ask again */
 
@@ -309,7 +311,12 @@ static int wait_begin(struct syncd *d, struct control_call *call, uint32_t gener
 	return 0;
 }
 
-int generations_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
+int generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result)
+{
+	return wait_begin(d, call, (uint32_t)json_number(result, "generation"), false, ms, result);
+}
+
+int syncd_policy_wait(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	json_int_t generation = json_number(arguments, "generation");
 	json_int_t ms = json_number(arguments, "ms");
@@ -331,6 +338,7 @@ struct apply {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *object;
+	json_t *request;  /* of policy-write */
 	uint32_t checked; /* the generation that dfwd had at its check */
 	enum apply_state {
 		APPLY_CHECKING, /* dfwd of this host looks at it */
@@ -351,31 +359,33 @@ static void apply_fail(struct apply *apply, int r)
 	apply->state = APPLY_ENDED;
 }
 
-static const char *writer_name(struct syncd *d, char text[WIRE_TEXT_LEN])
+/* Answers the call when this host has the generation of `result`, and takes its reference. */
+static void apply_end(struct apply *apply, json_t *result)
+{
+	int r = generations_await(apply->d, apply->call, PATIENCE_MS, result);
+
+	apply->state = APPLY_ENDED;
+	if (r < 0)
+		apply_fail(apply, r);
+}
+
+uint32_t generations_writer(const struct syncd *d)
 {
 	struct manifest manifest;
 	uint32_t writer;
 
 	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	return writer ? cluster_host_name(d, writer, text) : NULL;
+	if (d->cluster.config.etcd || (!writer && d->cluster.config.writer))
+		return d->cluster.host;
+	return writer ?: FIRST_HOST;
 }
 
-static int refuse_writing(struct syncd *d)
+static int refuse_writing(const struct syncd *d)
 {
-	char text[WIRE_TEXT_LEN];
-	const char *writer = writer_name(d, text);
-
-	if (writer)
-		fail(-EPERM,
-		     "the policy is written on host %s: apply it there, or make this host the "
-		     "writer by `dfwctl cluster takeover`",
-		     writer);
-	else
-		fail(-EPERM,
-		     "no policy was written yet, and this host is not the writer: apply it "
-		     "on the host of `cluster init`, or make this one the writer by `dfwctl "
-		     "cluster takeover`");
-	return -EPERM;
+	return fail(
+		-EPERM,
+		"host %s is not the writer of the policy: `dfwctl cluster takeover` makes it so",
+		d->cluster.config.name);
 }
 
 static uint32_t next_generation_number(struct syncd *d)
@@ -419,11 +429,8 @@ static void on_committed(void *data, int result)
 		return;
 	}
 	log_notice("policy generation %u is in the store", apply->next.number);
-	apply->state = APPLY_ENDED;
-	result = wait_begin(d, apply->call, apply->next.number, false, PATIENCE_MS,
-			    json_pack("{s:I}", "generation", (json_int_t)apply->next.number));
-	if (result < 0)
-		apply_fail(apply, result);
+	apply_end(apply, json_pack("{s:I, s:b}", "generation", (json_int_t)apply->next.number,
+				   "changed", true));
 }
 
 static int keep_object(struct syncd *d, const json_t *object, struct digest *name)
@@ -455,6 +462,35 @@ static int keep_starts(const struct apply *apply, const struct generation *activ
 	return bundle ? 0 : -EAGAIN;
 }
 
+/* Whether the request was made from another generation than the store's active one. Before its
+ * first generation a cluster has the writer's own policy. */
+static bool is_stale(const struct apply *apply, const struct generation *active)
+{
+	char object[DIGEST_TEXT_LEN];
+
+	if (!json_object_get(apply->request, "base"))
+		return false;
+	if (!active->number)
+		return json_number(apply->request, "base") != apply->d->generations.dfwd_generation;
+	return strcmp(json_text_or(apply->request, "base_object", ""),
+		      digest_format(&active->objects[0], object)) != 0;
+}
+
+/* Whether the store has these texts as its last word. Texts with a commit-confirm do not count:
+ * they may have gone back, and applying them again confirms them. */
+static bool is_unchanged(const struct apply *apply)
+{
+	_cleanup_json_ json_t *active = NULL, *etcd = shared_store_json(apply->d);
+	struct manifest manifest;
+	uint32_t writer;
+
+	sync_policy_manifest(apply->d->cluster.sync, &manifest, &writer);
+	if (manifest.prepared.number || json_is_false(json_object_get(etcd, "reachable")))
+		return false;
+	active = load_object(apply->d, &manifest.active);
+	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);
+}
+
 /* One after the other: while a generation is on its way the next one waits. */
 static void commit(struct apply *apply)
 {
@@ -463,6 +499,12 @@ static void commit(struct apply *apply)
 	struct generation active;
 	int r = store.get(store.data, &active);
 
+	if (r == 0 && (is_stale(apply, &active) || is_unchanged(apply))) {
+		apply_end(apply, json_pack("{s:I, s:b, s:o*}", "generation",
+					   (json_int_t)active.number, "changed", false, "stale",
+					   is_stale(apply, &active) ? json_true() : NULL));
+		return;
+	}
 	apply->next = (struct generation){.number = next_generation_number(d), .nr_objects = 1};
 	apply->state = APPLY_COMMITTING;
 	if (r == 0)
@@ -507,7 +549,7 @@ static void on_policy_checked(void *data, int status, const struct link_packet *
 		apply->state = APPLY_READY;
 		return;
 	}
-	control_failed(apply->call, lines ? CONTROL_INPUT : CONTROL_FAILED,
+	control_failed(apply->call, lines || status == -EINVAL ? CONTROL_INPUT : CONTROL_FAILED,
 		       lines   ? "the policy has errors; nothing was changed"
 		       : error ? error
 			       : "dfwd of this host has gone",
@@ -536,19 +578,20 @@ static json_t *object_json(const json_t *arguments)
 /* Refuses early, before dfwd compiles the policy. */
 static int may_write_policy(struct syncd *d)
 {
-	struct manifest manifest;
-	uint32_t writer;
-
-	if (d->cluster.config.etcd) {
-		if (shared_store_writable(d))
-			return 0;
-		shared_store_explain(d, -EPERM);
-		return -EPERM;
-	}
-	sync_policy_manifest(d->cluster.sync, &manifest, &writer);
-	if (writer == d->cluster.host || (!writer && d->cluster.config.writer))
+	if (generations_writer(d) != d->cluster.host)
+		return refuse_writing(d);
+	if (!d->cluster.config.etcd || shared_store_writable(d))
 		return 0;
-	return refuse_writing(d);
+	shared_store_explain(d, -EPERM);
+	return -EPERM;
+}
+
+int syncd_policy_write(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	return cluster_ready(d)
+		       ?: generations_writer(d) == d->cluster.host
+			  ? generations_apply(d, call, arguments)
+			  : policy_relay(d, call, arguments);
 }
 
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments)
@@ -567,14 +610,17 @@ int generations_apply(struct syncd *d, struct control_call *call, const json_t *
 	if (!apply)
 		return fail_errno(-ENOMEM, "the policy");
 	*apply = (struct apply){.d = d, .call = call, .deadline_ms = d->loop.now_ms + PATIENCE_MS};
+	json_object_set(object, "force", json_object_get(arguments, "force"));
 	r = dfwd_request_text(d, json_pack("{s:s}", "request", "policy-check"), object,
 			      on_policy_checked, apply);
+	json_object_del(object, "force");
 	if (r == -ENOTCONN)
 		fail(r,
 		     "dfwd of this host does not run, so the policy cannot be checked: start dfwd");
 	if (r < 0)
 		return r;
 	apply->object = TAKE_PTR(object);
+	apply->request = json_incref((json_t *)arguments);
 	apply->next_apply = d->generations.applies;
 	d->generations.applies = TAKE_PTR(apply);
 	return 0;
@@ -615,6 +661,7 @@ static void turn_applies(struct syncd *d)
 		}
 		*at = apply->next_apply;
 		json_decref(apply->object);
+		json_decref(apply->request);
 		free(apply);
 	}
 }
@@ -656,6 +703,7 @@ void generations_free(struct syncd *d)
 
 		d->generations.applies = apply->next_apply;
 		json_decref(apply->object);
+		json_decref(apply->request);
 		free(apply);
 	}
 	while (d->generations.waits) {

@@ -37,6 +37,7 @@ struct generations {
 	char dfwd_object[DIGEST_TEXT_LEN];
 	struct apply *applies;
 	struct wait *waits;
+	struct offer *relays; /* see policy_relay.h */
 };
 
 /* Called when the core or dfwd has started. */
@@ -52,13 +53,19 @@ void generations_free(struct syncd *d);
 int generations_prepare(struct syncd *d, const struct generation *generation);
 int generations_flip(struct syncd *d, uint32_t generation);
 
-/* The command policy-apply: {"main", "files", "cause"} becomes a generation of all hosts. The call
- * is answered when that is active here. An error is logged and returned, and leaves the call
- * unanswered. */
+/* Returns the host that writes the next generation. With etcd each host writes for itself. */
+uint32_t generations_writer(const struct syncd *d);
+/* The operation policy-write: its texts become a generation of all hosts. The call is answered when
+ * that is active here. An error is logged and returned, and leaves the call unanswered. */
+int syncd_policy_write(struct syncd *d, struct control_call *call, const json_t *arguments);
+/* Like syncd_policy_write(), and fails unless this host is the writer. */
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments);
 /* The command policy-wait: {"generation", "ms"}; answered when all live hosts have realised it,
  * or the time is over. */
-int generations_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
+int syncd_policy_wait(struct syncd *d, struct control_call *call, const json_t *arguments);
+/* Answers the call with `result` when this host has its "generation", or after `ms`. Takes the
+ * reference. Returns 0 or fail(). */
+int generations_await(struct syncd *d, struct control_call *call, int64_t ms, json_t *result);
 
 /* Returns why this host cannot realise the cluster's generation, or NULL. */
 const char *generations_error(const struct syncd *d);

@@ -10,42 +10,6 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/query_answers.h"
 
-/* ---- Requests for dfwd ----------------------------------------------------------------------- */
-
-static void on_dfwd(void *data, int status, const struct link_packet *packet)
-{
-	struct peer_request *peer = data;
-	const char *error = packet ? json_text(packet->json, "error") : NULL;
-	json_t *text;
-
-	if (status == 0)
-		status = link_packet_text(packet, &text);
-	if (status == 0)
-		peer_request_answer(peer, text);
-	else
-		peer_request_refuse(peer, status, error ? error : "its dfwd has gone");
-}
-
-/* Only the listed JSON members of another host's request reach dfwd. */
-static void answer_by_dfwd(struct syncd *d, struct peer_request *peer)
-{
-	static const char *const members[] = {"vport",	 "proto",   "addr",    "port",	"rule",
-					      "reason",	 "ago_ms",  "last",    "hides", "direction",
-					      "frames",	 "crafted", "goes_on", "name",	"members",
-					      "seconds", "offset",  "bytes",   "text",	"sum",
-					      "most",	 "sender",  "stage"};
-	const json_t *text = peer_request_text(peer);
-	json_t *request = json_pack("{s:O}", "request", json_object_get(text, "what"));
-	int r;
-
-	for (size_t i = 0; i < ARRAY_SIZE(members); i++)
-		if (json_object_get(text, members[i]))
-			json_object_set(request, members[i], json_object_get(text, members[i]));
-	r = dfwd_request(d, request, NULL, 0, on_dfwd, peer);
-	if (r < 0)
-		peer_request_refuse(peer, r, "its dfwd does not run");
-}
-
 /* ---- Operations ------------------------------------------------------------------------------ */
 
 static bool wants_whole_reply(const struct peer_request *peer)
@@ -136,15 +100,6 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
-static const struct answer {
-	const char *what;
-	void (*run)(struct syncd *d, struct peer_request *peer);
-	bool operators_only; /* only for hosts whose certificate has that role */
-} answers[] = {
-	{.what = "stage-part", .run = answer_by_dfwd, .operators_only = true},
-	{.what = "stage-discard", .run = answer_by_dfwd, .operators_only = true},
-};
-
 void query_run(struct syncd *d, struct peer_request *peer)
 {
 	const json_t *text = peer_request_text(peer);
@@ -156,19 +111,6 @@ void query_run(struct syncd *d, struct peer_request *peer)
 	if (operation) {
 		answer_operation(d, peer, operation,
 				 whole ? json_object_get(text, "arguments") : text);
-		return;
-	}
-	for (size_t i = 0; i < ARRAY_SIZE(answers); i++) {
-		if (!what || strcmp(answers[i].what, what) != 0)
-			continue;
-		if (!answers[i].operators_only ||
-		    signatures_operator(d, peer_request_sender(peer))) {
-			answers[i].run(d, peer);
-			return;
-		}
-		d->queries.refused++;
-		peer_request_refuse(peer, -EACCES,
-				    "only hosts that are operators may ask for this");
 		return;
 	}
 	peer_request_refuse(peer, -ENOSYS, "this dfwsyncd does not know the question");

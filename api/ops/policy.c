@@ -1,0 +1,392 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The operations that check a policy or make a new generation. Each is composed of
+ * policy_write(). */
+#include <pwd.h>
+
+#include "api/pins/view_pins.h"
+#include "file.h"
+#include "history.h"
+#include "policy.h"
+
+#define LOGIN_UID "/proc/self/loginuid"
+#define SLICE_MS  5000 /* of a wait; dfwsyncd is asked again after that */
+
+/* ---- Checking -------------------------------------------------------------------------------- */
+
+int policy_errors_fail(const struct dfw_context *context, int r, const struct policy_errors *errors)
+{
+	if (r == -EBADMSG)
+		return fail(-EINVAL, BUNDLE_FORM_TEXT);
+	if (!errors->nr)
+		return fail_errno(r, "the policy");
+	json_object_set_new(context->reply, "errors", policy_errors_json(errors));
+	return fail(-EINVAL, "the policy has errors; nothing was changed");
+}
+
+/* Returns [{"file", "line", "column", "text"}], or NULL without memory. */
+static json_t *places_json(const struct policy_errors *errors)
+{
+	_cleanup_json_ json_t *list = json_array();
+
+	for (size_t i = 0; i < errors->nr; i++) {
+		const struct policy_error *error = &errors->list[i];
+
+		if (json_array_append_new(list,
+					  json_pack("{s:s?, s:i, s:i, s:s}", "file", error->file,
+						    "line", error->line, "column", error->column,
+						    "text", error->text)) < 0)
+			return NULL;
+	}
+	return TAKE_PTR(list);
+}
+
+json_t *policy_check_result(const struct policy_errors *errors)
+{
+	return json_pack("{s:b, s:o, s:I}", "valid", errors->nr == 0, "errors", places_json(errors),
+			 "unreported", (json_int_t)errors->nr_unreported);
+}
+
+/* Parses the bundle. Its errors are the result, not a failure. */
+static int check_policy_texts(const struct dfw_context *context, const json_t *arguments,
+			      json_t **result)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
+	int r = bundle_parse(arguments, &policy, &errors);
+
+	if (r < 0 && r != -EINVAL)
+		return policy_errors_fail(context, r, &errors);
+	if (r == 0 && policy_is_void(policy) && !json_is_true(json_object_get(arguments, "force")))
+		return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, json_text(arguments, "main"));
+	*result = policy_check_result(&errors);
+	if (r == 0 && policy_notes(policy, NULL, 0, &errors) == 0)
+		json_object_set_new(*result, "notes", places_json(&errors));
+	return *result ? 0 : -ENOMEM;
+}
+
+/* ---- Writing --------------------------------------------------------------------------------- */
+
+/* Returns "USER@HOST" with the name of the login user, even after sudo or su. */
+static json_t *author_json(void)
+{
+	const char *user = getenv("SUDO_USER");
+	_cleanup_free_ char *text = NULL;
+	const struct passwd *entry;
+	char host[65] = "?";
+	uid_t login = (uid_t)-1; /* also the kernel's value without a login */
+	size_t bytes;
+
+	gethostname(host, sizeof(host) - 1);
+	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
+		login = (uid_t)strtoul(text, NULL, 10);
+	/* A person who has logged in as root is better known to sudo. */
+	if ((login == (uid_t)-1 || login == 0) && user && user[0])
+		return json_sprintf("%s@%s", user, host);
+	login = login == (uid_t)-1 ? getuid() : login;
+	entry = getpwuid(login);
+	return entry ? json_sprintf("%s@%s", entry->pw_name, host)
+		     : json_sprintf("%u@%s", login, host);
+}
+
+/* Returns "confirm" of <bundle.h>, with the texts to roll back to. Those are never texts that wait
+ * for their own confirmation. */
+static json_t *confirm_json(json_t *seconds, const json_t *base)
+{
+	const json_t *former = json_object_get(json_object_get(base, "confirm"), "former") ?: base;
+
+	return json_pack("{s:O, s:{s:O, s:O*, s:O*, s:O, s:O}}", "seconds", seconds, "former",
+			 "generation", json_object_get(former, "generation"), "applied_at",
+			 json_object_get(former, "applied_at"), "started",
+			 json_object_get(former, "started"), "main",
+			 json_object_get(former, "main"), "files",
+			 json_object_get(former, "files"));
+}
+
+/* Extends `result`, which covers this host, to all active hosts. Waits up to `ms` for them. */
+static int wait_for_hosts(const struct dfw_context *context, json_int_t ms, json_t *result)
+{
+	const json_int_t end = (json_int_t)(monotonic_ns() / 1000000) + ms;
+
+	do {
+		_cleanup_json_ json_t *next = NULL;
+		int r = dfw_run(context, OPERATION(policy_wait),
+				json_pack("{s:O, s:I}", "generation",
+					  json_object_get(result, "generation"), "ms",
+					  ms < SLICE_MS ? ms : SLICE_MS),
+				&next);
+
+		if (r < 0)
+			return r;
+		json_object_update(result, next);
+		ms = end - (json_int_t)(monotonic_ns() / 1000000);
+	} while (json_is_false(json_object_get(result, "realised")) && ms > 0);
+	return 0;
+}
+
+int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
+		 const char *cause, const json_t *base, json_t **result)
+{
+	json_t *seconds = json_object_get(arguments, "confirm_s");
+	json_t *wait = json_object_get(arguments, "wait_ms");
+	_cleanup_json_ json_t *own_base = NULL, *written = NULL, *notes = NULL;
+	int r = seconds && !base ? history_base(context->instance, &own_base) : 0;
+
+	if (r < 0)
+		return r;
+	base = base ?: own_base;
+	if (seconds && !json_number(base, "generation"))
+		return fail(-EINVAL, "--confirm: there is no earlier policy to roll back to");
+	/* Only a new text can be void by mistake. */
+	r = dfw_run(context, OPERATION(policy_write),
+		    json_pack("{s:O, s:O, s:b, s:s, s:o?, s:O?, s:o?, s:O?, s:O?, s:O?}", "main",
+			      json_object_get(bundle, "main"), "files",
+			      json_object_get(bundle, "files"), "force",
+			      bundle != arguments || json_is_true(json_object_get(bundle, "force")),
+			      "cause", cause, "who", author_json(), "comment",
+			      json_object_get(arguments, "comment"), "confirm",
+			      seconds ? confirm_json(seconds, base) : NULL, "base",
+			      json_object_get(base, "generation"), "base_object",
+			      json_object_get(base, "object"), "confirms",
+			      bundle == base ? json_object_get(base, "generation") : NULL),
+		    &written);
+	if (r < 0)
+		return r;
+	if (json_object_get(written, "stale"))
+		return fail(-ESTALE,
+			    "the policy is at generation %lld by now, not at %lld; nothing was "
+			    "changed",
+			    json_number(written, "generation"), json_number(base, "generation"));
+	if (wait && json_is_true(json_object_get(written, "realised")))
+		r = wait_for_hosts(context, json_integer_value(wait), written);
+	if (r < 0)
+		return r;
+	if (!json_object_get(written, "notes") &&
+	    dfw_run(context, OPERATION(policy_notes), NULL, &notes) == 0)
+		json_object_update(written, notes);
+	*result = TAKE_PTR(written);
+	return 0;
+}
+
+int policy_check_settled(const json_t *arguments, const json_t *base)
+{
+	if (!bundle_unconfirmed(base) || json_object_get(arguments, "confirm_s"))
+		return 0;
+	return fail(-EINVAL,
+		    "generation %lld waits for its confirmation: run `dfwctl policy confirm` or "
+		    "`dfwctl policy rollback` first, or add --confirm",
+		    json_number(base, "generation"));
+}
+
+/* Applies the given texts. */
+static int apply_policy_texts(const struct dfw_context *context, const json_t *arguments,
+			      json_t **result)
+{
+	return policy_write(context, arguments, arguments, "apply", NULL, result);
+}
+
+/* Applies the given texts if the generation that they were made from is still the active one. */
+static int apply_edited_texts(const struct dfw_context *context, const json_t *arguments,
+			      json_t **result)
+{
+	_cleanup_json_ json_t *base = NULL;
+	int r = history_base(context->instance, &base);
+
+	if (r == 0 && json_number(base, "generation") != json_number(arguments, "base"))
+		return fail(-ESTALE, "%s has made generation %lld meanwhile; nothing was changed",
+			    json_text_or(base, "who", "somebody"), json_number(base, "generation"));
+	r = r ?: policy_check_settled(arguments, base);
+	return r ?: policy_write(context, arguments, arguments, "edit", base, result);
+}
+
+/* Applies the active texts without a deadline. That new generation reaches all hosts. */
+static int confirm_policy(const struct dfw_context *context, const json_t *arguments,
+			  json_t **result)
+{
+	_cleanup_json_ json_t *base = NULL, *kept = json_copy((json_t *)arguments);
+	int r = history_base(context->instance, &base);
+	char cause[32];
+
+	if (r < 0)
+		return r;
+	if (!bundle_unconfirmed(base))
+		return fail(-EINVAL,
+			    "the active policy, generation %lld, waits for no confirmation",
+			    json_number(base, "generation"));
+	snprintf(cause, sizeof(cause), "confirm %lld", json_number(base, "generation"));
+	json_object_set(kept, "comment", json_object_get(base, "comment"));
+	return policy_write(context, kept, base, cause, base, result);
+}
+
+/* Applies the texts of an earlier generation, which every host has. */
+static int roll_back_policy(const struct dfw_context *context, const json_t *arguments,
+			    json_t **result)
+{
+	const json_t *given = json_object_get(arguments, "generation");
+	unsigned int from = (unsigned int)json_integer_value(given);
+	_cleanup_json_ json_t *base = NULL, *bundle = NULL;
+	char cause[32];
+	int r = 0;
+
+	if (given && (!from || from != json_integer_value(given)))
+		return fail(-EINVAL, "generation: must be a number from 1");
+	if (!given)
+		r = history_base(context->instance, &base)
+			    ?: history_rollback_target(context->instance, base, &from);
+	r = r ?: history_read(context->instance, from, &bundle);
+	snprintf(cause, sizeof(cause), "rollback to %u", from);
+	if (r == 0 && json_is_true(json_object_get(arguments, "dry_run")))
+		*result = json_object();
+	else if (r == 0)
+		r = policy_write(context, arguments, bundle, cause, base, result);
+	if (r == 0)
+		json_object_set_new(*result, "from", json_integer(from));
+	return r;
+}
+
+/* ---- The rows -------------------------------------------------------------------------------- */
+
+static const struct field write_arguments[] = {
+	BUNDLE_ARGUMENTS,
+	{"cause", IS_STRING, "for the history"},
+	{"who", IS_STRING, "for the history"},
+	{"comment", IS_STRING, "for the history"},
+	{"confirm", IS_OBJECT, "see <bundle.h>"},
+	{"confirms", IS_INTEGER, "the generation that must still wait for its confirmation"},
+	{"base", IS_INTEGER, "answer \"stale\" unless this generation is the active one"},
+	{"base_object", IS_STRING, "the \"object\" of that generation, in a cluster"},
+};
+
+const struct operation operation_policy_write = {
+	.name = "policy-write",
+	.request = "policy-apply",
+	ARGUMENTS(write_arguments),
+	.writes = true,
+	.route = ROUTE_WRITER,
+	.runner = IN_EITHER,
+};
+
+/* The next two take a policy-write to the writer, see sync/daemon/policy_relay.h. */
+static const struct field offer_arguments[] = {
+	{"from", IS_INTEGER | REQUIRED, "the id of the host that has the request"},
+	{"id", IS_INTEGER | REQUIRED, "the request's random name"},
+};
+
+const struct operation operation_policy_offer = {
+	.name = "policy-offer",
+	ARGUMENTS(offer_arguments),
+	.writes = true,
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWSYNCD,
+};
+
+static const struct field fetch_arguments[] = {
+	{"id", IS_INTEGER | REQUIRED, "as offered"},
+	{"offset", IS_INTEGER, "in bytes"},
+};
+
+const struct operation operation_policy_fetch = {
+	.name = "policy-fetch",
+	ARGUMENTS(fetch_arguments),
+	.asker = OPERATOR_HOST,
+	.runner = IN_DFWSYNCD,
+};
+
+static const struct field wait_arguments[] = {
+	{"generation", IS_INTEGER | REQUIRED, "the generation that all active hosts shall have"},
+	{"ms", IS_INTEGER, "the longest wait"},
+};
+
+const struct operation operation_policy_wait = {
+	.name = "policy-wait",
+	ARGUMENTS(wait_arguments),
+	.runner = IN_DFWSYNCD,
+};
+
+const struct operation operation_policy_notes = {.name = "policy-notes", .runner = IN_DFWD};
+
+static const struct field check_arguments[] = {BUNDLE_ARGUMENTS};
+
+static const struct field check_fields[] = {
+	{"valid", IS_BOOLEAN, "true or false"},
+	{"errors", IS_ARRAY, "array, empty when valid"},
+	{"errors[].file", IS_STRING | OR_NULL, "name of the file"},
+	{"errors[].line", IS_INTEGER, "from 1; 0: no place"},
+	{"errors[].column", IS_INTEGER, "from 1, in bytes"},
+	{"errors[].text", IS_STRING, "the error, and how to correct it"},
+	{"unreported", IS_INTEGER, "number of further errors"},
+	{"notes", IS_ARRAY,
+	 "probable mistakes, in the form of errors; dfwctl prints them on stderr"},
+};
+
+const struct operation operation_policy_check = {
+	.name = "policy-check",
+	.help = "check a policy",
+	ARGUMENTS(check_arguments),
+	.returns = "An object:",
+	RESULT(check_fields),
+	.run = check_policy_texts,
+};
+
+static const struct field apply_arguments[] = {BUNDLE_ARGUMENTS, WRITE_ARGUMENTS};
+static const struct field apply_fields[] = {WRITE_FIELDS};
+
+const struct operation operation_policy_apply = {
+	.name = "policy-apply",
+	.help = "make a policy the active one",
+	ARGUMENTS(apply_arguments),
+	.returns = "An object; for an invalid policy dfwctl prints that of `policy check`:",
+	RESULT(apply_fields),
+	.writes = true,
+	.run = apply_policy_texts,
+};
+
+static const struct field edit_arguments[] = {
+	BUNDLE_ARGUMENTS,
+	WRITE_ARGUMENTS,
+	{"base", IS_INTEGER | REQUIRED, "the \"generation\" of policy-text before the edit"},
+};
+
+const struct operation operation_policy_edit = {
+	.name = "policy-edit",
+	.help = "apply the edited texts, unless the active policy has changed meanwhile",
+	ARGUMENTS(edit_arguments),
+	.returns = "An object:",
+	RESULT(apply_fields),
+	.writes = true,
+	.run = apply_edited_texts,
+};
+
+static const struct field confirm_arguments[] = {
+	{"wait_ms", IS_INTEGER, "wait so long until every active host enforces the policy"},
+};
+
+const struct operation operation_policy_confirm = {
+	.name = "policy-confirm",
+	.help = "keep the policy that waits for its confirmation",
+	ARGUMENTS(confirm_arguments),
+	.returns = "An object:",
+	RESULT(apply_fields),
+	.writes = true,
+	.run = confirm_policy,
+};
+
+static const struct field rollback_arguments[] = {
+	{"generation", IS_INTEGER, "the generation to return to (the previous policy)"},
+	{"dry_run", IS_BOOLEAN, "change nothing, and return only \"from\""},
+	WRITE_ARGUMENTS,
+};
+
+static const struct field rollback_fields[] = {
+	{"from", IS_INTEGER, "the generation whose policy is restored"},
+	WRITE_FIELDS,
+};
+
+const struct operation operation_policy_rollback = {
+	.name = "policy-rollback",
+	.help = "make the policy of an earlier generation the active one",
+	ARGUMENTS(rollback_arguments),
+	.returns = "An object:",
+	RESULT(rollback_fields),
+	.writes = true,
+	.run = roll_back_policy,
+};

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_OPS_POLICY_H
+#define DFW_OPS_POLICY_H
+
+/* The parts that all operations on policies share. */
+
+#include "api/model/bundle.h"
+#include "operation.h"
+
+/* clang-format off */
+#define BUNDLE_ARGUMENTS \
+	{"main", IS_STRING | REQUIRED, "the name of the main file"}, \
+	{"files", IS_ARRAY | REQUIRED, "the main file and its includes, each {\"name\", \"text\"}"}, \
+	{"force", IS_BOOLEAN, "accept a policy without any rule or default"}
+
+#define WRITE_ARGUMENTS \
+	{"comment", IS_STRING, "the reason, for the history"}, \
+	{"confirm_s", IS_INTEGER, "roll back after so many seconds unless it is confirmed"}, \
+	{"wait_ms", IS_INTEGER, "wait so long until every active host enforces the policy"}
+
+#define WRITE_FIELDS \
+	{"generation", IS_INTEGER, "the new generation"}, \
+	{"changed", IS_BOOLEAN, "false: this policy is active already, as that generation"}, \
+	{"notes", IS_ARRAY, "text that is valid but probably unintended; dfwctl prints it on stderr"}, \
+	{"vports", IS_INTEGER, "outside a cluster: number of vports that follow it"}, \
+	{"rules", IS_INTEGER, "outside a cluster: number of rules"}, \
+	{"took_us", IS_OBJECT, "outside a cluster: times that dfwd needed, in microseconds"}, \
+	{"took_us.all", IS_INTEGER, "the whole time; its parts, in order:"}, \
+	{"took_us.parse", IS_INTEGER, "reading the texts"}, \
+	{"took_us.compile", IS_INTEGER, "compiling tables and rule sets"}, \
+	{"took_us.make", IS_INTEGER, "creating their maps"}, \
+	{"took_us.put", IS_INTEGER, "installing the maps, with a wait for packets in flight"}, \
+	{"took_us.settle", IS_INTEGER, "after the switch: another wait, counters, pins"}, \
+	{"realised", IS_BOOLEAN, "in a cluster: the policy is active on all hosts of the next field"}, \
+	{"hosts", IS_ARRAY, "in a cluster: this host; after a wait, every active host"}, \
+	{"hosts[].host", IS_STRING, "its name"}, \
+	{"hosts[].active", IS_INTEGER, "its active generation"}, \
+	{"hosts[].realised", IS_BOOLEAN, "true: it has the new generation, or a later one"}, \
+	{"hosts[].error", IS_STRING | OR_NULL, "why the host lacks the generation, if that is known"}
+/* clang-format on */
+
+/* Makes the texts of `bundle` the next generation, unless they are active already. `arguments` has
+ * WRITE_ARGUMENTS. `cause` is for the history. `base` is NULL, or the result of history_base() on
+ * which the change rests. Returns 0 and WRITE_FIELDS, or as dfw_run(). -ESTALE: another generation
+ * than `base` is active, and nothing was changed. */
+int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
+		 const char *cause, const json_t *base, json_t **result);
+
+/* Returns -EINVAL by fail() if `base` waits for its confirmation and `arguments` has no
+ * "confirm_s": a change to its texts would confirm them unnoticed. Else 0. */
+int policy_check_settled(const json_t *arguments, const json_t *base);
+
+/* Explains the negative result `r` of bundle_parse() by fail(), and puts `errors` into the
+ * context's reply. Returns -EINVAL or -ENOMEM. */
+int policy_errors_fail(const struct dfw_context *context, int r,
+		       const struct policy_errors *errors);
+
+/* Returns the result of policy-check for these errors, without notes. NULL: no memory. */
+json_t *policy_check_result(const struct policy_errors *errors);
+
+#endif

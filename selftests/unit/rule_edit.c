@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Checks that adding and removing a rule changes just that rule's bytes. */
+#include "api/model/rule_edit.h"
+#include "check.h"
+#include "json.h"
+#include "log.h"
+
+#define ADD(...) (struct rule_edit){.number = 7, .rule = __VA_ARGS__}, rule_edit_add
+#define DEL(...) (struct rule_edit){.rule = __VA_ARGS__}, rule_edit_remove
+#define NEW	 "n: allow in"
+#define TIERS                                                              \
+	"# head\ntier a {\n  # about x\n  x: drop out # why\n  y: allow\n" \
+	"     service ssh\n}\n\ntier b { z: drop }\n"
+
+static const char *included = "tier i {\n\t# mine\n\tv: drop\n}\n";
+static char refusal[512];
+
+/* Edits the main file `text`. Then the file of this index must be `wanted`, and the other file is
+ * as before. Without an index, the edit must be refused with these words. */
+static bool edits_file(int index, const char *text, struct rule_edit edit,
+		       int (*change)(json_t *, struct rule_edit *, struct policy_errors *),
+		       const char *wanted)
+{
+	_cleanup_json_ json_t *bundle =
+		json_pack("{s:s, s:[{s:s, s:s}, {s:s, s:s}]}", "main", "./etc/p", "files", "name",
+			  "etc/p", "text", text, "name", "etc/more", "text", included);
+	const json_t *files = json_object_get(bundle, "files");
+	struct policy_errors errors = {};
+	const int r = change(bundle, &edit, &errors);
+	const char *is = json_text(json_array_get(files, index == 1), "text");
+	const char *other = json_text(json_array_get(files, index != 1), "text");
+	bool holds;
+
+	if (errors.nr)
+		snprintf(refusal, sizeof(refusal), "%s:%u:%u: %s", errors.list[0].file,
+			 errors.list[0].line, errors.list[0].column, errors.list[0].text);
+	else
+		snprintf(refusal, sizeof(refusal), "%s", r < 0 ? failure_text(r) : "");
+	holds = index < 0
+			? r == -EINVAL && strstr(refusal, wanted)
+			: r == 0 && !strcmp(is, wanted) && !strcmp(other, index ? text : included);
+	if (!holds)
+		printf("# %s: %s\n%s\n", edit.rule, refusal, is);
+	policy_errors_free(&errors);
+	free(edit.name);
+	free(edit.text);
+	return holds;
+}
+
+#define EDITS(...)   CHECK(edits_file(0, __VA_ARGS__))
+#define REFUSES(...) CHECK(edits_file(-1, __VA_ARGS__))
+
+static void test_adding(void)
+{
+	TEST("a rule goes to the end of the last tier, or where it is asked for")
+	{
+		EDITS("x: drop\ndefault in drop\n", ADD(NEW),
+		      "x: drop\n" NEW "\ndefault in drop\n");
+		EDITS(TIERS, ADD(NEW),
+		      "# head\ntier a {\n  # about x\n  x: drop out # why\n  y: allow\n"
+		      "     service ssh\n}\n\ntier b { z: drop ; " NEW " }\n");
+		EDITS(TIERS, ADD(NEW, .tier = "a"),
+		      "# head\ntier a {\n  # about x\n  x: drop out # why\n  y: allow\n"
+		      "     service ssh\n  " NEW "\n}\n\ntier b { z: drop }\n");
+		EDITS(TIERS, ADD(NEW, .first = true),
+		      "# head\ntier a {\n  " NEW "\n  # about x\n  x: drop out # why\n  y: allow\n"
+		      "     service ssh\n}\n\ntier b { z: drop }\n");
+		EDITS(TIERS, ADD(NEW, .after = "a/x"),
+		      "# head\ntier a {\n  # about x\n  x: drop out # why\n  " NEW "\n  y: allow\n"
+		      "     service ssh\n}\n\ntier b { z: drop }\n");
+		EDITS("x: drop; y: drop in", ADD(NEW, .before = "y"),
+		      "x: drop; " NEW "; y: drop in");
+		EDITS("# head\nx: drop\n", ADD(NEW, .before = "x"), "# head\n" NEW "\nx: drop\n");
+	}
+	TEST("untidy texts take a rule: no last newline, CRLF, a byte order mark, empty tiers")
+	{
+		EDITS("x: drop # last", ADD(NEW), "x: drop # last\n" NEW "\n");
+		EDITS("x: drop\r\n", ADD(NEW), "x: drop\r\n" NEW "\r\n");
+		EDITS("\xef\xbb\xbfx: drop\n", ADD(NEW, .first = true),
+		      "\xef\xbb\xbf" NEW "\nx: drop\n");
+		EDITS("tier t {}", ADD(NEW), "tier t {\n\t" NEW "\n}");
+		EDITS("tier t { # none\n}", ADD(NEW), "tier t { # none\n\t" NEW "\n}");
+		EDITS("default in drop", ADD(NEW), "default in drop\n" NEW "\n");
+		EDITS("", ADD(NEW, .tier = "t"), "tier t {\n\t" NEW "\n}\n");
+	}
+	TEST("a rule without a name gets a free one, and one that exists is not added again")
+	{
+		EDITS("rule-7: drop\n", ADD("allow"), "rule-7: drop\nrule-8: allow\n");
+		EDITS("x: allow in service tcp 22\n", ADD("allow service tcp 22  in"),
+		      "x: allow in service tcp 22\n");
+		REFUSES("x: allow\n", ADD("x: drop"), "another rule 'x'");
+	}
+	TEST("wrong input is refused, with its place in the rule")
+	{
+		REFUSES("group web {}\n", ADD("allow from wep"), "rule:1:12: ");
+		EDITS("group web {}\n", ADD("allow from web"),
+		      "group web {}\nrule-7: allow from web\n");
+		REFUSES("x: drop\n", ADD("allow; default in allow"), "one rule");
+		REFUSES("x: drop\n", ADD("allow\ndefault in allow"), "one rule");
+		REFUSES(TIERS, ADD("allow } tier c { w: allow"), "rule:1:7: ");
+		REFUSES(TIERS, ADD(NEW, .tier = "c"), "no tier 'c'");
+		REFUSES(TIERS, ADD(NEW, .before = "q"), "no rule 'q'");
+		REFUSES(TIERS, ADD(NEW, .before = "x", .first = true), "only one");
+		REFUSES("", ADD(NEW, .tier = "t { } tier u"), "no tier");
+	}
+}
+
+static void test_removing(void)
+{
+	TEST("a rule is removed by its name or its words, with its lines")
+	{
+		EDITS(TIERS, DEL("x"),
+		      "# head\ntier a {\n  # about x\n  y: allow\n     service ssh\n}\n\n"
+		      "tier b { z: drop }\n");
+		EDITS(TIERS, DEL("allow service ssh"),
+		      "# head\ntier a {\n  # about x\n  x: drop out # why\n}\n\ntier b { z: drop "
+		      "}\n");
+		EDITS("x: drop; y: allow\n", DEL("default/x"), "y: allow\n");
+		EDITS("tier b { z: drop comment \"}; #\" }", DEL("z"), "tier b { }");
+		EDITS("x: drop\r\ny: allow", DEL("x: drop"), "y: allow");
+	}
+	TEST("an unknown or ambiguous rule is not removed")
+	{
+		REFUSES(TIERS, DEL("q"), "no rule 'q'");
+		REFUSES(TIERS, DEL("x: allow"), "no rule");
+		REFUSES("tier a { x: drop }\ntier b { x: drop }", DEL("x"), "2 rules");
+		EDITS("tier a { x: drop }\ntier b { x: drop }", DEL("x", .tier = "b"),
+		      "tier a { x: drop }\ntier b { }");
+	}
+}
+
+static void test_files(void)
+{
+	TEST("the rule of an included tier changes in the included file")
+	{
+		CHECK(edits_file(1, "include \"more\"\n", ADD(NEW),
+				 "tier i {\n\t# mine\n\tv: drop\n\t" NEW "\n}\n"));
+		CHECK(edits_file(1, "include \"more\"\n", DEL("v"), "tier i {\n\t# mine\n}\n"));
+	}
+	TEST("a JSON policy stays JSON, with its order and its indentation")
+	{
+		const char *one = "{\n    \"tiers\": [\n        {\n            \"rules\": [],\n"
+				  "            \"name\": \"t\"\n        }\n    ]\n}\n";
+		_cleanup_json_ json_t *bundle = json_pack("{s:s, s:[{s:s, s:s}]}", "main", "p",
+							  "files", "name", "p", "text", one);
+		const json_t *file = json_array_get(json_object_get(bundle, "files"), 0);
+		struct rule_edit edits[] = {{.rule = "b: drop service tcp 22"},
+					    {.rule = "a: allow", .before = "b"},
+					    {.rule = "b"},
+					    {.rule = "allow"}};
+		struct policy_errors errors = {};
+		const char *text;
+
+		CHECK(rule_edit_add(bundle, &edits[0], &errors) == 0);
+		CHECK(rule_edit_add(bundle, &edits[1], &errors) == 0);
+		text = strstr(json_text(file, "text"), "\"name\": \"a\"");
+		CHECK(text && strstr(text, "\"name\": \"b\"") && strstr(text, "22"));
+		CHECK(rule_edit_remove(bundle, &edits[2], &errors) == 0);
+		CHECK(rule_edit_remove(bundle, &edits[3], &errors) == 0);
+		CHECK(strcmp(json_text(file, "text"), one) == 0);
+		for (size_t i = 0; i < ARRAY_SIZE(edits); i++) {
+			free(edits[i].name);
+			free(edits[i].text);
+		}
+	}
+}
+
+int main(void)
+{
+	log_set_level(LOG_CRIT);
+	test_adding();
+	test_removing();
+	test_files();
+	return check_done();
+}
