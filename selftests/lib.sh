@@ -523,11 +523,11 @@ listen() {
     until_true 30 grep -q ready "$TMP/listen-$1-$2" || because "no server on $1:$2"
 }
 
-# A TCP connection that lives: `talk NAME SPACE ADDRESS PORT` begins it, `talks NAME` says a round
-# trip passed since.
+# A TCP connection that lives: `talk NAME SPACE ADDRESS PORT [FIRST_DSCP LATER_DSCP]` begins it,
+# `talks NAME` says a round trip passed since.
 talk() {
-    background "talk-$1" exec ip netns exec "$2" /usr/bin/python3 "$HERE/netns/peer.py" talk "$3" \
-        "$4"
+    background "talk-$1" exec ip netns exec "$2" /usr/bin/python3 "$HERE/netns/peer.py" talk \
+        "${@:3}"
     until_true 30 grep -qx 0 "$TMP/talk-$1" || because "no connection of $2 to $3:$4" || return 1
     has_answered "$3"
 }

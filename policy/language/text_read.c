@@ -151,9 +151,9 @@ static bool line_ends_something(struct source *source)
 static int clause_or_name(const struct source *source, const struct token *token)
 {
 	static const int before_names[] = {
-		',',	    T_PORT_COMMA, T_FROM, T_TO,	 T_APPLIED_TO, T_SERVICE,   T_NOT,
-		T_GROUP,    T_VPORT,	  T_TAG,  T_AND, T_OR,	       T_ON_CHANGE, T_PER,
-		T_PROTOCOL, T_TAG_KEY,	  '/',	  '(',	 '=',
+		',',	    T_PORT_COMMA, T_FROM,    T_TO,  T_APPLIED_TO, T_SERVICE,   T_NOT,
+		T_GROUP,    T_VPORT,	  T_TAG,     T_AND, T_OR,	  T_ON_CHANGE, T_PER,
+		T_PROTOCOL, T_FQDN,	  T_TAG_KEY, '/',   '(',	  '=',
 	};
 	int kind;
 

@@ -30,24 +30,7 @@ only_marked() {
         closed "$WIRE" "$1" 7000 && closed "$WIRE" "$1" 7000 -T af41
 }
 both_families() { only_marked "${VM_IP[1]}" && only_marked "${VM_IP6[1]}"; }
-# changing NAME ADDRESS FIRST LATER: like `talk`, with one DSCP in the SYN and another one later
-changing() {
-    background "talk-$1" exec ip netns exec "$WIRE" /usr/bin/python3 -c '
-import itertools, socket, sys, time
-address, first, later = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
-v6 = ":" in address
-s = socket.socket(socket.AF_INET6 if v6 else socket.AF_INET)
-option = (socket.IPPROTO_IPV6, socket.IPV6_TCLASS) if v6 else (socket.IPPROTO_IP, socket.IP_TOS)
-s.setsockopt(*option, first << 2)
-s.connect((address, 7000))
-s.setsockopt(*option, later << 2)
-for i in itertools.count():
-    s.send(b"x")
-    if not s.recv(1): break
-    print(i, flush=True)
-    time.sleep(.02)' "${@:2}"
-    until_true 30 grep -qx 0 "$TMP/talk-$1" || because "no connection: $(cat "$TMP/talk-$1")"
-}
+changing() { talk "$1" "$WIRE" "$2" 7000 "${@:3}"; }
 
 begin() { cluster_up a b && vm_on a 1 && listen "${VM[1]}" 7000 && applies voice; }
 must "a VM behind a rule with dscp ef" begin
@@ -108,5 +91,10 @@ reported() {
         runs a stage discard || because "$(cat "$TMP/out")"
 }
 it "the stage report counts one connection that the rule would end" reported
+foreseen() {
+    ctl_on a -j policy apply --dry-run "$TMP/voice" >"$TMP/out" &&
+        jq -e '.flows | length == 1' "$TMP/out" >/dev/null || because "$(cat "$TMP/out")"
+}
+it "...and so does the dry run" foreseen
 by_first() { applies voice && silent plain && talks marked && talks marked6; }
 it "the rule ends the one that began unmarked, and no other" by_first

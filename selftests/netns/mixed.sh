@@ -95,6 +95,15 @@ wide() {
     decides 7002 7001 && runs b vport set vm1 --vlan 10,20
 }
 must "a wide trunk does not move to a build that would lose its VLANs" wide
+marked() {
+    printf 'default out allow\nvoice: allow in service tcp 7002 dscp ef\n' >"$TMP/voice"
+    talk marked "$WIRE" "${VM_IP[1]}" 7002 46 0 &&
+        { [[ $commit != "$(first_release)" ]] ||
+            refuses 2 "voice:2:34: unexpected 'dscp'" ctl_on a policy apply "$TMP/voice"; }
+}
+must "a connection begins with a DSCP, which release 0.2.0 refuses in a policy" marked
 must "the VM moves from this build to the previous one" moves b a 7002 7001
 finishes() { upgrades a 7002 7001 && moves a b 7002 7001; }
 it "the other host is upgraded under the VM, and the VM moves again" finishes
+kept() { apply_on a --wait 60 <"$TMP/voice" && talks marked && talks wire; }
+it "the connection has kept its first DSCP on the way" kept

@@ -4,6 +4,7 @@
 
 peer.py echo PORT               TCP and UDP server, both families, many connections; says "ready"
 peer.py talk ADDRESS PORT       one TCP connection; a line for each round trip, until it ends
+peer.py talk ADDRESS PORT A B   the same, with DSCP A in its SYN and DSCP B later
 peer.py udp ADDRESS PORT N      N datagrams, the number of answers
 peer.py many ADDRESS PORT N     opens N connections, holds them, says how many, until killed
 peer.py hold ADDRESS PORT N     the same; at each SIGUSR1 it says how many still echo: "alive N"
@@ -46,8 +47,15 @@ def echo(port):
                     else: sel.unregister(k.fileobj); k.fileobj.close()
             except OSError:
                 if k.fileobj not in (t, u): sel.unregister(k.fileobj); k.fileobj.close()
-def talk(address, port):
-    s = socket.create_connection((address, int(port)), 10)
+def set_dscp(s, dscp):
+    if s.family == socket.AF_INET: s.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, int(dscp) << 2)
+    else: s.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_TCLASS, int(dscp) << 2)
+def talk(address, port, first=0, later=0):
+    s = socket.socket(family(address))
+    s.settimeout(10)
+    set_dscp(s, first)
+    s.connect(socket.getaddrinfo(address, int(port))[0][4])
+    set_dscp(s, later)
     s.settimeout(None)
     s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     for i in range(10**9):

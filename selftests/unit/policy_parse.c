@@ -101,6 +101,15 @@ static const struct bad bads[] = {
 	 "'group', "
 	 "'any', 'any-vport', 'vport', 'tag', 'fqdn' or 'not'\n"
 	 "a.dfw:9:1: a default cannot pass, no tier follows it\n"},
+	{"a match field has values of its range, and appears once",
+	 "a: allow dscp 64\nb: allow dscp 9-8, af14\nc: allow dscp 1 dscp 2\nd: allow dscp\n"
+	 "e: allow dcsp 1\n",
+	 "a.dfw:1:15: dscp 64 is above 63\n"
+	 "a.dfw:2:15: dscp range 9-8 runs backwards, write 8-9\n"
+	 "a.dfw:2:20: unknown dscp 'af14', did you mean 'af11'?\n"
+	 "a.dfw:3:17: 'dscp' appears twice in rule 'c'\n"
+	 "a.dfw:4:14: unexpected end of line, expected a name, a number or a port range\n"
+	 "a.dfw:5:10: unexpected 'dcsp', did you mean 'dscp'?\n"},
 	{"a brace that stays open is told with its line", "group a {\n 10.0.0.1\n",
 	 "a.dfw:3:1: unexpected end of file, the '{' of line 1 is not closed\n"},
 	{"a brace too much is refused", "group a { 10.0.0.1 }}\nr: allow\n",
