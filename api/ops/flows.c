@@ -395,6 +395,8 @@ static const struct field flow_fields[] = {
 	{"icmp_id", IS_INTEGER, "identifier of an ICMP query; only for ICMP and ICMPv6"},
 	{"icmp_type", IS_INTEGER, "type of the request; only for ICMP and ICMPv6"},
 	{"vlan", IS_INTEGER, "VLAN id; only for tagged frames"},
+	{"fields", IS_OBJECT,
+	 "the match fields of its first packet, such as dscp; missing if unknown"},
 	{"helper", IS_STRING,
 	 "the flow's helper, for a protocol that sends its data on another port: \"tftp\", "
 	 "\"ftp\", \"ftp-active\", \"sip\", \"sip-stream\" or \"sip-answer\"; missing for other "

@@ -4,6 +4,7 @@
 
 #include "addr.h"
 #include "util.h"
+#include "policy/language/words.h"
 #include "view_json.h"
 
 /* The high byte of remote_port names the asking end; see struct dfw_flow_key. */
@@ -51,6 +52,15 @@ static void add_helper_json(json_t *json, const struct view_flow *flow, const ch
 	json_object_set_new(json, "asked_port", json_integer(dfw_asked_port(&flow->flow)));
 }
 
+static json_t *match_fields_json(uint16_t word)
+{
+	json_t *json = json_object();
+
+	for (const struct header_field *field = match_fields; field->key; field++)
+		json_object_set_new(json, field->key, json_integer(match_field_value(field, word)));
+	return json;
+}
+
 json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char *rule)
 {
 	const uint32_t helper = flow->flow.flags >> DFW_FLOW_HELPER_SHIFT;
@@ -77,6 +87,9 @@ json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char
 	}
 	if (helper < ARRAY_SIZE(helper_names) && helper_names[helper])
 		add_helper_json(json, flow, helper_names[helper]);
+	if (dfw_fields_known(dfw_flow_fields(&flow->flow)))
+		json_object_set_new(json, "fields",
+				    match_fields_json(dfw_flow_fields(&flow->flow)));
 	if (flow->key.vlan)
 		json_object_set_new(json, "vlan", json_integer(flow->key.vlan));
 	return json;

@@ -85,6 +85,12 @@ moves() {
 }
 must "...and move to another host" moves
 ctl() { ctl_on b "$@"; }
+listed() {
+    ctl -j flow list --vport vm1 --port 7000 >"$TMP/out" &&
+        jq -e 'map(select(.state == "tcp-established").fields.dscp) | sort == [0, 46, 46]' \
+            "$TMP/out" >/dev/null || because "$(cat "$TMP/out")"
+}
+it "flow list shows the DSCP that each began with" listed
 reported() {
     runs a policy stage "$TMP/voice" && ctl_on a -j stage report >"$TMP/out" &&
         jq -e '[.. | .flows? | numbers] | max == 1' "$TMP/out" >/dev/null &&
