@@ -85,32 +85,7 @@ const struct operation operation_uplink_del =
 
 /* ---- uplink-list ----------------------------------------------------------------------------- */
 
-/* The counters of one uplink, summed over tc and XDP. */
-struct sums {
-	uint64_t direct;
-	uint64_t dropped;
-	uint64_t normal;
-};
-
-/* Reads the sums of the uplink of this number. Returns 0 or an errno of view.h. */
-static int read_sums(const char *instance, uint32_t number, struct sums *sums)
-{
-	struct dfw_way_counters tc, xdp;
-	int r = view_ways(instance, DFW_WAY_INDEX_UPLINK(number), &tc);
-
-	if (r == 0)
-		r = view_ways(instance, DFW_WAY_INDEX_XDP(number), &xdp);
-	if (r < 0)
-		return r;
-	*sums = (struct sums){.direct = tc.direct + xdp.direct, .dropped = xdp.dropped};
-	/* Frames that XDP passes on are counted in tc. */
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
-		if (ways[i].kind == DFW_WAY_KIND_NORMAL)
-			sums->normal += count_of(&tc, i);
-	return 0;
-}
-
-/* Adds a vport's obstacle to the object `by_vport`. */
+/* Enters a vport that has an obstacle of its own. */
 static void add_excluded(const char *vport, enum dfw_obstacle obstacle, void *by_vport)
 {
 	json_object_set_new(by_vport, vport,
@@ -118,57 +93,62 @@ static void add_excluded(const char *vport, enum dfw_obstacle obstacle, void *by
 				      obstacle_text(obstacle)));
 }
 
-/* Returns an element of the result. */
-static json_t *uplink_json(const struct dfw_uplink *uplink, const struct sums *sums,
-			   enum dfw_obstacle obstacle, json_t *excluded)
+/* Appends the uplink of this number to `list`. Returns as in view.h. */
+static int add_listed_uplink(const char *instance, const struct dfw_uplink *uplink, uint32_t number,
+			     json_t *list)
 {
 	const size_t cause = uplink->cause < ARRAY_SIZE(causes) ? uplink->cause : 0;
+	_cleanup_json_ json_t *excluded = json_object();
+	struct dfw_way_counters tc, xdp;
 	char name[DEVICE_NAME_LEN];
+	json_int_t normal = 0;
+	const int obstacle = view_ways(instance, DFW_WAY_INDEX_UPLINK(number), &tc)
+		?: view_ways(instance, DFW_WAY_INDEX_XDP(number), &xdp)
+		?: view_excluded(instance, uplink, add_excluded, excluded)
+		?: view_obstacle(instance, uplink);
 
-	return json_pack(
-		"{s:s, s:b, s:s, s:s*, s:s*, s:b, s:b, s:s*, s:s*, s:O, s:I, s:I, s:I, s:s*}",
-		"name", device_name_text(uplink->name, name), "attached", uplink->ifindex != 0,
-		"hook", uplink->hook < ARRAY_SIZE(hook_names) ? hook_names[uplink->hook] : "?",
-		"cause", cause ? causes[cause].name : NULL, "cause_text",
-		cause ? causes[cause].help : NULL, "shared", uplink->shared, "fast_path", !obstacle,
-		"obstacle", obstacle ? obstacle_name(obstacle) : NULL, "why",
-		obstacle ? obstacle_text(obstacle) : NULL, "excluded", excluded, "direct",
-		(json_int_t)sums->direct, "dropped", (json_int_t)sums->dropped, "normal",
-		(json_int_t)sums->normal, "table",
-		obstacle == uplink->obstacle && uplink->table[0] ? uplink->table : NULL);
+	if (obstacle < 0)
+		return obstacle;
+	/* Frames that XDP passes on are counted in tc. */
+	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
+		if (ways[i].kind == DFW_WAY_KIND_NORMAL)
+			normal += (json_int_t)count_of(&tc, i);
+	json_array_append_new(
+		list,
+		json_pack("{s:s, s:b, s:s, s:s*, s:s*, s:b, s:b, s:s*, s:s*, s:O, s:I, s:I, s:I, "
+			  "s:s*}",
+			  "name", device_name_text(uplink->name, name), "attached",
+			  uplink->ifindex != 0, "hook",
+			  uplink->hook < ARRAY_SIZE(hook_names) ? hook_names[uplink->hook] : "?",
+			  "cause", cause ? causes[cause].name : NULL, "cause_text",
+			  cause ? causes[cause].help : NULL, "shared", uplink->shared, "fast_path",
+			  !obstacle, "obstacle", obstacle ? obstacle_name(obstacle) : NULL, "why",
+			  obstacle ? obstacle_text(obstacle) : NULL, "excluded", excluded, "direct",
+			  (json_int_t)(tc.direct + xdp.direct), "dropped", (json_int_t)xdp.dropped,
+			  "normal", normal, "table",
+			  obstacle == uplink->obstacle && uplink->table[0] ? uplink->table : NULL));
+	return 0;
 }
 
-/* Reads this host's uplinks. */
+/* Lists this host's uplinks. dfwd cannot wait for its own search for obstacles. */
 static int list_uplinks(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
 	struct dfw_uplink uplinks[DFW_MAX_UPLINKS];
 	int r;
 
 	(void)arguments;
-	/* dfwd would wait for itself. */
 	if (!context->remote)
 		view_await_obstacles(context->instance);
 	*result = json_array();
 	r = view_uplinks(context->instance, uplinks);
-	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r >= 0; i++) {
-		_cleanup_json_ json_t *excluded = json_object();
-		struct sums sums;
-
-		if (!uplinks[i].name[0])
-			continue;
-		r = read_sums(context->instance, i, &sums);
-		if (r == 0)
-			r = view_excluded(context->instance, &uplinks[i], add_excluded, excluded);
-		if (r == 0)
-			r = view_obstacle(context->instance, &uplinks[i]);
-		if (r >= 0)
-			json_array_append_new(*result,
-					      uplink_json(&uplinks[i], &sums, r, excluded));
-	}
+	for (uint32_t i = 0; i < DFW_MAX_UPLINKS && r == 0; i++)
+		if (uplinks[i].name[0])
+			r = add_listed_uplink(context->instance, &uplinks[i], i, *result);
 	return r < 0 ? pins_fail(context->instance, NULL, r) : 0;
 }
 
 static const struct field uplink_fields[] = {
+	{"host", IS_STRING, "the host, in a cluster"},
 	{"name", IS_STRING, "its network device"},
 	{"attached", IS_BOOLEAN, "true: the device is there"},
 	{"hook", IS_STRING,
@@ -190,47 +170,42 @@ static const struct field uplink_fields[] = {
 
 const struct operation operation_uplink_list = {
 	.name = "uplink-list",
-	.help = "the uplinks of a host",
+	.help = "the uplinks of all hosts",
 	.returns = "An array of objects:",
 	.returns_array = true,
 	RESULT(uplink_fields),
+	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.run = list_uplinks,
+	.merge = merge_by_host,
 };
 
 /* ---- uplink-stats ---------------------------------------------------------------------------- */
 
-/* Returns the ways that frames took. */
-static json_t *ways_json(const struct dfw_way_counters *counters)
-{
-	json_t *list = json_array();
-
-	for (size_t i = 0; i < ARRAY_SIZE(ways); i++)
-		if (count_of(counters, i))
-			json_array_append_new(
-				list, json_pack("{s:s, s:s, s:s, s:I}", "way", ways[i].name, "kind",
-						kind_names[ways[i].kind], "meaning", ways[i].help,
-						"frames", (json_int_t)count_of(counters, i)));
-	return list;
-}
-
-/* Appends the counters of a hook. `uplink` is NULL for vports. Returns 0 or an errno of view.h. */
+/* Appends the ways of one hook to `list`. `uplink` is NULL for the frames from vports. */
 static int add_ways(const char *instance, uint32_t index, const char *uplink, const char *hook,
 		    json_t *list)
 {
+	_cleanup_json_ json_t *taken = json_array();
 	struct dfw_way_counters counters;
 	int r = view_ways(instance, index, &counters);
 
-	if (r == 0)
-		json_array_append_new(list, json_pack("{s:s*, s:s, s:o}", "uplink", uplink, "hook",
-						      hook, "ways", ways_json(&counters)));
+	for (size_t i = 0; i < ARRAY_SIZE(ways) && r == 0; i++)
+		if (count_of(&counters, i))
+			json_array_append_new(taken,
+					      json_pack("{s:s, s:s, s:I, s:s}", "way", ways[i].name,
+							"kind", kind_names[ways[i].kind], "frames",
+							(json_int_t)count_of(&counters, i),
+							"meaning", ways[i].help));
+	json_array_append_new(
+		list, json_pack("{s:s*, s:s, s:O}", "uplink", uplink, "hook", hook, "ways", taken));
 	return r;
 }
 
-/* Reads the ways of one uplink, or of all and of the vports. */
+/* Reads this host's frames by their ways. */
 static int read_ways(const struct dfw_context *context, const json_t *arguments, json_t **result)
 {
-	const char *instance = context->instance, *only = json_text(arguments, "name");
+	const char *only = json_text(arguments, "name"), *instance = context->instance;
 	struct dfw_uplink uplinks[DFW_MAX_UPLINKS];
 	int r = view_uplinks(instance, uplinks);
 
@@ -246,11 +221,19 @@ static int read_ways(const struct dfw_context *context, const json_t *arguments,
 	}
 	if (r == 0 && !only)
 		r = add_ways(instance, DFW_WAY_INDEX_VPORTS, NULL, "tc", *result);
-	if (r < 0)
-		return pins_fail(instance, NULL, r);
-	return json_array_size(*result)
-		       ? 0
-		       : fail(-EINVAL, "there is no uplink '%s' in instance '%s'", only, instance);
+	return r < 0 ? pins_fail(instance, NULL, r) : 0;
+}
+
+/* Joins the hosts' ways. It is wrong input if no host has the uplink. */
+static int merge_ways(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+		      json_t **result)
+{
+	int r = merge_by_host(context, arguments, answers, result);
+
+	if (r < 0 || json_array_size(*result))
+		return r;
+	return fail(-EINVAL, "there is no uplink '%s' in instance '%s'",
+		    json_text_or(arguments, "name", ""), context->instance);
 }
 
 static const struct field uplink_stats_arguments[] = {
@@ -258,6 +241,7 @@ static const struct field uplink_stats_arguments[] = {
 };
 
 static const struct field uplink_stats_fields[] = {
+	{"host", IS_STRING, "the host, in a cluster"},
 	{"uplink", IS_STRING,
 	 "name of the uplink where the frames came in; none: they came from vports"},
 	{"hook", IS_STRING,
@@ -278,6 +262,8 @@ const struct operation operation_uplink_stats = {
 	.returns = "An array of objects:",
 	.returns_array = true,
 	RESULT(uplink_stats_fields),
+	.route = ROUTE_ALL,
 	.asker = ANY_HOST,
 	.run = read_ways,
+	.merge = merge_ways,
 };

@@ -7,31 +7,6 @@
 #include "policy/language/words.h"
 #include "view_json.h"
 
-/* The high byte of remote_port names the asking end; see struct dfw_flow_key. */
-unsigned int flow_icmp_type(const struct dfw_flow_key *key)
-{
-	return key->remote_port & 0xff;
-}
-
-struct flow_ends flow_ends(const struct view_flow *flow)
-{
-	const struct dfw_flow_key *key = &flow->key;
-	bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
-	bool out = flow->flow.initiator == DFW_OUT;
-
-	return (struct flow_ends){
-		.source = out ? &key->local : &key->remote,
-		.destination = out ? &key->remote : &key->local,
-		.source_port = icmp  ? 0
-			       : out ? key->local_port
-				     : key->remote_port,
-		.destination_port = icmp  ? 0
-				    : out ? key->remote_port
-					  : key->local_port,
-		.icmp = icmp,
-	};
-}
-
 static const char *const helper_names[] = {
 	[DFW_HELPER_TFTP] = "tftp",
 	[DFW_HELPER_FTP] = "ftp",
@@ -66,24 +41,31 @@ json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char
 	const uint32_t helper = flow->flow.flags >> DFW_FLOW_HELPER_SHIFT;
 	const struct dfw_leg *orig = &flow->flow.legs[DFW_ORIG];
 	const struct dfw_leg *reply = &flow->flow.legs[DFW_REPLY];
-	struct flow_ends ends = flow_ends(flow);
+	const struct dfw_flow_key *key = &flow->key;
+	const bool icmp = key->protocol == IPPROTO_ICMP || key->protocol == IPPROTO_ICMPV6;
+	const bool out = flow->flow.initiator == DFW_OUT;
+	const int local_port = icmp ? 0 : key->local_port,
+		  remote_port = icmp ? 0 : key->remote_port;
 	char source[ADDR_TEXT_LEN], destination[ADDR_TEXT_LEN], protocol[16];
 	json_t *json = json_pack(
 		"{s:s, s:s, s:s, s:s, s:i, s:s, s:i, s:s, s:s, s:I, s:{s:I, s:I}, s:{s:I, s:I}, "
 		"s:I, s:I, s:I}",
 		"vport", vport, "proto", protocol_name(flow->key.protocol, protocol), "initiator",
-		direction_name(flow->flow.initiator), "src", addr_format(ends.source, source),
-		"sport", ends.source_port, "dst", addr_format(ends.destination, destination),
-		"dport", ends.destination_port, "state", flow_state_name(flow->flow.state), "rule",
+		direction_name(flow->flow.initiator), "src",
+		addr_format(out ? &key->local : &key->remote, source), "sport",
+		out ? local_port : remote_port, "dst",
+		addr_format(out ? &key->remote : &key->local, destination), "dport",
+		out ? remote_port : local_port, "state", flow_state_name(flow->flow.state), "rule",
 		rule, "generation", (json_int_t)flow->flow.generation, "packets", "orig",
 		(json_int_t)orig->packets, "reply", (json_int_t)reply->packets, "bytes", "orig",
 		(json_int_t)orig->bytes, "reply", (json_int_t)reply->bytes, "age_ms",
 		(json_int_t)flow->age_ms, "idle_ms", (json_int_t)flow->idle_ms, "expires_ms",
 		(json_int_t)flow->expires_ms);
 
-	if (ends.icmp) {
+	/* The high byte of remote_port names the asking end; see struct dfw_flow_key. */
+	if (icmp) {
 		json_object_set_new(json, "icmp_id", json_integer(flow->key.local_port));
-		json_object_set_new(json, "icmp_type", json_integer(flow_icmp_type(&flow->key)));
+		json_object_set_new(json, "icmp_type", json_integer(key->remote_port & 0xff));
 	}
 	if (helper < ARRAY_SIZE(helper_names) && helper_names[helper])
 		add_helper_json(json, flow, helper_names[helper]);

@@ -8,20 +8,7 @@
 
 #include "view.h"
 
-/* A flow's ends, with the initiator as the source. */
-struct flow_ends {
-	const struct dfw_addr *source;
-	const struct dfw_addr *destination;
-	uint16_t source_port;
-	uint16_t destination_port;
-	bool icmp; /* the ports are an identifier and a type */
-};
-
-struct flow_ends flow_ends(const struct view_flow *flow);
-/* Type of the request of an ICMP flow. */
-unsigned int flow_icmp_type(const struct dfw_flow_key *key);
-
-/* NULL: no memory. */
+/* Returns the flow with its initiator as the source. NULL: no memory. */
 json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char *rule);
 
 /* Milliseconds since the last packet that the rule decided, -1: never. `now_ns` is of

@@ -14,11 +14,6 @@
 #include "output.h"
 #include "util.h"
 
-int dfwd_running(const char *instance)
-{
-	return daemon_running(instance, DFWD);
-}
-
 /* Prints each line of a failure's text. `command` is its prefix, or NULL. */
 static void complain_lines(const char *command, const char *text)
 {
@@ -116,12 +111,6 @@ enum exit_status run_operation(const struct invocation *call, json_t *arguments,
 	if (!call->json)
 		return print(call, result);
 	return json_is_array(result) ? print_json_array(result) : print_json(json_incref(result));
-}
-
-bool complain_refused(const char *instance)
-{
-	log_set_level(LOG_CRIT);
-	return complain_failure(refusal_fail(instance, -EIO) ? -EIO : 0) != EXIT_DONE;
 }
 
 enum exit_status daemon_failed(const char *instance, enum daemon_id daemon, const char *command,

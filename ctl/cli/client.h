@@ -29,12 +29,6 @@ void forget_missing_hosts(void);
 /* Prints the text of fail() if `r` is negative, and returns the exit status. */
 enum exit_status complain_failure(int r);
 
-/* Returns 1 if the instance's dfwd is running, 0 if not, or -EPERM. Does not block. */
-int dfwd_running(const char *instance);
-
-/* If the kernel has refused the datapath, complains with advice and returns true. */
-bool complain_refused(const char *instance);
-
 /* Sends a request and waits for the whole *reply. Takes the reference of `arguments`, which may be
  * NULL. Errors besides -EPERM:
  *	-ECONNREFUSED	dfwd is not running

@@ -22,24 +22,3 @@ enum exit_status state_json_or_complain(const struct invocation *call, const cha
 	log_set_level(LOG_CRIT);
 	return complain_failure(state_json_or_fail(call->instance, file, missing, json));
 }
-
-enum exit_status select_vports(const struct invocation *call, const char *vport, char ***names,
-			       size_t *nr)
-{
-	int r;
-
-	if (!vport) {
-		r = view_vports(call->instance, names, nr);
-		return r < 0 ? view_failed(call, NULL, r) : EXIT_DONE;
-	}
-	*names = calloc(1, sizeof(**names));
-	if (*names)
-		(*names)[0] = strdup(vport);
-	*nr = *names && (*names)[0] ? 1 : 0;
-	return *nr ? EXIT_DONE : no_memory();
-}
-
-bool vport_vanished(const char *asked_for, int error)
-{
-	return !asked_for && error == -ENOENT;
-}

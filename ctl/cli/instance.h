@@ -16,12 +16,4 @@ enum exit_status view_failed(const struct invocation *call, const char *vport, i
 enum exit_status state_json_or_complain(const struct invocation *call, const char *file,
 					const char *missing, json_t **json);
 
-/* Names of the vports that the command is about: the one given, or all. Free with names_free().
- * Complains. */
-enum exit_status select_vports(const struct invocation *call, const char *vport, char ***names,
-			       size_t *nr);
-
-/* Whether a vport was deleted while all vports were being listed. That is not an error. */
-bool vport_vanished(const char *asked_for, int error);
-
 #endif

@@ -11,10 +11,10 @@
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
 #define FIELDS(list)  .fields = (list), .nr_fields = ARRAY_SIZE(list)
 
-#define HOST_OPTION                                                  \
-	{.name = "--host",                                           \
-	 .argument = "HOST",                                         \
-	 .help = "on that host of the cluster, instead of this one", \
+#define HOST_OPTION                                  \
+	{.name = "--host",                           \
+	 .argument = "HOST",                         \
+	 .help = "only on that host of the cluster", \
 	 .check = check_vport}
 static const struct option_spec host_options[] = {HOST_OPTION};
 

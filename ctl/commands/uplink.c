@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* uplink add, set, del, list, stats */
-#include <errno.h>
-#include <string.h>
-
 #include "ctl/cli/client.h"
-#include "json.h"
-#include "ctl/cli/output.h"
+#include "ctl/cli/columns.h"
 #include "api/pins/view.h"
 #include "options.h"
 
@@ -51,15 +47,20 @@ static enum exit_status run_uplink_set(const struct invocation *call)
 #define VPORTS_NAMED 5
 
 /* Prints a line for each obstacle that vports have. */
-static void print_excluded(json_t *excluded)
+static void print_excluded(const json_t *uplinks)
 {
+	_cleanup_json_ json_t *excluded = json_object();
+	json_t *one;
+	size_t i;
+
+	json_array_foreach (uplinks, i, one)
+		json_object_update(excluded, json_object_get(one, "excluded"));
 	for (enum dfw_obstacle obstacle = 0; obstacle < DFW_OBSTACLE_COUNT; obstacle++) {
 		const char *vport;
 		size_t nr = 0;
-		json_t *one;
 
 		json_object_foreach (excluded, vport, one)
-			if (strcmp(json_text_or(one, "obstacle", ""), obstacle_name(obstacle)) ==
+			if (strcmp(json_text_or(one, "obstacle", "?"), obstacle_name(obstacle)) ==
 				    0 &&
 			    nr++ < VPORTS_NAMED)
 				printf("%s%s", nr == 1 ? "No fast path for vport " : ", ", vport);
@@ -70,94 +71,105 @@ static void print_excluded(json_t *excluded)
 	}
 }
 
-static void uplink_row(struct table *table, const json_t *uplink)
+static void cell_attached(struct table *table, const json_t *uplink, const char *key)
 {
-	static const char *const counters[] = {"direct", "dropped", "normal"};
-	const char *obstacle = json_text(uplink, "obstacle"), *in = json_text(uplink, "table");
-	const bool attached = json_is_true(json_object_get(uplink, "attached"));
-	char text[QUANTITY_TEXT_LEN];
+	const bool attached = json_is_true(json_object_get(uplink, key));
 
-	table_cell(table, COLOR_BOLD, "%s", json_text_or(uplink, "name", "?"));
-	table_cell(table, attached ? COLOR_GREEN : COLOR_YELLOW, "%s",
+	table_cell(table, attached ? COLOR_GREEN : COLOR_YELLOW,
 		   attached ? "attached" : "no device");
-	table_cell(table, COLOR_NONE, "%s%s", json_text_or(uplink, "hook", "?"),
-		   json_is_true(json_object_get(uplink, "shared")) ? ", shared" : "");
-	if (!obstacle || strcmp(obstacle, obstacle_name(DFW_OBSTACLE_OFF)) == 0)
-		table_cell(table, COLOR_NONE, "%s", obstacle ? "off" : "on");
-	else
-		table_cell(table, COLOR_YELLOW, "no: %s%s%s%s", json_text_or(uplink, "why", "?"),
-			   in ? " (table " : "", in ?: "", in ? ")" : "");
-	for (size_t i = 0; i < ARRAY_SIZE(counters); i++)
-		table_cell(table, COLOR_NONE, "%s",
-			   quantity_text((uint64_t)json_number(uplink, counters[i]), text));
-	table_cell(table, COLOR_NONE, "%s", json_text_or(uplink, "cause_text", ""));
 }
 
-static enum exit_status print_uplinks(const struct invocation *call, const json_t *uplinks)
+static void cell_hook(struct table *table, const json_t *uplink, const char *key)
 {
-	static const struct column columns[] = {
-		COLUMN("NAME"),	   COLUMN("STATE"),    COLUMN("HOOK"),	  COLUMN("FAST PATH"),
-		NUMBERS("DIRECT"), NUMBERS("DROPPED"), NUMBERS("NORMAL"), COLUMN("WHY NO XDP"),
-	};
-	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	_cleanup_json_ json_t *excluded = json_object();
-	enum exit_status status;
-	const json_t *uplink;
-	size_t i;
+	table_cell(table, COLOR_NONE, "%s%s", json_text_or(uplink, key, "?"),
+		   json_is_true(json_object_get(uplink, "shared")) ? ", shared" : "");
+}
 
-	if (!table)
-		return no_memory();
-	json_array_foreach (uplinks, i, uplink) {
-		uplink_row(table, uplink);
-		json_object_update(excluded, json_object_get(uplink, "excluded"));
-	}
-	status = finish_table(table);
-	print_excluded(excluded);
+static void cell_fast_path(struct table *table, const json_t *uplink, const char *key)
+{
+	const char *obstacle = json_text(uplink, key), *name = json_text(uplink, "table");
+
+	if (!obstacle || strcmp(obstacle, obstacle_name(DFW_OBSTACLE_OFF)) == 0)
+		table_cell(table, COLOR_NONE, obstacle ? "off" : "on");
+	else
+		table_cell(table, COLOR_YELLOW, "no: %s%s%s%s", json_text_or(uplink, "why", "?"),
+			   name ? " (table " : "", name ?: "", name ? ")" : "");
+}
+
+static void cell_cause(struct table *table, const json_t *uplink, const char *key)
+{
+	table_cell(table, COLOR_NONE, "%s", json_text_or(uplink, key, ""));
+}
+
+static enum exit_status run_uplink_list(const struct invocation *call)
+{
+	static const struct json_column columns[] = {
+		HOST_COLUMN,
+		LEFT_COLUMN("NAME", "name", cell_bold),
+		LEFT_COLUMN("STATE", "attached", cell_attached),
+		LEFT_COLUMN("HOOK", "hook", cell_hook),
+		LEFT_COLUMN("FAST PATH", "obstacle", cell_fast_path),
+		RIGHT_COLUMN("DIRECT", "direct", cell_quantity),
+		RIGHT_COLUMN("DROPPED", "dropped", cell_quantity),
+		RIGHT_COLUMN("NORMAL", "normal", cell_quantity),
+		LEFT_COLUMN("WHY NO XDP", "cause_text", cell_cause),
+		{},
+	};
+	_cleanup_json_ json_t *uplinks = NULL;
+	const enum exit_status status = call_operation(call, "uplink-list", NULL, &uplinks)
+						?: print_rows_of(call, columns, uplinks);
+
+	if (!call->json)
+		print_excluded(uplinks);
 	return status;
 }
 
-/* ---- Ways ------------------------------------------------------------------------------------ */
-
-static void way_row(struct table *table, const json_t *hook, const json_t *way)
+static void cell_way_source(struct table *table, const json_t *way, const char *key)
 {
-	const char *kind = json_text_or(way, "kind", "?");
-	char text[QUANTITY_TEXT_LEN];
+	table_cell(table, COLOR_BOLD, "%s", json_text_or(way, key, "vports"));
+}
 
-	table_cell(table, COLOR_BOLD, "%s", json_text_or(hook, "uplink", "vports"));
-	table_cell(table, COLOR_NONE, "%s", json_text_or(hook, "hook", "?"));
-	table_cell(table, COLOR_NONE, "%s", kind);
+static void cell_way(struct table *table, const json_t *way, const char *key)
+{
+	const char *kind = json_text_or(way, "kind", "");
+
 	table_cell(table,
 		   strcmp(kind, "taken") == 0	 ? COLOR_GREEN
 		   : strcmp(kind, "normal") == 0 ? COLOR_YELLOW
 						 : COLOR_NONE,
-		   "%s", json_text_or(way, "way", "?"));
-	table_cell(table, COLOR_NONE, "%s",
-		   quantity_text((uint64_t)json_number(way, "frames"), text));
-	table_cell(table, COLOR_NONE, "%s", json_text_or(way, "meaning", ""));
-}
-
-static enum exit_status print_uplink_ways(const struct invocation *call, const json_t *hooks)
-{
-	static const struct column columns[] = {
-		COLUMN("FROM"), COLUMN("HOOK"),	   COLUMN("KIND"),
-		COLUMN("WAY"),	NUMBERS("FRAMES"), COLUMN("MEANING"),
-	};
-	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	const json_t *hook, *way;
-	size_t i, k;
-
-	if (!table)
-		return no_memory();
-	json_array_foreach (hooks, i, hook)
-		json_array_foreach (json_object_get(hook, "ways"), k, way)
-			way_row(table, hook, way);
-	return finish_table(table);
+		   "%s", json_text_or(way, key, "?"));
 }
 
 static enum exit_status run_uplink_stats(const struct invocation *call)
 {
-	return run_operation(call, json_pack("{s:s?}", "name", given_argument(call)),
-			     print_uplink_ways);
+	static const struct json_column columns[] = {
+		HOST_COLUMN,
+		LEFT_COLUMN("FROM", "uplink", cell_way_source),
+		TEXT_COLUMN("HOOK", "hook"),
+		TEXT_COLUMN("KIND", "kind"),
+		LEFT_COLUMN("WAY", "way", cell_way),
+		RIGHT_COLUMN("FRAMES", "frames", cell_quantity),
+		TEXT_COLUMN("MEANING", "meaning"),
+		{},
+	};
+	struct rows rows = {.call = call, .columns = columns};
+	_cleanup_json_ json_t *hooks = NULL;
+	const enum exit_status status = call_operation(
+		call, "uplink-stats", json_pack("{s:s?}", "name", given_argument(call)), &hooks);
+	json_t *hook, *way;
+	size_t i, k;
+
+	if (status != EXIT_DONE || call->json)
+		return status ?: print_json_array(hooks);
+	json_array_foreach (hooks, i, hook) {
+		json_array_foreach (json_object_get(hook, "ways"), k, way) {
+			_cleanup_json_ json_t *row = json_copy(hook);
+
+			json_object_update(row, way);
+			print_row_of(row, &rows);
+		}
+	}
+	return rows_end(&rows);
 }
 
 static const struct option_spec uplink_options[] = {
@@ -217,7 +229,7 @@ const struct command uplink_list_command = {
 	OPTIONS(host_options),
 	.help = "uplinks, and how much traffic bypasses the bridge, or why none does",
 	.operation = "uplink-list",
-	.print = print_uplinks,
+	.run = run_uplink_list,
 };
 
 const struct command uplink_stats_command = {

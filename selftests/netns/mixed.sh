@@ -83,6 +83,9 @@ too_old() {
         refuses 4 "host a: runs an older version" ctl_on b vport set vm1 --tag app=other
 }
 [[ ${DFW_FORMER:-} ]] || it "...and names it where it lacks an operation" too_old
+# It would ignore the filter, and end all flows.
+refuses_names() { refuses 4 "host a" ctl_on b flow kill --service "tcp 9" && talks wire; }
+[[ ${DFW_FORMER:-} ]] || it "...or a filter" refuses_names
 must "the VM moves from the earlier build to this one" moves a b 7001 7002
 applies() { policy 7002 && decides 7002 7001; }
 must "a policy from the earlier build becomes active on this one" applies

@@ -44,6 +44,11 @@ it "drops has names" everywhere '^b .* vm1:[0-9]+ +vm2:ssh +default' drops --fro
 it "trace follows a packet over two other hosts" everywhere '^vm2@b, to the VM' \
     trace --from vm3 --to vm2 shop
 it "rules reads its rules" everywhere '^in +0 +app/open +allow +[1-9]' rules vm2
+uplinks() {
+    ctl_on b uplink add up0 >/dev/null && says a '^b +up0 +attached' uplink list &&
+        says a '"host":"b"' -j uplink stats up0 && refuses 2 "no uplink" ctl_on a uplink stats up1
+}
+it "uplink list and stats show the uplinks of other hosts" uplinks
 
 # selects "VPORT:DPORT ..." OPTION...: the TCP flows that host c lists
 selects() {

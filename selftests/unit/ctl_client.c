@@ -144,10 +144,11 @@ static void test_absent(void)
 	check(client_request(instance, "status", NULL, &reply) == -ECONNREFUSED,
 	      "an unlocked lock file means no dfwd, even if its pid is in use");
 	lock = lock_take(0);
-	check(dfwd_running(instance) == 0, "a lock without a pid: dfwd is only just starting");
+	check(daemon_running(instance, DFWD) == 0,
+	      "a lock without a pid: dfwd is only just starting");
 	close(lock);
 	lock = lock_take(0x3fffffff);
-	check(dfwd_running(instance) == 0,
+	check(daemon_running(instance, DFWD) == 0,
 	      "an unused pid: dfwd is gone, and the lock is not touched");
 	close(lock);
 	check(now_ms() - begin < CLIENT_CONNECT_MS, "absence is seen at once");
