@@ -26,7 +26,8 @@
  *     of an answer in later segments is not parsed.
  *   - An address expires ten minutes (`other-replied`) after its time to live, or after the last
  *     sweep that found a live flow to it.
- *   - A packet is decided by the first rule that accepts its address or one of its names.
+ *   - A packet is decided by the first rule that accepts its address or one of its names. Only a
+ *     rule with names accepts a name.
  */
 
 #define DNS_HEADER_BYTES  12
@@ -549,18 +550,70 @@ DFW_STEP bool dns_name(struct packet *p, __u32 ruleset, __u32 i)
 	return true;
 }
 
-/* Classifies the packet by each name of its remote address. Returns the lowest slot among those
- * results and `slot`, the result for the address itself. */
+/* Beyond the tiers, a step is a rule with `not` that excludes the address. */
+#define NAMES_STEPS 128
+
+/* Looks at the first rule from `first` on that has the address or a name in its row. Returns its
+ * slot if it decides; -1 after an error; else -2 minus the slot to go on with. */
+DFW_STEP int names_step(struct packet *p, __u32 ruleset, __u32 own, __u32 first)
+{
+	const struct dfw_ruleset *header = bpf_map_lookup_elem(&rulesets, &ruleset);
+	const struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
+	const struct dfw_rule_info *info;
+	__u32 slot, by_address;
+
+	if (!p || !header || !query)
+		return -1;
+	slot = header->nr_rules;
+	for (__u32 i = 0; i < DNS_NAMES; i++) {
+		if (!dns_name(p, ruleset, i))
+			continue;
+		if (find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset))
+			slot = first_match(ruleset, first, slot);
+		p->key.remote = p->named;
+	}
+	by_address = find_classes(p, ruleset, own) == STEP_GO_ON && collect_rows(ruleset)
+			     ? first_match(ruleset, first, header->nr_rules)
+			     : header->nr_rules;
+	slot = by_address < slot ? by_address : slot;
+	info = rule_info(ruleset, slot);
+	if (!info)
+		return -1;
+	if (slot != by_address && !(info->flags & DFW_RULE_NAMES))
+		return -3 - slot;
+	return rule_passes(info, query) ? -2 - info->next_tier : slot;
+}
+
+/* Takes the address and its names through the rules together. Too many steps drop the packet. */
+DFW_STEP int names_walk(struct packet *p, __u32 ruleset, __u32 own)
+{
+	int result = -2;
+
+	for (int step = 0; step < NAMES_STEPS && result < -1; step++)
+		result = names_step(p, ruleset, own, -2 - result);
+	return result < 0 ? -1 : result;
+}
+
+/* Returns the slot that decides the packet by its remote address and that address's names. `slot`
+ * is the result for the address alone. The lowest of the separate results holds, unless `pass`
+ * skips rules, or a name is in the row of a rule only because it is not among the rule's `not`. */
 static __always_inline int classify_names(struct packet *p, __u32 ruleset, __u32 own, int slot)
 {
 	for (__u32 i = 0; i < DNS_NAMES; i++) {
+		const struct dfw_ruleset *header;
+		const struct dfw_rule_info *info;
 		int named;
 
 		if (!dns_name(p, ruleset, i))
 			continue;
 		named = classify(p, ruleset, own);
 		p->key.remote = p->named;
-		if (named >= 0 && named < slot)
+		header = bpf_map_lookup_elem(&rulesets, &ruleset);
+		info = rule_info(ruleset, named);
+		if (!header || !info || header->nr_passes ||
+		    (named < slot && !(info->flags & DFW_RULE_NAMES)))
+			return names_walk(p, ruleset, own);
+		if (named < slot)
 			slot = named;
 	}
 	return slot;

@@ -79,9 +79,10 @@ struct dfw_ruleset {
 	__u32 base[DFW_DIMENSIONS];
 	__u32 nr_classes[DFW_DIMENSIONS]; /* a class beyond it has an empty row */
 	__u32 nr_tiers;
-	__u32 serial;  /* unique among all rule sets ever made; 0: cache no decisions */
-	__u8 hash[16]; /* the rules' hash: equal rule sets are shared; also for drift checks */
-	__u64 reserved[2];
+	__u32 serial;	 /* unique among all rule sets ever made; 0: cache no decisions */
+	__u8 hash[16];	 /* the rules' hash: equal rule sets are shared; also for drift checks */
+	__u32 nr_passes; /* rules with the action `pass` */
+	__u32 reserved[3];
 };
 DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
 

@@ -519,6 +519,7 @@ static int build_infos(struct builder *builder, const struct policy *policy)
 		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
 		info->tier = (uint8_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint32_t)next : 0;
+		builder->out->header.nr_passes += rule->action == DFW_ACTION_PASS;
 		info->max_flows = rule->max_flows;
 		info->new_flows = rule->limit;
 		info->limit_seconds = rule->limit_seconds;

@@ -665,6 +665,25 @@ static void test_names_in_rules(void)
 		CHECK(!reaches(false));
 		CHECK(reaches(true));
 	}
+	TEST("a name does not bring its address past a `not`")
+	{
+		begin_names("ask: allow out service dns\n"
+			    "far: allow out to not 192.0.2.0/24 service http, https\n"
+			    "get: allow out to fqdn \"*.example.org\" service http\n");
+		resolve("www.example.org", "www.example.org", 5);
+		CHECK(!reaches(false) && reaches(true));
+		CHECK(connects(&vm, 2000, &server, 80, false));
+	}
+	TEST("an address with a name leaves its tier by `pass`")
+	{
+		begin_names("tier t {\n ask: allow out service dns\n"
+			    " on: pass out to 192.0.2.0/24\n"
+			    " get: allow out to fqdn \"*.example.org\"\n}\n"
+			    "tier u {\n web: allow out to fqdn www.example.org service http\n}\n");
+		resolve("www.example.org", "www.example.org", 5);
+		CHECK(!reaches(false) && reaches(true));
+		CHECK(connects(&vm, 2000, &server, 80, false));
+	}
 	TEST("a group of names holds no prefix, and no prefix holds a name")
 	{
 		begin_names("group repo { fqdn \"*.example.org\" }\ntier t {\n ask: allow out to "
