@@ -70,16 +70,6 @@ DFW_STEP int staged_policy_compare(struct packet *p, const struct dfw_vport_conf
 	return 0;
 }
 
-/* Returns the slot of the staged rule that decides the packet. Host names match only if the active
- * policy uses them, too. */
-static __always_inline int classify_staged(struct packet *p, const struct dfw_vport_config *config,
-					   __u32 ruleset, __u32 own)
-{
-	int slot = classify(p, ruleset, own);
-
-	return config->flags & DFW_VPORT_NAMES ? classify_names(p, ruleset, own, slot) : slot;
-}
-
 /* Like classify_named, for a packet that may begin a flow. Also asks a staged policy. */
 static __always_inline int classify_new(struct packet *p, const struct dfw_vport_config *config,
 					__u32 own)
@@ -97,9 +87,12 @@ static __always_inline int classify_new(struct packet *p, const struct dfw_vport
 	staged = bpf_map_lookup_elem(&staged_rulesets, &slot_of_vport);
 	if (staged) {
 		__u32 ruleset = staged->ruleset[direction];
+		int then = classify(p, ruleset, own);
 
-		staged_policy_compare(p, config, slot, ruleset,
-				      classify_staged(p, config, ruleset, own));
+		/* The VM knows only those names that an active policy has learned. */
+		if (staged->flags & DFW_VPORT_NAMES)
+			then = classify_names(p, ruleset, own, then);
+		staged_policy_compare(p, config, slot, ruleset, then);
 	}
 	return slot;
 }

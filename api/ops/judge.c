@@ -12,6 +12,7 @@
 #include "api/pins/view.h"
 #include "history.h"
 #include "instance.h"
+#include "naming.h"
 #include "parts.h"
 #include "policy/analyse/diff.h"
 #include "policy/analyse/lint.h"
@@ -116,6 +117,7 @@ const struct operation operation_inventory = {.name = "inventory", .runner = IN_
 static int merge_endings(const struct dfw_context *context, const json_t *arguments,
 			 json_t *answers, json_t **result)
 {
+	_cleanup_naming_ struct naming naming = {.instance = context->instance};
 	json_t *entry, *flow;
 	size_t i, k;
 
@@ -124,6 +126,7 @@ static int merge_endings(const struct dfw_context *context, const json_t *argume
 				    flow) {
 			if (json_text(entry, "host"))
 				json_object_set(flow, "host", json_object_get(entry, "host"));
+			naming_add(&naming, flow);
 		}
 	return merge_sums(context, arguments, answers, result)
 		       ?: json_sort_by(json_object_get(*result, "flows"), "vport");
@@ -174,6 +177,18 @@ static int add_ending_flows(const struct dfw_context *context, const json_t *bun
 		json_string(_text);                           \
 	})
 
+/* Implements diff_words.address. */
+static const char *word_of_address(void *naming, const char *address)
+{
+	return naming_address(naming, address);
+}
+
+/* Implements diff_words.port. */
+static const char *word_of_port(void *naming, const char *protocol, uint32_t port)
+{
+	return naming_port(naming, protocol, port);
+}
+
 /* Returns {"rule", "action"}. */
 static json_t *decider_json(const struct dfw_rule_info *rule)
 {
@@ -213,14 +228,14 @@ static json_t *changed_profiles(const struct inventory *inventory, const struct 
 }
 
 /* Sets *result to the packets that the two policies decide differently. */
-static int compare_sides(const struct inventory *inventory, const struct side sides[2],
-			 json_t **result)
+static int compare_sides(const char *instance, const struct inventory *inventory,
+			 const struct side sides[2], json_t **result)
 {
-	const struct diff_words words = {.max = MAX_ITEMS};
+	_cleanup_naming_ struct naming naming = {.instance = instance};
+	const struct diff_words words = {MAX_ITEMS, &naming, word_of_address, word_of_port};
 	_cleanup_json_ json_t *changes = json_array();
 	struct policy_diff *diff = NULL;
-	int r = policy_diff(sides[0].compiled, sides[1].compiled, inventory->vports, &diff)
-			?: policy_diff_name(diff, sides[0].policy, sides[1].policy);
+	int r = policy_diff(sides[0].compiled, sides[1].compiled, inventory->vports, &diff);
 
 	for (size_t i = 0; r == 0 && i < diff->changes.nr; i++)
 		r = json_array_append_new(changes,
@@ -249,7 +264,7 @@ static int run_diff(const struct dfw_context *context, const json_t *arguments, 
 		r = read_side(context, &inventory, json_object_get(arguments, "after"),
 			      sides[0].policy, &sides[1]);
 	if (r == 0)
-		r = compare_sides(&inventory, sides, &found);
+		r = compare_sides(context->instance, &inventory, sides, &found);
 	if (r == 0 && names_active(before))
 		r = add_ending_flows(context, sides[1].bundle, found);
 	side_free(&sides[0]);
@@ -366,31 +381,34 @@ const struct operation operation_policy_lint = {
 /* ---- stage-report ---------------------------------------------------------------------------- */
 
 /* Adds names to a row, and an "order" by which most packets come first. */
-static void finish_row(json_t *row)
+static void finish_row(struct naming *naming, json_t *row)
 {
 	const char *peer = json_text_or(row, "peer", ""),
 		   *protocol = json_text_or(row, "proto", "");
 
 	json_object_update_new(
-		row, json_pack("{s:s*, s:s*, s:o}", "peer_name", NULL, "service", NULL, "order",
-			       json_sprintf("%016llx %016llx %s %s %s %s %5lld",
-					    ~(unsigned long long)json_number(row, "packets"),
-					    ~(unsigned long long)json_number(row, "flows"),
-					    json_text_or(row, "vport", ""),
-					    json_text_or(row, "direction", ""), peer, protocol,
-					    (long long)json_number(row, "dport"))));
+		row,
+		json_pack("{s:s*, s:s*, s:o}", "peer_name", naming_address(naming, peer), "service",
+			  naming_port(naming, protocol, json_number(row, "dport")), "order",
+			  json_sprintf("%016llx %016llx %s %s %s %s %5lld",
+				       ~(unsigned long long)json_number(row, "packets"),
+				       ~(unsigned long long)json_number(row, "flows"),
+				       json_text_or(row, "vport", ""),
+				       json_text_or(row, "direction", ""), peer, protocol,
+				       (long long)json_number(row, "dport"))));
 }
 
 /* Joins the hosts' reports. A vport is on one host, so no row comes twice. */
 static int merge_reports(const struct dfw_context *context, const json_t *arguments,
 			 json_t *answers, json_t **result)
 {
+	_cleanup_naming_ struct naming naming = {.instance = context->instance};
 	int r = merge_endings(context, arguments, answers, result);
 	json_t *rows = json_object_get(*result, "differences"), *row;
 	size_t i;
 
 	json_array_foreach (rows, i, row)
-		finish_row(row);
+		finish_row(&naming, row);
 	r = r ?: json_sort_by(rows, "order");
 	json_array_foreach (rows, i, row)
 		json_object_del(row, "order");

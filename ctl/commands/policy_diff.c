@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "addr.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
+#include "ctl/cli/columns.h"
 #include "ctl/cli/value.h"
 #include "json.h"
 #include "options.h"
@@ -33,16 +33,6 @@ static enum exit_status policy_argument(const char *name, bool file, json_t **ar
 
 /* ---- Flows that would end -------------------------------------------------------------------- */
 
-static void ending_cell(struct table *table, const json_t *flow, const char *end, const char *port)
-{
-	char text[ENDPOINT_TEXT_LEN];
-	struct dfw_addr address = {};
-
-	addr_parse(json_text_or(flow, end, ""), &address);
-	table_cell(table, COLOR_NONE, "%s",
-		   endpoint_text(&address, (uint16_t)json_number(flow, port), text));
-}
-
 static enum exit_status print_endings(const struct invocation *call, const json_t *result)
 {
 	static const struct column columns[] = {
@@ -69,8 +59,8 @@ static enum exit_status print_endings(const struct invocation *call, const json_
 		table_cell(table, COLOR_BOLD, "%s%s%s", json_text_or(flow, "vport", "?"),
 			   json_text(flow, "host") ? "@" : "", json_text_or(flow, "host", ""));
 		table_cell(table, COLOR_NONE, "%s", json_text_or(flow, "proto", "?"));
-		ending_cell(table, flow, "src", "sport");
-		ending_cell(table, flow, "dst", "dport");
+		cell_end(table, flow, "src");
+		cell_end(table, flow, "dst");
 		table_cell(table, COLOR_NONE, "%s", json_text_or(flow, "rule", "?"));
 		if (json_is_true(json_object_get(after, "killed")))
 			table_cell(table, COLOR_RED, "on-change kill");

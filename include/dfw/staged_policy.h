@@ -17,8 +17,10 @@
  * DFW_VPORT_STAGED_POLICY. */
 struct dfw_staged_policy {
 	__u32 ruleset[DFW_DIRECTIONS];
+	__u32 flags; /* enum dfw_vport_flag, as an apply would set them */
+	__u32 reserved;
 };
-DFW_ASSERT_SIZE(struct dfw_staged_policy, 8);
+DFW_ASSERT_SIZE(struct dfw_staged_policy, 16);
 
 /*
  * The key of `disagreements`. The map has three kinds of rows:

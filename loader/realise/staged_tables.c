@@ -58,16 +58,37 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-static int set_staged_policy(const struct object *object, struct vport *vport,
-			     const struct compiled_vport *compiled, const uint32_t *rulesets)
+/* Makes the config that an apply of the policy would give the vport. */
+static int future_config(const struct beside *beside, const struct vport *vport,
+			 struct dfw_vport_config *config)
 {
-	struct dfw_staged_policy staged;
+	struct installed_vport future = {.config = vport->config};
 	int r;
 
-	if (!compiled)
+	future.config.flags &= ~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES);
+	future.config.hits_count = 0;
+	future.config.profile = beside->of_slot[vport->slot]->profile;
+	r = stage_fill_rules(beside->compiled, beside->rulesets, beside->of_slot[vport->slot],
+			     &future);
+	free(future.rules);
+	*config = future.config;
+	return r;
+}
+
+static int set_staged_policy(const struct object *object, struct vport *vport,
+			     const struct beside *beside)
+{
+	struct dfw_staged_policy staged = {};
+	struct dfw_vport_config config;
+	int r;
+
+	if (!beside->of_slot[vport->slot])
 		return switches_set(object, vport, 0, DFW_VPORT_STAGED_POLICY);
-	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
-		staged.ruleset[direction] = rulesets[compiled->ruleset[direction]];
+	r = future_config(beside, vport, &config);
+	if (r < 0)
+		return r;
+	memcpy(staged.ruleset, config.ruleset, sizeof(staged.ruleset));
+	staged.flags = config.flags;
 	r = map_put(object->staged_rulesets, &vport->slot, &staged);
 	return r < 0 ? r : switches_set(object, vport, DFW_VPORT_STAGED_POLICY, 0);
 }
@@ -126,9 +147,7 @@ int staged_tables_put(struct realised *realised, const struct beside *beside)
 				    &(struct dfw_difference_key){.slot = i},
 				    &(struct dfw_difference){}, BPF_NOEXIST);
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++)
-		r = set_staged_policy(realised->object, realised->vports->list[i],
-				      beside->of_slot[realised->vports->list[i]->slot],
-				      beside->rulesets);
+		r = set_staged_policy(realised->object, realised->vports->list[i], beside);
 	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
 }
 
@@ -204,24 +223,6 @@ static int judge_flow(const struct view_flow *flow, void *data)
 	return 0;
 }
 
-/* Gives the program the config that an apply would give the vport. */
-static int put_future_config(const struct judging *judging, const struct beside *beside)
-{
-	const struct compiled_vport *compiled = beside->of_slot[judging->vport->slot];
-	struct installed_vport future = {.config = judging->vport->config};
-	const uint32_t zero = 0;
-	int r;
-
-	future.config.flags &= ~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES);
-	future.config.hits_count = 0;
-	future.config.profile = compiled->profile;
-	r = stage_fill_rules(beside->compiled, beside->rulesets, compiled, &future);
-	free(future.rules);
-	return r < 0 ? r
-		     : map_put(bpf_map__fd(judging->judge->maps.living), &zero,
-			       &(struct dfw_judge_request){.config = future.config});
-}
-
 int beside_judge(const struct realised *realised, const struct beside *beside,
 		 void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
 			      union dfw_judge_verdict verdict),
@@ -229,6 +230,7 @@ int beside_judge(const struct realised *realised, const struct beside *beside,
 {
 	_cleanup_judge_ struct dfw_judge *judge = dfw_judge__open();
 	struct judging judging = {.judge = judge, .each = each, .data = data};
+	struct dfw_judge_request request = {};
 	int r = judge ? load_judge(realised->object, judge) : -errno;
 
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++) {
@@ -237,7 +239,9 @@ int beside_judge(const struct realised *realised, const struct beside *beside,
 		if (!beside->of_slot[judging.vport->slot] ||
 		    judging.vport->config.flags & DFW_VPORT_HELD)
 			continue;
-		r = put_future_config(&judging, beside);
+		r = future_config(beside, judging.vport, &request.config);
+		if (r == 0)
+			r = map_put(bpf_map__fd(judge->maps.living), &(uint32_t){0}, &request);
 		if (r == 0)
 			r = view_flows(realised->instance->name, judging.vport->spec->name, NULL,
 				       judge_flow, &judging);

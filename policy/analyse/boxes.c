@@ -18,7 +18,7 @@ struct box_source {
 
 /* Identifies a row by its references in both rule sets. Equal rows of a set share a reference. */
 struct row_key {
-	struct dfw_row_ref refs[2];
+	struct dfw_row_ref refs[2][1 + REGION_NAMES]; /* a rule accepts the row if one has it */
 };
 
 static const struct dfw_row_ref every_rule = {.chunks = ~0ULL, .chunk = UINT32_MAX};
@@ -37,14 +37,13 @@ static struct dfw_row_ref row_ref(const struct compiled_ruleset *ruleset,
 	return ruleset->refs[base + class];
 }
 
-/* Expands the row into `bits`, including the bit of the default rule. */
+/* Adds the row to `bits`, including the bit of the default rule. */
 static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
 		     uint64_t *bits)
 {
 	uint32_t nr = ruleset->header.nr_rules;
 	const struct dfw_row_chunk *chunk;
 
-	memset(bits, 0, (nr / 64 + 1) * sizeof(*bits));
 	if (ref->chunk == every_rule.chunk) {
 		memset(bits, 0xff, nr / 64 * sizeof(*bits));
 		bits[nr / 64] |= (1ULL << nr % 64) - 1;
@@ -54,10 +53,22 @@ static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_ro
 			size_t word = (size_t)__builtin_ctzll(left) * DFW_CHUNK_WORDS;
 
 			for (size_t i = 0; i < DFW_CHUNK_WORDS && word + i <= nr / 64; i++)
-				bits[word + i] = chunk->words[i];
+				bits[word + i] |= chunk->words[i];
 		}
 	}
 	bits[nr / 64] |= 1ULL << nr % 64;
+}
+
+/* Reads the row of a class and those of its names. Only a rule with names accepts a name. */
+static void read_rows(const struct boxes *boxes, size_t which, const struct dfw_row_ref *refs,
+		      uint64_t *bits)
+{
+	for (size_t k = 1; k <= REGION_NAMES && boxes->names[which]; k++)
+		read_row(boxes->rulesets[which], &refs[k], bits);
+	for (size_t word = 0;
+	     boxes->names[which] && word <= boxes->rulesets[which]->header.nr_rules / 64; word++)
+		bits[word] &= boxes->names[which][word];
+	read_row(boxes->rulesets[which], &refs[0], bits);
 }
 
 struct row_keys {
@@ -86,10 +97,16 @@ static int find_rows(struct boxes *boxes, const struct box_source *source, struc
 		key = arena_alloc(arena, sizeof(*key));
 		if (!key)
 			return -ENOMEM;
-		for (size_t i = 0; i < 2; i++)
-			if (boxes->rulesets[i])
-				key->refs[i] = row_ref(boxes->rulesets[i], source->dimension,
-						       source->classes->items[class].classes[i]);
+		for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
+			const struct joint_class *joint = &source->classes->items[class];
+
+			key->refs[i][0] =
+				row_ref(boxes->rulesets[i], source->dimension, joint->classes[i]);
+			for (size_t k = 0;
+			     k < REGION_NAMES && joint->names[i][k] && boxes->names[i]; k++)
+				key->refs[i][1 + k] = row_ref(boxes->rulesets[i], source->dimension,
+							      joint->names[i][k]);
+		}
 		found = table_add(arena, &known, key, sizeof(*key), (void *)(keys->nr + 1));
 		if (!found)
 			return -ENOMEM;
@@ -134,11 +151,9 @@ static int read_columns(const struct boxes *boxes, const struct row_keys *keys, 
 	for (size_t first = 0; first < keys->nr; first += 64) {
 		memset(block, 0, 64 * words * sizeof(*block));
 		for (size_t row = 0; row < 64 && first + row < keys->nr; row++)
-			for (size_t i = 0; i < 2; i++)
-				if (boxes->rulesets[i])
-					read_row(boxes->rulesets[i],
-						 &keys->items[first + row].refs[i],
-						 &block[row * words + boxes->first[i] / 64]);
+			for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++)
+				read_rows(boxes, i, keys->items[first + row].refs[i],
+					  &block[row * words + boxes->first[i] / 64]);
 		for (size_t word = 0; word < words; word++) {
 			uint64_t square[64], any = 0;
 
@@ -317,8 +332,20 @@ static int build_remote(struct boxes *boxes)
 
 	if (!wanted)
 		return -ENOMEM;
+	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++)
+		for (uint32_t k = 0, nr = boxes->rulesets[i]->header.nr_rules; k < nr; k++) {
+			if (!(boxes->rulesets[i]->rules[k].flags & DFW_RULE_NAMES))
+				continue;
+			if (!boxes->names[i])
+				boxes->names[i] = arena_alloc(&boxes->arena,
+							      (nr / 64 + 1) * sizeof(uint64_t));
+			if (!boxes->names[i])
+				return -ENOMEM;
+			boxes->names[i][k / 64] |= 1ULL << k % 64;
+		}
 	for (size_t i = 0; i < classes->nr; i++)
-		wanted[i] = classes->items[i].size != 0;
+		wanted[i] = i < boxes->regions->first_named ? classes->items[i].size != 0
+							    : boxes->names[0] || boxes->names[1];
 	return build_box_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
 				   &boxes->remote);
 }

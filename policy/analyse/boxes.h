@@ -63,7 +63,8 @@ struct box_dimension {
 struct boxes {
 	const struct regions *regions;
 	const struct compiled_ruleset *rulesets[2]; /* [1] may be NULL */
-	uint32_t first[2]; /* number of the first rule of each set; the default is its last */
+	uint64_t *names[2]; /* a bit for each rule with names of hosts; NULL: there is none */
+	uint32_t first[2];  /* number of the first rule of each set; the default is its last */
 	uint32_t end[2];
 	uint32_t nr_rules; /* with gaps between the sets */
 	struct box_dimension services[BOX_PROTOCOLS];

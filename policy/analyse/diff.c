@@ -40,6 +40,7 @@ struct differ {
 	} pairs;
 	struct hash_table change_by_text;
 	size_t work;
+	size_t named_left; /* so many names at addresses may still be listed */
 };
 
 /* ---- Sets in words --------------------------------------------------------------------------- */
@@ -50,27 +51,61 @@ static int list_regions(struct differ *differ, const struct region *regions, siz
 			struct diff_prefixes *prefixes, bool *whole)
 {
 	_cleanup_free_ bool *in = calloc(nr + 1, sizeof(*in));
+	size_t families = 0; /* names come last, and count as a part of `any` */
 
 	if (!in)
 		return -ENOMEM;
 	*whole = true;
 	for (size_t i = 0; i < nr; i++) {
 		const struct region *region = &regions[i];
-		bool around = region->around != REGION_NONE && in[region->around];
+		bool around = region->fqdn ? families == 2
+					   : region->around != REGION_NONE && in[region->around];
 		uint32_t row = dimension->row_of[region->class];
 		struct diff_prefix *prefix;
 
 		/* A region that no packet can be in is not listed. */
 		in[i] = region->size && row != REGION_NONE ? rows[row] : around;
 		*whole &= in[i] || !region->size;
+		families += in[i] && region->around == REGION_NONE &&
+			    region->bits <= DFW_V4_PREFIX_BITS && !region->fqdn;
 		if (in[i] == around)
 			continue;
 		prefix = list_push(&differ->out->arena, prefixes);
 		if (!prefix)
 			return -ENOMEM;
-		*prefix = (struct diff_prefix){
-			.address = region->address, .bits = region->bits, .out = !in[i]};
+		*prefix = (struct diff_prefix){.address = region->address,
+					       .bits = region->bits,
+					       .out = !in[i],
+					       .fqdn = region->fqdn};
 	}
+	return 0;
+}
+
+/* Lists the names of a class at the addresses of another. */
+static int list_named(struct differ *differ, const struct joint_class *named,
+		      struct diff_prefixes *prefixes)
+{
+	const struct region *regions = differ->regions.addresses.items;
+	const struct region *end = regions + differ->regions.addresses.nr;
+
+	for (const struct region *name = regions; name < end; name++)
+		for (const struct region *at = regions;
+		     name->class == named->name_alone && !at->fqdn; at++) {
+			struct diff_prefix *prefix;
+
+			if (at->class != named->address_alone || !at->size)
+				continue;
+			if (differ->named_left == 0) {
+				differ->out->cut = true;
+				return 0;
+			}
+			differ->named_left--;
+			prefix = list_push(&differ->out->arena, prefixes);
+			if (!prefix)
+				return -ENOMEM;
+			*prefix = (struct diff_prefix){at->address, at->bits, false, name->fqdn,
+						       true};
+		}
 	return 0;
 }
 
@@ -78,7 +113,9 @@ static int list_prefixes(struct differ *differ, const struct box_dimension *dime
 			 const struct row_set *set, struct diff_prefixes *prefixes)
 {
 	_cleanup_free_ bool *rows = calloc(dimension->nr_rows + 1, sizeof(*rows));
-	bool whole;
+	const struct joint_classes *classes = &differ->regions.address_classes;
+	bool whole, any;
+	int r;
 
 	prefixes->all = row_set_all(set);
 	if (prefixes->all)
@@ -86,8 +123,19 @@ static int list_prefixes(struct differ *differ, const struct box_dimension *dime
 	if (!rows)
 		return -ENOMEM;
 	row_set_spread(set, dimension->nr_rows, rows);
-	return list_regions(differ, differ->regions.addresses.items, differ->regions.addresses.nr,
-			    dimension, rows, prefixes, &whole);
+	r = list_regions(differ, differ->regions.addresses.items, differ->regions.addresses.nr,
+			 dimension, rows, prefixes, &whole);
+	any = prefixes->nr && !prefixes->items[0].bits;
+	/* A name at an address is listed if neither the name nor the address is. */
+	for (size_t i = differ->regions.first_named; i < classes->nr && r == 0; i++) {
+		const struct joint_class *named = &classes->items[i];
+
+		if (named->address_alone != REGION_NONE && dimension->row_of[i] != REGION_NONE &&
+		    rows[dimension->row_of[i]] && !rows[dimension->row_of[named->address_alone]] &&
+		    (any || !rows[dimension->row_of[named->name_alone]]))
+			r = list_named(differ, named, prefixes);
+	}
+	return r;
 }
 
 /* Adds the values of a protocol, from `low` to `high`, whose rows are in the set. */
@@ -404,9 +452,12 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 		.vports = vports,
 		.out = calloc(1, sizeof(*differ.out)),
 		.work = MAX_WORK,
+		.named_left = 10000,
 	};
 	int r = differ.out ? regions_init(&differ.regions, before, after, vports) : -ENOMEM;
 
+	if (r == 0)
+		differ.out->cut = differ.regions.cut;
 	if (r == 0)
 		r = find_own(&differ);
 	if (r == 0)

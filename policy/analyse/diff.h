@@ -5,7 +5,8 @@
 /*
  * Finds the packets that two policies decide differently. The result is exact: a packet is in one
  * of the changes if and only if its verdict (allow, drop, reject) changes. Logging, limits and
- * counters are not part of the verdict.
+ * counters are not part of the verdict. A set of addresses holds for packets without a name; a
+ * rule for a name may decide such an address, too.
  */
 
 #include "arena.h"
@@ -16,7 +17,8 @@ struct diff_prefix {
 	struct dfw_addr address;
 	uint32_t bits;	  /* the prefix length, out of 128 */
 	bool out;	  /* its addresses are excluded */
-	const char *fqdn; /* the host name from policy_diff_name(); NULL: a plain address */
+	const char *fqdn; /* the addresses of this host name; NULL: plain addresses */
+	bool at;	  /* only those of the name that are in the prefix */
 };
 
 struct diff_prefixes {
@@ -73,10 +75,6 @@ struct policy_diff {
 int policy_diff(const struct compiled *before, const struct compiled *after,
 		const struct policy_vport *vports, struct policy_diff **diff);
 void policy_diff_free(struct policy_diff *diff);
-/* Sets `fqdn` of the addresses that stand for host names in either policy. The policies must
- * outlive the changes. Returns 0 or -ENOMEM. */
-int policy_diff_name(struct policy_diff *diff, const struct policy *before,
-		     const struct policy *after);
 
 /* Shortens a text for people. */
 struct diff_words {

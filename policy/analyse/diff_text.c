@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +8,6 @@
 #include "policy/language/model.h"
 #include "regions.h"
 #include "util.h"
-#include "hash_table.h"
 #include "policy/language/words.h"
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
@@ -17,8 +15,9 @@
 /* All of IPv6 or of IPv4. */
 static bool is_family(const struct diff_prefix *prefix)
 {
-	return !prefix->out && (prefix->bits == 0 || (prefix->bits == DFW_V4_PREFIX_BITS &&
-						      addr_is_v4(&prefix->address)));
+	return !prefix->out && !prefix->fqdn &&
+	       (prefix->bits == 0 ||
+		(prefix->bits == DFW_V4_PREFIX_BITS && addr_is_v4(&prefix->address)));
 }
 
 void diff_prefixes_write(const struct diff_prefixes *prefixes, const struct diff_words *words,
@@ -45,75 +44,16 @@ void diff_prefixes_write(const struct diff_prefixes *prefixes, const struct diff
 		}
 		fprintf(out, "%s%s", written++ ? ", " : "", prefix->out ? "not " : "");
 		prefix_format(&prefix->address, prefix->bits, text);
-		name = words && words->data ? words->address(words->data, text) : NULL;
+		name = words ? words->address(words->data, text) : NULL;
 		if (prefix->fqdn)
-			fprintf(out, "fqdn %s", prefix->fqdn);
-		else if (name)
+			fprintf(out, "fqdn %s%s", prefix->fqdn, prefix->at ? " at " : "");
+		if (prefix->fqdn && !prefix->at)
+			continue;
+		if (name)
 			fprintf(out, "%s (%s)", name, text);
 		else
 			fputs(text, out);
 	}
-}
-
-/* ---- Names of hosts -------------------------------------------------------------------------- */
-
-struct names {
-	struct arena arena;
-	struct hash_table by_address;
-};
-
-static int names_add_list(struct names *names, const struct operand_list *list)
-{
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-
-		if (operand->kind == OPERAND_PREFIX && operand->fqdn &&
-		    !table_add(&names->arena, &names->by_address, &operand->address,
-			       sizeof(operand->address), (void *)operand->fqdn))
-			return -ENOMEM;
-	}
-	return 0;
-}
-
-static int names_add_policy(struct names *names, const struct policy *policy)
-{
-	int r = 0;
-
-	for (size_t i = 0; i < policy->groups.nr && r == 0; i++)
-		r = names_add_list(names, &policy->groups.items[i]->members);
-	for (size_t i = 0; i < policy->nr_rules && r == 0; i++) {
-		r = names_add_list(names, &policy->rules_by_id[i]->from);
-		if (r == 0)
-			r = names_add_list(names, &policy->rules_by_id[i]->to);
-	}
-	return r;
-}
-
-static void names_give(const struct names *names, struct diff_prefixes *prefixes)
-{
-	for (size_t i = 0; i < prefixes->nr; i++) {
-		struct diff_prefix *prefix = &prefixes->items[i];
-
-		if (prefix->bits == DFW_ADDR_BITS)
-			prefix->fqdn = table_find(&names->by_address, &prefix->address,
-						  sizeof(prefix->address));
-	}
-}
-
-int policy_diff_name(struct policy_diff *diff, const struct policy *before,
-		     const struct policy *after)
-{
-	struct names names = {};
-	int r = names_add_policy(&names, before);
-
-	if (r == 0)
-		r = names_add_policy(&names, after);
-	for (size_t i = 0; i < diff->changes.nr && r == 0; i++) {
-		names_give(&names, &diff->changes.items[i]->remote);
-		names_give(&names, &diff->changes.items[i]->local);
-	}
-	arena_free(&names.arena);
-	return r;
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
@@ -216,7 +156,7 @@ void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words
 			write_protocols(range, protocol->low, out);
 		else
 			write_type_range(range, protocol->low, out);
-		name = words && words->data && protocol->source_low && range->low == range->high
+		name = words && protocol->source_low && range->low == range->high
 			       ? words->port(words->data, protocol->name,
 					     range->low - protocol->low)
 			       : NULL;

@@ -482,6 +482,11 @@ static void look_back(struct seeker *seeker, uint32_t rule)
 		    !seeker->records[before]->used ||
 		    (record->used && other->action == info->action))
 			continue;
+		/* Any name may resolve to any address, which is no conflict yet. */
+		if (record->used && (info->flags ^ other->flags) & DFW_RULE_NAMES &&
+		    !accepts_all(&seeker->boxes->remote, before) &&
+		    !accepts_all(&seeker->boxes->remote, rule))
+			continue;
 		if (!may_meet(&seeker->boxes->remote, before, rule) ||
 		    !may_meet(&seeker->boxes->local, before, rule))
 			continue;
@@ -525,7 +530,8 @@ static int ask_rule(struct seeker *seeker, uint32_t rule)
 		arena_free(&seeker->seen_arena);
 	}
 	*answer |= shown;
-	record->unsure |= !*answer && seeker->gave_up;
+	record->unsure |= !*answer && (seeker->gave_up ||
+				       (seeker->linter->regions.cut && seeker->boxes->names[0]));
 	return r;
 }
 

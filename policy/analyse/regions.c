@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,21 +22,21 @@ const struct value_protocol value_protocols[VALUE_PROTOCOLS] = {
 
 /* ---- Joint classes --------------------------------------------------------------------------- */
 
-static int joint_class(struct arena *arena, struct joint_classes *joint, const uint32_t *classes,
-		       uint32_t *id)
+/* Finds or adds the joint class that has the `classes` and `names` of `like`. */
+static int joint_class(struct arena *arena, struct joint_classes *joint,
+		       const struct joint_class *like, uint32_t *id)
 {
-	void *found = table_find(&joint->by_classes, classes, 2 * sizeof(*classes));
+	const size_t bytes = offsetof(struct joint_class, address_alone);
+	void *found = table_find(&joint->by_classes, like, bytes), *key;
 	struct joint_class *new;
-	uint32_t *key;
 
 	if (!found) {
 		new = list_push(arena, joint);
-		key = arena_alloc(arena, 2 * sizeof(*key));
+		key = arena_alloc(arena, bytes);
 		if (!new || !key)
 			return -ENOMEM;
-		memcpy(new->classes, classes, sizeof(new->classes));
-		memcpy(key, classes, 2 * sizeof(*key));
-		found = table_add(arena, &joint->by_classes, key, 2 * sizeof(*key),
+		*new = *like;
+		found = table_add(arena, &joint->by_classes, memcpy(key, like, bytes), bytes,
 				  (void *)joint->nr);
 		if (!found)
 			return -ENOMEM;
@@ -156,7 +157,9 @@ static int add_region(struct regions *regions, const struct compiled_address *pr
 	region->address = prefix->address;
 	region->bits = prefix->prefix_bits;
 	region->around = around;
-	return joint_class(&regions->arena, &regions->address_classes, classes, &region->class);
+	return joint_class(&regions->arena, &regions->address_classes,
+			   &(struct joint_class){.classes = {classes[0], classes[1]}},
+			   &region->class);
 }
 
 /* Subtracts IPv4 from the IPv6 prefix that encloses it: the tables look up IPv4 in a separate
@@ -203,6 +206,8 @@ static int build_region_addresses(struct regions *regions, const struct policy_v
 			while (next[i] < lists[i].nr &&
 			       compare_prefixes(&lists[i].items[next[i]], first) == 0)
 				said[i] = &lists[i].items[next[i]++];
+		if (family_of(&first->address, first->prefix_bits) == 2)
+			break; /* names come last */
 		r = add_region(regions, first, said);
 	}
 	if (r < 0)
@@ -216,6 +221,138 @@ static int build_region_addresses(struct regions *regions, const struct policy_v
 			*size = ~(unsigned __int128)0;
 	}
 	return 0;
+}
+
+/* ---- Names of hosts -------------------------------------------------------------------------- */
+
+#define MAX_NAMED_CLASSES 65536
+
+/* The operands of both policies that are names, each name once. */
+struct host_names {
+	struct arena *arena;
+	struct hash_table by_text; /* in lower case */
+	const struct operand **items;
+	size_t nr;
+	size_t capacity;
+};
+
+/* Returns the length of the name's key, which it writes into `key`. */
+static size_t name_key(const char *name, char key[DFW_NAME_MAX + 3])
+{
+	size_t length = 0;
+
+	for (; name[length]; length++)
+		key[length] = (char)tolower((unsigned char)name[length]);
+	key[length] = '\0';
+	return length;
+}
+
+static int names_add_list(struct host_names *names, const struct operand_list *list)
+{
+	for (const struct operand *operand = list->items; operand < list->items + list->nr;
+	     operand++) {
+		const struct operand **slot;
+		char text[DFW_NAME_MAX + 3], *key;
+		size_t length;
+
+		if (operand->kind != OPERAND_PREFIX || !operand->fqdn)
+			continue;
+		length = name_key(operand->fqdn, text);
+		if (table_find(&names->by_text, text, length))
+			continue;
+		key = arena_copy(names->arena, text, length);
+		slot = list_push(names->arena, names);
+		if (!key || !slot ||
+		    !table_add(names->arena, &names->by_text, key, length, (void *)operand))
+			return -ENOMEM;
+		*slot = operand;
+	}
+	return 0;
+}
+
+static int names_add_policy(struct host_names *names, const struct policy *policy)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < policy->groups.nr && r == 0; i++)
+		r = names_add_list(names, &policy->groups.items[i]->members);
+	for (size_t i = 0; i < policy->nr_rules && r == 0; i++)
+		r = names_add_list(names, &policy->rules_by_id[i]->from)
+			    ?: names_add_list(names, &policy->rules_by_id[i]->to);
+	return r;
+}
+
+/* Finds the classes of a name in one policy: its own, and those of the patterns above it. */
+static void classes_of_name(const struct host_names *names, const struct operand *name,
+			    const struct compiled *compiled, uint32_t classes[REGION_NAMES])
+{
+	char key[DFW_NAME_MAX + 3], *dot = key + 1;
+	size_t nr = 0;
+
+	name_key(name->fqdn, key);
+	dot += key[0] == '*';
+	while (nr < REGION_NAMES) {
+		classes[nr] =
+			name ? address_space_class(&compiled->compiler->addresses, &name->address)
+			     : 0;
+		nr += classes[nr] != 0;
+		dot = strchr(dot, '.');
+		if (!dot)
+			break;
+		dot[-1] = '*';
+		name = table_find(&names->by_text, dot - 1, strlen(dot) + 1);
+		dot++;
+	}
+}
+
+/* Adds a region for the name. A new class of names also gets a class with each class of addresses,
+ * since a rule for the address may come before or after a rule for the name. */
+static int add_name(struct regions *regions, const struct host_names *names,
+		    const struct operand *name)
+{
+	struct joint_classes *all = &regions->address_classes;
+	const size_t nr_before = all->nr;
+	struct joint_class named = {.address_alone = REGION_NONE};
+	struct region *region;
+	uint32_t id;
+	int r;
+
+	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
+		classes_of_name(names, name, regions->compiled[i], named.names[i]);
+	if (!named.names[0][0] && !named.names[1][0])
+		return 0;
+	region = list_push(&regions->arena, &regions->addresses);
+	if (!region)
+		return -ENOMEM;
+	*region = (struct region){name->address, DFW_ADDR_BITS, REGION_NONE, 0, 1, name->fqdn};
+	r = joint_class(&regions->arena, all, &named, &region->class);
+	if (r < 0 || region->class < nr_before)
+		return r;
+	if (all->nr > MAX_NAMED_CLASSES + regions->first_named) {
+		regions->cut = true;
+		return 0;
+	}
+	named.name_alone = region->class;
+	for (uint32_t i = 0; i < regions->first_named && r == 0; i++) {
+		named.address_alone = i;
+		memcpy(named.classes, all->items[i].classes, sizeof(named.classes));
+		if (all->items[i].size)
+			r = joint_class(&regions->arena, all, &named, &id);
+	}
+	return r;
+}
+
+static int build_region_names(struct regions *regions)
+{
+	struct host_names names = {.arena = &regions->arena};
+	int r = 0;
+
+	regions->first_named = regions->address_classes.nr;
+	for (size_t i = 0; i < 2 && regions->compiled[i] && r == 0; i++)
+		r = names_add_policy(&names, regions->compiled[i]->compiler->policy);
+	for (size_t i = 0; i < names.nr && r == 0; i++)
+		r = add_name(regions, &names, names.items[i]);
+	return r;
 }
 
 /* ---- Values ---------------------------------------------------------------------------------- */
@@ -244,7 +381,9 @@ static int build_range(struct regions *regions, uint32_t low, uint32_t high)
 			return -ENOMEM;
 		region->low = region->high = value;
 		memcpy(last, classes, sizeof(last));
-		r = joint_class(&regions->arena, &regions->value_classes, classes, &region->class);
+		r = joint_class(&regions->arena, &regions->value_classes,
+				&(struct joint_class){.classes = {classes[0], classes[1]}},
+				&region->class);
 	}
 	return r;
 }
@@ -270,7 +409,7 @@ int regions_init(struct regions *regions, const struct compiled *first,
 	int r;
 
 	*regions = (struct regions){.compiled = {first, second}};
-	r = build_region_addresses(regions, vports);
+	r = build_region_addresses(regions, vports) ?: build_region_names(regions);
 	return r < 0 ? r : build_region_values(regions);
 }
 
@@ -320,8 +459,12 @@ static int add_own(const struct regions *regions, const struct dfw_addr *address
 
 	if (!part)
 		return -ENOMEM;
-	*part = (struct region){*address, bits, REGION_NONE, items[first].class,
-				bits < DFW_ADDR_BITS ? items[first].size : 1};
+	*part = (struct region){*address,
+				bits,
+				REGION_NONE,
+				items[first].class,
+				bits < DFW_ADDR_BITS ? items[first].size : 1,
+				NULL};
 	for (uint32_t i = first + 1; bits < DFW_ADDR_BITS && i < regions->addresses.nr &&
 				     region_holds(&items[first], &items[i].address, items[i].bits);
 	     i++) {

@@ -16,9 +16,16 @@
 
 #define REGION_NONE UINT32_MAX
 
+#define REGION_NAMES 2 /* the datapath knows an address by the two longest names of a policy */
+
 struct joint_class {
 	uint32_t classes[2];
-	unsigned __int128 size; /* number of addresses; saturates at 2^128 - 1 */
+	/* A remote address that the VM has resolved is also in the classes of its names. 0: none. */
+	uint32_t names[2][REGION_NAMES];
+	/* For such a class, the joint classes of the address and of the name alone. */
+	uint32_t address_alone;
+	uint32_t name_alone;
+	unsigned __int128 size; /* number of addresses; saturates at 2^128 - 1; 0 with names */
 };
 
 struct joint_classes {
@@ -36,6 +43,7 @@ struct region {
 	uint32_t around; /* index of the innermost region around it, REGION_NONE: none */
 	uint32_t class;
 	unsigned __int128 size; /* the number of those addresses */
+	const char *fqdn; /* the region stands for this name, at an address that no policy names */
 };
 
 /* Values of l4_classes from `low` to `high`, both included. */
@@ -59,6 +67,8 @@ struct regions {
 		size_t capacity;
 	} values;
 	struct joint_classes address_classes;
+	size_t first_named; /* the address classes from here on have names */
+	bool cut; /* there are too many pairs of a name and an address to give each a class */
 	struct joint_classes value_classes;
 };
 
