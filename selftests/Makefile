@@ -39,7 +39,7 @@ names = $(basename $(notdir $(wildcard selftests/$(1)/*.c)))
 unit = $(addprefix $(T)/unit/,$(1))
 PLAIN_TESTS := $(call unit,$(filter-out dfwd_remote dfwd_times,$(call names,unit)))
 BPF_TESTS := $(call unit,$(addprefix bpf_,$(call names,bpf)))
-WORLD_TESTS := $(call unit,$(addprefix world_,hosts moves remote times))
+WORLD_TESTS := $(call unit,$(addprefix world_,hosts judge moves remote times))
 UNIT_TESTS := $(PLAIN_TESTS) $(BPF_TESTS) $(WORLD_TESTS)
 tests = $(filter $(call unit,$(1)),$(UNIT_TESTS))
 
@@ -169,9 +169,9 @@ bench-light: all ## the cost of an idle vport and dfwd, now and in the oldest bu
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
 # `make test` runs every unit test but these. None needs a package beyond those of the build.
 ROOT_TESTS := bpf_% ctl_client view_pins
-SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_moves policy_classbench world_moves
+SLOW_TESTS := datapath_soak datapath_table dfwd_hosts dfwd_judge dfwd_moves policy_classbench world_moves
 # `make check` leaves these to selftests/long/simulated_cluster.sh. world_* runs the same sources.
-LONG_TESTS := $(call unit,dfwd_hosts dfwd_moves)
+LONG_TESTS := $(call unit,dfwd_hosts dfwd_judge dfwd_moves)
 QUICK_TESTS := $(filter-out $(ROOT_TESTS) $(SLOW_TESTS),$(notdir $(UNIT_TESTS)))
 QUICK_SETTINGS := DFW_KILL_STEP=61 DFW_QUICK=1
 QUICK_SEEDS := 1..200

@@ -94,6 +94,15 @@ hosts() {
             "$TMP/words" || because "$(cat "$TMP/words")"
 }
 it "names of hosts are shown as the policy writes them" hosts
+named() {
+    printf '%s\n' "default in allow" >"$TMP/one"
+    printf '%s\n' "ssh: allow in from vport vm2 to vport vm1 service ssh" >"$TMP/other"
+    ctl policy diff "$TMP/one" "$TMP/other" >"$TMP/words" &&
+        grep -qF "from vm2 (${VM_IP[2]})" "$TMP/words" &&
+        grep -qF "service any except tcp 22 (ssh)" "$TMP/words" &&
+        says_no "protocol\|of others" cat "$TMP/words" || because "$(cat "$TMP/words")"
+}
+it "VMs and services have their names, and a rule for all services shows its gaps" named
 same() {
     printf '%s\n' "tier test {" \
         "web: allow in from 10.77.0.0/25, 10.77.0.128/25 to vport vm1 service tcp 7000" \
@@ -119,6 +128,17 @@ wide test/open 6" ]] ||
         because "$(jq -c .findings "$TMP/found")"
 }
 it "policy lint finds rules that do nothing, or too much" lint
+shared() {
+    policy "$NOW" "net: allow in to 10.77.0.0/24 service tcp 7000"
+    policy "$THEN" "no: drop in to tag app=web service tcp 7000" \
+        "net: allow in to 10.77.0.0/24 service tcp 7000"
+    ip -n "${VM[1]}" addr add 10.77.0.100/32 dev lo &&
+        ctl vport set vm1 --tag app=web --shared-ip 10.77.0.100 >/dev/null &&
+        ctl policy apply "$NOW" >/dev/null && talk shared "$WIRE" 10.77.0.100 7000 && dry &&
+        jq -e '.flows | any(.dst == "10.77.0.100" and .after.rule == "test/no")' "$TMP/diff" \
+            >/dev/null && talks shared && ctl policy apply "$THEN" >/dev/null && silent shared
+}
+it "the dry run knows that a rule for the VM ends a connection to its shared address" shared
 wrong() {
     echo "tier t { a: allow from nobody }" >"$TMP/wrong.dfw"
     refuses 2 "wrong.dfw:1:24: unknown group" ctl policy apply --dry-run "$TMP/wrong.dfw"

@@ -14,7 +14,8 @@ policy() { # PORT...
 }
 begin() {
     policy 7000 7001 >"$TMP/now.dfw" && policy 7001 7002 >"$TMP/then.dfw" &&
-        sed -i 's/^}/u7003: allow in service udp 7003\n}/' "$TMP/then.dfw" && dfwd_start &&
+        sed -i 's/^}/u7003: allow in service udp 7003\n}/' "$TMP/then.dfw" &&
+        sed -i 's/^}/scan: allow in service udp 20000-29999\n}/' "$TMP/then.dfw" && dfwd_start &&
         vport_add 1 && ctl policy apply "$TMP/now.dfw" >/dev/null &&
         for port in 7000 7001 7002; do listen "${VM[1]}" "$port" || return 1; done
 }
@@ -61,6 +62,17 @@ for i in range(3000): s.sendto(b"", ("'"${VM_IP[1]}"'", 7003))' &&
         until_true 30 report '.differences | any(.after.rule == "test/u7003" and .packets == 3000)'
 }
 it "in a flood each packet is counted" flood
+scan() {
+    in_wire /usr/bin/python3 -c '
+import socket
+s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+for port in range(20000, 20300): s.sendto(b"", ("'"${VM_IP[1]}"'", port))' &&
+        until_true 30 report '[.differences[] | select(.after.rule == "test/scan")] |
+            length == 257 and (map(.packets) | add) == 300 and .[0].peer == null and
+            (.[1:] | all(.peer == "'"$WIRE_IP"'" and .proto == "udp" and .dport >= 20000))' &&
+        ctl stage report | grep -Eq "^vm1 +in +others +others .* 44 +0$"
+}
+it "each peer and service has a row, and one row counts those beyond the limit" scan
 again() {
     dfwd_end KILL && opens "$WIRE" "${VM_IP[1]}" 7000 && dfwd_start &&
         until_true 30 report '.differences | any(.before.rule == "test/p7000" and .packets == 2)'

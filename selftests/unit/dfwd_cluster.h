@@ -92,7 +92,7 @@ static bool is_closed(void)
 	return !opens(VM, FORBIDDEN);
 }
 
-static bool goes_on_at_home(void)
+static inline bool goes_on_at_home(void)
 {
 	on(home);
 	return connection_goes_on();
@@ -166,7 +166,7 @@ static bool finish_move(void)
 	return until(arrives) && until(is_closed);
 }
 
-static bool move(void)
+static inline bool move(void)
 {
 	return until(ready_to_leave) && finish_move();
 }
@@ -246,7 +246,7 @@ static bool say(bool holds)
 	return holds;
 }
 
-static void cluster_begin(void)
+static inline void cluster_begin(void)
 {
 	TEST("three hosts make a cluster")
 	{

@@ -396,7 +396,7 @@ static inline uint32_t device_programs(uint32_t ifindex, bool egress, uint32_t *
 }
 
 /* Runs a frame through the device's tc programs. With `egress` the frame goes to the VM. */
-static inline bool device_passes(uint32_t ifindex, bool egress, const struct frame *frame)
+static inline uint32_t device_verdict(uint32_t ifindex, bool egress, const struct frame *frame)
 {
 	uint32_t ids[16], nr = device_programs(ifindex, egress, ids, 16), verdict = PASSES_ON;
 	struct __sk_buff context = {.ifindex = ifindex}, left;
@@ -414,6 +414,13 @@ static inline bool device_passes(uint32_t ifindex, bool egress, const struct fra
 		context.mark = left.mark;
 		close(program);
 	}
+	return verdict;
+}
+
+static inline bool device_passes(uint32_t ifindex, bool egress, const struct frame *frame)
+{
+	const uint32_t verdict = device_verdict(ifindex, egress, frame);
+
 	/* 7: TC_ACT_REDIRECT, by the fast path. */
 	return verdict == PASSES_ON || verdict == 0 || verdict == 7;
 }
