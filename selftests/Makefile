@@ -26,7 +26,9 @@ XPORT := $(wildcard sync/daemon/xport*.c sync/daemon/limiter.c)
 # The parts of dfwctl and dfwsyncd that unit tests and fuzzers call.
 CTL_PARTS := $(call sources,ctl/cli ctl/import)
 SYNC_PARTS := $(SYNC) $(XPORT) sync/daemon/vport_text.c
-ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a)
+ARCHIVES += $(addprefix $(B)/san/,libdfw.a sync.a ctl.a tests.a) $(B)/obj/loader.a
+# selftests/lib/installer.h fills maps by this code.
+$(B)/obj/loader.a: $(call obj,$(call sources,$(addprefix loader/,realise state kernel)))
 $(B)/san/libdfw.a: $(call san,$(LIBRARY))
 $(B)/san/sync.a: $(call san,$(SYNC_PARTS))
 $(B)/san/ctl.a: $(call san,$(CTL_PARTS))
@@ -53,8 +55,10 @@ $(call tests,flow_io): $(call san,sync/daemon/flow_io.c)
 $(call tests,syncd_datapath): $(call obj,$(filter-out %/main.c,$(SOURCES_dfwsyncd))) $(B)/obj/sync.a
 
 HOST_TESTS := $(notdir $(call tests,datapath_% tcp_twin))
-$(call unit,$(HOST_TESTS)): $(B)/san/selftests/host/host_maps.o
-$(call san,$(HOST_TESTS:%=selftests/unit/%.c) selftests/host/host_maps.c): CPPFLAGS += $(HOST_FLAGS)
+HOST := $(wildcard selftests/host/*.c)
+$(call unit,$(HOST_TESTS)): $(call san,$(HOST))
+$(call unit,$(HOST_TESTS)) $(BPF_TESTS): $(B)/obj/loader.a
+$(call san,$(HOST_TESTS:%=selftests/unit/%.c) $(HOST)): CPPFLAGS += $(HOST_FLAGS)
 # Each of them holds the whole datapath. To optimise it takes longer than most of them run.
 OPTIMISED_TESTS := datapath_lane datapath_soak datapath_table
 $(patsubst %,$(B)/san/selftests/unit/%.o,$(filter-out $(OPTIMISED_TESTS),$(HOST_TESTS))): \
@@ -111,7 +115,7 @@ $(T)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(T)/later/libdfw.a $(B)/obj/
 
 BENCH_TOOLS := $(addprefix $(T)/bench/,churn classify moves xport)
 $(BENCH_TOOLS): $(T)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
-$(T)/bench/classify: $(call obj,$(TESTLIB)) | $(T)/bench/classify.bpf.o
+$(T)/bench/classify: $(call obj,$(TESTLIB)) $(B)/obj/loader.a | $(T)/bench/classify.bpf.o
 $(T)/bench/xport: $(call obj,$(XPORT)) $(B)/obj/sync.a
 
 TOOLS := $(addprefix $(T)/,etcd_host handshakes liar frame senders verifier later/dfwd later/dfwctl)
@@ -126,12 +130,12 @@ FUZZ_CFLAGS := -std=gnu17 -g -O1 -fsanitize=address,undefined -fno-sanitize-reco
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
 REPLAYS := $(FUZZERS:%=$(T)/fuzz/%)
-FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/host/host_maps.c
+FUZZED := $(LIBRARY) $(SYNC_PARTS) $(CTL_PARTS) selftests/lib/installer.c
 fuzzed = $(patsubst %.c,$(B)/fuzz/obj/%.o,$(1))
 $(B)/fuzz/obj/%.o: %.c | $(GENERATED_HEADERS)
 	$(call compile,FUZZ,$(CLANG) $(CPPFLAGS) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link)
 HOST_FUZZERS := $(patsubst %,selftests/fuzz/%_fuzz.c,datapath named)
-$(call fuzzed,$(HOST_FUZZERS) selftests/host/host_maps.c): CPPFLAGS += $(HOST_FLAGS)
+$(call fuzzed,$(HOST_FUZZERS) $(HOST)): CPPFLAGS += $(HOST_FLAGS)
 $(call san,$(HOST_FUZZERS)): CPPFLAGS += $(HOST_FLAGS)
 $(call san,$(HOST_FUZZERS)): SANITIZE += -O0
 ARCHIVES += $(B)/fuzz/obj/fuzzed.a $(B)/san/fuzzed.a
@@ -141,6 +145,8 @@ $(SEARCHERS): $(B)/fuzz/%: $(B)/fuzz/obj/selftests/fuzz/%_fuzz.o $(B)/fuzz/obj/f
 $(SEARCHERS): private LINKER = $(CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer
 $(REPLAYS): $(T)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/replay.c) \
 		$(B)/san/fuzzed.a
+$(addprefix $(B)/fuzz/,datapath named): $(call fuzzed,$(HOST)) $(B)/obj/loader.a
+$(addprefix $(T)/fuzz/,datapath named): $(call san,$(HOST)) $(B)/obj/loader.a
 # A fuzzer would never get past a real signature check, so these fuzzers replace the check.
 $(B)/fuzz/secure_% $(T)/fuzz/secure_%: private LDLIBS += -Wl,--wrap=signature_right
 

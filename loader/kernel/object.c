@@ -391,24 +391,24 @@ static int shape_own_maps(struct object *object)
 	return 0;
 }
 
-static int read_shapes(struct object *object)
+int object_read_shapes(struct object *object, const struct bpf_object *opened)
 {
 	int r = 0;
 
-#define READ_SHAPE(name) r = r < 0 ? r : read_shape(&object->name, object->skeleton->maps.name);
+#define READ_SHAPE(name) \
+	r = r ?: read_shape(&object->name, bpf_object__find_map_by_name(opened, #name));
 	OBJECT_OUTER_MAPS(READ_SHAPE)
 #undef READ_SHAPE
-	return r < 0 ? r : shape_own_maps(object);
+	return r;
 }
 
-static void find_fds(struct object *object)
+void object_find_maps(struct object *object, const struct bpf_object *loaded)
 {
-	object->btf = bpf_object__btf_fd(object->skeleton->obj);
-	object->unmark = bpf_program__fd(object->skeleton->progs.dfw_unmark);
-#define FIND_MAP(name) object->name = bpf_map__fd(object->skeleton->maps.name);
+	object->btf = bpf_object__btf_fd(loaded);
+#define FIND_MAP(name) object->name = bpf_object__find_map_fd_by_name(loaded, #name);
 	OBJECT_MAPS(FIND_MAP)
 #undef FIND_MAP
-#define FIND_OUTER_MAP(name) object->name.fd = bpf_map__fd(object->skeleton->maps.name);
+#define FIND_OUTER_MAP(name) object->name.fd = bpf_object__find_map_fd_by_name(loaded, #name);
 	OBJECT_OUTER_MAPS(FIND_OUTER_MAP)
 #undef FIND_OUTER_MAP
 }
@@ -469,7 +469,8 @@ static int load_object(struct object *object)
 					     : "cannot load the programs");
 	free(object->load_log);
 	object->load_log = NULL;
-	find_fds(object);
+	object_find_maps(object, object->skeleton->obj);
+	object->unmark = bpf_program__fd(object->skeleton->progs.dfw_unmark);
 	r = keep_programs(object);
 	if (r < 0)
 		return r;
@@ -563,7 +564,7 @@ int object_open(struct object *object, const char *instance,
 	if (r == 0)
 		r = open_skeleton(object);
 	if (r == 0)
-		r = read_shapes(object);
+		r = object_read_shapes(object, object->skeleton->obj) ?: shape_own_maps(object);
 	if (r == 0 && object->reopened)
 		r = choose_maps(object, maps_fit);
 	if (r == 0 && object->reopened)

@@ -126,6 +126,10 @@ void object_keep_secret(const struct object *object, __u64 words[DFW_HASH_WORDS]
 
 struct bpf_object;
 
+/* Steps of object_open(), before and after the load: they fill in the maps' shapes and fds. */
+int object_read_shapes(struct object *object, const struct bpf_object *opened);
+void object_find_maps(struct object *object, const struct bpf_object *loaded);
+
 /* The kind of kernel that the programs are loaded for. */
 enum dfw_preemption object_preemption(const struct object *object);
 

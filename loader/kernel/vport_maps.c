@@ -166,9 +166,11 @@ static int pin_part(const char *folder, const char *pin, int made)
 	return r < 0 ? fail_errno(r, "cannot make the map %s", path) : 0;
 }
 
-static int make_part(const struct object *object, const struct part *part,
-		     const struct dfw_vport_config *config)
+int vport_make_map(const struct object *object, const char *pin,
+		   const struct dfw_vport_config *config)
 {
+	const struct part *part = find_part(pin);
+
 	if (part->outer == offsetof(struct object, configs))
 		return vport_make_config(object, config);
 	if (part->outer == offsetof(struct object, hits))
@@ -188,7 +190,7 @@ static int make_parts(const struct object *object, const char *folder,
 	if (r < 0)
 		return fail_errno(r, "%s", folder);
 	for (size_t i = 0; i < ARRAY_SIZE(parts) && r == 0; i++)
-		r = pin_part(folder, parts[i].pin, make_part(object, &parts[i], config));
+		r = pin_part(folder, parts[i].pin, vport_make_map(object, parts[i].pin, config));
 	/* The datapath does not use this map. */
 	if (r == 0)
 		r = pin_part(

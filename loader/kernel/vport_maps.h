@@ -113,6 +113,9 @@ int vport_pin_bank(const struct object *object, const struct vport *vport, uint3
 /* Restores deleted pins of the vport's maps, with `bank` active. Returns their number. */
 int vport_restore_pins(const struct object *object, const struct vport *vport, uint32_t bank);
 
+/* Creates the map of a new vport that is pinned as `pin`. Returns its fd. */
+int vport_make_map(const struct object *object, const char *pin,
+		   const struct dfw_vport_config *config);
 /* Creates a `hits` map for hits_count rules. Returns its fd. */
 int vport_make_hits(const struct object *object, const char *name, uint32_t hits_count);
 int vport_make_config(const struct object *object, const struct dfw_vport_config *config);

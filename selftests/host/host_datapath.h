@@ -7,8 +7,7 @@
  *
  *	host_begin();                           makes the maps
  *	host_put_vport(slot, limits...);             adds a vport with ifindex HOST_IFINDEX + slot
- *	host_policy(bank, policy, vports, nr);   compiles and loads, as loader/realise/install.c and
- *	                                        loader/kernel/tables.c do
+ *	host_policy(bank, policy, vports, nr);   compiles, and loads by dfwd's code
  *	host_flip(bank);                        activates the bank
  *	host_run(slot, direction, &skb);        runs a frame and returns the tc action
  */
@@ -16,7 +15,8 @@
 #include "bpf/dfw_tc.bpf.c"
 
 #include "api/pins/flow_table.h"
-#include "policy/policy.h"
+#include "host_loader.h"
+#include "installer.h"
 
 #define HOST_IFINDEX 100
 #define HOST_SLOTS   8
@@ -46,14 +46,14 @@ static inline void host_begin(void)
 	HOST_OUTER(fragments);
 	HOST_OUTER(counters);
 	HOST_OUTER(states);
-	HOST_MAP(rulesets);
-	HOST_OUTER(rule_infos);
-	HOST_OUTER(row_refs);
-	HOST_OUTER(row_chunks);
-	HOST_OUTER(addr_exact);
-	HOST_OUTER(addr_prefix4);
-	HOST_OUTER(addr_prefix);
-	HOST_OUTER(l4_classes);
+	host_object.rulesets = host_descriptor(HOST_MAP(rulesets));
+	HOST_LOADED(rule_infos);
+	HOST_LOADED(row_refs);
+	HOST_LOADED(row_chunks);
+	HOST_LOADED(addr_exact);
+	HOST_LOADED(addr_prefix4);
+	HOST_LOADED(addr_prefix);
+	HOST_LOADED(l4_classes);
 	HOST_MAP(staged_rulesets);
 	HOST_MAP(disagreements);
 	HOST_MAP(limits);
@@ -159,77 +159,22 @@ static inline void host_usual_vport(uint32_t slot)
 /* Tables of a bank are at the bank's index, its rule sets from bank * HOST_RULESETS on. */
 #define HOST_RULESETS 64
 
-static inline void host_load_tables(uint32_t bank, const struct compiled *compiled)
-{
-	struct host_map *exact = HOST_INNER(addr_exact_map, compiled->nr_exact);
-	struct host_map *prefix = HOST_INNER(addr_prefix_map, compiled->nr_prefixes);
-
-	for (size_t i = 0; i < compiled->nr_exact; i++)
-		host_map_update(exact, &compiled->exact[i].address, &compiled->exact[i].class,
-				BPF_ANY);
-	for (size_t i = 0; i < compiled->nr_prefixes; i++) {
-		struct dfw_prefix_key key = {.prefix_bits = compiled->prefixes[i].prefix_bits};
-
-		memcpy(key.bytes, compiled->prefixes[i].address.bytes, sizeof(key.bytes));
-		host_map_update(prefix, &key, &compiled->prefixes[i].class, BPF_ANY);
-	}
-	host_replace(&addr_exact, bank, exact);
-	host_replace(&addr_prefix, bank, prefix);
-	host_array(&addr_prefix4, bank, HOST_INNER(addr_prefix4_map, compiled->nr_v4_nodes),
-		   compiled->v4_nodes, sizeof(*compiled->v4_nodes), compiled->nr_v4_nodes);
-	host_array(&l4_classes, bank, HOST_INNER(l4_class_map, 0), compiled->l4,
-		   sizeof(*compiled->l4), DFW_L4_BLOCKS);
-}
-
-static inline void host_load_ruleset(uint32_t bank, uint32_t index,
-				     const struct compiled_ruleset *ruleset)
-{
-	struct dfw_ruleset header = ruleset->header;
-
-	header.tables = bank;
-	host_map_update(&rulesets, &index, &header, BPF_ANY);
-	host_array(&rule_infos, index, HOST_INNER(rule_info_map, header.nr_rules + 1),
-		   ruleset->rules, sizeof(*ruleset->rules), header.nr_rules + 1);
-	host_array(&row_refs, index, HOST_INNER(row_ref_map, ruleset->nr_refs), ruleset->refs,
-		   sizeof(*ruleset->refs), ruleset->nr_refs);
-	host_array(&row_chunks, index, HOST_INNER(row_chunk_map, ruleset->nr_chunks),
-		   ruleset->chunks, sizeof(*ruleset->chunks), ruleset->nr_chunks);
-}
-
 static inline void host_load_vport(uint32_t bank, uint32_t slot, const struct hosted_vport *vport,
 				   const struct compiled *compiled,
 				   const struct compiled_vport *made)
 {
 	struct dfw_vport_config config = {
 		.slot = slot,
-		.flags = DFW_VPORT_READY,
 		.nr_macs = vport->nr_macs,
 		.nr_addresses = vport->nr_addresses,
 		.nr_vlans = vport->nr_vlans,
-		.profile = made->profile,
 	};
 
 	memcpy(config.macs, vport->macs, sizeof(config.macs));
 	memcpy(config.addresses, vport->addresses, sizeof(config.addresses));
 	for (uint32_t i = 0; i < vport->nr_vlans; i++)
 		config.vlans.words[vport->vlans[i] / 64] |= 1ULL << vport->vlans[i] % 64;
-	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		config.ruleset[direction] =
-			bank * HOST_RULESETS + (uint32_t)made->ruleset[direction];
-		config.hits_base[direction] = config.hits_count;
-		config.hits_count +=
-			compiled->rulesets[made->ruleset[direction]].header.nr_rules + 1;
-		for (uint32_t i = config.hits_base[direction]; i < config.hits_count; i++) {
-			uint8_t flags = compiled->rulesets[made->ruleset[direction]]
-						.rules[i - config.hits_base[direction]]
-						.flags;
-
-			if (flags & DFW_RULE_HELPERS)
-				config.flags |= DFW_VPORT_EXPECTS;
-			if (flags & DFW_RULE_NAMES)
-				config.flags |= DFW_VPORT_NAMES;
-		}
-	}
+	installer_config(compiled, made, bank * HOST_RULESETS, &config);
 	host_array(&configs, slot * DFW_BANKS + bank, HOST_INNER(config_map, 0), &config,
 		   sizeof(config), 1);
 	host_replace(&hits, slot * DFW_BANKS + bank, HOST_INNER(hits_map, config.hits_count));
@@ -272,9 +217,8 @@ static inline struct compiled *host_policy(uint32_t bank, const struct policy *p
 		return NULL;
 	}
 	policy_errors_free(&errors);
-	host_load_tables(bank, compiled);
-	for (uint32_t i = 0; i < compiled->nr_rulesets; i++)
-		host_load_ruleset(bank, bank * HOST_RULESETS + i, &compiled->rulesets[i]);
+	if (installer_tables(&host_object, compiled, bank, bank * HOST_RULESETS) < 0)
+		abort();
 	for (uint32_t i = 0; i < compiled->nr_vports; i++)
 		host_load_vport(bank, (uint32_t)compiled->vports[i].vport,
 				&vports[compiled->vports[i].vport], compiled, &compiled->vports[i]);

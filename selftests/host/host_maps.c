@@ -366,6 +366,13 @@ void host_map_put_inner(void *outer, uint32_t index, struct host_map *inner)
 	memcpy(map->values + index * map->stride, &inner, sizeof(inner));
 }
 
+uint32_t host_map_shape(const struct host_map *map, size_t *key_bytes, size_t *value_bytes)
+{
+	*key_bytes = map->key_bytes;
+	*value_bytes = map->value_bytes;
+	return map->type;
+}
+
 void host_map_free(struct host_map *map)
 {
 	if (!map)

@@ -33,6 +33,8 @@ struct host_map;
 
 /* `type` is enum bpf_map_type. Ends the program when there is no memory. */
 struct host_map *host_map_make(uint32_t type, size_t key_bytes, size_t value_bytes, size_t entries);
+/* Returns the map's type. */
+uint32_t host_map_shape(const struct host_map *map, size_t *key_bytes, size_t *value_bytes);
 void host_map_free(struct host_map *map);
 /* Empties a hash and zeroes an array. An outer array is left unchanged. */
 void host_map_clear(void *map);

@@ -8,12 +8,14 @@
 #include <bpf/libbpf.h>
 
 #include "classifier.h"
-#include "templates.h"
+#include "installer.h"
+#include "loader/kernel/maps.h"
+#include "loader/kernel/object.h"
 #include "util.h"
 
 struct classifier {
 	struct bpf_object *object;
-	struct templates templates;
+	struct object maps;
 	const struct compiled *compiled;
 	size_t nr; /* headers */
 };
@@ -42,67 +44,6 @@ static int map_of(const struct classifier *classifier, const char *name)
 	return bpf_object__find_map_fd_by_name(classifier->object, name);
 }
 
-/* ---- Tables ---------------------------------------------------------------------------------- */
-
-static int make_array(const struct classifier *classifier, const char *outer, uint32_t index,
-		      const void *values, size_t nr)
-{
-	_cleanup_close_ int fd = templates_make(&classifier->templates, outer, index, (uint32_t)nr);
-
-	return fd < 0 ? fd : array_fill(fd, values, nr);
-}
-
-static int make_addresses(const struct classifier *classifier, const struct compiled *compiled)
-{
-	_cleanup_close_ int exact = templates_make(&classifier->templates, "addr_exact", 0,
-						   (uint32_t)compiled->nr_exact);
-	_cleanup_close_ int prefix = templates_make(&classifier->templates, "addr_prefix", 0,
-						    (uint32_t)compiled->nr_prefixes);
-	int r = exact < 0 ? exact : prefix < 0 ? prefix : 0;
-
-	if (r == 0)
-		r = make_array(classifier, "addr_prefix4", 0, compiled->v4_nodes,
-			       compiled->nr_v4_nodes);
-	for (size_t i = 0; i < compiled->nr_exact && r == 0; i++)
-		r = bpf_map_update_elem(exact, &compiled->exact[i].address,
-					&compiled->exact[i].class, BPF_ANY);
-	for (size_t i = 0; i < compiled->nr_prefixes && r == 0; i++) {
-		struct dfw_prefix_key key = {.prefix_bits = compiled->prefixes[i].prefix_bits};
-
-		memcpy(key.bytes, compiled->prefixes[i].address.bytes, sizeof(key.bytes));
-		r = bpf_map_update_elem(prefix, &key, &compiled->prefixes[i].class, BPF_ANY);
-	}
-	return r;
-}
-
-static int make_ruleset(const struct classifier *classifier, uint32_t index,
-			const struct compiled_ruleset *ruleset)
-{
-	int r = bpf_map_update_elem(map_of(classifier, "rulesets"), &index, &ruleset->header,
-				    BPF_ANY);
-
-	if (r == 0)
-		r = make_array(classifier, "rule_infos", index, ruleset->rules,
-			       ruleset->header.nr_rules + 1);
-	if (r == 0)
-		r = make_array(classifier, "row_refs", index, ruleset->refs, ruleset->nr_refs);
-	if (r == 0)
-		r = make_array(classifier, "row_chunks", index, ruleset->chunks,
-			       ruleset->nr_chunks);
-	return r;
-}
-
-static int make_tables(const struct classifier *classifier, const struct compiled *compiled)
-{
-	int r = make_addresses(classifier, compiled);
-
-	if (r == 0)
-		r = make_array(classifier, "l4_classes", 0, compiled->l4, DFW_L4_BLOCKS);
-	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
-		r = make_ruleset(classifier, (uint32_t)i, &compiled->rulesets[i]);
-	return r;
-}
-
 int classifier_open(const struct compiled *compiled, struct classifier **classifier)
 {
 	_cleanup_classifier_ struct classifier *new = calloc(1, sizeof(*new));
@@ -114,15 +55,11 @@ int classifier_open(const struct compiled *compiled, struct classifier **classif
 		return -ENOMEM;
 	snprintf(path, sizeof(path), "%s/selftests/bench/classify.bpf.o", build ? build : "build");
 	libbpf_set_print(quiet);
-	new->object = bpf_object__open_file(path, NULL);
+	new->object = installer_load(path, &new->maps);
 	if (!new->object)
-		return complain(path, -errno);
-	templates_note(&new->templates, new->object);
-	r = bpf_object__load(new->object);
-	if (r < 0)
-		return complain("the kernel does not take the classifier", r);
+		return -EIO;
 	new->compiled = compiled;
-	r = make_tables(new, compiled);
+	r = installer_tables(&new->maps, compiled, 0, 0);
 	if (r < 0)
 		return complain("the kernel does not take the tables", r);
 	*classifier = TAKE_PTR(new);
@@ -134,9 +71,11 @@ int classifier_open(const struct compiled *compiled, struct classifier **classif
 int classifier_headers(struct classifier *classifier, const struct classify_header *headers,
 		       size_t nr)
 {
-	int r = nr > CLASSIFY_HEADERS ? -E2BIG
-				      : array_fill(map_of(classifier, "headers"), headers, nr);
+	const int map = map_of(classifier, "headers");
+	int r = nr > CLASSIFY_HEADERS ? -E2BIG : 0;
 
+	for (uint32_t i = 0; i < nr && r == 0; i++)
+		r = map_put(map, &i, &headers[i]);
 	if (r < 0)
 		return complain("headers", r);
 	classifier->nr = nr;

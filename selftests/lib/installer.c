@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <bpf/libbpf.h>
+
+#include "installer.h"
+#include "loader/realise/revision.h"
+#include "util.h"
+
+struct bpf_object *installer_load(const char *path, struct object *object)
+{
+	struct bpf_object *file = bpf_object__open_file(path, NULL);
+	int r = file ? object_read_shapes(object, file) : -errno;
+
+	if (r == 0)
+		r = bpf_object__load(file);
+	if (r < 0) {
+		fprintf(stderr, "%s: %s\n", path, strerror(-r));
+		bpf_object__close(file);
+		return NULL;
+	}
+	object_find_maps(object, file);
+	return file;
+}
+
+int installer_tables(const struct object *object, const struct compiled *compiled, uint32_t tables,
+		     uint32_t first)
+{
+	_cleanup_outer_batch_ struct outer_batch batch = {};
+	int r = tables_make(object, tables, compiled, &batch);
+
+	for (uint32_t i = 0; i < compiled->nr_rulesets && r == 0; i++) {
+		const struct ruleset_index index = {.index = first + i, .tables = tables};
+		struct row_maps maps = {-1, -1};
+
+		r = ruleset_make(object, &compiled->rulesets[i], &index, &batch, &maps);
+		row_maps_close(&maps);
+	}
+	return r < 0 ? r : outer_batch_put(&batch);
+}
+
+void installer_config(const struct compiled *compiled, const struct compiled_vport *vport,
+		      uint32_t first, struct dfw_vport_config *config)
+{
+	_cleanup_free_ uint32_t *rulesets = calloc(compiled->nr_rulesets, sizeof(*rulesets));
+	struct installed_vport installed = {.config = *config};
+
+	for (uint32_t i = 0; rulesets && i < compiled->nr_rulesets; i++)
+		rulesets[i] = first + i;
+	installed.config.profile = vport->profile;
+	if (!rulesets || stage_fill_rules(compiled, rulesets, vport, &installed) < 0)
+		abort();
+	free(installed.rules);
+	*config = installed.config;
+}
