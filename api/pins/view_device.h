@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "hook_state.h"
-#include "link_table.h"
+#include "api/model/link_table.h"
 #include "api/model/open_reason.h"
 
 /* Reads from a vport's device whether dfw decides its frames. This needs no daemon. */

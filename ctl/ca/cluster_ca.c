@@ -16,7 +16,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "sync/secure/invitation.h"
-#include "ctl/commands/options.h"
+#include "ctl/cli/options.h"
 #include "store.h"
 
 /* ---- init ------------------------------------------------------------------------------------ */

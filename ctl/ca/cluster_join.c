@@ -12,7 +12,7 @@
 #include "ctl/cli/input.h"
 #include "json.h"
 #include "ctl/cli/output.h"
-#include "ctl/commands/options.h"
+#include "ctl/cli/options.h"
 #include "store.h"
 
 /* ---- request --------------------------------------------------------------------------------- */

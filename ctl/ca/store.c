@@ -12,7 +12,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "store.h"
-#include "ctl/commands/options.h"
+#include "ctl/cli/options.h"
 
 #define URLS_MAX 8
 #define FILE_MAX (256 << 10)

@@ -4,7 +4,7 @@
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 static bool guard_is(const json_t *guard, const char *kind)
 {

@@ -2,7 +2,7 @@
 /* The table of dfwctl's commands: see command.h. */
 #include <string.h>
 
-#include "options.h"
+#include "ctl/cli/options.h"
 
 const struct option_spec global_options[] = {
 	{.name = "--instance",

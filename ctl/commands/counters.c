@@ -6,7 +6,7 @@
 #include "sync/daemon/counters.h"
 #include "sync/daemon/xport.h"
 #include "sync/sync.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 static const struct counter_text {
 	const char *part;

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "options.h"
+#include "ctl/cli/options.h"
 
 /* clang-format off */
 #define FILTER_END(option, text)                                                      \

@@ -16,7 +16,7 @@
 #include "ctl/cli/output.h"
 #include "policy_file.h"
 #include "ctl/cli/value.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 /* ---- list, show ------------------------------------------------------------------------------ */
 

@@ -4,7 +4,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 /* ---- migrate --------------------------------------------------------------------------------- */
 

@@ -6,7 +6,7 @@
 
 #include "ctl/cli/table.h"
 #include "json.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 #define WAIT_OPTION                                                                             \
 	{.name = "--wait",                                                                      \

@@ -8,7 +8,7 @@
 #include "ctl/cli/columns.h"
 #include "ctl/cli/value.h"
 #include "json.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 #include "policy_diff.h"
 #include "policy_file.h"
 

@@ -15,7 +15,7 @@
 #include "policy_world.h"
 #include "ctl/cli/value.h"
 #include "api/pins/view_pins.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 #define MAX_ADDRESSES 8	   /* named in a rule; more become prefixes */
 #define MAX_PREFIXES  16   /* more become any */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 #define RULE_COLUMNS                                                                          \
 	LEFT_COLUMN("RULE", "name", cell_bold), LEFT_COLUMN("ACTION", "action", cell_action), \

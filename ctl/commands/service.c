@@ -4,7 +4,7 @@
 
 #include "ctl/cli/output.h"
 #include "policy/language/words.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 static enum exit_status run_service_list(const struct invocation *call)
 {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "ctl/cli/client.h"
 #include "json.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 static enum exit_status print_shutdown(const struct invocation *call, const json_t *result)
 {

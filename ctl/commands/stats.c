@@ -3,7 +3,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/output.h"
 #include "json.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 #include "api/model/reasons.h"
 
 static void reason_row(struct table *table, const char *vport, const char *direction,

@@ -4,7 +4,7 @@
 #include "capture.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 #include "policy/language/words.h"
 #include "vport.h"
 

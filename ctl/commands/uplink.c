@@ -3,7 +3,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "api/pins/view.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 /* ---- Changing -------------------------------------------------------------------------------- */
 

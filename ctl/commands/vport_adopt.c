@@ -13,7 +13,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 static const char *const managers[] = {"libvirt", "proxmox", "lxc", "incus"};
 

@@ -10,7 +10,7 @@
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "vport.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 #define FILE_MAX_BYTES (64 << 20)
 #define LINE_MAX_WORDS 512

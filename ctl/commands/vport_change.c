@@ -12,7 +12,7 @@
 #include "ctl/cli/output.h"
 #include "ctl/cli/value.h"
 #include "vport.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 static bool has_value(const json_t *list, const json_t *value)
 {

@@ -2,7 +2,7 @@
 /* vport on */
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 #include "vport.h"
 
 static void cell_found(struct table *table, const json_t *found, const char *key)

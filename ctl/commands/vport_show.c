@@ -2,7 +2,7 @@
 /* vport list, vport show */
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 #include "vport.h"
 
 /* "a, b" of an array, "k=v, k=v" of an object, or a single value. */

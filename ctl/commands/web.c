@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "ctl/cli/client.h"
-#include "options.h"
+#include "ctl/cli/options.h"
 
 /* dfw-export serves the page. Its package installs it in the same folder as dfwctl. */
 static enum exit_status run_web(const struct invocation *call)

@@ -8,7 +8,7 @@
 #include "firewall.h"
 #include "json.h"
 #include "util.h"
-#include "ctl/commands/options.h"
+#include "ctl/cli/options.h"
 
 static const struct {
 	const char *name;

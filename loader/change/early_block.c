@@ -14,7 +14,7 @@
 
 #include "enforce.h"
 #include "early_block.h"
-#include "links.h"
+#include "api/model/links.h"
 #include "loader/kernel/filters.h"
 #include "loader/kernel/blocker.h"
 #include "loader/state/uplink_list.h"

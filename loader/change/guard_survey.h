@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_GUARD_SURVEY_H
 #define DFW_LOADER_GUARD_SURVEY_H
 
-#include "link_table.h"
+#include "api/model/link_table.h"
 #include "loader/kernel/ovs.h"
 #include "loader/state/vports.h"
 

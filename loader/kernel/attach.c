@@ -10,7 +10,7 @@
 
 #include "attach.h"
 #include "filters.h"
-#include "links.h"
+#include "api/model/links.h"
 #include "log.h"
 #include "maps.h"
 #include "blocker.h"

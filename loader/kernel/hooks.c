@@ -19,7 +19,7 @@
 #include "filters.h"
 #include "hooks.h"
 #include "instructions.h"
-#include "links.h"
+#include "api/model/links.h"
 #include "log.h"
 #include "maps.h"
 #include "pins_lock.h"

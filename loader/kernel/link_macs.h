@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "links.h"
+#include "api/model/links.h"
 
 /*
  * Finds devices by their MACs. The kernel can only list all devices, which takes tens of

@@ -7,7 +7,7 @@
 #include "list_file.h"
 #include "loader/kernel/previous.h"
 #include "loader/kernel/hooks.h"
-#include "links.h"
+#include "api/model/links.h"
 #include "loader/kernel/vport_maps.h"
 #include "news.h"
 #include "vport_index.h"

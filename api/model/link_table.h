@@ -2,7 +2,7 @@
 #ifndef DFW_LINK_TABLE_H
 #define DFW_LINK_TABLE_H
 
-#include "links.h"
+#include "api/model/links.h"
 #include "util.h"
 
 /* The devices of this network namespace at one moment, and their roles. */

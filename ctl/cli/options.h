@@ -4,8 +4,8 @@
 
 /* Options and arguments that the commands of several files share. */
 
-#include "ctl/cli/command.h"
-#include "ctl/cli/value.h"
+#include "command.h"
+#include "value.h"
 #include "util.h"
 
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
