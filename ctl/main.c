@@ -49,8 +49,10 @@ static enum exit_status run_invocation(const struct invocation *call)
 int main(int argc, char **argv)
 {
 	struct invocation call;
-	enum exit_status status = parse_command_line(argc, argv, &call);
+	enum exit_status status;
 
+	commands_register();
+	status = parse_command_line(argc, argv, &call);
 	call.parse = parse_command_line;
 	libbpf_set_print(NULL); /* dfwctl reports errors of pins and maps itself */
 	if (sodium_init() < 0) {

@@ -20,6 +20,8 @@ PROGRAMS = ["api", "ctl", "export", "lib", "loader", "policy", "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
 # Every room may use these: they know no firewall.
 BASICS = ["include/dfw/types.h"]
+# The interface of the rooms above it names their structs, but cannot look into them.
+INTERFACE = "policy/policy.h"
 # A definition as clang-format writes it: the head and the opening brace each begin a line.
 DEFINITION = re.compile(r"^(?=\w)[^\n(]*?(\w+)\((?:.*\n[ \t])*.*\)\n\{", re.MULTILINE)
 
@@ -81,13 +83,13 @@ def includes():
 
 
 def named_structs():
-    """(user, headers, name) for each struct of our headers that a file names. A pointer to a struct
+    """(user, homes, name) for each struct of ours that a file names. A pointer to a struct
     needs no include, so includes() would miss it."""
     homes, named = {}, set()
     for source in sources(*PROGRAMS, "include"):
         text = re.sub(r"(?s)/\*.*?\*/", "", read(source))
         own = set(re.findall(r"\bstruct (\w+) \{", text))
-        for name in own if source.endswith(".h") else ():
+        for name in own:
             homes.setdefault(name, []).append(source)
         named |= {(source, name) for name in set(re.findall(r"\bstruct (\w+)", text)) - own}
     return [(user, homes[name], name) for user, name in sorted(named) if name in homes]
@@ -136,9 +138,9 @@ def main():
         if caller != callee:
             uses.setdefault(caller, {}).setdefault(callee, name)
     errors += [f"{user} includes {used}" for user, used in includes() if goes_up(user, used)]
-    errors += [f"{user} names struct {name} of {headers[0]}"
-               for user, headers, name in named_structs()
-               if all(goes_up(user, header) for header in headers)]
+    errors += [f"{user} names struct {name} of {homes[0]}"
+               for user, homes, name in named_structs()
+               if user != INTERFACE and all(goes_up(user, home) for home in homes)]
     if errors:
         errors.append(f"a room uses only those below it: see the table of folders in {TABLE}")
     for name, files in repeated_names():

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/control/control.h"
 #include "file.h"
 #include "json.h"
 #include "log.h"

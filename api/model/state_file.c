@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 
-#include "api/control/control.h"
 #include "file.h"
 #include "log.h"
 #include "state_file.h"

@@ -4,8 +4,24 @@
 
 #include <jansson.h>
 
-#define UPLINKS_FILE "uplinks.json"
-#define BRIDGES_FILE "bridges.json"
+/* api/control/control.h lists the files. */
+#define CONTROL_RUN_DIR	  "/run/dfw"
+#define CONTROL_STATE_DIR "/var/lib/dfw"
+/* In the run directory while there are guards: "guard_drops" of status, renewed each second. */
+#define CONTROL_GUARD_DROPS_FILE "guard-drops.json"
+/* In the state directory: since when each rule exists, and the packets, bytes and flows that the
+ * kernel has forgotten ("gone"). Times are milliseconds since 1970; 0: never.
+ * {"rules":[{"id","direction","since","gone":{"packets","bytes","flows","last_hit"},"now"}]} */
+#define CONTROL_RULE_HITS_FILE "rule-hits.json"
+/* In the run directory while dfwd cannot start: {"why": text, "shut": whether devices are
+ * blocked}. */
+#define CONTROL_REFUSAL_FILE "refusal.json"
+/* In the state directory of a host that is in a cluster. */
+#define CONTROL_CLUSTER_FILE   "cluster/cluster.json"
+#define CONTROL_MAX_BYTES      (64 << 20) /* the size of a request or reply */
+#define CONTROL_POLICY_HISTORY 100	  /* generations kept on disk */
+#define UPLINKS_FILE	       "uplinks.json"
+#define BRIDGES_FILE	       "bridges.json"
 
 /* Reads a JSON state file. -ENOENT: it is missing; -EBADMSG: it is not JSON. All errors but -ENOENT
  * are logged. */

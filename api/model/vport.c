@@ -11,7 +11,7 @@
 #include "links.h"
 #include "log.h"
 #include "uuid.h"
-#include "api/pins/view.h"
+#include "valid_names.h"
 #include "vport.h"
 
 /* Fails with a message for the operator about wrong input. */

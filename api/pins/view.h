@@ -19,13 +19,7 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
-#define INSTANCE_NAME_LEN 32
-
-/* Checks the argument of -i: letters, digits, '_' and '-'. */
-bool instance_name_valid(const char *name);
-int instance_name_check(const char *name); /* for the option -i: 0, or -EINVAL by fail() */
-/* See DFW_VPORT_NAME_LEN. */
-bool vport_name_valid(const char *name);
+#include "api/model/valid_names.h"
 
 /* "/sys/fs/bpf/dfw/INSTANCE/PART" (PART may be NULL). Returns `path`, which has space for
  * PATH_MAX. */

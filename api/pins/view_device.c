@@ -7,7 +7,7 @@
 
 #include <bpf/bpf.h>
 
-#include "api/control/control.h"
+#include "api/model/state_file.h"
 #include "json.h"
 #include "view_device.h"
 #include "view_pins.h"

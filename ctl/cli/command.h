@@ -97,8 +97,10 @@ struct command {
 	enum exit_status (*print)(const struct invocation *call, const struct json_t *result);
 };
 
-extern const struct command *const commands[];
-extern const size_t nr_commands;
+/* Gives the parser, the help and the man page the table of ctl/commands/commands.c. */
+void commands_register(void);
+extern const struct command *const *commands;
+extern size_t nr_commands;
 extern const struct option_spec global_options[];
 extern const size_t nr_global_options;
 

@@ -1,28 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The table of dfwctl's commands: see command.h. */
-#include <string.h>
-
 #include "ctl/cli/options.h"
-
-const struct option_spec global_options[] = {
-	{.name = "--instance",
-	 .letter = 'i',
-	 .argument = "INSTANCE",
-	 .help = "the instance to use, if the machine has several (\"default\")",
-	 .check = check_instance,
-	 .completion = COMPLETE_INSTANCE},
-	{.name = "--json", .letter = 'j', .help = "print JSON; the names of its fields are stable"},
-	{.name = "--local", .help = "only this host, not the whole cluster"},
-	{.name = "--no-color", .help = "never use colours"},
-	{.name = "--help", .letter = 'h', .help = "show the usage of dfwctl, or of the command"},
-	{.name = "--version", .help = "the version of dfwctl"},
-	{.name = "--man", .help = "print this man page, in roff", .rare = true},
-	{.name = "--schema",
-	 .help = "print the JSON schema of all operations and of -j",
-	 .rare = true},
-	{.name = "--bash-completion", .help = "print the completion script of bash", .rare = true},
-};
-const size_t nr_global_options = ARRAY_SIZE(global_options);
 
 /* All commands, in the order of the help. NAME_command stands beside its code. */
 #define COMMANDS(X)         \
@@ -121,23 +99,10 @@ const struct command help_command = {
 };
 
 #define ADDRESS(name) &name##_command,
-const struct command *const commands[] = {COMMANDS(ADDRESS)};
-const size_t nr_commands = ARRAY_SIZE(commands);
+static const struct command *const all_commands[] = {COMMANDS(ADDRESS)};
 
-const struct command *command_find(const char *name)
+void commands_register(void)
 {
-	for (size_t i = 0; i < nr_commands; i++)
-		if (strcmp(commands[i]->name, name) == 0)
-			return commands[i];
-	return NULL;
-}
-
-bool is_command_group(const char *word)
-{
-	size_t len = strlen(word);
-
-	for (size_t i = 0; i < nr_commands; i++)
-		if (strncmp(commands[i]->name, word, len) == 0 && commands[i]->name[len] == ' ')
-			return true;
-	return false;
+	commands = all_commands;
+	nr_commands = ARRAY_SIZE(all_commands);
 }

@@ -3,8 +3,8 @@
 #include "ctl/cli/client.h"
 #include "json.h"
 #include "ctl/cli/output.h"
-#include "sync/daemon/counters.h"
-#include "sync/daemon/xport.h"
+#include "sync/daemon_counters.h"
+#include "sync/secure/channels.h"
 #include "sync/sync.h"
 #include "ctl/cli/options.h"
 

@@ -20,7 +20,6 @@
 #include "cpus.h"
 #include "dfw_tc.skel.h"
 #include "file.h"
-#include "previous.h"
 #include "log.h"
 #include "maps.h"
 #include "namespace.h"
@@ -164,7 +163,7 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	if (layout.version == DFW_LAYOUT_VERSION && layout.maps == count_maps(object) &&
 	    instance_maps_fit(object) && fits(object))
 		return 0;
-	if (!previous_readable(&layout)) {
+	if (layout.flows != DFW_FLOWS_SINCE) {
 		snprintf(why, sizeof(why),
 			 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
 			 "cannot "

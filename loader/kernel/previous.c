@@ -293,11 +293,6 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 
 _Static_assert(DFW_FLOWS_SINCE == 12, "the flows of released layouts need a reader of their own");
 
-bool previous_readable(const struct dfw_layout *layout)
-{
-	return layout->flows == DFW_FLOWS_SINCE;
-}
-
 int previous_flows(const struct previous *previous, const struct vport *vport, bool half_open,
 		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)
 {

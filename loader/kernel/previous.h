@@ -43,9 +43,6 @@ struct previous {
 	size_t nr_vports;
 };
 
-/* Can we read flows of that layout? */
-bool previous_readable(const struct dfw_layout *layout);
-
 /* Rolls back an upgrade that was interrupted while joining. Call it before the instance is opened.
  * Errors are logged. */
 int previous_settle(const char *instance, const char *run_dir);

@@ -4,19 +4,6 @@
 
 #include <jansson.h>
 
-/* The daemon's own counters, beside the network's (XPORT_COUNTERS) and the core's (SYNC_COUNTERS).
- * dfwctl takes its descriptions from these tables. */
-
-#define SYNCD_COUNTERS(X)                                                                  \
-	X(changes_lost, datapath.losses,                                                   \
-	  "changes of flows that the kernel's ring had no space for")                      \
-	X(ended_late, datapath.ended_late, "retries to end a flow that another CPU held")  \
-	X(not_shared, datapath.not_shared,                                                 \
-	  "flows from other members of share groups that the kernel did not take")         \
-	X(questions_unanswered, queries.timeouts, "requests to hosts that did not answer") \
-	X(questions_refused, queries.refused,                                              \
-	  "requests refused because the host may not ask them, or asks too many")
-
 struct control_call;
 struct syncd;
 

@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "sync/daemon_counters.h"
+
 /*
  * Limits the connections to this host's two TCP ports.
  *
@@ -29,14 +31,6 @@
 #define LIMITER_HOST	   8	/* connections per port from an address, for each host there */
 #define LIMITER_UNKNOWN	   2	/* ... from any other address */
 #define LIMITER_UNKNOWN_MS 5000 /* lifetime of a stranger's connection */
-
-#define LIMITER_COUNTERS(X)                                                         \
-	X(strangers_refused,                                                        \
-	  "connections from unknown addresses, closed because there were too many") \
-	X(strangers_expired,                                                        \
-	  "connections from unknown addresses, closed because they were too old")   \
-	X(connections_refused,                                                      \
-	  "connections from a host's address, closed because it had more than it needs")
 
 struct limiter_counters {
 #define LIMITER_COUNTER(name, help) uint64_t name;

@@ -45,15 +45,6 @@ struct xport_config {
 	void (*on_renewed)(void *data, const struct certificate *certificate);
 };
 
-/* Every drop and refusal shows here, by name. */
-#define XPORT_COUNTERS(X)                                                         \
-	CHANNEL_COUNTERS(X)                                                       \
-	LIMITER_COUNTERS(X)                                                       \
-	X(hellos_sent, "times that this host announced its address to its peers") \
-	X(hellos_taken, "connections whose peer was identified by a hello")       \
-	X(frames_unsent, "bulk frames that no connection took, dropped")          \
-	X(socket_errors, "errors of the network library")
-
 struct xport_counters {
 #define XPORT_COUNTER(name, help) uint64_t name;
 	XPORT_COUNTERS(XPORT_COUNTER)

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_VALID_NAMES_H
+#define DFW_VALID_NAMES_H
+
+#include <stdbool.h>
+
+#define INSTANCE_NAME_LEN 32
+
+/* Checks the argument of -i: letters, digits, '_' and '-'. */
+bool instance_name_valid(const char *name);
+int instance_name_check(const char *name); /* for the option -i: 0, or -EINVAL by fail() */
+/* See DFW_VPORT_NAME_LEN. */
+bool vport_name_valid(const char *name);
+
+#endif
