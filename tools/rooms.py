@@ -92,7 +92,9 @@ def named_structs():
         for name in own:
             homes.setdefault(name, []).append(source)
         named |= {(source, name) for name in set(re.findall(r"\bstruct (\w+)", text)) - own}
-    return [(user, homes[name], name) for user, name in sorted(named) if name in homes]
+    # A macro defines the messages of sync/, so a struct of that name elsewhere is another one.
+    return [(user, homes[name], name) for user, name in sorted(named) if name in homes and
+            (not user.startswith("sync/") or homes[name][-1].startswith("sync/"))]
 
 
 def repeated_names():
