@@ -33,7 +33,7 @@ static const struct field migrate_fields[] = {
 };
 
 /* Returns the result as `migrate_fields` describes it. */
-static json_t *move_json(const json_t *arguments, const struct dfw_move *move)
+static json_t *migration_json(const json_t *arguments, const struct dfw_move *move)
 {
 	return json_pack("{s:O, s:s, s:s, s:s, s:b, s:I, s:I, s:I, s:I}", "vport",
 			 json_object_get(arguments, "vport"), "role", move->role, "phase",
@@ -57,7 +57,7 @@ static int prepare_migration(const struct dfw_context *context, const json_t *ar
 		json_object_set_new(context->reply, "daemon", json_string("dfwsyncd"));
 		return fail(r, "%s", move.error);
 	}
-	*result = move_json(arguments, &move);
+	*result = migration_json(arguments, &move);
 	return r < 0 ? daemon_fail(context, DFWSYNCD, r) : 0;
 }
 
@@ -80,7 +80,7 @@ static int merge_move(const struct dfw_context *context, const json_t *arguments
 	json_t *value;
 
 	(void)context;
-	*result = move_json(arguments, &(struct dfw_move){});
+	*result = migration_json(arguments, &(struct dfw_move){});
 	json_object_foreach (*result, key, value)
 		if (json_object_get(answer, key) && !json_is_null(json_object_get(answer, key)))
 			json_object_set(*result, key, json_object_get(answer, key));

@@ -178,7 +178,7 @@ static void print_open_vports(void)
 #undef OPEN_ENTRY
 }
 
-static void print_uplinks(void)
+static void print_man_uplinks(void)
 {
 	static const struct {
 		const char *name;
@@ -234,7 +234,7 @@ enum exit_status print_man_page(void)
 	print_reasons();
 	fputs(man_guards, stdout);
 	print_open_vports();
-	print_uplinks();
+	print_man_uplinks();
 	fputs(man_conclusion, stdout);
 	return EXIT_DONE;
 }

@@ -168,8 +168,8 @@ void diff_ranges_write(const struct diff_ranges *ranges, const struct diff_words
 /* ---- A whole change -------------------------------------------------------------------------- */
 
 /* A set that reaches the last protocol comes from a rule for any service. Its gaps say more. */
-static void write_services(const struct diff_ranges *services, const struct diff_words *words,
-			   FILE *out)
+static void write_diff_services(const struct diff_ranges *services, const struct diff_words *words,
+				FILE *out)
 {
 	_cleanup_free_ struct diff_range *items =
 		calloc(services->nr + VALUE_PROTOCOLS, sizeof(*items));
@@ -206,7 +206,7 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 		diff_prefixes_write(&change->local, words, out);
 	}
 	fputs(", service ", out);
-	write_services(&change->services, words, out);
+	write_diff_services(&change->services, words, out);
 	if (!change->sources.all) {
 		fputs(" from-port ", out);
 		diff_ranges_write(&change->sources, words, out);

@@ -545,8 +545,8 @@ static int change_addresses(struct compiled *compiled, const struct policy_vport
 	return r;
 }
 
-static int change_vport(struct compiled *compiled, const struct difference *difference,
-			struct compiled_changes *changes)
+static int change_compiled_vport(struct compiled *compiled, const struct difference *difference,
+				 struct compiled_changes *changes)
 {
 	const struct compiler *compiler = compiled->compiler;
 	const struct policy_vport *was = difference->was ? &difference->was->vport : NULL;
@@ -605,7 +605,7 @@ int compiled_change_vports(struct compiled *compiled, const struct policy_vport 
 		if (differences->items[i].now && differences->items[i].now->here)
 			r = find_rulesets(compiler, &differences->items[i]);
 		if (r == 0)
-			r = change_vport(compiled, &differences->items[i], changes);
+			r = change_compiled_vport(compiled, &differences->items[i], changes);
 	}
 	if (r == 0)
 		r = add_classes(compiled, nr_classes, &changes->rows);
@@ -692,7 +692,7 @@ int compiled_add_vport(struct compiled *compiled, const struct policy_vport *vpo
 	int r;
 
 	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
-	r = change_vport(compiled, &(struct difference){.now = vport}, changes);
+	r = change_compiled_vport(compiled, &(struct difference){.now = vport}, changes);
 	if (r == 0)
 		r = add_classes(compiled, nr_classes, &changes->rows);
 	return r < 0 ? r : insert_copy(compiler, vport, fit);

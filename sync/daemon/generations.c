@@ -107,7 +107,7 @@ static int step_begin(struct policy_step *step, uint32_t generation, int r)
 }
 
 /* Returns the generation's bundle, or NULL if it is not on disk. */
-static json_t *load_object(struct syncd *d, const struct generation *generation)
+static json_t *load_stored_object(struct syncd *d, const struct generation *generation)
 {
 	uint32_t nr;
 	const uint8_t *bytes = generation->nr_objects
@@ -126,7 +126,7 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 
 	if (r != -EBADR)
 		return r;
-	bundle = load_object(d, generation);
+	bundle = load_stored_object(d, generation);
 	if (!json_is_object(bundle))
 		return -EBADMSG;
 	digest_format(&generation->objects[0], object);
@@ -457,7 +457,7 @@ static int keep_starts(const struct apply *apply, const struct generation *activ
 
 	if (!json_object_size(starts) || !active->number || active->number == apply->checked)
 		return 0;
-	bundle = load_object(apply->d, active);
+	bundle = load_stored_object(apply->d, active);
 	json_object_update_existing(starts, json_object_get(bundle, "started"));
 	return bundle ? 0 : -EAGAIN;
 }
@@ -487,7 +487,7 @@ static bool is_unchanged(const struct apply *apply)
 	sync_policy_manifest(apply->d->cluster.sync, &manifest, &writer);
 	if (manifest.prepared.number || json_is_false(json_object_get(etcd, "reachable")))
 		return false;
-	active = load_object(apply->d, &manifest.active);
+	active = load_stored_object(apply->d, &manifest.active);
 	return active && !json_object_get(active, "confirm") && bundle_equal(active, apply->object);
 }
 

@@ -86,7 +86,7 @@ static int send_query_packet(struct syncd *d, uint32_t to, const struct writer *
 	return 0;
 }
 
-static void send_request(struct syncd *d, struct query *query)
+static void send_host_request(struct syncd *d, struct query *query)
 {
 	uint8_t bytes[QUERY_BYTES + 256];
 	struct writer packet;
@@ -137,7 +137,7 @@ int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_m
 	if (host == d->cluster.host)
 		ask_here(d, query);
 	else
-		send_request(d, query);
+		send_host_request(d, query);
 	return 0;
 }
 
@@ -198,7 +198,7 @@ static void turn_asked(struct syncd *d)
 		}
 		if (!query->ended) {
 			if (query->host != d->cluster.host && d->loop.now_ms >= query->again_ms)
-				send_request(d, query);
+				send_host_request(d, query);
 			loop_wake(&d->loop, query->again_ms);
 			loop_wake(&d->loop, query->deadline_ms);
 			at = &query->next;
