@@ -6,6 +6,7 @@
 /* clang-format off */
 
 /* Status and counters */
+CALLER(service_list)
 CALLER(stats)
 CALLER(host_counters)
 CALLER(host_status)

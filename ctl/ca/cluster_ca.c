@@ -112,8 +112,7 @@ static void add_living(const struct invocation *call, struct invitation *invitat
 	const json_t *host;
 	size_t i;
 
-	if (sync_request(call->instance, "cluster-status", NULL, &reply) < 0)
-		return;
+	dfw_call(&(struct dfw_context){.instance = call->instance}, "cluster-status", NULL, &reply);
 	json_array_foreach (json_object_get(json_object_get(reply, "result"), "hosts"), i, host) {
 		const char *state = json_text(host, "state"), *address = json_text(host, "address");
 
@@ -430,7 +429,7 @@ static enum exit_status check_renewed(const struct invocation *call,
 	if (given(call, "--force"))
 		return EXIT_DONE;
 	sodium_bin2hex(issuer, sizeof(issuer), newest->bytes, KEY_BYTES);
-	status = sync_call(call, "cluster-status", NULL, &result);
+	status = call_operation(call, "cluster-status", NULL, &result);
 	if (status != EXIT_DONE)
 		return status;
 	json_array_foreach (json_object_get(result, "hosts"), i, host) {

@@ -107,5 +107,5 @@ void cluster_folder_changed(const struct invocation *call)
 	_cleanup_json_ json_t *reply = NULL;
 
 	/* If the request fails, dfwsyncd notices the change within a second. */
-	(void)sync_request(call->instance, "cluster-reload", NULL, &reply);
+	dfw_call(&(struct dfw_context){.instance = call->instance}, "cluster-reload", NULL, &reply);
 }
