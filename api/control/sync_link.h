@@ -53,19 +53,6 @@
  *   port-release   {"uuid", "host"}: removes the vport. "host" is its new owner; the vport stays
  *                  in its groups as a vport of that host
  *   operation      memfd: a request as in <control.h>, of another host -> memfd: the reply
- * Questions of other hosts, handed on; answers come in a memfd:
- *   trace          {"vport", "direction", "frames", "crafted"} -> as the `trace` of control.h;
- *                  {}: the vport is not here
- *   flow-find      {"proto", "addr", "port", "most"}, each optional -> {"flows": [..], "more":
- *                  there were more}
- *   flow-kill      as flow-find, and "vport"                         -> {"killed"}
- *   counters       -> [{"vport", "flows", "packets", "bytes", "drops": [{"direction", "reason",
- *                  "packets"}]}]
- *   rules          {"vport", "sum"}, each optional -> [{"vport", "rules": [..]}]; "sum": one such
- *                  object, with the sums of all vports
- *   drift                                                           -> see loader/realise/drift.h
- *   stage-part, stage-discard, and
- *   group-add, group-del   {"name", "members", "seconds"}           -> as those of control.h
  */
 
 #include <jansson.h>

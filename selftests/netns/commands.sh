@@ -1,0 +1,365 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0
+# One host is a cluster of one. A scenario of all commands runs on the lone host d, and again on the
+# hosts a, b and c, which have one VM each. Both must print the same, whichever host is asked. a and
+# b are operators. Each answer of -j is validated against the schema.
+# shellcheck source=selftests/cluster_lib.sh disable=SC2015,SC2119,SC2317
+. "$(dirname "$0")/../cluster_lib.sh"
+need_root
+/usr/bin/python3 -c 'import jsonschema' 2>/dev/null || skip_all "needs python3-jsonschema"
+cd "$TMP" || exit 1
+
+cat >one.dfw <<END
+group web { tag app=web }
+group db { tag app=db }
+group guests { }
+profile default { timeout udp-new 1h }
+default in drop
+default out allow
+tier shop {
+    sql: allow in from web to db service udp 5432
+    guest: allow in from guests to web service tcp 80
+}
+END
+sed 's/udp 5432/udp 5433/' one.dfw >two.dfw
+cat >vports <<END
+vm3 --dev tap3 --mac ${VM_MAC[3]} --ip ${VM_IP[3]} --tag app=other --tag rack=1
+spare --dev none0 --mac 02:00:00:00:99:01 --ip 10.77.0.99
+vm2 --dev tap2 --mac ${VM_MAC[2]} --ip ${VM_IP[2]} --tag app=db --tag rack=1
+END
+
+# "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for
+# generations and counters.
+scenario() {
+    local n
+    changes policy apply one.dfw
+    changes policy apply one.dfw
+    for n in 1 2 3; do
+        changes vport add "vm$n" --dev "tap$n" --mac "${VM_MAC[n]}" --ip "${VM_IP[n]}" --adopt 0 "@$n"
+    done
+    changes vport set vm1 --tag app=web
+    changes vport set vm2 --tag app=db
+    changes vport set vm3 --tag app=other
+    changes vport set vm3 --tag app=other
+    changes vport set vm3 --ip -10.1.1.1
+    changes vport set nosuch --tag a=b
+    reads group show web
+    sends
+    ONLY='map({name, dev, state, macs, ips, tags, profile})' reads vport list
+    reads vport show vm2
+    reads vport show nosuch
+    reads stats
+    reads stats vm2
+    reads rules
+    reads rules vm2
+    reads flow list
+    reads flow list --vport vm2
+    reads flow find --port 5432
+    reads drops
+    reads trace --from vm1 --to vm2 udp 5432
+    reads trace --from vm3 --to vm2 udp 5432
+    reads policy check two.dfw
+    reads policy lint active
+    reads policy diff active two.dfw
+    reads policy apply --dry-run two.dfw
+    reads policy suggest --from-flows
+    reads policy show
+    reads policy history
+    reads service list
+
+    changes block 192.0.2.1 192.0.2.2
+    changes block 192.0.2.1 --for 1h
+    changes group add guests 192.0.2.0/28
+    changes group add nosuch 192.0.2.3
+    reads group list
+    reads group show dfw-blocked
+    changes group del guests 192.0.2.0/28
+    changes unblock 192.0.2.1 192.0.2.2 192.0.2.3
+
+    changes policy stage two.dfw
+    reads stage report
+    reads stage show
+    changes stage discard
+    changes policy stage two.dfw
+    changes stage promote --confirm 10m
+    changes policy confirm
+    changes policy rollback
+    changes rule add 'extra: allow in to web service tcp 8080'
+    changes rule del extra
+    changes flow kill --vport vm2
+    changes flow kill
+
+    changes vport apply vports --dry-run
+    changes vport apply vports
+    changes vport del spare
+    changes uplink add later0 @3
+    changes uplink set later0 --fast-path off @3
+    reads uplink list @3
+    reads uplink stats later0 @3
+    changes uplink del later0 @3
+    changes bridge guard later1 --trust up0 @3
+    changes bridge open later1 @3
+    changes routed guard 'later*' @3
+    changes routed open 'later*' @3
+    for n in 1 2 3; do
+        changes vport del "vm$n"
+    done
+}
+
+# ---- Running it ----------------------------------------------------------------------------------
+
+# Removes from a text the names of hosts, and all that differs from run to run. In a cluster `vport
+# list` has no FLOWS, and a new generation is reported by hosts instead of by rules.
+plain_text() {
+    awk '!NF { from = 0 }
+        /^[A-Z -]+$/ { from = match($0, /HOST( +|$)|FLOWS$/); to = from + RLENGTH }
+        { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
+        sed -E -e "s/${ID}[a-d]/INSTANCE/g; s/@[a-z0-9.-]+//g; s/^[abc]: //" \
+            -e '/^(host|slot|uuid|epoch) /d; s/: (realised on this|[0-9]+ rules? on|.* each vport).*//' \
+            -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
+            -e 's/\b([0-9]+(ms|s|m|h))+\b/TIME/g; s/ +/ /g; s/ $//' | uniq
+}
+# Removes the same from JSON. ONLY is a filter for the fields that both setups have.
+plain_json() {
+    jq -S "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
+        "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since)$|_(ms|us|s|at)$") | not))
+        else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g"
+}
+
+# answer HOST words..: prints the command's output, its complaints and its exit status
+answer() {
+    local host=$1 word words=() status name json
+    shift
+    for word in "$@"; do
+        [[ $word == @[123] ]] || { words+=("$word"); continue; }
+        [[ $host == d ]] || words+=(--host "${CLUSTER[${word#@} - 1]}")
+    done
+    ctl_on "$host" $JSON "${words[@]}" >out 2>err </dev/null
+    status=$?
+    if [[ $JSON && $status == 0 && -s out ]]; then
+        json=$(<out) name=$1-${2:-}
+        [[ ${KNOWN[$1]:-} ]] && name=$1
+        [[ $* == "policy apply --dry-run"* ]] && name=policy-diff
+        printf '{"operation": "%s", "result": %s}\n' "${OPERATION[$name]:-$name}" \
+            "${json//$'\n'/}" >>calls
+    fi
+    if [[ $JSON ]]; then plain_json <out; else plain_text <out; fi
+    [[ ! -s err ]] || plain_text <err
+    echo "exit status $status"
+}
+declare -A OPERATION=([block]=group-add [unblock]=group-del) KNOWN=() RUN=()
+while read -r name; do
+    KNOWN[$name]=1
+done < <("$DFWCTL" help | sed -nE '/^Options/q; s/^  ([a-z]+( [a-z]+)?) .*/\1/p')
+CLUSTER=(a b c)
+
+# The lone host's answers are the expected ones. Other hosts hear of a change a moment later.
+same() { answer "$@" >got && cmp -s "want$STEP" got; }
+differs() {
+    DIFFERENCES+=$'\n'"# on $1: $JSON ${*:2}"$'\n'$(diff "want$STEP" got | head -n 12 | sed 's/^/#  /')
+}
+step() {
+    STEP=$((STEP + 1))
+    RUN[$1]=1 RUN[$1 ${2:-}]=1
+    [[ $ASKER != d ]] || ! answer d "$@" >"want$STEP"
+}
+reads() {
+    local host
+    step "$@" || return 0
+    for host in "${CLUSTER[@]}"; do
+        until_true "${PATIENCE:-20}" same "$host" "$@" ||
+            { differs "$host" "$@" && PATIENCE=1 && break; }
+    done
+}
+changes() {
+    step "$@" || return 0
+    same "$ASKER" "$@" || differs "$ASKER" "$@"
+    until_true "${PATIENCE:-20}" settled || PATIENCE=1
+}
+# All hosts know the same vports, and have the same policy.
+known_on() { ctl_on "$1" vport list && ctl_on "$1" policy history; }
+settled() { known_on a >known && known_on b | cmp -s - known && known_on c | cmp -s - known; }
+
+# One datagram that passes, and one that is dropped.
+datagram() { in_vm "$1" nc -u -q 0 -p 4000 "${VM_IP[2]}" 5432 <<<hello; }
+hears_web() { ctl_on "$ASKER" -j trace --from vm1 --to vm2 udp 5432 | says_no '"drop"' cat; }
+sends() { until_true 30 hears_web && datagram 1 && datagram 3; }
+
+# plug HOST HOST HOST: the hosts of the VMs, which send nothing unasked
+plug() {
+    local n
+    for n in 1 2 3; do
+        vm_cable "${!n}" "$n" && no_ipv6 "${VM[n]}" eth0 || return 1
+        ip -n "${VM[n]}" neigh replace "${VM_IP[2]}" lladdr "${VM_MAC[2]}" dev eth0
+    done
+    # VM 2 stays silent, so the bridges of each setup flood alike.
+    ip -n "${VM[2]}" addr flush dev eth0
+}
+
+# round HOST [-j]
+round() {
+    ASKER=$1 JSON=${2:-} DIFFERENCES=
+    scenario
+    [[ ! $DIFFERENCES ]] || because "the answers differ from the lone host's:$DIFFERENCES"
+}
+
+begin() {
+    local host n
+    cluster_hosts a b c d && no_ipv6 "$WIRE" w0 || return 1
+    HOSTS=(a b c)
+    dfwd_on d || return 1
+    for host in a b c; do
+        dfwd_on "$host" && syncd_on "$host" || return 1
+    done
+    for n in 1 2 3; do
+        vm_space "$n"
+    done
+    cluster_init a && INVITE=--operator cluster_join a b && cluster_join a c && cluster_whole
+}
+must "a lone host, and a cluster of three" begin
+alone() { STEP=0 && plug d d d && round d && round d -j; }
+must "the scenario runs on the lone host" alone
+STEP=0
+must "the VMs go to the cluster" plug a b c
+it "each host of the cluster prints the same text; the writer makes the changes" round a
+it "each prints the same JSON; another operator makes the changes" round b -j
+
+# ---- Roles ---------------------------------------------------------------------------------------
+
+JSON=-j
+works() { answer "$@" | grep -q '^exit status 0$' || because "on $*: $(cat err)"; }
+has_tag() { ctl_on "$1" -j vport show "$2" | jq -e --arg tag "$3" '.tags.app == $tag' >/dev/null; }
+blocked_on() { ctl_on "$1" -j group show --local dfw-blocked | jq -e 'length > 0' >/dev/null; }
+vms() {
+    local n
+    for n in 1 2 3; do
+        works a vport add "vm$n" --dev "tap$n" --mac "${VM_MAC[n]}" --tag app=web "@$n" || return 1
+    done
+    until_true 30 settled
+}
+must "the VMs have vports again" vms
+own_only() {
+    local words
+    while read -ra words; do
+        refuses 1 "only hosts that are operators" ctl_on c "${words[@]}" || return 1
+    done <<END
+vport set vm2 --tag app=bastion
+vport del vm2
+vport add x --dev none0 --mac 02:00:00:00:99:02 --host b
+vport apply vports
+flow kill --vport vm2
+block 192.0.2.1 --host b
+uplink add later0 --host b
+bridge guard later1 --host b
+routed open later1 --host b
+migrate activate vm2 --host a
+cluster takeover --host b
+shutdown --detach --host b
+END
+    has_tag b vm2 web && has_tag c vm3 web && works c vport set vm3 --tag app=db && has_tag a vm3 db
+}
+it "a host that is no operator changes only its own vports" own_only
+blocks_for_itself() {
+    refuses 4 "host b: only hosts that are operators" ctl_on c block 192.0.2.1 && blocked_on c &&
+        not blocked_on b && works c unblock --local 192.0.2.1 && not blocked_on c
+}
+it "its block holds for its own vports, and names the hosts that refuse" blocks_for_itself
+it "--local does not reach another host's vport" \
+    refuses 2 "no vport" ctl_on a vport del vm2 --local
+long_lists() {
+    local n
+    for n in {1..250}; do
+        printf 'many%d --mac 02:00:00:01:00:%02x --tag note=%0100d\n' "$n" "$n" "$n"
+    done >many
+    printf '10.1.%d.%d\n' $(for n in {0..1199}; do echo $((n / 256)) $((n % 256)); done) >addresses
+    ctl_on a -j vport apply many --host b --dry-run --prune |
+        jq -e '(.added | length) == 250 and .removed == ["vm2"]' >/dev/null &&
+        [[ $(ctl_on a block --file addresses) == "1200 blocked, 1200 blocked now" ]] &&
+        works b unblock --file addresses && not blocked_on c
+}
+it "lists that are longer than a request between hosts arrive whole" long_lists
+
+# ---- Commands that have no equal on a lone host --------------------------------------------------
+
+of_cluster() {
+    local words
+    while read -ra words; do
+        RUN[${words[0]}]=1 RUN[${words[*]:0:2}]=1
+        works c "${words[@]}" || return 1
+    done <<END
+status
+vport on tap3
+cluster status
+sync status --host a
+sync counters --host a
+migrate prepare vm3 --to b
+migrate status vm3
+migrate start vm3
+migrate rollback vm3
+migrate activate vm3
+END
+    RUN[cluster takeover]=1
+    works a cluster takeover --host b
+}
+it "the commands of a cluster work" of_cluster
+
+# ---- A host is away ------------------------------------------------------------------------------
+
+lacks() {
+    local host=$1 pattern=$2 words
+    while read -ra words; do
+        refuses 4 "$pattern" ctl_on "$host" "${words[@]}" || return 1
+    done
+}
+without_c() {
+    host_die c && until_true 60 sees a c dead && lacks a "host c: is down" <<END || return 1
+vport show vm3
+vport set vm3 --tag app=web
+stats vm3
+rules
+flow list
+flow kill
+drops
+block 192.0.2.1
+stats
+END
+    grep -q '^vm2 ' "$TMP/out" && blocked_on b && works a stats --local && works a stats vm2
+}
+it "an answer that lacks a host says so, and the exit status is 4" without_c
+without_dfwsyncd() {
+    syncd_end_on a KILL && lacks a "other hosts are missing" <<END || return 1
+vport list
+drops
+rules
+flow list
+unblock 192.0.2.1
+stats
+END
+    grep -q '^vm1 ' "$TMP/out" && not blocked_on a && works a vport set vm1 --tag app=db &&
+        refuses 3 "dfwsyncd.*does not run" ctl_on a vport set vm2 --tag app=db
+}
+it "without dfwsyncd a host answers for itself" without_dfwsyncd
+it "shutdown --detach names the way that needs no dfwd" \
+    refuses 3 "dfwd -i ${HOST_INSTANCE[c]} --detach" ctl_on c shutdown --detach
+ends() { RUN[shutdown]=1 && works d shutdown; }
+it "shutdown ends dfwd" ends
+
+# ---- All commands, and the schema ----------------------------------------------------------------
+
+# These run until they are interrupted, need other software, or handle keys: other tests have them.
+complete() {
+    local name others="top|watch|web|import|vport adopt|policy edit|version|help"
+    others+="|cluster (init|invite|request|join|revoke|rotate|store|leave)"
+    ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1
+    for name in "${!KNOWN[@]}"; do
+        [[ ${RUN[$name]:-} || $name =~ ^($others)( |$) || ${RUN[${name% *}]:-} && ${KNOWN[${name% *}]:-} ]] ||
+            because "$FAIL_REASON the scenario lacks '$name';"
+    done
+    [[ ! $FAIL_REASON ]]
+}
+it "the scenario has every command" complete
+valid() {
+    "$DFWCTL" --schema >schema && /usr/bin/python3 "$HERE/netns/schema.py" schema calls >out 2>&1 ||
+        because "$(sed '2,$s/^/# /' out)"
+}
+it "each answer is valid by the schema, and has only the fields that it describes" valid
