@@ -289,17 +289,21 @@ static int collect_answers(const struct routing *call)
 	const struct dfw_context *context = call->context;
 	const struct operation *operation = call->operation;
 	const char *vport = operation->vport ? json_text(call->arguments, operation->vport) : NULL;
+	/* dfwsyncd passes these on by itself, also for the callers of dfw_move_*(). */
+	const bool passed_on =
+		operation->route == ROUTE_WRITER ||
+		(operation->route == ROUTE_OWNER && operation->runner == IN_DFWSYNCD);
 
+	if (context->local && call->name && passed_on &&
+	    !(vport && vport_is_here(context->instance, vport)))
+		return fail(-EINVAL, "--local: %s concerns other hosts", vport ?: "the policy");
 	if (operation->asker == NO_OTHER_HOST || context->local)
 		return answer_here(call);
 	if (context->host)
 		return call->name && strcmp(context->host, call->name) == 0
 			       ? answer_here(call)
 			       : answer_there(call, context->host);
-	if (!call->name || operation->route == ROUTE_HERE || operation->route == ROUTE_WRITER)
-		return answer_here(call);
-	/* dfwsyncd finds the owner itself, also for the callers of dfw_move_*(). */
-	if (operation->route == ROUTE_OWNER && operation->runner == IN_DFWSYNCD)
+	if (!call->name || operation->route == ROUTE_HERE || passed_on)
 		return answer_here(call);
 	return operation->route == ROUTE_ALL && !vport ? answer_everywhere(call)
 						       : answer_at_owner(call, vport);

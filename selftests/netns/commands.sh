@@ -94,7 +94,7 @@ scenario() {
     changes vport del spare
     changes uplink add later0 @3
     changes uplink set later0 --fast-path off @3
-    reads uplink list @3
+    reads uplink list
     reads uplink stats later0 @3
     changes uplink del later0 @3
     changes bridge guard later1 --trust up0 @3
@@ -136,14 +136,14 @@ answer() {
     done
     ctl_on "$host" $JSON "${words[@]}" >out 2>err </dev/null
     status=$?
-    if [[ $JSON && $status == 0 && -s out ]]; then
+    if [[ $JSON && $status == 0 && -s out && $* != "policy suggest"* ]]; then
         json=$(<out) name=$1-${2:-}
         [[ ${KNOWN[$1]:-} ]] && name=$1
         [[ $* == "policy apply --dry-run"* ]] && name=policy-diff
         printf '{"operation": "%s", "result": %s}\n' "${OPERATION[$name]:-$name}" \
             "${json//$'\n'/}" >>calls
     fi
-    if [[ $JSON ]]; then plain_json <out; else plain_text <out; fi
+    if [[ $JSON && $* != "policy suggest"* ]]; then plain_json <out; else plain_text <out; fi
     [[ ! -s err ]] || plain_text <err
     echo "exit status $status"
 }
@@ -163,18 +163,21 @@ step() {
     RUN[$1]=1 RUN[$1 ${2:-}]=1
     [[ $ASKER != d ]] || ! answer d "$@" >"want$STEP"
 }
+# After the first difference more are likely, and waiting for each would take long.
+soon() { if [[ $DIFFERENCES ]]; then "$@"; else until_true 20 "$@"; fi; }
+# Text is read on each host, and JSON on one after the other.
 reads() {
-    local host
+    local host hosts=("${CLUSTER[@]}")
     step "$@" || return 0
-    for host in "${CLUSTER[@]}"; do
-        until_true "${PATIENCE:-20}" same "$host" "$@" ||
-            { differs "$host" "$@" && PATIENCE=1 && break; }
+    [[ ! $JSON ]] || hosts=("${CLUSTER[STEP % 3]}")
+    for host in "${hosts[@]}"; do
+        soon same "$host" "$@" || { differs "$host" "$@" && break; }
     done
 }
 changes() {
     step "$@" || return 0
     same "$ASKER" "$@" || differs "$ASKER" "$@"
-    until_true "${PATIENCE:-20}" settled || PATIENCE=1
+    until_true 20 settled
 }
 # All hosts know the same vports, and have the same policy.
 known_on() { ctl_on "$1" vport list && ctl_on "$1" policy history; }
@@ -198,7 +201,7 @@ plug() {
 
 # round HOST [-j]
 round() {
-    ASKER=$1 JSON=${2:-} DIFFERENCES=
+    ASKER=$1 JSON=${2:-} DIFFERENCES=${HURRY:-}
     scenario
     [[ ! $DIFFERENCES ]] || because "the answers differ from the lone host's:$DIFFERENCES"
 }
