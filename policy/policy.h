@@ -193,12 +193,6 @@ bool group_built_in(const struct group *group);
 size_t group_size(const struct group *group);
 int group_member_text(const struct group *group, size_t n, char **text);
 
-/* Whether the policy puts the address into the group, directly or through `vport`, which owns the
- * address. `vport` may be NULL. */
-struct policy_vport;
-bool policy_group_has(const struct group *group, const struct dfw_addr *address,
-		      const struct policy_vport *vport);
-
 /* An address or prefix that is in a group at run time, beside the members that the policy gives
  * it. */
 struct policy_member {
@@ -231,6 +225,50 @@ struct policy_vport {
 	const char *profile; /* NULL: "default" */
 	bool here;	     /* on this host: rule sets are wanted for it */
 };
+
+/* Whether the text is a host name, such as www.example.org. */
+bool policy_name_valid(const char *name);
+/* The address that stands for a host name, or for all names `below` it: see <dfw/name.h>. */
+struct dfw_addr policy_name_address(const char *name, bool below);
+
+/* Asks for the groups that hold a vport, or overlap one of these prefixes. A prefix may be the
+ * address of a host name, see <dfw/name.h>. */
+struct group_query {
+	const struct policy_vport *vport; /* NULL: none */
+	const struct policy_prefix *prefixes;
+	size_t nr_prefixes;
+	const struct policy_member *members; /* the members at run time */
+	size_t nr_members;
+};
+
+/* Returns the answer for each group, in the order of policy_nth_group(). It is malloc'd; NULL: no
+ * memory. */
+bool *policy_groups_of(const struct policy *policy, const struct group_query *query);
+/* Whether the rule's local end includes the query's vport or overlaps its prefixes. `groups` is
+ * from policy_groups_of(). True for a default. */
+bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,
+			  const struct group_query *query, const bool *groups);
+
+/* A part of a group's member: a vport, a group, or else a prefix. */
+struct member_part {
+	const struct policy_vport *vport;
+	const struct group *group;
+	const struct dfw_addr *address;
+	uint32_t prefix_bits; /* the prefix length, out of 128 */
+	const char *fqdn;     /* the host name that the address stands for, or NULL */
+};
+
+struct member_walk {
+	const struct policy_vport *vports;
+	size_t nr_vports;
+	int (*each)(const struct member_part *part, void *data);
+	void *data;
+};
+
+/* Calls `each` for all parts of the group's member n, through groups within groups. A part may come
+ * twice. Returns 0, -ENOMEM or the first error of `each`. */
+int group_walk_member(const struct policy *policy, const struct group *group, size_t n,
+		      const struct member_walk *walk);
 
 /* The rule set of one direction, in the layout of <dfw/ruleset.h>. */
 struct compiled_ruleset {

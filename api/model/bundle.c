@@ -125,8 +125,7 @@ static int read_bundled(void *data, const char *from, const char *name, char **t
 	return 0;
 }
 
-/* Returns seconds since 1970, or the current time if the bundle has none. */
-static int64_t applied_at(const json_t *bundle)
+int64_t bundle_applied_at(const json_t *bundle)
 {
 	const char *text = json_text(bundle, "applied_at");
 	struct tm tm = {};
@@ -176,7 +175,10 @@ int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_
 	int r = policy_check_zones(*policy, &host_zones, errors);
 
 	if (r == 0) {
-		policy_set_time(*policy, &host_zones, applied_at(bundle), time(NULL));
+		const int64_t start = bundle_applied_at(bundle);
+
+		policy_set_time(*policy, &host_zones, start,
+				json_text(bundle, "applied_at") ? time(NULL) : start);
 		if (json_object_size(json_object_get(bundle, "started")))
 			read_starts(json_object_get(bundle, "started"), *policy);
 		return 0;

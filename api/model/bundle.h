@@ -19,6 +19,9 @@
  * else from now. */
 int bundle_parse(const json_t *bundle, struct policy **policy, struct policy_errors *errors);
 
+/* Returns "applied_at" in seconds since 1970, or the current time if the bundle has none. */
+int64_t bundle_applied_at(const json_t *bundle);
+
 /* Returns the member "started" for the policy's bundle: {"TIER/RULE for SECONDSs": seconds since
  * 1970}. It is part of the generation, so all hosts count from the same time. NULL: no memory. */
 json_t *bundle_starts(const struct policy *policy);

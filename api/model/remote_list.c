@@ -296,6 +296,19 @@ int remote_vports_conflict(const struct remote_vports *remote, const struct vpor
 	return 0;
 }
 
+bool remote_vports_quarantined(const struct remote_vports *remote, const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < remote->nr; i++) {
+		const struct remote_vport *vport = &remote->list[i];
+
+		for (size_t k = 0; k < vport->nr_tags; k++)
+			if (memcmp(vport->uuid, spec->uuid, sizeof(spec->uuid)) == 0 &&
+			    strcmp(vport->tags[k].key, POLICY_QUARANTINE) == 0)
+				return true;
+	}
+	return false;
+}
+
 int remote_vports_take_spec(const struct remote_vports *remote, struct vport_spec *spec)
 {
 	for (size_t i = 0; i < remote->nr; i++) {

@@ -483,6 +483,14 @@ int spec_add_tag(struct vport_spec *spec, const char *key, const char *value)
 	return 0;
 }
 
+bool spec_is_quarantined(const struct vport_spec *spec)
+{
+	for (size_t i = 0; i < spec->nr_tags; i++)
+		if (strcmp(spec->tags[i].key, POLICY_QUARANTINE) == 0)
+			return true;
+	return false;
+}
+
 static int read_spec_tags(struct vport_spec *spec, json_t *tags)
 {
 	const char *key;
@@ -509,6 +517,13 @@ static void remove_tag(struct vport_spec *spec, const char *key)
 			spec->tags[i] = spec->tags[--spec->nr_tags];
 			return;
 		}
+}
+
+int spec_quarantine(struct vport_spec *spec, bool on)
+{
+	if (!on)
+		remove_tag(spec, POLICY_QUARANTINE);
+	return on && !spec_is_quarantined(spec) ? spec_add_tag(spec, POLICY_QUARANTINE, "yes") : 0;
 }
 
 /* A text sets the tag of that key, null removes it; the others stay. */
@@ -639,6 +654,7 @@ static bool has_own_mac(const struct vport_spec *spec)
 int spec_read(struct vport_spec *spec, const json_t *json)
 {
 	json_t *changes = json_object_get(json, "tag_changes");
+	const bool quarantined = spec_is_quarantined(spec);
 	int r = 0;
 
 	if (json_object_get(json, "dev"))
@@ -651,6 +667,9 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	}
 	if (r == 0 && changes)
 		r = change_tags(spec, changes);
+	/* A script that sets the tags must not end a quarantine. */
+	if (r == 0 && quarantined)
+		r = spec_quarantine(spec, true);
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
 		r = wrong("macs: a cluster's multicast MAC needs the VM's own MAC beside it");
 	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)

@@ -118,6 +118,10 @@ struct vport_spec *spec_copy(const struct vport_spec *spec);
 int spec_read(struct vport_spec *spec, const json_t *json);
 int spec_set_name(struct vport_spec *spec, const char *name);
 int spec_add_tag(struct vport_spec *spec, const char *key, const char *value);
+/* Whether the vport has the tag POLICY_QUARANTINE. */
+bool spec_is_quarantined(const struct vport_spec *spec);
+/* Adds or removes that tag. spec_read() never removes it. Returns as spec_add_tag(). */
+int spec_quarantine(struct vport_spec *spec, bool on);
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 
 struct link_event;

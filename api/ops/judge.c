@@ -9,6 +9,7 @@
 #include "api/model/bundle.h"
 #include "api/model/inventory.h"
 #include "api/model/policy_members.h"
+#include "api/model/zones.h"
 #include "api/pins/view.h"
 #include "history.h"
 #include "instance.h"
@@ -89,7 +90,8 @@ static int find_texts(const char *instance, const json_t *which, json_t **bundle
 	return *bundle ? 0 : -ENOMEM;
 }
 
-/* Reads and compiles the policy of an argument, to follow `previous`, which may be NULL. Its errors go into the context's reply. */
+/* Reads and compiles the policy of an argument, to follow `previous`, which may be NULL. Its errors
+ * go into the context's reply. */
 static int read_side(const struct dfw_context *context, const struct inventory *inventory,
 		     const json_t *which, const struct policy *previous, struct side *side)
 {
@@ -101,6 +103,7 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 	r = bundle_parse(side->bundle, &side->policy, &errors);
 	if (r == 0) {
 		policy_inherit_starts(side->policy, previous, 0);
+		policy_select_all(side->policy);
 		r = inventory_compile(inventory, side->policy, &side->compiled, &errors);
 	}
 	if (!errors.nr)
@@ -204,8 +207,9 @@ static json_t *change_json(const struct inventory *inventory, const struct diff_
 	for (size_t i = 0; i < change->vports.nr; i++)
 		json_array_append_new(vports,
 				      json_string(inventory->vports[change->vports.items[i]].name));
-	return json_pack("{s:o, s:s, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "vports",
-			 vports, "direction", direction_name(change->direction), "remote",
+	return json_pack("{s:s?, s:o, s:s, s:o, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "when",
+			 change->when[0] ? change->when : NULL, "vports", vports, "direction",
+			 direction_name(change->direction), "remote",
 			 WRITTEN(diff_prefixes_write, &change->remote, NULL), "local",
 			 WRITTEN(diff_prefixes_write, &change->local, NULL), "own", change->own,
 			 "service", WRITTEN(diff_ranges_write, &change->services, NULL),
@@ -263,6 +267,12 @@ static int run_diff(const struct dfw_context *context, const json_t *arguments, 
 	if (r == 0)
 		r = read_side(context, &inventory, json_object_get(arguments, "after"),
 			      sides[0].policy, &sides[1]);
+	/* Two saved generations are judged from the time of the second, as the history needs. */
+	for (int i = 0; i < 2 && r == 0 && json_is_integer(before) &&
+			json_is_integer(json_object_get(arguments, "after"));
+	     i++)
+		policy_set_time(sides[i].policy, &host_zones, 0,
+				bundle_applied_at(sides[1].bundle));
 	if (r == 0)
 		r = compare_sides(context->instance, &inventory, sides, &found);
 	if (r == 0 && names_active(before))
@@ -281,6 +291,8 @@ static const struct field diff_arguments[] = {
 static const struct field diff_fields[] = {
 	{"changes", IS_ARRAY,
 	 "array of sets of packets whose verdict changes; they do not overlap"},
+	{"changes[].when", IS_STRING | OR_NULL,
+	 "the times, as in \"on sat 02:00-04:00\"; null: always"},
 	{"changes[].vports", IS_ARRAY, "names of the vports"},
 	{"changes[].direction", IS_STRING, "\"in\": to the VM, \"out\": from it"},
 	{"changes[].remote", IS_STRING, "addresses of the other end; the longest prefix decides"},
@@ -337,11 +349,12 @@ static int run_lint(const struct dfw_context *context, const json_t *arguments, 
 	_cleanup_inventory_ struct inventory inventory = {};
 	_cleanup_(side_free) struct side side = {};
 	_cleanup_free_ struct policy_member *members = NULL;
+	_cleanup_policy_ struct policy *active = policy_enforced(context->instance, 0);
 	struct policy_lint *lint = NULL;
 	size_t nr;
 	int r = ask_inventory(context, &inventory)
 			?: read_side(context, &inventory, json_object_get(arguments, "policy"),
-				     NULL, &side);
+				     active, &side);
 
 	if (r < 0)
 		return r;

@@ -44,7 +44,11 @@ DFWD(apply_part)
 DFWD(vport_open)
 CALLER(open_vports)
 
-/* Groups */
+/* Groups and quarantine */
+DFWD(quarantine)
+DFWD(unquarantine)
+CALLER(group_list)
+CALLER(group_show)
 CALLER(group_add)
 CALLER(group_del)
 DFWD(members_add)

@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 /* rules: the active rules with their hits, of one vport or summed over all. A rule is one rule
  * wherever it is realised, since its id is stable. */
+#include <time.h>
+
+#include "addr.h"
 #include "api/control/control.h"
+#include "api/model/policy_members.h"
 #include "api/pins/event_text.h"
 #include "api/pins/view_json.h"
 #include "api/pins/view_pins.h"
+#include "groups.h"
 #include "instance.h"
 #include "operation.h"
 
@@ -41,11 +46,12 @@ static void sum_rule(json_t *sums, const json_t *rule)
 	json_t *sum = json_object_get(sums, sum_key(rule, key));
 
 	if (!sum) {
-		sum = json_pack("{s:O, s:O, s:O, s:O, s:O?, s:b, s:i, s:i, s:i, s:n}", "direction",
-				json_object_get(rule, "direction"), "id",
+		sum = json_pack("{s:O, s:O, s:O, s:O, s:O?, s:O?, s:b, s:i, s:i, s:i, s:n}",
+				"direction", json_object_get(rule, "direction"), "id",
 				json_object_get(rule, "id"), "name", json_object_get(rule, "name"),
 				"action", json_object_get(rule, "action"), "text",
-				json_object_get(rule, "text"), "default",
+				json_object_get(rule, "text"), "left_s",
+				json_object_get(rule, "left_s"), "default",
 				json_is_true(json_object_get(rule, "default")), "packets", 0,
 				"bytes", 0, "flows", 0, "last_hit_ms");
 		json_object_set_new(sums, key, sum);
@@ -63,13 +69,32 @@ struct rule_reading {
 	const struct policy *policy; /* gives the texts; NULL: there are none */
 	json_t *sums;		     /* NULL: each vport is listed */
 	json_t *result;
+	struct inventory inventory;
+	struct policy_member *members; /* NULL: no rule is left out */
+	size_t nr_members;
 };
 
-/* Sets the rule's "text", if the policy has the rule. All that a default says is in the kernel. */
+/* Frees the inventory and the members. */
+static void rule_reading_free(struct rule_reading *reading)
+{
+	inventory_free(&reading->inventory);
+	free(reading->members);
+}
+
+/* Sets the rule's "text" and "left_s", if the policy has the rule. All that a default says is in
+ * the kernel. */
 static void add_rule_text(const struct policy *policy, json_t *rule)
 {
 	_cleanup_free_ char *text = NULL;
+	struct policy_rule known;
+	const int64_t now = time(NULL);
+	const bool ends = policy &&
+			  policy_find_rule(policy, (uint32_t)json_number(rule, "id"), &known) &&
+			  known.end < INT64_MAX;
 
+	json_object_set_new(rule, "left_s",
+			    ends ? json_integer(known.end > now ? known.end - now : 0)
+				 : json_null());
 	if (policy && policy_rule_text(policy, (uint32_t)json_number(rule, "id"), &text) == 0)
 		json_object_set_new(rule, "text", json_string(text));
 	else if (json_is_true(json_object_get(rule, "default")))
@@ -77,6 +102,55 @@ static void add_rule_text(const struct policy *policy, json_t *rule)
 			rule, "text",
 			json_sprintf("%s %s%s", json_text(rule, "name"), json_text(rule, "action"),
 				     json_is_true(json_object_get(rule, "log")) ? " log" : ""));
+}
+
+#define MAX_LOCAL_PREFIXES (DFW_VPORT_ADDRESSES + 3)
+
+/* Lists the local addresses that the vport's packets can have, and returns their number. */
+static size_t list_local_prefixes(const struct dfw_vport_config *config, int direction,
+				  struct policy_prefix prefixes[MAX_LOCAL_PREFIXES])
+{
+	static const char *const all[] = {"0.0.0.0/0", "::/0", NULL};
+	static const char *const groups[] = {"224.0.0.0/4", "255.255.255.255", "ff00::/8", NULL};
+	const bool routes =
+		!config->nr_addresses || !(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS);
+	size_t nr;
+	uint32_t bits;
+
+	for (nr = 0; nr < config->nr_addresses && nr < DFW_VPORT_ADDRESSES; nr++)
+		prefixes[nr] = (struct policy_prefix){
+			config->addresses[nr], config->address_bits[nr] ?: DFW_ADDR_BITS, {}};
+	for (const char *const *text = routes ? all : groups;
+	     *text && (routes || direction == DFW_IN); text++)
+		if (prefix_parse(*text, &prefixes[nr].address, &bits) == 0)
+			prefixes[nr++].bits = (uint8_t)bits;
+	return nr;
+}
+
+/* The kernel gives every vport the rules that name addresses at the local end. Clears the ids of
+ * those that name none of this vport's and have no hits. Only dfwd knows the management
+ * addresses. */
+static void clear_foreign_rules(const struct rule_reading *reading, const char *vport,
+				int direction, struct view_rule *rules, size_t nr)
+{
+	const uint32_t management = policy_rule_id(POLICY_FIRST_TIER, "management");
+	struct policy_prefix prefixes[MAX_LOCAL_PREFIXES];
+	struct group_query query = {NULL, prefixes, 0, reading->members, reading->nr_members};
+	_cleanup_free_ bool *groups = NULL;
+	struct view_vport view;
+
+	for (size_t i = 0; reading->members && i < reading->inventory.nr; i++)
+		if (strcmp(reading->inventory.vports[i].name, vport) == 0)
+			query.vport = &reading->inventory.vports[i];
+	if (!query.vport || view_vport(reading->context->instance, vport, &view) < 0)
+		return;
+	query.nr_prefixes = list_local_prefixes(&view.config, direction, prefixes);
+	groups = policy_groups_of(reading->policy, &query);
+	for (size_t i = 0; groups && i < nr; i++)
+		if (!rules[i].hits.packets && rules[i].info.id != management &&
+		    !policy_rule_concerns(reading->policy, rules[i].info.id, direction, &query,
+					  groups))
+			rules[i].info.id = 0;
 }
 
 /* Adds the vport's rules to the sums, or {"vport", "rules"} to the result. */
@@ -93,10 +167,13 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 
 		if (r < 0)
 			return r;
+		clear_foreign_rules(reading, vport, direction, rules, nr);
 		for (size_t i = 0; i < nr; i++) {
-			_cleanup_json_ json_t *rule =
-				rule_to_json(direction, i, &rules[i], NULL, monotonic_ns());
+			_cleanup_json_ json_t *rule = NULL;
 
+			if (!rules[i].info.id)
+				continue;
+			rule = rule_to_json(direction, i, &rules[i], NULL, monotonic_ns());
 			if (reading->sums) {
 				sum_rule(reading->sums, rule);
 				continue;
@@ -120,11 +197,18 @@ static int read_host_rules(const struct dfw_context *context, const json_t *argu
 		brief ? NULL : policy_enforced(context->instance, 0);
 	_cleanup_json_ json_t *sums = summed ? json_object() : NULL, *rules = json_array();
 	_cleanup_json_ json_t *history = NULL;
-	struct rule_reading reading = {context, policy, sums, *result = json_array()};
+	_cleanup_(rule_reading_free) struct rule_reading reading = {.context = context,
+								    .policy = policy,
+								    .sums = sums,
+								    .result = *result =
+									    json_array()};
 	struct dfw_context lenient = *context;
 	json_t *sum;
 	int r;
 
+	if (policy && inventory_of_host(context->instance, &reading.inventory) == 0)
+		reading.members = policy_members(&reading.inventory.members, NULL, policy,
+						 &reading.nr_members);
 	/* In a cluster the sums of a vport come from each host that has it. */
 	lenient.remote |= summed && in_cluster(context->instance);
 	r = each_asked_vport(&lenient, vport, read_rules_of_vport, &reading);
@@ -267,6 +351,8 @@ static const struct field rules_fields[] = {
 	{"action", IS_STRING, "allow, drop, reject or pass"},
 	{"text", IS_STRING | OR_NULL,
 	 "the rule in the language; null when dfwd's copy of the policy is not there"},
+	{"left_s", IS_INTEGER | OR_NULL,
+	 "seconds until it ends by `for` or `until`; 0: it has ended; null: it stays"},
 	{"packets", IS_INTEGER, "packets that it decided, including all packets of its flows"},
 	{"bytes", IS_INTEGER, "their IP bytes"},
 	{"flows", IS_INTEGER, "flows it allowed"},

@@ -16,6 +16,9 @@ static int count_device(const struct shown_vport *vport, void *status)
 	const struct view_device *device = &vport->device;
 	const bool open = device->state == DEVICE_OPEN;
 
+	if (vport_json_quarantined(vport->stored))
+		json_array_append_new(json_object_get(status, "quarantined"),
+				      json_string(vport->name));
 	if (device->state == DEVICE_FILTERED)
 		json_object_set_new(status, "attached",
 				    json_integer(json_number(status, "attached") + 1));
@@ -28,7 +31,8 @@ static int count_device(const struct shown_vport *vport, void *status)
 	return 0;
 }
 
-/* Sets "attached", "open" and "shut" from the devices themselves. Returns as in view.h. */
+/* Sets "attached", "open" and "shut" from the devices themselves, and "quarantined". Returns as in
+ * view.h. */
 static int status_read_back(const char *instance, json_t *status)
 {
 	_cleanup_json_ json_t *stored = NULL;
@@ -36,8 +40,8 @@ static int status_read_back(const char *instance, json_t *status)
 
 	/* The kernel's vports can be examined even if the file is damaged. */
 	vports_stored(instance, &stored);
-	json_object_update_new(status,
-			       json_pack("{s:i, s:[], s:[]}", "attached", 0, "open", "shut"));
+	json_object_update_new(status, json_pack("{s:i, s:[], s:[], s:[]}", "attached", 0, "open",
+						 "shut", "quarantined"));
 	r = vports_each_shown(instance, stored, count_device, status);
 	return r == -ENOENT ? 0 : r;
 }
@@ -125,6 +129,8 @@ static const struct field status_fields[] = {
 	 "array of the vports whose devices drop everything, since dfw cannot filter them"},
 	{"shut[].vport", IS_STRING, "name of the vport"},
 	{"shut[].dev", IS_STRING | OR_NULL, "its device"},
+	{"quarantined", IS_ARRAY,
+	 "array of the names of this host's vports that are in quarantine"},
 	{"flows", IS_INTEGER, "number of confirmed flows, of all vports"},
 	{"events_lost", IS_INTEGER, "number of events that did not fit into the ring buffer"},
 	{"log_suppressed", IS_INTEGER, "number of log lines that the rate limit left out"},

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* trace: how the datapath would decide a packet, at both ends. */
+#include <ctype.h>
 #include <netinet/in.h>
 
 #include "addr.h"
@@ -23,6 +24,7 @@ struct end {
 	struct dfw_addr address;
 	struct vport_spec vport; /* without tags; an empty name: none */
 	const struct end *other;
+	const char *name; /* the host name that was given, or NULL */
 };
 
 /* ---- The two ends ---------------------------------------------------------------------------- */
@@ -57,8 +59,16 @@ static int find_end(const char *instance, const char *key, struct end *end)
 		return pins_fail(instance, NULL, r < 0 ? r : -ENOENT);
 	if (end->vport.name[0] || end->is_address)
 		return 0;
-	return fail(-EINVAL, "trace: --%s: there is no vport \"%s\", and it is not an address", key,
-		    end->given);
+	/* A vport's name has no dot, and a mistyped address ends in a digit. */
+	if (strchr(end->given, '.') && policy_name_valid(end->given) &&
+	    !isdigit((unsigned char)strrchr(end->given, '.')[1])) {
+		end->name = end->given;
+		return 0;
+	}
+	return fail(
+		-EINVAL,
+		"trace: --%s: there is no vport \"%s\", and it is not an address or a host name",
+		key, end->given);
 }
 
 /* Chooses the end's address of that family. Link-local addresses are the last choice. */
@@ -167,9 +177,32 @@ static int ask_owner(const struct dfw_context *context, json_t *request, json_t 
 	return fail(-EIO, "trace: the programs for tracing do not load");
 }
 
+/* Gives an end that is a host name the addresses that the other end's VM has learned for it, or
+ * else those that dfwd assumes. Returns as dfw_run() does. */
+static int resolve_end(const struct dfw_context *context, struct end *end)
+{
+	_cleanup_json_ json_t *request = json_pack("{s:s, s:s?}", "vport", end->other->vport.name,
+						   "name", end->name),
+			      *hop = NULL;
+	int r = end->name ? ask_owner(context, request, &hop) : 0;
+	const json_t *name = json_object_get(hop, "name"), *list = json_object_get(name, "learned");
+
+	if (!end->name || r < 0)
+		return r;
+	if (!name)
+		return fail(-EIO, "trace: the vport's host runs an older version: give an address");
+	if (!json_array_size(list))
+		list = json_object_get(name, "assumed");
+	for (size_t i = 0; i < 2; i++)
+		if (addr_parse(json_string_value(json_array_get(list, i)) ?: "",
+			       &end->vport.addresses[end->vport.nr_addresses]) == 0)
+			end->vport.nr_addresses++;
+	return 0;
+}
+
 /* Appends the verdicts of one vport to `hops`. Without a direction the frames are a capture's, and
  * their MACs tell it. Returns as dfw_run() does. */
-static int trace_at(const struct dfw_context *context, const char *vport, const char *direction,
+static int trace_at(const struct dfw_context *context, const struct end *end, const char *direction,
 		    const json_t *frames, json_t *hops)
 {
 	size_t at = 0;
@@ -178,10 +211,10 @@ static int trace_at(const struct dfw_context *context, const char *vport, const 
 	do {
 		const bool goes_on = at > 0;
 		_cleanup_json_ json_t *hop = NULL;
-		_cleanup_json_ json_t *request =
-			json_pack("{s:s, s:s*, s:b, s:b, s:o}", "vport", vport, "direction",
-				  direction, "crafted", !!direction, "goes_on", goes_on, "frames",
-				  next_frames_part(frames, &at));
+		_cleanup_json_ json_t *request = json_pack(
+			"{s:s, s:s*, s:s*, s:b, s:b, s:o}", "vport", end->vport.name, "name",
+			end->other->name, "direction", direction, "crafted", !!direction, "goes_on",
+			goes_on, "frames", next_frames_part(frames, &at));
 
 		r = ask_owner(context, request, &hop);
 		if (goes_on)
@@ -211,7 +244,7 @@ static int follow_frame(const struct dfw_context *context, const struct end *end
 		if (first && !json_text(first, "open") &&
 		    strcmp(json_text_or(frame, "verdict", ""), "pass") != 0)
 			break;
-		r = trace_at(context, vport, i ? "in" : "out", frames, hops);
+		r = trace_at(context, &ends[i], i ? "in" : "out", frames, hops);
 		if (!here && status_of(r) == DFW_UNREACHABLE)
 			reply_lacks(context, NULL, failure_text(r));
 		else if (r < 0 && r != -EHOSTUNREACH)
@@ -257,9 +290,12 @@ static int trace_packet(const struct dfw_context *context, const json_t *argumen
 	if (captured && ((ends[0].given && ends[1].given) || json_text(arguments, "service")))
 		return fail(-EINVAL, "trace: --pcap brings its own packets: give only --from or "
 				     "--to, the vport that they pass");
+	r = resolve_end(context, &ends[0]) ?: resolve_end(context, &ends[1]);
+	if (r < 0)
+		return r;
 	*result = json_array();
 	if (captured)
-		r = trace_at(context, ends[!ends[0].given].vport.name, NULL, captured, *result);
+		r = trace_at(context, &ends[!ends[0].given], NULL, captured, *result);
 	else
 		r = craft_frame(context->instance, arguments, &ends[0], &ends[1], frames)
 			    ?: follow_frame(context, ends, frames, *result);
@@ -273,11 +309,12 @@ static const struct field host_trace_arguments[] = {
 	{"frames", IS_ARRAY, "Ethernet frames in hexadecimal"},
 	{"direction", IS_STRING, "in or out; without it a frame from the vport's MAC goes out"},
 	{"crafted", IS_BOOLEAN, "the frames get the vport's MAC and VLAN"},
+	{"name", IS_STRING, "a host name that the VM counts as having looked up"},
 	{"goes_on", IS_BOOLEAN, "the frames follow those of the last request"},
 };
 
 static const struct field trace_arguments[] = {
-	{"from", IS_STRING, "the sender: a vport or an address"},
+	{"from", IS_STRING, "the sender: a vport, an address or a host name"},
 	{"to", IS_STRING, "the receiver, likewise"},
 	{"service", IS_STRING, "the packet's service and match fields, as in a rule"},
 	{"flags", IS_STRING, "TCP flags, as tcpdump writes them (S)"},
@@ -291,6 +328,10 @@ static const struct field trace_fields[] = {
 	{"host", IS_STRING, "its host, in a cluster"},
 	{"generation", IS_INTEGER, "the policy generation in force there"},
 	{"open", IS_STRING, "only if the vport is open: the reason, see OPEN VPORTS"},
+	{"name.name", IS_STRING, "only if the other end is a host name: that name"},
+	{"name.learned", IS_ARRAY,
+	 "addresses that the VM has learned for it, one of each IP version"},
+	{"name.assumed", IS_ARRAY, "example addresses that stand in for the others"},
 	{"frames[].direction", IS_STRING, "\"out\": from the VM, \"in\": to it"},
 	{"frames[].packet", IS_INTEGER, "its number in the file of --pcap, from 1"},
 	{"frames[].verdict", IS_STRING, "\"pass\", \"drop\" or \"reject\""},

@@ -181,6 +181,17 @@ static json_t *advice(const json_t *hop, const json_t *frame)
 	return json_string(text ? text : "");
 }
 
+/* Says how a host name got its address. */
+static json_t *said_of_name(const json_t *name)
+{
+	return json_sprintf(json_array_size(json_object_get(name, "learned"))
+				    ? "the VM has learned this address for %s, or for a name that "
+				      "the same rules cover"
+				    : "the VM has no address for %s: this is the verdict once it "
+				      "has looked the name up, with an example address",
+			    json_text_or(name, "name", "?"));
+}
+
 /* Returns the steps of one frame at a vport. */
 static json_t *explain_hop(const json_t *hop, const json_t *frame)
 {
@@ -208,6 +219,9 @@ static json_t *explain_hop(const json_t *hop, const json_t *frame)
 
 		if (table[i].stage == STAGE_RULE && stage >= STAGE_RULE) {
 			append_step(steps, "flow", said_of_flow(frame));
+			if (json_object_get(hop, "name"))
+				append_step(steps, "name",
+					    said_of_name(json_object_get(hop, "name")));
 			if (json_object_get(frame, "source"))
 				append_step(steps, "groups", said_of_ends(frame));
 		}

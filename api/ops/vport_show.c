@@ -44,7 +44,9 @@ static const char *registered_state(const json_t *vport)
 		return "no policy";
 	if (json_is_true(json_object_get(vport, "held")))
 		return "moving";
-	return json_is_true(json_object_get(vport, "attached")) ? "enforcing" : "no device";
+	if (!json_is_true(json_object_get(vport, "attached")))
+		return "no device";
+	return vport_json_quarantined(vport) ? "quarantined" : "enforcing";
 }
 
 /* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`,

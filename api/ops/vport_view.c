@@ -9,6 +9,7 @@
 #include "instance.h"
 #include "operation.h"
 #include "uuid.h"
+#include "policy/policy.h"
 #include "vport_view.h"
 
 /* Returns {name: vport}, because callers look up thousands of vports. */
@@ -87,6 +88,11 @@ int vports_each_shown(const char *instance, const json_t *stored,
 	return r;
 }
 
+bool vport_json_quarantined(const json_t *vport)
+{
+	return json_object_get(json_object_get(vport, "tags"), POLICY_QUARANTINE);
+}
+
 const char *vport_state_text(const struct shown_vport *vport)
 {
 	if (vport->device.state == DEVICE_OPEN)
@@ -101,7 +107,7 @@ const char *vport_state_text(const struct shown_vport *vport)
 		return "no policy";
 	if (vport_held(vport))
 		return "moving";
-	return "enforcing";
+	return vport_json_quarantined(vport->stored) ? "quarantined" : "enforcing";
 }
 
 static json_t *macs_json(const struct shown_vport *vport)

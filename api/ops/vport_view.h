@@ -34,6 +34,9 @@ bool vport_held(const struct shown_vport *vport);
 /* Seconds for which the vport still picks up connections older than itself. */
 json_int_t vport_adopts_seconds(const struct shown_vport *vport);
 
+/* Whether the "tags" of a vport's JSON put it in quarantine. */
+bool vport_json_quarantined(const json_t *vport);
+
 /* "enforcing", "no policy", ... as `vport list` prints it. */
 const char *vport_state_text(const struct shown_vport *vport);
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The flows of a vport. */
 #include <errno.h>
+#include <netinet/in.h>
 #include <string.h>
 
 #include "flow_table.h"
@@ -47,6 +48,13 @@ static int64_t flow_ago_ms(uint64_t now, uint64_t then)
 	return then < now ? ms_between(now, then) : 0;
 }
 
+/* Whether the key is that of an address from a DNS answer, see known_key() in bpf/flow.h. */
+static bool is_learned_address(const struct dfw_flow_key *key)
+{
+	return key->vlan & DFW_KEY_EXPECTED && key->protocol == IPPROTO_RAW && !key->local_port &&
+	       !key->remote_port;
+}
+
 static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 {
 	const struct filtered_walk *walk = data;
@@ -55,7 +63,8 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 	uint64_t expires_ns;
 
 	if (flow.flow.state == DFW_FLOW_DEAD || flow.flow.state >= DFW_FLOW_STATES ||
-	    flow.key.vlan & DFW_KEY_EXPECTED)
+	    (walk->filter && walk->filter->learned ? !is_learned_address(&flow.key)
+						   : flow.key.vlan & DFW_KEY_EXPECTED))
 		return 0;
 	if (walk->filter &&
 	    !view_flow_matches(walk->vport, &flow.key, flow.flow.initiator, walk->filter))
@@ -100,7 +109,7 @@ int view_flows(const char *instance, const char *vport, const struct flow_filter
 	if (r < 0)
 		return r;
 	walk.now_ns = monotonic_ns();
-	r = walk_table(instance, vport, "flows", &walk);
+	r = filter && filter->learned ? 0 : walk_table(instance, vport, "flows", &walk);
 	if (r)
 		return r;
 	walk.half_open = true;

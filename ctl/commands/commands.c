@@ -28,6 +28,8 @@
 	X(group_del)        \
 	X(block)            \
 	X(unblock)          \
+	X(quarantine)       \
+	X(unquarantine)     \
 	X(policy_check)     \
 	X(policy_apply)     \
 	X(policy_edit)      \

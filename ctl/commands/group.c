@@ -1,158 +1,89 @@
 // SPDX-License-Identifier: GPL-2.0
 /* group ... */
 #include <errno.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "addr.h"
 #include "ctl/cli/client.h"
-#include "api/model/group_members.h"
 #include "ctl/cli/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
-#include "policy_file.h"
+#include "policy/policy.h"
 #include "ctl/cli/value.h"
 #include "ctl/cli/options.h"
 
 /* ---- list, show ------------------------------------------------------------------------------ */
 
-/* The groups of the active policy, and the members added at run time. */
-struct groups {
-	struct policy *policy;
-	struct group_members members;
-};
-
-static void groups_free(struct groups *groups)
-{
-	policy_free(groups->policy);
-	members_close(&groups->members);
-}
-
-static enum exit_status read_groups(const struct invocation *call, struct groups *groups)
-{
-	_cleanup_json_ json_t *bundle = NULL;
-	struct policy_errors errors = {};
-	enum exit_status status = bundle_active(call, &bundle);
-	char path[PATH_MAX];
-
-	if (status != EXIT_DONE)
-		return status;
-	if (bundle_parse(bundle, &groups->policy, &errors) < 0) {
-		policy_errors_print(&errors, stderr);
-		policy_errors_free(&errors);
-		complain("the active policy cannot be read by this dfwctl: is dfwd of another "
-			 "version?");
-		return EXIT_FAILED;
-	}
-	return members_read(&groups->members,
-			    state_path(call->instance, GROUP_MEMBERS_FILE, path)) < 0
-		       ? EXIT_FAILED
-		       : EXIT_DONE;
-}
-
-static json_t *group_json(const struct group *group, size_t added)
-{
-	return json_pack("{s:s, s:I, s:I}", "name", group_name(group), "policy",
-			 (json_int_t)group_size(group), "added", (json_int_t)added);
-}
-
-static enum exit_status run_group_list(const struct invocation *call)
+static enum exit_status print_groups(const struct invocation *call, const json_t *groups)
 {
 	static const struct column columns[] = {COLUMN("GROUP"), NUMBERS("POLICY"),
 						NUMBERS("ADDED")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	_cleanup_(groups_free) struct groups groups = {.members = {.journal = -1}};
-	enum exit_status status = table ? read_groups(call, &groups) : no_memory();
-	struct json_stream stream = {};
-	const struct group *group;
+	const json_t *group;
+	size_t i;
 
-	if (status != EXIT_DONE)
-		return status;
-	for (size_t i = 0; (group = policy_nth_group(groups.policy, i)); i++) {
-		size_t added = members_count(&groups.members, group_name(group));
-
-		if (group_built_in(group) && !added)
-			continue;
-		if (call->json) {
-			json_stream_add(&stream, group_json(group, added));
-			continue;
-		}
-		table_cell(table, COLOR_NONE, "%s", group_name(group));
-		table_cell(table, COLOR_NONE, "%zu", group_size(group));
-		table_cell(table, COLOR_NONE, "%zu", added);
+	if (!table)
+		return no_memory();
+	json_array_foreach (groups, i, group) {
+		table_cell(table, COLOR_NONE, "%s", json_text_or(group, "name", "?"));
+		table_cell(table, COLOR_NONE, "%lld", json_number(group, "policy"));
+		table_cell(table, COLOR_NONE, "%lld", json_number(group, "added"));
 	}
-	return call->json ? json_stream_end(&stream) : finish_table(table);
+	return finish_table(table);
 }
 
-/* `until` is as in struct group_prefix. */
-static void show_member(const struct invocation *call, struct table *table,
-			struct json_stream *stream, const char *member, bool added, uint32_t until)
+static enum exit_status run_group_list(const struct invocation *call)
 {
-	int64_t left = until ? (int64_t)until - time(NULL) : -1;
+	return run_operation(call, NULL, print_groups);
+}
+
+static void left_cell(struct table *table, const json_t *row)
+{
+	const json_t *left = json_object_get(row, "left_s");
 	char text[DURATION_TEXT_LEN];
 
-	if (until && left < 0)
-		left = 0;
-	if (call->json) {
-		json_stream_add(stream,
-				json_pack("{s:s, s:b, s:o?}", "member", member, "added", added,
-					  "left_s", until ? json_integer(left) : NULL));
-		return;
-	}
-	table_cell(table, COLOR_NONE, "%s", member);
-	table_cell(table, COLOR_NONE, "%s", added ? "added" : "policy");
-	table_cell(table, COLOR_NONE, "%s", duration_text(left < 0 ? -1 : left * 1000, text));
+	table_cell(table, COLOR_NONE, "%s",
+		   duration_text(json_is_integer(left) ? (uint32_t)json_integer_value(left) * 1000LL
+						       : -1,
+				 text));
 }
 
-/* The policy's members in its order, then the others, sorted. */
-static enum exit_status show_group(const struct invocation *call, const struct groups *groups,
-				   const struct group *group)
+/* The contents of a member stand indented below it. */
+static enum exit_status print_group(const struct invocation *call, const json_t *members)
 {
 	static const struct column columns[] = {COLUMN("MEMBER"), COLUMN("FROM"), NUMBERS("LEFT")};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	size_t added;
-	_cleanup_free_ struct group_prefix *prefixes =
-		members_list(&groups->members, group_name(group), &added);
-	struct json_stream stream = {};
+	const json_t *member, *row;
+	size_t i, k;
 
-	if (!table || !prefixes)
+	if (!table)
 		return no_memory();
-	for (size_t i = 0; i < group_size(group); i++) {
-		_cleanup_free_ char *text = NULL;
+	json_array_foreach (members, i, member) {
+		table_cell(table, COLOR_NONE, "%s", json_text_or(member, "member", "?"));
+		table_cell(table, COLOR_NONE, "%s",
+			   json_is_true(json_object_get(member, "added")) ? "added" : "policy");
+		left_cell(table, member);
+		json_array_foreach (json_object_get(member, "contents"), k, row) {
+			const char *vport = json_text(row, "vport"), *name = json_text(row, "name");
 
-		if (group_member_text(group, i, &text) < 0)
-			return no_memory();
-		show_member(call, table, &stream, text, false, 0);
+			table_cell(table, COLOR_NONE, "  %s", json_text_or(row, "address", "-"));
+			if (vport && name)
+				table_cell(table, COLOR_NONE, "%s, learned by %s", name, vport);
+			else
+				table_cell(table, COLOR_NONE, "%s%s", vport ? "vport " : "",
+					   vport ?: "group");
+			left_cell(table, row);
+		}
 	}
-	qsort(prefixes, added, sizeof(*prefixes), group_prefix_compare);
-	for (size_t i = 0; i < added; i++) {
-		char text[PREFIX_TEXT_LEN];
-
-		show_member(call, table, &stream,
-			    prefix_format(&prefixes[i].address, prefixes[i].bits, text), true,
-			    prefixes[i].until);
-	}
-	return call->json ? json_stream_end(&stream) : finish_table(table);
+	return finish_table(table);
 }
 
 static enum exit_status run_group_show(const struct invocation *call)
 {
-	_cleanup_(groups_free) struct groups groups = {.members = {.journal = -1}};
-	enum exit_status status = read_groups(call, &groups);
-	const struct group *group;
-
-	if (status != EXIT_DONE)
-		return status;
-	group = policy_group(groups.policy, given_argument(call));
-	if (!group) {
-		complain("there is no group '%s' in the policy in force", given_argument(call));
-		return EXIT_INPUT;
-	}
-	return show_group(call, &groups, group);
+	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)), print_group);
 }
 
 /* ---- add, del -------------------------------------------------------------------------------- */
@@ -367,25 +298,12 @@ static const struct option_spec group_add_options[] = {
 	 .optional = true,          \
 	 .repeats = true}
 
-static const struct field_spec group_fields[] = {
-	{"name", "name of the group"},
-	{"policy", "members that the policy names"},
-	{"added", "members that `group add` has added"},
-};
-
-static const struct field_spec member_fields[] = {
-	{"member", "an address, a prefix, or another member in the policy's language"},
-	{"added", "true: `group add` added it; false: the policy names it"},
-	{"left_s", "seconds until it expires; null: it stays"},
-};
-
 const struct command group_list_command = {
 	.name = "group list",
 	.help = "the groups of the policy in force",
 	.details = "POLICY counts the members that the policy names, ADDED the addresses and "
 		   "prefixes that `group add` has added.",
-	.json = "An array of objects, in the order of the policy:",
-	FIELDS(group_fields),
+	.operation = "group-list",
 	.run = run_group_list,
 };
 
@@ -393,8 +311,10 @@ const struct command group_show_command = {
 	.name = "group show",
 	.argument = GROUP_ARGUMENT,
 	.help = "the members of a group",
-	.json = "An array of objects:",
-	FIELDS(member_fields),
+	.details = "Below a tag, a vport or a group stand the addresses that it has now, on all "
+		   "hosts. "
+		   "Below a host name stand the addresses that VMs have learned for it.",
+	.operation = "group-show",
 	.run = run_group_show,
 };
 
@@ -435,8 +355,11 @@ const struct command block_command = {
 	.argument = MEMBER_ARGUMENTS("an address or a prefix"),
 	OPTIONS(group_add_options),
 	.help = "drop all packets from or to an address",
-	.details = "A block comes before all rules, and stays when the policy changes. Living "
-		   "connections end, too. Addresses in `management` of dfwd's configuration still "
+	.details = "A block comes before all rules, and stays when the policy changes. Active "
+		   "flows end, too. A block of a VM's own address stops that address at the VM's "
+		   "vport; "
+		   "`quarantine` isolates a VM with all its addresses. Addresses in `management` "
+		   "of dfwd's configuration still "
 		   "reach vports. `group show dfw-blocked` lists the blocked addresses. For "
 		   "fail2ban there is an action in /usr/share/dfw/fail2ban.\n"
 		   "In a cluster the command blocks on all hosts, as `group add` does. Other hosts "

@@ -115,7 +115,8 @@ static void print_changes(const struct invocation *call, json_t *diff)
 	json_t *changes = json_object_get(diff, "changes");
 	const json_t *profiles = json_object_get(diff, "profiles");
 
-	if (!json_array_size(changes) && !json_array_size(profiles))
+	if (!json_array_size(changes) && !json_array_size(profiles) &&
+	    json_is_true(json_object_get(diff, "complete")))
 		printf("no packet gets another verdict\n");
 	while (json_array_size(changes)) {
 		_cleanup_json_ json_t *first = json_incref(json_array_get(changes, 0));
@@ -234,7 +235,9 @@ const struct command policy_lint_command = {
 		     .optional = true},
 	.help = "rules that have no effect, or are probably mistakes",
 	.details = "Each rule is checked against the packets that reach it on any vport of any "
-		   "host. never: no packet matches it. shadowed: rules before it decide all "
+		   "host, at all times from now on. "
+		   "never: no packet matches it, or it has ended. shadowed: rules before it decide "
+		   "all "
 		   "packets that it matches. redundant: without it, later rules or the default "
 		   "would decide the same; each rule is judged alone, so run the command again "
 		   "after you remove one. conflict: a rule with another action decides a part of "

@@ -10,20 +10,35 @@
 		RIGHT_COLUMN("FLOWS", "flows", cell_quantity),                                \
 		RIGHT_COLUMN("LAST HIT", "last_hit_ms", cell_duration)
 
+/* The time left follows the text as a comment. */
+static void cell_rule_text(struct table *table, const json_t *rule, const char *key)
+{
+	const json_int_t left = json_number(rule, "left_s");
+	char text[DURATION_TEXT_LEN];
+
+	if (!json_is_integer(json_object_get(rule, "left_s")))
+		cell_text(table, rule, key);
+	else if (left > 0 && left < INT64_MAX / 1000)
+		table_cell(table, COLOR_NONE, "%s  # %s left", json_text_or(rule, key, "-"),
+			   duration_text(left * 1000, text));
+	else
+		table_cell(table, COLOR_YELLOW, "%s  # ended", json_text_or(rule, key, "-"));
+}
+
 static enum exit_status run_rules(const struct invocation *call)
 {
 	static const struct json_column of_vport[] = {
 		TEXT_COLUMN("DIR", "direction"),
 		RIGHT_COLUMN("SLOT", "slot", cell_number),
 		RULE_COLUMNS,
-		TEXT_COLUMN("TEXT", "text"),
+		LEFT_COLUMN("TEXT", "text", cell_rule_text),
 		{},
 	};
 	static const struct json_column of_sums[] = {
 		TEXT_COLUMN("DIR", "direction"),
 		RULE_COLUMNS,
 		RIGHT_COLUMN("VPORTS", "vports", cell_number),
-		TEXT_COLUMN("TEXT", "text"),
+		LEFT_COLUMN("TEXT", "text", cell_rule_text),
 		{},
 	};
 	const char *vport = given_argument(call), *unused = given_value(call, "--unused");
@@ -61,7 +76,11 @@ const struct command rules_command = {
 	.help = "the rules in force, read back from the kernel, with hits",
 	.details =
 		"Rules are listed in the order of evaluation, the default last. Hits of former "
-		"generations of the same rule are included. A vport without a policy has no "
+		"generations of the same rule and action are included. A rule that ends has its "
+		"time left "
+		"after its text. A rule that is only about the addresses of other machines is left "
+		"out "
+		"until it has a hit. A vport without a policy has no "
 		"rules. For a vport of another host, that host is asked.\n"
 		"Without VPORT each rule of the policy is shown once, with its hits on all "
 		"vports, in a cluster those of all hosts. VPORTS 0 means that no vport has the "

@@ -45,6 +45,10 @@ static void open_lines(struct table *table, const json_t *status)
 			   "vport %s drops everything: dfwd is not attached to %s",
 			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
 	}
+	json_array_foreach (json_object_get(status, "quarantined"), i, vport) {
+		table_cell(table, COLOR_NONE, "quarantined");
+		table_cell(table, COLOR_RED, "vport %s", json_string_value(vport));
+	}
 }
 
 static const char *wiring_text(const char *on)

@@ -142,7 +142,8 @@ const struct command vport_list_command = {
 	OPTIONS(vport_list_options),
 	.help = "all vports, of all hosts",
 	.details = "In a cluster, lists the vports of all hosts, each with its host. STATE is "
-		   "\"enforcing\"; \"open\" (see OPEN VPORTS); \"shut\" (dfw cannot filter its "
+		   "\"enforcing\"; \"quarantined\" (see `quarantine`); "
+		   "\"open\" (see OPEN VPORTS); \"shut\" (dfw cannot filter its "
 		   "device, and drops "
 		   "everything there); \"no policy\" (everything is dropped); \"no device\" (it "
 		   "waits "

@@ -291,6 +291,9 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		new[i].spec = &specs[i];
 		r = check_new(editor->realised, specs[i]);
+		/* A vport that is taken over from another host stays in quarantine. */
+		if (r == 0 && remote_vports_quarantined(&editor->realised->remote, specs[i]))
+			r = spec_quarantine(specs[i], true);
 	}
 	if (r < 0 || nr == 0)
 		return r;
@@ -483,6 +486,23 @@ void vport_guard_by_pattern(struct vport_editor *editor, const char *device)
 
 	if (spec_by_pattern(editor->vports, device, &spec) == 0 && spec)
 		make_denying(editor, &spec, &vport);
+}
+
+int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
+		     struct policy_errors *errors)
+{
+	_cleanup_spec_ struct vport_spec *spec = spec_copy(vport->spec);
+	int r;
+
+	if (spec_is_quarantined(vport->spec) == on)
+		return 0;
+	if (!spec)
+		return fail_errno(-ENOMEM, "vport %s", vport->spec->name);
+	r = spec_quarantine(spec, on) ?: vport_set(editor, vport, &spec, errors);
+	if (r == 0)
+		log_notice("vport %s: its quarantine %s", vport->spec->name,
+			   on ? "begins" : "ends");
+	return r;
 }
 
 int vport_must_be_ours(const struct instance *instance, const struct vport *vport)

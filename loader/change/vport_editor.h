@@ -29,6 +29,9 @@ int vports_add(struct vport_editor *editor, struct vport_spec **specs, size_t nr
 	       struct policy_errors *errors);
 int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spec **spec,
 	      struct policy_errors *errors);
+/* Begins or ends the vport's quarantine. Errors are those of vport_set(). */
+int vport_quarantine(struct vport_editor *editor, struct vport *vport, bool on,
+		     struct policy_errors *errors);
 int vport_del(struct vport_editor *editor, struct vport *vport, struct policy_errors *errors);
 
 /* Adds a vport if a pattern of the configuration matches the device. If the policy refuses the

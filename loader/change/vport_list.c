@@ -45,8 +45,9 @@ static bool specs_equal(const struct vport_spec *a, const struct vport_spec *b)
 	return left && right && json_equal(left, right);
 }
 
-/* Keeps the fields that a list cannot set: the vport's identity and its learned addresses. */
-static void inherit(struct vport_spec *spec, const struct vport_spec *from)
+/* Keeps the fields that a list cannot set: the vport's identity, learned addresses and
+ * quarantine. */
+static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 {
 	memcpy(spec->uuid, from->uuid, sizeof(spec->uuid));
 	spec->epoch = from->epoch;
@@ -58,6 +59,7 @@ static void inherit(struct vport_spec *spec, const struct vport_spec *from)
 	memcpy(spec->learned, from->learned, sizeof(spec->learned));
 	spec->nr_learned = from->nr_learned;
 	spec_settle(spec);
+	return spec_is_quarantined(from) ? spec_quarantine(spec, true) : 0;
 }
 
 const struct vport *vport_equal(const struct vports *vports, const struct vport_spec *wanted)
@@ -65,9 +67,8 @@ const struct vport *vport_equal(const struct vports *vports, const struct vport_
 	const struct vport *vport = vports_find(vports, wanted->name);
 	_cleanup_spec_ struct vport_spec *same = vport ? spec_copy(wanted) : NULL;
 
-	if (!same)
+	if (!same || inherit(same, vport->spec) < 0)
 		return NULL;
-	inherit(same, vport->spec);
 	return specs_equal(same, vport->spec) ? vport : NULL;
 }
 
@@ -133,10 +134,10 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 	}
 	plan.vport = vports_find(editor->vports, plan.spec->name);
 	if (plan.vport) {
-		inherit(plan.spec, plan.vport->spec);
 		/* An existing vport must keep its device throughout. New vports find theirs in one
 		 * scan, after all are created. */
-		r = device_find(editor->enforcer, plan.spec);
+		r = inherit(plan.spec, plan.vport->spec)
+			    ?: device_find(editor->enforcer, plan.spec);
 	}
 	if (r == 0)
 		r = check_entry(editor->realised, list, &plan);

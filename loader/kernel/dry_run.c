@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 #include <dfw/tombstone.h>
 #include <dfw/reason.h>
 
+#include "addr.h"
 #include "dfw_dry.skel.h"
 #include "dry_run.h"
 #include "api/pins/flow_table.h"
@@ -592,6 +594,58 @@ static void look_up(const struct dry_run *dry, const struct dfw_flow_key *key,
 	}
 }
 
+/* The key of an address that the VM has learned, as known_key() of bpf/flow.h makes it. */
+static struct dfw_flow_key learned_key(const struct dry_run *dry, const struct dfw_addr *address)
+{
+	return (struct dfw_flow_key){.local = dry->vport->config.addresses[0],
+				     .remote = *address,
+				     .vlan = DFW_KEY_EXPECTED,
+				     .protocol = IPPROTO_RAW};
+}
+
+/* Whether the entry holds the names of the address, and has not expired. */
+static bool has_names_of(const struct dry_run *dry, const struct dfw_flow_entry *entry,
+			 const struct dfw_addr *address)
+{
+	const struct dfw_flow_key key = learned_key(dry, address);
+
+	return memcmp(&entry->key, &key, sizeof(key)) == 0 &&
+	       entry->flow.last_seen_ns +
+			       dry->vport->config.profile.timeouts_ns[DFW_FLOW_OTHER_REPLIED] >
+		       monotonic_ns();
+}
+
+int dry_run_learn(struct dry_run *dry, const struct dfw_addr names[DFW_LEGS],
+		  struct dfw_addr *address)
+{
+	_cleanup_(flow_filler_end) struct flow_filler filler = {};
+	struct dfw_flow_entry new = {
+		.key = learned_key(dry, address),
+		.flow = {.state = DFW_FLOW_OTHER_REPLIED,
+			 .initiator = DFW_OUT,
+			 .last_seen_ns = monotonic_ns()},
+	};
+	int r;
+
+	for (size_t i = 0; i < dry->before[HALF_OPEN].nr; i++) {
+		const struct dfw_flow_entry *entry = &dry->before[HALF_OPEN].entries[i];
+
+		if (has_names_of(dry, entry, &entry->key.remote) &&
+		    addr_is_v4(&entry->key.remote) == addr_is_v4(address) &&
+		    memcmp(dfw_leg_address(&entry->flow.legs[0]), &names[0], sizeof(*names)) == 0 &&
+		    memcmp(dfw_leg_address(&entry->flow.legs[1]), &names[1], sizeof(*names)) == 0) {
+			*address = entry->key.remote;
+			return 1;
+		}
+	}
+	for (int leg = 0; leg < DFW_LEGS; leg++)
+		*dfw_leg_address(&new.flow.legs[leg]) = names[leg];
+	r = flow_filler_begin(&filler, dry->maps[HALF_OPEN], dry->object->secret_words.flows);
+	if (r == 0)
+		r = flow_filler_put(&filler, &new);
+	return r < 0 ? r : flow_filler_write(&filler, dry->maps[MORE_FLOWS]);
+}
+
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
 		  size_t bytes, struct dry_result *result)
 {
@@ -626,5 +680,10 @@ int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8
 	if (r < 0)
 		return fail_errno(r, "cannot read the flows of the trace");
 	look_up(dry, &result->key, &result->after);
+	for (size_t i = 0; i < dry->before[HALF_OPEN].nr; i++)
+		if (has_names_of(dry, &dry->before[HALF_OPEN].entries[i], &result->key.remote))
+			for (int leg = 0; leg < DFW_LEGS; leg++)
+				result->names[leg] = *dfw_leg_address(
+					&dry->before[HALF_OPEN].entries[i].flow.legs[leg]);
 	return 0;
 }

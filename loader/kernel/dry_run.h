@@ -38,6 +38,7 @@ struct dry_result {
 	struct dfw_flow_key key;	/* protocol 0: the frame has none */
 	struct dry_flow before;
 	struct dry_flow after;
+	struct dfw_addr names[DFW_LEGS]; /* the host names of the remote address, or zeros */
 };
 
 /* Copies the vport's state. Returns 0, or 1 while the programs are loading (retry shortly), or an
@@ -51,6 +52,12 @@ bool dry_run_go_on(struct dry_run *dry, const struct vport *vport);
  * exist. */
 int dry_run_frame(struct dry_run *dry, enum dfw_direction direction, const uint8_t *frame,
 		  size_t bytes, struct dry_result *result);
+
+/* Finds an address of the family of *address that the VM has learned for `names`: the host names
+ * of a DNS answer, see bpf/dns.h. Returns 1 and replaces *address. If there is none, lets the
+ * copies learn *address and returns 0, or a negative errno. */
+int dry_run_learn(struct dry_run *dry, const struct dfw_addr names[DFW_LEGS],
+		  struct dfw_addr *address);
 
 void dry_run_free(struct dry_run *dry);
 

@@ -401,7 +401,7 @@ static int read_ruleset_infos(const struct object *object, uint32_t index,
 
 uint64_t ruleset_actions(const struct dfw_rule_info *rules, uint32_t nr)
 {
-	uint64_t hash = 0;
+	uint64_t hash = nr;
 
 	for (uint32_t i = 0; i < nr; i++)
 		hash = hash_bytes(hash, &rules[i].action, sizeof(rules[i].action));

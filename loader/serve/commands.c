@@ -205,6 +205,33 @@ static int forget_learned(struct vport_spec *spec, const json_t *addresses)
 	return 0;
 }
 
+static int set_quarantine(struct dfwd *d, const json_t *arguments, bool on, struct reply *reply)
+{
+	struct vport *vport;
+	int r = find_named_vport(d, arguments, &vport);
+
+	if (r < 0)
+		return r;
+	if (vport->config.flags & DFW_VPORT_HELD)
+		return fail(-EBUSY,
+			    "vport %s is held here, as in a live migration: name its owner with "
+			    "--host, or try again",
+			    vport->spec->name);
+	reply->result = json_pack("{s:s, s:b, s:b}", "name", vport->spec->name, "quarantined", on,
+				  "changed", spec_is_quarantined(vport->spec) != on);
+	return vport_quarantine(&d->editor, vport, on, &reply->errors);
+}
+
+static int serve_quarantine(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	return set_quarantine(d, arguments, true, reply);
+}
+
+static int serve_unquarantine(struct dfwd *d, const json_t *arguments, struct reply *reply)
+{
+	return set_quarantine(d, arguments, false, reply);
+}
+
 static int serve_vport_set(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;

@@ -6,9 +6,11 @@
 #include <string.h>
 
 #include "addr.h"
+#include "api/model/policy_members.h"
 #include "json.h"
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
+#include "loader/kernel/maps.h"
 #include "loader/realise/realised.h"
 #include "loader/state/vports.h"
 #include "log.h"
@@ -127,14 +129,17 @@ static void add_traced_rule(const struct realised *realised, const struct dry_re
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
 
-/* The vports of all hosts. */
+/* The vports of all hosts, and the members that groups got at run time. */
 struct world {
 	struct policy_vport *vports;
 	size_t nr;
+	struct policy_member *members;
+	size_t nr_members;
 };
 
 static void trace_world_free(struct world *world)
 {
+	free(world->members);
 	free(world->vports);
 }
 
@@ -160,48 +165,45 @@ static const struct policy_vport *next_owner(const struct world *world,
 	return NULL;
 }
 
-/* A shared address is in the groups of all its vports. */
-static bool in_group(const struct world *world, const struct policy_vport *owner,
-		     const struct group *group, const struct dfw_addr *address)
-{
-	do
-		if (policy_group_has(group, address, owner))
-			return true;
-	while (owner && owner->nr_prefixes && (owner = next_owner(world, owner, address)));
-	return false;
-}
-
-static int is_member(void *data, const char *group, const struct group_prefix *prefix)
-{
-	(void)group;
-	return prefix_has(&prefix->address, prefix->bits, data);
-}
-
-/* Names of the groups that the address is in. */
+/* Lists the groups of an address and of its host names, which may be NULL. A shared address is in
+ * the groups of all its vports. */
 static json_t *groups_json(const struct realised *realised, const struct world *world,
-			   const struct dfw_addr *address)
+			   const struct dfw_addr *address, const struct dfw_addr *names)
 {
-	const struct policy_vport *owner = next_owner(world, NULL, address);
-	json_t *names = json_array();
+	struct policy_prefix prefixes[1 + DFW_LEGS] = {{*address, DFW_ADDR_BITS, {}}};
+	struct group_query query = {next_owner(world, NULL, address), prefixes, 1, world->members,
+				    world->nr_members};
+	_cleanup_free_ bool *all = NULL;
+	json_t *list = json_array();
 	const struct group *group;
 
-	for (size_t i = 0; realised->policy && (group = policy_nth_group(realised->policy, i)); i++)
-		if (in_group(world, owner, group, address) ||
-		    members_each(&realised->members, group_name(group), is_member, (void *)address))
-			json_array_append_new(names, json_string(group_name(group)));
-	return names;
+	for (int i = 0; names && i < DFW_LEGS; i++)
+		if (names[i].bytes[1])
+			prefixes[query.nr_prefixes++] =
+				(struct policy_prefix){names[i], DFW_ADDR_BITS, {}};
+	all = realised->policy ? policy_groups_of(realised->policy, &query) : NULL;
+	while (all && query.vport && (query.vport = next_owner(world, query.vport, address))) {
+		_cleanup_free_ bool *more = policy_groups_of(realised->policy, &query);
+
+		for (size_t i = 0; more && policy_nth_group(realised->policy, i); i++)
+			all[i] |= more[i];
+	}
+	for (size_t i = 0; all && (group = policy_nth_group(realised->policy, i)); i++)
+		if (all[i])
+			json_array_append_new(list, json_string(group_name(group)));
+	return list;
 }
 
 /* An end of the packet: its address, the vport that has it, its groups. */
 static json_t *end_json(const struct realised *realised, const struct world *world,
-			const struct dfw_addr *address, uint16_t port)
+			const struct dfw_addr *address, uint16_t port, const struct dfw_addr *names)
 {
 	const struct policy_vport *owner = next_owner(world, NULL, address);
 	char text[ADDR_TEXT_LEN];
 
 	return json_pack("{s:s, s:i, s:s?, s:o}", "address", addr_format(address, text), "port",
 			 port, "vport", owner ? owner->name : NULL, "groups",
-			 groups_json(realised, world, address));
+			 groups_json(realised, world, address, names));
 }
 
 static void add_ends(const struct realised *realised, const struct world *world,
@@ -216,10 +218,56 @@ static void add_ends(const struct realised *realised, const struct world *world,
 	ported = key->protocol == IPPROTO_TCP || key->protocol == IPPROTO_UDP ||
 		 key->protocol == IPPROTO_SCTP;
 	json_object_set_new(json, "proto", json_string(protocol_name(key->protocol, protocol)));
-	json_object_set_new(json, direction == DFW_OUT ? "source" : "destination",
-			    end_json(realised, world, &key->local, ported ? key->local_port : 0));
+	json_object_set_new(
+		json, direction == DFW_OUT ? "source" : "destination",
+		end_json(realised, world, &key->local, ported ? key->local_port : 0, NULL));
 	json_object_set_new(json, direction == DFW_OUT ? "destination" : "source",
-			    end_json(realised, world, &key->remote, ported ? key->remote_port : 0));
+			    end_json(realised, world, &key->remote, ported ? key->remote_port : 0,
+				     result->names));
+}
+
+/* ---- Host names ------------------------------------------------------------------------------ */
+
+/* Finds the policy's names that a DNS answer for `name` would get, as dns_wanted() of bpf/dns.h. */
+static void find_policy_names(const struct object *object, const struct vport *vport,
+			      const char *name, struct dfw_addr names[DFW_LEGS])
+{
+	struct dfw_ruleset header = {.tables = DFW_MAX_TABLES};
+	_cleanup_close_ int exact = -1;
+	uint32_t class, nr = 0;
+
+	map_get(object->rulesets, &vport->config.ruleset[DFW_OUT], &header);
+	exact = map_open_inner(object->addr_exact.fd, header.tables);
+	for (size_t at = strlen(name); exact >= 0 && at--;) {
+		const struct dfw_addr address = policy_name_address(name + at, at > 0);
+
+		if ((!at || name[at - 1] == '.') && map_get(exact, &address, &class) == 0)
+			names[nr++ % DFW_LEGS] = address;
+	}
+}
+
+/* Sets *result to {"name", "learned", "assumed"}. Where the VM has learned no address of a family,
+ * one for examples stands in (RFC 5737, RFC 3849), and the dry run takes it as learned. */
+static int resolve_traced_name(const struct object *object, const struct vport *vport,
+			       const char *name, json_t **result)
+{
+	struct dfw_addr names[DFW_LEGS] = {}, address;
+	char text[ADDR_TEXT_LEN];
+
+	if (!policy_name_valid(name))
+		return fail(-EINVAL, "name: \"%.80s\" is not a host name", name);
+	find_policy_names(object, vport, name, names);
+	*result = json_pack("{s:s, s:[], s:[]}", "name", name, "learned", "assumed");
+	for (int v6 = 0; v6 < 2; v6++) {
+		int r = addr_parse(v6 ? "2001:db8::1" : "192.0.2.1", &address)
+				?: dry_run_learn(dry, names, &address);
+
+		if (r < 0)
+			return fail_errno(r, "cannot trace the name %s", name);
+		json_array_append_new(json_object_get(*result, r ? "learned" : "assumed"),
+				      json_string(addr_format(&address, text)));
+	}
+	return 0;
 }
 
 /* ---- All ------------------------------------------------------------------------------------- */
@@ -265,7 +313,7 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	bool crafted = json_is_true(json_object_get(arguments, "crafted"));
 	bool goes_on = json_is_true(json_object_get(arguments, "goes_on"));
 	const json_t *frames = json_object_get(arguments, "frames"), *entry;
-	_cleanup_json_ json_t *list = json_array();
+	_cleanup_json_ json_t *list = json_array(), *name = NULL;
 	_cleanup_probe_ struct device_probe probe = {};
 	unsigned int wanted = BY_MAC;
 	_cleanup_(trace_world_free) struct world world = {};
@@ -277,6 +325,10 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 		r = fail(-EINVAL, "frames: at most %d are allowed in one request", MAX_FRAMES);
 	if (r == 0)
 		r = policies_vports(realised, &world.vports, &world.nr);
+	if (r == 0 && realised->policy)
+		world.members =
+			policy_members(&realised->members, realised->instance->config.management,
+				       realised->policy, &world.nr_members);
 	asked_ns = monotonic_ns();
 	if (r == 0 && !(goes_on && dry_run_go_on(dry, vport)))
 		r = dry_run_begin(realised->object, vport, &dry);
@@ -284,6 +336,9 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 		*result = json_pack("{s:b}", "loading", 1);
 		return 0;
 	}
+	if (r == 0 && json_text(arguments, "name"))
+		r = resolve_traced_name(realised->object, vport, json_text(arguments, "name"),
+					&name);
 	json_array_foreach (frames, i, entry) {
 		uint8_t frame[DFW_DRY_FRAME_BYTES];
 		struct dry_result found;
@@ -308,8 +363,9 @@ int trace_run(struct realised *realised, const json_t *arguments, json_t **resul
 	}
 	if (r == 0)
 		*result = json_pack(
-			"{s:s, s:I, s:O, s:s*}", "vport", vport->spec->name, "generation",
-			(json_int_t)realised->revision.generation, "frames", list, "open",
+			"{s:O*, s:s, s:I, s:O, s:s*}", "name", name, "vport", vport->spec->name,
+			"generation", (json_int_t)realised->revision.generation, "frames", list,
+			"open",
 			open_reason_name(vport_examine(realised->vports, &probe, vport).open));
 	return r;
 }

@@ -219,31 +219,24 @@ static int fill_accepts(struct boxes *boxes, struct box_dimension *dimension)
 	return 0;
 }
 
-static int build_box_dimension(struct boxes *boxes, const struct box_source *source,
-			       struct box_dimension *dimension)
+/* `columns` has a bitmap over the dimension's rows for each rule. */
+static int index_columns(struct boxes *boxes, struct arena *arena, const uint64_t *columns,
+			 struct box_dimension *dimension)
 {
-	_cleanup_(arena_free) struct arena arena = {0};
+	const size_t words = dimension->nr_rows / 64 + 1;
 	struct hash_table known = {0};
-	struct row_keys keys = {};
-	uint64_t *columns;
-	size_t words;
-	int r = find_rows(boxes, source, &arena, dimension, &keys);
+	int r = 0;
 
-	if (r < 0)
-		return r;
-	words = dimension->nr_rows / 64 + 1;
-	columns = arena_alloc(&arena, boxes->nr_rules * words * sizeof(*columns));
 	dimension->column_of =
 		arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->column_of));
 	dimension->columns =
 		arena_alloc(&boxes->arena, boxes->nr_rules * sizeof(*dimension->columns));
-	if (!columns || !dimension->column_of || !dimension->columns)
+	if (!dimension->column_of || !dimension->columns)
 		return -ENOMEM;
-	r = read_columns(boxes, &keys, columns, words);
 	for (uint32_t rule = 0; rule < boxes->nr_rules && r == 0; rule++) {
-		uint64_t *bits = &columns[rule * words];
+		const uint64_t *bits = &columns[rule * words];
 		size_t next = dimension->nr_columns + 1;
-		void *found = table_add(&arena, &known, bits, words * sizeof(*bits), (void *)next);
+		void *found = table_add(arena, &known, bits, words * sizeof(*bits), (void *)next);
 
 		if (!found)
 			return -ENOMEM;
@@ -253,6 +246,40 @@ static int build_box_dimension(struct boxes *boxes, const struct box_source *sou
 					&dimension->columns[dimension->nr_columns++]);
 	}
 	return r < 0 ? r : fill_accepts(boxes, dimension);
+}
+
+static int build_box_dimension(struct boxes *boxes, const struct box_source *source,
+			       struct box_dimension *dimension)
+{
+	_cleanup_(arena_free) struct arena arena = {0};
+	struct row_keys keys = {};
+	uint64_t *columns;
+	size_t words;
+	int r = find_rows(boxes, source, &arena, dimension, &keys);
+
+	if (r < 0)
+		return r;
+	words = dimension->nr_rows / 64 + 1;
+	columns = arena_alloc(&arena, boxes->nr_rules * words * sizeof(*columns));
+	r = columns ? read_columns(boxes, &keys, columns, words) : -ENOMEM;
+	return r < 0 ? r : index_columns(boxes, &arena, columns, dimension);
+}
+
+static int build_box_time(struct boxes *boxes)
+{
+	_cleanup_(arena_free) struct arena arena = {0};
+	const struct timeline *timeline = &boxes->regions->timeline;
+	const size_t words = timeline_words(timeline);
+	uint64_t *columns = arena_alloc(&arena, boxes->nr_rules * words * sizeof(*columns));
+
+	if (!columns)
+		return -ENOMEM;
+	for (size_t set = 0; set < 2; set++)
+		for (uint32_t rule = boxes->first[set]; rule < boxes->end[set]; rule++)
+			timeline_rows(timeline, set, boxes_rule(boxes, rule)->id,
+				      &columns[rule * words]);
+	boxes->time.nr_rows = timeline->nr_rows;
+	return index_columns(boxes, &arena, columns, &boxes->time);
 }
 
 /* Gives the same number to rules that have the same conditions on this level and below. */
@@ -585,9 +612,13 @@ int boxes_init(struct boxes *boxes, const struct regions *regions,
 	}
 	r = build_box_values(boxes, DFW_DIM_FIELDS, DFW_L4_FIELDS, DFW_L4_VALUES - 1,
 			     &boxes->fields);
-	boxes->last = boxes->fields.nr_rows > 1 ? BOX_LEVELS : BOX_FIELDS;
+	boxes->last = regions->timeline.conditions.nr ? BOX_LEVELS
+		      : boxes->fields.nr_rows > 1     ? BOX_TIME
+						      : BOX_FIELDS;
 	if (r == 0)
-		r = build_rests(boxes, &boxes->fields, NULL);
+		r = build_box_time(boxes) ?: build_rests(boxes, &boxes->time, NULL);
+	if (r == 0)
+		r = build_rests(boxes, &boxes->fields, &boxes->time);
 	if (r == 0)
 		r = build_box_dimension(boxes, &local, &boxes->local);
 	if (r == 0)

@@ -7,8 +7,9 @@
  * all packets at once.
  *
  * A walk goes through the space level by level: service, source port, remote address, local
- * address, match fields. A level has rows and columns. A row holds joint classes that no rule of
- * the two sets tells apart. A column lists the rows that a rule accepts; equal columns are shared.
+ * address, match fields, time. A level has rows and columns. A row holds joint classes that no rule
+ * of the two sets tells apart. A column lists the rows that a rule accepts; equal columns are
+ * shared.
  *
  * The walk carries a list of live rules. Choosing a row keeps the rules that accept it. A rule is
  * left out if an earlier rule hides it on all remaining levels. So lists stay short, and equal
@@ -25,6 +26,7 @@ enum box_level {
 	BOX_REMOTE,
 	BOX_LOCAL,
 	BOX_FIELDS,
+	BOX_TIME,
 	BOX_LEVELS,
 };
 
@@ -72,7 +74,8 @@ struct boxes {
 	struct box_dimension remote;
 	struct box_dimension local;
 	struct box_dimension fields;
-	enum box_level last; /* a walk ends here, before BOX_FIELDS if that level has one row */
+	struct box_dimension time; /* its rows are those of the timeline */
+	enum box_level last; /* a walk ends here: the levels from here on tell no rules apart */
 	struct arena arena;
 	/* Scratch for boxes_narrow(), by rest: up to which rule the rules with that rest are
 	 * hidden. */
@@ -119,6 +122,7 @@ static inline const struct box_dimension *boxes_dimension(const struct boxes *bo
 		[BOX_REMOTE] = &boxes->remote,
 		[BOX_LOCAL] = &boxes->local,
 		[BOX_FIELDS] = &boxes->fields,
+		[BOX_TIME] = &boxes->time,
 	};
 
 	return dimensions[level];

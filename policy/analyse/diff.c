@@ -246,8 +246,8 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 	out = open_memstream(&text, &bytes);
 	if (!out)
 		return -ENOMEM;
-	fprintf(out, "%d %d %u %u ", change->direction, change->own, change->before->id,
-		change->after->id);
+	fprintf(out, "%s %d %d %u %u ", change->when, change->direction, change->own,
+		change->before->id, change->after->id);
 	diff_prefixes_write(&change->local, NULL, out);
 	fputc(' ', out);
 	diff_prefixes_write(&change->remote, NULL, out);
@@ -328,6 +328,21 @@ static int share_out(struct differ *differ, const struct boxes *boxes, const str
 	return r < 0 ? r : keep_change(differ, change);
 }
 
+/* Returns NULL without memory. */
+static const char *describe_time(struct differ *differ, const struct row_set *set)
+{
+	const struct timeline *timeline = &differ->regions.timeline;
+	uint64_t rows[TIMELINE_MAX_WORDS] = {};
+
+	if (!set || row_set_all(set))
+		return "";
+	if (set->inverted)
+		timeline_rows(timeline, 0, 0, rows);
+	for (uint32_t i = 0; i < set->nr; i++)
+		rows[set->rows[i] / 64] ^= 1ULL << set->rows[i] % 64;
+	return timeline_text(timeline, rows, &differ->work, &differ->out->arena);
+}
+
 static int add_change(struct differ *differ, const struct boxes *boxes, const struct pair *pair,
 		      const struct diff_box *box, bool own)
 {
@@ -336,8 +351,10 @@ static int add_change(struct differ *differ, const struct boxes *boxes, const st
 		.own = own,
 		.before = boxes_rule(boxes, box->rules[0]),
 		.after = boxes_rule(boxes, box->rules[1]),
+		.when = describe_time(differ, box->time),
 	};
-	int r = list_prefixes(differ, &boxes->remote, box->remote, &change.remote);
+	int r = change.when ? list_prefixes(differ, &boxes->remote, box->remote, &change.remote)
+			    : -ENOMEM;
 
 	change.local.all = true;
 	if (r == 0 && (pair->key.any_address || !own))
@@ -362,7 +379,7 @@ static int compare_locals(struct differ *differ, const struct pair *pair,
 		r = diff_walk(&boxes, &differ->work, &found);
 	for (size_t i = 0; i < found.boxes.nr && r == 0; i++)
 		r = add_change(differ, &boxes, pair, found.boxes.items[i], locals->own);
-	differ->out->cut |= found.cut;
+	differ->out->cut |= found.cut || differ->regions.timeline.cut;
 	diff_boxes_free(&found);
 	boxes_free(&boxes);
 	return r;

@@ -7,6 +7,7 @@
  * of the changes if and only if its verdict (allow, drop, reject) changes. Logging, limits and
  * counters are not part of the verdict. A set of addresses holds for packets without a name; a
  * rule for a name may decide such an address, too.
+ * The diff covers all times from now on, see policy_select_all().
  */
 
 #include "arena.h"
@@ -55,6 +56,7 @@ struct diff_change {
 	struct diff_ranges services; /* destination ports, ICMP types, protocols */
 	struct diff_ranges sources;  /* source ports */
 	struct diff_ranges fields;   /* match fields */
+	const char *when;	     /* see timeline_text(); "": always */
 	const struct dfw_rule_info *before;
 	const struct dfw_rule_info *after;
 };

@@ -197,7 +197,7 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 {
 	const bool in = change->direction == DFW_IN;
 
-	fputs(in ? "from " : "to ", out);
+	fprintf(out, "%s%s%s", change->when, change->when[0] ? ": " : "", in ? "from " : "to ");
 	diff_prefixes_write(&change->remote, words, out);
 	if (!change->own)
 		fputs(", for multicast, broadcast or routing", out);

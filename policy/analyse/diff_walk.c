@@ -402,6 +402,7 @@ struct box_key {
 	const struct row_set *remote;
 	const struct row_set *local;
 	const struct row_set *fields;
+	const struct row_set *time;
 	uint32_t protocol; /* only if source ports are restricted */
 	uint32_t rules[2];
 	uint32_t zero;
@@ -460,6 +461,7 @@ static int add_box(struct unfolding *unfolding, const uint32_t *rules)
 		.remote = path[BOX_REMOTE],
 		.local = path[BOX_LOCAL],
 		.fields = path[BOX_FIELDS],
+		.time = path[BOX_TIME],
 		.protocol = row_set_all(path[BOX_SOURCE]) ? 0 : (uint32_t)diagram->protocol,
 		.rules = {rules[0], rules[1]},
 	};
@@ -481,6 +483,7 @@ static int add_box(struct unfolding *unfolding, const uint32_t *rules)
 			.remote = key->remote,
 			.local = key->local,
 			.fields = key->fields,
+			.time = key->time,
 			.rules = {rules[0], rules[1]},
 		};
 	}

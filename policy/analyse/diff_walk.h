@@ -25,6 +25,7 @@ struct diff_box {
 	const struct row_set *remote;
 	const struct row_set *local;
 	const struct row_set *fields; /* NULL: all */
+	const struct row_set *time;   /* likewise */
 	uint32_t rules[2];	      /* the deciding rules, as indices for boxes_rule() */
 };
 

@@ -423,7 +423,8 @@ static bool accepts_none(const struct box_dimension *dimension, uint32_t rule)
 
 static bool box_matches(const struct boxes *boxes, uint32_t rule)
 {
-	if (accepts_none(&boxes->remote, rule) || accepts_none(&boxes->local, rule))
+	if (accepts_none(&boxes->time, rule) || accepts_none(&boxes->remote, rule) ||
+	    accepts_none(&boxes->local, rule))
 		return false;
 	for (int i = 0; i < BOX_PROTOCOLS; i++)
 		if (!accepts_none(&boxes->services[i], rule) &&
@@ -447,16 +448,17 @@ static bool is_wide(const struct boxes *boxes, uint32_t rule)
 static struct meeting meet_everywhere(struct seeker *seeker, uint32_t first, uint32_t second)
 {
 	const struct boxes *boxes = seeker->boxes;
-	struct meeting all = {}, local = meet(seeker, &boxes->local, first, second), remote, fields;
+	struct meeting all = {};
 
-	if (!local.meet)
-		return all;
-	remote = meet(seeker, &boxes->remote, first, second);
-	fields = meet(seeker, &boxes->fields, first, second);
-	if (!remote.meet || !fields.meet)
-		return all;
-	all.first_more = local.first_more || remote.first_more || fields.first_more;
-	all.second_more = local.second_more || remote.second_more || fields.second_more;
+	for (enum box_level level = BOX_REMOTE; level < boxes->last; level++) {
+		const struct meeting one =
+			meet(seeker, boxes_dimension(boxes, BOX_TCP, level), first, second);
+
+		if (!one.meet)
+			return (struct meeting){};
+		all.first_more |= one.first_more;
+		all.second_more |= one.second_more;
+	}
 	for (int i = 0; i < BOX_PROTOCOLS; i++) {
 		struct meeting service = meet(seeker, &boxes->services[i], first, second);
 		struct meeting source = meet(seeker, &boxes->sources[i], first, second);
@@ -530,7 +532,7 @@ static int ask_rule(struct seeker *seeker, uint32_t rule)
 		arena_free(&seeker->seen_arena);
 	}
 	*answer |= shown;
-	record->unsure |= !*answer && (seeker->gave_up ||
+	record->unsure |= !*answer && (seeker->gave_up || seeker->linter->regions.timeline.cut ||
 				       (seeker->linter->regions.cut && seeker->boxes->names[0]));
 	return r;
 }
@@ -699,12 +701,20 @@ static int tell_linted_rule(struct linter *linter, const struct rule_record *rec
 	struct arena *arena = &linter->out->arena;
 	const struct rule *rule = record->rule;
 	const char *name = arena_printf(arena, "%s/%s", rule->tier->name, rule->name);
+	const struct timeline *timeline = &linter->regions.timeline;
+	uint64_t rows[TIMELINE_MAX_WORDS];
+	char end[UTC_TEXT_LEN];
+	const char *when;
 	int r = 0;
 
-	if (!record->matches)
+	if (rule_end(rule) <= linter->policy->now)
+		return add_finding(
+			linter, LINT_NEVER, &rule->place, name,
+			arena_printf(arena, "it has ended at %s", utc_text(rule_end(rule), end)));
+	if (!record->matches && !(rule->times && timeline->cut))
 		return add_finding(linter, LINT_NEVER, &rule->place, name, "no packet matches it");
-	linter->out->nr_unsure += record->unsure && !record->needed;
-	if (!record->used && record->unsure)
+	linter->out->nr_unsure += !record->matches || (record->unsure && !record->needed);
+	if (!record->matches || (!record->used && record->unsure))
 		return 0;
 	if (!record->used)
 		return add_finding(
@@ -724,10 +734,15 @@ static int tell_linted_rule(struct linter *linter, const struct rule_record *rec
 				     "neither is an exception of the other, so their order matters",
 				     record->conflict->name,
 				     word_name(action_words, record->conflict->action)));
-	if (r == 0 && record->wide)
-		r = add_finding(linter, LINT_WIDE, &rule->place, name,
-				"it lets every address in to every service");
-	return r;
+	if (r < 0 || !record->wide)
+		return r;
+	timeline_rows(timeline, 0, rule->id, rows);
+	when = timeline_text(timeline, rows, &linter->work, arena);
+	return add_finding(linter, LINT_WIDE, &rule->place, name,
+			   when ? arena_printf(arena,
+					       "%s%sit lets every address in to every service",
+					       when, when[0] ? ": " : "")
+				: NULL);
 }
 
 /* Whether the group has an address, from the policy or from run time. */

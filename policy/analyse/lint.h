@@ -5,6 +5,7 @@
 /*
  * Finds rules that do nothing or are probably mistakes. The result is exact: each rule is checked
  * against the packets that reach it on every compiled vport, not against the text of other rules.
+ * That covers all times from now on, see policy_select_all().
  */
 
 #include "arena.h"

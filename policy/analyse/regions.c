@@ -409,12 +409,16 @@ int regions_init(struct regions *regions, const struct compiled *first,
 	int r;
 
 	*regions = (struct regions){.compiled = {first, second}};
-	r = build_region_addresses(regions, vports) ?: build_region_names(regions);
+	r = timeline_init(&regions->timeline, first->compiler->policy,
+			  second ? second->compiler->policy : NULL);
+	if (r == 0)
+		r = build_region_addresses(regions, vports) ?: build_region_names(regions);
 	return r < 0 ? r : build_region_values(regions);
 }
 
 void regions_free(struct regions *regions)
 {
+	arena_free(&regions->timeline.arena);
 	arena_free(&regions->arena);
 }
 

@@ -13,6 +13,7 @@
 #include "policy/language/model.h"
 #include "policy/policy.h"
 #include "hash_table.h"
+#include "timeline.h"
 
 #define REGION_NONE UINT32_MAX
 
@@ -70,6 +71,7 @@ struct regions {
 	size_t first_named; /* the address classes from here on have names */
 	bool cut; /* there are too many pairs of a name and an address to give each a class */
 	struct joint_classes value_classes;
+	struct timeline timeline;
 };
 
 /* Both were compiled for `vports`. Returns 0 or -ENOMEM. Call regions_free() in both cases. */

@@ -122,7 +122,7 @@ bool build_prefix(struct parser *parser, const struct place *place, const char *
 
 /* Whether `name` is a valid DNS name (RFC 1035 2.3.4, RFC 2181 11). Underscores are allowed, since
  * service names have them. */
-static bool is_fqdn(const char *name)
+bool policy_name_valid(const char *name)
 {
 	size_t label = 0, bytes = 0;
 
@@ -137,19 +137,31 @@ static bool is_fqdn(const char *name)
 	return label && bytes < DFW_NAME_MAX;
 }
 
+struct dfw_addr policy_name_address(const char *name, bool below)
+{
+	struct dfw_addr address;
+	struct dfw_name hash;
+
+	dfw_name_begin(&hash);
+	for (size_t i = strlen(name); i > 0; i--)
+		dfw_name_take(&hash, (uint8_t)tolower((unsigned char)name[i - 1]));
+	dfw_name_take(&hash, '.');
+	dfw_name_address(&hash, below ? DFW_NAME_BELOW : DFW_NAME_WHOLE, &address);
+	return address;
+}
+
 bool build_fqdn(struct parser *parser, const struct place *place, const char *text,
 		struct operand *operand)
 {
 	bool below = text[0] == '*' && text[1] == '.';
 	const char *name = below ? text + 2 : text;
-	struct dfw_name hash;
 
 	*operand = (struct operand){.kind = OPERAND_PREFIX,
 				    .negated = operand->negated,
 				    .prefix_bits = DFW_ADDR_BITS,
 				    .fqdn = text,
 				    .place = *place};
-	if (!is_fqdn(name)) {
+	if (!policy_name_valid(name)) {
 		parser_error(parser, place,
 			     "'" SHORT_WORD
 			     "' is not the name of a host: that is www.example.org, or "
@@ -157,11 +169,7 @@ bool build_fqdn(struct parser *parser, const struct place *place, const char *te
 			     text);
 		return false;
 	}
-	dfw_name_begin(&hash);
-	for (size_t i = strlen(name); i > 0; i--)
-		dfw_name_take(&hash, (uint8_t)tolower((unsigned char)name[i - 1]));
-	dfw_name_take(&hash, '.');
-	dfw_name_address(&hash, below ? DFW_NAME_BELOW : DFW_NAME_WHOLE, &operand->address);
+	operand->address = policy_name_address(name, below);
 	return true;
 }
 

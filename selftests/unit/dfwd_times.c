@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks in a cluster that a rule's time, a block and a quarantine outlast other changes. This test
+/* Checks in a cluster the time of rules, the members of groups, and quarantine. This test
  * is built only as world_times, where waiting takes no time. */
 #include "dfwd_cluster.h"
 #include "dfwd_ctl.h"
@@ -52,13 +52,25 @@ static void test_for(void)
 		first = (unsigned int)number_of("-j status", "generation");
 		passes_seconds(12);
 		CHECK(applies_with(VENDOR("20s") OTHER, "") && open_hosts() == HOSTS);
+		CHECK(shows("rules vm2", "for 20s # *s left"));
 		passes_seconds(10);
-		CHECK(open_hosts() == 0);
+		CHECK(open_hosts() == 0 && shows("rules", "for 20s # ended"));
 	}
 	TEST("an ended `for` stays ended at an apply, which says so, and at a rollback")
 	{
 		CHECK(applies_with(VENDOR("20s"), ENDED) && open_hosts() == 0);
 		CHECK(does("policy rollback --wait 30") && open_hosts() == 0);
+	}
+	TEST("the dry run and lint know that it has ended, and tell the hours of a schedule")
+	{
+		CHECK(writes_policy(
+			VENDOR("20s") "night: allow in schedule \"sat 02:00-04:00\"\n"));
+		CHECK(shows("policy apply --dry-run " POLICY_FILE, "on sat 02:00-04:00: from any"));
+		CHECK(shows("policy lint " POLICY_FILE,
+			    "vendor: it has ended at*wide: default/night: on sat"));
+		CHECK(writes_policy(VENDOR("2h") OTHER));
+		CHECK(shows("policy apply --dry-run " POLICY_FILE,
+			    "for 2h: from any, service *22"));
 	}
 	TEST("it stays ended when it is staged and promoted")
 	{
@@ -108,16 +120,125 @@ static bool is_isolated(void)
 	       !datagram(&(struct conversation){.vm = VM, .peer = 20}, false, 8);
 }
 
+static bool has_quarantine(void)
+{
+	on(home);
+	return dfwctl("-j status") == 0 && has_json(printed, "{'quarantined':['vm1']}");
+}
+
 static void test_quarantine(void)
 {
-	TEST("a quarantine ends the VM's connection, and holds after a restart and a migration")
+	TEST("a quarantine ends the VM's connection, and shows; an operator's host may order it")
 	{
 		CHECK(!is_isolated() && goes_on_at_home());
-		CHECK(does("vport set vm1 --tag dfw-quarantine=yes"));
-		CHECK(is_isolated() && !goes_on_at_home());
-		CHECK(dfwd_restarts() && is_isolated());
+		on(1);
+		CHECK(dfwctl("quarantine vm1") != 0 && !is_isolated());
+		CHECK(shows("quarantine vm1", "vport vm1: quarantined"));
+		CHECK(is_isolated() && !goes_on_at_home() && has_quarantine());
+		CHECK(shows("vport show vm1", "state quarantined"));
+		CHECK(soon_shows("trace --from vm1 --to 192.0.2.9 80",
+				 "dfw/quarantine-out*unquarantine vm1"));
+		on(2);
+		CHECK(soon_shows("vport list", "vm1 h0 tap1 quarantined"));
+	}
+	TEST("it holds for new addresses, and through a restart, new tags and a migration")
+	{
+		on(0);
+		CHECK(does("vport set vm1 --ip +fd77::1 --tag a=b"));
+		CHECK(does("vport set vm1 --tag -dfw-quarantine") && is_isolated());
+		CHECK(writes("/etc/dfw/vports",
+			     "[{\"name\":\"vm1\",\"dev\":\"tap1\",\"macs\":[\"02:00:00:00:77:01\"],"
+			     "\"ips\":[\"10.77.0.1\",\"fd77::1\"]}]"));
+		CHECK(does("vport apply /etc/dfw/vports") && dfwd_restarts() && is_isolated());
+		CHECK(!datagram(&(struct conversation){.vm = VM, .peer = 20, .v6 = true}, false,
+				8));
 		CHECK(say(move()) && is_isolated());
+		on(0);
+		CHECK(soon_shows("unquarantine vm1", "not quarantined") && !is_isolated());
+		CHECK(datagram(&(struct conversation){.vm = VM, .peer = 20, .v6 = true}, false, 8));
+	}
+	TEST("it follows a migration that was prepared before it")
+	{
+		CHECK(say(until(ready_to_leave)));
+		on(0);
+		CHECK(does("quarantine vm1"));
+		on(home);
+		CHECK(say(finish_move()) && is_isolated());
 		collect();
+	}
+}
+
+/* The VM looks up api.example.org, and gets 198.51.100.80. */
+static bool looks_up(int vm)
+{
+	uint8_t message[] =
+		"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\003api\007example\003org\0\0\x01\0\x01"
+		"\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\xc6\x33\x64\x50";
+	struct conversation c = {.vm = vm, .peer = 53, .peer_port = 53};
+	bool passes = true;
+
+	for (int answer = 0; answer < 2; answer++) {
+		const size_t bytes = sizeof(message) - 1 - (answer ? 0 : 16);
+		struct frame f = conversation_frame(&c, answer, IPPROTO_UDP);
+
+		message[2] |= answer << 7;
+		message[7] = (uint8_t)answer;
+		frame_udp(&f, answer ? 53 : c.vm_port, answer ? c.vm_port : 53, bytes);
+		memcpy(f.bytes + f.len - bytes, message, bytes);
+		passes &= frame_passes(vm, answer, &f);
+	}
+	return passes;
+}
+
+#define GROUPS                                                                                 \
+	BASE "group pay { fqdn \"*.example.org\", fqdn www.example.net }\ngroup guests { "     \
+	     "10.9.0.0/16 }\n"                                                                 \
+	     "group all { vport vm2, vport vm3, guests, pay }\n"                               \
+	     "dns: allow out service udp 53\npay: allow from vport vm3 to pay service https\n" \
+	     "guest: allow from guests to vport vm2 service ssh\nrest: drop out service tcp\n"
+
+static void test_groups(void)
+{
+	TEST("`group show` has the vports, addresses and learned addresses of all hosts")
+	{
+		CHECK(applies_with(GROUPS, "") && does("group add guests 10.8.0.1"));
+		CHECK(shows("-j group show pay", "[{'contents':[]},{'contents':[]}]"));
+		on(2);
+		CHECK(looks_up(3));
+		on(1);
+		CHECK(shows(
+			"group show all",
+			"vport vm2 policy - 10.77.0.2 vport vm2 - fd77::2 vport vm2*"
+			"10.77.0.3 vport vm3*guests policy - 10.8.0.1 group - 10.9.0.0/16 group - "
+			"pay policy - 198.51.100.80 *.example.org, learned by vm3"));
+		CHECK(shows("-j group list",
+			    "[{'name':'pay'},{'policy':1,'added':1},{'name':'all'}]"));
+		CHECK(fails("group show none", 2, "there is no group 'none'"));
+	}
+	TEST("`trace` names the groups of a learned or added address")
+	{
+		CHECK(shows("trace --from vm3 --to 198.51.100.80 443", "198.51.100.80 (pay, all)"));
+		CHECK(shows("trace --from vm2 --to 198.51.100.80 443", "(in no group)"));
+		CHECK(shows("trace --from 10.8.0.1 --to vm2 22", "10.8.0.1 (guests, all)"));
+	}
+	TEST("`trace` takes a host name, whether or not the VM has looked it up")
+	{
+		CHECK(shows("trace --from vm3 --to api.example.org 443",
+			    "has learned*198.51.100.80 (pay, all)*verdict pass"));
+		CHECK(shows("trace --from vm3 --to example.org 443",
+			    "has no address*(in no group)*default/rest"));
+		CHECK(shows("trace --from vm2 --to a.b.example.org 443",
+			    "has no address*default/rest"));
+		CHECK(shows("trace --from vm3 --to www.example.net 443",
+			    "has no address*(pay, all)*verdict pass"));
+		CHECK(fails("trace --from vm3 --to 10.0.0.300 443", 2, "not an address"));
+	}
+	TEST("`rules VPORT` leaves out rules about other machines")
+	{
+		CHECK(shows("rules vm3", "default/pay") && !strstr(printed, "default/guest"));
+		CHECK(shows("rules vm2", "default/guest") && !strstr(printed, "default/pay"));
+		on(0);
+		CHECK(does("group add guests 10.77.0.3") && shows("rules vm3", "default/guest"));
 	}
 }
 
@@ -125,6 +246,7 @@ int main(void)
 {
 	cluster_begin();
 	test_for();
+	test_groups();
 	test_quarantine();
 	return cluster_end();
 }

@@ -72,12 +72,18 @@ static void test_membership(void)
 {
 	TEST("a group with ::/0 has no IPv4 address")
 	{
-		const struct dfw_addr v4 = addr("10.0.0.1"), v6 = addr("2001:db8::1");
-		struct operand all6 = {.kind = OPERAND_PREFIX};
-		const struct group group = {.members = {.items = &all6, .nr = 1}};
+		struct policy *policy = must_parse("group inner { ::/0 }\ngroup outer { inner }");
 
-		CHECK(policy_group_has(&group, &v6, NULL));
-		CHECK(!policy_group_has(&group, &v4, NULL));
+		for (int v6 = 0; policy && v6 < 2; v6++) {
+			const struct policy_prefix one = {
+				addr(v6 ? "2001:db8::1" : "10.0.0.1"), DFW_ADDR_BITS, {}};
+			bool *in = policy_groups_of(
+				policy, &(struct group_query){.prefixes = &one, .nr_prefixes = 1});
+
+			CHECK(in && in[0] == v6 && in[1] == v6);
+			free(in);
+		}
+		policy_free(policy);
 	}
 }
 

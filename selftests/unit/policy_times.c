@@ -2,7 +2,10 @@
 /* Rules that hold only at times, with the host's time zones. */
 #include "check.h"
 #include "api/model/zones.h"
+#include "policy/analyse/diff.h"
+#include "policy/analyse/lint.h"
 #include "policy_files.h"
+#include "util.h"
 
 /* Seconds since 1970, of UTC. */
 static int64_t utc(const char *text)
@@ -39,6 +42,154 @@ static bool holds_since(const char *clauses, const char *begin, const char *now)
 static bool holds(const char *clauses, const char *now)
 {
 	return holds_since(clauses, now, now);
+}
+
+/* ---- Diff and lint --------------------------------------------------------------------------- */
+
+#define FRIDAY "2026-12-25 12:00"
+
+static const struct policy_vport one_vport = {.name = "web1", .here = true};
+
+struct analysed {
+	struct policy *policy;
+	struct compiled *compiled;
+};
+
+static void analysed_free(struct analysed *analysed)
+{
+	compiled_free(analysed->compiled);
+	policy_free(analysed->policy);
+}
+
+static struct analysed analysed_on_friday(const char *text)
+{
+	struct analysed analysed = {.policy = must_parse(text)};
+	struct policy_errors errors = {};
+
+	policy_set_time(analysed.policy, &host_zones, utc(FRIDAY), utc(FRIDAY));
+	policy_select_all(analysed.policy);
+	CHECK(policy_compile(analysed.policy, &one_vport, 1, &analysed.compiled, &errors) == 0);
+	return analysed;
+}
+
+/* Returns the times of the changes, each followed by ';', and "cut" if there are more. */
+static const char *diff_times(const char *before, const char *after)
+{
+	_cleanup_(analysed_free) struct analysed a = analysed_on_friday(before),
+						 b = analysed_on_friday(after);
+	static char text[1024];
+	FILE *out = fmemopen(text, sizeof(text), "w");
+	struct policy_diff *diff = NULL;
+
+	text[0] = '\0';
+	CHECK(policy_diff(a.compiled, b.compiled, &one_vport, &diff) == 0);
+	for (size_t i = 0; i < diff->changes.nr; i++)
+		fprintf(out, "%s;", diff->changes.items[i]->when);
+	fputs(diff->cut ? "cut" : "", out);
+	fclose(out);
+	policy_diff_free(diff);
+	return text;
+}
+
+/* Returns "KIND NAME;" for each finding, and "unsure" if some rule was not judged. */
+static const char *lint_kinds(const char *source)
+{
+	_cleanup_(analysed_free) struct analysed a = analysed_on_friday(source);
+	static char text[1024];
+	FILE *out = fmemopen(text, sizeof(text), "w");
+	struct policy_lint *lint = NULL;
+
+	text[0] = '\0';
+	CHECK(policy_lint(a.policy, a.compiled, &one_vport, 1, NULL, 0, &lint) == 0);
+	for (size_t i = 0; i < lint->findings.nr; i++)
+		fprintf(out, "%s %s;", lint_kind_names[lint->findings.items[i].kind],
+			strchr(lint->findings.items[i].name, '/') + 1);
+	fputs(lint->nr_unsure ? "unsure" : "", out);
+	fclose(out);
+	policy_lint_free(lint);
+	return text;
+}
+
+#define SSH(name, action, times) name ": " action " in service ssh " times "\n"
+#define ON(hours)		 "schedule \"" hours "\""
+#define NONE			 "default in drop\n"
+
+/* Returns `nr` rules with a minute and a port each, and with `ends` also a week in which each
+ * ends. */
+static char *many_schedules(int nr, bool ends)
+{
+	static const char *const days[] = {"sun", "mon", "tue", "wed", "thu", "fri", "sat"};
+	char *text = NULL;
+	size_t bytes;
+	FILE *out = open_memstream(&text, &bytes);
+
+	for (int i = 0; i < nr; i++) {
+		fprintf(out, "r%d: allow in service tcp %d schedule \"%s %d:%02d-24:00\"", i,
+			1000 + i, days[i % 7], i / 7 / 60, i / 7 % 60);
+		fprintf(out, ends ? " for %dd\n" : "\n", 7 + 7 * i);
+	}
+	fclose(out);
+	return text;
+}
+
+static void test_all_hours(void)
+{
+	TEST("a diff tells the hours at which packets get another verdict")
+	{
+		CHECK_TEXT(diff_times(NONE, SSH("a", "allow", ON("sat 02:00-04:00"))),
+			   "on sat 02:00-04:00;");
+		CHECK_TEXT(diff_times(SSH("a", "allow", ""), SSH("a", "allow", ON("fri"))),
+			   "outside fri;");
+		CHECK_TEXT(diff_times(SSH("a", "allow", ON("sat 2:00-4:00")),
+				      SSH("a", "allow", ON("sat 2:00-4:01"))),
+			   "on sat 2:00-4:01, outside sat 2:00-4:00;");
+		CHECK_TEXT(diff_times(SSH("a", "allow", ON("sat, sun")),
+				      SSH("a", "allow", ON("sat")) SSH("b", "allow", ON("sun"))),
+			   "");
+	}
+	TEST("and the time before or after an end")
+	{
+		CHECK_TEXT(diff_times(NONE, SSH("a", "allow", "for 2h")), "for 2h;");
+		CHECK_TEXT(diff_times(SSH("a", "allow", "until \"2099-07-01 12:00 Europe/Berlin\""),
+				      SSH("a", "allow", "")),
+			   "after 2099-07-01 10:00:00 UTC;");
+		CHECK_TEXT(diff_times(NONE, SSH("a", "allow", "until \"2026-01-01 00:00\"")), "");
+		CHECK_TEXT(diff_times(NONE, SSH("a", "allow", "for 2h " ON("sat"))), "");
+	}
+	TEST("two zones may differ only in summer, or for a few weeks")
+	{
+		CHECK_TEXT(diff_times(SSH("a", "allow", ON("8:00-9:00 Europe/London")),
+				      SSH("a", "allow", ON("9:00-10:00 Europe/Berlin"))),
+			   "");
+		CHECK(strstr(diff_times(SSH("a", "allow", ON("8:00-9:00")),
+					SSH("a", "allow", ON("8:00-9:00 Europe/London"))),
+			     "on 8:00-9:00 Europe/London"));
+		CHECK(strstr(diff_times(SSH("a", "allow", ON("14:00-15:00 Europe/Berlin")),
+					SSH("a", "allow", ON("8:00-9:00 America/New_York"))),
+			     "New_York"));
+	}
+	TEST("lint judges a rule by all its times")
+	{
+		CHECK_TEXT(lint_kinds(SSH("a", "allow", ON("sat 02:00-04:00"))), "");
+		CHECK_TEXT(lint_kinds(SSH("a", "drop", ON("fri")) SSH("b", "allow", "")), "");
+		CHECK_TEXT(lint_kinds(SSH("a", "drop", "for 1h") SSH("b", "allow", "")), "");
+		CHECK_TEXT(
+			lint_kinds(SSH("a", "allow", ON("mon-sat")) SSH("b", "allow", ON("tue"))),
+			"shadowed b;");
+		CHECK_TEXT(lint_kinds(SSH("a", "allow", ON("sat")) SSH("b", "allow", "")),
+			   "redundant a;");
+		CHECK_TEXT(lint_kinds(SSH("a", "allow", "until \"2026-01-01 00:00\"")), "never a;");
+	}
+	TEST("hundreds of schedules are judged exactly; with too many times, the answer says so")
+	{
+		_cleanup_free_ char *many = many_schedules(300, false), *more = NULL;
+		_cleanup_free_ char *too_many = many_schedules(150, true);
+
+		CHECK(asprintf(&more, "%s" SSH("a", "allow", ON("sat 02:00-04:00")), many) > 0);
+		CHECK_TEXT(diff_times(many, more), "on sat 02:00-04:00;");
+		CHECK_TEXT(lint_kinds(more), "");
+		CHECK_TEXT(diff_times(too_many, too_many), "cut");
+	}
 }
 
 #define BERLIN "schedule \"mon-fri 08:00-18:00 Europe/Berlin\""
@@ -109,5 +260,6 @@ int main(void)
 		free(text);
 		policy_free(policy);
 	}
+	test_all_hours();
 	return check_done();
 }

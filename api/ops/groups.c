@@ -1,0 +1,378 @@
+// SPDX-License-Identifier: GPL-2.0
+/* group-list, group-show: the groups of the active policy. Each host adds its own part. */
+#include <limits.h>
+#include <time.h>
+
+#include "addr.h"
+#include "api/model/bundle.h"
+#include "api/pins/view.h"
+#include "groups.h"
+#include "history.h"
+#include "instance.h"
+#include "operation.h"
+
+#define MAX_REMOTE_ROWS 20000 /* in an answer to another host */
+
+int inventory_of_host(const char *instance, struct inventory *inventory)
+{
+	_cleanup_json_ json_t *stored = NULL, *answer = NULL;
+	char path[PATH_MAX];
+	int r = state_json(instance, "vports.json", &stored);
+
+	/* dfwd adds a vport to the file in place, and may have done so just now. */
+	if (r < 0 && r != -ENOENT &&
+	    (r = state_json_or_fail(instance, "vports.json", "", &stored)) < 0)
+		return r;
+	answer = json_pack("{s:O?}", "vports", json_object_get(stored, "vports"));
+	r = inventory_read(inventory, answer, state_path(instance, GROUP_MEMBERS_FILE, path));
+	return r < 0 ? fail_errno(r, "cannot read vports and groups") : 0;
+}
+
+struct group_reading {
+	const struct dfw_context *context;
+	struct policy *policy;
+	struct inventory inventory;
+	json_t *learned;  /* by a host name's address: its rows; NULL: not read yet */
+	json_t *contents; /* the rows of the current member */
+	const char *vport;
+	bool nested; /* the current member is a group */
+	size_t nr_rows;
+};
+
+/* Frees the contents. */
+static void group_reading_free(struct group_reading *reading)
+{
+	policy_free(reading->policy);
+	inventory_free(&reading->inventory);
+	json_decref(reading->learned);
+}
+
+/* Reads the active policy and the inventory. Returns 0 or fail(). */
+static int group_reading_begin(struct group_reading *reading)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_json_ json_t *bundle = NULL;
+	int r = history_read(reading->context->instance, 0, &bundle);
+
+	if (r == 0 && bundle_parse(bundle, &reading->policy, &errors) < 0)
+		return fail(-EIO, "the active policy cannot be read: is dfwd of another version?");
+	return r ?: inventory_of_host(reading->context->instance, &reading->inventory);
+}
+
+/* Appends the hosts' rows to `rows`, except those whose members `keys` (up to a NULL) equal an
+ * earlier row's: these go to `join`, if it is given. `known` is the index of `rows`. */
+static void unite_rows(json_t *rows, json_t *known, const json_t *more, const char *const *keys,
+		       void (*join)(json_t *first, json_t *row))
+{
+	json_t *row;
+	size_t i;
+
+	json_array_foreach (more, i, row) {
+		_cleanup_json_ json_t *values = json_array();
+		_cleanup_free_ char *key = NULL;
+
+		for (const char *const *name = keys; *name; name++)
+			json_array_append(values, json_object_get(row, *name) ?: json_null());
+		key = json_is_object(row) ? json_dumps(values, JSON_COMPACT) : NULL;
+		if (key && !json_object_get(known, key)) {
+			json_object_set(known, key, row);
+			json_array_append(rows, row);
+		} else if (key && join) {
+			join(json_object_get(known, key), row);
+		}
+	}
+}
+
+/* Returns the union of the hosts' arrays, see unite_rows(). */
+static json_t *unite_answers(const json_t *answers, const char *const *keys,
+			     void (*join)(json_t *first, json_t *row))
+{
+	_cleanup_json_ json_t *known = json_object();
+	json_t *rows = json_array(), *entry;
+	size_t i;
+
+	json_array_foreach (answers, i, entry)
+		unite_rows(rows, known, json_object_get(entry, "answer"), keys, join);
+	return rows;
+}
+
+/* ---- group-list ------------------------------------------------------------------------------ */
+
+/* Lists the groups, but the built-in ones only if they have added members. */
+static int list_groups(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	_cleanup_(group_reading_free) struct group_reading reading = {.context = context};
+	const struct group *group;
+	int r = group_reading_begin(&reading);
+
+	(void)arguments;
+	*result = json_array();
+	for (size_t i = 0; r == 0 && (group = policy_nth_group(reading.policy, i)); i++) {
+		size_t added = members_count(&reading.inventory.members, group_name(group));
+
+		if (added || !group_built_in(group))
+			json_array_append_new(*result, json_pack("{s:s, s:I, s:I}", "name",
+								 group_name(group), "policy",
+								 (json_int_t)group_size(group),
+								 "added", (json_int_t)added));
+	}
+	return r;
+}
+
+/* Keeps the higher count, since added members are mostly the same on all hosts. */
+static void join_groups(json_t *first, json_t *row)
+{
+	if (json_number(row, "added") > json_number(first, "added"))
+		json_object_set(first, "added", json_object_get(row, "added"));
+}
+
+/* Lists each group once. */
+static int merge_groups(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+			json_t **result)
+{
+	(void)context, (void)arguments;
+	*result = unite_answers(answers, (const char *const[]){"name", NULL}, join_groups);
+	return *result ? 0 : -ENOMEM;
+}
+
+/* ---- group-show ------------------------------------------------------------------------------ */
+
+/* Appends a row to `rows`, and takes its reference. Returns 0 or a negative errno. */
+static int add_group_row(struct group_reading *reading, json_t *rows, json_t *row)
+{
+	if (json_array_append_new(rows, row) < 0)
+		return -ENOMEM;
+	if (++reading->nr_rows > MAX_REMOTE_ROWS && reading->context->remote)
+		return fail(-E2BIG, "the group has too many members: ask there with --local");
+	return 0;
+}
+
+/* Returns a row of "contents". `address` may be NULL. `left_s` is negative if the address stays. */
+static json_t *content_json(const struct dfw_addr *address, uint32_t bits, const char *vport,
+			    json_int_t left_s)
+{
+	char text[PREFIX_TEXT_LEN];
+
+	return json_pack("{s:s?, s:s?, s:n, s:o?}", "address",
+			 address ? prefix_format(address, bits, text) : NULL, "vport", vport,
+			 "name", "left_s", left_s < 0 ? NULL : json_integer(left_s));
+}
+
+/* Files an address that reading->vport has learned under each of its names. */
+static int file_learned(const struct view_flow *entry, void *data)
+{
+	struct group_reading *reading = data;
+	char key[ADDR_TEXT_LEN];
+
+	for (int i = 0; i < DFW_LEGS; i++) {
+		if (!json_object_get(reading->learned,
+				     addr_format(dfw_leg_address(&entry->flow.legs[i]), key)))
+			json_object_set_new(reading->learned, key, json_array());
+		json_array_append_new(json_object_get(reading->learned, key),
+				      content_json(&entry->key.remote, DFW_ADDR_BITS,
+						   reading->vport, entry->expires_ms / 1000));
+	}
+	return 0;
+}
+
+/* Reads the addresses that one vport has learned. */
+static int read_learned_names(const char *instance, const char *vport, void *data)
+{
+	((struct group_reading *)data)->vport = vport;
+	return view_flows(instance, vport, &(struct flow_filter){.learned = true}, file_learned,
+			  data);
+}
+
+/* Adds the addresses that this host's VMs have learned for a host name. */
+static int add_learned_rows(struct group_reading *reading, const struct member_part *part)
+{
+	char key[ADDR_TEXT_LEN];
+	json_t *row;
+	size_t i;
+	int r = 0;
+
+	if (!reading->learned) {
+		reading->learned = json_object();
+		r = each_pinned_vport(reading->context->instance, NULL, read_learned_names,
+				      reading);
+	}
+	json_array_foreach (json_object_get(reading->learned, addr_format(part->address, key)), i,
+			    row) {
+		json_object_set_new(row, "name", json_string(part->fqdn));
+		r = r ?: add_group_row(reading, reading->contents, json_incref(row));
+	}
+	return r;
+}
+
+/* Adds a row for each address and prefix of the vport, or one row if it has none. */
+static int add_vport_rows(struct group_reading *reading, const struct policy_vport *vport)
+{
+	int r = 0;
+
+	for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
+		r = add_group_row(
+			reading, reading->contents,
+			content_json(&vport->addresses[i], DFW_ADDR_BITS, vport->name, -1));
+	for (size_t i = 0; i < vport->nr_prefixes && r == 0; i++)
+		r = add_group_row(reading, reading->contents,
+				  content_json(&vport->prefixes[i].address, vport->prefixes[i].bits,
+					       vport->name, -1));
+	if (!vport->nr_addresses && !vport->nr_prefixes)
+		r = add_group_row(reading, reading->contents,
+				  content_json(NULL, 0, vport->name, -1));
+	return r;
+}
+
+/* Adds the members that a group got at run time, sorted: as members to `members`, or else as
+ * contents of the current member. */
+static int add_added_rows(struct group_reading *reading, const struct group *group, json_t *members)
+{
+	size_t nr;
+	_cleanup_free_ struct group_prefix *added =
+		members_list(&reading->inventory.members, group_name(group), &nr);
+	const int64_t now = time(NULL);
+	int r = 0;
+
+	if (!added)
+		return -ENOMEM;
+	qsort(added, nr, sizeof(*added), group_prefix_compare);
+	for (size_t i = 0; i < nr && r == 0; i++) {
+		const json_int_t left = !added[i].until	       ? -1
+					: added[i].until > now ? added[i].until - now
+							       : 0;
+		_cleanup_json_ json_t *row =
+			content_json(&added[i].address, added[i].bits, NULL, left);
+
+		r = members ? add_group_row(reading, members,
+					    json_pack("{s:O, s:b, s:O}", "member",
+						      json_object_get(row, "address"), "added",
+						      true, "left_s",
+						      json_object_get(row, "left_s")))
+			    : add_group_row(reading, reading->contents, json_incref(row));
+	}
+	return r;
+}
+
+/* Adds the rows for a part of the current member. A member that is an address needs none. */
+static int add_part_rows(const struct member_part *part, void *data)
+{
+	struct group_reading *reading = data;
+
+	reading->nested |= part->group != NULL;
+	if (part->group)
+		return add_added_rows(reading, part->group, NULL);
+	if (part->vport)
+		return add_vport_rows(reading, part->vport);
+	if (part->fqdn)
+		return add_learned_rows(reading, part);
+	return reading->nested
+		       ? add_group_row(reading, reading->contents,
+				       content_json(part->address, part->prefix_bits, NULL, -1))
+		       : 0;
+}
+
+/* Lists the policy's members in its order, and then the added ones. */
+static int show_group(const struct dfw_context *context, const json_t *arguments, json_t **result)
+{
+	_cleanup_(group_reading_free) struct group_reading reading = {.context = context};
+	const char *name = json_text(arguments, "name");
+	int r = group_reading_begin(&reading);
+	const struct member_walk walk = {reading.inventory.vports, reading.inventory.nr,
+					 add_part_rows, &reading};
+	const struct group *group = r == 0 ? policy_group(reading.policy, name) : NULL;
+
+	if (!group)
+		return r ?: fail(-EINVAL, "there is no group '%s' in the active policy", name);
+	*result = json_array();
+	for (size_t i = 0; i < group_size(group) && r == 0; i++) {
+		_cleanup_json_ json_t *contents = json_array();
+		_cleanup_free_ char *text = NULL;
+
+		reading.contents = contents;
+		reading.nested = false;
+		r = group_member_text(group, i, &text)
+			    ?: group_walk_member(reading.policy, group, i, &walk);
+		if (r == 0)
+			r = add_group_row(&reading, *result,
+					  json_pack("{s:s, s:b, s:n, s:O}", "member", text, "added",
+						    false, "left_s", "contents", contents));
+	}
+	return r ?: add_added_rows(&reading, group, *result);
+}
+
+/* Joins the contents that two hosts know of a member. */
+static void join_members(json_t *first, json_t *row)
+{
+	json_array_extend(json_object_get(first, "contents"), json_object_get(row, "contents"));
+}
+
+/* Lists each member once, and its contents once each, by vport. */
+static int merge_group(const struct dfw_context *context, const json_t *arguments, json_t *answers,
+		       json_t **result)
+{
+	json_t *member;
+	size_t i;
+	int r = 0;
+
+	(void)context, (void)arguments;
+	*result = unite_answers(answers, (const char *const[]){"member", "added", NULL},
+				join_members);
+	json_array_foreach (*result, i, member) {
+		_cleanup_json_ json_t *known = json_object(), *contents = json_array();
+
+		unite_rows(contents, known, json_object_get(member, "contents"),
+			   (const char *const[]){"address", "vport", "name", NULL}, NULL);
+		json_object_set(member, "contents", contents);
+		r = r ?: json_sort_by(contents, "vport");
+	}
+	return r < 0 || !*result ? -ENOMEM : 0;
+}
+
+static const struct field group_list_fields[] = {
+	{"name", IS_STRING, "name of the group"},
+	{"policy", IS_INTEGER, "members that the policy names"},
+	{"added", IS_INTEGER, "members that `group add` has added, on the host with the most"},
+};
+
+const struct operation operation_group_list = {
+	.name = "group-list",
+	.help = "the groups of the active policy",
+	.returns = "An array of objects, in the order of the policy:",
+	.returns_array = true,
+	RESULT(group_list_fields),
+	.route = ROUTE_ALL,
+	.asker = ANY_HOST,
+	.run = list_groups,
+	.merge = merge_groups,
+};
+
+static const struct field group_show_arguments[] = {
+	{"name", IS_STRING | REQUIRED, "name of the group"},
+};
+
+static const struct field group_show_fields[] = {
+	{"member", IS_STRING, "an address, a prefix, or another member in the policy's language"},
+	{"added", IS_BOOLEAN, "true: `group add` added it; false: the policy names it"},
+	{"left_s", IS_INTEGER | OR_NULL, "seconds until it expires; null: it stays"},
+	{"contents", IS_ARRAY,
+	 "array of the addresses that a tag, vport, group or host name has now"},
+	{"contents[].address", IS_STRING | OR_NULL,
+	 "an address or a prefix; null: the vport has none"},
+	{"contents[].vport", IS_STRING | OR_NULL,
+	 "the vport that has it; with name, the vport that has learned it"},
+	{"contents[].name", IS_STRING | OR_NULL, "the host name that it was learned for"},
+	{"contents[].left_s", IS_INTEGER | OR_NULL, "seconds until it expires; null: it stays"},
+};
+
+const struct operation operation_group_show = {
+	.name = "group-show",
+	.help = "the members of a group",
+	ARGUMENTS(group_show_arguments),
+	.returns = "An array of objects:",
+	.returns_array = true,
+	RESULT(group_show_fields),
+	.route = ROUTE_ALL,
+	.asker = ANY_HOST,
+	.run = show_group,
+	.merge = merge_group,
+};

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: GPL-2.0
+/* quarantine, unquarantine */
+#include <stdio.h>
+
+#include "ctl/cli/client.h"
+#include "ctl/cli/value.h"
+#include "json.h"
+#include "ctl/cli/options.h"
+
+static enum exit_status print_quarantine(const struct invocation *call, const json_t *result)
+{
+	printf("vport %s: %s%s\n", given_argument(call),
+	       json_is_true(json_object_get(result, "quarantined")) ? "quarantined"
+								    : "not quarantined",
+	       json_is_true(json_object_get(result, "changed")) ? "" : ", unchanged");
+	return EXIT_DONE;
+}
+
+static enum exit_status run_quarantine(const struct invocation *call)
+{
+	return run_operation(call, json_pack("{s:s}", "name", given_argument(call)),
+			     print_quarantine);
+}
+
+const struct command quarantine_command = {
+	.name = "quarantine",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "isolate a VM: drop its traffic, regardless of the policy",
+	.details =
+		"It holds for all addresses, in both directions, and active flows end. Only "
+		"connections from `management` of dfwd's configuration pass, and the frames that "
+		"the vport's "
+		"profile passes without a rule, such as ARP and DHCP.\n"
+		"The vport gets the tag dfw-quarantine, which only `unquarantine` removes. The tag "
+		"stays through restarts, live migrations and `vport apply`. It goes when the vport "
+		"is "
+		"deleted. Hosts of release 0.2 do not enforce it: do not migrate the VM to one.",
+	.if_open = IF_OPEN_WARNS,
+	.operation = "quarantine",
+	.run = run_quarantine,
+};
+
+const struct command unquarantine_command = {
+	.name = "unquarantine",
+	.argument = VPORT_ARGUMENT("name of the vport"),
+	.help = "undo `quarantine`",
+	.operation = "unquarantine",
+	.run = run_quarantine,
+};

@@ -1,0 +1,289 @@
+// SPDX-License-Identifier: GPL-2.0
+#include <errno.h>
+#include <string.h>
+
+#include "hash.h"
+#include "policy/language/model.h"
+#include "timeline.h"
+
+#define DAY  86400
+#define WEEK (7 * DAY)
+#define YEAR (366 * DAY)
+/* The budget of looks at a condition: about a second. */
+#define MAX_LOOKS 100000000
+
+struct time_zone {
+	const char *name;
+	long offset;	/* seconds ahead of UTC */
+	int64_t until;	/* when `offset` must be asked for again */
+	int64_t moment; /* the time that `local` shows */
+	struct tm local;
+};
+
+/* A schedule, or the time before an end. */
+struct time_condition {
+	const struct rule_times *times;
+	struct time_zone *zone; /* NULL: it is the end of `times` */
+	bool holds;		/* at the moment that the walk has reached */
+	uint64_t rows[TIMELINE_MAX_WORDS];
+};
+
+/* ---- Conditions ------------------------------------------------------------------------------ */
+
+static struct time_condition *find_condition(const struct timeline *timeline,
+					     const struct rule_times *times, bool schedule)
+{
+	if (schedule)
+		return times->schedule.nr
+			       ? table_find_name(&timeline->schedules, times->schedule_text)
+			       : NULL;
+	return table_find(&timeline->ends, &times->end, sizeof(times->end));
+}
+
+static int add_condition(struct timeline *timeline, const struct rule_times *times, bool schedule)
+{
+	struct arena *arena = &timeline->arena;
+	struct time_condition *new, **slot;
+	struct time_zone *zone;
+
+	if ((schedule ? !times->schedule.nr : times->end == INT64_MAX) ||
+	    find_condition(timeline, times, schedule))
+		return 0;
+	new = arena_alloc(arena, sizeof(*new));
+	zone = arena_alloc(arena, sizeof(*zone));
+	slot = list_push(arena, &timeline->conditions);
+	if (!new || !zone || !slot)
+		return -ENOMEM;
+	*slot = new;
+	new->times = times;
+	if (!schedule)
+		return table_add(arena, &timeline->ends, &times->end, sizeof(times->end), new)
+			       ? 0
+			       : -ENOMEM;
+	zone->name = times->schedule_zone;
+	new->zone = table_add_name(arena, &timeline->zones, zone->name, zone);
+	return new->zone &&table_add_name(arena, &timeline->schedules, times->schedule_text, new)
+		       ? 0
+		       : -ENOMEM;
+}
+
+static int add_conditions(struct timeline *timeline, const struct policy *policy)
+{
+	int r = 0;
+
+	for (size_t i = 0; policy && policy->zones && i < policy->nr_rules && r == 0; i++) {
+		const struct rule_times *times = policy->rules_by_id[i]->times;
+
+		if (times)
+			r = add_condition(timeline, times, true)
+				    ?: add_condition(timeline, times, false);
+	}
+	return r;
+}
+
+/* ---- The walk through time ------------------------------------------------------------------- */
+
+/* The next moments at which something may change. */
+struct time_steps {
+	int64_t schedule; /* a schedule's hours begin or end */
+	int64_t clock;	  /* the clocks of a zone are put forward or back */
+	int64_t end;
+};
+
+static int64_t sooner(int64_t a, int64_t b)
+{
+	return a < b ? a : b;
+}
+
+static long zone_offset(const struct policy_zones *zones, const char *zone, int64_t time)
+{
+	struct tm local;
+
+	zones->local(zone, time, &local);
+	return local.tm_gmtoff;
+}
+
+/* Asking for a zone's time is slow, so this finds out how long its offset lasts. */
+static void set_zone(const struct policy_zones *zones, struct time_zone *zone, int64_t moment)
+{
+	if (moment >= zone->until) {
+		int64_t same = moment;
+
+		zone->offset = zone_offset(zones, zone->name, moment);
+		for (int64_t step = WEEK; step; step /= 2)
+			while (same + step < moment + YEAR &&
+			       zone_offset(zones, zone->name, same + step) == zone->offset)
+				same += step;
+		zone->until = same + 1;
+	}
+	if (zone->moment != moment)
+		gmtime_r(&(time_t){moment + zone->offset}, &zone->local);
+	zone->moment = moment;
+}
+
+static void look_at_condition(const struct policy_zones *zones, struct time_condition *condition,
+			      int64_t moment, struct time_steps *next)
+{
+	const struct rule_times *times = condition->times;
+	struct time_zone *zone = condition->zone;
+
+	if (!zone) {
+		condition->holds = moment < times->end;
+		next->end = condition->holds ? sooner(next->end, times->end) : next->end;
+		return;
+	}
+	set_zone(zones, zone, moment);
+	condition->holds = schedule_includes(times, &zone->local);
+	next->clock = sooner(next->clock, zone->until);
+	for (size_t i = 0; i < 2 * times->schedule.nr; i++) {
+		const struct hours *hours = &times->schedule.items[i / 2];
+		const int64_t since =
+			(moment + zone->offset - 60L * (i % 2 ? hours->to : hours->from)) % DAY;
+
+		next->schedule = sooner(next->schedule, moment + DAY - since);
+	}
+}
+
+/* Adds the row of this moment, unless it is among `known`. */
+static int visit_moment(struct timeline *timeline, const struct policy_zones *zones, int64_t moment,
+			struct hash_table *known, struct time_steps *next)
+{
+	uint64_t hash = 0x6466772d74696d65ULL, *key;
+
+	*next = (struct time_steps){INT64_MAX, INT64_MAX, INT64_MAX};
+	for (size_t i = 0; i < timeline->conditions.nr; i++) {
+		look_at_condition(zones, timeline->conditions.items[i], moment, next);
+		if (timeline->conditions.items[i]->holds)
+			hash = hash_bytes(hash, &i, sizeof(i));
+	}
+	if (table_find(known, &hash, sizeof(hash)))
+		return 0;
+	key = arena_alloc(&timeline->arena, sizeof(*key));
+	if (!key)
+		return -ENOMEM;
+	*key = hash;
+	for (size_t i = 0; i < timeline->conditions.nr; i++)
+		if (timeline->conditions.items[i]->holds)
+			timeline->conditions.items[i]->rows[timeline->nr_rows / 64] |=
+				1ULL << timeline->nr_rows % 64;
+	timeline->nr_rows++;
+	return table_add(&timeline->arena, known, key, sizeof(*key), key) ? 0 : -ENOMEM;
+}
+
+/* Schedules repeat each week until clocks change, and clocks change alike each year. So the walk
+ * covers a week after each change of clocks, and a year after each end. */
+int timeline_init(struct timeline *timeline, const struct policy *first,
+		  const struct policy *second)
+{
+	const struct policy *dated = second && second->now > first->now ? second : first;
+	int64_t moment = dated->now, week = moment, year = moment;
+	struct hash_table known = {};
+	struct time_steps next;
+	int r;
+
+	*timeline = (struct timeline){.policies = {first, second}};
+	r = add_conditions(timeline, first) ?: add_conditions(timeline, second);
+	for (size_t looks = 0; r == 0 && moment < INT64_MAX; looks += timeline->conditions.nr) {
+		timeline->cut = timeline->nr_rows == TIMELINE_MAX_ROWS || looks > MAX_LOOKS;
+		if (timeline->cut)
+			break;
+		r = visit_moment(timeline, dated->zones, moment, &known, &next);
+		if (next.clock - year > YEAR + WEEK)
+			next.clock = INT64_MAX;
+		if (next.schedule - week > WEEK)
+			next.schedule = INT64_MAX;
+		moment = sooner(next.schedule, sooner(next.clock, next.end));
+		week = moment == next.clock || moment == next.end ? moment : week;
+		year = moment == next.end ? moment : year;
+	}
+	return r;
+}
+
+/* ---- Sets of rows ---------------------------------------------------------------------------- */
+
+static void fill_all_rows(const struct timeline *timeline, uint64_t *rows)
+{
+	memset(rows, 0xff, timeline->nr_rows / 64 * sizeof(*rows));
+	rows[timeline->nr_rows / 64] = (1ULL << timeline->nr_rows % 64) - 1;
+}
+
+void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, uint64_t *rows)
+{
+	const struct rule *rule = timeline->conditions.nr
+					  ? policy_rule_by_id(timeline->policies[side], rule_id)
+					  : NULL;
+
+	fill_all_rows(timeline, rows);
+	for (int schedule = 0; rule && rule->times && schedule < 2; schedule++) {
+		const struct time_condition *condition =
+			find_condition(timeline, rule->times, schedule);
+
+		for (size_t word = 0; condition && word < timeline_words(timeline); word++)
+			rows[word] &= condition->rows[word];
+	}
+}
+
+static const char *condition_text(const struct timeline *timeline,
+				  const struct time_condition *condition, bool holds,
+				  struct arena *arena)
+{
+	const struct rule_times *times = condition->times;
+	const struct policy *last = timeline->policies[1] ?: timeline->policies[0];
+	char end[UTC_TEXT_LEN];
+
+	if (condition->zone)
+		return arena_printf(arena, "%s %s", holds ? "on" : "outside", times->schedule_text);
+	/* The time of a `for` that has not begun yet depends on the apply. */
+	if (times->for_text && times->end - last->now == (int64_t)(times->for_ns / 1000000000))
+		return arena_printf(arena, "%s %s", holds ? "for" : "after", times->for_text);
+	return arena_printf(arena, "%s %s", holds ? "until" : "after", utc_text(times->end, end));
+}
+
+/* Counts the rows of `left` that a condition, or its opposite, excludes. Returns 0 if it also
+ * excludes one of `rows`. */
+static size_t count_excluded(const struct time_condition *condition, bool holds,
+			     const uint64_t *rows, const uint64_t *left, size_t words)
+{
+	size_t nr = 0;
+
+	for (size_t word = 0; word < words; word++) {
+		const uint64_t excluded = holds ? ~condition->rows[word] : condition->rows[word];
+
+		if (excluded & rows[word])
+			return 0;
+		nr += (size_t)__builtin_popcountll(excluded & left[word]);
+	}
+	return nr;
+}
+
+/* Names the condition that excludes the most other rows, until none are left. */
+const char *timeline_text(const struct timeline *timeline, const uint64_t *rows, size_t *work,
+			  struct arena *arena)
+{
+	const size_t words = timeline_words(timeline), nr = timeline->conditions.nr;
+	uint64_t left[TIMELINE_MAX_WORDS];
+	const char *text = "", *more;
+
+	fill_all_rows(timeline, left);
+	while (text && memcmp(left, rows, words * sizeof(*rows)) != 0) {
+		size_t best = 0, max = 0;
+
+		for (size_t i = 0; i < 2 * nr && *work; i++) {
+			size_t excluded = count_excluded(timeline->conditions.items[i % nr], i < nr,
+							 rows, left, words);
+
+			best = excluded > max ? i : best;
+			max = excluded > max ? excluded : max;
+			*work -= words < *work ? words : *work;
+		}
+		if (!max)
+			return arena_printf(arena, "%s%sat times", text, text[0] ? ", " : "");
+		for (size_t word = 0; word < words; word++)
+			left[word] &= timeline->conditions.items[best % nr]->rows[word] ^
+				      (best < nr ? 0 : ~0ULL);
+		more = condition_text(timeline, timeline->conditions.items[best % nr], best < nr,
+				      arena);
+		text = more ? arena_printf(arena, "%s%s%s", text, text[0] ? ", " : "", more) : NULL;
+	}
+	return text;
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef POLICY_TIMELINE_H
+#define POLICY_TIMELINE_H
+
+/*
+ * Divides all time from now on into rows. Two moments are in the same row if the same schedules
+ * hold and the same ends have passed, in one or two policies. Only rows that really occur exist.
+ */
+
+#include "arena.h"
+#include "hash_table.h"
+#include "policy/policy.h"
+
+#define TIMELINE_MAX_ROWS  16384 /* more than the minutes of a week */
+#define TIMELINE_MAX_WORDS (TIMELINE_MAX_ROWS / 64 + 1)
+
+struct timeline {
+	const struct policy *policies[2]; /* [1] may be NULL */
+	struct arena arena;
+	struct {
+		struct time_condition **items; /* the distinct schedules and ends */
+		size_t nr;
+		size_t capacity;
+	} conditions;
+	struct hash_table schedules, ends, zones;
+	uint32_t nr_rows; /* at least 1 */
+	bool cut;	  /* there are too many rows, and the later ones are missing */
+};
+
+/* Begins at the time of policy_set_time(). Without that call, all rules always hold. Returns 0 or
+ * -ENOMEM. Free timeline->arena in both cases. */
+int timeline_init(struct timeline *timeline, const struct policy *first,
+		  const struct policy *second);
+
+/* The 64-bit words of a bitmap of rows. */
+static inline size_t timeline_words(const struct timeline *timeline)
+{
+	return timeline->nr_rows / 64 + 1;
+}
+
+/* Fills the bitmap `rows` with the rows in which a rule of policies[side] holds. A default or id 0
+ * has all rows. */
+void timeline_rows(const struct timeline *timeline, size_t side, uint32_t rule_id, uint64_t *rows);
+
+/* Describes a bitmap of rows, as in "on sat 02:00-04:00, until 2026-12-24 18:00:00 UTC"; "" means
+ * all rows. Subtracts its steps from *work. Returns a text in `arena`, or NULL without memory. */
+const char *timeline_text(const struct timeline *timeline, const uint64_t *rows, size_t *work,
+			  struct arena *arena);
+
+#endif
