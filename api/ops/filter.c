@@ -60,7 +60,8 @@ static int add_meant_vport(const struct vport_spec *spec, void *data)
 	struct end_set *set = search->set;
 	int r = 0;
 
-	if (search->tags ? !spec_has_tags(spec, search->text) : strcmp(spec->name, search->text))
+	if (search->tags ? !spec_has_tags(spec, search->text)
+			 : strcmp(spec->name, search->text) != 0)
 		return 0;
 	json_object_set_new(set->vports, spec->name, json_true());
 	for (size_t i = 0; i < spec->nr_addresses && r == 0; i++)
@@ -81,8 +82,11 @@ static int end_set_read(const char *instance, const json_t *arguments, const cha
 
 	if (!search.text)
 		return 0;
-	if (strcmp(key, "addr") == 0 && search.text[0] == NEWER_MARK && !*++search.text)
-		return 0;
+	if (strcmp(key, "addr") == 0 && search.text[0] == NEWER_MARK) {
+		search.text++;
+		if (!search.text[0])
+			return 0;
+	}
 	if (!search.tags && prefix_parse(search.text, &address, &bits) == 0)
 		return end_set_add(set, &address, bits);
 	set->vports = json_object();

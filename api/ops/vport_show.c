@@ -31,24 +31,6 @@ static int list_own_vports(const char *instance, json_t **result)
 	return r < 0 ? pins_fail(instance, NULL, r) : 0;
 }
 
-/* Returns the state of a vport in dfwsyncd's registry, as vport_state_text() names it. */
-static const char *registered_state(const json_t *vport)
-{
-	if (json_text(vport, "open"))
-		return "open";
-	if (json_is_true(json_object_get(vport, "shut")))
-		return "shut";
-	if (json_text(vport, "conflict"))
-		return "conflict";
-	if (!json_is_true(json_object_get(vport, "ready")))
-		return "no policy";
-	if (json_is_true(json_object_get(vport, "held")))
-		return "moving";
-	if (!json_is_true(json_object_get(vport, "attached")))
-		return "no device";
-	return vport_json_quarantined(vport) ? "quarantined" : "enforcing";
-}
-
 /* Sets each vport's state. The registry knows only dfwd's last report, so the devices of `own`,
  * this host, are asked. */
 static void settle_states(const char *instance, const char *own, json_t *vports)
@@ -62,6 +44,8 @@ static void settle_states(const char *instance, const char *own, json_t *vports)
 	vports_stored(instance, &stored);
 	device_probe_open(&probe, instance);
 	json_array_foreach (vports, i, json) {
+		enum device_state device = DEVICE_ABSENT;
+
 		if (strcmp(json_text_or(json, "host", ""), own) == 0 &&
 		    vport_read(&probe, json_text_or(json, "name", ""), stored, &vport) == 0)
 			json_object_update_new(
@@ -69,7 +53,15 @@ static void settle_states(const char *instance, const char *own, json_t *vports)
 						vport.device.state == DEVICE_FILTERED, "shut",
 						vport.device.state == DEVICE_BLOCKED, "open",
 						open_reason_name(vport.device.open)));
-		json_object_set_new(json, "state", json_string(registered_state(json)));
+		if (json_text(json, "open"))
+			device = DEVICE_OPEN;
+		else if (json_is_true(json_object_get(json, "shut")))
+			device = DEVICE_BLOCKED;
+		else if (json_is_true(json_object_get(json, "attached")) ||
+			 json_is_true(json_object_get(json, "held")))
+			device = DEVICE_FILTERED; /* a vport that moves may have lost its device */
+		json_object_set_new(json, "state",
+				    json_string(vport_state_text(json, device, true)));
 		json_object_del(json, "shut");
 	}
 }
@@ -260,7 +252,7 @@ static const struct field vport_show_fields[] = {
 	 "number of confirmed flows; null: the vport is not in the kernel"},
 	{"max_flows", IS_INTEGER | OR_NULL,
 	 "the limit of its flows; null: the vport is not in the kernel"},
-	{"flows_unreported", IS_STRING,
+	{"flows_unreported", IS_INTEGER | OR_NULL,
 	 "number of unanswered flows and unfinished handshakes that newer ones "
 	 "evicted while an exporter listened; they have no record"},
 	{"graves_lost", IS_INTEGER | OR_NULL,

@@ -93,142 +93,21 @@ bool vport_json_quarantined(const json_t *vport)
 	return json_object_get(json_object_get(vport, "tags"), POLICY_QUARANTINE);
 }
 
-const char *vport_state_text(const struct shown_vport *vport)
+const char *vport_state_text(const json_t *vport, enum device_state device, bool realised)
 {
-	if (vport->device.state == DEVICE_OPEN)
-		return "open";
-	if (vport->device.state == DEVICE_BLOCKED)
-		return "shut";
-	if (!vport->realised)
+	if (device == DEVICE_OPEN || device == DEVICE_BLOCKED)
+		return device == DEVICE_OPEN ? "open" : "shut";
+	if (json_text(vport, "conflict"))
+		return "conflict";
+	if (!realised)
 		return "not realised";
-	if (vport->device.state == DEVICE_ABSENT)
+	if (device == DEVICE_ABSENT)
 		return "no device";
-	if (!vport_ready(vport))
+	if (!json_is_true(json_object_get(vport, "ready")))
 		return "no policy";
-	if (vport_held(vport))
+	if (json_is_true(json_object_get(vport, "held")))
 		return "moving";
-	return vport_json_quarantined(vport->stored) ? "quarantined" : "enforcing";
-}
-
-static json_t *macs_json(const struct shown_vport *vport)
-{
-	const struct dfw_vport_config *config = &vport->view.config;
-	char text[MAC_TEXT_LEN];
-	json_t *list;
-
-	if (!vport->realised)
-		return json_deep_copy(json_object_get(vport->stored, "macs"));
-	list = json_array();
-	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++)
-		json_array_append_new(list, json_string(mac_format(config->macs[i].bytes, text)));
-	return list;
-}
-
-/* The origin of a vport's address. Only dfwd's file records it, not the kernel. */
-enum address_source {
-	SOURCE_GIVEN,
-	SOURCE_SHARED,	/* given, and to other vports as well */
-	SOURCE_DERIVED, /* from its MAC */
-	SOURCE_LEARNED,
-};
-
-static bool is_stored(const struct shown_vport *vport, const char *key, const char *text)
-{
-	const json_t *entry;
-	size_t i;
-
-	json_array_foreach (json_object_get(vport->stored, key), i, entry)
-		if (json_is_string(entry) && strcmp(json_string_value(entry), text) == 0)
-			return true;
-	return false;
-}
-
-static bool is_of_mac(const struct dfw_vport_config *config, const struct dfw_addr *addr)
-{
-	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++) {
-		const struct dfw_addr of_mac = addr_of_mac(config->macs[i].bytes);
-
-		if (memcmp(&of_mac, addr, sizeof(of_mac)) == 0)
-			return true;
-	}
-	return false;
-}
-
-static enum address_source address_source(const struct shown_vport *vport,
-					  const struct dfw_addr *addr, const char *text)
-{
-	if (is_stored(vport, "ips", text))
-		return SOURCE_GIVEN;
-	if (is_stored(vport, "shared_ips", text))
-		return SOURCE_SHARED;
-	if (is_stored(vport, "learned", text))
-		return SOURCE_LEARNED;
-	return is_of_mac(&vport->view.config, addr) ? SOURCE_DERIVED : SOURCE_GIVEN;
-}
-
-static json_t *addresses_json(const struct shown_vport *vport, enum address_source source,
-			      const char *stored)
-{
-	const struct dfw_vport_config *config = &vport->view.config;
-	char text[PREFIX_TEXT_LEN];
-	json_t *list;
-
-	if (!vport->realised)
-		return json_deep_copy(json_object_get(vport->stored, stored));
-	list = json_array();
-	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++) {
-		const struct dfw_addr *address = &config->addresses[i];
-		const uint8_t bits = config->address_bits[i];
-
-		prefix_format(address, bits ? bits : DFW_ADDR_BITS, text);
-		if (address_source(vport, address, text) == source)
-			json_array_append_new(list, json_string(text));
-	}
-	return list;
-}
-
-static json_t *vlans_json(const struct shown_vport *vport)
-{
-	return vport->realised ? vlans_to_json(&vport->view.config.vlans)
-			       : json_deep_copy(json_object_get(vport->stored, "vlans"));
-}
-
-static json_t *uuid_json(const struct shown_vport *vport)
-{
-	char text[UUID_TEXT_LEN];
-
-	if (!vport->realised)
-		return json_deep_copy(json_object_get(vport->stored, "uuid"));
-	return json_string(uuid_format(vport->view.config.uuid, text));
-}
-
-static json_t *or_null(json_t *json)
-{
-	return json ? json : json_null();
-}
-
-static json_t *or_empty(json_t *json, json_t *empty)
-{
-	if (!json)
-		return empty;
-	json_decref(empty);
-	return json;
-}
-
-static json_int_t vport_epoch(const struct shown_vport *vport)
-{
-	return vport->realised ? (json_int_t)vport->view.config.epoch
-			       : json_number(vport->stored, "epoch");
-}
-
-bool vport_ready(const struct shown_vport *vport)
-{
-	return vport->realised && (vport->view.config.flags & DFW_VPORT_READY);
-}
-
-bool vport_held(const struct shown_vport *vport)
-{
-	return vport->realised && (vport->view.config.flags & DFW_VPORT_HELD);
+	return vport_json_quarantined(vport) ? "quarantined" : "enforcing";
 }
 
 json_int_t vport_adopts_seconds(const struct shown_vport *vport)
@@ -239,85 +118,105 @@ json_int_t vport_adopts_seconds(const struct shown_vport *vport)
 					      : 0;
 }
 
-/* Adds the fields from dfwd's file; null if the vport is not in it. */
-static void add_stored(json_t *json, const struct shown_vport *vport)
-{
-	static const char *const keys[] = {"dev", "profile", "share", "pattern"};
+/* The members of vport_json() that dfwd's file has: the key, the key there, and the value if the
+ * file lacks it, for json_pack(). */
+static const char *const stored_members[][3] = {
+	{"dev", "dev", "n"},
+	{"profile", "profile", "n"},
+	{"share", "share", "n"},
+	{"pattern", "pattern", "n"},
+	{"tags", "tags", "{}"},
+	{"macs", "macs", "[]"},
+	{"ips", "ips", "[]"},
+	{"shared_ips", "shared_ips", "[]"},
+	{"derived_ips", "derived", "[]"},
+	{"learned_ips", "learned", "[]"},
+	{"vlans", "vlans", "[]"},
+	{"uuid", "uuid", "n"},
+};
 
-	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		json_object_set_new(json, keys[i],
-				    or_null(json_copy(json_object_get(vport->stored, keys[i]))));
-	json_object_set_new(
-		json, "tags",
-		or_empty(json_deep_copy(json_object_get(vport->stored, "tags")), json_object()));
+/* Returns the member that lists an address. Only dfwd's file records the origin of addresses. */
+static const char *address_member(const struct shown_vport *vport, const struct dfw_addr *address,
+				  const char *text)
+{
+	static const char *const origins[][2] = {
+		{"ips", "ips"}, {"shared_ips", "shared_ips"}, {"learned_ips", "learned"}};
+	const struct dfw_vport_config *config = &vport->view.config;
+	const json_t *entry;
+	size_t k;
+
+	for (size_t i = 0; i < ARRAY_SIZE(origins); i++)
+		json_array_foreach (json_object_get(vport->stored, origins[i][1]), k, entry)
+			if (strcmp(json_string_value(entry) ?: "", text) == 0)
+				return origins[i][0];
+	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++) {
+		const struct dfw_addr of_mac = addr_of_mac(config->macs[i].bytes);
+
+		if (memcmp(&of_mac, address, sizeof(of_mac)) == 0)
+			return "derived_ips";
+	}
+	return "ips";
 }
 
-static void add_identity(json_t *json, const struct shown_vport *vport)
-{
-	json_object_set_new(json, "macs", or_empty(macs_json(vport), json_array()));
-	json_object_set_new(json, "ips",
-			    or_empty(addresses_json(vport, SOURCE_GIVEN, "ips"), json_array()));
-	json_object_set_new(
-		json, "shared_ips",
-		or_empty(addresses_json(vport, SOURCE_SHARED, "shared_ips"), json_array()));
-	json_object_set_new(
-		json, "derived_ips",
-		or_empty(addresses_json(vport, SOURCE_DERIVED, "derived"), json_array()));
-	json_object_set_new(
-		json, "learned_ips",
-		or_empty(addresses_json(vport, SOURCE_LEARNED, "learned"), json_array()));
-	json_object_set_new(json, "vlans", or_empty(vlans_json(vport), json_array()));
-	json_object_set_new(json, "uuid", or_null(uuid_json(vport)));
-	json_object_set_new(json, "epoch", json_integer(vport_epoch(vport)));
-}
-
-/* Adds the fields from the kernel; null if the vport is not in it. */
+/* Replaces the members of the file by those that the kernel has. */
 static void add_kernel(json_t *json, const struct shown_vport *vport)
 {
-	const struct view_vport *view = &vport->view;
-	const struct {
-		const char *key;
-		json_int_t number;
-	} numbers[] = {
-		{"slot", view->config.slot},
-		{"flows", view->state.flows},
-		{"max_flows", view->config.profile.max_flows},
-		{"graves_lost", (json_int_t)view->state.graves_lost},
-		{"flows_unreported", (json_int_t)view->state.flows_unreported},
-	};
+	const struct dfw_vport_config *config = &vport->view.config;
+	const struct dfw_vport_state *state = &vport->view.state;
+	char text[PREFIX_TEXT_LEN];
+	json_t *kernel = json_pack(
+		"{s:[], s:[], s:[], s:[], s:[], s:o, s:s, s:I, s:b, s:b, s:I, s:I, s:I, s:I, s:I}",
+		"macs", "ips", "shared_ips", "derived_ips", "learned_ips", "vlans",
+		vlans_to_json(&config->vlans), "uuid", uuid_format(config->uuid, text), "epoch",
+		(json_int_t)config->epoch, "ready", !!(config->flags & DFW_VPORT_READY), "held",
+		!!(config->flags & DFW_VPORT_HELD), "slot", (json_int_t)config->slot, "flows",
+		(json_int_t)state->flows, "max_flows", (json_int_t)config->profile.max_flows,
+		"graves_lost", (json_int_t)state->graves_lost, "flows_unreported",
+		(json_int_t)state->flows_unreported);
 
-	json_object_set_new(json, "attached", json_boolean(vport->device.state == DEVICE_FILTERED));
-	json_object_set_new(json, "open", json_pack("s?", open_reason_name(vport->device.open)));
-	json_object_set_new(json, "state", json_string(vport_state_text(vport)));
-	json_object_set_new(json, "ready", json_boolean(vport_ready(vport)));
-	json_object_set_new(json, "held", json_boolean(vport_held(vport)));
-	json_object_set_new(json, "adopts", json_boolean(vport_adopts_seconds(vport) > 0));
-	for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
-		json_object_set_new(json, numbers[i].key,
-				    vport->realised ? json_integer(numbers[i].number)
-						    : json_null());
-}
+	json_object_update_new(json, kernel);
+	for (uint32_t i = 0; i < config->nr_macs && i < DFW_VPORT_MACS; i++)
+		json_array_append_new(json_object_get(json, "macs"),
+				      json_string(mac_format(config->macs[i].bytes, text)));
+	for (uint32_t i = 0; i < config->nr_addresses && i < DFW_VPORT_ADDRESSES; i++) {
+		const struct dfw_addr *address = &config->addresses[i];
 
-/* Fields of <api/model/vport.h> that have no place above. */
-static void add_others(json_t *json, const struct shown_vport *vport)
-{
-	for (size_t i = 0; i < nr_vport_fields; i++) {
-		const char *key = vport_fields[i].key;
-
-		if (vport_fields[i].option && !json_object_get(json, key))
-			json_object_set_new(
-				json, key,
-				or_null(json_deep_copy(json_object_get(vport->stored, key))));
+		prefix_format(address, config->address_bits[i] ?: DFW_ADDR_BITS, text);
+		json_array_append_new(json_object_get(json, address_member(vport, address, text)),
+				      json_string(text));
 	}
 }
 
 json_t *vport_json(const struct shown_vport *vport)
 {
+	const enum device_state device = vport->device.state;
 	json_t *json = json_pack("{s:s}", "name", vport->name);
+	json_t *unrealised = json_pack(
+		"{s:I, s:b, s:s?, s:n, s:b, s:b, s:b, s:n, s:n, s:n, s:n, s:n}", "epoch",
+		json_number(vport->stored, "epoch"), "attached", device == DEVICE_FILTERED, "open",
+		open_reason_name(vport->device.open), "state", "ready", false, "held", false,
+		"adopts", vport_adopts_seconds(vport) > 0, "slot", "flows", "max_flows",
+		"graves_lost", "flows_unreported");
 
-	add_stored(json, vport);
-	add_identity(json, vport);
-	add_kernel(json, vport);
-	add_others(json, vport);
+	for (size_t i = 0; i < ARRAY_SIZE(stored_members); i++) {
+		json_t *value =
+			json_deep_copy(json_object_get(vport->stored, stored_members[i][1]));
+
+		json_object_set_new(json, stored_members[i][0],
+				    value ?: json_pack(stored_members[i][2]));
+	}
+	json_object_update_new(json, unrealised);
+	if (vport->realised)
+		add_kernel(json, vport);
+	json_object_set_new(json, "state",
+			    json_string(vport_state_text(json, device, vport->realised)));
+	/* Further fields of <api/model/vport.h> are shown as the file has them. */
+	for (size_t i = 0; i < nr_vport_fields; i++) {
+		const char *key = vport_fields[i].key;
+
+		if (vport_fields[i].option && !json_object_get(json, key))
+			json_object_set(json, key,
+					json_object_get(vport->stored, key) ?: json_null());
+	}
 	return json;
 }

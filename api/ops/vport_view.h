@@ -26,19 +26,14 @@ int vports_stored(const char *instance, json_t **stored);
 int vport_read(struct device_probe *probe, const char *name, const json_t *stored,
 	       struct shown_vport *vport);
 
-/* A policy is realised for it. */
-bool vport_ready(const struct shown_vport *vport);
-
-/* It denies everything until a move has ended. */
-bool vport_held(const struct shown_vport *vport);
 /* Seconds for which the vport still picks up connections older than itself. */
 json_int_t vport_adopts_seconds(const struct shown_vport *vport);
 
 /* Whether the "tags" of a vport's JSON put it in quarantine. */
 bool vport_json_quarantined(const json_t *vport);
 
-/* "enforcing", "no policy", ... as `vport list` prints it. */
-const char *vport_state_text(const struct shown_vport *vport);
+/* Returns "enforcing", "no policy", ... for a vport of vport_json() or of dfwsyncd's registry. */
+const char *vport_state_text(const json_t *vport, enum device_state device, bool realised);
 
 /* Returns the object that `vport show -j` prints. */
 json_t *vport_json(const struct shown_vport *vport);

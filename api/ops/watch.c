@@ -161,11 +161,11 @@ static int subscribe_to_topics(struct watching *watching)
 	int r = watching->nn =
 		daemon_socket(watching->context->instance, DFWD, NN_SUB, "events.sock");
 
-	do {
-		if (r >= 0 &&
-		    nn_setsockopt(watching->nn, NN_SUB, NN_SUB_SUBSCRIBE, topic, *topic != 0) < 0)
+	/* The empty topic stands for all. */
+	for (size_t i = 0; r >= 0 && (i == 0 || topic[i]); i++)
+		if (nn_setsockopt(watching->nn, NN_SUB, NN_SUB_SUBSCRIBE, topic + i,
+				  topic[i] != 0) < 0)
 			r = -nn_errno();
-	} while (*topic && *++topic);
 	if (r >= 0)
 		r = daemon_socket_patience(watching->nn);
 	return r < 0 ? daemon_fail(watching->context, DFWD, r) : 0;

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "addr.h"
 #include "complain.h"
 #include "output.h"
 #include "util.h"
@@ -34,20 +33,6 @@ const char *held_for(const json_t *held, char *text)
 	if (json_is_integer(ms))
 		return duration_text(json_integer_value(ms), text);
 	snprintf(text, DURATION_TEXT_LEN, "longer than dfwd runs");
-	return text;
-}
-
-const char *endpoint_text(const struct dfw_addr *addr, uint16_t port, char *text)
-{
-	char address[ADDR_TEXT_LEN];
-
-	addr_format(addr, address);
-	if (!port)
-		snprintf(text, ENDPOINT_TEXT_LEN, "%s", address);
-	else if (addr_is_v4(addr))
-		snprintf(text, ENDPOINT_TEXT_LEN, "%s:%u", address, port);
-	else
-		snprintf(text, ENDPOINT_TEXT_LEN, "[%s]:%u", address, port);
 	return text;
 }
 

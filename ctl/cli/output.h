@@ -17,14 +17,11 @@
 #include "api/pins/view.h"
 
 #define QUANTITY_TEXT_LEN 16
-#define ENDPOINT_TEXT_LEN 64
 
 /* "98304", "1.2M". Both return `text`. */
 const char *quantity_text(uint64_t value, char *text);
 /* How long a vport has been held, from its entry in dfwd's status. Returns `text`. */
 const char *held_for(const json_t *held, char *text);
-/* "10.0.0.1:80", "[2001:db8::1]:80", the address alone for port 0. */
-const char *endpoint_text(const struct dfw_addr *addr, uint16_t port, char *text);
 
 /* "" for one, "s" for others. */
 const char *plural(int64_t number);
