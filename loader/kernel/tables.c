@@ -365,9 +365,12 @@ bool rule_texts_pin(const struct object *object, const struct policy *policy, ui
 	_cleanup_close_ int map = -1;
 	char path[PATH_MAX];
 	size_t nr;
-	int r = policy_rule_texts(policy, generation, &texts, &nr);
+	int r;
 
 	pin_path(object->instance, "rules", path);
+	if (!policy)
+		return pin_remove(path) == 0;
+	r = policy_rule_texts(policy, generation, &texts, &nr);
 	if (r == 0)
 		r = map = object_make_map(object, &object->rule_texts, "rules", (uint32_t)nr);
 	if (r >= 0)

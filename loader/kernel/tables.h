@@ -88,8 +88,8 @@ int row_maps_open(const struct object *object, uint32_t index, struct row_maps *
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,
 	      const struct row_change *change);
 
-/* Replaces the pin `rules`, see struct dfw_rule_text. No packet depends on it, so a failure only
- * logs a warning, removes the old pin and returns false. */
+/* Replaces the pin `rules`, see struct dfw_rule_text; removes it if `policy` is NULL. No packet
+ * depends on it, so a failure only logs a warning, removes the old pin and returns false. */
 bool rule_texts_pin(const struct object *object, const struct policy *policy, uint32_t generation);
 
 #endif

@@ -336,7 +336,7 @@ static int commit_rebuilt(struct revision *revision)
 		settle(revision);
 	else if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
-	if (revision->policy && (revision->policy != realised->policy || !realised->listed))
+	if (revision->policy != realised->policy || !realised->listed)
 		realised->listed =
 			rule_texts_pin(realised->object, revision->policy, revision->generation);
 	live_take(&realised->live, revision);
