@@ -255,8 +255,8 @@ static int keep_change(struct differ *differ, const struct diff_change *change)
 	diff_ranges_write(&change->services, NULL, out);
 	fputc(' ', out);
 	diff_ranges_write(&change->sources, NULL, out);
-	fputc(' ', out);
-	diff_fields_write(&change->fields, out);
+	for (size_t i = 0; i < change->fields.nr; i++)
+		fprintf(out, " %u-%u", change->fields.items[i].low, change->fields.items[i].high);
 	if (fclose(out) != 0) {
 		free(text);
 		return -ENOMEM;

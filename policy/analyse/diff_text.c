@@ -219,10 +219,12 @@ void diff_change_write(const struct diff_change *change, const struct diff_words
 
 /* ---- Match fields ---------------------------------------------------------------------------- */
 
+#define FIELD_VALUES_MAX (1 << DFW_FIELD_BITS)
+
 /* The conditions on the fields before the current one: for each, the values that were chosen. */
 struct fields_writer {
 	FILE *out;
-	bool chosen[DFW_FIELDS][1 << DFW_FIELD_BITS];
+	bool chosen[DFW_FIELDS][FIELD_VALUES_MAX];
 	bool more;
 };
 
@@ -255,6 +257,8 @@ static void write_chosen(struct fields_writer *writer)
 /* `in` has `size` values. Those of field `row` go together if the later fields agree. */
 static void write_fields_from(struct fields_writer *writer, int row, const bool *in, size_t size)
 {
+	bool done[FIELD_VALUES_MAX] = {};
+
 	if (row == DFW_FIELDS) {
 		write_chosen(writer);
 		return;
@@ -263,9 +267,13 @@ static void write_fields_from(struct fields_writer *writer, int row, const bool 
 	for (uint32_t value = 0; value < 1U << match_fields[row].bits; value++) {
 		bool *chosen = writer->chosen[row];
 
-		for (uint32_t other = 0; other < 1U << match_fields[row].bits; other++)
+		if (done[value])
+			continue;
+		for (uint32_t other = 0; other < 1U << match_fields[row].bits; other++) {
 			chosen[other] = memcmp(&in[other * size], &in[value * size], size) == 0;
-		if (!memchr(chosen, true, value) && memchr(&in[value * size], true, size))
+			done[other] |= chosen[other];
+		}
+		if (memchr(&in[value * size], true, size))
 			write_fields_from(writer, row + 1, &in[value * size], size);
 	}
 }

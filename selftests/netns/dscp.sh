@@ -19,6 +19,9 @@ write any "r: allow in service tcp 7000"
 write voice "r: allow in service tcp 7000 dscp ef"
 write both "r: allow in service tcp 7000 dscp ef" "rest: allow in service tcp 7000 dscp 0-7, cs1"
 write hidden "r: allow in service tcp 7000 dscp 40-47" "late: drop in service tcp 7000 dscp ef"
+# This rule set has rows in all dimensions.
+write all "r: allow in from $WIRE_IP, $WIRE_IP6 to ${VM_IP[1]}, ${VM_IP6[1]} dscp ef
+    service tcp 7000 from-port 1024-65535"
 write wrong "r: allow in dscp 64"
 echo '{"tiers": [{"name": "t", "rules": [{"name": "r", "action": "allow", "direction": "in",
     "dscp": ["ef", "8-9"]}]}], "defaults": {"out": {"action": "allow"}}}' >"$TMP/json"
@@ -38,6 +41,7 @@ it "only marked connections open, over IPv4 and IPv6" both_families
 from_json() { applies json && both_families && says "dscp 46, 8-9" rules vm1; }
 it "...also by a policy in JSON" from_json
 in_xdp() {
+    applies all || return 1
     in_wire ethtool -K w0 tx off >/dev/null && runs a uplink add up0 --mode native || return 1
     # XDP decides only on a path that an allowed packet has shown within the last second.
     changing path "${VM_IP[1]}" 46 0 && grows up0 xdp dropped only_marked "${VM_IP[1]}" &&
@@ -54,6 +58,7 @@ traced() {
 }
 traces() {
     local from
+    applies json || return 1
     for from in "$WIRE_IP" "$WIRE_IP6"; do
         traced pass "$from" --dscp ef && traced pass "$from" --dscp 9 && traced drop "$from" &&
             traced drop "$from" --dscp 47 || return 1

@@ -134,6 +134,18 @@ static void test_values(void)
 	}
 }
 
+static void test_all_dimensions(void)
+{
+	rules("near: drop in from 10.9.0.0/16 to 10.0.0.2, fd00::2 service udp 5000 from-port "
+	      "1024-65535\n"
+	      "bad: drop in service udp 5000 from-port 1024-65535 @ 0\n"
+	      "other: drop in service udp 5001 @ 1\n"
+	      "r: allow in from 10.1.0.1, fd01::1 service udp 5000 @ 0-1");
+	CHECK(begins(GOOD) && !begins(BAD));
+	CHECK(gets_through(datagram(&peer, 1023, 5000, BAD)));
+	CHECK(!gets_through(datagram(&peer, 1023, 5002, GOOD)));
+}
+
 static void test_later_packets(void)
 {
 	rules("r: allow in @ 1");
@@ -193,6 +205,7 @@ static void test_expected(void)
 	for (uint32_t value = BAD; value <= GOOD; value++) {
 		rules("all: allow in service tftp");
 		CHECK(gets_through(datagram(&peer, ++port, 69, value)));
+		CHECK(!gets_through(datagram(&peer, port, 70, !value)));
 		rules("r: allow in service tftp @ 1");
 		CHECK(answers(!value) == (value == GOOD));
 		rules("again: allow in service tftp @ 1");
@@ -240,6 +253,7 @@ int main(void)
 	} tests[] = {
 		{"a rule matches the field's value and no other, in the lane and on the full path",
 		 test_values},
+		{"...also where a rule set uses all dimensions", test_all_dimensions},
 		{"the first packet decides; later packets, replies and errors may differ",
 		 test_later_packets},
 		{"a new policy judges a flow by its first packet", test_revalidation},
@@ -260,6 +274,7 @@ int main(void)
 			for (size_t n = 0; n < 2 * ARRAY_SIZE(rows); n++) {
 				row = &rows[n / 2];
 				v6 = n & 1;
+				host_forget(0);
 				tests[i].run();
 			}
 		}

@@ -422,6 +422,7 @@ static bool all_right(const struct compiled *const *compiled, const struct polic
 {
 	struct policy_packet packets[MAX_PACKETS];
 	size_t nr = make_services(packets);
+	const uint32_t step = with_fields ? (uint32_t)nr / 10 + 1 : 1;
 
 	for (uint32_t vport = 0; vport < compiled[0]->nr_vports; vport++)
 		for (size_t i = 0; i < DFW_DIRECTIONS * nr_space * nr_space; i++) {
@@ -434,7 +435,8 @@ static bool all_right(const struct compiled *const *compiled, const struct polic
 			own |= direction == DFW_OUT && vports[vport].profile;
 			if (direction == DFW_OUT && !own)
 				continue;
-			for (size_t j = 0; j < nr; j++) {
+			/* With match fields there are many more changes, so a sample must do. */
+			for (size_t j = with_fields ? below(step) : 0; j < nr; j += step) {
 				packets[j].local = *local;
 				packets[j].remote = space[i / 2 / nr_space];
 				packets[j].local_is_own = own;
