@@ -55,6 +55,7 @@ static int search_host(const struct dfw_context *context, const json_t *argument
 {
 	int r = filter_read(context->instance, arguments, &search->filter);
 
+	search->filter.flow.expired = json_is_true(json_object_get(arguments, "expired"));
 	search->names.instance = context->instance;
 	if (r == 0)
 		r = each_asked_vport(context, json_text(arguments, "vport"), search_vport, search);
@@ -345,6 +346,7 @@ static int kill_flows(const struct dfw_context *context, const json_t *arguments
 /* ---- The rows -------------------------------------------------------------------------------- */
 
 static const struct field find_arguments[] = {
+	{"expired", IS_BOOLEAN, "also expired flows that have no event of their end yet"},
 	FILTER_ARGUMENTS,
 	NUMERIC_ARGUMENT,
 	{"most", IS_INTEGER, "at most so many flows of each host (5000)"},
@@ -360,6 +362,7 @@ static const struct field list_arguments[] = {
 	{"min_rate", IS_INTEGER, "only flows with at least this rate_bps"},
 	{"sort", IS_STRING, "by rate, bytes, age, idle, state, rule, vport, host, src or dst"},
 	{"most", IS_INTEGER, "only the first so many"},
+	{"expired", IS_BOOLEAN, "also expired flows that have no event of their end yet"},
 };
 
 static const struct field host_kill_arguments[] = {FILTER_ARGUMENTS};

@@ -2,37 +2,27 @@
 /* policy suggest: a policy that allows the observed flows, with the evidence. */
 #include <ctype.h>
 #include <netinet/in.h>
-#include <stdio.h>
-#include <string.h>
-
-#include <nanomsg/nn.h>
 
 #include "addr.h"
-#include "ctl/cli/client.h"
-#include "json.h"
-#include "ctl/cli/output.h"
-#include "policy_ends.h"
-#include "policy_world.h"
-#include "ctl/cli/value.h"
-#include "api/pins/view_pins.h"
-#include "ctl/cli/options.h"
+#include "naming.h"
 
-#define MAX_ADDRESSES 8	   /* named in a rule; more become prefixes */
-#define MAX_PREFIXES  16   /* more become any */
-#define MAX_PORTS     8	   /* ports of one service; more become a range */
+#define MAX_ADDRESSES 8	 /* named in a rule; more become prefixes */
+#define MAX_PREFIXES  16 /* more become any */
+#define MAX_PORTS     8	 /* ports of one service; more become a range */
+#define MAX_NOTES     20
 #define FIRST_HIGH    1024 /* the first port of that range */
 
 /*
  * JSON objects serve as maps that keep the order of insertion:
  *	groups	{"web": {"web1": true, ..}}: vports by the first letters of their names
  *	rules	{"web > db": {"from", "to", "outside": {"198.51.100.7": true},
- *		 "services": {"tcp 5432": {"flows", "ends": {"web1 > db1": n}}}}}
+ *		 "services": {"tcp 5432": {"flows", "ends": {"web1 > db1": {"in", "out"}}}}}}
  */
 struct suggestion_of_policy {
-	const struct policy_world *world;
-	json_t *vport_of; /* address -> name */
+	struct naming naming;
 	json_t *groups;
 	json_t *rules;
+	json_t *notes; /* the reasons why flows may be missing */
 	size_t nr;
 };
 
@@ -48,6 +38,7 @@ static json_t *entry(json_t *object, const char *name)
 	return found;
 }
 
+/* Adds to a number of the object, and returns the sum. */
 static json_int_t increase(json_t *object, const char *name, json_int_t more)
 {
 	json_int_t sum = json_number(object, name) + more;
@@ -69,23 +60,28 @@ static const char *stem(const char *vport, char text[DFW_VPORT_NAME_LEN])
 	return isdigit((unsigned char)text[0]) ? vport : text;
 }
 
-static void list_suggested_vports(struct suggestion_of_policy *made)
+/* Puts the vport into its group. Returns the group's name, which may be in `text`. */
+static const char *group_of_vport(struct suggestion_of_policy *made, const char *vport,
+				  char text[DFW_VPORT_NAME_LEN])
 {
-	char text[ADDR_TEXT_LEN], name[DFW_VPORT_NAME_LEN];
+	const char *name = stem(vport, text);
 
-	for (size_t i = 0; i < made->world->nr; i++) {
-		const struct policy_vport *vport = &made->world->vports[i];
+	json_object_set_new(entry(made->groups, name), vport, json_true());
+	return name;
+}
 
-		for (size_t j = 0; j < vport->nr_addresses; j++)
-			json_object_set_new(made->vport_of, addr_format(&vport->addresses[j], text),
-					    json_string(vport->name));
-		json_object_set_new(entry(made->groups, stem(vport->name, name)), vport->name,
-				    json_true());
-	}
+/* Gives each vport a group, even if it has no flow. */
+static int list_suggested_vport(const struct vport_spec *spec, void *made)
+{
+	char text[DFW_VPORT_NAME_LEN];
+
+	group_of_vport(made, spec->name, text);
+	return 0;
 }
 
 /* ---- Observed flows -------------------------------------------------------------------------- */
 
+/* Writes the service of a flow as a rule has it. */
 static void service_text(const json_t *flow, char text[48])
 {
 	const char *protocol = json_text(flow, "proto");
@@ -100,77 +96,74 @@ static void service_text(const json_t *flow, char text[48])
 		snprintf(text, 48, "protocol %s", protocol);
 }
 
-/* A flow between two vports counts once for each end. Unanswered flows do not count. */
-static void suggest_from_flow(void *data, const json_t *flow)
+/* Whether the other end has answered. A reset in reply to a SYN is no answer. */
+static bool flow_is_answered(const json_t *flow)
+{
+	const json_t *packets = json_object_get(flow, "packets");
+
+	return json_number(packets, "reply") &&
+	       (strcmp(json_text(flow, "proto"), "tcp") != 0 || json_number(packets, "orig") > 1);
+}
+
+/* Takes an active flow, or an event of watch. The vports at both ends report the same connection,
+ * so a pair has as many connections as its end with more flows. */
+static int suggest_from_flow(json_t *flow, void *data)
 {
 	struct suggestion_of_policy *made = data;
 	const char *ends[2] = {json_text(flow, "src"), json_text(flow, "dst")}, *vports[2],
 		   *names[2];
+	const char *side = json_text(flow, "initiator") ?: json_text_or(flow, "direction", "");
+	const bool inbound = strcmp(side, "in") == 0;
 	char stems[2][DFW_VPORT_NAME_LEN], key[2 * DFW_VPORT_NAME_LEN + 4], service[48], pair[160];
-	json_t *rule, *seen;
+	json_t *rule, *seen, *counts;
 
-	if (!ends[0] || !ends[1] || !json_text(flow, "proto") ||
-	    !json_number(json_object_get(flow, "packets"), "reply"))
-		return;
+	if ((json_text(flow, "note") || json_number(flow, "lost")) &&
+	    json_array_size(made->notes) < MAX_NOTES)
+		json_array_append_new(
+			made->notes, json_string(json_text_or(flow, "note",
+							      "events of the datapath were lost")));
+	if (strcmp(json_text_or(flow, "event", "flow-closed"), "flow-closed") != 0 || !ends[0] ||
+	    !ends[1] || !json_text(flow, "proto") || !flow_is_answered(flow))
+		return 0;
 	for (int i = 0; i < 2; i++) {
-		vports[i] = json_text(made->vport_of, ends[i]);
-		names[i] = vports[i] ? stem(vports[i], stems[i]) : "";
+		vports[i] = i == inbound ? json_text(flow, "vport") : NULL;
+		if (!vports[i] || !vports[i][0])
+			vports[i] = naming_address(&made->naming, ends[i]);
+		names[i] = vports[i] ? group_of_vport(made, vports[i], stems[i]) : "";
 	}
 	if (!vports[0] && !vports[1])
-		return;
-	made->nr++;
+		return 0;
 	service_text(flow, service);
 	snprintf(key, sizeof(key), "%s > %s", names[0], names[1]);
 	rule = entry(made->rules, key);
 	json_object_set_new(rule, "from", json_string(names[0]));
 	json_object_set_new(rule, "to", json_string(names[1]));
 	seen = entry(entry(rule, "services"), service);
-	increase(seen, "flows", 1);
-	snprintf(pair, sizeof(pair), "%s > %s", vports[0] ? vports[0] : ends[0],
-		 vports[1] ? vports[1] : ends[1]);
-	increase(entry(seen, "ends"), pair, 1);
+	snprintf(pair, sizeof(pair), "%s > %s", vports[0] ?: ends[0], vports[1] ?: ends[1]);
+	counts = entry(entry(seen, "ends"), pair);
+	if (increase(counts, inbound ? "in" : "out", 1) >
+	    json_number(counts, inbound ? "out" : "in")) {
+		increase(seen, "flows", 1);
+		made->nr++;
+	}
 	if (!vports[0] || !vports[1])
 		json_object_set_new(entry(rule, "outside"), ends[vports[0] != NULL], json_true());
-}
-
-/* Flows of this host that end in the next `ms` milliseconds. */
-static enum exit_status listen_for(const struct invocation *call, int64_t ms,
-				   struct suggestion_of_policy *made)
-{
-	const char *topics[] = {"f "};
-	uint64_t end = monotonic_ns() + (uint64_t)ms * 1000000;
-	int nn = client_subscribe(call->instance, topics, 1);
-
-	if (nn < 0)
-		return client_failed(call->instance, call->command->name, nn);
-	while (monotonic_ns() < end) {
-		_cleanup_json_ json_t *event = NULL;
-		char *message = NULL;
-		int bytes = nn_recv(nn, &message, NN_MSG, 0);
-
-		if (bytes < 3)
-			continue;
-		event = json_loadb(message + 2, (size_t)bytes - 2, 0, NULL);
-		nn_freemsg(message);
-		if (event && strcmp(json_text(event, "event"), "flow-closed") == 0)
-			suggest_from_flow(made, event);
-	}
-	nn_close(nn);
-	return EXIT_DONE;
+	return 0;
 }
 
 /* ---- The text -------------------------------------------------------------------------------- */
 
-static void print_groups(const struct suggestion_of_policy *made)
+/* Writes a group for each stem of the vports' names. */
+static void write_suggested_groups(FILE *out, const struct suggestion_of_policy *made)
 {
 	const char *name, *vport;
 	json_t *group, *yes;
 
 	json_object_foreach (made->groups, name, group) {
-		printf("group \"%s\" {\n", name);
+		fprintf(out, "group \"%s\" {\n", name);
 		json_object_foreach (group, vport, yes)
-			printf("\tvport \"%s\"\n", vport);
-		puts("}");
+			fprintf(out, "\tvport \"%s\"\n", vport);
+		fputs("}\n", out);
 	}
 }
 
@@ -240,7 +233,8 @@ static void join_high_ports(json_t *services)
 	}
 }
 
-static void print_rule(const json_t *rule, size_t *number)
+/* Writes a rule for each service between two ends. *number counts the rules. */
+static void write_suggested_rules(FILE *out, const json_t *rule, size_t *number)
 {
 	const char *from = json_text(rule, "from"), *to = json_text(rule, "to"), *service;
 	_cleanup_free_ char *outside = outside_text(json_object_get(rule, "outside"));
@@ -251,74 +245,100 @@ static void print_rule(const json_t *rule, size_t *number)
 		json_t *ends = json_object_get(seen, "ends");
 		const char *example = json_object_iter_key(json_object_iter(ends));
 
-		printf("\t# %" JSON_INTEGER_FORMAT " flow%s between %zu pair%s, as %s\n",
-		       json_number(seen, "flows"), plural(json_number(seen, "flows")),
-		       json_object_size(ends), plural((int64_t)json_object_size(ends)), example);
-		printf("\tseen-%zu: allow", ++*number);
+		fprintf(out, "\t# %" JSON_INTEGER_FORMAT " flow%s between %zu pair%s, as %s\n",
+			json_number(seen, "flows"), json_number(seen, "flows") == 1 ? "" : "s",
+			json_object_size(ends), json_object_size(ends) == 1 ? "" : "s", example);
+		fprintf(out, "\tseen-%zu: allow", ++*number);
 		if (!from[0])
-			printf(" in from %s to \"%s\"", outside, to);
+			fprintf(out, " in from %s to \"%s\"", outside, to);
 		else if (!to[0])
-			printf(" out from \"%s\" to %s", from, outside);
+			fprintf(out, " out from \"%s\" to %s", from, outside);
 		else
-			printf(" from \"%s\" to \"%s\"", from, to);
-		printf(" service %s\n", service);
+			fprintf(out, " from \"%s\" to \"%s\"", from, to);
+		fprintf(out, " service %s\n", service);
 	}
 }
 
-static enum exit_status print_policy(const struct suggestion_of_policy *made)
+/* Returns the malloc'd policy, or NULL. Its head names the hosts and events that it lacks. */
+static char *suggested_text(const struct suggestion_of_policy *made, const json_t *missing)
 {
+	size_t bytes, number = 0, i;
+	char *text = NULL;
+	FILE *out = open_memstream(&text, &bytes);
 	const char *name;
-	size_t number = 0;
-	json_t *rule;
+	json_t *item;
 
-	printf("# Made of %zu answered flows. All other traffic is dropped: try it with\n"
-	       "# `dfwctl policy stage` first, and give groups and rules the names that you "
-	       "know.\n",
-	       made->nr);
-	print_groups(made);
-	puts("tier seen {");
-	json_object_foreach (made->rules, name, rule)
-		print_rule(rule, &number);
-	puts("}\ndefault in drop log\ndefault out drop log");
-	return EXIT_DONE;
+	if (!out)
+		return NULL;
+	fprintf(out,
+		"# Made of %zu answered flows. All other traffic is dropped: try it with\n"
+		"# `dfwctl policy stage` first, and give groups and rules the names that you "
+		"know.\n",
+		made->nr);
+	json_array_foreach (missing, i, item)
+		fprintf(out, "# Incomplete: the flows of host %s are missing.\n",
+			json_text_or(item, "host", "(all others)"));
+	json_array_foreach (made->notes, i, item)
+		fprintf(out, "# Incomplete: %s\n", json_string_value(item));
+	write_suggested_groups(out, made);
+	fputs("tier seen {\n", out);
+	json_object_foreach (made->rules, name, item)
+		write_suggested_rules(out, item, &number);
+	fputs("}\ndefault in drop log\ndefault out drop log\n", out);
+	fclose(out);
+	return text;
 }
 
-static enum exit_status run_policy_suggest(const struct invocation *call)
+/* Hears the flows that end within "for_ms", and then lists the others. */
+static int suggest_policy(const struct dfw_context *context, const json_t *arguments,
+			  json_t **result)
 {
-	_cleanup_json_ json_t *vport_of = json_object(), *groups = json_object(),
-			      *rules = json_object();
-	_cleanup_world_ struct policy_world world = {};
+	_cleanup_json_ json_t *groups = json_object(), *rules = json_object(),
+			      *notes = json_array();
+	_cleanup_json_ json_t *events = NULL, *flows = NULL;
 	struct suggestion_of_policy made = {
-		.world = &world, .vport_of = vport_of, .groups = groups, .rules = rules};
-	const char *time = given_value(call, "--for");
-	enum exit_status status = world_read(call, &world);
+		{.instance = context->instance}, groups, rules, notes, 0};
+	json_t *ms = json_object_get(arguments, "for_ms");
+	struct dfw_context hearing = *context;
+	_cleanup_free_ char *text = NULL;
+	int r = 0;
 
-	if (status != EXIT_DONE)
-		return status;
-	list_suggested_vports(&made);
-	if (time)
-		status = listen_for(call, duration_value_ms(time), &made);
-	if (status == EXIT_DONE)
-		status = flows_each(call, &world, suggest_from_flow, &made);
-	return status == EXIT_DONE ? print_policy(&made) : status;
+	hearing.each = suggest_from_flow;
+	hearing.data = &made;
+	naming_each_vport(context->instance, list_suggested_vport, &made);
+	/* Only a watch of all events can tell that it has missed some. */
+	if (ms)
+		r = dfw_run(&hearing, OPERATION(watch),
+			    json_pack("{s:b, s:O}", "numeric", true, "ms", ms), &events);
+	/* A flow that has expired has no event until the next sweep. */
+	r = r
+		    ?: dfw_run(&hearing, OPERATION(flow_list),
+			       json_pack("{s:b, s:b}", "numeric", true, "expired", ms != NULL),
+			       &flows);
+	naming_close(&made.naming);
+	if (r < 0)
+		return r;
+	text = suggested_text(&made, json_object_get(context->reply, "missing"));
+	*result = json_pack("{s:I, s:s, s:O}", "flows", (json_int_t)made.nr, "text", text, "notes",
+			    notes);
+	return *result ? 0 : -ENOMEM;
 }
 
-static const struct option_spec policy_suggest_options[] = {
-	{.name = "--from-flows",
-	 .help = "use the living flows of all hosts; there is no other source yet"},
-	{.name = "--for",
-	 .argument = "DURATION",
-	 .help = "also use flows of this host that end within this time from now (10m)",
-	 .check = check_duration},
+static const struct field suggest_arguments[] = {
+	{"for_ms", IS_INTEGER, "also use the flows that end within this time from now"},
 };
 
-const struct command policy_suggest_command = {
-	.name = "policy suggest",
-	OPTIONS(policy_suggest_options),
+static const struct field suggest_fields[] = {
+	{"flows", IS_INTEGER, "number of answered flows; one between two vports counts once"},
+	{"text", IS_STRING, "the policy"},
+	{"notes", IS_ARRAY, "the reasons why flows may be missing; dfwctl prints them on stderr"},
+};
+
+const struct operation operation_policy_suggest = {
+	.name = "policy-suggest",
 	.help = "a policy that allows the observed flows",
-	.details = "Groups the vports by the first letters of their names. Prints a rule for each "
-		   "service that the groups used or offered, with the evidence in comments. Only "
-		   "flows with an answer count. All else is dropped, so `policy stage` should "
-		   "come before `policy apply`.",
-	.run = run_policy_suggest,
+	ARGUMENTS(suggest_arguments),
+	.returns = "An object:",
+	RESULT(suggest_fields),
+	.run = suggest_policy,
 };

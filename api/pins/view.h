@@ -77,6 +77,7 @@ int view_rules(const char *instance, const char *vport, enum dfw_direction direc
 struct flow_filter {
 	uint8_t protocol; /* 0: any */
 	uint16_t port;	  /* a port at either end, 0: any */
+	bool expired;	  /* also flows that have expired, and that no sweep has removed yet */
 	/* Further conditions, or NULL. `direction` is that of the flow's first packet. */
 	bool (*selects)(const struct flow_filter *filter, const char *vport,
 			const struct dfw_flow_key *key, enum dfw_direction direction);

@@ -71,7 +71,7 @@ static int visit_flow(const struct dfw_flow_entry *entry, void *data)
 		return 0;
 	expires_ns = flow.flow.last_seen_ns + walk->profile->timeouts_ns[flow.flow.state];
 	/* An expired flow stays until the next sweep, but matches no packet. */
-	if (expires_ns <= walk->now_ns)
+	if (expires_ns <= walk->now_ns && !(walk->filter && walk->filter->expired))
 		return 0;
 	flow.age_ms =
 		10 * (int64_t)((uint32_t)(walk->now_ns / DFW_NS_PER_CS) - flow.flow.created_cs);

@@ -244,7 +244,7 @@ static enum exit_status run_stage_discard(const struct invocation *call)
 	return EXIT_DONE;
 }
 
-/* ---- show, history, rollback ----------------------------------------------------------------- */
+/* ---- show, history, rollback, suggest -------------------------------------------------------- */
 
 /* Returns {"generation"} if the command line names one, else {}. */
 static json_t *given_generation(const struct invocation *call)
@@ -367,6 +367,22 @@ static enum exit_status run_policy_rollback(const struct invocation *call)
 	status = call_operation(call, "policy-rollback", arguments, &result);
 	snprintf(number, sizeof(number), "%lld", json_number(result, "from"));
 	return status ?: diff_policies(call, "active", number, false);
+}
+
+static enum exit_status run_policy_suggest(const struct invocation *call)
+{
+	const char *time = given_value(call, "--for");
+	_cleanup_json_ json_t *result = NULL;
+	enum exit_status status = call_operation(
+		call, "policy-suggest",
+		json_pack("{s:o*}", "for_ms", time ? json_integer(duration_value_ms(time)) : NULL),
+		&result);
+
+	print_notes(result);
+	if (status != EXIT_DONE || call->json)
+		return status ?: print_json(json_incref(result));
+	fputs(json_text(result, "text"), stdout);
+	return EXIT_DONE;
 }
 
 /* ---- The commands ---------------------------------------------------------------------------- */
@@ -515,4 +531,25 @@ const struct command policy_rollback_command = {
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-rollback",
 	.run = run_policy_rollback,
+};
+
+static const struct option_spec policy_suggest_options[] = {
+	{.name = "--from-flows",
+	 .help = "use the active flows of all hosts; there is no other source yet"},
+	{.name = "--for",
+	 .argument = "DURATION",
+	 .help = "also use flows of all hosts that end within this time from now (10m)",
+	 .check = check_duration},
+};
+
+const struct command policy_suggest_command = {
+	.name = "policy suggest",
+	OPTIONS(policy_suggest_options),
+	.help = "a policy that allows the observed flows",
+	.details = "Groups the vports by the first letters of their names. Prints a rule for each "
+		   "service that the groups used or offered, with the evidence in comments. Only "
+		   "flows with an answer count. All else is dropped, so `policy stage` should "
+		   "come before `policy apply`.",
+	.operation = "policy-suggest",
+	.run = run_policy_suggest,
 };

@@ -600,36 +600,6 @@ static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct re
 	return r;
 }
 
-static json_t *policy_vport_json(const struct policy_vport *vport)
-{
-	json_t *tags = json_object(), *addresses = json_array();
-	char text[ADDR_TEXT_LEN];
-
-	for (size_t i = 0; i < vport->nr_tags; i++)
-		json_object_set_new(tags, vport->tags[i].key, json_string(vport->tags[i].value));
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		json_array_append_new(addresses,
-				      json_string(addr_format(&vport->addresses[i], text)));
-	return json_pack("{s:s, s:o, s:o, s:s?}", "name", vport->name, "tags", tags, "ips",
-			 addresses, "profile", vport->profile);
-}
-
-static int serve_policy_vports(struct dfwd *d, const json_t *arguments, struct reply *reply)
-{
-	_cleanup_free_ struct policy_vport *vports = NULL;
-	json_t *list = json_array();
-	size_t nr = 0;
-	int r = policies_vports(&d->realised, &vports, &nr);
-
-	(void)arguments;
-	for (size_t i = 0; i < nr && r == 0; i++)
-		if (json_array_append_new(list, policy_vport_json(&vports[i])) < 0)
-			r = -ENOMEM;
-	reply->result = json_pack("{s:o, s:O*}", "vports", list, "management",
-				  d->instance.config.management);
-	return r;
-}
-
 static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
 	json_t *specs = json_array();
@@ -741,7 +711,6 @@ static const struct dfwd_command {
 #define DFWSYNCD   CALLER
 #define EITHER	   DFWD
 #include "api/ops/list.h"
-	{.name = "policy-vports", .run = serve_policy_vports},
 };
 
 static json_t *failed_reply(int r, const struct reply *reply)

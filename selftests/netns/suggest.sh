@@ -27,7 +27,7 @@ must "the active flows make a policy, which is valid" made
 says() {
     grep -q 'allow from "web" to "db" service tcp 5432' "$TMP/made.dfw" &&
         grep -q "allow in from $WIRE_IP to \"web\" service tcp 80" "$TMP/made.dfw" &&
-        grep -q '# .* flows* between 1 pair, as web-1 > db1' "$TMP/made.dfw" &&
+        grep -q '# 1 flow between 1 pair, as web-1 > db1' "$TMP/made.dfw" &&
         not grep -q 5433 "$TMP/made.dfw" || because "$(cat "$TMP/made.dfw")"
 }
 it "with groups by name, a rule for each service, and its evidence" says
