@@ -363,7 +363,10 @@ int rule_edit_remove(json_t *bundle, struct rule_edit *edit, struct policy_error
 	json_t *file;
 	int r = bundle_parse(bundle, &policy, errors);
 
-	if (r == 0 && name[strcspn(name, BLANKS)]) {
+	/* An action alone is a whole rule, unless a rule has that name. */
+	if (r == 0 &&
+	    (name[strcspn(name, BLANKS)] || (word_value(action_words, name) >= 0 &&
+					     !match_rules(policy, NULL, name, NULL, &rule)))) {
 		r = parse_alone(policy, has_label(name) ? "" : "rule: ", name, &alone, errors);
 		if (r < 0)
 			return r;

@@ -32,7 +32,7 @@ static const struct {
 
 #define RULES_ARE_TEXT                                                                         \
 	"rules are lines of the policy, such as `ssh: allow in from any to web service ssh`; " \
-	"`dfwctl rule add`, `rule del` and `policy edit` change them, see dfw-policy(5)"
+	"use `dfwctl rule add` and `rule del`, or `dfwctl policy apply FILE`, see dfw-policy(5)"
 static const struct {
 	const char *word;
 	const char *advice;

@@ -223,7 +223,8 @@ local_again() {
     done
     until_true 20 all_local || because "not local" || return 1
     cluster_whole && until_true 30 ctl_on a cluster takeover || because "no takeover" || return 1
-    apply_works a 81 && refuses 1,2 "on host a" ctl_on b policy apply "$TMP/policy.dfw"
+    apply_works a 81 && apply_works b 82 &&
+        [[ $(ctl_on b -j cluster status | jq -r .writer) == a ]]
 }
 all_local() {
     [[ $(store_of a .store)$(store_of b .store)$(store_of c .store) == locallocallocal ]]
