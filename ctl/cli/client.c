@@ -4,9 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <nanomsg/nn.h>
-#include <nanomsg/pubsub.h>
-
 #include "api/ops/instance.h"
 #include "api/ops/operation.h"
 #include "client.h"
@@ -200,23 +197,4 @@ enum exit_status sync_call(const struct invocation *call, const char *command, j
 int sync_request(const char *instance, const char *command, json_t *arguments, json_t **reply)
 {
 	return daemon_request(instance, DFWSYNCD, command, arguments, reply);
-}
-
-int client_subscribe(const char *instance, const char *const *topics, size_t nr)
-{
-	int nn = daemon_socket(instance, DFWD, NN_SUB, "events.sock");
-	int r = 0;
-
-	if (nn < 0)
-		return nn;
-	for (size_t i = 0; i < nr && r == 0; i++)
-		if (nn_setsockopt(nn, NN_SUB, NN_SUB_SUBSCRIBE, topics[i], strlen(topics[i])) < 0)
-			r = -nn_errno();
-	if (r == 0)
-		r = daemon_socket_patience(nn);
-	if (r < 0) {
-		nn_close(nn);
-		return r;
-	}
-	return nn;
 }

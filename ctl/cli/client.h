@@ -60,7 +60,4 @@ enum exit_status sync_answer(const struct invocation *call, int r, const json_t 
 enum exit_status daemon_failed(const char *instance, enum daemon_id daemon, const char *command,
 			       int error);
 
-/* Returns a socket subscribed to `topics` ("f ", "v ", ...), or a negative errno as above. */
-int client_subscribe(const char *instance, const char *const *topics, size_t nr);
-
 #endif
