@@ -228,8 +228,8 @@ static json_t *json_of_file(const json_t *file)
 
 /* Inserts the only rule of `alone` beside `neighbour` (NULL: the tier is empty) in the document
  * `root` of a file, and writes the file again. Without `alone`, removes `neighbour`. */
-static int change_json(json_t *file, json_t *root, const char *tier, const struct rule *neighbour,
-		       bool after, const struct policy *alone)
+static int change_json_file(json_t *file, json_t *root, const char *tier,
+			    const struct rule *neighbour, bool after, const struct policy *alone)
 {
 	const char *text = json_string_value(file), *second = strchrnul(text, '\n');
 	const size_t indent = *second ? strspn(second + 1, BLANKS) : 0;
@@ -345,7 +345,7 @@ int rule_edit_add(json_t *bundle, struct rule_edit *edit, struct policy_errors *
 	if (!file || asprintf(&line, "%s%s", label, rule) < 0)
 		return -ENOMEM;
 	root = json_of_file(file);
-	r = root	? change_json(file, root, tier_name, neighbour, after, alone)
+	r = root	? change_json_file(file, root, tier_name, neighbour, after, alone)
 	    : neighbour ? insert_beside(file, neighbour, after, line)
 			: insert_first(file, tier, edit->tier, line);
 	edit->changed = true;
@@ -379,7 +379,7 @@ int rule_edit_remove(json_t *bundle, struct rule_edit *edit, struct policy_error
 	if (!file)
 		return -ENOMEM;
 	root = json_of_file(file);
-	r = root ? change_json(file, root, rule->tier->name, rule, false, NULL)
+	r = root ? change_json_file(file, root, rule->tier->name, rule, false, NULL)
 		 : cut_rule(file, rule);
 	edit->changed = true;
 	r = r ?: check_edited(bundle, policy->nr_rules - 1, errors);

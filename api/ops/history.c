@@ -7,7 +7,6 @@
 #include "api/pins/view.h"
 #include "history.h"
 #include "instance.h"
-#include "policy.h"
 
 #define STAGED_FILE "policy/candidate.json"
 
@@ -157,6 +156,26 @@ void history_status(const char *instance, json_t *status)
 			    staged ? json_pack("{s:s, s:s}", "main",
 					       json_text_or(staged, "main", "?"), "staged_at", at)
 				   : json_null());
+}
+
+int policy_errors_fail(const struct dfw_context *context, int r, const struct policy_errors *errors)
+{
+	if (r == -EBADMSG)
+		return fail(-EINVAL, BUNDLE_FORM_TEXT);
+	if (!errors->nr)
+		return fail_errno(r, "the policy");
+	json_object_set_new(context->reply, "errors", policy_errors_json(errors));
+	return fail(-EINVAL, "the policy has errors; nothing was changed");
+}
+
+int policy_check_settled(const json_t *arguments, const json_t *base)
+{
+	if (!bundle_unconfirmed(base) || json_object_get(arguments, "confirm_s"))
+		return 0;
+	return fail(-EINVAL,
+		    "generation %lld waits for its confirmation: run `dfwctl policy confirm` or "
+		    "`dfwctl policy rollback` first, or add --confirm",
+		    json_number(base, "generation"));
 }
 
 /* ---- The operations -------------------------------------------------------------------------- */

@@ -5,7 +5,8 @@
 /* The policies that dfwd has saved on this host. Reading them needs no daemon. All functions return
  * 0 or a negative errno with its text, see fail(). */
 
-#include <jansson.h>
+#include "api/model/bundle.h"
+#include "operation.h"
 
 /* Sets *generation to the number that the kernel enforces; 0: none. The kernel may briefly be ahead
  * of the disk. After boot the disk decides. */
@@ -25,6 +26,15 @@ int history_base(const char *instance, json_t **base);
 /* Sets *generation to the newest one before `base` that has other texts. A rollback counts as the
  * generation that it restored, so a second rollback goes further. -EINVAL: there is none. */
 int history_rollback_target(const char *instance, const json_t *base, unsigned int *generation);
+
+/* Returns -EINVAL by fail() if `base` waits for its confirmation and `arguments` has no
+ * "confirm_s": a change to its texts would confirm them unnoticed. Else 0. */
+int policy_check_settled(const json_t *arguments, const json_t *base);
+
+/* Explains the negative result `r` of bundle_parse() by fail(), and puts `errors` into the
+ * context's reply. Returns -EINVAL or -ENOMEM. */
+int policy_errors_fail(const struct dfw_context *context, int r,
+		       const struct policy_errors *errors);
 
 /* clang-format off */
 #define HISTORY_STATUS_FIELDS \

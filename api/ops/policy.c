@@ -9,19 +9,9 @@
 #include "policy.h"
 
 #define LOGIN_UID "/proc/self/loginuid"
-#define SLICE_MS  5000 /* of a wait; dfwsyncd is asked again after that */
+#define SLICE_MS  5000 /* a wait asks dfwsyncd again after this time */
 
 /* ---- Checking -------------------------------------------------------------------------------- */
-
-int policy_errors_fail(const struct dfw_context *context, int r, const struct policy_errors *errors)
-{
-	if (r == -EBADMSG)
-		return fail(-EINVAL, BUNDLE_FORM_TEXT);
-	if (!errors->nr)
-		return fail_errno(r, "the policy");
-	json_object_set_new(context->reply, "errors", policy_errors_json(errors));
-	return fail(-EINVAL, "the policy has errors; nothing was changed");
-}
 
 /* Returns [{"file", "line", "column", "text"}], or NULL without memory. */
 static json_t *places_json(const struct policy_errors *errors)
@@ -79,7 +69,7 @@ static json_t *author_json(void)
 	gethostname(host, sizeof(host) - 1);
 	if (file_read(LOGIN_UID, 32, &text, &bytes) == 0 && bytes)
 		login = (uid_t)strtoul(text, NULL, 10);
-	/* A person who has logged in as root is better known to sudo. */
+	/* After a login as root, sudo knows the person better. */
 	if ((login == (uid_t)-1 || login == 0) && user && user[0])
 		return json_sprintf("%s@%s", user, host);
 	login = login == (uid_t)-1 ? getuid() : login;
@@ -165,16 +155,6 @@ int policy_write(const struct dfw_context *context, const json_t *arguments, con
 		json_object_update(written, notes);
 	*result = TAKE_PTR(written);
 	return 0;
-}
-
-int policy_check_settled(const json_t *arguments, const json_t *base)
-{
-	if (!bundle_unconfirmed(base) || json_object_get(arguments, "confirm_s"))
-		return 0;
-	return fail(-EINVAL,
-		    "generation %lld waits for its confirmation: run `dfwctl policy confirm` or "
-		    "`dfwctl policy rollback` first, or add --confirm",
-		    json_number(base, "generation"));
 }
 
 /* Applies the given texts. */

@@ -10,7 +10,7 @@
 /* clang-format off */
 #define BUNDLE_ARGUMENTS \
 	{"main", IS_STRING | REQUIRED, "the name of the main file"}, \
-	{"files", IS_ARRAY | REQUIRED, "the main file and its includes, each {\"name\", \"text\"}"}, \
+	{"files", IS_ARRAY | REQUIRED, "all files of the policy, each {\"name\", \"text\"}"}, \
 	{"force", IS_BOOLEAN, "accept a policy without any rule or default"}
 
 #define WRITE_ARGUMENTS \
@@ -21,7 +21,7 @@
 #define WRITE_FIELDS \
 	{"generation", IS_INTEGER, "the new generation"}, \
 	{"changed", IS_BOOLEAN, "false: this policy is active already, as that generation"}, \
-	{"notes", IS_ARRAY, "text that is valid but probably unintended; dfwctl prints it on stderr"}, \
+	{"notes", IS_ARRAY, "probable mistakes in the text; dfwctl prints them on stderr"}, \
 	{"vports", IS_INTEGER, "outside a cluster: number of vports that follow it"}, \
 	{"rules", IS_INTEGER, "outside a cluster: number of rules"}, \
 	{"took_us", IS_OBJECT, "outside a cluster: times that dfwd needed, in microseconds"}, \
@@ -31,12 +31,12 @@
 	{"took_us.make", IS_INTEGER, "creating their maps"}, \
 	{"took_us.put", IS_INTEGER, "installing the maps, with a wait for packets in flight"}, \
 	{"took_us.settle", IS_INTEGER, "after the switch: another wait, counters, pins"}, \
-	{"realised", IS_BOOLEAN, "in a cluster: the policy is active on all hosts of the next field"}, \
+	{"realised", IS_BOOLEAN, "in a cluster: the policy is active on all listed hosts"}, \
 	{"hosts", IS_ARRAY, "in a cluster: this host; after a wait, every active host"}, \
 	{"hosts[].host", IS_STRING, "its name"}, \
 	{"hosts[].active", IS_INTEGER, "its active generation"}, \
 	{"hosts[].realised", IS_BOOLEAN, "true: it has the new generation, or a later one"}, \
-	{"hosts[].error", IS_STRING | OR_NULL, "why the host lacks the generation, if that is known"}
+	{"hosts[].error", IS_STRING | OR_NULL, "why the host lacks the generation, if known"}
 /* clang-format on */
 
 /* Makes the texts of `bundle` the next generation, unless they are active already. `arguments` has
@@ -45,15 +45,6 @@
  * than `base` is active, and nothing was changed. */
 int policy_write(const struct dfw_context *context, const json_t *arguments, const json_t *bundle,
 		 const char *cause, const json_t *base, json_t **result);
-
-/* Returns -EINVAL by fail() if `base` waits for its confirmation and `arguments` has no
- * "confirm_s": a change to its texts would confirm them unnoticed. Else 0. */
-int policy_check_settled(const json_t *arguments, const json_t *base);
-
-/* Explains the negative result `r` of bundle_parse() by fail(), and puts `errors` into the
- * context's reply. Returns -EINVAL or -ENOMEM. */
-int policy_errors_fail(const struct dfw_context *context, int r,
-		       const struct policy_errors *errors);
 
 /* Returns the result of policy-check for these errors, without notes. NULL: no memory. */
 json_t *policy_check_result(const struct policy_errors *errors);

@@ -5,10 +5,8 @@
 #include <string.h>
 
 #include "ctl/cli/complain.h"
-#include "ctl/cli/instance.h"
 #include "json.h"
 #include "policy_file.h"
-#include "api/pins/view.h"
 
 #define STDIN_NAME  "<stdin>"
 #define FIRST_BYTES 65536
@@ -139,55 +137,4 @@ json_t *bundle_file_named(const json_t *bundle, const char *name)
 	json_array_foreach (json_object_get(bundle, "files"), i, file)
 		complain_line(json_text(file, "name"));
 	return NULL;
-}
-
-const char *generation_file(unsigned int generation, char *file)
-{
-	snprintf(file, GENERATION_FILE_LEN, "policy/%u.json", generation);
-	return file;
-}
-
-int bundle_saved(const char *instance, unsigned int generation, json_t **bundle)
-{
-	char file[GENERATION_FILE_LEN];
-
-	return state_json(instance, generation_file(generation, file), bundle);
-}
-
-enum exit_status generation_active(const struct invocation *call, unsigned int *generation)
-{
-	_cleanup_json_ json_t *stored = NULL;
-	struct dfw_revision revision;
-	struct dfw_layout layout;
-	int r;
-
-	if (view_active(call->instance, &layout, &revision) == 0 && revision.generation) {
-		*generation = revision.generation;
-		return EXIT_DONE;
-	}
-	r = state_json(call->instance, "policy/active", &stored);
-	if (r < 0 && (r != -ENOENT || !instance_exists(call->instance)))
-		return state_json_or_complain(call, "policy/active", "", &stored);
-	*generation = (unsigned int)json_integer_value(stored);
-	return EXIT_DONE;
-}
-
-enum exit_status bundle_active(const struct invocation *call, json_t **bundle)
-{
-	_cleanup_json_ json_t *saved = NULL;
-	unsigned int generation;
-	char file[GENERATION_FILE_LEN];
-	enum exit_status status = generation_active(call, &generation);
-
-	if (status != EXIT_DONE)
-		return status;
-	if (!generation) {
-		complain("instance '%s': no policy has been applied yet", call->instance);
-		return EXIT_FAILED;
-	}
-	status = state_json_or_complain(call, generation_file(generation, file),
-					"the text of the policy in force is not on disk", &saved);
-	if (status == EXIT_DONE)
-		*bundle = json_incref((json_t *)bundle_meant(saved));
-	return status;
 }

@@ -20,8 +20,11 @@ holds() {
     says . -j "${@:2}" && jq -e "$1" "$TMP/out" >/dev/null ||
         because "${*:2}: $(jq -c . "$TMP/out" | head -c 600)"
 }
-shows() { ctl_on b policy show "${@:2}" 2>/dev/null | diff - "$1" >"$TMP/diff" || because "$(cat "$TMP/diff")"; }
-write() { printf '%s\n' "# port $1" "tier t {" "  p: allow in service tcp $1 # why" "}" >"$TMP/$1"; }
+shows() {
+    ctl_on b policy show "${@:2}" 2>/dev/null | diff - "$1" >"$TMP/diff" ||
+        because "$(head "$TMP/diff")"
+}
+write() { printf '%s\n' "# $1" "tier t {" "  p: allow in service tcp $1 # why" "}" >"$TMP/$1"; }
 write 7000
 write 7001
 
@@ -145,7 +148,9 @@ joins() {
         says . cluster join "$TMP/invitation" --address "${HOST_ADDRESS[b]}" && cluster_whole
 }
 must "a cluster" joins
-first() { says "on 3 of 3" policy apply --wait "$TMP/7001" && holds '.writer == "a"' cluster status; }
+first() {
+    says "on 3 of 3" policy apply --wait "$TMP/7001" && holds '.writer == "a"' cluster status
+}
 it "the cluster's first policy finds its way to the writer" first
 changes "cluster" "a b" "cluster status" status
 

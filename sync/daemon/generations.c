@@ -338,7 +338,7 @@ struct apply {
 	struct syncd *d;
 	struct control_call *call;
 	json_t *object;
-	json_t *request;  /* of policy-write */
+	json_t *request;  /* the arguments of policy-write */
 	uint32_t checked; /* the generation that dfwd had at its check */
 	enum apply_state {
 		APPLY_CHECKING, /* dfwd of this host looks at it */
