@@ -3,6 +3,7 @@
  * policy_write(). */
 #include <pwd.h>
 
+#include "api/control/request.h"
 #include "api/pins/view_pins.h"
 #include "file.h"
 #include "history.h"
@@ -213,6 +214,8 @@ static int roll_back_policy(const struct dfw_context *context, const json_t *arg
 		r = history_base(context->instance, &base)
 			    ?: history_rollback_target(context->instance, base, &from);
 	r = r ?: history_read(context->instance, from, &bundle);
+	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
+		return daemon_fail(context, DFWD, -ECONNREFUSED);
 	snprintf(cause, sizeof(cause), "rollback to %u", from);
 	if (r == 0 && json_is_true(json_object_get(arguments, "dry_run")))
 		*result = json_object();

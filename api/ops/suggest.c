@@ -70,15 +70,6 @@ static const char *group_of_vport(struct suggestion_of_policy *made, const char 
 	return name;
 }
 
-/* Gives each vport a group, even if it has no flow. */
-static int list_suggested_vport(const struct vport_spec *spec, void *made)
-{
-	char text[DFW_VPORT_NAME_LEN];
-
-	group_of_vport(made, spec->name, text);
-	return 0;
-}
-
 /* ---- Observed flows -------------------------------------------------------------------------- */
 
 /* Writes the service of a flow as a rule has it. */
@@ -295,19 +286,23 @@ static int suggest_policy(const struct dfw_context *context, const json_t *argum
 {
 	_cleanup_json_ json_t *groups = json_object(), *rules = json_object(),
 			      *notes = json_array();
-	_cleanup_json_ json_t *events = NULL, *flows = NULL;
+	_cleanup_json_ json_t *vports = NULL, *events = NULL, *flows = NULL;
 	struct suggestion_of_policy made = {
 		{.instance = context->instance}, groups, rules, notes, 0};
 	json_t *ms = json_object_get(arguments, "for_ms");
 	struct dfw_context hearing = *context;
 	_cleanup_free_ char *text = NULL;
-	int r = 0;
+	char name[DFW_VPORT_NAME_LEN];
+	const json_t *vport;
+	size_t i;
+	int r = dfw_run(context, OPERATION(vport_list), NULL, &vports);
 
 	hearing.each = suggest_from_flow;
 	hearing.data = &made;
-	naming_each_vport(context->instance, list_suggested_vport, &made);
+	json_array_foreach (vports, i, vport)
+		group_of_vport(&made, json_text_or(vport, "name", ""), name);
 	/* Only a watch of all events can tell that it has missed some. */
-	if (ms)
+	if (r == 0 && ms)
 		r = dfw_run(&hearing, OPERATION(watch),
 			    json_pack("{s:b, s:O}", "numeric", true, "ms", ms), &events);
 	/* A flow that has expired has no event until the next sweep. */
