@@ -7,7 +7,7 @@
 
 #include "authority.h"
 #include "file.h"
-#include "ctl/cli/instance.h"
+#include "api/ops/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 

@@ -11,7 +11,7 @@
 #include "cluster_config.h"
 #include "cluster_folder.h"
 #include "file.h"
-#include "ctl/cli/instance.h"
+#include "api/ops/instance.h"
 #include "ctl/cli/input.h"
 #include "json.h"
 #include "ctl/cli/output.h"

@@ -6,7 +6,7 @@
 
 #include "cluster_config.h"
 #include "cluster_folder.h"
-#include "ctl/cli/instance.h"
+#include "api/ops/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "store.h"
@@ -126,8 +126,7 @@ void cluster_config_add_seed(struct invitation *invitation, const char *address)
 enum exit_status cluster_config_seeds(const struct invocation *call, struct invitation *invitation)
 {
 	_cleanup_json_ json_t *config = NULL;
-	enum exit_status status = state_json_or_complain(call, "cluster/" CONFIG_FILE,
-							 "this host is in no cluster", &config);
+	enum exit_status status = cluster_folder_config(call, &config);
 	const char *address = json_text(config, "address");
 	_cleanup_free_ char *store = NULL;
 	const json_t *seed;

@@ -6,8 +6,10 @@
 #include "ctl/cli/client.h"
 #include "cluster_folder.h"
 #include "file.h"
-#include "ctl/cli/instance.h"
+#include "api/control/control.h"
+#include "api/ops/instance.h"
 #include "json.h"
+#include "log.h"
 #include "ctl/cli/output.h"
 
 const char *cluster_folder(const char *instance, char *path)
@@ -100,6 +102,19 @@ enum exit_status cluster_folder_certify(const char *directory,
 	if (r == 0)
 		r = name_key(directory, certificate);
 	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
+}
+
+enum exit_status cluster_folder_config(const struct invocation *call, json_t **config)
+{
+	int r;
+
+	log_set_level(LOG_CRIT); /* fail() would print */
+	r = state_json_or_fail(call->instance, CONTROL_CLUSTER_FILE, "this host is in no cluster",
+			       config);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		complain("%s", failure_text(r));
+	return r < 0 ? EXIT_FAILED : EXIT_DONE;
 }
 
 void cluster_folder_changed(const struct invocation *call)

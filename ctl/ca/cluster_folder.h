@@ -30,5 +30,7 @@ void cluster_folder_changed(const struct invocation *call);
 
 /* Explains a negative errno on stderr. */
 enum exit_status cluster_folder_failed(const char *directory, int r);
+/* Reads cluster.json. Complains. */
+enum exit_status cluster_folder_config(const struct invocation *call, struct json_t **config);
 
 #endif

@@ -8,7 +8,8 @@
 #include <unistd.h>
 
 #include "file.h"
-#include "ctl/cli/instance.h"
+#include "api/ops/instance.h"
+#include "cluster_folder.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "store.h"
@@ -286,8 +287,7 @@ static enum exit_status run_cluster_store(const struct invocation *call)
 	char directory[PATH_MAX];
 	enum exit_status status;
 
-	status = state_json_or_complain(call, "cluster/cluster.json", "this host is in no cluster",
-					&config);
+	status = cluster_folder_config(call, &config);
 	if (status != EXIT_DONE)
 		return status;
 	state_path(call->instance, "cluster", directory);

@@ -8,7 +8,6 @@
 
 #include "addr.h"
 #include "ctl/cli/client.h"
-#include "ctl/cli/instance.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "policy/policy.h"

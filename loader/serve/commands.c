@@ -695,21 +695,12 @@ static int serve_dfwd_exit(struct dfwd *d, const json_t *arguments, struct reply
 
 /* ---- All of them ----------------------------------------------------------------------------- */
 
-#define CALLER(name)
-#define DFWD(name) extern const struct operation operation_##name;
-#define DFWSYNCD   CALLER
-#define EITHER	   DFWD
-#include "api/ops/list.h"
-
-static const struct dfwd_command {
-	const char *name;
-	int (*run)(struct dfwd *d, const json_t *arguments, struct reply *reply);
-	const struct operation *operation;
-} commands[] = {
-#define CALLER(name)
-#define DFWD(name) {.run = serve_##name, .operation = &operation_##name},
-#define DFWSYNCD   CALLER
-#define EITHER	   DFWD
+/* The function for each of `operations`; NULL: dfwd does not run it. */
+static int (*const served[])(struct dfwd *d, const json_t *arguments, struct reply *reply) = {
+#define CALLER(name) NULL,
+#define DFWD(name)   serve_##name,
+#define DFWSYNCD     CALLER
+#define EITHER	     DFWD
 #include "api/ops/list.h"
 };
 
@@ -747,15 +738,11 @@ json_t *command_run(struct dfwd *d, const json_t *request)
 	struct reply reply = {};
 
 	failure_forget();
-	for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
-		const struct operation *operation = commands[i].operation;
-		int r;
-
-		if (strcmp(operation ? operation_request(operation) : commands[i].name, name) != 0)
-			continue;
-		r = operation ? operation_check(operation, arguments) : 0;
-		return finish_reply(r ?: commands[i].run(d, arguments, &reply), &reply);
-	}
+	for (size_t i = 0; i < nr_operations; i++)
+		if (served[i] && strcmp(operation_request(operations[i]), name) == 0)
+			return finish_reply(operation_check(operations[i], arguments)
+						    ?: served[i](d, arguments, &reply),
+					    &reply);
 	return finish_reply(fail(-EINVAL, "there is no command \"%s\"", name), &reply);
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests dfwctl's side of the control protocol, against a server that behaves badly. */
-#include "ctl/cli/client.h"
+#include "api/control/request.h"
 
 /* Compile the client with shorter timeouts. */
 #undef CLIENT_CONNECT_MS
@@ -8,12 +8,12 @@
 #define CLIENT_CONNECT_MS 1000
 #define CLIENT_REPLY_MS	  3000
 #include "api/control/request.c"
-#include "ctl/cli/client.c"
 
 #include <pthread.h>
 #include <sys/stat.h>
 
 #include "check.h"
+#include "ctl/cli/client.h"
 #include "ctl/cli/complain.h"
 
 static char instance[32];
@@ -126,7 +126,7 @@ static enum exit_status call_server(struct server *server, json_t **result)
 
 	complaints_free();
 	server_start(server);
-	status = client_call(&call, "status", json_pack("{s:i}", "number", 7), result);
+	status = call_operation(&call, "uplink-del", json_pack("{s:s}", "name", "a"), result);
 	server_stop(server);
 	return status;
 }
@@ -138,10 +138,10 @@ static void test_absent(void)
 	long begin = now_ms();
 	int lock;
 
-	check(client_request("unit-none", "status", NULL, &reply) == -ECONNREFUSED,
+	check(daemon_request("unit-none", DFWD, "status", NULL, &reply) == -ECONNREFUSED,
 	      "no run folder: dfwd is not there");
 	close(lock_take(getpid()));
-	check(client_request(instance, "status", NULL, &reply) == -ECONNREFUSED,
+	check(daemon_request(instance, DFWD, "status", NULL, &reply) == -ECONNREFUSED,
 	      "an unlocked lock file means no dfwd, even if its pid is in use");
 	lock = lock_take(0);
 	check(daemon_running(instance, DFWD) == 0,
@@ -160,7 +160,7 @@ static void test_no_socket(void)
 	_cleanup_json_ json_t *reply = NULL;
 	int lock = lock_take(getpid());
 
-	check(client_request(instance, "status", NULL, &reply) == -ENOTCONN,
+	check(daemon_request(instance, DFWD, "status", NULL, &reply) == -ENOTCONN,
 	      "a dfwd that takes no connection is given up");
 	close(lock);
 }
@@ -176,7 +176,8 @@ static void test_replies(void)
 
 	check(call_server(&good, &result) == EXIT_DONE && json_number(result, "x") == 1,
 	      "a result comes through");
-	check(strcmp(good.request, "{\"command\":\"status\",\"arguments\":{\"number\":7}}") == 0,
+	check(strcmp(good.request, "{\"command\":\"uplink-del\",\"arguments\":{\"name\":\"a\"}}") ==
+		      0,
 	      "a request has command and arguments");
 	check(call_server(&failed, &result) == EXIT_FAILED && complained_of("no space"),
 	      "status 1 is exit 1, with dfwd's words");

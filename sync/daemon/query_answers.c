@@ -10,8 +10,6 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/query_answers.h"
 
-/* ---- Operations ------------------------------------------------------------------------------ */
-
 static bool wants_whole_reply(const struct peer_request *peer)
 {
 	return strcmp(json_text_or(peer_request_text(peer), "what", ""), "command") == 0;
