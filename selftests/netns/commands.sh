@@ -32,10 +32,11 @@ END
 # generations and counters.
 scenario() {
     local n
-    changes policy apply one.dfw
-    changes policy apply one.dfw
+    applies policy apply one.dfw
+    applies policy apply one.dfw
     for n in 1 2 3; do
-        changes vport add "vm$n" --dev "tap$n" --mac "${VM_MAC[n]}" --ip "${VM_IP[n]}" --adopt 0 "@$n"
+        changes vport add "vm$n" --dev "tap$n" --mac "${VM_MAC[n]}" --ip "${VM_IP[n]}" \
+            --adopt 0 "@$n"
     done
     changes vport set vm1 --tag app=web
     changes vport set vm2 --tag app=db
@@ -79,15 +80,17 @@ scenario() {
     changes policy stage two.dfw
     reads stage report
     reads stage show
-    changes stage discard
+    ONLY='map(.discarded) | unique' changes stage discard
     changes policy stage two.dfw
-    changes stage promote --confirm 10m
-    changes policy confirm
-    changes policy rollback
-    changes rule add 'extra: allow in to web service tcp 8080'
-    changes rule del extra
+    applies stage promote --confirm 10m
+    applies policy confirm
+    applies policy rollback
+    applies rule add 'extra: allow in to web service tcp 8080'
+    applies rule del extra
+    applies quarantine vm3
+    applies unquarantine vm3
     changes flow kill --vport vm2
-    changes flow kill
+    changes flow kill --force
 
     changes vport apply vports --dry-run
     changes vport apply vports
@@ -115,14 +118,15 @@ plain_text() {
         /^[A-Z -]+$/ { from = match($0, /HOST( +|$)|FLOWS$/); to = from + RLENGTH }
         { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
         sed -E -e "s/${ID}[a-d]/INSTANCE/g; s/@[a-z0-9.-]+//g; s/^[abc]: //" \
-            -e '/^(host|slot|uuid|epoch) /d; s/: (realised on this|[0-9]+ rules? on|.* each vport).*//' \
+            -e '/^(host|slot|uuid|epoch) /d' \
+            -e 's/: (realised on this|[0-9]+ rules? on|.* each vport).*//' \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
             -e 's/\b([0-9]+(ms|s|m|h))+\b/TIME/g; s/ +/ /g; s/ $//' | uniq
 }
 # Removes the same from JSON. ONLY is a filter for the fields that both setups have.
 plain_json() {
     jq -S "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
-        "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since)$|_(ms|us|s|at)$") | not))
+        "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|frame)$|_(ms|us|s|bps|at)$") | not))
         else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g"
 }
 
@@ -136,18 +140,19 @@ answer() {
     done
     ctl_on "$host" $JSON "${words[@]}" >out 2>err </dev/null
     status=$?
-    if [[ $JSON && $status == 0 && -s out && $* != "policy suggest"* ]]; then
+    if [[ $JSON && $status == 0 && -s out ]]; then
         json=$(<out) name=$1-${2:-}
         [[ ${KNOWN[$1]:-} ]] && name=$1
         [[ $* == "policy apply --dry-run"* ]] && name=policy-diff
         printf '{"operation": "%s", "result": %s}\n' "${OPERATION[$name]:-$name}" \
             "${json//$'\n'/}" >>calls
     fi
-    if [[ $JSON && $* != "policy suggest"* ]]; then plain_json <out; else plain_text <out; fi
+    if [[ $JSON ]]; then plain_json <out; else plain_text <out; fi
     [[ ! -s err ]] || plain_text <err
     echo "exit status $status"
 }
-declare -A OPERATION=([block]=group-add [unblock]=group-del) KNOWN=() RUN=()
+declare -A OPERATION=([block]=group-add [unblock]=group-del [stage-show]=policy-show)
+declare -A KNOWN=() RUN=()
 while read -r name; do
     KNOWN[$name]=1
 done < <("$DFWCTL" help | sed -nE '/^Options/q; s/^  ([a-z]+( [a-z]+)?) .*/\1/p')
@@ -156,7 +161,8 @@ CLUSTER=(a b c)
 # The lone host's answers are the expected ones. Other hosts hear of a change a moment later.
 same() { answer "$@" >got && cmp -s "want$STEP" got; }
 differs() {
-    DIFFERENCES+=$'\n'"# on $1: $JSON ${*:2}"$'\n'$(diff "want$STEP" got | head -n 12 | sed 's/^/#  /')
+    DIFFERENCES+=$'\n'"# on $1: $JSON ${*:2}"$'\n'
+    DIFFERENCES+=$(diff "want$STEP" got | head -n 12 | sed 's/^/#  /')
 }
 step() {
     STEP=$((STEP + 1))
@@ -179,6 +185,7 @@ changes() {
     same "$ASKER" "$@" || differs "$ASKER" "$@"
     until_true 20 settled
 }
+applies() { ONLY='del(.realised, .rules, .vports)' changes "$@"; }
 # All hosts know the same vports, and have the same policy.
 known_on() { ctl_on "$1" vport list && ctl_on "$1" policy history; }
 settled() { known_on a >known && known_on b | cmp -s - known && known_on c | cmp -s - known; }
@@ -201,7 +208,7 @@ plug() {
 
 # round HOST [-j]
 round() {
-    ASKER=$1 JSON=${2:-} DIFFERENCES=${HURRY:-}
+    ASKER=$1 JSON=${2:-} DIFFERENCES=
     scenario
     [[ ! $DIFFERENCES ]] || because "the answers differ from the lone host's:$DIFFERENCES"
 }
@@ -274,7 +281,7 @@ long_lists() {
     for n in {1..250}; do
         printf 'many%d --mac 02:00:00:01:00:%02x --tag note=%0100d\n' "$n" "$n" "$n"
     done >many
-    printf '10.1.%d.%d\n' $(for n in {0..1199}; do echo $((n / 256)) $((n % 256)); done) >addresses
+    printf '%s\n' 10.1.{0..5}.{1..200} >addresses
     ctl_on a -j vport apply many --host b --dry-run --prune |
         jq -e '(.added | length) == 250 and .removed == ["vm2"]' >/dev/null &&
         [[ $(ctl_on a block --file addresses) == "1200 blocked, 1200 blocked now" ]] &&
@@ -321,7 +328,7 @@ vport set vm3 --tag app=web
 stats vm3
 rules
 flow list
-flow kill
+flow kill --force
 drops
 block 192.0.2.1
 stats
@@ -355,7 +362,7 @@ complete() {
     others+="|cluster (init|invite|request|join|revoke|rotate|store|leave)"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1
     for name in "${!KNOWN[@]}"; do
-        [[ ${RUN[$name]:-} || $name =~ ^($others)( |$) || ${RUN[${name% *}]:-} && ${KNOWN[${name% *}]:-} ]] ||
+        [[ ${RUN[$name]:-} || $name =~ ^($others)$ ]] ||
             because "$FAIL_REASON the scenario lacks '$name';"
     done
     [[ ! $FAIL_REASON ]]

@@ -34,8 +34,8 @@ def main():
             continue
         own = schema["$defs"][name]["properties"]["result"]
         if not whole.is_valid(call):
-            faults |= {f"{name}: {error.json_path}: {error.message[-80:]}"
-                       for error in jsonschema.Draft202012Validator(own).iter_errors(call["result"])}
+            errors = jsonschema.Draft202012Validator(own).iter_errors(call["result"])
+            faults |= {f"{name}: {error.json_path}: {error.message[-80:]}" for error in errors}
             faults.add(f"{name}: not valid")
         faults |= {f"{name}: {key} is not described" for key in undescribed(own, call["result"])}
     if whole.is_valid({"operation": "stats", "result": [{"in": {"passed": {"bytes": "1"}}}]}):
