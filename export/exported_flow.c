@@ -47,25 +47,18 @@ static bool read_ends(const json_t *event, struct exported_flow *flow)
 	return true;
 }
 
-static const char *text_or_none(const json_t *event, const char *key)
-{
-	const char *text = json_text(event, key);
-
-	return text ? text : "";
-}
-
 bool exported_flow_read(const json_t *event, struct exported_flow *flow)
 {
-	const char *name = text_or_none(event, "event");
+	const char *name = json_text_or(event, "event", "");
 	const int64_t time = read_time(json_text(event, "time"));
 
 	*flow = (struct exported_flow){
-		.vport = text_or_none(event, "vport"),
-		.rule = text_or_none(event, "rule"),
-		.reason = text_or_none(event, "reason"),
+		.vport = json_text_or(event, "vport", ""),
+		.rule = json_text_or(event, "rule", ""),
+		.reason = json_text_or(event, "reason", ""),
 		.active = strcmp(name, "flow-active") == 0,
 		.denied = strncmp(name, "flow-", 5) != 0,
-		.to_vm = strcmp(text_or_none(event, "direction"), direction_name(DFW_IN)) == 0,
+		.to_vm = strcmp(json_text_or(event, "direction", ""), direction_name(DFW_IN)) == 0,
 		.start_ms = time - json_number(event, "age_ms"),
 		.end_ms = time - json_number(event, "idle_ms"),
 	};
@@ -78,7 +71,7 @@ bool exported_flow_read(const json_t *event, struct exported_flow *flow)
 	}
 	flow->packets[DFW_ORIG] = 1;
 	flow->bytes[DFW_ORIG] = (uint64_t)json_number(event, "ip_bytes");
-	return strcmp(text_or_none(event, "action"), action_name(DFW_ACTION_ALLOW)) != 0;
+	return strcmp(json_text_or(event, "action", ""), action_name(DFW_ACTION_ALLOW)) != 0;
 }
 
 /* ---- Flows that are reported more than once -------------------------------------------------- */

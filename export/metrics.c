@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <bpf/libbpf.h>
-
 #include "api/control/request.h"
 #include "endpoint.h"
 #include "exporter.h"
@@ -18,7 +16,7 @@
 #include "lib/log.h"
 #include "lib/util.h"
 #include "api/pins/view_pins.h"
-#include "api/pins/view_survey.h"
+#include "api/ops/vport_view.h"
 
 #define KEEP_NS 1000000000ULL /* the text is cached this long */
 
@@ -26,120 +24,94 @@
 
 /* ---- The monitor ----------------------------------------------------------------------------- */
 
-static const struct {
-	const char *name;
-	size_t offset; /* the counter's offset in struct dfw_direction_counters */
-} reasons[] = {
-#define REASON(symbol, field, name, help, advice) \
-	{name, offsetof(struct dfw_direction_counters, field)},
-	DFW_REASONS(REASON)
-#undef REASON
+/* The lines of one metric stand together, so they are collected by metric. */
+enum family {
+	ATTACHED,
+	ENFORCED,
+	OPEN,
+	FLOWS,
+	FLOWS_LIMIT,
+	UNREPORTED,
+	PACKETS,
+	BYTES,
+	DROPS,
+	FAMILIES
 };
 
-static bool is_enforced(const struct survey_vport *vport)
-{
-	const uint32_t flags = vport->config.flags;
-
-	return vport->device.state == DEVICE_FILTERED && (flags & DFW_VPORT_READY) &&
-	       !(flags & DFW_VPORT_HELD);
-}
-
-static void print_attached(FILE *out, const struct survey_vport *vport)
-{
-	fprintf(out, "dfw_vport_attached{vport=\"%s\"} %d\n", vport->name,
-		vport->device.state == DEVICE_FILTERED || vport->device.state == DEVICE_BLOCKED);
-}
-
-static void print_enforced(FILE *out, const struct survey_vport *vport)
-{
-	fprintf(out, "dfw_vport_enforced{vport=\"%s\"} %d\n", vport->name, is_enforced(vport));
-}
-
-static void print_open(FILE *out, const struct survey_vport *vport)
-{
-	if (vport->device.open)
-		fprintf(out, "dfw_vport_open{vport=\"%s\",reason=\"%s\"} 1\n", vport->name,
-			open_reason_name(vport->device.open));
-	else
-		fprintf(out, "dfw_vport_open{vport=\"%s\"} 0\n", vport->name);
-}
-
-static void print_flows(FILE *out, const struct survey_vport *vport)
-{
-	fprintf(out, "dfw_vport_flows{vport=\"%s\"} %" PRId64 "\n", vport->name,
-		(int64_t)(vport->state.flows - vport->state.over));
-}
-
-static void print_max_flows(FILE *out, const struct survey_vport *vport)
-{
-	fprintf(out, "dfw_vport_flows_limit{vport=\"%s\"} %" PRIu32 "\n", vport->name,
-		vport->config.profile.max_flows);
-}
-
-static void print_unreported(FILE *out, const struct survey_vport *vport)
-{
-	fprintf(out, "dfw_vport_flows_unreported_total{vport=\"%s\"} %llu\n", vport->name,
-		vport->state.flows_unreported);
-}
-
-static void print_packets(FILE *out, const struct survey_vport *vport)
-{
-	for (unsigned int i = 0; i < DFW_DIRECTIONS; i++)
-		fprintf(out, "dfw_vport_passed_packets_total{vport=\"%s\",direction=\"%s\"} %llu\n",
-			vport->name, direction_name(i), vport->counters[i].passed.packets);
-}
-
-static void print_bytes(FILE *out, const struct survey_vport *vport)
-{
-	for (unsigned int i = 0; i < DFW_DIRECTIONS; i++)
-		fprintf(out, "dfw_vport_passed_bytes_total{vport=\"%s\",direction=\"%s\"} %llu\n",
-			vport->name, direction_name(i), vport->counters[i].passed.bytes);
-}
-
-/* Prints only the reasons that have occurred. */
-static void print_drop_metrics(FILE *out, const struct survey_vport *vport)
-{
-	for (unsigned int i = 0; i < DFW_DIRECTIONS * ARRAY_SIZE(reasons); i++) {
-		unsigned int direction = i / ARRAY_SIZE(reasons), reason = i % ARRAY_SIZE(reasons);
-		const struct dfw_reason_counter *counter =
-			(const void *)((const char *)&vport->counters[direction] +
-				       reasons[reason].offset);
-
-		if (reason != DFW_REASON_PASSED && counter->packets)
-			fprintf(out,
-				"dfw_vport_dropped_packets_total{vport=\"%s\",direction=\"%s\","
-				"reason=\"%s\"} %llu\n",
-				vport->name, direction_name(direction), reasons[reason].name,
-				counter->packets);
-	}
-}
-
-static const struct family {
+static const struct {
 	const char *name;
 	const char *type;
 	const char *help;
-	void (*print)(FILE *out, const struct survey_vport *vport);
-} families[] = {
-	{"dfw_vport_attached", "gauge",
-	 "Whether dfw is attached to the vport's device; a stopped VM has no device.",
-	 print_attached},
-	{"dfw_vport_enforced", "gauge",
-	 "Whether the policy decides at the device. If not, an attached vport drops everything.",
-	 print_enforced},
-	{"dfw_vport_open", "gauge", "Whether frames pass the vport's device without a verdict.",
-	 print_open},
-	{"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport.", print_flows},
-	{"dfw_vport_flows_limit", "gauge", "Flows that the profile of the vport allows.",
-	 print_max_flows},
-	{"dfw_vport_flows_unreported_total", "counter",
-	 "Unanswered flows and unfinished handshakes that were evicted without a record.",
-	 print_unreported},
-	{"dfw_vport_passed_packets_total", "counter", "Packets that passed.", print_packets},
-	{"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed.",
-	 print_bytes},
-	{"dfw_vport_dropped_packets_total", "counter",
-	 "Dropped packets by reason; dfwctl(8) explains the reasons.", print_drop_metrics},
+} families[FAMILIES] = {
+	[ATTACHED] = {"dfw_vport_attached", "gauge",
+		      "Whether dfw is attached to the vport's device; a stopped VM has no device."},
+	[ENFORCED] = {"dfw_vport_enforced", "gauge",
+		      "Whether the policy decides at the device. If not, an attached vport drops "
+		      "everything."},
+	[OPEN] = {"dfw_vport_open", "gauge",
+		  "Whether frames pass the vport's device without a verdict."},
+	[FLOWS] = {"dfw_vport_flows", "gauge", "Confirmed flows in the table of the vport."},
+	[FLOWS_LIMIT] = {"dfw_vport_flows_limit", "gauge",
+			 "Flows that the profile of the vport allows."},
+	[UNREPORTED] =
+		{"dfw_vport_flows_unreported_total", "counter",
+		 "Unanswered flows and unfinished handshakes that were evicted without a record."},
+	[PACKETS] = {"dfw_vport_passed_packets_total", "counter", "Packets that passed."},
+	[BYTES] = {"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed."},
+	[DROPS] = {"dfw_vport_dropped_packets_total", "counter",
+		   "Dropped packets by reason; dfwctl(8) explains the reasons."},
 };
+
+struct samples {
+	const char *instance;
+	const char *vport;
+	json_t *lines[FAMILIES];
+};
+
+/* Adds a line for the vport. The labels `direction` and `reason` may be NULL. */
+static void add_sample(struct samples *samples, enum family family, const char *direction,
+		       const char *reason, int64_t value)
+{
+	json_array_append_new(samples->lines[family],
+			      json_sprintf("%s{vport=\"%s%s%s%s%s\"} %" PRId64 "\n",
+					   families[family].name, samples->vport,
+					   direction ? "\",direction=\"" : "", direction ?: "",
+					   reason ? "\",reason=\"" : "", reason ?: "", value));
+}
+
+static int sample_vport(const struct shown_vport *vport, void *data)
+{
+	const struct dfw_vport_state *state = &vport->view.state;
+	const uint32_t flags = vport->view.config.flags & (DFW_VPORT_READY | DFW_VPORT_HELD);
+	const bool filtered = vport->device.state == DEVICE_FILTERED;
+	struct dfw_direction_counters counters[DFW_DIRECTIONS];
+	struct samples *samples = data;
+	int r = view_counters(samples->instance, vport->name, counters);
+
+	if (r < 0)
+		return r == -ENOENT ? 0 : r;
+	samples->vport = vport->name;
+	add_sample(samples, ATTACHED, NULL, NULL,
+		   filtered || vport->device.state == DEVICE_BLOCKED);
+	add_sample(samples, ENFORCED, NULL, NULL, filtered && flags == DFW_VPORT_READY);
+	add_sample(samples, OPEN, NULL, open_reason_name(vport->device.open), !!vport->device.open);
+	add_sample(samples, FLOWS, NULL, NULL, (int64_t)(state->flows - state->over));
+	add_sample(samples, FLOWS_LIMIT, NULL, NULL, vport->view.config.profile.max_flows);
+	add_sample(samples, UNREPORTED, NULL, NULL, (int64_t)state->flows_unreported);
+	for (unsigned int i = 0; i < DFW_DIRECTIONS; i++) {
+		const struct dfw_reason_counter *each = (const void *)&counters[i];
+		const char *direction = direction_name(i);
+
+		add_sample(samples, PACKETS, direction, NULL, (int64_t)counters[i].passed.packets);
+		add_sample(samples, BYTES, direction, NULL, (int64_t)counters[i].passed.bytes);
+		/* Only the reasons that have occurred. */
+		for (uint8_t k = DFW_REASON_PASSED + 1; k < DFW_REASON_COUNT; k++)
+			if (each[k].packets)
+				add_sample(samples, DROPS, direction, reason_name(k),
+					   (int64_t)each[k].packets);
+	}
+	return 0;
+}
 
 static void print_head(FILE *out, const char *name, const char *type, const char *help)
 {
@@ -155,13 +127,10 @@ static void print_gauge(FILE *out, const char *name, const char *help, uint64_t 
 static uint64_t events_lost(const char *instance)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "event_losses", sizeof(uint64_t));
-	int cpus = libbpf_num_possible_cpus();
-	_cleanup_free_ uint64_t *parts = cpus > 0 ? calloc((size_t)cpus, sizeof(*parts)) : NULL;
 	uint64_t sum = 0;
 
-	if (fd >= 0 && parts && array_read(fd, 0, parts) == 0)
-		for (int i = 0; i < cpus; i++)
-			sum += parts[i];
+	if (fd >= 0)
+		percpu_sum(fd, 0, &sum, sizeof(sum));
 	return sum;
 }
 
@@ -214,36 +183,39 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 	print_guard_drops(out, instance);
 }
 
-static int print_all(const char *instance, const struct dfw_revision *revision,
-		     const struct survey_vport *vports, size_t nr, char **text, size_t *bytes)
+/* Returns 0, or a negative errno as in view.h. */
+static int print_vport_metrics(FILE *out, const char *instance)
 {
-	FILE *out = open_memstream(text, bytes);
+	struct samples samples = {.instance = instance};
+	const json_t *line;
+	size_t k;
+	int r;
 
-	if (!out)
-		return -ENOMEM;
-	print_instance(out, instance, revision);
-	print_unguarded(out, instance);
-	for (size_t i = 0; i < ARRAY_SIZE(families); i++) {
+	for (size_t i = 0; i < FAMILIES; i++)
+		samples.lines[i] = json_array();
+	r = vports_each_shown(instance, NULL, sample_vport, &samples);
+	for (size_t i = 0; i < FAMILIES; i++) {
 		print_head(out, families[i].name, families[i].type, families[i].help);
-		for (size_t vport = 0; vport < nr; vport++)
-			families[i].print(out, &vports[vport]);
+		json_array_foreach (samples.lines[i], k, line)
+			fputs(json_string_value(line), out);
+		json_decref(samples.lines[i]);
 	}
-	return fclose(out) == 0 ? 0 : -ENOMEM;
+	return r;
 }
 
 static int answer_metrics(const char *instance, const char *rest, char **text, size_t *bytes)
 {
-	_cleanup_free_ struct survey_vport *vports = NULL;
+	_cleanup_fclose_ FILE *out = open_memstream(text, bytes);
 	struct dfw_revision revision;
 	struct dfw_layout layout;
-	size_t nr = 0;
-	int r = view_active(instance, &layout, &revision);
+	int r = out ? view_active(instance, &layout, &revision) : -ENOMEM;
 
 	(void)rest;
-	if (r == 0)
-		r = view_survey(instance, &vports, &nr);
-	if (r == 0)
-		r = print_all(instance, &revision, vports, nr, text, bytes);
+	if (r == 0) {
+		print_instance(out, instance, &revision);
+		print_unguarded(out, instance);
+		r = print_vport_metrics(out, instance) ?: fflush(out) == 0 ? 0 : -ENOMEM;
+	}
 	if (r < 0)
 		log_errno(r, "cannot read the firewall \"%s\"", instance);
 	return r;

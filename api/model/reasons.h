@@ -2,6 +2,8 @@
 #ifndef DFW_REASONS_H
 #define DFW_REASONS_H
 
+#include <stdint.h>
+
 #include <dfw/reason.h>
 
 /* The texts of <dfw/reason.h>, indexed by reason. */
@@ -11,6 +13,9 @@ struct reason_text {
 	const char *advice; /* the remedy */
 };
 
-extern const struct reason_text reason_texts[DFW_REASON_COUNT];
+extern const struct reason_text reason_texts[DFW_REASON_COUNT + 1];
+
+/* Returns the reason of this name; DFW_REASON_COUNT for NULL, or one of a newer version. */
+uint32_t reason_parse(const char *name);
 
 #endif

@@ -163,21 +163,11 @@ static char *fill_in(const char *advice, const struct seen *seen)
 	return text;
 }
 
-static uint32_t reason_of(const json_t *drop)
-{
-	const char *name = json_text(drop, "reason");
-	uint32_t i = 0;
-
-	while (i < DFW_REASON_COUNT - 1 && (!name || strcmp(reason_texts[i].name, name) != 0))
-		i++;
-	return i;
-}
-
 char *drop_advice(const json_t *drop)
 {
 	const char *rule = json_text(drop, "rule");
 	struct seen seen = {};
-	uint32_t reason = examine_drop(drop, reason_of(drop), &seen);
+	uint32_t reason = examine_drop(drop, reason_parse(json_text(drop, "reason")), &seen);
 
 	if (rule && strstr(rule, POLICY_FIRST_TIER "/quarantine-") == rule)
 		return fill_in("the vport is in quarantine: `dfwctl unquarantine VPORT` ends it",

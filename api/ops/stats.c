@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-#include "api/pins/view_survey.h"
+#include "api/pins/view.h"
 #include "instance.h"
 #include "operation.h"
 
@@ -60,15 +60,21 @@ static int merge_stats(const struct dfw_context *context, const json_t *argument
 	return merge_arrays(context, arguments, answers, result) ?: json_sort_by(*result, "vport");
 }
 
-/* Returns the counters of a vport as `top` needs them. */
-static json_t *brief_counters(const struct survey_vport *vport)
+/* Appends the counters of a vport to the array `list`, as `top` needs them. */
+static int add_brief_counters(const char *instance, const char *name, void *list)
 {
-	const struct dfw_reason_counter *in = &vport->counters[DFW_IN].passed;
-	const struct dfw_reason_counter *out = &vport->counters[DFW_OUT].passed;
-	json_t *drops = json_array();
+	struct dfw_direction_counters counters[DFW_DIRECTIONS];
+	const struct dfw_reason_counter *in = &counters[DFW_IN].passed;
+	const struct dfw_reason_counter *out = &counters[DFW_OUT].passed;
+	struct view_vport vport;
+	json_t *drops;
+	int r = view_vport(instance, name, &vport) ?: view_counters(instance, name, counters);
 
+	if (r < 0)
+		return r;
+	drops = json_array();
 	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
-		const struct dfw_reason_counter *each = (const void *)&vport->counters[direction];
+		const struct dfw_reason_counter *each = (const void *)&counters[direction];
 
 		for (uint8_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++)
 			if (each[i].packets)
@@ -78,10 +84,12 @@ static json_t *brief_counters(const struct survey_vport *vport)
 								reason_name(i), "packets",
 								(json_int_t)each[i].packets));
 	}
-	return json_pack("{s:s, s:I, s:I, s:I, s:o}", "vport", vport->name, "flows",
-			 (json_int_t)vport->state.flows, "packets",
-			 (json_int_t)(in->packets + out->packets), "bytes",
-			 (json_int_t)(in->bytes + out->bytes), "drops", drops);
+	r = json_array_append_new(list,
+				  json_pack("{s:s, s:I, s:I, s:I, s:o}", "vport", name, "flows",
+					    (json_int_t)vport.state.flows, "packets",
+					    (json_int_t)(in->packets + out->packets), "bytes",
+					    (json_int_t)(in->bytes + out->bytes), "drops", drops));
+	return r < 0 ? -ENOMEM : 0;
 }
 
 /* Returns [{"vport", "flows", "packets", "bytes", "drops": [{"direction", "reason", "packets"}]}]
@@ -89,15 +97,9 @@ static json_t *brief_counters(const struct survey_vport *vport)
 static int read_host_counters(const struct dfw_context *context, const json_t *arguments,
 			      json_t **result)
 {
-	_cleanup_free_ struct survey_vport *vports = NULL;
-	size_t nr = 0;
-	int r = view_survey(context->instance, &vports, &nr);
-
 	(void)arguments;
 	*result = json_array();
-	for (size_t i = 0; i < nr && r == 0; i++)
-		r = json_array_append_new(*result, brief_counters(&vports[i])) < 0 ? -ENOMEM : 0;
-	return r < 0 ? pins_fail(context->instance, NULL, r) : 0;
+	return each_pinned_vport(context->instance, NULL, add_brief_counters, *result);
 }
 
 static const struct field stats_arguments[] = {

@@ -76,16 +76,6 @@ static enum stage stage_of(uint32_t reason)
 	return STAGE_HEADERS;
 }
 
-/* Returns the reason of this name; the last one if there is none. */
-static uint32_t reason_number(const char *name)
-{
-	uint32_t i = 0;
-
-	while (i < DFW_REASON_COUNT - 1 && strcmp(reason_texts[i].name, name) != 0)
-		i++;
-	return i;
-}
-
 /* Appends a step, and takes the reference of `said`. */
 static void append_step(json_t *steps, const char *step, json_t *said)
 {
@@ -195,7 +185,7 @@ static json_t *said_of_name(const json_t *name)
 /* Returns the steps of one frame at a vport. */
 static json_t *explain_hop(const json_t *hop, const json_t *frame)
 {
-	uint32_t reason = reason_number(json_text_or(frame, "reason", ""));
+	uint32_t reason = reason_parse(json_text(frame, "reason"));
 	enum stage stage = stage_of(reason);
 	json_t *steps = json_array();
 	const struct {

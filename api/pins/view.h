@@ -39,8 +39,6 @@ int view_active(const char *instance, struct dfw_layout *layout, struct dfw_revi
 int view_vports(const char *instance, char ***names, size_t *nr);
 void names_free(char **names, size_t nr);
 int view_vport(const char *instance, const char *name, struct view_vport *vport);
-/* Reads only its state, such as the numbers of its flows. */
-int view_state(const char *instance, const char *name, struct dfw_vport_state *state);
 /* The vport that the datapath has for the device of this index; view_device.h tells whether it is
  * enforced there. -ENOENT: it has none, and *name is empty. */
 int view_device(const char *instance, uint32_t ifindex, char name[DFW_VPORT_NAME_LEN]);

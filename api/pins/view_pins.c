@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include <bpf/bpf.h>
+#include <bpf/libbpf.h>
 
 #include "util.h"
 #include "view_pins.h"
@@ -50,11 +51,6 @@ int map_open(const char *path, size_t value_size)
 	return fd == -EACCES ? -EPERM : fd;
 }
 
-int map_open_id(uint32_t id, size_t value_size)
-{
-	return with_value_size(bpf_map_get_fd_by_id(id), value_size);
-}
-
 int instance_map_open(const char *instance, const char *part, size_t value_size)
 {
 	char path[PATH_MAX];
@@ -74,12 +70,25 @@ int array_read(int fd, uint32_t index, void *value)
 	return bpf_map_lookup_elem(fd, &index, value);
 }
 
+int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes)
+{
+	const int cpus = libbpf_num_possible_cpus();
+	const size_t words = bytes / sizeof(uint64_t);
+	_cleanup_free_ uint64_t *parts = cpus > 0 ? calloc((size_t)cpus, bytes) : NULL;
+	int r = parts ? array_read(fd, index, parts) : cpus < 0 ? cpus : -ENOMEM;
+
+	memset(sum, 0, bytes);
+	for (size_t i = 0; r == 0 && i < (size_t)cpus * words; i++)
+		((uint64_t *)sum)[i % words] += parts[i];
+	return r;
+}
+
 int inner_map_open(int outer_fd, uint32_t index, size_t value_size)
 {
 	uint32_t id;
 	int r = array_read(outer_fd, index, &id);
 
-	return r < 0 ? r : map_open_id(id, value_size);
+	return r < 0 ? r : with_value_size(bpf_map_get_fd_by_id(id), value_size);
 }
 
 struct elements {
@@ -223,9 +232,8 @@ static int revision_active(const char *instance, struct dfw_revision *revision)
 	return r == 0 && revision->bank >= DFW_BANKS ? -ESTALE : r;
 }
 
-/* Reads the map that the datapath uses. The vport's own pin may lag behind a flip. */
-static int config_active(const char *instance, uint32_t slot, uint32_t bank,
-			 struct dfw_vport_config *config)
+int config_active(const char *instance, uint32_t slot, uint32_t bank,
+		  struct dfw_vport_config *config)
 {
 	_cleanup_close_ int outer = instance_map_open(instance, "configs", sizeof(uint32_t));
 	_cleanup_close_ int fd = -1;

@@ -18,19 +18,22 @@ int map_open(const char *path, size_t value_size);
 int instance_map_open(const char *instance, const char *part, size_t value_size);
 int vport_map_open(const char *instance, const char *vport, const char *part, size_t value_size);
 
-/* Like map_open, for the map with that id. */
-int map_open_id(uint32_t id, size_t value_size);
-
 /* The map that an ARRAY_OF_MAPS holds at `index`. */
 int inner_map_open(int outer_fd, uint32_t index, size_t value_size);
 
 /* Element `index` of an ARRAY. 0 or a negative errno. */
 int array_read(int fd, uint32_t index, void *value);
 
+/* Sums element `index` of a PERCPU_ARRAY, whose `bytes` are all u64, over the CPUs. */
+int percpu_sum(int fd, uint32_t index, void *sum, size_t bytes);
+
 /* Calls `each` for every element, in batches if possible. Stops at a nonzero result and returns
  * it. */
 int map_each(int fd, int (*each)(const void *key, const void *value, void *data), void *data);
 
+/* Reads the configuration that the datapath uses. A vport's own pin may lag behind a flip. */
+int config_active(const char *instance, uint32_t slot, uint32_t bank,
+		  struct dfw_vport_config *config);
 /* Reads the vport's active configuration and the number of its bank. */
 int vport_read_config(const char *instance, const char *vport, struct dfw_vport_config *config,
 		      uint32_t *bank);

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include <bpf/bpf.h>
-#include <bpf/libbpf.h>
 
 #include "util.h"
 #include "view_pins.h"
@@ -115,21 +114,6 @@ int view_excluded(const char *instance, const struct dfw_uplink *uplink,
 int view_ways(const char *instance, uint32_t index, struct dfw_way_counters *counters)
 {
 	_cleanup_close_ int fd = instance_map_open(instance, "path_ways", sizeof(*counters));
-	_cleanup_free_ struct dfw_way_counters *parts = NULL;
-	int cpus = libbpf_num_possible_cpus();
-	int r;
 
-	if (fd < 0)
-		return fd;
-	if (cpus < 0)
-		return cpus;
-	parts = calloc((size_t)cpus, sizeof(*parts));
-	if (!parts)
-		return -ENOMEM;
-	r = array_read(fd, index, parts);
-	memset(counters, 0, sizeof(*counters));
-	for (int cpu = 0; cpu < cpus && r == 0; cpu++)
-		for (size_t i = 0; i < DFW_WAY_COUNT; i++)
-			((uint64_t *)counters)[i] += ((const uint64_t *)&parts[cpu])[i];
-	return r;
+	return fd < 0 ? fd : percpu_sum(fd, index, counters, sizeof(*counters));
 }

@@ -35,6 +35,10 @@ struct table *table_new(const struct column *columns, size_t nr, bool color);
 void table_cell(struct table *table, enum color color, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
+/* Adds a row to a table of two columns: the label, and a cell as table_cell() takes it. */
+#define table_line(table, label, ...) \
+	(table_cell(table, COLOR_NONE, "%s", label), table_cell(table, __VA_ARGS__))
+
 /* Prints the remaining rows. Returns 0, or -ENOMEM if a cell was lost. */
 int table_end(struct table *table);
 

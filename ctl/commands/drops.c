@@ -74,13 +74,12 @@ static void advise(const json_t *drops, const char *reason)
 /* Prints the meaning and the advice for each reason that occurred. */
 static void explain_drops(const json_t *drops)
 {
-	bool seen[DFW_REASON_COUNT] = {};
+	bool seen[DFW_REASON_COUNT + 1] = {};
 	const json_t *drop;
 	size_t i;
 
 	json_array_foreach (drops, i, drop)
-		for (size_t k = 0; k < DFW_REASON_COUNT; k++)
-			seen[k] |= strcmp(reason_texts[k].name, json_text(drop, "reason")) == 0;
+		seen[reason_parse(json_text(drop, "reason"))] = true;
 	for (size_t k = 0; k < DFW_REASON_COUNT; k++) {
 		if (!seen[k])
 			continue;

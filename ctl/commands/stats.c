@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 #include "api/pins/view.h"
 #include "ctl/cli/client.h"
-#include "ctl/cli/output.h"
+#include "ctl/cli/columns.h"
 #include "json.h"
 #include "ctl/cli/options.h"
 #include "api/model/reasons.h"
@@ -9,19 +9,14 @@
 static void reason_row(struct table *table, const char *vport, const char *direction,
 		       const char *reason, const json_t *counter)
 {
-	char quantity[QUANTITY_TEXT_LEN];
-	size_t i = 0;
+	const uint32_t i = reason_parse(reason);
 
-	while (i < DFW_REASON_COUNT && strcmp(reason_texts[i].name, reason) != 0)
-		i++;
 	table_cell(table, COLOR_BOLD, "%s", vport);
 	table_cell(table, COLOR_NONE, "%s", direction);
 	table_cell(table, i == DFW_REASON_PASSED ? COLOR_GREEN : COLOR_RED, "%s", reason);
-	table_cell(table, COLOR_NONE, "%s",
-		   quantity_text((uint64_t)json_number(counter, "packets"), quantity));
-	table_cell(table, COLOR_NONE, "%s",
-		   quantity_text((uint64_t)json_number(counter, "bytes"), quantity));
-	table_cell(table, COLOR_NONE, "%s", i < DFW_REASON_COUNT ? reason_texts[i].help : "");
+	cell_quantity(table, counter, "packets");
+	cell_quantity(table, counter, "bytes");
+	table_cell(table, COLOR_NONE, "%s", reason_texts[i].help);
 }
 
 /* `passed` always, drops when there were some. */

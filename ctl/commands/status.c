@@ -7,8 +7,7 @@
 static void number_line(struct table *table, const char *label, const json_t *status,
 			const char *key)
 {
-	table_cell(table, COLOR_NONE, "%s", label);
-	table_cell(table, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(status, key));
+	table_line(table, label, COLOR_NONE, "%" JSON_INTEGER_FORMAT, json_number(status, key));
 }
 
 static void held_lines(struct table *table, const json_t *status)
@@ -20,8 +19,7 @@ static void held_lines(struct table *table, const json_t *status)
 	json_array_foreach (json_object_get(status, "held"), i, held) {
 		const char *vport = json_text(held, "vport"), *why = json_text(held, "why");
 
-		table_cell(table, COLOR_NONE, "held");
-		table_cell(table, COLOR_YELLOW, "%s denies everything for %s: %s%s",
+		table_line(table, "held", COLOR_YELLOW, "%s denies everything for %s: %s%s",
 			   vport ? vport : "?", held_for(held, time), why ? why : "?",
 			   json_is_true(json_object_get(status, "dfwsyncd"))
 				   ? ""
@@ -35,19 +33,17 @@ static void open_lines(struct table *table, const json_t *status)
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "open"), i, vport) {
-		table_cell(table, COLOR_NONE, "open");
-		table_cell(table, COLOR_RED, "vport %s on %s: %s", json_text(vport, "vport"),
-			   json_text_or(vport, "dev", "?"), json_text(vport, "why"));
+		table_line(table, "open", COLOR_RED, "vport %s on %s: %s",
+			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"),
+			   json_text(vport, "why"));
 	}
 	json_array_foreach (json_object_get(status, "shut"), i, vport) {
-		table_cell(table, COLOR_NONE, "shut");
-		table_cell(table, COLOR_YELLOW,
+		table_line(table, "shut", COLOR_YELLOW,
 			   "vport %s drops everything: dfwd is not attached to %s",
 			   json_text(vport, "vport"), json_text_or(vport, "dev", "?"));
 	}
 	json_array_foreach (json_object_get(status, "quarantined"), i, vport) {
-		table_cell(table, COLOR_NONE, "quarantined");
-		table_cell(table, COLOR_RED, "vport %s", json_string_value(vport));
+		table_line(table, "quarantined", COLOR_RED, "vport %s", json_string_value(vport));
 	}
 }
 
@@ -75,8 +71,8 @@ static void unguarded_lines(struct table *table, const json_t *status)
 		const char *device = json_text(port, "device"), *bridge = json_text(port, "bridge");
 		bool blocked = json_is_true(json_object_get(port, "shut"));
 
-		table_cell(table, COLOR_NONE, blocked ? "shut" : "unguarded");
-		table_cell(table, COLOR_YELLOW, "%s %s%s has no vport%s", device ? device : "?",
+		table_line(table, blocked ? "shut" : "unguarded", COLOR_YELLOW,
+			   "%s %s%s has no vport%s", device ? device : "?",
 			   wiring_text(json_text(port, "on")), bridge ? bridge : "",
 			   blocked ? "" : ": nothing is enforced there");
 	}
@@ -92,27 +88,23 @@ static enum exit_status print_status(const struct invocation *call, const json_t
 
 	if (!table)
 		return no_memory();
-	table_cell(table, COLOR_NONE, "instance");
-	table_cell(table, COLOR_BOLD, "%s", call->instance);
-	table_cell(table, COLOR_NONE, "dfwd");
-	table_cell(table, ready ? COLOR_GREEN : COLOR_YELLOW, "%s", ready ? "ready" : "starting");
+	table_line(table, "instance", COLOR_BOLD, "%s", call->instance);
+	table_line(table, "dfwd", ready ? COLOR_GREEN : COLOR_YELLOW, "%s",
+		   ready ? "ready" : "starting");
 	if (strcmp(json_text_or(status, "cluster", ""), "dfwsyncd-dead") == 0) {
-		table_cell(table, COLOR_NONE, "dfwsyncd");
-		table_cell(table, COLOR_RED,
+		table_line(table, "dfwsyncd", COLOR_RED,
 			   "does not run: this host gets no policies, vports or flows from the "
 			   "cluster; `systemctl start dfwsyncd` starts it");
 	}
-	table_cell(table, COLOR_NONE, "version");
-	table_cell(table, COLOR_NONE, "%s", version ? version : "?");
+	table_line(table, "version", COLOR_NONE, "%s", version ? version : "?");
 	number_line(table, "pid", status, "pid");
-	table_cell(table, COLOR_NONE, "up");
-	table_cell(table, COLOR_NONE, "%s", duration_text(json_number(status, "uptime_ms"), time));
+	table_line(table, "up", COLOR_NONE, "%s",
+		   duration_text(json_number(status, "uptime_ms"), time));
 	number_line(table, "policy generation", status,
 		    json_number(status, "went_back_to") ? "went_back_to" : "generation");
 	policy_status_lines(table, status);
 	number_line(table, "revision", status, "revision");
-	table_cell(table, COLOR_NONE, "in force for");
-	table_cell(table, COLOR_NONE, "%s",
+	table_line(table, "in force for", COLOR_NONE, "%s",
 		   duration_text(json_number(status, "active_since_ms"), time));
 	number_line(table, "vports", status, "vports");
 	number_line(table, "attached", status, "attached");

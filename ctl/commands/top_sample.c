@@ -89,11 +89,9 @@ static int take_drop_rows(json_t *vport, void *data)
 	sample->part = vport;
 	json_array_foreach (json_object_get(vport, "drops"), i, drop) {
 		const uint64_t packets = count_at(drop, "packets");
+		const uint32_t reason = reason_parse(json_text(drop, "reason"));
 
-		for (size_t k = 0; k < DFW_REASON_COUNT; k++)
-			if (strcmp(reason_texts[k].name, json_text_or(drop, "reason", "")) == 0)
-				json_object_set_new(drop, "meaning",
-						    json_string(reason_texts[k].help));
+		json_object_set_new(drop, "meaning", json_string(reason_texts[reason].help));
 		add_top_row(sample, drop, (uint64_t[TOP_NUMBERS]){packets, packets});
 	}
 	return 0;

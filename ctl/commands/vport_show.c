@@ -74,13 +74,6 @@ static enum exit_status run_vport_list(const struct invocation *call)
 	return print_rows_of(call, columns, vports);
 }
 
-static void print_labelled(struct table *table, const char *label, const char *value,
-			   enum color color)
-{
-	table_cell(table, COLOR_NONE, "%s", label);
-	table_cell(table, color, "%s", value ? value : "?");
-}
-
 static enum exit_status print_details(const struct invocation *call, const json_t *vport)
 {
 	static const char *const lines[][2] = {
@@ -97,16 +90,15 @@ static enum exit_status print_details(const struct invocation *call, const json_
 
 	if (!table)
 		return no_memory();
-	print_labelled(table, "vport", json_text(vport, "name"), COLOR_BOLD);
+	table_line(table, "vport", COLOR_BOLD, "%s", json_text_or(vport, "name", "?"));
 	table_cell(table, COLOR_NONE, "state");
 	cell_vport_state(table, vport, "state");
 	if (json_text(vport, "open"))
-		print_labelled(table, "  since",
-			       open_reason_text(open_reason_parse(json_text(vport, "open"))),
-			       COLOR_RED);
+		table_line(table, "  since", COLOR_RED, "%s",
+			   open_reason_text(open_reason_parse(json_text(vport, "open"))));
 	if (json_text(vport, "held_why")) {
-		print_labelled(table, "denies for", held_for(held, time), COLOR_YELLOW);
-		print_labelled(table, "  since", json_text(vport, "held_why"), COLOR_NONE);
+		table_line(table, "denies for", COLOR_YELLOW, "%s", held_for(held, time));
+		table_line(table, "  since", COLOR_NONE, "%s", json_text(vport, "held_why"));
 	}
 	for (size_t i = !json_text(vport, "host"); i < ARRAY_SIZE(lines); i++) {
 		table_cell(table, COLOR_NONE, "%s", lines[i][0]);
@@ -115,8 +107,7 @@ static enum exit_status print_details(const struct invocation *call, const json_
 	if (json_is_integer(json_object_get(vport, "slot"))) {
 		table_cell(table, COLOR_NONE, "slot");
 		cell_number(table, vport, "slot");
-		table_cell(table, COLOR_NONE, "flows");
-		table_cell(table, COLOR_NONE,
+		table_line(table, "flows", COLOR_NONE,
 			   "%" JSON_INTEGER_FORMAT " of at most %" JSON_INTEGER_FORMAT,
 			   json_number(vport, "flows"), json_number(vport, "max_flows"));
 	}
