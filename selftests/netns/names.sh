@@ -59,7 +59,8 @@ it "...and no member of a flow lacks a name" nameless
 # and the guide's sample of that to $TMP/sample.
 guide() {
     awk -v map="$1" -v command="$TMP/command" '
-        /^    # / { on = /bpftool/ && $0 ~ "[ /]" map " "; if (on) print substr($0, 7) >command; next }
+        /^    # / { on = /bpftool/ && $0 ~ "[ /]" map " " }
+        on && /^    # / { print substr($0, 7) >command; next }
         on && /^          / { print >command; next }
         on && /^    [^.]/ { print substr($0, 5) }
         /^$/ { on = 0 }' "$ROOT/docs/operating.md" >"$TMP/sample"
