@@ -100,12 +100,13 @@ tidy() {
 
 # Byte order (__be16, __be32) and address spaces, which the compiler does not tell apart.
 # Each file gets its own process: sparse carries state from one file to the next, and then fails
-# on the second file that includes GLib.
+# on the second file that includes GLib. sparse takes an enum of one byte for four, so the
+# assertions on sizes are left to the compiler.
 check_sparse() {
     local found
     found=$(named 'lib/*.c' 'api/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Wno-decl "${INCLUDES[@]/-isystem/-I}" \
-        "${DEFINES[@]}" 2>&1 |
+        '-D_Static_assert(...)=_Static_assert(1, "")' "${DEFINES[@]}" 2>&1 |
         grep -v -e "^$BUILD/" -e ': note: in included file')
     [[ -z $found ]] || { echo "$found"; return 1; }
 }
