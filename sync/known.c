@@ -13,7 +13,7 @@ int host_info_publish(struct sync *sync)
 
 	sync->info.prepared = sync->policy.prepared;
 	sync->info.active = sync->policy.active;
-	sync->info.features = HOST_MANY_VLANS;
+	sync->info.features = HOST_MANY_VLANS | HOST_QUARANTINES;
 	r = host_info_encode(&sync->info, value, &nr);
 	if (r < 0)
 		return r;

@@ -309,7 +309,8 @@ enum vport_state_bit {
 int vport_text(struct slice value, uint8_t number, char text[WIRE_TEXT_LEN]);
 
 enum host_feature {
-	HOST_MANY_VLANS = 1 << 0, /* reads vports with more than VLANS_FEW VLANs */
+	HOST_MANY_VLANS = 1 << 0,  /* reads vports with more than VLANS_FEW VLANs */
+	HOST_QUARANTINES = 1 << 1, /* enforces the tag POLICY_QUARANTINE */
 };
 
 struct host_info {

@@ -8,6 +8,7 @@
 
 #include "addr.h"
 #include "ctl/cli/client.h"
+#include "ctl/cli/columns.h"
 #include "json.h"
 #include "ctl/cli/output.h"
 #include "policy/policy.h"
@@ -18,20 +19,14 @@
 
 static enum exit_status print_groups(const struct invocation *call, const json_t *groups)
 {
-	static const struct column columns[] = {COLUMN("GROUP"), NUMBERS("POLICY"),
-						NUMBERS("ADDED")};
-	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
-	const json_t *group;
-	size_t i;
+	static const struct json_column columns[] = {
+		TEXT_COLUMN("GROUP", "name"),
+		RIGHT_COLUMN("POLICY", "policy", cell_number),
+		RIGHT_COLUMN("ADDED", "added", cell_number),
+		{},
+	};
 
-	if (!table)
-		return no_memory();
-	json_array_foreach (groups, i, group) {
-		table_cell(table, COLOR_NONE, "%s", json_text_or(group, "name", "?"));
-		table_cell(table, COLOR_NONE, "%lld", json_number(group, "policy"));
-		table_cell(table, COLOR_NONE, "%lld", json_number(group, "added"));
-	}
-	return finish_table(table);
+	return print_rows_of(call, columns, groups);
 }
 
 static enum exit_status run_group_list(const struct invocation *call)

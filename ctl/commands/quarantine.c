@@ -34,7 +34,8 @@ const struct command quarantine_command = {
 		"The vport gets the tag dfw-quarantine, which only `unquarantine` removes. The tag "
 		"stays through restarts, live migrations and `vport apply`. It goes when the vport "
 		"is "
-		"deleted. Hosts of release 0.2 do not enforce it: do not migrate the VM to one.",
+		"deleted. Hosts of release 0.2 do not enforce it, so `migrate prepare` refuses "
+		"them.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "quarantine",
 	.run = run_quarantine,

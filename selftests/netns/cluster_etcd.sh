@@ -109,6 +109,18 @@ any_operator() {
 }
 it "any operator's host may apply a policy, and it is active on all" any_operator
 
+# with_vendor HOST PORT: the policy, and a rule for a time
+with_vendor() {
+    { policy "$2" && echo "tier v { vendor: allow in service tcp 81 for 3s }"; } |
+        apply_on "$1" --wait 60 && GENERATION=$(generation_of "$1") && everywhere "$GENERATION"
+}
+stays_ended() {
+    with_vendor a 80 && until_true 60 closed "${VM[3]}" "${VM_IP[2]}" 81 && with_vendor b 82 &&
+        ctl_on c -j rules | jq -e 'any(.name == "v/vendor" and .left_s == 0)' >/dev/null &&
+        closed "${VM[3]}" "${VM_IP[2]}" 81 && apply_works a 80
+}
+it "a rule that has ended stays ended when another host applies" stays_ended
+
 no_operator() {
     policy 81 >"$TMP/policy.dfw"
     refuses 1,2 "only a host that is an operator" ctl_on c policy apply "$TMP/policy.dfw" &&

@@ -83,6 +83,13 @@ too_old() {
         refuses 4 "host a: runs an older version" ctl_on b vport set vm1 --tag app=other
 }
 [[ ${DFW_FORMER:-} ]] || it "...and names it where it lacks an operation" too_old
+quarantined() {
+    runs b vport add bad --dev none1 --mac 02:00:00:00:99:98 &&
+        until_true 30 runs b quarantine bad &&
+        refuses 2 "quarantine.*upgrade it first" ctl_on b migrate prepare bad --to a &&
+        runs b vport del bad
+}
+[[ ${DFW_FORMER:-} ]] || it "...or would end a quarantine" quarantined
 # It would ignore the filter, and end all flows.
 refuses_names() { refuses 4 "host a" ctl_on b flow kill --service "tcp 9" && talks wire; }
 [[ ${DFW_FORMER:-} ]] || it "...or a filter" refuses_names

@@ -5,6 +5,7 @@
 
 #include "json.h"
 #include "log.h"
+#include "policy/policy.h"
 #include "sync/daemon/counters.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/moves.h"
@@ -320,15 +321,24 @@ static int find_named_host(struct syncd *d, const json_t *arguments, uint32_t *h
 		    name ? name : "");
 }
 
-/* An older host would make the vport without its VLANs, and so cut off the VM. */
-static int check_host_vlans(struct syncd *d, const struct local_vport *vport, uint32_t host)
+/* An older host would make the vport without its VLANs, and so cut off the VM. It would also end
+ * a quarantine. */
+static int check_host_features(struct syncd *d, const struct local_vport *vport, uint32_t host)
 {
 	const json_t *list = json_object_get(vport->json, "vlans");
 	struct dfw_vlans vlans = {};
 	struct host_info info;
 
+	if (sync_host_info(d->cluster.sync, host, &info) < 0)
+		return 0;
+	if (!(info.features & HOST_QUARANTINES) &&
+	    json_object_get(json_object_get(vport->json, "tags"), POLICY_QUARANTINE))
+		return fail(-EINVAL,
+			    "vport %s is in quarantine, which the dfw of host %s would end: "
+			    "upgrade it first",
+			    vport->name, info.name);
 	if (!list || vlans_read(list, &vlans) < 0 || vlans_count(&vlans) <= VLANS_FEW ||
-	    sync_host_info(d->cluster.sync, host, &info) < 0 || info.features & HOST_MANY_VLANS)
+	    info.features & HOST_MANY_VLANS)
 		return 0;
 	return fail(-EINVAL,
 		    "vport %s has %u VLANs, and the dfw of host %s takes %d: upgrade it first",
@@ -351,7 +361,7 @@ int syncd_migrate_begin(struct syncd *d, struct control_call *call, const json_t
 	if (r == 0)
 		r = find_named_host(d, arguments, &host);
 	if (r == 0)
-		r = check_host_vlans(d, vport, host);
+		r = check_host_features(d, vport, host);
 	if (r < 0)
 		return r;
 	forget_result(d, vport->id);
