@@ -113,10 +113,11 @@ $(T)/later/libdfw.a: $(call later,$(LIBRARY))
 $(T)/later/dfwd: $(call later,$(SOURCES_dfwd)) $(T)/later/libdfw.a
 $(T)/later/dfwctl: $(call later,$(SOURCES_dfwctl)) $(T)/later/libdfw.a $(B)/obj/sync.a
 
-BENCH_TOOLS := $(addprefix $(T)/bench/,churn classify moves xport)
+BENCH_TOOLS := $(addprefix $(T)/bench/,churn classify inject moves talk)
 $(BENCH_TOOLS): $(T)/bench/%: $(B)/obj/selftests/bench/%.o $(B)/libdfw.a
 $(T)/bench/classify: $(call obj,$(TESTLIB)) $(B)/obj/loader.a | $(T)/bench/classify.bpf.o
-$(T)/bench/xport: $(call obj,$(XPORT)) $(B)/obj/sync.a
+$(T)/bench/inject: | $(T)/bench/inject.bpf.o
+$(T)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
 TOOLS := $(addprefix $(T)/,etcd_host handshakes liar frame senders verifier later/dfwd later/dfwctl)
 
@@ -155,21 +156,13 @@ LINKED += $(UNIT_TESTS) $(TOOLS) $(BENCH_TOOLS) $(B)/sim $(SEARCHERS) $(REPLAYS)
 LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
 
 ##@ Try
-.PHONY: demo bench bench-groups bench-light
+.PHONY: demo bench bench-tools
 demo: all ## show the main job on real packets (root)
 	@selftests/demo.sh
 
-bench: all ## ns per packet, against no firewall and against nftables (root; ARGS=--quick)
+bench: all ## speed and memory, against no firewall, nftables and 0.2.0 (root; ARGS=--help)
 	@selftests/bench/run $(ARGS)
-bench-compare: all ## like bench, compared with docs/bench/baseline.json
-	@selftests/bench/run --compare $(ARGS)
-
-bench-groups: all ## changes of large groups and policies, against their targets (root)
-	@selftests/bench/groups
-	@selftests/bench/policy
-
-bench-light: all ## the cost of an idle vport and dfwd, now and in the oldest build (root)
-	@selftests/bench/light
+bench-tools: $(BENCH_TOOLS)
 
 ##@ Test
 .PHONY: test check check-long kernels unit-tests conformance sim fuzz lint
@@ -196,7 +189,7 @@ check-long: all unit-tests $(LONG_TESTS) $(B)/sim deb ## the slow tests, or thos
 	@selftests/run long $(ARGS)
 
 unit-tests: $(filter-out $(LONG_TESTS),$(UNIT_TESTS)) ## build the unit tests (with ASan and UBSan)
-unit-tests: $(TOOLS) $(T)/bench/churn $(REPLAYS)
+unit-tests: $(TOOLS) $(T)/bench/churn $(T)/bench/inject $(REPLAYS)
 
 kernels: all $(B)/selftests/verifier ## run the verifiers of other kernels (ARGS="-k 7.0 -c 19")
 	@selftests/kernels $(ARGS)

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0
 """Where the bench measures: namespaces with a bridge each, and a firewall or none on it."""
+import ctypes
 import os
 import shutil
+import socket
 import subprocess
 import time
 
@@ -16,6 +18,7 @@ UDP = 4000   # the VMs' port of the established flows
 STREAM = 5201
 TALK = 7000
 
+HOME = os.open("/proc/self/ns/net", os.O_RDONLY)
 SPACES, DAEMONS, CHILDREN = [], [], []
 CLONES = []   # not empty: the kernel refuses live frames, see inject.c
 
@@ -35,6 +38,12 @@ def inside(space, *words, check=True):
     if check and done.returncode:
         raise RuntimeError(f"{' '.join(words)}: {done.stderr.strip()}")
     return done.stdout
+
+
+def enter(path):
+    with open(path, "rb") as space:
+        if ctypes.CDLL(None).setns(space.fileno(), 0):
+            raise RuntimeError(f"cannot enter {path}")
 
 
 def space_make(name):
@@ -223,41 +232,37 @@ class Dfw:
         self.host, self.instance, self.deep, self.build = host, ID + host.name, deep or {}, build
         self.work = f"/tmp/dfw-bench-{self.instance}"
         os.makedirs(self.work, exist_ok=True)
-        with open(self.work + "/dfwd.log", "w", encoding="ascii") as log:
-            self.daemon = subprocess.Popen(
-                [
-                    "nsenter",
-                    "--net=/run/netns/" + host.space,
-                    self.build + "/dfwd",
-                    "-i",
-                    self.instance,
-                ],
-                stdout=log,
-                stderr=log,
-                stdin=subprocess.DEVNULL,
-            )
+        self.daemon = None
         DAEMONS.append(self)
         host.instance = self.instance
-        self.ctl("status", "--wait", "30")
+        self.start()
         # Profiles come first: a vport's table is sized by its profile when the vport is added.
         self.policy({})
         for vport in host.vports:
-            self.ctl(
-                "vport",
-                "add",
-                vport,
-                "--dev",
-                "tap" + vport,
-                "--mac",
-                host.mac(vport),
-                "--ip",
-                host.ip(vport),
-                "--profile",
-                f"deep-{self.deep[vport]}" if vport in self.deep else "default",
-            )
+            self.add(vport)
         self.policy(rules)
 
+    def start(self):
+        """Starts dfwd, and waits until it says that it is ready."""
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready:
+            ready.bind(self.work + "/ready")
+            ready.settimeout(120)
+            self.daemon = subprocess.Popen(
+                ["nsenter", "--net=/run/netns/" + self.host.space, self.build + "/dfwd", "-i",
+                 self.instance], env=os.environ | {"NOTIFY_SOCKET": self.work + "/ready"},
+                stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            ready.recv(4096)
+        os.unlink(self.work + "/ready")
+
+    def add(self, vport):
+        self.ctl("vport", "add", vport, "--dev", "tap" + vport, "--mac", self.host.mac(vport),
+                 "--ip", self.host.ip(vport),
+                 "--profile", f"deep-{self.deep[vport]}" if vport in self.deep else "default")
+
     def policy(self, rules):
+        self.ctl("policy", "apply", self.policy_file(rules))
+
+    def policy_file(self, rules):
         text = []
         for flows in sorted(
             set(self.deep.values())
@@ -282,12 +287,19 @@ class Dfw:
         path = self.work + "/policy.dfw"
         with open(path, "w", encoding="ascii") as file:
             file.write("\n".join(text))
-        begin = time.monotonic()
-        self.ctl("policy", "apply", path)
-        return time.monotonic() - begin
+        return path
 
     def ctl(self, *words):
-        return inside(self.host.space, self.build + "/dfwctl", "-i", self.instance, *words)
+        """Runs dfwctl in the host's namespace. nsenter would add to its time."""
+        enter("/run/netns/" + self.host.space)
+        try:
+            done = subprocess.run([self.build + "/dfwctl", "-i", self.instance, *words],
+                                  capture_output=True, text=True, check=False)
+        finally:
+            enter(f"/proc/self/fd/{HOME}")
+        if done.returncode:
+            raise RuntimeError(f"dfwctl {' '.join(words)}: {done.stderr.strip()}")
+        return done.stdout
 
     def end(self):
         try:

@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0
 """Rows with real ends: TCP connections a second, a TCP stream, request and response; and the costs
-of a flow, a vport, a rule and a change."""
+of a flow, a vport and a decision."""
 import glob
 import json
 import os
 import statistics
 import subprocess
-import sys
 from frames import FLOWS, progress
 from place import Dfw, Host, RealHost, nft, rules_of, sh, inside, BUILD, ROOT, STREAM, TALK, TOOLS
 
@@ -175,8 +174,8 @@ def slab():
 
 
 def costs(options):
-    """Memory of a flow, a vport and a rule, and the time of a policy change."""
-    progress("memory, changes")
+    """Memory of a flow and of a vport."""
+    progress("memory")
     flows = FLOWS["100k"] if options.quick else 2 * FLOWS["1M"]
     host = Host("mm", ["m", "n"])
     daemon = Dfw(host, {"m": rules_of(1), "n": rules_of(1)}, {"m": flows})
@@ -190,14 +189,6 @@ def costs(options):
     out = {"flows": alive, "bytes_a_flow_maps": round(after / alive, 1),
            "bytes_a_flow_slab": round((after_slab - before_slab + before) / alive, 1),
            "bytes_a_vport": sum(memlock(folder + "n").values())}
-    apply = []
-    for i in range(3 if options.quick else 7):
-        apply.append(1000 * daemon.policy({"n": rules_of(10000 + i), "m": rules_of(1)}))
-    out["apply_10k_rules_ms"] = {
-        "median": round(statistics.median(apply), 1),
-        "min": round(min(apply), 1),
-        "runs": apply,
-    }
     return out
 
 
@@ -210,9 +201,6 @@ def classifier(options):
     if not sets:
         progress("the classifier is left out: DFW_CLASSBENCH names no folder of *.rules")
         return []
-    subprocess.run(
-        ["make", "-s", "-C", ROOT, "build/selftests/bench/classify"], check=True, stdout=sys.stderr
-    )
     progress("classifier")
     out = []
     for path in sets:

@@ -41,12 +41,14 @@ def table(out):
             f"{costs['bytes_a_flow_slab']:.0f} of slabs"
         )
         print(f"{'memory of a vport without flows':46} {costs['bytes_a_vport']:8.0f} bytes")
-        print(f"{'policy apply, 10,000 rules':46} {costs['apply_10k_rules_ms']['median']:8.1f} ms")
     for one in out.get("classifier", []):
         print(
             f"{'classifier, ' + one['name'] + (', first 10 rules' if one['first_10'] else ''):46} "
             f"{one['ns']:8.1f} ns a decision"
         )
+    for row in out["rows"]:
+        against = f"{row['release']:8.1f} in 0.2.0 {row['ratio']:8.2f}" if "ratio" in row else ""
+        print(f"{row['name']:46} {row['figure']:8.1f} {row['unit']:3} {against}".rstrip())
     for name, why in out["skipped"]:
         print(f"skipped: {name}: {why}")
 
@@ -96,7 +98,11 @@ def figures(out):
     costs = out.get("costs")
     if costs:
         yield f"bytes a flow, of {costs['flows']}", costs["bytes_a_flow_maps"], 200, True
-        yield "policy apply, 10,000 rules, ms", costs["apply_10k_rules_ms"]["median"], 150, True
+    for row in out["rows"]:
+        if row["limit"] is not None and "ratio" in row:
+            yield f"{row['name']} / 0.2.0", row["ratio"], row["limit"], True
+        elif row["limit"] is not None:
+            yield f"{row['name']}, {row['unit']}", row["figure"], row["limit"], True
     sets = {}
     for one in out.get("classifier", []):
         sets.setdefault(one["name"], {})[one["first_10"]] = one["ns"]

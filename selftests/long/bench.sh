@@ -4,17 +4,16 @@
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
-command -v iperf3 >/dev/null || skip_all "needs iperf3"
 
-runs() {
-    "$HERE/bench/versus" --rounds 1 --frames 1000 --margin inf "$BUILD" >"$TMP/rows" 2>&1 &&
-        grep -q '^tc, established' "$TMP/rows" && grep -q '^programs, a MiB' "$TMP/rows" ||
-        because "$(tail -n 5 "$TMP/rows")"
+# has_rows PART ROW...
+has_rows() {
+    local row
+    "$HERE/bench/run" --quick --against "$BUILD" --json "$TMP/json" "$1" >"$TMP/rows" 2>&1 ||
+        because "$(tail -n 5 "$TMP/rows")" || return 1
+    for row in "${@:2}"; do
+        grep -q "^$row  *[0-9]" "$TMP/rows" || because "no figure for $row" || return 1
+    done
 }
-it "the bench measures frames, connections and a stream" runs
-figures() {
-    "$HERE/bench/groups" --addresses 1000 --vports 3 --seconds 1 >"$TMP/rows" 2>&1
-    grep -q '^pings of an allowed stream that were lost.* [0-9]\+  *yes$' "$TMP/rows" &&
-        not grep -q 'no figure\|not ok' "$TMP/rows" || because "$(tail -n 8 "$TMP/rows")"
-}
-it "the bench of groups has a figure for each target" figures
+it "the bench measures commands, starts and frames in turns with another build" \
+    has_rows release "vport add" "a restart" "policy apply, 200 rules" "established, in"
+it "the bench measures changes of a group" has_rows groups "group, pings lost meanwhile"

@@ -4,8 +4,8 @@
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
 need_root
-TOOLS=$TMP/tools
-make -s -C "$HERE/bench" "B=$TOOLS" >"$TMP/make" 2>&1 || { cat "$TMP/make"; exit 1; }
+TOOLS=$BUILD/selftests/bench
+[[ -x $TOOLS/inject ]] || make -s -C "$ROOT" build/selftests/bench/inject >&2 || exit 1
 host_up
 vm_up 1
 vm_up 2

@@ -3,8 +3,6 @@
 # The helpers that say "is stopped" can fail: none holds without a firewall.
 # shellcheck source=selftests/lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=selftests/bench/targets.sh
-. "$HERE/bench/targets.sh"
 need_root
 host_up
 vm_up 1
@@ -29,8 +27,8 @@ it "both hold behind a firewall that drops" stopped
 
 it "not fails on a grep without its file" not not grep -qs word "$TMP/none"
 it "says_no fails on a command that says nothing" not says_no word true
-no_number() { [[ $(: | as_number) == "?" && $(in_order "" 1) != yes && $(in_order 0 1) == yes ]]; }
-it "a missing figure is no number, and reaches no target" no_number
+no_number() { [[ $(: | as_number) == "?" ]]; }
+it "a missing figure is no number" no_number
 unknown() {
     bash -c '. "$0"; step() { : "$(no_such_command 2>&1)"; }; it step step' \
         "$HERE/lib.sh" >"$TMP/out"

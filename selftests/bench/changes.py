@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: GPL-2.0
+"""Rows in turns with the first release, and rows of changes to a large group."""
+import json
+import resource
+import statistics
+import subprocess
+import time
+from frames import DENIED, DRAWS, FLOWS, NEW_SOURCE, Row, progress
+from place import BUILD, HERE, TOOLS, Dfw, Host, RealHost, inside, rules_of
+
+TIME_LIMIT = 2      # a command or a start may take twice its time in the release
+FRAME_LIMIT = 1.05  # a frame may take no longer; this much is noise
+MANY = FLOWS["1k"]
+
+
+def release_build():
+    script = f'. {HERE}/../lib.sh; echo "$(build_of "$(first_release)")"'
+    said = subprocess.run(["bash", "-c", script], stdout=subprocess.PIPE, text=True, check=False)
+    folder = said.stdout.partition("\n")[0]
+    if not folder.endswith("/build"):
+        raise RuntimeError("release 0.2.0 is not in the repository's history: give --against")
+    return folder
+
+
+def cpu_seconds(daemon):
+    """Processor time of a dfwd, with the threads that have ended: see clock_getcpuclockid(3)."""
+    return time.clock_gettime(~daemon.daemon.pid << 3 | 2)
+
+
+def timed(daemon, work, starts=False):
+    """The ms that work() takes: on the clock, and of processor time in dfwctl and dfwd."""
+    def used():
+        return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
+    time.sleep(0.3)  # dfwd finishes the work of the step before
+    before = used() + (0 if starts else cpu_seconds(daemon))
+    begin = time.monotonic()
+    work()
+    clock = time.monotonic() - begin
+    time.sleep(0.2)  # work after the answer counts, too
+    return {"": 1000 * clock, ", processor": 1000 * (used() + cpu_seconds(daemon) - before)}
+
+
+def command_steps(name, build):
+    """{row: a function of the round's number}, on a host with 200 rules."""
+    daemon = Dfw(Host(name, ["a", "b"]), {}, build=build)
+
+    def apply(nr, turn):
+        path = daemon.policy_file({"a": rules_of(nr + turn)})
+        return timed(daemon, lambda: daemon.ctl("policy", "apply", path))
+
+    def add(_):
+        daemon.ctl("vport", "del", "b")
+        return timed(daemon, lambda: daemon.add("b"))
+
+    def start(first):
+        if first:
+            daemon.ctl("shutdown", "--detach")
+        else:
+            daemon.daemon.terminate()
+        daemon.daemon.wait()
+        return timed(daemon, daemon.start, starts=True)
+
+    return {
+        "policy apply, 10,000 rules": lambda turn: apply(10000, turn),
+        "policy apply, 200 rules": lambda turn: apply(200, turn),
+        "vport add": add,
+        "a restart": lambda _: start(False),
+        "a start after a boot": lambda _: start(True),
+    }
+
+
+def frame_steps(name, build, own, options):
+    """As command_steps(). `own` has the rows of the injector's own cost."""
+    vports = {"e": rules_of(1), "n": rules_of(1000), "d": rules_of(1)}
+    host = Host(name, vports)
+    daemon = Dfw(host, vports, {"e": MANY}, build)
+    host.inject("establish", "e", flows=MANY)
+    rows = [
+        Row("established, in", host, "e", "", "in", flows=MANY),
+        Row("established, out", host, "e", "", "out", dev="tape", from_vm=True, flows=MANY),
+        Row("new flows, 1k rules", host, "n", "", "new", frames=0.5, flows=0, from_=NEW_SOURCE,
+            after=lambda: daemon.ctl("flow", "kill", "--vport", "n")),
+        Row("denied flood", host, "d", "", "denied", syns=True, udp=DENIED),
+    ]
+
+    def step(row):
+        return lambda turn: {"": row.measure(options.frames, turn) -
+                             own[row.kind].measure(options.frames, turn)}
+
+    return {row.name: step(row) for row in rows if options.only in row.name}
+
+
+def in_pairs(draws, rounds, unit, limit):
+    """Rows from pairs of steps: (the release's, this build's). The first round warms up."""
+    runs = {}
+    for turn in range(rounds + 1):
+        progress(f"against the release, round {turn} of {rounds}")
+        pair = draws[turn % len(draws)]
+        for name in pair[0]:
+            got = {which: pair[which][name](turn) for which in (turn % 2, 1 - turn % 2)}
+            for kind in got[0] if turn else ():
+                runs.setdefault(name + kind, []).append((got[0][kind], got[1][kind]))
+    return [{"name": name, "unit": unit, "limit": limit,
+             "release": statistics.median(then for then, _ in pairs),
+             "figure": statistics.median(now for _, now in pairs),
+             "ratio": statistics.median(now / then for then, now in pairs)}
+            for name, pairs in runs.items()]
+
+
+def against_release(options):
+    builds = {"r": options.against or release_build(), "t": BUILD}
+    commands = [command_steps("c" + name, build) for name, build in builds.items()]
+    rows = in_pairs([commands], options.rounds, "ms", TIME_LIMIT)
+    bare = Host("rb", ["a"])
+    own = {"flows": Row("", bare, "a", "", "", drop=True, flows=MANY),
+           "syns": Row("", bare, "a", "", "", drop=True, syns=True)}
+    # A host's placement in kernel memory changes its figures, so several hosts take turns.
+    draws = [[frame_steps(f"f{name}{draw}", build, own, options) for name, build in builds.items()]
+             for draw in range(1 if options.quick else DRAWS)]
+    return rows + in_pairs(draws, options.rounds, "ns", FRAME_LIMIT)
+
+
+def groups(options):
+    """1,000 changes a second to a group that 200 vports use, each with rules of its own."""
+    addresses, vports, seconds = (1000, 3, 1) if options.quick else (100000, 200, 5)
+    host = RealHost("gr")
+    daemon = Dfw(host, {})
+    rules = ""
+    for i in range(1, vports):
+        daemon.ctl("vport", "add", f"p{i}", "--dev", f"none{i}", "--mac", f"02:00:00:01:00:{i:02x}")
+        rules += f"r{i}: allow in from big service tcp {1000 + i} applied-to vport p{i}\n"
+    files = {"policy.dfw": "group big { }\nping: allow in service icmp\n" + rules,
+             "members": "".join(f"100.{64 + (i >> 16)}.{i >> 8 & 255}.{i & 255}\n"
+                                for i in range(addresses))}
+    for name, text in files.items():
+        with open(f"{daemon.work}/{name}", "w", encoding="ascii") as file:
+            file.write(text)
+    daemon.ctl("policy", "apply", daemon.work + "/policy.dfw")
+    fill = timed(daemon, lambda: daemon.ctl("group", "add", "big", "--file",
+                                            daemon.work + "/members"))[""]
+    before = cpu_seconds(daemon)
+    with subprocess.Popen([TOOLS + "/churn", "--instance", daemon.instance, "--seconds",
+                           str(seconds), "--clear", "big"], stdout=subprocess.PIPE) as churn:
+        words = inside(host.wire, "ping", "-qn", "-i", "0.001", "-c", str(1000 * seconds),
+                       host.ip("s")).split()
+        told = json.load(churn.stdout)
+    work = 1e6 * (cpu_seconds(daemon) - before) / told["changes"]
+    lost = 1000 * seconds - int(words[words.index("received,") - 1])
+    return [{"name": "group, " + name, "figure": figure, "unit": unit, "limit": limit}
+            for name, figure, unit, limit in (
+                (f"{addresses:,} addresses join", fill, "ms", None),
+                ("changes a second", told["per_second"], "/s", None),
+                ("round trip of a change, 99 %", told["p99_us"], "us", None),
+                ("work of dfwd for a change", work, "us", 1000),
+                ("pings lost meanwhile", lost, "pings", 0))]
