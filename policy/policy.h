@@ -335,13 +335,6 @@ static inline int policy_compile(const struct policy *policy, const struct polic
 }
 void compiled_free(struct compiled *compiled);
 
-#define _cleanup_compiled_ _cleanup_(cleanup_compiled)
-
-static inline void cleanup_compiled(struct compiled **compiled)
-{
-	compiled_free(*compiled);
-}
-
 /* ---- Changes of membership ------------------------------------------------------------------- */
 
 /* An addition to a rule set: a reference, and its chunks if they are new. */
@@ -444,8 +437,7 @@ int compiled_each_address(const struct compiled *compiled,
 				      uint32_t prefix_bits, uint32_t class),
 			  void *data);
 
-/* A packet for compiled_lookup(), which repeats the datapath's steps in plain C (for tests and
- * `policy check --packet`). */
+/* The fields of a packet that rules match. */
 struct policy_packet {
 	struct dfw_addr local;
 	struct dfw_addr remote;
@@ -457,9 +449,5 @@ struct policy_packet {
 	uint8_t icmp_code;
 	uint16_t fields; /* the word of <dfw/fields.h> */
 };
-
-/* Index of the rule that decides (header.nr_rules: the default); `pass` is followed. */
-uint32_t compiled_lookup(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
-			 const struct policy_packet *packet);
 
 #endif

@@ -208,9 +208,6 @@ bool operand_has_addresses(const struct compiler *compiler, const struct operand
 /* Returns the list with these entries, or NULL. `entries` needs space for one more word. */
 struct list *find_list(const struct compiler *compiler, uint32_t *entries, size_t nr,
 		       enum dfw_direction direction, bool no_addresses);
-/* compiled_lookup() where the classes of the packet's addresses are known. */
-uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
-			const struct policy_packet *packet, uint32_t remote, uint32_t local);
 /* Makes the compiled tables point to the current tree of IPv4 prefixes. */
 void show_v4_tree(struct compiler *compiler);
 /* Keeps copies of the vports, for compiled_change_vports(). */

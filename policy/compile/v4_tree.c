@@ -324,16 +324,3 @@ int v4_tree_change(struct v4_tree *tree, const struct address_space *space,
 
 	return paint_all(&painter, space, address, bits);
 }
-
-uint32_t v4_tree_class(const struct v4_tree *tree, const struct dfw_addr *address)
-{
-	uint32_t v4 = v4_of(address), at = v4 >> (V4_BITS - DFW_V4_ROOT_BITS);
-
-	for (uint32_t bits = DFW_V4_ROOT_BITS; bits < V4_BITS; bits += DFW_V4_NODE_BITS) {
-		at = tree->nodes[at].entries[entry_of_address(v4, bits)];
-		if (!(at & DFW_V4_CHILD))
-			return at;
-		at &= ~DFW_V4_CHILD;
-	}
-	return 0;
-}

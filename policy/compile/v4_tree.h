@@ -26,6 +26,4 @@ int v4_tree_close(struct v4_tree *tree, size_t spare);
 int v4_tree_change(struct v4_tree *tree, const struct address_space *space,
 		   const struct dfw_addr *address, uint32_t bits, struct v4_changes *changes);
 
-uint32_t v4_tree_class(const struct v4_tree *tree, const struct dfw_addr *address);
-
 #endif

@@ -3,7 +3,8 @@
 #include <string.h>
 
 #include "addr.h"
-#include "compile.h"
+#include "lookup.h"
+#include "policy/compile/compile.h"
 
 /* The steps of bpf/classify.h, in plain C. */
 
@@ -121,6 +122,23 @@ uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_r
 	return rule;
 }
 
+static uint32_t v4_class(const struct v4_tree *tree, const struct dfw_addr *address)
+{
+	uint32_t v4, at;
+
+	memcpy(&v4, address->bytes + 12, sizeof(v4));
+	v4 = ntohl(v4);
+	at = v4 >> (32 - DFW_V4_ROOT_BITS);
+	for (uint32_t bits = DFW_V4_ROOT_BITS; bits < 32; bits += DFW_V4_NODE_BITS) {
+		at = tree->nodes[at]
+			     .entries[v4 >> (32 - bits - DFW_V4_NODE_BITS) & (DFW_V4_ENTRIES - 1)];
+		if (!(at & DFW_V4_CHILD))
+			return at;
+		at &= ~DFW_V4_CHILD;
+	}
+	return 0;
+}
+
 static uint32_t address_class(const struct compiled *compiled, const struct dfw_addr *address)
 {
 	const struct compiler *compiler = compiled->compiler;
@@ -129,7 +147,7 @@ static uint32_t address_class(const struct compiled *compiled, const struct dfw_
 	if (address_space_exact(&compiler->addresses, address, &class))
 		return class;
 	if (addr_is_v4(address))
-		return v4_tree_class(&compiler->v4, address);
+		return v4_class(&compiler->v4, address);
 	return address_space_class(&compiler->addresses, address);
 }
 

@@ -13,10 +13,7 @@
 #include "policy_files.h"
 #include "random.h"
 #include "util.h"
-
-/* From policy/compile/compile.h, whose names clash with those of this file. */
-uint32_t lookup_classes(const struct compiled *compiled, const struct compiled_ruleset *ruleset,
-			const struct policy_packet *packet, uint32_t remote, uint32_t local);
+#include "lookup.h"
 
 /* ---- Random numbers -------------------------------------------------------------------------- */
 

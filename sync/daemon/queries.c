@@ -39,11 +39,6 @@ struct query {
 	struct query *next;
 };
 
-uint32_t query_host(const struct query *query)
-{
-	return query->host;
-}
-
 int query_status(const struct query *query)
 {
 	return query->status;

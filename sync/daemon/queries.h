@@ -36,7 +36,6 @@ struct queries {
  * such as -ETIMEDOUT or -EHOSTUNREACH, `answer` is the host's error text or NULL. */
 struct query;
 typedef void query_done(void *data, const struct query *query, json_t *answer);
-uint32_t query_host(const struct query *query);
 int query_status(const struct query *query);
 
 /* Asks a host, which may be this one. Takes the reference of `request`. Unless this returns an
