@@ -22,7 +22,8 @@ PARALLEL = $(if $(filter -j% clean,$(MAKEFLAGS) $(MAKECMDGOALS)),,-j$(shell npro
 .PHONY: first-make $(MAKECMDGOALS)
 first-make:
 	@$(if $(LISTS),tools/deps.sh $(LISTS))
-	@$(if $(OWNER),trap '[ ! -d $(B) ] || chown -R $(OWNER) $(B)' EXIT; trap exit HUP INT TERM;) \
+	@$(if $(OWNER),trap '[ ! -d $(B) ] || chown -R $(OWNER) $(B)' EXIT; \
+		trap exit HUP INT TERM;) \
 		$(MAKE) --no-print-directory SECOND_MAKE=1 $(PARALLEL) $(MAKECMDGOALS)
 $(MAKECMDGOALS): first-make
 	@:

@@ -3,8 +3,8 @@
 #define SELFTESTS_KERNEL_DATAPATH_H
 
 /*
- * Loads the datapath into the kernel without dfwd. The frames of BPF_PROG_RUN come from the loopback
- * device, which port_slots maps to a vport.
+ * Loads the datapath into the kernel without dfwd. The frames of BPF_PROG_RUN come from the
+ * loopback device, which port_slots maps to a vport.
  */
 #include <errno.h>
 #include <stdio.h>
