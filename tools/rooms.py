@@ -57,6 +57,8 @@ def calls():
     objects = {f"{OBJECTS}/{source[:-2]}.o": source
                for source in sources(*PROGRAMS) if source.endswith(".c")}
     defined, wanted = {}, []
+    if not all(map(os.path.exists, objects)):
+        sys.exit("rooms.py: needs the objects of `make all`")
     output = subprocess.run(["nm", "-A", "-g", *objects],
                             check=True, capture_output=True, text=True).stdout
     for line in output.splitlines():

@@ -910,6 +910,11 @@ static void release_inputs(struct compiler *compiler)
 	arena_free(&compiler->scratch);
 }
 
+static void cleanup_compiled(struct compiled **compiled)
+{
+	compiled_free(*compiled);
+}
+
 int policy_compile_with(const struct policy *policy, const struct policy_vport *vports,
 			size_t nr_vports, const struct policy_member *members, size_t nr_members,
 			struct compiled **compiled, struct policy_errors *errors)

@@ -30,7 +30,7 @@ it "goals that install packages use all processors" parallel
 moves_link() {
     printf '%s\n' '#include <dfw/migrate.h>' \
         'int main(void) { return dfw_move_status("none", "vm", 0) >= 0; }' >"$TMP/move.c"
-    saying cc -I"$ROOT/include" -o "$TMP/move" "$TMP/move.c" -L"$BUILD" -ldfw -lnanomsg \
-        -ljansson && "$TMP/move"
+    cc -I"$ROOT/include" -o "$TMP/move" "$TMP/move.c" -L"$BUILD" -ldfw -lnanomsg -ljansson \
+        2>"$TMP/out" && "$TMP/move" || because "$(head -n 3 "$TMP/out")"
 }
 it "a program that only moves VMs links with -ldfw -lnanomsg -ljansson" moves_link
