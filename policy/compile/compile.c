@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 #include <errno.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -26,17 +25,9 @@ struct entry_list {
 	size_t capacity;
 };
 
-static void vport_error(struct compiler *compiler, const char *vport, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
-
-static void vport_error(struct compiler *compiler, const char *vport, const char *format, ...)
-{
-	va_list arguments;
-
-	va_start(arguments, format);
-	errors_add(compiler->errors, vport, 0, 0, format, arguments);
-	va_end(arguments);
-}
+/* An error of a vport has its name in place of a file. */
+#define vport_error(compiler, vport, ...) \
+	errors_add((compiler)->errors, &(struct place){.file = (vport)}, __VA_ARGS__)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Notes on parts of a policy that are valid but probably mistakes. */
 #include <errno.h>
-#include <stdarg.h>
 #include <string.h>
 
 #include "policy/language/parser.h"
@@ -15,17 +14,6 @@ struct notes {
 	struct arena arena;
 	bool no_memory;
 };
-
-static void add_note(struct notes *notes, const struct place *place, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
-static void add_note(struct notes *notes, const struct place *place, const char *format, ...)
-{
-	va_list arguments;
-
-	va_start(arguments, format);
-	errors_add(notes->errors, place->file, place->line, place->column, format, arguments);
-	va_end(arguments);
-}
 
 /* ---- Members --------------------------------------------------------------------------------- */
 
@@ -78,8 +66,8 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 				suggestion_offer(&suggestion,
 						 tag->kind == TAG_EQUALS ? both : other->key);
 		}
-	add_note(notes, place, "no vport has the tag %s%s", text,
-		 suggestion_text(&suggestion, mean));
+	errors_add(notes->errors, place, "no vport has the tag %s%s", text,
+		   suggestion_text(&suggestion, mean));
 }
 
 static void look_at_members(struct notes *notes, const struct operand_list *list)
@@ -92,8 +80,8 @@ static void look_at_members(struct notes *notes, const struct operand_list *list
 		if (operand->kind == OPERAND_TAG)
 			look_at_tag(notes, &operand->place, operand->tag);
 		else if (operand->kind == OPERAND_VPORT)
-			add_note(notes, &operand->place, "no vport is called '%s'",
-				 operand->pattern);
+			errors_add(notes->errors, &operand->place, "no vport is called '%s'",
+				   operand->pattern);
 	}
 }
 
@@ -120,8 +108,9 @@ static void look_at_rule(struct notes *notes, const struct rule *rule)
 		look_at_members(notes, clauses[i].list);
 		if (!all_nobody(notes, clauses[i].list))
 			continue;
-		add_note(notes, &rule->place, "rule '%s' %ss nothing: its '%s' means no vport now",
-			 rule->name, word_name(action_words, (int)rule->action), clauses[i].word);
+		errors_add(notes->errors, &rule->place,
+			   "rule '%s' %ss nothing: its '%s' means no vport now", rule->name,
+			   word_name(action_words, (int)rule->action), clauses[i].word);
 		return;
 	}
 }
@@ -135,11 +124,11 @@ static void look_at_end(struct notes *notes, const struct rule *rule)
 
 	if (end > notes->policy->now)
 		return;
-	add_note(notes, &rule->place, "rule '%s' has ended at %s and is not active%s", rule->name,
-		 utc_text(end, text),
-		 end == rule->times->start + (int64_t)(rule->times->for_ns / 1000000000)
-			 ? "; another name or duration starts it again"
-			 : "");
+	errors_add(notes->errors, &rule->place, "rule '%s' has ended at %s and is not active%s",
+		   rule->name, utc_text(end, text),
+		   end == rule->times->start + (int64_t)(rule->times->for_ns / 1000000000)
+			   ? "; another name or duration starts it again"
+			   : "");
 }
 
 static const struct place *main_place(const struct policy *policy)
@@ -161,14 +150,15 @@ static void look_at_defaults(struct notes *notes)
 
 	place.line = place.column = 0;
 	if (!notes->policy->defaults[DFW_OUT].given)
-		add_note(notes, &place,
-			 "there is no line 'default out': traffic from VMs that no rule allows is "
-			 "dropped without a log line");
+		errors_add(
+			notes->errors, &place,
+			"there is no line 'default out': traffic from VMs that no rule allows is "
+			"dropped without a log line");
 	if (!notes->policy->defaults[DFW_IN].given)
-		add_note(notes, &place,
-			 "there is no line 'default in': traffic to VMs that no rule allows is "
-			 "dropped "
-			 "without a log line");
+		errors_add(notes->errors, &place,
+			   "there is no line 'default in': traffic to VMs that no rule allows is "
+			   "dropped "
+			   "without a log line");
 }
 
 int policy_notes(const struct policy *policy, const struct policy_vport *vports, size_t nr,

@@ -36,18 +36,20 @@ static void make_printable(char *text)
 	*to = '\0';
 }
 
-void errors_add(struct policy_errors *errors, const char *file, unsigned int line,
-		unsigned int column, const char *format, va_list arguments)
+void errors_add(struct policy_errors *errors, const struct place *place, const char *format, ...)
 {
 	_cleanup_free_ char *copy = NULL;
 	_cleanup_free_ char *text = NULL;
+	va_list arguments;
 
 	if (errors->nr < POLICY_MAX_ERRORS && !errors->list)
 		errors->list = calloc(POLICY_MAX_ERRORS, sizeof(*errors->list));
 	if (errors->nr < POLICY_MAX_ERRORS && errors->list) {
-		copy = strdup(file ? file : "");
+		copy = strdup(place->file ? place->file : "");
+		va_start(arguments, format);
 		if (vasprintf(&text, format, arguments) < 0)
 			text = NULL;
+		va_end(arguments);
 	}
 	if (!copy || !text) {
 		errors->nr_unreported++;
@@ -57,8 +59,8 @@ void errors_add(struct policy_errors *errors, const char *file, unsigned int lin
 	make_printable(text);
 	errors->list[errors->nr++] = (struct policy_error){
 		.file = TAKE_PTR(copy),
-		.line = line,
-		.column = column,
+		.line = place->line,
+		.column = place->column,
 		.text = TAKE_PTR(text),
 	};
 }
@@ -88,18 +90,6 @@ void policy_errors_print(const struct policy_errors *errors, FILE *out)
 		fprintf(out, "%zu more errors are not shown\n", errors->nr_unreported);
 }
 
-static void place_error(struct parser *parser, const struct place *place, const char *format, ...)
-	__attribute__((format(printf, 3, 4)));
-
-static void place_error(struct parser *parser, const struct place *place, const char *format, ...)
-{
-	va_list arguments;
-
-	va_start(arguments, format);
-	errors_add(parser->errors, place->file, place->line, place->column, format, arguments);
-	va_end(arguments);
-}
-
 void parser_error(struct parser *parser, const struct place *place, const char *format, ...)
 {
 	_cleanup_free_ char *text = NULL;
@@ -117,9 +107,9 @@ void parser_error(struct parser *parser, const struct place *place, const char *
 	if (!text)
 		parser->no_memory = true;
 	else if (place->path && *place->path)
-		place_error(parser, place, "%s: %s", place->path, text);
+		errors_add(parser->errors, place, "%s: %s", place->path, text);
 	else
-		place_error(parser, place, "%s", text);
+		errors_add(parser->errors, place, "%s", text);
 }
 
 const char *parser_place_text(struct parser *parser, const struct place *place)

@@ -55,12 +55,6 @@ static void policy_yyerror(const struct place *place, struct source *source, con
 	parser_error(PARSER, place, "this nests too deep");
 }
 
-static bool push_operand(struct source *source, struct operand_list *list,
-			 const struct operand *operand);
-static bool push_item(struct source *source, struct item_list *list,
-		      const struct service_item *item);
-static bool join_ranges(struct source *source, struct range_list *list,
-			const struct range_list *more);
 static bool begin_rule(struct source *source, const struct place *place, const char *name,
 		       int action);
 static bool end_rule(struct source *source);
@@ -73,6 +67,13 @@ static void read_unit(struct source *source, const struct place *place, const ch
 	do {                     \
 		if (!(condition)) \
 			YYNOMEM; \
+	} while (0)
+
+/* Appends a value to a list. */
+#define PUSH(list, value)                              \
+	do {                                           \
+		NEED(list_push(ARENA, &(list)));       \
+		(list).items[(list).nr - 1] = (value); \
 	} while (0)
 }
 
@@ -185,7 +186,7 @@ member_list:
   operand
 	{
 		$$ = (struct operand_list){0};
-		NEED(push_operand(source, &$$, &$1));
+		PUSH($$, $1);
 	}
 | error
 	{
@@ -195,7 +196,7 @@ member_list:
 | member_list separators operand
 	{
 		$$ = $1;
-		NEED(push_operand(source, &$$, &$3));
+		PUSH($$, $3);
 	}
 | member_list separators error
 	{
@@ -288,7 +289,7 @@ item_list:
   item
 	{
 		$$ = (struct item_list){0};
-		NEED(push_item(source, &$$, &$1));
+		PUSH($$, $1);
 	}
 | error
 	{
@@ -298,7 +299,7 @@ item_list:
 | item_list separators item
 	{
 		$$ = $1;
-		NEED(push_item(source, &$$, &$3));
+		PUSH($$, $3);
 	}
 | item_list separators error
 	{
@@ -381,7 +382,8 @@ ports:
 | ports PORT_COMMA port
 	{
 		$$ = $1;
-		NEED(join_ranges(source, &$$, &$3));
+		for (size_t i = 0; i < $3.nr; i++)
+			PUSH($$, $3.items[i]);
 	}
 ;
 
@@ -403,7 +405,8 @@ types:
 | types PORT_COMMA type
 	{
 		$$ = $1;
-		NEED(join_ranges(source, &$$, &$3));
+		for (size_t i = 0; i < $3.nr; i++)
+			PUSH($$, $3.items[i]);
 	}
 ;
 
@@ -610,12 +613,12 @@ whats:
   what
 	{
 		$$ = (struct operand_list){0};
-		NEED(push_operand(source, &$$, &$1));
+		PUSH($$, $1);
 	}
 | whats ',' what
 	{
 		$$ = $1;
-		NEED(push_operand(source, &$$, &$3));
+		PUSH($$, $3);
 	}
 ;
 
@@ -640,12 +643,12 @@ services:
   item
 	{
 		$$ = (struct item_list){0};
-		NEED(push_item(source, &$$, &$1));
+		PUSH($$, $1);
 	}
 | services ',' item
 	{
 		$$ = $1;
-		NEED(push_item(source, &$$, &$3));
+		PUSH($$, $3);
 	}
 ;
 
@@ -701,41 +704,6 @@ setting_value:
 ;
 
 %%
-
-static bool push_operand(struct source *source, struct operand_list *list,
-			 const struct operand *operand)
-{
-	struct operand *last = list_push(ARENA, list);
-
-	if (!last)
-		return parser_no_memory(PARSER);
-	*last = *operand;
-	return true;
-}
-
-static bool push_item(struct source *source, struct item_list *list,
-		      const struct service_item *item)
-{
-	struct service_item *last = list_push(ARENA, list);
-
-	if (!last)
-		return parser_no_memory(PARSER);
-	*last = *item;
-	return true;
-}
-
-static bool join_ranges(struct source *source, struct range_list *list,
-			const struct range_list *more)
-{
-	for (size_t i = 0; i < more->nr; i++) {
-		struct range *range = list_push(ARENA, list);
-
-		if (!range)
-			return parser_no_memory(PARSER);
-		*range = more->items[i];
-	}
-	return true;
-}
 
 static bool begin_rule(struct source *source, const struct place *place, const char *name,
 		       int action)

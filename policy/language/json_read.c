@@ -166,16 +166,28 @@ static void number_at(struct json_reader *reader, const struct place *place, jso
 		build_number(reader->parser, &inner, key, text, 1, RULE_MAX_LIMIT, number);
 }
 
-/* Returns the array at `key` and its place *inner, or NULL. A value of another type is reported. */
-static json_t *array_at(struct json_reader *reader, const struct place *place, json_t *object,
-			const char *key, struct place *inner)
+/* Returns the value at `key` and its place *inner, or NULL. A value of another type is reported. */
+static json_t *value_at(struct json_reader *reader, const struct place *place, json_t *object,
+			const char *key, json_type type, struct place *inner)
 {
-	json_t *array = json_object_get(object, key);
+	json_t *value = json_object_get(object, key);
 
-	if (!array)
+	if (!value)
 		return NULL;
 	*inner = member(reader, place, key);
-	return is_a(reader, inner, array, JSON_ARRAY) ? array : NULL;
+	return is_a(reader, inner, value, type) ? value : NULL;
+}
+
+/* Like value_at(), for an array that must not be empty. */
+static json_t *list_at(struct json_reader *reader, const struct place *place, json_t *object,
+		       const char *key, struct place *inner)
+{
+	json_t *array = value_at(reader, place, object, key, JSON_ARRAY, inner);
+
+	if (array && json_array_size(array) == 0)
+		parser_error(reader->parser, inner,
+			     "this list is empty, add an item or leave it out");
+	return array;
 }
 
 /* ---- Groups ---------------------------------------------------------------------------------- */
@@ -311,7 +323,7 @@ static void read_operands(struct json_reader *reader, const struct place *place,
 			  const char *key, bool in_group, struct operand_list *list)
 {
 	struct place inner, at;
-	json_t *array = array_at(reader, place, object, key, &inner);
+	json_t *array = value_at(reader, place, object, key, JSON_ARRAY, &inner);
 
 	/* In a rule an empty list would read as any. */
 	if (array && json_array_size(array) == 0 && !in_group)
@@ -347,11 +359,8 @@ static void read_numbers(struct json_reader *reader, const struct place *place, 
 			 const char *key, const struct header_field *field, struct range_list *list)
 {
 	struct place inner, at;
-	json_t *array = array_at(reader, place, object, key, &inner);
+	json_t *array = list_at(reader, place, object, key, &inner);
 
-	if (array && json_array_size(array) == 0)
-		parser_error(reader->parser, &inner,
-			     "this list is empty, add an item or leave it out");
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		json_t *value = json_array_get(array, i);
 		const char *text;
@@ -370,11 +379,8 @@ static void read_types(struct json_reader *reader, const struct place *place, js
 		       uint8_t protocol, struct range_list *types)
 {
 	struct place inner, at;
-	json_t *array = array_at(reader, place, object, "types", &inner);
+	json_t *array = list_at(reader, place, object, "types", &inner);
 
-	if (array && json_array_size(array) == 0)
-		parser_error(reader->parser, &inner,
-			     "this list is empty, add an item or leave it out");
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		json_t *value = json_array_get(array, i);
 		const char *text, *slash;
@@ -471,11 +477,8 @@ static void read_items(struct json_reader *reader, const struct place *place, js
 		       const char *key, struct item_list *list)
 {
 	struct place inner, at;
-	json_t *array = array_at(reader, place, object, key, &inner);
+	json_t *array = list_at(reader, place, object, key, &inner);
 
-	if (array && json_array_size(array) == 0)
-		parser_error(reader->parser, &inner,
-			     "this list is empty, add an item or leave it out");
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		struct service_item *item = list_push(arena(reader), list);
 
@@ -616,7 +619,7 @@ static void read_tier(struct json_reader *reader, const struct place *place, jso
 	tier = name ? build_tier(reader->parser, place, name) : NULL;
 	if (!tier)
 		return;
-	rules = array_at(reader, place, json, "rules", &inner);
+	rules = value_at(reader, place, json, "rules", JSON_ARRAY, &inner);
 	for (size_t i = 0; rules && i < json_array_size(rules); i++) {
 		at = element(reader, &inner, i);
 		read_rule(reader, &at, json_array_get(rules, i), tier);
@@ -653,17 +656,6 @@ static void read_defaults(struct json_reader *reader, const struct place *place,
 
 /* ---- Profiles -------------------------------------------------------------------------------- */
 
-static json_t *object_at(struct json_reader *reader, const struct place *place, json_t *object,
-			 const char *key, struct place *inner)
-{
-	json_t *value = json_object_get(object, key);
-
-	if (!value)
-		return NULL;
-	*inner = member(reader, place, key);
-	return is_a(reader, inner, value, JSON_OBJECT) ? value : NULL;
-}
-
 static void read_ethertypes(struct json_reader *reader, const struct place *place, json_t *json,
 			    struct profile *profile)
 {
@@ -694,11 +686,11 @@ static void read_profile(struct json_reader *reader, const struct place *place, 
 	profile = name ? build_profile(parser, place, name) : NULL;
 	if (!profile)
 		return;
-	object = object_at(reader, place, json, "flags", &inner);
+	object = value_at(reader, place, json, "flags", JSON_OBJECT, &inner);
 	json_object_foreach (object, key, value)
 		build_flag(parser, &inner, profile, key, true_at(reader, &inner, object, key));
 
-	object = object_at(reader, place, json, "limits", &inner);
+	object = value_at(reader, place, json, "limits", JSON_OBJECT, &inner);
 	json_object_foreach (object, key, value) {
 		int limit = build_word(parser, &inner, "limit", profile_limit_words, key);
 
@@ -715,7 +707,7 @@ static void read_profile(struct json_reader *reader, const struct place *place, 
 		build_resync(parser, &inner, profile, text);
 	}
 
-	object = object_at(reader, place, json, "timeouts", &inner);
+	object = value_at(reader, place, json, "timeouts", JSON_OBJECT, &inner);
 	json_object_foreach (object, key, value) {
 		text = string_at(reader, &inner, object, key);
 		if (text) {
@@ -733,7 +725,7 @@ static void read_each(struct json_reader *reader, const struct place *place, jso
 				       json_t *json))
 {
 	struct place inner, at;
-	json_t *array = array_at(reader, place, root, key, &inner);
+	json_t *array = value_at(reader, place, root, key, JSON_ARRAY, &inner);
 
 	for (size_t i = 0; array && i < json_array_size(array); i++) {
 		at = element(reader, &inner, i);
@@ -778,7 +770,7 @@ void json_read(struct parser *parser, const char *file, const char *text, size_t
 	read_each(&reader, &place, root, "services", read_service);
 	read_each(&reader, &place, root, "profiles", read_profile);
 	read_each(&reader, &place, root, "tiers", read_tier);
-	defaults = object_at(&reader, &place, root, "defaults", &inner);
+	defaults = value_at(&reader, &place, root, "defaults", JSON_OBJECT, &inner);
 	if (defaults)
 		read_defaults(&reader, &inner, defaults);
 }

@@ -57,8 +57,8 @@ void json_read(struct parser *parser, const char *file, const char *text, size_t
 /* Links names to their definitions, and runs the checks that need the whole policy. */
 void policy_resolve(struct parser *parser);
 
-/* As parser_error, without a parser; `file` may be NULL. */
-void errors_add(struct policy_errors *errors, const char *file, unsigned int line,
-		unsigned int column, const char *format, va_list arguments);
+/* As parser_error, without a parser; `place->file` may be NULL. */
+void errors_add(struct policy_errors *errors, const struct place *place, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 
 #endif
