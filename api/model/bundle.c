@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
+#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +8,7 @@
 
 #include "bundle.h"
 #include "json.h"
+#include "log.h"
 #include "util.h"
 #include "zones.h"
 
@@ -254,4 +256,46 @@ json_t *policy_errors_json(const struct policy_errors *errors)
 		json_array_append_new(list,
 				      json_sprintf("and %zu more errors", errors->nr_unreported));
 	return list;
+}
+
+/* Orders numbers downwards. */
+static int newest_first(const void *a, const void *b)
+{
+	const uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
+
+	return left < right ? 1 : left > right ? -1 : 0;
+}
+
+int saved_generations(const char *folder, uint32_t **numbers)
+{
+	DIR *dir = opendir(folder);
+	const struct dirent *entry;
+	int nr = 0;
+
+	if (!dir)
+		return fail_errno(-errno, "%s", folder);
+	while (nr >= 0 && (entry = readdir(dir))) {
+		uint32_t number, *more;
+		int end = 0;
+
+		if (sscanf(entry->d_name, "%9u.json%n", &number, &end) != 1 || !end ||
+		    entry->d_name[end] || !number)
+			continue;
+		more = reallocarray(*numbers, (size_t)nr + 1, sizeof(*more));
+		if (more)
+			(*numbers = more)[nr] = number;
+		nr = more ? nr + 1 : -ENOMEM;
+	}
+	closedir(dir);
+	if (nr > 0)
+		qsort(*numbers, (size_t)nr, sizeof(**numbers), newest_first);
+	return nr;
+}
+
+const char *time_text(time_t time, char text[32])
+{
+	struct tm tm;
+
+	strftime(text, 32, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&time, &tm));
+	return text;
 }

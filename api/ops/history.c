@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <dirent.h>
 #include <limits.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -75,20 +74,13 @@ int history_base(const char *instance, json_t **base)
 static unsigned int saved_below(const char *instance, unsigned int above)
 {
 	char path[PATH_MAX];
-	DIR *dir = opendir(state_path(instance, "policy", path));
-	unsigned int found = 0, number;
-	const struct dirent *entry;
+	_cleanup_free_ uint32_t *saved = NULL;
+	const int nr = saved_generations(state_path(instance, "policy", path), &saved);
 
-	while (dir && (entry = readdir(dir))) {
-		int end = 0;
-
-		if (sscanf(entry->d_name, "%9u.json%n", &number, &end) == 1 && end &&
-		    !entry->d_name[end] && number < above && number > found)
-			found = number;
-	}
-	if (dir)
-		closedir(dir);
-	return found;
+	for (int i = 0; i < nr; i++)
+		if (saved[i] < above)
+			return saved[i];
+	return 0;
 }
 
 /* Returns the generation whose policy was active right before `generation`, or 0. */
@@ -142,12 +134,11 @@ void history_status(const char *instance, json_t *status)
 	_cleanup_json_ json_t *base = NULL, *staged = NULL;
 	char path[PATH_MAX], at[32] = "";
 	struct stat file;
-	struct tm tm;
 
 	history_base(instance, &base);
 	if (stat(state_path(instance, STAGED_FILE, path), &file) == 0 &&
 	    history_staged(instance, &staged) == 0)
-		strftime(at, sizeof(at), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&file.st_mtime, &tm));
+		time_text(file.st_mtime, at);
 	if (!json_object_get(status, "trial_s"))
 		json_object_set_new(status, "trial_s",
 				    seconds_to_rollback(base) ?: json_integer(0));

@@ -54,7 +54,7 @@ static void report_policy(struct policies *policies, const char *cause,
 static int activate_generation(struct policies *policies, struct new_generation *new,
 			       struct revision *revision, struct applied *applied)
 {
-	int r = store_place(&policies->store, new);
+	int r = store_place(new);
 
 	if (r == 0)
 		r = revision_commit(revision);
@@ -164,6 +164,7 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	_cleanup_revision_ struct revision *revision = NULL;
 	_cleanup_json_ json_t *bundle = NULL;
 	struct policy *policy = NULL;
+	const uint32_t number = policies->store.last + 1;
 	struct new_generation new = {};
 	uint64_t begin = monotonic_ns();
 	int r = begin_confirm(given, &bundle);
@@ -176,9 +177,9 @@ int policies_apply(struct policies *policies, const json_t *given, const char *c
 	include_all(policies->realised->vports);
 	r = settle_starts(policies, bundle, cause, policy);
 	if (r == 0)
-		r = store_begin(&policies->store, 0, bundle, cause, &new);
+		r = prepare_policy(policies->realised, policy, number, &revision, errors);
 	if (r == 0)
-		r = prepare_policy(policies->realised, policy, new.number, &revision, errors);
+		r = store_prepare(&policies->store, number, bundle, cause, &new);
 	if (r == 0)
 		r = activate_generation(policies, &new, revision, applied);
 	else
@@ -275,12 +276,10 @@ int policies_prepare(struct policies *policies, uint32_t generation, const json_
 		 cause ? cause : "cluster");
 	snprintf(policies->prepared.object, sizeof(policies->prepared.object), "%s",
 		 object ? object : "");
-	r = store_begin(&policies->store, generation, bundle, policies->prepared.cause,
-			&policies->prepared.new);
+	r = store_prepare(&policies->store, generation, bundle, policies->prepared.cause,
+			  &policies->prepared.new);
 	if (r == 0)
 		r = parse_bundle(bundle, &policies->prepared.policy, errors);
-	if (r == 0)
-		r = store_written(&policies->store, &policies->prepared.new);
 	if (r < 0)
 		policies_unstage(policies);
 	return r;

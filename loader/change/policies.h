@@ -31,7 +31,7 @@ struct applied {
 	struct took took;
 };
 
-/* Applies a bundle as a new generation. store_begin() describes the bundle. */
+/* Applies a bundle as a new generation. store_prepare() describes the bundle. */
 int policies_apply(struct policies *policies, const json_t *bundle, const char *cause,
 		   struct applied *applied, struct policy_errors *errors);
 /* Lists valid but probably unintended parts of the active policy; see policy_notes(). */

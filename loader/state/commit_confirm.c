@@ -20,15 +20,6 @@ uint64_t boot_ms(void)
 	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-const char *time_text(time_t time, char text[32])
-{
-	struct tm tm;
-
-	gmtime_r(&time, &tm);
-	strftime(text, 32, "%Y-%m-%dT%H:%M:%SZ", &tm);
-	return text;
-}
-
 static char *boot_name(void)
 {
 	char *text = NULL;

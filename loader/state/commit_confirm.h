@@ -16,8 +16,6 @@
 
 /* Milliseconds since boot, including time in suspend. */
 uint64_t boot_ms(void);
-/* "2026-12-21T08:00:00Z" */
-const char *time_text(time_t time, char text[32]);
 
 /* Returns a copy of a newly arrived bundle, with the local deadline if it is unconfirmed. If the
  * bundle arrives long after it was applied, because this host was away, the commit-confirm is

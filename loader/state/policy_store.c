@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-#include <dirent.h>
 #include <errno.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -27,47 +25,6 @@ static const char *active_path(const struct policy_store *store, char *path)
 }
 
 /* ---- Reading the disk ------------------------------------------------------------------------ */
-
-/* "17.json" -> 17; 0: another file. */
-static uint32_t generation_of(const char *file)
-{
-	unsigned int generation;
-	int end = 0;
-
-	if (sscanf(file, "%9u.json%n", &generation, &end) != 1 || end == 0 || file[end])
-		return 0;
-	return generation;
-}
-
-/* Calls `each` for every generation on disk, in no order. */
-static int each_generation(const struct policy_store *store,
-			   void (*each)(const struct policy_store *store, uint32_t generation,
-					void *data),
-			   void *data)
-{
-	DIR *dir = opendir(store->dir);
-	struct dirent *entry;
-
-	if (!dir)
-		return fail_errno(-errno, "%s", store->dir);
-	while ((entry = readdir(dir))) {
-		uint32_t generation = generation_of(entry->d_name);
-
-		if (generation)
-			each(store, generation, data);
-	}
-	closedir(dir);
-	return 0;
-}
-
-static void find_last(const struct policy_store *store, uint32_t generation, void *data)
-{
-	uint32_t *last = data;
-
-	(void)store;
-	if (generation > *last)
-		*last = generation;
-}
 
 /* -EBADMSG: the file holds no number. */
 static int read_generation_number(const char *path, uint32_t *generation)
@@ -103,6 +60,7 @@ static int read_active(struct policy_store *store)
 
 int store_open(struct policy_store *store, const char *state_dir)
 {
+	_cleanup_free_ uint32_t *saved = NULL;
 	int r;
 
 	*store = (struct policy_store){};
@@ -110,12 +68,9 @@ int store_open(struct policy_store *store, const char *state_dir)
 	r = directory_make(store->dir, 0700);
 	if (r < 0)
 		return fail_errno(r, "%s", store->dir);
-	r = read_active(store);
-	if (r == 0)
-		r = each_generation(store, find_last, &store->last);
-	if (store->active > store->last)
-		store->last = store->active;
-	return r;
+	r = read_active(store) ?: saved_generations(store->dir, &saved);
+	store->last = r > 0 && saved[0] > store->active ? saved[0] : store->active;
+	return r < 0 ? r : 0;
 }
 
 int store_load(const struct policy_store *store, uint32_t generation, json_t **bundle)
@@ -179,81 +134,37 @@ static int prepare_active(const struct policy_store *store, uint32_t number,
 	return file_prepare(active_path(store, path), text, (size_t)length, prepared);
 }
 
-static int place_generation(struct new_generation *new)
+int store_prepare(struct policy_store *store, uint32_t number, const json_t *bundle,
+		  const char *cause, struct new_generation *new)
+{
+	_cleanup_json_ json_t *json = generation_json(number, bundle, cause);
+	size_t bytes;
+	_cleanup_free_ char *text = json ? json_compact(json, &bytes) : NULL;
+	char path[PATH_MAX];
+	int r;
+
+	*new = (struct new_generation){.number = number,
+				       .confirm_ms = commit_confirm_until_ms(bundle)};
+	r = text ? file_prepare(generation_path(store, number, path), text, bytes, &new->bundle)
+		 : -ENOMEM;
+	r = r ?: prepare_active(store, number, &new->active);
+	if (r < 0)
+		return fail_errno(r, "cannot write generation %u to %s", number, store->dir);
+	if (number > store->last)
+		store->last = number;
+	return 0;
+}
+
+int store_place(struct new_generation *new)
 {
 	int r = file_commit(&new->bundle);
 
 	new->placed = r == 0;
-	return r;
-}
-
-/* Runs beside the main thread, so it must touch only *new and must not log. */
-static void *write_generation(void *data)
-{
-	struct new_generation *new = data;
-	size_t bytes;
-	_cleanup_free_ char *text = json_compact(new->json, &bytes);
-	char path[PATH_MAX];
-
-	new->result = text ? file_prepare(generation_path(new->store, new->number, path), text,
-					  bytes, &new->bundle)
-			   : -ENOMEM;
-	if (new->result == 0)
-		new->result = prepare_active(new->store, new->number, &new->active);
-	if (new->result == 0 && new->is_next)
-		new->result = place_generation(new);
-	return NULL;
-}
-
-int store_begin(const struct policy_store *store, uint32_t number, const json_t *bundle,
-		const char *cause, struct new_generation *new)
-{
-	*new = (struct new_generation){.number = number ? number : store->last + 1,
-				       .store = store,
-				       .is_next = !number,
-				       .confirm_ms = commit_confirm_until_ms(bundle)};
-	new->json = generation_json(new->number, bundle, cause);
-	if (!new->json)
-		return fail_errno(-ENOMEM, "generation %u", new->number);
-	new->writing = pthread_create(&new->writer, NULL, write_generation, new) == 0;
-	if (!new->writing)
-		write_generation(new);
-	return 0;
-}
-
-static void wait_for_writer(struct new_generation *new)
-{
-	if (new->writing)
-		pthread_join(new->writer, NULL);
-	new->writing = false;
-	json_decref(new->json);
-	new->json = NULL;
-}
-
-int store_written(struct policy_store *store, struct new_generation *new)
-{
-	wait_for_writer(new);
-	if (new->result < 0)
-		return fail_errno(new->result, "cannot write generation %u to %s", new->number,
-				  store->dir);
-	if (new->number > store->last)
-		store->last = new->number;
-	return 0;
-}
-
-int store_place(struct policy_store *store, struct new_generation *new)
-{
-	int r = store_written(store, new);
-
-	if (r < 0)
-		return r;
-	r = new->placed ? 0 : place_generation(new);
 	return r < 0 ? fail_errno(r, "cannot rename %s", new->bundle.temporary) : 0;
 }
 
 void store_abort(const struct policy_store *store, struct new_generation *new)
 {
-	wait_for_writer(new);
 	/* Discard the prepared `active` last: after a crash, it tells the next start to clean
 	 * up. */
 	if (new->placed &&new->number != store->active)
@@ -263,40 +174,15 @@ void store_abort(const struct policy_store *store, struct new_generation *new)
 	*new = (struct new_generation){};
 }
 
-struct trim {
-	uint32_t *generations;
-	size_t nr;
-	size_t capacity;
-};
-
-static void collect_generation(const struct policy_store *store, uint32_t generation, void *data)
-{
-	struct trim *trim = data;
-
-	(void)store;
-	if (trim->nr < trim->capacity)
-		trim->generations[trim->nr++] = generation;
-}
-
-static int newest_first(const void *a, const void *b)
-{
-	uint32_t left = *(const uint32_t *)a, right = *(const uint32_t *)b;
-
-	return left < right ? 1 : left > right ? -1 : 0;
-}
-
-/* Each generation adds only one surplus file, so a fixed list holds them all. */
 static void trim_history(const struct policy_store *store)
 {
-	uint32_t generations[4 * CONTROL_POLICY_HISTORY];
-	struct trim trim = {generations, 0, ARRAY_SIZE(generations)};
+	_cleanup_free_ uint32_t *saved = NULL;
+	const int nr = saved_generations(store->dir, &saved);
 	char path[PATH_MAX];
 
-	each_generation(store, collect_generation, &trim);
-	qsort(trim.generations, trim.nr, sizeof(*trim.generations), newest_first);
-	for (size_t i = CONTROL_POLICY_HISTORY; i < trim.nr; i++)
-		if (trim.generations[i] != store->active)
-			unlink(generation_path(store, trim.generations[i], path));
+	for (int i = CONTROL_POLICY_HISTORY; i < nr; i++)
+		if (saved[i] != store->active)
+			unlink(generation_path(store, saved[i], path));
 }
 
 int store_commit(struct policy_store *store, struct new_generation *new)

@@ -3,7 +3,6 @@
 #define DFW_LOADER_POLICY_STORE_H
 
 #include <limits.h>
-#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -17,17 +16,15 @@
  *
  * A new generation is activated in four steps, so that any crash leaves a complete generation:
  *
- * 1. A thread writes and syncs GENERATION.json and the new `active` under temporary names, so that
- * the compiler need not wait for the disk. A full disk shows here. In a cluster, a generation may
- * stay at this step until all hosts are ready.
+ * 1. GENERATION.json and the new `active` are written and synced under temporary names. A full disk
+ * shows here. In a cluster, a generation may stay at this step until all hosts are ready.
  *
- * 2. GENERATION.json is renamed into place; the thread does it if no file is replaced. A crash
+ * 2. GENERATION.json is renamed into place. A crash
  * leaves a file that was never active and must not count as a previous policy. The next start
  * recognises it by the temporary `active` and removes it.
  *
  * 3. The revision is installed in the kernel, and one map write activates it. If dfwd crashes now,
- *    the
- * kernel and `active` disagree, and the next start follows the kernel. If the host crashes, the
+ * the kernel and `active` disagree, and the next start follows the kernel. If the host crashes, the
  * previous generation returns; the new one was never acknowledged.
  *
  * 4. `active` is renamed into place, which needs no space. Only then does dfwd answer.
@@ -46,14 +43,8 @@ struct policy_store {
 /* A generation between steps 1 and 4. */
 struct new_generation {
 	uint32_t number; /* 0: none */
-	bool is_next;	 /* its file replaces none, so it is put in its place at once */
 	bool placed;
 	uint64_t confirm_ms; /* becomes the store's confirm_ms on activation */
-	bool writing;	     /* `writer` runs; it owns `placed` and the fields below until joined */
-	const struct policy_store *store;
-	json_t *json;
-	int result;
-	pthread_t writer;
 	struct prepared_file bundle;
 	struct prepared_file active;
 };
@@ -61,20 +52,16 @@ struct new_generation {
 int store_open(struct policy_store *store, const char *state_dir);
 
 /*
- * Begins step 1. The bundle has "main" and "files", and optionally an author, "comment" and
+ * Step 1. The bundle has "main" and "files", and optionally an author, "comment" and
  * "confirm" (see commit_confirm_begin()). A cluster's bundle also has "object", its name, and
  * "applied_at".
  *
- * `number` 0 means the next number. A cluster's number may be lower than the last local one; it
- * then replaces the old file. Until store_written() or a later step, *new must not move and the
- * bundle must not change.
+ * A cluster's number may be lower than the last local one; it then replaces the old file.
  */
-int store_begin(const struct policy_store *store, uint32_t number, const json_t *bundle,
-		const char *cause, struct new_generation *new);
-/* Waits for the end of step 1. */
-int store_written(struct policy_store *store, struct new_generation *new);
-/* Step 2; waits for step 1. */
-int store_place(struct policy_store *store, struct new_generation *new);
+int store_prepare(struct policy_store *store, uint32_t number, const json_t *bundle,
+		  const char *cause, struct new_generation *new);
+/* Step 2. */
+int store_place(struct new_generation *new);
 /* Step 4; also forgets the oldest generations. */
 int store_commit(struct policy_store *store, struct new_generation *new);
 /* Instead of step 4: the generation did not become active. */

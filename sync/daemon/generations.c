@@ -561,18 +561,14 @@ static void on_policy_checked(void *data, int status, const struct link_packet *
 static json_t *object_json(const json_t *arguments)
 {
 	const char *cause = json_text(arguments, "cause");
-	time_t now = time(NULL);
-	struct tm tm;
 	char at[32];
 
-	gmtime_r(&now, &tm);
-	strftime(at, sizeof(at), "%Y-%m-%dT%H:%M:%SZ", &tm);
-	return json_pack("{s:s, s:s, s:O*, s:O*, s:O, s:O, s:O*}", "applied_at", at, "cause",
-			 cause ? cause : "apply", "who", json_object_get(arguments, "who"),
-			 "comment", json_object_get(arguments, "comment"), "main",
-			 json_object_get(arguments, "main"), "files",
-			 json_object_get(arguments, "files"), "confirm",
-			 json_object_get(arguments, "confirm"));
+	return json_pack(
+		"{s:s, s:s, s:O*, s:O*, s:O, s:O, s:O*}", "applied_at", time_text(time(NULL), at),
+		"cause", cause ? cause : "apply", "who", json_object_get(arguments, "who"),
+		"comment", json_object_get(arguments, "comment"), "main",
+		json_object_get(arguments, "main"), "files", json_object_get(arguments, "files"),
+		"confirm", json_object_get(arguments, "confirm"));
 }
 
 /* Refuses early, before dfwd compiles the policy. */
