@@ -92,7 +92,7 @@ const json_t *bundle_text(const json_t *files, const char *name)
 bool bundle_equal(const json_t *a, const json_t *b)
 {
 	return json_equal(json_object_get(a, "main"), json_object_get(b, "main")) &&
-	       json_equal(json_object_get(a, "files"), json_object_get(b, "files"));
+	       bundle_same_texts(a, b);
 }
 
 bool bundle_same_texts(const json_t *a, const json_t *b)

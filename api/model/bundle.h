@@ -33,7 +33,7 @@ int bundle_set_time(const json_t *bundle, struct policy **policy, struct policy_
 /* Returns an array with a line for each error, "file:line:column: text". */
 json_t *policy_errors_json(const struct policy_errors *errors);
 
-/* Whether both have the same files, with the same names and texts. */
+/* Whether both have the same texts, and the same name of the main file. */
 bool bundle_equal(const json_t *a, const json_t *b);
 /* Whether both have the same texts, under any names. */
 bool bundle_same_texts(const json_t *a, const json_t *b);

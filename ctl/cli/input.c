@@ -6,7 +6,7 @@
 #include "input.h"
 #include "util.h"
 
-static int read_standard_input(size_t longest, char **text, size_t *nr)
+int input_read_all(int fd, size_t longest, char **text, size_t *nr)
 {
 	_cleanup_free_ char *buffer = malloc(longest + 1);
 	size_t used = 0;
@@ -14,7 +14,7 @@ static int read_standard_input(size_t longest, char **text, size_t *nr)
 
 	if (!buffer)
 		return -ENOMEM;
-	while ((got = read(STDIN_FILENO, buffer + used, longest + 1 - used)) != 0) {
+	while ((got = read(fd, buffer + used, longest + 1 - used)) != 0) {
 		if (got < 0 && errno != EINTR)
 			return -errno;
 		used += got > 0 ? (size_t)got : 0;
@@ -29,7 +29,7 @@ static int read_standard_input(size_t longest, char **text, size_t *nr)
 
 enum exit_status input_read(const char *file, size_t longest, char **text, size_t *nr)
 {
-	int r = strcmp(file, "-") == 0 ? read_standard_input(longest, text, nr)
+	int r = strcmp(file, "-") == 0 ? input_read_all(STDIN_FILENO, longest, text, nr)
 				       : file_read(file, longest, text, nr);
 
 	if (r == 0)

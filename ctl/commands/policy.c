@@ -89,6 +89,25 @@ static void print_refusal(const json_t *lines, const char *file)
 			     (json_int_t)unreported));
 }
 
+/* Prints the errors of a policy on stderr, and with -j as JSON, too. */
+static void print_policy_errors(const struct invocation *call, const struct policy_errors *errors)
+{
+	policy_errors_print(errors, stderr);
+	if (call->json && errors->nr)
+		print_json(policy_check_result(errors));
+}
+
+/* Whether the texts have errors of their own. Prints them. */
+static bool has_own_errors(const struct invocation *call, const json_t *bundle)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
+
+	bundle_parse(bundle, &policy, &errors);
+	print_policy_errors(call, &errors);
+	return errors.nr;
+}
+
 enum exit_status change_policy(const struct invocation *call, const char *operation,
 			       json_t *arguments)
 {
@@ -109,6 +128,8 @@ enum exit_status change_policy(const struct invocation *call, const char *operat
 		json_object_set_new(own, "force", json_true());
 	json_object_set_new(own, "comment", json_string(given_value(call, "--comment")));
 	dfw_call(&context, operation, json_incref(own), &reply);
+	if (!json_object_get(reply, "result") && has_own_errors(call, own))
+		return EXIT_INPUT;
 	if (call->json && json_object_get(reply, "errors"))
 		print_refusal(json_object_get(reply, "errors"),
 			      json_text_or(own, "main", "policy"));
@@ -168,9 +189,7 @@ static enum exit_status read_given_policy(const struct invocation *call, json_t 
 	_cleanup_policy_ struct policy *policy = NULL;
 	enum exit_status status = bundle_read(given_argument(call), bundle, &policy, &errors);
 
-	policy_errors_print(&errors, stderr);
-	if (call->json && errors.nr)
-		print_json(policy_check_result(&errors));
+	print_policy_errors(call, &errors);
 	if (given(call, "--force"))
 		json_object_set_new(*bundle, "force", json_true());
 	return status;
@@ -213,7 +232,9 @@ static enum exit_status run_policy_apply(const struct invocation *call)
 
 	if (given(call, "--dry-run"))
 		return diff_policies(call, "active", given_argument(call), true);
-	return read_given_policy(call, &bundle)
+	/* dfwd parses the policy anyway, so parsing it here first would only add to the wait. */
+	bundle = bundle_read_alone(given_argument(call));
+	return (bundle ? EXIT_DONE : read_given_policy(call, &bundle))
 		       ?: change_policy(call, "policy-apply", json_incref(bundle));
 }
 

@@ -5,40 +5,12 @@
 #include <string.h>
 
 #include "ctl/cli/complain.h"
+#include "ctl/cli/input.h"
+#include "file.h"
 #include "json.h"
 #include "policy_file.h"
 
-#define STDIN_NAME  "<stdin>"
-#define FIRST_BYTES 65536
-
-/* Reads to the end, but at most the maximum size of a policy: the file could be /dev/zero. */
-static int read_all_text(int fd, char **text, size_t *bytes)
-{
-	_cleanup_free_ char *buffer = NULL;
-	size_t capacity = 0, used = 0;
-	ssize_t got;
-
-	do {
-		if (used == capacity) {
-			char *more;
-
-			capacity = capacity ? 2 * capacity : FIRST_BYTES;
-			more = realloc(buffer, capacity);
-			if (!more)
-				return -ENOMEM;
-			buffer = more;
-		}
-		got = read(fd, buffer + used, capacity - used);
-		if (got < 0 && errno != EINTR)
-			return -errno;
-		used += got > 0 ? (size_t)got : 0;
-		if (used > POLICY_MAX_BYTES)
-			return -EFBIG;
-	} while (got != 0);
-	*text = TAKE_PTR(buffer);
-	*bytes = used;
-	return 0;
-}
+#define STDIN_NAME "<stdin>"
 
 /* JSON cannot hold invalid UTF-8. Such a text is left out, and the parser reports the position. */
 static int add_text(json_t *files, const char *name, const char *text, size_t bytes)
@@ -77,7 +49,7 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 	} else {
 		fd = standard_input ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
 				    : open(path, O_RDONLY | O_CLOEXEC);
-		r = fd < 0 ? -errno : read_all_text(fd, &read, bytes);
+		r = fd < 0 ? -errno : input_read_all(fd, POLICY_MAX_BYTES, &read, bytes);
 	}
 	if (r == 0)
 		r = add_text(reading->files, path, read, *bytes);
@@ -117,6 +89,19 @@ enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **
 			     struct policy_errors *errors)
 {
 	return bundle_read_over(file, NULL, bundle, policy, errors);
+}
+
+/* Accepts only regular files: a pipe could not be read again. */
+json_t *bundle_read_alone(const char *file)
+{
+	_cleanup_free_ char *text = NULL;
+	size_t bytes;
+
+	if (strcmp(file, "-") == 0 || file_read(file, POLICY_MAX_BYTES, &text, &bytes) < 0 ||
+	    memmem(text, bytes, "include", strlen("include")))
+		return NULL;
+	return json_pack("{s:s, s:[{s:s, s:s%}]}", "main", file, "files", "name", file, "text",
+			 text, bytes);
 }
 
 json_t *bundle_file_named(const json_t *bundle, const char *name)

@@ -18,6 +18,10 @@ enum exit_status bundle_read(const char *file, json_t **bundle, struct policy **
 enum exit_status bundle_read_over(const char *file, const json_t *known, json_t **bundle,
 				  struct policy **policy, struct policy_errors *errors);
 
+/* Reads a file without includes, and does not parse it. Returns NULL if the file may have includes
+ * or cannot be read: use bundle_read() then. */
+json_t *bundle_read_alone(const char *file);
+
 /* Returns the bundle's file of this name, whose folder may be left out. Else complains. */
 json_t *bundle_file_named(const json_t *bundle, const char *name);
 

@@ -18,7 +18,6 @@
 #include "loader/realise/staged_tables.h"
 #include "loader/realise/realise.h"
 #include "loader/realise/realised.h"
-#include "loader/state/group_list.h"
 #include "api/model/state_file.h"
 #include "loader/state/commit_confirm.h"
 #include "log.h"

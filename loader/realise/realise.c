@@ -6,7 +6,7 @@
 #include "hits.h"
 #include "live.h"
 #include "loader/kernel/maps.h"
-#include "loader/state/group_list.h"
+#include "api/model/policy_members.h"
 #include "loader/state/vports.h"
 #include "loader/state/wanted.h"
 #include "loader/state/rule_history.h"
@@ -77,11 +77,12 @@ static void note_vports(struct revision *revision, const struct compiled_vport *
 
 static int compile_revision(struct revision *revision, struct policy_errors *errors)
 {
-	_cleanup_free_ struct policy_member *members = NULL;
 	size_t nr_members = 0;
 	uint64_t since = monotonic_ns();
-	int r = groups_members(&revision->realised->members, &revision->realised->instance->config,
-			       revision->policy, &members, &nr_members);
+	_cleanup_free_ struct policy_member *members = policy_members(
+		&revision->realised->members, revision->realised->instance->config.management,
+		revision->policy, &nr_members);
+	int r = members ? 0 : -ENOMEM;
 
 	if (r == 0)
 		r = policy_compile_with(revision->policy, revision->vports, revision->nr_vports,

@@ -11,7 +11,7 @@
 #include "dfw_tc.skel.h"
 #include "loader/kernel/maps.h"
 #include "api/pins/view.h"
-#include "loader/state/group_list.h"
+#include "api/model/policy_members.h"
 #include "loader/state/switches.h"
 #include "log.h"
 #include "revision.h"
@@ -104,10 +104,10 @@ int beside_load(struct realised *realised, const struct policy *policy,
 		const struct policy_vport *vports, size_t nr, struct beside *beside,
 		struct policy_errors *errors)
 {
-	_cleanup_free_ struct policy_member *members = NULL;
 	size_t nr_members = 0;
-	int r = groups_members(&realised->members, &realised->instance->config, policy, &members,
-			       &nr_members);
+	_cleanup_free_ struct policy_member *members = policy_members(
+		&realised->members, realised->instance->config.management, policy, &nr_members);
+	int r = members ? 0 : -ENOMEM;
 
 	if (r == 0)
 		r = policy_compile_with(policy, vports, nr, members, nr_members, &beside->compiled,

@@ -590,14 +590,10 @@ static int serve_policy_write(struct dfwd *d, const json_t *arguments, struct re
 
 static int serve_policy_notes(struct dfwd *d, const json_t *arguments, struct reply *reply)
 {
-	struct policy_errors notes = {};
-	int r = policies_notes(&d->realised, &notes);
-
 	(void)arguments;
-	if (r == 0)
-		reply->result = json_pack("{s:o}", "notes", policy_errors_json(&notes));
-	policy_errors_free(&notes);
-	return r;
+	reply->result = json_object();
+	add_notes(d, reply->result);
+	return 0;
 }
 
 static int serve_inventory(struct dfwd *d, const json_t *arguments, struct reply *reply)
