@@ -103,6 +103,17 @@ stays_permanent() {
         ctl unblock "$OTHER"
 }
 it "...but it does not shorten a permanent block, and says so" stays_permanent
+# isolates UNDO RULE command...: the command cuts vm1 off, and ends a flow that its rule keeps.
+isolates() {
+    policy "b: allow on-change keep" && talk "kept-$1" "$WIRE" "${VM_IP[1]}" 7000 &&
+        pings "${VM[1]}" "$WIRE_IP" && ctl "${@:3}" && silent "kept-$1" &&
+        not_from "$WIRE_IP" 7000 && no_ping "${VM[1]}" "$WIRE_IP" || return 1
+    ctl trace --from vm1 --to www.example.org 443 >"$TMP/out" 2>&1
+    grep -q "dfw/$2" "$TMP/out" && grep -q "dfwctl $1 $4" "$TMP/out" &&
+        ctl "$1" "$4" && from "$WIRE_IP" 7000 || because "$(cat "$TMP/out")"
+}
+it "a block of the VM's own address isolates it" isolates unblock blocked-vm-out block "${VM_IP[1]}"
+it "so does a quarantine" isolates unquarantine quarantine-out quarantine vm1
 linted() {
     ctl block "$OTHER" && ctl policy lint active >"$TMP/out" 2>&1
     not grep -q "dfw/\|dfw-blocked" "$TMP/out" &&

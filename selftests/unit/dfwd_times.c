@@ -159,11 +159,13 @@ static void test_quarantine(void)
 	}
 	TEST("it follows a migration that was prepared before it")
 	{
+		passes_seconds(2); /* until all hosts know that the last quarantine has ended */
 		CHECK(say(until(ready_to_leave)));
 		on(0);
 		CHECK(does("quarantine vm1"));
 		on(home);
-		CHECK(say(finish_move()) && is_isolated());
+		CHECK(say(finish_move()) && is_isolated() && has_quarantine());
+		CHECK(soon_shows("unquarantine vm1", "") && !is_isolated());
 		collect();
 	}
 }
