@@ -24,7 +24,8 @@
  *   /var/lib/dfw/INSTANCE/        0711 vports.json, remote-vports.json, uplinks.json (0600),
  *                                 policy/ (0700), cluster/ and sync/ (0700, dfwsyncd's)
  *   policy/GENERATION.json        {"generation","applied_at","cause","main",
- *                                 "files":[{"name","text"}],"object","who","comment","confirm"}
+ *                                 "files":[{"name","text"}],"object","who","comment","confirm",
+ *                                 "started"}
  *   policy/active                 the number of the active generation
  *   uplinks.json                  {"uplinks":[{"name","mode","fast_path","configured",
  *                                 "strips_tags","number"}]}
