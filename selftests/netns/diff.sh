@@ -85,20 +85,30 @@ back() {
 it "previous generations are compared by their numbers" back
 hosts() {
     echo 'get: allow out to fqdn "*.Example.org" service https' >"$TMP/one"
-    printf '%s\n' 'group repo { fqdn a.example.org, fqdn "*.example.net" }' \
+    printf '%s\n' 'group repo { fqdn a.example.com, fqdn "*.example.net" }' \
         'get: allow out to repo service https' >"$TMP/other"
     ctl policy diff "$TMP/one" "$TMP/other" >"$TMP/words" &&
         grep -q 'to fqdn \*.Example.org, service tcp 443' "$TMP/words" &&
-        grep -Eq -e 'to fqdn a.example.org, fqdn \*.example.net,' \
-            -e 'to fqdn \*.example.net, fqdn a.example.org,' \
+        grep -Eq -e 'to fqdn a.example.com, fqdn \*.example.net,' \
+            -e 'to fqdn \*.example.net, fqdn a.example.com,' \
             "$TMP/words" || because "$(cat "$TMP/words")"
 }
 it "names of hosts are shown as the policy writes them" hosts
+patterns() {
+    printf '%s\n' 'one: drop out to fqdn a.example.org' 'near: drop out to 10.0.0.0/8' \
+        'get: allow out to fqdn "*.example.org"' >"$TMP/one"
+    tac "$TMP/one" >"$TMP/other"
+    ctl policy diff "$TMP/one" "$TMP/other" >"$TMP/words" &&
+        grep -qF "to fqdn a.example.org," "$TMP/words" &&
+        grep -qF "fqdn *.example.org at 10.0.0.0/8" "$TMP/words" &&
+        says_no redundant ctl policy lint "$TMP/one" || because "$(cat "$TMP/words")"
+}
+it "the order of rules for a name, its pattern and its address matters" patterns
 named() {
     printf '%s\n' "default in allow" >"$TMP/one"
     printf '%s\n' "ssh: allow in from vport vm2 to vport vm1 service ssh" >"$TMP/other"
     ctl policy diff "$TMP/one" "$TMP/other" >"$TMP/words" &&
-        grep -qF "from vm2 (${VM_IP[2]})" "$TMP/words" &&
+        grep -qF "not vm2 (${VM_IP[2]})" "$TMP/words" &&
         grep -qF "service any except tcp 22 (ssh)" "$TMP/words" &&
         says_no "protocol\|of others" cat "$TMP/words" || because "$(cat "$TMP/words")"
 }

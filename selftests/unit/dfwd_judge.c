@@ -660,15 +660,21 @@ static void find_tracked(const struct talk *talks, bool *tracked)
 }
 
 static void check_endings(struct talk *talks, const bool *tracked, const json_t *dry_run,
-			  const json_t *report)
+			  const json_t *report, bool fields)
 {
 	if (json_number(dry_run, "ends") != json_number(report, "ends"))
 		fault("the dry run and the stage report count different numbers of flows");
 	for (struct talk *talk = talks; talk < talks + TALKS; talk++) {
-		const bool told = find_flow(json_object_get(dry_run, "flows"), talk);
+		const json_t *after = json_object_get(
+			find_flow(json_object_get(dry_run, "flows"), talk), "after");
+		const bool told = after;
 		const bool ends = tracked[talk - talks] && !talk->finished &&
 				  !(sends(talk, false, TH_ACK) && sends(talk, true, TH_ACK));
 
+		/* The answers' DSCP is unknown, so their rule may be another than foretold. */
+		if (told && !ends && strstr(json_text_or(after, "cause", ""), "stateless") &&
+		    fields)
+			continue;
 		if (told != ends)
 			fault("the dry run says that a flow %s, but it %s: %s",
 			      told ? "ends" : "stays",
@@ -931,7 +937,7 @@ static void play_round(struct plan *plan)
 	lint = answer_of("-j policy lint " NEXT_FILE);
 
 	CHECK(apply_next());
-	check_endings(talks, tracked, dry_run, report);
+	check_endings(talks, tracked, dry_run, report, file_has(NEXT_FILE, "dscp"));
 	for (size_t i = 0; i < PROBES; i++) {
 		probes[i].talk.client_port = new_port();
 		probes[i].staged = first_reason(probes[i].talk);
