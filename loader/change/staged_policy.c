@@ -33,7 +33,7 @@
 
 static struct staged {
 	struct policy *policy; /* NULL: there is none */
-	struct beside beside;
+	struct staged_tables tables;
 	struct dfw_revision revision; /* the active revision when it was compiled */
 	int64_t looked;
 	char staged_at[32];
@@ -47,18 +47,18 @@ static struct staged {
 
 struct endings {
 	const struct realised *realised;
-	const struct beside *beside;
+	const struct staged_tables *tables;
 	json_t *flows;
 	json_int_t nr;
 	json_t *rows_of_pair; /* for the report: the number of rows that flows have added */
 };
 
-static const struct compiled_ruleset *ruleset_beside(const struct beside *beside, uint32_t slot,
-						     uint8_t direction)
+static const struct compiled_ruleset *loaded_ruleset(const struct staged_tables *tables,
+						     uint32_t slot, uint8_t direction)
 {
-	const struct compiled_vport *vport = beside->of_slot[slot];
+	const struct compiled_vport *vport = tables->of_slot[slot];
 
-	return vport ? &beside->compiled->rulesets[vport->ruleset[direction & 1]] : NULL;
+	return vport ? &tables->compiled->rulesets[vport->ruleset[direction & 1]] : NULL;
 }
 
 /* Describes the end of a flow: the rule that would decide it, and the cause if that is another. */
@@ -90,7 +90,7 @@ static void take_ending(void *data, const struct vport *vport, const struct view
 {
 	struct endings *endings = data;
 	const struct dfw_rule_info *rule =
-		&ruleset_beside(endings->beside, vport->slot, verdict.direction)
+		&loaded_ruleset(endings->tables, vport->slot, verdict.direction)
 			 ->rules[verdict.slot];
 	const char *name = events_rule_name(endings->realised->events, flow->flow.rule);
 	_cleanup_json_ json_t *after = ending_json(rule, verdict.reason);
@@ -117,12 +117,12 @@ static void take_ending(void *data, const struct vport *vport, const struct view
 
 /* Adds "ends" and "flows" to the result. With `rows`, also counts the flows in the report's
  * rows. */
-static int add_endings(const struct realised *realised, const struct beside *beside, bool rows,
-		       json_t *result)
+static int add_endings(const struct realised *realised, const struct staged_tables *tables,
+		       bool rows, json_t *result)
 {
 	_cleanup_json_ json_t *flows = json_array(), *rows_of_pair = rows ? json_object() : NULL;
-	struct endings endings = {realised, beside, flows, 0, rows_of_pair};
-	int r = beside_judge(realised, beside, take_ending, &endings);
+	struct endings endings = {realised, tables, flows, 0, rows_of_pair};
+	int r = staged_tables_judge(realised, tables, take_ending, &endings);
 
 	if (r < 0)
 		return r;
@@ -131,30 +131,30 @@ static int add_endings(const struct realised *realised, const struct beside *bes
 }
 
 /* Compiles the policy for the current vports and members, and loads it. */
-static int load_beside(struct realised *realised, const struct policy *policy,
-		       struct beside *beside, struct policy_errors *errors)
+static int load_for_vports(struct realised *realised, const struct policy *policy,
+			   struct staged_tables *tables, struct policy_errors *errors)
 {
 	_cleanup_free_ struct policy_vport *vports = NULL;
 	size_t nr = 0;
 	int r = policies_vports(realised, &vports, &nr);
 
-	return r < 0 ? r : beside_load(realised, policy, vports, nr, beside, errors);
+	return r < 0 ? r : staged_tables_load(realised, policy, vports, nr, tables, errors);
 }
 
 int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_t *result,
 			  struct policy_errors *errors)
 {
 	struct policy *policy = NULL;
-	struct beside beside = {};
+	struct staged_tables tables = {};
 	int r = bundle_parse(bundle, &policy, errors);
 
 	if (r == 0) {
 		policy_inherit_starts(policy, realised->policy, 0);
-		r = load_beside(realised, policy, &beside, errors);
+		r = load_for_vports(realised, policy, &tables, errors);
 	}
 	if (r == 0)
-		r = add_endings(realised, &beside, false, result);
-	beside_free(&beside);
+		r = add_endings(realised, &tables, false, result);
+	staged_tables_free(&tables);
 	policy_free(policy);
 	realise_tidy(realised);
 	return r == -EBADMSG ? fail(r, BUNDLE_FORM_TEXT) : r;
@@ -165,7 +165,7 @@ int staged_policy_dry_run(struct realised *realised, const json_t *bundle, json_
 static const struct dfw_rule_info *staged_rule(const struct dfw_difference_key *key)
 {
 	const struct compiled_ruleset *ruleset =
-		ruleset_beside(&staged.beside, key->slot, key->direction);
+		loaded_ruleset(&staged.tables, key->slot, key->direction);
 
 	for (uint32_t i = 0; ruleset && i <= ruleset->header.nr_rules; i++)
 		if (ruleset->rules[i].id == key->after)
@@ -301,22 +301,22 @@ static void staged_policy_take(void *realised, const struct event_view *view)
 static int realise_staged_policy(struct realised *realised, const struct policy *policy,
 				 struct policy_errors *errors)
 {
-	struct beside beside = {};
-	int r = load_beside(realised, policy, &beside, errors);
+	struct staged_tables tables = {};
+	int r = load_for_vports(realised, policy, &tables, errors);
 
 	if (r == 0)
-		r = staged_tables_put(realised, &beside);
-	beside_free(r < 0 ? &beside : &staged.beside);
+		r = staged_tables_put(realised, &tables);
+	staged_tables_free(r < 0 ? &tables : &staged.tables);
 	if (r < 0)
 		return r;
-	staged.beside = beside;
+	staged.tables = tables;
 	staged.revision = realised->revision;
 	return 0;
 }
 
 static void forget_staged_policy(void)
 {
-	beside_free(&staged.beside);
+	staged_tables_free(&staged.tables);
 	policy_free(staged.policy);
 	json_decref(staged.rows);
 	json_decref(staged.frozen);
@@ -557,7 +557,7 @@ int staged_policy_report(struct realised *realised, json_t **report, struct poli
 			   (json_int_t)staged.total.packets, "missed",
 			   (json_int_t)staged.total.missed, "differences");
 	if (r == 0)
-		r = add_endings(realised, &staged.beside, true, result);
+		r = add_endings(realised, &staged.tables, true, result);
 	if (r < 0)
 		return r;
 	json_object_foreach (staged.rows, key, row)

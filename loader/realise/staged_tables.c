@@ -59,7 +59,7 @@ static int make_tables(struct realised *realised, const struct compiled *compile
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 /* Makes the config that an apply of the policy would give the vport. */
-static int future_config(const struct beside *beside, const struct vport *vport,
+static int future_config(const struct staged_tables *tables, const struct vport *vport,
 			 struct dfw_vport_config *config)
 {
 	struct installed_vport future = {.config = vport->config};
@@ -67,8 +67,8 @@ static int future_config(const struct beside *beside, const struct vport *vport,
 
 	future.config.flags &= ~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES);
 	future.config.hits_count = 0;
-	future.config.profile = beside->of_slot[vport->slot]->profile;
-	r = stage_fill_rules(beside->compiled, beside->rulesets, beside->of_slot[vport->slot],
+	future.config.profile = tables->of_slot[vport->slot]->profile;
+	r = stage_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],
 			     &future);
 	free(future.rules);
 	*config = future.config;
@@ -76,15 +76,15 @@ static int future_config(const struct beside *beside, const struct vport *vport,
 }
 
 static int set_staged_policy(const struct object *object, struct vport *vport,
-			     const struct beside *beside)
+			     const struct staged_tables *tables)
 {
 	struct dfw_staged_policy staged = {};
 	struct dfw_vport_config config;
 	int r;
 
-	if (!beside->of_slot[vport->slot])
+	if (!tables->of_slot[vport->slot])
 		return switches_set(object, vport, 0, DFW_VPORT_STAGED_POLICY);
-	r = future_config(beside, vport, &config);
+	r = future_config(tables, vport, &config);
 	if (r < 0)
 		return r;
 	memcpy(staged.ruleset, config.ruleset, sizeof(staged.ruleset));
@@ -100,9 +100,9 @@ static void leave_previous(struct realised *realised)
 	realised->unwatched = false;
 }
 
-int beside_load(struct realised *realised, const struct policy *policy,
-		const struct policy_vport *vports, size_t nr, struct beside *beside,
-		struct policy_errors *errors)
+int staged_tables_load(struct realised *realised, const struct policy *policy,
+		       const struct policy_vport *vports, size_t nr, struct staged_tables *tables,
+		       struct policy_errors *errors)
 {
 	size_t nr_members = 0;
 	_cleanup_free_ struct policy_member *members = policy_members(
@@ -110,34 +110,34 @@ int beside_load(struct realised *realised, const struct policy *policy,
 	int r = members ? 0 : -ENOMEM;
 
 	if (r == 0)
-		r = policy_compile_with(policy, vports, nr, members, nr_members, &beside->compiled,
+		r = policy_compile_with(policy, vports, nr, members, nr_members, &tables->compiled,
 					errors);
 	if (r < 0)
 		return r;
-	beside->of_slot = calloc(DFW_MAX_VPORTS, sizeof(const struct compiled_vport *));
-	beside->rulesets = calloc(beside->compiled->nr_rulesets + 1, sizeof(*beside->rulesets));
-	r = beside->of_slot && beside->rulesets ? realise_tidy(realised) : -ENOMEM;
-	for (size_t i = 0; i < beside->compiled->nr_vports && r == 0; i++) {
-		const struct compiled_vport *compiled = &beside->compiled->vports[i];
+	tables->of_slot = calloc(DFW_MAX_VPORTS, sizeof(const struct compiled_vport *));
+	tables->rulesets = calloc(tables->compiled->nr_rulesets + 1, sizeof(*tables->rulesets));
+	r = tables->of_slot && tables->rulesets ? realise_tidy(realised) : -ENOMEM;
+	for (size_t i = 0; i < tables->compiled->nr_vports && r == 0; i++) {
+		const struct compiled_vport *compiled = &tables->compiled->vports[i];
 
-		beside->of_slot[vports_find(realised->vports, vports[compiled->vport].name)->slot] =
+		tables->of_slot[vports_find(realised->vports, vports[compiled->vport].name)->slot] =
 			compiled;
 	}
-	if (r == 0 && beside->compiled->nr_vports)
-		r = make_tables(realised, beside->compiled, beside->rulesets);
+	if (r == 0 && tables->compiled->nr_vports)
+		r = make_tables(realised, tables->compiled, tables->rulesets);
 	leave_previous(realised);
 	return r < 0 ? fail_errno(r, "cannot load the policy beside the active one") : 0;
 }
 
-void beside_free(struct beside *beside)
+void staged_tables_free(struct staged_tables *tables)
 {
-	compiled_free(beside->compiled);
-	free(beside->of_slot);
-	free(beside->rulesets);
-	*beside = (struct beside){};
+	compiled_free(tables->compiled);
+	free(tables->of_slot);
+	free(tables->rulesets);
+	*tables = (struct staged_tables){};
 }
 
-int staged_tables_put(struct realised *realised, const struct beside *beside)
+int staged_tables_put(struct realised *realised, const struct staged_tables *tables)
 {
 	int r = 0;
 
@@ -147,7 +147,7 @@ int staged_tables_put(struct realised *realised, const struct beside *beside)
 				    &(struct dfw_difference_key){.slot = i},
 				    &(struct dfw_difference){}, BPF_NOEXIST);
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++)
-		r = set_staged_policy(realised->object, realised->vports->list[i], beside);
+		r = set_staged_policy(realised->object, realised->vports->list[i], tables);
 	return r < 0 ? fail_errno(r, "cannot put the staged policy into the kernel") : 0;
 }
 
@@ -223,10 +223,10 @@ static int judge_flow(const struct view_flow *flow, void *data)
 	return 0;
 }
 
-int beside_judge(const struct realised *realised, const struct beside *beside,
-		 void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
-			      union dfw_judge_verdict verdict),
-		 void *data)
+int staged_tables_judge(const struct realised *realised, const struct staged_tables *tables,
+			void (*each)(void *data, const struct vport *vport,
+				     const struct view_flow *flow, union dfw_judge_verdict verdict),
+			void *data)
 {
 	_cleanup_judge_ struct dfw_judge *judge = dfw_judge__open();
 	struct judging judging = {.judge = judge, .each = each, .data = data};
@@ -236,10 +236,10 @@ int beside_judge(const struct realised *realised, const struct beside *beside,
 	for (size_t i = 0; i < realised->vports->nr && r == 0; i++) {
 		judging.vport = realised->vports->list[i];
 		/* A held vport has only copies of another host's flows. */
-		if (!beside->of_slot[judging.vport->slot] ||
+		if (!tables->of_slot[judging.vport->slot] ||
 		    judging.vport->config.flags & DFW_VPORT_HELD)
 			continue;
-		r = future_config(beside, judging.vport, &request.config);
+		r = future_config(tables, judging.vport, &request.config);
 		if (r == 0)
 			r = map_put(bpf_map__fd(judge->maps.living), &(uint32_t){0}, &request);
 		if (r == 0)

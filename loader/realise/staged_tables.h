@@ -20,30 +20,30 @@ struct realised;
 struct view_flow;
 struct vport;
 
-struct beside {
+struct staged_tables {
 	struct compiled *compiled;
 	const struct compiled_vport **of_slot; /* each vport's rules, or NULL */
 	uint32_t *rulesets;		       /* the kernel's index of each compiled rule set */
 };
 
 /* Compiles the policy for these vports, and loads its tables. The next realise_tidy() removes them
- * again, unless staged_tables_put() came first. -EINVAL: *errors is filled. Call beside_free() in
+ * again, unless staged_tables_put() came first. -EINVAL: *errors is filled. Call staged_tables_free() in
  * any case. */
-int beside_load(struct realised *realised, const struct policy *policy,
-		const struct policy_vport *vports, size_t nr, struct beside *beside,
-		struct policy_errors *errors);
-void beside_free(struct beside *beside);
+int staged_tables_load(struct realised *realised, const struct policy *policy,
+		       const struct policy_vport *vports, size_t nr, struct staged_tables *tables,
+		       struct policy_errors *errors);
+void staged_tables_free(struct staged_tables *tables);
 
 /* Makes it the staged policy, which is asked about each packet that may begin a flow. */
-int staged_tables_put(struct realised *realised, const struct beside *beside);
+int staged_tables_put(struct realised *realised, const struct staged_tables *tables);
 /* Stops asking the staged policy. */
 int staged_tables_end(struct realised *realised);
 
 /* Asks the kernel about each active flow of all vports. Calls `each` for those that would end. */
-int beside_judge(const struct realised *realised, const struct beside *beside,
-		 void (*each)(void *data, const struct vport *vport, const struct view_flow *flow,
-			      union dfw_judge_verdict verdict),
-		 void *data);
+int staged_tables_judge(const struct realised *realised, const struct staged_tables *tables,
+			void (*each)(void *data, const struct vport *vport,
+				     const struct view_flow *flow, union dfw_judge_verdict verdict),
+			void *data);
 
 /* Forgets the differences of one vport, or all if `slot` is NULL. */
 int staged_tables_forget(const struct object *object, const uint16_t *slot);

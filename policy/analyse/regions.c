@@ -237,7 +237,7 @@ struct host_names {
 };
 
 /* Returns the length of the name's key, which it writes into `key`. */
-static size_t name_key(const char *name, char key[DFW_NAME_MAX + 3])
+static size_t fqdn_key(const char *name, char key[DFW_NAME_MAX + 3])
 {
 	size_t length = 0;
 
@@ -257,7 +257,7 @@ static int names_add_list(struct host_names *names, const struct operand_list *l
 
 		if (operand->kind != OPERAND_PREFIX || !operand->fqdn)
 			continue;
-		length = name_key(operand->fqdn, text);
+		length = fqdn_key(operand->fqdn, text);
 		if (table_find(&names->by_text, text, length))
 			continue;
 		key = arena_copy(names->arena, text, length);
@@ -289,7 +289,7 @@ static void classes_of_name(const struct host_names *names, const struct operand
 	char key[DFW_NAME_MAX + 3], *dot = key + 1;
 	size_t nr = 0;
 
-	name_key(name->fqdn, key);
+	fqdn_key(name->fqdn, key);
 	dot += key[0] == '*';
 	while (nr < REGION_NAMES) {
 		classes[nr] =

@@ -310,7 +310,9 @@ static char *plan_text(const struct plan *plan)
 /* Puts the policy into NEXT_FILE of all hosts. */
 static void write_plan(const struct plan *plan)
 {
-	_cleanup_free_ char *text = plan_text(plan);
+	_cleanup_free_ char *rules = plan_text(plan);
+	/* A long text reaches the other hosts in several parts. */
+	_cleanup_free_ char *text = host_text("#%*s\n%s", plan->nr % 2 ? 40000 : 0, "", rules);
 
 	for (int i = 0; i < HOSTS; i++) {
 		on(i);
