@@ -235,6 +235,8 @@ static void make_rule(struct plan *plan, size_t index)
 	const char *action = PICK(actions), *service = PICK(services);
 	const bool named = strcmp(action, "pass") != 0 && one_in(5);
 	const char *clause = strcmp(action, "allow") == 0 ? PICK(clauses) : "";
+	/* The DSCP of answers is unknown, so the dry run warns of such a stateless rule. */
+	const char *field = strcmp(clause, "stateless") == 0 ? "" : PICK(fields);
 	char schedule[48] = "";
 
 	if (strcmp(service, "tftp") == 0 && (strcmp(action, "allow") || clause[0] == 's'))
@@ -249,7 +251,7 @@ static void make_rule(struct plan *plan, size_t index)
 	snprintf(plan->rules[index].text, sizeof(plan->rules[index].text),
 		 "%s %s from %s to %s service %s %s %s %s", action, named ? "out" : PICK(ways),
 		 named && !one_in(3) ? "any" : PICK(ends), named ? PICK(names) : PICK(ends),
-		 service, PICK(fields), clause, schedule);
+		 service, field, clause, schedule);
 }
 
 static void remove_rule(struct plan *plan, size_t index)
