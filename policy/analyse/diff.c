@@ -167,8 +167,8 @@ static int list_ranges(struct differ *differ, const struct box_dimension *dimens
 	return 0;
 }
 
-static int list_services(struct differ *differ, const struct boxes *boxes,
-			 const struct diff_box *box, struct diff_change *change)
+static int list_box_services(struct differ *differ, const struct boxes *boxes,
+			     const struct diff_box *box, struct diff_change *change)
 {
 	const struct value_protocol *source = &value_protocols[box->protocol];
 	bool all = true;
@@ -360,7 +360,7 @@ static int add_change(struct differ *differ, const struct boxes *boxes, const st
 	if (r == 0 && (pair->key.any_address || !own))
 		r = list_prefixes(differ, &boxes->local, box->local, &change.local);
 	if (r == 0)
-		r = list_services(differ, boxes, box, &change);
+		r = list_box_services(differ, boxes, box, &change);
 	return r < 0 ? r : share_out(differ, boxes, pair, box, &change);
 }
 
