@@ -20,6 +20,8 @@
 set -u -o pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 CACHE=${DFW_BUILD:-$HERE/../../build}/machines
+# The cache holds archives, because build/ belongs to the tree's owner and a machine to root.
+TAR=(tar --numeric-owner --xattrs '--xattrs-include=*')
 # The other packages of a hypervisor that the tests and systemd use.
 INCLUDE=systemd-sysv,kmod,iproute2,iputils-ping,netcat-openbsd,procps
 
@@ -45,7 +47,7 @@ need() {
         { echo "needs ${missing[*]} (packages mmdebstrap systemd-container)"; exit 77; }
     grep -qw overlay /proc/filesystems || modprobe overlay 2>/dev/null ||
         { echo "the kernel has no overlayfs"; exit 77; }
-    [[ ! -d $CACHE/$suite ]] || return 0
+    [[ ! -f $CACHE/$suite.tar ]] || return 0
     from=$(mirror)
     [[ -n $from ]] || { echo "apt knows no mirror of Debian (apt-get update?)"; exit 77; }
     mkdir -p "$CACHE" && work=$(mktemp -d "$CACHE/make.XXXXXX") || exit 1
@@ -56,7 +58,7 @@ need() {
         --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
         "$suite" "$work/root" "$from" >"$work/log" 2>&1 &&
         rm -rf "$work"/root/var/lib/apt/lists/* &&
-        { mv -T "$work/root" "$CACHE/$suite" 2>/dev/null || [[ -d $CACHE/$suite ]]; }; then
+        "${TAR[@]}" -C "$work/root" -cf "$work/tar" . && mv "$work/tar" "$CACHE/$suite.tar"; then
         rm -rf "$work"
     else
         echo "cannot make a machine of $suite: $(tail -n 1 "$work/log")"
@@ -67,8 +69,9 @@ need() {
 
 new() {
     local dir=$1 suite=$2
-    mkdir -p "$dir"/{changes,work,root,bpf} &&
-        mount -t overlay -o "lowerdir=$CACHE/$suite,upperdir=$dir/changes,workdir=$dir/work" \
+    mkdir -p "$dir"/{base,changes,work,root,bpf} &&
+        "${TAR[@]}" -C "$dir/base" -xpf "$CACHE/$suite.tar" &&
+        mount -t overlay -o "lowerdir=$dir/base,upperdir=$dir/changes,workdir=$dir/work" \
         overlay "$dir/root"
 }
 
