@@ -3,7 +3,8 @@
 #include "policy/language/words.h"
 
 /* Lists the built-in services. */
-static int list_services(const struct dfw_context *context, const json_t *arguments, json_t **result)
+static int list_known_services(const struct dfw_context *context, const json_t *arguments,
+			       json_t **result)
 {
 	const char *word = json_text_or(arguments, "word", "");
 
@@ -11,8 +12,9 @@ static int list_services(const struct dfw_context *context, const json_t *argume
 	*result = json_array();
 	for (const struct built_in_service *service = built_in_services; service->name; service++)
 		if (strstr(service->name, word) || strstr(service->text, word))
-			json_array_append_new(*result, json_pack("{s:s, s:s}", "name", service->name,
-								 "means", service->text));
+			json_array_append_new(*result,
+					      json_pack("{s:s, s:s}", "name", service->name,
+							"means", service->text));
 	return 0;
 }
 
@@ -32,5 +34,5 @@ const struct operation operation_service_list = {
 	.returns = "An array of objects:",
 	.returns_array = true,
 	RESULT(service_fields),
-	.run = list_services,
+	.run = list_known_services,
 };

@@ -78,7 +78,7 @@ static int keep_trust_bundle(const char *directory, const struct trust_bundle *t
 }
 
 /* Gives the key file its final name. The key has been in use since its certificate was written. */
-static int name_key(const char *directory, const struct certificate *certificate)
+static int name_folder_key(const char *directory, const struct certificate *certificate)
 {
 	struct secret_key secret;
 	struct public_key key;
@@ -100,7 +100,7 @@ enum exit_status cluster_folder_certify(const char *directory,
 	if (r == 0)
 		r = identity_keep_certificate(directory, certificate);
 	if (r == 0)
-		r = name_key(directory, certificate);
+		r = name_folder_key(directory, certificate);
 	return r < 0 ? cluster_folder_failed(directory, r) : EXIT_DONE;
 }
 

@@ -8,7 +8,6 @@
 #include "log.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
-#include "sync/daemon/policy_relay.h"
 #include "sync/daemon/shared_store.h"
 #include "api/pins/view_pins.h"
 
@@ -580,14 +579,6 @@ static int may_write_policy(struct syncd *d)
 		return 0;
 	shared_store_explain(d, -EPERM);
 	return -EPERM;
-}
-
-int syncd_policy_write(struct syncd *d, struct control_call *call, const json_t *arguments)
-{
-	return cluster_ready(d)
-		       ?: generations_writer(d) == d->cluster.host
-			  ? generations_apply(d, call, arguments)
-			  : policy_relay(d, call, arguments);
 }
 
 int generations_apply(struct syncd *d, struct control_call *call, const json_t *arguments)

@@ -188,3 +188,11 @@ int syncd_policy_offer(struct syncd *d, struct control_call *call, const json_t 
 				.id = json_number(arguments, "id")};
 	return fetch_slice(&relay);
 }
+
+int syncd_policy_write(struct syncd *d, struct control_call *call, const json_t *arguments)
+{
+	return cluster_ready(d)
+		       ?: generations_writer(d) == d->cluster.host
+			  ? generations_apply(d, call, arguments)
+			  : policy_relay(d, call, arguments);
+}
