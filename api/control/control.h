@@ -10,8 +10,8 @@
  *            {"status": 1, "error": "the reason"}                   failed, nothing changed
  *            {"status": 2, "error": "...", "errors": ["f:1:2: ..."]} wrong input, nothing changed
  *
- * The commands are the operations that api/ops/list.h gives to the daemon, by their `request`. Their
- * rows list the arguments.
+ * The commands are the operations that api/ops/list.h gives to the daemon, by their `request`.
+ * Their rows list the arguments.
  *
  * Events are published (nanomsg PUB/SUB) as one JSON object a message, after a topic of two bytes:
  * "f ", flows; "v ", logged verdicts; "d ", drops; "a ", learned addresses; "s ", the daemon's own

@@ -21,8 +21,8 @@ enum field_type {
 	IS_BOOLEAN = 1 << 3,
 	IS_ARRAY = 1 << 4,
 	IS_OBJECT = 1 << 5,
-	OR_NULL = 1 << 6,  /* of results; an argument that is null counts as absent */
-	REQUIRED = 1 << 7, /* of arguments */
+	OR_NULL = 1 << 6,  /* for results; an argument that is null counts as absent */
+	REQUIRED = 1 << 7, /* for arguments */
 };
 
 /* A member of the arguments or of the result. "a.b" is a member of the object "a", and "a[].b" one

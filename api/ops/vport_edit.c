@@ -11,7 +11,7 @@
 
 /* ---- vport-add, vport-set, vport-del --------------------------------------------------------- */
 
-/* Reads a vport from the kernel. "stored" is its entry of vports.json, which spares reading that. */
+/* Reads a vport from the kernel. "stored" is its entry of vports.json, to spare reading that. */
 static int read_back_vport(const struct dfw_context *context, const json_t *arguments,
 			   json_t **result)
 {

@@ -23,7 +23,8 @@ static enum exit_status print_services(const struct invocation *call, const json
 
 static enum exit_status run_service_list(const struct invocation *call)
 {
-	return run_operation(call, json_pack("{s:s?}", "word", given_argument(call)), print_services);
+	return run_operation(call, json_pack("{s:s?}", "word", given_argument(call)),
+			     print_services);
 }
 
 const struct command service_list_command = {

@@ -81,6 +81,11 @@ static void test_questions(void)
 			    "[{'host':'h1','frames':[{'verdict':'pass'}]},"
 			    "{'host':'h0','frames':[{'rule':'default/from-db'}]}]"));
 	}
+	TEST("a script may ask more often than another host keeps answers")
+	{
+		for (int i = 0; i < 140; i++)
+			CHECK(does("stats vm2"));
+	}
 	TEST("a host that is no operator's changes nothing on other hosts")
 	{
 		on(2);

@@ -337,21 +337,48 @@ void peer_request_refuse(struct peer_request *request, int status, const char *t
 	finish_peer_request(request, status, json_string(text));
 }
 
-static size_t served_of(const struct syncd *d, uint32_t asker)
+/* Takes the request out of its list, and frees it. */
+static void forget_served(struct syncd *d, struct peer_request **at)
 {
+	struct peer_request *request = *at;
+
+	*at = request->next;
+	d->queries.nr_served--;
+	forget_answer(d, request);
+	json_decref(request->text);
+	free(request);
+}
+
+/* Returns whether another request of `asker` may be served. At a limit the oldest answer that has
+ * been sent completely makes way, so that only pending requests can lock an asker out. */
+static bool make_way(struct syncd *d, uint32_t asker)
+{
+	struct peer_request **oldest = NULL, **own = NULL, **gone;
 	size_t nr = 0;
 
-	for (const struct peer_request *at = d->queries.served; at; at = at->next)
-		nr += at->asker == asker;
-	return nr;
+	for (struct peer_request **at = &d->queries.served; *at; at = &(*at)->next) {
+		nr += (*at)->asker == asker;
+		if (!(*at)->answered || (*at)->sent < (*at)->nr)
+			continue;
+		oldest = at;
+		own = (*at)->asker == asker ? at : own;
+	}
+	if (asker != d->cluster.host && nr == SERVED_EACH)
+		gone = own;
+	else if (d->queries.nr_served == SERVED_MAX)
+		gone = own ?: oldest;
+	else
+		return true;
+	if (gone)
+		forget_served(d, gone);
+	return gone;
 }
 
 static struct peer_request *serve_peer_request(struct syncd *d, uint32_t asker, uint64_t id)
 {
 	struct peer_request *request;
 
-	if (d->queries.nr_served == SERVED_MAX ||
-	    (asker != d->cluster.host && served_of(d, asker) == SERVED_EACH)) {
+	if (!make_way(d, asker)) {
 		d->queries.refused++;
 		return NULL;
 	}
@@ -398,29 +425,16 @@ static void ask_here(struct syncd *d, struct query *query)
 	d->queries.answer(d, request);
 }
 
-static void peer_request_free(struct peer_request *request)
-{
-	forget_answer(request->d, request);
-	json_decref(request->text);
-	free(request);
-}
-
 /* An unanswered request stays, since its handler still points to it. */
 static void turn_served(struct syncd *d)
 {
 	struct peer_request **at = &d->queries.served;
 
-	while (*at) {
-		struct peer_request *request = *at;
-
-		if (!request->answered || d->loop.now_ms < request->forget_ms) {
-			at = &request->next;
-			continue;
-		}
-		*at = request->next;
-		d->queries.nr_served--;
-		peer_request_free(request);
-	}
+	while (*at)
+		if ((*at)->answered && d->loop.now_ms >= (*at)->forget_ms)
+			forget_served(d, at);
+		else
+			at = &(*at)->next;
 }
 
 /* ---- Many hosts ------------------------------------------------------------------------------ */
