@@ -24,13 +24,12 @@ static int subscription = -1;
 static int subscribe_to_events(const char *instance)
 {
 	const int queue = QUEUE_BYTES;
-	int nn = daemon_socket(instance, DFWD, NN_SUB, "exports.sock"), r;
+	int nn = daemon_socket(instance, DFWD, NN_SUB, "exports.sock"), r = 0;
 
 	if (nn < 0)
 		return nn;
-	r = daemon_socket_patience(nn);
-	if (r == 0 && (nn_setsockopt(nn, NN_SOL_SOCKET, NN_RCVBUF, &queue, sizeof(queue)) < 0 ||
-		       nn_setsockopt(nn, NN_SUB, NN_SUB_SUBSCRIBE, "", 0) < 0))
+	if (nn_setsockopt(nn, NN_SOL_SOCKET, NN_RCVBUF, &queue, sizeof(queue)) < 0 ||
+	    nn_setsockopt(nn, NN_SUB, NN_SUB_SUBSCRIBE, "", 0) < 0)
 		r = -nn_errno();
 	if (r < 0)
 		nn_close(nn);

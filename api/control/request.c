@@ -146,6 +146,8 @@ int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, con
 		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL, POLL_MS);
 	if (r == 0)
 		r = set_request_option(nn, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, RECONNECT_MS);
+	if (r == 0)
+		r = set_request_option(nn, NN_SOL_SOCKET, NN_RCVTIMEO, REPLY_SLICE_MS);
 	if (r < 0)
 		return r;
 	snprintf(url, sizeof(url), "ipc://%s", run_path(instance, file, path));
@@ -319,9 +321,4 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 	int r = fd < 0 ? fd : send_request(&to, request);
 
 	return r < 0 ? r : receive_reply(&to, reply);
-}
-
-int daemon_socket_patience(int nn)
-{
-	return set_request_option(nn, NN_SOL_SOCKET, NN_RCVTIMEO, REPLY_SLICE_MS);
 }

@@ -32,10 +32,8 @@ int daemon_request(const char *instance, enum daemon_id daemon, const char *comm
 extern long daemon_hurry_ms;
 
 /* A connected nanomsg socket of that protocol to a socket file of the daemon, or a negative errno
- * as above. */
+ * as above. Receiving times out after a fraction of a second. */
 int daemon_socket(const char *instance, enum daemon_id daemon, int protocol, const char *file);
-/* Sets a receive timeout of a fraction of a second. */
-int daemon_socket_patience(int nn);
 
 void sleep_ms(long ms);
 

@@ -97,19 +97,6 @@ int merge_by_host(const struct dfw_context *context, const json_t *arguments, js
 	return 0;
 }
 
-int merge_arrays(const struct dfw_context *context, const json_t *arguments, json_t *answers,
-		 json_t **result)
-{
-	const json_t *entry;
-	size_t i;
-
-	(void)context, (void)arguments;
-	*result = json_array();
-	json_array_foreach (answers, i, entry)
-		json_array_extend(*result, json_object_get(entry, "answer"));
-	return 0;
-}
-
 int merge_sums(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 	       json_t **result)
 {

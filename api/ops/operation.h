@@ -143,8 +143,6 @@ json_t *with_host(json_t *element, const json_t *entry);
 
 /* Joins the hosts' objects, or their arrays of objects, into one array, by with_host(). */
 operation_merge merge_by_host;
-/* Joins the hosts' arrays into one. */
-operation_merge merge_arrays;
 /* Joins the hosts' objects: integers are added, arrays are joined, other members are the first. */
 operation_merge merge_sums;
 /* Sorts an array of objects by the string `key`; equal ones keep their order. 0 or -ENOMEM. */

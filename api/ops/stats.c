@@ -57,7 +57,7 @@ static int read_stats(const struct dfw_context *context, const json_t *arguments
 static int merge_stats(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 		       json_t **result)
 {
-	return merge_arrays(context, arguments, answers, result) ?: json_sort_by(*result, "vport");
+	return merge_by_host(context, arguments, answers, result) ?: json_sort_by(*result, "vport");
 }
 
 /* Appends the counters of a vport to the array `list`, as `top` needs them. */
@@ -108,6 +108,7 @@ static const struct field stats_arguments[] = {
 
 static const struct field stats_fields[] = {
 	{"vport", IS_STRING, "name of the vport"},
+	{"host", IS_STRING, "its host, in a cluster"},
 	{"in", IS_OBJECT, "packets to the VM"},
 	{"in.passed.packets", IS_INTEGER, "passed"},
 	{"in.passed.bytes", IS_INTEGER, "their IP bytes"},

@@ -166,8 +166,6 @@ static int subscribe_to_topics(struct watching *watching)
 		if (nn_setsockopt(watching->nn, NN_SUB, NN_SUB_SUBSCRIBE, topic + i,
 				  topic[i] != 0) < 0)
 			r = -nn_errno();
-	if (r >= 0)
-		r = daemon_socket_patience(watching->nn);
 	return r < 0 ? daemon_fail(watching->context, DFWD, r) : 0;
 }
 

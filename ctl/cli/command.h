@@ -145,9 +145,6 @@ bool is_command_group(const char *word);
 /* "dfwctl: ...\n" on stderr. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* "vport add NAME --dev IF ..." */
-void print_synopsis(const struct command *command, const char *before, const char *between,
-		    const char *after);
 enum exit_status print_usage(const struct invocation *call);
 enum exit_status print_man_page(void);
 enum exit_status print_bash_completion(void);

@@ -36,8 +36,8 @@ static void print_argument_synopsis(const struct argument_spec *argument)
 		printf(argument->optional ? " [%s%s]" : " %s%s", argument->name, more);
 }
 
-void print_synopsis(const struct command *command, const char *before, const char *between,
-		    const char *after)
+static void print_synopsis(const struct command *command, const char *before, const char *between,
+			   const char *after)
 {
 	printf("%s%s%s", before, command->name, between);
 	print_argument_synopsis(&command->argument);

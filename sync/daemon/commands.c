@@ -14,21 +14,6 @@
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
-static int run_syncd_status(struct syncd *d, struct control_call *call, const json_t *arguments)
-{
-	const char *state = d->cluster.sync	      ? "member"
-			    : d->cluster.waits_for[0] ? "waiting"
-						      : "none";
-
-	(void)arguments;
-	control_done(call, json_pack("{s:s, s:s, s:i, s:I, s:b, s:s, s:s?}", "instance",
-				     d->instance, "version", DFW_VERSION, "pid", (int)getpid(),
-				     "uptime_ms", (json_int_t)(d->loop.now_ms - d->started_ms),
-				     "dfwd", dfwd_connected(d), "cluster", state, "waits_for",
-				     d->cluster.waits_for[0] ? d->cluster.waits_for : NULL));
-	return 0;
-}
-
 static int syncd_host(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	(void)arguments;
@@ -111,73 +96,29 @@ static int run_cluster_vport_list(struct syncd *d, struct control_call *call,
 #define ASK_MS	     5000
 #define ASK_WRITE_MS 25000 /* less than CLIENT_REPLY_MS */
 
-struct asking {
-	struct syncd *d;
-	struct control_call *call;
-	json_t *answers;
-	uint32_t host; /* 0: all */
-};
-
-/* A dead host is not asked, but the result shows that its answer is missing. */
-static void add_down(void *data, const struct member_record *member)
+static void on_answers(void *call, json_t *answers)
 {
-	const struct asking *asking = data;
-	char name[WIRE_TEXT_LEN];
-
-	if (member->state == MEMBER_DEAD && (!asking->host || asking->host == member->host))
-		json_array_append_new(asking->answers,
-				      json_pack("{s:s, s:I, s:s, s:b}", "host",
-						cluster_host_name(asking->d, member->host, name),
-						"id", (json_int_t)member->host, "error", "is down",
-						"down", true));
+	control_done(call, json_pack("{s:o}", "answers", answers));
 }
 
-static void on_answers(void *data, json_t *answers)
-{
-	_cleanup_free_ struct asking *asking = data;
-
-	asking->answers = answers;
-	if (!asking->host && asking->d->cluster.sync)
-		sync_each_member(asking->d->cluster.sync, add_down, asking);
-	control_done(asking->call, json_pack("{s:o}", "answers", answers));
-}
-
-/* The arguments are a request (queries.h), plus "host": a name, or null for all active hosts; or
- * "others": all but this one. Replies with their answers, and lists the hosts that are down. */
+/* The arguments are a request (queries.h), plus "host": a name, or null for all hosts; or "others":
+ * all but this one. Replies {"answers"}, as in query_gather(). */
 static int run_ask(struct syncd *d, struct control_call *call, const json_t *arguments)
 {
 	const char *host = json_text(arguments, "host");
-	_cleanup_json_ json_t *down = json_array();
-	struct asking *asking;
-	uint32_t id = 0;
+	int64_t id = json_object_get(arguments, "others") ? QUERY_OTHERS : 0;
 	int r = cluster_ready(d);
 
 	if (r < 0)
 		return r;
-	if (host) {
+	if (host)
 		id = cluster_host_find(d, host);
-		if (!id) {
-			return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
-		}
-	}
-	asking = calloc(1, sizeof(*asking));
-	if (!asking)
-		return fail_errno(-ENOMEM, "ask");
-	*asking = (struct asking){.d = d, .call = call, .answers = down, .host = id};
-	if (id)
-		sync_each_member(d->cluster.sync, add_down, asking);
-	if (json_array_size(down)) {
-		on_answers(asking, json_incref(down));
-		return 0;
-	}
-	r = query_gather(d, json_object_get(arguments, "others") ? QUERY_OTHERS : (int64_t)id,
-			 json_deep_copy(arguments),
+	if (host && !id)
+		return fail(-EINVAL, "there is no host \"%s\" in the cluster", host);
+	r = query_gather(d, id, json_deep_copy(arguments),
 			 json_object_get(arguments, "command") ? ASK_WRITE_MS : ASK_MS, on_answers,
-			 asking);
-	if (r == 0)
-		return 0;
-	free(asking);
-	return fail_errno(r, "cannot ask the hosts");
+			 call);
+	return r < 0 ? fail_errno(r, "cannot ask the hosts") : 0;
 }
 
 /* Replies {"host"}: the owner of "vport"; null for this host, or if there is none. */
@@ -185,70 +126,69 @@ static int run_locate(struct syncd *d, struct control_call *call, const json_t *
 {
 	const uint32_t host = forward_owner(d, arguments);
 	char name[WIRE_TEXT_LEN];
+	int r = cluster_ready(d);
 
-	control_done(call,
-		     json_pack("{s:s?}", "host", host ? cluster_host_name(d, host, name) : NULL));
-	return 0;
+	if (r == 0)
+		control_done(call, json_pack("{s:s?}", "host",
+					     host ? cluster_host_name(d, host, name) : NULL));
+	return r;
 }
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
-#define CALLER(name)
-#define DFWD	       CALLER
-#define DFWSYNCD(name) extern const struct operation operation_##name;
-#define EITHER	       DFWSYNCD
-#include "api/ops/list.h"
+typedef int syncd_function(struct syncd *d, struct control_call *call, const json_t *arguments);
 
-static const struct syncd_command {
-	const char *name;
-	int (*run)(struct syncd *d, struct control_call *call, const json_t *arguments);
-	const struct operation *operation;
-} commands[] = {
-#define CALLER(name)
+/* The function for each of `operations`; NULL: dfwsyncd does not run it. */
+static syncd_function *const functions[] = {
+#define CALLER(name)   NULL,
 #define DFWD	       CALLER
-#define DFWSYNCD(name) {.run = syncd_##name, .operation = &operation_##name},
+#define DFWSYNCD(name) syncd_##name,
 #define EITHER	       DFWSYNCD
 #include "api/ops/list.h"
-	{.name = "locate", .run = run_locate},
-	{.name = "status", .run = run_syncd_status},
-	{.name = "vport-list", .run = run_cluster_vport_list},
-	{.name = "ask", .run = run_ask},
 };
 
-/* Logs an error and returns NULL if there is no such command. */
-static const struct syncd_command *find_command(const json_t *request)
+/* Runs the operation of this request. `may_forward`: at the vport's owner, if its row says so. */
+static int run_listed(struct syncd *d, struct control_call *call, const json_t *request,
+		      bool may_forward)
 {
-	const char *name = json_text(request, "command");
+	const char *name = json_text_or(request, "command", "");
+	const json_t *arguments = json_object_get(request, "arguments");
 
-	for (size_t i = 0; i < ARRAY_SIZE(commands); i++)
-		if (name &&
-		    strcmp(commands[i].name ?: operation_request(commands[i].operation), name) == 0)
-			return &commands[i];
-	fail(-EINVAL, "there is no command \"%s\"", name ? name : "");
-	return NULL;
+	for (size_t i = 0; i < nr_operations; i++) {
+		const struct operation *operation = operations[i];
+		uint32_t owner = 0;
+
+		if (!functions[i] || strcmp(operation_request(operation), name) != 0)
+			continue;
+		if (operation_check(operation, arguments) < 0)
+			return -EINVAL;
+		/* The destination of a migration has a status of its own. */
+		if (may_forward && operation->route == ROUTE_OWNER &&
+		    !(operation == OPERATION(migrate_status) &&
+		      vports_find_name(d, json_text(arguments, "vport"))))
+			owner = forward_owner(d, arguments);
+		return owner ? forward_command(d, owner, call, name, arguments)
+			     : functions[i](d, call, arguments);
+	}
+	return fail(-EINVAL, "there is no command \"%s\"", name);
 }
 
 int syncd_command_run(struct syncd *d, struct control_call *call, const json_t *request)
 {
-	const json_t *arguments = json_object_get(request, "arguments");
-	const struct syncd_command *command = find_command(request);
-	const struct operation *operation = command ? command->operation : NULL;
-	const char *vport = json_text_or(arguments, "vport", "");
-	uint32_t owner = 0;
+	/* These serve libdfw's routing, and are no operations. */
+	static const struct {
+		const char *name;
+		syncd_function *run;
+	} own[] = {
+		{"ask", run_ask}, {"locate", run_locate}, {"vport-list", run_cluster_vport_list}};
 
-	if (!command || (operation && operation_check(operation, arguments) < 0))
-		return -EINVAL;
-	/* The destination of a migration has a status of its own. */
-	if (operation && operation->route == ROUTE_OWNER &&
-	    !(operation == &operation_migrate_status && vports_find_name(d, vport)))
-		owner = forward_owner(d, arguments);
-	return owner ? forward_command(d, owner, call, operation_request(operation), arguments)
-		     : command->run(d, call, arguments);
+	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
+		if (strcmp(own[i].name, json_text_or(request, "command", "")) == 0)
+			return own[i].run(d, call, json_object_get(request, "arguments"));
+	return run_listed(d, call, request, true);
 }
 
 int command_run_here(struct syncd *d, struct control_call *call, const json_t *request)
 {
-	const struct syncd_command *command = find_command(request);
-
-	return command ? command->run(d, call, json_object_get(request, "arguments")) : -EINVAL;
+	return run_listed(d, call, request, false);
 }

@@ -77,7 +77,7 @@ static void serve_call(struct syncd *d, struct control_call *call, const char *b
 	int r;
 
 	if (!request) {
-		control_failed(call, CONTROL_INPUT, "the request is not JSON", NULL);
+		control_failed(call, DFW_WRONG_INPUT, "the request is not JSON", NULL);
 		return;
 	}
 	failure_forget();

@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_CONTROL_H
 #define SYNC_DAEMON_CONTROL_H
 
-#include <jansson.h>
+#include <dfw/api.h>
 
 struct syncd;
 
@@ -14,13 +14,6 @@ struct syncd;
 
 struct control_call;
 
-/* As in control.h; the exit status of dfwctl. */
-enum control_status {
-	CONTROL_DONE = 0,
-	CONTROL_FAILED = 1,
-	CONTROL_INPUT = 2,
-};
-
 /* Call it before privileges are dropped. */
 int syncd_control_open(struct syncd *d);
 void syncd_control_close(struct syncd *d);
@@ -29,7 +22,7 @@ void syncd_control_close(struct syncd *d);
 
 /* Each ends the call, and takes the reference of `result` (NULL: {}) or `errors` (NULL: none). */
 void control_done(struct control_call *call, json_t *result);
-void control_failed(struct control_call *call, enum control_status status, const char *error,
+void control_failed(struct control_call *call, enum dfw_status status, const char *error,
 		    json_t *errors);
 /* Ends the call with a complete reply, and takes its reference. */
 void control_reply(struct control_call *call, json_t *reply);

@@ -28,11 +28,11 @@ void control_reply(struct control_call *call, json_t *reply)
 
 void control_done(struct control_call *call, json_t *result)
 {
-	control_reply(call, json_pack("{s:i, s:o}", "status", CONTROL_DONE, "result",
+	control_reply(call, json_pack("{s:i, s:o}", "status", DFW_DONE, "result",
 				      result ? result : json_object()));
 }
 
-void control_failed(struct control_call *call, enum control_status status, const char *error,
+void control_failed(struct control_call *call, enum dfw_status status, const char *error,
 		    json_t *errors)
 {
 	json_t *reply = json_pack("{s:i, s:s}", "status", status, "error", error);
@@ -46,7 +46,7 @@ void control_failed_errno(struct control_call *call, int r)
 {
 	control_failed(call,
 		       r == -EINVAL || r == -EEXIST || r == -EBADMSG || r == -EPERM
-			       ? CONTROL_INPUT
-			       : CONTROL_FAILED,
+			       ? DFW_WRONG_INPUT
+			       : DFW_FAILED,
 		       failure_text(r), NULL);
 }

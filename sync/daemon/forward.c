@@ -51,7 +51,7 @@ static void on_forwarded_answer(void *data, const struct query *query, json_t *a
 	if (status == 0 && json_is_object(answer))
 		control_reply(call, json_incref(answer));
 	else
-		control_failed(call, CONTROL_FAILED,
+		control_failed(call, DFW_FAILED,
 			       json_is_string(answer) ? json_string_value(answer)
 			       : status < 0	      ? strerror(-status)
 						      : "the owner's answer is not understood",

@@ -278,7 +278,7 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 	bool complete;
 
 	if (!d->cluster.sync) {
-		control_failed(wait->call, CONTROL_FAILED, "this host has left the cluster", NULL);
+		control_failed(wait->call, DFW_FAILED, "this host has left the cluster", NULL);
 		json_decref(wait->result);
 		return true;
 	}
@@ -548,7 +548,7 @@ static void on_policy_checked(void *data, int status, const struct link_packet *
 		apply->state = APPLY_READY;
 		return;
 	}
-	control_failed(apply->call, lines || status == -EINVAL ? CONTROL_INPUT : CONTROL_FAILED,
+	control_failed(apply->call, lines || status == -EINVAL ? DFW_WRONG_INPUT : DFW_FAILED,
 		       lines   ? "the policy has errors; nothing was changed"
 		       : error ? error
 			       : "dfwd of this host has gone",
@@ -632,7 +632,7 @@ static void turn_applies(struct syncd *d)
 		struct apply *apply = *at;
 
 		if (is_stuck(d, apply)) {
-			control_failed(apply->call, CONTROL_FAILED,
+			control_failed(apply->call, DFW_FAILED,
 				       "the policy store does not answer; the policy may or may "
 				       "not become active",
 				       NULL);

@@ -243,7 +243,7 @@ static void give_up_call(const struct move_call *call, bool late)
 				   : "the move has ended",
 		 call->wait == WAIT_HANDED_OVER ? "; `migrate rollback` activates it here again"
 						: "");
-	control_failed(call->call, CONTROL_FAILED, text, NULL);
+	control_failed(call->call, DFW_FAILED, text, NULL);
 }
 
 void moves_turn(struct syncd *d)
@@ -276,7 +276,7 @@ void moves_stop(struct syncd *d)
 		struct move_call *call = d->moves.waiting;
 
 		d->moves.waiting = call->next;
-		control_failed(call->call, CONTROL_FAILED, "dfwsyncd leaves the cluster", NULL);
+		control_failed(call->call, DFW_FAILED, "dfwsyncd leaves the cluster", NULL);
 		free(call);
 	}
 }

@@ -444,38 +444,15 @@ struct gathering {
 	json_t *request;
 	json_t *answers;
 	int64_t timeout_ms;
+	int64_t host; /* as query_gather() takes it */
 	size_t waiting;
 	query_gathered *gathered;
 	void *data;
 };
 
-static int by_id(const void *a, const void *b)
-{
-	json_int_t left = json_number(*(json_t *const *)a, "id");
-	json_int_t right = json_number(*(json_t *const *)b, "id");
-
-	return (left > right) - (left < right);
-}
-
-static json_t *sorted_answers(const json_t *answers)
-{
-	size_t nr = json_array_size(answers);
-	_cleanup_free_ json_t **list = calloc(nr + 1, sizeof(json_t *));
-	json_t *result = json_array();
-
-	for (size_t i = 0; list && i < nr; i++)
-		list[i] = json_array_get(answers, i);
-	if (list)
-		qsort(list, nr, sizeof(json_t *), by_id);
-	for (size_t i = 0; list && i < nr; i++)
-		json_array_append(result, list[i]);
-	return result;
-}
-
 static void gathering_end(struct gathering *gathering)
 {
-	gathering->gathered(gathering->data, sorted_answers(gathering->answers));
-	json_decref(gathering->answers);
+	gathering->gathered(gathering->data, gathering->answers);
 	json_decref(gathering->request);
 	free(gathering);
 }
@@ -484,6 +461,8 @@ static const char *status_text(int status, const json_t *answer)
 {
 	if (json_is_string(answer))
 		return json_string_value(answer);
+	if (status == -EHOSTDOWN)
+		return "is down";
 	return status == -ETIMEDOUT ? "does not answer" : strerror(-status);
 }
 
@@ -525,10 +504,17 @@ static void gather_from(struct gathering *gathering, uint32_t host)
 		add_answer(gathering, host, r, NULL);
 }
 
-static void gather_alive(void *data, const struct member_record *member)
+/* A dead host is not asked, but the result shows that its answer is missing. */
+static void gather_member(void *data, const struct member_record *member)
 {
-	if (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT)
-		gather_from(data, member->host);
+	struct gathering *gathering = data;
+
+	if (gathering->host > 0 && gathering->host != member->host)
+		return;
+	if (member->state == MEMBER_DEAD)
+		add_answer(gathering, member->host, -EHOSTDOWN, NULL);
+	else if (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT)
+		gather_from(gathering, member->host);
 }
 
 int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
@@ -545,12 +531,12 @@ int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout
 					.request = json_incref(owned),
 					.answers = json_array(),
 					.timeout_ms = timeout_ms,
+					.host = host,
 					.gathered = gathered,
 					.data = data};
-	if (host != QUERY_OTHERS)
-		gather_from(gathering, host ? (uint32_t)host : d->cluster.host);
-	if (!host || host == QUERY_OTHERS)
-		sync_each_member(d->cluster.sync, gather_alive, gathering);
+	if (!host || host == d->cluster.host)
+		gather_from(gathering, d->cluster.host);
+	sync_each_member(d->cluster.sync, gather_member, gathering);
 	if (!gathering->waiting)
 		gathering_end(gathering);
 	return 0;

@@ -43,10 +43,10 @@ int query_status(const struct query *query);
 int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_ms, query_done *done,
 	      void *data);
 
-/* Asks `host`; or every active host if it is 0; or all but this one. The callback, which may be
- * called at once, owns the result: an array of {"host": name, "id", "answer": ..} or {"host", "id",
- * "error": text, "status": -errno}, sorted by id. "took_us" is an answer's round-trip time, and
- * "at_us" its arrival (CLOCK_MONOTONIC). */
+/* Asks `host`; or every member if it is 0; or all but this one. The callback, which may be called
+ * at once, owns the result: an array of {"host": name, "id", "answer": ..} or {"host", "id",
+ * "error": text, "status": -errno}. A dead host has -EHOSTDOWN. "took_us" is an answer's round-trip
+ * time, and "at_us" its arrival (CLOCK_MONOTONIC). */
 #define QUERY_OTHERS (-1)
 typedef void query_gathered(void *data, json_t *answers);
 int query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,

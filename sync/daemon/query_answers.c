@@ -91,7 +91,7 @@ static void answer_operation(struct syncd *d, struct peer_request *peer,
 		return;
 	}
 	failure_forget();
-	r = operation_check(operation, arguments) ?: command_run_here(d, call, request);
+	r = command_run_here(d, call, request);
 	if (r < 0)
 		control_failed_errno(call, r);
 }

@@ -144,7 +144,7 @@ static void merge_answers(struct status *status, const json_t *answers, struct f
 		json_t *entry = find_host_status(status->hosts, json_number(response, "id"));
 		json_t *answer = json_object_get(response, "answer");
 
-		if (!entry)
+		if (!entry || json_number(response, "status") == -EHOSTDOWN)
 			continue;
 		if (!answer)
 			json_object_set(entry, "error", json_object_get(response, "error"));
@@ -170,8 +170,7 @@ static void on_status_answers(void *data, json_t *answers)
 	char writer[WIRE_TEXT_LEN];
 
 	if (!d->cluster.sync) {
-		control_failed(status->call, CONTROL_FAILED, "this host has left the cluster",
-			       NULL);
+		control_failed(status->call, DFW_FAILED, "this host has left the cluster", NULL);
 		json_decref(status->hosts);
 		return;
 	}
