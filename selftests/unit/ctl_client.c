@@ -125,6 +125,7 @@ static enum exit_status call_server(struct server *server, json_t **result)
 	enum exit_status status;
 
 	complaints_free();
+	json_decref(TAKE_PTR(*result));
 	server_start(server);
 	status = call_operation(&call, "uplink-del", json_pack("{s:s}", "name", "a"), result);
 	server_stop(server);
