@@ -239,7 +239,7 @@ static void make_rule(struct plan *plan, size_t index)
 	const char *field = strcmp(clause, "stateless") == 0 ? "" : PICK(fields);
 	char schedule[48] = "";
 
-	if (strcmp(service, "tftp") == 0 && (strcmp(action, "allow") || clause[0] == 's'))
+	if (strcmp(service, "tftp") == 0 && (strcmp(action, "allow") != 0 || clause[0] == 's'))
 		service = "udp 69";
 	/* One schedule holds now, and the other not, also across midnight. */
 	if (one_in(8))
@@ -474,9 +474,9 @@ static uint8_t first_reason(struct talk talk)
 	if (sends(&talk, false, TH_SYN))
 		return DFW_REASON_PASSED;
 	view_counters("t", name, after);
-	for (uint8_t reason = DFW_REASON_PASSED + 1; reason < DFW_REASON_COUNT; reason++)
+	for (int reason = DFW_REASON_PASSED + 1; reason < DFW_REASON_COUNT; reason++)
 		if (is[reason].packets != was[reason].packets)
-			return reason;
+			return (uint8_t)reason;
 	return DFW_REASON_INTERNAL;
 }
 
@@ -900,7 +900,7 @@ static void follow_lint(struct plan *plan, size_t useless, struct probe *probes)
 	for (struct probe *probe = probes; probe < probes + PROBES; probe++) {
 		probe->talk.client_port = new_port();
 		if (strcmp(action_of(first_reason(probe->talk)) ?: "",
-			   action_of(probe->after) ?: ""))
+			   action_of(probe->after) ?: "") != 0)
 			fault("lint calls r%u useless, but it matters for %s",
 			      with.rules[useless].name, talk_text(&probe->talk));
 	}
@@ -987,7 +987,8 @@ static void play_seed(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	const uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 1;
+	/* The seeds 10 to 12 end flows of helpers, and reach limits. */
+	const uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 0) : 10;
 	const uint64_t nr = argc > 2 ? strtoull(argv[2], NULL, 0) : check_quickly() ? 1 : 3;
 
 	TEST("three hosts make a cluster")
