@@ -127,6 +127,18 @@ static enum MHD_Result handle_http(void *data, struct MHD_Connection *connection
 	return respond_http(connection, status, &answer);
 }
 
+unsigned int http_respond(struct http_answer *answer, const char *type, const char *text,
+			  size_t bytes, unsigned int status)
+{
+	answer->text = malloc(bytes + 1);
+	if (!answer->text)
+		return 503;
+	memcpy(answer->text, text, bytes);
+	answer->bytes = bytes;
+	answer->type = type;
+	return status;
+}
+
 int http_server_run(int fd, http_handler *handler, void *data)
 {
 	struct server server = {handler, data};

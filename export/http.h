@@ -14,6 +14,10 @@ struct http_answer {
 	char note[256]; /* the header Dfw-Note, unless it is "": printable ASCII */
 };
 
+/* Sets the answer to a copy of the text. Returns `status`, or 503 without memory. */
+unsigned int http_respond(struct http_answer *answer, const char *type, const char *text,
+			  size_t bytes, unsigned int status);
+
 /* Answers a request, and returns an HTTP status. `host` is the Host header, or NULL. `path`, such
  * as "/metrics", has no query. http.c adds an ETag, and sends 304 if it matches. */
 typedef unsigned int http_handler(void *data, const char *host, const char *path,

@@ -232,38 +232,23 @@ struct metrics {
 	size_t bytes;
 };
 
-static int refresh_metrics(struct metrics *metrics)
-{
-	const uint64_t now = monotonic_ns();
-	char *text;
-	int r;
-
-	if (metrics->text && now - metrics->read_ns < KEEP_NS)
-		return 0;
-	r = ask(metrics->monitor, "metrics", &text, &metrics->bytes);
-	free(metrics->text);
-	metrics->text = r == 0 ? text : NULL;
-	metrics->read_ns = now;
-	return r;
-}
-
 static unsigned int handle_metrics(void *data, const char *host, const char *path,
 				   struct http_answer *answer)
 {
+	const uint64_t now = monotonic_ns();
 	struct metrics *metrics = data;
 
 	(void)host;
 	if (strcmp(path, "/metrics") != 0)
 		return 404;
-	if (refresh_metrics(metrics) < 0)
-		return 503;
-	answer->text = malloc(metrics->bytes + 1);
-	if (!answer->text)
-		return 503;
-	memcpy(answer->text, metrics->text, metrics->bytes);
-	answer->bytes = metrics->bytes;
-	answer->type = "text/plain; version=0.0.4; charset=utf-8";
-	return 200;
+	if (!metrics->text || now - metrics->read_ns >= KEEP_NS) {
+		free(TAKE_PTR(metrics->text));
+		metrics->read_ns = now;
+		if (ask(metrics->monitor, "metrics", &metrics->text, &metrics->bytes) < 0)
+			return 503;
+	}
+	return http_respond(answer, "text/plain; version=0.0.4; charset=utf-8", metrics->text,
+			    metrics->bytes, 200);
 }
 
 static int speak_metrics(const char *address, int fd, int monitor)

@@ -156,18 +156,6 @@ static const struct {
 	{"/page.js", "text/javascript; charset=utf-8", page_js, page_js_end},
 };
 
-static unsigned int respond_with(struct http_answer *answer, const char *type, const char *text,
-				 size_t bytes, unsigned int status)
-{
-	answer->text = malloc(bytes + 1);
-	if (!answer->text)
-		return 503;
-	memcpy(answer->text, text, bytes);
-	answer->bytes = bytes;
-	answer->type = type;
-	return status;
-}
-
 /* Returns the cached answer, or else the entry to evict. */
 static struct kept *find_kept_answer(struct web *web, const char *request)
 {
@@ -243,10 +231,10 @@ static unsigned int answer_page_request(struct web *web, const char *path,
 		return r == -EINVAL ? 404 : 503;
 	json = json_of(kept->text);
 	if (json == kept->text + kept->bytes)
-		return respond_with(answer, "text/plain; charset=utf-8", kept->text,
+		return http_respond(answer, "text/plain; charset=utf-8", kept->text,
 				    strlen(kept->text), 502);
 	set_note(answer, kept->text);
-	return respond_with(answer, "application/json", json,
+	return http_respond(answer, "application/json", json,
 			    (size_t)(kept->text + kept->bytes - json), 200);
 }
 
@@ -272,7 +260,7 @@ static unsigned int handle_web(void *data, const char *host, const char *path,
 		return 403;
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
 		if (strcmp(files[i].path, path) == 0)
-			return respond_with(answer, files[i].type, files[i].begin,
+			return http_respond(answer, files[i].type, files[i].begin,
 					    (size_t)(files[i].end - files[i].begin), 200);
 	if (strncmp(path, "/api/", 5) == 0)
 		return answer_page_request(data, path + 5, answer);

@@ -65,10 +65,10 @@ static int list_drops(const struct dfw_context *context, const json_t *arguments
 {
 	const size_t last = (size_t)json_number(arguments, "last") ?: SIZE_MAX;
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
-	_cleanup_json_ json_t *answers = NULL, *all = json_array();
+	_cleanup_json_ json_t *answers = NULL, *all = NULL;
 	int r = filter_run(context, OPERATION(host_drops), arguments, &answers);
 	json_t *entry, *drop;
-	size_t i, k;
+	size_t i;
 
 	json_array_foreach (answers, i, entry) {
 		const json_t *answer = json_object_get(entry, "answer");
@@ -78,12 +78,8 @@ static int list_drops(const struct dfw_context *context, const json_t *arguments
 		if (json_is_true(json_object_get(answer, "more")))
 			reply_lacks(context, json_text(entry, "host"),
 				    "sent only its newest drops: narrow the search");
-		json_array_foreach (json_object_get(answer, "drops"), k, drop)
-			if (json_text(drop, "time") && json_text(drop, "reason"))
-				json_array_append(all, with_host(drop, entry));
 	}
-	if (r == 0)
-		r = json_sort_by(all, "time");
+	all = join_by_time(answers, "drops");
 	*result = json_array();
 	json_array_foreach (all, i, drop) {
 		_cleanup_free_ char *advice = NULL;
@@ -97,7 +93,7 @@ static int list_drops(const struct dfw_context *context, const json_t *arguments
 		json_object_set_new(drop, "advice", json_string(advice));
 		json_array_append(*result, drop);
 	}
-	return r;
+	return all ? r : -ENOMEM;
 }
 
 static const struct field drops_arguments[] = {

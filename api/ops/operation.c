@@ -78,6 +78,32 @@ json_t *with_host(json_t *element, const json_t *entry)
 	return element;
 }
 
+json_t *join_by_time(const json_t *answers, const char *key)
+{
+	_cleanup_json_ json_t *all = json_array();
+	json_t *entry, *element;
+	size_t i, k;
+
+	json_array_foreach (answers, i, entry) {
+		const char *latest = "";
+
+		json_array_foreach (json_object_get(json_object_get(entry, "answer"), key), k,
+				    element) {
+			if (!json_text(element, "time"))
+				continue;
+			if (strcmp(json_text(element, "time"), latest) > 0)
+				latest = json_text(element, "time");
+			json_object_set_new(element, "order", json_string(latest));
+			json_array_append(all, with_host(element, entry));
+		}
+	}
+	if (json_sort_by(all, "order") < 0)
+		return NULL;
+	json_array_foreach (all, i, element)
+		json_object_del(element, "order");
+	return TAKE_PTR(all);
+}
+
 int merge_by_host(const struct dfw_context *context, const json_t *arguments, json_t *answers,
 		  json_t **result)
 {

@@ -141,6 +141,10 @@ int result_add(const struct dfw_context *context, json_t *result, json_t *elemen
 /* Sets the element's "host" to that of an entry of `answers`, in a cluster. Returns the element. */
 json_t *with_host(json_t *element, const json_t *entry);
 
+/* Joins the arrays `key` of the hosts' answers by the "time" of their elements, and by with_host().
+ * Each host's elements keep their order, even if its clock has jumped. NULL: no memory. */
+json_t *join_by_time(const json_t *answers, const char *key);
+
 /* Joins the hosts' objects, or their arrays of objects, into one array, by with_host(). */
 operation_merge merge_by_host;
 /* Joins the hosts' objects: integers are added, arrays are joined, other members are the first. */

@@ -173,7 +173,7 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 
 			if (!rules[i].info.id)
 				continue;
-			rule = rule_to_json(direction, i, &rules[i], NULL, monotonic_ns());
+			rule = rule_to_json(direction, i, &rules[i]);
 			if (reading->sums) {
 				sum_rule(reading->sums, rule);
 				continue;

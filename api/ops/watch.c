@@ -105,10 +105,10 @@ static int look_after_dfwd(struct watching *watching)
 static int poll_other_hosts(struct watching *watching)
 {
 	struct dfw_context others = *watching->context;
-	_cleanup_json_ json_t *answers = NULL, *events = json_array();
+	_cleanup_json_ json_t *answers = NULL, *events = NULL;
 	const size_t known = json_array_size(json_object_get(others.reply, "missing"));
 	json_t *entry, *event;
-	size_t i, k;
+	size_t i;
 	int r;
 
 	others.others = true;
@@ -139,8 +139,6 @@ static int poll_other_hosts(struct watching *watching)
 								  " events were missed",
 								  json_text(entry, "host"),
 								  json_number(answer, "missed")));
-		json_array_foreach (json_object_get(answer, "events"), k, event)
-			json_array_append(events, with_host(event, entry));
 	}
 	json_array_foreach (json_object_get(others.reply, "missing"), i, entry)
 		if (i >= known && r == 0)
@@ -148,7 +146,7 @@ static int poll_other_hosts(struct watching *watching)
 					   json_sprintf("no events from %s: %s",
 							json_text_or(entry, "host", "other hosts"),
 							json_text(entry, "error")));
-	r = r ?: json_sort_by(events, "time");
+	events = join_by_time(answers, "events");
 	json_array_foreach (events, i, event)
 		r = r ?: add_watched(watching, event);
 	return r;

@@ -6,6 +6,7 @@
 #include "util.h"
 #include "policy/language/words.h"
 #include "view_json.h"
+#include "view_pins.h"
 
 static const char *const helper_names[] = {
 	[DFW_HELPER_TFTP] = "tftp",
@@ -77,26 +78,6 @@ json_t *flow_to_json(const struct view_flow *flow, const char *vport, const char
 	return json;
 }
 
-static const char *on_change_name(uint8_t on_change)
-{
-	static const char *const names[] = {
-		[DFW_ON_CHANGE_REVALIDATE] = "revalidate",
-		[DFW_ON_CHANGE_KEEP] = "keep",
-		[DFW_ON_CHANGE_KILL] = "kill",
-	};
-
-	return on_change < ARRAY_SIZE(names) ? names[on_change] : "unknown";
-}
-
-int64_t rule_last_hit_ms(const struct view_rule *rule, uint64_t now_ns)
-{
-	uint64_t then = rule->hits.last_hit_ns;
-
-	if (!then)
-		return -1;
-	return then < now_ns ? (int64_t)((now_ns - then) / 1000000) : 0;
-}
-
 /* Returns an integer if the limit is given per second. */
 static json_t *new_per_second(const struct dfw_rule_info *info)
 {
@@ -104,22 +85,23 @@ static json_t *new_per_second(const struct dfw_rule_info *info)
 				       : json_integer(info->new_flows);
 }
 
-json_t *rule_to_json(enum dfw_direction direction, size_t slot, const struct view_rule *rule,
-		     const char *text, uint64_t now_ns)
+json_t *rule_to_json(enum dfw_direction direction, size_t slot, const struct view_rule *rule)
 {
 	const struct dfw_rule_info *info = &rule->info;
-	int64_t last_hit = rule_last_hit_ms(rule, now_ns);
+	const uint64_t then = rule->hits.last_hit_ns, now = monotonic_ns();
+	const json_int_t ago_ms = then < now ? (json_int_t)((now - then) / 1000000) : 0;
 
 	return json_pack(
-		"{s:s, s:I, s:I, s:s#, s:s, s:s?, s:I, s:I, s:I, s:o, s:s, s:b, s:b, s:b, s:I, "
+		"{s:s, s:I, s:I, s:s#, s:s, s:n, s:I, s:I, s:I, s:o, s:s, s:b, s:b, s:b, s:I, "
 		"s:o}",
 		"direction", direction_name(direction), "slot", (json_int_t)slot, "id",
 		(json_int_t)info->id, "name", info->name,
 		(int)strnlen(info->name, sizeof(info->name)), "action", action_name(info->action),
-		"text", text, "packets", (json_int_t)rule->hits.packets, "bytes",
+		"text", "packets", (json_int_t)rule->hits.packets, "bytes",
 		(json_int_t)rule->hits.bytes, "flows", (json_int_t)rule->hits.flows, "last_hit_ms",
-		last_hit < 0 ? json_null() : json_integer(last_hit), "on_change",
-		on_change_name(info->on_change), "log", !!(info->flags & DFW_RULE_LOG), "stateless",
-		!!(info->flags & DFW_RULE_STATELESS), "default", !!(info->flags & DFW_RULE_DEFAULT),
-		"max_flows", (json_int_t)info->max_flows, "new_per_second", new_per_second(info));
+		then ? json_integer(ago_ms) : json_null(), "on_change",
+		word_name(on_change_words, info->on_change) ?: "unknown", "log",
+		!!(info->flags & DFW_RULE_LOG), "stateless", !!(info->flags & DFW_RULE_STATELESS),
+		"default", !!(info->flags & DFW_RULE_DEFAULT), "max_flows",
+		(json_int_t)info->max_flows, "new_per_second", new_per_second(info));
 }

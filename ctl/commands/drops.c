@@ -44,7 +44,7 @@ static void cell_packet(struct table *table, const json_t *drop, const char *key
 
 static void cell_reason(struct table *table, const json_t *drop, const char *key)
 {
-	table_cell(table, COLOR_RED, "%s", json_text(drop, key));
+	table_cell(table, COLOR_RED, "%s", json_text_or(drop, key, "-"));
 }
 
 #define MAX_ADVICES 5 /* per reason */
@@ -57,7 +57,7 @@ static void advise(const json_t *drops, const char *reason)
 	size_t i, nr;
 
 	json_array_foreach (drops, i, drop) {
-		bool fits = strcmp(json_text(drop, "reason"), reason) == 0;
+		bool fits = strcmp(json_text_or(drop, "reason", ""), reason) == 0;
 		const char *advice = fits ? json_text(drop, "advice") : NULL;
 
 		if (!advice || json_object_get(said, advice))
